@@ -5,4 +5,9 @@
 // package is a part of the zebu server, and is not meant for other modules.
 //
 // [DynamicFiles] writes the files that store an ensemble's configuration after a reconfiguration.
+//
+// One table, which begins in keys.go, maps each key to a field of [Config], or to the reason why
+// the key has no effect. Parsing, "zebu config check", warnings and docs/configuration.md use this
+// table. To add a key, add a line to the table and its meaning to meanings.txt, and read the field
+// outside this package. Tests check that.
 package conf

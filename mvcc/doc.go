@@ -80,4 +80,11 @@
 // A [View] of the storage is the state at one zxid. [WriteImage] writes it as a stream, and
 // [ReadImage] reads the stream in batches. Images are used for snapshots, and for servers that lag
 // too far behind.
+//
+// # The index
+//
+// All keys are in memory, in a B+ tree whose leaves are flat arrays, so the garbage collector has
+// almost nothing to scan (tree.go). Each node counts the keys below it. An entry has only the last
+// version of its key. Older ones are in a queue in the order in which they were replaced, and a
+// compaction takes them from its front (replaced.go). Open builds the index from the storage alone.
 package mvcc

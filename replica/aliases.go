@@ -43,8 +43,8 @@ type (
 	Ended = reports.Ended
 	// Ending is the end of a session, or the expiry of a lease of the etcd API.
 	Ending = reports.Ending
-	// Call is a request of the etcd API. The caller passes it to [Member.Call], or to [Replica.Call]
-	// on a standalone server. When it is answered, [Replica.TakeCalls] returns it.
+	// Call is a request of the etcd API. The caller passes it to [Member.Call], or to
+	// [Replica.Call] on a standalone server. When it is answered, [Replica.TakeCalls] returns it.
 	Call = etcdcalls.Call
 	// CallKind is the kind of a [Call].
 	CallKind = etcdcalls.CallKind

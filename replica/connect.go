@@ -115,7 +115,8 @@ func (x exclusive) resumeOrRefuse(h conns.Handshake) {
 // longest for that session.
 func (x exclusive) handleRevalidation(v proto.Revalidation) {
 	waiting := x.uplink.revalidations
-	i := slices.IndexFunc(waiting, func(h conns.Handshake) bool { return h.Conn.Session == v.Session })
+	i := slices.IndexFunc(waiting,
+		func(h conns.Handshake) bool { return h.Conn.Session == v.Session })
 	if i < 0 {
 		return
 	}

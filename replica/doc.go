@@ -48,4 +48,30 @@
 // In the code, the lock is the type exclusive. Only the second group makes such a value, and
 // without one no function can answer a client, send an event, close a connection or begin or end
 // service.
+//
+// # Roles
+//
+// A role lives for one epoch. Its state is in one value, which is dropped whole before the next
+// election.
+//
+//   - A learner forwards its clients' writes, and the leader answers each learner in order. If an
+//     answer skips a request, the result of that request is unknown, and its connection is closed.
+//   - A follower can serve observers ([zab.ObserverMaster]), and forwards their requests too.
+//     Observers with the etcd API always connect to the leader.
+//   - A snapshot from the leader is loaded into a second replica, whose state replaces the first
+//     one's when the snapshot is on disk.
+//   - For a truncation, the log is cut on disk and read again into a new replica. If the etcd keys
+//     contain a later transaction, the member gets a snapshot instead.
+//   - In a leadership transfer, the leader stops proposing, waits until its successor has
+//     acknowledged everything, tells its learners, and ends its role. The learners start the
+//     election with a vote for the successor. A better vote still wins.
+//   - For a linearizable read, a learner asks the leader for a read index, and reads when it has
+//     applied that zxid. The leader first waits until a quorum has confirmed that it still leads,
+//     once for all questions that arrived together.
+//
+// # Mixed ensembles
+//
+// A zebu server announces its extensions in eight bytes after ZooKeeper's fields of FOLLOWERINFO,
+// OBSERVERINFO and LEADERINFO. The leader proposes the first etcd transaction only when all servers
+// of the configuration are connected and can apply it. After that, it refuses servers that cannot.
 package replica

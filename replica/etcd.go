@@ -178,7 +178,9 @@ func (m *Member) Space() SpaceState {
 		return SpaceEnough
 	case m.learner != nil && !m.peers.Shares(m.leaderID, proto.ExtSpace):
 		return SpaceUnknown
-	case m.learner != nil && m.learner.spaceExhausted, m.leader != nil && m.leader.space.Exhausted():
+	case m.learner != nil && m.learner.spaceExhausted:
+		return SpaceExhausted
+	case m.leader != nil && m.leader.space.Exhausted():
 		return SpaceExhausted
 	}
 	return SpaceEnough

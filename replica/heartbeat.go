@@ -96,7 +96,8 @@ func (m *Member) watchPeers() {
 		// An oracle can replace the quorum. A leader that a reconfiguration has replaced waits for
 		// its learners to leave.
 		mayBeAlone := m.o.Oracle || m.nextRole != nil
-		if err := m.monitor.CheckFollowers(m.failoverStatus(), &m.leader.links, mayBeAlone); err != nil {
+		err := m.monitor.CheckFollowers(m.failoverStatus(), &m.leader.links, mayBeAlone)
+		if err != nil {
 			m.leader.Leave(err)
 		}
 	case m.phase.InRole():

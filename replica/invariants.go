@@ -24,7 +24,8 @@ func (m *Member) checkCheapInvariants() error {
 // CheckInvariants checks the invariants that are too costly for a server, or too strict to stop one
 // for. The simulator and the search call it after each [Member.Run].
 func (m *Member) CheckInvariants() error {
-	return errors.Join(m.checkEpochs(), m.checkConfigs(), m.checkNoWorkLeft(), m.r.checkInvariants())
+	return errors.Join(m.checkEpochs(), m.checkConfigs(), m.checkNoWorkLeft(),
+		m.r.checkInvariants())
 }
 
 // checkPhase checks that the role and the replica's mode agree with the phase.
@@ -60,7 +61,8 @@ func (m *Member) checkEpochs() error {
 	case m.current > m.accepted:
 		return fmt.Errorf("epoch %d is current, but only %d is accepted", m.current, m.accepted)
 	case m.Serving() && m.current != m.accepted:
-		return fmt.Errorf("the member serves in epoch %d, but has accepted %d", m.current, m.accepted)
+		return fmt.Errorf("the member serves in epoch %d, but has accepted %d", m.current,
+			m.accepted)
 	case m.Serving() && m.r.epochStart != proto.MakeZxid(m.current, 0):
 		return fmt.Errorf("the replica serves from %v on, in epoch %d", m.r.epochStart, m.current)
 	case m.Serving() && m.r.Applied().Epoch() > m.current:
@@ -68,9 +70,11 @@ func (m *Member) checkEpochs() error {
 	case m.Serving() && m.Lost():
 		return errors.New("the member serves although its history is incomplete")
 	case m.Serving() && m.leader != nil && m.r.proposed+1 != m.leader.NextZxid():
-		return fmt.Errorf("%v is planned, but the next zxid is %v", m.r.proposed, m.leader.NextZxid())
+		return fmt.Errorf("%v is planned, but the next zxid is %v", m.r.proposed,
+			m.leader.NextZxid())
 	case m.phase.InElection() && m.log.Len() > 0 && m.log.Max() > m.r.Applied():
-		return fmt.Errorf("the committed log ends with %v, the state with %v", m.log.Max(), m.r.Applied())
+		return fmt.Errorf("the committed log ends with %v, the state with %v", m.log.Max(),
+			m.r.Applied())
 	}
 	return nil
 }

@@ -80,8 +80,8 @@ func (l *learnerRole) forward(p *proto.QuorumPacket, clients *conns.Table) {
 		l.Send(*p)
 		return
 	}
-	// The master refuses a request whose session has moved to one of its observers. If a session has
-	// moved to any other server, the leader refuses the request. Both close the connection.
+	// The master refuses a request whose session has moved to one of its observers. If a session
+	// has moved to any other server, the leader refuses the request. Both close the connection.
 	if accepted := l.master.Forward(*p); !accepted {
 		f, _ := proto.DecodeForwardedRequest(p.Data)
 		clients.Withdraw(f.Session, f.Cxid)

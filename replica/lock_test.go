@@ -32,13 +32,15 @@ func TestOnlyEntryPointsWithTheLockAreExclusive(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, decl := range file.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok && makesExclusive(f.Body) {
+			f, ok := decl.(*ast.FuncDecl)
+			if ok && makesExclusive(f.Body) {
 				got = append(got, f.Name.Name)
 			}
 		}
 	}
 	slices.Sort(got)
-	if got = slices.Compact(got); !slices.Equal(got, want) {
+	got = slices.Compact(got)
+	if !slices.Equal(got, want) {
 		t.Errorf("got the functions %v, want %v, as in the package comment", got, want)
 	}
 }

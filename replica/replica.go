@@ -30,7 +30,9 @@ const (
 	readOnly               // refuses them, because there is no leader
 )
 
-func (m mode) String() string { return [...]string{"idle", "leading", "forwarding", "read-only"}[m] }
+func (m mode) String() string {
+	return [...]string{"idle", "leading", "forwarding", "read-only"}[m]
+}
 
 // Options configure a replica.
 type Options struct {

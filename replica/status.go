@@ -53,7 +53,9 @@ func (m *Member) MajorityIsDown() bool { return m.voter.MajorityIsAbsent(m.Confi
 
 // HasWholeLog reports whether this server has no leader, and its state contains all of its log. The
 // last transactions may not be committed.
-func (m *Member) HasWholeLog() bool { return m.phase.InElection() && !m.Lost() && m.r.Applied() > 0 }
+func (m *Member) HasWholeLog() bool {
+	return m.phase.InElection() && !m.Lost() && m.r.Applied() > 0
+}
 
 // Obstacle returns why this server is no candidate in the current election.
 func (m *Member) Obstacle() *election.Obstacle { return m.el.Obstacle() }

@@ -54,7 +54,8 @@ func TestNoReadSeesAnUncommittedTransaction(t *testing.T) {
 		writer, reader := f.connect("writer"), f.connect("reader")
 		f.submit(writer, 1, proto.OpCreate, create("/x", 0))
 		f.ok(f.r.locked().apply(f.log.txns[0], false))
-		reply, _ := f.r.Read(reader, &Request{Op: proto.OpExists, Body: readOf("/x").Append(nil)}, nil)
+		reply, _ := f.r.Read(reader, &Request{Op: proto.OpExists, Body: readOf("/x").Append(nil)},
+			nil)
 		if f.r.MayAnswer(reader, f.now) && len(reply) > 0 {
 			t.Errorf("got the reply %x, want none before the next leader has committed /x", reply)
 		}

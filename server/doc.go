@@ -23,4 +23,68 @@
 //	visitor   the facts for the guard of the AdminServer
 //
 // ARCHITECTURE.md lists the goroutines, the order of the locks, and the limits of the queues.
+//
+// # Writes
+//
+// If the log writer is idle and the batch has only a few transactions, a standalone server's loop
+// writes the batch itself. Under light load that is faster than two switches between goroutines. A
+// member's loop never writes or syncs a file, because it must keep time. While it is idle, the
+// reader of a quorum link runs an iteration for a few packets itself. A lock ensures that only one
+// goroutine acts as the loop at a time (links.Inbox).
+//
+// On Linux the snapshot writer runs with low priority and has at most 2 MiB on their way to the
+// disk, so that a sync of the log never waits long.
+//
+// # Reads
+//
+// The connection reader takes the state lock for reading, reads the tree, registers the watch if
+// the request sets one, and appends the reply to the connection's outbox. It flushes the outbox
+// when no more requests have arrived.
+//
+// A read that follows a write of the same session goes to the loop, which answers it directly after
+// the write. So does a read that [replica.Replica.MayAnswer] refuses: during an election, or while
+// the session lease is too old.
+//
+// Replies and watch events enter the outbox while the state lock is held. So a client gets the
+// event of a watch before it can read the newer data, and the reply that sets a watch before the
+// watch's event. A very long list of children is encoded after the lock is released, from an
+// immutable image. The connection sends nothing meanwhile.
+//
+// # Progress
+//
+// Readers answer without the loop, so they check that it still runs (package health). The loop
+// records the time after each iteration, unless it waits for a disk. A watchdog sleeps until the
+// loop is late, and then closes a member's connections before their sessions can expire. A late
+// loop expires nothing, and a member acts on the time before it sees a request. Health checks never
+// wait for a lock or a disk.
+//
+// # Overload
+//
+// Admission control keeps the queues behind the inbox short; package turns explains how. Its limits
+// are strict only while a light client is active, here or, as the applied transactions show, at
+// another server (remotewrites.go). The limits that operators set are checked before a request has
+// any effect, and a refusal keeps the request's place. Only the leader's planner counts ephemeral
+// nodes.
+//
+// # Incidents and traffic
+//
+// Any goroutine records an incident with env.Incidents, which logs it and never waits. The cores
+// only give reasons and endings; links and clients add names and times. The leader and the server
+// that had the client both record an expiry, and "zebu events" keeps the better record. Requests
+// carry no times of their stages: package delay keeps the periods in which the server held up all
+// requests, and compares only a slow request with them.
+//
+// Each server samples its requests and watch events (package traffic). Commands add up the reports
+// of all members.
+//
+// # etcd
+//
+// A goroutine of package keyspace writes a batch of changed keys every 100 ms or 4 MiB. They can be
+// read from memory before that, so neither the log nor the loop waits for the storage. It syncs the
+// storage with snapshots, after 32,768 batches, and when 64 MiB of obsolete files wait for that.
+// After an election, etcdcall.go repeats the calls that have had no effect, and package gateway
+// decides how long each kind of client waits at a member that is cut off.
+//
+// A backup takes an image of the tree and a view of the keys in one call of the loop
+// (api_backup.go). It reads later transactions from the log on disk, so writes never wait for it.
 package server

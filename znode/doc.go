@@ -12,4 +12,19 @@
 // lock for that. An [Image] is immutable and needs no lock.
 //
 // Decoded paths and data alias the transaction's buffer. The tree copies what it keeps.
+//
+// # Memory
+//
+// The tree keeps its nodes in chunks of 8 KiB. An image shares the chunks, and a change copies a
+// chunk that an image shares (copy-on-write). So taking an image is fast, a snapshot holds the
+// state at exactly one zxid, and writes continue meanwhile.
+//
+// Nodes refer to each other by number, and a node's name and data are one allocation. The name
+// index holds no pointers either. That keeps garbage collection cheap for large trees. Lookups in a
+// large tree mostly wait for memory, so callers prefetch the nodes of a batch (prefetch.go).
+//
+// # Keeper's dialect
+//
+// The planner turns the writes of ClickHouse Keeper into multis of ordinary operations, with checks
+// as markers from which any server can make the reply (keeper.go).
 package znode

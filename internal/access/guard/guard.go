@@ -3,6 +3,10 @@
 //
 // The rule is that no route gives a visitor more than a client port would, unless the ACL of /
 // names the visitor. [Decide] has the rule, as a function of [Facts] that the server collects.
+//
+// Tests fail for a route or a command whose access is not decided, and for a gRPC method that the
+// gateway's audit log does not list. [Guard.View] decides who sees clients and paths, in incidents
+// and in traffic.
 package guard
 
 import (

@@ -3,6 +3,10 @@
 //
 // Clients hang if zxids or revisions go back. So the new state has a zxid and a revision that no
 // client has seen, and all earlier revisions are compacted.
+//
+// That zxid is the origin of the new history, by which its members recognise servers with older
+// data. Package survivor reads a copy of a stopped member, and exchanges the files so that it can
+// be killed at any step.
 package newensemble
 
 import (

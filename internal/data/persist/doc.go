@@ -36,4 +36,7 @@
 //	                       lost or replaced together with etcd*. Older versions do not write it
 //	logged                 the server has transaction logs, so their absence is damage
 //	acceptEtcdKeys         created by an operator: use the keys as they are, once
+//
+// Every file that is replaced atomically goes through vfs.Replace. Before any file changes, the
+// daemon holds the ports, and package inuse looks for another server on the directory.
 package persist

@@ -8,6 +8,9 @@
 // A transaction of ZooKeeper's API says what has changed. One of the etcd API is only a request,
 // and its effect depends on the keys before it. A backup has these keys. A data directory has only
 // the newest ones, so the effects are known only if its logs go back to the first transaction.
+//
+// "zebu history" finds the changes in these transactions. The restore of a subtree is a copy by
+// package mirror whose source is an earlier state.
 package timetravel
 
 import (

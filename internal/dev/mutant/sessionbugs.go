@@ -6,7 +6,8 @@ func init() { Bugs = append(Bugs, sessionBugs...) }
 var sessionBugs = []Bug{
 	// Requests and events during an election.
 	bug("KeptRequestNotFound", "a request is not looked for in the history after an election",
-		after("replica/internal/conns/suspend.go", `findUnsettled(hdr *proto.TxnHeader) {`, `return`),
+		after("replica/internal/conns/suspend.go", `findUnsettled(hdr *proto.TxnHeader) {`,
+			`return`),
 		never("replica/internal/conns/suspend.go", `case «c.moved»:`)),
 	bug("KeptRequestsNotSent", "requests that the old leader has lost are not sent again",
 		skip("replica/internal/conns/suspend.go", `x.toResend = append(x.toResend, c)`)),
@@ -37,7 +38,8 @@ var sessionBugs = []Bug{
 
 	// Leases.
 	bug("AnswerWithoutLease", "a client is answered although its session may expire",
-		always("replica/internal/conns/lease.go", `now <= c.lease.start+session.AnswerTime(c.Timeout)`)),
+		always("replica/internal/conns/lease.go",
+			`now <= c.lease.start+session.AnswerTime(c.Timeout)`)),
 	bug("ConnectionOutlivesLease", "a connection stays open when its lease ends",
 		never("replica/internal/conns/lease.go", `case «endsSoon» && (`)),
 	bug("LeaseWithoutQuorum", "a leader grants leases without asking a quorum",

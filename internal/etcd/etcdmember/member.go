@@ -9,6 +9,11 @@
 //	duplicate     if it exists, the reason why this cluster must not run beside another one
 //
 // The first start writes cluster.json last. From then on the flags --initial-* have no effect.
+//
+// That start forms a cluster, joins one, or imports what package etcddir reads from etcd's files.
+// The server is always a member of an ensemble, so that it can grow. Package etcdflags has the
+// table of etcd's flags, and package peerport carries elections and ZAB on the one port of the peer
+// URL.
 package etcdmember
 
 import (

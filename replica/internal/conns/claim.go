@@ -36,7 +36,8 @@ func (x Exclusive) Accept(h Handshake) {
 	// No client uses such a cxid, and no other server.
 	x.claims++
 	xid := math.MinInt32 + int32(x.opt.ServerID&0x3fff)<<16 + int32(x.claims)
-	x.Keep(c, &requests.Request{Xid: xid, Op: proto.OpMulti, Body: emptyMulti, IDs: c.IDs, At: h.At})
+	x.Keep(c,
+		&requests.Request{Xid: xid, Op: proto.OpMulti, Body: emptyMulti, IDs: c.IDs, At: h.At})
 	if !x.suspension.active {
 		x.toResend = append(x.toResend, c)
 	}

@@ -94,7 +94,8 @@ func TestHeldWriteIsAudited(t *testing.T) {
 	f.emitBytes(Output{Conn: c, Reply: true, Xid: 2, Op: proto.OpSetData}, 30)
 	parttest.Equal(t, "sent without a lease", f.sent(), nil)
 	f.Disconnect(c)
-	want := Output{Conn: c, Start: 20, End: 50, Reply: true, Lost: true, Xid: 2, Op: proto.OpSetData}
+	want := Output{Conn: c, Reply: true, Lost: true, Xid: 2, Op: proto.OpSetData}
+	want.Start, want.End = 20, 50
 	parttest.Equal(t, "outputs", f.out, []Output{want})
 }
 

@@ -87,7 +87,8 @@ func (x Exclusive) dropHeld(c *Conn) {
 		return
 	}
 	h := c.heldOutput
-	h.outs = slices.DeleteFunc(h.outs, func(o Output) bool { return !o.Reply || !requests.IsWrite(o.Op) })
+	h.outs = slices.DeleteFunc(h.outs,
+		func(o Output) bool { return !o.Reply || !requests.IsWrite(o.Op) })
 	for i := range h.outs {
 		h.outs[i].Lost = true
 	}

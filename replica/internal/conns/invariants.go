@@ -28,7 +28,8 @@ func (t *Table) checkSlots() error {
 		case c.ID != id || !c.open || c.disconnected:
 			return fmt.Errorf("slot %d has a connection that does not belong there", id)
 		case t.bySession[c.Session] != c:
-			return fmt.Errorf("session %v has another connection than that of slot %d", c.Session, id)
+			return fmt.Errorf("session %v has another connection than that of slot %d", c.Session,
+				id)
 		case c.local && t.locals == nil:
 			return fmt.Errorf("local session %v can never expire", c.Session)
 		}
@@ -52,7 +53,8 @@ func (t *Table) checkUnfinishedWrites() error {
 	for i := range t.pending.len() {
 		p := t.pending.at(i)
 		if i > 0 && p.zxid < t.pending.at(i-1).zxid {
-			return fmt.Errorf("a write waits for %v behind one for %v", p.zxid, t.pending.at(i-1).zxid)
+			return fmt.Errorf("a write waits for %v behind one for %v", p.zxid,
+				t.pending.at(i-1).zxid)
 		}
 		if p.conn != nil && p.conn.open {
 			inQueue[p.conn.ID]++
@@ -61,11 +63,12 @@ func (t *Table) checkUnfinishedWrites() error {
 	for c := range t.All {
 		queued := inQueue[c.ID] + len(c.unsettled)
 		if c.submitted-c.completed != uint64(queued) {
-			return fmt.Errorf("session %v has submitted %d writes and completed %d, but %d are queued",
+			return fmt.Errorf("session %v submitted %d writes and completed %d, but %d are queued",
 				c.Session, c.submitted, c.completed, queued)
 		}
 		if n := len(c.queue); n > 0 && c.queue[n-1].after > c.submitted {
-			return fmt.Errorf("a read of session %v waits for a write that was never sent", c.Session)
+			return fmt.Errorf("a read of session %v waits for a write that was never sent",
+				c.Session)
 		}
 	}
 	return nil

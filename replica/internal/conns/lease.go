@@ -29,7 +29,8 @@ type lease struct {
 	start       proto.Millis // when this server asked for it
 	wantedSince proto.Millis // since when the client's activity has waited for the next one, or 0
 	listed      bool         // the connection is in sessionLeases.wanted
-	// overdrawn says that an event was sent after the time for answers; see [Exclusive.checkLeases].
+	// overdrawn says that an event was sent after the time for answers; see
+	// [Exclusive.checkLeases].
 	overdrawn bool
 }
 

@@ -111,8 +111,8 @@ func (t *Table) keepBody(body []byte) []byte {
 	return t.bodies[at:len(t.bodies):len(t.bodies)]
 }
 
-// findUnsettled checks whether the next transaction comes from an unsettled request. If so, that request
-// waits for it again, and the syncs before it wait for nothing.
+// findUnsettled checks whether the next transaction comes from an unsettled request. If so, that
+// request waits for it again, and the syncs before it wait for nothing.
 func (t *Table) findUnsettled(hdr *proto.TxnHeader) {
 	c := t.bySession[hdr.ClientID]
 	if c == nil {

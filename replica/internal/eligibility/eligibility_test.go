@@ -34,7 +34,8 @@ func TestForeignServerIsIgnoredUntilItIsForgotten(t *testing.T) {
 	parttest.Equal(t, "its next vote", v.AdmitVote(1, &proto.Notification{}, f), false)
 	answers := v.Describe(nil, f)
 	parttest.Equal(t, "answers", len(answers), 1)
-	parttest.Equal(t, "answer", answers[0].Notification.Config, parttest.Config(t, 0, 1, 2, 3).String())
+	parttest.Equal(t, "answer", answers[0].Notification.Config,
+		parttest.Config(t, 0, 1, 2, 3).String())
 	v.Tick(foreignTimeout)
 	parttest.Equal(t, "a vote much later", v.AdmitVote(1, &proto.Notification{}, f), true)
 }

@@ -58,7 +58,8 @@ type remoteCaller struct {
 
 // RemoteCall returns the call for a learner's question.
 func RemoteCall(from *learners.Link, a proto.Ask) *Call {
-	return &Call{Kind: CallKind(a.Kind), Lease: mvcc.LeaseID(a.Value), Handle: remoteCaller{from, a}}
+	caller := remoteCaller{from, a}
+	return &Call{Kind: CallKind(a.Kind), Lease: mvcc.LeaseID(a.Value), Handle: caller}
 }
 
 // Asker returns the link on which a learner has asked for c, or nil if c is this server's own.
@@ -129,7 +130,8 @@ func (k *KeySpace) TakeRemoteAnswers() (answers []zab.Message) {
 		q, _ := c.Handle.(remoteCaller)
 		if q.link.Open() && c.Err == nil {
 			q.ask.Value, q.ask.Text = c.Value, c.URLs
-			answers = append(answers, zab.Message{To: q.link.ID, Packet: extension.AskPacket(q.ask)})
+			answers = append(answers,
+				zab.Message{To: q.link.ID, Packet: extension.AskPacket(q.ask)})
 		}
 	}
 	k.remoteResults = nil

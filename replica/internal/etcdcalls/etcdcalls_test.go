@@ -58,7 +58,8 @@ func (f *fixture) put() *Call {
 func (f *fixture) apply(committed bool) {
 	for _, p := range f.TakeOutput().Proposals {
 		previous, req := f.h.Applied, p.Request
-		hdr := f.h.Write(znode.Request{Session: p.Session, Cxid: req.Xid, Op: req.Op, Body: req.Body})
+		write := znode.Request{Session: p.Session, Cxid: req.Xid, Op: req.Op, Body: req.Body}
+		hdr := f.h.Write(write)
 		parttest.OK(f.t, f.Apply(hdr, previous, committed))
 	}
 }

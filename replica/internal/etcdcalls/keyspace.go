@@ -53,7 +53,8 @@ type KeySpace struct {
 	reports *reports.Collector
 	now     proto.Millis
 
-	store       *mvcc.Store // nil on a server without etcd keys, and in a state that is being loaded
+	// nil on a server without etcd keys, and in a state that is being loaded
+	store       *mvcc.Store
 	hub         *mvcc.Hub
 	compact     *mvcc.AutoCompact // nil if automatic compaction is off
 	waiting     []waitingTxn

@@ -20,23 +20,25 @@ func checkUntil(w *DiskWatch, f DiskFacts, end proto.Millis) (DiskAction, proto.
 }
 
 func TestActionsForADiskThatHangs(t *testing.T) {
+	follower := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true}
 	for name, tt := range map[string]struct {
 		facts   DiskFacts
 		logFull bool
 		want    DiskAction
 		at      proto.Millis
 	}{
-		"follower":        {facts: DiskFacts{Phase: phase.Serving, ElectionIsCheap: true}, want: Leave, at: 1700},
+		"follower":        {follower, false, Leave, 1700},
 		"costly election": {facts: DiskFacts{Phase: phase.Serving, Leads: true}},
 		"clients wait":    {DiskFacts{Phase: phase.Serving, Leads: true}, true, HandOver, 700},
-		"new leader":      {facts: DiskFacts{Phase: phase.Syncing, Leads: true}, want: Resign, at: 1100},
+		"new leader":      {DiskFacts{Phase: phase.Syncing, Leads: true}, false, Resign, 1100},
 	} {
 		w := DiskWatch{SyncTimeout: 2000, LogFull: tt.logFull}
 		tt.facts.Now, tt.facts.Behind = 100, true
 		action, at := checkUntil(&w, tt.facts, 9000)
 		parttest.Equal(t, name, []any{action, at}, []any{tt.want, tt.at})
 		tt.facts.Durable++
-		parttest.Equal(t, name+", after a write", []any{w.Check(tt.facts), w.Hangs()}, []any{Stay, false})
+		parttest.Equal(t, name+", after a write", []any{w.Check(tt.facts), w.Hangs()},
+			[]any{Stay, false})
 	}
 }
 
@@ -63,7 +65,8 @@ func TestOnlyANewReasonEndsThePause(t *testing.T) {
 }
 
 func TestFollowerLeavesALeadershipThatAVoterHasEnded(t *testing.T) {
-	el := election.New(election.Options{ID: 1, Committed: parttest.Config(t, 1, 1, 2, 3), Heartbeats: true})
+	config := parttest.Config(t, 1, 1, 2, 3)
+	el := election.New(election.Options{ID: 1, Committed: config, Heartbeats: true})
 	m := NewMonitor(1, el)
 	s := &Status{Phase: phase.Serving, Leader: 3, Epoch: 5}
 	m.NotePhase(s.Phase, s.Leader, s.Epoch)

@@ -49,7 +49,8 @@ type Status struct {
 	Abstains bool
 	// Discovering says that a learner has not agreed on an epoch with its leader yet.
 	Discovering bool
-	// GetsPings says that this is a follower that serves, and whose leader pings it with heartbeats.
+	// GetsPings says that this is a follower that serves, and whose leader pings it with
+	// heartbeats.
 	GetsPings bool
 }
 
@@ -203,7 +204,8 @@ func (m *Monitor) reasonToLeave(s *Status) error {
 	case denies, m.isOver(s):
 		return errLeaderGone
 	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.isLinkSilent(s)):
-		if s.Phase == phase.Serving && m.el.Voters().Has(m.self) { // the leader listens only to voters
+		// the leader listens only to voters
+		if s.Phase == phase.Serving && m.el.Voters().Has(m.self) {
 			m.el.SetEnded(m.served)
 		}
 		return errLeaderSilent

@@ -15,15 +15,16 @@ import (
 
 // Server 1 leads three voters, and has the digest 1. 0 stands for a report that has not arrived.
 func TestOnlyAQuorumDecidesWhoseKeysAreRight(t *testing.T) {
+	type states [3]KeyState
 	for name, tt := range map[string]struct {
 		digests [2]uint64 // of the servers 2 and 3
-		want    [3]KeyState
+		want    states
 	}{
-		"all equal":      {[2]uint64{1, 1}, [3]KeyState{KeysEqual, KeysEqual, KeysEqual}},
-		"follower wrong": {[2]uint64{1, 7}, [3]KeyState{KeysEqual, KeysEqual, KeysWrong}},
-		"leader wrong":   {[2]uint64{7, 7}, [3]KeyState{KeysWrong, KeysEqual, KeysEqual}},
-		"all differ":     {[2]uint64{7, 8}, [3]KeyState{KeysDisputed, KeysDisputed, KeysDisputed}},
-		"one is awaited": {[2]uint64{7, 0}, [3]KeyState{KeysUnchecked, KeysUnchecked, KeysUnchecked}},
+		"all equal":      {[2]uint64{1, 1}, states{KeysEqual, KeysEqual, KeysEqual}},
+		"follower wrong": {[2]uint64{1, 7}, states{KeysEqual, KeysEqual, KeysWrong}},
+		"leader wrong":   {[2]uint64{7, 7}, states{KeysWrong, KeysEqual, KeysEqual}},
+		"all differ":     {[2]uint64{7, 8}, states{KeysDisputed, KeysDisputed, KeysDisputed}},
+		"one is awaited": {[2]uint64{7, 0}, states{KeysUnchecked, KeysUnchecked, KeysUnchecked}},
 	} {
 		config := parttest.Config(t, 1, 1, 2, 3)
 		own, rounds := Version{Zxid: 5, Digest: 1}, NewRounds()
@@ -39,7 +40,7 @@ func TestOnlyAQuorumDecidesWhoseKeysAreRight(t *testing.T) {
 			}
 		}
 		tally := rounds.Tally(Facts{1, own, config, config, quorum.NewSet(2, 3)})
-		got := [3]KeyState{tally.LeaderState(KeysUnchecked)}
+		got := states{tally.LeaderState(KeysUnchecked)}
 		for _, m := range rounds.SendVerdicts(&tally, got[0]) {
 			got[m.To-1] = KeyState(askIn(t, m).Value)
 		}

@@ -24,7 +24,8 @@ func TestAnswersWaitForTheirTicketsAndLinks(t *testing.T) {
 		return got
 	}
 	parttest.Equal(t, "no ticket", pop(0), []string{"needs no quorum"})
-	parttest.Equal(t, "confirmed", []bool{q.HasConfirmed(0), q.HasConfirmed(1)}, []bool{false, true})
+	parttest.Equal(t, "confirmed", []bool{q.HasConfirmed(0), q.HasConfirmed(1)},
+		[]bool{false, true})
 	parttest.Equal(t, "ticket 1", pop(1), []string{"first"})
 	parttest.Equal(t, "rest", q.Drain(), []string{"second"})
 	parttest.Equal(t, "length", q.Len(), 0)
@@ -36,9 +37,11 @@ func TestEachLinkIsAnotherOwner(t *testing.T) {
 	links.Up(2)
 	first := links.Of(2)
 	links.Up(2)
-	parttest.Equal(t, "owners", []session.Owner{first.Owner, links.Of(2).Owner}, []session.Owner{-1, -2})
+	parttest.Equal(t, "owners", []session.Owner{first.Owner, links.Of(2).Owner},
+		[]session.Owner{-1, -2})
 	links.Up(1)
 	parttest.Equal(t, "servers", links.IDs(), []proto.ServerID{1, 2})
 	links.Down(2)
-	parttest.Equal(t, "only server 1", links.All(func(id proto.ServerID) bool { return id == 1 }), true)
+	parttest.Equal(t, "only server 1", links.All(func(id proto.ServerID) bool { return id == 1 }),
+		true)
 }

@@ -28,7 +28,8 @@ func (m *Membership) Fits(history *state.Machine, damaged bool) bool {
 	if logged := lastReconfig(history); logged != nil && logged.Version >= version {
 		return logged.Version == version
 	}
-	return precedesInEpoch(version, history.Applied) // [Membership.Publish] has overwritten the node
+	// [Membership.Publish] has overwritten the node
+	return precedesInEpoch(version, history.Applied)
 }
 
 // historyDecides reports whether the proposal is void if the history lacks it. That is not so if it

@@ -15,7 +15,8 @@ var z = proto.MakeZxid
 func reconfig(c *quorum.Config) zab.Write {
 	hdr := proto.TxnHeader{Zxid: c.Version, Type: proto.OpReconfig}
 	set := proto.SetDataTxn{Path: configPath, Data: []byte(c.String())}
-	return zab.Write{Kind: zab.AppendTxn, Txn: zab.Txn{Zxid: c.Version, Data: set.Append(hdr.Append(nil))}}
+	txn := zab.Txn{Zxid: c.Version, Data: set.Append(hdr.Append(nil))}
+	return zab.Write{Kind: zab.AppendTxn, Txn: txn}
 }
 
 func newLeader(c *quorum.Config) zab.Write {
@@ -28,7 +29,8 @@ func TestProposalIsSavedBeforeItsTransaction(t *testing.T) {
 	got := m.Order(nil, []zab.Write{reconfig(next)}, 1)
 	parttest.Equal(t, "writes", got, []zab.Write{newLeader(next), reconfig(next)})
 	parttest.Equal(t, "voters", m.Voters().IDs(), []proto.ServerID{1, 2, 3})
-	parttest.Equal(t, "told to the election", []bool{m.TakeChanged(), m.TakeChanged()}, []bool{true, false})
+	parttest.Equal(t, "told to the election", []bool{m.TakeChanged(), m.TakeChanged()},
+		[]bool{true, false})
 	parttest.OK(t, m.CheckInvariants())
 }
 
@@ -47,7 +49,8 @@ func TestSecondProposalCommitsTheFirst(t *testing.T) {
 
 func TestFailedProposalIsErasedAfterTheTruncation(t *testing.T) {
 	committed := parttest.Config(t, z(1, 2), 1, 2)
-	m := New(Options{Committed: committed, Proposed: parttest.Config(t, z(1, 5), 1), Reconfig: true})
+	proposed := parttest.Config(t, z(1, 5), 1)
+	m := New(Options{Committed: committed, Proposed: proposed, Reconfig: true})
 	truncate, enter := zab.Write{Kind: zab.Truncate}, zab.Write{Kind: zab.EnterEpoch}
 	got := m.Order(nil, []zab.Write{newLeader(committed), truncate, enter}, 2)
 	parttest.Equal(t, "writes", got, []zab.Write{truncate, newLeader(committed), enter})
@@ -78,7 +81,8 @@ func TestHistoryDecidesBeforeAnElection(t *testing.T) {
 }
 
 func TestCommittedConfigurationNeverGoesBack(t *testing.T) {
-	m := New(Options{Committed: parttest.Config(t, z(1, 5), 1), Proposed: parttest.Config(t, z(1, 7), 2)})
+	committed, proposed := parttest.Config(t, z(1, 5), 1), parttest.Config(t, z(1, 7), 2)
+	m := New(Options{Committed: committed, Proposed: proposed})
 	parttest.Equal(t, "older", m.Commit(parttest.Config(t, z(1, 4), 3)), false)
 	parttest.Equal(t, "newer", m.Commit(parttest.Config(t, z(1, 7), 2)), true)
 	parttest.Equal(t, "proposed", m.Proposed(), nil)

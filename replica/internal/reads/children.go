@@ -32,7 +32,8 @@ func (r *Reader) ReadChildren(c Client, req *requests.Request) *ChildrenReply {
 	if n == nil || !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
 		return nil
 	}
-	reply := &ChildrenReply{Zxid: r.State.Applied, xid: req.Xid, children: r.State.Tree.ChildList(n)}
+	children := r.State.Tree.ChildList(n)
+	reply := &ChildrenReply{Zxid: r.State.Applied, xid: req.Xid, children: children}
 	if req.Op != proto.OpGetChildren {
 		reply.stat = new(proto.Stat)
 		r.State.Tree.Stat(n, reply.stat)

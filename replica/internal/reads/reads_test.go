@@ -25,7 +25,8 @@ func TestMissingNodeIsWatchedOnlyByExists(t *testing.T) {
 	body := proto.PathWatchRequest{Path: "/n", Watch: true}
 	for op, path := range map[proto.OpCode]string{proto.OpExists: "/n", proto.OpGetData: ""} {
 		_, effect := r.Read(c, &requests.Request{Op: op, Body: body.Append(nil)}, nil)
-		parttest.Equal(t, op.String(), effect, Effect{Err: proto.ErrNoNode, Watch: Watch{Path: path}})
+		parttest.Equal(t, op.String(), effect,
+			Effect{Err: proto.ErrNoNode, Watch: Watch{Path: path}})
 	}
 }
 

@@ -30,8 +30,8 @@ type endings struct {
 	revoking map[mvcc.LeaseID]Ending
 }
 
-// KeepEndings makes the collector keep endings, each with up to maxNames names. The caller must then
-// call TakeEndings regularly.
+// KeepEndings makes the collector keep endings, each with up to maxNames names. The caller must
+// then call TakeEndings regularly.
 func (c *Collector) KeepEndings(maxNames int) {
 	c.endings = endings{
 		maxNames: maxNames,

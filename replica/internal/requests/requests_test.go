@@ -34,7 +34,8 @@ func TestTransactionsThatAnswerARequest(t *testing.T) {
 
 // In a multi, a createTTL without TTL flags is a create. A local session must not own its node.
 func TestEphemeralCreateTTLInMulti(t *testing.T) {
-	for flags, want := range map[proto.CreateMode]bool{proto.Ephemeral: true, proto.Persistent: false} {
+	for _, flags := range []proto.CreateMode{proto.Ephemeral, proto.Persistent} {
+		want := flags == proto.Ephemeral
 		body := (&proto.MultiHeader{Op: proto.OpCreateTTL}).Append(nil)
 		body = (&proto.CreateTTLRequest{Path: "/a", Flags: flags}).Append(body)
 		body = AppendMultiEnd(body)
@@ -51,6 +52,7 @@ func TestErrorOfAWrite(t *testing.T) {
 	parttest.Equal(t, "sync", WriteError(proto.OpSync, nil), proto.OK)
 	parttest.Equal(t, "delete", WriteError(proto.OpDelete, failed), proto.ErrNoAuth)
 	parttest.Equal(t, "whole multi", WriteError(proto.OpMulti, failed), proto.ErrNoAuth)
-	parttest.Equal(t, "operation", WriteError(proto.OpMulti, failedMulti(proto.ErrNoNode)), proto.OK)
+	parttest.Equal(t, "operation", WriteError(proto.OpMulti, failedMulti(proto.ErrNoNode)),
+		proto.OK)
 	parttest.Equal(t, "moved session", WriteError(proto.OpMulti, failedMulti(moved)), moved)
 }

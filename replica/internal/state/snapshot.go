@@ -51,7 +51,8 @@ func (m *Machine) Load(s *Snapshot) error {
 	got, on := s.Tree.Digest()
 	hasDigest := on && s.Digest.Zxid == s.Zxid && s.DigestVersion == proto.DigestVersion
 	if hasDigest && got != s.Digest.Digest {
-		digestErr = fmt.Errorf("snapshot at %v: the tree has digest %#x instead of %#x", s.Zxid, got,
+		digestErr = fmt.Errorf("snapshot at %v: the tree has digest %#x instead of %#x", s.Zxid,
+			got,
 			s.Digest.Digest)
 		if m.StrictDigest || s.Whole {
 			return digestErr

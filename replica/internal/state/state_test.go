@@ -22,12 +22,17 @@ func TestOnlyTheNewestDigestsAreKept(t *testing.T) {
 func TestZxidsHaveNoGapWithinAnEpoch(t *testing.T) {
 	z := proto.MakeZxid
 	for next, fits := range map[proto.Zxid]bool{
-		z(2, 6): true, z(3, 1): true, z(2, 5): false, z(2, 7): false, z(1, 6): false,
+		z(2, 6): true,
+		z(3, 1): true,
+		z(2, 5): false,
+		z(2, 7): false,
+		z(1, 6): false,
 	} {
 		m := Machine{Tree: znode.New(znode.Options{}), Applied: z(2, 5)}
 		err := m.Apply(&proto.TxnHeader{Zxid: next, Type: proto.OpError}, make([]byte, 4))
 		if (err == nil) != fits {
-			t.Errorf("%v after 0x200000005: got %v at %v, want success %t", next, err, m.Applied, fits)
+			t.Errorf("%v after 0x200000005: got %v at %v, want success %t", next, err, m.Applied,
+				fits)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"zebu/status"
 )
 
-// The member compares its etcd keys with the others (replica/keycheck.go). This file carries out
+// The member compares its etcd keys with the others (package keycheck). This file carries out
 // the result: it stops serving keys, records that on disk, and tells the operator.
 
 // Keys in [env.Problems].

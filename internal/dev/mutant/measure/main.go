@@ -28,7 +28,7 @@ import (
 
 const (
 	// mutated are the packages from which mutations are drawn.
-	mutated = "zab election replica server/internal/clients"
+	mutated = "zab election replica/internal/* replica server/internal/clients"
 	// tested are the packages whose tests may notice a mutation, the fastest first.
 	tested = mutated + " internal/dev/search admin internal/daemon server sim"
 )
@@ -87,7 +87,7 @@ func run(o options) error {
 	if err := o.check(); err != nil {
 		return err
 	}
-	mutations, err := mutant.Draw(".", strings.Fields(o.from), o.seed, o.count)
+	mutations, err := mutant.Draw(".", expand(o.from), o.seed, o.count)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func run(o options) error {
 		return err
 	}
 	var suites []*suite
-	for i, pkg := range strings.Fields(o.tests) {
+	for i, pkg := range expand(o.tests) {
 		s, err := prepare(pkg, overlay, filepath.Join(dir, strconv.Itoa(i)), o.jobs)
 		if err != nil {
 			return err
@@ -110,6 +110,21 @@ func run(o options) error {
 	}
 	tryAll(o, mutations, suites)
 	return nil
+}
+
+// expand splits a list of paths. A path that ends in /* stands for the packages with tests in it.
+func expand(list string) (paths []string) {
+	for path := range strings.FieldsSeq(list) {
+		if !strings.HasSuffix(path, "/*") {
+			paths = append(paths, path)
+			continue
+		}
+		tests, _ := filepath.Glob(path + "/*_test.go") // a wrong pattern matches nothing
+		for _, file := range tests {
+			paths = append(paths, filepath.Dir(file))
+		}
+	}
+	return slices.Compact(paths)
 }
 
 // tryAll tries the selected mutations, and prints each result when it is known.
