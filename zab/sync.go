@@ -182,8 +182,11 @@ func sendHistory(s historySource, p *peer, plan syncPlan, after proto.Zxid) {
 // sendLoggedHistory is sendHistory with a plan that depends on the log on disk.
 func sendLoggedHistory(s historySource, p *peer, q LogQuery, a LogAnswer) {
 	o := s.localHistory()
-	// The committed log may have moved on since the query. What it has lost is on disk too.
-	if oldest, _ := o.bounds(); a.Through == q.Max && q.Max < oldest && oldest <= o.logged {
+	// The committed log may have moved on since the query. What it has lost is on disk too. But an
+	// empty one may have moved to the start of the epoch, which is the zxid of no transaction.
+	oldest, _ := o.bounds()
+	isOnDisk := oldest <= o.logged && !isEpochStart(oldest)
+	if a.Through == q.Max && q.Max < oldest && isOnDisk {
 		a.Through = oldest
 	}
 	plan := o.planFromDisk(p.last, a)

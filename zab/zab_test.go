@@ -211,6 +211,39 @@ func TestChoosePlan(t *testing.T) {
 	}
 }
 
+// A leader with an empty committed log establishes its epoch while it waits for an answer about the
+// log. The start of the epoch is then its last zxid, but no transaction on disk has that.
+func TestLogIsNotSentThroughTheStartOfAnEpoch(t *testing.T) {
+	l := NewLeader(LeaderOptions{
+		ID:            1,
+		AcceptedEpoch: 1,
+		CurrentEpoch:  1,
+		Last:          oldLast,
+		Log:           NewCommitLog(0),
+		Committed:     testConfig(serverIDs{1, 2, 3}, nil, 1),
+		LogSync:       true,
+		Timing:        playedTiming,
+	}, 0)
+	for id := proto.ServerID(2); id <= 3; id++ {
+		info := proto.LearnerInfo{ServerID: id, ProtocolVersion: proto.QuorumProtocolVersion}
+		l.LinkUp(id)
+		l.Recv(id, packet(proto.PacketFollowerInfo, 0, info.Append(nil)...))
+	}
+	l.Wrote(AcceptEpoch)
+	l.Recv(2, packet(proto.PacketAckEpoch, oldLast, proto.AppendInt32(nil, 1)...))
+	l.Recv(3, packet(proto.PacketAckEpoch, oldLast-2, proto.AppendInt32(nil, 1)...))
+	query := LogQuery{ID: 3, Last: oldLast - 2, Max: oldLast}
+	check(t, "queries", l.Ready().Queries, []LogQuery{query})
+	l.Wrote(EnterEpoch)
+	l.Recv(2, packet(proto.PacketAck, newEpoch))
+	checkError(t, "proposal", l.Propose(Proposal{Txn: txn(newEpoch + 1)}), nil)
+	l.Synced(newEpoch + 1)
+	check(t, "serves", l.Ready().Serving, true)
+
+	l.LogAnswer(query, LogAnswer{Prev: oldLast - 2, Next: oldLast - 1, Through: oldLast})
+	check(t, "first packet", l.Ready().Messages[0].Packet.Type, proto.PacketSnap)
+}
+
 // TestLogAnswer checks that a snapshot is sent unless the log on disk covers everything from the
 // learner's last transaction to the committed log.
 func TestLogAnswer(t *testing.T) {
