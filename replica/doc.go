@@ -40,9 +40,9 @@
 //   - Those that only read the state, such as [Replica.Read] and the getters, need the lock for
 //     reading unless the loop calls them.
 //   - Those that change what readers see need it for writing. They are [Replica.Connect],
-//     [Replica.Disconnect], [Replica.Apply], [Replica.AnswerReadyRequests], [Replica.Tick],
-//     [Replica.Sweep], [Replica.Lead], [Member.Tick], [Member.Deliver], and [Member.Wrote] for a
-//     truncation or a snapshot.
+//     [Replica.Disconnect], [Replica.Apply], [Replica.AnswerReadyRequests], [Replica.Sweep],
+//     [Replica.Lead], [Member.Tick] and [Member.Deliver]. So does [Replica.Tick] if there are local
+//     sessions, and [Member.Wrote] for a truncation or a snapshot.
 //   - All others, such as [Replica.Submit] and [Member.Ready], need no lock.
 //
 // In the code, the lock is the type exclusive. Only the second group makes such a value, and

@@ -46,6 +46,7 @@ func (r *Replica) Lead() error {
 		// not fit the state on disk.
 		r.state.Tree.KillSession(s, r.state.Applied)
 	}
+	r.kv.Stop() // after a restore, the server has led before
 	r.standalone = true
 	r.reader.KeeperWrites = true
 	return r.locked().start(leading, r.state.Applied)

@@ -7,8 +7,8 @@ import (
 	"zebu/watch"
 )
 
-// Other modules see a Conn as replica.Conn. So what the replica needs of it are functions here, and
-// not exported methods.
+// Other modules see a Conn as replica.Conn. An exported method would become part of that API, so
+// the replica gets functions instead.
 
 // Conn is the replica's part of a client connection. Before the handshake, it is the zero value
 // with IDs set.

@@ -7,9 +7,9 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// With fast failover, a member keeps its clients from the end of one role until it
-// serves in the next one. Its service is suspended meanwhile. This is why each request is answered
-// once and in order, and each event is sent once:
+// With fast failover, a member keeps its clients from the end of one role until it serves in the
+// next one. Its service is suspended meanwhile. This is why each request is answered once and in
+// order, and each event is sent once:
 //
 //  1. Nothing is sent during a suspension. The replica applies the rest of its log and what the
 //     next leader sends, fires watches and makes replies as usual, but holds all output (hold.go).
