@@ -111,18 +111,27 @@ func (w *World) repairFaults() {
 	}
 }
 
-// awaitService repairs all faults, and reports whether all servers then serve clients again.
-func (w *World) awaitService() bool {
-	w.repairFaults()
-	w.RunUntil(w.slowUntil) // a repair does not speed up what is on its way
-	goal, servers := make([]int, len(w.clients)), w.hosts
+// assignServers spreads the clients over the servers. It begins with the observers, which have the
+// highest indexes.
+func (w *World) assignServers() {
+	servers := w.hosts
 	if w.o.allEtcd { // only members serve
 		servers = w.members()
 	}
 	for i, c := range w.clients {
-		// observers have the highest index
+		c.preferredServer = servers[len(servers)-1-i%len(servers)].index
+	}
+}
+
+// awaitService repairs all faults, and reports whether all servers then serve clients again.
+func (w *World) awaitService() bool {
+	w.repairFaults()
+	w.RunUntil(w.slowUntil) // a repair does not speed up what is on its way
+	w.assignServers()
+	goal := make([]int, len(w.clients))
+	for i, c := range w.clients {
 		goal[i] = c.done + 20
-		c.onlySafeRequests, c.preferredServer = true, servers[len(servers)-1-i%len(servers)].index
+		c.onlySafeRequests = true
 	}
 	asked := make([]int, len(w.users))
 	for i, u := range w.users {
@@ -220,6 +229,7 @@ func (w *World) checkWithoutFaults(served proto.Epoch) {
 		return
 	}
 	timeout := Time(w.o.SessionTimeout) * Millisecond
+	w.assignServers() // a removal may have been committed after the repair
 	for _, c := range w.clients {
 		if c.e != nil && c.e.peer.node != c.preferredServer {
 			c.disconnect("returns to its server")
