@@ -109,19 +109,30 @@ func (w *World) moveLeader(to *Host) {
 	}
 }
 
+// healAfter ends a partition after some time, unless all faults have been repaired by then. It
+// would otherwise heal a part of a later partition.
+func (w *World) healAfter(d Time, heal func()) {
+	wasRepaired := w.repaired
+	w.after(d, func() {
+		if w.repaired == wasRepaired {
+			heal()
+		}
+	})
+}
+
 // injectNetworkFault causes a fault of the network.
 func (w *World) injectNetworkFault(k Kind, r random, h, o *Host, until Time) {
 	switch k {
 	case Isolation:
 		both := r.intn(4)
 		w.Isolate(h, both != 1, both != 2)
-		w.after(until, w.HealAll)
+		w.healAfter(until, w.HealAll)
 	case Cut:
 		w.Cut(h.node, o.node)
 		if r.chance(2) {
 			w.Cut(o.node, h.node)
 		}
-		w.after(until, func() { w.Heal(h.node, o.node); w.Heal(o.node, h.node) })
+		w.healAfter(until, func() { w.Heal(h.node, o.node); w.Heal(o.node, h.node) })
 	case SlowLink:
 		if r.chance(2) {
 			w.slow[h.node][o.node] = Time(1 + r.intn(100))
