@@ -128,9 +128,9 @@ const tlsMethod = `TLS 1.3 with X25519, and ECDSA P-256 certificates on both sid
 uses Netty and the TLS of the JDK. Gets and sets are the loads of one server.
 
 For the handshakes, %s clients open sessions on three servers, which allow 500 handshakes at a
-time and whose own links are in plain text. Then the leader is killed. A client is served when it
-has resumed its session and read a node. It waits for up to a second after a failed attempt. The
-times include the clients' side of the handshakes.
+time and whose own links are in plain text. Then the leader is killed. A client is served when its
+sync is answered, or when it has resumed its session and read a node. It waits for up to a second
+after a failed attempt. The times include the clients' side of the handshakes.
 `
 
 // tlsReport returns the results as Markdown.

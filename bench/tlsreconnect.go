@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"zebu/internal/dev/peers"
+	"zebu/proto"
 )
 
 // reconnectLimit is how long the clients have to resume their sessions.
@@ -52,18 +53,20 @@ func (c *comparison) tlsReconnects(
 	return nil
 }
 
-// resumeAll lets each client resume its session on the next server when its connection has ended.
-// It returns how many have succeeded.
+// resumeAll lets each client sync, which needs a new leader. If its server has closed the
+// connection instead, the client resumes its session on the next one. It returns how many have
+// succeeded.
 func (s *tlsSetup) resumeAll(ctx context.Context, clients *pool, addrs []string) int {
-	deadline := time.Now().Add(reconnectLimit)
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+	ctx, cancel := context.WithTimeout(ctx, reconnectLimit)
 	defer cancel()
 	var served atomic.Int64
 	var running sync.WaitGroup
 	for i, c := range clients.conns {
 		running.Go(func() {
-			for err := c.nc.SetDeadline(deadline); err == nil; {
-				_, err = c.await()
+			_, code, err := c.call(proto.OpSync, &proto.PathRequest{Path: "/"})
+			if err == nil && code == proto.OK {
+				served.Add(1)
+				return
 			}
 			c.drop()
 			if s.connectAny(ctx, c, addrs, i+1) == nil {
