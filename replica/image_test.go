@@ -99,7 +99,7 @@ func TestEvery128thDigestIsRecorded(t *testing.T) {
 		f.submit(c, 1, proto.OpSetData, setDataOf("/"))
 		f.commit()
 		if digest, _ := f.r.Tree().Digest(); f.r.Applied()%128 == 0 {
-			want = append(want, Digest{f.r.Applied(), digest})
+			want = append(want, Digest{Zxid: f.r.Applied(), Digest: digest})
 		}
 	}
 	f.equal("digests", f.r.Digests(), want)

@@ -223,7 +223,8 @@ func TestReplayedWritesWaitUntilTheyAreConfirmed(t *testing.T) {
 		f.ok(f.r.replay(txn))
 		clear(txn)
 	}
-	f.equal("tail", f.r.EtcdTail(), []EtcdTxn{{2, calls[1].Record}, {3, calls[2].Record}})
+	tail := []EtcdTxn{{Zxid: 2, Record: calls[1].Record}, {Zxid: 3, Record: calls[2].Record}}
+	f.equal("tail", f.r.EtcdTail(), tail)
 	f.attachKeys()
 	f.r.EtcdHub().Create(1, &pb.WatchCreateRequest{Key: []byte("k")})
 	for i, applied := range []proto.Zxid{2, 4} {

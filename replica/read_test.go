@@ -231,20 +231,20 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 		demand Demand
 		adds   int
 	}{
-		{c, proto.OpGetData, readOf("/a"), Demand{1, 0}, 0},
-		{c, proto.OpGetData, watchOf("/has"), Demand{1, 1}, 0},
-		{c, proto.OpExists, watchOf("/has"), Demand{1, 1}, 0},
-		{c, proto.OpGetChildren, watchOf("/has"), Demand{1, 1}, 1},
-		{c, proto.OpSetData, watchOf("/a"), Demand{1, 0}, 0},
-		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has"}, Demand{1, 2}, 1},
-		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has", Mode: 1}, Demand{1, 1}, 0},
-		{c, proto.OpSetWatches2, all, Demand{1, 6}, 5},
-		{c, proto.OpSetWatches, joined(&proto.Stat{Mzxid: 5<<32 | 999})[:16], Demand{1, 0}, 0},
-		{c, proto.OpMulti, multiOf(), Demand{1, 0}, 0},
-		{c, proto.OpMultiRead, multiOf(), Demand{1, 0}, 0},
-		{c, proto.OpMultiRead, joined(endAsRead, watchOf("/a")), Demand{1, 0}, 0},
-		{c, proto.OpMultiRead, many, Demand{4, 3}, 0},
-		{k, proto.OpMultiRead, many, Demand{4, 3}, 2},
+		{c, proto.OpGetData, readOf("/a"), demand(1, 0), 0},
+		{c, proto.OpGetData, watchOf("/has"), demand(1, 1), 0},
+		{c, proto.OpExists, watchOf("/has"), demand(1, 1), 0},
+		{c, proto.OpGetChildren, watchOf("/has"), demand(1, 1), 1},
+		{c, proto.OpSetData, watchOf("/a"), demand(1, 0), 0},
+		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has"}, demand(1, 2), 1},
+		{c, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/has", Mode: 1}, demand(1, 1), 0},
+		{c, proto.OpSetWatches2, all, demand(1, 6), 5},
+		{c, proto.OpSetWatches, joined(&proto.Stat{Mzxid: 5<<32 | 999})[:16], demand(1, 0), 0},
+		{c, proto.OpMulti, multiOf(), demand(1, 0), 0},
+		{c, proto.OpMultiRead, multiOf(), demand(1, 0), 0},
+		{c, proto.OpMultiRead, joined(endAsRead, watchOf("/a")), demand(1, 0), 0},
+		{c, proto.OpMultiRead, many, demand(4, 3), 0},
+		{k, proto.OpMultiRead, many, demand(4, 3), 2},
 	} {
 		req := &Request{Op: tt.op, Body: joined(tt.body)}
 		_, adds := f.r.CountWatches(tt.c, req)
@@ -301,4 +301,8 @@ func TestReadsThatChangeWatchesNeedExclusiveAccess(t *testing.T) {
 			t.Errorf("%v: got %t, want %t", op, got, want)
 		}
 	}
+}
+
+func demand(operations, watches int) Demand {
+	return Demand{Operations: operations, Watches: watches}
 }

@@ -124,7 +124,7 @@ func TestAuditGetsWritesOfClosedConnections(t *testing.T) {
 		if audit {
 			f.want(sent, "a: reply 1 OK 0x2", "a: reply 3 OK 0x3")
 			f.equal("audited", f.auditOnlyXids(), []int32{1, 3})
-			f.equal("ended", f.r.TakeEnded(), []Ended{{c.Session, "/e"}})
+			f.equal("ended", f.r.TakeEnded(), []Ended{{Session: c.Session, Path: "/e"}})
 		} else {
 			f.want(sent)
 		}
@@ -165,7 +165,8 @@ func TestChangesAreReportedWithTheirWatches(t *testing.T) {
 	f.submit(c, 1, proto.OpCreateTTL, node)
 	f.commit()
 	f.equal("changes", f.r.TakeTriggeredWatches(), []TriggeredWatch{
-		{proto.EventNodeCreated, "/t", 3, 1}, {proto.EventNodeChildrenChanged, "/", 0, 0},
+		{Type: proto.EventNodeCreated, Path: "/t", Size: 3, Watches: 1},
+		{Type: proto.EventNodeChildrenChanged, Path: "/"},
 	})
 	f.equal("further changes", len(f.r.TakeTriggeredWatches()), 0)
 	f.equal("TTL nodes", f.r.TakeTTLCounts(), znode.TTLCounts{Created: 1})

@@ -22,7 +22,7 @@ import (
 )
 
 // SpaceState says whether an ensemble has disk space for more etcd keys.
-type SpaceState int32
+type SpaceState int32 //nolint:revive // other modules know it as replica.SpaceState
 
 // States of the disk space.
 const (
