@@ -40,7 +40,7 @@ type DialOptions struct {
 // close it.
 func Dial(ctx context.Context, o DialOptions) (*Link, error) {
 	if o.DialContext == nil { // the data of another ensemble's leader would replace this server's
-		o.DialContext = o.Resolver.VouchedDialer(&net.Dialer{KeepAlive: -1})
+		o.DialContext = o.Resolver.VerifyingDialer(&net.Dialer{KeepAlive: -1})
 	}
 	c, err := o.connect(ctx)
 	if err != nil {

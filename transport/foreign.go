@@ -3,34 +3,43 @@ package transport
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 )
 
 // While a name does not resolve, its last known address may pass to a server of another ensemble,
 // as the address of a deleted container does. ZooKeeper's protocols have no id of the ensemble, but
-// each notification contains the sender's configuration. A peer is confirmed while it has a
-// connection on which it has sent a configuration with this ensemble's hosts.
+// each notification contains the sender's configuration. That confirms the sender if it has this
+// ensemble's hosts; see [peer.isRelated].
 //
 // An unconfirmed peer may still be a member: the members at two sites may know each other by
 // entirely different addresses. So its votes count, but nothing else that could destroy data:
 //
-//  1. It depends on DNS. A quorum link never goes to its last known address, and its connection is
-//     closed if it sends a notification while its name does not resolve.
+//  1. It depends on DNS. Before a quorum link goes to a last known address, the server there is
+//     asked for its configuration (probe.go). An election connection is closed if an unconfirmed
+//     peer sends a notification while only its last known address is left.
 //  2. Its configuration loses the version, which makes it too old to adopt. So does the one that it
 //     gets. The mesh cannot stay silent instead, because the peer may be waiting in the same way.
-//  3. It cannot report that this server's ensemble has been replaced.
+//  3. It can report that a recovery has replaced this server's ensemble only from the member's own
+//     address, or if it names no host at all, as a survivor that listens on 0.0.0.0 does.
 //
 // Rules 2 and 3 hold even if all lookups have succeeded. A server with a larger id answers a
 // request for a connection by dialing back, and the request may be from before a restart.
 
-// compareTimeout limits the lookups with which two configurations are compared.
-const compareTimeout = time.Second
+const (
+	// compareTimeout limits the lookups with which two configurations are compared.
+	compareTimeout = 2 * time.Second
+	// compareInterval is the least time between two comparisons on one connection.
+	compareInterval = 3 * time.Second
+)
 
 var errOtherEnsemble = errors.New("the member's name does not resolve, and this server may be " +
 	"from another ensemble: its configuration has none of this ensemble's hosts")
@@ -50,19 +59,11 @@ func (m *Mesh) mayDialDeleted(host string) bool {
 	if m.looking.Load() {
 		return true
 	}
-	return m.anyPeerAt(host, func(p *peer) bool { return p.conn != nil || p.dialingBack })
-}
-
-// isConfirmed reports whether the peer with this host is confirmed.
-func (m *Mesh) isConfirmed(host string) bool {
-	return m.anyPeerAt(host, func(p *peer) bool { return p.conn != nil && p.conn.confirmed })
-}
-
-func (m *Mesh) anyPeerAt(host string, condition func(*peer) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.peers {
-		if condition(p) && slices.Contains(p.hosts(), host) {
+		isAlive := p.conn != nil || p.dialingBack
+		if isAlive && slices.Contains(p.hosts(), host) {
 			return true
 		}
 	}
@@ -86,69 +87,105 @@ func (p *peer) checkEnsemble(c *conn, n *proto.Notification) error {
 	if c.confirmed || !m.guardsAddresses() {
 		return nil
 	}
-	config, err := quorum.ParseConfig(n.Config)
-	if err != nil {
-		// ZooKeeper 3.4 sends none, and the election reports a malformed one.
+	if n.Config == "" { // ZooKeeper 3.4 sends none
 		p.confirm(c, nil)
 		return nil
 	}
-	if n.Config != c.unrelatedConfig {
-		members := ElectionPeers(config)
-		if p.isRelated(members) {
-			p.confirm(c, hostsOf(members...))
-			return nil
-		}
-		c.unrelatedConfig = n.Config
+	config, err := quorum.ParseConfig(n.Config)
+	if err != nil {
+		return nil // the election reports a malformed one, and cannot adopt it
+	}
+	members := ElectionPeers(config)
+	m.mu.Lock()
+	hosts := p.hosts()
+	hasCommonHost := p.hasCommonHost(members)
+	m.mu.Unlock()
+	isDue := time.Since(c.comparedAt) >= compareInterval
+	if hasCommonHost || (isDue && m.hasSameAddresses(m.ctx, members)) {
+		p.confirm(c, hostsOf(members...))
+		return nil
+	}
+	if c.comparedAt.IsZero() {
 		m.log.Warn("election: a server has none of this ensemble's hosts in its configuration. "+
 			"That configuration is not adopted, and the server is not used while DNS fails",
 			zap.Int64("id", int64(p.id)), zap.Stringer("peer", c.RemoteAddr()))
 	}
+	if isDue {
+		c.isAtOwnAddress = m.hasAddressOf(c, hosts)
+		c.comparedAt = time.Now()
+	}
 	m.mu.Lock()
 	c.suspect = true
-	hosts := p.hosts()
 	m.mu.Unlock()
-	resolves := func(host string) bool { return !m.opts.Resolver.Fails(host) }
-	if len(hosts) > 0 && !slices.ContainsFunc(hosts, resolves) {
+	if slices.ContainsFunc(hosts, m.opts.Resolver.FallsBack) {
 		m.opts.Resolver.Reject(c)
 		return errOtherEnsemble
 	}
 	config.Version = 0
 	n.Config = config.String()
-	n.History.Serving = false
+	if len(hostsOf(members...)) > 0 && !c.isAtOwnAddress {
+		n.History.Serving = false
+	}
 	return nil
 }
 
-// isRelated reports whether the members that the peer has listed are those of this ensemble. One
-// common host is enough. Otherwise most of the ids that both list must have the same address, as
-// they do while the operator replaces addresses by names. One is not enough then, because a stale
-// answer of DNS gives two ensembles a common address.
-func (p *peer) isRelated(members []Peer) bool {
-	m := p.m
-	m.mu.Lock()
+// isRelated reports whether the members that a server has listed are those of this ensemble.
+func (p *peer) isRelated(ctx context.Context, members []Peer) bool {
+	p.m.mu.Lock()
+	hasCommonHost := p.hasCommonHost(members)
+	p.m.mu.Unlock()
+	return hasCommonHost || p.m.hasSameAddresses(ctx, members)
+}
+
+// hasCommonHost reports whether one of the members has a host of this ensemble, in this server's
+// spelling or in the peer's. The caller holds the lock.
+func (p *peer) hasCommonHost(members []Peer) bool {
 	hosts := hostsOf(members...)
-	hasCommonHost := overlap(hosts, m.hosts) || overlap(hosts, p.confirmedHosts)
+	return overlap(hosts, p.m.hosts) || overlap(hosts, p.confirmedHosts)
+}
+
+// hasSameAddresses reports whether most of the ids that both configurations list resolve to the
+// same addresses, as they do while the operator replaces addresses by names. One is not enough,
+// because a stale answer of DNS gives two ensembles a common address.
+func (m *Mesh) hasSameAddresses(ctx context.Context, members []Peer) bool {
+	m.mu.Lock()
 	own := map[proto.ServerID][]string{m.opts.ID: hostsOf(Peer{Addrs: m.opts.Addrs})}
-	for id, other := range m.peers {
-		own[id] = other.hosts()
+	for id, p := range m.peers {
+		own[id] = p.hosts()
 	}
 	m.mu.Unlock()
-	if hasCommonHost {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(m.ctx, compareTimeout)
-	defer cancel()
-	compared, same := 0, 0
+	var pairs []string
 	for _, member := range members {
-		ours, theirs := own[member.ID], hostsOf(member)
-		if len(ours) == 0 || len(theirs) == 0 {
-			continue
+		if ours, theirs := own[member.ID], hostsOf(member); len(ours) > 0 && len(theirs) > 0 {
+			pairs = append(pairs, ours[0], theirs[0])
 		}
-		compared++
-		if m.opts.Resolver.SameAddress(ctx, ours[0], theirs[0]) {
+	}
+	addrs, same := m.lookUp(ctx, pairs), 0
+	for pair := range slices.Chunk(addrs, 2) {
+		if overlap(pair[0], pair[1]) {
 			same++
 		}
 	}
-	return 2*same > compared
+	return same >= 2 && 2*same > len(pairs)/2
+}
+
+// hasAddressOf reports whether one of the hosts resolves to the remote address of c.
+func (m *Mesh) hasAddressOf(c *conn, hosts []string) bool {
+	remote, _ := netip.ParseAddr(sock.Source(c)) // no host has the zero value
+	return slices.Contains(slices.Concat(m.lookUp(m.ctx, hosts)...), remote)
+}
+
+// lookUp returns the addresses that each host has now.
+func (m *Mesh) lookUp(ctx context.Context, hosts []string) [][]netip.Addr {
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	addrs := make([][]netip.Addr, len(hosts))
+	var lookups sync.WaitGroup
+	for i, host := range hosts {
+		lookups.Go(func() { addrs[i] = m.opts.Resolver.Lookup(ctx, host) })
+	}
+	lookups.Wait()
+	return addrs
 }
 
 // confirm records that c belongs to this ensemble, and repeats the last notification with its
@@ -180,6 +217,6 @@ func withoutVersion(frame []byte) []byte {
 	return frameOf(&n)
 }
 
-func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(host string) bool { return slices.Contains(b, host) })
+func overlap[T comparable](a, b []T) bool {
+	return slices.ContainsFunc(a, func(v T) bool { return slices.Contains(b, v) })
 }

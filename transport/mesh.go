@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -141,7 +142,7 @@ func startMesh(ctx context.Context, o MeshOptions, bindDelay time.Duration) (*Me
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	if m.guardsAddresses() {
-		o.Resolver.SetGuard(&sock.Guard{MayDialDeleted: m.mayDialDeleted, Vouches: m.isConfirmed})
+		o.Resolver.SetGuard(&sock.Guard{MayDialDeleted: m.mayDialDeleted, Verify: m.verifyAddress})
 	}
 	m.SetPeers(o.Peers)
 	m.acceptor = acceptor{net: &m.opts.Net, timeout: o.HandshakeTimeout, handle: m.accepted}
@@ -367,6 +368,9 @@ func (m *Mesh) handleDialRequest(h proto.ElectionHello, from string) bool {
 		p.helloAddrs = slices.DeleteFunc(h.Addrs, func(a proto.HostPort) bool {
 			return isWildcard(a.Host) || a.Port == 0
 		})
+		if len(p.helloAddrs) == 0 && len(p.addrs) == 0 {
+			p.helloAddrs = sourceAddr(from)
+		}
 		p.dialRequested = true
 		p.dialAt = time.Time{}
 		wake(p.wake)
@@ -376,6 +380,16 @@ func (m *Mesh) handleDialRequest(h proto.ElectionHello, from string) bool {
 		_ = old.Close()
 	}
 	return p != nil
+}
+
+// sourceAddr returns the election address of an unlisted server that listens on all its addresses.
+// It must be dialed too, because it may have to learn that its ensemble has been replaced.
+func sourceAddr(from string) []proto.HostPort {
+	a, err := netip.ParseAddrPort(from)
+	if err != nil || a.Port() == 0 {
+		return nil
+	}
+	return []proto.HostPort{{Host: a.Addr().String(), Port: int(a.Port())}}
 }
 
 // usePeerConn makes c the connection to the peer with a larger id that has opened it. An observer

@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
@@ -10,7 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -20,37 +20,86 @@ import (
 )
 
 // TestLinksWithoutLookups opens a quorum port and connects to it by names that do not resolve. The
-// server's own name has resolved once. The other one never has, but that peer has connected and
-// is confirmed.
+// server's own name has resolved once. The other one never has, but that peer has connected. The
+// link must depend on who is at that address now, and not on the peer's connection.
 func TestLinksWithoutLookups(t *testing.T) {
 	t.Parallel()
 	var asked sync.Map
 	r := sock.NewResolver(func(_ context.Context, _, host string) ([]netip.Addr, error) {
 		if _, before := asked.LoadOrStore(host, true); before || host != "own.test" {
-			return nil, &net.DNSError{Err: "no name server"}
+			return nil, errors.New("no name server")
 		}
 		return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
 	}, zap.NewNop())
 	t.Cleanup(r.Close)
 	r.SetHosts([]string{"own.test"})
-	own := freePort(t)
+	own, electionPort := freePort(t), listenRaw(t)
+	peer := proto.HostPort{Host: "peer.test", Port: hostPort(t, electionPort.Addr()).Port}
 	m := newMesh(t, 1, func(o *MeshOptions) {
 		o.Resolver, o.Addrs[0] = r, proto.HostPort{Host: "own.test", Port: own.Port}
-	}, at(2, proto.HostPort{Host: "peer.test", Port: freePort(t).Port}))
-	c := dialAs(t, m, 2, "peer.test")
-	m.up(2)
-	l := newLeader(t, func(o *ListenOptions) { o.Resolver, o.Addrs[0].Host = r, "own.test" })
-	var dnsErr *net.DNSError
-	o := DialOptions{Net: Net{Resolver: r}, Timeout: time.Minute}
-	o.Addrs = []proto.HostPort{{Host: "peer.test", Port: own.Port}}
-	if _, err := Dial(t.Context(), o); !errors.As(err, &dnsErr) {
-		t.Fatalf("got %v, want the error of the lookup while the peer is not confirmed", err)
-	}
+	}, at(2, peer))
 	n := vote(1)
 	n.Config = "server.2=peer.test:1:2"
-	mustWrite(t, c, frame(n))
+	mustWrite(t, dialAs(t, m, 2, "peer.test"), frame(n))
 	m.received(2)
+	l := newLeader(t, func(o *ListenOptions) { o.Resolver, o.Addrs[0].Host = r, "own.test" })
+
+	var answering sync.WaitGroup
+	defer answering.Wait()
+	answering.Go(func() { answerProbes(electionPort, "server.2=foreign.test:1:2", n.Config) })
+	defer func() { _ = electionPort.Close() }()
+	dial := r.VerifyingDialer(&net.Dialer{})
+	if _, err := dial(t.Context(), "tcp", "peer.test:1"); !errors.Is(err, sock.ErrOtherHost) {
+		t.Fatalf("got %v, want %v", err, sock.ErrOtherHost)
+	}
 	l.join(t, func(o *DialOptions) { o.Resolver, o.Addrs[0].Host = r, "peer.test" })
+}
+
+// answerProbes answers one probe with each configuration.
+func answerProbes(l net.Listener, configs ...string) {
+	for len(configs) > 0 {
+		c, err := l.Accept()
+		if err != nil {
+			return
+		}
+		if hello, err := readHello(c); err == nil && hello.ID > 255 {
+			n := vote(1)
+			n.Config, configs = configs[0], configs[1:]
+			_, _ = c.Write(frame(n))
+			_, _ = io.Copy(io.Discard, c)
+		}
+		_ = c.Close()
+	}
+}
+
+// TestOldMemberWithoutAddressIsDialedBack plays an old member that writes 0.0.0.0 for itself. The
+// survivor of a recovery does not list it, and must tell it not to elect a second leader.
+func TestOldMemberWithoutAddressIsDialedBack(t *testing.T) {
+	t.Parallel()
+	m, l := newMesh(t, 3, nil), listenRaw(t)
+	wildcard := proto.HostPort{Host: "0.0.0.0", Port: hostPort(t, l.Addr()).Port}
+	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{wildcard}}
+	mustWrite(t, dialRaw(t, m.addr), hello.Append(nil))
+	if got, err := readHello(acceptRaw(t, l)); err != nil || got.ID != 3 {
+		t.Errorf("got the hello %+v, %v, want that of server 3", got, err)
+	}
+}
+
+// TestSurvivorReportsItsRecovery gets the news of a recovery from a server that is not confirmed.
+func TestSurvivorReportsItsRecovery(t *testing.T) {
+	t.Parallel()
+	for member, config := range map[string]string{
+		"127.0.0.9": "server.3=0.0.0.0:1:2",
+		"127.0.0.1": "server.3=other-site.test:1:2",
+	} {
+		m := newMesh(t, 2, nil, at(3, proto.HostPort{Host: member, Port: freePort(t).Port}))
+		n := vote(1)
+		n.Config, n.History = config, proto.SenderHistory{Exists: true, Serving: true}
+		mustWrite(t, dialAs(t, m, 3, "0.0.0.0"), frame(n))
+		if !m.received(3).History.Serving {
+			t.Errorf("%s: got no news of a recovery, want it", config)
+		}
+	}
 }
 
 // TestDeletedName checks that the address of a peer that has left both DNS and the mesh is not
@@ -129,7 +178,7 @@ func TestUnconfirmedPeerGivesNoConfiguration(t *testing.T) {
 			got := m.received(3)
 			wantVersion("received", got.Config, "0")
 			if got.History.Serving {
-				t.Error("got the news that its ensemble serves, which could stop this server's votes")
+				t.Error("got the news of a recovery, which could stop this server's votes")
 			}
 		}
 	}
@@ -295,6 +344,7 @@ func TestReusedAddress(t *testing.T) {
 		"no configuration":           {alike, "", true},
 		"the same addresses":         {respelled, respelled, true},
 		"another ensemble":           {alike, foreign, false},
+		"a single foreign server":    {"server.2=alias.test:1:2", "server.2=alias.test:1:2", false},
 		"another ensemble, repeated": {foreign, foreign, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -315,14 +365,14 @@ func TestReusedAddress(t *testing.T) {
 			outage.Store(true)
 			wait.Until(t, "a failed lookup", func() bool {
 				_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", peer.String())
-				return r.Fails(peer.Host)
+				return r.FallsBack(peer.Host)
 			})
 			_ = first.Close()
 			second := acceptAndNotify(t, l, test.after)
 			m.up(2)
 			if test.wantHeard {
-				if got := m.received(2).Config; got != test.after || !m.isConfirmed(peer.Host) {
-					t.Fatalf("got the configuration %q, want %q from a confirmed peer", got, test.after)
+				if got := m.received(2).Config; got != test.after {
+					t.Fatalf("got the configuration %q, want %q", got, test.after)
 				}
 				return
 			}

@@ -64,10 +64,11 @@ type conn struct {
 	heardAt    time.Time // when the last message arrived, or the mesh started to use it
 	heartbeats bool      // the other side has sent or announced heartbeats on this connection
 	suspect    bool      // the other side may belong to another ensemble; see foreign.go
-	confirmed  bool      // it belongs to this ensemble; only the reader changes this field
 
-	// the last one that has not confirmed it; only the reader uses this field
-	unrelatedConfig string
+	// Only the reader uses these; see foreign.go.
+	confirmed      bool      // the other side belongs to this ensemble
+	comparedAt     time.Time // when lookups have last failed to confirm it
+	isAtOwnAddress bool      // they have shown that it has the address of the member with its id
 }
 
 func newConn(c net.Conn) *conn { return &conn{Conn: c, br: bufio.NewReader(c)} }

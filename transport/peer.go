@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -163,27 +164,33 @@ func (p *peer) delayDial() {
 
 // read receives messages until the connection breaks or carries something else.
 func (p *peer) read(c *conn) error {
-	var body []byte
+	var message []byte
 	for {
-		var head [4]byte
-		if _, err := io.ReadFull(c.br, head[:]); err != nil {
+		var err error
+		if message, err = nextMessage(c, message); err != nil {
 			return err
 		}
-		size := int(int32(binary.BigEndian.Uint32(head[:])))
-		if size < 1 || size > proto.MaxNotification {
-			return fmt.Errorf("invalid notification size %d", size)
-		}
-		if cap(body) < size {
-			body = make([]byte, size)
-		}
-		body = body[:size]
-		if _, err := io.ReadFull(c.br, body); err != nil {
-			return fmt.Errorf("read a notification of %d bytes: %w", size, err)
-		}
-		if err := p.receive(c, body); err != nil {
+		if err := p.receive(c, message); err != nil {
 			return err
 		}
 	}
+}
+
+// nextMessage reads a notification or a heartbeat. It uses buf if that is large enough.
+func nextMessage(c *conn, buf []byte) ([]byte, error) {
+	var head [4]byte
+	if _, err := io.ReadFull(c.br, head[:]); err != nil {
+		return nil, err
+	}
+	size := int(int32(binary.BigEndian.Uint32(head[:])))
+	if size < 1 || size > proto.MaxNotification {
+		return nil, fmt.Errorf("invalid notification size %d", size)
+	}
+	buf = slices.Grow(buf[:0], size)[:size]
+	if _, err := io.ReadFull(c.br, buf); err != nil {
+		return nil, fmt.Errorf("read a notification of %d bytes: %w", size, err)
+	}
+	return buf, nil
 }
 
 // receive passes a message on to the owner.

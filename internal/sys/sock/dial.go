@@ -2,6 +2,8 @@ package sock
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -17,7 +19,7 @@ func (r *Resolver) Listen(
 	ctx context.Context, config *net.ListenConfig, address string,
 ) (net.Listener, error) {
 	host, port, _ := net.SplitHostPort(address) // config reports a malformed address
-	addrs, err := r.resolve(ctx, host, true)
+	addrs, _, err := r.resolve(ctx, host)
 	if err != nil {
 		return nil, err
 	}
@@ -32,18 +34,16 @@ func (r *Resolver) Listen(
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Dialer returns [net.Dialer.DialContext] of d, with the addresses that r keeps.
-func (r *Resolver) Dialer(d *net.Dialer) DialFunc {
-	return r.dialer(d, func(string) bool { return true })
-}
+func (r *Resolver) Dialer(d *net.Dialer) DialFunc { return r.dialer(d, false) }
 
-// VouchedDialer is like Dialer, for connections that must not reach another host. It uses a last
-// known address only if the [Guard] vouches for it.
-func (r *Resolver) VouchedDialer(d *net.Dialer) DialFunc { return r.dialer(d, r.isVouched) }
+// VerifyingDialer is like Dialer, for connections that must not reach another host. It uses a last
+// known address only after the [Guard] has verified it. Otherwise it depends on a lookup.
+func (r *Resolver) VerifyingDialer(d *net.Dialer) DialFunc { return r.dialer(d, true) }
 
-func (r *Resolver) dialer(d *net.Dialer, mayFallBack func(host string) bool) DialFunc {
+func (r *Resolver) dialer(d *net.Dialer, verifies bool) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, _ := net.SplitHostPort(address) // d reports a malformed address
-		addrs, err := r.resolve(ctx, host, mayFallBack(host))
+		addrs, stale, err := r.resolve(ctx, host)
 		if err != nil {
 			return nil, err
 		}
@@ -53,10 +53,38 @@ func (r *Resolver) dialer(d *net.Dialer, mayFallBack func(host string) bool) Dia
 		if r.hasLeft(host) {
 			return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
 		}
-		return dialInOrder(ctx, addrs, func(ctx context.Context, a netip.Addr) (net.Conn, error) {
+		dial := func(ctx context.Context, a netip.Addr) (net.Conn, error) {
 			return d.DialContext(ctx, network, net.JoinHostPort(a.String(), port))
+		}
+		if g := r.guard.Load(); verifies && stale && g != nil {
+			return r.dialVerified(ctx, g, host, dial)
+		}
+		return dialInOrder(ctx, addrs, dial)
+	}
+}
+
+// dialVerified dials a host whose lookup has failed or is slow.
+func (r *Resolver) dialVerified(
+	ctx context.Context, g *Guard, host string,
+	dial func(context.Context, netip.Addr) (net.Conn, error),
+) (c net.Conn, err error) {
+	err = ErrOtherHost
+	if addrs := r.candidates(host); len(addrs) > 0 {
+		c, err = dialInOrder(ctx, addrs, func(ctx context.Context, a netip.Addr) (net.Conn, error) {
+			if err := g.Verify(ctx, host, a); err != nil {
+				return nil, err
+			}
+			return dial(ctx, a)
 		})
 	}
+	if !errors.Is(err, ErrOtherHost) {
+		return c, err
+	}
+	addrs := r.Lookup(ctx, host)
+	if len(addrs) == 0 {
+		return nil, fmt.Errorf("%s does not resolve, and %w", host, err)
+	}
+	return dialInOrder(ctx, addrs, dial)
 }
 
 // dialInOrder returns the first connection that is ready, or else the error of the first address.

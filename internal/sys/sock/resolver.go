@@ -88,16 +88,10 @@ func (r *Resolver) SetSource(host string, c net.Conn) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n := r.names[host]
-	if n == nil {
-		return
+	if n := r.names[host]; n != nil {
+		n.source, _ = netip.ParseAddr(Source(c))
+		n.requestLookup()
 	}
-	before := n.source
-	n.source, _ = netip.ParseAddr(Source(c))
-	if slices.Contains(n.addrs, before) && !slices.Contains(n.addrs, n.source) {
-		n.addrs = nil // there is no proxy, so the host has left these addresses
-	}
-	n.requestLookup()
 }
 
 // Close ends all lookups and waits for them.
@@ -175,22 +169,24 @@ func (r *Resolver) forget(a netip.Addr) {
 	}
 }
 
-// resolve returns the addresses of a host. It returns none and no error if they are not kept.
-// Without fallBack, it waits for the lookup, and returns no last known address.
-func (r *Resolver) resolve(ctx context.Context, host string, fallBack bool) ([]netip.Addr, error) {
+// resolve returns the addresses of a host. It returns none and no error if they are not kept. stale
+// says that they are the last known ones, because the lookup has failed or is still running.
+func (r *Resolver) resolve(
+	ctx context.Context, host string,
+) (addrs []netip.Addr, stale bool, err error) {
 	if r == nil {
-		return nil, nil
+		return nil, false, nil
 	}
 	r.mu.Lock()
 	n := r.names[host]
 	if n == nil {
 		r.mu.Unlock()
-		return nil, nil
+		return nil, false, nil
 	}
 	n.requestLookup()
 	done := n.done
 	var slow <-chan time.Time
-	if fallBack && len(n.lastKnown()) > 0 {
+	if len(n.lastKnown()) > 0 {
 		slow = time.After(lookupWait - time.Since(n.began))
 	}
 	r.mu.Unlock()
@@ -198,14 +194,14 @@ func (r *Resolver) resolve(ctx context.Context, host string, fallBack bool) ([]n
 	case <-done:
 	case <-slow:
 	case <-ctx.Done():
-		return nil, &net.DNSError{Name: host, Err: "no answer", UnwrapErr: ctx.Err()}
+		return nil, false, &net.DNSError{Name: host, Err: "no answer", UnwrapErr: ctx.Err()}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if addrs := n.lastKnown(); len(addrs) > 0 && (fallBack || n.err == nil) {
-		isConfirmed := n.err == nil && n.done != done
-		r.usedLastKnown = r.usedLastKnown || !isConfirmed
-		return addrs, nil
+	if len(n.lastKnown()) == 0 {
+		return nil, false, n.err
 	}
-	return nil, n.err
+	stale = n.err != nil || n.done == done
+	r.usedLastKnown = r.usedLastKnown || stale
+	return n.lastKnown(), stale, nil
 }

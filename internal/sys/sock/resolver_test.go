@@ -33,7 +33,7 @@ func TestLastKnownAddress(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			answers.Store(host, answer)
-			if got, err := r.resolve(t.Context(), host, true); fmt.Sprint(got) != want {
+			if got, _, err := r.resolve(t.Context(), host); fmt.Sprint(got) != want {
 				t.Errorf("%s with the answer %q: got %v, %v, want %s", host, answer, got, err, want)
 			}
 		}
@@ -47,17 +47,6 @@ func TestLastKnownAddress(t *testing.T) {
 		// The host moves while its name is not used. The clock is simulated.
 		answers.Store("a", "127.0.0.3")
 		<-time.After(refreshInterval)
-		check("a", "fails", "[127.0.0.3]")
-
-		// It connects through a proxy, then directly, and then from a new address.
-		for _, step := range []struct {
-			source byte
-			want   string
-		}{{8, "[127.0.0.3]"}, {3, "[127.0.0.3]"}, {4, "[127.0.0.4]"}} {
-			r.SetSource("a", &connFrom{host: step.source})
-			check("a", "fails", step.want)
-		}
-		check("a", "127.0.0.3", "[127.0.0.3]")
 		check("a", "fails", "[127.0.0.3]")
 
 		// Another host gets its address.
@@ -86,25 +75,4 @@ func TestDialTriesAllAddresses(t *testing.T) {
 			t.Errorf("got %v, %v, want the open connection to the last address", got, err)
 		}
 	})
-}
-
-func TestSameAddress(t *testing.T) {
-	r := NewResolver(func(_ context.Context, _, host string) ([]netip.Addr, error) {
-		if host == "unknown" {
-			return nil, errors.New("no such host")
-		}
-		return []netip.Addr{netip.MustParseAddr("::ffff:127.0.0.7")}, nil
-	}, zap.NewNop())
-	defer r.Close()
-	r.SetHosts([]string{"kept"})
-	for host, want := range map[string]bool{
-		"127.0.0.7": true,
-		"127.0.0.8": false,
-		"other":     true,
-		"unknown":   false,
-	} {
-		if got := r.SameAddress(t.Context(), "kept", host); got != want {
-			t.Errorf("%s: got %t, want %t", host, got, want)
-		}
-	}
 }

@@ -2,18 +2,22 @@ package sock
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
 )
 
+// ErrOtherHost means that a last known address may belong to another host.
+var ErrOtherHost = errors.New("another host may have the last known address")
+
 // Guard limits the use of last known addresses, which may belong to other hosts by now.
 type Guard struct {
 	// MayDialDeleted allows any dial to a host whose name was deleted.
 	MayDialDeleted func(host string) bool
-	// Vouches reports whether a host is known to be the right one at its last known address; see
-	// [Resolver.VouchedDialer].
-	Vouches func(host string) bool
+	// Verify finds out whether a host is still at an address; see [Resolver.VerifyingDialer]. It
+	// returns [ErrOtherHost] if that is in doubt, and another error if nobody answers there.
+	Verify func(ctx context.Context, host string, at netip.Addr) error
 }
 
 // SetGuard sets the guard. Its functions may take a lock that is held during SetHosts.
@@ -32,13 +36,18 @@ func (r *Resolver) hasLeft(host string) bool {
 	return deleted && g != nil && !g.MayDialDeleted(host)
 }
 
-// isVouched reports whether the guard, if there is one, vouches for a host.
-func (r *Resolver) isVouched(host string) bool {
-	if r == nil {
-		return true
+// candidates returns all addresses at which a host has been seen.
+func (r *Resolver) candidates(host string) []netip.Addr {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	n := r.names[host]
+	if n == nil {
+		return nil
 	}
-	g := r.guard.Load()
-	return g == nil || g.Vouches(host)
+	if n.source.IsValid() && !slices.Contains(n.addrs, n.source) {
+		return append(slices.Clip(n.addrs), n.source)
+	}
+	return n.addrs
 }
 
 // isDeleted reports whether a name does not exist. If no more than one exists, DNS has failed
@@ -67,35 +76,30 @@ func (r *Resolver) UsedLastKnown() bool {
 	return r.usedLastKnown
 }
 
-// Fails reports whether the last lookup of a host that r keeps has failed.
-func (r *Resolver) Fails(host string) bool {
+// FallsBack reports whether the last lookup of a host has failed, so that a dial would go to its
+// last known address.
+func (r *Resolver) FallsBack(host string) bool {
 	if r == nil {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.names[host]
-	return n != nil && n.err != nil
+	return n != nil && n.err != nil && len(n.lastKnown()) > 0
 }
 
-// SameAddress reports whether two hosts share an address. They need not be among those that r
-// keeps.
-func (r *Resolver) SameAddress(ctx context.Context, a, b string) bool {
-	ofA, ofB := r.addresses(ctx, a), r.addresses(ctx, b)
-	return slices.ContainsFunc(ofA,
-		func(addr netip.Addr) bool { return slices.Contains(ofB, addr) })
-}
-
-// addresses returns the addresses of any host, or none if they cannot be found.
-func (r *Resolver) addresses(ctx context.Context, host string) []netip.Addr {
+// Lookup returns the addresses that any host has now, or none if they cannot be found.
+func (r *Resolver) Lookup(ctx context.Context, host string) (addrs []netip.Addr) {
 	if literal, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{literal.Unmap()}
 	}
-	addrs, err := r.resolve(ctx, host, true)
-	if r == nil || err != nil || len(addrs) > 0 {
-		return addrs
+	if r == nil {
+		return nil
 	}
-	found, _ := r.lookup(ctx, "ip", host)
+	found, err := r.lookup(ctx, "ip", host)
+	if err != nil {
+		return nil
+	}
 	for _, a := range found {
 		addrs = append(addrs, a.Unmap())
 	}
