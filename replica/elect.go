@@ -87,8 +87,8 @@ func (m *Member) readOnlyAt() proto.Millis {
 	return m.electionTimer.start + max(2000, m.o.Timing.Tick)
 }
 
-func (m *Member) voterFacts() *eligibility.Facts {
-	return &eligibility.Facts{
+func (m *Member) voterFacts() eligibility.Facts {
+	return eligibility.Facts{
 		Now:       m.now(),
 		Looking:   m.el.State() == proto.Looking,
 		Serving:   m.Serving(),

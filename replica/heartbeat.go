@@ -10,9 +10,9 @@ import (
 	"zebu/zab"
 )
 
-func (m *Member) failoverStatus() *failover.Status {
+func (m *Member) failoverStatus() failover.Status {
 	stage, inRole := m.Stage()
-	return &failover.Status{
+	return failover.Status{
 		Now:         m.now(),
 		Phase:       m.phase,
 		Leader:      m.leaderID,

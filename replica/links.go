@@ -60,7 +60,7 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 	m.peers.Record(from, &p)
 	m.LinkActive(from)
 	switch {
-	case !m.voter.AdmitPacket(from, &p, m.r.Tree().Origin(), m.now()):
+	case !m.voter.AdmitPacket(from, &p, m.r.Tree(), m.now()):
 		m.closeLink(from, eligibility.ErrOtherOrigin)
 	case m.lacksEtcd(from, &p):
 		m.closeLink(from, errNoEtcdSupport)

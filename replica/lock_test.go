@@ -11,20 +11,22 @@ import (
 	"testing"
 )
 
+// withLock are the functions whose callers must hold the state lock for writing.
+var withLock = []string{
+	"AnswerReadyRequests", "Apply", "Connect", "Deliver", "Disconnect", "Lead", "Sweep", "Tick",
+	"Wrote", "locked",
+}
+
 // The compiler checks that only the owner of an exclusive can make output. This test checks who
-// makes one.
+// makes one, or calls a function that does.
 func TestOnlyEntryPointsWithTheLockAreExclusive(t *testing.T) {
-	want := []string{
-		"AnswerReadyRequests", "Apply", "Connect", "Deliver", "Disconnect", "Lead", "Sweep", "Tick",
-		"Wrote", "locked",
-	}
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
 	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") {
+		if strings.HasSuffix(name, "_test.go") || name == "deprecated.go" {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
@@ -40,21 +42,29 @@ func TestOnlyEntryPointsWithTheLockAreExclusive(t *testing.T) {
 	}
 	slices.Sort(got)
 	got = slices.Compact(got)
-	if !slices.Equal(got, want) {
-		t.Errorf("got the functions %v, want %v, as in the package comment", got, want)
+	if !slices.Equal(got, withLock) {
+		t.Errorf("got the functions %v, want %v, as in the package comment", got, withLock)
 	}
 }
 
 func makesExclusive(body ast.Node) bool {
 	for node := range ast.Preorder(body) {
-		e, ok := node.(ast.Expr)
-		if !ok {
-			continue
-		}
-		text := types.ExprString(e)
-		if text == "locked" || text == "exclusive" || text == "conns.Exclusive" {
-			return true
+		switch n := node.(type) {
+		case *ast.CompositeLit:
+			if name := types.ExprString(n.Type); name == "exclusive" || name == "conns.Exclusive" {
+				return true
+			}
+		case *ast.CallExpr:
+			if needsLock(types.ExprString(n.Fun)) {
+				return true
+			}
 		}
 	}
 	return false
+}
+
+// needsLock reports whether a function is an entry point of a member or of its replica.
+func needsLock(function string) bool {
+	name := strings.TrimPrefix(strings.TrimPrefix(function, "m."), "r.")
+	return slices.Contains(withLock, name) || strings.HasSuffix(function, ".locked")
 }

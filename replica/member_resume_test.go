@@ -142,3 +142,16 @@ func TestConfirmationOfALeaderEndsWithItsRole(t *testing.T) {
 	release()
 	n.wantSent("after it", c, "end")
 }
+
+// During a transfer the leader holds back transactions, which may never be proposed. So it cannot
+// tell whether a session exists.
+func TestUnknownSessionIsNotRefusedDuringATransfer(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[3]
+	e.filter = func(from, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		return from != 2 || p.Type != proto.PacketAck
+	}
+	n.connect()
+	n.call(replica.Call{Kind: replica.TransferLeadership, To: 2})
+	n.wantSent("during the transfer", n.resumeSession(12345))
+}

@@ -125,3 +125,15 @@ func TestMemberIgnoresSnapshotAfterItsRole(t *testing.T) {
 	n.do(func() { wantEqual(t, "error", n.SnapshotLoaded(n.NewLoader(), 5), nil) })
 	wantEqual(t, "applied", n.r.Applied(), 0)
 }
+
+func TestIdleMemberDoesNotAllocate(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	for _, id := range e.ids() {
+		n := e.nodes[id]
+		run := func() {
+			_, err := n.Run(n.io)
+			e.must(err)
+		}
+		wantEqual(t, "allocations", testing.AllocsPerRun(100, run), 0)
+	}
+}

@@ -71,7 +71,11 @@ func (m *Member) Ready() (out Ready) {
 
 	// Step 2: the election.
 	e := m.el.Ready()
-	out.Notifications = m.voter.Describe(e.Messages, m.voterFacts())
+	messages, describe := m.voter.AddAnswers(e.Messages)
+	if describe {
+		m.voter.Describe(messages, m.voterFacts())
+	}
+	out.Notifications = messages
 	if e.Config != nil {
 		m.members.AdoptFromElection(e.Config)
 	}

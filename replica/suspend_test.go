@@ -61,3 +61,23 @@ func TestNoReadSeesAnUncommittedTransaction(t *testing.T) {
 		}
 	}
 }
+
+func TestUncommittedWriteOfClosedConnectionIsNotAudited(t *testing.T) {
+	f := leaderFixture(t, withAudit)
+	c := f.connect("a")
+	f.submit(c, 1, proto.OpCreate, create("/n", 0))
+	f.r.Disconnect(c)
+	f.endRole(1)
+	f.equal("writes for the audit log", f.auditOnlyXids(), []int32(nil))
+}
+
+// The leader reuses the memory for the bodies of writes, while it sends earlier ones again.
+func TestResentWritesKeepTheirBodies(t *testing.T) {
+	f := failoverFixture(t, nil)
+	a, b := f.connect("a"), f.connect("b")
+	f.submit(b, 1, proto.OpCreate, create("/b", 0))
+	f.submit(a, 1, proto.OpCreate, create("/a", 0))
+	f.endRole(0)
+	f.leadAgain()
+	f.want(f.commit(), "a: reply 1 OK 0x100000001", "b: reply 1 OK 0x100000002")
+}

@@ -7,9 +7,7 @@
 // The package works only while it answers a request. The page keeps the history for the graphs.
 // Lists and searches read an image of the tree, without a lock. Changes and watches use a client
 // session inside the process, so that ACLs, quotas and the audit log apply to them.
-//
-// The console has no code on the write path. It lists and searches an image of the tree, and it
-// writes and watches through a client session inside the process.
+// So the console has no code on the write path.
 package console
 
 import (

@@ -12,7 +12,7 @@ func neverSilent(proto.ServerID) bool { return false }
 func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 	for writers, abstains := range map[string]bool{"1 2 3": true, "1": false} {
 		v := New(Options{ID: 3})
-		f := &Facts{Looking: true, Committed: parttest.Config(t, 1, 1, 2, 3)}
+		f := Facts{Looking: true, Committed: parttest.Config(t, 1, 1, 2, 3)}
 		n := proto.Notification{Leader: 1, Zxid: proto.MakeZxid(2, 5), PeerEpoch: 2}
 		n.History = proto.SenderHistory{Exists: true, Voters: writers}
 		limit, _ := v.BeforeCount(1, &n, f, neverSilent)
@@ -28,11 +28,12 @@ func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 func TestForeignServerIsIgnoredUntilItIsForgotten(t *testing.T) {
 	origin := proto.MakeZxid(9, 1)
 	v := New(Options{ID: 3})
-	f := &Facts{Applied: origin, Origin: origin, Committed: parttest.Config(t, 5, 1, 2, 3)}
+	f := Facts{Applied: origin, Origin: origin, Committed: parttest.Config(t, 5, 1, 2, 3)}
 	foreign := proto.Notification{History: proto.SenderHistory{Exists: true}}
 	parttest.Equal(t, "vote with another origin", v.AdmitVote(1, &foreign, f), false)
 	parttest.Equal(t, "its next vote", v.AdmitVote(1, &proto.Notification{}, f), false)
-	answers := v.Describe(nil, f)
+	answers, _ := v.AddAnswers(nil)
+	v.Describe(answers, f)
 	parttest.Equal(t, "answers", len(answers), 1)
 	parttest.Equal(t, "answer", answers[0].Notification.Config,
 		parttest.Config(t, 0, 1, 2, 3).String())
@@ -43,7 +44,7 @@ func TestForeignServerIsIgnoredUntilItIsForgotten(t *testing.T) {
 func TestMajorityIsAbsent(t *testing.T) {
 	v, config := New(Options{ID: 3}), parttest.Config(t, 1, 1, 2, 3)
 	v.SetAbsent(1, true)
-	v.BeforeCount(2, &proto.Notification{Zxid: -1}, &Facts{Committed: config}, neverSilent)
+	v.BeforeCount(2, &proto.Notification{Zxid: -1}, Facts{Committed: config}, neverSilent)
 	parttest.Equal(t, "one is down and one abstains", v.MajorityIsAbsent(config), true)
 	v.PeerUp(1)
 	parttest.Equal(t, "one is back", v.MajorityIsAbsent(config), false)

@@ -49,7 +49,7 @@ func (v *Voter) Saved() Voting {
 func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Voters().IDs()...) }
 
 // senderHistory returns what this server tells others about its history.
-func (v *Voter) senderHistory(f *Facts) proto.SenderHistory {
+func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
 	if f.Applied == 0 {
 		return proto.SenderHistory{}
 	}
@@ -99,13 +99,13 @@ func (v *Voter) EnterEpoch() {
 
 // isEmpty reports whether this server may be one that has lost its disk. A server that still has an
 // accepted epoch is not: it has never had a history, or its operator has discarded a damaged one.
-func (v *Voter) isEmpty(f *Facts) bool {
+func (v *Voter) isEmpty(f Facts) bool {
 	return f.Current == 0 && f.Applied == 0 && (f.Accepted == 0 || v.opt.EtcdFlags)
 }
 
 // keptOnlyEpochs reports whether this server has no transactions, but would win against a server
 // that has some. That happens if only the logs and snapshots were removed.
-func keptOnlyEpochs(n *proto.Notification, f *Facts) bool {
+func keptOnlyEpochs(n *proto.Notification, f Facts) bool {
 	return f.Applied == 0 && n.Zxid > 0 && n.Zxid.Counter() > 0 && n.PeerEpoch < f.Current
 }
 
@@ -128,7 +128,7 @@ type Limit struct {
 // BeforeCount handles a notification before the election counts it. silent reports whether the
 // heartbeats of a server have stopped. ok is false unless this is an empty member in an election.
 func (v *Voter) BeforeCount(
-	from proto.ServerID, n *proto.Notification, f *Facts, silent func(proto.ServerID) bool,
+	from proto.ServerID, n *proto.Notification, f Facts, silent func(proto.ServerID) bool,
 ) (limit Limit, ok bool) {
 	if f.Committed.Voters().Has(from) {
 		v.SetAbsent(from, n.Zxid == -1)
@@ -168,7 +168,7 @@ func (v *Voter) BeforeCount(
 
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
-func (v *Voter) AfterCount(f *Facts) bool {
+func (v *Voter) AfterCount(f Facts) bool {
 	if !v.empty.abstains || !f.Looking || !v.mayVoteEmpty(f.Committed) {
 		return false
 	}

@@ -8,6 +8,7 @@ import (
 	"zebu/election"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/znode"
 )
 
 // A recovery or an import begins a new history, whose first zxid is its origin; see
@@ -35,7 +36,7 @@ var ErrOtherOrigin = errors.New("it has data of another history: it can join onc
 type foreignServers struct {
 	byID     map[proto.ServerID]foreignServer
 	list     string           // their ids, in the format of [FormatIDs]
-	toAnswer []proto.ServerID // for the next call of Describe
+	toAnswer []proto.ServerID // for the next call of AddAnswers
 }
 
 type foreignServer struct{ heardAt, nextAnswerAt proto.Millis }
@@ -81,7 +82,7 @@ func (v *Voter) Tick(now proto.Millis) {
 
 // NoticeSuperseded returns true if a notification is the first to show that this server's ensemble
 // has been replaced. Without this check, the old members could elect a second leader.
-func (v *Voter) NoticeSuperseded(from proto.ServerID, n *proto.Notification, f *Facts) bool {
+func (v *Voter) NoticeSuperseded(from proto.ServerID, n *proto.Notification, f Facts) bool {
 	if v.Superseded() || !f.Looking || !n.History.Serving {
 		return false
 	}
@@ -93,7 +94,7 @@ func (v *Voter) NoticeSuperseded(from proto.ServerID, n *proto.Notification, f *
 }
 
 // AdmitVote reports whether a notification may take part in this server's elections.
-func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f *Facts) bool {
+func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f Facts) bool {
 	otherOrigin := n.History.Exists && f.Applied > 0 && n.History.Origin != f.Origin
 	oldCandidate := n.Zxid > 0 && n.Zxid < f.Origin
 	if v.foreign.has(from) || otherOrigin || (oldCandidate && n.Leader == from) {
@@ -106,14 +107,14 @@ func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f *Facts) 
 // AdmitPacket returns false if a packet shows that a learner is foreign. The accepted epoch shows
 // that before the learner gets a new one, with which it would seem to be up to date.
 func (v *Voter) AdmitPacket(
-	from proto.ServerID, p *proto.QuorumPacket, origin proto.Zxid, now proto.Millis,
+	from proto.ServerID, p *proto.QuorumPacket, tree *znode.Tree, now proto.Millis,
 ) bool {
 	isForeign := false
 	switch p.Type {
 	case proto.PacketFollowerInfo, proto.PacketObserverInfo:
-		isForeign = p.Zxid > 0 && p.Zxid.Epoch() < origin.Epoch()
+		isForeign = p.Zxid > 0 && p.Zxid.Epoch() < tree.Origin().Epoch()
 	case proto.PacketAckEpoch:
-		isForeign = p.Zxid > 0 && p.Zxid < origin
+		isForeign = p.Zxid > 0 && p.Zxid < tree.Origin()
 	}
 	if isForeign {
 		v.foreign.add(from, now)
@@ -121,16 +122,19 @@ func (v *Voter) AdmitPacket(
 	return !isForeign
 }
 
-// Describe adds this server's history to its notifications. Foreign servers get only that.
-func (v *Voter) Describe(messages []election.Message, f *Facts) []election.Message {
+// AddAnswers adds a notification for each foreign server that must be answered. It reports whether
+// the messages then contain a notification, so that Describe has work to do.
+func (v *Voter) AddAnswers(messages []election.Message) (all []election.Message, describe bool) {
 	for _, id := range v.foreign.toAnswer {
 		messages = append(messages, election.Message{To: id})
 	}
 	v.foreign.toAnswer = nil
 	isNotification := func(m election.Message) bool { return m.Heartbeat == nil }
-	if !slices.ContainsFunc(messages, isNotification) {
-		return messages
-	}
+	return messages, slices.ContainsFunc(messages, isNotification)
+}
+
+// Describe adds this server's history to its notifications. Foreign servers get only that.
+func (v *Voter) Describe(messages []election.Message, f Facts) {
 	history := v.senderHistory(f)
 	// The configuration of an emptied server may be that of another history. None must adopt it.
 	hidesVersion := f.Applied == 0 && v.NeedsState()
@@ -148,7 +152,6 @@ func (v *Voter) Describe(messages []election.Message, f *Facts) []election.Messa
 			message.Notification.Config = withoutVersion(*f.Committed)
 		}
 	}
-	return messages
 }
 
 // withoutVote returns a notification that no server counts, and whose configuration none adopts.

@@ -68,7 +68,7 @@ func TestFollowerLeavesALeadershipThatAVoterHasEnded(t *testing.T) {
 	config := parttest.Config(t, 1, 1, 2, 3)
 	el := election.New(election.Options{ID: 1, Committed: config, Heartbeats: true})
 	m := NewMonitor(1, el)
-	s := &Status{Phase: phase.Serving, Leader: 3, Epoch: 5}
+	s := Status{Phase: phase.Serving, Leader: 3, Epoch: 5}
 	m.NotePhase(s.Phase, s.Leader, s.Epoch)
 	hear := func(from proto.ServerID, epoch proto.Epoch) error {
 		var h proto.Heartbeat

@@ -89,7 +89,7 @@ func (m *Monitor) CheckSoon() { m.checkAt = 0 }
 func (m *Monitor) HeardLeader() { m.confirmedAt = m.el.Peers().Clock() }
 
 // HandleHeartbeat handles a heartbeat.
-func (m *Monitor) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat, s *Status) {
+func (m *Monitor) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat, s Status) {
 	busy := m.el.Peers().Recv(from, h)
 	if busy && from == s.Leader {
 		m.HeardLeader() // it cannot ping either
@@ -131,14 +131,14 @@ func (m *Monitor) NotePhase(p phase.Phase, leader proto.ServerID, epoch proto.Ep
 
 // isOver reports whether a voter has said that the leadership under which this server serves is
 // over.
-func (m *Monitor) isOver(s *Status) bool {
+func (m *Monitor) isOver(s Status) bool {
 	return s.Phase == phase.Serving && m.el.Ended() == m.served
 }
 
 // CheckFollowers returns an error if a leader must end its role for lack of a quorum. Voters
 // without heartbeats always count here, because syncLimit applies to them. mayBeAlone says that the
 // leader needs no followers now.
-func (m *Monitor) CheckFollowers(s *Status, links *learners.Links, mayBeAlone bool) error {
+func (m *Monitor) CheckFollowers(s Status, links *learners.Links, mayBeAlone bool) error {
 	if m.isOver(s) {
 		return fmt.Errorf("%w: a quorum does not reach this server", zab.ErrNoQuorum)
 	}
@@ -187,7 +187,7 @@ func (m *Monitor) follows(id proto.ServerID, linked bool) bool {
 }
 
 // CheckLeader returns an error if a learner must leave its leader, because it is of no more use.
-func (m *Monitor) CheckLeader(s *Status) error {
+func (m *Monitor) CheckLeader(s Status) error {
 	reason := m.reasonToLeave(s)
 	if reason != nil && m.isLinkSilent(s) && !m.el.Peers().Silent(s.Leader) {
 		m.el.Unreachable(s.Now, s.Leader) // its votes still arrive
@@ -195,7 +195,7 @@ func (m *Monitor) CheckLeader(s *Status) error {
 	return reason
 }
 
-func (m *Monitor) reasonToLeave(s *Status) error {
+func (m *Monitor) reasonToLeave(s Status) error {
 	peers, leader := m.el.Peers(), s.Leader
 	h := peers.Last(leader)
 	// A server that has just been elected may not know it yet.
@@ -219,13 +219,13 @@ func (m *Monitor) reasonToLeave(s *Status) error {
 func (m *Monitor) LinkIdleFor() proto.Millis { return m.el.Peers().Clock() - m.confirmedAt }
 
 // isLinkSilent reports whether this follower's link should have carried pings, and has not.
-func (m *Monitor) isLinkSilent(s *Status) bool {
+func (m *Monitor) isLinkSilent(s Status) bool {
 	return s.GetsPings && m.LinkIdleFor() >= m.el.Peers().LinkLimit(s.Leader)
 }
 
 // Beat makes the election send a heartbeat if one is due, or if it differs from the last one. It
 // returns true if a leader must ping its followers too.
-func (m *Monitor) Beat(s *Status) (ping bool) {
+func (m *Monitor) Beat(s Status) (ping bool) {
 	report, unreachable := m.report(s), m.unreachableVoters(s)
 	due := s.Now >= m.nextAt
 	if due || report != m.sent || !slices.Equal(unreachable, m.unreachable) {
@@ -247,7 +247,7 @@ func (m *Monitor) Beat(s *Status) (ping bool) {
 }
 
 // report returns what this server says about itself.
-func (m *Monitor) report(s *Status) proto.Report {
+func (m *Monitor) report(s Status) proto.Report {
 	r := proto.Report{
 		State:  proto.Looking,
 		Leader: proto.NoServer,
@@ -270,7 +270,7 @@ func (m *Monitor) report(s *Status) proto.Report {
 }
 
 // unreachableVoters returns the voters that this server cannot reach.
-func (m *Monitor) unreachableVoters(s *Status) (ids []proto.ServerID) {
+func (m *Monitor) unreachableVoters(s Status) (ids []proto.ServerID) {
 	for _, id := range m.el.Voters().IDs() {
 		if m.el.Peers().Unreachable(id) || (id == s.Leader && m.isLinkSilent(s)) {
 			ids = append(ids, id)
