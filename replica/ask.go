@@ -24,13 +24,13 @@ func (m *Member) handleLearnerAsk(from *learners.Link, data []byte) error {
 		if c := etcdcalls.RemoteCall(from, a); l.ConfirmedBy(from.ID) {
 			m.r.kv.Confirmed(c, m.readIndex())
 		} else {
-			m.Call(c)
+			m.call(c)
 		}
 	case extension.AskKeepAlive, extension.AskRemaining:
-		m.Call(etcdcalls.RemoteCall(from, a))
+		m.call(etcdcalls.RemoteCall(from, a))
 	case extension.AskClientURLs:
 		m.peers.SetURL(from.ID, a.Text)
-		m.Call(etcdcalls.RemoteCall(from, a))
+		m.call(etcdcalls.RemoteCall(from, a))
 	case extension.AskForDigest, extension.AskSameDigest, extension.AskOtherDigest:
 		if l.keys != nil {
 			l.keys.HandleReport(from, a)

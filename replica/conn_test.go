@@ -104,7 +104,7 @@ func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
 		f.want(f.sent())
 	}
 	waiting := f.r.planning.unknownSessions
-	f.r.Disconnect(waiting[0].Conn)
+	f.r.Disconnect((*Conn)(waiting[0].Conn))
 	created := proto.ForwardedRequest{Session: 9, Op: proto.OpCreateSession}
 	created.Body = proto.AppendInt32(nil, 4000)
 	f.ok(f.r.planForwarded(-1, &created, nil))

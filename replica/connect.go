@@ -5,14 +5,15 @@ import (
 
 	"zebu/proto"
 	"zebu/replica/internal/conns"
+	"zebu/replica/internal/requests"
 	"zebu/session"
 )
 
 // Connect handles the first frame of a connection (docs/protocol/sessions.md#connecting): it
 // creates a session or resumes one. The answer is an Output with Op createSession. A refused client
 // gets an answer of zeros, and its connection is closed.
-func (r *Replica) Connect(c *Conn, req *proto.ConnectRequest, at proto.Millis) {
-	x := r.locked()
+func (r *Replica) Connect(conn *Conn, req *proto.ConnectRequest, at proto.Millis) {
+	x, c := r.locked(), conn.part()
 	h := conns.BeginHandshake(c, req, at, r.mode == readOnly)
 	if r.reader.RefusesHandshake(req) {
 		x.conns.Refuse(h)
@@ -67,12 +68,13 @@ func (r *Replica) sessionExists(id proto.SessionID) bool {
 }
 
 // createSession makes the transaction that creates the session of c.
-func (r *Replica) createSession(c *Conn, at proto.Millis) {
+func (r *Replica) createSession(c *conns.Conn, at proto.Millis) {
 	r.conns.BeginLease(c)
 	if r.mode == forwarding {
 		r.conns.MarkActive(c)
 	}
-	r.write(c, &Request{Op: proto.OpCreateSession, Body: proto.AppendInt32(nil, c.Timeout), At: at})
+	body := proto.AppendInt32(nil, c.Timeout)
+	r.write(c, &requests.Request{Op: proto.OpCreateSession, Body: body, At: at})
 }
 
 // resumeGlobal resumes a session that is not local to this server, if it is alive. Only a leader
@@ -100,13 +102,13 @@ func (x exclusive) resumeGlobal(h conns.Handshake) {
 func (x exclusive) resumeOrRefuse(h conns.Handshake) {
 	c, sessions := h.Conn, x.planning.sessions
 	switch {
-	case conns.IsGone(c):
+	case c.IsGone():
 		return
 	case !sessions.Alive(c.Session):
 		x.conns.Refuse(h)
 	default:
 		x.conns.Replace(c)
-		sessions.Move(h.Touch(), conns.Owner(c), x.now.Mono)
+		sessions.Move(h.Touch(), c.Owner(), x.now.Mono)
 		x.conns.Accept(h)
 	}
 }
@@ -123,7 +125,7 @@ func (x exclusive) handleRevalidation(v proto.Revalidation) {
 	h := waiting[i]
 	x.uplink.revalidations = slices.Delete(waiting, i, i+1)
 	switch {
-	case conns.IsGone(h.Conn):
+	case h.Conn.IsGone():
 		return
 	case !v.Valid:
 		x.conns.Refuse(h)
@@ -136,10 +138,12 @@ func (x exclusive) handleRevalidation(v proto.Revalidation) {
 
 // Disconnect removes a connection and its watches. Its session continues until it expires. A second
 // call does nothing.
-func (r *Replica) Disconnect(c *Conn) { r.locked().conns.Disconnect(c) }
+func (r *Replica) Disconnect(c *Conn) { r.locked().conns.Disconnect(c.part()) }
 
 // Touch records that the connection's client was active at the given monotonic time.
-func (r *Replica) Touch(c *Conn, at proto.Millis) {
+func (r *Replica) Touch(c *Conn, at proto.Millis) { r.touch(c.part(), at) }
+
+func (r *Replica) touch(c *conns.Conn, at proto.Millis) {
 	if isGlobal := r.conns.Touch(c, at); !isGlobal {
 		return
 	}

@@ -2,7 +2,9 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/conns"
 	"zebu/replica/internal/phase"
+	"zebu/replica/internal/requests"
 )
 
 // Continue handles the results of the deliveries. The caller calls it when Deliver has nothing more
@@ -44,7 +46,7 @@ func (m *Member) Continue() {
 }
 
 // resend passes a request to the new leader that the one before has lost.
-func (m *Member) resend(c *Conn, req *Request) {
+func (m *Member) resend(c *conns.Conn, req *requests.Request) {
 	if req.Op == proto.OpReconfig {
 		m.updatePlanner()
 	}

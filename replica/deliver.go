@@ -4,6 +4,7 @@ import (
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica/internal/conns"
+	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/phase"
 	"zebu/zab"
 	"zebu/znode"
@@ -108,7 +109,7 @@ func (m *Member) startService(x exclusive) error {
 // the next one.
 func (m *Member) stopService(x exclusive) {
 	var handshakes []conns.Handshake
-	var calls []*Call
+	var calls []*etcdcalls.Call
 	if x.mode == leading {
 		handshakes, calls = m.leader.handshakes.Drain(), m.leader.calls.Drain()
 	}

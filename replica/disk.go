@@ -2,6 +2,7 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/keycheck"
 	"zebu/zab"
 )
 
@@ -79,7 +80,7 @@ func (m *Member) Wrote(reread *Replica) {
 		m.learner.incoming = nil
 		incoming.state.FuzzyUntil = incoming.Applied()
 		m.r.locked().replaceState(incoming, 0)
-		m.keys.State = KeysUnchecked
+		m.keys.State = keycheck.KeysUnchecked
 	}
 	switch {
 	case m.leader != nil:

@@ -7,6 +7,8 @@ import (
 
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/replica/internal/etcdcalls"
+	"zebu/replica/internal/requests"
 )
 
 // AttachEtcd gives the replica its key space. The key space must contain at least what is in the
@@ -39,7 +41,9 @@ func (r *Replica) EtcdHub() *mvcc.Hub { return r.kv.Hub() }
 func (r *Replica) EtcdWaiting() int { return r.kv.Waiting() }
 
 // EtcdTail returns these transactions. A snapshot needs them, because they are not in the store.
-func (r *Replica) EtcdTail() []EtcdTxn { return r.kv.Tail() }
+func (r *Replica) EtcdTail() []EtcdTxn {
+	return convert(nil, r.kv.Tail(), func(t etcdcalls.EtcdTxn) EtcdTxn { return EtcdTxn(t) })
+}
 
 // EtcdBehind reports whether the key space lacks transactions that it has had before. Its keys must
 // not be read meanwhile.
@@ -50,16 +54,20 @@ func (r *Replica) EtcdBehind() bool { return r.kv.Behind() }
 func (r *Replica) ConfirmEtcd(n int) error { return r.kv.Confirm(n) }
 
 // LeaseCounts returns the counts of etcd's leases.
-func (r *Replica) LeaseCounts() LeaseCounts { return r.kv.LeaseCounts() }
+func (r *Replica) LeaseCounts() LeaseCounts { return LeaseCounts(r.kv.LeaseCounts()) }
 
 // TakeCalls returns the calls that have been answered since the last time.
-func (r *Replica) TakeCalls() []*Call { return r.kv.TakeCalls() }
+func (r *Replica) TakeCalls() []*Call {
+	return convert(nil, r.kv.TakeCalls(), func(c *etcdcalls.Call) *Call { return (*Call)(c) })
+}
 
 // TakeEtcdWatchResponses returns the messages to watch streams since the last call, in order.
 func (r *Replica) TakeEtcdWatchResponses() []mvcc.WatchResponse { return r.kv.TakeWatchResponses() }
 
 // Call handles a call. Like Submit, it plans transactions but does not change the state.
-func (r *Replica) Call(c *Call) {
+func (r *Replica) Call(c *Call) { r.call((*etcdcalls.Call)(c)) }
+
+func (r *Replica) call(c *etcdcalls.Call) {
 	r.kv.Call(c)
 	r.flushEtcd()
 }
@@ -74,7 +82,7 @@ func (r *Replica) flushEtcd() {
 			if err != nil {
 				panic(fmt.Sprintf("%T: %v", p.Own, err)) // the server's own requests can be encoded
 			}
-			p.Request = Request{Op: proto.OpEtcd, Body: record}
+			p.Request = requests.Request{Op: proto.OpEtcd, Body: record}
 		}
 		r.planOwn(p.Session, &p.Request)
 	}
@@ -84,7 +92,9 @@ func (r *Replica) flushEtcd() {
 }
 
 // Call handles a call; see [Replica.Call].
-func (m *Member) Call(c *Call) {
+func (m *Member) Call(c *Call) { m.call((*etcdcalls.Call)(c)) }
+
+func (m *Member) call(c *etcdcalls.Call) {
 	kv, leads := m.r.kv, m.r.mode == leading
 	held, err := m.keys.Admit(c, m.Serving() && kv.Store() != nil)
 	switch {
@@ -100,14 +110,14 @@ func (m *Member) Call(c *Call) {
 		kv.Finish(c, mvcc.ErrMixedEnsemble)
 	case leads && c.Kind == Reconfigure:
 		m.updatePlanner()
-		m.r.Call(c)
+		m.r.call(c)
 	case leads && c.Kind == ClientURLs:
 		c.URLs = m.peers.FormatURLs()
 		kv.Finish(c, nil)
 	case leads && c.Kind == ReadIndex:
 		m.leader.calls.Push(m.leader.Confirm(), nil, c)
 	default:
-		m.r.Call(c)
+		m.r.call(c)
 	}
 }
 

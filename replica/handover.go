@@ -12,12 +12,12 @@ import (
 // Without [MemberOptions].FastFailover, it has no effect.
 func (m *Member) AvoidLeading(r Reason, applies bool) {
 	if m.o.FastFailover {
-		m.avoidance.Set(r, applies)
+		m.avoidance.Set(failover.Reason(r), applies)
 	}
 }
 
 // ReasonsNotToLead returns the reasons that apply now.
-func (m *Member) ReasonsNotToLead() Reason { return m.avoidance.Reasons() }
+func (m *Member) ReasonsNotToLead() Reason { return Reason(m.avoidance.Reasons()) }
 
 // HandingOver reports whether this member leads, and has begun to transfer the leadership.
 func (m *Member) HandingOver() bool {

@@ -8,7 +8,7 @@ import (
 )
 
 // Image returns the current state.
-func (r *Replica) Image() *Image { return r.state.Image() }
+func (r *Replica) Image() *Image { return (*Image)(r.state.Image()) }
 
 // Loader loads a snapshot into a replica that has not started yet. Its methods must be called in
 // the order of the snapshot file (docs/protocol/files.md#snapshots).
@@ -39,7 +39,7 @@ func (l *Loader) AddSession(id proto.SessionID, timeout int32) error {
 // SetDigest sets the digest that the tree had at z. A snapshot may be fuzzy: z may be newer than
 // the snapshot's own zxid.
 func (l *Loader) SetDigest(z proto.Zxid, version int32, digest uint64) {
-	l.snapshot.Digest = Digest{Zxid: z, Digest: digest}
+	l.snapshot.Digest = state.Digest{Zxid: z, Digest: digest}
 	l.snapshot.DigestVersion = version
 }
 

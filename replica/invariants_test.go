@@ -7,6 +7,7 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/conns"
 	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/phase"
 	"zebu/zab"
@@ -34,7 +35,7 @@ func TestInvariantsNoticeBrokenStates(t *testing.T) {
 		"a packet is not answered":       func(m *Member) { m.packets = make([]zab.Delivery, 1) },
 		"having a planner":               func(m *Member) { m.r.planning = &planning{} },
 		"requests wait for a leader":     func(m *Member) { m.r.uplink.send(proto.QuorumPacket{}) },
-		"that does not serve":            func(m *Member) { m.r.locked().conns.Attach(&Conn{Session: 7}) },
+		"that does not serve":            func(m *Member) { m.r.locked().conns.Attach(&conns.Conn{Session: 7}) },
 		"an etcd call may wait":          func(m *Member) { _ = m.r.kv.Serve(etcdcalls.Learner, 1, nil) },
 	} {
 		o := MemberOptions{ID: 1, Committed: config, Reconfig: true, FastFailover: true}

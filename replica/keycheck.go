@@ -2,6 +2,7 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/keycheck"
 )
@@ -45,9 +46,9 @@ func (m *Member) continueKeyCheck() {
 		m.learner.keysWrong = false
 		m.learner.Leave(keycheck.ErrWrongKeys)
 	}
-	if m.keys.State != KeysUnchecked {
+	if m.keys.State != keycheck.KeysUnchecked {
 		for _, c := range m.keys.TakeHeld() {
-			m.Call(c)
+			m.call(c)
 		}
 	}
 }
@@ -66,14 +67,14 @@ func (m *Member) decideKeys() {
 	m.setLeaderKeys(tally.LeaderState(m.keys.State))
 	l.SetExtensions(m.peers.Own() | m.keys.Extensions(tally.Shared))
 	l.sendAll(l.keys.SendVerdicts(&tally, m.keys.State))
-	if m.keys.State != KeysWrong {
+	if m.keys.State != keycheck.KeysWrong {
 		return
 	}
 	// The first server with the right keys that can take the leadership gets it. If none can, or
 	// the transfer is aborted, the next tick tries again.
 	for _, id := range tally.Others.IDs() {
 		if !l.Transferring() {
-			m.transferLeadership(&Call{Kind: TransferLeadership, To: id})
+			m.transferLeadership(&etcdcalls.Call{Kind: TransferLeadership, To: id})
 		}
 	}
 }
@@ -81,17 +82,17 @@ func (m *Member) decideKeys() {
 // setLeaderKeys sets the leader's own state. Leases do not expire while keepalives are not
 // answered. If they were refused, all leases start again as under a new leader. That must wait for
 // the revocations that are already proposed, or such a lease could be renewed.
-func (m *Member) setLeaderKeys(state KeyState) {
+func (m *Member) setLeaderKeys(state keycheck.KeyState) {
 	kv := m.r.kv
-	if state != KeysEqual && !kv.LeasesPaused() {
+	if state != keycheck.KeysEqual && !kv.LeasesPaused() {
 		m.leader.lastLeaseTxn = m.r.proposed
 	}
-	if state == KeysEqual && m.keys.State.Differs() {
+	if state == keycheck.KeysEqual && m.keys.State.Differs() {
 		if m.r.Reached() < m.leader.lastLeaseTxn {
 			return
 		}
 		kv.RestartLeases()
 	}
 	m.keys.State = state
-	kv.PauseLeases(state != KeysEqual)
+	kv.PauseLeases(state != keycheck.KeysEqual)
 }

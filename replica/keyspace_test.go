@@ -9,6 +9,7 @@ import (
 
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/replica/internal/requests"
 )
 
 func withEtcd(o *Options) { o.Etcd = true }
@@ -72,7 +73,7 @@ func (f *fixture) passWrites(leader *fixture, indices ...int) {
 	for _, i := range indices {
 		w, err := proto.DecodeForwardedRequest(f.r.uplink.packets[i].Data)
 		f.ok(err)
-		leader.r.plan(nil, 0, w.Session, &Request{Xid: w.Cxid, Op: w.Op, Body: w.Body})
+		leader.r.plan(nil, 0, w.Session, &requests.Request{Xid: w.Cxid, Op: w.Op, Body: w.Body})
 	}
 	f.r.uplink.packets = nil
 }
@@ -207,7 +208,7 @@ func TestCallIsAnsweredOnlyByItsOwnTransaction(t *testing.T) {
 	leader.put() // has the same cxid
 	f.commitFrom(leader)
 	f.wantCalls(nil)
-	leader.r.plan(nil, 0, f.r.kv.Session(), &Request{Xid: 1, Op: proto.OpError})
+	leader.r.plan(nil, 0, f.r.kv.Session(), &requests.Request{Xid: 1, Op: proto.OpError})
 	f.commitFrom(leader)
 	f.wantCalls(mvcc.ErrMixedEnsemble, c)
 	f.equal("applied by the key space", f.r.EtcdApplied(), proto.Zxid(2))

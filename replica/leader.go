@@ -10,6 +10,7 @@ import (
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/keycheck"
 	"zebu/replica/internal/learners"
+	"zebu/replica/internal/requests"
 	"zebu/replica/internal/space"
 	"zebu/zab"
 )
@@ -22,7 +23,7 @@ type leaderRole struct {
 	// Answers that wait until a quorum has confirmed that this server leads. Each kind is taken in
 	// another step.
 	confirmed     uint64                          // the last ticket that a quorum has confirmed
-	calls         learners.Queue[*Call]           // for a read index or about a lease; in Ready
+	calls         learners.Queue[*etcdcalls.Call] // for a read index or about a lease; in Ready
 	handshakes    learners.Queue[conns.Handshake] // of this server's clients; in Deliver
 	revalidations learners.Queue[proto.Touch]     // for the learners' clients; in Continue
 	renewals      learners.Queue[proto.Renewal]   // session leases; in Continue
@@ -36,7 +37,7 @@ type leaderRole struct {
 	lastLeaseTxn proto.Zxid
 	space        space.Decider
 
-	transfer         *Call // has started a leadership transfer, and waits for its result
+	transfer         *etcdcalls.Call // has started a leadership transfer, and waits for its result
 	transferComplete bool
 
 	// Memory that is reused.
@@ -89,7 +90,7 @@ func (l *leaderRole) confirmLeaseAnswers(kv *etcdcalls.KeySpace) {
 // confirm records that a quorum has confirmed the tickets up to this one, and answers the calls.
 func (l *leaderRole) confirm(ticket uint64, kv *etcdcalls.KeySpace, readIndex proto.Zxid) {
 	l.confirmed = ticket
-	l.calls.Pop(ticket, func(_ *learners.Link, c *Call) { kv.Confirmed(c, readIndex) })
+	l.calls.Pop(ticket, func(_ *learners.Link, c *etcdcalls.Call) { kv.Confirmed(c, readIndex) })
 }
 
 func (m *Member) decideSpace() {
@@ -184,6 +185,6 @@ func (m *Member) planForwardedEtcd(f *proto.ForwardedRequest) error {
 	if !m.r.opt.Etcd || !m.allServeEtcd() {
 		op = proto.OpError
 	}
-	m.r.planOwn(f.Session, &Request{Xid: f.Cxid, Op: op, Body: f.Body})
+	m.r.planOwn(f.Session, &requests.Request{Xid: f.Cxid, Op: op, Body: f.Body})
 	return nil
 }

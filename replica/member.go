@@ -134,7 +134,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 		EtcdFlags:  r.opt.AllEtcd,
 		Heartbeats: o.FastFailover,
 		Damaged:    d.Lost,
-		Saved:      d.Voting,
+		Saved:      eligibility.Voting(d.Voting),
 	})
 	m.monitor = failover.NewMonitor(o.ID, m.el)
 	m.disk.SyncTimeout = syncTimeout
@@ -145,7 +145,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 		CatchUp:      o.SendWindow != 0,
 	})
 	if d.KeysDiffer {
-		m.keys.State = KeysDisputed
+		m.keys.State = keycheck.KeysDisputed
 	}
 	return m
 }

@@ -2,6 +2,9 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/conns"
+	"zebu/replica/internal/reads"
+	"zebu/replica/internal/state"
 	"zebu/session"
 	"zebu/watch"
 	"zebu/znode"
@@ -13,37 +16,40 @@ import (
 // connection's session has ended or moved to another connection, there is no reply and no watch,
 // because the connection's slot may belong to another one by now.
 func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
-	return r.conns.Read(c, req, dst)
+	dst, e := r.conns.Read(c.part(), req.part(), dst)
+	return dst, Effect{Err: e.Err, Watch: Watch(e.Watch), Close: e.Close}
 }
 
 // ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.
 // It needs exclusive access to the state, but does not visit the children. It returns nil if the
 // request would fail or has a filter; [Replica.Read] then makes the reply.
 func (r *Replica) ReadChildren(c *Conn, req *Request) *ChildrenReply {
-	return r.conns.ReadChildren(c, req)
+	return (*ChildrenReply)(r.conns.ReadChildren(c.part(), req.part()))
 }
 
 // Register registers the watches of a read that has just run.
-func (r *Replica) Register(c *Conn, first Watch) { r.reader.Register(c.ID, first) }
+func (r *Replica) Register(c *Conn, first Watch) { r.reader.Register(c.ID, reads.Watch(first)) }
 
 // MayAnswer reports whether an answer may be sent to c at the given monotonic time. If not, a read
 // must be submitted instead of run at once. The caller must read the clock after it has got the
 // request.
-func (r *Replica) MayAnswer(c *Conn, now proto.Millis) bool { return r.conns.MayAnswer(c, now) }
+func (r *Replica) MayAnswer(c *Conn, now proto.Millis) bool {
+	return r.conns.MayAnswer(c.part(), now)
+}
 
 // AnswerSize estimates the size of the answer to a read, in bytes.
-func (r *Replica) AnswerSize(req *Request) int { return r.reader.AnswerSize(req) }
+func (r *Replica) AnswerSize(req *Request) int { return r.reader.AnswerSize(req.part()) }
 
 // CountWatches returns the number of watches that c has, and of those that req would add. The
 // caller must have access to the watches.
 func (r *Replica) CountWatches(c *Conn, req *Request) (has, adds int) {
-	return r.conns.CountWatches(c, req)
+	return r.conns.CountWatches(c.part(), req.part())
 }
 
 // EphemeralPause returns how long the next write of c should wait, for the ephemeral nodes that its
 // session has got since the last call. Only one goroutine may call it for c.
 func (r *Replica) EphemeralPause(c *Conn, now proto.Millis) proto.Millis {
-	return r.conns.EphemeralPause(c, now)
+	return r.conns.EphemeralPause(c.part(), now)
 }
 
 // Applied returns the zxid of the newest transaction in the tree.
@@ -74,13 +80,17 @@ func (r *Replica) SessionWatches(id proto.SessionID, limit int) []watch.Watch {
 
 // Conns yields every connection with a session, in the order of their slots. yield must not connect
 // or disconnect any.
-func (r *Replica) Conns(yield func(*Conn) bool) { r.conns.All(yield) }
+func (r *Replica) Conns(yield func(*Conn) bool) {
+	r.conns.All(func(c *conns.Conn) bool { return yield((*Conn)(c)) })
+}
 
 // ConnOf returns the connection in the given slot, or nil if the slot is free.
-func (r *Replica) ConnOf(id watch.ConnID) *Conn { return r.conns.At(id) }
+func (r *Replica) ConnOf(id watch.ConnID) *Conn { return (*Conn)(r.conns.At(id)) }
 
 // Digests returns the recorded digests, oldest first.
-func (r *Replica) Digests() []Digest { return r.state.Digests() }
+func (r *Replica) Digests() []Digest {
+	return convert(nil, r.state.Digests(), func(d state.Digest) Digest { return Digest(d) })
+}
 
 // KeeperPathTaken reports whether Keeper's dialect is configured but cannot be offered, because a
 // user has created /keeper.

@@ -3,6 +3,7 @@ package replica
 import (
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/membership"
 	"zebu/znode"
 )
@@ -106,6 +107,6 @@ func (m *Member) checkMembership(id proto.ServerID) {
 		return
 	}
 	if line := m.admission.Promotion(id, m.leader.Leader); line != "" {
-		m.Call(&Call{Kind: Reconfigure, Joining: line})
+		m.call(&etcdcalls.Call{Kind: Reconfigure, Joining: line})
 	}
 }

@@ -97,6 +97,10 @@ type Replica struct {
 	proposed proto.Zxid // last zxid planned
 	pause    expiry.PauseDetector
 	counts   Counts // without those that the state has
+
+	// Memory for results that the caller gets.
+	outputs []Output
+	changes []TriggeredWatch
 }
 
 // exclusive is a replica whose caller holds the state lock for writing.
@@ -133,7 +137,7 @@ func New(opt Options) *Replica {
 	}, &r.reader)
 	r.kv = etcdcalls.New(etcdcalls.Options{
 		Enabled:    opt.Etcd,
-		Compaction: opt.Compact,
+		Compaction: etcdcalls.Compaction(opt.Compact),
 		Tick:       opt.Tick,
 		SyncLimit:  opt.SyncLimit,
 	}, &r.state, &r.reports)
@@ -152,7 +156,30 @@ func (r *Replica) Advance(now Clock) {
 func (r *Replica) LendLog(l Log) { r.log = l }
 
 // LendBuffer sets the buffer for replies and events, and removes all previous outputs.
-func (r *Replica) LendBuffer(b []byte) { r.conns.LendBuffer(b) }
+func (r *Replica) LendBuffer(b []byte) {
+	r.conns.LendBuffer(b)
+	clear(r.outputs)
+	r.outputs = r.outputs[:0]
+}
 
 // Outputs returns the outputs since LendBuffer, in order, and the buffer that they refer to.
-func (r *Replica) Outputs() ([]Output, []byte) { return r.conns.Outputs() }
+func (r *Replica) Outputs() ([]Output, []byte) {
+	all, buf := r.conns.Outputs()
+	for i := len(r.outputs); i < len(all); i++ {
+		o := &all[i]
+		r.outputs = append(r.outputs, Output{
+			Conn:  (*Conn)(o.Conn),
+			Start: o.Start,
+			End:   o.End,
+			Close: o.Close,
+			Reply: o.Reply,
+			Lost:  o.Lost,
+			Xid:   o.Xid,
+			Op:    o.Op,
+			Err:   o.Err,
+			At:    o.At,
+			Zxid:  o.Zxid,
+		})
+	}
+	return r.outputs, buf
+}

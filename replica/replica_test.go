@@ -7,6 +7,7 @@ import (
 
 	"zebu/proto"
 	"zebu/replica/internal/expiry"
+	"zebu/replica/internal/requests"
 	"zebu/session"
 )
 
@@ -414,11 +415,11 @@ func TestClosedSessionIsNotLocal(t *testing.T) {
 	const elsewhere proto.SessionID = 7 << 56
 	checkLate := func() proto.ErrCode {
 		from := expiry.Origin{Session: elsewhere, Owner: 5}
-		return f.r.planning.sessions.CheckRequest(from, &Request{Op: proto.OpDelete})
+		return f.r.planning.sessions.CheckRequest(from, &requests.Request{Op: proto.OpDelete})
 	}
 	f.r.planning.sessions.Create(proto.Touch{Session: elsewhere, Timeout: 4000}, 6, 0)
 	f.equal("request of a session that has moved", checkLate(), proto.ErrSessionMoved)
-	f.r.plan(nil, 6, elsewhere, &Request{Op: proto.OpCloseSession})
+	f.r.plan(nil, 6, elsewhere, &requests.Request{Op: proto.OpCloseSession})
 	f.commit()
 	f.equal("request of a session that has ended", checkLate(), proto.ErrSessionExpired)
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/reports"
 	"zebu/session"
 	"zebu/znode"
 )
@@ -45,11 +46,17 @@ func (r *Replica) LocalSessions() int {
 // TakeTriggeredWatches returns the changes since the last call, with the number of watches that
 // each has fired. The result is valid until the next Apply, and only as long as the transactions
 // are.
-func (r *Replica) TakeTriggeredWatches() []TriggeredWatch { return r.reports.TakeChanges() }
+func (r *Replica) TakeTriggeredWatches() []TriggeredWatch {
+	r.changes = convert(r.changes[:0], r.reports.TakeChanges(),
+		func(w reports.TriggeredWatch) TriggeredWatch { return TriggeredWatch(w) })
+	return r.changes
+}
 
 // TakeEnded returns the ephemeral nodes that were deleted with their sessions since the last call.
 // It needs Options.Audit.
-func (r *Replica) TakeEnded() []Ended { return r.reports.TakeEphemerals() }
+func (r *Replica) TakeEnded() []Ended {
+	return convert(nil, r.reports.TakeEphemerals(), func(e reports.Ended) Ended { return Ended(e) })
+}
 
 // TakeTTLCounts returns how many nodes with a TTL were created and deleted since the last call.
 func (r *Replica) TakeTTLCounts() znode.TTLCounts { return r.reports.TakeTTLCounts() }
@@ -60,7 +67,9 @@ func (r *Replica) KeepEndings(maxNames int) { r.reports.KeepEndings(maxNames) }
 
 // TakeEndings returns the endings since the last call. It lacks sessions whose end was part of a
 // snapshot, or of the log that was read at the start.
-func (r *Replica) TakeEndings() []Ending { return r.reports.TakeEndings() }
+func (r *Replica) TakeEndings() []Ending {
+	return convert(nil, r.reports.TakeEndings(), func(e reports.Ending) Ending { return Ending(e) })
+}
 
 // TakeOverQuota calls [znode.Planner.TakeOverQuota].
 func (r *Replica) TakeOverQuota() []string {

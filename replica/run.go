@@ -88,9 +88,9 @@ func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 // withoutOutput runs a step that must neither answer a client nor close a connection. The caller
 // holds the state lock, and sends outputs, only for Deliver.
 func (m *Member) withoutOutput(step func()) error {
-	before, _ := m.r.Outputs()
+	before, _ := m.r.conns.Outputs()
 	step()
-	if after, _ := m.r.Outputs(); len(after) > len(before) {
+	if after, _ := m.r.conns.Outputs(); len(after) > len(before) {
 		return errOutputOutsideDeliver
 	}
 	return nil

@@ -136,10 +136,10 @@ func (x exclusive) stop(unconfirmed []conns.Handshake) {
 func (x exclusive) endSuspension() {
 	deferred := x.conns.EndSuspension()
 	for c := range x.conns.All {
-		x.Touch(c, x.now.Mono)
+		x.touch(c, x.now.Mono)
 	}
 	for _, h := range deferred {
-		if !conns.IsGone(h.Conn) {
+		if !h.Conn.IsGone() {
 			x.resumeGlobal(h)
 		}
 	}

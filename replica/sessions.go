@@ -8,6 +8,7 @@ import (
 	"zebu/replica/internal/conns"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/learners"
+	"zebu/replica/internal/requests"
 	"zebu/zab"
 )
 
@@ -22,7 +23,7 @@ func (m *Member) knowsSessions() bool {
 // closeOrphans plans the end of the sessions that only their ephemeral nodes still name.
 func (l *leaderRole) closeOrphans(r *Replica) {
 	for _, s := range l.orphans {
-		r.planOwn(s, &Request{Op: proto.OpCloseSession})
+		r.planOwn(s, &requests.Request{Op: proto.OpCloseSession})
 	}
 	l.orphans = nil
 }

@@ -42,10 +42,10 @@ func (m *Member) MaxBuffer(of proto.ServerID) int32 { return m.peers.Of(of).MaxB
 func (m *Member) Lost() bool { return m.voter.NeedsState() }
 
 // Voting returns what to pass in [Disk] at the next start.
-func (m *Member) Voting() Voting { return m.voter.Saved() }
+func (m *Member) Voting() Voting { return Voting(m.voter.Saved()) }
 
 // Exclusions returns the current exclusions.
-func (m *Member) Exclusions() Exclusions { return m.voter.Exclusions() }
+func (m *Member) Exclusions() Exclusions { return Exclusions(m.voter.Exclusions()) }
 
 // MajorityIsDown reports whether so many servers refuse connections or abstain that no leader can
 // be elected.
@@ -91,7 +91,7 @@ func (m *Member) LearnerCounts() zab.LearnerCounts {
 func (m *Member) ServesObservers() bool { return m.master() != nil }
 
 // KeyState returns the result of comparing the etcd key space with those of the other members.
-func (m *Member) KeyState() KeyState { return m.keys.State }
+func (m *Member) KeyState() KeyState { return KeyState(m.keys.State) }
 
 // RefusesKeys reports whether this server has refused a snapshot with [ErrUncheckedKeys], and has
 // not joined a leader since.

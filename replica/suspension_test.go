@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"zebu/proto"
-	"zebu/replica/internal/conns"
 )
 
 func TestRequestsAreAnsweredOnceAcrossLeaders(t *testing.T) {
@@ -147,7 +146,7 @@ func TestOnlyItsOwnTransactionAnswersAKeptWrite(t *testing.T) {
 		c := f.connect("a")
 		other := proto.ForwardedRequest{Session: c.Session, Cxid: tt.xid, Op: tt.op}
 		other.Body = tt.body.Append(nil)
-		f.ok(f.r.planForwarded(conns.Owner(c), &other, nil))
+		f.ok(f.r.planForwarded(c.part().Owner(), &other, nil))
 		txn := f.log.txns[0]
 		if !tt.unsent {
 			f.submit(c, 1, proto.OpCreate, create("/n", 0))

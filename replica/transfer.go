@@ -21,7 +21,7 @@ var ErrTransferAborted = errors.New("replica: the leadership transfer was aborte
 
 // transferLeadership starts a leadership transfer. If the call names [proto.NoServer], the leader
 // chooses its successor.
-func (m *Member) transferLeadership(c *Call) {
+func (m *Member) transferLeadership(c *etcdcalls.Call) {
 	l, kv := m.leader, m.r.kv
 	var err error
 	switch {

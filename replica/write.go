@@ -6,6 +6,7 @@ import (
 	"zebu/proto"
 	"zebu/replica/internal/conns"
 	"zebu/replica/internal/expiry"
+	"zebu/replica/internal/requests"
 	"zebu/session"
 	"zebu/znode"
 )
@@ -13,7 +14,8 @@ import (
 // Submit handles a request that must keep its place in its session's order: a write, a sync, or a
 // read after one of these. A write is planned into the lent log, and Apply returns the answer. A
 // read runs when the writes before it have been applied.
-func (r *Replica) Submit(c *Conn, req *Request) {
+func (r *Replica) Submit(conn *Conn, request *Request) {
+	c, req := conn.part(), request.part()
 	switch r.conns.Admit(c, req, r.mode == readOnly) {
 	case conns.UpgradeFirst:
 		r.createSession(c, 0)
@@ -24,7 +26,7 @@ func (r *Replica) Submit(c *Conn, req *Request) {
 }
 
 // write plans a write or sync of c, forwards it to the leader, or keeps it until there is one.
-func (r *Replica) write(c *Conn, req *Request) {
+func (r *Replica) write(c *conns.Conn, req *requests.Request) {
 	switch {
 	case r.conns.Suspended():
 		r.conns.Keep(c, req)
@@ -35,16 +37,18 @@ func (r *Replica) write(c *Conn, req *Request) {
 	default:
 		if req.Op == proto.OpCreateSession {
 			created := proto.Touch{Session: c.Session, Timeout: c.Timeout}
-			r.planning.sessions.Create(created, conns.Owner(c), r.now.Mono)
+			r.planning.sessions.Create(created, c.Owner(), r.now.Mono)
 		}
-		r.plan(c, conns.Owner(c), c.Session, req)
+		r.plan(c, c.Owner(), c.Session, req)
 	}
 }
 
 // plan turns a write of session s into the next transaction. c is nil if no client of this server
 // waits for the answer. owner is the connection or link that serves the session, or 0 for the
 // server's own writes.
-func (r *Replica) plan(c *Conn, owner session.Owner, s proto.SessionID, req *Request) {
+func (r *Replica) plan(
+	c *conns.Conn, owner session.Owner, s proto.SessionID, req *requests.Request,
+) {
 	p := r.planning
 	p.request = znode.Request{Session: s, Cxid: req.Xid, Op: req.Op, Body: req.Body, IDs: req.IDs}
 	if owner != 0 && req.Op != proto.OpCreateSession {
@@ -64,7 +68,7 @@ func (r *Replica) plan(c *Conn, owner session.Owner, s proto.SessionID, req *Req
 }
 
 // planOwn plans a write of the server itself, which no session has to permit.
-func (r *Replica) planOwn(s proto.SessionID, req *Request) { r.plan(nil, 0, s, req) }
+func (r *Replica) planOwn(s proto.SessionID, req *requests.Request) { r.plan(nil, 0, s, req) }
 
 // planForwarded plans a request that a learner has forwarded. owner stands for the learner's link.
 func (r *Replica) planForwarded(
@@ -84,13 +88,13 @@ func (r *Replica) planForwarded(
 		// a multi, and wait for an answer.
 		f.Op = proto.OpError
 	}
-	r.plan(nil, owner, f.Session, &Request{Xid: f.Cxid, Op: f.Op, Body: f.Body, IDs: ids})
+	r.plan(nil, owner, f.Session, &requests.Request{Xid: f.Cxid, Op: f.Op, Body: f.Body, IDs: ids})
 	return nil
 }
 
 // planSync answers a sync when everything planned before it has been applied
 // (docs/protocol/client.md#reads).
-func (r *Replica) planSync(c *Conn, req *Request) {
+func (r *Replica) planSync(c *conns.Conn, req *requests.Request) {
 	r.planBarrier()
 	after := r.proposed
 	// Nothing has been planned in this epoch, and everything before it has been applied.
@@ -108,7 +112,7 @@ func (r *Replica) planBarrier() {
 	if !r.opt.QuorumSync || r.planning.barrier != 0 {
 		return
 	}
-	r.planOwn(0, &Request{Op: proto.OpError})
+	r.planOwn(0, &requests.Request{Op: proto.OpError})
 	r.planning.barrier = r.proposed
 }
 
@@ -146,7 +150,7 @@ func (r *Replica) expireSessions() {
 	for _, s := range p.due {
 		r.counts.ExpiredSessions++
 		r.reports.SessionExpiring(s)
-		r.planOwn(s, &Request{Op: proto.OpCloseSession})
+		r.planOwn(s, &requests.Request{Op: proto.OpCloseSession})
 	}
 }
 
@@ -157,7 +161,7 @@ func (r *Replica) Reap() {
 	}
 	for _, path := range r.planning.reaper.Due(&r.state, r.proposed, r.now.Mono, r.now.Wall) {
 		body := proto.PathRequest{Path: path}
-		r.planOwn(0, &Request{Op: proto.OpDeleteContainer, Body: body.Append(nil)})
+		r.planOwn(0, &requests.Request{Op: proto.OpDeleteContainer, Body: body.Append(nil)})
 	}
 }
 

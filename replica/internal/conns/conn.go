@@ -7,9 +7,6 @@ import (
 	"zebu/watch"
 )
 
-// Other modules see a Conn as replica.Conn. An exported method would become part of that API, so
-// the replica gets functions instead.
-
 // Conn is the replica's part of a client connection. Before the handshake, it is the zero value
 // with IDs set.
 type Conn struct {
@@ -72,21 +69,17 @@ type Output struct {
 	Zxid       proto.Zxid
 }
 
-// Busy reports whether the connection has unfinished writes, or reads that wait for them. If so, a
-// read must be submitted instead of run at once.
-//
-// Deprecated: count the submitted requests that have no reply, as the server does. Busy misses
-// replies that are held back.
+// Busy reports whether the connection has unfinished writes, or reads that wait for them.
 func (c *Conn) Busy() bool {
 	return c.submitted != c.completed || len(c.queue) > 0
 }
 
 // Owner returns c's number in the session tracker. 0 means no owner. Links of learners have
 // negative numbers.
-func Owner(c *Conn) session.Owner { return session.Owner(c.ID) + 1 }
+func (c *Conn) Owner() session.Owner { return session.Owner(c.ID) + 1 }
 
 // IsGone reports whether c has been disconnected.
-func IsGone(c *Conn) bool { return c.disconnected }
+func (c *Conn) IsGone() bool { return c.disconnected }
 
 func (c *Conn) hasKeeperWrites() bool { return c.keeper&proto.KeeperWriteFlags != 0 }
 

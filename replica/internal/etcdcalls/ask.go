@@ -28,7 +28,7 @@ func (k *KeySpace) AnnounceURL() {
 func (k *KeySpace) askLeader(kind CallKind, value int64, calls []*Call) {
 	k.lastAsk++
 	k.service.asks = append(k.service.asks, ask{k.lastAsk, calls})
-	a := proto.Ask{Kind: int32(kind), ID: k.lastAsk, Value: value}
+	a := proto.Ask{Kind: kind, ID: k.lastAsk, Value: value}
 	if kind == ClientURLs {
 		a.Text = k.url
 	}

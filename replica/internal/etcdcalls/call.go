@@ -10,17 +10,17 @@ import (
 
 // CallKind is the kind of a [Call]. The kinds about which a learner asks its leader have the
 // numbers of these questions.
-type CallKind int32
+type CallKind = int32
 
 // Kinds of calls. Package replica describes them.
 const (
 	Propose            CallKind = 1
-	ReadIndex                   = CallKind(extension.AskReadIndex)
-	Renew                       = CallKind(extension.AskKeepAlive)
-	Remaining                   = CallKind(extension.AskRemaining)
+	ReadIndex                   = extension.AskReadIndex
+	Renew                       = extension.AskKeepAlive
+	Remaining                   = extension.AskRemaining
 	Reconfigure        CallKind = 5
 	TransferLeadership CallKind = 6
-	ClientURLs                  = CallKind(extension.AskClientURLs)
+	ClientURLs                  = extension.AskClientURLs
 )
 
 // Call is a request of the etcd API to the ensemble. When it is answered, TakeCalls returns it.
@@ -59,7 +59,7 @@ type remoteCaller struct {
 // RemoteCall returns the call for a learner's question.
 func RemoteCall(from *learners.Link, a proto.Ask) *Call {
 	caller := remoteCaller{from, a}
-	return &Call{Kind: CallKind(a.Kind), Lease: mvcc.LeaseID(a.Value), Handle: caller}
+	return &Call{Kind: a.Kind, Lease: mvcc.LeaseID(a.Value), Handle: caller}
 }
 
 // Asker returns the link on which a learner has asked for c, or nil if c is this server's own.

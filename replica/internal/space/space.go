@@ -21,14 +21,14 @@ import (
 	"zebu/replica/internal/learners"
 )
 
-// SpaceState says whether an ensemble has disk space for more etcd keys.
-type SpaceState int32 //nolint:revive // other modules know it as replica.SpaceState
+// State says whether an ensemble has disk space for more etcd keys.
+type State int32
 
 // States of the disk space.
 const (
-	SpaceUnknown   SpaceState = iota // each server decides by its own disk
-	SpaceEnough                      // a quorum is not known to be low on space
-	SpaceExhausted                   // the ensemble depends on a voter that is low on space
+	Unknown   State = iota // each server decides by its own disk
+	Enough                 // a quorum is not known to be low on space
+	Exhausted              // the ensemble depends on a voter that is low on space
 )
 
 // Times for the leader's decisions about space, in milliseconds.
@@ -42,13 +42,13 @@ const (
 // Report returns the ASK of the given kind that says whether the space is exhausted.
 func Report(kind int32, exhausted bool) proto.Ask {
 	if exhausted {
-		return proto.Ask{Kind: kind, Value: int64(SpaceExhausted)}
+		return proto.Ask{Kind: kind, Value: int64(Exhausted)}
 	}
-	return proto.Ask{Kind: kind, Value: int64(SpaceEnough)}
+	return proto.Ask{Kind: kind, Value: int64(Enough)}
 }
 
 // SaysExhausted is the opposite of [Report].
-func SaysExhausted(a proto.Ask) bool { return a.Value == int64(SpaceExhausted) }
+func SaysExhausted(a proto.Ask) bool { return a.Value == int64(Exhausted) }
 
 // Decider makes the decisions of one leader.
 type Decider struct {

@@ -16,56 +16,114 @@ import (
 	"zebu/replica/internal/state"
 )
 
-// The types, constants and functions of the parts that callers use. The parts describe the fields.
+// These are the types, constants and functions of the parts that callers use. The parts describe
+// the fields. The types are defined here, and are no aliases: released programs know them as types
+// of this package, and must not see the methods that a part adds. So each entry point converts.
 
 type (
 	// Request is a client's request as received.
-	Request = requests.Request
+	Request requests.Request
 	// Demand is what a request counts towards the limits for clients.
-	Demand = requests.Demand
+	Demand requests.Demand
 	// Conn is the replica's part of a client connection.
-	Conn = conns.Conn
-	// Output is something to send to a connection.
-	Output = conns.Output
+	Conn conns.Conn
 	// Watch is a one-shot watch that a read sets.
-	Watch = reads.Watch
-	// Effect is what a read causes besides its reply.
-	Effect = reads.Effect
+	Watch reads.Watch
 	// ChildrenReply is the reply to a getChildren request, not yet encoded.
-	ChildrenReply = reads.ChildrenReply
+	ChildrenReply reads.ChildrenReply
 	// Image is the tree and the sessions at exactly one zxid. It never changes.
-	Image = state.Image
+	Image state.Image
 	// Digest is the tree digest at a zxid.
-	Digest = state.Digest
+	Digest state.Digest
 	// TriggeredWatch is a change, with the number of watches that it has triggered.
-	TriggeredWatch = reports.TriggeredWatch
+	TriggeredWatch reports.TriggeredWatch
 	// Ended is an ephemeral node that was deleted because its session ended.
-	Ended = reports.Ended
+	Ended reports.Ended
 	// Ending is the end of a session, or the expiry of a lease of the etcd API.
-	Ending = reports.Ending
+	Ending reports.Ending
 	// Call is a request of the etcd API. The caller passes it to [Member.Call], or to
 	// [Replica.Call] on a standalone server. When it is answered, [Replica.TakeCalls] returns it.
-	Call = etcdcalls.Call
+	Call etcdcalls.Call
 	// CallKind is the kind of a [Call].
 	CallKind = etcdcalls.CallKind
 	// EtcdTxn is a transaction of the etcd API.
-	EtcdTxn = etcdcalls.EtcdTxn
+	EtcdTxn etcdcalls.EtcdTxn
 	// Compaction says how much history of the etcd key space is kept.
-	Compaction = etcdcalls.Compaction
+	Compaction etcdcalls.Compaction
 	// LeaseCounts counts the operations on etcd's leases since the start.
-	LeaseCounts = etcdcalls.LeaseCounts
+	LeaseCounts etcdcalls.LeaseCounts
 	// KeyState is what a member knows about its etcd keys from comparing them with the others.
-	KeyState = keycheck.KeyState
+	KeyState keycheck.KeyState
 	// SpaceState says whether an ensemble has disk space for more etcd keys.
-	SpaceState = space.SpaceState
+	SpaceState space.State
 	// Reason is a reason for a member not to lead.
-	Reason = failover.Reason
+	Reason failover.Reason
 	// Voting is what a member remembers across restarts, so that empty members vote only when that
 	// is safe. The caller saves it whenever it changes, before any later write.
-	Voting = eligibility.Voting
+	Voting eligibility.Voting
 	// Exclusions says which servers take no part in the ensemble, for the operator.
-	Exclusions = eligibility.Exclusions
+	Exclusions eligibility.Exclusions
 )
+
+// Output is something to send to a connection: the bytes [Start, End) of the lent buffer. If Close
+// is set, the connection must be closed after that. A reply also contains data for statistics. An
+// event has Xid proto.XidWatcherEvent.
+type Output struct {
+	Conn       *Conn
+	Start, End int
+	Close      bool
+	Reply      bool // answers a request, which the fields below describe
+	Lost       bool // the connection was closed before its write was complete; for the audit log
+	Xid        int32
+	Op         proto.OpCode
+	Err        proto.ErrCode
+	At         proto.Millis
+	Zxid       proto.Zxid
+}
+
+// Effect is what a read causes besides its reply.
+type Effect struct {
+	Err   proto.ErrCode
+	Watch Watch // must be registered before the state lock is released
+	Close bool  // the connection ends after the reply
+}
+
+func (c *Conn) part() *conns.Conn { return (*conns.Conn)(c) }
+
+func (r *Request) part() *requests.Request { return (*requests.Request)(r) }
+
+// convert appends the elements of a part's slice to buf, as another type.
+func convert[To, From any](buf []To, list []From, element func(From) To) []To {
+	for _, e := range list {
+		buf = append(buf, element(e))
+	}
+	return buf
+}
+
+// Busy reports whether the connection has unfinished writes, or reads that wait for them. If so, a
+// read must be submitted instead of run at once.
+//
+// Deprecated: count the submitted requests that have no reply, as the server does. Busy misses
+// replies that are held back.
+func (c *Conn) Busy() bool { return c.part().Busy() }
+
+// Append appends the framed reply. It needs no access to the state.
+func (c *ChildrenReply) Append(dst []byte) []byte { return (*reads.ChildrenReply)(c).Append(dst) }
+
+// NumSessions returns the number of committed sessions.
+func (img *Image) NumSessions() int { return (*state.Image)(img).NumSessions() }
+
+// Sessions yields every committed session with its timeout in milliseconds.
+func (img *Image) Sessions(yield func(proto.SessionID, int32) bool) {
+	(*state.Image)(img).Sessions(yield)
+}
+
+// Differs reports whether a member in this state must not serve its keys, and must keep their files
+// when they are replaced.
+func (s KeyState) Differs() bool { return keycheck.KeyState(s).Differs() }
+
+// String describes the most important of the reasons, or returns "".
+func (r Reason) String() string { return failover.Reason(r).String() }
 
 // Kinds of calls.
 const (
@@ -83,24 +141,24 @@ const (
 
 // States of a key space.
 const (
-	KeysUnchecked = keycheck.KeysUnchecked
-	KeysEqual     = keycheck.KeysEqual
-	KeysDisputed  = keycheck.KeysDisputed
-	KeysWrong     = keycheck.KeysWrong
+	KeysUnchecked = KeyState(keycheck.KeysUnchecked)
+	KeysEqual     = KeyState(keycheck.KeysEqual)
+	KeysDisputed  = KeyState(keycheck.KeysDisputed)
+	KeysWrong     = KeyState(keycheck.KeysWrong)
 )
 
 // States of the disk space.
 const (
-	SpaceUnknown   = space.SpaceUnknown
-	SpaceEnough    = space.SpaceEnough
-	SpaceExhausted = space.SpaceExhausted
+	SpaceUnknown   = SpaceState(space.Unknown)
+	SpaceEnough    = SpaceState(space.Enough)
+	SpaceExhausted = SpaceState(space.Exhausted)
 )
 
 // Reasons not to lead. Several can apply at the same time.
 const (
-	Stopping = failover.Stopping
-	DiskFull = failover.DiskFull
-	KeysHang = failover.KeysHang
+	Stopping = Reason(failover.Stopping)
+	DiskFull = Reason(failover.DiskFull)
+	KeysHang = Reason(failover.KeysHang)
 )
 
 // ErrUncheckedKeys is the reason why a learner refuses a snapshot.
@@ -114,7 +172,7 @@ func IsWrite(op proto.OpCode) bool { return requests.IsWrite(op) }
 func Exclusive(op proto.OpCode) bool { return reads.Exclusive(op) }
 
 // DemandOf decodes a request as far as the limits for clients need.
-func DemandOf(req *Request) Demand { return requests.DemandOf(req) }
+func DemandOf(req *Request) Demand { return Demand(requests.DemandOf(req.part())) }
 
 // UserName returns the name of an identity for the client that has it. For a digest credential
 // without a colon that is the password, so logs must not use it.
