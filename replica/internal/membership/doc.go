@@ -7,7 +7,8 @@
 // change at a time, and needs a quorum of the old and of the new voters from the proposal until the
 // commit. So quorums intersect if each server enters an election with these configurations:
 //
-//   - A. The committed one is at most one change behind the last configuration of its history.
+//   - A. The committed one is at most one change behind the last configuration of its history,
+//     unless some leader has committed that configuration already.
 //   - B. The proposed one is the last configuration of its history, if that is newer.
 //
 // A server whose history is older than a committed change cannot win: a quorum of the old voters
@@ -24,6 +25,8 @@
 // comes from a commit, from the start of service, or from the notification of another server. For
 // A, a second proposal of a leader also counts as the commit of its first; see
 // [Membership.commitPrevious]. The caller saves a committed configuration before any later write.
+// Only a snapshot can bring several changes at once. They are all committed, and by B the server
+// then needs a quorum of the last one's voters.
 //
 // B is harder, because a proposal is on disk twice: as a transaction in the history, and in a file
 // of its own. The two cannot be written atomically. A crash can come between them, and a link can
