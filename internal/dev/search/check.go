@@ -15,6 +15,7 @@ type record struct {
 	writes       uint8                 // the number of writes that clients have sent
 	committed    writeSet              // the longest history that a server has served
 	acknowledged writeSet
+	configs      lineage
 }
 
 func (r *record) propose(writes writeSet, z proto.Zxid) error {
@@ -47,6 +48,9 @@ func (r *record) isPrefix(short, long writeSet) bool {
 // checkServer checks that of all histories that are ever served, one is a prefix of the other.
 func (w *world) checkServer(s *state, n node) error {
 	server, r := w.server(s, n), &s.record
+	if server.serving && server.role == proto.Leading {
+		r.configs.serve(server.disk.current)
+	}
 	switch {
 	case !server.serving || r.isPrefix(server.applied, r.committed):
 	case r.isPrefix(r.committed, server.applied):
@@ -58,54 +62,92 @@ func (w *world) checkServer(s *state, n node) error {
 	return nil
 }
 
-// checkNewEpoch checks that an epoch has one leader, and that a quorum has accepted it.
-func (w *world) checkNewEpoch(s *state, e proto.Epoch) error {
+// checkNewEpoch checks that an epoch has one leader, and that a quorum of that leader's
+// configuration has accepted it.
+func (w *world) checkNewEpoch(s *state, leader node, e proto.Epoch) error {
 	if s.record.epochs&(1<<e) != 0 {
 		return fmt.Errorf("begins epoch %d, which has had a leader", e)
 	}
 	s.record.epochs |= 1 << e
-	accepted := 0
+	var accepted nodeSet
 	for n := range node(members) {
 		if w.server(s, n).disk.accepted >= e {
-			accepted++
+			accepted |= n.set()
 		}
 	}
-	if 2*accepted < members {
+	if !accepted.isQuorumOf(w.server(s, leader).disk.committed.voters) {
 		return fmt.Errorf("begins epoch %d, which no quorum has accepted", e)
 	}
 	return nil
 }
 
 // checkDisks checks that no committed or acknowledged write would be lost if all servers crashed
-// now. Each such write must be on a quorum of the disks. The newest history of each quorum must
-// have it too, because that quorum could elect a leader.
+// now. Each such write must be on a quorum of the configuration in force, and no server that lacks
+// it may be able to win an election.
 func (w *world) checkDisks(s *state) error {
 	promised := s.record.committed | s.record.acknowledged
+	voters := s.record.configs.inForce().voters
 	var exists writeSet
 	for n := range node(members) {
-		quorum := n.others()
-		a, b := w.server(s, quorum[0]), w.server(s, quorum[1])
-		exists |= a.onDisk | b.onDisk
-		if missing := promised &^ (a.countsFor() | b.countsFor()); missing != 0 {
-			return fmt.Errorf("%v is committed, but durable on neither %v nor %v",
-				missing, a.node, b.node)
+		server := w.server(s, n)
+		exists |= server.onDisk
+		if err := w.checkDurable(s, promised&^server.countsFor(), voters); err != nil {
+			return err
 		}
-		if a.disk.damaged || b.disk.damaged {
-			continue
-		}
-		for _, pair := range [][2]*server{{a, b}, {b, a}} {
-			winner, voter := pair[0], pair[1]
-			missing := promised &^ winner.onDisk
-			if missing != 0 && !winner.disk.olderThan(voter.disk.epoch(), voter.disk.last()) {
-				return fmt.Errorf("%v is committed, but %v lacks it and could be elected by %v",
-					missing, winner.node, voter.node)
-			}
+		if err := w.checkCandidate(s, server, promised); err != nil {
+			return err
 		}
 	}
 	if missing := promised &^ exists; missing != 0 {
 		return fmt.Errorf("%v is committed, but on no disk", missing)
 	}
 	return nil
+}
+
+// checkDurable checks that each of the writes is on a quorum of the voters.
+func (w *world) checkDurable(s *state, writes writeSet, voters nodeSet) error {
+	if writes == 0 {
+		return nil
+	}
+	for write := range writes.all {
+		var holders nodeSet
+		for n := range node(members) {
+			if w.server(s, n).countsFor().contains(only(write)) {
+				holders |= n.set()
+			}
+		}
+		if !holders.isQuorumOf(voters) {
+			return fmt.Errorf("%v is committed, but of the voters %v it is durable only on %v",
+				only(write), voters, holders&voters)
+		}
+	}
+	return nil
+}
+
+// checkCandidate checks that a server cannot be elected if its history lacks a promised write or
+// the configuration in force. It counts the votes by its own configurations, which may be old.
+func (w *world) checkCandidate(s *state, candidate *server, promised writeSet) error {
+	missing, inForce := promised&^candidate.onDisk, s.record.configs.inForce().version
+	isComplete := missing == 0 && candidate.logged.version >= inForce
+	if isComplete || candidate.disk.damaged || !candidate.mayLead() {
+		return nil
+	}
+	var votes nodeSet
+	for n := range node(members) {
+		voter := &w.server(s, n).disk
+		if !voter.damaged && !candidate.disk.olderThan(voter.epoch(), voter.last()) {
+			votes |= n.set()
+		}
+	}
+	switch {
+	case !candidate.hasQuorum(votes):
+		return nil
+	case missing != 0:
+		return fmt.Errorf("%v is committed, but %v lacks it and could be elected by %v",
+			missing, candidate.node, votes)
+	}
+	return fmt.Errorf("configuration %s is committed, but %v lacks it and could be elected by %v",
+		zxidText(inForce), candidate.node, votes)
 }
 
 // countsFor returns the writes for whose quorums a disk counts. A damaged one counts with what it
@@ -118,8 +160,8 @@ func (s *server) countsFor() writeSet {
 }
 
 // checkRest checks a state in which no packet and no write is on its way. A leader must serve if a
-// follower has entered its epoch. Then it must have brought each connected follower up to date, and
-// must have committed all that it has logged.
+// quorum has entered its epoch. Then it must have brought each connected learner up to date, and
+// must have committed all that it has logged. A leader that a change has replaced owes nothing.
 func (w *world) checkRest(s *state) error {
 	for n := range node(members) {
 		follower := w.server(s, n)
@@ -127,18 +169,39 @@ func (w *world) checkRest(s *state) error {
 			continue
 		}
 		leader := w.server(s, follower.leader)
-		epoch := leader.disk.accepted
-		bothHaveEntered := leader.disk.current == epoch && follower.disk.current == epoch
+		hasQuorum := leader.hasQuorum(w.entered(s, leader))
 		switch {
-		case !leader.serving && bothHaveEntered && !follower.abstains:
+		case leader.replaced:
+		case !leader.serving && hasQuorum:
 			return fmt.Errorf("nothing is on its way, but leader %v does not serve", leader.node)
 		case !leader.serving:
 		case !follower.serving:
 			return fmt.Errorf("nothing is on its way, but follower %v does not serve", n)
+		case follower.disk.committed != leader.disk.committed:
+			return fmt.Errorf("nothing is on its way, but the leader has configuration %v "+
+				"and follower %v %v", leader.disk.committed, n, follower.disk.committed)
+		case !hasQuorum:
 		case follower.applied != leader.onDisk || leader.applied != leader.onDisk:
 			return fmt.Errorf("nothing is on its way, but of %v the leader has applied %v "+
 				"and follower %v %v", leader.onDisk, leader.applied, n, follower.applied)
+		case leader.logged.version > leader.disk.committed.version:
+			return fmt.Errorf("nothing is on its way, but %v is not committed", leader.logged)
 		}
 	}
 	return nil
+}
+
+// entered returns those of a leader and its connected learners that have entered its epoch.
+func (w *world) entered(s *state, leader *server) (entered nodeSet) {
+	epoch := leader.disk.accepted
+	if leader.disk.current != epoch {
+		return 0
+	}
+	for _, n := range leader.node.others() {
+		learner := w.server(s, n)
+		if w.isLinked(s, n, leader.node) && learner.disk.current == epoch && !learner.abstains {
+			entered |= n.set()
+		}
+	}
+	return entered | leader.node.set()
 }

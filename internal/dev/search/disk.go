@@ -78,12 +78,13 @@ type snapshot struct {
 	zxid   proto.Zxid
 	data   []byte
 	writes writeSet
+	config config // in its tree; only a disk sets it
 }
 
 func newSnapshot(img *replica.Image, z proto.Zxid) (snapshot, error) {
 	var b bytes.Buffer
 	err := storage.EncodeSnapshot(&b, img)
-	return snapshot{z, b.Bytes(), writesOf(img.Sessions)}, err
+	return snapshot{zxid: z, data: b.Bytes(), writes: writesOf(img.Sessions)}, err
 }
 
 func (s *snapshot) decode(l *replica.Loader) error {
@@ -93,13 +94,14 @@ func (s *snapshot) decode(l *replica.Loader) error {
 // disk is what survives a crash. Each write is atomic. Copies share memory, so slices are replaced
 // and never changed.
 type disk struct {
-	accepted, current proto.Epoch
-	snapshot          snapshot // from a leader; a server takes none of its own
-	log               []zab.Txn
-	voting            replica.Voting
-	damaged           bool     // the history is gone, and no epoch has been entered since
-	lost              writeSet // what the damage has destroyed
-	starts            int      // sets the wall clock, so that session ids do not repeat
+	accepted, current   proto.Epoch
+	snapshot            snapshot // from a leader; a server takes none of its own
+	log                 []zab.Txn
+	committed, proposed config // the two files of the configuration
+	voting              replica.Voting
+	damaged             bool     // the history is gone, and no epoch has been entered since
+	lost                writeSet // what the damage has destroyed
+	starts              int      // sets the wall clock, so that session ids do not repeat
 }
 
 func (d *disk) last() proto.Zxid {
@@ -130,6 +132,19 @@ func (d *disk) writes() writeSet {
 	return s
 }
 
+// lastChange returns the configuration of the last reconfiguration in the history, if any.
+func (d *disk) lastChange() config {
+	for _, t := range slices.Backward(d.log) {
+		if c := configIn(t); c.isChange() {
+			return c
+		}
+	}
+	if d.snapshot.config.isChange() {
+		return d.snapshot.config
+	}
+	return config{}
+}
+
 func (d *disk) append(t zab.Txn) error {
 	if t.Zxid <= d.last() {
 		return fmt.Errorf("logs %s after %s", zxidText(t.Zxid), zxidText(d.last()))
@@ -148,7 +163,7 @@ func (d *disk) truncate(z proto.Zxid) bool {
 	return true
 }
 
-// damage destroys the history. The epochs stay, as the protocol requires.
+// damage destroys the history. The epochs and the configurations stay.
 func (d *disk) damage() {
 	d.damaged, d.lost = true, d.lost|d.writes()
 	d.snapshot, d.log = snapshot{}, nil
@@ -183,6 +198,12 @@ func (d *disk) restore(r *replica.Replica) (*zab.CommitLog, error) {
 func (d *disk) String() string {
 	s := fmt.Sprintf("acceptedEpoch %d, currentEpoch %d, writes %v up to %s",
 		d.accepted, d.current, d.writes(), zxidText(d.last()))
+	if d.committed.isChange() {
+		s += fmt.Sprint(", configuration ", d.committed)
+	}
+	if proposed := d.proposed.after(d.committed); proposed.isChange() {
+		s += fmt.Sprint(", proposal ", proposed)
+	}
 	if d.damaged {
 		s += ", damaged"
 	}

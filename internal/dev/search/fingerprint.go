@@ -142,6 +142,7 @@ func (f *fingerprinter) pointer(v reflect.Value) {
 		f.number(digest)
 		f.number(uint64(tree.LastZxid()))
 		f.number(uint64(tree.Origin()))
+		f.text(configText(tree)) // the digest does not cover it
 	default:
 		f.value(v.Elem())
 	}

@@ -2,9 +2,11 @@ package search
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"zebu/election"
 	"zebu/proto"
@@ -23,6 +25,11 @@ const (
 	beginEpoch                    // a leader begins the epoch of zxid
 	propose                       // a leader gives zxid to writes
 	acknowledge                   // a client is told that writes has succeeded
+
+	// For these, zxid is the version of the configuration that was in force before.
+	proposeConfig // a leader proposes config
+	saveProposal  // the write of config to the file of the proposal begins
+	commitConfig  // config is saved as committed
 )
 
 // effect is a result of an input that others can notice.
@@ -33,23 +40,34 @@ type effect struct {
 	role   proto.PeerState
 	zxid   proto.Zxid
 	writes writeSet
+	config *config
 }
 
 // expectedErrors are the reasons for which a role may end or a link may be closed. Any other one
 // means that a member has broken the protocol.
 var expectedErrors = []error{
 	errLinkDown, zab.ErrLinkDown, zab.ErrSilence, zab.ErrNoQuorum, zab.ErrRollover,
-	zab.ErrOldEpoch, zab.ErrLaterEpoch, zab.ErrAhead, zab.ErrNoHistory,
+	zab.ErrOldEpoch, zab.ErrLaterEpoch, zab.ErrAhead, zab.ErrNoHistory, zab.ErrResigned,
 }
+
+// joinsDuringChange is in the text of one more such reason, which zab does not export.
+const joinsDuringChange = "cannot join until the reconfiguration is committed"
 
 func checkReason(err error) error {
 	if slices.ContainsFunc(expectedErrors, func(e error) bool { return errors.Is(err, e) }) {
+		return nil
+	}
+	if err != nil && strings.Contains(err.Error(), joinsDuringChange) {
 		return nil
 	}
 	return fmt.Errorf("notices a protocol error: %w", err)
 }
 
 func (d *driver) emit(e effect) { d.effects = append(d.effects, e) }
+
+func (d *driver) emitConfig(kind effectKind, c config) {
+	d.emit(effect{kind: kind, zxid: d.disk.committed.version, config: &c})
+}
 
 // send records a message.
 func (d *driver) send(how effectKind, to proto.ServerID, kind inputKind, index int32) {
@@ -61,36 +79,59 @@ func (d *driver) Deliver() (err error) {
 		more, err = d.member.Deliver(100)
 	}
 	d.snapshots = append(d.snapshots, d.member.TakeSnapshots()...)
-	d.answerClients()
-	return err
+	return cmp.Or(err, d.answerClients())
 }
 
-func (d *driver) answerClients() {
+// answerClients takes the replies. A change may be refused only because its voters are not in sync.
+// Any other refusal would mean that the search does not try what it claims to.
+func (d *driver) answerClients() error {
 	outputs, _ := d.replica.Outputs()
 	for _, o := range outputs {
-		if o.Reply && o.Err == proto.OK {
+		switch {
+		case !o.Reply:
+		case o.Op == proto.OpCreateSession && o.Err == proto.OK:
 			d.emit(effect{kind: acknowledge, writes: only(int(o.Conn.Timeout - firstTimeout))})
+		case o.Op == proto.OpReconfig && o.Err != proto.OK && o.Err != proto.ErrNewConfigNoQuorum:
+			return fmt.Errorf("refuses a change: %v", o.Err)
 		}
 	}
 	d.replica.LendBuffer(nil)
+	return nil
 }
 
 func (d *driver) Write(writes []zab.Write) error {
 	d.writes = append(d.writes, writes...)
-	if d.role != proto.Leading {
-		return nil
-	}
 	for _, w := range writes {
-		switch w.Kind {
-		case zab.EnterEpoch:
+		switch {
+		case w.Kind == zab.SaveConfig:
+			d.emitConfig(saveProposal, parseConfig(string(w.Config)))
+		case d.role != proto.Leading:
+		case w.Kind == zab.EnterEpoch:
 			d.emit(effect{kind: beginEpoch, zxid: proto.MakeZxid(w.Epoch, 0)})
-		case zab.AppendTxn:
+		case w.Kind == zab.AppendTxn:
 			if last := d.options.LastCounter; last != 0 && w.Txn.Zxid.Counter() > last {
 				return fmt.Errorf("proposes %s after the end of its epoch", zxidText(w.Txn.Zxid))
 			}
 			d.emit(effect{kind: propose, zxid: w.Txn.Zxid, writes: writeIn(w.Txn)})
+			if c := configIn(w.Txn); c.isChange() {
+				d.emitConfig(proposeConfig, c)
+			}
 		}
 	}
+	return nil
+}
+
+// SetConfig saves a committed configuration at once, as a server does. So it overtakes the writes
+// that are not durable yet.
+func (d *driver) SetConfig(committed *quorum.Config) error {
+	c := configOf(committed)
+	if c.version < d.disk.committed.version {
+		return fmt.Errorf("goes back from configuration %v to %v", d.disk.committed, c)
+	}
+	if c != d.disk.committed {
+		d.emitConfig(commitConfig, c)
+	}
+	d.disk.committed = c
 	return nil
 }
 
@@ -109,16 +150,19 @@ func (d *driver) SendNotifications(messages []election.Message) error {
 
 // checkVote checks a notification that this server sends.
 func (d *driver) checkVote(n *proto.Notification) error {
+	changesHistory := func(w zab.Write) bool { return w.Kind != zab.SaveConfig }
 	switch {
 	case n.State != proto.Looking || n.Zxid == -1:
 		return nil
 	case d.disk.damaged:
 		return errors.New("votes although its history is damaged")
-	case len(d.writes) > 0:
+	case slices.ContainsFunc(d.writes, changesHistory):
 		return errors.New("votes while it still writes to its disk")
 	case d.replica.Applied() != d.disk.last() || d.applied() != d.disk.writes():
 		return fmt.Errorf("votes with %v up to %s in memory, which differs from its disk",
 			d.applied(), zxidText(d.replica.Applied()))
+	case !d.disk.committed.voters.has(d.node):
+		return nil // it supports any candidate, and ZAB rejects one that is behind
 	case d.disk.newerThan(n.PeerEpoch, n.Zxid):
 		return fmt.Errorf("votes for %d, whose history is older than its own", n.Leader)
 	}
@@ -180,10 +224,12 @@ func (d *driver) CloseLink(drop zab.Drop) error {
 func (d *driver) SetRole(r *replica.Role) error {
 	d.role, d.leader = r.State, r.Leader
 	d.emit(effect{kind: changeRole, role: r.State, peer: nodeOf(r.Leader)})
+	isDesignated := d.member.Vote().Epoch == -1 // by a change, without an election
+	needsVote := !isDesignated && d.disk.committed.voters != d.node.set()
 	switch {
 	case r.State == proto.Looking:
 		return checkReason(r.Err)
-	case r.State == proto.Leading && !d.hasVote:
+	case r.State == proto.Leading && needsVote && !d.hasVote:
 		return errors.New("leads although no other server has voted for it")
 	}
 	d.hasVote = false
@@ -193,6 +239,5 @@ func (d *driver) SetRole(r *replica.Role) error {
 // errNotModelled is for calls that the options of the members rule out.
 var errNotModelled = errors.New("needs something that the search does not model")
 
-func (d *driver) QueryLog(zab.LogQuery) error    { return errNotModelled }
-func (d *driver) SetConfig(*quorum.Config) error { return errNotModelled }
-func (d *driver) ServeObservers() error          { return errNotModelled }
+func (d *driver) QueryLog(zab.LogQuery) error { return errNotModelled }
+func (d *driver) ServeObservers() error       { return errNotModelled }

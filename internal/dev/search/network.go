@@ -1,12 +1,17 @@
 package search
 
-import "zebu/proto"
+import (
+	"slices"
+
+	"zebu/proto"
+)
 
 // network gives numbers to messages and to queues of them, so that a state is small.
 type network struct {
 	packets   table[proto.QuorumPacket]
 	votes     table[proto.Notification]
 	snapshots table[snapshot]
+	configs   []config
 	queues    []queue
 	pushed    map[queueEnd]queueID
 }
@@ -30,6 +35,14 @@ func (t *table[T]) index(value T) int32 {
 		t.indexes[f] = i
 	}
 	return i
+}
+
+// configIndex gives equal configurations the same index. There are few, and it is called often.
+func (n *network) configIndex(c config) int32 {
+	if !slices.Contains(n.configs, c) {
+		n.configs = append(n.configs, c)
+	}
+	return int32(slices.Index(n.configs, c))
 }
 
 // queueID is an index in network.queues. Equal queues have the same one.

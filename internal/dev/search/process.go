@@ -1,13 +1,16 @@
 package search
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/session"
 	"zebu/zab"
+	"zebu/znode"
 )
 
 // members is the size of the ensemble.
@@ -33,9 +36,10 @@ const (
 	damage                 // a crash that destroys the history
 	finishWrite            // the oldest write becomes durable
 	clientWrite            // value is the number of the write
+	clientChange           // value is the Status that peer is to get
 	passTime               // value is the time in milliseconds
 	silence                // time passes without any other input until the role ends
-	assignLeader           // the others report that peer leads
+	assignLeader           // the others report that peer leads; value is in network.configs
 	linkUp
 	linkDown
 	peerUp
@@ -110,13 +114,15 @@ func (d *driver) pass(in input) error {
 	case clientWrite:
 		request := proto.ConnectRequest{Timeout: firstTimeout + in.value}
 		d.replica.Connect(&replica.Conn{}, &request, d.now)
-		d.answerClients()
+		return d.answerClients()
+	case clientChange:
+		return d.askForChange(Change{peer, Status(in.value)})
 	case passTime:
 		d.advance(d.now + proto.Millis(in.value))
 	case silence:
 		return d.waitForEndOfRole()
 	case assignLeader:
-		return d.assignLeader(in.peer)
+		return d.assignLeader(in.peer, d.network.configs[in.value])
 	case linkUp:
 		m.LinkUp(peer)
 	case linkDown:
@@ -139,12 +145,33 @@ func (d *driver) pass(in input) error {
 	return nil
 }
 
+// askForChange resumes the session of the first write, and sends a reconfiguration in it.
+func (d *driver) askForChange(ch Change) error {
+	for id, timeout := range d.replica.Sessions().All {
+		if timeout != firstTimeout {
+			continue
+		}
+		conn, password := &replica.Conn{}, session.Password(id)
+		resume := proto.ConnectRequest{Timeout: timeout, SessionID: id, Passwd: password[:]}
+		d.replica.Connect(conn, &resume, d.now)
+		d.replica.LendBuffer(nil) // this answer acknowledges no write
+		d.member.Submit(conn, &replica.Request{
+			Xid:  1,
+			Op:   proto.OpReconfig,
+			Body: ch.request().Append(nil),
+			IDs:  []proto.ID{{Scheme: "super"}},
+		})
+		return nil
+	}
+	return errors.New("lacks the first write, whose session a reconfiguration needs")
+}
+
 // run is the end of an iteration of a server's loop.
 func (d *driver) run() (err error) {
 	d.member.Tick()
 	d.wake, err = d.member.Run(d)
 	if err == nil {
-		err = d.member.CheckInvariants()
+		err = cmp.Or(d.checkConfigs(), d.member.CheckInvariants())
 	}
 	d.disk.voting = d.member.Voting()
 	if err != nil || len(d.sentTo) == 0 {
@@ -163,6 +190,7 @@ func (d *driver) newReplica() *replica.Replica {
 		Tick:              timing.Tick,
 		MaxSessionTimeout: firstTimeout + maxWrites,
 		StrictDigest:      true,
+		Znode:             znode.Options{Reconfig: d.options.Reconfig},
 	})
 }
 
@@ -175,6 +203,7 @@ func (d *driver) start() error {
 	}
 	options := *d.options
 	options.ID = d.node.id()
+	options.Committed, options.LastSeen = d.disk.committed.decode(), d.disk.proposed.decode()
 	d.member = replica.NewMember(options, d.replica, replica.Disk{
 		AcceptedEpoch: d.disk.accepted,
 		CurrentEpoch:  d.disk.current,
@@ -207,24 +236,33 @@ func (d *driver) recvVote(from proto.ServerID, n proto.Notification) error {
 	return d.member.HandleNotification(from, &n)
 }
 
-// assignLeader ends the election with notifications that the others have not sent.
-func (d *driver) assignLeader(leader node) error {
-	for _, from := range d.node.others() {
-		n := proto.Notification{
-			State:   proto.Following,
-			Leader:  leader.id(),
-			Round:   d.member.Vote().Round,
-			Version: proto.NotificationVersion,
+// assignLeader ends the election with notifications that the others have not sent. They have the
+// leader's configuration c.
+func (d *driver) assignLeader(leader node, c config) error {
+	// A configuration with other members only begins another round, so there is a second attempt.
+	// One of two voters also needs its own vote for the leader, which the third attempt gets.
+	for attempt := range 3 {
+		for _, from := range d.node.others() {
+			n := proto.Notification{
+				State:   proto.Following,
+				Leader:  leader.id(),
+				Round:   d.member.Vote().Round,
+				Version: proto.NotificationVersion,
+				Config:  c.text,
+			}
+			switch {
+			case attempt == 2:
+				n.State, n.PeerEpoch = proto.Looking, d.disk.epoch()+1
+			case from == leader:
+				n.State = proto.Leading
+			}
+			if err := d.recvVote(from.id(), n); err != nil || d.member.State() != proto.Looking {
+				return err
+			}
 		}
-		if from == leader {
-			n.State = proto.Leading
+		if leader == d.node && d.member.Lost() {
+			return nil
 		}
-		if err := d.recvVote(from.id(), n); err != nil || d.member.State() != proto.Looking {
-			return err
-		}
-	}
-	if leader == d.node && d.member.Lost() {
-		return nil
 	}
 	return fmt.Errorf("ignores that the others report %v as the leader", leader)
 }
@@ -244,6 +282,8 @@ func (d *driver) finishWrite() (err error) {
 		d.disk.accepted = w.Epoch
 	case zab.EnterEpoch:
 		d.disk.current, d.disk.damaged, d.disk.lost = w.Epoch, false, 0
+	case zab.SaveConfig:
+		d.disk.proposed = parseConfig(string(w.Config))
 	case zab.Truncate:
 		if !d.disk.truncate(w.Zxid) {
 			isTxn := func(w zab.Write) bool { return w.Kind == zab.AppendTxn }
@@ -257,10 +297,14 @@ func (d *driver) finishWrite() (err error) {
 		d.disk.log = nil
 		d.disk.snapshot, err = newSnapshot(d.member.Staged(), w.Zxid)
 	}
-	if err == nil {
-		d.member.Wrote(state)
+	if err != nil {
+		return err
 	}
-	return err
+	d.member.Wrote(state)
+	if w.Kind == zab.InstallSnapshot {
+		d.disk.snapshot.config = parseConfig(configText(d.replica.Tree()))
+	}
+	return nil
 }
 
 // applied returns the writes in memory.

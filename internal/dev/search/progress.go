@@ -68,17 +68,24 @@ func (w *world) runRound(s *state) (busy bool, err error) {
 	return busy, nil
 }
 
-// lacksService reports whether a running server does not serve, although a quorum can vote.
+// lacksService reports whether a running server does not serve, although a quorum can vote. That
+// must be a quorum of the configuration in force, and of those that the running servers have.
 func (w *world) lacksService(s *state) bool {
-	voters, waiting := 0, false
+	var voting nodeSet
+	waiting := false
 	for n := range node(members) {
 		server := w.server(s, n)
 		if server.up && !server.abstains {
-			voters++
+			voting |= n.set()
 		}
 		waiting = waiting || (server.up && !server.serving)
 	}
-	return waiting && 2*voters > members
+	for n := range node(members) {
+		if voting.has(n) && !w.server(s, n).hasQuorum(voting) {
+			return false
+		}
+	}
+	return waiting && voting.isQuorumOf(s.record.configs.inForce().voters)
 }
 
 // passTime moves all clocks by the same time, until the first timer fires. Servers that still dial

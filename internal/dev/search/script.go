@@ -17,10 +17,7 @@ type Script struct {
 }
 
 func (c Search) prepare() (*world, state, error) {
-	w, first, err := newWorld(c.Order, c.Options)
-	if err != nil {
-		return nil, first, err
-	}
+	w, first := newWorld(c)
 	w.trace = &trace{world: w}
 	s := &Script{world: w, state: first}
 	for n := range node(members) {
@@ -92,11 +89,38 @@ func (s *Script) Interrupt(leader, follower proto.ServerID, after zab.WriteKind)
 // Write sends a client's write to a leader. Only the leader and the given followers handle it. For
 // the others it stays on its way.
 func (s *Script) Write(leader proto.ServerID, followers ...proto.ServerID) {
-	if s.err == nil && !s.world.server(&s.state, nodeOf(leader)).serving {
-		s.err = fmt.Errorf("server %d does not serve", leader)
+	s.request(step{kind: stepWrite, node: nodeOf(leader)}, followers)
+}
+
+// Reconfigure is like [Script.Write] for a change of the configuration.
+func (s *Script) Reconfigure(ch Change, leader proto.ServerID, followers ...proto.ServerID) {
+	s.request(ch.step(nodeOf(leader)), followers)
+}
+
+func (s *Script) request(st step, followers []proto.ServerID) {
+	if s.err == nil && !s.world.server(&s.state, st.node).serving {
+		s.err = fmt.Errorf("server %v does not serve", st.node)
 	}
-	s.take(step{kind: stepWrite, node: nodeOf(leader)})
-	s.run(append(followers, leader)...)
+	s.take(st)
+	s.run(append(followers, st.node.id())...)
+}
+
+// AwaitReadOnly lets the timers of a server in an election fire until it serves reads.
+func (s *Script) AwaitReadOnly(id proto.ServerID) {
+	for range maxWakes {
+		if s.err != nil || s.world.server(&s.state, nodeOf(id)).readOnly {
+			return
+		}
+		s.take(step{kind: stepTimer, node: nodeOf(id)})
+	}
+	s.err = fmt.Errorf("server %d does not become read-only", id)
+}
+
+// EstablishAhead is like [Script.Establish], but the late follower handles no packet yet. So it has
+// heard only of the configuration that the leader had before its epoch began.
+func (s *Script) EstablishAhead(leader, follower, late proto.ServerID) {
+	s.assign(leader, []proto.ServerID{follower, late})
+	s.run(follower, leader)
 }
 
 // Stop ends the processes of servers. With [AnyLeader], they start again at once.

@@ -27,9 +27,10 @@ const (
 // Bounds say how often each kind of event may happen in one trace, on all servers together.
 type Bounds struct {
 	Leaders   uint8 // a server begins to lead
-	Followers uint8 // a server begins to follow
+	Followers uint8 // a server begins to follow or to observe
 	Writes    uint8 // a client of a leader writes
 	Forwarded uint8 // a client of a follower writes
+	Reconfigs uint8 // a client of a leader asks for a change; it needs Options.Reconfig
 	Timeouts  uint8
 	Breaks    uint8 // a quorum link breaks
 	Crashes   uint8
@@ -41,6 +42,8 @@ type Search struct {
 	Order   Order
 	Bounds  Bounds
 	Options replica.MemberOptions // the search sets the id, the configuration and the timing
+	// Changes are the reconfigurations that clients may ask for. With nil, they may ask for any.
+	Changes []Change
 	// Prepare leads from three running servers with empty disks to the first state. It may be nil.
 	Prepare func(*Script)
 }
@@ -79,6 +82,9 @@ func (c Search) Run() (Result, error) {
 	}
 	if int(first.record.writes)+int(c.Bounds.Writes)+int(c.Bounds.Forwarded) > maxWrites {
 		return Result{}, fmt.Errorf("a search can have at most %d writes", maxWrites)
+	}
+	if first.record.configs.changes+c.Bounds.Reconfigs > maxChanges {
+		return Result{}, fmt.Errorf("a search can have at most %d reconfigurations", maxChanges)
 	}
 	e := &explorer{
 		world:  w,

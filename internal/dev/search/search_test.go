@@ -81,8 +81,8 @@ func TestEveryOrderIsVisited(t *testing.T) {
 	}
 }
 
-// TestKnownBugsAreListed checks that each known bug of zab and election is found by a search, or
-// that sim/README.md says why not.
+// TestKnownBugsAreListed checks that each known bug of zab, election and membership is found by a
+// search, or that sim/README.md says why not.
 func TestKnownBugsAreListed(t *testing.T) {
 	readme, err := os.ReadFile("../../../sim/README.md")
 	if err != nil {
@@ -100,7 +100,8 @@ func TestKnownBugsAreListed(t *testing.T) {
 		}
 	}
 	inCores := func(e mutant.Edit) bool {
-		return strings.HasPrefix(e.File, "zab/") || strings.HasPrefix(e.File, "election/")
+		return strings.HasPrefix(e.File, "zab/") || strings.HasPrefix(e.File, "election/") ||
+			strings.HasPrefix(e.File, "replica/internal/membership/")
 	}
 	for _, b := range mutant.Bugs {
 		isExplained := strings.Contains(notFound, "`"+b.Name+"`")

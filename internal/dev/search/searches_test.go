@@ -93,6 +93,54 @@ func oneAway(s *Script) {
 	s.Restart(2)
 }
 
+// reconfigurable lets clients ask for the given changes, or for any if none is given.
+func reconfigurable(n named, changes ...Change) named {
+	n.Options.Reconfig, n.Changes = true, changes
+	return n
+}
+
+// snapshotsOnly makes leaders synchronise each learner with a snapshot.
+func snapshotsOnly(n named) named {
+	n.Options.SnapSync = true
+	return n
+}
+
+// readOnlyMode lets servers serve reads while they have no leader.
+func readOnlyMode(n named) named {
+	n.Options.ReadOnly = true
+	return n
+}
+
+// observing: 3 leads 2. 1 is an observer, and has restarted.
+func observing(s *Script) {
+	serving(s)
+	s.Reconfigure(Change{1, Observer}, 3, 1, 2)
+	s.Restart(1)
+}
+
+// changeLogged: all have restarted. Only 3 has logged the removal of 1.
+func changeLogged(s *Script) {
+	serving(s)
+	s.Reconfigure(Change{1, Removed}, 3)
+	s.Restart(1, 2, 3)
+}
+
+// changeFailed: 2 leads 1 in epoch 2, which lacks the change that 3 has logged.
+func changeFailed(s *Script) {
+	changeLogged(s)
+	s.Establish(2, 1)
+}
+
+// lateReader: 3 leads 2 in epoch 2, which has committed the removal of 1. 1 has logged that change
+// in epoch 1, and has served reads without a leader since. It has just connected.
+func lateReader(s *Script) {
+	serving(s)
+	s.Reconfigure(Change{1, Removed}, 3, 1)
+	s.Restart(1, 2, 3)
+	s.AwaitReadOnly(1)
+	s.EstablishAhead(3, 2, 1)
+}
+
 // small are the searches of all levels. sim/README.md has their numbers of states.
 var small = []named{
 	search("first-epoch", AnyLeader, nil, Bounds{Leaders: 1, Followers: 2},
@@ -122,6 +170,25 @@ var small = []named{
 		"VoteIgnoresZxid", "LaterRoundIgnored"),
 	search("rejoin", VotesOnly, laterEpoch, Bounds{Followers: 1, Timeouts: 1},
 		"LaterEpochIgnored", "VoteIgnoresEpoch", "ElectedByMinority"),
+
+	reconfigurable(search("change", AnyLeader, serving,
+		Bounds{Leaders: 1, Followers: 2, Reconfigs: 1},
+		"OneQuorumDecides"), Change{1, Observer}, Change{3, Removed}),
+	reconfigurable(search("join-changes", AnyLeader, oneAway, Bounds{Followers: 1, Reconfigs: 2},
+		"OlderConfigActivated", "ConfigSkipped", "ProposedConfigActivated"),
+		Change{2, Removed}, Change{2, Voter}),
+	reconfigurable(search("change-crash", AnyLeader, serving, Bounds{Reconfigs: 1, Crashes: 1},
+		"UnloggedProposalKept"), Change{1, Removed}),
+	snapshotsOnly(reconfigurable(search("failed-change", AnyLeader, changeFailed,
+		Bounds{Followers: 1, Crashes: 1},
+		"FailedProposalKept", "ProposalErasedEarly"))),
+	readOnlyMode(reconfigurable(search("read-only", AnyLeader, lateReader,
+		Bounds{Writes: 1, Breaks: 1},
+		"ReadOnlyHidesProposal"))),
+	reconfigurable(search("observer", AnyLeader, observing, Bounds{Followers: 1, Writes: 2},
+		"InformOutOfOrder")),
+	reconfigurable(search("elect-change", VotesOnly, changeLogged,
+		Bounds{Leaders: 1, Followers: 1})),
 }
 
 // large are the searches of the level long.
@@ -152,4 +219,9 @@ var large = []named{
 	search("whole-restart", Everything, unequal, Bounds{Leaders: 1, Followers: 2}),
 	search("whole-failover", Everything, serving,
 		Bounds{Leaders: 1, Followers: 1, Writes: 1, Crashes: 1}),
+
+	reconfigurable(search("any-change", AnyLeader, serving,
+		Bounds{Leaders: 1, Followers: 2, Reconfigs: 1, Crashes: 1})),
+	reconfigurable(search("two-changes", VotesOnly, serving,
+		Bounds{Leaders: 1, Followers: 1, Reconfigs: 2, Crashes: 1})),
 }

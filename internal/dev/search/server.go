@@ -15,19 +15,23 @@ type serverID uint32
 // server stands for all processes with one fingerprint, or for a disk without a process. It never
 // changes, except that results are added.
 type server struct {
-	node      node
-	disk      disk
-	onDisk    writeSet
-	up        bool
-	looking   bool // is in an election
-	abstains  bool
-	serving   bool
-	role      proto.PeerState
-	leader    node         // unless role is Looking
-	applied   writeSet     // in memory
-	nextWrite *zab.Write   // nil if the disk is idle
-	hasTimer  bool         // a timer is set
-	timer     proto.Millis // the time until it fires
+	node        node
+	disk        disk
+	onDisk      writeSet
+	logged      config // the last change in its history, if any
+	up          bool
+	looking     bool // is in an election
+	abstains    bool
+	serving     bool
+	readOnly    bool
+	hasProposal bool            // of a configuration, in memory
+	replaced    bool            // a change has named another leader, and the role has not ended yet
+	role        proto.PeerState // Following for an observer too
+	leader      node            // unless role is Looking
+	applied     writeSet        // in memory
+	nextWrite   *zab.Write      // nil if the disk is idle
+	hasTimer    bool            // a timer is set
+	timer       proto.Millis    // the time until it fires
 
 	// The process can be made again by passing input to parent.
 	parent      serverID
@@ -131,6 +135,7 @@ func (ss *servers) add(p *process, parent serverID, in input) serverID {
 		node:        p.node,
 		disk:        p.disk,
 		onDisk:      p.disk.writes(),
+		logged:      p.disk.lastChange(),
 		role:        p.role,
 		leader:      nodeOf(p.leader),
 		hasTimer:    p.wake != 0,
@@ -142,6 +147,11 @@ func (ss *servers) add(p *process, parent serverID, in input) serverID {
 	if m := p.member; m != nil {
 		s.up, s.looking = true, m.State() == proto.Looking
 		s.abstains, s.serving, s.applied = m.Lost(), m.Serving(), p.applied()
+		s.readOnly, s.replaced = m.ReadOnly(), m.ChangesRole()
+		s.hasProposal = m.LastSeen() != nil
+	}
+	if s.role == proto.Observing {
+		s.role = proto.Following
 	}
 	if len(p.writes) > 0 {
 		w := p.writes[0]

@@ -4,8 +4,6 @@ import (
 	"fmt"
 
 	"zebu/proto"
-	"zebu/quorum"
-	"zebu/replica"
 )
 
 // state is a state of the whole ensemble. Arrays for pairs have the sender as their first index.
@@ -21,26 +19,30 @@ type state struct {
 // world has the rules by which one state leads to the next.
 type world struct {
 	order   Order
+	changes []Change
 	network *network
 	servers *servers
 	trace   *trace // nil unless steps are being described
 }
 
 // newWorld returns a world, and the state in which all disks are empty and no server runs.
-func newWorld(order Order, options replica.MemberOptions) (*world, state, error) {
-	config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
-	options.Committed, options.Timing = config, timing
-	w := &world{order: order, network: newNetwork()}
+func newWorld(c Search) (*world, state) {
+	c.Options.Timing = timing
+	w := &world{order: c.Order, changes: c.Changes, network: newNetwork()}
+	if w.changes == nil {
+		w.changes = everyChange()
+	}
 	w.servers = &servers{
-		options:       options,
+		options:       c.Options,
 		network:       w.network,
 		byFingerprint: map[fingerprint]serverID{},
 	}
-	var s state
+	s := state{record: record{configs: newLineage()}}
 	for n := range node(members) {
-		s.servers[n] = w.servers.add(&process{node: n}, 0, input{})
+		p := &process{node: n, disk: disk{committed: firstConfig}}
+		s.servers[n] = w.servers.add(p, 0, input{})
 	}
-	return w, s, err
+	return w, s
 }
 
 func (w *world) server(s *state, n node) *server { return w.servers.all[s.servers[n]] }
@@ -76,15 +78,21 @@ func (w *world) carryOut(s *state, n node, e *effect) error {
 		switch e.role {
 		case proto.Leading:
 			s.used.Leaders++
-		case proto.Following:
+		case proto.Following, proto.Observing:
 			s.used.Followers++
 		}
 	case beginEpoch:
-		return w.checkNewEpoch(s, e.zxid.Epoch())
+		return w.checkNewEpoch(s, n, e.zxid.Epoch())
 	case propose:
 		return s.record.propose(e.writes, e.zxid)
 	case acknowledge:
 		s.record.acknowledged |= e.writes
+	case proposeConfig:
+		return s.record.configs.propose(e.config, e.zxid)
+	case saveProposal:
+		return s.record.configs.checkSavedProposal(e.config, e.zxid)
+	case commitConfig:
+		return w.checkCommit(s, e.config)
 	}
 	return nil
 }

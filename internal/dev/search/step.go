@@ -21,6 +21,11 @@ const (
 	stepCrash
 	stepDamage
 	stepStart
+
+	// A client of node asks to change the status of peer. These have the order of [Status].
+	stepMakeVoter
+	stepMakeObserver
+	stepRemove
 )
 
 // step leads from one state to the next.
@@ -75,6 +80,7 @@ func (w *world) appendSteps(steps []step, s *state, b *Bounds) []step {
 			continue
 		}
 		steps = w.appendChoices(steps, s, b, n)
+		steps = w.appendChanges(steps, s, b, n)
 		steps = w.appendFaults(steps, s, b, n)
 	}
 	return steps
@@ -91,11 +97,11 @@ func (w *world) appendChoices(steps []step, s *state, b *Bounds, n node) []step 
 		steps = append(steps, step{kind: stepWrite, node: n})
 	}
 	if server.looking && w.order == AnyLeader {
-		if s.used.Leaders < b.Leaders && !server.abstains {
+		if s.used.Leaders < b.Leaders && !server.abstains && server.mayLead() {
 			steps = append(steps, step{stepAssign, n, n})
 		}
 		for _, peer := range n.others() {
-			if s.used.Followers < b.Followers && w.server(s, peer).role == proto.Leading {
+			if s.used.Followers < b.Followers && server.mayFollow(w.server(s, peer)) {
 				steps = append(steps, step{stepAssign, n, peer})
 			}
 		}
@@ -109,6 +115,21 @@ func (w *world) appendChoices(steps []step, s *state, b *Bounds, n node) []step 
 		steps = append(steps, step{kind: stepTimer, node: n})
 		if server.role != proto.Looking {
 			steps = append(steps, step{kind: stepSilence, node: n})
+		}
+	}
+	return steps
+}
+
+// appendChanges appends the reconfigurations of a leader that has no other one under way.
+func (w *world) appendChanges(steps []step, s *state, b *Bounds, n node) []step {
+	server := w.server(s, n)
+	leads := server.serving && server.role == proto.Leading
+	if !leads || server.hasProposal || s.used.Reconfigs == b.Reconfigs {
+		return steps
+	}
+	for _, ch := range w.changes {
+		if ch.appliesTo(server.disk.committed) {
+			steps = append(steps, ch.step(n))
 		}
 	}
 	return steps
@@ -159,11 +180,10 @@ func (w *world) change(s *state, st step) error {
 		s.packets[peer][n] = w.network.push(empty, input{kind: linkDown, peer: peer})
 		return w.receive(s, n, &s.packets[peer][n])
 	case stepAssign:
-		err := w.feed(s, n, input{kind: assignLeader, peer: peer})
-		if err != nil || n == peer {
-			return err
-		}
-		return w.connect(s, n, peer)
+		return w.assign(s, n, peer)
+	case stepMakeVoter, stepMakeObserver, stepRemove:
+		s.used.Reconfigs++
+		return w.feed(s, n, input{clientChange, peer, int32(st.kind - stepMakeVoter)})
 	case stepWrite:
 		return w.write(s, n)
 	case stepTimer:
@@ -197,6 +217,15 @@ func (w *world) receive(s *state, n node, q *queueID) error {
 		w.closeLink(s, n, in.peer)
 	}
 	return w.feed(s, n, in)
+}
+
+// assign ends the election of n. A learner connects in the same step.
+func (w *world) assign(s *state, n, leader node) error {
+	c := w.network.configIndex(w.server(s, leader).disk.committed)
+	if err := w.feed(s, n, input{assignLeader, leader, c}); err != nil || n == leader {
+		return err
+	}
+	return w.connect(s, n, leader)
 }
 
 // connect opens a link, which replaces an older one. A leader learns of a link from its first

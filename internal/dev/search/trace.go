@@ -43,7 +43,8 @@ func (t *trace) line(text string) {
 func (t *trace) add(s *server, r *result) {
 	parts := []string{fmt.Sprintf("%v %s", s.node, t.input(s, r.input))}
 	for _, e := range r.effects {
-		if e.kind != sendVote || t.world.order != AnyLeader {
+		isIgnoredVote := e.kind == sendVote && t.world.order == AnyLeader
+		if !isIgnoredVote && e.kind != saveProposal {
 			parts = append(parts, t.effect(e))
 		}
 	}
@@ -62,6 +63,8 @@ func (t *trace) input(s *server, in input) string {
 		return "has written " + writeText(s.nextWrite)
 	case clientWrite:
 		return fmt.Sprintf("gets %v from a client", only(int(in.value)))
+	case clientChange:
+		return fmt.Sprintf("is asked to make %v %v", in.peer, Status(in.value))
 	case passTime:
 		return fmt.Sprintf("waits for %d ms", in.value)
 	case silence:
@@ -106,9 +109,16 @@ func (t *trace) effect(e effect) string {
 	case beginEpoch:
 		return fmt.Sprintf("begins epoch %d", e.zxid.Epoch())
 	case propose:
+		if e.writes == 0 {
+			return "proposes " + zxidText(e.zxid)
+		}
 		return fmt.Sprintf("proposes %v as %s", e.writes, zxidText(e.zxid))
 	case acknowledge:
 		return fmt.Sprintf("acknowledges %v to its client", e.writes)
+	case proposeConfig:
+		return fmt.Sprint("that is configuration ", e.config)
+	case commitConfig:
+		return fmt.Sprint("saves as committed the configuration ", e.config)
 	}
 	return roleText(e.role, e.peer)
 }
@@ -119,6 +129,8 @@ func roleText(role proto.PeerState, leader node) string {
 		return "leads"
 	case proto.Following:
 		return fmt.Sprintf("follows %v", leader)
+	case proto.Observing:
+		return fmt.Sprintf("observes %v", leader)
 	}
 	return "has no role"
 }
@@ -136,7 +148,7 @@ func writeText(w *zab.Write) string {
 	case zab.InstallSnapshot:
 		return "the snapshot " + zxidText(w.Zxid)
 	}
-	return "the configuration"
+	return fmt.Sprint("the proposal ", parseConfig(string(w.Config)))
 }
 
 func (t *trace) state(title string, s *state) {
