@@ -55,10 +55,13 @@ func (c *checker) checkPromise(h *Host, p *proto.QuorumPacket) {
 // votes before it is sent.
 func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 	r := &h.epochs
-	if h.role != proto.Leading || r.started == e || c.w.oracleGrantedTo == h.id {
+	if h.role != proto.Leading || r.started == e {
 		return
 	}
 	r.started = e
+	if c.w.oracleGrantedTo == h.id {
+		return
+	}
 	promised := quorum.NewSet(h.id)
 	for _, o := range c.w.hosts {
 		if o.epochs.promised >= e || o.lost {
