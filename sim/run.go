@@ -138,6 +138,7 @@ func (w *World) awaitService() bool {
 		asked[i] = u.done + 10
 	}
 	served := func() bool {
+		w.assignServers() // a removal may be committed after the repair
 		for i, c := range w.clients {
 			if c.done < goal[i] {
 				return false
@@ -229,7 +230,6 @@ func (w *World) checkWithoutFaults(served proto.Epoch) {
 		return
 	}
 	timeout := Time(w.o.SessionTimeout) * Millisecond
-	w.assignServers() // a removal may have been committed after the repair
 	for _, c := range w.clients {
 		if c.e != nil && c.e.peer.node != c.preferredServer {
 			c.disconnect("returns to its server")
