@@ -28,13 +28,11 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 		switch w.Kind {
 		case zab.AppendTxn:
 			p.lastLogged = w.Txn.Zxid
-			m.voter.Logging()
 			continue
 		case zab.EnterEpoch:
-			m.voter.EnterEpoch(w.Epoch, p.lastLogged)
+			m.voter.EnterEpoch()
 		case zab.Truncate, zab.InstallSnapshot:
 			stateFirst = true
-			m.voter.Logging()
 			p.lastLogged, p.durable = w.Zxid, w.Zxid
 		}
 		p.others = append(p.others, *w)

@@ -12,9 +12,8 @@ import (
 
 // The file has one of these lines, or the ids of the last voters.
 const (
-	awaitsHistory  = "unknown: this server was empty, and waits for a leader's state"
-	noTransactions = "none: this server has never had a transaction"
-	standalone     = "standalone"
+	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
+	standalone    = "standalone"
 )
 
 // Load reads the state of the member id, whose history ends at last.
@@ -28,8 +27,6 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 		// The file is out of date if the server has entered an epoch since.
 		current, err := store.CurrentEpoch()
 		return replica.Voting{AwaitsHistory: err != nil || current == 0}, nil
-	case line == noTransactions:
-		return replica.Voting{NoTransactions: last == 0}, nil
 	case line == standalone, line == "" && last > 0 && !wasMember(store):
 		return replica.Voting{LastVoters: replica.FormatIDs(id)}, nil
 	}
@@ -40,9 +37,6 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 func Save(store *storage.Store, v replica.Voting) error {
 	if v.AwaitsHistory {
 		return store.SetVoters(awaitsHistory)
-	}
-	if v.NoTransactions {
-		return store.SetVoters(noTransactions)
 	}
 	return store.SetVoters(v.LastVoters)
 }

@@ -38,11 +38,10 @@ type Voter struct {
 	// leader's state.
 	Damaged bool
 
-	opt            Options
-	lastVoters     string // see [Voting]
-	noTransactions bool   // see [Voting]
-	empty          emptyState
-	foreign        foreignServers
+	opt        Options
+	lastVoters string // see [Voting]
+	empty      emptyState
+	foreign    foreignServers
 	// supersededBy is a foreign server whose ensemble serves and began after this server's last
 	// epoch. If it is not nil, this server does not vote until it is restarted.
 	supersededBy *proto.ServerID
@@ -54,12 +53,11 @@ type Voter struct {
 // New returns the voter of a server that starts.
 func New(o Options) *Voter {
 	return &Voter{
-		Damaged:        o.Damaged,
-		opt:            o,
-		lastVoters:     o.Saved.LastVoters,
-		noTransactions: o.Saved.NoTransactions,
-		empty:          emptyState{heard: o.Saved.AwaitsHistory},
-		foreign:        foreignServers{byID: map[proto.ServerID]foreignServer{}},
+		Damaged:    o.Damaged,
+		opt:        o,
+		lastVoters: o.Saved.LastVoters,
+		empty:      emptyState{heard: o.Saved.AwaitsHistory},
+		foreign:    foreignServers{byID: map[proto.ServerID]foreignServer{}},
 	}
 }
 

@@ -20,7 +20,7 @@ func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 		parttest.Equal(t, writers+": saved", v.Saved(), Voting{AwaitsHistory: true})
 		v.BeforeElection()
 		parttest.Equal(t, writers+": abstains without reports", v.Abstains(), true)
-		v.EnterEpoch(3, n.Zxid)
+		v.EnterEpoch()
 		parttest.Equal(t, writers+": abstains with a leader's state", v.Abstains(), false)
 	}
 }
@@ -48,22 +48,4 @@ func TestMajorityIsAbsent(t *testing.T) {
 	parttest.Equal(t, "one is down and one abstains", v.MajorityIsAbsent(config), true)
 	v.PeerUp(1)
 	parttest.Equal(t, "one is back", v.MajorityIsAbsent(config), false)
-}
-
-// Server 1 has logged the first transactions of the ensemble, and the others have begun epoch 2
-// without them.
-func TestMemberThatNeverHadTransactionsVotes(t *testing.T) {
-	abstains := func(saved Voting) bool {
-		f := Facts{Looking: true, Accepted: 2, Current: 2}
-		f.Committed = parttest.Config(t, 1, 1, 2, 3)
-		n := proto.Notification{Leader: 1, Zxid: proto.MakeZxid(1, 3), PeerEpoch: 1}
-		n.History = proto.SenderHistory{Exists: true, Voters: "1 2 3"}
-		limit, _ := New(Options{ID: 3, Saved: saved}).BeforeCount(1, &n, f, neverSilent)
-		return limit.Abstain
-	}
-	v := New(Options{ID: 3})
-	v.EnterEpoch(2, 0)
-	parttest.Equal(t, "abstains after a restart", abstains(v.Saved()), false)
-	v.Logging()
-	parttest.Equal(t, "abstains after the loss of its logs", abstains(v.Saved()), true)
 }

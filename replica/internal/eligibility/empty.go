@@ -35,18 +35,12 @@ type Voting struct {
 	// AwaitsHistory says that this server has heard of a history while it was empty, and has not
 	// entered an epoch since.
 	AwaitsHistory bool
-	// NoTransactions says that this server has entered a later epoch than the first with a history
-	// that has no transaction, and has got none since. So it has not lost its logs.
-	NoTransactions bool
 }
 
 // Saved returns what to pass in [Options] at the next start.
 func (v *Voter) Saved() Voting {
 	if v.empty.heard {
 		return Voting{AwaitsHistory: true}
-	}
-	if v.noTransactions {
-		return Voting{NoTransactions: true}
 	}
 	return Voting{LastVoters: v.lastVoters}
 }
@@ -96,17 +90,12 @@ func (v *Voter) BeforeElection() {
 }
 
 // EnterEpoch is called when the member begins to write its current epoch. That write is durable
-// before the next election begins, so the member is not empty any more. last is the end of the
-// epoch's history.
-func (v *Voter) EnterEpoch(epoch proto.Epoch, last proto.Zxid) {
+// before the next election begins, so the member is not empty any more.
+func (v *Voter) EnterEpoch() {
 	if v.empty.heard {
 		v.empty = emptyState{}
 	}
-	v.noTransactions = epoch > 1 && last == 0
 }
-
-// Logging is called when the member begins to write a transaction or a leader's snapshot.
-func (v *Voter) Logging() { v.noTransactions = false }
 
 // isEmpty reports whether this server may be one that has lost its disk. A server that still has an
 // accepted epoch is not: it has never had a history, or its operator has discarded a damaged one.
@@ -115,11 +104,9 @@ func (v *Voter) isEmpty(f Facts) bool {
 }
 
 // keptOnlyEpochs reports whether this server has no transactions, but would win against a server
-// that has some. That happens if only the logs and snapshots were removed. It also happens if the
-// first transactions of a new ensemble were never committed, and then this server must vote.
-func (v *Voter) keptOnlyEpochs(n *proto.Notification, f Facts) bool {
-	mayHaveLostLogs := f.Applied == 0 && !v.noTransactions
-	return mayHaveLostLogs && n.Zxid > 0 && n.Zxid.Counter() > 0 && n.PeerEpoch < f.Current
+// that has some. That happens if only the logs and snapshots were removed.
+func keptOnlyEpochs(n *proto.Notification, f Facts) bool {
+	return f.Applied == 0 && n.Zxid > 0 && n.Zxid.Counter() > 0 && n.PeerEpoch < f.Current
 }
 
 // showsHistory reports whether the sender or its candidate has a history. ZooKeeper's servers vote
@@ -147,7 +134,7 @@ func (v *Voter) BeforeCount(
 		v.SetAbsent(from, n.Zxid == -1)
 	}
 	e := &v.empty
-	mayHaveLostHistory := e.heard || v.isEmpty(f) || v.keptOnlyEpochs(n, f)
+	mayHaveLostHistory := e.heard || v.isEmpty(f) || keptOnlyEpochs(n, f)
 	if !f.Looking || !mayHaveLostHistory {
 		return Limit{}, false
 	}
