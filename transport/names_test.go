@@ -401,3 +401,14 @@ func acceptAndNotify(t *testing.T, l net.Listener, config string) net.Conn {
 	mustWrite(t, c, frame(n))
 	return c
 }
+
+// With standaloneEnabled=false, ZooKeeper's election dies of an empty configuration.
+func TestProbeHasNoFieldForAConfiguration(t *testing.T) {
+	var got proto.Notification
+	frame := probeFrame()
+	err := got.Decode(frame[4:])
+	want := proto.Notification{State: proto.Looking, Leader: proto.NoServer, Zxid: -1}
+	if err != nil || got != want || len(frame) != 44 {
+		t.Errorf("got %+v, %v in %d bytes, want %+v in 44", got, err, len(frame), want)
+	}
+}

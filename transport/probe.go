@@ -61,7 +61,6 @@ func (m *Mesh) probe(
 	defer func() { _ = c.Close() }()
 	hello := proto.ElectionHello{Addrs: m.opts.Addrs[:1]}
 	hello.ID = proto.AnonymousObserver - 1 - (m.opts.ID & 0xffff)
-	question := proto.Notification{State: proto.Looking, Leader: proto.NoServer, Zxid: -1}
 	var answer proto.Notification
 	err = handshake(ctx, c, m.opts.HandshakeTimeout, func() error {
 		if _, err := c.Write(hello.Append(nil)); err != nil {
@@ -70,7 +69,7 @@ func (m *Mesh) probe(
 		if err := n.Auth.dialed(c, id); err != nil {
 			return err
 		}
-		if _, err := c.Write(frameOf(&question)); err != nil {
+		if _, err := c.Write(probeFrame()); err != nil {
 			return err
 		}
 		message, err := nextMessage(c, nil)
@@ -80,4 +79,15 @@ func (m *Mesh) probe(
 		return answer.Decode(message)
 	})
 	return answer.Config, err
+}
+
+// probeFrame returns a notification without a vote, in ZooKeeper 3.4's form, which has no
+// configuration. An empty configuration would end the thread with which ZooKeeper receives votes.
+func probeFrame() []byte {
+	const size = 40
+	n := proto.Notification{State: proto.Looking, Leader: proto.NoServer, Zxid: -1}
+	frame := frameOf(&n)[:4+size]
+	proto.PutInt32(frame, size)
+	proto.PutInt32(frame[size:], 0) // the version
+	return frame
 }
