@@ -81,7 +81,8 @@ func (m *Member) readOnlyAt() proto.Millis {
 	if !m.o.ReadOnly || m.phase != phase.Looking {
 		return 0
 	}
-	if noState := m.Lost() && m.r.Applied() == 0; noState || m.voter.Superseded() {
+	noState := m.Lost() && m.r.Applied() == 0
+	if noState || m.voter.Superseded() {
 		return 0
 	}
 	return m.electionTimer.start + max(2000, m.o.Timing.Tick)

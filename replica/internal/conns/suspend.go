@@ -53,7 +53,8 @@ func (t *Table) Suspended() bool { return t.suspension.active }
 // transaction that is not known to be committed. It begins a suspension, or closes all connections.
 // Either way, no client sees such a transaction.
 func (x Exclusive) Interrupt(epoch proto.Epoch) {
-	if inUse := len(x.bySession) > 0 || x.pending.len() > 0; inUse && !x.keepsClients {
+	inUse := len(x.bySession) > 0 || x.pending.len() > 0
+	if inUse && !x.keepsClients {
 		x.CloseAll()
 	}
 	if !x.keepsClients || x.suspension.active {
