@@ -39,7 +39,9 @@ type DialOptions struct {
 // time. It gives up when ctx ends. The link that it returns does not depend on ctx; the caller must
 // close it.
 func Dial(ctx context.Context, o DialOptions) (*Link, error) {
-	if o.DialContext == nil { // the data of another ensemble's leader would replace this server's
+	if o.DialContext == nil {
+		// A last known address may now belong to the leader of another ensemble, whose data would
+		// replace this server's.
 		o.DialContext = o.Resolver.VerifyingDialer(&net.Dialer{KeepAlive: -1})
 	}
 	c, err := o.connect(ctx)

@@ -67,8 +67,8 @@ type conn struct {
 
 	// Only the reader uses these; see foreign.go.
 	confirmed      bool      // the other side belongs to this ensemble
-	comparedAt     time.Time // when lookups have last failed to confirm it
-	isAtOwnAddress bool      // they have shown that it has the address of the member with its id
+	comparedAt     time.Time // when a comparison of addresses last failed to confirm it
+	isAtOwnAddress bool      // it connects from the address of the member with its id
 }
 
 func newConn(c net.Conn) *conn { return &conn{Conn: c, br: bufio.NewReader(c)} }

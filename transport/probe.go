@@ -44,9 +44,10 @@ func (m *Mesh) peerAt(host string) (*peer, proto.HostPort) {
 	return nil, proto.HostPort{}
 }
 
-// probe returns the configuration of the server that has the election port of addr at an address.
-// It asks as a server that is no member, whose votes do not count. Its id is larger than those of
-// all members, so the other server answers on the same connection, and keeps this server's own one.
+// probe connects to the election port of addr, at the given IP address, and returns the
+// configuration of the server there. It uses the id of a non-member, so its votes do not count and
+// its connection does not replace this server's election connection. That id is larger than those
+// of all members, which makes the other server answer on the same connection.
 func (m *Mesh) probe(
 	ctx context.Context, id proto.ServerID, addr proto.HostPort, at netip.Addr,
 ) (config string, err error) {
