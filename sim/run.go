@@ -293,8 +293,8 @@ func (w *World) lostConnections() (n int) {
 	return n
 }
 
-// waitForCleanup waits until the sessions that have no client now have expired, and empty containers
-// have been removed. Clients go on to abandon new sessions, so there may never be none.
+// waitForCleanup waits until the sessions that have no client now have expired, and empty
+// containers have been removed. Clients go on to abandon new sessions, so there may always be some.
 func (w *World) waitForCleanup() {
 	// Each epoch gives all sessions their full timeout again. If epochs have few zxids, clients
 	// that write can end them faster than that.
