@@ -116,7 +116,10 @@ type xerialReader struct {
 func newXerialReader(r io.Reader) (*xerialReader, error) {
 	var head [16]byte
 	_, err := io.ReadFull(r, head[:])
-	if err != nil || !bytes.Equal(head[:xerialMagic], xerialHeader[:xerialMagic]) {
+	if err != nil {
+		return nil, fmt.Errorf("snappy: missing stream header: %w", err)
+	}
+	if !bytes.Equal(head[:xerialMagic], xerialHeader[:xerialMagic]) {
 		return nil, errors.New("snappy: missing stream header")
 	}
 	return &xerialReader{r: r}, nil

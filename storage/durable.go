@@ -117,7 +117,8 @@ func (s *Store) copyUnsynced(log dataFile, tail Tail) (end int64, err error) {
 		from, first = rec.Offset, rec.Header.Zxid
 		return errStop
 	}, nil)
-	if err != nil || from == tail.Offset {
+	// A log without records is written again too, because even its header may not be durable.
+	if err != nil || (from == tail.Offset && from > fileHeaderSize) {
 		return from, err
 	}
 	name := filepath.Join(s.logDir, logName(first))
@@ -147,7 +148,7 @@ func (s *Store) copyLog(name, source string, from, to int64) error {
 			return err
 		}
 		records := io.NewSectionReader(src, from, to-from)
-		buf := make([]byte, min(readChunk, to-from))
+		buf := make([]byte, min(readChunk, max(1, to-from)))
 		_, err := io.CopyBuffer(io.NewOffsetWriter(f, fileHeaderSize), records, buf)
 		if err != nil {
 			return err

@@ -152,3 +152,59 @@ func TestLogEndsWhereTheNextBegins(t *testing.T) {
 		t.Error("VerifyLog finds no damage without the next log")
 	}
 }
+
+// TestHeaderThatWasNeverSynced begins with a log that has only a header, which is not durable.
+// A power cut during the next start must not make that log look damaged.
+func TestHeaderThatWasNeverSynced(t *testing.T) {
+	for run := range 1000 {
+		disk := vfs.NewCrashing(rand.New(rand.NewPCG(uint64(run), 0)).IntN)
+		opt := options("/data")
+		opt.FS = disk
+		populate(t, opt, 5, 1)
+		s, _, _, _ := restore(t, opt)
+		disk.CrashAfter(2) // the log is created, and its header is written
+		if err := s.Log().Append(batchOf(6, 6, 10)); err == nil {
+			t.Fatal("got no error, want that of the header's sync")
+		}
+		disk.Kill()
+
+		disk.CrashAfter(run % 10)
+		if s, err := Open(opt); err == nil {
+			_, _ = s.Restore(&memImage{}, func(*proto.TxnHeader, []byte, []byte) error { return nil })
+		}
+		disk.Crash()
+		if _, _, _, info, err := tryRestore(t, opt); err != nil || info.LastZxid != 5 {
+			t.Fatalf("run %d: got transactions up to %v and the error %v, want 5 and none",
+				run, info.LastZxid, err)
+		}
+	}
+}
+
+// TestReadErrorInSnapshotIsKept makes each read of the only snapshot fail in turn. The error must
+// not be taken for wrong contents.
+func TestReadErrorInSnapshotIsKept(t *testing.T) {
+	for _, compression := range []string{CompressNone, CompressGzip, CompressSnappy} {
+		disk := memDisk()
+		opt := options("/data")
+		opt.FS, opt.Compression = disk, compression
+		populate(t, opt, 5, 1)
+		for nth, failed := 1, true; failed; nth++ {
+			reads := 0
+			opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, file string) *vfs.Fault {
+				if op != vfs.OpRead || !strings.Contains(file, snapshotPrefix) {
+					return nil
+				}
+				if reads++; reads != nth {
+					return nil
+				}
+				return &vfs.Fault{Err: syscall.EIO}
+			})
+			s, _, _, _, err := tryRestore(t, opt)
+			failed = reads >= nth
+			if err != nil && !errors.Is(err, syscall.EIO) {
+				t.Errorf("compression %q, read %d: got %v, want EIO", compression, nth, err)
+			}
+			_ = s.Close()
+		}
+	}
+}
