@@ -33,7 +33,10 @@ func (m *Member) Continue() {
 	}
 	if a := m.toActivate; a != nil && m.phase.InRole() {
 		m.activate(*a)
-		m.voter.RecordVoters(m.Config())
+		m.voter.RecordVoters(m.Config(), m.r.Applied())
+	}
+	if m.Serving() && !m.voter.KnowsVoters() {
+		m.voter.RecordVoters(m.Config(), m.r.Applied())
 	}
 	m.toActivate = nil
 	if m.mustResign {

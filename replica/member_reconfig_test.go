@@ -54,6 +54,8 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 func TestMemberRecordsVotersOfEachConfiguration(t *testing.T) {
 	e := servingCluster(t, "vvvo")
 	n := e.nodes[1]
+	wantEqual(t, "voters before the first commit", n.Voting(), replica.Voting{})
+	n.connect()
 	wantEqual(t, "voters", n.Voting(), replica.Voting{LastVoters: "1 2 3"})
 	n.reconfigure("", "2")
 	wantEqual(t, "voters after a removal", n.Voting(), replica.Voting{LastVoters: "1 3"})

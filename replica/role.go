@@ -137,7 +137,7 @@ func (m *Member) serve(designated proto.ServerID) {
 			m.activate(activation{config: c, leader: m.leaderID, zxid: c.Version})
 		}
 	}
-	m.voter.RecordVoters(m.Config())
+	m.voter.RecordVoters(m.Config(), m.r.Applied())
 }
 
 // endRole handles the end of the role. The next Deliver ends the service for clients.

@@ -1,6 +1,9 @@
 package sim
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // The best candidate hears only one voter and an emptied server, which does not vote. It must stand
 // back, or that voter keeps voting for it, and the other two are no quorum.
@@ -23,7 +26,57 @@ func emptiedServerIsNoSupporter(t testing.TB) {
 	}
 }
 
+// The first transaction of an ensemble reaches only its leader, and the others begin an epoch
+// without it. They then look like servers whose logs were removed, but must vote.
+func firstTransactionIsNeverCommitted(t testing.TB) {
+	for _, etcdFlags := range []bool{false, true} {
+		s := newStoppedScript(t, 1, func(o *Options) {
+			if etcdFlags {
+				o.allEtcd, o.EtcdUsers = true, 1
+			}
+		})
+		c := s.clients[0]
+		for _, h := range s.hosts {
+			s.Cut(c.node, h.node)
+		}
+		for _, u := range s.users {
+			u.idle = true
+		}
+		s.Start()
+		s.await("service", func() bool {
+			return !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up || !h.m.Serving() })
+		})
+		first := s.currentLeader()
+		s.Isolate(first, true, true)
+		c.preferredServer = first.index
+		s.Heal(c.node, first.node)
+		if c.e != nil {
+			c.disconnect("is sent to the leader")
+		}
+		s.await("a transaction", func() bool { return first.logged > 0 })
+		first.Crash(false)
+		s.awaitAnotherLeader(first)
+		for _, h := range s.others(first) {
+			h.Crash(false)
+		}
+		if len(s.check.committed) > 0 {
+			t.Fatalf("got the commits %v, want none", s.check.committed)
+		}
+		c.preferredServer = -1
+		s.HealAll()
+		for _, h := range s.hosts {
+			h.start()
+		}
+		for _, u := range s.users {
+			u.idle = false
+			u.start()
+		}
+		s.finish()
+	}
+}
+
 func init() {
 	scenarios = append(scenarios,
-		scenario{"an emptied server is no supporter", emptiedServerIsNoSupporter, nil})
+		scenario{"an emptied server is no supporter", emptiedServerIsNoSupporter, nil},
+		scenario{"the first transaction is never committed", firstTransactionIsNeverCommitted, nil})
 }

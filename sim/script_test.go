@@ -23,6 +23,17 @@ type script struct {
 // newScript starts an ensemble. Its clients are connected but send no requests.
 func newScript(t testing.TB, seed uint64, change func(o *Options)) *script {
 	t.Helper()
+	s := newStoppedScript(t, seed, change)
+	s.Start()
+	s.await("service", func() bool {
+		return s.allServing() && !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up })
+	})
+	return s
+}
+
+// newStoppedScript is newScript before the start.
+func newStoppedScript(t testing.TB, seed uint64, change func(o *Options)) *script {
+	t.Helper()
 	o := DefaultOptions()
 	o.Clients, o.SnapshotEvery = 1, 1_000_000
 	if change != nil {
@@ -42,10 +53,6 @@ func newScript(t testing.TB, seed uint64, change func(o *Options)) *script {
 	for _, c := range s.clients {
 		c.idle = true
 	}
-	s.Start()
-	s.await("service", func() bool {
-		return s.allServing() && !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up })
-	})
 	return s
 }
 

@@ -30,7 +30,7 @@ import (
 // safe. The caller saves it whenever it changes, before any later write.
 type Voting struct {
 	// LastVoters are the voters of the last ensemble in which this server has served, in the format
-	// of [FormatIDs]. It is "" if they are unknown.
+	// of [FormatIDs]. It is "" if they are unknown, or if no transaction is known to be committed.
 	LastVoters string
 	// AwaitsHistory says that this server has heard of a history while it was empty, and has not
 	// entered an epoch since.
@@ -45,8 +45,21 @@ func (v *Voter) Saved() Voting {
 	return Voting{LastVoters: v.lastVoters}
 }
 
-// RecordVoters records the configuration in which this server serves.
-func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Voters().IDs()...) }
+// RecordVoters records the configuration in which this server serves. committed is its last
+// transaction.
+//
+// The first record waits for a committed transaction. The first transactions of a new ensemble may
+// reach only its leader, and the others may begin an epoch without them. These then look like
+// servers that have lost their logs. If the old leader named them as writers, they would never
+// vote again.
+func (v *Voter) RecordVoters(c *quorum.Config, committed proto.Zxid) {
+	if v.KnowsVoters() || committed.Counter() > 0 {
+		v.lastVoters = FormatIDs(c.Voters().IDs()...)
+	}
+}
+
+// KnowsVoters reports whether there is a record of the last voters.
+func (v *Voter) KnowsVoters() bool { return v.lastVoters != "" }
 
 // senderHistory returns what this server tells others about its history.
 func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
@@ -159,7 +172,7 @@ func (v *Voter) BeforeCount(
 		return r.writers.Has(v.opt.ID) && !r.isPairWith(f.Committed)
 	})
 	limit.Epoch, limit.Zxid = e.newest()
-	if e.heard && !e.abstains && !v.mayVoteEmpty(f.Committed) {
+	if e.heard && !e.abstains && !v.mayVoteEmpty(f) {
 		e.abstains = true
 		limit.Abstain = true
 	}
@@ -169,7 +182,7 @@ func (v *Voter) BeforeCount(
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
 func (v *Voter) AfterCount(f Facts) bool {
-	if !v.empty.abstains || !f.Looking || !v.mayVoteEmpty(f.Committed) {
+	if !v.empty.abstains || !f.Looking || !v.mayVoteEmpty(f) {
 		return false
 	}
 	v.empty.abstains = false
@@ -195,11 +208,11 @@ func listsVoter(config string, id proto.ServerID) bool {
 }
 
 // mayVoteEmpty reports whether an empty member may vote although it has heard of a history.
-func (v *Voter) mayVoteEmpty(committed *quorum.Config) bool {
+func (v *Voter) mayVoteEmpty(f Facts) bool {
 	var history, standalone, writersKnown, majority bool
 	for _, r := range v.empty.reports {
 		if r.writers.Has(v.opt.ID) {
-			return r.isPairWith(committed)
+			return r.isPairWith(f.Committed)
 		}
 		history = history || r.history
 		standalone = standalone || r.standalone
@@ -207,12 +220,14 @@ func (v *Voter) mayVoteEmpty(committed *quorum.Config) bool {
 		majority = majority || v.empty.majorityReports(r.writers)
 	}
 	switch {
-	case majority || v.opt.EtcdFlags:
-		return majority
+	case majority:
+		return true
+	case v.opt.EtcdFlags && f.Current == 0:
+		return false // it has joined a running cluster, whose members all report their writers
 	case standalone && !writersKnown:
 		return true
 	}
-	return history && len(v.empty.reports) == committed.Voters().Len()-1
+	return history && len(v.empty.reports) == f.Committed.Voters().Len()-1
 }
 
 // isPairWith reports whether the sender and one other server are the only voters, now and before.
