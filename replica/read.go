@@ -16,7 +16,7 @@ import (
 // connection's session has ended or moved to another connection, there is no reply and no watch,
 // because the connection's slot may belong to another one by now.
 func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
-	dst, e := r.conns.Read(c.part(), req.part(), dst)
+	dst, e := r.reader.Read(c.part().Client(), req.part(), dst)
 	return dst, Effect{Err: e.Err, Watch: Watch(e.Watch), Close: e.Close}
 }
 
@@ -24,7 +24,7 @@ func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
 // It needs exclusive access to the state, but does not visit the children. It returns nil if the
 // request would fail or has a filter; [Replica.Read] then makes the reply.
 func (r *Replica) ReadChildren(c *Conn, req *Request) *ChildrenReply {
-	return (*ChildrenReply)(r.conns.ReadChildren(c.part(), req.part()))
+	return (*ChildrenReply)(r.reader.ReadChildren(c.part().Client(), req.part()))
 }
 
 // Register registers the watches of a read that has just run.
@@ -43,7 +43,7 @@ func (r *Replica) AnswerSize(req *Request) int { return r.reader.AnswerSize(req.
 // CountWatches returns the number of watches that c has, and of those that req would add. The
 // caller must have access to the watches.
 func (r *Replica) CountWatches(c *Conn, req *Request) (has, adds int) {
-	return r.conns.CountWatches(c.part(), req.part())
+	return r.reader.CountWatches(c.part().Client(), req.part())
 }
 
 // EphemeralPause returns how long the next write of c should wait, for the ephemeral nodes that its

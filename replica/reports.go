@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	"zebu/proto"
 	"zebu/replica/internal/reports"
 	"zebu/session"
@@ -47,8 +49,11 @@ func (r *Replica) LocalSessions() int {
 // each has fired. The result is valid until the next Apply, and only as long as the transactions
 // are.
 func (r *Replica) TakeTriggeredWatches() []TriggeredWatch {
-	r.changes = convert(r.changes[:0], r.reports.TakeChanges(),
-		func(w reports.TriggeredWatch) TriggeredWatch { return TriggeredWatch(w) })
+	taken := r.reports.TakeChanges()
+	r.changes = slices.Grow(r.changes[:0], len(taken))[:len(taken)]
+	for i := range taken {
+		r.changes[i] = TriggeredWatch(taken[i])
+	}
 	return r.changes
 }
 

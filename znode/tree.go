@@ -265,20 +265,16 @@ func (t *Tree) Lookup(path string) *Node {
 
 // Stat sets st to n's metadata as clients see it.
 func (t *Tree) Stat(n *Node, st *proto.Stat) {
-	*st = proto.Stat{
-		Czxid:    n.czxid,
-		Mzxid:    n.mzxid,
-		Ctime:    n.ctime,
-		Mtime:    n.mtime,
-		Version:  n.version,
-		Aversion: n.aversion,
-		// Clients see a cversion that counts creations and deletions. The number of deletions is
-		// the number of creations minus the number of children.
-		Cversion:    2*n.cversion - int32(n.numChildren),
-		DataLength:  int32(n.dataLen()),
-		NumChildren: int32(n.numChildren),
-		Pzxid:       n.pzxid,
-	}
+	// A composite literal would be built elsewhere and then copied, in every read.
+	st.Czxid, st.Mzxid, st.Pzxid = n.czxid, n.mzxid, n.pzxid
+	st.Ctime, st.Mtime = n.ctime, n.mtime
+	st.Version, st.Aversion = n.version, n.aversion
+	// Clients see a cversion that counts creations and deletions. The number of deletions is the
+	// number of creations minus the number of children.
+	st.Cversion = 2*n.cversion - int32(n.numChildren)
+	st.DataLength = int32(n.dataLen())
+	st.NumChildren = int32(n.numChildren)
+	st.EphemeralOwner = 0
 	if t.opts.kind(n.owner) == ownerSession {
 		st.EphemeralOwner = n.owner
 	}

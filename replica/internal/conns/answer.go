@@ -78,11 +78,9 @@ func (x Exclusive) EndSession(s proto.SessionID) {
 
 // answerUpTo answers the requests that waited for transactions up to z. res is the result of z.
 func (x Exclusive) answerUpTo(z proto.Zxid, res *znode.Result) {
-	for {
-		p, ok := x.pending.pop(z)
-		if !ok {
-			return
-		}
+	for x.pending.waitsFor(z) {
+		p := *x.pending.at(0)
+		x.pending.drop()
 		c := p.conn
 		if c == nil {
 			continue
@@ -134,7 +132,7 @@ func (x Exclusive) runQueue(c *Conn) {
 func (x Exclusive) runRead(c *Conn, req *requests.Request) {
 	start := len(x.buf)
 	var effect reads.Effect
-	x.buf, effect = x.Read(c, req, x.buf)
+	x.buf, effect = x.reader.Read(c.Client(), req, x.buf)
 	if effect.Watch.Path != "" {
 		x.reader.Register(c.ID, effect.Watch)
 	}

@@ -165,8 +165,8 @@ func TestPendingWriteIsRemovedBySessionAndXid(t *testing.T) {
 		}
 	}
 	for q.len() > 0 {
-		p, _ := q.pop(9)
-		order = append(order, p.zxid)
+		order = append(order, q.at(0).zxid)
+		q.drop()
 	}
 	parttest.Equal(t, "removed, then remaining", order, []proto.Zxid{2, 0, 1, 3, 4})
 }

@@ -19,11 +19,11 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 		Data:     f.Append(nil),
 		AuthInfo: req.IDs,
 	}
-	p := newPending(c, req)
+	p := t.pending.add()
+	p.submit(c, req)
 	p.zxid = unknownZxid
 	p.session = c.Session
 	p.body = packet.Data[len(packet.Data)-len(req.Body):]
-	t.pending.push(p)
 	return packet
 }
 

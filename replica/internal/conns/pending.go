@@ -18,7 +18,8 @@ type pendingWrite struct {
 	unsent bool // it has arrived during a suspension
 }
 
-// pendingQueue is a queue in the order of zxids. It is a ring buffer that grows.
+// pendingQueue is a queue in the order of zxids. It is a ring buffer that grows, and whose length
+// is a power of two.
 type pendingQueue struct {
 	ring []pendingWrite
 	head int
@@ -27,20 +28,29 @@ type pendingQueue struct {
 
 func (q *pendingQueue) len() int { return q.n }
 
-func (q *pendingQueue) push(p pendingWrite) {
+func (q *pendingQueue) push(p pendingWrite) { *q.add() = p }
+
+// add appends a zero entry, which the caller fills in. That saves copies of a large struct.
+func (q *pendingQueue) add() *pendingWrite {
 	if q.n == len(q.ring) {
-		grown := make([]pendingWrite, max(64, 2*q.n))
-		for i := range q.n {
-			grown[i] = q.ring[(q.head+i)%len(q.ring)]
-		}
-		q.ring, q.head = grown, 0
+		q.grow()
 	}
-	q.ring[(q.head+q.n)%len(q.ring)] = p
 	q.n++
+	return q.at(q.n - 1)
+}
+
+func (q *pendingQueue) grow() {
+	grown := make([]pendingWrite, max(64, 2*q.n))
+	for i := range q.n {
+		grown[i] = *q.at(i)
+	}
+	q.ring, q.head = grown, 0
 }
 
 // at returns the i-th oldest entry.
-func (q *pendingQueue) at(i int) *pendingWrite { return &q.ring[(q.head+i)%len(q.ring)] }
+func (q *pendingQueue) at(i int) *pendingWrite { return &q.ring[q.index(i)] }
+
+func (q *pendingQueue) index(i int) int { return (q.head + i) & (len(q.ring) - 1) }
 
 // clear removes all entries.
 func (q *pendingQueue) clear() {
@@ -51,20 +61,10 @@ func (q *pendingQueue) clear() {
 // waitsFor reports whether the oldest entry waits for z or an older zxid.
 func (q *pendingQueue) waitsFor(z proto.Zxid) bool { return q.n > 0 && q.ring[q.head].zxid <= z }
 
-// pop removes and returns the oldest entry if it waits for z or an older zxid.
-func (q *pendingQueue) pop(z proto.Zxid) (pendingWrite, bool) {
-	if !q.waitsFor(z) {
-		return pendingWrite{}, false
-	}
-	p := q.ring[q.head]
-	q.drop()
-	return p, true
-}
-
 // drop removes the oldest entry. The queue must not be empty.
 func (q *pendingQueue) drop() {
 	q.ring[q.head] = pendingWrite{}
-	q.head = (q.head + 1) % len(q.ring)
+	q.head = q.index(1)
 	q.n--
 }
 

@@ -84,30 +84,29 @@ func (t *Table) enqueue(c *Conn, req *requests.Request) {
 	}
 }
 
-// newPending counts a write or sync of c as submitted, and returns its entry without a body.
-func newPending(c *Conn, req *requests.Request) pendingWrite {
+// submit counts a write or sync of c as submitted, and describes it in p, without its body.
+func (p *pendingWrite) submit(c *Conn, req *requests.Request) {
 	c.submitted++
-	p := pendingWrite{conn: c, xid: req.Xid, op: req.Op, at: req.At, ids: req.IDs}
+	p.conn, p.ids = c, req.IDs
+	p.xid, p.op, p.at = req.Xid, req.Op, req.At
 	if req.Op == proto.OpSync {
 		path, _ := syncPath(req) // Admit has checked it
 		p.path = strings.Clone(path)
 	}
-	return p
 }
 
 // Await answers a write or a sync on a leader when transaction z has been applied. c is nil if no
 // client of this server waits for the answer.
 func (t *Table) Await(c *Conn, req *requests.Request, z proto.Zxid) {
+	p := t.pending.add()
+	p.zxid = z
 	if c == nil {
-		t.pending.push(pendingWrite{zxid: z})
 		return
 	}
-	p := newPending(c, req)
-	p.zxid = z
+	p.submit(c, req)
 	if t.keepsClients {
 		p.body = t.keepBody(req.Body)
 	}
-	t.pending.push(p)
 }
 
 // Outstanding returns the number of writes that are planned but not applied.

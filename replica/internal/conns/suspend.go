@@ -90,9 +90,8 @@ func (x Exclusive) Stop(unanswered []Handshake) {
 
 // Keep keeps a write or sync of c that cannot be sent yet.
 func (t *Table) Keep(c *Conn, req *requests.Request) {
-	p := newPending(c, req)
-	p.body = slices.Clone(req.Body)
-	p.unsent = true
+	p := pendingWrite{body: slices.Clone(req.Body), unsent: true}
+	p.submit(c, req)
 	c.unsettled = append(c.unsettled, p)
 }
 

@@ -18,7 +18,10 @@ type ChildrenReply struct {
 // ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.
 // It needs exclusive access to the state, but does not visit the children. It returns nil if the
 // request would fail or has a filter; [Reader.Read] then makes the reply.
-func (r *Reader) ReadChildren(c Client, req *requests.Request) *ChildrenReply {
+func (r *Reader) ReadChildren(c *Client, req *requests.Request) *ChildrenReply {
+	if c == nil {
+		return nil
+	}
 	var body proto.PathWatchRequest
 	d := proto.NewDecoder(req.Body)
 	body.Decode(&d)

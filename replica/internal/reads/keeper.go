@@ -31,7 +31,7 @@ func (r *Reader) KeeperPathTaken() bool {
 // readKeeperNode handles a read of a path that is not in the tree. It returns false unless that is
 // one of the nodes below /keeper and c may see it. Reading the flags turns the dialect on. The
 // flags of a connection never change, so these nodes need no watches.
-func (r *Reader) readKeeperNode(c Client, op proto.OpCode, path string, dst []byte) ([]byte, bool) {
+func (r *Reader) readKeeperNode(c *Client, op proto.OpCode, path string, dst []byte) ([]byte, bool) {
 	if op == proto.OpGetData && path == proto.KeeperFlagsPath && *c.Keeper == 0 {
 		if r.Options.Keeper && !r.KeeperPathTaken() {
 			*c.Keeper = r.keeperFlags()

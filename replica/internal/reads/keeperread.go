@@ -31,12 +31,12 @@ type keeperRead struct {
 }
 
 // readKeeper handles the reads that only Keeper has, or that differ from ZooKeeper's.
-func (r *Reader) readKeeper(c Client, op proto.OpCode, body, dst []byte) ([]byte, Effect) {
+func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byte, Effect) {
 	d := proto.NewDecoder(body) // it escapes; with the caller's, every read would allocate
 	k := keeperRead{
 		r:    r,
 		tree: r.State.Tree,
-		c:    c,
+		c:    *c, // a copy, so that the Client of other reads stays on the stack
 		d:    &d,
 		buf:  dst,
 		end:  len(dst) + maxMultiRead,
@@ -59,7 +59,7 @@ func (r *Reader) readKeeper(c Client, op proto.OpCode, body, dst []byte) ([]byte
 func (k *keeperRead) single(op proto.OpCode) (effect Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
-		k.buf, effect = k.r.readNode(k.c, op, k.d, k.buf)
+		k.buf, effect = k.r.readNode(&k.c, op, k.d, k.buf)
 	case proto.OpFilteredList, proto.OpListWithData:
 		effect = k.list(op)
 	case proto.OpListRecursive:

@@ -9,7 +9,7 @@ import (
 )
 
 // getACL requires READ or ADMIN. Without ADMIN, the digests are masked (CVE-2019-0201).
-func (r *Reader) getACL(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+func (r *Reader) getACL(c *Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.PathRequest
 	req.Decode(d)
 	if d.Err() != nil {
@@ -31,7 +31,7 @@ func (r *Reader) getACL(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect)
 	return resp.Append(dst), Effect{}
 }
 
-func (r *Reader) getAllChildrenNumber(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+func (r *Reader) getAllChildrenNumber(c *Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.PathRequest
 	req.Decode(d)
 	if d.Err() != nil {
@@ -47,7 +47,7 @@ func (r *Reader) getAllChildrenNumber(c Client, d *proto.Decoder, dst []byte) ([
 	return proto.AppendInt32(dst, int32(r.State.Tree.Descendants(n))), Effect{}
 }
 
-func (r *Reader) getEphemerals(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+func (r *Reader) getEphemerals(c *Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.PathRequest
 	req.Decode(d)
 	if d.Err() != nil {
@@ -63,7 +63,7 @@ func (r *Reader) getEphemerals(c Client, d *proto.Decoder, dst []byte) ([]byte, 
 }
 
 // whoAmI lists the connection's identities. Digests are listed without their secret.
-func whoAmI(c Client, dst []byte) []byte {
+func whoAmI(c *Client, dst []byte) []byte {
 	resp := proto.WhoAmIResponse{ClientInfo: make([]proto.ClientInfo, 0, len(c.IDs))}
 	for _, id := range c.IDs {
 		info := proto.ClientInfo{AuthScheme: id.Scheme, User: UserName(id)}
@@ -89,7 +89,7 @@ const maxMultiRead = 64 << 20
 // multiRead carries out getData and getChildren operations on one state
 // (docs/protocol/client.md#multi). It ignores their watch flags. If the answer is larger than
 // maxMultiRead, it returns a marshalling error. No known client would accept such an answer.
-func (r *Reader) multiRead(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+func (r *Reader) multiRead(c *Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	start := len(dst)
 	for {
 		var h proto.MultiHeader

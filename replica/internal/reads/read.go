@@ -22,7 +22,8 @@ type Reader struct {
 	KeeperWrites bool
 }
 
-// Client is what a read needs to know about an open connection.
+// Client is what a read needs to know about an open connection. A nil Client stands for a closed
+// one, which gets no reply and no watch.
 type Client struct {
 	ID      watch.ConnID
 	Session proto.SessionID
@@ -91,7 +92,10 @@ func (r *Reader) Register(id watch.ConnID, first Watch) {
 
 // CountWatches returns the number of watches that c has, and of those that req would add. The
 // caller must have access to the watches.
-func (r *Reader) CountWatches(c Client, req *requests.Request) (has, adds int) {
+func (r *Reader) CountWatches(c *Client, req *requests.Request) (has, adds int) {
+	if c == nil {
+		return 0, 0
+	}
 	added := map[Watch]bool{}
 	if req.Op != proto.OpMultiRead || *c.Keeper != 0 { // only Keeper's multiRead sets watches
 		requests.Scan(req, func(path string, child bool) {
@@ -104,7 +108,10 @@ func (r *Reader) CountWatches(c Client, req *requests.Request) (has, adds int) {
 }
 
 // Read handles a request that is not a write, and appends its framed reply to dst.
-func (r *Reader) Read(c Client, req *requests.Request, dst []byte) ([]byte, Effect) {
+func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Effect) {
+	if c == nil {
+		return dst, Effect{Close: true}
+	}
 	start := len(dst)
 	if req.Refuse != proto.OK {
 		dst = requests.AppendRefusal(dst, req, r.State.Applied)
@@ -143,7 +150,7 @@ func (r *Reader) Read(c Client, req *requests.Request, dst []byte) ([]byte, Effe
 func fail(code proto.ErrCode) Effect { return Effect{Err: code} }
 
 func (r *Reader) readBody(
-	c Client, op proto.OpCode, d *proto.Decoder, dst []byte,
+	c *Client, op proto.OpCode, d *proto.Decoder, dst []byte,
 ) ([]byte, Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
@@ -173,7 +180,7 @@ func (r *Reader) readBody(
 
 // readNode handles the reads of one node that can set a watch (docs/protocol/client.md#reads).
 func (r *Reader) readNode(
-	c Client, op proto.OpCode, d *proto.Decoder, dst []byte,
+	c *Client, op proto.OpCode, d *proto.Decoder, dst []byte,
 ) ([]byte, Effect) {
 	var req proto.PathWatchRequest
 	req.Decode(d)

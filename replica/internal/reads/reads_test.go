@@ -21,7 +21,7 @@ func newReader(t *testing.T, paths ...string) *Reader {
 }
 
 func TestMissingNodeIsWatchedOnlyByExists(t *testing.T) {
-	r, c := newReader(t), Client{Keeper: new(proto.KeeperFlags)}
+	r, c := newReader(t), &Client{Keeper: new(proto.KeeperFlags)}
 	body := proto.PathWatchRequest{Path: "/n", Watch: true}
 	for op, path := range map[proto.OpCode]string{proto.OpExists: "/n", proto.OpGetData: ""} {
 		_, effect := r.Read(c, &requests.Request{Op: op, Body: body.Append(nil)}, nil)
@@ -31,7 +31,7 @@ func TestMissingNodeIsWatchedOnlyByExists(t *testing.T) {
 }
 
 func TestReadingTheFlagsTurnsTheDialectOn(t *testing.T) {
-	r, c := newReader(t), Client{Keeper: new(proto.KeeperFlags)}
+	r, c := newReader(t), &Client{Keeper: new(proto.KeeperFlags)}
 	body := proto.PathWatchRequest{Path: proto.KeeperFlagsPath}
 	r.Read(c, &requests.Request{Op: proto.OpGetData, Body: body.Append(nil)}, nil)
 	want := proto.AllKeeperFlags &^ proto.KeeperWriteFlags &^ proto.FlagCreateTTL

@@ -6,7 +6,7 @@ import (
 	"zebu/watch"
 )
 
-func (r *Reader) addWatch(c Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
+func (r *Reader) addWatch(c *Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
 	var req proto.AddWatchRequest
 	req.Decode(d)
 	if d.Err() != nil {
@@ -23,7 +23,7 @@ func (r *Reader) addWatch(c Client, d *proto.Decoder, dst []byte) ([]byte, Effec
 	return proto.AppendInt32(dst, 0), Effect{}
 }
 
-func (r *Reader) matchWatches(c Client, op proto.OpCode, d *proto.Decoder) Effect {
+func (r *Reader) matchWatches(c *Client, op proto.OpCode, d *proto.Decoder) Effect {
 	var req proto.PathWatcherType
 	req.Decode(d)
 	if d.Err() != nil {
@@ -47,7 +47,7 @@ func (r *Reader) matchWatches(c Client, op proto.OpCode, d *proto.Decoder) Effec
 // setWatches registers the watches of a client that has reconnected. If a node has changed since
 // the last zxid that the client has seen, it sends an event instead, before the reply
 // (docs/protocol/watches.md#reconnecting).
-func (r *Reader) setWatches(c Client, req *requests.Request, dst []byte) ([]byte, Effect) {
+func (r *Reader) setWatches(c *Client, req *requests.Request, dst []byte) ([]byte, Effect) {
 	start := len(dst)
 	var sw proto.SetWatches2
 	d := proto.NewDecoder(req.Body)
