@@ -194,7 +194,8 @@ func TestReadErrorInSnapshotIsKept(t *testing.T) {
 				if op != vfs.OpRead || !strings.Contains(file, snapshotPrefix) {
 					return nil
 				}
-				if reads++; reads != nth {
+				reads++
+				if reads != nth {
 					return nil
 				}
 				return &vfs.Fault{Err: syscall.EIO}
