@@ -26,8 +26,13 @@ func TestGoClientSuite(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Tests that need an ensemble are left out; see TestGoClientEnsembleSuite.
-	cmd := exec.CommandContext(t.Context(), "go", "test", "github.com/go-zookeeper/zk", "-count=1", "-v", "-run=Integration",
-		"-skip=BasicCluster|RecurringReAuth|ClusterFailover|NoQuorum|Reconfig|DNSHostProviderReconnect")
+	const needEnsemble = "BasicCluster|RecurringReAuth|ClusterFailover|NoQuorum|Reconfig|" +
+		"DNSHostProviderReconnect"
+	// SlowServer has a race on any server. It sends a request as soon as the one before has failed,
+	// and the client may then still be failing all requests in its queue.
+	const hasRace = "SlowServer"
+	cmd := exec.CommandContext(t.Context(), "go", "test", "github.com/go-zookeeper/zk",
+		"-count=1", "-v", "-run=Integration", "-skip="+needEnsemble+"|"+hasRace)
 	cmd.Env = append(os.Environ(), "ZOOKEEPER_BIN_PATH="+dist, "ZEBU="+peertest.Zebu(t).Binary, "ZOO_LOG_DIR="+t.TempDir())
 	out, err := cmd.CombinedOutput()
 	passed := strings.Count(string(out), "\n--- PASS: TestIntegration")
