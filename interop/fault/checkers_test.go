@@ -174,6 +174,15 @@ func TestOtherCheckersFail(t *testing.T) {
 	}
 }
 
+func TestAuditCheckerFails(t *testing.T) {
+	line := "operation=create\tznode=" + journalPrefix + "a-01\tznode_type=x\tresult=success\n"
+	journal := []entry{{value: "a"}, {value: "b"}}
+	expectProblem(t, "one line", checkAudit(line, journal), "")
+	expectProblem(t, "no line", checkAudit("", journal), "no line")
+	expectProblem(t, "two lines", checkAudit(line+line, journal), "twice")
+	expectProblem(t, "lost write", checkAudit(line, journal[1:]), "no effect")
+}
+
 func TestSessionCheckersFail(t *testing.T) {
 	const timeout = 3 * time.Second
 	local := &stormSession{localAt: "a"}

@@ -116,12 +116,15 @@ type settings struct {
 	leases     bool // the members have leases and claims for sessions
 	local      bool // a new session is local, until it creates an ephemeral node
 	readOnly   bool // a member without a leader serves reads
+	audit      bool // the members' logs have a line for each write
 	lines      []string
 }
 
 func drawSettings(seed uint64, r *rand.Rand) settings {
 	// The fourth member of a zoo.cfg leaves three voters when it is an observer or removed.
-	s := settings{members: 4, quorumSync: r.IntN(4) != 0, leases: true}
+	s := settings{members: 4, quorumSync: r.IntN(4) != 0}
+	s.leases = seed%5 != 0 // otherwise the members have ZooKeeper's timing
+	s.audit = seed%3 == 1
 	if seed%2 == 0 {
 		s.members, s.etcdFlags = 3, true
 	}
@@ -132,6 +135,8 @@ func drawSettings(seed uint64, r *rand.Rand) settings {
 		fmt.Sprint("localSessionsEnabled=", s.local),
 		fmt.Sprint("localSessionsUpgradingEnabled=", s.local),
 		fmt.Sprint("snapCount=", []int{500, 5000, 100000}[r.IntN(3)]),
+		fmt.Sprint("zebu.fastFailover=", s.leases),
+		fmt.Sprint("audit.enable=", s.audit),
 	}
 	if !s.etcdFlags {
 		s.lines = append(s.lines, "reconfigEnabled=true")

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,6 +50,51 @@ func (s *storm) verify() {
 	s.stopWatches()
 	s.verifyRecord("ZooKeeper", s.zk, nodes)
 	s.verifyRecord("etcd", s.etcd, keys)
+	if s.audit {
+		s.verifyAudit(nodes)
+	}
+}
+
+func (s *storm) verifyAudit(journal []entry) {
+	var logs []byte
+	for _, m := range s.Members {
+		text, err := os.ReadFile(filepath.Join(m.Dir, "server.log"))
+		if err != nil {
+			s.T.Fatal(err)
+		}
+		logs = append(logs, text...)
+	}
+	if err := checkAudit(string(logs), journal); err != nil {
+		s.T.Errorf("the audit log: %v", err)
+	}
+}
+
+// auditedEntry matches the audit line of a successful write, and the value of its journal entry.
+var auditedEntry = regexp.MustCompile(
+	`operation=create\tznode=` + journalPrefix + `([^-\s]+)-\d*\t\S+\tresult=success`)
+
+// checkAudit checks that each write that the logs call successful has taken effect, and has one
+// line. A line may be missing, because a member can be killed before it writes the line.
+func checkAudit(logs string, journal []entry) error {
+	unreported := map[string]bool{}
+	for _, e := range journal {
+		unreported[e.value] = true
+	}
+	logs = strings.ReplaceAll(logs, `\t`, "\t") // zebu etcd logs in JSON
+	lines := auditedEntry.FindAllStringSubmatch(logs, -1)
+	if len(lines) == 0 {
+		return errors.New("got no line for a write, want some")
+	}
+	for _, line := range lines {
+		switch isFirst, exists := unreported[line[1]]; {
+		case !exists:
+			return fmt.Errorf("got %q, but that write has had no effect", line[0])
+		case !isFirst:
+			return fmt.Errorf("got %q twice, want it once", line[0])
+		}
+		unreported[line[1]] = false
+	}
+	return nil
 }
 
 func (s *storm) verifyRecord(api string, r *record, journal []entry) {
