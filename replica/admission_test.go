@@ -19,8 +19,18 @@ func TestOnlyMembersLearn(t *testing.T) {
 		}
 		return c
 	}
-	// A learner of an earlier version connects as an observer, and is removed for its promotion.
-	for link, readmitted := range map[proto.PacketType]bool{proto.PacketFollowerInfo: false, proto.PacketObserverInfo: true} {
+	cases := []struct {
+		name       string
+		link       proto.PacketType
+		extensions proto.Extensions
+		readmitted bool
+	}{
+		{"follower", proto.PacketFollowerInfo, 0, false},
+		{"observer of 0.1.0, removed for its promotion", proto.PacketObserverInfo, 0, true},
+		{"observer since there were two voters", proto.PacketObserverInfo, proto.ExtAwaitsCommit, false},
+	}
+	for _, c := range cases {
+		link, readmitted := c.link, c.readmitted
 		options := MemberOptions{
 			ID:        1,
 			Committed: parse(voter + learner),
@@ -31,21 +41,22 @@ func TestOnlyMembersLearn(t *testing.T) {
 		m.Ready()
 		joins := func(id proto.ServerID, first proto.PacketType) bool {
 			info := proto.LearnerInfo{ServerID: id, ProtocolVersion: proto.QuorumProtocolVersion}
+			data := c.extensions.Append(info.Append(nil))
 			m.LinkUp(id)
-			m.Recv(id, proto.QuorumPacket{Type: first, Data: info.Append(nil)})
+			m.Recv(id, proto.QuorumPacket{Type: first, Data: data})
 			return len(m.Ready().Drop) == 0
 		}
 		if !joins(2, link) || joins(3, link) {
-			t.Fatalf("%v: expected that only the member joins", link)
+			t.Fatalf("%v: expected that only the member joins", c.name)
 		}
 		m.activate(activation{config: parse(voter + "version=1"), leader: 1})
 		if linked := m.leader.links.Has(2); linked != readmitted ||
 			joins(2, proto.PacketFollowerInfo) != readmitted {
-			t.Errorf("%v: after the removal, linked is %v", link, linked)
+			t.Errorf("%v: after the removal, linked is %v", c.name, linked)
 		}
 		m.Advance(Clock{Mono: readmissionTime})
 		if joins(2, proto.PacketFollowerInfo) {
-			t.Errorf("%v: the removed learner joins later", link)
+			t.Errorf("%v: the removed learner joins later", c.name)
 		}
 	}
 }

@@ -92,8 +92,7 @@ func (m *Member) dismissRemoved(before *quorum.Config) {
 	l := m.leader
 	for i := range before.Members {
 		id := before.Members[i].ID
-		isObserver := m.peers.Of(id).Observer
-		if l.links.Has(id) && m.admission.MustDismiss(id, isObserver, before, m.now()) {
+		if l.links.Has(id) && m.admission.MustDismiss(id, m.peers.Of(id), before, m.now()) {
 			l.links.Down(id)
 			l.LinkDown(id)
 		}

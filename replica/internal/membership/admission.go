@@ -6,6 +6,7 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/extension"
 	"zebu/zab"
 )
 
@@ -43,14 +44,16 @@ func (a *Admission) MayLearn(id proto.ServerID, now proto.Millis) bool {
 
 // MustDismiss is called on the leader for each connected learner of the configuration before, when
 // the next one has been committed. It reports whether the learner must get nothing more.
-// isObserver says how it has connected.
 func (a *Admission) MustDismiss(
-	id proto.ServerID, isObserver bool, before *quorum.Config, now proto.Millis,
+	id proto.ServerID, learner extension.Peer, before *quorum.Config, now proto.Millis,
 ) bool {
 	if a.MayLearn(id, now) {
 		return false
 	}
-	if before.Voters().Len() == 1 && isObserver {
+	// A learner of a later version can also have an observer's link, from when there were two
+	// voters. ExtAwaitsCommit came with the same version as ObserversFollow.
+	isOldObserver := learner.Observer && learner.Extensions&proto.ExtAwaitsCommit == 0
+	if before.Voters().Len() == 1 && isOldObserver {
 		a.readmitted, a.readmittedUntil = id, now+readmissionTime
 		return false
 	}
