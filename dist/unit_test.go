@@ -6,11 +6,20 @@ import (
 	"testing"
 )
 
-// TestUnitHearsChildren checks that the start, which has no time limit, also ends if a script runs
-// the server.
-func TestUnitHearsChildren(t *testing.T) {
+func TestUnit(t *testing.T) {
 	unit, err := os.ReadFile("linux/zebu.service")
-	if err != nil || !strings.Contains(string(unit), "\nNotifyAccess=all\n") {
-		t.Errorf("no NotifyAccess=all: %v", err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line, otherwise := range map[string]string{
+		"NotifyAccess=all":                "the start never ends if a script runs the server",
+		"Environment=GOTRACEBACK=crash":   "a panic ends with 2, like a wrong configuration",
+		"LimitCORE=0":                     "a panic writes all data and keys to a core dump",
+		"RequiresMountsFor=/var/lib/zebu": "a server without its disk serves an empty tree",
+		"RestartForceExitStatus=SIGHUP":   "SIGHUP can end the service for good",
+	} {
+		if !strings.Contains(string(unit), "\n"+line+"\n") {
+			t.Errorf("the unit lacks %s, so %s", line, otherwise)
+		}
 	}
 }
