@@ -75,6 +75,7 @@ func serve(
 	ctx, stop := interrupt.Once(ctx, interrupt.Stop)
 	defer stop()
 	tasks.Go(func() { toggleDebug(ctx, *o.Level, o.Log) })
+	tasks.Go(func() { surviveHangup(ctx, o.Log) })
 
 	configureRuntime(o.Config, o.Log)
 	o.Interrupt = ctx.Done()

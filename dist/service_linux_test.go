@@ -1,0 +1,81 @@
+package dist
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/wait"
+)
+
+// service is a program without a terminal, as a service manager starts it.
+type service struct {
+	*exec.Cmd
+	log *os.File
+}
+
+// newService prepares a command. Its last argument is the zoo.cfg of a standalone server. If the
+// program is "zebu", it is the one under test.
+func newService(t *testing.T, program string, args ...string) *service {
+	t.Helper()
+	zebu, err := peers.BuildZebu(t.Context(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if program == "zebu" {
+		program = zebu.Binary
+	}
+	dir := t.TempDir()
+	file := filepath.Join(dir, "zoo.cfg")
+	text := "dataDir=" + dir + "\nclientPortAddress=127.0.0.1\nclientPort=0\n" +
+		"admin.enableServer=false\nnoSuchKey=1\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	log, err := os.Create(filepath.Join(dir, "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { log.Close() })
+	cmd := exec.CommandContext(t.Context(), program, append(args, file)...)
+	cmd.Env = append(os.Environ(), "ZEBU="+zebu.Binary)
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	return &service{cmd, log}
+}
+
+// start returns when the server serves.
+func (s *service) start(t *testing.T) {
+	t.Helper()
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.Wait() }) // the end of the test's context kills it
+	s.await(t, "--server 127.0.0.1:")
+}
+
+func (s *service) await(t *testing.T, text string) {
+	t.Helper()
+	wait.NoError(t, text, func() error {
+		if log, _ := os.ReadFile(s.log.Name()); !strings.Contains(string(log), text) {
+			return fmt.Errorf("the log is:\n%s", log)
+		}
+		return nil
+	})
+}
+
+func TestServiceSurvivesHangup(t *testing.T) {
+	s := newService(t, "zebu", "server")
+	s.start(t)
+	_ = s.Process.Signal(syscall.SIGHUP)
+	s.await(t, "SIGHUP has no effect")
+	_ = s.Process.Signal(syscall.SIGTERM)
+	if err := s.Wait(); err != nil {
+		t.Errorf("the server ended with %v, want exit code 0", err)
+	}
+}
