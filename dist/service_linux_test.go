@@ -79,3 +79,31 @@ func TestServiceSurvivesHangup(t *testing.T) {
 		t.Errorf("the server ended with %v, want exit code 0", err)
 	}
 }
+
+// TestJournalPriorities names the log in JOURNAL_STREAM, as systemd does with the journal's socket.
+func TestJournalPriorities(t *testing.T) {
+	inJournal := func(s *service) *service {
+		var st syscall.Stat_t
+		if err := syscall.Fstat(int(s.log.Fd()), &st); err != nil {
+			t.Fatal(err)
+		}
+		s.Env = append(s.Env, fmt.Sprintf("JOURNAL_STREAM=%d:%d", st.Dev, st.Ino))
+		return s
+	}
+	s := inJournal(newService(t, "zebu", "server"))
+	s.start(t)
+	s.await(t, "<4>") // for noSuchKey
+	s.await(t, "\n<6>")
+
+	s = inJournal(newService(t, "zebu", "server", "--no-such-flag"))
+	_ = s.Run()
+	s.await(t, "<3>zebu: unknown flag: --no-such-flag\n<3>See")
+
+	// A child of a service inherits the variable, although its output goes elsewhere.
+	child := newService(t, "zebu", "server")
+	child.Env = s.Env
+	child.start(t)
+	if log, _ := os.ReadFile(child.log.Name()); strings.Contains(string(log), "<4>") {
+		t.Errorf("a log outside the journal has priorities, want none:\n%s", log)
+	}
+}

@@ -7,11 +7,10 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"os"
 
+	"zebu/internal/daemon/process"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/terminal"
 )
 
 func main() {
@@ -22,7 +21,7 @@ func main() {
 		return
 	}
 	if !errors.Is(err, exit.ErrReported) {
-		fmt.Fprintln(terminal.Writer(os.Stderr), "zebu:", err)
+		process.PrintError(err)
 	}
 	os.Exit(exit.Code(err))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -26,6 +27,9 @@ func openLog(f LogFlags) (*zap.Logger, *zap.AtomicLevel, error) {
 	encoder, err := logEncoder(f.Format)
 	if err != nil {
 		return nil, nil, err
+	}
+	if logsToJournal() {
+		encoder = journalEncoder{encoder}
 	}
 	return newLog(encoder, os.Stderr, level), &level, nil
 }
@@ -51,6 +55,9 @@ func openEtcdLog(f *etcdflags.Flags) (*zap.Logger, *zap.AtomicLevel, error) {
 			name = "stderr"
 		}
 		outputs = append(outputs, name)
+	}
+	if slices.Equal(outputs, []string{"stderr"}) && logsToJournal() {
+		encoder = journalEncoder{encoder}
 	}
 	out, _, err := zap.Open(outputs...)
 	if err != nil {
