@@ -14,7 +14,7 @@ import (
 
 // PrintError prints the error with which the process ends.
 func PrintError(err error) {
-	text := fmt.Appendln(nil, "zebu:", err)
+	text := fmt.Appendln(nil, "zebu:", explainSandbox(err))
 	if logsToJournal() {
 		text = withPriority(journal.PriErr, text)
 	}

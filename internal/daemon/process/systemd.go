@@ -3,6 +3,8 @@ package process
 import (
 	"context"
 	"os"
+	"strings"
+	"syscall"
 	"time"
 
 	systemd "github.com/coreos/go-systemd/v22/daemon"
@@ -54,4 +56,15 @@ func reportStart(ctx context.Context, s status.Source, send func(message string)
 		return
 	}
 	send(systemd.SdNotifyReady)
+}
+
+// explainSandbox returns the text of an error. It adds advice if the cause may be the sandbox of a
+// systemd service, in which most directories look like those of a read-only file system.
+func explainSandbox(err error) string {
+	text := err.Error() // errors of the configuration keep only the text of their cause
+	if os.Getenv("INVOCATION_ID") == "" || !strings.Contains(text, syscall.EROFS.Error()) {
+		return text
+	}
+	return text + "\nA service with ProtectSystem=strict can write only to its ReadWritePaths. " +
+		"If the directory is not among them, add it with 'systemctl edit'."
 }

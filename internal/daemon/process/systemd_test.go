@@ -2,7 +2,11 @@ package process
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,4 +77,25 @@ func TestFailingMemberEndsItsStart(t *testing.T) {
 			t.Errorf("%q", got)
 		}
 	})
+}
+
+func TestExplainSandbox(t *testing.T) {
+	readOnly := &fs.PathError{Op: "mkdir", Path: "/srv/zk", Err: syscall.EROFS}
+	for _, tt := range []struct {
+		invocation string
+		err        error
+		want       bool
+	}{
+		{"1f", readOnly, true},
+		{"1f", errors.New("zebu.audit.file cannot be written: " + readOnly.Error()), true},
+		{"1f", fs.ErrNotExist, false},
+		{"", readOnly, false},
+	} {
+		t.Setenv("INVOCATION_ID", tt.invocation)
+		text := explainSandbox(tt.err)
+		if got := strings.Contains(text, "ReadWritePaths"); got != tt.want {
+			t.Errorf("INVOCATION_ID=%s: %q names ReadWritePaths: %v, want %v",
+				tt.invocation, text, got, tt.want)
+		}
+	}
 }
