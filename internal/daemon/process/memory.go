@@ -65,7 +65,7 @@ func adjustGC(ctx context.Context, minBytes uint64) {
 		task.Go(func() { limitGarbage(ctx, minBytes) })
 	}
 	for sleep.For(ctx, 30*time.Second) {
-		_, _ = limitMemory(memlimit.FromCgroup) // after an error the limit stays as it is
+		_, _ = limitMemory(cgroupLimit) // after an error the limit stays as it is
 	}
 }
 

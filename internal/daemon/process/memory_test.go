@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"testing"
+	"testing/fstest"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
@@ -59,5 +60,37 @@ func TestGarbageAtStart(t *testing.T) {
 	done()
 	if after := percent(); after != before {
 		t.Errorf("%d percent afterwards, and %d before", after, before)
+	}
+}
+
+func TestMemoryHigh(t *testing.T) {
+	const slice, service = "system.slice/", "system.slice/zebu.service/"
+	for name, tt := range map[string]struct {
+		high map[string]string // by directory
+		hard uint64            // memory.max; 0 is none
+		want uint64
+	}{
+		"no limit":            {map[string]string{service: "max\n"}, 0, 0},
+		"only memory.max":     {nil, 500, 500},
+		"only memory.high":    {map[string]string{service: "300\n"}, 0, 300},
+		"below memory.max":    {map[string]string{service: "300\n"}, 500, 300},
+		"above memory.max":    {map[string]string{service: "700\n"}, 500, 500},
+		"lower in the slice":  {map[string]string{service: "300\n", slice: "200\n"}, 0, 200},
+		"a container's mount": {map[string]string{"": "100\n"}, 0, 100},
+	} {
+		root := fstest.MapFS{
+			"proc/self/cgroup": {Data: []byte("1:cpu:/other\n0::/system.slice/zebu.service\n")},
+		}
+		for dir, text := range tt.high {
+			root["sys/fs/cgroup/"+dir+"memory.high"] = &fstest.MapFile{Data: []byte(text)}
+		}
+		hard := memlimit.Limit(tt.hard)
+		if tt.hard == 0 {
+			hard = func() (uint64, error) { return 0, memlimit.ErrNoLimit }
+		}
+		got, err := withMemoryHigh(root, hard)()
+		if got != tt.want || errors.Is(err, memlimit.ErrNoLimit) != (tt.want == 0) {
+			t.Errorf("%s: the limit is %d (%v), want %d", name, got, err, tt.want)
+		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"math"
 	"sync"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	systemd "github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
 
@@ -98,7 +97,7 @@ func serve(
 
 // configureRuntime makes the settings that last until the process ends.
 func configureRuntime(cfg *conf.Config, log *zap.Logger) {
-	if limit, err := limitMemory(memlimit.FromCgroup); err != nil {
+	if limit, err := limitMemory(cgroupLimit); err != nil {
 		log.Debug("cannot set a memory limit from the container's limit", zap.Error(err))
 	} else if limit != math.MaxInt64 {
 		log.Info("set Go's memory limit from the container's limit", zap.Int64("bytes", limit))
