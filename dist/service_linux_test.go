@@ -107,3 +107,14 @@ func TestJournalPriorities(t *testing.T) {
 		t.Errorf("a log outside the journal has priorities, want none:\n%s", log)
 	}
 }
+
+// TestJavaKeepsItsName checks what Kafka's zookeeper-server-stop.sh and many watchdogs look for.
+func TestJavaKeepsItsName(t *testing.T) {
+	const class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+	s := newService(t, "./java", "-Xmx512M", "-cp", "libs", class)
+	s.start(t)
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", s.Process.Pid))
+	if want := "java " + class; !strings.HasPrefix(string(line), want) {
+		t.Errorf("the command line is %q (%v), want it to begin with %q", line, err, want)
+	}
+}
