@@ -193,10 +193,13 @@ func (s *Store) prepareDir(dir string) error {
 	}
 	// Sync the entry of version-2 and that of its parent directory.
 	parent := filepath.Dir(dir)
-	for _, d := range []string{parent, filepath.Dir(parent)} {
-		if err := s.opt.FS.SyncDir(d); err != nil {
-			return fmt.Errorf("create the data directory: %w", err)
-		}
+	if err := s.opt.FS.SyncDir(parent); err != nil {
+		return fmt.Errorf("create the data directory: %w", err)
+	}
+	// A directory that may not be listed cannot be synced. Its owner has then made the parent.
+	err = s.opt.FS.SyncDir(filepath.Dir(parent))
+	if err != nil && !errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("create the data directory: %w", err)
 	}
 	return nil
 }

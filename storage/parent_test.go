@@ -1,0 +1,28 @@
+package storage
+
+import (
+	"io/fs"
+	"path/filepath"
+	"testing"
+
+	"zebu/internal/sys/vfs"
+)
+
+// TestUnreadableParent opens a new data directory in one that may be passed but not listed.
+func TestUnreadableParent(t *testing.T) {
+	parent := t.TempDir()
+	opt := DefaultOptions(filepath.Join(parent, "data"))
+	opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
+		if op == vfs.OpSyncDir && name == parent {
+			return &vfs.Fault{Err: fs.ErrPermission}
+		}
+		return nil
+	})
+	s, err := Open(opt)
+	if err != nil {
+		t.Fatalf("Open: %v, want no error", err)
+	}
+	if err := s.Close(); err != nil {
+		t.Error(err)
+	}
+}
