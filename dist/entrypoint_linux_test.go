@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -105,4 +106,26 @@ func TestBitnamiRootPassword(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+// TestEntrypointSyncsFiles checks that a power failure cannot leave an empty myid or zoo.cfg, which
+// later starts would keep.
+func TestEntrypointSyncsFiles(t *testing.T) {
+	strace := peertest.Program(t, "strace", "strace")
+	zebu, err := peers.BuildZebu(t.Context(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), strace, "-f", "-y", "-e", "trace=fsync,fdatasync",
+		zebu.Binary, "entrypoint", "true")
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	for _, name := range []string{"CONF", "DATA", "DATA_LOG", "LOG"} {
+		cmd.Env = append(cmd.Env, "ZOO_"+name+"_DIR="+dir)
+	}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+	want(t, string(out), "/myid.tmp>", "/zoo.cfg.tmp>")
 }

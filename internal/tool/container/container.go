@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"zebu/internal/sys/exit"
+	"zebu/internal/sys/vfs"
 )
 
 // container is what the entry point finds at its start.
@@ -82,10 +83,10 @@ func hasFiles(dir, pattern string) bool {
 	})
 }
 
-// writeFile replaces a file. A failed write leaves no incomplete file.
+// writeFile replaces a file. Neither an error nor a power failure leaves an incomplete one.
 func writeFile(path, text string) error {
-	if err := os.WriteFile(path+".tmp", []byte(text), 0o640); err != nil {
+	if err := vfs.ReplaceFile(vfs.OS, path, []byte(text)); err != nil {
 		return fmt.Errorf("as user %d: %w", os.Geteuid(), err)
 	}
-	return os.Rename(path+".tmp", path)
+	return nil
 }
