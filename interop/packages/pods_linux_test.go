@@ -206,7 +206,7 @@ func TestChartScales(t *testing.T) {
 	k.pods[0].await("sh", "-c", "etcdctl get key | grep value")
 }
 
-// TestChartKeepsQuorum upgrades the release while a member is down.
+// TestChartKeepsQuorum upgrades the release while a member is down, and then stops all pods.
 func TestChartKeepsQuorum(t *testing.T) {
 	k := newCluster(t, "etcd.enabled=false", 3)
 	hook := k.spec("StatefulSet/zebu").Lifecycle.PreStop.Exec.Command
@@ -226,6 +226,15 @@ func TestChartKeepsQuorum(t *testing.T) {
 	preStop(0).wait() // the pod that is down can be deleted
 	k.startPod(0)
 	job.wait()
+	stopping.wait()
+
+	// All pods are deleted, and the first is gone before the hooks of the others run.
+	k.stopPod(0)
+	k.awaitReady()
+	stopping = preStop(1)
+	k.pods[2].await("zebu", "cli", "stat", "/zookeeper/stopping-2")
+	preStop(2).wait()
+	k.stopPod(2)
 	stopping.wait()
 }
 
