@@ -138,18 +138,19 @@ func (s *Store) copyUnsynced(log dataFile, tail Tail) (end int64, err error) {
 // copyLog creates a log with the records between two offsets of another log. The new log gets its
 // final name when its contents are durable.
 func (s *Store) copyLog(name, source string, from, to int64) error {
-	src, err := s.opt.FS.Open(source)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = src.Close() }() // read only
 	write := func(f vfs.File) error {
+		src, err := s.opt.FS.Open(source)
+		if err != nil {
+			return err
+		}
+		// The source is closed before the rename, because Windows replaces no open file.
+		defer func() { _ = src.Close() }() // read only
 		if err := writeLogHeader(f, true); err != nil {
 			return err
 		}
 		records := io.NewSectionReader(src, from, to-from)
 		buf := make([]byte, min(readChunk, max(1, to-from)))
-		_, err := io.CopyBuffer(io.NewOffsetWriter(f, fileHeaderSize), records, buf)
+		_, err = io.CopyBuffer(io.NewOffsetWriter(f, fileHeaderSize), records, buf)
 		if err != nil {
 			return err
 		}
