@@ -76,7 +76,7 @@ const page = 4096
 func NewCrashing(choice func(n int) int) *Crashing {
 	return &Crashing{
 		choice:     choice,
-		dirs:       map[string]*crashDir{"/": {files: map[string]*crashInode{}}},
+		dirs:       map[string]*crashDir{filepath.Clean("/"): {files: map[string]*crashInode{}}},
 		locks:      map[string]bool{},
 		untilCrash: -1,
 	}

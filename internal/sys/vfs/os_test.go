@@ -1,8 +1,11 @@
 package vfs
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 )
@@ -10,6 +13,9 @@ import (
 // TestModes checks that other users of the machine can neither read new files nor enter new
 // directories.
 func TestModes(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("files inherit the ACL of their directory")
+	}
 	dir := filepath.Join(t.TempDir(), "data", "version-2")
 	if err := OS.MkdirAll(dir); err != nil {
 		t.Fatal(err)
@@ -43,6 +49,26 @@ func TestModes(t *testing.T) {
 		if got := st.Mode() & 0o007; got != others {
 			t.Errorf("%s has the mode %v", name, st.Mode())
 		}
+	}
+}
+
+// TestOpenFileCanGo renames and removes a file that is being read. Windows allows that only if the
+// reader has agreed.
+func TestOpenFileCanGo(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log")
+	if err := ReplaceFile(OS, path, []byte("data")); err != nil {
+		t.Fatal(err)
+	}
+	f, err := OS.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := errors.Join(OS.Rename(path, path+".old"), OS.Remove(path+".old")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(f); string(got) != "data" {
+		t.Errorf("read %q (%v), want the data", got, err)
 	}
 }
 

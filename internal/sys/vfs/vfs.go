@@ -21,6 +21,7 @@ type FS interface {
 	// OpenWrite opens a file that exists for reading and writing.
 	OpenWrite(name string) (File, error)
 	// Rename atomically replaces newname with oldname. This is durable only after SyncDir.
+	// On Windows, newname must not be open.
 	Rename(oldname, newname string) error
 	// Remove deletes a file. This is durable only after SyncDir.
 	Remove(name string) error
@@ -36,7 +37,7 @@ type FS interface {
 	// Lock locks a file exclusively and creates it if necessary. The lock ends when the result is
 	// closed or the process ends. If another process has the lock, Lock fails immediately with
 	// ErrLocked. On a file system without locks the result is a *NoLock. [OS] locks files only on
-	// Linux, macOS and BSD, and returns a *NoLock elsewhere.
+	// Linux, macOS, BSD and Windows, and returns a *NoLock elsewhere.
 	Lock(name string) (io.Closer, error)
 }
 
