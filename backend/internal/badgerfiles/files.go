@@ -100,8 +100,8 @@ func syncFiles(dir string, patterns ...string) error {
 		if err != nil {
 			return err
 		}
-		for _, path := range append(paths, dir) {
-			f, err := os.Open(path)
+		for _, path := range paths {
+			f, err := vfs.OS.OpenWrite(path) // Windows syncs no file that is open only for reading
 			if errors.Is(err, os.ErrNotExist) {
 				continue
 			}
@@ -113,7 +113,7 @@ func syncFiles(dir string, patterns ...string) error {
 			}
 		}
 	}
-	return nil
+	return vfs.OS.SyncDir(dir)
 }
 
 // copySuffix is the end of a copy's name until the copy is complete.
@@ -125,16 +125,16 @@ const copySuffix = ".copy"
 // process, Linux keeps the pages in its cache but does not write them again. They can be read, and
 // the next sync succeeds, but they are lost when the machine loses power. A copy has new pages.
 func rewrite(path string, size int64) error {
-	from, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer from.Close()
 	return vfs.Replace(vfs.OS, vfs.Replacement{
 		Path: path,
 		Temp: path + copySuffix,
 		Write: func(to vfs.File) error {
-			_, err := io.CopyN(to, from, size)
+			from, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			defer from.Close() // before the rename, because Windows replaces no open file
+			_, err = io.CopyN(to, from, size)
 			return err
 		},
 	})
