@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -117,7 +118,8 @@ func (l *loader) checkPaths() {
 	}
 	for _, key := range []string{"dataDir", "dataLogDir"} {
 		set, given := l.c.settings[key]
-		anchored := strings.HasPrefix(set.Value, "/") || strings.HasPrefix(set.Value, ".")
+		anchored := strings.HasPrefix(set.Value, "/") || strings.HasPrefix(set.Value, ".") ||
+			filepath.IsAbs(set.Value) // with a drive, on Windows
 		if given && set.Value != "" && !anchored {
 			l.warn(set.Source, key, set.Value+" is relative to the directory in which the server "+
 				"starts; if that is intended, write ./"+set.Value)
