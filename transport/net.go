@@ -139,7 +139,7 @@ func (n *Net) dialAny(
 		switch {
 		case r.err != nil:
 			errs = append(errs, r.err)
-			refused = refused && errors.Is(r.err, syscall.ECONNREFUSED)
+			refused = refused && sock.Is(r.err, syscall.ECONNREFUSED)
 		case first == nil:
 			first = r.c
 		default:

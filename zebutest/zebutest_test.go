@@ -2,13 +2,13 @@ package zebutest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/wait"
+	"zebu/internal/sys/sock"
 	"zebu/status"
 )
 
@@ -106,7 +107,7 @@ func TestRestartKeepsPortsDataAndSessions(t *testing.T) {
 	create(t, c, "/ephemeral", zk.FlagEphemeral)
 	s.Stop()
 	for _, addr := range append(s.EtcdEndpoints(), s.ConnectString()) {
-		if _, err := net.Dial("tcp", addr); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := net.Dial("tcp", addr); !sock.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("a connection to the stopped server: %v", err)
 		}
 	}
@@ -248,7 +249,7 @@ func TestSettings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if cfg.TickTime != 50 || !cfg.Log.ForceSync || cfg.DataDir != s.dir {
+		if cfg.TickTime != 50 || !cfg.Log.ForceSync || cfg.DataDir != filepath.ToSlash(s.dir) {
 			t.Errorf("tickTime %d, forceSync %t, in %s", cfg.TickTime, cfg.Log.ForceSync, cfg.DataDir)
 		}
 		c := connect(t, s.ConnectString(), time.Minute)
@@ -354,7 +355,10 @@ func TestLogEndsWithTheTest(t *testing.T) {
 
 // processState describes what a server could leave behind or change in its process.
 func processState() string {
-	files, _ := os.ReadDir("/proc/self/fd") // only on Linux
+	var files []os.DirEntry
+	if runtime.GOOS == "linux" {
+		files, _ = os.ReadDir("/proc/self/fd")
+	}
 	percent := debug.SetGCPercent(100)
 	debug.SetGCPercent(percent)
 	return fmt.Sprintf("%d goroutines, %d files, GOGC=%d GOMEMLIMIT=%d GOMAXPROCS=%d",

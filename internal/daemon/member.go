@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -122,7 +121,7 @@ func removeStaleSocket(path string) {
 	}
 	if c, err := net.Dial("unix", path); err == nil {
 		_ = c.Close()
-	} else if errors.Is(err, syscall.ECONNREFUSED) {
+	} else if sock.Is(err, syscall.ECONNREFUSED) {
 		_ = os.Remove(path) // otherwise Listen reports the file
 	}
 }

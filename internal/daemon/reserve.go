@@ -56,7 +56,7 @@ func (r reservation) hold(name, address, setting string) error {
 		return nil
 	}
 	release, err := sock.Hold(address)
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if sock.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%s: %w", name, sock.ListenError(err, setting))
 	}
 	if err == nil {

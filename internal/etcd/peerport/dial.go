@@ -82,7 +82,7 @@ func (p *Protocol) Dial(ctx context.Context, _, address string) (net.Conn, error
 	}
 	c, _, err := r.send(ctx, p.port.tls)
 	// Package transport logs only the first failure, which is often that the peer has not started.
-	if err != nil && ctx.Err() == nil && !errors.Is(err, syscall.ECONNREFUSED) {
+	if err != nil && ctx.Err() == nil && !sock.Is(err, syscall.ECONNREFUSED) {
 		p.port.warn("cannot connect to "+to.String(), zap.Error(err))
 	}
 	return c, err

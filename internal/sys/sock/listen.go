@@ -13,9 +13,9 @@ func ListenError(err error, setting string) error {
 	var name *net.DNSError
 	hint := "check " + setting
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case Is(err, syscall.EADDRINUSE):
 		hint = "another program uses this port: stop it, or choose another port with " + setting
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case Is(err, syscall.EADDRNOTAVAIL):
 		hint = "this machine does not have that address: correct the address of " + setting
 	case errors.Is(err, syscall.EACCES):
 		hint = "ports below 1024 need a privilege: choose another port with " + setting
