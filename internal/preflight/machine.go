@@ -15,6 +15,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/sys/sock"
 	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/ui"
 )
@@ -203,9 +204,9 @@ func (m *machineCheck) reportPort(p conf.Port, err error) {
 	var name *net.DNSError
 	isName := errors.As(err, &name)
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE) && optional:
+	case sock.Is(err, syscall.EADDRINUSE) && optional:
 		m.warn(p.Key, "the port is in use; the server would run without it")
-	case errors.Is(err, syscall.EADDRINUSE):
+	case sock.Is(err, syscall.EADDRINUSE):
 		m.warn(p.Key, portInUse)
 	case optional:
 		m.warn(p.Key, fmt.Sprintf("%s cannot be opened: %v; the server would run without it",

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"zebu/internal/client/roster"
+	"zebu/internal/sys/sock"
 )
 
 // usualPorts are the ports of the named server. They are the guess for members that have not named
@@ -127,7 +128,7 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 	default:
 		c.Client, c.NoClient = addr, ""
 	}
-	isDown := c.line.Announced || (!guessed && errors.Is(p.err, syscall.ECONNREFUSED))
+	isDown := c.line.Announced || (!guessed && sock.Is(p.err, syscall.ECONNREFUSED))
 	c.MayBeUp = p.err != nil && (c.line.Heard || !isDown)
 }
 

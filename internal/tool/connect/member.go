@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -67,7 +68,7 @@ func FailureReason(err error, limit time.Duration) string {
 	switch {
 	case errors.As(err, &timed) && timed.Timeout():
 		return fmt.Sprintf("no answer within %v", limit)
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case sock.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
 	case errors.As(err, &dns) && dns.IsNotFound:
 		return "no such host"
