@@ -645,7 +645,7 @@ func TestRelease(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "tables to release", func() bool { return len(b.tables()) > 0 })
+	wait.Until(t, "tables to release", func() bool { return len(b.db.Tables()) > 0 })
 	if err := b.Release(); err != nil {
 		t.Fatal(err)
 	}

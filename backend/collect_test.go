@@ -7,12 +7,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/wait"
 )
 
 // TestCollectAfterCompaction calls Collect directly after a compaction. The space of the old values
 // must be free then, whether or not Badger has already merged tables.
 func TestCollectAfterCompaction(t *testing.T) {
+	need.Unix(t, "sparse files")
 	sizes := map[string]int{"small": 5, "large": 60}
 	if level.Short() {
 		delete(sizes, "large")

@@ -11,11 +11,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
+	"zebu/internal/dev/need"
 )
 
 // TestFailedSyncIsFinal makes a sync fail. The next sync would succeed although the data is not on
 // disk. So there must be no further sync, and no report that the data is on disk.
 func TestFailedSyncIsFinal(t *testing.T) {
+	need.Unix(t, "the removal of mapped files")
 	dir := t.TempDir()
 	b, s := mustOpen(t, dir, memTableSize)
 	do(t, s, &pb.PutRequest{Key: []byte("k")})
@@ -45,6 +47,7 @@ func TestFailedSyncIsFinal(t *testing.T) {
 // may exist only in the system's cache, and a sync of these files might not write them. So Open
 // must write new files.
 func TestOpenRewritesFiles(t *testing.T) {
+	need.Unix(t, "a rename over an open file")
 	b, s := mustOpen(t, t.TempDir(), memTableSize)
 	do(t, s, &pb.PutRequest{Key: []byte("k")})
 	commitAll(t, b, s)

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"zebu/backend/internal/badgerfiles"
@@ -276,23 +275,6 @@ func startProcess(t *testing.T, dir string) *process {
 		close(p.lines)
 	}()
 	return p
-}
-
-// files stops the process at any point and reads the directory.
-func (p *process) files() files {
-	p.t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		p.t.Fatal(err)
-	}
-	var status syscall.WaitStatus
-	if _, err := syscall.Wait4(p.cmd.Process.Pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
-		p.t.Fatal(status, err)
-	}
-	now := readFiles(p.t, p.dir)
-	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		p.t.Fatal(err)
-	}
-	return now
 }
 
 func (p *process) kill() {

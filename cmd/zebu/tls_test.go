@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/security/certs/ca"
@@ -176,6 +177,7 @@ func TestTLSWithoutFlags(t *testing.T) {
 
 // TestServerWithOnlyTLS runs the commands that the server prints.
 func TestServerWithOnlyTLS(t *testing.T) {
+	need.Loopbacks(t)
 	authority := certstest.Authority(t, "CA")
 	files := certstest.Dir(t, certstest.Member(t, authority, "127.0.0.2"), authority)
 	output := startServer(t, 1, fmt.Sprintf("admin.enableServer=false\n"+

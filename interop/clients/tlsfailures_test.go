@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -107,6 +108,7 @@ func (writeOnly) Read([]byte) (int, error) { return 0, io.EOF }
 // beginHandshakes opens n connections from 127.0.0.2 that do not finish their handshakes.
 func (s *metricsServer) beginHandshakes(t *testing.T, n int) (conns []net.Conn) {
 	t.Helper()
+	need.Loopbacks(t)
 	for range n {
 		c := s.dial(t, "127.0.0.2")
 		_ = tls.Client(writeOnly{c}, s.config(nil)).Handshake() // fails at its first read

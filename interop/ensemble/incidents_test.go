@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
@@ -114,7 +115,7 @@ func TestQuestionsAfterIncidents(t *testing.T) {
 
 	// The leader freezes while a client of server 1 writes. Later it is killed, and starts again.
 	carol := s.connect(1, "carol", time.Minute)
-	s.signal(3, syscall.SIGSTOP)
+	s.signal(3, peers.SIGSTOP)
 	wait.Until(t, "a write that lasts until the election", func() bool { // signals take a moment
 		s.create(carol, "/slow", proto.PersistentSequential)
 		return strings.Contains(s.Member(1).LogSinceStart(), "has been silent")
@@ -152,11 +153,11 @@ func TestCausesOfOtherElections(t *testing.T) {
 		t.Skip("it takes several seconds")
 	}
 	s := newStage(t, "reconfigEnabled=true")
-	s.signal(1, syscall.SIGSTOP)
-	s.signal(2, syscall.SIGSTOP)
+	s.signal(1, peers.SIGSTOP)
+	s.signal(2, peers.SIGSTOP)
 	awaitLog(s.Ensemble, 3, "it has no quorum: server 1 has been silent for")
-	s.signal(1, syscall.SIGCONT)
-	s.signal(2, syscall.SIGCONT)
+	s.signal(1, peers.SIGCONT)
+	s.signal(2, peers.SIGCONT)
 	s.AwaitServing(1, 2, 3)
 	s.ask("events SERVER", `leads no more: it has no quorum: server 1 has been silent for \d.*, server 2`,
 		` 1 +stall +this server's process did not run`)

@@ -10,6 +10,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
@@ -106,6 +107,7 @@ func TestObserversCatchUp(t *testing.T) {
 // enableObserverMasters gives every member its own address, because all use the same
 // observerMasterPort.
 func enableObserverMasters(e *peertest.Ensemble) {
+	need.Loopbacks(e.T)
 	for _, m := range e.Members {
 		m.Host = fmt.Sprintf("127.0.0.%d", 1+m.ID)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/ca"
@@ -249,6 +250,7 @@ func TestCertificateOfOtherHost(t *testing.T) {
 // certificate after the reconfiguration.
 func TestJoinWithStrictNames(t *testing.T) {
 	t.Parallel()
+	need.Loopbacks(t)
 	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")
 	root := issueCertificates(e)
 	e.Lines = append(append(e.Lines, strictTLS...), "reconfigEnabled=true")

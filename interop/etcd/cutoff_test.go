@@ -3,7 +3,6 @@ package etcd
 import (
 	"context"
 	"strings"
-	"syscall"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
@@ -36,10 +36,10 @@ func TestFollowerThatHearsNobody(t *testing.T) {
 		if m == follower {
 			continue
 		}
-		if err := m.Server.Signal(syscall.SIGSTOP); err != nil {
+		if err := m.Server.Signal(peers.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		defer m.Server.Signal(syscall.SIGCONT)
+		defer m.Server.Signal(peers.SIGCONT)
 	}
 	wait.Until(t, "a status without a leader", func() bool {
 		st, err := c.Status(t.Context(), follower.EtcdAddr())

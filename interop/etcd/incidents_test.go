@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
-	"syscall"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
@@ -31,7 +31,7 @@ func TestEventsOfMembers(t *testing.T) {
 	defer c.Close()
 
 	for _, m := range members[1:] {
-		noError(t, m.Signal(syscall.SIGSTOP))
+		noError(t, m.Signal(peers.SIGSTOP))
 	}
 	done := make(chan struct{})
 	writing, stop := context.WithCancel(t.Context())
@@ -44,7 +44,7 @@ func TestEventsOfMembers(t *testing.T) {
 	}()
 	noError(t, members[0].AwaitLog(t.Context(), "slow request"))
 	for _, m := range members[1:] {
-		noError(t, m.Signal(syscall.SIGCONT))
+		noError(t, m.Signal(peers.SIGCONT))
 	}
 	stop()
 	<-done

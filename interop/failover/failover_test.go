@@ -203,8 +203,8 @@ func (c *clients) suspend(m *peertest.Member) (repair func()) {
 			c.t.Fatal(err)
 		}
 	}
-	signal(syscall.SIGSTOP)
-	return func() { signal(syscall.SIGCONT) }
+	signal(peers.SIGSTOP)
+	return func() { signal(peers.SIGCONT) }
 }
 
 // moveLeader keeps the workers of all members.

@@ -2,7 +2,6 @@ package fault
 
 import (
 	"slices"
-	"syscall"
 	"testing"
 
 	"zebu/internal/dev/peers"
@@ -29,10 +28,10 @@ func TestSilentLeader(t *testing.T) {
 	t.Parallel()
 	c := peertest.NewFaultCluster(t, 3, nil, noTimeouts...)
 	old := c.Leader()
-	c.Signal(old, syscall.SIGSTOP)
+	c.Signal(old, peers.SIGSTOP)
 	c.Leader(c.Others(old)...)
 	requireWrite(t, c.Others(old)...)
-	c.Signal(old, syscall.SIGCONT)
+	c.Signal(old, peers.SIGCONT)
 	requireWrite(t, old)
 }
 

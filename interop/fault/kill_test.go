@@ -2,10 +2,10 @@ package fault
 
 import (
 	"fmt"
-	"syscall"
 	"testing"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -44,11 +44,11 @@ func TestFaultPause(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Signal(old, syscall.SIGSTOP)
+		c.Signal(old, peers.SIGSTOP)
 		stale := l.sendStaleRequests(t, w, old.ID)
 		next := c.Leader(c.Others(old)...)
 		l.awaitProgress(200)
-		c.Signal(old, syscall.SIGCONT)
+		c.Signal(old, peers.SIGCONT)
 		l.readStaleReplies(w, stale)
 		w.Close()
 		peertest.AwaitRecovery(t, "return of the old leader as a follower", func() bool { return old.Mode() == "follower" })

@@ -195,10 +195,10 @@ func (s *storm) pause(m *peertest.Member, _ *rand.Rand) func() {
 		return nothing
 	}
 	s.paused[server] = true
-	_ = server.Signal(syscall.SIGSTOP) // fails if it has ended
+	_ = server.Signal(peers.SIGSTOP) // fails if it has ended
 	return func() {
 		delete(s.paused, server)
-		_ = server.Signal(syscall.SIGCONT) // another fault may have killed it
+		_ = server.Signal(peers.SIGCONT) // another fault may have killed it
 	}
 }
 

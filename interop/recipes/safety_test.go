@@ -8,11 +8,11 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
@@ -303,14 +303,14 @@ func TestFencingStopsSuspended(t *testing.T) {
 		c.r.onEnter = func(pid int) {
 			old, c.r.fenced[pid] = pid, 0
 			c.r.suspended[pid] = true
-			if err := c.workers[pid].Process.Signal(syscall.SIGSTOP); err != nil {
+			if err := c.workers[pid].Process.Signal(peers.SIGSTOP); err != nil {
 				t.Error(err)
 			}
 		}
 		c.r.mu.Unlock()
 		c.r.await("a suspended worker", func() bool { return old != 0 })
 		c.r.awaitProgress(2) // now others have had the lock
-		if err := c.workers[old].Process.Signal(syscall.SIGCONT); err != nil {
+		if err := c.workers[old].Process.Signal(peers.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		c.r.await("the suspended worker to be refused", func() bool { return c.r.fenced[old] > 0 })

@@ -9,10 +9,10 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"zebu/internal/dev/peers"
 	"zebu/recipes"
 )
 
@@ -147,7 +147,7 @@ func startWorker(t *testing.T, task, resource string, servers []string) *exec.Cm
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGCONT)
+		_ = cmd.Process.Signal(peers.SIGCONT)
 		_ = cmd.Process.Kill() // it may have ended already
 		_ = cmd.Wait()
 	})

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/peers"
 )
 
@@ -60,6 +61,7 @@ func Apache38(t *testing.T) *peers.Java {
 // Zebu returns the server under test.
 func Zebu(t *testing.T) *peers.Zebu {
 	t.Helper()
+	need.Unix(t, "signals that stop a server")
 	m, err := peers.BuildZebu(context.Background(), os.Getenv("INTEROP_RACE") != "")
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,8 @@ func WriteMember(tb testing.TB, dir string, id int, text string) string {
 func WriteSettings(tb testing.TB, settings string) string {
 	tb.Helper()
 	dir := tb.TempDir()
-	return Write(tb, dir, "dataDir="+dir+"\n"+strings.Join(strings.Fields(settings), "\n")+"\n")
+	lines := strings.Join(strings.Fields(settings), "\n")
+	return Write(tb, dir, "dataDir="+filepath.ToSlash(dir)+"\n"+lines+"\n")
 }
 
 // LoadMember calls [WriteMember], and reads the configuration as a server does.

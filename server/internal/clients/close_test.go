@@ -16,13 +16,18 @@ import (
 	"zebu/server/internal/zktest"
 )
 
+// shrinkBuffer is generic, because sockets have a type of their own on Windows.
+func shrinkBuffer[S ~int | ~uintptr](set func(S, int, int, int) error, fd uintptr) error {
+	return set(S(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 1)
+}
+
 // dialSlow returns a connection with a very small receive buffer. The server soon has to wait if
 // the client does not read.
 func dialSlow(t *testing.T, s *testServer) net.Conn {
 	t.Helper()
 	d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
 		var err error
-		cerr := raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 1) })
+		cerr := raw.Control(func(fd uintptr) { err = shrinkBuffer(syscall.SetsockoptInt, fd) })
 		if cerr != nil {
 			return cerr
 		}

@@ -9,6 +9,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
@@ -52,6 +53,7 @@ func TestMove(t *testing.T) {
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
 
 	// The port stays the same, so the server closes its listener first and must open it again.
+	need.Loopbacks(t)
 	samePort, err := net.Listen("tcp", at(s.Addr(), "127.0.0.3").String())
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
@@ -263,6 +264,7 @@ func TestPortUnification(t *testing.T) {
 // TestRefusedHandshakes checks that the log has one line that says why, and that the metrics count
 // it.
 func TestRefusedHandshakes(t *testing.T) {
+	need.Loopbacks(t)
 	s := startTLSServer(t, func(c *conf.Config) { c.Client.Addr = conf.Address("127.0.0.1", 0) })
 	other := certstest.Authority(t, "Other CA")
 	old := s.config(certstest.Client(t, s.authority, "old"))
