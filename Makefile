@@ -63,9 +63,10 @@ race: ## run the short tests with the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
 		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant|search)')
 
-lint: ## run gofmt, go vet, golangci-lint and shellcheck
+lint: ## run gofmt, go vet, a type check for macOS and Windows, golangci-lint and shellcheck
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
 	$(GO) vet ./...
+	$(GO) run ./internal/dev/typecheck darwin windows
 	$(GOLANGCI) run
 	@set -e; for module in $(MODULES); do \
 		echo "$(GOLANGCI) run, in $$module"; (cd $$module && GOFLAGS="$$GOFLAGS -mod=mod" $(GOLANGCI) run); \
