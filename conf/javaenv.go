@@ -12,7 +12,8 @@ import (
 
 // ZooKeeper's scripts run the shell files next to zoo.cfg, and many installations keep their
 // security settings there. zebu never runs them. It uses the properties of a file that only assigns
-// variables. A security setting that it can only see, but not use, stops the start.
+// variables. A setting that it can only see, but not use, gets a warning. A security setting stops
+// the start.
 
 // sourcedVariable names the directory whose files zkEnv.sh has run.
 const sourcedVariable = "ZEBU_SOURCED_DIR"
@@ -30,6 +31,10 @@ var riskyProperties = map[string]bool{"zookeeper.skipACL": true, "zookeeper.forc
 
 const envFileAdvice = "pass it to zebu with -D or in its environment variable SERVER_JVMFLAGS, " +
 	"or remove it from the file"
+
+// notInEffect is the warning about a setting of ZooKeeper that zebu would lose. Package preflight
+// recognises its beginning.
+const notInEffect = "is not in effect: " + envFileAdvice
 
 // envFile is a shell file next to zoo.cfg.
 type envFile struct{ path, text string }
@@ -77,9 +82,20 @@ func (l *loader) readEnvFiles(o Options) {
 				"has no effect, because it needs a shell: to use it, start with zkServer.sh")
 		}
 	}
-	for _, f := range l.loadEnvFiles(dir, "environment") { // only Debian's scripts run it
+	for _, f := range l.loadEnvFiles(dir, debianFiles(dir)...) {
 		l.checkEnvFile(f, &shell, 0)
 	}
+}
+
+// debianFiles returns the files that only Debian's scripts run. Their properties are not used,
+// because it depends on the script which variables count: JAVA_OPTS for the one in /etc/init.d, and
+// JVMFLAGS for zkServer.sh.
+func debianFiles(dir string) []string {
+	abs, err := filepath.Abs(dir)
+	if err != nil || filepath.Base(filepath.Dir(abs)) != "zookeeper" {
+		return []string{"environment"}
+	}
+	return []string{"environment", filepath.Join(abs, "../../default/zookeeper")}
 }
 
 func isSameDir(a, b string) bool {
@@ -143,7 +159,7 @@ func (l *loader) useVariables(vars map[string]string, files []envFile) {
 		case given:
 			l.warn(set.Source, name, "has no effect: "+other.Source.String()+" overrides it")
 		case riskyProperties[name]:
-			l.warnAs(Serious, set.Source, name, "has no effect in this file: "+envFileAdvice)
+			l.warnAs(Serious, set.Source, name, notInEffect)
 		default:
 			l.c.props[name] = set
 		}
@@ -164,7 +180,7 @@ func (l *loader) refuseOverridden(name string, src Source, other Setting) {
 		other.Source.String()+" overrides it: remove one of the two")
 }
 
-// checkOtherFlags looks for security settings that the files have put into other variables.
+// checkOtherFlags looks for settings that the files have put into other variables.
 func (l *loader) checkOtherFlags(value func(string) string, files []envFile) {
 	for _, variable := range otherFlagVariables {
 		for _, d := range definesIn(value(variable)) {
@@ -191,8 +207,8 @@ var (
 // maxIncludeDepth ends files that include each other.
 const maxIncludeDepth = 3
 
-// checkEnvFile looks for security settings in a file that is not in effect, and in the files that
-// it includes.
+// checkEnvFile looks for settings in a file that is not in effect, and in the files that it
+// includes.
 func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 	text := notForServer.ReplaceAllString(f.text, "")
 	for _, m := range shellDefine.FindAllStringSubmatch(text, -1) {
@@ -242,9 +258,29 @@ func shellFilesIn(dir string) (names []string) {
 	return names
 }
 
-// requireInEffect stops the start if a property is a security setting that nothing else sets.
+// requireInEffect reports a property that nothing else sets. A security setting stops the start.
 func (l *loader) requireInEffect(name string, src Source) {
-	if _, given := l.c.props[name]; !given && isRestriction(name) {
+	_, given := l.c.props[name]
+	isSame := func(w Warning) bool { return w.Key == name && w.Source == src }
+	switch {
+	case given:
+	case isRestriction(name):
 		l.refuseStart(src, name, "this security setting is not in effect: "+envFileAdvice)
+	case l.wouldUse(name) && !slices.ContainsFunc(l.c.warnings, isSame):
+		l.warnAs(Serious, src, name, notInEffect)
 	}
+}
+
+// wouldUse reports whether a property would have an effect if it were set.
+func (l *loader) wouldUse(name string) bool {
+	if key, ok := strings.CutPrefix(name, "zookeeper."); ok && isNumberedKey(key) {
+		return true
+	}
+	for i := range supported {
+		if d := &supported[i]; name == d.property() || name == d.alias {
+			_, overridden := l.setting(d)
+			return !overridden
+		}
+	}
+	return false
 }

@@ -122,7 +122,7 @@ func TestEnvFileWithoutRestrictions(t *testing.T) {
 		`CLIENT_JVMFLAGS="` + enforceFlags + `"`:                "",
 		"ulimit -n 9\nCLIENT_JVMFLAGS=\"" + enforceFlags + `"`:  "needs a shell",
 		"ulimit -n 9 # " + enforceFlags:                         "needs a shell",
-		"JVMFLAGS=-Dzookeeper.skipACL=yes":                      "no effect in this file",
+		"JVMFLAGS=-Dzookeeper.skipACL=yes":                      "is not in effect",
 		"JVMFLAGS=-Dzookeeper.snapCount=5000":                   "SERVER_JVMFLAGS overrides it",
 		`SERVER_JVMFLAGS="$SERVER_JVMFLAGS -Djute.maxbuffer=9"`: "",
 	} {
@@ -203,6 +203,29 @@ func TestMisspeltRestrictionStopsTheStart(t *testing.T) {
 		c := loadValid(t, Options{File: path, Env: func(string) string { return "" }})
 		if errs := c.StartErrors(); (len(errs) > 0) != stops {
 			t.Errorf("%s: %v", line, errs)
+		}
+	}
+}
+
+func TestOptionsThatAreNotInEffectAreNamed(t *testing.T) {
+	const flags = `"-Xmx1g -Djute.maxbuffer=4194304 -Dzookeeper.log.dir=/l -Dfile.encoding=UTF-8"`
+	const dir = "etc/zookeeper/conf/"
+	for name, text := range map[string]string{
+		dir + "environment":      "JAVA_OPTS=" + flags,
+		"etc/default/zookeeper":  "JAVA_OPTS=" + flags,
+		dir + "java.env":         "export JAVA_TOOL_OPTIONS=" + flags,
+		dir + "zookeeper-env.sh": "if true; then JVMFLAGS=" + flags + "; fi",
+	} {
+		o := envDir(t, map[string]string{name: text, dir + "zoo.cfg": "clientPort=1\ndataDir=/d"}, nil)
+		o.File = filepath.Join(filepath.Dir(o.File), dir, "zoo.cfg")
+		got := fmt.Sprint(loadValid(t, o).Warnings())
+		want := name + ":1: jute.maxbuffer: is not in effect"
+		if !strings.Contains(got, want) || strings.Count(got, "is not in effect") != 1 {
+			t.Errorf("got %s, want only %q", got, want)
+		}
+		o.Define = []string{"jute.maxbuffer=4194304"}
+		if got := fmt.Sprint(loadValid(t, o).Warnings()); strings.Contains(got, want) {
+			t.Errorf("with -D: got %s, want no warning about it", got)
 		}
 	}
 }

@@ -19,6 +19,7 @@ type Result struct {
 func Check(o conf.Options) *Result {
 	c, errs := conf.Inspect(o)
 	warnOpenAdmin(c)
+	WarnOfLostOptions(c)
 	tls := checkCerts(c, time.Now())
 	errs = slices.Concat(errs, fileErrors(c), tls.apply(c), machineErrors(c))
 	return &Result{Config: c, Errors: errs, certs: tls}

@@ -48,3 +48,15 @@ func CheckLocks(dirs ...string) error {
 	}
 	return nil
 }
+
+// ZooKeeper is a running server of Apache ZooKeeper.
+type ZooKeeper struct {
+	PID int
+	// Define has its system properties as "name=value", whichever script or unit has set them. The
+	// last value of a name counts.
+	Define []string
+}
+
+// FindZooKeeper returns the server that runs with a zoo.cfg, or nil. Only root and the server's
+// user find it.
+func FindZooKeeper(file string) *ZooKeeper { return findZooKeeper(file) }

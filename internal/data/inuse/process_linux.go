@@ -104,17 +104,9 @@ func (p process) isZooKeeperOn(dir string) bool {
 
 // zooKeeperDirs returns the dataDir and the dataLogDir if the process is Apache ZooKeeper.
 func (p process) zooKeeperDirs() []string {
-	// A script that starts zebu in place of Java can have the same arguments.
-	program, _ := os.Readlink(p.path("exe"))
-	if filepath.Base(strings.TrimSuffix(program, " (deleted)")) != "java" {
-		return nil
-	}
-	line, _ := os.ReadFile(p.path("cmdline"))
-	args := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
-	class := slices.IndexFunc(args, isMainClass)
-	args = args[class+1:]
+	_, args := p.zooKeeperArgs()
 	switch {
-	case class < 0 || len(args) == 0:
+	case len(args) == 0:
 		return nil
 	case len(args) > 1: // the port, the directory, and optional numbers
 		return args[1:2]
@@ -125,6 +117,59 @@ func (p process) zooKeeperDirs() []string {
 	}
 	settings, _ := conf.ReadProperties(file)
 	return []string{settings["dataDir"], settings["dataLogDir"]}
+}
+
+// zooKeeperArgs returns the arguments of Java and those of the server, if the process is Apache
+// ZooKeeper.
+func (p process) zooKeeperArgs() (java, server []string) {
+	// A script that starts zebu in place of Java can have the same arguments.
+	program, _ := os.Readlink(p.path("exe"))
+	if filepath.Base(strings.TrimSuffix(program, " (deleted)")) != "java" {
+		return nil, nil
+	}
+	args := p.list("cmdline")
+	class := slices.IndexFunc(args, isMainClass)
+	if class < 0 {
+		return nil, nil
+	}
+	return args[:class], args[class+1:]
+}
+
+// list returns the entries of the file cmdline or environ.
+func (p process) list(name string) []string {
+	text, _ := os.ReadFile(p.path(name))
+	return strings.Split(strings.TrimRight(string(text), "\x00"), "\x00")
+}
+
+func findZooKeeper(file string) *ZooKeeper {
+	for _, p := range processes() {
+		java, args := p.zooKeeperArgs()
+		if len(args) == 1 && sameFile(p.resolve(args[0]), file) {
+			pid, _ := strconv.Atoi(string(p))
+			return &ZooKeeper{PID: pid, Define: properties(java, p.list("environ"))}
+		}
+	}
+	return nil
+}
+
+// properties returns the -D options of a Java process in the order in which Java applies them.
+func properties(args, environ []string) (define []string) {
+	variable := func(name string) []string {
+		for _, entry := range environ {
+			if value, ok := strings.CutPrefix(entry, name+"="); ok {
+				return strings.Fields(value)
+			}
+		}
+		return nil
+	}
+	options := slices.Concat(variable("JAVA_TOOL_OPTIONS"), variable("JDK_JAVA_OPTIONS"), args,
+		variable("_JAVA_OPTIONS"))
+	for _, option := range options {
+		if property, ok := strings.CutPrefix(option, "-D"); ok {
+			define = append(define, property)
+		}
+	}
+	return define
 }
 
 func isMainClass(name string) bool {

@@ -3,3 +3,5 @@
 package inuse
 
 func findServer(string) (evidence string) { return "" }
+
+func findZooKeeper(string) *ZooKeeper { return nil }

@@ -28,6 +28,9 @@ type State struct {
 	// ConfigErrors and ConfigWarnings are those of 'zebu config check'.
 	ConfigErrors, ConfigWarnings []string
 	HasConfig                    bool // a zoo.cfg was checked
+	// LostSettings are the warnings about settings that ZooKeeper has and zebu would not.
+	LostSettings []string
+	MaxBuffer    int // jute.maxbuffer, as zebu would have it
 	// ConfigAdminOpen is true if that zoo.cfg opens the AdminServer to other machines.
 	ConfigAdminOpen bool
 	// ConfigAdminOpenLocally is true if it lets all local users pass the ACLs.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/conf"
 	"zebu/internal/client/fourletter"
 	"zebu/proto"
 	"zebu/quorum"
@@ -153,5 +155,33 @@ func TestReportEscapesNames(t *testing.T) {
 	report := Report{Findings: []Finding{{Details: []string{"/a\x1b[2J\nb"}}}}
 	if text := report.text(); !strings.Contains(text, `/a\u001b[2J\nb`) {
 		t.Errorf("%q", text)
+	}
+}
+
+func TestMigrationThatLosesSettings(t *testing.T) {
+	for _, c := range []struct {
+		environment string
+		define      []string
+		nodeSize    int32
+		ready       bool
+	}{
+		{"", nil, 1 << 19, true},
+		{"", nil, 2 << 20, false},
+		{"", []string{"jute.maxbuffer=4194304"}, 2 << 20, true},
+		{"JAVA_OPTS=-Dzookeeper.extendedTypesEnabled=true", nil, 0, false},
+	} {
+		dir := t.TempDir()
+		err := errors.Join(
+			os.WriteFile(dir+"/zoo.cfg", []byte("dataDir=/d\nclientPort=1"), 0o600),
+			os.WriteFile(dir+"/environment", []byte(c.environment), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		state := healthy(t)
+		state.tree.add(node{path: "/big", stat: proto.Stat{DataLength: c.nodeSize}})
+		state.addConfig(conf.Options{File: dir + "/zoo.cfg", Define: c.define, Env: os.Getenv})
+		if got := judgeMigration(state, Check(state)); got.Ready != c.ready {
+			t.Errorf("%+v: got %q", c, got.Text)
+		}
 	}
 }

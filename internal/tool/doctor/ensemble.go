@@ -40,6 +40,12 @@ var (
 	configError   = rule{Problem, "migration", "zebu does not start with this zoo.cfg. Correct it."}
 	configWarning = rule{Note, "migration", "Check that you do not depend on these settings. " +
 		"docs/compatibility.md lists all differences between zebu and ZooKeeper."}
+	lostSetting = rule{Warning, "migration", "zebu would run without these settings. Assign them " +
+		"to SERVER_JVMFLAGS in the file java.env beside zoo.cfg. forceSync and skipACL belong " +
+		"into zoo.cfg."}
+	smallBuffer = rule{Warning, "migration", "Clients could not write this node again. Give zebu " +
+		"the -Djute.maxbuffer of ZooKeeper: assign it to SERVER_JVMFLAGS in the file java.env " +
+		"beside zoo.cfg."}
 	noConfig = rule{Note, "skipped",
 		"Add --config with a server's zoo.cfg, to see what zebu would " +
 			"do differently."}
@@ -160,10 +166,22 @@ func (all *findings) checkMigration(state *State) {
 	for _, text := range state.ConfigWarnings {
 		all.add(configWarning, "%s", text)
 	}
-	isApache := func(s *Server) bool { return !strings.HasPrefix(s.Version, "zebu") }
-	if !state.HasConfig && slices.ContainsFunc(state.Servers, isApache) {
+	for _, text := range state.LostSettings {
+		all.add(lostSetting, "%s", text)
+	}
+	if !state.HasConfig && state.hasApache() {
 		all.add(noConfig, "zoo.cfg was not examined")
 	}
+	if t := state.tree; t != nil && state.HasConfig && t.largestSize > state.MaxBuffer {
+		all.add(smallBuffer, "%s has %d bytes, but jute.maxbuffer would be %d",
+			t.largest, t.largestSize, state.MaxBuffer)
+	}
+}
+
+func (s *Server) isZebu() bool { return strings.HasPrefix(s.Version, "zebu") }
+
+func (state *State) hasApache() bool {
+	return slices.ContainsFunc(state.Servers, func(s *Server) bool { return !s.isZebu() })
 }
 
 // checkCoverage reports what could not be examined.

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"zebu/internal/incident"
@@ -48,8 +47,7 @@ var eventsUnseen = rule{Note, "skipped", "Recent events may be missing from this
 // checkTimelineGaps reports the events that could not be read. Apache ZooKeeper has none to miss.
 func (all *findings) checkTimelineGaps(state *State) {
 	t := &state.timeline
-	isZebu := func(s *Server) bool { return strings.HasPrefix(s.Version, "zebu") }
-	if len(t.Asked) == 0 && !slices.ContainsFunc(state.Servers, isZebu) {
+	if len(t.Asked) == 0 && !slices.ContainsFunc(state.Servers, (*Server).isZebu) {
 		return
 	}
 	for _, text := range t.Gaps() {

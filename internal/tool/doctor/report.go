@@ -80,8 +80,14 @@ func (s *State) addConfig(o conf.Options) {
 	for _, failure := range slices.DeleteFunc(errs, preflight.IsMissingMyID) {
 		s.ConfigErrors = append(s.ConfigErrors, failure.Error())
 	}
+	s.MaxBuffer = c.Limits.MaxBuffer
+	preflight.WarnOfLostOptions(c)
 	for _, warning := range c.Warnings() {
-		s.ConfigWarnings = append(s.ConfigWarnings, warning.String())
+		if preflight.IsLost(warning) && s.hasApache() {
+			s.LostSettings = append(s.LostSettings, warning.String())
+		} else {
+			s.ConfigWarnings = append(s.ConfigWarnings, warning.String())
+		}
 	}
 }
 

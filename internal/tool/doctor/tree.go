@@ -45,6 +45,9 @@ type tree struct {
 	kafkaRoots []string // chroots of Kafka clusters
 	migrations []string // parents of nodes with the name "migration"
 
+	largest     string // the node with the most data
+	largestSize int
+
 	clickHouse    string // the first node of ClickHouse, or ""
 	hasKeeperPath bool
 }
@@ -111,6 +114,9 @@ func (t *tree) add(n node) {
 	t.nodes++
 	if n.forbidden {
 		t.forbidden++
+	}
+	if size := int(n.stat.DataLength); size > t.largestSize {
+		t.largest, t.largestSize = n.path, size
 	}
 	if n.stat.DataLength > largeReply {
 		t.findings.add(largeData, "%s has %d KiB of data", n.path, n.stat.DataLength>>10)

@@ -12,12 +12,15 @@ type Verdict struct {
 	Text  string `json:"text"`
 }
 
+// obstacleRules are the warnings that stand in the way of a migration.
+var obstacleRules = []rule{oldVersion, unknownScheme, lostSetting, smallBuffer}
+
 // judgeMigration returns the verdict for an ensemble whose zoo.cfg was examined.
 func judgeMigration(state *State, all []Finding) *Verdict {
 	var obstacles []string
 	for _, f := range all {
 		r := rule{f.Severity, f.Check, f.Hint}
-		blocks := f.Severity == Problem || r == oldVersion || r == unknownScheme
+		blocks := f.Severity == Problem || slices.Contains(obstacleRules, r)
 		if blocks && !slices.Contains(obstacles, f.Check) {
 			obstacles = append(obstacles, f.Check)
 		}
@@ -27,9 +30,8 @@ func judgeMigration(state *State, all []Finding) *Verdict {
 			strings.Join(obstacles, ", ") + "."}
 	}
 	text := "ready. zebu can replace these servers one at a time, with this zoo.cfg."
-	isApache := func(s *Server) bool { return !strings.HasPrefix(s.Version, "zebu") }
 	switch {
-	case !slices.ContainsFunc(state.Servers, isApache):
+	case !state.hasApache():
 		text = "done. These servers run zebu, and this zoo.cfg is valid for it."
 	case len(state.Servers) == 1:
 		text = "ready. zebu can replace this server, with this zoo.cfg."
