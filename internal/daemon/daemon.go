@@ -149,8 +149,17 @@ func (d *Daemon) Run(stop context.Context) error {
 		group.Go(func() error { d.runHTTPPort(ctx, port); return nil })
 	}
 	group.Go(func() error { d.server.Report().TLS.Run(ctx); return nil })
+	group.Go(func() error { d.warnOfLoopback(ctx); return nil })
 	wait := goServer(group, func() error { return d.runServer(ctx) })
 	return awaitStop(ctx, wait, d.server.Hangs)
+}
+
+// warnOfLoopback looks up names, for which the start must not wait.
+func (d *Daemon) warnOfLoopback(ctx context.Context) {
+	for _, w := range preflight.LoopbackWarnings(ctx, d.cfg) {
+		d.log.Warn("configuration: "+w.Message,
+			zap.String("key", w.Key), zap.Stringer("source", w.Source))
+	}
 }
 
 // goServer runs the server in a group, and returns a function that waits for the group. The

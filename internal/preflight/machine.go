@@ -42,6 +42,9 @@ func machineErrors(c *conf.Config) []error {
 	if !m.running {
 		m.checkPorts()
 	}
+	for _, w := range LoopbackWarnings(context.Background(), c) {
+		c.Warn(w)
+	}
 	if c.File != "" && c.Quorum.Reconfig && c.Distributed() {
 		dir := filepath.Dir(c.File)
 		if err := writable(dir); err != nil {

@@ -69,6 +69,7 @@ func (o *Options) Target() (t *Target, err error) {
 		return nil, err
 	}
 	t.Local = len(t.names) == 0 && !o.OnlyCredentials
+	t.namesConfig = o.Local.File != ""
 	// The user may want another server, so a file that was not asked for may have errors.
 	t.local, err = localServer(o.Local)
 	if err != nil && (t.Local || o.Local.File != "") {

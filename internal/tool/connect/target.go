@@ -52,6 +52,8 @@ type Target struct {
 	dialTLS   client.DialFunc // nil unless the user has named certificates or properties
 	dialHTTPS client.DialFunc
 
+	namesConfig bool // the user has named local with --config
+
 	// noAdminCerts says that the AdminServers ask for no certificates, so x509 would be refused.
 	noAdminCerts atomic.Bool
 
@@ -116,6 +118,15 @@ func (t *Target) ClientPorts(ctx context.Context) (addrs []string, err error) {
 		return addrs, nil
 	}
 	return nil, err
+}
+
+// Config returns the zoo.cfg that the user has named, or else that of this machine if the user has
+// named no server. Otherwise it returns nil, because the servers may have nothing to do with it.
+func (t *Target) Config() *conf.Config {
+	if t.Local || t.namesConfig {
+		return t.local
+	}
+	return nil
 }
 
 // WantsTLS reports whether the user has asked for TLS.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"zebu/conf"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/timeline"
@@ -25,6 +26,7 @@ type State struct {
 	Target  *connect.Target
 	// Problems and Warnings are those of 'zebu status'.
 	Problems, Warnings []string
+	Loopbacks          []conf.Warning // about the server lines on this machine
 	// ConfigErrors and ConfigWarnings are those of 'zebu config check'.
 	ConfigErrors, ConfigWarnings []string
 	HasConfig                    bool // a zoo.cfg was checked

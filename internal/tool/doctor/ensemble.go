@@ -23,6 +23,8 @@ var (
 	reportedProblem = rule{Warning, "server", "The server's log has the details."}
 	tooFewVoters    = rule{Note, "quorum", "Use three or five voters if clients must survive the " +
 		"failure of a server."}
+	loopbackLine = rule{Note, "quorum", "Debian and Ubuntu give the machine's own name the address " +
+		"127.0.1.1 in /etc/hosts. Restart the server after a change."}
 	evenVoters    = rule{Note, "quorum", "Add a voter, or make one an observer."}
 	mixedVersions = rule{Note, "versions", "This is normal during an upgrade or a migration. " +
 		"Complete it one server at a time, with the leader last."}
@@ -65,6 +67,9 @@ func (all *findings) checkQuorum(state *State) {
 	}
 	for _, text := range state.Warnings {
 		all.add(reportedProblem, "%s", text)
+	}
+	for _, w := range state.Loopbacks {
+		all.add(loopbackLine, "%v", w)
 	}
 	for _, s := range state.Servers {
 		if s.Mode == status.Standalone {

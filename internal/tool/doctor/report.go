@@ -40,6 +40,9 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 	if config.File != "" {
 		state.addConfig(config)
 	}
+	if own := t.Config(); own != nil {
+		state.Loopbacks = preflight.LoopbackWarnings(ctx, own)
+	}
 	c.Dial, c.Timeout, c.Auth = t.Dial, t.Timeout, t.Auth
 	c.Collect(ctx, state)
 	r := &Report{Servers: ensemble.Servers, Nodes: state.Nodes(), Findings: Check(state)}
