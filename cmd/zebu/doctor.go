@@ -21,6 +21,9 @@ whether ClickHouse gets the extensions of ClickHouse Keeper (zebu.keeper).
 With --config, it also says what zebu would do differently with that zoo.cfg,
 and ends with a verdict on the migration.
 
+Settings that fail the checklist of docs/production.md, such as forceSync=no, are
+notes. With --production, they are warnings.
+
 The command opens a session on each server, and reads the sizes and ACLs of nodes
 from one. It changes no node. It uses the four-letter words srvr, mntr, conf, cons
 and wchp, and reports the checks that it had to skip.
@@ -60,6 +63,8 @@ func newDoctorCommand() *cobra.Command {
 	f.output.add(cmd, "text", "")
 	cmd.Flags().IntVar(&f.collector.MaxNodes, "max-nodes", 100_000,
 		"examine at most this many nodes; 0 skips the tree")
+	cmd.Flags().BoolVar(&f.collector.Production, "production", false,
+		"fail if the ensemble is not fit for production")
 	f.servers.add(cmd, 5*time.Second)
 	return cmd
 }

@@ -24,7 +24,9 @@ func TestDoctor(t *testing.T) {
 	}{
 		{nil, 0, "does not allow conf, cons, mntr\n  Add the words"},
 		{nil, 0, "it has no AdminServer"},
-		{nil, 0, "Problems: 0. Warnings: 0. Notes: 3. Nodes examined: 4."},
+		{nil, 0, "Problems: 0. Warnings: 0. Notes: 4. Nodes examined: 4."},
+		{[]string{"--production"}, 1, "WARNING: quorum"},
+		{[]string{"--config", config, "-Dzookeeper.forceSync=no"}, 1, "zoo.cfg: forceSync is no"},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
 		{[]string{tooltest.UnusedAddr(t)}, 1, "is down: connection refused"},
 		{[]string{"--config", config}, 1, "WARNING: access"},
@@ -45,7 +47,17 @@ func TestDoctor(t *testing.T) {
 	}
 	out, _ := run(t, "doctor", "--timeout=1m", addr, "-o", "json")
 	var report doctor.Report
-	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) != 3 {
+	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) != 4 {
 		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+func TestDoctorAsksServerForItsSettings(t *testing.T) {
+	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nskipACL=yes\n" +
+		"admin.serverAddress=127.0.0.1\nadmin.serverPort=0\nzebu.admin.anonymous=owner\n"
+	addr := startServer(t, 1, lines).Await(t, `--server (\S+)\n`)[1]
+	const want = "the server: skipACL is yes"
+	if out, _ := run(t, "doctor", "--timeout=1m", addr); !strings.Contains(out, want) {
+		t.Errorf("want %q in:\n%s", want, out)
 	}
 }

@@ -111,4 +111,5 @@ var LastRun = Query{Kinds: []Kind{Start, Stop}, Limit: 1}
 const (
 	ServerFact     = "server"     // the id of a member
 	ClientPortFact = "clientPort" // the address of the client port
+	UnfitFact      = "unfit"      // the settings that fail the checklist for production
 )

@@ -74,7 +74,7 @@ var layers = []string{
 	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
 	"auth", "etcdfile", "backend", "storage", "internal/looprules",
 	"internal/traffic", "internal/security", "internal/incident", "internal/client/roster", "status",
-	"internal/client", "transport", "conf", "zktls",
+	"internal/client", "transport", "conf", "internal/checklist", "zktls",
 	"internal/access", "internal/optional", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",
 	"internal/tool/ui", "internal/preflight", "internal/console",

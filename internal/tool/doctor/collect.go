@@ -26,6 +26,9 @@ type Collector struct {
 	Auth     []connect.Auth
 	MaxNodes int             // 0 skips the tree
 	Progress func(nodes int) // called while the tree is read
+	// Production makes warnings of the rows of the checklist. Otherwise they are notes, because
+	// they would fail the scripts that examine an ensemble for tests.
+	Production bool
 }
 
 // Collect fills in the unexported fields of state. It connects only to state.Servers and

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"zebu/conf"
+	"zebu/internal/checklist"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/incident"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/timeline"
 	"zebu/proto"
@@ -38,10 +40,17 @@ type State struct {
 	// ConfigAdminOpenLocally is true if it lets all local users pass the ACLs.
 	ConfigAdminOpenLocally bool
 
+	// Unfit has the rows of the checklist that a zoo.cfg fails, if HasSettings is true. That can
+	// also be the file of this machine.
+	Unfit       []checklist.Row
+	HasSettings bool
+	Production  bool // the rows of the checklist are warnings
+
 	tree    *tree // nil if it was not read
 	treeErr error
 
 	timeline timeline.Timeline
+	starts   []incident.Entry // the last one of each server
 }
 
 // Server is a server that serves clients. The exported fields come from srvr.
@@ -132,7 +141,13 @@ func Check(state *State) []Finding {
 	all.checkTimelineGaps(state)
 	all.checkAdminServers(state)
 	all.checkMigration(state)
+	all.checkProduction(state)
 	all.checkCoverage(state)
+	for i := range all {
+		if state.Production && isOnChecklist(all[i]) {
+			all[i].Severity = Warning
+		}
+	}
 	order := []Severity{Problem, Warning, Note}
 	slices.SortStableFunc(all, func(a, b Finding) int {
 		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))

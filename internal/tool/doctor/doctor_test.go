@@ -36,7 +36,7 @@ func voters(n int) *quorum.Config {
 
 // healthy returns the leader a and the followers b and c.
 func healthy(t *testing.T) *State {
-	state := &State{Named: 3, HasConfig: true, tree: &tree{}}
+	state := &State{Named: 3, HasConfig: true, HasSettings: true, tree: &tree{}}
 	for i, mode := range []status.Mode{status.Leader, status.Follower, status.Follower} {
 		state.Servers = append(state.Servers, &Server{
 			Addr:        "abc"[i : i+1],

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"zebu/internal/incident"
@@ -38,7 +39,11 @@ func (state *State) collectIncidents(ctx context.Context) {
 	}
 	q := incident.Query{Since: time.Now().Add(-recentIncident)}
 	sources := timeline.Members(state.Target, state.Members)
-	state.timeline = *timeline.Collect(ctx, sources, q)
+	lastStart := incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1}
+	var group sync.WaitGroup
+	group.Go(func() { state.timeline = *timeline.Collect(ctx, sources, q) })
+	group.Go(func() { state.starts = timeline.Collect(ctx, sources, lastStart).Entries })
+	group.Wait()
 }
 
 var eventsUnseen = rule{Note, "skipped", "Recent events may be missing from this report. " +

@@ -10,6 +10,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/guard"
+	"zebu/internal/checklist"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/connect"
@@ -42,7 +43,9 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 	}
 	if own := t.Config(); own != nil {
 		state.Loopbacks = preflight.LoopbackWarnings(ctx, own)
+		state.Unfit, state.HasSettings = checklist.Unfit(own), true
 	}
+	state.Production = c.Production
 	c.Dial, c.Timeout, c.Auth = t.Dial, t.Timeout, t.Auth
 	c.Collect(ctx, state)
 	r := &Report{Servers: ensemble.Servers, Nodes: state.Nodes(), Findings: Check(state)}
@@ -132,6 +135,7 @@ func (r *Report) text() string {
 	}
 	fmt.Fprintf(&b, "\nProblems: %d. Warnings: %d. Notes: %d. Nodes examined: %d.\n",
 		counts[Problem], counts[Warning], counts[Note], r.Nodes)
+	b.WriteString(checklistLine(r.Findings))
 	if r.Migration != nil {
 		fmt.Fprintln(&b, "Migration:", r.Migration.Text)
 	}

@@ -1,0 +1,35 @@
+package checklist
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"zebu/conf"
+)
+
+func TestUnfit(t *testing.T) {
+	const fit = "clientPort=2181\ndataDir=/tmpdata\nautopurge.purgeInterval=1\n" +
+		"metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
+	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
+	for lines, want := range map[string]string{
+		"":                              "",
+		"forceSync=no\nskipACL=yes":     "forceSync,skipACL",
+		"dataDir=/tmp/zookeeper":        "dataDir",
+		"dataLogDir=/data/../dev/shm":   "dataLogDir",
+		"autopurge.purgeInterval=0":     "autopurge.purgeInterval",
+		members:                         "db.autocreate",
+		members + "db.autocreate=false": "",
+		"etcd.clientPort=2379":          CompactionKey,
+		"etcd.clientPort=2379\n" + CompactionKey + "=1h": "",
+	} {
+		file := filepath.Join(t.TempDir(), "zoo.cfg")
+		if err := os.WriteFile(file, []byte(fit+lines), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, _ := conf.Inspect(conf.Options{File: file})
+		if got := Encode(Decode(Encode(Unfit(c)) + ",later")); got != want {
+			t.Errorf("%q: got %q, want %q", lines, got, want)
+		}
+	}
+}
