@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"zebu/internal/checklist"
 	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/server/internal/delay"
@@ -37,7 +38,9 @@ func (s *Server) recordStart() {
 		Text: fmt.Sprintf("zebu %s has started at zxid %v, with %s", s.version.Zebu, r.Applied(),
 			incident.Count(r.Sessions().Len(), "session")),
 		Routine: true,
-		Facts:   map[string]string{},
+		Facts: map[string]string{
+			incident.UnfitFact: checklist.Encode(checklist.Unfit(s.env.Config)),
+		},
 	}
 	if s.loop.isMember() {
 		in.Facts[incident.ServerFact] = fmt.Sprint(s.ID())
