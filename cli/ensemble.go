@@ -2,12 +2,15 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strconv"
 	"strings"
 
 	"zebu/internal/client"
 	"zebu/internal/sys/textfile"
+	"zebu/proto"
+	"zebu/quorum"
 )
 
 var ensembleCommands = []command{
@@ -121,6 +124,11 @@ func reconfig(ctx context.Context, c *call) error {
 		}
 	}
 	data, s, err := c.zk.Reconfig(ctx, r)
+	if errors.Is(err, proto.ErrBadArguments) || errors.Is(err, proto.ErrMarshalling) {
+		if current, _, readErr := c.zk.Config(ctx, false); readErr == nil {
+			return &hintedError{withPath("", err), whyRefused(string(current), r)}
+		}
+	}
 	if err != nil {
 		return withPath("", err)
 	}
@@ -134,6 +142,29 @@ func reconfig(ctx context.Context, c *call) error {
 		text += statText(s)
 	}
 	return c.emit(v, text)
+}
+
+// whyRefused returns why a server with the given configuration refuses a change, or "". The answer
+// has only a code, so this applies the server's rules again.
+func whyRefused(config string, r client.Reconfig) string {
+	current, err := quorum.ParseConfig(config)
+	if err != nil {
+		return ""
+	}
+	request := proto.ReconfigRequest{
+		JoiningServers: []byte(r.Joining),
+		LeavingServers: []byte(r.Leaving),
+	}
+	if r.Members != "" {
+		request.NewMembers = []byte(r.Members)
+	}
+	// The server's settings are unknown. What the most lenient ones refuse comes first.
+	for _, rules := range []quorum.Rules{{MultiAddress: true}, {Standalone: true}} {
+		if _, err := current.Next(&request, rules); err != nil {
+			return "The reason: " + err.Error() + "."
+		}
+	}
+	return ""
 }
 
 // parseMembers returns the server, group and weight lines of a configuration file, joined by

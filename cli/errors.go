@@ -45,6 +45,14 @@ type nodeError struct {
 func (e *nodeError) Error() string { return messageOf(e.err, e.path) }
 func (e *nodeError) Unwrap() error { return e.err }
 
+// hintedError is an error with a hint of its own.
+type hintedError struct {
+	error
+	hint string
+}
+
+func (e *hintedError) Unwrap() error { return e.error }
+
 // withPath adds the path of the node to an error, unless the error has one already.
 func withPath(path string, err error) error {
 	var already *nodeError
@@ -207,6 +215,10 @@ func describe(err error) failure {
 			hint = ""
 		}
 		f.Hint = hint
+	}
+	var hinted *hintedError
+	if errors.As(err, &hinted) {
+		f.Hint = hinted.hint
 	}
 	return f
 }
