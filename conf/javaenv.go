@@ -82,20 +82,30 @@ func (l *loader) readEnvFiles(o Options) {
 				"has no effect, because it needs a shell: to use it, start with zkServer.sh")
 		}
 	}
-	for _, f := range l.loadEnvFiles(dir, debianFiles(dir)...) {
+	// Only Debian's scripts run the next two files. Their properties are not used, because it
+	// depends on the script which variables count: JAVA_OPTS for the one in /etc/init.d, and
+	// JVMFLAGS for zkServer.sh.
+	for _, f := range l.loadEnvFiles(dir, "environment") {
 		l.checkEnvFile(f, &shell, 0)
 	}
+	l.warnOfDebianDefaults(dir)
 }
 
-// debianFiles returns the files that only Debian's scripts run. Their properties are not used,
-// because it depends on the script which variables count: JAVA_OPTS for the one in /etc/init.d, and
-// JVMFLAGS for zkServer.sh.
-func debianFiles(dir string) []string {
+// warnOfDebianDefaults names the settings in /etc/default/zookeeper that are not in effect. None
+// of them stops the start, because released versions start with that file.
+func (l *loader) warnOfDebianDefaults(dir string) {
 	abs, err := filepath.Abs(dir)
 	if err != nil || filepath.Base(filepath.Dir(abs)) != "zookeeper" {
-		return []string{"environment"}
+		return
 	}
-	return []string{"environment", filepath.Join(abs, "../../default/zookeeper")}
+	path := filepath.Join(abs, "../../default/zookeeper")
+	text, _ := os.ReadFile(path) // the file is optional
+	files := []envFile{{path, string(text)}}
+	forServer := notForServer.ReplaceAllString(string(text), "")
+	for _, m := range shellDefine.FindAllStringSubmatch(forServer, -1) {
+		src, _ := sourceIn(files, m[1])
+		l.warnIfLost(m[1], src)
+	}
 }
 
 func isSameDir(a, b string) bool {
@@ -260,13 +270,19 @@ func shellFilesIn(dir string) (names []string) {
 
 // requireInEffect reports a property that nothing else sets. A security setting stops the start.
 func (l *loader) requireInEffect(name string, src Source) {
-	_, given := l.c.props[name]
-	isSame := func(w Warning) bool { return w.Key == name && w.Source == src }
-	switch {
-	case given:
-	case isRestriction(name):
+	if _, given := l.c.props[name]; !given && isRestriction(name) {
 		l.refuseStart(src, name, "this security setting is not in effect: "+envFileAdvice)
-	case l.wouldUse(name) && !slices.ContainsFunc(l.c.warnings, isSame):
+		return
+	}
+	l.warnIfLost(name, src)
+}
+
+// warnIfLost names a property that matters, and that nothing else sets.
+func (l *loader) warnIfLost(name string, src Source) {
+	_, given := l.c.props[name]
+	matters := isRestriction(name) || l.wouldUse(name)
+	isSame := func(w Warning) bool { return w.Key == name && w.Source == src }
+	if !given && matters && !slices.ContainsFunc(l.c.warnings, isSame) {
 		l.warnAs(Serious, src, name, notInEffect)
 	}
 }

@@ -229,3 +229,16 @@ func TestOptionsThatAreNotInEffectAreNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestDebianDefaultsDoNotStopTheStart(t *testing.T) {
+	const file = "etc/zookeeper/conf/zoo.cfg"
+	o := envDir(t, map[string]string{
+		"etc/default/zookeeper": `JAVA_OPTS="` + enforceFlags + `"`,
+		file:                    "clientPort=1\ndataDir=/d",
+	}, nil)
+	o.File = filepath.Join(filepath.Dir(o.File), file)
+	got := fmt.Sprint(loadValid(t, o).Warnings())
+	if want := "is not in effect"; !strings.Contains(got, want) {
+		t.Errorf("got %s, want %q", got, want)
+	}
+}
