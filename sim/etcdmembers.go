@@ -81,10 +81,13 @@ func (w *World) countEtcdChange(from, to *quorum.Config) {
 	}
 }
 
-// checkAdmitted checks that a leader begins to synchronise only members.
+// checkAdmitted checks that a leader begins to synchronise only members. It answers a learner's
+// first packet at once, so the commit of that learner's removal can follow in the same iteration.
 func (c *checker) checkAdmitted(leader *Host, to proto.ServerID) {
 	lists := func(config *quorum.Config) bool { return config != nil && config.Member(to) != nil }
-	known := []*quorum.Config{leader.config, leader.m.Config(), leader.m.LastSeen()}
+	known := []*quorum.Config{
+		leader.config, leader.inputConfig, leader.m.Config(), leader.m.LastSeen(),
+	}
 	if !slices.ContainsFunc(known, lists) {
 		c.w.recordFailure("server %d sends its history to %d, which is no member", leader.id, to)
 	}

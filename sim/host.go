@@ -66,6 +66,7 @@ type Host struct {
 	clockStoppedUntil Time // the end of the last suspension of the machine, or 0
 
 	config         *quorum.Config // in the dynamic configuration file
+	inputConfig    *quorum.Config // was in force when the inputs of this iteration arrived
 	lastSeenConfig *quorum.Config // in the file for the next configuration, or nil
 
 	keys   keyEngine

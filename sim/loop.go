@@ -50,6 +50,7 @@ func (h *Host) runMember() {
 	}
 	h.askOracle()
 	h.checkNoOutputs()
+	h.inputConfig = h.m.Config()
 	wake, err := h.m.Run(memberIO{h})
 	if err == nil {
 		err = h.m.CheckInvariants()
