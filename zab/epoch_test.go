@@ -82,3 +82,27 @@ func TestEpochFollowsTheConfiguration(t *testing.T) {
 		t.Errorf("epoch %d", l.Epoch())
 	}
 }
+
+// A server that is no member, such as a removed one, must not be able to end every leadership.
+func TestOnlyAMembersLaterEpochEndsTheRole(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		id       proto.ServerID
+		accepted proto.Epoch
+		want     error
+	}{
+		{"a voter", 3, 3, ErrLaterEpoch},
+		{"an observer", 6, 3, ErrLaterEpoch},
+		{"a voter of this epoch", 3, 2, nil},
+		{"no member", 4, 3, nil},
+		{"an observer that is no member", 9, 3, nil},
+	} {
+		p := newPlayedLeader(t, LeaderOptions{}, 1, 2, 3)
+		p.establish(2)
+		info := infoPacket(c.id, 0)
+		info.Zxid = proto.MakeZxid(c.accepted, 0)
+		p.LinkUp(c.id)
+		p.Recv(c.id, info)
+		checkError(t, c.name, p.Ready().Ended, c.want)
+	}
+}
