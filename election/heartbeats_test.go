@@ -480,3 +480,22 @@ func TestOracleKeepsALoneVoterACandidate(t *testing.T) {
 	s.Start(1, ownZxid, 2)
 	check(t, "candidate", s.Vote().Leader, 1)
 }
+
+// Server 2 sends no heartbeats. It may be waiting for server 3 only while that says that it leads.
+func TestAvoidanceAmongPlainVotersEnds(t *testing.T) {
+	for _, saysItLeads := range []bool{false, true} {
+		s := startServer(t, 1, 2, 3)
+		s.Peers().Announced(2, false)
+		s.Designate(3, ownZxid)
+		s.Unreachable(1, 3)
+		s.Start(1, ownZxid, 2)
+		for now := proto.Millis(1); now <= 1+avoidedLimits*minSilence; now += HeartbeatInterval {
+			s.Tick(now)
+			s.Peers().Heard(3)
+			if saysItLeads {
+				beat(s.Peers(), 3, leads(3, 2, false))
+			}
+		}
+		check(t, "is avoided", s.Peers().Unreachable(3), saysItLeads)
+	}
+}

@@ -384,3 +384,44 @@ func TestAvoidanceUsesTheTimeOfEachInput(t *testing.T) {
 		check(t, "candidate", e.Vote().Leader, want)
 	}
 }
+
+func TestServerWithoutDataGivesTheSuccessorNoVote(t *testing.T) {
+	s := newServer(t, ids{1, 2, 3}, nil, "")
+	s.SetSuccessor(Vote{2, ownZxid, 1, 2}, 100)
+	s.Start(1, noZxid, 0)
+	own := Vote{1, noZxid, 1, 0}
+	check(t, "votes", s.sentVotes(), []Vote{own, own})
+}
+
+// Server 3 has voted and failed. The vote of server 2 ends the election, and that is final.
+func TestEarlyVotesDoNotChangeADecision(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.Designate(3, ownZxid)
+	want := Vote{2, ownZxid, 2, 2}
+	s.notify(2, proto.Looking, want)
+	s.notify(3, proto.Looking, Vote{3, ownZxid, 2, 2})
+	s.PeerDown(1, 3)
+	s.Start(1, ownZxid, 2)
+	check(t, "decision", s.Ready().Decision, &Decision{proto.Following, want})
+	check(t, "vote", s.Vote(), want)
+}
+
+func TestLateVoteOfThePastRoundDoesNotAgeEarlyVotes(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.Designate(3, ownZxid)
+	s.notify(3, proto.Looking, Vote{3, ownZxid, 1, 2})
+	s.Tick(DefaultMinNotification)
+	early := Vote{2, ownZxid, 2, 2}
+	s.notify(2, proto.Looking, early)
+	s.Start(DefaultMinNotification+50, ownZxid, 2)
+	check(t, "vote", s.Vote(), early)
+}
+
+// The zero value of a leadership that has ended names server 0 and epoch 0.
+func TestFirstLeaderMayHaveTheIDZero(t *testing.T) {
+	s := newServer(t, ids{0, 1, 2}, nil, "")
+	s.Start(1, 0, 0)
+	s.notify(0, proto.Leading, Vote{0, 0, 1, 0})
+	s.notify(2, proto.Following, Vote{0, 0, 1, 0})
+	check(t, "state", s.State(), proto.Following)
+}
