@@ -114,6 +114,23 @@ func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {
 	}
 }
 
+// Otherwise server 2 could lead with this vote, and what only server 1 has would be lost.
+func TestEmptyMemberWithdrawsItsVoteForAnOlderHistory(t *testing.T) {
+	for last, withdraws := range map[proto.Zxid]bool{5: false, 6: true} {
+		m := startLast(t, 3, New(Options{}), Disk{})
+		m.el.Unreachable(0, 1)
+		ownVote{2, 5, "", 3}.sendTo(t, m)
+		first := m.Vote()
+		ownVote{1, last, "", 3}.sendTo(t, m)
+		got := m.Vote()
+		withdrew := got.Leader != 2 && got.Round > first.Round
+		if first.Leader != 2 || withdrew != withdraws {
+			t.Errorf("server 1 has %v: got the votes %+v and %+v; want one for 2, withdrawn: %t",
+				last, first, got, withdraws)
+		}
+	}
+}
+
 // ZooKeeper ignores a vote without a candidate, so it would not come to a later round.
 func TestEmptyMemberVotesForZooKeeper(t *testing.T) {
 	m := startLast(t, 3, New(Options{}), Disk{})

@@ -1,0 +1,207 @@
+package replica_test
+
+import (
+	"fmt"
+	"testing"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// submit submits a write of the super user.
+func (n *node) submit(c *replica.Conn, op proto.OpCode, body interface{ Append([]byte) []byte }) {
+	request := replica.Request{Xid: 1, Op: op, Body: body.Append(nil)}
+	request.IDs = []proto.ID{{Scheme: "super"}}
+	n.do(func() { n.Submit(c, &request) })
+}
+
+func (n *node) create(c *replica.Conn, path string, mode proto.CreateMode) {
+	n.cluster.t.Helper()
+	op := proto.OpCreate
+	if mode == proto.Container {
+		op = proto.OpCreateContainer
+	}
+	open := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
+	n.submit(c, op, &proto.CreateRequest{Path: path, ACL: open, Flags: mode})
+	wantEqual(n.cluster.t, "has created "+path, n.has(path), true)
+}
+
+func (n *node) removeServer(c *replica.Conn, id string) {
+	request := &proto.ReconfigRequest{LeavingServers: []byte(id), CurConfigID: -1}
+	n.submit(c, proto.OpReconfig, request)
+}
+
+func (n *node) has(path string) bool { return n.r.Tree().Lookup(path) != nil }
+
+// A leader that has been replaced must not extend the life of a session.
+func TestLeaseNeedsAQuorumThatStillFollows(t *testing.T) {
+	for name, c := range map[string]struct {
+		kinds string
+		at    proto.ServerID
+		waits bool
+	}{
+		"client of the leader":     {"vvv", 3, true},
+		"of a follower among five": {"vvvvv", 1, true},
+		"of a follower of three":   {"vvv", 1, false},
+	} {
+		e := servingCluster(t, c.kinds)
+		n := e.nodes[c.at]
+		client := n.connect()
+		e.pass(24_000) // its lease is too old for an answer, but its session lives
+		release := e.holdPings()
+		n.do(func() { n.r.Touch(client, e.now) })
+		wantEqual(t, name+": waits for pings", !n.r.MayAnswer(client, e.now), c.waits)
+		release()
+		wantEqual(t, name+": has a lease after them", n.r.MayAnswer(client, e.now), true)
+	}
+}
+
+func TestNewLeaderDeletesOrphanedEphemerals(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[1]
+	alive, lost := n.connect(), n.connect()
+	n.create(alive, "/alive", proto.Ephemeral)
+	n.create(lost, "/lost", proto.Ephemeral)
+	n.do(func() { n.r.Disconnect(lost) })
+	for _, other := range e.nodes {
+		other.r.Sessions().Remove(lost.Session)
+	}
+	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 2})
+	e.wantLeader(2, 1, 2, 3)
+	wantEqual(t, "has the node of a session", n.has("/alive"), true)
+	wantEqual(t, "has the node without one", n.has("/lost"), false)
+}
+
+func TestLeaderReapsUnlessItTransfersLeadership(t *testing.T) {
+	for _, transfers := range []bool{false, true} {
+		e := servingCluster(t, "vvv", func(o *nodeOptions) {
+			o.replica.ReapInterval, o.replica.ReapPerCheck = 100, 10
+		})
+		n := e.nodes[3]
+		c := n.connect()
+		e.nodes[1].diskHangs = true
+		n.create(c, "/c", proto.Container)
+		n.create(c, "/c/a", proto.Persistent)
+		n.submit(c, proto.OpDelete, &proto.PathVersion{Path: "/c/a", Version: -1})
+		if transfers {
+			n.call(replica.Call{Kind: replica.TransferLeadership, To: 1})
+		}
+		e.pass(200)
+		n.do(n.Reap)
+		wantEqual(t, "HandingOver", n.HandingOver(), transfers)
+		wantEqual(t, "HandingOver on a follower", e.nodes[2].HandingOver(), false)
+		e.await(tickTime/2, func() bool { return !n.HandingOver() })
+		wantEqual(t, fmt.Sprint("has the container, with a transfer: ", transfers), n.has("/c"),
+			transfers)
+	}
+}
+
+func TestElectedLeaderTransfersNothingBeforeItServes(t *testing.T) {
+	e := stoppedCluster(t, "vv", withoutHeartbeats(1, 2))
+	cutBetween(e.linkCut, 1, 2)
+	e.add(1)
+	n := e.add(2)
+	e.settle()
+	wantEqual(t, "state", n.State(), proto.Leading)
+	n.wantAnswer(n.call(replica.Call{Kind: replica.TransferLeadership, To: 1}), mvcc.ErrNoLeader)
+}
+
+func TestClientReconfiguresThroughAnyMember(t *testing.T) {
+	for _, id := range []proto.ServerID{1, 3} {
+		e := servingCluster(t, "vvvo")
+		n := e.nodes[id]
+		n.removeServer(n.connect(), "4")
+		wantEqual(t, fmt.Sprint("members on server ", id), len(n.Config().Members), 3)
+	}
+}
+
+func TestKeptReconfigurationReachesTheNextLeader(t *testing.T) {
+	e := servingCluster(t, "vvvo")
+	n := e.nodes[2]
+	c := n.connect()
+	e.nodes[3].frozen = true
+	e.await(tickTime, n.hasEnded)
+	n.removeServer(c, "4")
+	e.await(tickTime, n.Serving)
+	e.wantLeader(2, 1, 2)
+	wantEqual(t, "members", len(n.Config().Members), 3)
+}
+
+func TestMemberWithoutALeaderKeepsItsClientsOnlyForAWhile(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[1]
+	c := n.connect()
+	e.nodes[2].frozen, e.nodes[3].frozen = true, true
+	e.await(6*tickTime, n.hasEnded)
+	wantEqual(t, "is kept at the end of the role", n.r.ConnOf(c.ID) == c, true)
+	e.pass(proto.Millis(c.Timeout))
+	wantEqual(t, "is kept after its timeout", n.r.ConnOf(c.ID) == c, false)
+}
+
+func TestWriteOfKeysOutlastsAnElection(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[1]
+	n.wantAnswer(n.put(), nil)
+	e.filter = func(from, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		return from != 3 || p.Type != proto.PacketCommit
+	}
+	c := n.put()
+	e.nodes[3].frozen = true
+	e.pass(tickTime)
+	e.wantLeader(2, 1, 2)
+	n.wantAnswer(c, nil)
+}
+
+func TestOnlyFollowersThatGetPingsKnowASilentLeader(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		id, plain proto.ServerID
+		want      bool
+	}{
+		{"a follower", 1, 0, true},
+		{"the leader", 3, 0, false},
+		{"an observer", 4, 0, false},
+		{"under a leader without heartbeats", 1, 3, false},
+	} {
+		e := servingCluster(t, "vvvo", withoutHeartbeats(c.plain))
+		heard := e.nodes[c.id].LeaderHeard()
+		wantEqual(t, c.name+": knows", heard != replica.NeverSilent, c.want)
+		wantEqual(t, c.name+": is recent", heard >= e.now-200, true)
+	}
+}
+
+// singleDeliveries gives up the state lock after each delivery.
+type singleDeliveries struct {
+	nodeIO
+	t *testing.T
+}
+
+func (o singleDeliveries) Deliver() error {
+	for {
+		before := o.n.r.Applied()
+		more, err := o.n.Deliver(1)
+		if got := o.n.r.Applied(); got > before+1 {
+			o.t.Errorf("got from %v to %v in one call, want one transaction", before, got)
+		}
+		if !more || err != nil {
+			return err
+		}
+	}
+}
+
+func TestMemberDeliversInParts(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	leader := e.nodes[3]
+	c := leader.connect()
+	leader.io = singleDeliveries{nodeIO{leader}, t}
+	e.nodes[1].diskHangs, e.nodes[2].diskHangs, leader.diskHangs = true, true, true
+	before := leader.r.Applied()
+	for range 3 {
+		leader.submit(c, proto.OpSetData, &proto.SetDataRequest{Path: "/", Version: -1})
+	}
+	e.nodes[1].repairDisk()
+	wantEqual(t, "applied without a quorum", leader.r.Applied(), before)
+	leader.do(func() { leader.Synced(before + 3) })
+	wantEqual(t, "applied", leader.r.Applied(), before+3)
+}
