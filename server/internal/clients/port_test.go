@@ -96,3 +96,19 @@ func TestClosePlainPort(t *testing.T) {
 	set.MoveAndWait(proto.HostPort{Host: "127.0.0.1", Port: addr.Port})
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/b", 0))
 }
+
+func TestMoveToAnotherPortClosesTheOldOne(t *testing.T) {
+	s, _ := startServer(t, fixedPortConfig(t))
+	before, to := s.Addr().String(), fixedPortConfig(t).Client.Addr
+	set := connOf(t, s, newClient(t, s)).Set()
+	set.MoveAndWait(proto.HostPort{Host: to.Host, Port: to.Port})
+	if got := s.Addr().String(); got != to.String() {
+		t.Errorf("got the address %s, want %v", got, to)
+	}
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
+	ln, err := net.Listen("tcp", before)
+	if err != nil {
+		t.Fatalf("got %v, want the old port to be free", err)
+	}
+	ln.Close()
+}

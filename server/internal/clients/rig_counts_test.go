@@ -389,6 +389,32 @@ func TestSessionWithManyEphemeralsPausesForAQuietClient(t *testing.T) {
 	})
 }
 
+func TestSessionWithManyEphemeralsNeedsNoPauseAlone(t *testing.T) {
+	create := zktest.Request(0, proto.OpCreate, zktest.Create("/e", proto.EphemeralSequential))
+	withRig(t, nil, func(r *rig) {
+		c := r.connect()
+		r.pass(rigTimeout / 2) // its handshake has made it a quiet client
+		for _, n := range []int{2100, 200, 100} {
+			c.send(multiFrame(1, proto.OpMulti, slices.Repeat([][]byte{create}, n)...))
+			c.want("without a quiet client", "1 OK")
+		}
+	})
+}
+
+func TestTrafficNamesTheFirstLoginOfAClient(t *testing.T) {
+	ip, super := proto.ID{Scheme: "ip", ID: "192.0.2.1"}, proto.ID{Scheme: "super"}
+	for want, ids := range map[string][]proto.ID{
+		"":           {ip, super},
+		"sasl:alice": {ip, super, {Scheme: "sasl", ID: "alice"}, {Scheme: "x509", ID: "CN=bob"}},
+	} {
+		c := &conn{}
+		c.rc.IDs = ids
+		if got := c.trafficClient().Identity; got != want {
+			t.Errorf("%v: got %q, want %q", ids, got, want)
+		}
+	}
+}
+
 func TestPipelineOfReadsDoesNotFillTheMemory(t *testing.T) {
 	const size = 100_000
 	withRig(t, nil, func(r *rig) {

@@ -172,6 +172,55 @@ func TestClosedSessionIsNoExpiry(t *testing.T) {
 	}
 }
 
+// A learner sees only the cxid 0. It must know whether its client has sent that.
+func TestLearnerRecordsTheExpiryOfItsClient(t *testing.T) {
+	for _, closes := range []bool{false, true} {
+		withRig(t, asMember, func(r *rig) {
+			learner := replica.New(replica.Options{})
+			learner.KeepEndings(incident.MaxNames)
+			learn := func() {
+				for _, txn := range r.txns {
+					r.must(learner.Apply(txn))
+				}
+				r.RecordEndings(learner)
+			}
+			r.holdsCommit = true
+			c := r.dial()
+			c.send(connectFrame(1000))
+			learn()
+			r.release()
+			r.holdsCommit = true
+			want := []string{c.addr}
+			if closes {
+				c.send(closeFrame(0))
+				want = nil
+			}
+			r.pass(2000)
+			learn()
+			var got []string
+			for _, in := range r.incidents(incident.SessionExpired) {
+				got = append(got, in.Client)
+			}
+			r.equal(fmt.Sprint("expired clients after closeSession: ", closes), got, want)
+		})
+	}
+}
+
+func TestExpiryNamesTheLastConnectionOfASession(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		first := r.dial().open(1000)
+		s := &first.session
+		resume := proto.ConnectRequest{Timeout: 1000, SessionID: s.SessionID, Passwd: s.Passwd}
+		second := r.dial()
+		second.send(resume.Append(nil))
+		first.want("the first connection", "end")
+		r.pass(2000)
+		in := r.onlyIncident(incident.SessionExpired)
+		r.equal("client", in.Client, second.addr)
+		r.equal("was connected", strings.Contains(in.Text, "open but silent"), true)
+	})
+}
+
 func TestExpiryOfAnUnknownClientIsRecorded(t *testing.T) {
 	for want, change := range map[string]func(*conf.Config){
 		"its client has not connected since this server started": nil,
@@ -298,6 +347,61 @@ func TestAuditLogHasWritesOfAClientThatHasGone(t *testing.T) {
 	})
 }
 
+// A write that is refused without a transaction gets no reply after its client has gone.
+func TestAuditLogKeepsItsOrderAfterAWriteWithoutAReply(t *testing.T) {
+	withRig(t, func(c *conf.Config) {
+		withAuditLog(c)
+		tenASecond(c)
+	}, func(r *rig) {
+		c := r.connect()
+		r.holdsCommit = true
+		c.send(checksFrame(1, 25), createFrame(2, "/refused"))
+		r.pass(2000)
+		c.send(setFrame(3, "/", 0))
+		c.hangUp()
+		r.release()
+		r.equal("lines", r.auditLines(), []string{"setData znode=/ result=success"})
+	})
+}
+
+func TestAuditLogHasAMultiThatIsCutOff(t *testing.T) {
+	withRig(t, withAuditLog, func(r *rig) {
+		const end = 9 // the size of the last header
+		multi := multiFrame(1, proto.OpMulti, createFrame(0, "/a"))
+		r.connect().send(multi[:len(multi)-end])
+		r.equal("lines", r.auditLines(), []string{"multiOperation result=failure"})
+	})
+}
+
+// The request is in a buffer of the pool, which has the next request before the reply.
+func TestAuditLogKeepsNoPartOfTheReadBuffer(t *testing.T) {
+	path := "/" + strings.Repeat("a", firstReadBuffer) + "/b"
+	ttl := proto.CreateTTLRequest{TTL: 5000}
+	ttl.Path, ttl.ACL, ttl.Flags = path, zktest.OpenACL, proto.PersistentTTL
+	for op, body := range map[proto.OpCode]zktest.Body{
+		proto.OpCreate:    zktest.Create(path, proto.Persistent),
+		proto.OpCreateTTL: &ttl,
+		proto.OpDelete:    &proto.PathVersion{Path: path},
+		proto.OpSetData:   zktest.Set(path, nil),
+		proto.OpSetACL:    &proto.SetACLRequest{Path: path, ACL: zktest.OpenACL},
+	} {
+		withRig(t, withAuditLog, func(r *rig) {
+			c := r.connect()
+			r.holdsCommit = true
+			c.send(zktest.Request(1, op, body))
+			c.send(getFrame(2, "/"+strings.Repeat("x", 1000)))
+			r.release()
+			lines := r.auditLines()
+			if len(lines) != 1 || !strings.Contains(lines[0], " znode="+path+" ") {
+				t.Errorf("%v: got the lines %q, want one with %s", op, lines, path)
+			}
+			if op == proto.OpSetACL && !strings.Contains(fmt.Sprint(lines), "=world:anyone:") {
+				t.Errorf("got the lines %q, want the ACL world:anyone", lines)
+			}
+		})
+	}
+}
+
 func TestFirstWriteNamesItsSession(t *testing.T) {
 	withRig(t, nil, func(r *rig) {
 		r.connect().send(syncFrame(1))
@@ -316,5 +420,37 @@ func TestExpiryNamesTheServersOwnFault(t *testing.T) {
 		if got := r.onlyIncident(incident.SessionExpired).Text; !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
+	})
+}
+
+func TestSessionThatIsClosedElsewhereHasNotExpired(t *testing.T) {
+	withRig(t, asMember, func(r *rig) {
+		c := r.connect()
+		rc := &c.conn().rc
+		r.state.Lock()
+		r.replica.Submit(rc, &replica.Request{Xid: 1, Op: proto.OpCloseSession})
+		r.replica.Disconnect(rc)
+		r.state.Unlock()
+		r.settle()
+		r.equal("sessions", r.replica.Sessions().Len(), 0)
+		r.equal("expiries", len(r.incidents(incident.SessionExpired)), 0)
+	})
+}
+
+func TestAuditLogIsOffByDefault(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		r.connect().send(createFrame(1, "/a"))
+		r.equal("lines", r.auditLines(), []string{})
+	})
+}
+
+func TestTraceKeepsNothingOfAnsweredRequests(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		c := r.connect()
+		r.holdsCommit = true
+		c.send(createFrame(1, "/a"))
+		kept := c.conn().trace.inFlight
+		r.release()
+		r.equal("requests and paths", len(kept.taken)+len(kept.paths), 0)
 	})
 }

@@ -339,3 +339,29 @@ func TestOnlyTheFirstRepliesOfAnIterationGetLargeBuffers(t *testing.T) {
 		r.equal("large buffers", large, maxFreeBuffers/2)
 	})
 }
+
+func TestRepliesCountForTheRateOfBytes(t *testing.T) {
+	withRig(t, func(c *conf.Config) { c.ClientLimits.AddressBytes.Max = 1000 }, func(r *rig) {
+		r.clientOn(r.pipe(r.plain, "192.0.2.2")).open(rigTimeout).send(setFrame(1, "/", 10_000))
+		c := r.connect()
+		c.send(getFrame(1, "/"))
+		c.send(getFrame(2, "/"))
+		c.want("after a large answer", "1 OK", "2 APIERROR")
+	})
+}
+
+func TestBatchKeepsItsRoomUntilItsLastAnswer(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		c := r.connect()
+		r.holdsCommit = true
+		c.send(roomyFrame(1), createFrame(2, "/a"), createFrame(3, "/b"))
+		for _, want := range []int{1, 0} {
+			r.state.Lock()
+			r.must(r.replica.Apply(r.txns[0]))
+			r.state.Unlock()
+			r.txns = r.txns[1:]
+			r.settle()
+			r.equal("batches in the window", len(c.conn().admitted), want)
+		}
+	})
+}

@@ -218,6 +218,22 @@ func TestDrainEndsClientsThatNeverPause(t *testing.T) {
 	})
 }
 
+func TestDrainAnswersWhatIsInFlightWhenItTakesNoMore(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		c := r.connect()
+		r.holdsCommit = true
+		c.send(createFrame(1, "/a"))
+		r.drain(r.t.Context())
+		r.pass(pauseWait + 1)
+		c.send(createFrame(2, "/b"))
+		c.want("with a write in flight")
+		r.release()
+		c.want("after its commit", "1 OK", "end")
+		r.equal("has executed the later write", r.has("/b"), false)
+		r.pass(1)
+	})
+}
+
 func TestDrainGivesUp(t *testing.T) {
 	withRig(t, nil, func(r *rig) {
 		c := r.connect()
@@ -234,20 +250,28 @@ func TestDrainGivesUp(t *testing.T) {
 	})
 }
 
-// withTLSRig runs a test with a secure port. dial connects to a port, and begins a handshake.
-func withTLSRig(
-	t *testing.T, change func(*conf.Config), test func(r *rig, dial func(*port) *rigClient),
-) {
-	t.Helper()
-	client := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
+// rigTLS returns the configuration of a client, and what gives a rig its secure port.
+func rigTLS(t *testing.T) (client *tls.Config, withTLS func(*conf.Config)) {
+	client = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
 	client.CurvePreferences = []tls.CurveID{tls.X25519}
-	withRig(t, func(c *conf.Config) {
+	return client, func(c *conf.Config) {
 		authority := certstest.Authority(t, "Test CA")
 		dir := certstest.Dir(t, certstest.Server(t, authority, "127.0.0.1"), authority)
 		c.Client.SecureAddr = conf.Address("127.0.0.1", 0)
 		c.SSL.KeyStore.Location, c.SSL.TrustStore.Location = dir, dir
 		client.RootCAs.AddCert(authority.Cert)
 		client.Certificates = append(client.Certificates, certstest.Client(t, authority, "a").TLS())
+	}
+}
+
+// withTLSRig runs a test with a secure port. dial connects to a port, and begins a handshake.
+func withTLSRig(
+	t *testing.T, change func(*conf.Config), test func(r *rig, dial func(*port) *rigClient),
+) {
+	t.Helper()
+	client, withTLS := rigTLS(t)
+	withRig(t, func(c *conf.Config) {
+		withTLS(c)
 		change(c)
 	}, func(r *rig) {
 		test(r, func(p *port) *rigClient {

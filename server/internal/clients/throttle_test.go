@@ -116,6 +116,11 @@ func TestConnectionThrottleDropsAtRandom(t *testing.T) {
 		if got := th.chance(); got != tt.want {
 			t.Errorf("%+v: %v", tt, got)
 		}
+		th.tokens = tt.tokens
+		th.accept(newSession, start.Add(2*time.Second))
+		if got := th.chance(); got != tt.want {
+			t.Errorf("%+v: got %v within the next freeze time, want no change", tt, got)
+		}
 	}
 
 	cfg := throttleConfig(10)
