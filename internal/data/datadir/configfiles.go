@@ -30,6 +30,9 @@ type ConfigFiles struct {
 	// unsaved is the committed configuration if no file has it, because it has the quorums of zoo.cfg
 	// and that file cannot be written. Otherwise it is nil.
 	unsaved *quorum.Config
+	// active is the text of the configuration that this process has stored next to zoo.cfg, if it
+	// has stored nothing since. Each election activates that again, and writes would wait for it.
+	active string
 
 	// The files in the data directory, if those next to zoo.cfg cannot be written. spareNewest has
 	// the newest configuration, proposed or committed. spareCommitted has the committed one, and
@@ -53,6 +56,7 @@ func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
 
 // SaveSeen writes the newest proposed configuration to disk. See [conf.DynamicFiles.SaveSeen].
 func (f *ConfigFiles) SaveSeen(text []byte) error {
+	f.active = ""
 	err := f.configured.SaveSeen(text)
 	if err == nil {
 		return removeSpare(f.spareNewest)
@@ -80,6 +84,10 @@ func (f *ConfigFiles) SaveSeen(text []byte) error {
 // Activate writes a committed configuration to disk. See [conf.DynamicFiles.Activate]. A newer
 // proposal is kept, because the log may contain it.
 func (f *ConfigFiles) Activate(c *quorum.Config) error {
+	if c.String() == f.active {
+		return nil
+	}
+	f.active = ""
 	newest, err := readSpare(f.spareNewest)
 	if err != nil {
 		return err
@@ -97,6 +105,8 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 			return removeSpare(f.spareCommitted)
 		}
 		update = func(path string) error { return writeSpare(path, c) }
+	} else {
+		f.active = c.String() // after an error below, the server stops
 	}
 	// committed is only a leftover if the operator has removed the other file since.
 	isValid := newest != nil && !isNewer(committed, newest)

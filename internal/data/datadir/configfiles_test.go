@@ -159,3 +159,34 @@ func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
 	must(f.SaveSeen([]byte(config(3, 8).String())))
 	expect("with a proposal that has the quorums of zoo.cfg", 7, 8)
 }
+
+// TestUnchangedConfigurationIsNotWrittenAgain activates what an election would.
+func TestUnchangedConfigurationIsNotWrittenAgain(t *testing.T) {
+	const text = "server.1=a:1:2:participant\nversion=100000000"
+	c, err := quorum.ParseConfig(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := conf.Default()
+	cfg.DataDir = t.TempDir()
+	cfg.File = filepath.Join(cfg.DataDir, "zoo.cfg")
+	if err := os.WriteFile(cfg.File, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f := NewConfigFiles(cfg, zaptest.NewLogger(t))
+	activate := func(when string, want bool) {
+		t.Helper()
+		if err := f.Activate(c); err != nil {
+			t.Fatal(err)
+		}
+		if got := os.Remove(cfg.File+".dynamic.100000000") == nil; got != want {
+			t.Errorf("%s: the file was written: got %t, want %t", when, got, want)
+		}
+	}
+	activate("at first", true)
+	activate("the second time", false)
+	if err := f.SaveSeen([]byte(text)); err != nil {
+		t.Fatal(err)
+	}
+	activate("after a proposal, whose file it must remove", true)
+}
