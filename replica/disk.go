@@ -21,6 +21,9 @@ func (w *pendingWrites) complete() bool { return len(w.others) == 0 && w.lastLog
 // they are carried out.
 func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst bool) {
 	p := &m.writes
+	if p.complete() {
+		m.disk.BeginWrite(m.now())
+	}
 	p.buf = m.members.Order(p.buf[:0], writes, m.accepted)
 	m.shareConfigs()
 	for i := range p.buf {
@@ -43,6 +46,7 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 // Synced reports that the log is durable up to z.
 func (m *Member) Synced(z proto.Zxid) {
 	m.writes.durable = z
+	m.disk.EndWrite(m.now())
 	switch {
 	case m.leader != nil:
 		m.leader.Synced(z)
@@ -60,6 +64,11 @@ func (m *Member) Synced(z proto.Zxid) {
 func (m *Member) Wrote(reread *Replica) {
 	w := m.writes.others[0]
 	m.writes.others = m.writes.others[1:]
+	if w.Kind == zab.Truncate || w.Kind == zab.InstallSnapshot {
+		m.disk.BeginWrite(m.now()) // these take long on a fast disk too
+	} else {
+		m.disk.EndWrite(m.now())
+	}
 	switch w.Kind {
 	case zab.AcceptEpoch:
 		m.accepted = w.Epoch
@@ -95,6 +104,7 @@ func (m *Member) Wrote(reread *Replica) {
 func (m *Member) CannotTruncate() {
 	m.writes.others = m.writes.others[1:]
 	m.writes.lastLogged = m.writes.durable
+	m.disk.BeginWrite(m.now())
 	if m.learner != nil {
 		m.learner.CannotTruncate()
 	}

@@ -81,9 +81,9 @@ func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
 		"the disk is slow": func(e *cluster) {
 			n := e.nodes[1]
 			n.hangDisk()
-			for range 3 {
+			for _, took := range []proto.Millis{800, 800, 2400, 800} { // the third begins a log
 				n.hangDisk()
-				e.pass(1500)
+				e.pass(took)
 				z := n.unwritten[0].Txn.Zxid
 				n.unwritten = n.unwritten[1:]
 				n.do(func() { n.Synced(z) })
@@ -133,7 +133,8 @@ func TestMemberWaitsLongerEachTimeItCannotWriteItsEpoch(t *testing.T) {
 	n.diskHangs = false
 	n.write() // only the writes so far
 	n.diskHangs = true
-	e.wantAfter("resigns again", 2000, 2200, func() bool { return len(n.ends) == 2 })
+	// Twice the first time, and three times the second that the write has taken.
+	e.wantAfter("resigns again", 5000, 5200, func() bool { return len(n.ends) == 2 })
 }
 
 func TestMemberResignsForDiskOnlyIfOthersCanGoOn(t *testing.T) {

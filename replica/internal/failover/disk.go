@@ -8,8 +8,10 @@ import (
 // A member concludes that its disk hangs only by comparison with the others. A transaction that is
 // committed but not in this member's log has been logged by a quorum of other servers. If the log
 // then completes no write for some time, the fault is here. A pause that all disks share commits
-// nothing, so it counts only for a member that was behind when it began. A slow disk still
-// completes writes.
+// nothing, so it counts only for a member that was behind when it began.
+//
+// A slow disk still completes writes. Each limit below grows with the time that the recent ones
+// have taken; see [DiskWatch.allowance].
 //
 // A quorum does not need this disk, so there is no hurry, and a short pause of the disk should not
 // disconnect clients. The member acts after diskLimit. It acts after diskPatience if its clients
@@ -31,6 +33,10 @@ const (
 	// because a process that was suspended has not seen its disk complete writes.
 	diskCheck proto.Millis = 100
 )
+
+// syncsOfNewLog is how many times longer than usual a write takes that begins a log. It syncs the
+// header, the transactions and the directory.
+const syncsOfNewLog = 3
 
 // DiskFacts describe a member's disk at one moment.
 type DiskFacts struct {
@@ -67,13 +73,32 @@ type DiskWatch struct {
 	stalled   proto.Millis
 	leaveAt   proto.Millis // 0 unless the disk hangs
 	resigned  int          // how often in a row this member could not write its epoch in time
+
+	writingSince proto.Millis
+	writeTime    proto.Millis // the longest recent write; at most diskLimit
 }
+
+// BeginWrite reports that the disk begins a write.
+func (w *DiskWatch) BeginWrite(now proto.Millis) { w.writingSince = now }
+
+// EndWrite reports that the disk has completed a write, and begins the next one if there is any.
+// A slow write fades out with later writes, not with time, so an idle member still knows its disk.
+// A write above the limit was a fault, and says nothing about the disk as it is now.
+func (w *DiskWatch) EndWrite(now proto.Millis) {
+	if took := now - w.writingSince; took <= diskLimit+w.allowance() {
+		w.writeTime = max(min(took, diskLimit), w.writeTime*7/8)
+	}
+	w.writingSince = now
+}
+
+// allowance returns how long the next write may take if the disk is as fast as it has been.
+func (w *DiskWatch) allowance() proto.Millis { return syncsOfNewLog * w.writeTime }
 
 // Hangs reports whether the member gives up its role, or has done so, because its disk hangs.
 func (w *DiskWatch) Hangs() bool { return w.leaveAt != 0 }
 
 // Stalls reports whether the disk has been behind for so long that the member should not lead.
-func (w *DiskWatch) Stalls() bool { return w.stalled >= diskPatience }
+func (w *DiskWatch) Stalls() bool { return w.stalled >= diskPatience+w.allowance() }
 
 // Check measures the delay of the disk.
 func (w *DiskWatch) Check(f DiskFacts) DiskAction {
@@ -96,7 +121,7 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 	switch {
 	case f.Phase == phase.Serving:
 		return w.checkServing(f)
-	case f.Phase == phase.Syncing && w.stalled >= epochPatience<<w.resigned:
+	case f.Phase == phase.Syncing && w.stalled >= epochPatience<<w.resigned+w.allowance():
 		w.resigned++
 		return Resign
 	}
@@ -122,10 +147,11 @@ func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 // limit returns how long the log may complete no write. A follower must leave before its leader
 // drops it, or its clients' requests in flight would get no answer.
 func (w *DiskWatch) limit(leads bool) proto.Millis {
+	limit := diskLimit + w.allowance()
 	if leads {
-		return diskLimit
+		return limit
 	}
-	return min(diskLimit, max(diskPatience, w.SyncTimeout-3*leaveDelay))
+	return min(limit, max(diskPatience, w.SyncTimeout-3*leaveDelay))
 }
 
 // Wake returns the time of the next check, or 0. It is a multiple of diskCheck, so that a busy

@@ -42,6 +42,35 @@ func TestActionsForADiskThatHangs(t *testing.T) {
 	}
 }
 
+func TestLimitsFollowTheSpeedOfTheDisk(t *testing.T) {
+	follower := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true}
+	leader := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true, Leads: true}
+	for name, tt := range map[string]struct {
+		facts   DiskFacts
+		logFull bool
+		writes  []proto.Millis
+		actsAt  proto.Millis
+	}{
+		"a slow disk":                {follower, false, []proto.Millis{800}, 4700},
+		"one faster write":           {follower, false, []proto.Millis{800, 1}, 4400},
+		"a disk that is fast again":  {follower, false, []proto.Millis{0: 800, 50: 0}, 2300},
+		"clients wait":               {follower, true, []proto.Millis{800}, 3100},
+		"before the leader drops it": {follower, false, []proto.Millis{2000}, 6700},
+		"the upper bound":            {leader, false, []proto.Millis{2000, 7000}, 8300},
+		"after a hang":               {leader, false, []proto.Millis{2001}, 2300},
+		"a new leader":               {DiskFacts{Phase: phase.Syncing}, false, []proto.Millis{600}, 2900},
+	} {
+		w := DiskWatch{SyncTimeout: 7000, LogFull: tt.logFull}
+		for _, took := range tt.writes {
+			w.BeginWrite(0)
+			w.EndWrite(took)
+		}
+		tt.facts.Now, tt.facts.Behind = 100, true
+		_, at := checkUntil(&w, tt.facts, 9000)
+		parttest.Equal(t, name, at, tt.actsAt)
+	}
+}
+
 func TestLeaderWaitsLongerAfterEachResignation(t *testing.T) {
 	var w DiskWatch
 	resignsAt := func() proto.Millis {
