@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/data/persist"
+	"zebu/internal/sys/turns"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 )
@@ -19,6 +20,7 @@ type logWriter struct {
 	env     *env.Env
 	history *persist.History
 	queue   *logQueue
+	turns   *turns.Scheduler
 	// finished returns the jobs to the loop. It has room for all batches, so that the log writer
 	// need not wait for the loop.
 	finished chan logJob
@@ -26,7 +28,7 @@ type logWriter struct {
 	slowSyncs atomic.Int64
 }
 
-// newLogWriter returns a writer that has no history yet.
+// newLogWriter returns a writer that has no history and no scheduler yet.
 func newLogWriter(e *env.Env) *logWriter {
 	return &logWriter{env: e, queue: newLogQueue(), finished: make(chan logJob, numBatches)}
 }
@@ -117,8 +119,11 @@ func logError(err error) error {
 		"write is lost)", err, hint)
 }
 
-// recordSync records the duration of a sync of the transaction log.
+// recordSync records the duration of a sync of the transaction log. An append can have several, and
+// each one is progress.
 func (w *logWriter) recordSync(took time.Duration) {
+	w.queue.appending.Start(w.env.Now())
+	w.turns.RecordSync(took)
 	w.env.Metrics.FsyncTime.Observe(took.Milliseconds())
 	w.env.Etcd.LogSync.Observe(took.Seconds())
 	if warn := w.env.Config.Log.FsyncWarn; warn > 0 && took > warn {

@@ -148,6 +148,7 @@ func New(opt Options) (*Server, error) {
 // makeParts creates the parts that every server has.
 func (s *Server) makeParts(files *persist.History, r *persist.Recovered, writer *logWriter) {
 	handle := newLoopHandle(s.env)
+	writer.turns = handle.turns
 	r.Replica.KeepEndings(incident.MaxNames)
 	s.state = state.New(r.Replica)
 	s.progress = health.NewProgress(s.env, tickInterval(s.env.Config.TickTime))

@@ -150,10 +150,8 @@ func (l *Log) create(z proto.Zxid) error {
 	}
 	// The header must be durable before the first batch is written. The disk may write later
 	// sectors first, and Restore would refuse a log with transactions but without a header.
-	if !l.opt.NoSync {
-		if err := f.Sync(); err != nil {
-			return fmt.Errorf("create a log: sync %s: %w", name, err)
-		}
+	if err := l.sync(); err != nil {
+		return fmt.Errorf("create a log: sync %s: %w", name, err)
 	}
 	l.size.Add(fileHeaderSize)
 	l.opt.Log.Info("new transaction log", zap.String("file", name))

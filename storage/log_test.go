@@ -340,8 +340,8 @@ func TestFsyncIsReported(t *testing.T) {
 	n := 0
 	opt.OnFsync = func(time.Duration) { n++ }
 	populate(t, opt, 10, 2)
-	if n != 5 {
-		t.Errorf("%d syncs for 5 batches", n)
+	if n != 6 {
+		t.Errorf("got %d syncs, want 6: for the header and for 5 batches", n)
 	}
 	opt = options(t.TempDir())
 	opt.NoSync = true

@@ -8,8 +8,10 @@ import (
 const (
 	// maxWindow is the largest size of the window.
 	maxWindow = 16 << 20
-	// maxDelay is the most that the queues may add to the latency, however slow the ensemble is.
+	// maxDelay is the most that the queues may add to the latency, however far the servers are.
 	maxDelay = 100 * time.Millisecond
+	// fastSync is the time of a sync up to which the bounds do not depend on it.
+	fastSync = 20 * time.Millisecond
 	// minRound is the shortest time over which latencies are averaged.
 	minRound = 20 * time.Millisecond
 	// period is the time between two probes.
@@ -18,15 +20,26 @@ const (
 
 // bounds are the rules for a window.
 type bounds struct {
-	least int64         // its smallest size
-	slack time.Duration // how much more than twice the base the latency may be
+	least    int64         // its smallest size
+	slack    time.Duration // how much more than twice the base the latency may be
+	maxDelay time.Duration // how much more than the base it may be in any case
 }
 
-func boundsFor(tight bool) bounds {
+// boundsFor returns the bounds for a disk whose syncs take so long. They grow with that time,
+// because waiting for a sync is no queue: one sync makes any number of writes durable, and a smaller
+// window would only make that number smaller.
+func boundsFor(tight bool, sync time.Duration) bounds {
+	b := bounds{least: 1 << 20, slack: 25 * time.Millisecond, maxDelay: maxDelay}
 	if tight {
-		return bounds{least: 64 << 10, slack: 2 * time.Millisecond}
+		b.least, b.slack = 64<<10, 2*time.Millisecond
 	}
-	return bounds{least: 1 << 20, slack: 25 * time.Millisecond}
+	if sync > fastSync {
+		factor := float64(sync) / float64(fastSync)
+		b.least = min(int64(float64(b.least)*factor), maxWindow)
+		b.slack = time.Duration(float64(b.slack) * factor)
+		b.maxDelay = time.Duration(float64(b.maxDelay) * factor)
+	}
+	return b
 }
 
 // window is the cost of the writes that may be in flight.
@@ -93,7 +106,7 @@ func (w *window) endRound(b bounds, latency time.Duration) {
 		return
 	}
 	base := min(w.best[0], cmp.Or(w.best[1], latency))
-	target := base + min(base+b.slack, maxDelay)
+	target := base + min(base+b.slack, b.maxDelay)
 	factor := min(max(float64(target)/float64(latency), 0.25), 2)
 	if !w.round.full {
 		factor = min(factor, 0.9) // nothing shows that the size is still right

@@ -50,9 +50,46 @@ func TestWindowFillsThePipeWithShortQueues(t *testing.T) {
 		"a slow disk":              {pipe{20 * ms, 100 << 20}, 64 << 10, 25 * ms},
 		"large values, slow links": {pipe{ms, 25 << 20}, 1 << 20, 60 * ms},
 	} {
-		used, wait := c.flood(boundsFor(true), c.cost)
+		used, wait := c.flood(boundsFor(true, 0), c.cost)
 		if used < 0.9 || wait > c.maxWait {
 			t.Errorf("%s: %.2f of the bandwidth, and a wait of %v", name, used, wait)
+		}
+	}
+}
+
+// groupCommit keeps a window full for a minute, on a disk whose syncs always take the same time. A
+// write just misses the sync that begins when it is admitted. It returns the bytes a second.
+func groupCommit(sync time.Duration) int64 {
+	const cost = 5 << 10
+	b := boundsFor(true, sync)
+	var w window
+	var syncing, queued, done int64 // numbers of writes
+	for now := sync; now <= time.Minute; now += sync {
+		for ; syncing > 0; syncing-- {
+			w.round.full = true
+			w.record(b, now-2*sync, now, (syncing-1+queued)*cost)
+			done++
+		}
+		syncing, queued = queued, max(0, w.limit(b)/cost-queued)
+	}
+	return done * cost / 60
+}
+
+func TestSlowDiskIsNoQueue(t *testing.T) {
+	const want = 2 << 20
+	for _, ms := range []time.Duration{50, 200, 600, 1500} {
+		if got := groupCommit(ms * time.Millisecond); got < want {
+			t.Errorf("syncs of %d ms: got %d bytes a second, want at least %d", ms, got, want)
+		}
+	}
+}
+
+func TestOneSlowSyncDoesNotOpenTheWindow(t *testing.T) {
+	s := New(1)
+	for _, want := range []int64{1 << 20, 10 << 20} {
+		s.RecordSync(10 * fastSync)
+		if got := s.bounds(s.now()).least; got != want {
+			t.Errorf("got a window of at least %d, want %d", got, want)
 		}
 	}
 }

@@ -41,6 +41,7 @@ type writeGate struct {
 	inFlight int64 // in the window
 	express  int64 // in flight outside the window
 	waiting  int64
+	syncs    [2]time.Duration // how long the last two syncs of the log have taken
 }
 
 // Write is a write in flight, or several that a client has sent together. The caller must pass it
@@ -50,6 +51,20 @@ type Write struct {
 	cost    int64
 	express bool
 	began   time.Duration
+}
+
+// RecordSync records how long a sync of the log has taken.
+func (s *Scheduler) RecordSync(took time.Duration) {
+	g := &s.writes
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.syncs = [2]time.Duration{took, g.syncs[0]}
+}
+
+// bounds returns the bounds of the window. A single slow sync does not change them. The caller
+// holds the lock.
+func (s *Scheduler) bounds(now time.Duration) bounds {
+	return boundsFor(s.isTight(now), min(s.writes.syncs[0], s.writes.syncs[1]))
 }
 
 // BatchCost returns the cost from which a caller should not add more requests to one [Write].
@@ -73,7 +88,7 @@ func (s *Scheduler) TryWrite(c *Client, cost int64) (w Write, ok bool) {
 		return Write{client: c, cost: cost, express: true, began: now}, true
 	}
 	s.countExcess(c, cost, now)
-	if g.queue.first() != nil || !g.fits(cost, boundsFor(s.isTight(now))) {
+	if g.queue.first() != nil || !g.fits(cost, s.bounds(now)) {
 		return Write{}, false
 	}
 	g.inFlight += cost
@@ -158,14 +173,14 @@ func (s *Scheduler) EndWrite(w Write, committed bool) {
 		if w.express {
 			s.served(w.client, now)
 		}
-		g.window.record(boundsFor(s.isTight(now)), w.began, now, g.inFlight)
+		g.window.record(s.bounds(now), w.began, now, g.inFlight)
 	}
 	s.startWrites(now)
 }
 
 // startWrites starts the waiting writes that fit into the window. The caller holds the lock.
 func (s *Scheduler) startWrites(now time.Duration) {
-	g, b := &s.writes, boundsFor(s.isTight(now))
+	g, b := &s.writes, s.bounds(now)
 	if batch := max(minBatch, g.window.limit(b)/2); batch != g.batch.Load() {
 		g.batch.Store(batch)
 	}
