@@ -59,6 +59,7 @@ func (w *watchdog) watchLateLoop() {
 		delays.Running(now)
 		w.clients.CloseOverdue(now)
 		if w.Stalled() {
+			w.clients.CloseStalled()
 			w.keys.EndStreams(errStalled)
 			if !stalled {
 				w.env.Incidents.Record(incident.Incident{

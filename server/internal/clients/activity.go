@@ -97,36 +97,51 @@ func (c *conn) touch(r *replica.Replica) {
 // CloseOverdue closes the connections whose sessions another server may expire soon, because the
 // loop is late. A standalone server keeps them.
 func (s *Set) CloseOverdue(now proto.Millis) {
-	gap := s.progress.Gap(now)
-	if gap <= s.progress.LateLimit || !s.isMember {
+	if gap := s.progress.Gap(now); gap > s.progress.LateLimit {
+		s.sendAway(func(c *conn) bool { return c.isOverdue(gap) })
+	}
+}
+
+// CloseStalled closes all connections with a session, because the loop still hangs and their
+// clients are better off at another server. A standalone server keeps them.
+func (s *Set) CloseStalled() { s.sendAway(func(*conn) bool { return true }) }
+
+func (s *Set) sendAway(selects func(*conn) bool) {
+	if !s.isMember {
 		return
 	}
 	s.each(func(c *conn) {
-		if c.timeout != 0 && gap > c.stallLimit() && !c.dead {
+		if c.timeout != 0 && !c.dead && selects(c) {
 			c.closeLocked()
 		}
 	})
 }
 
-// stallLimit returns how long the loop may make no progress before the reader of a connection with
-// a session stops answering.
-func (c *conn) stallLimit() proto.Millis {
-	if !c.set.isMember {
-		return c.set.progress.Limit
+// isOverdue reports whether the session may expire soon, if the loop has made no progress for gap.
+func (c *conn) isOverdue(gap proto.Millis) bool {
+	if !c.set.isMember || c.timeout == 0 {
+		return false
 	}
-	return c.set.progress.SessionLimit(c.timeout, proto.PeerState(c.set.role.Load()))
+	return gap > c.set.progress.SessionLimit(c.timeout, proto.PeerState(c.set.role.Load()))
 }
 
-// checkProgress must precede every answer of a reader. If the loop has made no progress for limit,
-// a member ends the connection, so that the client continues at another server. On a standalone
-// server the reader waits for the loop.
-func (c *conn) checkProgress(limit proto.Millis) error {
+// checkProgress must precede every answer of a reader. A member ends the connection if its session
+// is in danger or the loop hangs, so that the client continues at another server. A process that
+// has only been suspended keeps the other connections. On a standalone server the reader waits for
+// the loop.
+func (c *conn) checkProgress() error {
 	progress := c.set.progress
-	if progress.Gap(c.readAt) <= limit {
-		return nil
-	}
-	if c.set.isMember {
+	gap, limit := progress.Gap(c.readAt), progress.Limit
+	switch {
+	case c.isOverdue(gap):
 		return errClose
+	case gap <= limit:
+		return nil
+	case c.set.isMember:
+		if progress.ConfirmStall() || c.env.Stopping() {
+			return errClose
+		}
+		return nil
 	}
 	c.pauseReading()
 	defer c.resumeReading()

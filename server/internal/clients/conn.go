@@ -185,7 +185,7 @@ func (c *conn) submitConnect(body []byte) error {
 		return errClose
 	}
 	c.countReceived(1)
-	if err := c.checkProgress(c.set.progress.Limit); err != nil {
+	if err := c.checkProgress(); err != nil {
 		return err
 	}
 	c.set.service.Await(c.env.Stopped())

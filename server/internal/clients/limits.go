@@ -94,7 +94,7 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	}
 	c.readAt = c.env.Now() // the delay is not the server's latency
 	req.At = c.readAt
-	return c.checkProgress(c.stallLimit())
+	return c.checkProgress()
 }
 
 // delay stops the reader for the time d, which is short. The session stays alive.

@@ -42,7 +42,7 @@ func (b *batch) clear() {
 
 // process handles all complete frames in the buffer, then sends the replies that are ready.
 func (c *conn) process() error {
-	if err := c.checkProgress(c.stallLimit()); err != nil {
+	if err := c.checkProgress(); err != nil {
 		return err
 	}
 	if c.leaving.Load() {

@@ -18,6 +18,9 @@ import (
 	"zebu/server/internal/zktest"
 )
 
+// resumeTime is a little more than a reader waits for a loop that seems stalled.
+const resumeTime = 210
+
 func TestReaderOfAStalledMemberSendsItsClientAway(t *testing.T) {
 	for role, limit := range map[proto.PeerState]proto.Millis{
 		proto.Following: 3000 / 4,
@@ -41,7 +44,34 @@ func TestReaderOfAStalledMemberSendsItsClientAway(t *testing.T) {
 			sessionless.want("without a session")
 			r.stall(r.progress.Limit - limit)
 			sessionless.write(zktest.Encode([][]byte{connectFrame(3000)}))
+			r.stall(resumeTime)
 			sessionless.want("a handshake", "end")
+		})
+	}
+}
+
+func TestLongSessionsOutlastASuspensionOfTheProcess(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		withRig(t, asMember, func(r *rig) {
+			r.SetRole(proto.Following)
+			asks, silent := r.dial().open(40_000), r.dial().open(40_000)
+			r.stall(r.progress.Limit + 1)
+			asks.write(zktest.Encode([][]byte{getFrame(1, "/")}))
+			r.CloseOverdue(r.env.Now())
+			asks.want("before the loop has run")
+			if !hangs {
+				r.settle()
+			}
+			r.stall(resumeTime)
+			silent.want("without a request")
+			if !hangs {
+				asks.want("after the loop has run", "1 OK")
+				return
+			}
+			asks.want("while the loop hangs", "end")
+			r.CloseStalled()
+			synctest.Wait()
+			silent.want("while the loop hangs", "end")
 		})
 	}
 }

@@ -108,5 +108,5 @@ func (p *Progress) SessionLimit(timeout proto.Millis, role proto.PeerState) prot
 	if role == proto.Leading {
 		limit = timeout * 2 / 3
 	}
-	return min(max(limit, p.LateLimit), p.Limit)
+	return max(limit, p.LateLimit)
 }

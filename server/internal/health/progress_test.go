@@ -19,7 +19,7 @@ func TestSessionLimit(t *testing.T) {
 	}{
 		{4000, 1000, proto.Following},
 		{4000, 2666, proto.Leading},
-		{40_000, 4000, proto.Observing},
+		{40_000, 10_000, proto.Observing},
 		{100, 750, proto.Following}, // an idle loop must not close connections
 	} {
 		if got := p.SessionLimit(c.timeout, c.role); got != c.want {
