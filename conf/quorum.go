@@ -66,6 +66,8 @@ type Quorum struct {
 	// FastFailover (zebu.fastFailover) lets members notice a silent server within a second, and
 	// keeps clients connected during an election. Without it, zebu has ZooKeeper's timing.
 	FastFailover bool
+	// ElectionTimeout (zebu.electionTimeout) is the least silence before such an election, or 0.
+	ElectionTimeout time.Duration
 	// SyncQuorum (zebu.sync.quorum) makes a read after a sync linearizable. Each batch of syncs
 	// then needs a round trip to a quorum.
 	SyncQuorum          bool

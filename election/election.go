@@ -34,10 +34,10 @@ type Options struct {
 	// fastleader.maxNotificationInterval) replace the defaults if they are not 0.
 	MinNotification, MaxNotification proto.Millis
 	// Heartbeats says that the caller uses [Peers], [Election.ApplyHeartbeats] and
-	// [Election.SendHeartbeats]. MaxSilence (tickTime*syncLimit) is then the most that
-	// [Peers.Limit] grows to.
-	Heartbeats bool
-	MaxSilence proto.Millis
+	// [Election.SendHeartbeats]. [Peers.Limit] is then at least MinSilence (zebu.electionTimeout),
+	// and grows at most to MaxSilence (tickTime*syncLimit).
+	Heartbeats             bool
+	MinSilence, MaxSilence proto.Millis
 }
 
 // Election is the state of one server in all its elections. Use [New] to create one.
@@ -120,7 +120,12 @@ func New(o Options) *Election {
 		reconfig:    o.Reconfig,
 		minInterval: o.MinNotification,
 		maxInterval: o.MaxNotification,
-		peers:       Peers{enabled: o.Heartbeats, maxLimit: o.MaxSilence, clock: 1},
+		peers: Peers{
+			enabled:  o.Heartbeats,
+			minLimit: o.MinSilence,
+			maxLimit: o.MaxSilence,
+			clock:    1,
+		},
 	}
 	if e.minInterval <= 0 {
 		e.minInterval = DefaultMinNotification

@@ -42,6 +42,7 @@ const (
 // or busy has not listened, so it must not hold that time against the others.
 type Peers struct {
 	enabled  bool
+	minLimit proto.Millis // counts only if it is above minSilence
 	maxLimit proto.Millis
 	now      proto.Millis // the time of the caller
 	clock    proto.Millis
@@ -188,7 +189,8 @@ func (ps *Peers) recentDelay(p *peer) proto.Millis {
 }
 
 func (ps *Peers) limit(p *peer) proto.Millis {
-	return min(minSilence+2*ps.recentDelay(p), max(ps.maxLimit, minSilence))
+	least := max(ps.minLimit, minSilence)
+	return min(least+2*ps.recentDelay(p), max(ps.maxLimit, minSilence))
 }
 
 // Limit returns how long a peer may be quiet before it is silent.
@@ -196,7 +198,7 @@ func (ps *Peers) Limit(id proto.ServerID) proto.Millis {
 	if p := ps.get(id); p != nil {
 		return ps.limit(p)
 	}
-	return minSilence
+	return ps.limit(&peer{})
 }
 
 // LinkLimit returns how long a link to a leader may be quiet although its heartbeats arrive.

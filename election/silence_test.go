@@ -166,6 +166,21 @@ func TestLimitIsAtMostMaxSilence(t *testing.T) {
 	}
 }
 
+func TestLimitIsAtLeastMinSilence(t *testing.T) {
+	o := Options{ID: 1, Heartbeats: true, MaxSilence: 4000}
+	o.Committed = members(t, []proto.ServerID{1, 2}, nil, "")
+	for least, want := range map[proto.Millis]proto.Millis{100: minSilence, 3000: 3000, 9000: 4000} {
+		o.MinSilence = least
+		ps := New(o).Peers()
+		check(t, "limit of an unknown server", ps.Limit(9), want)
+		beat(ps, 2, proto.Report{})
+		listen(ps, want-1)
+		check(t, "silent before the limit", ps.Silent(2), false)
+		listen(ps, 1)
+		check(t, "silent at the limit", ps.Silent(2), true)
+	}
+}
+
 func TestRestartOfAPeerIsNoDelay(t *testing.T) {
 	ps := newPeers()
 	beat(ps, 2, proto.Report{})

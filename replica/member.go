@@ -34,6 +34,7 @@ type MemberOptions struct {
 	// FastFailover (zebu.fastFailover) turns on heartbeats, and keeps clients connected during an
 	// election. Without it, the member has ZooKeeper's timing, like one of an older release.
 	FastFailover bool
+	MinSilence   proto.Millis // as in [election.Options]
 	// ObserverCache has the same meaning as in [zab.ObserverMasterOptions]. With 0, this server
 	// serves no observers when it is a follower.
 	ObserverCache int
@@ -127,6 +128,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 		MinNotification: o.MinNotification,
 		MaxNotification: o.MaxNotification,
 		Heartbeats:      o.FastFailover,
+		MinSilence:      o.MinSilence,
 		MaxSilence:      syncTimeout,
 	})
 	m.voter = eligibility.New(eligibility.Options{

@@ -276,6 +276,7 @@ func (h *Host) memberOptions() replica.MemberOptions {
 	}
 	return replica.MemberOptions{
 		FastFailover:    o.SlowFailover&(1<<h.id) == 0,
+		MinSilence:      o.minSilence,
 		ReadOnly:        o.ReadOnly,
 		Oracle:          o.Oracle,
 		ObserverCache:   cache,

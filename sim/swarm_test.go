@@ -17,6 +17,7 @@ var switches = []struct {
 	{"the etcd API", func(o *Options) bool { return o.EtcdUsers > 0 }},
 	{"reconfiguration", func(o *Options) bool { return o.Reconfigure > 0 }},
 	{"ZooKeeper's timing", func(o *Options) bool { return !o.allFailOverFast() }},
+	{"an election timeout", func(o *Options) bool { return o.minSilence != 0 }},
 	{"an oracle", func(o *Options) bool { return o.Oracle }},
 	{"groups", func(o *Options) bool { return o.Groups != 0 }},
 	{"observers", func(o *Options) bool { return o.Observers > 0 }},

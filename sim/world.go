@@ -49,9 +49,10 @@ type Options struct {
 	Keeper                     uint64 // bit n: server n has ClickHouse Keeper's dialect
 	OwnLogDir                  bool   // logs and snapshots have different directories
 
-	allEtcd     bool // the servers are started with etcd's flags, as by "zebu etcd"
-	keepsVoters bool // reconfigurations leave the first three voters alone, so disks may be lost
-	calmThink   Time // the least time between a client's requests, away from faults
+	minSilence  proto.Millis // zebu.electionTimeout
+	allEtcd     bool         // the servers are started with etcd's flags, as by "zebu etcd"
+	keepsVoters bool         // reconfigurations leave the first three voters alone, so disks may be lost
+	calmThink   Time         // the least time between a client's requests, away from faults
 	// The most that a sync or a message is delayed while faults happen; see speed.go.
 	slowestDisk, slowestLink Time
 }

@@ -220,6 +220,12 @@ func (v *values) readServerKeys(f *Flags) {
 			f.Server.Defaults[d.key] = d.defaultValue
 		}
 	}
+	if v.has("election-timeout") {
+		f.Server.Flags["zebu.electionTimeout"] = "--election-timeout"
+		source := v.given["election-timeout"].Source
+		value := strconv.FormatUint(election, 10)
+		f.Server.Settings["zebu.electionTimeout"] = conf.Setting{Value: value, Source: source}
+	}
 	if v.isTrue("unsafe-no-fsync") {
 		source := v.given["unsafe-no-fsync"].Source
 		f.Server.Settings["forceSync"] = conf.Setting{Value: "no", Source: source}

@@ -43,7 +43,7 @@ var supported = []flagSpec{
 	{"force-new-cluster", boolean, "", "", "remove all other members, after the majority is lost"},
 	{"max-learners", signed, "", "", "limit for learners; by default there is none"},
 	{"heartbeat-interval", number, "100", "", "milliseconds between pings of the leader"},
-	{"election-timeout", number, "1000", "", "milliseconds; an election starts after twice this silence"},
+	{"election-timeout", number, "1000", "", "milliseconds; if given, the least silence before an election"},
 
 	{"snapshot-count", number, "10000", "snapCount", "transactions between snapshots"},
 	{"quota-backend-bytes", signed, "", "etcd.quotaBytes", "limit for keys, values and history"},

@@ -39,6 +39,8 @@ func TestValuesThatEtcdTakes(t *testing.T) {
 		{"--auto-compaction-retention=-1h", "never compacted", func(_ F, c C) bool { return c.Etcd.Period == 0 }},
 		{"--auto-compaction-retention=10000000", "never compacted", func(_ F, c C) bool { return c.Etcd.Period == 0 }},
 		{"--listen-metrics-urls=unix:///m,http://127.0.0.1:1", "", func(f F, c C) bool { return len(f.MetricsSockets) == 1 && len(c.Etcd.MetricsURLs) == 1 }},
+		{"--election-timeout=5000", "", func(_ F, c C) bool { return c.Quorum.ElectionTimeout.Seconds() == 5 }},
+		{"--heartbeat-interval=50", "", func(_ F, c C) bool { return c.Quorum.ElectionTimeout == 0 }},
 		{"-v --peer-election-timeout=100", "etcd ignores it too", nil},
 
 		{"--client-cert-auth --trusted-ca-file=a", "--client-cert-auth: has no effect, because no client URL", nil},
