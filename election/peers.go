@@ -46,9 +46,10 @@ type Peers struct {
 	maxLimit proto.Millis
 	now      proto.Millis // the time of the caller
 	clock    proto.Millis
-	list     []*peer // ordered by id
-	joining  bool    // an election has ended, and this server has not entered the epoch yet
-	mixed    bool    // a voter of the last election sends no heartbeats
+	diskTime proto.Millis // see [Peers.SetDiskTime]
+	list     []*peer      // ordered by id
+	joining  bool         // an election has ended, and this server has not entered the epoch yet
+	mixed    bool         // a voter of the last election sends no heartbeats
 }
 
 // peer is another server. Its times are those of [Peers].clock, except avoidUntil.
@@ -188,8 +189,12 @@ func (ps *Peers) recentDelay(p *peer) proto.Millis {
 	return p.delay * remaining / delayMemory
 }
 
+// SetDiskTime says how much a slow disk would add to an election. The limits grow by that, because
+// waiting for a shorter pause costs less than the election.
+func (ps *Peers) SetDiskTime(d proto.Millis) { ps.diskTime = d }
+
 func (ps *Peers) limit(p *peer) proto.Millis {
-	least := max(ps.minLimit, minSilence)
+	least := max(ps.minLimit, minSilence+ps.diskTime)
 	return min(least+2*ps.recentDelay(p), max(ps.maxLimit, minSilence))
 }
 

@@ -91,6 +91,7 @@ func (m *Member) watchPeers() {
 	if !m.o.FastFailover || m.now() < m.monitor.Wake() {
 		return
 	}
+	m.el.Peers().SetDiskTime(m.disk.Allowance())
 	switch {
 	case m.phase.InRole() && m.leader != nil:
 		// An oracle can replace the quorum. A leader that a reconfiguration has replaced waits for

@@ -107,6 +107,20 @@ func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
 	}
 }
 
+func TestMembersWithSlowDisksWaitLongerForASilentLeader(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	for _, n := range e.nodes {
+		n.diskHangs = true
+	}
+	e.nodes[3].connect()
+	e.pass(600)
+	for _, n := range e.nodes {
+		n.repairDisk()
+	}
+	e.nodes[3].frozen = true
+	e.wantAfter("leaves", 2200, 2400, e.nodes[1].hasEnded)
+}
+
 func TestMemberKeepsLeadingIfElectionWouldDisconnectClients(t *testing.T) {
 	e := servingCluster(t, "vvv", withoutHeartbeats(1))
 	leader := e.nodes[3]

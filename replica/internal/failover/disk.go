@@ -11,7 +11,7 @@ import (
 // nothing, so it counts only for a member that was behind when it began.
 //
 // A slow disk still completes writes. Each limit below grows with the time that the recent ones
-// have taken; see [DiskWatch.allowance].
+// have taken; see [DiskWatch.Allowance].
 //
 // A quorum does not need this disk, so there is no hurry, and a short pause of the disk should not
 // disconnect clients. The member acts after diskLimit. It acts after diskPatience if its clients
@@ -85,20 +85,20 @@ func (w *DiskWatch) BeginWrite(now proto.Millis) { w.writingSince = now }
 // A slow write fades out with later writes, not with time, so an idle member still knows its disk.
 // A write above the limit was a fault, and says nothing about the disk as it is now.
 func (w *DiskWatch) EndWrite(now proto.Millis) {
-	if took := now - w.writingSince; took <= diskLimit+w.allowance() {
+	if took := now - w.writingSince; took <= diskLimit+w.Allowance() {
 		w.writeTime = max(min(took, diskLimit), w.writeTime*7/8)
 	}
 	w.writingSince = now
 }
 
-// allowance returns how long the next write may take if the disk is as fast as it has been.
-func (w *DiskWatch) allowance() proto.Millis { return syncsOfNewLog * w.writeTime }
+// Allowance returns how long the next write may take if the disk is as fast as it has been.
+func (w *DiskWatch) Allowance() proto.Millis { return syncsOfNewLog * w.writeTime }
 
 // Hangs reports whether the member gives up its role, or has done so, because its disk hangs.
 func (w *DiskWatch) Hangs() bool { return w.leaveAt != 0 }
 
 // Stalls reports whether the disk has been behind for so long that the member should not lead.
-func (w *DiskWatch) Stalls() bool { return w.stalled >= diskPatience+w.allowance() }
+func (w *DiskWatch) Stalls() bool { return w.stalled >= diskPatience+w.Allowance() }
 
 // Check measures the delay of the disk.
 func (w *DiskWatch) Check(f DiskFacts) DiskAction {
@@ -121,7 +121,7 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 	switch {
 	case f.Phase == phase.Serving:
 		return w.checkServing(f)
-	case f.Phase == phase.Syncing && w.stalled >= epochPatience<<w.resigned+w.allowance():
+	case f.Phase == phase.Syncing && w.stalled >= epochPatience<<w.resigned+w.Allowance():
 		w.resigned++
 		return Resign
 	}
@@ -147,7 +147,7 @@ func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 // limit returns how long the log may complete no write. A follower must leave before its leader
 // drops it, or its clients' requests in flight would get no answer.
 func (w *DiskWatch) limit(leads bool) proto.Millis {
-	limit := diskLimit + w.allowance()
+	limit := diskLimit + w.Allowance()
 	if leads {
 		return limit
 	}
