@@ -215,3 +215,37 @@ func TestInvariantsNoticeBrokenStates(t *testing.T) {
 		}
 	}
 }
+
+func TestCopiesOfWritesReuseTheirMemory(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.KeepClients()
+	c := f.connect(1)
+	req := &requests.Request{Op: proto.OpSetData, Body: make([]byte, 40_000)}
+	allocations := testing.AllocsPerRun(100, func() {
+		f.Await(c, req, 1)
+		f.pending.drop()
+	})
+	parttest.Equal(t, "allocations for each write", allocations, 0)
+}
+
+// resent returns the bodies of the writes that are sent to the next leader.
+func (f *fixture) resent() (bodies []string) {
+	f.Resend(func(_ *Conn, req *requests.Request) { bodies = append(bodies, string(req.Body)) })
+	return bodies
+}
+
+func TestUnsettledWriteKeepsItsBodyAndWaitsForService(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.KeepClients()
+	write := func(c *Conn, body string) {
+		f.Await(c, &requests.Request{Op: proto.OpSetData, Body: []byte(body)}, 1)
+	}
+	write(f.connect(1), "first")
+	f.Interrupt(1)
+	f.EndSuspension()
+	write(f.connect(2), "other") // the queue is empty, but the first body is still needed
+	f.Interrupt(2)
+	parttest.Equal(t, "sent during a suspension", f.resent(), nil)
+	f.EndSuspension()
+	parttest.Equal(t, "sent after it", f.resent(), []string{"first", "other"})
+}

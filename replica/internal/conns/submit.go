@@ -98,14 +98,14 @@ func (p *pendingWrite) submit(c *Conn, req *requests.Request) {
 // Await answers a write or a sync on a leader when transaction z has been applied. c is nil if no
 // client of this server waits for the answer.
 func (t *Table) Await(c *Conn, req *requests.Request, z proto.Zxid) {
-	p := t.pending.add()
-	p.zxid = z
-	if c == nil {
-		return
+	var body []byte
+	if c != nil && t.keepsClients {
+		body = t.keepBody(req.Body) // before the queue grows: an empty one needs no copies
 	}
-	p.submit(c, req)
-	if t.keepsClients {
-		p.body = t.keepBody(req.Body)
+	p := t.pending.add()
+	p.zxid, p.body = z, body
+	if c != nil {
+		p.submit(c, req)
 	}
 }
 
