@@ -47,6 +47,16 @@ func TestSecondProposalCommitsTheFirst(t *testing.T) {
 	}
 }
 
+// A leader commits the proposal of an earlier epoch that it has sent with NEWLEADER, before it
+// proposes anything itself.
+func TestProposalCommitsTheOneOfNewLeader(t *testing.T) {
+	m := New(Options{Committed: parttest.Config(t, z(1, 0), 1), Reconfig: true})
+	inherited, next := parttest.Config(t, z(1, 5), 2), parttest.Config(t, z(2, 1), 3)
+	m.Order(nil, []zab.Write{newLeader(inherited), {Kind: zab.EnterEpoch}, reconfig(next)}, 2)
+	parttest.Equal(t, "committed", m.Committed().Version, inherited.Version)
+	parttest.Equal(t, "proposed", m.Proposed().Version, next.Version)
+}
+
 func TestFailedProposalIsErasedAfterTheTruncation(t *testing.T) {
 	committed := parttest.Config(t, z(1, 2), 1, 2)
 	proposed := parttest.Config(t, z(1, 5), 1)
