@@ -92,7 +92,7 @@ type SenderHistory struct {
 	Serving bool // the sender serves clients with this history
 	Origin  Zxid // identifies the state with which the history began; 0 if it began empty
 	// Voters lists the voters of the last ensemble in which the sender has served: their ids,
-	// separated by spaces. It is "" if they are unknown.
+	// separated by spaces. It is "" if they are unknown, or "no commit in epoch N".
 	Voters string
 }
 

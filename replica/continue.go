@@ -33,10 +33,10 @@ func (m *Member) Continue() {
 	}
 	if a := m.toActivate; a != nil && m.phase.InRole() {
 		m.activate(*a)
-		m.voter.RecordVoters(m.Config(), m.r.Applied())
+		m.voter.RecordVoters(m.Config())
 	}
-	if m.Serving() && !m.voter.KnowsVoters() {
-		m.voter.RecordVoters(m.Config(), m.r.Applied())
+	if m.voter.AwaitsCommit() && m.Serving() && m.r.Applied() > 0 {
+		m.voter.RecordVoters(m.Config())
 	}
 	m.toActivate = nil
 	if m.mustResign {

@@ -54,7 +54,7 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 func TestMemberRecordsVotersOfEachConfiguration(t *testing.T) {
 	e := servingCluster(t, "vvvo")
 	n := e.nodes[1]
-	wantEqual(t, "voters before the first commit", n.Voting(), replica.Voting{})
+	wantEqual(t, "voters before the first commit", n.Voting().LastVoters, "no commit in epoch 1")
 	n.connect()
 	wantEqual(t, "voters", n.Voting(), replica.Voting{LastVoters: "1 2 3"})
 	n.reconfigure("", "2")

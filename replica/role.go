@@ -137,7 +137,11 @@ func (m *Member) serve(designated proto.ServerID) {
 			m.activate(activation{config: c, leader: m.leaderID, zxid: c.Version})
 		}
 	}
-	m.voter.RecordVoters(m.Config(), m.r.Applied())
+	if m.writes.lastLogged == 0 {
+		m.voter.RecordNoCommit(m.current)
+	} else {
+		m.voter.RecordVoters(m.Config())
+	}
 }
 
 // endRole handles the end of the role. The next Deliver ends the service for clients.

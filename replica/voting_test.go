@@ -98,6 +98,36 @@ func TestEmptyMemberVotes(t *testing.T) {
 	}
 }
 
+// A member that has begun epochs without any transaction would win against all older data.
+func TestMemberWithOnlyEpochsVotes(t *testing.T) {
+	const last, noCommit = 0x100000002, "no commit in epoch 1"
+	abstainer := ownVote{2, -1, "", 3}
+	for name, c := range map[string]struct {
+		heard []ownVote
+		votes bool
+	}{
+		"committed data":          {[]ownVote{{1, last, "1 2 3", 3}, abstainer}, false},
+		"data of 0.1.0":           {[]ownVote{{1, last, "", 3}, abstainer}, false},
+		"data of a standalone":    {[]ownVote{{1, 5, "1", 3}, abstainer}, false},
+		"a snapshot of its start": {[]ownVote{{1, 0x200000000, "1 2 3", 3}, abstainer}, false},
+		"ZooKeeper without data":  {[]ownVote{{1, 0x200000000, "", 3}}, true},
+		"nothing was committed":   {[]ownVote{{1, last, noCommit, 3}, abstainer}, true},
+		"a voter is missing":      {[]ownVote{{1, last, noCommit, 3}}, false},
+		"another has a commit":    {[]ownVote{{1, last, noCommit, 3}, {2, last, "1 2", 3}}, false},
+	} {
+		for _, etcdFlags := range []bool{false, true} {
+			r := New(Options{AllEtcd: etcdFlags})
+			m := startLast(t, 3, r, Disk{AcceptedEpoch: 3, CurrentEpoch: 3})
+			for _, v := range c.heard {
+				v.sendTo(t, m)
+			}
+			if got := m.Vote().Zxid != -1; got != c.votes {
+				t.Errorf("%s, etcd's flags %t: votes: got %t, want %t", name, etcdFlags, got, c.votes)
+			}
+		}
+	}
+}
+
 func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {
 	m := startLast(t, 3, New(Options{}), Disk{})
 	m.el.Unreachable(0, 1)

@@ -4,16 +4,18 @@ package voting
 import (
 	"errors"
 	"io/fs"
+	"strings"
 
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
 )
 
-// The file has one of these lines, or the ids of the last voters.
+// The file has one of these lines, or [replica.Voting].LastVoters.
 const (
 	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
 	standalone    = "standalone"
+	noCommit      = "no commit in epoch " // and its number
 )
 
 // Load reads the state of the member id, whose history ends at last.
@@ -27,6 +29,8 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 		// The file is out of date if the server has entered an epoch since.
 		current, err := store.CurrentEpoch()
 		return replica.Voting{AwaitsHistory: err != nil || current == 0}, nil
+	case strings.HasPrefix(line, noCommit):
+		return replica.Voting{LastVoters: line}, nil
 	case line == standalone, line == "" && last > 0 && !wasMember(store):
 		return replica.Voting{LastVoters: replica.FormatIDs(id)}, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica/internal/parttest"
 )
 
@@ -48,4 +49,23 @@ func TestMajorityIsAbsent(t *testing.T) {
 	parttest.Equal(t, "one is down and one abstains", v.MajorityIsAbsent(config), true)
 	v.PeerUp(1)
 	parttest.Equal(t, "one is back", v.MajorityIsAbsent(config), false)
+}
+
+func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
+	committed := parttest.Config(t, 1, 1, 2, 3)
+	for name, tt := range map[string]struct {
+		saved    string
+		proposed *quorum.Config
+		want     string
+	}{
+		"known":                     {"1 2 3", nil, "1 2 3"},
+		"a change may be committed": {"1 2 3", parttest.Config(t, 2, 1, 4), "1 2 3 4"},
+		"unknown":                   {"", parttest.Config(t, 2, 1, 4), ""},
+		"no commit":                 {"no commit in epoch 2", nil, "no commit in epoch 2"},
+		"later transactions":        {"no commit in epoch 1", nil, ""},
+	} {
+		v := New(Options{ID: 1, Saved: Voting{LastVoters: tt.saved}})
+		f := Facts{Applied: proto.MakeZxid(2, 1), Committed: committed, Proposed: tt.proposed}
+		parttest.Equal(t, name, v.senderHistory(f).Voters, tt.want)
+	}
 }

@@ -2,7 +2,9 @@ package eligibility
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"zebu/proto"
 	"zebu/quorum"
@@ -25,12 +27,27 @@ import (
 //
 // These rules rely on the newest history that was reported. So the member votes for no older one,
 // even if the server that has it stands back or cannot be reached.
+//
+// None of them applies to a member that has no transactions, but a later epoch than a server that
+// has some. Its logs were removed, or it has formed an ensemble with other empty servers. It would
+// win the election, and overwrite that server. The only harmless cause is that the first
+// transactions of a new ensemble were never committed, and the next epoch began without them. So
+// such a member votes only if all voters take part, and those with transactions report just that.
+
+// noCommit, followed by an epoch, takes the place of the last voters in [Voting] and in
+// notifications. The server has begun to serve in that epoch with an empty history, and has seen no
+// commit since. Older releases read that as unknown voters.
+const noCommit = "no commit in epoch "
+
+func noCommitIn(e proto.Epoch) string { return fmt.Sprint(noCommit, int64(e)) }
+
+func isNoCommit(lastVoters string) bool { return strings.HasPrefix(lastVoters, noCommit) }
 
 // Voting is what a member remembers across restarts, so that empty members vote only when that is
 // safe. The caller saves it whenever it changes, before any later write.
 type Voting struct {
 	// LastVoters are the voters of the last ensemble in which this server has served, in the format
-	// of [FormatIDs]. It is "" if they are unknown, or if no transaction is known to be committed.
+	// of [FormatIDs]. It is "" if they are unknown; see also noCommit.
 	LastVoters string
 	// AwaitsHistory says that this server has heard of a history while it was empty, and has not
 	// entered an epoch since.
@@ -45,21 +62,15 @@ func (v *Voter) Saved() Voting {
 	return Voting{LastVoters: v.lastVoters}
 }
 
-// RecordVoters records the configuration in which this server serves. committed is its last
-// transaction.
-//
-// The first record waits for a committed transaction. The first transactions of a new ensemble may
-// reach only its leader, and the others may begin an epoch without them. These then look like
-// servers that have lost their logs. If the old leader named them as writers, they would never
-// vote again.
-func (v *Voter) RecordVoters(c *quorum.Config, committed proto.Zxid) {
-	if v.KnowsVoters() || committed.Counter() > 0 {
-		v.lastVoters = FormatIDs(c.Voters().IDs()...)
-	}
-}
+// RecordVoters records the configuration in which this server serves.
+func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Voters().IDs()...) }
 
-// KnowsVoters reports whether there is a record of the last voters.
-func (v *Voter) KnowsVoters() bool { return v.lastVoters != "" }
+// RecordNoCommit records that this server begins to serve with an empty history. The caller calls
+// [Voter.RecordVoters] at the first commit.
+func (v *Voter) RecordNoCommit(e proto.Epoch) { v.lastVoters = noCommitIn(e) }
+
+// AwaitsCommit reports whether the last record is that of [Voter.RecordNoCommit].
+func (v *Voter) AwaitsCommit() bool { return isNoCommit(v.lastVoters) }
 
 // senderHistory returns what this server tells others about its history.
 func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
@@ -70,12 +81,13 @@ func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
 	if voters.Len() > 0 && f.Proposed != nil { // others may have committed that configuration
 		voters = voters.Union(f.Proposed.Voters())
 	}
-	return proto.SenderHistory{
-		Exists:  true,
-		Serving: f.Serving,
-		Origin:  f.Origin,
-		Voters:  FormatIDs(voters.IDs()...),
+	h := proto.SenderHistory{Exists: true, Serving: f.Serving, Origin: f.Origin}
+	h.Voters = FormatIDs(voters.IDs()...)
+	// Transactions of another epoch come from a later leader, or from another program.
+	if v.lastVoters == noCommitIn(f.Applied.Epoch()) {
+		h.Voters = v.lastVoters
 	}
+	return h
 }
 
 // emptyState is the state of a member that started empty and has not entered an epoch yet.
@@ -90,6 +102,8 @@ type emptyState struct {
 type peerReport struct {
 	from       proto.ServerID
 	history    bool        // its candidate has a history
+	hasTxns    bool        // the sender says that it has transactions
+	noCommit   bool        // it has seen no commit of them
 	standalone bool        // no ensemble has ever had that history
 	writers    quorum.Set  // the last voters of the sender; empty if they are unknown
 	epoch      proto.Epoch // the currentEpoch of its candidate
@@ -117,9 +131,11 @@ func (v *Voter) isEmpty(f Facts) bool {
 }
 
 // keptOnlyEpochs reports whether this server has no transactions, but would win against a server
-// that has some. That happens if only the logs and snapshots were removed.
+// that has some. The start of an epoch does not show that: it is the zxid of a leader's snapshot,
+// but also that of a ZooKeeper server without any data.
 func keptOnlyEpochs(n *proto.Notification, f Facts) bool {
-	return f.Applied == 0 && n.Zxid > 0 && n.Zxid.Counter() > 0 && n.PeerEpoch < f.Current
+	hasTxns := n.Zxid > 0 && (n.Zxid.Counter() > 0 || n.History.Exists)
+	return f.Applied == 0 && hasTxns && n.PeerEpoch < f.Current
 }
 
 // showsHistory reports whether the sender or its candidate has a history. ZooKeeper's servers vote
@@ -162,6 +178,8 @@ func (v *Voter) BeforeCount(
 		e.reports = append(e.reports, peerReport{
 			from:       from,
 			history:    showsHistory(n),
+			hasTxns:    n.History.Exists,
+			noCommit:   isNoCommit(n.History.Voters),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
 			writers:    ParseIDs(n.History.Voters),
 			epoch:      n.PeerEpoch,
@@ -209,6 +227,10 @@ func listsVoter(config string, id proto.ServerID) bool {
 
 // mayVoteEmpty reports whether an empty member may vote although it has heard of a history.
 func (v *Voter) mayVoteEmpty(f Facts) bool {
+	allReport := len(v.empty.reports) == f.Committed.Voters().Len()-1
+	if f.Current > 0 {
+		return allReport && v.empty.reportsNoCommit()
+	}
 	var history, standalone, writersKnown, majority bool
 	for _, r := range v.empty.reports {
 		if r.writers.Has(v.opt.ID) {
@@ -222,12 +244,19 @@ func (v *Voter) mayVoteEmpty(f Facts) bool {
 	switch {
 	case majority:
 		return true
-	case v.opt.EtcdFlags && f.Current == 0:
+	case v.opt.EtcdFlags:
 		return false // it has joined a running cluster, whose members all report their writers
 	case standalone && !writersKnown:
 		return true
 	}
-	return history && len(v.empty.reports) == f.Committed.Voters().Len()-1
+	return history && allReport
+}
+
+// reportsNoCommit reports whether some servers have transactions, and none has seen a commit.
+func (e *emptyState) reportsNoCommit() bool {
+	saysSo := func(r peerReport) bool { return r.noCommit }
+	mayHaveCommits := func(r peerReport) bool { return r.hasTxns && !r.noCommit }
+	return slices.ContainsFunc(e.reports, saysSo) && !slices.ContainsFunc(e.reports, mayHaveCommits)
 }
 
 // isPairWith reports whether the sender and one other server are the only voters, now and before.
