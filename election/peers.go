@@ -49,7 +49,6 @@ type Peers struct {
 	diskTime proto.Millis // see [Peers.SetDiskTime]
 	list     []*peer      // ordered by id
 	joining  bool         // an election has ended, and this server has not entered the epoch yet
-	mixed    bool         // a voter of the last election sends no heartbeats
 }
 
 // peer is another server. Its times are those of [Peers].clock, except avoidUntil.
@@ -86,20 +85,29 @@ func (ps *Peers) advance(now proto.Millis) {
 // prolongAvoidance keeps the time d from counting for an avoided peer with heartbeats, if no other
 // server could be elected in that time.
 func (ps *Peers) prolongAvoidance(d proto.Millis) {
+	isBlocked := ps.joining || slices.ContainsFunc(ps.list, ps.awaitsFollowers)
+	if !isBlocked {
+		return
+	}
 	for _, p := range ps.list {
-		isAvoided := !p.plain && ps.now < p.avoidUntil
-		if isAvoided && (ps.joining || ps.holdsPlainVoter(p)) {
+		if ps.isAvoided(p) {
 			p.avoidUntil += d
 		}
 	}
 }
 
-// holdsPlainVoter reports whether a voter without heartbeats may be trying to join p, which takes
-// all of initLimit. If this server tried again meanwhile, that voter would see a quorum that
-// follows p when it gives up, and would return to p instead of voting.
-func (ps *Peers) holdsPlainVoter(p *peer) bool {
+// isAvoided reports whether p sends heartbeats, and this server does not vote for it.
+func (ps *Peers) isAvoided(p *peer) bool { return !p.plain && ps.now < p.avoidUntil }
+
+// awaitsFollowers reports whether p is avoided, and leads without serving. Other voters may then
+// still be trying to join it, because they have longer limits; one without heartbeats takes all of
+// initLimit. If this server tried again meanwhile, p would never lose all of its followers.
+func (ps *Peers) awaitsFollowers(p *peer) bool {
+	if !ps.isAvoided(p) {
+		return false
+	}
 	h := ps.Last(p.id)
-	return ps.mixed && h != nil && h.State == proto.Leading && !h.Serving
+	return h != nil && h.State == proto.Leading && !h.Serving
 }
 
 // Clock returns for how long this server has listened to its peers.
@@ -272,10 +280,9 @@ func (ps *Peers) avoid(id proto.ServerID) {
 // elected records that an election among these voters has ended with this leader.
 func (ps *Peers) elected(leader proto.ServerID, voters []proto.ServerID) {
 	ps.joining = true
-	ps.mixed = slices.ContainsFunc(voters, ps.Plain)
 	if p := ps.get(leader); p != nil {
 		p.hasLed = p.last.State == proto.Leading
-		p.mayBeStuck = ps.mixed
+		p.mayBeStuck = slices.ContainsFunc(voters, ps.Plain)
 	}
 }
 

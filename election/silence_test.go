@@ -227,31 +227,27 @@ func TestHowLongALeaderIsAvoided(t *testing.T) {
 	}
 }
 
-func TestAvoidanceWaitsForAPlainVoter(t *testing.T) {
-	const winner, other = 2, 3
-	waits := proto.Report{State: proto.Leading}
-	serves := proto.Report{State: proto.Leading, Serving: true}
+func TestAvoidanceWaitsForTheOtherVoters(t *testing.T) {
+	const winner, earlier = 2, 3
 	for name, c := range map[string]struct {
-		heartbeats bool // of the other voter
-		report     proto.Report
-		want       bool
+		report proto.Report
+		want   bool
 	}{
-		"the winner waits for followers": {report: waits, want: true},
-		"the winner serves":              {report: serves},
-		"the winner has given up":        {report: proto.Report{State: proto.Looking}},
-		"all have heartbeats":            {report: waits, heartbeats: true},
+		"the winner waits for followers": {proto.Report{State: proto.Leading}, true},
+		"the winner serves":              {proto.Report{State: proto.Leading, Serving: true}, false},
+		"the winner has given up":        {proto.Report{State: proto.Looking}, false},
 	} {
 		ps := newPeers()
-		ps.Announced(other, c.heartbeats)
 		beat(ps, winner, c.report)
-		ps.elected(winner, ids{winner, other})
+		ps.avoid(earlier)
 		ps.avoid(winner)
-		ps.joining = false
 		for range 100 {
 			listen(ps, HeartbeatInterval)
 			beat(ps, winner, c.report)
+			beat(ps, earlier, proto.Report{})
 		}
 		check(t, name+": avoided after 10 s", ps.Unreachable(winner), c.want)
+		check(t, name+": so is the earlier winner", ps.Unreachable(earlier), c.want)
 	}
 }
 
@@ -284,7 +280,7 @@ func TestWhichFailuresCount(t *testing.T) {
 		}, 2000},
 	} {
 		ps := newPeers()
-		beat(ps, 2, proto.Report{State: proto.Leading})
+		beat(ps, 2, proto.Report{State: proto.Leading, Serving: true})
 		ps.Failed(2)
 		c.between(ps)
 		ps.Failed(2)

@@ -135,7 +135,9 @@ func (w *World) checkProgress() {
 	w.check.count("progress during a fault")
 }
 
-// failoverBound returns the time for two elected servers in a row that cannot be reached.
+// failoverBound returns the time to notice the fault, and for two elected servers in a row that
+// cannot be reached. Such a server leads until one limit of silence after its last learner has
+// given up connecting.
 func (w *World) failoverBound() Time {
 	if !w.o.allFailOverFast() || w.o.Oracle {
 		limits := w.o.Tick * proto.Millis(w.o.SyncLimit+w.o.InitLimit)
@@ -149,7 +151,8 @@ func (w *World) failoverBound() Time {
 			}
 		}
 	}
-	return 2*Time(limit)*Millisecond + Second
+	silence := limit / 3
+	return Time(limit+2*(limit+silence))*Millisecond + Second
 }
 
 // awaitCommit sends the clients to the newest leader, and waits until something is committed.
