@@ -402,6 +402,28 @@ func TestTruncateFailures(t *testing.T) {
 	}
 }
 
+// TestTruncateOnAFullDisk lets the write of the new trailer fail. It replaces durable bytes.
+func TestTruncateOnAFullDisk(t *testing.T) {
+	opt, isFull := options(t.TempDir()), false
+	writeHistory(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 50)
+	opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+		if isFull && op == vfs.OpWrite {
+			return &vfs.Fault{Err: syscall.ENOSPC, Short: trailerSize / 2}
+		}
+		return nil
+	})
+	s, _, _, _ := restore(t, opt)
+	isFull = true
+	if err := s.Truncate(3); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("got %v, want that the disk is full", err)
+	}
+	isFull = false
+	_ = s.Close()
+	if _, _, _, res := restore(t, opt); res.LastZxid != 50 {
+		t.Errorf("got a history up to %v, want all of it", res.LastZxid)
+	}
+}
+
 func TestPurge(t *testing.T) {
 	type z = []proto.Zxid
 	for _, c := range []struct {

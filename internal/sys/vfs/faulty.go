@@ -29,8 +29,10 @@ const (
 
 // Fault describes how an operation fails.
 type Fault struct {
-	Err   error
-	Short int // how many bytes a failed write still writes
+	Err error
+	// Short is how many bytes a failed write still writes. A write that replaces bytes within one
+	// sector is not cut short, because neither a kernel nor a disk divides it.
+	Short int
 }
 
 // Faulty is a file system in which some operations fail.
@@ -165,7 +167,18 @@ func (f *faultyFile) write(b []byte, write func([]byte) (int, error)) (int, erro
 func (f *faultyFile) Write(b []byte) (int, error) { return f.write(b, f.File.Write) }
 
 func (f *faultyFile) WriteAt(b []byte, off int64) (int, error) {
-	return f.write(b, func(b []byte) (int, error) { return f.File.WriteAt(b, off) })
+	return f.write(b, func(part []byte) (int, error) {
+		if len(part) < len(b) && f.isAtomic(off, off+int64(len(b))) {
+			return 0, nil
+		}
+		return f.File.WriteAt(part, off)
+	})
+}
+
+// isAtomic reports whether the bytes between two offsets exist, and are in one sector.
+func (f *faultyFile) isAtomic(from, to int64) bool {
+	size, err := f.File.Size()
+	return err == nil && to <= size && from/sector == (to-1)/sector
 }
 
 func (f *faultyFile) Sync() error {
