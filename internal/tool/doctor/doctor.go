@@ -144,7 +144,8 @@ func Check(state *State) []Finding {
 	all.checkProduction(state)
 	all.checkCoverage(state)
 	for i := range all {
-		if state.Production && isOnChecklist(all[i]) {
+		isUnchecked := all[i].Hint == settingsUnseen.hint
+		if state.Production && (isOnChecklist(all[i]) || isUnchecked) {
 			all[i].Severity = Warning
 		}
 	}

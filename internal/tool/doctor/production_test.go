@@ -48,4 +48,8 @@ func TestChecklist(t *testing.T) {
 	}
 	state.HasSettings = false
 	requireFinding(t, state, settingsUnseen, "2 servers")
+	state.Production = true
+	if r := (Report{Findings: Check(state)}); r.Err() == nil {
+		t.Error("unknown settings with --production: got no error, want one")
+	}
 }
