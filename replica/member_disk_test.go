@@ -109,13 +109,15 @@ func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
 
 func TestMembersWithSlowDisksWaitLongerForASilentLeader(t *testing.T) {
 	e := servingCluster(t, "vvv")
-	for _, n := range e.nodes {
-		n.diskHangs = true
-	}
-	e.nodes[3].connect()
-	e.pass(600)
-	for _, n := range e.nodes {
-		n.repairDisk()
+	for range 2 {
+		for _, n := range e.nodes {
+			n.diskHangs = true
+		}
+		e.nodes[3].connect()
+		e.pass(600)
+		for _, n := range e.nodes {
+			n.repairDisk()
+		}
 	}
 	e.nodes[3].frozen = true
 	e.wantAfter("leaves", 2200, 2400, e.nodes[1].hasEnded)
@@ -147,8 +149,7 @@ func TestMemberWaitsLongerEachTimeItCannotWriteItsEpoch(t *testing.T) {
 	n.diskHangs = false
 	n.write() // only the writes so far
 	n.diskHangs = true
-	// Twice the first time, and three times the second that the write has taken.
-	e.wantAfter("resigns again", 5000, 5200, func() bool { return len(n.ends) == 2 })
+	e.wantAfter("resigns again", 2000, 2200, func() bool { return len(n.ends) == 2 })
 }
 
 func TestMemberResignsForDiskOnlyIfOthersCanGoOn(t *testing.T) {

@@ -75,18 +75,22 @@ type DiskWatch struct {
 	resigned  int          // how often in a row this member could not write its epoch in time
 
 	writingSince proto.Millis
-	writeTime    proto.Millis // the longest recent write; at most diskLimit
+	lastWrite    proto.Millis // how long it has taken
+	writeTime    proto.Millis // how long recent writes have taken; at most diskLimit
 }
 
 // BeginWrite reports that the disk begins a write.
 func (w *DiskWatch) BeginWrite(now proto.Millis) { w.writingSince = now }
 
 // EndWrite reports that the disk has completed a write, and begins the next one if there is any.
-// A slow write fades out with later writes, not with time, so an idle member still knows its disk.
-// A write above the limit was a fault, and says nothing about the disk as it is now.
+//
+// Only two slow writes in a row show a slow disk. A single one is a pause of the disk or of this
+// process, and so is one above the limit. They fade out with later writes, not with time, so that
+// an idle member still knows its disk.
 func (w *DiskWatch) EndWrite(now proto.Millis) {
 	if took := now - w.writingSince; took <= diskLimit+w.Allowance() {
-		w.writeTime = max(min(took, diskLimit), w.writeTime*7/8)
+		w.writeTime = max(min(took, w.lastWrite, diskLimit), w.writeTime*3/4)
+		w.lastWrite = took
 	}
 	w.writingSince = now
 }

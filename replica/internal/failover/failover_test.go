@@ -43,22 +43,24 @@ func TestActionsForADiskThatHangs(t *testing.T) {
 }
 
 func TestLimitsFollowTheSpeedOfTheDisk(t *testing.T) {
+	type times []proto.Millis
 	follower := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true}
 	leader := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true, Leads: true}
 	for name, tt := range map[string]struct {
 		facts   DiskFacts
 		logFull bool
-		writes  []proto.Millis
+		writes  times
 		actsAt  proto.Millis
 	}{
-		"a slow disk":                {follower, false, []proto.Millis{800}, 4700},
-		"one faster write":           {follower, false, []proto.Millis{800, 1}, 4400},
-		"a disk that is fast again":  {follower, false, []proto.Millis{0: 800, 50: 0}, 2300},
-		"clients wait":               {follower, true, []proto.Millis{800}, 3100},
-		"before the leader drops it": {follower, false, []proto.Millis{2000}, 6700},
-		"the upper bound":            {leader, false, []proto.Millis{2000, 7000}, 8300},
-		"after a hang":               {leader, false, []proto.Millis{2001}, 2300},
-		"a new leader":               {DiskFacts{Phase: phase.Syncing}, false, []proto.Millis{600}, 2900},
+		"one slow write":             {follower, false, times{800}, 2300},
+		"a slow disk":                {follower, false, times{800, 800}, 4700},
+		"one faster write":           {follower, false, times{800, 800, 1}, 4100},
+		"a disk that is fast again":  {follower, false, times{800, 800, 30: 0}, 2300},
+		"clients wait":               {follower, true, times{800, 800}, 3100},
+		"before the leader drops it": {follower, false, times{2000, 2000}, 6700},
+		"the upper bound":            {leader, false, times{2000, 2000, 7000, 7000}, 8300},
+		"after hangs":                {leader, false, times{2001, 2001}, 2300},
+		"a new leader":               {DiskFacts{Phase: phase.Syncing}, false, times{600, 600}, 2900},
 	} {
 		w := DiskWatch{SyncTimeout: 7000, LogFull: tt.logFull}
 		for _, took := range tt.writes {
