@@ -201,7 +201,7 @@ func TestWhichEmptyHistoriesGetAVote(t *testing.T) {
 		{"some transactions", ownZxid, 1, true, 2},
 		{"Apache ZooKeeper", ownZxid, 0, false, 2},
 		{"no transactions here", 0, 0, true, 2},
-		{"a snapshot from the start of an epoch here", 2 << 32, 0, true, 1},
+		{"only an epoch here", 2 << 32, 0, true, 2},
 	} {
 		s := newServer(t, ids{1, 2, 3}, nil, "")
 		s.Start(1, c.own, 2)

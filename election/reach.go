@@ -106,7 +106,8 @@ func (e *Election) isElectable(id proto.ServerID) bool {
 // some. Its logs may have been removed. It stops voting when it sees this server's own vote, which
 // a server that stood back has not sent.
 func (e *Election) hasOnlyEpochs(v Vote) bool {
-	return e.zxid > 0 && v.Zxid == 0 && e.peers.enabled && !e.peers.Plain(v.Leader)
+	hasTxns := e.zxid > 0 && e.zxid.Counter() > 0
+	return hasTxns && v.Zxid == 0 && e.peers.enabled && !e.peers.Plain(v.Leader)
 }
 
 // ApplyHeartbeats applies what the heartbeats say to a running election. The caller calls it after

@@ -35,7 +35,7 @@ func (m *Member) Continue() {
 		m.activate(*a)
 		m.voter.RecordVoters(m.Config())
 	}
-	if m.voter.AwaitsCommit() && m.Serving() && m.r.Applied() > 0 {
+	if m.voter.AwaitsCommit() && m.Serving() && m.r.Applied().Counter() > 0 {
 		m.voter.RecordVoters(m.Config())
 	}
 	m.toActivate = nil

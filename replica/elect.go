@@ -99,8 +99,12 @@ func (m *Member) voterFacts() eligibility.Facts {
 		Origin:    m.r.Tree().Origin(),
 		Committed: m.members.Committed(),
 		Proposed:  m.members.Proposed(),
+
+		EmptySnapshot: m.r.isEmptySnapshot(),
 	}
 }
+
+func (r *Replica) isEmptySnapshot() bool { return r.state.IsEmptySnapshot() && !r.kv.Used() }
 
 // HandleNotification handles a notification. The error is only for the log.
 func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) error {

@@ -115,3 +115,14 @@ func (o snapshotSpy) SendMessages(messages []zab.Message) error {
 	}
 	return o.nodeIO.SendMessages(messages)
 }
+
+func TestMemberThatJoinsAnEmptyEnsembleHasSeenNoCommit(t *testing.T) {
+	e := stoppedCluster(t, "vvv")
+	e.add(1)
+	e.await(tickTime, e.add(2).Serving)
+	late := e.add(3)
+	e.await(tickTime, late.Serving)
+	wantEqual(t, "voters", late.Voting().LastVoters, "no commit in epoch 1")
+	late.connect()
+	wantEqual(t, "voters after a commit", late.Voting().LastVoters, "1 2 3")
+}

@@ -137,7 +137,8 @@ func (m *Member) serve(designated proto.ServerID) {
 			m.activate(activation{config: c, leader: m.leaderID, zxid: c.Version})
 		}
 	}
-	if m.writes.lastLogged == 0 {
+	isEmpty := m.r.Applied() == 0 || m.r.isEmptySnapshot()
+	if isEmpty && m.writes.lastLogged == m.r.Applied() {
 		m.voter.RecordNoCommit(m.current)
 	} else {
 		m.voter.RecordVoters(m.Config())

@@ -7,7 +7,9 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/parttest"
 	"zebu/zab"
+	"zebu/znode"
 )
 
 func votersConfig(t *testing.T, n int) *quorum.Config {
@@ -111,6 +113,7 @@ func TestMemberWithOnlyEpochsVotes(t *testing.T) {
 		"data of a standalone":    {[]ownVote{{1, 5, "1", 3}, abstainer}, false},
 		"a snapshot of its start": {[]ownVote{{1, 0x200000000, "1 2 3", 3}, abstainer}, false},
 		"ZooKeeper without data":  {[]ownVote{{1, 0x200000000, "", 3}}, true},
+		"ZooKeeper has data too":  {[]ownVote{{1, last, noCommit, 3}, {2, last, "", 3}}, false},
 		"nothing was committed":   {[]ownVote{{1, last, noCommit, 3}, abstainer}, true},
 		"a voter is missing":      {[]ownVote{{1, last, noCommit, 3}}, false},
 		"another has a commit":    {[]ownVote{{1, last, noCommit, 3}, {2, last, "1 2", 3}}, false},
@@ -125,6 +128,43 @@ func TestMemberWithOnlyEpochsVotes(t *testing.T) {
 				t.Errorf("%s, etcd's flags %t: votes: got %t, want %t", name, etcdFlags, got, c.votes)
 			}
 		}
+	}
+}
+
+func TestMemberWithOnlyEpochsRefusesTheVoteOfAServerWithData(t *testing.T) {
+	for name, c := range map[string]struct {
+		vote     proto.Notification
+		abstains bool
+	}{
+		"for this server":             {proto.Notification{Leader: 3, Zxid: 0x200000000}, true},
+		"for another empty one":       {proto.Notification{Leader: 2}, true},
+		"for a snapshot with data":    {proto.Notification{Leader: 2, Zxid: 0x300000000}, false},
+		"from before the first write": {proto.Notification{Leader: 2, State: proto.Following}, false},
+	} {
+		m := startLast(t, 3, New(Options{}), Disk{AcceptedEpoch: 3, CurrentEpoch: 3})
+		n := c.vote
+		n.Round, n.PeerEpoch, n.Version = 1, 3, proto.NotificationVersion
+		n.Config = votersConfig(t, 3).String()
+		n.History = proto.SenderHistory{Exists: true, Voters: "1 2 3"}
+		parttest.OK(t, m.HandleNotification(1, &n))
+		parttest.Equal(t, "a vote "+name, m.Exclusions().Empty, c.abstains)
+	}
+}
+
+func TestEmptySnapshotIsNoHistory(t *testing.T) {
+	for _, hasData := range []bool{false, true} {
+		h := parttest.NewHistory(t)
+		if hasData {
+			set := proto.SetDataRequest{Path: "/", Data: []byte("x"), Version: -1}
+			h.Write(znode.Request{Op: proto.OpSetData, Body: set.Append(nil)})
+		}
+		r := New(Options{})
+		r.state.Tree, r.state.Applied = h.Tree, proto.MakeZxid(2, 0)
+		m := startLast(t, 3, r, Disk{})
+		history := m.Ready().Notifications[0].Notification.History
+		parttest.Equal(t, "reports a history", history.Exists, hasData)
+		ownVote{1, 0x100000002, "1 2 3", 3}.sendTo(t, m)
+		parttest.Equal(t, "votes against older data", m.Vote().Zxid != -1, hasData)
 	}
 }
 

@@ -30,7 +30,12 @@ type Facts struct {
 	Origin            proto.Zxid
 	Committed         *quorum.Config
 	Proposed          *quorum.Config // may be nil
+	// EmptySnapshot says that the history is a snapshot without data from the start of an epoch.
+	// A server gets one if it joins an ensemble in which nothing has been written.
+	EmptySnapshot bool
 }
+
+func (f *Facts) hasHistory() bool { return f.Applied > 0 && !f.EmptySnapshot }
 
 // Voter is one member's right to vote, and what it knows about that of the others.
 type Voter struct {

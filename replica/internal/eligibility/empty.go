@@ -74,7 +74,7 @@ func (v *Voter) AwaitsCommit() bool { return isNoCommit(v.lastVoters) }
 
 // senderHistory returns what this server tells others about its history.
 func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
-	if f.Applied == 0 {
+	if !f.hasHistory() {
 		return proto.SenderHistory{}
 	}
 	voters := ParseIDs(v.lastVoters)
@@ -132,10 +132,14 @@ func (v *Voter) isEmpty(f Facts) bool {
 
 // keptOnlyEpochs reports whether this server has no transactions, but would win against a server
 // that has some. The start of an epoch does not show that: it is the zxid of a leader's snapshot,
-// but also that of a ZooKeeper server without any data.
-func keptOnlyEpochs(n *proto.Notification, f Facts) bool {
+// but also that of a server without any data.
+func (v *Voter) keptOnlyEpochs(n *proto.Notification, f Facts) bool {
 	hasTxns := n.Zxid > 0 && (n.Zxid.Counter() > 0 || n.History.Exists)
-	return f.Applied == 0 && hasTxns && n.PeerEpoch < f.Current
+	wouldLose := hasTxns && n.PeerEpoch < f.Current
+	// The sender may already vote for this server, or for another one like it.
+	votesForEmpty := n.State == proto.Looking && (n.Leader == v.opt.ID || n.Zxid == 0)
+	hasLost := n.History.Exists && votesForEmpty
+	return !f.hasHistory() && f.Current > 0 && (wouldLose || hasLost)
 }
 
 // showsHistory reports whether the sender or its candidate has a history. ZooKeeper's servers vote
@@ -163,7 +167,7 @@ func (v *Voter) BeforeCount(
 		v.SetAbsent(from, n.Zxid == -1)
 	}
 	e := &v.empty
-	mayHaveLostHistory := e.heard || v.isEmpty(f) || keptOnlyEpochs(n, f)
+	mayHaveLostHistory := e.heard || v.isEmpty(f) || v.keptOnlyEpochs(n, f)
 	if !f.Looking || !mayHaveLostHistory {
 		return Limit{}, false
 	}
@@ -175,10 +179,11 @@ func (v *Voter) BeforeCount(
 	// A server that has a history and no candidate does not say how new that history is.
 	hides := n.History.Exists && n.Leader == proto.NoServer
 	if f.Committed.Voters().Has(from) && listsVoter(n.Config, v.opt.ID) && !hides {
+		showsOwnTxns := n.Leader == from && n.Zxid > 0 && n.Zxid.Counter() > 0
 		e.reports = append(e.reports, peerReport{
 			from:       from,
 			history:    showsHistory(n),
-			hasTxns:    n.History.Exists,
+			hasTxns:    n.History.Exists || showsOwnTxns,
 			noCommit:   isNoCommit(n.History.Voters),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
 			writers:    ParseIDs(n.History.Voters),

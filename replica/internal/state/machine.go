@@ -35,6 +35,17 @@ type Machine struct {
 	digests digestRing
 }
 
+// IsEmptySnapshot reports whether the state is from the start of an epoch, and nobody has ever
+// written to the root or created a node below it. A recovered or imported state is never empty.
+func (m *Machine) IsEmptySnapshot() bool {
+	if m.Applied == 0 || m.Applied.Counter() != 0 || m.Tree.Origin() != 0 {
+		return false
+	}
+	var root proto.Stat
+	m.Tree.Stat(m.Tree.Lookup("/"), &root)
+	return root.Pzxid == 0 && root.Mzxid == 0
+}
+
 // Decode splits a transaction that is to follow the last one.
 func (m *Machine) Decode(txn []byte, hdr *proto.TxnHeader) (body []byte, err error) {
 	d := proto.NewDecoder(txn)
