@@ -211,6 +211,15 @@ func TestWhichEmptyHistoriesGetAVote(t *testing.T) {
 	}
 }
 
+func TestEmptyHistoryThatAnOracleHasAllowedGetsAVote(t *testing.T) {
+	s := newServer(t, ids{1, 2}, nil, "")
+	s.Start(1, ownZxid, 2)
+	s.SetOracle(1, quorum.Oracle{Needed: true})
+	s.Peers().Announced(2, true)
+	s.notify(2, proto.Looking, Vote{2, 0, 1, 3})
+	check(t, "candidate", s.Vote().Leader, 2)
+}
+
 func TestLeadershipEndsIfAQuorumCannotReachIt(t *testing.T) {
 	for _, c := range []struct {
 		name                  string

@@ -105,7 +105,13 @@ func (e *Election) isElectable(id proto.ServerID) bool {
 // hasOnlyEpochs reports whether the candidate of v has no transactions, although this server has
 // some. Its logs may have been removed. It stops voting when it sees this server's own vote, which
 // a server that stood back has not sent.
+//
+// If the transactions here were never committed, the servers without them are a quorum, and need no
+// vote of this one. That is not so if an oracle has let one of them lead alone.
 func (e *Election) hasOnlyEpochs(v Vote) bool {
+	if e.oracle.Applies(e.verifier) {
+		return false
+	}
 	hasTxns := e.zxid > 0 && e.zxid.Counter() > 0
 	return hasTxns && v.Zxid == 0 && e.peers.enabled && !e.peers.Plain(v.Leader)
 }
