@@ -146,9 +146,20 @@ func TestMemberWithOnlyEpochsRefusesTheVoteOfAServerWithData(t *testing.T) {
 		n.Round, n.PeerEpoch, n.Version = 1, 3, proto.NotificationVersion
 		n.Config = votersConfig(t, 3).String()
 		n.History = proto.SenderHistory{Exists: true, Voters: "1 2 3"}
+		parttest.OK(t, m.HandleNotification(4, &n))
+		parttest.Equal(t, "an observer's vote "+name, m.Exclusions().Empty, false)
 		parttest.OK(t, m.HandleNotification(1, &n))
 		parttest.Equal(t, "a vote "+name, m.Exclusions().Empty, c.abstains)
 	}
+}
+
+// It has got the leader's snapshot, but the link broke before it entered the epoch.
+func TestEmptyOneOfTwoVotesAfterAnIncompleteSynchronisation(t *testing.T) {
+	r := New(Options{})
+	r.state.Applied = proto.MakeZxid(2, 0)
+	m := startLast(t, 2, r, Disk{AcceptedEpoch: 2, Voting: Voting{AwaitsHistory: true}})
+	ownVote{1, 0x200000001, "1 2", 2}.sendTo(t, m)
+	parttest.Equal(t, "candidate", m.Vote().Leader, 1)
 }
 
 func TestEmptySnapshotIsNoHistory(t *testing.T) {

@@ -95,6 +95,7 @@ type emptyState struct {
 	heard    bool         // it has heard of a history
 	abstains bool         // it does not vote in the current election
 	wrote    bool         // in this election, a report has named it as a writer of the history
+	wouldWin bool         // in this election, keptOnlyEpochs has applied
 	reports  []peerReport // one for each voter that it has heard in the current election
 }
 
@@ -133,13 +134,18 @@ func (v *Voter) isEmpty(f Facts) bool {
 // keptOnlyEpochs reports whether this server has no transactions, but would win against a server
 // that has some. The start of an epoch does not show that: it is the zxid of a leader's snapshot,
 // but also that of a server without any data.
-func (v *Voter) keptOnlyEpochs(n *proto.Notification, f Facts) bool {
+func (v *Voter) keptOnlyEpochs(from proto.ServerID, n *proto.Notification, f Facts) bool {
+	if f.hasHistory() || f.Current == 0 {
+		return false
+	}
 	hasTxns := n.Zxid > 0 && (n.Zxid.Counter() > 0 || n.History.Exists)
-	wouldLose := hasTxns && n.PeerEpoch < f.Current
-	// The sender may already vote for this server, or for another one like it.
+	if hasTxns && n.PeerEpoch < f.Current {
+		return true
+	}
+	// The sender may already vote for this server, or for another one like it. That says nothing
+	// about an observer, which takes any candidate.
 	votesForEmpty := n.State == proto.Looking && (n.Leader == v.opt.ID || n.Zxid == 0)
-	hasLost := n.History.Exists && votesForEmpty
-	return !f.hasHistory() && f.Current > 0 && (wouldLose || hasLost)
+	return n.History.Exists && votesForEmpty && listsVoter(n.Config, from)
 }
 
 // showsHistory reports whether the sender or its candidate has a history. ZooKeeper's servers vote
@@ -167,11 +173,13 @@ func (v *Voter) BeforeCount(
 		v.SetAbsent(from, n.Zxid == -1)
 	}
 	e := &v.empty
-	mayHaveLostHistory := e.heard || v.isEmpty(f) || v.keptOnlyEpochs(n, f)
+	wouldWin := v.keptOnlyEpochs(from, n, f)
+	mayHaveLostHistory := e.heard || v.isEmpty(f) || wouldWin
 	if !f.Looking || !mayHaveLostHistory {
 		return Limit{}, false
 	}
 	e.heard = e.heard || showsHistory(n)
+	e.wouldWin = e.wouldWin || wouldWin
 	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool {
 		// A server that has failed allows no vote any more, and cannot be elected either.
 		return r.from == from || (silent(r.from) && !r.writers.Has(v.opt.ID))
@@ -233,7 +241,7 @@ func listsVoter(config string, id proto.ServerID) bool {
 // mayVoteEmpty reports whether an empty member may vote although it has heard of a history.
 func (v *Voter) mayVoteEmpty(f Facts) bool {
 	allReport := len(v.empty.reports) == f.Committed.Voters().Len()-1
-	if f.Current > 0 {
+	if v.empty.wouldWin {
 		return allReport && v.empty.reportsNoCommit()
 	}
 	var history, standalone, writersKnown, majority bool
