@@ -108,15 +108,16 @@ func TestMemberWithOnlyEpochsVotes(t *testing.T) {
 		heard []ownVote
 		votes bool
 	}{
-		"committed data":          {[]ownVote{{1, last, "1 2 3", 3}, abstainer}, false},
-		"data of 0.1.0":           {[]ownVote{{1, last, "", 3}, abstainer}, false},
-		"data of a standalone":    {[]ownVote{{1, 5, "1", 3}, abstainer}, false},
-		"a snapshot of its start": {[]ownVote{{1, 0x200000000, "1 2 3", 3}, abstainer}, false},
-		"ZooKeeper without data":  {[]ownVote{{1, 0x200000000, "", 3}}, true},
-		"ZooKeeper has data too":  {[]ownVote{{1, last, noCommit, 3}, {2, last, "", 3}}, false},
-		"nothing was committed":   {[]ownVote{{1, last, noCommit, 3}, abstainer}, true},
-		"a voter is missing":      {[]ownVote{{1, last, noCommit, 3}}, false},
-		"another has a commit":    {[]ownVote{{1, last, noCommit, 3}, {2, last, "1 2", 3}}, false},
+		"committed data":           {[]ownVote{{1, last, "1 2 3", 3}, abstainer}, false},
+		"data of 0.1.0":            {[]ownVote{{1, last, "", 3}, abstainer}, false},
+		"data of a standalone":     {[]ownVote{{1, 5, "1", 3}, abstainer}, false},
+		"a snapshot of its start":  {[]ownVote{{1, 0x200000000, "1 2 3", 3}, abstainer}, false},
+		"ZooKeeper without data":   {[]ownVote{{1, 0x200000000, "", 3}}, true},
+		"ZooKeeper has data too":   {[]ownVote{{1, last, noCommit, 3}, {2, last, "", 3}}, false},
+		"its own epoch has writes": {[]ownVote{{1, last, noCommit, 3}, {2, 0x300000001, "1 2 3", 3}}, true},
+		"nothing was committed":    {[]ownVote{{1, last, noCommit, 3}, abstainer}, true},
+		"a voter is missing":       {[]ownVote{{1, last, noCommit, 3}}, false},
+		"another has a commit":     {[]ownVote{{1, last, noCommit, 3}, {2, last, "1 2", 3}}, false},
 	} {
 		for _, etcdFlags := range []bool{false, true} {
 			r := New(Options{AllEtcd: etcdFlags})
@@ -159,7 +160,7 @@ func TestEmptyOneOfTwoVotesAfterAnIncompleteSynchronisation(t *testing.T) {
 	r.state.Applied = proto.MakeZxid(2, 0)
 	m := startLast(t, 2, r, Disk{AcceptedEpoch: 2, Voting: Voting{AwaitsHistory: true}})
 	ownVote{1, 0x200000001, "1 2", 2}.sendTo(t, m)
-	parttest.Equal(t, "candidate", m.Vote().Leader, 1)
+	parttest.Equal(t, "abstains", m.Exclusions().Empty, false)
 }
 
 func TestEmptySnapshotIsNoHistory(t *testing.T) {

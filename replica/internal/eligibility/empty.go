@@ -33,6 +33,7 @@ import (
 // win the election, and overwrite that server. The only harmless cause is that the first
 // transactions of a new ensemble were never committed, and the next epoch began without them. So
 // such a member votes only if all voters take part, and those with transactions report just that.
+// It also votes if a server has transactions of the member's own epoch, because that server wins.
 
 // noCommit, followed by an epoch, takes the place of the last voters in [Voting] and in
 // notifications. The server has begun to serve in that epoch with an empty history, and has seen no
@@ -242,7 +243,9 @@ func listsVoter(config string, id proto.ServerID) bool {
 func (v *Voter) mayVoteEmpty(f Facts) bool {
 	allReport := len(v.empty.reports) == f.Committed.Voters().Len()-1
 	if v.empty.wouldWin {
-		return allReport && v.empty.reportsNoCommit()
+		epoch, zxid := v.empty.newest()
+		hasMissedWrites := epoch >= f.Current && zxid.Counter() > 0
+		return hasMissedWrites || (allReport && v.empty.reportsNoCommit())
 	}
 	var history, standalone, writersKnown, majority bool
 	for _, r := range v.empty.reports {
