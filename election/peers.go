@@ -48,7 +48,7 @@ type Peers struct {
 	clock    proto.Millis
 	diskTime proto.Millis // see [Peers.SetDiskTime]
 	list     []*peer      // ordered by id
-	joining  bool         // an election has ended, and this server has not entered the epoch yet
+	joining  bool         // it has not entered the epoch of a winner with heartbeats yet
 }
 
 // peer is another server. Its times are those of [Peers].clock, except avoidUntil.
@@ -279,7 +279,9 @@ func (ps *Peers) avoid(id proto.ServerID) {
 
 // elected records that an election among these voters has ended with this leader.
 func (ps *Peers) elected(leader proto.ServerID, voters []proto.ServerID) {
-	ps.joining = true
+	// A winner without heartbeats is not passed over for long, so the attempts to join it may never
+	// end. The servers that are avoided must get their turn again.
+	ps.joining = !ps.Plain(leader)
 	if p := ps.get(leader); p != nil {
 		p.hasLed = p.last.State == proto.Leading
 		p.mayBeStuck = slices.ContainsFunc(voters, ps.Plain)

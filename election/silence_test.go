@@ -251,6 +251,18 @@ func TestAvoidanceWaitsForTheOtherVoters(t *testing.T) {
 	}
 }
 
+func TestAvoidanceEndsWhileAPlainWinnerIsJoined(t *testing.T) {
+	for _, heartbeats := range []bool{false, true} {
+		ps := newPeers()
+		ps.Announced(3, heartbeats)
+		ps.avoid(2)
+		ps.elected(3, nil)
+		listen(ps, avoidedLimits*minSilence)
+		beat(ps, 2, proto.Report{})
+		check(t, "avoided", ps.Unreachable(2), heartbeats)
+	}
+}
+
 func TestJoiningDoesNotRenewAnAvoidance(t *testing.T) {
 	ps := newPeers()
 	beat(ps, 2, proto.Report{})
