@@ -98,7 +98,7 @@ func (c *client) connect() {
 	if n := len(w.hosts); at == c.lastServer && n > 1 {
 		at = (at + 1 + w.intn(n-1)) % n
 	}
-	if c.preferredServer >= 0 && !w.chance(8) {
+	if c.preferredServer >= 0 && (w.awaitsCommit || !w.chance(8)) {
 		at = c.preferredServer
 	}
 	if c.onlyServer != nil {

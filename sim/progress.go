@@ -157,6 +157,8 @@ func (w *World) failoverBound() Time {
 
 // awaitCommit sends the clients to the newest leader, and waits until something is committed.
 func (w *World) awaitCommit(bound Time) bool {
+	w.awaitsCommit = true
+	defer func() { w.awaitsCommit = false }()
 	before := len(w.check.committed)
 	for end := w.now + bound; w.now < end && w.RunUntil(w.now+steerInterval); {
 		if len(w.check.committed) > before {
