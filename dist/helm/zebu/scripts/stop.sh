@@ -28,9 +28,11 @@ is_needed() {
 }
 
 is_needed || exit 0
-exec 3> >(cli "$id" >/dev/null 2>&1) # its session lasts until this script ends
-echo "create -e $mark$id" >&3
-while is_needed; do
-	echo "Waiting for another member, because the quorum needs this one." >&2
-	sleep 2
-done
+# The shell's session, and with it the znode, lasts until the loop ends.
+{
+	echo "create -e $mark$id"
+	while is_needed; do
+		echo "Waiting for another member, because the quorum needs this one." >&2
+		sleep 2
+	done
+} | cli "$id" >/dev/null 2>&1 || true
