@@ -126,13 +126,17 @@ func cleanUpMachine(t *testing.T, remove []string) {
 func startUnit(t *testing.T, addr string) *process {
 	t.Helper()
 	unit := map[string]string{}
+	var env []string
 	for line := range strings.SplitSeq(read(t, unitFile), "\n") {
 		key, value, _ := strings.Cut(line, "=")
 		unit[key] = value
+		if key == "Environment" {
+			env = append(env, value)
+		}
 	}
 	cmd := exec.Command("setpriv", "--reuid", unit["User"], "--regid", unit["User"], "--clear-groups",
 		"--no-new-privs", "/bin/sh", "-c", "exec "+unit["ExecStart"])
-	cmd.Dir, cmd.Env = "/", []string{unit["Environment"]}
+	cmd.Dir, cmd.Env = "/", env
 	p := start(t, cmd)
 	await(t, func() *exec.Cmd { return exec.Command("/usr/bin/zebu", "status", addr) })
 	return p
