@@ -100,6 +100,10 @@ func slowNetwork(t testing.TB) {
 			s.RunUntil(s.now + 20*Second)
 		}
 	})
+	const onFastNetwork = 1500
+	if got := s.hosts[0].m.ConnectLimit(2); got < onFastNetwork*3/2 {
+		t.Fatalf("got %d ms for connecting, want much more than %d", got, onFastNetwork)
+	}
 }
 
 // The server with the newest history wins no election if nobody can connect to it.
