@@ -167,6 +167,7 @@ func TestFullDisk(t *testing.T) {
 func TestDiskThatHangsHoldsUpNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})
+		defer synctest.Wait() // the writer must have ended before its directory is removed
 		defer close(resume)
 		j := open(vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
 			if op == vfs.OpWrite {
