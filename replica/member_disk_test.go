@@ -152,6 +152,15 @@ func TestMemberWaitsLongerEachTimeItCannotWriteItsEpoch(t *testing.T) {
 	e.wantAfter("resigns again", 2000, 2200, func() bool { return len(n.ends) == 2 })
 }
 
+func TestNewLeaderDoesNotBlameItsDiskForSlowFollowers(t *testing.T) {
+	e := stoppedCluster(t, "vvv")
+	e.add(1).diskHangs = true
+	e.add(2).diskHangs = true
+	e.add(3)
+	e.pass(1800)
+	e.wantNoEnd(3)
+}
+
 func TestMemberResignsForDiskOnlyIfOthersCanGoOn(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	leader, follower := e.nodes[3], e.nodes[1]

@@ -143,6 +143,16 @@ func TestObserverWaitsForASlowerMaster(t *testing.T) {
 	check(t, "dropped", p.dropped(), nil)
 }
 
+func TestObserverMasterDropsOneOfSeveralWaitingObservers(t *testing.T) {
+	p := playedMaster(t, LeaderOptions{MaxDiffSyncs: 1})
+	for _, id := range []proto.ServerID{6, 7, 8} {
+		p.hello(id, 0)
+		p.ackEpoch(id, newEpoch+1)
+	}
+	p.commit(1)
+	check(t, "dropped", p.dropped(), serverIDs{7, 8})
+}
+
 func TestObserverMasterPassesOnNoGap(t *testing.T) {
 	p := playedMaster(t, LeaderOptions{})
 	p.commit(1)

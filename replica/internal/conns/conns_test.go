@@ -249,3 +249,23 @@ func TestUnsettledWriteKeepsItsBodyAndWaitsForService(t *testing.T) {
 	f.EndSuspension()
 	parttest.Equal(t, "sent after it", f.resent(), []string{"first", "other"})
 }
+
+// The leader skips a request that it cannot decode. Its client must not get the next one's result.
+func TestTransactionMatchesOnlyTheRequestWithItsXid(t *testing.T) {
+	f := newFixture(t, Options{})
+	c := f.connect(1)
+	for xid := range int32(2) {
+		f.Forward(c, &requests.Request{Xid: xid + 1, Op: proto.OpSetData})
+	}
+	f.MatchForwarded(&proto.TxnHeader{ClientID: 1, Cxid: 2, Zxid: 7, Type: proto.OpSetData})
+	parttest.Equal(t, "the connection of the skipped request is open", c.open, false)
+}
+
+func TestQueuedReadsLeaveNoMemoryBehind(t *testing.T) {
+	f := newFixture(t, Options{})
+	c := f.connect(1)
+	read := proto.PathWatchRequest{Path: "/" + strings.Repeat("n", 2*queueChunk)}
+	f.Admit(c, &requests.Request{Op: proto.OpExists, Body: read.Append(nil)}, false)
+	f.AnswerReadyRequests()
+	parttest.Equal(t, "bytes kept", cap(c.queueBuf), 0)
+}
