@@ -68,6 +68,10 @@ const (
 // proposed.
 const ExtAwaitsCommit Extensions = 1 << 12
 
+// ExtTruncate means that a learner accepts a TRUNC to a zxid of an earlier epoch than its last one.
+// It checks that its history contains that zxid, and otherwise asks for a snapshot.
+const ExtTruncate Extensions = 1 << 13
+
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets
 // contain extensions.
 func (t PacketType) HasServerInfo() bool {

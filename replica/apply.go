@@ -7,9 +7,8 @@ import "zebu/proto"
 // must stop.
 func (r *Replica) Apply(txn []byte) error { return r.locked().apply(txn, true) }
 
-// apply applies a transaction. committed is false for one that is in the log at the end of a role.
-// No client learns of such a transaction before the server serves again, and neither does the
-// caller's audit log.
+// apply applies a transaction. committed is false for one of the tail. No client learns of such a
+// transaction before the server serves again, and neither does the caller's audit log.
 func (x exclusive) apply(txn []byte, committed bool) error {
 	var hdr proto.TxnHeader
 	body, err := x.state.Decode(txn, &hdr)
@@ -17,9 +16,6 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 		return err
 	}
 	if !committed {
-		if x.hasLeader() {
-			x.conns.Interrupt(x.epochStart.Epoch())
-		}
 		defer x.reports.Postpone(x.reports.Mark(), hdr.Zxid)
 	}
 	x.conns.BeforeTxn(&hdr)

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"fmt"
+
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica/internal/conns"
@@ -29,6 +31,14 @@ func (m *Member) Deliver(n int) (more bool, err error) {
 	x := m.r.locked()
 	x.conns.CloseMarked()
 	m.updateKeeperFlags(x)
+	for ; m.needsTail(); n-- {
+		if n == 0 {
+			return true, nil
+		}
+		if err := x.applyFirstOfTail(); err != nil {
+			return false, err
+		}
+	}
 	if x.mode == idle && m.wantedMode() != idle {
 		if err := m.startService(x); err != nil {
 			return false, err
@@ -123,7 +133,7 @@ func (m *Member) deliver(x exclusive, d *zab.Delivery) error {
 	case d.Kind == zab.Apply:
 		return m.deliverCommitted(x, d)
 	case d.Kind == zab.Replay:
-		return x.apply(d.Txn.Data, false)
+		x.appendToTail(d.Txn)
 	case d.Kind == zab.TakeImage:
 		m.snapshots = append(m.snapshots, m.snapshotFor(d.From))
 	case m.leader != nil || d.Packet.Type == proto.PacketPing:
@@ -137,6 +147,9 @@ func (m *Member) deliver(x exclusive, d *zab.Delivery) error {
 func (m *Member) deliverCommitted(x exclusive, d *zab.Delivery) error {
 	if m.learner != nil && m.learner.incoming != nil {
 		return m.learner.incoming.replay(d.Txn.Data)
+	}
+	if len(x.tail) > 0 {
+		return fmt.Errorf("%v is committed before the end of the log is applied", d.Txn.Zxid)
 	}
 	if d.Activate {
 		if c := m.members.InTxn(d.Txn.Data); c != nil {

@@ -58,8 +58,8 @@ func (m *Member) Synced(z proto.Zxid) {
 	}
 }
 
-// Wrote reports that the oldest write that is not a transaction is durable. After a Truncate,
-// reread is what has been read again from the disk, otherwise nil. Truncate and InstallSnapshot
+// Wrote reports that the oldest write that is not a transaction is durable. reread is nil, except
+// after a Truncate that needs it; see [Replica.SurvivesTruncation]. Truncate and InstallSnapshot
 // change the member's state, so the caller must hold the state lock exclusively.
 func (m *Member) Wrote(reread *Replica) {
 	w := m.writes.others[0]
@@ -82,6 +82,10 @@ func (m *Member) Wrote(reread *Replica) {
 			m.resign()
 		}
 	case zab.Truncate:
+		if reread == nil {
+			m.r.locked().truncateTail(w.Zxid)
+			break
+		}
 		m.r.locked().replaceState(reread, reread.Applied())
 		m.members.RepairNode(&m.r.state, m.r.now.Wall)
 	case zab.InstallSnapshot:

@@ -41,8 +41,9 @@
 //     reading unless the loop calls them.
 //   - Those that change what readers see need it for writing. They are [Replica.Connect],
 //     [Replica.Disconnect], [Replica.Apply], [Replica.AnswerReadyRequests], [Replica.Sweep],
-//     [Replica.Lead], [Member.Tick] and [Member.Deliver]. So does [Replica.Tick] if there are local
-//     sessions, and [Member.Wrote] for a truncation or a snapshot.
+//     [Replica.Lead], [Member.Tick], [Member.Deliver] and [Member.ApplyTail]. So does
+//     [Replica.Tick] if there are local sessions, and [Member.Wrote] for a truncation or a
+//     snapshot.
 //   - All others, such as [Replica.Submit] and [Member.Ready], need no lock.
 //
 // In the code, the lock is the type exclusive. Only the second group makes such a value, and
@@ -60,8 +61,9 @@
 //     Observers with the etcd API always connect to the leader.
 //   - A snapshot from the leader is loaded into a second replica, whose state replaces the first
 //     one's when the snapshot is on disk.
-//   - For a truncation, the log is cut on disk and read again into a new replica. If the etcd keys
-//     contain a later transaction, the member gets a snapshot instead.
+//   - The end of the log that is not known to be committed waits for the next leader (tail.go). A
+//     truncation that goes further back reads the history again into a new replica. If the etcd
+//     keys contain a later transaction, the member gets a snapshot instead.
 //   - In a leadership transfer, the leader stops proposing, waits until its successor has
 //     acknowledged everything, tells its learners, and ends its role. The learners start the
 //     election with a vote for the successor. A better vote still wins.

@@ -14,17 +14,17 @@ type electionTimer struct {
 	delayEnd proto.Millis // 0 if no delay is in progress
 }
 
-// prepareElection prepares the member for the next role. The state in memory equals the one on
+// prepareElection prepares the member for the next role. The history in memory equals the one on
 // disk.
 func (m *Member) prepareElection() {
-	applied := m.r.Applied()
+	last := m.r.LastLogged()
 	m.phase = phase.Looking
 	m.role = role{leaderID: proto.NoServer}
 	m.electionTimer.start = m.now()
-	m.current = max(m.current, applied.Epoch())
+	m.current = max(m.current, last.Epoch())
 	m.accepted = max(m.accepted, m.current)
-	m.writes.lastLogged, m.writes.durable = applied, applied
-	m.members.BeforeElection(&m.r.state, m.voter.Damaged)
+	m.writes.lastLogged, m.writes.durable = last, last
+	m.members.BeforeElection(m.r.history(), m.voter.Damaged)
 	m.shareConfigs()
 	m.voter.BeforeElection()
 	m.el.SetOldest(0, 0)
@@ -50,7 +50,7 @@ func (m *Member) scheduleElection() {
 // elect starts an election. A server with an incomplete history does not vote and is not a
 // candidate.
 func (m *Member) elect() {
-	zxid, epoch := m.r.Applied(), m.current
+	zxid, epoch := m.r.LastLogged(), m.current
 	if m.voter.Abstains() {
 		zxid, epoch = -1, 0
 	}
@@ -81,7 +81,7 @@ func (m *Member) readOnlyAt() proto.Millis {
 	if !m.o.ReadOnly || m.phase != phase.Looking {
 		return 0
 	}
-	noState := m.Lost() && m.r.Applied() == 0
+	noState := m.Lost() && m.r.LastLogged() == 0
 	if noState || m.voter.Superseded() {
 		return 0
 	}
@@ -95,7 +95,7 @@ func (m *Member) voterFacts() eligibility.Facts {
 		Serving:   m.Serving(),
 		Accepted:  m.accepted,
 		Current:   m.current,
-		Applied:   m.r.Applied(),
+		Applied:   m.r.LastLogged(),
 		Origin:    m.r.Tree().Origin(),
 		Committed: m.members.Committed(),
 		Proposed:  m.members.Proposed(),
@@ -104,7 +104,9 @@ func (m *Member) voterFacts() eligibility.Facts {
 	}
 }
 
-func (r *Replica) isEmptySnapshot() bool { return r.state.IsEmptySnapshot() && !r.kv.Used() }
+func (r *Replica) isEmptySnapshot() bool {
+	return r.state.IsEmptySnapshot() && !r.kv.Used() && len(r.tail) == 0
+}
 
 // HandleNotification handles a notification. The error is only for the log.
 func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) error {

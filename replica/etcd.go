@@ -38,9 +38,10 @@ func (r *Replica) EtcdHub() *mvcc.Hub { return r.kv.Hub() }
 
 // EtcdWaiting returns the number of etcd transactions in the history that are not known to be
 // committed.
-func (r *Replica) EtcdWaiting() int { return r.kv.Waiting() }
+func (r *Replica) EtcdWaiting() int { return r.kv.Waiting() + r.etcdTxnsInTail() }
 
-// EtcdTail returns these transactions. A snapshot needs them, because they are not in the store.
+// EtcdTail returns those of them that are applied to the tree. A snapshot needs them, because they
+// are not in the store.
 func (r *Replica) EtcdTail() []EtcdTxn {
 	return convert(nil, r.kv.Tail(), func(t etcdcalls.EtcdTxn) EtcdTxn { return EtcdTxn(t) })
 }

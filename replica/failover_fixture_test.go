@@ -40,11 +40,11 @@ func failoverLearner(t *testing.T) (f, leader *fixture) {
 func (f *fixture) endRole(surviving int) []string {
 	f.t.Helper()
 	f.r.LendBuffer(nil)
+	f.r.locked().stop(nil)
 	for _, txn := range f.log.txns[:surviving] {
 		f.ok(f.r.locked().apply(txn, false))
 	}
 	f.log.txns = nil
-	f.r.locked().stop(nil)
 	f.ok(f.r.checkInvariants())
 	return f.sent()
 }

@@ -17,7 +17,7 @@ func (m *Member) failoverStatus() failover.Status {
 		Phase:       m.phase,
 		Leader:      m.leaderID,
 		Epoch:       m.current,
-		Applied:     m.r.Applied(),
+		Applied:     m.r.LastLogged(),
 		Abstains:    m.electionTimer.delayEnd != 0 || m.voter.AbstainsUntilSynced(),
 		Discovering: inRole && stage == zab.Discovery,
 		GetsPings:   m.Serving() && m.getsPings(),

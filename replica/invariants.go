@@ -47,10 +47,13 @@ func (m *Member) checkPhase() error {
 
 // checkWrites checks that a member votes with the history that a restart would read.
 func (m *Member) checkWrites() error {
-	w := &m.writes
-	if m.phase.InElection() && (w.lastLogged != m.r.Applied() || w.durable != m.r.Applied()) {
+	w, last := &m.writes, m.r.LastLogged()
+	if m.phase.InElection() && (w.lastLogged != last || w.durable != last) {
 		return fmt.Errorf("the member votes with %v, but has logged %v and synced %v",
-			m.r.Applied(), w.lastLogged, w.durable)
+			last, w.lastLogged, w.durable)
+	}
+	if m.r.mode != idle && last != m.r.Applied() {
+		return fmt.Errorf("the member serves at %v, but its history ends at %v", m.r.Applied(), last)
 	}
 	return nil
 }
@@ -72,9 +75,9 @@ func (m *Member) checkEpochs() error {
 	case m.Serving() && m.leader != nil && m.r.proposed+1 != m.leader.NextZxid():
 		return fmt.Errorf("%v is planned, but the next zxid is %v", m.r.proposed,
 			m.leader.NextZxid())
-	case m.phase.InElection() && m.log.Len() > 0 && m.log.Max() > m.r.Applied():
-		return fmt.Errorf("the committed log ends with %v, the state with %v", m.log.Max(),
-			m.r.Applied())
+	case m.phase.InElection() && m.log.Len() > 0 && m.log.Max() > m.r.LastLogged():
+		return fmt.Errorf("the committed log ends with %v, the history with %v", m.log.Max(),
+			m.r.LastLogged())
 	}
 	return nil
 }
@@ -90,7 +93,7 @@ func (m *Member) checkConfigs() error {
 		if got, want := m.el.Voters(), m.members.Voters(); !got.Equal(want) {
 			return fmt.Errorf("the election has the voters %v instead of %v", got, want)
 		}
-		if !m.members.Fits(&m.r.state, m.voter.Damaged) {
+		if !m.members.Fits(m.r.history(), m.voter.Damaged) {
 			return fmt.Errorf("the member votes with proposal %v, which its history lacks", newest)
 		}
 	}

@@ -155,7 +155,7 @@ func (m *Member) serveObservers() {
 		ID:           m.o.ID,
 		Leader:       m.leaderID,
 		Epoch:        m.learner.Epoch(),
-		Applied:      m.r.Applied(),
+		Applied:      m.r.LastLogged(),
 		Config:       m.Config(),
 		Log:          m.log,
 		Cache:        m.o.ObserverCache,

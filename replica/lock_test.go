@@ -13,8 +13,8 @@ import (
 
 // withLock are the functions whose callers must hold the state lock for writing.
 var withLock = []string{
-	"AnswerReadyRequests", "Apply", "Connect", "Deliver", "Disconnect", "Lead", "Sweep", "Tick",
-	"Wrote", "locked",
+	"AnswerReadyRequests", "Apply", "ApplyTail", "Connect", "Deliver", "Disconnect", "Lead",
+	"Sweep", "Tick", "Wrote", "locked",
 }
 
 // The compiler checks that only the owner of an exclusive can make output. This test checks who

@@ -10,6 +10,7 @@ import (
 	"zebu/replica/internal/state"
 	"zebu/session"
 	"zebu/watch"
+	"zebu/zab"
 	"zebu/znode"
 )
 
@@ -79,6 +80,8 @@ type Replica struct {
 	// The replicated state. It is the same on all servers that have applied the same zxid.
 	state state.Machine
 	kv    *etcdcalls.KeySpace
+	// tail follows the state in the log of a member that does not serve; see tail.go.
+	tail []zab.Txn
 
 	// This server's clients.
 	reader  reads.Reader

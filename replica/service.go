@@ -152,5 +152,6 @@ func (x exclusive) replaceState(o *Replica, kept proto.Zxid) {
 	x.conns.VoidSuspension()
 	x.reports.Revoke(kept)
 	x.state.Replace(&o.state)
+	x.tail = nil
 	x.kv.Replace(o.kv)
 }

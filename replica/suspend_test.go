@@ -48,12 +48,12 @@ func TestTruncatedSessionEndIsNotAudited(t *testing.T) {
 	f.equal("reports", f.reported(), []int{2, 0, 0})
 }
 
-// The caller releases the state lock between two calls of Deliver, and readers then use the tree.
+// Readers use the tree while the member has no leader.
 func TestNoReadSeesAnUncommittedTransaction(t *testing.T) {
 	for _, f := range []*fixture{leaderFixture(t, nil), failoverFixture(t, nil)} {
 		writer, reader := f.connect("writer"), f.connect("reader")
 		f.submit(writer, 1, proto.OpCreate, create("/x", 0))
-		f.ok(f.r.locked().apply(f.log.txns[0], false))
+		f.endRole(1)
 		reply, _ := f.r.Read(reader, &Request{Op: proto.OpExists, Body: readOf("/x").Append(nil)},
 			nil)
 		if f.r.MayAnswer(reader, f.now) && len(reply) > 0 {

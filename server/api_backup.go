@@ -59,15 +59,22 @@ func (a *backupAPI) backupToken(generation int64, z proto.Zxid) string {
 func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosition, err error) {
 	tree := &a.env.Config.Tree
 	p.ExtendedTypes, p.Emulate353TTL = tree.ExtendedTypes, tree.Emulate353TTL
-	running := a.loop.do(func(s loopState) {
+	var applyErr error
+	running := a.loop.doOrStop(func(s loopState) error {
 		r := a.state.Lock()
 		defer a.state.Unlock()
+		if s.member != nil {
+			if applyErr = s.member.ApplyTail(); applyErr != nil {
+				return applyErr
+			}
+		}
 		a.readPosition(s, &p)
 		if (p.Serving || p.WholeLog) && capture != nil {
 			capture(r)
 		}
+		return nil
 	})
-	if !running {
+	if !running || applyErr != nil {
 		return p, env.ErrStopping
 	}
 	p.Token = a.backupToken(p.generation, p.Zxid)

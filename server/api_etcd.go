@@ -164,7 +164,7 @@ func lacksLoggedWrites(r *replica.Replica, role *roleState) bool {
 		return false
 	}
 	// Between two elections, the log may be ahead of the state. An empty member may have lost both.
-	return role.state != proto.Looking || r.Applied() == 0
+	return role.state != proto.Looking || r.LastLogged() == 0
 }
 
 // Status returns the role of this server and the size of its key space.

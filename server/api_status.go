@@ -64,7 +64,7 @@ func (a *statusAPI) Server() status.Server {
 // describeState adds the values of the replica to st.
 func describeState(r *replica.Replica, st *status.Server) {
 	tree := r.Tree()
-	st.Zxid = r.Applied()
+	st.Zxid = r.LastLogged()
 	if st.Mode == status.Leader && st.Serving {
 		st.Zxid = r.Reached()
 	}

@@ -87,7 +87,7 @@ func (e *ensemble) publish() {
 			zap.Bool("serving", p.serving),
 			zap.Int64("leader", max(-1, int64(p.leader))), // -1 during an election
 			zap.Int64("epoch", int64(p.current)),
-			zap.Stringer("zxid", e.replica.Applied()))
+			zap.Stringer("zxid", e.replica.LastLogged()))
 	}
 }
 

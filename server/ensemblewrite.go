@@ -86,8 +86,8 @@ func (e *ensemble) install(
 	return nil
 }
 
-// replaced reports to the member that its new state is durable. After a truncation, reread is what
-// has been read back from the disk; otherwise it is nil.
+// replaced reports to the member that its new state is durable. reread is what a truncation has
+// read back from the disk, or nil.
 func (e *ensemble) replaced(reread *replica.Replica, staged *keyspace.KeySpace) error {
 	e.state.Lock()
 	defer e.state.Unlock()
@@ -100,26 +100,32 @@ func (e *ensemble) replaced(reread *replica.Replica, staged *keyspace.KeySpace) 
 	return nil
 }
 
-// truncate removes all transactions after z from the disk and reads the state again.
+// truncate removes all transactions after z from the disk. If some of them are applied, it reads
+// the state again.
 //
 // If the disk has no state at z, the transactions that this role has already queued after the
 // truncation are not written either. They would not follow the last transaction on disk.
 func (e *ensemble) truncate(z proto.Zxid) {
 	var reread *replica.Replica
-	q, keys := e.log, e.replica.EtcdApplied()
+	impossible := false
+	q, keys, keepsState := e.log, e.replica.EtcdApplied(), e.replica.SurvivesTruncation(z)
 	q.enqueueFunc(func() (err error) {
 		q.calling.Stop() // this may take long on a healthy disk
 		e.snapshots.mu.Lock()
 		defer e.snapshots.mu.Unlock()
-		reread, err = e.history.Truncate(z, keys)
-		if errors.Is(err, storage.ErrCannotTruncate) {
+		if keepsState {
+			err = e.history.TruncateLog(z)
+		} else {
+			reread, err = e.history.Truncate(z, keys)
+		}
+		if impossible = errors.Is(err, storage.ErrCannotTruncate); impossible {
 			e.env.Log.Warn("this server needs the leader's snapshot", zap.Error(err))
 			q.skipBatches = true
 			return nil
 		}
 		return err
 	}, func() error {
-		if reread == nil {
+		if impossible {
 			e.member.CannotTruncate()
 			e.markedLogged = false
 			e.save(func() error { q.skipBatches = false; return nil })

@@ -556,9 +556,9 @@ func (c *checker) checkLooking(h *Host) {
 	if !h.up || h.m.State() != proto.Looking || writes || c.w.failure != "" {
 		return
 	}
-	if disk := h.store.Log().Last(); disk != h.rep.Applied() && disk >= 0 {
+	if disk := h.store.Log().Last(); disk != h.rep.LastLogged() && disk >= 0 {
 		c.w.recordFailure("server %d votes with %s in memory and %s on disk",
-			h.id, lazyZxid(h.rep.Applied()), lazyZxid(disk))
+			h.id, lazyZxid(h.rep.LastLogged()), lazyZxid(disk))
 	}
 }
 

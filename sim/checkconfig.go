@@ -33,7 +33,7 @@ func (c *checker) checkProposalOfLeader(h *Host, proposed proto.Zxid) {
 		return // the first configuration has no transaction
 	}
 	known := max(h.m.Config().Version, h.rep.Tree().Origin())
-	if logged := c.lastReconfig(h.rep.Applied(), known); logged != proposed {
+	if logged := c.lastReconfig(h.rep.LastLogged(), known); logged != proposed {
 		c.w.recordFailure("server %d leads with the proposed configuration %s, but its history has %s",
 			h.id, lazyZxid(proposed), lazyZxid(logged))
 	}
@@ -42,12 +42,20 @@ func (c *checker) checkProposalOfLeader(h *Host, proposed proto.Zxid) {
 // lastReconfig returns the last reconfiguration in the history up to end, or 0 if there is none
 // that is newer than after.
 func (c *checker) lastReconfig(end, after proto.Zxid) proto.Zxid {
-	for z := c.lastTxnBefore(end); z > after; z = c.states[z].parent {
+	for z := c.lastTxnBefore(end); z > after; z = c.previous(z) {
 		if c.txns[z].config != nil {
 			return z
 		}
 	}
 	return 0
+}
+
+// previous returns the transaction before z, even if no server has applied z.
+func (c *checker) previous(z proto.Zxid) proto.Zxid {
+	if s := c.states[z]; s != nil {
+		return s.parent
+	}
+	return c.lastTxnBefore(z - 1)
 }
 
 // proposedVersion returns the version of lastSeen if that is newer than committed, and otherwise 0.

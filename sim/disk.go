@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"slices"
 
 	"zebu/internal/data/persist"
 	"zebu/proto"
@@ -111,6 +112,9 @@ func (h *Host) wrote(j *job) {
 	if j.cannotTruncate {
 		h.w.check.count("impossible truncations")
 		h.w.tracef("%d cannot truncate to %s", h.id, lazyZxid(j.write.Zxid))
+		// Like a server, it does not log what was meant to follow that zxid.
+		isTxn := func(w zab.Write) bool { return w.Kind == zab.AppendTxn }
+		h.writes = slices.DeleteFunc(h.writes, isTxn)
 		h.m.CannotTruncate()
 		return
 	}
@@ -185,7 +189,12 @@ func (h *Host) truncate(j *job) (err error) {
 		h.w.recordFailure("server %d must truncate to %s, but its keys contain %s",
 			h.id, lazyZxid(j.write.Zxid), lazyZxid(keys))
 	}
-	j.state, err = h.history.Truncate(j.write.Zxid, keys)
+	if h.rep.SurvivesTruncation(j.write.Zxid) {
+		h.w.check.count("truncations of the tail")
+		err = h.history.TruncateLog(j.write.Zxid)
+	} else {
+		j.state, err = h.history.Truncate(j.write.Zxid, keys)
+	}
 	if errors.Is(err, storage.ErrCannotTruncate) {
 		j.cannotTruncate = true
 		return nil

@@ -39,6 +39,7 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	p.comparesKeys = extensions&proto.ExtCompare != 0
 	p.reportsProgress = extensions&l.o.Extensions&proto.ExtProgress != 0
 	p.awaitsCommit = extensions&proto.ExtAwaitsCommit != 0
+	p.checksTruncation = extensions&proto.ExtTruncate != 0
 	p.configVersion = proto.Zxid(info.ConfigVersion)
 	p.phase = registered
 	switch l.phase {

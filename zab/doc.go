@@ -37,8 +37,8 @@
 //
 // A role ends with [Ready].Ended, for example after the caller has reported that its link is down.
 // Before the server votes again, all writes of the role must be complete and reported to it
-// (ZOOKEEPER-4712). The caller must also apply what the role then delivers. Memory then has exactly
-// what a restart would read from disk (ZOOKEEPER-2845).
+// (ZOOKEEPER-4712). The caller must also take what the role then delivers; see [Replay]. Memory
+// then has exactly what a restart would read from disk (ZOOKEEPER-2845).
 //
 // Until a learner has acknowledged NEWLEADER, it applies only durable transactions to its state.
 // After that, and on a leader that serves, memory may be ahead of the disk by the transactions that

@@ -282,7 +282,7 @@ func (l *Learner) awaitsPending() bool {
 	return l.logsBeforeAck && n > 0 && l.pendingAcks[n-1] > l.logged
 }
 
-// replayLogged runs when the role has ended. It applies the transactions that are durable but not
+// replayLogged runs when the role has ended. It delivers the transactions that are durable but not
 // known to be committed, because the next election takes place with everything in the log
 // (ZOOKEEPER-2845).
 func (l *Learner) replayLogged() {

@@ -22,7 +22,7 @@ type LeaderOptions struct {
 	ID            proto.ServerID
 	AcceptedEpoch proto.Epoch // as on disk
 	CurrentEpoch  proto.Epoch
-	Last          proto.Zxid     // the last transaction on disk; all must have been applied
+	Last          proto.Zxid     // the last transaction on disk
 	Log           *CommitLog     // ends with Last, or is empty
 	Committed     *quorum.Config // the committed configuration
 	LastSeen      *quorum.Config // the last proposed one; nil if it is the committed one
@@ -243,7 +243,7 @@ func (l *Leader) end(err error) {
 	}
 }
 
-// replayLogged runs when the role has ended. It applies the transactions that are durable but not
+// replayLogged runs when the role has ended. It delivers the transactions that are durable but not
 // known to be committed, because the next election takes place with everything in the log
 // (ZOOKEEPER-2845).
 func (l *Leader) replayLogged() {

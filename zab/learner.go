@@ -14,7 +14,7 @@ type LearnerOptions struct {
 	Observer      bool
 	AcceptedEpoch proto.Epoch // as on disk
 	CurrentEpoch  proto.Epoch
-	Last          proto.Zxid // the last transaction on disk; all must have been applied
+	Last          proto.Zxid // the last transaction on disk
 	ConfigVersion proto.Zxid // the version of the committed configuration
 	Log           *CommitLog // ends with Last, or is empty
 	// Refetch requests a snapshot, whatever Last is. It is set if the history is incomplete, or if

@@ -423,7 +423,7 @@ func TestObserverThatIsFarBehindIsDropped(t *testing.T) {
 func TestLearnerIsTruncatedToTheCommittedLog(t *testing.T) {
 	h := localHistory{log: oldLog(), applied: newEpoch + 9}
 	h.log.add(txn(h.applied))
-	plan, _, _ := h.plan(newEpoch + 5)
+	plan, _, _ := h.plan(&peer{last: newEpoch + 5})
 	check(t, "plan", plan, syncPlan{proto.PacketTrunc, oldLast})
 }
 

@@ -32,6 +32,7 @@ type peer struct {
 	comparesKeys     bool       // refuses a snapshot with etcd keys that may be wrong
 	reportsProgress  bool       // sends PROGRESS
 	awaitsCommit     bool       // activates no configuration that is only proposed
+	checksTruncation bool       // truncates only to a zxid that its history contains
 	configVersion    proto.Zxid // of its committed configuration when it connected
 	last             proto.Zxid // last zxid of its history
 	snap             bool       // is or was synchronised by a snapshot

@@ -34,9 +34,9 @@ const (
 	// EnterEpoch replaces the currentEpoch file with Epoch.
 	EnterEpoch
 	// Truncate removes everything after Zxid from the history: transactions in the log, and
-	// snapshots. The state in memory is read again. If the history on disk does not contain Zxid,
-	// the caller changes nothing and calls [Learner.CannotTruncate]. Any other failure stops the
-	// server (ZOOKEEPER-3701).
+	// snapshots. If some of them are applied, the state in memory is read again. If the history on
+	// disk does not contain Zxid, the caller changes nothing and calls [Learner.CannotTruncate].
+	// Any other failure stops the server (ZOOKEEPER-3701).
 	Truncate
 	// InstallSnapshot replaces the server's state with the one loaded from the leader's snapshot,
 	// at Zxid, in memory and on disk. The caller writes a snapshot file, syncs it and renames it.
@@ -88,8 +88,9 @@ const (
 	// Apply applies a transaction. While a learner receives a snapshot, it applies the transaction
 	// to the snapshot.
 	Apply DeliveryKind = iota
-	// Replay applies a transaction that is in the log at the end of a role, but is not known to be
-	// committed. It is applied as after a restart: without replies or events.
+	// Replay passes on a transaction that is in the log at the end of a role, but is not known to
+	// be committed. It belongs to the history with which the server votes. The caller applies it
+	// before any later transaction or image, unless a Truncate or an InstallSnapshot removes it.
 	Replay
 	// Pass passes a packet to the server itself. From a leader: PING, REVALIDATE, ASK, TRANSFER and
 	// SYNC, which answers the oldest pending sync. From a learner: PING, REQUEST, REVALIDATE and

@@ -36,14 +36,18 @@ func (s syncPlan) message(p *peer) Message {
 // (docs/protocol/zab.md#synchronisation). prev is the greatest zxid that is not greater than last.
 // next is the smallest one that is greater, or 0. end is the zxid for a DIFF packet. A last zxid
 // with counter 0 belongs to no transaction, so there is nothing to truncate.
-func choosePlan(last, prev, next, end proto.Zxid) syncPlan {
+//
+// If the next transaction is of a later epoch, the zxids do not show where the two histories part.
+// But a zxid identifies a transaction and the history before it. So a learner that finds prev in
+// its own history has proved that they are equal up to there. ZooKeeper's learner does not look.
+func choosePlan(p *peer, prev, next, end proto.Zxid) syncPlan {
 	switch {
-	case prev == last || isEpochStart(last):
+	case prev == p.last || isEpochStart(p.last):
 		return syncPlan{proto.PacketDiff, end}
-	case next != 0 && next.Epoch() == last.Epoch():
+	case next != 0 && (next.Epoch() == p.last.Epoch() || p.checksTruncation):
 		return syncPlan{proto.PacketTrunc, prev}
 	}
-	return snapshot // a learner cannot truncate its history to an older epoch
+	return snapshot
 }
 
 // localHistory is the history that learners are synchronised with, and the limits for that.
@@ -80,9 +84,8 @@ func (h *localHistory) bounds() (oldest, newest proto.Zxid) {
 	return h.log.Min(), h.log.Max()
 }
 
-// plan decides how to synchronise a learner whose last zxid is last
-// (docs/protocol/zab.md#synchronisation). It decides as ZooKeeper does, because ZooKeeper's
-// learners rely on that.
+// plan decides how to synchronise a learner (docs/protocol/zab.md#synchronisation). For ZooKeeper's
+// learners it decides as ZooKeeper does, because they rely on that.
 //
 // There is one exception. If the committed log of ZooKeeper's leader is empty, it may make a
 // learner truncate its history to the zxid at which an epoch begins. No transaction has that zxid,
@@ -90,9 +93,10 @@ func (h *localHistory) bounds() (oldest, newest proto.Zxid) {
 // instead.
 //
 // When the learner has executed the plan, it has the history up to after. If queryMax is not 0,
-// there is no plan yet: the log on disk must be searched for last and the transactions that follow
-// it, up to queryMax.
-func (h *localHistory) plan(last proto.Zxid) (plan syncPlan, after, queryMax proto.Zxid) {
+// there is no plan yet: the log on disk must be searched for the learner's last zxid and the
+// transactions that follow it, up to queryMax.
+func (h *localHistory) plan(p *peer) (plan syncPlan, after, queryMax proto.Zxid) {
+	last := p.last
 	oldest, newest := h.bounds()
 	switch {
 	case h.snap:
@@ -104,7 +108,7 @@ func (h *localHistory) plan(last proto.Zxid) (plan syncPlan, after, queryMax pro
 	case last > newest && !isEpochStart(last):
 		return syncPlan{proto.PacketTrunc, newest}, newest, 0
 	case oldest <= last && last <= newest:
-		return h.planFromCommitLog(last, newest), last, 0
+		return h.planFromCommitLog(p, newest), last, 0
 	case last < oldest && h.disk:
 		return syncPlan{}, 0, oldest
 	}
@@ -112,16 +116,16 @@ func (h *localHistory) plan(last proto.Zxid) (plan syncPlan, after, queryMax pro
 }
 
 // planFromDisk decides with the answer from the log on disk.
-func (h *localHistory) planFromDisk(last proto.Zxid, a LogAnswer) syncPlan {
+func (h *localHistory) planFromDisk(p *peer, a LogAnswer) syncPlan {
 	oldest, newest := h.bounds()
 	if a.Prev != 0 && a.Next != 0 && a.Through >= oldest {
-		return choosePlan(last, a.Prev, a.Next, newest)
+		return choosePlan(p, a.Prev, a.Next, newest)
 	}
 	return snapshot
 }
 
-func (h *localHistory) planFromCommitLog(last, newest proto.Zxid) syncPlan {
-	later := h.log.after(last)
+func (h *localHistory) planFromCommitLog(p *peer, newest proto.Zxid) syncPlan {
+	later := h.log.after(p.last)
 	txns := h.log.all()
 	var prev, next proto.Zxid
 	if n := len(txns) - len(later); n > 0 {
@@ -130,7 +134,7 @@ func (h *localHistory) planFromCommitLog(last, newest proto.Zxid) syncPlan {
 	if len(later) > 0 {
 		next = later[0].Zxid
 	}
-	return choosePlan(last, prev, next, newest)
+	return choosePlan(p, prev, next, newest)
 }
 
 // historySource is a server that sends its history to learners: a [Leader] or an [ObserverMaster].
@@ -151,7 +155,7 @@ type historySource interface {
 // syncLearner sends the history of s to a learner that has accepted the epoch.
 func syncLearner(s historySource, p *peer) {
 	o := s.localHistory()
-	plan, after, queryMax := o.plan(p.last)
+	plan, after, queryMax := o.plan(p)
 	if queryMax != 0 {
 		p.phase, p.since, p.logNeeded = waitingForLog, o.now, p.last
 		out := s.output()
@@ -189,7 +193,7 @@ func sendLoggedHistory(s historySource, p *peer, q LogQuery, a LogAnswer) {
 	if a.Through == q.Max && q.Max < oldest && isOnDisk {
 		a.Through = oldest
 	}
-	plan := o.planFromDisk(p.last, a)
+	plan := o.planFromDisk(p, a)
 	if plan == snapshot {
 		sendHistory(s, p, plan, 0)
 		return

@@ -205,7 +205,7 @@ func TestChoosePlan(t *testing.T) {
 		{z(2, 3), z(2, 1), z(3, 1), snapshot},
 		{z(2, 3), z(2, 1), 0, snapshot},
 	} {
-		if got := choosePlan(c.last, c.prev, c.next, end); got != c.want {
+		if got := choosePlan(&peer{last: c.last}, c.prev, c.next, end); got != c.want {
 			t.Errorf("%v between %v and %v: %+v, want %+v", c.last, c.prev, c.next, got, c.want)
 		}
 	}
@@ -359,9 +359,17 @@ func TestObserverCache(t *testing.T) {
 }
 
 // TestSnapshotsOnly sends a snapshot to a learner that lacks nothing.
+func TestLearnerThatChecksIsTruncatedAcrossEpochs(t *testing.T) {
+	z := proto.MakeZxid
+	p := &peer{last: z(2, 3), checksTruncation: true}
+	for _, prev := range []proto.Zxid{z(2, 1), z(1, 7)} {
+		check(t, "plan", choosePlan(p, prev, z(3, 1), z(3, 9)), syncPlan{proto.PacketTrunc, prev})
+	}
+}
+
 func TestSnapshotsOnly(t *testing.T) {
 	o := localHistory{log: NewCommitLog(0), applied: 7, snap: true}
-	if plan, _, queryMax := o.plan(7); plan != snapshot || queryMax != 0 {
+	if plan, _, queryMax := o.plan(&peer{last: 7}); plan != snapshot || queryMax != 0 {
 		t.Errorf("%v, queryMax %v", plan, queryMax)
 	}
 }

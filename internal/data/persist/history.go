@@ -90,10 +90,7 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 		return nil, fmt.Errorf("truncate to %v: the etcd keys contain %v: %w", z, keys,
 			storage.ErrCannotTruncate)
 	}
-	if err := h.unmarkLogged(); err != nil {
-		return nil, err
-	}
-	if err := h.Store.Truncate(z); err != nil {
+	if err := h.TruncateLog(z); err != nil {
 		return nil, err
 	}
 	state := replica.New(h.Replica)
@@ -111,6 +108,14 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 		return nil, err
 	}
 	return state, nil
+}
+
+// TruncateLog is [History.Truncate] for a server whose state has no transaction after z.
+func (h *History) TruncateLog(z proto.Zxid) error {
+	if err := h.unmarkLogged(); err != nil {
+		return err
+	}
+	return h.Store.Truncate(z)
 }
 
 func (h *History) log() *zap.Logger {

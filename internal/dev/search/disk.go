@@ -124,10 +124,14 @@ func (d *disk) newerThan(epoch proto.Epoch, last proto.Zxid) bool {
 	return d.epoch() > epoch || (d.epoch() == epoch && d.last() > last)
 }
 
-func (d *disk) writes() writeSet {
+func (d *disk) writes() writeSet { return d.writesThrough(d.last()) }
+
+func (d *disk) writesThrough(z proto.Zxid) writeSet {
 	s := d.snapshot.writes
 	for _, t := range d.log {
-		s |= writeIn(t)
+		if t.Zxid <= z {
+			s |= writeIn(t)
+		}
 	}
 	return s
 }

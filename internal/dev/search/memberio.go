@@ -158,7 +158,10 @@ func (d *driver) checkVote(n *proto.Notification) error {
 		return errors.New("votes although its history is damaged")
 	case slices.ContainsFunc(d.writes, changesHistory):
 		return errors.New("votes while it still writes to its disk")
-	case d.replica.Applied() != d.disk.last() || d.applied() != d.disk.writes():
+	case d.replica.LastLogged() != d.disk.last():
+		return fmt.Errorf("votes with a history up to %s in memory, which differs from its disk",
+			zxidText(d.replica.LastLogged()))
+	case d.applied() != d.disk.writesThrough(d.replica.Applied()):
 		return fmt.Errorf("votes with %v up to %s in memory, which differs from its disk",
 			d.applied(), zxidText(d.replica.Applied()))
 	case !d.disk.committed.voters.has(d.node):

@@ -291,8 +291,10 @@ func (d *driver) finishWrite() (err error) {
 			d.member.CannotTruncate()
 			return nil
 		}
-		state = d.newReplica()
-		_, err = d.disk.restore(state)
+		if !d.replica.SurvivesTruncation(w.Zxid) {
+			state = d.newReplica()
+			_, err = d.disk.restore(state)
+		}
 	case zab.InstallSnapshot:
 		d.disk.log = nil
 		d.disk.snapshot, err = newSnapshot(d.member.Staged(), w.Zxid)

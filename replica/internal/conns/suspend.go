@@ -11,10 +11,10 @@ import (
 // next one. Its service is suspended meanwhile. This is why each request is answered once and in
 // order, and each event is sent once:
 //
-//  1. Nothing is sent during a suspension. The replica applies the rest of its log and what the
-//     next leader sends, fires watches and makes replies as usual, but holds all output (hold.go).
-//     When it serves again, its whole history is committed, so the output is true. If the state has
-//     been replaced instead, by a truncation or a snapshot, it closes all connections.
+//  1. Nothing is sent during a suspension. The replica applies the next leader's history, fires
+//     watches and makes replies as usual, but holds all output (hold.go). When it serves again, its
+//     whole history is committed, so the output is true. If the state has been replaced instead, by
+//     a snapshot or a truncation of applied transactions, it closes all connections.
 //  2. Each transaction since a request was sent passes through this replica, which looks for the
 //     request in it. A leader handles the requests of a connection in order, so only the oldest
 //     write can match. Transactions of the session's earlier connections cannot match, because they
@@ -49,15 +49,14 @@ func (t *Table) KeepsClients() bool { return t.keepsClients }
 // Suspended reports whether service is suspended.
 func (t *Table) Suspended() bool { return t.suspension.active }
 
-// Interrupt is called when the service under the leader of an epoch ends, and before the first
-// transaction that is not known to be committed. It begins a suspension, or closes all connections.
-// Either way, no client sees such a transaction.
+// Interrupt is called when the service under the leader of an epoch ends. It begins a suspension,
+// or closes all connections. Either way, no client sees a transaction that is not committed.
 func (x Exclusive) Interrupt(epoch proto.Epoch) {
 	inUse := len(x.bySession) > 0 || x.pending.len() > 0
 	if inUse && !x.keepsClients {
 		x.CloseAll()
 	}
-	if !x.keepsClients || x.suspension.active {
+	if !x.keepsClients {
 		return
 	}
 	x.suspension = suspension{active: true, since: x.now, epoch: epoch}

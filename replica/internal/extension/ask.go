@@ -50,7 +50,7 @@ type Features struct {
 
 // Extensions returns what a server announces in the first packet of a link.
 func (f Features) Extensions() proto.Extensions {
-	ext := proto.ExtDurable | proto.ExtTransfer | proto.ExtAwaitsCommit
+	ext := proto.ExtDurable | proto.ExtTransfer | proto.ExtAwaitsCommit | proto.ExtTruncate
 	if f.FastFailover {
 		ext |= proto.ExtHeartbeats | proto.ExtSpace | proto.ExtRenew | proto.ExtAvoidLeading
 	}

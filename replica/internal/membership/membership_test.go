@@ -84,7 +84,7 @@ func TestHistoryDecidesBeforeAnElection(t *testing.T) {
 		h.Tree.SetConfig(tt.node, 0, &h.Result)
 		h.Applied = tt.last
 		m := New(Options{Committed: committed, Proposed: proposed, Reconfig: true})
-		m.BeforeElection(&h.Machine, tt.damaged)
+		m.BeforeElection(History{State: &h.Machine}, tt.damaged)
 		parttest.Equal(t, name, m.Newest(), tt.want)
 		parttest.Equal(t, name+": is saved", len(m.Order(nil, nil, 2)) == 1, tt.want != proposed)
 	}

@@ -1,0 +1,113 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+
+	"zebu/proto"
+	"zebu/replica/internal/membership"
+	"zebu/zab"
+)
+
+// When a role ends, its log may end with transactions that are not known to be committed: the tail.
+// The next leader keeps or drops each of them. They wait in memory until that is known, because the
+// tree cannot be rolled back. So a truncation of the tail touches only the log, and the member
+// keeps its state and its clients. No client has seen a truncated transaction, and a request that
+// led to one is sent again like any other that the old leader has lost.
+//
+// The tail belongs to the history. Votes, ACKEPOCH, the synchronisation and the proposed
+// configuration all use [Replica.LastLogged], which is what a restart would read. The tail is
+// applied before anything needs the state at that zxid:
+//
+//   - a later transaction, which shows that the leader's history contains the tail;
+//   - a snapshot for a learner;
+//   - the beginning of service;
+//   - a backup of a member without a leader.
+//
+// Only service under a leader proves that the tail is committed. If a later leader truncates
+// applied transactions after all, the state is read from the disk again, as it is after a restart.
+
+// LastLogged returns the zxid of the last transaction in the history of a member that does not
+// serve. On other servers it equals [Replica.Applied]. It needs the state lock for reading.
+func (r *Replica) LastLogged() proto.Zxid {
+	if n := len(r.tail); n > 0 {
+		return r.tail[n-1].Zxid
+	}
+	return r.state.Applied
+}
+
+// SurvivesTruncation reports whether a truncation to z leaves the state as it is. Otherwise the
+// caller must read the state from the disk again.
+func (r *Replica) SurvivesTruncation(z proto.Zxid) bool {
+	isZ := func(t zab.Txn) bool { return t.Zxid == z }
+	return z == r.state.Applied || slices.ContainsFunc(r.tail, isZ)
+}
+
+// ApplyTail applies the end of the log of a member that has no leader, so that its state contains
+// all of its history. It needs the state lock for writing. The output for clients is held, because
+// there is no service. An error means that the state is corrupt and the server must stop.
+func (m *Member) ApplyTail() error {
+	for m.phase.InElection() && len(m.r.tail) > 0 {
+		if err := m.r.locked().applyFirstOfTail(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (x exclusive) appendToTail(t zab.Txn) {
+	x.tail = append(x.tail, t)
+	if isEtcdTxn(t) {
+		x.kv.MarkUsed() // as a leader, this server must refuse learners that cannot apply it
+	}
+}
+
+func (x exclusive) applyFirstOfTail() error {
+	first := x.tail[0]
+	x.tail = x.tail[1:]
+	if len(x.tail) == 0 {
+		x.tail = nil
+	}
+	return x.apply(first.Data, false)
+}
+
+func (x exclusive) truncateTail(last proto.Zxid) {
+	if !x.SurvivesTruncation(last) {
+		panic(fmt.Sprintf("the log is truncated to %v, but the state is at %v", last, x.Applied()))
+	}
+	x.tail = slices.DeleteFunc(x.tail, func(t zab.Txn) bool { return t.Zxid > last })
+}
+
+// needsTail reports whether [Member.Deliver] must begin by applying the tail.
+func (m *Member) needsTail() bool {
+	if len(m.r.tail) == 0 || m.delivered > 0 {
+		return false
+	}
+	getsSnapshot := m.learner != nil && m.learner.incoming != nil
+	needsState := func(d zab.Delivery) bool {
+		return d.Kind == zab.TakeImage || (d.Kind == zab.Apply && !getsSnapshot)
+	}
+	return m.wantedMode() != idle || slices.ContainsFunc(m.deliveries, needsState)
+}
+
+// history returns the state together with the tail.
+func (r *Replica) history() membership.History {
+	return membership.History{State: &r.state, Tail: r.tail}
+}
+
+// etcdTxnsInTail returns how many transactions of the tail belong to the etcd API.
+func (r *Replica) etcdTxnsInTail() (n int) {
+	for _, t := range r.tail {
+		if isEtcdTxn(t) {
+			n++
+		}
+	}
+	return n
+}
+
+func isEtcdTxn(t zab.Txn) bool {
+	var hdr proto.TxnHeader
+	d := proto.NewDecoder(t.Data)
+	hdr.Decode(&d)
+	return hdr.Type == proto.OpEtcd
+}
