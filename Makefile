@@ -177,8 +177,8 @@ BENCH ?= compare ensemble tls large etcd ranges store hugestore steady kubernete
 bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 
-# Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd: about ten
-# minutes. For FLAGS, see "go run ./bench failover --help".
+# Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd: about half
+# an hour. For FLAGS, see "go run ./bench failover --help".
 failover: build ## measure what clients see of one fault
 	$(GO) run ./bench failover --zebu bin/zebu --out bench/README.md $(FLAGS)
 

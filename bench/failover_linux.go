@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -27,6 +28,8 @@ var failoverSystems = []string{"zebu", "zebu-etcd", "apache", "etcd"}
 const (
 	largeRuns     = 3 // at the same time; each needs up to 4 GB of memory
 	startInterval = 700 * time.Millisecond
+	javaInterval  = 3500 * time.Millisecond // three JVMs start with 4 s of processor time
+	attempts      = 3                       // of a run that is disturbed
 	resultFile    = "result.json"
 )
 
@@ -36,7 +39,9 @@ type failoverBench struct {
 	sharedFlags
 	scenarios, systems      []string
 	runs, peerRuns, minutes int
+	gridRuns, closeRuns     int
 	parallel                int
+	resume                  bool
 	results                 string
 	progress                io.Writer
 }
@@ -50,30 +55,53 @@ type failoverRun struct {
 	scenario failover.Scenario
 }
 
+func failoverHelp() string {
+	var scenarios, rows, columns []string
+	for _, s := range failover.Scenarios {
+		scenarios = append(scenarios, fmt.Sprintf("  %-20s %s", s.Name, s.Text))
+	}
+	for _, row := range failover.Rows {
+		rows = append(rows, row.Name)
+	}
+	for _, column := range failover.Columns {
+		columns = append(columns, column.Name)
+	}
+	return fmt.Sprintf(`Measure what clients see of one fault.
+
+Each run keeps its result and all logs in RESULTS/SCENARIO/SYSTEM/NUMBER. New runs replace the kept
+results of their scenario and system. The page shows all kept results.
+
+Scenarios:
+%s
+  grid-ROW-COLUMN      a cell of the grid; 'grid-*' selects all, and 'grid-*-kill' a column
+
+Rows:    %s
+Columns: %s`, strings.Join(scenarios, "\n"), strings.Join(rows, " "), strings.Join(columns, " "))
+}
+
 func failoverCommands() []*cobra.Command {
 	b := new(failoverBench)
 	cmd := &cobra.Command{
 		Use:   "failover",
 		Short: "Measure what clients see of one fault, with zebu, Apache ZooKeeper and etcd",
-		Long: "Measure what clients see of one fault. New runs replace the kept results of their " +
-			"scenario and system.\nThe page shows all kept results.",
-		Args: cobra.NoArgs,
+		Long:  failoverHelp(),
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			b.progress = cmd.ErrOrStderr()
 			return b.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
-	var names []string
-	for _, s := range failover.Scenarios {
-		names = append(names, s.Name)
-	}
 	b.addZebu(cmd)
 	b.addOut(cmd)
 	fl := cmd.Flags()
-	fl.StringSliceVar(&b.scenarios, "scenarios", names, "scenarios to run")
+	fl.StringSliceVar(&b.scenarios, "scenarios", []string{"*"},
+		"scenarios to run, as names or patterns")
 	fl.StringSliceVar(&b.systems, "systems", failoverSystems, "systems to run")
 	fl.IntVar(&b.runs, "runs", 3, "runs of each scenario with zebu and with zebu-etcd")
 	fl.IntVar(&b.peerRuns, "peer-runs", 1, "runs of each scenario with apache and with etcd")
+	fl.IntVar(&b.gridRuns, "grid-runs", 1, "runs of each cell of the grid with each system")
+	fl.IntVar(&b.closeRuns, "close-runs", 3, "runs of a cell of the grid that is close or lost")
+	fl.BoolVar(&b.resume, "continue", false, "do only the runs of which no result is kept")
 	fl.IntVar(&b.minutes, "minutes", 0, "duration of the scenario busy; 0 leaves it out")
 	fl.IntVar(&b.parallel, "parallel", 5*runtime.NumCPU(), "runs at the same time")
 	fl.StringVar(&b.results, "results", "bin/failover", "directory that keeps results and logs")
@@ -96,43 +124,128 @@ func (b *failoverBench) run(ctx context.Context, out io.Writer) (err error) {
 	if b.results, err = filepath.Abs(b.results); err != nil {
 		return err
 	}
-	planned, err := b.plan(ctx)
+	planned, err := b.plan(ctx, b.firstRuns)
+	if err == nil && !b.resume {
+		err = removeResults(planned)
+	}
 	if err != nil {
 		return err
 	}
-	var faults, busy []*failoverRun
-	for _, r := range planned {
-		if r.Scenario == failover.Busy {
-			busy = append(busy, r)
-		} else {
-			faults = append(faults, r)
-		}
-	}
-	failures := b.runAll(ctx, faults)
-	if len(busy) > 0 {
+	isBusy := func(r *failoverRun) bool { return r.Scenario == failover.Busy }
+	failures := b.runAll(ctx, slices.DeleteFunc(slices.Clone(planned), isBusy))
+	if busy := runsOf(planned, isBusy); len(busy) > 0 {
 		failures = errors.Join(failures, whileBusy(func() error { return b.runAll(ctx, busy) }))
 	}
+	failures = errors.Join(failures, b.repeatCloseCells(ctx))
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	kept, err := readFailoverRuns(b.results)
-	if err == nil {
-		err = publishText(out, failoverReport(kept), b.out)
-	}
-	return errors.Join(failures, err)
+	return errors.Join(failures, b.publish(out))
 }
 
-// plan returns the selected runs in the order of [failoverRun.stage].
-func (b *failoverBench) plan(ctx context.Context) (planned []*failoverRun, err error) {
-	for _, name := range b.scenarios {
-		i := slices.IndexFunc(failover.Scenarios, func(s failover.Scenario) bool {
-			return s.Name == name
-		})
-		if i < 0 {
-			return nil, fmt.Errorf("unknown scenario %q; --help lists them", name)
+// removeResults removes what is kept of the scenarios and systems of some runs.
+func removeResults(runs []*failoverRun) error {
+	for _, r := range runs {
+		if err := os.RemoveAll(filepath.Dir(r.Dir)); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// repeatCloseCells adds runs to the cells of the grid that are close or lost.
+func (b *failoverBench) repeatCloseCells(ctx context.Context) error {
+	kept, err := readFailoverRuns(b.results)
+	if err != nil {
+		return err
+	}
+	planned, err := b.plan(ctx, func(s failover.Scenario, system string) int {
+		return b.laterRuns(s, system, kept)
+	})
+	if err != nil {
+		return err
+	}
+	return b.runAll(ctx, planned)
+}
+
+// publish writes the sections of which results are kept.
+func (b *failoverBench) publish(out io.Writer) error {
+	kept, err := readFailoverRuns(b.results)
+	if err != nil {
+		return err
+	}
+	if runs := runsIn(kept, failover.Scenarios); len(runs) > 0 {
+		err = publishText(out, failoverReport(runs), b.out)
+	}
+	if runs := runsIn(kept, failover.Grid()); len(runs) > 0 {
+		err = errors.Join(err, publishText(out, gridReport(runs), b.out))
+	}
+	return err
+}
+
+func runsIn(runs []*failoverRun, scenarios []failover.Scenario) []*failoverRun {
+	return runsOf(runs, func(r *failoverRun) bool {
+		return slices.ContainsFunc(scenarios, func(s failover.Scenario) bool {
+			return s.Name == r.Scenario
+		})
+	})
+}
+
+// selectScenarios returns the scenarios whose names match one of the patterns.
+func selectScenarios(patterns []string) (selected []failover.Scenario, err error) {
+	seen := map[string]bool{}
+	for _, pattern := range patterns {
+		matching := slices.DeleteFunc(failover.All(), func(s failover.Scenario) bool {
+			matches, _ := path.Match(pattern, s.Name) // a malformed pattern matches nothing
+			return !matches
+		})
+		if len(matching) == 0 {
+			return nil, fmt.Errorf("unknown scenario %q; --help lists them", pattern)
+		}
+		for _, s := range matching {
+			if !seen[s.Name] {
+				selected = append(selected, s)
+			}
+			seen[s.Name] = true
+		}
+	}
+	return selected, nil
+}
+
+// firstRuns returns the number of runs that a scenario gets in any case.
+func (b *failoverBench) firstRuns(s failover.Scenario, system string) int {
+	switch {
+	case s.Cell != nil:
+		return b.gridRuns
+	case strings.HasPrefix(system, "zebu"):
+		return b.runs
+	}
+	return b.peerRuns
+}
+
+// laterRuns returns the number of runs that a scenario needs in view of the kept results.
+func (b *failoverBench) laterRuns(s failover.Scenario, system string, kept []*failoverRun) int {
+	for _, p := range gridPairs {
+		inPair := system == p.system || system == p.peer
+		if inPair && s.Cell != nil && p.cell(*s.Cell, kept).closeOrLost() {
+			return b.closeRuns
+		}
+	}
+	return 0
+}
+
+// plan returns count runs of each selected scenario and system, in the order of
+// [failoverRun.stage].
+func (b *failoverBench) plan(
+	ctx context.Context, count func(s failover.Scenario, system string) int,
+) (planned []*failoverRun, err error) {
+	scenarios, err := selectScenarios(b.scenarios)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range scenarios {
 		for _, system := range b.systems {
-			runs, err := b.planCell(ctx, failover.Scenarios[i], system)
+			runs, err := b.planCell(ctx, s, system, count(s, system))
 			if err != nil {
 				return nil, err
 			}
@@ -155,14 +268,11 @@ func (r *failoverRun) stage() int {
 	return 2
 }
 
-// planCell returns the runs of one scenario with one system.
+// planCell returns n runs of one scenario with one system.
 func (b *failoverBench) planCell(
-	ctx context.Context, s failover.Scenario, system string,
+	ctx context.Context, s failover.Scenario, system string, n int,
 ) (runs []*failoverRun, err error) {
-	n, setup := b.peerRuns, failover.Setup{Scenario: s.Name}
-	if strings.HasPrefix(system, "zebu") {
-		n = b.runs
-	}
+	setup := failover.Setup{Scenario: s.Name}
 	setup.ZooKeeper = system == "zebu" || system == "apache"
 	setup.Busy = time.Duration(b.minutes) * time.Minute
 	noTime := s.Name == failover.Busy && b.minutes <= 0
@@ -208,14 +318,13 @@ func (b *failoverBench) command(ctx context.Context, system string) ([]string, e
 	return args[:len(args)-1], nil
 }
 
-// runAll runs side by side. The runs begin one after the other, because servers need the most
-// processor time when they start.
+// runAll does the runs of which no result is kept, side by side. They begin one after the other,
+// because servers need the most processor time when they start.
 func (b *failoverBench) runAll(ctx context.Context, runs []*failoverRun) error {
-	for _, r := range runs {
-		if err := os.RemoveAll(filepath.Dir(r.Dir)); err != nil {
-			return err
-		}
-	}
+	runs = runsOf(runs, func(r *failoverRun) bool {
+		_, err := os.Stat(filepath.Join(r.Dir, resultFile))
+		return err != nil
+	})
 	lanes := map[bool]chan *failoverRun{
 		false: make(chan *failoverRun, len(runs)),
 		true:  make(chan *failoverRun, len(runs)),
@@ -226,14 +335,15 @@ func (b *failoverBench) runAll(ctx context.Context, runs []*failoverRun) error {
 	var mu sync.Mutex
 	var failures []error
 	var workers sync.WaitGroup
-	turn := time.Tick(startInterval)
+	turn := make(chan struct{}, 1)
 	for large, n := range map[bool]int{false: b.parallel, true: min(b.parallel, largeRuns)} {
 		close(lanes[large])
 		for range max(1, n) {
 			workers.Go(func() {
 				for r := range lanes[large] {
 					select {
-					case <-turn:
+					case turn <- struct{}{}:
+						time.AfterFunc(r.headStart(), func() { <-turn })
 					case <-ctx.Done():
 						return
 					}
@@ -250,10 +360,44 @@ func (b *failoverBench) runAll(ctx context.Context, runs []*failoverRun) error {
 	return errors.Join(failures...)
 }
 
-// run runs the scenario in a new process, and keeps its result.
+// headStart returns the time from the start of the run until the next one may begin.
+func (r *failoverRun) headStart() time.Duration {
+	if r.System == "apache" {
+		return javaInterval
+	}
+	return startInterval
+}
+
+// run runs the scenario, and keeps its result. A disturbed run is tried again.
 func (r *failoverRun) run(ctx context.Context) error {
+	for range attempts {
+		if err := r.attempt(ctx); err != nil {
+			return err
+		}
+		if !r.disturbed() {
+			break
+		}
+	}
+	result, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(r.Dir, resultFile), result, 0o644)
+}
+
+// disturbed reports whether the clients of a cell have waited so long for a processor that a pause
+// could be taken for the server's.
+func (r *failoverRun) disturbed() bool {
+	return r.scenario.Cell != nil && r.Figures[failover.Stall] > failover.ProbeInterval.Seconds()
+}
+
+// attempt runs the scenario in a new process, and sets the figures.
+func (r *failoverRun) attempt(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
+		return err
+	}
+	if err := os.RemoveAll(r.Dir); err != nil { // an earlier attempt has left its logs
 		return err
 	}
 	if err := os.MkdirAll(r.Dir, 0o755); err != nil {
@@ -276,6 +420,8 @@ func (r *failoverRun) run(ctx context.Context) error {
 	cmd.Stdin, cmd.Stderr = strings.NewReader(string(setup)), log
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin"} // no proxy, no ETCD_ variables
 	peers.KillWithParent(cmd)
+	// Linux shares the processors among sessions first, so a JVM that starts delays others less.
+	cmd.SysProcAttr.Setsid = r.scenario.Cell != nil
 	out, err := cmd.Output()
 	if err == nil {
 		err = json.Unmarshal(out, &r.Figures)
@@ -283,11 +429,7 @@ func (r *failoverRun) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; see %s", err, log.Name())
 	}
-	result, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(r.Dir, resultFile), result, 0o644)
+	return nil
 }
 
 // readFailoverRuns returns the kept results.

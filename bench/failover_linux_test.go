@@ -42,7 +42,7 @@ func TestFailoverPlan(t *testing.T) {
 		runs:        2,
 		sharedFlags: sharedFlags{zebu: "/zebu"},
 	}
-	planned, err := b.plan(t.Context())
+	planned, err := b.plan(t.Context(), b.firstRuns)
 	var got []string
 	for _, r := range planned {
 		got = append(got, r.Dir+":"+r.Command[1])
@@ -53,7 +53,7 @@ func TestFailoverPlan(t *testing.T) {
 		t.Errorf("planned %q, %v; want %q", got, err, want)
 	}
 	b.scenarios = []string{"none"}
-	if _, err := b.plan(t.Context()); err == nil {
+	if _, err := b.plan(t.Context(), b.firstRuns); err == nil {
 		t.Error("an unknown scenario is accepted")
 	}
 }

@@ -50,10 +50,7 @@ func failoverReport(runs []*failoverRun) string {
 		failover.Stable.Seconds(), failover.GapLimit.Seconds(), failover.RejoinLimit.Seconds())
 	faults := runsOf(runs, func(r *failoverRun) bool { return r.Scenario != failover.Busy })
 	fmt.Fprintf(b, "\nEach figure is the median of its runs: %s.\n", describeRuns(runs))
-	fmt.Fprintf(b, "Acknowledged writes that a member lacked after a run: at most %.0f.\n",
-		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
-	fmt.Fprintf(b, "Longest wait of the clients for a processor during a fault: %s in the median "+
-		"run.\n", formatMedian(figuresOf(faults, failover.Stall), true))
+	describeChecks(b, runs, faults)
 	for _, table := range failoverTables {
 		fmt.Fprintf(b, "\n### %s\n\n%s\n\n", table.title, table.text)
 		b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +
@@ -75,6 +72,14 @@ func failoverReport(runs []*failoverRun) string {
 		}
 	}
 	return b.String()
+}
+
+// describeChecks says whether runs have lost writes, and whether those with faults were disturbed.
+func describeChecks(b *strings.Builder, runs, faults []*failoverRun) {
+	fmt.Fprintf(b, "Acknowledged writes that a member lacked after a run: at most %.0f.\n",
+		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
+	fmt.Fprintf(b, "Longest wait of the clients for a processor during a fault: %s in the median "+
+		"run.\n", formatMedian(figuresOf(faults, failover.Stall), true))
 }
 
 func runsOf(runs []*failoverRun, match func(*failoverRun) bool) []*failoverRun {
@@ -124,7 +129,7 @@ func describeRuns(runs []*failoverRun) string {
 
 // summary returns a line with all figures of a run, or with its error.
 func (r *failoverRun) summary(err error) string {
-	line := fmt.Sprintf("%-19s %-9s", r.Scenario, r.System)
+	line := fmt.Sprintf("%-24s %-9s", r.Scenario, r.System)
 	if err != nil {
 		return line + " " + err.Error()
 	}

@@ -31,7 +31,7 @@ type client interface {
 // connects again at once, so that it adds no delay of its own to the figures.
 func (c *cluster) connect(members ...*member) client {
 	if c.ZooKeeper {
-		return connectZooKeeper(30*time.Second, members)
+		return connectZooKeeper(longSession, members, nil)
 	}
 	return connectEtcd(members)
 }
@@ -40,7 +40,8 @@ type zkClient struct{ *zk.Conn }
 
 var openACL = zk.WorldACL(zk.PermAll)
 
-func connectZooKeeper(session time.Duration, members []*member) zkClient {
+// connectZooKeeper returns a client that passes its events to onEvent, unless that is nil.
+func connectZooKeeper(session time.Duration, members []*member, onEvent zk.EventCallback) zkClient {
 	dial := func(network, addr string, limit time.Duration) (net.Conn, error) {
 		conn, err := net.DialTimeout(network, addr, limit)
 		if err != nil {
@@ -49,7 +50,8 @@ func connectZooKeeper(session time.Duration, members []*member) zkClient {
 		return &handshakeConn{conn, session / 3}, nil
 	}
 	conn, _, err := zk.Connect([]string{members[0].host}, session, zk.WithDialer(dial),
-		zk.WithHostProvider(&hostList{members: members}), zk.WithLogger(log.New(io.Discard, "", 0)))
+		zk.WithHostProvider(&hostList{members: members}), zk.WithLogger(log.New(io.Discard, "", 0)),
+		zk.WithEventCallback(onEvent))
 	check(err)
 	return zkClient{conn}
 }
@@ -115,16 +117,20 @@ func (c *handshakeConn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-type etcdClient struct{ *clientv3.Client }
+type etcdClient struct {
+	*clientv3.Client
+	timeout time.Duration // of one request
+}
 
-// etcdTimeout limits one request.
+// etcdTimeout is the timeout of a new client.
 const etcdTimeout = 5 * time.Second
 
-func connectEtcd(members []*member) etcdClient {
+func connectEtcd(members []*member, options ...grpc.DialOption) etcdClient {
 	config := clientv3.Config{ // with the keepalives of Kubernetes' API server
 		Logger:               zap.NewNop(),
 		DialKeepAliveTime:    30 * time.Second,
 		DialKeepAliveTimeout: 10 * time.Second,
+		DialOptions:          options,
 	}
 	for _, m := range members {
 		config.Endpoints = append(config.Endpoints, fmt.Sprint(m.host, ":", etcdClientPort))
@@ -132,15 +138,15 @@ func connectEtcd(members []*member) etcdClient {
 	if len(members) == 1 {
 		pause := backoff.Config{BaseDelay: writeInterval, Multiplier: 1, MaxDelay: writeInterval}
 		params := grpc.ConnectParams{Backoff: pause, MinConnectTimeout: 2 * time.Second}
-		config.DialOptions = []grpc.DialOption{grpc.WithConnectParams(params)}
+		config.DialOptions = append(config.DialOptions, grpc.WithConnectParams(params))
 	}
 	c, err := clientv3.New(config)
 	check(err)
-	return etcdClient{c}
+	return etcdClient{c, etcdTimeout}
 }
 
 func (c etcdClient) do(op clientv3.Op) (clientv3.OpResponse, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), etcdTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), c.timeout)
 	defer cancel()
 	return c.Do(ctx, op)
 }

@@ -131,7 +131,8 @@ func (m *member) etcdFlags() []string {
 
 var zxidAndMode = regexp.MustCompile(`Zxid: 0x(\w+)\nMode: (\w+)`)
 
-// state returns what the member says about itself. The epoch is 0 if it does not serve.
+// state returns what the member says about itself. The epoch is 0 if it does not answer, or with
+// ZooKeeper's API if it does not serve.
 func (m *member) state() (leads bool, epoch int) {
 	if m.c.ZooKeeper {
 		found := zxidAndMode.FindStringSubmatch(peers.Srvr(fmt.Sprint(m.addr, ":", clientPort)))
@@ -141,17 +142,12 @@ func (m *member) state() (leads bool, epoch int) {
 		zxid, _ := strconv.ParseInt(found[1], 16, 64)
 		return found[2] == "leader", max(1, int(zxid>>32))
 	}
-	var health struct{ Health string }
 	var status struct {
 		Header struct {
 			ID string `json:"member_id"`
 		}
 		Leader   string
 		RaftTerm int `json:",string"`
-	}
-	m.ask(http.MethodGet, "/health", &health)
-	if health.Health != "true" {
-		return false, 0
 	}
 	m.ask(http.MethodPost, "/v3/maintenance/status", &status)
 	return status.Leader == status.Header.ID, status.RaftTerm
@@ -172,6 +168,11 @@ func (m *member) ask(method, path string, answer any) {
 }
 
 func (m *member) serves() bool {
+	if !m.c.ZooKeeper {
+		var health struct{ Health string }
+		m.ask(http.MethodGet, "/health", &health)
+		return health.Health == "true"
+	}
 	_, epoch := m.state()
 	return epoch > 0
 }

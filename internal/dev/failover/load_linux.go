@@ -23,6 +23,7 @@ const (
 	writeInterval = 50 * time.Millisecond
 	slowInterval  = 250 * time.Millisecond
 	holderSession = 4 * time.Second // the shortest that the servers grant
+	longSession   = 30 * time.Second
 )
 
 // load is as light as the scenario's figures allow, because runs share the machine. For each member
@@ -31,10 +32,13 @@ const (
 //   - A probe stays with the member and starts writes at fixed times. It finds [Gap] and [Lost].
 //   - An application knows all members, and writes and reads in turn. It counts [Failed].
 //   - With ZooKeeper's API, a holder knows all members and has an ephemeral node: [Unaware].
+//
+// In the grid, each [owner] takes the place of the last two.
 type load struct {
 	c            *cluster
 	ended        atomic.Bool
 	applications sync.WaitGroup
+	owners       []*owner
 
 	mu      sync.Mutex
 	acked   []string  // names that the probes have created
@@ -54,9 +58,7 @@ func startLoad(c *cluster, scenario Scenario) *load {
 	for i, m := range c.members {
 		all := slices.Concat(c.members[i:], c.members[:i])
 		probe := c.connect(m)
-		for _, key := range []string{probeKeys, holderKeys, sharedKey} {
-			retry(func() error { return probe.create(key, nil) })
-		}
+		createKeys(probe)
 		go l.probe(probe, m.id, interval)
 		if scenario.Measures(Failed) {
 			l.applications.Go(func() { l.apply(c.connect(all...)) })
@@ -71,6 +73,12 @@ func startLoad(c *cluster, scenario Scenario) *load {
 	return l
 }
 
+func createKeys(c client) {
+	for _, key := range []string{probeKeys, holderKeys, sharedKey} {
+		retry(func() error { return c.create(key, nil) })
+	}
+}
+
 // repeat calls f at the given interval until the load ends.
 func (l *load) repeat(interval time.Duration, f func()) {
 	for tick := time.Tick(interval); !l.ended.Load(); <-tick {
@@ -81,7 +89,8 @@ func (l *load) repeat(interval time.Duration, f func()) {
 // probe does not wait for a write before the next one, because a write that an old leader has lost
 // stays unanswered until its timeout.
 func (l *load) probe(c client, id int, interval time.Duration) {
-	n, inFlight := 0, make(chan struct{}, 2*etcdTimeout/interval)
+	const most = 200 // more than begin within the timeout of an etcd request
+	n, inFlight := 0, make(chan struct{}, most)
 	l.repeat(interval, func() {
 		inFlight <- struct{}{}
 		n++
@@ -132,7 +141,7 @@ type holder struct {
 
 func newHolder(members []*member) *holder {
 	h := &holder{name: strconv.Itoa(members[0].id)}
-	h.zkClient = connectZooKeeper(holderSession, members)
+	h.zkClient = connectZooKeeper(holderSession, members, nil)
 	retry(func() error {
 		_, err := h.Create(holderKeys+"/"+h.name, nil, zk.FlagEphemeral, openACL)
 		return err
@@ -171,30 +180,47 @@ func (l *load) begin() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last, l.gap, l.failed = time.Now(), 0, 0
+	for _, o := range l.owners {
+		o.lostConnections.Store(0)
+		o.failed.Store(0)
+		o.lostSession.Store(false)
+	}
 }
 
-// end stops the load, compares the members with what was acknowledged, and sets the figures.
-func (l *load) end(figures map[Figure]float64) {
+// stop starts no more requests, sets [Gap], and returns what was acknowledged.
+func (l *load) stop(figures map[Figure]float64) (acked []string) {
 	l.mu.Lock()
-	acked, gap := slices.Clone(l.acked), max(l.gap, time.Since(l.last))
-	l.mu.Unlock()
+	defer l.mu.Unlock()
 	l.ended.Store(true)
-	l.applications.Wait()
+	gap := max(l.gap, time.Since(l.last))
 	figures[Gap] = gap.Seconds()
 	if gap >= GapLimit {
 		figures[Gap] = Never
 	}
-	for _, m := range l.c.members {
-		if m.serves() {
-			figures[Lost] = max(figures[Lost], float64(countMissing(l.c.connect(m), acked)))
-		}
-	}
+	return slices.Clone(l.acked)
+}
+
+// end stops the load, compares the members with what was acknowledged, and sets the figures.
+func (l *load) end(figures map[Figure]float64) {
+	acked := l.stop(figures)
+	l.applications.Wait()
+	figures[Lost] = float64(l.c.mostMissing(acked))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	figures[Failed] = float64(l.failed)
 	if l.c.ZooKeeper {
 		figures[Unaware] = l.unaware.Seconds()
 	}
+}
+
+// mostMissing returns the largest number of acknowledged writes that a serving member lacks.
+func (c *cluster) mostMissing(acked []string) (missing int) {
+	for _, m := range c.members {
+		if m.serves() {
+			missing = max(missing, countMissing(c.connect(m), acked))
+		}
+	}
+	return missing
 }
 
 func countMissing(c client, acked []string) (missing int) {

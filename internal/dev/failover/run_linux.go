@@ -19,6 +19,9 @@ const (
 	Unaware   Figure = "unaware"   // how long a client stayed connected without its ephemeral node
 	Lost      Figure = "lost"      // acknowledged writes that a member lacks
 	Stall     Figure = "stall"     // the longest time for which the clients got no processor
+
+	Connections Figure = "connections" // those that clients have lost, in the grid
+	Sessions    Figure = "sessions"    // clients that have lost a session or a lease, in the grid
 )
 
 // Never is the value of a time that has reached its limit.
@@ -33,7 +36,8 @@ const (
 	// RejoinLimit is how long a run waits until all members serve.
 	RejoinLimit = 150 * time.Second
 
-	calm = 2 * time.Second // under load, before and after a fault
+	calm         = 2 * time.Second        // under load, before and after a fault
+	interruption = 400 * time.Millisecond // a shorter time without writes is none, on fast disks
 )
 
 // Setup describes one run.
@@ -59,19 +63,19 @@ type run struct {
 // Run runs a scenario. The process must be in namespaces of its own: unshare -rnm.
 func Run(setup Setup) map[Figure]float64 {
 	log.SetFlags(log.Ltime | log.Lmicroseconds | log.LUTC)
-	i := slices.IndexFunc(Scenarios, func(s Scenario) bool { return s.Name == setup.Scenario })
+	all := All()
+	i := slices.IndexFunc(all, func(s Scenario) bool { return s.Name == setup.Scenario })
 	if i < 0 {
 		log.Fatalf("there is no scenario %q", setup.Scenario)
 	}
-	scenario := Scenarios[i]
+	scenario := all[i]
+	if scenario.Cell != nil {
+		return runCell(setup, scenario)
+	}
 	r := &run{cluster: startCluster(setup, scenario), figures: map[Figure]float64{}}
 	r.load = startLoad(r.cluster, scenario)
 	time.Sleep(calm)
-	var epoch int
-	r.leader, epoch = r.awaitLeader()
-	r.others = slices.DeleteFunc(slices.Clone(r.members), func(m *member) bool {
-		return m == r.leader
-	})
+	epoch := r.findRoles()
 	stall := watchStalls()
 	r.load.begin()
 	log.Printf("the fault begins; member %d leads in epoch %d", r.leader.id, epoch)
@@ -94,6 +98,15 @@ func Run(setup Setup) map[Figure]float64 {
 	return r.figures
 }
 
+// findRoles waits for a leader, and returns its epoch.
+func (r *run) findRoles() (epoch int) {
+	r.leader, epoch = r.awaitLeader()
+	r.others = slices.DeleteFunc(slices.Clone(r.members), func(m *member) bool {
+		return m == r.leader
+	})
+	return epoch
+}
+
 // awaitRejoin waits until all members serve. The longest of these times counts.
 func (r *run) awaitRejoin() {
 	took, begin := Never, time.Now()
@@ -104,14 +117,17 @@ func (r *run) awaitRejoin() {
 }
 
 // awaitStable waits until writes have succeeded for the time [Stable], or until [GapLimit].
-func (r *run) awaitStable() {
-	const interruption = 400 * time.Millisecond
+func (r *run) awaitStable() { r.awaitWrites(Stable, interruption) }
+
+// awaitWrites waits until writes have succeeded for some time without a longer interruption than
+// the tolerated one, or until [GapLimit].
+func (r *run) awaitWrites(stable, tolerated time.Duration) {
 	since := time.Now()
 	within(GapLimit+time.Second, func() bool {
-		if time.Since(r.load.lastAck()) > interruption {
+		if time.Since(r.load.lastAck()) > tolerated {
 			since = time.Now()
 		}
-		return time.Since(since) > Stable
+		return time.Since(since) > stable
 	})
 }
 

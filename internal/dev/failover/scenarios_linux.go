@@ -19,6 +19,7 @@ type Scenario struct {
 	Shows         []Figure // what the page shows
 	Large         bool     // it needs gigabytes of memory and much processor time
 	OnlyZooKeeper bool
+	Cell          *Cell // nil outside the grid
 
 	members int  // 0 for three
 	byName  bool // the members know each other by name
@@ -31,7 +32,10 @@ func (s Scenario) Measures(f Figure) bool { return slices.Contains(s.Shows, f) }
 // Busy is the name of the scenario for which the caller keeps all processors busy.
 const Busy = "busy"
 
-// Scenarios has all scenarios, in the order of the page.
+// All returns [Scenarios] and those of the grid.
+func All() []Scenario { return slices.Concat(Scenarios, Grid()) }
+
+// Scenarios has the scenarios outside the grid, in the order of the page.
 var Scenarios = []Scenario{{
 	Name:  "vanish-leader",
 	Text:  "the leader's machine loses power",

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"zebu/internal/dev/failover"
+)
+
+// gridPair is a way to run zebu, and the server that it then replaces.
+type gridPair struct{ system, peer, title string }
+
+var gridPairs = []gridPair{
+	{"zebu", "apache", "zebu / Apache"},
+	{"zebu-etcd", "etcd", "`zebu etcd` / etcd"},
+}
+
+// gridCounts are the figures of which zebu may not have more than its peer.
+var gridCounts = []struct {
+	figure failover.Figure
+	noun   string
+}{
+	{failover.Connections, "connections"},
+	{failover.Sessions, "sessions"},
+	{failover.Failed, "requests"},
+}
+
+// gridResolution is the time without writes that the probes show when there is no pause.
+const gridResolution = 2 * failover.ProbeInterval
+
+// gridCell has the runs of a cell with zebu and with its peer.
+type gridCell struct {
+	failover.Cell
+	zebu, peer []*failoverRun
+}
+
+func (p gridPair) cell(cell failover.Cell, runs []*failoverRun) gridCell {
+	of := func(system string) []*failoverRun {
+		return runsOf(runs, func(r *failoverRun) bool {
+			return r.Scenario == cell.Name() && r.System == system
+		})
+	}
+	return gridCell{cell, of(p.system), of(p.peer)}
+}
+
+// medians returns NaN for a side without runs. No comparison with that is true.
+func (c gridCell) medians(f failover.Figure) (zebu, peer float64) {
+	return median(figuresOf(c.zebu, f)), median(figuresOf(c.peer, f))
+}
+
+// exceedsGap reports whether zebu's time without writes needs more than a share of its allowance.
+func (c gridCell) exceedsGap(share float64) bool {
+	zebu, peer := c.medians(failover.Gap)
+	allowance := max(peer/4, 3*c.Row.Syncs.Mean().Seconds())
+	return zebu > gridResolution.Seconds() && zebu > peer+share*allowance
+}
+
+// losses returns the figures by which zebu loses the cell.
+func (c gridCell) losses() (figures []failover.Figure) {
+	if c.exceedsGap(1) {
+		figures = append(figures, failover.Gap)
+	}
+	for _, count := range gridCounts {
+		if zebu, peer := c.medians(count.figure); zebu > peer {
+			figures = append(figures, count.figure)
+		}
+	}
+	return figures
+}
+
+// closeOrLost reports whether the cell needs more runs.
+func (c gridCell) closeOrLost() bool {
+	for _, count := range gridCounts {
+		if zebu, peer := c.medians(count.figure); zebu > 0 && zebu >= peer {
+			return true
+		}
+	}
+	return c.exceedsGap(0.5)
+}
+
+// String returns the cell as the table shows it.
+func (c gridCell) String() string {
+	zebu, peer := c.medians(failover.Gap)
+	text, losses := formatGap(zebu)+" / "+formatGap(peer), c.losses()
+	if len(losses) == 0 {
+		return text
+	}
+	var reasons []string
+	if slices.Contains(losses, failover.Gap) {
+		reasons = append(reasons, "time")
+	}
+	for _, count := range gridCounts {
+		if slices.Contains(losses, count.figure) {
+			zebu, peer := c.medians(count.figure)
+			reasons = append(reasons, fmt.Sprint(count.noun, " ", number(zebu), " / ", number(peer)))
+		}
+	}
+	return fmt.Sprintf("**%s, lost: %s**", text, strings.Join(reasons, ", "))
+}
+
+func formatGap(seconds float64) string {
+	switch {
+	case seconds >= failover.Never/2: // also between a time and never
+		return "never"
+	case seconds >= 0:
+		return fmt.Sprintf("%.1f", seconds)
+	}
+	return "–"
+}
+
+func rowTitle(row failover.Row) string {
+	format := func(d time.Duration) string { return formatCount(int(d.Milliseconds())) }
+	title := format(row.Syncs.Most) + " ms"
+	if row.Syncs.Least < row.Syncs.Most {
+		title = format(row.Syncs.Least) + " to " + title
+	}
+	if row.RoundTrip > 0 {
+		title += ", round trip " + format(row.RoundTrip) + " ms"
+	}
+	return title
+}
+
+const gridMethod = `Each run has a new ensemble of three members with default settings, and its own network namespaces.
+Under load, all syncs become slow. Some seconds later the fault follows: members pause for 1 s or
+5 s, the leader's process dies, or its machine vanishes. The figures count from the fault, or
+without one from the first slow sync. For each member there are these clients:
+
+- A probe stays with the member, and starts a write every %d ms.
+- Three clients know all members, and stay with this one until their connection ends. They have
+  sessions or leases of 4, 10 and 30 s. The last one writes and reads every 250 ms without retries.
+  A lease is also lost when its client gives it up.
+
+zebu loses a cell if these clients lose more connections, sessions or requests than with the peer.
+It also loses if its longest time without a write exceeds the peer's by more than a quarter and by
+more than three syncs of mean length. Times up to %.1f s mean no pause, and never lose.
+
+A cell shows that time in seconds, for zebu and for the peer. Lost cells are bold, and say why.
+A cell that is close or lost has the medians of several runs.
+A run is tried again, twice at most, if its clients have waited %[1]d ms for a processor.
+`
+
+// gridReport returns the section with the grid as Markdown.
+func gridReport(runs []*failoverRun) string {
+	b := newSection("Slow disks and pauses", "failover", "/dev/shm")
+	fmt.Fprintf(b, gridMethod, failover.ProbeInterval.Milliseconds(), gridResolution.Seconds())
+	fmt.Fprintf(b, "Runs of a cell: %s.\n", describeRuns(runs))
+	describeChecks(b, runs, runs)
+	b.WriteString("\n| Syncs |")
+	for _, column := range failover.Columns {
+		fmt.Fprintf(b, " %s |", column.Text)
+	}
+	b.WriteString("\n|---|" + strings.Repeat("---|", len(failover.Columns)) + "\n")
+	var totals []string
+	for _, pair := range gridPairs {
+		fmt.Fprintf(b, "| *%s* |%s\n", pair.title, strings.Repeat(" |", len(failover.Columns)))
+		totals = append(totals, pair.total(pair.writeRows(b, runs)))
+	}
+	fmt.Fprintf(b, "\n%s", strings.Join(totals, ""))
+	return b.String()
+}
+
+// writeRows writes the rows that have runs. It returns the cells that have runs on both sides.
+func (p gridPair) writeRows(b *strings.Builder, runs []*failoverRun) (judged []gridCell) {
+	for _, row := range failover.Rows {
+		line, measured := "| "+rowTitle(row)+" |", false
+		for _, column := range failover.Columns {
+			c := p.cell(failover.Cell{Row: row, Column: column}, runs)
+			line += " " + c.String() + " |"
+			measured = measured || len(c.zebu)+len(c.peer) > 0
+			if len(c.zebu) > 0 && len(c.peer) > 0 {
+				judged = append(judged, c)
+			}
+		}
+		if measured {
+			b.WriteString(line + "\n")
+		}
+	}
+	return judged
+}
+
+// total returns an item of a list, with the number of lost cells and the sums of the counts.
+func (p gridPair) total(cells []gridCell) string {
+	lost := 0
+	for _, c := range cells {
+		lost += min(1, len(c.losses()))
+	}
+	var sums []string
+	for _, count := range gridCounts {
+		var zebuSum, peerSum float64
+		for _, c := range cells {
+			zebu, peer := c.medians(count.figure)
+			zebuSum += zebu
+			peerSum += peer
+		}
+		sums = append(sums, fmt.Sprintf("%.0f / %.0f %s", zebuSum, peerSum, count.noun))
+	}
+	return fmt.Sprintf("- %s: zebu loses %d of %d cells.\n  In all of them the clients lose %s.\n",
+		p.title, lost, len(cells), strings.Join(sums, ", "))
+}

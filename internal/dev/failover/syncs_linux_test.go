@@ -1,0 +1,43 @@
+package failover
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The filter cannot be removed, so the test runs in a process of its own.
+func TestSyncsAreDelayed(t *testing.T) {
+	const variable, delay = "FAILOVER_TEST_SYNCS", 100 * time.Millisecond
+	if os.Getenv(variable) == "" {
+		if err := exec.Command("unshare", "-r", "true").Run(); err != nil {
+			t.Skip("no user namespace:", err)
+		}
+		cmd := exec.CommandContext(t.Context(), "unshare", "-r", os.Args[0], "-test.run="+t.Name())
+		cmd.Env = append(os.Environ(), variable+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	interceptSyncs().set(Syncs{delay, 2 * delay})
+	for name, sync := range map[string]func() error{
+		"fsync":         f.Sync,
+		"fdatasync":     func() error { return unix.Fdatasync(int(f.Fd())) },
+		"other process": exec.Command("sync", f.Name()).Run,
+	} {
+		begin := time.Now()
+		if err := sync(); err != nil || time.Since(begin) < delay {
+			t.Errorf("%s: %v after %v", name, err, time.Since(begin))
+		}
+	}
+}
