@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,13 +23,7 @@ import (
 // failoverSystems are the columns of the page.
 var failoverSystems = []string{"zebu", "zebu-etcd", "apache", "etcd"}
 
-const (
-	largeRuns     = 3 // at the same time; each needs up to 4 GB of memory
-	startInterval = 700 * time.Millisecond
-	javaInterval  = 3500 * time.Millisecond // three JVMs start with 4 s of processor time
-	attempts      = 3                       // of a run that is disturbed
-	resultFile    = "result.json"
-)
+const resultFile = "result.json"
 
 // failoverBench runs the scenarios of package failover. Each run keeps its logs and its result in a
 // directory of its own, and the page is made of all results that are there.
@@ -107,14 +99,10 @@ func failoverCommands() []*cobra.Command {
 	fl.StringVar(&b.results, "results", "bin/failover", "directory that keeps results and logs")
 	return []*cobra.Command{cmd, {
 		Use:    "failover-run",
-		Short:  "Run the scenario that the standard input describes",
+		Short:  "Run the scenarios that the standard input describes",
 		Hidden: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var setup failover.Setup
-			if err := json.NewDecoder(cmd.InOrStdin()).Decode(&setup); err != nil {
-				return err
-			}
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(failover.Run(setup))
+			return serveRuns(cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	}}
 }
@@ -316,120 +304,6 @@ func (b *failoverBench) command(ctx context.Context, system string) ([]string, e
 		return []string{args[0], "etcd"}, nil
 	}
 	return args[:len(args)-1], nil
-}
-
-// runAll does the runs of which no result is kept, side by side. They begin one after the other,
-// because servers need the most processor time when they start.
-func (b *failoverBench) runAll(ctx context.Context, runs []*failoverRun) error {
-	runs = runsOf(runs, func(r *failoverRun) bool {
-		_, err := os.Stat(filepath.Join(r.Dir, resultFile))
-		return err != nil
-	})
-	lanes := map[bool]chan *failoverRun{
-		false: make(chan *failoverRun, len(runs)),
-		true:  make(chan *failoverRun, len(runs)),
-	}
-	for _, r := range runs {
-		lanes[r.scenario.Large] <- r
-	}
-	var mu sync.Mutex
-	var failures []error
-	var workers sync.WaitGroup
-	turn := make(chan struct{}, 1)
-	for large, n := range map[bool]int{false: b.parallel, true: min(b.parallel, largeRuns)} {
-		close(lanes[large])
-		for range max(1, n) {
-			workers.Go(func() {
-				for r := range lanes[large] {
-					select {
-					case turn <- struct{}{}:
-						time.AfterFunc(r.headStart(), func() { <-turn })
-					case <-ctx.Done():
-						return
-					}
-					err := r.run(ctx)
-					mu.Lock()
-					failures = append(failures, err)
-					fmt.Fprintln(b.progress, r.summary(err))
-					mu.Unlock()
-				}
-			})
-		}
-	}
-	workers.Wait()
-	return errors.Join(failures...)
-}
-
-// headStart returns the time from the start of the run until the next one may begin.
-func (r *failoverRun) headStart() time.Duration {
-	if r.System == "apache" {
-		return javaInterval
-	}
-	return startInterval
-}
-
-// run runs the scenario, and keeps its result. A disturbed run is tried again.
-func (r *failoverRun) run(ctx context.Context) error {
-	for range attempts {
-		if err := r.attempt(ctx); err != nil {
-			return err
-		}
-		if !r.disturbed() {
-			break
-		}
-	}
-	result, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(r.Dir, resultFile), result, 0o644)
-}
-
-// disturbed reports whether the clients of a cell have waited so long for a processor that a pause
-// could be taken for the server's.
-func (r *failoverRun) disturbed() bool {
-	return r.scenario.Cell != nil && r.Figures[failover.Stall] > failover.ProbeInterval.Seconds()
-}
-
-// attempt runs the scenario in a new process, and sets the figures.
-func (r *failoverRun) attempt(ctx context.Context) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	if err := os.RemoveAll(r.Dir); err != nil { // an earlier attempt has left its logs
-		return err
-	}
-	if err := os.MkdirAll(r.Dir, 0o755); err != nil {
-		return err
-	}
-	log, err := os.Create(filepath.Join(r.Dir, "run.log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	setup, err := json.Marshal(r.Setup)
-	if err != nil {
-		return err
-	}
-	args := []string{"unshare", "-rnm", self, "failover-run"}
-	if r.scenario.Large {
-		args = append([]string{"nice"}, args...) // it must not delay the other runs
-	}
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(string(setup)), log
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin"} // no proxy, no ETCD_ variables
-	peers.KillWithParent(cmd)
-	// Linux shares the processors among sessions first, so a JVM that starts delays others less.
-	cmd.SysProcAttr.Setsid = r.scenario.Cell != nil
-	out, err := cmd.Output()
-	if err == nil {
-		err = json.Unmarshal(out, &r.Figures)
-	}
-	if err != nil {
-		return fmt.Errorf("%w; see %s", err, log.Name())
-	}
-	return nil
 }
 
 // readFailoverRuns returns the kept results.

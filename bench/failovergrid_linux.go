@@ -122,7 +122,8 @@ func rowTitle(row failover.Row) string {
 	return title
 }
 
-const gridMethod = `Each run has a new ensemble of three members with default settings, and its own network namespaces.
+const gridMethod = `Each run has three members with default settings, in network namespaces of their own. They are
+new, except that Apache's, whose timeouts are fixed, serve one run after another until an election.
 Under load, all syncs become slow. Some seconds later the fault follows: members pause for 1 s or
 5 s, the leader's process dies, or its machine vanishes. The figures count from the fault, or
 without one from the first slow sync. For each member there are these clients:

@@ -8,6 +8,7 @@ import (
 	"log"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/go-zookeeper/zk"
@@ -31,7 +32,7 @@ type client interface {
 // connects again at once, so that it adds no delay of its own to the figures.
 func (c *cluster) connect(members ...*member) client {
 	if c.ZooKeeper {
-		return connectZooKeeper(longSession, members, nil)
+		return c.connectZooKeeper(longSession, members, nil)
 	}
 	return connectEtcd(members)
 }
@@ -41,7 +42,9 @@ type zkClient struct{ *zk.Conn }
 var openACL = zk.WorldACL(zk.PermAll)
 
 // connectZooKeeper returns a client that passes its events to onEvent, unless that is nil.
-func connectZooKeeper(session time.Duration, members []*member, onEvent zk.EventCallback) zkClient {
+func (c *cluster) connectZooKeeper(
+	session time.Duration, members []*member, onEvent zk.EventCallback,
+) zkClient {
 	dial := func(network, addr string, limit time.Duration) (net.Conn, error) {
 		conn, err := net.DialTimeout(network, addr, limit)
 		if err != nil {
@@ -53,7 +56,22 @@ func connectZooKeeper(session time.Duration, members []*member, onEvent zk.Event
 		zk.WithHostProvider(&hostList{members: members}), zk.WithLogger(log.New(io.Discard, "", 0)),
 		zk.WithEventCallback(onEvent))
 	check(err)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sessions = append(c.sessions, zkClient{conn})
 	return zkClient{conn}
+}
+
+// closeSessions closes all clients of ZooKeeper's API.
+func (c *cluster) closeSessions() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var closing sync.WaitGroup
+	for _, session := range c.sessions {
+		closing.Go(session.Close)
+	}
+	closing.Wait()
+	c.sessions = nil
 }
 
 func (c zkClient) create(key string, value []byte) error {

@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,6 +37,12 @@ type cluster struct {
 	network *peers.Network
 	names   *nameServer // nil if the members know each other by address
 	members []*member
+
+	degraded    atomic.Pointer[degradation] // nil until [cluster.degrade] is called
+	probeWrites atomic.Int64                // gives each a name of its own
+
+	mu       sync.Mutex
+	sessions []zkClient
 }
 
 type member struct {

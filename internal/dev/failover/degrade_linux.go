@@ -10,17 +10,34 @@ import (
 	"zebu/internal/dev/peers"
 )
 
+// The device and the routing table through which degraded packets pass.
+const slowDevice, slowTable = "slow", 7
+
+type degradation struct {
+	delay time.Duration
+	loss  float64
+}
+
 // degrade delays all packets between members, and loses a share of them, until the network is
 // restored. The packets pass through this process, because not every kernel has netem.
 func (c *cluster) degrade(delay time.Duration, loss float64) {
-	const device, table, mtu = "slow", 7, 1500
+	if c.degraded.Swap(&degradation{delay, loss}) == nil {
+		c.startSlowDevice()
+	}
+	for _, m := range c.members {
+		c.network.AddRule("iif %s table %d", peers.Device(m.id), slowTable)
+	}
+}
+
+func (c *cluster) startSlowDevice() {
+	const mtu = 1500
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	check(err)
-	request, err := unix.NewIfreq(device)
+	request, err := unix.NewIfreq(slowDevice)
 	check(err)
 	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
 	check(unix.IoctlIfreq(fd, unix.TUNSETIFF, request))
-	tun := os.NewFile(uintptr(fd), device)
+	tun := os.NewFile(uintptr(fd), slowDevice)
 
 	type packet struct {
 		data []byte
@@ -32,8 +49,8 @@ func (c *cluster) degrade(delay time.Duration, loss float64) {
 			data := make([]byte, mtu)
 			n, err := tun.Read(data)
 			check(err)
-			if rand.Float64() >= loss {
-				queue <- packet{data[:n], time.Now().Add(delay)}
+			if d := c.degraded.Load(); rand.Float64() >= d.loss {
+				queue <- packet{data[:n], time.Now().Add(d.delay)}
 			}
 		}
 	}()
@@ -45,12 +62,10 @@ func (c *cluster) degrade(delay time.Duration, loss float64) {
 	}()
 
 	// The packets come back from a device that does not lead to their sender.
-	for _, name := range []string{"all", device} {
+	for _, name := range []string{"all", slowDevice} {
 		check(os.WriteFile("/proc/sys/net/ipv4/conf/"+name+"/rp_filter", []byte("0"), 0o644))
 	}
-	c.network.Run(peers.Router, "ip link set %s mtu %d up", device, mtu)
-	c.network.Run(peers.Router, "ip route add %s dev %s table %d", peers.Subnet, device, table)
-	for _, m := range c.members {
-		c.network.AddRule("iif %s table %d", peers.Device(m.id), table)
-	}
+	c.network.Run(peers.Router, "ip link set %s mtu %d up", slowDevice, mtu)
+	c.network.Run(peers.Router, "ip route add %s dev %s table %d", peers.Subnet,
+		slowDevice, slowTable)
 }

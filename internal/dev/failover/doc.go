@@ -2,7 +2,8 @@
 // "make failover" runs all scenarios and writes two sections of bench/README.md, which have the
 // method. One has [Scenarios], and the other the [Grid]: a few faults on disks of several speeds.
 //
-// Each run has a process of its own, in new user, network and mount namespaces. So runs can go side
-// by side, and need no privileges. The process is the router, the name server and all clients. It
-// ends at the first error, and its servers and goroutines end with it. This works only on Linux.
+// Each ensemble has a process of its own, in new user, network and mount namespaces. So runs can go
+// side by side, and need no privileges. The process is the router, the name server and all clients.
+// It ends at the first error, and its servers and goroutines end with it.
+// This works only on Linux.
 package failover

@@ -3,7 +3,6 @@ package failover
 import (
 	"fmt"
 	"log"
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"syscall"
@@ -78,15 +77,13 @@ func Grid() (scenarios []Scenario) {
 // ProbeInterval is the time between two writes of a probe in the grid.
 const ProbeInterval = 100 * time.Millisecond
 
-// runCell starts an ensemble on fast disks, makes them slow, and then causes the fault.
-// No ensemble serves two cells, because servers may adapt their timeouts to an earlier fault.
-func runCell(setup Setup, scenario Scenario) map[Figure]float64 {
-	row, fault := scenario.Cell.Row, scenario.Cell.Column.fault
-	disks := interceptSyncs()
-	r := &run{cluster: startCluster(setup, scenario), figures: map[Figure]float64{}}
-	r.load = startGridLoad(r.cluster)
+// runCell starts a load on fast disks, makes them slow, and then causes the fault.
+func (c *cluster) runCell(cell *Cell, disks *disks) map[Figure]float64 {
+	log.Print(cell.Name(), " begins")
+	row, fault := cell.Row, cell.Column.fault
+	r := &run{cluster: c, load: startGridLoad(c), figures: map[Figure]float64{}}
 	epoch := r.findRoles()
-	stall := watchStalls()
+	stall := r.load.watchStalls()
 	r.load.begin()
 
 	log.Printf("syncs take %v, and a round trip %v", row.Syncs, row.RoundTrip)
@@ -94,9 +91,9 @@ func runCell(setup Setup, scenario Scenario) map[Figure]float64 {
 	if row.RoundTrip > 0 {
 		r.degrade(row.RoundTrip/2, 0)
 	}
-	// The random part puts the fault anywhere between two heartbeats or syncs.
-	time.Sleep(calm + 6*row.Syncs.Mean() + rand.N(time.Second))
+	time.Sleep(calm + 6*row.Syncs.Mean())
 	if fault != nil {
+		r.load.awaitPing()
 		epoch = r.findRoles()
 		stall.Store(0)
 		r.load.begin()
@@ -115,6 +112,8 @@ func runCell(setup Setup, scenario Scenario) map[Figure]float64 {
 	r.network.Restore()
 	r.figures[Elections] = float64(r.findRoles() - epoch)
 	r.figures[Lost] = float64(r.mostMissing(acked))
+	log.Print("the clients close their sessions")
+	c.closeSessions()
 	return r.figures
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -25,7 +26,7 @@ const (
 )
 
 // gridSessions are the timeouts of the sessions or leases that begin at each member.
-var gridSessions = []time.Duration{holderSession, 10 * time.Second, longSession}
+var gridSessions = []time.Duration{holderSession, middleSession, longSession}
 
 // owner is a client with a session or a lease. It knows all members, and stays with one until its
 // connection ends. It takes a new session when it has lost one.
@@ -43,34 +44,54 @@ type owner struct {
 // session also writes and reads.
 func startGridLoad(c *cluster) *load {
 	l := &load{c: c}
-	for i, m := range c.members {
+	for _, m := range c.members {
 		probe := c.connect(m)
 		if etcd, ok := probe.(etcdClient); ok {
 			probe = etcdClient{etcd.Client, gridTimeout}
 		}
 		createKeys(probe)
 		go l.probe(probe, m.id, ProbeInterval)
+	}
+	l.connected = time.Now()
+	var writers []*owner
+	for i := range c.members {
 		for _, session := range gridSessions {
 			o := c.newOwner(session, slices.Concat(c.members[i:], c.members[:i]))
 			l.owners = append(l.owners, o)
 			if session == longSession {
-				value := make([]byte, 100)
-				go l.request(o, "write", func() error { return o.set(sharedKey, value) })
-				go l.request(o, "read", func() error { return o.get(sharedKey) })
+				writers = append(writers, o)
 			}
 		}
 	}
+	for _, o := range l.owners {
+		retry(o.confirm)
+	}
+	value := make([]byte, 100)
+	for _, o := range writers {
+		go l.request(o, "write", func() error { return o.set(sharedKey, value) })
+		go l.request(o, "read", func() error { return o.get(sharedKey) })
+	}
 	return l
+}
+
+// awaitPing returns 0.5 to 1.3 s after the owners with a [middleSession] have sent a ping.
+//
+// ZooKeeper's clients ping after each third of their session, and give up a connection that is
+// silent for two thirds. At other moments, chance would decide whether they outlast a pause of 5 s.
+// The random part puts a fault anywhere between two heartbeats or syncs of the servers.
+func (l *load) awaitPing() {
+	const period = middleSession / 3
+	due := 500*ms + rand.N(800*ms)
+	time.Sleep((period + due - time.Since(l.connected)%period) % period)
 }
 
 func (c *cluster) newOwner(session time.Duration, members []*member) *owner {
 	o := &owner{name: fmt.Sprint(members[0].id, "-", session)}
 	if c.ZooKeeper {
-		o.holdSession(session, members)
+		o.holdSession(c, session, members)
 	} else {
 		o.holdLease(session, members)
 	}
-	retry(o.confirm)
 	return o
 }
 
@@ -84,9 +105,9 @@ func (o *owner) loseSession(why string) {
 	o.lostSession.Store(true)
 }
 
-func (o *owner) holdSession(timeout time.Duration, members []*member) {
+func (o *owner) holdSession(ensemble *cluster, timeout time.Duration, members []*member) {
 	connected := false
-	c := connectZooKeeper(timeout, members, func(e zk.Event) {
+	c := ensemble.connectZooKeeper(timeout, members, func(e zk.Event) {
 		if connected && e.State == zk.StateDisconnected {
 			o.loseConnection()
 		}

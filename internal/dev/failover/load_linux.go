@@ -23,6 +23,7 @@ const (
 	writeInterval = 50 * time.Millisecond
 	slowInterval  = 250 * time.Millisecond
 	holderSession = 4 * time.Second // the shortest that the servers grant
+	middleSession = 10 * time.Second
 	longSession   = 30 * time.Second
 )
 
@@ -39,6 +40,7 @@ type load struct {
 	ended        atomic.Bool
 	applications sync.WaitGroup
 	owners       []*owner
+	connected    time.Time // when the owners were started
 
 	mu      sync.Mutex
 	acked   []string  // names that the probes have created
@@ -64,7 +66,7 @@ func startLoad(c *cluster, scenario Scenario) *load {
 			l.applications.Go(func() { l.apply(c.connect(all...)) })
 		}
 		if c.ZooKeeper {
-			probes, holders = append(probes, probe), append(holders, newHolder(all))
+			probes, holders = append(probes, probe), append(holders, c.newHolder(all))
 		}
 	}
 	for _, probe := range probes {
@@ -90,11 +92,10 @@ func (l *load) repeat(interval time.Duration, f func()) {
 // stays unanswered until its timeout.
 func (l *load) probe(c client, id int, interval time.Duration) {
 	const most = 200 // more than begin within the timeout of an etcd request
-	n, inFlight := 0, make(chan struct{}, most)
+	inFlight := make(chan struct{}, most)
 	l.repeat(interval, func() {
 		inFlight <- struct{}{}
-		n++
-		name := fmt.Sprint(id, "-", n)
+		name := fmt.Sprint(id, "-", l.c.probeWrites.Add(1))
 		go func() {
 			if c.create(probeKeys+"/"+name, nil) == nil {
 				l.recordAck(name)
@@ -139,9 +140,9 @@ type holder struct {
 	gone    time.Time // when its node was first missed; load.mu guards it
 }
 
-func newHolder(members []*member) *holder {
+func (c *cluster) newHolder(members []*member) *holder {
 	h := &holder{name: strconv.Itoa(members[0].id)}
-	h.zkClient = connectZooKeeper(holderSession, members, nil)
+	h.zkClient = c.connectZooKeeper(holderSession, members, nil)
 	retry(func() error {
 		_, err := h.Create(holderKeys+"/"+h.name, nil, zk.FlagEphemeral, openACL)
 		return err

@@ -60,8 +60,15 @@ type run struct {
 	figures map[Figure]float64
 }
 
-// Run runs a scenario. The process must be in namespaces of its own: unshare -rnm.
-func Run(setup Setup) map[Figure]float64 {
+// Runner runs scenarios. A process has one, and must be in namespaces of its own: unshare -rnm.
+type Runner struct {
+	cluster *cluster // of the last cell of the grid
+	disks   *disks
+}
+
+// Run runs a scenario. A cell of the grid with ZooKeeper's API may follow another that had no
+// election. It then gets the same servers, whose logs stay in the first directory.
+func (r *Runner) Run(setup Setup) map[Figure]float64 {
 	log.SetFlags(log.Ltime | log.Lmicroseconds | log.LUTC)
 	all := All()
 	i := slices.IndexFunc(all, func(s Scenario) bool { return s.Name == setup.Scenario })
@@ -69,14 +76,22 @@ func Run(setup Setup) map[Figure]float64 {
 		log.Fatalf("there is no scenario %q", setup.Scenario)
 	}
 	scenario := all[i]
-	if scenario.Cell != nil {
-		return runCell(setup, scenario)
+	if scenario.Cell == nil {
+		return runScenario(setup, scenario)
 	}
+	if r.cluster == nil {
+		r.disks = interceptSyncs()
+		r.cluster = startCluster(setup, scenario)
+	}
+	return r.cluster.runCell(scenario.Cell, r.disks)
+}
+
+func runScenario(setup Setup, scenario Scenario) map[Figure]float64 {
 	r := &run{cluster: startCluster(setup, scenario), figures: map[Figure]float64{}}
 	r.load = startLoad(r.cluster, scenario)
 	time.Sleep(calm)
 	epoch := r.findRoles()
-	stall := watchStalls()
+	stall := r.load.watchStalls()
 	r.load.begin()
 	log.Printf("the fault begins; member %d leads in epoch %d", r.leader.id, epoch)
 	scenario.fault(r)
@@ -131,12 +146,12 @@ func (r *run) awaitWrites(stable, tolerated time.Duration) {
 	})
 }
 
-// watchStalls measures the longest time for which this process gets no processor.
-func watchStalls() *atomic.Int64 {
+// watchStalls measures the longest time for which this process gets no processor under load.
+func (l *load) watchStalls() *atomic.Int64 {
 	const step = 10 * time.Millisecond
 	longest := new(atomic.Int64)
 	go func() {
-		for {
+		for !l.ended.Load() {
 			begin := time.Now()
 			time.Sleep(step)
 			longest.Store(max(longest.Load(), int64(time.Since(begin)-step)))
