@@ -120,10 +120,12 @@ func (o *owner) holdSession(ensemble *cluster, timeout time.Duration, members []
 		}
 	})
 	o.client = c
+	// It writes only if it must. Pings wait behind a write, so a slow one may cost the connection.
 	o.confirm = func() error {
-		_, err := c.Create(holderKeys+"/"+o.name, nil, zk.FlagEphemeral, openACL)
-		if errors.Is(err, zk.ErrNodeExists) {
-			return nil
+		key := holderKeys + "/" + o.name
+		exists, _, err := c.Exists(key)
+		if err == nil && !exists {
+			_, err = c.Create(key, nil, zk.FlagEphemeral, openACL)
 		}
 		return err
 	}
