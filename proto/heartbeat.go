@@ -22,6 +22,9 @@ type Heartbeat struct {
 	Echo Millis
 	// Ports tells commands where the sender listens. It is "" if the message ends before it.
 	Ports string
+	// Renewed is a leader's answer to the receiver's last [PacketRenew], or nil. The same answer
+	// goes over the link, where it may wait behind transactions.
+	Renewed *Renewal
 }
 
 // Report is what a server says about itself in a [Heartbeat].
@@ -67,8 +70,11 @@ func (h *Heartbeat) Append(b []byte) []byte {
 	for _, id := range h.Unreachable {
 		b = AppendInt64(b, int64(id))
 	}
-	if h.Ports != "" {
+	if h.Ports != "" || h.Renewed != nil {
 		b = AppendStr(b, h.Ports)
+	}
+	if h.Renewed != nil {
+		b = AppendBuf(b, h.Renewed.Append(nil))
 	}
 	return b
 }
@@ -98,6 +104,9 @@ func (h *Heartbeat) Decode(b []byte) error {
 	}
 	if ports := d.Str(); d.Err() == nil {
 		h.Ports = ports
+	}
+	if renewed, err := DecodeRenewal(d.Buf()); err == nil {
+		h.Renewed = &renewed
 	}
 	return nil
 }

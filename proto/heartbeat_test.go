@@ -20,6 +20,17 @@ func TestHeartbeat(t *testing.T) {
 	}
 }
 
+func TestHeartbeatWithRenewal(t *testing.T) {
+	for _, ports := range []string{"", "ports"} {
+		renewed := Renewal{Server: 4, ID: 9, Sessions: []Touch{{Session: 7, Timeout: 4000}}}
+		want := Heartbeat{Ports: ports, Renewed: &renewed}
+		var got Heartbeat
+		if err := got.Decode(want.Append(nil)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, %v; want %+v", got, err, want)
+		}
+	}
+}
+
 func TestAnnouncementOfHeartbeats(t *testing.T) {
 	for _, history := range []SenderHistory{{}, {Exists: true, Voters: "1 2"}} {
 		for _, heartbeats := range []bool{false, true} {

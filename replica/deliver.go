@@ -104,6 +104,8 @@ func (m *Member) startService(x exclusive) error {
 		return x.start(mode, epochStart)
 	}
 	m.startKeyCheck()
+	// Every release that renews session leases also confirms the keepalives of etcd's leases.
+	x.kv.EnterEpoch(epochStart.Epoch(), mode == leading || m.peers.Has(m.leaderID, proto.ExtRenew))
 	if err := x.start(mode, epochStart); err != nil {
 		return err
 	}

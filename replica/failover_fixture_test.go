@@ -96,5 +96,5 @@ func (f *fixture) renewalDue() int {
 // checkAt checks at the given time whether clients have waited too long.
 func (f *fixture) checkAt(at proto.Millis) []string {
 	f.advance(at - f.now)
-	return f.sentDuring(f.r.locked().conns.CloseOverdue)
+	return f.sentDuring(func() { f.r.locked().conns.CloseOverdue(0) })
 }

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"zebu/proto"
-	"zebu/quorum"
 	"zebu/replica/internal/failover"
 	"zebu/replica/internal/phase"
 	"zebu/zab"
@@ -108,11 +107,8 @@ func (m *Member) isBehindOthers() bool {
 		return min(m.r.Applied(), w.lastLogged) > w.durable
 	case m.phase == phase.Ending:
 		return m.DiskHangs() && w.lastLogged > w.durable
-	case m.leader == nil || len(w.others) == 0:
-		return false
 	}
-	waiting := quorum.NewSet(m.leader.links.IDs()...)
-	return m.Config().Verifier().HasQuorum(waiting)
+	return m.leader != nil && m.leader.OthersStoredEpoch()
 }
 
 // NeedsOwnDisk reports whether this member can do nothing useful until its disk writes finish. A

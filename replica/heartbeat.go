@@ -32,8 +32,12 @@ func (m *Member) getsPings() bool {
 
 // HandleHeartbeat handles a heartbeat.
 func (m *Member) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat) {
-	if m.o.FastFailover && from != m.o.ID && !m.voter.IsForeign(from) {
-		m.monitor.HandleHeartbeat(from, h, m.failoverStatus())
+	if !m.o.FastFailover || from == m.o.ID || m.voter.IsForeign(from) {
+		return
+	}
+	m.monitor.HandleHeartbeat(from, h, m.failoverStatus())
+	if h.Renewed != nil && from == m.leaderID && m.Serving() {
+		m.r.conns.SetLeaseAnswer(*h.Renewed)
 	}
 }
 
@@ -54,6 +58,11 @@ func (m *Member) PacketsWaiting() {
 
 // Silent reports whether the heartbeats of a server have stopped.
 func (m *Member) Silent(id proto.ServerID) bool { return m.el.Peers().Silent(id) }
+
+// mayBeReplacedAfter reports whether the others find a leader silent that has paused for so long.
+func (m *Member) mayBeReplacedAfter(pause proto.Millis) bool {
+	return m.o.FastFailover && pause >= m.el.Peers().Limit(m.o.ID)
+}
 
 // MasterSilent reports whether nothing arrives from the follower from which this observer learns.
 func (m *Member) MasterSilent(id proto.ServerID) bool {
@@ -94,6 +103,7 @@ func (m *Member) watchPeers() {
 	m.el.Peers().SetDiskTime(m.disk.Allowance())
 	switch {
 	case m.phase.InRole() && m.leader != nil:
+		m.leader.SetDiskTime(m.disk.Allowance())
 		// An oracle can replace the quorum. A leader that a reconfiguration has replaced waits for
 		// its learners to leave.
 		mayBeAlone := m.o.Oracle || m.nextRole != nil

@@ -28,6 +28,9 @@ type leaderRole struct {
 	revalidations learners.Queue[proto.Touch]     // for the learners' clients; in Continue
 	renewals      learners.Queue[proto.Renewal]   // session leases; in Continue
 
+	// renewed has the last answer about session leases for each learner's heartbeats.
+	renewed map[proto.ServerID]*proto.Renewal
+
 	// Work for [Member.Continue].
 	renewalRequests []renewalRequest
 	orphans         []proto.SessionID // own ephemeral nodes but do not exist

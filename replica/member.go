@@ -167,11 +167,15 @@ func (m *Member) now() proto.Millis { return m.r.now.Mono }
 
 // Advance passes in the time. It must be called before the inputs of that time.
 func (m *Member) Advance(now Clock) {
+	before := m.now()
 	m.r.Advance(now)
 	m.advanceElection()
 	switch {
 	case m.leader != nil:
 		m.leader.Tick(m.now())
+		if m.mayBeReplacedAfter(m.now() - before) {
+			m.leader.HoldBack()
+		}
 		m.resignIfReplaced()
 	case m.learner != nil:
 		m.learner.Tick(m.now())
@@ -189,7 +193,7 @@ func (m *Member) Tick() {
 	if m.leader != nil && m.leader.keys != nil {
 		m.leader.keys.Tick(m.now(), m.o.Timing.Tick)
 	}
-	m.r.locked().conns.CloseOverdue()
+	m.r.locked().conns.CloseOverdue(m.disk.JoinTime())
 	if !m.transferring() {
 		m.r.Tick()
 	}

@@ -131,25 +131,21 @@ func TestMemberKeepsLeadingIfElectionWouldDisconnectClients(t *testing.T) {
 	wantEqual(t, "DiskHangs", leader.DiskHangs(), false)
 }
 
-func TestMemberWaitsLongerEachTimeItCannotWriteItsEpoch(t *testing.T) {
-	e := stoppedCluster(t, "vvv")
-	e.add(1)
-	e.add(2)
-	n := e.add(3)
-	n.diskHangs = true
-	e.wantAfter("resigns", 1000, 1000, n.hasEnded)
-	wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
-
-	e = stoppedCluster(t, "vvv")
-	for id := range proto.ServerID(3) {
-		e.add(id + 1).diskHangs = true
+func TestNewLeaderResignsOnlyForBetterDisks(t *testing.T) {
+	for _, othersHang := range []bool{false, true} {
+		e := stoppedCluster(t, "vvv")
+		e.add(1)
+		e.add(2).diskHangs = othersHang
+		n := e.add(3)
+		n.diskHangs = true
+		if othersHang {
+			e.pass(3 * tickTime)
+			e.wantNoEnd(3)
+			continue
+		}
+		e.wantAfter("resigns", 600, 600, n.hasEnded)
+		wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
 	}
-	n = e.nodes[3]
-	e.await(tickTime, n.hasEnded)
-	n.diskHangs = false
-	n.write() // only the writes so far
-	n.diskHangs = true
-	e.wantAfter("resigns again", 2000, 2200, func() bool { return len(n.ends) == 2 })
 }
 
 func TestNewLeaderDoesNotBlameItsDiskForSlowFollowers(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"zebu/proto"
-	"zebu/replica"
 	"zebu/zab"
 )
 
@@ -30,26 +29,6 @@ func TestMasterSendsBacklogFromItsLogAsFarAsThatIsDurable(t *testing.T) {
 		}
 	}
 	wantEqual(t, "backlog", fmt.Sprint(got), fmt.Sprintf("[log %v memory %v]", durable, durable+1))
-}
-
-func TestMemberIsImpatientWithItsDiskAgainAfterItHasServed(t *testing.T) {
-	e := stoppedCluster(t, "vvv")
-	e.add(1)
-	e.add(2)
-	n := e.add(3)
-	n.diskHangs = true
-	e.wantAfter("resigns", 1000, 1000, n.hasEnded)
-	e.pass(tickTime)
-	n.repairDisk()
-	e.pass(tickTime)
-	e.wantLeader(2, 1, 2, 3)
-
-	n.diskHangs = true
-	e.nodes[2].call(replica.Call{Kind: replica.TransferLeadership, To: 3})
-	e.await(tickTime, func() bool { return n.State() == proto.Leading })
-	n.ends = nil
-	e.wantAfter("resigns again", 1000, 1100, n.hasEnded)
-	wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
 }
 
 func TestMemberThatCannotTruncateGetsASnapshot(t *testing.T) {

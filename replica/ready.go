@@ -75,6 +75,9 @@ func (m *Member) Ready() (out Ready) {
 	if describe {
 		m.voter.Describe(messages, m.voterFacts())
 	}
+	if m.leader != nil {
+		m.leader.addRenewals(messages)
+	}
 	out.Notifications = messages
 	if e.Config != nil {
 		m.members.AdoptFromElection(e.Config)

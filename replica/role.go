@@ -87,6 +87,7 @@ func (m *Member) startRole(d *election.Decision) {
 		MaxBuffer:     m.o.MaxBuffer,
 		Extensions:    m.peers.Own() | m.keys.Extensions(false),
 	}, m.now())}
+	m.leader.renewed = map[proto.ServerID]*proto.Renewal{}
 }
 
 // startLearner starts the role of a learner, when it has a link to its leader.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"zebu/election"
 	"zebu/proto"
 	"zebu/replica/internal/conns"
 	"zebu/replica/internal/extension"
@@ -157,8 +158,28 @@ func (l *leaderRole) serveRenewals(r *Replica) {
 	l.renewals.Pop(l.confirmed, func(to *learners.Link, answer proto.Renewal) {
 		if to == nil {
 			r.conns.SetLeaseAnswer(answer)
-		} else {
-			l.Send(to.ID, extension.RenewPacket(answer))
+			return
+		}
+		l.Send(to.ID, extension.RenewPacket(answer))
+		if len(answer.Sessions) <= maxRefusedInHeartbeat {
+			answer.Sessions = slices.Clone(answer.Sessions) // they share the memory of the request
+			l.renewed[answer.Server] = &answer
 		}
 	})
+}
+
+// maxRefusedInHeartbeat keeps heartbeats small. A longer answer goes only over the link.
+const maxRefusedInHeartbeat = 1000
+
+// addRenewals puts the answers about session leases into heartbeats. The link of a learner that
+// lags is full of transactions, and its clients would not be served while an answer waits there.
+//
+// An answer names its request, and was confirmed by a quorum after that. So a repetition, by this
+// leader or by the mesh of one that hangs, prolongs no lease.
+func (l *leaderRole) addRenewals(messages []election.Message) {
+	for i := range messages {
+		if m := &messages[i]; m.Heartbeat != nil {
+			m.Heartbeat.Renewed = l.renewed[m.To]
+		}
+	}
 }

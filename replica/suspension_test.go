@@ -97,6 +97,19 @@ func TestSuspensionIsLimited(t *testing.T) {
 	}
 }
 
+func TestTimeOfASlowDiskDoesNotCountForTheSuspension(t *testing.T) {
+	const diskTime = 5000
+	f := failoverFixture(t, nil)
+	f.handshake("a", proto.ConnectRequest{Timeout: 20000})
+	f.commit()
+	f.endRole(0)
+	check := func() { f.r.locked().conns.CloseOverdue(diskTime) }
+	f.advance(diskTime + 2900)
+	f.want(f.sentDuring(check))
+	f.advance(100)
+	f.want(f.sentDuring(check), "a: close")
+}
+
 func TestEndOfSessionIsReportedAfterTheSuspension(t *testing.T) {
 	f := failoverFixture(t, nil)
 	c := f.connect("a")

@@ -361,7 +361,8 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 	}
 	c.epochStarts[e], c.epoch = epochStart{h, z}, e
 	c.count("epochs")
-	elected := canLead(c.config, h.id)
+	// Its voters may have logged the last change without learning of its commit.
+	elected := canLead(h.electedIn, h.id)
 	// A leader that has received a proposed configuration starts with it.
 	if config := h.m.Config(); config.Version > c.config.Version {
 		c.config = config

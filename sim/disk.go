@@ -102,6 +102,9 @@ func (h *Host) takeWrites() (report func()) {
 // wrote reports a write other than a transaction.
 func (h *Host) wrote(j *job) {
 	h.w.tracef("%d disk: %s", h.id, writeEntry{&j.write})
+	if j.write.Kind == zab.AcceptEpoch {
+		h.epochs.stored = j.write.Epoch
+	}
 	if j.write.Kind == zab.EnterEpoch {
 		h.entered = j.write.Epoch
 	}
@@ -112,9 +115,6 @@ func (h *Host) wrote(j *job) {
 	if j.cannotTruncate {
 		h.w.check.count("impossible truncations")
 		h.w.tracef("%d cannot truncate to %s", h.id, lazyZxid(j.write.Zxid))
-		// Like a server, it does not log what was meant to follow that zxid.
-		isTxn := func(w zab.Write) bool { return w.Kind == zab.AppendTxn }
-		h.writes = slices.DeleteFunc(h.writes, isTxn)
 		h.m.CannotTruncate()
 		return
 	}
@@ -196,7 +196,10 @@ func (h *Host) truncate(j *job) (err error) {
 		j.state, err = h.history.Truncate(j.write.Zxid, keys)
 	}
 	if errors.Is(err, storage.ErrCannotTruncate) {
+		// Like a server, it logs nothing that was meant to follow that zxid.
 		j.cannotTruncate = true
+		isTxn := func(w zab.Write) bool { return w.Kind == zab.AppendTxn }
+		h.writes = slices.DeleteFunc(h.writes, isTxn)
 		return nil
 	}
 	return err

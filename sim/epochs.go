@@ -12,6 +12,7 @@ type epochRecord struct {
 	promised      proto.Epoch // the last epoch for which the server has promised its vote
 	proposedEpoch proto.Epoch // the last epoch that the server has announced as a leader
 	roleChanges   int         // the value of Host.roleChanges when it announced that epoch
+	stored        proto.Epoch // the last accepted epoch whose write it has finished
 	started       proto.Epoch // the last epoch for which the server has sent NEWLEADER as a leader
 }
 
@@ -52,13 +53,16 @@ func (c *checker) checkPromise(h *Host, p *proto.QuorumPacket) {
 }
 
 // checkNewLeaderPacket checks the first NEWLEADER of an epoch. A quorum must have promised its
-// votes before it is sent.
+// votes before it is sent. The leader's own promise is that it has stored the epoch.
 func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 	r := &h.epochs
 	if h.role != proto.Leading || r.started == e {
 		return
 	}
 	r.started = e
+	if r.stored != e {
+		c.w.recordFailure("server %d begins epoch %d, but has stored epoch %d", h.id, e, r.stored)
+	}
 	if c.w.oracleGrantedTo == h.id {
 		return
 	}
@@ -75,12 +79,15 @@ func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 }
 
 // checkAcceptedEpoch checks the accepted epoch that a server reads when it starts. It must not be
-// below an epoch that the server has promised or announced.
+// below an epoch that the server has promised or stored. An epoch that it has only announced may be
+// lost, because it has not counted itself for it.
 func (c *checker) checkAcceptedEpoch(h *Host, accepted proto.Epoch) {
-	if e := max(h.epochs.promised, h.epochs.proposedEpoch); accepted < e {
+	r := &h.epochs
+	if e := max(r.promised, r.stored); accepted < e {
 		c.w.recordFailure("server %d starts with accepted epoch %d, but has promised or "+
-			"announced epoch %d", h.id, accepted, e)
+			"stored epoch %d", h.id, accepted, e)
 	}
+	r.proposedEpoch = min(r.proposedEpoch, accepted)
 }
 
 // checkSentPacket checks a packet that a server sends to another server.

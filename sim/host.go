@@ -83,7 +83,8 @@ type Host struct {
 	voting  replica.Voting // as on the disk
 
 	role         proto.PeerState
-	roleChanges  int // number of role changes
+	roleChanges  int            // number of role changes
+	electedIn    *quorum.Config // its committed configuration when its role began
 	leaderLink   *link
 	links        []*link
 	newLinks     []*link // links whose other side has not sent its id yet

@@ -43,6 +43,7 @@ func (h *Host) setRole(r *replica.Role) {
 	h.closeLinks(false)
 	h.role = r.State
 	h.roleChanges++
+	h.electedIn = h.m.Config()
 	h.hasFollowed = h.hasFollowed || r.State == proto.Leading
 	if r.State == proto.Following || r.State == proto.Observing {
 		limit := w.o.Tick * proto.Millis(w.o.InitLimit)

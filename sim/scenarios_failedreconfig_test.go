@@ -36,6 +36,7 @@ func (s *script) proposeAlone(members ...*Host) {
 	s.Isolate(leader, true, true)
 	c.requestMembers(members...)
 	s.await("the proposal", func() bool { return leader.m.LastSeen() != nil })
+	c.disconnect("gives up") // its server would send the request to the next leader
 	s.awaitAnotherLeader(leader)
 }
 

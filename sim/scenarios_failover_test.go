@@ -252,25 +252,37 @@ func repeatedCxidIsNoAnswer(t testing.TB) {
 	s.finish()
 }
 
-// A leader logs writes that no other server gets. It applies them when its role ends, and must
-// later remove them. Its clients must see nothing of them.
+// A leader logs writes that no other server gets, and must later remove them. Its clients must see
+// nothing of them. They keep their connections unless a snapshot replaces the state, and the writes
+// are sent again.
 func lostWritesAreNotShown(t testing.TB) {
-	s := newScript(t, 1, func(o *Options) { o.Clients, o.SessionTimeout = 2, 30_000 })
-	writer, watcher, old := s.clients[0], s.clients[1], s.currentLeader()
-	s.move(writer, old)
-	s.move(watcher, old)
-	s.write(writer, 0)
-	watcher.get(0, true, false)
-	s.await("the watch", s.ready)
-	s.Isolate(old, true, true)
-	writer.set(0, -1)
-	s.await("the end of the role", func() bool { return !old.m.Serving() })
-	s.awaitAnotherLeader(old)
-	watcher.get(0, false, false)
-	s.RunUntil(s.now + 10*Millisecond)
-	s.HealAll()
-	s.await("service", s.allServing)
-	s.finish()
+	for _, snapshot := range []bool{false, true} {
+		s := newScript(t, 1, func(o *Options) {
+			o.Clients, o.SessionTimeout, o.SnapSync = 3, 30_000, snapshot
+		})
+		writer, watcher, other, old := s.clients[0], s.clients[1], s.clients[2], s.currentLeader()
+		s.move(writer, old)
+		s.move(watcher, old)
+		s.move(other, s.others(old)[0])
+		s.write(writer, 0)
+		watcher.get(0, true, false)
+		s.await("the watch", s.ready)
+		connection := watcher.e
+		s.Isolate(old, true, true)
+		writer.set(0, -1)
+		s.await("the end of the role", func() bool { return !old.m.Serving() })
+		s.awaitAnotherLeader(old)
+		watcher.get(0, false, false)
+		other.set(0, -1) // the truncation then crosses an epoch
+		s.await("a write in the new epoch", func() bool { return len(other.pending) == 0 })
+		s.HealAll()
+		s.await("service", s.allServing)
+		s.RunUntil(s.now + 10*Millisecond)
+		if kept := watcher.e == connection; kept == snapshot {
+			t.Fatalf("snapshot %t: the connection was kept: %t, want %t", snapshot, kept, !snapshot)
+		}
+		s.finish()
+	}
 }
 
 // A server that finds no leader closes its connections, although its clients would wait longer.

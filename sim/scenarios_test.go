@@ -573,8 +573,8 @@ func loseSync(t testing.TB, seed uint64) {
 	s.finish()
 }
 
-// A server has accepted epochs that never started, because it crashed before it could announce
-// them. The other servers start a lower epoch. Their leader must step down, because that server
+// A server has accepted epochs that never started, because it crashed before its announcements
+// arrived. The other servers start a lower epoch. Their leader must step down, because that server
 // would never follow it.
 func unusedEpochs(t testing.TB) {
 	s := newScript(t, 1, longSessions)
@@ -587,11 +587,16 @@ func unusedEpochs(t testing.TB) {
 	for range 2 {
 		s.hooks.sending = func(from *Host, p *proto.QuorumPacket) {
 			if from == last && p.Type == proto.PacketLeaderInfo {
-				last.Crash(true)
+				s.Isolate(last, true, true)
 			}
 		}
+		before := last.epochs.stored
 		last.start()
-		s.await("a crash before the epoch starts", func() bool { return !last.up })
+		s.await("a new epoch", func() bool { return last.epochs.stored > before })
+		last.Crash(true)
+		s.hosts[0].Crash(false) // with the announcement that is on its way
+		s.HealAll()
+		s.hosts[0].start()
 	}
 	s.hooks.sending = nil
 	s.hosts[1].start()

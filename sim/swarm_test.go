@@ -127,6 +127,7 @@ var rareStates = []string{
 	"etcd members removed",
 	"second voters promoted",
 	"truncations",
+	"truncations of the tail",
 	"impossible truncations",
 	"snapshots installed",
 	"log sync",

@@ -27,7 +27,12 @@ func (l *Leader) Propose(p Proposal) error {
 		return fmt.Errorf("propose %v: %w", p.Zxid, ErrReconfigPending)
 	}
 	l.lastProposed = p.Zxid
-	if !l.holdBack(p) {
+	if p.Config != nil {
+		l.stopHoldingBack()
+	}
+	if l.holdsBack() {
+		l.heldBack = append(l.heldBack, p)
+	} else {
 		l.broadcast(p)
 	}
 	return nil
@@ -35,6 +40,7 @@ func (l *Leader) Propose(p Proposal) error {
 
 // broadcast adds a proposal to the log and sends it to the followers.
 func (l *Leader) broadcast(p Proposal) {
+	l.lastSent = p.Zxid
 	if p.Config != nil {
 		l.lastSeen = p.Config
 		l.setVerifiers()
@@ -64,7 +70,7 @@ var ErrReconfigPending = errors.New("zab: another reconfiguration is pending")
 // recordAck records that a follower has logged transaction z. Followers log in order, so z must
 // be the next one. A follower that skips a transaction has a gap in its log, which is an error.
 func (l *Leader) recordAck(p *peer, z proto.Zxid) error {
-	if z > l.lastSent() || len(l.outstanding) == 0 {
+	if z > l.lastSent || len(l.outstanding) == 0 {
 		return fmt.Errorf("zab: %v was not proposed", z)
 	}
 	if next := max(p.acked+1, l.outstanding[0].Zxid); z != next {
@@ -80,7 +86,7 @@ func (l *Leader) recordAck(p *peer, z proto.Zxid) error {
 // it starts the timeout anew.
 func (l *Leader) trackAck(p *peer, z proto.Zxid) {
 	p.sent = 0
-	if p.upToDate && z < l.lastSent() {
+	if p.upToDate && z < l.lastSent {
 		p.sent, p.sentAt = z+1, l.now
 	}
 }
@@ -207,7 +213,7 @@ func sameQuorumAddrs(a, b *quorum.Member) bool {
 func (l *Leader) Sync(id proto.ServerID) {
 	switch {
 	case l.phase != broadcasting:
-	case len(l.outstanding) == 0 && !l.hasHeldBack():
+	case len(l.outstanding) == 0 && len(l.heldBack) == 0:
 		l.answerSync(id)
 	default:
 		l.syncs = append(l.syncs, pendingSync{id, l.lastProposed})

@@ -65,7 +65,7 @@ func (l *Leader) ping(p *peer) {
 			p.targetPing = p.pings
 		}
 	}
-	l.send(p.id, proto.PacketPing, l.lastSent(), nil)
+	l.send(p.id, proto.PacketPing, l.lastSent, nil)
 }
 
 // handlePingAnswer records the answer to a ping.
@@ -91,6 +91,7 @@ func (l *Leader) checkRound() {
 	}
 	l.quorumCheck.confirmed = l.quorumCheck.running
 	l.ready.Confirmed = l.quorumCheck.confirmed
+	l.releaseHeldBack()
 	if l.quorumCheck.issued > l.quorumCheck.confirmed {
 		l.startRound()
 	}

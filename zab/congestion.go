@@ -30,7 +30,7 @@ func (l *Leader) Congested(id proto.ServerID) {
 	if l.phase != broadcasting || !p.mayFallBehind(l.o.SendWindow) {
 		return
 	}
-	sent := l.lastSent()
+	sent := l.lastSent
 	if p.observer {
 		sent = l.applied // it gets no proposals
 	}

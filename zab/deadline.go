@@ -44,12 +44,18 @@ func checkPeer(s historySource, p *peer, waits bool) {
 		sendHistory(s, p, snapshot, 0) // the learner would not wait until the log has been read
 	case h.now >= p.since+limit && !waits:
 		s.drop(p, ErrSilence)
-	case p.sent != 0 && h.now >= p.sentAt+limit:
+	case p.sent != 0 && h.now >= p.sentAt+max(limit, h.timing.initTimeout()):
+		// Only a follower that the quorum needs gets here. A new link would add to its writes, so
+		// it has as long as for a synchronisation.
 		s.drop(p, fmt.Errorf("%w: proposal %v is not acknowledged", ErrSilence, p.sent))
-	case p.upToDate && p.behindFor(&h) >= limit:
+	case p.upToDate && p.behindFor(&h) >= limit+h.diskTime:
 		s.drop(p, ErrFarBehind)
 	}
 }
+
+// SetDiskTime says how long the next write to this server's disk may take. A follower may be behind
+// for that much longer, because its disk need not be better than the leader's.
+func (l *Leader) SetDiskTime(d proto.Millis) { l.diskTime = d }
 
 // behindFor returns how long ago something was committed that the learner still lacks. So a
 // follower that the quorum needs is never behind. Observers acknowledge no transactions, but they

@@ -49,7 +49,6 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 			l.reported.Add(p.id)
 			l.chooseEpoch()
 		}
-	case writingEpoch:
 	case broadcasting:
 		if e := in.Zxid.Epoch(); e > l.epoch && l.committed.Member(p.id) != nil {
 			l.end(fmt.Errorf("%w: %d, by server %d", ErrLaterEpoch, e, p.id))
@@ -63,10 +62,14 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 }
 
 // chooseEpoch fixes the new epoch once a quorum has reported its accepted epochs.
+//
+// This server stores the epoch while the learners do, which saves a slow disk's election two syncs.
+// If it crashes before that, it may choose the same epoch again, as any other leader may. Only one
+// of them can use it, because a server's acceptance counts only once, and only when it is durable.
 func (l *Leader) chooseEpoch() {
 	if l.phase == waitingForEpochs && l.hasQuorum(l.committedVerifier, l.reported) {
-		l.setPhase(writingEpoch)
 		l.write(Write{Kind: AcceptEpoch, Epoch: l.epoch})
+		l.broadcastEpoch()
 	}
 }
 
@@ -74,14 +77,14 @@ func (l *Leader) setPhase(p leaderPhase) { l.phase, l.phaseSince = p, l.now }
 
 func (l *Leader) write(w Write) { l.ready.Writes = append(l.ready.Writes, w) }
 
-// broadcastEpoch sends the epoch to the learners. This server has already accepted it on disk.
+// broadcastEpoch sends the epoch to the learners.
 //
 // If no configuration has ever been committed, the initial one is committed with this epoch. Its
 // version is the zxid at which the epoch begins. So it is newer than the initial configuration of
 // servers that join later.
 func (l *Leader) broadcastEpoch() {
 	l.setPhase(waitingForAckEpoch)
-	l.lastProposed = proto.MakeZxid(l.epoch, 0)
+	l.lastProposed, l.lastSent = l.epochStart(), l.epochStart()
 	if l.o.Reconfig && l.committed.Version == 0 && l.lastSeen.Version == 0 {
 		c := *l.committed
 		c.Version = l.lastProposed
@@ -93,8 +96,6 @@ func (l *Leader) broadcastEpoch() {
 			l.sendLeaderInfo(p)
 		}
 	}
-	l.epochAcks.Add(l.o.ID)
-	l.startSync()
 }
 
 func (l *Leader) sendLeaderInfo(p *peer) {
@@ -139,9 +140,9 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 	return nil
 }
 
-// startSync starts the synchronisation once a quorum has accepted the epoch.
+// startSync starts the synchronisation once a quorum with this server has accepted the epoch.
 func (l *Leader) startSync() {
-	if !l.hasQuorum(l.committedVerifier, l.epochAcks) {
+	if !l.epochAcks.Has(l.o.ID) || !l.hasQuorum(l.committedVerifier, l.epochAcks) {
 		return
 	}
 	l.setPhase(syncing)

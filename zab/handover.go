@@ -96,7 +96,7 @@ func (l *Leader) chooseSuccessor() bool {
 		return false
 	}
 	if t.probing {
-		t.probing, t.lastZxid = false, l.lastProposed
+		t.probing, t.lastZxid = false, l.lastSent
 	}
 	if len(l.outstanding) > 0 {
 		return false

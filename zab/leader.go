@@ -56,8 +56,7 @@ type leaderPhase uint8
 
 const (
 	waitingForEpochs   leaderPhase = iota // waits for accepted epochs
-	writingEpoch                          // the new epoch is being written
-	waitingForAckEpoch                    // waits for ACKEPOCH
+	waitingForAckEpoch                    // waits for ACKEPOCH, and for its own disk
 	syncing                               // waits for ACKs of NEWLEADER
 	broadcasting
 	leaderEnded
@@ -85,14 +84,18 @@ type Leader struct {
 
 	applied        proto.Zxid // last zxid applied, or the zxid at which the epoch begins
 	lastProposed   proto.Zxid
+	lastSent       proto.Zxid // precedes the proposals that are held back
 	logged         proto.Zxid // this server's log is durable up to this zxid
 	outstanding    []proposal // proposed but not committed, in order
+	heldBack       []Proposal // see holdback.go
+	heldUntil      uint64     // the ticket of [Leader.HoldBack]
 	syncs          []pendingSync
 	quorumCheck    quorumCheck
 	commitsStopped bool // another server is to lead, so this one commits nothing more
 	transfer       *transfer
 	oracleAnswer   oracleAnswer
 
+	diskTime proto.Millis
 	tick     int
 	halfTick bool
 	nextPing proto.Millis
@@ -314,8 +317,9 @@ func (l *Leader) recv(peer *peer, p *proto.QuorumPacket) error {
 // Wrote reports that a write other than a transaction is durable.
 func (l *Leader) Wrote(k WriteKind) {
 	switch {
-	case k == AcceptEpoch && l.phase == writingEpoch:
-		l.broadcastEpoch()
+	case k == AcceptEpoch && l.phase == waitingForAckEpoch:
+		l.epochAcks.Add(l.o.ID)
+		l.startSync()
 	case k == EnterEpoch && l.phase == syncing:
 		l.synced.Add(l.o.ID)
 		l.establish()
@@ -426,7 +430,7 @@ func (l *Leader) wake() proto.Millis {
 
 func (p leaderPhase) String() string {
 	return [...]string{
-		"waiting for accepted epochs", "writing the epoch", "waiting for the epoch to be accepted",
+		"waiting for accepted epochs", "waiting for the epoch to be accepted",
 		"waiting for the history to be acknowledged", "broadcasting", "ended",
 	}[p]
 }

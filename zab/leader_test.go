@@ -28,9 +28,9 @@ func TestLeaderGoesThroughItsStages(t *testing.T) {
 	step("at the start", Discovery, initTime)
 	p.hello(2, 0)
 	step("with a quorum", Discovery, 10+initTime)
-	l.Wrote(AcceptEpoch)
-	step("with an epoch", Discovery, 20+initTime)
 	p.ackEpoch(2, oldLast)
+	step("before it has stored the epoch", Discovery, 10+initTime)
+	l.Wrote(AcceptEpoch)
 	step("when it is accepted", Synchronization, 30+pingTime)
 	p.ack(newEpoch, 2)
 	p.hello(3, 0)
@@ -425,16 +425,18 @@ func TestOnlyAnInitialConfigurationGetsTheEpochAsItsVersion(t *testing.T) {
 	}
 }
 
-// Answers to pings and further proposals do not help a follower whose disk hangs.
+// A follower that the quorum needs has initLimit for a proposal, however many pings it answers.
 func TestOldestProposalMustBeAcknowledgedInTime(t *testing.T) {
-	for acked, limit := range []proto.Millis{syncTime, 700 + syncTime} {
+	for acked, limit := range []proto.Millis{initTime, 700 + initTime} {
 		p := servingLeader(t, LeaderOptions{}, 2)
 		p.propose()
 		p.Tick(700)
 		p.propose()
 		p.ack(newEpoch+proto.Zxid(acked), 2)
-		p.Tick(limit - 1)
-		p.answerPing(2)
+		for _, now := range []proto.Millis{limit / 3, limit * 2 / 3, limit - 1} {
+			p.Tick(now)
+			p.answerPing(2)
+		}
 		check(t, "dropped before the limit", p.dropped(), nil)
 		p.Tick(limit)
 		check(t, "dropped at the limit", p.dropped(), serverIDs{2})

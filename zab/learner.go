@@ -3,6 +3,7 @@ package zab
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"zebu/proto"
 )
@@ -279,7 +280,12 @@ func (l *Learner) Wrote(k WriteKind) {
 
 // CannotTruncate reports that a [Truncate] is impossible and has changed nothing on disk. The role
 // ends, and the next one must request a snapshot.
-func (l *Learner) CannotTruncate() { l.end(ErrNoHistory) }
+// The caller must not log the transactions that it has been given since the Truncate.
+func (l *Learner) CannotTruncate() {
+	isTxn := func(w Write) bool { return w.Kind == AppendTxn }
+	l.ready.Writes = slices.DeleteFunc(l.ready.Writes, isTxn)
+	l.end(ErrNoHistory)
+}
 
 // SnapshotLoaded reports that the leader's snapshot has been received completely and loaded beside
 // the state. If it cannot be read, the caller calls LinkDown instead. ZooKeeper's leader applies

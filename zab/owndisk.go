@@ -13,5 +13,16 @@ func (l *Leader) NeedsOwnDisk() bool {
 	return l.phase != broadcasting || !l.verifier.HasQuorum(followers)
 }
 
+// OthersStoredEpoch reports whether a new leader is the last to store its epoch, as accepted or as
+// current: the learners that have done so are a quorum without it.
+func (l *Leader) OthersStoredEpoch() bool {
+	stored := l.epochAcks
+	if l.phase == syncing {
+		stored = l.synced
+	}
+	isNew := l.phase == waitingForAckEpoch || l.phase == syncing
+	return isNew && !stored.Has(l.o.ID) && l.verifier.HasQuorum(stored)
+}
+
 // ResignForDisk ends the role with [ErrDiskHangs].
 func (l *Leader) ResignForDisk() { l.end(ErrDiskHangs) }

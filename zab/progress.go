@@ -13,7 +13,7 @@ const (
 // Stage returns the leader's phase.
 func (l *Leader) Stage() Stage {
 	switch l.phase {
-	case waitingForEpochs, writingEpoch, waitingForAckEpoch:
+	case waitingForEpochs, waitingForAckEpoch:
 		return Discovery
 	case syncing:
 		return Synchronization

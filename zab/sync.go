@@ -52,26 +52,28 @@ func choosePlan(p *peer, prev, next, end proto.Zxid) syncPlan {
 
 // localHistory is the history that learners are synchronised with, and the limits for that.
 type localHistory struct {
-	log     *CommitLog
-	applied proto.Zxid // last zxid that the state machine has applied
-	disk    bool       // transactions may be read from the log on disk
-	snap    bool       // learners get only snapshots
-	logged  proto.Zxid // the log on disk is durable up to here
-	window  int        // SendWindow
-	timing  *Timing
-	now     proto.Millis
+	log      *CommitLog
+	applied  proto.Zxid // last zxid that the state machine has applied
+	disk     bool       // transactions may be read from the log on disk
+	snap     bool       // learners get only snapshots
+	logged   proto.Zxid // the log on disk is durable up to here
+	window   int        // SendWindow
+	timing   *Timing
+	diskTime proto.Millis // see [Leader.SetDiskTime]
+	now      proto.Millis
 }
 
 func (l *Leader) localHistory() localHistory {
 	return localHistory{
-		log:     l.log,
-		applied: l.applied,
-		disk:    l.o.LogSync,
-		snap:    l.o.SnapSync,
-		logged:  l.logged,
-		window:  l.o.SendWindow,
-		timing:  &l.o.Timing,
-		now:     l.now,
+		log:      l.log,
+		applied:  l.applied,
+		disk:     l.o.LogSync,
+		snap:     l.o.SnapSync,
+		logged:   l.logged,
+		window:   l.o.SendWindow,
+		timing:   &l.o.Timing,
+		diskTime: l.diskTime,
+		now:      l.now,
 	}
 }
 

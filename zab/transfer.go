@@ -25,8 +25,7 @@ type transfer struct {
 	probing bool
 
 	successor     proto.ServerID
-	lastZxid      proto.Zxid // last zxid proposed before the transfer
-	heldBack      []Proposal // proposals held back since then
+	lastZxid      proto.Zxid // last zxid sent before the transfer
 	successorSent bool       // the successor has been announced to the learners
 	withoutAck    quorum.Set // learners that have not confirmed the announcement
 	deadline      proto.Millis
@@ -63,7 +62,7 @@ func (l *Leader) TransferLeadership(to proto.ServerID) error {
 	}
 	l.transfer = &transfer{
 		successor: to,
-		lastZxid:  l.lastProposed,
+		lastZxid:  l.lastSent,
 		deadline:  l.now + catchUpTimeout,
 	}
 	l.advanceTransfer()
@@ -169,36 +168,6 @@ func (l *Leader) recvSuccessorAck(p *peer) error {
 
 // abortTransfer aborts the transfer and broadcasts the proposals that were held back.
 func (l *Leader) abortTransfer() {
-	held := l.transfer.heldBack
 	l.transfer = nil
-	for _, p := range held {
-		l.broadcast(p)
-	}
-}
-
-// holdBack holds back a proposal during a transfer, and reports whether it has. A reconfiguration
-// aborts the transfer instead, unless the successor has been announced.
-func (l *Leader) holdBack(p Proposal) bool {
-	t := l.transfer
-	if t != nil && p.Config != nil && !t.successorSent {
-		l.abortTransfer()
-		return false
-	}
-	if !l.Transferring() {
-		return false
-	}
-	t.heldBack = append(t.heldBack, p)
-	return true
-}
-
-// hasHeldBack reports whether any proposal is held back.
-func (l *Leader) hasHeldBack() bool { return l.transfer != nil && len(l.transfer.heldBack) > 0 }
-
-// lastSent returns the last zxid that has been sent to learners. Proposals that are held back do
-// not count.
-func (l *Leader) lastSent() proto.Zxid {
-	if l.Transferring() {
-		return l.transfer.lastZxid
-	}
-	return l.lastProposed
+	l.releaseHeldBack()
 }

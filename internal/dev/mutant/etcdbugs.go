@@ -23,5 +23,5 @@ var etcdBugs = []Bug{
 		always("replica/leader.go", `l.ConfirmedBy(asker.ID)`)),
 	bug("LeasesNotRestarted", "a new leader counts the TTL of leases from the start of its process",
 		instead("replica/internal/etcdcalls/lease.go", `mvcc.NewLessor(«k.now»`,
-			`-k.leaseExtension()`)),
+			`-k.margin.at(k.now)`)),
 }

@@ -34,7 +34,7 @@ var sessionBugs = []Bug{
 	bug("ClientsKeptAfterTruncation", "clients stay connected when the state is replaced",
 		skip("replica/service.go", `x.conns.VoidSuspension()`)),
 	bug("ClientsKeptWithoutLeader", "a server keeps its clients however long it has no leader",
-		skip("replica/internal/conns/lease.go", `x.limitSuspension()`)),
+		skip("replica/internal/conns/lease.go", `x.limitSuspension(diskTime)`)),
 
 	// Leases.
 	bug("AnswerWithoutLease", "a client is answered although its session may expire",

@@ -135,7 +135,7 @@ func TestLeasesAfterLeaderWithout(t *testing.T) {
 	f.Advance(60_000)
 	f.StartLeases(true)
 	f.Touch(c, 60_000)
-	f.CloseOverdue()
+	f.CloseOverdue(0)
 	parttest.Equal(t, "open before its first lease can arrive", c.open, true)
 }
 

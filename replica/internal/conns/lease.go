@@ -121,8 +121,13 @@ func (t *Table) RequestLeases(wall proto.Millis) proto.Renewal {
 	return request
 }
 
-// SetLeaseAnswer passes in the leader's answer, for [Exclusive.TakeLeases].
-func (t *Table) SetLeaseAnswer(answer proto.Renewal) { t.sessionLeases.answer = &answer }
+// SetLeaseAnswer passes in the leader's answer, for [Exclusive.TakeLeases]. It ignores one that has
+// been handled, or that is for an earlier request.
+func (t *Table) SetLeaseAnswer(answer proto.Renewal) {
+	if l := &t.sessionLeases; answer.ID == l.id && len(l.asked) > 0 {
+		l.answer = &answer
+	}
+}
 
 // HasLeaseAnswer reports whether [Exclusive.TakeLeases] has work to do.
 func (t *Table) HasLeaseAnswer() bool { return t.sessionLeases.answer != nil }
@@ -132,7 +137,7 @@ func (x Exclusive) TakeLeases() {
 	l := &x.sessionLeases
 	answer := l.answer
 	l.answer = nil
-	if answer == nil || answer.ID != l.id || x.suspension.active {
+	if answer == nil || x.suspension.active {
 		return
 	}
 	refused := make(map[proto.SessionID]bool, len(answer.Sessions))
@@ -179,15 +184,16 @@ func (x Exclusive) checkLeases() {
 	}
 }
 
-// CloseOverdue closes the connections that have waited too long for a leader or a lease.
-func (x Exclusive) CloseOverdue() {
+// CloseOverdue closes the connections that have waited too long for a leader or a lease. diskTime is
+// how long this server's disk needs for joining a new leader.
+func (x Exclusive) CloseOverdue(diskTime proto.Millis) {
 	if !x.keepsClients || x.now < x.sessionLeases.checkedAt+x.leaseInterval() {
 		return
 	}
 	x.sessionLeases.checkedAt = x.now
 	x.checkLeases()
 	if x.suspension.active {
-		x.limitSuspension()
+		x.limitSuspension(diskTime)
 	} else {
 		x.releaseHeld()
 	}

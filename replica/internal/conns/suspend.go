@@ -28,8 +28,8 @@ import (
 //  5. A new leader gives a session to the first server that uses it. So the connection of a session
 //     that has moved is closed before anything is sent again (claim.go).
 
-// maxSuspension is the longest time for which a server keeps clients without a leader. Other
-// servers may have one.
+// maxSuspension is the longest time for which a server with a fast disk keeps clients without a
+// leader. Other servers may have one.
 const maxSuspension proto.Millis = 3000
 
 // suspension is the time between two roles, during which a member keeps its clients.
@@ -193,9 +193,10 @@ func (t *Table) resendOf(c *Conn, send func(*Conn, *requests.Request)) {
 }
 
 // limitSuspension closes the connections that have waited too long for a leader. A client with a
-// short timeout needs the rest of it to find another server.
-func (x Exclusive) limitSuspension() {
-	waited := x.now - x.suspension.since
+// short timeout needs the rest of it to find another server. The time that the disks need for an
+// election does not count, because the client would wait for that at any server.
+func (x Exclusive) limitSuspension(diskTime proto.Millis) {
+	waited := x.now - x.suspension.since - diskTime
 	if waited >= maxSuspension {
 		x.CloseAll()
 		return

@@ -63,6 +63,7 @@ type KeySpace struct {
 	used        bool       // there has been an etcd transaction, or the store is not empty
 	behind      bool       // see [KeySpace.Behind]
 	leaseCounts LeaseCounts
+	margin      leaseMargin
 
 	writes  openWrites
 	service *service // nil unless the server has a leader, or is one
@@ -77,7 +78,7 @@ type KeySpace struct {
 
 // New returns a key space without a store.
 func New(opt Options, s *state.Machine, r *reports.Collector) *KeySpace {
-	return &KeySpace{opt: opt, state: s, reports: r}
+	return &KeySpace{opt: opt, state: s, reports: r, margin: newLeaseMargin(opt)}
 }
 
 // Advance passes in the monotonic time.

@@ -7,7 +7,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
-	"zebu/proto"
 )
 
 // A lease never ends before the time that its client was told. That time is the TTL in an answer,
@@ -26,17 +25,7 @@ import (
 // suspended, too. The remaining time of a lease, and the answer that there is no such lease, are
 // confirmed in the same way.
 //
-// A new leader extends all leases in addition. That gives clients time to reach it, and covers the
-// time that an answer takes to its client. Leaders of older releases ask no quorum, but end their
-// role within SyncLimit and a tick after they have lost it. So the extension is longer than that.
-
-// leaseExtraTicks is the least extension of leases after a change of leader, in ticks.
-const leaseExtraTicks = 5
-
-// leaseExtension returns how much longer leases last after a change of leader.
-func (k *KeySpace) leaseExtension() proto.Millis {
-	return proto.Millis(max(leaseExtraTicks, k.opt.SyncLimit+2)) * k.opt.Tick
-}
+// A new leader extends all leases in addition; see margin.go.
 
 // LeaseCounts counts the operations on leases since the start. Only the leader counts renewals.
 type LeaseCounts struct{ Granted, Revoked, Renewed int64 }
@@ -47,7 +36,7 @@ func (k *KeySpace) LeaseCounts() LeaseCounts { return k.leaseCounts }
 // RestartLeases gives all leases the times that they get from a new leader.
 func (k *KeySpace) RestartLeases() {
 	k.failKeepAlives()
-	k.service.lessor = mvcc.NewLessor(k.now, k.store.Leases(), k.leaseExtension())
+	k.service.lessor = mvcc.NewLessor(k.now, k.store.Leases(), k.margin.at(k.now))
 }
 
 // PauseLeases says whether the leader's keys may be wrong. It then proposes nothing on its own.

@@ -19,16 +19,14 @@ import (
 // clients and send them away. After that a leader hands over, and a learner leaves its leader. The
 // member takes part in no election before the writes of that role are complete.
 //
-// An idle member cannot know that its disk hangs, and may be elected. It resigns if it cannot write
-// its epoch while a quorum waits for that. There is no comparison in this case, so it waits twice
-// as long each time, and an ensemble of slow disks still gets a leader.
+// An idle member cannot know that its disk hangs, and may be elected. It resigns if it has not
+// stored its epoch diskPatience after a quorum of the others has.
 
 // Times for a disk that completes no write, in milliseconds.
 const (
-	diskPatience  proto.Millis = 600
-	diskLimit     proto.Millis = 2000
-	leaveDelay    proto.Millis = 200
-	epochPatience proto.Millis = 1000
+	diskPatience proto.Millis = 600
+	diskLimit    proto.Millis = 2000
+	leaveDelay   proto.Millis = 200
 	// diskCheck is the interval between two checks. At most twice as much counts for one of them,
 	// because a process that was suspended has not seen its disk complete writes.
 	diskCheck proto.Millis = 100
@@ -37,6 +35,10 @@ const (
 // syncsOfNewLog is how many times longer than usual a write takes that begins a log. It syncs the
 // header, the transactions and the directory.
 const syncsOfNewLog = 3
+
+// writesToJoin is the most writes that a learner needs for a new epoch: the accepted epoch, a
+// truncation, the leader's history and the current epoch.
+const writesToJoin = 4
 
 // DiskFacts describe a member's disk at one moment.
 type DiskFacts struct {
@@ -72,7 +74,6 @@ type DiskWatch struct {
 	checkedAt proto.Millis // the time of the last check; 0 if the member was not behind
 	stalled   proto.Millis
 	leaveAt   proto.Millis // 0 unless the disk hangs
-	resigned  int          // how often in a row this member could not write its epoch in time
 
 	writingSince proto.Millis
 	lastWrite    proto.Millis // how long it has taken
@@ -98,6 +99,9 @@ func (w *DiskWatch) EndWrite(now proto.Millis) {
 // Allowance returns how long the next write may take if the disk is as fast as it has been.
 func (w *DiskWatch) Allowance() proto.Millis { return syncsOfNewLog * w.writeTime }
 
+// JoinTime returns how long the disk may need before the member serves under a new leader.
+func (w *DiskWatch) JoinTime() proto.Millis { return writesToJoin * w.Allowance() }
+
 // Hangs reports whether the member gives up its role, or has done so, because its disk hangs.
 func (w *DiskWatch) Hangs() bool { return w.leaveAt != 0 }
 
@@ -112,9 +116,6 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 		w.stalled = 0
 		w.leaveAt = 0
 	}
-	if f.Phase == phase.Serving {
-		w.resigned = 0
-	}
 	if !f.Behind {
 		return Stay
 	}
@@ -125,8 +126,7 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 	switch {
 	case f.Phase == phase.Serving:
 		return w.checkServing(f)
-	case f.Phase == phase.Syncing && w.stalled >= epochPatience<<w.resigned+w.Allowance():
-		w.resigned++
+	case f.Phase == phase.Syncing && w.Stalls():
 		return Resign
 	}
 	return Stay

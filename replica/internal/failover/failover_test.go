@@ -30,7 +30,7 @@ func TestActionsForADiskThatHangs(t *testing.T) {
 		"follower":        {follower, false, Leave, 1700},
 		"costly election": {facts: DiskFacts{Phase: phase.Serving, Leads: true}},
 		"clients wait":    {DiskFacts{Phase: phase.Serving, Leads: true}, true, HandOver, 700},
-		"new leader":      {DiskFacts{Phase: phase.Syncing, Leads: true}, false, Resign, 1100},
+		"new leader":      {DiskFacts{Phase: phase.Syncing, Leads: true}, false, Resign, 700},
 	} {
 		w := DiskWatch{SyncTimeout: 2000, LogFull: tt.logFull}
 		tt.facts.Now, tt.facts.Behind = 100, true
@@ -60,7 +60,7 @@ func TestLimitsFollowTheSpeedOfTheDisk(t *testing.T) {
 		"before the leader drops it": {follower, false, times{2000, 2000}, 6700},
 		"the upper bound":            {leader, false, times{2000, 2000, 7000, 7000}, 8300},
 		"after hangs":                {leader, false, times{2001, 2001}, 2300},
-		"a new leader":               {DiskFacts{Phase: phase.Syncing}, false, times{600, 600}, 2900},
+		"a new leader":               {DiskFacts{Phase: phase.Syncing}, false, times{600, 600}, 2500},
 	} {
 		w := DiskWatch{SyncTimeout: 7000, LogFull: tt.logFull}
 		for _, took := range tt.writes {
@@ -71,18 +71,6 @@ func TestLimitsFollowTheSpeedOfTheDisk(t *testing.T) {
 		_, at := checkUntil(&w, tt.facts, 9000)
 		parttest.Equal(t, name, at, tt.actsAt)
 	}
-}
-
-func TestLeaderWaitsLongerAfterEachResignation(t *testing.T) {
-	var w DiskWatch
-	resignsAt := func() proto.Millis {
-		w.Check(DiskFacts{})
-		_, at := checkUntil(&w, DiskFacts{Now: 100, Phase: phase.Syncing, Behind: true}, 9000)
-		return at
-	}
-	parttest.Equal(t, "times", []proto.Millis{resignsAt(), resignsAt()}, []proto.Millis{1100, 2100})
-	w.Check(DiskFacts{Phase: phase.Serving})
-	parttest.Equal(t, "time after it has served", resignsAt(), 1100)
 }
 
 func TestOnlyANewReasonEndsThePause(t *testing.T) {

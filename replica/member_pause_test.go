@@ -1,0 +1,124 @@
+package replica_test
+
+import (
+	"testing"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/zab"
+)
+
+// pause lets time pass for all members but this one, which gets no input meanwhile.
+func (n *node) pause(d proto.Millis) {
+	n.frozen = true
+	n.cluster.pass(d)
+	n.frozen = false
+}
+
+func TestReplacedLeaderProposesNothingAfterItsPause(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	old := e.nodes[3]
+	old.wantAnswer(old.put(), nil)
+	last := old.r.LastLogged()
+	old.pause(1500)
+	e.wantLeader(2, 1, 2)
+	old.sent = nil
+	old.put()
+	wantEqual(t, "proposals", old.count(proto.PacketProposal, 1), 0)
+	wantEqual(t, "end of its log", old.r.LastLogged(), last)
+}
+
+func TestLeaderProposesWhenAQuorumHasAnsweredAfterAPause(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	leader := e.nodes[3]
+	e.now += 1500 // all members pause
+	leader.sent = nil
+	leader.wantAnswer(leader.put(), nil)
+	wantEqual(t, "first packet", leader.sent[0].Packet.Type, proto.PacketPing)
+	e.wantNoEnd(1, 2, 3)
+}
+
+// cutOffWithTail makes the leader log a new session that no other member gets.
+func cutOffWithTail(t *testing.T) (old *node, client *replica.Conn) {
+	e := servingCluster(t, "vvv")
+	old = e.nodes[3]
+	old.wantAnswer(old.put(), nil)
+	cutBetween(e.meshCut, 3, 1, 2)
+	cutBetween(e.linkCut, 3, 1, 2)
+	client = old.connect()
+	old.put()
+	e.pass(1000)
+	e.wantLeader(2, 1, 2)
+	return old, client
+}
+
+func TestTailWaitsForTheNextLeader(t *testing.T) {
+	old, client := cutOffWithTail(t)
+	e, applied := old.cluster, old.r.Applied()
+	wantEqual(t, "end of the log", old.r.LastLogged(), applied+2)
+	wantEqual(t, "zxid of the vote", old.Vote().Zxid, applied+2)
+	wantEqual(t, "etcd transactions that wait", old.r.EtcdWaiting(), 1)
+	wantEqual(t, "sessions", old.r.Sessions().Len(), 0)
+
+	e.nodes[2].wantAnswer(e.nodes[2].put(), nil)
+	clear(e.meshCut)
+	clear(e.linkCut)
+	e.pass(1000)
+	e.wantLeader(2, 1, 2, 3)
+	wantEqual(t, "truncations", e.nodes[2].count(proto.PacketTrunc, 3), 1)
+	wantEqual(t, "snapshots", e.nodes[2].count(proto.PacketSnap, 3), 0)
+	wantEqual(t, "the connection is closed", old.hasClosed(client), false)
+	wantEqual(t, "sessions after the request was sent again", old.r.Sessions().Len(), 1)
+}
+
+func TestTailIsAppliedForABackup(t *testing.T) {
+	old, _ := cutOffWithTail(t)
+	last, outputs := old.r.LastLogged(), len(old.outputs)
+	old.do(func() { old.cluster.must(old.ApplyTail()) })
+	wantEqual(t, "applied", old.r.Applied(), last)
+	wantEqual(t, "etcd transactions that wait", old.r.EtcdWaiting(), 1)
+	wantEqual(t, "outputs", len(old.outputs), outputs)
+	wantEqual(t, "survives a truncation", old.r.SurvivesTruncation(last-1), false)
+}
+
+// The answers on the link never arrive, as if they waited behind many transactions.
+func TestSessionLeasesOvertakeTheLink(t *testing.T) {
+	for _, confirmed := range []bool{true, false} {
+		e := servingCluster(t, "vvvo")
+		observer := e.nodes[4]
+		c := observer.connect()
+		e.filter = func(from, _ proto.ServerID, p *proto.QuorumPacket) bool {
+			if from == 3 {
+				return p.Type != proto.PacketRenew
+			}
+			return confirmed || from == 4 || p.Type != proto.PacketPing
+		}
+		for range 12 {
+			observer.do(func() { observer.r.Touch(c, e.now) })
+			e.pass(1000)
+		}
+		wantEqual(t, "may answer", observer.r.MayAnswer(c, e.now), confirmed)
+	}
+}
+
+func TestFollowerMayBeAsSlowAsTheLeader(t *testing.T) {
+	e := servingCluster(t, "vvv", func(o *nodeOptions) {
+		o.Timing = zab.Timing{Tick: 200, InitLimit: 100, SyncLimit: 10}
+	})
+	leader := e.nodes[3]
+	write := func(last ...proto.ServerID) {
+		for _, n := range e.nodes {
+			n.diskHangs = true
+		}
+		leader.put()
+		e.pass(1500)
+		for _, id := range e.ids()[len(last):] {
+			e.nodes[id].repairDisk()
+		}
+	}
+	write()
+	write()
+	write(1)
+	e.pass(1300)
+	wantEqual(t, "closed links", len(leader.drops), 0)
+}
