@@ -84,7 +84,7 @@ func (m *Member) LeaderHeard() proto.Millis {
 	if !m.getsPings() {
 		return NeverSilent
 	}
-	return m.learner.LastHeard()
+	return m.fromRoleTime(m.learner.LastHeard())
 }
 
 func (m *Member) notePhase() {

@@ -166,7 +166,7 @@ func (m *Member) serveObservers() {
 		MaxDiffSyncs: m.o.MaxDiffSyncs,
 		SendWindow:   m.o.SendWindow,
 		Extensions:   extensions,
-	}, m.now())
+	}, m.roleTime())
 	m.learner.master.Logged(m.writes.durable)
 }
 

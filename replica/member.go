@@ -167,20 +167,25 @@ func (m *Member) now() proto.Millis { return m.r.now.Mono }
 
 // Advance passes in the time. It must be called before the inputs of that time.
 func (m *Member) Advance(now Clock) {
-	before := m.now()
+	before, listenedBefore := m.now(), m.el.Peers().Clock()
 	m.r.Advance(now)
 	m.advanceElection()
+	elapsed, listened := m.now()-before, m.el.Peers().Clock()-listenedBefore
+	// A member without peers sleeps for long, and that is no pause.
+	if elapsed > listened && m.el.Peers().Len() > 0 && m.leaderGrantsLeases() {
+		m.paused += elapsed - listened
+	}
 	switch {
 	case m.leader != nil:
-		m.leader.Tick(m.now())
-		if m.mayBeReplacedAfter(m.now() - before) {
+		m.leader.Tick(m.roleTime())
+		if m.mayBeReplacedAfter(elapsed) {
 			m.leader.HoldBack()
 		}
 		m.resignIfReplaced()
 	case m.learner != nil:
-		m.learner.Tick(m.now())
+		m.learner.Tick(m.roleTime())
 		if master := m.master(); master != nil {
-			master.Tick(m.now())
+			master.Tick(m.roleTime())
 		}
 	}
 }

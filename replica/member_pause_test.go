@@ -122,3 +122,32 @@ func TestFollowerMayBeAsSlowAsTheLeader(t *testing.T) {
 	e.pass(1300)
 	wantEqual(t, "closed links", len(leader.drops), 0)
 }
+
+func TestPauseOfAllMembersEndsNoRole(t *testing.T) {
+	e := servingCluster(t, "vvvo")
+	e.now += 30 * tickTime
+	e.pass(tickTime)
+	e.wantNoEnd(1, 2, 3, 4)
+	wantEqual(t, "closed links", len(e.nodes[3].drops), 0)
+}
+
+func TestPauseCountsWithoutSessionLeases(t *testing.T) {
+	e := servingCluster(t, "vvv", withoutHeartbeats(3))
+	e.now += 5 * tickTime
+	follower := e.nodes[1]
+	follower.do(func() {})
+	follower.wantEnd(zab.ErrSilence.Error())
+}
+
+func TestDiskThatAdvancesDoesNotHang(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[1]
+	n.diskHangs = true
+	e.nodes[3].put()
+	for range 4 {
+		e.pass(1500)
+		n.do(n.DiskAdvanced)
+	}
+	e.wantNoEnd(1)
+	e.wantAfter("leaves", 2000, 2400, n.hasEnded)
+}

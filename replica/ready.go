@@ -94,7 +94,7 @@ func (m *Member) Ready() (out Ready) {
 	case m.learner != nil:
 		z = m.learner.ready(m.r)
 	}
-	out.Wake = earliest(m.nextWake(e.Wake, z.Wake), leasesDue)
+	out.Wake = earliest(m.nextWake(e.Wake, m.fromRoleTime(z.Wake)), leasesDue)
 
 	// Step 4: deliveries, messages and writes.
 	m.deliveries, m.delivered = z.Deliver, 0

@@ -26,6 +26,11 @@ type role struct {
 	leader   *leaderRole
 	learner  *learnerRole
 
+	// paused is how long this process has not run, and so could not hear its peers. It counts only
+	// with session leases. Without them, ZAB's time limits are what ends the service of a server
+	// that is cut off.
+	paused proto.Millis
+
 	// Work for [Member.Continue].
 	packets    []zab.Delivery // to be answered through the leader or learner
 	toActivate *activation    // has been applied
@@ -54,6 +59,17 @@ func (r *role) resign() {
 	} else if r.learner != nil {
 		r.learner.LinkDown()
 	}
+}
+
+// roleTime returns the clock for ZAB's time limits.
+func (m *Member) roleTime() proto.Millis { return m.now() - m.paused }
+
+// fromRoleTime converts a time of [Member.roleTime] to the caller's clock. 0 means none.
+func (r *role) fromRoleTime(t proto.Millis) proto.Millis {
+	if t == 0 {
+		return 0
+	}
+	return t + r.paused
 }
 
 // startRole starts the role that an election has decided on.
@@ -86,7 +102,7 @@ func (m *Member) startRole(d *election.Decision) {
 		LastCounter:   m.o.LastCounter,
 		MaxBuffer:     m.o.MaxBuffer,
 		Extensions:    m.peers.Own() | m.keys.Extensions(false),
-	}, m.now())}
+	}, m.roleTime())}
 	m.leader.renewed = map[proto.ServerID]*proto.Renewal{}
 }
 
@@ -109,7 +125,7 @@ func (m *Member) startLearner() {
 		o.ConfigVersion = m.Config().Version
 	}
 	m.phase = phase.Syncing
-	m.learner = &learnerRole{Learner: zab.NewLearner(o, m.now())}
+	m.learner = &learnerRole{Learner: zab.NewLearner(o, m.roleTime())}
 }
 
 // serve is called when the epoch is established. The next Deliver begins the service for clients.

@@ -93,6 +93,10 @@ func (m *Member) leaderGrantsLeases() bool {
 	return m.o.FastFailover && m.Serving() && announced
 }
 
+// UsesSessionLeases reports whether clients are answered only while a leader's lease shows that
+// their sessions live.
+func (m *Member) UsesSessionLeases() bool { return m.r.conns.UsesLeases() }
+
 // requestLeases asks the leader for leases if that is due. Otherwise it returns when it will be, or
 // 0.
 func (m *Member) requestLeases() (wake proto.Millis) {

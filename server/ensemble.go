@@ -167,6 +167,9 @@ func (e *ensemble) handle(input func() error) error {
 	e.links.ReceiveNotifications()
 	logFull := e.log.full()
 	e.member.SetLogFull(logFull)
+	if e.writer.advanced.Swap(false) {
+		e.member.DiskAdvanced()
+	}
 	if !logFull && !e.audit.Full() {
 		onlyLeads := e.links.Role() == proto.Leading && !e.env.Config.Quorum.LeaderServes
 		e.rejectClients = onlyLeads || e.member.DiskHangs()
@@ -328,7 +331,7 @@ func (e *ensemble) waitsForDisk(behind bool) bool {
 // catchUp begins an iteration of a loop that is late. The member must act on the time before it
 // sees any request. For example, a leader that has been replaced must not renew a lease.
 func (e *ensemble) catchUp() error {
-	e.clients.CloseOverdue(e.now)
+	e.clients.Resume(e.now)
 	patience := e.progress.Limit
 	if e.log.full() { // unlike the etcd key space, a busy log never pauses for long
 		patience /= 2

@@ -66,6 +66,7 @@ func (e *ensemble) publish() {
 	if save := e.keys.SetKeyState(e.member.KeyState(), e.member.RefusesKeys()); save != nil {
 		e.save(save)
 	}
+	e.clients.SetUsesLeases(e.member.UsesSessionLeases())
 	e.acceptClients(p.serving)
 	e.links.RecordService()
 	old := e.role.Load()

@@ -184,10 +184,11 @@ func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 }
 
 // TestResumedMember makes the time jump for a member whose watchdog has not run. That is the state
-// of a process that has been suspended. Either a reader or the loop is the first to continue.
+// of a process that has been suspended. Either a reader or the loop is the first to continue. No
+// session lease tells them whether the sessions are alive.
 func TestResumedMember(t *testing.T) {
 	t.Parallel()
-	s := startHanging(t, hangingConfigs(t, 1)[0]).Server
+	s := startHanging(t, hangingConfigs(t, 1, "zebu.fastFailover=false")[0]).Server
 	awaitServing(t, s)
 	reader, idle := newClient(t, s), newClient(t, s)
 	resume := s.hangLoop(t, false)

@@ -26,6 +26,8 @@ type logWriter struct {
 	finished chan logJob
 	// slowSyncs counts the syncs that took longer than fsync.warningthresholdms.
 	slowSyncs atomic.Int64
+	// advanced is set after each sync of the log and each other job. A member's loop clears it.
+	advanced atomic.Bool
 }
 
 // newLogWriter returns a writer that has no history and no scheduler yet.
@@ -63,6 +65,7 @@ func (w *logWriter) call(job *logJob) error {
 	defer w.queue.calling.Stop()
 	w.env.Delays.Begin(delay.LogDisk, now)
 	err := job.run()
+	w.advanced.Store(true)
 	w.env.Delays.EndWrite(delay.LogDisk, w.env.Now(),
 		"an epoch, a configuration or the leader's history", "dataDir")
 	return err
@@ -123,6 +126,7 @@ func logError(err error) error {
 // each one is progress.
 func (w *logWriter) recordSync(took time.Duration) {
 	w.queue.appending.Start(w.env.Now())
+	w.advanced.Store(true)
 	w.turns.RecordSync(took)
 	w.env.Metrics.FsyncTime.Observe(took.Milliseconds())
 	w.env.Etcd.LogSync.Observe(took.Seconds())

@@ -234,7 +234,7 @@ func (l *loop) recordProgress() {
 	}
 	// The watchdog has not seen the gap if the whole process was suspended. The connections must be
 	// closed before their readers see the new time.
-	l.clients.CloseOverdue(now)
+	l.clients.Resume(now)
 	l.progress.Record(now)
 }
 

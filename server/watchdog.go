@@ -52,12 +52,15 @@ func (w *watchdog) watchLateLoop() {
 	check := time.NewTicker(watchdogInterval)
 	defer check.Stop()
 	delays, stalled := w.env.Delays, false
-	began := w.env.Now() - w.progress.Gap(w.env.Now())
+	noticed := w.env.Now()
+	began := noticed - w.progress.Gap(noticed)
 	delays.Begin(delay.Busy, began)
 	defer func() { delays.End(delay.Busy, w.env.Now()) }()
 	for now := w.env.Now(); w.progress.Gap(now) >= w.progress.LateLimit; now = w.env.Now() {
 		delays.Running(now)
-		w.clients.CloseOverdue(now)
+		if now-noticed >= health.ResumeTime {
+			w.clients.CloseOverdue(now)
+		}
 		if w.Stalled() {
 			w.clients.CloseStalled()
 			w.keys.EndStreams(errStalled)

@@ -96,6 +96,10 @@ func (w *DiskWatch) EndWrite(now proto.Millis) {
 	w.writingSince = now
 }
 
+// Advanced reports that the disk has finished a step that is no write of the member: one of several
+// syncs, or another file for which the log has had to wait.
+func (w *DiskWatch) Advanced() { w.stalled = 0 }
+
 // Allowance returns how long the next write may take if the disk is as fast as it has been.
 func (w *DiskWatch) Allowance() proto.Millis { return syncsOfNewLog * w.writeTime }
 

@@ -95,12 +95,24 @@ func (c *conn) touch(r *replica.Replica) {
 }
 
 // CloseOverdue closes the connections whose sessions another server may expire soon, because the
-// loop is late. A standalone server keeps them.
+// loop is still late. A standalone server keeps them.
 func (s *Set) CloseOverdue(now proto.Millis) {
 	if gap := s.progress.Gap(now); gap > s.progress.LateLimit {
 		s.sendAway(func(c *conn) bool { return c.isOverdue(gap) })
 	}
 }
+
+// Resume is called when a loop that may have been late runs again. With session leases, the danger
+// has passed then: the replica answers only for sessions that the leader has renewed. Without
+// them, nobody knows whether a session has outlasted the gap.
+func (s *Set) Resume(now proto.Millis) {
+	if !s.usesLeases.Load() {
+		s.CloseOverdue(now)
+	}
+}
+
+// SetUsesLeases records whether the leader grants session leases. Only the loop calls it.
+func (s *Set) SetUsesLeases(uses bool) { s.usesLeases.Store(uses) }
 
 // CloseStalled closes all connections with a session, because the loop still hangs and their
 // clients are better off at another server. A standalone server keeps them.
@@ -122,18 +134,19 @@ func (c *conn) isOverdue(gap proto.Millis) bool {
 	if !c.set.isMember || c.timeout == 0 {
 		return false
 	}
-	return gap > c.set.progress.SessionLimit(c.timeout, proto.PeerState(c.set.role.Load()))
+	role := proto.PeerState(c.set.role.Load())
+	return gap > c.set.progress.SessionLimit(c.timeout, role, c.set.usesLeases.Load())
 }
 
-// checkProgress must precede every answer of a reader. A member ends the connection if its session
-// is in danger or the loop hangs, so that the client continues at another server. A process that
-// has only been suspended keeps the other connections. On a standalone server the reader waits for
-// the loop.
+// checkProgress must precede every answer of a reader. A member ends the connection if the loop
+// hangs, or if the session is in danger and no lease guards the answer. The client then continues
+// at another server. A process that has only been suspended keeps the other connections. On a
+// standalone server the reader waits for the loop.
 func (c *conn) checkProgress() error {
 	progress := c.set.progress
 	gap, limit := progress.Gap(c.readAt), progress.Limit
 	switch {
-	case c.isOverdue(gap):
+	case !c.set.usesLeases.Load() && c.isOverdue(gap):
 		return errClose
 	case gap <= limit:
 		return nil

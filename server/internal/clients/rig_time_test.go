@@ -50,6 +50,25 @@ func TestReaderOfAStalledMemberSendsItsClientAway(t *testing.T) {
 	}
 }
 
+func TestSessionLeasesKeepConnectionsAfterASuspension(t *testing.T) {
+	withRig(t, asMember, func(r *rig) {
+		r.SetRole(proto.Following)
+		r.SetUsesLeases(true)
+		c := r.dial().open(3000)
+		r.stall(3000 / 2)
+		r.CloseOverdue(r.env.Now())
+		synctest.Wait()
+		c.want("while the session is not in danger")
+		r.stall(1)
+		r.Resume(r.env.Now())
+		c.write(zktest.Encode([][]byte{getFrame(1, "/")}))
+		c.want("after the danger has passed", "1 OK")
+		r.CloseOverdue(r.env.Now())
+		synctest.Wait()
+		c.want("while the loop is still late", "end")
+	})
+}
+
 func TestLongSessionsOutlastASuspensionOfTheProcess(t *testing.T) {
 	for _, hangs := range []bool{false, true} {
 		withRig(t, asMember, func(r *rig) {

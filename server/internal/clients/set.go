@@ -54,8 +54,9 @@ type Set struct {
 	active        activeConns
 	pauses        pauses
 
-	role    atomic.Int32 // the proto.PeerState of a member
-	toFlush flushLists   // only the loop uses it
+	role       atomic.Int32 // the proto.PeerState of a member
+	usesLeases atomic.Bool
+	toFlush    flushLists // only the loop uses it
 
 	sessions sessionClients
 

@@ -15,9 +15,9 @@ const (
 	minStallLimit proto.Millis = 2000
 	// tickSlack is how late a tick of a healthy loop may be.
 	tickSlack proto.Millis = 250
-	// resumeTime is how long a health check waits for a loop that seems stalled. If the whole
+	// ResumeTime is how long a check waits for a loop that seems late or stalled. If the whole
 	// process was suspended, the check may only have been faster than the loop.
-	resumeTime proto.Millis = 200
+	ResumeTime proto.Millis = 200
 	// checkInterval is the interval at which a health check looks again.
 	checkInterval = time.Millisecond
 )
@@ -73,7 +73,7 @@ func (p *Progress) ConfirmStall() bool {
 		noticed := p.noticed.Load()
 		if noticed <= p.last.Load() {
 			p.noticed.CompareAndSwap(noticed, int64(now))
-		} else if now-proto.Millis(noticed) >= resumeTime {
+		} else if now-proto.Millis(noticed) >= ResumeTime {
 			return true
 		}
 		time.Sleep(checkInterval)
@@ -84,7 +84,7 @@ func (p *Progress) ConfirmStall() bool {
 // LockForReport takes the state lock for reading. It gives up and returns nil if the server is
 // stalled, or if the lock is not free for as long as a stall takes.
 func (p *Progress) LockForReport(s *state.State) *replica.Replica {
-	deadline := p.env.Now() + p.Limit + resumeTime
+	deadline := p.env.Now() + p.Limit + ResumeTime
 	for {
 		if r := s.TryRLock(); r != nil {
 			return r
@@ -100,13 +100,19 @@ func (p *Progress) LockForReport(s *state.State) *replica.Replica {
 // client then knows of the problem before another server can expire its session.
 //
 // A learner's last report of the session can be a third of the timeout old, because clients ping at
-// that interval, and another three quarters of a tick, which the report takes. With the shortest
-// usual timeout of two ticks, a little more than a quarter of it remains. A leader has more time,
-// because the next leader starts with the full timeout.
-func (p *Progress) SessionLimit(timeout proto.Millis, role proto.PeerState) proto.Millis {
+// that interval. A request for a lease reports it at once, so the client has a sixth of the timeout
+// left to move. Without leases the report takes another three quarters of a tick. With the shortest
+// usual timeout of two ticks, a little more than a quarter of it then remains. A leader has more
+// time, because the next leader starts with the full timeout.
+func (p *Progress) SessionLimit(
+	timeout proto.Millis, role proto.PeerState, usesLeases bool,
+) proto.Millis {
 	limit := timeout / 4
-	if role == proto.Leading {
+	switch {
+	case role == proto.Leading:
 		limit = timeout * 2 / 3
+	case usesLeases:
+		limit = timeout / 2
 	}
 	return max(limit, p.LateLimit)
 }

@@ -22,7 +22,7 @@ func TestSessionLimit(t *testing.T) {
 		{40_000, 10_000, proto.Observing},
 		{100, 750, proto.Following}, // an idle loop must not close connections
 	} {
-		if got := p.SessionLimit(c.timeout, c.role); got != c.want {
+		if got := p.SessionLimit(c.timeout, c.role, false); got != c.want {
 			t.Errorf("%v with timeout %d: %d, want %d", c.role, c.timeout, got, c.want)
 		}
 	}
