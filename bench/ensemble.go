@@ -119,6 +119,7 @@ func (c *comparison) startEnsemble(ctx context.Context, l ensembleSpec) (t *ense
 			t.close()
 		}
 	}()
+	t.Standalone = len(l.members) == 1
 	var kinds []*serverKind
 	for _, name := range l.members {
 		k := c.kinds[slices.IndexFunc(c.kinds, func(k *serverKind) bool { return k.name == name })]

@@ -5,6 +5,7 @@
 //	go run ./bench compare                         zebu and Apache ZooKeeper; make bench
 //	go run ./bench compare --quick                 the same with small sizes, as a smoke test
 //	go run ./bench ensemble                        ensembles of three servers
+//	go run ./bench release                         gets and sets, beside a released version
 //	go run ./bench recovery                        time without writes after the leader was killed
 //	go run ./bench failover                        what clients see of one fault; make failover
 //	go run ./bench tls                             gets, sets and reconnects over TLS
@@ -58,6 +59,7 @@ func main() {
 	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(),
 		backupCommand(), abuseCommand())
 	cmd.AddCommand(rangesCommand(), storeCommand(), hugeStoreCommand(), steadyCommand())
+	cmd.AddCommand(releaseCommand())
 	cmd.AddCommand(failoverCommands()...)
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()
