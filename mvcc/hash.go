@@ -137,10 +137,11 @@ func (h *Hashing) retain(s *Store) {
 		return
 	}
 	h.view = s.storage.View()
-	for r, kv := range s.pending {
-		h.pending = append(h.pending, pendingChange{r, kv})
+	for _, events := range s.pending {
+		for sub, e := range events {
+			h.pending = append(h.pending, pendingChange{Revision{e.Kv.ModRevision, int64(sub)}, e.Kv})
+		}
 	}
-	slices.SortFunc(h.pending, func(a, b pendingChange) int { return a.r.compare(b.r) })
 }
 
 // Finish reads the values and returns the hash.

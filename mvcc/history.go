@@ -25,12 +25,8 @@ func (s *Store) History(from, to int64) ([]Changes, error) {
 	}
 	for rev := max(from, s.stored+1); rev <= to; rev++ {
 		c := Changes{Revision: rev}
-		for sub := int64(0); ; sub++ {
-			kv, ok := s.pending[Revision{rev, sub}]
-			if !ok {
-				break
-			}
-			c.Events = append(c.Events, event(kv, kv.CreateRevision == 0))
+		for _, e := range s.pendingEvents(rev) {
+			c.Events = append(c.Events, event(e.Kv, e.Type == mvccpb.DELETE))
 		}
 		list = append(list, c)
 	}

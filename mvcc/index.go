@@ -152,19 +152,6 @@ func (x *index) visit(key, end []byte, f func(e *entry) bool) {
 	})
 }
 
-// liveKeys returns copies of the keys of a span that exist.
-func (x *index) liveKeys(s span) (list [][]byte) {
-	x.keys.root.visit(s, func(keys *keyData, offsets []int, entries []entry) bool {
-		for i := range entries {
-			if entries[i].live {
-				list = append(list, keys.appendKey(nil, offsets[i]))
-			}
-		}
-		return true
-	})
-	return list
-}
-
 // count returns how many keys of a span exist at a revision that is not compacted.
 func (x *index) count(s span, rev int64) int64 {
 	return x.keys.root.count(s, rev, func(entries []entry) (n int64) {

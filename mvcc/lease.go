@@ -78,19 +78,30 @@ func (s *Store) LeaseKeys(id LeaseID) (list []string) {
 	if _, exists := s.leases[id]; !exists {
 		return nil
 	}
+	s.visitLeased(id, func(key []byte) { list = append(list, string(key)) })
+	return list
+}
+
+// leasedSpan returns the part of the tree of the keys of leases that belongs to a lease.
+func leasedSpan(id LeaseID) span {
 	all := span{from: leasedKeyOf(nil, id, nil)}
 	if id != -1 { // the last id in the order of the tree
 		all.to = leasedKeyOf(nil, id+1, nil)
 	}
+	return all
+}
+
+// visitLeased calls f with the keys of a lease, in order. f must not keep its argument.
+func (s *Store) visitLeased(id LeaseID, f func(key []byte)) {
+	all := leasedSpan(id)
 	var key []byte
 	s.leased.root.visit(all, func(keys *keyData, offsets []int, _ []leasedKey) bool {
 		for _, offset := range offsets {
 			key = keys.appendKey(key[:0], offset)
-			list = append(list, string(key[len(all.from):]))
+			f(key[len(all.from):])
 		}
 		return true
 	})
-	return list
 }
 
 // CompleteGrant completes a LeaseGrant before it is proposed. If the client has not chosen an id,
@@ -149,9 +160,7 @@ func (s *Store) applyLeaseRevoke(w *writer, r *pb.LeaseRevokeRequest) (Message, 
 	if !ok {
 		return nil, ErrLeaseNotFound
 	}
-	for _, key := range s.LeaseKeys(id) {
-		w.delete([]byte(key))
-	}
+	w.deleteLeased(id)
 	delete(s.leases, id)
 	s.remove(leaseKey(id))
 	s.digest.remove(leaseKey(id), l.encode())

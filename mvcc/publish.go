@@ -113,6 +113,9 @@ func (h *Hub) keepRecent(c Changes) {
 	size := 0
 	for _, e := range c.Events {
 		size += e.Size()
+		if size > maxRecentSize {
+			break // it is dropped below
+		}
 	}
 	h.recent = append(h.recent, c)
 	h.recentSizes = append(h.recentSizes, size)
@@ -138,6 +141,11 @@ func (p *prevCache) selectEvents(o watchOptions, events []*mvccpb.Event) ([]*mvc
 	if o == 0 {
 		return events, nil
 	}
+	if o&withPrev != 0 {
+		if err := p.readInBulk(o, events); err != nil {
+			return nil, err
+		}
+	}
 	var selected []*mvccpb.Event
 	for _, e := range events {
 		if !o.wants(e) {
@@ -154,9 +162,38 @@ func (p *prevCache) selectEvents(o watchOptions, events []*mvccpb.Event) ([]*mvc
 	return selected, nil
 }
 
+// readInBulk reads the previous values of many events together, if they come from a Store.
+func (p *prevCache) readInBulk(o watchOptions, events []*mvccpb.Event) error {
+	s, ok := p.previous.(*Store)
+	if !ok || len(events) < minScan {
+		return nil
+	}
+	var missing []*mvccpb.Event
+	for _, e := range events {
+		if o.wants(e) && !createsKey(e) && p.found[e] == nil {
+			missing = append(missing, e)
+		}
+	}
+	kvs, err := s.prevKVs(missing)
+	if err != nil {
+		return err
+	}
+	if p.found == nil {
+		p.found = make(map[*mvccpb.Event]*mvccpb.Event, len(missing))
+	}
+	for i, e := range missing {
+		p.found[e] = &mvccpb.Event{Type: e.Type, Kv: e.Kv, PrevKv: kvs[i]}
+	}
+	return nil
+}
+
+func createsKey(e *mvccpb.Event) bool {
+	return e.Type == mvccpb.PUT && e.Kv.CreateRevision == e.Kv.ModRevision
+}
+
 func (p *prevCache) addPrevKV(e *mvccpb.Event) (*mvccpb.Event, error) {
-	if e.Type == mvccpb.PUT && e.Kv.CreateRevision == e.Kv.ModRevision {
-		return e, nil // the key did not exist before
+	if createsKey(e) {
+		return e, nil
 	}
 	if known, ok := p.found[e]; ok {
 		return known, nil

@@ -88,10 +88,7 @@ func (r *Read) nextStep(s *Store) error {
 // retain makes sure that the versions of a step can be read without the Store.
 func (r *Read) retain(s *Store, versions []version) {
 	for _, v := range versions {
-		if v.main <= s.stored {
-			continue
-		}
-		if kv, ok := s.pending[v.revision()]; ok {
+		if kv := s.pendingValue(v); kv != nil {
 			if r.pending == nil {
 				r.pending = map[Revision]*mvccpb.KeyValue{}
 			}

@@ -68,8 +68,6 @@ type Batch struct {
 	Ops   []Op // the last one is the meta record
 	Meta  Meta
 	Bytes int // size of keys and values, to measure memory
-
-	stored []Revision // changes that can be read from the storage once the batch is committed
 }
 
 // Meta identifies a state.

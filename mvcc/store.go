@@ -38,7 +38,7 @@ type Store struct {
 	meta    Meta
 	stored  int64 // changes up to this revision are in storage, later ones in pending
 	index   index
-	pending map[Revision]*mvccpb.KeyValue
+	pending [][]*mvccpb.Event // for each revision after stored
 	leases  map[LeaseID]lease
 	leased  tree[leasedKey] // the keys of all leases; see [leasedKeyOf]
 	alarms  map[alarm]struct{}
@@ -59,7 +59,6 @@ func Open(storage Storage, o Options) (*Store, error) {
 	s := &Store{
 		storage: storage,
 		quota:   o.Quota,
-		pending: map[Revision]*mvccpb.KeyValue{},
 		leases:  map[LeaseID]lease{},
 		alarms:  map[alarm]struct{}{},
 	}
@@ -186,23 +185,12 @@ func (s *Store) close() *Batch {
 	return &b
 }
 
-// Stored reports that a batch is committed. Views taken from now on must contain it.
-func (s *Store) Stored(b *Batch) {
-	s.stored = b.Meta.Revision
-	for _, r := range b.stored {
-		delete(s.pending, r)
-	}
-	b.stored = nil
-}
-
 // fetch reads a change that is not a deletion. A change that has been applied but not stored yet is
 // in pending.
 func (s *Store) fetch(view View, v version) (*mvccpb.KeyValue, error) {
-	if v.main > s.stored {
-		if kv, ok := s.pending[v.revision()]; ok {
-			copied := *kv
-			return &copied, nil
-		}
+	if kv := s.pendingValue(v); kv != nil {
+		copied := *kv
+		return &copied, nil
 	}
 	return fetch(view, v)
 }
@@ -226,20 +214,21 @@ func fetch(view View, v version) (*mvccpb.KeyValue, error) {
 // PrevKV returns a key as it was just before a revision. It returns nil if the key did not exist or
 // that revision is compacted.
 func (s *Store) PrevKV(key []byte, rev int64) (*mvccpb.KeyValue, error) {
-	if rev-1 < s.meta.Scheduled {
-		return nil, nil
-	}
-	e := s.index.keys.get(key)
-	if e == nil {
-		return nil, nil
-	}
-	v, ok := s.index.find(e, rev-1)
+	v, ok := s.findPrevious(key, rev)
 	if !ok {
 		return nil, nil
 	}
 	view := s.storage.View()
 	defer view.Close()
 	return s.fetch(view, v)
+}
+
+// findPrevious returns the version that PrevKV reads, if there is one.
+func (s *Store) findPrevious(key []byte, rev int64) (v version, ok bool) {
+	if rev-1 < s.meta.Scheduled {
+		return version{}, false
+	}
+	return s.index.findKey(key, rev-1)
 }
 
 // set writes a record other than a change of a key. The caller has taken an earlier value out of

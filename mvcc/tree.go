@@ -254,3 +254,68 @@ func (n *node[V]) count(s span, rev int64, countEach func([]V) int64) (sum int64
 	}
 	return sum
 }
+
+// updateExisting is [tree.update] for the keys of a span that exist, in order. change must not keep
+// the key.
+func (t *tree[V]) updateExisting(s span, rev int64, change func(key []byte, v *V)) {
+	var key []byte
+	t.root.updateLeaves(s, rev, func(keys *keyData, offsets []int, values []V) {
+		for i := range values {
+			if values[i].exists() {
+				key = keys.appendKey(key[:0], offsets[i])
+				change(key, &values[i])
+			}
+		}
+	})
+}
+
+// updateLeaves is like visit, but change may change the values. It returns by how much the number
+// of existing keys has changed. No key may be created while another one is deleted.
+func (n *node[V]) updateLeaves(s span, rev int64, change func(*keyData, []int, []V)) (added int64) {
+	first, end := n.positions(s)
+	if n.isLeaf() {
+		values := n.values[first:end]
+		added = -countExisting(values)
+		change(&n.keys.keyData, n.keys.offsets[first:end], values)
+		added += countExisting(values)
+	} else {
+		for i := first; i < end; i++ {
+			added += n.children[i].updateLeaves(s.inChild(i, first, end), rev, change)
+		}
+	}
+	if added != 0 {
+		n.live, n.since = n.live+added, max(n.since, rev)
+	}
+	return added
+}
+
+// removeSpan is [tree.remove] for the keys of a span, none of which may count.
+func (t *tree[V]) removeSpan(s span) {
+	t.root.removeInner(s)
+	var rest [][]byte
+	t.root.visit(s, func(keys *keyData, offsets []int, _ []V) bool {
+		for _, offset := range offsets {
+			rest = append(rest, keys.appendKey(nil, offset))
+		}
+		return true
+	})
+	for _, key := range rest {
+		t.remove(key)
+	}
+}
+
+// removeInner removes the children between the first and the last one that a span covers, and does
+// the same within these two.
+func (n *node[V]) removeInner(s span) {
+	first, end := n.positions(s)
+	if n.isLeaf() || first >= end {
+		return
+	}
+	for ; end-first > 2; end-- {
+		n.keys.remove(first)
+		n.children = removeAt(n.children, first+1)
+	}
+	for _, child := range n.children[first:end] {
+		child.removeInner(s)
+	}
+}

@@ -59,6 +59,33 @@ func TestTree(t *testing.T) {
 	}
 }
 
+// TestTreeSpans deletes and removes random spans of a deep tree.
+func TestTreeSpans(t *testing.T) {
+	g := rand.New(rand.NewPCG(5, 6))
+	prefix := strings.Repeat("p", 8<<10)
+	keyOf := func(n int) []byte { return fmt.Appendf(nil, "%s%03d", prefix, n) }
+	var tr tree[flag]
+	model := map[string]flag{}
+	for round := range 12 {
+		for range 300 {
+			key := keyOf(g.IntN(400))
+			tr.update(key, 1, func(v *flag) { *v = true })
+			model[string(key)] = true
+		}
+		s := span{keyOf(g.IntN(250)), keyOf(100 + g.IntN(300))}
+		if round%4 == 0 {
+			s.to = nil
+		}
+		tr.updateExisting(s, 1, func(key []byte, v *flag) { *v, model[string(key)] = false, false })
+		compareSpan(t, &tr, model, span{})
+		tr.removeSpan(s)
+		maps.DeleteFunc(model, func(key string, _ flag) bool {
+			return key >= string(s.from) && (s.to == nil || key < string(s.to))
+		})
+		compareSpan(t, &tr, model, span{})
+	}
+}
+
 func depthOf(n *node[flag]) int {
 	if n.isLeaf() {
 		return 1

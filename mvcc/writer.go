@@ -10,6 +10,7 @@ import (
 type writer struct {
 	s       *Store
 	events  []*mvccpb.Event
+	space   changeSpace
 	view    View  // opened when something must be read
 	failure error // set if the storage has failed
 }
@@ -92,24 +93,16 @@ func (w *writer) inherit(kv *mvccpb.KeyValue, r *pb.PutRequest, e *entry) (prev 
 	return prev
 }
 
-// delete deletes a key that exists, and returns the version that it had.
-func (w *writer) delete(key []byte) (last version) {
-	w.s.index.keys.update(key, w.s.meta.Revision+1, func(e *entry) {
-		last = e.last
-		w.s.index.end(key, e, w.record(e, &mvccpb.KeyValue{Key: key}, mvccpb.DELETE))
-		w.s.attach(key, e, 0)
-	})
-	return last
-}
-
 // record adds a change of the key with entry e to the batch, the digest, the events and the pending
 // changes. It keeps no bytes of kv, which may point into the record of the log.
 func (w *writer) record(e *entry, kv *mvccpb.KeyValue, t mvccpb.Event_EventType) version {
 	s := w.s
 	r := Revision{s.meta.Revision + 1, int64(len(w.events))}
-	encoded := appendChangeKey(make([]byte, 0, tombstoneKeyLen+kv.Size()), r, t == mvccpb.DELETE)
+	size := kv.Size()
+	space, encoded := w.space.take(tombstoneKeyLen + size)
+	encoded = appendChangeKey(encoded, r, t == mvccpb.DELETE)
 	keyLen := len(encoded)
-	encoded = encoded[:keyLen+kv.Size()]
+	encoded = encoded[:keyLen+size]
 	key, value := encoded[:keyLen:keyLen], encoded[keyLen:]
 	if _, err := kv.MarshalToSizedBuffer(value); err != nil { // cannot happen
 		w.failure = err
@@ -118,21 +111,18 @@ func (w *writer) record(e *entry, kv *mvccpb.KeyValue, t mvccpb.Event_EventType)
 	sum := recordChecksum(key, value)
 	s.digest.setCurrent(e, sum, t == mvccpb.DELETE)
 	s.digest.addToHistory(r.Main, sum)
-	s.batch.stored = append(s.batch.stored, r)
 	s.size += int64(len(encoded))
-	event := newEvent(t, kv, value)
+	event := space.fill(t, kv, value)
 	event.Kv.ModRevision = r.Main // the record of a deletion has none
-	s.pending[r] = event.Kv
 	w.events = append(w.events, event)
+	s.setPending(w.events)
 	return version{main: r.Main, sub: uint32(r.Sub), size: uint32(len(encoded))}
 }
 
-// newEvent returns an event with a copy of kv, whose key and value point into its encoding.
-func newEvent(t mvccpb.Event_EventType, kv *mvccpb.KeyValue, encoded []byte) *mvccpb.Event {
-	var all struct { // one allocation
-		event mvccpb.Event
-		kv    mvccpb.KeyValue
-	}
+// fill returns an event with a copy of kv, whose key and value point into its encoding.
+func (all *eventSpace) fill(
+	t mvccpb.Event_EventType, kv *mvccpb.KeyValue, encoded []byte,
+) *mvccpb.Event {
 	all.event.Type, all.event.Kv = t, &all.kv
 	all.kv = mvccpb.KeyValue{
 		CreateRevision: kv.CreateRevision,
@@ -145,18 +135,4 @@ func newEvent(t mvccpb.Event_EventType, kv *mvccpb.KeyValue, encoded []byte) *mv
 		all.kv.Value = encoded[end-len(kv.Value) : end : end]
 	}
 	return &all.event
-}
-
-func (w *writer) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
-	response := &pb.DeleteRangeResponse{}
-	keys := w.s.index.liveKeys(spanOf(r.Key, r.RangeEnd))
-	for _, key := range keys {
-		last := w.delete(key)
-		if r.PrevKv {
-			response.PrevKvs = append(response.PrevKvs, w.fetch(last))
-		}
-	}
-	response.Deleted = int64(len(keys))
-	response.Header = &pb.ResponseHeader{Revision: w.revision()}
-	return response
 }

@@ -1,0 +1,130 @@
+package mvcc
+
+import (
+	"fmt"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
+
+func hugeKey(i int) string {
+	return fmt.Sprintf("/registry/events/default/a-pod-with-a-name-of-the-usual-length.%016x", i)
+}
+
+// hugeDeletions are the requests that delete all keys of storeWithKeys.
+var hugeDeletions = []struct {
+	name    string
+	lease   int64
+	request Message
+}{
+	{"range", 0, &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0")}},
+	{"lease", 7, &pb.LeaseRevokeRequest{ID: 7}},
+}
+
+func mustApply(t testing.TB, s *Store, m Message) Result {
+	t.Helper()
+	record, err := NewRecord(m).Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := s.Apply(s.Applied()+1, record)
+	if err != nil || res.Err != nil {
+		t.Fatal(err, res.Err)
+	}
+	return res
+}
+
+// storeWithKeys returns a Store whose n keys are stored nowhere, so their values cannot be read.
+func storeWithKeys(t testing.TB, n int, lease int64) *Store {
+	s, err := Open(&Memory{}, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustApply(t, s, &pb.LeaseGrantRequest{ID: 7, TTL: 60})
+	for i := range n {
+		mustApply(t, s, put(hugeKey(i), "value", lease))
+		s.Stored(s.Take())
+	}
+	return s
+}
+
+// A server does nothing else while it deletes keys, and allocations would take most of that time.
+func TestHugeDeletionAllocatesInBulk(t *testing.T) {
+	const keys = 20_000
+	for _, d := range hugeDeletions {
+		stores := []*Store{storeWithKeys(t, keys, d.lease), storeWithKeys(t, keys, d.lease)}
+		allocations := testing.AllocsPerRun(1, func() {
+			if n := len(mustApply(t, stores[0], d.request).Events); n != keys {
+				t.Errorf("%s: %d events", d.name, n)
+			}
+			stores = stores[1:]
+		})
+		if allocations > keys/4 {
+			t.Errorf("%s: %v allocations for %d keys", d.name, allocations, keys)
+		}
+	}
+}
+
+// viewCounter is a storage that counts its views.
+type viewCounter struct {
+	Storage
+	views int
+}
+
+func (c *viewCounter) View() View {
+	c.views++
+	return c.Storage.View()
+}
+
+// Some of the previous values are stored, some are pending, and some belong to other revisions.
+func TestPreviousValuesOfHugeDeletion(t *testing.T) {
+	const keys = 1000
+	s := newTestStore(t, Options{})
+	want := make([]string, keys)
+	for round, step := range []int{1, 3, 7} {
+		s.store()
+		for i := keys - 1; i >= 0; i -= step {
+			want[i] = fmt.Sprint(round, "-", i)
+			s.do(put(hugeKey(i), want[i], 0), nil)
+		}
+	}
+	hub := NewHub(s.Revision())
+	hub.Create(1, &pb.WatchCreateRequest{Key: []byte("/"), RangeEnd: []byte("0"), PrevKv: true})
+	counter := &viewCounter{Storage: s.storage}
+	s.storage = counter
+	all := &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0"), PrevKv: true}
+	res := mustApply(t, s.Store, all)
+	out, err := hub.Publish(res.Revision, res.Events, s.Store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answered := res.Response.(*pb.DeleteRangeResponse).PrevKvs
+	for i := range keys {
+		for _, kv := range []*mvccpb.KeyValue{answered[i], out[0].Events[i].PrevKv} {
+			if string(kv.Key) != hugeKey(i) || string(kv.Value) != want[i] {
+				t.Fatalf("key %d was %v, want %s", i, kv, want[i])
+			}
+		}
+	}
+	if counter.views > 2 {
+		t.Errorf("%d views were opened", counter.views)
+	}
+}
+
+func BenchmarkHugeDeletion(b *testing.B) {
+	const keys = 300_000
+	for _, d := range hugeDeletions {
+		b.Run(d.name, func(b *testing.B) {
+			b.ReportAllocs()
+			for range b.N {
+				b.StopTimer()
+				s := storeWithKeys(b, keys, d.lease)
+				b.StartTimer()
+				mustApply(b, s, d.request)
+				s.Stored(s.Take())
+			}
+			b.ReportMetric(float64(b.Elapsed())/float64(b.N*keys), "ns/key")
+		})
+	}
+}
