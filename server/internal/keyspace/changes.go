@@ -70,12 +70,13 @@ func (s *Service) Drained() <-chan struct{} {
 	return s.queue.drained
 }
 
-// Writing returns for how long the current write or sync has been running. s may be nil.
+// Writing returns for how long the current write or sync has been running. For a huge batch, that is
+// the time for each ordinary one that it stands for. s may be nil.
 func (s *Service) Writing(now proto.Millis) proto.Millis {
 	if s == nil {
 		return 0
 	}
-	return s.committer.writing.Elapsed(now)
+	return s.committer.writingTime(now)
 }
 
 // HoldsUpClients reports whether so many batches wait that clients cannot propose mutations.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"zebu/proto"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
@@ -20,6 +21,7 @@ type committer struct {
 	stored  func(commitJob) // called after each batch
 
 	writing health.Stopwatch // the write or sync that is running
+	parts   atomic.Int64     // of that write; see [commitJob.parts]
 
 	ended  chan struct{} // closed when run has returned
 	failed chan error    // contains the error that stops the server
@@ -54,22 +56,37 @@ func (c *committer) run() {
 			c.queue.written(j)
 		}
 		if j.then != nil {
-			c.writing.Start(c.env.Now())
+			c.startWriting(c.env.Now(), 1)
 			j.then()
 			c.writing.Stop()
 		}
 	}
 }
 
+func (c *committer) startWriting(now proto.Millis, parts int64) {
+	c.parts.Store(parts)
+	c.writing.Start(now)
+}
+
+// writingTime returns for how long the current write or sync has been running, for each part.
+func (c *committer) writingTime(now proto.Millis) proto.Millis {
+	parts := max(1, c.parts.Load()) // first, so that it is never that of a later job
+	return c.writing.Elapsed(now) / proto.Millis(parts)
+}
+
 // commit writes a batch and starts a pause.
 func (c *committer) commit(j commitJob) error {
-	c.writing.Start(c.env.Now())
+	c.startWriting(c.env.Now(), j.parts())
 	c.env.Delays.Begin(delay.KeysDisk, c.env.Now())
 	start := time.Now()
 	err := j.keys.backend.Commit(j.batch)
 	c.env.Etcd.BackendCommit.Observe(time.Since(start).Seconds())
 	c.writing.Stop()
-	c.env.Delays.EndWrite(delay.KeysDisk, c.env.Now(), "etcd keys", "dataDir")
+	if j.parts() == 1 {
+		c.env.Delays.EndWrite(delay.KeysDisk, c.env.Now(), "etcd keys", "dataDir")
+	} else {
+		c.env.Delays.End(delay.KeysDisk, c.env.Now())
+	}
 	if err != nil {
 		return err
 	}

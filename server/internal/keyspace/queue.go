@@ -21,11 +21,25 @@ type commitJob struct {
 	noSpace func(error)
 }
 
+// partOps is about the most operations that a batch of ordinary requests has.
+const partOps = 32 << 10
+
+// parts returns for how many ordinary batches the job stands. One request that deletes very many
+// keys makes a batch that cannot be split, and that takes long on the best disk.
+func (j *commitJob) parts() int64 {
+	if j.batch == nil {
+		return 1
+	}
+	return int64(max(1, len(j.batch.Ops)/partOps))
+}
+
+// bytes returns what the job adds to the backlog: one of its parts. The limit of the backlog is for
+// writes without end, and only as many keys can be deleted as exist.
 func (j *commitJob) bytes() int64 {
 	if j.batch == nil {
 		return 0
 	}
-	return int64(j.batch.Bytes)
+	return int64(j.batch.Bytes) / j.parts()
 }
 
 const (

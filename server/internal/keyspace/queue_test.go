@@ -96,3 +96,26 @@ func TestCommitterBacklog(t *testing.T) {
 		t.Errorf("%v; %d bytes are left", err, s.queue.backlog.Load())
 	}
 }
+
+// A million deletions are one batch. Its size and its time say nothing about the disk.
+func TestHugeBatchIsNoSlowDisk(t *testing.T) {
+	s := &Service{queue: newCommitQueue(), committer: &committer{}}
+	huge := commitJob{batch: &mvcc.Batch{Ops: make([]mvcc.Op, 1_000_000), Bytes: 100 << 20}}
+	s.queue.push(huge)
+	s.queue.push(huge)
+	if s.IsBacklogFull() {
+		t.Error("the member stops reading its links")
+	}
+	s.committer.startWriting(0, huge.parts())
+	if took := s.Writing(20_000); took > 1000 {
+		t.Errorf("the write counts as hanging for %d ms", took)
+	}
+	if took := s.Writing(200_000); took <= 4000 {
+		t.Errorf("a write that hangs counts as %d ms", took)
+	}
+	s.queue.written(huge)
+	s.queue.written(huge)
+	if n := s.queue.backlog.Load(); n != 0 {
+		t.Errorf("%d bytes are left", n)
+	}
+}
