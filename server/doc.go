@@ -56,7 +56,8 @@
 // records the time after each iteration, unless it waits for a disk. A watchdog sleeps until the
 // loop is late, and then closes a member's connections before their sessions can expire. A late
 // loop expires nothing, and a member acts on the time before it sees a request. Health checks never
-// wait for a lock or a disk.
+// wait for a lock or a disk. A loop that plans or applies a huge request is late, but has not
+// failed: the watchdog repeats its heartbeats for up to syncLimit.
 //
 // # Overload
 //

@@ -253,6 +253,7 @@ func (e *ensemble) deliver() error {
 	for more := true; more; {
 		var err error
 		e.state.Lock()
+		e.progress.BeginWork(e.now)
 		more, err = e.member.Deliver(applyChunk)
 		e.links.PrepareSnapshots()
 		e.queueOutputs()

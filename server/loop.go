@@ -81,6 +81,7 @@ func (l *loop) plan(items []inbox.Item, handler requestHandler) {
 	if len(items) == 0 {
 		return
 	}
+	l.progress.BeginWork(clock.Mono)
 	start := time.Now()
 	met.PrepProcessorQueued.Add(int64(len(items)))
 	met.PrepProcessorQueueSize.Observe(int64(len(items)))
@@ -208,6 +209,7 @@ func (l *loop) finish(blocked bool) {
 	if !blocked {
 		l.recordProgress()
 	}
+	l.progress.EndWork()
 	l.localSessions.Store(int64(l.replica.LocalSessions()))
 	l.clients.Flush()
 	for _, ns := range l.replica.TakeOverQuota() {
@@ -248,6 +250,7 @@ func (l *loop) tick(expire, reap func()) {
 	if !l.progress.Late(now) && l.ticks.expiryDue(now) {
 		clients.TouchSessions(rep)
 		before := rep.Counts().ExpiredSessions
+		l.progress.BeginWork(now)
 		expire()
 		expired := rep.Counts().ExpiredSessions - before
 		l.env.Metrics.StaleSessionsExpired.Add(expired)

@@ -218,6 +218,7 @@ func (s *Server) makeAPIs() {
 	}
 	if s.ensemble != nil {
 		s.statusAPI.links = s.ensemble.links.Report()
+		s.watchdog.beats = s.ensemble.links.Heartbeats()
 	}
 	s.snapshotAPI = &snapshotAPI{
 		env:       s.env,

@@ -88,6 +88,10 @@ func (l *standalone) handle(done *logJob) error {
 		l.withBatch(func() { l.plan(items, l.replica) })
 	}
 	if job, ok := l.log.takeInline(inlineTxns); ok {
+		if !full {
+			l.recordProgress() // the time of planning must not count for the disk
+		}
+		l.progress.EndWork()
 		if err := l.writer.append(&job); err != nil {
 			return err
 		}
@@ -108,6 +112,7 @@ func (l *standalone) apply(b *storage.Batch) error {
 	var err error
 	start := time.Now()
 	l.state.Lock()
+	l.progress.BeginWork(l.env.Now())
 	for n := range b.Len() {
 		if n%znode.PrefetchSize == 0 {
 			l.replica.Tree().PrefetchTxns(b.Len()-n, func(i int) []byte { return b.Txn(n + i) })

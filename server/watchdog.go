@@ -14,6 +14,7 @@ import (
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 	"zebu/server/internal/keyspace"
+	"zebu/server/internal/links"
 	"zebu/server/internal/state"
 )
 
@@ -33,6 +34,7 @@ type watchdog struct {
 	audit    *clients.AuditLog
 	keys     *keyspace.Service
 	log      *logQueue
+	beats    *links.Heartbeats // nil on a standalone server
 }
 
 // run sleeps until the loop is late, and ends when the server stops.
@@ -72,6 +74,8 @@ func (w *watchdog) watchLateLoop() {
 				})
 			}
 			stalled = true
+		} else if w.progress.Working() {
+			w.beats.Repeat()
 		}
 		select {
 		case <-check.C:
@@ -90,7 +94,7 @@ func (w *watchdog) watchLateLoop() {
 }
 
 // Stalled reports whether the server has made no progress for two ticks, or for two seconds if that
-// is longer. It then serves no clients.
+// is longer. A request may take syncLimit. A stalled server serves no clients.
 func (w *watchdog) Stalled() bool { return w.progress.ConfirmStall() }
 
 // Hangs reports whether the server is stalled, or a write does not finish. Unlike Stalled, it also
@@ -130,6 +134,8 @@ func (w *watchdog) stallReason() string {
 		cause = "a write to its transaction log does not finish; check the disk of dataLogDir"
 	case w.log.calling.Elapsed(now) > w.progress.Limit:
 		cause = "a write of an epoch or a configuration does not finish; check its disks"
+	case w.progress.Working():
+		cause = "a request does not finish; it is huge, or a read of etcd keys hangs"
 	case w.audit.Full():
 		cause = "its audit log cannot be written"
 	case w.keys.IsBacklogFull():

@@ -13,6 +13,8 @@ import (
 const (
 	// minStallLimit is the smallest [Progress.Limit], for servers with a short tickTime.
 	minStallLimit proto.Millis = 2000
+	// minWorkTicks takes the place of a lower syncLimit. A standalone server has none.
+	minWorkTicks = 5
 	// tickSlack is how late a tick of a healthy loop may be.
 	tickSlack proto.Millis = 250
 	// ResumeTime is how long a check waits for a loop that seems late or stalled. If the whole
@@ -28,6 +30,11 @@ type Progress struct {
 	// LateLimit is the longest time without progress that has no consequences. After Limit, the
 	// server is stalled: it serves no client, and its health checks fail.
 	LateLimit, Limit proto.Millis
+	// workLimit takes the place of Limit while the loop works on requests. Every member needs about
+	// as long for a huge one, so an election or another server would not help. It is syncLimit,
+	// after which the other members give up this one anyway.
+	workLimit proto.Millis
+	working   atomic.Bool
 
 	env  *env.Env
 	last atomic.Int64 // in milliseconds of the server's clock
@@ -44,9 +51,24 @@ func NewProgress(e *env.Env, tickInterval time.Duration) *Progress {
 		env:       e,
 		timer:     time.NewTimer(time.Hour),
 	}
+	ticks := max(e.Config.Quorum.SyncLimit, minWorkTicks)
+	p.workLimit = max(p.Limit, proto.Millis(ticks)*e.Config.TickTime)
 	p.Record(e.Now())
 	return p
 }
+
+// BeginWork records that the loop plans or applies requests. That does not end a stall.
+func (p *Progress) BeginWork(now proto.Millis) {
+	if !p.working.Load() && p.Gap(now) <= p.Limit {
+		p.working.Store(true)
+	}
+}
+
+// EndWork records that the loop is about to wait, for inputs or for a disk.
+func (p *Progress) EndWork() { p.working.Store(false) }
+
+// Working reports whether the loop is between BeginWork and EndWork.
+func (p *Progress) Working() bool { return p.working.Load() }
 
 // Record records progress at the time now.
 func (p *Progress) Record(now proto.Millis) {
@@ -64,8 +86,13 @@ func (p *Progress) Gap(now proto.Millis) proto.Millis { return now - proto.Milli
 // Late reports whether the gap exceeds LateLimit.
 func (p *Progress) Late(now proto.Millis) bool { return p.Gap(now) > p.LateLimit }
 
-// Stalled reports whether the gap exceeds Limit.
-func (p *Progress) Stalled(now proto.Millis) bool { return p.Gap(now) > p.Limit }
+// Stalled reports whether the gap exceeds Limit, or workLimit while the loop works.
+func (p *Progress) Stalled(now proto.Millis) bool {
+	if p.Working() {
+		return p.Gap(now) > p.workLimit
+	}
+	return p.Gap(now) > p.Limit
+}
 
 // ConfirmStall is like Stalled, but gives the loop a moment to continue.
 func (p *Progress) ConfirmStall() bool {

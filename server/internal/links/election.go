@@ -60,7 +60,7 @@ func (s *Set) SendNotifications(notifications []election.Message) {
 		if n.Heartbeat != nil {
 			h := *n.Heartbeat
 			h.Ports = s.env.Ports.Own()
-			s.mesh.SendHeartbeat(n.To, &h)
+			s.beats.send(s.mesh, n.To, &h)
 		} else {
 			s.mesh.Send(n.To, &n.Notification)
 		}

@@ -3,12 +3,14 @@ package links
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"zebu/election"
 	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/transport"
 )
 
 // noCandidate is a key in env.Problems.
@@ -21,6 +23,40 @@ const obstacleDelay proto.Millis = 1000
 const maxBackoff = 500 * time.Millisecond
 
 var errMasterSilent = errors.New("the observer master is silent")
+
+// Heartbeats has the last heartbeats of a member. Any goroutine may use it.
+type Heartbeats struct {
+	mu     sync.Mutex
+	mesh   *transport.Mesh
+	sentAt proto.Millis // of all in last
+	last   map[proto.ServerID]*proto.Heartbeat
+}
+
+// Heartbeats returns the last heartbeats.
+func (s *Set) Heartbeats() *Heartbeats { return &s.beats }
+
+func (b *Heartbeats) send(mesh *transport.Mesh, to proto.ServerID, h *proto.Heartbeat) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if mesh != b.mesh || h.SentAt != b.sentAt {
+		b.mesh, b.sentAt, b.last = mesh, h.SentAt, map[proto.ServerID]*proto.Heartbeat{}
+	}
+	b.last[to] = h
+	mesh.SendHeartbeat(to, h)
+}
+
+// Repeat sends the last heartbeats again, for a loop that is busy for longer than the mesh repeats
+// them. The others see that they are repetitions, which confirm nothing. b may be nil.
+func (b *Heartbeats) Repeat() {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for to, h := range b.last {
+		b.mesh.SendHeartbeat(to, h)
+	}
+}
 
 // linkWatch is what the loop last knew about the activity of the links.
 type linkWatch struct {

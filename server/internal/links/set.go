@@ -52,6 +52,7 @@ type Set struct {
 	mesh     *transport.Mesh
 
 	stallLimit proto.Millis
+	beats      Heartbeats
 	watch      linkWatch
 	timeline   timeline
 

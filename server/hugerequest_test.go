@@ -1,0 +1,63 @@
+package server
+
+import (
+	"fmt"
+	"testing"
+
+	"zebu/internal/dev/wait"
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/inbox"
+	"zebu/server/internal/zktest"
+)
+
+// gatedHandler takes for each call as long as its gate is closed.
+type gatedHandler struct{ zktest.Gate }
+
+func (h *gatedHandler) Submit(*replica.Conn, *replica.Request) {}
+func (h *gatedHandler) Call(*replica.Call)                     { h.Pass() }
+
+// beginHugeRequest makes the loop work on one request, until finish is called or the test ends.
+func (s *Server) beginHugeRequest(t *testing.T) (finish func()) {
+	var h gatedHandler
+	finish = h.Close(t)
+	go s.loop.do(func(loopState) { s.loop.plan([]inbox.Item{{Kind: inbox.Call}}, &h) })
+	wait.Until(t, "the loop has the request", func() bool { return h.Waiting.Load() == 1 })
+	return finish
+}
+
+// Every member needs about as long for a request, so neither an election nor another server helps.
+func TestHugeRequestIsNoFailure(t *testing.T) {
+	t.Parallel()
+	for _, leads := range []bool{true, false} {
+		t.Run(fmt.Sprint("leads ", leads), func(t *testing.T) {
+			t.Parallel()
+			leader, busy, other := startHangingEnsemble(t)
+			if leads {
+				busy = leader
+			}
+			epoch, _ := other.Term()
+			client := zktest.Dial(t, busy.Server)
+			client.Connect(120_000)
+			finish := busy.beginHugeRequest(t)
+			wait.Until(t, "twice the time after which a server is stalled", func() bool {
+				return busy.progress.Gap(busy.env.Now()) > 2*busy.progress.Limit
+			})
+			if busy.Stalled() {
+				t.Errorf("the server is stalled: %s", busy.watchdog.stallReason())
+			}
+			finish()
+			client.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
+			if now, _ := other.Term(); now != epoch {
+				t.Errorf("epoch %d after %d", now, epoch)
+			}
+		})
+	}
+}
+
+func TestEndlessRequestIsAFailure(t *testing.T) {
+	t.Parallel()
+	_, busy, _ := startHangingEnsemble(t, "syncLimit=5")
+	busy.beginHugeRequest(t)
+	checkUnhealthy(t, busy.Server, "a request does not finish")
+}
