@@ -19,8 +19,11 @@ type state struct {
 // record is the state of a path that an outstanding transaction changes.
 type record struct {
 	state
-	key  []byte     // path; the key in outstanding.records aliases it
+	key  []byte     // path
 	zxid proto.Zxid // last transaction that changes the node
+
+	hash  uint64  // of the path; see [recordTable]
+	chain *record // the next one in the same bucket
 
 	// If an outstanding transaction creates this ephemeral node, the record is in the list of its
 	// session.
@@ -49,7 +52,7 @@ type undo struct {
 // record is reused after the last transaction that changes it has been applied.
 type outstanding struct {
 	t       *Tree
-	records map[string]*record
+	records recordTable
 	changes []recordChange // from head on, in order of zxid
 	head    int
 	spare   []*record
@@ -85,11 +88,9 @@ func (o *outstanding) readState(path string, s *state) bool {
 	if path == "/" {
 		path = ""
 	}
-	if len(o.records) > 0 {
-		if r := o.records[path]; r != nil {
-			*s = r.state
-			return r.exists
-		}
+	if r := o.records.get(path); r != nil {
+		*s = r.state
+		return r.exists
 	}
 	n := o.t.Lookup(path)
 	if n == nil {
@@ -121,10 +122,11 @@ func (o *outstanding) put(path string, s *state) *record {
 	}
 	o.digest += uint64(s.digest) - uint64(old)
 
-	r := o.records[path]
+	hash := o.records.hash(path)
+	r := o.records.find(path, hash)
 	isNew := r == nil
 	if isNew {
-		r = o.newRecord(path)
+		r = o.newRecord(path, hash)
 	}
 	if o.multi {
 		o.undos = append(o.undos, undo{
@@ -163,7 +165,7 @@ func (o *outstanding) remove(path string, s *state) {
 	o.put(path, s)
 }
 
-func (o *outstanding) newRecord(path string) *record {
+func (o *outstanding) newRecord(path string, hash uint64) *record {
 	var r *record
 	if n := len(o.spare); n > 0 {
 		r, o.spare = o.spare[n-1], o.spare[:n-1]
@@ -171,13 +173,13 @@ func (o *outstanding) newRecord(path string) *record {
 		r = new(record)
 	}
 	r.key = append(r.key[:0], path...)
-	r.zxid = -1
-	o.records[r.path()] = r
+	r.zxid, r.hash = -1, hash
+	o.records.add(r)
 	return r
 }
 
 func (o *outstanding) drop(r *record) {
-	delete(o.records, r.path())
+	o.records.remove(r)
 	if r.session != 0 {
 		o.unlink(r)
 	}
@@ -276,7 +278,7 @@ func (o *outstanding) ephemerals(session proto.SessionID, yield func(path string
 		path := o.t.pathOf(idx)
 		// Records in the session's list are yielded below. A node that an outstanding transaction
 		// deletes or replaces is skipped.
-		if r := o.records[path]; r == nil || (r.session == 0 && r.exists && r.owner == session) {
+		if r := o.records.get(path); r == nil || (r.session == 0 && r.exists && r.owner == session) {
 			yield(path)
 		}
 	}

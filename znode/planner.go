@@ -54,7 +54,7 @@ type Planner struct {
 func NewPlanner(t *Tree) *Planner {
 	return &Planner{o: outstanding{
 		t:       t,
-		records: map[string]*record{},
+		records: newRecordTable(),
 		created: map[proto.SessionID]*record{},
 		owners:  plannedOwners{added: map[proto.SessionID]int{}},
 	}}

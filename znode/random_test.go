@@ -282,8 +282,8 @@ func TestPlanAhead(t *testing.T) {
 		if err := sameDump(dump(slow.Image()), dump(fast.Image())); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if len(pf.o.records) != 0 || len(pf.o.created) != 0 || len(pf.o.changes) != 0 {
-			t.Errorf("seed %d: %d records, %d sessions, %d changes are left", seed, len(pf.o.records), len(pf.o.created), len(pf.o.changes))
+		if pf.o.records.count != 0 || len(pf.o.created) != 0 || len(pf.o.changes) != 0 {
+			t.Errorf("seed %d: %d records, %d sessions, %d changes are left", seed, pf.o.records.count, len(pf.o.created), len(pf.o.changes))
 		}
 	}
 }
