@@ -166,9 +166,10 @@ type queue struct {
 	err     error // why the link has ended
 	busy    bool  // the writer is sending a section
 	waiting []section
-	packets int    // queued or being written; a stream counts as one
-	bytes   int    // queued or being written
-	spare   []byte // a free buffer
+	packets int // queued or being written; a stream counts as one
+	bytes   int // queued or being written
+	// spare has free buffers. Under load, one is filled while the other is written.
+	spare [2][]byte
 }
 
 // maxSpare is the largest buffer that is kept for reuse.
@@ -182,8 +183,8 @@ func (q *queue) put(packets []proto.QuorumPacket) error {
 		return nil
 	}
 	if n := len(q.waiting); n == 0 || q.waiting[n-1].stream != nil {
-		q.waiting = append(q.waiting, section{bytes: q.spare[:0]})
-		q.spare = nil
+		q.waiting = append(q.waiting, section{bytes: q.spare[0]})
+		q.spare = [2][]byte{q.spare[1]}
 	}
 	s := &q.waiting[len(q.waiting)-1]
 	before := len(s.bytes)
@@ -223,7 +224,7 @@ func (q *queue) writeNow(s *section) bool {
 		return false
 	}
 	q.packets -= s.packets
-	q.spare = s.bytes
+	q.recycle(s.bytes)
 	q.waiting[0] = section{}
 	q.waiting = q.waiting[:0]
 	return true
@@ -269,8 +270,13 @@ func (q *queue) done(s section) {
 	q.busy = false
 	q.packets -= s.packets
 	q.bytes -= len(s.bytes)
-	if cap(s.bytes) <= maxSpare {
-		q.spare = s.bytes
+	q.recycle(s.bytes)
+}
+
+// recycle keeps a buffer for reuse. The caller holds mu.
+func (q *queue) recycle(b []byte) {
+	if 0 < cap(b) && cap(b) <= maxSpare {
+		q.spare = [2][]byte{b[:0], q.spare[0]}
 	}
 }
 
@@ -282,7 +288,7 @@ func (q *queue) fail(err error) bool {
 		return false
 	}
 	q.err = err
-	q.waiting, q.spare = nil, nil
+	q.waiting, q.spare = nil, [2][]byte{}
 	close(q.failed)
 	return true
 }

@@ -19,8 +19,6 @@ const (
 	// maxFirstPacket limits the size of the first packet of a link, with which a server introduces
 	// itself.
 	maxFirstPacket = 1 << 20
-	// maxBatchHint limits the number of packets for which space is allocated in advance.
-	maxBatchHint = 1024
 	// packetHead is the size of a packet up to and including the length of its data.
 	packetHead = 16
 )
@@ -29,50 +27,63 @@ const (
 // (docs/protocol/zab.md#packets). Packets point into the chunks that they were read into, so no
 // byte of a chunk is written twice.
 type packetReader struct {
-	r         io.Reader
-	max       int    // limit on the size of a packet
-	snaps     bool   // a snapshot follows each SNAP
-	chunk     []byte // bytes read but not split yet, followed by free space
-	batchHint int    // number of packets returned last time
-	started   bool   // the first packet has arrived
+	r       io.Reader
+	max     int    // limit on the size of a packet
+	snaps   bool   // a snapshot follows each SNAP
+	chunk   []byte // bytes read but not split yet, followed by free space
+	started bool   // the first packet has arrived
 }
 
 // next waits for a packet and returns all complete packets. If snaps is set, it stops after a SNAP,
 // because a snapshot follows. The caller must then call stream and resume before it calls next
 // again.
 func (p *packetReader) next() ([]proto.QuorumPacket, error) {
-	batch := make([]proto.QuorumPacket, 0, p.batchHint)
-	defer func() { p.batchHint = min(len(batch), maxBatchHint) }()
 	for {
-		limit := p.max
-		if !p.started {
-			limit = min(limit, maxFirstPacket)
+		count, need, err := p.countComplete()
+		if count > 0 {
+			return p.decode(count) // the next call finds an error behind these again
 		}
-		size, need, err := measurePacket(p.chunk, limit)
-		switch {
-		case err != nil && len(batch) == 0:
+		if err == nil {
+			err = p.fill(need)
+		}
+		if err != nil {
 			return nil, err
-		case size > 0:
-			var q proto.QuorumPacket
-			d := proto.NewDecoder(p.chunk[:size])
-			q.Decode(&d)
-			if d.Err() != nil {
-				return nil, fmt.Errorf("%v: %w", q.Type, d.Err())
-			}
-			p.chunk = p.chunk[size:]
-			p.started = true
-			batch = append(batch, q)
-			if p.snaps && q.Type == proto.PacketSnap {
-				return batch, nil
-			}
-		case len(batch) > 0:
-			return batch, nil
-		default:
-			if err := p.fill(need); err != nil {
-				return nil, err
-			}
 		}
 	}
+}
+
+// countComplete returns how many packets next can return. need and err are those of measurePacket
+// for the packet behind them.
+func (p *packetReader) countComplete() (count, need int, err error) {
+	for rest := p.chunk; ; {
+		limit := p.max
+		if !p.started && count == 0 {
+			limit = min(limit, maxFirstPacket)
+		}
+		size, need, err := measurePacket(rest, limit)
+		if size == 0 {
+			return count, need, err
+		}
+		count++
+		if p.snaps && packetType(rest) == proto.PacketSnap {
+			return count, 0, nil
+		}
+		rest = rest[size:]
+	}
+}
+
+// decode takes count complete packets from the chunk.
+func (p *packetReader) decode(count int) ([]proto.QuorumPacket, error) {
+	batch := make([]proto.QuorumPacket, count)
+	d := proto.NewDecoder(p.chunk)
+	for i := range batch {
+		batch[i].Decode(&d)
+		if d.Err() != nil {
+			return nil, fmt.Errorf("%v: %w", batch[i].Type, d.Err())
+		}
+	}
+	p.chunk, p.started = p.chunk[d.Offset():], true
+	return batch, nil
 }
 
 // fill reads at least one byte. need is the least size of the next packet. The buffer grows with
@@ -127,13 +138,15 @@ func (s *streamReader) resume() {
 	p.chunk = append(chunk, p.chunk...)
 }
 
+func packetType(b []byte) proto.PacketType { return proto.PacketType(binary.BigEndian.Uint32(b)) }
+
 // measurePacket returns the size of the packet at the start of b. If size is 0, need is the number
 // of bytes needed to continue. A packet of more than limit bytes or of an unknown type is an error.
 func measurePacket(b []byte, limit int) (size, need int, err error) {
 	if len(b) < packetHead {
 		return 0, packetHead, nil
 	}
-	kind := proto.PacketType(binary.BigEndian.Uint32(b))
+	kind := packetType(b)
 	if !kind.Known() {
 		return 0, 0, fmt.Errorf("not a quorum packet: %v", kind)
 	}
