@@ -1,6 +1,9 @@
 package proto
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // PacketType is the type field of a [QuorumPacket] (docs/protocol/zab.md#packets).
 type PacketType int32
@@ -318,6 +321,7 @@ type ForwardedRequest struct {
 
 // Append appends the encoding of r to b.
 func (r *ForwardedRequest) Append(b []byte) []byte {
+	b = slices.Grow(b, 8+4+4+len(r.Body))
 	b = AppendInt64(b, int64(r.Session))
 	b = AppendInt32(b, r.Cxid)
 	b = AppendInt32(b, int32(r.Op))

@@ -65,7 +65,8 @@ func (s *Set) Send(messages []zab.Message) {
 		if m.Packet.Type == proto.PacketSnap && s.member.MaxBuffer(m.To) != 0 {
 			m.Packet.Data = s.stateSize(m.To).appendTo(nil)
 		}
-		s.outbox[m.To] = append(s.outbox[m.To], m.Packet)
+		out := s.outboxFor(m.To)
+		*out = append(*out, m.Packet)
 		s.logSync(m.To, &m.Packet)
 		switch m.Packet.Type {
 		case proto.PacketUpToDate: // learners send neither this nor SNAP
@@ -92,8 +93,19 @@ func (s *Set) logSync(peer proto.ServerID, p *proto.QuorumPacket) {
 	}
 }
 
+// outboxFor returns the packets that wait for flush. A pointer saves a write to the map for each.
+func (s *Set) outboxFor(id proto.ServerID) *packetStream {
+	out := s.outbox[id]
+	if out == nil {
+		out = new(packetStream)
+		s.outbox[id] = out
+	}
+	return out
+}
+
 func (s *Set) flush(id proto.ServerID) {
-	packets := s.outbox[id]
+	out := s.outboxFor(id)
+	packets := *out
 	if len(packets) == 0 {
 		return
 	}
@@ -105,7 +117,7 @@ func (s *Set) flush(id proto.ServerID) {
 		}
 	}
 	clear(packets)
-	s.outbox[id] = packets[:0]
+	*out = packets[:0]
 }
 
 // stream adds a stream to the queue of a link. The member learns when all streams have been sent.
@@ -117,8 +129,9 @@ func (s *Set) stream(link *transport.Link, src io.WriterTo) {
 // streamOutbox is flush for a batch of any size. It does not count for the limit of the link's
 // queue, because the transactions are not copied.
 func (s *Set) streamOutbox(id proto.ServerID, link *transport.Link) {
-	s.stats.sent(id, s.outbox[id], link, true)
-	s.stream(link, packetStream(s.outbox[id]))
+	packets := *s.outboxFor(id)
+	s.stats.sent(id, packets, link, true)
+	s.stream(link, packets)
 	delete(s.outbox, id)
 }
 

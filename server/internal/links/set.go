@@ -62,7 +62,7 @@ type Set struct {
 	dialing  context.CancelFunc // cancels the connection to the leader
 	links    map[proto.ServerID]*transport.Link
 	peers    map[*transport.Link]proto.ServerID
-	outbox   map[proto.ServerID][]proto.QuorumPacket // messages that are being sent, by receiver
+	outbox   map[proto.ServerID]*packetStream // messages that are being sent, by receiver
 	// congested are the links that were congested since the last ReportCongestion.
 	congested []proto.ServerID
 
@@ -106,7 +106,7 @@ func New(o Options) *Set {
 		role:     proto.Looking,
 		links:    map[proto.ServerID]*transport.Link{},
 		peers:    map[*transport.Link]proto.ServerID{},
-		outbox:   map[proto.ServerID][]proto.QuorumPacket{},
+		outbox:   map[proto.ServerID]*packetStream{},
 		progress: progressState{links: map[*transport.Link]*linkProgress{}},
 		stopped:  make(chan struct{}),
 		results:  make(chan Result),
