@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 // Tags of the protobuf fields that lead to the bytes of a put. All have a length.
@@ -50,6 +51,32 @@ func unmarshalPut(r *pb.PutRequest, b []byte) error {
 	}
 	if r.Value == nil {
 		r.Value = value
+	}
+	return err
+}
+
+// unmarshalKeyValue is like [UnmarshalShared], for the key and the value of a KeyValue.
+func unmarshalKeyValue(kv *mvccpb.KeyValue, b []byte) error {
+	const storedValueTag = 5<<3 | 2
+	key, b := cutField(b, keyTag)
+	numbers := 0 // the bytes of the fields before the value: each is a tag and a varint
+	for numbers < len(b) && b[numbers] < storedValueTag && b[numbers]&7 == 0 {
+		_, n := binary.Uvarint(b[numbers+1:])
+		if n <= 0 {
+			break
+		}
+		numbers += 1 + n
+	}
+	value, rest := cutField(b[numbers:], storedValueTag)
+	if err := kv.Unmarshal(b[:numbers]); err != nil {
+		return err
+	}
+	err := kv.Unmarshal(rest)
+	if kv.Key == nil { // otherwise the field is repeated, and the last one counts
+		kv.Key = key
+	}
+	if kv.Value == nil {
+		kv.Value = value
 	}
 	return err
 }

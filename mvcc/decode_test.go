@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 // TestUnmarshalShared compares with the generated code, on valid requests and damaged ones.
@@ -31,6 +32,33 @@ func TestUnmarshalShared(t *testing.T) {
 		same := err != nil || reflect.DeepEqual(got, want)
 		if (err == nil) != (wantErr == nil) || !same || !bytes.Equal(b, shared) {
 			t.Fatalf("%x: %v, %v; want %v, %v", b, got, err, want, wantErr)
+		}
+	}
+}
+
+// TestUnmarshalKeyValue does the same for stored values.
+func TestUnmarshalKeyValue(t *testing.T) {
+	g := rand.New(rand.NewPCG(9, 10))
+	for range 5000 {
+		kv := mvccpb.KeyValue{
+			Key:            []byte("key"),
+			CreateRevision: g.Int64N(3) << 20,
+			ModRevision:    g.Int64N(300),
+			Version:        g.Int64N(2),
+			Value:          []byte("value")[:g.IntN(6)],
+			Lease:          g.Int64N(3) - 1,
+		}
+		b, _ := kv.Marshal()
+		b = bytes.Repeat(b, 1+g.IntN(2))
+		for range g.IntN(3) {
+			b[g.IntN(len(b))] = byte(g.IntN(32) << (3 * g.IntN(2)))
+		}
+		var got, want mvccpb.KeyValue
+		shared := bytes.Clone(b)
+		err, wantErr := unmarshalKeyValue(&got, shared), want.Unmarshal(b)
+		same := err != nil || reflect.DeepEqual(got, want)
+		if (err == nil) != (wantErr == nil) || !same || !bytes.Equal(b, shared) {
+			t.Fatalf("%x: %v, %v; want %v, %v", b, &got, err, &want, wantErr)
 		}
 	}
 }

@@ -64,17 +64,42 @@ func (r *Read) readAll(grow func(int) error) ([]*mvccpb.KeyValue, error) {
 func (r *Read) readValues(versions []version, grow func(int) error) ([]*mvccpb.KeyValue, error) {
 	kvs := make([]*mvccpb.KeyValue, len(versions))
 	wanted := make([]wantedChange, len(versions))
+	space := valueSpace{count: len(versions)}
 	for i, v := range versions {
 		wanted[i] = wantedChange{v, i}
+		space.size += v.valueSize()
 	}
 	filled := pauser{grow: grow}
-	return kvs, r.visitChanges(wanted, func(w wantedChange, value []byte) error {
+	return kvs, r.visitChanges(wanted, func(w wantedChange, value []byte) (err error) {
 		if err := filled.add(len(value)); err != nil {
 			return err
 		}
-		kvs[w.position] = &mvccpb.KeyValue{}
-		return kvs[w.position].Unmarshal(value)
+		kvs[w.position], err = space.decode(value)
+		return err
 	})
+}
+
+// valueSpace allocates the memory for many decoded values together.
+type valueSpace struct {
+	count, size int // of the values that follow
+	kvs         []mvccpb.KeyValue
+	bytes       []byte
+}
+
+// decode decodes a KeyValue. It keeps no bytes of its argument.
+func (s *valueSpace) decode(encoded []byte) (*mvccpb.KeyValue, error) {
+	size := len(encoded)
+	if len(s.kvs) == 0 {
+		s.kvs = make([]mvccpb.KeyValue, min(max(s.count, 1), bulkChanges))
+	}
+	if len(s.bytes) < size {
+		s.bytes = make([]byte, max(size, min(s.size, 2*bulkBytes)))
+	}
+	kv, copied := &s.kvs[0], s.bytes[:size]
+	s.kvs, s.bytes = s.kvs[1:], s.bytes[size:]
+	s.count, s.size = s.count-1, s.size-size
+	copy(copied, encoded)
+	return kv, unmarshalKeyValue(kv, copied)
 }
 
 // kvsTag is the protobuf tag of an element of RangeResponse.Kvs.
