@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
@@ -92,10 +93,11 @@ func (s *kvServer) rangeStream(r *pb.RangeRequest, stream grpc.ServerStream) err
 		if last {
 			s.fill(part.Header)
 		}
-		if err := stream.SendMsg(&answer{&rangePart{part}, reserved}); err != nil || last {
+		size := part.Size()
+		if err := stream.SendMsg(&answer{&rangePart{part, size}, reserved}); err != nil || last {
 			return err
 		}
-		n = nextPart(n, part.Size(), s.MaxRequestBytes)
+		n = nextPart(n, size, s.MaxRequestBytes)
 	}
 	return ctx.Err()
 }
@@ -147,17 +149,50 @@ func nextPart(n, size, target int) int {
 }
 
 // rangePart is a RangeStreamResponse, which has a RangeResponse as field 1.
-type rangePart struct{ part *pb.RangeResponse }
+type rangePart struct {
+	part *pb.RangeResponse
+	size int // of part
+}
 
 const rangePartTag = 1<<3 | 2
 
+// Size returns the size of the RangeResponse.
+func (p *rangePart) Size() int { return p.size }
+
+// buffers encodes the message in pieces that fit into pooled buffers. Their concatenation is the
+// encoding of the whole.
 func (p *rangePart) buffers() (mem.BufferSlice, error) {
-	body, err := marshal(p.part)
-	if err != nil {
-		return nil, err
+	head := binary.AppendUvarint([]byte{rangePartTag}, uint64(p.size))
+	list := mem.BufferSlice{mem.SliceBuffer(head)}
+	piece := pb.RangeResponse{Header: p.part.Header}
+	for kvs, isLast := p.part.Kvs, false; !isLast; piece.Header = nil {
+		n := fittingKeys(kvs)
+		piece.Kvs, kvs = kvs[:n], kvs[n:]
+		isLast = len(kvs) == 0
+		if isLast {
+			piece.More, piece.Count = p.part.More, p.part.Count
+		}
+		b, err := marshal(&piece)
+		if err != nil {
+			list.Free()
+			return nil, err
+		}
+		list = append(list, b)
 	}
-	head := binary.AppendUvarint([]byte{rangePartTag}, uint64(body.Len()))
-	return mem.BufferSlice{mem.SliceBuffer(head), body}, nil
+	return list, nil
+}
+
+// fittingKeys returns how many keys fit into a pooled buffer, but at least one if there is one.
+func fittingKeys(kvs []*mvccpb.KeyValue) int {
+	const otherFields = 64 // at most, of a key or of a response
+	size := otherFields
+	for i, kv := range kvs {
+		size += len(kv.Key) + len(kv.Value) + otherFields
+		if size > maxPoolBufferSize {
+			return max(i, 1)
+		}
+	}
+	return len(kvs)
 }
 
 // describeRangeStream adds RangeStream to the descriptor of etcd 3.6's KV service. It ignores all

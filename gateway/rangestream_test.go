@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -141,5 +142,20 @@ func TestRangeStreamPermissions(t *testing.T) {
 	}
 	if summary, _ := partsOf(metadata.AppendToOutgoingContext(ctx, "token", "u"), t, conn, &pb.RangeRequest{Key: []byte("u")}); summary != "0 of 0" {
 		t.Errorf("the user: %s", summary)
+	}
+}
+
+// A message above the size of a pooled buffer is encoded in pieces.
+func TestRangeStreamLargeMessages(t *testing.T) {
+	s := start(t, gatewaytest.Options{}, gateway.Options{})
+	c, conn, ctx := s.client(t), s.dial(t), testContext(t)
+	for i, length := range []int{400_000, 10, 400_000, 400_000, 1_200_000, 0, 300_000} {
+		must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat(fmt.Sprint(i), length)))
+	}
+	r := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Limit: 6}
+	summary, all := partsOf(ctx, t, conn, r)
+	whole := must[*pb.RangeResponse](t)(pb.NewKVClient(conn).Range(ctx, r))
+	if summary != "6 of 7 more" || !bytes.Equal(must[[]byte](t)(all.Marshal()), must[[]byte](t)(whole.Marshal())) {
+		t.Errorf("%s, or other keys than in a range", summary)
 	}
 }

@@ -203,7 +203,7 @@ func (s *sampledStream) SendMsg(m any) error {
 		s.server.sample(s.Context(), s.fullMethod, nil, 0, len(m.Blob))
 	case *answer:
 		if p, ok := m.message.(*rangePart); ok {
-			s.server.sample(s.Context(), s.fullMethod, s.keys, 0, p.part.Size())
+			s.server.sample(s.Context(), s.fullMethod, s.keys, 0, p.Size())
 		}
 	}
 	return s.ServerStream.SendMsg(m)

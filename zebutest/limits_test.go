@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"zebu/zebutest"
 )
@@ -59,6 +61,28 @@ func TestConnectionsOfAnEtcdUserShareARate(t *testing.T) {
 		if _, err := root.Get(ctx, "k"); !errors.Is(err, want) {
 			t.Errorf("got %v, expected %v", err, want)
 		}
+	}
+}
+
+func TestRangeStreamCountsForTheRate(t *testing.T) {
+	s := zebutest.Start(t, "zebu.limit.identity.bytesPerSecond=1000")
+	ctx, anonymous := dialLimited(t, s, "")
+	_, putErr := anonymous.Put(ctx, "k", string(make([]byte, 500_000)))
+	_, userErr := anonymous.UserAdd(ctx, "root", "root")
+	_, roleErr := anonymous.UserGrantRole(ctx, "root", "root")
+	_, authErr := anonymous.AuthEnable(ctx)
+	if err := errors.Join(putErr, userErr, roleErr, authErr); err != nil {
+		t.Fatal(err)
+	}
+	_, root := dialLimited(t, s, "root")
+	// The stream has one message, so it looks like a unary call.
+	err := root.ActiveConnection().Invoke(ctx, "/etcdserverpb.KV/RangeStream",
+		&pb.RangeRequest{Key: []byte("k")}, &emptypb.Empty{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := root.Get(ctx, "k"); !errors.Is(err, rpctypes.ErrTooManyRequests) {
+		t.Errorf("the next range: %v", err)
 	}
 }
 
