@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"zebu/internal/dev/peers"
 )
 
 const rangeKeys = 100_000
@@ -21,7 +23,10 @@ var largeEtcdRows = []row{
 	{"puts of 100,000 keys of 1 kB in random order, 200 clients",
 		perSecond, ofValue(putsStep)},
 	{"range of all these keys", "ms", ofValue("etcd.all")},
-	{"the same, keys only", "ms", ofValue("etcd.keys")},
+	{"the same, the server's CPU time", "ms", ofValue("etcd.all.cpu")},
+	{"the same with RangeStream", "ms", ofValue(streamStep)},
+	{"the same, the server's CPU time", "ms", ofValue(streamStep + ".cpu")},
+	{"range of all these keys, keys only", "ms", ofValue("etcd.keys")},
 	{"the same, count only", "ms", ofValue("etcd.count")},
 	{"first range of 100 of them, without cached values", "ms", ofValue("etcd.uncached")},
 	{"a page of 500 of them", "ms", ofValue("etcd.page")},
@@ -38,7 +43,10 @@ const (
 	largeEtcdRounds = 5
 )
 
-const putsStep = "etcd.puts"
+const (
+	putsStep   = "etcd.puts"
+	streamStep = "etcd.stream"
+)
 
 // etcdStep measures one round of a load.
 type etcdStep func(*etcdCluster, context.Context) (float64, error)
@@ -52,6 +60,9 @@ var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.idle", (*etcdCluster).idleCPU},
 	{putsStep, (*etcdCluster).putInRandomOrder},
 	{"etcd.all", ranges(3, 1, rangeKeys)},
+	{"etcd.all.cpu", serverTime(ranges(1, 1, rangeKeys))},
+	{streamStep, streamRanges(3)},
+	{streamStep + ".cpu", serverTime(streamRanges(1))},
 	{"etcd.keys", ranges(3, 1, rangeKeys, clientv3.WithKeysOnly())},
 	{"etcd.count", ranges(20, 1, rangeKeys, clientv3.WithCountOnly())},
 	{"etcd.uncached", ranges(20, rangeKeys, 100)},
@@ -61,8 +72,13 @@ var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.compact", (*etcdCluster).putDuringCompaction},
 }
 
+type rangesFlags struct {
+	compareFlags
+	etcd36 bool
+}
+
 func rangesCommand() *cobra.Command {
-	var f compareFlags
+	var f rangesFlags
 	cmd := &cobra.Command{
 		Use:   "ranges",
 		Short: "Compare ranges and large values with etcd",
@@ -72,8 +88,11 @@ func rangesCommand() *cobra.Command {
 	f.addTo(cmd)
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.only, "only", nil,
-		"steps to run, such as etcd.large; the ranges need etcd.puts (default all)")
+		"steps to run, such as etcd.large; without etcd.puts, transactions put the keys "+
+			"(default all)")
 	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
+	fl.BoolVar(&f.etcd36, "etcd36", false, "compare with etcd 3.6, which has no RangeStream")
+	cmd.MarkFlagsMutuallyExclusive("etcd36", "out")
 	return cmd
 }
 
@@ -81,7 +100,7 @@ const rangesMethod = `One server each. Times are medians. The other client write
 write that was due meanwhile.
 `
 
-func (f *compareFlags) executeRanges(cmd *cobra.Command) error {
+func (f *rangesFlags) executeRanges(cmd *cobra.Command) error {
 	c, err := f.prepare(cmd.Context())
 	if err != nil {
 		return err
@@ -89,9 +108,11 @@ func (f *compareFlags) executeRanges(cmd *cobra.Command) error {
 	defer os.RemoveAll(c.dir)
 	c.progress = cmd.ErrOrStderr()
 	steps := slices.DeleteFunc(slices.Clone(largeEtcdSteps), func(step namedEtcdStep) bool {
-		return len(f.only) > 0 && !slices.Contains(f.only, step.key)
+		name := strings.TrimSuffix(step.key, ".cpu")
+		isUnwanted := len(f.only) > 0 && !slices.Contains(f.only, name)
+		return isUnwanted || (f.etcd36 && name == streamStep)
 	})
-	if err := c.largeEtcd(cmd.Context(), f.zebu, steps); err != nil {
+	if err := c.largeEtcd(cmd.Context(), f, steps); err != nil {
 		return err
 	}
 	b := newSection("etcd API, ranges and large values", "ranges", c.dir)
@@ -100,9 +121,12 @@ func (f *compareFlags) executeRanges(cmd *cobra.Command) error {
 	return publishText(cmd.OutOrStdout(), b.String(), f.out)
 }
 
-func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []namedEtcdStep) error {
-	flags := etcdFlags{sharedFlags: sharedFlags{zebu: binary, dir: c.dir}}
+func (c *comparison) largeEtcd(ctx context.Context, f *rangesFlags, steps []namedEtcdStep) error {
+	flags := etcdFlags{sharedFlags: sharedFlags{zebu: f.zebu, dir: c.dir}}
 	b, err := flags.prepare(ctx)
+	if err == nil && f.etcd36 {
+		b.etcd, err = peers.Etcd(ctx, "etcd")
+	}
 	if err != nil {
 		return err
 	}
@@ -115,6 +139,11 @@ func (c *comparison) largeEtcd(ctx context.Context, binary string, steps []named
 		defer t.close()
 		if err := t.connect(ctx); err != nil {
 			return err
+		}
+		if !slices.ContainsFunc(steps, func(s namedEtcdStep) bool { return s.key == putsStep }) {
+			if err := t.putInTransactions(ctx); err != nil {
+				return err
+			}
 		}
 		clusters = append(clusters, t)
 	}
@@ -202,6 +231,23 @@ func ranges(n, spread, keys int, options ...clientv3.OpOption) etcdStep {
 	}
 }
 
+// serverTime returns a step that measures the server's CPU time for another step.
+func serverTime(step etcdStep) etcdStep {
+	const repeats = 3 // the clock has steps of 10 ms
+	return func(t *etcdCluster, ctx context.Context) (float64, error) {
+		res, err := measure(t.PIDs(), func() (_ *Result, err error) {
+			for i := 0; i < repeats && err == nil; i++ {
+				_, err = step(t, ctx)
+			}
+			return new(Result), err
+		})
+		if err != nil {
+			return 0, err
+		}
+		return millis(res.ServerCPU) / repeats, nil
+	}
+}
+
 func rangeKey(i int) string { return fmt.Sprintf("/registry/%08d", i) }
 
 // putInRandomOrder puts the next part of the keys for the ranges. It returns the puts per second.
@@ -219,6 +265,21 @@ func (ec *etcdCluster) putInRandomOrder(ctx context.Context) (float64, error) {
 		return nil
 	})
 	return part / res.Elapsed.Seconds(), err
+}
+
+// putInTransactions puts the same keys in the same order, in much less time.
+func (ec *etcdCluster) putInTransactions(ctx context.Context) error {
+	value := strings.Repeat(putValue, 1024/valueSize)
+	for keys := range slices.Chunk(rand.New(rand.NewPCG(1, 2)).Perm(rangeKeys), 125) {
+		var puts []clientv3.Op
+		for _, i := range keys {
+			puts = append(puts, clientv3.OpPut(rangeKey(i), value))
+		}
+		if _, err := ec.leader.Txn(ctx).Then(puts...).Commit(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (ec *etcdCluster) putLarge(ctx context.Context) (float64, error) {
