@@ -174,7 +174,7 @@ release-check: ## run all long targets; takes several hours
 
 # The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
 BENCH ?= compare ensemble release tls large etcd ranges store hugestore steady kubernetes abuse \
-	recovery backup
+	hugerequest recovery backup
 bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 

@@ -37,8 +37,13 @@ type quietResult struct {
 }
 
 func dialQuietZooKeeper(_ context.Context, addr string) (*quietClient, error) {
+	return dialQuietZooKeeperAt(addr, quietPath, quietSession)
+}
+
+// dialQuietZooKeeperAt returns a client with another node or another session timeout.
+func dialQuietZooKeeperAt(addr, path string, session time.Duration) (*quietClient, error) {
 	var disconnected atomic.Bool
-	c, _, err := zk.Connect([]string{addr}, quietSession,
+	c, _, err := zk.Connect([]string{addr}, session,
 		zk.WithLogger(log.New(io.Discard, "", 0)),
 		zk.WithEventCallback(func(e zk.Event) {
 			if e.State == zk.StateDisconnected {
@@ -49,17 +54,17 @@ func dialQuietZooKeeper(_ context.Context, addr string) (*quietClient, error) {
 		return nil, err
 	}
 	data := make([]byte, dataSize)
-	if _, err := c.Create(quietPath, data, zk.FlagEphemeral, zk.WorldACL(zk.PermAll)); err != nil {
+	if _, err := c.Create(path, data, zk.FlagEphemeral, zk.WorldACL(zk.PermAll)); err != nil {
 		c.Close()
 		return nil, err
 	}
 	return &quietClient{
 		read: func() error {
-			_, _, err := c.Get(quietPath)
+			_, _, err := c.Get(path)
 			return err
 		},
 		write: func() error {
-			_, err := c.Set(quietPath, data, -1)
+			_, err := c.Set(path, data, -1)
 			return err
 		},
 		keptConnection: func() bool { return !disconnected.Load() },
@@ -108,14 +113,23 @@ func dialQuietEtcd(ctx context.Context, addr string) (*quietClient, error) {
 // server counts for every request that it delays. Then it waits for the last answers, for at most
 // the time grace. Requests without an answer end when the client is closed.
 func measureQuiet(ctx context.Context, c *quietClient, d, grace time.Duration) quietResult {
-	ctx, cancel := context.WithTimeout(ctx, d+grace)
+	until, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	return measureQuietUntil(ctx, until, c, grace)
+}
+
+// measureQuietUntil is like measureQuiet, but starts requests as long as until lasts.
+func measureQuietUntil(
+	ctx, until context.Context, c *quietClient, grace time.Duration,
+) quietResult {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var mu sync.Mutex
 	var res quietResult
 	var requests sync.WaitGroup
 	ticker := time.NewTicker(quietInterval)
 	defer ticker.Stop()
-	for i, end := 0, time.Now().Add(d); ctx.Err() == nil && time.Now().Before(end); i++ {
+	for i := 0; until.Err() == nil; i++ {
 		request := []func() error{c.read, c.write}[i%2]
 		requests.Go(func() {
 			begin := time.Now()
@@ -130,6 +144,7 @@ func measureQuiet(ctx context.Context, c *quietClient, d, grace time.Duration) q
 		})
 		<-ticker.C
 	}
+	defer time.AfterFunc(grace, cancel).Stop()
 	requests.Wait()
 	return res
 }

@@ -18,6 +18,7 @@
 //	go run ./bench steady                          disk and memory in an hour of updates
 //	go run ./bench large                           large trees and lists; load peaks
 //	go run ./bench abuse                           a quiet client beside floods
+//	go run ./bench hugerequest                     quiet clients while a million keys are deleted
 //
 // With --out bench/README.md, a command replaces its section of that page.
 //
@@ -59,7 +60,7 @@ func main() {
 	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(),
 		backupCommand(), abuseCommand())
 	cmd.AddCommand(rangesCommand(), storeCommand(), hugeStoreCommand(), steadyCommand())
-	cmd.AddCommand(releaseCommand())
+	cmd.AddCommand(releaseCommand(), hugeRequestCommand())
 	cmd.AddCommand(failoverCommands()...)
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()
