@@ -64,9 +64,10 @@ func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosi
 		r := a.state.Lock()
 		defer a.state.Unlock()
 		if s.member != nil {
-			if applyErr = s.member.ApplyTail(); applyErr != nil {
-				return applyErr
-			}
+			applyErr = s.member.ApplyTail()
+		}
+		if applyErr != nil {
+			return applyErr
 		}
 		a.readPosition(s, &p)
 		if (p.Serving || p.WholeLog) && capture != nil {

@@ -118,7 +118,8 @@ func (e *ensemble) truncate(z proto.Zxid) {
 		} else {
 			reread, err = e.history.Truncate(z, keys)
 		}
-		if impossible = errors.Is(err, storage.ErrCannotTruncate); impossible {
+		impossible = errors.Is(err, storage.ErrCannotTruncate)
+		if impossible {
 			e.env.Log.Warn("this server needs the leader's snapshot", zap.Error(err))
 			q.skipBatches = true
 			return nil
