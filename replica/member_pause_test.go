@@ -73,11 +73,16 @@ func TestTailWaitsForTheNextLeader(t *testing.T) {
 
 func TestTailIsAppliedForABackup(t *testing.T) {
 	old, _ := cutOffWithTail(t)
-	last, outputs := old.r.LastLogged(), len(old.outputs)
-	old.do(func() { old.cluster.must(old.ApplyTail()) })
+	last := old.r.LastLogged()
+	for _, wantMore := range []bool{true, false} {
+		more, err := old.ApplyTail()
+		old.cluster.must(err)
+		wantEqual(t, "more", more, wantMore)
+	}
 	wantEqual(t, "applied", old.r.Applied(), last)
 	wantEqual(t, "etcd transactions that wait", old.r.EtcdWaiting(), 1)
-	wantEqual(t, "outputs", len(old.outputs), outputs)
+	outputs, _ := old.r.Outputs()
+	wantEqual(t, "outputs", len(outputs), 0)
 	wantEqual(t, "survives a truncation", old.r.SurvivesTruncation(last-1), false)
 }
 

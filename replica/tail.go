@@ -43,16 +43,18 @@ func (r *Replica) SurvivesTruncation(z proto.Zxid) bool {
 	return z == r.state.Applied || slices.ContainsFunc(r.tail, isZ)
 }
 
-// ApplyTail applies the end of the log of a member that has no leader, so that its state contains
-// all of its history. It needs the state lock for writing. The output for clients is held, because
-// there is no service. An error means that the state is corrupt and the server must stop.
-func (m *Member) ApplyTail() error {
-	for m.phase.InElection() && len(m.r.tail) > 0 {
-		if err := m.r.locked().applyFirstOfTail(); err != nil {
-			return err
-		}
+// ApplyTail applies one transaction of the tail of a member that has no leader, and reports whether
+// there are more. Afterwards the state contains all of the history. It needs the state lock for
+// writing. The output for clients is held, because there is no service. An error means that the
+// state is corrupt and the server must stop.
+func (m *Member) ApplyTail() (more bool, err error) {
+	if !m.phase.InElection() || len(m.r.tail) == 0 {
+		return false, nil
 	}
-	return nil
+	if err := m.r.locked().applyFirstOfTail(); err != nil {
+		return false, err
+	}
+	return len(m.r.tail) > 0, nil
 }
 
 func (x exclusive) appendToTail(t zab.Txn) {

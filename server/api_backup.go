@@ -63,8 +63,8 @@ func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosi
 	running := a.loop.doOrStop(func(s loopState) error {
 		r := a.state.Lock()
 		defer a.state.Unlock()
-		if s.member != nil {
-			applyErr = s.member.ApplyTail()
+		for more := s.member != nil; more; {
+			more, applyErr = s.member.ApplyTail()
 		}
 		if applyErr != nil {
 			return applyErr

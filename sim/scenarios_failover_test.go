@@ -253,12 +253,12 @@ func repeatedCxidIsNoAnswer(t testing.TB) {
 }
 
 // A leader logs writes that no other server gets, and must later remove them. Its clients must see
-// nothing of them. They keep their connections unless a snapshot replaces the state, and the writes
-// are sent again.
+// nothing of them. They keep their connections, and the writes are sent again. That is impossible
+// if a snapshot replaces the state, or if a backup has made the server apply these writes.
 func lostWritesAreNotShown(t testing.TB) {
-	for _, snapshot := range []bool{false, true} {
+	for _, event := range []string{"", "snapshot", "backup"} {
 		s := newScript(t, 1, func(o *Options) {
-			o.Clients, o.SessionTimeout, o.SnapSync = 3, 30_000, snapshot
+			o.Clients, o.SessionTimeout, o.SnapSync = 3, 30_000, event == "snapshot"
 		})
 		writer, watcher, other, old := s.clients[0], s.clients[1], s.clients[2], s.currentLeader()
 		s.move(writer, old)
@@ -272,16 +272,33 @@ func lostWritesAreNotShown(t testing.TB) {
 		writer.set(0, -1)
 		s.await("the end of the role", func() bool { return !old.m.Serving() })
 		s.awaitAnotherLeader(old)
+		if event == "backup" {
+			s.applyTail(old)
+		}
 		watcher.get(0, false, false)
 		other.set(0, -1) // the truncation then crosses an epoch
 		s.await("a write in the new epoch", func() bool { return len(other.pending) == 0 })
 		s.HealAll()
 		s.await("service", s.allServing)
 		s.RunUntil(s.now + 10*Millisecond)
-		if kept := watcher.e == connection; kept == snapshot {
-			t.Fatalf("snapshot %t: the connection was kept: %t, want %t", snapshot, kept, !snapshot)
+		if kept := watcher.e == connection; kept != (event == "") {
+			t.Fatalf("%q: the connection was kept: %t, want %t", event, kept, !kept)
 		}
 		s.finish()
+	}
+}
+
+// applyTail does what a server without a leader does for a backup.
+func (s *script) applyTail(h *Host) {
+	s.t.Helper()
+	s.await("an election", h.m.HasWholeLog)
+	for h.rep.Applied() != h.rep.LastLogged() {
+		before := h.rep.Applied()
+		if _, err := h.m.ApplyTail(); err != nil {
+			s.t.Fatal(err)
+		}
+		s.check.checkApplied(h, before)
+		h.flush()
 	}
 }
 

@@ -60,9 +60,12 @@ func clientIsAheadOfServer(t testing.TB) {
 	c, leader := s.clients[0], s.currentLeader()
 	behind := s.others(leader)[0]
 	s.move(c, leader)
-	s.slow[leader.node][behind.node] = 3000
+	s.slow[leader.node][behind.node] = 20_000
 	s.write(c, 0)
 	seen := c.last
+	if applied := behind.rep.Applied(); applied >= seen {
+		t.Fatalf("the slow server is at %s, want less than %s", lazyZxid(applied), lazyZxid(seen))
+	}
 	c.disconnect("moves")
 	c.resetSession()
 	c.last = seen

@@ -37,6 +37,19 @@ var (
 	seedType    = reflect.TypeFor[maphash.Seed]()
 )
 
+// dependsOnSeed reports whether a field belongs to the planner's hash table. The planner also has
+// the same records in the order of their zxids.
+func dependsOnSeed(t reflect.Type, field int) bool {
+	switch t.Name() {
+	case "recordTable":
+		return true
+	case "record":
+		name := t.Field(field).Name
+		return name == "hash" || name == "chain"
+	}
+	return false
+}
+
 func (f *fingerprinter) of(value any) fingerprint {
 	f.buf, f.seen = f.buf[:0], f.seen[:0]
 	f.value(reflect.ValueOf(value))
@@ -78,7 +91,9 @@ func (f *fingerprinter) value(v reflect.Value) {
 		f.value(v.Elem())
 	case kind == reflect.Struct && v.Type() != seedType:
 		for i := range v.NumField() {
-			f.value(v.Field(i))
+			if !dependsOnSeed(v.Type(), i) {
+				f.value(v.Field(i))
+			}
 		}
 	case v.CanFloat():
 		f.text(fmt.Sprint(v.Float()))
