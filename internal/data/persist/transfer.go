@@ -79,6 +79,12 @@ func (k *Keys) receive(r *bufio.Reader, z proto.Zxid, progress func()) (*KeySpac
 		_, err := s.Import(r)
 		return err
 	}, progress)
+	if errors.Is(err, mvcc.ErrDamaged) {
+		// An image is also incomplete if the link has ended. A whole one is followed by more bytes.
+		if _, ended := r.Peek(1); ended != nil {
+			err = fmt.Errorf("the connection has ended: %w", ended)
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("receive the etcd key space: %w", err)
 	}
