@@ -6,10 +6,10 @@ import (
 	"io"
 	"slices"
 	"sync"
-	"syscall"
 
 	"github.com/dgraph-io/badger/v4"
 
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 
@@ -118,7 +118,7 @@ func (r *segmentReader) fill(e extent, ahead int) error {
 		return nil
 	case errors.Is(err, io.EOF):
 		return fmt.Errorf("%w: %s has less than %d bytes", mvcc.ErrDamaged, f.Name(), e.end())
-	case errors.Is(err, syscall.EIO): // the disk has lost the value; other errors may pass
+	case vfs.IsUnreadable(err): // other errors may pass
 		return fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 	}
 	return err

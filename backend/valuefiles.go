@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -85,7 +84,7 @@ func (f *valueFiles) read(l large) ([]byte, error) {
 	}
 	value := make([]byte, l.size)
 	switch _, err := io.ReadFull(file, value); {
-	case errors.Is(err, syscall.EIO): // the disk has lost the value; other errors may pass
+	case vfs.IsUnreadable(err): // other errors may pass
 		return nil, fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 	case err != nil:
 		return nil, err

@@ -59,8 +59,9 @@ type Host struct {
 	faulty          bool         // the disk has had an error since the process started
 	opsUntilFault   int          // number of operations until the next disk error, if positive
 	faultOp         vfs.Op       // the operation that fails; "" for any
+	failsTwice      bool         // the next one fails too, so that a read finds damage
 	full            bool         // the disk is full
-	corrupt         string       // a file with a flipped bit, or ""
+	corrupt         string       // a damaged file, or ""
 	oldAddressUntil []Time       // until when each other server still uses the old address
 
 	clockStoppedUntil Time // the end of the last suspension of the machine, or 0
@@ -171,6 +172,9 @@ func (h *Host) inject(op vfs.Op, name string) *vfs.Fault {
 	}
 	h.faulty = true
 	h.w.check.count("disk errors")
+	if h.failsTwice {
+		h.failsTwice, h.opsUntilFault, h.corrupt = false, 1, name
+	}
 	if op == vfs.OpSync {
 		h.disk.FailSyncs(true)
 		return nil
@@ -455,7 +459,7 @@ func (h *Host) replaceDisk(err error) {
 	h.w.after(Second, h.start)
 }
 
-// corruptFile flips a bit in a snapshot or log of a server.
+// corruptFile damages a snapshot or log of a server.
 func (h *Host) corruptFile(r random) {
 	files := append(h.files("snapshot."), h.files("log.")...)
 	if len(files) == 0 {
@@ -467,7 +471,7 @@ func (h *Host) corruptFile(r random) {
 		name = files[len(files)-1]
 		length = h.disk.Length(name) / r.oneOf(1, 8, 64)
 	}
-	h.flipBit(name, r.intn(length))
+	h.damage(r, name, r.intn(length))
 }
 
 // flipBit flips a bit in a file.

@@ -53,7 +53,7 @@ const (
 	ClockDrift
 	DiskError
 	FullDisk
-	BitFlip       // a bit flips in a snapshot or log
+	BitFlip       // a bit flips in a file, or the file is damaged in another way
 	AddressChange // a server gets another address; the others learn it later
 	Reconfiguration
 	WipedDisk              // an operator wipes it; the server does not know that it had data

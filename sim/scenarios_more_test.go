@@ -15,15 +15,16 @@ import (
 // disk.
 func readErrors(t testing.TB) {
 	n := 1
-	for ; readErrorAt(t, n); n++ {
+	for ; readErrorAt(t, n, false); n++ {
+		readErrorAt(t, n, true)
 	}
 	if n < 10 {
 		t.Errorf("there were only %d reads", n)
 	}
 }
 
-// readErrorAt makes the n-th read fail. It reports whether there were so many reads.
-func readErrorAt(t testing.TB, n int) bool {
+// readErrorAt makes the n-th read fail, once or twice. It reports whether there were so many reads.
+func readErrorAt(t testing.TB, n int, twice bool) bool {
 	s := newScript(t, uint64(n), func(o *Options) { o.LogSize, o.SessionTimeout = 8<<20, 30_000 })
 	c, h := s.clients[0], s.others(s.currentLeader())[0]
 	s.write(c, 0)
@@ -34,10 +35,10 @@ func readErrorAt(t testing.TB, n int) bool {
 	}
 	s.await("the follower's log", func() bool { return h.logged == s.currentLeader().rep.Applied() })
 	h.Crash(false)
-	h.opsUntilFault, h.faultOp = n, vfs.OpRead
+	h.opsUntilFault, h.faultOp, h.failsTwice = n, vfs.OpRead, twice
 	h.start()
 	failed := h.opsUntilFault <= 0
-	h.faultOp = ""
+	h.faultOp, h.failsTwice = "", false
 	s.finish()
 	return failed
 }

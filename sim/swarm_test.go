@@ -117,6 +117,7 @@ var rareStates = []string{
 	"disks restored",
 	"old configurations restored",
 	"damage noticed",
+	"unreadable files",
 	"keys refused",
 	"old keys caught up",
 	"quorums restored",

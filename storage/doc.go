@@ -23,6 +23,9 @@
 // snapshot that they continue. Otherwise a server with a gap in its history could pass that history
 // on to others. For damage, the error is a [CorruptError] with the file and the offset.
 //
+// A read that fails twice with an I/O error is damage too, and never the end of a file. It costs
+// what wrong bytes at that place would cost. [CorruptionReason] recognises both.
+//
 // # Trailers in logs
 //
 // A trailer follows the last record of a log. It records what was durable, so that damage is never

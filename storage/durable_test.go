@@ -102,7 +102,7 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 			opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, file string) *vfs.Fault {
 				if op == vfs.OpRead && file == name {
 					reads++
-					if reads == nth {
+					if reads == nth || reads == nth+1 { // a failed read is repeated
 						failed = true
 						return &vfs.Fault{Err: syscall.EIO}
 					}
@@ -195,7 +195,7 @@ func TestReadErrorInSnapshotIsKept(t *testing.T) {
 					return nil
 				}
 				reads++
-				if reads != nth {
+				if reads != nth && reads != nth+1 { // a failed read is repeated
 					return nil
 				}
 				return &vfs.Fault{Err: syscall.EIO}

@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"go.uber.org/zap"
+
+	"zebu/internal/sys/vfs"
 )
 
 // If a member of an ensemble finds damage in its logs or snapshots, it cannot know what it has
@@ -57,15 +59,17 @@ func (e *snapshotError) Error() string { return e.problem + ": " + e.hint }
 func (e *snapshotError) Unwrap() error { return e.cause }
 
 // CorruptionReason reports whether err, which [Store.Restore] has returned, was caused by damage,
-// and returns what is damaged. If a file could not be read, that is not damage: its contents may be
-// intact.
+// and returns what is damaged. A file that the disk cannot read is damaged. Other errors of the
+// system, such as a lack of memory or of permission, are no damage: the contents may be intact.
 func CorruptionReason(err error) (reason string, damaged bool) {
 	var incomplete *IncompleteError
 	var corrupt *CorruptError
 	var snapshot *snapshotError
-	var unreadable syscall.Errno
+	var read *fs.PathError
 	switch {
-	case errors.As(err, &unreadable):
+	case vfs.IsUnreadable(err) && errors.As(err, &read):
+		return read.Error(), true
+	case errors.As(err, new(syscall.Errno)):
 		return "", false
 	case errors.As(err, &snapshot):
 		return snapshot.problem, true

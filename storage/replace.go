@@ -92,7 +92,7 @@ func (s *Store) finishReplace() error {
 			return err
 		}
 		for _, bad := range invalid {
-			// After an error of the file system, it is unknown whether the snapshot is valid.
+			// After an error of the file system, the snapshot may be valid at the next start.
 			if bad.zxid == marker.zxid && errors.As(bad.err, new(*fs.PathError)) {
 				return bad.err
 			}

@@ -162,8 +162,8 @@ func TestSnapshotWithTheOnlyCopy(t *testing.T) {
 		})
 		s, _, _, _ := restore(t, opt)
 		unreadable = true
-		if err := s.Truncate(next); !errors.Is(err, syscall.EIO) {
-			t.Errorf("truncate to %v: got %v, want the read error", next, err)
+		if err := s.Truncate(next); !errors.Is(err, ErrCannotTruncate) {
+			t.Errorf("truncate to %v: got %v, want a refusal", next, err)
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)

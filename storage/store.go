@@ -134,7 +134,7 @@ func Open(opt Options) (*Store, error) {
 	if err := s.removeTemporary(); err != nil {
 		return nil, errors.Join(err, s.releaseLocks())
 	}
-	s.opt.FS = countingFS{opt.FS, &s.progress}
+	s.opt.FS = countingFS{vfs.Rereading(opt.FS), &s.progress}
 	return s, nil
 }
 

@@ -13,10 +13,13 @@ import (
 // votersName is a file in DataDir with one line. ZooKeeper ignores it.
 const votersName = "voters"
 
-// Voters returns the text of [Store.SetVoters], or "" if there is none.
+// Voters returns the text of [Store.SetVoters], or "" if there is none or it is unreadable.
 func (s *Store) Voters() (string, error) {
 	text, err := s.read(filepath.Join(s.snapDir, votersName))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || vfs.IsUnreadable(err) {
+		return "", nil
+	}
+	if err != nil {
 		return "", fmt.Errorf("read %s: %w", votersName, err)
 	}
 	return strings.TrimSpace(string(text)), nil

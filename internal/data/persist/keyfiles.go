@@ -46,6 +46,9 @@ var errMalformed = errors.New("expected the name of a directory and a zxid")
 
 func (k *Keys) readPointer(path string) (p pointer, err error) {
 	text, err := k.read(path)
+	if vfs.IsUnreadable(err) {
+		return p, fmt.Errorf("%w: %w", err, errMalformed)
+	}
 	if err != nil {
 		return p, err
 	}
@@ -113,9 +116,10 @@ func (k *Keys) record(s *KeySpace, z proto.Zxid) error {
 }
 
 // readID returns the id of the key space in a directory, which must exist, or "" if it has none.
+// An unreadable id counts as none.
 func (k *Keys) readID(dir string) (string, error) {
 	text, err := k.read(filepath.Join(dir, idName))
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || vfs.IsUnreadable(err) {
 		_, err = k.FS.Stat(dir)
 	}
 	return strings.TrimSpace(text), err
@@ -187,7 +191,7 @@ func (k *Keys) cleanUp(s *KeySpace) error {
 func (k *Keys) read(path string) (string, error) { return read(k.FS, path) }
 
 func read(fsys vfs.FS, path string) (string, error) {
-	f, err := fsys.Open(path)
+	f, err := vfs.Rereading(fsys).Open(path)
 	if err != nil {
 		return "", err
 	}

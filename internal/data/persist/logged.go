@@ -85,7 +85,7 @@ func (h *History) lostLogs() (bool, error) {
 	}
 	// An older version leaves the file when a leader's snapshot replaces the logs.
 	name, err := read(h.Store.FS(), h.loggedFile())
-	if err != nil {
+	if err != nil && !vfs.IsUnreadable(err) {
 		return false, err
 	}
 	snapshots, dir := h.Store.Dirs()

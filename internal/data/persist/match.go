@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -39,7 +40,7 @@ func (r *recoverer) open(name string) (*candidate, error) {
 	} else if c.space, err = k.open(c.dir); err == nil {
 		c.id, c.Summary = c.space.id, Summary{c.space.Store.Applied(), c.space.Store.Empty()}
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, mvcc.ErrDamaged) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, mvcc.ErrDamaged) || vfs.IsUnreadable(err) {
 		return nil, k.lost(err)
 	}
 	if err != nil {

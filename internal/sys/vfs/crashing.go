@@ -54,7 +54,8 @@ type crashInode struct {
 	changes []fileChange // since the last Sync
 	kept    []byte       // memory for the old and new data in changes
 	// disk is the content of the disk after a sync has failed. Otherwise it is nil.
-	disk []byte
+	disk       []byte
+	unreadable bool
 }
 
 // fileChange records the old bytes (before) and the new bytes (after) at an offset. before is
@@ -385,6 +386,7 @@ func (c *Crashing) Create(name string) (File, error) {
 		d.set(filepath.Base(name), i, false)
 	} else {
 		i.truncate(0)
+		i.unreadable = false
 	}
 	return &crashFile{fs: c, inode: i, name: name, generation: c.generation}, nil
 }
@@ -566,6 +568,9 @@ func (f *crashFile) Read(b []byte) (int, error) {
 func (f *crashFile) ReadAt(b []byte, off int64) (int, error) {
 	if err := f.checkOpen(OpRead); err != nil {
 		return 0, err
+	}
+	if f.inode.unreadable {
+		return 0, pathError(OpRead, f.name, syscall.EIO)
 	}
 	if off >= int64(len(f.inode.data)) {
 		return 0, io.EOF

@@ -1,0 +1,48 @@
+package sim
+
+import "testing"
+
+// The scenarios in this file damage the only server that is left with an acknowledged write.
+
+func init() {
+	scenarios = append(scenarios, []scenario{
+		{"the last log is unreadable", lastCopyIsDamaged(unreadableLog), nil},
+	}...)
+}
+
+func lastLog(h *Host) string {
+	logs := h.files("log.")
+	return logs[len(logs)-1]
+}
+
+func unreadableLog(h *Host) { h.makeUnreadable(lastLog(h)) }
+
+// lastCopyIsDamaged lets two of three servers acknowledge a write. One of them fails, and the other
+// one is damaged. There must be no leader until the first is back, and no need for an operator.
+func lastCopyIsDamaged(damage func(*Host)) func(testing.TB) {
+	return func(t testing.TB) {
+		s := newScript(t, 1, longSessions)
+		c, leader := s.clients[0], s.currentLeader()
+		behind, damaged := s.others(leader)[0], s.others(leader)[1]
+		s.move(c, leader)
+		s.write(c, 0)
+		behind.Crash(true)
+		s.write(c, 0)
+		leader.Crash(true)
+		damaged.Crash(false)
+		damage(damaged)
+		behind.start()
+		for range 2 {
+			damaged.start()
+			s.RunUntil(s.now + 20*Second)
+			if s.Err() != nil || behind.m.Serving() || votes(damaged) || damaged.diskReplaced {
+				t.Fatalf("%v: %s", s.Err(), s.describe())
+			}
+			damaged.Crash(true)
+		}
+		damaged.start()
+		leader.start()
+		s.await("service", s.allServing)
+		s.finish()
+	}
+}
