@@ -459,7 +459,7 @@ func (h *Host) replaceDisk(err error) {
 	h.w.after(Second, h.start)
 }
 
-// corruptFile damages a snapshot or log of a server.
+// corruptFile damages a file of a server.
 func (h *Host) corruptFile(r random) {
 	files := append(h.files("snapshot."), h.files("log.")...)
 	if len(files) == 0 {
@@ -470,6 +470,10 @@ func (h *Host) corruptFile(r random) {
 	if !r.chance(3) { // most old files are never read again, and most of a new log is unused
 		name = files[len(files)-1]
 		length = h.disk.Length(name) / r.oneOf(1, 8, 64)
+	}
+	if r.chance(6) {
+		h.damageEpoch(r)
+		return
 	}
 	h.damage(r, name, r.intn(length))
 }

@@ -84,5 +84,25 @@
 // After a clean stop and after most crashes, there is nothing to copy. A log without a trailer is
 // copied completely, once.
 //
+// # Copies of the epochs
+//
+// An epoch file has no checksum. So each has a copy: an empty file such as copy.acceptedEpoch.5.
+// The epoch is in the name, so the sync of the directory that the epoch file needs covers it too.
+// The copy changes first. So it is never behind an epoch on which zebu has acted.
+// After a crash it can be ahead. That is safe: the caller was ready for that epoch to be durable.
+//
+// Other programs change the files and not the copies. So a file is restored from its copy only if
+// the other file agrees with its own copy, and no server can have left it as it is:
+//
+//   - It is unreadable, or contains no number.
+//   - Its epoch is below the copy. Epochs never decrease.
+//   - currentEpoch is above acceptedEpoch.
+//   - It is missing, but the history is there. An operator who gives up a history removes
+//     currentEpoch together with the logs.
+//
+// In all other cases the files count, and the copies are made anew. Two faults remain unnoticed:
+// a wrong epoch that is a possible later one, and damage to the only file that another program has
+// changed since zebu last ran.
+//
 // All disk access goes through internal/sys/vfs.
 package storage

@@ -49,6 +49,12 @@ func (s *Store) SetCurrentEpoch(e proto.Epoch) error {
 // The caller acts on the result. So readEpoch first makes it durable: the process that wrote the
 // file may have ended before it could do that.
 func (s *Store) readEpoch(name string) (proto.Epoch, error) {
+	if err := s.checkEpochs(); err != nil {
+		return 0, err
+	}
+	if e, ok := s.epochs.restored[name]; ok {
+		return e, nil
+	}
 	path := filepath.Join(s.snapDir, name)
 	e, err := parseEpoch(s.opt.FS, path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,11 +102,21 @@ func parseEpoch(fsys vfs.FS, path string) (proto.Epoch, error) {
 // It is synced even if the log is not (forceSync=no). Epochs change rarely, and if a server forgets
 // its vote, two leaders can be elected.
 func (s *Store) writeEpoch(name string, e proto.Epoch) error {
-	path := filepath.Join(s.snapDir, name)
-	if err := s.replaceFile(path, []byte(strconv.FormatInt(int64(e), 10))); err != nil {
+	err := s.checkEpochs()
+	if err == nil {
+		err = s.copyEpoch(name, e)
+	}
+	if err == nil {
+		err = s.writeEpochFile(name, e)
+	}
+	if err != nil {
 		return fmt.Errorf("write %s %d: %w", name, e, err)
 	}
 	return nil
+}
+
+func (s *Store) writeEpochFile(name string, e proto.Epoch) error {
+	return s.replaceFile(filepath.Join(s.snapDir, name), []byte(strconv.FormatInt(int64(e), 10)))
 }
 
 func (s *Store) replaceFile(path string, content []byte) error {

@@ -69,7 +69,7 @@ func TestFirstEpochIsDurableOnceRead(t *testing.T) {
 			}
 			return
 		}
-		disk.CrashAfter(2) // after the file has been created and written
+		disk.CrashAfter(3) // after the copy and the file have been created, and the file written
 		_ = s.SetAcceptedEpoch(5)
 		disk.Kill()
 	}

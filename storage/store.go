@@ -85,6 +85,9 @@ type Store struct {
 
 	snapMu sync.Mutex // held while a snapshot is written or old files are purged
 
+	epochMu sync.Mutex // held while epochs is set, which happens once
+	epochs  epochCheck
+
 	mu       sync.Mutex // guards the fields below
 	lastSnap SnapshotInfo
 	hasSnap  bool

@@ -74,8 +74,8 @@
 //
 // A server that stops before that last step finds the record again and starts over.
 //
-// The argument needs acceptedEpoch. If that file cannot be read, the server must not start. An
-// empty disk has no acceptedEpoch either: see db.autocreate in docs/configuration.md.
+// The argument needs acceptedEpoch. If neither that file nor its copy can be read, the server must
+// not start. An empty disk has no acceptedEpoch either: see db.autocreate in docs/configuration.md.
 //
 // # What a restart reads
 //

@@ -50,12 +50,13 @@ var Bugs = []Bug{
 
 	// Epochs and elections.
 	bug("AcceptedEpochNotWritten", "acceptedEpoch is not written",
-		before("storage/epoch.go", `if err := s.replaceFile(`,
+		before("storage/epoch.go", `err := s.checkEpochs() if err == nil { err = s.copyEpoch(`,
 			`if name == acceptedEpochName { return nil }`)),
 	bug("CurrentEpochNotWritten", "currentEpoch is not written",
-		before("storage/epoch.go", `if err := s.replaceFile(`,
+		before("storage/epoch.go", `err := s.checkEpochs() if err == nil { err = s.copyEpoch(`,
 			`if name == currentEpochName { return nil }`)),
-	bug("EpochNotSynced", "the epoch files are renamed before they are synced",
+	bug("EpochNotSynced", "the epoch files have no copy, and are renamed before they are synced",
+		after("storage/epochcopy.go", `name string, e proto.Epoch) error {`, `return nil`),
 		instead("storage/epoch.go", `vfs.ReplaceFile(«s.opt.FS»`, `mutant.NoFileSync(s.opt.FS)`)),
 	bug("EpochRenameNotSynced", "the renaming of the epoch files is not synced (ZOOKEEPER-2307)",
 		instead("storage/epoch.go", `vfs.ReplaceFile(«s.opt.FS»`, `mutant.NoDirSync(s.opt.FS)`)),

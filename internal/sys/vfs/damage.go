@@ -1,5 +1,7 @@
 package vfs
 
+import "slices"
+
 // MakeUnreadable makes all reads of a file fail, under whatever name, until it is created anew.
 // It returns false if there is no such file.
 func (c *Crashing) MakeUnreadable(name string) bool {
@@ -8,4 +10,19 @@ func (c *Crashing) MakeUnreadable(name string) bool {
 		i.unreadable = true
 	}
 	return i != nil
+}
+
+// Contents returns a copy of the bytes of a file, or nil if there is no such file.
+func (c *Crashing) Contents(name string) []byte {
+	if i := c.lookup(name); i != nil {
+		return slices.Clone(i.data)
+	}
+	return nil
+}
+
+// SetContents replaces the bytes of a file, if it exists. No crash undoes that.
+func (c *Crashing) SetContents(name string, data []byte) {
+	if i := c.lookup(name); i != nil {
+		*i = crashInode{data: slices.Clone(data)}
+	}
 }

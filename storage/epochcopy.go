@@ -1,0 +1,207 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+)
+
+// This file keeps the copies of the epochs. The package documentation explains the rules.
+
+// copyPrefix begins the name of the copy of an epoch: copy.acceptedEpoch.5.
+const copyPrefix = "copy."
+
+// epochCheck is the result of comparing the epoch files with their copies.
+type epochCheck struct {
+	done bool
+	// restored has the epoch of a damaged file that a read-only file system could not replace.
+	restored map[string]proto.Epoch
+}
+
+// epochPair is an epoch file and its copy.
+type epochPair struct {
+	name    string
+	epoch   proto.Epoch
+	err     error // why the file has no epoch
+	copied  proto.Epoch
+	copies  []string // the paths of the copies; there is one unless directories were mixed
+	hasCopy bool
+}
+
+func (p *epochPair) isMissing() bool { return errors.Is(p.err, fs.ErrNotExist) }
+
+func (p *epochPair) agrees() bool {
+	if p.err != nil {
+		return p.isMissing() && len(p.copies) == 0
+	}
+	return p.hasCopy && p.epoch == p.copied
+}
+
+// checkEpochs compares the epoch files with their copies, before the first use of either.
+// It restores a damaged file, or else brings the copies up to date.
+func (s *Store) checkEpochs() error {
+	s.epochMu.Lock()
+	defer s.epochMu.Unlock()
+	if s.epochs.done {
+		return nil
+	}
+	if err := s.compareEpochs(); err != nil {
+		return fmt.Errorf("compare the epochs with their copies: %w", err)
+	}
+	s.epochs.done = true
+	return nil
+}
+
+func (s *Store) compareEpochs() error {
+	accepted, err := s.readEpochPair(acceptedEpochName)
+	if err != nil {
+		return err
+	}
+	current, err := s.readEpochPair(currentEpochName)
+	if err != nil || (accepted.agrees() && current.agrees()) {
+		return err
+	}
+	damaged, err := s.damagedEpoch(&accepted, &current)
+	if err != nil {
+		return err
+	}
+	if damaged != nil {
+		return s.restoreEpoch(damaged)
+	}
+	return s.renewCopies(&accepted, &current)
+}
+
+func (s *Store) readEpochPair(name string) (epochPair, error) {
+	p := epochPair{name: name}
+	p.epoch, p.err = parseEpoch(s.opt.FS, filepath.Join(s.snapDir, name))
+	if _, damaged := CorruptionReason(p.err); p.err != nil && !damaged && !p.isMissing() {
+		return p, p.err
+	}
+	var err error
+	if p.copies, err = s.copiesOf(name); err != nil || len(p.copies) != 1 {
+		return p, err
+	}
+	n, err := strconv.ParseUint(strings.TrimPrefix(filepath.Ext(p.copies[0]), "."), 10, 63)
+	p.copied, p.hasCopy = proto.Epoch(n), err == nil
+	return p, nil
+}
+
+// damagedEpoch returns the pair whose file must be restored from its copy.
+// It returns nil if another program or an operator has changed the files.
+func (s *Store) damagedEpoch(accepted, current *epochPair) (*epochPair, error) {
+	p, other := accepted, current
+	if p.agrees() {
+		p, other = current, accepted
+	}
+	switch {
+	case !p.hasCopy || !other.agrees():
+		return nil, nil
+	case p.isMissing():
+		if hasHistory, err := s.needsEpoch(p.name); !hasHistory || err != nil {
+			return nil, err
+		}
+		return p, nil
+	case p.err != nil, p.epoch < p.copied:
+		return p, nil
+	case p == current && accepted.err == nil && current.epoch > accepted.epoch:
+		return p, nil
+	}
+	return nil, nil
+}
+
+// needsEpoch reports whether a missing epoch file was lost, and not removed to give up a history.
+func (s *Store) needsEpoch(name string) (bool, error) {
+	if name == currentEpochName {
+		logs, err := list(s.opt.FS, s.logDir, logPrefix)
+		return len(logs) > 0, err
+	}
+	files, err := s.filesExcept("")
+	return len(files) > 0, err
+}
+
+func (s *Store) restoreEpoch(p *epochPair) error {
+	err := s.writeEpochFile(p.name, p.copied)
+	if errors.Is(err, vfs.ErrReadOnly) {
+		s.epochs.restored = map[string]proto.Epoch{p.name: p.copied}
+		return nil
+	}
+	if err == nil {
+		s.opt.Log.Warn("restored an epoch from its copy: the file was damaged, or its write was "+
+			"interrupted", zap.String("file", filepath.Join(s.snapDir, p.name)),
+			zap.Int64("epoch", int64(p.copied)))
+	}
+	return err
+}
+
+// renewCopies makes the copies agree with the files.
+// The copy of a file without an epoch goes first, because it would then seem to be up to date.
+func (s *Store) renewCopies(pairs ...*epochPair) error {
+	for _, p := range pairs {
+		if p.err == nil || len(p.copies) == 0 {
+			continue
+		}
+		if err := errors.Join(s.removeAll(p.copies), s.opt.FS.SyncDir(s.snapDir)); err != nil {
+			return err
+		}
+	}
+	for _, p := range pairs {
+		if p.err != nil || p.agrees() {
+			continue
+		}
+		if err := s.copyEpoch(p.name, p.epoch); err != nil && !errors.Is(err, vfs.ErrReadOnly) {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyEpoch sets the copy of an epoch. It is durable after the next sync of the directory.
+func (s *Store) copyEpoch(name string, e proto.Epoch) error {
+	copies, err := s.copiesOf(name)
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(s.snapDir, fmt.Sprintf("%s%s.%d", copyPrefix, name, int64(e)))
+	if len(copies) == 0 {
+		return s.createEmpty(path)
+	}
+	if err := s.removeAll(copies[1:]); err != nil || copies[0] == path {
+		return err
+	}
+	return s.opt.FS.Rename(copies[0], path)
+}
+
+func (s *Store) copiesOf(name string) (paths []string, err error) {
+	names, err := s.opt.FS.ReadDir(s.snapDir)
+	for _, n := range names {
+		if strings.HasPrefix(n, copyPrefix+name+".") {
+			paths = append(paths, filepath.Join(s.snapDir, n))
+		}
+	}
+	return paths, err
+}
+
+func (s *Store) createEmpty(path string) error {
+	f, err := s.opt.FS.Create(path)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+func (s *Store) removeAll(paths []string) error {
+	for _, path := range paths {
+		if err := s.opt.FS.Remove(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
