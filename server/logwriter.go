@@ -111,6 +111,25 @@ func (w *logWriter) markLogged() {
 	}
 }
 
+// markInterval is the time between two syncs of the record of how far the history goes.
+const markInterval = time.Second
+
+// syncMark is the goroutine that makes that record durable, so that no batch waits for it.
+func (w *logWriter) syncMark() {
+	t := time.NewTicker(markInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-w.env.Stopped():
+			return
+		}
+		if err := w.history.Store.SyncMark(); err != nil {
+			w.env.Log.Warn("cannot record how far the history goes", zap.Error(err))
+		}
+	}
+}
+
 // logError adds to an error of the log how to continue. No request in the failed batch has been
 // acknowledged.
 func logError(err error) error {

@@ -1,17 +1,93 @@
 package sim
 
 import (
+	"bytes"
+	"encoding/binary"
+	"errors"
 	"path/filepath"
 	"slices"
+
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
 )
 
 // damage damages a file, at an offset if the kind of damage has one.
 func (h *Host) damage(r random, name string, at int) {
-	if r.chance(4) {
+	switch {
+	case r.chance(4):
 		h.makeUnreadable(name)
-	} else {
+	case !r.chance(3) && h.keepMark():
+		h.destroy(destruction(r.intn(int(destructions))), name, at)
+	default:
 		h.flipBit(name, at)
 	}
+}
+
+// destruction is a kind of damage that can look like a crash, or like a file that never existed.
+type destruction int
+
+const (
+	zeroedBlock destruction = iota
+	junkBlock
+	junkEnd
+	cutFile
+	emptyFile
+	missingFile
+	destructions
+)
+
+// destroy damages a file of a stopped server, from the block that has an offset.
+func (h *Host) destroy(kind destruction, name string, at int) {
+	const block = 4096
+	b := h.disk.Contents(name)
+	from := min(at, len(b)) / block * block
+	to := min(from+block, len(b))
+	switch kind {
+	case zeroedBlock:
+		clear(b[from:to])
+	case junkBlock:
+		copy(b[from:to], bytes.Repeat([]byte{0xa5}, block))
+	case junkEnd:
+		copy(b[from:], bytes.Repeat([]byte{0xa5}, len(b)))
+	case cutFile:
+		b = b[:min(at, len(b))]
+	default:
+		b = nil
+	}
+	h.disk.SetContents(name, b)
+	if kind == missingFile && h.disk.Remove(name) == nil {
+		_ = h.disk.SyncDir(filepath.Dir(name)) // without that, the file may come back
+	}
+	h.w.tracef("%d: %s is destroyed at %d (kind %d)", h.id, name, at, kind)
+	h.w.check.count("destroyed files")
+	h.corrupt = name
+}
+
+// keepMark reports whether a stopped server has a mark that covers its whole history, and makes
+// that durable. Beyond the mark, damage may pass for a crash.
+func (h *Host) keepMark() bool {
+	marks := h.files("historyEnd")
+	if h.up || !h.hasHistory() || len(marks) != 1 {
+		return false
+	}
+	b := h.disk.Contents(marks[0])
+	if len(b) < 12 || proto.Zxid(binary.BigEndian.Uint64(b[4:])) < h.logged {
+		return false
+	}
+	h.disk.SetContents(marks[0], b)
+	return h.disk.SyncDir(filepath.Dir(marks[0])) == nil
+}
+
+// syncMark makes the mark durable now and then.
+func (h *Host) syncMark() {
+	h.later(Second, func() {
+		err := h.store.SyncMark()
+		if errors.Is(err, vfs.ErrCrashed) {
+			h.handleDiskError(err)
+			return
+		}
+		h.syncMark()
+	})
 }
 
 // makeUnreadable makes all reads of a file fail.

@@ -243,6 +243,7 @@ func (h *Host) start() {
 	h.touchedAt = 0
 	h.input(h.m.Start)
 	h.scheduleTick()
+	h.syncMark()
 }
 
 func (h *Host) replicaOptions() replica.Options {

@@ -31,6 +31,14 @@ func (s *script) corruptLog(h *Host) {
 		s.t.Fatalf("server %d has no log", h.id)
 	}
 	h.flipBit(logs[len(logs)-1], 16+12+20)
+	loseMark(h)
+}
+
+// loseMark damages the mark of a stopped server. The log itself must then show its damage.
+func loseMark(h *Host) {
+	for _, name := range h.files("historyEnd") {
+		h.disk.SetContents(name, nil)
+	}
 }
 
 // corruptFollower corrupts the log of a stopped follower. Meanwhile the other servers have

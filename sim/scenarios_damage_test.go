@@ -7,6 +7,10 @@ import "testing"
 func init() {
 	scenarios = append(scenarios, []scenario{
 		{"the last log is unreadable", lastCopyIsDamaged(unreadableLog), nil},
+		{"the last log is junk", lastCopyIsDamaged(destroyedLog(junkEnd)), nil},
+		{"the last log has a block of zeros", lastCopyIsDamaged(destroyedLog(zeroedBlock)), nil},
+		{"the last log is empty", lastCopyIsDamaged(destroyedLog(emptyFile)), []string{"MarkNotRaised"}},
+		{"the last log is missing", lastCopyIsDamaged(destroyedLog(missingFile)), []string{"MarkNotRaised"}},
 	}...)
 }
 
@@ -16,6 +20,10 @@ func lastLog(h *Host) string {
 }
 
 func unreadableLog(h *Host) { h.makeUnreadable(lastLog(h)) }
+
+func destroyedLog(kind destruction) func(*Host) {
+	return func(h *Host) { h.destroy(kind, lastLog(h), 0) }
+}
 
 // lastCopyIsDamaged lets two of three servers acknowledge a write. One of them fails, and the other
 // one is damaged. There must be no leader until the first is back, and no need for an operator.

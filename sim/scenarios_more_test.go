@@ -35,6 +35,7 @@ func readErrorAt(t testing.TB, n int, twice bool) bool {
 	}
 	s.await("the follower's log", func() bool { return h.logged == s.currentLeader().rep.Applied() })
 	h.Crash(false)
+	loseMark(h)
 	h.opsUntilFault, h.faultOp, h.failsTwice = n, vfs.OpRead, twice
 	h.start()
 	failed := h.opsUntilFault <= 0

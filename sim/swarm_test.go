@@ -118,6 +118,7 @@ var rareStates = []string{
 	"old configurations restored",
 	"damage noticed",
 	"unreadable files",
+	"destroyed files",
 	"damaged epochs",
 	"keys refused",
 	"old keys caught up",

@@ -72,6 +72,32 @@
 // its checksum, its length or its last byte is wrong. Otherwise the log ends. A power failure can
 // leave such a log in a state that is mistaken for damage.
 //
+// # The mark
+//
+// A trailer is lost together with the end of its log. So the file historyEnd, beside the logs,
+// records how far the history went: "ZEND", a zxid (8), and the CRC-32C of both (4).
+// Restore refuses a history that ends before this mark, and leaves its logs as they are.
+//
+// No crash causes that, because the mark on the disk never exceeds the durable history:
+//
+//   - It is raised after the sync of a batch, or of a snapshot that replaces the history. That is
+//     one write within a sector, so a crash leaves the old or the new zxid.
+//   - It is lowered and synced before a truncation or a replacement changes any file.
+//   - With forceSync=no there is none.
+//
+// Append does not sync the mark, but writes it before it returns. So the mark covers every
+// acknowledged transaction after the end of a process. After a power failure it covers those before
+// the last [Store.SyncMark] or [Store.Close]. Only the trailers protect later ones.
+//
+// The mark does not count in these cases, and Restore writes a new one:
+//
+//   - It is missing or damaged itself.
+//   - The epoch files differ from their copies. Another program has then followed a new leader,
+//     which may have truncated the history. Within one epoch, a leader sends again all that it
+//     truncates. If the other program is stopped in between, the history counts as damaged.
+//   - There are no logs and no currentEpoch. An operator has given up the history of a member, or
+//     restored a snapshot alone. Package persist notices if a standalone server loses all logs.
+//
 // # Failed syncs
 //
 // After a failed sync, Linux treats the pages in its cache as written. The next process can read

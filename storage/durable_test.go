@@ -97,6 +97,7 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			removeMark(t, opt)
 			reads := 0
 			failed = false
 			opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, file string) *vfs.Fault {

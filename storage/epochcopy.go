@@ -21,7 +21,9 @@ const copyPrefix = "copy."
 
 // epochCheck is the result of comparing the epoch files with their copies.
 type epochCheck struct {
-	done bool
+	done       bool
+	renewed    bool // another program or an operator has changed the files
+	hasCurrent bool // there is a currentEpoch, valid or not
 	// restored has the epoch of a damaged file that a read-only file system could not replace.
 	restored map[string]proto.Epoch
 }
@@ -66,6 +68,7 @@ func (s *Store) compareEpochs() error {
 		return err
 	}
 	current, err := s.readEpochPair(currentEpochName)
+	s.epochs.hasCurrent = !current.isMissing()
 	if err != nil || (accepted.agrees() && current.agrees()) {
 		return err
 	}
@@ -75,6 +78,11 @@ func (s *Store) compareEpochs() error {
 	}
 	if damaged != nil {
 		return s.restoreEpoch(damaged)
+	}
+	// The mark is out of date too. Nothing would show that once the copies agree.
+	s.epochs.renewed = true
+	if err := errors.Join(s.log.mark.remove(), s.opt.FS.SyncDir(s.logDir)); err != nil {
+		return err
 	}
 	return s.renewCopies(&accepted, &current)
 }

@@ -2,7 +2,9 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"testing"
 
@@ -177,6 +179,16 @@ func populate(t *testing.T, opt Options, last, step proto.Zxid) {
 		}
 	}
 	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// removeMark leaves the files as another program writes them. A test needs that if it imitates a
+// crash by changing a log that was durable.
+func removeMark(t *testing.T, opt Options) {
+	t.Helper()
+	err := opt.FS.Remove(dataPath(opt, markName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
 }

@@ -47,16 +47,16 @@ func (e *IncompleteError) Error() string {
 		e.Reason, e.File)
 }
 
-// snapshotError reports that an invalid snapshot is needed to restore the history.
-type snapshotError struct {
+// historyError reports that the history needs an invalid snapshot, or lacks transactions.
+type historyError struct {
 	problem string
-	cause   error  // why the snapshot is not valid
+	cause   error  // why the snapshot is not valid, or nil
 	hint    string // advice for a standalone server
 }
 
-func (e *snapshotError) Error() string { return e.problem + ": " + e.hint }
+func (e *historyError) Error() string { return e.problem + ": " + e.hint }
 
-func (e *snapshotError) Unwrap() error { return e.cause }
+func (e *historyError) Unwrap() error { return e.cause }
 
 // CorruptionReason reports whether err, which [Store.Restore] has returned, was caused by damage,
 // and returns what is damaged. A file that the disk cannot read is damaged. Other errors of the
@@ -64,15 +64,15 @@ func (e *snapshotError) Unwrap() error { return e.cause }
 func CorruptionReason(err error) (reason string, damaged bool) {
 	var incomplete *IncompleteError
 	var corrupt *CorruptError
-	var snapshot *snapshotError
+	var history *historyError
 	var read *fs.PathError
 	switch {
 	case vfs.IsUnreadable(err) && errors.As(err, &read):
 		return read.Error(), true
 	case errors.As(err, new(syscall.Errno)):
 		return "", false
-	case errors.As(err, &snapshot):
-		return snapshot.problem, true
+	case errors.As(err, &history):
+		return history.problem, true
 	case errors.As(err, &incomplete):
 		return incomplete.Reason, true
 	case errors.As(err, &corrupt):
@@ -94,6 +94,10 @@ func (s *Store) SetIncomplete(reason string) error {
 		"Then it removes this file and renames its old logs and snapshots to " +
 		corruptPrefix + "*.\n"
 	if err := s.replaceFile(s.incompleteFile(), []byte(text)); err != nil {
+		return fmt.Errorf("mark the history as incomplete: %w", err)
+	}
+	// The new file stands for the loss. An operator who removes it accepts the history as it is.
+	if err := s.log.mark.remove(); err != nil {
 		return fmt.Errorf("mark the history as incomplete: %w", err)
 	}
 	return nil

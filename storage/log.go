@@ -46,6 +46,7 @@ type Log struct {
 	err         error // the first error; it is permanent
 
 	index logIndex
+	mark  mark
 
 	last atomic.Int64 // zxid of the last durable transaction
 	size atomic.Int64
@@ -108,6 +109,9 @@ func (l *Log) append(b *Batch) error {
 		if err := writeTrailer(l.f, end); err != nil {
 			return fmt.Errorf("append %v to %s: %w", b.Last(), l.name, err)
 		}
+	}
+	if err := l.mark.write(b.Last()); err != nil {
+		return fmt.Errorf("append %v to %s: %w", b.Last(), l.name, err)
 	}
 	if l.pos/indexStep != end/indexStep {
 		l.index.add(indexEntry{l.name, b.txns[0].zxid, l.pos})
@@ -193,14 +197,17 @@ func (l *Log) extend(n int64) error {
 	}
 	err := l.f.Preallocate(size)
 	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT),
-		errors.Is(err, errors.ErrUnsupported):
+	case isDiskFull(err), errors.Is(err, errors.ErrUnsupported):
 		return nil
 	case err != nil:
 		return fmt.Errorf("extend %s to %d bytes: %w", l.name, size, err)
 	}
 	l.allocated = size
 	return nil
+}
+
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // fill writes zeros after a batch of n bytes at the current position, if the batch ends after the
@@ -296,7 +303,7 @@ func (l *Log) Last() proto.Zxid { return proto.Zxid(l.last.Load()) }
 
 // Close closes the file. The log accepts no more transactions.
 func (l *Log) Close() error {
-	err := l.finish()
+	err := errors.Join(l.finish(), l.mark.close())
 	if l.err == nil {
 		l.err = ErrClosed
 	}

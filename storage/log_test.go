@@ -304,6 +304,7 @@ func TestCorruptLogs(t *testing.T) {
 			opt := options(t.TempDir())
 			populate(t, opt, 10, 10)
 			name := filepath.Join(opt.DataDir, versionDir, "log.1")
+			removeMark(t, opt)
 			if err := os.WriteFile(name, c.do(padded(t, name)), 0o644); err != nil {
 				t.Fatal(err)
 			}

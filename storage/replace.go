@@ -35,12 +35,17 @@ const replaceMarkerPrefix = "replacing."
 //
 // The files of an incomplete history are renamed at once, because the snapshot may have the name of
 // one of them.
+//
+// Only the goroutine that appends to the log may call BeginReplace.
 func (s *Store) BeginReplace(z proto.Zxid) error {
 	s.generation.Add(1)
 	var incomplete *IncompleteError
 	err := s.checkComplete()
 	if errors.As(err, &incomplete) {
 		err = s.renameCorrupt()
+	}
+	if err == nil {
+		err = s.log.mark.lower(z)
 	}
 	if err != nil {
 		return fmt.Errorf("replace the history: %w", err)
@@ -174,7 +179,10 @@ func (s *Store) replaceBy(z proto.Zxid) error {
 	if err != nil {
 		return err
 	}
-	return s.removeMarkers(markers)
+	if err := s.removeMarkers(markers); err != nil {
+		return err
+	}
+	return s.log.mark.set(z)
 }
 
 // renameReplaced renames files so that they are no longer part of the history.

@@ -38,8 +38,8 @@ const initializeName = "initialize"
 // logs, in order. txn is the whole transaction, and body is the part after its header. hdr, txn and
 // body are valid only during the call.
 //
-// Restore refuses an incomplete history: a gap in the zxids, damage anywhere except at the end of
-// the last log, or logs without a snapshot (unless TrustEmpty is set).
+// Restore refuses an incomplete history: a gap in the zxids, damage, an end before the mark, or
+// logs without a snapshot (unless TrustEmpty is set).
 //
 // When Restore returns, the restored state is durable and incomplete writes of a crash have been
 // removed. So the server can serve this state. The log continues after LastZxid in a new file, as
@@ -47,60 +47,107 @@ const initializeName = "initialize"
 func (s *Store) Restore(
 	b Builder, apply func(hdr *proto.TxnHeader, txn, body []byte) error,
 ) (Restored, error) {
-	var res Restored
-	if err := s.checkComplete(); err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	if err := s.finishReplace(); err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	snap, ok, invalid, err := s.newestValid(maxZxid)
+	res, err := s.restore(b, apply)
 	if err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	logs, err := list(s.opt.FS, s.logDir, logPrefix)
-	if err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	trusted, err := s.consumeInitialize()
-	if err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	if logs, err = s.dropEmptyLog(logs); err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	if ok && len(logs) == 0 {
-		if snap, err = s.correctName(snap); err != nil {
-			return res, fmt.Errorf("restore: %w", err)
-		}
-	}
-	if ok {
-		if res.FuzzyUntil, err = s.loadSnapshot(snap, b); err != nil {
-			return res, fmt.Errorf("restore: %w", err)
-		}
-		if _, err = s.setLastSnapshot(snap.zxid, snap.path); err != nil {
-			return res, fmt.Errorf("restore: %w", err)
-		}
-		if err = s.syncFile(snap.path); err != nil {
-			return res, fmt.Errorf("restore: %w", err)
-		}
-		res.HasSnapshot, res.SnapshotZxid, res.LastZxid = true, snap.zxid, snap.zxid
-	} else if err := s.withoutSnapshot(&res, logs, invalid, trusted); err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	if err := s.replay(&res, logs, invalid, newReadAhead(b), apply); err != nil {
-		return res, fmt.Errorf("restore: %w", err)
-	}
-	if err := s.checkSkippedSnapshots(invalid, res.LastZxid, maxZxid); err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}
 	return res, s.log.reset(res.LastZxid)
 }
 
+func (s *Store) restore(
+	b Builder, apply func(hdr *proto.TxnHeader, txn, body []byte) error,
+) (res Restored, err error) {
+	if err := s.checkComplete(); err != nil {
+		return res, err
+	}
+	if err := s.finishReplace(); err != nil {
+		return res, err
+	}
+	snap, ok, invalid, err := s.newestValid(maxZxid)
+	if err != nil {
+		return res, err
+	}
+	all, err := list(s.opt.FS, s.logDir, logPrefix)
+	if err != nil {
+		return res, err
+	}
+	marked, err := s.readMark(len(all) > 0)
+	if err != nil {
+		return res, err
+	}
+	trusted, err := s.consumeInitialize()
+	if err != nil {
+		return res, err
+	}
+	logs, err := s.withoutEmptyLog(all)
+	if err != nil {
+		return res, err
+	}
+	if ok {
+		err = s.restoreSnapshot(&res, snap, len(logs) > 0, b)
+	} else {
+		err = s.withoutSnapshot(&res, logs, invalid, trusted, marked > 0)
+	}
+	if err != nil {
+		return res, err
+	}
+	tail, err := s.replay(&res, logs, invalid, newReadAhead(b), apply)
+	if err != nil {
+		return res, err
+	}
+	if err := s.checkSkippedSnapshots(invalid, res.LastZxid, maxZxid); err != nil {
+		return res, err
+	}
+	// No log has been changed so far, so damaged ones stay as they are.
+	if marked > 0 && res.LastZxid < marked {
+		return res, s.shortHistory(res.LastZxid, marked)
+	}
+	if err := s.removeEmptyLogs(all[len(logs):]); err != nil {
+		return res, err
+	}
+	if len(logs) > 0 {
+		if err := s.makeDurable(logs[len(logs)-1], tail); err != nil {
+			return res, err
+		}
+	}
+	return res, s.markRestored(&res)
+}
+
+// markRestored sets the mark to the end of the restored history.
+func (s *Store) markRestored(res *Restored) error {
+	// The process that wrote the snapshot may not have synced its name.
+	if s.log.mark.f == nil && res.HasSnapshot {
+		if err := s.syncDir(s.snapDir); err != nil {
+			return err
+		}
+	}
+	return s.log.mark.set(res.LastZxid)
+}
+
+// restoreSnapshot loads a valid snapshot into b, and makes it durable.
+func (s *Store) restoreSnapshot(res *Restored, snap dataFile, hasLogs bool, b Builder) (err error) {
+	if !hasLogs {
+		if snap, err = s.correctName(snap); err != nil {
+			return err
+		}
+	}
+	if res.FuzzyUntil, err = s.loadSnapshot(snap, b); err != nil {
+		return err
+	}
+	if _, err := s.setLastSnapshot(snap.zxid, snap.path); err != nil {
+		return err
+	}
+	if err := s.syncFile(snap.path); err != nil {
+		return err
+	}
+	res.HasSnapshot, res.SnapshotZxid, res.LastZxid = true, snap.zxid, snap.zxid
+	return nil
+}
+
 // withoutSnapshot handles a directory without a valid snapshot. It decides whether the server is
 // new or has lost its snapshots.
 func (s *Store) withoutSnapshot(
-	res *Restored, logs []dataFile, invalid []invalidSnapshot, trusted bool,
+	res *Restored, logs []dataFile, invalid []invalidSnapshot, trusted, marked bool,
 ) error {
 	lost := len(logs) > 0
 	for _, f := range invalid {
@@ -108,7 +155,7 @@ func (s *Store) withoutSnapshot(
 	}
 	switch {
 	case lost && !s.opt.TrustEmpty && len(invalid) > 0:
-		return &snapshotError{
+		return &historyError{
 			fmt.Sprintf("%s contains no valid snapshot; the newest is %s",
 				s.snapDir, filepath.Base(invalid[0].path)),
 			invalid[0].err,
@@ -116,10 +163,16 @@ func (s *Store) withoutSnapshot(
 				"first transaction)",
 		}
 	case lost && !s.opt.TrustEmpty:
-		return fmt.Errorf("%s contains transaction logs, but %s contains no snapshot: restore "+
-			"the snapshots or correct dataDir (set snapshot.trust.empty=true only if the logs "+
-			"contain the first transaction)",
-			s.logDir, s.snapDir)
+		err := &historyError{
+			problem: fmt.Sprintf("%s contains transaction logs, but %s contains no snapshot",
+				s.logDir, s.snapDir),
+			hint: "restore the snapshots or correct dataDir (set snapshot.trust.empty=true only " +
+				"if the logs contain the first transaction)",
+		}
+		if !marked { // no damage: ZooKeeper 3.4 leaves such files, on all members at once
+			return errors.New(err.Error())
+		}
+		return err
 	case len(logs) > 0:
 		s.opt.Log.Warn("no snapshot: assuming that the logs contain the first transaction",
 			zap.String("dir", s.logDir))
@@ -148,8 +201,8 @@ func (s *Store) consumeInitialize() (bool, error) {
 	return true, s.syncDir(s.opt.LogDir)
 }
 
-// dropEmptyLog removes the last log if a crash has left it without a header.
-func (s *Store) dropEmptyLog(logs []dataFile) ([]dataFile, error) {
+// withoutEmptyLog leaves out the last log if it has no header, as after a crash.
+func (s *Store) withoutEmptyLog(logs []dataFile) ([]dataFile, error) {
 	if len(logs) == 0 {
 		return logs, nil
 	}
@@ -162,21 +215,26 @@ func (s *Store) dropEmptyLog(logs []dataFile) ([]dataFile, error) {
 	if err := r.Close(); err != nil || !torn {
 		return logs, err
 	}
-	s.opt.Log.Warn("removing an empty transaction log", zap.String("file", last.path))
-	if err := s.opt.FS.Remove(last.path); err != nil {
-		return nil, err
-	}
-	return logs[:len(logs)-1], s.syncDir(s.logDir)
+	return logs[:len(logs)-1], nil
 }
 
-// replay applies the transactions after res.LastZxid.
+func (s *Store) removeEmptyLogs(logs []dataFile) error {
+	for _, log := range logs {
+		s.opt.Log.Warn("removing an empty transaction log", zap.String("file", log.path))
+		if err := errors.Join(s.opt.FS.Remove(log.path), s.syncDir(s.logDir)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replay applies the transactions after res.LastZxid. It returns the end of the last log.
 func (s *Store) replay(
 	res *Restored, logs []dataFile, invalid []invalidSnapshot, ahead *readAhead,
 	apply func(hdr *proto.TxnHeader, txn, body []byte) error,
-) error {
+) (tail Tail, err error) {
 	known := res.HasSnapshot || res.Empty
 	logs = logsFrom(logs, res.LastZxid+1)
-	var tail Tail
 	for i, df := range logs {
 		err := s.eachRecord(logs, i, func(rec *bufferedRecord) error {
 			z := rec.Header.Zxid
@@ -199,7 +257,7 @@ func (s *Store) replay(
 			return nil
 		}, &tail)
 		if err != nil {
-			return err
+			return tail, err
 		}
 		if tail.Torn != "" && i < len(logs)-1 {
 			// After a crash, ZooKeeper continues in a new file and leaves the incomplete record.
@@ -209,10 +267,7 @@ func (s *Store) replay(
 				zap.String("reason", tail.Torn))
 		}
 	}
-	if len(logs) == 0 {
-		return nil
-	}
-	return s.makeDurable(logs[len(logs)-1], tail)
+	return tail, nil
 }
 
 // checkSkippedSnapshots returns an error if the logs go from last to next, and skip the zxid
@@ -225,11 +280,11 @@ func (s *Store) checkSkippedSnapshots(invalid []invalidSnapshot, last, next prot
 	for _, df := range invalid {
 		isSkipped := max(last, 0) < df.zxid && df.zxid < next
 		if isSkipped && !s.opt.TrustEmpty {
-			return &snapshotError{
+			return &historyError{
 				fmt.Sprintf("%s is invalid, and without it the history ends at %v", df.path, last),
 				df.err,
 				"restore an undamaged copy, or remove it together with all logs that begin after " +
-					"it, and lose the later transactions",
+					"it and " + s.MarkFile() + ", and lose the later transactions",
 			}
 		}
 	}

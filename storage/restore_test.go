@@ -175,8 +175,8 @@ func TestSnapshotWithTheOnlyCopy(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		// The error advises to remove the snapshot and the logs that begin after it.
-		for _, name := range []string{file, fmt.Sprintf("log.%x", int64(next))} {
+		// The error advises to remove the snapshot, the logs that begin after it, and the mark.
+		for _, name := range []string{file, markName, fmt.Sprintf("log.%x", int64(next))} {
 			if err := os.Remove(dataPath(opt, name)); err != nil {
 				t.Fatal(err)
 			}
@@ -659,7 +659,8 @@ func TestEndReplace(t *testing.T) {
 		}
 	}
 	want := []string{
-		"log.100000001", "replaced.log.1", "replaced.log.6", "replaced.snapshot.0", "replaced.snapshot.5", "snapshot.100000000",
+		markName, "log.100000001", "replaced.log.1", "replaced.log.6", "replaced.snapshot.0", "replaced.snapshot.5",
+		"snapshot.100000000",
 	}
 	if !slices.Equal(names, want) {
 		t.Errorf("files %q, want %q", names, want)

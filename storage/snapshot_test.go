@@ -100,7 +100,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(below, "file"), []byte("ten bytes!"), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if data, log := s.Sizes(); data != info.Size+10 || log != data {
+		if data, log := s.Sizes(); data != info.Size+markSize+10 || log != data {
 			t.Errorf("sizes %d, %d", data, log)
 		}
 		_ = s.Close()

@@ -69,9 +69,9 @@ func DefaultOptions(dataDir string) Options {
 // ErrClosed is returned by a closed [Log].
 var ErrClosed = errors.New("storage: closed")
 
-// Store is an open data directory. Restore, Truncate, EndReplace and Close may be called only by
-// the goroutine that appends to the log. All other methods may be called by any goroutine at any
-// time.
+// Store is an open data directory. Restore, Truncate, BeginReplace, EndReplace, SetIncomplete and
+// Close may be called only by the goroutine that appends to the log. All other methods may be
+// called by any goroutine at any time.
 type Store struct {
 	opt     Options
 	snapDir string
@@ -113,6 +113,7 @@ func Open(opt Options) (*Store, error) {
 		logDir:  filepath.Join(opt.LogDir, versionDir),
 	}
 	s.log = Log{opt: &s.opt, dir: s.logDir}
+	s.log.mark = mark{opt: &s.opt, path: filepath.Join(s.logDir, markName)}
 	for _, dir := range []string{s.logDir, s.snapDir} {
 		if err := s.prepareDir(dir); err != nil {
 			return nil, err

@@ -17,6 +17,7 @@ type truncation struct {
 	logs      []dataFile // the logs to remove
 	file      *dataFile  // the log to shorten
 	at        int64      // its new length
+	last      proto.Zxid // the new end of the history
 }
 
 // Truncate removes all transactions after z. A leader requests that if this server has logged
@@ -118,12 +119,16 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 		return c, fmt.Errorf("the last transaction at or before it is %v: %w",
 			last, ErrCannotTruncate)
 	}
+	c.last = last
 	return c, nil
 }
 
 // truncate removes files, starting at the end of the history. Each step is durable before the next
 // one starts. Therefore a crash leaves a shorter history without a gap.
 func (s *Store) truncate(c truncation) error {
+	if err := s.log.mark.lower(c.last); err != nil {
+		return err
+	}
 	for i := len(c.snapshots) - 1; i >= 0; i-- {
 		if err := s.opt.FS.Remove(c.snapshots[i].path); err != nil {
 			return err

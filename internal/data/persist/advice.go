@@ -127,15 +127,16 @@ func bothDirs(store *storage.Store) string {
 }
 
 // withLogAdvice adds to an error about a damaged log how to repair a standalone server.
-func withLogAdvice(err error) error {
+func withLogAdvice(err error, store *storage.Store) error {
 	var corrupt *storage.CorruptError
 	if !errors.As(err, &corrupt) || !strings.HasPrefix(filepath.Base(corrupt.File), "log.") {
 		return err
 	}
 	return fmt.Errorf("%w (the server does not start, because it would lose transactions. "+
 		"Restore a backup of the data directory. To delete this transaction and all later ones "+
-		"instead, save a copy of the directory, move later logs away, and run: truncate -s %d %s)",
-		err, corrupt.Offset, terminal.ShellWord(corrupt.File))
+		"instead, save a copy of the directory, remove %s, move later logs away, and run: "+
+		"truncate -s %d %s)",
+		err, store.MarkFile(), corrupt.Offset, terminal.ShellWord(corrupt.File))
 }
 
 // withEpochAdvice adds to an error about the epoch files how to repair a member.

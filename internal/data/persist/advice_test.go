@@ -49,6 +49,7 @@ func (s *server) followAccept(message string) {
 func (s *server) followTruncate(message string) {
 	s.Helper()
 	m := s.find(message, `move later logs away, and run: truncate -s (\d+) '(\S+)'\)`)
+	s.moveAway(s.find(message, `remove (\S+), move later logs`)...)
 	logs := s.files("log.*")
 	for len(logs) > 0 && logs[len(logs)-1] != m[1] {
 		s.moveAway(logs[len(logs)-1])
@@ -177,7 +178,7 @@ func TestAdviceForKeysThatTheLeaderLacks(t *testing.T) {
 		s.run("a")
 		s.run("b")
 		restore := s.backUp("log.*")
-		s.must(os.Remove(s.files("log.*")[1]))
+		s.remove("log.2", "historyEnd") // as if it had never been logged
 		if message := s.h.Keys.NotInLeadersHistory().Error(); want == "a" {
 			s.followRebuild(message)
 		} else {
@@ -217,6 +218,25 @@ func TestAdviceForDamagedLog(t *testing.T) {
 			s.damage("log.*", "marker")
 			follow(s, s.requireRefusal("corrupt at offset"), backup)
 		})
+	}
+}
+
+func TestAdviceForLostEndOfLog(t *testing.T) {
+	const short = "but it was durable up to 0x2"
+	for _, alone := range []bool{false, true} {
+		s := newServer(t, alone)
+		s.alone = alone
+		s.run("a")
+		s.run("znode")
+		restore := s.backUp("log.*")
+		s.remove("log.2")
+		s.requireRefusal(short)
+		restore(s)
+		s.run()
+		s.remove("log.2")
+		s.moveAway(s.find(s.requireRefusal(short), `remove (\S+), and lose the later`)...)
+		s.followRebuild(s.requireRefusal(aheadText))
+		s.requireKeys("a")
 	}
 }
 

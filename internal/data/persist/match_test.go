@@ -164,7 +164,7 @@ func TestMemberWithKeysAheadOfItsLog(t *testing.T) {
 		s := newServer(t, true)
 		s.run("a")
 		s.run("b")
-		s.must(os.Remove(s.files("log.*")[1]))
+		s.remove("log.2", "historyEnd") // as if it had never been logged
 		if got := s.start(); got != "" || s.r.Disk.Lost || s.r.Replica.EtcdFits() {
 			t.Fatalf("%q, lost: %t", got, s.r.Disk.Lost)
 		}

@@ -156,8 +156,9 @@ func (r *recoverer) readHistory() error {
 	switch {
 	case lost && r.h.hasPeers():
 		err = r.withoutHistory(r.h.lostLogsReason("incomplete"))
-	case lost:
+	case lost: // the operator accepts that by removing one file
 		err = errors.New(r.h.lostLogsReason(loggedName))
+		err = errors.Join(err, remove(r.h.Store.FS(), r.h.Store.MarkFile()))
 	default:
 		err = r.readLog()
 	}
@@ -204,7 +205,7 @@ func (r *recoverer) readLog() (err error) {
 	case damaged && r.h.hasPeers():
 		return r.withoutHistory(reason)
 	}
-	return withLogAdvice(err)
+	return withLogAdvice(err, r.h.Store)
 }
 
 func (r *recoverer) newReplica() *replica.Replica {

@@ -1,0 +1,195 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+)
+
+// This file keeps the mark of how far the history went. The package documentation explains why it
+// is safe.
+
+const (
+	markName  = "historyEnd"
+	markMagic = "ZEND"
+	markSize  = 4 + 8 + 4
+)
+
+// mark is the open file historyEnd.
+// Only the goroutine that appends to the log may call its methods, except sync.
+type mark struct {
+	opt  *Options
+	path string
+
+	zxid    proto.Zxid // the disk has no higher one
+	buf     [markSize]byte
+	changed atomic.Bool // there has been a write since the last sync began
+
+	mu sync.Mutex // held during a sync, and while f is set
+	f  vfs.File   // nil if no mark is kept
+}
+
+func appendMark(b []byte, z proto.Zxid) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, markMagic...), uint64(z))
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+func parseMark(b []byte) (proto.Zxid, bool) {
+	if len(b) != markSize {
+		return 0, false
+	}
+	z := proto.Zxid(binary.BigEndian.Uint64(b[len(markMagic):]))
+	return z, string(b) == string(appendMark(nil, z))
+}
+
+// set records that the history is durable up to z, and ends there.
+// The mark on the disk must not be above z.
+func (m *mark) set(z proto.Zxid) error {
+	if m.f != nil {
+		return m.write(z)
+	}
+	if m.opt.NoSync || z < 0 {
+		return m.remove()
+	}
+	err := vfs.ReplaceFile(m.opt.FS, m.path, appendMark(nil, z))
+	if errors.Is(err, vfs.ErrReadOnly) {
+		return nil
+	}
+	if isDiskFull(err) { // the server must start nevertheless
+		m.opt.Log.Warn("cannot record how far the history goes: the next start would not notice "+
+			"the loss of its end", zap.Error(err))
+		return m.remove()
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", m.path, err)
+	}
+	f, err := m.opt.FS.OpenWrite(m.path)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.f, m.zxid = f, z
+	return nil
+}
+
+// write changes the mark, if one is kept. It does not sync.
+func (m *mark) write(z proto.Zxid) error {
+	if m.f == nil || z == m.zxid {
+		return nil
+	}
+	if _, err := m.f.WriteAt(appendMark(m.buf[:0], z), 0); err != nil {
+		return err
+	}
+	m.zxid = z
+	m.changed.Store(true)
+	return nil
+}
+
+// lower ensures that the mark on the disk is not above z.
+func (m *mark) lower(z proto.Zxid) error {
+	if m.f == nil {
+		return m.remove()
+	}
+	if z >= m.zxid {
+		return nil
+	}
+	// A sync that fails reports that only once, so no other one may run meanwhile.
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, err := m.f.WriteAt(appendMark(m.buf[:0], z), 0); err != nil {
+		return err
+	}
+	if err := m.f.Sync(); err != nil {
+		return err
+	}
+	m.zxid = z
+	return nil
+}
+
+func (m *mark) sync() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.f == nil || !m.changed.Swap(false) {
+		return nil
+	}
+	return m.f.Sync()
+}
+
+func (m *mark) close() error {
+	err := m.sync()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.f != nil {
+		err = errors.Join(err, m.f.Close())
+		m.f = nil
+	}
+	return err
+}
+
+// remove removes the file durably.
+func (m *mark) remove() error {
+	if err := m.close(); err != nil {
+		return err
+	}
+	err := m.opt.FS.Remove(m.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return m.opt.FS.SyncDir(filepath.Dir(m.path))
+}
+
+// SyncMark makes the record of how far the history goes durable, if it has changed.
+// A server calls it at short intervals, in a goroutine for which no write waits.
+// After an error the record is only older than it could be.
+func (s *Store) SyncMark() error { return s.log.mark.sync() }
+
+// MarkFile returns the path of the record of how far the history goes.
+// An operator who gives up the end of a history removes it.
+func (s *Store) MarkFile() string { return s.log.mark.path }
+
+// readMark returns the zxid that the history must reach, or 0 if there is none.
+func (s *Store) readMark(hasLogs bool) (proto.Zxid, error) {
+	if err := s.checkEpochs(); err != nil || s.epochs.renewed {
+		return 0, err
+	}
+	if !hasLogs && !s.epochs.hasCurrent {
+		return 0, nil
+	}
+	b, err := s.read(s.MarkFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil && !vfs.IsUnreadable(err) {
+		return 0, err
+	}
+	z, ok := parseMark(b)
+	if !ok {
+		s.opt.Log.Warn("ignoring a damaged file", zap.String("file", s.MarkFile()), zap.Error(err))
+		return 0, nil
+	}
+	return z, nil
+}
+
+// shortHistory returns the error about a history that ends before its mark.
+func (s *Store) shortHistory(last, marked proto.Zxid) error {
+	return &historyError{
+		problem: fmt.Sprintf("the history in %s ends at %v, but it was durable up to %v: the end "+
+			"of the last log is damaged, or files are missing", s.logDir, max(last, 0), marked),
+		hint: "restore undamaged copies of the logs and snapshots, or save a copy of the " +
+			"directory, remove " + s.MarkFile() + ", and lose the later transactions",
+	}
+}

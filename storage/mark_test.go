@@ -1,0 +1,210 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+)
+
+const secondLog = "/data/version-2/log.b"
+
+// twoLogs returns the running store of a member. Its second log has the transactions 11 to 20.
+func twoLogs(t *testing.T) (*vfs.Crashing, Options, *Store) {
+	t.Helper()
+	disk, opt := memberDisk(t)
+	s, _, _, _ := restore(t, opt)
+	for z := proto.Zxid(11); z <= 20; z++ {
+		if err := s.Log().Append(batchOf(z, z, 300)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return disk, opt, s
+}
+
+// restoreOnce returns the last zxid of a history, or why it is damaged.
+func restoreOnce(t *testing.T, opt Options) (last proto.Zxid, damage string) {
+	t.Helper()
+	s, _, _, res, err := tryRestore(t, opt)
+	damage, damaged := CorruptionReason(err)
+	if err != nil && !damaged {
+		t.Fatal(err)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return res.LastZxid, damage
+}
+
+func overwriteFrom(disk *vfs.Crashing, name string, at int, with byte) {
+	b := disk.Contents(name)
+	disk.SetContents(name, append(b[:at], bytes.Repeat([]byte{with}, len(b)-at)...))
+}
+
+func TestDamageDoesNotPassForACrash(t *testing.T) {
+	remove := func(names ...string) func(*testing.T, *vfs.Crashing) {
+		return func(t *testing.T, disk *vfs.Crashing) {
+			for _, name := range names {
+				changeFiles(t, disk, map[string]string{name: missingFile})
+			}
+		}
+	}
+	damages := map[string]func(*testing.T, *vfs.Crashing){
+		"zeros":       func(_ *testing.T, d *vfs.Crashing) { overwriteFrom(d, secondLog, 2048, 0) },
+		"junk":        func(_ *testing.T, d *vfs.Crashing) { overwriteFrom(d, secondLog, 2048, 0xa5) },
+		"only zeros":  func(_ *testing.T, d *vfs.Crashing) { overwriteFrom(d, secondLog, 0, 0) },
+		"cut":         func(_ *testing.T, d *vfs.Crashing) { d.SetContents(secondLog, d.Contents(secondLog)[:2048]) },
+		"empty":       func(_ *testing.T, d *vfs.Crashing) { d.SetContents(secondLog, nil) },
+		"missing":     remove("log.b"),
+		"no snapshot": remove("snapshot.0"),
+		"no logs":     remove("log.1", "log.b"),
+		"nothing":     remove("log.1", "log.b", "snapshot.0"),
+	}
+	ends := map[string]func(*Store, *vfs.Crashing) error{
+		"a stop and a power cut": func(s *Store, d *vfs.Crashing) error { defer d.Crash(); return s.Close() },
+		"a sync and a power cut": func(s *Store, d *vfs.Crashing) error { defer d.Crash(); return s.SyncMark() },
+		"a kill":                 func(_ *Store, d *vfs.Crashing) error { d.Kill(); return nil },
+	}
+	for name, damage := range damages {
+		for how, end := range ends {
+			t.Run(name+" after "+how, func(t *testing.T) {
+				disk, opt, s := twoLogs(t)
+				if err := end(s, disk); err != nil {
+					t.Fatal(err)
+				}
+				damage(t, disk)
+				before := disk.Contents(secondLog)
+				for range 2 {
+					if last, damage := restoreOnce(t, opt); damage == "" {
+						t.Fatalf("restored the history up to %v", last)
+					}
+				}
+				if !bytes.Equal(disk.Contents(secondLog), before) {
+					t.Error("the damaged log was changed")
+				}
+			})
+		}
+	}
+}
+
+// A mark that is damaged or out of date is no damage of the history, and is made anew.
+func TestMarkThatDoesNotCount(t *testing.T) {
+	for name, files := range map[string]map[string]string{
+		"missing":                       {markName: missingFile},
+		"empty":                         {markName: ""},
+		"unreadable":                    {markName: unreadableFile},
+		"a wrong checksum":              {markName: markMagic + "\x00\x00\x00\x00\x00\x00\x00\x14abcd"},
+		"another program has truncated": {acceptedEpochName: "6"},
+		"and has entered an epoch":      {currentEpochName: "5"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk, opt, _ := twoLogs(t)
+			disk.Kill()
+			changeFiles(t, disk, files)
+			changeFiles(t, disk, map[string]string{"log.b": missingFile})
+			readOnly := opt
+			readOnly.FS = vfs.ReadOnly(disk)
+			for _, opt := range []Options{readOnly, opt, opt} {
+				if last, damage := restoreOnce(t, opt); last != 10 || damage != "" {
+					t.Fatalf("got %v and %q, want ten transactions", last, damage)
+				}
+			}
+			overwriteFrom(disk, "/data/version-2/log.1", 512, 0)
+			if _, damage := restoreOnce(t, opt); damage == "" {
+				t.Error("there is no new mark")
+			}
+		})
+	}
+}
+
+// A start that is interrupted must not make a mark count that another program has left behind.
+func TestCrashWhileMarkIsOutOfDate(t *testing.T) {
+	for changes, finished := 0, false; !finished; changes++ {
+		for _, end := range []func(*vfs.Crashing){(*vfs.Crashing).Kill, (*vfs.Crashing).Crash} {
+			disk, opt, _ := twoLogs(t)
+			disk.Kill()
+			changeFiles(t, disk, map[string]string{acceptedEpochName: "6", "log.b": missingFile})
+			disk.CrashAfter(changes)
+			s, err := Open(opt)
+			if err == nil {
+				_, err = s.Restore(&memImage{}, func(*proto.TxnHeader, []byte, []byte) error { return nil })
+			}
+			finished = err == nil
+			end(disk)
+			if last, damage := restoreOnce(t, opt); last != 10 || damage != "" {
+				t.Fatalf("after %d changes: got %v and %q", changes, last, damage)
+			}
+		}
+	}
+}
+
+func TestMarkCostsNoSyncOfABatch(t *testing.T) {
+	disk, opt := memberDisk(t)
+	syncs := 0
+	opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, _ string) *vfs.Fault {
+		if strings.HasPrefix(string(op), "sync") {
+			syncs++
+		}
+		return nil
+	})
+	s, _, _, _ := restore(t, opt)
+	err := s.Log().Append(batchOf(11, 11, 1))
+	syncs = 0
+	if err := errors.Join(err, s.Log().Append(batchOf(12, 13, 1))); err != nil || syncs != 1 {
+		t.Errorf("got %d syncs and %v, want one", syncs, err)
+	}
+	if err := errors.Join(s.SyncMark(), s.SyncMark()); err != nil || syncs != 2 {
+		t.Errorf("got %d syncs and %v, want one more for the mark", syncs, err)
+	}
+}
+
+// With forceSync=no a power cut takes away transactions, so nothing may vouch for them.
+func TestNoMarkWithoutSyncs(t *testing.T) {
+	disk, opt := memberDisk(t)
+	opt.NoSync = true
+	s, _, _, _ := restore(t, opt)
+	if err := errors.Join(s.Log().Append(batchOf(11, 12, 1)), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if b := disk.Contents(s.MarkFile()); b != nil {
+		t.Errorf("there is a mark: %q", b)
+	}
+}
+
+func TestStartWithoutSpaceForMark(t *testing.T) {
+	disk, opt := memberDisk(t)
+	opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, name string) *vfs.Fault {
+		if op == vfs.OpWrite && strings.Contains(name, markName) {
+			return &vfs.Fault{Err: syscall.ENOSPC}
+		}
+		return nil
+	})
+	s, _, _, _ := restore(t, opt)
+	if err := errors.Join(s.Truncate(5), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if last, damage := restoreOnce(t, opt); last != 5 || damage != "" {
+		t.Errorf("got %v and %q, want five transactions", last, damage)
+	}
+}
+
+// A leader's snapshot can be older than the end of the history that it replaces.
+func TestCrashWhileOlderSnapshotReplacesHistory(t *testing.T) {
+	for changes, finished := 0, false; !finished; changes++ {
+		disk, opt, s := twoLogs(t)
+		if err := s.SyncMark(); err != nil {
+			t.Fatal(err)
+		}
+		disk.CrashAfter(changes)
+		err := errors.Join(s.BeginReplace(15), writeSnapshot(s, 15), s.EndReplace(15))
+		finished = errors.Join(err, s.Log().Append(batchOf(16, 16, 1))) == nil
+		disk.Crash()
+		if last, damage := restoreOnce(t, opt); last < 15 || damage != "" {
+			t.Fatalf("after %d changes: got %v and %q", changes, last, damage)
+		}
+	}
+}
