@@ -11,6 +11,7 @@ func init() {
 		{"the last log has a block of zeros", lastCopyIsDamaged(destroyedLog(zeroedBlock)), nil},
 		{"the last log is empty", lastCopyIsDamaged(destroyedLog(emptyFile)), []string{"MarkNotRaised"}},
 		{"the last log is missing", lastCopyIsDamaged(destroyedLog(missingFile)), []string{"MarkNotRaised"}},
+		{"the last log of an epoch is missing", logBetweenEpochsIsMissing, []string{"LogsNotLinked"}},
 	}...)
 }
 
@@ -53,4 +54,34 @@ func lastCopyIsDamaged(damage func(*Host)) func(testing.TB) {
 		s.await("service", s.allServing)
 		s.finish()
 	}
+}
+
+// Each restart of all servers begins an epoch and a log. So no zxid shows that a log is missing.
+func logBetweenEpochsIsMissing(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) { o.LogSize, o.SessionTimeout = 1<<20, 30_000 })
+	for range 3 {
+		s.write(s.clients[0], 0)
+		s.RunUntil(s.now + Second)
+		for _, h := range s.hosts {
+			h.Crash(false)
+		}
+		for _, h := range s.hosts {
+			h.start()
+		}
+		s.await("service", s.allServing)
+	}
+	h := s.currentLeader()
+	h.Crash(false)
+	for _, name := range h.files("snapshot.")[1:] { // a real server writes fewer
+		if err := h.disk.Remove(name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.destroy(missingFile, h.files("log.")[1], 0)
+	h.start()
+	if !h.up || votes(h) || h.diskReplaced {
+		t.Fatalf("%v: %s", s.Err(), s.describe())
+	}
+	s.await("service", s.allServing)
+	s.finish()
 }

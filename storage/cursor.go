@@ -68,7 +68,7 @@ func (c *Cursor) readLog(path string, through proto.Zxid, f func(txn []byte) err
 		case z > through:
 			return c.gap()
 		}
-		if err := c.checkNext(z); err != nil {
+		if err := c.checkNext(z, rec.Txn); err != nil {
 			return err
 		}
 		if err := f(rec.Txn); err != nil {
@@ -82,7 +82,7 @@ func (c *Cursor) readLog(path string, through proto.Zxid, f func(txn []byte) err
 // checkNext checks that there is no transaction between the last one and z. If z begins an epoch,
 // the zxids do not show that. But the logs are complete from a snapshot to the next one, so the
 // newest snapshot before z must not be after the last transaction.
-func (c *Cursor) checkNext(z proto.Zxid) error {
+func (c *Cursor) checkNext(z proto.Zxid, txn []byte) error {
 	if z == c.last+1 {
 		return nil
 	}
@@ -96,8 +96,9 @@ func (c *Cursor) checkNext(z proto.Zxid) error {
 			complete = snap.zxid <= c.last
 		}
 	}
-	if !complete || !Follows(c.last, z) {
+	follows, err := c.s.follows(c.last, z, txn)
+	if err == nil && (!complete || !follows) {
 		return c.gap()
 	}
-	return nil
+	return err
 }

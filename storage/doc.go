@@ -98,6 +98,19 @@
 //   - There are no logs and no currentEpoch. An operator has given up the history of a member, or
 //     restored a snapshot alone. Package persist notices if a standalone server loses all logs.
 //
+// # Links between logs
+//
+// Within an epoch, the zxids show a missing transaction. They do not show that the end of an epoch
+// is missing. So a log that begins an epoch has a link: an empty file whose name has the zxid and
+// the checksum of its first transaction, and the zxid before that: link.<zxid>.<checksum>.<zxid>.
+// It is created before the log, and the sync of the directory that the log needs covers it.
+// Restore, Truncate and the readers for learners and backups report a gap if they come to that
+// transaction from an earlier zxid than the link has.
+//
+// A link cannot be out of date. All histories that contain a transaction agree on those before it,
+// and the checksum tells it from a transaction of another ensemble with the same zxid.
+// A log without a link, as other programs write it, continues whatever comes before it.
+//
 // # Failed syncs
 //
 // After a failed sync, Linux treats the pages in its cache as written. The next process can read

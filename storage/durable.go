@@ -109,12 +109,16 @@ func (s *Store) copyUnsynced(log dataFile, tail Tail) (end int64, err error) {
 	// The page that contains the end of the synced part was written again together with the records
 	// after it. If that write failed, the whole page may be lost.
 	safe := tail.Synced / largestPage * largestPage
-	from, first := tail.Offset, proto.Zxid(0)
+	from, first, prev := tail.Offset, proto.Zxid(0), proto.Zxid(0)
 	err = eachRecord(s.opt.FS, log.path, s.opt.MaxRecord, func(rec *bufferedRecord) error {
 		if rec.Offset+int64(frameSize+len(rec.Txn)+eorSize) <= safe {
+			prev = rec.Header.Zxid
 			return nil
 		}
 		from, first = rec.Offset, rec.Header.Zxid
+		if err := s.log.writeLink(prev, first, rec.Txn); err != nil {
+			return err
+		}
 		return errStop
 	}, nil)
 	// A log without records is written again too, because even its header may not be durable.

@@ -179,7 +179,7 @@ func (s *Store) copyEpoch(name string, e proto.Epoch) error {
 	}
 	path := filepath.Join(s.snapDir, fmt.Sprintf("%s%s.%d", copyPrefix, name, int64(e)))
 	if len(copies) == 0 {
-		return s.createEmpty(path)
+		return createEmpty(s.opt.FS, path)
 	}
 	if err := s.removeAll(copies[1:]); err != nil || copies[0] == path {
 		return err
@@ -197,8 +197,8 @@ func (s *Store) copiesOf(name string) (paths []string, err error) {
 	return paths, err
 }
 
-func (s *Store) createEmpty(path string) error {
-	f, err := s.opt.FS.Create(path)
+func createEmpty(fsys vfs.FS, path string) error {
+	f, err := fsys.Create(path)
 	if err != nil {
 		return err
 	}

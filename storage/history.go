@@ -41,11 +41,14 @@ func (s *Store) SpanAround(z, limit proto.Zxid, maxBytes int64) (Span, error) {
 		case gap:
 		case at <= z:
 			span.Prev, span.Through = at, at
-		// After a crash, a snapshot can be newer than the end of the log. The next log then begins
-		// after the snapshot.
-		case !Follows(span.Through, at), skipsSnapshot(snaps, span.Through, at):
-			gap = true
 		default:
+			// After a crash, a snapshot can be newer than the end of the log. The next log then
+			// begins after the snapshot.
+			follows, err := s.follows(span.Through, at, txn)
+			gap = !follows || skipsSnapshot(snaps, span.Through, at)
+			if gap {
+				return err
+			}
 			if span.Next == 0 {
 				span.Next = at
 			}
@@ -99,10 +102,12 @@ func (s *Store) LoggedWithoutGap(
 	}
 	last := after
 	err = s.eachLogged(logs, after, through, func(z proto.Zxid, txn []byte) error {
-		switch {
-		case z <= after:
+		if z <= after {
 			return nil
-		case !Follows(last, z):
+		}
+		if follows, err := s.follows(last, z, txn); err != nil {
+			return err
+		} else if !follows {
 			return fmt.Errorf("the logs have a gap between %v and %v", last, z)
 		}
 		last = z

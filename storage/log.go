@@ -78,6 +78,9 @@ func (l *Log) append(b *Batch) error {
 	}
 	fresh := l.f == nil
 	if fresh {
+		if err := l.writeLink(l.Last(), b.txns[0].zxid, b.Txn(0)); err != nil {
+			return err
+		}
 		if err := l.create(b.txns[0].zxid); err != nil {
 			return err
 		}

@@ -78,6 +78,9 @@ func (s *Store) purge(keep int) error {
 	if err != nil {
 		return err
 	}
+	if err := s.removeLinks(); err != nil {
+		return err
+	}
 	removed += n
 	if removed > 0 {
 		s.opt.Log.Info("purged", zap.Int("files", removed), zap.Stringer("oldestSnapshot", needed))

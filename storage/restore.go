@@ -244,8 +244,10 @@ func (s *Store) replay(
 			if err := s.checkSkippedSnapshots(invalid, res.LastZxid, z); err != nil {
 				return err
 			}
-			if known && !Follows(res.LastZxid, z) {
-				return gapError(df.path, rec.Offset, res.LastZxid, z)
+			if known {
+				if err := s.requireFollows(res.LastZxid, df.path, rec); err != nil {
+					return err
+				}
 			}
 			ahead.before(rec)
 			if err := apply(&rec.Header, rec.Txn, rec.Body); err != nil {

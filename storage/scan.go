@@ -41,7 +41,11 @@ func (s *Store) Scan(
 				known = known || z == after
 				return nil
 			}
-			newEpoch := known && Follows(last, z) && !skipsSnapshot(snaps, last, z)
+			follows, err := s.follows(last, z, rec.Txn)
+			if err != nil {
+				return err
+			}
+			newEpoch := known && follows && !skipsSnapshot(snaps, last, z)
 			gap = gap || (z != last+1 && !newEpoch)
 			last, known = z, true
 			return f(&rec.Header, rec.Body)

@@ -98,8 +98,10 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 			if err := s.checkSkippedSnapshots(invalid, last, next); err != nil {
 				return err
 			}
-			if known && !Follows(last, next) {
-				return gapError(df.path, rec.Offset, last, next)
+			if known {
+				if err := s.requireFollows(last, df.path, rec); err != nil {
+					return err
+				}
 			}
 			last, known = next, true
 			return nil

@@ -183,6 +183,8 @@ var Bugs = []Bug{
 		after("storage/mark.go", `write(z proto.Zxid) error {`, `return nil`)),
 	bug("MarkNotLowered", "a log is truncated below its mark",
 		after("storage/mark.go", `lower(z proto.Zxid) error {`, `return nil`)),
+	bug("LogsNotLinked", "a log that begins an epoch has no link to the one before",
+		always("storage/link.go", `first.Epoch() == prev.Epoch()`)),
 	bug("CorruptSnapshotLoaded", "a damaged snapshot is loaded",
 		instead("storage/snapfile.go", `VerifySnapshot(s.opt.FS, files[i].path)`, `nil`)),
 	bug("ReadErrorEndsLog", "a read error is treated as the end of the log",

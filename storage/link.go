@@ -1,0 +1,96 @@
+package storage
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"zebu/proto"
+)
+
+// This file keeps the links between logs. The package documentation explains them.
+
+const (
+	linkPrefix = "link."
+	linkFormat = linkPrefix + "%x.%x.%x"
+)
+
+// link says which transaction comes before the first one of a log.
+type link struct {
+	first proto.Zxid
+	sum   uint32 // the checksum of the transaction first
+	prev  proto.Zxid
+}
+
+func (l link) name() string { return fmt.Sprintf(linkFormat, int64(l.first), l.sum, int64(l.prev)) }
+
+// writeLink records that a new log continues prev, unless the zxids show that.
+// txn is its first transaction. The link is durable after the next sync of the directory.
+func (l *Log) writeLink(prev, first proto.Zxid, txn []byte) error {
+	// The start of an epoch is no transaction. It is only the name of a snapshot.
+	if first.Epoch() == prev.Epoch() || prev.Counter() == 0 || prev < 0 {
+		return nil
+	}
+	name := link{first, uint32(checksumOf(txn)), prev}.name()
+	if err := createEmpty(l.opt.FS, filepath.Join(l.dir, name)); err != nil {
+		return fmt.Errorf("link a log to the one before: %w", err)
+	}
+	return nil
+}
+
+func (s *Store) links() (links []link, err error) {
+	names, err := s.opt.FS.ReadDir(s.logDir)
+	for _, name := range names {
+		if !strings.HasPrefix(name, linkPrefix) {
+			continue
+		}
+		var l link
+		if _, err := fmt.Sscanf(name, linkFormat, &l.first, &l.sum, &l.prev); err == nil {
+			links = append(links, l)
+		}
+	}
+	return links, err
+}
+
+// follows is like [Follows], but also notices that the end of an epoch is missing before next.
+// txn is the transaction next.
+func (s *Store) follows(prev, next proto.Zxid, txn []byte) (bool, error) {
+	if next == prev+1 || !Follows(prev, next) {
+		return next == prev+1, nil
+	}
+	links, err := s.links()
+	for _, l := range links {
+		if l.first == next && l.prev > prev && l.sum == uint32(checksumOf(txn)) {
+			return false, nil
+		}
+	}
+	return err == nil, err
+}
+
+// requireFollows returns a [CorruptError] unless a record of a log comes directly after prev.
+func (s *Store) requireFollows(prev proto.Zxid, log string, rec *bufferedRecord) error {
+	ok, err := s.follows(prev, rec.Header.Zxid, rec.Txn)
+	if !ok && err == nil {
+		return gapError(log, rec.Offset, prev, rec.Header.Zxid)
+	}
+	return err
+}
+
+// removeLinks removes the links that are older than all logs.
+func (s *Store) removeLinks() error {
+	logs, err := list(s.opt.FS, s.logDir, logPrefix)
+	if err != nil || len(logs) == 0 {
+		return err
+	}
+	links, err := s.links()
+	if err != nil {
+		return err
+	}
+	var old []string
+	for _, l := range links {
+		if l.first < logs[0].zxid {
+			old = append(old, filepath.Join(s.logDir, l.name()))
+		}
+	}
+	return s.removeAll(old)
+}

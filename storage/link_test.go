@@ -1,0 +1,134 @@
+package storage
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"zebu/internal/sys/vfs"
+	"zebu/proto"
+)
+
+const middleLog = "log.200000001"
+
+// threeEpochs returns a store with one log for each of three epochs. Each has ten transactions.
+func threeEpochs(t *testing.T) (*vfs.Crashing, Options, *Store) {
+	t.Helper()
+	disk := vfs.NewCrashing(func(int) int { return 1 }) // loses all unsynced data
+	opt := crashOptions(disk)
+	s, _, _, _ := restore(t, opt)
+	err := writeSnapshot(s, 0)
+	for e := proto.Epoch(1); e <= 3; e++ {
+		s.Log().Roll()
+		err = errors.Join(err, s.Log().Append(batchOf(proto.MakeZxid(e, 1), proto.MakeZxid(e, 10), 50)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return disk, opt, s
+}
+
+func linksOf(disk *vfs.Crashing) []string {
+	isOther := func(name string) bool { return !strings.HasPrefix(name, linkPrefix) }
+	return slices.DeleteFunc(disk.Files("/data/version-2"), isOther)
+}
+
+func TestRestoreFindsHoleBetweenEpochs(t *testing.T) {
+	const path = "/data/version-2/" + middleLog
+	for name, damage := range map[string]func(*vfs.Crashing){
+		"missing": func(d *vfs.Crashing) { changeFiles(t, d, map[string]string{middleLog: missingFile}) },
+		"empty":   func(d *vfs.Crashing) { d.SetContents(path, nil) },
+		"cut":     func(d *vfs.Crashing) { d.SetContents(path, d.Contents(path)[:512]) },
+		"zeros":   func(d *vfs.Crashing) { overwriteFrom(d, path, 512, 0) },
+	} {
+		disk, opt, _ := threeEpochs(t)
+		disk.Crash()
+		damage(disk)
+		if last, damage := restoreOnce(t, opt); !strings.Contains(damage, "does not follow") {
+			t.Errorf("%s: got %v and %q, want a gap", name, last, damage)
+		}
+	}
+}
+
+// A start does not read the logs before the snapshot, but learners and backups get them.
+func TestReadersFindHoleBetweenEpochs(t *testing.T) {
+	from, end, to := proto.MakeZxid(1, 5), proto.MakeZxid(1, 10), proto.MakeZxid(3, 10)
+	for _, hole := range []bool{false, true} {
+		disk, _, s := threeEpochs(t)
+		if hole {
+			changeFiles(t, disk, map[string]string{middleLog: missingFile})
+		}
+		span, err := s.SpanAround(from, to, 1<<30)
+		if err != nil || (span.Through == end) != hole {
+			t.Errorf("hole %t: got the span %+v and %v", hole, span, err)
+		}
+		complete, err := s.Scan(from, to, func(*proto.TxnHeader, []byte) error { return nil })
+		if err != nil || complete == hole {
+			t.Errorf("hole %t: the scan is complete: %t, %v", hole, complete, err)
+		}
+		err = s.LoggedWithoutGap(from, to, func(proto.Zxid, []byte) error { return nil })
+		if (err != nil) != hole {
+			t.Errorf("hole %t: the logged transactions: %v", hole, err)
+		}
+		err = s.CursorAfter(from).Read(to, func([]byte) error { return nil })
+		if errors.Is(err, ErrGap) != hole {
+			t.Errorf("hole %t: the cursor: %v", hole, err)
+		}
+		if err := s.Truncate(to - 1); errors.Is(err, ErrCannotTruncate) != hole {
+			t.Errorf("hole %t: the truncation: %v", hole, err)
+		}
+	}
+}
+
+// The files of another history have other transactions, even if they have the same names.
+func TestLinkOfAnotherHistoryIsNoHole(t *testing.T) {
+	disk, opt, _ := threeEpochs(t)
+	disk.Crash()
+	first := proto.MakeZxid(3, 1)
+	other := link{first, uint32(checksumOf(txn(first, 51))), proto.MakeZxid(2, 20)}
+	for _, name := range linksOf(disk) {
+		changeFiles(t, disk, map[string]string{name: missingFile})
+	}
+	changeFiles(t, disk, map[string]string{other.name(): ""})
+	if last, damage := restoreOnce(t, opt); last != proto.MakeZxid(3, 10) || damage != "" {
+		t.Errorf("got %v and %q, want all transactions", last, damage)
+	}
+}
+
+// After a failed sync, a start moves the end of the last log to a new one.
+func TestCopiedEndOfLogIsLinked(t *testing.T) {
+	disk := vfs.NewCrashing(func(int) int { return 0 })
+	opt := options("/data")
+	opt.FS = disk
+	s, _, _, _ := restore(t, opt)
+	last, first := proto.MakeZxid(1, 1), proto.MakeZxid(2, 1)
+	size := largestPage - fileHeaderSize - frameSize - len(txn(last, 0)) - eorSize
+	if err := errors.Join(writeSnapshot(s, 0), s.Log().Append(batchOf(last, last, size))); err != nil {
+		t.Fatal(err)
+	}
+	disk.FailSyncs(true)
+	if err := s.Log().Append(batchOf(first, first, 50)); err == nil {
+		t.Fatal("the sync has not failed")
+	}
+	disk.FailSyncs(false)
+	disk.Kill()
+	restoreOnce(t, opt)
+	changeFiles(t, disk, map[string]string{logName(last): missingFile})
+	if last, damage := restoreOnce(t, opt); !strings.Contains(damage, "does not follow") {
+		t.Errorf("got %v and %q, want a gap", last, damage)
+	}
+}
+
+func TestPurgeRemovesLinks(t *testing.T) {
+	disk, _, s := threeEpochs(t)
+	for n := range uint32(MinRetain) {
+		if err := writeSnapshot(s, proto.MakeZxid(3, 5+n)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	err := s.Purge(MinRetain)
+	if got := linksOf(disk); err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "link.300000001.") {
+		t.Errorf("got %v and %v, want only the link of the last log", got, err)
+	}
+}
