@@ -19,6 +19,8 @@ type KeysError struct {
 	restore string // what to restore
 	rebuild bool   // the logs may be enough to make the keys again
 	loss    string // what it means to use the keys as they are; "" if that is impossible
+
+	opensAccess bool // the loss may include users, roles or authentication itself
 }
 
 // Error returns the problem and the advice.
@@ -36,7 +38,11 @@ func (e *KeysError) Advice() string {
 			"again from its logs (if they do not go back to the first transaction, it asks you to "+
 			"accept the loss)", k.Root(), k.begunFile()))
 	}
-	if e.loss != "" {
+	switch {
+	case e.loss != "" && e.opensAccess:
+		ways = append(ways, "see docs/recovery.md before you accept the loss: authentication was "+
+			"in use, and clients could get access that they did not have")
+	case e.loss != "":
 		ways = append(ways,
 			fmt.Sprintf("accept that %s, and run: touch %s", e.loss,
 				terminal.ShellWord(k.acceptFile())))
@@ -44,7 +50,10 @@ func (e *KeysError) Advice() string {
 	return strings.Join(ways, "; or ")
 }
 
-const incomplete = "the etcd key space is incomplete: "
+const (
+	incomplete      = "the etcd key space is incomplete: "
+	laterWritesLost = "all later writes of the etcd API are lost"
+)
 
 func (k *Keys) lost(cause error) *KeysError {
 	return &KeysError{
@@ -62,7 +71,7 @@ func (k *Keys) absent() *KeysError {
 			"in use, and the logs do not go back to the first transaction",
 		keys:    k,
 		restore: "a copy of " + k.Root() + " that is not older than the oldest log",
-		loss:    "all writes of the etcd API that are not in the logs are lost",
+		loss:    "all writes of the etcd API are lost",
 	}
 }
 

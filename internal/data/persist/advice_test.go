@@ -136,16 +136,16 @@ func TestAdviceForKeys(t *testing.T) {
 		{"lost: restore", lost, nil, "a b c"},
 		{"lost: rebuild", lost, (*server).followRebuild, "a b c"},
 		{"absent: restore", absent, nil, "a b c"},
-		{"absent: accept", absent, (*server).followAccept, "b c"},
+		{"absent: accept", absent, (*server).followAccept, ""},
 		{"gap: restore the keys", gap("etcd"), nil, "a b c"},
 		{"gap: restore the logs", gap("log.*"), nil, "a b c"},
-		{"gap: accept", gap(), (*server).followAccept, "a c"},
+		{"gap: accept", gap(), (*server).followAccept, "a"},
 		{"off in a release: accept", offInRelease, (*server).followAccept, "a b c"},
 		{"without log: restore", withoutLog, nil, "a b c"},
 		{"without log: rebuild", withoutLog, (*server).followRebuild, ""},
 		{"foreign: restore", foreign, nil, "a b c"},
 		{"foreign: rebuild", foreign, (*server).followRebuild, "a b c"},
-		{"foreign: accept", foreign, (*server).followAccept, "c x y"},
+		{"foreign: accept", foreign, (*server).followAccept, "x y"},
 	} {
 		bothModes(t, tt.name, func(s *server) {
 			message, restore := tt.damage(s)

@@ -20,6 +20,16 @@
 // Without such evidence a member does not vote until it has received a leader's state, and a
 // standalone server does not start. A [KeysError] says how to go on.
 //
+// # Accepted losses
+//
+// A logged request has its result only on the state on which it was first evaluated. On another
+// one, a comparison that has failed can succeed, and a refused write can be permitted. So keys that
+// an operator accepts get no transaction of the log. They stay exactly as they are.
+//
+// Such keys also have their own users and roles, and may have authentication turned off. So if
+// keysSynced or the skipped transactions show that authentication was in use, an empty
+// acceptEtcdKeys is not enough, and no message names a command.
+//
 // # Files
 //
 // These are in version-2 of dataDir. Zxids are hexadecimal.
@@ -33,9 +43,11 @@
 //	                       leader's snapshot at this zxid
 //	etcdBegun              empty: there has been a key space
 //	keysSynced             "<id> <zxid>": the same facts as CURRENT. Its name keeps it from being
-//	                       lost or replaced together with etcd*. Older versions do not write it
+//	                       lost or replaced together with etcd*. Older versions do not write it.
+//	                       " auth" follows if authentication is enabled
 //	logged                 the server has transaction logs, so their absence is damage
-//	acceptEtcdKeys         created by an operator: use the keys as they are, once
+//	acceptEtcdKeys         created by an operator: use the keys as they are, once. With the word
+//	                       "access" in it, that applies even if authentication was in use
 //
 // Every file that is replaced atomically goes through vfs.Replace. Before any file changes, the
 // daemon holds the ports, and package inuse looks for another server on the directory.

@@ -9,9 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"zebu/auth"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -28,6 +30,8 @@ type server struct {
 	etcdOff bool
 	fs      vfs.FS
 	options func(*storage.Options) // may be nil
+
+	etcdFlags bool
 
 	h *History
 	r *Recovered
@@ -74,12 +78,14 @@ func (s *server) open(fsys vfs.FS) (*History, error) {
 	}
 	h := &History{
 		Store:   store,
-		Replica: replica.Options{ServerID: 1, Tick: 100, Etcd: !s.etcdOff},
+		Replica: replica.Options{ServerID: 1, Tick: 100, Etcd: !s.etcdOff, AllEtcd: s.etcdFlags},
 		Member:  s.member,
 		Alone:   s.alone,
 	}
 	if !s.etcdOff {
-		h.Keys = BadgerKeys(s.dataDir, mvcc.Options{}, zap.NewNop())
+		users, err := auth.New(auth.Options{})
+		s.must(err)
+		h.Keys = BadgerKeys(s.dataDir, mvcc.Options{Authority: users.Authority}, zap.NewNop())
 		h.Keys.FS = fsys
 		h.SyncKeys = func() error { return h.Keys.Use(s.r.Keys) }
 	}
@@ -162,7 +168,7 @@ func (s *server) stop() {
 }
 
 // run starts the server, does the steps, and stops it. A step is "snapshot", "znode" for a
-// transaction of ZooKeeper, "epoch" for one that begins an epoch, or the name of a key to put.
+// transaction of ZooKeeper, "epoch" for one that begins an epoch, or one of etcdRequest.
 func (s *server) run(steps ...string) {
 	s.Helper()
 	if got := s.start(); got != "" {
@@ -215,15 +221,33 @@ func transaction(t *testing.T, z proto.Zxid, step string) (*proto.TxnHeader, []b
 		hdr := &proto.TxnHeader{ClientID: proto.SessionID(z), Zxid: z, Type: proto.OpCreateSession}
 		return hdr, proto.AppendInt32(nil, 1000)
 	}
-	put := &pb.PutRequest{Key: []byte(step)}
-	if step == "large" {
-		put.Value = make([]byte, 500<<10)
-	}
-	record, err := mvcc.NewRecord(put).Encode()
+	record, err := mvcc.NewRecord(etcdRequest(step)).Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return &proto.TxnHeader{Zxid: z, Type: proto.OpEtcd}, proto.AppendBuf(nil, record)
+}
+
+// etcdRequest returns the request of a step. A single word is the name of a key to put.
+func etcdRequest(step string) mvcc.Message {
+	switch verb, name, _ := strings.Cut(step, " "); verb {
+	case "large":
+		return &pb.PutRequest{Key: []byte(step), Value: make([]byte, 500<<10)}
+	case "add":
+		return &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}}
+	case "grant":
+		return &pb.AuthUserGrantRoleRequest{User: name, Role: "root"}
+	case "enable":
+		return &pb.AuthEnableRequest{}
+	case "create":
+		return putIf(&pb.Compare{Key: []byte(name), Target: pb.Compare_CREATE}, name)
+	}
+	return &pb.PutRequest{Key: []byte(step)}
+}
+
+func putIf(c *pb.Compare, key string) *pb.TxnRequest {
+	put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key)}}
+	return &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: []*pb.RequestOp{{Request: put}}}
 }
 
 // keys returns the keys of the running server, after all transactions have been committed.
@@ -250,11 +274,17 @@ func keysOf(t *testing.T, store *mvcc.Store) string {
 func (s *server) requireKeys(want string) {
 	s.Helper()
 	s.run("z")
+	s.requireOnly(strings.TrimSpace(want + " z"))
+}
+
+// requireOnly checks that the server starts with these keys.
+func (s *server) requireOnly(want string) {
+	s.Helper()
 	if got := s.start(); got != "" {
 		s.Fatal(got)
 	}
 	defer s.stop()
-	if got, want := s.keys(), strings.TrimSpace(want+" z"); got != want {
+	if got := s.keys(); got != want {
 		s.Errorf("keys %q, want %q", got, want)
 	}
 }

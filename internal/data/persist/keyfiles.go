@@ -36,11 +36,14 @@ func (k *Keys) acceptFile() string { return filepath.Join(k.Dir, acceptName) }
 
 // pointer is a key space, given by its directory or its id, and a zxid.
 type pointer struct {
-	name string
-	zxid proto.Zxid
+	name    string
+	zxid    proto.Zxid
+	hasAuth bool // authentication is enabled; only in keysSynced
 }
 
-func (s *KeySpace) pointer(z proto.Zxid) pointer { return pointer{filepath.Base(s.Dir), z} }
+func (s *KeySpace) pointer(z proto.Zxid) pointer {
+	return pointer{name: filepath.Base(s.Dir), zxid: z}
+}
 
 var errMalformed = errors.New("expected the name of a directory and a zxid")
 
@@ -56,11 +59,16 @@ func (k *Keys) readPointer(path string) (p pointer, err error) {
 	if err != nil || filepath.Base(p.name) != p.name || !filepath.IsLocal(p.name) || p.name == "." {
 		return pointer{}, fmt.Errorf("%s: %q: %w", path, text, errMalformed)
 	}
+	p.hasAuth = strings.HasSuffix(text, " "+authWord+"\n")
 	return p, nil
 }
 
 func (k *Keys) writePointer(path string, p pointer) error {
-	return vfs.ReplaceFile(k.FS, path, fmt.Appendf(nil, "%s %x\n", p.name, uint64(p.zxid)))
+	line := fmt.Sprintf("%s %x", p.name, uint64(p.zxid))
+	if p.hasAuth {
+		line += " " + authWord
+	}
+	return vfs.ReplaceFile(k.FS, path, []byte(line+"\n"))
 }
 
 // current reads CURRENT. The error is [ErrNoKeys] if the server has never had a key space, and a
@@ -112,7 +120,11 @@ func (k *Keys) record(s *KeySpace, z proto.Zxid) error {
 	if err != nil {
 		return err
 	}
-	return k.writePointer(k.syncedFile(), pointer{s.id, z})
+	enabled, err := hasAuth(s.Storage)
+	if err != nil {
+		return err
+	}
+	return k.writePointer(k.syncedFile(), pointer{s.id, z, enabled})
 }
 
 // readID returns the id of the key space in a directory, which must exist, or "" if it has none.

@@ -170,7 +170,8 @@ func (k *Keys) requireKeysAt(z proto.Zxid) error {
 	if err != nil || synced.name == "" || synced.zxid >= z {
 		return err
 	}
-	return k.writePointer(k.syncedFile(), pointer{synced.name, z})
+	synced.zxid = z
+	return k.writePointer(k.syncedFile(), synced)
 }
 
 // Discard closes a key space that is not in use. It removes its directory, unless

@@ -93,9 +93,12 @@ func (r *recoverer) match() (p plan, err error) {
 	if problem == nil || err != nil {
 		return p, err
 	}
-	if accept, err := k.exists(k.acceptFile()); err != nil {
+	if problem.opensAccess, err = r.mayOpenAccess(p); err != nil {
 		return p, err
-	} else if !accept || problem.loss == "" {
+	}
+	if accepted, err := k.isAccepted(problem); err != nil {
+		return p, err
+	} else if !accepted {
 		return p, problem
 	}
 	p.accepted = problem
@@ -176,7 +179,7 @@ func (r *recoverer) compare(p plan) (*KeysError, error) {
 func (r *recoverer) findGap(p plan) (*KeysError, error) {
 	c, snapshot := p.from, r.Info.SnapshotZxid
 	if c == nil {
-		c = &candidate{Summary: Summary{Empty: true}}
+		c = &candidate{Summary: Summary{Applied: r.emptyAt(), Empty: true}}
 	}
 	if c.Applied >= snapshot {
 		return nil, nil
@@ -196,12 +199,22 @@ func (r *recoverer) findGap(p plan) (*KeysError, error) {
 	case p.from == nil:
 		return k.absent(), nil
 	case found || c.Applied < p.synced.zxid:
-		return k.gap(c.dir, c.Applied, snapshot, "the writes in between are lost"), nil
+		return k.gap(c.dir, c.Applied, snapshot, laterWritesLost), nil
 	case p.synced.name == "" && !c.Empty:
-		return k.gap(c.dir, c.Applied, snapshot, "the writes in between are lost, unless the "+
-			"etcd API was off during that time"), nil
+		return k.gap(c.dir, c.Applied, snapshot, laterWritesLost+", unless the etcd API was off "+
+			"since then"), nil
 	}
 	return nil, nil
+}
+
+// emptyAt returns the zxid at which the history began with an empty key space, if it did.
+// A cluster that a single member has founded begins in epoch 1. With etcd's flags, all imports,
+// restores and recoveries have later epochs.
+func (r *recoverer) emptyAt() proto.Zxid {
+	if origin := r.Replica.Tree().Origin(); r.h.Replica.AllEtcd && origin.Epoch() == 1 {
+		return origin
+	}
+	return 0
 }
 
 // recentLogBytes limits how much a server without keys reads to find out whether it has had some.

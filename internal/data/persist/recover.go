@@ -288,6 +288,9 @@ func (r *recoverer) recoverKeys() error {
 		r.Replica.AttachEtcd(space.Store)
 		return r.forgetAcceptance() // the rest stays, because the operator may restore the logs
 	}
+	if p.accepted != nil {
+		r.skipLog(space)
+	}
 	if err := r.align(space); err != nil {
 		return err
 	}
@@ -328,6 +331,7 @@ func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
 		}
 		space, err := k.Create(0, nil)
 		if err == nil {
+			space.Store.Advance(r.emptyAt())
 			r.opened = append(r.opened, &candidate{space: space})
 		}
 		return space, err
@@ -342,6 +346,16 @@ func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
 		return space, k.setID(space, k.Engine.NewID())
 	}
 	return space, nil
+}
+
+// skipLog keeps the logged transactions away from keys on which they were never evaluated.
+// A server without peers also leaves out a zxid, so that its logs do not lead across this point.
+func (r *recoverer) skipLog(space *KeySpace) {
+	last := r.Replica.Applied()
+	if !r.h.hasPeers() {
+		last++
+	}
+	space.Store.Advance(last)
 }
 
 // align makes the key space and the replica agree, and attaches the one to the other.
@@ -385,18 +399,7 @@ func (r *recoverer) catchUp(space *KeySpace) error {
 	if r.logsHaveKeys {
 		r.h.log().Warn("the etcd keys are older than the snapshot: applying the logs",
 			zap.Stringer("keys", from), zap.Stringer("snapshot", to))
-		_, err := r.h.Store.Scan(from, to, func(hdr *proto.TxnHeader, body []byte) error {
-			if hdr.Type != proto.OpEtcd {
-				return nil
-			}
-			d := proto.NewDecoder(body)
-			record := slices.Clone(d.Buf())
-			if d.Err() != nil {
-				return fmt.Errorf("transaction %v: %w", hdr.Zxid, d.Err())
-			}
-			return space.apply(replica.EtcdTxn{Zxid: hdr.Zxid, Record: record})
-		})
-		if err != nil {
+		if _, err := r.h.scanEtcd(from, to, space.apply); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,116 @@
+package persist
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// enableAuth are the steps that enable authentication.
+var enableAuth = []string{"add root", "grant root", "enable auth"}
+
+func (s *server) requireAuth(want bool) {
+	s.Helper()
+	if got := s.start(); got != "" {
+		s.Fatal(got)
+	}
+	defer s.stop()
+	s.commit()
+	if got, err := hasAuth(s.r.Keys.Storage); got != want || err != nil {
+		s.Errorf("authentication is enabled: %t, want %t (%v)", got, want, err)
+	}
+}
+
+// The log has a transaction that has failed, because its key existed.
+func TestLogIsNotEvaluatedOnOtherKeys(t *testing.T) {
+	bothModes(t, "absent", func(s *server) {
+		s.run("a", "snapshot", "znode", "snapshot", "create a")
+		s.purge()
+		s.remove("etcd*")
+		s.followAccept(s.requireRefusal("there is none"))
+		s.requireKeys("")
+	})
+}
+
+// Transactions after an accepted loss were evaluated on the accepted keys.
+func TestKeysAreNotRebuiltAcrossAcceptedLoss(t *testing.T) {
+	s, other := newServer(t, false), newServer(t, false)
+	other.run("x")
+	s.run("a", "b")
+	other.backUp("etcd")(s)
+	s.followAccept(s.requireRefusal("another history"))
+	s.run("create x")
+	s.remove("etcd*")
+	s.requireRefusal("there is none")
+}
+
+func TestAcceptedLossOpensNoAccess(t *testing.T) {
+	for name, lose := range map[string]func(s *server){
+		"absent": func(s *server) {
+			s.run(append(enableAuth, "snapshot", "znode", "snapshot", "znode")...)
+			s.purge()
+			s.remove("etcd*")
+		},
+		"old": func(s *server) {
+			old := s.backUp("etcd")
+			s.run(append(enableAuth, "snapshot", "znode", "snapshot", "znode")...)
+			s.purge()
+			old(s)
+		},
+		"enabled since the last sync": func(s *server) {
+			s.run(append([]string{"snapshot", "znode", "snapshot"}, enableAuth...)...)
+			s.purge()
+			s.remove("etcd*")
+		},
+		"foreign": func(s *server) {
+			other := newServer(s.T, s.member)
+			other.run("x")
+			s.run(enableAuth...)
+			other.backUp("etcd")(s)
+		},
+	} {
+		bothModes(t, name, func(s *server) {
+			s.run("a")
+			lose(s)
+			s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
+			if message := s.requireRefusal("authentication was in use"); strings.Contains(message, "touch") {
+				s.Error(message)
+			}
+			s.must(os.WriteFile(s.path(acceptName), []byte("access\n"), 0o600))
+			s.requireAuth(false)
+		})
+	}
+}
+
+// The first state of a cluster that a single member has founded has no keys.
+func TestFoundedClusterIsRebuilt(t *testing.T) {
+	for origin, founded := range map[proto.Zxid]bool{proto.MakeZxid(1, 77): true, proto.MakeZxid(4099, 77): false} {
+		s := newServer(t, true)
+		s.alone, s.etcdFlags = true, true
+		h, err := s.open(s.fs)
+		s.must(err)
+		rep := replica.New(h.Replica)
+		rep.Tree().SetOrigin(origin)
+		_, err = h.Store.WriteSnapshot(imageAt{rep.Image(), origin})
+		s.must(err)
+		space, err := h.Keys.Create(origin, nil)
+		s.must(err)
+		space.Store.Advance(origin)
+		s.must(h.Keys.Use(space))
+		s.must(space.Close())
+		s.must(h.Store.Close())
+
+		s.run(append([]string{"epoch", "a", "snapshot"}, enableAuth...)...)
+		s.remove("etcd")
+		s.followRebuild(s.requireRefusal(incomplete))
+		if founded {
+			s.requireAuth(true)
+			s.requireOnly("a")
+		} else {
+			s.requireRefusal("there is none")
+		}
+	}
+}
