@@ -164,6 +164,8 @@
 // ([Backend.OnDamage]). With that file, Open verifies all values whatever their size, and so
 // refuses the directory. If a crash loses the file, the damage is found again.
 //
+// [Salvage] reads what is left of such a directory.
+//
 // # Large values
 //
 // A value above a twentieth of a memtable has a file of its own. The no-th large value of a batch

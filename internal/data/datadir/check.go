@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -52,7 +53,10 @@ func Check(cfg *conf.Config) (problem string, err error) {
 		h.Keys = keysOf(cfg)
 	}
 	r, err := h.Check()
+	var keys *persist.KeysError
 	switch {
+	case errors.As(err, &keys) && len(keys.LostKeys) > 0:
+		return "", fmt.Errorf("%w (all keys with a lost value: %q)", err, keys.LostKeys)
 	case err != nil:
 		return "", err
 	case r.Damage != "":

@@ -13,7 +13,9 @@ import (
 
 // KeysError reports that a server has no etcd keys that belong to its logs and snapshots.
 type KeysError struct {
-	Problem string
+	Problem  string
+	LostKeys []string // the keys that a salvage would delete at most
+
 	cause   error
 	keys    *Keys
 	restore string // what to restore

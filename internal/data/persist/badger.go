@@ -44,6 +44,10 @@ func (badger) Inspect(dir string) (Summary, error) {
 	return Summary{Applied: c.Applied, Empty: c.Empty}, err
 }
 
+func (badger) Salvage(dir string) (mvcc.View, map[string]bool, error) {
+	return backend.Salvage(dir)
+}
+
 func (badger) Remove(dir string) error { return backend.Remove(dir) }
 
 func (badger) NewID() string { return rand.Text() }

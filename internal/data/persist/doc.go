@@ -30,6 +30,21 @@
 // keysSynced or the skipped transactions show that authentication was in use, an empty
 // acceptEtcdKeys is not enough, and no message names a command.
 //
+// # Salvage
+//
+// If only values are damaged, a server without peers offers a salvage. The message of the start and
+// of [History.Check] says what it loses, and the operator accepts that like any other loss.
+//
+//  1. All records are copied to a new directory. A damaged change keeps its key, revisions and
+//     lease, and gets an empty value. Users, roles and leases are never in segments.
+//  2. The rest of the log is applied. The state differs from the true one only in the lost values,
+//     so each request has its true effect unless it compares or keeps one. Such a request ends this
+//     step, and the later ones are lost.
+//  3. Keys whose current value is lost are deleted. The last revision that has replaced a lost
+//     value is compacted. So no read meets an empty value, and watchers learn of the change.
+//  4. CURRENT names the new directory. Until then, a crash leaves the old one in use, and the next
+//     start begins again. The old one is kept.
+//
 // # Files
 //
 // These are in version-2 of dataDir. Zxids are hexadecimal.
@@ -38,6 +53,7 @@
 //	etcd/<zxid>[.<n>]/ID   its id; copies of the directory have the same one
 //	etcd/<zxid>[.<n>]/DIFFERS
 //	                       it differed from another member's keys, and is kept when it is replaced
+//	etcd/damaged.<zxid>/   a key space that has been salvaged
 //	etcd/CURRENT           "<directory> <zxid>": the key space in use, and where it was synced
 //	etcd/NEXT              "<directory> <zxid>": it replaces CURRENT if the history is the
 //	                       leader's snapshot at this zxid

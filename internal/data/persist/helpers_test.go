@@ -233,6 +233,13 @@ func etcdRequest(step string) mvcc.Message {
 	switch verb, name, _ := strings.Cut(step, " "); verb {
 	case "large":
 		return &pb.PutRequest{Key: []byte(step), Value: make([]byte, 500<<10)}
+	case "fill":
+		return &pb.PutRequest{Key: []byte(name), Value: valueOf(name)}
+	case "keep":
+		return &pb.PutRequest{Key: []byte(name), IgnoreValue: true}
+	case "compare":
+		value := &pb.Compare_Value{Value: valueOf(name)}
+		return putIf(&pb.Compare{Key: []byte(name), Target: pb.Compare_VALUE, TargetUnion: value}, "equal")
 	case "add":
 		return &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}}
 	case "grant":
@@ -242,11 +249,11 @@ func etcdRequest(step string) mvcc.Message {
 	case "create":
 		return putIf(&pb.Compare{Key: []byte(name), Target: pb.Compare_CREATE}, name)
 	}
-	return &pb.PutRequest{Key: []byte(step)}
+	return &pb.PutRequest{Key: []byte(step), Value: []byte("-")}
 }
 
 func putIf(c *pb.Compare, key string) *pb.TxnRequest {
-	put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key)}}
+	put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: []byte("-")}}
 	return &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: []*pb.RequestOp{{Request: put}}}
 }
 

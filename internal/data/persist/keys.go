@@ -200,12 +200,19 @@ func (s *KeySpace) commit(take func() *mvcc.Batch) error {
 // apply applies a transaction. It writes the changes only when there are many, because each batch
 // may cost a sync. The caller commits the rest.
 func (s *KeySpace) apply(t replica.EtcdTxn) error {
+	_, err := s.evaluate(t)
+	return err
+}
+
+// evaluate is like apply, and also returns the result.
+func (s *KeySpace) evaluate(t replica.EtcdTxn) (mvcc.Result, error) {
 	const batchChanges, batchBytes = 4096, 4 << 20
-	if _, err := s.Store.Apply(t.Zxid, t.Record); err != nil {
-		return err
+	result, err := s.Store.Apply(t.Zxid, t.Record)
+	if err != nil {
+		return result, err
 	}
 	if n, bytes := s.Store.BatchSize(); n < batchChanges && bytes < batchBytes {
-		return nil
+		return result, nil
 	}
-	return s.Commit()
+	return result, s.Commit()
 }

@@ -25,6 +25,7 @@ type plan struct {
 	from     *candidate // nil for a new key space
 	synced   pointer    // the contents of keysSynced
 	accepted *KeysError // the problem that the operator has accepted, or nil
+	salvage  salvager   // makes the keys from those that CURRENT names, or nil
 }
 
 // open opens a key space that exists. The error is a [KeysError] if it is missing or damaged.
@@ -76,7 +77,7 @@ func (r *recoverer) match() (p plan, err error) {
 		return p, err
 	}
 	if r.currentErr != nil && !errors.Is(r.currentErr, ErrNoKeys) {
-		return p, r.currentErr
+		return r.planSalvage(p)
 	}
 	p.from = r.current
 	if r.Damage != "" {

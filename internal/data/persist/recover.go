@@ -270,7 +270,7 @@ func (r *recoverer) recoverKeys() error {
 		return r.checkSpace(p)
 	}
 	if p.accepted != nil {
-		r.h.log().Warn("found the file "+acceptName+": using the etcd keys as they are",
+		r.h.log().Warn("found the file "+acceptName+": using what is left of the etcd keys",
 			zap.String("problem", p.accepted.Problem))
 	}
 	space, err := r.openPlanned(p)
@@ -325,6 +325,9 @@ func (r *recoverer) checkSpace(p plan) error {
 // openPlanned returns the key space of a plan, which has an id.
 func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
 	k := r.h.Keys
+	if p.salvage != nil {
+		return r.salvage(p.salvage)
+	}
 	if p.from == nil {
 		if err := k.remove(k.syncedFile()); err != nil { // it has the id of other keys
 			return nil, err

@@ -1,0 +1,220 @@
+package persist
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
+
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
+)
+
+// This file salvages a key space with damaged values; see the package documentation.
+
+// salvager is an [Engine] that can read such a key space. Package backend describes the method.
+type salvager interface {
+	Salvage(dir string) (view mvcc.View, lost map[string]bool, err error)
+}
+
+// planSalvage handles keys that cannot be opened. The error is their problem, with the offer of a
+// salvage if that is possible. There is no error if the operator has accepted it.
+func (r *recoverer) planSalvage(p plan) (plan, error) {
+	engine, canSalvage := r.h.Keys.Engine.(salvager)
+	var damaged *KeysError
+	if !canSalvage || r.h.hasPeers() || r.currentName == "" || !errors.As(r.currentErr, &damaged) {
+		return p, r.currentErr
+	}
+	problem := *damaged
+	if err := r.surveyLoss(engine, p, &problem); err != nil {
+		r.h.log().Warn("the etcd keys cannot be salvaged", zap.Error(err))
+		return p, damaged
+	}
+	accepted, err := r.h.Keys.isAccepted(&problem)
+	if err != nil {
+		return p, err
+	}
+	if !accepted {
+		return p, &problem
+	}
+	p.accepted, p.salvage = &problem, engine
+	return p, nil
+}
+
+// surveyLoss adds to a problem what a salvage would lose at most. It changes no file.
+func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) error {
+	dir := r.h.Keys.path(r.currentName)
+	id, err := r.h.Keys.readID(dir)
+	if err != nil {
+		return err
+	}
+	discard := func(*mvcc.Batch) error { return nil }
+	loss, meta, err := readRemains(engine, dir, mvcc.NewImporter(discard))
+	if err != nil {
+		return err
+	}
+	p.from = &candidate{id: id}
+	isWhole := max(r.Info.SnapshotZxid, p.synced.zxid) <= meta.Applied
+	if len(loss.changes) == 0 || !p.sameID() || !isWhole || meta.Applied > r.Replica.Applied() {
+		return errors.New("they have another problem than damaged values")
+	}
+	problem.LostKeys = slices.Sorted(maps.Keys(loss.keys))
+	problem.loss = describeLoss(problem.LostKeys, loss.compactAt)
+	isCut := false
+	for _, t := range r.tailAfter(meta.Applied) {
+		record, err := mvcc.DecodeRecord(t.Record)
+		if err != nil {
+			return err
+		}
+		if !isCut && loss.needsLostValue(record.Request) {
+			isCut = true
+			problem.loss += fmt.Sprintf(", and so may be the etcd writes from %v on", t.Zxid)
+		}
+		problem.opensAccess = problem.opensAccess || (isCut && record.Kind >= mvcc.KindAuthEnable)
+	}
+	// Nobody should give up the damaged keys for a rebuild that cannot succeed.
+	problem.rebuild, _, err = r.scan(r.emptyAt(), r.Info.SnapshotZxid)
+	return err
+}
+
+// namedKeys is how many lost keys the message of a start names.
+const namedKeys = 10
+
+func describeLoss(keys []string, compactAt int64) string {
+	if len(keys) == 0 {
+		return fmt.Sprintf("the revisions before %d are lost, but no key", compactAt)
+	}
+	names := fmt.Sprintf("%q", keys[:min(len(keys), namedKeys)])
+	if len(keys) > namedKeys {
+		names += fmt.Sprintf(" and %d more, which 'zebu config check' names,", len(keys)-namedKeys)
+	}
+	return "the keys " + names + " and all old revisions are lost"
+}
+
+// tailAfter returns the etcd transactions of the log after z, which is not before the snapshot.
+func (r *recoverer) tailAfter(z proto.Zxid) []replica.EtcdTxn {
+	isApplied := func(t replica.EtcdTxn) bool { return t.Zxid <= z }
+	return slices.DeleteFunc(r.Replica.EtcdTail(), isApplied)
+}
+
+// readRemains passes the records of a damaged key space to an importer.
+func readRemains(engine salvager, dir string, to *mvcc.Importer) (*lostValues, mvcc.Meta, error) {
+	view, changes, err := engine.Salvage(dir)
+	if err != nil {
+		return nil, mvcc.Meta{}, err
+	}
+	defer view.Close()
+	loss := &lostValues{Importer: to, changes: changes, keys: map[string]bool{}}
+	meta, err := mvcc.ReadContents(view, loss)
+	if err != nil {
+		return nil, meta, err
+	}
+	return loss, meta, to.Finish(meta)
+}
+
+// salvage makes a new key space from the current one and the log, and puts it into use.
+func (r *recoverer) salvage(engine salvager) (*KeySpace, error) {
+	k, old := r.h.Keys, &KeySpace{Dir: r.h.Keys.path(r.currentName)}
+	id, err := k.readID(old.Dir)
+	if err != nil {
+		return nil, err
+	}
+	var loss *lostValues
+	space, err := k.Create(r.Replica.Applied(), func(s Storage) (err error) {
+		loss, _, err = readRemains(engine, old.Dir, mvcc.NewImporter(s.Commit))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.opened = append(r.opened, &candidate{space: space})
+	if err := r.applyTail(space, loss); err != nil {
+		return nil, err
+	}
+	r.skipLog(space)
+	if err := r.dropLostValues(space, loss); err != nil {
+		return nil, err
+	}
+	// With the same id, CURRENT alone decides which of the two is in use.
+	if err := k.setID(space, cmp.Or(id, space.id)); err != nil {
+		return nil, err
+	}
+	if err := k.SetDiffers(old, true); err != nil { // so that no start removes it
+		return nil, err
+	}
+	if err := k.Use(space); err != nil {
+		return nil, err
+	}
+	return space, r.keepDamaged(old, space)
+}
+
+// applyTail applies the rest of the log, up to the first request that needs a lost value.
+func (r *recoverer) applyTail(space *KeySpace, loss *lostValues) error {
+	for _, t := range r.tailAfter(space.Store.Applied()) {
+		record, err := mvcc.DecodeRecord(t.Record)
+		if err != nil {
+			return err
+		}
+		if loss.needsLostValue(record.Request) {
+			r.h.log().Warn("salvage: a write needs a lost value, so it and all later etcd writes "+
+				"are lost", zap.Stringer("zxid", t.Zxid))
+			return nil
+		}
+		result, err := space.evaluate(t)
+		if err != nil {
+			return err
+		}
+		for _, e := range result.Events {
+			loss.replace(string(e.Kv.Key), e.Kv.ModRevision)
+		}
+	}
+	return nil
+}
+
+// dropLostValues deletes the keys whose values are lost, and compacts all revisions that have one.
+func (r *recoverer) dropLostValues(space *KeySpace, loss *lostValues) error {
+	store := space.Store
+	do := func(request mvcc.Message) error {
+		z := store.Applied() + 1
+		asRoot := mvcc.NewInternalRecord(request, z.Epoch())
+		asRoot.User = "root" // it exists whenever authentication is enabled
+		record, err := asRoot.Encode()
+		if err != nil {
+			return err
+		}
+		result, err := space.evaluate(replica.EtcdTxn{Zxid: z, Record: record})
+		return cmp.Or(err, result.Err)
+	}
+	for _, key := range slices.Sorted(maps.Keys(loss.keys)) {
+		if err := do(&pb.DeleteRangeRequest{Key: []byte(key)}); err != nil {
+			return fmt.Errorf("delete %q: %w", key, err)
+		}
+		loss.replace(key, store.Revision())
+		r.h.log().Warn("salvage: deleted a key whose value is lost", zap.String("key", key))
+	}
+	if loss.compactAt <= store.Compacted() {
+		return nil
+	}
+	r.h.log().Warn("salvage: compacted the keys", zap.Int64("revision", loss.compactAt))
+	return do(&pb.CompactionRequest{Revision: loss.compactAt})
+}
+
+// keepDamaged gives the old key space a name that no start looks at.
+func (r *recoverer) keepDamaged(old, salvaged *KeySpace) error {
+	k := r.h.Keys
+	kept := k.path(fmt.Sprintf("damaged.%x", int64(salvaged.Store.Applied())))
+	if err := k.FS.Rename(old.Dir, kept); err != nil {
+		return err
+	}
+	r.h.log().Warn("salvage: kept the damaged keys; you may delete them", zap.String("dir", kept))
+	if err := k.FS.SyncDir(k.Root()); err != nil {
+		return err
+	}
+	return k.remove(filepath.Join(kept, differsName))
+}

@@ -1,0 +1,195 @@
+package persist
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+)
+
+// valueOf returns a value that is so long that it is stored in a segment.
+func valueOf(key string) []byte { return bytes.Repeat([]byte("<"+key+">"), 200) }
+
+// logOnly runs the server, which logs transactions that its keys do not get.
+func (s *server) logOnly(steps ...string) {
+	s.Helper()
+	s.must(s.recover())
+	defer s.stop()
+	for _, step := range steps {
+		s.log(step)
+	}
+}
+
+// damageValue damages the first value that the step "fill" has given a key.
+func (s *server) damageValue(key string) {
+	s.Helper()
+	s.damage("etcd/*/*.segment", string(valueOf(key)))
+}
+
+// requireIntact checks that all revisions that are left can be read, and have their own values.
+func (s *server) requireIntact(compacted int64) {
+	s.Helper()
+	s.must(s.recover())
+	defer s.stop()
+	store := s.r.Keys.Store
+	if got := store.Compacted(); got != compacted {
+		s.Errorf("compacted at %d, want %d", got, compacted)
+	}
+	for rev := max(1, compacted); rev <= store.Revision(); rev++ {
+		all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: rev})
+		s.must(err)
+		for _, kv := range all.Kvs {
+			if value := string(kv.Value); value != "-" && value != string(valueOf(string(kv.Key))) {
+				s.Errorf("revision %d of %s has the value %q", rev, kv.Key, value)
+			}
+		}
+	}
+}
+
+func TestSalvage(t *testing.T) {
+	for name, tt := range map[string]struct {
+		applied, logged []string // after a has been filled at revision 2, and b at 3
+		says, keys      string
+		compacted       int64
+	}{
+		"an old revision": {
+			applied:   []string{"a", "c", "create b"},
+			says:      "the revisions before 4 are lost, but no key",
+			keys:      "a b c",
+			compacted: 4,
+		},
+		"a current value": {
+			applied:   []string{"snapshot", "c"},
+			says:      `the keys ["a"] and all old revisions are lost`,
+			keys:      "b c",
+			compacted: 5,
+		},
+		"the log replaces it": {
+			logged:    []string{"c", "a", "compare a", "d"},
+			says:      `the keys ["a"]`,
+			keys:      "a b c d",
+			compacted: 5,
+		},
+		"the log finds that the key exists": {
+			logged:    []string{"create a", "compare b"},
+			says:      `the keys ["a"]`,
+			keys:      "b equal",
+			compacted: 5,
+		},
+		"the log compares it": {
+			logged:    []string{"c", "compare a", "d"},
+			says:      "so may be the etcd writes from 0x4 on",
+			keys:      "b c",
+			compacted: 5,
+		},
+		"the log keeps it": {
+			logged:    []string{"keep a", "d"},
+			says:      "so may be the etcd writes from 0x3 on",
+			keys:      "b",
+			compacted: 4,
+		},
+	} {
+		for _, alone := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				s := newServer(t, alone)
+				s.alone = alone
+				s.run(append([]string{"fill a", "fill b"}, tt.applied...)...)
+				s.logOnly(tt.logged...)
+				s.damageValue("a")
+				damaged, err := os.ReadFile(s.files("etcd/*/*.segment")[0])
+				s.must(err)
+				s.followAccept(s.requireRefusal(tt.says))
+				s.requireKeys(tt.keys)
+				s.requireIntact(tt.compacted)
+				kept, err := os.ReadFile(s.files("etcd/damaged.*/*.segment")[0])
+				if err != nil || !bytes.Equal(kept, damaged) || s.files(acceptName) != nil {
+					t.Errorf("%v; the files are\n%s", err, s.listing())
+				}
+			})
+		}
+	}
+}
+
+func TestSalvageNamesEachKeyOfLostSegment(t *testing.T) {
+	s := newServer(t, false)
+	var steps []string
+	for _, key := range strings.Split("abcdefghijkl", "") {
+		steps = append(steps, "fill "+key)
+	}
+	s.run(append(steps, "small", "large")...)
+	s.remove("etcd/*/*.segment")
+	var problem *KeysError
+	if err := s.recover(); !errors.As(err, &problem) || len(problem.LostKeys) != len(steps) {
+		t.Fatalf("got %v", err)
+	}
+	s.find(problem.Error(), `"j"\] and 2 more`)
+	s.followAccept(problem.Error())
+	s.requireKeys("large small")
+}
+
+func TestSalvageOpensNoAccess(t *testing.T) {
+	s := newServer(t, false)
+	s.run(append([]string{"fill a", "b"}, enableAuth...)...)
+	s.damageValue("a")
+	s.followAccept(s.requireRefusal(`the keys ["a"]`))
+	s.requireAuth(true)
+	s.requireOnly("b")
+
+	s = newServer(t, false)
+	s.run("fill a")
+	s.logOnly(append([]string{"compare a"}, enableAuth...)...)
+	s.damageValue("a")
+	s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
+	s.requireRefusal("authentication was in use")
+}
+
+// The other members have the value, and keys that lack it would differ from theirs.
+func TestMemberWithPeersDoesNotSalvage(t *testing.T) {
+	s := newServer(t, true)
+	s.run("fill a")
+	s.damageValue("a")
+	s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
+	if message := s.requireRefusal(mvcc.ErrDamaged.Error()); strings.Contains(message, "touch") {
+		t.Error(message)
+	}
+}
+
+// TestKillDuringSalvage ends the server before each change of its files in turn.
+func TestKillDuringSalvage(t *testing.T) {
+	prepared := newServer(t, false)
+	prepared.run(append([]string{"fill a", "fill b"}, enableAuth...)...)
+	prepared.damageValue("a")
+	prepared.followAccept(prepared.requireRefusal(`the keys ["a"]`))
+	for changes, finished := 0, false; !finished; changes++ {
+		s := newServer(t, false)
+		s.must(copyAll(prepared.dataDir, s.dataDir))
+		left := changes
+		s.fs = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+			if op == vfs.OpRename || op == vfs.OpRemove {
+				left--
+			}
+			if left < 0 && op != vfs.OpClose {
+				return &vfs.Fault{Err: syscall.EROFS}
+			}
+			return nil
+		})
+		finished = s.recover() == nil
+		if finished {
+			s.stop()
+		}
+		s.fs = vfs.OS
+		s.requireAuth(true)
+		s.requireOnly("b")
+		if len(s.files("etcd/*/*.segment")) != 2 {
+			t.Fatalf("after %d changes, the files are\n%s", changes, s.listing())
+		}
+	}
+}
