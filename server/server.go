@@ -266,6 +266,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.env.Go(s.watchdog.run)
 	s.clients.Start()
 	s.env.Go(s.snapshots.purge)
+	s.env.Go(s.snapshots.watchSpace)
 	s.env.Go(s.loop.writer.syncMark)
 	if s.keys != nil {
 		s.keys.Start()

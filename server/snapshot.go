@@ -3,12 +3,14 @@ package server
 import (
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"zebu/conf"
 	"zebu/internal/data/persist"
+	"zebu/internal/sys/vfs"
 	"zebu/replica"
 	"zebu/server/internal/env"
 	"zebu/storage"
@@ -19,6 +21,9 @@ import (
 type snapshotter struct {
 	env     *env.Env
 	history *persist.History
+
+	freeBytes func(dir string) int64 // vfs.FreeBytes, except in tests
+	free      atomic.Pointer[freeSpace]
 
 	// mu is held while a snapshot is written or the history is replaced. It is taken before any
 	// call into the loop; the loop itself only tries to take it.
@@ -32,7 +37,15 @@ type snapshotter struct {
 
 // newSnapshotter returns the snapshotter of a server whose start has read logged bytes of the log.
 func newSnapshotter(e *env.Env, h *persist.History, logged int64) *snapshotter {
-	return &snapshotter{env: e, history: h, bytes: logged, trigger: newSnapTrigger(e.Config)}
+	s := &snapshotter{
+		env:       e,
+		history:   h,
+		freeBytes: vfs.FreeBytes,
+		bytes:     logged,
+		trigger:   newSnapTrigger(e.Config),
+	}
+	s.measureSpace()
+	return s
 }
 
 // takeIfDue counts applied transactions and their size. If a snapshot is due and none is being
@@ -40,7 +53,9 @@ func newSnapshotter(e *env.Env, h *persist.History, logged int64) *snapshotter {
 func (s *snapshotter) takeIfDue(r *replica.Replica, txns int, bytes int64) *replica.Image {
 	s.txns += txns
 	s.bytes += bytes
-	if !s.trigger.due(s.txns, s.bytes, treeBytes(r.Tree())) {
+	size := treeBytes(r.Tree())
+	needsSpace := s.bytes > s.free.Load().logBudget(size, s.env.Config.Snapshot.Retain)
+	if !needsSpace && !s.trigger.due(s.txns, s.bytes, size) {
 		return nil
 	}
 	if !s.mu.TryLock() {
@@ -59,6 +74,7 @@ func (s *snapshotter) writeInBackground(img *replica.Image) {
 			s.env.Log.Error("cannot write a snapshot; keeping the previous one",
 				zap.Stringer("zxid", img.Zxid()), zap.Error(err))
 		}
+		s.makeSpace()
 	})
 }
 
@@ -94,21 +110,25 @@ func (s *snapshotter) report(start time.Time, info storage.SnapshotInfo, err err
 
 // purge removes old snapshots and logs at regular intervals (autopurge).
 func (s *snapshotter) purge() {
-	interval, keep := s.env.Config.Snapshot.PurgeInterval, s.env.Config.Snapshot.Retain
+	interval := s.env.Config.Snapshot.PurgeInterval
 	if interval <= 0 {
 		return
 	}
 	t := time.NewTicker(interval)
 	defer t.Stop()
 	for {
-		if err := s.history.Store.Purge(keep); err != nil {
-			s.env.Log.Warn("cannot purge old snapshots and logs", zap.Error(err))
-		}
+		s.purgeOnce()
 		select {
 		case <-t.C:
 		case <-s.env.Stopped():
 			return
 		}
+	}
+}
+
+func (s *snapshotter) purgeOnce() {
+	if err := s.history.Store.Purge(s.env.Config.Snapshot.Retain); err != nil {
+		s.env.Log.Warn("cannot purge old snapshots and logs", zap.Error(err))
 	}
 }
 

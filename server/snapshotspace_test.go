@@ -1,0 +1,85 @@
+package server
+
+import (
+	"math"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/conf"
+	"zebu/internal/data/datadir"
+	"zebu/server/internal/zktest"
+	"zebu/storage"
+)
+
+func TestLogBudget(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		free       freeSpace
+		size, want int64
+	}{
+		"an eighth":            {freeSpace{800 * mib, 800 * mib}, 0, 100 * mib},
+		"beside the snapshots": {freeSpace{840 * mib, 840 * mib}, 10 * mib, 100 * mib},
+		"a large tree":         {freeSpace{800 * mib, 800 * mib}, 300 * mib, 600 * mib},
+		"no room for one":      {freeSpace{500 * mib, 800 * mib}, 300 * mib, math.MaxInt64},
+		"a full disk":          {freeSpace{mib, mib}, 1000, minLogBudget},
+		"unknown":              {freeSpace{-1, -1}, 1000, math.MaxInt64},
+	} {
+		if got := c.free.logBudget(c.size, 3); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// One znode is written again and again, on a small disk.
+func TestLogsDoNotFillTheDisk(t *testing.T) {
+	const disk, value = 16 << 20, 100_000
+	for _, purges := range []bool{true, false} {
+		cfg := zktest.Config(t)
+		cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval = 0, 0
+		cfg.Etcd = conf.Etcd{} // Badger's files are larger than this disk
+		writes := disk * 9 / 10 / value
+		if purges {
+			cfg.Snapshot.PurgeInterval, writes = time.Hour, 2*disk/value
+		}
+		core, logs := observer.New(zap.WarnLevel)
+		s, err := New(Options{Config: cfg, Log: zap.New(core)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		free := func(string) int64 {
+			used, _ := s.store.Sizes()
+			return max(0, disk-used)
+		}
+		s.snapshots.freeBytes = free
+		s.snapshots.measureSpace()
+		stop := zktest.Run(t, s.Run)
+		c := dial(t, s)
+		for range writes {
+			if _, err := c.Set("/", make([]byte, value), -1); err != nil || free("") == 0 {
+				t.Fatalf("purges %t: %d bytes are free: %v", purges, free(""), err)
+			}
+			// Wait for a snapshot that this write has started, however slow the machine is.
+			s.loop.ask(t.Context(), func(loopState) bool { return true })
+			s.snapshots.mu.Lock()
+			s.snapshots.measureSpace()
+			s.snapshots.mu.Unlock()
+		}
+		if err := stop(); err != nil {
+			t.Fatal(err)
+		}
+		_, err = os.Stat(filepath.Join(datadir.VersionDir(cfg.DataDir), "log.1"))
+		warned := logs.FilterMessageSnippet("filling the disk").Len() > 0
+		if os.IsNotExist(err) != purges || warned == purges {
+			t.Errorf("purges %t: warned: %t; the first log: %v", purges, warned, err)
+		}
+		err = storage.PurgeFiles(datadir.StorageOptions(cfg, nil), storage.MinRetain)
+		if err != nil || free("") < disk/2 {
+			t.Errorf("purges %t: %d bytes are free after a purge: %v", purges, free(""), err)
+		}
+	}
+}
