@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
@@ -67,10 +68,11 @@ type Backend struct {
 	obsolete obsoleteFiles
 	deleted  chan struct{} // gets a token when values in segments have been deleted
 
-	verifyAtOpen int64 // defaultVerifyAtOpen, except in tests
-	damage       sync.Once
-	intact       context.Context // ends when damage is found
-	cancelIntact context.CancelCauseFunc
+	verifyAtOpen   int64         // defaultVerifyAtOpen, except in tests
+	verifyInterval time.Duration // defaultVerifyInterval, except in tests
+	damage         sync.Once
+	intact         context.Context // ends when damage is found
+	cancelIntact   context.CancelCauseFunc
 
 	tableTraffic atomic.Int64  // about how many bytes of tables were used since the last release
 	release      chan struct{} // requests a release
@@ -122,17 +124,18 @@ func newBackend(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) *Backe
 		log = zap.NewNop()
 	}
 	b := &Backend{
-		dir:          dir,
-		log:          log,
-		free:         vfs.FreeBytes,
-		logID:        -1,
-		files:        newValueFiles(fsys, dir),
-		segments:     newSegments(fsys, dir, segmentMemTables*memTable),
-		deleted:      make(chan struct{}, 1),
-		release:      make(chan struct{}, 1),
-		closing:      make(chan struct{}),
-		flushErrors:  make(chan error, 1),
-		verifyAtOpen: defaultVerifyAtOpen,
+		dir:            dir,
+		log:            log,
+		free:           vfs.FreeBytes,
+		logID:          -1,
+		files:          newValueFiles(fsys, dir),
+		segments:       newSegments(fsys, dir, segmentMemTables*memTable),
+		deleted:        make(chan struct{}, 1),
+		release:        make(chan struct{}, 1),
+		closing:        make(chan struct{}),
+		flushErrors:    make(chan error, 1),
+		verifyAtOpen:   defaultVerifyAtOpen,
+		verifyInterval: defaultVerifyInterval,
 	}
 	b.merges = badgerfiles.NewMergeGuard(b.fail, b.pause)
 	b.intact, b.cancelIntact = context.WithCancelCause(context.Background())
@@ -171,9 +174,8 @@ func (b *Backend) open(memTable int64) (err error) {
 	if err := b.finishSplit(); err != nil {
 		return errors.Join(err, b.stop())
 	}
-	if last := b.segments.last; deferred {
-		b.tasks.Go(func() { b.runVerify(last) })
-	}
+	last := b.segments.last
+	b.tasks.Go(func() { b.runVerify(deferred, last) })
 	b.started = true
 	b.tasks.Go(b.runBackground)
 	b.tasks.Go(b.runMoves)

@@ -164,6 +164,8 @@
 // ([Backend.OnDamage]). With that file, Open verifies all values whatever their size, and so
 // refuses the directory. If a crash loses the file, the damage is found again.
 //
+// The goroutine verifies all values again every six hours, including the large ones.
+//
 // [Salvage] reads what is left of such a directory.
 //
 // # Large values

@@ -1,9 +1,11 @@
 package backend
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -13,6 +15,7 @@ import (
 
 	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
 )
 
 // Each read of a segment verifies its value. This file finds damage in the values that nobody
@@ -27,6 +30,8 @@ const (
 	// others.
 	verifyStepBytes = 2 << 20
 	verifyPause     = 20 * time.Millisecond
+	// defaultVerifyInterval is the time after which all values are verified again.
+	defaultVerifyInterval = 6 * time.Hour
 )
 
 // verifyOrDefer verifies all values in segments, if they are few or suspect. Otherwise it reports
@@ -46,12 +51,45 @@ func (b *Backend) verifyOrDefer() (deferred bool, err error) {
 	return false, nil
 }
 
-// runVerify is the goroutine that verifies the segments that Open has found.
-func (b *Backend) runVerify(last uint32) {
-	err := b.verify(last, verifyPause)
-	if err != nil && !errors.Is(err, badgerfiles.ErrNoMemTable) {
+// runVerify is the goroutine that verifies all values at intervals. If Open has deferred that, it
+// begins with the segments up to last, which Open has found.
+func (b *Backend) runVerify(deferred bool, last uint32) {
+	var err error
+	if deferred {
+		err = b.verify(last, verifyPause)
+	}
+	for !isDamage(err) && b.pause(b.verifyInterval) {
+		if err = b.verify(math.MaxUint32, verifyPause); err == nil {
+			err = b.verifyLarge()
+		}
+	}
+	if isDamage(err) {
 		b.reportDamage(err)
 	}
+}
+
+func isDamage(err error) bool { return err != nil && !errors.Is(err, badgerfiles.ErrNoMemTable) }
+
+// verifyLarge reads the files of large values, one for each step.
+func (b *Backend) verifyLarge() (err error) {
+	for next := indexPrefix; err == nil && next != nil && b.pause(verifyPause); {
+		v, start := b.newView(), next
+		next = nil
+		err = eachRecord(v.txn, start, func(item *badger.Item) (bool, error) {
+			if !bytes.HasPrefix(item.Key(), indexPrefix) {
+				return false, nil
+			}
+			next = append(item.KeyCopy(nil), 0)
+			return false, item.Value(func(record []byte) error {
+				if _, err := v.readLarge(record); errors.Is(err, mvcc.ErrDamaged) {
+					return err
+				}
+				return nil // not if the process only has too many open files
+			})
+		})
+		v.Close()
+	}
+	return err
 }
 
 // verify reads the live values in the segments up to a number, unless the Backend is closed before

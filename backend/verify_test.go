@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -124,4 +125,29 @@ func outlines(t *testing.T, v mvcc.View) (all []mvcc.Outline) {
 		t.Fatal(len(all), err)
 	}
 	return all
+}
+
+func TestValuesAreVerifiedAgain(t *testing.T) {
+	for _, pattern := range []string{"*" + segmentSuffix, "*" + valueSuffix} {
+		b, s := mustOpen(t, memoryDir(t), smallMemTable)
+		putObjects(t, b, s, 0, 1, 1)
+		putLarge(t, b, s, "large", 1)
+		putLarge(t, b, s, "last", 2)
+		mustClose(t, b)
+		b = newBackend(vfs.OS, b.dir, nil, smallMemTable)
+		b.verifyInterval = time.Millisecond
+		if err := b.open(smallMemTable); err != nil {
+			t.Fatal(err)
+		}
+		paths, _ := filepath.Glob(filepath.Join(b.dir, pattern))
+		if err := os.Truncate(paths[len(paths)-1], 1); err != nil {
+			t.Fatal(err)
+		}
+		found := make(chan error, 1)
+		b.OnDamage(func(err error) { found <- err })
+		if err := <-found; !errors.Is(err, mvcc.ErrDamaged) {
+			t.Errorf("%s: %v", pattern, err)
+		}
+		mustClose(t, b)
+	}
 }

@@ -56,7 +56,7 @@ func (e *ensemble) checkHistory() {
 		return
 	}
 	if changed := e.env.Problems.Set(corruptHistory, ""); changed {
-		e.env.Log.Info("the history is complete again: this server votes")
+		recordRepair(e.env, "the history is complete again: this server votes")
 	}
 }
 

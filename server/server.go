@@ -142,6 +142,11 @@ func New(opt Options) (*Server, error) {
 	}
 	s.makeAPIs()
 	e.Incidents.Open(vfs.OS, e.Config.DataDir) // the store has locked the directory
+	if recovered.Damage != "" {
+		recordDamage(e, recovered.Damage)
+	} else if recovered.BadKeys != nil {
+		recordDamage(e, recovered.BadKeys.Problem)
+	}
 	return s, nil
 }
 
@@ -268,6 +273,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.env.Go(s.snapshots.purge)
 	s.env.Go(s.snapshots.watchSpace)
 	s.env.Go(s.loop.writer.syncMark)
+	s.env.Go((&verifier{env: s.env, store: s.store, snapshots: s.snapshots}).run)
 	if s.keys != nil {
 		s.keys.Start()
 	}

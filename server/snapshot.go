@@ -24,6 +24,7 @@ type snapshotter struct {
 
 	freeBytes func(dir string) int64 // vfs.FreeBytes, except in tests
 	free      atomic.Pointer[freeSpace]
+	wanted    atomic.Bool // makes a snapshot due; see [verifier]
 
 	// mu is held while a snapshot is written or the history is replaced. It is taken before any
 	// call into the loop; the loop itself only tries to take it.
@@ -55,12 +56,13 @@ func (s *snapshotter) takeIfDue(r *replica.Replica, txns int, bytes int64) *repl
 	s.bytes += bytes
 	size := treeBytes(r.Tree())
 	needsSpace := s.bytes > s.free.Load().logBudget(size, s.env.Config.Snapshot.Retain)
-	if !needsSpace && !s.trigger.due(s.txns, s.bytes, size) {
+	if !needsSpace && !s.wanted.Load() && !s.trigger.due(s.txns, s.bytes, size) {
 		return nil
 	}
 	if !s.mu.TryLock() {
 		return nil
 	}
+	s.wanted.Store(false)
 	s.txns, s.bytes, s.trigger = 0, 0, newSnapTrigger(s.env.Config)
 	return r.Image()
 }

@@ -22,6 +22,7 @@ const (
 	LeaseExpired   Kind = "lease-expired"
 	SlowRequest    Kind = "slow-request"
 	SlowDisk       Kind = "slow-disk"
+	Damage         Kind = "damage"
 	Stall          Kind = "stall" // the server has made no progress
 	Limit          Kind = "limit" // a client has reached a limit
 	// Session names the client of a session that has written something, and Lease the client that
@@ -35,7 +36,7 @@ func (k Kind) namesClient() bool { return k == Session || k == Lease }
 // isAboutServers reports whether incidents of the kind contain nothing about clients or their data.
 func (k Kind) isAboutServers() bool {
 	switch k {
-	case Start, Stop, Election, Link, Members, SlowDisk, Stall:
+	case Start, Stop, Election, Link, Members, SlowDisk, Damage, Stall:
 		return true
 	}
 	return false
@@ -62,6 +63,7 @@ var kinds = map[Kind]rules{
 	SessionExpired: {level: zapcore.InfoLevel, keep: 2000, rate: rate{1000, 10}},
 	LeaseExpired:   {level: zapcore.InfoLevel, keep: 1000, rate: rate{100, 1}},
 	SlowDisk:       {level: zapcore.WarnLevel, keep: 500, rate: rate{10, 0.2}},
+	Damage:         {level: zapcore.WarnLevel, keep: 100, rate: rate{20, 0.2}},
 	Stall:          {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 0.2}},
 	Lease:          {level: zapcore.DebugLevel, keep: 5000, rate: rate{2000, 50}},
 	SlowRequest: {

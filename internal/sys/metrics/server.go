@@ -151,6 +151,11 @@ type Server struct {
 	// Change the tree, create replies and events.
 	ApplyTime *Summary `metric:"zebu_write_stage_apply_us,advanced"`
 	ReplyTime *Summary `metric:"zebu_write_stage_reply_us,advanced"` // send replies and events
+
+	// Damage in the files. ZooKeeper does not have these metrics either.
+
+	DamageFound    *Counter `metric:"zebu_damage_found_count"`
+	DamageRepaired *Counter `metric:"zebu_damage_repaired_count"`
 }
 
 // New returns the metrics of a server.

@@ -14,13 +14,15 @@ import (
 const recentIncident = 24 * time.Hour
 
 // incidentRules says which kinds of incidents are findings. They are in the past, so only a slow
-// disk, which stays slow, is more than a note.
+// or bad disk, which stays so, is more than a note.
 var incidentRules = map[incident.Kind]rule{
 	incident.Election:       elections,
 	incident.SessionExpired: expiredSessions,
 	incident.SlowDisk:       slowFsync,
 	incident.Start:          crashes,
 	incident.Stop:           crashes,
+	incident.Damage: {Warning, "damage", "Check this disk, and replace it if damage comes back. " +
+		"'zebu events --kind damage' shows what was repaired."},
 	incident.Stall: {Note, "stalls", "Give the server enough processor time and memory, turn " +
 		"swapping off, and check its disks. 'zebu events' shows what followed."},
 	incident.SlowRequest: {Note, "slow requests", "Each line says where the time went. " +

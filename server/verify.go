@@ -1,0 +1,105 @@
+package server
+
+import (
+	"slices"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/incident"
+	"zebu/internal/sys/vfs"
+	"zebu/server/internal/env"
+	"zebu/storage"
+)
+
+// A start finds damage late: another member may be damaged by then too, and a standalone server has
+// lost the state in its memory. So a running server reads its logs and snapshots again.
+//
+// If the next start would meet damage, the server writes a snapshot and begins a new log with its
+// next transaction. Its state in memory is intact, so the start then needs no damaged file.
+// It deletes and changes nothing, and keeps its vote. So a false alarm costs only a snapshot.
+
+const (
+	// damagedFiles is a key in [env.Problems].
+	damagedFiles = "damaged files"
+
+	verifyInterval = 6 * time.Hour
+	// verifyAgain is the time until the next pass, while damage is unconfirmed or not repaired.
+	verifyAgain = time.Minute
+	verifyRate  = 16 << 20 // bytes a second
+)
+
+// verifier is the goroutine that does that.
+type verifier struct {
+	env       *env.Env
+	store     *storage.Store
+	snapshots *snapshotter
+
+	seen     []string // the damage that the last pass has found
+	reported []string // the part of it that two passes in a row have found
+}
+
+func (v *verifier) run() {
+	for wait := verifyInterval; v.sleep(wait); {
+		wait = verifyInterval
+		if isPending := v.pass(); isPending {
+			wait = verifyAgain
+		}
+	}
+}
+
+// sleep returns false if the server stops.
+func (v *verifier) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-v.env.Stopped():
+		return false
+	}
+}
+
+// pace limits the rate of reads. Its error is one of the system, so it is not taken for damage.
+func (v *verifier) pace(bytes int) error {
+	if !v.sleep(time.Duration(bytes) * time.Second / verifyRate) {
+		return syscall.ECANCELED
+	}
+	return nil
+}
+
+// pass reads all files once. It reports whether damage awaits its confirmation or its repair.
+func (v *verifier) pass() (isPending bool) {
+	needed, old, err := v.store.Verify(vfs.Paced(v.pace))
+	if err != nil {
+		v.env.Log.Info("the verification of logs and snapshots has ended early", zap.Error(err))
+		return true
+	}
+	found := slices.Concat(needed, old)
+	// A truncation can look like damage, but not twice.
+	isNew := func(damage string) bool { return !slices.Contains(v.seen, damage) }
+	confirmed := slices.DeleteFunc(slices.Clone(found), isNew)
+	for _, damage := range confirmed {
+		if !slices.Contains(v.reported, damage) {
+			recordDamage(v.env, damage)
+		}
+	}
+	if at := slices.IndexFunc(needed, func(d string) bool { return !isNew(d) }); at >= 0 {
+		v.snapshots.wanted.Store(true)
+		v.env.Problems.Set(damagedFiles, "its next start would need a damaged file: "+needed[at]+
+			". It repairs that with a snapshot after the next writes. Check its disk")
+	} else if len(needed) == 0 && v.env.Problems.Set(damagedFiles, "") {
+		recordRepair(v.env, "a new snapshot has taken the place of the damaged files")
+	}
+	v.seen, v.reported = found, confirmed
+	return len(needed) > 0 || len(confirmed) < len(found)
+}
+
+func recordDamage(e *env.Env, damage string) {
+	e.Metrics.DamageFound.Inc()
+	e.Incidents.Record(incident.Incident{Kind: incident.Damage, Text: "found damage: " + damage})
+}
+
+func recordRepair(e *env.Env, text string) {
+	e.Metrics.DamageRepaired.Inc()
+	e.Incidents.Record(incident.Incident{Kind: incident.Damage, Text: text, Routine: true})
+}

@@ -1,0 +1,66 @@
+package server
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"zebu/internal/data/datadir"
+	"zebu/internal/incident"
+	"zebu/server/internal/zktest"
+)
+
+// Without the repair, a standalone server would not start again.
+func TestRunningServerRepairsItsLog(t *testing.T) {
+	cfg := zktest.Config(t)
+	s, stop := startServer(t, cfg)
+	c := dial(t, s)
+	create := func(path string) {
+		t.Helper()
+		if _, err := c.Create(path, nil, 0, open); err != nil {
+			t.Fatal(err)
+		}
+		s.loop.ask(t.Context(), func(loopState) bool { return true })
+		s.snapshots.mu.Lock() // waits for a snapshot that the write has started
+		defer s.snapshots.mu.Unlock()
+	}
+	v := &verifier{env: s.env, store: s.store, snapshots: s.snapshots}
+	pass := func(wantPending bool, problems, events int) {
+		t.Helper()
+		pending, list := v.pass(), s.env.Problems.List()
+		recorded := s.env.Metrics.DamageFound.Count() + s.env.Metrics.DamageRepaired.Count()
+		if pending != wantPending || len(list) != problems || recorded != int64(events) {
+			t.Fatalf("pending: %t, %d events, and the problems %q", pending, recorded, list)
+		}
+	}
+	create("/a")
+	pass(false, 0, 0)
+
+	log, err := os.OpenFile(filepath.Join(datadir.VersionDir(cfg.DataDir), "log.1"), os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = log.WriteAt([]byte("junk"), 50)
+	if err := errors.Join(err, log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	pass(true, 0, 0)
+	pass(true, 1, 1)
+	create("/b")
+	create("/c")
+	pass(false, 0, 2)
+	pass(false, 0, 2)
+	if err := stop(); err != nil {
+		t.Fatal(err)
+	}
+
+	s, _ = startServer(t, cfg)
+	if found, _, err := dial(t, s).Exists("/a"); !found || err != nil {
+		t.Errorf("/a exists: %t, %v", found, err)
+	}
+	events, err := incident.ReadFile(cfg.DataDir, incident.Query{Kinds: []incident.Kind{incident.Damage}})
+	if len(events) != 2 || err != nil {
+		t.Errorf("got the events %v and %v", events, err)
+	}
+}
