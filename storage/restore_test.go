@@ -298,7 +298,30 @@ func TestOpenChecksDirectories(t *testing.T) {
 	}
 }
 
-func TestTruncate(t *testing.T) {
+func TestTruncate(t *testing.T)     { testTruncate(t, (*Store).Truncate) }
+func TestTruncateTail(t *testing.T) { testTruncate(t, (*Store).TruncateTail) }
+
+func TestTruncateTailReadsOnlyTheLastLog(t *testing.T) {
+	opt := options(t.TempDir())
+	writeHistory(t, opt, []proto.Zxid{0, 5}, []proto.Zxid{1, 6, 11}, 15)
+	var read []string
+	opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
+		if op == vfs.OpRead {
+			read = append(read, filepath.Base(name))
+		}
+		return nil
+	})
+	s, _, _, _ := restore(t, opt)
+	read = nil
+	if err := s.TruncateTail(13); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := slices.Compact(read), []string{logName(11)}; !slices.Equal(got, want) {
+		t.Errorf("got reads of %v, want %v", got, want)
+	}
+}
+
+func testTruncate(t *testing.T, truncate func(*Store, proto.Zxid) error) {
 	type z = []proto.Zxid
 	for _, c := range []struct {
 		name        string
@@ -325,7 +348,7 @@ func TestTruncate(t *testing.T) {
 			opt := options(t.TempDir())
 			writeHistory(t, opt, c.snaps, c.logs, c.last)
 			s, _, _, before := restore(t, opt)
-			err := s.Truncate(c.to)
+			err := truncate(s, c.to)
 			if errors.Is(err, ErrCannotTruncate) != c.missing || (err != nil && !c.missing) {
 				t.Fatal(err)
 			}

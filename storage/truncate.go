@@ -31,14 +31,20 @@ type truncation struct {
 // After any other error the log accepts no more transactions. If the server crashes during
 // Truncate, the history ends somewhere between z and its previous end. The leader then truncates it
 // again.
-func (s *Store) Truncate(z proto.Zxid) error {
+func (s *Store) Truncate(z proto.Zxid) error { return s.truncateBy(s.planTruncation, z) }
+
+// TruncateTail is [Store.Truncate] for a caller that has the state at z in memory. Nothing is
+// restored afterwards, so it usually reads only the logs from z on.
+func (s *Store) TruncateTail(z proto.Zxid) error { return s.truncateBy(s.planTail, z) }
+
+func (s *Store) truncateBy(plan func(proto.Zxid) (truncation, error), z proto.Zxid) error {
 	s.generation.Add(1)
 	if s.log.err != nil {
 		return s.log.err
 	}
 	s.snapMu.Lock()
 	defer s.snapMu.Unlock()
-	c, err := s.planTruncation(z)
+	c, err := plan(z)
 	if reason, damaged := CorruptionReason(err); damaged { // in a file that Restore does not read
 		err = fmt.Errorf("%s: %w", reason, ErrCannotTruncate)
 	}
@@ -78,11 +84,40 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 	if !ok && !s.opt.TrustEmpty {
 		return c, fmt.Errorf("no valid snapshot at or before it: %w", ErrCannotTruncate)
 	}
+	return s.planLogs(c, z, truncationBase{base.zxid, ok, invalid})
+}
+
+// planTail is planTruncation without the check of the earlier history, if no snapshot is removed
+// and a log has the transaction z.
+func (s *Store) planTail(z proto.Zxid) (truncation, error) {
+	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
+	if err != nil {
+		return truncation{}, err
+	}
+	keepsSnapshots := len(snaps) > 0 && snaps[len(snaps)-1].zxid <= z
+	if keepsSnapshots && z.Counter() != 0 {
+		c, err := s.planLogs(truncation{}, z, truncationBase{zxid: z - 1, exists: true})
+		if !errors.Is(err, ErrCannotTruncate) {
+			return c, err
+		}
+	}
+	return s.planTruncation(z)
+}
+
+// truncationBase is the state from which the logs must lead to the zxid of a truncation.
+type truncationBase struct {
+	zxid    proto.Zxid
+	exists  bool
+	invalid []invalidSnapshot // the later snapshots that cannot be used
+}
+
+// planLogs adds to c what must be removed from the logs.
+func (s *Store) planLogs(c truncation, z proto.Zxid, base truncationBase) (truncation, error) {
 	logs, err := list(s.opt.FS, s.logDir, logPrefix)
 	if err != nil {
 		return c, err
 	}
-	last, known := base.zxid, ok
+	last, known := base.zxid, base.exists
 	logs = logsFrom(logs, base.zxid+1)
 	for i, df := range logs {
 		at := int64(fileHeaderSize)
@@ -95,7 +130,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 			if known && next <= base.zxid {
 				return nil
 			}
-			if err := s.checkSkippedSnapshots(invalid, last, next); err != nil {
+			if err := s.checkSkippedSnapshots(base.invalid, last, next); err != nil {
 				return err
 			}
 			if known {

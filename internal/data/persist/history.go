@@ -90,7 +90,10 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 		return nil, fmt.Errorf("truncate to %v: the etcd keys contain %v: %w", z, keys,
 			storage.ErrCannotTruncate)
 	}
-	if err := h.TruncateLog(z); err != nil {
+	if err := h.unmarkLogged(); err != nil {
+		return nil, err
+	}
+	if err := h.Store.Truncate(z); err != nil {
 		return nil, err
 	}
 	state := replica.New(h.Replica)
@@ -115,7 +118,7 @@ func (h *History) TruncateLog(z proto.Zxid) error {
 	if err := h.unmarkLogged(); err != nil {
 		return err
 	}
-	return h.Store.Truncate(z)
+	return h.Store.TruncateTail(z)
 }
 
 func (h *History) log() *zap.Logger {

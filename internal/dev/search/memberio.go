@@ -183,6 +183,9 @@ func (d *driver) SendMessages(messages []zab.Message) error {
 		if m.EndsBatch {
 			d.sentTo = append(d.sentTo, m.To)
 		}
+		if m.Packet.Type == proto.PacketNewLeader && m.Packet.Zxid.Epoch() != d.disk.accepted {
+			return errors.New("sends NEWLEADER before it has stored the epoch")
+		}
 		if m.Packet.Type == proto.PacketSnap {
 			if err := d.sendSnapshot(m.To, m.Packet.Zxid); err != nil {
 				return err

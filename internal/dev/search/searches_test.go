@@ -144,7 +144,7 @@ func lateReader(s *Script) {
 // small are the searches of all levels. sim/README.md has their numbers of states.
 var small = []named{
 	search("first-epoch", AnyLeader, nil, Bounds{Leaders: 1, Followers: 2},
-		"PromisesNeedNoQuorum"),
+		"PromisesNeedNoQuorum", "LeaderEpochNotStored"),
 	twoZxids(search("writes", AnyLeader, serving, Bounds{Writes: 1, Forwarded: 1},
 		"AckBeforeSync", "CommitWithMinority", "CommitBeforeLog", "ZxidOverflowIgnored",
 		"VoteWithoutLogTail", "RoleEndsBeforeWrites")),
