@@ -60,7 +60,7 @@ func clientIsAheadOfServer(t testing.TB) {
 	c, leader := s.clients[0], s.currentLeader()
 	behind := s.others(leader)[0]
 	s.move(c, leader)
-	s.slow[leader.node][behind.node] = 20_000
+	s.slow[leader.node][behind.node] = 3000
 	s.write(c, 0)
 	seen := c.last
 	if applied := behind.rep.Applied(); applied >= seen {
@@ -69,7 +69,9 @@ func clientIsAheadOfServer(t testing.TB) {
 	c.disconnect("moves")
 	c.resetSession()
 	c.last = seen
+	c.onlyServer = behind
 	s.move(c, behind)
+	c.onlyServer = nil
 	c.get(0, false, false)
 	s.await("an answer", s.ready)
 	s.finish()
