@@ -174,6 +174,7 @@ func (m *Member) Advance(now Clock) {
 	// A member without peers sleeps for long, and that is no pause.
 	if elapsed > listened && m.el.Peers().Len() > 0 && m.leaderGrantsLeases() {
 		m.paused += elapsed - listened
+		m.r.kv.ProcessPaused(elapsed - listened)
 	}
 	switch {
 	case m.leader != nil:

@@ -3,6 +3,8 @@ package replica_test
 import (
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/zab"
@@ -155,4 +157,18 @@ func TestDiskThatAdvancesDoesNotHang(t *testing.T) {
 	}
 	e.wantNoEnd(1)
 	e.wantAfter("leaves", 2000, 2400, n.hasEnded)
+}
+
+func TestPauseOfTheLeaderDoesNotCountAgainstLeases(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	leader := e.nodes[3]
+	leader.wantAnswer(leader.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 3}), nil)
+	e.now += 9000
+	keepAlive := leader.call(replica.Call{Kind: replica.Renew, Lease: 7})
+	leader.wantAnswer(keepAlive, nil)
+	wantEqual(t, "TTL", keepAlive.Value, 3)
+	e.wantAfter("the lease ends", 3000, 3000+2*tickTime, func() bool {
+		leader.do(leader.Tick)
+		return leader.r.Etcd().NumLeases() == 0
+	})
 }

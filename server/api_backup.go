@@ -63,8 +63,8 @@ func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosi
 	running := a.loop.doOrStop(func(s loopState) error {
 		r := a.state.Lock()
 		defer a.state.Unlock()
-		for more := s.member != nil; more; {
-			more, applyErr = s.member.ApplyTail()
+		if capture != nil { // a mere question must not cost this server its clients
+			applyErr = s.applyTail()
 		}
 		if applyErr != nil {
 			return applyErr
@@ -85,7 +85,7 @@ func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosi
 // readPosition runs in the loop, with the state lock held.
 func (a *backupAPI) readPosition(s loopState, p *backupPosition) {
 	r := s.replica
-	p.Zxid, p.Time = r.Applied(), time.Now().UTC().Truncate(time.Millisecond)
+	p.Zxid, p.Time = r.LastLogged(), time.Now().UTC().Truncate(time.Millisecond)
 	p.Epoch, p.Serving, p.generation = p.Zxid.Epoch(), true, a.store.Generation()
 	if m := s.member; m != nil {
 		accepted, _ := m.Epochs()

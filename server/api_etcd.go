@@ -3,7 +3,9 @@ package server
 import (
 	"context"
 	"io"
+	"math"
 	"math/rand/v2"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
@@ -48,7 +50,7 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	if grant, ok := r.Request.(*pb.LeaseGrantRequest); ok {
 		complete := func(store *mvcc.Store) {
 			id := rand.Uint64() //nolint:gosec // no secret
-			store.CompleteGrant(grant, datadir.MinLeaseTTL, id)
+			store.CompleteGrant(grant, minLeaseTTL(a.env.Config.Quorum.ElectionTimeout), id)
 		}
 		// If there is no state yet, there will be one when the call has waited for a leader.
 		if !a.Read(complete) {
@@ -135,6 +137,11 @@ func (a *etcdAPI) Term() (proto.Epoch, proto.ServerID) {
 		return p.current, proto.NoServer
 	}
 	return p.current, p.leader
+}
+
+// minLeaseTTL returns the least TTL in seconds. As in etcd, a lease must outlast an election.
+func minLeaseTTL(electionTimeout time.Duration) int64 {
+	return max(datadir.MinLeaseTTL, int64(math.Ceil(1.5*electionTimeout.Seconds())))
 }
 
 var errSnapshotIncomplete = grpcstatus.Error(codes.FailedPrecondition, "etcdserver: this member "+

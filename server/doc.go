@@ -57,7 +57,7 @@
 // loop is late, and then closes a member's connections before their sessions can expire. A late
 // loop expires nothing, and a member acts on the time before it sees a request. Health checks never
 // wait for a lock or a disk. A loop that plans or applies a huge request is late, but has not
-// failed: the watchdog repeats its heartbeats for up to syncLimit.
+// failed: the watchdog repeats its heartbeats for up to [env.Env.WorkLimit].
 //
 // # Overload
 //

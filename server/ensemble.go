@@ -128,7 +128,7 @@ func (e *ensemble) iterate(ctx context.Context) (stopped bool, err error) {
 		input = func() error { result.Handle(); return nil }
 	case f := <-e.calls:
 		input = func() error {
-			return f(loopState{replica: e.replica, member: e.member, links: e.links})
+			return f(loopState{replica: e.replica, member: e.member, links: e.links, loop: e.loop})
 		}
 	case <-e.ticks.C:
 		input = func() error {

@@ -443,3 +443,11 @@ func TestEtcdLeaseCounts(t *testing.T) {
 		t.Errorf("%d leases: %d granted, %d revoked, %d renewed", st.Leases, st.LeasesGranted, st.LeasesRevoked, st.LeasesRenewed)
 	}
 }
+
+func TestLeaseOutlastsAnElection(t *testing.T) {
+	for timeout, want := range map[time.Duration]int64{0: 2, time.Second: 2, 5 * time.Second: 8} {
+		if got := minLeaseTTL(timeout); got != want {
+			t.Errorf("election timeout %v: got the least TTL %d, want %d", timeout, got, want)
+		}
+	}
+}

@@ -37,6 +37,20 @@ type loopState struct {
 	standalone *standalone     // nil on a member
 	member     *replica.Member // nil on a standalone server
 	links      *links.Set      // nil on a standalone server
+	loop       *loop           // nil on a standalone server
+}
+
+// applyTail makes the state of a member without a leader contain all of its log. The caller holds
+// the state lock.
+func (s loopState) applyTail() (err error) {
+	if s.member == nil {
+		return nil
+	}
+	for more := true; more; {
+		more, err = s.member.ApplyTail()
+	}
+	s.loop.queueOutputs()
+	return err
 }
 
 // processors is how many the machine and the container's limit allow. It is read when the program

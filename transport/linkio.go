@@ -24,27 +24,13 @@ type deadlines struct {
 
 	mu      sync.Mutex
 	timeout time.Duration
-	readBy  time.Time // the deadline of the last read
 	expired bool
 	stream  time.Time // when the peer last accepted a part of a stream
 }
 
 // beforeRead and beforeWrite start the timeout anew. They fail after expire.
-func (d *deadlines) beforeRead() error  { return d.set(d.setReadDeadline) }
+func (d *deadlines) beforeRead() error  { return d.set(d.conn.SetReadDeadline) }
 func (d *deadlines) beforeWrite() error { return d.set(d.conn.SetWriteDeadline) }
-
-func (d *deadlines) setReadDeadline(at time.Time) error {
-	d.readBy = at
-	return d.conn.SetReadDeadline(at)
-}
-
-// noticedLate reports whether a read has timed out long after its deadline. This process has not
-// run then, and a peer that has paused with it gets the timeout again.
-func (d *deadlines) noticedLate() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return !d.expired && time.Since(d.readBy) > d.timeout/4
-}
 
 func (d *deadlines) set(deadline func(time.Time) error) error {
 	d.mu.Lock()
@@ -109,7 +95,7 @@ func (r linkReader) Read(b []byte) (int, error) {
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if !l.deadlines.peerReceiving() && !l.deadlines.noticedLate() {
+		if !l.deadlines.peerReceiving() {
 			return 0, ErrSilent
 		}
 	}

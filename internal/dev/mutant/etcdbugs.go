@@ -22,6 +22,6 @@ var etcdBugs = []Bug{
 	bug("LeaseConfirmedByAnyLearner", "a learner's keepalive counts as the answer of a quorum",
 		always("replica/leader.go", `l.ConfirmedBy(asker.ID)`)),
 	bug("LeasesNotRestarted", "a new leader counts the TTL of leases from the start of its process",
-		instead("replica/internal/etcdcalls/lease.go", `mvcc.NewLessor(«k.now»`,
+		instead("replica/internal/etcdcalls/lease.go", `mvcc.NewLessor(«k.leaseTime()»`,
 			`-k.margin.at(k.now)`)),
 }

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
+	"zebu/proto"
 )
 
 // A lease never ends before the time that its client was told. That time is the TTL in an answer,
@@ -36,8 +37,19 @@ func (k *KeySpace) LeaseCounts() LeaseCounts { return k.leaseCounts }
 // RestartLeases gives all leases the times that they get from a new leader.
 func (k *KeySpace) RestartLeases() {
 	k.failKeepAlives()
-	k.service.lessor = mvcc.NewLessor(k.now, k.store.Leases(), k.margin.at(k.now))
+	k.service.lessor = mvcc.NewLessor(k.leaseTime(), k.store.Leases(), k.margin.at(k.now))
 }
+
+// ProcessPaused reports that this server has not run for a time. That time does not count against
+// leases, because their keepalives have had to wait. A clock that stands still ends no lease early.
+func (k *KeySpace) ProcessPaused(d proto.Millis) {
+	if k.service != nil {
+		k.service.stoppedFor += d
+	}
+}
+
+// leaseTime returns the clock of the lessor.
+func (k *KeySpace) leaseTime() proto.Millis { return k.now - k.service.stoppedFor }
 
 // PauseLeases says whether the leader's keys may be wrong. It then proposes nothing on its own.
 func (k *KeySpace) PauseLeases(paused bool) { k.service.leasesPaused = paused }
@@ -58,7 +70,7 @@ func (k *KeySpace) keepAlive(c *Call) {
 // renewLease answers a keepalive, or makes it wait for a transaction that has already been
 // proposed. It does neither if a checkpoint must be cleared first.
 func (k *KeySpace) renewLease(c *Call) mvcc.Renewal {
-	ttl, outcome := k.service.lessor.Renew(k.now, c.Lease)
+	ttl, outcome := k.service.lessor.Renew(k.leaseTime(), c.Lease)
 	if outcome == mvcc.Renewed {
 		k.leaseCounts.Renewed++
 	}
@@ -105,7 +117,7 @@ func (k *KeySpace) updateLessor(record []byte, failure error) error {
 	case *pb.LeaseGrantRequest:
 		// The lease may exist even if the answer is that there is no more space.
 		if _, granted := k.store.Lease(mvcc.LeaseID(q.ID)); granted {
-			lessor.Granted(k.now, mvcc.LeaseID(q.ID), q.TTL)
+			lessor.Granted(k.leaseTime(), mvcc.LeaseID(q.ID), q.TTL)
 		}
 	case *pb.LeaseRevokeRequest:
 		if failure == nil {
@@ -118,7 +130,7 @@ func (k *KeySpace) updateLessor(record []byte, failure error) error {
 			break
 		}
 		for _, c := range q.Checkpoints {
-			lessor.Checkpointed(k.now, mvcc.LeaseID(c.ID), c.Remaining_TTL)
+			lessor.Checkpointed(k.leaseTime(), mvcc.LeaseID(c.ID), c.Remaining_TTL)
 			k.renewAgain(mvcc.LeaseID(c.ID))
 		}
 	}
@@ -141,7 +153,7 @@ func (k *KeySpace) renewAgain(id mvcc.LeaseID) {
 // answerRemaining answers with the remaining time of a lease. It leaves out what exceeds the TTL,
 // because the next leader may extend leases by less than this one has.
 func (k *KeySpace) answerRemaining(c *Call) {
-	left := k.service.lessor.Remaining(k.now, c.Lease)
+	left := k.service.lessor.Remaining(k.leaseTime(), c.Lease)
 	if lease, ok := k.store.Lease(c.Lease); ok {
 		left = min(left, lease.TTL)
 	}

@@ -33,6 +33,7 @@ type service struct {
 
 	// Only a leader or a standalone server has these.
 	lessor            *mvcc.Lessor
+	stoppedFor        proto.Millis             // see [KeySpace.ProcessPaused]
 	leasesPaused      bool                     // see [KeySpace.PauseLeases]
 	pendingKeepAlives map[mvcc.LeaseID][]*Call // wait for a transaction on their lease
 	leaseAnswers      []*Call                  // have their answer, which must be confirmed
@@ -113,11 +114,11 @@ func (k *KeySpace) Tick() {
 	if s == nil || s.lessor == nil || s.leasesPaused {
 		return
 	}
-	for _, id := range s.lessor.Expired(k.now, maxRevokes) {
+	for _, id := range s.lessor.Expired(k.leaseTime(), maxRevokes) {
 		k.reports.LeaseExpiring(id, k.store)
 		k.proposeOwn(&pb.LeaseRevokeRequest{ID: int64(id)})
 	}
-	if list := s.lessor.Checkpoints(k.now, maxCheckpoints); len(list) > 0 {
+	if list := s.lessor.Checkpoints(k.leaseTime(), maxCheckpoints); len(list) > 0 {
 		k.proposeOwn(&pb.LeaseCheckpointRequest{Checkpoints: list})
 	}
 	if compactAt > 0 {

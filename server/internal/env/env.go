@@ -108,3 +108,13 @@ func Signal(c chan<- struct{}) {
 	default:
 	}
 }
+
+// minWorkLimit is syncLimit with ZooKeeper's usual settings.
+const minWorkLimit = 10 * time.Second
+
+// WorkLimit returns how long the loop may work on a huge request. Its links are silent meanwhile.
+// A lower syncLimit, as with etcd's flags, is meant for peers that have failed, and does not count.
+func (e *Env) WorkLimit() time.Duration {
+	syncTimeout := Duration(e.Config.TickTime) * time.Duration(e.Config.Quorum.SyncLimit)
+	return max(syncTimeout, minWorkLimit)
+}

@@ -13,8 +13,6 @@ import (
 const (
 	// minStallLimit is the smallest [Progress.Limit], for servers with a short tickTime.
 	minStallLimit proto.Millis = 2000
-	// minWorkTicks takes the place of a lower syncLimit. A standalone server has none.
-	minWorkTicks = 5
 	// tickSlack is how late a tick of a healthy loop may be.
 	tickSlack proto.Millis = 250
 	// ResumeTime is how long a check waits for a loop that seems late or stalled. If the whole
@@ -31,8 +29,8 @@ type Progress struct {
 	// server is stalled: it serves no client, and its health checks fail.
 	LateLimit, Limit proto.Millis
 	// workLimit takes the place of Limit while the loop works on requests. Every member needs about
-	// as long for a huge one, so an election or another server would not help. It is syncLimit,
-	// after which the other members give up this one anyway.
+	// as long for a huge one, so an election or another server would not help. See
+	// [env.Env.WorkLimit].
 	workLimit proto.Millis
 	working   atomic.Bool
 
@@ -51,8 +49,7 @@ func NewProgress(e *env.Env, tickInterval time.Duration) *Progress {
 		env:       e,
 		timer:     time.NewTimer(time.Hour),
 	}
-	ticks := max(e.Config.Quorum.SyncLimit, minWorkTicks)
-	p.workLimit = max(p.Limit, proto.Millis(ticks)*e.Config.TickTime)
+	p.workLimit = max(p.Limit, env.Millis(e.WorkLimit()))
 	p.Record(e.Now())
 	return p
 }

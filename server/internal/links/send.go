@@ -70,7 +70,7 @@ func (s *Set) Send(messages []zab.Message) {
 		s.logSync(m.To, &m.Packet)
 		switch m.Packet.Type {
 		case proto.PacketUpToDate: // learners send neither this nor SNAP
-			link.SetTimeout(s.ticks(s.env.Config.Quorum.SyncLimit))
+			link.SetTimeout(s.env.WorkLimit()) // the member applies syncLimit by its own clock
 		case proto.PacketSnap:
 			s.flush(m.To)
 			s.stream(link, newestSnapshot(snapshots, m.To))
