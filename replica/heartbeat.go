@@ -59,6 +59,22 @@ func (m *Member) PacketsWaiting() {
 // Silent reports whether the heartbeats of a server have stopped.
 func (m *Member) Silent(id proto.ServerID) bool { return m.el.Peers().Silent(id) }
 
+// discountPause keeps a time in which this process has not run from counting against its peers and
+// its clients. A member without peers sleeps for long, and that is no pause.
+func (m *Member) discountPause(d proto.Millis) {
+	if m.el.Peers().Len() == 0 || !m.leaderGrantsLeases() {
+		return
+	}
+	m.paused += d
+	m.r.kv.ProcessPaused(d)
+	// In ZooKeeper's timing, such a pause ends with a new leader, which begins with full timeouts.
+	if p := m.r.planning; p != nil && d >= m.disk.SyncTimeout {
+		for id := range m.r.state.Sessions.All {
+			p.sessions.Touch(id, m.now())
+		}
+	}
+}
+
 // mayBeReplacedAfter reports whether the others find a leader silent that has paused for so long.
 func (m *Member) mayBeReplacedAfter(pause proto.Millis) bool {
 	return m.o.FastFailover && pause >= m.el.Peers().Limit(m.o.ID)

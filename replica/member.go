@@ -170,11 +170,9 @@ func (m *Member) Advance(now Clock) {
 	before, listenedBefore := m.now(), m.el.Peers().Clock()
 	m.r.Advance(now)
 	m.advanceElection()
-	elapsed, listened := m.now()-before, m.el.Peers().Clock()-listenedBefore
-	// A member without peers sleeps for long, and that is no pause.
-	if elapsed > listened && m.el.Peers().Len() > 0 && m.leaderGrantsLeases() {
-		m.paused += elapsed - listened
-		m.r.kv.ProcessPaused(elapsed - listened)
+	elapsed := m.now() - before
+	if paused := elapsed - (m.el.Peers().Clock() - listenedBefore); paused > 0 {
+		m.discountPause(paused)
 	}
 	switch {
 	case m.leader != nil:

@@ -172,3 +172,15 @@ func TestPauseOfTheLeaderDoesNotCountAgainstLeases(t *testing.T) {
 		return leader.r.Etcd().NumLeases() == 0
 	})
 }
+
+func TestSessionsBeginAgainAfterALongPauseOfAllMembers(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	leader := e.nodes[3]
+	leader.connect()
+	e.now += 30 * tickTime
+	e.wantAfter("the session ends", 30000, 30000+3*tickTime, func() bool {
+		leader.do(leader.Tick)
+		return leader.r.Sessions().Len() == 0
+	})
+	e.wantNoEnd(1, 2, 3)
+}
