@@ -71,8 +71,8 @@ func (m *Member) handOverWake() proto.Millis {
 // SetLogFull says whether requests must wait, because too much is queued for the log.
 func (m *Member) SetLogFull(full bool) { m.disk.LogFull = full }
 
-// DiskAdvanced reports that the caller's queue of writes has advanced, even if no write of the member
-// is complete yet. So a slow disk is not taken for one that hangs.
+// DiskAdvanced reports that the caller's queue of writes has advanced, even if no write of the
+// member is complete yet. So a slow disk is not taken for one that hangs.
 func (m *Member) DiskAdvanced() { m.disk.Advanced() }
 
 // DiskHangs reports whether this member gives up its role, or has done so, because its disk hangs.

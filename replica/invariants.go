@@ -53,7 +53,7 @@ func (m *Member) checkWrites() error {
 			last, w.lastLogged, w.durable)
 	}
 	if m.r.mode != idle && last != m.r.Applied() {
-		return fmt.Errorf("the member serves at %v, but its history ends at %v", m.r.Applied(), last)
+		return fmt.Errorf("the member serves at %v, but has logged %v", m.r.Applied(), last)
 	}
 	return nil
 }

@@ -184,8 +184,8 @@ func (x Exclusive) checkLeases() {
 	}
 }
 
-// CloseOverdue closes the connections that have waited too long for a leader or a lease. diskTime is
-// how long this server's disk needs for joining a new leader.
+// CloseOverdue closes the connections that have waited too long for a leader or a lease. diskTime
+// is how long this server's disk needs for joining a new leader.
 func (x Exclusive) CloseOverdue(diskTime proto.Millis) {
 	if !x.keepsClients || x.now < x.sessionLeases.checkedAt+x.leaseInterval() {
 		return

@@ -12,7 +12,7 @@ import "zebu/proto"
 const (
 	// minMargin lets a client find the new leader: gRPC connects again after about a second.
 	minMargin proto.Millis = 2000
-	// minUnconfirmedTicks is the least time for which a leader without a quorum is assumed to answer.
+	// minUnconfirmedTicks is how long a leader without a quorum is assumed to answer, at least.
 	minUnconfirmedTicks = 5
 )
 

@@ -67,7 +67,8 @@ func (m *Membership) RepairNode(history *state.Machine, wall proto.Millis) {
 	if c == nil || isFirstConfig(c) || !precedesInEpoch(c.Version, history.LoadedAt) {
 		return
 	}
-	if logged := (History{State: history}).lastReconfig(); logged == nil || logged.Version < c.Version {
+	logged := History{State: history}.lastReconfig()
+	if logged == nil || logged.Version < c.Version {
 		history.Tree.SetConfig(c, wall, &history.Result)
 	}
 }
