@@ -85,13 +85,17 @@ func (s *Set) dial(leader proto.ServerID) {
 		o.Server = s.masters.id
 	}
 	o.ConnectTimeout = env.Duration(s.member.ConnectLimit(o.Server))
+	rounds := 1
+	if s.role == proto.Following && q.FastFailover && o.ConnectTimeout == 0 {
+		rounds = roundsForZooKeeper
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.dialing = cancel
 	space := s.space
 	s.closing.Go(func() {
 		sleep.For(ctx, wait)
 		space.await(ctx, s.env.Config.DataDir)
-		link, err := transport.Dial(ctx, o)
+		link, err := dialWhileRefused(ctx, o, rounds)
 		s.results <- Result{
 			Handle: func() { s.handleDial(ctx, leader, link, err) },
 			release: func() {
@@ -101,6 +105,22 @@ func (s *Set) dial(leader proto.ServerID) {
 			},
 		}
 	})
+}
+
+// roundsForZooKeeper is how often a follower makes its attempts to connect to a winner without
+// heartbeats. A busy JVM can need more than one round to open its port. A follower that has given
+// up cannot join it later without a quorum, so the winner would wait for all of initLimit.
+const roundsForZooKeeper = 4
+
+func dialWhileRefused(
+	ctx context.Context, o transport.DialOptions, rounds int,
+) (*transport.Link, error) {
+	for round := 1; ; round++ {
+		link, err := transport.Dial(ctx, o)
+		if round == rounds || !errors.Is(err, transport.ErrRefused) || ctx.Err() != nil {
+			return link, err
+		}
+	}
 }
 
 // handleDial handles the result of dial. role ends with the role for which it was called.
