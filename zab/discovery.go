@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"zebu/proto"
+	"zebu/quorum"
 )
 
 // recvInfo handles a learner's first packet (docs/protocol/zab.md#discovery). The new epoch must be
@@ -124,7 +125,9 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 	p.last = in.Zxid
 	if l.phase == waitingForAckEpoch && current != -1 {
 		e := proto.Epoch(current)
-		if e > l.o.CurrentEpoch || (e == l.o.CurrentEpoch && p.last > l.o.Last) {
+		// A snapshot from the start of an epoch has what every server has that entered the epoch.
+		hasMore := p.last > l.o.Last && p.last != proto.MakeZxid(e, 0)
+		if e > l.o.CurrentEpoch || (e == l.o.CurrentEpoch && hasMore) {
 			return fmt.Errorf("%w: epoch %d, zxid %v", ErrAhead, e, p.last)
 		}
 		if !p.observer && p.last != -1 {
@@ -132,12 +135,29 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 		}
 	}
 	p.phase = epochAcked
-	if l.phase == waitingForAckEpoch {
-		l.startSync()
-	} else {
+	acceptedBefore := current == -1 && p.last != -1 && !p.observer
+	switch {
+	case l.phase != waitingForAckEpoch:
 		syncLearner(l, p)
+	case acceptedBefore && !l.expectsQuorum():
+		// Its link broke before its first answer arrived, or another leader chose the same epoch.
+		// It can count only for a new epoch, so waiting for initLimit would not help.
+		l.end(fmt.Errorf("%w: server %d has accepted the epoch before", ErrNoQuorum, p.id))
+	default:
+		l.startSync()
 	}
 	return nil
+}
+
+// expectsQuorum reports whether a quorum accepts the epoch if the connected voters still answer.
+func (l *Leader) expectsQuorum() bool {
+	expected := l.epochAcks.Union(quorum.NewSet(l.o.ID))
+	for _, p := range l.peers {
+		if p.phase == epochSent && !p.observer {
+			expected.Add(p.id)
+		}
+	}
+	return l.hasQuorum(l.committedVerifier, expected)
 }
 
 // startSync starts the synchronisation once a quorum with this server has accepted the epoch.
