@@ -319,6 +319,9 @@ func resolverThatHasLost(t *testing.T, lost, own string) *sock.Resolver {
 		return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
 	}, zap.NewNop())
 	t.Cleanup(r.Close)
+	// A name that gets an address takes it from one that is lost, so own must be resolved first.
+	r.SetHosts([]string{own})
+	_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", own+":1")
 	r.SetHosts([]string{lost, own})
 	wait.Until(t, "the use of the last known address", func() bool {
 		_, _ = r.Dialer(&net.Dialer{})(t.Context(), "no network", lost+":1")
