@@ -135,18 +135,25 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 		}
 	}
 	p.phase = epochAcked
-	acceptedBefore := current == -1 && p.last != -1 && !p.observer
-	switch {
-	case l.phase != waitingForAckEpoch:
+	if l.phase != waitingForAckEpoch {
 		syncLearner(l, p)
-	case acceptedBefore && !l.expectsQuorum():
-		// Its link broke before its first answer arrived, or another leader chose the same epoch.
-		// It can count only for a new epoch, so waiting for initLimit would not help.
-		l.end(fmt.Errorf("%w: server %d has accepted the epoch before", ErrNoQuorum, p.id))
-	default:
-		l.startSync()
+		return nil
 	}
+	if current == -1 && p.last != -1 && !p.observer {
+		l.acceptedBefore = true
+	}
+	l.startSync()
 	return nil
+}
+
+// needsNewEpoch reports whether waiting longer for this epoch is useless. A voter's acceptance
+// does not count if its link broke before its first answer arrived, or if another leader has chosen
+// the same epoch. The voters that are not connected have syncLimit to make up for it.
+func (l *Leader) needsNewEpoch() bool {
+	if l.phase != waitingForAckEpoch || !l.acceptedBefore {
+		return false
+	}
+	return l.now >= l.phaseSince+l.o.Timing.syncTimeout() && !l.expectsQuorum()
 }
 
 // expectsQuorum reports whether a quorum accepts the epoch if the connected voters still answer.

@@ -79,6 +79,8 @@ type Leader struct {
 	epochAcks quorum.Set // servers that have accepted the new epoch
 	synced    quorum.Set // servers that have the history of the epoch, including this one
 	ackSet    quorum.Set // reused to count acknowledgements
+	// acceptedBefore says that a voter has answered that it had already accepted this epoch.
+	acceptedBefore bool
 
 	peers peers
 
@@ -346,7 +348,8 @@ func (l *Leader) Tick(now proto.Millis) {
 	}
 	l.dropSilent()
 	if l.phase != broadcasting {
-		if l.now >= l.phaseSince+l.o.Timing.initTimeout() && !l.quorumIsSyncing() {
+		timedOut := l.now >= l.phaseSince+l.o.Timing.initTimeout() && !l.quorumIsSyncing()
+		if timedOut || l.needsNewEpoch() {
 			l.end(fmt.Errorf("%w: %v", ErrNoQuorum, l.phase))
 		}
 		l.pingWaiting()
