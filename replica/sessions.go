@@ -165,11 +165,18 @@ func (l *leaderRole) serveRenewals(r *Replica) {
 			return
 		}
 		l.Send(to.ID, extension.RenewPacket(answer))
-		if len(answer.Sessions) <= maxRefusedInHeartbeat {
+		// The learner names the server, so only a known one may take memory here.
+		isKnown := answer.Server == to.ID || l.isMember(answer.Server)
+		if isKnown && len(answer.Sessions) <= maxRefusedInHeartbeat {
 			answer.Sessions = slices.Clone(answer.Sessions) // they share the memory of the request
 			l.renewed[answer.Server] = &answer
 		}
 	})
+}
+
+func (l *leaderRole) isMember(id proto.ServerID) bool {
+	committed, _ := l.Configs()
+	return committed.Member(id) != nil
 }
 
 // maxRefusedInHeartbeat keeps heartbeats small. A longer answer goes only over the link.
