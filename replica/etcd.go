@@ -40,8 +40,8 @@ func (r *Replica) EtcdHub() *mvcc.Hub { return r.kv.Hub() }
 // committed.
 func (r *Replica) EtcdWaiting() int { return r.kv.Waiting() + r.etcdTxnsInTail() }
 
-// EtcdTail returns those of them that are applied to the tree. A snapshot needs them, because they
-// are not in the store.
+// EtcdTail returns the waiting etcd transactions that are applied to the tree. A snapshot needs
+// them, because they are not in the store.
 func (r *Replica) EtcdTail() []EtcdTxn {
 	return convert(nil, r.kv.Tail(), func(t etcdcalls.EtcdTxn) EtcdTxn { return EtcdTxn(t) })
 }

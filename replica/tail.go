@@ -44,9 +44,9 @@ func (r *Replica) SurvivesTruncation(z proto.Zxid) bool {
 }
 
 // ApplyTail applies one transaction of the tail of a member that has no leader, and reports whether
-// there are more. Afterwards the state contains all of the history. It needs the state lock for
-// writing. The output for clients is held, because there is no service. An error means that the
-// state is corrupt and the server must stop.
+// there are more. After the last one, the state contains all of the history. It needs the state
+// lock for writing. The output for clients is held, because there is no service. An error means
+// that the state is corrupt and the server must stop.
 func (m *Member) ApplyTail() (more bool, err error) {
 	if !m.phase.InElection() || len(m.r.tail) == 0 {
 		return false, nil

@@ -63,7 +63,7 @@ func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosi
 	running := a.loop.doOrStop(func(s loopState) error {
 		r := a.state.Lock()
 		defer a.state.Unlock()
-		if capture != nil { // a mere question must not cost this server its clients
+		if capture != nil { // applying the tail can cost this server its client connections
 			applyErr = s.applyTail()
 		}
 		if applyErr != nil {

@@ -30,7 +30,7 @@ const (
 	verifyRate  = 16 << 20 // bytes a second
 )
 
-// verifier is the goroutine that does that.
+// verifier is the goroutine that reads the logs and snapshots again.
 type verifier struct {
 	env       *env.Env
 	store     *storage.Store

@@ -94,7 +94,7 @@ func (w *watchdog) watchLateLoop() {
 }
 
 // Stalled reports whether the server has made no progress for two ticks, or for two seconds if that
-// is longer. A request may take syncLimit. A stalled server serves no clients.
+// is longer. A huge request may take [env.Env.WorkLimit]. A stalled server serves no clients.
 func (w *watchdog) Stalled() bool { return w.progress.ConfirmStall() }
 
 // Hangs reports whether the server is stalled, or a write does not finish. Unlike Stalled, it also

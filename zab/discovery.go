@@ -125,7 +125,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 	p.last = in.Zxid
 	if l.phase == waitingForAckEpoch && current != -1 {
 		e := proto.Epoch(current)
-		// A snapshot from the start of an epoch has what every server has that entered the epoch.
+		// A snapshot from the start of an epoch is not ahead of a leader that has entered it too.
 		hasMore := p.last > l.o.Last && p.last != proto.MakeZxid(e, 0)
 		if e > l.o.CurrentEpoch || (e == l.o.CurrentEpoch && hasMore) {
 			return fmt.Errorf("%w: epoch %d, zxid %v", ErrAhead, e, p.last)
@@ -148,7 +148,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 
 // needsNewEpoch reports whether waiting longer for this epoch is useless. A voter's acceptance
 // does not count if its link broke before its first answer arrived, or if another leader has chosen
-// the same epoch. The voters that are not connected have syncLimit to make up for it.
+// the same epoch. Other voters have syncLimit to connect and complete the quorum.
 func (l *Leader) needsNewEpoch() bool {
 	if l.phase != waitingForAckEpoch || !l.acceptedBefore {
 		return false

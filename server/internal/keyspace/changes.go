@@ -70,8 +70,8 @@ func (s *Service) Drained() <-chan struct{} {
 	return s.queue.drained
 }
 
-// Writing returns for how long the current write or sync has been running. For a huge batch, that is
-// the time for each ordinary one that it stands for. s may be nil.
+// Writing returns for how long the current write or sync has been running. For a huge batch, it
+// divides that time by the number of ordinary batches of the same size. s may be nil.
 func (s *Service) Writing(now proto.Millis) proto.Millis {
 	if s == nil {
 		return 0
