@@ -75,6 +75,12 @@ const ExtAwaitsCommit Extensions = 1 << 12
 // It checks that its history contains that zxid, and otherwise asks for a snapshot.
 const ExtTruncate Extensions = 1 << 13
 
+// ExtLacksKeys means that a server has the etcd API, but no usable keys.
+const ExtLacksKeys Extensions = 1 << 14
+
+// ExtRepairsKeys means that a leader sends a learner with [ExtLacksKeys] nothing but a snapshot.
+const ExtRepairsKeys Extensions = 1 << 15
+
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets
 // contain extensions.
 func (t PacketType) HasServerInfo() bool {

@@ -75,6 +75,7 @@ func (m *Member) Wrote(reread *Replica) {
 	case zab.EnterEpoch:
 		m.current = w.Epoch
 		m.needsSnapshot = false
+		m.electionTimer.abstainUntil = 0
 		// The leader's history has all committed transactions, so it must contain those in the
 		// keys. It does not if servers have lost their disks, or if the keys are foreign.
 		m.voter.Damaged = !m.r.EtcdFits()

@@ -12,7 +12,12 @@ type electionTimer struct {
 	start    proto.Millis // when the member lost its last leader
 	delay    proto.Millis // before the next election; see [Member.DelayElection]
 	delayEnd proto.Millis // 0 if no delay is in progress
+	// abstainUntil is when a member without keys votes again after it has led in vain, or 0.
+	abstainUntil proto.Millis
 }
+
+// wake returns when the member ends a time in which it does not vote, or 0 if it is in none.
+func (t *electionTimer) wake() proto.Millis { return earliest(t.delayEnd, t.abstainUntil) }
 
 // prepareElection prepares the member for the next role. The history in memory equals the one on
 // disk.
@@ -51,7 +56,7 @@ func (m *Member) scheduleElection() {
 // candidate.
 func (m *Member) elect() {
 	zxid, epoch := m.r.LastLogged(), m.current
-	if m.voter.Abstains() {
+	if m.voter.Abstains() || m.electionTimer.abstainUntil != 0 {
 		zxid, epoch = -1, 0
 	}
 	m.el.Start(m.now(), zxid, epoch)
@@ -69,6 +74,12 @@ func (m *Member) advanceElection() {
 	if t := &m.electionTimer; t.delayEnd != 0 && m.now() >= t.delayEnd {
 		t.delayEnd = 0
 		m.elect()
+	}
+	if t := &m.electionTimer; t.abstainUntil != 0 && m.now() >= t.abstainUntil {
+		t.abstainUntil = 0
+		if m.el.State() == proto.Looking {
+			m.restartElection()
+		}
 	}
 	if at := m.readOnlyAt(); at != 0 && m.now() >= at {
 		m.phase = phase.ReadOnly
@@ -105,7 +116,8 @@ func (m *Member) voterFacts() eligibility.Facts {
 }
 
 func (r *Replica) isEmptySnapshot() bool {
-	return r.state.IsEmptySnapshot() && !r.kv.Used() && len(r.tail) == 0
+	mayHaveKeys := r.kv.Used() || r.lacksKeys()
+	return r.state.IsEmptySnapshot() && !mayHaveKeys && len(r.tail) == 0
 }
 
 // HandleNotification handles a notification. The error is only for the log.

@@ -18,7 +18,7 @@ func (m *Member) failoverStatus() failover.Status {
 		Leader:      m.leaderID,
 		Epoch:       m.current,
 		Applied:     m.r.LastLogged(),
-		Abstains:    m.electionTimer.delayEnd != 0 || m.voter.AbstainsUntilSynced(),
+		Abstains:    m.electionTimer.wake() != 0 || m.voter.AbstainsUntilSynced(),
 		Discovering: inRole && stage == zab.Discovery,
 		GetsPings:   m.Serving() && m.getsPings(),
 	}

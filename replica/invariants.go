@@ -39,6 +39,8 @@ func (m *Member) checkPhase() error {
 		return fmt.Errorf("having a role is %t in the phase %v", hasRole, m.phase)
 	case m.leader != nil && m.leaderID != m.o.ID:
 		return fmt.Errorf("the member leads, but takes server %d for its leader", m.leaderID)
+	case m.r.lacksKeys() && m.Serving() && (m.leader != nil || m.SharesEtcd(m.leaderID)):
+		return errors.New("the member serves without etcd keys")
 	case m.r.mode != m.wantedMode():
 		return fmt.Errorf("the replica is %s in the phase %v", m.r.mode, m.phase)
 	}

@@ -11,6 +11,26 @@ func (r *Replica) keyVersion() keycheck.Version {
 	return keycheck.Version{Zxid: r.Reached(), Digest: r.Etcd().Digest()}
 }
 
+// lacksKeys reports whether this server has the etcd API, but has started without usable keys and
+// has not received a leader's since. zab/withoutkeys.go says what such a member does.
+func (r *Replica) lacksKeys() bool { return r.opt.Etcd && r.Etcd() == nil }
+
+func (r *Replica) keyExtensions() proto.Extensions {
+	if r.lacksKeys() {
+		return proto.ExtLacksKeys
+	}
+	return 0
+}
+
+// mustAskForKeys reports whether a learner needs its leader's keys, and gets them only if it claims
+// to have no history.
+func (m *Member) mustAskForKeys() bool {
+	if m.r.lacksKeys() {
+		return m.SharesEtcd(m.leaderID) && !m.peers.Has(m.leaderID, proto.ExtRepairsKeys)
+	}
+	return m.keys.WantsSnapshot(m.peers.Of(m.leaderID).Extensions)
+}
+
 // comparesKeys reports whether this server and another one compare their key spaces.
 func (m *Member) comparesKeys(with proto.ServerID) bool {
 	return m.peers.Shares(with, proto.ExtEtcd|proto.ExtCompare)

@@ -71,7 +71,7 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 	case m.leader != nil:
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
-		if p.Type == proto.PacketLeaderInfo && m.keys.WantsSnapshot(m.peers.Of(from).Extensions) {
+		if p.Type == proto.PacketLeaderInfo && m.mustAskForKeys() {
 			m.learner.RequestSnapshot()
 		}
 		m.learner.Recv(p)

@@ -134,7 +134,7 @@ func (m *Member) nextWake(ofElection, ofRole proto.Millis) proto.Millis {
 	if wake == 0 {
 		wake = earliest(ofElection, m.readOnlyAt())
 	}
-	return earliest(earliest(wake, m.electionTimer.delayEnd), m.monitor.Wake())
+	return earliest(earliest(wake, m.electionTimer.wake()), m.monitor.Wake())
 }
 
 // earliest returns the earlier of two times. 0 means none.

@@ -101,7 +101,7 @@ func (m *Member) startRole(d *election.Decision) {
 		SendWindow:    m.o.SendWindow,
 		LastCounter:   m.o.LastCounter,
 		MaxBuffer:     m.o.MaxBuffer,
-		Extensions:    m.peers.Own() | m.keys.Extensions(false),
+		Extensions:    m.peers.Own() | m.r.keyExtensions() | m.keys.Extensions(false),
 	}, m.roleTime())}
 	m.leader.renewed = map[proto.ServerID]*proto.Renewal{}
 }
@@ -118,7 +118,7 @@ func (m *Member) startLearner() {
 		Log:           m.log,
 		Refetch:       m.needsSnapshot || m.Lost(),
 		Timing:        m.o.Timing,
-		Extensions:    m.peers.Own(),
+		Extensions:    m.peers.Own() | m.r.keyExtensions(),
 		MaxBuffer:     m.o.MaxBuffer,
 	}
 	if m.o.Reconfig {
@@ -168,6 +168,10 @@ func (m *Member) endRole(err error) {
 	m.newRole = &Role{State: proto.Looking, Err: err}
 	m.needsSnapshot = m.needsSnapshot || errors.Is(err, zab.ErrNoHistory)
 	m.members.EndRole()
+	if m.leader != nil && m.r.lacksKeys() && !errors.Is(err, zab.ErrResigned) {
+		// It could not pass its history on, and would win again. The others may do without it.
+		m.electionTimer.abstainUntil = m.now() + m.o.Timing.Tick*proto.Millis(m.o.Timing.InitLimit)
+	}
 	if m.learner != nil {
 		m.learner.master = nil
 	}

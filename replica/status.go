@@ -51,11 +51,11 @@ func (m *Member) Exclusions() Exclusions { return Exclusions(m.voter.Exclusions(
 // be elected.
 func (m *Member) MajorityIsDown() bool { return m.voter.MajorityIsAbsent(m.Config()) }
 
-// HasWholeLog reports whether this server has no leader, and has a history that is not damaged.
+// HasWholeLog reports whether this server has no leader, and no damage in its history or keys.
 // After [Member.ApplyTail], its state contains all of its log. The last transactions may not be
 // committed.
 func (m *Member) HasWholeLog() bool {
-	return m.phase.InElection() && !m.Lost() && m.r.LastLogged() > 0
+	return m.phase.InElection() && !m.Lost() && !m.r.lacksKeys() && m.r.LastLogged() > 0
 }
 
 // Obstacle returns why this server is no candidate in the current election.

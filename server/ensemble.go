@@ -262,7 +262,7 @@ func (e *ensemble) deliver() error {
 			return err
 		}
 	}
-	e.reportDigestMismatches()
+	e.recordDigestMismatches()
 	applied := e.replica.Counts().Transactions - e.txns
 	if applied != 0 && e.member.Serving() {
 		e.links.Stats().Applied(applied, e.replica.Applied(), start, time.Now(), e.member.State())

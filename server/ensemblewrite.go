@@ -49,14 +49,24 @@ func (e *ensemble) save(write func() error) {
 // checkHistory updates the reported problem after a synchronisation with a leader.
 func (e *ensemble) checkHistory() {
 	if !e.replica.EtcdFits() {
-		reportBadKeys(e.env, e.history.Keys.NotInLeadersHistory())
+		reportBadKeys(e.env, e.history.Keys.NotInLeadersHistory(), e.member.Lost())
 		return
 	}
-	if e.member.Lost() {
+	lacksKeys := e.keys != nil && e.replica.Etcd() == nil
+	if e.member.Lost() || lacksKeys {
 		return
 	}
 	if changed := e.env.Problems.Set(corruptHistory, ""); changed {
 		recordRepair(e.env, "the history is complete again: this server votes")
+	}
+}
+
+// recordDigestMismatches reports new mismatches, and records the first one on disk.
+func (e *ensemble) recordDigestMismatches() {
+	hadMatched := e.mismatches == 0
+	e.reportDigestMismatches()
+	if hadMatched && e.mismatches != 0 {
+		e.save(e.history.RecordDigestMismatch)
 	}
 }
 

@@ -52,7 +52,7 @@ func openHistory(
 	if r.Damage != "" {
 		reportDamage(e, r.Damage, store)
 	} else if r.BadKeys != nil {
-		reportBadKeys(e, r.BadKeys)
+		reportBadKeys(e, r.BadKeys, r.Disk.Lost)
 	}
 	if h.MayHaveLostLogs(r) {
 		e.Log.Warn("there is a snapshot but no transaction log; unless the data is new or restored, "+
@@ -86,10 +86,10 @@ func reportDamage(e *env.Env, reason string, store *storage.Store) {
 		zap.String("damage", reason), zap.String("hint", persist.DamageAdvice(store)))
 }
 
-func reportBadKeys(e *env.Env, bad *persist.KeysError) {
-	changed := e.Problems.Set(corruptHistory, datadir.KeysProblem(bad))
+func reportBadKeys(e *env.Env, bad *persist.KeysError, lostVote bool) {
+	changed := e.Problems.Set(corruptHistory, datadir.KeysProblem(bad, lostVote))
 	if changed {
-		e.Log.Error("this server does not vote until it has received the leader's state",
+		e.Log.Error("this server needs the etcd keys of a leader", zap.Bool("votes", !lostVote),
 			zap.String("error", bad.Problem), zap.String("hint", datadir.KeysAdvice(bad)))
 	}
 }

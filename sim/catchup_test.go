@@ -162,7 +162,7 @@ func oldKeysAfterInterruptedInstall(t testing.TB) {
 		h.switchOff()
 		h.restoreKeys(old)
 		h.start()
-		if h.rep.Applied() > before && !h.m.Lost() {
+		if h.rep.Applied() > before && !h.lacksKeys() {
 			t.Fatalf("after %d changes, the old keys are in use with the new snapshot", n)
 		}
 		s.await("service", s.allServing)

@@ -104,6 +104,9 @@ func (h *Host) wrote(j *job) {
 	h.w.tracef("%d disk: %s", h.id, writeEntry{&j.write})
 	if j.write.Kind == zab.AcceptEpoch {
 		h.epochs.stored = j.write.Epoch
+		if h.role == proto.Leading && h.lacksKeys() {
+			h.w.check.count("leaders without keys")
+		}
 	}
 	if j.write.Kind == zab.EnterEpoch {
 		h.entered = j.write.Epoch

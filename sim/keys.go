@@ -21,6 +21,9 @@ type keyEngine struct {
 }
 
 func (e keyEngine) Open(dir string) (persist.Storage, error) {
+	if err := e.verify(dir); err != nil {
+		return nil, err
+	}
 	if e.spaces[dir] == nil {
 		e.spaces[dir] = newKeyStorage(e.h, new(mvcc.Memory))
 	}
@@ -36,7 +39,7 @@ func (e keyEngine) Inspect(dir string) (persist.Summary, error) {
 	if err != nil {
 		return persist.Summary{}, err
 	}
-	return persist.Summary{Applied: store.Applied(), Empty: store.Empty()}, nil
+	return persist.Summary{Applied: store.Applied(), Empty: store.Empty()}, e.verify(dir)
 }
 
 func (e keyEngine) Remove(dir string) error {

@@ -333,7 +333,7 @@ func (h *Host) sendLog(l *link, m *zab.Message) {
 // queryLog answers a query about the log.
 func (h *Host) queryLog(q zab.LogQuery) {
 	limit := int64(1 << 40)
-	if h.w.chance(4) {
+	if h.w.chance(4) && !h.lacksKeys() {
 		limit = 0
 	}
 	h.later(h.w.o.Fsync, func() {

@@ -64,6 +64,8 @@ func (w *World) operate(k Kind, r random, h *Host, until Time) {
 		w.keepFirstCopies()
 	}
 	switch {
+	case k == OldKeys && r.chance(2):
+		w.damageKeysOfOthers(h, until)
 	case k == OldKeys:
 		w.replaceKeys(h, r, until)
 	case !w.canLoseDisk(h):

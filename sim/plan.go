@@ -57,7 +57,7 @@ const (
 	AddressChange // a server gets another address; the others learn it later
 	Reconfiguration
 	WipedDisk              // an operator wipes it; the server does not know that it had data
-	OldKeys                // an operator restores an old copy of the etcd keys, or removes them
+	OldKeys                // the etcd keys are damaged, removed, or replaced with an old copy
 	OldDisk                // an operator restores an old copy of a whole disk
 	PowerFailureInRecovery // for some time, during starts, snapshots and truncations
 	OldQuorum              // at the end of the run, an operator restores old copies on a quorum

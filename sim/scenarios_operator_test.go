@@ -119,8 +119,8 @@ func oldKeys(purged bool) func(testing.TB) {
 		h.Crash(true)
 		h.restoreKeys(keys)
 		h.start()
-		if votes(h) == purged {
-			t.Errorf("the server votes: %t", votes(h))
+		if h.lacksKeys() != purged {
+			t.Errorf("the server lacks its keys: got %t, want %t", h.lacksKeys(), purged)
 		}
 		s.finishKeys()
 	}

@@ -121,6 +121,7 @@ var rareStates = []string{
 	"destroyed files",
 	"damaged epochs",
 	"keys refused",
+	"leaders without keys",
 	"old keys caught up",
 	"quorums restored",
 	"survivors recovered",

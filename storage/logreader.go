@@ -45,6 +45,7 @@ type Record struct {
 type bufferedRecord struct {
 	Record
 	following []byte // not verified yet
+	trailers  bool   // its log was written with trailers
 }
 
 // Tail describes the end of a log.
@@ -316,7 +317,7 @@ func (r *LogReader) each(f func(rec *bufferedRecord) error, tail *Tail) error {
 			break
 		}
 		if err == nil {
-			err = f(&bufferedRecord{rec, r.buf[r.at:]})
+			err = f(&bufferedRecord{rec, r.buf[r.at:], r.trailers})
 		}
 		if err == errStop {
 			return nil

@@ -26,6 +26,8 @@ type Restored struct {
 	// snapshot may already contain effects of transactions up to it. It is equal to SnapshotZxid if
 	// the snapshot is exact or has no digest.
 	FuzzyUntil proto.Zxid
+	// ForeignLogs says that a replayed log has no trailers, so ZooKeeper may have written it.
+	ForeignLogs bool
 }
 
 const maxZxid proto.Zxid = math.MaxInt64
@@ -256,6 +258,7 @@ func (s *Store) replay(
 			known = true
 			res.LastZxid = z
 			res.Txns++
+			res.ForeignLogs = res.ForeignLogs || !rec.trailers
 			return nil
 		}, &tail)
 		if err != nil {

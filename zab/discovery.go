@@ -38,6 +38,8 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	p.durable = !p.observer || extensions&proto.ExtDurable != 0
 	p.supportsTransfer = extensions&proto.ExtTransfer != 0
 	p.comparesKeys = extensions&proto.ExtCompare != 0
+	p.needsKeys = extensions&proto.ExtLacksKeys != 0 && l.o.Extensions&proto.ExtRepairsKeys != 0
+	p.hasKeys = extensions&(proto.ExtEtcd|proto.ExtLacksKeys) == proto.ExtEtcd
 	p.reportsProgress = extensions&l.o.Extensions&proto.ExtProgress != 0
 	p.awaitsCommit = extensions&proto.ExtAwaitsCommit != 0
 	p.checksTruncation = extensions&proto.ExtTruncate != 0
@@ -123,6 +125,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 		return err
 	}
 	p.last = in.Zxid
+	p.currentEpoch = proto.Epoch(current)
 	if l.phase == waitingForAckEpoch && current != -1 {
 		e := proto.Epoch(current)
 		// A snapshot from the start of an epoch is not ahead of a leader that has entered it too.
@@ -136,7 +139,7 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 	}
 	p.phase = epochAcked
 	if l.phase != waitingForAckEpoch {
-		syncLearner(l, p)
+		l.synchronise(p)
 		return nil
 	}
 	if current == -1 && p.last != -1 && !p.observer {
@@ -174,10 +177,20 @@ func (l *Leader) startSync() {
 	}
 	l.setPhase(syncing)
 	l.nextPing = l.now + l.o.Timing.pingInterval()
-	l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})
+	if !l.lacksKeys() {
+		l.write(Write{Kind: EnterEpoch, Epoch: l.epoch})
+	}
 	for _, p := range append([]*peer(nil), l.peers...) {
 		if p.phase == epochAcked {
-			syncLearner(l, p)
+			l.synchronise(p)
 		}
+	}
+}
+
+func (l *Leader) synchronise(p *peer) {
+	if l.lacksKeys() {
+		l.passHistoryOn(p)
+	} else {
+		syncLearner(l, p)
 	}
 }

@@ -77,6 +77,8 @@
 // The argument needs acceptedEpoch. If neither that file nor its copy can be read, the server must
 // not start. An empty disk has no acceptedEpoch either: see db.autocreate in docs/configuration.md.
 //
+// Damage to the etcd keys alone leaves the history complete; see withoutkeys.go.
+//
 // # What a restart reads
 //
 // The currentEpoch is the greater of the epoch in the file and that of the last zxid. They differ

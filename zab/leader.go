@@ -352,6 +352,9 @@ func (l *Leader) Tick(now proto.Millis) {
 		if timedOut || l.needsNewEpoch() {
 			l.end(fmt.Errorf("%w: %v", ErrNoQuorum, l.phase))
 		}
+		if l.cannotPassHistoryOn() {
+			l.end(errNobodyWithKeys)
+		}
 		l.pingWaiting()
 		return
 	}

@@ -26,21 +26,24 @@ type peer struct {
 	id               proto.ServerID
 	phase            peerPhase
 	observer         bool
-	durable          bool       // what it acknowledges is on its disk, even if it is an observer
-	supportsTransfer bool       // understands the announcement of a successor
-	avoidsLeading    bool       // has asked to be passed over as a successor
-	comparesKeys     bool       // refuses a snapshot with etcd keys that may be wrong
-	reportsProgress  bool       // sends PROGRESS
-	awaitsCommit     bool       // activates no configuration that is only proposed
-	checksTruncation bool       // truncates only to a zxid that its history contains
-	configVersion    proto.Zxid // of its committed configuration when it connected
-	last             proto.Zxid // last zxid of its history
-	snap             bool       // is or was synchronised by a snapshot
-	sending          bool       // a snapshot or a batch of messages is being sent
-	synced           bool       // has acknowledged NEWLEADER
-	upToDate         bool       // has been sent UPTODATE
-	acked            proto.Zxid // last transaction acknowledged, or covered by the synchronisation
-	deadline         int        // tick until which it counts as alive
+	durable          bool        // what it acknowledges is on its disk, even if it is an observer
+	supportsTransfer bool        // understands the announcement of a successor
+	avoidsLeading    bool        // has asked to be passed over as a successor
+	comparesKeys     bool        // refuses a snapshot with etcd keys that may be wrong
+	hasKeys          bool        // has usable etcd keys
+	needsKeys        bool        // has the etcd API, but no usable keys
+	reportsProgress  bool        // sends PROGRESS
+	awaitsCommit     bool        // activates no configuration that is only proposed
+	checksTruncation bool        // truncates only to a zxid that its history contains
+	configVersion    proto.Zxid  // of its committed configuration when it connected
+	last             proto.Zxid  // last zxid of its history
+	currentEpoch     proto.Epoch // from its ACKEPOCH; may be -1
+	snap             bool        // is or was synchronised by a snapshot
+	sending          bool        // a snapshot or a batch of messages is being sent
+	synced           bool        // has acknowledged NEWLEADER
+	upToDate         bool        // has been sent UPTODATE
+	acked            proto.Zxid  // last transaction acknowledged, or covered by the synchronisation
+	deadline         int         // tick until which it counts as alive
 	since            proto.Millis
 	// sent is the oldest proposal with a running timeout, 0 if there is none. sentAt is when it was
 	// sent, or when the follower last made progress.

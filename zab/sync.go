@@ -67,8 +67,8 @@ func (l *Leader) localHistory() localHistory {
 	return localHistory{
 		log:      l.log,
 		applied:  l.applied,
-		disk:     l.o.LogSync,
-		snap:     l.o.SnapSync,
+		disk:     l.o.LogSync || l.lacksKeys(),
+		snap:     l.o.SnapSync && !l.lacksKeys(),
 		logged:   l.logged,
 		window:   l.o.SendWindow,
 		timing:   &l.o.Timing,
@@ -101,7 +101,7 @@ func (h *localHistory) plan(p *peer) (plan syncPlan, after, queryMax proto.Zxid)
 	last := p.last
 	oldest, newest := h.bounds()
 	switch {
-	case h.snap:
+	case h.snap, p.needsKeys:
 		return snapshot, 0, 0
 	case last == h.applied:
 		return syncPlan{proto.PacketDiff, last}, last, 0
@@ -143,7 +143,7 @@ func (h *localHistory) planFromCommitLog(p *peer, newest proto.Zxid) syncPlan {
 type historySource interface {
 	localHistory() localHistory
 	output() *Ready
-	// acquireSync reports whether the learner may synchronise now. If not, it closes the link.
+	// acquireSync reports whether the learner may synchronise now. If not, it may close the link.
 	acquireSync(p *peer, plan syncPlan) bool
 	// sendThroughNewLeader sends the transactions after a zxid, and then NEWLEADER.
 	sendThroughNewLeader(p *peer, after proto.Zxid)
@@ -262,8 +262,13 @@ func (l *Leader) wouldGetWrongConfig(p *peer) bool {
 }
 
 // acquireSync reports whether the learner may synchronise now, and closes its link otherwise. An
-// observer may not if too many learners are synchronising.
+// observer may not if too many learners are synchronising. A learner that needs a snapshot from a
+// leader without keys keeps its link, and waits for the end of the role.
 func (l *Leader) acquireSync(p *peer, plan syncPlan) bool {
+	if plan == snapshot && l.lacksKeys() {
+		p.phase = epochAcked
+		return false
+	}
 	if l.wouldGetWrongConfig(p) {
 		l.drop(p, errSyncDuringReconfig)
 		return false
@@ -321,6 +326,10 @@ func (l *Leader) learnerSynced(p *peer) {
 		}
 		continueCatchUp(l, p)
 		l.commit()
+		return
+	}
+	if l.lacksKeys() {
+		l.end(errHistoryPassedOn)
 		return
 	}
 	l.establish()

@@ -62,7 +62,7 @@ func Check(cfg *conf.Config) (problem string, err error) {
 	case r.Damage != "":
 		return DamageProblem(r.Damage, store), nil
 	case r.BadKeys != nil:
-		return KeysProblem(r.BadKeys), nil
+		return KeysProblem(r.BadKeys, r.Disk.Lost), nil
 	}
 	return "", nil
 }
@@ -103,13 +103,17 @@ func DamageProblem(reason string, store *storage.Store) string {
 }
 
 // KeysProblem describes a member whose etcd keys cannot be used.
-func KeysProblem(bad *persist.KeysError) string {
-	return "its etcd keys cannot be used, and " + UntilLeadersState + ": " + bad.Problem + ". " +
+func KeysProblem(bad *persist.KeysError, lostVote bool) string {
+	consequence := "it serves no keys until it has received a leader's"
+	if lostVote {
+		consequence = UntilLeadersState
+	}
+	return "its etcd keys cannot be used, and " + consequence + ": " + bad.Problem + ". " +
 		KeysAdvice(bad)
 }
 
 // KeysAdvice says how to go on with etcd keys that cannot be used.
 func KeysAdvice(bad *persist.KeysError) string {
-	return "If the other servers cannot elect a leader without it, stop it and " + bad.Advice() +
-		". See docs/recovery.md."
+	return "If the ensemble finds no leader although all its servers run, stop this one and " +
+		bad.Advice() + ". See docs/recovery.md."
 }

@@ -17,8 +17,9 @@
 //   - The keys have another id than keysSynced, or end at a zxid that the log skips. They belong to
 //     another history.
 //
-// Without such evidence a member does not vote until it has received a leader's state, and a
-// standalone server does not start. A [KeysError] says how to go on.
+// Without such evidence a member starts without keys, and gets those of a leader. It keeps its
+// vote, unless the keys suggest that its log is incomplete. A standalone server does not start.
+// A [KeysError] says how to go on.
 //
 // # Accepted losses
 //
@@ -62,6 +63,7 @@
 //	                       lost or replaced together with etcd*. Older versions do not write it.
 //	                       " auth" follows if authentication is enabled
 //	logged                 the server has transaction logs, so their absence is damage
+//	digestsMatched         empty: a wrong digest in a replay is damage; see digest.go
 //	acceptEtcdKeys         created by an operator: use the keys as they are, once. With the word
 //	                       "access" in it, that applies even if authentication was in use
 //

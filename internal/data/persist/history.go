@@ -27,6 +27,10 @@ type History struct {
 	// Replayed, if it is set, is called after each transaction that Recover has applied to r.
 	// before is the previous zxid of r.
 	Replayed func(r *replica.Replica, before proto.Zxid)
+
+	// unusableKeys are the directories of a member that has started without keys. An operator may
+	// need them until a leader's keys are in use.
+	unusableKeys []string
 }
 
 // hasPeers reports whether another server can replace what this one has lost.
@@ -77,7 +81,22 @@ func (h *History) Install(
 	if err := h.Store.EndReplace(z); err != nil || received == nil {
 		return info, err
 	}
-	return info, h.Keys.Use(received)
+	if err := h.Keys.Use(received); err != nil {
+		return info, err
+	}
+	h.removeUnusableKeys()
+	return info, nil
+}
+
+// removeUnusableKeys removes the keys that a leader's have replaced. After an error, the next start
+// does that.
+func (h *History) removeUnusableKeys() {
+	for _, name := range h.unusableKeys {
+		if err := h.Keys.removeDir(h.Keys.path(name)); err != nil {
+			h.log().Warn("cannot remove the damaged etcd keys", zap.Error(err))
+		}
+	}
+	h.unusableKeys = nil
 }
 
 // Truncate removes all transactions after z, and returns the state at z. keys is the last zxid that

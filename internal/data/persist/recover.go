@@ -24,7 +24,7 @@ type Recovered struct {
 	Bytes   int64 // size of the transactions after the snapshot
 	OldKeys bool  // the keys ended before the snapshot
 
-	// Why a member does not vote until it has received a leader's state:
+	// Why a member needs a leader's state. Disk.Lost says whether it may vote until then.
 	Damage  string     // what is damaged in its logs or snapshots, or ""
 	BadKeys *KeysError // why its keys cannot be used, or nil
 }
@@ -70,9 +70,9 @@ type recoverer struct {
 //     its last transaction.
 //   - A member's keys get no transaction that follows the snapshot. A leader may still truncate
 //     those, and keys cannot be rolled back. They wait in the replica until service begins.
-//   - A loss that is detected is never hidden. A member with peers has Disk.Lost set, and does not
-//     vote until it has a leader's state. For any other server Recover fails, unless the operator
-//     has accepted the loss.
+//   - A loss that is detected is never hidden. A member with peers gets a leader's state. If its
+//     history may be incomplete, it has Disk.Lost set, and does not vote until then. For any other
+//     server Recover fails, unless the operator has accepted the loss.
 func (h *History) Recover(now replica.Clock) (*Recovered, error) {
 	r := &recoverer{h: h, now: now}
 	if err := r.run(); err != nil {
@@ -123,7 +123,7 @@ func (r *recoverer) run() error {
 			return err
 		}
 	}
-	r.Disk.Lost = r.Damage != "" || r.BadKeys != nil || r.Info.LastZxid < 0
+	r.Disk.Lost = r.Damage != "" || r.keysShowLostLog() || r.Info.LastZxid < 0
 	if r.dryRun {
 		return nil
 	}
@@ -138,13 +138,19 @@ func (r *recoverer) run() error {
 	}
 	// At the next start, a log without a snapshot would be refused, because the rest of the
 	// directory might have been lost. But etcd transactions that wait are only in the log.
-	first := !r.Info.HasSnapshot && !r.Disk.Lost && rep.EtcdWaiting() == 0
+	first := !r.Info.HasSnapshot && !r.Disk.Lost && r.BadKeys == nil && rep.EtcdWaiting() == 0
 	// No transaction records that Lead has removed ephemeral nodes of unknown sessions.
 	if first || rep.Counts().Orphans > 0 {
 		_, err := r.h.Store.WriteSnapshot(rep.Image())
 		return err
 	}
 	return nil
+}
+
+// keysShowLostLog reports whether the keys may be unusable because the log is not the one that this
+// server had. Otherwise only the keys are lost, and the member keeps its vote.
+func (r *recoverer) keysShowLostLog() bool {
+	return r.BadKeys != nil && (r.Info.Empty || !r.Replica.EtcdFits())
 }
 
 // readHistory is readLog, unless the server has lost all its logs.
@@ -200,6 +206,8 @@ func (r *recoverer) readLog() (err error) {
 	}
 	reason, damaged := storage.CorruptionReason(err)
 	switch {
+	case err == nil && r.h.hasPeers():
+		return r.checkDigests()
 	case err == nil, errors.Is(err, vfs.ErrCrashed):
 		return err
 	case damaged && r.h.hasPeers():
@@ -261,7 +269,8 @@ func (r *recoverer) recoverKeys() error {
 	var bad *KeysError
 	if errors.As(err, &bad) && r.h.hasPeers() {
 		r.BadKeys = bad
-		return errors.Join(r.closeUnused(), r.forgetAcceptance())
+		r.h.unusableKeys, err = r.h.Keys.dirs()
+		return errors.Join(err, r.closeUnused(), r.forgetAcceptance())
 	}
 	if err != nil {
 		return err

@@ -25,12 +25,12 @@ func (s *server) failReads(pattern string, cause error) {
 	})
 }
 
-// A member starts whichever file it cannot read, and votes only if it does not need the file.
+// A member starts whichever file it cannot read, and votes unless its history needs the file.
 func TestUnreadableFile(t *testing.T) {
 	for pattern, lost := range map[string]bool{
 		"log.*":      true,
 		"snapshot.*": true,
-		currentName:  true,
+		currentName:  false,
 		idName:       false,
 		syncedName:   false,
 		"voters":     false,

@@ -55,7 +55,7 @@ func (f Features) Extensions() proto.Extensions {
 		ext |= proto.ExtHeartbeats | proto.ExtSpace | proto.ExtRenew | proto.ExtAvoidLeading
 	}
 	if f.Etcd {
-		ext |= proto.ExtEtcd | proto.ExtCompare
+		ext |= proto.ExtEtcd | proto.ExtCompare | proto.ExtRepairsKeys
 	}
 	if f.Keeper {
 		ext |= proto.ExtKeeper

@@ -217,6 +217,8 @@ func (s *Set) explainEnd(err error) incident.Incident {
 	case s.role != proto.Leading && s.member.HasSuccessor():
 		in.Text = fmt.Sprintf("server %d has handed the leadership over", t.leader)
 		in.Routine = true
+	case errors.Is(err, zab.ErrResigned) && s.lacksKeys():
+		in.Text = "it has no usable etcd keys, and has passed its history to a server that has them"
 	case errors.Is(err, zab.ErrResigned), errors.Is(err, zab.ErrLinkDown) && s.member.ChangesRole():
 		in.Text, in.Routine = "a change of the members has ended the role", true
 	case errors.Is(err, zab.ErrLinkDown) && t.lostBy != nil:

@@ -188,9 +188,15 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 // transactions, however small a snapshot would be. A snapshot would disconnect its clients.
 const minDiffAfterElection = 32 << 20
 
+// lacksKeys reports whether this server waits for the etcd keys of a leader.
+func (s *Set) lacksKeys() bool { return s.keys != nil && s.replica.Etcd() == nil }
+
 // diffLimit returns how many bytes of transactions a learner may get instead of a snapshot. last is
 // its last zxid.
 func (s *Set) diffLimit(last proto.Zxid) int64 {
+	if s.lacksKeys() {
+		return math.MaxInt64 // a server without its keys cannot send a snapshot
+	}
 	q := &s.env.Config.Quorum
 	limit := int64(float64(s.snapshotBytes()) * q.SnapshotSizeFactor)
 	if epoch, _ := s.member.Epochs(); q.FastFailover && last.Epoch() < epoch {

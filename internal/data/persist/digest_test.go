@@ -1,0 +1,60 @@
+package persist
+
+import (
+	"errors"
+	"testing"
+
+	"zebu/proto"
+	"zebu/storage"
+)
+
+// logWrongDigest logs a transaction whose digest is not that of the tree.
+func (s *server) logWrongDigest() {
+	s.Helper()
+	rep := s.r.Replica
+	hdr, body := transaction(s.T, rep.Applied()+1, "znode")
+	body = (&proto.TxnDigest{Version: proto.DigestVersion, TreeDigest: 1}).Append(body)
+	var b storage.Batch
+	b.Add(hdr.Zxid, append(hdr.Append(nil), body...))
+	s.must(errors.Join(s.h.Store.Log().Append(&b), rep.Replay(hdr, body)))
+}
+
+func TestWrongDigestCostsTheVote(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, true)
+	s.must(s.recover())
+	s.logWrongDigest()
+	s.stop()
+	s.requireRefusal("lead to another digest")
+	s.remove("incomplete")
+	s.run()
+}
+
+func TestWrongDigestThatIsNoDamage(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"seen while running", "older release", "foreign log", "alone"} {
+		t.Run(name, func(t *testing.T) {
+			s := newServer(t, true)
+			s.etcdOff = true
+			s.alone = name == "alone"
+			// Such a log has no trailers, like one of ZooKeeper.
+			s.options = func(o *storage.Options) { o.NoSync = name == "foreign log" }
+			s.must(s.recover())
+			s.logWrongDigest()
+			switch name {
+			case "seen while running":
+				s.must(s.h.RecordDigestMismatch())
+			case "older release":
+				s.remove(matchedName)
+			}
+			s.stop()
+			s.options = nil
+			for range 3 { // the first start copies a foreign log into one of zebu's
+				s.run()
+				if got := s.r.Replica.Counts().DigestMismatches; got != 1 {
+					t.Fatalf("got %d mismatches, want 1", got)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,119 @@
+package sim
+
+import (
+	"testing"
+
+	"zebu/storage"
+)
+
+// The scenarios in this file have members with damaged etcd keys and a whole log.
+
+func init() {
+	scenarios = append(scenarios, []scenario{
+		{"only a server that lags has keys", onlyLaggardHasKeys, []string{
+			"DamagedKeysCostVote", "LeaderWithoutKeysEntersEpoch", "DamagedKeysKept",
+		}},
+		{"a winner without keys has purged its logs", winnerLacksLogs, []string{"UselessWinnerVotes"}},
+		{"keys are damaged twice without a write", keysDamagedTwice, nil},
+	}...)
+}
+
+// requireRepair waits until servers serve, and checks that their damaged keys are gone.
+func (s *script) requireRepair(hosts ...*Host) {
+	s.t.Helper()
+	for _, h := range hosts {
+		s.await("service", h.m.Serving)
+		if got := len(h.keys.spaces); got != 1 {
+			s.t.Fatalf("server %d has %d key spaces, want 1", h.id, got)
+		}
+	}
+}
+
+// A bare quorum runs, and only its member with the oldest history has keys.
+func onlyLaggardHasKeys(t testing.TB) {
+	for seed := range uint64(8) {
+		s := newScript(t, seed+1, func(o *Options) {
+			o.EtcdUsers, o.SessionTimeout = 1, 30_000
+			o.Voters = 3 + int(seed&2)
+			o.SnapSync = seed&1 != 0
+			o.LogSync = !o.SnapSync
+			if seed&4 != 0 {
+				o.SlowFailover = 0xff
+			}
+		})
+		s.users[0].idle = true
+		s.put()
+		laggard := s.others(s.currentLeader())[0]
+		laggard.Crash(true)
+		for _, h := range s.others(laggard) {
+			s.putAndSnapshot(h)
+		}
+		for _, h := range s.others(laggard) {
+			h.damageKeys()
+		}
+		running := append(s.others(laggard)[:s.o.Voters/2], laggard)
+		for _, h := range running {
+			h.start()
+		}
+		s.requireRepair(running...)
+		s.finishKeys()
+	}
+}
+
+// putAndSnapshot puts a key, and makes a server begin a new log after a snapshot.
+func (s *script) putAndSnapshot(h *Host) {
+	s.t.Helper()
+	s.put()
+	h.store.Log().Roll()
+	if _, err := h.history.Snapshot(h.rep.Image()); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// Of two servers without keys, only the one that loses the election has the logs that the third
+// one needs.
+func winnerLacksLogs(t testing.TB) {
+	s := newPutScript(t, 1, false)
+	laggard := s.others(s.currentLeader())[0]
+	loser, winner := s.others(laggard)[0], s.others(laggard)[1]
+	laggard.Crash(true)
+	for range 5 {
+		s.putAndSnapshot(winner)
+	}
+	if err := winner.store.Purge(storage.MinRetain); err != nil {
+		t.Fatal(err)
+	}
+	s.o.SlowFailover = 0xff // heartbeats would also pass over the winner in the end
+	loser.damageKeys()
+	winner.damageKeys()
+	for _, h := range s.hosts {
+		h.start()
+	}
+	s.requireRepair(s.hosts...)
+	s.finishKeys()
+}
+
+// The first repair leaves a snapshot from the start of an epoch, and no log. That history wins the
+// next election.
+func keysDamagedTwice(t testing.TB) {
+	s := newPutScript(t, 1, false)
+	h := s.currentLeader()
+	for _, c := range s.clients {
+		for _, o := range s.hosts {
+			s.Cut(c.node, o.node) // a client that moves would cause a transaction
+		}
+	}
+	h.damageKeys()
+	s.awaitAnotherLeader(h)
+	h.start()
+	s.requireRepair(h)
+	if h.logged.Counter() != 0 {
+		t.Fatalf("the history ends at %s, want the start of an epoch", lazyZxid(h.logged))
+	}
+	s.currentLeader().Crash(true)
+	h.damageKeys()
+	h.start()
+	s.requireRepair(h)
+	s.HealAll()
+	s.finishKeys()
+}

@@ -1,0 +1,59 @@
+package zab
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"zebu/proto"
+)
+
+// A server whose etcd keys are damaged still has its whole history, so it votes, and its ACKEPOCH
+// counts. It announces [proto.ExtLacksKeys], and its leader then sends it a snapshot with good keys.
+//
+// Such a server wins the election if its history is the newest. It can neither serve nor send a
+// snapshot, so it only passes its history on:
+//
+//  1. A quorum accepts its epoch as usual. So its history contains all committed transactions.
+//  2. It synchronises the voters that have keys from its log. It does not enter the epoch itself.
+//  3. Its role ends when one of them has acknowledged NEWLEADER. That voter now has a later
+//     currentEpoch than all servers without keys, so it wins against them in the next election.
+//
+// This needs no further argument for safety. The others see a leader that has crashed before its
+// own currentEpoch was durable, which can happen to any leader.
+
+// Reasons why the role of a leader without keys ends.
+var (
+	errHistoryPassedOn = fmt.Errorf("%w: this server has no etcd keys, and has passed its "+
+		"history to one that has them", ErrResigned)
+	errNobodyWithKeys = errors.New("zab: this server has no etcd keys, and no voter that has them " +
+		"can be synchronised from its logs")
+)
+
+func (l *Leader) lacksKeys() bool { return l.o.Extensions&proto.ExtLacksKeys != 0 }
+
+// passHistoryOn is syncLearner for a leader without keys. Learners that could not lead get nothing.
+// They stay connected, because the leader needs a quorum of followers until it has finished.
+func (l *Leader) passHistoryOn(p *peer) {
+	if !p.hasKeys || p.observer || !l.isCandidate(p) {
+		return
+	}
+	// A snapshot from the start of an epoch has no log before it. But it contains only what every
+	// server has that has entered that epoch.
+	last := l.o.Last
+	if isEpochStart(last) && p.currentEpoch >= last.Epoch() && p.last < last {
+		sendHistory(l, p, syncPlan{proto.PacketDiff, p.last}, last)
+		return
+	}
+	syncLearner(l, p)
+}
+
+// cannotPassHistoryOn reports whether a leader without keys has had a tick to find a voter that it
+// can synchronise, and has none.
+func (l *Leader) cannotPassHistoryOn() bool {
+	if !l.lacksKeys() || l.phase != syncing || l.now < l.phaseSince+l.o.Timing.Tick {
+		return false
+	}
+	mayTakeOver := func(p *peer) bool { return p.hasKeys && p.phase != epochAcked }
+	return !slices.ContainsFunc(l.peers, mayTakeOver)
+}
