@@ -52,7 +52,7 @@ func (s *Store) readEpoch(name string) (proto.Epoch, error) {
 	if err := s.checkEpochs(); err != nil {
 		return 0, err
 	}
-	if e, ok := s.epochs.restored[name]; ok {
+	if e, ok := s.restoredEpoch(name); ok {
 		return e, nil
 	}
 	path := filepath.Join(s.snapDir, name)
@@ -107,6 +107,7 @@ func (s *Store) writeEpoch(name string, e proto.Epoch) error {
 		err = s.copyEpoch(name, e)
 	}
 	if err == nil {
+		s.forgetRestoredEpoch(name)
 		err = s.writeEpochFile(name, e)
 	}
 	if err != nil {

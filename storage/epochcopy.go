@@ -24,7 +24,8 @@ type epochCheck struct {
 	done       bool
 	renewed    bool // another program or an operator has changed the files
 	hasCurrent bool // there is a currentEpoch, valid or not
-	// restored has the epoch of a damaged file that a read-only file system could not replace.
+	// restored has the epoch of a damaged file, until the next write. The file is not read again,
+	// because a read-only file system cannot replace it, and a failing disk may fail again.
 	restored map[string]proto.Epoch
 }
 
@@ -137,8 +138,8 @@ func (s *Store) needsEpoch(name string) (bool, error) {
 
 func (s *Store) restoreEpoch(p *epochPair) error {
 	err := s.writeEpochFile(p.name, p.copied)
+	s.epochs.restored = map[string]proto.Epoch{p.name: p.copied}
 	if errors.Is(err, vfs.ErrReadOnly) {
-		s.epochs.restored = map[string]proto.Epoch{p.name: p.copied}
 		return nil
 	}
 	if err == nil {
@@ -147,6 +148,19 @@ func (s *Store) restoreEpoch(p *epochPair) error {
 			zap.Int64("epoch", int64(p.copied)))
 	}
 	return err
+}
+
+func (s *Store) restoredEpoch(name string) (proto.Epoch, bool) {
+	s.epochMu.Lock()
+	defer s.epochMu.Unlock()
+	e, ok := s.epochs.restored[name]
+	return e, ok
+}
+
+func (s *Store) forgetRestoredEpoch(name string) {
+	s.epochMu.Lock()
+	defer s.epochMu.Unlock()
+	delete(s.epochs.restored, name)
 }
 
 // renewCopies makes the copies agree with the files.
