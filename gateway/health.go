@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"zebu/internal/optional"
 	"zebu/mvcc"
 )
 
@@ -63,16 +64,26 @@ func (s *Server) tryRead(ctx context.Context, serializable bool) error {
 	return err
 }
 
-func (s *Server) alarms() (list []*pb.AlarmMember) {
-	s.Node.Read(func(state *mvcc.Store) { list = state.Alarms(pb.AlarmType_NONE) })
+// alarms returns the alarms of a kind, or all for NONE.
+//
+// While puts are refused for lack of disk space, this member has the alarm NOSPACE too. That one is
+// not stored: a full disk may have no room for it, and it must end without an operator.
+func (s *Server) alarms(kind pb.AlarmType) (list []*pb.AlarmMember) {
+	s.Node.Read(func(state *mvcc.Store) { list = state.Alarms(kind) })
+	node, ok := s.Node.(optional.SpaceNode)
+	isAsked := kind == pb.AlarmType_NONE || kind == pb.AlarmType_NOSPACE
+	isOwn := func(a *pb.AlarmMember) bool {
+		return a.MemberID == s.member && a.Alarm == pb.AlarmType_NOSPACE
+	}
+	if ok && isAsked && node.RefusesPuts() && !slices.ContainsFunc(list, isOwn) {
+		list = append(list, &pb.AlarmMember{MemberID: s.member, Alarm: pb.AlarmType_NOSPACE})
+	}
 	return list
 }
 
 func (s *Server) checkCorruption(context.Context) error {
-	for _, a := range s.alarms() {
-		if a.Alarm == pb.AlarmType_CORRUPT {
-			return fmt.Errorf("alarm activated: %s", a.Alarm)
-		}
+	if len(s.alarms(pb.AlarmType_CORRUPT)) > 0 {
+		return fmt.Errorf("alarm activated: %s", pb.AlarmType_CORRUPT)
 	}
 	return nil
 }
@@ -107,7 +118,7 @@ func (s *Server) healthProblem(ctx context.Context, excluded []string, serializa
 	if err := s.checkProgress(); err != nil {
 		return fmt.Sprintf("RANGE ERROR:%s", err)
 	}
-	for _, a := range s.alarms() {
+	for _, a := range s.alarms(pb.AlarmType_NONE) {
 		if !slices.Contains(excluded, a.Alarm.String()) {
 			return "ALARM " + a.Alarm.String()
 		}

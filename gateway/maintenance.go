@@ -43,9 +43,7 @@ func (s *maintenanceServer) Alarm(
 		if err := s.readPoint(ctx); err != nil {
 			return nil, err
 		}
-		resp := &pb.AlarmResponse{Header: s.header()}
-		s.Node.Read(func(state *mvcc.Store) { resp.Alarms = state.Alarms(r.Alarm) })
-		return resp, nil
+		return &pb.AlarmResponse{Header: s.header(), Alarms: s.alarms(r.Alarm)}, nil
 	}
 	result, err := s.propose(ctx, r)
 	if err != nil {
@@ -85,11 +83,9 @@ func (s *maintenanceServer) Status(
 	if node.KeysDiffer {
 		resp.Errors = append(resp.Errors, mvcc.ErrKeysDiffer.Error())
 	}
-	s.Node.Read(func(state *mvcc.Store) {
-		for _, a := range state.Alarms(pb.AlarmType_NONE) {
-			resp.Errors = append(resp.Errors, a.String())
-		}
-	})
+	for _, a := range s.alarms(pb.AlarmType_NONE) {
+		resp.Errors = append(resp.Errors, a.String())
+	}
 	return resp, nil
 }
 

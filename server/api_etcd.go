@@ -93,6 +93,9 @@ func (a *etcdAPI) Read(f func(*mvcc.Store)) bool {
 // users and roles still protect the server. f must look at nothing else.
 func (a *etcdAPI) ReadUsers(f func(*mvcc.Store)) bool { return a.keys.Read(f) }
 
+// RefusesPuts reports whether requests that add to the key space fail for lack of disk space.
+func (a *etcdAPI) RefusesPuts() bool { return a.keys.RefusesPuts() }
+
 // watchStream is a stream of watches, with the methods of gateway.Watches.
 type watchStream struct{ *keyspace.WatchStream }
 

@@ -36,6 +36,11 @@ type UsersNode interface {
 	ReadUsers(func(*mvcc.Store)) bool
 }
 
+// SpaceNode is a gateway.Node that refuses puts while disks are nearly full.
+type SpaceNode interface {
+	RefusesPuts() bool
+}
+
 // VersionedMembership is a gateway.Membership that knows how the version of each member behaves.
 type VersionedMembership interface {
 	// FollowsSingleVoter reports whether a member connects as a follower while it is the learner of

@@ -97,21 +97,23 @@ func (s *Service) SetEnsembleSpace(state replica.SpaceState) {
 // and there is no space for it. If only this server has none, and the request would have to wait
 // for its disk, it sends the client elsewhere.
 func (s *Service) requireSpace(request mvcc.Message) error {
-	switch replica.SpaceState(s.space.Load()) {
-	case replica.SpaceUnknown:
-		if s.LowOnSpace() && mvcc.Adds(request) && s.committer.stillLow() {
-			return mvcc.ErrNoSpace
-		}
-	case replica.SpaceExhausted:
-		if mvcc.Adds(request) {
-			return mvcc.ErrNoSpace
-		}
-	case replica.SpaceEnough:
-		if s.LowOnSpace() && s.HoldsUpClients() {
-			return ErrTryElsewhere
-		}
+	if s.RefusesPuts() && mvcc.Adds(request) {
+		return mvcc.ErrNoSpace
+	}
+	othersHaveSpace := replica.SpaceState(s.space.Load()) == replica.SpaceEnough
+	if othersHaveSpace && s.LowOnSpace() && s.HoldsUpClients() {
+		return ErrTryElsewhere
 	}
 	return nil
+}
+
+// RefusesPuts reports whether requests that add to the key space fail for lack of disk space.
+func (s *Service) RefusesPuts() bool {
+	state := replica.SpaceState(s.space.Load())
+	if state == replica.SpaceUnknown {
+		return s.committer.stillLow()
+	}
+	return state == replica.SpaceExhausted
 }
 
 // retryWithSpace handles an error of commit. If the disk had no space for the batch, it tries again
