@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
@@ -32,7 +33,8 @@ const (
 //   - zoo.cfg.dynamic.next contains the last proposed configuration.
 //
 // They are written only with reconfigEnabled=true. Each file is replaced atomically, so after a
-// crash it has either the old or the new content.
+// crash it has either the old or the new content. The dynamic files have a second copy, because
+// their format has no checksum.
 type DynamicFiles struct {
 	// Static is the path of zoo.cfg. If it is empty, nothing is stored.
 	Static string
@@ -55,7 +57,7 @@ func (d DynamicFiles) SaveSeen(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("save a proposed configuration: %w", err)
 	}
-	if err := replaceFile(d.Static+nextSuffix, memberLines(c, true), 0o644); err != nil {
+	if err := secondcopy.Write(d.Static+nextSuffix, memberLines(c, true), 0o644); err != nil {
 		return fmt.Errorf("save proposed configuration %x: %w", int64(c.Version), err)
 	}
 	return nil
@@ -84,7 +86,7 @@ func (d DynamicFiles) Activate(c *quorum.Config) error {
 
 func (d DynamicFiles) activate(c *quorum.Config) error {
 	path := d.Static + dynamicSuffix + strconv.FormatInt(int64(c.Version), 16)
-	if err := replaceFile(path, memberLines(c, false), 0o644); err != nil {
+	if err := secondcopy.Write(path, memberLines(c, false), 0o644); err != nil {
 		return err
 	}
 	if err := d.edit(c, path); err != nil {
@@ -99,7 +101,7 @@ func (d DynamicFiles) edit(c *quorum.Config, dynamic string) error {
 	if err != nil {
 		return err
 	}
-	data, err := os.ReadFile(d.Static)
+	data, err := secondcopy.Read(d.Static)
 	if err != nil {
 		return err
 	}
@@ -181,7 +183,7 @@ func withoutKeys(text []byte, props []property, replaced []string) []byte {
 // removeNext removes zoo.cfg.dynamic.next unless it is newer than the committed configuration.
 func (d DynamicFiles) removeNext(committed proto.Zxid) error {
 	path := d.Static + nextSuffix
-	text, err := os.ReadFile(path)
+	text, err := secondcopy.ReadOptional(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -195,7 +197,7 @@ func (d DynamicFiles) removeNext(committed proto.Zxid) error {
 			return nil
 		}
 	}
-	if err := os.Remove(path); err != nil {
+	if err := secondcopy.Remove(path); err != nil {
 		return err
 	}
 	return vfs.OS.SyncDir(filepath.Dir(path))
@@ -233,7 +235,11 @@ func escapeValue(s string) string {
 	return b.String()
 }
 
-// replaceFile replaces a file atomically and durably.
+// replaceFile replaces a file atomically and durably. An operator's zoo.cfg has no second copy and
+// gets none, but the file that "zebu etcd" writes in its place has one.
 func replaceFile(path string, content []byte, perm fs.FileMode) error {
+	if secondcopy.Exists(path) {
+		return secondcopy.Write(path, content, perm)
+	}
 	return vfs.Replace(vfs.OS, vfs.Replacement{Path: path, Perm: perm, Write: vfs.Content(content)})
 }

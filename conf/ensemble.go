@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"zebu/internal/sys/secondcopy"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -55,7 +56,11 @@ func (l *loader) readEnsemble() {
 // (docs/protocol/reconfiguration.md#configuration-files). The version of the configuration is the
 // hexadecimal suffix of the file's name.
 func (l *loader) readDynamic(path string) []fileEntry {
-	text, err := os.ReadFile(path)
+	read := os.ReadFile
+	if l.c.Quorum.Reconfig { // otherwise no server keeps the copy up to date
+		read = secondcopy.Read
+	}
+	text, err := read(path)
 	if err != nil {
 		l.reject("dynamicConfigFile", "read: "+err.Error())
 		return nil
@@ -86,7 +91,7 @@ func (l *loader) readDynamic(path string) []fileEntry {
 // readNext reads the last proposed configuration if its file exists. If it is not newer than the
 // active configuration, a crash has prevented the removal of the file, and readNext ignores it.
 func (l *loader) readNext(path string) {
-	text, err := os.ReadFile(path)
+	text, err := secondcopy.ReadOptional(path)
 	src := Source{Kind: FromFile, File: path, Line: 1}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

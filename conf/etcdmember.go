@@ -2,9 +2,10 @@ package conf
 
 import (
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
+
+	"zebu/internal/sys/secondcopy"
 )
 
 // EtcdMemberOptions are the sources of the configuration of a server that etcd's flags describe.
@@ -72,7 +73,7 @@ func LoadEtcdMember(o EtcdMemberOptions) (*Config, error) {
 }
 
 func (l *loader) readFile(path string) []byte {
-	data, err := os.ReadFile(path)
+	data, err := secondcopy.Read(path)
 	if err != nil {
 		l.errs = append(l.errs, &Error{Problem: "read configuration: " + err.Error()})
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/textfile"
 	"zebu/proto"
 )
@@ -20,18 +21,16 @@ func (l *loader) readMyID() {
 		return
 	}
 	path := filepath.Join(l.c.DataDir, "myid")
-	info, err := os.Stat(path)
-	notRegular := err == nil && !info.Mode().IsRegular()
-	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
-	if notRegular || missing {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return // ZooKeeper also ignores a directory with this name
 	}
-	var data []byte
-	if err == nil {
-		data, err = os.ReadFile(path)
+	data, err := secondcopy.Read(path) // there is a copy if "zebu etcd" has written the file
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return
 	}
 	if err != nil {
-		l.fail(Source{}, "myid", "", "cannot be read: "+err.Error())
+		l.fail(Source{}, "myid", "",
+			"cannot be read: "+err.Error()+": expected a readable file with this server's number")
 		return
 	}
 	if data, err = textfile.Decode(data); err != nil {
@@ -85,7 +84,8 @@ func (l *loader) checkMyID() {
 		}
 		l.fail(Source{}, "myid", "", problem)
 	case q.Config.Member(q.ServerID) == nil:
-		l.reject("myid", fmt.Sprintf("no server line has the number %d", q.ServerID))
+		l.reject("myid", fmt.Sprintf("no server line has the number %d: expected the N of this "+
+			"server's line server.N", q.ServerID))
 	}
 }
 

@@ -77,6 +77,14 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 	return e, nil
 }
 
+// repairConfigFiles restores the files whose second copies the start had to read.
+func (e *ensemble) repairConfigFiles() {
+	for _, path := range e.files.Repair(e.env.Config) {
+		recordDamage(e.env, path+" is missing, unreadable or wrong")
+		recordRepair(e.env, "restored "+path+" from its copy")
+	}
+}
+
 func memberOptions(cfg *conf.Config, committed, lastSeen *quorum.Config) replica.MemberOptions {
 	q := &cfg.Quorum
 	return replica.MemberOptions{

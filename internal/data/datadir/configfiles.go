@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/sys/vfs"
+	"zebu/internal/sys/secondcopy"
 	"zebu/quorum"
 )
 
@@ -52,6 +52,39 @@ func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
 		spareNewest:    filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
 		spareCommitted: filepath.Join(VersionDir(cfg.DataDir), "committedConfig"),
 	}
+}
+
+// EtcdClusterFile is the file in which a member of "zebu etcd" describes its cluster.
+const EtcdClusterFile = "cluster.json"
+
+// Repair restores the damaged ones of the files that a server writes about its ensemble, and
+// returns their paths. It renews the second copies of the others. The data directory must be locked.
+func (f *ConfigFiles) Repair(cfg *conf.Config) (restored []string) {
+	if !cfg.Quorum.Reconfig {
+		return nil
+	}
+	isAbsent := func(path string) bool {
+		_, err := os.Stat(path)
+		return err != nil
+	}
+	optional := []string{cfg.File + ".dynamic.next", f.spareNewest, f.spareCommitted}
+	paths := slices.DeleteFunc(optional, isAbsent)
+	if cfg.Quorum.DynamicFile != "" {
+		paths = append(paths, cfg.Quorum.DynamicFile)
+	}
+	if cfg.Etcd.Member {
+		paths = append(paths, cfg.File,
+			filepath.Join(cfg.DataDir, "myid"), filepath.Join(cfg.DataDir, EtcdClusterFile))
+	}
+	for _, path := range paths {
+		wasDamaged, err := secondcopy.Repair(path)
+		if err != nil {
+			f.log.Warn("cannot restore a file", zap.String("file", path), zap.Error(err))
+		} else if wasDamaged {
+			restored = append(restored, path)
+		}
+	}
+	return restored
 }
 
 // SaveSeen writes the newest proposed configuration to disk. See [conf.DynamicFiles.SaveSeen].
@@ -168,7 +201,7 @@ func isNewer(a, b *quorum.Config) bool { return a != nil && a.Version > b.Versio
 
 // writeSpare writes c to a file in the data directory.
 func writeSpare(path string, c *quorum.Config) error {
-	if err := vfs.ReplaceFile(vfs.OS, path, []byte(c.String())); err != nil {
+	if err := secondcopy.Write(path, []byte(c.String()), 0); err != nil {
 		return fmt.Errorf("save configuration %x: %w", int64(c.Version), err)
 	}
 	return nil
@@ -176,7 +209,7 @@ func writeSpare(path string, c *quorum.Config) error {
 
 // readSpare returns the configuration in a file, or nil if there is no such file.
 func readSpare(path string) (*quorum.Config, error) {
-	text, err := os.ReadFile(path)
+	text, err := secondcopy.ReadOptional(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -200,7 +233,7 @@ func (f *ConfigFiles) warn(err error) {
 }
 
 func removeSpare(path string) error {
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := secondcopy.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/vfs"
 	"zebu/quorum"
 )
 
@@ -106,7 +107,7 @@ func (m *Member) refuseDuplicate(caller quorum.PeerAddr) error {
 		"delete %[4]s",
 		other, m.path(""), m.onlySelf(), m.path(duplicateFile))
 	return errors.Join(fmt.Errorf("%w: %s", ErrDuplicate, reason),
-		m.write(duplicateFile, reason+"\n"))
+		vfs.ReplaceFile(vfs.OS, m.path(duplicateFile), []byte(reason+"\n")))
 }
 
 // checkDuplicate repeats the error of [Member.WatchCallers].

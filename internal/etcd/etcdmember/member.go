@@ -6,6 +6,7 @@
 //	myid          the id of this member
 //	members.cfg*  the server lines; a reconfiguration replaces them
 //	cluster.json  the id of the cluster, and the names and client URLs of its members
+//	copy.*        second copies of the three above, from which a start restores a damaged one
 //	duplicate     if it exists, the reason why this cluster must not run beside another one
 //
 // The first start writes cluster.json last. From then on the flags --initial-* have no effect.
@@ -22,22 +23,22 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
 
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
-	"zebu/internal/sys/vfs"
+	"zebu/internal/sys/secondcopy"
 	"zebu/proto"
 )
 
 const (
-	stateFile   = "cluster.json"
+	stateFile   = datadir.EtcdClusterFile
 	membersFile = "members.cfg"
 )
 
@@ -149,12 +150,12 @@ func (m *Member) ClusterID() uint64 { return m.state.ClusterID }
 func (m *Member) path(name string) string { return filepath.Join(Dir(m.flags.DataDir), name) }
 
 func (m *Member) load() error {
-	data, err := os.ReadFile(m.path(stateFile))
+	data, err := secondcopy.Read(m.path(stateFile))
 	if err != nil {
 		return err
 	}
 	if json.Unmarshal(data, &m.state) != nil || m.state.ClusterID == 0 || m.state.Members == nil {
-		return fmt.Errorf("%s is damaged", m.path(stateFile))
+		return fmt.Errorf("%s is damaged: restore it, or replace this member", m.path(stateFile))
 	}
 	return nil
 }
@@ -167,11 +168,7 @@ func (m *Member) save() error {
 	return m.write(stateFile, string(data)+"\n")
 }
 
-// write replaces a file atomically and durably.
+// write replaces a file atomically and durably, and keeps a second copy.
 func (m *Member) write(name, content string) error {
-	return vfs.Replace(vfs.OS, vfs.Replacement{
-		Path:  m.path(name),
-		Perm:  0o600,
-		Write: vfs.Content([]byte(content)),
-	})
+	return secondcopy.Write(m.path(name), []byte(content), 0o600)
 }
