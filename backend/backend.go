@@ -8,8 +8,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/dgraph-io/badger/v4"
@@ -193,7 +195,7 @@ func (b *Backend) openBadger(memTable int64) error {
 	o.NumMemtables = max(waitingMemTables, len(logs))
 	b.merges.Attach(b.dir)
 	b.db, err = badger.Open(o)
-	if errors.Is(err, badger.ErrEncryptionKeyMismatch) {
+	if errors.Is(err, badger.ErrEncryptionKeyMismatch) || b.isFailedRead(err) {
 		return fmt.Errorf("%w: %w", mvcc.ErrDamaged, err)
 	}
 	if err != nil {
@@ -202,6 +204,12 @@ func (b *Backend) openBadger(memTable int64) error {
 	badgerfiles.ForbidManifestRewrite(b.db)
 	b.setMerging(true)
 	return nil
+}
+
+// isFailedRead is [vfs.IsUnreadable] for an error of Badger, which keeps only the text of its cause.
+func (b *Backend) isFailedRead(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "read "+filepath.Clean(b.dir)) &&
+		strings.Contains(err.Error(), syscall.EIO.Error())
 }
 
 func badgerOptions(dir string, log badger.Logger, memTable int64) badger.Options {

@@ -48,6 +48,7 @@ func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
 			return err
 		}
 		if bw.isLarge(op) {
+			bw.b.files.ensureOutline(files[0], op.Key, op.Value)
 			err, files = bw.addLarge(op.Key, files[0]), files[1:]
 		} else {
 			err = bw.replace(op, 0)

@@ -176,6 +176,10 @@
 // these files, and removes those without a record. A read that finds one damaged stops the server,
 // as with a segment.
 //
+// If that file is lost, [Salvage] must know the etcd key, or an older value would come back. So
+// <number>-<no>.outline has the KeyValue without its field Value, and a CRC-32C (4). It is a file
+// because older versions of zebu would refuse a longer record. Open writes those that are missing.
+//
 // Directories of format 1 have large values in parts, with the keys k main(8) '^' number(8) no(4)
 // part(4). The record of such a value is main(8) number(8) no(4), the size of the value (8), and
 // that of each part but the last (8). These values stay where they are until they are deleted.

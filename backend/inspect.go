@@ -52,7 +52,10 @@ func readContents(dir string) (Contents, error) {
 	if err := files.Entries(rs.add); err != nil {
 		return Contents{}, err
 	}
-	c, meta, err := rs.contents(newValueFiles(vfs.OS, dir))
+	if err := rs.checkLarge(newValueFiles(vfs.OS, dir)); err != nil {
+		return Contents{}, err
+	}
+	c, meta, err := rs.contents()
 	if err != nil || meta == (mvcc.Meta{}) {
 		return c, err
 	}
@@ -101,22 +104,30 @@ func (rs *records) add(e badgerfiles.Entry) (err error) {
 	return nil
 }
 
-// contents verifies the files of large values, and finds the state in the mark of the last batch.
-// meta is zero if there is no state.
-func (rs *records) contents(files *valueFiles) (c Contents, meta mvcc.Meta, err error) {
+// checkLarge verifies the files of large values.
+func (rs *records) checkLarge(files *valueFiles) error {
+	for key, r := range rs.others {
+		if r.deleted || !bytes.HasPrefix([]byte(key), indexPrefix) {
+			continue
+		}
+		l, err := decodeLarge(r.value)
+		if err == nil && l.inFile() {
+			_, err = files.read(l)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// contents finds the state in the mark of the last batch. meta is zero if there is no state.
+func (rs *records) contents() (c Contents, meta mvcc.Meta, err error) {
 	onlyKeys := true // there are no leases, alarms, users or roles
 	for key, r := range rs.others {
 		m, isMark := parseMark([]byte(key))
 		switch {
-		case r.deleted:
-		case bytes.HasPrefix([]byte(key), indexKey(nil)):
-			l, err := decodeLarge(r.value)
-			if err == nil && l.inFile() {
-				_, err = files.read(l)
-			}
-			if err != nil {
-				return Contents{}, meta, err
-			}
+		case r.deleted, bytes.HasPrefix([]byte(key), indexPrefix):
 		case isMark && m.seq > rs.last.seq:
 			rs.last = m
 		case !mvcc.IsChange([]byte(key)):

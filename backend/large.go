@@ -89,12 +89,17 @@ func (b *Backend) loadLarge(txn *badger.Txn) error {
 	b.large = map[string]large{}
 	prefix := indexKey(nil)
 	for it.Seek(prefix); it.ValidForPrefix(prefix); it.Next() {
-		err := it.Item().Value(func(value []byte) error {
-			l, err := decodeLarge(value)
-			if err == nil && l.inFile() {
-				_, err = b.files.read(l)
+		key := it.Item().Key()[len(prefix):]
+		err := it.Item().Value(func(record []byte) error {
+			l, err := decodeLarge(record)
+			b.large[string(key)] = l
+			if err != nil || !l.inFile() {
+				return err
 			}
-			b.large[string(it.Item().Key()[len(prefix):])] = l
+			value, err := b.files.read(l)
+			if err == nil {
+				b.files.ensureOutline(l, key, value)
+			}
 			return err
 		})
 		if err != nil {

@@ -14,9 +14,13 @@ const maxOutline = 1 << 10
 // appendRecord appends what Badger gets of a change in a segment: the extent, and the KeyValue
 // without its field Value. It appends only the extent if that would gain little.
 func appendRecord(b []byte, e extent, keyValue []byte) []byte {
+	return appendOutline(e.append(b), keyValue, min(maxOutline, len(keyValue)/2))
+}
+
+// appendOutline appends a KeyValue without its field Value, unless that is longer than limit.
+func appendOutline(b, keyValue []byte, limit int) []byte {
 	const valueField = 5
-	b = e.append(b)
-	start, limit := len(b), min(maxOutline, len(keyValue)/2)
+	start := len(b)
 	for len(keyValue) > 0 {
 		field, _, n := protowire.ConsumeField(keyValue)
 		if n < 0 || (field != valueField && len(b)-start+n > limit) {

@@ -12,12 +12,13 @@ import (
 	"zebu/mvcc"
 )
 
-// Salvage returns a view of a directory in which only values in segments are damaged or missing.
-// The view shows the change of such a value without its field Value.
-// lost has these changes, with their keys as [mvcc.Contents] gets them.
+// Salvage returns a view of the last whole state in a damaged directory. If Badger's own files are
+// damaged, that state may be older than the last Sync. The view shows a change whose value is
+// damaged or missing without its field Value. lost has these changes, with their keys as
+// [mvcc.Contents] gets them.
 //
 // Salvage changes nothing, and keeps all of Badger's records in memory. The directory must not be
-// open. The error wraps mvcc.ErrDamaged if anything else is damaged, or if the etcd key of a
+// open. The error wraps mvcc.ErrDamaged if the records are no whole state, or if the etcd key of a
 // damaged value is unknown.
 func Salvage(dir string) (view mvcc.View, lost map[string]bool, err error) {
 	v := &remains{
@@ -59,24 +60,56 @@ func (v *remains) load(dir string) error {
 	defer r.close()
 	for _, key := range v.keys {
 		_, err := v.value(key, r)
-		e := v.records[key]
-		hasOutline := e.UserMeta == extentMeta && len(e.Value) > extentLen
-		if errors.Is(err, mvcc.ErrDamaged) && hasOutline {
-			v.lost[key[1:]] = true
-		} else if err != nil {
+		if err == nil {
+			continue
+		}
+		if !errors.Is(err, mvcc.ErrDamaged) {
 			return err
 		}
+		outline := v.outline(v.records[key])
+		if len(outline) == 0 {
+			return fmt.Errorf("the key of a damaged value is unknown: %w", err)
+		}
+		v.records[key] = badgerfiles.Entry{Value: outline}
+		v.lost[key[1:]] = true
 	}
 	return nil
 }
 
-// readRecords reads Badger's files, and checks them as [Inspect] does.
-func (v *remains) readRecords(dir string) (meta mvcc.Meta, err error) {
-	s, found, err := readState(dir)
-	if err != nil {
-		return meta, err
+// outline returns the KeyValue of a record without its field Value, or nothing if that is unknown.
+func (v *remains) outline(e badgerfiles.Entry) []byte {
+	if e.UserMeta == extentMeta {
+		return e.Value[min(extentLen, len(e.Value)):]
 	}
-	files, err := inspect(dir, s, found)
+	l, err := decodeLarge(e.Value)
+	if err != nil || !l.inFile() {
+		return nil
+	}
+	return v.files.readOutline(l)
+}
+
+// readableFiles returns Badger's files, or what is left of them if they are not intact.
+func readableFiles(dir string) (files *badgerfiles.Dir, isIntact bool, err error) {
+	s, found, err := readState(dir)
+	if s.clearPending {
+		return nil, false, errNoWholeState
+	}
+	if err == nil {
+		files, err = inspect(dir, s, found)
+	}
+	if errors.Is(err, mvcc.ErrDamaged) || vfs.IsUnreadable(err) {
+		files, err = badgerfiles.Remains(dir)
+		return files, false, err
+	}
+	return files, true, err
+}
+
+var errNoWholeState = fmt.Errorf("%w: there is no whole state", mvcc.ErrDamaged)
+
+// readRecords reads Badger's files. The sum in the last mark proves that the records are exactly
+// those of its state, whichever files they come from.
+func (v *remains) readRecords(dir string) (meta mvcc.Meta, err error) {
+	files, isIntact, err := readableFiles(dir)
 	if err != nil {
 		return meta, err
 	}
@@ -92,13 +125,15 @@ func (v *remains) readRecords(dir string) (meta mvcc.Meta, err error) {
 	if err != nil {
 		return meta, err
 	}
-	if _, meta, err = rs.contents(v.files); err != nil {
+	if _, meta, err = rs.contents(); err != nil {
 		return meta, err
 	}
-	if meta == (mvcc.Meta{}) || s.clearPending || rs.last.seq < s.seq {
-		return meta, fmt.Errorf("%w: there is no whole state", mvcc.ErrDamaged)
+	mark := rs.others[string(rs.last.key())]
+	canProve := isIntact || mark.expiry&hasSum != 0
+	if meta == (mvcc.Meta{}) || !canProve {
+		return meta, errNoWholeState
 	}
-	last, err := parseMarkValue(rs.others[string(rs.last.key())].value)
+	last, err := parseMarkValue(mark.value)
 	if err != nil {
 		return meta, err
 	}
@@ -121,9 +156,6 @@ func (v *remains) value(key string, r *segmentReader) ([]byte, error) {
 		}
 		return v.files.read(l)
 	case extentMeta:
-		if v.lost[key[1:]] {
-			return e.Value[extentLen:], nil
-		}
 		at, err := decodeExtent(e.Value)
 		if err != nil {
 			return nil, err

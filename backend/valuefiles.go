@@ -101,11 +101,13 @@ func (f *valueFiles) keepOnly(values map[string]large) error {
 	for _, l := range values {
 		if l.inFile() {
 			needed[filepath.Base(f.path(l))] = true
+			needed[filepath.Base(f.outlinePath(l))] = true
 		}
 	}
 	names, err := f.fs.ReadDir(f.dir)
 	for _, name := range names {
-		if strings.HasSuffix(name, valueSuffix) && !needed[name] {
+		isOwn := strings.HasSuffix(name, valueSuffix) || strings.HasSuffix(name, outlineSuffix)
+		if isOwn && !needed[name] {
 			err = errors.Join(err, f.fs.Remove(filepath.Join(f.dir, name)))
 		}
 	}
@@ -114,5 +116,9 @@ func (f *valueFiles) keepOnly(values map[string]large) error {
 
 // obsolete describes the file of a value that a batch deletes or replaces.
 func (f *valueFiles) obsolete(l large) obsoleteFile {
-	return obsoleteFile{remove: func() error { return f.fs.Remove(f.path(l)) }, size: l.size}
+	remove := func() error {
+		f.removeOutline(l)
+		return f.fs.Remove(f.path(l))
+	}
+	return obsoleteFile{remove: remove, size: l.size}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/dgraph-io/badger/v4"
 	"go.uber.org/zap"
@@ -66,15 +67,46 @@ func Inspect(dir string, synced Synced) (*Dir, error) {
 	return &Dir{path: dir, fresh: fresh, interrupted: interrupted, tables: tables, logs: logs}, nil
 }
 
+// Remains returns the intact tables of a directory that [Inspect] refuses, and the writes that
+// follow them in its logs. It does not use MANIFEST. So records may be missing, and deleted ones may
+// be back: the caller needs its own proof that they are a state. Only [Dir.Entries] may be called.
+func Remains(dir string) (*Dir, error) {
+	paths, err := List(dir, tableFiles)
+	if err != nil {
+		return nil, err
+	}
+	d := &Dir{path: dir, tables: TableSet{}}
+	for _, path := range paths {
+		var id uint64
+		if _, err := fmt.Sscanf(filepath.Base(path), "%d", &id); err != nil {
+			continue
+		}
+		version, err := checkTables(dir, TableSet{id: nil})
+		if errors.Is(err, mvcc.ErrDamaged) || vfs.IsUnreadable(err) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		d.tables[id] = nil
+		d.logs.last, d.logs.known = max(d.logs.last, version), true
+	}
+	if err := d.logs.all(dir); err != nil && !vfs.IsUnreadable(err) {
+		return nil, err
+	}
+	return d, nil
+}
+
 // Repair changes the files so that Badger finds all writes up to some point without a gap. It can
 // be interrupted at any point, and repeated after another [Inspect].
 func (d *Dir) Repair(log *zap.Logger) error {
 	if err := d.logs.repair(log); err != nil {
 		return err
 	}
-	// Badger refuses a damaged list of encryption keys. zebu uses none, so Badger can make a new
-	// file.
-	if err := removeFiles(d.path, badger.KeyRegistryFileName); err != nil {
+	// zebu uses neither encryption keys nor value logs, but Badger fails if their files are damaged.
+	// It makes new ones.
+	err := removeFiles(d.path, badger.KeyRegistryFileName, valueLogFiles, discardFile)
+	if err != nil {
 		return err
 	}
 	if d.interrupted {

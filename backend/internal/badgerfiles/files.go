@@ -23,6 +23,9 @@ const (
 	valueLogFiles = "*.vlog"
 )
 
+// discardFile has statistics about the value logs.
+const discardFile = "DISCARD"
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func manifestPath(dir string) string { return filepath.Join(dir, badger.ManifestFilename) }
@@ -50,7 +53,7 @@ func SyncLogs(dir string) error { return syncFiles(dir, logFiles, valueLogFiles)
 
 // RemoveRecords removes all files with records from a closed directory.
 func RemoveRecords(dir string) error {
-	return removeFiles(dir, tableFiles, logFiles, valueLogFiles, badger.ManifestFilename, "DISCARD")
+	return removeFiles(dir, tableFiles, logFiles, valueLogFiles, badger.ManifestFilename, discardFile)
 }
 
 // RemoveCopies removes the incomplete copies that an interrupted [Dir.Repair] has left.

@@ -49,46 +49,7 @@ func (s *logScanner) all(dir string) error {
 			s.needed = append(s.needed, neededLog{path, end, !ended})
 		}
 	}
-	// Badger creates files for large values, which stay empty here. It does not open them if they
-	// are torn.
-	paths, err = List(dir, valueLogFiles)
-	if err != nil {
-		return err
-	}
-	for _, path := range paths {
-		empty, err := isEmpty(path)
-		if err != nil {
-			return err
-		}
-		if empty {
-			s.emptyFiles = append(s.emptyFiles, path)
-		}
-	}
 	return nil
-}
-
-// isEmpty reports whether a log contains only its header.
-func isEmpty(path string) (bool, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	if _, err := f.Seek(logHead, io.SeekStart); err != nil {
-		return false, err
-	}
-	for buf := make([]byte, 64<<10); ; {
-		n, err := f.Read(buf)
-		if len(bytes.Trim(buf[:n], "\x00")) > 0 {
-			return false, nil
-		}
-		if errors.Is(err, io.EOF) {
-			return true, nil
-		}
-		if err != nil {
-			return false, err
-		}
-	}
 }
 
 // repair removes what is not valid, and makes the rest durable.

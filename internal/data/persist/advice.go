@@ -20,6 +20,7 @@ type KeysError struct {
 	keys    *Keys
 	restore string // what to restore
 	rebuild bool   // the logs may be enough to make the keys again
+	giveUp  bool   // they are not, so moving the keys away loses them
 	loss    string // what it means to use the keys as they are; "" if that is impossible
 
 	opensAccess bool // the loss may include users, roles or authentication itself
@@ -41,6 +42,10 @@ func (e *KeysError) Advice() string {
 			"accept the loss)", k.Root(), k.begunFile()))
 	}
 	switch {
+	case e.giveUp:
+		ways = append(ways, "restore a backup", fmt.Sprintf("move %s and %s away: that gives up "+
+			"all keys, leases and users, because the logs do not go back to the first transaction "+
+			"(the server then asks you to accept the loss)", k.Root(), k.begunFile()))
 	case e.loss != "" && e.opensAccess:
 		ways = append(ways, "see docs/recovery.md before you accept the loss: authentication was "+
 			"in use, and clients could get access that they did not have")

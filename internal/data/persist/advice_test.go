@@ -37,7 +37,7 @@ func (s *server) moveAway(paths ...string) {
 
 func (s *server) followRebuild(message string) {
 	s.Helper()
-	m := s.find(message, `move (\S+) and (\S+) away: the server then makes the keys again`)
+	m := s.find(message, `move (\S+) and (\S+) away: (?:the server then makes|that gives up)`)
 	s.moveAway(m...)
 }
 

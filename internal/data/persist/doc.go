@@ -32,11 +32,12 @@
 //
 // # Salvage
 //
-// If only values are damaged, a server without peers offers a salvage. The message of the start and
+// A server without peers offers a salvage if the undamaged files of its keys have all records of
+// some state, and the logs lead on from there. Values may be damaged. The message of the start and
 // of [History.Check] says what it loses, and the operator accepts that like any other loss.
 //
 //  1. All records are copied to a new directory. A damaged change keeps its key, revisions and
-//     lease, and gets an empty value. Users, roles and leases are never in segments.
+//     lease, and gets an empty value. Users, roles and leases must be undamaged.
 //  2. The rest of the log is applied. The state differs from the true one only in the lost values,
 //     so each request has its true effect unless it compares or keeps one. Such a request ends this
 //     step, and the later ones are lost.

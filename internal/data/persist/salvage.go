@@ -16,7 +16,7 @@ import (
 	"zebu/replica"
 )
 
-// This file salvages a key space with damaged values; see the package documentation.
+// This file salvages a damaged key space; see the package documentation.
 
 // salvager is an [Engine] that can read such a key space. Package backend describes the method.
 type salvager interface {
@@ -28,13 +28,13 @@ type salvager interface {
 func (r *recoverer) planSalvage(p plan) (plan, error) {
 	engine, canSalvage := r.h.Keys.Engine.(salvager)
 	var damaged *KeysError
-	if !canSalvage || r.h.hasPeers() || r.currentName == "" || !errors.As(r.currentErr, &damaged) {
+	if !canSalvage || r.h.hasPeers() || !errors.As(r.currentErr, &damaged) {
 		return p, r.currentErr
 	}
 	problem := *damaged
 	if err := r.surveyLoss(engine, p, &problem); err != nil {
 		r.h.log().Warn("the etcd keys cannot be salvaged", zap.Error(err))
-		return p, damaged
+		return p, r.withoutSalvage(*damaged)
 	}
 	accepted, err := r.h.Keys.isAccepted(&problem)
 	if err != nil {
@@ -47,8 +47,40 @@ func (r *recoverer) planSalvage(p plan) (plan, error) {
 	return p, nil
 }
 
+// withoutSalvage returns the problem of keys that cannot be salvaged. Its advice says whether
+// moving them away is a repair, or the loss of all keys.
+func (r *recoverer) withoutSalvage(problem KeysError) error {
+	canRebuild, _, err := r.scan(r.emptyAt(), r.Info.SnapshotZxid)
+	if err != nil {
+		return err
+	}
+	problem.rebuild, problem.giveUp = canRebuild, !canRebuild
+	return &problem
+}
+
+// findByID returns the name of the only key space with an id. That replaces a damaged CURRENT.
+func (k *Keys) findByID(id string) (string, error) {
+	names, err := k.dirs()
+	if err != nil {
+		return "", err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		own, err := k.readID(k.path(name))
+		return err != nil || own == "" || own != id
+	})
+	if len(names) != 1 {
+		return "", fmt.Errorf("%d directories have the id in %s", len(names), syncedName)
+	}
+	return names[0], nil
+}
+
 // surveyLoss adds to a problem what a salvage would lose at most. It changes no file.
 func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) error {
+	if name, err := r.h.Keys.findByID(p.synced.name); err == nil {
+		r.currentName = name
+	} else if r.currentName == "" {
+		return err
+	}
 	dir := r.h.Keys.path(r.currentName)
 	id, err := r.h.Keys.readID(dir)
 	if err != nil {
@@ -60,14 +92,13 @@ func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) erro
 		return err
 	}
 	p.from = &candidate{id: id}
-	isWhole := max(r.Info.SnapshotZxid, p.synced.zxid) <= meta.Applied
-	if len(loss.changes) == 0 || !p.sameID() || !isWhole || meta.Applied > r.Replica.Applied() {
-		return errors.New("they have another problem than damaged values")
+	if !p.sameID() || max(meta.Applied, p.synced.zxid) > r.Replica.Applied() {
+		return errors.New("they do not belong to the logs")
 	}
 	problem.LostKeys = slices.Sorted(maps.Keys(loss.keys))
 	problem.loss = describeLoss(problem.LostKeys, loss.compactAt)
 	isCut := false
-	for _, t := range r.tailAfter(meta.Applied) {
+	err = r.eachAfter(meta.Applied, func(t replica.EtcdTxn) error {
 		record, err := mvcc.DecodeRecord(t.Record)
 		if err != nil {
 			return err
@@ -77,6 +108,10 @@ func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) erro
 			problem.loss += fmt.Sprintf(", and so may be the etcd writes from %v on", t.Zxid)
 		}
 		problem.opensAccess = problem.opensAccess || (isCut && record.Kind >= mvcc.KindAuthEnable)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	// Nobody should give up the damaged keys for a rebuild that cannot succeed.
 	problem.rebuild, _, err = r.scan(r.emptyAt(), r.Info.SnapshotZxid)
@@ -87,6 +122,9 @@ func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) erro
 const namedKeys = 10
 
 func describeLoss(keys []string, compactAt int64) string {
+	if len(keys) == 0 && compactAt == 0 {
+		return "the keys are made again from their undamaged files and the logs, without any loss"
+	}
 	if len(keys) == 0 {
 		return fmt.Sprintf("the revisions before %d are lost, but no key", compactAt)
 	}
@@ -97,10 +135,26 @@ func describeLoss(keys []string, compactAt int64) string {
 	return "the keys " + names + " and all old revisions are lost"
 }
 
-// tailAfter returns the etcd transactions of the log after z, which is not before the snapshot.
-func (r *recoverer) tailAfter(z proto.Zxid) []replica.EtcdTxn {
-	isApplied := func(t replica.EtcdTxn) bool { return t.Zxid <= z }
-	return slices.DeleteFunc(r.Replica.EtcdTail(), isApplied)
+// eachAfter calls f for the etcd transactions after z. It fails if the logs may lack one.
+func (r *recoverer) eachAfter(z proto.Zxid, f func(replica.EtcdTxn) error) error {
+	if snapshot := r.Info.SnapshotZxid; z < snapshot {
+		complete, err := r.h.scanEtcd(z, snapshot, f)
+		if err != nil {
+			return err
+		}
+		if !complete {
+			return fmt.Errorf("the logs do not lead from %v to the snapshot at %v", z, snapshot)
+		}
+	}
+	for _, t := range r.Replica.EtcdTail() {
+		if t.Zxid <= z {
+			continue
+		}
+		if err := f(t); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readRemains passes the records of a damaged key space to an importer.
@@ -120,6 +174,9 @@ func readRemains(engine salvager, dir string, to *mvcc.Importer) (*lostValues, m
 
 // salvage makes a new key space from the current one and the log, and puts it into use.
 func (r *recoverer) salvage(engine salvager) (*KeySpace, error) {
+	if err := r.closeUnused(); err != nil { // it is open if only CURRENT is damaged
+		return nil, err
+	}
 	k, old := r.h.Keys, &KeySpace{Dir: r.h.Keys.path(r.currentName)}
 	id, err := k.readID(old.Dir)
 	if err != nil {
@@ -156,7 +213,7 @@ func (r *recoverer) salvage(engine salvager) (*KeySpace, error) {
 
 // applyTail applies the rest of the log, up to the first request that needs a lost value.
 func (r *recoverer) applyTail(space *KeySpace, loss *lostValues) error {
-	for _, t := range r.tailAfter(space.Store.Applied()) {
+	err := r.eachAfter(space.Store.Applied(), func(t replica.EtcdTxn) error {
 		record, err := mvcc.DecodeRecord(t.Record)
 		if err != nil {
 			return err
@@ -164,7 +221,7 @@ func (r *recoverer) applyTail(space *KeySpace, loss *lostValues) error {
 		if loss.needsLostValue(record.Request) {
 			r.h.log().Warn("salvage: a write needs a lost value, so it and all later etcd writes "+
 				"are lost", zap.Stringer("zxid", t.Zxid))
-			return nil
+			return errFound
 		}
 		result, err := space.evaluate(t)
 		if err != nil {
@@ -173,8 +230,12 @@ func (r *recoverer) applyTail(space *KeySpace, loss *lostValues) error {
 		for _, e := range result.Events {
 			loss.replace(string(e.Kv.Key), e.Kv.ModRevision)
 		}
+		return nil
+	})
+	if errors.Is(err, errFound) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // dropLostValues deletes the keys whose values are lost, and compacts all revisions that have one.

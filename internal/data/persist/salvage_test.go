@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -133,6 +134,79 @@ func TestSalvageNamesEachKeyOfLostSegment(t *testing.T) {
 	s.find(problem.Error(), `"j"\] and 2 more`)
 	s.followAccept(problem.Error())
 	s.requireKeys("large small")
+}
+
+// spoilers are ways to damage a whole file.
+var spoilers = map[string]func(path string) error{
+	"missing": os.Remove,
+	"junk": func(path string) error {
+		return os.WriteFile(path, bytes.Repeat([]byte{0xa5}, 600<<10), 0o600)
+	},
+}
+
+func TestSalvageOfLargeValue(t *testing.T) {
+	for name, spoil := range spoilers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newServer(t, false)
+			s.run("fill large", "large", "b") // the older value must not come back
+			if name == "junk" {
+				s.remove("etcd/*/*.outline") // as older versions leave it
+				s.run()
+			}
+			s.must(spoil(s.files("etcd/*/*.value")[0]))
+			s.followAccept(s.requireRefusal(`the keys ["large"]`))
+			s.requireKeys("b")
+		})
+	}
+}
+
+// newPurgedServer returns a server with two tables, whose logs have only the writes of the second.
+func newPurgedServer(t *testing.T) *server {
+	s := newServer(t, false)
+	s.run("fill a", "large", "snapshot")
+	s.run(slices.Concat([]string{"create a", "b"}, enableAuth, []string{"snapshot"})...)
+	s.purge()
+	return s
+}
+
+func TestSalvageOfOtherFiles(t *testing.T) {
+	prepared := newPurgedServer(t)
+	for _, c := range [][2]string{
+		{"0/MANIFEST", "junk"},
+		{"0/MANIFEST", "missing"},
+		{"0/STATE", "junk"},
+		{"0/*2.sst", "junk"},
+		{"CURRENT", "missing"},
+	} {
+		t.Run(c[0]+" "+c[1], func(t *testing.T) {
+			t.Parallel()
+			s := newServer(t, false)
+			s.must(copyAll(prepared.dataDir, s.dataDir))
+			s.must(spoilers[c[1]](s.files("etcd/" + c[0])[0]))
+			s.followAccept(s.requireRefusal("without any loss"))
+			s.requireAuth(true)
+			s.requireOnly("a b large")
+		})
+	}
+}
+
+func TestSalvageDoesNotGuess(t *testing.T) {
+	prepared := newPurgedServer(t)
+	for name, lost := range map[string][]string{
+		"records that no log has":        {"etcd/0/*1.sst"},
+		"the enabling of authentication": {"etcd/0/*2.sst", "log.*", loggedName},
+		"the key of a value":             {"etcd/0/*.value", "etcd/0/*.outline"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newServer(t, false)
+			s.must(copyAll(prepared.dataDir, s.dataDir))
+			s.remove(lost...)
+			s.must(os.WriteFile(s.path(acceptName), []byte(accessWord), 0o600))
+			s.requireRefusal("that gives up all keys")
+		})
+	}
 }
 
 func TestSalvageOpensNoAccess(t *testing.T) {
