@@ -147,6 +147,9 @@ func New(opt Options) (*Server, error) {
 	} else if recovered.BadKeys != nil {
 		recordDamage(e, recovered.BadKeys.Problem)
 	}
+	if s.ensemble != nil {
+		s.ensemble.repairConfigFiles()
+	}
 	return s, nil
 }
 
@@ -162,7 +165,7 @@ func (s *Server) makeParts(files *persist.History, r *persist.Recovered, writer 
 		s.keys = keyspace.New(s.env, s.state, files.Keys, r)
 		files.SyncKeys = s.keys.Sync
 	}
-	s.snapshots = newSnapshotter(s.env, files, r.Bytes)
+	s.snapshots = newSnapshotter(s.env, files, r)
 	s.clients = clients.New(clients.Options{
 		Env:      s.env,
 		State:    s.state,
@@ -258,6 +261,7 @@ func (s *Server) SetEtcdURL(url string) {
 // be trusted.
 func (s *Server) Run(ctx context.Context) error {
 	s.recordStart()
+	s.snapshots.fillReserve(0)
 	auditLog := s.security.Audit
 	defer s.security.Close()
 	auditLog.LogServer(audit.ServerStart, audit.Success)
@@ -289,6 +293,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.clients.Stop()
 	writers.Wait()
 	s.env.Wait()
+	s.env.Reserve.Release() // closing the keys needs space
 	err = errors.Join(err, s.keys.Close())
 	s.recordStop(err) // while the store still locks the directory
 	return errors.Join(err, s.store.Close())

@@ -24,7 +24,8 @@ type snapshotter struct {
 
 	freeBytes func(dir string) int64 // vfs.FreeBytes, except in tests
 	free      atomic.Pointer[freeSpace]
-	wanted    atomic.Bool // makes a snapshot due; see [verifier]
+	wanted    atomic.Bool  // makes a snapshot due; see [verifier] and makeSpace
+	size      atomic.Int64 // about how large the next snapshot is
 
 	// mu is held while a snapshot is written or the history is replaced. It is taken before any
 	// call into the loop; the loop itself only tries to take it.
@@ -36,15 +37,16 @@ type snapshotter struct {
 	trigger snapTrigger
 }
 
-// newSnapshotter returns the snapshotter of a server whose start has read logged bytes of the log.
-func newSnapshotter(e *env.Env, h *persist.History, logged int64) *snapshotter {
+// newSnapshotter returns the snapshotter of a server that has recovered a state.
+func newSnapshotter(e *env.Env, h *persist.History, r *persist.Recovered) *snapshotter {
 	s := &snapshotter{
 		env:       e,
 		history:   h,
 		freeBytes: vfs.FreeBytes,
-		bytes:     logged,
+		bytes:     r.Bytes,
 		trigger:   newSnapTrigger(e.Config),
 	}
+	s.size.Store(treeBytes(r.Replica.Tree()))
 	s.measureSpace()
 	return s
 }
@@ -55,6 +57,7 @@ func (s *snapshotter) takeIfDue(r *replica.Replica, txns int, bytes int64) *repl
 	s.txns += txns
 	s.bytes += bytes
 	size := treeBytes(r.Tree())
+	s.size.Store(size)
 	needsSpace := s.bytes > s.free.Load().logBudget(size, s.env.Config.Snapshot.Retain)
 	if !needsSpace && !s.wanted.Load() && !s.trigger.due(s.txns, s.bytes, size) {
 		return nil
@@ -72,11 +75,14 @@ func (s *snapshotter) writeInBackground(img *replica.Image) {
 	s.env.Go(func() {
 		defer s.mu.Unlock()
 		env.LowerPriority()
-		if _, err := s.write(img); err != nil {
+		reserved := s.lendReserve()
+		_, err := s.write(img)
+		if err != nil {
 			s.env.Log.Error("cannot write a snapshot; keeping the previous one",
 				zap.Stringer("zxid", img.Zxid()), zap.Error(err))
 		}
-		s.makeSpace()
+		s.makeSpace(err == nil)
+		s.fillReserve(reserved)
 	})
 }
 
@@ -95,6 +101,7 @@ func (s *snapshotter) install(
 	start := time.Now()
 	info, err := s.history.Install(img, keys, tail)
 	s.report(start, info, err)
+	s.fillReserve(0)
 	return err
 }
 

@@ -5,28 +5,43 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"zebu/backend"
 )
 
 // Logs can be purged only up to a snapshot. With large transactions or a small disk, the disk would
-// be full before snapCount and the purge interval are reached. So two more rules apply:
+// be full before snapCount and the purge interval are reached. So more rules apply:
 //
 //   - A snapshot is due when the logs have taken a share of the free space since the last one.
-//   - After a snapshot, a server whose files take more than the free space purges at once.
+//   - A server whose files take more than the free space purges at once. It checks that after each
+//     snapshot, and whenever the free space has halved.
+//   - If the logs that a purge must keep take more than the free space too, the next write makes a
+//     snapshot due. That repeats until the kept snapshots need only small logs.
 //
 // That is the usual purge. It keeps snapRetainCount snapshots, and all logs that they need.
 // The keys are synced before each snapshot, so they need no older logs.
 //
 // If purging is off, nothing is deleted. The first rule then leaves recent snapshots, so that
 // "zebu datadir purge" frees most of a full disk.
+//
+// Another program can still fill the disk, and then the log fails and stops the server. So a running
+// server reserves space for a snapshot and a start. With that, it starts and applies these rules.
 
 const (
 	// spaceInterval is the time between two looks at the free space.
 	spaceInterval = time.Second
 	// minLogBudget keeps a disk that something else has filled from causing endless snapshots.
 	minLogBudget = 1 << 20
+
+	// startSpace is for the copy of the last batch at a start, and for the first writes after it.
+	startSpace = 16 << 20
+	// keysStartSpace is what opening the etcd keys, and writing to them, needs besides.
+	keysStartSpace = 48 << 20
+	// snapshotSlack is for what the estimate of a snapshot leaves out, such as sessions and ACLs.
+	snapshotSlack = 4 << 20
 )
 
-// freeSpace are the free bytes of both directories. A number is negative if it is unknown.
+// freeSpace are the bytes that snapshots and logs may take. A number is negative if it is unknown.
 type freeSpace struct{ snapshots, logs int64 }
 
 // logBudget returns how many bytes may be logged before the next snapshot, which has a size.
@@ -47,38 +62,103 @@ func (f freeSpace) logBudget(size int64, retain int) int64 {
 func (s *snapshotter) measureSpace() freeSpace {
 	snapshots, logs := s.history.Store.Dirs()
 	free := freeSpace{s.freeBytes(snapshots), s.freeBytes(logs)}
+	isOneDisk := snapshots == logs || free.snapshots == free.logs
+	if isOneDisk && free.logs >= 0 {
+		free.logs = max(0, free.logs-s.keysSpace())
+	}
+	if free.snapshots >= 0 {
+		free.snapshots += max(0, s.env.Reserve.Size()-s.startSpace())
+	}
 	s.free.Store(&free)
 	return free
+}
+
+// keysSpace returns how much must stay free so that no put of the etcd API is refused. The logs
+// must not take that: without writes there are no further snapshots, so they could not be purged.
+func (s *snapshotter) keysSpace() int64 {
+	if s.history.Keys == nil {
+		return 0
+	}
+	return backend.AmpleSpace
+}
+
+// startSpace returns the part of the reserve that is for the next start.
+func (s *snapshotter) startSpace() int64 {
+	if s.history.Keys == nil {
+		return startSpace
+	}
+	return startSpace + keysStartSpace
+}
+
+// lendReserve frees the part of the reserve that is for a snapshot. It returns the size before.
+func (s *snapshotter) lendReserve() (before int64) {
+	before = s.env.Reserve.Size()
+	s.resizeReserve(min(before, s.startSpace()))
+	return before
+}
+
+// fillReserve makes the reserve as large as it should be. before is the result of lendReserve, or
+// 0. Beyond that size it takes at most half of the space, so that the server can go on writing.
+func (s *snapshotter) fillReserve(before int64) {
+	dir, _ := s.history.Store.Dirs()
+	held := s.env.Reserve.Size()
+	total := held + s.freeBytes(dir)
+	affordable := max(held, (total-s.keysSpace())/2)
+	if total > before+snapshotSlack {
+		affordable = max(affordable, before)
+	}
+	s.resizeReserve(min(affordable, s.startSpace()+s.size.Load()+snapshotSlack))
+	s.measureSpace()
+}
+
+func (s *snapshotter) resizeReserve(size int64) {
+	dir, _ := s.history.Store.Dirs()
+	if err := s.env.Reserve.Resize(dir, size); err != nil {
+		s.env.Log.Warn("cannot reserve disk space for a snapshot", zap.Error(err))
+	}
 }
 
 // watchSpace is the goroutine that keeps the loop's knowledge of the free space up to date.
 func (s *snapshotter) watchSpace() {
 	t := time.NewTicker(spaceInterval)
 	defer t.Stop()
+	most := freeSpace{math.MaxInt64, math.MaxInt64} // since this goroutine last made space
 	for {
+		free := s.measureSpace()
+		if max(0, free.snapshots) < most.snapshots/2 || max(0, free.logs) < most.logs/2 {
+			s.makeSpace(true)
+			most = free
+		}
+		most = freeSpace{max(most.snapshots, free.snapshots), max(most.logs, free.logs)}
 		select {
 		case <-t.C:
-			s.measureSpace()
 		case <-s.env.Stopped():
 			return
 		}
 	}
 }
 
-// makeSpace purges if the server's files take more than the free space. It follows each snapshot.
-func (s *snapshotter) makeSpace() {
+// makeSpace purges if the server's files take more than the free space. If maySnapshot is set, it
+// also asks for a snapshot that brings the purge of large logs nearer.
+func (s *snapshotter) makeSpace(maySnapshot bool) {
 	free := s.measureSpace()
 	data, logs := s.history.Store.Sizes()
 	isShort := func(used, free int64) bool { return free >= 0 && used > free }
 	if !isShort(data, free.snapshots) && !isShort(logs, free.logs) {
 		return
 	}
-	if s.env.Config.Snapshot.PurgeInterval <= 0 {
+	if s.env.Config.Snapshot.PurgeInterval > 0 {
+		s.purgeOnce()
+		free = s.measureSpace()
+	} else {
 		s.env.Log.Warn("logs and snapshots are filling the disk: set autopurge.purgeInterval, or "+
 			"run 'zebu datadir purge'",
 			zap.Int64("freeInDataDir", free.snapshots), zap.Int64("freeInDataLogDir", free.logs))
-		return
 	}
-	s.purgeOnce()
-	s.measureSpace()
+	retain, size := s.env.Config.Snapshot.Retain, s.size.Load()
+	kept := s.history.Store.RetainedLogBytes(retain)
+	isWorthIt := kept > int64(retain+1)*max(size, 2*minLogBudget)
+	if maySnapshot && isWorthIt && isShort(kept, free.logs) && !isShort(size, free.snapshots) {
+		s.wanted.Store(true)
+	}
 }

@@ -19,6 +19,9 @@ import (
 // ZooKeeper's value.
 const padMargin = 4096
 
+// preallocShare limits one preallocation to this fraction of the free space.
+const preallocShare = 16
+
 // zeroAhead is how many zeros are written at a time after a batch that reaches the end of the
 // written part of the file.
 //
@@ -34,8 +37,9 @@ var zeroBlock [zeroAhead]byte
 // Log appends to the transaction log. Only one goroutine may call its methods, except Size and
 // Last.
 type Log struct {
-	opt *Options
-	dir string
+	opt      *Options
+	dir      string
+	isOnDisk bool // the file system is that of the system, so its free space is known
 
 	f           vfs.File // nil if the next Append must create a file
 	name        string
@@ -197,6 +201,12 @@ func (l *Log) extend(n int64) error {
 	}
 	if size == l.allocated {
 		return nil
+	}
+	if l.isOnDisk {
+		// Preallocation must not take the space that a snapshot or the etcd keys need.
+		if free := vfs.FreeBytes(l.dir); free >= 0 {
+			size = min(size, l.pos+n+padMargin+free/preallocShare)
+		}
 	}
 	err := l.f.Preallocate(size)
 	switch {

@@ -85,7 +85,7 @@ type Store struct {
 
 	snapMu sync.Mutex // held while a snapshot is written or old files are purged
 
-	epochMu sync.Mutex // held while epochs is set, which happens once
+	epochMu sync.Mutex // held while epochs is set, which happens once; guards epochs.restored
 	epochs  epochCheck
 
 	mu       sync.Mutex // guards the fields below
@@ -112,7 +112,7 @@ func Open(opt Options) (*Store, error) {
 		snapDir: filepath.Join(opt.DataDir, versionDir),
 		logDir:  filepath.Join(opt.LogDir, versionDir),
 	}
-	s.log = Log{opt: &s.opt, dir: s.logDir}
+	s.log = Log{opt: &s.opt, dir: s.logDir, isOnDisk: opt.FS == vfs.OS}
 	s.log.mark = mark{opt: &s.opt, path: filepath.Join(s.logDir, markName)}
 	for _, dir := range []string{s.logDir, s.snapDir} {
 		if err := s.prepareDir(dir); err != nil {

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -14,9 +17,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
+	"zebu/proto"
 )
 
 // diskServer is a zebu server on a small disk. It records the acknowledged keys.
@@ -28,7 +34,7 @@ type diskServer struct {
 	keys   int
 }
 
-func startOnSmallDisk(t *testing.T) *diskServer {
+func startOnSmallDisk(t *testing.T, lines ...string) *diskServer {
 	t.Helper()
 	d := &diskServer{t: t, disk: peertest.NewSmallDisk(t, "200m")}
 	port, err := freeport.Next()
@@ -37,9 +43,9 @@ func startOnSmallDisk(t *testing.T) *diskServer {
 	}
 	d.server = peertest.StartServer(t, d.disk.Factory(peertest.Zebu(t)), peers.Config{
 		Dir: t.TempDir(),
-		Extra: []string{
+		Extra: append([]string{
 			"dataDir=" + d.disk.Dir, "preAllocSize=1024", fmt.Sprintf("etcd.clientPort=%d", port),
-		},
+		}, lines...),
 	})
 	d.etcd, err = clientv3.New(clientv3.Config{Endpoints: []string{fmt.Sprintf("127.0.0.1:%d", port)}})
 	if err != nil {
@@ -133,6 +139,93 @@ func TestOtherProgramFillsDisk(t *testing.T) {
 	if err := d.put(10); err != nil {
 		t.Error(err)
 	}
+}
+
+// requireProbe checks the status and a part of the answer to an HTTP probe.
+func (d *diskServer) requireProbe(path string, status int, text string) {
+	d.t.Helper()
+	resp, err := http.Get("http://" + d.etcd.Endpoints()[0] + path)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != status || !strings.Contains(string(body), text) {
+		d.t.Errorf("%s: got %s, %q and %v, want %d and %q", path, resp.Status, body, err, status, text)
+	}
+}
+
+func (d *diskServer) requireSpaceAlarms(want int) {
+	d.t.Helper()
+	resp, err := d.etcd.AlarmList(d.t.Context())
+	if err != nil || strings.Count(fmt.Sprint(resp.Alarms), "NOSPACE") != want {
+		d.t.Errorf("got %v and %v, want %d alarms", resp, err, want)
+	}
+}
+
+func TestAlarmWhilePutsAreRefused(t *testing.T) {
+	d := startOnSmallDisk(t)
+	remove := d.disk.Fill()
+	filler, err := os.Stat(d.disk.Path("filler"))
+	if err == nil {
+		err = os.Truncate(d.disk.Path("filler"), filler.Size()-40<<20)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := d.put(100); !errors.Is(err, rpctypes.ErrNoSpace) {
+		t.Fatalf("got %v, want %v", err, rpctypes.ErrNoSpace)
+	}
+	if _, err := d.etcd.AlarmDisarm(t.Context(), &clientv3.AlarmMember{}); err != nil {
+		t.Errorf("disarm: %v", err)
+	}
+	d.requireSpaceAlarms(1)
+	d.requireProbe("/health", http.StatusServiceUnavailable, "ALARM NOSPACE")
+	for _, path := range []string{"/livez", "/readyz", "/health?exclude=NOSPACE&serializable=true"} {
+		d.requireProbe(path, http.StatusOK, "")
+	}
+	remove()
+	d.requireSpaceAlarms(0)
+	d.requireProbe("/health", http.StatusOK, "true")
+	if err := d.put(1); err != nil {
+		t.Error(err)
+	}
+}
+
+// rewriteZnode adds megabytes to the log, and nothing to the data.
+func (d *diskServer) rewriteZnode(megabytes int) error {
+	c, err := peertest.ConnectRaw(d.server.Addr, 10*time.Second)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	request := &proto.SetDataRequest{Path: "/", Data: make([]byte, 100_000), Version: -1}
+	for i := 0; i < 10*megabytes && err == nil; i++ {
+		_, err = c.MustCall(proto.OpSetData, request)
+	}
+	return err
+}
+
+// TestGetsOutOfFullDisk lets another program take all free space for good, so that the log fails.
+// The server must start from its reserve, and purge the logs that it had to keep until then.
+func TestGetsOutOfFullDisk(t *testing.T) {
+	if level.Short() {
+		t.Skip("not in short mode")
+	}
+	d := startOnSmallDisk(t, "autopurge.purgeInterval=1")
+	if err := errors.Join(d.put(5), d.rewriteZnode(30)); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "a write that fails", func() bool {
+		d.disk.Fill()
+		return d.rewriteZnode(2) != nil
+	})
+	d.restart()
+	d.requireKeys()
+	if err := d.rewriteZnode(200); err != nil {
+		t.Fatal(err)
+	}
+	d.requireNoStacks()
 }
 
 // checkFactory checks the configuration instead of starting a server.

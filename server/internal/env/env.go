@@ -16,6 +16,7 @@ import (
 	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/incident"
 	"zebu/internal/sys/metrics"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/delay"
@@ -34,6 +35,7 @@ type Env struct {
 	Incidents *incident.Journal
 	Limits    *limit.Limiter // the limits for clients
 	Delays    *delay.Tracker
+	Reserve   vfs.Reserve // space in dataDir for the next snapshot and the next start
 
 	tasks    sync.WaitGroup
 	stopping atomic.Bool
