@@ -31,7 +31,7 @@ import (
 const incompleteName = "incomplete"
 
 // corruptPrefix is added to the names of the logs and snapshots of an incomplete history.
-// [Store.Purge] does not remove them.
+// [Store.Purge] removes them once it keeps only later snapshots.
 const corruptPrefix = "damaged."
 
 // IncompleteError reports that the history is marked as incomplete. See [Store.SetIncomplete].

@@ -132,3 +132,29 @@ func TestPurgeRemovesLinks(t *testing.T) {
 		t.Errorf("got %v and %v, want only the link of the last log", got, err)
 	}
 }
+
+func TestPurgeRemovesRenamedFiles(t *testing.T) {
+	disk, _, s := threeEpochs(t)
+	stays := map[string]bool{
+		"replaced.log.100000001":          false,
+		"damaged.snapshot.200000005.gz.2": false,
+		"damaged.log.300000006":           true,
+		"damaged.log.1.saved":             true,
+	}
+	for name := range stays {
+		changeFiles(t, disk, map[string]string{name: "old"})
+	}
+	for n := range uint32(MinRetain) {
+		if err := writeSnapshot(s, proto.MakeZxid(3, 5+n)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Purge(MinRetain); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range stays {
+		if got := slices.Contains(disk.Files("/data/version-2"), name); got != want {
+			t.Errorf("%s exists: got %t, want %t", name, got, want)
+		}
+	}
+}

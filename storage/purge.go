@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"regexp"
 
 	"go.uber.org/zap"
 
@@ -78,7 +80,7 @@ func (s *Store) purge(keep int) error {
 	if err != nil {
 		return err
 	}
-	if err := s.removeLinks(); err != nil {
+	if err := errors.Join(s.removeLinks(), s.removeRenamed(needed)); err != nil {
 		return err
 	}
 	removed += n
@@ -120,4 +122,33 @@ func (s *Store) removeOld(files []dataFile, z proto.Zxid) (n int, err error) {
 		n++
 	}
 	return n, nil
+}
+
+// renamedFile matches a log or snapshot of a replaced or damaged history, and captures its zxid.
+var renamedFile = regexp.MustCompile(
+	`^(?:replaced|damaged)\.(?:log|snapshot)\.([0-9a-f]+)(?:\.gz|\.snappy)?(?:\.\d+)?$`)
+
+// removeRenamed removes the files of replaced and damaged histories that begin before z.
+// Otherwise each snapshot from a leader would leave a whole history on the disk for ever.
+func (s *Store) removeRenamed(z proto.Zxid) error {
+	for _, dir := range []string{s.logDir, s.snapDir} {
+		names, err := s.opt.FS.ReadDir(dir)
+		if err != nil {
+			return err
+		}
+		var files []dataFile
+		for _, name := range names {
+			match := renamedFile.FindStringSubmatch(name)
+			if match == nil {
+				continue
+			}
+			if first, ok := parseZxid(match[1]); ok {
+				files = append(files, dataFile{path: filepath.Join(dir, name), zxid: first})
+			}
+		}
+		if _, err := s.removeOld(files, z); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -150,7 +150,7 @@ func (s *Store) removeMarkers(markers []dataFile) error {
 // EndReplace removes all logs and snapshots from the history, except the snapshot at z. That
 // snapshot has replaced the state to which the old files lead, so a restart must not combine them.
 //
-// The files are renamed to "replaced.*". The operator may delete them. The log continues after z in
+// The files are renamed to "replaced.*". A later purge removes them. The log continues after z in
 // a new file.
 //
 // Like Restore, EndReplace may be called only by the goroutine that appends to the log. The
