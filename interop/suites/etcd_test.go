@@ -138,7 +138,9 @@ func runEtcdTests(t *testing.T, bin, pkg string, always, long []string, leftOut 
 	if !all {
 		parts = append(parts, etcdLongPart)
 	}
-	out, err := run("-test.v", "-test.timeout=20m", "-test.run=^("+strings.Join(want, "|")+")$", "-test.skip="+strings.Join(parts, "|"))
+	// A failed test may leak a goroutine. All later tests then skip themselves, and hide the failure.
+	out, err := run("-test.v", "-test.failfast", "-test.timeout=20m",
+		"-test.run=^("+strings.Join(want, "|")+")$", "-test.skip="+strings.Join(parts, "|"))
 	if passed := strings.Count(out, "\n--- PASS"); err != nil || passed != len(want) {
 		t.Fatalf("%v, %d of %d passed:\n%s", err, passed, len(want), goFailures(out))
 	}
