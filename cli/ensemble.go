@@ -104,7 +104,7 @@ func reconfig(ctx context.Context, c *call) error {
 		Version: -1,
 	}
 	if v, ok := c.flags["v"]; ok {
-		n, err := strconv.ParseInt(v, 16, 64)
+		n, err := strconv.ParseInt(strings.TrimPrefix(v, "0x"), 16, 64)
 		if err != nil {
 			return &usageError{"-v must be followed by a long (configuration version)"}
 		}

@@ -125,6 +125,20 @@ func (c *call) number(name string, def int64, bits int) (int64, error) {
 	return n, nil
 }
 
+// quantity returns the value of a flag that may have a unit, or def if the flag is not set. As in
+// zkCli, units are errors with -zkcli.
+func (c *call) quantity(name string, def int64, read func(string) (int64, error)) (int64, error) {
+	v, ok := c.flags[name]
+	if !ok || c.o.Compat {
+		return c.number(name, def, 64)
+	}
+	n, err := read(v)
+	if err != nil {
+		return 0, &usageError{"-" + name + " " + v + ": " + err.Error() + "\n" + c.cmd.synopsis()}
+	}
+	return n, nil
+}
+
 // version returns the value of -v, or -1, which matches any version.
 func (c *call) version() (int32, error) {
 	n, err := c.number("v", -1, 32)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/userinput"
 	"zebu/proto"
 )
 
@@ -387,7 +388,7 @@ func set(ctx context.Context, c *call) error {
 // mode returns the create mode and the TTL that the flags select.
 func (c *call) mode() (proto.CreateMode, int64, error) {
 	ephemeral, sequential, container := c.has("e"), c.has("s"), c.has("c")
-	ttl, err := c.number("t", 0, 64)
+	ttl, err := c.quantity("t", 0, userinput.Millis)
 	switch {
 	case err != nil:
 		return 0, 0, &usageError{"-t argument must be a long value"}

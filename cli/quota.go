@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/userinput"
 	"zebu/proto"
 )
 
@@ -124,7 +125,7 @@ func setQuota(ctx context.Context, c *call) error {
 	want := quota{"count": -1, "bytes": -1, "countHardLimit": -1, "byteHardLimit": -1}
 	given := false
 	for name, key := range quotaKeys {
-		n, err := c.number(name, -1, 64)
+		n, err := c.quotaLimit(name)
 		if err != nil {
 			return err
 		}
@@ -353,4 +354,12 @@ func delQuota(ctx context.Context, c *call) error {
 		}
 	}
 	return c.emitPath(path, nil)
+}
+
+// quotaLimit returns the value of a flag of setquota, or -1 if the flag is not set.
+func (c *call) quotaLimit(name string) (int64, error) {
+	if name == "b" || name == "B" {
+		return c.quantity(name, -1, userinput.Size)
+	}
+	return c.number(name, -1, 64)
 }

@@ -272,7 +272,7 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 	if err != nil {
 		return err
 	}
-	if s.o.Terminal {
+	if s.o.Terminal || (!s.o.Compat && slices.Contains(readingCommands, cmd.name)) {
 		args = withoutSlash(cmd, args)
 	}
 	c := &call{shell: s, cmd: cmd, flags: flags, args: args, json: s.o.JSON}
@@ -389,4 +389,11 @@ func (c *call) printInfo(format string, args ...any) {
 	if !c.json {
 		fmt.Fprintf(c.o.Err, format+"\n", args...)
 	}
+}
+
+// readingCommands accept a slash at the end of a path also in scripts. The others do not, because
+// "deleteall /app/$NAME" with an empty variable must not delete /app.
+var readingCommands = []string{
+	"ls", "ls2", "get", "stat", "getAcl", "getAllChildrenNumber", "listquota", "sync", "addWatch",
+	"removewatches", "tree", "find", "grep", "du", "watch", "diff", "export",
 }

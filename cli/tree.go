@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/sys/userinput"
 	"zebu/proto"
 )
 
@@ -119,7 +120,7 @@ func find(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	least, err := c.number("min", 0, 32)
+	least, err := c.quantity("min", 0, userinput.Size)
 	if err != nil {
 		return err
 	}

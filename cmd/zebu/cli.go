@@ -18,6 +18,7 @@ import (
 	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/userinput"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/ui"
 )
@@ -158,7 +159,7 @@ func setCLIFlag(o *cli.Options, name, value string) error {
 	case "server":
 		o.Server = value
 	case "timeout":
-		d, err := time.ParseDuration(value)
+		d, err := userinput.Duration(value)
 		if ms, merr := strconv.Atoi(value); merr == nil {
 			d, err = time.Duration(ms)*time.Millisecond, nil
 		}

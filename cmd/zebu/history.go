@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/data/timetravel"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/userinput"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/dump"
 )
@@ -84,6 +84,7 @@ func newHistoryCommand() *cobra.Command {
 }
 
 func (f *historyFlags) run(cmd *cobra.Command) (err error) {
+	f.applyChroot(cmd)
 	if f.job.Clients, err = f.clientSources(cmd); err != nil {
 		return err
 	}
@@ -124,39 +125,15 @@ func addLogDirFlag(cmd *cobra.Command, dir *string) {
 		"the server's dataLogDir, if its logs are not in DIR")
 }
 
-// timeFlags select a range of time.
-type timeFlags struct{ since, until string }
-
-func (f *timeFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.since, "since", "",
-		"print nothing before this `TIME`: 2026-03-01T14:30:00Z, or 90m for that long ago")
-	cmd.Flags().StringVar(&f.until, "until", "", "print nothing after this `TIME`")
-}
-
-func (f *timeFlags) parse(s *timetravel.Selection) (err error) {
-	if f.since != "" {
-		if s.Since, err = parseTime("--since", f.since); err != nil {
-			return err
-		}
+// applyChroot makes PATH relative to the chroot of --server or ZEBU_SERVER, as in the shell.
+func (f *historyFlags) applyChroot(cmd *cobra.Command) {
+	o := f.servers.options
+	o.Local = f.servers.config.sources()
+	o.ReadVariables()
+	only := &f.job.Only
+	if _, err := userinput.BelowRoot(o.Chroot(), only.ForZnodes().Path); err != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "zebu: warning: %v; assuming that it does not\n", err)
+		return
 	}
-	if f.until != "" {
-		if s.Until, err = parseTime("--until", f.until); err == nil && s.Until.Before(s.Since) {
-			err = errors.New("--until is before --since")
-		}
-	}
-	return err
-}
-
-// parseTime requires a time zone, because the members of an ensemble may have different ones.
-func parseTime(flag, text string) (time.Time, error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return time.Now().Add(-ago), nil
-	}
-	t, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return t, fmt.Errorf("%s %q: expected a time with its zone, such as "+
-			"2026-03-01T14:30:00Z or 2026-03-01T15:30:00+01:00, or a duration such as 90m",
-			flag, text)
-	}
-	return t, nil
+	only.Chroot = o.Chroot()
 }

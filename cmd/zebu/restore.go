@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"zebu/internal/sys/userinput"
 	"zebu/internal/tool/backups"
 	"zebu/internal/tool/connect"
 	"zebu/proto"
@@ -151,14 +150,13 @@ func (f *restoreFlags) parseTarget(given func(flag string) bool) error {
 	case given("zxid") && given("time"):
 		return errors.New("--zxid and --time cannot be combined")
 	case given("zxid"):
-		digits, isHex := strings.CutPrefix(f.zxid, "0x")
-		z, err := strconv.ParseUint(digits, 16, 63)
-		if err != nil || !isHex {
-			return fmt.Errorf("--zxid %q: expected a number such as 0x30000001f", f.zxid)
+		z, err := userinput.ID(f.zxid)
+		if err != nil {
+			return fmt.Errorf("--zxid %q: %w", f.zxid, err)
 		}
 		f.job.Target.Zxid = new(proto.Zxid(z))
 	case given("time"):
-		t, err := parseTime("--time", f.time)
+		t, err := parseExactTime("--time", f.time)
 		f.job.Target.Time = &t
 		return err
 	}

@@ -39,6 +39,7 @@ API.`,
 		newSnapshotCommand(), newDatadirCommand())
 	addGroup(root, aboutGroup, newVersionCommand(), newEntrypointCommand())
 	addGroup(root, "Try, learn and test", newEnsembleCommand(), newLabCommand(), newSimCommand())
+	acceptDurations(root)
 	addHelp(root)
 	refuseUnknownCommands(root)
 	return root

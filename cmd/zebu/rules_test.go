@@ -175,8 +175,8 @@ func TestConfigCheckReadsTheMachinesFile(t *testing.T) {
 
 func TestPathsRefuseAChroot(t *testing.T) {
 	t.Setenv("ZEBU_SERVER", "127.0.0.1:1/app")
-	expectUsageError(t, "chroot /app", "copy", "/a", "/b", "--delete")
-	expectUsageError(t, "chroot /app", "restore", t.TempDir(), "--path", "/a", "--delete")
+	expectUsageError(t, "chroot /app", "copy", "/app/a", "/b", "--delete")
+	expectUsageError(t, "chroot /app", "restore", t.TempDir(), "--path", "/app/a", "--delete")
 }
 
 func TestMistakesDoNotSelectTheDefaultServer(t *testing.T) {

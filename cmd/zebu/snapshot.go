@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/userinput"
 	"zebu/internal/tool/dump"
 )
 
@@ -108,7 +109,7 @@ zkSnapshotRecursiveSummaryToolkit.sh, sorted by name.`,
 			}
 			path := "/"
 			if len(args) == 2 {
-				path = args[1]
+				path = userinput.Path(args[1])
 			}
 			return dump.SnapshotSummary(output.results(cmd), args[0], path, depth)
 		},
@@ -143,6 +144,7 @@ differences.`,
 	}
 	cmd.Flags().Int64VarP(&bytes, "bytes", "b", 0,
 		"omit differences of at most this many bytes, if --nodes omits them too")
+	acceptSize(cmd, "bytes")
 	cmd.Flags().IntVarP(&nodes, "nodes", "n", 0,
 		"omit differences of at most this many nodes, if --bytes omits them too")
 	output.add(cmd, "text", perLine)

@@ -67,6 +67,7 @@ func newTopCommand() *cobra.Command {
 		"print the traffic and end; -o, --since and --limit imply it")
 	flags.DurationVar(&f.query.Since, "since", traffic.History,
 		"how far to look back; 0 shows only the current rates")
+	acceptTime(cmd, "since")
 	flags.IntVar(&f.query.Limit, "limit", 5, "rows of each list")
 	flags.StringVar((*string)(&f.query.Order), "sort", string(traffic.ByLoad),
 		"`MEASURE`: requests, bytes, events, or load (a KiB counts as a request)")

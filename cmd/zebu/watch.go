@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"zebu/internal/sys/userinput"
 )
 
 // watchFlag is the flag --watch, whose value is optional.
@@ -53,7 +55,7 @@ func (f *watchFlag) parse(args []string) ([]string, error) {
 		if _, err := strconv.ParseFloat(text, 64); err == nil {
 			text += "s" // as for watch(1); no host has such a name
 		}
-		if every, err := time.ParseDuration(text); err == nil {
+		if every, err := userinput.Duration(text); err == nil {
 			if every <= 0 {
 				return nil, fmt.Errorf("--watch %s: expected a time above 0", args[f.next])
 			}

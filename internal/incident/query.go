@@ -5,9 +5,9 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"zebu/internal/sys/userinput"
 	"zebu/proto"
 )
 
@@ -83,15 +83,17 @@ func ParseQuery(v url.Values) (q Query, err error) {
 	return q, err
 }
 
-// ParseSessions returns the ids of sessions or leases as [Incident].Session has them. They are
-// hexadecimal, with or without 0x.
+// ParseSessions returns the ids of sessions or leases as [Incident].Session has them. For a text
+// that can be decimal or hexadecimal, it returns both ids.
 func ParseSessions(texts []string) (ids []string, err error) {
 	for _, text := range texts {
-		id, err := strconv.ParseUint(strings.TrimPrefix(strings.ToLower(text), "0x"), 16, 64)
-		if err != nil {
+		meanings := userinput.IDs(text)
+		if len(meanings) == 0 {
 			return nil, fmt.Errorf("session %q: expected an id such as 0x100004f2a3b0001", text)
 		}
-		ids = append(ids, proto.SessionID(id).String())
+		for _, id := range meanings {
+			ids = append(ids, proto.SessionID(id).String())
+		}
 	}
 	return ids, nil
 }

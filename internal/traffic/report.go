@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 	"unicode/utf8"
+
+	"zebu/internal/sys/userinput"
 )
 
 // Path is the AdminServer's route for a [Report].
@@ -24,7 +26,7 @@ func ParseSince(query url.Values) (time.Duration, error) {
 	if !query.Has("since") {
 		return 0, nil
 	}
-	since, err := time.ParseDuration(query.Get("since"))
+	since, err := userinput.Duration(query.Get("since"))
 	if err != nil || since < 0 {
 		return 0, fmt.Errorf("since=%q: expected a time such as 30s or 10m", query.Get("since"))
 	}

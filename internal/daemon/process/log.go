@@ -86,7 +86,7 @@ func logEncoder(format string) (zapcore.Encoder, error) {
 	switch format {
 	case "console":
 		c := zap.NewDevelopmentEncoderConfig()
-		c.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02 15:04:05.000")
+		c.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02 15:04:05.000Z07:00")
 		c.CallerKey = ""
 		return zapcore.NewConsoleEncoder(c), nil
 	case "json":

@@ -3,6 +3,8 @@ package timetravel
 import (
 	"strings"
 	"time"
+
+	"zebu/internal/sys/userinput"
 )
 
 // Selection selects paths of znodes or etcd keys, and a range of time.
@@ -12,8 +14,19 @@ type Selection struct {
 	Path string
 	// Below adds all that begin with Path and a slash. Path may end with that slash.
 	Below bool
+	// Chroot is the znode to which Path is relative, or "". It does not apply to etcd keys.
+	Chroot string
 	// Since and Until are the first and the last time. The zero value sets no limit.
 	Since, Until time.Time
+}
+
+// ForZnodes returns the selection with the whole path, spelled as znodes are. For etcd, the path
+// counts as it is, because "a", "/a" and "/a/" are different keys.
+func (s Selection) ForZnodes() Selection {
+	if s.Path != "" {
+		s.Path, s.Chroot = userinput.Path(s.Chroot+userinput.Path(s.Path)), ""
+	}
+	return s
 }
 
 // Range is the names from Key up to, but without, End. It has no end if End is "".

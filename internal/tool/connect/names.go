@@ -31,8 +31,8 @@ func (n *name) likely() string {
 	return n.client
 }
 
-// chroot returns the first chroot in the names of the servers, or "".
-func (o *Options) chroot() string {
+// Chroot returns the first chroot in the names of the servers, or "".
+func (o *Options) Chroot() string {
 	for _, arg := range o.Servers {
 		if _, path, _ := strings.Cut(arg, "/"); path != "" && !strings.Contains(arg, "://") {
 			return "/" + path

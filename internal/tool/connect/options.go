@@ -58,7 +58,7 @@ func (o *Options) Files() client.TLSFiles {
 
 // Target checks the options and reads the files that they name. It does not connect.
 func (o *Options) Target() (t *Target, err error) {
-	t = &Target{Timeout: o.Timeout, TLS: o.Files(), Chroot: o.chroot(), only: o.Only}
+	t = &Target{Timeout: o.Timeout, TLS: o.Files(), Chroot: o.Chroot(), only: o.Only}
 	if t.names, err = o.parseNames(); err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/sys/userinput"
 	"zebu/internal/tool/connect"
 	"zebu/mirror"
 	"zebu/proto"
@@ -24,9 +25,9 @@ func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Locat
 	if !strings.HasPrefix(text, "/") {
 		return mirror.ParseLocation(text)
 	}
-	if t.Chroot != "" {
-		return mirror.Location{}, fmt.Errorf("--server or ZEBU_SERVER has the chroot %s; "+
-			"name the servers without it, and write the whole path", t.Chroot)
+	text, err := wholePath(text, t)
+	if err != nil {
+		return mirror.Location{}, err
 	}
 	addrs, err := t.ClientPorts(ctx)
 	if err != nil {
@@ -39,6 +40,15 @@ func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Locat
 	l, err := mirror.ParseLocation(scheme + strings.Join(addrs, ",") + text)
 	l.Dial = t.Dial
 	return l, err
+}
+
+// wholePath applies the chroot of --server or ZEBU_SERVER to a path.
+func wholePath(path string, t *connect.Target) (string, error) {
+	whole, err := userinput.BelowRoot(t.Chroot, path)
+	if err != nil {
+		return "", fmt.Errorf("%w; name the servers without a chroot, and write the whole path", err)
+	}
+	return whole, nil
 }
 
 // sharedCredentials returns the credentials that every command has. For etcd, it stores them in the

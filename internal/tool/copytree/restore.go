@@ -36,11 +36,19 @@ func (j *Job) SetRestoreEnds(
 		return fmt.Errorf("--to: %w", err)
 	}
 	to := &o.Destination
-	if to.Root != "" && to.Root != "/" {
+	as = cmp.Or(as, path)
+	if servers == "" {
+		if path, err = wholePath(path, t); err != nil {
+			return fmt.Errorf("--path: %w", err)
+		}
+		if as, err = wholePath(as, t); err != nil {
+			return fmt.Errorf("--as: %w", err)
+		}
+	} else if to.Root != "" && to.Root != "/" {
 		return errors.New("--to: expected servers without a path; --path has the whole path, and " +
 			"--as gives it another one")
 	}
-	o.Source.Root, to.Root = path, cmp.Or(as, path)
+	o.Source.Root, to.Root = path, as
 	if to.Etcd {
 		for _, suffix := range []string{"/", "*"} {
 			if strings.HasSuffix(path, suffix) != strings.HasSuffix(to.Root, suffix) {

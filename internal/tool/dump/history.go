@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path"
+	"strings"
 	"time"
 
 	"zebu/internal/data/backup"
@@ -28,19 +30,17 @@ func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	subtree := h.Only
-	subtree.Below = true
 	w := bufio.NewWriter(out)
 	r := &historyReader{
-		History:  h,
-		output:   output{w: w, json: h.Format.JSON},
-		ctx:      ctx,
-		names:    h.Only.Names(),
-		subtree:  subtree.Names(),
-		sessions: map[proto.SessionID]*sessionInfo{},
-		runs:     map[proto.SessionID]deletionRun{},
+		History:    h,
+		output:     output{w: w, json: h.Format.JSON},
+		ctx:        ctx,
+		znodeScope: newScope(h.Only.ForZnodes()),
+		keyScope:   newScope(h.Only),
+		sessions:   map[proto.SessionID]*sessionInfo{},
+		runs:       map[proto.SessionID]deletionRun{},
 	}
-	if r.clients, err = readAuditLogs(ctx, h.AuditFiles, r.names); err != nil {
+	if r.clients, err = readAuditLogs(ctx, h.AuditFiles, r.keyScope.names); err != nil {
 		return err
 	}
 	r.clients.addSources(ctx, h.Clients)
@@ -49,6 +49,9 @@ func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	r.summary.Notes = append(r.summary.Notes, r.clients.notes()...)
+	if whole := r.znodeScope.path; h.Only.Chroot != "" {
+		r.summary.Notes = append(r.summary.Notes, "With the chroot, the znode is "+whole+".")
+	}
 	if note := clockNote(&r.times, h.Only); note != "" {
 		r.summary.Notes = append(r.summary.Notes, note)
 	}
@@ -59,10 +62,10 @@ func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
 type historyReader struct {
 	*History
 	output
-	ctx     context.Context
-	names   timetravel.Names // what is printed
-	subtree timetravel.Names // the same, and everything below it
-	clients clientFinder
+	ctx        context.Context
+	znodeScope scope
+	keyScope   scope
+	clients    clientFinder
 
 	sessions   map[proto.SessionID]*sessionInfo // the open ones
 	ephemerals map[proto.SessionID]map[string]bool
@@ -74,6 +77,19 @@ type historyReader struct {
 	summary    historySummary
 	times      backup.Timeline
 	lastChange proto.TxnHeader // the transaction of the last printed change
+}
+
+// scope is the selected names of one API.
+type scope struct {
+	path    string
+	names   timetravel.Names // what is printed
+	subtree timetravel.Names // the same, and everything below it
+}
+
+func newScope(only timetravel.Selection) scope {
+	subtree := only
+	subtree.Below = true
+	return scope{only.Path, only.Names(), subtree.Names()}
 }
 
 // change is one change of a znode or a key.
@@ -170,7 +186,11 @@ func (r *historyReader) Txn(rec *storage.Record) (err error) {
 func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
 	c.Time, c.Zxid, c.Path = timetravel.TimeOf(hdr), hdr.Zxid.String(), jsonKey([]byte(c.name))
 	run := r.extendRun(hdr.ClientID, c)
-	if !r.Only.HasTime(c.Time) || (c.span == "" && !r.names.Has(c.name)) {
+	selected := r.znodeScope
+	if hdr.Type == proto.OpEtcd {
+		selected = r.keyScope
+	}
+	if !r.Only.HasTime(c.Time) || (c.span == "" && !selected.names.Has(c.name)) {
 		return nil
 	}
 	if hdr.ClientID != 0 {
@@ -183,8 +203,8 @@ func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
 		}
 	}
 	c.Client = c.Client.merge(r.clients.find(c))
-	restorable := c.Type == etcdDelete || (c.name == r.Only.Path && c.Kind != "ephemeral")
-	if run.before != 0 && restorable {
+	if run.before != 0 && c.Kind != "ephemeral" {
+		r.summary.deleted = run.root
 		r.summary.BeforeDeletion, r.summary.etcd = run.before.String(), c.Type == etcdDelete
 	}
 	r.summary.Changes++
@@ -198,6 +218,7 @@ func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
 type deletionRun struct {
 	before proto.Zxid
 	last   time.Time
+	root   string // the lowest znode whose subtree has all deleted znodes
 }
 
 // maxDeletionPause is the longest time between two deletions of a run.
@@ -218,7 +239,10 @@ func (r *historyReader) extendRun(session proto.SessionID, c *change) deletionRu
 	}
 	run, ok := r.runs[session]
 	if !ok || c.Time.Sub(run.last) > maxDeletionPause {
-		run.before = r.previous
+		run.before, run.root = r.previous, c.name
+	}
+	for c.Type == "delete" && len(run.root) > 1 && !strings.HasPrefix(c.name+"/", run.root+"/") {
+		run.root = path.Dir(run.root)
 	}
 	run.last = c.Time
 	r.runs[session] = run

@@ -86,7 +86,7 @@ func (r *historyReader) applyToKeys(
 	for _, e := range result.Events {
 		c := common
 		c.Type, c.Revision, c.name = etcdDelete, result.Revision, string(e.Kv.Key)
-		if !r.subtree.Has(c.name) {
+		if !r.keyScope.subtree.Has(c.name) {
 			continue
 		}
 		if e.Type == mvccpb.PUT {
@@ -110,7 +110,7 @@ func (r *historyReader) appendRequested(changes []change, op *opEntry, c change)
 	if e.Request == "leaseRevoke" {
 		return r.appendLeaseEnd(changes, c)
 	}
-	if (e.Request != "put" && e.Request != "deleteRange") || !r.subtree.Overlaps(*e.keys) {
+	if (e.Request != "put" && e.Request != "deleteRange") || !r.keyScope.subtree.Overlaps(*e.keys) {
 		return changes
 	}
 	c.name = e.keys.Key
@@ -129,7 +129,7 @@ func (r *historyReader) appendRequested(changes []change, op *opEntry, c change)
 	if !conditional {
 		maps.DeleteFunc(r.keys.leases, func(key, _ string) bool { return e.keys.Has(key) })
 	}
-	if e.RangeEnd != "" && r.names.Overlaps(*e.keys) {
+	if e.RangeEnd != "" && r.keyScope.names.Overlaps(*e.keys) {
 		c.RangeEnd, c.span = e.RangeEnd, e.span
 		c.Cause = strings.TrimPrefix(c.Cause, "range "+e.span)
 	}

@@ -69,7 +69,8 @@ type historySummary struct {
 	Notes            []string `json:"notes,omitempty"`
 
 	first, last proto.Zxid
-	etcd        bool // the deletion was one of the etcd API
+	deleted     string // the root of the znodes of the last deletion
+	etcd        bool   // the deletion was one of the etcd API
 }
 
 func (s *historySummary) cover(hdr *proto.TxnHeader) {
@@ -112,11 +113,12 @@ func (r *historyReader) restoreCommand() string {
 	if r.LogDir != "" {
 		command += " --log-dir " + shellWord(r.LogDir)
 	}
+	path := r.summary.deleted
 	if r.summary.etcd {
-		servers = "etcd://SERVERS"
+		path, servers = r.keyScope.path, "etcd://SERVERS"
 	}
 	return fmt.Sprintf("%s --zxid %s --path %s --to %s",
-		command, r.summary.BeforeDeletion, shellWord(r.Only.Path), servers)
+		command, r.summary.BeforeDeletion, shellWord(path), servers)
 }
 
 var plainWord = regexp.MustCompile(`^[\w./:-]+$`)

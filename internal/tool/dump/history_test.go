@@ -208,3 +208,27 @@ func TestTimesAfterClockStep(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", &out, err, note)
 	}
 }
+
+func TestHistoryFindsZnodeInAnySpelling(t *testing.T) {
+	d := timetraveltest.New(t)
+	d.Create(alice, "/kafka/app", false)
+	for _, path := range []string{"/kafka/app/", "kafka/app", "/kafka//app"} {
+		h := History{Dir: d.Path, Only: timetravel.Selection{Path: path}}
+		expectHistory(t, h, "0x1 create /kafka/app...", "# Changes: 1...")
+	}
+	h := History{Dir: d.Path, Only: timetravel.Selection{Path: "/app", Chroot: "/kafka"}}
+	expectHistory(t, h, "0x1 create /kafka/app...", "# Changes: 1...", "# With the chroot...")
+}
+
+func TestHistoryRestoresWhatWasDeletedBelowThePath(t *testing.T) {
+	d := timetraveltest.New(t)
+	d.Create(alice, "/app", false)
+	d.Multi(bob, timetraveltest.Delete("/app/a/1"))
+	d.Multi(bob, timetraveltest.Delete("/app/ab"))
+	for _, path := range []string{"/", "/app", "/a*"} {
+		h := History{Dir: d.Path, Only: timetravel.Selection{Path: path, Below: true}}
+		expectHistory(t, h, "0x1...", "0x2...", "0x3...", "# Changes: 3...",
+			"# To bring back what was deleted last: zebu restore "+d.Path+
+				" --zxid 0x1 --path /app --to SERVERS")
+	}
+}

@@ -17,7 +17,7 @@ import (
 func (r *historyReader) znodeChanges(rec *storage.Record) (changes []change) {
 	hdr := &rec.Header
 	aboutSession := hdr.Type == proto.OpCreateSession || hdr.Type == proto.OpCloseSession
-	if !aboutSession && !bytes.Contains(rec.Body, []byte(r.subtree[0].Key)) {
+	if !aboutSession && !bytes.Contains(rec.Body, []byte(r.znodeScope.subtree[0].Key)) {
 		return nil
 	}
 	d := proto.NewDecoder(rec.Body)
@@ -36,7 +36,7 @@ func (r *historyReader) znodeChanges(rec *storage.Record) (changes []change) {
 		for i := range op.Ops {
 			// A copy creates and deletes this node again and again, to advance a counter.
 			path := op.Ops[i].Path
-			if path == r.Only.Path || !strings.HasSuffix(path, "/"+mirror.CounterNode) {
+			if path == r.znodeScope.path || !strings.HasSuffix(path, "/"+mirror.CounterNode) {
 				changes = r.appendZnodeChange(changes, hdr.ClientID, &op.Ops[i], "multi")
 			}
 		}
@@ -48,7 +48,7 @@ func (r *historyReader) znodeChanges(rec *storage.Record) (changes []change) {
 func (r *historyReader) appendZnodeChange(
 	changes []change, session proto.SessionID, op *opEntry, cause string,
 ) []change {
-	if !r.subtree.Has(op.Path) {
+	if !r.znodeScope.subtree.Has(op.Path) {
 		return changes
 	}
 	c := change{
@@ -97,7 +97,7 @@ func (r *historyReader) endSession(hdr *proto.TxnHeader, listed []string) (chang
 	paths := slices.AppendSeq(listed, maps.Keys(r.ephemerals[hdr.ClientID]))
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
-		if r.subtree.Has(path) {
+		if r.znodeScope.subtree.Has(path) {
 			r.removeOwner(path)
 			c := change{Type: "delete", Cause: cause, name: path, automatic: true}
 			changes = append(changes, c)
@@ -139,7 +139,7 @@ func (b sessionBuilder) AddSession(id proto.SessionID, timeout int32) error {
 func (b sessionBuilder) AddNode(path string, _ []byte, _ int64, st *proto.StatPersisted) error {
 	owner := st.EphemeralOwner
 	isSession := owner != 0 && owner != proto.ContainerOwner && !znode.EncodesTTL(owner)
-	if isSession && b.r.subtree.Has(path) {
+	if isSession && b.r.znodeScope.subtree.Has(path) {
 		b.r.setOwner(path, owner)
 	}
 	return nil

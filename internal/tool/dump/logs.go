@@ -26,7 +26,7 @@ func Logs(
 	w := bufio.NewWriter(out)
 	p := &logPrinter{output: output{w: w, json: f.JSON}, data: f.Data, only: only}
 	if only.Path != "" {
-		p.names = only.Names()
+		p.keys, p.znodes = only.Names(), only.ForZnodes().Names()
 	}
 	for _, name := range names {
 		p.times = backup.Timeline{} // the files can be in any order
@@ -100,10 +100,11 @@ func (o *output) damageError() error {
 // logPrinter is a [timetravel.Reader] that prints transactions.
 type logPrinter struct {
 	output
-	data  bool
-	only  timetravel.Selection
-	names timetravel.Names // nil selects also the transactions without a path
-	times backup.Timeline
+	data bool
+	only timetravel.Selection
+	// If these are nil, the transactions without a path are selected too.
+	keys, znodes timetravel.Names
+	times        backup.Timeline
 }
 
 func (p *logPrinter) print(ctx context.Context, name string) error {
@@ -155,12 +156,16 @@ func (*logPrinter) Begin(*timetravel.Run) error { return nil }
 // Txn implements [timetravel.Reader].
 func (p *logPrinter) Txn(rec *storage.Record) error {
 	p.times.Add(rec.Header.Zxid, timetravel.TimeOf(&rec.Header))
+	selected := p.znodes
+	if rec.Header.Type == proto.OpEtcd {
+		selected = p.keys
+	}
 	if !p.only.HasTime(timetravel.TimeOf(&rec.Header)) {
 		return nil
 	}
 	v := decodeTxn(rec, p.data)
 	switch {
-	case p.names != nil && !v.names(p.names):
+	case selected != nil && !v.names(selected):
 		return nil
 	case p.json:
 		return p.line(v, "")
