@@ -237,7 +237,7 @@ func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options
 	if err != nil {
 		return exit.With(cli.ExitConnection, err)
 	}
-	o.Server, o.Dial = strings.Join(addrs, ","), t.Dial
+	o.Server, o.Dial = strings.Join(addrs, ",")+t.Chroot, t.Dial
 	return nil
 }
 

@@ -120,7 +120,8 @@ func (f *topFlags) check(cmd *cobra.Command) error {
 }
 
 func (f *topFlags) printTraffic(cmd *cobra.Command, t *connect.Target) error {
-	result, err := top.QueryTraffic(cmd.Context(), t, t.Find(cmd.Context()), f.query)
+	members := connect.SkipSilent(t.Find(cmd.Context()))
+	result, err := top.QueryTraffic(cmd.Context(), t, members, f.query)
 	if err != nil {
 		return err
 	}

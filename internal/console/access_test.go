@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/access/guard"
 	"zebu/internal/client"
 	"zebu/proto"
 )
@@ -148,4 +149,14 @@ func TestEtcdUsers(t *testing.T) {
 	f.want(reader, "etcd/changes", nil, 200, "roles", "!changes")
 	f.want(reader, "etcd/put", object{"key": []byte("app/b")}, 403)
 	f.want(reader, "znode/check", nil, 401)
+}
+
+func TestOnlyCommandsMayUseAnyHostName(t *testing.T) {
+	f := start(t)
+	h := headers{"Host": "alias.example"}
+	f.want(h, "overview", nil, 403)
+	h[guard.CommandHeader] = "1"
+	f.want(h, "overview", nil, 200)
+	h["Origin"] = "http://alias.example"
+	f.want(h, "overview", nil, 403)
 }

@@ -10,6 +10,7 @@ import (
 
 	"zebu/admin"
 	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/security/origin"
 	"zebu/status"
@@ -38,6 +39,19 @@ func (d *Daemon) memberRoutes() http.Handler {
 	return checkHost(routes, d.member.flags, guard.Names(d.cfg))
 }
 
+// rosterRoute returns what 'zebu server' serves under /zebu/ on its etcd port: only the ports of
+// the members, so that commands find them from that URL too.
+func (d *Daemon) rosterRoute() http.Handler {
+	routes := admin.EtcdReports(d.server.Report(), d.server.NewGuard(nil), true)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/zebu"+roster.Path {
+			http.NotFound(w, r)
+			return
+		}
+		routes.ServeHTTP(w, r)
+	})
+}
+
 // checkHost refuses foreign host names if there is no JSON gateway. A web page can then read no
 // keys by DNS rebinding, so it must not read their names either. TLS prevents rebinding itself.
 func checkHost(next http.Handler, f *etcdflags.Flags, ownNames []string) http.Handler {
@@ -50,7 +64,7 @@ func checkHost(next http.Handler, f *etcdflags.Flags, ownNames []string) http.Ha
 		names = append(names, u.Hostname())
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.TLS == nil && !origin.IsOwnHost(r.Host, names) {
+		if r.TLS == nil && !origin.IsOwnHost(guard.HostToCheck(r), names) {
 			refusal := fmt.Sprintf("the host %q is not a name of this member: use an IP address, "+
 				"or name it in --host-whitelist", r.Host)
 			http.Error(w, refusal, http.StatusMisdirectedRequest)

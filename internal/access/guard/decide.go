@@ -57,7 +57,7 @@ type Facts struct {
 	Policy string   // the value of zebu.admin.anonymous
 	Names  []string // the host names of this server
 
-	Host          string // the request's header Host
+	Host          string // see [HostToCheck]
 	Remote, Local netip.Addr
 	HTTPS         bool
 	AuthLevel     AuthLevel

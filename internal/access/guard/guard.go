@@ -62,7 +62,7 @@ type Visit struct {
 func NewVisit(r *http.Request, op audit.Operation) *Visit {
 	v := &Visit{
 		Event:  audit.Event{Operation: op},
-		Host:   r.Host,
+		Host:   HostToCheck(r),
 		Remote: parseAddr(r.RemoteAddr),
 		TLS:    r.TLS,
 	}

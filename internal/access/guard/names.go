@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -39,4 +40,17 @@ func machineNames(hostname, hosts string) []string {
 		}
 	}
 	return names
+}
+
+// CommandHeader marks the requests of zebu's commands. Browsers let no page set a header whose name
+// begins with "Sec-".
+const CommandHeader = "Sec-Zebu-Command"
+
+// HostToCheck returns the header Host, or "" for a request that cannot come from a web page. The
+// check of Host is only against pages: any other program can choose that header.
+func HostToCheck(r *http.Request) string {
+	if r.Header.Get(CommandHeader) != "" && r.Header.Get("Origin") == "" {
+		return ""
+	}
+	return r.Host
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 
+	"zebu/internal/access/guard"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/client/roster"
 	"zebu/internal/data/backup"
@@ -56,6 +57,7 @@ func (t *Target) addCredentials(req *http.Request) error {
 
 // roundTrip follows no redirection and uses no proxy, which would get the credentials.
 func (t *Target) roundTrip(req *http.Request) (*http.Response, error) {
+	req.Header.Set(guard.CommandHeader, "1")
 	transport := &http.Transport{DialTLSContext: t.dialHTTPS, DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // ends a dial that has outlived the request
 	return transport.RoundTrip(req)

@@ -32,6 +32,9 @@ type contact struct {
 	host    string // its machine
 	isURL   bool   // the user has named it with a scheme
 	nearby  bool   // that is this machine
+	// isAlias says that the named address is not the one at which the member listens. isBalancer
+	// says that other members answer there too.
+	isAlias, isBalancer bool
 }
 
 // search is one run of [Target.Find].
@@ -42,10 +45,12 @@ type search struct {
 	contacts []*contact
 	entry    *contact // the named server whose ensemble is searched
 	members  *roster.Roster
+	answers  sync.Map // see probeOnce
 }
 
 // Find returns the named servers in their order, and then the other members of their ensemble. It
-// needs no quorum. It sends credentials only to named servers.
+// needs no quorum. It sends credentials only to named servers. It replaces a load balancer with the
+// members behind it.
 //
 // A zebu server names the ports of all members that it has heard. For other servers there are the
 // server lines, and then the guess that they use the same ports as the named one. Each address is
@@ -66,10 +71,18 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 	group.Wait()
 	s.only = t.only || (!admins && len(t.names) > 1 && !s.lacksLeader())
 	s.chooseEnsemble(ctx)
+	balancers := s.removeBalancers(ctx)
+	s.removeRepeated()
+	if len(s.contacts) < len(t.names) {
+		s.only = t.only
+	}
 	s.addMembers(ctx)
 	s.locateAll(ctx, s.contacts)
 	// An observer hears only voters, and ZooKeeper hears no ports. Others may know more.
 	s.locateAll(ctx, s.learnAnnouncements())
+	if len(balancers) > 0 {
+		s.fallBackOn(ctx, balancers[0])
+	}
 	s.judgeFailures()
 	t.noAdminCerts.Store(!slices.ContainsFunc(s.contacts, (*contact).mayAskForCert))
 	members := make([]Member, len(s.contacts))
@@ -132,6 +145,9 @@ func (s *search) identify(ctx context.Context, n name) *contact {
 	c.nearby = s.isNearby(ctx, c.host)
 	if c.Client != "" && c.err != nil {
 		c.Failure = FailureReason(c.err, s.Timeout)
+	}
+	if c.Admin != "" {
+		s.noteSilence(c, c.Admin, c.err)
 	}
 	return c
 }

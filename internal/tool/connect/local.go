@@ -14,7 +14,10 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"zebu/conf"
@@ -108,18 +111,49 @@ func LocalServer() *conf.Config {
 const packageFile = "/etc/zebu/zoo.cfg"
 
 // LocalFile returns the path of this machine's zoo.cfg, or "" if there is none: the one that
-// zkServer.sh uses, or else that of zebu's packages.
+// zkServer.sh uses, or else that of zebu's packages. If both exist, and a server runs only with the
+// second, the first is left over from ZooKeeper.
 func LocalFile() string {
 	files := []string{conf.LocalFile(os.Getenv)}
 	if !isFileSetInEnv() {
 		files = append(files, packageFile)
 	}
-	for _, file := range files {
-		if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
-			return file
+	return chooseFile(files, os.DirFS("/proc"))
+}
+
+// chooseFile returns the first file with which a server runs, or else the first that exists, or "".
+// Any user can start a process, so a process must never add a file to these.
+func chooseFile(files []string, proc fs.FS) string {
+	files = slices.DeleteFunc(files, func(file string) bool {
+		_, err := os.Stat(file)
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	if len(files) < 2 {
+		return cmp.Or(files...)
+	}
+	args := serverArguments(proc)
+	isUsed := func(file string) bool { return slices.Contains(args, file) }
+	return files[max(0, slices.IndexFunc(files, isUsed))]
+}
+
+// serverArguments returns the arguments of all running servers of zebu and ZooKeeper. Only Linux
+// shows them.
+func serverArguments(proc fs.FS) (all []string) {
+	isServer := func(arg string) bool {
+		return arg == "server" || strings.HasPrefix(arg, "org.apache.zookeeper.server.")
+	}
+	processes, _ := fs.Glob(proc, "[0-9]*") // it fails only for a wrong pattern
+	for _, pid := range processes {
+		text, _ := fs.ReadFile(proc, pid+"/cmdline") // the process may have ended
+		args := strings.Split(string(text), "\x00")
+		if !slices.ContainsFunc(args, isServer) {
+			continue
+		}
+		for _, arg := range args {
+			all = append(all, filepath.Clean(strings.TrimPrefix(arg, "--config=")))
 		}
 	}
-	return ""
+	return all
 }
 
 // CheckLocalFile returns an error if ZOOCFGDIR or ZOOCFG names a file that does not exist.

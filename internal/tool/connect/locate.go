@@ -54,6 +54,21 @@ func (s *search) locate(ctx context.Context, c *contact, usual usualPorts) {
 	if !c.Named {
 		c.nearby = s.isNearby(ctx, c.host)
 	}
+	s.locateAtHost(ctx, c, usual)
+	// A proxy may forward only the port that the user has named.
+	host := c.line.Host
+	isUsable := !roster.IsWildcard(host) && (c.nearby || !roster.IsLoopback(host))
+	if c.isAlias && isUsable && c.NoClient+c.NoAdmin != "" {
+		c.host, c.nearby = host, s.isNearby(ctx, host)
+		s.locateAtHost(ctx, c, usual)
+	}
+}
+
+func (s *search) locateAtHost(ctx context.Context, c *contact, usual usualPorts) {
+	if s.admins && !c.Named {
+		finish := s.probeAhead(ctx, c, usual)
+		defer finish()
+	}
 	c.NoRoster = c.Etcd != "" && !c.hasLine
 	if c.Client == "" {
 		s.locateClientPort(ctx, c, usual)
@@ -81,7 +96,7 @@ func (s *search) locateEtcd(ctx context.Context, c *contact) {
 		url = "http://" + addr
 	}
 	if url != "" && c.nearby {
-		if p := s.probeEtcd(ctx, url, false); p.err != nil || p.contradicts(&c.line) {
+		if p := s.probeEtcdOnce(ctx, c, url); p.err != nil || p.contradicts(&c.line) {
 			return
 		}
 	}
@@ -90,6 +105,16 @@ func (s *search) locateEtcd(ctx context.Context, c *contact) {
 
 // locate returns the address to dial for a port of the member, or "".
 func (c *contact) locate(bound string) string { return roster.Locate(bound, c.host, c.nearby) }
+
+// isOtherServer reports whether a server that is not c has answered. Any member may answer for a
+// balancer.
+func (c *contact) isOtherServer(p *probe) bool {
+	if self := p.self(); self != nil && c.isBalancer {
+		line := c.roster.Member(self.ID)
+		return line == nil || p.contradicts(line)
+	}
+	return c.hasLine && p.contradicts(&c.line)
+}
 
 // guess returns the address with the usual port, unless the member has named its ports or shares
 // its machine.
@@ -107,8 +132,8 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 		c.NoClient, c.MayBeUp = s.whyNoClientPort(c), c.line.Heard
 		return
 	}
-	p := s.probeClientPort(ctx, addr)
-	doubtful := guessed || c.nearby
+	p := s.probeOnce(c, addr, func() probe { return s.probeClientPort(ctx, addr) })
+	doubtful := guessed || c.nearby || c.isAlias
 	if p.err == nil && p.roster == nil && doubtful {
 		p.roster = s.readRoster(ctx, addr, nil)
 	}
@@ -116,7 +141,7 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 		c.Failure = FailureReason(p.err, s.Timeout)
 	}
 	switch {
-	case c.hasLine && p.contradicts(&c.line):
+	case c.isOtherServer(&p):
 		c.NoClient = "another server answers at " + addr
 	case p.err == nil:
 		c.Client, c.NoClient, c.probe = addr, "", p
@@ -176,10 +201,10 @@ func (s *search) locateAdminServer(ctx context.Context, c *contact, usual usualP
 		c.NoAdmin = s.whyNoAdminServer(c)
 		return
 	}
-	p := s.probeAdminServer(ctx, url)
-	doubtful := guessed || c.nearby
+	p := s.probeOnce(c, url, func() probe { return s.probeAdminServer(ctx, url) })
+	doubtful := guessed || c.nearby || c.isAlias
 	switch {
-	case c.hasLine && p.contradicts(&c.line):
+	case c.isOtherServer(&p):
 		c.NoAdmin = "another server answers at " + url
 	case p.err == nil:
 		c.Admin, c.NoAdmin = url, ""
@@ -190,6 +215,7 @@ func (s *search) locateAdminServer(ctx context.Context, c *contact, usual usualP
 		c.NoAdmin = url + ": " + FailureReason(p.err, s.Timeout)
 	default:
 		c.Admin, c.NoAdmin = url, ""
+		s.noteSilence(c, url, p.err)
 	}
 }
 

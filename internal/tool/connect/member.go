@@ -30,6 +30,9 @@ type Member struct {
 	Etcd     string // URL of the etcd API, or ""
 	// NoClient and NoAdmin say why there is no such address.
 	NoClient, NoAdmin string
+	// Silent is the reason if the search has waited in vain for the member's HTTP port, or "". A
+	// command that asks each member once need not wait again.
+	Silent string
 
 	// Unconfirmed is a client port that does not answer, and may not be the member's. It must get
 	// no credentials.
@@ -64,9 +67,8 @@ func WhyNoOthers(members []Member) string {
 // FailureReason returns a short description of why a server did not answer.
 func FailureReason(err error, limit time.Duration) string {
 	var dns *net.DNSError
-	var timed net.Error
 	switch {
-	case errors.As(err, &timed) && timed.Timeout():
+	case isTimeout(err):
 		return fmt.Sprintf("no answer within %v", limit)
 	case sock.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -12,6 +13,7 @@ const (
 	// DefaultPort is the default client port of ZooKeeper.
 	DefaultPort      = "2181"
 	defaultAdminPort = "8080"
+	defaultEtcdPort  = "2379"
 )
 
 // name is a server as the user has written it. Without a scheme, it can be a client port or an
@@ -31,9 +33,36 @@ func (n *name) likely() string {
 	return n.client
 }
 
+var (
+	clientScheme = regexp.MustCompile(`(^|,)(zk|zookeeper)://`)
+	// pagePath matches what follows the port in the URLs that people have in their browsers.
+	pagePath = regexp.MustCompile(`^(https?://[^/]+)/(console|commands)(/[^,]*)?$`)
+)
+
+// respell turns the addresses of applications, of 'zebu copy' and of the console into a connect
+// string or into URLs without a path.
+func respell(arg string) string {
+	for from, to := range map[string]string{"etcd://": "http://", "etcds://": "https://"} {
+		if !strings.HasPrefix(arg, from) {
+			continue
+		}
+		var urls []string
+		for server := range strings.SplitSeq(strings.ReplaceAll(arg, from, ""), ",") {
+			addr, err := parseAddress(server, defaultEtcdPort)
+			if err != nil {
+				return arg
+			}
+			urls = append(urls, to+addr)
+		}
+		return strings.Join(urls, ",")
+	}
+	return pagePath.ReplaceAllString(clientScheme.ReplaceAllString(arg, "$1"), "$1")
+}
+
 // Chroot returns the first chroot in the names of the servers, or "".
 func (o *Options) Chroot() string {
 	for _, arg := range o.Servers {
+		arg = respell(arg)
 		if _, path, _ := strings.Cut(arg, "/"); path != "" && !strings.Contains(arg, "://") {
 			return "/" + path
 		}
@@ -44,6 +73,7 @@ func (o *Options) Chroot() string {
 // parseNames returns the named servers, in order and without duplicates.
 func (o *Options) parseNames() (names []name, err error) {
 	for i, arg := range slices.Concat(o.AdminServers, o.Servers) {
+		arg = respell(arg)
 		adminFirst := i < len(o.AdminServers)
 		if !adminFirst && !strings.Contains(arg, "://") {
 			arg, _, _ = strings.Cut(arg, "/") // remove a chroot

@@ -50,6 +50,10 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	}
 	var problems []error
 	for _, m := range members {
+		if m.Silent != "" {
+			problems = append(problems, errors.New(m.Silent))
+			continue
+		}
 		server := m.Admin
 		path := "/" + strings.Trim(cmp.Or(o.CommandURL, m.Commands), "/") + "/move_leader"
 		if o.To != nil {

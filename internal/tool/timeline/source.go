@@ -30,7 +30,7 @@ const maxAnswer = 256 << 20
 // Members returns a source for each member that [connect.Target.Find] has returned. If there may
 // be further members, a last source fails with the reason.
 func Members(t *connect.Target, members []connect.Member) (all []Source) {
-	for _, m := range members {
+	for _, m := range connect.SkipSilent(members) {
 		ask := func(ctx context.Context, q incident.Query) (incident.Answer, error) {
 			if m.Admin != "" {
 				return get(ctx, t, m.Admin, q)
