@@ -15,7 +15,6 @@ import (
 	"time"
 	"unicode"
 
-	"zebu/internal/security/audit"
 	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
@@ -117,7 +116,7 @@ func List(first []string, total int) string {
 // Users returns the [UserName] of each of a client's identities, except its address.
 func Users(ids []proto.ID) (users []string) {
 	for _, id := range ids {
-		name := audit.UserName(id)
+		name := UserName(id, ids)
 		isUser := id.Scheme != "ip" && name != ""
 		if isUser && len(users) < MaxNames && !slices.Contains(users, name) {
 			users = append(users, cut(name, maxName))

@@ -25,6 +25,7 @@ const (
 	Damage         Kind = "damage"
 	Stall          Kind = "stall" // the server has made no progress
 	Limit          Kind = "limit" // a client has reached a limit
+	Flood          Kind = "flood" // clients send much more than before
 	// Session names the client of a session that has written something, and Lease the client that
 	// has asked for a lease. A [Query] returns these only on request.
 	Session Kind = "session"
@@ -65,6 +66,7 @@ var kinds = map[Kind]rules{
 	SlowDisk:       {level: zapcore.WarnLevel, keep: 500, rate: rate{10, 0.2}},
 	Damage:         {level: zapcore.WarnLevel, keep: 100, rate: rate{20, 0.2}},
 	Stall:          {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 0.2}},
+	Flood:          {level: zapcore.InfoLevel, keep: 500, rate: rate{20, 0.2}},
 	Lease:          {level: zapcore.DebugLevel, keep: 5000, rate: rate{2000, 50}},
 	SlowRequest: {
 		level:     zapcore.WarnLevel,

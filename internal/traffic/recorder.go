@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"zebu/internal/incident"
 )
 
 // The times that a report covers.
@@ -126,12 +128,17 @@ func cloneText(s string, limit int) string {
 	return strings.Clone(s)
 }
 
-// Run calls [Recorder.Tick] until stop is closed.
-func (r *Recorder) Run(stop <-chan struct{}) {
+// Run calls [Recorder.Tick] until stop is closed. It records floods in the journal.
+func (r *Recorder) Run(stop <-chan struct{}, journal *incident.Journal) {
+	floods := newFloodDetectors(journal)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {
-		r.Tick(time.Now())
+		now := time.Now()
+		r.Tick(now)
+		for _, d := range floods {
+			d.check(r, now)
+		}
 		select {
 		case <-ticker.C:
 		case <-stop:

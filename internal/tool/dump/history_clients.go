@@ -46,6 +46,7 @@ type clientFinder struct {
 	unread      []func() ([]incident.Entry, []string)
 	gaps        []string // what the sources could not get
 	lacksWriter bool
+	passwords   map[string][]string // the tags of up to two passwords of each user
 }
 
 // ClientSource returns incidents of the kind Session, and says what it could not get.
@@ -53,7 +54,7 @@ type ClientSource func(context.Context) (found []incident.Entry, gaps []string)
 
 // addSources adds sources that are read when the first session is not in the audit logs.
 func (f *clientFinder) addSources(ctx context.Context, sources []ClientSource) {
-	f.writers = map[string][]incident.Entry{}
+	f.writers, f.passwords = map[string][]incident.Entry{}, map[string][]string{}
 	for _, read := range sources {
 		f.unread = append(f.unread, func() ([]incident.Entry, []string) { return read(ctx) })
 	}
@@ -77,6 +78,7 @@ func (f *clientFinder) findWriter(s *sessionInfo, at time.Time) *clientInfo {
 		f.unread, f.gaps = f.unread[1:], append(f.gaps, gaps...)
 		for _, e := range found {
 			f.writers[e.Session] = append(f.writers[e.Session], e)
+			f.addPasswords(&e)
 		}
 		for _, list := range f.writers {
 			slices.SortFunc(list, func(a, b incident.Entry) int { return a.Time.Compare(b.Time) })
@@ -91,7 +93,27 @@ func (f *clientFinder) findWriter(s *sessionInfo, at time.Time) *clientInfo {
 	later, _ := slices.BinarySearchFunc(list, at.Add(time.Millisecond),
 		func(e incident.Entry, t time.Time) int { return e.Time.Compare(t) })
 	e := &list[max(0, later-1)]
-	return &clientInfo{Addresses: []string{e.Client}, Users: e.Users}
+	return &clientInfo{Addresses: []string{e.Client}, Users: f.usersOf(e)}
+}
+
+func (f *clientFinder) addPasswords(e *incident.Entry) {
+	for _, user := range e.Users {
+		tag, known := e.Facts[incident.PasswordFact+user], f.passwords[user]
+		if tag != "" && len(known) < 2 && !slices.Contains(known, tag) {
+			f.passwords[user] = append(known, tag)
+		}
+	}
+}
+
+// usersOf adds the tag of the password to each name that clients have used with several.
+func (f *clientFinder) usersOf(e *incident.Entry) (users []string) {
+	for _, user := range e.Users {
+		if tag := e.Facts[incident.PasswordFact+user]; tag != "" && len(f.passwords[user]) > 1 {
+			user += "(password#" + tag + ")"
+		}
+		users = append(users, user)
+	}
+	return users
 }
 
 // etcdCall is a successful request of the etcd API. It has no session, so only its time and its

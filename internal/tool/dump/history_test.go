@@ -1,6 +1,7 @@
 package dump
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"zebu/internal/data/timetravel"
 	"zebu/internal/data/timetravel/timetraveltest"
+	"zebu/internal/incident"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -230,5 +232,30 @@ func TestHistoryRestoresWhatWasDeletedBelowThePath(t *testing.T) {
 		expectHistory(t, h, "0x1...", "0x2...", "0x3...", "# Changes: 3...",
 			"# To bring back what was deleted last: zebu restore "+d.Path+
 				" --zxid 0x1 --path /app --to SERVERS")
+	}
+}
+
+func TestHistoryTellsPasswordsApart(t *testing.T) {
+	d := timetraveltest.New(t)
+	var writers []incident.Entry
+	for i, digest := range []string{"super:real", "super:x", "ops:a", "ops:b", "app:a", "app:a"} {
+		session, ids := alice+proto.SessionID(i), []proto.ID{{Scheme: "digest", ID: digest}}
+		if i == 0 {
+			ids = append(ids, proto.ID{Scheme: "super"})
+		}
+		d.Create(session, "/a", false)
+		writers = append(writers, incident.Entry{Incident: incident.Incident{
+			Session: session.String(),
+			Users:   incident.Users(ids),
+			Facts:   incident.PasswordTags(ids),
+		}})
+	}
+	source := func(context.Context) ([]incident.Entry, []string) { return writers, nil }
+	h := History{Dir: d.Path, Only: timetravel.Selection{Path: "/a"}, Clients: []ClientSource{source}}
+	out, err := printed(func(w io.Writer) error { return h.Run(t.Context(), w) })
+	for user, want := range map[string]int{"super ": 1, "super(unproven)": 1, "ops(": 2, "app ": 2} {
+		if got := strings.Count(out, "user "+user); got != want || err != nil {
+			t.Errorf("got %q %d times, want %d (error %v):\n%s", user, got, want, err, out)
+		}
 	}
 }

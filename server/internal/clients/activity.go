@@ -124,6 +124,7 @@ func (s *Set) sendAway(selects func(*conn) bool) {
 	}
 	s.each(func(c *conn) {
 		if c.timeout != 0 && !c.dead && selects(c) {
+			c.noteCause(errNoProgress)
 			c.closeLocked()
 		}
 	})
@@ -147,12 +148,12 @@ func (c *conn) checkProgress() error {
 	gap, limit := progress.Gap(c.readAt), progress.Limit
 	switch {
 	case !c.set.usesLeases.Load() && c.isOverdue(gap):
-		return errClose
+		return errNoProgress
 	case gap <= limit:
 		return nil
 	case c.set.isMember:
 		if progress.ConfirmStall() || c.env.Stopping() {
-			return errClose
+			return errNoProgress
 		}
 		return nil
 	}

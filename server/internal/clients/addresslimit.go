@@ -27,18 +27,19 @@ func newAddressLimit(l conf.Limits) *addressLimit {
 	return &addressLimit{perAddr: l.MaxClientCnxns, total: l.MaxCnxns, count: map[origin]int{}}
 }
 
-// acquire counts a new connection. It returns false if a limit is reached.
-func (l *addressLimit) acquire(from origin) bool {
+// acquire counts a new connection. It fails if a limit is reached.
+func (l *addressLimit) acquire(from origin) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	allFull := l.total > 0 && l.all >= l.total
-	originFull := l.perAddr > 0 && l.count[from] >= l.perAddr
-	if allFull || originFull {
-		return false
+	if l.perAddr > 0 && l.count[from] >= l.perAddr {
+		return errAddressFull
+	}
+	if l.total > 0 && l.all >= l.total {
+		return errServerFull
 	}
 	l.count[from]++
 	l.all++
-	return true
+	return nil
 }
 
 func (l *addressLimit) release(from origin) {

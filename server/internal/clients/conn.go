@@ -54,6 +54,7 @@ type conn struct {
 	// timeout is that of the session. It is 0 until the client has one. Then it does not change, so
 	// the reader needs no lock.
 	timeout proto.Millis
+	cause   closeCause   // why the server ends the connection, or ""
 	word    bool         // the client has sent a four-letter word
 	audits  []auditEntry // the writes in flight, oldest first, if there is an audit log
 	stats   connStats    // is reset by the command crst
@@ -65,9 +66,8 @@ type conn struct {
 // connOf returns the connection that the replica knows as rc.
 func connOf(rc *replica.Conn) *conn { return rc.Handle.(*conn) }
 
-// errClose ends a connection without a log message. ZooKeeper also closes the connection after
-// these violations of the protocol.
-var errClose = errors.New("protocol violation")
+// errClose ends the reader of a connection that ends anyway. Otherwise there is a [closeCause].
+var errClose = errors.New("the connection ends")
 
 func (s *Set) newConn(p *port, nc net.Conn) *conn {
 	c := &conn{
@@ -106,6 +106,7 @@ func (c *conn) serve() {
 			c.env.Metrics.SessionlessConnectionsExpired.Inc()
 		}
 		c.logTooLarge(err)
+		c.noteError(err)
 		return
 	}
 	c.established = true
@@ -121,6 +122,7 @@ func (c *conn) serve() {
 		err = c.readAndProcess()
 	}
 	c.logTooLarge(err)
+	c.noteError(err)
 }
 
 // end runs when the reader has finished. It sends the last replies and releases all resources.
@@ -182,7 +184,7 @@ func (c *conn) handshake() error {
 func (c *conn) submitConnect(body []byte) error {
 	if !c.set.admission.throttle.accept(body, time.Now()) {
 		c.env.Metrics.ConnectionRejected.Inc()
-		return errClose
+		return errThrottled
 	}
 	c.countReceived(1)
 	if err := c.checkProgress(); err != nil {

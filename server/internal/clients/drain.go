@@ -29,6 +29,7 @@ func (s *Set) Drain(ctx context.Context) {
 	s.each(func(c *conn) {
 		if !c.word {
 			busyAt[c] = 0
+			c.noteCause(errSentAway)
 		}
 	})
 	start := s.env.Now()

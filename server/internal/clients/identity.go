@@ -24,7 +24,7 @@ func (c *conn) auth(req *replica.Request) error {
 	d := proto.NewDecoder(req.Body)
 	p.Decode(&d)
 	if d.Err() != nil {
-		return errClose
+		return errBadRequest
 	}
 	ids, code, closeConn := c.set.security.auth.authenticate(p.Scheme, p.Auth, c.remote.Addr())
 	if p.Scheme == "x509" && len(c.identity.certIDs) > 0 {
@@ -32,7 +32,7 @@ func (c *conn) auth(req *replica.Request) error {
 	}
 	if closeConn {
 		c.env.Metrics.EnsembleAuthFail.Inc()
-		return errClose
+		return errAuthFailed
 	}
 	if code == proto.OK && len(c.rc.IDs) >= maxIdentities {
 		code = proto.ErrAuthFailed
@@ -40,7 +40,7 @@ func (c *conn) auth(req *replica.Request) error {
 	if code != proto.OK {
 		c.set.counts.authFailed.Add(1)
 		c.reply(req, code, nil)
-		return errClose
+		return errAuthFailed
 	}
 	c.addIDs(ids)
 	c.reply(req, proto.OK, nil)

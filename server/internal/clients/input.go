@@ -126,10 +126,6 @@ func (c *conn) frameSize() int {
 	return 4 + max(0, min(n, c.env.Config.Limits.MaxBuffer))
 }
 
-// errLength ends a connection if the client sends a length that is negative or above
-// jute.maxbuffer.
-var errLength = errors.New("invalid request length")
-
 // frame returns the body of the first frame in b and the rest of b. If the frame is incomplete,
 // body is nil.
 func (c *conn) frame(b []byte) (body, rest []byte, err error) {

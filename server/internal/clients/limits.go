@@ -133,7 +133,7 @@ func (c *conn) limitWatches(req *replica.Request, n int, reads *directReads) err
 		rule.Report(&c.limits.who, limit.Warned)
 	case restoresWatches(req.Op):
 		rule.Report(&c.limits.who, limit.Closed)
-		return errClose
+		return errWatchLimit
 	default:
 		rule.Report(&c.limits.who, limit.Refused)
 		req.Refuse = limit.ErrWatches

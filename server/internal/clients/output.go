@@ -80,6 +80,11 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 		c.recordReply(o, buf[o.Start:o.End], now)
 	}
 	if o.Close {
+		if c.timeout != 0 {
+			c.noteCause(errByReplica)
+		} else if size == 0 {
+			c.noteCause(errNotReady)
+		}
 		c.abandonWrites()
 		c.closeAfterFlush()
 		select {
@@ -96,6 +101,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 			c.sampleEvent(buf[o.Start:o.End])
 		}
 		if c.pendingBytes+size > eventHighWater {
+			c.noteCause(errUnreadEvents)
 			c.closeLocked()
 			return
 		}

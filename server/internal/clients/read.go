@@ -108,7 +108,7 @@ func visitsNodes(op proto.OpCode) bool {
 
 func closeAfter(fx replica.Effect) error {
 	if fx.Close {
-		return errClose
+		return errBadRequest
 	}
 	return nil
 }

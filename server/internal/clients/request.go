@@ -47,7 +47,7 @@ func (c *conn) process() error {
 	}
 	if c.leaving.Load() {
 		c.awaitAnswers()
-		return errClose
+		return errSentAway
 	}
 	b := c.in
 	reads := directReads{c: c, reading: c.set.turns.NewReading(&c.turns)}
@@ -85,7 +85,7 @@ func (c *conn) decode(body []byte) (replica.Request, error) {
 	d := proto.NewDecoder(body)
 	hdr.Decode(&d)
 	if d.Err() != nil {
-		return replica.Request{}, errClose
+		return replica.Request{}, errBadRequest
 	}
 	return replica.Request{
 		Xid:  hdr.Xid,
@@ -112,7 +112,7 @@ func (c *conn) handle(req *replica.Request, reads *directReads) error {
 	if c.set.security.enforce && !c.identity.authenticated && !allowedWithoutAuth(req.Op) {
 		reads.release()
 		c.reply(req, proto.ErrSessionClosedRequireSASL, nil)
-		return errClose
+		return errAuthFailed
 	}
 	if err := c.applyLimits(req, reads); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (c *conn) submitBatch() error {
 	c.sampleBatch()
 	c.waitForOutbox()
 	if !c.reserveLarge() {
-		return errClose
+		return errLargeBytes
 	}
 	// From here on, nothing may wait for the client. One that reads nothing would keep its session
 	// and its turn for ever.

@@ -454,3 +454,26 @@ func TestTraceKeepsNothingOfAnsweredRequests(t *testing.T) {
 		r.equal("requests and paths", len(kept.taken)+len(kept.paths), 0)
 	})
 }
+
+func TestExpiryNamesWhatTheServerHasDone(t *testing.T) {
+	for want, happen := range map[string]func(*rig, *rigClient){
+		"jute.maxbuffer":  func(_ *rig, c *rigClient) { c.write([]byte{0x7f, 0, 0, 0}) },
+		"not valid":       func(_ *rig, c *rigClient) { c.send([]byte{1}) },
+		"sending clients": func(r *rig, _ *rigClient) { r.Shed(100) },
+		"maxClientCnxns": func(r *rig, c *rigClient) {
+			c.hangUp()
+			r.connect()
+			r.dial()
+			r.onlyIncident(incident.Limit)
+		},
+	} {
+		withRig(t, func(c *conf.Config) { c.Limits.MaxClientCnxns = 1 }, func(r *rig) {
+			happen(r, r.dial().open(1000))
+			r.pass(2000)
+			got := r.onlyIncident(incident.SessionExpired).Text
+			if !strings.Contains(got, want) || strings.Contains(got, "did not return") {
+				t.Errorf("got %q, want %q as the cause", got, want)
+			}
+		})
+	}
+}

@@ -116,7 +116,7 @@ func (c *conn) saslRequest(req *replica.Request) error {
 	d := proto.NewDecoder(req.Body)
 	in.Decode(&d)
 	if d.Err() != nil {
-		return errClose
+		return errBadRequest
 	}
 	if c.set.security.sasl == nil {
 		c.reply(req, proto.OK, proto.AppendBuf(nil, nil))
@@ -142,7 +142,7 @@ func (c *conn) saslRequest(req *replica.Request) error {
 			code = proto.ErrSessionClosedRequireSASL
 		}
 		c.reply(req, code, proto.AppendBuf(nil, nil))
-		return errClose
+		return errAuthFailed
 	}
 	if user != "" {
 		ids := []proto.ID{{Scheme: "sasl", ID: user}}

@@ -3,6 +3,7 @@ package clients
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -23,10 +24,12 @@ type sessionClients struct {
 // sessionClient is the client of a session.
 type sessionClient struct {
 	client  string
+	addr    netip.Addr
 	timeout proto.Millis
 	conn    *conn // nil after the connection has ended
 	endedAt proto.Millis
-	closes  bool // it has sent closeSession
+	cause   closeCause // why this server has ended the connection, or ""
+	closes  bool       // it has sent closeSession
 
 	// These are copied from conn by update.
 	ids      []proto.ID
@@ -42,7 +45,12 @@ func (all *sessionClients) connected(c *conn) {
 	if all.bySession == nil {
 		all.bySession = map[proto.SessionID]*sessionClient{}
 	}
-	s := &sessionClient{client: c.trace.client, timeout: proto.Millis(c.rc.Timeout), conn: c}
+	s := &sessionClient{
+		client:  c.trace.client,
+		addr:    c.remote.Addr(),
+		timeout: proto.Millis(c.rc.Timeout),
+		conn:    c,
+	}
 	all.bySession[c.rc.Session], c.trace.session = s, s
 }
 
@@ -82,6 +90,7 @@ func (c *conn) nameWriter(req *replica.Request, now proto.Millis) {
 			Text:    "session " + id + " writes from " + incident.Who(s.client, users),
 			Session: id,
 			Users:   users,
+			Facts:   incident.PasswordTags(req.IDs),
 		}
 	})
 }
@@ -127,10 +136,10 @@ func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.
 	case silence < client.timeout:
 		text += "the leader did not learn of that in time"
 	case client.conn != nil:
-		text += "its connection was open but silent, so the client was paused or cut off"
+		text += "its connection was open but silent, so the client was paused or cut off" +
+			s.describeRefusal(client)
 	default:
-		text += "its connection ended " + incident.Span(now-client.endedAt) +
-			" ago, and it did not return to this server"
+		text += s.describeAbsence(client, now)
 	}
 	// The leader checks once in a tick. One more tick is for the commit.
 	if s.isMember && silence > client.timeout+2*s.env.Config.TickTime {

@@ -59,6 +59,7 @@ type Set struct {
 	toFlush    flushLists // only the loop uses it
 
 	sessions sessionClients
+	refusals refusals
 
 	mu    sync.Mutex
 	conns map[*conn]struct{}
@@ -125,7 +126,7 @@ func (s *Set) MovePorts(from, to *quorum.Member) {
 func (s *Set) Start() {
 	s.plain.run()
 	s.secure.run()
-	s.env.Go(func() { s.report.Traffic.Run(s.env.Stopped()) })
+	s.env.Go(func() { s.report.Traffic.Run(s.env.Stopped(), s.env.Incidents) })
 }
 
 // Stop closes the ports and ends all connections. It must follow [env.Env.Stop].
@@ -150,7 +151,8 @@ func (s *Set) startConn(p *port, nc net.Conn) {
 	}
 	c := s.newConn(p, nc)
 	err := s.add(c)
-	if errors.Is(err, errTooMany) {
+	if errors.Is(err, errAddressFull) || errors.Is(err, errServerFull) {
+		c.noteError(err)
 		s.env.Metrics.ConnectionRejected.Inc()
 		s.env.Log.Warn("connection refused: maxClientCnxns or maxCnxns reached",
 			zap.Stringer("client", c.remote))
@@ -176,8 +178,6 @@ func (s *Set) DialLocal(remote netip.AddrPort, ids []proto.ID) (net.Conn, error)
 	return clientEnd, nil
 }
 
-var errTooMany = errors.New("maxClientCnxns or maxCnxns is reached")
-
 // add starts the reader of a new connection.
 func (s *Set) add(c *conn) error {
 	s.mu.Lock()
@@ -185,8 +185,8 @@ func (s *Set) add(c *conn) error {
 	if s.env.Stopping() {
 		return env.ErrStopping
 	}
-	if !s.admission.addresses.acquire(c.origin()) {
-		return errTooMany
+	if err := s.admission.addresses.acquire(c.origin()); err != nil {
+		return err
 	}
 	s.conns[c] = struct{}{}
 	s.env.Go(c.serve)
@@ -228,6 +228,7 @@ func (s *Set) eachLocked(f func(*conn)) {
 func (s *Set) Shed(percentage int) (closed int) {
 	s.each(func(c *conn) {
 		if !c.word && !c.dead && rand.IntN(100) < percentage {
+			c.noteCause(errSentAway)
 			c.closeLocked()
 			closed++
 		}

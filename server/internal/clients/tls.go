@@ -79,7 +79,7 @@ func (c *conn) secure() error {
 	switch {
 	case isTLS && c.env.Config.Client.DropEarly && !c.set.service.Await(c.env.Stopped()):
 		c.env.Metrics.CnxnClosedWithoutZkServerRunning.Inc()
-		return errClose
+		return errNotReady
 	case isTLS:
 		t.inProgress.Add(1)
 		err = c.startTLS()
@@ -92,6 +92,9 @@ func (c *conn) secure() error {
 	}
 	if err != nil && !c.env.Stopping() {
 		t.source.HandshakeFailed(c.remote.String(), err)
+		if isTLS {
+			c.noteError(errTLSFailed)
+		}
 		c.env.Metrics.UnsuccessfulHandshake.Inc()
 		c.set.counts.authFailed.Add(1)
 	}

@@ -159,7 +159,8 @@ func (c *conn) traceEnd() {
 	t.inFlight = nil
 	if s := t.session; s != nil && s.conn == c {
 		s.update()
-		s.conn, s.endedAt = nil, now
+		// The cause needs no lock, because it does not change after the connection has ended.
+		s.conn, s.endedAt, s.cause = nil, now, c.cause
 	}
 }
 

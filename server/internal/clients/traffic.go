@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
-	"zebu/internal/security/audit"
+	"zebu/internal/incident"
 	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/replica"
@@ -119,7 +119,7 @@ func (c *conn) trafficClient() traffic.Client {
 	}
 	for _, id := range c.rc.IDs {
 		if id.Scheme != "ip" && id.Scheme != "super" {
-			name := audit.UserName(id)
+			name := incident.UserName(id, c.rc.IDs)
 			client.Identity = id.Scheme + ":" + name[:min(len(name), maxQueuedPath)]
 			break
 		}

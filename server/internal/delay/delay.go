@@ -51,6 +51,8 @@ const (
 	minMemberWrite proto.Millis = 200
 	// maxPeriods is the number of periods that are kept for each cause.
 	maxPeriods = 128
+	// longWriteInterval keeps long writes from using up the rate of slow ones.
+	longWriteInterval proto.Millis = 15_000
 	// pauseSlack is how late the watchdog of a process that runs may be.
 	pauseSlack proto.Millis = 250
 )
@@ -62,16 +64,20 @@ type period struct{ from, to proto.Millis }
 type Tracker struct {
 	journal   *incident.Journal
 	slowWrite proto.Millis // 0 if no write is slow
+	// longWrite is the time of a write that can make a request slow, or 0. A request waits for two
+	// writes: the current one, and its own.
+	longWrite proto.Millis
 	minWrite  proto.Millis
 	beganAt   [numCauses]atomic.Int64 // the beginning of the current period, plus one; or 0
 
-	mu         sync.Mutex
-	periods    [numCauses][]period // sorted, and without overlaps
-	commit     string              // what a write waits for in the current role
-	before     string              // the same for the role that has ended at electionAt
-	electionAt proto.Millis
-	ranAt      proto.Millis // when the process was last seen running
-	pauseLimit proto.Millis // 0 while pauses cannot be noticed
+	mu            sync.Mutex
+	periods       [numCauses][]period // sorted, and without overlaps
+	commit        string              // what a write waits for in the current role
+	before        string              // the same for the role that has ended at electionAt
+	electionAt    proto.Millis
+	ranAt         proto.Millis // when the process was last seen running
+	nextLongWrite proto.Millis // no long write is recorded before this time
+	pauseLimit    proto.Millis // 0 while pauses cannot be noticed
 }
 
 // NewTracker returns a tracker that records slow writes and pauses in a journal. c may be nil.
@@ -82,6 +88,8 @@ func NewTracker(c *conf.Config, journal *incident.Journal) *Tracker {
 	}
 	if c != nil && c.Distributed() {
 		t.minWrite = minMemberWrite
+		// The slow requests of other members cannot name this disk.
+		t.longWrite = proto.Millis(c.Log.SlowRequest.Milliseconds()) / 2
 	}
 	t.commit = "being logged and applied with other writes"
 	return t
@@ -122,18 +130,37 @@ func (t *Tracker) End(c Cause, now proto.Millis) proto.Millis {
 // EndWrite is End for a write of what to the disk of a setting. It records a slow one.
 func (t *Tracker) EndWrite(c Cause, now proto.Millis, what, setting string) {
 	took := t.End(c, now)
-	if t.slowWrite == 0 || took <= t.slowWrite {
+	isSlow := t.exceeds(t.slowWrite, took, now)
+	if !isSlow && (c != LogDisk || !t.admitLongWrite(took, now)) {
 		return
-	}
-	if took-t.During(now-took, now)[Paused] <= t.slowWrite {
-		return // the disk may have been fast
 	}
 	t.journal.Record(incident.Incident{
 		Kind: incident.SlowDisk,
 		Text: fmt.Sprintf("slow disk: a write of %s took %s; check the disk of %s",
 			what, incident.Span(took), setting),
-		Millis: took,
+		Routine: !isSlow,
+		Millis:  took,
 	})
+}
+
+// exceeds reports whether a write that has just ended took longer than a limit, which 0 turns off.
+// A pause of the process does not count, because the disk may have been fast.
+func (t *Tracker) exceeds(limit, took, now proto.Millis) bool {
+	return limit > 0 && took > limit && took-t.During(now-took, now)[Paused] > limit
+}
+
+// admitLongWrite reports whether a write is long, and whether it is time to record such a write.
+func (t *Tracker) admitLongWrite(took, now proto.Millis) bool {
+	if !t.exceeds(t.longWrite, took, now) {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now < t.nextLongWrite {
+		return false
+	}
+	t.nextLongWrite = now + longWriteInterval
+	return true
 }
 
 // Add adds a period that has ended.

@@ -54,3 +54,17 @@ func TestPauseIsNoSlowDisk(t *testing.T) {
 		t.Errorf("%+v", all)
 	}
 }
+
+func TestMemberNamesDiskThatMakesRequestsSlow(t *testing.T) {
+	c, j := conf.Default(), incident.NewJournal(zap.NewNop())
+	c.Quorum.Standalone = false
+	tr := NewTracker(c, j)
+	for _, write := range []period{{0, 200}, {200, 500}, {500, 1200}, {1200, 3200}} {
+		tr.Begin(LogDisk, write.from)
+		tr.EndWrite(LogDisk, write.to, "the log", "dataLogDir")
+	}
+	all := j.Latest(incident.Query{})
+	if len(all) != 2 || all[0].Millis != 300 || all[0].IsProblem() || !all[1].IsProblem() {
+		t.Errorf("got %+v, want a routine write of 300 ms, and a problem", all)
+	}
+}
