@@ -130,6 +130,8 @@ func incidentsOf(source optional.IncidentSource) reportFunc {
 		if err != nil {
 			return nil, err
 		}
-		return source.Incidents().Answer(source.ID(), q, view.Znodes, view.Keys), nil
+		answer := source.Incidents().Answer(source.ID(), q, view.Znodes, view.Keys)
+		answer.HideSessions(view.Sessions)
+		return answer, nil
 	}
 }

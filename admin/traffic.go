@@ -23,6 +23,7 @@ func trafficOf(report *status.Report) reportFunc {
 			answer.Server = fmt.Sprint(source.ID())
 		}
 		answer.Restrict(view.Znodes, view.Keys)
+		answer.HideSessions(view.Sessions)
 		return answer, nil
 	}
 }

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 const (
 	AnonymousKey = "zebu.admin.anonymous"
 	HostNamesKey = "zebu.admin.hostNames"
+	viewersKey   = "zebu.admin.viewers"
 )
 
 // The values of [Admin.Anonymous]. They say what a visitor gets whom the ACL of / does not name.
@@ -37,7 +39,36 @@ var accessKeys = []keyDef{
 			return listValue{&c.Admin.HostNames}
 		},
 	},
+	{
+		name:  viewersKey,
+		scope: zebuKey,
+		value: func(c *Config) value { return identitiesValue{&c.Admin.Viewers} },
+	},
 }
+
+// identitiesValue is a list of identities as in ACLs. Semicolons separate them, because the subject
+// of a certificate has commas.
+type identitiesValue struct{ p *[]string }
+
+// identityPattern requires a hash in base64, which refuses most passwords in its place.
+var identityPattern = regexp.MustCompile(`^(digest:[^:]+:[A-Za-z0-9+/]{22,}={0,2}|x509:.+=.+)$`)
+
+func (v identitiesValue) set(text string) error {
+	*v.p = nil
+	for id := range strings.SplitSeq(text, ";") {
+		id = strings.TrimSpace(id)
+		if id == "" {
+			continue
+		}
+		if !identityPattern.MatchString(id) {
+			return expected("digest:USER:HASH or x509:SUBJECT, with semicolons between them")
+		}
+		*v.p = append(*v.p, id)
+	}
+	return nil
+}
+
+func (v identitiesValue) String() string { return strings.Join(*v.p, ";") }
 
 // NeedsCredentials reports whether enforce.auth refuses clients that know no secret. The schemes ip
 // and digest accept every client.

@@ -264,6 +264,7 @@ type Admin struct {
 	// [AnonymousDeny].
 	Anonymous string
 	HostNames []string // zebu.admin.hostNames: further names of this server; "*" means all
+	Viewers   []string // zebu.admin.viewers: who may see events and traffic, as SCHEME:ID
 }
 
 // Metrics contains the settings of the Prometheus endpoint

@@ -341,6 +341,7 @@ func (s *Server) NewGuard(etcdPorts []guard.Port) *guard.Guard {
 		Keys:         s.keys,
 		Certificates: &s.report.TLS,
 		EtcdPorts:    etcdPorts,
+		Members:      s,
 	})
 }
 

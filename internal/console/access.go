@@ -158,6 +158,17 @@ func (r *request) remote() netip.AddrPort {
 // check lets the page test credentials. The server keeps nothing about a user.
 func (*console) check(*request, *struct{}) (any, error) { return struct{}{}, nil }
 
+// checkViewer is like check for somebody who may see only the traffic and the events.
+func (*console) checkViewer(r *request, _ *struct{}) (any, error) {
+	return struct{}{}, r.view.Znodes
+}
+
+// lacksCredentials reports whether a report is refused to a user who has not signed in.
+func (r *request) lacksCredentials() bool {
+	_, isRefused := errors.AsType[*guard.Refusal](r.view.Znodes)
+	return isRefused && r.Header.Get("Authorization") == ""
+}
+
 // signInToEtcd returns a token.
 func (c *console) signInToEtcd(r *request, in *struct{ User, Password string }) (any, error) {
 	resp, err := pb.NewAuthClient(c.Etcd).Authenticate(r.ctx,

@@ -2,19 +2,24 @@ package console
 
 import (
 	"context"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"encoding/base64"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/conf"
 	"zebu/internal/access/guard"
 	"zebu/internal/client"
 	"zebu/proto"
@@ -159,4 +164,35 @@ func TestOnlyCommandsMayUseAnyHostName(t *testing.T) {
 	f.want(h, "overview", nil, 200)
 	h["Origin"] = "http://alias.example"
 	f.want(h, "overview", nil, 403)
+}
+
+func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
+	hash := sha1.Sum([]byte("oncall:pw"))
+	f := start(t, func(o *Options) {
+		o.Config.Admin.Anonymous = conf.AnonymousDeny
+		o.Config.Admin.Viewers = []string{"digest:oncall:" + base64.StdEncoding.EncodeToString(hash[:])}
+	})
+	f.create("/private", "")
+	f.put("/key", "")
+	viewer, wrong := headers{"Authorization": "digest oncall:pw"}, headers{"Authorization": "digest oncall:x"}
+	traffic, writers := object{"order": "load", "past": true}, object{"kind": "session"}
+	noID := "!" + f.zk.SessionID().String()
+
+	f.want(viewer, "viewer/check", nil, 200)
+	f.want(viewer, "traffic", traffic, 200, "/private", "/key", noID)
+	f.want(viewer, "events", writers, 200, "owner", noID)
+	for _, name := range slices.Concat(readCalls, writeCalls, []string{"sessions", "session"}) {
+		f.want(viewer, name, nil, 403)
+	}
+	for need := guard.Profiles; need <= guard.Sessions; need++ {
+		local := netip.MustParseAddr("127.0.0.1")
+		v := &guard.Visit{Scheme: "digest", Data: "oncall:pw", Remote: local, Local: local}
+		if need != guard.KeysOfUser && f.Guard.Admit(t.Context(), need, v) == nil {
+			t.Errorf("a viewer is admitted with the need %d, want a refusal", need)
+		}
+	}
+	f.want(wrong, "viewer/check", nil, 403)
+	f.want(wrong, "traffic", traffic, 403)
+	f.want(wrong, "events", writers, 200, "!owner")
+	f.want(nil, "traffic", traffic, 403, "Sign in", "!wrong")
 }

@@ -70,6 +70,7 @@ type console struct {
 	calls, reports, history, streams chan struct{} // semaphores
 	peers                            peerCache
 	others                           *http.Client // for the AdminServers of the other members
+	othersWithCert                   *http.Client // the same, with this server's certificate
 }
 
 // request is a call of the page.
@@ -89,13 +90,14 @@ func New(o Options) http.Handler {
 		reports: make(chan struct{}, maxReports),
 		history: make(chan struct{}, 1),
 	}
-	c.others = c.newOthersClient()
+	c.others, c.othersWithCert = c.newOthersClient(false), c.newOthersClient(true)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{file...}", serveFile)
 	for name, h := range map[string]http.HandlerFunc{
 		"overview":      call(c, public, c.overview),
 		"traffic":       call(c, reports, c.traffic),
 		"events":        call(c, reports, c.events),
+		"viewer/check":  call(c, reports, c.checkViewer),
 		"sessions":      call(c, sessions, c.sessions),
 		"session":       call(c, sessions, c.session),
 		"znode/check":   call(c, readZnodes, c.check),

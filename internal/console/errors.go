@@ -29,7 +29,8 @@ var (
 	errSignIn     = &failure{http.StatusUnauthorized, "Sign in to see stored data.", "znode"}
 	errEtcdSignIn = &failure{http.StatusUnauthorized, "Sign in as an etcd user to see keys.",
 		"etcd"}
-	errChanged = fail(http.StatusConflict,
+	errSignInForClients = &failure{http.StatusForbidden, "Sign in to see the clients.", "znode"}
+	errChanged          = fail(http.StatusConflict,
 		"Another client has changed it since it was loaded. Your change was not made.")
 	errNotServing = fail(http.StatusServiceUnavailable, "This server is not serving clients.")
 )

@@ -58,12 +58,14 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 	}
 	others, notes := askOthers[incident.Answer](c, r, incident.Path+"?"+q.Encode(), maxEventsSize)
 	own := c.Server.Incidents().Answer(c.Server.ID(), q, r.view.Znodes, r.view.Keys)
+	own.HideSessions(r.view.Sessions)
 	answers := []incident.Answer{own}
 	notes = addNotes(notes, "", own.Withheld)
 	for _, o := range others {
 		theirs := o.answer.Withheld
 		o.answer.Withheld = nil
 		o.answer.Restrict(r.view.Znodes, r.view.Keys)
+		o.answer.HideSessions(r.view.Sessions)
 		notes = addNotes(addNotes(notes, "", o.answer.Withheld), o.server, theirs)
 		answers = append(answers, *o.answer)
 	}

@@ -26,7 +26,9 @@ import (
 //   - Only the hosts of the server lines are asked, and only for two fixed routes. A member names
 //     its port, and nothing else. No redirection is followed, and no proxy is used.
 //   - The request has the visitor's own passwords, or else one that every ACL treats as
-//     world:anyone. It has no certificate, and never the scheme ip.
+//     world:anyone. It never has the scheme ip or x509.
+//   - It has this server's certificate only if the visitor has shown one too, which cannot be
+//     passed on. A member needs it for admin.needClientAuth, and may take this server as a viewer.
 //   - Passwords go only to a port that the member is known to hold now.
 //   - The callers restrict each answer to what this server would show the visitor of its own.
 //   - An error says nothing about what listens at an address.
@@ -39,10 +41,13 @@ const othersTimeout = 2 * time.Second
 const anonymous = "digest anonymous:"
 
 // newOthersClient returns the client for the AdminServers of the other members.
-func (c *console) newOthersClient() *http.Client {
+func (c *console) newOthersClient(withCert bool) *http.Client {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return c.dialTLS(ctx, addr, withCert)
+	}
 	return &http.Client{
 		Transport: &http.Transport{
-			DialTLSContext:  c.dialTLS,
+			DialTLSContext:  dial,
 			IdleConnTimeout: 5 * time.Second,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error {
@@ -52,7 +57,7 @@ func (c *console) newOthersClient() *http.Client {
 }
 
 // dialTLS trusts what this server's AdminServer trusts.
-func (c *console) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
+func (c *console) dialTLS(ctx context.Context, addr string, withCert bool) (net.Conn, error) {
 	sources := c.Server.Report().TLS.All()
 	i := slices.IndexFunc(sources, func(s *certs.Source) bool { return s.Link() == "AdminServer" })
 	if i < 0 {
@@ -60,11 +65,13 @@ func (c *console) dialTLS(ctx context.Context, network, addr string) (net.Conn, 
 	}
 	host, _, _ := net.SplitHostPort(addr)
 	config := sources[i].ClientConfig(host)
-	config.GetClientCertificate = nil
+	if !withCert {
+		config.GetClientCertificate = nil
+	}
 	// The transport lets a dial go on after its request has ended.
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
-	return (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
+	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
 }
 
 // adminURL returns the URL of a member's AdminServer at the host of its server line, or "".
@@ -140,7 +147,7 @@ var (
 		"down, be Apache ZooKeeper or an older zebu, or have admin.serverAddress=127.0.0.1 or " +
 		"admin.enableServer=false")
 	errNoAnswer = errors.New("its AdminServer gives this server no report. It may be down, behind " +
-		"a firewall, or have admin.needClientAuth=true")
+		"a firewall, or require a certificate (admin.needClientAuth)")
 )
 
 // isEncrypted reports whether the browser has used HTTPS, to this server or to a proxy before it.
@@ -173,7 +180,11 @@ func (c *console) askOther(
 	if etcdUser != "" {
 		out.Header.Set(guard.EtcdUserHeader, etcdUser)
 	}
-	resp, err := c.others.Do(out)
+	client := c.others
+	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+		client = c.othersWithCert
+	}
+	resp, err := client.Do(out)
 	if err != nil {
 		return errNoAnswer
 	}

@@ -29,7 +29,7 @@ func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
 	}))
 	defer member.Close()
 	c := new(console)
-	c.others = c.newOthersClient()
+	c.others = c.newOthersClient(false)
 	page := "http://zk1:8080"
 	m := &roster.Member{Host: "127.0.0.1", Heard: true}
 	m.Admin = member.Listener.Addr().String()
@@ -91,7 +91,7 @@ func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 	f.must(err)
 	f.Server.Report().TLS.Add(trust)
 	c := &console{Options: f.Options}
-	c.others = c.newOthersClient()
+	c.others = c.newOthersClient(false)
 	r := &request{Request: httptest.NewRequest("POST", "/", nil), ctx: t.Context()}
 	m := &roster.Member{Host: "127.0.0.1", Ports: roster.Ports{SecureAdmin: member.Addr().String()}}
 	err = c.askOther(r, m, "/", 100, nil)

@@ -28,6 +28,9 @@ func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 		return nil, fail(http.StatusBadRequest, "The order is not known.")
 	}
 	if r.view.Znodes != nil && r.view.Keys != nil {
+		if r.lacksCredentials() {
+			return nil, errSignInForClients
+		}
 		return nil, r.view.Znodes
 	}
 	var since time.Duration
@@ -48,6 +51,7 @@ func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 		theirs := o.answer.Withheld
 		o.answer.Server, o.answer.Withheld = o.server, nil
 		o.answer.Restrict(r.view.Znodes, r.view.Keys)
+		o.answer.HideSessions(r.view.Sessions)
 		notes = addNotes(addNotes(notes, "", o.answer.Withheld), o.server, theirs)
 		reports = append(reports, o.answer)
 	}

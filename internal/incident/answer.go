@@ -2,6 +2,7 @@ package incident
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"zebu/proto"
@@ -47,6 +48,21 @@ func (a *Answer) Restrict(znodes, keys error) {
 		}
 		return true
 	})
+}
+
+// HideSessions removes the ids of sessions that may be open, and the tags of passwords, unless
+// refusal is nil.
+func (a *Answer) HideSessions(refusal error) {
+	for i := range a.Incidents {
+		in := &a.Incidents[i]
+		if refusal == nil || in.Etcd || in.Session == "" || in.Kind == SessionExpired {
+			continue
+		}
+		in.Text, in.Session = strings.ReplaceAll(in.Text, in.Session, "(hidden)"), ""
+		if in.Kind == Session {
+			in.Facts = nil
+		}
+	}
 }
 
 // Entry is an incident in the timeline of an ensemble.

@@ -96,6 +96,18 @@ func (r *Report) Restrict(znodes, keys error) {
 	r.remove(Etcd, "etcd clients and keys", keys)
 }
 
+// HideSessions removes the ids of sessions, unless refusal is nil.
+func (r *Report) HideSessions(refusal error) {
+	if refusal == nil {
+		return
+	}
+	for _, interval := range append([]Interval{r.Now}, r.Past...) {
+		for i := range interval.Flows {
+			interval.Flows[i].Session = 0
+		}
+	}
+}
+
 func (r *Report) remove(api API, what string, refusal error) {
 	if refusal == nil {
 		return

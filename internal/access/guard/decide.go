@@ -64,6 +64,9 @@ type Facts struct {
 	// IsOwner is true if the visitor is a process of root or of the server's user on this machine.
 	// It is determined only for the policy owner.
 	IsOwner bool
+	// IsViewer is true if the visitor is in zebu.admin.viewers, or is another member. Only
+	// [Guard.View] uses it.
+	IsViewer bool
 
 	ClientPorts []Port
 	// ClientCertificate is true if the client ports accept the visitor's certificate.

@@ -158,7 +158,7 @@ func (g *Guard) admitToSessions(ctx context.Context, v *Visit) error {
 	if g.Policy != conf.AnonymousOwner && g.Policy != conf.AnonymousDeny {
 		return nil
 	}
-	return g.View(ctx, v).Znodes
+	return g.View(ctx, v).Sessions
 }
 
 // factsOf returns the facts that are known without the server.

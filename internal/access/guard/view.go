@@ -13,6 +13,9 @@ import (
 type View struct {
 	Znodes error // the rule is that of a snapshot
 	Keys   error // the rule is that of single keys, and the role root if etcd's users are enabled
+	// Sessions is for the ids of open sessions, with which a client can take them over. It differs
+	// from Znodes for a viewer, who must not be able to change anything.
+	Sessions error
 }
 
 var (
@@ -33,14 +36,17 @@ func (g *Guard) View(ctx context.Context, v *Visit) View {
 		f, err = g.inspectClients(ctx, v)
 	}
 	if err != nil {
-		return View{err, err}
+		return View{err, err, err}
 	}
 	view := View{Keys: f.checkRoot()}
 	if r := Decide(Snapshot, f); r != nil {
-		view.Znodes = r
+		view.Znodes, view.Sessions = r, r
 	}
 	if r := Decide(Keys, f); r != nil {
 		view.Keys = r
+	}
+	if f.IsViewer && f.checkHost() == nil {
+		view.Znodes, view.Keys = nil, nil
 	}
 	return view
 }
@@ -51,7 +57,7 @@ func (g *Guard) ViewAtEtcdPort(ctx context.Context, v *Visit) View {
 	if err == nil {
 		err = f.checkRoot()
 	}
-	return View{Znodes: errEtcdPort, Keys: err}
+	return View{Znodes: errEtcdPort, Keys: err, Sessions: errEtcdPort}
 }
 
 func (g *Guard) inspectClients(ctx context.Context, v *Visit) (*Facts, error) {

@@ -60,8 +60,8 @@ function askForZnodes(fields, user, password) {
     location.protocol === "https:" && h("option", {value: "x509"}, "My certificate (x509)"),
   );
   const help = muted(
-    "You need all permissions on the znode /. If its ACL was never changed, " +
-      "“My address” is enough.",
+    "For stored data, you need all permissions on the znode /. If its ACL was never changed, " +
+      "“My address” is enough. Viewers see only the traffic and the events.",
   );
   return dialog(
     "Sign in",
@@ -70,7 +70,7 @@ function askForZnodes(fields, user, password) {
     async () => {
       const secret = fields.hidden ? "" : ` ${user.value}:${password.value}`;
       const headers = {Authorization: latin1(utf8(scheme.value + secret))};
-      await call("znode/check", {}, {headers});
+      await call("viewer/check", {}, {headers}).catch(() => call("znode/check", {}, {headers}));
       Object.assign(credentials, headers);
     },
   );

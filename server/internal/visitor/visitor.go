@@ -17,6 +17,7 @@ import (
 	"zebu/auth"
 	"zebu/conf"
 	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
 	"zebu/internal/security/certs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -38,6 +39,7 @@ type Inspector struct {
 	Keys         *keyspace.Service // nil without the etcd API
 	Certificates *certs.Links
 	EtcdPorts    []guard.Port
+	Members      roster.Source
 
 	// matched is a digest of the last etcd password that was right, and of its hash. Some visitors
 	// ask every second, and bcrypt is slow.
@@ -69,11 +71,44 @@ func (in *Inspector) inspect(
 	f.HasEtcd, f.EtcdPorts = in.Keys != nil, in.EtcdPorts
 	in.inspectClientPorts(ctx, v, f)
 	in.inspectIdentity(need, v, f)
+	f.IsViewer = need == guard.Clients && (in.isViewer(v) || in.isMember(v))
 	if need == guard.Clients && in.hangs() {
 		f.EtcdUsers = in.Keys != nil // what is not known counts as enabled
 		return nil
 	}
 	return in.inspectEtcd(need, v, f)
+}
+
+// isViewer reports whether zebu.admin.viewers has the visitor's password or certificate.
+func (in *Inspector) isViewer(v *guard.Visit) bool {
+	var ids []proto.ID
+	if v.Scheme == "digest" && !v.Malformed {
+		ids, _ = in.Security.Authenticate(v.Scheme, []byte(v.Data), v.Remote)
+	}
+	if subject, ok := v.Subject(); ok {
+		ids = append(ids, proto.ID{Scheme: "x509", ID: subject})
+	}
+	for _, viewer := range in.Config.Admin.Viewers {
+		for _, id := range ids {
+			if hmac.Equal([]byte(viewer), []byte(id.Scheme+":"+id.ID)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isMember reports whether the visitor has the certificate of a member, as its console has. That
+// counts only if the quorum port, which has the same trust store, would give it all data.
+func (in *Inspector) isMember(v *guard.Visit) bool {
+	hasCertificate := v.TLS != nil && len(v.TLS.PeerCertificates) > 0
+	if !hasCertificate || !in.Config.SSLQuorum || in.Config.Quorum.SASLServerRequired {
+		return false
+	}
+	return slices.ContainsFunc(in.Members.Roster().Members, func(m roster.Member) bool {
+		return !roster.IsWildcard(m.Host) &&
+			certs.CheckNames(v.TLS.PeerCertificates[0], []string{m.Host}) == nil
+	})
 }
 
 // inspectClientPorts describes the ports that are open now. A reconfiguration can move them.
