@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/internal/sys/userinput"
 	"zebu/internal/tool/moveleader"
 )
 
@@ -28,7 +29,7 @@ func newMoveLeaderCommand() *cobra.Command {
 	var servers serverFlags
 	var output outputFlag
 	var o moveleader.Options
-	var to int64
+	var to string
 	cmd := &cobra.Command{
 		Use:   "move-leader [SERVER...]",
 		Short: "Make another server the leader",
@@ -46,13 +47,14 @@ func newMoveLeaderCommand() *cobra.Command {
 				return err
 			}
 			o.JSON = output.json()
-			if cmd.Flags().Changed("to") {
-				o.To = &to
+			o.To = userinput.IDs(to)
+			if cmd.Flags().Changed("to") && o.To == nil {
+				return usage(cmd, fmt.Errorf("--to %q: expected the id of a member", to))
 			}
 			return moveleader.Run(cmd.Context(), o, cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().Int64Var(&to, "to", 0, "`ID` of the next leader (default: the leader chooses)")
+	cmd.Flags().StringVar(&to, "to", "", "`ID` of the next leader (default: the leader chooses)")
 	cmd.Flags().StringVar(&o.CommandURL, "command-url", "",
 		"`PATH` of the AdminServer's commands (default: as each server says)")
 	output.add(cmd, "text", "")

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -101,5 +100,5 @@ func serverName(id proto.ServerID) string {
 	if id == 0 {
 		return ""
 	}
-	return fmt.Sprint(id)
+	return incident.ServerName(id)
 }

@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/client/fourletter"
 	"zebu/internal/client/roster"
+	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
@@ -82,7 +83,7 @@ func (c *console) members() []member {
 			all[i] = c.self(proto.HostPort{Host: m.Addrs[0].Host, Port: own.Port}.String())
 		case addr == "":
 			all[i] = member{
-				ID:       fmt.Sprint(m.ID),
+				ID:       incident.ServerName(m.ID),
 				Address:  m.Addrs[0].Host,
 				Role:     unknown,
 				NotAsked: true,
@@ -109,7 +110,7 @@ func (c *console) members() []member {
 func (c *console) self(addr string) member {
 	s := c.Server.Server()
 	m := member{
-		ID:          fmt.Sprint(s.ServerID),
+		ID:          incident.ServerName(proto.ServerID(s.ServerID)),
 		Self:        true,
 		Address:     addr,
 		Role:        looking,
@@ -159,7 +160,7 @@ func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(ho
 func (c *console) ask(id proto.ServerID, addr string) member {
 	ctx, cancel := context.WithTimeout(context.Background(), peerTimeout)
 	defer cancel()
-	m := member{ID: fmt.Sprint(id), Address: addr}
+	m := member{ID: incident.ServerName(id), Address: addr}
 	var s fourletter.Summary
 	text, err := fourletter.AskWith(ctx, c.Dial, addr, "srvr")
 	if err == nil {

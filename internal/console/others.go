@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 
 	"zebu/internal/access/guard"
 	"zebu/internal/client/roster"
+	"zebu/internal/incident"
 	"zebu/internal/security/certs"
 )
 
@@ -134,9 +134,9 @@ func askOthers[T any](c *console, r *request, route string, limit int64) ([]answ
 	var notes []note
 	for i, m := range all.Members {
 		if errs[i] != nil {
-			notes = append(notes, note{fmt.Sprint(m.ID), errs[i].Error()})
+			notes = append(notes, note{incident.ServerName(m.ID), errs[i].Error()})
 		} else if m.ID != all.Self {
-			found = append(found, answerOf[T]{fmt.Sprint(m.ID), &answers[i]})
+			found = append(found, answerOf[T]{incident.ServerName(m.ID), &answers[i]})
 		}
 	}
 	return found, notes

@@ -89,6 +89,23 @@ func ReadFile(dir string, q Query) (found []Incident, err error) {
 	return Last(found, q.Limit), err
 }
 
+// AddToFile adds an incident to the file in dir, whose server must be stopped. It replaces the
+// file, so that root does not write through a link that the server's user has made.
+func AddToFile(dir string, in Incident) error {
+	var entries []*entry
+	add := func(in *Incident) { entries = append(entries, &entry{Incident: in.trimmed()}) }
+	path := filepath.Join(dir, FileName)
+	if _, err := scan(vfs.OS, path, add); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	in.Time = now()
+	add(&in)
+	return vfs.Replace(vfs.OS, vfs.Replacement{
+		Path:  path,
+		Write: func(to vfs.File) error { return encode(to, entries) },
+	})
+}
+
 // scan calls use for each line that is an incident. It returns the number of all lines.
 func scan(fsys vfs.FS, path string, use func(*Incident)) (lines int, err error) {
 	if err := checkRegular(fsys, path); err != nil {

@@ -62,6 +62,9 @@ const (
 // which may point into the buffer of a request.
 func (in Incident) trimmed() Incident {
 	in.Text = cut(terminal.Line(cut(in.Text, maxText)), maxText)
+	if in.Kind.isAboutServers() || in.Kind == SlowRequest {
+		in.Text = WithServerNames(in.Text)
+	}
 	in.Users, in.Paths = cutAll(in.Users), cutAll(in.Paths)
 	if facts := in.Facts; facts != nil {
 		in.Facts = make(map[string]string, len(facts))

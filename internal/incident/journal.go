@@ -64,9 +64,9 @@ func (j *Journal) RecordFunc(kind Kind, client string, describe func() Incident)
 	if j == nil || !j.admit(kind, client) {
 		return
 	}
-	in := describe().trimmed()
+	in := describe()
 	in.Kind, in.Client = kind, cut(client, maxName)
-	j.add(in)
+	j.add(in.trimmed())
 }
 
 // admit applies the rates, and counts what exceeds them.

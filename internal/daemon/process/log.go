@@ -4,16 +4,20 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
+	"strconv"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
 	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/incident"
 	"zebu/internal/security/audit"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/spool"
 	"zebu/internal/sys/terminal"
+	"zebu/proto"
 )
 
 // openLog returns the logger, which writes to standard error, and its level, which can be changed
@@ -72,7 +76,7 @@ func newLog(
 ) *zap.Logger {
 	out := spool.New(w)
 	log := zap.New(audit.Core{
-		Core:     zapcore.NewCore(encoder, logWriter{out}, level),
+		Core:     zapcore.NewCore(encoder, memberIDWriter{logWriter{out}}, level),
 		Lossless: zapcore.NewCore(encoder, logWriter{zapcore.AddSync(out.Lossless())}, level),
 	}, o...)
 	out.Dropped = func(lines int) {
@@ -104,6 +108,25 @@ type logWriter struct{ zapcore.WriteSyncer }
 
 func (w logWriter) Write(line []byte) (int, error) {
 	if _, err := w.WriteSyncer.Write(terminal.Printable(line)); err != nil {
+		return 0, err
+	}
+	return len(line), nil
+}
+
+// memberIDWriter writes the long ids of members of 'zebu etcd' in hexadecimal, as etcdctl does. The
+// packages that log them do not know which command runs.
+type memberIDWriter struct{ zapcore.WriteSyncer }
+
+// longIDField matches a field with such an id, in both formats of the log.
+var longIDField = regexp.MustCompile(`("(?:id|myid|server|leader|from|to)": ?)(\d{13,18})\b`)
+
+func (w memberIDWriter) Write(line []byte) (int, error) {
+	text := longIDField.ReplaceAllStringFunc(string(line), func(field string) string {
+		match := longIDField.FindStringSubmatch(field)
+		id, _ := strconv.ParseInt(match[2], 10, 64) // the pattern has checked it
+		return match[1] + strconv.Quote(incident.ServerName(proto.ServerID(id)))
+	})
+	if _, err := io.WriteString(w.WriteSyncer, incident.WithServerNames(text)); err != nil {
 		return 0, err
 	}
 	return len(line), nil

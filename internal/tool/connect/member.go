@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"zebu/internal/incident"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
@@ -46,7 +47,7 @@ type Member struct {
 // Name returns the member's name for messages.
 func (m *Member) Name() string {
 	if m.ID != proto.NoServer {
-		return fmt.Sprint("server ", m.ID)
+		return "server " + incident.ServerName(m.ID)
 	}
 	return cmp.Or(m.Client, m.Admin, m.Etcd, m.Unconfirmed, "the server")
 }

@@ -75,7 +75,7 @@ func (all *findings) checkIncidents(entries []incident.Entry) {
 		if e.Server == 0 {
 			all.add(r, "%s: %s", when, e.Text)
 		} else {
-			all.add(r, "%s, server %d: %s", when, e.Server, e.Text)
+			all.add(r, "%s, server %s: %s", when, incident.ServerName(e.Server), e.Text)
 		}
 	}
 }

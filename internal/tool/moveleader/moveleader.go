@@ -11,13 +11,16 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/ui"
+	"zebu/proto"
 )
 
 const (
@@ -30,8 +33,8 @@ const (
 // Options are the arguments of [Run].
 type Options struct {
 	Target     *connect.Target
-	CommandURL string // admin.commandURL; if it is "", each server names its own
-	To         *int64 // nil lets the leader choose
+	CommandURL string  // admin.commandURL; if it is "", each server names its own
+	To         []int64 // the meanings of the id that the user has typed; nil lets the leader choose
 	JSON       bool
 }
 
@@ -48,6 +51,10 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	to, err := chooseID(o.To, members)
+	if err != nil {
+		return err
+	}
 	var problems []error
 	for _, m := range members {
 		if m.Silent != "" {
@@ -57,7 +64,7 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 		server := m.Admin
 		path := "/" + strings.Trim(cmp.Or(o.CommandURL, m.Commands), "/") + "/move_leader"
 		if o.To != nil {
-			path += fmt.Sprintf("?to=%d", *o.To)
+			path += fmt.Sprintf("?to=%d", to)
 		}
 		a, mayHaveMoved, err := post(ctx, o.Target, server+path)
 		if err == nil {
@@ -71,6 +78,21 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	}
 	problems = append(problems, missing...)
 	return fmt.Errorf("no server has moved the leader:\n%w", errors.Join(problems...))
+}
+
+// chooseID returns the meaning of an id that a member has, or else the first. Below 256, which is
+// the range of myid, digits are always decimal.
+func chooseID(meanings []int64, members []connect.Member) (int64, error) {
+	exists := func(id int64) bool {
+		return slices.ContainsFunc(members, func(m connect.Member) bool { return int64(m.ID) == id })
+	}
+	switch {
+	case len(meanings) < 2, meanings[0] < 256, !exists(meanings[1]):
+		return cmp.Or(meanings...), nil
+	case exists(meanings[0]):
+		return 0, fmt.Errorf("--to is ambiguous: write %#x or %#x", meanings[0], meanings[1])
+	}
+	return meanings[1], nil
 }
 
 // post sends the command to one server. After an error, mayHaveMoved says whether the server may
@@ -94,7 +116,7 @@ func post(
 		return a, false, fmt.Errorf("HTTP status %d: this is not the answer of a zebu server's "+
 			"AdminServer; check the port and --command-url", resp.StatusCode)
 	case resp.StatusCode == http.StatusMisdirectedRequest && a.Leader != nil:
-		return a, false, fmt.Errorf("%s; server %d is", problem, *a.Leader)
+		return a, false, fmt.Errorf("%s; server %s is", problem, name(a.Leader))
 	case problem != "":
 		return a, resp.StatusCode == http.StatusConflict, errors.New(problem)
 	}
@@ -110,10 +132,12 @@ func (a *answer) print(out io.Writer, asJSON bool) (err error) {
 		})
 	}
 	if *a.Leader == *a.Server {
-		_, err = fmt.Fprintf(out, "Server %d is the leader already.\n", *a.Leader)
+		_, err = fmt.Fprintf(out, "Server %s is the leader already.\n", name(a.Leader))
 	} else {
-		_, err = fmt.Fprintf(out, "Moved the leader from server %d to server %d.\n",
-			*a.Server, *a.Leader)
+		_, err = fmt.Fprintf(out, "Moved the leader from server %s to server %s.\n",
+			name(a.Server), name(a.Leader))
 	}
 	return err
 }
+
+func name(id *int64) string { return incident.ServerName(proto.ServerID(*id)) }

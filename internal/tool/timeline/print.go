@@ -1,10 +1,10 @@
 package timeline
 
 import (
-	"fmt"
 	"io"
 	"strings"
 
+	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/ui"
 )
@@ -24,7 +24,7 @@ func (t *Timeline) WriteText(w io.Writer) error {
 	var b strings.Builder
 	table := ui.NewTable("TIME", "SERVER", "KIND", "EVENT")
 	for _, e := range t.Entries {
-		server := fmt.Sprint(e.Server)
+		server := incident.ServerName(e.Server)
 		if e.Server == 0 {
 			server = "-"
 		}
