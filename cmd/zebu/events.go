@@ -15,7 +15,8 @@ import (
 
 const eventsHelp = `Print what has happened on all members, as one timeline with causes: expired
 sessions and leases, elections, lost links, slow requests and disks, stalls, limits
-that clients have reached, changes of the members, starts and stops.
+that clients have reached, floods, changes of the members, starts and stops.
+--summary joins the events of one incident into one line.
 
 The command asks the AdminServers, or the client URLs of 'zebu etcd'. It needs no
 quorum, and names the members that it could not ask. --dir reads the events in a data
@@ -32,6 +33,8 @@ type eventsFlags struct {
 	kinds, sessions []string
 	dirs            []string
 	limit           int
+	summary         bool
+	search          string
 }
 
 func newEventsCommand() *cobra.Command {
@@ -40,7 +43,8 @@ func newEventsCommand() *cobra.Command {
 		Use:   "events [SERVER...]",
 		Short: "Print why sessions expired, leaders changed and requests were slow",
 		Long:  eventsHelp,
-		Example: `  zebu events --server zk1 --since 1h
+		Example: `  zebu events --server zk1 --since 1d --summary
+  zebu events --server zk1 --since 1h --search /app/locks
   zebu events --server zk1 --session 0x100004f2a3b0001
   zebu events --server http://etcd1:2379 --kind election,slow-disk -o json`,
 		Args: anyServers,
@@ -58,6 +62,8 @@ func newEventsCommand() *cobra.Command {
 		"print only the events of the session or etcd lease with this `ID`")
 	flags.IntVar(&f.limit, "limit", 50, "print only the latest `N` of each kind; 0 prints all")
 	flags.StringArrayVar(&f.dirs, "dir", nil, "read the data directory `DIR`; repeatable")
+	flags.BoolVar(&f.summary, "summary", false, "print one line for each incident")
+	flags.StringVar(&f.search, "search", "", "print only what mentions this `TEXT`, in any case")
 	f.times.add(cmd)
 	f.output.add(cmd, "text", "")
 	f.servers.add(cmd, 5*time.Second)
@@ -107,10 +113,16 @@ func (f *eventsFlags) run(cmd *cobra.Command, args []string, q incident.Query) e
 		sources = append(sources, timeline.Dir(dir))
 	}
 	t := timeline.Collect(cmd.Context(), sources, q)
-	t.KeepLatest(f.limit)
-	write := t.WriteText
+	write, writeJSON := t.WriteText, t.WriteJSON
+	if f.summary {
+		summary := t.Summarize(f.search, f.limit)
+		write, writeJSON = summary.WriteText, summary.WriteJSON
+	} else {
+		t.Search(f.search)
+		t.KeepLatest(f.limit)
+	}
 	if f.output.json() {
-		write = t.WriteJSON
+		write = writeJSON
 	}
 	if err := write(cmd.OutOrStdout()); err != nil {
 		return err

@@ -14,15 +14,17 @@ const (
 	recentEvents = 5 * time.Minute
 	// eventsAsked is the number of events of one kind that each server is asked for.
 	eventsAsked = 1000
-	// eventsOfKind limits each kind in a list of all, so that a flood of one hides no others.
+	// eventsOfKind limits each kind in an episode, so that a flood of one hides no others.
 	eventsOfKind = 50
 	// maxEventsSize limits the answer of another member, in bytes.
 	maxEventsSize = 16 << 20
 )
 
 type eventsQuery struct {
-	Kind   incident.Kind // empty for all
-	Recent bool
+	Kind         incident.Kind // empty for all
+	Recent       bool
+	Since, Until time.Time // zero means no limit
+	Search       string
 }
 
 type event struct {
@@ -34,18 +36,27 @@ type event struct {
 	Problem bool          `json:"problem"`
 }
 
+// episode is one entry of the page, with its events folded below it.
+type episode struct {
+	Time    int64   `json:"time"`
+	Summary string  `json:"summary"`
+	Problem bool    `json:"problem"`
+	Count   int     `json:"count"`
+	Events  []event `json:"events"` // oldest first; there may be fewer than Count
+}
+
 type eventsAnswer struct {
-	Now    int64           `json:"now"`
-	Events []event         `json:"events"` // newest first
-	More   bool            `json:"more"`
-	Kinds  []incident.Kind `json:"kinds"`
-	Notes  []note          `json:"notes"`
+	Now      int64           `json:"now"`
+	Episodes []episode       `json:"episodes"` // newest first
+	More     bool            `json:"more"`
+	Kinds    []incident.Kind `json:"kinds"`
+	Notes    []note          `json:"notes"`
 }
 
 // events returns the latest events of all members.
 func (c *console) events(r *request, in *eventsQuery) (any, error) {
 	// A limit for all kinds together would leave only the kind that floods.
-	q, limit := incident.Query{}, eventsOfKind
+	q, limit := incident.Query{Since: in.Since, Until: in.Until}, eventsOfKind
 	if in.Recent {
 		q.Since = time.Now().Add(-recentEvents)
 	}
@@ -69,18 +80,43 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 		answers = append(answers, *o.answer)
 	}
 	out := eventsAnswer{Now: own.Now.UnixMilli(), Kinds: incident.Kinds(), Notes: notes}
-	out.Events, out.More = latestEvents(incident.Merge(answers), limit)
+	out.Episodes, out.More = latestEpisodes(incident.Merge(answers), in.Search, limit)
 	return out, nil
 }
 
-// latestEvents returns at most limit events of each kind, newest first.
-func latestEvents(timeline []incident.Entry, limit int) (events []event, more bool) {
-	events = []event{}
-	counts := map[incident.Kind]int{}
+// latestEpisodes returns a page of the episodes that mention a text, newest first.
+func latestEpisodes(timeline []incident.Entry, text string, limit int) (all []episode, more bool) {
+	all = []episode{}
+	for _, ep := range slices.Backward(incident.Episodes(timeline)) {
+		if !ep.Mentions(text) {
+			continue
+		}
+		if len(all) == pageSize {
+			return all, true
+		}
+		all = append(all, episode{
+			Time:    ep.From.UnixMilli(),
+			Summary: ep.Summary,
+			Problem: ep.Problem,
+			Count:   len(ep.Entries),
+			Events:  latestEvents(ep.Entries, text, limit),
+		})
+	}
+	return all, false
+}
+
+// latestEvents returns the latest events of each kind, oldest first. Those that mention the text
+// have a limit of their own, so that the others do not hide them.
+func latestEvents(timeline []incident.Entry, text string, limit int) (events []event) {
+	type class struct {
+		kind    incident.Kind
+		isFound bool
+	}
+	counts := map[class]int{}
 	for _, e := range slices.Backward(timeline) {
-		counts[e.Kind]++
-		if counts[e.Kind] > limit {
-			more = true
+		c := class{e.Kind, e.Mentions(text)}
+		counts[c]++
+		if counts[c] > limit {
 			continue
 		}
 		events = append(events, event{
@@ -92,7 +128,8 @@ func latestEvents(timeline []incident.Entry, limit int) (events []event, more bo
 			Problem: e.IsProblem(),
 		})
 	}
-	return events, more
+	slices.Reverse(events)
+	return events
 }
 
 // serverName returns the id of a member, or "" for a standalone server.

@@ -115,6 +115,8 @@ func TestExpiriesDoNotHideTheirCause(t *testing.T) {
 		journal.Record(incident.Incident{Kind: incident.SessionExpired, Text: "expired"})
 	}
 	f.want(nil, "events", object{"recent": true}, 200, "the cause", "expired")
+	f.want(nil, "events", object{"search": "CAUSE", "until": nil}, 200, "1000 sessions expired")
+	f.want(nil, "events", object{"until": "2000-01-01T00:00:00Z"}, 200, "!the cause")
 }
 
 func TestOnlyHostsOfServerLinesAreAsked(t *testing.T) {

@@ -25,8 +25,7 @@ type Query struct {
 // Matches reports whether the query selects an incident, apart from Limit. An incident that has
 // lasted for some time matches if any of that time does.
 func (q *Query) Matches(in *Incident) bool {
-	began := in.Time.Add(-time.Duration(in.Millis) * time.Millisecond)
-	if in.Time.Before(q.Since) || (!q.Until.IsZero() && began.After(q.Until)) {
+	if in.Time.Before(q.Since) || (!q.Until.IsZero() && in.began().After(q.Until)) {
 		return false
 	}
 	mayHideSession := in.Omitted > 0 && !in.Kind.isAboutServers()

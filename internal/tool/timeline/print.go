@@ -21,7 +21,6 @@ func (t *Timeline) WriteJSON(
 
 // WriteText prints a table, and then what it lacks.
 func (t *Timeline) WriteText(w io.Writer) error {
-	var b strings.Builder
 	table := ui.NewTable("TIME", "SERVER", "KIND", "EVENT")
 	for _, e := range t.Entries {
 		server := incident.ServerName(e.Server)
@@ -30,6 +29,11 @@ func (t *Timeline) WriteText(w io.Writer) error {
 		}
 		table.Add(e.Time.UTC().Format(TimeLayout), server, terminal.Line(string(e.Kind)), e.Text)
 	}
+	return t.writeTable(w, table)
+}
+
+func (t *Timeline) writeTable(w io.Writer, table *ui.Table) error {
+	var b strings.Builder
 	if table.Len() > 0 {
 		b.WriteString(table.String())
 	} else if len(t.Asked) > 0 {

@@ -74,3 +74,19 @@ func TestLeaseWithTheSameIDHasItsOwnClient(t *testing.T) {
 		t.Errorf("%+v", all)
 	}
 }
+
+func TestSummaryHasTheIncidentsThatMentionAText(t *testing.T) {
+	slow := func(at int64, text string) incident.Incident {
+		return incident.Incident{Time: time.Unix(at, 0), Kind: incident.SlowRequest, Text: text}
+	}
+	source := member("one", 1, 0, slow(0, "/a"), slow(60, "/a"), slow(62, "/b"), slow(200, "/b"))
+	var out strings.Builder
+	err := Collect(t.Context(), []Source{source}, incident.Query{}).Summarize("/A", 1).WriteText(&out)
+	const want = `TIME                      LASTED  EVENTS  INCIDENT
+1970-01-01T00:01:00.000Z  2.0 s   2       2 requests were slow
+# not shown: 1 earlier incident; --limit 0 shows all
+`
+	if err != nil || out.String() != want {
+		t.Errorf("got the error %v and\n%s\nwant\n%s", err, &out, want)
+	}
+}

@@ -214,7 +214,7 @@ func (t *Tracker) Running(now proto.Millis) {
 	if paused {
 		t.journal.Record(incident.Incident{
 			Kind: incident.Stall,
-			Text: "this server's process did not run for about " + incident.Span(gap) +
+			Text: incident.PauseText + incident.Span(gap) +
 				": it or its machine was suspended, swapped out or short of processor time",
 			Millis: gap,
 		})

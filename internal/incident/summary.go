@@ -1,0 +1,186 @@
+package incident
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"zebu/internal/sys/terminal"
+	"zebu/proto"
+)
+
+// PauseText begins the text of a [Stall] in which the whole process did not run.
+const PauseText = "this server's process did not run for about "
+
+// summarize describes an episode in one line: its causes, the election, and what clients noticed.
+func summarize(entries []Entry) string {
+	parts := slices.Concat(describeServers(entries), describeElections(entries),
+		describeClients(entries))
+	if len(parts) == 0 {
+		return entries[0].Text
+	}
+	// Other servers have chosen the facts.
+	return terminal.Line(WithServerNames(strings.Join(parts, "; ")))
+}
+
+// deed returns what a server has done, or "". If isTimed is set, a duration completes the phrase.
+func (e *Entry) deed() (phrase string, isTimed bool) {
+	switch {
+	case e.Omitted > 0:
+	case e.Kind == Start && e.Routine:
+		return "started", false
+	case e.Kind == Start:
+		return "started after a crash", false
+	case e.Kind == Stop && e.Routine:
+		return "stopped", false
+	case e.Kind == Stop:
+		return "stopped with an error", false
+	case e.Kind == Recovery:
+		return "became the only member by a recovery", false
+	case e.Kind == Members:
+		return "applied a change of the members", false
+	case e.Kind == Damage && e.Routine:
+		return "repaired damage", false
+	case e.Kind == Damage:
+		return "found damage", false
+	case e.Kind == Stall && strings.HasPrefix(e.Text, PauseText):
+		return "paused for", true
+	case e.Kind == Stall:
+		return "made no progress for", true
+	case e.Kind == SlowDisk && e.Millis > 0:
+		return "had a slow disk, with a write of", true
+	}
+	return "", false
+}
+
+// describeServers names each deed once, with all its servers and its longest time.
+func describeServers(entries []Entry) (parts []string) {
+	var phrases []string
+	servers, longest := map[string][]proto.ServerID{}, map[string]proto.Millis{}
+	for _, e := range entries {
+		phrase, isTimed := e.deed()
+		if phrase == "" {
+			continue
+		}
+		if servers[phrase] == nil {
+			phrases = append(phrases, phrase)
+		}
+		servers[phrase] = append(servers[phrase], e.Server)
+		if isTimed {
+			longest[phrase] = max(longest[phrase], e.Millis)
+		}
+	}
+	for _, phrase := range phrases {
+		text := nameServers(servers[phrase]) + " " + phrase
+		if took, isTimed := longest[phrase]; isTimed {
+			text += " " + Span(took)
+		}
+		parts = append(parts, text)
+	}
+	return append(describeLostContact(entries), parts...)
+}
+
+// describeLostContact names the first loss of contact, unless one of the two servers explains it. A
+// server that is down or cut off has only the entries of the others.
+func describeLostContact(entries []Entry) []string {
+	i := slices.IndexFunc(entries, func(e Entry) bool { return e.Facts["peer"] != "" })
+	if i < 0 || entries[i].Routine {
+		return nil
+	}
+	first := entries[i]
+	peer := first.Facts["peer"]
+	explains := func(e Entry) bool {
+		isCause := e.Kind == Stall || e.Kind == Stop
+		return isCause && (e.Server == first.Server || fmt.Sprint(e.Server) == peer)
+	}
+	if slices.ContainsFunc(entries, explains) {
+		return nil
+	}
+	return []string{fmt.Sprintf("server %d lost contact with server %s", first.Server, peer)}
+}
+
+// describeElections names the last new leader, and the servers that have not found one.
+func describeElections(entries []Entry) (parts []string) {
+	var leader string
+	var looking []proto.ServerID
+	terms := 0
+	silence := map[proto.ServerID]proto.Millis{} // of the old leader, before the election began
+	for _, e := range entries {
+		if e.Kind != Election || e.Omitted > 0 {
+			continue
+		}
+		if e.Facts["epoch"] == "" {
+			if !slices.Contains(looking, e.Server) {
+				looking, silence[e.Server] = append(looking, e.Server), e.Millis
+			}
+			continue
+		}
+		looking = slices.DeleteFunc(looking, func(id proto.ServerID) bool { return id == e.Server })
+		if e.Facts["leader"] == fmt.Sprint(e.Server) {
+			terms++
+			leader = fmt.Sprintf("server %d took over after %s", e.Server,
+				Span(silence[e.Server]+e.Millis))
+		}
+	}
+	if terms > 1 {
+		parts = append(parts, "there were "+Count(terms, "election"))
+	}
+	if terms > 0 {
+		return append(parts, leader)
+	}
+	if len(looking) > 0 {
+		parts = append(parts, nameServers(looking)+" had no leader")
+	}
+	return parts
+}
+
+// effects has the phrases for one and for several incidents of the kinds about clients.
+var effects = []struct {
+	kind         Kind
+	one, several string
+}{
+	{Limit, "a client reached a limit", "clients reached limits %d times"},
+	{SlowRequest, "1 request was slow", "%d requests were slow"},
+	{SessionExpired, "1 session expired", "%d sessions expired"},
+	{LeaseExpired, "1 lease expired", "%d leases expired"},
+	{Session, "1 session began to write", "%d sessions began to write"},
+	{Lease, "1 lease was granted", "%d leases were granted"},
+}
+
+// describeClients counts the incidents about clients, also those that the rates have left out.
+func describeClients(entries []Entry) (parts []string) {
+	counts := map[Kind]int{}
+	for _, e := range entries {
+		if e.Kind == Flood && counts[Flood] == 0 {
+			parts = append(parts, "a flood, in which the busiest client was "+
+				cmp.Or(e.Client, "not known"))
+		}
+		counts[e.Kind] += max(1, e.Omitted)
+	}
+	for _, effect := range effects {
+		switch n := counts[effect.kind]; {
+		case n == 1:
+			parts = append(parts, effect.one)
+		case n > 1:
+			parts = append(parts, fmt.Sprintf(effect.several, n))
+		}
+	}
+	return parts
+}
+
+// nameServers returns a text such as "servers 1, 2 and 3".
+func nameServers(ids []proto.ServerID) string {
+	var names []string
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		names = append(names, ServerName(id))
+	}
+	last := len(names) - 1
+	switch {
+	case last > 0:
+		return "servers " + strings.Join(names[:last], ", ") + " and " + names[last]
+	case ids[0] == 0:
+		return "the server"
+	}
+	return "server " + names[0]
+}
