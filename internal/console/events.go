@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"zebu/internal/incident"
@@ -78,6 +79,11 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 		o.answer.HideSessions(r.view.Sessions)
 		notes = addNotes(addNotes(notes, "", o.answer.Withheld), o.server, theirs)
 		answers = append(answers, *o.answer)
+	}
+	for i := range notes {
+		if r.lacksCredentials() {
+			notes[i].Text = strings.Replace(notes[i].Text, r.view.Znodes.Error(), "sign in first", 1)
+		}
 	}
 	out := eventsAnswer{Now: own.Now.UnixMilli(), Kinds: incident.Kinds(), Notes: notes}
 	out.Episodes, out.More = latestEpisodes(incident.Merge(answers), in.Search, limit)

@@ -126,7 +126,7 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 
 func TestMoveLeaderCommand(t *testing.T) {
 	all := startEnsemble(t)
-	move := func(auth string, to *int64) (string, error) {
+	move := func(auth string, to []int64) (string, error) {
 		servers := []string{all[0].admin, all[1].admin, all[2].admin}
 		target, err := (&connect.Options{AdminServers: servers, Auth: []string{auth}, Timeout: wait.Limit}).Target()
 		if err != nil {
@@ -145,11 +145,11 @@ func TestMoveLeaderCommand(t *testing.T) {
 	}
 	to := int64(awaitLeader(t, all).cfg.Quorum.ServerID)%3 + 1
 	for _, want := range []string{fmt.Sprintf("to server %d.", to), "already"} {
-		if out, err := move("ip", &to); err != nil || !strings.Contains(out, want) {
+		if out, err := move("ip", []int64{to}); err != nil || !strings.Contains(out, want) {
 			t.Errorf("to server %d: %q, %v", to, out, err)
 		}
 	}
-	if _, err := move("ip", new(int64(9))); err == nil || !strings.Contains(err.Error(), "no voter") {
+	if _, err := move("ip", []int64{9}); err == nil || !strings.Contains(err.Error(), "no voter") {
 		t.Errorf("to a stranger: %v", err)
 	}
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+all[0].admin+"/commands/move_leader?to=x", nil)

@@ -29,6 +29,8 @@ func (in *Incident) began() time.Time {
 	return in.Time.Add(-time.Duration(in.Millis) * time.Millisecond)
 }
 
+func compareBeginnings(a, b Entry) int { return a.began().Compare(b.began()) }
+
 // Episodes divides a timeline into episodes, oldest first.
 //
 // The changes of servers form episodes first. Symptoms, such as slow requests, join the episode
@@ -37,10 +39,9 @@ func (in *Incident) began() time.Time {
 func Episodes(timeline []Entry) []Episode {
 	var changes, symptoms, routine, alone []Entry
 	for _, e := range timeline {
-		switch {
-		case e.Kind.isAboutServers() && e.Kind != SlowDisk:
+		if e.Kind.isAboutServers() && e.Kind != SlowDisk {
 			changes = append(changes, e)
-		default:
+		} else {
 			symptoms = append(symptoms, e)
 		}
 	}
@@ -69,7 +70,7 @@ func Episodes(timeline []Entry) []Episode {
 
 // joinNeighbours puts entries into one episode if at most gap lies between them.
 func joinNeighbours(entries []Entry, gap time.Duration) []Episode {
-	slices.SortStableFunc(entries, func(a, b Entry) int { return a.began().Compare(b.began()) })
+	slices.SortStableFunc(entries, compareBeginnings)
 	all := []Episode{}
 	for _, e := range entries {
 		if len(all) == 0 || e.began().Sub(all[len(all)-1].Until) > gap {

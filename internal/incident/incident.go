@@ -30,6 +30,8 @@ type Incident struct {
 
 	// Routine is set if the incident is no problem, although its kind can be one.
 	Routine bool `json:"routine,omitempty"`
+	// Logged is set if the caller has written its own line to the log, so the journal writes none.
+	Logged bool `json:"-"`
 	// Etcd is set if the fields below are about the etcd API. Other rules of access apply then.
 	Etcd bool `json:"etcd,omitempty"`
 

@@ -126,7 +126,9 @@ func (j *Journal) add(in Incident) {
 	if in.Routine {
 		level = min(level, zap.InfoLevel)
 	}
-	j.log.Log(level, in.Text, zap.String("event", string(in.Kind)))
+	if !in.Logged {
+		j.log.Log(level, in.Text, zap.String("event", string(in.Kind)))
+	}
 	select {
 	case j.changed <- struct{}{}:
 	default:

@@ -58,7 +58,7 @@ func (e *Entry) deed() (phrase string, isTimed bool) {
 func describeServers(entries []Entry) (parts []string) {
 	var phrases []string
 	servers, longest := map[string][]proto.ServerID{}, map[string]proto.Millis{}
-	for _, e := range entries {
+	for _, e := range slices.SortedStableFunc(slices.Values(entries), compareBeginnings) {
 		phrase, isTimed := e.deed()
 		if phrase == "" {
 			continue

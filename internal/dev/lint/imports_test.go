@@ -73,7 +73,7 @@ var layers = []string{
 	"recipes", "internal/sys", "proto", "quorum",
 	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
 	"auth", "etcdfile", "backend", "storage", "internal/looprules",
-	"internal/traffic", "internal/security", "internal/incident", "internal/client/roster", "status",
+	"internal/security", "internal/incident", "internal/traffic", "internal/client/roster", "status",
 	"internal/client", "transport", "conf", "internal/checklist", "zktls",
 	"internal/access", "internal/optional", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",

@@ -141,8 +141,8 @@ func ID(text string) (int64, error) {
 	case len(ids) == 0 || ids[0] < 0:
 		return 0, errors.New("expected a number such as 0x30000001f")
 	case len(ids) > 1:
-		return 0, fmt.Errorf("digits alone are ambiguous: write %#x if they are decimal, "+
-			"or %#x if they are hexadecimal", ids[0], uint64(ids[1]))
+		return 0, fmt.Errorf("digits alone are ambiguous: expected a number such as %#x if they "+
+			"are decimal, or %#x if they are hexadecimal", ids[0], uint64(ids[1]))
 	}
 	return ids[0], nil
 }

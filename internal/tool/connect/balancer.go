@@ -112,12 +112,13 @@ func (s *search) fallBackOn(ctx context.Context, balancer *contact) {
 }
 
 // removeRepeated keeps one of several names for the same port of a member.
-func (s *search) removeRepeated() {
+func (s *search) removeRepeated(ctx context.Context) {
 	var kept []*contact
 	for _, c := range s.contacts {
-		// Two servers with the same myid have different roles, because only one can join.
+		// The id is not enough: two machines with the same myid must both be shown.
 		isSame := func(o *contact) bool {
-			return o.hasLine && o.line == c.line && o.mode == c.mode
+			return o.ID == c.ID && portOf(o.Client) == portOf(c.Client) &&
+				s.isSameHost(ctx, o.host, c.host)
 		}
 		if c.line.Host == "" || c.Client == "" || !slices.ContainsFunc(kept, isSame) {
 			kept = append(kept, c)

@@ -72,7 +72,7 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 	s.only = t.only || (!admins && len(t.names) > 1 && !s.lacksLeader())
 	s.chooseEnsemble(ctx)
 	balancers := s.removeBalancers(ctx)
-	s.removeRepeated()
+	s.removeRepeated(ctx)
 	if len(s.contacts) < len(t.names) {
 		s.only = t.only
 	}

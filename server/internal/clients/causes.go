@@ -69,7 +69,8 @@ func (c *conn) recordLimit(outcome string, cause closeCause) {
 	addr := c.remote.Addr().String()
 	c.env.Incidents.RecordFunc(incident.Limit, addr, func() incident.Incident {
 		return incident.Incident{
-			Text: "a connection from " + addr + " was " + outcome + ", because " + string(cause),
+			Text:   "a connection from " + addr + " was " + outcome + ", because " + string(cause),
+			Logged: cause == errAddressFull || cause == errServerFull || cause == errLength,
 		}
 	})
 }
