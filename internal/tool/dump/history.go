@@ -239,7 +239,8 @@ func (r *historyReader) extendRun(session proto.SessionID, c *change) deletionRu
 	}
 	run, ok := r.runs[session]
 	if !ok || c.Time.Sub(run.last) > maxDeletionPause {
-		run.before, run.root = r.previous, c.name
+		// The name points into the buffer of the log, which the next transaction overwrites.
+		run.before, run.root = r.previous, strings.Clone(c.name)
 	}
 	for c.Type == "delete" && len(run.root) > 1 && !strings.HasPrefix(c.name+"/", run.root+"/") {
 		run.root = path.Dir(run.root)
