@@ -15,7 +15,6 @@ import (
 	"time"
 	"unicode"
 
-	"zebu/internal/security/audit"
 	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
@@ -31,6 +30,8 @@ type Incident struct {
 
 	// Routine is set if the incident is no problem, although its kind can be one.
 	Routine bool `json:"routine,omitempty"`
+	// Logged is set if the caller has written its own line to the log, so the journal writes none.
+	Logged bool `json:"-"`
 	// Etcd is set if the fields below are about the etcd API. Other rules of access apply then.
 	Etcd bool `json:"etcd,omitempty"`
 
@@ -63,6 +64,9 @@ const (
 // which may point into the buffer of a request.
 func (in Incident) trimmed() Incident {
 	in.Text = cut(terminal.Line(cut(in.Text, maxText)), maxText)
+	if in.Kind.isAboutServers() || in.Kind == SlowRequest {
+		in.Text = WithServerNames(in.Text)
+	}
 	in.Users, in.Paths = cutAll(in.Users), cutAll(in.Paths)
 	if facts := in.Facts; facts != nil {
 		in.Facts = make(map[string]string, len(facts))
@@ -117,7 +121,7 @@ func List(first []string, total int) string {
 // Users returns the [UserName] of each of a client's identities, except its address.
 func Users(ids []proto.ID) (users []string) {
 	for _, id := range ids {
-		name := audit.UserName(id)
+		name := UserName(id, ids)
 		isUser := id.Scheme != "ip" && name != ""
 		if isUser && len(users) < MaxNames && !slices.Contains(users, name) {
 			users = append(users, cut(name, maxName))

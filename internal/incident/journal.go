@@ -64,9 +64,9 @@ func (j *Journal) RecordFunc(kind Kind, client string, describe func() Incident)
 	if j == nil || !j.admit(kind, client) {
 		return
 	}
-	in := describe().trimmed()
+	in := describe()
 	in.Kind, in.Client = kind, cut(client, maxName)
-	j.add(in)
+	j.add(in.trimmed())
 }
 
 // admit applies the rates, and counts what exceeds them.
@@ -126,7 +126,9 @@ func (j *Journal) add(in Incident) {
 	if in.Routine {
 		level = min(level, zap.InfoLevel)
 	}
-	j.log.Log(level, in.Text, zap.String("event", string(in.Kind)))
+	if !in.Logged {
+		j.log.Log(level, in.Text, zap.String("event", string(in.Kind)))
+	}
 	select {
 	case j.changed <- struct{}{}:
 	default:

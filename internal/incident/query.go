@@ -5,9 +5,9 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"zebu/internal/sys/userinput"
 	"zebu/proto"
 )
 
@@ -25,8 +25,7 @@ type Query struct {
 // Matches reports whether the query selects an incident, apart from Limit. An incident that has
 // lasted for some time matches if any of that time does.
 func (q *Query) Matches(in *Incident) bool {
-	began := in.Time.Add(-time.Duration(in.Millis) * time.Millisecond)
-	if in.Time.Before(q.Since) || (!q.Until.IsZero() && began.After(q.Until)) {
+	if in.Time.Before(q.Since) || (!q.Until.IsZero() && in.began().After(q.Until)) {
 		return false
 	}
 	mayHideSession := in.Omitted > 0 && !in.Kind.isAboutServers()
@@ -83,15 +82,17 @@ func ParseQuery(v url.Values) (q Query, err error) {
 	return q, err
 }
 
-// ParseSessions returns the ids of sessions or leases as [Incident].Session has them. They are
-// hexadecimal, with or without 0x.
+// ParseSessions returns the ids of sessions or leases as [Incident].Session has them. For a text
+// that can be decimal or hexadecimal, it returns both ids.
 func ParseSessions(texts []string) (ids []string, err error) {
 	for _, text := range texts {
-		id, err := strconv.ParseUint(strings.TrimPrefix(strings.ToLower(text), "0x"), 16, 64)
-		if err != nil {
+		meanings := userinput.IDs(text)
+		if len(meanings) == 0 {
 			return nil, fmt.Errorf("session %q: expected an id such as 0x100004f2a3b0001", text)
 		}
-		ids = append(ids, proto.SessionID(id).String())
+		for _, id := range meanings {
+			ids = append(ids, proto.SessionID(id).String())
+		}
 	}
 	return ids, nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 	"unicode/utf8"
+
+	"zebu/internal/sys/userinput"
 )
 
 // Path is the AdminServer's route for a [Report].
@@ -24,7 +26,7 @@ func ParseSince(query url.Values) (time.Duration, error) {
 	if !query.Has("since") {
 		return 0, nil
 	}
-	since, err := time.ParseDuration(query.Get("since"))
+	since, err := userinput.Duration(query.Get("since"))
 	if err != nil || since < 0 {
 		return 0, fmt.Errorf("since=%q: expected a time such as 30s or 10m", query.Get("since"))
 	}
@@ -92,6 +94,18 @@ func escapeInvalid(s string) string {
 func (r *Report) Restrict(znodes, keys error) {
 	r.remove(ZooKeeper, "ZooKeeper clients and paths", znodes)
 	r.remove(Etcd, "etcd clients and keys", keys)
+}
+
+// HideSessions removes the ids of sessions, unless refusal is nil.
+func (r *Report) HideSessions(refusal error) {
+	if refusal == nil {
+		return
+	}
+	for _, interval := range append([]Interval{r.Now}, r.Past...) {
+		for i := range interval.Flows {
+			interval.Flows[i].Session = 0
+		}
+	}
 }
 
 func (r *Report) remove(api API, what string, refusal error) {

@@ -57,13 +57,16 @@ type Facts struct {
 	Policy string   // the value of zebu.admin.anonymous
 	Names  []string // the host names of this server
 
-	Host          string // the request's header Host
+	Host          string // see [HostToCheck]
 	Remote, Local netip.Addr
 	HTTPS         bool
 	AuthLevel     AuthLevel
 	// IsOwner is true if the visitor is a process of root or of the server's user on this machine.
 	// It is determined only for the policy owner.
 	IsOwner bool
+	// IsViewer is true if the visitor is in zebu.admin.viewers, or is another member. Only
+	// [Guard.View] uses it.
+	IsViewer bool
 
 	ClientPorts []Port
 	// ClientCertificate is true if the client ports accept the visitor's certificate.

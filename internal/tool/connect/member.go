@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"zebu/internal/incident"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
@@ -30,6 +31,9 @@ type Member struct {
 	Etcd     string // URL of the etcd API, or ""
 	// NoClient and NoAdmin say why there is no such address.
 	NoClient, NoAdmin string
+	// Silent is the reason if the search has waited in vain for the member's HTTP port, or "". A
+	// command that asks each member once need not wait again.
+	Silent string
 
 	// Unconfirmed is a client port that does not answer, and may not be the member's. It must get
 	// no credentials.
@@ -43,7 +47,7 @@ type Member struct {
 // Name returns the member's name for messages.
 func (m *Member) Name() string {
 	if m.ID != proto.NoServer {
-		return fmt.Sprint("server ", m.ID)
+		return "server " + incident.ServerName(m.ID)
 	}
 	return cmp.Or(m.Client, m.Admin, m.Etcd, m.Unconfirmed, "the server")
 }
@@ -64,9 +68,8 @@ func WhyNoOthers(members []Member) string {
 // FailureReason returns a short description of why a server did not answer.
 func FailureReason(err error, limit time.Duration) string {
 	var dns *net.DNSError
-	var timed net.Error
 	switch {
-	case errors.As(err, &timed) && timed.Timeout():
+	case isTimeout(err):
 		return fmt.Sprintf("no answer within %v", limit)
 	case sock.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"

@@ -1,10 +1,10 @@
 package timeline
 
 import (
-	"fmt"
 	"io"
 	"strings"
 
+	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/ui"
 )
@@ -21,15 +21,19 @@ func (t *Timeline) WriteJSON(
 
 // WriteText prints a table, and then what it lacks.
 func (t *Timeline) WriteText(w io.Writer) error {
-	var b strings.Builder
 	table := ui.NewTable("TIME", "SERVER", "KIND", "EVENT")
 	for _, e := range t.Entries {
-		server := fmt.Sprint(e.Server)
+		server := incident.ServerName(e.Server)
 		if e.Server == 0 {
 			server = "-"
 		}
 		table.Add(e.Time.UTC().Format(TimeLayout), server, terminal.Line(string(e.Kind)), e.Text)
 	}
+	return t.writeTable(w, table)
+}
+
+func (t *Timeline) writeTable(w io.Writer, table *ui.Table) error {
+	var b strings.Builder
 	if table.Len() > 0 {
 		b.WriteString(table.String())
 	} else if len(t.Asked) > 0 {
