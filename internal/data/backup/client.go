@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"zebu/internal/access/guard"
 	"zebu/internal/client"
 )
 
@@ -45,6 +46,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 		header:    http.Header{"Authorization": {o.Authorization}},
 		transport: &http.Transport{DialTLSContext: o.DialTLS, DisableKeepAlives: true},
 	}
+	c.header.Set(guard.CommandHeader, "1")
 	if o.EtcdUser != "" {
 		c.header.Set(EtcdUserHeader, base64.StdEncoding.EncodeToString([]byte(o.EtcdUser)))
 	}

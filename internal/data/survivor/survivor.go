@@ -26,6 +26,7 @@ import (
 	"zebu/internal/data/datadir"
 	"zebu/internal/data/inuse"
 	"zebu/internal/data/voting"
+	"zebu/internal/incident"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
@@ -95,7 +96,26 @@ func Recover(ctx context.Context, cfg *conf.Config, o Options) (_ *Report, err e
 	if err != nil || report.Unchanged || o.DryRun {
 		return report, err
 	}
-	return report, j.finish(report)
+	if err := j.finish(report); err != nil {
+		return report, err
+	}
+	if err := j.recordIncident(report); err != nil {
+		o.Log.Warn("cannot record the recovery as an event", zap.Error(err))
+	}
+	return report, nil
+}
+
+func (j *job) recordIncident(r *Report) error {
+	err := incident.AddToFile(j.cfg.DataDir, incident.Incident{
+		Kind: incident.Recovery,
+		Text: fmt.Sprintf("a recovery has made this server the only member, in epoch %d, and has "+
+			"ended %s; writes after zxid %v that only other members had are lost",
+			r.NewZxid.Epoch(), incident.Count(r.Sessions, "session"), r.Zxid),
+	})
+	if err != nil {
+		return err
+	}
+	return copyOwner(j.snapDir, filepath.Join(j.cfg.DataDir, incident.FileName))
 }
 
 func (j *job) open() (err error) {

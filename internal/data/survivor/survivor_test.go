@@ -14,6 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -203,5 +204,15 @@ func TestOthersAnswer(t *testing.T) {
 		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%+v: %v", answers, err)
 		}
+	}
+}
+
+func TestRecoveryLeavesAnIncident(t *testing.T) {
+	cfg := newMember(t, false).config()
+	_, err := Recover(t.Context(), cfg, Options{})
+	must(t, err)
+	got, err := incident.ReadFile(cfg.DataDir, incident.Query{})
+	if len(got) != 1 || got[0].Kind != incident.Recovery {
+		t.Errorf("got %+v and the error %v, want one recovery", got, err)
 	}
 }
