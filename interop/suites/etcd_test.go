@@ -97,6 +97,7 @@ func etcdTests(pkg string) goSuite {
 		// Most timeouts are 10 s, in which a test starts servers and runs etcdctl for every step.
 		{pkg + "/*_test.go", `(context\.WithTimeout\((?:context\.Background|t\.Context)\(\), )(\d+\*time\.Second\))`, "${1}6*${2}"},
 		{"e2e/ctl_v3_test.go", `time\.After\(timeout\)`, "time.After(6*timeout)"},
+		{"e2e/ctl_v3_auth_no_proxy_test.go", `time\.After\(40 `, "time.After(6*40 "},
 		// A new member needs the scheme of the others.
 		{"common/member_test.go", `"http(://localhost:123")`, `map[bool]string{true: "http", false: "https"}[c.PeerTLS == config.NoTLS] + "$1`},
 		// A removed member must end before the test deletes its directory.
