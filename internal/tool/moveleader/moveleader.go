@@ -16,11 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/ui"
-	"zebu/proto"
 )
 
 const (
@@ -116,7 +114,7 @@ func post(
 		return a, false, fmt.Errorf("HTTP status %d: this is not the answer of a zebu server's "+
 			"AdminServer; check the port and --command-url", resp.StatusCode)
 	case resp.StatusCode == http.StatusMisdirectedRequest && a.Leader != nil:
-		return a, false, fmt.Errorf("%s; server %s is", problem, name(a.Leader))
+		return a, false, fmt.Errorf("%s; server %d is", problem, *a.Leader)
 	case problem != "":
 		return a, resp.StatusCode == http.StatusConflict, errors.New(problem)
 	}
@@ -132,12 +130,10 @@ func (a *answer) print(out io.Writer, asJSON bool) (err error) {
 		})
 	}
 	if *a.Leader == *a.Server {
-		_, err = fmt.Fprintf(out, "Server %s is the leader already.\n", name(a.Leader))
+		_, err = fmt.Fprintf(out, "Server %d is the leader already.\n", *a.Leader)
 	} else {
-		_, err = fmt.Fprintf(out, "Moved the leader from server %s to server %s.\n",
-			name(a.Server), name(a.Leader))
+		_, err = fmt.Fprintf(out, "Moved the leader from server %d to server %d.\n",
+			*a.Server, *a.Leader)
 	}
 	return err
 }
-
-func name(id *int64) string { return incident.ServerName(proto.ServerID(*id)) }

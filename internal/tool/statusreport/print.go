@@ -8,11 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/incident"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/ui"
-	"zebu/proto"
 	"zebu/status"
 )
 
@@ -110,7 +108,7 @@ func (r *Report) serverTable() *ui.Table {
 		"LATENCY", "NODES", "VERSION")
 	for i := range r.Servers {
 		s := &r.Servers[i]
-		table.Add(s.Address, s.idText(), s.Role, Optional(s.Epoch), Optional(s.Zxid),
+		table.Add(s.Address, Optional(s.ID), s.Role, Optional(s.Epoch), Optional(s.Zxid),
 			Optional(s.Lag), Optional(s.Connections), Optional(s.Sessions), s.Latency,
 			Optional(s.Nodes), ShortVersion(s.Version))
 	}
@@ -144,11 +142,4 @@ func ShortVersion(version string) string {
 		return "-"
 	}
 	return release
-}
-
-func (s *Server) idText() string {
-	if s.ID == nil {
-		return "-"
-	}
-	return incident.ServerName(proto.ServerID(*s.ID))
 }

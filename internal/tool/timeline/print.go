@@ -1,10 +1,10 @@
 package timeline
 
 import (
+	"fmt"
 	"io"
 	"strings"
 
-	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/tool/ui"
 )
@@ -23,7 +23,7 @@ func (t *Timeline) WriteJSON(
 func (t *Timeline) WriteText(w io.Writer) error {
 	table := ui.NewTable("TIME", "SERVER", "KIND", "EVENT")
 	for _, e := range t.Entries {
-		server := incident.ServerName(e.Server)
+		server := fmt.Sprint(e.Server)
 		if e.Server == 0 {
 			server = "-"
 		}
