@@ -222,7 +222,7 @@ func TestGetsOutOfFullDisk(t *testing.T) {
 	})
 	d.restart()
 	d.requireKeys()
-	if err := d.rewriteZnode(200); err != nil {
+	if err := d.rewriteZnode(120); err != nil {
 		t.Fatal(err)
 	}
 	d.requireNoStacks()

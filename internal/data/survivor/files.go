@@ -146,7 +146,10 @@ func (j *job) saveConfig(r *Report) error {
 		return err
 	}
 	dynamic := j.cfg.File + ".dynamic." + strconv.FormatInt(int64(r.NewZxid), 16)
-	for _, path := range []string{j.cfg.File, dynamic} {
+	secondCopy := func(path string) string {
+		return filepath.Join(filepath.Dir(path), "copy."+filepath.Base(path))
+	}
+	for _, path := range []string{j.cfg.File, dynamic, secondCopy(j.cfg.File), secondCopy(dynamic)} {
 		if err := setOwner(path, before); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -13,7 +13,6 @@ import (
 
 // readIndirectly are the fields that have an effect although no other package selects them.
 var readIndirectly = []string{
-	"Quorum.DynamicFile",    // conf reads the file
 	"DiscoveryPlace.Layout", // the struct is converted to a discovery.Place
 
 	// TLS.Options passes these on.
