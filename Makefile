@@ -128,7 +128,7 @@ kubernetes: ## run Kubernetes' storage tests, and an API server
 etcd-robustness: ## run etcd's robustness tests for MINUTES
 	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
-.PHONY: chaos upgrade cover vuln release-check
+.PHONY: chaos damage upgrade cover vuln release-check
 
 # Storms of faults on real processes, interop/README.md: for MINUTES, or the given SEEDS. Then the
 # same again with servers that have the race detector.
@@ -139,6 +139,11 @@ chaos: build ## run storms of faults on real processes, for MINUTES or SEEDS
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestStorms$$'
 	CGO_ENABLED=1 $(GO) build -race -o bin/zebu-race ./cmd/zebu
 	ZEBU_BINARY='$(CURDIR)/bin/zebu-race' $(CHAOS) -run '^TestStorms$$'
+
+# One damaged file on one of three members, for every kind of file and damage; see interop/README.md.
+damage: build ## damage each kind of file of one member, and count the outcomes
+	ZEBU_BINARY='$(CURDIR)/bin/zebu' ZEBU_TESTS=long \
+		$(GO) test ./interop/fault -run '^TestDamage' -count=1 -v -parallel 4 -timeout 60m
 
 # Ensembles of each release, upgraded under load and taken back.
 upgrade: build ## upgrade ensembles of each release under load, and go back
@@ -166,8 +171,8 @@ vuln: ## look for known vulnerabilities with govulncheck
 
 # All long targets, the quick ones first. A second run skips what has passed with the same source
 # and settings.
-TARGETS ?= lint vuln race upgrade search mutants chaos sim fuzz etcd-robustness etcd-suites \
-	kubernetes cover test-long failover bench
+TARGETS ?= lint vuln race upgrade damage search mutants chaos sim fuzz etcd-robustness \
+	etcd-suites kubernetes cover test-long failover bench
 release-check: ## run all long targets; takes several hours
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
 	@bin/releasecheck $(TARGETS)

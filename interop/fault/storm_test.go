@@ -211,7 +211,7 @@ func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
 func (s *storm) install(m *peertest.Member, program *peers.Zebu) {
 	m.Factory = program
 	if s.etcdFlags {
-		m.Factory = etcdFactory{program.Binary, s, m}
+		m.Factory = etcdFactory{program.Binary, s.Ensemble, m, s.hasFormed}
 	}
 	s.network.Attach(m)
 	m.Lines = []string{peers.NoDataDir}
@@ -222,10 +222,13 @@ func (s *storm) install(m *peertest.Member, program *peers.Zebu) {
 
 // etcdFactory starts a member with etcd's flags. It serves ZooKeeper's clients too.
 type etcdFactory struct {
-	binary string
-	s      *storm
-	m      *peertest.Member
+	binary    string
+	e         *peertest.Ensemble
+	m         *peertest.Member
+	hasFormed func() bool // reports whether the cluster exists already
 }
+
+func (s *storm) hasFormed() bool { return s.operator != nil }
 
 func (etcdFactory) Name() string { return "zebu etcd" }
 
@@ -233,11 +236,11 @@ func peerURL(m *peertest.Member) string { return fmt.Sprintf("http://%s:%d", m.H
 
 func (f etcdFactory) Command(cfg string, _ []string) *exec.Cmd {
 	var cluster []string
-	for _, o := range f.s.Members {
+	for _, o := range f.e.Members {
 		cluster = append(cluster, fmt.Sprintf("m%d=%s", o.ID, peerURL(o)))
 	}
 	state := "new"
-	if f.s.operator != nil {
+	if f.hasFormed() {
 		state = "existing"
 	}
 	clientURL := "http://" + f.m.EtcdAddr()
