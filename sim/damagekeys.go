@@ -50,12 +50,13 @@ func (w *World) damageKeysOfOthers(spared *Host, until Time) {
 	}
 }
 
-// logsReach reports whether the logs of a server go back to the transaction z.
+// logsReach reports whether the logs of a server have all that follows z. They continue each of its
+// snapshots.
 func (h *Host) logsReach(z proto.Zxid) bool {
-	return z.Counter() != 0 && slices.ContainsFunc(h.files("log."), func(path string) bool {
-		var first proto.Zxid
-		_, err := fmt.Sscanf(filepath.Base(path), "log.%x", &first)
-		return err == nil && first <= min(z, h.logged)
+	return z > 0 && slices.ContainsFunc(h.files("snapshot."), func(path string) bool {
+		var at proto.Zxid
+		_, err := fmt.Sscanf(filepath.Base(path), "snapshot.%x", &at)
+		return err == nil && at <= z
 	})
 }
 

@@ -333,11 +333,11 @@ func (h *Host) sendLog(l *link, m *zab.Message) {
 // queryLog answers a query about the log.
 func (h *Host) queryLog(q zab.LogQuery) {
 	limit := int64(1 << 40)
-	if h.w.chance(4) && !h.lacksKeys() {
+	if h.w.chance(4) {
 		limit = 0
 	}
 	h.later(h.w.o.Fsync, func() {
-		span, err := h.store.SpanAround(q.Last, q.Max, limit)
+		span, err := h.history.SpanFor(q, limit, h.lacksKeys())
 		if !h.handleDiskError(err) {
 			return
 		}

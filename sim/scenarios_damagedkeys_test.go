@@ -43,20 +43,42 @@ func onlyLaggardHasKeys(t testing.TB) {
 		})
 		s.users[0].idle = true
 		s.put()
-		laggard := s.others(s.currentLeader())[0]
-		laggard.Crash(true)
-		for _, h := range s.others(laggard) {
-			s.putAndSnapshot(h)
+		s.cutOffClients()
+		// From the second round on, the logs begin after a snapshot of the previous repair.
+		for _, index := range []int{0, 0, 1, 2, 2} {
+			s.damageAllButLaggard(s.hosts[index])
 		}
-		for _, h := range s.others(laggard) {
-			h.damageKeys()
+		s.HealAll()
+		s.finishKeys()
+	}
+}
+
+// cutOffClients prevents the transactions that a client causes when it moves.
+func (s *script) cutOffClients() {
+	for _, c := range s.clients {
+		for _, h := range s.hosts {
+			s.Cut(c.node, h.node)
 		}
-		running := append(s.others(laggard)[:s.o.Voters/2], laggard)
+	}
+}
+
+func (s *script) damageAllButLaggard(laggard *Host) {
+	s.t.Helper()
+	others := s.others(laggard)
+	laggard.Crash(false)
+	s.RunUntil(s.now + 2*Second)
+	for _, h := range others {
+		s.putAndSnapshot(h)
+	}
+	for _, h := range others {
+		h.damageKeys()
+	}
+	quorum := append([]*Host{laggard}, others[:len(others)/2]...)
+	for _, running := range [][]*Host{quorum, s.hosts} {
 		for _, h := range running {
 			h.start()
 		}
 		s.requireRepair(running...)
-		s.finishKeys()
 	}
 }
 
@@ -98,11 +120,7 @@ func winnerLacksLogs(t testing.TB) {
 func keysDamagedTwice(t testing.TB) {
 	s := newPutScript(t, 1, false)
 	h := s.currentLeader()
-	for _, c := range s.clients {
-		for _, o := range s.hosts {
-			s.Cut(c.node, o.node) // a client that moves would cause a transaction
-		}
-	}
+	s.cutOffClients()
 	h.damageKeys()
 	s.awaitAnotherLeader(h)
 	h.start()

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"zebu/proto"
@@ -25,11 +26,37 @@ func (s *Store) SpanAround(z, limit proto.Zxid, maxBytes int64) (Span, error) {
 	if err != nil || len(logs) == 0 || logs[0].zxid > z || maxBytes <= 0 {
 		return Span{}, err
 	}
+	return s.extendSpan(Span{}, logs, z, limit, maxBytes)
+}
+
+// WholeSpan is like [Store.SpanAround] for a server that cannot send a snapshot. It has no limit of
+// size. If the logs begin after z, Prev is the snapshot that they continue, which may be after z.
+func (s *Store) WholeSpan(z, limit proto.Zxid) (Span, error) {
+	logs, err := s.logsFrom(z, limit)
+	if err != nil || len(logs) == 0 {
+		return Span{}, err
+	}
 	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	if err != nil {
 		return Span{}, err
 	}
-	var span Span
+	var start Span
+	for _, snap := range snaps {
+		if max(z, snap.zxid) < logs[0].zxid {
+			start = Span{Prev: snap.zxid, Through: snap.zxid}
+		}
+	}
+	return s.extendSpan(start, logs, z, limit, math.MaxInt64)
+}
+
+// extendSpan continues a span around z with the transactions in logs.
+func (s *Store) extendSpan(
+	span Span, logs []dataFile, z, limit proto.Zxid, maxBytes int64,
+) (Span, error) {
+	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
+	if err != nil {
+		return Span{}, err
+	}
 	gap := false
 	err = s.eachLogged(logs, z, limit, func(at proto.Zxid, txn []byte) error {
 		if at > z {

@@ -11,7 +11,8 @@ import (
 // that a snapshot must be sent, because the log does not reach back far enough or the transactions
 // are too large.
 type LogAnswer struct {
-	// Prev is the greatest zxid in the log that is not greater than the learner's last one.
+	// Prev is the greatest zxid in the log that is not greater than the learner's last one. For a
+	// leader without keys, it can also be the snapshot that the log continues.
 	Prev proto.Zxid
 	// Next is the smallest zxid in the log that is greater, or 0 if there is none.
 	Next proto.Zxid
@@ -52,28 +53,30 @@ func choosePlan(p *peer, prev, next, end proto.Zxid) syncPlan {
 
 // localHistory is the history that learners are synchronised with, and the limits for that.
 type localHistory struct {
-	log      *CommitLog
-	applied  proto.Zxid // last zxid that the state machine has applied
-	disk     bool       // transactions may be read from the log on disk
-	snap     bool       // learners get only snapshots
-	logged   proto.Zxid // the log on disk is durable up to here
-	window   int        // SendWindow
-	timing   *Timing
-	diskTime proto.Millis // see [Leader.SetDiskTime]
-	now      proto.Millis
+	log       *CommitLog
+	applied   proto.Zxid // last zxid that the state machine has applied
+	disk      bool       // transactions may be read from the log on disk
+	snap      bool       // learners get only snapshots
+	lacksKeys bool       // see withoutkeys.go
+	logged    proto.Zxid // the log on disk is durable up to here
+	window    int        // SendWindow
+	timing    *Timing
+	diskTime  proto.Millis // see [Leader.SetDiskTime]
+	now       proto.Millis
 }
 
 func (l *Leader) localHistory() localHistory {
 	return localHistory{
-		log:      l.log,
-		applied:  l.applied,
-		disk:     l.o.LogSync || l.lacksKeys(),
-		snap:     l.o.SnapSync && !l.lacksKeys(),
-		logged:   l.logged,
-		window:   l.o.SendWindow,
-		timing:   &l.o.Timing,
-		diskTime: l.diskTime,
-		now:      l.now,
+		log:       l.log,
+		applied:   l.applied,
+		disk:      l.o.LogSync || l.lacksKeys(),
+		snap:      l.o.SnapSync && !l.lacksKeys(),
+		lacksKeys: l.lacksKeys(),
+		logged:    l.logged,
+		window:    l.o.SendWindow,
+		timing:    &l.o.Timing,
+		diskTime:  l.diskTime,
+		now:       l.now,
 	}
 }
 
@@ -120,10 +123,15 @@ func (h *localHistory) plan(p *peer) (plan syncPlan, after, queryMax proto.Zxid)
 // planFromDisk decides with the answer from the log on disk.
 func (h *localHistory) planFromDisk(p *peer, a LogAnswer) syncPlan {
 	oldest, newest := h.bounds()
-	if a.Prev != 0 && a.Next != 0 && a.Through >= oldest {
-		return choosePlan(p, a.Prev, a.Next, newest)
+	switch {
+	case a.Prev == 0 || a.Next == 0 || a.Through < oldest:
+		return snapshot
+	case p.hasHistoryAt(a.Prev):
+		return syncPlan{proto.PacketDiff, newest}
+	case a.Prev > p.last || isEpochStart(a.Prev): // there is no transaction to truncate to
+		return snapshot
 	}
-	return snapshot
+	return choosePlan(p, a.Prev, a.Next, newest)
 }
 
 func (h *localHistory) planFromCommitLog(p *peer, newest proto.Zxid) syncPlan {
@@ -204,8 +212,12 @@ func sendLoggedHistory(s historySource, p *peer, q LogQuery, a LogAnswer) {
 		return
 	}
 	out := s.output()
+	after := p.last
+	if o.lacksKeys {
+		after = a.Next - 1 // its logs may begin there
+	}
 	out.Messages = append(out.Messages, plan.message(p),
-		Message{To: p.id, LogAfter: p.last, LogThrough: a.Through})
+		Message{To: p.id, LogAfter: after, LogThrough: a.Through})
 	s.sendThroughNewLeader(p, a.Through)
 	out.requestSent(p, o.window)
 }

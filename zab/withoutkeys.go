@@ -38,14 +38,24 @@ func (l *Leader) passHistoryOn(p *peer) {
 	if !p.hasKeys || p.observer || !l.isCandidate(p) {
 		return
 	}
-	// A snapshot from the start of an epoch has no log before it. But it contains only what every
-	// server has that has entered that epoch.
-	last := l.o.Last
-	if isEpochStart(last) && p.currentEpoch >= last.Epoch() && p.last < last {
-		sendHistory(l, p, syncPlan{proto.PacketDiff, p.last}, last)
+	if p.hasHistoryAt(l.o.Last) {
+		sendHistory(l, p, syncPlan{proto.PacketDiff, p.last}, l.o.Last)
 		return
 	}
 	syncLearner(l, p)
+}
+
+// hasHistoryAt reports whether a learner's history equals the leader's at z. The leader must have
+// no transaction after z up to the learner's last zxid.
+//
+// The two zxids can differ, because a snapshot from the start of an epoch is named after the epoch,
+// and not after its last transaction. Only an established leader sends such a snapshot. So what it
+// contains is committed, and every server has it that has entered this epoch or a later one.
+func (p *peer) hasHistoryAt(z proto.Zxid) bool {
+	if p.last < z {
+		return isEpochStart(z) && p.currentEpoch >= z.Epoch()
+	}
+	return p.last == z || isEpochStart(p.last)
 }
 
 // cannotPassHistoryOn reports whether a leader without keys has had a tick to find a voter that it

@@ -11,6 +11,7 @@ import (
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
+	"zebu/zab"
 )
 
 // The data after a SNAP packet is ZooKeeper's snapshot and a signature. For a learner that shares
@@ -23,6 +24,15 @@ const signature = "BenWasHere"
 
 // maxTailRecord is the largest size of a transaction after the image.
 const maxTailRecord = 1 << 30
+
+// SpanFor answers a leader's question about its logs. Beyond maxBytes a snapshot is better, but a
+// leader that lacks its keys cannot send one. Any goroutine may call SpanFor.
+func (h *History) SpanFor(q zab.LogQuery, maxBytes int64, lacksKeys bool) (storage.Span, error) {
+	if lacksKeys {
+		return h.Store.WholeSpan(q.Last, q.Max)
+	}
+	return h.Store.SpanAround(q.Last, q.Max, maxBytes)
+}
 
 // SendTree writes ZooKeeper's part of the data after a SNAP packet.
 func SendTree(w io.Writer, img *replica.Image) error {

@@ -222,7 +222,7 @@ var Bugs = []Bug{
 		before("internal/data/persist/keys.go", `return k.writePointer(k.path(nextName)`,
 			`return nil`)),
 	bug("ReceivedKeysNotUsed", "CURRENT does not name the leader's keys",
-		before("internal/data/persist/history.go", `return info, h.Keys.Use(received)`,
+		before("internal/data/persist/history.go", `if err := h.Keys.Use(received)`,
 			`return info, nil`)),
 	bug("SnapshotWithoutTail", "a leader does not send the etcd transactions after its image",
 		before("internal/data/persist/transfer.go", `if err := mvcc.WriteImage(`, `tail = nil`)),

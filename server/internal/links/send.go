@@ -194,9 +194,6 @@ func (s *Set) lacksKeys() bool { return s.keys != nil && s.replica.Etcd() == nil
 // diffLimit returns how many bytes of transactions a learner may get instead of a snapshot. last is
 // its last zxid.
 func (s *Set) diffLimit(last proto.Zxid) int64 {
-	if s.lacksKeys() {
-		return math.MaxInt64 // a server without its keys cannot send a snapshot
-	}
 	q := &s.env.Config.Quorum
 	limit := int64(float64(s.snapshotBytes()) * q.SnapshotSizeFactor)
 	if epoch, _ := s.member.Epochs(); q.FastFailover && last.Epoch() < epoch {
@@ -208,9 +205,10 @@ func (s *Set) diffLimit(last proto.Zxid) int64 {
 // QueryLog answers a question of the member about the log on disk.
 func (s *Set) QueryLog(q zab.LogQuery) {
 	limit := s.diffLimit(q.Last) - s.member.BytesInMemory()
+	lacksKeys := s.lacksKeys()
 	s.keepLog()
 	s.closing.Go(func() {
-		span, err := s.history.Store.SpanAround(q.Last, q.Max, limit)
+		span, err := s.history.SpanFor(q, limit, lacksKeys)
 		if err != nil {
 			s.env.Log.Warn("cannot read old logs for a learner", zap.Int64("server", int64(q.ID)),
 				zap.Error(err))
