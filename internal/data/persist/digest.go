@@ -41,12 +41,14 @@ func (r *recoverer) checkDigests() error {
 		err = r.withoutHistory(fmt.Sprintf("after the snapshot at %v, %d transactions in %s lead to "+
 			"another digest than when they were logged", r.Info.SnapshotZxid, mismatches, logs))
 	}
+	_, compares := r.Replica.Tree().Digest()
 	switch {
 	case err != nil || r.dryRun:
 		return err
-	case mismatches > 0: // so an operator who removes the file incomplete accepts the history
+	case mismatches > 0 || !compares:
+		// After damage too, so that an operator who removes the file incomplete accepts the history.
 		return r.h.RecordDigestMismatch()
-	case !hadMatched:
+	case !hadMatched && (r.Info.Txns > 0 || r.Info.Empty): // a snapshot alone shows nothing
 		// A server with a full disk must start nevertheless.
 		if err := vfs.ReplaceFile(r.h.Store.FS(), r.h.matchedFile(), nil); err != nil {
 			r.h.log().Warn("cannot record that all digests match", zap.Error(err))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"zebu/proto"
+	"zebu/replica"
 	"zebu/storage"
 )
 
@@ -57,4 +58,20 @@ func TestWrongDigestThatIsNoDamage(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStartWithoutDigestsVouchesForNone(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, true)
+	s.etcdOff = true
+	s.run("znode")
+	h, err := s.open(s.fs)
+	s.must(err)
+	h.Replica.Znode.NoDigest = true
+	s.h = h
+	s.r, err = h.Recover(replica.Clock{})
+	s.must(err)
+	s.logWrongDigest()
+	s.stop()
+	s.run()
 }

@@ -36,6 +36,11 @@ func (r *recoverer) planSalvage(p plan) (plan, error) {
 		r.h.log().Warn("the etcd keys cannot be salvaged", zap.Error(err))
 		return p, r.withoutSalvage(*damaged)
 	}
+	if !r.dryRun { // "zebu etcd" has no other dry run than a start
+		for keys := range slices.Chunk(problem.LostKeys, keysInLine) {
+			r.h.log().Warn("a salvage loses these keys", zap.Strings("keys", keys))
+		}
+	}
 	accepted, err := r.h.Keys.isAccepted(&problem)
 	if err != nil {
 		return p, err
@@ -121,6 +126,9 @@ func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) erro
 // namedKeys is how many lost keys the message of a start names.
 const namedKeys = 10
 
+// keysInLine is how many lost keys one line of the log names.
+const keysInLine = 1000
+
 func describeLoss(keys []string, compactAt int64) string {
 	if len(keys) == 0 && compactAt == 0 {
 		return "the keys are made again from their undamaged files and the logs, without any loss"
@@ -130,7 +138,8 @@ func describeLoss(keys []string, compactAt int64) string {
 	}
 	names := fmt.Sprintf("%q", keys[:min(len(keys), namedKeys)])
 	if len(keys) > namedKeys {
-		names += fmt.Sprintf(" and %d more, which 'zebu config check' names,", len(keys)-namedKeys)
+		names += fmt.Sprintf(" and %d more, which the log and 'zebu config check' name,",
+			len(keys)-namedKeys)
 	}
 	return "the keys " + names + " and all old revisions are lost"
 }
