@@ -120,8 +120,9 @@
 // one. Until then, both logs contain these records, and readers stop reading a log where the next
 // one begins.
 //
-// After a clean stop and after most crashes, there is nothing to copy. A log without a trailer is
-// copied completely, once.
+// After a clean stop and after most crashes, there is nothing to copy. If a write has destroyed the
+// trailer, the mark takes the place of synced. Any other log without a trailer is copied
+// completely, once.
 //
 // # Copies of the epochs
 //

@@ -208,3 +208,25 @@ func TestCrashWhileOlderSnapshotReplacesHistory(t *testing.T) {
 		}
 	}
 }
+
+// A full disk cuts a write short after it has overwritten the trailer. The start must not need
+// space for a copy of the whole log.
+func TestMarkLimitsTheCopyOfALog(t *testing.T) {
+	disk := vfs.NewCrashing(func(int) int { return 1 })
+	opt := crashOptions(disk)
+	s, _, _, _ := restore(t, opt)
+	if err := errors.Join(writeSnapshot(s, 0), s.Log().Append(batchOf(1, 1000, 500))); err != nil {
+		t.Fatal(err)
+	}
+	disk.Kill()
+	const path = "/data/version-2/log.1"
+	contents := disk.Contents(path)
+	whole := bytes.LastIndex(contents, []byte(trailerMagic))
+	disk.SetContents(path, contents[:whole])
+	if last, damage := restoreOnce(t, opt); last != 1000 || damage != "" {
+		t.Fatalf("got %v and %q, want all transactions", last, damage)
+	}
+	if copied := whole - disk.Length(path); copied < sectorSize*2 || copied > 2*largestPage {
+		t.Errorf("%d of %d bytes have moved to a new log, want only the last page", copied, whole)
+	}
+}

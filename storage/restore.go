@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -93,7 +94,7 @@ func (s *Store) restore(
 	if err != nil {
 		return res, err
 	}
-	tail, err := s.replay(&res, logs, invalid, newReadAhead(b), apply)
+	tail, err := s.replay(&res, logs, invalid, marked, newReadAhead(b), apply)
 	if err != nil {
 		return res, err
 	}
@@ -232,14 +233,18 @@ func (s *Store) removeEmptyLogs(logs []dataFile) error {
 
 // replay applies the transactions after res.LastZxid. It returns the end of the last log.
 func (s *Store) replay(
-	res *Restored, logs []dataFile, invalid []invalidSnapshot, ahead *readAhead,
+	res *Restored, logs []dataFile, invalid []invalidSnapshot, marked proto.Zxid, ahead *readAhead,
 	apply func(hdr *proto.TxnHeader, txn, body []byte) error,
 ) (tail Tail, err error) {
 	known := res.HasSnapshot || res.Empty
 	logs = logsFrom(logs, res.LastZxid+1)
 	for i, df := range logs {
+		var beforeMark int64 // the mark shows that the log was synced up to this offset
 		err := s.eachRecord(logs, i, func(rec *bufferedRecord) error {
 			z := rec.Header.Zxid
+			if rec.trailers && z <= marked {
+				beforeMark = rec.Offset
+			}
 			if known && z <= res.LastZxid && res.Txns == 0 {
 				return nil // the snapshot contains it
 			}
@@ -264,6 +269,8 @@ func (s *Store) replay(
 		if err != nil {
 			return tail, err
 		}
+		// A write that a full disk has cut short leaves no trailer, and no room to copy the log.
+		tail.Synced = cmp.Or(tail.Synced, beforeMark)
 		if tail.Torn != "" && i < len(logs)-1 {
 			// After a crash, ZooKeeper continues in a new file and leaves the incomplete record.
 			// The zxid of the next record shows whether that was the case here.
