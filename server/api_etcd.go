@@ -96,6 +96,21 @@ func (a *etcdAPI) ReadUsers(f func(*mvcc.Store)) bool { return a.keys.Read(f) }
 // RefusesPuts reports whether requests that add to the key space fail for lack of disk space.
 func (a *etcdAPI) RefusesPuts() bool { return a.keys.RefusesPuts() }
 
+// writeIfPutsAreRefused logs a transaction without an effect. Each snapshot needs a new one, so a
+// server whose clients only put could otherwise never purge the logs that fill its disk.
+func (a *etcdAPI) writeIfPutsAreRefused() {
+	if a.keys == nil || !a.RefusesPuts() {
+		return
+	}
+	isUsed := false // the first etcd transaction would keep ZooKeeper out of the ensemble
+	a.Read(func(store *mvcc.Store) { isUsed = !store.Empty() })
+	if !isUsed {
+		return
+	}
+	nothing := mvcc.NewRecord(&pb.LeaseCheckpointRequest{})
+	_, _ = a.Propose(context.Background(), nothing) // the caller tries again
+}
+
 // watchStream is a stream of watches, with the methods of gateway.Watches.
 type watchStream struct{ *keyspace.WatchStream }
 

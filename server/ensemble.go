@@ -170,7 +170,7 @@ func (e *ensemble) handle(input func() error) error {
 	if e.writer.advanced.Swap(false) {
 		e.member.DiskAdvanced()
 	}
-	if !logFull && !e.audit.Full() {
+	if !logFull && !e.otherFilesAreBehind() {
 		onlyLeads := e.links.Role() == proto.Leading && !e.env.Config.Quorum.LeaderServes
 		e.rejectClients = onlyLeads || e.member.DiskHangs()
 		e.plan(e.in.Take(), e.member)
@@ -317,7 +317,7 @@ func (e *ensemble) expireSessions() {
 // diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
 func (e *ensemble) diskIsBehind() bool {
 	logIsBehind := e.log.full() && !e.leadsPastLog()
-	return logIsBehind || e.audit.Full() || e.keys.IsBacklogFull() || e.member.Full()
+	return logIsBehind || e.otherFilesAreBehind() || e.keys.IsBacklogFull() || e.member.Full()
 }
 
 // waitsForDisk reports whether an iteration does not count as progress, because of a disk. behind

@@ -63,7 +63,10 @@ func (l *loop) run(ctx context.Context, serve func(context.Context) error) error
 }
 
 // full reports whether the loop must take no more requests until a disk has caught up.
-func (l *loop) full() bool { return l.log.full() || l.audit.Full() }
+func (l *loop) full() bool { return l.log.full() || l.otherFilesAreBehind() }
+
+// otherFilesAreBehind is the part of full that is not about the transaction log.
+func (l *loop) otherFilesAreBehind() bool { return l.audit.Full() || l.snapshots.isBehind() }
 
 // requestHandler is the [replica.Replica] of a standalone server, or a [replica.Member].
 type requestHandler interface {
@@ -193,9 +196,9 @@ func (l *loop) queueOutputs() {
 
 // maybeSnapshot counts applied transactions and their size, and starts a snapshot if one is due.
 func (l *loop) maybeSnapshot(txns int, bytes int64) {
-	if img := l.snapshots.takeIfDue(l.replica, txns, bytes); img != nil {
+	if img, isUrgent := l.snapshots.takeIfDue(l.replica, txns, bytes); img != nil {
 		l.log.rollLog()
-		l.snapshots.writeInBackground(img)
+		l.snapshots.writeInBackground(img, isUrgent, l.in.Wake)
 	}
 }
 

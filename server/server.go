@@ -275,7 +275,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.env.Go(s.watchdog.run)
 	s.clients.Start()
 	s.env.Go(s.snapshots.purge)
-	s.env.Go(s.snapshots.watchSpace)
+	s.env.Go(func() { s.snapshots.watchSpace(s.writeIfPutsAreRefused) })
 	s.env.Go(s.loop.writer.syncMark)
 	s.env.Go((&verifier{env: s.env, store: s.store, snapshots: s.snapshots}).run)
 	if s.keys != nil {

@@ -26,15 +26,17 @@ type snapshotter struct {
 	free      atomic.Pointer[freeSpace]
 	wanted    atomic.Bool  // makes a snapshot due; see [verifier] and makeSpace
 	size      atomic.Int64 // about how large the next snapshot is
+	writing   atomic.Bool  // writeInBackground has not finished
 
 	// mu is held while a snapshot is written or the history is replaced. It is taken before any
 	// call into the loop; the loop itself only tries to take it.
 	mu sync.Mutex
 
 	// Only the loop uses these.
-	txns    int   // the number of transactions since the last snapshot
-	bytes   int64 // their size in the log
-	trigger snapTrigger
+	txns       int   // the number of transactions since the last snapshot
+	bytes      int64 // their size in the log
+	trigger    snapTrigger
+	overBudget bool // they exceed [freeSpace.logBudget]
 }
 
 // newSnapshotter returns the snapshotter of a server that has recovered a state.
@@ -53,28 +55,38 @@ func newSnapshotter(e *env.Env, h *persist.History, r *persist.Recovered) *snaps
 
 // takeIfDue counts applied transactions and their size. If a snapshot is due and none is being
 // written, it takes mu and returns an image of r, which the loop must pass to writeInBackground.
-func (s *snapshotter) takeIfDue(r *replica.Replica, txns int, bytes int64) *replica.Image {
+func (s *snapshotter) takeIfDue(
+	r *replica.Replica, txns int, bytes int64,
+) (img *replica.Image, isUrgent bool) {
 	s.txns += txns
 	s.bytes += bytes
 	size := treeBytes(r.Tree())
 	s.size.Store(size)
-	needsSpace := s.bytes > s.free.Load().logBudget(size, s.env.Config.Snapshot.Retain)
-	if !needsSpace && !s.wanted.Load() && !s.trigger.due(s.txns, s.bytes, size) {
-		return nil
+	s.overBudget = s.bytes > s.free.Load().logBudget(size, s.env.Config.Snapshot.Retain)
+	isUrgent = s.overBudget || s.wanted.Load()
+	if !isUrgent && !s.trigger.due(s.txns, s.bytes, size) {
+		return nil, false
 	}
 	if !s.mu.TryLock() {
-		return nil
+		return nil, false
 	}
 	s.wanted.Store(false)
+	s.overBudget = false
 	s.txns, s.bytes, s.trigger = 0, 0, newSnapTrigger(s.env.Config)
-	return r.Image()
+	return r.Image(), isUrgent
 }
 
-// writeInBackground writes the image of takeIfDue, and releases mu.
-func (s *snapshotter) writeInBackground(img *replica.Image) {
+// isBehind reports whether the logs have used up their share of the disk again before the last
+// snapshot is written. The loop then takes no writes, because they would fill the disk.
+func (s *snapshotter) isBehind() bool { return s.overBudget && s.writing.Load() }
+
+// writeInBackground writes the image of takeIfDue, releases mu, and wakes the loop.
+func (s *snapshotter) writeInBackground(img *replica.Image, isUrgent bool, wake func()) {
+	s.writing.Store(true)
 	s.env.Go(func() {
-		defer s.mu.Unlock()
-		env.LowerPriority()
+		if !isUrgent {
+			env.LowerPriority()
+		}
 		reserved := s.lendReserve()
 		_, err := s.write(img)
 		if err != nil {
@@ -83,6 +95,9 @@ func (s *snapshotter) writeInBackground(img *replica.Image) {
 		}
 		s.makeSpace(err == nil)
 		s.fillReserve(reserved)
+		s.writing.Store(false)
+		s.mu.Unlock()
+		wake()
 	})
 }
 

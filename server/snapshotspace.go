@@ -90,10 +90,20 @@ func (s *snapshotter) startSpace() int64 {
 	return startSpace + keysStartSpace
 }
 
-// lendReserve frees the part of the reserve that is for a snapshot. It returns the size before.
+// keysSyncSpace returns how much of startSpace the sync of the keys before a snapshot needs now.
+func (s *snapshotter) keysSyncSpace() int64 {
+	dir, _ := s.history.Store.Dirs()
+	if s.history.Keys == nil || s.freeBytes(dir) >= keysStartSpace {
+		return 0
+	}
+	return s.startSpace() / 2 // the rest still starts a small key space
+}
+
+// lendReserve frees the parts of the reserve that are for a snapshot and for the keys, which are
+// synced before it. It returns the size before.
 func (s *snapshotter) lendReserve() (before int64) {
 	before = s.env.Reserve.Size()
-	s.resizeReserve(min(before, s.startSpace()))
+	s.resizeReserve(min(before, s.startSpace()-s.keysSyncSpace()))
 	return before
 }
 
@@ -119,7 +129,8 @@ func (s *snapshotter) resizeReserve(size int64) {
 }
 
 // watchSpace is the goroutine that keeps the loop's knowledge of the free space up to date.
-func (s *snapshotter) watchSpace() {
+// It calls needsWrite while a snapshot waits for the next transaction.
+func (s *snapshotter) watchSpace(needsWrite func()) {
 	t := time.NewTicker(spaceInterval)
 	defer t.Stop()
 	most := freeSpace{math.MaxInt64, math.MaxInt64} // since this goroutine last made space
@@ -130,6 +141,9 @@ func (s *snapshotter) watchSpace() {
 			most = free
 		}
 		most = freeSpace{max(most.snapshots, free.snapshots), max(most.logs, free.logs)}
+		if s.wanted.Load() {
+			needsWrite()
+		}
 		select {
 		case <-t.C:
 		case <-s.env.Stopped():

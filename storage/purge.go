@@ -90,8 +90,8 @@ func (s *Store) purge(keep int) error {
 	return errors.Join(s.syncDir(s.snapDir), s.syncDir(s.logDir))
 }
 
-// RetainedLogBytes returns about how many bytes of logs [Store.Purge] would keep, without the log
-// that is being written. It verifies no snapshot, and files that cannot be read count as 0.
+// RetainedLogBytes returns about how many bytes of logs [Store.Purge] would keep.
+// It verifies no snapshot, and files that cannot be read count as 0.
 func (s *Store) RetainedLogBytes(keep int) (total int64) {
 	snaps, _ := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	logs, _ := list(s.opt.FS, s.logDir, logPrefix)
@@ -99,7 +99,8 @@ func (s *Store) RetainedLogBytes(keep int) (total int64) {
 		logs = logsFrom(logs, snaps[len(snaps)-keep].zxid)
 	}
 	if len(logs) > 0 && s.log.Size() > 0 {
-		logs = logs[:len(logs)-1] // most of it may be preallocated
+		logs = logs[:len(logs)-1] // most of its file may be preallocated
+		total = s.log.Size()
 	}
 	for _, log := range logs {
 		if info, err := s.opt.FS.Stat(log.path); err == nil {

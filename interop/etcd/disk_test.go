@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -163,16 +164,23 @@ func (d *diskServer) requireSpaceAlarms(want int) {
 	}
 }
 
-func TestAlarmWhilePutsAreRefused(t *testing.T) {
-	d := startOnSmallDisk(t)
-	remove := d.disk.Fill()
+// fillExcept lets another program take all but some bytes of the free space.
+func (d *diskServer) fillExcept(free int64) (remove func()) {
+	d.t.Helper()
+	remove = d.disk.Fill()
 	filler, err := os.Stat(d.disk.Path("filler"))
 	if err == nil {
-		err = os.Truncate(d.disk.Path("filler"), filler.Size()-40<<20)
+		err = os.Truncate(d.disk.Path("filler"), filler.Size()-free)
 	}
 	if err != nil {
-		t.Fatal(err)
+		d.t.Fatal(err)
 	}
+	return remove
+}
+
+func TestAlarmWhilePutsAreRefused(t *testing.T) {
+	d := startOnSmallDisk(t)
+	remove := d.fillExcept(40 << 20)
 	if err := d.put(100); !errors.Is(err, rpctypes.ErrNoSpace) {
 		t.Fatalf("got %v, want %v", err, rpctypes.ErrNoSpace)
 	}
@@ -226,6 +234,32 @@ func TestGetsOutOfFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.requireNoStacks()
+}
+
+// The logs hold the space that puts need, and no client writes anything else.
+func TestPurgesWhilePutsAreRefused(t *testing.T) {
+	if level.Short() {
+		t.Skip("not in short mode")
+	}
+	d := startOnSmallDisk(t, "autopurge.purgeInterval=1")
+	if err := errors.Join(d.put(5), d.rewriteZnode(30)); err != nil {
+		t.Fatal(err)
+	}
+	logBytes := func() (total int64) {
+		logs, _ := filepath.Glob(d.disk.Path("version-2/log.*")) // the pattern is valid
+		for _, log := range logs {
+			if info, err := os.Stat(log); err == nil {
+				total += info.Size()
+			}
+		}
+		return total
+	}
+	before := logBytes()
+	d.fillExcept(12 << 20)
+	wait.Until(t, "a purge", func() bool {
+		_, _ = d.etcd.Put(t.Context(), "a", "") // the server refuses most of these
+		return logBytes() < before/2
+	})
 }
 
 // checkFactory checks the configuration instead of starting a server.
