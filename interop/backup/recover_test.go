@@ -363,6 +363,14 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	must(t, survivor.AwaitLog(timeoutContext(t), "ready to serve"))
 	n := &node{t: t, etcd: survivor.ClientURL}
 	n.put("kept")
+	// The other two may have committed the put.
+	wait.Until(t, "the put in the survivor's log", func() bool {
+		logs, _ := filepath.Glob(filepath.Join(survivor.DataDir, "zebu/version-2/log.*"))
+		return slices.ContainsFunc(logs, func(path string) bool {
+			text, _ := os.ReadFile(path)
+			return strings.Contains(string(text), "kept")
+		})
+	})
 	survivor.End(os.Kill)
 	zebu(t, 1, "is a quorum", "recover", "--data-dir", survivor.DataDir)
 	members[1].End(os.Kill)
