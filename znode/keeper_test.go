@@ -132,3 +132,34 @@ func TestWorkOfRemovalsIsLimited(t *testing.T) {
 		}
 	}
 }
+
+// TestDialectKeepsZooKeepersRules checks the differences from Keeper that docs/protocol/keeper.md
+// lists. testdata/sequence.story has the end of the sequence numbers.
+func TestDialectKeepsZooKeepersRules(t *testing.T) {
+	tree := New(Options{Keeper: true, ExtendedTypes: true, MaxBuffer: 1 << 20})
+	planner := NewPlanner(tree)
+	send := func(what string, op proto.OpCode, body []byte, want proto.ErrCode) {
+		t.Helper()
+		z := tree.LastZxid() + 1
+		req := &Request{Session: 1, Op: op, Body: body, IDs: []proto.ID{KeeperID}}
+		var res Result
+		apply(t, tree, planner.Plan(nil, req, z, 0), &res)
+		planner.Applied(z)
+		if res.Err != want {
+			t.Fatalf("%s: got %v, want %v", what, res.Err, want)
+		}
+	}
+	parent := proto.CreateTTLRequest{Path: "/ttl", ACL: openACL, Flags: proto.PersistentTTL, TTL: 1000}
+	send("a TTL node", proto.OpCreateTTL, parent.Append(nil), proto.OK)
+
+	child := proto.CreateRequest{Path: "/ttl/child"}
+	send("an empty ACL", proto.OpCreateIfNotExists, child.Append(nil), proto.ErrInvalidACL)
+	child.ACL = openACL
+	send("a child of a TTL node", proto.OpCreateIfNotExists, child.Append(nil), proto.OK)
+
+	remove := proto.AppendInt32(proto.AppendStr(nil, child.Path), -1)
+	send("a delete", proto.OpTryRemove, remove, proto.OK)
+	if got, want := tree.Lookup("/ttl").Pzxid(), tree.LastZxid(); got != want {
+		t.Errorf("the parent's pzxid is %v, want that of the delete, %v", got, want)
+	}
+}
