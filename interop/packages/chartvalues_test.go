@@ -63,6 +63,26 @@ func TestChartTakesUsualValues(t *testing.T) {
 	contains(t, text, "serviceName: zk-members")
 }
 
+func TestChartWithBackupAndMaintenance(t *testing.T) {
+	require(t, "kubernetes-validate")
+	text, err := renderValues(t, usualValues+`
+maintenance: r-keeper-1
+backup:
+  claimName: backups
+  extraEnv: [{name: ZEBU_ETCD_USER, value: "root:secret"}]
+  upload: {image: rclone, args: [copy, /backup, "store:backups"]}
+`)
+	if err != nil {
+		t.Fatal(err, text)
+	}
+	contains(t, text, "replicas: 0\n", `bootstrap: "false"`, "claimName: data-r-keeper-1",
+		"suspend: true", "initContainers:", `"name":"upload"`, "zebu.admin.anonymous=deny\n")
+	file := t.TempDir() + "/all.yaml"
+	write(t, file, text)
+	contains(t, run(t, "kubernetes-validate", "--strict", file),
+		"passed for resource cronjob/", "passed for resource pod/")
+}
+
 // TestChartKeepsClaimsWithoutClass checks that a release can refuse the class of its parent chart.
 // The claims of a StatefulSet cannot change.
 func TestChartKeepsClaimsWithoutClass(t *testing.T) {
@@ -74,8 +94,10 @@ func TestChartKeepsClaimsWithoutClass(t *testing.T) {
 
 func TestChartRejectsValuesWithoutEffect(t *testing.T) {
 	for values, want := range map[string]string{
-		"extraEnv: [{name: ZOO_ENABLE_AUTH, value: yes}]": "ZOO_ENABLE_AUTH cannot be set",
-		"podLabels: {app.kubernetes.io/name: other}":      "the chart sets app.kubernetes.io/name",
+		"extraEnv: [{name: ZOO_ENABLE_AUTH, value: yes}]":                 "ZOO_ENABLE_AUTH cannot be set",
+		"maintenance: r-zebu-3":                                           "expected one of r-zebu-0, r-zebu-1, r-zebu-2",
+		"{backup: {claimName: b}, config: {zebu.admin.anonymous: allow}}": "backups need",
+		"podLabels: {app.kubernetes.io/name: other}":                      "the chart sets app.kubernetes.io/name",
 	} {
 		if out, err := renderValues(t, values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v\n%s", values, err, out)

@@ -23,11 +23,16 @@ type object struct {
 	Metadata struct{ Name string }
 	Data     map[string]string
 	Spec     struct {
-		Template struct {
-			Metadata any
-			Spec     struct{ Containers []containerSpec }
-		}
+		Template    podTemplate
+		JobTemplate struct {
+			Spec struct{ Template podTemplate }
+		} `yaml:"jobTemplate"`
 	}
+}
+
+type podTemplate struct {
+	Metadata any
+	Spec     struct{ Containers []containerSpec }
 }
 
 type containerSpec struct {
@@ -51,7 +56,7 @@ type cluster struct {
 	t       *testing.T
 	values  string
 	objects map[string]object // by kind/name
-	volumes map[string]string // directories of the ConfigMap and the secrets
+	volumes map[string]string // directories of the volumes that pods share
 	job     *container
 	pods    []*container
 	servers map[int]*process // by the pod's number
@@ -66,9 +71,11 @@ func newCluster(t *testing.T, values string, replicas int) *cluster {
 	e, ca := newEngine(t, hosts...), certstest.Authority(t, "ca")
 	k := &cluster{t: t, values: values, job: e.newContainer("job"), servers: map[int]*process{}}
 	k.volumes = map[string]string{
-		"chart": t.TempDir(),
-		"super": t.TempDir(),
-		"tls":   certstest.Dir(t, certstest.Member(t, ca, "zebu", "*."+podDomain), ca),
+		"chart":  t.TempDir(),
+		"super":  t.TempDir(),
+		"backup": t.TempDir(),
+		"tmp":    t.TempDir(),
+		"tls":    certstest.Dir(t, certstest.Member(t, ca, "zebu", "*."+podDomain), ca),
 	}
 	for _, host := range hosts[1:] {
 		k.pods = append(k.pods, e.newContainer(host))
@@ -92,6 +99,9 @@ func (cl *cluster) render(replicas int, bootstrap bool) {
 			return
 		}
 		check(cl.t, err)
+		if o.Kind == "CronJob" {
+			o.Spec.Template = o.Spec.JobTemplate.Spec.Template
+		}
 		cl.objects[o.Kind+"/"+o.Metadata.Name] = o
 	}
 }
@@ -253,4 +263,33 @@ func TestChartWithTLS(t *testing.T) {
 		"--cert=/tls/tls.crt", "--key=/tls/tls.key", "put", "key", "value")
 	k.job.shell("! nc -z " + host + " 2181")
 	k.job.shell("! zebu cli -server " + host + ":2281 -cacert /tls/ca.crt get /kept")
+}
+
+// TestChartRestoresBackup runs the backup job, and the steps of docs/helm.md for a restore.
+func TestChartRestoresBackup(t *testing.T) {
+	const values = "tls.secretName=certificate,etcd.enabled=true,backup.claimName=b,backup.keep=2"
+	k := newCluster(t, values, 3)
+	pod := k.pods[1]
+	pod.await("zebu", "cli", "create", "/kept")
+	for range 3 {
+		k.start(k.job, "CronJob/zebu-backup").wait()
+	}
+	if got := strings.Fields(k.job.shell("echo /backup/0*")); len(got) != 2 {
+		t.Errorf("the job has kept %v, want two backups", got)
+	}
+	contains(t, k.job.shell("! zebu backup https://"+pod.host+":8080 /tmp/anonymous "+
+		"--cacert /tls/ca.crt --cert /tls 2>&1"), "is deny")
+	pod.shell("zebu cli delete /kept")
+
+	k.render(3, false)
+	k.apply(0)
+	pod.volumes["/backup"], pod.volumes["/tmp"] = k.volumes["backup"], k.volumes["tmp"]
+	pod.shell(`mv /data/version-2 /data/before-restore
+		zebu restore /backup --config /data/conf/zoo.cfg --end-sessions \
+			--seen-epoch 1000 --seen-revision 1000
+		zebu recover /data/conf/zoo.cfg`)
+	delete(k.pods[0].volumes, "/data")
+	delete(k.pods[2].volumes, "/data")
+	k.scale(3)
+	k.start(k.job, "CronJob/zebu-backup").wait()
 }

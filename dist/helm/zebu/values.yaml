@@ -21,6 +21,10 @@ replicas: 3
 # changed. With a tool that uses "helm template", set it to false after the first start.
 bootstrap: true
 
+# The name of a pod, such as zebu-0. All servers stop, and the pod zebu-0-maintenance gets that
+# volume, for "zebu recover" and "zebu restore".
+maintenance: ""
+
 # Lines of zoo.cfg.
 config:
   tickTime: 2000
@@ -55,6 +59,16 @@ storage:
   size: 8Gi
   className: "" # "-" means no class
   ignoreGlobalClass: false # for volumes that were created without the class in global
+
+# A CronJob that takes backups. It opens the AdminServers to the network, for the user super.
+backup:
+  claimName: "" # an existing PersistentVolumeClaim; this turns the job on
+  schedule: "0 */6 * * *"
+  keep: 12
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+  extraEnv: [] # such as ZEBU_ETCD_USER
+  upload: {} # a container that runs after each backup, and finds the backups in /backup
 
 resources:
   requests: {cpu: 100m, memory: 256Mi}

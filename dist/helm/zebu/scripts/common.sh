@@ -1,4 +1,4 @@
-# Functions for start.sh and resize.sh. The server with the id N is the pod NAME-(N-1).
+# Functions for the other scripts. The server with the id N is the pod NAME-(N-1).
 # shellcheck shell=bash disable=SC2034
 
 REPLICAS=$(</chart/replicas)

@@ -157,6 +157,34 @@ env:
 {{- end }}
 {{- end }}
 
+{{- /* The volumes of a server, except for its data. */}}
+{{- define "zebu.serverVolumes" -}}
+{{ include "zebu.volumes" (list . false) }}
+{{- with (.Values.jaas).secretName }}
+- {name: jaas, secret: {secretName: {{ quote . }}}}
+{{- end }}
+{{- with .Values.extraVolumes }}{{ toYaml . | nindent 0 }}{{ end }}
+{{- end }}
+
+{{- define "zebu.serverMounts" -}}
+{{ include "zebu.mounts" . }}
+- {name: data, mountPath: /data}
+{{- if (.Values.jaas).secretName }}
+- {name: jaas, mountPath: /jaas}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 0 }}{{ end }}
+{{- end }}
+
+{{- /* The fields of the container that backup.upload need not set. */}}
+{{- define "zebu.uploadDefaults" -}}
+name: upload
+securityContext:
+  allowPrivilegeEscalation: false
+  capabilities: {drop: [ALL]}
+volumeMounts:
+  - {name: backup, mountPath: /backup, readOnly: true}
+{{- end }}
+
 {{- define "zebu.jvmFlags" -}}
 {{- if (.Values.jaas).secretName }}
 {{- printf "-Djava.security.auth.login.config=/jaas/%s " (.Values.jaas.file | default "jaas.conf") }}
@@ -209,15 +237,30 @@ etcd.clientCertAuth=true
 {{- if (.Values.jaas).secretName }}
 authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
 {{- end }}
+{{- $config := deepCopy (.Values.config | default dict) }}
+{{- /* The backup job reads from the AdminServers, so they listen on the network. */}}
+{{- if (.Values.backup).claimName }}
+{{- $_ := unset $config "admin.serverAddress" }}
+{{- $needed := dict "zebu.admin.anonymous" "deny" "admin.enableServer" true "admin.snapshot.enabled" true }}
+{{- if include "zebu.tlsSecret" . }}
+{{- $_ := set $needed "admin.forceHttps" true }}
+{{- if .Values.tls.clientAuth }}{{ $_ := set $needed "admin.needClientAuth" true }}{{ end }}
+{{- end }}
+{{- range $key, $value := $needed }}
+{{- if ne (dig $key $value $config | toString) (toString $value) }}
+{{- fail (printf "config: backups need %s=%v" $key $value) }}
+{{- end }}
+{{- $_ := set $config $key $value }}
+{{- end }}
+{{- end }}
 {{- /* An existing release keeps the default of this key, on which its backup jobs may rely. */}}
-{{- $owner := "zebu.admin.anonymous=owner" }}
 {{- $existing := (lookup "v1" "ConfigMap" .Release.Namespace (include "zebu.name" .)).data }}
-{{- $keepsDefault := and $existing (not (contains $owner (get $existing "zoo.cfg"))) }}
-{{- if not (or $keepsDefault (hasKey (.Values.config | default dict) "zebu.admin.anonymous")) }}
-{{ $owner }}
+{{- $keepsDefault := and $existing (not (regexMatch "zebu.admin.anonymous=(owner|deny)" (get $existing "zoo.cfg"))) }}
+{{- if not (or $keepsDefault (hasKey $config "zebu.admin.anonymous")) }}
+zebu.admin.anonymous=owner
 {{- end }}
 {{- $reserved := "^(server\\..*|dynamicConfigFile|dataDir|(c|secureC)lientPort.*|(reconfig|standalone)Enabled)$" }}
-{{- range $key, $value := .Values.config }}
+{{- range $key, $value := $config }}
 {{- if regexMatch $reserved $key }}{{ fail (printf "config: the chart sets %s itself" $key) }}{{ end }}
 {{- /* These keys take yes and no, which YAML has turned into true and false. */}}
 {{- if and (kindIs "bool" $value) (has $key (list "forceSync" "skipACL" "leaderServes")) }}

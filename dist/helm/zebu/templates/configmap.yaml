@@ -1,5 +1,5 @@
 {{- $replicas := toString .Values.replicas }}
-{{- $bootstrap := .Values.bootstrap }}
+{{- $bootstrap := and .Values.bootstrap (not .Values.maintenance) }}
 {{- with (lookup "v1" "ConfigMap" .Release.Namespace (include "zebu.name" .)).data }}
   {{- $bootstrap = and $bootstrap (eq .bootstrap "true") (eq .replicas $replicas) }}
   {{- if ne .clientPort (include "zebu.clientPort" $) }}

@@ -1,3 +1,4 @@
+{{- if not .Values.maintenance }}
 {{- range $direction, $when := dict "shrink" "pre" "grow" "post" }}
 ---
 apiVersion: batch/v1
@@ -42,4 +43,5 @@ spec:
           resources:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {memory: 256Mi}
+{{- end }}
 {{- end }}

@@ -4,7 +4,7 @@ metadata:
   name: {{ include "zebu.name" . }}
   labels: {{- include "zebu.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ if .Values.maintenance }}0{{ else }}{{ .Values.replicas }}{{ end }}
   serviceName: {{ include "zebu.name" . }}-members
   # No server is ready without a quorum, so all must start together. With this policy, an update
   # can restart a pod while another is down. maxUnavailable prevents that where Kubernetes supports
@@ -45,22 +45,13 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "zebu.selector" . | nindent 20 }}
         {{- end }}
-      volumes: {{- include "zebu.volumes" (list . false) | nindent 8 }}
-        {{- with (.Values.jaas).secretName }}
-        - {name: jaas, secret: {secretName: {{ quote . }}}}
-        {{- end }}
-        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+      volumes: {{- include "zebu.serverVolumes" . | nindent 8 }}
       containers:
         - name: zebu
           command: [bash, /chart/start.sh]
           {{- include "zebu.container" . | nindent 10 }}
             {{- include "zebu.extraEnv" . | indent 12 }}
-          volumeMounts: {{- include "zebu.mounts" . | nindent 12 }}
-            - {name: data, mountPath: /data}
-            {{- if (.Values.jaas).secretName }}
-            - {name: jaas, mountPath: /jaas}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+          volumeMounts: {{- include "zebu.serverMounts" . | nindent 12 }}
           lifecycle:
             preStop:
               exec: {command: [bash, /chart/stop.sh]}
