@@ -5,6 +5,8 @@ set -e
 case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
+		systemctl disable --now zebu-backup.timer || true
+		systemctl stop zebu-backup.service || true
 		systemctl disable --now zebu.service || true
 	fi
 	;;

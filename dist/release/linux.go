@@ -94,14 +94,14 @@ func (r *release) packageContents(format string, zebu *program) (files.Contents,
 	return contents, nil
 }
 
-// serviceContents returns the unit and the configuration. The user zebu owns the configuration,
+// serviceContents returns the units and the configuration. The user zebu owns the configuration,
 // because a reconfiguration changes it.
 func (r *release) serviceContents() files.Contents {
 	owned := func(owner string, mode fs.FileMode) *files.ContentFileInfo {
 		return &files.ContentFileInfo{Owner: owner, Group: owner, Mode: mode, MTime: r.time}
 	}
 	dir := filepath.Join(r.source, "dist/linux")
-	return files.Contents{
+	contents := files.Contents{
 		{Destination: "/etc/zebu", Type: files.TypeDir, FileInfo: owned("zebu", 0o755)},
 		{
 			Destination: "/etc/zebu/zoo.cfg",
@@ -109,10 +109,13 @@ func (r *release) serviceContents() files.Contents {
 			Type:        files.TypeConfigNoReplace,
 			FileInfo:    owned("zebu", 0o640),
 		},
-		{
-			Destination: "/usr/lib/systemd/system/zebu.service",
-			Source:      filepath.Join(dir, "zebu.service"),
-			FileInfo:    owned("root", 0o644),
-		},
 	}
+	for _, unit := range []string{"zebu.service", "zebu-backup.service", "zebu-backup.timer"} {
+		contents = append(contents, &files.Content{
+			Destination: "/usr/lib/systemd/system/" + unit,
+			Source:      filepath.Join(dir, unit),
+			FileInfo:    owned("root", 0o644),
+		})
+	}
+	return contents
 }

@@ -10,6 +10,7 @@ import (
 
 const (
 	unitFile   = "/usr/lib/systemd/system/zebu.service"
+	backupUnit = "/usr/lib/systemd/system/zebu-backup"
 	configFile = "/etc/zebu/zoo.cfg"
 )
 
@@ -45,8 +46,10 @@ func testPackage(t *testing.T, older, newer, licenses string, install, remove []
 	contains(t, run(t, "stat", "-c", "%n %U %a", "/etc/zebu", configFile, "/var/lib/zebu"),
 		"/etc/zebu zebu 755", "zoo.cfg zebu 640", "/var/lib/zebu zebu 750")
 	requireLicenses(t, "/usr/bin/zebu", licenses)
-	run(t, "systemd-analyze", "verify", "--man=no", "--recursive-errors=no", unitFile)
-	run(t, "systemd-analyze", "security", "--offline=yes", "--threshold=20", unitFile)
+	run(t, "systemd-analyze", "verify", "--man=no", "--recursive-errors=no",
+		unitFile, backupUnit+".service", backupUnit+".timer")
+	run(t, "systemd-analyze", "security", "--offline=yes", "--threshold=20",
+		unitFile, backupUnit+".service")
 
 	checkAnonymousSetting(t)
 
