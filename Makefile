@@ -21,7 +21,7 @@ MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/di
 build: ## build bin/zebu
 	$(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
 
-.PHONY: packages test-packages
+.PHONY: packages test-packages test-platforms
 
 # Archives, .deb, .rpm, images and the Helm chart; see docs/install.md. The images need apt-get.
 # The default is everything. For less: make packages PLATFORMS=linux/amd64 FORMATS='deb image'
@@ -33,6 +33,10 @@ packages: ## build archives, .deb, .rpm, images and the Helm chart
 # root on Debian, and the programs that .ci/run installs.
 test-packages: build ## install and test the packages on this machine; needs root
 	TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' $(GO) test ./interop/packages -count=1 -v -timeout 30m
+
+# Installs qemu and other packages; see interop/platforms/README.md. It needs root on Debian.
+test-platforms: ## run zebu under kubeadm, systemd and Wine; needs root
+	TEST_PLATFORMS=1 $(GO) test ./interop/platforms -count=1 -v -timeout 0
 
 # gotestsum ends its output with the tests that were skipped, have failed or hang.
 GOTESTSUM = $(GO) tool -modfile=internal/dev/runtests/go.mod gotestsum \
@@ -72,7 +76,7 @@ lint: ## run gofmt, go vet, a type check for macOS and Windows, golangci-lint an
 		echo "$(GOLANGCI) run, in $$module"; (cd $$module && GOFLAGS="$$GOFLAGS -mod=mod" $(GOLANGCI) run); \
 	done
 	@if command -v shellcheck >/dev/null; then shellcheck -x -P dist dist/*.sh dist/*/*.sh dist/helm/zebu/scripts/*.sh dist/java \
-		internal/dev/runtests/run.sh; \
+		internal/dev/runtests/run.sh interop/platforms/testdata/*.sh; \
 	elif [ -n "$$CI" ]; then echo "shellcheck is missing"; exit 1; \
 	else echo "*** LEFT OUT: shellcheck is not installed"; fi
 
@@ -172,7 +176,7 @@ vuln: ## look for known vulnerabilities with govulncheck
 # All long targets, the quick ones first. A second run skips what has passed with the same source
 # and settings.
 TARGETS ?= lint vuln race upgrade damage search mutants chaos sim fuzz etcd-robustness \
-	etcd-suites kubernetes cover test-long failover bench
+	etcd-suites kubernetes test-platforms cover test-long failover bench
 release-check: ## run all long targets; takes several hours
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
 	@bin/releasecheck $(TARGETS)

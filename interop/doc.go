@@ -10,6 +10,7 @@
 //   - failover: Curator, kazoo and go-zookeeper through elections
 //   - fault: ensembles whose servers are killed, suspended and disconnected; storms; upgrades
 //   - packages: the archives, the .deb and .rpm, the image and the Helm chart
+//   - platforms: kubeadm, the .deb under systemd, and Windows under Wine
 //   - recipes: package recipes together with Curator and kazoo
 //   - suites: test suites of other projects
 //   - discovery: Consul's client library, dig, HAProxy and Prometheus
