@@ -480,6 +480,8 @@ func TestCorruption(t *testing.T) {
 			all, at = maps.Clone(synced), end+150
 		}
 		names := slices.Sorted(maps.Keys(all))
+		isOutline := func(name string) bool { return filepath.Ext(name) == outlineSuffix }
+		names = slices.DeleteFunc(names, isOutline) // Open does not need them
 		// Most files have large values. Keep one of them, so that the others are chosen too.
 		someValue := names[slices.IndexFunc(names, isValueFile)]
 		names = append(slices.DeleteFunc(names, isValueFile), someValue)
