@@ -206,7 +206,7 @@ func (b *Backend) openBadger(memTable int64) error {
 	return nil
 }
 
-// isFailedRead is [vfs.IsUnreadable] for an error of Badger, which keeps only the text of its cause.
+// isFailedRead is [vfs.IsUnreadable] for an error of Badger, which has only the text of its cause.
 func (b *Backend) isFailedRead(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "read "+filepath.Clean(b.dir)) &&
 		strings.Contains(err.Error(), syscall.EIO.Error())

@@ -36,7 +36,7 @@ type snapshotter struct {
 	txns       int   // the number of transactions since the last snapshot
 	bytes      int64 // their size in the log
 	trigger    snapTrigger
-	overBudget bool // they exceed [freeSpace.logBudget]
+	overBudget bool // bytes exceeds [freeSpace.logBudget]
 }
 
 // newSnapshotter returns the snapshotter of a server that has recovered a state.

@@ -24,7 +24,7 @@ import (
 // If purging is off, nothing is deleted. The first rule then leaves recent snapshots, so that
 // "zebu datadir purge" frees most of a full disk.
 //
-// Another program can still fill the disk, and then the log fails and stops the server. So a running
+// Another program can still fill the disk, and then the log fails and stops the server. So a
 // server reserves space for a snapshot and a start. With that, it starts and applies these rules.
 
 const (

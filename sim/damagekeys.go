@@ -43,7 +43,8 @@ func (w *World) damageKeysOfOthers(spared *Host, until Time) {
 	}
 	for _, h := range w.hosts {
 		isServing := h.up && h.m.Serving() && h.entered == spared.entered
-		if h != spared && isServing && spared.up && spared.m.Serving() && h.logsReach(spared.logged) {
+		bothServe := isServing && spared.up && spared.m.Serving()
+		if h != spared && bothServe && h.logsReach(spared.logged) {
 			h.damageKeys()
 			w.after(Time(w.intn(int(until)+1)), h.start)
 		}

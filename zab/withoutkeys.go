@@ -9,7 +9,7 @@ import (
 )
 
 // A server whose etcd keys are damaged still has its whole history, so it votes, and its ACKEPOCH
-// counts. It announces [proto.ExtLacksKeys], and its leader then sends it a snapshot with good keys.
+// counts. It announces [proto.ExtLacksKeys], and its leader sends it a snapshot with good keys.
 //
 // Such a server wins the election if its history is the newest. It can neither serve nor send a
 // snapshot, so it only passes its history on:

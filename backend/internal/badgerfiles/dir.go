@@ -68,7 +68,7 @@ func Inspect(dir string, synced Synced) (*Dir, error) {
 }
 
 // Remains returns the intact tables of a directory that [Inspect] refuses, and the writes that
-// follow them in its logs. It does not use MANIFEST. So records may be missing, and deleted ones may
+// follow them in its logs. It ignores MANIFEST. So records may be missing, and deleted ones may
 // be back: the caller needs its own proof that they are a state. Only [Dir.Entries] may be called.
 func Remains(dir string) (*Dir, error) {
 	paths, err := List(dir, tableFiles)

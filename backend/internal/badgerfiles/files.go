@@ -53,7 +53,8 @@ func SyncLogs(dir string) error { return syncFiles(dir, logFiles, valueLogFiles)
 
 // RemoveRecords removes all files with records from a closed directory.
 func RemoveRecords(dir string) error {
-	return removeFiles(dir, tableFiles, logFiles, valueLogFiles, badger.ManifestFilename, discardFile)
+	return removeFiles(dir,
+		tableFiles, logFiles, valueLogFiles, badger.ManifestFilename, discardFile)
 }
 
 // RemoveCopies removes the incomplete copies that an interrupted [Dir.Repair] has left.

@@ -58,7 +58,7 @@ func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
 const EtcdClusterFile = "cluster.json"
 
 // Repair restores the damaged ones of the files that a server writes about its ensemble, and
-// returns their paths. It renews the second copies of the others. The data directory must be locked.
+// returns their paths. It renews the copies of the others. The data directory must be locked.
 func (f *ConfigFiles) Repair(cfg *conf.Config) (restored []string) {
 	if !cfg.Quorum.Reconfig {
 		return nil

@@ -13,8 +13,8 @@ import (
 // another digest, there are two possible causes:
 //
 //   - The files do not belong together, or a log without a link is missing. That is damage.
-//   - The digests have differed all along. ZooKeeper's snapshots and bugs cause that, on all members
-//     at once. If it cost their votes, an ensemble would not start again.
+//   - The digests have differed all along. ZooKeeper's snapshots and bugs cause that, on all
+//     members at once. If it cost their votes, an ensemble would not start again.
 //
 // The file digestsMatched tells the two apart. A member creates it when a start has found no
 // difference, and removes it when it meets one. It says nothing about logs of another program.
@@ -38,8 +38,8 @@ func (r *recoverer) checkDigests() error {
 	mismatches := r.Replica.Counts().DigestMismatches
 	if mismatches > 0 && hadMatched && !r.Info.ForeignLogs {
 		_, logs := r.h.Store.Dirs()
-		err = r.withoutHistory(fmt.Sprintf("after the snapshot at %v, %d transactions in %s lead to "+
-			"another digest than when they were logged", r.Info.SnapshotZxid, mismatches, logs))
+		err = r.withoutHistory(fmt.Sprintf("after the snapshot at %v, %d transactions in %s lead "+
+			"to another digest than when they were logged", r.Info.SnapshotZxid, mismatches, logs))
 	}
 	_, compares := r.Replica.Tree().Digest()
 	switch {

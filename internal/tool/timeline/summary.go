@@ -13,7 +13,8 @@ import (
 
 // Search removes the entries that do not mention a text.
 func (t *Timeline) Search(text string) {
-	t.Entries = slices.DeleteFunc(t.Entries, func(e incident.Entry) bool { return !e.Mentions(text) })
+	isOther := func(e incident.Entry) bool { return !e.Mentions(text) }
+	t.Entries = slices.DeleteFunc(t.Entries, isOther)
 }
 
 // Summary is the result of 'zebu events --summary'.
@@ -49,7 +50,8 @@ func (s *Summary) WriteText(w io.Writer) error {
 	table := ui.NewTable("TIME", "LASTED", "EVENTS", "INCIDENT")
 	for _, ep := range s.episodes {
 		lasted := incident.Span(proto.Millis(ep.Until.Sub(ep.From).Milliseconds()))
-		table.Add(ep.From.UTC().Format(TimeLayout), lasted, strconv.Itoa(len(ep.Entries)), ep.Summary)
+		from := ep.From.UTC().Format(TimeLayout)
+		table.Add(from, lasted, strconv.Itoa(len(ep.Entries)), ep.Summary)
 	}
 	return s.timeline.writeTable(w, table)
 }
