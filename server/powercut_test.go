@@ -19,6 +19,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -200,6 +201,7 @@ func cutPower(t *testing.T, seed uint64, cut func() func(vfs.Op, string) bool) {
 		m.cut = cut()
 		m.mu.Unlock()
 		acked = s.writeUntilPowerLoss(t, r, acked)
+		wait.Until(t, "the end of the server", s.env.Stopping)
 		if err := failed(); err == nil {
 			t.Fatal("the server did not notice that the power was cut")
 		}
@@ -237,10 +239,16 @@ func (s *Server) writeUntilPowerLoss(t *testing.T, r *zktest.Client, n int) int 
 		} else if hdr.Err != proto.OK && hdr.Err != proto.ErrNodeExists {
 			t.Fatalf("create /%d: %v", n, hdr.Err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
-		res, err := s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: fmt.Appendf(nil, "k%d", n)}))
-		cancel()
-		if errors.Join(err, res.Err) != nil {
+		// The simulated disk stands still while it copies the keys. On a busy machine, a put can fail
+		// for that alone.
+		put := mvcc.NewRecord(&pb.PutRequest{Key: fmt.Appendf(nil, "k%d", n)})
+		isAcked := false
+		wait.Until(t, "a put, or the end of the server", func() bool {
+			res, err := s.Propose(t.Context(), put)
+			isAcked = errors.Join(err, res.Err) == nil
+			return isAcked || s.env.Stopping()
+		})
+		if !isAcked {
 			return n
 		}
 	}
