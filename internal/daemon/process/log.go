@@ -17,7 +17,6 @@ import (
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/spool"
 	"zebu/internal/sys/terminal"
-	"zebu/proto"
 )
 
 // openLog returns the logger, which writes to standard error, and its level, which can be changed
@@ -90,7 +89,7 @@ func logEncoder(format string) (zapcore.Encoder, error) {
 	switch format {
 	case "console":
 		c := zap.NewDevelopmentEncoderConfig()
-		c.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02 15:04:05.000Z07:00")
+		c.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02 15:04:05.000")
 		c.CallerKey = ""
 		return zapcore.NewConsoleEncoder(c), nil
 	case "json":
@@ -114,17 +113,18 @@ func (w logWriter) Write(line []byte) (int, error) {
 }
 
 // memberIDWriter writes the long ids of members of 'zebu etcd' in hexadecimal, as etcdctl does. The
-// packages that log them do not know which command runs.
+// packages that log them do not know which command runs. Programs read the fields, so a field such
+// as "leader" stays a number, and "leaderHex" is added.
 type memberIDWriter struct{ zapcore.WriteSyncer }
 
 // longIDField matches a field with such an id, in both formats of the log.
-var longIDField = regexp.MustCompile(`("(?:id|myid|server|leader|from|to)": ?)(\d{13,18})\b`)
+var longIDField = regexp.MustCompile(`"(id|myid|server|leader|from|to)": ?(\d{13,18})\b`)
 
 func (w memberIDWriter) Write(line []byte) (int, error) {
 	text := longIDField.ReplaceAllStringFunc(string(line), func(field string) string {
 		match := longIDField.FindStringSubmatch(field)
 		id, _ := strconv.ParseInt(match[2], 10, 64) // the pattern has checked it
-		return match[1] + strconv.Quote(incident.ServerName(proto.ServerID(id)))
+		return fmt.Sprintf(`%s,"%sHex":"%#x"`, field, match[1], id)
 	})
 	if _, err := io.WriteString(w.WriteSyncer, incident.WithServerNames(text)); err != nil {
 		return 0, err

@@ -27,7 +27,8 @@ func TestLogDoesNotControlTerminals(t *testing.T) {
 
 func TestLongMemberIDsAreHexadecimal(t *testing.T) {
 	const line = `{"msg":"servers 12,1099511628292","id":12,"leader":1099511628292,"at":1099511628292}`
-	const want = `{"msg":"servers 12,0x10000000204","id":12,"leader":"0x10000000204","at":1099511628292}`
+	const want = `{"msg":"servers 12,0x10000000204","id":12,"leader":1099511628292,` +
+		`"leaderHex":"0x10000000204","at":1099511628292}`
 	var out bytes.Buffer
 	_, err := memberIDWriter{zapcore.AddSync(&out)}.Write([]byte(line))
 	if err != nil || out.String() != want {

@@ -245,7 +245,9 @@ func parseAuditLine(line string) (at time.Time, fields map[string]string) {
 			at, _ = time.Parse("2006-01-02T15:04:05Z0700", object.Ts)
 		}
 	} else {
-		at = parseLineTime(line)
+		// These formats have the server's local time.
+		const layout = "2006-01-02 15:04:05.000"
+		at, _ = time.ParseInLocation(layout, line[:min(len(line), len(layout))], time.Local)
 	}
 	start := auditStart.FindStringIndex(line)
 	if start == nil {
@@ -259,16 +261,4 @@ func parseAuditLine(line string) (at time.Time, fields map[string]string) {
 		}
 	}
 	return at, fields
-}
-
-// parseLineTime returns the time at the beginning of a line of text.
-func parseLineTime(line string) time.Time {
-	const layout = "2006-01-02 15:04:05.000"
-	first, _, _ := strings.Cut(line, "\t")
-	at, err := time.Parse(layout+"Z07:00", first)
-	if err != nil {
-		// Audit files, and the logs of ZooKeeper and of zebu 0.2, have the server's local time.
-		at, _ = time.ParseInLocation(layout, line[:min(len(line), len(layout))], time.Local)
-	}
-	return at
 }
