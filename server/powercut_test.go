@@ -244,7 +244,9 @@ func (s *Server) writeUntilPowerLoss(t *testing.T, r *zktest.Client, n int) int 
 		put := mvcc.NewRecord(&pb.PutRequest{Key: fmt.Appendf(nil, "k%d", n)})
 		isAcked := false
 		wait.Until(t, "a put, or the end of the server", func() bool {
-			res, err := s.Propose(t.Context(), put)
+			ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
+			defer cancel()
+			res, err := s.Propose(ctx, put)
 			isAcked = errors.Join(err, res.Err) == nil
 			return isAcked || s.env.Stopping()
 		})

@@ -119,6 +119,9 @@ func oldKeys(purged bool) func(testing.TB) {
 		h.Crash(true)
 		h.restoreKeys(keys)
 		h.start()
+		if !votes(h) {
+			t.Error("the server does not vote, want a vote because its log is whole")
+		}
 		if h.lacksKeys() != purged {
 			t.Errorf("the server lacks its keys: got %t, want %t", h.lacksKeys(), purged)
 		}

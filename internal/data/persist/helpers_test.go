@@ -140,7 +140,8 @@ func (s *server) start() string {
 		s.Errorf("the start says %q, but the check says %q", got, checked)
 	}
 	if err == nil && got != "" {
-		logIsSuspect := s.r.Info.Empty || strings.Contains(got, "which is not in the log")
+		logIsSuspect := s.r.Damage != "" || s.r.Info.Empty ||
+			strings.Contains(got, "which is not in the log")
 		if logIsSuspect && !s.r.Disk.Lost {
 			s.Errorf("the member votes: %s", got)
 		}
