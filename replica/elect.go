@@ -12,7 +12,7 @@ type electionTimer struct {
 	start    proto.Millis // when the member lost its last leader
 	delay    proto.Millis // before the next election; see [Member.DelayElection]
 	delayEnd proto.Millis // 0 if no delay is in progress
-	// abstainUntil is when a member without keys votes again after it has led in vain, or 0.
+	// abstainUntil is when a member without keys that has found no successor votes again, or 0.
 	abstainUntil proto.Millis
 }
 

@@ -24,8 +24,8 @@ func summarize(entries []Entry) string {
 	return terminal.Line(WithServerNames(strings.Join(parts, "; ")))
 }
 
-// deed returns what a server has done, or "". If isTimed is set, a duration completes the phrase.
-func (e *Entry) deed() (phrase string, isTimed bool) {
+// action returns what a server has done, or "". If isTimed is set, a duration completes the phrase.
+func (e *Entry) action() (phrase string, isTimed bool) {
 	switch {
 	case e.Omitted > 0:
 	case e.Kind == Start && e.Routine:
@@ -54,12 +54,12 @@ func (e *Entry) deed() (phrase string, isTimed bool) {
 	return "", false
 }
 
-// describeServers names each deed once, with all its servers and its longest time.
+// describeServers names each action once, with all its servers and its longest time.
 func describeServers(entries []Entry) (parts []string) {
 	var phrases []string
 	servers, longest := map[string][]proto.ServerID{}, map[string]proto.Millis{}
 	for _, e := range slices.SortedStableFunc(slices.Values(entries), compareBeginnings) {
-		phrase, isTimed := e.deed()
+		phrase, isTimed := e.action()
 		if phrase == "" {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
 	"zebu/storage"
 )
@@ -146,10 +147,8 @@ func (j *job) saveConfig(r *Report) error {
 		return err
 	}
 	dynamic := j.cfg.File + ".dynamic." + strconv.FormatInt(int64(r.NewZxid), 16)
-	secondCopy := func(path string) string {
-		return filepath.Join(filepath.Dir(path), "copy."+filepath.Base(path))
-	}
-	for _, path := range []string{j.cfg.File, dynamic, secondCopy(j.cfg.File), secondCopy(dynamic)} {
+	written := []string{j.cfg.File, dynamic, secondcopy.Path(j.cfg.File), secondcopy.Path(dynamic)}
+	for _, path := range written {
 		if err := setOwner(path, before); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

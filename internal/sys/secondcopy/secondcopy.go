@@ -50,12 +50,13 @@ func (v version) encode() []byte {
 	return fmt.Appendf(nil, "%08x %s", crc32.ChecksumIEEE(rest), rest)
 }
 
-func copyPath(path string) string {
+// Path returns the path of a file's copy.
+func Path(path string) string {
 	return filepath.Join(filepath.Dir(path), "copy."+filepath.Base(path))
 }
 
 func readCopy(path string) (v version, valid bool) {
-	file, err := readVersion(copyPath(path))
+	file, err := readVersion(Path(path))
 	if err != nil {
 		return v, false
 	}
@@ -77,7 +78,7 @@ func writeCopy(path string, text []byte) {
 	}
 	removeCopy(path) // an old copy must not stay if the disk is full
 	_ = vfs.Replace(vfs.OS, vfs.Replacement{
-		Path:   copyPath(path),
+		Path:   Path(path),
 		Perm:   info.Mode().Perm(),
 		NoSync: true,
 		Write:  vfs.Content(v.encode()),
@@ -85,7 +86,7 @@ func writeCopy(path string, text []byte) {
 }
 
 // removeCopy ignores errors. In a directory that cannot be changed, the file stays as it is too.
-func removeCopy(path string) { _ = os.Remove(copyPath(path)) }
+func removeCopy(path string) { _ = os.Remove(Path(path)) }
 
 // choose returns the file, or its copy if the file is damaged.
 func choose(path string) (v version, damaged bool, err error) {
@@ -113,7 +114,7 @@ func isText(b []byte) bool {
 
 // Exists reports whether a file has a copy.
 func Exists(path string) bool {
-	_, err := os.Stat(copyPath(path))
+	_, err := os.Stat(Path(path))
 	return err == nil
 }
 

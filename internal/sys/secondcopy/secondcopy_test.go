@@ -68,11 +68,11 @@ func TestDamageIsToldFromEdits(t *testing.T) {
 func TestDamagedCopyIsIgnored(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	must(t, Write(path, []byte(original), 0o600))
-	kept, err := os.ReadFile(copyPath(path))
+	kept, err := os.ReadFile(Path(path))
 	must(t, err)
 	for i := range kept {
 		kept[i] ^= 1
-		must(t, os.WriteFile(copyPath(path), kept, 0o600))
+		must(t, os.WriteFile(Path(path), kept, 0o600))
 		requireText(t, Read, path, original)
 		kept[i] ^= 1
 	}
