@@ -227,7 +227,10 @@ func TestFuzzySnapshot(t *testing.T) {
 	}
 	_ = s.Close()
 	// One snapshot began at 4 and ended at 8. The other is from a leader at <1, 0>.
-	for name, until := range map[string]proto.Zxid{"snapshot.4": 8, "snapshot.100000000": 1 << 32} {
+	// That one must be last, because its removal shortens the history, which is damage.
+	fuzzyUntil := map[string]proto.Zxid{"snapshot.4": 8, "snapshot.100000000": 1 << 32}
+	for _, name := range []string{"snapshot.4", "snapshot.100000000"} {
+		until := fuzzyUntil[name]
 		b := readFile(t, info.Name)
 		if err := os.Rename(info.Name, dataPath(opt, name)); err != nil {
 			t.Fatal(err)
