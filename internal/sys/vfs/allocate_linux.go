@@ -20,3 +20,19 @@ func Allocate(f *os.File, n int64) error {
 	}
 	return os.NewSyscallError("fallocate", err)
 }
+
+// createUnnamed creates a file on the file system of dir that is in no directory.
+func createUnnamed(dir string) (*os.File, error) {
+	if f, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600); err == nil {
+		return f, nil
+	}
+	// NFS and older overlay file systems lack O_TMPFILE. There the file has a name for a moment.
+	f, err := os.CreateTemp(dir, "tmp.reserve.")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}

@@ -2,7 +2,12 @@
 
 package vfs
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 // Allocate does nothing here. Disk space is allocated when the data is written.
 func Allocate(*os.File, int64) error { return nil }
+
+func createUnnamed(string) (*os.File, error) { return nil, errors.ErrUnsupported }

@@ -34,12 +34,9 @@ func (r *Reserve) Resize(dir string, size int64) error {
 		return nil
 	}
 	if r.file == nil {
-		f, err := os.CreateTemp(dir, "tmp.reserve.")
+		f, err := createUnnamed(dir)
 		if err != nil {
 			return err
-		}
-		if err := os.Remove(f.Name()); err != nil {
-			return errors.Join(err, f.Close())
 		}
 		r.file = f
 	}
