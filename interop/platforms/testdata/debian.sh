@@ -5,7 +5,7 @@ set -euo pipefail
 packages=(
 	linux-image-cloud-amd64 systemd-sysv udev dbus kmod zstd openssh-server iproute2 procps sudo
 	docker.io docker-cli docker-compose podman crun runc containerd containernetworking-plugins
-	iptables nftables e2fsprogs rclone
+	iptables nftables e2fsprogs rclone zookeeperd
 )
 # These are only unpacked, because the tests need none of their many dependencies.
 unpacked="wine wine64 libwine libz-mingw-w64 libunwind8 qemu-user"

@@ -35,9 +35,10 @@ ip route add default via 10.0.2.2
 exec "$@"
 END
 
-# The engines start only when a test asks for them.
+# The engines and ZooKeeper start only when a test asks for them.
 units=root/etc/systemd/system
 rm -f $units/*.wants/{docker*,containerd*,podman*,netavark*,cni*,e2scrub*,*.timer}
+rm -f $units/*.wants/zookeeper* root/etc/rc?.d/S*zookeeper
 for unit in getty.target ldconfig.service modprobe@.service sys-kernel-{debug,tracing}.mount \
 	systemd-{logind,journal-catalog-update,udevd,udev-trigger,hwdb-update,firstboot}.service; do
 	ln -s /dev/null "$units/$unit"
