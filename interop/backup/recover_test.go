@@ -375,6 +375,7 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	zebu(t, 1, "is a quorum", "recover", "--data-dir", survivor.DataDir)
 	members[1].End(os.Kill)
 	members[2].End(os.Kill)
+	must(t, os.Remove(filepath.Join(survivor.DataDir, "zebu/members.cfg"))) // it has a second copy
 	zebu(t, 0, "keys 1,.*Done", "recover", "--data-dir", survivor.DataDir)
 	run(survivor)
 	resp, err := n.connectEtcd("", "").Get(timeoutContext(t), "kept")

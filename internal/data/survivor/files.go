@@ -139,7 +139,14 @@ func (j *job) step() error {
 
 // saveConfig changes the configuration. Its files keep their owner.
 func (j *job) saveConfig(r *Report) error {
-	before, err := os.Stat(j.cfg.File)
+	owned := j.cfg.File
+	if j.cfg.Etcd.Member { // its file may be damaged or missing, and has a second copy
+		if _, err := secondcopy.Repair(j.cfg.File); err != nil {
+			return err
+		}
+		owned = j.snapDir
+	}
+	before, err := os.Stat(owned)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"zebu/internal/data/newensemble"
 	"zebu/internal/data/persist"
 	"zebu/internal/data/voting"
+	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -185,7 +186,7 @@ func (j *job) writeNew(
 	if err := errors.Join(voting.Save(store, alone), store.Close()); err != nil {
 		return err
 	}
-	config, err := os.ReadFile(cfg.File)
+	config, err := secondcopy.Read(cfg.File)
 	if err != nil {
 		return err
 	}

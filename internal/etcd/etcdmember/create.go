@@ -20,6 +20,7 @@ import (
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
@@ -40,7 +41,8 @@ func (m *Member) create(ctx context.Context, old *etcddir.Dir) error {
 	}
 	hasData := exists(m.path("version-2"))
 	logs, _ := fs.Glob(os.DirFS(m.path("")), "version-2/log.*")
-	if logs != nil && exists(m.path(membersFile)) {
+	hasMembers := exists(m.path(membersFile)) || secondcopy.Exists(m.path(membersFile))
+	if logs != nil && hasMembers {
 		return fmt.Errorf("%s is missing: restore it, or replace this member", m.path(stateFile))
 	}
 	var c *cluster

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
+	"zebu/internal/sys/secondcopy"
 	"zebu/internal/tool/ui"
 	"zebu/proto"
 	"zebu/replica"
@@ -58,7 +58,7 @@ func describeRecovery(cfg *conf.Config, r *survivor.Report, dryRun bool) ui.Obje
 func LoadEtcdDir(dataDir string) (*conf.Config, error) {
 	dir := etcdmember.Dir(dataDir)
 	members := filepath.Join(dir, "members.cfg")
-	if _, err := os.Stat(members); err != nil {
+	if _, err := secondcopy.Read(members); err != nil {
 		return nil,
 			exit.With(exit.Invalid, fmt.Errorf("%s is not the --data-dir of 'zebu etcd': %w",
 				dataDir, err))
