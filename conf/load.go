@@ -19,7 +19,7 @@ type Options struct {
 	// once, the last value counts.
 	Define []string
 	// Env returns the value of an environment variable. SERVER_JVMFLAGS and JVMFLAGS are used. If
-	// Env is nil, java.env and zookeeper-env.sh next to File are not read either.
+	// Env is nil, java.env, zookeeper-env.sh and zoo.cfg.options next to File are not read either.
 	Env func(name string) string
 }
 
@@ -119,6 +119,9 @@ func (l *loader) warnAs(s Severity, src Source, key, message string) {
 // readProperties reads the system properties in the order in which Java processes them. The last
 // value of a name counts.
 func (l *loader) readProperties(o Options) {
+	if o.Env != nil && o.File != "" {
+		l.readOptionsFile(o.File + optionsSuffix)
+	}
 	if o.Env != nil {
 		for _, name := range flagVariables {
 			for _, d := range definesIn(o.Env(name)) {

@@ -98,8 +98,8 @@ func (f *historyFlags) run(cmd *cobra.Command) (err error) {
 	return err
 }
 
-// catchClosedPipe makes a write to a closed pipe fail instead of ending the process, which would
-// leave temporary files with etcd keys behind.
+// catchClosedPipe makes a write to a closed pipe fail instead of ending the process, which could
+// then not clean up. For example, it would leave temporary files with etcd keys behind.
 func catchClosedPipe() (stop func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGPIPE)

@@ -30,7 +30,8 @@ API.`,
 	}
 	root.SetVersionTemplate(versionText())
 	root.SetFlagErrorFunc(flagError)
-	addGroup(root, "Run a server", newServerCommand(), newEtcdCommand(), newConfigCommand())
+	addGroup(root, "Run a server", newServerCommand(), newEtcdCommand(), newConfigCommand(),
+		newMigrateCommand())
 	addGroup(root, "Work with a running ensemble", newCLICommand(), newStatusCommand(),
 		newTopCommand(), newEventsCommand(), newDoctorCommand(), newMoveLeaderCommand())
 	addGroup(root, "Save, restore and move data", newBackupCommand(), newRestoreCommand(),

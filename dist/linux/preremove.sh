@@ -8,6 +8,13 @@ remove | 0)
 		systemctl disable --now zebu-backup.timer || true
 		systemctl stop zebu-backup.service || true
 		systemctl disable --now zebu.service || true
+		systemctl stop 'zebu-for-*.service' || true
 	fi
+	for switch in /etc/zebu-migrate/*.replaced; do
+		if [ -e "$switch" ]; then
+			echo "Warning: ZooKeeper cannot start while $switch exists."
+			echo "To go back to it, install zebu again and run: zebu migrate --undo"
+		fi
+	done
 	;;
 esac

@@ -31,6 +31,9 @@ type machineCheck struct {
 // portInUse is the warning for a port that the server needs and that is in use.
 const portInUse = "the port is in use; it must be free when the server starts"
 
+// IsPortInUse reports whether a warning says that another process has one of the server's ports.
+func IsPortInUse(w conf.Warning) bool { return strings.HasPrefix(w.Message, "the port is in use") }
+
 // machineErrors returns the errors that depend on this machine. It adds warnings to the
 // configuration.
 func machineErrors(c *conf.Config) []error {

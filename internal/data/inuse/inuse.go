@@ -51,11 +51,16 @@ func CheckLocks(dirs ...string) error {
 
 // ZooKeeper is a running server of Apache ZooKeeper.
 type ZooKeeper struct {
-	PID int
+	PID  int
+	Java []string // the options of Java, in the order in which it applies them
+	Args []string // the path of zoo.cfg, or a port, a directory and optional numbers
 	// Define has its system properties as "name=value", whichever script or unit has set them. The
 	// last value of a name counts.
 	Define []string
 }
+
+// ZooKeepers returns the servers of this machine. Only root sees those of other users.
+func ZooKeepers() []ZooKeeper { return zooKeepers() }
 
 // FindZooKeeper returns the server that runs with a zoo.cfg, or nil. Only root and the server's
 // user find it.

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -141,29 +142,55 @@ func (p process) list(name string) []string {
 	return strings.Split(strings.TrimRight(string(text), "\x00"), "\x00")
 }
 
-func findZooKeeper(file string) *ZooKeeper {
+func zooKeepers() (all []ZooKeeper) {
 	for _, p := range processes() {
-		java, args := p.zooKeeperArgs()
-		if len(args) == 1 && sameFile(p.resolve(args[0]), file) {
+		if java, args := p.zooKeeperArgs(); len(args) > 0 {
 			pid, _ := strconv.Atoi(string(p))
-			return &ZooKeeper{PID: pid, Define: properties(java, p.list("environ"))}
+			java = javaOptions(java, p.list("environ"))
+			all = append(all, ZooKeeper{PID: pid, Java: java, Args: args, Define: properties(java)})
+		}
+	}
+	return all
+}
+
+func findZooKeeper(file string) *ZooKeeper {
+	for _, zk := range zooKeepers() {
+		p := process(strconv.Itoa(zk.PID))
+		if len(zk.Args) == 1 && sameFile(p.resolve(zk.Args[0]), file) {
+			return &zk
 		}
 	}
 	return nil
 }
 
-// properties returns the -D options of a Java process in the order in which Java applies them.
-func properties(args, environ []string) (define []string) {
+var (
+	// optionWord matches an option in a variable of Java, where quotes protect spaces.
+	optionWord = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|\S)+`)
+	quotedPart = regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
+)
+
+func splitOptions(text string) (options []string) {
+	for _, word := range optionWord.FindAllString(text, -1) {
+		options = append(options, quotedPart.ReplaceAllString(word, "$1$2"))
+	}
+	return options
+}
+
+// javaOptions returns the options of a Java process in the order in which Java applies them.
+func javaOptions(args, environ []string) []string {
 	variable := func(name string) []string {
 		for _, entry := range environ {
 			if value, ok := strings.CutPrefix(entry, name+"="); ok {
-				return strings.Fields(value)
+				return splitOptions(value)
 			}
 		}
 		return nil
 	}
-	options := slices.Concat(variable("JAVA_TOOL_OPTIONS"), variable("JDK_JAVA_OPTIONS"), args,
+	return slices.Concat(variable("JAVA_TOOL_OPTIONS"), variable("JDK_JAVA_OPTIONS"), args,
 		variable("_JAVA_OPTIONS"))
+}
+
+func properties(options []string) (define []string) {
 	for _, option := range options {
 		if property, ok := strings.CutPrefix(option, "-D"); ok {
 			define = append(define, property)

@@ -16,6 +16,7 @@ import (
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/ui"
+	"zebu/quorum"
 )
 
 // Report is the result of 'zebu doctor'. Scripts read it as JSON.
@@ -24,6 +25,8 @@ type Report struct {
 	Nodes     int                   `json:"examinedNodes"`
 	Findings  []Finding             `json:"findings"`
 	Migration *Verdict              `json:"migration,omitempty"` // nil without a zoo.cfg
+	// Members is the configuration that the first serving server reports, or nil.
+	Members *quorum.Config `json:"-"`
 }
 
 // Examine queries the servers, reads their state and checks it. If config names a file, it also
@@ -49,6 +52,9 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 	c.Dial, c.Timeout, c.Auth = t.Dial, t.Timeout, t.Auth
 	c.Collect(ctx, state)
 	r := &Report{Servers: ensemble.Servers, Nodes: state.Nodes(), Findings: Check(state)}
+	if len(state.Servers) > 0 {
+		r.Members = state.Servers[0].members
+	}
 	if state.HasConfig {
 		r.Migration = judgeMigration(state, r.Findings)
 	}

@@ -10,24 +10,41 @@ import (
 type Verdict struct {
 	Ready bool   `json:"ready"`
 	Text  string `json:"text"`
+	// IsPartial says that some nodes were not examined.
+	IsPartial bool `json:"-"`
 }
 
 // obstacleRules are the warnings that stand in the way of a migration.
 var obstacleRules = []rule{oldVersion, unknownScheme, lostSetting, smallBuffer}
 
+func (f *Finding) isObstacle() bool {
+	return f.Severity == Problem || slices.Contains(obstacleRules, rule{f.Severity, f.Check, f.Hint})
+}
+
+// EnsembleObstacles returns the findings that stand in the way of a migration, except those that
+// 'zebu config check' reports too.
+func (r *Report) EnsembleObstacles() (obstacles []Finding) {
+	for _, f := range r.Findings {
+		if f.isObstacle() && f.Hint != configError.hint && f.Hint != lostSetting.hint {
+			obstacles = append(obstacles, f)
+		}
+	}
+	return obstacles
+}
+
 // judgeMigration returns the verdict for an ensemble whose zoo.cfg was examined.
 func judgeMigration(state *State, all []Finding) *Verdict {
 	var obstacles []string
 	for _, f := range all {
-		r := rule{f.Severity, f.Check, f.Hint}
-		blocks := f.Severity == Problem || slices.Contains(obstacleRules, r)
-		if blocks && !slices.Contains(obstacles, f.Check) {
+		if f.isObstacle() && !slices.Contains(obstacles, f.Check) {
 			obstacles = append(obstacles, f.Check)
 		}
 	}
+	t := state.tree
+	isPartial := t == nil || t.incomplete || t.forbidden > 0 || state.treeErr != nil
 	if len(obstacles) > 0 {
-		return &Verdict{false, "not ready. First resolve the findings about: " +
-			strings.Join(obstacles, ", ") + "."}
+		text := "not ready. First resolve the findings about: " + strings.Join(obstacles, ", ") + "."
+		return &Verdict{Text: text, IsPartial: isPartial}
 	}
 	text := "ready. zebu can replace these servers one at a time, with this zoo.cfg."
 	switch {
@@ -39,8 +56,8 @@ func judgeMigration(state *State, all []Finding) *Verdict {
 	if n := len(state.ConfigWarnings); n > 0 {
 		text += fmt.Sprintf(" Read the notes on its settings first (%d).", n)
 	}
-	if t := state.tree; t == nil || t.incomplete || t.forbidden > 0 || state.treeErr != nil {
+	if isPartial {
 		text += " The ACLs of some nodes were not examined."
 	}
-	return &Verdict{true, text}
+	return &Verdict{Ready: true, Text: text, IsPartial: isPartial}
 }

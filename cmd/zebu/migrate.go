@@ -1,0 +1,122 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"zebu/internal/sys/interrupt"
+	"zebu/internal/tool/migrate"
+)
+
+const migrateHelp = `Replace the running ZooKeeper server of this machine with zebu. Run it as root, on one
+machine at a time, and on the leader last.
+
+The command reads the configuration, the -D options, the user and the unit of systemd
+from the running process. It prints a plan and asks before it changes anything. It
+refuses if the ensemble cannot spare this server, or if a setting would be lost.
+
+Then it stops ZooKeeper, copies the data, starts zebu, and waits until that serves and
+is in sync. If this fails, ZooKeeper runs again. If the command is killed, run it again.
+Without systemd, it only prints the steps.
+
+--config selects one of several servers on this machine. --server names members whose
+client ports the command does not find. See docs/replace-zookeeper.md.
+
+Exit codes: 0 done, or ready with --dry-run; 1 not done; 2 invalid command line.`
+
+func newMigrateCommand() *cobra.Command {
+	var servers serverFlags
+	var output outputFlag
+	var o migrate.Options
+	var agreed bool
+	cmd := &cobra.Command{
+		Use:   "migrate",
+		Short: "Replace the ZooKeeper server of this machine",
+		Long:  migrateHelp,
+		Example: `  sudo zebu migrate --dry-run
+  sudo zebu migrate
+  sudo zebu migrate --undo`,
+		Args: maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.Config, o.Servers, o.Out = servers.config.file, servers.options, output.results(cmd)
+			o.Servers.ReadVariables()
+			if err := checkMigrateFlags(&o, servers.config.define); err != nil {
+				return usage(cmd, err)
+			}
+			o.Confirm = func(ctx context.Context, question string) error {
+				if agreed {
+					return nil
+				}
+				return confirm(ctx, cmd, question)
+			}
+			ctx, stop := migrateContext(cmd.Context())
+			defer stop()
+			defer catchClosedPipe()() // Ctrl-C also ends a tee that reads the output
+			return migrate.Run(ctx, o)
+		},
+	}
+	flags := cmd.Flags()
+	flags.BoolVar(&o.Undo, "undo", false, "go back to ZooKeeper, with the current data")
+	flags.BoolVarP(&o.DryRun, "dry-run", "n", false, "print the plan, but change nothing")
+	flags.BoolVarP(&agreed, "yes", "y", false, "do not ask")
+	flags.StringVar(&o.CopyTo, "copy-to", "/var/backups", "keep the copy of the data in `DIR`")
+	flags.DurationVar(&o.Wait, "wait", 5*time.Minute, "how long a server may take to be in sync")
+	flags.IntVar(&o.MaxNodes, "max-nodes", 100_000,
+		"examine at most this many nodes; 0 skips the tree")
+	output.add(cmd, "text", perLine)
+	servers.add(cmd, adminTimeout)
+	cmd.Flag("define").Hidden = true
+	return cmd
+}
+
+// migrateContext keeps signals from ending the process while no server runs.
+func migrateContext(parent context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) { // by nohup
+		return interrupt.Once(parent, interrupt.Stop)
+	}
+	return interrupt.Once(parent, interrupt.StopOrHangup)
+}
+
+func checkMigrateFlags(o *migrate.Options, define []string) error {
+	switch {
+	case len(define) > 0:
+		return errors.New("-D has no effect: zebu gets the options of the running ZooKeeper")
+	case o.Wait <= 0 || o.Servers.Timeout <= 0:
+		return errors.New("--wait and --timeout: expected times above 0")
+	case o.MaxNodes < 0:
+		return fmt.Errorf("--max-nodes %d: expected 0 or more", o.MaxNodes)
+	case o.CopyTo == "":
+		return errors.New("--copy-to: expected a directory")
+	}
+	// A mistake in these flags must not come to light after a server has been stopped.
+	credentials := o.Servers
+	credentials.OnlyCredentials = true
+	_, err := credentials.Target()
+	return err
+}
+
+// confirm returns an error unless the user answers yes.
+func confirm(ctx context.Context, cmd *cobra.Command, question string) error {
+	fmt.Fprint(cmd.ErrOrStderr(), question, " [y/N] ")
+	answers := make(chan string, 1)
+	go func() { // a read of the terminal cannot be cancelled; the process ends instead
+		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+		answers <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case answer := <-answers:
+		if answer == "y" || answer == "yes" {
+			return nil
+		}
+	case <-ctx.Done():
+	}
+	return errors.New("nothing was changed. To agree, answer y or use --yes")
+}

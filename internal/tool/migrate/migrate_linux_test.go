@@ -1,0 +1,205 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/conf"
+	"zebu/internal/tool/statusreport"
+	"zebu/proto"
+	"zebu/status"
+)
+
+var undo = Options{Undo: true}
+
+func TestReplaceAndUndo(t *testing.T) {
+	m := newSimulated(t)
+	m.process.Define = append(m.process.Define,
+		"zookeeper.DigestAuthenticationProvider.superDigest=super:SECRET", "forJaas=SECRET")
+	out := m.migrate(t.Context(), Options{DryRun: true})
+	if strings.Contains(out, "SECRET") || !strings.Contains(out, "Verdict:   ready") {
+		t.Errorf("got this plan, want a verdict and no secret:\n%s", out)
+	}
+	m.requireOnly(oldUnit)
+
+	m.expect(Options{}, "on the machine of 127.0.0.3:", "the AdminServer, which is off")
+	m.requireOnly(packageUnit)
+	c, err := conf.Load(conf.Options{File: m.process.config, Env: os.Getenv})
+	if err != nil || c.Limits.MaxBuffer != 4000000 || c.Admin.Enabled {
+		t.Errorf("got %v and these options, want ZooKeeper's and no AdminServer:\n%s",
+			err, m.read("/zoo.cfg.options"))
+	}
+	m.start(oldUnit) // as an upgrade of its package does
+	m.expect(Options{}, "zebu serves as follower")
+
+	m.expect(undo, "ZooKeeper serves")
+	m.expect(undo, "nothing to undo")
+	m.requireOnly(oldUnit)
+	copies, _ := filepath.Glob(m.root + "/copies/*/dataDir/version-2/acceptedEpoch")
+	if len(copies) != 1 {
+		t.Errorf("got the copies %v, want one", copies)
+	}
+}
+
+var errKilled = errors.New("killed")
+
+// kill runs the command, and ends it at a point. It returns false if there is no such point.
+func (m *simulated) kill(point int, o Options) (wasKilled bool) {
+	m.atChange = func() {
+		if point--; point == -1 {
+			panic(errKilled)
+		}
+	}
+	defer func() {
+		m.atChange = func() {}
+		if wasKilled = point < 0; wasKilled {
+			recover()
+		}
+	}()
+	m.migrate(m.Context(), o)
+	return false
+}
+
+func TestKilledAtEachStep(t *testing.T) {
+	for variant := range 8 {
+		killed, next := Options{Undo: variant&1 != 0}, Options{Undo: variant&2 != 0}
+		reboots := variant&4 != 0
+		name := fmt.Sprintf("undo=%v,reboot=%v,undo=%v", killed.Undo, reboots, next.Undo)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for point := 0; ; point++ {
+				m := newSimulated(t)
+				if killed.Undo {
+					m.expect(Options{}, "zebu serves")
+				}
+				if !m.kill(point, killed) {
+					if point < 10 {
+						t.Errorf("the command has %d points, want 10 or more", point)
+					}
+					return
+				}
+				t.Log("killed at point", point)
+				if reboots {
+					m.reboot()
+				}
+				if next.Undo {
+					m.expect(next, "ZooKeeper serves")
+					m.requireOnly(oldUnit)
+				} else {
+					m.expect(next, "zebu serves")
+					m.requireOnly(packageUnit)
+				}
+			}
+		})
+	}
+}
+
+func TestFailureRestoresPreviousServer(t *testing.T) {
+	m := newSimulated(t)
+	for _, broken := range []string{"cp", packageUnit} {
+		m.broken = map[string]bool{broken: true}
+		m.expect(Options{}, "Failed: ", "ZooKeeper serves again")
+		m.requireOnly(oldUnit)
+	}
+
+	clear(m.broken)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	m.atChange = func() {
+		if m.active[packageUnit] {
+			interrupt()
+		}
+	}
+	m.migrate(ctx, Options{})
+	m.requireOnly(oldUnit)
+
+	m.expect(Options{}, "zebu serves")
+	os.RemoveAll(m.root + "/copies")
+	m.broken[oldUnit], m.broken["cp"] = true, true
+	m.expect(undo, "zebu serves again")
+	m.requireOnly(packageUnit)
+}
+
+func TestRefusals(t *testing.T) {
+	setting := func(line string) func(*simulated) {
+		return func(m *simulated) { m.append("/zoo.cfg", line) }
+	}
+	for want, prepare := range map[string]func(*simulated){
+		"cannot load Java classes": setting("authProvider.1=org.example.Provider"),
+		"(admin.serverPort)":       setting("admin.enableServer=true\nadmin.serverAddress=127.0.0.1"),
+		"tickTime=soon":            setting("tickTime=soon"),
+		"zebu would use snapCount": func(m *simulated) {
+			m.append("/java.env", "JVMFLAGS=-Dzookeeper.snapCount=9")
+		},
+		"cannot spare":      func(m *simulated) { m.roles[2] = statusreport.Looking },
+		"has changed since": func(m *simulated) { m.process.started = time.Time{} },
+		"from a file":       func(m *simulated) { m.process.Java = []string{"@options"} },
+		"control character": func(m *simulated) { m.process.Define = []string{"a=\n-Db"} },
+		"another Java":      func(m *simulated) { m.process.sharesUnit = true },
+		"PrivateTmp":        func(m *simulated) { m.process.root = m.root },
+		"in a container":    func(m *simulated) { m.process.hasOwnNetwork = true },
+		"without a zoo.cfg": func(m *simulated) { m.process.config = "" },
+		"has no unit":       func(m *simulated) { m.process.unit = "ssh.service" },
+	} {
+		t.Run(want, func(t *testing.T) {
+			m := newSimulated(t)
+			prepare(m)
+			m.atChange = func() { t.Error("the command changes something") }
+			m.expect(Options{}, want, "error: ")
+			m.requireOnly(oldUnit)
+		})
+	}
+}
+
+func TestEnsembleIsAskedAgainAfterQuestion(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{Confirm: func(context.Context, string) error {
+		m.roles = [3]status.Mode{statusreport.Looking, statusreport.Down, statusreport.Looking}
+		return nil
+	}}, "Verdict:   ready", "error: the ensemble cannot spare")
+	m.requireOnly(oldUnit)
+}
+
+func TestUndoRefusals(t *testing.T) {
+	m := newSimulated(t)
+	m.roles = [3]status.Mode{status.Leader, status.Follower, status.Follower}
+	m.expect(Options{}, "should come last", "zebu serves as leader")
+	m.roles[1] = statusreport.Down
+	m.expect(undo, "error: the ensemble cannot spare")
+	m.roles[0], m.roles[2] = statusreport.Down, statusreport.Down // as with a wrong certificate
+	m.expect(undo, "error: the ensemble cannot spare")
+	m.append("/zoo.cfg", "reconfigEnabled=true")
+	m.append("/data/version-2/lastSeenConfig", "server.1=a:1:2\nserver.4=b:1:2\nversion=5")
+	m.expect(undo, "outdated voters")
+	m.append("/data/version-2/incomplete", "")
+	m.expect(undo, "would vote with it")
+	m.append("/data/version-2/etcdBegun", "")
+	m.expect(undo, "convert the data")
+	m.requireOnly(packageUnit)
+}
+
+func TestEditedOptionsAreKept(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{}, "zebu serves")
+	m.append("/zoo.cfg.options", "-Djute.maxbuffer=9000000\n")
+	m.expect(undo, "will lack your changes", "ZooKeeper serves")
+	m.expect(Options{}, "zoo.cfg.options exists already", "error: ")
+}
+
+func TestInSyncWithBusyLeader(t *testing.T) {
+	at := func(own, leader proto.Zxid) members {
+		return members{{Role: status.Follower, LastZxid: own}, {Role: status.Leader, LastZxid: leader}}
+	}
+	if err := at(20, 30).checkSync(at(10, 20), false); err != nil {
+		t.Errorf("a follower that keeps up: got %v, want no error", err)
+	}
+	if at(15, 30).checkSync(at(10, 20), false) == nil {
+		t.Error("a follower that falls behind is in sync, want an error")
+	}
+}

@@ -1,0 +1,232 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"zebu/internal/data/inuse"
+	"zebu/internal/sys/sleep"
+)
+
+// step is a change that can be made twice. If it has a text, that is printed first.
+type step struct {
+	text string
+	do   func() error
+}
+
+func (j *job) perform(ctx context.Context, steps ...step) error {
+	for _, s := range steps {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if s.text != "" {
+			j.printStep(s.text)
+		}
+		if err := s.do(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *job) isSwitched(p *plan) bool { return exists(j.root + p.switchFile()) }
+
+// toZebu replaces ZooKeeper, or does what is left of that.
+func (j *job) toZebu(ctx context.Context, p *plan) error {
+	if err := j.save(p, replacing); err != nil {
+		return err
+	}
+	if !j.isSwitched(p) {
+		err := j.perform(ctx,
+			step{"Preparing " + p.NewUnit, p.writeOptions},
+			step{"", func() error { return j.writeUnits(ctx, p) }},
+			step{"Stopping " + p.OldUnit, func() error { return j.stop(ctx, p.OldUnit) }},
+			step{"", func() error { return j.awaitEnd(ctx, p) }},
+			step{"", func() error { return j.copyData(ctx, p) }},
+			step{"", func() error { return j.write(p.switchFile(), fileHeader, 0o644) }})
+		if err != nil {
+			return err
+		}
+	}
+	p.WasCopied = true
+	return j.perform(ctx,
+		// Configuration management may have started ZooKeeper again just before the switch.
+		step{"", func() error { return j.stop(ctx, p.OldUnit) }},
+		step{"Starting " + p.NewUnit, func() error { return j.start(ctx, p, p.NewUnit) }},
+		step{"", func() error { return j.setAtBoot(ctx, p, "enable", p.NewUnit) }},
+		step{"", func() error { return j.setAtBoot(ctx, p, "disable", p.OldUnit) }},
+		step{"", func() error { return j.save(p, replaced) }})
+}
+
+// toZooKeeper makes ZooKeeper serve, from any step of toZebu. The files of the migration stay.
+func (j *job) toZooKeeper(ctx context.Context, p *plan) error {
+	if err := j.save(p, goingBack); err != nil {
+		return err
+	}
+	if j.isSwitched(p) {
+		err := j.perform(ctx,
+			step{"", p.checkDataForZooKeeper}, // zebu keeps running if it is the only one that can
+			step{"", func() error { return j.setAtBoot(ctx, p, "enable", p.OldUnit) }},
+			step{"Stopping " + p.NewUnit, func() error { return j.stop(ctx, p.NewUnit) }},
+			step{"", func() error { return inuse.CheckLocks(p.Dirs...) }},
+			step{"", p.checkDataForZooKeeper},
+			step{"", func() error { return removeFile(j.root + p.switchFile()) }})
+		if err != nil {
+			return err
+		}
+	}
+	if !j.zooKeeperRuns(ctx, p) {
+		// The unit of a script in /etc/init.d stays active after its server has ended.
+		if err := j.stop(ctx, p.OldUnit); err != nil {
+			return err
+		}
+		if err := j.awaitEnd(ctx, p); err != nil {
+			return err
+		}
+	}
+	return j.perform(ctx,
+		step{"Starting " + p.OldUnit, func() error { return j.start(ctx, p, p.OldUnit) }})
+}
+
+// endLimit is how long Java may take to end after a script has sent it a signal.
+const endLimit = 30 * time.Second
+
+// awaitEnd waits until no server runs on the data. A unit can count as stopped before that.
+func (j *job) awaitEnd(ctx context.Context, p *plan) error {
+	ctx, cancel := context.WithTimeout(ctx, endLimit)
+	defer cancel()
+	for {
+		err := inuse.Check(p.Dirs...)
+		if err == nil || !sleep.For(ctx, pollInterval) {
+			return err
+		}
+	}
+}
+
+// forget removes the files of a migration, except a complete copy of the data.
+func (j *job) forget(ctx context.Context, p *plan) error {
+	return j.perform(ctx,
+		step{"", func() error { return j.removeUnits(ctx, p) }},
+		step{"", p.removeOptions},
+		step{"", func() error { return os.RemoveAll(p.partialCopy()) }},
+		step{"", func() error { return removeFile(j.root + p.file()) }})
+}
+
+func (j *job) start(ctx context.Context, p *plan, unit string) error {
+	if err := j.systemctl(ctx, "start", "--no-block", unit); err != nil {
+		return err
+	}
+	return j.awaitSync(ctx, p, unit)
+}
+
+// setAtBoot enables or disables a unit, unless ZooKeeper did not start at boot.
+func (j *job) setAtBoot(ctx context.Context, p *plan, verb, unit string) error {
+	if !p.WasEnabled || (verb == "disable" && p.HasLinks) {
+		return nil
+	}
+	if err := j.systemctl(ctx, verb, unit); err != nil {
+		return err
+	}
+	_, err := j.run(ctx, "sync", "-f", j.root+unitDir)
+	return err
+}
+
+// zooKeeperRuns reports whether ZooKeeper runs and is not about to stop.
+func (j *job) zooKeeperRuns(ctx context.Context, p *plan) bool {
+	u, err := j.show(ctx, p.OldUnit)
+	running, _ := j.zooKeepers()
+	isOwn := func(zk *process) bool { return zk.unit == p.OldUnit }
+	return err == nil && u.isActive() && slices.ContainsFunc(running, isOwn)
+}
+
+func (p *plan) optionsText() (text string) {
+	for _, define := range p.Define {
+		text += "-D" + define + "\n"
+	}
+	return text
+}
+
+// writeOptions keeps an existing file, which the operator may have edited since the migration.
+func (p *plan) writeOptions() error {
+	if !exists(p.optionsFile()) {
+		if err := replaceFile(p.optionsFile(), fileHeader+p.optionsText(), 0o600); err != nil {
+			return err
+		}
+	}
+	return os.Lchown(p.optionsFile(), p.UID, p.GID)
+}
+
+func (p *plan) removeOptions() error {
+	if p.hasEditedOptions() {
+		return nil
+	}
+	return removeFile(p.optionsFile())
+}
+
+func versionDir(dir string) string { return filepath.Join(dir, "version-2") }
+
+func (p *plan) partialCopy() string { return p.Copy + ".partial" }
+
+// copyCommands copy zoo.cfg and the data into a new directory.
+func (p *plan) copyCommands(to string) [][]string {
+	commands := [][]string{
+		{"mkdir", "-p", filepath.Dir(to)},
+		{"mkdir", "-m", "700", to},
+		{"cp", "-p", p.Config, to},
+	}
+	names := []string{"dataDir", "dataLogDir"}
+	for i, dir := range p.Dirs {
+		parent := filepath.Join(to, names[i])
+		commands = append(commands,
+			[]string{"mkdir", parent},
+			[]string{"cp", "-aH", versionDir(dir), parent})
+	}
+	return append(commands, []string{"sync", "-f", to})
+}
+
+func (j *job) copyData(ctx context.Context, p *plan) error {
+	if p.WasCopied || exists(p.Copy) {
+		return nil
+	}
+	j.printStep("Copying the data to " + p.Copy)
+	if err := os.RemoveAll(p.partialCopy()); err != nil {
+		return err
+	}
+	for _, command := range p.copyCommands(p.partialCopy()) {
+		if _, err := j.run(ctx, command...); err != nil {
+			_ = os.RemoveAll(p.partialCopy()) // it may have filled the disk that ZooKeeper needs
+			return err
+		}
+	}
+	if err := inuse.Check(p.Dirs...); err != nil {
+		return fmt.Errorf("something has started ZooKeeper during the copy: %w", err)
+	}
+	return os.Rename(p.partialCopy(), p.Copy)
+}
+
+// checkDataForZooKeeper returns an error if ZooKeeper must not start on the current data.
+func (p *plan) checkDataForZooKeeper() error {
+	c, err := p.load()
+	if err != nil {
+		return err
+	}
+	dir := versionDir(c.DataDir)
+	if exists(filepath.Join(dir, "etcdBegun")) {
+		return fmt.Errorf("the etcd API has been on, so ZooKeeper may be unable to read %s: "+
+			"convert the data as docs/replace-zookeeper.md#going-back says", dir)
+	}
+	if exists(filepath.Join(dir, "incomplete")) {
+		return fmt.Errorf("the history in %s is incomplete, and ZooKeeper would vote with it: "+
+			"let zebu get the leader's state first, or see docs/recovery.md", dir)
+	}
+	_, newest, err := storedConfigs(c)
+	if err == nil && newest != c.Quorum.LastSeen && !hasVoters(c, newest) {
+		return fmt.Errorf("ZooKeeper would start with outdated voters: first give %s the server "+
+			"lines of %s/lastSeenConfig", p.Config, dir)
+	}
+	return err
+}

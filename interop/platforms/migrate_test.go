@@ -1,0 +1,156 @@
+package platforms
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+
+	"zebu/internal/dev/peertest"
+)
+
+// threeZooKeepers starts Debian's service and two copies of it, with the names of zooKeeperName.
+const threeZooKeepers = `
+cd /etc/zookeeper/conf
+cat >zoo.cfg <<END
+dataDir=/var/lib/zookeeper
+tickTime=4000
+initLimit=30
+syncLimit=15
+maxSessionTimeout=600000
+preAllocSize=1024
+server.1=127.0.0.1:2881:3881;2181
+server.2=127.0.0.1:2882:3882;2182
+server.3=127.0.0.1:2883:3883;2183
+END
+echo 1 >myid
+options='-Djute.maxbuffer=4000000 -Djava.net.preferIPv4Stack=true'
+echo "JAVA_OPTS='-Xmx128m -XX:TieredStopAtLevel=1 $options'" >>environment
+for id in 2 3; do
+	name=zookeeper$id
+	rename="s#/\(etc\|var/lib\)/zookeeper#&$id#g"
+	mkdir -p /etc/$name/conf
+	for file in zoo.cfg environment; do sed "$rename" $file >/etc/$name/conf/$file; done
+	install -d -o zookeeper /var/lib/$name
+	echo $id >/var/lib/$name/myid
+	sed "$rename; s/NAME.pid/NAME.pid$id/; /Provides/s/$/$id/" /etc/init.d/zookeeper >/etc/init.d/$name
+	chmod +x /etc/init.d/$name
+done
+for name in zookeeper zookeeper2 zookeeper3; do
+	update-rc.d -f $name remove
+	update-rc.d $name defaults
+done
+systemctl daemon-reload
+systemctl start zookeeper zookeeper2 zookeeper3
+`
+
+func zooKeeperName(id int) string { return strings.TrimSuffix(fmt.Sprint("zookeeper", id), "1") }
+
+func migrateCommand(id int) string {
+	return "zebu migrate --yes --timeout 30s --config /etc/" + zooKeeperName(id) + "/conf/zoo.cfg"
+}
+
+// TestMigrate follows docs/replace-zookeeper.md while a client writes.
+func TestMigrate(t *testing.T) {
+	require(t)
+	image, deb := guestImage(t), packaged(t, "deb")
+	isolate(t, func() {
+		g := newGuest(t, image, deb)
+		g.boot(systemd)
+		defer g.logOnFailure("journalctl -n 60")
+		step(t, "install")
+		g.sh("dpkg -i /share/*.deb" + threeZooKeepers)
+		g.await("zebu status --server 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183")
+		g.sh("systemd-run --unit broker -p Requires=zookeeper.service sleep infinity")
+		checkClient := startMigrationClient(t)
+
+		step(t, "zebu cannot start")
+		const fault = "/etc/systemd/system/zebu.service.d/override.conf"
+		g.write(fault, "[Service]\nExecStartPre=/bin/false")
+		g.sh("! "+migrateCommand(1), "zebu.service has ended", "ZooKeeper serves again")
+		g.sh("rm " + fault)
+
+		for _, word := range []string{"Preparing", "Stopping", "Copying", "Starting"} {
+			killMigration(g, migrateCommand(1), word)
+		}
+		for id := 1; id <= 3; id++ {
+			step(t, fmt.Sprint("replace server ", id))
+			t.Log(g.sh(migrateCommand(id), "zebu serves"))
+		}
+		g.sh("systemctl start zookeeper; systemctl is-enabled zebu; ! pgrep java")
+		g.sh("! ss -ltn | grep :8080")
+		g.sh("! ss -6ltn | grep :218")
+		g.sh("ps -o user:20= -C zebu", strings.Repeat("zookeeper\n", 3))
+		g.sh("zebu config get jute.maxbuffer", "4000000")
+		checkClient()
+
+		for _, word := range []string{"Stopping", "Starting"} {
+			killMigration(g, migrateCommand(1)+" --undo", word)
+		}
+		for id := 1; id <= 3; id++ {
+			step(t, fmt.Sprint("put back server ", id))
+			t.Log(g.sh(migrateCommand(id)+" --undo", "ZooKeeper serves"))
+			g.sh("systemctl is-enabled " + zooKeeperName(id))
+		}
+		g.sh("systemctl is-active broker; ! { pgrep -x zebu || systemctl is-enabled zebu; }")
+		checkClient()
+	})
+}
+
+// killMigration kills a command when it prints a line that begins with a word.
+func killMigration(g *guest, command, word string) {
+	step(g.t, "kill at "+word)
+	g.sh(fmt.Sprintf(`rm -f lines; mkfifo lines
+		%s >lines &
+		grep -m 1 ^%s lines
+		kill -9 $! || true
+		wait`, command, word))
+}
+
+// startMigrationClient keeps creating nodes in one session. It has an ephemeral node of 2 MB with an
+// ACL. The returned function checks that nothing of this is lost.
+func startMigrationClient(t *testing.T) func() {
+	addrs := []string{guestIP + ":2181", guestIP + ":2182", guestIP + ":2183"}
+	conn, _, err := zk.Connect(addrs, 10*time.Minute,
+		zk.WithLogger(peertest.QuietLogger{}), zk.WithMaxConnBufferSize(4_000_000))
+	check(t, err)
+	t.Cleanup(conn.Close)
+	poll(t, "a session", func() error { return conn.AddAuth("digest", []byte("app:secret")) })
+	large := make([]byte, 2_000_000)
+	_, err = conn.Create("/own", large, zk.FlagEphemeral, zk.AuthACL(zk.PermAll))
+	check(t, err)
+
+	l := &ledger{dial: dialZnodes, addr: addrs[0]}
+	write := func() (stop func()) {
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			l.write(ctx, znodes{conn})
+		}()
+		return func() {
+			cancel()
+			<-ended
+		}
+	}
+	stop, before := write(), 0
+	return func() {
+		stop()
+		if l.count() == before {
+			t.Error("no write was acknowledged, want some")
+		}
+		requireNoLoss(t, []*ledger{l})
+		poll(t, "the client's connection", znodes{conn}.sync)
+		_, err := conn.Set("/own", large, -1)
+		check(t, err)
+		stranger := l.connect(t).(znodes)
+		defer stranger.close()
+		if _, _, err := stranger.conn.Get("/own"); err != zk.ErrNoAuth {
+			t.Errorf("a stranger reads the protected node with %v, want %v", err, zk.ErrNoAuth)
+		}
+		before, stop = l.count(), write()
+	}
+}
