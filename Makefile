@@ -67,7 +67,7 @@ race: ## run the short tests with the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
 		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant|search)')
 
-lint: ## run gofmt, go vet, a type check for macOS and Windows, golangci-lint and shellcheck
+lint: ## run gofmt, go vet, a type check for macOS and Windows, golangci-lint, shellcheck, ruff and mypy
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
 	$(GO) vet ./...
 	$(GO) run ./internal/dev/typecheck darwin windows
@@ -79,6 +79,10 @@ lint: ## run gofmt, go vet, a type check for macOS and Windows, golangci-lint an
 		internal/dev/runtests/run.sh interop/platforms/testdata/*.sh; \
 	elif [ -n "$$CI" ]; then echo "shellcheck is missing"; exit 1; \
 	else echo "*** LEFT OUT: shellcheck is not installed"; fi
+	@if command -v ruff >/dev/null && command -v mypy >/dev/null; then cd examples/python && \
+		ruff check --no-cache && ruff format --no-cache --check && mypy --cache-dir=/dev/null .; \
+	elif [ -n "$$CI" ]; then echo "ruff or mypy is missing"; exit 1; \
+	else echo "*** LEFT OUT: ruff or mypy is not installed"; fi
 
 # Every fuzz target for FUZZTIME, one after the other.
 fuzz: ## run every fuzz target for FUZZTIME

@@ -16,6 +16,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: Check its process, its machine and the network.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebudown
       - alert: ZebuNoQuorum
         expr: >-
           max by (job) (zebu_serving) == 0
@@ -25,6 +26,7 @@ groups:
         annotations:
           summary: "no server of {{ $labels.job }} accepts writes"
           description: Start the stopped servers. zebu status shows what the others wait for.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebunoquorum
       - alert: ZebuNotServing
         expr: zebu_serving == 0
         for: 5m
@@ -32,6 +34,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not part of a quorum"
           description: Read its log, and check that it can reach the other servers.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebunotserving
       - alert: ZebuFollowerMissing
         expr: synced_followers < quorum_size - 1 and on (job, instance) zebu_build_info
         for: 5m
@@ -39,12 +42,14 @@ groups:
         annotations:
           summary: "a follower of {{ $labels.instance }} is not in sync"
           description: Find it with zebu status. Stop no other server until it is back.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebufollowermissing
       - alert: ZebuFrequentElections
         expr: increase(looking_count[30m]) > 5 and on (job, instance) zebu_build_info
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} loses its leader often"
           description: Look for a slow disk or network with zebu doctor.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebufrequentelections
       - alert: ZebuProblem
         expr: zebu_problems > 0
         for: 5m
@@ -52,18 +57,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports a problem"
           description: zebu status prints the problem and what to do.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuproblem
       - alert: ZebuEtcdKeysDiffer
         expr: zebu_etcd_keys_differ > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} serves no etcd keys, because the members differ"
           description: zebu status says how to go on.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuetcdkeysdiffer
       - alert: ZebuDigestMismatch
         expr: digest_mismatches_count > 0 and on (job, instance) zebu_build_info
         labels: {severity: critical}
         annotations:
           summary: "the data of {{ $labels.instance }} differs from the leader's"
           description: Keep a copy of all data directories, and run zebu doctor.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebudigestmismatch
       - alert: ZebuSlowDisk
         expr: >-
           rate(fsynctime_sum[5m]) / rate(fsynctime_count[5m]) > 50
@@ -73,6 +81,7 @@ groups:
         annotations:
           summary: "an fsync on {{ $labels.instance }} takes more than 50 ms"
           description: Put dataLogDir on a fast disk that no other program uses.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuslowdisk
       - alert: ZebuOverloaded
         expr: outstanding_requests > 500 and on (job, instance) zebu_build_info
         for: 10m
@@ -80,6 +89,7 @@ groups:
         annotations:
           summary: "requests wait on {{ $labels.instance }}"
           description: The dashboard's write stages show whether processor, disk or network is slow.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuoverloaded
       - alert: ZebuOpenFiles
         expr: >-
           open_file_descriptor_count / max_file_descriptor_count > 0.75
@@ -89,6 +99,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} will soon refuse connections"
           description: Raise the limit on open files, or find the client that leaks connections.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuopenfiles
       # A short-lived certificate is overdue only in the last sixth of its lifetime. For a server
       # that does not report lifetimes, the longest remaining time that was seen stands in.
       - alert: ZebuCertificateExpires
@@ -105,6 +116,7 @@ groups:
         annotations:
           summary: "a certificate of {{ $labels.instance }} expires soon"
           description: Replace its file. The server needs no restart.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebucertificateexpires
       - alert: ZebuEtcdQuota
         expr: >-
           etcd_mvcc_db_total_size_in_use_in_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8
@@ -114,3 +126,4 @@ groups:
         annotations:
           summary: "the etcd keys of {{ $labels.instance }} are near their quota"
           description: Compact the history, delete keys, or raise etcd.quotaBytes.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuetcdquota

@@ -78,7 +78,7 @@ var layers = []string{
 	"internal/access", "internal/optional", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",
 	"internal/tool/ui", "internal/preflight", "internal/console",
-	"mirror", "cli", "lab", "internal/tool", "internal/daemon", "cmd", "zebutest",
+	"mirror", "cli", "lab", "internal/tool", "internal/daemon", "cmd", "zebutest", "examples",
 	"internal/dev", "bench", "interop", "dist",
 }
 

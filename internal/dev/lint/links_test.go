@@ -12,7 +12,7 @@ import (
 var (
 	codeBlock = regexp.MustCompile("(?s)```.*?```")
 	localLink = regexp.MustCompile(`\]\(([^:#)\s]*)(#[^)\s]*)?\)`)
-	alertRule = regexp.MustCompile(`- alert: (\w+)`)
+	alertRule = regexp.MustCompile(`- alert: (\w+)\n((?: {8}.*\n)*)`)
 )
 
 // TestLinksLeadSomewhere checks the links between Markdown pages, with their sections.
@@ -63,8 +63,12 @@ func TestEachAlertIsExplained(t *testing.T) {
 		t.Fatal("found no alerts")
 	}
 	for _, alert := range alerts {
-		if !slices.Contains(explained, "#"+strings.ToLower(alert[1])) {
+		anchor := "#" + strings.ToLower(alert[1])
+		if !slices.Contains(explained, anchor) {
 			t.Errorf("docs/troubleshooting.md has no section %s", alert[1])
+		}
+		if !strings.Contains(alert[2], "/docs/troubleshooting.md"+anchor+"\n") {
+			t.Errorf("the alert %s does not link to its section", alert[1])
 		}
 	}
 }

@@ -1,0 +1,120 @@
+package recipes
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+	"zebu/recipes"
+)
+
+// The tests in this file run the programs of docs/programming.md.
+
+func TestGoExample(t *testing.T) {
+	t.Parallel()
+	const source = "../../examples/go/main.go"
+	checkExcerpt(t, "go", source)
+	program := filepath.Join(t.TempDir(), "billing.exe")
+	if out, err := exec.Command("go", "build", "-o", program, source).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	runExample(t, exec.Command(program), "/locks/billing", recipes.Curator)
+}
+
+func TestJavaExample(t *testing.T) {
+	t.Parallel()
+	const source = "../../examples/java/src/main/java/Billing.java"
+	checkExcerpt(t, "java", source)
+	jars, err := peers.CuratorJars(t.Context())
+	peertest.RequirePeer(t, err)
+	classPath := peertest.CompileJava(t, source, peers.ClassPath(jars))
+	cmd := exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-Dzebu.peers.level=OFF", "-cp", classPath, "Billing")
+	runExample(t, cmd, "/locks/billing", recipes.Curator)
+}
+
+func TestPythonExample(t *testing.T) {
+	t.Parallel()
+	const source = "../../examples/python/billing.py"
+	checkExcerpt(t, "python", source)
+	runExample(t, peertest.Kazoo(t, source), "/locks/billing-python", recipes.Kazoo)
+}
+
+// runExample checks that a program waits for the lock, registers, and gives up both at its end.
+func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout) {
+	server := peertest.StartServer(t, peertest.Zebu(t), peers.Config{Dir: t.TempDir()})
+	pt := &peerTest{T: t, ctx: t.Context(), c: recipesClient(t, server.Addr)}
+	observer := peertest.Connect(t, 30*time.Second, server.Addr)
+	awaitChildren := func(path string, n int) {
+		t.Helper()
+		wait.Until(t, "the children of "+path, func() bool {
+			children, _, _ := observer.Children(path) // a missing node has none
+			return len(children) == n
+		})
+	}
+	lease, err := recipes.NewMutex(pt.c, lock, recipes.LockOptions{Layout: layout}).Lock(pt.ctx)
+	pt.ok(err)
+
+	var output bytes.Buffer
+	cmd.Args = append(cmd.Args, server.Addr)
+	cmd.Stdout, cmd.Stderr = &output, t.Output()
+	keyboard, err := cmd.StdinPipe()
+	pt.ok(err)
+	pt.ok(cmd.Start())
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+	awaitChildren(lock, 2)
+	awaitChildren("/services/billing", 0)
+
+	pt.ok(lease.Release(pt.ctx))
+	awaitChildren("/services/billing", 1)
+	registry := recipes.NewRegistry(pt.c, "/services", recipes.CuratorServices)
+	service, err := registry.Discover(pt.ctx, "billing")
+	pt.ok(err)
+	defer service.Close()
+	if all := service.Instances(); len(all) != 1 || all[0].HostPort() != "127.0.0.1:9000" {
+		t.Errorf("the instances are %+v", all)
+	}
+
+	_, err = keyboard.Write([]byte("\n"))
+	pt.ok(err)
+	pt.ok(cmd.Wait())
+	awaitChildren(lock, 0)
+	awaitChildren("/services/billing", 0)
+	if !strings.Contains(output.String(), pageBlock(t, "text")) {
+		t.Errorf("the page shows other output than this:\n%s", &output)
+	}
+}
+
+// checkExcerpt checks that each line that the page shows of a program is in its source.
+func checkExcerpt(t *testing.T, language, source string) {
+	text, err := os.ReadFile(source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(pageBlock(t, language)) {
+		if !strings.Contains(string(text), line) {
+			t.Errorf("%s lacks the page's line %q", source, line)
+		}
+	}
+}
+
+// pageBlock returns the page's first code block in a language.
+func pageBlock(t *testing.T, language string) string {
+	page, err := os.ReadFile("../../docs/programming.md")
+	match := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(page)
+	if match == nil {
+		t.Fatalf("found no %s block: %v", language, err)
+	}
+	return string(match[1])
+}
