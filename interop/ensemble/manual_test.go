@@ -8,17 +8,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
-	"time"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
 
-// The tests in this file run the commands of the manual as they are printed. Each command must
-// succeed. Two comments have a meaning: "# prints TEXT", and "# runs until Ctrl-C".
+// The tests in this file run the commands of the manual as they are printed, and compare their
+// output with the page. The type step describes the format.
 
 // TestFirstSteps follows docs/start.md.
 func TestFirstSteps(t *testing.T) {
@@ -30,64 +28,82 @@ func TestFirstSteps(t *testing.T) {
 	}
 	m := newMachine(t, network, 1, t.TempDir())
 	m.run("PATH=$PATH:" + filepath.Dir(etcdctl))
-	for _, block := range codeBlocks(t, "start.md", "sh") {
-		command, isServer := strings.CutSuffix(block, "# runs until Ctrl-C\n")
-		if !isServer {
-			m.run(block)
-			continue
-		}
-		m.run("kill $! 2>/dev/null; wait")
-		m.run(command + "&")
-		m.await("zebu status")
-	}
+	m.run("cd /var/lib") // it is in memory, so no slow disk adds warnings or elections
+	m.follow("start.md", "")
 }
 
-// TestProductionPage follows docs/production.md on three machines.
-func TestProductionPage(t *testing.T) {
+// TestProductionAndRecoveryPages follows docs/production.md on three machines. Then it loses one
+// of them, and later two, and follows docs/recovery.md.
+func TestProductionAndRecoveryPages(t *testing.T) {
 	t.Parallel()
+	all := prepareProduction(t)
+	if all == nil {
+		return
+	}
+	zk1, zk2, zk3 := all[0], all[1], all[2]
+	for _, m := range all {
+		m.follow("production.md", "3. Start")
+	}
+	zk1.follow("production.md", "4. Check")
+	zk1.follow("production.md", "Checklist")
+	zk1.run("unset ZEBU_SERVER ZEBU_AUTH")
+	zk1.run("zebu backup ./stolen 2>&1 | grep 'access denied'")
+	zk1.run("zebu cli create /kept yes")
+
+	zk3.follow("recovery.md", "One server has lost its data")
+
+	// The second server loses its disk, and the third comes back with its old data.
+	zk2.run("kill -9 $service; wait; rm -r /var/lib/zebu/* /etc/zebu/*")
+	zk3.run("kill -9 $service; wait")
+	zk1.follow("recovery.md", "There is no leader", "1. Back up", "2. Stop", "3. Recover", "4. Start")
+	zk2.follow("recovery.md", "5. Add")
+	zk3.follow("recovery.md", "5. Add")
+	zk1.follow("recovery.md", "6. Check")
+
+	// The new members have the data, and are a quorum without the survivor.
+	zk1.run("systemctl stop zebu")
+	zk3.do(step{script: "zebu cli --server zk3 set /kept again", options: []string{"retry"}})
+}
+
+// TestSecurityPage adds the steps of docs/security.md to those of docs/production.md.
+func TestSecurityPage(t *testing.T) {
+	t.Parallel()
+	all := prepareProduction(t)
+	if all == nil {
+		return
+	}
+	all[0].follow("security.md", "1. Get certificates", "2. Turn TLS on")
+	for _, m := range all {
+		m.follow("security.md", "3. Install")
+		m.follow("production.md", "3. Start")
+	}
+	all[0].follow("security.md", "4. Connect")
+
+	// This is what docs/cli.md#tls says about commands on a server.
+	all[1].do(step{script: "zebu status", options: []string{"retry"}})
+	all[1].run("zebu backup ./stolen 2>&1 | grep 'access denied'")
+	all[1].run("zebu backup ./allowed --auth @super.auth")
+}
+
+// prepareProduction returns three machines with the zoo.cfg and the password of docs/production.md.
+// It returns nil if the test has run in another process.
+func prepareProduction(t *testing.T) (all []*machine) {
+	t.Helper()
 	peertest.Program(t, "openssl", "openssl")
 	network := peertest.NewNamespaceNetwork(t, 3)
 	if network == nil {
-		return
+		return nil
 	}
-	blocks := codeBlocks(t, "production.md", "sh")
-	if len(blocks) != 4 {
-		t.Fatalf("the page has %d blocks of commands, and this test knows 4", len(blocks))
-	}
-	password, start, secure, checklist := blocks[0], blocks[1], blocks[2], blocks[3]
-
-	home := t.TempDir() // all machines share it, so zoo.cfg needs no copying
-	writeText(t, filepath.Join(home, "zoo.cfg"), codeBlocks(t, "production.md", "properties")[0])
-	var m *machine
+	home := t.TempDir() // all machines share it, so no file needs copying
+	config := fencedBlock.FindStringSubmatch(section(t, "production.md", "1. Write"))[3]
+	writeText(t, filepath.Join(home, "zoo.cfg"), config)
 	for id := 1; id <= 3; id++ {
-		m = newMachine(t, network, id, home)
+		m := newMachine(t, network, id, home)
 		m.run("mkdir /etc/zebu /var/lib/zebu")
-		if id == 1 {
-			m.run(password)
-		}
-		m.run(strings.Replace(start, "id=1", fmt.Sprint("id=", id), 1))
+		all = append(all, m)
 	}
-	m.await("zebu status --server zk1,zk2,zk3")
-	m.run(secure)
-	m.run(checklist)
-	m.run("unset ZEBU_AUTH; ! zebu backup ./stolen # prints access denied")
-}
-
-func codeBlocks(t *testing.T, page, language string) []string {
-	t.Helper()
-	text, err := os.ReadFile("../../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var blocks []string
-	fence := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
-	for _, match := range fence.FindAllStringSubmatch(string(text), -1) {
-		blocks = append(blocks, match[1])
-	}
-	if len(blocks) == 0 {
-		t.Fatalf("%s has no %s block", page, language)
-	}
-	return blocks
+	all[0].follow("production.md", "2. Add")
+	return all
 }
 
 func writeText(t *testing.T, path, text string) {
@@ -100,24 +116,33 @@ func writeText(t *testing.T, path, text string) {
 // machineSetup gives a shell its own /etc and /var/lib, and stand-ins for sudo and for the service
 // of the Linux package.
 const machineSetup = `
-mount -t tmpfs none /etc && mount -t tmpfs none /var/lib && cp "$OWN/hosts" /etc/hosts
-ln -s "$BINARY" "$OWN/zebu" && PATH=$OWN:$PATH
+mount -t tmpfs none /etc && mount -t tmpfs none /var/lib || exit
+cp "$OWN/hosts" /etc/hosts
+ln -s "$BINARY" "$OWN/zebu"
+PATH=$OWN:$PATH
 sudo() { if [ "$1" = -u ]; then shift 2; fi; "$@"; }
-systemctl() { [ "$*" = "enable --now zebu" ] && { zebu server /etc/zebu/zoo.cfg & }; }
+echo zebu:x:0:0::: >/etc/passwd
+systemctl() {
+  case "$*" in
+    "start zebu" | "enable --now zebu") zebu server /etc/zebu/zoo.cfg &>>"$OWN/log" & service=$! ;;
+    "stop zebu") kill $service 2>/dev/null; wait ;;
+    *) false ;;
+  esac
+}
 `
 
 // machine is a shell with its own network, mounts and processes. These end with the shell.
 type machine struct {
-	t      *testing.T
-	input  io.Writer
-	codes  *bufio.Scanner // the exit code of each command
-	own    string         // a directory for the output of the commands
-	serial int
+	t     *testing.T
+	id    int
+	input io.Writer
+	codes *bufio.Scanner // the exit code of each command
+	own   string         // a directory for the output of the commands
 }
 
 func newMachine(t *testing.T, network *peertest.NamespaceNetwork, id int, home string) *machine {
 	t.Helper()
-	m := &machine{t: t, own: t.TempDir()}
+	m := &machine{t: t, id: id, own: t.TempDir()}
 	hosts := "127.0.0.1 localhost\n"
 	for member := 1; member <= 3; member++ {
 		hosts += fmt.Sprintf("%s zk%d\n", peers.MemberAddr(member), member)
@@ -151,36 +176,84 @@ func newMachine(t *testing.T, network *peertest.NamespaceNetwork, id int, home s
 	return m
 }
 
-// run runs each line of a script, and ends the test if one fails.
+// idLine is where a page asks the reader to enter the number of the server.
+var idLine = regexp.MustCompile(`^id=\d`)
+
+// follow takes the steps in the sections of a page whose headings begin with these texts.
+func (m *machine) follow(page string, headings ...string) {
+	m.t.Helper()
+	for _, heading := range headings {
+		steps := parseSteps(section(m.t, page, heading))
+		if len(steps) == 0 {
+			m.t.Fatalf("%s has no commands in %q", page, heading)
+		}
+		for _, s := range steps {
+			s.script = idLine.ReplaceAllString(s.script, fmt.Sprint("id=", m.id))
+			m.do(s)
+		}
+	}
+}
+
+// run ends the test if a command of the script fails.
 func (m *machine) run(script string) {
 	m.t.Helper()
-	for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
-		if err := m.try(line); err != nil {
+	m.do(step{script: script})
+}
+
+func (m *machine) do(s step) {
+	m.t.Helper()
+	switch {
+	case s.terminal != "":
+		m.useTerminal(s)
+	case s.has("retry"):
+		wait.NoError(m.t, "a step", func() error { return m.try(s) })
+	default:
+		if err := m.try(s); err != nil {
 			m.t.Fatal(err)
 		}
 	}
 }
 
-// await repeats a command until it succeeds.
-func (m *machine) await(command string) {
+// useTerminal takes a step with a program in the background, whose input is a named pipe.
+func (m *machine) useTerminal(s step) {
 	m.t.Helper()
-	wait.Within(m.t, time.Minute, command, func() error { return m.try(command) })
+	name := "terminal" + s.terminal
+	keyboard, screen := `"$OWN/`+name+`.in"`, `"$OWN/`+name+`.out"`
+	if s.has("input") {
+		m.run(fmt.Sprintf("printf '%s' >%s", s.output, keyboard))
+		return
+	}
+	if s.script != "" {
+		m.run(fmt.Sprintf(`if [ "$%s" ]; then kill $%[1]s; wait $%[1]s; fi`, name))
+		m.run(fmt.Sprintf("rm -f %s %s; mkfifo %[1]s", keyboard, screen))
+		m.run(fmt.Sprintf("%s <>%s &>%s & %s=$!", s.script, keyboard, screen, name))
+	}
+	m.do(step{script: "cat " + screen, output: s.output, checked: true, options: []string{"retry"}})
 }
 
-func (m *machine) try(line string) error {
-	m.serial++ // a server in the background keeps its file
-	file := filepath.Join(m.own, fmt.Sprint("output", m.serial))
-	_, err := fmt.Fprintf(m.input, "{ %s\n} </dev/null >'%s' 2>&1; echo $?\n", line, file)
+// try runs a step once. With -v the log has the output, from which a page can be renewed.
+func (m *machine) try(s step) error {
+	m.t.Helper()
+	file := filepath.Join(m.own, "output")
+	const command = "code=0; trap 'code=$?' ERR; { %s\n} </dev/null &>'%s'; echo $code\n"
+	_, err := fmt.Fprintf(m.input, command, s.script, file)
 	if err != nil || !m.codes.Scan() {
-		m.t.Fatalf("the shell has ended at: %s", line)
+		m.t.Fatalf("the shell has ended at: %s", s.script)
 	}
 	output, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	_, want, _ := strings.Cut(line, "# prints ")
-	if code := m.codes.Text(); code != "0" || !strings.Contains(string(output), want) {
-		return fmt.Errorf("%s\nhas the exit code %s, and prints:\n%s", line, code, output)
+	switch code := m.codes.Text(); {
+	case (code != "0") != s.has("fails"):
+		err = fmt.Errorf("the exit code is %s", code)
+	case s.checked:
+		err = compareOutput(s.output, string(output))
 	}
+	transcript := fmt.Sprintf("zk%d$ %s\n%s", m.id, s.script, output)
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, transcript)
+	}
+	m.t.Log(transcript)
 	return nil
 }
