@@ -43,17 +43,17 @@ func TestNotesPointToKeysWithAnEffect(t *testing.T) {
 	}
 }
 
-var docsHead = strings.ReplaceAll(`# Configuration keys
+var docsHead = strings.ReplaceAll(`# Configuration settings
 
 <!-- Written by go test ./conf -run TestDocs -update from the table of keys and conf/meanings.txt. -->
 
 [Production](production.md) has a whole ´zoo.cfg´. ´zebu config check FILE´ prints the value of
-every key and its source. A server reads its settings only when it starts.
+every setting and its source. A server reads its settings only when it starts.
 
-Most keys can also be a Java system property. Pass it as ´-Dname=value´ to ´zebu server´, or in the
-variable ´SERVER_JVMFLAGS´ or ´JVMFLAGS´. If you use both, ´zoo.cfg´ takes precedence.
+Most settings can also be a Java system property. Pass it as ´-Dname=value´ to ´zebu server´, or in
+the variable ´SERVER_JVMFLAGS´ or ´JVMFLAGS´. If you use both, ´zoo.cfg´ takes precedence.
 
-| Set in | Where the key ´K´ can stand |
+| Set in | Where the setting ´K´ can stand |
 |---|---|
 | file | in ´zoo.cfg´ |
 | ´-Dzookeeper.K´, ´-DK´ | in the property of that name |
@@ -92,7 +92,7 @@ func supportedDocs(t *testing.T) string {
 			b.WriteString(line[2:])
 		default:
 			if !inTable {
-				b.WriteString("\n| Key | Meaning | Unit | Default | Set in |\n|---|---|---|---|---|\n")
+				b.WriteString("\n| Setting | Meaning | Unit | Default | Set in |\n|---|---|---|---|---|\n")
 			}
 			inTable = true
 			b.WriteString(keyRow(t, line, left))
@@ -192,12 +192,12 @@ func (d *keyDef) places() string {
 }
 
 const ignoredHead = `
-## Keys without an effect
+## Settings without an effect
 
-zebu logs a warning with the reason for each of these keys. There is no warning for keys that
+zebu logs a warning with the reason for each of these settings. There is no warning for those that
 ZooKeeper's scripts always pass, and for values that match what zebu does.
 
-| Key | Reason |
+| Setting | Reason |
 |---|---|
 `
 

@@ -134,7 +134,7 @@ Where etcd also accepts a flag with the prefix "experimental-", zebu does too.
 
 ## Flags with an effect
 
-| flag and default | meaning | key in zoo.cfg |
+| flag and default | meaning | setting in zoo.cfg |
 |---|---|---|
 `
 
