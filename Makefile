@@ -196,6 +196,13 @@ bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 failover: build ## measure what clients see of one fault
 	$(GO) run ./bench failover --zebu bin/zebu --out bench/README.md $(FLAGS)
 
+.PHONY: reports
+reports: build ## write the lab's reports on ZAB, Raft, Paxos and PBFT to bin
+	bin/zebu lab run --seeds 100 --report bin/zab-vs-raft.html
+	bin/zebu lab run steady leader-power byzantine-equivocates byzantine-forges byzantine-mute \
+		byzantine-too-many byzantine-two-of-seven --protocols zab,raft,paxos,pbft --seed 6 \
+		--report bin/paxos-and-pbft.html
+
 generate: ## write the generated Go code again
 	$(GO) generate ./...
 
