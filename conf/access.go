@@ -8,7 +8,7 @@ import (
 	"zebu/internal/security/certs"
 )
 
-// The keys that say who may use the AdminServer (docs/adminserver.md).
+// The keys that say who may use the AdminServer (docs/reference/adminserver.md).
 const (
 	AnonymousKey = "zebu.admin.anonymous"
 	HostNamesKey = "zebu.admin.hostNames"

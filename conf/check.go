@@ -250,7 +250,7 @@ func (l *loader) checkQuorumAuth() {
 }
 
 // Distributed reports whether the configuration is for a member of an ensemble
-// (docs/configuration.md).
+// (docs/reference/configuration.md).
 func (c *Config) Distributed() bool { return c.Quorum.Voters() > 1 || !c.Quorum.Standalone }
 
 // Voters returns the number of voting members.

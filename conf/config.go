@@ -13,7 +13,8 @@ import (
 // configured contains ZooKeeper's default.
 //
 // The comments contain the key in zoo.cfg or the Java system property of each field
-// (docs/configuration.md). The property "zookeeper.X" can also be set with the key X in zoo.cfg.
+// (docs/reference/configuration.md). The property "zookeeper.X" can also be set with the key X in
+// zoo.cfg.
 type Config struct {
 	// File is the path of zoo.cfg. It is empty if the configuration is the embedded default or
 	// comes from ZooKeeperServerMain's arguments.

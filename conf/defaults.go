@@ -2,7 +2,7 @@ package conf
 
 import "time"
 
-// javaDefaults returns ZooKeeper's defaults (docs/configuration.md).
+// javaDefaults returns ZooKeeper's defaults (docs/reference/configuration.md).
 func javaDefaults() *Config {
 	const ms = time.Millisecond
 	c := &Config{TickTime: 3000, FourLetterWords: []string{"srvr"}}

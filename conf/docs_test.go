@@ -11,11 +11,12 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/configuration.md")
+var update = flag.Bool("update", false, "rewrite docs/reference/configuration.md")
 
-// TestDocs checks that docs/configuration.md contains all keys of the table, with their meanings.
+// TestDocs checks that docs/reference/configuration.md contains all keys of the table, with their
+// meanings.
 func TestDocs(t *testing.T) {
-	const path = "../docs/configuration.md"
+	const path = "../docs/reference/configuration.md"
 	got := docsHead + supportedDocs(t) + ignoredDocs()
 	if *update {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
@@ -28,7 +29,7 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Error("docs/configuration.md is out of date: go test ./conf -run TestDocs -update")
+		t.Error("docs/reference/configuration.md is out of date: go test ./conf -run TestDocs -update")
 	}
 }
 
@@ -47,7 +48,7 @@ var docsHead = strings.ReplaceAll(`# Configuration settings
 
 <!-- Written by go test ./conf -run TestDocs -update from the table of keys and conf/meanings.txt. -->
 
-[Production](production.md) has a whole ´zoo.cfg´. ´zebu config check FILE´ prints the value of
+[Production](../production.md) has a whole ´zoo.cfg´. ´zebu config check FILE´ prints the value of
 every setting and its source. A server reads its settings only when it starts.
 
 Most settings can also be a Java system property. Pass it as ´-Dname=value´ to ´zebu server´, or in

@@ -63,7 +63,8 @@ func isSecret(name string) bool {
 }
 
 // supported contains all keys that have an effect, in the order in which the effective
-// configuration is printed. meanings.txt describes each of them for docs/configuration.md.
+// configuration is printed. meanings.txt describes each of them for
+// docs/reference/configuration.md.
 var supported = join(clientKeys, storageKeys, treeKeys, authKeys, kerberosKeys, reportKeys,
 	accessKeys, throttleKeys, clientLimitKeys, quorumKeys, quorumLimitKeys, tlsKeys, etcdKeys,
 	discoveryKeys)

@@ -51,7 +51,8 @@ type Options struct {
 	Recovering    bool // open the directory despite [ErrRecovering]
 }
 
-// DefaultOptions returns ZooKeeper's defaults (docs/configuration.md) for a data directory.
+// DefaultOptions returns ZooKeeper's defaults (docs/reference/configuration.md) for a data
+// directory.
 func DefaultOptions(dataDir string) Options {
 	return Options{
 		DataDir:       dataDir,

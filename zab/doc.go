@@ -75,7 +75,8 @@
 // A server that stops before that last step finds the record again and starts over.
 //
 // The argument needs acceptedEpoch. If neither that file nor its copy can be read, the server must
-// not start. An empty disk has no acceptedEpoch either: see db.autocreate in docs/configuration.md.
+// not start. An empty disk has no acceptedEpoch either: see db.autocreate in
+// docs/reference/configuration.md.
 //
 // Damage to the etcd keys alone leaves the history complete; see withoutkeys.go.
 //

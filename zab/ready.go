@@ -187,7 +187,7 @@ func follows(last, next proto.Zxid) bool {
 	return next > last && !isEpochStart(next)
 }
 
-// Timing contains a server's time limits (docs/configuration.md).
+// Timing contains a server's time limits (docs/reference/configuration.md).
 type Timing struct {
 	Tick                 proto.Millis // tickTime
 	InitLimit, SyncLimit int          // ticks

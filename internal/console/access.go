@@ -15,7 +15,7 @@ import (
 	"zebu/internal/security/origin"
 )
 
-// access is what a call needs (docs/console.md#who-can-see-what).
+// access is what a call needs (docs/reference/adminserver.md#who-may-do-what).
 type access int
 
 const (

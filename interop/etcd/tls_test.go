@@ -135,7 +135,7 @@ func compareJSON(t *testing.T, endpoints map[string]string, authority string, fi
 	}
 	for name, f := range files {
 		if name == "nobody" {
-			continue // the answers to a user without a name differ; see docs/etcd.md
+			continue // the answers to a user without a name differ; see docs/reference/etcd.md
 		}
 		pair, err := tls.LoadX509KeyPair(f[0], f[1])
 		if err != nil {

@@ -1,5 +1,5 @@
 // Package guard decides who may use the HTTP routes that give or change data or settings
-// (docs/adminserver.md). Each of them calls [Guard.Admit].
+// (docs/reference/adminserver.md). Each of them calls [Guard.Admit].
 //
 // The rule is that no route gives a visitor more than a client port would, unless the ACL of /
 // names the visitor. [Decide] has the rule, as a function of [Facts] that the server collects.

@@ -43,14 +43,32 @@ func TestLinksLeadSomewhere(t *testing.T) {
 
 func TestIndexHasAllPages(t *testing.T) {
 	index := prose(t, filepath.Join(root, "docs/README.md"))
-	pages, err := filepath.Glob(filepath.Join(root, "docs/*.md"))
-	if err != nil {
-		t.Fatal(err)
+	for _, folder := range []string{"", "reference/"} {
+		pages, err := filepath.Glob(filepath.Join(root, "docs", folder, "*.md"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, page := range pages {
+			name := folder + filepath.Base(page)
+			hasMoved := strings.HasPrefix(prose(t, page), "# This page has moved")
+			if name != "README.md" && !hasMoved && !strings.Contains(index, "]("+name) {
+				t.Errorf("docs/README.md does not link to %s", name)
+			}
+		}
 	}
-	for _, page := range pages {
-		name := filepath.Base(page)
-		if name != "README.md" && !strings.Contains(index, "]("+name) {
-			t.Errorf("docs/README.md does not link to %s", name)
+}
+
+// releasedLinks are the places in docs that released programs and their files name.
+const releasedLinks = `backup.md cli.md#servers-and-credentials clickhouse.md#the-path-keeper
+	compatibility.md configuration.md copy.md discovery.md etcd.md history.md incidents.md
+	install.md#containers kafka.md operations.md recovery.md troubleshooting.md#zebudigestmismatch`
+
+func TestReleasedLinksKeepWorking(t *testing.T) {
+	for link := range strings.FieldsSeq(releasedLinks) {
+		page, anchor, hasAnchor := strings.Cut(link, "#")
+		anchors := sections(t, filepath.Join(root, "docs", page))
+		if hasAnchor && !slices.Contains(anchors, "#"+anchor) {
+			t.Errorf("docs/%s has no section %s", page, anchor)
 		}
 	}
 }

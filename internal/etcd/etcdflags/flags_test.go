@@ -12,7 +12,7 @@ import (
 	"zebu/conf"
 )
 
-var update = flag.Bool("update", false, "write docs/etcd-flags.md")
+var update = flag.Bool("update", false, "write docs/reference/etcd-flags.md")
 
 func load(args []string, environ ...string) (*Flags, *conf.Config, error) {
 	f, err := Parse(args, environ)
@@ -129,7 +129,8 @@ const docsHead = `# etcd's flags
 
 <!-- Written by go test ./internal/etcd/etcdflags -update from the table of flags; do not edit. -->
 
-This page lists what [zebu etcd](etcd.md#starting-with-etcds-flags) does with each flag of etcd 3.6.
+This page lists what [zebu etcd](../etcd.md#starting-with-etcds-flags) does with each flag of
+etcd 3.6.
 Where etcd also accepts a flag with the prefix "experimental-", zebu does too.
 
 ## Flags with an effect
@@ -148,7 +149,7 @@ zebu logs a warning with the reason, unless the flag has the value that is shown
 `
 
 func TestDocs(t *testing.T) {
-	const path = "../../../docs/etcd-flags.md"
+	const path = "../../../docs/reference/etcd-flags.md"
 	want := docsHead
 	for _, d := range supported {
 		row := fmt.Sprintf("| `--%s` | %s | `%s` |\n", strings.TrimSuffix(d.name+"="+d.defaultValue, "="), d.help, d.key)

@@ -41,7 +41,7 @@ var (
 			"servers the same server lines. Different lists can lead to two leaders."}
 	configError   = rule{Problem, "migration", "zebu does not start with this zoo.cfg. Correct it."}
 	configWarning = rule{Note, "migration", "Check that you do not depend on these settings. " +
-		"docs/compatibility.md lists all differences between zebu and ZooKeeper."}
+		"docs/reference/compatibility.md lists all differences between zebu and ZooKeeper."}
 	lostSetting = rule{Warning, "migration", "zebu would run without these settings. Assign them " +
 		"to SERVER_JVMFLAGS in the file java.env beside zoo.cfg. forceSync and skipACL belong " +
 		"into zoo.cfg."}

@@ -49,7 +49,7 @@ func (state *State) collectIncidents(ctx context.Context) {
 }
 
 var eventsUnseen = rule{Note, "skipped", "Recent events may be missing from this report. " +
-	"docs/incidents.md says who may see them."}
+	"docs/reference/adminserver.md says who may see them."}
 
 // checkTimelineGaps reports the events that could not be read. Apache ZooKeeper has none to miss.
 func (all *findings) checkTimelineGaps(state *State) {
