@@ -32,6 +32,7 @@ type mark struct {
 	path string
 
 	zxid    proto.Zxid // the disk has no higher one
+	isOwed  bool       // the disk was too full for the file; no append succeeds without it
 	buf     [markSize]byte
 	changed atomic.Bool // there has been a write since the last sync began
 
@@ -61,30 +62,60 @@ func (m *mark) set(z proto.Zxid) error {
 	if m.opt.NoSync || z < 0 {
 		return m.remove()
 	}
-	err := vfs.ReplaceFile(m.opt.FS, m.path, appendMark(nil, z))
+	err := m.create(z)
 	if errors.Is(err, vfs.ErrReadOnly) {
 		return nil
 	}
-	if isDiskFull(err) { // the server must start nevertheless
-		m.opt.Log.Warn("cannot record how far the history goes: the next start would not notice "+
-			"the loss of its end", zap.Error(err))
-		return m.remove()
+	if !isDiskFull(err) {
+		return err
 	}
-	if err != nil {
+	// The server must start nevertheless. A mark that exists can be changed without more space.
+	if m.overwrite(z) == nil {
+		return nil
+	}
+	m.opt.Log.Warn("cannot record how far the history goes: the next write tries again",
+		zap.Error(err))
+	err = m.remove()
+	m.isOwed = true
+	return err
+}
+
+func (m *mark) create(z proto.Zxid) error {
+	if err := vfs.ReplaceFile(m.opt.FS, m.path, appendMark(nil, z)); err != nil {
 		return fmt.Errorf("write %s: %w", m.path, err)
 	}
+	f, err := m.opt.FS.OpenWrite(m.path)
+	if err == nil {
+		m.use(f, z)
+	}
+	return err
+}
+
+func (m *mark) overwrite(z proto.Zxid) error {
 	f, err := m.opt.FS.OpenWrite(m.path)
 	if err != nil {
 		return err
 	}
+	_, err = f.WriteAt(appendMark(nil, z), 0)
+	err = errors.Join(err, f.Truncate(markSize), f.Sync(), m.opt.FS.SyncDir(filepath.Dir(m.path)))
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	m.use(f, z)
+	return nil
+}
+
+func (m *mark) use(f vfs.File, z proto.Zxid) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.f, m.zxid = f, z
-	return nil
+	m.f, m.zxid, m.isOwed = f, z, false
 }
 
 // write changes the mark, if one is kept. It does not sync.
 func (m *mark) write(z proto.Zxid) error {
+	if m.isOwed {
+		return m.create(z)
+	}
 	if m.f == nil || z == m.zxid {
 		return nil
 	}
@@ -139,6 +170,7 @@ func (m *mark) close() error {
 
 // remove removes the file durably.
 func (m *mark) remove() error {
+	m.isOwed = false
 	if err := m.close(); err != nil {
 		return err
 	}

@@ -230,3 +230,38 @@ func TestMarkLimitsTheCopyOfALog(t *testing.T) {
 		t.Errorf("%d of %d bytes have moved to a new log, want only the last page", copied, whole)
 	}
 }
+
+func TestMarkAfterStartOnFullDisk(t *testing.T) {
+	for _, hasMark := range []bool{true, false} {
+		disk, opt, s := twoLogs(t)
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if !hasMark {
+			changeFiles(t, disk, map[string]string{markName: missingFile})
+		}
+		isFull := true
+		opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, _ string) *vfs.Fault {
+			if isFull && op == vfs.OpCreate {
+				return &vfs.Fault{Err: syscall.ENOSPC}
+			}
+			return nil
+		})
+		s, _, _, _ = restore(t, opt)
+		isFull = false
+		lost := "log.b"
+		if !hasMark { // the first write must make one
+			lost = "log.15"
+			if err := s.Log().Append(batchOf(21, 21, 300)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		changeFiles(t, disk, map[string]string{lost: missingFile})
+		if last, damage := restoreOnce(t, opt); damage == "" {
+			t.Errorf("without %s the history ends at %v, want damage", lost, last)
+		}
+	}
+}
