@@ -294,6 +294,7 @@ func (s *Server) Run(ctx context.Context) error {
 	writers.Wait()
 	s.env.Wait()
 	s.env.Reserve.Release() // closing the keys needs space
+	s.snapshots.logReserve.Release()
 	err = errors.Join(err, s.keys.Close())
 	s.recordStop(err) // while the store still locks the directory
 	return errors.Join(err, s.store.Close())

@@ -28,15 +28,17 @@ type snapshotter struct {
 	size      atomic.Int64 // about how large the next snapshot is
 	writing   atomic.Bool  // writeInBackground has not finished
 
+	logReserve vfs.Reserve // see fillLogReserve
+
 	// mu is held while a snapshot is written or the history is replaced. It is taken before any
 	// call into the loop; the loop itself only tries to take it.
 	mu sync.Mutex
 
 	// Only the loop uses these.
-	txns       int   // the number of transactions since the last snapshot
-	bytes      int64 // their size in the log
-	trigger    snapTrigger
-	overBudget bool // bytes exceeds [freeSpace.logBudget]
+	txns     int   // the number of transactions since the last snapshot
+	bytes    int64 // their size in the log
+	trigger  snapTrigger
+	logLimit int64 // for bytes, while the last snapshot is written
 }
 
 // newSnapshotter returns the snapshotter of a server that has recovered a state.
@@ -62,8 +64,8 @@ func (s *snapshotter) takeIfDue(
 	s.bytes += bytes
 	size := treeBytes(r.Tree())
 	s.size.Store(size)
-	s.overBudget = s.bytes > s.free.Load().logBudget(size, s.env.Config.Snapshot.Retain)
-	isUrgent = s.overBudget || s.wanted.Load()
+	free := s.free.Load()
+	isUrgent = s.bytes > free.logBudget(size, &s.env.Config.Snapshot) || s.wanted.Load()
 	if !isUrgent && !s.trigger.due(s.txns, s.bytes, size) {
 		return nil, false
 	}
@@ -71,14 +73,14 @@ func (s *snapshotter) takeIfDue(
 		return nil, false
 	}
 	s.wanted.Store(false)
-	s.overBudget = false
+	s.logLimit = free.logLimit()
 	s.txns, s.bytes, s.trigger = 0, 0, newSnapTrigger(s.env.Config)
 	return r.Image(), isUrgent
 }
 
-// isBehind reports whether the logs have used up their share of the disk again before the last
-// snapshot is written. The loop then takes no writes, because they would fill the disk.
-func (s *snapshotter) isBehind() bool { return s.overBudget && s.writing.Load() }
+// isBehind reports whether the logs are about to fill the disk before the last snapshot is
+// written. The loop then takes no writes.
+func (s *snapshotter) isBehind() bool { return s.bytes > s.logLimit && s.writing.Load() }
 
 // writeInBackground writes the image of takeIfDue, releases mu, and wakes the loop.
 func (s *snapshotter) writeInBackground(img *replica.Image, isUrgent bool, wake func()) {

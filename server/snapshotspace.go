@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/backend"
+	"zebu/conf"
 )
 
 // Logs can be purged only up to a snapshot. With large transactions or a small disk, the disk would
@@ -42,29 +43,51 @@ const (
 )
 
 // freeSpace are the bytes that snapshots and logs may take. A number is negative if it is unknown.
-type freeSpace struct{ snapshots, logs int64 }
+type freeSpace struct {
+	snapshots, logs int64
+	keys            int64 // what is free on the disk of the logs besides, for the etcd keys
+}
 
 // logBudget returns how many bytes may be logged before the next snapshot, which has a size.
 //
-// A purge keeps the logs of retain+1 such periods. Together they get half of the space that the
-// snapshots leave.
-func (f freeSpace) logBudget(size int64, retain int) int64 {
-	hasNoRoom := f.snapshots >= 0 && f.snapshots < 2*size // the log may need what is left
+// A purge keeps the logs of retain+1 such periods. Together they get half of the free space.
+func (f freeSpace) logBudget(size int64, c *conf.Snapshot) int64 {
+	cost := lastingCost(size, c)
+	hasNoRoom := f.snapshots >= 0 && f.snapshots < size+cost // the log may need what is left
 	if f.logs < 0 || hasNoRoom {
 		return math.MaxInt64
 	}
-	periods := int64(retain + 1)
-	share := (f.logs - periods*size) / (2 * periods)
-	return max(share, 2*size, minLogBudget) // a snapshot must free more than it takes
+	periods := int64(c.Retain + 1)
+	share := (f.logs - periods*cost) / (2 * periods)
+	return max(share, 2*cost, minLogBudget) // a snapshot must free more than it takes
+}
+
+// lastingCost returns how much space a further snapshot takes for good. With purging, it only
+// replaces an older one.
+func lastingCost(size int64, c *conf.Snapshot) int64 {
+	if c.PurgeInterval > 0 {
+		return 0
+	}
+	return size
+}
+
+// logLimit returns how many bytes may be logged while a snapshot is written. Writes wait beyond
+// that, which is better only than a full disk. So unlike the budget, it includes the keys' space.
+func (f freeSpace) logLimit() int64 {
+	if f.logs < 0 {
+		return math.MaxInt64
+	}
+	return max((f.logs+f.keys)/3, minLogBudget)
 }
 
 // measureSpace asks the file system, so the loop must not call it.
 func (s *snapshotter) measureSpace() freeSpace {
 	snapshots, logs := s.history.Store.Dirs()
-	free := freeSpace{s.freeBytes(snapshots), s.freeBytes(logs)}
+	free := freeSpace{snapshots: s.freeBytes(snapshots), logs: s.freeBytes(logs)}
 	isOneDisk := snapshots == logs || free.snapshots == free.logs
 	if isOneDisk && free.logs >= 0 {
-		free.logs = max(0, free.logs-s.keysSpace())
+		free.keys = min(free.logs, s.keysSpace())
+		free.logs -= free.keys
 	}
 	if free.snapshots >= 0 {
 		free.snapshots += max(0, s.env.Reserve.Size()-s.startSpace())
@@ -118,7 +141,21 @@ func (s *snapshotter) fillReserve(before int64) {
 		affordable = max(affordable, before)
 	}
 	s.resizeReserve(min(affordable, s.startSpace()+s.size.Load()+snapshotSlack))
+	s.fillLogReserve()
 	s.measureSpace()
+}
+
+// fillLogReserve reserves the space for a start in dataLogDir, which may be on another disk.
+func (s *snapshotter) fillLogReserve() {
+	snapshots, logs := s.history.Store.Dirs()
+	if logs == snapshots {
+		return
+	}
+	held := s.logReserve.Size()
+	affordable := max(held, (held+s.freeBytes(logs))/2)
+	if err := s.logReserve.Resize(logs, min(affordable, startSpace)); err != nil {
+		s.env.Log.Warn("cannot reserve disk space for a start", zap.Error(err))
+	}
 }
 
 func (s *snapshotter) resizeReserve(size int64) {
@@ -133,14 +170,15 @@ func (s *snapshotter) resizeReserve(size int64) {
 func (s *snapshotter) watchSpace(needsWrite func()) {
 	t := time.NewTicker(spaceInterval)
 	defer t.Stop()
-	most := freeSpace{math.MaxInt64, math.MaxInt64} // since this goroutine last made space
+	// The most that has been free since this goroutine last made space.
+	most := freeSpace{snapshots: math.MaxInt64, logs: math.MaxInt64}
 	for {
 		free := s.measureSpace()
 		if max(0, free.snapshots) < most.snapshots/2 || max(0, free.logs) < most.logs/2 {
 			s.makeSpace(true)
 			most = free
 		}
-		most = freeSpace{max(most.snapshots, free.snapshots), max(most.logs, free.logs)}
+		most.snapshots, most.logs = max(most.snapshots, free.snapshots), max(most.logs, free.logs)
 		if s.wanted.Load() {
 			needsWrite()
 		}
@@ -171,7 +209,8 @@ func (s *snapshotter) makeSpace(maySnapshot bool) {
 	}
 	retain, size := s.env.Config.Snapshot.Retain, s.size.Load()
 	kept := s.history.Store.RetainedLogBytes(retain)
-	isWorthIt := kept > int64(retain+1)*max(size, 2*minLogBudget)
+	cost := lastingCost(size, &s.env.Config.Snapshot)
+	isWorthIt := kept > int64(retain+1)*max(cost, 2*minLogBudget)
 	if maySnapshot && isWorthIt && isShort(kept, free.logs) && !isShort(size, free.snapshots) {
 		s.wanted.Store(true)
 	}

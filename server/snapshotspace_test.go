@@ -22,16 +22,29 @@ func TestLogBudget(t *testing.T) {
 		free       freeSpace
 		size, want int64
 	}{
-		"an eighth":            {freeSpace{800 * mib, 800 * mib}, 0, 100 * mib},
-		"beside the snapshots": {freeSpace{840 * mib, 840 * mib}, 10 * mib, 100 * mib},
-		"a large tree":         {freeSpace{800 * mib, 800 * mib}, 300 * mib, 600 * mib},
-		"no room for one":      {freeSpace{500 * mib, 800 * mib}, 300 * mib, math.MaxInt64},
-		"a full disk":          {freeSpace{mib, mib}, 1000, minLogBudget},
-		"unknown":              {freeSpace{-1, -1}, 1000, math.MaxInt64},
+		"an eighth":            {freeSpace{800 * mib, 800 * mib, 0}, 0, 100 * mib},
+		"beside the snapshots": {freeSpace{840 * mib, 840 * mib, 0}, 10 * mib, 100 * mib},
+		"a large tree":         {freeSpace{800 * mib, 800 * mib, 0}, 300 * mib, 600 * mib},
+		"no room for one":      {freeSpace{500 * mib, 800 * mib, 0}, 300 * mib, math.MaxInt64},
+		"a full disk":          {freeSpace{mib, mib, 0}, 1000, minLogBudget},
+		"unknown":              {freeSpace{-1, -1, 0}, 1000, math.MaxInt64},
 	} {
-		if got := c.free.logBudget(c.size, 3); got != c.want {
+		if got := c.free.logBudget(c.size, &conf.Snapshot{Retain: 3}); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+// With purging, a snapshot is worth writing even if it is larger than the logs.
+func TestLogBudgetOfLargeTreeFitsDisk(t *testing.T) {
+	const mib = 1 << 20
+	free := freeSpace{snapshots: 90 * mib, logs: 40 * mib, keys: 80 * mib}
+	purging := &conf.Snapshot{Retain: 3, PurgeInterval: time.Hour}
+	if got := free.logBudget(50*mib, purging); got != 5*mib {
+		t.Errorf("got a budget of %d, want an eighth of %d", got, free.logs)
+	}
+	if got := free.logLimit(); got != 40*mib {
+		t.Errorf("writes wait after %d bytes, want a third of all free space", got)
 	}
 }
 
