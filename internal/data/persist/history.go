@@ -1,7 +1,9 @@
 package persist
 
 import (
+	"errors"
 	"fmt"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -31,6 +33,7 @@ type History struct {
 	// unusableKeys are the directories of a member that has started without keys. An operator may
 	// need them until a leader's keys are in use.
 	unusableKeys []string
+	unusableMu   sync.Mutex // held while they are removed
 }
 
 // hasPeers reports whether another server can replace what this one has lost.
@@ -91,12 +94,30 @@ func (h *History) Install(
 // removeUnusableKeys removes the keys that a leader's have replaced. After an error, the next start
 // does that.
 func (h *History) removeUnusableKeys() {
+	h.unusableMu.Lock()
+	defer h.unusableMu.Unlock()
 	for _, name := range h.unusableKeys {
 		if err := h.Keys.removeDir(h.Keys.path(name)); err != nil {
 			h.log().Warn("cannot remove the damaged etcd keys", zap.Error(err))
 		}
 	}
 	h.unusableKeys = nil
+}
+
+// EmptyUnusableKeys frees the space of unusable keys early, for a disk on which the leader's keys
+// do not fit beside them. The directories stay, so that CURRENT never names half of the new keys.
+func (h *History) EmptyUnusableKeys() error {
+	h.unusableMu.Lock()
+	defer h.unusableMu.Unlock()
+	for _, name := range h.unusableKeys {
+		dir := h.Keys.path(name)
+		h.log().Warn("removing damaged etcd keys to make space for the leader's",
+			zap.String("directory", dir))
+		if err := errors.Join(h.Keys.removeDir(dir), h.Keys.FS.MkdirAll(dir)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Truncate removes all transactions after z, and returns the state at z. keys is the last zxid that

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -148,4 +149,27 @@ func TestIncompleteSnapshotLeavesNothing(t *testing.T) {
 		t.Errorf("there are %v", dirs)
 	}
 	s.requireKeys("old")
+}
+
+// The member ends after it has made space, and before the leader's keys have arrived.
+func TestEmptyUnusableKeys(t *testing.T) {
+	data, z := leadersSnapshot(t)
+	s := newServer(t, true)
+	s.run("old", "snapshot")
+	s.remove("etcd/0/MANIFEST")
+	for range 2 {
+		s.must(s.recover())
+		if s.r.BadKeys == nil || s.r.Disk.Lost {
+			t.Fatalf("got %v, lost: %t; want bad keys and a vote", s.r.BadKeys, s.r.Disk.Lost)
+		}
+		s.must(s.h.EmptyUnusableKeys())
+		if left, err := os.ReadDir(s.path("etcd/0")); err != nil || len(left) > 0 {
+			t.Fatalf("got %v and %v, want an empty directory", left, err)
+		}
+		s.stop()
+	}
+	s.must(s.recover())
+	s.must(s.install(data, z))
+	s.stop()
+	s.requireKeys("a b c")
 }

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/backend"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -95,6 +96,18 @@ func (s *Set) checkSpace(z snapshotSize) error {
 		return &spaceError{free, needed, syscall.ENOSPC}
 	}
 	return nil
+}
+
+// makeSpaceForKeys removes this server's unusable keys if a state may not fit beside them. The
+// leader's size is only the least that the state needs.
+func (s *Set) makeSpaceForKeys(z snapshotSize) {
+	z.etcd += z.etcd/2 + backend.AmpleSpace
+	if s.checkSpace(z) == nil {
+		return
+	}
+	if err := s.history.EmptyUnusableKeys(); err != nil {
+		s.env.Log.Warn("cannot remove the damaged etcd keys", zap.Error(err))
+	}
 }
 
 // asSpaceError returns a [spaceError] if receiving a snapshot failed for lack of disk space.

@@ -97,7 +97,12 @@ func (s *Set) receiveSnapshot(link *transport.Link, r *bufio.Reader, packet *pro
 	withEtcd := s.member.SharesEtcd(s.member.Leader())
 	p := s.progressOf(link)
 	indexed := func() { p.indexed.Add(1) }
+	// Keys that have cost the vote may have writes that the log has lost, so they stay.
+	mayDropKeys := withEtcd && s.lacksKeys() && !s.member.Lost()
 	s.closing.Go(func() {
+		if mayDropKeys {
+			s.makeSpaceForKeys(size)
+		}
 		free := vfs.FreeBytes(s.env.Config.DataDir)
 		snap.err = asSpaceError(s.readSnapshot(snap, r, size, withEtcd, indexed), free)
 		s.results <- Result{
