@@ -69,14 +69,15 @@ func (j *job) newExamination(zk *process) (_ *examination, err error) {
 			"docs/install.md#containers", zk.PID)
 	}
 	name := fmt.Sprintf("zookeeper-%s-%d", time.Now().UTC().Format("20060102T150405Z"), zk.PID)
-	e := &examination{process: zk, plan: plan{
+	e := &examination{process: zk}
+	e.plan = plan{
 		Config:  zk.config,
 		Define:  slices.DeleteFunc(slices.Clone(zk.Define), isOnlyForJava),
 		WorkDir: zk.workDir,
 		UID:     zk.uid,
 		GID:     zk.gid,
 		Copy:    filepath.Join(ui.AbsPath(j.CopyTo), name),
-	}}
+	}
 	if e.Program, err = os.Executable(); err != nil {
 		return nil, err
 	}
@@ -125,7 +126,7 @@ func (e *examination) checkProcess() {
 		isAgent := strings.HasPrefix(option, "-javaagent:")
 		if isAgent || strings.HasPrefix(option, "-Dcom.sun.management.jmxremote.port=") {
 			name, _, _ := strings.Cut(option, "=")
-			e.note("zebu has no JMX and no Java agents (%s): see docs/metrics.md", name)
+			e.note("zebu has no JMX and no Java agents (%s): see docs/reference/metrics.md", name)
 		}
 	}
 	for _, text := range slices.Concat(e.Define, e.Dirs, []string{e.Config, e.WorkDir}) {

@@ -89,7 +89,7 @@ func (j *job) execute(ctx context.Context) error {
 		return nil
 	case j.Undo:
 		return j.undo(ctx, p)
-	case zk != nil && (p == nil || j.zooKeeperRuns(ctx, p) && !j.isSwitched(p)):
+	case zk != nil && (p == nil || (j.zooKeeperRuns(ctx, p) && !j.isSwitched(p))):
 		return j.begin(ctx, zk, p, saved)
 	case p.Phase == replaced:
 		return j.printOutlook(ctx, p)

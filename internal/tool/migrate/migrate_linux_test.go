@@ -52,13 +52,15 @@ var errKilled = errors.New("killed")
 // kill runs the command, and ends it at a point. It returns false if there is no such point.
 func (m *simulated) kill(point int, o Options) (wasKilled bool) {
 	m.atChange = func() {
-		if point--; point == -1 {
+		point--
+		if point == -1 {
 			panic(errKilled)
 		}
 	}
 	defer func() {
 		m.atChange = func() {}
-		if wasKilled = point < 0; wasKilled {
+		wasKilled = point < 0
+		if wasKilled {
 			recover()
 		}
 	}()
