@@ -49,7 +49,8 @@ func (linux) status(ctx context.Context, t *connect.Target) []statusreport.Serve
 func (linux) doctor(
 	ctx context.Context, t *connect.Target, o conf.Options, maxNodes int,
 ) *doctor.Report {
-	return (&doctor.Collector{MaxNodes: maxNodes}).Examine(ctx, t, o)
+	collector := doctor.Collector{MaxNodes: maxNodes, Progress: func(int) {}}
+	return collector.Examine(ctx, t, o)
 }
 
 func (l linux) zooKeepers() (all []*process, _ error) {
