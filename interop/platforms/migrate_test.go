@@ -47,6 +47,8 @@ systemctl daemon-reload
 systemctl start zookeeper zookeeper2 zookeeper3
 `
 
+var migratedPorts = []string{guestIP + ":2181", guestIP + ":2182", guestIP + ":2183"}
+
 func zooKeeperName(id int) string { return strings.TrimSuffix(fmt.Sprint("zookeeper", id), "1") }
 
 func migrateCommand(id int) string {
@@ -56,14 +58,14 @@ func migrateCommand(id int) string {
 // TestMigrate follows docs/replace-zookeeper.md while a client writes.
 func TestMigrate(t *testing.T) {
 	require(t)
-	image, deb := guestImage(t), packaged(t, "deb")
+	image, deb, zebu := guestImage(t), packaged(t, "deb"), zebuFor(t, "linux", "amd64")
 	isolate(t, func() {
 		g := newGuest(t, image, deb)
 		g.boot(systemd)
 		defer g.logOnFailure("journalctl -n 60")
 		step(t, "install")
 		g.sh("dpkg -i /share/*.deb" + threeZooKeepers)
-		g.await("zebu status --server 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183")
+		await(t, zebu, "status", "--only", "--server", strings.Join(migratedPorts, ","))
 		g.sh("systemd-run --unit broker -p Requires=zookeeper.service sleep infinity")
 		checkClient := startMigrationClient(t)
 
@@ -113,8 +115,7 @@ func killMigration(g *guest, command, word string) {
 // startMigrationClient keeps creating nodes in one session. It has an ephemeral node of 2 MB with an
 // ACL. The returned function checks that nothing of this is lost.
 func startMigrationClient(t *testing.T) func() {
-	addrs := []string{guestIP + ":2181", guestIP + ":2182", guestIP + ":2183"}
-	conn, _, err := zk.Connect(addrs, 10*time.Minute,
+	conn, _, err := zk.Connect(migratedPorts, 10*time.Minute,
 		zk.WithLogger(peertest.QuietLogger{}), zk.WithMaxConnBufferSize(4_000_000))
 	check(t, err)
 	t.Cleanup(conn.Close)
@@ -123,13 +124,13 @@ func startMigrationClient(t *testing.T) func() {
 	_, err = conn.Create("/own", large, zk.FlagEphemeral, zk.AuthACL(zk.PermAll))
 	check(t, err)
 
-	l := &ledger{dial: dialZnodes, addr: addrs[0]}
+	l := &ledger{dial: dialZnodes, addr: migratedPorts[0]}
 	write := func() (stop func()) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			l.write(ctx, znodes{conn})
+			l.write(ctx, slowWriter{znodes{conn}})
 		}()
 		return func() {
 			cancel()
@@ -153,4 +154,12 @@ func startMigrationClient(t *testing.T) func() {
 		}
 		before, stop = l.count(), write()
 	}
+}
+
+// slowWriter limits the rate of writes, which would otherwise take all the time of emulated JVMs.
+type slowWriter struct{ store }
+
+func (w slowWriter) put(n int64) error {
+	<-time.After(3 * time.Second)
+	return w.store.put(n)
 }
