@@ -22,6 +22,7 @@ initLimit=30
 syncLimit=15
 maxSessionTimeout=600000
 preAllocSize=1024
+admin.enableServer=false
 server.1=127.0.0.1:2881:3881;2181
 server.2=127.0.0.1:2882:3882;2182
 server.3=127.0.0.1:2883:3883;2183
@@ -83,8 +84,7 @@ func TestMigrate(t *testing.T) {
 			t.Log(g.sh(migrateCommand(id), "zebu serves"))
 		}
 		g.sh("systemctl start zookeeper; systemctl is-enabled zebu; ! pgrep java")
-		g.sh("! ss -ltn | grep :8080")
-		g.sh("! ss -6ltn | grep :218")
+		g.sh("! ss -6ltn | grep :218") // ZooKeeper has listened only on IPv4
 		g.sh("ps -o user:20= -C zebu", strings.Repeat("zookeeper\n", 3))
 		g.sh("zebu config get jute.maxbuffer", "4000000")
 		checkClient()

@@ -178,7 +178,7 @@ func (e *examination) checkSameSettings() {
 const adminKey = "admin.enableServer"
 
 // checkPorts keeps closed what ZooKeeper has not opened. The AdminServer is on by default, but
-// ZooKeeper runs without it if Jetty is missing, as in Debian's package.
+// ZooKeeper runs without it if Jetty is missing, as in Debian 12.
 func (e *examination) checkPorts() (err error) {
 	isOpen := func(port int) bool { return slices.Contains(e.process.ports, port) }
 	if admin := &e.cfg.Admin; admin.Enabled && !isOpen(admin.Addr.Port) {
