@@ -249,7 +249,7 @@ func (w *World) injectBitFlip(r random, h *Host, until Time) {
 func (w *World) canLoseDisk(h *Host) bool {
 	var others quorum.Set
 	for _, o := range w.hosts {
-		if o.isDamaged() {
+		if o.isDamaged() || (o != h && o.seemsToHaveLostLogs()) {
 			return false
 		}
 		if o != h && o.hasHistory() {
@@ -263,6 +263,13 @@ func (w *World) canLoseDisk(h *Host) bool {
 	keepsVoters := w.o.keepsVoters && w.o.Voters >= keptVoters && len(w.hosts) > keptVoters
 	isEmpty := func(o *Host) bool { return o != h && o.mayBeMember() && !o.hasHistory() }
 	return keepsVoters && !h.isSpare && !slices.ContainsFunc(w.hosts, isEmpty)
+}
+
+// seemsToHaveLostLogs reports whether a server has entered a later epoch than the first without
+// any transaction, before the ensemble's first commit. It looks the same as one that has
+// acknowledged writes and lost its logs. Only the disks of all others show that it has not.
+func (h *Host) seemsToHaveLostLogs() bool {
+	return len(h.w.check.committed) == 0 && h.entered > 1 && h.logged.Counter() == 0
 }
 
 // isDamaged reports whether a server has lost data, or may find that it has.
