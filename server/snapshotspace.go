@@ -59,6 +59,8 @@ func (f freeSpace) logBudget(size int64, c *conf.Snapshot) int64 {
 	}
 	periods := int64(c.Retain + 1)
 	share := (f.logs - periods*cost) / (2 * periods)
+	// The keys' space is not worth a large snapshot for each small log.
+	share = max(share, min(size, f.logs+f.keys)/(2*periods))
 	return max(share, 2*cost, minLogBudget) // a snapshot must free more than it takes
 }
 
@@ -210,7 +212,7 @@ func (s *snapshotter) makeSpace(maySnapshot bool) {
 	retain, size := s.env.Config.Snapshot.Retain, s.size.Load()
 	kept := s.history.Store.RetainedLogBytes(retain)
 	cost := lastingCost(size, &s.env.Config.Snapshot)
-	isWorthIt := kept > int64(retain+1)*max(cost, 2*minLogBudget)
+	isWorthIt := kept > max(size, int64(retain+1)*max(cost, 2*minLogBudget))
 	if maySnapshot && isWorthIt && isShort(kept, free.logs) && !isShort(size, free.snapshots) {
 		s.wanted.Store(true)
 	}

@@ -40,11 +40,15 @@ func TestLogBudgetOfLargeTreeFitsDisk(t *testing.T) {
 	const mib = 1 << 20
 	free := freeSpace{snapshots: 90 * mib, logs: 40 * mib, keys: 80 * mib}
 	purging := &conf.Snapshot{Retain: 3, PurgeInterval: time.Hour}
-	if got := free.logBudget(50*mib, purging); got != 5*mib {
+	if got := free.logBudget(32*mib, purging); got != 5*mib {
 		t.Errorf("got a budget of %d, want an eighth of %d", got, free.logs)
 	}
 	if got := free.logLimit(); got != 40*mib {
 		t.Errorf("writes wait after %d bytes, want a third of all free space", got)
+	}
+	free.logs = 0
+	if got := free.logBudget(32*mib, purging); got != 4*mib {
+		t.Errorf("with only the keys' space: got a budget of %d, want an eighth of the tree", got)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/backend"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -98,11 +97,15 @@ func (s *Set) checkSpace(z snapshotSize) error {
 	return nil
 }
 
-// makeSpaceForKeys removes this server's unusable keys if a state may not fit beside them. The
-// leader's size is only the least that the state needs.
-func (s *Set) makeSpaceForKeys(z snapshotSize) {
-	z.etcd += z.etcd/2 + backend.AmpleSpace
-	if s.checkSpace(z) == nil {
+// makeSpaceForKeys removes this server's unusable keys if a state fits only without them. The
+// leader's size is the least that the state needs, and an attempt may have shown that it needs more.
+func (s *Set) makeSpaceForKeys(z snapshotSize, neededBefore int64) {
+	z.etcd = max(z.etcd, neededBefore-z.tree)
+	var lack *spaceError
+	if !errors.As(s.checkSpace(z), &lack) {
+		return
+	}
+	if lack.free+vfs.DiskUsage(s.history.Keys.Root()) < lack.needed {
 		return
 	}
 	if err := s.history.EmptyUnusableKeys(); err != nil {

@@ -99,9 +99,10 @@ func (s *Set) receiveSnapshot(link *transport.Link, r *bufio.Reader, packet *pro
 	indexed := func() { p.indexed.Add(1) }
 	// Keys that have cost the vote may have writes that the log has lost, so they stay.
 	mayDropKeys := withEtcd && s.lacksKeys() && !s.member.Lost()
+	neededBefore := s.space.needed
 	s.closing.Go(func() {
 		if mayDropKeys {
-			s.makeSpaceForKeys(size)
+			s.makeSpaceForKeys(size, neededBefore)
 		}
 		free := vfs.FreeBytes(s.env.Config.DataDir)
 		snap.err = asSpaceError(s.readSnapshot(snap, r, size, withEtcd, indexed), free)
