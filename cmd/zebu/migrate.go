@@ -8,7 +8,6 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -68,7 +67,8 @@ func newMigrateCommand() *cobra.Command {
 	flags.BoolVarP(&o.DryRun, "dry-run", "n", false, "print the plan, but change nothing")
 	flags.BoolVarP(&agreed, "yes", "y", false, "do not ask")
 	flags.StringVar(&o.CopyTo, "copy-to", "/var/backups", "keep the copy of the data in `DIR`")
-	flags.DurationVar(&o.Wait, "wait", 5*time.Minute, "how long a server may take to be in sync")
+	flags.DurationVar(&o.Wait, "wait", migrate.DefaultWait,
+		"how long a server may take to be in sync")
 	flags.IntVar(&o.MaxNodes, "max-nodes", 100_000,
 		"examine at most this many nodes; 0 skips the tree")
 	output.add(cmd, "text", perLine)

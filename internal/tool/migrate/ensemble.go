@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,7 +96,10 @@ func (j *job) target(p *plan, c *conf.Config) (*connect.Target, error) {
 	if own == "" {
 		return nil, connect.NoClientPort(c)
 	}
-	if len(o.Servers) > 0 {
+	if !c.Distributed() {
+		o.Servers = nil // they can only be other names of this server
+	}
+	if len(o.Servers) > 0 || j.wantsTLS() {
 		o.Servers = append([]string{own}, o.Servers...)
 	}
 	return o.Target()
@@ -121,11 +126,45 @@ func (j *job) newMembers(c *conf.Config, rows []statusreport.Server) members {
 	return append(members{own}, rows...)
 }
 
-func (j *job) ownAddress(c *conf.Config) string {
+func (j *job) wantsTLS() bool {
 	o := j.Servers
 	o.OnlyCredentials = true
 	t, err := o.Target()
-	return connect.LocalAddress(c, err == nil && t.WantsTLS())
+	return err == nil && t.WantsTLS()
+}
+
+// ownAddress returns the client port of this machine's server. With the user's own flags for TLS,
+// its host must be a name in the server's certificate, so names of this machine are preferred.
+func (j *job) ownAddress(c *conf.Config) string {
+	addr := connect.LocalAddress(c, j.wantsTLS())
+	_, port, err := net.SplitHostPort(addr)
+	if err != nil || !j.wantsTLS() {
+		return addr
+	}
+	names := strings.Split(strings.Join(j.Servers.Servers, ","), ",")
+	if line := c.Quorum.Config.Member(c.Quorum.ServerID); line != nil {
+		names = append(names, net.JoinHostPort(line.Addrs[0].Host, port))
+	}
+	for _, name := range names {
+		host, namedPort, _ := net.SplitHostPort(name)
+		if namedPort == port && reaches(host, c.Client.SecureAddr.Host) {
+			return name
+		}
+	}
+	return addr
+}
+
+// reaches reports whether host leads to a port of this machine that listens at bound.
+func reaches(host, bound string) bool {
+	addrs, _ := net.LookupHost(host) // an unknown host has none
+	if bound != "" && !net.ParseIP(bound).IsUnspecified() {
+		return slices.Contains(addrs, bound)
+	}
+	own, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(addrs, func(addr string) bool {
+		isSame := func(a net.Addr) bool { return strings.HasPrefix(a.String(), addr+"/") }
+		return net.ParseIP(addr).IsLoopback() || slices.ContainsFunc(own, isSame)
+	})
 }
 
 const pollInterval = 500 * time.Millisecond

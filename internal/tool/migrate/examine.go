@@ -152,6 +152,8 @@ func (e *examination) checkUnchanged() {
 	dynamic, err := os.Stat(q.DynamicFile)
 	if q.Reconfig && err == nil && dynamic.ModTime().After(read) {
 		read = dynamic.ModTime()
+		e.note("ZooKeeper rewrites zoo.cfg, so edits since its start cannot be detected. If there " +
+			"are any, zebu will use them")
 	}
 	check(q.DynamicFile, read)
 	check(e.Config, read)
@@ -190,8 +192,8 @@ func (e *examination) checkPorts() (err error) {
 	for _, port := range e.cfg.Ports() {
 		dependsOnRole := strings.HasPrefix(port.Key, "server.") || port.Key == "observerMasterPort"
 		if !dependsOnRole && !isOpen(port.Addr.Port) {
-			e.refuse("zebu would open port %d (%s), on which ZooKeeper does not listen: turn it "+
-				"off in zoo.cfg", port.Addr.Port, port.Key)
+			e.refuse("zebu would open port %d (%s), on which ZooKeeper does not listen. Unless "+
+				"it is still starting, turn that port off in zoo.cfg", port.Addr.Port, port.Key)
 		}
 	}
 	return nil

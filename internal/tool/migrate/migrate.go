@@ -16,6 +16,9 @@ import (
 	"zebu/internal/tool/ui"
 )
 
+// DefaultWait is the default of [Options].Wait.
+const DefaultWait = 5 * time.Minute
+
 // Options are those of 'zebu migrate'.
 type Options struct {
 	Config   string // selects one of several servers on this machine
@@ -186,6 +189,7 @@ func (j *job) replace(ctx context.Context, p *plan) error {
 	}
 	j.printFailure(ctx, failure)
 	ctx = context.WithoutCancel(ctx)
+	j.Wait = max(j.Wait, DefaultWait) // Java takes longer to start
 	if err := j.toZooKeeper(ctx, p); err != nil {
 		return fmt.Errorf("going back has failed too: %w\n%s", err, retryAdvice)
 	}

@@ -194,6 +194,21 @@ func TestEditedOptionsAreKept(t *testing.T) {
 	m.expect(Options{}, "zoo.cfg.options exists already", "error: ")
 }
 
+func TestNamesOfThisMachine(t *testing.T) {
+	for _, c := range []struct {
+		host, bound string
+		want        bool
+	}{
+		{"127.0.0.2", "", true},
+		{"127.0.0.2", "127.0.0.3", false},
+		{"203.0.113.9", "0.0.0.0", false},
+	} {
+		if got := reaches(c.host, c.bound); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
 func TestInSyncWithBusyLeader(t *testing.T) {
 	at := func(own, leader proto.Zxid) members {
 		return members{{Role: status.Follower, LastZxid: own}, {Role: status.Leader, LastZxid: leader}}

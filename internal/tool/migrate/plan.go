@@ -83,8 +83,9 @@ func (p *plan) load() (*conf.Config, error) {
 	if c.DataDir == "" && len(errs) > 0 {
 		return nil, errs
 	}
-	for _, path := range []string{c.DataDir, c.DataLogDir, c.Quorum.DynamicFile} {
-		if path != "" && !filepath.IsAbs(path) && !isSameFile(".", p.WorkDir) {
+	for _, path := range []string{c.DataDir, c.DataLogDir, c.Quorum.DynamicFile, c.Auth.JAASFile} {
+		isRelative := path != "" && !filepath.IsAbs(path) && exists(filepath.Join(p.WorkDir, path))
+		if isRelative && !isSameFile(".", p.WorkDir) {
 			return nil, fmt.Errorf("%s has the relative path %s: run the command in the "+
 				"server's working directory, %s", p.Config, path, p.WorkDir)
 		}

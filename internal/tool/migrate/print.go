@@ -118,7 +118,7 @@ func (e *examination) manualSteps() string {
 	pid, uid, gid := strconv.Itoa(e.process.PID), strconv.Itoa(e.UID), strconv.Itoa(e.GID)
 	text := lines(
 		"# ZooKeeper has no unit of systemd, so run these steps as root. Stop if one fails.",
-		"# 1. Give zebu the same options.",
+		"# 1. Give zebu the same options. They may contain passwords.",
 		shellLine("install", "-m", "600", "-o", uid, "/dev/stdin", e.optionsFile())+" <<'END'",
 		e.optionsText()+"END",
 		"# 2. Turn off whatever starts or restarts ZooKeeper. Then stop it.",
@@ -128,13 +128,17 @@ func (e *examination) manualSteps() string {
 	for _, command := range e.copyCommands(e.Copy) {
 		text += lines(shellLine(command...))
 	}
+	var addrs []string
+	for i := range e.members {
+		addrs = append(addrs, e.members[i].Address)
+	}
 	return text + lines(
 		"# 4. Start zebu. Give this command to whatever has started ZooKeeper.",
 		shellLine("cd", e.WorkDir),
 		shellLine("setsid", "-f", "setpriv", "--reuid", uid, "--regid", gid, "--init-groups",
 			e.Program, "server", e.Config)+" >>/var/log/zebu.log 2>&1",
 		"# 5. Repeat this until all servers serve and none lags.",
-		shellLine(e.Program, "status", "--config", e.Config),
+		shellLine(e.Program, "status", "--config", e.Config, "--server", strings.Join(addrs, ",")),
 		"# To go back, stop zebu, remove the file of step 1, and start ZooKeeper.")
 }
 
