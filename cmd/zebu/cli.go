@@ -245,7 +245,7 @@ func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options
 // flags, variables or properties have set them.
 func useLocalServer(o *cli.Options) {
 	if o.Server == "" {
-		warnOfMissingFile(o.Err)
+		warnOfLocalFile(o.Err)
 	}
 	local := connect.LocalServer()
 	if local == nil {

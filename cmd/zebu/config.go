@@ -48,16 +48,18 @@ func newConfigDefaultCommand() *cobra.Command {
 // useLocalFile selects this machine's zoo.cfg if the command line has no configuration.
 func (f *configFlags) useLocalFile(cmd *cobra.Command, args []string) {
 	if f.file == "" && len(args) == 0 {
-		warnOfMissingFile(cmd.ErrOrStderr())
+		warnOfLocalFile(cmd.ErrOrStderr())
 		f.file = connect.LocalFile()
 	}
 }
 
-// warnOfMissingFile is for a command that uses this machine's zoo.cfg. It prints a warning if the
-// variables name a file that does not exist.
-func warnOfMissingFile(w io.Writer) {
+// warnOfLocalFile is for a command that uses this machine's zoo.cfg. It prints a warning if the
+// variables name a missing file, or if the file seems to be left over.
+func warnOfLocalFile(w io.Writer) {
 	if err := connect.CheckLocalFile(); err != nil {
 		fmt.Fprintf(w, "zebu: warning: %v; using the defaults\n", err)
+	} else if err := connect.CheckLeftover(); err != nil {
+		fmt.Fprintf(w, "zebu: warning: %v; choose with --config or ZOOCFGDIR\n", err)
 	}
 }
 

@@ -112,10 +112,14 @@ func (f *eventsFlags) run(cmd *cobra.Command, args []string, q incident.Query) e
 	for _, dir := range f.dirs {
 		sources = append(sources, timeline.Dir(dir))
 	}
+	kinds := q.Kinds
+	if f.summary {
+		q.Kinds = nil // the cause of an incident can be an event of another kind
+	}
 	t := timeline.Collect(cmd.Context(), sources, q)
 	write, writeJSON := t.WriteText, t.WriteJSON
 	if f.summary {
-		summary := t.Summarize(f.search, f.limit)
+		summary := t.Summarize(f.search, f.limit, kinds...)
 		write, writeJSON = summary.WriteText, summary.WriteJSON
 	} else {
 		t.Search(f.search)

@@ -57,7 +57,7 @@ func newHistoryCommand() *cobra.Command {
 			}
 			if f.job.Dir == "" {
 				if f.servers.config.file == "" {
-					warnOfMissingFile(cmd.ErrOrStderr())
+					warnOfLocalFile(cmd.ErrOrStderr())
 				}
 				c, err := connect.LocalConfig(f.servers.config.sources())
 				if err != nil {

@@ -72,7 +72,7 @@ func (f *serverFlags) target(cmd *cobra.Command, args []string) (*connect.Target
 	if err := connect.CheckLocalFile(); err != nil && f.noFallback {
 		return nil, usage(cmd, fmt.Errorf("%w; correct that, or use --server", err))
 	}
-	warnOfMissingFile(cmd.ErrOrStderr())
+	warnOfLocalFile(cmd.ErrOrStderr())
 	return t, nil
 }
 

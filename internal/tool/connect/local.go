@@ -156,6 +156,31 @@ func serverArguments(proc fs.FS) (all []string) {
 	return all
 }
 
+// CheckLeftover returns an error if servers run on this machine, but only with other files than
+// [LocalFile].
+func CheckLeftover() error {
+	if isFileSetInEnv() {
+		return nil
+	}
+	return checkLeftover(LocalFile(), serverArguments(os.DirFS("/proc")))
+}
+
+func checkLeftover(file string, serverArgs []string) (err error) {
+	own, statErr := os.Stat(file)
+	for _, arg := range serverArgs {
+		if ext := filepath.Ext(arg); ext != ".cfg" && ext != ".properties" {
+			continue
+		}
+		if info, _ := os.Stat(arg); statErr != nil || os.SameFile(own, info) {
+			return nil
+		}
+		if filepath.IsAbs(arg) { // a relative path may mean the same file
+			err = fmt.Errorf("using %s, although a server runs with %q", file, arg)
+		}
+	}
+	return err
+}
+
 // CheckLocalFile returns an error if ZOOCFGDIR or ZOOCFG names a file that does not exist.
 func CheckLocalFile() error {
 	if !isFileSetInEnv() || LocalFile() != "" {

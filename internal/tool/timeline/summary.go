@@ -23,9 +23,13 @@ type Summary struct {
 	episodes []incident.Episode
 }
 
-// Summarize returns the latest episodes that mention a text. The limit 0 keeps all.
-func (t *Timeline) Summarize(text string, limit int) *Summary {
-	isOther := func(ep incident.Episode) bool { return !ep.Mentions(text) }
+// Summarize returns the latest episodes that mention a text. The limit 0 keeps all. With kinds, an
+// episode also needs an entry of one of them.
+func (t *Timeline) Summarize(text string, limit int, kinds ...incident.Kind) *Summary {
+	hasKind := func(e incident.Entry) bool { return kinds == nil || slices.Contains(kinds, e.Kind) }
+	isOther := func(ep incident.Episode) bool {
+		return !ep.Mentions(text) || !slices.ContainsFunc(ep.Entries, hasKind)
+	}
 	all := slices.DeleteFunc(incident.Episodes(t.Entries), isOther)
 	latest := incident.Last(all, limit)
 	if n := len(all) - len(latest); n > 0 {

@@ -89,4 +89,10 @@ func TestSummaryHasTheIncidentsThatMentionAText(t *testing.T) {
 	if err != nil || out.String() != want {
 		t.Errorf("got the error %v and\n%s\nwant\n%s", err, &out, want)
 	}
+	all := Collect(t.Context(), []Source{source}, incident.Query{})
+	for kind, want := range map[incident.Kind]int{incident.SlowRequest: 3, incident.Start: 0} {
+		if got := len(all.Summarize("", 0, kind).episodes); got != want {
+			t.Errorf("got %d incidents with the kind %s, want %d", got, kind, want)
+		}
+	}
 }
