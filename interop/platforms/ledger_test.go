@@ -233,3 +233,21 @@ func bothAPIs(host string, n int) []*ledger {
 		{dial: dialKeys, addr: fmt.Sprint(host, ":220", n)},
 	}
 }
+
+// threeMembers makes an ensemble of the servers 1 to 3 of [serverConfig].
+const threeMembers = `server.1=127.0.0.1:2881:3881
+server.2=127.0.0.1:2882:3882
+server.3=127.0.0.1:2883:3883
+`
+
+// requireNoLossOnMembers reads a result of [bothAPIs] from each of [threeMembers].
+func requireNoLossOnMembers(t *testing.T, host string, ledgers []*ledger) {
+	t.Helper()
+	for id := 1; id <= 3; id++ {
+		copies := bothAPIs(host, id)
+		for i, l := range ledgers {
+			copies[i].dial, copies[i].acked = l.dial, l.acked
+		}
+		requireNoLoss(t, copies)
+	}
+}
