@@ -35,7 +35,7 @@ test-packages: build ## install and test the packages on this machine; needs roo
 	TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' $(GO) test ./interop/packages -count=1 -v -timeout 30m
 
 # Installs qemu and other packages; see interop/platforms/README.md. It needs root on Debian.
-test-platforms: ## run zebu under kubeadm, systemd and Wine; needs root
+test-platforms: ## test kubeadm, systemd, containers, the chart, power cuts, arm64, Wine; needs root
 	TEST_PLATFORMS=1 $(GO) test ./interop/platforms -count=1 -v -timeout 0
 
 # gotestsum ends its output with the tests that were skipped, have failed or hang.
