@@ -61,7 +61,8 @@ type helmRelease struct {
 
 func (r helmRelease) helm(args ...string) {
 	r.t.Helper()
-	output(r.t, exec.Command("helm", append(args, "--wait", "--timeout", deadline.String())...))
+	args = append(args, "--wait", "--timeout", deadline.String())
+	output(r.t, exec.Command("helm", args...))
 }
 
 func (r helmRelease) upgrade(values string) {
@@ -111,9 +112,14 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: backups}
 spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}`)
+	const imageID = "get pod zebu-0 -o jsonpath={..imageID}"
+	released := kubectl(r.t, imageID)
 	// The schedule is 29 February, because a backup at another step would change the restore.
 	r.upgrade("image.tag=,backup.claimName=backups,backup.schedule=0 0 29 2 *")
 	r.verify("first", 3)
+	if got := kubectl(r.t, imageID); got == released {
+		r.t.Fatalf("zebu-0 still has the image %s, want the new one", got)
+	}
 }
 
 func (r helmRelease) resize() {

@@ -30,7 +30,8 @@ func TestEngines(t *testing.T) {
 func checkEngine(g *guest, engine, flags string) {
 	step(g.t, engine)
 	g.sh(engine + " load -i /share/*.tar")
-	g.sh(engine + " run -d --pull never --name one -p 127.0.0.1:2181:2181 " + flags + " " + imageName)
+	flags += " --pull never --name one -p 127.0.0.1:2181:2181"
+	g.sh(engine + " run -d " + flags + " " + imageName)
 	g.await("zebu status")
 	g.sh(engine+" exec one sh -ec 'zkCli.sh create /kept znode-data; cat /proc/1/status'",
 		"Name:\tzebu\n", "Uid:\t1000\t")
@@ -63,8 +64,11 @@ func composeFile(t *testing.T) string {
 	}
 	file := match[0]
 	for _, id := range []string{"2", "3"} {
-		rename := strings.NewReplacer(" zoo1:", " zoo"+id+":", "/zoo1", "/zoo"+id, "ID: 1", "ID: "+id)
-		file += rename.Replace(match[1])
+		file += strings.NewReplacer(
+			" zoo1:", " zoo"+id+":",
+			"/zoo1", "/zoo"+id,
+			"ID: 1", "ID: "+id,
+		).Replace(match[1])
 	}
 	return file
 }

@@ -40,7 +40,8 @@ func startKubernetes(t *testing.T, image, zebu string, files ...string) *guest {
 	start(t, "coredns", "-conf", c.dir+"/Corefile")
 	kubectl(t, "label namespace default pod-security.kubernetes.io/enforce=restricted")
 
-	g := newGuest(t, image, append(files, "testdata/node.sh", kubeconfig, c.root(1)+pki+"/ca.crt")...)
+	files = append(files, "testdata/node.sh", kubeconfig, c.root(1)+pki+"/ca.crt")
+	g := newGuest(t, image, files...)
 	run(t, "ip", "route", "add", podNetwork, "via", guestIP)
 	// With more instructions in each of the guest's seconds, the probes leave time for the rest.
 	g.boot(systemd, "-icount", "0")

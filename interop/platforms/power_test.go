@@ -42,7 +42,7 @@ func TestPowerCuts(t *testing.T) {
 		g.await("zebu cli --server " + control.addr + " set / first; sync")
 		cutAfter("until test -e 000001.sst; do sleep 0.1; done", append(ledgers, control)...)
 		requireLoss(g, control)
-		// Four of Badger's tables make a merge due. It writes the fifth, and then removes the first.
+		// Four of Badger's tables make a merge due. It writes the fifth, and removes the first.
 		cutAfter("until test -e 000005.sst; do sleep 0.1; done", padded)
 		cutAfter("while test -e 000001.sst; do sleep 0.1; done", ledgers...)
 
