@@ -2,6 +2,7 @@ package platforms
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -33,10 +34,17 @@ func TestARM64(t *testing.T) {
 		})
 
 		step(t, "each member changes its architecture")
-		start(t, qemu, arm, "server", config[1])
-		start(t, amd, "server", config[2])
-		start(t, amd, "server", config[3])
+		members := []*process{
+			start(t, qemu, arm, "server", config[1]),
+			start(t, amd, "server", config[2]),
+			start(t, amd, "server", config[3]),
+		}
 		requireNoLossOnMembers(t, "127.0.0.1", ledgers)
+		for _, m := range members { // one that cannot read its files would get the leader's
+			if log := read(t, m.log); strings.Contains(log, `"event": "damage"`) {
+				t.Errorf("a member has found damage, want none:\n%s", log)
+			}
+		}
 		await(t, qemu, arm, "status", "--server", "127.0.0.1:2101,127.0.0.1:2102,127.0.0.1:2103")
 	})
 }
