@@ -15,8 +15,8 @@ import (
 	"zebu/internal/tool/migrate"
 )
 
-const migrateHelp = `Replace the running ZooKeeper server of this machine with zebu. Run it as root, on one
-machine at a time, and on the leader last.
+const migrateHelp = `Replace the running ZooKeeper server of this machine with zebu.
+Run it as root, on one machine at a time, and on the leader last.
 
 The command reads the configuration, the -D options, the user and the unit of systemd
 from the running process. It prints a plan and asks before it changes anything. It

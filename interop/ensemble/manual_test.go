@@ -55,7 +55,8 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	// The second server loses its disk, and the third comes back with its old data.
 	zk2.run("kill -9 $service; wait; rm -r /var/lib/zebu/* /etc/zebu/*")
 	zk3.run("kill -9 $service; wait")
-	zk1.follow("recovery.md", "There is no leader", "1. Back up", "2. Stop", "3. Recover", "4. Start")
+	zk1.follow("recovery.md", "There is no leader",
+		"1. Back up", "2. Stop", "3. Recover", "4. Start")
 	zk2.follow("recovery.md", "5. Add")
 	zk3.follow("recovery.md", "5. Add")
 	zk1.follow("recovery.md", "6. Check")

@@ -112,8 +112,8 @@ func killMigration(g *guest, command, word string) {
 		wait`, command, word))
 }
 
-// startMigrationClient keeps creating nodes in one session. It has an ephemeral node of 2 MB with an
-// ACL. The returned function checks that nothing of this is lost.
+// startMigrationClient keeps creating nodes in one session. It has an ephemeral node of 2 MB with
+// an ACL. The returned function checks that nothing of this is lost.
 func startMigrationClient(t *testing.T) func() {
 	conn, _, err := zk.Connect(migratedPorts, 10*time.Minute,
 		zk.WithLogger(peertest.QuietLogger{}), zk.WithMaxConnBufferSize(4_000_000))

@@ -24,7 +24,8 @@ func TestJoiningServerRestarts(t *testing.T) {
 	}
 	dir := t.TempDir()
 	file := filepath.Join(dir, "zoo.cfg")
-	text := "dataDir=" + filepath.ToSlash(dir) + "\ninitLimit=5\nsyncLimit=5\nreconfigEnabled=true\n"
+	text := "dataDir=" + filepath.ToSlash(dir) +
+		"\ninitLimit=5\nsyncLimit=5\nreconfigEnabled=true\n"
 	check(os.WriteFile(file, []byte(text+all), 0o600),
 		os.WriteFile(filepath.Join(dir, "myid"), []byte("3"), 0o600),
 		os.Mkdir(VersionDir(dir), 0o700))

@@ -18,7 +18,8 @@ type Verdict struct {
 var obstacleRules = []rule{oldVersion, unknownScheme, lostSetting, smallBuffer}
 
 func (f *Finding) isObstacle() bool {
-	return f.Severity == Problem || slices.Contains(obstacleRules, rule{f.Severity, f.Check, f.Hint})
+	r := rule{f.Severity, f.Check, f.Hint}
+	return f.Severity == Problem || slices.Contains(obstacleRules, r)
 }
 
 // EnsembleObstacles returns the findings that stand in the way of a migration, except those that
@@ -43,7 +44,8 @@ func judgeMigration(state *State, all []Finding) *Verdict {
 	t := state.tree
 	isPartial := t == nil || t.incomplete || t.forbidden > 0 || state.treeErr != nil
 	if len(obstacles) > 0 {
-		text := "not ready. First resolve the findings about: " + strings.Join(obstacles, ", ") + "."
+		text := "not ready. First resolve the findings about: " +
+			strings.Join(obstacles, ", ") + "."
 		return &Verdict{Text: text, IsPartial: isPartial}
 	}
 	text := "ready. zebu can replace these servers one at a time, with this zoo.cfg."

@@ -152,8 +152,8 @@ func (e *examination) checkUnchanged() {
 	dynamic, err := os.Stat(q.DynamicFile)
 	if q.Reconfig && err == nil && dynamic.ModTime().After(read) {
 		read = dynamic.ModTime()
-		e.note("ZooKeeper rewrites zoo.cfg, so edits since its start cannot be detected. If there " +
-			"are any, zebu will use them")
+		e.note("ZooKeeper rewrites zoo.cfg, so edits since its start cannot be detected. If " +
+			"there are any, zebu will use them")
 	}
 	check(q.DynamicFile, read)
 	check(e.Config, read)

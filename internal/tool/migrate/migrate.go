@@ -82,7 +82,9 @@ func (j *job) execute(ctx context.Context) error {
 	}
 	p := find(saved, func(p *plan) bool { return p.Config == config })
 	zk := find(running, func(zk *process) bool { return zk.config == config })
-	twin := find(running, func(other *process) bool { return other != zk && other.config == config })
+	twin := find(running, func(other *process) bool {
+		return other != zk && other.config == config
+	})
 	switch {
 	case twin != nil:
 		return fmt.Errorf("the processes %d and %d have the same configuration: stop the one "+

@@ -211,7 +211,10 @@ func TestNamesOfThisMachine(t *testing.T) {
 
 func TestInSyncWithBusyLeader(t *testing.T) {
 	at := func(own, leader proto.Zxid) members {
-		return members{{Role: status.Follower, LastZxid: own}, {Role: status.Leader, LastZxid: leader}}
+		return members{
+			{Role: status.Follower, LastZxid: own},
+			{Role: status.Leader, LastZxid: leader},
+		}
 	}
 	if err := at(20, 30).checkSync(at(10, 20), false); err != nil {
 		t.Errorf("a follower that keeps up: got %v, want no error", err)

@@ -26,7 +26,7 @@ func (j *job) show(ctx context.Context, name string) (unit, error) {
 
 func (u unit) isActive() bool { return u["ActiveState"] == "active" && u["Job"] == "" }
 
-// hasEnded reports whether the unit's program neither runs nor is about to start for the first time.
+// hasEnded reports whether the unit's program has ended, even if systemd will restart it.
 func (u unit) hasEnded() bool {
 	isDown := u["ActiveState"] == "failed" || u["ActiveState"] == "inactive"
 	return u["SubState"] == "auto-restart" || (isDown && u["Job"] == "")

@@ -98,7 +98,7 @@ func (s *Set) checkSpace(z snapshotSize) error {
 }
 
 // makeSpaceForKeys removes this server's unusable keys if a state fits only without them. The
-// leader's size is the least that the state needs, and an attempt may have shown that it needs more.
+// leader's size is the least that the state needs, and an earlier attempt may have needed more.
 func (s *Set) makeSpaceForKeys(z snapshotSize, neededBefore int64) {
 	z.etcd = max(z.etcd, neededBefore-z.tree)
 	var lack *spaceError
