@@ -188,7 +188,7 @@ var Bugs = []Bug{
 	bug("CorruptLogCut", "a damaged log is treated as one that a crash has interrupted",
 		never("storage/tail.go", `«damage != ""» { return &CorruptError`)),
 	bug("MarkNotRaised", "the mark of the end of the history does not follow the log",
-		after("storage/mark.go", `write(z proto.Zxid) error {`, `return nil`)),
+		after("storage/mark.go", `*mark) write(z proto.Zxid) error {`, `return nil`)),
 	bug("MarkNotLowered", "a log is truncated below its mark",
 		after("storage/mark.go", `lower(z proto.Zxid) error {`, `return nil`)),
 	bug("LogsNotLinked", "a log that begins an epoch has no link to the one before",
