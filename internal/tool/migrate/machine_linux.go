@@ -143,8 +143,9 @@ func (l linux) listeningPorts(proc procfs.Proc) (ports []int, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	v4, err := l.proc.NetTCP()
-	v6, _ := l.proc.NetTCP6() // the kernel may lack IPv6
+	// These are deprecated for their speed, which does not matter for one call.
+	v4, err := l.proc.NetTCP() //nolint:staticcheck
+	v6, _ := l.proc.NetTCP6()  //nolint:staticcheck // the kernel may lack IPv6
 	const listening = 10
 	for _, s := range slices.Concat(v4, v6) {
 		if s.St == listening && slices.Contains(files, fmt.Sprintf("socket:[%d]", s.Inode)) {
