@@ -197,7 +197,11 @@ func replaceDiverged(t *testing.T, e *peertest.Ensemble) {
 	writeOnLeaderOnly(t, e, p, "/diverged")
 	peertest.Connect(t, 30*time.Second, e.Member(1).Addr()).MustCreate("/later", "", 0)
 	e.Start(3)
-	requireSyncMode(e, 3, "SNAP")
+	if isZebu(e.Member(2)) && isZebu(e.Member(3)) { // they can prove which zxid they share
+		requireSyncMode(e, 3, "TRUNC")
+	} else {
+		requireSyncMode(e, 3, "SNAP")
+	}
 	requireNoNode(t, e, "/diverged")
 	e.RequireSameData()
 }
