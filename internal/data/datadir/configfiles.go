@@ -23,9 +23,6 @@ import (
 // quorums, they can elect a leader that lacks acknowledged writes. Therefore zebu stores the
 // configuration in the data directory if its quorums differ from those of zoo.cfg.
 //
-// A new server treats the directory as read-only until it has been added. The ensemble's
-// configuration has no line for it, so it could not start with that again.
-//
 // Only the log writer calls SaveSeen and Activate.
 type ConfigFiles struct {
 	configured conf.DynamicFiles
@@ -36,9 +33,6 @@ type ConfigFiles struct {
 	// active is the text of the configuration that this process has stored next to zoo.cfg, if it
 	// has stored nothing since. Each election activates that again, and writes would wait for it.
 	active string
-	// isNew says that the files next to zoo.cfg still have the server lines of the operator.
-	// isJoining says that, besides, the committed configuration lacks this server.
-	isNew, isJoining bool
 
 	// The files in the data directory, if those next to zoo.cfg cannot be written. spareNewest has
 	// the newest configuration, proposed or committed. spareCommitted has the committed one, and
@@ -51,12 +45,9 @@ type ConfigFiles struct {
 
 // NewConfigFiles returns the files of the member that cfg describes.
 func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
-	q := &cfg.Quorum
-	hasOwnLine := q.Config.Member(q.ServerID) != nil
 	return &ConfigFiles{
 		configured:     cfg.DynamicFiles(),
-		first:          &q.Config,
-		isNew:          q.Config.Version == 0 && hasOwnLine && !cfg.Etcd.Member,
+		first:          &cfg.Quorum.Config,
 		log:            log,
 		spareNewest:    filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
 		spareCommitted: filepath.Join(VersionDir(cfg.DataDir), "committedConfig"),
@@ -99,9 +90,11 @@ func (f *ConfigFiles) Repair(cfg *conf.Config) (restored []string) {
 // SaveSeen writes the newest proposed configuration to disk. See [conf.DynamicFiles.SaveSeen].
 func (f *ConfigFiles) SaveSeen(text []byte) error {
 	f.active = ""
-	if f.saveConfigured(func() error { return f.configured.SaveSeen(text) }) {
+	err := f.configured.SaveSeen(text)
+	if err == nil {
 		return removeSpare(f.spareNewest)
 	}
+	f.warn(err)
 	c, err := quorum.ParseConfig(string(text))
 	if err != nil {
 		return fmt.Errorf("save a proposed configuration: %w", err)
@@ -138,15 +131,14 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 	}
 	update := removeSpare
 	f.unsaved = nil
-	f.isJoining = f.isNew && c.Member(f.configured.ID) == nil
-	if !f.saveConfigured(func() error { return f.configured.Activate(c) }) {
+	if err := f.configured.Activate(c); err != nil {
+		f.warn(err)
 		if newest == nil && sameQuorums(c, f.first) {
 			f.unsaved = c
 			return removeSpare(f.spareCommitted)
 		}
 		update = func(path string) error { return writeSpare(path, c) }
 	} else {
-		f.isNew = false
 		f.active = c.String() // after an error below, the server stops
 	}
 	// committed is only a leftover if the operator has removed the other file since.
@@ -167,7 +159,6 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 //
 // If the data directory has only a committed configuration, Load returns that of zoo.cfg and that
 // one. If it has a proposal too, Load returns the committed configuration and the proposal.
-// A server that has not been added yet needs zoo.cfg only for its own line.
 func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, err error) {
 	committed, lastSeen = &q.Config, q.LastSeen
 	if !q.Reconfig {
@@ -177,25 +168,15 @@ func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, 
 	if err != nil {
 		return nil, nil, err
 	}
-	kept, err := readSpare(f.spareCommitted)
-	if err != nil {
-		return nil, nil, err
-	}
-	isKept := kept != nil && newest != nil && !isNewer(kept, newest)
-	f.isJoining = f.isNew && isKept && kept.Member(q.ServerID) == nil
-	if f.isJoining {
-		f.log.Info("this server is not a member yet; starting with the ensemble's configuration. "+
-			"To use zoo.cfg instead, remove the file", zap.String("file", f.spareNewest))
-		committed = kept
-		if !isNewer(lastSeen, kept) {
-			lastSeen = nil
-		}
-	}
 	if isNewer(newest, committed) && (lastSeen == nil || isNewer(newest, lastSeen)) {
 		f.log.Warn("the data directory has a newer configuration than zoo.cfg; to use zoo.cfg "+
 			"instead, remove the file", zap.String("file", f.spareNewest),
 			zap.Stringer("configuration", newest))
 		lastSeen = newest
+	}
+	kept, err := readSpare(f.spareCommitted)
+	if err != nil {
+		return nil, nil, err
 	}
 	if isNewer(kept, committed) && isNewer(lastSeen, kept) {
 		f.log.Warn("starting with a committed configuration from the data directory",
@@ -242,19 +223,13 @@ func readSpare(path string) (*quorum.Config, error) {
 	return c, nil
 }
 
-// saveConfigured changes the files next to zoo.cfg with save. It returns false if the data
-// directory must take their place.
-func (f *ConfigFiles) saveConfigured(save func() error) bool {
-	if f.isJoining {
-		return false
+func (f *ConfigFiles) warn(err error) {
+	if f.warningLogged {
+		return
 	}
-	err := save()
-	if err != nil && !f.warningLogged {
-		f.warningLogged = true
-		f.log.Warn("cannot write the configuration next to zoo.cfg; writing it to the data "+
-			"directory", zap.Error(err))
-	}
-	return err == nil
+	f.warningLogged = true
+	f.log.Warn("cannot write the configuration next to zoo.cfg; writing it to the data directory",
+		zap.Error(err))
 }
 
 func removeSpare(path string) error {

@@ -17,9 +17,6 @@ members() {
 		echo "dynamicConfigFile=$stored"
 		return
 	fi
-	# A server that has not been added yet keeps the ensemble's configuration with its data.
-	local joined=/data/version-2/committedConfig
-	if [[ -z $stored && -f $joined ]]; then stored=$joined; fi
 	# Any other server lists the members and itself. So new servers cannot form a second quorum.
 	until read_members; do
 		if [[ -z $stored && $(</chart/bootstrap) == true ]]; then
