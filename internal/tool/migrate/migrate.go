@@ -106,7 +106,21 @@ func (j *job) execute(ctx context.Context) error {
 	if err := j.Confirm(ctx, "Continue to replace ZooKeeper?"); err != nil {
 		return err
 	}
+	if zk != nil { // it may vote, even while its unit is starting or stopping
+		if err := j.recheckQuorum(ctx, p); err != nil {
+			return err
+		}
+	}
 	return j.replace(ctx, p)
+}
+
+// recheckQuorum returns an error unless the other members are a quorum right now.
+func (j *job) recheckQuorum(ctx context.Context, p *plan) error {
+	m, c, err := j.askMembers(ctx, p)
+	if err != nil {
+		return err
+	}
+	return m.checkSpare(c)
 }
 
 func find[T any](all []*T, matches func(*T) bool) *T {
@@ -168,11 +182,7 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 		return err
 	}
 	// The operator may have taken long to answer.
-	m, c, err := j.askMembers(ctx, &e.plan)
-	if err != nil {
-		return err
-	}
-	if err := m.checkSpare(c); err != nil {
+	if err := j.recheckQuorum(ctx, &e.plan); err != nil {
 		return err
 	}
 	if outdated != nil {

@@ -168,6 +168,14 @@ func TestEnsembleIsAskedAgainAfterQuestion(t *testing.T) {
 	m.requireOnly(oldUnit)
 }
 
+func TestContinuingDoesNotStopNeededServer(t *testing.T) {
+	m := newSimulated(t)
+	m.kill(0, Options{})
+	m.process.unit = "" // so the next run continues with the saved plan
+	m.roles[2] = statusreport.Down
+	m.expect(Options{}, "was interrupted", "error: the ensemble cannot spare")
+}
+
 func TestUndoRefusals(t *testing.T) {
 	m := newSimulated(t)
 	m.roles = [3]status.Mode{status.Leader, status.Follower, status.Follower}
