@@ -52,8 +52,8 @@ func (m members) next() (next *statusreport.Server) {
 // isAlone reports whether no other server could ever serve while this one is stopped.
 func isAlone(c *conf.Config) bool { return c.Quorum.Voters() <= 1 && !c.Quorum.Observer }
 
-// checkSpare returns an error unless the other members are seen to be a quorum.
-func (m members) checkSpare(c *conf.Config) error {
+// checkQuorumOfOthers returns an error unless the other members are seen to be a quorum.
+func (m members) checkQuorumOfOthers(c *conf.Config) error {
 	q := &c.Quorum
 	if isAlone(c) || q.Observer {
 		return nil
@@ -84,7 +84,7 @@ func storedConfigs(c *conf.Config) (committed, newest *quorum.Config, _ error) {
 	return committed, cmp.Or(proposed, committed), err
 }
 
-func hasVoters(c *conf.Config, other *quorum.Config) bool {
+func hasSameVoters(c *conf.Config, other *quorum.Config) bool {
 	return c.Quorum.Config.Voters().Equal(other.Voters())
 }
 
@@ -147,15 +147,15 @@ func (j *job) ownAddress(c *conf.Config) string {
 	}
 	for _, name := range names {
 		host, namedPort, _ := net.SplitHostPort(name)
-		if namedPort == port && reaches(host, c.Client.SecureAddr.Host) {
+		if namedPort == port && isLocalName(host, c.Client.SecureAddr.Host) {
 			return name
 		}
 	}
 	return addr
 }
 
-// reaches reports whether host leads to a port of this machine that listens at bound.
-func reaches(host, bound string) bool {
+// isLocalName reports whether host leads to a port of this machine that listens at bound.
+func isLocalName(host, bound string) bool {
 	addrs, _ := net.LookupHost(host) // an unknown host has none
 	if bound != "" && !net.ParseIP(bound).IsUnspecified() {
 		return slices.Contains(addrs, bound)
@@ -208,14 +208,14 @@ func (m members) checkSync(before members, wantsZebu bool) error {
 		return fmt.Errorf("it is %s: %s", own.Role, own.Reason)
 	case isZebu(own) != wantsZebu:
 		return errors.New("another server answers on its port")
-	case m.isReachedBy(own), before != nil && before.isReachedBy(own):
+	case m.isInSync(own), before != nil && before.isInSync(own):
 		return nil
 	}
 	return errors.New("it is behind its leader")
 }
 
-// isReachedBy reports whether a server has all that the leader among m has, if there is one.
-func (m members) isReachedBy(s *statusreport.Server) bool {
+// isInSync reports whether a server has all that the leader among m has, if there is one.
+func (m members) isInSync(s *statusreport.Server) bool {
 	for i := range m {
 		if leader := &m[i]; leader.Role == status.Leader {
 			lag, isKnown := fourletter.Lag(s.LastZxid, leader.LastZxid)

@@ -180,7 +180,7 @@ func (e *examination) checkSameSettings() {
 const adminKey = "admin.enableServer"
 
 // checkPorts keeps closed what ZooKeeper has not opened. The AdminServer is on by default, but
-// ZooKeeper runs without it if Jetty is missing, as in Debian 12.
+// ZooKeeper runs without it if Jetty is missing.
 func (e *examination) checkPorts() (err error) {
 	isOpen := func(port int) bool { return slices.Contains(e.process.ports, port) }
 	if admin := &e.cfg.Admin; admin.Enabled && !isOpen(admin.Addr.Port) {
@@ -248,13 +248,13 @@ func (j *job) examineEnsemble(ctx context.Context, e *examination) error {
 	for _, f := range report.EnsembleObstacles() {
 		e.refuse("%s. %s", strings.Join(f.Details, "; "), f.Hint)
 	}
-	if c := report.Members; c != nil && e.cfg.Distributed() && !hasVoters(e.cfg, c) {
+	if c := report.Members; c != nil && e.cfg.Distributed() && !hasSameVoters(e.cfg, c) {
 		e.refuse("the ensemble has other voters than %s: correct its server lines", e.Config)
 	}
 	if report.Migration.IsPartial {
 		e.note("the sizes and ACLs of some nodes were not examined: see --auth and --max-nodes")
 	}
-	if err := e.members.checkSpare(e.cfg); err != nil {
+	if err := e.members.checkQuorumOfOthers(e.cfg); err != nil {
 		e.refuse("%v", err)
 	}
 	if isAlone(e.cfg) {

@@ -97,7 +97,7 @@ func (j *job) execute(ctx context.Context) error {
 	case zk != nil && (p == nil || (j.zooKeeperRuns(ctx, p) && !j.isSwitched(p))):
 		return j.begin(ctx, zk, p, saved)
 	case p.Phase == replaced:
-		return j.printOutlook(ctx, p)
+		return j.printNextSteps(ctx, p)
 	}
 	j.print(nil, "An earlier run was interrupted.\n")
 	if j.DryRun {
@@ -120,7 +120,7 @@ func (j *job) recheckQuorum(ctx context.Context, p *plan) error {
 	if err != nil {
 		return err
 	}
-	return m.checkSpare(c)
+	return m.checkQuorumOfOthers(c)
 }
 
 func find[T any](all []*T, matches func(*T) bool) *T {
@@ -186,7 +186,7 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 		return err
 	}
 	if outdated != nil {
-		if err := j.forget(ctx, outdated); err != nil {
+		if err := j.cleanUp(ctx, outdated); err != nil {
 			return err
 		}
 	}
@@ -197,7 +197,7 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 func (j *job) replace(ctx context.Context, p *plan) error {
 	failure := j.toZebu(ctx, p)
 	if failure == nil {
-		return j.printOutlook(ctx, p)
+		return j.printNextSteps(ctx, p)
 	}
 	j.printFailure(ctx, failure)
 	ctx = context.WithoutCancel(ctx)
@@ -205,7 +205,7 @@ func (j *job) replace(ctx context.Context, p *plan) error {
 	if err := j.toZooKeeper(ctx, p); err != nil {
 		return fmt.Errorf("going back has failed too: %w\n%s", err, retryAdvice)
 	}
-	if err := j.forget(ctx, p); err != nil {
+	if err := j.cleanUp(ctx, p); err != nil {
 		return err
 	}
 	return errors.New("the server was not replaced. ZooKeeper serves again")
@@ -238,7 +238,7 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 	failure := j.toZooKeeper(ctx, p)
 	if failure == nil {
 		j.printResult("zookeeper", "ZooKeeper serves and is in sync.\n")
-		return j.forget(context.WithoutCancel(ctx), p)
+		return j.cleanUp(context.WithoutCancel(ctx), p)
 	}
 	if !hasServed {
 		return fmt.Errorf("%w\n%s", failure, retryAdvice)
@@ -268,5 +268,5 @@ func (j *job) checkUndo(ctx context.Context, p *plan) (zebuServes bool, _ error)
 	case own.hasEnded(), m.own().Role == statusreport.Looking:
 		return false, nil // it is in no quorum; a server that only does not answer may be in one
 	}
-	return true, m.checkSpare(c)
+	return true, m.checkQuorumOfOthers(c)
 }

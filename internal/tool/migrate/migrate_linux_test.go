@@ -211,7 +211,7 @@ func TestNamesOfThisMachine(t *testing.T) {
 		{"127.0.0.2", "127.0.0.3", false},
 		{"203.0.113.9", "0.0.0.0", false},
 	} {
-		if got := reaches(c.host, c.bound); got != c.want {
+		if got := isLocalName(c.host, c.bound); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

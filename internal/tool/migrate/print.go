@@ -142,8 +142,8 @@ func (e *examination) manualSteps() string {
 		"# To go back, stop zebu, remove the file of step 1, and start ZooKeeper.")
 }
 
-// printOutlook says what to do after a server has been replaced.
-func (j *job) printOutlook(ctx context.Context, p *plan) error {
+// printNextSteps says what to do after a server has been replaced.
+func (j *job) printNextSteps(ctx context.Context, p *plan) error {
 	m, c, err := j.askMembers(context.WithoutCancel(ctx), p)
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ func (j *job) toZebu(ctx context.Context, p *plan) error {
 			step{"Preparing " + p.NewUnit, p.writeOptions},
 			step{"", func() error { return j.writeUnits(ctx, p) }},
 			step{"Stopping " + p.OldUnit, func() error { return j.stop(ctx, p.OldUnit) }},
-			step{"", func() error { return j.awaitEnd(ctx, p) }},
+			step{"", func() error { return j.awaitServerExit(ctx, p) }},
 			step{"", func() error { return j.copyData(ctx, p) }},
 			step{"", func() error { return j.write(p.switchFile(), fileHeader, 0o644) }})
 		if err != nil {
@@ -84,7 +84,7 @@ func (j *job) toZooKeeper(ctx context.Context, p *plan) error {
 		if err := j.stop(ctx, p.OldUnit); err != nil {
 			return err
 		}
-		if err := j.awaitEnd(ctx, p); err != nil {
+		if err := j.awaitServerExit(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -95,8 +95,8 @@ func (j *job) toZooKeeper(ctx context.Context, p *plan) error {
 // endLimit is how long Java may take to end after a script has sent it a signal.
 const endLimit = 30 * time.Second
 
-// awaitEnd waits until no server runs on the data. A unit can count as stopped before that.
-func (j *job) awaitEnd(ctx context.Context, p *plan) error {
+// awaitServerExit waits until no server runs on the data. Its unit may stop earlier.
+func (j *job) awaitServerExit(ctx context.Context, p *plan) error {
 	ctx, cancel := context.WithTimeout(ctx, endLimit)
 	defer cancel()
 	for {
@@ -107,8 +107,8 @@ func (j *job) awaitEnd(ctx context.Context, p *plan) error {
 	}
 }
 
-// forget removes the files of a migration, except a complete copy of the data.
-func (j *job) forget(ctx context.Context, p *plan) error {
+// cleanUp removes the files of a migration, except a complete copy of the data.
+func (j *job) cleanUp(ctx context.Context, p *plan) error {
 	return j.perform(ctx,
 		step{"", func() error { return j.removeUnits(ctx, p) }},
 		step{"", p.removeOptions},
@@ -224,7 +224,7 @@ func (p *plan) checkDataForZooKeeper() error {
 			"let zebu get the leader's state first, or see docs/recovery.md", dir)
 	}
 	_, newest, err := storedConfigs(c)
-	if err == nil && newest != c.Quorum.LastSeen && !hasVoters(c, newest) {
+	if err == nil && newest != c.Quorum.LastSeen && !hasSameVoters(c, newest) {
 		return fmt.Errorf("ZooKeeper would start with outdated voters: first give %s the server "+
 			"lines of %s/lastSeenConfig", p.Config, dir)
 	}
