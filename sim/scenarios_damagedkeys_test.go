@@ -15,6 +15,7 @@ func init() {
 		}},
 		{"a winner without keys has purged its logs", winnerLacksLogs, []string{"UselessWinnerVotes"}},
 		{"keys are damaged twice without a write", keysDamagedTwice, nil},
+		{"keys are repaired while a server lags", repairsWhileOneLags, []string{"RepairDropsLogs"}},
 	}...)
 }
 
@@ -132,6 +133,32 @@ func keysDamagedTwice(t testing.TB) {
 	h.damageKeys()
 	h.start()
 	s.requireRepair(h)
+	s.HealAll()
+	s.finishKeys()
+}
+
+// Two servers repair each other in turn while the third is down. Then both lose their keys at once,
+// and the third needs their logs from before these repairs.
+func repairsWhileOneLags(t testing.TB) {
+	s := newPutScript(t, 1, false)
+	s.cutOffClients()
+	laggard := s.others(s.currentLeader())[0]
+	others := s.others(laggard)
+	laggard.Crash(true)
+	s.put()
+	for _, h := range others {
+		h.damageKeys()
+		h.start()
+		s.requireRepair(others...)
+		s.put()
+	}
+	for _, h := range others {
+		h.damageKeys()
+	}
+	for _, h := range s.hosts {
+		h.start()
+	}
+	s.requireRepair(s.hosts...)
 	s.HealAll()
 	s.finishKeys()
 }

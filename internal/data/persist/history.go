@@ -30,6 +30,8 @@ type History struct {
 	// before is the previous zxid of r.
 	Replayed func(r *replica.Replica, before proto.Zxid)
 
+	// lacksOnlyKeys says that a member has a whole history, and waits for the keys of a leader.
+	lacksOnlyKeys bool
 	// unusableKeys are the directories of a member that has started without keys. An operator may
 	// need them until a leader's keys are in use.
 	unusableKeys []string
@@ -72,6 +74,27 @@ func (h *History) Install(
 	if err != nil {
 		return info, fmt.Errorf("write the etcd key space: %w", err)
 	}
+	if info, err = h.installTree(img); err != nil || received == nil {
+		return info, err
+	}
+	if err := h.Keys.Use(received); err != nil {
+		return info, err
+	}
+	h.lacksOnlyKeys = false
+	h.removeUnusableKeys()
+	return info, nil
+}
+
+// installTree makes img the newest snapshot, and sets the old logs and snapshots aside.
+//
+// They stay if only the keys are being repaired and the logs lead to img. A voter that lags needs
+// these logs if it becomes the only one with good keys.
+func (h *History) installTree(img *replica.Image) (info storage.SnapshotInfo, err error) {
+	z := img.Zxid()
+	if h.lacksOnlyKeys && h.Store.Log().Last() == z {
+		h.Store.Log().Roll()
+		return h.Store.WriteSnapshot(img)
+	}
 	if err := h.unmarkLogged(); err != nil {
 		return info, err
 	}
@@ -81,14 +104,7 @@ func (h *History) Install(
 	if info, err = h.Store.WriteSnapshot(img); err != nil {
 		return info, fmt.Errorf("write the new snapshot: %w", err)
 	}
-	if err := h.Store.EndReplace(z); err != nil || received == nil {
-		return info, err
-	}
-	if err := h.Keys.Use(received); err != nil {
-		return info, err
-	}
-	h.removeUnusableKeys()
-	return info, nil
+	return info, h.Store.EndReplace(z)
 }
 
 // removeUnusableKeys removes the keys that a leader's have replaced. After an error, the next start

@@ -127,6 +127,7 @@ func (r *recoverer) run() error {
 	if r.dryRun {
 		return nil
 	}
+	r.h.lacksOnlyKeys = r.BadKeys != nil && !r.Disk.Lost
 	if err := r.recoverVoting(); err != nil {
 		return err
 	}

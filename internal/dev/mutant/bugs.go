@@ -96,6 +96,8 @@ var Bugs = []Bug{
 		never("zab/learner.go", `«l.o.Refetch» { last`)),
 	bug("DamagedKeysCostVote", "a member with damaged etcd keys and a whole log does not vote",
 		always("internal/data/persist/recover.go", `(«r.Info.Empty» || !r.Replica`)),
+	bug("RepairDropsLogs", "a repair of the etcd keys sets whole logs aside",
+		never("internal/data/persist/history.go", `h.Store.Log().Last() == z`)),
 	bug("DamagedKeysKept", "a repair leaves the damaged etcd keys on the disk",
 		skip("internal/data/persist/history.go", `h.removeUnusableKeys()`)),
 	bug("LeaderWithoutKeysEntersEpoch", "a leader without etcd keys wins the next election too",
