@@ -127,6 +127,7 @@ func (s *Service) Replace(p *KeySpace) {
 	if old != nil {
 		// The job comes after the batches that are still being written.
 		s.queue.push(commitJob{then: func() { s.Discard(old) }})
+		env.Signal(s.findKept)
 	}
 	env.Signal(s.catchUp)
 }
