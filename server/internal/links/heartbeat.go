@@ -147,5 +147,6 @@ func describeObstacle(o *election.Obstacle, config *quorum.Config) string {
 		return text + ". A change of the weights was interrupted; " +
 			"see docs/recovery.md#there-is-no-leader"
 	}
-	return text + ". Check the network between the servers, on both ports"
+	return text + ". Check the network between the servers, on both ports. If that works, " +
+		"'zebu status' shows the problems of the others, such as damaged files"
 }
