@@ -164,7 +164,7 @@ func (l *loader) hasPortError() bool {
 	}
 	q := &l.c.Quorum
 	hasClientAddr := func(m quorum.Member) bool { return m.Client != (proto.HostPort{}) }
-	return q.Config.Member(q.ServerID) == nil &&
+	return q.Self() == nil &&
 		slices.ContainsFunc(q.Config.Members, hasClientAddr)
 }
 
@@ -251,7 +251,9 @@ func (l *loader) checkQuorumAuth() {
 
 // Distributed reports whether the configuration is for a member of an ensemble
 // (docs/reference/configuration.md).
-func (c *Config) Distributed() bool { return c.Quorum.Voters() > 1 || !c.Quorum.Standalone }
+func (c *Config) Distributed() bool {
+	return c.Quorum.Voters() > 1 || !c.Quorum.Standalone || c.Quorum.joining != nil
+}
 
 // Voters returns the number of voting members.
 func (q *Quorum) Voters() int { return q.Config.Voters().Len() }

@@ -124,8 +124,17 @@ func (d DynamicFiles) edit(c *quorum.Config, dynamic string) error {
 			return err
 		}
 	}
-	edited := editStatic(text, props, c.Member(d.ID), dynamic)
-	return replaceFile(d.Static, edited, info.Mode().Perm())
+	me := c.Member(d.ID)
+	if me == nil {
+		if err := d.saveJoining(props); err != nil {
+			return err
+		}
+	}
+	err = replaceFile(d.Static, editStatic(text, props, me, dynamic), info.Mode().Perm())
+	if err != nil || me == nil {
+		return err
+	}
+	return d.removeJoining()
 }
 
 // canonical returns an absolute path without symbolic links, which does not depend on the working

@@ -48,6 +48,7 @@ func (l *loader) readEnsemble() {
 		l.readNext(l.c.File + nextSuffix)
 	}
 	l.readMyID()
+	l.readJoining()
 	l.applyServerLine()
 	l.checkEnsemble()
 }
@@ -65,11 +66,7 @@ func (l *loader) readDynamic(path string) []fileEntry {
 		l.reject("dynamicConfigFile", "read: "+err.Error())
 		return nil
 	}
-	if dot := strings.LastIndexByte(path, '.'); dot >= 0 {
-		if v, err := strconv.ParseInt(path[dot+1:], 16, 64); err == nil {
-			l.c.Quorum.Config.Version = proto.Zxid(v)
-		}
-	}
+	l.c.Quorum.Config.Version = dynamicVersion(path)
 	var entries []fileEntry
 	for _, e := range l.entries(path, text) {
 		switch {
@@ -86,6 +83,16 @@ func (l *loader) readDynamic(path string) []fileEntry {
 		}
 	}
 	return entries
+}
+
+// dynamicVersion returns the version in the name of a dynamic file, or 0 if it has none.
+func dynamicVersion(path string) proto.Zxid {
+	dot := strings.LastIndexByte(path, '.')
+	version, err := strconv.ParseInt(path[dot+1:], 16, 64)
+	if dot < 0 || err != nil {
+		return 0
+	}
+	return proto.Zxid(version)
 }
 
 // readNext reads the last proposed configuration if its file exists. If it is not newer than the
@@ -146,7 +153,7 @@ func (l *loader) addMember(c *quorum.Config, e fileEntry) {
 // applyServerLine sets this server's client address and role from its server line.
 func (l *loader) applyServerLine() {
 	q := &l.c.Quorum
-	me := q.Config.Member(q.ServerID)
+	me := q.Self()
 	if me == nil {
 		l.applyLoneServerLine()
 		return

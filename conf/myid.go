@@ -83,7 +83,7 @@ func (l *loader) checkMyID() {
 			problem = path + " is not a file: expected one with this server's number"
 		}
 		l.fail(Source{}, "myid", "", problem)
-	case q.Config.Member(q.ServerID) == nil:
+	case q.Self() == nil:
 		l.reject("myid", fmt.Sprintf("no server line has the number %d: expected the N of this "+
 			"server's line server.N", q.ServerID))
 	}

@@ -19,7 +19,7 @@ type Port struct {
 func (c *Config) Ports() []Port {
 	ports := []Port{{"clientPort", c.Client.Addr}, {"secureClientPort", c.Client.SecureAddr}}
 	q := &c.Quorum
-	if me := q.Config.Member(q.ServerID); me != nil && c.Distributed() {
+	if me := q.Self(); me != nil && c.Distributed() {
 		key := fmt.Sprintf("server.%d", me.ID)
 		for _, a := range me.Addrs {
 			if q.ListenOnAllIPs {

@@ -21,6 +21,8 @@ type Quorum struct {
 	// DynamicFile (dynamicConfigFile) is the file with the lines of the ensemble. It is empty if
 	// they are in zoo.cfg.
 	DynamicFile string
+	// joining is the line of this server if it has not been added to Config yet; see joining.go.
+	joining *quorum.Member
 
 	CommitLogCount int // commitLogCount: number of transactions kept in memory for learners
 	// SnapshotSizeFactor (snapshotSizeFactor) is a fraction of the size of the state, with the etcd
@@ -83,7 +85,11 @@ type Quorum struct {
 
 // Hosts returns the hosts in the line of a server, without wildcard addresses.
 func (q *Quorum) Hosts(id proto.ServerID) (hosts []string) {
-	if m := q.Config.Member(id); m != nil {
+	m := q.Config.Member(id)
+	if id == q.ServerID {
+		m = q.Self()
+	}
+	if m != nil {
 		for _, a := range m.Addrs {
 			if !Address(a.Host, a.Quorum).isWildcard() {
 				hosts = append(hosts, a.Host)

@@ -93,7 +93,7 @@ func (e *ensemble) start(ctx context.Context) error {
 	// The client ports were opened as zoo.cfg says. A configuration from the data directory may
 	// have others.
 	q := &e.env.Config.Quorum
-	e.clients.MovePorts(q.Config.Member(q.ServerID), e.links.Self())
+	e.clients.MovePorts(q.Self(), e.links.Self())
 	e.replica.LendBuffer(e.out[:0])
 	e.advance()
 	e.links.Stats().SetRole(proto.Looking)

@@ -31,7 +31,7 @@ type ensembleOptions struct {
 func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 	cfg := l.env.Config
 	q := &cfg.Quorum
-	self := q.Config.Member(q.ServerID)
+	self := q.Self()
 	if self == nil {
 		return nil, fmt.Errorf("%s: myid is %d, but there is no server.%d line", cfg.File,
 			q.ServerID, q.ServerID)

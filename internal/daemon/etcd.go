@@ -207,7 +207,7 @@ func maxUnread(limit int64) int64 {
 func (d *Daemon) etcdURL(addr net.Addr) string {
 	host := d.cfg.Etcd.Addr.Host
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		m := d.cfg.Quorum.Config.Member(d.cfg.Quorum.ServerID)
+		m := d.cfg.Quorum.Self()
 		if m == nil || len(m.Addrs) == 0 {
 			return ""
 		}

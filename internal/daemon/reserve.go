@@ -67,7 +67,7 @@ func (r reservation) hold(name, address, setting string) error {
 
 func (r reservation) takeClientPorts(c *conf.Config) error {
 	plainKey, secureKey := "clientPort", "secureClientPort"
-	if self := c.Quorum.Config.Member(c.Quorum.ServerID); self != nil && c.Distributed() {
+	if self := c.Quorum.Self(); self != nil && c.Distributed() {
 		line := fmt.Sprintf("server.%d", self.ID)
 		if self.Client.Port != 0 {
 			plainKey = line
@@ -131,7 +131,7 @@ func (r reservation) takeElectionPort(o *Options) error {
 // electionAddresses returns those of the configuration with which a member starts.
 func electionAddresses(c *conf.Config) (addresses []string) {
 	q := &c.Quorum
-	self := q.Config.Member(q.ServerID)
+	self := q.Self()
 	if committed, _, err := datadir.NewConfigFiles(c, zap.NewNop()).Load(q); err == nil {
 		self = cmp.Or(committed.Member(q.ServerID), self)
 	}

@@ -15,7 +15,7 @@ func Names(c *conf.Config) []string {
 	names := []string{
 		c.Admin.Addr.Host, c.Client.Addr.Host, c.Client.SecureAddr.Host, c.Etcd.Addr.Host,
 	}
-	if m := c.Quorum.Config.Member(c.Quorum.ServerID); m != nil {
+	if m := c.Quorum.Self(); m != nil {
 		for i := range m.Addrs {
 			names = append(names, m.Addrs[i].Host)
 		}

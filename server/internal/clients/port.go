@@ -40,7 +40,7 @@ func newPorts(e *env.Env, serve func(*port, net.Conn)) (plain, secure *port) {
 	secure = &port{env: e, serve: serve, name: "secure client port", key: "secureClientPort"}
 	secure.tls = true
 	q := &e.Config.Quorum
-	m := q.Config.Member(q.ServerID)
+	m := q.Self()
 	if !e.Config.Distributed() || m == nil {
 		return plain, secure
 	}
