@@ -287,11 +287,12 @@ lab.Diagram = class {
     ctx.font = `11px ${theme.font}`;
     ctx.textBaseline = "middle";
     ctx.fillStyle = theme.muted;
+    ctx.textAlign = "center";
     for (const t of ticks) {
       const x = view.x(t);
       ctx.fillRect(x, y - 4, 1, 7);
-      ctx.textAlign = x > right - 30 ? "right" : "center";
-      ctx.fillText(lab.time(t, digits), Math.min(x, right), y + 11);
+      const text = lab.time(t, digits);
+      if (x + ctx.measureText(text).width / 2 <= right) ctx.fillText(text, x, y + 11);
     }
     ctx.textAlign = "left";
     ctx.fillText("time", 8, y + 11);

@@ -133,3 +133,57 @@ lab.drawBadge = (c, theme, text, x, y) => {
   c.fillText(text, x, y + 0.5);
   return width;
 };
+
+// Labels writes texts into a panel so that they cover neither each other nor a symbol. A place is
+// the middle of a text.
+lab.Labels = class {
+  static height = 13;
+
+  // left and right are the edges of the panel.
+  constructor(ctx, theme, left, right) {
+    Object.assign(this, {ctx, theme, left, right});
+    this.font = `11px ${theme.font}`;
+    this.boxes = [];
+  }
+
+  width(text) {
+    this.ctx.font = this.font;
+    return this.ctx.measureText(text).width + 4;
+  }
+
+  // reserve keeps later labels out of a box.
+  reserve(x, y, width, height, text = "") {
+    this.boxes.push({x, y, width, height, text});
+  }
+
+  isFree({x, y}, width) {
+    if (x - width / 2 < this.left || x + width / 2 > this.right) return false;
+    const overlaps = (box) =>
+      Math.abs(box.x - x) < (box.width + width) / 2 + 4 &&
+      Math.abs(box.y - y) < (box.height + lab.Labels.height) / 2;
+    return !this.boxes.some(overlaps);
+  }
+
+  // isNear reports whether a text has already been written near a place.
+  isNear(text, {x, y}) {
+    return this.boxes.some((box) => box.text === text && Math.hypot(box.x - x, box.y - y) < 70);
+  }
+
+  // draw writes a text at the first free place, and reports whether there was one.
+  draw(text, places, colour = this.theme.text) {
+    const c = this.ctx,
+      width = this.width(text),
+      height = lab.Labels.height,
+      place = places.find((p) => this.isFree(p, width));
+    if (!place) return false;
+    c.fillStyle = this.theme.panel;
+    c.fillRect(place.x - width / 2, place.y - height / 2, width, height);
+    c.fillStyle = colour;
+    c.font = this.font;
+    c.textAlign = "center";
+    c.textBaseline = "middle";
+    c.fillText(text, place.x, place.y + 0.5);
+    this.reserve(place.x, place.y, width, height, text);
+    return true;
+  }
+};

@@ -7,6 +7,8 @@ const gutter = 74,
   maxClientsHeight = 72,
   footerHeight = 12;
 
+const sentTogether = (a, b) => a.at === b.at && a.server === b.server && a.peer === b.peer;
+
 lab.Painter = class {
   constructor(trace) {
     this.trace = trace;
@@ -39,6 +41,8 @@ lab.Painter = class {
   paint(ctx, options) {
     Object.assign(this, options, {ctx});
     this.hits = [];
+    this.labels = new lab.Labels(ctx, this.theme, gutter, this.right);
+    this.cutLabels = [];
     ctx.save();
     ctx.fillStyle = this.theme.panel;
     ctx.fillRect(0, this.top, this.right, this.height);
@@ -49,12 +53,12 @@ lab.Painter = class {
     this.drawPhases();
     this.drawGaps();
     this.drawCutLinks();
-    this.drawArrows();
+    const arrows = this.drawArrows();
     for (let s = 1; s <= this.trace.servers; s++) this.drawSpans(s);
-    this.labelled = [];
-    for (const l of this.labels) this.drawArrowLabel(l);
     this.dimFuture();
     this.drawMarks();
+    this.drawArrowLabels(arrows);
+    for (const label of this.cutLabels) this.drawCutLabel(label);
     this.drawRequests();
     this.highlightCursor();
     ctx.restore();
@@ -168,16 +172,7 @@ lab.Painter = class {
         c.lineTo(x1, y);
         c.stroke();
         c.setLineDash([]);
-        c.font = `10px ${this.theme.font}`;
-        c.textAlign = "left";
-        c.textBaseline = "middle";
-        const width = c.measureText(text).width;
-        if (width + 12 < x1 - x0) {
-          c.fillStyle = this.theme.panel;
-          c.fillRect(Math.max(x0, gutter) + 4, y - 6, width + 4, 12);
-          c.fillStyle = this.theme.alarm;
-          c.fillText(text, Math.max(x0, gutter) + 6, y);
-        }
+        if (!this.cursor || cut.from <= this.cursor.at) this.cutLabels.push({text, x0, x1, y});
         this.hits.push({
           box: [x0, y - 4, x1 - x0, 8],
           text: `${lab.server(s)} ${text}`,
@@ -185,6 +180,14 @@ lab.Painter = class {
         });
       }
     }
+  }
+
+  // drawCutLabel writes a text at the first free place on the line of a cut link.
+  drawCutLabel({text, x0, x1, y}) {
+    const half = this.labels.width(text) / 2,
+      places = [];
+    for (let x = x0 + half + 4; x + half < x1; x += 20) places.push({x, y});
+    this.labels.draw(text, places, this.theme.alarm);
   }
 
   // dimFuture dims everything after the cursor.
@@ -265,10 +268,11 @@ lab.Painter = class {
     c.globalAlpha = 1;
     c.fillStyle = this.theme.text;
     c.fillText(text, x, y + 0.5);
+    this.labels.reserve(x + width / 2, y, width, 12);
   }
 
   // drawArrows draws the messages. Arrows of the same style share a path. Arrows on the same pixels
-  // are drawn once.
+  // are drawn once. It returns the arrows that may get a label.
   drawArrows() {
     const all = this.trace.arrows,
       paths = new Map(),
@@ -298,7 +302,7 @@ lab.Painter = class {
       c.stroke(p.ends);
     }
     c.globalAlpha = 1;
-    this.labels = labels.length < 260 ? labels : [];
+    return labels.length < 260 ? labels : [];
   }
 
   addArrow(a, t1, paths, drawn, labels, many) {
@@ -337,6 +341,13 @@ lab.Painter = class {
     }
     const neutral = name === "election" && this.trace.protocol === "zab";
     const key = `${e.server}/${e.peer}/${Math.round(x0)}/${Math.round(x1)}/${name}/${future}`;
+    const slanted = x1 - x0 > 0.2 * Math.abs(y - y0);
+    if (name !== "heartbeat" && !future && !many && slanted) {
+      // Messages that are sent together share a label.
+      const twin = labels.findLast((l) => sentTogether(l.send, e));
+      if (twin) twin.names.add(lab.messageLabel(e));
+      else labels.push({send: e, names: new Set([lab.messageLabel(e)]), x0, y0, x1, y1: y, half});
+    }
     if (drawn.has(key)) return;
     drawn.add(key);
     const colour =
@@ -377,9 +388,6 @@ lab.Painter = class {
       this.hits.push({x0: rest[0], y0: rest[1], x1: rest[2], y1: rest[3], event: a.end});
     }
     if (!many) this.hits.push({x0, y0, x1, y1: y, event: e});
-    const length = Math.hypot(x1 - x0, y - y0) || 1;
-    if (name !== "heartbeat" && !future && length > 40 && Math.abs(x1 - x0) > 0.2 * length)
-      labels.push({text: e.name, x0, y0, x1, y1: y, length, colour});
   }
 
   // strokeArrow adds a line and an optional head to the paths of a style.
@@ -398,30 +406,45 @@ lab.Painter = class {
     p.heads.closePath();
   }
 
-  // drawArrowLabel writes a message's name near the head of its arrow. The arrows of one sender
-  // overlap least there.
-  drawArrowLabel(l) {
-    const c = this.ctx;
-    c.font = `9.5px ${this.theme.font}`;
-    const width = c.measureText(l.text).width;
-    if (width + 14 > l.length) return;
-    const share = Math.max(0.5, 1 - (width / 2 + 24) / l.length);
-    const x = l.x0 + (l.x1 - l.x0) * share,
-      y = l.y0 + (l.y1 - l.y0) * share;
-    if (this.labelled.some((o) => Math.hypot(o.x - x, o.y - y) < (o.width + width) / 2)) return;
-    this.labelled.push({x, y, width});
-    c.save();
-    c.translate(x, y);
-    c.rotate(Math.atan2(l.y1 - l.y0, l.x1 - l.x0));
-    c.fillStyle = this.theme.panel;
-    c.globalAlpha = 0.85;
-    c.fillRect(-width / 2 - 2, -6, width + 4, 11);
-    c.globalAlpha = 1;
-    c.fillStyle = this.theme.text;
-    c.textAlign = "center";
-    c.textBaseline = "middle";
-    c.fillText(l.text, 0, 0);
-    c.restore();
+  // drawArrowLabels writes the names of the messages. Each name gets one label before any name gets
+  // a second. A message that does not arrive gets a label only if no other has its name.
+  drawArrowLabels(arrows) {
+    const textOf = (a) => [...a.names].join(", "),
+      arriving = arrows.filter((a) => !a.half),
+      labelled = new Set();
+    const drawFirst = (a, places) => {
+      const text = textOf(a);
+      if (!labelled.has(text) && this.labels.draw(text, places)) labelled.add(text);
+    };
+    for (const a of arriving) drawFirst(a, this.placesOn(a));
+    for (const a of arrows) drawFirst(a, this.placesBeside(a, this.labels.width(textOf(a))));
+    for (const a of arriving) {
+      const text = textOf(a),
+        places = this.placesOn(a);
+      if (!places.some((p) => this.labels.isNear(text, p))) this.labels.draw(text, places);
+    }
+  }
+
+  // placesOn returns points of an arrow that lie between the lines of the servers. Those near its
+  // head come first, because the arrows of one sender are furthest apart there.
+  placesOn(a) {
+    const step = Math.sign(a.send.server - a.send.peer),
+      shifts = [0, 4, -4, 8, -8, 14, -14].filter((by) => Math.abs(by) <= this.lane / 2 - 12),
+      places = [];
+    for (let s = a.send.peer; s !== a.send.server; s += step) {
+      for (const shift of shifts) {
+        const y = this.y(s + step / 2) + shift,
+          share = (y - a.y0) / (a.y1 - a.y0);
+        if (share > 0 && share <= 1) places.push({x: a.x0 + (a.x1 - a.x0) * share, y});
+      }
+    }
+    return places;
+  }
+
+  // placesBeside returns places for a label to the right and to the left of an arrow.
+  placesBeside(a, width) {
+    const shifted = (by) => this.placesOn(a).map(({x, y}) => ({x: x + by, y}));
+    return [...shifted(width / 2 + 8), ...shifted(-width / 2 - 8)];
   }
 
   drawMarks() {
@@ -450,6 +473,7 @@ lab.Painter = class {
         badges.set(y, x);
       }
       this.drawMark(e, x, y);
+      if (e.kind !== "fsync") this.labels.reserve(x, y, 10, 10);
       this.hits.push({
         x: e.kind === "fsync" ? Math.min(Math.max(x, gutter) + 3, this.view.x(e.at + e.dur)) : x,
         y,
@@ -474,15 +498,13 @@ lab.Painter = class {
         break;
       }
       case "sync":
-        lab.drawBadge(c, theme, `${e.name} ${lab.server(e.peer)}`, x, y - 4);
+        this.drawBadge(`${e.name} ${lab.server(e.peer)}`, x, y - 2);
         break;
       case "reject":
       case "member":
       case "slowDisk":
       case "clock":
-        lab.drawBadge(
-          c,
-          theme,
+        this.drawBadge(
           {reject: "rejects", member: "members", slowDisk: "disk", clock: "clock"}[e.kind],
           x,
           y,
@@ -503,6 +525,11 @@ lab.Painter = class {
       default:
         if (lab.glyphs[e.kind]) lab.glyphs[e.kind](c, x, y);
     }
+  }
+
+  drawBadge(text, x, y) {
+    const width = lab.drawBadge(this.ctx, this.theme, text, x, y);
+    this.labels.reserve(x, y, width, 14);
   }
 
   // drawRequests draws a bar from each request to its answer: solid for a write, hollow for a read.
@@ -584,7 +611,7 @@ lab.Painter = class {
     c.textAlign = "left";
     c.fillStyle = theme.text;
     c.font = `bold 14px ${theme.font}`;
-    c.fillText(p.name, 8, this.top + 15);
+    c.fillText(p.name, 8, this.top + 11);
     const after = Math.max(gutter, 8 + c.measureText(p.name).width + 14);
     c.font = `11px ${theme.font}`;
     if (t.clients) {
@@ -648,22 +675,23 @@ lab.Painter = class {
       .map((m) => ({x: this.view.x(m.at), text: m.text, at: m.at}))
       .filter((m) => m.x >= gutter && m.x <= this.right);
     shown.forEach((m, i) => {
+      const top = m.x < after ? this.top + headerHeight - 12 : this.top; // keeps the title free
       c.strokeStyle = theme.alarm;
       c.lineWidth = 1.2;
       c.setLineDash([5, 3]);
       c.beginPath();
-      c.moveTo(m.x, this.top + 8);
+      c.moveTo(m.x, top + 8);
       c.lineTo(m.x, this.top + this.height - footerHeight);
       c.stroke();
       c.setLineDash([]);
       c.fillStyle = theme.alarm;
       c.beginPath();
-      c.moveTo(m.x - 4, this.top + 4);
-      c.lineTo(m.x + 4, this.top + 4);
-      c.lineTo(m.x, this.top + 11);
+      c.moveTo(m.x - 4, top + 4);
+      c.lineTo(m.x + 4, top + 4);
+      c.lineTo(m.x, top + 11);
       c.closePath();
       c.fill();
-      this.hits.push({box: [m.x - 6, this.top, 12, 20], text: m.text, at: m.at});
+      this.hits.push({box: [m.x - 6, top, 12, 20], text: m.text, at: m.at});
       if (i && m.x - shown[i - 1].x < 40) return; // part of the previous label
       const near = [m.text];
       for (let k = i + 1; k < shown.length && shown[k].x - shown[k - 1].x < 40; k++)

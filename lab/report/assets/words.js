@@ -156,6 +156,13 @@ const words = {
     bracket(e.note),
 };
 
+// messageLabel returns the text on a message's arrow. All messages of ZAB's election have the same
+// name, so a vote shows its candidate instead.
+lab.messageLabel = (e) => {
+  const vote = /^LOOKING, round \d+: server (\d+)/.exec(e.note || "");
+  return vote ? `vote for ${lab.server(vote[1])}` : e.name;
+};
+
 // requestName returns a name such as "write 2" for an event's request.
 lab.requestName = (t, e) => {
   const c = t.commands.get(e.command);
