@@ -75,8 +75,10 @@ func CostModel() string {
 			attemptTimeout/Millisecond, writeTimeout/Second),
 		"Implementations. ZAB is zebu's election and broadcast, without batches. The election " +
 			"ends as soon as all voters that can be reached vote for the same candidate. If a " +
-			"voter does not answer, the election waits 200 ms for a better vote, as ZooKeeper " +
-			"always does. Raft is go.etcd.io/raft/v3 with asynchronous storage writes: like " +
+			"voter does not answer, the simulation waits 200 ms for a better vote, as ZooKeeper " +
+			"always does. A zebu server skips that wait, because heartbeats between all servers " +
+			"tell it which ones are silent. The simulation does not model these heartbeats. " +
+			"Raft is go.etcd.io/raft/v3 with asynchronous storage writes: like " +
 			"ZAB's leader, its leader sends entries while it writes them. The library's election " +
 			"timers accept no seed. So the simulation chooses the random timeouts, in the " +
 			"library's range: from the timeout to twice the timeout, in ticks. raft-prevote uses " +
