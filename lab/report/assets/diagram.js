@@ -21,6 +21,7 @@ lab.Diagram = class {
     this.filter = new lab.Filter(Math.max(...this.traces.map((t) => t.servers)));
     this.cursor = null; // {trace, event, at, limits}
     this.order = null; // caches the result of sequence
+    this.locked = false; // if set, the mouse and the keys change neither the view nor the cursor
     this.build();
     this.listen();
     this.home();
@@ -199,6 +200,7 @@ lab.Diagram = class {
 
   // zoom keeps the time at pixel x in place; without x, that of the cursor or of the middle.
   zoom(factor, x) {
+    if (this.locked) return;
     for (const v of this.views) {
       const at = this.cursor?.at,
         fixed = at >= v.from && at <= v.to ? at : (v.from + v.to) / 2;
@@ -208,6 +210,7 @@ lab.Diagram = class {
   }
 
   pan(fraction) {
+    if (this.locked) return;
     for (const v of this.views) v.pan((v.to - v.from) * fraction);
     this.viewChanged();
   }
@@ -216,6 +219,15 @@ lab.Diagram = class {
     this.order = null;
     if (!this.cursor) this.clearCursor();
     this.draw();
+  }
+
+  // fit spaces the servers so that the panels together have a height, as far as they stay legible.
+  fit(height) {
+    for (const p of this.panels) {
+      const spare = height / this.panels.length - axisHeight - p.height;
+      p.lane = Math.max(40, Math.min(130, Math.floor(p.lane + spare / p.trace.servers)));
+    }
+    this.paint();
   }
 
   // close stops listening to the page, before the diagram is replaced.
@@ -234,7 +246,7 @@ lab.Diagram = class {
 
   // paint draws the diagram at once. scale is the number of canvas pixels per CSS pixel. width is
   // in CSS pixels.
-  paint(scale = window.devicePixelRatio || 1, width = Math.max(280, this.element.clientWidth - 2)) {
+  paint(scale = window.devicePixelRatio || 1, width = Math.max(280, this.element.clientWidth)) {
     const theme = lab.theme(this.element);
     let y = 0;
     for (const p of this.panels) {
@@ -421,6 +433,7 @@ lab.Diagram = class {
     this.canvas.addEventListener(
       "wheel",
       (e) => {
+        if (this.locked) return;
         if (e.ctrlKey || e.metaKey) this.zoom(Math.exp(-e.deltaY / 240), at(this.canvas, e)[0]);
         else if (e.shiftKey || Math.abs(e.deltaX) > Math.abs(e.deltaY))
           this.pan((e.deltaX || e.deltaY) / this.view.width);
@@ -438,6 +451,7 @@ lab.Diagram = class {
 
   handleKey(e) {
     if (
+      this.locked ||
       e.target.tagName === "SELECT" ||
       e.target.tagName === "INPUT" ||
       e.ctrlKey ||
@@ -488,6 +502,7 @@ lab.Diagram = class {
 
   // selectAt moves the cursor to the event or time at a point.
   selectAt(x, y) {
+    if (this.locked) return;
     this.element.focus({preventScroll: true});
     const found = this.hit(x, y);
     const {view} = this.panels.findLast((p) => !p.hidden && p.top <= y) || this;

@@ -9,6 +9,23 @@
 
   const command = (t, c) => c && {from: c.sent, to: c.done + (t.typicalLatency || 500)};
 
+  // phasesOf returns the time of some phases of a change of the leader. It adds the time of a number
+  // of messages at the end.
+  const phasesOf = (t, since, kinds, after, caption) => {
+    const phases = kinds
+      .map((kind) => t.phases.find((p) => p.kind === kind && p.to > since))
+      .filter(Boolean);
+    if (!phases.length) return null;
+    const from = phases[0].from,
+      to = phases.at(-1).to;
+    return {
+      from,
+      to: to + after * (t.typicalLatency || 500),
+      caption: `${caption} ${lab.time(to - from)}`,
+      keepsLength: true,
+    };
+  };
+
   // Each finder returns {from, to, caption} for its first match since a time, or nothing.
   const finders = {
     write(t, since) {
@@ -46,6 +63,13 @@
         caption: `no leader for ${lab.time(to - began)}`,
       };
     },
+    election: (t, since) => phasesOf(t, since, ["elect"], 0, "the election takes"),
+    takeover: (t, since) =>
+      phasesOf(t, since, ["discover", "establish"], 1, "the winner can commit after"),
+    leaderChange: (t, since) =>
+      phasesOf(t, since, ["elect", "discover", "establish"], 0, "these phases together take"),
+    firstCommit: (t, since) =>
+      phasesOf(t, since, ["establish"], 1, "committing the old writes takes"),
     sync: (t, since) =>
       around(
         t,
@@ -74,7 +98,7 @@
   };
 
   // closeUps returns a part for each trace, or null if no trace has one. Parts of similar lengths
-  // get the same length, so that they can be compared.
+  // get the same length, so that they can be compared, unless they have keepsLength.
   lab.closeUps = (traces, focus, since) => {
     for (const name of focus ? [focus] : ["byzantine", "leader", "write"]) {
       const parts = traces.map((t) => finders[name](t, since ?? t.marks[0]?.at ?? 0));
@@ -84,7 +108,8 @@
       return parts
         .map((p) => p || {...found[0], caption: ""})
         .map((p) => {
-          const length = longest < 4 * (p.to - p.from) ? longest : p.to - p.from;
+          const stretched = !p.keepsLength && longest < 4 * (p.to - p.from);
+          const length = stretched ? longest : p.to - p.from;
           return {...p, from: p.from - 0.03 * length, to: p.from + 1.03 * length};
         });
     }

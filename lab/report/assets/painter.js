@@ -47,6 +47,7 @@ lab.Painter = class {
     ctx.fillStyle = this.theme.panel;
     ctx.fillRect(0, this.top, this.right, this.height);
     this.drawLanes();
+    this.drawSteps();
     ctx.beginPath();
     ctx.rect(gutter, this.top, this.right - gutter, this.height);
     ctx.clip();
@@ -56,7 +57,7 @@ lab.Painter = class {
     const arrows = this.drawArrows();
     for (let s = 1; s <= this.trace.servers; s++) this.drawSpans(s);
     this.dimFuture();
-    this.drawMarks();
+    this.drawMarks(arrows);
     this.drawArrowLabels(arrows);
     for (const label of this.cutLabels) this.drawCutLabel(label);
     this.drawRequests();
@@ -320,8 +321,8 @@ lab.Painter = class {
       y = y1;
     const arrived = a.end && !a.lost && (!this.cursor || a.end.i < this.limit),
       inFlight = this.cursor && !future && t1 > now;
-    // The arrow of a lost message ends halfway. So does that of a message that waits on a cut link;
-    // its second half is drawn where it arrives.
+    // The arrow of a lost message ends before its receiver. So does that of a message that waits on
+    // a cut link; the rest of it is drawn where it arrives.
     const held =
       a.t1 === Infinity
         ? v.duration - a.t0 > 20 * this.trace.typicalLatency
@@ -329,7 +330,7 @@ lab.Painter = class {
     const half = a.lost || held;
     let rest = null;
     if (half) {
-      const middle = (y0 + y1) / 2,
+      const middle = this.y(e.peer - down / 2),
         typicalWidth = v.x(a.t0 + this.trace.typicalLatency) - x0;
       if (held && arrived) rest = [v.x(t1) - typicalWidth / 2, middle, v.x(t1), y1];
       x1 = x0 + Math.min(x1 - x0, typicalWidth) / 2;
@@ -341,8 +342,9 @@ lab.Painter = class {
     }
     const neutral = name === "election" && this.trace.protocol === "zab";
     const key = `${e.server}/${e.peer}/${Math.round(x0)}/${Math.round(x1)}/${name}/${future}`;
-    const slanted = x1 - x0 > 0.2 * Math.abs(y - y0);
-    if (name !== "heartbeat" && !future && !many && slanted) {
+    const slanted = x1 - x0 > 0.2 * Math.abs(y - y0),
+      inView = (x0 + x1) / 2 > gutter && (x0 + x1) / 2 < this.right;
+    if (name !== "heartbeat" && !future && !many && slanted && inView) {
       // Messages that are sent together share a label.
       const twin = labels.findLast((l) => sentTogether(l.send, e));
       if (twin) twin.names.add(lab.messageLabel(e));
@@ -412,12 +414,11 @@ lab.Painter = class {
     const textOf = (a) => [...a.names].join(", "),
       arriving = arrows.filter((a) => !a.half),
       labelled = new Set();
-    const drawFirst = (a, places) => {
+    for (const a of [...arriving, ...arrows.filter((a) => a.half)]) {
       const text = textOf(a);
-      if (!labelled.has(text) && this.labels.draw(text, places)) labelled.add(text);
-    };
-    for (const a of arriving) drawFirst(a, this.placesOn(a));
-    for (const a of arrows) drawFirst(a, this.placesBeside(a, this.labels.width(textOf(a))));
+      if (labelled.has(text)) continue;
+      if (this.labels.draw(text, this.placesNear(a, this.labels.width(text)))) labelled.add(text);
+    }
     for (const a of arriving) {
       const text = textOf(a),
         places = this.placesOn(a);
@@ -441,13 +442,18 @@ lab.Painter = class {
     return places;
   }
 
-  // placesBeside returns places for a label to the right and to the left of an arrow.
-  placesBeside(a, width) {
-    const shifted = (by) => this.placesOn(a).map(({x, y}) => ({x: x + by, y}));
-    return [...shifted(width / 2 + 8), ...shifted(-width / 2 - 8)];
+  // placesNear returns places for a label on an arrow and beside it. The end of a message that does
+  // not arrive stays free.
+  placesNear(a, width) {
+    const beside = [width / 2 + 8, -width / 2 - 8],
+      shifts = a.half ? beside : [0, width / 4, -width / 4, width / 2, -width / 2, ...beside];
+    return this.placesOn(a).flatMap(({x, y}) => shifts.map((by) => ({x: x + by, y})));
   }
 
-  drawMarks() {
+  drawMarks(arrows) {
+    // A synchronisation needs no badge if its message is wide enough to be read.
+    const hasWideArrow = (e) =>
+      arrows.some((a) => sentTogether(a.send, e) && a.names.has(e.name) && a.x1 - a.x0 > 30);
     const [first, last] = this.trace.range(this.view.from - 2e6, this.view.to),
       drawn = new Set(),
       badges = new Map(),
@@ -461,6 +467,7 @@ lab.Painter = class {
         !this.isShown(e.server)
       )
         continue;
+      if (e.kind === "sync" && hasWideArrow(e)) continue;
       const x = this.view.x(e.at),
         y = this.y(e.server) + lab.markOffset[e.kind];
       const key = `${e.kind}/${e.server}/${Math.round(x / 2)}`;
@@ -495,6 +502,7 @@ lab.Painter = class {
         c.fillStyle = theme.muted;
         c.fillRect(x, y - 2.5, width, 5);
         c.strokeRect(x, y - 2.5, width, 5);
+        this.labels.reserve(x + width / 2, y, width, 5);
         break;
       }
       case "sync":
@@ -612,7 +620,7 @@ lab.Painter = class {
     c.fillStyle = theme.text;
     c.font = `bold 14px ${theme.font}`;
     c.fillText(p.name, 8, this.top + 11);
-    const after = Math.max(gutter, 8 + c.measureText(p.name).width + 14);
+    const titleEnd = 8 + c.measureText(p.name).width;
     c.font = `11px ${theme.font}`;
     if (t.clients) {
       c.fillStyle = theme.muted;
@@ -648,17 +656,17 @@ lab.Painter = class {
       }
     }
     c.globalAlpha = 1;
-    this.drawSteps(after);
-    this.drawCaption();
+    this.drawCaption(titleEnd);
   }
 
-  // drawCaption writes the result of a close-up into the upper right corner.
-  drawCaption() {
+  // drawCaption writes the result of a close-up into the upper right corner, if it fits there.
+  drawCaption(titleEnd) {
     const c = this.ctx,
       text = this.view.caption;
     if (!text) return;
     c.font = `bold 12px ${this.theme.font}`;
     const x = this.right - c.measureText(text).width - 6;
+    if (x - 6 < titleEnd) return;
     c.fillStyle = this.theme.panel;
     c.fillRect(x - 6, this.top + 2, this.right - x + 6, 17);
     c.fillStyle = this.theme.text;
@@ -666,9 +674,14 @@ lab.Painter = class {
   }
 
   // drawSteps marks the scenario's steps at the top of the panel.
-  drawSteps(after) {
+  drawSteps() {
     const c = this.ctx,
       theme = this.theme;
+    c.textBaseline = "middle";
+    c.textAlign = "left";
+    c.font = `bold 14px ${theme.font}`;
+    const title = lab.protocol(this.trace.protocol).name,
+      after = Math.max(gutter, c.measureText(title).width + 22);
     let free = after;
     c.font = `11px ${theme.font}`;
     const shown = this.trace.marks
