@@ -1,7 +1,6 @@
 package live
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -13,6 +12,18 @@ import (
 type page struct {
 	*browser.Page
 	t *testing.T
+}
+
+// openPage opens a page in a window that is 800 pixels high. An error in it fails the test.
+func openPage(t *testing.T, b *browser.Browser, url string, width int) page {
+	p, err := b.Open(url, width, 800)
+	must(t, err)
+	t.Cleanup(func() {
+		if problems := p.Problems(); len(problems) > 0 {
+			t.Errorf("the page has problems:\n%s", strings.Join(problems, "\n"))
+		}
+	})
+	return page{p, t}
 }
 
 // text returns the value of an expression when the page has finished its requests.
@@ -54,14 +65,7 @@ func TestPage(t *testing.T) {
 	}
 	b, url := browser.ForTest(t), serve(t).URL
 	open := func(t *testing.T, fragment string) page {
-		p, err := b.Open(url+"/"+fragment, 390, 800)
-		must(t, err)
-		t.Cleanup(func() {
-			if problems := p.Problems(); len(problems) > 0 {
-				t.Errorf("the page has problems:\n%s", strings.Join(problems, "\n"))
-			}
-		})
-		return page{p, t}
+		return openPage(t, b, url+"/"+fragment, 390)
 	}
 	t.Run("actions, undo and link", func(t *testing.T) {
 		p := open(t, "")
@@ -96,38 +100,4 @@ func TestPage(t *testing.T) {
 		p.expect(status, "cannot be replayed", "<b>")
 		p.expect(narration, "answer to write 1")
 	})
-	t.Run("tour", func(t *testing.T) { tour(open(t, "")) })
-}
-
-// logsInView is true if all logs can be seen without scrolling.
-const logsInView = `[...document.querySelectorAll(".log")].every((e) => {
-	const box = e.getBoundingClientRect();
-	return box.top > 0 && box.bottom <= innerHeight && box.right <= innerWidth;
-})`
-
-// tour checks that each run of the tour shows what its text says.
-func tour(p page) {
-	must(p.t, p.Resize(1280, 800))
-	p.click(`[data-do="tour"]`)
-	stops := [][]string{
-		{"ZAB", "answer to write 1"},
-		{"lost power", "ZAB", "Synchronisation", "is a candidate"},
-		{"proposes zxid 1:2", "crashed", "DIFF", "Synchronisation", "committed up to zxid 1:2"},
-		{"proposes entry 3", "crashed", "is a candidate", "can commit", "committed up to entry 4"},
-		{"cut off", "answer to write 2", "ZAB: client 2's local read 3", "is stale", "pre-vote: read-index read 3 fails"},
-		{"lost power", "TRUNC", "cuts zxid 1:2", "cuts entry 3"},
-		{"Paxos: client 1 receives", "from f + 1 servers"},
-		{"pre-vote: safety is violated", "view change", "answer to write 2 from f + 1 servers"},
-		{"PBFT: safety is violated"},
-		{"lost power", "answer to write 2", "answer to write 2"},
-	}
-	for i, texts := range stops {
-		p.expect(`document.getElementById("tour-title").textContent`, fmt.Sprintf("%d of %d", i+1, len(stops)))
-		p.expect(narration, texts...)
-		p.expect(narration+`.includes("PBFT: safety is violated")`, fmt.Sprint(i == 8))
-		p.expect(`location.hash.includes("raft,") || location.hash.includes("raft&")`, "false")
-		p.expect(logsInView, "true")
-		p.click(`[data-do="next"]`)
-	}
-	p.expect(`document.getElementById("tour").hidden`, "true")
 }

@@ -311,25 +311,35 @@
       }
     });
 
-  // During the tour, the diagram follows the text directly, and the controls come after it. The
-  // logs stand beside it, because the texts refer to them.
+  // The tour hides the controls and locks the diagram, so that the picture always fits the text.
+  // The logs stand beside the diagram, because the texts refer to them.
   const showTour = (shown) => {
     find("tour").hidden = !shown;
-    document.querySelector(".stage")[shown ? "after" : "before"](find("controls"));
-    if (shown) document.querySelector(".narration").prepend(find("logs"));
+    document.body.classList.toggle("touring", shown);
+    if (run) run.diagram.locked = shown;
+    if (shown) document.querySelector(".narration").append(find("logs"));
     else document.querySelector(".stage").after(find("logs"));
+  };
+
+  // fitTour gives the diagram the rest of the window.
+  const fitTour = () => {
+    if (find("tour").hidden) return;
+    const top = run.diagram.canvas.getBoundingClientRect().top + scrollY;
+    run.diagram.fit(innerHeight - top - 14);
   };
 
   const showTourStep = async (i) => {
     const next = lab.tour[i];
     if (!next) {
       showTour(false);
+      run.narration.scrollToEnd();
       control("tour").focus();
       return;
     }
     await start(lab.link.parse(next.link), next.focus);
     tourStep = i;
-    find("narration").parentElement.scrollTop = 0;
+    setStatus(""); // the step itself reports a violated guarantee
+    lab.narrateCloseUps(find("moment"), run.diagram, next);
     showTour(true);
     find("tour-title").textContent = `${i + 1} of ${lab.tour.length}. ${next.title}`;
     find("tour-text").replaceChildren(
@@ -337,7 +347,9 @@
     );
     control("previous").disabled = i === 0;
     control("next").textContent = i + 1 < lab.tour.length ? "next" : "finish";
-    find("tour-title").focus();
+    fitTour();
+    scrollTo(0, 0);
+    control("next").focus();
   };
 
   const commands = {
@@ -368,6 +380,7 @@
   document.addEventListener("keydown", (e) => {
     if (
       !find("keys").checked ||
+      !find("tour").hidden ||
       ["INPUT", "SELECT"].includes(e.target.tagName) ||
       e.ctrlKey ||
       e.metaKey ||
@@ -387,6 +400,7 @@
     e.preventDefault();
   });
   find("settings").addEventListener("change", begin);
+  addEventListener("resize", fitTour);
   addEventListener("hashchange", openLink);
   queue(async () => {
     const scenarios = await (await fetch("/api/scenarios")).json();

@@ -2,6 +2,16 @@
 lab.Narration = class {
   static maxLines = 300;
 
+  // item returns the element for a sentence. digits is as in lab.time.
+  static item(line, digits) {
+    const item = lab.element("li", {className: line.style || ""}),
+      time = lab.element("span", {className: "at", textContent: lab.time(line.at, digits)});
+    item.append(time, " ");
+    if (line.name) item.append(lab.element("strong", {textContent: `${line.name}: `}));
+    item.append(line.text);
+    return item;
+  }
+
   // With a scenario's clients there are too many commands to list.
   constructor(list, scenario) {
     this.list = list;
@@ -92,11 +102,7 @@ lab.Narration = class {
     const box = this.list.parentElement,
       atEnd = box.scrollHeight - box.scrollTop - box.clientHeight < 40;
     for (const line of lines.sort((a, b) => a.at - b.at).slice(-lab.Narration.maxLines)) {
-      const item = lab.element("li", {className: line.style || ""});
-      item.append(lab.element("span", {className: "at", textContent: lab.time(line.at, 1)}), " ");
-      if (line.name) item.append(lab.element("strong", {textContent: `${line.name}: `}));
-      item.append(line.text);
-      this.list.append(item);
+      this.list.append(lab.Narration.item(line, 1));
     }
     while (this.list.children.length > lab.Narration.maxLines) this.list.firstChild.remove();
     if (atEnd || update.notes) this.scrollToEnd();
@@ -105,4 +111,54 @@ lab.Narration = class {
   scrollToEnd() {
     this.list.parentElement.scrollTop = this.list.scrollHeight;
   }
+};
+
+// narrateCloseUps fills an element with a list for each panel of a diagram. The list has those
+// events in the panel that a step of the tour is about.
+lab.narrateCloseUps = (element, diagram, step) => {
+  // copiesOf returns the equal messages that a server has sent at the same time.
+  const copiesOf = (e, events) =>
+    events.filter((o) => ["kind", "at", "server", "name", "note"].every((k) => o[k] === e[k]));
+
+  const isTold = (t, e, events) => {
+    // ZAB's votes are told by their messages, because these also show a change of the vote.
+    if (e.name === "notification" && e.kind === "send")
+      return step.events.includes("vote") && e === copiesOf(e, events)[0];
+    if (e.kind === "vote" && t.protocol === "zab") return false;
+    if (e.kind === "send") {
+      const named = events.filter((o) => o.kind === "send" && o.name === e.name);
+      return step.messages.includes(e.name) && e === (named.find(lab.isTampered) || named[0]);
+    }
+    const leaderOnly = ["commit", "role", "serve"].includes(e.kind);
+    if (leaderOnly && !lab.isLeader(t.spanAt(e.server, e.at)?.role)) return false;
+    return step.events.includes(e.kind);
+  };
+
+  const describeSend = (t, e, events) => {
+    if (e.name === "notification") return `${lab.server(e.server)} sends a ${lab.messageLabel(e)}`;
+    const peers = copiesOf(e, events).map((o) => o.peer),
+      names = new Intl.ListFormat("en-GB").format(peers.map(lab.server)),
+      text = `${lab.server(e.server)} sends ${e.name} to ${names}`;
+    if (lab.isTampered(e)) return `${text} with ${e.note}`;
+    const cutOff = peers.every((peer) => t.cutAt(e.server, peer, e.at));
+    return cutOff ? `${text}, but the link is cut` : text;
+  };
+
+  const describe = (t, e, events) => {
+    if (e.kind === "send") return describeSend(t, e, events);
+    return lab.describe(t, e.kind === "violation" ? e : {...e, note: ""});
+  };
+
+  element.replaceChildren();
+  diagram.traces.forEach((t, i) => {
+    const view = diagram.viewOf(i),
+      events = t.events.slice(...t.range(view.from, view.to)),
+      list = lab.element("ol");
+    for (const e of events.filter((e) => isTold(t, e, events))) {
+      const style = ["violation", "staleRead"].includes(e.kind) ? "alarm" : "";
+      const line = {at: e.at, text: `${describe(t, e, events)}.`, style};
+      list.append(lab.Narration.item(line, e.at < 1e6 ? 0 : 2));
+    }
+    element.append(lab.element("h3", {textContent: lab.protocol(t.protocol).name}), list);
+  });
 };

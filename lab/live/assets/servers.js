@@ -27,7 +27,9 @@ lab.Servers = class {
           onclick: () => this.act({server, ...action()}),
         }),
       );
-    const row = {line, role: part("role"), log: part("log"), links: new Map()};
+    const role = lab.element("span", {className: "not-in-tour"});
+    part("role", lab.server(server)).append(role);
+    const row = {line, role, log: part("log"), links: new Map()};
     const acts = part("switches"),
       links = part("switches links", "cut link to");
     row.toggle = button(acts, "crash", () => ({do: row.up ? "crash" : "start"}));
@@ -60,7 +62,7 @@ lab.Servers = class {
       ];
       row.up = s.up;
       row.line.classList.toggle("down", !s.up);
-      row.role.textContent = `S${s.id}: ${details.filter(Boolean).join(", ")}`;
+      row.role.textContent = `: ${details.filter(Boolean).join(", ")}`;
       row.toggle.textContent = s.up ? "crash" : "start";
       if (!s.up && document.activeElement === row.power) row.toggle.focus();
       row.power.disabled = !s.up;

@@ -1,0 +1,186 @@
+package live
+
+import (
+	"flag"
+	"fmt"
+	"image"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"zebu/internal/dev/browser"
+	"zebu/internal/dev/level"
+)
+
+var screenshots = flag.String("screenshots", "", "save each step of the tour in this directory")
+
+// tourSteps has what each step of the tour must show.
+var tourSteps = []struct {
+	labels [][]string // the decisive messages in each panel
+	moment []string   // parts of "What happens", in their order
+	run    []string   // parts of the narration of the whole run, in their order
+}{
+	{
+		labels: [][]string{{"PROPOSAL", "ACK", "COMMIT"}, {"MsgApp", "MsgAppResp"}},
+		moment: []string{"PROPOSAL", "answer to write 1", "MsgApp", "answer to write 1"},
+		run:    []string{"ZAB", "answer to write 1"},
+	},
+	{
+		labels: [][]string{
+			{"vote for S1", "vote for S2"},
+			{"MsgPreVote", "MsgPreVoteResp", "MsgVote", "MsgVoteResp"},
+		},
+		moment: []string{"S1 sends a vote for S1", "S1 sends a vote for S2", "MsgVote", "elected"},
+		run:    []string{"crashed", "ZAB", "Synchronisation", "is a candidate"},
+	},
+	{
+		labels: [][]string{{"LEADERINFO", "ACKEPOCH", "DIFF, NEWLEADER", "ACK"}, {"MsgApp"}},
+		moment: []string{"LEADERINFO", "NEWLEADER", "a quorum has its history", "MsgApp"},
+		run: []string{
+			"proposes zxid 1:2", "crashed", "DIFF", "Synchronisation", "committed up to zxid 1:2",
+		},
+	},
+	{
+		labels: [][]string{{"DIFF, NEWLEADER", "ACK"}, {"MsgApp", "MsgAppResp"}},
+		moment: []string{"NEWLEADER", "up to zxid 1:2", "MsgApp", "up to entry 4"},
+		run: []string{
+			"proposes entry 3", "crashed", "is a candidate", "can commit",
+			"committed up to entry 4",
+		},
+	},
+	{
+		labels: [][]string{{"PROPOSAL", "COMMIT"}, {"MsgApp", "MsgReadIndex"}},
+		moment: []string{"is stale", "MsgReadIndex to S1, but the link is cut"},
+		run: []string{
+			"cut off", "answer to write 2", "ZAB: client 2's local read 3", "is stale",
+			"pre-vote: read-index read 3 fails",
+		},
+	},
+	{
+		labels: [][]string{{"TRUNC, NEWLEADER"}, {"MsgApp"}},
+		moment: []string{"TRUNC", "cuts zxid 1:2", "MsgApp", "cuts entry 3"},
+		run:    []string{"lost power", "TRUNC", "cuts zxid 1:2", "cuts entry 3"},
+	},
+	{
+		labels: [][]string{{"p2a", "p2b", "decision"}, {"PRE-PREPARE", "PREPARE", "COMMIT"}},
+		moment: []string{"p2a", "p2b", "decision", "PRE-PREPARE", "PREPARE", "COMMIT"},
+		run:    []string{"Paxos: client 1 receives", "from f + 1 servers"},
+	},
+	{
+		labels: [][]string{{"MsgApp"}, {"PRE-PREPARE", "PREPARE", "COMMIT"}},
+		moment: []string{"false content", "safety is violated", "PBFT", "false content"},
+		run: []string{
+			"pre-vote: safety is violated", "view change", "answer to write 2 from f + 1 servers",
+		},
+	},
+	{
+		labels: [][]string{{"PRE-PREPARE", "PREPARE", "COMMIT"}},
+		moment: []string{"S1 is Byzantine", "S2 is Byzantine", "safety is violated"},
+		run:    []string{"PBFT: safety is violated"},
+	},
+	{
+		labels: [][]string{{"vote for S2", "DIFF, NEWLEADER"}, {"MsgVote", "MsgApp"}},
+		moment: []string{"vote for S2", "a quorum has its history", "MsgVote", "can commit"},
+		run:    []string{"crashed", "committed up to zxid 1:2", "committed up to entry 4"},
+	},
+}
+
+const (
+	moment       = `document.getElementById("moment").innerText`
+	tourTitle    = `document.getElementById("tour-title").textContent`
+	nextPosition = `JSON.stringify(document.querySelector("[data-do=next]").getClientRects())`
+
+	// visibleControls lists the controls that are not hidden.
+	visibleControls = `[...document.querySelectorAll("button, select, input, summary")]
+		.filter((e) => e.checkVisibility()).map((e) => e.dataset.do || e.tagName)`
+
+	// stepInView is true if all parts of a step can be seen without scrolling.
+	stepInView = `[...document.querySelectorAll("header, #tour, .space-time, #moment li, .log")]
+		.map((e) => e.getBoundingClientRect())
+		.every((b) => b.width > 0 && b.top >= 0 &&
+			b.bottom <= innerHeight && b.right <= innerWidth)`
+
+	// paintedLabels paints the diagram, and returns every text that is written on its canvas.
+	paintedLabels = `(() => {
+		const diagram = lab.live.diagram, c = diagram.canvas.getContext("2d"), labels = [];
+		const origin = diagram.canvas.getBoundingClientRect();
+		const point = (x, y) => ({x: Math.round(origin.x + x), y: Math.round(origin.y + y)});
+		c.fillText = (text, x, y) => {
+			const m = c.measureText(text);
+			const min = point(x - m.actualBoundingBoxLeft, y - m.actualBoundingBoxAscent);
+			const max = point(x + m.actualBoundingBoxRight, y + m.actualBoundingBoxDescent);
+			const panel = diagram.panels.findLastIndex((p) => p.top <= y);
+			labels.push({text, panel, box: {min, max}});
+			CanvasRenderingContext2D.prototype.fillText.call(c, text, x, y);
+		};
+		diagram.paint();
+		delete c.fillText;
+		return labels;
+	})()`
+)
+
+// TestTour checks that each step of the tour shows what its text says, at 1280 by 800 pixels.
+func TestTour(t *testing.T) {
+	if level.Short() && *screenshots == "" {
+		t.Skip("runs many simulations in a browser")
+	}
+	p := openPage(t, browser.ForTest(t), serve(t).URL, 1280)
+	p.click(`[data-do="tour"]`)
+	firstPosition := p.text(nextPosition)
+	for i, step := range tourSteps {
+		t.Run(fmt.Sprint("step ", i+1), func(t *testing.T) {
+			p := page{p.Page, t}
+			p.expect(tourTitle, fmt.Sprintf("%d of %d", i+1, len(tourSteps)))
+			if *screenshots != "" {
+				must(t, p.Screenshot(filepath.Join(*screenshots, fmt.Sprint(i+1, ".png")), false))
+			}
+			p.expect(narration, step.run...)
+			p.expect(narration+`.includes("PBFT: safety is violated")`, fmt.Sprint(i == 8))
+			p.expect(`location.hash.includes("raft,") || location.hash.includes("raft&")`, "false")
+			p.expect(moment, step.moment...)
+			// Every run begins with write 1, but only two steps are about it.
+			p.expect(moment+`.includes("answer to write 1")`, fmt.Sprint(i == 0 || i == 6))
+			p.expect(stepInView, "true")
+			p.expect(nextPosition, firstPosition)
+			if controls := p.text(visibleControls); controls != "leave,previous,next" {
+				t.Errorf("the visible controls are %s", controls)
+			}
+			p.checkLabels(step.labels)
+		})
+		p.click(`[data-do="next"]`)
+	}
+	p.expect(`document.getElementById("tour").hidden`, "true")
+	p.click(`#acts [data-act="write"]`)
+	p.expect(narration, "answer to write 3", "answer to write 3")
+	p.click(`.space-time`)
+	p.expect(`lab.live.diagram.cursor !== null`, "true")
+}
+
+// checkLabels checks that each panel shows some labels in the window, and that no texts collide.
+func (p page) checkLabels(want [][]string) {
+	var labels []struct {
+		Text  string
+		Panel int
+		Box   image.Rectangle
+	}
+	must(p.t, p.Eval(paintedLabels, &labels))
+	inView := map[int][]string{}
+	for i, label := range labels {
+		if label.Box.In(image.Rect(0, 0, 1280, 800)) {
+			inView[label.Panel] = append(inView[label.Panel], label.Text)
+		}
+		for _, other := range labels[:i] {
+			if label.Box.Overlaps(other.Box) {
+				p.t.Errorf("%+v collides with %+v", label, other)
+			}
+		}
+	}
+	for panel, texts := range want {
+		for _, text := range texts {
+			if !slices.Contains(inView[panel], text) {
+				p.t.Errorf("panel %d lacks %q: %s", panel, text, strings.Join(inView[panel], "; "))
+			}
+		}
+	}
+}
