@@ -6,17 +6,17 @@ import (
 	"html"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"zebu/internal/dev/level"
+	"zebu/lab"
 )
 
-var update = flag.Bool("update", false, "write the measures and pictures of the reports in docs into the articles")
+var update = flag.Bool("update", false, "write new tables and pictures into the articles")
 
-const (
-	docs = "../../docs/"
-	// maxReport is the largest size of the committed report in bytes.
-	maxReport = 1_500_000
-)
+const docs = "../../docs/"
 
 var (
 	measuredBlock = regexp.MustCompile(`(?s)<!-- measured ([\w-]+): ([^\n]*?) -->\n.*?<!-- end -->`)
@@ -27,44 +27,104 @@ var (
 	scenarioOf    = regexp.MustCompile("[( \n]`([a-z-]+)`[,)]")
 )
 
-// TestDocument checks that each article has the same numbers as the report next to it, and that its
-// text names all scenarios, and no others.
+// article is a page of the manual whose figures come from the lab.
+type article struct {
+	name      string
+	scenarios []string
+	protocols []string
+	firstSeed uint64
+	seeds     int
+}
+
+// articles returns the articles, with the options that "make reports" uses for them.
+func articles() []article {
+	raft := article{
+		name:      "zab-vs-raft",
+		protocols: lab.DefaultProtocols(),
+		firstSeed: 1,
+		seeds:     100,
+	}
+	pbft := article{
+		name:      "paxos-and-pbft",
+		scenarios: []string{"steady", "leader-power"},
+		protocols: []string{lab.ZAB, lab.Raft, lab.Paxos, lab.PBFT},
+		firstSeed: 6,
+		seeds:     20,
+	}
+	for _, sc := range lab.Scenarios() {
+		if sc.HasByzantineFaults() {
+			pbft.scenarios = append(pbft.scenarios, sc.Name)
+		} else {
+			raft.scenarios = append(raft.scenarios, sc.Name)
+		}
+	}
+	return []article{raft, pbft}
+}
+
+func (a article) file() string { return docs + a.name + ".md" }
+
+func (a article) text(t *testing.T) string {
+	text, err := os.ReadFile(a.file())
+	must(t, err)
+	return string(text)
+}
+
+// report runs a scenario with a number of seeds, and returns its report.
+func (a article) report(t *testing.T, scenario string, seeds int) string {
+	sc := lab.Lookup(scenario)
+	if sc == nil {
+		t.Fatalf("%s uses the unknown scenario %s", a.name, scenario)
+	}
+	var runs []lab.Run
+	var series []lab.Series
+	for _, protocol := range a.protocols {
+		run, s, err := lab.Sweep(sc, protocol, a.firstSeed, seeds)
+		must(t, err)
+		runs, series = append(runs, *run), append(series, s)
+	}
+	var page strings.Builder
+	must(t, Write(&page, runs, series, lab.CostModel()))
+	return page.String()
+}
+
+// TestDocument checks that each article has its pictures, and names all its scenarios and no
+// others.
 func TestDocument(t *testing.T) {
-	for _, name := range []string{"zab-vs-raft", "paxos-and-pbft"} {
-		checkNumbers(t, docs+name+".md", docs+name+".html")
-		checkImages(t, docs+name+".md", docs+name+".html")
+	for _, a := range articles() {
+		named := map[string]bool{}
+		for _, m := range scenarioOf.FindAllStringSubmatch(a.text(t), -1) {
+			named[m[1]] = true
+			if !slices.Contains(a.scenarios, m[1]) {
+				t.Errorf("there is no scenario %s in the report for %s", m[1], a.name)
+			}
+		}
+		for _, name := range a.scenarios {
+			if !named[name] {
+				t.Errorf("%s does not name scenario %s", a.name, name)
+			}
+		}
+		checkImages(t, a)
 	}
 }
 
-func checkNumbers(t *testing.T, docFile, reportFile string) {
-	page, err := os.ReadFile(reportFile)
-	must(t, err)
-	if len(page) > maxReport {
-		t.Errorf("%s has %d bytes, at most %d should be committed", reportFile, len(page), maxReport)
+// TestDocumentNumbers runs the scenarios of the articles' tables, and compares the results.
+func TestDocumentNumbers(t *testing.T) {
+	if !level.Long() && !*update {
+		t.Skip("runs each scenario with up to 100 seeds")
 	}
-	doc, err := os.ReadFile(docFile)
-	must(t, err)
-	sections := map[string]string{}
-	for _, m := range sectionOf.FindAllStringSubmatch(string(page), -1) {
-		sections[m[1]] = m[2]
+	for _, a := range articles() {
+		checkNumbers(t, a)
 	}
-	named := map[string]bool{}
-	for _, m := range scenarioOf.FindAllStringSubmatch(string(doc), -1) {
-		named[m[1]] = true
-		if sections[m[1]] == "" {
-			t.Errorf("there is no scenario %s in the report", m[1])
-		}
-	}
-	for name := range sections {
-		if !named[name] {
-			t.Errorf("the article does not name scenario %s", name)
-		}
-	}
+}
+
+func checkNumbers(t *testing.T, a article) {
+	doc := a.text(t)
 	blocks := 0
-	renewed := measuredBlock.ReplaceAllStringFunc(string(doc), func(block string) string {
+	renewed := measuredBlock.ReplaceAllStringFunc(doc, func(block string) string {
 		blocks++
 		m := measuredBlock.FindStringSubmatch(block)
-		table, err := measuredTable(sections[m[1]], strings.Split(m[2], "; "))
+		section := sectionOf.FindString(a.report(t, m[1], a.seeds))
+		table, err := measuredTable(section, strings.Split(m[2], "; "))
 		if err != nil {
 			t.Errorf("%s: %v", m[1], err)
 			return block
@@ -74,11 +134,12 @@ func checkNumbers(t *testing.T, docFile, reportFile string) {
 	switch {
 	case blocks < 3:
 		t.Errorf("only %d tables of measures", blocks)
-	case renewed == string(doc):
+	case renewed == doc:
 	case *update:
-		must(t, os.WriteFile(docFile, []byte(renewed), 0o644))
+		must(t, os.WriteFile(a.file(), []byte(renewed), 0o644))
 	default:
-		t.Errorf("%s has other numbers than the report: go test ./lab/report -run TestDocument -update", docFile)
+		t.Errorf("%s has other numbers than a run: go test ./lab/report -run TestDocument -update",
+			a.file())
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"zebu/internal/dev/browser"
@@ -29,24 +28,15 @@ const renderImage = `(() => {
 
 // checkImages checks that the pictures of an article exist and are small. With -update it draws
 // them first. A picture is named after its article and its scenario.
-func checkImages(t *testing.T, docFile, reportFile string) {
-	doc, err := os.ReadFile(docFile)
-	must(t, err)
-	var page *browser.Page
+func checkImages(t *testing.T, a article) {
+	var b *browser.Browser
 	if *update {
-		path, err := filepath.Abs(reportFile)
-		must(t, err)
-		page, err = browser.ForTest(t).Open("file://"+path, 1280, 900)
-		must(t, err)
-		must(t, page.Await(`document.documentElement.dataset.drawn === "all"`, 120))
+		b = browser.ForTest(t)
 	}
-	article := strings.TrimSuffix(filepath.Base(docFile), ".md")
-	pictures := regexp.MustCompile(`lab/` + article + `-([\w-]+)\.png`)
-	for _, m := range pictures.FindAllStringSubmatch(string(doc), -1) {
+	pictures := regexp.MustCompile(`lab/` + a.name + `-([\w-]+)\.png`)
+	for _, m := range pictures.FindAllStringSubmatch(a.text(t), -1) {
 		if *update {
-			var raw []byte
-			must(t, page.Eval(fmt.Sprintf(renderImage, m[1], article), &raw))
-			must(t, os.WriteFile(docs+m[0], reduceColours(t, raw), 0o644))
+			must(t, os.WriteFile(docs+m[0], drawImage(t, b, a, m[1]), 0o644))
 		}
 		info, err := os.Stat(docs + m[0])
 		must(t, err)
@@ -54,6 +44,18 @@ func checkImages(t *testing.T, docFile, reportFile string) {
 			t.Errorf("%s has %d bytes", m[0], info.Size())
 		}
 	}
+}
+
+// drawImage runs a scenario, and returns its diagram as a PNG file.
+func drawImage(t *testing.T, b *browser.Browser, a article, scenario string) []byte {
+	path := filepath.Join(t.TempDir(), "report.html")
+	must(t, os.WriteFile(path, []byte(a.report(t, scenario, 1)), 0o644))
+	page, err := b.Open("file://"+path, 1280, 900)
+	must(t, err)
+	must(t, page.Await(`document.documentElement.dataset.drawn === "all"`, 120))
+	var raw []byte
+	must(t, page.Eval(fmt.Sprintf(renderImage, scenario, a.name), &raw))
+	return reduceColours(t, raw)
 }
 
 // reduceColours makes a PNG file smaller. It groups similar colours and keeps the largest groups.
