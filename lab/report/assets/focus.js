@@ -9,8 +9,8 @@
 
   const command = (t, c) => c && {from: c.sent, to: c.done + (t.typicalLatency || 500)};
 
-  // phasesOf returns the time of some phases of a change of the leader. It adds the time of a number
-  // of messages at the end.
+  // phasesOf returns the time of some phases of a change of the leader. It adds the time of a
+  // number of messages at the end.
   const phasesOf = (t, since, kinds, after, caption) => {
     const phases = kinds
       .map((kind) => t.phases.find((p) => p.kind === kind && p.to > since))
