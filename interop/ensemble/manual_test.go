@@ -36,7 +36,7 @@ func TestFirstSteps(t *testing.T) {
 // of them, and later two, and follows docs/recovery.md.
 func TestProductionAndRecoveryPages(t *testing.T) {
 	t.Parallel()
-	all := prepareProduction(t)
+	all := prepareProduction(t, 3)
 	if all == nil {
 		return
 	}
@@ -69,7 +69,7 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 // TestSecurityPage adds the steps of docs/security.md to those of docs/production.md.
 func TestSecurityPage(t *testing.T) {
 	t.Parallel()
-	all := prepareProduction(t)
+	all := prepareProduction(t, 3)
 	if all == nil {
 		return
 	}
@@ -86,19 +86,19 @@ func TestSecurityPage(t *testing.T) {
 	all[1].run("zebu backup ./allowed --auth @super.auth")
 }
 
-// prepareProduction returns three machines with the zoo.cfg and the password of docs/production.md.
+// prepareProduction returns n machines with the zoo.cfg and the password of docs/production.md.
 // It returns nil if the test has run in another process.
-func prepareProduction(t *testing.T) (all []*machine) {
+func prepareProduction(t *testing.T, n int) (all []*machine) {
 	t.Helper()
 	peertest.Program(t, "openssl", "openssl")
-	network := peertest.NewNamespaceNetwork(t, 3)
+	network := peertest.NewNamespaceNetwork(t, n)
 	if network == nil {
 		return nil
 	}
 	home := t.TempDir() // all machines share it, so no file needs copying
-	config := fencedBlock.FindStringSubmatch(section(t, "production.md", "1. Write"))[3]
+	config := firstBlock(t, "production.md", "1. Write")
 	writeText(t, filepath.Join(home, "zoo.cfg"), config)
-	for id := 1; id <= 3; id++ {
+	for id := 1; id <= n; id++ {
 		m := newMachine(t, network, id, home)
 		m.run("mkdir /etc/zebu /var/lib/zebu")
 		all = append(all, m)
@@ -127,6 +127,7 @@ systemctl() {
   case "$*" in
     "start zebu" | "enable --now zebu") zebu server /etc/zebu/zoo.cfg &>>"$OWN/log" & service=$! ;;
     "stop zebu") kill $service 2>/dev/null; wait ;;
+    "restart zebu") systemctl stop zebu; systemctl start zebu ;;
     *) false ;;
   esac
 }
@@ -145,7 +146,7 @@ func newMachine(t *testing.T, network *peertest.NamespaceNetwork, id int, home s
 	t.Helper()
 	m := &machine{t: t, id: id, own: t.TempDir()}
 	hosts := "127.0.0.1 localhost\n"
-	for member := 1; member <= 3; member++ {
+	for member := 1; member <= 4; member++ {
 		hosts += fmt.Sprintf("%s zk%d\n", peers.MemberAddr(member), member)
 	}
 	writeText(t, filepath.Join(m.own, "hosts"), hosts)

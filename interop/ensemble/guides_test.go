@@ -1,0 +1,184 @@
+package ensemble
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+)
+
+// TestGuides follows the examples of the guides that manual_test.go leaves out. Each guide gets new
+// machines, on which no server runs yet.
+func TestGuides(t *testing.T) {
+	if level.Short() {
+		t.Skip("each guide takes a few seconds")
+	}
+	t.Parallel()
+	for _, guide := range []struct {
+		name     string
+		machines int
+		follow   func(all []*machine)
+	}{
+		{"automation", 3, followAutomation},
+		{"backup", 3, followBackup},
+		{"cli", 1, followCLI},
+		{"console", 3, followConsole},
+		{"copy", 2, followCopy},
+		{"discovery", 1, followDiscovery},
+		{"etcd-api", 3, followEtcd},
+		{"history", 3, followHistory},
+		{"incidents", 3, followIncidents},
+		{"monitoring", 3, followMonitoring},
+		{"operations", 4, followOperations},
+		{"overload", 1, followOverload},
+		{"replace-etcd", 1, followReplaceEtcd},
+		{"troubleshooting", 3, followTroubleshooting},
+	} {
+		t.Run(guide.name, func(t *testing.T) {
+			peertest.Program(t, "curl", "curl")
+			peertest.Program(t, "dig", "bind9-dnsutils")
+			peertest.Program(t, "jq", "jq")
+			// Building these needs the network, which the machines lack.
+			etcd, etcdctl := peertest.NewEtcdTool(t, "etcd").Path, peertest.Etcdctl(t).Path
+			all := prepareProduction(t, guide.machines)
+			if all == nil {
+				return
+			}
+			all[0].run("PATH=" + filepath.Dir(etcd) + ":" + filepath.Dir(etcdctl) + ":$PATH")
+			guide.follow(all)
+		})
+	}
+}
+
+// await waits until a script succeeds.
+func (m *machine) await(script string) {
+	m.t.Helper()
+	m.do(step{script: script, options: []string{"retry"}})
+}
+
+// startProduction starts the ensemble of docs/production.md on the first three machines.
+func startProduction(all []*machine) {
+	for _, m := range all[:3] {
+		m.follow("production.md", "3. Start")
+	}
+	for _, m := range all {
+		m.run("export ZEBU_SERVER=zk1 ZEBU_AUTH=@super.auth")
+	}
+	all[0].await("zebu status --server zk1,zk2,zk3")
+}
+
+// startStandalone starts or restarts a server, with further lines in its zoo.cfg.
+func (m *machine) startStandalone(settings string) {
+	m.t.Helper()
+	m.run("echo 'dataDir=/var/lib/zebu\nclientPort=2181\n" + settings + "' >/etc/zebu/zoo.cfg")
+	m.run("systemctl restart zebu")
+	m.await("zebu status && zebu events")
+}
+
+// firstBlock returns the text of the first code block in a section.
+func firstBlock(t *testing.T, page, heading string) string {
+	t.Helper()
+	return fencedBlock.FindStringSubmatch(section(t, page, heading))[3]
+}
+
+func followAutomation(all []*machine) {
+	startProduction(all)
+	for _, m := range all {
+		m.follow("automation.md", "Restart one server")
+	}
+}
+
+func followBackup(all []*machine) {
+	startProduction(all)
+	all[0].follow("backup.md", "Taking backups", "Restoring a subtree")
+	all[0].run("zebu cli set /app/queues/mail wrong")
+	all[0].follow("backup.md", "1. Choose")
+	for _, heading := range []string{"2. Stop", "3. Restore", "4. Start"} {
+		for _, m := range all {
+			m.follow("backup.md", heading)
+		}
+	}
+	all[0].follow("backup.md", "5. Check")
+}
+
+func followCLI(all []*machine) {
+	all[0].startStandalone("")
+	all[0].follow("cli.md", "The shell")
+}
+
+func followConsole(all []*machine) {
+	startProduction(all)
+	all[0].run("(echo create /seq; printf 'create -s /seq/item- %s\n' {1..1000}) | zebu cli &>out")
+	all[0].follow("console.md", "Traffic")
+}
+
+func followCopy(all []*machine) {
+	for _, m := range all {
+		m.startStandalone("")
+	}
+	all[0].run(fmt.Sprintf("echo %s new1 >>/etc/hosts", peers.MemberAddr(2)))
+	all[0].run("zebu cli create -p /app/colour green; zebu cli create /app/size large")
+	all[0].follow("copy.md", "Copy a subtree")
+}
+
+func followDiscovery(all []*machine) {
+	m := all[0]
+	m.startStandalone(firstBlock(m.t, "discovery.md", "Find a service"))
+	m.follow("discovery.md", "Find a service")
+}
+
+func followEtcd(all []*machine) {
+	m := all[0]
+	m.run("echo '" + firstBlock(m.t, "etcd.md", "Turning it on") + "' >>zoo.cfg")
+	startProduction(all)
+	m.follow("etcd.md", "Turning it on")
+}
+
+func followHistory(all []*machine) {
+	startProduction(all)
+	all[0].follow("history.md", "Find a deletion")
+}
+
+func followIncidents(all []*machine) {
+	startProduction(all)
+	all[0].follow("incidents.md", "Why did this session expire?")
+	all[0].run("kill -9 $terminal2")
+	all[0].follow("incidents.md", "Reading the event")
+}
+
+func followMonitoring(all []*machine) {
+	startProduction(all)
+	all[1].follow("monitoring.md", "Dashboard and alerts", "zebu status")
+}
+
+func followOperations(all []*machine) {
+	startProduction(all)
+	all[0].follow("operations.md", "Moving the leader")
+	all[3].follow("operations.md", "Adding a server", "Removing a server")
+}
+
+func followOverload(all []*machine) {
+	m := all[0]
+	for _, heading := range []string{"Try a limit", "Enforce it"} {
+		m.startStandalone(firstBlock(m.t, "overload.md", heading))
+		m.follow("overload.md", heading)
+	}
+}
+
+func followReplaceEtcd(all []*machine) {
+	m := all[0]
+	// etcd ends by raising the signal again, which the shell would report as a failure.
+	m.run(`etcd() { command etcd "$@" & trap "kill $!; wait; exit 0" TERM; wait; }`)
+	m.do(step{script: "etcd --data-dir /var/lib/etcd", output: "…", terminal: "1"})
+	m.await("etcdctl endpoint health")
+	m.follow("replace-etcd.md", "One member")
+}
+
+func followTroubleshooting(all []*machine) {
+	startProduction(all)
+	all[2].run("kill -9 $service; wait")
+	all[2].follow("troubleshooting.md", "An example")
+}
