@@ -116,11 +116,15 @@ func writeText(t *testing.T, path, text string) {
 
 // machineSetup gives a shell its own /etc and /var/lib, and stand-ins for sudo and for the service
 // of the Linux package.
+//
+// The logs preallocate little. Unlike a disk, tmpfs gets each page for fallocate. On a busy machine
+// the default of 64 MiB can take over a second, which 'zebu doctor' reports as a slow disk.
 const machineSetup = `
 mount -t tmpfs none /etc && mount -t tmpfs none /var/lib || exit
 cp "$OWN/hosts" /etc/hosts
 ln -s "$BINARY" "$OWN/zebu"
 PATH=$OWN:$PATH
+export SERVER_JVMFLAGS=-Dzookeeper.preAllocSize=64
 sudo() { if [ "$1" = -u ]; then shift 2; fi; "$@"; }
 echo zebu:x:0:0::: >/etc/passwd
 systemctl() {
