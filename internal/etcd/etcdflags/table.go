@@ -66,7 +66,7 @@ var supported = []flagSpec{
 
 	{"cert-file", text, "", "etcd.certFile", "certificate for client URLs"},
 	{"key-file", text, "", "etcd.keyFile", "private key for client URLs"},
-	{"trusted-ca-file", text, "", "etcd.trustedCAFile", "authorities of client certificates"},
+	{"trusted-ca-file", text, "", "etcd.trustedCAFile", "CAs of client certificates"},
 	{"client-cert-auth", boolean, "", "etcd.clientCertAuth", "require client certificates"},
 	{"client-crl-file", text, "", "etcd.clientCrlFile", "revoked client certificates"},
 	{"client-cert-allowed-hostname", text, "", "etcd.clientCertAllowedHostname",
@@ -78,7 +78,7 @@ var supported = []flagSpec{
 	{"peer-key-file", text, "", "", "private key for peer URLs"},
 	{"peer-client-cert-file", text, "", "", "another certificate for connections to peers"},
 	{"peer-client-key-file", text, "", "", "another private key for connections to peers"},
-	{"peer-trusted-ca-file", text, "", "", "authorities of peer certificates"},
+	{"peer-trusted-ca-file", text, "", "", "CAs of peer certificates"},
 	{"peer-client-cert-auth", boolean, "", "", "require certificates of peers that connect"},
 	{"peer-crl-file", text, "", "", "revoked peer certificates"},
 	{"peer-cert-allowed-cn", text, "", "", "common names that a peer certificate may have"},
