@@ -56,6 +56,9 @@ func (m *Member) scheduleElection() {
 // candidate.
 func (m *Member) elect() {
 	zxid, epoch := m.r.LastLogged(), m.current
+	if m.voter.YieldsToHistory() {
+		zxid = 0
+	}
 	if m.voter.Abstains() || m.electionTimer.abstainUntil != 0 {
 		zxid, epoch = -1, 0
 	}

@@ -180,6 +180,30 @@ func TestEmptySnapshotIsNoHistory(t *testing.T) {
 	}
 }
 
+// The history of server 1 has only sessions, so its snapshot from the start of epoch 2 was empty.
+func TestEmptySnapshotVotesForTheHistoryOfItsEpoch(t *testing.T) {
+	r := New(Options{})
+	r.state.Applied = proto.MakeZxid(2, 0)
+	m := startLast(t, 3, r, Disk{})
+	n := proto.Notification{
+		Leader:    3,
+		Zxid:      r.state.Applied,
+		PeerEpoch: 2,
+		Version:   2,
+		Config:    votersConfig(t, 3).String(),
+		History:   proto.SenderHistory{Exists: true, Voters: "1 2 3"},
+	}
+	// Server 1 first adopts this server's vote, and votes for itself in the later rounds.
+	for range 3 {
+		n.Round = m.Vote().Round
+		if err := m.HandleNotification(1, &n); err != nil {
+			t.Fatal(err)
+		}
+		n.Leader, n.Zxid = 1, proto.MakeZxid(1, 2)
+	}
+	parttest.Equal(t, "candidate", m.Vote().Leader, proto.ServerID(1))
+}
+
 func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {
 	m := startLast(t, 3, New(Options{}), Disk{})
 	m.el.Unreachable(0, 1)

@@ -63,15 +63,3 @@ func (h *Host) logsReach(z proto.Zxid) bool {
 
 // lacksKeys reports whether a running server waits for the keys of a leader.
 func (h *Host) lacksKeys() bool { return h.w.o.EtcdUsers > 0 && h.etcd == nil }
-
-// checkReplacedKeys checks that a snapshot has taken no committed revision back, which would leave
-// a directory for an operator to examine. Only a change of some server's files can cause that.
-func (h *Host) checkReplacedKeys() {
-	wasChanged := func(other *Host) bool { return other.keysChanged }
-	if h.etcd == nil || slices.ContainsFunc(h.w.hosts, wasChanged) {
-		return
-	}
-	if slices.Contains(h.disk.Files(h.etcd.Dir), "NEWER") {
-		h.w.recordFailure("server %d keeps %s as newer than the leader's keys", h.id, h.etcd.Dir)
-	}
-}

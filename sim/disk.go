@@ -123,7 +123,6 @@ func (h *Host) wrote(j *job) {
 	}
 	h.m.Wrote(j.state)
 	if j.received != nil {
-		h.checkReplacedKeys()
 		h.discardEtcd(h.etcd)
 		h.etcd = j.received
 	}

@@ -55,8 +55,6 @@
 //	etcd/<zxid>[.<n>]/ID   its id; copies of the directory have the same one
 //	etcd/<zxid>[.<n>]/DIFFERS
 //	                       it differed from another member's keys, and is kept when it is replaced
-//	etcd/<zxid>[.<n>]/NEWER
-//	                       it had a later revision than a leader's snapshot, and is kept too
 //	etcd/damaged.<zxid>/   a key space that has been salvaged
 //	etcd/CURRENT           "<directory> <zxid>": the key space in use, and where it was synced
 //	etcd/NEXT              "<directory> <zxid>": it replaces CURRENT if the history is the

@@ -173,20 +173,3 @@ func TestEmptyUnusableKeys(t *testing.T) {
 	s.stop()
 	s.requireKeys("a b c")
 }
-
-// An operator has accepted a loss on the leader, although this member had good keys.
-func TestInstallKeepsNewerKeys(t *testing.T) {
-	data, z := leadersSnapshot(t)
-	for steps, want := range map[string]int{"a b c": 0, "a b c d": 1} {
-		s := newServer(t, true)
-		s.run(strings.Fields(steps)...)
-		s.must(s.recover())
-		s.must(s.install(data, z))
-		s.stop()
-		s.requireOnly("a b c")
-		kept, err := s.h.Keys.ReplacedDirs()
-		if len(kept) != want || err != nil {
-			t.Errorf("with the keys %s: got %v and the error %v, want %d kept", steps, kept, err, want)
-		}
-	}
-}

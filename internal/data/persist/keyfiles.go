@@ -173,20 +173,14 @@ func (k *Keys) dirs() (dirs []string, err error) {
 		return nil, nil
 	}
 	for _, name := range names {
-		if _, ok := parseDirName(name); ok {
+		zxid, n, numbered := strings.Cut(name, ".")
+		_, zxidErr := strconv.ParseUint(zxid, 16, 63)
+		_, nErr := strconv.ParseUint(n, 10, 31)
+		if zxidErr == nil && (!numbered || nErr == nil) {
 			dirs = append(dirs, name)
 		}
 	}
 	return dirs, err
-}
-
-// parseDirName returns the zxid at which the key space in a directory began. ok is false if makeDir
-// has not chosen the name.
-func parseDirName(name string) (began proto.Zxid, ok bool) {
-	zxid, n, numbered := strings.Cut(name, ".")
-	z, zxidErr := strconv.ParseUint(zxid, 16, 63)
-	_, nErr := strconv.ParseUint(n, 10, 31)
-	return proto.Zxid(z), zxidErr == nil && (!numbered || nErr == nil)
 }
 
 // cleanUp removes what a server that starts with s no longer needs.

@@ -211,6 +211,11 @@ func (v *Voter) BeforeCount(
 	return limit, true
 }
 
+// YieldsToHistory reports whether this member has no transactions, and has heard of a server that
+// has some. It then votes with the zxid 0. The zxid of an empty snapshot would win against that
+// server in the same epoch, and the member would withdraw its vote again and again.
+func (v *Voter) YieldsToHistory() bool { return v.empty.wouldWin }
+
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
 func (v *Voter) AfterCount(f Facts) bool {
