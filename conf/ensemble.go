@@ -234,7 +234,7 @@ func (l *loader) checkEnsemble() {
 	case len(q.Config.Members) == 0:
 	case err != nil:
 		l.fail(Source{}, "server", "", err.Error())
-	case voters == 1 && q.Standalone && len(q.Config.Members) > 1:
+	case voters == 1 && !l.c.Distributed() && len(q.Config.Members) > 1:
 		l.fail(Source{}, "server", "", "observers need an ensemble: expected more than one "+
 			"participant, or standaloneEnabled=false")
 	}

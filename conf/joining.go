@@ -26,10 +26,17 @@ func (q *Quorum) Self() *quorum.Member {
 	return q.joining
 }
 
+// isOutside reports whether an ensemble has committed this configuration without this server. If
+// that ensemble has one voter, this server must not take itself for a standalone server.
+func (q *Quorum) isOutside() bool {
+	isCommitted := q.Reconfig && q.Config.Version > 0
+	return isCommitted && q.ServerID >= 0 && q.Config.Member(q.ServerID) == nil
+}
+
 // readJoining reads the line of a server that is not in its dynamic configuration.
 func (l *loader) readJoining() {
 	q := &l.c.Quorum
-	if !q.Reconfig || q.DynamicFile == "" || q.Self() != nil {
+	if !q.isOutside() {
 		return
 	}
 	path := l.c.File + joiningSuffix

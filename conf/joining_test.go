@@ -30,12 +30,12 @@ func TestJoiningServerRestarts(t *testing.T) {
 				c.Version = version
 				f.do(f.d.Activate(c))
 			}
-			for i, lines := range []string{old, old, all} {
+			for i, lines := range []string{old, old + "server.3=c:1:2:observer;3\n", all} {
 				version := proto.Zxid(i + 1)
 				activate(lines, version)
 				f.requireMemberAt(version, strings.Count(lines, "\n"))
 			}
-			activate(old+"server.3=c:1:2;3\n", 4)
+			activate(old, 4)
 			_, err := Load(Options{File: f.d.Static})
 			if want := "no server line has the number 2"; err == nil ||
 				!strings.Contains(err.Error(), want) {

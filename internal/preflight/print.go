@@ -79,6 +79,9 @@ func printValues(w io.Writer, c *conf.Config, given bool) error {
 	if c.Distributed() {
 		mode = fmt.Sprintf("a member of an ensemble of %d", len(c.Quorum.Config.Members))
 	}
+	if q := &c.Quorum; q.Self() != q.Config.Member(q.ServerID) {
+		mode = "a new server that reconfig has not added to its ensemble yet"
+	}
 	isPortInUse := func(w conf.Warning) bool { return w.Message == portInUse }
 	if slices.ContainsFunc(c.Warnings(), isPortInUse) {
 		mode += ", which can start when its ports are free"

@@ -67,7 +67,12 @@ func (f *ConfigFiles) Repair(cfg *conf.Config) (restored []string) {
 		_, err := os.Stat(path)
 		return err != nil
 	}
-	optional := []string{cfg.File + ".dynamic.next", f.spareNewest, f.spareCommitted}
+	optional := []string{
+		cfg.File + ".dynamic.next",
+		cfg.File + ".joining",
+		f.spareNewest,
+		f.spareCommitted,
+	}
 	paths := slices.DeleteFunc(optional, isAbsent)
 	if cfg.Quorum.DynamicFile != "" {
 		paths = append(paths, cfg.Quorum.DynamicFile)
