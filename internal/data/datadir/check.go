@@ -114,7 +114,7 @@ func KeysProblem(bad *persist.KeysError, lostVote bool) string {
 
 // KeysAdvice says how to go on with etcd keys that cannot be used.
 func KeysAdvice(bad *persist.KeysError) string {
-	return "If the ensemble finds no leader although all its servers run, use 'zebu recover' on a " +
-		"member that has good keys. Only if there is none, stop this server and " + bad.Advice() +
-		". See docs/recovery.md."
+	return "If the ensemble finds no leader although all its servers run, stop this server and " +
+		bad.Advice() + ". Do not accept a loss while a member has good keys; use 'zebu recover' " +
+		"on that member instead. See docs/recovery.md."
 }

@@ -167,19 +167,21 @@ func (r *Report) warn(format string, args ...any) {
 
 // adviseRecovery names the best survivor if no server has a leader.
 func (r *Report) adviseRecovery() {
-	best := &Server{}
+	best, among := &Server{}, ""
 	for i := range r.Servers {
 		s := &r.Servers[i]
 		if s.follows() {
 			return
 		}
-		if s.LastZxid > best.LastZxid {
+		if strings.Contains(s.warning+s.Reason, "etcd keys cannot be used") {
+			among = " of the servers with good etcd keys"
+		} else if s.LastZxid > best.LastZxid {
 			best = s
 		}
 	}
 	if best.Role == Looking {
-		r.problem("%s has the highest zxid. If the majority is lost for good, continue with "+
-			"'zebu recover' there; see docs/recovery.md", best.Address)
+		r.problem("%s has the highest zxid%s. If the majority is lost for good, continue with "+
+			"'zebu recover' there; see docs/recovery.md", best.Address, among)
 	}
 }
 
