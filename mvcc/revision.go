@@ -26,7 +26,8 @@ const (
 	prefixLease  = 'l'
 	prefixAlarm  = 'a'
 	prefixAuth   = 'u'
-	prefixMeta   = 'z' // the last, so that an image ends with it
+	// 'x' is for records of the caller. They are in an image, but are no part of the state.
+	prefixMeta = 'z' // the last, so that an image ends with it
 )
 
 const (

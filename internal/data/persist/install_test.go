@@ -19,7 +19,11 @@ import (
 // the key space, and b in the transactions after it.
 func leadersSnapshot(t *testing.T) ([]byte, proto.Zxid) {
 	t.Helper()
-	s := newServer(t, true)
+	return newServer(t, true).snapshotData()
+}
+
+func (s *server) snapshotData() ([]byte, proto.Zxid) {
+	s.Helper()
 	s.must(s.recover())
 	defer s.stop()
 	s.do("a", "znode")
@@ -172,4 +176,28 @@ func TestEmptyUnusableKeys(t *testing.T) {
 	s.must(s.install(data, z))
 	s.stop()
 	s.requireKeys("a b c")
+}
+
+// An operator accepts a loss on the leader twice, although another member has good keys.
+func TestInstallKeepsKeysFromBeforeAnAcceptedLoss(t *testing.T) {
+	leader, member := newServer(t, true), newServer(t, true)
+	member.run("good")
+	requireKept := func(s *server, want int) {
+		t.Helper()
+		s.must(s.recover())
+		s.must(s.install(leader.snapshotData()))
+		s.stop()
+		s.requireOnly("a b c")
+		if kept, err := s.h.Keys.ReplacedDirs(); len(kept) != want || err != nil {
+			t.Fatalf("got %v and the error %v, want %d kept directories", kept, err, want)
+		}
+	}
+	requireKept(member, 0)
+	for losses := 1; losses <= 2; losses++ {
+		leader.must(os.WriteFile(leader.path("etcd/0/ID"), []byte("foreign\n"), 0o600))
+		leader.followAccept(leader.requireRefusal("another history"))
+		requireKept(member, losses)
+		requireKept(member, losses) // it has the record now
+	}
+	requireKept(newServer(t, true), 0)
 }

@@ -48,7 +48,7 @@ type Keys struct {
 	Options mvcc.Options
 
 	naming sync.Mutex // held while a directory is made, because two snapshots may arrive at once
-	inUse  *KeySpace  // the argument of the last call of Use, or nil
+	inUse  *KeySpace  // the keys that the replica has, or nil
 }
 
 // KeySpace is an open key space.
@@ -159,7 +159,7 @@ func (k *Keys) prepare(s *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error 
 	if _, err := s.Storage.Sync(); err != nil {
 		return err
 	}
-	if err := k.keepIfNewer(s); err != nil {
+	if err := k.keepBeforeLoss(s); err != nil {
 		return err
 	}
 	if err := k.requireKeysAt(z); err != nil {
@@ -179,8 +179,8 @@ func (k *Keys) requireKeysAt(z proto.Zxid) error {
 	return k.writePointer(k.syncedFile(), synced)
 }
 
-// Discard closes a key space that is not in use. It removes its directory, unless it may have
-// writes that no other server has.
+// Discard closes a key space that is not in use. It removes its directory, unless
+// [Keys.SetDiffers] has marked it.
 func (k *Keys) Discard(s *KeySpace) error { return errors.Join(s.Close(), k.removeDir(s.Dir)) }
 
 // Close closes the storage.

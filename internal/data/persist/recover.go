@@ -287,7 +287,7 @@ func (r *recoverer) recoverKeys() error {
 	if err != nil {
 		return err
 	}
-	r.Keys = space
+	r.Keys, r.h.Keys.inUse = space, space
 	if r.Disk.KeysDiffer, err = r.h.Keys.differs(space.Dir); err != nil {
 		return err
 	}
@@ -299,7 +299,9 @@ func (r *recoverer) recoverKeys() error {
 		return r.forgetAcceptance() // the rest stays, because the operator may restore the logs
 	}
 	if p.accepted != nil {
-		r.skipLog(space)
+		if err := r.skipLog(space); err != nil {
+			return err
+		}
 	}
 	if err := r.align(space); err != nil {
 		return err
@@ -363,12 +365,14 @@ func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
 
 // skipLog keeps the logged transactions away from keys on which they were never evaluated.
 // A server without peers also leaves out a zxid, so that its logs do not lead across this point.
-func (r *recoverer) skipLog(space *KeySpace) {
+func (r *recoverer) skipLog(space *KeySpace) error {
 	last := r.Replica.Applied()
 	if !r.h.hasPeers() {
-		last++
+		space.Store.Advance(last + 1)
+		return nil
 	}
 	space.Store.Advance(last)
+	return space.recordLoss(last)
 }
 
 // align makes the key space and the replica agree, and attaches the one to the other.

@@ -1,0 +1,63 @@
+package persist
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"zebu/mvcc"
+	"zebu/proto"
+)
+
+// An operator can accept a loss on one member although another one, which lags or is down, has good
+// keys. That member later gets a snapshot, before any comparison could show the difference. So the
+// accepted keys have a record of the loss, which every snapshot passes on. A member whose own keys
+// lack that record keeps them for the operator.
+
+// acceptedKey is the key of that record. Its value is the last zxid of the member's log at the
+// time. Package mvcc does not use the prefix, so the record is not part of the state or its digest.
+const acceptedKey = "xaccepted"
+
+// recordLoss records that these keys were accepted in place of the true ones at z.
+func (s *KeySpace) recordLoss(z proto.Zxid) error {
+	meta, _, err := s.lastLoss()
+	if err != nil {
+		return err
+	}
+	record := mvcc.Op{
+		Key:   []byte(acceptedKey),
+		Value: binary.BigEndian.AppendUint64(nil, uint64(z)),
+	}
+	commit := func(b *mvcc.Batch) error {
+		b.Ops = slices.Insert(b.Ops, 0, record)
+		return s.Storage.Commit(b)
+	}
+	return mvcc.NewImporter(commit).Finish(meta) // a batch must end with the meta record
+}
+
+// lastLoss returns the stored state, and the zxid of its last accepted loss or 0.
+func (s *KeySpace) lastLoss() (meta mvcc.Meta, z proto.Zxid, err error) {
+	view := s.Storage.View()
+	defer view.Close()
+	meta, metaErr := mvcc.ReadMeta(view)
+	_, err = view.Get([]byte(acceptedKey), func(value []byte) error {
+		_, err := binary.Decode(value, binary.BigEndian, &z)
+		return err
+	})
+	return meta, z, errors.Join(metaErr, err)
+}
+
+// keepBeforeLoss marks the keys in use as differing if they are from before a loss that was
+// accepted for the received ones.
+func (k *Keys) keepBeforeLoss(received *KeySpace) error {
+	_, loss, err := received.lastLoss()
+	if err != nil || loss == 0 || k.inUse == nil {
+		return err
+	}
+	own, ownLoss, err := k.inUse.lastLoss()
+	neverHadKeys := own.Revision == 1
+	if err != nil || neverHadKeys || ownLoss >= loss {
+		return err
+	}
+	return k.SetDiffers(k.inUse, true)
+}
