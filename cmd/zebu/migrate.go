@@ -20,7 +20,8 @@ Run it as root, on one machine at a time, and on the leader last.
 
 The command reads the configuration, the -D options, the user and the unit of systemd
 from the running process. It prints a plan and asks before it changes anything. It
-refuses if the ensemble cannot spare this server, or if a setting would be lost.
+refuses if the ensemble cannot spare this server, if another machine holds its lock
+in the ensemble, or if a setting would be lost.
 
 Then it stops ZooKeeper, copies the data, starts zebu, and waits until that serves and
 is in sync. If this fails, ZooKeeper runs again. If the command is killed, run it again.

@@ -10,6 +10,13 @@
 // The plan is saved before the first change, because ZooKeeper's process cannot be asked later.
 // Every step can be repeated, so the next run needs to know only the direction.
 //
+// # Several machines
+//
+// Two machines must not both find that the ensemble can spare them. So a run takes a lock in the
+// ensemble after the operator has agreed, checks the quorum again, and holds the lock until it
+// ends. Its session is with the other members. If its server is in no quorum, a run goes on even
+// without the lock, because the ensemble may have no quorum until that server is back.
+//
 // # Going back
 //
 // ZooKeeper always gets the current data, never the copy. Even a zebu that has not served may have

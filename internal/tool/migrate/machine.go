@@ -9,6 +9,7 @@ import (
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/doctor"
 	"zebu/internal/tool/statusreport"
+	"zebu/proto"
 )
 
 // machine runs programs, shows processes and asks servers. Tests simulate one.
@@ -18,6 +19,9 @@ type machine interface {
 	zooKeepers() ([]*process, error)
 	status(ctx context.Context, t *connect.Target) []statusreport.Server
 	doctor(ctx context.Context, t *connect.Target, o conf.Options, maxNodes int) *doctor.Report
+	takeLock(
+		ctx context.Context, t *connect.Target, addrs []string, id proto.ServerID,
+	) (unlock func(), _ error)
 }
 
 // process is a running ZooKeeper server.

@@ -19,6 +19,7 @@ import (
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/doctor"
 	"zebu/internal/tool/statusreport"
+	"zebu/proto"
 )
 
 type linux struct{ proc procfs.FS }
@@ -51,6 +52,12 @@ func (linux) doctor(
 ) *doctor.Report {
 	collector := doctor.Collector{MaxNodes: maxNodes, Progress: func(int) {}}
 	return collector.Examine(ctx, t, o)
+}
+
+func (linux) takeLock(
+	ctx context.Context, t *connect.Target, addrs []string, id proto.ServerID,
+) (unlock func(), _ error) {
+	return takeLock(ctx, t, addrs, id)
 }
 
 func (l linux) zooKeepers() (all []*process, _ error) {

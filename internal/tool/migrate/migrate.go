@@ -106,8 +106,10 @@ func (j *job) execute(ctx context.Context) error {
 	if err := j.Confirm(ctx, "Continue to replace ZooKeeper?"); err != nil {
 		return err
 	}
+	unlock, lockErr := j.lockEnsemble(ctx, p)
+	defer unlock()
 	if zk != nil { // it may vote, even while its unit is starting or stopping
-		if err := j.recheckQuorum(ctx, p); err != nil {
+		if err := errors.Join(j.recheckQuorum(ctx, p), lockErr); err != nil {
 			return err
 		}
 	}
@@ -181,8 +183,10 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 	if err := j.Confirm(ctx, "Replace this server now?"); err != nil {
 		return err
 	}
-	// The operator may have taken long to answer.
-	if err := j.recheckQuorum(ctx, &e.plan); err != nil {
+	unlock, lockErr := j.lockEnsemble(ctx, &e.plan)
+	defer unlock()
+	// Another member may have stopped since the plan was made.
+	if err := errors.Join(j.recheckQuorum(ctx, &e.plan), lockErr); err != nil {
 		return err
 	}
 	if outdated != nil {
@@ -230,7 +234,12 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 	if err := j.Confirm(ctx, "Go back to ZooKeeper now?"); err != nil {
 		return err
 	}
+	unlock, lockErr := j.lockEnsemble(ctx, p)
+	defer unlock()
 	hasServed, err := j.checkUndo(ctx, p)
+	if hasServed {
+		err = errors.Join(err, lockErr)
+	}
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"zebu/internal/tool/doctor"
 	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/ui"
+	"zebu/proto"
 	"zebu/status"
 )
 
@@ -34,6 +35,10 @@ type simulated struct {
 
 	// atChange is called before and after each program that changes something.
 	atChange func()
+
+	atLock   func() // is called before the ensemble's lock is taken
+	lockErr  error
+	isLocked bool
 }
 
 func newSimulated(t *testing.T) *simulated {
@@ -50,6 +55,7 @@ func newSimulated(t *testing.T) *simulated {
 		broken:   map[string]bool{},
 		loaded:   map[string]string{},
 		atChange: func() {},
+		atLock:   func() {},
 	}
 	m.append("/run/systemd/system/unit", "")
 	m.append("/data/myid", "1")
@@ -185,6 +191,17 @@ func (m *simulated) doctor(
 	ctx context.Context, t *connect.Target, _ conf.Options, _ int,
 ) *doctor.Report {
 	return &doctor.Report{Servers: m.status(ctx, t), Migration: &doctor.Verdict{}}
+}
+
+func (m *simulated) takeLock(
+	_ context.Context, _ *connect.Target, addrs []string, _ proto.ServerID,
+) (unlock func(), _ error) {
+	if strings.Contains(fmt.Sprint(addrs), "127.0.0.1:") {
+		m.Errorf("the lock is held through %v, want only other members", addrs)
+	}
+	m.atLock()
+	m.isLocked = m.lockErr == nil
+	return func() { m.isLocked = false }, m.lockErr
 }
 
 // migrate runs the command, and returns its output with its error.

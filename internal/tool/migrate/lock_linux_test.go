@@ -1,0 +1,151 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/internal/client"
+	"zebu/internal/tool/connect"
+	"zebu/internal/tool/statusreport"
+	"zebu/proto"
+	"zebu/status"
+	"zebu/zebutest"
+)
+
+func TestNoServerStopsWithoutLock(t *testing.T) {
+	m := newSimulated(t)
+	const refusal = "error: cannot lock the ensemble"
+	m.lockErr = proto.ErrConnectionLoss
+	m.expect(Options{}, refusal)
+	m.requireOnly(oldUnit)
+
+	m.lockErr = nil
+	m.kill(0, Options{})
+	m.process.unit = "" // so the next run continues with the saved plan
+	m.lockErr = proto.ErrConnectionLoss
+	m.expect(Options{}, "was interrupted", refusal)
+
+	m.lockErr = nil
+	m.expect(Options{}, "zebu serves")
+	m.lockErr = proto.ErrConnectionLoss
+	m.expect(undo, refusal)
+	m.requireOnly(packageUnit)
+}
+
+func TestLockIsHeldFromAgreementToEnd(t *testing.T) {
+	m := newSimulated(t)
+	m.atChange = func() {
+		if !m.isLocked {
+			t.Fatal("the command changes something without the lock")
+		}
+	}
+	decline := func(context.Context, string) error { return errors.New("declined") }
+	for _, isUndo := range []bool{false, true} {
+		m.atLock = func() { t.Error("the command takes the lock without an agreement") }
+		m.expect(Options{Undo: isUndo, DryRun: true})
+		m.expect(Options{Undo: isUndo, Confirm: decline}, "error: declined")
+
+		// Another machine has stopped its server, and its run was killed.
+		m.atLock = func() { m.roles[2] = statusreport.Down }
+		m.expect(Options{Undo: isUndo}, "error: the ensemble cannot spare")
+
+		m.atLock, m.roles[2] = func() {}, status.Follower
+		m.expect(Options{Undo: isUndo}, " serves a")
+		if m.isLocked {
+			t.Error("the lock is held after the end")
+		}
+	}
+}
+
+func TestForbiddenLockIsOnlyANote(t *testing.T) {
+	m := newSimulated(t)
+	m.lockErr = proto.ErrNoAuth
+	m.expect(Options{}, "allows this command no lock", "zebu serves")
+	m.expect(undo, "allows this command no lock", "ZooKeeper serves")
+}
+
+func TestStoppedServerStartsWithoutLock(t *testing.T) {
+	for want, o := range map[string]Options{"zebu serves": {}, "ZooKeeper serves": undo} {
+		m := newSimulated(t)
+		for point := 0; m.active[oldUnit]; point++ {
+			m.kill(point, Options{})
+		}
+		m.roles[1], m.roles[2] = statusreport.Looking, statusreport.Down
+		m.expect(o, want)
+	}
+}
+
+func TestOnlyVoterNeedsNoLock(t *testing.T) {
+	m := newSimulated(t)
+	alone, _, _ := strings.Cut(m.read("/zoo.cfg"), "server.2")
+	if err := os.WriteFile(m.process.config, []byte(alone), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.lockErr = proto.ErrConnectionLoss
+	m.expect(Options{}, "zebu serves")
+}
+
+func lockTarget(t *testing.T, servers string) (*connect.Target, []string) {
+	o := connect.Options{Servers: []string{servers}, Timeout: time.Minute}
+	target, err := o.Target()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return target, o.Servers
+}
+
+func TestLockExcludesOnlyOtherServers(t *testing.T) {
+	target, addrs := lockTarget(t, zebutest.Start(t).ConnectString())
+	take := func(id proto.ServerID) func() {
+		t.Helper()
+		unlock, err := takeLock(t.Context(), target, addrs, id)
+		if err != nil {
+			t.Errorf("server %d: got %v, want the lock", id, err)
+		}
+		return unlock
+	}
+	expire := take(2) // this run is killed, and its session stays
+	defer expire()
+	unlock, err := takeLock(t.Context(), target, addrs, 1)
+	unlock()
+	if err == nil || !strings.Contains(err.Error(), "is running for server 2") {
+		t.Errorf("got %v, want an error that names server 2", err)
+	}
+	for _, id := range []proto.ServerID{2, 1, 3} {
+		unlock := take(id)
+		unlock()
+	}
+}
+
+func TestWaysToForbidLock(t *testing.T) {
+	protected := zebutest.Start(t).ConnectString()
+	target, addrs := lockTarget(t, protected)
+	session, err := target.Connect(t.Context(), addrs...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close(t.Context())
+	acl := client.OpenACL()
+	acl[0].Perms = client.PermOf('r')
+	if _, err := session.SetACL(t.Context(), lockParent, acl, client.AnyVersion); err != nil {
+		t.Fatal(err)
+	}
+	enforcing := zebutest.Start(t, "enforce.auth.enabled=true", "enforce.auth.schemes=digest")
+	local := zebutest.StartEnsemble(t, 2, "localSessionsEnabled=true")
+	for name, servers := range map[string]string{
+		"an ACL":         protected,
+		"enforce.auth":   enforcing.ConnectString(),
+		"local sessions": local.ConnectString(),
+	} {
+		target, addrs := lockTarget(t, servers)
+		unlock, err := takeLock(t.Context(), target, addrs, 1)
+		unlock()
+		if !isForbidden(err) {
+			t.Errorf("%s: got %v, want an error that lets the command go on", name, err)
+		}
+	}
+}
