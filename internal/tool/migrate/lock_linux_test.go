@@ -3,7 +3,6 @@ package migrate
 import (
 	"context"
 	"errors"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -82,9 +81,7 @@ func TestStoppedServerStartsWithoutLock(t *testing.T) {
 func TestOnlyVoterNeedsNoLock(t *testing.T) {
 	m := newSimulated(t)
 	alone, _, _ := strings.Cut(m.read("/zoo.cfg"), "server.2")
-	if err := os.WriteFile(m.process.config, []byte(alone), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	m.setConfig(alone)
 	m.lockErr = proto.ErrConnectionLoss
 	m.expect(Options{}, "zebu serves")
 }

@@ -45,22 +45,27 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	if os.Geteuid() != 0 {
-		o.Confirm = func(context.Context, string) error {
+	return (&job{Options: o, machine: m}).executeAs(ctx, os.Geteuid())
+}
+
+// executeAs lets only root change something, and only in one run at a time.
+func (j *job) executeAs(ctx context.Context, uid int) error {
+	if uid != 0 {
+		j.Confirm = func(context.Context, string) error {
 			return errors.New("only root can change services: run the command with sudo")
 		}
-	} else if !o.DryRun {
-		held, err := lock()
+	} else if !j.DryRun {
+		held, err := j.lockMachine()
 		if err != nil {
 			return err
 		}
 		defer held.Close()
 	}
-	return (&job{Options: o, machine: m}).execute(ctx)
+	return j.execute(ctx)
 }
 
-func lock() (io.Closer, error) {
-	held, err := vfs.OS.Lock("/run/zebu-migrate.lock")
+func (j *job) lockMachine() (io.Closer, error) {
+	held, err := vfs.OS.Lock(j.root + "/run/zebu-migrate.lock")
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, errors.New("another 'zebu migrate' is running on this machine")
 	}

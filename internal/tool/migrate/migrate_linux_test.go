@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,8 +12,11 @@ import (
 	"time"
 
 	"zebu/conf"
+	"zebu/internal/tool/doctor"
 	"zebu/internal/tool/statusreport"
+	"zebu/internal/tool/ui"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/status"
 )
 
@@ -148,6 +152,23 @@ func TestRefusals(t *testing.T) {
 		"in a container":    func(m *simulated) { m.process.hasOwnNetwork = true },
 		"without a zoo.cfg": func(m *simulated) { m.process.config = "" },
 		"has no unit":       func(m *simulated) { m.process.unit = "ssh.service" },
+
+		"DynamicUser=yes":     func(m *simulated) { m.properties = "DynamicUser=yes" },
+		"would stop together": func(m *simulated) { m.properties = "BoundBy=kafka.service" },
+		"install zebu's":      func(m *simulated) { m.properties = "LoadState=not-found" },
+		"service is in use":   func(m *simulated) { m.properties = "ActiveState=active" },
+		"has other voters":    func(m *simulated) { m.report.Members = new(quorum.Config) },
+		"same configuration":  func(m *simulated) { m.others = []*process{new(m.process)} },
+		"several servers":     func(m *simulated) { m.others = []*process{{config: "/b.cfg"}} },
+		"dataDir":             func(m *simulated) { m.setConfig("") },
+		"neither clientPort":  func(m *simulated) { m.setConfig("dataDir=" + m.root + "/data") },
+		"the relative path": func(m *simulated) {
+			m.process.workDir = m.root
+			m.append("/zoo.cfg", "dataLogDir=data")
+		},
+		"some advice": func(m *simulated) {
+			m.report.Findings = []doctor.Finding{{Severity: doctor.Problem, Hint: "some advice"}}
+		},
 	} {
 		t.Run(want, func(t *testing.T) {
 			m := newSimulated(t)
@@ -157,6 +178,58 @@ func TestRefusals(t *testing.T) {
 			m.requireOnly(oldUnit)
 		})
 	}
+}
+
+func TestRefusalsToChooseServer(t *testing.T) {
+	m := newSimulated(t)
+	m.atChange = func() { t.Error("the command changes something") }
+	m.expect(Options{Config: m.root + "/b.cfg"}, "error: no ZooKeeper runs with")
+	m.others, m.properties = []*process{{config: "/b.cfg"}}, "ExecStop=zookeeper-server-stop.sh"
+	m.expect(Options{Config: m.process.config}, "stops all ZooKeeper servers", "error: ")
+	clear(m.active)
+	m.expect(Options{}, "error: no ZooKeeper runs on this machine")
+	m.expect(undo, "error: this command has replaced no such server")
+	m.append(stateDir+"/damaged.json", "{")
+	m.expect(Options{}, "damaged.json: unexpected end")
+	m.append(stateDir+"/a-directory.json/file", "")
+	m.expect(Options{}, "run the command as root")
+}
+
+func TestRefusalsOfCopy(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{CopyTo: m.root + "/data/version-2"}, "is inside the data", "error: ")
+	m.requireOnly(oldUnit)
+
+	e := examination{plan: plan{Copy: m.root + "/copies"}, dataBytes: 1 << 60}
+	e.checkSpace()
+	if !strings.Contains(fmt.Sprint(e.obstacles), "the copy needs") {
+		t.Errorf("got the obstacles %q, want a lack of space", e.obstacles)
+	}
+}
+
+func TestOnlyOneRunOfRootChangesSomething(t *testing.T) {
+	m := newSimulated(t)
+	j := job{Options{Out: ui.Results{W: io.Discard}, CopyTo: m.root}, m, m.root}
+	held, err := j.lockMachine()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+	for uid, want := range map[int]string{0: "is running on this machine", 1000: "only root can"} {
+		if err := j.executeAs(t.Context(), uid); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("user %d: got %v, want %q", uid, err, want)
+		}
+	}
+	m.requireOnly(oldUnit)
+}
+
+func TestNeitherServerStarts(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{}, "zebu serves")
+	m.broken[oldUnit], m.broken[packageUnit] = true, true
+	m.expect(undo, "zebu has failed too", retryAdvice)
+	m.expect(Options{}, "going back has failed too", retryAdvice)
+	m.expect(undo, "error: "+oldUnit+" has ended", retryAdvice)
 }
 
 func TestEnsembleIsAskedAgainAfterQuestion(t *testing.T) {
@@ -180,6 +253,9 @@ func TestUndoRefusals(t *testing.T) {
 	m := newSimulated(t)
 	m.roles = [3]status.Mode{status.Leader, status.Follower, status.Follower}
 	m.expect(Options{}, "should come last", "zebu serves as leader")
+	m.properties = "LoadState=masked"
+	m.expect(undo, "restore that unit first")
+	m.properties = ""
 	m.roles[1] = statusreport.Down
 	m.expect(undo, "error: the ensemble cannot spare")
 	m.roles[0], m.roles[2] = statusreport.Down, statusreport.Down // as with a wrong certificate

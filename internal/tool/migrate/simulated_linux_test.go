@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,10 @@ type simulated struct {
 	root    string
 	process process
 	roles   [3]status.Mode
+
+	others     []*process    // further ZooKeeper servers of the machine
+	properties string        // further lines of 'systemctl show', for all units
+	report     doctor.Report // its findings and members
 
 	active, enabled, broken map[string]bool
 	loaded                  map[string]string // the drop-ins as of the last reload
@@ -88,6 +93,12 @@ func (m *simulated) append(path, text string) {
 	}
 }
 
+func (m *simulated) setConfig(text string) {
+	if err := os.WriteFile(m.process.config, []byte(text), 0o600); err != nil {
+		m.Fatal(err)
+	}
+}
+
 func (m *simulated) read(path string) string {
 	text, _ := os.ReadFile(m.root + path)
 	return string(text)
@@ -99,9 +110,9 @@ func (m *simulated) run(ctx context.Context, args ...string) (string, error) {
 	case args[0] == "journalctl", args[0] == "sync", args[1] == "reset-failed":
 		return "", nil
 	case args[1] == "show" && m.active[name]:
-		return "LoadState=loaded\nActiveState=active\n", nil
+		return "LoadState=loaded\nActiveState=active\n" + m.properties, nil
 	case args[1] == "show":
-		return "LoadState=loaded\nActiveState=inactive\n", nil
+		return "LoadState=loaded\nActiveState=inactive\n" + m.properties, nil
 	case args[1] == "is-enabled" && m.enabled[name]:
 		return "enabled\n", nil
 	case args[1] == "is-enabled":
@@ -165,7 +176,7 @@ func (m *simulated) reboot() {
 
 func (m *simulated) zooKeepers() ([]*process, error) {
 	if m.active[oldUnit] {
-		return []*process{&m.process}, nil
+		return append([]*process{&m.process}, m.others...), nil
 	}
 	return nil, nil
 }
@@ -190,7 +201,8 @@ func (m *simulated) status(context.Context, *connect.Target) (rows []statusrepor
 func (m *simulated) doctor(
 	ctx context.Context, t *connect.Target, _ conf.Options, _ int,
 ) *doctor.Report {
-	return &doctor.Report{Servers: m.status(ctx, t), Migration: &doctor.Verdict{}}
+	m.report.Servers, m.report.Migration = m.status(ctx, t), &doctor.Verdict{}
+	return &m.report
 }
 
 func (m *simulated) takeLock(
@@ -207,7 +219,7 @@ func (m *simulated) takeLock(
 // migrate runs the command, and returns its output with its error.
 func (m *simulated) migrate(ctx context.Context, o Options) string {
 	var out strings.Builder
-	o.Out, o.CopyTo = ui.Results{W: &out}, m.root+"/copies"
+	o.Out, o.CopyTo = ui.Results{W: &out}, cmp.Or(o.CopyTo, m.root+"/copies")
 	if o.Confirm == nil {
 		o.Confirm = func(context.Context, string) error { return nil }
 	}
