@@ -16,6 +16,8 @@ const (
 	floodFactor = 3
 	// floodRepeat is the time after which a flood is recorded again, unless it doubles earlier.
 	floodRepeat = time.Minute
+	// For warmUpSeconds after a restart, clients return, and their highest load counts as usual.
+	warmUpSeconds = 60
 )
 
 // floodDetector watches the load of one API, because each has its own rules of access.
@@ -24,18 +26,31 @@ type floodDetector struct {
 	journal *incident.Journal
 	usual   float64 // a moving mean of the load, over about History
 	seconds int     // for how long the current flood has lasted
+	warmUp  int     // the seconds that are left of the warm-up
 
 	recorded   float64 // the load in the last incident
 	recordedAt time.Time
 }
 
-func newFloodDetectors(journal *incident.Journal) []*floodDetector {
-	return []*floodDetector{{api: ZooKeeper, journal: journal}, {api: Etcd, journal: journal}}
+func newFloodDetectors(journal *incident.Journal, isRestart bool) []*floodDetector {
+	warmUp := 0
+	if isRestart {
+		warmUp = warmUpSeconds
+	}
+	return []*floodDetector{
+		{api: ZooKeeper, journal: journal, warmUp: warmUp},
+		{api: Etcd, journal: journal, warmUp: warmUp},
+	}
 }
 
 // check must follow each tick.
 func (d *floodDetector) check(r *Recorder, now time.Time) {
 	load := r.lastLoad(d.api, now)
+	if d.warmUp > 0 {
+		d.warmUp--
+		d.usual = max(d.usual, load)
+		return
+	}
 	d.usual += (load - d.usual) / History.Seconds()
 	if load < max(minFlood, floodFactor*d.usual) {
 		d.seconds = 0

@@ -11,15 +11,17 @@ import (
 	"zebu/internal/incident"
 )
 
-func TestFloodLeavesAnIncidentUntilItIsUsual(t *testing.T) {
+// loadStep is a steady rate of requests, and the number of incidents after it.
+type loadStep struct{ seconds, rate, want int }
+
+func checkFloods(t *testing.T, isRestart bool, steps []loadStep) *incident.Journal {
+	t.Helper()
 	var r Recorder
 	journal, now := incident.NewJournal(zap.NewNop()), time.Unix(0, 0)
-	detectors := newFloodDetectors(journal)
+	detectors := newFloodDetectors(journal, isRestart)
 	flow := Flow{Op: "Range", Target: Target{Name: "/hot"}}
 	flow.Client = Client{API: Etcd, Address: netip.MustParseAddr("192.0.2.1"), Port: 7}
-	for _, step := range []struct{ seconds, rate, want int }{
-		{10, 500, 0}, {2, 5000, 0}, {1, 500, 0}, {30, 5000, 1}, {300, 5000, 4}, {300, 5000, 4},
-	} {
+	for _, step := range steps {
 		for range step.seconds {
 			flow.Requests, now = float64(step.rate), now.Add(time.Second)
 			r.Add(Sample{kind: EtcdCalls, cost: 1}, flow)
@@ -32,6 +34,18 @@ func TestFloodLeavesAnIncidentUntilItIsUsual(t *testing.T) {
 			t.Fatalf("after %+v: got the incidents %+v", step, got)
 		}
 	}
+	return journal
+}
+
+func TestReturningClientsAreNoFlood(t *testing.T) {
+	checkFloods(t, true, []loadStep{{10, 0, 0}, {120, 5000, 0}, {5, 20000, 1}})
+	checkFloods(t, true, []loadStep{{60, 0, 0}, {5, 5000, 1}})
+}
+
+func TestFloodLeavesAnIncidentUntilItIsUsual(t *testing.T) {
+	journal := checkFloods(t, false, []loadStep{
+		{10, 500, 0}, {2, 5000, 0}, {1, 500, 0}, {30, 5000, 1}, {300, 5000, 4}, {300, 5000, 4},
+	})
 	const want = "100% is from 192.0.2.1:7, mostly Range; 100% is for /hot"
 	if got := journal.Latest(incident.Query{})[0]; !got.Etcd || !strings.HasSuffix(got.Text, want) {
 		t.Errorf("got %+v, want an incident of etcd that ends with %q", got, want)

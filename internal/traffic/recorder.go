@@ -129,8 +129,9 @@ func cloneText(s string, limit int) string {
 }
 
 // Run calls [Recorder.Tick] until stop is closed. It records floods in the journal.
-func (r *Recorder) Run(stop <-chan struct{}, journal *incident.Journal) {
-	floods := newFloodDetectors(journal)
+// isRestart says that the server has data, and so may have clients that are about to return.
+func (r *Recorder) Run(stop <-chan struct{}, journal *incident.Journal, isRestart bool) {
+	floods := newFloodDetectors(journal, isRestart)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {

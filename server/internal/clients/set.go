@@ -124,9 +124,11 @@ func (s *Set) MovePorts(from, to *quorum.Member) {
 
 // Start begins to accept clients.
 func (s *Set) Start() {
+	isRestart := s.state.RLock().LastLogged() != 0
+	s.state.RUnlock()
 	s.plain.run()
 	s.secure.run()
-	s.env.Go(func() { s.report.Traffic.Run(s.env.Stopped(), s.env.Incidents) })
+	s.env.Go(func() { s.report.Traffic.Run(s.env.Stopped(), s.env.Incidents, isRestart) })
 }
 
 // Stop closes the ports and ends all connections. It must follow [env.Env.Stop].
