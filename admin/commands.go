@@ -270,14 +270,9 @@ func (c *commands) run(r *request, name string) (reply, string) {
 	if cmd.need == guard.Leadership {
 		_ = r.visit.ReadEtcdUser(r.Request) // an invalid header names no user
 	}
-	fromOtherPage := !origin.Allowed(r.Request, nil) &&
-		!origin.IsSameOrigin(r.Request, c.Guard.Names)
-	if cmd.mutates && fromOtherPage {
+	if refusal := refusalForWebPage(r.Request, c.Guard.Names); cmd.mutates && refusal != "" {
 		c.Guard.Record(r.visit, audit.Failure)
-		return reply{
-			code: http.StatusForbidden,
-			err:  "Requests from web pages (with an Origin header) may not change anything",
-		}, name
+		return reply{code: http.StatusForbidden, err: refusal}, name
 	}
 	if err := c.Guard.Admit(r.Context(), cmd.need, r.visit); err != nil {
 		return refusalReply(err), name
@@ -311,4 +306,17 @@ func (c *commands) find(name, method string) (cmd *command, methodAllowed bool) 
 		}
 	}
 	return cmd, false
+}
+
+// refusalForWebPage returns why a request may not change anything, or "" if no page of another
+// server can have caused it.
+func refusalForWebPage(r *http.Request, names []string) string {
+	switch {
+	case !origin.Allowed(r, nil) && !origin.IsSameOrigin(r, names):
+		return "Requests from web pages (with an Origin header) may not change anything"
+	case origin.MayBeForeignLink(r, names):
+		return "Another web site may have caused this request, so it may not change anything. " +
+			"Use the link in this server's list of commands, or a program such as curl"
+	}
+	return ""
 }

@@ -67,3 +67,38 @@ func TestWebPagesChangeNothing(t *testing.T) {
 		}
 	}
 }
+
+// Browsers send no Origin for links and images, and Sec-Fetch-Site only to HTTPS and localhost.
+func TestLinksAndImagesChangeNothing(t *testing.T) {
+	h := Handler(Options{Report: statustest.New().Report()})
+	const browser = "User-Agent: Mozilla/5.0\nAccept-Language: en\n"
+	for _, tt := range []struct {
+		host, headers string
+		code          int
+	}{
+		{"localhost", "User-Agent: curl/8.5.0", 200},
+		{"localhost", "User-Agent: Mozilla/5.0 WindowsPowerShell/5.1", 200},
+		{"localhost", "User-Agent: node\nAccept-Language: *\nSec-Fetch-Mode: cors", 200},
+		{"localhost", browser + "Sec-Fetch-Site: none", 200},
+		{"localhost", browser + "Sec-Fetch-Site: cross-site", 403},
+		{"localhost", "Sec-Fetch-Site: same-site", 403},
+		{"192.0.2.1", browser, 403},
+		{"192.0.2.1", browser + "Referer: http://evil.example/", 403},
+		{"192.0.2.1", browser + "Referer: http://192.0.2.1/commands", 200},
+		{"evil.example", browser + "Referer: http://evil.example/", 403},
+	} {
+		for path, want := range map[string]int{"srst": tt.code, "crst": tt.code, "mntr": 200} {
+			r := httptest.NewRequest(http.MethodGet, "/commands/"+path, nil)
+			r.Host = tt.host
+			for line := range strings.Lines(tt.headers) {
+				name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
+				r.Header.Set(name, value)
+			}
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+			if w.Code != want {
+				t.Errorf("%s, %s, %q: got %d, want %d", path, tt.host, tt.headers, w.Code, want)
+			}
+		}
+	}
+}

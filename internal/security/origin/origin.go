@@ -2,9 +2,9 @@
 //
 // A browser sends the requests of any page to any server that it can reach, including servers on
 // the user's own machine. It puts the page's origin (scheme, host and port) into the header Origin.
-// Other programs do not send this header, so requests without it are always allowed. Browsers also
-// omit it from the GET request for a link or an image, whose answer the page cannot read. This
-// package does not recognise such requests.
+// Other programs do not send this header, so [Allowed] accepts requests without it. Browsers also
+// omit it from the GET request for a link or an image, whose answer the page cannot read.
+// [MayBeForeignLink] recognises such requests.
 //
 // [net/http.CrossOriginProtection] is not sufficient, because it allows every GET, and some GET
 // commands of the AdminServer change something.
@@ -37,11 +37,32 @@ func Allowed(r *http.Request, origins []string) bool {
 // rebinding).
 func IsSameOrigin(r *http.Request, names []string) bool {
 	from := r.Header.Values("Origin")
-	if len(from) != 1 {
+	return len(from) == 1 && isOwnOrigin(r, from[0], names)
+}
+
+// MayBeForeignLink reports whether a browser may have sent r for a link or an image on a page of
+// another server. Such a page can suppress Referer, and browsers send Sec-Fetch-Site only to HTTPS
+// and to localhost. Elsewhere, an address that the user has typed looks the same.
+func MayBeForeignLink(r *http.Request, names []string) bool {
+	isTyped := r.Header.Get("Sec-Fetch-Site") == "none"
+	if !isFromBrowser(r) || isTyped || IsSameOrigin(r, names) {
 		return false
 	}
-	page, err := url.Parse(from[0])
-	if err != nil || !same(page.Scheme+"://"+r.Host, from[0]) {
+	page, err := url.Parse(r.Referer())
+	return err != nil || !isOwnOrigin(r, page.Scheme+"://"+page.Host, names)
+}
+
+// isFromBrowser looks for headers that a link or an image cannot remove. Some programs send one of
+// them: PowerShell has a browser's User-Agent, and Node.js has Accept-Language.
+func isFromBrowser(r *http.Request) bool {
+	_, hasLanguage := r.Header["Accept-Language"]
+	isMozilla := strings.HasPrefix(r.UserAgent(), "Mozilla/")
+	return r.Header.Get("Sec-Fetch-Site") != "" || (isMozilla && hasLanguage)
+}
+
+func isOwnOrigin(r *http.Request, from string, names []string) bool {
+	page, err := url.Parse(from)
+	if err != nil || !same(page.Scheme+"://"+r.Host, from) {
 		return false
 	}
 	if r.TLS != nil && !strings.EqualFold(page.Scheme, "https") {
