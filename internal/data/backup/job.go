@@ -136,6 +136,9 @@ func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) 
 	if err == nil && s.failures != nil && !j.started {
 		j.warn(fmt.Errorf("using the other servers: %w", s.failures))
 	}
+	if err != nil && !j.Follow {
+		j.leaveOut(s.silent)
+	}
 	return list, err
 }
 

@@ -15,6 +15,8 @@ import (
 // positionTimeout is how long a server may take to report its position.
 const positionTimeout = 10 * time.Second
 
+var errSilent = fmt.Errorf("no answer for %v", positionTimeout)
+
 // serverPosition is the position that a server has reported.
 type serverPosition struct {
 	url string
@@ -25,13 +27,13 @@ type serverPosition struct {
 type positions struct {
 	answers  []serverPosition // highest zxid first; with equal zxids, the leader is last
 	failures error            // why the other servers have not answered
+	silent   []string         // those of them that have used up positionTimeout
 }
 
 // queryPositions asks all servers for their positions. If b is not nil, it checks that b is their
 // backup.
 func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, error) {
-	limited, cancel := context.WithTimeoutCause(ctx, positionTimeout,
-		fmt.Errorf("no answer for %v", positionTimeout))
+	limited, cancel := context.WithTimeoutCause(ctx, positionTimeout, errSilent)
 	defer cancel()
 	answers, errs := make([]serverPosition, len(c.servers)), make([]error, len(c.servers))
 	var wg sync.WaitGroup
@@ -55,7 +57,12 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, err
 		return nil, err
 	}
 	answers = slices.DeleteFunc(answers, func(a serverPosition) bool { return a.url == "" })
-	s := &positions{answers, joinFailures(errs)}
+	s := &positions{answers: answers, failures: joinFailures(errs)}
+	for i, err := range errs {
+		if errors.Is(err, errSilent) {
+			s.silent = append(s.silent, c.servers[i])
+		}
+	}
 	if len(answers) == 0 {
 		return nil, s.failures
 	}

@@ -54,6 +54,18 @@ func (j *Job) once(ctx context.Context) error {
 	return nil // older backups stay, because this one may be worse
 }
 
+// leaveOut keeps the further attempts of once from waiting for silent servers again.
+func (j *Job) leaveOut(silent []string) {
+	for _, server := range silent {
+		j.warn(fmt.Errorf("using the other servers: %s: %w", server, errSilent))
+	}
+	rest := *j.Client
+	rest.servers = slices.DeleteFunc(slices.Clone(rest.servers), func(server string) bool {
+		return slices.Contains(silent, server)
+	})
+	j.Client = &rest
+}
+
 // Logged writes an etcd transaction that the image of the key space does not contain.
 func (w *Writer) Logged(t replica.EtcdTxn) error {
 	return w.frame(kindLogged,
