@@ -107,3 +107,18 @@ func TestEndHint(t *testing.T) {
 		}
 	}
 }
+
+func TestSummaryCountsCounters(t *testing.T) {
+	for n, parts := range map[int64][]string{
+		1: {"1 counter of sequential nodes advanced", "1 counter of sequential nodes is behind"},
+		2: {"2 counters of sequential nodes advanced", "2 counters of sequential nodes are behind"},
+	} {
+		var s Summary
+		s.CountersAdvanced, s.CountersBehind = n, n
+		for _, want := range parts {
+			if got := summaryText(s); !strings.Contains(got, want) {
+				t.Errorf("got %q, want %q in it", got, want)
+			}
+		}
+	}
+}

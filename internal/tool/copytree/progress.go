@@ -79,6 +79,13 @@ func summaryText(s Summary) string {
 	if s.Mode == "dry-run" {
 		b.WriteString("; nothing was changed")
 	}
+	advanced, behind := "counters of sequential nodes", "counters of sequential nodes are"
+	if s.CountersAdvanced == 1 {
+		advanced = "counter of sequential nodes"
+	}
+	if s.CountersBehind == 1 {
+		behind = "counter of sequential nodes is"
+	}
 	for _, note := range []struct {
 		n    int64
 		text string
@@ -91,9 +98,8 @@ func summaryText(s Summary) string {
 		{s.Kept, "not deleted, because they have children that the source does not have"},
 		{s.Extra, "subtrees exist only at the destination"},
 		{s.Differing, "differ, and were left as they are; see --overwrite"},
-		{s.CountersAdvanced, "counters of sequential nodes advanced beyond the existing names"},
-		{s.CountersBehind,
-			"counters of sequential nodes are behind; new nodes can fail or sort before old ones"},
+		{s.CountersAdvanced, advanced + " advanced beyond the existing names"},
+		{s.CountersBehind, behind + " behind; new nodes can fail or sort before old ones"},
 	} {
 		if note.n > 0 {
 			fmt.Fprintf(&b, "\n  %d %s", note.n, note.text)
