@@ -85,7 +85,7 @@ func TestTopUsage(t *testing.T) {
 		"--auth=x":      "SCHEME:",
 		"--sort=size":   "expected load",
 		"--limit=0":     "at least 1",
-		"--since=-1s":   "expected a time",
+		"--since=--1s":  "expected a time",
 		"--output=yaml": "json",
 		"--once":        "no server shows its traffic",
 	} {

@@ -36,7 +36,8 @@ var unixTime = regexp.MustCompile(`^@?(\d{10})(?:(\d{3})|\.(\d{1,9}))?$`)
 var errTime = errors.New("expected a time with its zone, such as 2026-03-01T14:30:00Z or " +
 	"2026-03-01T15:30:00+01:00, or a duration such as 90m")
 
-// Time reads a time, or a duration that stands for so long before now.
+// Time reads a time, or a duration that stands for so long before now. As for journalctl, the
+// duration can have a minus sign, and "today" and "yesterday" stand for dates.
 //
 // If the text has no zone, Time assumes that of now, and sets assumed. The caller must tell the
 // user, because the text may come from a machine in another zone.
@@ -50,11 +51,20 @@ func Time(text string, now time.Time) (t time.Time, assumed bool, err error) {
 		fraction, _ := time.ParseDuration("0." + match[2] + match[3] + "s")
 		return time.Unix(seconds, 0).Add(fraction), false, nil
 	}
-	switch ago, err := Duration(strings.TrimSuffix(text, " ago")); {
+	duration, hasSign := strings.CutPrefix(text, "-")
+	if !hasSign {
+		duration = strings.TrimSuffix(text, " ago")
+	}
+	switch ago, err := Duration(duration); {
 	case errors.Is(err, errNoUnit):
 		return t, false, err
 	case err == nil && ago >= 0:
 		return now.Add(-ago), false, nil
+	}
+	for back, day := range []string{"today", "yesterday"} {
+		if clock, ok := strings.CutPrefix(text, day); ok {
+			text = now.AddDate(0, 0, -back).Format(time.DateOnly) + clock
+		}
 	}
 	if t, ok := partialTime(text, now); ok {
 		return t, true, nil

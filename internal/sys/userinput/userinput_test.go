@@ -52,7 +52,14 @@ func TestTime(t *testing.T) {
 		"Sun Mar  1 15:30:00 IST 2026":    "ambiguous",
 		"90":                              "ambiguous",
 		"01/03/2026":                      "expected",
-		"-1h":                             "expected",
+		"-90m":                            exact,
+		"-2d":                             "48h0m0s false",
+		"--1h":                            "expected",
+		"-1h ago":                         "expected",
+		"today":                           "17h0m0s true",
+		"yesterday":                       "41h0m0s true",
+		"yesterday 15:30":                 "25h30m0s true",
+		"today 14:30 UTC":                 exact,
 		"":                                "expected",
 	})
 }
