@@ -191,8 +191,8 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 			t.Errorf("a viewer is admitted with the need %d, want a refusal", need)
 		}
 	}
-	f.want(wrong, "viewer/check", nil, 403)
-	f.want(wrong, "traffic", traffic, 403)
+	f.want(wrong, "viewer/check", nil, 403, "password is wrong", "!is deny")
+	f.want(wrong, "traffic", traffic, 403, "password is wrong", "!is deny")
 	f.want(wrong, "events", writers, 200, "!owner")
 	f.want(nil, "traffic", traffic, 403, "Sign in", "!wrong")
 }

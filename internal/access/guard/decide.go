@@ -67,6 +67,8 @@ type Facts struct {
 	// IsViewer is true if the visitor is in zebu.admin.viewers, or is another member. Only
 	// [Guard.View] uses it.
 	IsViewer bool
+	// HasViewers is true if zebu.admin.viewers is set.
+	HasViewers bool
 
 	ClientPorts []Port
 	// ClientCertificate is true if the client ports accept the visitor's certificate.

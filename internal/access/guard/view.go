@@ -22,6 +22,9 @@ var (
 	errNeedsRoot = errors.New("this needs the name and password of an etcd user with the role " +
 		"root (--etcd-user)")
 	errEtcdPort = errors.New("the etcd API does not give them; ask the AdminServer")
+	// errNoViewer does not tell which names exist.
+	errNoViewer = refuse("the password is wrong, or the user is not in zebu.admin.viewers " +
+		"and does not have all permissions on /")
 )
 
 // View returns the view of a visitor of the AdminServer. A visitor without credentials has the
@@ -45,8 +48,16 @@ func (g *Guard) View(ctx context.Context, v *Visit) View {
 	if r := Decide(Keys, f); r != nil {
 		view.Keys = r
 	}
-	if f.IsViewer && f.checkHost() == nil {
+	isUnknownPassword := v.Scheme == "digest" && f.AuthLevel <= Anonymous
+	switch {
+	case f.checkHost() != nil: // another web site must not learn whether a password is right
+	case f.IsViewer:
 		view.Znodes, view.Keys = nil, nil
+	case f.HasViewers && isUnknownPassword && view.Znodes != nil:
+		view.Znodes = errNoViewer
+		if view.Keys != nil && v.EtcdUser == "" {
+			view.Keys = errNoViewer
+		}
 	}
 	return view
 }

@@ -70,7 +70,9 @@ function askForZnodes(fields, user, password) {
     async () => {
       const secret = fields.hidden ? "" : ` ${user.value}:${password.value}`;
       const headers = {Authorization: latin1(utf8(scheme.value + secret))};
-      await call("viewer/check", {}, {headers}).catch(() => call("znode/check", {}, {headers}));
+      await call("viewer/check", {}, {headers}).catch((refusal) =>
+        call("znode/check", {}, {headers}).catch(() => Promise.reject(refusal)),
+      );
       Object.assign(credentials, headers);
     },
   );

@@ -71,6 +71,7 @@ func (in *Inspector) inspect(
 	f.HasEtcd, f.EtcdPorts = in.Keys != nil, in.EtcdPorts
 	in.inspectClientPorts(ctx, v, f)
 	in.inspectIdentity(need, v, f)
+	f.HasViewers = len(in.Config.Admin.Viewers) > 0
 	f.IsViewer = need == guard.Clients && (in.isViewer(v) || in.isMember(v))
 	if need == guard.Clients && in.hangs() {
 		f.EtcdUsers = in.Keys != nil // what is not known counts as enabled
