@@ -72,7 +72,8 @@ func newConfigCheckCommand() *cobra.Command {
 		Short: "Check a zoo.cfg and print its settings",
 		Long: `Check the configuration that 'zebu server' would use: FILE, -D flags, and the
 environment variables SERVER_JVMFLAGS and JVMFLAGS. Without FILE, check this
-machine's zoo.cfg: that in ZOOCFGDIR, or else in /etc/zookeeper/conf or /etc/zebu. If
+machine's zoo.cfg: that in ZOOCFGDIR, or else in /etc/zookeeper/conf or /etc/zebu.
+The file of the running server takes precedence over a leftover one in these two. If
 there is none, check the default configuration. Print every setting with its source,
 then the warnings, the most important first. Passwords are not printed.
 

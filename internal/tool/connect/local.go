@@ -110,10 +110,20 @@ func LocalServer() *conf.Config {
 // packageFile is the zoo.cfg of zebu's packages.
 const packageFile = "/etc/zebu/zoo.cfg"
 
-// LocalFile returns the path of this machine's zoo.cfg, or "" if there is none: the one that
+// LocalFile returns the path of this machine's zoo.cfg, or "" if the usual places have none. The
+// file of the running server takes precedence over a leftover one, but not over the variables.
+func LocalFile() string {
+	usual := usualFile()
+	if usual == "" || isFileSetInEnv() {
+		return usual
+	}
+	return cmp.Or(runningFile("/proc", usual), usual)
+}
+
+// usualFile returns the zoo.cfg in one of the usual places, or "" if there is none: the one that
 // zkServer.sh uses, or else that of zebu's packages. If both exist, and a server runs only with the
 // second, the first is left over from ZooKeeper.
-func LocalFile() string {
+func usualFile() string {
 	files := []string{conf.LocalFile(os.Getenv)}
 	if !isFileSetInEnv() {
 		files = append(files, packageFile)
@@ -122,7 +132,6 @@ func LocalFile() string {
 }
 
 // chooseFile returns the first file with which a server runs, or else the first that exists, or "".
-// Any user can start a process, so a process must never add a file to these.
 func chooseFile(files []string, proc fs.FS) string {
 	files = slices.DeleteFunc(files, func(file string) bool {
 		_, err := os.Stat(file)
@@ -139,9 +148,7 @@ func chooseFile(files []string, proc fs.FS) string {
 // serverArguments returns the arguments of all running servers of zebu and ZooKeeper. Only Linux
 // shows them.
 func serverArguments(proc fs.FS) (all []string) {
-	isServer := func(arg string) bool {
-		return arg == "server" || strings.HasPrefix(arg, "org.apache.zookeeper.server.")
-	}
+	isServer := func(arg string) bool { return arg == "server" || isServerClass(arg) }
 	processes, _ := fs.Glob(proc, "[0-9]*") // it fails only for a wrong pattern
 	for _, pid := range processes {
 		text, _ := fs.ReadFile(proc, pid+"/cmdline") // the process may have ended
@@ -156,19 +163,32 @@ func serverArguments(proc fs.FS) (all []string) {
 	return all
 }
 
+func isServerClass(arg string) bool {
+	return strings.HasPrefix(arg, "org.apache.zookeeper.server.")
+}
+
+func isConfigName(arg string) bool {
+	ext := filepath.Ext(arg)
+	return ext == ".cfg" || ext == ".properties"
+}
+
 // CheckLeftover returns an error if servers run on this machine, but only with other files than
-// [LocalFile].
+// those in the usual places. It says which file [LocalFile] chooses.
 func CheckLeftover() error {
 	if isFileSetInEnv() {
 		return nil
 	}
-	return checkLeftover(LocalFile(), serverArguments(os.DirFS("/proc")))
+	usual := usualFile()
+	if file := LocalFile(); file != usual {
+		return fmt.Errorf("using %q, because a server runs with it", file)
+	}
+	return checkLeftover(usual, serverArguments(os.DirFS("/proc")))
 }
 
 func checkLeftover(file string, serverArgs []string) (err error) {
 	own, statErr := os.Stat(file)
 	for _, arg := range serverArgs {
-		if ext := filepath.Ext(arg); ext != ".cfg" && ext != ".properties" {
+		if !isConfigName(arg) {
 			continue
 		}
 		if info, _ := os.Stat(arg); statErr != nil || os.SameFile(own, info) {
