@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"zebu/internal/dev/peers"
@@ -50,20 +52,54 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk1.run("zebu backup ./stolen 2>&1 | grep 'access denied'")
 	zk1.run("zebu cli create /kept yes")
 
-	zk3.follow("recovery.md", "One server has lost its data")
+	const oneLost, add = "One server has lost its data", "5. Add"
+	zk3.expectRefusal(oneLost, "id=3", "this server serves")
+	zk3.run("systemctl stop zebu")
+	zk1.await("zebu status --server zk1,zk2")
+	zk1.expectRefusal(oneLost, "id=3; export ZEBU_SERVER=zk3", "this server serves")
+	zk3.expectRefusal(oneLost, "unset id", "set id")
+	zk3.follow("recovery.md", oneLost)
 
-	// The second server loses its disk, and the third comes back with its old data.
-	zk2.run("kill -9 $service; wait; rm -r /var/lib/zebu/* /etc/zebu/*")
+	// The first server loses its disk, and the third comes back with its old data.
+	zk1.run("kill -9 $service; wait; rm -r /var/lib/zebu/* /etc/zebu/*")
 	zk3.run("kill -9 $service; wait")
-	zk1.follow("recovery.md", "There is no leader",
-		"1. Back up", "2. Stop", "3. Recover", "4. Start")
-	zk2.follow("recovery.md", "5. Add")
-	zk3.follow("recovery.md", "5. Add")
-	zk1.follow("recovery.md", "6. Check")
+	zk2.follow("recovery.md", "There is no leader", "The majority is lost",
+		"1. Back up", "2. Stop", "3. Recover")
+	zk2.expectRefusal(add, "id=3", "the survivor does not serve")
+	zk2.follow("recovery.md", "4. Start")
+	zk2.expectRefusal(add, "survivor=zk1 id=2", "this server serves")
+	zk3.expectRefusal(add, "survivor=zk2 id=2", "set survivor and id")
+	zk3.expectRefusal(add, "survivor=zk2 id=", "set survivor and id")
+	zk3.expectRefusal(add, "survivor= id=3", "set survivor and id")
+	zk3.expectRefusal(add, "survivor=zk2 id=3; cd /var/lib", "the current directory lacks")
+	zk3.expectRefusal(add, "survivor=zk2 id=3; cd /etc/zebu", "the current directory lacks")
+	zk1.follow("recovery.md", add)
+	zk3.follow("recovery.md", add)
+	zk2.follow("recovery.md", "6. Check")
 
 	// The new members have the data, and are a quorum without the survivor.
-	zk1.run("systemctl stop zebu")
+	zk2.run("systemctl stop zebu")
 	zk3.do(step{script: "zebu cli --server zk3 set /kept again", options: []string{"retry"}})
+}
+
+// expectRefusal runs setup, and pastes the block of a section of docs/recovery.md that empties a
+// server. The block must give this reason, and leave the service and its files alone.
+func (m *machine) expectRefusal(heading, setup, reason string) {
+	m.t.Helper()
+	steps := parseSteps(section(m.t, "recovery.md", heading))
+	i := slices.IndexFunc(steps, func(s step) bool { return strings.Contains(s.script, "Refused") })
+	if i < 0 {
+		m.t.Fatalf("no block in %q refuses anything", heading)
+	}
+	const state = `"$(cat /etc/zebu/zoo.cfg /var/lib/zebu/myid; ls -di /var/lib/zebu/version-2*)"`
+	const script = "(systemctl() { echo systemctl was called; }; %s\n%s) 2>/dev/null"
+	m.run("before=" + state)
+	m.do(step{
+		script:  fmt.Sprintf(script, setup, steps[i].script),
+		output:  "Refused: " + reason + "…",
+		checked: true,
+	})
+	m.run(`test "$before" = ` + state)
 }
 
 // TestSecurityPage adds the steps of docs/security.md to those of docs/production.md.
@@ -195,6 +231,9 @@ func (m *machine) follow(page string, headings ...string) {
 		}
 		for _, s := range steps {
 			s.script = idLine.ReplaceAllString(s.script, fmt.Sprint("id=", m.id))
+			if s.script == "survivor=zk1" {
+				s.script = "survivor=zk2" // no step may depend on the page's example
+			}
 			m.do(s)
 		}
 	}
