@@ -75,7 +75,7 @@ func (m *machine) startStandalone(settings string) {
 	m.t.Helper()
 	m.run("echo 'dataDir=/var/lib/zebu\nclientPort=2181\n" + settings + "' >/etc/zebu/zoo.cfg")
 	m.run("systemctl restart zebu")
-	m.await("zebu status && zebu events")
+	m.await("zebu status; zebu events")
 }
 
 // firstBlock returns the text of the first code block in a section.
