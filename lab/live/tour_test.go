@@ -32,7 +32,9 @@ var tourSteps = []struct {
 			{"MsgPreVote", "MsgPreVoteResp", "MsgVote", "MsgVoteResp"},
 		},
 		moment: []string{"S1 sends a vote for S1", "S1 sends a vote for S2", "MsgVote", "elected"},
-		run:    []string{"crashed", "ZAB", "Synchronisation", "is a candidate"},
+		run: []string{
+			"crashed", "ZAB", "Synchronisation", "pre-vote: client 1 gives up", "is a candidate",
+		},
 	},
 	{
 		labels: [][]string{{"LEADERINFO", "ACKEPOCH", "DIFF, NEWLEADER", "ACK"}, {"MsgApp"}},
@@ -59,8 +61,11 @@ var tourSteps = []struct {
 	},
 	{
 		labels: [][]string{{"TRUNC, NEWLEADER"}, {"MsgApp"}},
-		moment: []string{"TRUNC", "cuts zxid 1:2", "MsgApp", "cuts entry 3"},
-		run:    []string{"lost power", "TRUNC", "cuts zxid 1:2", "cuts entry 3"},
+		moment: []string{
+			"TRUNC", "cuts zxid 1:2", "write 2", "write 3",
+			"MsgApp", "cuts entry 3", "write 2", "write 3",
+		},
+		run: []string{"lost power", "TRUNC", "cuts zxid 1:2", "cuts entry 3"},
 	},
 	{
 		labels: [][]string{{"p2a", "p2b", "decision"}, {"PRE-PREPARE", "PREPARE", "COMMIT"}},

@@ -14,9 +14,10 @@ lab.tour = [
     messages: ["PROPOSAL", "ACK", "COMMIT", "MsgApp", "MsgAppResp"],
     events: ["commit", "clientAck"],
     text: [
-      `Each line is a server, and the thick one is the leader. It sends a client's write to the
-      followers. Each server stores it (the grey bars). When a majority has it, it is committed (the
-      dots). Any two majorities share a server, so every later election includes one that has it.`,
+      `Each line is a server, and the thick one is the leader. A flag shows when a server begins to
+      serve. The leader proposes a client's write to the followers (the diamond). Each server stores
+      it (the grey bars). When a majority has it, it is committed (the dots). Any two majorities
+      share a server, so every later election includes one that has it.`,
       `Each leader's time in office has a number: ZAB calls it the epoch, Raft the term. ZAB names a
       write by its zxid, the epoch and a counter, such as 1:1. Raft numbers its entries, and stores
       the term in each. Raft runs here as in etcd: with PreVote, which the next step shows, and with
@@ -31,13 +32,13 @@ lab.tour = [
     events: ["vote", "role"],
     text: [
       `The leader's process has been killed, so a client waits in vain (the red bar), and messages
-      to the leader are lost (the crosses). In ZAB, each server first votes for itself. It changes
-      its vote when it hears of a newer history, or of an equal history on a server with a higher
-      id. Here S1 changes its vote to S2, so S2 has a majority.`,
-      `In Raft, the server whose random timeout ends first asks whether it could win (MsgPreVote).
-      Then it begins a term and asks for votes (MsgVote). A server has one vote in each term, for a
-      log at least as new as its own, and cannot change it. Each panel has its own time axis: ZAB
-      begins when the leader's connections close, while etcd's Raft waits for its timeout.`,
+      to the leader are lost (the crosses). In ZAB, each server first votes for itself (the ticked
+      boxes). It changes its vote when it hears of a newer history, or of an equal history on a
+      server with a higher id. Here S1 changes its vote to S2, so S2 has a majority.`,
+      `ZAB begins when the leader's connections close. Raft first waits about 1.8 s for a random
+      timeout, so its client has given up before its panel begins. One server then asks whether it
+      could win (MsgPreVote), begins a term and asks for votes (MsgVote). A server has one vote in
+      each term, for a log at least as new as its own, and cannot change it.`,
     ],
   },
   {
@@ -54,7 +55,8 @@ lab.tour = [
       `ZAB waits because each transaction is computed from the state that the earlier ones leave,
       such as "set the version to 8". A PROPOSAL does not check what the follower's log holds.
       Without synchronisation, a follower that lacks an old write, or has one too many, would apply
-      new transactions to another state.`,
+      new transactions to another state. Raft has no red bar only because its client gave up in the
+      1.8 s before.`,
     ],
   },
   {
@@ -71,7 +73,8 @@ lab.tour = [
       `Why? Voters compare the terms of the last entries, and a copied entry keeps its old term.
       Suppose a leader of term 4 copies an entry of term 2 to a majority and crashes. A server with
       another entry of term 3 in that place can still win, and overwrite it. Once a majority has an
-      entry of term 4, that server cannot win.`,
+      entry of term 4, that server cannot win. As before, Raft's panel begins 1.8 s later, when its
+      client has given up.`,
     ],
   },
   {
@@ -83,9 +86,9 @@ lab.tour = [
     messages: ["MsgReadIndex"],
     events: ["clientSend", "clientAck", "staleRead"],
     text: [
-      `The follower S2 is cut off, and the others commit write 2. Then a client reads from S2, as
-      each system does by default. ZooKeeper answers from that server's memory, without write 2: a
-      stale read (the red triangle). It does so until it notices that its leader is silent.`,
+      `The follower S2 is cut off, and the others commit write 2. Then a client reads from S2, with
+      each system's default kind of read. ZooKeeper answers from that server's memory, without write
+      2: a stale read (the red triangle). It does so until it notices that its leader is silent.`,
       `etcd first has a majority confirm the leader, which costs a round trip for each read. S2's
       request (MsgReadIndex) does not arrive, so S2 cannot answer. This is a choice of the systems,
       not of the protocols: etcd's serializable reads can be as stale, and zebu's etcd API asks a
@@ -95,7 +98,7 @@ lab.tour = [
   {
     title: "A lost tail of the log",
     link:
-      "servers=3&protocols=zab,raft-prevote&do=write,run:6000,isolate,write,write,run:5000," +
+      "servers=3&protocols=zab,raft-prevote&do=write,run:6000,isolate,write,run:1000,write,run:4000," +
       "power,whole,run:2500000,start-all,run:400000",
     focus: "cut",
     messages: ["TRUNC", "MsgApp"],
@@ -117,9 +120,10 @@ lab.tour = [
     text: [
       `A write in Multi-Paxos looks like one in ZAB. The leader asks (p2a), a majority accepts
       (p2b), and the leader announces the decision. With four servers, that is 9 messages.`,
-      `PBFT's leader, the primary, may be Byzantine. So the servers tell each other what it has
-      sent (PREPARE), and then that a quorum has the same (COMMIT). That is 24 messages, and three
-      steps until the commit in place of two.`,
+      `PBFT's leader, the primary, may be Byzantine: it may break the rules in any way, and even
+      lie, because of a bug or an attacker. So the servers tell each other what it has sent
+      (PREPARE), and then that a quorum has the same (COMMIT). That is 24 messages, and three steps
+      until the commit in place of two.`,
     ],
   },
   {
@@ -129,11 +133,12 @@ lab.tour = [
     messages: ["MsgApp", "PRE-PREPARE", "PREPARE", "COMMIT"],
     events: ["violation"],
     text: [
-      `The leader sends write 2 to one follower, and write 1 again to the other two (the red
-      arrows). Raft's followers commit different writes at the same position: compare their logs.
-      ZAB and Paxos would do the same.`,
-      `PBFT's servers compare their PREPARE messages, and at most one version can get a quorum.
-      Here neither gets enough COMMIT messages, so nothing is committed. A second later the backups
+      `This Byzantine leader equivocates: it tells different servers different things. It sends
+      write 2 to one follower, and write 1 again to the other two (the red arrows). Raft's followers
+      commit different writes at the same position: compare their logs. ZAB and Paxos would do the
+      same.`,
+      `PBFT's servers compare their PREPARE messages, and at most one version can get a quorum. Here
+      neither gets enough COMMIT messages, so nothing is committed. A second later the backups
       replace the primary, and the logs end up equal.`,
     ],
   },
@@ -148,9 +153,9 @@ lab.tour = [
       quorums of f+1. Two of these may share only one server, and a Byzantine server can vote in
       both. 3f+1 servers have quorums of 2f+1, which share at least f+1 servers. One of them is
       correct, and does not vote for two different writes.`,
-      `Four servers tolerate f = 1. Here S1 and S2 are both Byzantine. The quorums S1, S2, S3 and
-      S1, S2, S4 share only Byzantine servers, so S3 and S4 commit different writes. Two Byzantine
-      servers need seven servers.`,
+      `Four servers tolerate f = 1. Here S1 and S2 are both Byzantine, and tell S3 and S4 different
+      things. The quorums {S1, S2, S3} and {S1, S2, S4} share only Byzantine servers, so S3 and S4
+      commit different writes. Tolerating two takes seven servers.`,
     ],
   },
   {
@@ -164,9 +169,10 @@ lab.tour = [
       a new leader begins. ZAB's votes converge on the newest history, which a majority then stores
       before any new write. Raft gives one vote in each term, repairs logs with each append, and
       commits old entries only through a new one.`,
-      `How soon a dead leader is noticed, and whether a read can be stale, are choices of ZooKeeper
-      and etcd, not of the protocols. Both protocols, and Paxos, trust every server. PBFT does not,
-      and pays with more servers and more messages. Choose "finish" to cause faults of your own.`,
+      `Raft first waits about 1.8 s here, so its client has already given up. How soon a dead leader
+      is noticed, and whether a read can be stale, are choices of ZooKeeper and etcd, not of the
+      protocols. Both protocols, and Paxos, trust every server. PBFT does not, and pays with more
+      servers and more messages. Choose "finish" to cause faults of your own.`,
     ],
   },
 ];

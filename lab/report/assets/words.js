@@ -80,7 +80,9 @@ const words = {
         backup: `${s} is a backup of${leader}`,
         down: `${s} is down`,
       }[e.name] || `${s}: ${e.name}`;
-    return text + bracket(`${p.epoch} ${e.epoch}`, e.note);
+    // ZAB's winner still has the old epoch, in which it will not propose.
+    const epoch = e.name === "leading" ? "" : `${p.epoch} ${e.epoch}`;
+    return text + bracket(epoch, e.note);
   },
   vote(t, e) {
     const round = t.protocol === "zab" ? `round ${e.epoch} of the election` : `term ${e.epoch}`;
