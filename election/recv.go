@@ -38,14 +38,17 @@ func (e *Election) Recv(now proto.Millis, from proto.ServerID, n *proto.Notifica
 			e.answer(now, from, n, e.vote)
 		}
 		noCandidate := n.State == proto.Looking && n.Leader == proto.NoServer
+		hasWithdrawn := n.State == proto.Looking && n.Zxid == noZxid && from == e.vote.Leader
+		mayJoinRound := n.Round > e.round && e.voters.Has(e.id) && e.hasData()
 		switch {
-		case e.voters.Has(n.Leader):
-			e.count(now, receivedVote{Vote: v, from: from, state: n.State, version: n.Version})
-		case noCandidate && n.Round > e.round && e.voters.Has(e.id) && e.hasData():
-			// The other server is a voter without a candidate. It ignores votes of earlier rounds,
-			// so it would never vote if this server stayed in its own round.
+		case mayJoinRound && (noCandidate || hasWithdrawn):
+			// A voter without a candidate ignores votes of earlier rounds, so it would never vote if
+			// this server stayed in its own round. And if this server's candidate abstains now, the
+			// vote for it would elect nobody.
 			e.joinRound(now, v)
 			e.checkQuorum(now)
+		case e.voters.Has(n.Leader):
+			e.count(now, receivedVote{Vote: v, from: from, state: n.State, version: n.Version})
 		}
 	}
 	return err

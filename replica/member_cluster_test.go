@@ -51,6 +51,8 @@ type nodeOptions struct {
 	disk    replica.Disk
 	url     string
 	master  proto.ServerID // it connects to this server instead of the leader
+
+	load func(*replica.Replica) // gives it its state before the start; may be nil
 }
 
 // node is a member with its [replica.MemberIO].
@@ -147,6 +149,9 @@ func (e *cluster) add(id proto.ServerID) *node {
 	n := &node{cluster: e, id: id, o: o, links: map[proto.ServerID]*quorumLink{}}
 	n.io = nodeIO{n}
 	n.r = replica.New(o.replica)
+	if o.load != nil {
+		o.load(n.r)
+	}
 	if o.replica.Etcd {
 		n.r.AttachEtcd(e.open(new(mvcc.Memory)))
 	}

@@ -199,6 +199,8 @@ func TestEmptySnapshotVotesForTheHistoryOfItsEpoch(t *testing.T) {
 		if err := m.HandleNotification(1, &n); err != nil {
 			t.Fatal(err)
 		}
+		// Server 1 would stand back after such a heartbeat, and never report its history.
+		parttest.Equal(t, "announces that it abstains", m.voter.AbstainsUntilSynced(), false)
 		n.Leader, n.Zxid = 1, proto.MakeZxid(1, 2)
 	}
 	parttest.Equal(t, "candidate", m.Vote().Leader, proto.ServerID(1))

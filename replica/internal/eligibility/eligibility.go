@@ -79,7 +79,8 @@ func (v *Voter) Abstains() bool { return v.NeedsState() || v.Superseded() }
 // That is not yet known for an empty member that waits for reports. If it announced that it
 // abstains, the others might stand back, and would then send no reports.
 func (v *Voter) AbstainsUntilSynced() bool {
-	return v.Damaged || (v.empty.abstains && v.empty.wrote)
+	awaitsReports := !v.empty.wrote || v.empty.wouldWin
+	return v.Damaged || (v.empty.abstains && !awaitsReports)
 }
 
 // PeerUp reports a new election connection. The peer may have been emptied.
