@@ -2,7 +2,6 @@ package persist
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"zebu/mvcc"
@@ -20,7 +19,9 @@ const acceptedKey = "xaccepted"
 
 // recordLoss records that these keys were accepted in place of the true ones at z.
 func (s *KeySpace) recordLoss(z proto.Zxid) error {
-	meta, _, err := s.lastLoss()
+	view := s.Storage.View()
+	meta, err := mvcc.ReadMeta(view)
+	view.Close()
 	if err != nil {
 		return err
 	}
@@ -35,29 +36,35 @@ func (s *KeySpace) recordLoss(z proto.Zxid) error {
 	return mvcc.NewImporter(commit).Finish(meta) // a batch must end with the meta record
 }
 
-// lastLoss returns the stored state, and the zxid of its last accepted loss or 0.
-func (s *KeySpace) lastLoss() (meta mvcc.Meta, z proto.Zxid, err error) {
+// lastLoss returns the zxid of the last accepted loss, or 0.
+func (s *KeySpace) lastLoss() (z proto.Zxid, err error) {
 	view := s.Storage.View()
 	defer view.Close()
-	meta, metaErr := mvcc.ReadMeta(view)
 	_, err = view.Get([]byte(acceptedKey), func(value []byte) error {
 		_, err := binary.Decode(value, binary.BigEndian, &z)
 		return err
 	})
-	return meta, z, errors.Join(metaErr, err)
+	return z, err
 }
 
 // keepBeforeLoss marks the keys in use as differing if they are from before a loss that was
 // accepted for the received ones.
 func (k *Keys) keepBeforeLoss(received *KeySpace) error {
-	_, loss, err := received.lastLoss()
+	loss, err := received.lastLoss()
 	if err != nil || loss == 0 || k.inUse == nil {
 		return err
 	}
-	own, ownLoss, err := k.inUse.lastLoss()
-	neverHadKeys := own.Revision == 1
-	if err != nil || neverHadKeys || ownLoss >= loss {
-		return err
+	ownLoss, err := k.inUse.lastLoss()
+	if err == nil && (ownLoss >= loss || k.inUse.isEmpty()) {
+		return nil
 	}
 	return k.SetDiffers(k.inUse, true)
+}
+
+// isEmpty reports whether the storage is known to have no keys, leases, users or roles.
+func (s *KeySpace) isEmpty() bool {
+	view := s.Storage.View()
+	defer view.Close()
+	stop := func(_, _ []byte) error { return errFound }
+	return view.Scan([]byte{0}, []byte(acceptedKey), stop) == nil
 }
