@@ -52,6 +52,16 @@ func electWithEmptySnapshots(t *testing.T, servers string, gap proto.Millis, hea
 	if servers[leader-1] != 'H' {
 		t.Errorf("got the leader %d, want one with the history", leader)
 	}
+	// A leader of 0.2.0 needs that from the servers of its quorum.
+	isBareQuorum := len(e.nodes) == len(servers)/2+1
+	for id, n := range e.nodes {
+		for _, m := range n.sent {
+			isAhead := m.Packet.Type == proto.PacketAckEpoch && m.Packet.Zxid.Epoch() == 2
+			if isBareQuorum && m.To == leader && isAhead {
+				t.Errorf("server %d: got ACKEPOCH %v, want none ahead of the leader", id, m.Packet.Zxid)
+			}
+		}
+	}
 }
 
 func loadEmptyTree(t *testing.T, r *replica.Replica, z proto.Zxid) {

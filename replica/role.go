@@ -121,6 +121,11 @@ func (m *Member) startLearner() {
 		Extensions:    m.peers.Own() | m.r.keyExtensions(),
 		MaxBuffer:     m.o.MaxBuffer,
 	}
+	// A leader of 0.2.0 would reject the empty snapshot as newer than its own transactions. For the
+	// zxid 0 it sends a snapshot, as to any new member.
+	if elected := m.el.Vote().Zxid; m.voter.YieldsToHistory() && elected.Counter() > 0 {
+		o.Last = 0
+	}
 	if m.o.Reconfig {
 		o.ConfigVersion = m.Config().Version
 	}
