@@ -35,7 +35,8 @@ const (
 	maxConnect = 10 * time.Second // limits dialling, and then the handshake
 )
 
-// run keeps the session connected until ctx ends or the session expires.
+// run keeps the session connected until ctx ends, the session expires, or the connection ends
+// during Close.
 func (s *session) run(ctx context.Context) {
 	defer close(s.done)
 	defer close(s.events)
@@ -57,7 +58,7 @@ func (s *session) run(ctx context.Context) {
 			pause, since = firstPause, time.Now()
 			next-- // try the same server first
 			s.setConnError(addr, err)
-			if !sleep.For(ctx, firstPause) {
+			if s.isClosing() || !sleep.For(ctx, firstPause) {
 				break
 			}
 			continue
@@ -78,6 +79,12 @@ func (s *session) run(ctx context.Context) {
 		pause = min(2*pause, maxPause)
 	}
 	s.setState(ctx, Closed)
+}
+
+func (s *session) isClosing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closing
 }
 
 // setServer records the address of the connected server.

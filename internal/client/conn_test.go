@@ -314,3 +314,22 @@ func TestMultiResult(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestSessionEndsWithConnectionDuringClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ends := newPipeClient(t, Options{})
+		server := <-ends
+		server.accept(30000)
+		synctest.Wait()
+		c.mu.Lock()
+		c.closing = true // Close has begun, but has not sent its request yet
+		c.mu.Unlock()
+		server.Close()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := c.Close(ctx); err != nil {
+			t.Errorf("got %v, want no error", err)
+		}
+	})
+}
