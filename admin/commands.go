@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/conf"
 	"zebu/internal/access/guard"
 	"zebu/internal/security/audit"
 	"zebu/internal/security/origin"
@@ -315,8 +316,12 @@ func refusalForWebPage(r *http.Request, names []string) string {
 	case !origin.Allowed(r, nil) && !origin.IsSameOrigin(r, names):
 		return "Requests from web pages (with an Origin header) may not change anything"
 	case origin.MayBeForeignLink(r, names):
+		advice := "Use the link in this server's list of commands, or a program such as curl"
+		if !origin.IsOwnHost(r.Host, names) {
+			advice += ". For the link to work, add this host name to " + conf.HostNamesKey
+		}
 		return "Another web site may have caused this request, so it may not change anything. " +
-			"Use the link in this server's list of commands, or a program such as curl"
+			advice
 	}
 	return ""
 }

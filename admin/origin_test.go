@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/conf"
 	"zebu/status/statustest"
 )
 
@@ -80,6 +81,8 @@ func TestLinksAndImagesChangeNothing(t *testing.T) {
 		{"localhost", "User-Agent: Mozilla/5.0 WindowsPowerShell/5.1", 200},
 		{"localhost", "User-Agent: node\nAccept-Language: *\nSec-Fetch-Mode: cors", 200},
 		{"localhost", browser + "Sec-Fetch-Site: none", 200},
+		{"localhost", browser + "Sec-Fetch-Site: none\nSec-Purpose: prefetch", 403},
+		{"localhost", browser + "Sec-Fetch-Site: none\nSec-Purpose: prefetch;prerender", 403},
 		{"localhost", browser + "Sec-Fetch-Site: cross-site", 403},
 		{"localhost", "Sec-Fetch-Site: same-site", 403},
 		{"192.0.2.1", browser, 403},
@@ -99,6 +102,16 @@ func TestLinksAndImagesChangeNothing(t *testing.T) {
 			if w.Code != want {
 				t.Errorf("%s, %s, %q: got %d, want %d", path, tt.host, tt.headers, w.Code, want)
 			}
+		}
+	}
+}
+
+func TestRefusalThroughAliasNamesSetting(t *testing.T) {
+	for host, want := range map[string]bool{"alias.example": true, "localhost": false} {
+		r := httptest.NewRequest(http.MethodGet, "http://"+host+"/commands/srst", nil)
+		r.Header.Set("Sec-Fetch-Site", "same-origin")
+		if got := refusalForWebPage(r, nil); strings.Contains(got, conf.HostNamesKey) != want {
+			t.Errorf("%s: got %q, want the setting in it: %t", host, got, want)
 		}
 	}
 }

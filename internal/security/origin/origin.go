@@ -44,7 +44,8 @@ func IsSameOrigin(r *http.Request, names []string) bool {
 // another server. Such a page can suppress Referer, and browsers send Sec-Fetch-Site only to HTTPS
 // and to localhost. Elsewhere, an address that the user has typed looks the same.
 func MayBeForeignLink(r *http.Request, names []string) bool {
-	isTyped := r.Header.Get("Sec-Fetch-Site") == "none"
+	// Chromium also sends "none" when a page makes it prefetch an address.
+	isTyped := r.Header.Get("Sec-Fetch-Site") == "none" && r.Header.Get("Sec-Purpose") == ""
 	if !isFromBrowser(r) || isTyped || IsSameOrigin(r, names) {
 		return false
 	}
