@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -140,31 +141,65 @@ func chooseFile(files []string, proc fs.FS) string {
 	if len(files) < 2 {
 		return cmp.Or(files...)
 	}
-	args := serverArguments(proc)
+	args := serverArguments(proc, files[0])
 	isUsed := func(file string) bool { return slices.Contains(args, file) }
 	return files[max(0, slices.IndexFunc(files, isUsed))]
 }
 
 // serverArguments returns the arguments of all running servers of zebu and ZooKeeper. Only Linux
-// shows them.
-func serverArguments(proc fs.FS) (all []string) {
-	isServer := func(arg string) bool { return arg == "server" || isServerClass(arg) }
+// shows them. Any user can start a process, so only trusted ones show that usual is still in use.
+func serverArguments(proc fs.FS, usual string) (all []string) {
 	processes, _ := fs.Glob(proc, "[0-9]*") // it fails only for a wrong pattern
 	for _, pid := range processes {
 		text, _ := fs.ReadFile(proc, pid+"/cmdline") // the process may have ended
 		args := strings.Split(string(text), "\x00")
-		if !slices.ContainsFunc(args, isServer) {
+		if !slices.Contains(args, "server") && !isZooKeeperCommand(args) {
 			continue
 		}
+		trusted := isTrustedProcess(proc, pid)
 		for _, arg := range args {
-			all = append(all, filepath.Clean(strings.TrimPrefix(arg, "--config=")))
+			arg = filepath.Clean(strings.TrimPrefix(arg, "--config="))
+			if trusted || (arg != usual && !isSameFile(arg, usual)) {
+				all = append(all, arg)
+			}
 		}
 	}
 	return all
 }
 
+func isZooKeeperCommand(args []string) bool {
+	return slices.ContainsFunc(args, isServerClass) && filepath.Base(args[0]) == "java"
+}
+
+// isServerClass is false for the tools in the servers' package, such as PurgeTxnLog.
 func isServerClass(arg string) bool {
-	return strings.HasPrefix(arg, "org.apache.zookeeper.server.")
+	return strings.HasPrefix(arg, "org.apache.zookeeper.server.") && strings.HasSuffix(arg, "Main")
+}
+
+func isTrustedProcess(proc fs.FS, pid string) bool {
+	status, _ := fs.ReadFile(proc, pid+"/status") // the process may have ended
+	for line := range strings.Lines(string(status)) {
+		var uid int
+		if _, err := fmt.Sscanf(line, "Uid: %d", &uid); err == nil {
+			return isTrusted(uid)
+		}
+	}
+	return false
+}
+
+// isTrusted reports whether a user is root, runs this command, or is an account for servers.
+func isTrusted(uid int) bool {
+	if uid == 0 || uid == os.Geteuid() {
+		return true
+	}
+	u, err := user.LookupId(fmt.Sprint(uid))
+	return err == nil && slices.Contains([]string{"zebu", "zookeeper", "kafka"}, u.Username)
+}
+
+func isSameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
 func isConfigName(arg string) bool {
@@ -182,7 +217,7 @@ func CheckLeftover() error {
 	if file := LocalFile(); file != usual {
 		return fmt.Errorf("using %q, because a server runs with it", file)
 	}
-	return checkLeftover(usual, serverArguments(os.DirFS("/proc")))
+	return checkLeftover(usual, serverArguments(os.DirFS("/proc"), usual))
 }
 
 func checkLeftover(file string, serverArgs []string) (err error) {

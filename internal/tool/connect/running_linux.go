@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,7 +14,7 @@ import (
 )
 
 // runningFile returns the zoo.cfg of the only server that runs, if that is another file than usual.
-// Otherwise it returns "". proc is the path of /proc.
+// Otherwise, or if the file of any server is unknown, it returns "". proc is the path of /proc.
 //
 // The file decides where credentials go, and any user can start a process. So both the process and
 // the file must belong to trusted users.
@@ -28,14 +27,14 @@ func runningFile(proc, usual string) string {
 	var files []string
 	for _, p := range all {
 		args, _ := p.CmdLine() // the process may have ended
-		file := resolveFor(fmt.Sprint(proc, "/", p.PID), configArgument(args))
-		if file == "" {
+		if !isServerCommand(args) || !isTrustedProcess(os.DirFS(proc), fmt.Sprint(p.PID)) {
 			continue
 		}
-		if isSameFile(file, usual) {
+		file, isKnown := resolveFor(fmt.Sprint(proc, "/", p.PID), configArgument(args))
+		if !isKnown || isSameFile(file, usual) {
 			return ""
 		}
-		if status, err := p.NewStatus(); err == nil && isTrusted(int(status.UIDs[0])) {
+		if file != "" {
 			files = append(files, file)
 		}
 	}
@@ -45,12 +44,13 @@ func runningFile(proc, usual string) string {
 	return files[0]
 }
 
+func isServerCommand(args []string) bool {
+	isZebu := len(args) > 1 && filepath.Base(args[0]) == "zebu" && args[1] == "server"
+	return isZebu || isZooKeeperCommand(args)
+}
+
 // configArgument returns the zoo.cfg in the command line of a server, or "".
 func configArgument(args []string) string {
-	isZebu := len(args) > 1 && filepath.Base(args[0]) == "zebu" && args[1] == "server"
-	if !isZebu && !slices.ContainsFunc(args, isServerClass) {
-		return ""
-	}
 	for _, arg := range slices.Backward(args) {
 		arg = strings.TrimPrefix(arg, "--config=")
 		if isConfigName(arg) && !strings.Contains(arg, "=") {
@@ -62,53 +62,53 @@ func configArgument(args []string) string {
 
 // resolveFor returns the absolute path of a file that a process has named, without links among its
 // directories. It returns "" if the process sees another file there, as it does in a container.
-func resolveFor(processDir, path string) string {
+func resolveFor(processDir, path string) (_ string, isKnown bool) {
 	if path == "" {
-		return ""
+		return "", false
 	}
-	if !filepath.IsAbs(path) {
+	isAbsolute := filepath.IsAbs(path)
+	if !isAbsolute {
 		path = processDir + "/cwd/" + path
 	}
 	dir, name := filepath.Split(path)
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
-		return ""
+		return "", isAbsolute && errors.Is(err, fs.ErrNotExist)
 	}
 	path = filepath.Join(dir, name)
 	seen := processDir + "/root" + path
 	_, err = os.Stat(seen) // only root and the user of the process may look there
 	if errors.Is(err, fs.ErrPermission) || isSameFile(seen, path) {
-		return path
+		return path, true
 	}
-	return ""
+	return "", true
 }
 
-func isSameFile(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
-}
-
-// isTrusted reports whether a user is root, runs this command, or is an account for servers.
-func isTrusted(uid int) bool {
-	if uid == 0 || uid == os.Geteuid() {
-		return true
-	}
-	u, err := user.LookupId(fmt.Sprint(uid))
-	return err == nil && slices.Contains([]string{"zebu", "zookeeper", "kafka"}, u.Username)
-}
-
-// isProtected reports whether trusted users own a file and its directories, and none of these is
-// writable for everybody. A sticky directory such as /tmp passes, unless the file is directly in
-// it: the files beside a zoo.cfg have settings too.
+// isProtected reports whether only trusted users can change a zoo.cfg and the files beside it that
+// have settings too.
 func isProtected(file string) bool {
-	for path := file; path != "/"; path = filepath.Dir(path) {
-		info, err := os.Lstat(path)
-		if err != nil || !isTrusted(int(info.Sys().(*syscall.Stat_t).Uid)) {
+	dir := filepath.Dir(file)
+	for _, side := range []string{file + ".options", dir + "/java.env", dir + "/zookeeper-env.sh"} {
+		if _, err := os.Lstat(side); !errors.Is(err, fs.ErrNotExist) && !isProtectedPath(side) {
 			return false
 		}
+	}
+	return isProtectedPath(file)
+}
+
+// isProtectedPath reports whether trusted users own a file and its directories, and only the owners
+// and root's group may write them. A sticky directory such as /tmp passes, unless the file is
+// directly in it, where anybody could add a file with settings.
+func isProtectedPath(file string) bool {
+	for path := file; path != "/"; path = filepath.Dir(path) {
+		info, err := os.Lstat(path)
+		if err != nil {
+			return false
+		}
+		owner := info.Sys().(*syscall.Stat_t)
+		isShared := info.Mode()&0o002 != 0 || (info.Mode()&0o020 != 0 && owner.Gid != 0)
 		isStickyAncestor := info.Mode()&fs.ModeSticky != 0 && len(path) < len(filepath.Dir(file))
-		if info.Mode()&0o002 != 0 && !isStickyAncestor {
+		if !isTrusted(int(owner.Uid)) || (isShared && !isStickyAncestor) {
 			return false
 		}
 	}

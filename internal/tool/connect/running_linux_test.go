@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"zebu/internal/dev/zoocfg"
@@ -30,6 +31,7 @@ func fakeProc(t *testing.T, uid int, root, workDir string, commands ...string) s
 }
 
 func TestRunningServerOutranksLeftoverFile(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022))
 	newFile := func() string { return zoocfg.Write(t, t.TempDir(), "") }
 	leftover, used, second, exposed := newFile(), newFile(), newFile(), newFile()
 	if err := os.Chmod(filepath.Dir(exposed), 0o777|os.ModeSticky); err != nil {
@@ -47,11 +49,59 @@ func TestRunningServerOutranksLeftoverFile(t *testing.T) {
 		"two servers":     {own(zebu+used, zebu+second), ""},
 		"another program": {own("grep server " + used), ""},
 		"an exposed file": {own(zebu + exposed), ""},
+		"no argument":     {own(zebu+used, zebu), ""},
+		"unknown cwd":     {fakeProc(t, 0, "/", "/missing", zebu+used, zebu+"zoo.cfg"), ""},
+		"not Java":        {own("sh org.apache.zookeeper.server.Main " + used), ""},
+		"beside a tool":   {own(zebu+used, "java org.apache.zookeeper.server.PurgeTxnLog"), used},
 		"another user":    {fakeProc(t, 54321, "/", "/", zebu+used), ""},
 		"in a container":  {fakeProc(t, 0, t.TempDir(), "/", zebu+used), ""},
 	} {
 		if got := runningFile(c.proc, leftover); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestUntrustedProcessCannotBringBackLeftover(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022))
+	leftover, used := zoocfg.Write(t, t.TempDir(), ""), zoocfg.Write(t, t.TempDir(), "")
+	proc := fakeProc(t, 0, "/", "/", "zebu server "+leftover, "zebu server "+used)
+	for uid, want := range map[int]string{0: leftover, 54321: used} {
+		status := fmt.Appendf(nil, "Uid:\t%d\t0\t0\t0\n", uid)
+		if err := os.WriteFile(proc+"/0/status", status, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := runningFile(proc, leftover); (got == used) != (want == used) {
+			t.Errorf("user %d: runningFile returns %q, want the choice of %q", uid, got, want)
+		}
+		if got := chooseFile([]string{leftover, used}, os.DirFS(proc)); got != want {
+			t.Errorf("user %d: chooseFile returns %q, want %q", uid, got, want)
+		}
+		err := checkLeftover(leftover, serverArguments(os.DirFS(proc), leftover))
+		if warns := want == used; (err != nil) != warns {
+			t.Errorf("user %d: got %v, want a warning: %t", uid, err, warns)
+		}
+	}
+}
+
+func TestGroupWritableSettingsAreNotProtected(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022))
+	for _, name := range []string{"zoo.cfg", "zoo.cfg.options", "java.env", "zookeeper-env.sh"} {
+		file := zoocfg.Write(t, t.TempDir(), "")
+		path := filepath.Join(filepath.Dir(file), name)
+		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Chmod(path, 0o660)); err != nil {
+			t.Fatal(err)
+		}
+		if os.Getegid() == 0 {
+			if !isProtected(file) {
+				t.Errorf("%s is refused with root's group, want it accepted", name)
+			}
+			if err := os.Chown(path, -1, 54321); err != nil {
+				t.Skip(err)
+			}
+		}
+		if isProtected(file) {
+			t.Errorf("%s is accepted although a group may write it, want it refused", name)
 		}
 	}
 }
