@@ -59,9 +59,13 @@ func (m members) checkQuorumOfOthers(c *conf.Config) error {
 		return nil
 	}
 	var others quorum.Set
+	lacksID := false
 	for i := range m {
 		s := &m[i]
 		votes := s.Role == status.Leader || s.Role == status.Follower
+		if i > 0 && votes && s.ID == nil {
+			lacksID = true
+		}
 		if votes && s.ID != nil && proto.ServerID(*s.ID) != q.ServerID {
 			others.Add(proto.ServerID(*s.ID))
 		}
@@ -72,6 +76,10 @@ func (m members) checkQuorumOfOthers(c *conf.Config) error {
 	}
 	if committed.Verifier().HasQuorum(others) && newest.Verifier().HasQuorum(others) {
 		return nil
+	}
+	if lacksID {
+		return errors.New("cannot tell whether the ensemble can spare this server: other members " +
+			"serve, but do not tell their ids. If they enforce authentication, use --auth")
 	}
 	return fmt.Errorf("the ensemble cannot spare this server now: %d of the %d other voters are "+
 		"seen to serve, which is no quorum. Start the others. If they run, name their client "+

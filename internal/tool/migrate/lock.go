@@ -22,32 +22,69 @@ const (
 
 var lockName = regexp.MustCompile(`^` + lockPrefix + `(\d+)-(\d{10})$`)
 
-// lockEnsemble keeps other machines from stopping their servers. The caller must call unlock even
-// after an error. If the ensemble forbids the lock, that is only a note.
-func (j *job) lockEnsemble(ctx context.Context, p *plan) (unlock func(), _ error) {
+var errLockHeld = errors.New("'zebu migrate' is running")
+
+// lock is the ensemble's lock.
+type lock struct {
+	check  func(context.Context) error // returns an error unless the lock is still held
+	unlock func()
+}
+
+// noLock is for a run that goes on without the lock.
+var noLock = lock{
+	check:  func(context.Context) error { return nil },
+	unlock: func() {},
+}
+
+// prepareStop takes the lock, and then calls recheck, which finds out whether the server may be
+// voting and can be spared. A server that does not vote needs no lock. The caller must call unlock
+// even after an error.
+func (j *job) prepareStop(
+	ctx context.Context, p *plan, recheck func() (mayVote bool, _ error),
+) (lock, error) {
+	l, lockErr := j.lockEnsemble(ctx, p)
+	if isForbidden(lockErr) {
+		l.unlock()
+		if err := j.confirmWithoutLock(ctx, lockErr); err != nil {
+			return noLock, err
+		}
+		l, lockErr = noLock, nil
+	}
+	mayVote, err := recheck()
+	switch {
+	case !mayVote:
+		l.check = noLock.check
+	case errors.Is(lockErr, errLockHeld), lockErr != nil && err == nil:
+		// The holder may have stopped its server, so a missing quorum is no news.
+		err = fmt.Errorf("cannot lock the ensemble: %w", lockErr)
+	}
+	return l, err
+}
+
+func (j *job) confirmWithoutLock(ctx context.Context, reason error) error {
+	note := fmt.Sprintf("The ensemble allows this command no lock in %s (%v). If it needs "+
+		"credentials, give them with --auth. Otherwise make sure that no other machine runs "+
+		"'zebu migrate' until this command has ended", lockParent, reason)
+	j.print(ui.Object{"note": note}, note+".\n")
+	return j.Confirm(ctx, "Continue without the lock?")
+}
+
+// lockEnsemble keeps other machines from stopping their servers.
+func (j *job) lockEnsemble(ctx context.Context, p *plan) (lock, error) {
 	c, err := p.load()
 	if err != nil || isAlone(c) || c.Quorum.Observer {
-		return func() {}, err
+		return noLock, err
 	}
 	t, err := j.target(p, c)
 	if err != nil {
-		return func() {}, err
+		return noLock, err
 	}
 	id := c.Quorum.ServerID
 	others := j.newMembers(c, j.status(ctx, t)).otherAddresses(id)
 	if len(others) == 0 {
-		return func() {}, errors.New("cannot lock the ensemble: no other member serves")
+		return noLock, errors.New("no other member serves")
 	}
-	unlock, err = j.takeLock(ctx, t, others, id)
-	switch {
-	case isForbidden(err):
-		note := fmt.Sprintf("The ensemble allows this command no lock in %s (%v). Make sure that "+
-			"no other machine runs 'zebu migrate' until it has ended", lockParent, err)
-		j.print(ui.Object{"note": note}, note+".\n")
-	case err != nil:
-		return unlock, fmt.Errorf("cannot lock the ensemble: %w", err)
-	}
-	return unlock, nil
+	return j.takeLock(ctx, t, others, id)
 }
 
 // isForbidden reports whether ACLs or settings have caused an error, so that a retry cannot help.
@@ -71,10 +108,10 @@ func (m members) otherAddresses(own proto.ServerID) (addrs []string) {
 // another holder. The caller must call unlock even after an error.
 func takeLock(
 	ctx context.Context, t *connect.Target, addrs []string, id proto.ServerID,
-) (unlock func(), _ error) {
+) (lock, error) {
 	session, err := t.Connect(ctx, addrs...)
 	if err != nil {
-		return func() {}, err
+		return noLock, err
 	}
 	limited, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
@@ -86,14 +123,41 @@ func takeLock(
 	if err == nil {
 		err = checkFirst(limited, session, own)
 	}
-	return func() {
+	check := func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+		defer cancel()
+		return checkHeld(ctx, session, own)
+	}
+	unlock := func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.Timeout)
 		defer cancel()
 		if own != "" {
 			_ = session.Connected(ctx) // an election may have closed the connection
 		}
 		_ = session.Close(ctx) // otherwise the session expires
-	}, err
+	}
+	return lock{check, unlock}, err
+}
+
+// checkHeld returns an error unless the node at ownPath still exists.
+func checkHeld(ctx context.Context, session *client.Client, ownPath string) error {
+	err := session.Sync(ctx, ownPath)
+	if err == nil {
+		_, err = session.Exists(ctx, ownPath, false)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot confirm that this command still holds the lock: %w", err)
+	}
+	return nil
+}
+
+// mayBeLock is false for a node that is gone, persistent or unreadable. No run holds such a node.
+func mayBeLock(ctx context.Context, session *client.Client, name string) bool {
+	stat, err := session.Exists(ctx, client.Join(lockParent, name), false)
+	if err != nil {
+		return !errors.Is(err, proto.ErrNoNode) && !errors.Is(err, proto.ErrNoAuth)
+	}
+	return stat.EphemeralOwner != 0
 }
 
 // checkFirst returns an error if another server has an earlier node than the one at ownPath.
@@ -104,13 +168,13 @@ func checkFirst(ctx context.Context, session *client.Client, ownPath string) err
 	names, _, err := session.Children(ctx, lockParent, false)
 	for _, name := range names {
 		switch id, number := parseLockName(name); {
-		case id == "", number >= ownNumber:
+		case id == "", number >= ownNumber, !mayBeLock(ctx, session, name):
 		case id == ownID:
 			_ = session.Delete(ctx, client.Join(lockParent, name), client.AnyVersion)
 		default:
-			err = fmt.Errorf("'zebu migrate' is running for server %s: try again when it has "+
+			err = fmt.Errorf("%w for server %s: try again when it has "+
 				"ended. If it was killed, its node %s/%s expires, usually within 30 seconds",
-				id, lockParent, name)
+				errLockHeld, id, lockParent, name)
 		}
 	}
 	return err

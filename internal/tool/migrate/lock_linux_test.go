@@ -60,9 +60,17 @@ func TestLockIsHeldFromAgreementToEnd(t *testing.T) {
 	}
 }
 
-func TestForbiddenLockIsOnlyANote(t *testing.T) {
+func TestForbiddenLockNeedsSecondAgreement(t *testing.T) {
 	m := newSimulated(t)
 	m.lockErr = proto.ErrNoAuth
+	decline := func(_ context.Context, question string) error {
+		if strings.Contains(question, "without the lock") {
+			return errors.New("declined")
+		}
+		return nil
+	}
+	m.expect(Options{Confirm: decline}, "--auth", "error: declined")
+	m.requireOnly(oldUnit)
 	m.expect(Options{}, "allows this command no lock", "zebu serves")
 	m.expect(undo, "allows this command no lock", "ZooKeeper serves")
 }
@@ -99,16 +107,16 @@ func TestLockExcludesOnlyOtherServers(t *testing.T) {
 	target, addrs := lockTarget(t, zebutest.Start(t).ConnectString())
 	take := func(id proto.ServerID) func() {
 		t.Helper()
-		unlock, err := takeLock(t.Context(), target, addrs, id)
+		l, err := takeLock(t.Context(), target, addrs, id)
 		if err != nil {
 			t.Errorf("server %d: got %v, want the lock", id, err)
 		}
-		return unlock
+		return l.unlock
 	}
 	expire := take(2) // this run is killed, and its session stays
 	defer expire()
-	unlock, err := takeLock(t.Context(), target, addrs, 1)
-	unlock()
+	l, err := takeLock(t.Context(), target, addrs, 1)
+	l.unlock()
 	if err == nil || !strings.Contains(err.Error(), "is running for server 2") {
 		t.Errorf("got %v, want an error that names server 2", err)
 	}
@@ -139,10 +147,67 @@ func TestWaysToForbidLock(t *testing.T) {
 		"local sessions": local.ConnectString(),
 	} {
 		target, addrs := lockTarget(t, servers)
-		unlock, err := takeLock(t.Context(), target, addrs, 1)
-		unlock()
+		l, err := takeLock(t.Context(), target, addrs, 1)
+		l.unlock()
 		if !isForbidden(err) {
 			t.Errorf("%s: got %v, want an error that lets the command go on", name, err)
 		}
+	}
+}
+
+func TestMembersWithoutIDs(t *testing.T) {
+	m := newSimulated(t)
+	m.hidesIDs = true
+	m.expect(Options{}, "their ids", "--auth")
+	m.requireOnly(oldUnit)
+}
+
+func TestLostLockStopsNoServer(t *testing.T) {
+	m := newSimulated(t)
+	for _, unit := range []string{oldUnit, packageUnit} {
+		o := Options{Undo: unit == packageUnit}
+		m.atChange = func() {
+			m.isLocked = false
+			if !m.active[unit] {
+				t.Fatalf("%s has stopped without the lock", unit)
+			}
+		}
+		m.expect(o, "error:")
+		m.requireOnly(unit)
+		m.atChange = func() {}
+		m.expect(o, " serves a")
+	}
+}
+
+func TestOnlyEphemeralNodeHoldsLock(t *testing.T) {
+	target, addrs := lockTarget(t, zebutest.Start(t).ConnectString())
+	session, err := target.Connect(t.Context(), addrs...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close(t.Context())
+	node := client.Create{Path: "/zookeeper/migrating-9-0000000000", ACL: client.OpenACL()}
+	if _, _, err := session.Create(t.Context(), node); err != nil {
+		t.Fatal(err)
+	}
+	l, err := takeLock(t.Context(), target, addrs, 1)
+	defer l.unlock()
+	if err := errors.Join(err, l.check(t.Context())); err != nil {
+		t.Fatalf("got %v, want the lock", err)
+	}
+	later, _ := takeLock(t.Context(), target, addrs, 1) // it deletes the earlier node
+	defer later.unlock()
+	if err := l.check(t.Context()); !errors.Is(err, proto.ErrNoNode) {
+		t.Errorf("got %v, want an error for the deleted node", err)
+	}
+}
+
+func TestLoserReadsOnlyThatLockIsHeld(t *testing.T) {
+	m := newSimulated(t)
+	m.lockErr = errLockHeld
+	m.atLock = func() { m.roles[2] = statusreport.Down }
+	out := m.migrate(t.Context(), Options{})
+	if !strings.HasSuffix(out, "error: cannot lock the ensemble: "+m.lockErr.Error()+"\n") {
+		t.Errorf("got this output, want only the error of the lock:\n%s", out)
 	}
 }

@@ -21,7 +21,7 @@ type machine interface {
 	doctor(ctx context.Context, t *connect.Target, o conf.Options, maxNodes int) *doctor.Report
 	takeLock(
 		ctx context.Context, t *connect.Target, addrs []string, id proto.ServerID,
-	) (unlock func(), _ error)
+	) (lock, error)
 }
 
 // process is a running ZooKeeper server.

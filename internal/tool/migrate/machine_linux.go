@@ -56,7 +56,7 @@ func (linux) doctor(
 
 func (linux) takeLock(
 	ctx context.Context, t *connect.Target, addrs []string, id proto.ServerID,
-) (unlock func(), _ error) {
+) (lock, error) {
 	return takeLock(ctx, t, addrs, id)
 }
 

@@ -111,14 +111,17 @@ func (j *job) execute(ctx context.Context) error {
 	if err := j.Confirm(ctx, "Continue to replace ZooKeeper?"); err != nil {
 		return err
 	}
-	unlock, lockErr := j.lockEnsemble(ctx, p)
-	defer unlock()
-	if zk != nil { // it may vote, even while its unit is starting or stopping
-		if err := errors.Join(j.recheckQuorum(ctx, p), lockErr); err != nil {
-			return err
+	l, err := j.prepareStop(ctx, p, func() (bool, error) {
+		if zk == nil {
+			return false, nil
 		}
+		return true, j.recheckQuorum(ctx, p) // it may vote, even while its unit starts or stops
+	})
+	defer l.unlock()
+	if err != nil {
+		return err
 	}
-	return j.replace(ctx, p)
+	return j.replace(ctx, p, l)
 }
 
 // recheckQuorum returns an error unless the other members are a quorum right now.
@@ -188,10 +191,12 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 	if err := j.Confirm(ctx, "Replace this server now?"); err != nil {
 		return err
 	}
-	unlock, lockErr := j.lockEnsemble(ctx, &e.plan)
-	defer unlock()
 	// Another member may have stopped since the plan was made.
-	if err := errors.Join(j.recheckQuorum(ctx, &e.plan), lockErr); err != nil {
+	l, err := j.prepareStop(ctx, &e.plan, func() (bool, error) {
+		return true, j.recheckQuorum(ctx, &e.plan)
+	})
+	defer l.unlock()
+	if err != nil {
 		return err
 	}
 	if outdated != nil {
@@ -199,19 +204,19 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 			return err
 		}
 	}
-	return j.replace(ctx, &e.plan)
+	return j.replace(ctx, &e.plan, l)
 }
 
 // replace makes zebu serve, or else ZooKeeper again.
-func (j *job) replace(ctx context.Context, p *plan) error {
-	failure := j.toZebu(ctx, p)
+func (j *job) replace(ctx context.Context, p *plan, l lock) error {
+	failure := j.toZebu(ctx, p, l)
 	if failure == nil {
 		return j.printNextSteps(ctx, p)
 	}
 	j.printFailure(ctx, failure)
 	ctx = context.WithoutCancel(ctx)
 	j.Wait = max(j.Wait, DefaultWait) // Java takes longer to start
-	if err := j.toZooKeeper(ctx, p); err != nil {
+	if err := j.toZooKeeper(ctx, p, noLock); err != nil {
 		return fmt.Errorf("going back has failed too: %w\n%s", err, retryAdvice)
 	}
 	if err := j.cleanUp(ctx, p); err != nil {
@@ -239,17 +244,17 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 	if err := j.Confirm(ctx, "Go back to ZooKeeper now?"); err != nil {
 		return err
 	}
-	unlock, lockErr := j.lockEnsemble(ctx, p)
-	defer unlock()
-	hasServed, err := j.checkUndo(ctx, p)
-	if hasServed {
-		err = errors.Join(err, lockErr)
-	}
+	var hasServed bool
+	l, err := j.prepareStop(ctx, p, func() (_ bool, err error) {
+		hasServed, err = j.checkUndo(ctx, p)
+		return hasServed, err
+	})
+	defer l.unlock()
 	if err != nil {
 		return err
 	}
 	p.WasEnabled = p.WasEnabled || j.isEnabled(ctx, p.NewUnit)
-	failure := j.toZooKeeper(ctx, p)
+	failure := j.toZooKeeper(ctx, p, l)
 	if failure == nil {
 		j.printResult("zookeeper", "ZooKeeper serves and is in sync.\n")
 		return j.cleanUp(context.WithoutCancel(ctx), p)
@@ -258,7 +263,7 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 		return fmt.Errorf("%w\n%s", failure, retryAdvice)
 	}
 	j.printFailure(ctx, failure)
-	if err := j.toZebu(context.WithoutCancel(ctx), p); err != nil {
+	if err := j.toZebu(context.WithoutCancel(ctx), p, noLock); err != nil {
 		return fmt.Errorf("zebu has failed too: %w\n%s", err, retryAdvice)
 	}
 	return errors.New("ZooKeeper was not put back. zebu serves again")

@@ -44,6 +44,8 @@ type simulated struct {
 	atLock   func() // is called before the ensemble's lock is taken
 	lockErr  error
 	isLocked bool
+
+	hidesIDs bool // as members do that enforce authentication
 }
 
 func newSimulated(t *testing.T) *simulated {
@@ -189,6 +191,9 @@ func (m *simulated) status(context.Context, *connect.Target) (rows []statusrepor
 			Role:    role,
 			Version: "3.9.5",
 		})
+		if m.hidesIDs {
+			rows[i].ID = nil
+		}
 	}
 	if m.active[packageUnit] {
 		rows[0].Version += "-zebu"
@@ -207,13 +212,19 @@ func (m *simulated) doctor(
 
 func (m *simulated) takeLock(
 	_ context.Context, _ *connect.Target, addrs []string, _ proto.ServerID,
-) (unlock func(), _ error) {
+) (lock, error) {
 	if strings.Contains(fmt.Sprint(addrs), "127.0.0.1:") {
 		m.Errorf("the lock is held through %v, want only other members", addrs)
 	}
 	m.atLock()
 	m.isLocked = m.lockErr == nil
-	return func() { m.isLocked = false }, m.lockErr
+	check := func(context.Context) error {
+		if !m.isLocked {
+			return proto.ErrSessionExpired
+		}
+		return nil
+	}
+	return lock{check, func() { m.isLocked = false }}, m.lockErr
 }
 
 // migrate runs the command, and returns its output with its error.

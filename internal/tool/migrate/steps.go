@@ -36,7 +36,7 @@ func (j *job) perform(ctx context.Context, steps ...step) error {
 func (j *job) isSwitched(p *plan) bool { return exists(j.root + p.switchFile()) }
 
 // toZebu replaces ZooKeeper, or does what is left of that.
-func (j *job) toZebu(ctx context.Context, p *plan) error {
+func (j *job) toZebu(ctx context.Context, p *plan, l lock) error {
 	if err := j.save(p, replacing); err != nil {
 		return err
 	}
@@ -44,6 +44,7 @@ func (j *job) toZebu(ctx context.Context, p *plan) error {
 		err := j.perform(ctx,
 			step{"Preparing " + p.NewUnit, p.writeOptions},
 			step{"", func() error { return j.writeUnits(ctx, p) }},
+			step{"", func() error { return l.check(ctx) }},
 			step{"Stopping " + p.OldUnit, func() error { return j.stop(ctx, p.OldUnit) }},
 			step{"", func() error { return j.awaitServerExit(ctx, p) }},
 			step{"", func() error { return j.copyData(ctx, p) }},
@@ -63,7 +64,7 @@ func (j *job) toZebu(ctx context.Context, p *plan) error {
 }
 
 // toZooKeeper makes ZooKeeper serve, from any step of toZebu. The files of the migration stay.
-func (j *job) toZooKeeper(ctx context.Context, p *plan) error {
+func (j *job) toZooKeeper(ctx context.Context, p *plan, l lock) error {
 	if err := j.save(p, goingBack); err != nil {
 		return err
 	}
@@ -71,6 +72,7 @@ func (j *job) toZooKeeper(ctx context.Context, p *plan) error {
 		err := j.perform(ctx,
 			step{"", p.checkDataForZooKeeper}, // zebu keeps running if it is the only one that can
 			step{"", func() error { return j.setAtBoot(ctx, p, "enable", p.OldUnit) }},
+			step{"", func() error { return l.check(ctx) }},
 			step{"Stopping " + p.NewUnit, func() error { return j.stop(ctx, p.NewUnit) }},
 			step{"", func() error { return inuse.CheckLocks(p.Dirs...) }},
 			step{"", p.checkDataForZooKeeper},
