@@ -62,8 +62,8 @@ func Time(text string, now time.Time) (t time.Time, assumed bool, err error) {
 		return now.Add(-ago), false, nil
 	}
 	for back, day := range []string{"today", "yesterday"} {
-		if clock, ok := strings.CutPrefix(text, day); ok {
-			text = now.AddDate(0, 0, -back).Format(time.DateOnly) + clock
+		if len(text) >= len(day) && strings.EqualFold(text[:len(day)], day) {
+			text = now.AddDate(0, 0, -back).Format(time.DateOnly) + text[len(day):]
 		}
 	}
 	if t, ok := partialTime(text, now); ok {

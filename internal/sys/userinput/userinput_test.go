@@ -56,6 +56,9 @@ func TestTime(t *testing.T) {
 		"-2d":                             "48h0m0s false",
 		"--1h":                            "expected",
 		"-1h ago":                         "expected",
+		"+90m":                            exact, // released versions accept it
+		"Yesterday":                       "41h0m0s true",
+		"TODAY 14:30 UTC":                 exact,
 		"today":                           "17h0m0s true",
 		"yesterday":                       "41h0m0s true",
 		"yesterday 15:30":                 "25h30m0s true",
