@@ -53,7 +53,7 @@ func (c *console) authorize(r *request, a access) error {
 		return err
 	}
 	if err := c.Guard.Admit(r.ctx, need, v); err != nil {
-		return err
+		return c.explainToViewer(r, err)
 	}
 	if need != guard.KeysOfUser {
 		r.ids = v.IDs
@@ -89,8 +89,23 @@ func (c *console) authorizeSessions(r *request) error {
 	case v.Scheme == "":
 		return errSignIn
 	}
+	return c.explainToViewer(r, err)
+}
+
+// explainToViewer replaces a refusal if the user has signed in as a viewer.
+func (c *console) explainToViewer(r *request, err error) error {
+	v := guard.NewVisit(r.Request, "")
+	if _, isRefused := errors.AsType[*guard.Refusal](err); !isRefused || v.Scheme == "" {
+		return err
+	}
+	if view := c.Guard.View(r.ctx, v); view.Znodes == nil && view.Sessions != nil {
+		return errOnlyViewer
+	}
 	return err
 }
+
+var errOnlyViewer = &failure{http.StatusForbidden,
+	"Viewers see only the traffic and the events.", "znode"}
 
 // authorizeReports checks a call for the traffic or the events, and sets r.view. It refuses other
 // web sites, which could make this server ask the other members.

@@ -184,6 +184,10 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 	for _, name := range slices.Concat(readCalls, writeCalls, []string{"sessions", "session"}) {
 		f.want(viewer, name, nil, 403)
 	}
+	for _, name := range []string{readCalls[0], "sessions"} {
+		f.want(viewer, name, nil, 403, "Viewers see only", "!wrong")
+		f.want(wrong, name, nil, 403, "!Viewers see only")
+	}
 	for need := guard.Profiles; need <= guard.Sessions; need++ {
 		local := netip.MustParseAddr("127.0.0.1")
 		v := &guard.Visit{Scheme: "digest", Data: "oncall:pw", Remote: local, Local: local}
