@@ -298,10 +298,13 @@ func (r *recoverer) recoverKeys() error {
 		r.Replica.AttachEtcd(space.Store)
 		return r.forgetAcceptance() // the rest stays, because the operator may restore the logs
 	}
-	if p.accepted != nil {
-		if err := r.skipLog(space); err != nil {
+	if p.accepted != nil && r.h.hasPeers() {
+		if err := space.recordLoss(r.Replica.Applied()); err != nil {
 			return err
 		}
+	}
+	if p.accepted != nil {
+		r.skipLog(space)
 	}
 	if err := r.align(space); err != nil {
 		return err
@@ -365,14 +368,12 @@ func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
 
 // skipLog keeps the logged transactions away from keys on which they were never evaluated.
 // A server without peers also leaves out a zxid, so that its logs do not lead across this point.
-func (r *recoverer) skipLog(space *KeySpace) error {
+func (r *recoverer) skipLog(space *KeySpace) {
 	last := r.Replica.Applied()
 	if !r.h.hasPeers() {
-		space.Store.Advance(last + 1)
-		return nil
+		last++
 	}
 	space.Store.Advance(last)
-	return space.recordLoss(last)
 }
 
 // align makes the key space and the replica agree, and attaches the one to the other.
