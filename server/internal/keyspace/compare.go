@@ -113,8 +113,8 @@ func (s *Service) reportKeptLoop() {
 		if kept, _ := s.keys.ReplacedDirs(); len(kept) > 0 {
 			problem = "its etcd keys differed from those of a quorum, and were replaced. Clients " +
 				"may have read wrong values. The old keys are in " + strings.Join(kept, " and ") +
-				". If a loss was accepted on another member, they may be the only good ones. " +
-				"Examine them as docs/recovery.md says, then remove that directory or go back to it."
+				": examine them as docs/recovery.md says, then remove that directory. But if a " +
+				"loss was accepted on another member, they may be the only good keys."
 			again = time.After(time.Second)
 		}
 		changed := s.env.Problems.Set(keysKept, problem)
