@@ -59,6 +59,8 @@ func newExperiment(t *testing.T, l layout) *experiment {
 			wait.NoError(t, "a third voter", func() error {
 				return reconfigure(x.Member(damagedID), voterLines(x.Members))
 			})
+			// The new voter connects again, and the first etcd write needs all members.
+			x.AwaitMode(lateID, "follower")
 		}
 		x.write(epoch)
 		for _, m := range x.Members {
