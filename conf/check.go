@@ -252,7 +252,7 @@ func (l *loader) checkQuorumAuth() {
 // Distributed reports whether the configuration is for a member of an ensemble
 // (docs/reference/configuration.md).
 func (c *Config) Distributed() bool {
-	return c.Quorum.Voters() > 1 || !c.Quorum.Standalone || c.Quorum.isOutside()
+	return c.Quorum.Voters() > 1 || !c.Quorum.Standalone || c.Quorum.isNonMember()
 }
 
 // Voters returns the number of voting members.

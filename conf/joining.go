@@ -26,9 +26,9 @@ func (q *Quorum) Self() *quorum.Member {
 	return q.joining
 }
 
-// isOutside reports whether an ensemble has committed this configuration without this server. If
+// isNonMember reports whether an ensemble has committed this configuration without this server. If
 // that ensemble has one voter, this server must not take itself for a standalone server.
-func (q *Quorum) isOutside() bool {
+func (q *Quorum) isNonMember() bool {
 	isCommitted := q.Reconfig && q.Config.Version > 0
 	return isCommitted && q.ServerID >= 0 && q.Config.Member(q.ServerID) == nil
 }
@@ -36,7 +36,7 @@ func (q *Quorum) isOutside() bool {
 // readJoining reads the line of a server that is not in its dynamic configuration.
 func (l *loader) readJoining() {
 	q := &l.c.Quorum
-	if !q.isOutside() {
+	if !q.isNonMember() {
 		return
 	}
 	path := l.c.File + joiningSuffix

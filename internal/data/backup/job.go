@@ -137,7 +137,7 @@ func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) 
 		j.warn(fmt.Errorf("using the other servers: %w", s.failures))
 	}
 	if err != nil && !j.Follow {
-		j.leaveOut(s.silent)
+		j.skipSilentServers(s.silent)
 	}
 	return list, err
 }

@@ -54,8 +54,8 @@ func (j *Job) once(ctx context.Context) error {
 	return nil // older backups stay, because this one may be worse
 }
 
-// leaveOut keeps the further attempts of once from waiting for silent servers again.
-func (j *Job) leaveOut(silent []string) {
+// skipSilentServers keeps the further attempts of once from waiting for silent servers again.
+func (j *Job) skipSilentServers(silent []string) {
 	for _, server := range silent {
 		j.warn(fmt.Errorf("using the other servers: %s: %w", server, errSilent))
 	}

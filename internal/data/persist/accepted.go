@@ -47,9 +47,9 @@ func (s *KeySpace) lastLoss() (z proto.Zxid, err error) {
 	return z, err
 }
 
-// keepBeforeLoss marks the keys in use as differing if they are from before a loss that was
+// keepKeysFromBeforeLoss marks the keys in use as differing if they are from before a loss that was
 // accepted for the received ones.
-func (k *Keys) keepBeforeLoss(received *KeySpace) error {
+func (k *Keys) keepKeysFromBeforeLoss(received *KeySpace) error {
 	loss, err := received.lastLoss()
 	if err != nil || loss == 0 || k.inUse == nil {
 		return err

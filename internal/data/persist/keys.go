@@ -159,7 +159,7 @@ func (k *Keys) prepare(s *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error 
 	if _, err := s.Storage.Sync(); err != nil {
 		return err
 	}
-	if err := k.keepBeforeLoss(s); err != nil {
+	if err := k.keepKeysFromBeforeLoss(s); err != nil {
 		return err
 	}
 	if err := k.requireKeysAt(z); err != nil {

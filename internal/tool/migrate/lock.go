@@ -121,12 +121,12 @@ func takeLock(
 		Mode: proto.EphemeralSequential,
 	})
 	if err == nil {
-		err = checkFirst(limited, session, own)
+		err = checkNoEarlierLock(limited, session, own)
 	}
 	check := func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 		defer cancel()
-		return checkHeld(ctx, session, own)
+		return checkLockHeld(ctx, session, own)
 	}
 	unlock := func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.Timeout)
@@ -139,8 +139,8 @@ func takeLock(
 	return lock{check, unlock}, err
 }
 
-// checkHeld returns an error unless the node at ownPath still exists.
-func checkHeld(ctx context.Context, session *client.Client, ownPath string) error {
+// checkLockHeld returns an error unless the node at ownPath still exists.
+func checkLockHeld(ctx context.Context, session *client.Client, ownPath string) error {
 	err := session.Sync(ctx, ownPath)
 	if err == nil {
 		_, err = session.Exists(ctx, ownPath, false)
@@ -160,10 +160,10 @@ func mayBeLock(ctx context.Context, session *client.Client, name string) bool {
 	return stat.EphemeralOwner != 0
 }
 
-// checkFirst returns an error if another server has an earlier node than the one at ownPath.
-// Earlier nodes of the same server are from killed runs, because a machine has one run at a time.
-// It deletes them, so that the next machine need not wait for their sessions to expire.
-func checkFirst(ctx context.Context, session *client.Client, ownPath string) error {
+// checkNoEarlierLock returns an error if another server has an earlier node than the one at
+// ownPath. Earlier nodes of the same server are from killed runs, because a machine has one run at
+// a time. It deletes them, so that the next machine need not wait for their sessions to expire.
+func checkNoEarlierLock(ctx context.Context, session *client.Client, ownPath string) error {
 	ownID, ownNumber := parseLockName(path.Base(ownPath))
 	names, _, err := session.Children(ctx, lockParent, false)
 	for _, name := range names {
