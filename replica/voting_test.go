@@ -132,6 +132,23 @@ func TestMemberWithOnlyEpochsVotes(t *testing.T) {
 	}
 }
 
+// Its log and the marks of its end may be gone too, and server 2 may have later writes.
+func TestMemberWithoutItsRecordWaitsForAllVoters(t *testing.T) {
+	for _, snapshot := range []proto.Zxid{0, proto.MakeZxid(2, 0)} {
+		r := New(Options{})
+		r.state.Applied = snapshot
+		disk := Disk{AcceptedEpoch: 2, CurrentEpoch: 2, Voting: Voting{Missing: true}}
+		m := startLast(t, 3, r, disk)
+		ownVote{1, 0x200000001, "1 2 3", 3}.sendTo(t, m)
+		parttest.Equal(t, "abstains beside one voter", m.Exclusions().Empty, true)
+		parttest.Equal(t, "record for a restart", m.Voting(), disk.Voting)
+		ownVote{2, 0x200000005, "1 2 3", 3}.sendTo(t, m)
+		parttest.Equal(t, "abstains beside all voters", m.Exclusions().Empty, false)
+		m.voter.EnterEpoch()
+		parttest.Equal(t, "record in the next epoch", m.Voting(), Voting{})
+	}
+}
+
 func TestMemberWithOnlyEpochsRefusesTheVoteOfAServerWithData(t *testing.T) {
 	for name, c := range map[string]struct {
 		vote     proto.Notification
@@ -204,6 +221,12 @@ func TestEmptySnapshotVotesForTheHistoryOfItsEpoch(t *testing.T) {
 		n.Leader, n.Zxid = 1, proto.MakeZxid(1, 2)
 	}
 	parttest.Equal(t, "candidate", m.Vote().Leader, proto.ServerID(1))
+
+	// The link breaks before this member has entered the epoch.
+	m.prepareElection()
+	m.elect()
+	parttest.OK(t, m.HandleNotification(1, &n))
+	parttest.Equal(t, "abstains in the next election", m.Exclusions().Empty, false)
 }
 
 func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {

@@ -258,10 +258,20 @@ func (r *recoverer) recoverVoting() (err error) {
 		return voting.SetStandalone(r.h.Store)
 	}
 	r.Disk.Voting, err = voting.Load(r.h.Store, r.h.Replica.ServerID, r.Replica.Applied())
-	if err != nil || r.Disk.Voting.LastVoters == "" {
+	if err != nil {
 		return err
 	}
-	return voting.Save(r.h.Store, r.Disk.Voting) // it may be derived from files that will change
+	v := &r.Disk.Voting
+	// A member that has no epoch yet gets the file now, so that its absence means something later.
+	isNew := v.Missing && r.Disk.CurrentEpoch == 0
+	if isNew {
+		v.Missing = false
+	}
+	// The last voters may be derived from files that will change.
+	if v.LastVoters != "" || (isNew && !r.Disk.Lost) {
+		return voting.Save(r.h.Store, *v)
+	}
+	return nil
 }
 
 // recoverKeys gives the replica the key space that belongs to its history.

@@ -4,12 +4,16 @@ package voting
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
 )
+
+// fileName is the file of [storage.Store.Voters].
+const fileName = "voters"
 
 // The file has one of these lines, or [replica.Voting].LastVoters.
 const (
@@ -33,6 +37,10 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 		return replica.Voting{LastVoters: line}, nil
 	case line == standalone, line == "" && last > 0 && !wasMember(store):
 		return replica.Voting{LastVoters: replica.FormatIDs(id)}, nil
+	case line == "":
+		dir, _ := store.Dirs()
+		names, err := store.FS().ReadDir(dir)
+		return replica.Voting{Missing: !slices.Contains(names, fileName)}, err
 	}
 	return replica.Voting{LastVoters: replica.FormatIDs(replica.ParseIDs(line).IDs()...)}, nil
 }

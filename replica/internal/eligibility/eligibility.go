@@ -43,10 +43,11 @@ type Voter struct {
 	// leader's state.
 	Damaged bool
 
-	opt        Options
-	lastVoters string // see [Voting]
-	empty      emptyState
-	foreign    foreignServers
+	opt           Options
+	lastVoters    string // see [Voting]
+	recordMissing bool   // see [Voting.Missing]
+	empty         emptyState
+	foreign       foreignServers
 	// supersededBy is a foreign server whose ensemble serves and began after this server's last
 	// epoch. If it is not nil, this server does not vote until it is restarted.
 	supersededBy *proto.ServerID
@@ -58,11 +59,12 @@ type Voter struct {
 // New returns the voter of a server that starts.
 func New(o Options) *Voter {
 	return &Voter{
-		Damaged:    o.Damaged,
-		opt:        o,
-		lastVoters: o.Saved.LastVoters,
-		empty:      emptyState{heard: o.Saved.AwaitsHistory},
-		foreign:    foreignServers{byID: map[proto.ServerID]foreignServer{}},
+		Damaged:       o.Damaged,
+		opt:           o,
+		lastVoters:    o.Saved.LastVoters,
+		recordMissing: o.Saved.Missing,
+		empty:         emptyState{heard: o.Saved.AwaitsHistory},
+		foreign:       foreignServers{byID: map[proto.ServerID]foreignServer{}},
 	}
 }
 
@@ -79,7 +81,7 @@ func (v *Voter) Abstains() bool { return v.NeedsState() || v.Superseded() }
 // That is not yet known for an empty member that waits for reports. If it announced that it
 // abstains, the others might stand back, and would then send no reports.
 func (v *Voter) AbstainsUntilSynced() bool {
-	awaitsReports := !v.empty.wrote || v.empty.wouldWin
+	awaitsReports := !v.empty.wrote || v.empty.onlyEpochs
 	return v.Damaged || (v.empty.abstains && !awaitsReports)
 }
 

@@ -34,6 +34,10 @@ import (
 // transactions of a new ensemble were never committed, and the next epoch began without them. So
 // such a member votes only if all voters take part, and those with transactions report just that.
 // It also votes if a server has transactions of the member's own epoch, because that server wins.
+//
+// In that last case the member has only missed these transactions, or else its marks of the end of
+// the history would show damage. But if its [Voting] is missing, the marks may have been removed
+// with it. The member then votes only if all voters take part.
 
 // noCommit, followed by an epoch, takes the place of the last voters in [Voting] and in
 // notifications. The server has begun to serve in that epoch with an empty history, and has seen no
@@ -53,10 +57,16 @@ type Voting struct {
 	// AwaitsHistory says that this server has heard of a history while it was empty, and has not
 	// entered an epoch since.
 	AwaitsHistory bool
+	// Missing says that the server has an epoch, but that nothing was saved. It has lost files, or
+	// another program has written its directory. That holds until it enters an epoch.
+	Missing bool
 }
 
 // Saved returns what to pass in [Options] at the next start.
 func (v *Voter) Saved() Voting {
+	if v.recordMissing {
+		return Voting{Missing: true}
+	}
 	if v.empty.heard {
 		return Voting{AwaitsHistory: true}
 	}
@@ -93,11 +103,11 @@ func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
 
 // emptyState is the state of a member that started empty and has not entered an epoch yet.
 type emptyState struct {
-	heard    bool         // it has heard of a history
-	abstains bool         // it does not vote in the current election
-	wrote    bool         // in this election, a report has named it as a writer of the history
-	wouldWin bool         // in this election, keptOnlyEpochs has applied
-	reports  []peerReport // one for each voter that it has heard in the current election
+	heard      bool         // it has heard of a history
+	abstains   bool         // it does not vote in the current election
+	wrote      bool         // in this election, a report has named it as a writer of the history
+	onlyEpochs bool         // keptOnlyEpochs has applied
+	reports    []peerReport // one for each voter that it has heard in the current election
 }
 
 // peerReport is what a voter's last notification says about the history.
@@ -115,12 +125,14 @@ type peerReport struct {
 // BeforeElection drops the peers' reports. A peer whose report let this empty member vote may have
 // failed since.
 func (v *Voter) BeforeElection() {
-	v.empty = emptyState{heard: v.empty.heard, abstains: v.empty.heard}
+	e := &v.empty
+	*e = emptyState{heard: e.heard, abstains: e.heard, onlyEpochs: e.onlyEpochs}
 }
 
 // EnterEpoch is called when the member begins to write its current epoch. That write is durable
 // before the next election begins, so the member is not empty any more.
 func (v *Voter) EnterEpoch() {
+	v.recordMissing = false
 	if v.empty.heard {
 		v.empty = emptyState{}
 	}
@@ -132,15 +144,15 @@ func (v *Voter) isEmpty(f Facts) bool {
 	return f.Current == 0 && f.Applied == 0 && (f.Accepted == 0 || v.opt.EtcdFlags)
 }
 
-// keptOnlyEpochs reports whether this server has no transactions, but would win against a server
-// that has some. The start of an epoch does not show that: it is the zxid of a leader's snapshot,
-// but also that of a server without any data.
+// keptOnlyEpochs reports whether this server has no transactions although the sender has some, and
+// either would win against the sender or may have lost them. The start of an epoch does not show
+// transactions: it is the zxid of a leader's snapshot, but also that of a server without any data.
 func (v *Voter) keptOnlyEpochs(from proto.ServerID, n *proto.Notification, f Facts) bool {
 	if f.hasHistory() || f.Current == 0 {
 		return false
 	}
 	hasTxns := n.Zxid > 0 && (n.Zxid.Counter() > 0 || n.History.Exists)
-	if hasTxns && n.PeerEpoch < f.Current {
+	if hasTxns && (n.PeerEpoch < f.Current || v.recordMissing) {
 		return true
 	}
 	// The sender may already vote for this server, or for another one like it. That says nothing
@@ -174,13 +186,13 @@ func (v *Voter) BeforeCount(
 		v.SetAbsent(from, n.Zxid == -1)
 	}
 	e := &v.empty
-	wouldWin := v.keptOnlyEpochs(from, n, f)
-	mayHaveLostHistory := e.heard || v.isEmpty(f) || wouldWin
+	onlyEpochs := v.keptOnlyEpochs(from, n, f)
+	mayHaveLostHistory := e.heard || v.isEmpty(f) || onlyEpochs
 	if !f.Looking || !mayHaveLostHistory {
 		return Limit{}, false
 	}
 	e.heard = e.heard || showsHistory(n)
-	e.wouldWin = e.wouldWin || wouldWin
+	e.onlyEpochs = e.onlyEpochs || onlyEpochs
 	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool {
 		// A server that has failed allows no vote any more, and cannot be elected either.
 		return r.from == from || (silent(r.from) && !r.writers.Has(v.opt.ID))
@@ -214,7 +226,7 @@ func (v *Voter) BeforeCount(
 // YieldsToHistory reports whether this member has no transactions, and has heard of a server that
 // has some. It then votes with the zxid 0. The zxid of an empty snapshot would win against that
 // server in the same epoch, and the member would withdraw its vote again and again.
-func (v *Voter) YieldsToHistory() bool { return v.empty.wouldWin }
+func (v *Voter) YieldsToHistory() bool { return v.empty.onlyEpochs }
 
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
@@ -247,10 +259,12 @@ func listsVoter(config string, id proto.ServerID) bool {
 // mayVoteEmpty reports whether an empty member may vote although it has heard of a history.
 func (v *Voter) mayVoteEmpty(f Facts) bool {
 	allReport := len(v.empty.reports) == f.Committed.Voters().Len()-1
-	if v.empty.wouldWin {
+	if v.empty.onlyEpochs {
 		epoch, zxid := v.empty.newest()
-		hasMissedWrites := epoch >= f.Current && zxid.Counter() > 0
-		return hasMissedWrites || (allReport && v.empty.reportsNoCommit())
+		if anotherWins := epoch >= f.Current && zxid.Counter() > 0; anotherWins {
+			return allReport || !v.recordMissing
+		}
+		return allReport && v.empty.reportsNoCommit()
 	}
 	var history, standalone, writersKnown, majority bool
 	for _, r := range v.empty.reports {
