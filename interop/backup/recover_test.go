@@ -144,6 +144,69 @@ func TestMemberLosesItsLogs(t *testing.T) {
 	damaged.require(map[string]bool{"/acknowledged": true})
 }
 
+// TestMemberKeepsOnlyEpochs is like TestMemberLosesItsLogs, but all marks are lost too.
+func TestMemberKeepsOnlyEpochs(t *testing.T) {
+	t.Parallel()
+	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")
+	e.Start(1, 2, 3)
+	complete := e.Leader()
+	lagging, damaged := complete%3+1, (complete+1)%3+1
+	peertest.Connect(t, timeout, e.Member(lagging).Addr()).MustCreate("/first", "", 0)
+	e.Stop(lagging)
+	peertest.Connect(t, timeout, e.Member(damaged).Addr()).MustCreate("/acknowledged", "", 0)
+	e.Kill(damaged)
+	e.Kill(complete)
+	files, err := filepath.Glob(filepath.Join(e.Member(damaged).DataDir(), "version-2", "*"))
+	must(t, err)
+	for _, file := range files {
+		name := filepath.Base(file)
+		if !strings.HasSuffix(name, "Epoch") && !strings.HasPrefix(name, "snapshot.") {
+			must(t, os.RemoveAll(file))
+		}
+	}
+	e.Launch(lagging)
+	for range 2 { // the first start makes new marks
+		e.Launch(damaged)
+		awaitStatus(t, e.Member(damaged).Addr(), "it is empty, and does not vote")
+		e.Kill(damaged)
+	}
+	e.Start(complete, damaged)
+	_, _, err = peertest.Connect(t, timeout, e.Member(damaged).Addr()).Get("/acknowledged")
+	must(t, err)
+}
+
+// TestEmptyMembersHaveALaterEpoch follows the advice of zebu status when two emptied members have
+// formed an ensemble. Their snapshots have a higher zxid than the data of the third.
+func TestEmptyMembersHaveALaterEpoch(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	survivor, emptied := nodes[0], nodes[1:]
+	survivor.create("/kept")
+	killAll(nodes...)
+	for _, n := range emptied {
+		n.empty()
+		n.member.Properties = []string{"zookeeper.forceSnapshotSync=true"}
+	}
+	for range 3 {
+		start(emptied...)
+		emptied[0].Kill()
+		start(emptied[0])
+		killAll(emptied...)
+	}
+	launchNodes(survivor)
+	awaitStatus(t, survivor.client, "0x")
+	for _, n := range emptied {
+		launchNodes(n)
+		awaitStatus(t, clients(nodes...), n.client+" is looking: it is empty",
+			survivor.client+" has the highest zxid")
+	}
+	killAll(nodes...)
+	survivor.recover(0, "Done")
+	survivor.ensemble.KeepConfig = true
+	start(survivor)
+	survivor.require(map[string]bool{"/kept": true})
+}
+
 // TestFirstLeaderDies starts the third server only after the first leader has died.
 func TestFirstLeaderDies(t *testing.T) {
 	t.Parallel()

@@ -16,3 +16,15 @@ func TestRecoveryIsNotAdvisedWithDamagedKeys(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestRecoveryIsNotAdvisedOnAnEmptyMember(t *testing.T) {
+	r := Report{Servers: []Server{
+		{Address: "a", Role: Looking, LastZxid: 2 << 32, Reason: "it is empty, and does not vote"},
+		{Address: "b", Role: Looking, LastZxid: 5},
+	}}
+	r.adviseRecovery()
+	const want = "b has the highest zxid"
+	if got := strings.Join(r.Problems, "\n"); !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -173,9 +173,12 @@ func (r *Report) adviseRecovery() {
 		if s.follows() {
 			return
 		}
-		if strings.Contains(s.warning+s.Reason, "etcd keys cannot be used") {
+		switch problems := s.warning + s.Reason; {
+		case strings.Contains(problems, "it is empty, and does not vote"):
+			// Its snapshot may be from a later epoch than the data of the others.
+		case strings.Contains(problems, "etcd keys cannot be used"):
 			among = " of the servers with good etcd keys"
-		} else if s.LastZxid > best.LastZxid {
+		case s.LastZxid > best.LastZxid:
 			best = s
 		}
 	}
