@@ -175,6 +175,33 @@ func TestDifferentKeysAreReplacedAndKept(t *testing.T) {
 	}
 }
 
+// It follows the steps of "Going back to replaced keys" in docs/recovery.md.
+func TestGoingBackToReplacedKeys(t *testing.T) {
+	e := newComparedEnsemble(t)
+	e.spoil(1, "replaced")
+	e.Launch(3, 2, 1)
+	requireValue(t, etcdClient(e.Ensemble, 1), "right")
+	kept := e.awaitProblem(1, `The old keys are in (\S+):`)[1]
+	e.put("k", "later")
+	awaitSameKeySpace(e.Ensemble)
+
+	e.stop(1, 2, 3)
+	dir := func(id int) string { return filepath.Join(e.Member(id).DataDir(), "version-2") }
+	shell(t, dir(1), fmt.Sprintf("echo '%s 0' >etcd/CURRENT", filepath.Base(kept)))
+	for _, id := range []int{2, 3} {
+		shell(t, dir(id), fmt.Sprintf("mv etcd ..; cp -a %[1]s/etcd %[1]s/keysSynced .", dir(1)))
+	}
+	for id := 1; id <= 3; id++ {
+		shell(t, dir(id), "touch acceptEtcdKeys")
+	}
+	e.Start(1, 2, 3)
+	for id := 1; id <= 3; id++ {
+		requireValue(t, etcdClient(e.Ensemble, id), "replaced")
+	}
+	e.put("next", "x")
+	awaitSameKeySpace(e.Ensemble)
+}
+
 func TestDifferentKeysWithoutQuorum(t *testing.T) {
 	e := newComparedEnsemble(t)
 	e.spoil(2, "two")
