@@ -83,7 +83,8 @@ func newCluster(t *testing.T, values string, replicas int) *cluster {
 	k.render(replicas, true)
 	password, err := base64.StdEncoding.DecodeString(k.objects["Secret/zebu-super"].Data["password"])
 	check(t, err)
-	write(t, k.volumes["super"]+"/password", string(password))
+	// A secret of the operator can have characters that a shell would interpret.
+	write(t, k.volumes["super"]+"/password", string(password)+`'"$\`)
 	k.apply(replicas)
 	k.awaitReady()
 	return k

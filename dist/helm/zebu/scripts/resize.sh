@@ -35,7 +35,7 @@ if [[ $direction == shrink && $wanted -ge $REPLICAS ]]; then exit 0; fi
 # reconfig ARGUMENT... changes the ensemble as the user super.
 reconfig() {
 	echo "reconfig $*"
-	printf "addauth digest 'super:%s'\nreconfig %s\n" "$(</super/password)" "$*" | cli "$SERVING"
+	ZEBU_AUTH="digest:super:$(</super/password)" cli "$SERVING" reconfig "$@"
 }
 
 # shrink removes one member, or ends the script if there is none to remove.
