@@ -134,18 +134,30 @@ func TestMemberWithOnlyEpochsVotes(t *testing.T) {
 
 // Its log and the marks of its end may be gone too, and server 2 may have later writes.
 func TestMemberWithoutItsRecordWaitsForAllVoters(t *testing.T) {
-	for _, snapshot := range []proto.Zxid{0, proto.MakeZxid(2, 0)} {
-		r := New(Options{})
-		r.state.Applied = snapshot
-		disk := Disk{AcceptedEpoch: 2, CurrentEpoch: 2, Voting: Voting{Missing: true}}
-		m := startLast(t, 3, r, disk)
-		ownVote{1, 0x200000001, "1 2 3", 3}.sendTo(t, m)
-		parttest.Equal(t, "abstains beside one voter", m.Exclusions().Empty, true)
-		parttest.Equal(t, "record for a restart", m.Voting(), disk.Voting)
-		ownVote{2, 0x200000005, "1 2 3", 3}.sendTo(t, m)
-		parttest.Equal(t, "abstains beside all voters", m.Exclusions().Empty, false)
-		m.voter.EnterEpoch()
-		parttest.Equal(t, "record in the next epoch", m.Voting(), Voting{})
+	const epochStart = 0x200000000
+	for name, c := range map[string]struct {
+		saved        Voting
+		own, ofPeers proto.Zxid
+	}{
+		"only epochs":           {Voting{Missing: true}, 0, epochStart + 1},
+		"peers have a snapshot": {Voting{Missing: true}, 0, epochStart},
+		"epochs and a snapshot": {Voting{Missing: true}, epochStart, epochStart + 1},
+		"only a snapshot":       {Voting{LastVoters: "3"}, epochStart, epochStart + 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := New(Options{})
+			r.state.Applied = c.own
+			m := startLast(t, 3, r, Disk{AcceptedEpoch: 2, CurrentEpoch: 2, Voting: c.saved})
+			ownVote{1, c.ofPeers, "", 3}.sendTo(t, m)
+			parttest.Equal(t, "abstains beside ZooKeeper", m.Exclusions().Empty, false)
+			ownVote{1, c.ofPeers, "1 2 3", 3}.sendTo(t, m)
+			parttest.Equal(t, "abstains beside one voter", m.Exclusions().Empty, true)
+			parttest.Equal(t, "record for a restart", m.Voting(), c.saved)
+			ownVote{2, c.ofPeers, "1 2 3", 3}.sendTo(t, m)
+			parttest.Equal(t, "abstains beside all voters", m.Exclusions().Empty, false)
+			m.voter.EnterEpoch()
+			parttest.Equal(t, "record is missing in the next epoch", m.Voting().Missing, false)
+		})
 	}
 }
 

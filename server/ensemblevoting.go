@@ -20,9 +20,9 @@ const (
 const (
 	emptyReason = "it is empty, and does not vote until it has received a leader's state, " +
 		"because it may have lost acknowledged writes. Start the servers that have data; all " +
-		"voters if the ensemble is growing. If they have a leader, give this server their " +
-		"configuration. If they are no quorum, stop all servers and run 'zebu recover' on the " +
-		"one with the highest zxid that is not empty; see docs/recovery.md"
+		"voters if the ensemble is growing, or if that is not enough. If they have a leader, " +
+		"give this server their configuration. If they are no quorum, stop all servers and run " +
+		"'zebu recover' on the one with the highest zxid that is not empty; see docs/recovery.md"
 	autocreateHint = ". If it is a new member that a quorum needs, restart it without " +
 		"db.autocreate=false"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +

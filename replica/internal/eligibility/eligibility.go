@@ -81,7 +81,7 @@ func (v *Voter) Abstains() bool { return v.NeedsState() || v.Superseded() }
 // That is not yet known for an empty member that waits for reports. If it announced that it
 // abstains, the others might stand back, and would then send no reports.
 func (v *Voter) AbstainsUntilSynced() bool {
-	awaitsReports := !v.empty.wrote || v.empty.onlyEpochs
+	awaitsReports := !v.empty.wrote || v.empty.wouldWin || v.empty.lostRecord
 	return v.Damaged || (v.empty.abstains && !awaitsReports)
 }
 

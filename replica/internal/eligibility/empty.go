@@ -36,8 +36,8 @@ import (
 // It also votes if a server has transactions of the member's own epoch, because that server wins.
 //
 // In that last case the member has only missed these transactions, or else its marks of the end of
-// the history would show damage. But if its [Voting] is missing, the marks may have been removed
-// with it. The member then votes only if all voters take part.
+// the history would show damage. But if it has lost its [Voting], the marks may be gone too. The
+// member then votes only if all voters take part.
 
 // noCommit, followed by an epoch, takes the place of the last voters in [Voting] and in
 // notifications. The server has begun to serve in that epoch with an empty history, and has seen no
@@ -64,13 +64,12 @@ type Voting struct {
 
 // Saved returns what to pass in [Options] at the next start.
 func (v *Voter) Saved() Voting {
-	if v.recordMissing {
-		return Voting{Missing: true}
-	}
-	if v.empty.heard {
+	// A new record would hide from the next start that the old one is lost.
+	mustStay := v.recordMissing || v.empty.lostRecord
+	if v.empty.heard && !mustStay {
 		return Voting{AwaitsHistory: true}
 	}
-	return Voting{LastVoters: v.lastVoters}
+	return Voting{LastVoters: v.lastVoters, Missing: v.recordMissing}
 }
 
 // RecordVoters records the configuration in which this server serves.
@@ -106,7 +105,8 @@ type emptyState struct {
 	heard      bool         // it has heard of a history
 	abstains   bool         // it does not vote in the current election
 	wrote      bool         // in this election, a report has named it as a writer of the history
-	onlyEpochs bool         // keptOnlyEpochs has applied
+	wouldWin   bool         // keptOnlyEpochs has applied
+	lostRecord bool         // hasLostRecord has applied
 	reports    []peerReport // one for each voter that it has heard in the current election
 }
 
@@ -126,7 +126,9 @@ type peerReport struct {
 // failed since.
 func (v *Voter) BeforeElection() {
 	e := &v.empty
-	*e = emptyState{heard: e.heard, abstains: e.heard, onlyEpochs: e.onlyEpochs}
+	e.abstains = e.heard
+	e.wrote = false
+	e.reports = nil
 }
 
 // EnterEpoch is called when the member begins to write its current epoch. That write is durable
@@ -144,15 +146,27 @@ func (v *Voter) isEmpty(f Facts) bool {
 	return f.Current == 0 && f.Applied == 0 && (f.Accepted == 0 || v.opt.EtcdFlags)
 }
 
-// keptOnlyEpochs reports whether this server has no transactions although the sender has some, and
-// either would win against the sender or may have lost them. The start of an epoch does not show
-// transactions: it is the zxid of a leader's snapshot, but also that of a server without any data.
+// hasLostRecord reports whether this server has an epoch, but neither transactions nor a record of
+// the ensemble in which the sender has served with it. A missing record alone shows nothing,
+// because ZooKeeper keeps none.
+func (v *Voter) hasLostRecord(n *proto.Notification, f Facts) bool {
+	if f.hasHistory() || f.Current == 0 {
+		return false
+	}
+	// A directory with nothing but a snapshot is taken for that of a standalone server.
+	wasStandalone := v.lastVoters == FormatIDs(v.opt.ID)
+	return (v.recordMissing || wasStandalone) && ParseIDs(n.History.Voters).Has(v.opt.ID)
+}
+
+// keptOnlyEpochs reports whether this server has no transactions, but would win against a server
+// that has some. The start of an epoch does not show that: it is the zxid of a leader's snapshot,
+// but also that of a server without any data.
 func (v *Voter) keptOnlyEpochs(from proto.ServerID, n *proto.Notification, f Facts) bool {
 	if f.hasHistory() || f.Current == 0 {
 		return false
 	}
 	hasTxns := n.Zxid > 0 && (n.Zxid.Counter() > 0 || n.History.Exists)
-	if hasTxns && (n.PeerEpoch < f.Current || v.recordMissing) {
+	if hasTxns && n.PeerEpoch < f.Current {
 		return true
 	}
 	// The sender may already vote for this server, or for another one like it. That says nothing
@@ -186,13 +200,15 @@ func (v *Voter) BeforeCount(
 		v.SetAbsent(from, n.Zxid == -1)
 	}
 	e := &v.empty
-	onlyEpochs := v.keptOnlyEpochs(from, n, f)
-	mayHaveLostHistory := e.heard || v.isEmpty(f) || onlyEpochs
+	wouldWin := v.keptOnlyEpochs(from, n, f)
+	lostRecord := v.hasLostRecord(n, f)
+	mayHaveLostHistory := e.heard || v.isEmpty(f) || wouldWin || lostRecord
 	if !f.Looking || !mayHaveLostHistory {
 		return Limit{}, false
 	}
 	e.heard = e.heard || showsHistory(n)
-	e.onlyEpochs = e.onlyEpochs || onlyEpochs
+	e.wouldWin = e.wouldWin || wouldWin
+	e.lostRecord = e.lostRecord || lostRecord
 	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool {
 		// A server that has failed allows no vote any more, and cannot be elected either.
 		return r.from == from || (silent(r.from) && !r.writers.Has(v.opt.ID))
@@ -226,7 +242,7 @@ func (v *Voter) BeforeCount(
 // YieldsToHistory reports whether this member has no transactions, and has heard of a server that
 // has some. It then votes with the zxid 0. The zxid of an empty snapshot would win against that
 // server in the same epoch, and the member would withdraw its vote again and again.
-func (v *Voter) YieldsToHistory() bool { return v.empty.onlyEpochs }
+func (v *Voter) YieldsToHistory() bool { return v.empty.wouldWin }
 
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
@@ -259,12 +275,16 @@ func listsVoter(config string, id proto.ServerID) bool {
 // mayVoteEmpty reports whether an empty member may vote although it has heard of a history.
 func (v *Voter) mayVoteEmpty(f Facts) bool {
 	allReport := len(v.empty.reports) == f.Committed.Voters().Len()-1
-	if v.empty.onlyEpochs {
+	if v.empty.lostRecord && !allReport {
+		return false
+	}
+	if v.empty.wouldWin {
 		epoch, zxid := v.empty.newest()
-		if anotherWins := epoch >= f.Current && zxid.Counter() > 0; anotherWins {
-			return allReport || !v.recordMissing
-		}
-		return allReport && v.empty.reportsNoCommit()
+		hasMissedWrites := epoch >= f.Current && zxid.Counter() > 0
+		return hasMissedWrites || (allReport && v.empty.reportsNoCommit())
+	}
+	if v.empty.lostRecord {
+		return true
 	}
 	var history, standalone, writersKnown, majority bool
 	for _, r := range v.empty.reports {
