@@ -25,12 +25,15 @@ func TestGuides(t *testing.T) {
 		{"automation", 3, followAutomation},
 		{"backup", 3, followBackup},
 		{"cli", 1, followCLI},
+		{"clickhouse", 1, followClickHouse},
 		{"console", 3, followConsole},
 		{"copy", 2, followCopy},
 		{"discovery", 1, followDiscovery},
+		{"dubbo", 1, followDubbo},
 		{"etcd-api", 3, followEtcd},
 		{"history", 3, followHistory},
 		{"incidents", 3, followIncidents},
+		{"kafka", 1, followKafka},
 		{"monitoring", 3, followMonitoring},
 		{"operations", 4, followOperations},
 		{"overload", 1, followOverload},
@@ -109,6 +112,12 @@ func followCLI(all []*machine) {
 	all[0].follow("cli.md", "The shell")
 }
 
+func followClickHouse(all []*machine) {
+	m := all[0]
+	m.startStandalone(firstBlock(m.t, "clickhouse.md", ""))
+	m.follow("clickhouse.md", "Checking a server")
+}
+
 func followConsole(all []*machine) {
 	startProduction(all)
 	all[0].run("(echo create /seq; printf 'create -s /seq/item- %s\n' {1..1000}) | zebu cli &>out")
@@ -130,6 +139,20 @@ func followDiscovery(all []*machine) {
 	m.follow("discovery.md", "Find a service")
 }
 
+// A shell stands in for the providers. The tests in interop/discovery run Dubbo itself.
+func followDubbo(all []*machine) {
+	m := all[0]
+	m.startStandalone("")
+	m.run("zebu cli create -p /services/orders")
+	m.do(step{script: "zebu cli", output: "…", terminal: "1"})
+	for _, host := range []string{"192.0.2.10", "192.0.2.11"} {
+		register := "create -e /services/orders/" + host + ":20880\n"
+		m.do(step{output: register, options: []string{"input"}, terminal: "1"})
+	}
+	m.await("zebu cli stat /services/orders/192.0.2.11:20880")
+	m.follow("dubbo.md", "Replacing ZooKeeper")
+}
+
 func followEtcd(all []*machine) {
 	m := all[0]
 	m.run("echo '" + firstBlock(m.t, "etcd.md", "Turning it on") + "' >>zoo.cfg")
@@ -147,6 +170,15 @@ func followIncidents(all []*machine) {
 	all[0].follow("incidents.md", "Why did this session expire?")
 	all[0].run("kill -9 $terminal2")
 	all[0].follow("incidents.md", "Reading the event")
+}
+
+// The test creates the znodes that brokers would create.
+func followKafka(all []*machine) {
+	m := all[0]
+	m.startStandalone("")
+	m.run(`printf 'create -p /brokers/ids/%s\n' 1 2 3 | zebu cli`)
+	m.run("zebu cli create /controller_epoch 4")
+	m.follow("kafka.md", "Replacing ZooKeeper")
 }
 
 func followMonitoring(all []*machine) {

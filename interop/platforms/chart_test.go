@@ -117,6 +117,10 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}`)
 	// The schedule is 29 February, because a backup at another step would change the restore.
 	r.upgrade("image.tag=,backup.claimName=backups,backup.schedule=0 0 29 2 *")
 	r.verify("first", 3)
+	// The check of docs/helm.md.
+	status := await(r.t, "kubectl", "exec", "zebu-0", "--", "zebu", "status")
+	contains(r.t, status, "SERVER", "ROLE")
+	r.t.Log("zebu status:\n", status)
 	if got := kubectl(r.t, imageID); got == released {
 		r.t.Fatalf("zebu-0 still has the image %s, want the new one", got)
 	}
