@@ -20,7 +20,9 @@ type LearnerOptions struct {
 	Log           *CommitLog // ends with Last, or is empty
 	// Refetch requests a snapshot, whatever Last is. It is set if the history is incomplete, or if
 	// the previous role ended with [ErrNoHistory]. See the documentation of the package.
-	Refetch    bool
+	Refetch bool
+	// Empty says that the state at Last has no data, so that the learner may report the zxid 0.
+	Empty      bool
 	Extensions proto.Extensions // capabilities of this server, sent to the leader
 	MaxBuffer  int32            // jute.maxbuffer, sent to the leader
 	Timing     Timing
@@ -234,7 +236,13 @@ func (l *Learner) recvEpoch(p *proto.QuorumPacket) error {
 		return errUnexpected
 	}
 	l.epoch = p.Zxid.Epoch()
-	l.reportsProgress = proto.PacketExtensions(p)&l.o.Extensions&proto.ExtProgress != 0
+	extensions := proto.PacketExtensions(p)
+	l.reportsProgress = extensions&l.o.Extensions&proto.ExtProgress != 0
+	// A leader of 0.2.0 would reject an empty snapshot as newer than its own transactions. For the
+	// zxid 0 it sends a snapshot, as to any new member. But a leader without keys cannot send one.
+	if l.o.Empty && extensions&proto.ExtLacksKeys == 0 {
+		l.o.Last, l.logged, l.applied = 0, 0, 0
+	}
 	switch {
 	case l.epoch < l.o.AcceptedEpoch:
 		return fmt.Errorf("%w: %d", ErrOldEpoch, l.o.AcceptedEpoch)

@@ -47,6 +47,16 @@ func learnerAfter(steps int, o LearnerOptions) *Learner {
 	return l
 }
 
+func TestEmptyLearnerAsksNoLeaderWithoutKeysForASnapshot(t *testing.T) {
+	for leader, want := range map[proto.Extensions]proto.Zxid{0: 0, proto.ExtLacksKeys: oldLast} {
+		l := newPlayedLearner(LearnerOptions{Empty: true})
+		data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
+		l.Recv(packet(proto.PacketLeaderInfo, newEpoch, leader.Append(data)...))
+		l.Wrote(AcceptEpoch)
+		check(t, "zxid of ACKEPOCH", l.Ready().Messages[0].Packet.Zxid, want)
+	}
+}
+
 func TestLearnerGoesThroughItsStages(t *testing.T) {
 	l := newPlayedLearner(LearnerOptions{Extensions: proto.ExtProgress})
 	for i, want := range []struct {

@@ -175,6 +175,24 @@ func TestDifferentKeysAreReplacedAndKept(t *testing.T) {
 	}
 }
 
+// The history has only a session, so the member with good keys has an empty snapshot.
+func TestMemberWithAnEmptySnapshotRepairsKeys(t *testing.T) {
+	e := comparedEnsemble{withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))}
+	e.Start(1, 2)
+	peertest.Connect(t, peertest.RecoveryLimit, e.Member(1).Addr()).Close()
+	e.stop(1, 2)
+	e.Start(1, 2)
+	e.Start(3)
+	e.stop(3, 2, 1)
+	shell(t, e.Member(3).DataDir(), "ls version-2; test -e version-2/snapshot.?00000000")
+	for _, id := range []int{1, 2} {
+		shell(t, e.Member(id).DataDir(), "rm version-2/etcd/*/MANIFEST")
+	}
+	e.Start(1, 2, 3)
+	e.put("k", "right")
+	awaitSameKeySpace(e.Ensemble)
+}
+
 // It follows the steps of "Going back to replaced keys" in docs/recovery.md.
 func TestGoingBackToReplacedKeys(t *testing.T) {
 	e := newComparedEnsemble(t)

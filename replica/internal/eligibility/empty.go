@@ -162,7 +162,7 @@ func (v *Voter) hasLostRecord(n *proto.Notification, f Facts) bool {
 // that has some. The start of an epoch does not show that: it is the zxid of a leader's snapshot,
 // but also that of a server without any data.
 func (v *Voter) keptOnlyEpochs(from proto.ServerID, n *proto.Notification, f Facts) bool {
-	if f.hasHistory() || f.Current == 0 {
+	if f.hasHistory() || f.Current == 0 || v.TakesOver {
 		return false
 	}
 	hasTxns := n.Zxid > 0 && (n.Zxid.Counter() > 0 || n.History.Exists)
