@@ -81,6 +81,10 @@ const ExtLacksKeys Extensions = 1 << 14
 // ExtRepairsKeys means that a leader sends a learner with [ExtLacksKeys] nothing but a snapshot.
 const ExtRepairsKeys Extensions = 1 << 15
 
+// ExtOnlySessions means that a server with [ExtLacksKeys] has transactions, but none that has
+// written a znode or a key. So an empty snapshot can stand for its history.
+const ExtOnlySessions Extensions = 1 << 16
+
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets
 // contain extensions.
 func (t PacketType) HasServerInfo() bool {

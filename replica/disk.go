@@ -34,8 +34,9 @@ func (m *Member) trackWrites(writes []zab.Write) (issued []zab.Write, stateFirst
 			continue
 		case zab.EnterEpoch:
 			m.voter.EnterEpoch()
-			leaderLacksKeys := m.learner != nil && m.peers.Has(m.leaderID, proto.ExtLacksKeys)
-			m.voter.TakesOver = leaderLacksKeys && m.leaderHasTxns()
+			if m.peers.Has(m.leaderID, proto.ExtOnlySessions) && m.r.isEmptySnapshot() {
+				m.voter.RecordTakeOver()
+			}
 		case zab.Truncate, zab.InstallSnapshot:
 			stateFirst = true
 			p.lastLogged, p.durable = w.Zxid, w.Zxid

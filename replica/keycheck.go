@@ -16,10 +16,14 @@ func (r *Replica) keyVersion() keycheck.Version {
 func (r *Replica) lacksKeys() bool { return r.opt.Etcd && r.Etcd() == nil }
 
 func (r *Replica) keyExtensions() proto.Extensions {
-	if r.lacksKeys() {
-		return proto.ExtLacksKeys
+	if !r.lacksKeys() {
+		return 0
 	}
-	return 0
+	hasNoData := r.state.HasNoData() && r.EtcdWaiting() == 0 && len(r.tail) == 0
+	if hasNoData && r.Applied().Counter() > 0 {
+		return proto.ExtLacksKeys | proto.ExtOnlySessions
+	}
+	return proto.ExtLacksKeys
 }
 
 // mustAskForKeys reports whether a learner needs its leader's keys, and gets them only if it claims

@@ -121,16 +121,14 @@ func (m *Member) startLearner() {
 		Extensions:    m.peers.Own() | m.r.keyExtensions(),
 		MaxBuffer:     m.o.MaxBuffer,
 	}
-	o.Empty = m.voter.YieldsToHistory() && m.r.isEmptySnapshot() && m.leaderHasTxns()
+	leaderHasTxns := m.el.Vote().Zxid.Counter() > 0
+	o.Empty = m.voter.YieldsToHistory() && m.r.isEmptySnapshot() && leaderHasTxns
 	if m.o.Reconfig {
 		o.ConfigVersion = m.Config().Version
 	}
 	m.phase = phase.Syncing
 	m.learner = &learnerRole{Learner: zab.NewLearner(o, m.roleTime())}
 }
-
-// leaderHasTxns reports whether the leader was elected with the zxid of a transaction.
-func (m *Member) leaderHasTxns() bool { return m.el.Vote().Zxid.Counter() > 0 }
 
 // serve is called when the epoch is established. The next Deliver begins the service for clients.
 // designated is the leader that the configuration of this epoch names.

@@ -161,6 +161,16 @@ func TestMemberWithoutItsRecordWaitsForAllVoters(t *testing.T) {
 	}
 }
 
+func TestMemberThatTakesOverVotesAfterARestart(t *testing.T) {
+	first := startLast(t, 3, New(Options{}), Disk{})
+	first.voter.RecordTakeOver()
+	r := New(Options{})
+	r.state.Applied = proto.MakeZxid(2, 0)
+	m := startLast(t, 3, r, Disk{AcceptedEpoch: 3, CurrentEpoch: 3, Voting: first.Voting()})
+	ownVote{1, 0x100000002, "1 2 3", 3}.sendTo(t, m)
+	parttest.Equal(t, "zxid of its vote", m.Vote().Zxid, r.state.Applied)
+}
+
 func TestMemberWithOnlyEpochsRefusesTheVoteOfAServerWithData(t *testing.T) {
 	for name, c := range map[string]struct {
 		vote     proto.Notification

@@ -47,8 +47,12 @@ func learnerAfter(steps int, o LearnerOptions) *Learner {
 	return l
 }
 
-func TestEmptyLearnerAsksNoLeaderWithoutKeysForASnapshot(t *testing.T) {
-	for leader, want := range map[proto.Extensions]proto.Zxid{0: 0, proto.ExtLacksKeys: oldLast} {
+func TestEmptyLearnerAsksForASnapshotIfTheLeaderMayHaveData(t *testing.T) {
+	for leader, want := range map[proto.Extensions]proto.Zxid{
+		0:                  0,
+		proto.ExtLacksKeys: 0,
+		proto.ExtLacksKeys | proto.ExtOnlySessions: oldLast,
+	} {
 		l := newPlayedLearner(LearnerOptions{Empty: true})
 		data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
 		l.Recv(packet(proto.PacketLeaderInfo, newEpoch, leader.Append(data)...))

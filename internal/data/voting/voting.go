@@ -18,6 +18,7 @@ const fileName = "voters"
 // The file has one of these lines, or [replica.Voting].LastVoters.
 const (
 	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
+	takesOver     = "takes over from a leader without keys"
 	standalone    = "standalone"
 	noCommit      = "no commit in epoch " // and its number
 )
@@ -33,7 +34,7 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 		// The file is out of date if the server has entered an epoch since.
 		current, err := store.CurrentEpoch()
 		return replica.Voting{AwaitsHistory: err != nil || current == 0}, nil
-	case strings.HasPrefix(line, noCommit):
+	case strings.HasPrefix(line, noCommit), line == takesOver:
 		return replica.Voting{LastVoters: line}, nil
 	case line == standalone, line == "" && last > 0 && !wasMember(store):
 		return replica.Voting{LastVoters: replica.FormatIDs(id)}, nil

@@ -42,9 +42,6 @@ type Voter struct {
 	// Damaged says that the history is incomplete. The caller clears it when the member has a
 	// leader's state.
 	Damaged bool
-	// TakesOver says that a leader without keys has passed its history to this member, which must
-	// win the next election. If that history has only sessions, it may look like an empty snapshot.
-	TakesOver bool
 
 	opt           Options
 	lastVoters    string // see [Voting]

@@ -48,6 +48,11 @@ func noCommitIn(e proto.Epoch) string { return fmt.Sprint(noCommit, int64(e)) }
 
 func isNoCommit(lastVoters string) bool { return strings.HasPrefix(lastVoters, noCommit) }
 
+// takesOver takes the place of the last voters in [Voting] until the member serves. A leader without
+// keys has passed it a history of only sessions, for which its empty snapshot stands. The member
+// must win the next election, although it has a later epoch and no transactions.
+const takesOver = "takes over from a leader without keys"
+
 // Voting is what a member remembers across restarts, so that empty members vote only when that is
 // safe. The caller saves it whenever it changes, before any later write.
 type Voting struct {
@@ -78,6 +83,9 @@ func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Vote
 // RecordNoCommit records that this server begins to serve with an empty history. The caller calls
 // [Voter.RecordVoters] at the first commit.
 func (v *Voter) RecordNoCommit(e proto.Epoch) { v.lastVoters = noCommitIn(e) }
+
+// RecordTakeOver records that a leader without keys has found this member's empty snapshot current.
+func (v *Voter) RecordTakeOver() { v.lastVoters = takesOver }
 
 // AwaitsCommit reports whether the last record is that of [Voter.RecordNoCommit].
 func (v *Voter) AwaitsCommit() bool { return isNoCommit(v.lastVoters) }
@@ -162,7 +170,7 @@ func (v *Voter) hasLostRecord(n *proto.Notification, f Facts) bool {
 // that has some. The start of an epoch does not show that: it is the zxid of a leader's snapshot,
 // but also that of a server without any data.
 func (v *Voter) keptOnlyEpochs(from proto.ServerID, n *proto.Notification, f Facts) bool {
-	if f.hasHistory() || f.Current == 0 || v.TakesOver {
+	if f.hasHistory() || f.Current == 0 || v.lastVoters == takesOver {
 		return false
 	}
 	hasTxns := n.Zxid > 0 && (n.Zxid.Counter() > 0 || n.History.Exists)

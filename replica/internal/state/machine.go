@@ -35,10 +35,15 @@ type Machine struct {
 	digests digestRing
 }
 
-// IsEmptySnapshot reports whether the state is from the start of an epoch, and nobody has ever
-// written to the root or created a node below it. A recovered or imported state is never empty.
+// IsEmptySnapshot reports whether the state is from the start of an epoch, and has no data.
 func (m *Machine) IsEmptySnapshot() bool {
-	if m.Applied == 0 || m.Applied.Counter() != 0 || m.Tree.Origin() != 0 {
+	return m.Applied != 0 && m.Applied.Counter() == 0 && m.HasNoData()
+}
+
+// HasNoData reports whether nobody has ever written to the root or created a node below it. A
+// recovered or imported state always counts as data.
+func (m *Machine) HasNoData() bool {
+	if m.Tree.Origin() != 0 {
 		return false
 	}
 	var root proto.Stat
