@@ -41,12 +41,17 @@ func newVotingState(e *env.Env, disk *replica.Disk) votingState {
 	return votingState{saved: disk.Voting, noData: disk.Lost && len(e.Problems.List()) == 0}
 }
 
-// update saves what the member must remember, and tells the operator who is excluded.
-func (v *votingState) update(e *ensemble) {
+// save stores what the member must remember, if that has changed.
+func (v *votingState) save(e *ensemble) {
 	if now := e.member.Voting(); now != v.saved {
 		v.saved = now
 		e.save(func() error { return voting.Save(e.history.Store, now) })
 	}
+}
+
+// update saves the member's record, and tells the operator who is excluded.
+func (v *votingState) update(e *ensemble) {
+	v.save(e)
 	now := e.member.Exclusions()
 	v.noData = v.noData && e.member.Lost()
 	now.Empty = now.Empty || v.noData

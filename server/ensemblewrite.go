@@ -25,6 +25,7 @@ func (e *ensemble) writeOther(w *zab.Write) {
 	case zab.AcceptEpoch:
 		e.log.enqueueFunc(func() error { return store.SetAcceptedEpoch(epoch) }, wrote)
 	case zab.EnterEpoch:
+		e.voting.save(e) // after a crash, the record must explain the new epoch
 		e.log.enqueueFunc(func() error { return store.SetCurrentEpoch(epoch) }, func() error {
 			e.member.Wrote(nil)
 			e.checkHistory()
