@@ -28,9 +28,6 @@ func (m *Member) LinkDown(id proto.ServerID, err error) {
 	case m.leader != nil:
 		m.leader.links.Down(id)
 		m.leader.LinkDown(id)
-		if next := m.nextRole; next != nil && next.leader == id && next.resignAt == 0 {
-			next.resignAt = m.now() + m.o.Timing.Tick/2
-		}
 		m.resignIfReplaced()
 	case m.learner != nil && id == m.leaderID:
 		m.learner.LinkDown()

@@ -213,6 +213,32 @@ func TestMemberThatIsReplacedWaitsForNewLeaderFirst(t *testing.T) {
 	e.wantNoEnd(3)
 }
 
+// After a pause, a leader can read the last acknowledgements together with the end of their links.
+func TestMemberThatIsReplacedResignsIfItsLearnersHaveLeftAlready(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	old := e.nodes[3]
+	var ack proto.QuorumPacket
+	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		if p.Type == proto.PacketAck {
+			ack = *p
+		}
+		return p.Type != proto.PacketAck
+	}
+	old.call(replica.Call{Kind: replica.Reconfigure, Joining: "server.3=host3:1:2:observer;3"})
+	e.filter = nil
+	old.do(func() {
+		old.Recv(1, ack)
+		old.Recv(2, ack)
+		for _, id := range []proto.ServerID{1, 2} {
+			old.hangUp(id)
+			old.LinkDown(id, io.EOF)
+		}
+	})
+	e.pass(5 * tickTime)
+	wantEqual(t, "state of the old leader", old.State(), proto.Observing)
+	e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
+}
+
 func TestMemberDropsDelayOfElectionThatReconfigurationSaves(t *testing.T) {
 	e := servingCluster(t, "vvvo")
 	n := e.nodes[4]

@@ -78,8 +78,15 @@ func (m *Member) activate(a activation) {
 // missed the commit would start an election, and the new leader would wait for it until initLimit.
 func (m *Member) resignIfReplaced() {
 	next := m.nextRole
-	if next == nil || next.resignAt == 0 {
+	if next == nil {
 		return
+	}
+	if next.resignAt == 0 {
+		// The new leader may also have left before this server has applied the change.
+		if m.leader.links.Has(next.leader) {
+			return
+		}
+		next.resignAt = m.now() + m.o.Timing.Tick/2
 	}
 	if m.leader.links.Len() == 0 || m.now() >= next.resignAt {
 		m.leader.Resign()

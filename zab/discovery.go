@@ -32,6 +32,9 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 		return fmt.Errorf("%w: its configuration is %x", ErrAhead, info.ConfigVersion)
 	case in.Zxid.Epoch() >= math.MaxInt32:
 		return errors.New("zab: there are no more epochs")
+	case l.commitsStopped:
+		// The learner would not hear of the new leader, and would keep this one in its role.
+		return errors.New("zab: a reconfiguration has replaced this leader")
 	}
 	p.observer = in.Type == proto.PacketObserverInfo
 	extensions := proto.PacketExtensions(in)
