@@ -235,6 +235,7 @@ func TestMemberThatIsReplacedResignsIfItsLearnersHaveLeftAlready(t *testing.T) {
 		}
 	})
 	e.pass(5 * tickTime)
+	old.wantEnd("another server leads") // it does not depend on the loss of its quorum
 	wantEqual(t, "state of the old leader", old.State(), proto.Observing)
 	e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
 }
