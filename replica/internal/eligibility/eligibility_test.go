@@ -69,3 +69,11 @@ func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
 		parttest.Equal(t, name, v.senderHistory(f).Voters, tt.want)
 	}
 }
+
+func TestMemberThatHasSeenACommitDoesNotTakeOverEmpty(t *testing.T) {
+	for record, want := range map[string]string{noCommitIn(2): takesOver, "1 2 3": "1 2 3"} {
+		v := New(Options{ID: 3, Saved: Voting{LastVoters: record}})
+		v.RecordTakeOver()
+		parttest.Equal(t, record, v.Saved().LastVoters, want)
+	}
+}

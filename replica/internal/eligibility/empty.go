@@ -48,9 +48,9 @@ func noCommitIn(e proto.Epoch) string { return fmt.Sprint(noCommit, int64(e)) }
 
 func isNoCommit(lastVoters string) bool { return strings.HasPrefix(lastVoters, noCommit) }
 
-// takesOver takes the place of the last voters in [Voting] until the member serves. A leader without
-// keys has passed it a history of only sessions, for which its empty snapshot stands. The member
-// must win the next election, although it has a later epoch and no transactions.
+// takesOver takes the place of the last voters in [Voting] until the member serves. A leader
+// without keys has passed it a history of only sessions, for which its empty snapshot stands. The
+// member must win the next election, although it has a later epoch and no transactions.
 const takesOver = "takes over from a leader without keys"
 
 // Voting is what a member remembers across restarts, so that empty members vote only when that is
@@ -85,7 +85,12 @@ func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Vote
 func (v *Voter) RecordNoCommit(e proto.Epoch) { v.lastVoters = noCommitIn(e) }
 
 // RecordTakeOver records that a leader without keys has found this member's empty snapshot current.
-func (v *Voter) RecordTakeOver() { v.lastVoters = takesOver }
+// It records nothing if the member has seen a commit, because it may have lost a log since.
+func (v *Voter) RecordTakeOver() {
+	if hasSeenCommit := ParseIDs(v.lastVoters).Len() > 0; !hasSeenCommit {
+		v.lastVoters = takesOver
+	}
+}
 
 // AwaitsCommit reports whether the last record is that of [Voter.RecordNoCommit].
 func (v *Voter) AwaitsCommit() bool { return isNoCommit(v.lastVoters) }
