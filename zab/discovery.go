@@ -34,7 +34,7 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 		return errors.New("zab: there are no more epochs")
 	case l.commitsStopped:
 		// The learner would not hear of the new leader, and would keep this one in its role.
-		return errors.New("zab: a reconfiguration has replaced this leader")
+		return ErrResigned
 	}
 	p.observer = in.Type == proto.PacketObserverInfo
 	extensions := proto.PacketExtensions(in)
