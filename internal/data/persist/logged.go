@@ -26,7 +26,12 @@ func (h *History) loggedFile() string {
 // after its first write to the log since Recover, Install or Truncate.
 func (h *History) MarkLogged() error {
 	marked, err := exists(h.Store.FS(), h.loggedFile())
-	if marked || err != nil {
+	if err != nil {
+		return err
+	}
+	copies, err := h.loggedCopies()
+	needsCopy := h.Member && len(copies) == 0
+	if (marked && !needsCopy) || err != nil {
 		return err
 	}
 	logs, err := h.logs()
@@ -38,11 +43,37 @@ func (h *History) MarkLogged() error {
 	if err := h.Store.FS().SyncDir(dir); err != nil {
 		return err
 	}
-	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(logs[len(logs)-1]))
+	last := logs[len(logs)-1]
+	if needsCopy {
+		h.createLoggedCopy(last)
+	}
+	if marked {
+		return nil
+	}
+	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(last))
 }
 
 // unmarkLogged must precede every step that can leave no log.
-func (h *History) unmarkLogged() error { return remove(h.Store.FS(), h.loggedFile()) }
+func (h *History) unmarkLogged() error {
+	fsys := h.Store.FS()
+	paths, err := h.loggedCopies()
+	if err != nil {
+		return err
+	}
+	marked, err := exists(fsys, h.loggedFile())
+	if marked {
+		paths = append(paths, h.loggedFile())
+	}
+	if len(paths) == 0 || err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if err := fsys.Remove(path); err != nil {
+			return err
+		}
+	}
+	return fsys.SyncDir(filepath.Dir(h.loggedFile()))
+}
 
 // logs returns the names of the logs, the oldest first.
 func (h *History) logs() ([]string, error) {

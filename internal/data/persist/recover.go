@@ -157,6 +157,9 @@ func (r *recoverer) keysShowLostLog() bool {
 // readHistory is readLog, unless the server has lost all its logs.
 func (r *recoverer) readHistory() error {
 	lost, err := r.h.lostLogs()
+	if err == nil && !lost && r.h.hasPeers() {
+		lost, err = r.h.copyShowsLostLogs()
+	}
 	if err != nil {
 		return err
 	}
