@@ -193,6 +193,26 @@ func TestMemberWithOnlyEpochsRefusesTheVoteOfAServerWithData(t *testing.T) {
 	}
 }
 
+// Server 1 has the data, but its etcd keys are damaged. Two empty servers would overwrite it.
+func TestMemberWithOnlyEpochsWaitsForTheDataOfAnAbstainer(t *testing.T) {
+	for name, c := range map[string]struct {
+		writers  string
+		other    ownVote
+		abstains bool
+	}{
+		"the other is empty":       {"1 2 3", ownVote{2, 0, "", 3}, true},
+		"it has an empty snapshot": {"1 2 3", ownVote{2, 0x200000000, "", 3}, true},
+		"it has a log":             {"1 2 3", ownVote{2, 0x200000001, "1 2 3", 3}, false},
+		"it has a full snapshot":   {"1 2 3", ownVote{2, 0x300000000, "1 2 3", 3}, false},
+		"nothing was committed":    {"no commit in epoch 1", ownVote{2, 0, "", 3}, false},
+	} {
+		m := startLast(t, 3, New(Options{}), Disk{AcceptedEpoch: 2, CurrentEpoch: 2})
+		ownVote{1, -1, c.writers, 3}.sendTo(t, m)
+		c.other.sendTo(t, m)
+		parttest.Equal(t, name+": abstains", m.Exclusions().Empty, c.abstains)
+	}
+}
+
 // It has got the leader's snapshot, but the link broke before it entered the epoch.
 func TestEmptyOneOfTwoVotesAfterAnIncompleteSynchronisation(t *testing.T) {
 	r := New(Options{})

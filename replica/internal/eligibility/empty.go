@@ -127,6 +127,7 @@ type emptyState struct {
 type peerReport struct {
 	from       proto.ServerID
 	history    bool        // its candidate has a history
+	isOwnVote  bool        // the sender is the candidate
 	hasTxns    bool        // the sender says that it has transactions
 	noCommit   bool        // it has seen no commit of them
 	standalone bool        // no ensemble has ever had that history
@@ -185,7 +186,9 @@ func (v *Voter) keptOnlyEpochs(from proto.ServerID, n *proto.Notification, f Fac
 	// The sender may already vote for this server, or for another one like it. That says nothing
 	// about an observer, which takes any candidate.
 	votesForEmpty := n.State == proto.Looking && (n.Leader == v.opt.ID || n.Zxid == 0)
-	return n.History.Exists && votesForEmpty && listsVoter(n.Config, from)
+	// Or it has committed data and does not vote, for example because its etcd keys are damaged.
+	abstains := n.Zxid < 0 && ParseIDs(n.History.Voters).Len() > 0
+	return n.History.Exists && (votesForEmpty || abstains) && listsVoter(n.Config, from)
 }
 
 // showsHistory reports whether the sender or its candidate has a history. ZooKeeper's servers vote
@@ -233,6 +236,7 @@ func (v *Voter) BeforeCount(
 		e.reports = append(e.reports, peerReport{
 			from:       from,
 			history:    showsHistory(n),
+			isOwnVote:  n.Leader == from,
 			hasTxns:    n.History.Exists || showsOwnTxns,
 			noCommit:   isNoCommit(n.History.Voters),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
@@ -278,6 +282,14 @@ func (e *emptyState) newest() (epoch proto.Epoch, zxid proto.Zxid) {
 	return epoch, zxid
 }
 
+// hasTxnsAt reports whether a candidate's history is known to contain transactions. For a snapshot
+// from the start of an epoch, only the candidate itself can tell.
+func (e *emptyState) hasTxnsAt(epoch proto.Epoch, zxid proto.Zxid) bool {
+	return zxid.Counter() > 0 || slices.ContainsFunc(e.reports, func(r peerReport) bool {
+		return r.isOwnVote && r.hasTxns && r.epoch == epoch && r.zxid == zxid
+	})
+}
+
 // listsVoter reports whether the configuration of a notification has a voter. A server whose
 // configuration lacks it takes part in another election. ZooKeeper 3.4 sends no configuration.
 func listsVoter(config string, id proto.ServerID) bool {
@@ -293,7 +305,7 @@ func (v *Voter) mayVoteEmpty(f Facts) bool {
 	}
 	if v.empty.wouldWin {
 		epoch, zxid := v.empty.newest()
-		hasMissedWrites := epoch >= f.Current && zxid.Counter() > 0
+		hasMissedWrites := epoch >= f.Current && v.empty.hasTxnsAt(epoch, zxid)
 		return hasMissedWrites || (allReport && v.empty.reportsNoCommit())
 	}
 	if v.empty.lostRecord {
