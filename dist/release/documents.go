@@ -16,7 +16,8 @@ const zshCompletion = "zsh/site-functions/_zebu"
 
 // documents returns the files for /usr/share. zebu is the path of a binary for this machine.
 func (r *release) documents(zebu string) ([]file, error) {
-	docs, err := readFiles(r.source, "README.md", "CHANGELOG.md", "docs")
+	docs, err := readFiles(r.source, "README.md", "CHANGELOG.md", "SECURITY.md", "docs",
+		"examples/go/*.go", "examples/python/*.py", "examples/java/pom.xml", "examples/java/src")
 	if err != nil {
 		return nil, err
 	}
