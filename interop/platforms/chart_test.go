@@ -120,6 +120,7 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}`)
 	// The check of docs/helm.md.
 	status := await(r.t, "kubectl", "exec", "zebu-0", "--", "zebu", "status")
 	contains(r.t, status, "SERVER", "ROLE")
+	await(r.t, inPod("zebu-0", "! zebu status 2>&1 | grep warning")...)
 	r.t.Log("zebu status:\n", status)
 	if got := kubectl(r.t, imageID); got == released {
 		r.t.Fatalf("zebu-0 still has the image %s, want the new one", got)

@@ -50,6 +50,10 @@ spec:
         - name: zebu
           command: [bash, /chart/start.sh]
           {{- include "zebu.container" . | nindent 10 }}
+            {{- /* Commands would otherwise look for the image's zoo.cfg, which the pods lack. */}}
+            {{- if not (include "zebu.extraEnv" . | contains (quote "ZEBU_SERVER")) }}
+            - {name: ZEBU_SERVER, value: "127.0.0.1:2181"}
+            {{- end }}
             {{- include "zebu.extraEnv" . | indent 12 }}
           volumeMounts: {{- include "zebu.serverMounts" . | nindent 12 }}
           lifecycle:
