@@ -99,6 +99,16 @@ func followBackup(all []*machine) {
 	all[0].follow("backup.md", "Taking backups", "Restoring a subtree")
 	all[0].run("zebu cli set /app/queues/mail wrong")
 	all[0].follow("backup.md", "1. Choose")
+	restoreMembers(all)
+
+	for _, m := range all {
+		m.run("kill -9 $service; wait; rm -r /var/lib/zebu/version-2*")
+	}
+	all[0].follow("backup.md", "If the old ensemble is lost")
+	restoreMembers(all)
+}
+
+func restoreMembers(all []*machine) {
 	for _, heading := range []string{"2. Stop", "3. Restore", "4. Start"} {
 		for _, m := range all {
 			m.follow("backup.md", heading)
@@ -170,6 +180,13 @@ func followIncidents(all []*machine) {
 	all[0].follow("incidents.md", "Why did this session expire?")
 	all[0].run("kill -9 $terminal2")
 	all[0].follow("incidents.md", "Reading the event")
+	all[0].run("zebu cli create -p /app/config on; zebu cli delete /app/config")
+	all[0].follow("incidents.md", "Who deleted")
+
+	all[0].run("zebu move-leader --to 3")
+	all[0].await("zebu status")
+	all[2].run("kill -9 $service")
+	all[0].follow("incidents.md", "Why was there an election?")
 }
 
 // The test creates the znodes that brokers would create.

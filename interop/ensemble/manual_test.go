@@ -65,14 +65,16 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk3.run("kill -9 $service; wait")
 	zk2.follow("recovery.md", "There is no leader", "The majority is lost",
 		"1. Back up", "2. Stop", "3. Recover")
-	zk2.expectRefusal(add, "id=3", "the survivor does not serve")
+	zk2.expectRefusal(add, "id=3 host=zk3", "the survivor does not serve")
 	zk2.follow("recovery.md", "4. Start")
-	zk2.expectRefusal(add, "survivor=zk1 id=2", "this server serves")
-	zk3.expectRefusal(add, "survivor=zk2 id=2", "set survivor and id")
-	zk3.expectRefusal(add, "survivor=zk2 id=", "set survivor and id")
-	zk3.expectRefusal(add, "survivor= id=3", "set survivor and id")
-	zk3.expectRefusal(add, "survivor=zk2 id=3; cd /var/lib", "the current directory lacks")
-	zk3.expectRefusal(add, "survivor=zk2 id=3; cd /etc/zebu", "the current directory lacks")
+	zk2.expectRefusal(add, "survivor=zk1 id=2 host=zk2", "this server serves")
+	const right = "survivor=zk2 id=3 host=zk3; "
+	for _, mistake := range []string{"id=2 host=zk2", "id=", "host=", "survivor="} {
+		zk3.expectRefusal(add, right+mistake, "set survivor, id and host")
+	}
+	for _, mistake := range []string{"id=2", "cd /var/lib", "cd /etc/zebu"} {
+		zk3.expectRefusal(add, right+mistake, "the current directory lacks")
+	}
 	zk1.follow("recovery.md", add)
 	zk3.follow("recovery.md", add)
 	zk2.follow("recovery.md", "6. Check")
@@ -231,6 +233,7 @@ func (m *machine) follow(page string, headings ...string) {
 		}
 		for _, s := range steps {
 			s.script = idLine.ReplaceAllString(s.script, fmt.Sprint("id=", m.id))
+			s.script = strings.Replace(s.script, " host=zk2", fmt.Sprint(" host=zk", m.id), 1)
 			if s.script == "survivor=zk1" {
 				s.script = "survivor=zk2" // no step may depend on the page's example
 			}

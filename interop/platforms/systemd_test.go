@@ -2,6 +2,8 @@ package platforms
 
 import (
 	"fmt"
+	"os"
+	"regexp"
 	"testing"
 )
 
@@ -24,6 +26,7 @@ func TestSystemd(t *testing.T) {
 		g.sh("journalctl -u zebu -o cat", "set Go's memory limit")
 		checkRestarts(g)
 		checkBackups(g)
+		checkBackupPassword(g)
 		checkRefusedStarts(g)
 
 		step(t, "remove")
@@ -77,6 +80,29 @@ ExecStartPost=/usr/bin/rclone copy ${BACKUP_DIR} store:backups/zebu --include /[
 	g.sh("zebu cli get /kept; zebu cli ls /; "+patientEtcdctl+" get key",
 		"znode-data", "protected", "etcd-data")
 	g.sh("systemctl start zebu-backup")
+}
+
+func checkBackupPassword(g *guest) {
+	step(g.t, "a backup needs a password")
+	g.sh(firstScript(g.t, "production.md", "2. Add a password"))
+	g.sh(`(cat zoo.cfg; echo zebu.admin.anonymous=deny) >>/etc/zebu/zoo.cfg
+		systemctl restart zebu
+		! systemctl start zebu-backup`)
+	g.sh(firstScript(g.t, "backup.md", "On a schedule"))
+	g.sh("systemctl start zebu-backup")
+}
+
+// firstScript returns the first commands below a heading of the manual.
+func firstScript(t *testing.T, page, heading string) string {
+	t.Helper()
+	text, err := os.ReadFile(source + "/docs/" + page)
+	check(t, err)
+	block := regexp.MustCompile("(?s)# " + regexp.QuoteMeta(heading) + "\n.*?```sh\n(.*?)```")
+	match := block.FindSubmatch(text)
+	if match == nil {
+		t.Fatalf("%s has no commands in %q", page, heading)
+	}
+	return string(match[1])
 }
 
 func checkRefusedStarts(g *guest) {
