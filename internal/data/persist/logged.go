@@ -29,8 +29,8 @@ func (h *History) MarkLogged() error {
 	if err != nil {
 		return err
 	}
-	copies, err := h.loggedCopies()
-	needsCopy := h.Member && len(copies) == 0
+	hasCopy, err := exists(h.Store.FS(), h.loggedCopyFile())
+	needsCopy := h.Member && !hasCopy
 	if (marked && !needsCopy) || err != nil {
 		return err
 	}
@@ -43,34 +43,31 @@ func (h *History) MarkLogged() error {
 	if err := h.Store.FS().SyncDir(dir); err != nil {
 		return err
 	}
-	last := logs[len(logs)-1]
 	if needsCopy {
-		h.createLoggedCopy(last)
+		h.createLoggedCopy()
 	}
 	if marked {
 		return nil
 	}
-	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(last))
+	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(logs[len(logs)-1]))
 }
 
 // unmarkLogged must precede every step that can leave no log.
 func (h *History) unmarkLogged() error {
 	fsys := h.Store.FS()
-	paths, err := h.loggedCopies()
-	if err != nil {
-		return err
-	}
-	marked, err := exists(fsys, h.loggedFile())
-	if marked {
-		paths = append(paths, h.loggedFile())
-	}
-	if len(paths) == 0 || err != nil {
-		return err
-	}
-	for _, path := range paths {
-		if err := fsys.Remove(path); err != nil {
+	hasRemoved := false
+	for _, path := range []string{h.loggedCopyFile(), h.loggedFile()} {
+		found, err := exists(fsys, path)
+		if found {
+			err = fsys.Remove(path)
+			hasRemoved = true
+		}
+		if err != nil {
 			return err
 		}
+	}
+	if !hasRemoved {
+		return nil
 	}
 	return fsys.SyncDir(filepath.Dir(h.loggedFile()))
 }
@@ -88,6 +85,12 @@ func (h *History) CheckLogs() error {
 	lost, err := h.lostLogs()
 	if lost {
 		return errors.New(h.lostLogsReason(loggedName))
+	}
+	if err != nil {
+		return err
+	}
+	if lost, err = h.copyShowsLostLogs(); lost {
+		return errors.New(h.lostLogsReason(loggedCopyName))
 	}
 	return err
 }

@@ -6,39 +6,59 @@ import (
 	"testing"
 )
 
-// memberWithoutLogsAndMarks has a snapshot with the key "a". Its last log was log.2.
-func memberWithoutLogsAndMarks(t *testing.T) *server {
+// memberWithLogs has a snapshot with the key "a", and has logged the steps after it.
+func memberWithLogs(t *testing.T, steps ...string) *server {
 	s := newServer(t, true)
 	s.run("a", "snapshot")
 	s.must(s.recover())
 	s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
-	s.log("znode")
+	for _, step := range steps {
+		s.log(step)
+	}
 	s.must(s.h.MarkLogged())
 	s.stop()
-	s.remove("log*", "historyEnd")
 	return s
 }
 
 func TestMemberNoticesLostLogsWithoutTheirMarks(t *testing.T) {
-	s := memberWithoutLogsAndMarks(t)
-	s.must(os.WriteFile(s.path("replaced.log.1"), nil, 0o600))
+	s := memberWithLogs(t, "znode")
+	s.remove("log*", "historyEnd")
 	s.requireRefusal("there are none now")
 	s.must(os.Remove(s.find(s.requireRefusal("there are none now"), `then remove (\S+);`)[0]))
 	s.requireKeys("a")
 }
 
-func TestCopyOfLoggedIsOutOfDateAfterAnOlderRelease(t *testing.T) {
-	for _, name := range []string{"replaced.log.2", "replaced.log.10", "damaged.log.2"} {
-		t.Run(name, func(t *testing.T) {
-			s := memberWithoutLogsAndMarks(t)
-			s.must(os.WriteFile(s.path(name), nil, 0o600))
-			s.requireKeys("a")
-		})
+func TestCheckLogsNamesTheCopyOfLogged(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	s.remove("log*", "historyEnd")
+	h, err := s.open(s.fs)
+	s.must(err)
+	defer h.Store.Close()
+	if err = h.CheckLogs(); err == nil {
+		t.Fatal("got no error, want one about the lost logs")
 	}
+	s.must(os.Remove(s.find(err.Error(), `then remove (\S+);`)[0]))
+	s.must(h.CheckLogs())
+}
+
+func TestCopyOfLoggedIsOutOfDateAfterAnOlderRelease(t *testing.T) {
+	t.Run("in the same epoch", func(t *testing.T) {
+		s := memberWithLogs(t)
+		s.remove("log*")
+		s.requireKeys("a")
+	})
+	t.Run("in a later epoch, with forceSync=no", func(t *testing.T) {
+		s := memberWithLogs(t, "znode")
+		s.remove("log*", "historyEnd")
+		s.must(os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
+		s.must(os.WriteFile(s.path("currentEpoch"), []byte("1"), 0o600))
+		s.requireKeys("a")
+	})
 }
 
 func TestOnlyMemberIgnoresTheCopyOfLogged(t *testing.T) {
-	s := memberWithoutLogsAndMarks(t)
+	s := memberWithLogs(t, "znode")
+	s.remove("log*", "historyEnd")
 	s.alone = true
 	s.requireKeys("a")
 }

@@ -157,7 +157,7 @@ func (r *recoverer) keysShowLostLog() bool {
 // readHistory is readLog, unless the server has lost all its logs.
 func (r *recoverer) readHistory() error {
 	lost, err := r.h.lostLogs()
-	if err == nil && !lost && r.h.hasPeers() {
+	if err == nil && !lost {
 		lost, err = r.h.copyShowsLostLogs()
 	}
 	if err != nil {
