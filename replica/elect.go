@@ -114,8 +114,13 @@ func (m *Member) voterFacts() eligibility.Facts {
 		Committed: m.members.Committed(),
 		Proposed:  m.members.Proposed(),
 
-		EmptySnapshot: m.r.isEmptySnapshot(),
+		EmptySnapshot:   m.r.isEmptySnapshot(),
+		GivesUpSessions: m.givesUpSessions(),
 	}
+}
+
+func (m *Member) givesUpSessions() bool {
+	return m.electionTimer.abstainUntil != 0 && m.r.keyExtensions()&proto.ExtOnlySessions != 0
 }
 
 func (r *Replica) isEmptySnapshot() bool {

@@ -213,6 +213,23 @@ func TestMemberWithOnlyEpochsWaitsForTheDataOfAnAbstainer(t *testing.T) {
 	}
 }
 
+func TestEmptyMemberDoesNotWaitForTheSessionsOfAnAbstainer(t *testing.T) {
+	r := New(Options{Etcd: true})
+	r.state.Applied = proto.MakeZxid(1, 2)
+	disk := Disk{AcceptedEpoch: 2, CurrentEpoch: 2, Voting: Voting{LastVoters: "1 2 3"}}
+	abstainer := startLast(t, 3, r, disk)
+	abstainer.Ready()
+	abstainer.electionTimer.abstainUntil = 1000
+	abstainer.elect()
+	n := abstainer.Ready().Notifications[0].Notification
+	parttest.Equal(t, "zxid of the abstainer", n.Zxid, -1)
+
+	n.Leader = 1 // the receiver is server 3 too
+	m := startLast(t, 3, New(Options{}), Disk{AcceptedEpoch: 2, CurrentEpoch: 2})
+	parttest.OK(t, m.HandleNotification(1, &n))
+	parttest.Equal(t, "abstains", m.Exclusions().Empty, false)
+}
+
 // It has got the leader's snapshot, but the link broke before it entered the epoch.
 func TestEmptyOneOfTwoVotesAfterAnIncompleteSynchronisation(t *testing.T) {
 	r := New(Options{})

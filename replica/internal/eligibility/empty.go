@@ -105,7 +105,9 @@ func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
 		voters = voters.Union(f.Proposed.Voters())
 	}
 	h := proto.SenderHistory{Exists: true, Serving: f.Serving, Origin: f.Origin}
-	h.Voters = FormatIDs(voters.IDs()...)
+	if !f.GivesUpSessions {
+		h.Voters = FormatIDs(voters.IDs()...)
+	}
 	// Transactions of another epoch come from a later leader, or from another program.
 	if v.lastVoters == noCommitIn(f.Applied.Epoch()) {
 		h.Voters = v.lastVoters
