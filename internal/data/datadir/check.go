@@ -115,6 +115,6 @@ func KeysProblem(bad *persist.KeysError, lostVote bool) string {
 // KeysAdvice says how to go on with etcd keys that cannot be used.
 func KeysAdvice(bad *persist.KeysError) string {
 	return "If the ensemble finds no leader although all its servers run, stop this server and " +
-		bad.Advice() + ". Do not accept a loss while a member has good keys; use 'zebu recover' " +
-		"on that member instead. See docs/recovery.md."
+		bad.Advice() + ". Do not accept a loss while a member has good keys and is not empty; " +
+		"use 'zebu recover' on that member instead. See docs/recovery.md."
 }
