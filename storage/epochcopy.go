@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -83,27 +82,10 @@ func (s *Store) compareEpochs() error {
 	}
 	// The mark is out of date too. Nothing would show that once the copies agree.
 	s.epochs.renewed = true
-	if err := s.removeLoggedCopy(); err != nil {
-		return err
-	}
 	if err := errors.Join(s.log.mark.remove(), s.opt.FS.SyncDir(s.logDir)); err != nil {
 		return err
 	}
 	return s.renewCopies(&accepted, &current)
-}
-
-// removeLoggedCopy removes the file with which package persist notices that the logs were lost
-// together with the mark. It must not outlast a mark that is out of date.
-func (s *Store) removeLoggedCopy() error {
-	const name = copyPrefix + "logged"
-	names, err := s.opt.FS.ReadDir(s.snapDir)
-	if !slices.Contains(names, name) {
-		return err
-	}
-	if err := s.opt.FS.Remove(filepath.Join(s.snapDir, name)); err != nil {
-		return err
-	}
-	return s.opt.FS.SyncDir(s.snapDir)
 }
 
 func (s *Store) readEpochPair(name string) (epochPair, error) {

@@ -30,6 +30,9 @@ const (
 type mark struct {
 	opt  *Options
 	path string
+	// loggedCopy is the file with which package persist notices that the logs were lost together
+	// with the mark. It must not outlast a mark that is removed on purpose.
+	loggedCopy string
 
 	zxid    proto.Zxid // the disk has no higher one
 	isOwed  bool       // the disk was too full for the file; no append succeeds without it
@@ -174,14 +177,21 @@ func (m *mark) remove() error {
 	if err := m.close(); err != nil {
 		return err
 	}
-	err := m.opt.FS.Remove(m.path)
+	if err := m.removeFile(m.loggedCopy); err != nil {
+		return err
+	}
+	return m.removeFile(m.path)
+}
+
+func (m *mark) removeFile(path string) error {
+	err := m.opt.FS.Remove(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return m.opt.FS.SyncDir(filepath.Dir(m.path))
+	return m.opt.FS.SyncDir(filepath.Dir(path))
 }
 
 // SyncMark makes the record of how far the history goes durable, if it has changed.

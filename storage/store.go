@@ -114,7 +114,11 @@ func Open(opt Options) (*Store, error) {
 		logDir:  filepath.Join(opt.LogDir, versionDir),
 	}
 	s.log = Log{opt: &s.opt, dir: s.logDir, isOnDisk: opt.FS == vfs.OS}
-	s.log.mark = mark{opt: &s.opt, path: filepath.Join(s.logDir, markName)}
+	s.log.mark = mark{
+		opt:        &s.opt,
+		path:       filepath.Join(s.logDir, markName),
+		loggedCopy: filepath.Join(s.snapDir, copyPrefix+"logged"),
+	}
 	for _, dir := range []string{s.logDir, s.snapDir} {
 		if err := s.prepareDir(dir); err != nil {
 			return nil, err

@@ -29,8 +29,7 @@ func (h *History) MarkLogged() error {
 	if err != nil {
 		return err
 	}
-	hasCopy, err := exists(h.Store.FS(), h.loggedCopyFile())
-	needsCopy := h.Member && !hasCopy
+	needsCopy, err := h.needsLoggedCopy()
 	if (marked && !needsCopy) || err != nil {
 		return err
 	}

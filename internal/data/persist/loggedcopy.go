@@ -2,25 +2,32 @@ package persist
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 
 	"go.uber.org/zap"
 )
 
-// loggedCopyName is an empty file that repeats loggedName, which is easily lost with the logs, for
-// example by "rm log*". A member would then vote with its snapshot alone, and could make the whole
-// ensemble lose writes. Only members with peers use the copy. For other servers, the removal of
-// loggedName is how the operator accepts the loss.
+// loggedCopyName is an empty file that repeats loggedName. Without it, a member that has lost its
+// logs, loggedName and the store's mark of the end of the history would vote with its snapshot
+// alone, and could make the whole ensemble lose writes. Only members with peers use the copy. For
+// other servers, the removal of loggedName is how the operator accepts the loss.
 //
-// Older versions leave the copy when they replace the logs. So it counts only if the store's mark
-// of the end of the history is missing too, and the store removes both when they are out of date.
+// Older versions leave the copy and the mark when they replace the logs. So the copy counts only if
+// the mark is missing. It is created only beside a mark, and the store removes it before the mark.
 const loggedCopyName = "copy.logged"
 
 func (h *History) loggedCopyFile() string {
 	dir, _ := h.Store.Dirs()
 	return filepath.Join(dir, loggedCopyName)
+}
+
+// needsLoggedCopy reports whether the copy must be created if there are logs.
+func (h *History) needsLoggedCopy() (bool, error) {
+	if found, err := exists(h.Store.FS(), h.loggedCopyFile()); found || !h.Member || err != nil {
+		return false, err
+	}
+	return exists(h.Store.FS(), h.Store.MarkFile())
 }
 
 // createLoggedCopy creates the copy, which is durable after the next sync of the directory.
@@ -50,16 +57,6 @@ func (h *History) copyShowsLostLogs() (bool, error) {
 	if logs, err := h.logs(); len(logs) > 0 || err != nil {
 		return false, err
 	}
-	// Reading the epoch removes a copy that is out of date. A dry run changes no file, so there the
-	// epoch still differs from its own copy.
-	epoch, err := h.Store.CurrentEpoch()
-	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist), nil
-	}
-	dir, _ := h.Store.Dirs()
-	epochCopy := filepath.Join(dir, fmt.Sprint("copy.currentEpoch.", int64(epoch)))
-	if found, err := exists(fsys, epochCopy); !found || err != nil {
-		return false, err
-	}
-	return exists(fsys, h.loggedCopyFile())
+	_, err := h.Store.CurrentEpoch()
+	return !errors.Is(err, fs.ErrNotExist), nil
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"testing"
+
+	"zebu/storage"
 )
 
 // memberWithLogs has a snapshot with the key "a", and has logged the steps after it.
@@ -47,11 +49,20 @@ func TestCopyOfLoggedIsOutOfDateAfterAnOlderRelease(t *testing.T) {
 		s.remove("log*")
 		s.requireKeys("a")
 	})
-	t.Run("in a later epoch, with forceSync=no", func(t *testing.T) {
+	t.Run("in a later epoch", func(t *testing.T) {
 		s := memberWithLogs(t, "znode")
-		s.remove("log*", "historyEnd")
+		s.remove("log*")
 		s.must(os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
 		s.must(os.WriteFile(s.path("currentEpoch"), []byte("1"), 0o600))
+		s.requireKeys("a")
+	})
+	t.Run("with forceSync=no", func(t *testing.T) {
+		s := memberWithLogs(t)
+		s.options = func(o *storage.Options) { o.NoSync = true }
+		s.must(s.recover())
+		s.must(s.h.MarkLogged())
+		s.stop()
+		s.remove("log*")
 		s.requireKeys("a")
 	})
 }
