@@ -31,6 +31,7 @@ func (s *Store) SpanAround(z, limit proto.Zxid, maxBytes int64) (Span, error) {
 
 // WholeSpan is like [Store.SpanAround] for a server that cannot send a snapshot. It has no limit of
 // size. If the logs begin after z, Prev is the snapshot that they continue, which may be after z.
+// Without such a snapshot, the result is the zero value.
 func (s *Store) WholeSpan(z, limit proto.Zxid) (Span, error) {
 	logs, err := s.logsFrom(z, limit)
 	if err != nil || len(logs) == 0 {
@@ -41,10 +42,15 @@ func (s *Store) WholeSpan(z, limit proto.Zxid) (Span, error) {
 		return Span{}, err
 	}
 	var start Span
+	hasStart := logs[0].zxid <= z
 	for _, snap := range snaps {
 		if max(z, snap.zxid) < logs[0].zxid {
 			start = Span{Prev: snap.zxid, Through: snap.zxid}
+			hasStart = true
 		}
+	}
+	if !hasStart {
+		return Span{}, nil
 	}
 	return s.extendSpan(start, logs, z, limit, math.MaxInt64)
 }

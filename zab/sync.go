@@ -124,7 +124,9 @@ func (h *localHistory) plan(p *peer) (plan syncPlan, after, queryMax proto.Zxid)
 func (h *localHistory) planFromDisk(p *peer, a LogAnswer) syncPlan {
 	oldest, newest := h.bounds()
 	switch {
-	case a.Prev == 0 || a.Next == 0 || a.Through < oldest:
+	case a.Next == 0 || a.Through < oldest:
+		return snapshot
+	case a.Prev == 0 && (!h.lacksKeys || !p.stoppedBefore(a.Next)):
 		return snapshot
 	case p.hasHistoryAt(a.Prev):
 		return syncPlan{proto.PacketDiff, newest}

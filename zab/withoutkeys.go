@@ -58,6 +58,13 @@ func (p *peer) hasHistoryAt(z proto.Zxid) bool {
 	return p.last == z || isEpochStart(p.last)
 }
 
+// stoppedBefore reports whether a learner has entered the epoch that begins with the transaction
+// first, and has logged nothing. Only then is it known to have exactly the history before first.
+func (p *peer) stoppedBefore(first proto.Zxid) bool {
+	hasEntered := p.currentEpoch > 0 && p.currentEpoch == first.Epoch()
+	return hasEntered && isEpochStart(p.last) && first.Counter() == 1
+}
+
 // cannotPassHistoryOn reports whether a leader without keys has had a tick to find a voter that it
 // can synchronise, and has none.
 func (l *Leader) cannotPassHistoryOn() bool {

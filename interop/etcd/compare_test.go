@@ -193,6 +193,25 @@ func TestMemberWithAnEmptySnapshotRepairsKeys(t *testing.T) {
 	awaitSameKeySpace(e.Ensemble)
 }
 
+// Server 1 has stopped before the first write. Server 3 has led then, so its logs continue
+// snapshot.0.
+func TestMemberWithoutTransactionsRepairsKeys(t *testing.T) {
+	e := comparedEnsemble{withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))}
+	e.Start(1, 3)
+	e.Start(2)
+	e.stop(1)
+	cli := peertest.Zebu(t).Binary + " cli --server "
+	shell(t, t.TempDir(), cli+e.Member(3).Addr()+" create /kept")
+	e.stop(2, 3)
+	shell(t, e.Member(1).DataDir(), "! ls version-2/log.*")
+	shell(t, e.Member(3).DataDir(), "ls version-2/snapshot.0 && rm version-2/etcd/*/MANIFEST")
+	e.Start(1, 3)
+	shell(t, t.TempDir(), cli+e.Member(1).Addr()+" stat /kept")
+	e.Start(2)
+	e.put("k", "right")
+	awaitSameKeySpace(e.Ensemble)
+}
+
 // It follows the steps of "Going back to replaced keys" in docs/recovery.md.
 func TestGoingBackToReplacedKeys(t *testing.T) {
 	e := newComparedEnsemble(t)
