@@ -109,7 +109,8 @@
 //
 // A link cannot be out of date. All histories that contain a transaction agree on those before it,
 // and the checksum tells it from a transaction of another ensemble with the same zxid.
-// A log without a link, as other programs write it, continues whatever comes before it.
+// A log without a link, as other programs write it, continues whatever comes before it. But a
+// learner does not get both logs if a snapshot lies between them.
 //
 // # Failed syncs
 //

@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"zebu/proto"
@@ -65,6 +66,12 @@ func (s *Store) follows(prev, next proto.Zxid, txn []byte) (bool, error) {
 		}
 	}
 	return err == nil, err
+}
+
+// isLinked reports whether a link proves that next, the transaction txn, comes directly after prev.
+func (s *Store) isLinked(prev, next proto.Zxid, txn []byte) (bool, error) {
+	links, err := s.links()
+	return slices.Contains(links, link{next, uint32(checksumOf(txn)), prev}), err
 }
 
 // requireFollows returns a [CorruptError] unless a record of a log comes directly after prev.

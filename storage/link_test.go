@@ -81,6 +81,34 @@ func TestReadersFindHoleBetweenEpochs(t *testing.T) {
 	}
 }
 
+// ZooKeeper keeps its logs when it gets a leader's snapshot, and writes no links.
+func TestSpanEndsAtSnapshotOfEpochStartWithoutLink(t *testing.T) {
+	z := proto.MakeZxid
+	for name, c := range map[string]struct {
+		hasLinks   bool
+		from, want proto.Zxid
+	}{
+		"linked":                    {true, z(1, 5), z(3, 10)},
+		"not linked":                {false, z(1, 5), z(2, 10)},
+		"the learner is in the gap": {false, z(2, 11), z(2, 10)},
+		"it has that snapshot":      {false, z(3, 0), z(3, 10)},
+	} {
+		disk, _, s := threeEpochs(t)
+		if err := writeSnapshot(s, z(3, 0)); err != nil {
+			t.Fatal(err)
+		}
+		for _, link := range linksOf(disk) {
+			if !c.hasLinks {
+				changeFiles(t, disk, map[string]string{link: missingFile})
+			}
+		}
+		span, err := s.SpanAround(c.from, z(3, 10), 1<<30)
+		if err != nil || span.Through != c.want {
+			t.Errorf("%s: got %+v and %v, want a span through %v", name, span, err, c.want)
+		}
+	}
+}
+
 // The files of another history have other transactions, even if they have the same names.
 func TestLinkOfAnotherHistoryIsNoHole(t *testing.T) {
 	disk, opt, _ := threeEpochs(t)
