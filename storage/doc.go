@@ -110,7 +110,7 @@
 // A link cannot be out of date. All histories that contain a transaction agree on those before it,
 // and the checksum tells it from a transaction of another ensemble with the same zxid.
 // A log without a link, as other programs write it, continues whatever comes before it. But a
-// learner does not get both logs if a snapshot lies between them.
+// learner does not get both logs if a snapshot between them may contain more; see epochstart.go.
 //
 // # Failed syncs
 //

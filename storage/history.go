@@ -78,10 +78,10 @@ func (s *Store) extendSpan(
 			// After a crash, a snapshot can be newer than the end of the log. The next log then
 			// begins after the snapshot.
 			follows, err := s.follows(span.Through, at, txn)
-			if follows && skipsEpochStart(snaps, max(z, span.Through), at) {
-				follows, err = s.isLinked(span.Through, at, txn)
-			}
 			gap = !follows || skipsSnapshot(snaps, span.Through, at)
+			if !gap && at != span.Through+1 {
+				gap, err = s.mayHideTxns(snaps, join{span.Through, at, txn}, z)
+			}
 			if gap {
 				return err
 			}
@@ -105,15 +105,6 @@ var errTooLarge = errors.New("the transactions are too large")
 func skipsSnapshot(snaps []dataFile, prev, next proto.Zxid) bool {
 	return next != prev+1 && slices.ContainsFunc(snaps, func(f dataFile) bool {
 		return prev < f.zxid && f.zxid < next && f.zxid.Counter() != 0
-	})
-}
-
-// skipsEpochStart reports whether there is a snapshot from the start of an epoch between prev and
-// next. Its name does not show whether it contains transactions that the logs lack. It does if it
-// has come from a leader, because ZooKeeper keeps its old logs in that case.
-func skipsEpochStart(snaps []dataFile, prev, next proto.Zxid) bool {
-	return next != prev+1 && slices.ContainsFunc(snaps, func(f dataFile) bool {
-		return prev < f.zxid && f.zxid < next && f.zxid.Counter() == 0
 	})
 }
 

@@ -3,7 +3,6 @@ package storage
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"zebu/proto"
@@ -28,15 +27,27 @@ func (l link) name() string { return fmt.Sprintf(linkFormat, int64(l.first), l.s
 // writeLink records that a new log continues prev, unless the zxids show that.
 // txn is its first transaction. The link is durable after the next sync of the directory.
 func (l *Log) writeLink(prev, first proto.Zxid, txn []byte) error {
-	// The start of an epoch is no transaction. It is only the name of a snapshot.
-	if first.Epoch() == prev.Epoch() || prev.Counter() == 0 || prev < 0 {
-		return nil
+	if needed, err := l.needsLink(prev, first); !needed || err != nil {
+		return err
 	}
 	name := link{first, uint32(checksumOf(txn)), prev}.name()
 	if err := createEmpty(l.opt.FS, filepath.Join(l.dir, name)); err != nil {
 		return fmt.Errorf("link a log to the one before: %w", err)
 	}
 	return nil
+}
+
+func (l *Log) needsLink(prev, first proto.Zxid) (bool, error) {
+	if prev <= 0 {
+		return false, nil
+	}
+	if prev.Counter() != 0 {
+		return first.Epoch() != prev.Epoch(), nil
+	}
+	// The start of an epoch is no transaction, but the name of a snapshot. If that snapshot is
+	// lost, the link shows that older logs may not lead to this one; see epochstart.go.
+	logs, err := list(l.opt.FS, l.dir, logPrefix)
+	return len(logs) > 0 && logs[0].zxid < prev, err
 }
 
 func (s *Store) links() (links []link, err error) {
@@ -61,17 +72,12 @@ func (s *Store) follows(prev, next proto.Zxid, txn []byte) (bool, error) {
 	}
 	links, err := s.links()
 	for _, l := range links {
-		if l.first == next && l.prev > prev && l.sum == uint32(checksumOf(txn)) {
+		namesLaterTxn := l.prev > prev && l.prev.Counter() != 0
+		if l.first == next && namesLaterTxn && l.sum == uint32(checksumOf(txn)) {
 			return false, nil
 		}
 	}
 	return err == nil, err
-}
-
-// isLinked reports whether a link proves that next, the transaction txn, comes directly after prev.
-func (s *Store) isLinked(prev, next proto.Zxid, txn []byte) (bool, error) {
-	links, err := s.links()
-	return slices.Contains(links, link{next, uint32(checksumOf(txn)), prev}), err
 }
 
 // requireFollows returns a [CorruptError] unless a record of a log comes directly after prev.

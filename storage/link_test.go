@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"strings"
@@ -107,6 +108,40 @@ func TestSpanEndsAtSnapshotOfEpochStartWithoutLink(t *testing.T) {
 			t.Errorf("%s: got %+v and %v, want a span through %v", name, span, err, c.want)
 		}
 	}
+}
+
+func TestSpanAcrossSnapshotThatALogContinues(t *testing.T) {
+	z := proto.MakeZxid
+	const path = "/data/version-2/snapshot.400000000"
+	disk, opt, s := threeEpochs(t)
+	if err := errors.Join(writeSnapshot(s, z(4, 0)), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	s, _, _, _ = restore(t, opt)
+	if err := s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)); err != nil {
+		t.Fatal(err)
+	}
+	requireSpan := func(name string, want proto.Zxid) {
+		t.Helper()
+		if span, err := s.WholeSpan(z(3, 5), z(4, 2)); err != nil || span.Through != want {
+			t.Errorf("%s: got %+v and %v, want a span through %v", name, span, err, want)
+		}
+	}
+	requireSpan("its last transaction is unknown", z(3, 10))
+	for last, want := range map[proto.Zxid]proto.Zxid{z(3, 10): z(4, 2), z(3, 11): z(3, 10)} {
+		img := image(last)
+		img.SetDigest(last, proto.DigestVersion, 1)
+		var file bytes.Buffer
+		if err := WriteSnapshotStream(&file, img, SnapshotTails{Digest: true}); err != nil {
+			t.Fatal(err)
+		}
+		disk.SetContents(path, file.Bytes())
+		requireSpan("it ends with "+last.String(), want)
+	}
+	if err := disk.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	requireSpan("it is missing", z(3, 10))
 }
 
 // The files of another history have other transactions, even if they have the same names.

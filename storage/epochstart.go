@@ -1,0 +1,54 @@
+package storage
+
+import (
+	"slices"
+
+	"zebu/proto"
+)
+
+// A snapshot from the start of an epoch is named after no transaction. So its name does not show
+// whether it contains transactions that the logs lack. It does if ZooKeeper has received it from a
+// leader, because ZooKeeper keeps its old logs then. A learner must not get the logs on both sides
+// of such a snapshot, unless there is proof that nothing is missing between them.
+
+// join is the place between two logged transactions whose zxids are not consecutive.
+type join struct {
+	prev, next proto.Zxid
+	txn        []byte // the transaction next
+}
+
+// mayHideTxns reports whether a snapshot from the start of an epoch lies in a join, and may contain
+// transactions that a learner lacks whose history ends at last.
+func (s *Store) mayHideTxns(snaps []dataFile, j join, last proto.Zxid) (bool, error) {
+	links, err := s.links()
+	sum := uint32(checksumOf(j.txn))
+	if err != nil || slices.Contains(links, link{j.next, sum, j.prev}) {
+		return err != nil, err
+	}
+	known := max(j.prev, last) // the learner will have the history up to here
+	for _, snap := range snaps {
+		if snap.zxid <= known || snap.zxid >= j.next || snap.zxid.Counter() != 0 {
+			continue
+		}
+		if !s.endsWith(snap, j.prev) {
+			return true, nil
+		}
+		known = snap.zxid
+	}
+	namesMissingSnapshot := func(l link) bool {
+		return l.first == j.next && l.sum == sum && l.prev > known
+	}
+	return slices.ContainsFunc(links, namesMissingSnapshot), nil
+}
+
+// endsWith reports whether a snapshot says that z is its last transaction. ZooKeeper stores that
+// zxid with the digest, unless the state has come from a leader.
+func (s *Store) endsWith(snap dataFile, z proto.Zxid) bool {
+	r, err := OpenSnapshot(s.opt.FS, snap.path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = r.Close() }() // read only
+	tail, err := ReadSnapshotStream(r, NopBuilder{})
+	return err == nil && tail.DigestZxid > 0 && tail.DigestZxid == z
+}
