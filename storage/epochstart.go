@@ -41,8 +41,22 @@ func (s *Store) mayHideTxns(snaps []dataFile, j join, last proto.Zxid) (bool, er
 	return slices.ContainsFunc(links, namesMissingSnapshot), nil
 }
 
+// requireLinkedSnapshot returns a [CorruptError] if a record of a log continues a snapshot after
+// last. A start would have begun with that snapshot, so it is missing.
+func (s *Store) requireLinkedSnapshot(last proto.Zxid, log string, rec *bufferedRecord) error {
+	next := rec.Header.Zxid
+	if next == last+1 {
+		return nil
+	}
+	isMissing, err := s.mayHideTxns(nil, join{last, next, rec.Txn}, last)
+	if isMissing && err == nil {
+		return gapError(log, rec.Offset, last, next)
+	}
+	return err
+}
+
 // endsWith reports whether a snapshot says that z is its last transaction. ZooKeeper stores that
-// zxid with the digest, unless the state has come from a leader.
+// zxid with the digest, but only if it has applied a transaction since it loaded its state.
 func (s *Store) endsWith(snap dataFile, z proto.Zxid) bool {
 	r, err := OpenSnapshot(s.opt.FS, snap.path)
 	if err != nil {

@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"zebu/proto"
@@ -47,7 +48,12 @@ func (l *Log) needsLink(prev, first proto.Zxid) (bool, error) {
 	// The start of an epoch is no transaction, but the name of a snapshot. If that snapshot is
 	// lost, the link shows that older logs may not lead to this one; see epochstart.go.
 	logs, err := list(l.opt.FS, l.dir, logPrefix)
-	return len(logs) > 0 && logs[0].zxid < prev, err
+	if len(logs) == 0 || logs[0].zxid > prev || err != nil {
+		return false, err
+	}
+	// After a truncation to the start of an epoch, there may be no such snapshot.
+	snaps, err := list(l.opt.FS, filepath.Join(l.opt.DataDir, versionDir), snapshotPrefix)
+	return slices.ContainsFunc(snaps, func(f dataFile) bool { return f.zxid == prev }), err
 }
 
 func (s *Store) links() (links []link, err error) {

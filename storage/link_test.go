@@ -142,6 +142,23 @@ func TestSpanAcrossSnapshotThatALogContinues(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireSpan("it is missing", z(3, 10))
+	disk.Kill()
+	if last, damage := restoreOnce(t, opt); !strings.Contains(damage, "does not follow") {
+		t.Errorf("a start without the snapshot: got %v and %q, want a gap", last, damage)
+	}
+}
+
+func TestTruncationToStartOfEpochLinksToNoSnapshot(t *testing.T) {
+	z := proto.MakeZxid
+	disk, opt, s := threeEpochs(t)
+	err := errors.Join(s.Truncate(z(3, 0)), s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk.Kill()
+	if last, damage := restoreOnce(t, opt); last != z(4, 2) || damage != "" {
+		t.Errorf("got %v and %q, want all transactions", last, damage)
+	}
 }
 
 // The files of another history have other transactions, even if they have the same names.

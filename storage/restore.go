@@ -255,6 +255,9 @@ func (s *Store) replay(
 				if err := s.requireFollows(res.LastZxid, df.path, rec); err != nil {
 					return err
 				}
+				if err := s.requireLinkedSnapshot(res.LastZxid, df.path, rec); err != nil {
+					return err
+				}
 			}
 			ahead.before(rec)
 			if err := apply(&rec.Header, rec.Txn, rec.Body); err != nil {

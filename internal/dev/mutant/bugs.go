@@ -194,7 +194,7 @@ var Bugs = []Bug{
 	bug("MarkNotLowered", "a log is truncated below its mark",
 		after("storage/mark.go", `lower(z proto.Zxid) error {`, `return nil`)),
 	bug("LogsNotLinked", "a log that begins an epoch has no link to the one before",
-		always("storage/link.go", `first.Epoch() == prev.Epoch()`)),
+		always("storage/link.go", `prev <= 0`)),
 	bug("CorruptSnapshotLoaded", "a damaged snapshot is loaded",
 		instead("storage/snapfile.go", `VerifySnapshot(s.opt.FS, files[i].path)`, `nil`)),
 	bug("ReadErrorEndsLog", "a read error is treated as the end of the log",
