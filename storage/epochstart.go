@@ -15,6 +15,7 @@ import (
 type join struct {
 	prev, next proto.Zxid
 	txn        []byte // the transaction next
+	needsLink  bool   // only a link counts as proof that nothing is missing
 }
 
 // mayHideTxns reports whether a snapshot from the start of an epoch lies in a join, and may contain
@@ -24,6 +25,9 @@ func (s *Store) mayHideTxns(snaps []dataFile, j join, last proto.Zxid) (bool, er
 	sum := uint32(checksumOf(j.txn))
 	if err != nil || slices.Contains(links, link{j.next, sum, j.prev}) {
 		return err != nil, err
+	}
+	if j.needsLink {
+		return true, nil
 	}
 	known := max(j.prev, last) // the learner will have the history up to here
 	for _, snap := range snaps {
@@ -48,7 +52,8 @@ func (s *Store) requireLinkedSnapshot(last proto.Zxid, log string, rec *buffered
 	if next == last+1 {
 		return nil
 	}
-	isMissing, err := s.mayHideTxns(nil, join{last, next, rec.Txn}, last)
+	j := join{prev: last, next: next, txn: rec.Txn}
+	isMissing, err := s.mayHideTxns(nil, j, last)
 	if isMissing && err == nil {
 		return gapError(log, rec.Offset, last, next)
 	}

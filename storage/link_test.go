@@ -161,6 +161,20 @@ func TestTruncationToStartOfEpochLinksToNoSnapshot(t *testing.T) {
 	}
 }
 
+func TestSpanFromTheFirstTransactionNeedsLinks(t *testing.T) {
+	z := proto.MakeZxid
+	disk, _, s := threeEpochs(t)
+	if span, err := s.WholeSpan(0, z(3, 10)); err != nil || span.Through != z(3, 10) {
+		t.Errorf("with links: got %+v and %v, want all transactions", span, err)
+	}
+	for _, name := range append(linksOf(disk), middleLog) {
+		changeFiles(t, disk, map[string]string{name: missingFile})
+	}
+	if span, err := s.WholeSpan(0, z(3, 10)); err != nil || span.Through != z(1, 10) {
+		t.Errorf("without links: got %+v and %v, want only the first epoch", span, err)
+	}
+}
+
 // The files of another history have other transactions, even if they have the same names.
 func TestLinkOfAnotherHistoryIsNoHole(t *testing.T) {
 	disk, opt, _ := threeEpochs(t)
