@@ -114,12 +114,12 @@ func (m *Member) voterFacts() eligibility.Facts {
 		Committed: m.members.Committed(),
 		Proposed:  m.members.Proposed(),
 
-		EmptySnapshot:   m.r.isEmptySnapshot(),
-		GivesUpSessions: m.givesUpSessions(),
+		EmptySnapshot:            m.r.isEmptySnapshot(),
+		AbstainsWithOnlySessions: m.abstainsWithOnlySessions(),
 	}
 }
 
-func (m *Member) givesUpSessions() bool {
+func (m *Member) abstainsWithOnlySessions() bool {
 	return m.electionTimer.abstainUntil != 0 && m.r.keyExtensions()&proto.ExtOnlySessions != 0
 }
 

@@ -6,21 +6,21 @@ import (
 	"zebu/proto"
 )
 
-// A snapshot from the start of an epoch is named after no transaction. So its name does not show
+// A snapshot from the start of an epoch has a zxid with the counter 0. That does not show
 // whether it contains transactions that the logs lack. It does if ZooKeeper has received it from a
 // leader, because ZooKeeper keeps its old logs then. A learner must not get the logs on both sides
 // of such a snapshot, unless there is proof that nothing is missing between them.
 
-// join is the place between two logged transactions whose zxids are not consecutive.
-type join struct {
+// zxidJump is the place between two logged transactions whose zxids are not consecutive.
+type zxidJump struct {
 	prev, next proto.Zxid
 	txn        []byte // the transaction next
 	needsLink  bool   // only a link counts as proof that nothing is missing
 }
 
-// mayHideTxns reports whether a snapshot from the start of an epoch lies in a join, and may contain
-// transactions that a learner lacks whose history ends at last.
-func (s *Store) mayHideTxns(snaps []dataFile, j join, last proto.Zxid) (bool, error) {
+// mayLackTxns reports whether the logs may lack transactions at a jump. Only transactions
+// after last count, because the learner has the others.
+func (s *Store) mayLackTxns(snaps []dataFile, j zxidJump, last proto.Zxid) (bool, error) {
 	links, err := s.links()
 	sum := uint32(checksumOf(j.txn))
 	if err != nil || slices.Contains(links, link{j.next, sum, j.prev}) {
@@ -34,7 +34,7 @@ func (s *Store) mayHideTxns(snaps []dataFile, j join, last proto.Zxid) (bool, er
 		if snap.zxid <= known || snap.zxid >= j.next || snap.zxid.Counter() != 0 {
 			continue
 		}
-		if !s.endsWith(snap, j.prev) {
+		if !s.snapshotEndsAt(snap, j.prev) {
 			return true, nil
 		}
 		known = snap.zxid
@@ -52,17 +52,17 @@ func (s *Store) requireLinkedSnapshot(last proto.Zxid, log string, rec *buffered
 	if next == last+1 {
 		return nil
 	}
-	j := join{prev: last, next: next, txn: rec.Txn}
-	isMissing, err := s.mayHideTxns(nil, j, last)
+	j := zxidJump{prev: last, next: next, txn: rec.Txn}
+	isMissing, err := s.mayLackTxns(nil, j, last)
 	if isMissing && err == nil {
 		return gapError(log, rec.Offset, last, next)
 	}
 	return err
 }
 
-// endsWith reports whether a snapshot says that z is its last transaction. ZooKeeper stores that
-// zxid with the digest, but only if it has applied a transaction since it loaded its state.
-func (s *Store) endsWith(snap dataFile, z proto.Zxid) bool {
+// snapshotEndsAt reports whether a snapshot says that z is its last transaction. ZooKeeper
+// stores that zxid with the digest, if it has applied a transaction since it loaded its state.
+func (s *Store) snapshotEndsAt(snap dataFile, z proto.Zxid) bool {
 	r, err := OpenSnapshot(s.opt.FS, snap.path)
 	if err != nil {
 		return false

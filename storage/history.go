@@ -80,10 +80,10 @@ func (s *Store) extendSpan(
 			follows, err := s.follows(span.Through, at, txn)
 			gap = !follows || skipsSnapshot(snaps, span.Through, at)
 			if !gap && at != span.Through+1 {
-				j := join{prev: span.Through, next: at, txn: txn}
+				j := zxidJump{prev: span.Through, next: at, txn: txn}
 				// An empty learner needs every old log, and no start has checked that all are there.
 				j.needsLink = span.Prev == 0 && span.Through != 0
-				gap, err = s.mayHideTxns(snaps, j, z)
+				gap, err = s.mayLackTxns(snaps, j, z)
 			}
 			if gap {
 				return err

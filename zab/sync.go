@@ -126,7 +126,7 @@ func (h *localHistory) planFromDisk(p *peer, a LogAnswer) syncPlan {
 	switch {
 	case a.Next == 0 || a.Through < oldest:
 		return snapshot
-	case a.Prev == 0 && (!h.lacksKeys || !p.stoppedBefore(a.Next)):
+	case a.Prev == 0 && (!h.lacksKeys || !p.isAtEpochStartOf(a.Next)):
 		return snapshot
 	case p.hasHistoryAt(a.Prev):
 		return syncPlan{proto.PacketDiff, newest}

@@ -58,9 +58,9 @@ func (p *peer) hasHistoryAt(z proto.Zxid) bool {
 	return p.last == z || isEpochStart(p.last)
 }
 
-// stoppedBefore reports whether a learner has entered the epoch that begins with the transaction
-// first, and has logged nothing. Only then is it known to have exactly the history before first.
-func (p *peer) stoppedBefore(first proto.Zxid) bool {
+// isAtEpochStartOf reports whether a learner has entered the epoch that begins with the
+// transaction first, and has logged nothing in it. It then has exactly the history before first.
+func (p *peer) isAtEpochStartOf(first proto.Zxid) bool {
 	hasEntered := p.currentEpoch > 0 && p.currentEpoch == first.Epoch()
 	return hasEntered && isEpochStart(p.last) && first.Counter() == 1
 }

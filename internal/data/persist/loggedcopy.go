@@ -8,13 +8,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// loggedCopyName is an empty file that repeats loggedName. Without it, a member that has lost its
-// logs, loggedName and the store's mark of the end of the history would vote with its snapshot
-// alone, and could make the whole ensemble lose writes. Only members with peers use the copy. For
-// other servers, the removal of loggedName is how the operator accepts the loss.
+// loggedCopyName is an empty file with the same meaning as the file logged. Without it, a member
+// that has lost its logs together with logged and historyEnd would vote with its snapshot alone,
+// and could make the ensemble lose writes. Only members with peers use the copy. On other servers,
+// the operator accepts the loss by removing logged.
 //
-// Older versions leave the copy and the mark when they replace the logs. So the copy counts only if
-// the mark is missing. It is created only beside a mark, and the store removes it before the mark.
+// Older versions leave the copy and historyEnd when they replace the logs. So the copy counts only
+// if historyEnd is missing. It is created only while historyEnd exists, which excludes
+// forceSync=no, and the store removes it before it removes historyEnd.
 const loggedCopyName = "copy.logged"
 
 func (h *History) loggedCopyFile() string {

@@ -33,9 +33,9 @@ type Facts struct {
 	// EmptySnapshot says that the history is a snapshot without data from the start of an epoch.
 	// A server gets one if it joins an ensemble in which nothing has been written.
 	EmptySnapshot bool
-	// GivesUpSessions says that the history has only sessions, and that this server abstains because
-	// it could not pass them on. Empty servers need not wait for such a history.
-	GivesUpSessions bool
+	// AbstainsWithOnlySessions says that the history has only sessions, and that this server
+	// abstains because it could not pass them on. Empty servers need not wait for such a history.
+	AbstainsWithOnlySessions bool
 }
 
 func (f *Facts) hasHistory() bool { return f.Applied > 0 && !f.EmptySnapshot }

@@ -105,7 +105,7 @@ func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
 		voters = voters.Union(f.Proposed.Voters())
 	}
 	h := proto.SenderHistory{Exists: true, Serving: f.Serving, Origin: f.Origin}
-	if !f.GivesUpSessions {
+	if !f.AbstainsWithOnlySessions {
 		h.Voters = FormatIDs(voters.IDs()...)
 	}
 	// Transactions of another epoch come from a later leader, or from another program.
