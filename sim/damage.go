@@ -18,6 +18,9 @@ func (h *Host) damage(r random, name string, at int) {
 		h.makeUnreadable(name)
 	case !r.chance(3) && h.keepMark():
 		h.destroy(destruction(r.intn(int(destructions))), name, at)
+		if at%4 == 0 { // the mark is written together with the log, so one fault can hit both
+			h.destroy(junkBlock, h.files("historyEnd")[0], 0)
+		}
 	default:
 		h.flipBit(name, at)
 	}

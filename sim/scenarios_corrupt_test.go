@@ -34,10 +34,12 @@ func (s *script) corruptLog(h *Host) {
 	loseMark(h)
 }
 
-// loseMark damages the mark of a stopped server. The log itself must then show its damage.
+// loseMark removes the mark of a stopped server. The log itself must then show its damage.
 func loseMark(h *Host) {
 	for _, name := range h.files("historyEnd") {
-		h.disk.SetContents(name, nil)
+		if err := h.disk.Remove(name); err != nil {
+			h.w.recordFailure("remove %s: %v", name, err)
+		}
 	}
 }
 

@@ -91,7 +91,8 @@
 //
 // The mark does not count in these cases, and Restore writes a new one:
 //
-//   - It is missing or damaged itself.
+//   - It is missing or damaged itself. A member that has peers asks [Store.MarkIsDamaged] first,
+//     and then gets a leader's state instead.
 //   - The epoch files differ from their copies. Another program has then followed a new leader,
 //     which may have truncated the history. Within one epoch, a leader sends again all that it
 //     truncates. If the other program is stopped in between, the history counts as damaged.

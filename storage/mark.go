@@ -203,6 +203,18 @@ func (s *Store) SyncMark() error { return s.log.mark.sync() }
 // An operator who gives up the end of a history removes it.
 func (s *Store) MarkFile() string { return s.log.mark.path }
 
+// MarkIsDamaged reports whether the record of how far the history goes exists, but is unreadable or
+// invalid. [Store.Restore] would ignore it, and so could not notice that the end of the logs is
+// lost too. Other errors are left to Restore.
+func (s *Store) MarkIsDamaged() bool {
+	b, err := s.read(s.MarkFile())
+	if err != nil {
+		return vfs.IsUnreadable(err)
+	}
+	_, ok := parseMark(b)
+	return !ok
+}
+
 // readMark returns the zxid that the history must reach, or 0 if there is none.
 func (s *Store) readMark(hasLogs bool) (proto.Zxid, error) {
 	if err := s.checkEpochs(); err != nil || s.epochs.renewed {

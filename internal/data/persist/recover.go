@@ -154,7 +154,7 @@ func (r *recoverer) keysShowLostLog() bool {
 	return r.BadKeys != nil && (r.Info.Empty || !r.Replica.EtcdFits())
 }
 
-// readHistory is readLog, unless the server has lost all its logs.
+// readHistory is readLog, unless the server has lost all its logs or cannot verify their end.
 func (r *recoverer) readHistory() error {
 	lost, err := r.h.lostLogs()
 	if err == nil && !lost {
@@ -169,6 +169,9 @@ func (r *recoverer) readHistory() error {
 	case lost: // the operator accepts that by removing one file
 		err = errors.New(r.h.lostLogsReason(loggedName))
 		err = errors.Join(err, remove(r.h.Store.FS(), r.h.Store.MarkFile()))
+	case r.h.hasPeers() && r.h.Store.MarkIsDamaged():
+		err = r.withoutHistory(r.h.Store.MarkFile() +
+			" is damaged, so this server cannot know whether its logs are complete")
 	default:
 		err = r.readLog()
 	}
