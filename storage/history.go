@@ -63,6 +63,8 @@ func (s *Store) extendSpan(
 	if err != nil {
 		return Span{}, err
 	}
+	// No start has checked that the logs before the newest snapshot are all there.
+	needsAllLogs := z < logs[0].zxid
 	gap := false
 	err = s.eachLogged(logs, z, limit, func(at proto.Zxid, txn []byte) error {
 		if at > z {
@@ -81,8 +83,7 @@ func (s *Store) extendSpan(
 			gap = !follows || skipsSnapshot(snaps, span.Through, at)
 			if !gap && at != span.Through+1 {
 				j := zxidJump{prev: span.Through, next: at, txn: txn}
-				// An empty learner needs every old log, and no start has checked that all are there.
-				j.needsLink = span.Prev == 0 && span.Through != 0
+				j.needsLink = needsAllLogs && span.Through != 0 && beginsLog(logs, at)
 				gap, err = s.mayLackTxns(snaps, j, z)
 			}
 			if gap {
@@ -102,6 +103,10 @@ func (s *Store) extendSpan(
 }
 
 var errTooLarge = errors.New("the transactions are too large")
+
+func beginsLog(logs []dataFile, z proto.Zxid) bool {
+	return slices.ContainsFunc(logs, func(f dataFile) bool { return f.zxid == z })
+}
 
 // skipsSnapshot reports whether a snapshot contains a transaction between prev and next. If next
 // begins an epoch, only such a snapshot shows that the log lacks the end of the previous epoch.

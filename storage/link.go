@@ -48,8 +48,12 @@ func (l *Log) needsLink(prev, first proto.Zxid) (bool, error) {
 	// The start of an epoch is no transaction, but the name of a snapshot. If that snapshot is
 	// lost, the link shows that older logs may not lead to this one; see epochstart.go.
 	logs, err := list(l.opt.FS, l.dir, logPrefix)
-	if len(logs) == 0 || logs[0].zxid > prev || err != nil {
+	if err != nil {
 		return false, err
+	}
+	hasOlderLog := len(logs) > 0 && logs[0].zxid <= prev
+	if !hasOlderLog && first == prev+1 {
+		return false, nil
 	}
 	// After a truncation to the start of an epoch, there may be no such snapshot.
 	snaps, err := list(l.opt.FS, filepath.Join(l.opt.DataDir, versionDir), snapshotPrefix)

@@ -175,6 +175,55 @@ func TestSpanFromTheFirstTransactionNeedsLinks(t *testing.T) {
 	}
 }
 
+func TestSpanFromAnEmptySnapshotNeedsLinks(t *testing.T) {
+	z := proto.MakeZxid
+	disk, _, s := threeEpochs(t)
+	if err := writeSnapshot(s, z(1, 0)); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range append(linksOf(disk), middleLog) {
+		changeFiles(t, disk, map[string]string{name: missingFile})
+	}
+	if span, err := s.WholeSpan(0, z(3, 10)); err != nil || span.Through != z(1, 10) {
+		t.Errorf("got %+v and %v, want only the first epoch", span, err)
+	}
+}
+
+// The snapshot is from the start of an epoch without writes. Without the link, the log of that epoch
+// could be missing.
+func TestFirstLogIsLinkedToASnapshotOfAnEarlierEpoch(t *testing.T) {
+	z := proto.MakeZxid
+	disk := vfs.NewCrashing(func(int) int { return 1 })
+	s, _, _, _ := restore(t, crashOptions(disk))
+	if err := errors.Join(writeSnapshot(s, z(1, 0)), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	s, _, _, _ = restore(t, crashOptions(disk))
+	if err := s.Log().Append(batchOf(z(2, 1), z(2, 2), 50)); err != nil {
+		t.Fatal(err)
+	}
+	if span, err := s.WholeSpan(0, z(2, 2)); err != nil || span.Through != z(2, 2) {
+		t.Errorf("with the link: got %+v and %v, want all transactions", span, err)
+	}
+	for _, name := range linksOf(disk) {
+		changeFiles(t, disk, map[string]string{name: missingFile})
+	}
+	if span, err := s.WholeSpan(0, z(2, 2)); err != nil || span.Next != 0 {
+		t.Errorf("without the link: got %+v and %v, want no transaction", span, err)
+	}
+}
+
+func TestSpanNeedsNoLinkWithinALog(t *testing.T) {
+	z := proto.MakeZxid
+	_, _, s := threeEpochs(t)
+	if err := s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)); err != nil {
+		t.Fatal(err)
+	}
+	if span, err := s.WholeSpan(0, z(4, 2)); err != nil || span.Through != z(4, 2) {
+		t.Errorf("got %+v and %v, want all transactions", span, err)
+	}
+}
+
 // The files of another history have other transactions, even if they have the same names.
 func TestLinkOfAnotherHistoryIsNoHole(t *testing.T) {
 	disk, opt, _ := threeEpochs(t)
