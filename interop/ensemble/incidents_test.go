@@ -156,6 +156,8 @@ func TestCausesOfOtherElections(t *testing.T) {
 	s.signal(1, peers.SIGSTOP)
 	s.signal(2, peers.SIGSTOP)
 	awaitLog(s.Ensemble, 3, "it has no quorum: server 1 has been silent for")
+	// The leader gives up after 500 ms, but with this tickTime only a pause of 550 ms is a stall.
+	s.ask("status SERVER --timeout 1s", `no answer within 1s`)
 	s.signal(1, peers.SIGCONT)
 	s.signal(2, peers.SIGCONT)
 	s.AwaitServing(1, 2, 3)
