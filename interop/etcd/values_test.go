@@ -35,7 +35,9 @@ func TestBothStartWithOddValues(t *testing.T) {
 		"--max-txn-ops=0 --snapshot-count=0 --quota-backend-bytes=-5 --bcrypt-cost=0 --auth-token-ttl=0",
 		"--trusted-ca-file=missing --client-crl-file=missing --client-cert-allowed-hostname=a",
 		"--cert-file=missing --self-signed-cert-validity=0 --grpc-keepalive-interval=-1s -v",
-		"--auto-compaction-retention=10000000 --auth-token=simple,a=b --max-concurrent-streams=0",
+		// These hours overflow to a positive duration. With a negative one, etcd compacts at once,
+		// and can crash while it starts.
+		"--auto-compaction-retention=6000000 --auth-token=simple,a=b --max-concurrent-streams=0",
 		"--peer-auto-tls --peer-client-cert-auth --listen-peer-urls=https://127.0.0.1:0",
 	}
 	if !level.Long() {
