@@ -83,7 +83,7 @@ func reportRecovered(e *env.Env, r *persist.Recovered, start time.Time) {
 func reportDamage(e *env.Env, reason string, store *storage.Store) {
 	e.Problems.Set(corruptHistory, datadir.DamageProblem(reason, store))
 	e.Log.Error("the history of this server is damaged: "+datadir.UntilLeadersState,
-		zap.String("damage", reason), zap.String("hint", persist.DamageAdvice(store)))
+		zap.String("damage", reason), zap.String("hint", persist.DamageAdvice(store, reason)))
 }
 
 func reportBadKeys(e *env.Env, bad *persist.KeysError, lostVote bool) {

@@ -208,11 +208,14 @@ func (s *Store) MarkFile() string { return s.log.mark.path }
 // lost too. Other errors are left to Restore.
 func (s *Store) MarkIsDamaged() bool {
 	b, err := s.read(s.MarkFile())
-	if err != nil {
-		return vfs.IsUnreadable(err)
+	if err != nil && !vfs.IsUnreadable(err) {
+		return false
 	}
-	_, ok := parseMark(b)
-	return !ok
+	if _, ok := parseMark(b); ok {
+		return false
+	}
+	// A mark that is out of date would not count anyway.
+	return s.checkEpochs() == nil && !s.epochs.renewed
 }
 
 // readMark returns the zxid that the history must reach, or 0 if there is none.

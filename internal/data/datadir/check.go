@@ -99,7 +99,7 @@ const UntilLeadersState = "it does not vote until it has received a leader's sta
 // DamageProblem describes a member whose logs or snapshots are damaged.
 func DamageProblem(reason string, store *storage.Store) string {
 	return "its history is damaged, and " + UntilLeadersState + ": " + reason + ". " +
-		persist.DamageAdvice(store)
+		persist.DamageAdvice(store, reason)
 }
 
 // KeysProblem describes a member whose etcd keys cannot be used.

@@ -121,10 +121,19 @@ func (k *Keys) NotInLeadersHistory() *KeysError {
 	return e
 }
 
+// damagedMarkReason follows the path of historyEnd. The file incomplete keeps it for later starts.
+const damagedMarkReason = " is damaged, so this server cannot know whether its logs are complete"
+
 // DamageAdvice returns what to do if a member with damaged logs or snapshots is needed for a
-// quorum.
-func DamageAdvice(store *storage.Store) string {
+// quorum. reason is [Recovered.Damage].
+func DamageAdvice(store *storage.Store, reason string) string {
 	dir, _ := store.Dirs()
+	if strings.Contains(reason, damagedMarkReason) {
+		return fmt.Sprintf("If the other servers cannot elect a leader without it, do not use "+
+			"'zebu recover' on them. Stop this server, run 'rm -f %s %s/incomplete', and start it. "+
+			"It then votes with its logs. Writes are lost only if the end of these is damaged too.",
+			store.MarkFile(), dir)
+	}
 	return fmt.Sprintf("If the other servers cannot elect a leader without it, stop it, "+
 		"restore undamaged copies of its logs and snapshots, remove %[1]s/incomplete, and start "+
 		"it. If there are no copies, move log.*, snapshot.*, currentEpoch, incomplete, etcd, "+

@@ -320,7 +320,7 @@ func TestAdviceForDamagedMember(t *testing.T) {
 		restore = s.backUp("log.*", "snapshot.*")
 		s.damage("log.*", "marker")
 		s.requireRefusal("damaged: ")
-		return s, DamageAdvice(s.h.Store), restore
+		return s, DamageAdvice(s.h.Store, s.r.Damage), restore
 	}
 	s, advice, restore := prepare()
 	restore(s)

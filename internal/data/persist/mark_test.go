@@ -19,16 +19,25 @@ func TestMemberNoticesThatItsLastLogAndItsMarkAreDamaged(t *testing.T) {
 	s.requireRefusal("historyEnd is damaged")
 }
 
-// It follows the advice in docs/recovery.md.
 func TestOperatorAcceptsLogsWithADamagedMark(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	s.requireRefusal("historyEnd is damaged")
-	s.remove("incomplete")
+	advice := DamageAdvice(s.h.Store, s.r.Damage)
+	for _, path := range s.find(advice, `run 'rm -f (\S+) (\S+)'`) {
+		s.must(os.RemoveAll(path))
+	}
 	s.requireKeys("a")
 }
 
 func TestOnlyMemberIgnoresADamagedMark(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	s.alone = true
+	s.requireKeys("a")
+}
+
+func TestDamagedMarkIsOutOfDateAfterAnOlderRelease(t *testing.T) {
+	s := memberWithDamagedMark(t)
+	s.must(os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
+	s.must(os.WriteFile(s.path("currentEpoch"), []byte("1"), 0o600))
 	s.requireKeys("a")
 }

@@ -170,8 +170,7 @@ func (r *recoverer) readHistory() error {
 		err = errors.New(r.h.lostLogsReason(loggedName))
 		err = errors.Join(err, remove(r.h.Store.FS(), r.h.Store.MarkFile()))
 	case r.h.hasPeers() && r.h.Store.MarkIsDamaged():
-		err = r.withoutHistory(r.h.Store.MarkFile() +
-			" is damaged, so this server cannot know whether its logs are complete")
+		err = r.withoutHistory(r.h.Store.MarkFile() + damagedMarkReason)
 	default:
 		err = r.readLog()
 	}
