@@ -110,8 +110,9 @@
 //
 // A link cannot be out of date. All histories that contain a transaction agree on those before it,
 // and the checksum tells it from a transaction of another ensemble with the same zxid.
-// A log without a link, as other programs write it, continues whatever comes before it. But a
-// learner does not get both logs if a snapshot between them may contain more; see epochstart.go.
+// For Restore, a log without a link, as other programs write it, continues whatever comes before
+// it. But a [Span] ends there, so that a learner gets a snapshot instead. It also ends at a
+// snapshot that may contain more than the logs; see epochstart.go.
 //
 // # Failed syncs
 //

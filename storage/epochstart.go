@@ -15,7 +15,7 @@ import (
 type zxidJump struct {
 	prev, next proto.Zxid
 	txn        []byte // the transaction next
-	needsLink  bool   // only a link counts as proof that nothing is missing
+	needsLink  bool   // without a link, a whole log may be missing here
 }
 
 // mayLackTxns reports whether the logs may lack transactions at a jump. Only transactions
@@ -25,9 +25,6 @@ func (s *Store) mayLackTxns(snaps []dataFile, j zxidJump, last proto.Zxid) (bool
 	sum := uint32(checksumOf(j.txn))
 	if err != nil || slices.Contains(links, link{j.next, sum, j.prev}) {
 		return err != nil, err
-	}
-	if j.needsLink {
-		return true, nil
 	}
 	known := max(j.prev, last) // the learner will have the history up to here
 	for _, snap := range snaps {
@@ -39,10 +36,17 @@ func (s *Store) mayLackTxns(snaps []dataFile, j zxidJump, last proto.Zxid) (bool
 		}
 		known = snap.zxid
 	}
-	namesMissingSnapshot := func(l link) bool {
-		return l.first == j.next && l.sum == sum && l.prev > known
+	isLinked := j.next == known+1
+	for _, l := range links {
+		if l.first != j.next || l.sum != sum {
+			continue
+		}
+		if l.prev > known { // it names a snapshot that is missing
+			return true, nil
+		}
+		isLinked = true
 	}
-	return slices.ContainsFunc(links, namesMissingSnapshot), nil
+	return j.needsLink && !isLinked, nil
 }
 
 // requireLinkedSnapshot returns a [CorruptError] if a record of a log continues a snapshot after

@@ -63,8 +63,6 @@ func (s *Store) extendSpan(
 	if err != nil {
 		return Span{}, err
 	}
-	// No start has checked that the logs before the newest snapshot are all there.
-	needsAllLogs := z < logs[0].zxid
 	gap := false
 	err = s.eachLogged(logs, z, limit, func(at proto.Zxid, txn []byte) error {
 		if at > z {
@@ -83,7 +81,8 @@ func (s *Store) extendSpan(
 			gap = !follows || skipsSnapshot(snaps, span.Through, at)
 			if !gap && at != span.Through+1 {
 				j := zxidJump{prev: span.Through, next: at, txn: txn}
-				j.needsLink = needsAllLogs && span.Through != 0 && beginsLog(logs, at)
+				// No start has checked that the logs before the newest snapshot are all there.
+				j.needsLink = span.Through != 0 && beginsLog(logs, at)
 				gap, err = s.mayLackTxns(snaps, j, z)
 			}
 			if gap {

@@ -99,7 +99,7 @@ func TestSpanEndsAtSnapshotOfEpochStartWithoutLink(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, link := range linksOf(disk) {
-			if !c.hasLinks {
+			if !c.hasLinks && strings.HasPrefix(link, "link.3") {
 				changeFiles(t, disk, map[string]string{link: missingFile})
 			}
 		}
@@ -210,6 +210,19 @@ func TestFirstLogIsLinkedToASnapshotOfAnEarlierEpoch(t *testing.T) {
 	}
 	if span, err := s.WholeSpan(0, z(2, 2)); err != nil || span.Next != 0 {
 		t.Errorf("without the link: got %+v and %v, want no transaction", span, err)
+	}
+}
+
+// The logs are those of another program, and one of them is missing.
+func TestSpanEndsAtALogWithoutALink(t *testing.T) {
+	z := proto.MakeZxid
+	disk, _, s := threeEpochs(t)
+	for _, name := range append(linksOf(disk), middleLog) {
+		changeFiles(t, disk, map[string]string{name: missingFile})
+	}
+	span, err := s.SpanAround(z(1, 5), z(3, 10), 1<<30)
+	if err != nil || span.Through != z(1, 10) {
+		t.Errorf("got %+v and %v, want only the first epoch", span, err)
 	}
 }
 
