@@ -212,31 +212,35 @@ func TestMemberWithoutTransactionsRepairsKeys(t *testing.T) {
 	awaitSameKeySpace(e.Ensemble)
 }
 
-// Server 1 has good keys, but has stopped in an epoch before the first write. The test follows the
+// Servers 1 and 2 have good keys and have entered epochs, but have no data. The test follows the
 // advice in docs/recovery.md to rebuild the keys of another member.
 func TestRebuildingKeysForAVoterWithoutData(t *testing.T) {
 	e := comparedEnsemble{withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))}
 	e.StartWithLeader(3)
+	e.put("k", "right")
+	awaitSameKeySpace(e.Ensemble)
 	e.stop(1, 2, 3)
-	e.Start(2, 3)
-	cli := peertest.Zebu(t).Binary + " cli --server "
-	shell(t, t.TempDir(), cli+e.Member(3).Addr()+" create /kept")
-	e.stop(2, 3)
+	e.Start(1, 2, 3)
+	e.stop(1, 2, 3)
+	for _, id := range []int{1, 2} {
+		shell(t, e.Member(id).DataDir(), "rm -r version-2")
+	}
+	for range 2 {
+		e.Start(1, 2)
+		e.stop(1, 2)
+	}
 	shell(t, e.Member(3).DataDir(), "rm version-2/etcd/*/MANIFEST")
-	shell(t, e.Member(3).DataDir(), "rm -f version-2/link.*") // 0.2.0 writes no links
-	e.Launch(1, 3)
-	peertest.AwaitRecovery(t, "the end of the leader without keys", func() bool {
-		return strings.Contains(e.Member(3).LogSinceStart(), "no voter that has them")
+	e.Launch(3, 1)
+	peertest.AwaitRecovery(t, "server 1 to abstain", func() bool {
+		return strings.Contains(e.Member(1).LogSinceStart(), "it is empty, and does not vote")
 	})
 
 	e.Stop(3)
-	shell(t, e.Member(3).DataDir(), "mv version-2/etcd old-keys; rm -f version-2/etcdBegun")
-	e.Start(3)
-	e.AwaitServing(1)
-	shell(t, t.TempDir(), cli+e.Member(1).Addr()+" stat /kept")
-	e.Start(2)
-	e.put("k", "right")
-	awaitSameKeySpace(e.Ensemble)
+	shell(t, e.Member(3).DataDir(), "mv version-2/etcd old-keys; rm version-2/etcdBegun")
+	e.Start(3, 2)
+	for id := 1; id <= 3; id++ {
+		requireValue(t, etcdClient(e.Ensemble, id), "right")
+	}
 }
 
 // It follows the steps of "Going back to replaced keys" in docs/recovery.md.
