@@ -130,8 +130,9 @@ func DamageAdvice(store *storage.Store, reason string) string {
 	dir, _ := store.Dirs()
 	if strings.Contains(reason, damagedMarkReason) {
 		return fmt.Sprintf("If the other servers cannot elect a leader without it, do not use "+
-			"'zebu recover' on them. Stop this server, run 'rm -f %s %s/incomplete', and start it. "+
-			"It then votes with its logs. Writes are lost only if the end of these is damaged too.",
+			"'zebu recover' on them. Stop this server, remove %s or %s/incomplete, whichever "+
+			"exists, and start it. It then votes with its logs. Writes are lost only if the end "+
+			"of these is damaged too.",
 			store.MarkFile(), dir)
 	}
 	return fmt.Sprintf("If the other servers cannot elect a leader without it, stop it, "+

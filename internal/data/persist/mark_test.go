@@ -23,7 +23,7 @@ func TestOperatorAcceptsLogsWithADamagedMark(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	s.requireRefusal("historyEnd is damaged")
 	advice := DamageAdvice(s.h.Store, s.r.Damage)
-	for _, path := range s.find(advice, `run 'rm -f (\S+) (\S+)'`) {
+	for _, path := range s.find(advice, `remove (\S+) or (\S+), whichever`) {
 		s.must(os.RemoveAll(path))
 	}
 	s.requireKeys("a")
