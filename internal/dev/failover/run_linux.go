@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"errors"
 	"log"
 	"slices"
 	"sync/atomic"
@@ -171,14 +172,29 @@ func within(limit time.Duration, cond func() bool) bool {
 }
 
 // retry repeats a request until it succeeds, for up to a minute.
-func retry(request func() error) {
-	var err error
-	within(time.Minute, func() bool {
-		err = request()
-		return err == nil
-	})
-	check(err)
+func retry(request func() error) { check(retryFor(time.Minute, request)) }
+
+// retryFor also gives up on a request that does not return. A ZooKeeper client of only one member
+// waits for as long as that member does not serve.
+func retryFor(limit time.Duration, request func() error) error {
+	result := make(chan error, 1)
+	go func() {
+		err := errNoAnswer
+		within(limit, func() bool {
+			err = request()
+			return err == nil
+		})
+		result <- err
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(2 * limit): // the last request may begin just before the limit
+		return errNoAnswer
+	}
 }
+
+var errNoAnswer = errors.New("a request got no answer; see the logs of the members")
 
 func check(err error) {
 	if err != nil {
