@@ -103,6 +103,7 @@ func (s *Store) extendSpan(
 
 var errTooLarge = errors.New("the transactions are too large")
 
+// beginsLog reports whether z is the first transaction of one of the logs.
 func beginsLog(logs []dataFile, z proto.Zxid) bool {
 	return slices.ContainsFunc(logs, func(f dataFile) bool { return f.zxid == z })
 }

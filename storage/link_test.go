@@ -189,8 +189,8 @@ func TestSpanFromAnEmptySnapshotNeedsLinks(t *testing.T) {
 	}
 }
 
-// The snapshot is from the start of an epoch without writes. Without the link, the log of that epoch
-// could be missing.
+// The snapshot is from the start of an epoch without writes. Without the link, the log of that
+// epoch could be missing.
 func TestFirstLogIsLinkedToASnapshotOfAnEarlierEpoch(t *testing.T) {
 	z := proto.MakeZxid
 	disk := vfs.NewCrashing(func(int) int { return 1 })

@@ -121,7 +121,8 @@ func (k *Keys) NotInLeadersHistory() *KeysError {
 	return e
 }
 
-// damagedMarkReason follows the path of historyEnd. The file incomplete keeps it for later starts.
+// damagedMarkReason ends the message about a damaged historyEnd. DamageAdvice looks for this text,
+// because later starts have only the message, which they read from the file incomplete.
 const damagedMarkReason = " is damaged, so this server cannot know whether its logs are complete"
 
 // DamageAdvice returns what to do if a member with damaged logs or snapshots is needed for a

@@ -174,8 +174,8 @@ func within(limit time.Duration, cond func() bool) bool {
 // retry repeats a request until it succeeds, for up to a minute.
 func retry(request func() error) { check(retryFor(time.Minute, request)) }
 
-// retryFor also gives up on a request that does not return. A ZooKeeper client of only one member
-// waits for as long as that member does not serve.
+// retryFor repeats a request until it succeeds or the limit has passed. It also gives up on a
+// request that blocks, as that of a ZooKeeper client does while its only member does not serve.
 func retryFor(limit time.Duration, request func() error) error {
 	result := make(chan error, 1)
 	go func() {
