@@ -19,7 +19,7 @@ func (h *Host) damage(r random, name string, at int) {
 	case !r.chance(3) && h.keepMark():
 		h.destroy(destruction(r.intn(int(destructions))), name, at)
 		if at%4 == 0 { // the mark is written together with the log, so one fault can hit both
-			h.destroy(junkBlock, h.files("historyEnd")[0], 0)
+			h.destroyMark(at%8 == 0)
 		}
 	default:
 		h.flipBit(name, at)
@@ -64,6 +64,17 @@ func (h *Host) destroy(kind destruction, name string, at int) {
 	h.w.tracef("%d: %s is destroyed at %d (kind %d)", h.id, name, at, kind)
 	h.w.check.count("destroyed files")
 	h.corrupt = name
+}
+
+// destroyMark damages or removes the mark of a stopped server. Only copy.logged shows a removal,
+// and a simulated server creates that file when it starts with logs.
+func (h *Host) destroyMark(remove bool) {
+	kind := junkBlock
+	if remove && len(h.files("copy.logged")) > 0 {
+		kind = missingFile
+		h.w.check.count("removed marks")
+	}
+	h.destroy(kind, h.files("historyEnd")[0], 0)
 }
 
 // keepMark reports whether a stopped server has a mark that covers its whole history, and makes

@@ -34,9 +34,10 @@ func (s *script) corruptLog(h *Host) {
 	loseMark(h)
 }
 
-// loseMark removes the mark of a stopped server. The log itself must then show its damage.
+// loseMark removes the mark of a stopped server, and the record that there was one. The log itself
+// must then show its damage.
 func loseMark(h *Host) {
-	for _, name := range h.files("historyEnd") {
+	for _, name := range append(h.files("copy.logged"), h.files("historyEnd")...) {
 		if err := h.disk.Remove(name); err != nil {
 			h.w.recordFailure("remove %s: %v", name, err)
 		}

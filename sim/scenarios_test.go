@@ -228,7 +228,8 @@ func truncationTargetIsGone(t testing.TB) {
 	}
 	snapshots := h.files("snapshot.")
 	h.Crash(true)
-	for _, name := range append(snapshots[:len(snapshots)-1], h.files("log.")...) {
+	logs := append(h.files("log."), h.files("logged")...) // so the removal is no damage
+	for _, name := range append(snapshots[:len(snapshots)-1], logs...) {
 		if err := h.disk.Remove(name); err != nil {
 			t.Fatal(err)
 		}

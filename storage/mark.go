@@ -30,8 +30,11 @@ const (
 type mark struct {
 	opt  *Options
 	path string
-	// loggedCopy is the file with which package persist notices that the logs were lost together
-	// with the mark. It must not outlast a mark that is removed on purpose.
+	// leftBehind is the path that the mark had before dataLogDir was set, or "" without dataLogDir.
+	// An operator who knows ZooKeeper moves only the logs, so that file counts until path exists.
+	leftBehind string
+	// loggedCopy is the file with which package persist notices the loss of the mark.
+	// It must not outlast a mark that is removed on purpose.
 	loggedCopy string
 
 	zxid    proto.Zxid // the disk has no higher one
@@ -180,7 +183,29 @@ func (m *mark) remove() error {
 	if err := m.removeFile(m.loggedCopy); err != nil {
 		return err
 	}
+	if err := m.removeLeftBehind(); err != nil {
+		return err
+	}
 	return m.removeFile(m.path)
+}
+
+func (m *mark) removeLeftBehind() error {
+	if m.leftBehind == "" {
+		return nil
+	}
+	return m.removeFile(m.leftBehind)
+}
+
+// currentPath returns the path from which the mark must be read.
+func (m *mark) currentPath() string {
+	isMissing := func(path string) bool {
+		_, err := m.opt.FS.Stat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	if m.leftBehind != "" && isMissing(m.path) && !isMissing(m.leftBehind) {
+		return m.leftBehind
+	}
+	return m.path
 }
 
 func (m *mark) removeFile(path string) error {
@@ -201,14 +226,15 @@ func (s *Store) SyncMark() error { return s.log.mark.sync() }
 
 // MarkFile returns the path of the record of how far the history goes.
 // An operator who gives up the end of a history removes it.
-func (s *Store) MarkFile() string { return s.log.mark.path }
+func (s *Store) MarkFile() string { return s.log.mark.currentPath() }
 
-// MarkIsDamaged reports whether the record of how far the history goes exists, but is unreadable or
-// invalid. [Store.Restore] would ignore it, and so could not notice that the end of the logs is
-// lost too. Other errors are left to Restore.
-func (s *Store) MarkIsDamaged() bool {
+// MarkIsDamaged reports whether the record of how far the history goes is unreadable or invalid, or
+// is missing although it must exist. [Store.Restore] would ignore it, and so could not notice that
+// the end of the logs is lost too. Other errors are left to Restore.
+func (s *Store) MarkIsDamaged(mustExist bool) bool {
 	b, err := s.read(s.MarkFile())
-	if err != nil && !vfs.IsUnreadable(err) {
+	isLost := mustExist && errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isLost && !vfs.IsUnreadable(err) {
 		return false
 	}
 	if _, ok := parseMark(b); ok {

@@ -124,7 +124,10 @@ func (s *Store) markRestored(res *Restored) error {
 			return err
 		}
 	}
-	return s.log.mark.set(res.LastZxid)
+	if err := s.log.mark.set(res.LastZxid); err != nil {
+		return err
+	}
+	return s.log.mark.removeLeftBehind()
 }
 
 // restoreSnapshot loads a valid snapshot into b, and makes it durable.

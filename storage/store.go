@@ -125,6 +125,7 @@ func Open(opt Options) (*Store, error) {
 		}
 	}
 	if s.logDir != s.snapDir {
+		s.log.mark.leftBehind = filepath.Join(s.snapDir, markName)
 		if err := s.requireNone(s.logDir, snapshotPrefix,
 			"the log directory contains a snapshot"); err != nil {
 			return nil, err

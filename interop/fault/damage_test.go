@@ -91,8 +91,8 @@ func (x *experiment) requireRepair(t *testing.T, c damageCase) outcome {
 	return got
 }
 
-// TestDamageCheckerSeesLoss removes the last log together with the record of its end. No member can
-// notice that, so the experiment must report the loss.
+// TestDamageCheckerSeesLoss removes the last log together with all records of its end. No member
+// can notice that, so the experiment must report the loss.
 func TestDamageCheckerSeesLoss(t *testing.T) {
 	if !level.Long() {
 		t.Skip("runs at the level long")
@@ -101,6 +101,7 @@ func TestDamageCheckerSeesLoss(t *testing.T) {
 	files := x.saved[damagedID]
 	targets := files.targets()
 	delete(files, targets["historyEnd"])
+	delete(files, targets["copy.logged"])
 	delete(files, targets["N.mem"]) // the keys would be ahead of the log
 	got := x.run(t, damageCase{row: anotherLags, path: targets["log.N"], damage: missing})
 	if got != losesWrites {

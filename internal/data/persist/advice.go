@@ -123,7 +123,8 @@ func (k *Keys) NotInLeadersHistory() *KeysError {
 
 // damagedMarkReason ends the message about a damaged historyEnd. DamageAdvice looks for this text,
 // because later starts have only the message, which they read from the file incomplete.
-const damagedMarkReason = " is damaged, so this server cannot know whether its logs are complete"
+const damagedMarkReason = " is damaged or missing, so this server cannot know whether its logs " +
+	"are complete"
 
 // DamageAdvice returns what to do if a member with damaged logs or snapshots is needed for a
 // quorum. reason is [Recovered.Damage].
@@ -131,10 +132,10 @@ func DamageAdvice(store *storage.Store, reason string) string {
 	dir, _ := store.Dirs()
 	if strings.Contains(reason, damagedMarkReason) {
 		return fmt.Sprintf("If the other servers cannot elect a leader without it, do not use "+
-			"'zebu recover' on them. Stop this server, remove %s or %s/incomplete, whichever "+
-			"exists, and start it. It then votes with its logs. Writes are lost only if the end "+
-			"of these is damaged too.",
-			store.MarkFile(), dir)
+			"'zebu recover' on them. Stop this server, remove %s, %s and %s if they exist, and "+
+			"start it. It then votes with its logs. Writes are lost only if the end of these is "+
+			"damaged too.",
+			store.MarkFile(), filepath.Join(dir, loggedCopyName), filepath.Join(dir, "incomplete"))
 	}
 	return fmt.Sprintf("If the other servers cannot elect a leader without it, stop it, "+
 		"restore undamaged copies of its logs and snapshots, remove %[1]s/incomplete, and start "+

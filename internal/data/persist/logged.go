@@ -51,11 +51,17 @@ func (h *History) MarkLogged() error {
 	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(logs[len(logs)-1]))
 }
 
-// unmarkLogged must precede every step that can leave no log.
-func (h *History) unmarkLogged() error {
+// unmarkLogged must precede every step that removes all logs.
+func (h *History) unmarkLogged() error { return h.removeMarks(h.loggedCopyFile(), h.loggedFile()) }
+
+// unmarkForTruncation must precede a truncation, which may leave no log. The copy stays to protect
+// the logs that remain. It does no harm if none remain, because historyEnd stays too.
+func (h *History) unmarkForTruncation() error { return h.removeMarks(h.loggedFile()) }
+
+func (h *History) removeMarks(paths ...string) error {
 	fsys := h.Store.FS()
 	hasRemoved := false
-	for _, path := range []string{h.loggedCopyFile(), h.loggedFile()} {
+	for _, path := range paths {
 		found, err := exists(fsys, path)
 		if found {
 			err = fsys.Remove(path)

@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap"
 )
 
-// loggedCopyName is an empty file with the same meaning as the file logged. Without it, a member
-// that has lost its logs together with logged and historyEnd would vote with its snapshot alone,
+// loggedCopyName is an empty file that records that there were logs and a historyEnd. Without it, a
+// member that has lost some or all of its logs together with historyEnd would vote with the rest,
 // and could make the ensemble lose writes. Only members with peers use the copy. On other servers,
-// the operator accepts the loss by removing logged.
+// the operator accepts the loss by removing logged or historyEnd.
 //
 // Older versions leave the copy and historyEnd when they replace the logs. So the copy counts only
 // if historyEnd is missing. It is created only while historyEnd exists, which excludes
@@ -60,4 +60,18 @@ func (h *History) copyShowsLostLogs() (bool, error) {
 	}
 	_, err := h.Store.CurrentEpoch()
 	return !errors.Is(err, fs.ErrNotExist), nil
+}
+
+// hasLostMark reports whether historyEnd is damaged, or is missing beside logs that have had it.
+func (h *History) hasLostMark() (bool, error) {
+	hadMark, err := exists(h.Store.FS(), h.loggedCopyFile())
+	if err != nil {
+		return false, err
+	}
+	logs, err := h.logs()
+	if err != nil {
+		return false, err
+	}
+	mustExist := hadMark && len(logs) > 0
+	return h.Store.MarkIsDamaged(mustExist), nil
 }

@@ -2,7 +2,10 @@ package persist
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
+
+	"zebu/storage"
 )
 
 // memberWithDamagedMark has whole logs, but cannot know that.
@@ -19,13 +22,69 @@ func TestMemberNoticesThatItsLastLogAndItsMarkAreDamaged(t *testing.T) {
 	s.requireRefusal("historyEnd is damaged")
 }
 
+func TestMemberNoticesThatItsLastLogAndItsMarkAreMissing(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	logs := s.files("log.*")
+	s.moveAway(logs[len(logs)-1], s.path("historyEnd"))
+	s.requireRefusal("historyEnd is damaged or missing")
+}
+
+func TestMemberNoticesAMissingMarkAfterATruncation(t *testing.T) {
+	s := memberWithLogs(t, "znode", "znode")
+	s.must(s.recover())
+	s.must(s.h.TruncateLog(s.r.Replica.Applied() - 1))
+	s.stop()
+	s.remove("historyEnd")
+	s.requireRefusal("historyEnd is damaged or missing")
+}
+
+func (s *server) followMarkAdvice(advice string) {
+	s.Helper()
+	s.moveAway(s.find(advice, `remove (\S+), (\S+) and (\S+) if they exist`)...)
+}
+
 func TestOperatorAcceptsLogsWithADamagedMark(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	s.requireRefusal("historyEnd is damaged")
-	advice := DamageAdvice(s.h.Store, s.r.Damage)
-	for _, path := range s.find(advice, `remove (\S+) or (\S+), whichever`) {
-		s.must(os.RemoveAll(path))
+	s.followMarkAdvice(DamageAdvice(s.h.Store, s.r.Damage))
+	s.requireKeys("a")
+}
+
+// The command config check gives the advice too, and changes no file.
+func TestOperatorAcceptsLogsWithADamagedMarkBeforeAStart(t *testing.T) {
+	s := memberWithDamagedMark(t)
+	s.followMarkAdvice(DamageAdvice(s.h.Store, damagedMarkReason))
+	s.requireKeys("a")
+}
+
+// moveLogs sets dataLogDir, and moves only the logs there. It returns their new directory.
+func (s *server) moveLogs() string {
+	s.Helper()
+	logDir := s.TempDir()
+	dir := filepath.Join(logDir, "version-2")
+	s.must(os.Mkdir(dir, 0o700))
+	for _, log := range s.files("log.*") {
+		s.must(os.Rename(log, filepath.Join(dir, filepath.Base(log))))
 	}
+	s.options = func(o *storage.Options) { o.LogDir = logDir }
+	return dir
+}
+
+func TestMarkFollowsTheLogsToANewDataLogDir(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	dir := s.moveLogs()
+	s.requireKeys("a")
+	s.must(os.Remove(filepath.Join(dir, "historyEnd")))
+	s.requireRefusal("historyEnd is damaged or missing")
+}
+
+func TestMemberNoticesThatItsLastLogWasNotMoved(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	logs := s.files("log.*")
+	s.moveAway(logs[len(logs)-1])
+	s.moveLogs()
+	s.requireRefusal("it was durable up to")
+	s.remove("incomplete")
 	s.requireKeys("a")
 }
 

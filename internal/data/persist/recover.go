@@ -160,6 +160,10 @@ func (r *recoverer) readHistory() error {
 	if err == nil && !lost {
 		lost, err = r.h.copyShowsLostLogs()
 	}
+	lostMark := false
+	if err == nil && r.h.hasPeers() {
+		lostMark, err = r.h.hasLostMark()
+	}
 	if err != nil {
 		return err
 	}
@@ -169,7 +173,7 @@ func (r *recoverer) readHistory() error {
 	case lost: // the operator accepts that by removing one file
 		err = errors.New(r.h.lostLogsReason(loggedName))
 		err = errors.Join(err, remove(r.h.Store.FS(), r.h.Store.MarkFile()))
-	case r.h.hasPeers() && r.h.Store.MarkIsDamaged():
+	case lostMark:
 		err = r.withoutHistory(r.h.Store.MarkFile() + damagedMarkReason)
 	default:
 		err = r.readLog()

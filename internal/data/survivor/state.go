@@ -82,7 +82,8 @@ func (s *oldState) read() (err error) {
 	switch {
 	case s.Damage != "":
 		return fmt.Errorf("the history of this server is damaged: %s. Recover another server, or "+
-			"see docs/recovery.md", s.Damage)
+			"see docs/recovery.md first: if only historyEnd is damaged, it has a step that keeps "+
+			"this server's writes", s.Damage)
 	case s.BadKeys != nil:
 		return s.BadKeys
 	case s.Replica.Applied() == 0 && s.Disk.CurrentEpoch == 0:

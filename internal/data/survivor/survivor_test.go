@@ -216,3 +216,16 @@ func TestRecoveryLeavesAnIncident(t *testing.T) {
 		t.Errorf("got %+v and the error %v, want one recovery", got, err)
 	}
 }
+
+func TestRefusesASurvivorWithoutItsMark(t *testing.T) {
+	cfg := newMember(t, true).config()
+	store, err := storage.Open(datadir.StorageOptions(cfg, zap.NewNop()))
+	must(t, err)
+	must(t, errors.Join(datadir.History(cfg, store, nil).MarkLogged(), store.Close()))
+	must(t, os.Remove(store.MarkFile()))
+
+	const want = "historyEnd is damaged or missing"
+	if _, err = Recover(t.Context(), cfg, Options{}); !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
