@@ -116,5 +116,5 @@ func KeysProblem(bad *persist.KeysError, lostVote bool) string {
 func KeysAdvice(bad *persist.KeysError) string {
 	return "If the ensemble finds no leader although all its servers run, stop this server and " +
 		bad.Advice() + ". Do not accept a loss while a member has good keys and is not empty; " +
-		"use 'zebu recover' on that member instead. See docs/recovery.md."
+		"docs/recovery.md has the steps to use that member's keys instead."
 }

@@ -1,0 +1,82 @@
+package etcd
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"testing"
+
+	"zebu/internal/dev/peertest"
+)
+
+// These tests follow the advice in docs/recovery.md to copy the keys of a voter that lags.
+
+// withLaggingVoter returns a stopped ensemble in which only server 1 has good keys, and lacks the
+// value "new" of k. The others have logged that write before their newest snapshots.
+func withLaggingVoter(t *testing.T) comparedEnsemble {
+	e := comparedEnsemble{withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))}
+	e.Lines = append(e.Lines, "snapCount=20")
+	e.Start(1, 2, 3)
+	e.put("k", "old")
+	awaitSameKeySpace(e.Ensemble)
+	e.stop(1, 2, 3)
+	e.Start(2, 3)
+	e.put("k", "new")
+	peertest.AwaitRecovery(t, "two snapshots of each member", func() bool {
+		peertest.Connect(t, peertest.RecoveryLimit, e.Member(3).Addr()).Close()
+		return e.snapshots(2) > 2 && e.snapshots(3) > 2
+	})
+	e.stop(2, 3)
+	e.onOthers("rm etcd/*/MANIFEST")
+	return e
+}
+
+// snapshots counts the snapshots of a member, including that of its first start.
+func (e comparedEnsemble) snapshots(id int) int {
+	names, err := fs.Glob(os.DirFS(e.Member(id).DataDir()), "version-2/snapshot.*")
+	requireNoError(e.T, err)
+	return len(names)
+}
+
+// onOthers runs a script in version-2 of the servers 2 and 3.
+func (e comparedEnsemble) onOthers(script string) {
+	e.T.Helper()
+	for _, id := range []int{2, 3} {
+		shell(e.T, e.Member(id).DataDir(), "cd version-2; "+script)
+	}
+}
+
+func (e comparedEnsemble) copyKeysOfLaggingVoter() {
+	e.T.Helper()
+	e.onOthers(fmt.Sprintf(`mv etcd ../old-keys
+		cp -a '%s/version-2/etcd' .
+		rm -f etcd/*/ID`, e.Member(1).DataDir()))
+}
+
+func TestCopiedKeysCatchUpWithUnlinkedLogs(t *testing.T) {
+	e := withLaggingVoter(t)
+	e.onOthers("rm link.*") // 0.2.0 writes no links
+	e.Launch(1, 2, 3)
+	peertest.AwaitRecovery(t, "the end of a leader without keys", func() bool {
+		logs := e.Member(2).LogSinceStart() + e.Member(3).LogSinceStart()
+		return strings.Contains(logs, "no voter that has them")
+	})
+	e.stop(1, 2, 3)
+	e.copyKeysOfLaggingVoter()
+	e.Start(1, 2, 3)
+	for id := 1; id <= 3; id++ {
+		requireValue(t, etcdClient(e.Ensemble, id), "new")
+	}
+}
+
+// The logs that remain have no etcd write, so only keysSynced shows that the copy is too old.
+func TestCopiedKeysAreRefusedAfterAPurge(t *testing.T) {
+	e := withLaggingVoter(t)
+	e.onOthers("rm log.*00000001")
+	e.copyKeysOfLaggingVoter()
+	e.Launch(3)
+	peertest.AwaitRecovery(t, "server 3 to refuse the keys", func() bool {
+		return strings.Contains(e.Member(3).LogSinceStart(), "the logs do not lead from there")
+	})
+}
