@@ -31,7 +31,7 @@ type mark struct {
 	opt  *Options
 	path string
 	// leftBehind is the path that the mark had before dataLogDir was set, or "" without dataLogDir.
-	// An operator who knows ZooKeeper moves only the logs, so that file counts until path exists.
+	// An operator who knows ZooKeeper moves only the logs, so that file counts too.
 	leftBehind string
 	// loggedCopy is the file with which package persist notices the loss of the mark.
 	// It must not outlast a mark that is removed on purpose.
@@ -196,18 +196,6 @@ func (m *mark) removeLeftBehind() error {
 	return m.removeFile(m.leftBehind)
 }
 
-// currentPath returns the path from which the mark must be read.
-func (m *mark) currentPath() string {
-	isMissing := func(path string) bool {
-		_, err := m.opt.FS.Stat(path)
-		return errors.Is(err, fs.ErrNotExist)
-	}
-	if m.leftBehind != "" && isMissing(m.path) && !isMissing(m.leftBehind) {
-		return m.leftBehind
-	}
-	return m.path
-}
-
 func (m *mark) removeFile(path string) error {
 	err := m.opt.FS.Remove(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -226,7 +214,26 @@ func (s *Store) SyncMark() error { return s.log.mark.sync() }
 
 // MarkFile returns the path of the record of how far the history goes.
 // An operator who gives up the end of a history removes it.
-func (s *Store) MarkFile() string { return s.log.mark.currentPath() }
+func (s *Store) MarkFile() string {
+	m := &s.log.mark
+	if m.leftBehind != "" && s.markRank(m.leftBehind) > s.markRank(m.path) {
+		return m.leftBehind
+	}
+	return m.path
+}
+
+// markRank decides which of two marks counts. It is the zxid of a valid mark. A missing mark has
+// the lowest rank. A damaged one has the highest, because it may have had any zxid.
+func (s *Store) markRank(path string) proto.Zxid {
+	b, err := s.read(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return -1
+	}
+	if z, ok := parseMark(b); ok {
+		return z
+	}
+	return maxZxid
+}
 
 // MarkIsDamaged reports whether the record of how far the history goes is unreadable or invalid, or
 // is missing although it must exist. [Store.Restore] would ignore it, and so could not notice that

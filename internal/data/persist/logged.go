@@ -149,3 +149,15 @@ func (h *History) lostLogsReason(file string) string {
 		"or correct dataLogDir, and then remove %s; if you only remove that file, the server "+
 		"continues with the snapshot alone)", logs, filepath.Join(snapshots, file))
 }
+
+// refuseWithoutLogs returns the error of a server without peers that has lost all its logs.
+// The operator accepts that by removing one file. So historyEnd is removed if it would stop the
+// next start too, which it does only beside a currentEpoch. Otherwise it stays, and shows whether
+// the logs that come back are complete.
+func (h *History) refuseWithoutLogs() error {
+	refusal := errors.New(h.lostLogsReason(loggedName))
+	if _, err := h.Store.CurrentEpoch(); errors.Is(err, fs.ErrNotExist) {
+		return refusal
+	}
+	return errors.Join(refusal, remove(h.Store.FS(), h.Store.MarkFile()))
+}

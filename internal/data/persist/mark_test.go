@@ -88,6 +88,42 @@ func TestMemberNoticesThatItsLastLogWasNotMoved(t *testing.T) {
 	s.requireKeys("a")
 }
 
+func TestOperatorBringsAMissingMarkBack(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	restoreMark := s.backUp("historyEnd")
+	s.remove("historyEnd")
+	s.requireRefusal("historyEnd is damaged or missing")
+	restoreMark(s)
+	s.remove("incomplete")
+	s.requireKeys("a")
+}
+
+func TestOldMarkInDataLogDirDoesNotHideANewerOne(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	old, err := os.ReadFile(s.path("historyEnd"))
+	s.must(err)
+	s.must(s.recover())
+	s.log("znode")
+	s.stop()
+	logs := s.files("log.*")
+	s.moveAway(logs[len(logs)-1])
+	s.must(os.WriteFile(filepath.Join(s.moveLogs(), "historyEnd"), old, 0o600))
+	s.requireRefusal("it was durable up to")
+}
+
+func TestStandaloneServerKeepsItsMarkWhileItsLogsAreAway(t *testing.T) {
+	s := newServer(t, false)
+	s.etcdOff = true
+	s.run("znode")
+	restoreFirstLog := s.backUp("log.*")
+	s.run("znode")
+	s.must(s.h.MarkLogged())
+	s.remove("log.*")
+	s.requireRefusal("there are none now")
+	restoreFirstLog(s)
+	s.requireRefusal("it was durable up to")
+}
+
 func TestOnlyMemberIgnoresADamagedMark(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	s.alone = true

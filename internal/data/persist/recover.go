@@ -170,9 +170,8 @@ func (r *recoverer) readHistory() error {
 	switch {
 	case lost && r.h.hasPeers():
 		err = r.withoutHistory(r.h.lostLogsReason("incomplete"))
-	case lost: // the operator accepts that by removing one file
-		err = errors.New(r.h.lostLogsReason(loggedName))
-		err = errors.Join(err, remove(r.h.Store.FS(), r.h.Store.MarkFile()))
+	case lost:
+		err = r.h.refuseWithoutLogs()
 	case lostMark:
 		err = r.withoutHistory(r.h.Store.MarkFile() + damagedMarkReason)
 	default:
