@@ -73,5 +73,5 @@ func (h *History) hasLostMark() (bool, error) {
 		return false, err
 	}
 	mustExist := hadMark && len(logs) > 0
-	return h.Store.MarkIsDamaged(mustExist), nil
+	return h.Store.MarkIsDamaged(mustExist)
 }
