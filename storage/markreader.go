@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,53 +14,56 @@ import (
 
 // This file reads the mark at a start. mark.go writes it.
 
-// These stand for the zxid of a mark that has none. Of two marks, the higher one counts.
-const (
-	missingMark proto.Zxid = -1
-	damagedMark            = maxZxid // it may have had any zxid
-)
-
-// findMark returns the mark that counts. An error says nothing about the contents of the files.
-func (s *Store) findMark() (path string, z proto.Zxid, err error) {
-	m := &s.log.mark
-	z, err = s.markAt(m.path)
-	if err != nil || m.leftBehind == "" {
-		return m.path, z, err
-	}
-	left, err := s.markAt(m.leftBehind)
-	if err == nil && left > z {
-		return m.leftBehind, left, nil
-	}
-	return m.path, z, err
+// foundMark is what the files of the mark say. There can be two after the logs have been moved.
+type foundMark struct {
+	path   string     // the file with the highest zxid, or the usual path if there is no file
+	zxid   proto.Zxid // 0 if no file is valid
+	exists bool
+	damage error // why one of the files is unusable, or nil
 }
 
-func (s *Store) markAt(path string) (proto.Zxid, error) {
-	b, err := s.read(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return missingMark, nil
+// findMark reads the files of the mark. An error says nothing about their contents.
+func (s *Store) findMark() (foundMark, error) {
+	m := &s.log.mark
+	paths := []string{m.path}
+	if m.leftBehind != "" {
+		paths = append(paths, m.leftBehind)
 	}
-	if err != nil && !vfs.IsUnreadable(err) {
-		return 0, err
+	found := foundMark{path: m.path}
+	for _, path := range paths {
+		b, err := s.read(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil && !vfs.IsUnreadable(err) {
+			return found, err
+		}
+		z, ok := parseMark(b)
+		if !ok {
+			z = 0
+			found.damage = cmp.Or(err, fmt.Errorf("%s has invalid contents", path))
+		}
+		if !found.exists || z > found.zxid {
+			found.path, found.zxid = path, z
+		}
+		found.exists = true
 	}
-	if z, ok := parseMark(b); ok {
-		return z, nil
-	}
-	return damagedMark, nil
+	return found, nil
 }
 
 // MarkFile returns the path of the record of how far the history goes.
 // An operator who gives up the end of a history removes it.
 func (s *Store) MarkFile() string {
-	path, _, _ := s.findMark() // after an error, it is the usual path
-	return path
+	found, _ := s.findMark() // after an error, it has the usual path
+	return found.path
 }
 
 // MarkIsDamaged reports whether the record of how far the history goes is unreadable or invalid, or
 // is missing although it must exist. [Store.Restore] would ignore it, and so could not notice that
 // the end of the logs is lost too.
 func (s *Store) MarkIsDamaged(mustExist bool) (bool, error) {
-	_, z, err := s.findMark()
-	isLost := z == damagedMark || (z == missingMark && mustExist)
+	found, err := s.findMark()
+	isLost := found.damage != nil || (mustExist && !found.exists)
 	if err != nil || !isLost {
 		return false, err
 	}
@@ -78,15 +82,11 @@ func (s *Store) readMark(hasLogs bool) (proto.Zxid, error) {
 	if !hasLogs && !s.epochs.hasCurrent {
 		return 0, nil
 	}
-	path, z, err := s.findMark()
-	if err != nil || z == missingMark {
-		return 0, err
+	found, err := s.findMark()
+	if found.damage != nil {
+		s.opt.Log.Warn("ignoring a damaged file", zap.Error(found.damage))
 	}
-	if z == damagedMark {
-		s.opt.Log.Warn("ignoring a damaged file", zap.String("file", path))
-		return 0, nil
-	}
-	return z, nil
+	return found.zxid, err
 }
 
 // shortHistory returns the error about a history that ends before its mark.

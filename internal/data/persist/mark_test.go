@@ -111,6 +111,15 @@ func TestOldMarkInDataLogDirDoesNotHideANewerOne(t *testing.T) {
 	s.requireRefusal("it was durable up to")
 }
 
+func TestDamagedMarkDoesNotHideAValidOne(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	s.alone = true
+	logs := s.files("log.*")
+	s.moveAway(logs[len(logs)-1])
+	s.must(os.WriteFile(filepath.Join(s.moveLogs(), "historyEnd"), []byte("junk"), 0o600))
+	s.requireRefusal("it was durable up to")
+}
+
 func TestStandaloneServerKeepsItsMarkWhileItsLogsAreAway(t *testing.T) {
 	s := newServer(t, false)
 	s.etcdOff = true
