@@ -228,4 +228,9 @@ func TestRefusesASurvivorWithoutItsMark(t *testing.T) {
 	if _, err = Recover(t.Context(), cfg, Options{}); !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("got %v, want %q", err, want)
 	}
+
+	// The step in docs/recovery.md to which the message refers.
+	must(t, os.Remove(filepath.Join(cfg.DataDir, "version-2", "copy.logged")))
+	_, err = Recover(t.Context(), cfg, Options{})
+	must(t, err)
 }
