@@ -25,22 +25,22 @@ func withLaggingVoter(t *testing.T) comparedEnsemble {
 	e.put("k", "new")
 	peertest.AwaitRecovery(t, "two snapshots of each member", func() bool {
 		peertest.Connect(t, peertest.RecoveryLimit, e.Member(3).Addr()).Close()
-		return e.snapshots(2) > 2 && e.snapshots(3) > 2
+		return e.countSnapshots(2) > 2 && e.countSnapshots(3) > 2
 	})
 	e.stop(2, 3)
-	e.onOthers("rm etcd/*/MANIFEST")
+	e.runOnDamagedMembers("rm etcd/*/MANIFEST")
 	return e
 }
 
-// snapshots counts the snapshots of a member, including that of its first start.
-func (e comparedEnsemble) snapshots(id int) int {
+// countSnapshots counts the snapshots of a member, including that of its first start.
+func (e comparedEnsemble) countSnapshots(id int) int {
 	names, err := fs.Glob(os.DirFS(e.Member(id).DataDir()), "version-2/snapshot.*")
 	requireNoError(e.T, err)
 	return len(names)
 }
 
-// onOthers runs a script in version-2 of the servers 2 and 3.
-func (e comparedEnsemble) onOthers(script string) {
+// runOnDamagedMembers runs a script in version-2 of the servers 2 and 3.
+func (e comparedEnsemble) runOnDamagedMembers(script string) {
 	e.T.Helper()
 	for _, id := range []int{2, 3} {
 		shell(e.T, e.Member(id).DataDir(), "cd version-2; "+script)
@@ -49,14 +49,14 @@ func (e comparedEnsemble) onOthers(script string) {
 
 func (e comparedEnsemble) copyKeysOfLaggingVoter() {
 	e.T.Helper()
-	e.onOthers(fmt.Sprintf(`mv etcd ../old-keys
+	e.runOnDamagedMembers(fmt.Sprintf(`mv etcd ../old-keys
 		cp -a '%s/version-2/etcd' .
 		rm -f etcd/*/ID`, e.Member(1).DataDir()))
 }
 
 func TestCopiedKeysCatchUpWithUnlinkedLogs(t *testing.T) {
 	e := withLaggingVoter(t)
-	e.onOthers("rm link.*") // 0.2.0 writes no links
+	e.runOnDamagedMembers("rm link.*") // 0.2.0 writes no links
 	e.Launch(1, 2, 3)
 	peertest.AwaitRecovery(t, "the end of a leader without keys", func() bool {
 		logs := e.Member(2).LogSinceStart() + e.Member(3).LogSinceStart()
@@ -73,7 +73,7 @@ func TestCopiedKeysCatchUpWithUnlinkedLogs(t *testing.T) {
 // The logs that remain have no etcd write, so only keysSynced shows that the copy is too old.
 func TestCopiedKeysAreRefusedAfterAPurge(t *testing.T) {
 	e := withLaggingVoter(t)
-	e.onOthers("rm log.*00000001")
+	e.runOnDamagedMembers("rm log.*00000001")
 	e.copyKeysOfLaggingVoter()
 	e.Launch(3)
 	peertest.AwaitRecovery(t, "server 3 to refuse the keys", func() bool {

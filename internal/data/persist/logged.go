@@ -52,13 +52,16 @@ func (h *History) MarkLogged() error {
 }
 
 // unmarkLogged must precede every step that removes all logs.
-func (h *History) unmarkLogged() error { return h.removeMarks(h.loggedCopyFile(), h.loggedFile()) }
+func (h *History) unmarkLogged() error {
+	return h.removeDurably(h.loggedCopyFile(), h.loggedFile())
+}
 
 // unmarkForTruncation must precede a truncation, which may leave no log. The copy stays to protect
 // the logs that remain. It does no harm if none remain, because historyEnd stays too.
-func (h *History) unmarkForTruncation() error { return h.removeMarks(h.loggedFile()) }
+func (h *History) unmarkForTruncation() error { return h.removeDurably(h.loggedFile()) }
 
-func (h *History) removeMarks(paths ...string) error {
+// removeDurably removes files from the directory of the snapshots, if they exist.
+func (h *History) removeDurably(paths ...string) error {
 	fsys := h.Store.FS()
 	hasRemoved := false
 	for _, path := range paths {
@@ -151,9 +154,9 @@ func (h *History) lostLogsReason(file string) string {
 }
 
 // refuseWithoutLogs returns the error of a server without peers that has lost all its logs.
-// The operator accepts that by removing one file. So historyEnd is removed if it would stop the
-// next start too, which it does only beside a currentEpoch. Otherwise it stays, and shows whether
-// the logs that come back are complete.
+// Removing the file logged must be enough to accept that loss. If there is a currentEpoch,
+// historyEnd would stop the next start too, so it is removed here. Otherwise it stays, and shows
+// whether restored logs are complete.
 func (h *History) refuseWithoutLogs() error {
 	refusal := errors.New(h.lostLogsReason(loggedName))
 	if _, err := h.Store.CurrentEpoch(); errors.Is(err, fs.ErrNotExist) {
