@@ -60,7 +60,7 @@ func TestStandaloneNoticesLostLogs(t *testing.T) {
 	startServer(t, killedWithoutLogs(t, cfg)) // there has been no log yet
 
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
-	for _, wayOn := range []string{"logged", "snapshot.*"} {
+	for _, wayOn := range []string{"*logged", "snapshot.*"} {
 		lost := killedWithoutLogs(t, cfg)
 		requireLostLogs(t, lost)
 		removeFiles(t, lost.DataDir, wayOn)
@@ -71,7 +71,7 @@ func TestStandaloneNoticesLostLogs(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	removeFiles(t, cfg.DataDir, "logged")
+	removeFiles(t, cfg.DataDir, "*logged")
 	startServer(t, cfg)
 	requireLostLogs(t, killedWithoutLogs(t, cfg))
 }
@@ -85,7 +85,7 @@ func TestStandaloneWarnsWithoutLogsAndMark(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	removeFiles(t, cfg.DataDir, "logged")
+	removeFiles(t, cfg.DataDir, "*logged")
 	for c, want := range map[*conf.Config]int{killedWithoutLogs(t, cfg): 1, cfg: 0} {
 		core, logs := observer.New(zap.WarnLevel)
 		s, err := New(Options{Config: c, Log: zap.New(core)})

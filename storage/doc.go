@@ -77,8 +77,10 @@
 // A trailer is lost together with the end of its log. So the file historyEnd, beside the logs,
 // records how far the history went: "ZEND", a zxid (8), and the CRC-32C of both (4).
 // Restore refuses a history that ends before this mark, and leaves its logs as they are.
+// It also does so if the mark is damaged, or is missing although the file copy.logged shows that
+// there was one, because the same fault may have hit the end of the logs.
 //
-// No crash causes that, because the mark on the disk never exceeds the durable history:
+// No crash causes a refusal, because the mark on the disk never exceeds the durable history:
 //
 //   - It is raised after the sync of a batch, or of a snapshot that replaces the history. That is
 //     one write within a sector, so a crash leaves the old or the new zxid.
@@ -91,13 +93,12 @@
 //
 // The mark does not count in these cases, and Restore writes a new one:
 //
-//   - It is missing or damaged itself. A member that has peers asks [Store.MarkIsDamaged] first,
-//     and then gets a leader's state instead.
-//   - The epoch files differ from their copies. Another program has then followed a new leader,
+//   - Both it and copy.logged are missing. Another program has written the directory, or an
+//     operator has accepted the history as it is.
+//   - An epoch file has another epoch than its copy. Another program has then followed a leader,
 //     which may have truncated the history. Within one epoch, a leader sends again all that it
 //     truncates. If the other program is stopped in between, the history counts as damaged.
-//   - There are no logs and no currentEpoch. An operator has given up the history of a member, or
-//     restored a snapshot alone. Package persist notices if a standalone server loses all logs.
+//   - There are no logs, no snapshots and no currentEpoch. An operator has given up the history.
 //
 // # Links between logs
 //
@@ -141,7 +142,7 @@
 //   - Its epoch is below the copy. Epochs never decrease.
 //   - currentEpoch is above acceptedEpoch.
 //   - It is missing, but the history is there. An operator who gives up a history removes
-//     currentEpoch together with the logs.
+//     currentEpoch together with the logs and snapshots.
 //
 // In all other cases the files count, and the copies are made anew. Two faults remain unnoticed:
 // a wrong epoch that is a possible later one, and damage to the only file that another program has

@@ -22,7 +22,7 @@ const copyPrefix = "copy."
 // epochCheck is the result of comparing the epoch files with their copies.
 type epochCheck struct {
 	done       bool
-	renewed    bool // another program or an operator has changed the files
+	renewed    bool // another program or an operator has written another epoch
 	hasCurrent bool // there is a currentEpoch, valid or not
 	// restored has the epoch of a damaged file, until the next write. The file is not read again,
 	// because a read-only file system cannot replace it, and a failing disk may fail again.
@@ -47,6 +47,8 @@ func (p *epochPair) agrees() bool {
 	}
 	return p.hasCopy && p.epoch == p.copied
 }
+
+func (p *epochPair) hasOtherEpoch() bool { return p.err == nil && !p.agrees() }
 
 // checkEpochs compares the epoch files with their copies, before the first use of either.
 // It restores a damaged file, or else brings the copies up to date.
@@ -80,10 +82,12 @@ func (s *Store) compareEpochs() error {
 	if damaged != nil {
 		return s.restoreEpoch(damaged)
 	}
-	// The mark is out of date too. Nothing would show that once the copies agree.
-	s.epochs.renewed = true
-	if err := errors.Join(s.log.mark.remove(), s.opt.FS.SyncDir(s.logDir)); err != nil {
-		return err
+	s.epochs.renewed = accepted.hasOtherEpoch() || current.hasOtherEpoch()
+	if s.epochs.renewed {
+		// The mark is out of date too. Nothing would show that once the copies agree.
+		if err := errors.Join(s.log.mark.remove(), s.opt.FS.SyncDir(s.logDir)); err != nil {
+			return err
+		}
 	}
 	return s.renewCopies(&accepted, &current)
 }
@@ -114,7 +118,8 @@ func (s *Store) damagedEpoch(accepted, current *epochPair) (*epochPair, error) {
 	case !p.hasCopy || !other.agrees():
 		return nil, nil
 	case p.isMissing():
-		if hasHistory, err := s.needsEpoch(p.name); !hasHistory || err != nil {
+		// An operator who gives up a history removes the logs and snapshots too.
+		if history, err := s.filesExcept(""); len(history) == 0 || err != nil {
 			return nil, err
 		}
 		return p, nil
@@ -124,16 +129,6 @@ func (s *Store) damagedEpoch(accepted, current *epochPair) (*epochPair, error) {
 		return p, nil
 	}
 	return nil, nil
-}
-
-// needsEpoch reports whether a missing epoch file was lost, and not removed to give up a history.
-func (s *Store) needsEpoch(name string) (bool, error) {
-	if name == currentEpochName {
-		logs, err := list(s.opt.FS, s.logDir, logPrefix)
-		return len(logs) > 0, err
-	}
-	files, err := s.filesExcept("")
-	return len(files) > 0, err
 }
 
 func (s *Store) restoreEpoch(p *epochPair) error {

@@ -79,6 +79,7 @@ func TestEpochsAndTheirCopies(t *testing.T) {
 		files files
 		want  epochs
 	}
+	givenUp := files{"log.1": missingFile, "snapshot.0": missingFile, current: missingFile}
 	tests := map[string]test{
 		"current is above accepted":   {files{current: "6"}, epochs{5, 4}},
 		"another program accepts":     {files{accepted: "6"}, epochs{6, 4}},
@@ -86,7 +87,8 @@ func TestEpochsAndTheirCopies(t *testing.T) {
 		"another program, and damage": {files{accepted: "6", current: "x"}, epochs{6, -2}},
 		"an operator restores both":   {files{accepted: "2", current: "2"}, epochs{2, 2}},
 		"an operator removes both":    {files{accepted: missingFile, current: missingFile}, epochs{-1, -1}},
-		"an operator gives up":        {files{"log.1": missingFile, current: missingFile}, epochs{5, -1}},
+		"an operator gives up":        {givenUp, epochs{5, -1}},
+		"no logs and no currentEpoch": {files{"log.1": missingFile, current: missingFile}, epochs{5, 4}},
 		"no copy":                     {files{"copy.acceptedEpoch.5": missingFile, accepted: "x"}, epochs{-2, 4}},
 		"two copies":                  {files{"copy.acceptedEpoch.9": ""}, epochs{5, 4}},
 	}

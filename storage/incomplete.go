@@ -25,6 +25,9 @@ import (
 //     [Store.BeginReplace] renames them to "damaged.*".
 //  3. [Store.SetCurrentEpoch] removes the file "incomplete". The server calls it when the leader's
 //     history is durable.
+//
+// The file historyEnd stays until step 2. An operator may restore files and remove "incomplete"
+// instead, and the next Restore must then notice if some are still missing.
 
 // incompleteName is the file in DataDir that marks the history as incomplete. Its first line
 // contains the reason.
@@ -94,10 +97,6 @@ func (s *Store) SetIncomplete(reason string) error {
 		"Then it removes this file and renames its old logs and snapshots to " +
 		corruptPrefix + "*.\n"
 	if err := s.replaceFile(s.incompleteFile(), []byte(text)); err != nil {
-		return fmt.Errorf("mark the history as incomplete: %w", err)
-	}
-	// The new file stands for the loss. An operator who removes it accepts the history as it is.
-	if err := s.log.mark.remove(); err != nil {
 		return fmt.Errorf("mark the history as incomplete: %w", err)
 	}
 	return nil

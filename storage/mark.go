@@ -33,7 +33,7 @@ type mark struct {
 	// leftBehind is the path that the mark had before dataLogDir was set, or "" without dataLogDir.
 	// An operator who knows ZooKeeper moves only the logs, so that file counts too.
 	leftBehind string
-	// loggedCopy is the file with which package persist notices the loss of the mark.
+	// loggedCopy is a file that package persist creates, and that shows the loss of the mark.
 	// It must not outlast a mark that is removed on purpose.
 	loggedCopy string
 

@@ -91,13 +91,10 @@ func TestDamageDoesNotPassForACrash(t *testing.T) {
 	}
 }
 
-// A mark that is damaged or out of date is no damage of the history, and is made anew.
+// A mark that is out of date, or has been removed on purpose, is made anew.
 func TestMarkThatDoesNotCount(t *testing.T) {
 	for name, files := range map[string]map[string]string{
 		"missing":                       {markName: missingFile},
-		"empty":                         {markName: ""},
-		"unreadable":                    {markName: unreadableFile},
-		"a wrong checksum":              {markName: markMagic + "\x00\x00\x00\x00\x00\x00\x00\x14abcd"},
 		"another program has truncated": {acceptedEpochName: "6"},
 		"and has entered an epoch":      {currentEpochName: "5"},
 	} {
@@ -170,7 +167,7 @@ func TestNoMarkWithoutSyncs(t *testing.T) {
 	if err := errors.Join(s.Log().Append(batchOf(11, 12, 1)), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if b := disk.Contents(s.MarkFile()); b != nil {
+	if b := disk.Contents(s.log.mark.path); b != nil {
 		t.Errorf("there is a mark: %q", b)
 	}
 }

@@ -1,12 +1,10 @@
 package storage
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-
-	"go.uber.org/zap"
+	"path/filepath"
 
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -16,20 +14,33 @@ import (
 
 // foundMark is what the files of the mark say. There can be two after the logs have been moved.
 type foundMark struct {
-	path   string     // the file with the highest zxid, or the usual path if there is no file
-	zxid   proto.Zxid // 0 if no file is valid
-	exists bool
-	damage error // why one of the files is unusable, or nil
+	zxid   proto.Zxid // the history must reach it; 0 if no file is valid
+	isLost bool       // a file is damaged, or there is none although there has been one
 }
 
-// findMark reads the files of the mark. An error says nothing about their contents.
-func (s *Store) findMark() (foundMark, error) {
+// readMark returns the mark, if it counts. hasFiles says whether there is any log or snapshot.
+// An error says nothing about the contents of the mark.
+func (s *Store) readMark(hasFiles bool) (foundMark, error) {
+	if m := &s.log.mark; m.f != nil { // a running server restores again after a truncation
+		return foundMark{zxid: m.zxid}, nil
+	}
+	if err := s.checkEpochs(); err != nil || s.epochs.renewed {
+		return foundMark{}, err
+	}
+	if !hasFiles && !s.epochs.hasCurrent {
+		return foundMark{}, nil
+	}
+	return s.readMarkFiles()
+}
+
+func (s *Store) readMarkFiles() (foundMark, error) {
 	m := &s.log.mark
 	paths := []string{m.path}
 	if m.leftBehind != "" {
 		paths = append(paths, m.leftBehind)
 	}
-	found := foundMark{path: m.path}
+	var found foundMark
+	exists := false
 	for _, path := range paths {
 		b, err := s.read(path)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -38,63 +49,52 @@ func (s *Store) findMark() (foundMark, error) {
 		if err != nil && !vfs.IsUnreadable(err) {
 			return found, err
 		}
-		z, ok := parseMark(b)
-		if !ok {
-			z = 0
-			found.damage = cmp.Or(err, fmt.Errorf("%s has invalid contents", path))
+		exists = true
+		if z, ok := parseMark(b); ok {
+			found.zxid = max(found.zxid, z)
+		} else {
+			found.isLost = true
 		}
-		if !found.exists || z > found.zxid {
-			found.path, found.zxid = path, z
+	}
+	if exists {
+		return found, nil
+	}
+	_, err := s.opt.FS.Stat(m.loggedCopy)
+	if errors.Is(err, fs.ErrNotExist) {
+		return foundMark{}, nil
+	}
+	return foundMark{isLost: true}, err
+}
+
+// checkEnd returns an error unless a history that ends at last is known to reach its mark.
+func (s *Store) checkEnd(last proto.Zxid, found foundMark) error {
+	last = max(last, 0)
+	if last < found.zxid {
+		return &historyError{
+			problem: fmt.Sprintf("the history in %s ends at %v, but it was durable up to %v: the "+
+				"end of the last log is damaged, or files are missing", s.logDir, last, found.zxid),
+			hint: "restore undamaged copies of the logs and snapshots, or correct dataLogDir, or " +
+				"save a copy of the directory, remove " + s.markFiles() + ", and lose the later " +
+				"transactions",
 		}
-		found.exists = true
 	}
-	return found, nil
+	if found.isLost {
+		return &historyError{
+			problem: fmt.Sprintf("%s is damaged or missing, so this server cannot know whether "+
+				"its history, which ends at %v, is complete", s.log.mark.path, last),
+			hint: "check dataLogDir and its volume, and if you have moved the logs, move that file " +
+				"too; otherwise remove " + s.markFiles() + ", which loses transactions only if " +
+				"the end of the logs is damaged or missing too",
+		}
+	}
+	return nil
 }
 
-// MarkFile returns the path of the record of how far the history goes.
-// An operator who gives up the end of a history removes it.
-func (s *Store) MarkFile() string {
-	found, _ := s.findMark() // after an error, it has the usual path
-	return found.path
-}
-
-// MarkIsDamaged reports whether the record of how far the history goes is unreadable or invalid, or
-// is missing although it must exist. [Store.Restore] would ignore it, and so could not notice that
-// the end of the logs is lost too.
-func (s *Store) MarkIsDamaged(mustExist bool) (bool, error) {
-	found, err := s.findMark()
-	isLost := found.damage != nil || (mustExist && !found.exists)
-	if err != nil || !isLost {
-		return false, err
+// markFiles names what an operator removes to accept a history as it is.
+func (s *Store) markFiles() string {
+	dirs := s.snapDir
+	if s.logDir != s.snapDir {
+		dirs += " and " + s.logDir
 	}
-	if err := s.checkEpochs(); err != nil {
-		return false, err
-	}
-	// A mark that is out of date would not count anyway.
-	return !s.epochs.renewed, nil
-}
-
-// readMark returns the zxid that the history must reach, or 0 if there is none.
-func (s *Store) readMark(hasLogs bool) (proto.Zxid, error) {
-	if err := s.checkEpochs(); err != nil || s.epochs.renewed {
-		return 0, err
-	}
-	if !hasLogs && !s.epochs.hasCurrent {
-		return 0, nil
-	}
-	found, err := s.findMark()
-	if found.damage != nil {
-		s.opt.Log.Warn("ignoring a damaged file", zap.Error(found.damage))
-	}
-	return found.zxid, err
-}
-
-// shortHistory returns the error about a history that ends before its mark.
-func (s *Store) shortHistory(last, marked proto.Zxid) error {
-	return &historyError{
-		problem: fmt.Sprintf("the history in %s ends at %v, but it was durable up to %v: the end "+
-			"of the last log is damaged, or files are missing", s.logDir, max(last, 0), marked),
-		hint: "restore undamaged copies of the logs and snapshots, or save a copy of the " +
-			"directory, remove " + s.MarkFile() + ", and lose the later transactions",
-	}
+	return fmt.Sprintf("%s and %s from %s", markName, filepath.Base(s.log.mark.loggedCopy), dirs)
 }

@@ -3,10 +3,12 @@ package storage
 import (
 	"errors"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	"zebu/internal/sys/vfs"
+	"zebu/proto"
 )
 
 func TestErrorAtOpeningAMarkIsNoDamage(t *testing.T) {
@@ -23,9 +25,58 @@ func TestErrorAtOpeningAMarkIsNoDamage(t *testing.T) {
 		opt.LogDir = "/log"
 		opt.FS = vfs.NewFaulty(vfs.NewCrashing(func(int) int { return 0 }), failOnce)
 		s, _, _, _ := restore(t, opt)
+		if err := errors.Join(writeSnapshot(s, 0), s.Close()); err != nil {
+			t.Fatal(err)
+		}
 		failing = filepath.Join(dir, versionDir, markName)
-		if damaged, err := s.MarkIsDamaged(true); damaged || !errors.Is(err, syscall.EMFILE) {
+		_, _, _, _, err := tryRestore(t, opt)
+		if _, damaged := CorruptionReason(err); damaged || !errors.Is(err, syscall.EMFILE) {
 			t.Errorf("%s: got %t and %v, want false and %v", dir, damaged, err, syscall.EMFILE)
 		}
+	}
+}
+
+func TestLostMarkIsDamage(t *testing.T) {
+	for name, files := range map[string]map[string]string{
+		"missing":          {markName: missingFile, "copy.logged": ""},
+		"empty":            {markName: ""},
+		"unreadable":       {markName: unreadableFile},
+		"a wrong checksum": {markName: markMagic + "\x00\x00\x00\x00\x00\x00\x00\x14abcd"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk, opt, _ := twoLogs(t)
+			disk.Kill()
+			changeFiles(t, disk, files)
+			const want = "historyEnd is damaged or missing"
+			for range 2 {
+				if last, damage := restoreOnce(t, opt); !strings.Contains(damage, want) {
+					t.Fatalf("got %v and %q, want %q", last, damage, want)
+				}
+			}
+		})
+	}
+}
+
+// Logs without a snapshot are no damage if they are ZooKeeper's, but those have no mark.
+func TestLostMarkAndLostSnapshotAreDamage(t *testing.T) {
+	disk, opt, _ := twoLogs(t)
+	disk.Kill()
+	changeFiles(t, disk, map[string]string{markName: "junk", "snapshot.0": missingFile})
+	const want = "contains no snapshot"
+	if last, damage := restoreOnce(t, opt); !strings.Contains(damage, want) {
+		t.Errorf("got %v and %q, want %q", last, damage, want)
+	}
+}
+
+// A running server knows its mark, so damage to the file must not fail a truncation.
+func TestRunningStoreDoesNotReadItsMark(t *testing.T) {
+	disk, _, s := twoLogs(t)
+	if err := s.Truncate(15); err != nil {
+		t.Fatal(err)
+	}
+	disk.SetContents(s.log.mark.path, []byte("junk"))
+	res, err := s.Restore(&memImage{}, func(*proto.TxnHeader, []byte, []byte) error { return nil })
+	if err != nil || res.LastZxid != 15 {
+		t.Errorf("got %v and %v, want 15 transactions", res.LastZxid, err)
 	}
 }

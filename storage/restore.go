@@ -41,8 +41,8 @@ const initializeName = "initialize"
 // logs, in order. txn is the whole transaction, and body is the part after its header. hdr, txn and
 // body are valid only during the call.
 //
-// Restore refuses an incomplete history: a gap in the zxids, damage, an end before the mark, or
-// logs without a snapshot (unless TrustEmpty is set).
+// Restore refuses an incomplete history: a gap in the zxids, damage, an end before the mark, a lost
+// mark, or logs without a snapshot (unless TrustEmpty is set).
 //
 // When Restore returns, the restored state is durable and incomplete writes of a crash have been
 // removed. So the server can serve this state. The log continues after LastZxid in a new file, as
@@ -74,7 +74,7 @@ func (s *Store) restore(
 	if err != nil {
 		return res, err
 	}
-	marked, err := s.readMark(len(all) > 0)
+	marked, err := s.readMark(ok || len(invalid) > 0 || len(all) > 0)
 	if err != nil {
 		return res, err
 	}
@@ -89,12 +89,13 @@ func (s *Store) restore(
 	if ok {
 		err = s.restoreSnapshot(&res, snap, len(logs) > 0, b)
 	} else {
-		err = s.withoutSnapshot(&res, logs, invalid, trusted, marked > 0)
+		hadHistory := marked.zxid > 0 || marked.isLost
+		err = s.withoutSnapshot(&res, logs, invalid, trusted, hadHistory)
 	}
 	if err != nil {
 		return res, err
 	}
-	tail, err := s.replay(&res, logs, invalid, marked, newReadAhead(b), apply)
+	tail, err := s.replay(&res, logs, invalid, marked.zxid, newReadAhead(b), apply)
 	if err != nil {
 		return res, err
 	}
@@ -102,8 +103,8 @@ func (s *Store) restore(
 		return res, err
 	}
 	// No log has been changed so far, so damaged ones stay as they are.
-	if marked > 0 && res.LastZxid < marked {
-		return res, s.shortHistory(res.LastZxid, marked)
+	if err := s.checkEnd(res.LastZxid, marked); err != nil {
+		return res, err
 	}
 	if err := s.removeEmptyLogs(all[len(logs):]); err != nil {
 		return res, err
@@ -302,7 +303,7 @@ func (s *Store) checkSkippedSnapshots(invalid []invalidSnapshot, last, next prot
 				fmt.Sprintf("%s is invalid, and without it the history ends at %v", df.path, last),
 				df.err,
 				"restore an undamaged copy, or remove it together with all logs that begin after " +
-					"it and " + s.MarkFile() + ", and lose the later transactions",
+					"it, remove " + s.markFiles() + ", and lose the later transactions",
 			}
 		}
 	}

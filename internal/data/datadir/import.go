@@ -177,11 +177,8 @@ func importSource(
 	if err := writeID(cfg, dir); err != nil {
 		return made, err
 	}
-	if err := os.Rename(VersionDir(tmp), VersionDir(dir)); err != nil {
-		return made, err
-	}
 	made.Dir = filepath.Join(VersionDir(dir), "etcd")
-	return made, vfs.OS.SyncDir(dir)
+	return made, moveIntoPlace(cfg, tmp, dir)
 }
 
 // checkUnused returns an error if dir cannot become the data directory of cfg.

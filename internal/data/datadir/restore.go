@@ -3,6 +3,7 @@ package datadir
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 
 	"go.uber.org/zap"
@@ -46,10 +47,23 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := os.Rename(VersionDir(tmp), VersionDir(cfg.DataDir)); err != nil {
+	return moveIntoPlace(cfg, tmp, cfg.DataDir)
+}
+
+// moveIntoPlace moves the new history in tmp to dir, which has passed checkUnused.
+func moveIntoPlace(cfg *conf.Config, tmp, dir string) error {
+	// An operator who has cleared dataLogDir may have left the mark of the old history there.
+	// It is still in use if dir is only a temporary place, and dataDir has a history.
+	_, err := os.Lstat(VersionDir(cfg.DataDir))
+	if cfg.DataLogDir != "" && errors.Is(err, fs.ErrNotExist) {
+		if err := persist.RemoveMark(VersionDir(cfg.DataLogDir)); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(VersionDir(tmp), VersionDir(dir)); err != nil {
 		return err
 	}
-	return vfs.OS.SyncDir(cfg.DataDir)
+	return vfs.OS.SyncDir(dir)
 }
 
 func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {

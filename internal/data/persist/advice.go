@@ -121,29 +121,35 @@ func (k *Keys) NotInLeadersHistory() *KeysError {
 	return e
 }
 
-// damagedMarkReason ends the message about a damaged historyEnd. DamageAdvice looks for this text,
-// because later starts have only the message, which they read from the file incomplete.
-const damagedMarkReason = " is damaged or missing, so this server cannot know whether its logs " +
-	"are complete"
+// lostMarkText is a part of the store's message about a lost historyEnd. DamageAdvice looks for
+// this text, because later starts have only the message, which they read from the file incomplete.
+const lostMarkText = markName + " is damaged or missing"
 
 // DamageAdvice returns what to do if a member with damaged logs or snapshots is needed for a
 // quorum. reason is [Recovered.Damage].
 func DamageAdvice(store *storage.Store, reason string) string {
 	dir, _ := store.Dirs()
-	if strings.Contains(reason, damagedMarkReason) {
+	if strings.Contains(reason, lostMarkText) {
 		return fmt.Sprintf("If the other servers cannot elect a leader without it, do not use "+
-			"'zebu recover' on them. Stop this server, remove %s, %s and %s if they exist, and "+
-			"start it. It then votes with its logs. Writes are lost only if the end of these is "+
-			"damaged too.",
-			store.MarkFile(), filepath.Join(dir, loggedCopyName), filepath.Join(dir, "incomplete"))
+			"'zebu recover' on them, but stop this server. Check dataLogDir and its volume, and "+
+			"if you have moved the logs, move %s too. If that brings the file back, remove %s. "+
+			"Otherwise remove incomplete, %s. Then start the server, and it votes with its logs. "+
+			"Writes are lost only if the end of these is damaged or missing too.",
+			markName, filepath.Join(dir, "incomplete"), markFiles(store))
 	}
 	return fmt.Sprintf("If the other servers cannot elect a leader without it, stop it, "+
 		"restore undamaged copies of its logs and snapshots, remove %[1]s/incomplete, and start "+
-		"it. If there are no copies, move log.*, snapshot.*, currentEpoch, incomplete, etcd, "+
-		"etcdBegun and keysSynced out of %[2]s, and start it without db.autocreate=false. Then "+
-		"the writes that only damaged servers have are lost. Do that only until the ensemble has "+
-		"a quorum. Otherwise it may start empty.",
+		"it. If there are no complete copies, but another member is undamaged, move log.*, "+
+		"snapshot.*, currentEpoch, incomplete, etcd, etcdBegun and keysSynced out of %[2]s, and "+
+		"start it without db.autocreate=false. Then the writes that only damaged servers have are "+
+		"lost. Do that only until the ensemble has a quorum. Otherwise it may start empty. If all "+
+		"members are damaged, see docs/recovery.md.",
 		dir, bothDirs(store))
+}
+
+// markFiles names what an operator removes to accept the end of a history as it is.
+func markFiles(store *storage.Store) string {
+	return markName + " and " + loggedCopyName + " from " + bothDirs(store)
 }
 
 func bothDirs(store *storage.Store) string {
@@ -164,7 +170,7 @@ func withLogAdvice(err error, store *storage.Store) error {
 		"Restore a backup of the data directory. To delete this transaction and all later ones "+
 		"instead, save a copy of the directory, remove %s, move later logs away, and run: "+
 		"truncate -s %d %s)",
-		err, store.MarkFile(), corrupt.Offset, terminal.ShellWord(corrupt.File))
+		err, markFiles(store), corrupt.Offset, terminal.ShellWord(corrupt.File))
 }
 
 // withEpochAdvice adds to an error about the epoch files how to repair a member.

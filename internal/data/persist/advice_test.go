@@ -35,6 +35,20 @@ func (s *server) moveAway(paths ...string) {
 	}
 }
 
+// followRemoval follows advice of the form "remove A, B and C from DIR and DIR".
+func (s *server) followRemoval(message string) {
+	s.Helper()
+	const files = `(?:[\w.]+, )*[\w.]+ and [\w.]+`
+	const dirs = `\S+version-2(?: and \S+version-2)?`
+	m := s.find(message, `remove (`+files+`) from (`+dirs+`)`)
+	separator := regexp.MustCompile(`, | and `)
+	for _, from := range separator.Split(m[1], -1) {
+		for _, file := range separator.Split(m[0], -1) {
+			s.moveAway(filepath.Join(from, file))
+		}
+	}
+}
+
 func (s *server) followRebuild(message string) {
 	s.Helper()
 	m := s.find(message, `move (\S+) and (\S+) away: (?:the server then makes|that gives up)`)
@@ -49,7 +63,7 @@ func (s *server) followAccept(message string) {
 func (s *server) followTruncate(message string) {
 	s.Helper()
 	m := s.find(message, `move later logs away, and run: truncate -s (\d+) '(\S+)'\)`)
-	s.moveAway(s.find(message, `remove (\S+), move later logs`)...)
+	s.followRemoval(message)
 	logs := s.files("log.*")
 	for len(logs) > 0 && logs[len(logs)-1] != m[1] {
 		s.moveAway(logs[len(logs)-1])
@@ -234,7 +248,7 @@ func TestAdviceForLostEndOfLog(t *testing.T) {
 		restore(s)
 		s.run()
 		s.remove("log.2")
-		s.moveAway(s.find(s.requireRefusal(short), `remove (\S+), and lose the later`)...)
+		s.followRemoval(s.requireRefusal(short))
 		s.followRebuild(s.requireRefusal(aheadText))
 		s.requireKeys("a")
 	}
@@ -296,7 +310,7 @@ func TestAdviceForLostLogs(t *testing.T) {
 		s.must(s.h.MarkLogged())
 		s.stop()
 		s.remove("log.*")
-		s.must(os.Remove(s.find(s.requireRefusal("there are none now"), `then remove (\S+);`)[0]))
+		s.followRemoval(s.requireRefusal("there are none now"))
 		s.requireKeys("a")
 	}
 }
@@ -330,7 +344,7 @@ func TestAdviceForDamagedMember(t *testing.T) {
 	s.requireKeys("a b marker")
 
 	s, advice, _ = prepare()
-	m := s.find(advice, `no copies, move (.*) out of (\S+),`)
+	m := s.find(advice, `another member is undamaged, move (.*) out of (\S+),`)
 	for _, pattern := range regexp.MustCompile(`, | and `).Split(m[0], -1) {
 		s.moveAway(s.files(pattern)...)
 	}
@@ -400,6 +414,7 @@ func TestAdviceOfStorage(t *testing.T) {
 			s.damage("snapshot.*", "zookeeper")
 			message := s.requireRefusal("or remove it together with all logs that begin after it")
 			s.must(os.Remove(s.find(message, `(\S+) is invalid`)[0]))
+			s.followRemoval(message)
 			s.followAccept(s.requireRefusal(aheadText))
 		},
 		"wrong name of a snapshot": func(s *server) {

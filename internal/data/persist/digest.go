@@ -37,16 +37,16 @@ func (r *recoverer) checkDigests() error {
 	}
 	mismatches := r.Replica.Counts().DigestMismatches
 	if mismatches > 0 && hadMatched && !r.Info.ForeignLogs {
-		_, logs := r.h.Store.Dirs()
-		err = r.withoutHistory(fmt.Sprintf("after the snapshot at %v, %d transactions in %s lead "+
-			"to another digest than when they were logged", r.Info.SnapshotZxid, mismatches, logs))
+		dir, logs := r.h.Store.Dirs()
+		return r.withoutHistory(fmt.Sprintf("after the snapshot at %v, %d transactions in %s lead "+
+			"to another digest than when they were logged (to accept this history, remove "+
+			"incomplete and %s from %s)", r.Info.SnapshotZxid, mismatches, logs, matchedName, dir))
 	}
 	_, compares := r.Replica.Tree().Digest()
 	switch {
-	case err != nil || r.dryRun:
-		return err
+	case r.dryRun:
+		return nil
 	case mismatches > 0 || !compares:
-		// After damage too, so that an operator who removes the file incomplete accepts the history.
 		return r.h.RecordDigestMismatch()
 	case !hadMatched && (r.Info.Txns > 0 || r.Info.Empty): // a snapshot alone shows nothing
 		// A server with a full disk must start nevertheless.

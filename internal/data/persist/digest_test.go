@@ -27,7 +27,8 @@ func TestWrongDigestCostsTheVote(t *testing.T) {
 	s.logWrongDigest()
 	s.stop()
 	s.requireRefusal("lead to another digest")
-	s.remove("incomplete")
+	s.remove("incomplete") // as after a repair that has not helped
+	s.followRemoval(s.requireRefusal("lead to another digest"))
 	s.run()
 }
 

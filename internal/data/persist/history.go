@@ -146,7 +146,7 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 		return nil, fmt.Errorf("truncate to %v: the etcd keys contain %v: %w", z, keys,
 			storage.ErrCannotTruncate)
 	}
-	if err := h.unmarkForTruncation(); err != nil {
+	if err := h.unmarkLogged(); err != nil {
 		return nil, err
 	}
 	if err := h.Store.Truncate(z); err != nil {
@@ -171,7 +171,7 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 
 // TruncateLog is [History.Truncate] for a server whose state has no transaction after z.
 func (h *History) TruncateLog(z proto.Zxid) error {
-	if err := h.unmarkForTruncation(); err != nil {
+	if err := h.unmarkLogged(); err != nil {
 		return err
 	}
 	return h.Store.TruncateTail(z)

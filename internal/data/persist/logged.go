@@ -51,34 +51,8 @@ func (h *History) MarkLogged() error {
 	return vfs.ReplaceFile(h.Store.FS(), h.loggedFile(), []byte(logs[len(logs)-1]))
 }
 
-// unmarkLogged must precede every step that removes all logs.
-func (h *History) unmarkLogged() error {
-	return h.removeDurably(h.loggedCopyFile(), h.loggedFile())
-}
-
-// unmarkForTruncation must precede a truncation, which may leave no log. The copy stays to protect
-// the logs that remain. It does no harm if none remain, because historyEnd stays too.
-func (h *History) unmarkForTruncation() error { return h.removeDurably(h.loggedFile()) }
-
-// removeDurably removes files from the directory of the snapshots, if they exist.
-func (h *History) removeDurably(paths ...string) error {
-	fsys := h.Store.FS()
-	hasRemoved := false
-	for _, path := range paths {
-		found, err := exists(fsys, path)
-		if found {
-			err = fsys.Remove(path)
-			hasRemoved = true
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if !hasRemoved {
-		return nil
-	}
-	return fsys.SyncDir(filepath.Dir(h.loggedFile()))
-}
+// unmarkLogged must precede every step that can leave no log.
+func (h *History) unmarkLogged() error { return remove(h.Store.FS(), h.loggedFile()) }
 
 // logs returns the names of the logs, the oldest first.
 func (h *History) logs() ([]string, error) {
@@ -92,13 +66,7 @@ func (h *History) logs() ([]string, error) {
 func (h *History) CheckLogs() error {
 	lost, err := h.lostLogs()
 	if lost {
-		return errors.New(h.lostLogsReason(loggedName))
-	}
-	if err != nil {
-		return err
-	}
-	if lost, err = h.copyShowsLostLogs(); lost {
-		return errors.New(h.lostLogsReason(loggedCopyName))
+		return errors.New(h.lostLogsReason())
 	}
 	return err
 }
@@ -144,23 +112,16 @@ func (h *History) lostLogs() (bool, error) {
 	return !errors.Is(err, fs.ErrNotExist), nil
 }
 
-// lostLogsReason describes the loss. file is the name of the file that keeps the server from going
-// on.
-func (h *History) lostLogsReason(file string) string {
-	snapshots, logs := h.Store.Dirs()
-	return fmt.Sprintf("there were transaction logs in %s, and there are none now (restore them "+
-		"or correct dataLogDir, and then remove %s; if you only remove that file, the server "+
-		"continues with the snapshot alone)", logs, filepath.Join(snapshots, file))
-}
-
-// refuseWithoutLogs returns the error of a server without peers that has lost all its logs.
-// Removing the file logged must be enough to accept that loss. If there is a currentEpoch,
-// historyEnd would stop the next start too, so it is removed here. Otherwise it stays, and shows
-// whether restored logs are complete.
-func (h *History) refuseWithoutLogs() error {
-	refusal := errors.New(h.lostLogsReason(loggedName))
-	if _, err := h.Store.CurrentEpoch(); errors.Is(err, fs.ErrNotExist) {
-		return refusal
+// lostLogsReason describes the loss, and how to accept it.
+func (h *History) lostLogsReason() string {
+	repair := "restore them or correct dataLogDir"
+	records := loggedName + ", " + markFiles(h.Store)
+	if h.hasPeers() {
+		repair += ", and then remove the file incomplete"
+		records = "incomplete, " + records
 	}
-	return errors.Join(refusal, remove(h.Store.FS(), h.Store.MarkFile()))
+	_, logs := h.Store.Dirs()
+	return fmt.Sprintf("there were transaction logs in %s, and there are none now (%s; to "+
+		"continue with the snapshot alone and lose the later writes, remove %s)",
+		logs, repair, records)
 }

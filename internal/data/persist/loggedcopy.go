@@ -1,21 +1,26 @@
 package persist
 
 import (
-	"errors"
-	"io/fs"
 	"path/filepath"
 
 	"go.uber.org/zap"
+
+	"zebu/internal/sys/vfs"
 )
 
+// markName is the file in which package storage records how far the history goes.
+const markName = "historyEnd"
+
+// RemoveMark removes historyEnd from a directory for logs in which a new history begins.
+func RemoveMark(logDir string) error { return remove(vfs.OS, filepath.Join(logDir, markName)) }
+
 // loggedCopyName is an empty file that records that there were logs and a historyEnd. Without it, a
-// member that has lost some or all of its logs together with historyEnd would vote with the rest,
-// and could make the ensemble lose writes. Only members with peers use the copy. On other servers,
-// the operator accepts the loss by removing logged or historyEnd.
+// server that has lost some or all of its logs together with historyEnd would take the rest for its
+// whole history.
 //
-// Older versions leave the copy and historyEnd when they replace the logs. So the copy counts only
-// if historyEnd is missing. It is created only while historyEnd exists, which excludes
-// forceSync=no, and the store removes it before it removes historyEnd.
+// The store refuses a history that has this file and no historyEnd. So the file is created only
+// while historyEnd exists, which excludes forceSync=no, and the store removes it before it removes
+// historyEnd.
 const loggedCopyName = "copy.logged"
 
 func (h *History) loggedCopyFile() string {
@@ -25,10 +30,11 @@ func (h *History) loggedCopyFile() string {
 
 // needsLoggedCopy reports whether the copy must be created if there are logs.
 func (h *History) needsLoggedCopy() (bool, error) {
-	if found, err := exists(h.Store.FS(), h.loggedCopyFile()); found || !h.Member || err != nil {
+	if found, err := exists(h.Store.FS(), h.loggedCopyFile()); found || err != nil {
 		return false, err
 	}
-	return exists(h.Store.FS(), h.Store.MarkFile())
+	_, dir := h.Store.Dirs()
+	return exists(h.Store.FS(), filepath.Join(dir, markName))
 }
 
 // createLoggedCopy creates the copy, which is durable after the next sync of the directory.
@@ -41,37 +47,4 @@ func (h *History) createLoggedCopy() {
 	if err != nil {
 		h.log().Warn("cannot create the file "+loggedCopyName, zap.Error(err))
 	}
-}
-
-// copyShowsLostLogs is lostLogs for a member that has lost the other marks too.
-func (h *History) copyShowsLostLogs() (bool, error) {
-	if !h.hasPeers() {
-		return false, nil
-	}
-	fsys := h.Store.FS()
-	if found, err := exists(fsys, h.loggedCopyFile()); !found || err != nil {
-		return false, err
-	}
-	if found, err := exists(fsys, h.Store.MarkFile()); found || err != nil {
-		return false, err
-	}
-	if logs, err := h.logs(); len(logs) > 0 || err != nil {
-		return false, err
-	}
-	_, err := h.Store.CurrentEpoch()
-	return !errors.Is(err, fs.ErrNotExist), nil
-}
-
-// hasLostMark reports whether historyEnd is damaged, or is missing beside logs that have had it.
-func (h *History) hasLostMark() (bool, error) {
-	hadMark, err := exists(h.Store.FS(), h.loggedCopyFile())
-	if err != nil {
-		return false, err
-	}
-	logs, err := h.logs()
-	if err != nil {
-		return false, err
-	}
-	mustExist := hadMark && len(logs) > 0
-	return h.Store.MarkIsDamaged(mustExist)
 }

@@ -25,22 +25,9 @@ func memberWithLogs(t *testing.T, steps ...string) *server {
 func TestMemberNoticesLostLogsWithoutTheirMarks(t *testing.T) {
 	s := memberWithLogs(t, "znode")
 	s.remove("log*", "historyEnd")
-	s.requireRefusal("there are none now")
-	s.must(os.Remove(s.find(s.requireRefusal("there are none now"), `then remove (\S+);`)[0]))
+	s.requireRefusal(lostMarkText)
+	s.followRemoval(DamageAdvice(s.h.Store, s.r.Damage))
 	s.requireKeys("a")
-}
-
-func TestCheckLogsNamesTheCopyOfLogged(t *testing.T) {
-	s := memberWithLogs(t, "znode")
-	s.remove("log*", "historyEnd")
-	h, err := s.open(s.fs)
-	s.must(err)
-	defer h.Store.Close()
-	if err = h.CheckLogs(); err == nil {
-		t.Fatal("got no error, want one about the lost logs")
-	}
-	s.must(os.Remove(s.find(err.Error(), `then remove (\S+);`)[0]))
-	s.must(h.CheckLogs())
 }
 
 func TestCopyOfLoggedIsOutOfDateAfterAnOlderRelease(t *testing.T) {
@@ -65,11 +52,4 @@ func TestCopyOfLoggedIsOutOfDateAfterAnOlderRelease(t *testing.T) {
 		s.remove("log*")
 		s.requireKeys("a")
 	})
-}
-
-func TestOnlyMemberIgnoresTheCopyOfLogged(t *testing.T) {
-	s := memberWithLogs(t, "znode")
-	s.remove("log*", "historyEnd")
-	s.alone = true
-	s.requireKeys("a")
 }

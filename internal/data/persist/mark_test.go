@@ -1,8 +1,10 @@
 package persist
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"zebu/storage"
@@ -38,22 +40,17 @@ func TestMemberNoticesAMissingMarkAfterATruncation(t *testing.T) {
 	s.requireRefusal("historyEnd is damaged or missing")
 }
 
-func (s *server) followMarkAdvice(advice string) {
-	s.Helper()
-	s.moveAway(s.find(advice, `remove (\S+), (\S+) and (\S+) if they exist`)...)
-}
-
 func TestOperatorAcceptsLogsWithADamagedMark(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	s.requireRefusal("historyEnd is damaged")
-	s.followMarkAdvice(DamageAdvice(s.h.Store, s.r.Damage))
+	s.followRemoval(DamageAdvice(s.h.Store, s.r.Damage))
 	s.requireKeys("a")
 }
 
 // The command config check gives the advice too, and changes no file.
 func TestOperatorAcceptsLogsWithADamagedMarkBeforeAStart(t *testing.T) {
 	s := memberWithDamagedMark(t)
-	s.followMarkAdvice(DamageAdvice(s.h.Store, damagedMarkReason))
+	s.followRemoval(DamageAdvice(s.h.Store, lostMarkText))
 	s.requireKeys("a")
 }
 
@@ -85,6 +82,8 @@ func TestMemberNoticesThatItsLastLogWasNotMoved(t *testing.T) {
 	s.moveLogs()
 	s.requireRefusal("it was durable up to")
 	s.remove("incomplete")
+	s.requireRefusal("it was durable up to")
+	s.remove("incomplete", "historyEnd", "copy.logged")
 	s.requireKeys("a")
 }
 
@@ -117,26 +116,105 @@ func TestDamagedMarkDoesNotHideAValidOne(t *testing.T) {
 	logs := s.files("log.*")
 	s.moveAway(logs[len(logs)-1])
 	s.must(os.WriteFile(filepath.Join(s.moveLogs(), "historyEnd"), []byte("junk"), 0o600))
-	s.requireRefusal("it was durable up to")
-}
-
-func TestStandaloneServerKeepsItsMarkWhileItsLogsAreAway(t *testing.T) {
-	s := newServer(t, false)
-	s.etcdOff = true
-	s.run("znode")
-	restoreFirstLog := s.backUp("log.*")
-	s.run("znode")
-	s.must(s.h.MarkLogged())
-	s.remove("log.*")
-	s.requireRefusal("there are none now")
-	restoreFirstLog(s)
-	s.requireRefusal("it was durable up to")
-}
-
-func TestOnlyMemberIgnoresADamagedMark(t *testing.T) {
-	s := memberWithDamagedMark(t)
-	s.alone = true
+	s.followRemoval(s.requireRefusal("it was durable up to"))
 	s.requireKeys("a")
+}
+
+// forEachKind runs a test on each kind of server, after it has written two logs.
+func forEachKind(t *testing.T, test func(s *server)) {
+	for _, kind := range []string{"standalone", "only member", "member with peers"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			s := newServer(t, kind != "standalone")
+			s.alone = kind == "only member"
+			s.etcdOff = true // keys that are ahead of the logs would show the loss too
+			s.run("znode")
+			s.must(s.recover())
+			if s.member {
+				s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
+			}
+			s.log("znode")
+			s.must(s.h.MarkLogged())
+			s.stop()
+			test(s)
+		})
+	}
+}
+
+// The operator restores the files one by one, and removes the file incomplete after each.
+func TestPartialRepairIsNoticed(t *testing.T) {
+	forEachKind(t, func(s *server) {
+		restoreFirst, restoreLast := s.backUp("log.1"), s.backUp("log.2")
+		restoreMark := s.backUp("historyEnd")
+		s.remove("log.*", "historyEnd")
+		s.requireRefusal("there are none now")
+		for _, step := range []struct {
+			restore func(*server)
+			want    string
+		}{
+			{func(*server) {}, "there are none now"},
+			{restoreFirst, lostMarkText},
+			{restoreMark, "it was durable up to 0x2"},
+			{func(*server) {}, "it was durable up to 0x2"},
+		} {
+			step.restore(s)
+			s.remove("incomplete")
+			s.requireRefusal(step.want)
+		}
+		restoreLast(s)
+		s.remove("incomplete")
+		s.run()
+	})
+}
+
+func TestMarkStaysWhileTheLogsAreAway(t *testing.T) {
+	forEachKind(t, func(s *server) {
+		restoreFirst := s.backUp("log.1")
+		s.remove("log.*")
+		s.requireRefusal("there are none now")
+		restoreFirst(s)
+		s.remove("incomplete")
+		s.requireRefusal("it was durable up to 0x2")
+	})
+}
+
+// Each loss is noticed, and its advice is enough to accept it.
+func TestLossOfLogsAndRecords(t *testing.T) {
+	for _, c := range []struct{ lost, want string }{
+		{"historyEnd", lostMarkText},
+		{"log.2 historyEnd", lostMarkText},
+		{"log* historyEnd", lostMarkText},
+		{"log.* historyEnd", "there are none now"},
+		{"log.*", "there are none now"},
+		{"log.* currentEpoch", "there are none now"},
+	} {
+		t.Run(c.lost, func(t *testing.T) {
+			forEachKind(t, func(s *server) {
+				s.remove(strings.Fields(c.lost)...)
+				message := s.requireRefusal(c.want)
+				if s.h.hasPeers() {
+					message += DamageAdvice(s.h.Store, s.r.Damage)
+				}
+				s.followRemoval(message)
+				s.run()
+			})
+		})
+	}
+}
+
+func TestMarkCountsWithoutTheEpochFiles(t *testing.T) {
+	forEachKind(t, func(s *server) {
+		s.remove("log.2", "acceptedEpoch", "currentEpoch")
+		s.requireRefusal("it was durable up to 0x2")
+	})
+}
+
+// The pattern also matches the file logged.
+func TestRemovalOfEverythingThatBeginsWithLogIsNoticed(t *testing.T) {
+	forEachKind(t, func(s *server) {
+		s.remove("log*")
+		s.requireRefusal("it was durable up to 0x2")
+	})
 }
 
 func TestDamagedMarkIsOutOfDateAfterAnOlderRelease(t *testing.T) {

@@ -73,6 +73,8 @@ type recoverer struct {
 //   - A loss that is detected is never hidden. A member with peers gets a leader's state. If its
 //     history may be incomplete, it has Disk.Lost set, and does not vote until then. For any other
 //     server Recover fails, unless the operator has accepted the loss.
+//   - The files that show a loss stay until a leader's state arrives or the operator removes them.
+//     So after a repair by hand, the next call checks the history again.
 func (h *History) Recover(now replica.Clock) (*Recovered, error) {
 	r := &recoverer{h: h, now: now}
 	if err := r.run(); err != nil {
@@ -154,30 +156,21 @@ func (r *recoverer) keysShowLostLog() bool {
 	return r.BadKeys != nil && (r.Info.Empty || !r.Replica.EtcdFits())
 }
 
-// readHistory is readLog, unless the server has lost all its logs or cannot verify their end.
+// readHistory is readLog, unless the server has lost all its logs.
 func (r *recoverer) readHistory() error {
 	lost, err := r.h.lostLogs()
-	if err == nil && !lost {
-		lost, err = r.h.copyShowsLostLogs()
-	}
-	lostMark := false
-	if err == nil && r.h.hasPeers() {
-		lostMark, err = r.h.hasLostMark()
-	}
 	if err != nil {
 		return err
 	}
 	switch {
 	case lost && r.h.hasPeers():
-		err = r.withoutHistory(r.h.lostLogsReason("incomplete"))
+		err = r.withoutHistory(r.h.lostLogsReason())
 	case lost:
-		err = r.h.refuseWithoutLogs()
-	case lostMark:
-		err = r.withoutHistory(r.h.Store.MarkFile() + damagedMarkReason)
+		err = errors.New(r.h.lostLogsReason())
 	default:
 		err = r.readLog()
 	}
-	if err != nil || r.dryRun {
+	if err != nil || r.dryRun || r.Damage != "" {
 		return err
 	}
 	if logs, err := r.h.logs(); len(logs) > 0 || err != nil {

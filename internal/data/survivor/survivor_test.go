@@ -222,7 +222,7 @@ func TestRefusesASurvivorWithoutItsMark(t *testing.T) {
 	store, err := storage.Open(datadir.StorageOptions(cfg, zap.NewNop()))
 	must(t, err)
 	must(t, errors.Join(datadir.History(cfg, store, nil).MarkLogged(), store.Close()))
-	must(t, os.Remove(store.MarkFile()))
+	must(t, os.Remove(filepath.Join(cfg.DataLogDir, "version-2", "historyEnd")))
 
 	const want = "historyEnd is damaged or missing"
 	if _, err = Recover(t.Context(), cfg, Options{}); !strings.Contains(fmt.Sprint(err), want) {
