@@ -60,12 +60,10 @@ func TestStandaloneNoticesLostLogs(t *testing.T) {
 	startServer(t, killedWithoutLogs(t, cfg)) // there has been no log yet
 
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
-	for _, wayOn := range []string{"*logged", "snapshot.*"} {
-		lost := killedWithoutLogs(t, cfg)
-		requireLostLogs(t, lost)
-		removeFiles(t, lost.DataDir, wayOn)
-		startServer(t, lost)
-	}
+	lost := killedWithoutLogs(t, cfg)
+	requireLostLogs(t, lost)
+	removeFiles(t, lost.DataDir, "*logged")
+	startServer(t, lost)
 
 	// A directory of ZooKeeper has no mark. It gets one without a write.
 	if err := stop(); err != nil {

@@ -77,8 +77,11 @@
 // A trailer is lost together with the end of its log. So the file historyEnd, beside the logs,
 // records how far the history went: "ZEND", a zxid (8), and the CRC-32C of both (4).
 // Restore refuses a history that ends before this mark, and leaves its logs as they are.
-// It also does so if the mark is damaged, or is missing although the file copy.logged shows that
-// there was one, because the same fault may have hit the end of the logs.
+//
+// The file copy.logged, beside the snapshots, is an early copy of the mark. Restore also refuses a
+// mark that is damaged, or is missing although there is a copy, because the same fault may have hit
+// the end of the logs. And it refuses a mark that is below the copy. A member whose dataLogDir was
+// not mounted has then got new logs from a leader, and the volume with the old ones now hides them.
 //
 // No crash causes a refusal, because the mark on the disk never exceeds the durable history:
 //
@@ -95,10 +98,12 @@
 //
 //   - Both it and copy.logged are missing. Another program has written the directory, or an
 //     operator has accepted the history as it is.
-//   - An epoch file has another epoch than its copy. Another program has then followed a leader,
+//   - currentEpoch has another epoch than its copy. Another program has then followed a new leader,
 //     which may have truncated the history. Within one epoch, a leader sends again all that it
-//     truncates. If the other program is stopped in between, the history counts as damaged.
-//   - There are no logs, no snapshots and no currentEpoch. An operator has given up the history.
+//     truncates. If the other program is stopped before it has synchronised, a truncated history
+//     counts as damaged.
+//   - There is an acceptedEpoch, but no log, snapshot or currentEpoch. An operator has given up the
+//     history of a member.
 //
 // # Links between logs
 //

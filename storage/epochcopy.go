@@ -21,9 +21,10 @@ const copyPrefix = "copy."
 
 // epochCheck is the result of comparing the epoch files with their copies.
 type epochCheck struct {
-	done       bool
-	renewed    bool // another program or an operator has written another epoch
-	hasCurrent bool // there is a currentEpoch, valid or not
+	done        bool
+	renewed     bool // another program has entered an epoch
+	hasAccepted bool // there is an acceptedEpoch, valid or not
+	hasCurrent  bool // there is a currentEpoch, valid or not
 	// restored has the epoch of a damaged file, until the next write. The file is not read again,
 	// because a read-only file system cannot replace it, and a failing disk may fail again.
 	restored map[string]proto.Epoch
@@ -48,8 +49,6 @@ func (p *epochPair) agrees() bool {
 	return p.hasCopy && p.epoch == p.copied
 }
 
-func (p *epochPair) hasOtherEpoch() bool { return p.err == nil && !p.agrees() }
-
 // checkEpochs compares the epoch files with their copies, before the first use of either.
 // It restores a damaged file, or else brings the copies up to date.
 func (s *Store) checkEpochs() error {
@@ -71,6 +70,7 @@ func (s *Store) compareEpochs() error {
 		return err
 	}
 	current, err := s.readEpochPair(currentEpochName)
+	s.epochs.hasAccepted = !accepted.isMissing()
 	s.epochs.hasCurrent = !current.isMissing()
 	if err != nil || (accepted.agrees() && current.agrees()) {
 		return err
@@ -82,7 +82,7 @@ func (s *Store) compareEpochs() error {
 	if damaged != nil {
 		return s.restoreEpoch(damaged)
 	}
-	s.epochs.renewed = accepted.hasOtherEpoch() || current.hasOtherEpoch()
+	s.epochs.renewed = current.err == nil && current.hasCopy && current.epoch != current.copied
 	if s.epochs.renewed {
 		// The mark is out of date too. Nothing would show that once the copies agree.
 		if err := errors.Join(s.log.mark.remove(), s.opt.FS.SyncDir(s.logDir)); err != nil {

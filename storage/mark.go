@@ -33,8 +33,8 @@ type mark struct {
 	// leftBehind is the path that the mark had before dataLogDir was set, or "" without dataLogDir.
 	// An operator who knows ZooKeeper moves only the logs, so that file counts too.
 	leftBehind string
-	// loggedCopy is a file that package persist creates, and that shows the loss of the mark.
-	// It must not outlast a mark that is removed on purpose.
+	// loggedCopy is an early copy of the mark, which package persist creates beside the snapshots.
+	// It must not outlast a mark that is removed on purpose, nor be above the mark.
 	loggedCopy string
 
 	zxid    proto.Zxid // the disk has no higher one
@@ -141,6 +141,9 @@ func (m *mark) lower(z proto.Zxid) error {
 	if z >= m.zxid {
 		return nil
 	}
+	if err := m.emptyCopyAbove(z); err != nil {
+		return err
+	}
 	// A sync that fails reports that only once, so no other one may run meanwhile.
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -152,6 +155,24 @@ func (m *mark) lower(z proto.Zxid) error {
 	}
 	m.zxid = z
 	return nil
+}
+
+// emptyCopyAbove empties the copy of the mark durably, unless it is known not to be above z.
+// The file stays, because it still shows that there is a mark.
+func (m *mark) emptyCopyAbove(z proto.Zxid) error {
+	b, err := contentsOf(m.opt.FS, m.loggedCopy)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	// A copy that looks empty may not be durably so, if an earlier process ended before its sync.
+	if copied, ok := parseMark(b); ok && copied <= z {
+		return nil
+	}
+	f, err := m.opt.FS.OpenWrite(m.loggedCopy)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(0), f.Sync(), f.Close())
 }
 
 func (m *mark) sync() error {

@@ -94,9 +94,9 @@ func TestDamageDoesNotPassForACrash(t *testing.T) {
 // A mark that is out of date, or has been removed on purpose, is made anew.
 func TestMarkThatDoesNotCount(t *testing.T) {
 	for name, files := range map[string]map[string]string{
-		"missing":                       {markName: missingFile},
-		"another program has truncated": {acceptedEpochName: "6"},
-		"and has entered an epoch":      {currentEpochName: "5"},
+		"missing":                              {markName: missingFile},
+		"another program has entered an epoch": {currentEpochName: "5"},
+		"and has accepted it first":            {acceptedEpochName: "6", currentEpochName: "6"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk, opt, _ := twoLogs(t)
@@ -124,7 +124,7 @@ func TestCrashWhileMarkIsOutOfDate(t *testing.T) {
 		for _, end := range []func(*vfs.Crashing){(*vfs.Crashing).Kill, (*vfs.Crashing).Crash} {
 			disk, opt, _ := twoLogs(t)
 			disk.Kill()
-			changeFiles(t, disk, map[string]string{acceptedEpochName: "6", "log.b": missingFile})
+			changeFiles(t, disk, map[string]string{currentEpochName: "5", "log.b": missingFile})
 			disk.CrashAfter(changes)
 			s, err := Open(opt)
 			if err == nil {

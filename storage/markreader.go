@@ -16,6 +16,7 @@ import (
 type foundMark struct {
 	zxid   proto.Zxid // the history must reach it; 0 if no file is valid
 	isLost bool       // a file is damaged, or there is none although there has been one
+	isOld  bool       // the mark is below its copy, so the directory of the logs has gone back
 }
 
 // readMark returns the mark, if it counts. hasFiles says whether there is any log or snapshot.
@@ -27,8 +28,9 @@ func (s *Store) readMark(hasFiles bool) (foundMark, error) {
 	if err := s.checkEpochs(); err != nil || s.epochs.renewed {
 		return foundMark{}, err
 	}
-	if !hasFiles && !s.epochs.hasCurrent {
-		return foundMark{}, nil
+	isGivenUp := !hasFiles && s.epochs.hasAccepted && !s.epochs.hasCurrent
+	if isGivenUp {
+		return foundMark{}, s.log.mark.remove()
 	}
 	return s.readMarkFiles()
 }
@@ -56,14 +58,18 @@ func (s *Store) readMarkFiles() (foundMark, error) {
 			found.isLost = true
 		}
 	}
-	if exists {
+	b, err := s.read(m.loggedCopy)
+	if errors.Is(err, fs.ErrNotExist) {
 		return found, nil
 	}
-	_, err := s.opt.FS.Stat(m.loggedCopy)
-	if errors.Is(err, fs.ErrNotExist) {
-		return foundMark{}, nil
+	if err != nil && !vfs.IsUnreadable(err) {
+		return found, err
 	}
-	return foundMark{isLost: true}, err
+	found.isLost = found.isLost || !exists
+	if copied, ok := parseMark(b); ok && !found.isLost {
+		found.isOld = found.zxid < copied
+	}
+	return found, nil
 }
 
 // checkEnd returns an error unless a history that ends at last is known to reach its mark.
@@ -76,6 +82,14 @@ func (s *Store) checkEnd(last proto.Zxid, found foundMark) error {
 			hint: "restore undamaged copies of the logs and snapshots, or correct dataLogDir, or " +
 				"save a copy of the directory, remove " + s.markFiles() + ", and lose the later " +
 				"transactions",
+		}
+	}
+	if found.isOld {
+		return &historyError{
+			problem: fmt.Sprintf("the logs in %s are older than the files in %s, as after a volume "+
+				"was mounted over newer logs", s.logDir, s.snapDir),
+			hint: "restore the newer logs with their " + markName + ", or save a copy of the " +
+				"directories, remove " + s.markFiles() + ", and lose the later transactions",
 		}
 	}
 	if found.isLost {

@@ -80,3 +80,36 @@ func TestRunningStoreDoesNotReadItsMark(t *testing.T) {
 		t.Errorf("got %v and %v, want 15 transactions", res.LastZxid, err)
 	}
 }
+
+func TestDamagedEpochsDoNotVoidTheMark(t *testing.T) {
+	for name, text := range map[string]string{
+		"copy.acceptedEpoch.5": missingFile,
+		"copy.currentEpoch.4":  missingFile,
+		acceptedEpochName:      "7",
+	} {
+		disk, opt, _ := twoLogs(t)
+		disk.Kill()
+		changeFiles(t, disk, map[string]string{name: text, "log.b": missingFile})
+		for range 2 {
+			if last, damage := restoreOnce(t, opt); damage == "" {
+				t.Errorf("%s: the history ends at %v, want damage", name, last)
+			}
+		}
+	}
+}
+
+func TestCrashWhileTruncatingBelowTheCopyOfTheMark(t *testing.T) {
+	for changes, finished := 0, false; !finished; changes++ {
+		disk, opt, s := twoLogs(t)
+		if err := s.SyncMark(); err != nil {
+			t.Fatal(err)
+		}
+		changeFiles(t, disk, map[string]string{"copy.logged": string(appendMark(nil, 20))})
+		disk.CrashAfter(changes)
+		finished = s.Truncate(15) == nil
+		disk.Crash()
+		if last, damage := restoreOnce(t, opt); last < 15 || damage != "" {
+			t.Fatalf("after %d changes: got %v and %q", changes, last, damage)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 
@@ -124,8 +125,10 @@ func (s *Store) finishReplace() error {
 	return s.removeMarkers(markers)
 }
 
-func (s *Store) read(path string) ([]byte, error) {
-	f, err := s.opt.FS.Open(path)
+func (s *Store) read(path string) ([]byte, error) { return contentsOf(s.opt.FS, path) }
+
+func contentsOf(fsys vfs.FS, path string) ([]byte, error) {
+	f, err := fsys.Open(path)
 	if err != nil {
 		return nil, err
 	}

@@ -130,7 +130,7 @@ func TestAdviceForKeys(t *testing.T) {
 	withoutLog := func(s *server) (string, func(*server)) {
 		s.run("a", "b", "c")
 		restore := s.backUp("log.*", "snapshot.*")
-		s.remove("log.*", "snapshot.*", begunName, syncedName)
+		s.remove("log.*", "snapshot.*", markName, begunName, syncedName)
 		return s.requireRefusal("restore the missing logs and snapshots"), restore
 	}
 	foreign := func(s *server) (string, func(*server)) {
@@ -179,7 +179,7 @@ func TestAdviceForKeys(t *testing.T) {
 func TestMemberCannotAcceptKeysWithoutTheirLog(t *testing.T) {
 	s := newServer(t, true)
 	s.run("a")
-	s.remove("log.*", "snapshot.*")
+	s.remove("log.*", "snapshot.*", markName)
 	s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
 	if message := s.requireRefusal(aheadText); strings.Contains(message, "touch") {
 		t.Error(message)
@@ -272,7 +272,7 @@ func TestOnlyMemberAcceptsKeysOfLaterEpoch(t *testing.T) {
 	s.run("a")
 	restore := s.backUp("log.*", "snapshot.*")
 	s.run("epoch", "b", "epoch", "c")
-	s.remove("log.*", "snapshot.*")
+	s.remove("log.*", "snapshot.*", markName)
 	restore(s)
 	for _, name := range []string{"acceptedEpoch", "currentEpoch"} {
 		s.must(os.WriteFile(s.path(name), []byte("1"), 0o600))

@@ -1,6 +1,7 @@
 package persist
 
 import (
+	"errors"
 	"path/filepath"
 
 	"go.uber.org/zap"
@@ -14,9 +15,9 @@ const markName = "historyEnd"
 // RemoveMark removes historyEnd from a directory for logs in which a new history begins.
 func RemoveMark(logDir string) error { return remove(vfs.OS, filepath.Join(logDir, markName)) }
 
-// loggedCopyName is an empty file that records that there were logs and a historyEnd. Without it, a
-// server that has lost some or all of its logs together with historyEnd would take the rest for its
-// whole history.
+// loggedCopyName is a copy of historyEnd from the time of the first logs. Without it, a server that
+// has lost some or all of its logs together with historyEnd would take the rest for its whole
+// history. It is beside the snapshots, so it also shows that an older dataLogDir has come back.
 //
 // The store refuses a history that has this file and no historyEnd. So the file is created only
 // while historyEnd exists, which excludes forceSync=no, and the store removes it before it removes
@@ -37,14 +38,30 @@ func (h *History) needsLoggedCopy() (bool, error) {
 	return exists(h.Store.FS(), filepath.Join(dir, markName))
 }
 
-// createLoggedCopy creates the copy, which is durable after the next sync of the directory.
-// A failure is only logged, because a server must start on a full disk.
+// createLoggedCopy creates the copy. A failure is only logged, because a server must start on a
+// full disk.
 func (h *History) createLoggedCopy() {
-	f, err := h.Store.FS().Create(h.loggedCopyFile())
-	if err == nil {
-		err = f.Close()
-	}
-	if err != nil {
+	if err := h.copyMark(); err != nil {
 		h.log().Warn("cannot create the file "+loggedCopyName, zap.Error(err))
 	}
+}
+
+// copyMark does not sync the copy. If a power cut leaves it empty, it still shows that there is a
+// mark.
+func (h *History) copyMark() error {
+	// No power cut may leave the mark below its copy.
+	if err := h.Store.SyncMark(); err != nil {
+		return err
+	}
+	_, dir := h.Store.Dirs()
+	mark, err := read(h.Store.FS(), filepath.Join(dir, markName))
+	if err != nil {
+		return err
+	}
+	f, err := h.Store.FS().Create(h.loggedCopyFile())
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte(mark), 0)
+	return errors.Join(err, f.Close())
 }

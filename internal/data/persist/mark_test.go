@@ -209,12 +209,46 @@ func TestMarkCountsWithoutTheEpochFiles(t *testing.T) {
 	})
 }
 
-// The pattern also matches the file logged.
-func TestRemovalOfEverythingThatBeginsWithLogIsNoticed(t *testing.T) {
-	forEachKind(t, func(s *server) {
-		s.remove("log*")
-		s.requireRefusal("it was durable up to 0x2")
-	})
+func TestMarkAloneShowsTheLossOfAllLogs(t *testing.T) {
+	for _, lost := range []string{"log*", "log* snapshot.*"} {
+		t.Run(lost, func(t *testing.T) {
+			forEachKind(t, func(s *server) {
+				s.remove(strings.Fields(lost)...)
+				s.requireRefusal("it was durable up to 0x2")
+			})
+		})
+	}
+}
+
+func TestMemberNoticesThatItsOldDataLogDirIsBack(t *testing.T) {
+	s := newServer(t, true)
+	s.etcdOff = true
+	volume, mountPoint := s.TempDir(), s.TempDir()
+	useLogDir := func(dir string) { s.options = func(o *storage.Options) { o.LogDir = dir } }
+	s.must(os.Mkdir(filepath.Join(mountPoint, "version-2"), 0o700))
+	write := func() {
+		s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
+		s.log("znode")
+		s.must(s.h.MarkLogged())
+	}
+	useLogDir(volume)
+	s.must(s.recover())
+	write()
+	leadersState := s.r.Replica
+	s.stop()
+
+	useLogDir(mountPoint)
+	s.must(s.recover())
+	s.r.Replica = leadersState
+	_, err := s.h.Install(leadersState.Image(), nil, nil)
+	s.must(err)
+	write()
+	s.do("snapshot", "znode")
+	s.stop()
+	s.run()
+
+	useLogDir(volume)
+	s.requireRefusal("are older than the files")
 }
 
 func TestDamagedMarkIsOutOfDateAfterAnOlderRelease(t *testing.T) {

@@ -54,7 +54,7 @@ func TestKeysThatFit(t *testing.T) {
 		},
 		"empty keys without their log": func(s *server) {
 			s.run("epoch", "znode")
-			s.remove("log.*", "snapshot.*", begunName, syncedName)
+			s.remove("log.*", "snapshot.*", markName, begunName, syncedName)
 			s.requireKeys("")
 		},
 	} {
@@ -135,7 +135,7 @@ func TestKeysThatDoNotFit(t *testing.T) {
 		},
 		"keys whose log was removed while the API was off": func(s *server) {
 			s.run("a")
-			s.remove("log.*", "snapshot.*", begunName, syncedName)
+			s.remove("log.*", "snapshot.*", markName, begunName, syncedName)
 			s.etcdOff = true
 			s.run("znode", "znode")
 			s.etcdOff = false
