@@ -59,6 +59,8 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk1.expectRefusal(oneLost, "id=3; export ZEBU_SERVER=zk3", "this server serves")
 	zk3.expectRefusal(oneLost, "unset id", "set id")
 	zk3.follow("recovery.md", oneLost)
+	zk3.run("kill -9 $service; wait; rm -r /var/lib/zebu/* /etc/zebu/*")
+	zk3.follow("recovery.md", "Preparing a new machine", oneLost)
 
 	// The first server loses its disk, and the third comes back with its old data.
 	zk1.run("kill -9 $service; wait; rm -r /var/lib/zebu/* /etc/zebu/*")
@@ -170,6 +172,7 @@ systemctl() {
     "start zebu" | "enable --now zebu") zebu server /etc/zebu/zoo.cfg &>>"$OWN/log" & service=$! ;;
     "stop zebu") kill $service 2>/dev/null; wait ;;
     "restart zebu") systemctl stop zebu; systemctl start zebu ;;
+    "enable zebu") ;;
     *) false ;;
   esac
 }
