@@ -38,6 +38,7 @@ func TestGuides(t *testing.T) {
 		{"operations", 4, followOperations},
 		{"overload", 1, followOverload},
 		{"replace-etcd", 1, followReplaceEtcd},
+		{"slow-request", 3, followSlowRequest},
 		{"troubleshooting", 3, followTroubleshooting},
 	} {
 		t.Run(guide.name, func(t *testing.T) {
@@ -186,7 +187,29 @@ func followIncidents(all []*machine) {
 	all[0].run("zebu move-leader --to 3")
 	all[0].await("zebu status")
 	all[2].run("kill -9 $service")
-	all[0].follow("incidents.md", "Why was there an election?")
+	all[0].follow("incidents.md", "The timeline", "Why was there an election?")
+}
+
+func followSlowRequest(all []*machine) {
+	startProduction(all)
+	leader, followers := all[2], all[:2]
+	leader.run("zebu move-leader --to 3")
+	leader.await("zebu status")
+	leader.do(step{script: "zebu cli --server zk3", output: "…", terminal: "1"})
+	write := func(command string) {
+		leader.do(step{output: command + "\n", options: []string{"input"}, terminal: "1"})
+	}
+	write("create /config off")
+	leader.await("zebu cli stat /config")
+	for _, m := range followers {
+		m.run("kill -STOP $service")
+	}
+	write("set /config on")
+	leader.run("sleep 1") // the length of the pause
+	for _, m := range followers {
+		m.run("kill -CONT $service")
+	}
+	leader.follow("incidents.md", "Why was this request slow?")
 }
 
 // The test creates the znodes that brokers would create.

@@ -75,9 +75,13 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 	})
 	awaitChildren(lock, 2)
 	awaitChildren("/services/billing", 0)
+	if layout == recipes.Curator {
+		checkTree(t, server.Addr, "/locks")
+	}
 
 	pt.ok(lease.Release(pt.ctx))
 	awaitChildren("/services/billing", 1)
+	checkTree(t, server.Addr, "/services")
 	registry := recipes.NewRegistry(pt.c, "/services", recipes.CuratorServices)
 	service, err := registry.Discover(pt.ctx, "billing")
 	pt.ok(err)
@@ -96,6 +100,24 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 	}
 }
 
+// generated matches the parts of names and sessions that differ between runs.
+var generated = regexp.MustCompile(`[0-9a-f]{4,}`)
+
+// checkTree checks that the page shows the output of 'zebu cli tree' for a path.
+func checkTree(t *testing.T, server, path string) {
+	t.Helper()
+	cli := exec.Command(peertest.Zebu(t).Binary, "cli", "--server", server, "tree", path)
+	out, err := cli.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	transcript := "$ zebu cli tree " + path + "\n" + string(out) + "```"
+	page := generated.ReplaceAllString(readPage(t), "N")
+	if !strings.Contains(page, generated.ReplaceAllString(transcript, "N")) {
+		t.Errorf("the page lacks this transcript:\n%s", transcript)
+	}
+}
+
 // checkExcerpt checks that each line that the page shows of a program is in its source.
 func checkExcerpt(t *testing.T, language, source string) {
 	text, err := os.ReadFile(source)
@@ -111,10 +133,18 @@ func checkExcerpt(t *testing.T, language, source string) {
 
 // pageBlock returns the page's first code block in a language.
 func pageBlock(t *testing.T, language string) string {
-	page, err := os.ReadFile("../../docs/programming.md")
-	match := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(page)
+	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
+	match := block.FindStringSubmatch(readPage(t))
 	if match == nil {
-		t.Fatalf("found no %s block: %v", language, err)
+		t.Fatalf("found no %s block", language)
 	}
-	return string(match[1])
+	return match[1]
+}
+
+func readPage(t *testing.T) string {
+	page, err := os.ReadFile("../../docs/programming.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
 }
