@@ -181,7 +181,11 @@ func (m *mark) sync() error {
 	if m.f == nil || !m.changed.Swap(false) {
 		return nil
 	}
-	return m.f.Sync()
+	err := m.f.Sync()
+	if err != nil {
+		m.changed.Store(true) // the next call must not report the mark as durable without a sync
+	}
+	return err
 }
 
 func (m *mark) close() error {

@@ -159,6 +159,27 @@ func TestMarkCostsNoSyncOfABatch(t *testing.T) {
 	}
 }
 
+func TestFailedSyncOfMarkIsRepeated(t *testing.T) {
+	disk, opt := memberDisk(t)
+	isBroken := false
+	opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, _ string) *vfs.Fault {
+		if isBroken && op == vfs.OpSync {
+			return &vfs.Fault{Err: syscall.EIO}
+		}
+		return nil
+	})
+	s, _, _, _ := restore(t, opt)
+	if err := s.Log().Append(batchOf(11, 11, 1)); err != nil {
+		t.Fatal(err)
+	}
+	isBroken = true
+	for range 2 {
+		if err := s.SyncMark(); !errors.Is(err, syscall.EIO) {
+			t.Errorf("got %v, want %v", err, syscall.EIO)
+		}
+	}
+}
+
 // With forceSync=no a power cut takes away transactions, so nothing may vouch for them.
 func TestNoMarkWithoutSyncs(t *testing.T) {
 	disk, opt := memberDisk(t)

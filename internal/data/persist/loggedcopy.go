@@ -2,6 +2,7 @@ package persist
 
 import (
 	"errors"
+	"io/fs"
 	"path/filepath"
 
 	"go.uber.org/zap"
@@ -17,7 +18,8 @@ func RemoveMark(logDir string) error { return remove(vfs.OS, filepath.Join(logDi
 
 // loggedCopyName is a copy of historyEnd from the time of the first logs. Without it, a server that
 // has lost some or all of its logs together with historyEnd would take the rest for its whole
-// history. It is beside the snapshots, so it also shows that an older dataLogDir has come back.
+// history. It is beside the snapshots, so it also shows that a dataLogDir from before that time
+// has come back.
 //
 // The store refuses a history that has this file and no historyEnd. So the file is created only
 // while historyEnd exists, which excludes forceSync=no, and the store removes it before it removes
@@ -29,9 +31,14 @@ func (h *History) loggedCopyFile() string {
 	return filepath.Join(dir, loggedCopyName)
 }
 
-// needsLoggedCopy reports whether the copy must be created if there are logs.
+// needsLoggedCopy reports whether the copy must be written if there are logs. A truncation may have
+// emptied it.
 func (h *History) needsLoggedCopy() (bool, error) {
-	if found, err := exists(h.Store.FS(), h.loggedCopyFile()); found || err != nil {
+	info, err := h.Store.FS().Stat(h.loggedCopyFile())
+	if err == nil && info.Size() > 0 {
+		return false, nil
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
 	_, dir := h.Store.Dirs()
@@ -46,8 +53,6 @@ func (h *History) createLoggedCopy() {
 	}
 }
 
-// copyMark does not sync the copy. If a power cut leaves it empty, it still shows that there is a
-// mark.
 func (h *History) copyMark() error {
 	// No power cut may leave the mark below its copy.
 	if err := h.Store.SyncMark(); err != nil {
@@ -58,10 +63,5 @@ func (h *History) copyMark() error {
 	if err != nil {
 		return err
 	}
-	f, err := h.Store.FS().Create(h.loggedCopyFile())
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteAt([]byte(mark), 0)
-	return errors.Join(err, f.Close())
+	return vfs.ReplaceFile(h.Store.FS(), h.loggedCopyFile(), []byte(mark))
 }

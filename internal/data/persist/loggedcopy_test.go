@@ -30,6 +30,20 @@ func TestMemberNoticesLostLogsWithoutTheirMarks(t *testing.T) {
 	s.requireKeys("a")
 }
 
+func TestCopyIsWrittenAgainAfterATruncation(t *testing.T) {
+	s := memberWithLogs(t, "znode")
+	s.must(s.recover())
+	defer s.stop()
+	s.must(s.h.TruncateLog(s.r.Replica.Applied() - 1))
+	s.must(s.h.MarkLogged())
+	mark, markErr := os.ReadFile(s.path(markName))
+	copied, copyErr := os.ReadFile(s.path(loggedCopyName))
+	s.must(errors.Join(markErr, copyErr))
+	if string(copied) != string(mark) {
+		t.Errorf("the copy has %q, want %q", copied, mark)
+	}
+}
+
 func TestCopyOfLoggedIsOutOfDateAfterAnOlderRelease(t *testing.T) {
 	t.Run("in the same epoch", func(t *testing.T) {
 		s := memberWithLogs(t)
