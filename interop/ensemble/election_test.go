@@ -182,7 +182,7 @@ func (v *voter) awaitDecision() election.Decision {
 	select {
 	case d := <-v.decisions:
 		return d
-	case <-time.After(30 * time.Second):
+	case <-time.After(wait.Limit):
 		v.t.Fatalf("server %d: no decision", v.id)
 		panic("not reached")
 	}
@@ -191,7 +191,7 @@ func (v *voter) awaitDecision() election.Decision {
 // awaitPeer waits for a connection to a peer.
 func (v *voter) awaitPeer(id proto.ServerID) {
 	v.t.Helper()
-	for deadline := time.After(30 * time.Second); ; {
+	for deadline := time.After(wait.Limit); ; {
 		select {
 		case up := <-v.ups:
 			if up == id {
