@@ -80,6 +80,7 @@ func TestEpochsAndTheirCopies(t *testing.T) {
 		want  epochs
 	}
 	givenUp := files{"log.1": missingFile, "snapshot.0": missingFile, current: missingFile}
+	onlySnapshot := files{"log.1": missingFile, current: missingFile}
 	tests := map[string]test{
 		"current is above accepted":   {files{current: "6"}, epochs{5, 4}},
 		"another program accepts":     {files{accepted: "6"}, epochs{6, 4}},
@@ -88,7 +89,7 @@ func TestEpochsAndTheirCopies(t *testing.T) {
 		"an operator restores both":   {files{accepted: "2", current: "2"}, epochs{2, 2}},
 		"an operator removes both":    {files{accepted: missingFile, current: missingFile}, epochs{-1, -1}},
 		"an operator gives up":        {givenUp, epochs{5, -1}},
-		"no logs and no currentEpoch": {files{"log.1": missingFile, current: missingFile}, epochs{5, 4}},
+		"no logs and no currentEpoch": {onlySnapshot, epochs{5, 4}},
 		"no copy":                     {files{"copy.acceptedEpoch.5": missingFile, accepted: "x"}, epochs{-2, 4}},
 		"two copies":                  {files{"copy.acceptedEpoch.9": ""}, epochs{5, 4}},
 	}

@@ -96,9 +96,9 @@ func (s *Store) checkEnd(last proto.Zxid, found foundMark) error {
 		return &historyError{
 			problem: fmt.Sprintf("%s is damaged or missing, so this server cannot know whether "+
 				"its history, which ends at %v, is complete", s.log.mark.path, last),
-			hint: "check dataLogDir and its volume, and if you have moved the logs, move that file " +
-				"too; otherwise remove " + s.markFiles() + ", which loses transactions only if " +
-				"the end of the logs is damaged or missing too",
+			hint: "check dataLogDir and its volume, and if you have moved the logs, move that " +
+				"file too; otherwise remove " + s.markFiles() + ", which loses transactions only " +
+				"if the end of the logs is damaged or missing too",
 		}
 	}
 	return nil
