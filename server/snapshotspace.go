@@ -15,7 +15,7 @@ import (
 //
 //   - A snapshot is due when the logs have taken a share of the free space since the last one.
 //   - A server whose files take more than the free space purges at once. It checks that after each
-//     snapshot, and whenever the free space has halved.
+//     snapshot, whenever the free space has halved, and when a snapshot fits again.
 //   - If the logs that a purge must keep take more than the free space too, the next write makes a
 //     snapshot due. That repeats until the kept snapshots need only small logs.
 //
@@ -174,12 +174,17 @@ func (s *snapshotter) watchSpace(needsWrite func()) {
 	defer t.Stop()
 	// The most that has been free since this goroutine last made space.
 	most := freeSpace{snapshots: math.MaxInt64, logs: math.MaxInt64}
+	hadRoom := true // for a snapshot
 	for {
 		free := s.measureSpace()
-		if max(0, free.snapshots) < most.snapshots/2 || max(0, free.logs) < most.logs/2 {
+		hasHalved := max(0, free.snapshots) < most.snapshots/2 || max(0, free.logs) < most.logs/2
+		hasRoom := free.snapshots >= s.size.Load()
+		if hasHalved || (hasRoom && !hadRoom) {
 			s.makeSpace(true)
 			most = free
 		}
+		// makeSpace measures again, and another program may have filled the disk by then.
+		hadRoom = hasRoom && s.free.Load().snapshots >= s.size.Load()
 		most.snapshots, most.logs = max(most.snapshots, free.snapshots), max(most.logs, free.logs)
 		if s.wanted.Load() {
 			needsWrite()

@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/dev/wait"
 	"zebu/server/internal/zktest"
 	"zebu/storage"
 )
@@ -99,4 +101,31 @@ func TestLogsDoNotFillTheDisk(t *testing.T) {
 			t.Errorf("purges %t: %d bytes are free after a purge: %v", purges, free(""), err)
 		}
 	}
+}
+
+// Another program has filled the disk completely, and then frees a little.
+func TestMakesSpaceWhenASnapshotFitsAgain(t *testing.T) {
+	cfg := zktest.Config(t)
+	cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval = 0, time.Hour
+	cfg.Etcd = conf.Etcd{}
+	s, err := New(Options{Config: cfg})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var free atomic.Int64
+	s.snapshots.freeBytes = func(string) int64 { return free.Load() }
+	s.snapshots.resizeReserve(0)
+	s.snapshots.measureSpace()
+	zktest.Run(t, s.Run)
+	c := dial(t, s)
+	for range 20 {
+		if _, err := c.Set("/", make([]byte, 500_000), -1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	free.Store(1 << 20)
+	wait.Until(t, "a snapshot that is due or written", func() bool {
+		last, _ := s.store.LastSnapshot()
+		return s.snapshots.wanted.Load() || last.Zxid > 0
+	})
 }

@@ -254,11 +254,15 @@ func TestPurgesWhilePutsAreRefused(t *testing.T) {
 		}
 		return total
 	}
-	before := logBytes()
+	// The server leaves logs of up to 8 MiB alone, and the last one is preallocated.
+	const left = 10 << 20
+	if before := logBytes(); before <= left {
+		t.Fatalf("the logs have %d bytes, want more than %d", before, left)
+	}
 	d.fillExcept(12 << 20)
 	wait.Until(t, "a purge", func() bool {
 		_, _ = d.etcd.Put(t.Context(), "a", "") // the server refuses most of these
-		return logBytes() < before/2
+		return logBytes() <= left
 	})
 }
 
