@@ -178,13 +178,16 @@ func (s *snapshotter) watchSpace(needsWrite func()) {
 	for {
 		free := s.measureSpace()
 		hasHalved := max(0, free.snapshots) < most.snapshots/2 || max(0, free.logs) < most.logs/2
-		hasRoom := free.snapshots >= s.size.Load()
+		hasRoom := s.fitsEasily(free)
 		if hasHalved || (hasRoom && !hadRoom) {
 			s.makeSpace(true)
 			most = free
 		}
-		// makeSpace measures again, and another program may have filled the disk by then.
-		hadRoom = hasRoom && s.free.Load().snapshots >= s.size.Load()
+		// A snapshot that fills the disk and fails must not cause the next one.
+		if !s.writing.Load() {
+			// makeSpace measures again, and another program may have filled the disk by then.
+			hadRoom = hasRoom && s.fitsEasily(*s.free.Load())
+		}
 		most.snapshots, most.logs = max(most.snapshots, free.snapshots), max(most.logs, free.logs)
 		if s.wanted.Load() {
 			needsWrite()
@@ -195,6 +198,13 @@ func (s *snapshotter) watchSpace(needsWrite func()) {
 			return
 		}
 	}
+}
+
+// fitsEasily reports whether a snapshot fits even if its size is underestimated, and leaves space
+// for the log.
+func (s *snapshotter) fitsEasily(free freeSpace) bool {
+	size := s.size.Load()
+	return free.snapshots >= size+lastingCost(size, &s.env.Config.Snapshot)+snapshotSlack
 }
 
 // makeSpace purges if the server's files take more than the free space. If maySnapshot is set, it

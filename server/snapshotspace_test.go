@@ -123,7 +123,7 @@ func TestMakesSpaceWhenASnapshotFitsAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	free.Store(1 << 20)
+	free.Store(5 << 20)
 	wait.Until(t, "a snapshot that is due or written", func() bool {
 		last, _ := s.store.LastSnapshot()
 		return s.snapshots.wanted.Load() || last.Zxid > 0

@@ -42,8 +42,9 @@ type mark struct {
 	buf     [markSize]byte
 	changed atomic.Bool // there has been a write since the last sync began
 
-	mu sync.Mutex // held during a sync, and while f is set
-	f  vfs.File   // nil if no mark is kept
+	mu      sync.Mutex // held during a sync, and while f is set
+	f       vfs.File   // nil if no mark is kept
+	syncErr error      // the result of the last sync
 }
 
 func appendMark(b []byte, z proto.Zxid) []byte {
@@ -178,14 +179,14 @@ func (m *mark) emptyCopyAbove(z proto.Zxid) error {
 func (m *mark) sync() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.f == nil || !m.changed.Swap(false) {
+	if m.f == nil {
 		return nil
 	}
-	err := m.f.Sync()
-	if err != nil {
-		m.changed.Store(true) // the next call must not report the mark as durable without a sync
+	// After a failed sync, another one would succeed without writing. Only a new write helps.
+	if m.changed.Swap(false) {
+		m.syncErr = m.f.Sync()
 	}
-	return err
+	return m.syncErr
 }
 
 func (m *mark) close() error {

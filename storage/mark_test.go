@@ -159,7 +159,7 @@ func TestMarkCostsNoSyncOfABatch(t *testing.T) {
 	}
 }
 
-func TestFailedSyncOfMarkIsRepeated(t *testing.T) {
+func TestFailedSyncOfMarkCountsUntilTheNextWrite(t *testing.T) {
 	disk, opt := memberDisk(t)
 	isBroken := false
 	opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, _ string) *vfs.Fault {
@@ -177,6 +177,10 @@ func TestFailedSyncOfMarkIsRepeated(t *testing.T) {
 		if err := s.SyncMark(); !errors.Is(err, syscall.EIO) {
 			t.Errorf("got %v, want %v", err, syscall.EIO)
 		}
+		isBroken = false
+	}
+	if err := errors.Join(s.Log().Append(batchOf(12, 12, 1)), s.SyncMark()); err != nil {
+		t.Errorf("after another write: got %v, want no error", err)
 	}
 }
 
