@@ -124,7 +124,8 @@ func TestPurgedBacklog(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, "zebu", "zebu", kind)
-			e.Lines = append(e.Lines, "snapCount=10")
+			// Snapshots have a low priority, so on a busy machine the gate stays shut for long.
+			e.Lines = append(e.Lines, "snapCount=10", "initLimit=300")
 			e.Launch(1, 2)
 			e.AwaitServing(1, 2)
 			leader := e.Member(e.Leader())
