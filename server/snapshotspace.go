@@ -178,7 +178,7 @@ func (s *snapshotter) watchSpace(needsWrite func()) {
 	for {
 		free := s.measureSpace()
 		hasHalved := max(0, free.snapshots) < most.snapshots/2 || max(0, free.logs) < most.logs/2
-		hasRoom := s.fitsEasily(free)
+		hasRoom := s.hasRoomForSnapshot(free)
 		if hasHalved || (hasRoom && !hadRoom) {
 			s.makeSpace(true)
 			most = free
@@ -186,7 +186,7 @@ func (s *snapshotter) watchSpace(needsWrite func()) {
 		// A snapshot that fills the disk and fails must not cause the next one.
 		if !s.writing.Load() {
 			// makeSpace measures again, and another program may have filled the disk by then.
-			hadRoom = hasRoom && s.fitsEasily(*s.free.Load())
+			hadRoom = hasRoom && s.hasRoomForSnapshot(*s.free.Load())
 		}
 		most.snapshots, most.logs = max(most.snapshots, free.snapshots), max(most.logs, free.logs)
 		if s.wanted.Load() {
@@ -200,9 +200,9 @@ func (s *snapshotter) watchSpace(needsWrite func()) {
 	}
 }
 
-// fitsEasily reports whether a snapshot fits even if its size is underestimated, and leaves space
-// for the log.
-func (s *snapshotter) fitsEasily(free freeSpace) bool {
+// hasRoomForSnapshot reports whether a snapshot fits even if its size is underestimated, and
+// leaves space for the log.
+func (s *snapshotter) hasRoomForSnapshot(free freeSpace) bool {
 	size := s.size.Load()
 	return free.snapshots >= size+lastingCost(size, &s.env.Config.Snapshot)+snapshotSlack
 }

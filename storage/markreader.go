@@ -16,7 +16,7 @@ import (
 type foundMark struct {
 	zxid   proto.Zxid // the history must reach it; 0 if no file is valid
 	isLost bool       // a file is damaged, or there is none although there has been one
-	isOld  bool       // the mark is below its copy, so the directory of the logs has gone back
+	isOld  bool       // the mark is below its copy, so the logs are those of an earlier time
 }
 
 // readMark returns the mark, if it counts. hasFiles says whether there is any log or snapshot.
@@ -72,8 +72,9 @@ func (s *Store) readMarkFiles() (foundMark, error) {
 	return found, nil
 }
 
-// checkEnd returns an error unless a history that ends at last is known to reach its mark.
-func (s *Store) checkEnd(last proto.Zxid, found foundMark) error {
+// checkHistoryEnd returns an error unless a history that ends at last is known to reach its
+// mark.
+func (s *Store) checkHistoryEnd(last proto.Zxid, found foundMark) error {
 	last = max(last, 0)
 	if last < found.zxid {
 		return &historyError{

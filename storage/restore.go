@@ -103,7 +103,7 @@ func (s *Store) restore(
 		return res, err
 	}
 	// No log has been changed so far, so damaged ones stay as they are.
-	if err := s.checkEnd(res.LastZxid, marked); err != nil {
+	if err := s.checkHistoryEnd(res.LastZxid, marked); err != nil {
 		return res, err
 	}
 	if err := s.removeEmptyLogs(all[len(logs):]); err != nil {

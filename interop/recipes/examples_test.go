@@ -76,12 +76,12 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 	awaitChildren(lock, 2)
 	awaitChildren("/services/billing", 0)
 	if layout == recipes.Curator {
-		checkTree(t, server.Addr, "/locks")
+		checkTreeOnPage(t, server.Addr, "/locks")
 	}
 
 	pt.ok(lease.Release(pt.ctx))
 	awaitChildren("/services/billing", 1)
-	checkTree(t, server.Addr, "/services")
+	checkTreeOnPage(t, server.Addr, "/services")
 	registry := recipes.NewRegistry(pt.c, "/services", recipes.CuratorServices)
 	service, err := registry.Discover(pt.ctx, "billing")
 	pt.ok(err)
@@ -103,8 +103,8 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 // generated matches the parts of names and sessions that differ between runs.
 var generated = regexp.MustCompile(`[0-9a-f]{4,}`)
 
-// checkTree checks that the page shows the output of 'zebu cli tree' for a path.
-func checkTree(t *testing.T, server, path string) {
+// checkTreeOnPage checks that the page shows the output of 'zebu cli tree' for a path.
+func checkTreeOnPage(t *testing.T, server, path string) {
 	t.Helper()
 	cli := exec.Command(peertest.Zebu(t).Binary, "cli", "--server", server, "tree", path)
 	out, err := cli.CombinedOutput()

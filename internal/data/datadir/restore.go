@@ -53,10 +53,10 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 // moveIntoPlace moves the new history in tmp to dir, which has passed checkUnused.
 func moveIntoPlace(cfg *conf.Config, tmp, dir string) error {
 	// An operator who has cleared dataLogDir may have left the mark of the old history there.
-	// It is still in use if dir is only a temporary place, and dataDir has a history.
+	// If dataDir has a history, dir is another directory, and the mark still belongs to dataDir.
 	_, err := os.Lstat(VersionDir(cfg.DataDir))
 	if cfg.DataLogDir != "" && errors.Is(err, fs.ErrNotExist) {
-		if err := persist.RemoveMark(VersionDir(cfg.DataLogDir)); err != nil {
+		if err := persist.RemoveHistoryEnd(VersionDir(cfg.DataLogDir)); err != nil {
 			return err
 		}
 	}

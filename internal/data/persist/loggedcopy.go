@@ -13,8 +13,8 @@ import (
 // markName is the file in which package storage records how far the history goes.
 const markName = "historyEnd"
 
-// RemoveMark removes historyEnd from a directory for logs in which a new history begins.
-func RemoveMark(logDir string) error { return remove(vfs.OS, filepath.Join(logDir, markName)) }
+// RemoveHistoryEnd removes historyEnd from a directory for logs in which a new history begins.
+func RemoveHistoryEnd(logDir string) error { return remove(vfs.OS, filepath.Join(logDir, markName)) }
 
 // loggedCopyName is a copy of historyEnd from the time of the first logs. Without it, a server that
 // has lost some or all of its logs together with historyEnd would take the rest for its whole

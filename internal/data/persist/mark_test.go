@@ -120,8 +120,8 @@ func TestDamagedMarkDoesNotHideAValidOne(t *testing.T) {
 	s.requireKeys("a")
 }
 
-// forEachKind runs a test on each kind of server, after it has written two logs.
-func forEachKind(t *testing.T, test func(s *server)) {
+// forEachKindOfServer runs a test on each kind of server, after it has written two logs.
+func forEachKindOfServer(t *testing.T, test func(s *server)) {
 	for _, kind := range []string{"standalone", "only member", "member with peers"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -143,7 +143,7 @@ func forEachKind(t *testing.T, test func(s *server)) {
 
 // The operator restores the files one by one, and removes the file incomplete after each.
 func TestPartialRepairIsNoticed(t *testing.T) {
-	forEachKind(t, func(s *server) {
+	forEachKindOfServer(t, func(s *server) {
 		restoreFirst, restoreLast := s.backUp("log.1"), s.backUp("log.2")
 		restoreMark := s.backUp("historyEnd")
 		s.remove("log.*", "historyEnd")
@@ -168,7 +168,7 @@ func TestPartialRepairIsNoticed(t *testing.T) {
 }
 
 func TestMarkStaysWhileTheLogsAreAway(t *testing.T) {
-	forEachKind(t, func(s *server) {
+	forEachKindOfServer(t, func(s *server) {
 		restoreFirst := s.backUp("log.1")
 		s.remove("log.*")
 		s.requireRefusal("there are none now")
@@ -189,7 +189,7 @@ func TestLossOfLogsAndRecords(t *testing.T) {
 		{"log.* currentEpoch", "there are none now"},
 	} {
 		t.Run(c.lost, func(t *testing.T) {
-			forEachKind(t, func(s *server) {
+			forEachKindOfServer(t, func(s *server) {
 				s.remove(strings.Fields(c.lost)...)
 				message := s.requireRefusal(c.want)
 				if s.h.hasPeers() {
@@ -203,7 +203,7 @@ func TestLossOfLogsAndRecords(t *testing.T) {
 }
 
 func TestMarkCountsWithoutTheEpochFiles(t *testing.T) {
-	forEachKind(t, func(s *server) {
+	forEachKindOfServer(t, func(s *server) {
 		s.remove("log.2", "acceptedEpoch", "currentEpoch")
 		s.requireRefusal("it was durable up to 0x2")
 	})
@@ -212,7 +212,7 @@ func TestMarkCountsWithoutTheEpochFiles(t *testing.T) {
 func TestMarkAloneShowsTheLossOfAllLogs(t *testing.T) {
 	for _, lost := range []string{"log*", "log* snapshot.*"} {
 		t.Run(lost, func(t *testing.T) {
-			forEachKind(t, func(s *server) {
+			forEachKindOfServer(t, func(s *server) {
 				s.remove(strings.Fields(lost)...)
 				s.requireRefusal("it was durable up to 0x2")
 			})
