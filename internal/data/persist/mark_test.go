@@ -249,6 +249,16 @@ func TestMemberNoticesThatItsOldDataLogDirIsBack(t *testing.T) {
 
 	useLogDir(volume)
 	s.requireRefusal("are older than the files")
+
+	// A server without peers prints the advice, and both of its ways work.
+	s.alone = true
+	s.remove("incomplete")
+	message := s.requireRefusal("restore the newer logs with their historyEnd")
+	useLogDir(mountPoint)
+	s.run()
+	useLogDir(volume)
+	s.followRemoval(message)
+	s.run()
 }
 
 func TestDamagedMarkIsOutOfDateAfterAnOlderRelease(t *testing.T) {
