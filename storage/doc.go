@@ -78,10 +78,10 @@
 // records how far the history went: "ZEND", a zxid (8), and the CRC-32C of both (4).
 // Restore refuses a history that ends before this mark, and leaves its logs as they are.
 //
-// The file copy.logged, beside the snapshots, is an early copy of the mark. Restore also refuses a
-// mark that is damaged, or is missing although there is a copy, because the same fault may have hit
-// the end of the logs. And it refuses a mark that is below the copy. A member whose dataLogDir was
-// not mounted has then got new logs from a leader, and the volume with the old ones now hides them.
+// The file copy.logged, beside the snapshots, follows the mark after each of its syncs. Restore
+// also refuses a mark that is damaged, or is missing although there is a copy, because the same
+// fault may have hit the end of the logs. And it refuses a mark that is below the copy, because
+// dataLogDir is then from an earlier time than dataDir.
 //
 // No crash causes a refusal, because the mark on the disk never exceeds the durable history:
 //

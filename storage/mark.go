@@ -33,12 +33,12 @@ type mark struct {
 	// leftBehind is the path that the mark had before dataLogDir was set, or "" without dataLogDir.
 	// An operator who knows ZooKeeper moves only the logs, so that file counts too.
 	leftBehind string
-	// loggedCopy is an early copy of the mark, which package persist creates beside the snapshots.
+	// loggedCopy is a copy of the mark, which package persist creates beside the snapshots.
 	// It must not outlast a mark that is removed on purpose, nor be above the mark.
 	loggedCopy string
 
-	zxid    proto.Zxid // the disk has no higher one
-	isOwed  bool       // the disk was too full for the file; no append succeeds without it
+	zxid    atomic.Int64 // the disk has no higher one
+	isOwed  bool         // the disk was too full for the file; no append succeeds without it
 	buf     [markSize]byte
 	changed atomic.Bool // there has been a write since the last sync began
 
@@ -115,21 +115,25 @@ func (m *mark) overwrite(z proto.Zxid) error {
 func (m *mark) use(f vfs.File, z proto.Zxid) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.f, m.zxid, m.isOwed = f, z, false
+	m.f, m.isOwed = f, false
+	m.zxid.Store(int64(z))
 }
+
+// written returns the zxid that the open file has, with or without a sync.
+func (m *mark) written() proto.Zxid { return proto.Zxid(m.zxid.Load()) }
 
 // write changes the mark, if one is kept. It does not sync.
 func (m *mark) write(z proto.Zxid) error {
 	if m.isOwed {
 		return m.create(z)
 	}
-	if m.f == nil || z == m.zxid {
+	if m.f == nil || z == m.written() {
 		return nil
 	}
 	if _, err := m.f.WriteAt(appendMark(m.buf[:0], z), 0); err != nil {
 		return err
 	}
-	m.zxid = z
+	m.zxid.Store(int64(z))
 	m.changed.Store(true)
 	return nil
 }
@@ -139,41 +143,24 @@ func (m *mark) lower(z proto.Zxid) error {
 	if m.f == nil {
 		return m.remove()
 	}
-	if z >= m.zxid {
+	if z >= m.written() {
 		return nil
 	}
+	// No other sync may run meanwhile. It could raise the copy again, or get the error of this
+	// sync, which the system reports only once.
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if err := m.emptyCopyAbove(z); err != nil {
 		return err
 	}
-	// A sync that fails reports that only once, so no other one may run meanwhile.
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	if _, err := m.f.WriteAt(appendMark(m.buf[:0], z), 0); err != nil {
 		return err
 	}
 	if err := m.f.Sync(); err != nil {
 		return err
 	}
-	m.zxid = z
+	m.zxid.Store(int64(z))
 	return nil
-}
-
-// emptyCopyAbove empties the copy of the mark durably, unless it is known not to be above z.
-// The file stays, because it still shows that there is a mark.
-func (m *mark) emptyCopyAbove(z proto.Zxid) error {
-	b, err := contentsOf(m.opt.FS, m.loggedCopy)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	// A copy that looks empty may not be durably so, if an earlier process ended before its sync.
-	if copied, ok := parseMark(b); ok && copied <= z {
-		return nil
-	}
-	f, err := m.opt.FS.OpenWrite(m.loggedCopy)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Truncate(0), f.Sync(), f.Close())
 }
 
 func (m *mark) sync() error {
@@ -183,10 +170,17 @@ func (m *mark) sync() error {
 		return nil
 	}
 	// After a failed sync, another one would succeed without writing. Only a new write helps.
-	if m.changed.Swap(false) {
-		m.syncErr = m.f.Sync()
+	if !m.changed.Swap(false) {
+		return m.syncErr
 	}
-	return m.syncErr
+	durable := m.written() // the sync may miss a later write
+	if m.syncErr = m.f.Sync(); m.syncErr != nil {
+		return m.syncErr
+	}
+	if err := m.raiseCopy(durable); err != nil {
+		m.opt.Log.Warn("cannot update the copy of "+markName, zap.Error(err))
+	}
+	return nil
 }
 
 func (m *mark) close() error {

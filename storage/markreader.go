@@ -23,7 +23,7 @@ type foundMark struct {
 // An error says nothing about the contents of the mark.
 func (s *Store) readMark(hasFiles bool) (foundMark, error) {
 	if m := &s.log.mark; m.f != nil { // a running server restores again after a truncation
-		return foundMark{zxid: m.zxid}, nil
+		return foundMark{zxid: m.written()}, nil
 	}
 	if err := s.checkEpochs(); err != nil || s.epochs.renewed {
 		return foundMark{}, err
@@ -87,8 +87,8 @@ func (s *Store) checkHistoryEnd(last proto.Zxid, found foundMark) error {
 	}
 	if found.isOld {
 		return &historyError{
-			problem: fmt.Sprintf("the logs in %s are older than the files in %s, as after a volume "+
-				"was mounted over newer logs", s.logDir, s.snapDir),
+			problem: fmt.Sprintf("the logs in %s are older than the files in %s, as after their "+
+				"volume was rolled back, or mounted over newer logs", s.logDir, s.snapDir),
 			hint: "restore the newer logs with their " + markName + ", or save a copy of the " +
 				"directories, remove " + s.markFiles() + ", and lose the later transactions",
 		}

@@ -16,10 +16,10 @@ const markName = "historyEnd"
 // RemoveHistoryEnd removes historyEnd from a directory for logs in which a new history begins.
 func RemoveHistoryEnd(logDir string) error { return remove(vfs.OS, filepath.Join(logDir, markName)) }
 
-// loggedCopyName is a copy of historyEnd from the time of the first logs. Without it, a server that
-// has lost some or all of its logs together with historyEnd would take the rest for its whole
-// history. It is beside the snapshots, so it also shows that a dataLogDir from before that time
-// has come back.
+// loggedCopyName is a copy of historyEnd, which the store keeps up to date once it exists. Without
+// it, a server that has lost some or all of its logs together with historyEnd would take the rest
+// for its whole history. It is beside the snapshots, so it also shows that an older dataLogDir has
+// come back.
 //
 // The store refuses a history that has this file and no historyEnd. So the file is created only
 // while historyEnd exists, which excludes forceSync=no, and the store removes it before it removes

@@ -261,6 +261,23 @@ func TestMemberNoticesThatItsOldDataLogDirIsBack(t *testing.T) {
 	s.run()
 }
 
+// The volume of dataLogDir is rolled back to an earlier stop, and dataDir is not.
+func TestOlderDataLogDirIsNoticed(t *testing.T) {
+	forEachKindOfServer(t, func(s *server) {
+		logs := s.moveLogs()
+		s.run()
+		older := s.TempDir()
+		s.must(os.CopyFS(filepath.Join(older, "version-2"), os.DirFS(logs)))
+		s.run("znode")
+		s.options = func(o *storage.Options) { o.LogDir = older }
+		message := s.requireRefusal("are older than the files")
+		if !s.h.hasPeers() { // a member with peers waits for a leader's state
+			s.followRemoval(message)
+			s.run()
+		}
+	})
+}
+
 func TestDamagedMarkIsOutOfDateAfterAnOlderRelease(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	s.must(os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
