@@ -234,3 +234,33 @@ func TestRefusesASurvivorWithoutItsMark(t *testing.T) {
 	_, err = Recover(t.Context(), cfg, Options{})
 	must(t, err)
 }
+
+// It takes the steps "All members are damaged" of docs/recovery.md.
+func TestRecoversAMemberWhoseLogEndsTooEarly(t *testing.T) {
+	m := newMember(t, false)
+	store, _, err := m.start()
+	must(t, err)
+	hdr := proto.TxnHeader{ClientID: 8, Zxid: oldZxid + 1, Type: proto.OpCreateSession}
+	var batch storage.Batch
+	batch.Add(hdr.Zxid, proto.AppendInt32(hdr.Append(nil), 1000))
+	must(t, store.Log().Append(&batch))
+	must(t, errors.Join(datadir.History(m.config(), store, nil).MarkLogged(), store.Close()))
+	dir := filepath.Join(m.dir, "data", "version-2")
+	must(t, os.Remove(filepath.Join(dir, "log.500000002")))
+
+	// A start finds the damage, and then waits for a leader.
+	store, _, err = m.start()
+	must(t, err)
+	must(t, store.Close())
+	_, err = Recover(t.Context(), m.config(), Options{})
+	if want := "it was durable up to"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Fatalf("got %v, want %q", err, want)
+	}
+
+	for _, name := range []string{"historyEnd", "copy.logged", "incomplete"} {
+		must(t, os.Remove(filepath.Join(dir, name)))
+	}
+	old := m.files(m.dir)
+	_, err = Recover(t.Context(), m.config(), Options{})
+	m.requireRecovered(err, old)
+}
