@@ -112,11 +112,13 @@ func (m *mark) overwrite(z proto.Zxid) error {
 	return nil
 }
 
+// use keeps the file open, in which z is durable.
 func (m *mark) use(f vfs.File, z proto.Zxid) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.f, m.isOwed = f, false
 	m.zxid.Store(int64(z))
+	m.synced(z)
 }
 
 // written returns the zxid that the open file has, with or without a sync.
@@ -160,6 +162,7 @@ func (m *mark) lower(z proto.Zxid) error {
 		return err
 	}
 	m.zxid.Store(int64(z))
+	m.synced(z)
 	return nil
 }
 
@@ -174,13 +177,20 @@ func (m *mark) sync() error {
 		return m.syncErr
 	}
 	durable := m.written() // the sync may miss a later write
-	if m.syncErr = m.f.Sync(); m.syncErr != nil {
-		return m.syncErr
+	if err := m.f.Sync(); err != nil {
+		m.syncErr = err
+		return err
 	}
-	if err := m.raiseCopy(durable); err != nil {
+	m.synced(durable)
+	return nil
+}
+
+// synced follows each successful sync of the mark, which had z then. The caller holds mu.
+func (m *mark) synced(z proto.Zxid) {
+	m.syncErr = nil
+	if err := m.raiseCopy(z); err != nil {
 		m.opt.Log.Warn("cannot update the copy of "+markName, zap.Error(err))
 	}
-	return nil
 }
 
 func (m *mark) close() error {

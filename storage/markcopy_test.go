@@ -27,6 +27,17 @@ func TestCopyFollowsTheDurableMark(t *testing.T) {
 	}
 }
 
+func TestStartRaisesACopyThatLags(t *testing.T) {
+	disk, opt, _ := twoLogs(t)
+	disk.Kill()
+	changeFiles(t, disk, map[string]string{"copy.logged": string(appendMark(nil, 5))})
+	s, _, _, _ := restore(t, opt)
+	got, want := disk.Contents(s.log.mark.loggedCopy), appendMark(nil, 20)
+	if !bytes.Equal(got, want) {
+		t.Errorf("the copy has %q, want %q", got, want)
+	}
+}
+
 func TestCopyStaysAfterAFailedSyncOfTheMark(t *testing.T) {
 	disk, opt := memberDisk(t)
 	isBroken := false
@@ -48,6 +59,11 @@ func TestCopyStaysAfterAFailedSyncOfTheMark(t *testing.T) {
 	}
 	if got := disk.Contents(s.log.mark.loggedCopy); !bytes.Equal(got, want) {
 		t.Errorf("the copy has %q, want %q", got, want)
+	}
+
+	isBroken = false
+	if err := errors.Join(s.Truncate(5), s.SyncMark()); err != nil {
+		t.Errorf("after a truncation has synced the mark: got %v, want no error", err)
 	}
 }
 
