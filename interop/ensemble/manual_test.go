@@ -86,6 +86,42 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk3.do(step{script: "zebu cli --server zk3 set /kept again", options: []string{"retry"}})
 }
 
+// TestRecoveryPageWhenAllAreDamaged damages the last write in the log of each member.
+func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
+	t.Parallel()
+	all := prepareProduction(t, 3)
+	if all == nil {
+		return
+	}
+	zk1, zk2, zk3 := all[0], all[1], all[2]
+	for _, m := range all {
+		m.follow("production.md", "3. Start")
+	}
+	zk1.follow("production.md", "4. Check")
+	zk1.run("unset ZEBU_SERVER ZEBU_AUTH; zebu cli create /kept yes; zebu cli create /lost no")
+	for _, m := range all {
+		m.await("log=$(grep -l /lost /var/lib/zebu/version-2/log.*)")
+	}
+	for _, m := range all {
+		m.run("systemctl stop zebu; LC_ALL=C sed -i s,/lost,/junk, $log")
+	}
+	for _, m := range all {
+		m.run("systemctl start zebu")
+		m.await(`grep -q 'history of this server is damaged' "$OWN/log"`)
+	}
+
+	zk2.follow("recovery.md", "All members are damaged")
+	zk2.run(`truncate -s $(zebu txnlog verify $log 2>&1 | grep -oP 'CORRUPT at offset \K\d+') $log`)
+	for _, m := range all {
+		m.follow("recovery.md", "2. Stop")
+	}
+	zk2.follow("recovery.md", "3. Recover", "4. Start")
+	zk1.follow("recovery.md", "5. Add")
+	zk3.follow("recovery.md", "5. Add")
+	zk2.follow("recovery.md", "6. Check")
+	zk3.do(step{script: "zebu cli --server zk3 ls /", output: "[kept, zookeeper]", checked: true})
+}
+
 // expectRefusal runs setup, and pastes the block of a section of docs/recovery.md that empties a
 // server. The block must give this reason, and leave the service and its files alone.
 func (m *machine) expectRefusal(heading, setup, reason string) {
