@@ -99,6 +99,10 @@ func TestTxnlogVerify(t *testing.T) {
 	if err == nil || !strings.Contains(out, "GAP: begins with 0x1, the file before ends with 0x18") {
 		t.Errorf("%v\n%s", err, out)
 	}
+	_, err = verifyLogs(bad, bad)
+	if want := "2 of 2 log files"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("a corrupt log after a gap: got %v, want %q", err, want)
+	}
 	if _, err := verifyLogs("no-such-file"); err == nil {
 		t.Errorf("missing file: %v", err)
 	}

@@ -118,14 +118,13 @@ func VerifyLogs(w ui.Results, names []string) error {
 		var gap error
 		text := reportLine(name, rep, corrupt) + "\n"
 		if last != 0 && rep.Txns > 0 && !storage.Follows(last, rep.First) {
-			bad++
 			gap = fmt.Errorf("begins with %v, the file before ends with %v", rep.First, last)
 			text = fmt.Sprintf("%s: GAP: %v\n%s", name, gap, text)
 		}
 		if rep.Txns > 0 {
 			last = rep.Last
 		}
-		if corrupt != nil {
+		if corrupt != nil || gap != nil {
 			bad++
 		}
 		if err := w.Print(logResult(name, rep, err, gap), text); err != nil {
