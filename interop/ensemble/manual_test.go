@@ -86,7 +86,7 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk3.do(step{script: "zebu cli --server zk3 set /kept again", options: []string{"retry"}})
 }
 
-// TestRecoveryPageWhenAllAreDamaged damages the last write in the log of each member.
+// TestRecoveryPageWhenAllAreDamaged damages a write in the last log but one of each member.
 func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	t.Parallel()
 	all := prepareProduction(t, 3)
@@ -94,28 +94,34 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 		return
 	}
 	zk1, zk2, zk3 := all[0], all[1], all[2]
+	onEach := func(script string) {
+		for _, m := range all {
+			m.await(script)
+		}
+	}
 	for _, m := range all {
 		m.follow("production.md", "3. Start")
 	}
 	zk1.follow("production.md", "4. Check")
 	zk1.run("unset ZEBU_SERVER ZEBU_AUTH; zebu cli create /kept yes; zebu cli create /lost no")
-	for _, m := range all {
-		m.await("log=$(grep -l /lost /var/lib/zebu/version-2/log.*)")
-	}
-	for _, m := range all {
-		m.run("systemctl stop zebu; LC_ALL=C sed -i s,/lost,/junk, $log")
-	}
-	for _, m := range all {
-		m.run("systemctl start zebu")
-		m.await(`grep -q 'history of this server is damaged' "$OWN/log"`)
-	}
+	onEach("file=$(grep -l /lost /var/lib/zebu/version-2/log.*)")
+	onEach("systemctl stop zebu")
+	onEach("systemctl start zebu")
+	zk1.await("zebu cli create -s /later no")
+	onEach("grep -q /later /var/lib/zebu/version-2/log.*")
+	onEach("systemctl stop zebu")
+	onEach("LC_ALL=C sed -i s,/lost,/junk, $file")
+	onEach("systemctl start zebu")
+	onEach(`grep -q 'history of this server is damaged' "$OWN/log"`)
 
-	zk2.follow("recovery.md", "All members are damaged")
-	zk2.run(`truncate -s $(zebu txnlog verify $log 2>&1 | grep -oP 'CORRUPT at offset \K\d+') $log`)
+	cutLog := parseSteps(section(t, "recovery.md", "Cut the log"))[1]
 	for _, m := range all {
-		m.follow("recovery.md", "2. Stop")
+		m.follow("recovery.md", "Stop and save", "Find the damage")
+		m.run(`log=${file##*/}`)
+		m.run(`offset=$(grep -m1 -oP 'corrupt at offset \K\d+' "$OWN/log" | head -1)`)
+		m.do(cutLog)
 	}
-	zk2.follow("recovery.md", "3. Recover", "4. Start")
+	zk2.follow("recovery.md", "Choose the survivor", "3. Recover", "4. Start")
 	zk1.follow("recovery.md", "5. Add")
 	zk3.follow("recovery.md", "5. Add")
 	zk2.follow("recovery.md", "6. Check")
