@@ -117,7 +117,8 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	cutLog := parseSteps(section(t, "recovery.md", "Cut the log"))[1]
 	for _, m := range all {
 		m.follow("recovery.md", "Stop and save", "Find the damage")
-		m.run(`log=${file##*/}`)
+		m.expectRefusal("Cut the log", "log=$file offset=16", "the dry run does not name")
+		m.run("log=$file")
 		m.run(`offset=$(grep -m1 -oP 'corrupt at offset \K\d+' "$OWN/log" | head -1)`)
 		m.do(cutLog)
 	}
