@@ -1,10 +1,10 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -127,16 +127,20 @@ func copyTree(from, to string) error {
 	})
 }
 
-// copyFile copies a file. Zeros at its end use no disk space.
+// copyFile copies a file. It leaves that to the kernel, because the simulated disk stands still
+// meanwhile, and the race detector would need seconds for Badger's preallocated files.
 func copyFile(from, to string) error {
-	b, err := os.ReadFile(from)
+	source, err := os.Open(from)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(to, bytes.TrimRight(b, "\x00"), 0o640); err != nil {
+	defer source.Close()
+	target, err := os.Create(to)
+	if err != nil {
 		return err
 	}
-	return os.Truncate(to, int64(len(b)))
+	_, err = io.Copy(target, source)
+	return errors.Join(err, target.Close())
 }
 
 // nth matches the n-th operation want on files whose names begin with prefix.
