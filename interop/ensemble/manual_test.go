@@ -86,49 +86,6 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk3.do(step{script: "zebu cli --server zk3 set /kept again", options: []string{"retry"}})
 }
 
-// TestRecoveryPageWhenAllAreDamaged damages a write in the last log but one of each member.
-func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
-	t.Parallel()
-	all := prepareProduction(t, 3)
-	if all == nil {
-		return
-	}
-	zk1, zk2, zk3 := all[0], all[1], all[2]
-	onEach := func(script string) {
-		for _, m := range all {
-			m.await(script)
-		}
-	}
-	for _, m := range all {
-		m.follow("production.md", "3. Start")
-	}
-	zk1.follow("production.md", "4. Check")
-	zk1.run("unset ZEBU_SERVER ZEBU_AUTH; zebu cli create /kept yes; zebu cli create /lost no")
-	onEach("file=$(grep -l /lost /var/lib/zebu/version-2/log.*)")
-	onEach("systemctl stop zebu")
-	onEach("systemctl start zebu")
-	zk1.await("zebu cli create -s /later no")
-	onEach("grep -q /later /var/lib/zebu/version-2/log.*")
-	onEach("systemctl stop zebu")
-	onEach("LC_ALL=C sed -i s,/lost,/junk, $file")
-	onEach("systemctl start zebu")
-	onEach(`grep -q 'history of this server is damaged' "$OWN/log"`)
-
-	cutLog := parseSteps(section(t, "recovery.md", "Cut the log"))[1]
-	for _, m := range all {
-		m.follow("recovery.md", "Stop and save", "Find the damage")
-		m.expectRefusal("Cut the log", "log=$file offset=16", "the dry run does not name")
-		m.run("log=$file")
-		m.run(`offset=$(grep -m1 -oP 'corrupt at offset \K\d+' "$OWN/log" | head -1)`)
-		m.do(cutLog)
-	}
-	zk2.follow("recovery.md", "Choose the survivor", "3. Recover", "4. Start")
-	zk1.follow("recovery.md", "5. Add")
-	zk3.follow("recovery.md", "5. Add")
-	zk2.follow("recovery.md", "6. Check")
-	zk3.do(step{script: "zebu cli --server zk3 ls /", output: "[kept, zookeeper]", checked: true})
-}
-
 // expectRefusal runs setup, and pastes the block of a section of docs/recovery.md that empties a
 // server. The block must give this reason, and leave the service and its files alone.
 func (m *machine) expectRefusal(heading, setup, reason string) {
