@@ -44,6 +44,8 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 		}
 		m.run("log=$file")
 		m.do(cutLog)
+		m.run(`test "$(ls $logs/version-2/log.* | tail -1)" = "$file"`)
+		m.expectInDryRun("State:")
 	}
 	zk2.follow("recovery.md", "Choose the survivor", "3. Recover", "4. Start")
 	zk1.follow("recovery.md", "5. Add")
@@ -68,37 +70,47 @@ func TestRecoveryPageAdvice(t *testing.T) {
 		return
 	}
 	m := all[2]
-	m.await("zebu cli create -s /node && set -- /var/lib/zebu/version-2/snapshot.* && test $# -gt 3")
+	m.await("zebu cli create -s /node; set -- /var/lib/zebu/version-2/snapshot.*; test $# -gt 3")
 	for _, member := range all {
 		member.run("systemctl stop zebu")
 	}
 	m.run("tar cPf saved.tar /var/lib/zebu $logs /etc/zebu")
-	m.run("data=/var/lib/zebu/version-2; newest=$(ls $data/snapshot.* | tail -1)")
+	m.run("data=/var/lib/zebu/version-2; snapshots=($data/snapshot.*)")
+	m.run("txnlogs=($logs/version-2/log.*)")
 
+	const loseVolume = "rm -r $logs/version-2"
+	// Only the first and the last log stay, and the invalid snapshot lies between them.
+	const damageBetweenLogs = "truncate -s 50 ${snapshots[2]}; " +
+		"rm ${snapshots[@]:3} ${txnlogs[@]:1:${#txnlogs[@]}-2}"
 	const trustEmpty = "rm -f $data/snapshot.*; echo snapshot.trust.empty=true >>/etc/zebu/zoo.cfg"
 	table := section(t, "recovery.md", "Find the damage")
 	for _, c := range []struct {
 		damage string
 		steps  []advice
 	}{
-		{"rm -r $logs/version-2", []advice{
+		{loseVolume, []advice{
 			{"does not exist", "mkdir $logs/version-2"},
 			{"there were transaction logs", "rm $data/logged"},
 		}},
-		{"truncate -s 50 $newest; rm $(ls $logs/version-2/log.* | tail -n +2)", []advice{
-			{"is invalid, and without it the history ends", "rm $newest"},
+		{damageBetweenLogs, []advice{
+			{"is invalid, and without it the history ends", "rm ${snapshots[2]} ${txnlogs[-1]}"},
 		}},
 		{"truncate -s 50 $data/snapshot.*", []advice{
 			{"no valid snapshot", trustEmpty},
 		}},
-		{"rm $data/snapshot.* $(ls $logs/version-2/log.* | head -1)", []advice{
+		{"rm $data/snapshot.* ${txnlogs[0]}", []advice{
 			{"contains no snapshot", trustEmpty},
 			{"lead to another digest", "rm $data/digestsMatched"},
 		}},
 	} {
 		m.run("rm -r $data $logs/*; tar xPf saved.tar")
 		m.run(c.damage)
-		m.follow("recovery.md", "Stop and save", "If there is a `dataLogDir`")
+		m.follow("recovery.md", "Stop and save")
+		saveLogs := parseSteps(section(t, "recovery.md", "If there is a `dataLogDir`"))[0]
+		if c.damage == loseVolume {
+			saveLogs.output, saveLogs.checked = "…No such file or directory", true
+		}
+		m.do(saveLogs)
 		for _, a := range c.steps {
 			if !strings.Contains(table, "`"+a.message+"`") {
 				t.Errorf("the page has no row for %q", a.message)
