@@ -3,6 +3,7 @@ package top_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -10,15 +11,32 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
 	"zebu/internal/tool/tooltest"
 	"zebu/internal/tool/top"
-	"zebu/zebutest"
 )
 
-// startForKeys starts a server, and returns a client of its etcd API.
+// startForKeys starts a server, and returns a client of its etcd API. The server hashes passwords
+// at the lowest cost. With the default, a login can time out on a busy machine.
 func startForKeys(t *testing.T) *clientv3.Client {
-	endpoints := zebutest.Start(t).EtcdEndpoints()
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	members, err := peers.NewEtcdCluster(t.TempDir(), "http", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := members[0]
+	program, err := peertest.Zebu(t).LinkAsEtcd(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Start(program, "--bcrypt-cost=4"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.End(os.Kill) })
+	if err := m.AwaitLog(t.Context(), peers.EtcdReady); err != nil {
+		t.Fatal(err)
+	}
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
