@@ -10,7 +10,7 @@ import (
 // TestRecoveryPageWhenAllAreDamaged damages a write in the last log but one of each member.
 func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	t.Parallel()
-	all := startWithLogDisk(t, "")
+	all := startWithDataLogDir(t, "")
 	if all == nil {
 		return
 	}
@@ -36,6 +36,8 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	}
 	zk3.follow("recovery.md", "If there is a `dataLogDir`")
 	zk1.follow("recovery.md", "Find the damage")
+	zk2.follow("recovery.md", "Find the damage")
+	zk3.expectInDryRun("/mnt/zebu-log/version-2/log.100000001: corrupt at offset")
 	cutLog := parseSteps(section(t, "recovery.md", "Cut the log"))[1]
 	for _, m := range all {
 		m.run(`offset=$(grep -m1 -oP 'corrupt at offset \K\d+' "$OWN/log" | head -1)`)
@@ -55,8 +57,8 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	zk3.do(step{script: "zebu cli --server zk3 ls /", output: "[kept, zookeeper]", checked: true})
 }
 
-// advice is a row of the table in "Find the damage".
-type advice struct {
+// recoveryAdvice is a row of the table in "Find the damage".
+type recoveryAdvice struct {
 	message string
 	script  string // does what the row says
 }
@@ -65,7 +67,7 @@ type advice struct {
 // of the dry run must lead to a state.
 func TestRecoveryPageAdvice(t *testing.T) {
 	t.Parallel()
-	all := startWithLogDisk(t, "-Dzookeeper.snapCount=10")
+	all := startWithDataLogDir(t, "-Dzookeeper.snapCount=10")
 	if all == nil {
 		return
 	}
@@ -86,19 +88,19 @@ func TestRecoveryPageAdvice(t *testing.T) {
 	table := section(t, "recovery.md", "Find the damage")
 	for _, c := range []struct {
 		damage string
-		steps  []advice
+		steps  []recoveryAdvice
 	}{
-		{loseVolume, []advice{
+		{loseVolume, []recoveryAdvice{
 			{"does not exist", "mkdir $logs/version-2"},
 			{"there were transaction logs", "rm $data/logged"},
 		}},
-		{damageBetweenLogs, []advice{
+		{damageBetweenLogs, []recoveryAdvice{
 			{"is invalid, and without it the history ends", "rm ${snapshots[2]} ${txnlogs[-1]}"},
 		}},
-		{"truncate -s 50 $data/snapshot.*", []advice{
+		{"truncate -s 50 $data/snapshot.*", []recoveryAdvice{
 			{"no valid snapshot", trustEmpty},
 		}},
-		{"rm $data/snapshot.* ${txnlogs[0]}", []advice{
+		{"rm $data/snapshot.* ${txnlogs[0]}", []recoveryAdvice{
 			{"contains no snapshot", trustEmpty},
 			{"lead to another digest", "rm $data/digestsMatched"},
 		}},
@@ -129,9 +131,9 @@ func (m *machine) expectInDryRun(text string) {
 	m.run(`echo "$report"; grep -qF '` + text + `' <<<"$report"`)
 }
 
-// startWithLogDisk starts the ensemble of docs/production.md with these further JVM flags. Only the
-// third machine has a dataLogDir. On each one, $logs is the directory for the logs.
-func startWithLogDisk(t *testing.T, flags string) []*machine {
+// startWithDataLogDir starts the ensemble of docs/production.md with these further JVM flags. Only
+// the third machine has a dataLogDir. On each one, $logs is the directory for the logs.
+func startWithDataLogDir(t *testing.T, flags string) []*machine {
 	t.Helper()
 	all := prepareProduction(t, 3)
 	if all == nil {
