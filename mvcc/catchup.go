@@ -1,14 +1,10 @@
 package mvcc
 
-import (
-	"go.etcd.io/etcd/api/v3/mvccpb"
-)
-
 // Limits on one round of catching up.
 const (
 	maxRoundWatches   = 512      // watches
 	maxRoundRevisions = 1000     // revisions
-	maxRoundWork      = 64 << 10 // revisions times watches, because nothing else is done meanwhile
+	maxRoundWork      = 64 << 10 // revisions times watches
 	maxRoundBytes     = 4 << 20  // bytes of values
 )
 
@@ -16,7 +12,9 @@ const (
 type CatchUp struct {
 	historyRange
 	watchers []*watcher
+	backlogs []*backlog // those that are not delivered yet
 	history  []Changes
+	isRead   bool
 }
 
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
@@ -25,6 +23,8 @@ type CatchUp struct {
 //   - If it lags only a little, it gets its events from memory and is synced.
 //   - For the others, [CatchUp.Read] reads the history, which needs neither Hub nor Store. Then
 //     [Hub.FinishCatchUp] passes it.
+//
+// If the last round is unfinished, it returns that one instead of a new one.
 //
 // The CatchUp is nil if there is nothing to read. The remaining watches then belong to blocked
 // streams, or wait for revisions that are not stored yet.
@@ -56,12 +56,12 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 		case w.next > h.revision:
 			w.sync()
 		case len(h.recent) > 0 && h.recent[0].Revision <= w.next:
-			d, err := w.replay(h.recent, h.revision, h.revision, &prev)
-			if err != nil {
+			b := backlog{selection: w.missed(), watchers: []*watcher{w}}
+			b.collect(h.recent)
+			if err := b.complete(len(b.incomplete), &prev); err != nil {
 				return nil, nil, err
 			}
-			out = append(out, d...)
-			w.sync()
+			out = append(out, b.deliver(h.revision, h.revision)...)
 		default:
 			left = append(left, w)
 			job.watchers = append(job.watchers, w)
@@ -70,42 +70,65 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	clear(h.lagging[len(left):])
 	h.lagging = left
+	if round := h.unfinished; round != nil {
+		h.unfinished = nil
+		return out, round, nil
+	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.historyRange = s.storedHistory(from, from+revisions-1)
 	if job.from > job.to {
 		return out, nil, nil
 	}
+	job.backlogs = backlogsOf(job.watchers)
 	return out, job, nil
 }
 
 // Read reads the history for the round. The view must have been taken after the start of the round,
 // and before the Store changes. Otherwise a compaction may have removed a part of the history.
 func (c *CatchUp) Read(view View) (err error) {
-	c.history, c.to, err = c.read(view, maxRoundBytes)
-	return err
+	if c.isRead {
+		return nil
+	}
+	if c.history, c.to, err = c.read(view, maxRoundBytes); err != nil {
+		return err
+	}
+	for _, b := range c.backlogs {
+		b.collect(c.history)
+	}
+	c.isRead = true
+	return nil
 }
 
 // FinishCatchUp passes the history to the watches of a round. They are synced if nothing has been
 // published since the start of the round. Otherwise they take part in a later round, after the
 // others.
+//
+// One revision can have millions of events, and no write is applied while their previous values are
+// read. So a call reads only some of them, and the next [Hub.StartCatchUp] continues the round.
 func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
+	if c.to > s.stored {
+		return nil, nil // an older Store has replaced that of the round, and lacks previous values
+	}
+	defer h.rotate(c)
 	var out []WatchResponse
 	prev := prevCache{previous: s}
-	for _, w := range c.watchers {
-		// If there was a compaction since, the history may have gaps.
-		if w.removed || w.stream.blocked || w.next > c.to || w.next < s.meta.Scheduled {
+	budget := h.limits.previousValues
+	for ; len(c.backlogs) > 0; c.backlogs = c.backlogs[1:] {
+		b := c.backlogs[0]
+		if !b.isNeeded(s) {
 			continue
 		}
-		d, err := w.replay(c.history, c.to, h.revision, &prev)
-		if err != nil {
+		n := min(budget, len(b.incomplete))
+		budget -= n
+		if err := b.complete(n, &prev); err != nil {
 			return nil, err
 		}
-		out = append(out, d...)
-		if w.next > h.revision {
-			w.sync()
+		if len(b.incomplete) > 0 {
+			h.unfinished = c
+			break
 		}
+		out = append(out, b.deliver(c.to, h.revision)...)
 	}
-	h.rotate(c)
 	return out, nil
 }
 
@@ -127,28 +150,4 @@ func (h *Hub) rotate(c *CatchUp) {
 		}
 	}
 	h.lagging = append(first, last...)
-}
-
-// replay returns the events up to a revision that a watch has missed. As in etcd, the header has
-// the current revision, not the last one that the watch has received.
-func (w *watcher) replay(
-	history []Changes, to, current int64, prev *prevCache,
-) ([]WatchResponse, error) {
-	var events []*mvccpb.Event
-	for _, c := range history {
-		if c.Revision < w.next || c.Revision > to {
-			continue
-		}
-		for _, e := range c.Events {
-			if w.group.keys.contains(string(e.Kv.Key)) {
-				events = append(events, e)
-			}
-		}
-	}
-	w.next = to + 1
-	events, err := prev.selectEvents(w.options, events)
-	if err != nil || len(events) == 0 {
-		return nil, err
-	}
-	return []WatchResponse{w.response(current, events, bytesOf(events))}, nil
 }

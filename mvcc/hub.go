@@ -60,6 +60,14 @@ type Hub struct {
 	recentSizes []int      // the size of each entry in recent, in bytes
 	recentBytes int        // sum of recentSizes
 	watches     int
+	unfinished  *CatchUp // the round that the next StartCatchUp continues
+	limits      hubLimits
+}
+
+// hubLimits bound the work that a Hub does while writes wait. Tests lower them.
+type hubLimits struct {
+	recentBytes    int // the size of Hub.recent
+	previousValues int // for one call of FinishCatchUp
 }
 
 // stream contains the watches of a client's stream.
@@ -118,6 +126,7 @@ func NewHub(revision int64) *Hub {
 		revision: revision,
 		streams:  map[StreamID]*stream{},
 		single:   map[string]*watcherGroup{},
+		limits:   hubLimits{recentBytes: maxRecentSize, previousValues: maxRoundRevisions},
 	}
 }
 

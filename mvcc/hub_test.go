@@ -84,6 +84,9 @@ func (m *watchModel) apply(r Message) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
+	if len(result.Events) > 0 && len(m.hub.recent) == 0 {
+		m.seen["huge revision"]++
+	}
 	m.receive(out)
 }
 
@@ -282,6 +285,9 @@ func (m *watchModel) catchUp() {
 			m.t.Fatal(err)
 		}
 		m.seen["round from history"]++
+		if m.hub.unfinished != nil {
+			m.seen["unfinished round"]++
+		}
 		m.receive(out)
 		m.job = nil
 	}
@@ -338,9 +344,12 @@ func (m *watchModel) step() {
 // received.
 func TestWatchModel(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range uint64(60) {
+	for seed := range uint64(120) {
 		m := newWatchModel(t, seed)
 		m.seen = seen
+		if seed >= 60 {
+			m.hub.limits = hubLimits{recentBytes: 20, previousValues: 3}
+		}
 		for range 1500 {
 			m.step()
 		}
@@ -368,6 +377,7 @@ func TestWatchModel(t *testing.T) {
 	for _, what := range []string{
 		"progress", "progress of a stream", "canceled by compaction", "previous value compacted", "round from history",
 		"refused: " + reasonDuplicate, "refused: " + reasonEmpty,
+		"huge revision", "unfinished round",
 	} {
 		if seen[what] == 0 {
 			t.Errorf("never occurred: %s", what)

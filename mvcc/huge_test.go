@@ -112,6 +112,90 @@ func TestPreviousValuesOfHugeDeletion(t *testing.T) {
 	}
 }
 
+// Only the member with the watch needs the previous values. If it read them all while writes wait,
+// it would stall while the other members go on.
+func TestWatchOfHugeDeletionReadsInSteps(t *testing.T) {
+	const keys = 60_000
+	s := newTestStore(t, Options{})
+	for i := range keys {
+		s.do(put(hugeKey(i), fmt.Sprint(i), 0), nil)
+	}
+	s.store()
+	hub := NewHub(s.Revision())
+	from, to := []byte("/"), []byte("0")
+	hub.Create(1, &pb.WatchCreateRequest{Key: from, RangeEnd: to, PrevKv: true})
+	hub.Create(2, &pb.WatchCreateRequest{Key: from, RangeEnd: to, PrevKv: true})
+	counter := &countingStorage{Memory: s.mem}
+	s.storage = counter
+	var received []WatchResponse
+	afterStep := func(out []WatchResponse, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if read := counter.gets + counter.scanned; read > maxRoundRevisions {
+			t.Fatalf("one step has read %d values, want at most %d", read, maxRoundRevisions)
+		}
+		counter.gets, counter.scanned = 0, 0
+		received = append(received, out...)
+	}
+
+	res := mustApply(t, s.Store, &pb.DeleteRangeRequest{Key: from, RangeEnd: to})
+	afterStep(hub.Publish(res.Revision, res.Events, s.Store))
+	s.store()
+	for hub.Lagging() > 0 {
+		out, round, err := hub.StartCatchUp(s.Store)
+		afterStep(out, err)
+		if err := round.Read(s.mem.View()); err != nil {
+			t.Fatal(err)
+		}
+		afterStep(hub.FinishCatchUp(round, s.Store))
+	}
+
+	if len(received) != 2 {
+		t.Fatalf("got %d responses, want one for each of 2 watches", len(received))
+	}
+	events := received[0].Events
+	if len(events) != keys || received[0].Bytes != bytesOf(events) {
+		t.Fatalf("got %d events of %d bytes, want %d of %d",
+			len(events), received[0].Bytes, keys, bytesOf(events))
+	}
+	for i, e := range events {
+		hasValue := e.PrevKv != nil && string(e.PrevKv.Value) == fmt.Sprint(i)
+		if string(e.Kv.Key) != hugeKey(i) || !hasValue {
+			t.Fatalf("event %d is %v, want the deletion of %s with value %d", i, e, hugeKey(i), i)
+		}
+	}
+	if &events[0] != &received[1].Events[0] {
+		t.Error("each watch has its own events, want them shared")
+	}
+}
+
+// A snapshot from a new leader can have an older Store, in which the previous values are others.
+func TestCatchUpEndsIfStoreBecomesOlder(t *testing.T) {
+	newer, older := newTestStore(t, Options{}), newTestStore(t, Options{})
+	older.do(put("k", "first", 0), nil)
+	for _, value := range []string{"first", "second", "third"} {
+		newer.do(put("k", value, 0), nil)
+	}
+	newer.store()
+	older.store()
+	hub := NewHub(newer.Revision())
+	watch := &pb.WatchCreateRequest{Key: []byte("k"), PrevKv: true, StartRevision: newer.Revision()}
+	hub.Create(1, watch)
+	_, round, err := hub.StartCatchUp(newer.Store)
+	if err == nil {
+		err = round.Read(newer.mem.View())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	hub.Reset(older.Revision())
+	if out, err := hub.FinishCatchUp(round, older.Store); err != nil || len(out) > 0 {
+		t.Errorf("got %v, %v; want no events until the Store has their previous values", out, err)
+	}
+}
+
 func BenchmarkHugeDeletion(b *testing.B) {
 	const keys = 300_000
 	for _, d := range hugeDeletions {

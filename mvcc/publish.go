@@ -13,6 +13,9 @@ const (
 
 // Publish passes a new revision, from the Result of [Store.Apply], to the synced watches. It
 // fails only if the storage fails.
+//
+// If the revision is too large to be kept in memory, watches that need its previous values start to
+// lag. Reading all these values at once could stall this server, while the other members go on.
 func (h *Hub) Publish(
 	revision int64, events []*mvccpb.Event, previous Previous,
 ) ([]WatchResponse, error) {
@@ -21,6 +24,7 @@ func (h *Hub) Publish(
 	}
 	h.revision = revision
 	h.keepRecent(Changes{Revision: revision, Events: events})
+	isHuge := len(h.recent) == 0
 	touched := h.match(events)
 	prev := prevCache{previous: previous}
 	var out []WatchResponse
@@ -28,6 +32,11 @@ func (h *Hub) Publish(
 		list := group.events
 		group.events = nil
 		for c := range group.synced {
+			if isHuge && watchOptions(c)&withPrev != 0 {
+				for len(group.synced[c]) > 0 {
+					h.markUnsynced(group.synced[c][0], revision)
+				}
+			}
 			if len(group.synced[c]) == 0 {
 				continue
 			}
@@ -113,7 +122,7 @@ func (h *Hub) keepRecent(c Changes) {
 	size := 0
 	for _, e := range c.Events {
 		size += e.Size()
-		if size > maxRecentSize {
+		if size > h.limits.recentBytes {
 			break // it is dropped below
 		}
 	}
@@ -121,7 +130,7 @@ func (h *Hub) keepRecent(c Changes) {
 	h.recentSizes = append(h.recentSizes, size)
 	h.recentBytes += size
 	drop := 0
-	for h.recentBytes > maxRecentSize || len(h.recent)-drop > maxRecent {
+	for h.recentBytes > h.limits.recentBytes || len(h.recent)-drop > maxRecent {
 		h.recentBytes -= h.recentSizes[drop]
 		h.recent[drop] = Changes{}
 		drop++

@@ -104,10 +104,11 @@ func encodedAnswer(t *testing.T, s *Store, r *pb.RangeRequest) *pb.RangeResponse
 	return resp
 }
 
-// countingStorage counts the values that are looked up one by one.
+// countingStorage counts the values that are read.
 type countingStorage struct {
 	*Memory
-	gets int
+	gets    int // looked up one by one
+	scanned int
 }
 
 type countingView struct {
@@ -120,6 +121,13 @@ func (s *countingStorage) View() View { return countingView{s.Memory.View(), s} 
 func (v countingView) Get(key []byte, use func([]byte) error) (bool, error) {
 	v.storage.gets++
 	return v.View.Get(key, use)
+}
+
+func (v countingView) Scan(from, to []byte, visit func(key, value []byte) error) error {
+	return v.View.Scan(from, to, func(key, value []byte) error {
+		v.storage.scanned++
+		return visit(key, value)
+	})
 }
 
 // startLongRead starts a read of 200 stored keys with 1 kB in each name.

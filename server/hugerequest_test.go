@@ -1,10 +1,14 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"zebu/internal/dev/wait"
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
@@ -60,4 +64,44 @@ func TestEndlessRequestIsAFailure(t *testing.T) {
 	_, busy, _ := startHangingEnsemble(t, "syncLimit=5")
 	busy.beginHugeRequest(t)
 	checkUnhealthy(t, busy.Server, "a request does not finish")
+}
+
+// A watch gets the previous values of a huge deletion by catching up. Its client does nothing that
+// would start that.
+func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, etcdConfig(t))
+	const keys = 50 // their names alone make the deletion huge
+	for i := range keys {
+		s.mustPut(t, fmt.Sprintf("k%0100000d", i), fmt.Sprint(i))
+	}
+	from, to := []byte("k"), []byte("l")
+	w := s.OpenWatches()
+	defer w.Close()
+	w.Create(&pb.WatchCreateRequest{Key: from, RangeEnd: to, PrevKv: true})
+	ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
+	defer cancel()
+	if _, err := w.Next(ctx); err != nil {
+		t.Fatal(err)
+	}
+
+	deletion := mvcc.NewRecord(&pb.DeleteRangeRequest{Key: from, RangeEnd: to})
+	if _, err := s.Propose(ctx, deletion); err != nil {
+		t.Fatal(err)
+	}
+	out, err := w.Next(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(out[0].Events) != keys {
+		t.Fatalf("got %d events, want %d", len(out[0].Events), keys)
+	}
+	for i, e := range out[0].Events {
+		if e.PrevKv == nil {
+			t.Fatalf("event %d has no previous value, want %d", i, i)
+		}
+		if got := string(e.PrevKv.Value); got != fmt.Sprint(i) {
+			t.Errorf("event %d has the previous value %q, want %d", i, got, i)
+		}
+	}
 }

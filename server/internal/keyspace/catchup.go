@@ -36,13 +36,9 @@ func (s *Service) catchUpAll() error {
 		var view mvcc.View
 		var failure error
 		s.withHub(func(h *mvcc.Hub, store *mvcc.Store) (out []mvcc.WatchResponse) {
-			s.lagging.Store(false)
 			out, round, failure = h.StartCatchUp(store)
 			if round != nil {
 				view = s.current.backend.View()
-			} else if h.Lagging() > 0 {
-				// The changes have not been written yet, or the streams are blocked.
-				s.lagging.Store(true)
 			}
 			return out
 		})

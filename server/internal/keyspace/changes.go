@@ -127,10 +127,10 @@ func (s *Service) collectChanges() {
 
 // stored tells the key space and its watches that a batch can be read from Badger.
 func (s *Service) stored(j commitJob) {
-	s.state.Lock()
+	hub := s.state.Lock().EtcdHub()
+	defer s.state.Unlock()
 	j.keys.store.Stored(j.batch)
-	s.state.Unlock()
-	if s.lagging.Load() {
+	if hub != nil && hub.Lagging() > 0 {
 		env.Signal(s.catchUp)
 	}
 }

@@ -39,8 +39,6 @@ type Service struct {
 	// catchUp and compact contain a token while there is something to do.
 	catchUp chan struct{}
 	compact chan struct{}
-	// lagging is true while some watches wait for changes that have not been written yet.
-	lagging atomic.Bool
 	// differs is true while the keys must not be served; see [replica.KeyState.Differs].
 	differs  atomic.Bool
 	findKept chan struct{} // contains a token if a key space that differed may have been replaced
