@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"slices"
+	"sort"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -13,26 +14,7 @@ type selection struct {
 	next    int64 // the first revision
 }
 
-func (w *watcher) missed() selection {
-	return selection{keys: w.group.keys, options: w.options, next: w.next}
-}
-
-// eventsIn returns the selected events of a history, without their previous values.
-func (s selection) eventsIn(history []Changes) (events []*mvccpb.Event) {
-	for _, c := range history {
-		if c.Revision < s.next {
-			continue
-		}
-		for _, e := range c.Events {
-			if s.options.wants(e) && s.keys.contains(string(e.Kv.Key)) {
-				events = append(events, e)
-			}
-		}
-	}
-	return events
-}
-
-// backlog collects the events for watches that have missed the same ones.
+// backlog has the events for watches that have missed the same ones.
 type backlog struct {
 	selection
 	watchers []*watcher
@@ -46,7 +28,7 @@ type backlog struct {
 func backlogsOf(watchers []*watcher) (list []*backlog) {
 	known := map[selection]*backlog{}
 	for _, w := range watchers {
-		missed := w.missed()
+		missed := selection{keys: w.group.keys, options: w.options, next: w.next}
 		b := known[missed]
 		if b == nil {
 			b = &backlog{selection: missed}
@@ -58,19 +40,43 @@ func backlogsOf(watchers []*watcher) (list []*backlog) {
 	return list
 }
 
-// collect takes the events from a history. It needs neither Hub nor Store.
-func (b *backlog) collect(history []Changes) {
-	events := b.eventsIn(history)
-	if b.options&withPrev != 0 {
-		b.incomplete = events
+// collectEvents fills backlogs in one pass over a history. It needs neither Hub nor Store.
+func collectEvents(backlogs []*backlog, history []Changes) {
+	if len(backlogs) == 0 {
 		return
 	}
-	b.events, b.bytes = events, bytesOf(events)
+	groups := newWatcherGroups()
+	from := backlogs[0].next
+	for _, b := range backlogs {
+		groups.groupFor(b.keys)
+		from = min(from, b.next)
+	}
+	for _, c := range history {
+		if c.Revision >= from {
+			groups.match(c.Events)
+		}
+	}
+	for _, b := range backlogs {
+		b.fill(groups.groupFor(b.keys).events)
+	}
+}
+
+// fill takes the missed events from those of the backlog's keys, which are ordered by revision.
+func (b *backlog) fill(events []*mvccpb.Event) {
+	first := sort.Search(len(events), func(i int) bool {
+		return events[i].Kv.ModRevision >= b.next
+	})
+	missed := b.options.filter(events[first:])
+	if b.options&withPrev != 0 {
+		b.incomplete = missed
+		return
+	}
+	b.events, b.bytes = missed, bytesOf(missed)
 }
 
 // complete adds the previous values to the next n incomplete events.
 func (b *backlog) complete(n int, prev *prevCache) error {
-	events, err := prev.selectEvents(b.options, b.incomplete[:n])
+	events, err := prev.addAll(b.incomplete[:n])
 	if err != nil {
 		return err
 	}
@@ -92,22 +98,22 @@ func (b *backlog) isAwaitedBy(w *watcher) bool {
 	return lags && w.next == b.next
 }
 
-// deliver passes the events to the watches, which then have all revisions up to through. As in
-// etcd, the header has the current revision, not the last one that the watch has received.
-func (b *backlog) deliver(through, current int64) (out []WatchResponse) {
+// deliver passes a backlog to its watches, which then have all revisions up to through. As in etcd,
+// the header has the current revision, not the last one that the watch has received.
+func (h *Hub) deliver(out []WatchResponse, b *backlog, through int64) []WatchResponse {
 	if b.next > through {
-		return nil
+		return out
 	}
 	for _, w := range b.watchers {
 		if !b.isAwaitedBy(w) || w.stream.blocked {
 			continue
 		}
 		if len(b.events) > 0 {
-			out = append(out, w.response(current, b.events, b.bytes))
+			out = append(out, w.response(h.revision, b.events, b.bytes))
 		}
 		w.next = through + 1
-		if w.next > current {
-			w.sync()
+		if w.next > h.revision {
+			h.sync(w)
 		}
 	}
 	return out

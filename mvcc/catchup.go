@@ -15,6 +15,7 @@ type CatchUp struct {
 	backlogs []*backlog // those that are not delivered yet
 	history  []Changes
 	isRead   bool
+	prev     prevCache
 }
 
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
@@ -32,14 +33,15 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	var out []WatchResponse
 	job := &CatchUp{}
 	from := s.stored + 1
-	prev := prevCache{previous: s}
+	var nearlySynced []*watcher
 	left := h.lagging[:0]
-	taken := 0
+	taken, isFull := 0, false
 	for _, w := range h.lagging {
 		if w.removed {
 			continue
 		}
 		if w.stream.blocked || taken >= maxRoundWatches {
+			isFull = isFull || !w.stream.blocked
 			left = append(left, w)
 			continue
 		}
@@ -54,14 +56,9 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 			})
 			h.drop(w)
 		case w.next > h.revision:
-			w.sync()
+			h.sync(w)
 		case len(h.recent) > 0 && h.recent[0].Revision <= w.next:
-			b := backlog{selection: w.missed(), watchers: []*watcher{w}}
-			b.collect(h.recent)
-			if err := b.complete(len(b.incomplete), &prev); err != nil {
-				return nil, nil, err
-			}
-			out = append(out, b.deliver(h.revision, h.revision)...)
+			nearlySynced = append(nearlySynced, w)
 		default:
 			left = append(left, w)
 			job.watchers = append(job.watchers, w)
@@ -70,17 +67,39 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	clear(h.lagging[len(left):])
 	h.lagging = left
+	out, err := h.deliverRecent(out, nearlySynced, s)
+	if err != nil {
+		return nil, nil, err
+	}
 	if round := h.unfinished; round != nil {
 		h.unfinished = nil
 		return out, round, nil
 	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.historyRange = s.storedHistory(from, from+revisions-1)
-	if job.from > job.to {
+	// If some watches have made room for others, an empty round makes the caller come back.
+	hasMore := isFull && len(job.watchers) < taken
+	if job.from > job.to && !hasMore {
 		return out, nil, nil
 	}
 	job.backlogs = backlogsOf(job.watchers)
 	return out, job, nil
+}
+
+// deliverRecent syncs watches whose missed revisions are all in memory.
+func (h *Hub) deliverRecent(
+	out []WatchResponse, watchers []*watcher, s *Store,
+) ([]WatchResponse, error) {
+	backlogs := backlogsOf(watchers)
+	collectEvents(backlogs, h.recent)
+	prev := prevCache{previous: s}
+	for _, b := range backlogs {
+		if err := b.complete(len(b.incomplete), &prev); err != nil {
+			return nil, err
+		}
+		out = h.deliver(out, b, h.revision)
+	}
+	return out, nil
 }
 
 // Read reads the history for the round. The view must have been taken after the start of the round,
@@ -92,9 +111,7 @@ func (c *CatchUp) Read(view View) (err error) {
 	if c.history, c.to, err = c.read(view, maxRoundBytes); err != nil {
 		return err
 	}
-	for _, b := range c.backlogs {
-		b.collect(c.history)
-	}
+	collectEvents(c.backlogs, c.history)
 	c.isRead = true
 	return nil
 }
@@ -111,7 +128,7 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	}
 	defer h.rotate(c)
 	var out []WatchResponse
-	prev := prevCache{previous: s}
+	c.prev.previous = s
 	budget := h.limits.previousValues
 	for ; len(c.backlogs) > 0; c.backlogs = c.backlogs[1:] {
 		b := c.backlogs[0]
@@ -120,14 +137,14 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 		}
 		n := min(budget, len(b.incomplete))
 		budget -= n
-		if err := b.complete(n, &prev); err != nil {
+		if err := b.complete(n, &c.prev); err != nil {
 			return nil, err
 		}
 		if len(b.incomplete) > 0 {
 			h.unfinished = c
 			break
 		}
-		out = append(out, b.deliver(c.to, h.revision)...)
+		out = h.deliver(out, b, c.to)
 	}
 	return out, nil
 }

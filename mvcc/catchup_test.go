@@ -74,3 +74,41 @@ func TestCatchUpWithLostChanges(t *testing.T) {
 		})
 	}
 }
+
+// Without a round, the server waits for the next write. So there must be one while watches that did
+// not fit into the last round could catch up.
+func TestCatchUpOfMoreWatchesThanARound(t *testing.T) {
+	const watches = 3*maxRoundWatches + 1
+	s := newTestStore(t, Options{})
+	hub := NewHub(s.Revision())
+	res := mustApply(t, s.Store, put("k", "value", 0))
+	if _, err := hub.Publish(res.Revision, res.Events, s.Store); err != nil {
+		t.Fatal(err)
+	}
+	s.store()
+	for range watches {
+		hub.Create(1, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: res.Revision})
+	}
+	responses := 0
+	for {
+		out, round, err := hub.StartCatchUp(s.Store)
+		if err != nil {
+			t.Fatal(err)
+		}
+		responses += len(out)
+		if round == nil {
+			break
+		}
+		if err := round.Read(s.mem.View()); err != nil {
+			t.Fatal(err)
+		}
+		if out, err = hub.FinishCatchUp(round, s.Store); err != nil {
+			t.Fatal(err)
+		}
+		responses += len(out)
+	}
+	if responses != watches || hub.Lagging() != 0 {
+		t.Errorf("got %d responses, and %d watches lag; want %d and 0",
+			responses, hub.Lagging(), watches)
+	}
+}

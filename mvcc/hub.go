@@ -53,13 +53,13 @@ type Previous interface {
 type Hub struct {
 	revision    int64
 	streams     map[StreamID]*stream
-	single      map[string]*watcherGroup
-	ranges      intervals
+	groups      watcherGroups
 	lagging     []*watcher // in the order in which they are served
 	recent      []Changes  // the last revisions, for watches that lag a little
 	recentSizes []int      // the size of each entry in recent, in bytes
 	recentBytes int        // sum of recentSizes
 	watches     int
+	synced      int
 	unfinished  *CatchUp // the round that the next StartCatchUp continues
 	limits      hubLimits
 }
@@ -67,7 +67,7 @@ type Hub struct {
 // hubLimits bound the work that a Hub does while writes wait. Tests lower them.
 type hubLimits struct {
 	recentBytes    int // the size of Hub.recent
-	previousValues int // for one call of FinishCatchUp
+	previousValues int // for one call of FinishCatchUp, or one watch of a huge revision
 }
 
 // stream contains the watches of a client's stream.
@@ -112,12 +112,17 @@ func (o watchOptions) wants(e *mvccpb.Event) bool {
 	return o&noPut == 0
 }
 
-// watcherGroup contains all watches of the same keys.
-type watcherGroup struct {
-	keys    interval
-	synced  [numWatchOptions][]*watcher
-	watches int             // including lagging ones
-	events  []*mvccpb.Event // its events in the revision being published
+// filter returns the events that watches with these options get. The result may be the argument.
+func (o watchOptions) filter(events []*mvccpb.Event) (wanted []*mvccpb.Event) {
+	if o&(noPut|noDelete) == 0 {
+		return events
+	}
+	for _, e := range events {
+		if o.wants(e) {
+			wanted = append(wanted, e)
+		}
+	}
+	return wanted
 }
 
 // NewHub returns a Hub for a key space at the given revision.
@@ -125,8 +130,8 @@ func NewHub(revision int64) *Hub {
 	return &Hub{
 		revision: revision,
 		streams:  map[StreamID]*stream{},
-		single:   map[string]*watcherGroup{},
-		limits:   hubLimits{recentBytes: maxRecentSize, previousValues: maxRoundRevisions},
+		groups:   newWatcherGroups(),
+		limits:   hubLimits{recentBytes: maxRecentSize, previousValues: maxPreviousValues},
 	}
 }
 
@@ -134,14 +139,7 @@ func NewHub(revision int64) *Hub {
 func (h *Hub) Watches() int { return h.watches }
 
 // Lagging returns the number of watches that are not synced.
-func (h *Hub) Lagging() (n int) {
-	for _, w := range h.lagging {
-		if !w.removed {
-			n++
-		}
-	}
-	return n
-}
+func (h *Hub) Lagging() int { return h.watches - h.synced }
 
 // Create starts a watch. The stream need not exist yet. It returns the response for the client.
 func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) WatchResponse {
@@ -202,40 +200,25 @@ func (h *Hub) Create(id StreamID, r *pb.WatchCreateRequest) WatchResponse {
 	}
 	s.watches[w.id] = w
 	h.watches++
-	h.addToGroup(w, keys)
+	w.group = h.groups.groupFor(keys)
+	w.group.watches++
 	if w.next == 0 || w.next > h.revision {
-		w.sync()
+		h.sync(w)
 	} else {
 		h.lagging = append(h.lagging, w)
 	}
 	return WatchResponse{Stream: id, Watch: w.id, Revision: h.revision, Created: true}
 }
 
-// addToGroup adds a watch to the group for the given keys, and creates the group if necessary.
-func (h *Hub) addToGroup(w *watcher, keys interval) {
-	group := h.single[keys.key]
-	if !keys.single {
-		group = h.ranges.find(keys)
-	}
-	if group == nil {
-		group = &watcherGroup{keys: keys}
-		if keys.single {
-			h.single[keys.key] = group
-		} else {
-			h.ranges.insert(group)
-		}
-	}
-	group.watches++
-	w.group = group
-}
-
-func (w *watcher) sync() {
+func (h *Hub) sync(w *watcher) {
+	h.synced++
 	list := &w.group.synced[w.options]
 	w.syncedIndex = len(*list)
 	*list = append(*list, w)
 }
 
-func (w *watcher) unsync() {
+func (h *Hub) unsync(w *watcher) {
+	h.synced--
 	list := w.group.synced[w.options]
 	last := len(list) - 1
 	list[w.syncedIndex] = list[last]
@@ -247,7 +230,7 @@ func (w *watcher) unsync() {
 
 // markUnsynced makes a synced watch lag. It then catches up from revision next on.
 func (h *Hub) markUnsynced(w *watcher, next int64) {
-	w.unsync()
+	h.unsync(w)
 	w.next = max(w.next, next)
 	h.lagging = append(h.lagging, w)
 }
@@ -265,19 +248,14 @@ func (h *Hub) Cancel(id StreamID, watch int64) []WatchResponse {
 // drop removes a watch. It may remain in h.lagging until the next round.
 func (h *Hub) drop(w *watcher) {
 	if w.syncedIndex >= 0 {
-		w.unsync()
+		h.unsync(w)
 	}
 	w.removed = true
 	delete(w.stream.watches, w.id)
 	h.watches--
 	w.group.watches--
-	if w.group.watches > 0 {
-		return
-	}
-	if w.group.keys.single {
-		delete(h.single, w.group.keys.key)
-	} else {
-		h.ranges.remove(w.group.keys)
+	if w.group.watches == 0 {
+		h.groups.removeGroup(w.group.keys)
 	}
 }
 

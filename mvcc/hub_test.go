@@ -80,12 +80,13 @@ func (m *watchModel) apply(r Message) {
 			delete(m.before, key)
 		}
 	}
+	lagging := m.hub.Lagging()
 	out, err := m.hub.Publish(result.Revision, result.Events, m.store)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	if len(result.Events) > 0 && len(m.hub.recent) == 0 {
-		m.seen["huge revision"]++
+	if m.hub.Lagging() > lagging && len(m.blocked) == 0 {
+		m.seen["lag after a huge revision"]++
 	}
 	m.receive(out)
 }
@@ -348,7 +349,7 @@ func TestWatchModel(t *testing.T) {
 		m := newWatchModel(t, seed)
 		m.seen = seen
 		if seed >= 60 {
-			m.hub.limits = hubLimits{recentBytes: 20, previousValues: 3}
+			m.hub.limits = hubLimits{recentBytes: 20, previousValues: 1 + int(seed%3)}
 		}
 		for range 1500 {
 			m.step()
@@ -377,7 +378,7 @@ func TestWatchModel(t *testing.T) {
 	for _, what := range []string{
 		"progress", "progress of a stream", "canceled by compaction", "previous value compacted", "round from history",
 		"refused: " + reasonDuplicate, "refused: " + reasonEmpty,
-		"huge revision", "unfinished round",
+		"lag after a huge revision", "unfinished round",
 	} {
 		if seen[what] == 0 {
 			t.Errorf("never occurred: %s", what)

@@ -133,8 +133,8 @@ func TestWatchOfHugeDeletionReadsInSteps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if read := counter.gets + counter.scanned; read > maxRoundRevisions {
-			t.Fatalf("one step has read %d values, want at most %d", read, maxRoundRevisions)
+		if read := counter.gets + counter.scanned; read > maxPreviousValues {
+			t.Fatalf("one step has read %d values, want at most %d", read, maxPreviousValues)
 		}
 		counter.gets, counter.scanned = 0, 0
 		received = append(received, out...)
@@ -168,6 +168,27 @@ func TestWatchOfHugeDeletionReadsInSteps(t *testing.T) {
 	}
 	if &events[0] != &received[1].Events[0] {
 		t.Error("each watch has its own events, want them shared")
+	}
+}
+
+// A watch that lags can be ended by a compaction, so only those that need many values may lag.
+func TestSmallWatchesOfHugeDeletionStaySynced(t *testing.T) {
+	s := newTestStore(t, Options{})
+	for i := range 10 {
+		s.do(put(hugeKey(i), "value", 0), nil)
+	}
+	hub := NewHub(s.Revision())
+	hub.limits = hubLimits{recentBytes: 100, previousValues: 3}
+	from, to := []byte("/"), []byte("0")
+	puts := []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NODELETE}
+	hub.Create(1, &pb.WatchCreateRequest{Key: []byte(hugeKey(0)), PrevKv: true})
+	hub.Create(2, &pb.WatchCreateRequest{Key: from, RangeEnd: to, PrevKv: true, Filters: puts})
+	hub.Create(3, &pb.WatchCreateRequest{Key: from, RangeEnd: to})
+	res := mustApply(t, s.Store, &pb.DeleteRangeRequest{Key: from, RangeEnd: to})
+	out, err := hub.Publish(res.Revision, res.Events, s.Store)
+	if err != nil || len(out) != 2 || hub.Lagging() != 0 {
+		t.Errorf("got %d responses, %d lagging watches, %v; want 2, 0 and no error",
+			len(out), hub.Lagging(), err)
 	}
 }
 

@@ -1,6 +1,8 @@
 package mvcc
 
 import (
+	"slices"
+
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
@@ -11,11 +13,15 @@ const (
 	maxRecentSize = 4 << 20
 )
 
+// maxPreviousValues is how many previous values of a huge revision are read while writes wait.
+const maxPreviousValues = 1000
+
 // Publish passes a new revision, from the Result of [Store.Apply], to the synced watches. It
 // fails only if the storage fails.
 //
-// If the revision is too large to be kept in memory, watches that need its previous values start to
-// lag. Reading all these values at once could stall this server, while the other members go on.
+// A revision is huge if it is too large to be kept for lagging watches. Watches that need many of
+// its previous values start to lag, because reading them at once could stall this server while the
+// other members go on.
 func (h *Hub) Publish(
 	revision int64, events []*mvccpb.Event, previous Previous,
 ) ([]WatchResponse, error) {
@@ -25,24 +31,26 @@ func (h *Hub) Publish(
 	h.revision = revision
 	h.keepRecent(Changes{Revision: revision, Events: events})
 	isHuge := len(h.recent) == 0
-	touched := h.match(events)
+	touched := h.groups.match(events)
 	prev := prevCache{previous: previous}
 	var out []WatchResponse
 	for _, group := range touched {
 		list := group.events
 		group.events = nil
-		for c := range group.synced {
-			if isHuge && watchOptions(c)&withPrev != 0 {
-				for len(group.synced[c]) > 0 {
-					h.markUnsynced(group.synced[c][0], revision)
-				}
-			}
+		for c := range watchOptions(numWatchOptions) {
 			if len(group.synced[c]) == 0 {
 				continue
 			}
-			selected, err := prev.selectEvents(watchOptions(c), list)
-			if err != nil {
-				return nil, err
+			selected := c.filter(list)
+			if c&withPrev != 0 {
+				if isHuge && len(selected) > h.limits.previousValues {
+					h.markAllUnsynced(group.synced[c])
+					continue
+				}
+				var err error
+				if selected, err = prev.addAll(selected); err != nil {
+					return nil, err
+				}
 			}
 			if len(selected) > 0 {
 				out = h.notify(out, group.synced[c], selected)
@@ -52,25 +60,11 @@ func (h *Hub) Publish(
 	return out, nil
 }
 
-// match adds each event to the groups that watch its key, and returns these groups.
-func (h *Hub) match(events []*mvccpb.Event) (touched []*watcherGroup) {
-	if len(h.single) == 0 && h.ranges.root == nil {
-		return nil
+// markAllUnsynced makes a list of synced watches lag from the current revision on.
+func (h *Hub) markAllUnsynced(synced []*watcher) {
+	for _, w := range slices.Backward(synced) { // backwards: markUnsynced removes from the list
+		h.markUnsynced(w, h.revision)
 	}
-	for _, e := range events {
-		add := func(group *watcherGroup) {
-			if group.events == nil {
-				touched = append(touched, group)
-			}
-			group.events = append(group.events, e)
-		}
-		key := string(e.Kv.Key)
-		if group := h.single[key]; group != nil {
-			add(group)
-		}
-		h.ranges.stab(key, add)
-	}
-	return touched
 }
 
 // notify passes events of the current revision to synced watches. Watches of a blocked stream
@@ -144,42 +138,30 @@ type prevCache struct {
 	found    map[*mvccpb.Event]*mvccpb.Event
 }
 
-// selectEvents returns the events for watches with the options c, with previous values if c
-// requests them.
-func (p *prevCache) selectEvents(o watchOptions, events []*mvccpb.Event) ([]*mvccpb.Event, error) {
-	if o == 0 {
-		return events, nil
+// addAll returns the events with their previous values.
+func (p *prevCache) addAll(events []*mvccpb.Event) ([]*mvccpb.Event, error) {
+	if err := p.readInBulk(events); err != nil {
+		return nil, err
 	}
-	if o&withPrev != 0 {
-		if err := p.readInBulk(o, events); err != nil {
+	complete := make([]*mvccpb.Event, len(events))
+	for i, e := range events {
+		var err error
+		if complete[i], err = p.addPrevKV(e); err != nil {
 			return nil, err
 		}
 	}
-	var selected []*mvccpb.Event
-	for _, e := range events {
-		if !o.wants(e) {
-			continue
-		}
-		if o&withPrev != 0 {
-			var err error
-			if e, err = p.addPrevKV(e); err != nil {
-				return nil, err
-			}
-		}
-		selected = append(selected, e)
-	}
-	return selected, nil
+	return complete, nil
 }
 
 // readInBulk reads the previous values of many events together, if they come from a Store.
-func (p *prevCache) readInBulk(o watchOptions, events []*mvccpb.Event) error {
+func (p *prevCache) readInBulk(events []*mvccpb.Event) error {
 	s, ok := p.previous.(*Store)
 	if !ok || len(events) < minScan {
 		return nil
 	}
 	var missing []*mvccpb.Event
 	for _, e := range events {
-		if o.wants(e) && !createsKey(e) && p.found[e] == nil {
+		if !createsKey(e) && p.found[e] == nil {
 			missing = append(missing, e)
 		}
 	}

@@ -71,9 +71,9 @@ func TestEndlessRequestIsAFailure(t *testing.T) {
 func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
 	t.Parallel()
 	s, _ := startServer(t, etcdConfig(t))
-	const keys = 50 // their names alone make the deletion huge
+	const keys = 1100 // with their long names, enough for a huge deletion
 	for i := range keys {
-		s.mustPut(t, fmt.Sprintf("k%0100000d", i), fmt.Sprint(i))
+		s.mustPut(t, fmt.Sprintf("k%05000d", i), fmt.Sprint(i))
 	}
 	from, to := []byte("k"), []byte("l")
 	w := s.OpenWatches()
