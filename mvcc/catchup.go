@@ -8,11 +8,15 @@ const (
 	maxRoundBytes     = 4 << 20  // bytes of values
 )
 
+// maxFinishValues is how many previous values one FinishCatchUp reads.
+const maxFinishValues = 1000
+
 // CatchUp is one round of catching up: some lagging watches, and the revisions to read for them.
 type CatchUp struct {
 	historyRange
 	watchers []*watcher
-	backlogs []*backlog // those that are not delivered yet
+	backlogs []*backlog
+	complete int // the number of backlogs that need no more previous values
 	history  []Changes
 	isRead   bool
 	prev     prevCache
@@ -27,7 +31,7 @@ type CatchUp struct {
 //
 // If the last round is unfinished, it returns that one instead of a new one.
 //
-// The CatchUp is nil if there is nothing to read. The remaining watches then belong to blocked
+// The CatchUp is nil if no more watches can catch up now. The remaining ones then belong to blocked
 // streams, or wait for revisions that are not stored yet.
 func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	var out []WatchResponse
@@ -126,27 +130,41 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	if c.to > s.stored {
 		return nil, nil // an older Store has replaced that of the round, and lacks previous values
 	}
-	defer h.rotate(c)
+	if err := c.readPrevious(s, h.limits.finishValues); err != nil {
+		return nil, err
+	}
+	if c.complete < len(c.backlogs) {
+		h.unfinished = c
+		return nil, nil
+	}
+	// All are delivered together. Otherwise the first response could block a stream, and its other
+	// watches would need another round.
 	var out []WatchResponse
+	for _, b := range c.backlogs {
+		if b.isNeeded(s) {
+			out = h.deliver(out, b, c.to)
+		}
+	}
+	h.rotate(c)
+	return out, nil
+}
+
+// readPrevious adds up to budget previous values to the backlogs.
+func (c *CatchUp) readPrevious(s *Store, budget int) error {
 	c.prev.previous = s
-	budget := h.limits.previousValues
-	for ; len(c.backlogs) > 0; c.backlogs = c.backlogs[1:] {
-		b := c.backlogs[0]
+	for ; c.complete < len(c.backlogs); c.complete++ {
+		b := c.backlogs[c.complete]
 		if !b.isNeeded(s) {
+			b.watchers = nil // it stays incomplete, so it must never be delivered
 			continue
 		}
 		n := min(budget, len(b.incomplete))
 		budget -= n
-		if err := b.complete(n, &c.prev); err != nil {
-			return nil, err
+		if err := b.complete(n, &c.prev); err != nil || len(b.incomplete) > 0 {
+			return err
 		}
-		if len(b.incomplete) > 0 {
-			h.unfinished = c
-			break
-		}
-		out = h.deliver(out, b, c.to)
 	}
-	return out, nil
+	return nil
 }
 
 // rotate removes watches that have ended or are synced from the lagging ones. It moves the

@@ -66,8 +66,9 @@ type Hub struct {
 
 // hubLimits bound the work that a Hub does while writes wait. Tests lower them.
 type hubLimits struct {
-	recentBytes    int // the size of Hub.recent
-	previousValues int // for one call of FinishCatchUp, or one watch of a huge revision
+	recentBytes   int
+	publishValues int
+	finishValues  int
 }
 
 // stream contains the watches of a client's stream.
@@ -131,7 +132,11 @@ func NewHub(revision int64) *Hub {
 		revision: revision,
 		streams:  map[StreamID]*stream{},
 		groups:   newWatcherGroups(),
-		limits:   hubLimits{recentBytes: maxRecentSize, previousValues: maxPreviousValues},
+		limits: hubLimits{
+			recentBytes:   maxRecentSize,
+			publishValues: maxPublishValues,
+			finishValues:  maxFinishValues,
+		},
 	}
 }
 

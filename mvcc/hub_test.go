@@ -349,7 +349,7 @@ func TestWatchModel(t *testing.T) {
 		m := newWatchModel(t, seed)
 		m.seen = seen
 		if seed >= 60 {
-			m.hub.limits = hubLimits{recentBytes: 20, previousValues: 1 + int(seed%3)}
+			m.hub.limits = hubLimits{recentBytes: 20, publishValues: int(seed % 3), finishValues: 2}
 		}
 		for range 1500 {
 			m.step()

@@ -133,8 +133,8 @@ func TestWatchOfHugeDeletionReadsInSteps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if read := counter.gets + counter.scanned; read > maxPreviousValues {
-			t.Fatalf("one step has read %d values, want at most %d", read, maxPreviousValues)
+		if read := counter.gets + counter.scanned; read > maxFinishValues {
+			t.Fatalf("one step has read %d values, want at most %d", read, maxFinishValues)
 		}
 		counter.gets, counter.scanned = 0, 0
 		received = append(received, out...)
@@ -178,7 +178,7 @@ func TestSmallWatchesOfHugeDeletionStaySynced(t *testing.T) {
 		s.do(put(hugeKey(i), "value", 0), nil)
 	}
 	hub := NewHub(s.Revision())
-	hub.limits = hubLimits{recentBytes: 100, previousValues: 3}
+	hub.limits.publishValues = 3
 	from, to := []byte("/"), []byte("0")
 	puts := []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NODELETE}
 	hub.Create(1, &pb.WatchCreateRequest{Key: []byte(hugeKey(0)), PrevKv: true})
@@ -189,6 +189,43 @@ func TestSmallWatchesOfHugeDeletionStaySynced(t *testing.T) {
 	if err != nil || len(out) != 2 || hub.Lagging() != 0 {
 		t.Errorf("got %d responses, %d lagging watches, %v; want 2, 0 and no error",
 			len(out), hub.Lagging(), err)
+	}
+}
+
+// The limit is for all watches together. Those of one stream then get their events at once, because
+// the first response may block the stream.
+func TestManyWatchesOfHugeDeletion(t *testing.T) {
+	const watches, keysEach = 10, 4
+	s := newTestStore(t, Options{})
+	for i := range watches * keysEach {
+		s.do(put(hugeKey(i), "value", 0), nil)
+	}
+	hub := NewHub(s.Revision())
+	hub.limits = hubLimits{publishValues: 2 * keysEach, finishValues: keysEach}
+	for i := range watches {
+		from, to := hugeKey(i*keysEach), hugeKey((i+1)*keysEach)
+		hub.Create(1, &pb.WatchCreateRequest{Key: []byte(from), RangeEnd: []byte(to), PrevKv: true})
+	}
+	res := mustApply(t, s.Store, &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0")})
+	out, err := hub.Publish(res.Revision, res.Events, s.Store)
+	if err != nil || len(out) != 2 {
+		t.Fatalf("got %d responses at once, %v; want 2", len(out), err)
+	}
+	s.store()
+	for hub.Lagging() == watches-2 {
+		_, round, err := hub.StartCatchUp(s.Store)
+		if err == nil {
+			err = round.Read(s.mem.View())
+		}
+		if err == nil {
+			out, err = hub.FinishCatchUp(round, s.Store)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(out) != watches-2 {
+		t.Errorf("got %d responses together, want %d", len(out), watches-2)
 	}
 }
 

@@ -13,15 +13,14 @@ const (
 	maxRecentSize = 4 << 20
 )
 
-// maxPreviousValues is how many previous values of a huge revision are read while writes wait.
-const maxPreviousValues = 1000
+// maxPublishValues is how many previous values one Publish reads for watches of ranges.
+const maxPublishValues = 50_000
 
 // Publish passes a new revision, from the Result of [Store.Apply], to the synced watches. It
 // fails only if the storage fails.
 //
-// A revision is huge if it is too large to be kept for lagging watches. Watches that need many of
-// its previous values start to lag, because reading them at once could stall this server while the
-// other members go on.
+// Watches of ranges start to lag if they need too many previous values. Reading those of a huge
+// deletion at once would stall this server, while the other members go on.
 func (h *Hub) Publish(
 	revision int64, events []*mvccpb.Event, previous Previous,
 ) ([]WatchResponse, error) {
@@ -30,9 +29,9 @@ func (h *Hub) Publish(
 	}
 	h.revision = revision
 	h.keepRecent(Changes{Revision: revision, Events: events})
-	isHuge := len(h.recent) == 0
 	touched := h.groups.match(events)
 	prev := prevCache{previous: previous}
+	budget := h.limits.publishValues
 	var out []WatchResponse
 	for _, group := range touched {
 		list := group.events
@@ -42,11 +41,14 @@ func (h *Hub) Publish(
 				continue
 			}
 			selected := c.filter(list)
-			if c&withPrev != 0 {
-				if isHuge && len(selected) > h.limits.previousValues {
+			if c&withPrev != 0 && !group.keys.single {
+				if len(selected) > budget {
 					h.markAllUnsynced(group.synced[c])
 					continue
 				}
+				budget -= len(selected)
+			}
+			if c&withPrev != 0 {
 				var err error
 				if selected, err = prev.addAll(selected); err != nil {
 					return nil, err

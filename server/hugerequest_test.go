@@ -71,16 +71,24 @@ func TestEndlessRequestIsAFailure(t *testing.T) {
 func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
 	t.Parallel()
 	s, _ := startServer(t, etcdConfig(t))
-	const keys = 1100 // with their long names, enough for a huge deletion
-	for i := range keys {
-		s.mustPut(t, fmt.Sprintf("k%05000d", i), fmt.Sprint(i))
+	const keys, keysInTxn = 51_000, 100
+	ctx, cancel := context.WithTimeout(t.Context(), 4*zktest.Timeout)
+	defer cancel()
+	for first := 0; first < keys; first += keysInTxn {
+		var txn pb.TxnRequest
+		for i := first; i < first+keysInTxn; i++ {
+			put := &pb.PutRequest{Key: fmt.Appendf(nil, "k%0100d", i), Value: fmt.Append(nil, i)}
+			op := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
+			txn.Success = append(txn.Success, op)
+		}
+		if _, err := s.Propose(ctx, mvcc.NewRecord(&txn)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	from, to := []byte("k"), []byte("l")
 	w := s.OpenWatches()
 	defer w.Close()
 	w.Create(&pb.WatchCreateRequest{Key: from, RangeEnd: to, PrevKv: true})
-	ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
-	defer cancel()
 	if _, err := w.Next(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +109,7 @@ func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
 			t.Fatalf("event %d has no previous value, want %d", i, i)
 		}
 		if got := string(e.PrevKv.Value); got != fmt.Sprint(i) {
-			t.Errorf("event %d has the previous value %q, want %d", i, got, i)
+			t.Fatalf("event %d has the previous value %q, want %d", i, got, i)
 		}
 	}
 }
