@@ -8,8 +8,8 @@ const (
 	maxRoundBytes     = 4 << 20  // bytes of values
 )
 
-// maxFinishValues is how many previous values one FinishCatchUp reads.
-const maxFinishValues = 1000
+// maxFinishBytes limits the previous values that one FinishCatchUp reads.
+const maxFinishBytes = 1 << 20
 
 // CatchUp is one round of catching up: some lagging watches, and the revisions to read for them.
 type CatchUp struct {
@@ -25,7 +25,8 @@ type CatchUp struct {
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
 //
 //   - If a watch needs revisions that are compacted, it ends.
-//   - If it lags only a little, it gets its events from memory and is synced.
+//   - If it lags only a little and needs few previous values, it gets its events from memory and is
+//     synced.
 //   - For the others, [CatchUp.Read] reads the history, which needs neither Hub nor Store. Then
 //     [Hub.FinishCatchUp] passes it.
 //
@@ -36,7 +37,6 @@ type CatchUp struct {
 func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	var out []WatchResponse
 	job := &CatchUp{}
-	from := s.stored + 1
 	var nearlySynced []*watcher
 	left := h.lagging[:0]
 	taken, isFull := 0, false
@@ -66,18 +66,22 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 		default:
 			left = append(left, w)
 			job.watchers = append(job.watchers, w)
-			from = min(from, w.next)
 		}
 	}
 	clear(h.lagging[len(left):])
-	h.lagging = left
-	out, err := h.deliverRecent(out, nearlySynced, s)
+	out, tooCostly, err := h.deliverRecent(out, nearlySynced, s)
 	if err != nil {
 		return nil, nil, err
 	}
+	h.lagging = append(left, tooCostly...)
+	job.watchers = append(job.watchers, tooCostly...)
 	if round := h.unfinished; round != nil {
 		h.unfinished = nil
 		return out, round, nil
+	}
+	from := s.stored + 1
+	for _, w := range job.watchers {
+		from = min(from, w.next)
 	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.historyRange = s.storedHistory(from, from+revisions-1)
@@ -90,20 +94,28 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	return out, job, nil
 }
 
-// deliverRecent syncs watches whose missed revisions are all in memory.
+// deliverRecent syncs watches whose missed revisions are all in memory. It also returns those that
+// it has left for a round, because they need too many previous values.
 func (h *Hub) deliverRecent(
 	out []WatchResponse, watchers []*watcher, s *Store,
-) ([]WatchResponse, error) {
+) (_ []WatchResponse, tooCostly []*watcher, err error) {
 	backlogs := backlogsOf(watchers)
 	collectEvents(backlogs, h.recent)
 	prev := prevCache{previous: s}
+	budget := h.limits.previousBytes
 	for _, b := range backlogs {
-		if err := b.complete(len(b.incomplete), &prev); err != nil {
-			return nil, err
+		n, cost := prev.affordable(b.incomplete, budget)
+		if n < len(b.incomplete) {
+			tooCostly = append(tooCostly, b.watchers...)
+			continue
+		}
+		budget -= cost
+		if err := b.complete(n, &prev); err != nil {
+			return nil, nil, err
 		}
 		out = h.deliver(out, b, h.revision)
 	}
-	return out, nil
+	return out, tooCostly, nil
 }
 
 // Read reads the history for the round. The view must have been taken after the start of the round,
@@ -130,7 +142,7 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	if c.to > s.stored {
 		return nil, nil // an older Store has replaced that of the round, and lacks previous values
 	}
-	if err := c.readPrevious(s, h.limits.finishValues); err != nil {
+	if err := c.readPrevious(s, h.limits.finishBytes); err != nil {
 		return nil, err
 	}
 	if c.complete < len(c.backlogs) {
@@ -149,7 +161,7 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	return out, nil
 }
 
-// readPrevious adds up to budget previous values to the backlogs.
+// readPrevious adds previous values to the backlogs, until a budget of bytes is used up.
 func (c *CatchUp) readPrevious(s *Store, budget int) error {
 	c.prev.previous = s
 	for ; c.complete < len(c.backlogs); c.complete++ {
@@ -158,8 +170,8 @@ func (c *CatchUp) readPrevious(s *Store, budget int) error {
 			b.watchers = nil // it stays incomplete, so it must never be delivered
 			continue
 		}
-		n := min(budget, len(b.incomplete))
-		budget -= n
+		n, cost := c.prev.affordable(b.incomplete, budget)
+		budget -= cost
 		if err := b.complete(n, &c.prev); err != nil || len(b.incomplete) > 0 {
 			return err
 		}

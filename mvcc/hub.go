@@ -67,8 +67,8 @@ type Hub struct {
 // hubLimits bound the work that a Hub does while writes wait. Tests lower them.
 type hubLimits struct {
 	recentBytes   int
-	publishValues int
-	finishValues  int
+	previousBytes int
+	finishBytes   int
 }
 
 // stream contains the watches of a client's stream.
@@ -134,8 +134,8 @@ func NewHub(revision int64) *Hub {
 		groups:   newWatcherGroups(),
 		limits: hubLimits{
 			recentBytes:   maxRecentSize,
-			publishValues: maxPublishValues,
-			finishValues:  maxFinishValues,
+			previousBytes: maxPreviousBytes,
+			finishBytes:   maxFinishBytes,
 		},
 	}
 }

@@ -349,7 +349,11 @@ func TestWatchModel(t *testing.T) {
 		m := newWatchModel(t, seed)
 		m.seen = seen
 		if seed >= 60 {
-			m.hub.limits = hubLimits{recentBytes: 20, publishValues: int(seed % 3), finishValues: 2}
+			m.hub.limits = hubLimits{
+				recentBytes:   int(seed%4) * 4 * eventBytes,
+				previousBytes: int(seed%3) * eventBytes,
+				finishBytes:   2 * eventBytes,
+			}
 		}
 		for range 1500 {
 			m.step()

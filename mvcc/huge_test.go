@@ -115,10 +115,17 @@ func TestPreviousValuesOfHugeDeletion(t *testing.T) {
 // Only the member with the watch needs the previous values. If it read them all while writes wait,
 // it would stall while the other members go on.
 func TestWatchOfHugeDeletionReadsInSteps(t *testing.T) {
-	const keys = 60_000
+	t.Run("many values", func(t *testing.T) { checkWatchReadsInSteps(t, 70_000, 10) })
+	// This revision is small enough to be among the recent ones.
+	t.Run("large values", func(t *testing.T) { checkWatchReadsInSteps(t, 100, 200_000) })
+}
+
+func checkWatchReadsInSteps(t *testing.T, keys, valueSize int) {
+	value := func(i int) string { return fmt.Sprintf("%0*d", valueSize, i) }
+	limit := 1 + maxFinishBytes/(eventBytes+valueSize)
 	s := newTestStore(t, Options{})
 	for i := range keys {
-		s.do(put(hugeKey(i), fmt.Sprint(i), 0), nil)
+		s.do(put(hugeKey(i), value(i), 0), nil)
 	}
 	s.store()
 	hub := NewHub(s.Revision())
@@ -133,8 +140,8 @@ func TestWatchOfHugeDeletionReadsInSteps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if read := counter.gets + counter.scanned; read > maxFinishValues {
-			t.Fatalf("one step has read %d values, want at most %d", read, maxFinishValues)
+		if read := counter.gets + counter.scanned; read > limit {
+			t.Fatalf("one step has read %d values, want at most %d", read, limit)
 		}
 		counter.gets, counter.scanned = 0, 0
 		received = append(received, out...)
@@ -161,9 +168,9 @@ func TestWatchOfHugeDeletionReadsInSteps(t *testing.T) {
 			len(events), received[0].Bytes, keys, bytesOf(events))
 	}
 	for i, e := range events {
-		hasValue := e.PrevKv != nil && string(e.PrevKv.Value) == fmt.Sprint(i)
+		hasValue := e.PrevKv != nil && string(e.PrevKv.Value) == value(i)
 		if string(e.Kv.Key) != hugeKey(i) || !hasValue {
-			t.Fatalf("event %d is %v, want the deletion of %s with value %d", i, e, hugeKey(i), i)
+			t.Fatalf("event %d is %.300v, want the deletion of %s with its value", i, e, hugeKey(i))
 		}
 	}
 	if &events[0] != &received[1].Events[0] {
@@ -178,7 +185,7 @@ func TestSmallWatchesOfHugeDeletionStaySynced(t *testing.T) {
 		s.do(put(hugeKey(i), "value", 0), nil)
 	}
 	hub := NewHub(s.Revision())
-	hub.limits.publishValues = 3
+	hub.limits.previousBytes = 3 * eventBytes
 	from, to := []byte("/"), []byte("0")
 	puts := []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NODELETE}
 	hub.Create(1, &pb.WatchCreateRequest{Key: []byte(hugeKey(0)), PrevKv: true})
@@ -201,7 +208,8 @@ func TestManyWatchesOfHugeDeletion(t *testing.T) {
 		s.do(put(hugeKey(i), "value", 0), nil)
 	}
 	hub := NewHub(s.Revision())
-	hub.limits = hubLimits{publishValues: 2 * keysEach, finishValues: keysEach}
+	const bytesEach = keysEach * (eventBytes + 90) // with about the size of a key and its value
+	hub.limits = hubLimits{previousBytes: 2 * bytesEach, finishBytes: bytesEach}
 	for i := range watches {
 		from, to := hugeKey(i*keysEach), hugeKey((i+1)*keysEach)
 		hub.Create(1, &pb.WatchCreateRequest{Key: []byte(from), RangeEnd: []byte(to), PrevKv: true})

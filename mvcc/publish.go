@@ -13,8 +13,8 @@ const (
 	maxRecentSize = 4 << 20
 )
 
-// maxPublishValues is how many previous values one Publish reads for watches of ranges.
-const maxPublishValues = 50_000
+// maxPreviousBytes limits the previous values that one Publish or StartCatchUp reads.
+const maxPreviousBytes = 16 << 20
 
 // Publish passes a new revision, from the Result of [Store.Apply], to the synced watches. It
 // fails only if the storage fails.
@@ -31,7 +31,7 @@ func (h *Hub) Publish(
 	h.keepRecent(Changes{Revision: revision, Events: events})
 	touched := h.groups.match(events)
 	prev := prevCache{previous: previous}
-	budget := h.limits.publishValues
+	budget := h.limits.previousBytes
 	var out []WatchResponse
 	for _, group := range touched {
 		list := group.events
@@ -42,11 +42,12 @@ func (h *Hub) Publish(
 			}
 			selected := c.filter(list)
 			if c&withPrev != 0 && !group.keys.single {
-				if len(selected) > budget {
+				n, cost := prev.affordable(selected, budget)
+				if n < len(selected) {
 					h.markAllUnsynced(group.synced[c])
 					continue
 				}
-				budget -= len(selected)
+				budget -= cost
 			}
 			if c&withPrev != 0 {
 				var err error
@@ -117,7 +118,7 @@ func bytesOf(events []*mvccpb.Event) (size int) {
 func (h *Hub) keepRecent(c Changes) {
 	size := 0
 	for _, e := range c.Events {
-		size += e.Size()
+		size += eventBytes + e.Size()
 		if size > h.limits.recentBytes {
 			break // it is dropped below
 		}
@@ -138,6 +139,23 @@ func (h *Hub) keepRecent(c Changes) {
 type prevCache struct {
 	previous Previous
 	found    map[*mvccpb.Event]*mvccpb.Event
+}
+
+// affordable returns how many of the first events can get their previous values until a budget of
+// bytes is used up, and what they cost. The index has the sizes, so it reads no value.
+func (p *prevCache) affordable(events []*mvccpb.Event, budget int) (n, cost int) {
+	s, isStore := p.previous.(*Store)
+	for ; n < len(events) && cost < budget; n++ {
+		cost += eventBytes
+		e := events[n]
+		if !isStore || createsKey(e) || p.found[e] != nil {
+			continue
+		}
+		if v, ok := s.findPrevious(e.Kv.Key, e.Kv.ModRevision); ok {
+			cost += v.valueSize()
+		}
+	}
+	return n, cost
 }
 
 // addAll returns the events with their previous values.

@@ -71,20 +71,13 @@ func TestEndlessRequestIsAFailure(t *testing.T) {
 func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
 	t.Parallel()
 	s, _ := startServer(t, etcdConfig(t))
-	const keys, keysInTxn = 51_000, 100
-	ctx, cancel := context.WithTimeout(t.Context(), 4*zktest.Timeout)
-	defer cancel()
-	for first := 0; first < keys; first += keysInTxn {
-		var txn pb.TxnRequest
-		for i := first; i < first+keysInTxn; i++ {
-			put := &pb.PutRequest{Key: fmt.Appendf(nil, "k%0100d", i), Value: fmt.Append(nil, i)}
-			op := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
-			txn.Success = append(txn.Success, op)
-		}
-		if _, err := s.Propose(ctx, mvcc.NewRecord(&txn)); err != nil {
-			t.Fatal(err)
-		}
+	const keys = 20
+	value := func(i int) string { return fmt.Sprintf("%01000000d", i) }
+	for i := range keys {
+		s.mustPut(t, fmt.Sprintf("k%02d", i), value(i))
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
+	defer cancel()
 	from, to := []byte("k"), []byte("l")
 	w := s.OpenWatches()
 	defer w.Close()
@@ -105,11 +98,8 @@ func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
 		t.Fatalf("got %d events, want %d", len(out[0].Events), keys)
 	}
 	for i, e := range out[0].Events {
-		if e.PrevKv == nil {
-			t.Fatalf("event %d has no previous value, want %d", i, i)
-		}
-		if got := string(e.PrevKv.Value); got != fmt.Sprint(i) {
-			t.Fatalf("event %d has the previous value %q, want %d", i, got, i)
+		if e.PrevKv == nil || string(e.PrevKv.Value) != value(i) {
+			t.Fatalf("event %d is %.200v, want it with its previous value", i, e)
 		}
 	}
 }
