@@ -30,11 +30,15 @@ type CatchUp struct {
 //   - For the others, [CatchUp.Read] reads the history, which needs neither Hub nor Store. Then
 //     [Hub.FinishCatchUp] passes it.
 //
-// If the last round is unfinished, it returns that one instead of a new one.
+// If the last round is unfinished, it only returns that one, and the other watches wait.
 //
 // The CatchUp is nil if no more watches can catch up now. The remaining ones then belong to blocked
 // streams, or wait for revisions that are not stored yet.
 func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
+	if round := h.unfinished; round != nil {
+		h.unfinished = nil
+		return nil, round, nil
+	}
 	var out []WatchResponse
 	job := &CatchUp{}
 	var nearlySynced []*watcher
@@ -75,10 +79,6 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	h.lagging = append(left, tooCostly...)
 	job.watchers = append(job.watchers, tooCostly...)
-	if round := h.unfinished; round != nil {
-		h.unfinished = nil
-		return out, round, nil
-	}
 	from := s.stored + 1
 	for _, w := range job.watchers {
 		from = min(from, w.next)
@@ -104,13 +104,11 @@ func (h *Hub) deliverRecent(
 	prev := prevCache{previous: s}
 	budget := h.limits.previousBytes
 	for _, b := range backlogs {
-		n, cost := prev.affordable(b.incomplete, budget)
-		if n < len(b.incomplete) {
+		if !prev.charge(b.incomplete, &budget) {
 			tooCostly = append(tooCostly, b.watchers...)
 			continue
 		}
-		budget -= cost
-		if err := b.complete(n, &prev); err != nil {
+		if err := b.complete(len(b.incomplete), &prev); err != nil {
 			return nil, nil, err
 		}
 		out = h.deliver(out, b, h.revision)

@@ -157,6 +157,7 @@ func checkWatchReadsInSteps(t *testing.T, keys, valueSize int) {
 			t.Fatal(err)
 		}
 		afterStep(hub.FinishCatchUp(round, s.Store))
+		checkRoundContinuesWithoutWork(t, hub, s.Store)
 	}
 
 	if len(received) != 2 {
@@ -175,6 +176,18 @@ func checkWatchReadsInSteps(t *testing.T, keys, valueSize int) {
 	}
 	if &events[0] != &received[1].Events[0] {
 		t.Error("each watch has its own events, want them shared")
+	}
+}
+
+// A round can have thousands of steps, so they must not match the recent revisions again.
+func checkRoundContinuesWithoutWork(t *testing.T, hub *Hub, s *Store) {
+	t.Helper()
+	if hub.unfinished == nil {
+		return
+	}
+	allocations := testing.AllocsPerRun(1, func() { _, hub.unfinished, _ = hub.StartCatchUp(s) })
+	if allocations > 0 {
+		t.Fatalf("got %v allocations to continue a round, want none", allocations)
 	}
 }
 

@@ -13,7 +13,8 @@ const (
 	maxRecentSize = 4 << 20
 )
 
-// maxPreviousBytes limits the previous values that one Publish or StartCatchUp reads.
+// maxPreviousBytes limits the previous values that one StartCatchUp reads, and those that one
+// Publish reads for watches of ranges.
 const maxPreviousBytes = 16 << 20
 
 // Publish passes a new revision, from the Result of [Store.Apply], to the synced watches. It
@@ -41,15 +42,11 @@ func (h *Hub) Publish(
 				continue
 			}
 			selected := c.filter(list)
-			if c&withPrev != 0 && !group.keys.single {
-				n, cost := prev.affordable(selected, budget)
-				if n < len(selected) {
+			if c&withPrev != 0 {
+				if !group.keys.single && !prev.charge(selected, &budget) {
 					h.markAllUnsynced(group.synced[c])
 					continue
 				}
-				budget -= cost
-			}
-			if c&withPrev != 0 {
 				var err error
 				if selected, err = prev.addAll(selected); err != nil {
 					return nil, err
@@ -139,6 +136,20 @@ func (h *Hub) keepRecent(c Changes) {
 type prevCache struct {
 	previous Previous
 	found    map[*mvccpb.Event]*mvccpb.Event
+}
+
+// charge reports whether a budget of bytes suffices for all events, and deducts their cost. A
+// refusal costs the lookups that it has needed, so that these are limited too.
+func (p *prevCache) charge(events []*mvccpb.Event, budget *int) bool {
+	if len(events)*eventBytes > max(*budget, 0) {
+		return false
+	}
+	n, cost := p.affordable(events, *budget)
+	if n < len(events) {
+		cost = n * eventBytes
+	}
+	*budget -= cost
+	return n == len(events)
 }
 
 // affordable returns how many of the first events can get their previous values until a budget of
