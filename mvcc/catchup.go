@@ -1,10 +1,12 @@
 package mvcc
 
+import "slices"
+
 // Limits on one round of catching up.
 const (
 	maxRoundWatches   = 512      // watches
 	maxRoundRevisions = 1000     // revisions
-	maxRoundWork      = 64 << 10 // revisions times watches
+	maxRoundWork      = 64 << 10 // revisions, or recent events, times watches
 	maxRoundBytes     = 4 << 20  // bytes of values
 )
 
@@ -43,12 +45,13 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	job := &CatchUp{}
 	var nearlySynced []*watcher
 	left := h.lagging[:0]
-	taken, isFull := 0, false
+	taken, work, isFull := 0, 0, false
 	for _, w := range h.lagging {
 		if w.removed {
 			continue
 		}
-		if w.stream.blocked || taken >= maxRoundWatches {
+		hasRoom := taken < maxRoundWatches && work < maxRoundWork
+		if w.stream.blocked || !hasRoom {
 			isFull = isFull || !w.stream.blocked
 			left = append(left, w)
 			continue
@@ -67,6 +70,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 			h.sync(w)
 		case len(h.recent) > 0 && h.recent[0].Revision <= w.next:
 			nearlySynced = append(nearlySynced, w)
+			work += h.countRecentEvents(w.next)
 		default:
 			left = append(left, w)
 			job.watchers = append(job.watchers, w)
@@ -92,6 +96,17 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	job.backlogs = backlogsOf(job.watchers)
 	return out, job, nil
+}
+
+// countRecentEvents returns the number of events from a recent revision on.
+func (h *Hub) countRecentEvents(from int64) (n int) {
+	for _, c := range slices.Backward(h.recent) {
+		if c.Revision < from {
+			break
+		}
+		n += len(c.Events)
+	}
+	return n
 }
 
 // deliverRecent syncs watches whose missed revisions are all in memory. It also returns those that

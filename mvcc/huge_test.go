@@ -250,6 +250,35 @@ func TestManyWatchesOfHugeDeletion(t *testing.T) {
 	}
 }
 
+// Writes wait while StartCatchUp matches recent events with watches.
+func TestCatchUpMatchesRecentEventsInSteps(t *testing.T) {
+	const keys, watches = 5000, 50
+	s := newTestStore(t, Options{})
+	for i := range keys {
+		s.do(put(hugeKey(i), "", 0), nil)
+	}
+	hub := NewHub(s.Revision())
+	from, to := []byte("/"), []byte("0")
+	res := mustApply(t, s.Store, &pb.DeleteRangeRequest{Key: from, RangeEnd: to})
+	if _, err := hub.Publish(res.Revision, res.Events, s.Store); err != nil {
+		t.Fatal(err)
+	}
+	for i := range watches {
+		end := fmt.Append(nil, i)
+		hub.Create(1, &pb.WatchCreateRequest{Key: from, RangeEnd: end, StartRevision: res.Revision})
+	}
+	const limit = 1 + maxRoundWork/keys
+	for hub.Lagging() > 0 {
+		out, round, err := hub.StartCatchUp(s.Store)
+		if err != nil || len(out) == 0 || len(out) > limit {
+			t.Fatalf("got %d responses at once, %v; want 1 to %d", len(out), err, limit)
+		}
+		if round == nil && hub.Lagging() > 0 {
+			t.Fatalf("got no round, although %d watches can catch up", hub.Lagging())
+		}
+	}
+}
+
 // A snapshot from a new leader can have an older Store, in which the previous values are others.
 func TestCatchUpEndsIfStoreBecomesOlder(t *testing.T) {
 	newer, older := newTestStore(t, Options{}), newTestStore(t, Options{})
