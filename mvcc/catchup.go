@@ -32,10 +32,10 @@ type CatchUp struct {
 //   - For the others, [CatchUp.Read] reads the history, which needs neither Hub nor Store. Then
 //     [Hub.FinishCatchUp] passes it.
 //
-// If the last round is unfinished, it only returns that one, and the other watches wait.
+// Watches beyond the limits of a round are left for the next call. If the last round is unfinished,
+// it only returns that one, and the other watches wait.
 //
-// The CatchUp is nil if no more watches can catch up now. The remaining ones then belong to blocked
-// streams, or wait for revisions that are not stored yet.
+// If the CatchUp is nil, the next call is due when a stream is unblocked or a revision is stored.
 func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	if round := h.unfinished; round != nil {
 		h.unfinished = nil
@@ -162,8 +162,8 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 		h.unfinished = c
 		return nil, nil
 	}
-	// All are delivered together. Otherwise the first response could block a stream, and its other
-	// watches would need another round.
+	// The backlogs of a round are delivered together. Otherwise the first response could block a
+	// stream, and its other watches would need another round.
 	var out []WatchResponse
 	for _, b := range c.backlogs {
 		if b.isNeeded(s) {
