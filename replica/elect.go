@@ -150,7 +150,9 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 	if m.voter.AfterCount(m.voterFacts()) {
 		m.restartElection()
 	}
-	if m.leader != nil && n.State == proto.Looking {
+	// A voter that has missed a vote repeats its own, and joins when it gets the answers.
+	votesForThisRole := n.Leader == m.o.ID && n.Round == m.el.Round()
+	if m.leader != nil && n.State == proto.Looking && !votesForThisRole {
 		m.leader.Looking(from)
 	}
 	return err

@@ -64,6 +64,35 @@ func TestMemberDoesNotWaitForVoterThatRefuses(t *testing.T) {
 	e.wantLeader(2, 1, 2)
 }
 
+// A voter that has missed a vote repeats its own after 200 ms, and joins when it gets the answers.
+// If the leader gave up at that moment, each election could end in the same way.
+func TestLeaderWaitsForVoterThatStillVotesForIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		leader  proto.ServerID
+		round   proto.Round
+		givesUp bool
+	}{
+		"the same vote":     {3, 1, false},
+		"another candidate": {1, 1, true},
+		"a later round":     {3, 2, true},
+	} {
+		e := stoppedCluster(t, "vvv", withoutHeartbeats(1, 2, 3), func(o *nodeOptions) {
+			o.EpochWait = 100
+		})
+		n := e.add(3)
+		vote := func(from, leader proto.ServerID, round proto.Round) {
+			v := proto.Notification{State: proto.Looking, Leader: leader, Round: round}
+			n.do(func() { e.must(n.HandleNotification(from, &v)) })
+		}
+		vote(1, 3, 1)
+		vote(2, 3, 1)
+		wantEqual(t, "state after all votes", n.State(), proto.Leading)
+		e.pass(200)
+		vote(1, c.leader, c.round)
+		wantEqual(t, "role has ended after "+name, n.hasEnded(), c.givesUp)
+	}
+}
+
 func TestMemberVotesAgainOnNewConnection(t *testing.T) {
 	e := stoppedCluster(t, "vv", withoutHeartbeats(1, 2))
 	cutBetween(e.meshCut, 1, 2)
