@@ -24,7 +24,7 @@ type backlog struct {
 	incomplete []*mvccpb.Event
 }
 
-// backlogsOf returns empty backlogs for lagging watches, in the order of these.
+// backlogsOf returns empty backlogs for lagging watches, in the order of the watches.
 func backlogsOf(watchers []*watcher) (list []*backlog) {
 	known := map[selection]*backlog{}
 	for _, w := range watchers {
@@ -74,9 +74,9 @@ func (b *backlog) fill(events []*mvccpb.Event) {
 	b.events, b.bytes = missed, bytesOf(missed)
 }
 
-// complete adds the previous values to the next n incomplete events.
-func (b *backlog) complete(n int, prev *prevCache) error {
-	events, err := prev.addAll(b.incomplete[:n])
+// addPrevious adds the previous values to the next n incomplete events.
+func (b *backlog) addPrevious(n int, prev *prevCache) error {
+	events, err := prev.withPrevious(b.incomplete[:n])
 	if err != nil {
 		return err
 	}

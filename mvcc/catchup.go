@@ -16,12 +16,12 @@ const maxFinishBytes = 1 << 20
 // CatchUp is one round of catching up: some lagging watches, and the revisions to read for them.
 type CatchUp struct {
 	historyRange
-	watchers []*watcher
-	backlogs []*backlog
-	complete int // the number of backlogs that need no more previous values
-	history  []Changes
-	isRead   bool
-	prev     prevCache
+	watchers  []*watcher
+	backlogs  []*backlog
+	completed int // the number of backlogs that need no more previous values
+	history   []Changes
+	isRead    bool
+	prev      prevCache
 }
 
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
@@ -89,7 +89,8 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.historyRange = s.storedHistory(from, from+revisions-1)
-	// If some watches have made room for others, an empty round makes the caller come back.
+	// If this call has skipped watches and has synced or ended others, the next call can serve the
+	// skipped ones. It then returns a round even if that is empty, so that the caller calls again.
 	hasMore := isFull && len(job.watchers) < taken
 	if job.from > job.to && !hasMore {
 		return out, nil, nil
@@ -119,11 +120,11 @@ func (h *Hub) deliverRecent(
 	prev := prevCache{previous: s}
 	budget := h.limits.previousBytes
 	for _, b := range backlogs {
-		if !prev.charge(b.incomplete, &budget) {
+		if !prev.tryReserve(b.incomplete, &budget) {
 			tooCostly = append(tooCostly, b.watchers...)
 			continue
 		}
-		if err := b.complete(len(b.incomplete), &prev); err != nil {
+		if err := b.addPrevious(len(b.incomplete), &prev); err != nil {
 			return nil, nil, err
 		}
 		out = h.deliver(out, b, h.revision)
@@ -153,12 +154,13 @@ func (c *CatchUp) Read(view View) (err error) {
 // read. So a call reads only some of them, and the next [Hub.StartCatchUp] continues the round.
 func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	if c.to > s.stored {
-		return nil, nil // an older Store has replaced that of the round, and lacks previous values
+		// A snapshot has replaced the Store with an older one, which lacks the previous values.
+		return nil, nil
 	}
 	if err := c.readPrevious(s, h.limits.finishBytes); err != nil {
 		return nil, err
 	}
-	if c.complete < len(c.backlogs) {
+	if c.completed < len(c.backlogs) {
 		h.unfinished = c
 		return nil, nil
 	}
@@ -177,15 +179,15 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 // readPrevious adds previous values to the backlogs, until a budget of bytes is used up.
 func (c *CatchUp) readPrevious(s *Store, budget int) error {
 	c.prev.previous = s
-	for ; c.complete < len(c.backlogs); c.complete++ {
-		b := c.backlogs[c.complete]
+	for ; c.completed < len(c.backlogs); c.completed++ {
+		b := c.backlogs[c.completed]
 		if !b.isNeeded(s) {
 			b.watchers = nil // it stays incomplete, so it must never be delivered
 			continue
 		}
-		n, cost := c.prev.affordable(b.incomplete, budget)
+		n, cost := c.prev.countWithin(b.incomplete, budget)
 		budget -= cost
-		if err := b.complete(n, &c.prev); err != nil || len(b.incomplete) > 0 {
+		if err := b.addPrevious(n, &c.prev); err != nil || len(b.incomplete) > 0 {
 			return err
 		}
 	}

@@ -279,7 +279,7 @@ func TestCatchUpMatchesRecentEventsInSteps(t *testing.T) {
 	}
 }
 
-// A snapshot from a new leader can have an older Store, in which the previous values are others.
+// A snapshot from a new leader can have an older Store, which has other previous values.
 func TestCatchUpEndsIfStoreBecomesOlder(t *testing.T) {
 	newer, older := newTestStore(t, Options{}), newTestStore(t, Options{})
 	older.do(put("k", "first", 0), nil)

@@ -43,12 +43,12 @@ func (h *Hub) Publish(
 			}
 			selected := c.filter(list)
 			if c&withPrev != 0 {
-				if !group.keys.single && !prev.charge(selected, &budget) {
+				if !group.keys.single && !prev.tryReserve(selected, &budget) {
 					h.markAllUnsynced(group.synced[c])
 					continue
 				}
 				var err error
-				if selected, err = prev.addAll(selected); err != nil {
+				if selected, err = prev.withPrevious(selected); err != nil {
 					return nil, err
 				}
 			}
@@ -138,13 +138,14 @@ type prevCache struct {
 	found    map[*mvccpb.Event]*mvccpb.Event
 }
 
-// charge reports whether a budget of bytes suffices for all events, and deducts their cost. A
-// refusal costs the lookups that it has needed, so that these are limited too.
-func (p *prevCache) charge(events []*mvccpb.Event, budget *int) bool {
+// tryReserve deducts the cost of the events' previous values from a budget of bytes, and reports
+// whether the budget was enough. If it was not, it deducts only eventBytes for each event that it
+// has looked up, so that the budget also limits these lookups.
+func (p *prevCache) tryReserve(events []*mvccpb.Event, budget *int) bool {
 	if len(events)*eventBytes > max(*budget, 0) {
 		return false
 	}
-	n, cost := p.affordable(events, *budget)
+	n, cost := p.countWithin(events, *budget)
 	if n < len(events) {
 		cost = n * eventBytes
 	}
@@ -152,9 +153,9 @@ func (p *prevCache) charge(events []*mvccpb.Event, budget *int) bool {
 	return n == len(events)
 }
 
-// affordable returns how many of the first events can get their previous values until a budget of
+// countWithin returns how many of the first events get their previous values before a budget of
 // bytes is used up, and what they cost. The index has the sizes, so it reads no value.
-func (p *prevCache) affordable(events []*mvccpb.Event, budget int) (n, cost int) {
+func (p *prevCache) countWithin(events []*mvccpb.Event, budget int) (n, cost int) {
 	s, isStore := p.previous.(*Store)
 	for ; n < len(events) && cost < budget; n++ {
 		cost += eventBytes
@@ -169,8 +170,8 @@ func (p *prevCache) affordable(events []*mvccpb.Event, budget int) (n, cost int)
 	return n, cost
 }
 
-// addAll returns the events with their previous values.
-func (p *prevCache) addAll(events []*mvccpb.Event) ([]*mvccpb.Event, error) {
+// withPrevious returns the events with their previous values.
+func (p *prevCache) withPrevious(events []*mvccpb.Event) ([]*mvccpb.Event, error) {
 	if err := p.readInBulk(events); err != nil {
 		return nil, err
 	}
