@@ -111,6 +111,10 @@ func TestDeletedName(t *testing.T) {
 		if err, fails := failures.Load(host); fails {
 			return nil, err.(error)
 		}
+		// With the peer's address, a late first lookup of this name would take it from the peer.
+		if host == "third.test" {
+			return []netip.Addr{netip.MustParseAddr("127.0.0.3")}, nil
+		}
 		return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
 	}, zap.NewNop())
 	t.Cleanup(r.Close)
