@@ -90,7 +90,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.historyRange = s.storedHistory(from, from+revisions-1)
 	// If this call has skipped watches and has synced or ended others, the next call can serve the
-	// skipped ones. It then returns a round even if that is empty, so that the caller calls again.
+	// skipped ones. So this call returns a round even if it is empty, and the caller calls again.
 	hasMore := isFull && len(job.watchers) < taken
 	if job.from > job.to && !hasMore {
 		return out, nil, nil

@@ -154,7 +154,8 @@ func (p *prevCache) tryReserve(events []*mvccpb.Event, budget *int) bool {
 }
 
 // countWithin returns how many of the first events get their previous values before a budget of
-// bytes is used up, and what they cost. The index has the sizes, so it reads no value.
+// bytes is used up, and what they cost. The last of them may exceed the budget. The index has the
+// sizes, so no value is read.
 func (p *prevCache) countWithin(events []*mvccpb.Event, budget int) (n, cost int) {
 	s, isStore := p.previous.(*Store)
 	for ; n < len(events) && cost < budget; n++ {
