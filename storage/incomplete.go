@@ -37,6 +37,24 @@ const incompleteName = "incomplete"
 // [Store.Purge] removes them once it keeps only later snapshots.
 const corruptPrefix = "damaged."
 
+// DivergedPrefix takes the place of corruptPrefix after [Store.SetDiverged]. These files may have
+// acknowledged writes that no other server has, so no purge removes them.
+const DivergedPrefix = "diverged."
+
+const divergedReason = "its tree differed from that of a quorum, and was being replaced"
+
+// SetDiverged is [Store.SetIncomplete] for a history that differs from that of a quorum, and that a
+// snapshot is about to replace.
+func (s *Store) SetDiverged() error { return s.SetIncomplete(divergedReason) }
+
+// prefixFor returns the prefix for the files of a history that is incomplete for a reason.
+func prefixFor(reason string) string {
+	if reason == divergedReason {
+		return DivergedPrefix
+	}
+	return corruptPrefix
+}
+
 // IncompleteError reports that the history is marked as incomplete. See [Store.SetIncomplete].
 type IncompleteError struct {
 	File   string // the file "incomplete"
@@ -95,7 +113,7 @@ func (s *Store) SetIncomplete(reason string) error {
 	text := reason + "\n\n" +
 		"This server does not vote until it has received the leader's state.\n" +
 		"Then it removes this file and renames its old logs and snapshots to " +
-		corruptPrefix + "*.\n"
+		prefixFor(reason) + "*.\n"
 	if err := s.replaceFile(s.incompleteFile(), []byte(text)); err != nil {
 		return fmt.Errorf("mark the history as incomplete: %w", err)
 	}
@@ -163,21 +181,28 @@ func (s *Store) markComplete() error {
 // that was renamed earlier.
 //
 // If the server was stopped while it installed a leader's snapshot, that snapshot is renamed too.
-func (s *Store) renameCorrupt() error {
+func (s *Store) renameCorrupt(prefix string) error {
 	files, err := s.filesExcept("")
 	if err != nil {
 		return err
 	}
+	if prefix == DivergedPrefix { // a truncation may have come before the comparison
+		replaced, err := s.replacedFiles()
+		if err != nil {
+			return err
+		}
+		files = append(files, replaced...)
+	}
 	for _, path := range files {
-		kept, err := s.unusedName(path)
+		kept, err := s.unusedName(prefix, path)
 		if err != nil {
 			return err
 		}
 		if err := s.opt.FS.Rename(path, kept); err != nil {
 			return err
 		}
-		s.opt.Log.Warn("renamed a file of the damaged history", zap.String("file", path),
-			zap.String("as", kept))
+		s.opt.Log.Warn("renamed a file of the "+strings.TrimSuffix(prefix, ".")+" history",
+			zap.String("file", path), zap.String("as", kept))
 	}
 	for _, dir := range []string{s.logDir, s.snapDir} {
 		if err := s.opt.FS.SyncDir(dir); err != nil {
@@ -187,10 +212,10 @@ func (s *Store) renameCorrupt() error {
 	return nil
 }
 
-// unusedName returns an unused name for a damaged file.
-func (s *Store) unusedName(path string) (string, error) {
+// unusedName returns an unused name with a prefix, for a file that leaves the history.
+func (s *Store) unusedName(prefix, path string) (string, error) {
 	dir, name := filepath.Split(path)
-	free := filepath.Join(dir, corruptPrefix+name)
+	free := filepath.Join(dir, prefix+name)
 	for n := 2; ; n++ {
 		_, err := s.opt.FS.Stat(free)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -199,6 +224,6 @@ func (s *Store) unusedName(path string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		free = filepath.Join(dir, corruptPrefix+name+"."+strconv.Itoa(n))
+		free = filepath.Join(dir, prefix+name+"."+strconv.Itoa(n))
 	}
 }

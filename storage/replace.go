@@ -43,7 +43,7 @@ func (s *Store) BeginReplace(z proto.Zxid) error {
 	var incomplete *IncompleteError
 	err := s.checkComplete()
 	if errors.As(err, &incomplete) {
-		err = s.renameCorrupt()
+		err = s.renameCorrupt(prefixFor(incomplete.Reason))
 	}
 	if err == nil {
 		err = s.log.mark.lower(z)
@@ -203,4 +203,20 @@ func (s *Store) renameReplaced(files []string) error {
 		}
 	}
 	return nil
+}
+
+// replacedFiles returns the paths of the files that snapshots and truncations have left.
+func (s *Store) replacedFiles() (paths []string, err error) {
+	for _, dir := range slices.Compact([]string{s.logDir, s.snapDir}) {
+		names, err := s.opt.FS.ReadDir(dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if strings.HasPrefix(name, replacedPrefix) {
+				paths = append(paths, filepath.Join(dir, name))
+			}
+		}
+	}
+	return paths, nil
 }

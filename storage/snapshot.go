@@ -12,7 +12,7 @@ import (
 )
 
 // Image is the state of the tree and the sessions at one zxid. It is the content of a
-// snapshot.
+// snapshot. An image whose Nodes can end early also has a method Err, which then returns an error.
 type Image interface {
 	Zxid() proto.Zxid
 	// Digest returns the digest of the tree. It returns false if digests are disabled.
@@ -131,6 +131,9 @@ func (s *snapWriter) body(img Image) {
 		s.buf = st.Append(s.buf)
 		return s.flushIfFull()
 	})
+	if img, ok := img.(interface{ Err() error }); ok && s.err == nil {
+		s.err = img.Err()
+	}
 	s.buf = proto.AppendStr(s.buf, endOfNodes)
 }
 

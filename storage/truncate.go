@@ -3,7 +3,11 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 
+	"go.uber.org/zap"
+
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 
@@ -18,6 +22,7 @@ type truncation struct {
 	file      *dataFile  // the log to shorten
 	at        int64      // its new length
 	last      proto.Zxid // the new end of the history
+	keep      bool       // what is removed stays in files "replaced.*"
 }
 
 // Truncate removes all transactions after z. A leader requests that if this server has logged
@@ -27,6 +32,10 @@ type truncation struct {
 // valid snapshot at or before z must remain, and logs without a gap from there up to z. Otherwise
 // Truncate changes nothing and returns [ErrCannotTruncate]. The log continues after z in a new
 // file. The caller must also restore the tree in memory again.
+//
+// The transactions may have been committed, if the ensemble was restored without this server. That
+// shows only later, when the members compare their trees. So Truncate leaves what it removes in
+// files "replaced.*", as [Store.EndReplace] does.
 //
 // After any other error the log accepts no more transactions. If the server crashes during
 // Truncate, the history ends somewhere between z and its previous end. The leader then truncates it
@@ -67,7 +76,7 @@ func (s *Store) truncateBy(plan func(proto.Zxid) (truncation, error), z proto.Zx
 // planTruncation determines what must be removed. It checks that the rest of the history leads to
 // z.
 func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
-	var c truncation
+	c := truncation{keep: true}
 	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	if err != nil {
 		return c, err
@@ -166,8 +175,12 @@ func (s *Store) truncate(c truncation) error {
 	if err := s.log.mark.lower(c.last); err != nil {
 		return err
 	}
+	remove := s.opt.FS.Remove
+	if c.keep {
+		remove = s.setAside
+	}
 	for i := len(c.snapshots) - 1; i >= 0; i-- {
-		if err := s.opt.FS.Remove(c.snapshots[i].path); err != nil {
+		if err := remove(c.snapshots[i].path); err != nil {
 			return err
 		}
 	}
@@ -175,7 +188,7 @@ func (s *Store) truncate(c truncation) error {
 		return err
 	}
 	for i := len(c.logs) - 1; i >= 0; i-- {
-		if err := s.opt.FS.Remove(c.logs[i].path); err != nil {
+		if err := remove(c.logs[i].path); err != nil {
 			return err
 		}
 		if err := s.syncDir(s.logDir); err != nil {
@@ -185,5 +198,59 @@ func (s *Store) truncate(c truncation) error {
 	if c.file == nil {
 		return nil
 	}
+	if c.keep {
+		// A server with a full disk must be able to join.
+		if err := s.copyAside(c.file.path, c.last); err != nil {
+			s.opt.Log.Warn("cannot keep a copy of the truncated transactions", zap.Error(err))
+		}
+	}
 	return s.truncateLog(c.file.path, c.at)
+}
+
+// setAside removes a file from the history, and keeps it under another name.
+func (s *Store) setAside(path string) error {
+	kept, err := s.unusedName(replacedPrefix, path)
+	if err != nil {
+		return err
+	}
+	return s.opt.FS.Rename(path, kept)
+}
+
+// copyAside copies the transactions of a log that follow z to a log outside of the history. The
+// copy is not synced, because no start needs it, and the leader waits for this server.
+func (s *Store) copyAside(log string, z proto.Zxid) error {
+	var f vfs.File
+	var b Batch
+	at := int64(fileHeaderSize)
+	err := eachRecord(s.opt.FS, log, s.opt.MaxRecord, func(rec *bufferedRecord) (err error) {
+		if rec.Header.Zxid <= z {
+			return nil
+		}
+		if f == nil {
+			if f, err = s.createAside(rec.Header.Zxid); err != nil {
+				return err
+			}
+		}
+		b.Reset()
+		b.Add(rec.Header.Zxid, rec.Txn)
+		n, err := f.WriteAt(b.seal(), at)
+		at += int64(n)
+		return err
+	}, nil)
+	if f != nil {
+		err = errors.Join(err, f.Close())
+	}
+	return err
+}
+
+func (s *Store) createAside(first proto.Zxid) (vfs.File, error) {
+	name, err := s.unusedName(replacedPrefix, filepath.Join(s.logDir, logName(first)))
+	if err != nil {
+		return nil, err
+	}
+	f, err := s.opt.FS.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	return f, writeLogHeader(f, false)
 }

@@ -3,6 +3,9 @@ package persist
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -43,7 +46,7 @@ func (h *History) hasPeers() bool { return h.Member && !h.Alone }
 
 // Snapshot writes a snapshot. It makes the keys durable first, so that a restart does not need
 // older logs.
-func (h *History) Snapshot(img *replica.Image) (storage.SnapshotInfo, error) {
+func (h *History) Snapshot(img storage.Image) (storage.SnapshotInfo, error) {
 	if err := h.syncKeys(); err != nil {
 		return storage.SnapshotInfo{}, fmt.Errorf("sync the etcd key space: %w", err)
 	}
@@ -83,6 +86,26 @@ func (h *History) Install(
 	h.lacksOnlyKeys = false
 	h.removeUnusableKeys()
 	return info, nil
+}
+
+// KeepDiverged makes the next Install keep the old logs and snapshots for good. The member's tree
+// differs from that of a quorum, so they may have writes that no other server has.
+func (h *History) KeepDiverged() error {
+	h.lacksOnlyKeys = false
+	return h.Store.SetDiverged()
+}
+
+// DivergedFiles returns a pattern for each directory that has files which were kept in this way.
+// Any goroutine may call it.
+func (h *History) DivergedFiles() (patterns []string) {
+	snapshots, logs := h.Store.Dirs()
+	isKept := func(name string) bool { return strings.HasPrefix(name, storage.DivergedPrefix) }
+	for _, dir := range slices.Compact([]string{snapshots, logs}) {
+		if names, _ := h.Store.FS().ReadDir(dir); slices.ContainsFunc(names, isKept) {
+			patterns = append(patterns, filepath.Join(dir, storage.DivergedPrefix+"*"))
+		}
+	}
+	return patterns
 }
 
 // installTree makes img the newest snapshot, and sets the old logs and snapshots aside.

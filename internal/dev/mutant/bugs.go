@@ -204,7 +204,7 @@ var Bugs = []Bug{
 	// Recovery.
 	bug("SnapshotBeforeKeys", "a snapshot is durable before the etcd keys up to its zxid",
 		after("internal/data/persist/history.go",
-			`Snapshot(img *replica.Image) (storage.SnapshotInfo, error) {`,
+			`Snapshot(img storage.Image) (storage.SnapshotInfo, error) {`,
 			`info, err := h.Store.WriteSnapshot(img)
 				return info, mutant.Join(err, h.syncKeys())`)),
 	bug("KeysNotSynced", "the etcd keys are not synced",
