@@ -73,6 +73,8 @@ const ExtAwaitsCommit Extensions = 1 << 12
 
 // ExtTruncate means that a learner accepts a TRUNC to a zxid of an earlier epoch than its last one.
 // It checks that its history contains that zxid, and otherwise asks for a snapshot.
+//
+// Deprecated: a zxid is no proof of a history, so only [ExtCompareTree] allows such a TRUNC.
 const ExtTruncate Extensions = 1 << 13
 
 // ExtLacksKeys means that a server has the etcd API, but no usable keys.
@@ -84,6 +86,11 @@ const ExtRepairsKeys Extensions = 1 << 15
 // ExtOnlySessions means that a server with [ExtLacksKeys] has transactions, but none that has
 // written a znode or a key. So an empty snapshot can stand for its history.
 const ExtOnlySessions Extensions = 1 << 16
+
+// ExtCompareTree means that a server compares its tree with those of the others. If the leader does
+// so too, a learner accepts a TRUNC to a zxid of an earlier epoch than its last one. It checks that
+// its history contains that zxid, and otherwise asks for a snapshot.
+const ExtCompareTree Extensions = 1 << 17
 
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets
 // contain extensions.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"zebu/proto"
+	"zebu/replica/internal/compare"
 	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
-	"zebu/replica/internal/keycheck"
 	"zebu/replica/internal/learners"
 	"zebu/replica/internal/space"
 )
@@ -18,6 +18,12 @@ func (m *Member) handleLearnerAsk(from *learners.Link, data []byte) error {
 	a, err := proto.DecodeAsk(data)
 	if err != nil {
 		return err
+	}
+	if subject, report, ok := compare.Decode(a); ok {
+		if rounds := m.leader.rounds[subject]; rounds != nil {
+			rounds.HandleReport(from, report)
+		}
+		return nil
 	}
 	switch l := m.leader; a.Kind {
 	case extension.AskReadIndex:
@@ -31,10 +37,6 @@ func (m *Member) handleLearnerAsk(from *learners.Link, data []byte) error {
 	case extension.AskClientURLs:
 		m.peers.SetURL(from.ID, a.Text)
 		m.call(etcdcalls.RemoteCall(from, a))
-	case extension.AskForDigest, extension.AskSameDigest, extension.AskOtherDigest:
-		if l.keys != nil {
-			l.keys.HandleReport(from, a)
-		}
 	case extension.AskOwnSpace:
 		l.space.HandleReport(from, a)
 	case extension.AskKeeper:
@@ -47,16 +49,11 @@ func (m *Member) handleLearnerAsk(from *learners.Link, data []byte) error {
 
 // handleLeaderAsk handles an ASK packet on a learner.
 func (m *Member) handleLeaderAsk(x exclusive, a proto.Ask) {
+	if subject, message, ok := compare.Decode(a); ok {
+		m.handleComparison(subject, message)
+		return
+	}
 	switch a.Kind {
-	case extension.AskLeaderDigest:
-		if x.Etcd() == nil {
-			return
-		}
-		if report, ok := keycheck.Compare(a, x.keyVersion()); ok {
-			x.uplink.send(extension.AskPacket(report))
-		}
-	case extension.AskKeyState:
-		m.learner.keysWrong = m.keys.HandleVerdict(a)
 	case extension.AskEnsembleSpace:
 		m.learner.spaceExhausted = space.SaysExhausted(a)
 	case extension.AskKeeper:

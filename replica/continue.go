@@ -27,7 +27,7 @@ func (m *Member) Continue() {
 	if m.r.mode == leading {
 		m.leader.serveRenewals(m.r)
 	}
-	m.continueKeyCheck()
+	m.continueComparisons()
 	if m.r.mode == leading {
 		m.leader.closeOrphans(m.r)
 	}

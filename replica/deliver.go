@@ -103,7 +103,7 @@ func (m *Member) startService(x exclusive) error {
 	if mode == readOnly {
 		return x.start(mode, epochStart)
 	}
-	m.startKeyCheck()
+	m.startComparisons()
 	// Every release that renews session leases also confirms the keepalives of etcd's leases.
 	x.kv.EnterEpoch(epochStart.Epoch(), mode == leading || m.peers.Has(m.leaderID, proto.ExtRenew))
 	if err := x.start(mode, epochStart); err != nil {

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"zebu/proto"
-	"zebu/replica/internal/keycheck"
 	"zebu/zab"
 )
 
@@ -97,7 +96,10 @@ func (m *Member) Wrote(reread *Replica) {
 		m.learner.incoming = nil
 		incoming.state.FuzzyUntil = incoming.Applied()
 		m.r.locked().replaceState(incoming, 0)
-		m.keys.State = keycheck.KeysUnchecked
+		// The old files have been set aside like damaged ones, which costs the vote until EnterEpoch.
+		m.voter.Damaged = m.voter.Damaged || m.tree.State.Differs()
+		m.keys.Installed()
+		m.tree.Installed()
 	}
 	switch {
 	case m.leader != nil:

@@ -29,7 +29,7 @@
 //	failover     heartbeats, a hanging disk, and reasons not to lead
 //	learners     a leader's links, and the answers that wait for a quorum
 //	extension    our additions to the protocol between servers
-//	keycheck     comparing the members' etcd keys
+//	compare      comparing the members' trees and etcd keys
 //	space        whether the ensemble has disk space for more keys
 //
 // # Locks

@@ -96,7 +96,7 @@ func (m *Member) readOnlyAt() proto.Millis {
 		return 0
 	}
 	noState := m.Lost() && m.r.LastLogged() == 0
-	if noState || m.voter.Superseded() {
+	if noState || m.voter.Excluded() {
 		return 0
 	}
 	return m.electionTimer.start + max(2000, m.o.Timing.Tick)
@@ -136,6 +136,7 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 		}
 		m.restartElection()
 	}
+	m.noticeLaterEpoch(from, n)
 	if !m.voter.AdmitVote(from, n, m.voterFacts()) {
 		return nil
 	}

@@ -120,10 +120,10 @@ func (s *server) SetRole(role *replica.Role) error {
 	return nil
 }
 
-// SendMessages sends the packets of ZAB.
+// SendMessages sends the packets of ZAB, and the ASK packets with which members compare their trees.
 func (s *server) SendMessages(messages []zab.Message) error {
 	for _, msg := range messages {
-		if s.id == 1 || msg.To == 1 {
+		if (s.id == 1 || msg.To == 1) && msg.Packet.Type != proto.PacketAsk {
 			fmt.Printf("  %d -> %d %v\n", s.id, msg.To, msg.Packet.Type)
 		}
 		s.ensemble.post(msg.To, func(m *replica.Member) { m.Recv(s.id, msg.Packet) })

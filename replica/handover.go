@@ -2,6 +2,7 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/compare"
 	"zebu/replica/internal/failover"
 	"zebu/replica/internal/phase"
 	"zebu/zab"
@@ -47,7 +48,8 @@ func (m *Member) wantsHandOver() bool {
 // be connected to a follower, and is no candidate anyway.
 func (m *Member) tellLeader() {
 	l := m.learner
-	avoids := m.avoidance.Reasons() != 0 || m.disk.Stalls() || m.keys.State.Differs()
+	differs := m.keys.State.Differs() || m.tree.State == compare.Wrong
+	avoids := m.avoidance.Reasons() != 0 || m.disk.Stalls() || differs
 	if avoids == l.avoids || l.Observer() || !m.peers.Has(m.leaderID, proto.ExtAvoidLeading) {
 		return
 	}

@@ -5,10 +5,11 @@ import (
 
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica/internal/compare"
 	"zebu/replica/internal/conns"
 	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
-	"zebu/replica/internal/keycheck"
 	"zebu/replica/internal/learners"
 	"zebu/replica/internal/requests"
 	"zebu/replica/internal/space"
@@ -27,15 +28,20 @@ type leaderRole struct {
 	handshakes    learners.Queue[conns.Handshake] // of this server's clients; in Deliver
 	revalidations learners.Queue[proto.Touch]     // for the learners' clients; in Continue
 	renewals      learners.Queue[proto.Renewal]   // session leases; in Continue
+	refusals      learners.Queue[struct{}]        // of learners from a later epoch; in Ready
 
 	// renewed has the last answer about session leases for each learner's heartbeats.
 	renewed map[proto.ServerID]*proto.Renewal
+
+	// votedLater has the servers whose votes show that they have entered a later epoch.
+	votedLater quorum.Set
 
 	// Work for [Member.Continue].
 	renewalRequests []renewalRequest
 	orphans         []proto.SessionID // own ephemeral nodes but do not exist
 
-	keys *keycheck.Rounds // nil before service begins, and without a key space
+	// rounds has nil before service begins, and for a subject without a digest.
+	rounds [compare.Subjects]*compare.Rounds
 	// lastLeaseTxn is the last zxid that was proposed before etcd's leases were paused.
 	lastLeaseTxn proto.Zxid
 	space        space.Decider

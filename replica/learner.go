@@ -27,7 +27,7 @@ type learnerRole struct {
 
 	// What the leader has said.
 	spaceExhausted bool
-	keysWrong      bool // this server must connect again, to ask for a snapshot
+	wrong          error // why this server must connect again, to ask for a snapshot, or nil
 }
 
 // sendAsLearner tells the leader what it does not know yet.
@@ -183,11 +183,11 @@ func (m *Member) SnapshotLoaded(l *Loader, z proto.Zxid) error {
 	if l.Etcd == nil && store != nil && !store.Empty() {
 		return errWithoutEtcd
 	}
-	if err := m.keys.AdmitSnapshot(m.peers.Of(m.leaderID).Extensions, store, l.Etcd); err != nil {
-		m.DelayElection(m.disk.SyncTimeout)
+	if err := l.Finish(z); err != nil {
 		return err
 	}
-	if err := l.Finish(z); err != nil {
+	if err := m.admitSnapshot(l.r); err != nil {
+		m.DelayElection(m.disk.SyncTimeout)
 		return err
 	}
 	l.r.state.FuzzyUntil = math.MaxInt64 // it may contain later transactions than its zxid says

@@ -65,12 +65,15 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 		m.closeLink(from, membership.ErrNoMember)
 	case p.Type == proto.PacketRenew:
 		m.recvRenewal(from, p)
+	case m.comesFromLaterEpoch(from, &p):
+		m.leader.refusals.Push(m.leader.Confirm(), m.leader.links.Of(from), struct{}{})
 	case m.leader != nil:
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
-		if p.Type == proto.PacketLeaderInfo && m.mustAskForKeys() {
+		if p.Type == proto.PacketLeaderInfo && m.mustAskForSnapshot() {
 			m.learner.RequestSnapshot()
 		}
+		m.noticeEarlierEpoch(&p)
 		m.learner.Recv(p)
 	case m.master() != nil:
 		m.master().Recv(from, p)

@@ -7,10 +7,10 @@ import (
 	"zebu/election"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/compare"
 	"zebu/replica/internal/eligibility"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/failover"
-	"zebu/replica/internal/keycheck"
 	"zebu/replica/internal/membership"
 	"zebu/replica/internal/phase"
 	"zebu/zab"
@@ -96,7 +96,7 @@ type Member struct {
 	// What outlives a role, of the knowledge about this server and the others.
 	peers      extension.Peers
 	admission  membership.Admission
-	keys       keycheck.Check
+	keys, tree compare.Check
 	lowOnSpace bool
 
 	// Work that passes between the steps of [Member.Run] and the caller.
@@ -142,12 +142,14 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 	m.disk.SyncTimeout = syncTimeout
 	m.peers = extension.NewPeers(extension.Features{
 		FastFailover: o.FastFailover,
+		Digest:       !r.opt.Znode.NoDigest,
 		Etcd:         r.opt.Etcd,
 		Keeper:       r.opt.Znode.Keeper,
 		CatchUp:      o.SendWindow != 0,
 	})
+	m.keys.Subject, m.tree.Subject = compare.Keys, compare.Tree
 	if d.KeysDiffer {
-		m.keys.State = keycheck.KeysDisputed
+		m.keys.State = compare.Disputed
 	}
 	return m
 }
@@ -194,9 +196,7 @@ func (m *Member) Advance(now Clock) {
 // transaction that closes it is never proposed.
 func (m *Member) Tick() {
 	m.voter.Tick(m.now())
-	if m.leader != nil && m.leader.keys != nil {
-		m.leader.keys.Tick(m.now(), m.o.Timing.Tick)
-	}
+	m.scheduleComparisons()
 	m.r.locked().conns.CloseOverdue(m.disk.JoinTime())
 	if !m.transferring() {
 		m.r.Tick()

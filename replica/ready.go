@@ -100,6 +100,7 @@ func (m *Member) Ready() (out Ready) {
 	m.deliveries, m.delivered = z.Deliver, 0
 	if z.Confirmed != 0 {
 		m.leader.confirm(z.Confirmed, m.r.kv, m.readIndex())
+		z.Messages = m.appendRefusals(z.Messages)
 	}
 	out.Messages, out.Queries = z.Messages, z.Queries
 	out.Drop = append(z.Drop, m.drops...)

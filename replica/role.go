@@ -101,7 +101,7 @@ func (m *Member) startRole(d *election.Decision) {
 		SendWindow:    m.o.SendWindow,
 		LastCounter:   m.o.LastCounter,
 		MaxBuffer:     m.o.MaxBuffer,
-		Extensions:    m.peers.Own() | m.r.keyExtensions() | m.keys.Extensions(false),
+		Extensions:    m.leaderExtensions(),
 	}, m.roleTime())}
 	m.leader.renewed = map[proto.ServerID]*proto.Renewal{}
 }
@@ -118,7 +118,7 @@ func (m *Member) startLearner() {
 		Log:           m.log,
 		Refetch:       m.needsSnapshot || m.Lost(),
 		Timing:        m.o.Timing,
-		Extensions:    m.peers.Own() | m.r.keyExtensions(),
+		Extensions:    m.peers.Own() | m.r.keyExtensions() | m.epochExtensions(),
 		MaxBuffer:     m.o.MaxBuffer,
 	}
 	leaderHasTxns := m.el.Vote().Zxid.Counter() > 0

@@ -4,6 +4,7 @@ import (
 	"zebu/election"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/compare"
 	"zebu/replica/internal/phase"
 	"zebu/zab"
 )
@@ -97,3 +98,23 @@ func (m *Member) KeyState() KeyState { return KeyState(m.keys.State) }
 // RefusesKeys reports whether this server has refused a snapshot with [ErrUncheckedKeys], and has
 // not joined a leader since.
 func (m *Member) RefusesKeys() bool { return m.keys.Refused }
+
+// TreeState returns the result of comparing the tree with those of the other members.
+// refuses says that this server has refused a snapshot because the members' trees differ, and has
+// not joined a leader since.
+func (m *Member) TreeState() (state KeyState, refuses bool) {
+	return KeyState(m.tree.State), m.tree.Refused
+}
+
+// Intact reports whether this server serves a committed state that is not in doubt. A wrong digest
+// in a transaction is a doubt, unless the members have compared their trees since.
+func (m *Member) Intact() bool {
+	if !m.Serving() || m.r.lacksKeys() || m.keys.State.Differs() || m.tree.State != compare.Equal {
+		return false
+	}
+	compared := m.compares(compare.Tree, m.leaderID)
+	if m.leader != nil {
+		compared = m.leader.rounds[compare.Tree].Shared() && m.Config().Voters().Len() > 1
+	}
+	return compared || m.r.state.DigestMismatches == 0
+}

@@ -3,12 +3,12 @@ package replica
 import (
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/compare"
 	"zebu/replica/internal/conns"
 	"zebu/replica/internal/eligibility"
 	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/failover"
-	"zebu/replica/internal/keycheck"
 	"zebu/replica/internal/reads"
 	"zebu/replica/internal/reports"
 	"zebu/replica/internal/requests"
@@ -52,8 +52,9 @@ type (
 	Compaction etcdcalls.Compaction
 	// LeaseCounts counts the operations on etcd's leases since the start.
 	LeaseCounts etcdcalls.LeaseCounts
-	// KeyState is what a member knows about its etcd keys from comparing them with the others.
-	KeyState keycheck.KeyState
+	// KeyState is what a member knows about its etcd keys, or about its tree, from comparing them
+	// with those of the others.
+	KeyState compare.State
 	// SpaceState says whether an ensemble has disk space for more etcd keys.
 	SpaceState space.State
 	// Reason is a reason for a member not to lead.
@@ -120,7 +121,7 @@ func (img *Image) Sessions(yield func(proto.SessionID, int32) bool) {
 
 // Differs reports whether a member in this state must not serve its keys, and must keep their files
 // when they are replaced.
-func (s KeyState) Differs() bool { return keycheck.KeyState(s).Differs() }
+func (s KeyState) Differs() bool { return compare.State(s).Differs() }
 
 // String describes the most important of the reasons, or returns "".
 func (r Reason) String() string { return failover.Reason(r).String() }
@@ -141,10 +142,10 @@ const (
 
 // States of a key space.
 const (
-	KeysUnchecked = KeyState(keycheck.KeysUnchecked)
-	KeysEqual     = KeyState(keycheck.KeysEqual)
-	KeysDisputed  = KeyState(keycheck.KeysDisputed)
-	KeysWrong     = KeyState(keycheck.KeysWrong)
+	KeysUnchecked = KeyState(compare.Unchecked)
+	KeysEqual     = KeyState(compare.Equal)
+	KeysDisputed  = KeyState(compare.Disputed)
+	KeysWrong     = KeyState(compare.Wrong)
 )
 
 // States of the disk space.
@@ -162,7 +163,7 @@ const (
 )
 
 // ErrUncheckedKeys is the reason why a learner refuses a snapshot.
-var ErrUncheckedKeys = keycheck.ErrUncheckedKeys
+var ErrUncheckedKeys = compare.ErrUncheckedKeys
 
 // IsWrite reports whether an operation becomes a transaction.
 func IsWrite(op proto.OpCode) bool { return requests.IsWrite(op) }

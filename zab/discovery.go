@@ -15,7 +15,7 @@ import (
 // Once the epoch is chosen, a member that has accepted a later one cannot join it. That later epoch
 // comes from a leader that never had a quorum. ZooKeeper's leader leaves such a member outside.
 // This leader ends its role once it is broadcasting, so that the next epoch can include all
-// members.
+// members. The caller keeps away a member that has also entered a later epoch.
 func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	if p.phase != unknown {
 		return errUnexpected
@@ -45,7 +45,7 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	p.hasKeys = extensions&(proto.ExtEtcd|proto.ExtLacksKeys) == proto.ExtEtcd
 	p.reportsProgress = extensions&l.o.Extensions&proto.ExtProgress != 0
 	p.awaitsCommit = extensions&proto.ExtAwaitsCommit != 0
-	p.checksTruncation = extensions&proto.ExtTruncate != 0
+	p.checksTruncation = extensions&l.o.Extensions&proto.ExtCompareTree != 0
 	p.configVersion = proto.Zxid(info.ConfigVersion)
 	p.phase = registered
 	switch l.phase {

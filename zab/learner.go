@@ -87,13 +87,15 @@ func NewLearner(o LearnerOptions, now proto.Millis) *Learner {
 	if o.Observer {
 		t = proto.PacketObserverInfo
 	}
-	data := appendExtensions(info.Append(nil), o.Extensions, o.MaxBuffer)
+	data := o.Extensions.Append(info.Append(nil))
+	if o.Extensions != 0 { // the current epoch would otherwise come too late, with ACKEPOCH
+		data = proto.AppendInt32(proto.AppendInt32(data, o.MaxBuffer), int32(o.CurrentEpoch))
+	}
 	l.send(t, proto.MakeZxid(o.AcceptedEpoch, 0), data)
 	return l
 }
 
-// appendExtensions appends the fields that only zebu servers exchange to the data of FOLLOWERINFO,
-// OBSERVERINFO or LEADERINFO.
+// appendExtensions appends the fields that only zebu servers exchange to the data of LEADERINFO.
 func appendExtensions(data []byte, e proto.Extensions, maxBuffer int32) []byte {
 	return e.AppendMaxBuffer(e.Append(data), maxBuffer)
 }

@@ -39,8 +39,9 @@ func (s syncPlan) message(p *peer) Message {
 // with counter 0 belongs to no transaction, so there is nothing to truncate.
 //
 // If the next transaction is of a later epoch, the zxids do not show where the two histories part.
-// But a zxid identifies a transaction and the history before it. So a learner that finds prev in
-// its own history has proved that they are equal up to there. ZooKeeper's learner does not look.
+// They are equal up to prev if the learner finds prev in its own history, unless a restore has made
+// the ensemble use zxids again. So the learner must look for prev, and must compare its tree
+// afterwards. ZooKeeper's learner does neither.
 func choosePlan(p *peer, prev, next, end proto.Zxid) syncPlan {
 	switch {
 	case prev == p.last || isEpochStart(p.last):

@@ -3,6 +3,7 @@ package voting
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ const (
 	takesOver     = "takes over from a leader without keys"
 	standalone    = "standalone"
 	noCommit      = "no commit in epoch " // and its number
+	outside       = "stays outside with the data of epoch %d"
 )
 
 // Load reads the state of the member id, whose history ends at last.
@@ -29,7 +31,15 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 	if err != nil {
 		return replica.Voting{}, err
 	}
+	var outsideIn proto.Epoch
+	_, _ = fmt.Sscanf(line, outside, &outsideIn) // it stays 0 for any other line
 	switch {
+	case outsideIn != 0:
+		// The file is out of date if another program has entered an epoch since.
+		if current, err := store.CurrentEpoch(); err == nil && current > outsideIn {
+			outsideIn = 0
+		}
+		return replica.Voting{OutsideIn: outsideIn}, nil
 	case line == awaitsHistory:
 		// The file is out of date if the server has entered an epoch since.
 		current, err := store.CurrentEpoch()
@@ -48,6 +58,9 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 
 // Save stores the state of a member durably.
 func Save(store *storage.Store, v replica.Voting) error {
+	if v.OutsideIn != 0 {
+		return store.SetVoters(fmt.Sprintf(outside, v.OutsideIn))
+	}
 	if v.AwaitsHistory {
 		return store.SetVoters(awaitsHistory)
 	}

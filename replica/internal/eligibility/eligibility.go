@@ -1,6 +1,7 @@
 // Package eligibility decides who may take part in an election. A member does not vote while its
 // history is incomplete, while it may have lost one (empty.go), or when its ensemble has been
-// replaced. It ignores servers whose history has another origin (origin.go).
+// replaced or restored without it. It ignores servers whose history has another origin
+// (origin.go).
 package eligibility
 
 import (
@@ -54,6 +55,7 @@ type Voter struct {
 	// supersededBy is a foreign server whose ensemble serves and began after this server's last
 	// epoch. If it is not nil, this server does not vote until it is restarted.
 	supersededBy *proto.ServerID
+	outsideIn    proto.Epoch // see [Voting]
 	// absent are the servers that are known not to vote: they refuse connections, or abstain.
 	// Servers that are only silent are not among them.
 	absent quorum.Set
@@ -66,6 +68,7 @@ func New(o Options) *Voter {
 		opt:           o,
 		lastVoters:    o.Saved.LastVoters,
 		recordMissing: o.Saved.Missing,
+		outsideIn:     o.Saved.OutsideIn,
 		empty:         emptyState{heard: o.Saved.AwaitsHistory},
 		foreign:       foreignServers{byID: map[proto.ServerID]foreignServer{}},
 	}
@@ -77,15 +80,21 @@ func (v *Voter) NeedsState() bool { return v.Damaged || v.empty.abstains }
 // Superseded reports whether this server's ensemble has been replaced.
 func (v *Voter) Superseded() bool { return v.supersededBy != nil }
 
+// StayOutside records that the ensemble serves in an earlier epoch than this server's current one.
+func (v *Voter) StayOutside(current proto.Epoch) { v.outsideIn = current }
+
+// Excluded reports whether this server neither votes nor follows, until an operator acts.
+func (v *Voter) Excluded() bool { return v.Superseded() || v.outsideIn != 0 }
+
 // Abstains reports whether this server must not vote.
-func (v *Voter) Abstains() bool { return v.NeedsState() || v.Superseded() }
+func (v *Voter) Abstains() bool { return v.NeedsState() || v.Excluded() }
 
 // AbstainsUntilSynced reports whether this member will not vote before it has a leader's state.
 // That is not yet known for an empty member that waits for reports. If it announced that it
 // abstains, the others might stand back, and would then send no reports.
 func (v *Voter) AbstainsUntilSynced() bool {
 	awaitsReports := !v.empty.wrote || v.empty.wouldWin || v.empty.lostRecord
-	return v.Damaged || (v.empty.abstains && !awaitsReports)
+	return v.Damaged || v.outsideIn != 0 || (v.empty.abstains && !awaitsReports)
 }
 
 // PeerUp reports a new election connection. The peer may have been emptied.
@@ -120,13 +129,15 @@ type Exclusions struct {
 	// or import of the server SupersededBy.
 	Superseded   bool
 	SupersededBy proto.ServerID
+	// OutsideIn is as in [Voting].
+	OutsideIn proto.Epoch
 	// Strangers are the servers with data of another history, in the format of [FormatIDs].
 	Strangers string
 }
 
 // Exclusions returns the current exclusions.
 func (v *Voter) Exclusions() Exclusions {
-	x := Exclusions{Empty: v.empty.abstains, Strangers: v.foreign.list}
+	x := Exclusions{Empty: v.empty.abstains, OutsideIn: v.outsideIn, Strangers: v.foreign.list}
 	if by := v.supersededBy; by != nil {
 		x.Superseded, x.SupersededBy = true, *by
 	}

@@ -65,10 +65,16 @@ type Voting struct {
 	// Missing says that the server has an epoch, but that nothing was saved. It has lost files, or
 	// another program has written its directory. That holds until it enters an epoch.
 	Missing bool
+	// OutsideIn is this server's current epoch if a quorum has been found to serve in an earlier
+	// one, and otherwise 0. The server then stays outside until an operator has chosen a history.
+	OutsideIn proto.Epoch
 }
 
 // Saved returns what to pass in [Options] at the next start.
 func (v *Voter) Saved() Voting {
+	if v.outsideIn != 0 {
+		return Voting{OutsideIn: v.outsideIn}
+	}
 	// A new record would hide from the next start that the old one is lost.
 	mustStay := v.recordMissing || v.empty.lostRecord
 	if v.empty.heard && !mustStay {

@@ -71,6 +71,9 @@ func (o *foreignServers) updateList() { o.list = FormatIDs(slices.Sorted(maps.Ke
 // IsForeign reports whether a server is known to have data of another history.
 func (v *Voter) IsForeign(id proto.ServerID) bool { return v.foreign.has(id) }
 
+// Refuse makes a server foreign although its data has the same origin.
+func (v *Voter) Refuse(id proto.ServerID, now proto.Millis) { v.foreign.add(id, now) }
+
 // Tick forgets the foreign servers that have sent nothing for long.
 func (v *Voter) Tick(now proto.Millis) {
 	for id, s := range v.foreign.byID {
@@ -101,7 +104,7 @@ func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f Facts) b
 		v.foreign.add(from, f.Now)
 		return false
 	}
-	return !oldCandidate && !v.Superseded()
+	return !oldCandidate && !v.Excluded()
 }
 
 // AdmitPacket returns false if a packet shows that a learner is foreign. The accepted epoch shows
@@ -143,11 +146,11 @@ func (v *Voter) Describe(messages []election.Message, f Facts) {
 		if message.Heartbeat != nil {
 			continue
 		}
-		if v.foreign.has(message.To) || message.Notification.Version == 0 {
+		if v.foreign.has(message.To) || v.outsideIn != 0 || message.Notification.Version == 0 {
 			message.Notification = withoutVote(f.Committed)
 		}
 		message.Notification.History = history
-		message.Notification.Heartbeats = v.opt.Heartbeats
+		message.Notification.Heartbeats = v.opt.Heartbeats && v.outsideIn == 0
 		if hidesVersion {
 			message.Notification.Config = withoutVersion(*f.Committed)
 		}

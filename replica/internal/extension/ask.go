@@ -18,7 +18,9 @@ const (
 	AskLeaderDigest int32 = 65 // from the leader; Value is the digest
 	AskSameDigest   int32 = 66 // from a learner; Value is the digest
 	AskOtherDigest  int32 = 67 // from a learner; Value is the digest
-	AskKeyState     int32 = 68 // from the leader; Value is the state of the learner's keys
+	AskVerdict      int32 = 68 // from the leader; Value is the learner's state
+	// AskTreeOffset is added to these for the comparison of the tree, with [proto.ExtCompareTree].
+	AskTreeOffset int32 = 8
 
 	// Disk space, with [proto.ExtSpace]. Value is the state of the space.
 	AskOwnSpace      int32 = 80 // from a follower
@@ -28,6 +30,20 @@ const (
 	// leader sends one for each server that it knows: ID is the server, and Value is 1 if it has
 	// the dialect.
 	AskKeeper int32 = 2048
+)
+
+// Further bits of [proto.Extensions], which only the replica reads.
+const (
+	// TreeShared means that a quorum of voters is known to share a leader's tree.
+	TreeShared proto.Extensions = 1 << 18
+	// TreeDiffers means that a leader's tree is known to differ from another voter's.
+	TreeDiffers proto.Extensions = 1 << 19
+	// HasData means that a learner has an undamaged history with data. Its first packet ends with its
+	// current epoch.
+	HasData proto.Extensions = 1 << 20
+	// Confirmed means that a quorum has confirmed a leader after it has got the learner's first
+	// packet.
+	Confirmed proto.Extensions = 1 << 21
 )
 
 // AskPacket returns the packet for a question, an answer or a report.
@@ -43,6 +59,7 @@ func RenewPacket(r proto.Renewal) proto.QuorumPacket {
 // Features are the settings from which a server's extensions follow.
 type Features struct {
 	FastFailover bool
+	Digest       bool // its tree has a digest
 	Etcd         bool // it has an etcd key space
 	Keeper       bool // it speaks Keeper's dialect
 	CatchUp      bool // learners can catch up from the log
@@ -50,7 +67,10 @@ type Features struct {
 
 // Extensions returns what a server announces in the first packet of a link.
 func (f Features) Extensions() proto.Extensions {
-	ext := proto.ExtDurable | proto.ExtTransfer | proto.ExtAwaitsCommit | proto.ExtTruncate
+	ext := proto.ExtDurable | proto.ExtTransfer | proto.ExtAwaitsCommit
+	if f.Digest {
+		ext |= proto.ExtCompareTree
+	}
 	if f.FastFailover {
 		ext |= proto.ExtHeartbeats | proto.ExtSpace | proto.ExtRenew | proto.ExtAvoidLeading
 	}

@@ -20,8 +20,9 @@ type Peers struct {
 // Peer is what a server has reported in the first packet of its last link.
 type Peer struct {
 	Extensions proto.Extensions
-	MaxBuffer  int32 // jute.maxbuffer
-	Observer   bool  // the link was that of an observer
+	MaxBuffer  int32       // jute.maxbuffer
+	Observer   bool        // the link was that of an observer
+	Entered    proto.Epoch // its current epoch with [HasData], and otherwise 0
 }
 
 // NewPeers returns the knowledge of a server that has not heard from any other.
@@ -38,11 +39,16 @@ func (ps *Peers) Record(from proto.ServerID, p *proto.QuorumPacket) {
 	if !p.Type.HasServerInfo() {
 		return
 	}
-	ps.byID[from] = Peer{
+	peer := Peer{
 		Extensions: proto.PacketExtensions(p),
 		MaxBuffer:  proto.PacketMaxBuffer(p),
 		Observer:   p.Type == proto.PacketObserverInfo,
 	}
+	if peer.Extensions&HasData != 0 {
+		entered, _ := proto.DecodeInt32(p.Data[len(p.Data)-4:])
+		peer.Entered = proto.Epoch(entered)
+	}
+	ps.byID[from] = peer
 	ps.Keeper.Record(from, ps.Has(from, proto.ExtKeeper))
 }
 

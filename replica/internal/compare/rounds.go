@@ -1,4 +1,4 @@
-package keycheck
+package compare
 
 import (
 	"maps"
@@ -10,31 +10,33 @@ import (
 	"zebu/zab"
 )
 
-// Rounds is the part of one leader in the comparison.
+// Rounds is the part of one leader in the comparison of one subject.
 type Rounds struct {
+	subject   Subject
 	reports   map[proto.ServerID]*report // has the learners that have asked for the digest
 	digestDue bool
 	decideDue bool
 	nextRound proto.Millis
 	// doubt is the last zxid at which a learner began to differ. Reports from before it say nothing
-	// about the leader's keys, because the leader may have gone wrong since.
+	// about the leader's state, because the leader may have gone wrong since.
 	doubt proto.Zxid
 	// sent is the last digest that the leader has sent. changed is the last one that has replaced
 	// another for the same zxid.
 	sent, changed Version
+	shared        bool // the result of the last tally
 }
 
 // report is a learner's last report.
 type report struct {
 	Version // has the zxid 0 before the first report
 	link    *learners.Link
-	differs bool     // the learner's digest is not the leader's at that zxid
-	told    KeyState // the state that the learner has from this leader
+	differs bool  // the learner's digest is not the leader's at that zxid
+	told    State // the state that the learner has from this leader
 }
 
 // NewRounds returns the rounds of a leader that begins to serve.
-func NewRounds() *Rounds {
-	return &Rounds{reports: map[proto.ServerID]*report{}, decideDue: true}
+func NewRounds(s Subject) *Rounds {
+	return &Rounds{subject: s, reports: map[proto.ServerID]*report{}, decideDue: true}
 }
 
 // Tick schedules the next round. Half a tick must have passed: if it were a whole one, a timer that
@@ -87,7 +89,7 @@ func (rs *Rounds) SendDigest(own Version) (messages []zab.Message) {
 	}
 	rs.sent = own
 	rs.digestDue = false
-	p := extension.AskPacket(proto.Ask{
+	p := rs.subject.Packet(proto.Ask{
 		Kind:  extension.AskLeaderDigest,
 		ID:    int64(own.Zxid),
 		Value: int64(own.Digest),
@@ -98,16 +100,19 @@ func (rs *Rounds) SendDigest(own Version) (messages []zab.Message) {
 	return messages
 }
 
-// SendVerdicts returns the messages for the learners whose state has changed. leader is the state
-// of the leader's keys.
-func (rs *Rounds) SendVerdicts(t *Tally, leader KeyState) (messages []zab.Message) {
+// SendVerdicts returns the messages for the learners whose state has changed. leader is the
+// leader's own state.
+func (rs *Rounds) SendVerdicts(t *Tally, leader State) (messages []zab.Message) {
 	for _, id := range rs.reporters() {
 		r := rs.reports[id]
 		if verdict := t.learnerState(id, r, leader); verdict != r.told {
 			r.told = verdict
-			a := proto.Ask{Kind: extension.AskKeyState, Value: int64(verdict)}
-			messages = append(messages, zab.Message{To: id, Packet: extension.AskPacket(a)})
+			a := proto.Ask{Kind: extension.AskVerdict, Value: int64(verdict)}
+			messages = append(messages, zab.Message{To: id, Packet: rs.subject.Packet(a)})
 		}
 	}
 	return messages
 }
+
+// Shared reports whether a quorum had the leader's digest at the last tally. rs may be nil.
+func (rs *Rounds) Shared() bool { return rs != nil && rs.shared }

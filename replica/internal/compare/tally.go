@@ -1,4 +1,4 @@
-package keycheck
+package compare
 
 import (
 	"zebu/proto"
@@ -13,10 +13,10 @@ type Facts struct {
 	Expected          quorum.Set // the learners that are in sync, and take part in the comparison
 }
 
-// Tally is what follows from the learners' reports about their key spaces.
+// Tally is what follows from the learners' reports.
 type Tally struct {
-	Shared       bool       // a quorum has the leader's keys
-	Others       quorum.Set // the learners with other keys that a quorum shares, or empty
+	Shared       bool       // a quorum has the leader's digest
+	Others       quorum.Set // the learners with another digest that a quorum shares, or empty
 	voterDiffers bool       // a voter's digest is not the leader's
 	// incomplete means that reports are on their way: a voter in sync has not reported since the
 	// last doubt, or those that differ have not reported on the same zxid.
@@ -42,7 +42,7 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 				t.Others = groups[v]
 			}
 		}
-		// An agreement is also out of date if the leader's keys have changed without a transaction.
+		// An agreement is also out of date if the leader's digest has changed without a transaction.
 		outdated := !r.differs && (v.contradicts(f.Own) || v.contradicts(rs.changed))
 		if r.Zxid == 0 || outdated || !voters.Has(id) {
 			continue
@@ -60,6 +60,7 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 		}
 	}
 	t.Shared = rule.HasQuorum(same)
+	rs.shared = t.Shared
 	for _, id := range f.Expected.IDs() {
 		if voters.Has(id) && !reported.Has(id) {
 			t.incomplete = true
@@ -68,38 +69,38 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 	return t
 }
 
-// LeaderState returns the state of the leader's keys. before is the state so far.
-func (t *Tally) LeaderState(before KeyState) KeyState {
+// LeaderState returns the leader's state. before is the state so far.
+func (t *Tally) LeaderState(before State) State {
 	switch {
 	case t.Shared:
-		return KeysEqual
+		return Equal
 	case t.Others.Len() > 0:
-		return KeysWrong
+		return Wrong
 	case t.voterDiffers && !t.incomplete:
-		return KeysDisputed
+		return Disputed
 	case before.Differs(): // only a quorum ends that, not the departure of a witness
 		return before
 	case t.voterDiffers:
-		return KeysUnchecked
+		return Unchecked
 	case t.incomplete:
 		return before
 	}
-	return KeysEqual // the other voters cannot compare
+	return Equal // the other voters cannot compare
 }
 
-// learnerState returns the state of a learner's keys. leader is the state of the leader's.
-func (t *Tally) learnerState(id proto.ServerID, r *report, leader KeyState) KeyState {
+// learnerState returns a learner's state. leader is the leader's.
+func (t *Tally) learnerState(id proto.ServerID, r *report, leader State) State {
 	switch {
 	case r.Zxid == 0:
-		return KeysUnchecked
+		return Unchecked
 	case t.Others.Has(id):
-		return KeysEqual
+		return Equal
 	case r.differs && t.Shared:
-		return KeysWrong
+		return Wrong
 	case r.differs && t.incomplete:
-		return KeysUnchecked
-	case r.differs || leader == KeysWrong:
-		return KeysDisputed
+		return Unchecked
+	case r.differs || leader == Wrong:
+		return Disputed
 	}
 	return leader
 }
