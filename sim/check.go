@@ -189,6 +189,9 @@ func (c *checker) checksumsOf(h *Host) (s checksums) {
 
 // checkState compares a server's state with the known state at the same zxid.
 func (c *checker) checkState(h *Host) {
+	if h.isForeign() {
+		return
+	}
 	z := c.lastTxnBefore(h.rep.Applied())
 	s, known := c.checksumsOf(h), c.states[z]
 	switch {
@@ -206,6 +209,9 @@ func (c *checker) checkState(h *Host) {
 func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 	z := h.rep.Applied()
 	c.w.addToHash(uint64(h.id), uint64(z))
+	if h.foreignUntil > 0 && z <= h.foreignUntil {
+		return
+	}
 	p := c.lastTxnBefore(before)
 	x := c.txns[z]
 	if x == nil {
@@ -324,7 +330,7 @@ func (c *checker) checkAutomaticRemoval(z proto.Zxid, before *state, key int) {
 
 // checkServing checks a server that may have started to serve or may have committed transactions.
 func (c *checker) checkServing(h *Host) {
-	if h.m == nil || !h.m.Serving() || c.w.failure != "" {
+	if h.m == nil || !h.m.Serving() || h.isForeign() || c.w.failure != "" {
 		return
 	}
 	_, e := h.m.Epochs()
@@ -512,7 +518,7 @@ func (c *checker) checkDurable(z proto.Zxid, e proto.Epoch) {
 // missingTxn returns a committed transaction that is certainly on a server's disk but is not part
 // of the history that ends with z. It returns 0 if there is none.
 func (c *checker) missingTxn(h *Host, z proto.Zxid) proto.Zxid {
-	if !c.isPreviousKnown(z) || !c.isPreviousKnown(h.logged) {
+	if h.isForeign() || !c.isPreviousKnown(z) || !c.isPreviousKnown(h.logged) {
 		return 0
 	}
 	for i := len(c.committed) - 1; i >= 0 && c.committed[i] > z; i-- {

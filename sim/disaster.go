@@ -54,7 +54,7 @@ func (w *World) runDisaster() {
 	if x == nil || x.copies == nil || w.failure != "" || w.check.config.Version != x.config.Version {
 		return
 	}
-	// Old copies would use a later epoch a second time. No server could notice that.
+	// Only reuseZxids can have old copies use a later epoch a second time.
 	for _, h := range w.members() {
 		if accepted, _ := h.m.Epochs(); accepted != x.epoch {
 			return
@@ -65,9 +65,12 @@ func (w *World) runDisaster() {
 		h.switchOff()
 		h.keptOff = true
 	}
-	if x.kind == Survivor {
+	switch {
+	case x.kind == Survivor:
 		w.recoverSurvivor(x)
-	} else {
+	case w.o.mayReuseZxids() && !x.random.chance(3):
+		w.reuseZxids(x)
+	default:
 		w.restoreQuorum(x)
 	}
 	w.checkAfterDisaster(x)
@@ -134,17 +137,8 @@ func (h *Host) put(key string) {
 func (w *World) restoreQuorum(x *disaster) {
 	w.check.forgetCommitsAfter(x.kept)
 	w.check.count("quorums restored")
-	var ids quorum.Set
-	var restored, others []*Host
-	members := w.members()
-	for _, i := range x.random.Perm(len(members)) {
-		h := members[i]
-		if !x.config.Voters().Has(h.id) || hasQuorum(x.config, ids) {
-			others = append(others, h)
-			continue
-		}
-		ids.Add(h.id)
-		restored = append(restored, h)
+	restored, others := w.splitQuorum(x)
+	for _, h := range restored {
 		h.restoreDisk(x.copies[h.index])
 	}
 	if !w.startAndServe(restored) {
@@ -167,6 +161,22 @@ func (w *World) restoreQuorum(x *disaster) {
 		h.keptOff = false
 		w.after(drawDelay(x.random, Second), h.start)
 	}
+}
+
+// splitQuorum draws a smallest quorum, and returns it and the other members.
+func (w *World) splitQuorum(x *disaster) (chosen, others []*Host) {
+	var ids quorum.Set
+	members := w.members()
+	for _, i := range x.random.Perm(len(members)) {
+		h := members[i]
+		if !x.config.Voters().Has(h.id) || hasQuorum(x.config, ids) {
+			others = append(others, h)
+			continue
+		}
+		ids.Add(h.id)
+		chosen = append(chosen, h)
+	}
+	return chosen, others
 }
 
 // startAndServe starts servers, and reports whether they all serve in time.

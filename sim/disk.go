@@ -61,6 +61,7 @@ type job struct {
 	received       *persist.KeySpace // its keys, or nil
 	tail           []replica.EtcdTxn // what they lack
 	state          *replica.Replica  // the state after a truncation, read back from the disk
+	diverged       bool              // the snapshot replaces a tree that differs
 	cannotTruncate bool              // the log has no such zxid to truncate to
 }
 
@@ -76,6 +77,8 @@ func (h *Host) takeWrites() (report func()) {
 		if j.write.Kind == zab.InstallSnapshot {
 			j.img, j.tail = h.m.Staged(), h.m.StagedTail()
 			j.received, h.staged = h.staged, nil
+			tree, _ := h.m.TreeState()
+			j.diverged = tree.Differs()
 			if len(j.tail) > 0 {
 				h.w.check.count("etcd transactions behind an image")
 			}
@@ -155,6 +158,12 @@ func (h *Host) runJob() error {
 		return err
 	case zab.InstallSnapshot:
 		h.snapshotImage = nil
+		if j.diverged {
+			h.lost = true // a crash now leaves an incomplete history
+			if err := h.history.KeepDiverged(); err != nil {
+				return err
+			}
+		}
 		_, err := h.history.Install(j.img, j.received, j.tail)
 		return err
 	case zab.Truncate:

@@ -64,6 +64,10 @@ type Host struct {
 	corrupt         string       // a damaged file, or ""
 	oldAddressUntil []Time       // until when each other server still uses the old address
 
+	// foreignUntil is not 0 if the server has had a history that the operator has given up. The
+	// checkers do not know its states before this zxid.
+	foreignUntil proto.Zxid
+
 	clockStoppedUntil Time // the end of the last suspension of the machine, or 0
 
 	config         *quorum.Config // in the dynamic configuration file
@@ -255,7 +259,7 @@ func (h *Host) replicaOptions() replica.Options {
 		MaxSessionTimeout: 60000,
 		ReapInterval:      300,
 		ReapPerCheck:      100,
-		StrictDigest:      true,
+		StrictDigest:      h.foreignUntil == 0,
 		Znode: znode.Options{
 			Reconfig:      h.w.o.mayReconfigure(),
 			ExtendedTypes: h.w.o.Reaping,

@@ -65,6 +65,9 @@ func (h *Host) runMember() {
 	if h.m.KeyState().Differs() && !h.w.keysMayDiffer {
 		h.w.recordFailure("server %d has found that its etcd keys differ", h.id)
 	}
+	if tree, _ := h.m.TreeState(); tree.Differs() && !h.w.treesMayDiffer {
+		h.w.recordFailure("server %d has found that its tree differs", h.id)
+	}
 	h.wake(wake)
 	if h.rep.HasReadyRequests() {
 		h.withOutputs(h.rep.AnswerReadyRequests)
@@ -107,7 +110,7 @@ func (h *Host) deliver() {
 		h.w.resetOracleIfBothServe()
 	}
 	h.w.check.checkServing(h)
-	if h.m.Serving() {
+	if h.m.Serving() && !h.isForeign() {
 		h.lost, h.keysChanged = false, false
 	}
 	h.snapshot()

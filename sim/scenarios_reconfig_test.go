@@ -16,6 +16,7 @@ func joinDuringReconfig(t testing.TB) {
 		s := newScript(t, 1, func(o *Options) {
 			o.Voters, o.Observers = size.voters, size.observers
 			o.Reconfigure, o.SessionTimeout = Second, 30_000
+			o.Tick = 2000 // the leader would resign at a tick at which the learner is away
 		})
 		leader, c := s.currentLeader(), s.clients[0]
 		s.write(c, 0)

@@ -122,6 +122,7 @@ type World struct {
 	oracleGrantedTo proto.ServerID
 	readOnlyClient  *readOnlyClient // nil if there is none
 	keysMayDiffer   bool            // a scenario makes the etcd key spaces differ
+	treesMayDiffer  bool            // likewise, for the znodes and sessions
 	awaitsCommit    bool            // clients go straight to the leader
 }
 
