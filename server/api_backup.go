@@ -170,7 +170,6 @@ func (a *backupAPI) SendSnapshot(ctx context.Context, r *backup.Request, w *back
 		if err := authorize(); err != nil {
 			return err
 		}
-		env.LowerPriority()
 		if p.Txn, err = a.txnHash(ctx, &p, p.Zxid); err != nil {
 			return err
 		}

@@ -63,6 +63,7 @@ type ensemble struct {
 
 	oracle oracleReader
 	voting votingState
+	tree   treeReport
 	remote remoteWrites
 }
 
@@ -202,6 +203,9 @@ func (e *ensemble) runMember() error {
 	e.setTimer(wake)
 	e.publishDisk()
 	e.publish()
+	if e.snapshots.extra.wanted {
+		e.snapshots.continueExtra(e.replica, e.member.Intact(), e.in.Wake)
+	}
 	return nil
 }
 

@@ -38,6 +38,10 @@ func (p *roleState) hasLeader() bool { return p.serving && p.state != proto.Look
 func (e *ensemble) setRole(r *replica.Role) {
 	e.acceptClients(false) // before clients are disconnected, because they reconnect at once
 	e.clients.SetRole(r.State)
+	e.snapshots.interruptExtra()
+	if r.State == proto.Leading {
+		e.snapshots.requestExtra(e.replica.LastLogged())
+	}
 	if r.State == proto.Leading && !e.env.Config.Quorum.LeaderServes {
 		e.member.SendClientsAway()
 	}
@@ -59,6 +63,7 @@ func (e *ensemble) setConfig(c *quorum.Config) error {
 // publish makes the state of the member known to the rest of the server.
 func (e *ensemble) publish() {
 	e.voting.update(e)
+	e.tree.update(e)
 	e.publishEtcd()
 	p := e.describe()
 	e.links.UpdateSecurity()

@@ -35,7 +35,8 @@ func (e *ensemble) writeOther(w *zab.Write) {
 		e.log.enqueueFunc(func() error { return e.files.SaveSeen(config) }, wrote)
 	case zab.InstallSnapshot:
 		img, keys, tail := e.member.Staged(), e.links.TakeStaged(), e.member.StagedTail()
-		e.log.enqueueFunc(func() error { return e.install(img, keys, tail) },
+		tree, _ := e.member.TreeState()
+		e.log.enqueueFunc(func() error { return e.install(img, keys, tail, tree.Differs()) },
 			func() error { return e.replaced(nil, keys) })
 	case zab.Truncate:
 		e.truncate(w.Zxid)
@@ -79,9 +80,10 @@ func (e *ensemble) markLogged() {
 	}
 }
 
-// install replaces the history on disk with the leader's snapshot.
+// install replaces the history on disk with the leader's snapshot. diverged says that the old tree
+// differs from that of other members.
 func (e *ensemble) install(
-	img *replica.Image, staged *keyspace.KeySpace, tail []replica.EtcdTxn,
+	img *replica.Image, staged *keyspace.KeySpace, tail []replica.EtcdTxn, diverged bool,
 ) error {
 	var received *persist.KeySpace
 	if staged != nil {
@@ -91,8 +93,18 @@ func (e *ensemble) install(
 	// A snapshot of the previous state must not be finished later.
 	e.snapshots.mu.Lock()
 	defer e.snapshots.mu.Unlock()
+	if diverged {
+		if err := e.history.KeepDiverged(); err != nil {
+			return err
+		}
+	}
 	if err := e.snapshots.install(img, received, tail); err != nil {
 		return fmt.Errorf("write the leader's snapshot: %w", err)
+	}
+	if diverged {
+		recordRepair(e.env, "this server has received the leader's tree, and has kept its old files")
+		reportDiverged(e.env, e.history)
+		e.snapshots.diverged.Store(true)
 	}
 	return nil
 }
@@ -104,6 +116,7 @@ func (e *ensemble) replaced(reread *replica.Replica, staged *keyspace.KeySpace) 
 	defer e.state.Unlock()
 	e.member.Wrote(reread)
 	e.markedLogged = false
+	e.snapshots.requestExtra(e.replica.LastLogged())
 	if staged != nil {
 		e.keys.Replace(staged)
 	}

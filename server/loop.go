@@ -196,9 +196,9 @@ func (l *loop) queueOutputs() {
 
 // maybeSnapshot counts applied transactions and their size, and starts a snapshot if one is due.
 func (l *loop) maybeSnapshot(txns int, bytes int64) {
-	if img, isUrgent := l.snapshots.takeIfDue(l.replica, txns, bytes); img != nil {
+	if img := l.snapshots.takeIfDue(l.replica, txns, bytes); img != nil {
 		l.log.rollLog()
-		l.snapshots.writeInBackground(img, isUrgent, l.in.Wake)
+		l.snapshots.writeInBackground(img, l.in.Wake)
 	}
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -26,19 +27,23 @@ type snapshotter struct {
 	free      atomic.Pointer[freeSpace]
 	wanted    atomic.Bool  // makes a snapshot due; see [verifier] and makeSpace
 	size      atomic.Int64 // about how large the next snapshot is
-	writing   atomic.Bool  // writeInBackground has not finished
+	writing   atomic.Bool  // inBackground has not finished
+	diverged  atomic.Bool  // there may be files for reportDiverged
 
 	logReserve vfs.Reserve // see fillLogReserve
 
 	// mu is held while a snapshot is written or the history is replaced. It is taken before any
 	// call into the loop; the loop itself only tries to take it.
 	mu sync.Mutex
+	// newestExtra is the path of the newest snapshot if that is an extra one of this process.
+	newestExtra string
 
 	// Only the loop uses these.
 	txns     int   // the number of transactions since the last snapshot
 	bytes    int64 // their size in the log
 	trigger  snapTrigger
 	logLimit int64 // for bytes, while the last snapshot is written
+	extra    extraSnapshot
 }
 
 // newSnapshotter returns the snapshotter of a server that has recovered a state.
@@ -52,30 +57,31 @@ func newSnapshotter(e *env.Env, h *persist.History, r *persist.Recovered) *snaps
 	}
 	s.size.Store(treeBytes(r.Replica.Tree()))
 	s.measureSpace()
+	s.diverged.Store(true)
+	s.requestExtra(r.Replica.Applied())
 	return s
 }
 
 // takeIfDue counts applied transactions and their size. If a snapshot is due and none is being
 // written, it takes mu and returns an image of r, which the loop must pass to writeInBackground.
-func (s *snapshotter) takeIfDue(
-	r *replica.Replica, txns int, bytes int64,
-) (img *replica.Image, isUrgent bool) {
+func (s *snapshotter) takeIfDue(r *replica.Replica, txns int, bytes int64) *replica.Image {
 	s.txns += txns
 	s.bytes += bytes
 	size := treeBytes(r.Tree())
 	s.size.Store(size)
 	free := s.free.Load()
-	isUrgent = s.bytes > free.logBudget(size, &s.env.Config.Snapshot) || s.wanted.Load()
+	isUrgent := s.bytes > free.logBudget(size, &s.env.Config.Snapshot) || s.wanted.Load()
 	if !isUrgent && !s.trigger.due(s.txns, s.bytes, size) {
-		return nil, false
+		return nil
 	}
 	if !s.mu.TryLock() {
-		return nil, false
+		return nil
 	}
 	s.wanted.Store(false)
+	s.extra.wanted = false
 	s.logLimit = free.logLimit()
 	s.txns, s.bytes, s.trigger = 0, 0, newSnapTrigger(s.env.Config)
-	return r.Image(), isUrgent
+	return r.Image()
 }
 
 // isBehind reports whether the logs are about to fill the disk before the last snapshot is
@@ -83,17 +89,24 @@ func (s *snapshotter) takeIfDue(
 func (s *snapshotter) isBehind() bool { return s.bytes > s.logLimit && s.writing.Load() }
 
 // writeInBackground writes the image of takeIfDue, releases mu, and wakes the loop.
-func (s *snapshotter) writeInBackground(img *replica.Image, isUrgent bool, wake func()) {
+func (s *snapshotter) writeInBackground(img *replica.Image, wake func()) {
+	s.inBackground(func() error {
+		_, err := s.write(img)
+		return err
+	}, wake)
+}
+
+// inBackground calls write in a goroutine, releases mu, and wakes the loop.
+//
+// The goroutine has the usual priority. The garbage collector waits for every thread, so on a busy
+// machine one with a low priority would stop the whole process.
+func (s *snapshotter) inBackground(write func() error, wake func()) {
 	s.writing.Store(true)
 	s.env.Go(func() {
-		if !isUrgent {
-			env.LowerPriority()
-		}
 		reserved := s.lendReserve()
-		_, err := s.write(img)
-		if err != nil {
-			s.env.Log.Error("cannot write a snapshot; keeping the previous one",
-				zap.Stringer("zxid", img.Zxid()), zap.Error(err))
+		err := write()
+		if err != nil && !errors.Is(err, errInterrupted) {
+			s.env.Log.Error("cannot write a snapshot; keeping the previous one", zap.Error(err))
 		}
 		s.makeSpace(err == nil)
 		s.fillReserve(reserved)
@@ -104,9 +117,15 @@ func (s *snapshotter) writeInBackground(img *replica.Image, isUrgent bool, wake 
 }
 
 // write writes a snapshot of the server's own state. The caller holds mu.
-func (s *snapshotter) write(img *replica.Image) (storage.SnapshotInfo, error) {
+func (s *snapshotter) write(img storage.Image) (storage.SnapshotInfo, error) {
 	start := time.Now()
 	info, err := s.history.Snapshot(img)
+	if errors.Is(err, errInterrupted) {
+		return info, err
+	}
+	if err == nil {
+		s.newestExtra = ""
+	}
 	s.report(start, info, err)
 	return info, err
 }
@@ -116,6 +135,7 @@ func (s *snapshotter) install(
 	img *replica.Image, keys *persist.KeySpace, tail []replica.EtcdTxn,
 ) error {
 	start := time.Now()
+	s.newestExtra = ""
 	info, err := s.history.Install(img, keys, tail)
 	s.report(start, info, err)
 	s.fillReserve(0)

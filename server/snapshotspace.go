@@ -192,6 +192,9 @@ func (s *snapshotter) watchSpace(needsWrite func()) {
 		if s.wanted.Load() {
 			needsWrite()
 		}
+		if s.diverged.Swap(false) && reportDiverged(s.env, s.history) {
+			s.diverged.Store(true)
+		}
 		select {
 		case <-t.C:
 		case <-s.env.Stopped():

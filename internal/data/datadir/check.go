@@ -96,6 +96,10 @@ func (f inspectFS) Lock(name string) (io.Closer, error) {
 // UntilLeadersState says what a member with damaged files does.
 const UntilLeadersState = "it does not vote until it has received a leader's state"
 
+// TreeDiffers begins the problem that a member reports while its tree differs from another's.
+// 'zebu status' then fails.
+const TreeDiffers = "the znodes differ"
+
 // DamageProblem describes a member whose logs or snapshots are damaged.
 func DamageProblem(reason string, store *storage.Store) string {
 	return "its history is damaged, and " + UntilLeadersState + ": " + reason + ". " +

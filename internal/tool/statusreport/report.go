@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"zebu/internal/client/fourletter"
+	"zebu/internal/data/datadir"
 	"zebu/proto"
 	"zebu/status"
 )
@@ -140,7 +141,8 @@ func (r *Report) checkServer(s *Server) {
 	case s.Role == Looking, s.Role == Down:
 		report("%s is %s: %s", s.Address, s.Role, s.Reason)
 	}
-	if strings.Contains(s.warning, status.KeysDiffer) {
+	if strings.Contains(s.warning, status.KeysDiffer) ||
+		strings.Contains(s.warning, datadir.TreeDiffers) {
 		report("%s: %s", s.Address, s.warning)
 		s.warning = ""
 	}

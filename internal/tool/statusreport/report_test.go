@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/data/datadir"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/tooltest"
 )
@@ -90,5 +91,20 @@ func TestDiscovery(t *testing.T) {
 			t.Error("the server is not healthy")
 		}
 		tooltest.Golden(t, name, out)
+	}
+}
+
+// A member that differs still serves, so only its own report shows that something is wrong.
+func TestDifferingTreeIsNotHealthy(t *testing.T) {
+	leader := tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x100000009")
+	for problem, want := range map[string]bool{
+		datadir.TreeDiffers + " between the members":                         false,
+		"its znodes differed from those of other members, and were replaced": true,
+	} {
+		server := tooltest.FakeServer(t, tooltest.Words{"srvr": leader + "Problems: " + problem + "\n"})
+		out, healthy := report(t, []string{server}, false)
+		if healthy != want || !strings.Contains(out, problem) {
+			t.Errorf("got healthy %t, want %t and the problem %q in:\n%s", healthy, want, problem, out)
+		}
 	}
 }

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/data/datadir"
+	"zebu/internal/data/persist"
+	"zebu/replica"
+	"zebu/server/internal/env"
+)
+
+// The member compares its tree with those of the others (package compare of the replica). This file
+// tells the operator the result.
+
+// Keys in [env.Problems].
+const (
+	treeDiffers = "tree differs"
+	treeKept    = "tree kept"
+)
+
+const chooseTreeAdvice = "Start the missing voters that still have their data. If that is not " +
+	"enough, choose one member: make it the leader with 'zebu move-leader', and then empty the " +
+	"others one at a time; see docs/recovery.md#the-znodes-differ"
+
+// treeReport is what the loop last knew about the comparison of the trees.
+type treeReport struct {
+	state   replica.KeyState
+	refuses bool
+}
+
+// update reports a new result of the comparison.
+func (t *treeReport) update(e *ensemble) {
+	var now treeReport
+	now.state, now.refuses = e.member.TreeState()
+	if now == *t {
+		return
+	}
+	*t = now
+	problem := t.problem()
+	changed := e.env.Problems.Set(treeDiffers, problem)
+	switch {
+	case changed && problem != "":
+		digest, _ := e.replica.Tree().Digest()
+		e.env.Log.Error("the members' trees differ", zap.String("problem", problem),
+			zap.Stringer("zxid", e.replica.Applied()), zap.String("digest", fmt.Sprintf("%#x", digest)))
+		if t.state == replica.KeysWrong {
+			recordDamage(e.env, "the znodes of this server differ from those of a quorum")
+		}
+	case changed:
+		e.env.Log.Info("the tree of this server is no longer known to differ")
+	}
+}
+
+func (t *treeReport) problem() string {
+	const noQuorum = datadir.TreeDiffers + " between the members, and no quorum of voters is " +
+		"known to share one tree. "
+	switch {
+	case t.refuses:
+		return noQuorum + "This server needs a snapshot to join, and does not take the " +
+			"leader's. " + chooseTreeAdvice
+	case t.state == replica.KeysWrong:
+		return datadir.TreeDiffers + " between this server and a quorum. It does not lead, and " +
+			"gets the quorum's tree. It keeps its own files."
+	case t.state == replica.KeysDisputed:
+		return noQuorum + "Clients get different answers, and no tree is replaced. " +
+			chooseTreeAdvice
+	}
+	return ""
+}
+
+// reportDiverged reports the files of a tree that was replaced, until the operator has removed them.
+// The repair itself is over too soon for anyone to notice it. It reports whether there are any.
+func reportDiverged(e *env.Env, h *persist.History) bool {
+	problem := ""
+	if kept := h.DivergedFiles(); len(kept) > 0 {
+		problem = "its znodes differed from those of other members, and were replaced. Clients may " +
+			"have read wrong data. The old logs and snapshots may have writes that no other server " +
+			"has: examine them as docs/recovery.md#the-znodes-differ says, then remove " +
+			strings.Join(kept, " and ")
+	}
+	if changed := e.Problems.Set(treeKept, problem); changed && problem != "" {
+		e.Log.Warn("this server has kept an old tree", zap.String("problem", problem))
+	}
+	return problem != ""
+}

@@ -1,0 +1,358 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap/zaptest"
+
+	"zebu/conf"
+	"zebu/internal/data/datadir"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
+	"zebu/internal/dev/zoocfg"
+	"zebu/proto"
+	"zebu/server/internal/zktest"
+	"zebu/status"
+	"zebu/storage"
+	"zebu/znode"
+)
+
+// restorable is a member whose files a test copies and restores.
+type restorable struct {
+	*Server // nil while it is stopped
+	t       *testing.T
+	cfg     *conf.Config
+	backup  string
+	stopRun func() error
+}
+
+// newRestorables returns three members that have not started.
+func newRestorables(t *testing.T, settings string) (all []*restorable) {
+	t.Helper()
+	base, err := freeport.NextRange(9)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 3 {
+		settings += fmt.Sprintf("\nserver.%d=127.0.0.1:%d:%d", i+1, base+i, base+3+i)
+	}
+	for i := range 3 {
+		dir := t.TempDir()
+		text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\npreAllocSize=64\ndataDir=%s\n"+
+			"clientPort=%d\nclientPortAddress=127.0.0.1\nmaxSessionTimeout=120000\n"+
+			"admin.enableServer=false\n%s\n", dir, base+6+i, settings)
+		all = append(all, &restorable{t: t, cfg: zoocfg.LoadMember(t, dir, i+1, text)})
+	}
+	return all
+}
+
+func (m *restorable) start() {
+	log := zaptest.NewLogger(m.t).Named(fmt.Sprint(m.cfg.Quorum.ServerID))
+	m.Server, m.stopRun = startWith(m.t, Options{Config: m.cfg, Log: log})
+}
+
+func (m *restorable) stop() {
+	if m.Server != nil {
+		m.must(m.stopRun())
+		m.Server = nil
+	}
+}
+
+func (m *restorable) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *restorable) dir() string { return datadir.VersionDir(m.cfg.DataDir) }
+
+func (m *restorable) save() {
+	m.backup = m.t.TempDir()
+	m.must(os.CopyFS(m.backup, os.DirFS(m.dir())))
+}
+
+func (m *restorable) empty() { m.must(os.RemoveAll(m.dir())) }
+
+func (m *restorable) restore() {
+	m.empty()
+	m.must(os.CopyFS(m.dir(), os.DirFS(m.backup)))
+}
+
+// restartAll stops the members, starts them, and waits until they serve.
+func restartAll(members ...*restorable) {
+	stopAll(members...)
+	for _, m := range members {
+		m.start()
+	}
+	for _, m := range members {
+		wait.Until(m.t, "service", func() bool { return m.Server.Server().Serving })
+	}
+}
+
+// stopAll stops the leader last, so that no further epoch begins.
+func stopAll(members ...*restorable) {
+	for _, m := range members {
+		if m.Server != nil && !m.leads() {
+			m.stop()
+		}
+	}
+	for _, m := range members {
+		m.stop()
+	}
+}
+
+func (m *restorable) epoch() proto.Epoch { return m.ensemble.role.Load().current }
+
+// createOn creates nodes through the first member, and waits until all members have them.
+func createOn(members []*restorable, prefix string, n int) {
+	t := members[0].t
+	t.Helper()
+	c := dial(t, members[0].Server)
+	defer c.Close()
+	var last string
+	for i := range n {
+		last = fmt.Sprint("/", prefix, i)
+		_, err := c.Create(last, nil, 0, open)
+		members[0].must(err)
+	}
+	for _, m := range members {
+		wait.Until(t, last, func() bool { return m.has(last) })
+	}
+}
+
+func (m *restorable) has(path string) bool {
+	r := m.state.RLock()
+	defer m.state.RUnlock()
+	return r.Tree().Lookup(path) != nil
+}
+
+func (m *restorable) problems() string { return strings.Join(m.env.Problems.List(), "\n") }
+
+func (m *restorable) awaitProblem(want string) {
+	m.t.Helper()
+	wait.NoError(m.t, "a problem", func() error {
+		if got := m.problems(); !strings.Contains(got, want) || (want == "" && got != "") {
+			return fmt.Errorf("got the problems %q, want %q", got, want)
+		}
+		return nil
+	})
+}
+
+func (m *restorable) awaitIntact() {
+	m.t.Helper()
+	wait.Until(m.t, "a state that is not in doubt", func() (intact bool) {
+		m.loop.doOrStop(func(s loopState) error { intact = s.member.Intact(); return nil })
+		return intact
+	})
+}
+
+// filesHave reports whether one of the files that match a pattern contains a text.
+func (m *restorable) filesHave(pattern, text string) bool {
+	paths, _ := filepath.Glob(filepath.Join(m.dir(), pattern))
+	return slices.ContainsFunc(paths, func(path string) bool {
+		data, _ := os.ReadFile(path)
+		return strings.Contains(string(data), text)
+	})
+}
+
+// spoil adds a node to the tree of one member, as a bug could.
+func (m *restorable) spoil(path string) {
+	m.loop.doOrStop(func(s loopState) error {
+		m.state.Lock()
+		defer m.state.Unlock()
+		txn := proto.CreateTxn{Path: path, ACL: zktest.OnlyFor(proto.PermAll), ParentCVersion: 1}
+		hdr := proto.TxnHeader{Type: proto.OpCreate, Zxid: s.replica.Applied()}
+		return s.replica.Tree().Apply(&hdr, txn.Append(nil), new(znode.Result))
+	})
+}
+
+func (m *restorable) leads() bool {
+	st := m.Server.Server()
+	return st.Serving && st.Mode == status.Leader
+}
+
+func splitLeader(t *testing.T, all []*restorable) (leader *restorable, others []*restorable) {
+	t.Helper()
+	wait.Until(t, "a leader", func() bool { return slices.ContainsFunc(all, (*restorable).leads) })
+	at := slices.IndexFunc(all, (*restorable).leads)
+	return all[at], slices.Delete(slices.Clone(all), at, at+1)
+}
+
+// restoreTwo restores two of three members from a backup, and starts them. The third is stopped.
+// It has the nodes /undone*, from an epoch that is so far ahead of theirs. An election that needs
+// two epochs can spoil that, and restoreTwo then begins again.
+func restoreTwo(all []*restorable, ahead proto.Epoch, undone int) {
+	restartAll(all...)
+	createOn(all, "base", 1)
+	stopAll(all...)
+	all[0].save()
+	all[1].save()
+	for range ahead + 1 {
+		restartAll(all...)
+	}
+	createOn(all, "undone", undone)
+	want := all[2].epoch() - ahead
+	stopAll(all...)
+	all[0].restore()
+	all[1].restore()
+	restartAll(all[:2]...)
+	if all[0].epoch() != want {
+		stopAll(all...)
+		for _, m := range all {
+			m.empty()
+		}
+		restoreTwo(all, ahead, undone)
+	}
+}
+
+func TestMemberWithReusedZxidsTakesTheTreeOfTheQuorum(t *testing.T) {
+	for name, tt := range map[string]struct {
+		undone   int
+		restarts bool
+	}{
+		"ahead":                       {undone: 12},
+		"ahead, in an earlier epoch":  {undone: 12, restarts: true},
+		"behind":                      {undone: 2},
+		"behind, in an earlier epoch": {undone: 2, restarts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			all := newRestorables(t, "")
+			restored, late := all[:2], all[2]
+			restoreTwo(all, 0, tt.undone)
+			createOn(restored, "new", 6)
+			if tt.restarts {
+				restartAll(restored...)
+				createOn(restored, "later", 1)
+			}
+			restored[0].awaitIntact()
+			late.start()
+			// Not even the first session may see the old tree.
+			if found, _, err := dial(t, late.Server).Exists("/undone0"); found {
+				t.Errorf("a client has read a node that the quorum lacks (%v)", err)
+			}
+			late.awaitProblem(filepath.Join(late.dir(), "diverged.*"))
+			late.awaitIntact()
+			if !late.has("/new0") || late.has("/undone0") {
+				t.Errorf("has /new0: %t, has /undone0: %t; want only the first",
+					late.has("/new0"), late.has("/undone0"))
+			}
+
+			for i := range storage.MinRetain + 1 {
+				createOn(all, fmt.Sprint("more", i, "-"), 1)
+				_, err := late.TakeSnapshot()
+				late.must(err)
+			}
+			late.must(late.store.Purge(storage.MinRetain))
+			if last := fmt.Sprint("/undone", tt.undone-1); !late.filesHave("diverged.*", last) {
+				t.Errorf("no file diverged.* has %s after a purge", last)
+			}
+			removeFiles(t, late.cfg.DataDir, "diverged.*")
+			late.awaitProblem("")
+		})
+	}
+}
+
+// Without digests nothing could find the difference, so the member must get a snapshot.
+func TestNoTruncationAcrossEpochsWithoutDigests(t *testing.T) {
+	t.Parallel()
+	all := newRestorables(t, "digest.enabled=false")
+	restoreTwo(all, 0, 12)
+	createOn(all[:2], "new", 6)
+	restartAll(all[:2]...)
+	createOn(all[:2], "later", 1)
+	restartAll(all[2])
+	if !all[2].has("/new0") {
+		t.Error("the member serves without /new0")
+	}
+}
+
+func TestLeaderWithWrongTreeResigns(t *testing.T) {
+	t.Parallel()
+	all := newRestorables(t, "")
+	restartAll(all...)
+	createOn(all, "base", 1)
+	leader, others := splitLeader(t, all)
+	leader.spoil("/wrong")
+	leader.awaitProblem("diverged.*")
+	leader.awaitIntact()
+	for _, m := range all {
+		if m.has("/wrong") || !m.has("/base0") {
+			t.Errorf("server %d has not got the tree of the quorum", m.id())
+		}
+	}
+	if got := others[0].problems() + others[1].problems(); leader.leads() || got != "" {
+		t.Errorf("it still leads: %t; the others report %q; want neither", leader.leads(), got)
+	}
+}
+
+func TestNoTreeIsReplacedWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	all := newRestorables(t, "forceSnapshotSync=true")
+	restartAll(all...)
+	createOn(all, "base", 1)
+	leader, others := splitLeader(t, all)
+	follower, absent := others[0], others[1]
+	absent.stop()
+	leader.spoil("/chosen")
+	leader.awaitProblem(datadir.TreeDiffers)
+	follower.awaitProblem(datadir.TreeDiffers)
+	createOn([]*restorable{follower, leader}, "served", 1)
+
+	// Its copy of the leader's tree would make a quorum.
+	absent.start()
+	absent.awaitProblem("needs a snapshot")
+	if absent.has("/chosen") || follower.has("/chosen") || !leader.has("/chosen") {
+		t.Fatal("a tree was replaced")
+	}
+
+	// That is how an operator chooses.
+	absent.stop()
+	absent.empty()
+	absent.start()
+	follower.awaitProblem("diverged.*")
+	leader.awaitProblem("")
+	wait.Until(t, "the chosen tree", func() bool { return follower.has("/chosen") })
+}
+
+func TestMemberFromALaterEpochStaysOutside(t *testing.T) {
+	t.Parallel()
+	const advice = "stop this server and empty it"
+	all := newRestorables(t, "")
+	restored, late := all[:2], all[2]
+	restoreTwo(all, 1, 1)
+	createOn(restored, "new", 1)
+	leader, _ := splitLeader(t, restored)
+	epoch := leader.epoch()
+	late.start()
+	late.awaitProblem(advice)
+	createOn(restored, "meanwhile", 1)
+	if got := leader.epoch(); got != epoch {
+		t.Errorf("the restored members are in epoch %d, want no election after %d", got, epoch)
+	}
+	wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
+
+	// It would win the first of these elections, and be overwritten after the last one.
+	late.stop()
+	late.start()
+	for i := range 3 {
+		restartAll(restored...)
+		createOn(restored, fmt.Sprint("epoch", i, "-"), 1)
+	}
+	late.awaitProblem(advice)
+	if !late.has("/undone0") || late.has("/new0") || !restored[0].has("/new0") {
+		t.Fatal("one history has replaced the other")
+	}
+
+	late.stop()
+	late.empty()
+	restartAll(late)
+	createOn(all, "joined", 1)
+	late.awaitProblem("")
+}
