@@ -65,6 +65,9 @@ func New(o Options) (*Keeper, error) {
 	case o.Tokens == "" || o.Tokens == "simple":
 		k.provider, err = etcd.NewTokenProvider(o.Log, "", nil, 0)
 	case kind == "jwt":
+		if err := checkKeyFiles(o.Tokens); err != nil {
+			return nil, fmt.Errorf("tokens %q: %w", o.Tokens, err)
+		}
 		if k.provider, err = etcd.NewTokenProvider(o.Log, o.Tokens, nil, 0); err == nil {
 			k.jwt, err = newWebTokens(k.provider)
 		}

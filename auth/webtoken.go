@@ -3,6 +3,8 @@ package auth
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -10,6 +12,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/grpc/metadata"
 
+	"zebu/internal/sys/textfile"
 	"zebu/mvcc"
 )
 
@@ -19,6 +22,21 @@ import (
 type webTokens struct {
 	provider etcd.TokenProvider
 	reader   etcd.AuthStore
+}
+
+// checkKeyFiles refuses the options of tokens if they name a huge file. etcd's code reads the files
+// whole, and reports all other errors.
+func checkKeyFiles(options string) error {
+	for option := range strings.SplitSeq(options, ",") {
+		name, file, _ := strings.Cut(option, "=")
+		if name != "pub-key" && name != "priv-key" {
+			continue
+		}
+		if info, err := os.Stat(file); err == nil && info.Size() > textfile.MaxSize {
+			return fmt.Errorf("%s: %w", file, &textfile.TooLargeError{Limit: textfile.MaxSize})
+		}
+	}
+	return nil
 }
 
 func newWebTokens(provider etcd.TokenProvider) (*webTokens, error) {

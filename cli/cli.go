@@ -108,7 +108,7 @@ func (s *shell) runScript(ctx context.Context) int {
 	}
 	code := 0
 	for !s.quit && ctx.Err() == nil {
-		line, err := lines.ReadString('\n')
+		line, err := readLine(lines, s.dataLimit())
 		line = trimEOL(line)
 		if line != "" {
 			code = s.runLine(ctx, line)

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"os"
 	"strconv"
 	"strings"
 
@@ -111,7 +110,7 @@ func reconfig(ctx context.Context, c *call) error {
 		r.Version = n
 	}
 	if file, ok := c.flags["file"]; ok {
-		text, err := os.ReadFile(file)
+		text, err := textfile.ReadBytes(file)
 		if err == nil {
 			text, err = textfile.Decode(text)
 		}

@@ -53,6 +53,26 @@ type hintedError struct {
 
 func (e *hintedError) Unwrap() error { return e.error }
 
+// isLost reports whether the connection broke after a request had been sent.
+func isLost(err error) bool {
+	var lost *client.ConnectionError
+	return errors.As(err, &lost) && lost.Lost
+}
+
+// smallRequest is a size in bytes that the jute.maxbuffer of every server in use allows.
+const smallRequest = 1 << 10
+
+// withSizeHint adds a hint to the error of a write with size bytes of data. A server refuses a
+// request that is too large only by closing the connection.
+func withSizeHint(err error, size int) error {
+	if !isLost(err) || size <= smallRequest {
+		return err
+	}
+	return &hintedError{err, fmt.Sprintf("The data has %d bytes. A server closes the connection "+
+		"if a request is larger than its jute.maxbuffer, by default 1 MiB. Otherwise the write "+
+		"may have been executed: check this before you repeat it.", size)}
+}
+
 // withPath adds the path of the node to an error, unless the error has one already.
 func withPath(path string, err error) error {
 	var already *nodeError

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"zebu/internal/sys/textfile"
 )
 
 // maxHistoryLines is the number of commands that a new shell loads from the history file.
@@ -26,7 +28,7 @@ func newHistory(file string) *lineHistory {
 	if file == "" {
 		return h
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadBytes(file)
 	if errors.Is(err, os.ErrNotExist) {
 		return h
 	}

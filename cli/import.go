@@ -29,6 +29,8 @@ type importer struct {
 	done     map[string]int // number of acknowledged steps, by difference.Change
 	// unconfirmed is the number of steps that may have been executed, though no response arrived.
 	unconfirmed int
+	// tooLarge is the size of a step at which the server has closed the connection twice, or 0.
+	tooLarge int
 }
 
 func importTree(ctx context.Context, c *call) error {
@@ -76,8 +78,13 @@ func (im *importer) reportStopped(steps int) {
 		unknown = fmt.Sprintf(" %d more changes may have been made: the server did not answer.",
 			im.unconfirmed)
 	}
-	im.printInfo("The import stopped after %d of %d changes.%s Run it again to continue.",
-		done, steps, unknown)
+	advice := "Run it again to continue."
+	if im.tooLarge > 0 {
+		advice = fmt.Sprintf("The server closes the connection each time at a request of about "+
+			"%d bytes, which is probably larger than its jute.maxbuffer. Raise that limit on all "+
+			"servers, or remove the node from the export.", im.tooLarge)
+	}
+	im.printInfo("The import stopped after %d of %d changes.%s %s", done, steps, unknown, advice)
 }
 
 // run executes the steps in order. It prints each one when the server has acknowledged it.
@@ -141,10 +148,7 @@ func (im *importer) runBatch(ctx context.Context, steps []difference) error {
 		}
 	}
 	for _, d := range steps {
-		if err := im.runStep(ctx, d, maybeDone); err != nil {
-			if isOutcomeUnknown(err) && !maybeDone {
-				im.unconfirmed = 1
-			}
+		if err := im.runStepTwice(ctx, d, maybeDone); err != nil {
 			return withPath(absolute(im.root, d.Path), err)
 		}
 		if maybeDone {
@@ -159,11 +163,8 @@ func (im *importer) runBatch(ctx context.Context, steps []difference) error {
 
 // isOutcomeUnknown reports whether err leaves open if the server has executed the request.
 func isOutcomeUnknown(err error) bool {
-	var lost *client.ConnectionError
-	if errors.As(err, &lost) && lost.Lost {
-		return true
-	}
-	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	return isLost(err) || errors.Is(err, context.Canceled) ||
+		errors.Is(err, context.DeadlineExceeded)
 }
 
 // ops converts steps to the operations of a transaction. It leaves out changes of ACLs, because a
@@ -227,6 +228,23 @@ func (im *importer) setACLs(ctx context.Context, steps []difference) error {
 		}
 	}
 	return first
+}
+
+// runStepTwice calls runStep, and repeats a large step if the connection breaks. That tells a
+// chance failure from a request that is too large.
+func (im *importer) runStepTwice(ctx context.Context, d difference, maybeDone bool) error {
+	err := im.runStep(ctx, d, maybeDone)
+	isUnknown := isOutcomeUnknown(err)
+	if size := im.size(d); isLost(err) && size > smallRequest {
+		err = im.runStep(ctx, d, true)
+		if isLost(err) {
+			im.tooLarge = size
+		}
+	}
+	if err != nil && isUnknown && !maybeDone {
+		im.unconfirmed = 1
+	}
+	return err
 }
 
 // runStep executes a single step. If maybeDone is set, an earlier transaction may have executed it

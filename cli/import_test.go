@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"zebu/internal/dev/tcpproxy"
@@ -201,5 +202,38 @@ func TestHiddenHashes(t *testing.T) {
 	got = run(t, o, got.out, "import", "-", "/again")
 	if got.code != 0 || !strings.Contains(got.err, "1 ACL has an x instead of a password hash") {
 		t.Errorf("%+v", got)
+	}
+}
+
+// TestRequestThatIsTooLarge checks that the shell names the limit, and does not only advise to
+// repeat the command.
+func TestRequestThatIsTooLarge(t *testing.T) {
+	o := startWithTree(t)
+	for _, nodes := range []int{1, 2} {
+		got := run(t, o, exportOf(nodes, 1_100_000), "import", "-")
+		if got.code != ExitConnection || !strings.Contains(got.err, "jute.maxbuffer") ||
+			strings.Contains(got.err, "Run it again") {
+			t.Errorf("import: got exit code %d and %q, want the limit's name", got.code, got.err)
+		}
+	}
+	for _, command := range []string{"create", "set"} {
+		got := run(t, o, strings.Repeat("x", 1_100_000), command, "-f", "-", "/app")
+		if !strings.Contains(got.err, "jute.maxbuffer") {
+			t.Errorf("%s: got %q, want the limit's name", command, got.err)
+		}
+	}
+}
+
+func TestImportRepeatsLargeStep(t *testing.T) {
+	o := startWithTree(t)
+	var creates atomic.Int32
+	o.Server = startProxy(t, o.Server, func(op proto.OpCode, size int) error {
+		if size > 600_000 && creates.Add(1) == 1 {
+			return errReplyLost
+		}
+		return nil
+	})
+	if got := run(t, o, exportOf(1, 600_000), "import", "-"); got.code != 0 {
+		t.Errorf("got exit code %d and %q, want success", got.code, got.err)
 	}
 }

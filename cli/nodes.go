@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -328,22 +326,10 @@ func latin1(row []byte) []byte {
 	return []byte(string(runes))
 }
 
-// readFile reads a file, or the input if name is "-".
-func (c *call) readFile(name string) ([]byte, error) {
-	if name == "-" {
-		return io.ReadAll(c.o.In)
-	}
-	data, err := os.ReadFile(name)
-	if err != nil {
-		return nil, &usageError{err.Error()}
-	}
-	return data, nil
-}
-
 // data returns the data for set and create: argument i, or the file from -f.
 func (c *call) data(i int) ([]byte, error) {
 	if name, ok := c.flags["f"]; ok {
-		return c.readFile(name)
+		return c.readData(name)
 	}
 	if i >= len(c.args) {
 		return nil, nil
@@ -377,7 +363,7 @@ func set(ctx context.Context, c *call) error {
 	}
 	s, err := c.zk.Set(ctx, path, data, version)
 	if err != nil {
-		return withPath(path, err)
+		return withSizeHint(withPath(path, err), len(data))
 	}
 	if c.json {
 		return c.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
@@ -449,7 +435,7 @@ func create(ctx context.Context, c *call) error {
 		if p := parent(path); err == proto.ErrNoNode {
 			return &missingParent{withPath(path, err), p}
 		}
-		return withPath(path, err)
+		return withSizeHint(withPath(path, err), len(n.Data))
 	}
 	if c.json {
 		return c.emit(nodeJSON{Path: made}, "")

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -238,16 +239,15 @@ func formatOf(file string) string {
 
 // readExportFile reads an export from a file, or from the input if file is "-".
 func (c *call) readExportFile(file string) (exportFile, map[string]content, error) {
-	text, err := c.readFile(file)
+	text, err := c.readFile(file, func(r io.Reader) ([]byte, error) {
+		return readExportText(r, inputName(file))
+	})
 	if err != nil {
 		return exportFile{}, nil, err
 	}
 	doc, nodes, err := decode(text)
 	if err != nil {
-		if file == "-" {
-			file = "standard input"
-		}
-		return doc, nil, &usageError{fmt.Sprintf("%s is not an export: %v", file, err)}
+		return doc, nil, &usageError{fmt.Sprintf("%s is not an export: %v", inputName(file), err)}
 	}
 	return doc, nodes, nil
 }

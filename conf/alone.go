@@ -5,6 +5,7 @@ import (
 	"os"
 	"strconv"
 
+	"zebu/internal/sys/textfile"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -58,7 +59,7 @@ func replaceEnsembleLines(path, lines string) error {
 	if err != nil {
 		return err
 	}
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadBytes(path)
 	if err != nil {
 		return err
 	}

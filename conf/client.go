@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"zebu/internal/security/certs"
@@ -38,7 +37,7 @@ func ClientProperties(env func(name string) string) map[string]string {
 
 // ReadProperties reads a Java properties file. The last value of a key counts.
 func ReadProperties(file string) (map[string]string, error) {
-	data, err := os.ReadFile(file)
+	data, err := textfile.ReadBytes(file)
 	if err != nil {
 		return nil, err
 	}

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"zebu/internal/sys/secondcopy"
+	"zebu/internal/sys/textfile"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -57,7 +57,7 @@ func (l *loader) readEnsemble() {
 // (docs/protocol/reconfiguration.md#configuration-files). The version of the configuration is the
 // hexadecimal suffix of the file's name.
 func (l *loader) readDynamic(path string) []fileEntry {
-	read := os.ReadFile
+	read := textfile.ReadBytes
 	if l.c.Quorum.Reconfig { // otherwise no server keeps the copy up to date
 		read = secondcopy.Read
 	}

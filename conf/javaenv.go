@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"zebu/internal/sys/textfile"
 )
 
 // ZooKeeper's scripts run the shell files next to zoo.cfg, and many installations keep their
@@ -99,7 +101,7 @@ func (l *loader) warnOfDebianDefaults(dir string) {
 		return
 	}
 	path := filepath.Join(abs, "../../default/zookeeper")
-	text, _ := os.ReadFile(path) // the file is optional
+	text, _ := textfile.ReadBytes(path) // the file is optional
 	files := []envFile{{path, string(text)}}
 	forServer := notForServer.ReplaceAllString(string(text), "")
 	for _, m := range shellDefine.FindAllStringSubmatch(forServer, -1) {
@@ -139,7 +141,7 @@ func (l *loader) loadEnvFiles(dir string, names ...string) (files []envFile) {
 		if errors.Is(err, fs.ErrNotExist) || (err == nil && !info.Mode().IsRegular()) {
 			continue
 		}
-		text, err := os.ReadFile(path)
+		text, err := textfile.ReadBytes(path)
 		if err != nil {
 			l.refuseStart(Source{}, "", err.Error()+": it may have security settings; make it "+
 				"readable, or remove it")
@@ -260,7 +262,8 @@ func shellFilesIn(dir string) (names []string) {
 			if info, err := fs.Stat(fsys, name); err != nil || !info.Mode().IsRegular() {
 				continue
 			}
-			if text, err := fs.ReadFile(fsys, name); err != nil || setsOptions.Match(text) {
+			text, err := textfile.ReadBytes(filepath.Join(dir, name))
+			if err != nil || setsOptions.Match(text) {
 				names = append(names, name)
 			}
 		}

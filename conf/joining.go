@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"zebu/internal/sys/secondcopy"
+	"zebu/internal/sys/textfile"
 	"zebu/quorum"
 )
 
@@ -64,7 +64,7 @@ func (d DynamicFiles) saveJoining(props []property) error {
 		if javaTrim(p.key) != "dynamicConfigFile" || dynamicVersion(path) != 0 {
 			continue
 		}
-		data, err := os.ReadFile(path)
+		data, err := textfile.ReadBytes(path)
 		if err != nil {
 			return err
 		}

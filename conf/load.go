@@ -2,9 +2,10 @@ package conf
 
 import (
 	_ "embed"
-	"os"
 	"slices"
 	"strings"
+
+	"zebu/internal/sys/textfile"
 )
 
 // Options are the sources of a configuration.
@@ -66,7 +67,7 @@ func Inspect(o Options) (*Config, Errors) {
 	case o.File == "":
 		l.readText(DefaultName, defaultText)
 	default:
-		text, err := os.ReadFile(o.File)
+		text, err := textfile.ReadBytes(o.File)
 		if err != nil {
 			return l.c, append(l.errs, &Error{Problem: "read configuration: " + err.Error()})
 		}

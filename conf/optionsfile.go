@@ -3,7 +3,6 @@ package conf
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"strings"
 
 	"zebu/internal/sys/textfile"
@@ -15,7 +14,7 @@ const optionsSuffix = ".options"
 
 // readOptionsFile reads the file with optionsSuffix, if it exists.
 func (l *loader) readOptionsFile(path string) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadBytes(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}

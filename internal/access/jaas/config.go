@@ -6,12 +6,12 @@ import (
 	"io/fs"
 	"maps"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
 	"zebu/conf"
 	"zebu/internal/security/kerberos"
+	"zebu/internal/sys/textfile"
 )
 
 const fileKey = "java.security.auth.login.config"
@@ -62,7 +62,7 @@ func readUnexpanded(c *conf.Config) (File, error) {
 		return nil, nil
 	}
 	path := pathOf(c.Auth.JAASFile)
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadBytes(path)
 	if err != nil {
 		return nil, c.Fault(fileKey, "cannot be read: "+errorWithoutPath(err))
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"zebu/internal/sys/textfile"
 )
 
 // keytabFile is a keytab on disk with usable keys for a principal.
@@ -31,7 +33,7 @@ func (f *keytabFile) reload() (changed bool, err error) {
 		info.ModTime().Equal(f.info.ModTime()) {
 		return false, nil
 	}
-	data, err := os.ReadFile(f.path)
+	data, err := textfile.ReadBytes(f.path)
 	if err != nil {
 		return false, fmt.Errorf("keytab of %v: %w", f.principal, err)
 	}

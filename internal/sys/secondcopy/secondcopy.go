@@ -33,7 +33,7 @@ type version struct {
 }
 
 func readVersion(path string) (version, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadBytes(path)
 	if err != nil {
 		return version{}, err
 	}

@@ -2,15 +2,15 @@ package textfile
 
 import (
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// ReadFile returns the content of a file as [Decode] does. Errors are of type *[fs.PathError].
+// ReadFile returns the content of a file as [Decode] does. It must have at most [MaxSize] bytes.
+// Errors are of type *[fs.PathError].
 func ReadFile(name string) ([]byte, error) {
-	data, err := os.ReadFile(name)
+	data, err := ReadBytes(name)
 	if err != nil {
 		return nil, err
 	}

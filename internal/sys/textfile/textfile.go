@@ -52,6 +52,9 @@ func utf16Order(text []byte) binary.ByteOrder {
 	return nil
 }
 
+// maxUTF16 is the size of the largest UTF-16 text that [NewReader] accepts, in bytes.
+const maxUTF16 = 64 << 20
+
 // NewReader returns a reader for the text that [Decode] would return for all of r. It returns each
 // line as soon as it arrives, except for UTF-16, which it reads to the end first.
 func NewReader(r io.Reader) (*bufio.Reader, error) {
@@ -61,7 +64,7 @@ func NewReader(r io.Reader) (*bufio.Reader, error) {
 		return b, nil
 	}
 	if utf16Order(head) != nil {
-		text, err := io.ReadAll(b)
+		text, err := ReadAtMost(b, "UTF-16 text", maxUTF16)
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/inuse"
 	"zebu/internal/sys/exit"
+	"zebu/internal/sys/textfile"
 )
 
 // user is the owner of a server's process and files.
@@ -134,7 +135,7 @@ func (z *zooKeeper) compare(path string, file map[string]string) (isMember bool)
 		}
 	}
 	isMember = servers > 1 || isDynamic
-	text, _ := os.ReadFile(path) // it has just been read
+	text, _ := textfile.ReadBytes(path) // it has just been read
 	lines := strings.Split(string(text), "\n")
 	reported := map[string]bool{"": true}
 	for _, set := range z.list {
@@ -161,7 +162,7 @@ func (z *zooKeeper) compare(path string, file map[string]string) (isMember bool)
 // checkID reports a variable that contradicts the file myid of a member.
 func (z *zooKeeper) checkID() {
 	path := z.volumes.data + "/myid"
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadBytes(path)
 	switch id := strings.TrimSpace(string(text)); {
 	case err != nil || z.idVariable == "" || id == z.id:
 	case z.idVariable == "ZOO_MY_ID":

@@ -82,7 +82,7 @@ func (v *variables) get(name string) string {
 	fileVariable := name + "_FILE"
 	v.read[name], v.read[fileVariable] = true, true
 	if file := v.values[fileVariable]; file != "" {
-		data, err := os.ReadFile(file)
+		data, err := textfile.ReadBytes(file)
 		if err == nil {
 			data, err = textfile.Decode(data)
 		}
@@ -146,7 +146,7 @@ func (v *variables) readScripts(words ...string) {
 	for word := range strings.FieldsSeq(strings.Join(words, " ")) {
 		v.scripts += word + "\n"
 		if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() && info.Size() < maxScript {
-			text, _ := os.ReadFile(word) // an unreadable script uses no variable
+			text, _ := textfile.ReadBytes(word) // an unreadable script uses no variable
 			v.scripts += string(text) + "\n"
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"zebu/internal/sys/textfile"
 	"zebu/internal/tool/ui"
 	"zebu/lab"
 	"zebu/lab/report"
@@ -68,7 +69,7 @@ func (o *Options) Scenarios(args []string) (all []*lab.Scenario, err error) {
 
 // scenarioFile reads a scenario from a file.
 func scenarioFile(path string) (*lab.Scenario, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadBytes(path)
 	if errors.Is(err, os.ErrNotExist) && !strings.ContainsAny(path, "/.") {
 		return nil, fmt.Errorf("unknown scenario %q: 'zebu lab list' shows all", path)
 	}
