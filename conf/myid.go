@@ -48,7 +48,8 @@ func (l *loader) readMyID() {
 		l.fail(src, "myid", text,
 			withCause("expected this server's number, alone on the first line", text))
 		return
-	case l.c.Tree.ExtendedTypes && id > 254:
+	// "zebu etcd" chooses larger ids, of which only the lowest byte is in session ids.
+	case l.c.Tree.ExtendedTypes && id > 254 && !l.c.Etcd.Member:
 		l.fail(src, "myid", text,
 			"expected a number from 0 to 254, since extendedTypesEnabled is true")
 	}

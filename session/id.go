@@ -43,10 +43,9 @@ func CheckPassword(id proto.SessionID, passwd []byte) bool {
 	return subtle.ConstantTimeCompare(want[:], passwd) == 1
 }
 
-// maxExtendedServerID is the largest server id if extended node types are enabled. The highest byte
-// of a session id is the server id, and an ephemeral owner with the highest byte 0xFF is then a TTL
-// node.
-const maxExtendedServerID proto.ServerID = 254
+// extendedMark is the highest byte of the ephemeral owner of a TTL node, if extended node types are
+// enabled. No session id may then begin with it.
+const extendedMark = 0xFF
 
 var errServerID = errors.New("server id out of range for session ids")
 
@@ -56,8 +55,8 @@ var errServerID = errors.New("server id out of range for session ids")
 type IDs struct{ next proto.SessionID }
 
 // NewIDs returns a generator for a server that starts at wallClock, in milliseconds since the Unix
-// epoch. A standalone server has server id 1. As in ZooKeeper, the server id must not be negative,
-// and with extendedTypes it must be at most 254.
+// epoch. A standalone server has server id 1. The server id must not be negative, and with
+// extendedTypes its lowest byte must be at most 254.
 //
 // The ids contain wall-clock time. A Java server uses its monotonic clock, which restarts with the
 // machine, so that ids can occur again.
@@ -65,9 +64,9 @@ func NewIDs(server proto.ServerID, wallClock proto.Millis, extendedTypes bool) (
 	if server < 0 {
 		return nil, fmt.Errorf("server id %d, want 0 or more: %w", server, errServerID)
 	}
-	if extendedTypes && server > maxExtendedServerID {
-		return nil, fmt.Errorf("server id %d, want 0 to %d: %w",
-			server, maxExtendedServerID, errServerID)
+	if extendedTypes && uint8(server) == extendedMark {
+		return nil, fmt.Errorf("server id %d, want a lowest byte below %d: %w",
+			server, extendedMark, errServerID)
 	}
 	seed := uint64(wallClock) << 24 >> 8
 	return &IDs{next: proto.SessionID(uint64(server)<<56 | seed)}, nil

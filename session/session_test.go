@@ -45,7 +45,8 @@ func TestIDs(t *testing.T) {
 		{255, 0, false, -1 << 56, true},
 		{256, 0, false, 1, true}, // only the lowest 8 bits count
 		{300, 0xdd209, false, 0x2C00000dd2090000, true},
-		{300, 0, true, 0, false},
+		{300, 0, true, 44 << 56, true},
+		{511, 0, true, 0, false},
 		{-1, 0, false, 0, false},
 	} {
 		ids, err := NewIDs(tt.server, tt.now, tt.extended)
