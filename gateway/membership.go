@@ -1,6 +1,9 @@
 package gateway
 
 import (
+	"math"
+	"slices"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/proto"
@@ -40,10 +43,31 @@ func (serverLines) SetPeerURLs(m *quorum.Member, urls []string) error {
 
 // NewID returns the next free id. The myid file of the new server must contain it.
 func (s serverLines) NewID(c *quorum.Config) proto.ServerID {
-	last := serverID(s.cluster.member)
+	ids := []proto.ServerID{serverID(s.cluster.member)}
 	if c != nil {
 		for _, m := range c.Members {
-			last = max(last, m.ID)
+			ids = append(ids, m.ID)
+		}
+	}
+	return nextServerID(ids)
+}
+
+// maxTTLServerID is the largest number that myid may have on a server with TTL nodes.
+const maxTTLServerID = 254
+
+// nextServerID returns the first id after the largest one in use whose lowest byte is free, because
+// that byte is a part of session ids. If all ids allow TTL nodes, so does the result.
+func nextServerID(inUse []proto.ServerID) proto.ServerID {
+	last := slices.Max(inUse)
+	id := last
+	for range 256 {
+		if id == math.MaxInt64 || (id == maxTTLServerID && last <= maxTTLServerID) {
+			id = 0
+		}
+		id++
+		collides := func(other proto.ServerID) bool { return uint8(other) == uint8(id) }
+		if !slices.ContainsFunc(inUse, collides) {
+			return id
 		}
 	}
 	return last + 1
