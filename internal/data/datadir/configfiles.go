@@ -33,6 +33,8 @@ type ConfigFiles struct {
 	// active is the text of the configuration that this process has stored next to zoo.cfg, if it
 	// has stored nothing since. Each election activates that again, and writes would wait for it.
 	active string
+	// keepsOld is false for "zebu etcd", whose files no operator manages.
+	keepsOld bool
 
 	// The files in the data directory, if those next to zoo.cfg cannot be written. spareNewest has
 	// the newest configuration, proposed or committed. spareCommitted has the committed one, and
@@ -48,6 +50,7 @@ func NewConfigFiles(cfg *conf.Config, log *zap.Logger) *ConfigFiles {
 	return &ConfigFiles{
 		configured:     cfg.DynamicFiles(),
 		first:          &cfg.Quorum.Config,
+		keepsOld:       !cfg.Etcd.Member,
 		log:            log,
 		spareNewest:    filepath.Join(VersionDir(cfg.DataDir), "lastSeenConfig"),
 		spareCommitted: filepath.Join(VersionDir(cfg.DataDir), "committedConfig"),
@@ -145,6 +148,7 @@ func (f *ConfigFiles) Activate(c *quorum.Config) error {
 		update = func(path string) error { return writeSpare(path, c) }
 	} else {
 		f.active = c.String() // after an error below, the server stops
+		f.removeOld(c.Version)
 	}
 	// committed is only a leftover if the operator has removed the other file since.
 	isValid := newest != nil && !isNewer(committed, newest)
