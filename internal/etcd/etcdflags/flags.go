@@ -156,7 +156,7 @@ func (v *values) readCluster(f *Flags) {
 	f.AdvertisePeer = v.urls("initial-advertise-peer-urls")
 	f.HasPeerURLs = v.has("initial-advertise-peer-urls") || v.has("initial-cluster")
 	if slices.ContainsFunc(f.ListenPeer, IsUnix) {
-		v.reject("listen-peer-urls", "expected http or https: members connect with TCP")
+		v.reject("listen-peer-urls", peerport.ErrUnixSocket.Error())
 	}
 	if v.has("max-learners") {
 		limit := int(v.number("max-learners"))

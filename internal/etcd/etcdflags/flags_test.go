@@ -110,6 +110,7 @@ func TestInvalidInput(t *testing.T) {
 		"--listen-client-urls=,":                      "no valid URLs",
 		"--listen-client-urls=https://127.0.0.1:1":    "--cert-file",
 		"--listen-peer-urls=https://127.0.0.1:1":      "--peer-cert-file",
+		"--listen-peer-urls=unix://localhost:1":       "peers cannot use Unix sockets",
 		"--initial-cluster=a":                         "NAME=URL",
 		"--initial-cluster-state=old":                 "new or existing",
 		"--cipher-suites=NONE":                        "NONE",

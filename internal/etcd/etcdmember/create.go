@@ -124,7 +124,7 @@ func (m *Member) newCluster(members types.URLsMap) (*cluster, error) {
 	for i, name := range slices.Sorted(maps.Keys(members)) {
 		addrs, err := m.peerAddrs(members[name], len(members) == 1)
 		if err != nil {
-			return nil, fmt.Errorf("--initial-cluster: %w", err)
+			return nil, fmt.Errorf("--initial-cluster or --initial-advertise-peer-urls: %w", err)
 		}
 		for _, a := range addrs {
 			if _, taken := c.names[a]; taken {

@@ -108,7 +108,7 @@ func (m *Member) SetPeerURLs(server *quorum.Member, urls []string) error {
 		server.SecureClient.Port = 0
 	}
 	server.Addrs, err = peerport.Addrs(parsed, m.tls.Scheme())
-	if errors.Is(err, peerport.ErrScheme) {
+	if errors.Is(err, peerport.ErrScheme) || errors.Is(err, peerport.ErrUnixSocket) {
 		return status.Errorf(codes.InvalidArgument, "%s: %v",
 			rpctypes.ErrorDesc(rpctypes.ErrGRPCMemberBadURLs), err)
 	}
@@ -121,7 +121,7 @@ func (m *Member) SetPeerURLs(server *quorum.Member, urls []string) error {
 
 // NewID implements gateway.Membership. The id contains the version of the configuration, so a
 // removed member cannot be mistaken for a new one. Its lowest byte must be unique too, because that
-// is a part of session ids.
+// is a part of session ids. The lowest free one is taken, because TTL nodes rule out high ones.
 func (m *Member) NewID(c *quorum.Config) proto.ServerID {
 	low := uint8(1)
 	inUse := func(other quorum.Member) bool { return uint8(other.ID) == low }

@@ -4,7 +4,7 @@
 //
 //	version-2     snapshots, logs and keys, as in every data directory
 //	myid          the id of this member
-//	members.cfg*  the server lines; a reconfiguration replaces them
+//	members.cfg*  the server lines; a reconfiguration replaces them, and removes the old ones
 //	cluster.json  the id of the cluster, and the names and client URLs of its members
 //	copy.*        second copies of the three above, from which a start restores a damaged one
 //	duplicate     if it exists, the reason why this cluster must not run beside another one

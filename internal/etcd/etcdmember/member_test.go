@@ -23,6 +23,7 @@ import (
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/session"
 )
 
 func TestMain(m *testing.M) {
@@ -287,5 +288,17 @@ func TestListOfMembers(t *testing.T) {
 	if err := m.SetPeerURLs(&added, []string{"http://d:1"}); err != nil ||
 		!added.AwaitsPromotion() || added.ID != 0x30000000403 {
 		t.Errorf("%+v, %v", added, err)
+	}
+}
+
+func TestAddedMemberWithTTLNodes(t *testing.T) {
+	s := newSite(t)
+	file := filepath.Join(t.TempDir(), "zoo.cfg")
+	os.WriteFile(file, []byte("extendedTypesEnabled=true\n"), 0o600)
+	id := new(Member).NewID(s.config(1))
+	s.runSecond(77, peerport.State{Members: s.config(id, 1)})
+	m := must(s.open(s.all(), "--initial-cluster-state=existing", "--zookeeper-config="+file))
+	if _, err := session.NewIDs(m.Config.Quorum.ServerID, 1, true); err != nil {
+		t.Errorf("the id %x gives no session ids: %v", id, err)
 	}
 }

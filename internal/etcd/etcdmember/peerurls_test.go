@@ -65,3 +65,14 @@ func TestImportKeepsPeerURLs(t *testing.T) {
 	m := must(s.open("--initial-advertise-peer-urls="))
 	checkPeerURLs(t, m, &m.Config.Quorum.Config.Members[0], stored)
 }
+
+func TestPeersCannotUseUnixSockets(t *testing.T) {
+	s := newSite(t)
+	const want = "peers cannot use Unix sockets"
+	_, err := s.open("--initial-advertise-peer-urls=unix://m1:1")
+	requireError(t, err, want)
+	_, err = s.open(s.all() + ",m4=unixs://m4:1")
+	requireError(t, err, want)
+	err = must(s.open(s.all())).SetPeerURLs(&quorum.Member{}, []string{"unix:///run/m4"})
+	requireError(t, err, want)
+}

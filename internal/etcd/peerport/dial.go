@@ -37,10 +37,17 @@ const SchemeSteps = "To change between http and https, restart all members toget
 // ErrScheme is the error for a peer URL whose scheme is not that of this member.
 var ErrScheme = errors.New("all members must use the same scheme. " + SchemeSteps)
 
+// ErrUnixSocket is the error for a peer URL that names a Unix socket.
+var ErrUnixSocket = errors.New("peers cannot use Unix sockets: expected http or https, " +
+	"such as http://127.0.0.1:2380")
+
 // Addrs returns the addresses of a server line for peer URLs, all of which must have the scheme.
 // The hosts are written as in a stored line, so that they can be compared with those.
 func Addrs(urls []url.URL, scheme string) (addrs []quorum.PeerAddr, err error) {
 	for _, u := range urls {
+		if u.Scheme == "unix" || u.Scheme == "unixs" {
+			return nil, fmt.Errorf("peer URL %s: %w", &u, ErrUnixSocket)
+		}
 		if u.Scheme != scheme {
 			return nil, fmt.Errorf("peer URL %s: expected %s, as in --listen-peer-urls: %w",
 				&u, scheme, ErrScheme)
