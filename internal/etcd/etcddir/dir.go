@@ -4,7 +4,6 @@ package etcddir
 import (
 	"cmp"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -31,6 +30,8 @@ type Dir struct {
 	Fingerprint string
 	// Members are those of etcd's cluster, by id. [Dir.ReadLog] updates them.
 	Members map[uint64]Member
+	// HasShrunk means that a member has been removed from the cluster. [Dir.ReadLog] updates it.
+	HasShrunk bool
 
 	// [Dir.ReadLog] sets the following fields.
 
@@ -42,13 +43,6 @@ type Dir struct {
 	wal     string
 	applied uint64 // index of the last entry that the database contains
 	db      *bbolt.DB
-}
-
-// Member is a member of an etcd cluster, in etcd's JSON format.
-type Member struct {
-	ID       uint64   `json:"id"`
-	Name     string   `json:"name"`
-	PeerURLs []string `json:"peerURLs"`
 }
 
 // Open opens the directories of etcd's flags --data-dir and --wal-dir. It returns nil if they have
@@ -105,18 +99,15 @@ func (d *Dir) read(tx *bbolt.Tx) error {
 	}
 	lastRevision, _ := keys.Cursor().Last()
 	d.Fingerprint = fmt.Sprintf("%d-%d-%x", tx.ID(), d.applied, lastRevision)
-	return members.ForEach(func(_, value []byte) error { return d.addMember(value) })
-}
-
-func (d *Dir) addMember(encoded []byte) error {
-	var m Member
-	if err := json.Unmarshal(encoded, &m); err != nil {
-		return fmt.Errorf("member: %w", err)
+	if removed := tx.Bucket([]byte("members_removed")); removed != nil {
+		first, _ := removed.Cursor().First()
+		d.HasShrunk = first != nil
 	}
-	if _, known := d.Members[m.ID]; !known {
-		d.Members[m.ID] = m
+	err := members.ForEach(func(_, value []byte) error { return d.addMember(value) })
+	if err != nil {
+		return err
 	}
-	return nil
+	return d.readVoters(meta.Get([]byte("confState")))
 }
 
 // Close releases the directory. d may be nil.

@@ -15,13 +15,17 @@ import (
 )
 
 // ReadLog returns the writes that are in the log but not in the database. They are committed only
-// if the cluster has one member, so the caller must check Members afterwards.
+// if the cluster has one voter, so the caller must check Members afterwards.
 //
 // It includes entries after the stored commit index. etcd does not sync that index before it
-// acknowledges a write, and a single member commits its whole log when it starts.
+// acknowledges a write, and a single voter commits its whole log when it starts.
 func (d *Dir) ReadLog() (records []mvcc.Record, err error) {
 	err = recoverPanic(func() error {
-		entries, commit, err := d.unappliedEntries()
+		log, err := d.readLog()
+		if err != nil {
+			return err
+		}
+		entries, err := d.unappliedEntries(log)
 		if err != nil {
 			return err
 		}
@@ -29,12 +33,13 @@ func (d *Dir) ReadLog() (records []mvcc.Record, err error) {
 			if e.Type == raftpb.EntryNormal {
 				records, err = appendWrite(records, e.Data)
 			} else {
-				err = d.changeMembers(e, e.Index <= commit)
+				err = d.changeMembers(e, e.Index <= log.state.Commit)
 			}
 			if err != nil {
 				return fmt.Errorf("entry %d: %w", e.Index, err)
 			}
 		}
+		d.readNames(log.entries)
 		return nil
 	})
 	if err != nil {
@@ -71,14 +76,10 @@ func (d *Dir) readLog() (log raftLog, err error) {
 	return log, err
 }
 
-func (d *Dir) unappliedEntries() (entries []raftpb.Entry, commit uint64, err error) {
-	log, err := d.readLog()
-	if err != nil {
-		return nil, 0, err
-	}
+func (d *Dir) unappliedEntries(log raftLog) ([]raftpb.Entry, error) {
 	var ids pb.Metadata
 	if err := ids.Unmarshal(log.metadata); err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	d.Self, d.ClusterID = ids.NodeID, ids.ClusterID
 	start, entries, commit := log.start, log.entries, log.state.Commit
@@ -87,29 +88,9 @@ func (d *Dir) unappliedEntries() (entries []raftpb.Entry, commit uint64, err err
 	d.Restored = start.Term == 1 && start.Index == uint64(len(d.Members)) && len(entries) == 0
 	last, needed := start.Index+uint64(len(entries)), max(d.applied, commit)
 	if last < needed {
-		return nil, 0, fmt.Errorf("it ends at entry %d, but entry %d was committed", last, needed)
+		return nil, fmt.Errorf("it ends at entry %d, but entry %d was committed", last, needed)
 	}
-	return entries[d.applied-start.Index:], commit, nil
-}
-
-// changeMembers applies a change of members. If it is uncertain, the member counts as present.
-func (d *Dir) changeMembers(e raftpb.Entry, committed bool) error {
-	if e.Type != raftpb.EntryConfChange {
-		return fmt.Errorf("unexpected type %v", e.Type)
-	}
-	var change raftpb.ConfChange
-	if err := change.Unmarshal(e.Data); err != nil {
-		return err
-	}
-	switch change.Type {
-	case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
-		return d.addMember(change.Context)
-	case raftpb.ConfChangeRemoveNode:
-		if committed {
-			delete(d.Members, change.NodeID)
-		}
-	}
-	return nil
+	return entries[d.applied-start.Index:], nil
 }
 
 // appendWrite appends the request of an entry, if it changes keys, leases, alarms, users or roles.

@@ -27,11 +27,12 @@ const (
 // v2Node is a key or a directory of the v2 store, in the JSON format of a snapshot.
 type v2Node struct {
 	Path     string
+	Value    string
 	Children map[string]*v2Node // nil for a key
 }
 
-// v2Store has the paths of the keys.
-type v2Store map[string]bool
+// v2Store has the values of the keys by their paths.
+type v2Store map[string]string
 
 // V2Keys returns the sorted keys of the v2 API, including its users and roles. It does not evaluate
 // conditions and expiry times, so it can return keys that no longer exist.
@@ -93,7 +94,7 @@ func (s v2Store) add(n *v2Node) {
 		return
 	}
 	if n.Children == nil {
-		s[n.Path] = true
+		s[n.Path] = n.Value
 	}
 	for _, child := range n.Children {
 		s.add(child)
@@ -118,14 +119,15 @@ func (s v2Store) apply(r *pb.Request, index uint64) {
 		return
 	}
 	key := path.Clean(r.Path)
+	_, isKey := s[key]
 	switch {
 	case r.Method == "PUT" && !r.Dir:
-		s[key] = true
+		s[key] = r.Val
 	case r.Method == "POST" && !r.Dir: // the index of the store, which is the name, is not logged
-		s[key+"/"+strconv.FormatUint(index, 10)] = true
+		s[key+"/"+strconv.FormatUint(index, 10)] = r.Val
 	case r.Method != "DELETE" || r.PrevValue != "" || r.PrevIndex != 0:
-	case r.Recursive && !s[key]:
-		maps.DeleteFunc(s, func(k string, _ bool) bool { return strings.HasPrefix(k, key+"/") })
+	case r.Recursive && !isKey:
+		maps.DeleteFunc(s, func(k, _ string) bool { return strings.HasPrefix(k, key+"/") })
 	default:
 		delete(s, key)
 	}

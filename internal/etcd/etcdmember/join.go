@@ -1,9 +1,11 @@
 package etcdmember
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/etcd/peerport"
+	"zebu/proto"
 	"zebu/quorum"
 )
 
@@ -23,29 +26,49 @@ const askTimeout = 5 * time.Second
 func (m *Member) join(ctx context.Context, c *cluster) (joined bool, err error) {
 	own := c.config.Member(c.self).Addrs
 	answers, failures := m.ask(ctx, m.findOthers(ctx, c))
-	for _, answer := range answers {
-		config, err := quorum.ParseConfig(answer.Config)
-		if err != nil {
-			return false, fmt.Errorf("members of the cluster: %w", err)
-		}
-		// The first leader gives the configuration a version.
-		if config.Version > c.config.Version && (m.flags.Existing || answer.ID == c.id) {
-			c.id, c.config, joined = answer.ID, config, true
-		}
+	if !m.flags.Existing {
+		maps.DeleteFunc(answers,
+			func(_ quorum.PeerAddr, answer peerport.Cluster) bool { return answer.ID != c.id })
 	}
-	if !joined && m.flags.Existing {
+	running, err := newestCluster(answers)
+	switch {
+	case err != nil:
+		return false, err
+	case running != nil:
+		c.id, c.config = running.id, running.config
+	case m.flags.Existing:
 		return false, errors.Join(errors.New("--initial-cluster-state is existing, but no "+
 			"other member of --initial-cluster reports a running cluster"), failures)
 	}
+	err = c.findSelf(own, m.flags.InitialCluster[m.flags.Name].String())
+	return running != nil, cmp.Or(err, ctx.Err())
+}
+
+// newestCluster returns the cluster with the newest configuration, or nil if none has had a leader.
+func newestCluster(answers map[quorum.PeerAddr]peerport.Cluster) (newest *cluster, _ error) {
+	var version proto.Zxid // the first leader gives the configuration one
+	for _, answer := range answers {
+		config, err := quorum.ParseConfig(answer.Config)
+		if err != nil {
+			return nil, fmt.Errorf("members of the cluster: %w", err)
+		}
+		if config.Version > version {
+			newest, version = &cluster{id: answer.ID, config: config}, config.Version
+		}
+	}
+	return newest, nil
+}
+
+// findSelf sets the id of the member with these addresses. urls has them as text.
+func (c *cluster) findSelf(own []quorum.PeerAddr, urls string) error {
 	for _, member := range c.config.Members {
 		if slices.Contains(own, member.Addrs[0]) {
 			c.self = member.ID
-			return joined, ctx.Err()
+			return nil
 		}
 	}
-	return false, fmt.Errorf("the cluster has no member with the peer URL %s: "+
-		"run 'etcdctl member add' first",
-		m.flags.InitialCluster[m.flags.Name])
+	return fmt.Errorf("the cluster has no member with the peer URL %s: "+
+		"run 'etcdctl member add' first", urls)
 }
 
 // findOthers returns the addresses of the other members of c. If c has no others, the cluster may

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.uber.org/zap"
@@ -29,14 +28,20 @@ func (m *Member) migrate(
 	if err != nil {
 		return nil, err
 	}
-	members, err := m.membersAfter(old, fromSnapshot)
+	roles := m.rolesAfter(old, fromSnapshot)
+	if _, isLearner := roles.learners[old.Self]; isLearner {
+		return m.migrateLearner(ctx, old, roles, writes, fromSnapshot)
+	}
+	members, err := m.votersAfter(old, roles, fromSnapshot)
 	if err != nil {
 		return nil, err
 	}
 	c, err := m.newCluster(members)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	m.addLearners(c, roles.learners)
+	switch {
 	case fromSnapshot:
 		return c, m.checkImportIsCurrent(old, writes)
 	case !old.Restored && !m.flags.ForceNewCluster:
@@ -69,35 +74,49 @@ func (m *Member) keepPeerURLs(old *etcddir.Dir, self *quorum.Member) {
 		zap.Strings("peerURLs", m.peerURLs(self)), zap.Strings("etcd", stored))
 }
 
-// membersAfter returns the members of the cluster that continues etcd's.
-func (m *Member) membersAfter(old *etcddir.Dir, fromSnapshot bool) (types.URLsMap, error) {
-	f := m.flags
-	named := len(f.InitialCluster)
+// votersAfter returns the voters of the cluster that continues etcd's.
+func (m *Member) votersAfter(
+	old *etcddir.Dir, roles roles, fromSnapshot bool,
+) (types.URLsMap, error) {
+	f, self := m.flags, old.Members[old.Self]
+	named := roles.withoutLearners(f.InitialCluster)
 	restored := old.Restored && !fromSnapshot
 	switch {
 	case f.ForceNewCluster:
 		return m.onlySelf(), nil
 	// As in etcd, the members that etcdutl has stored count, and not those of the flags.
 	case restored && len(old.Members) > 1:
-		if name := old.Members[old.Self].Name; name != f.Name {
+		if self.Name != f.Name {
 			return nil,
 				fmt.Errorf("%s was restored for the member %q, but --name is %q", m.etcdPath(),
-					name, f.Name)
+					self.Name, f.Name)
 		}
-		return types.NewURLsMap(initialClusterOf(old))
-	case restored && old.Members[old.Self].Name == f.Name:
+		return types.NewURLsMap(roles.initialCluster())
+	case restored && self.Name == f.Name:
 		return m.onlySelf(), nil
-	case fromSnapshot && named < len(old.Members):
-		return nil, fmt.Errorf("etcd had %d members, but --initial-cluster names %d. Start each "+
-			"member with --initial-cluster=%s. If you want fewer members, move %s away",
-			len(old.Members), named, initialClusterOf(old), m.etcdPath())
+	case fromSnapshot && len(named) < len(roles.voters):
+		return nil, fmt.Errorf("etcd had %d members that vote, but --initial-cluster names %d. "+
+			"Start each member with --initial-cluster=%s. If you want fewer members, move %s away",
+			len(roles.voters), len(named), roles.initialCluster(), m.etcdPath())
 	case fromSnapshot:
-	case len(old.Members) > 1:
-		return nil, fmt.Errorf(multiMemberMessage, f.DataDir, m.path(""), initialClusterOf(old))
-	case named > 1:
-		return nil, fmt.Errorf(multiMemberMessage, f.DataDir, m.path(""), f.InitialCluster)
+	case !roles.hasOneHistory():
+		return nil, m.multiMemberError(roles.initialCluster())
+	case len(named) > 1 && old.HasShrunk && self.Name == f.Name: // the flags are out of date
+		return m.onlySelf(), nil
+	case len(named) > 1:
+		return nil, m.multiMemberError(named.String())
 	}
-	return m.namedMembers()
+	if _, err := m.namedMembers(); err != nil {
+		return nil, err
+	}
+	if _, votes := named[f.Name]; !votes {
+		return nil, fmt.Errorf("--initial-cluster gives %q the peer URL of another member", f.Name)
+	}
+	return named, nil
+}
+
+func (m *Member) multiMemberError(initialCluster string) error {
+	return fmt.Errorf(multiMemberMessage, m.flags.DataDir, m.path(""), initialCluster)
 }
 
 // checkImportIsCurrent returns an error if etcd has accepted writes after the snapshot from which
@@ -149,7 +168,7 @@ func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool)
 	m.log.Info("imported etcd's data; etcd's files will not get later writes",
 		zap.Int64("keys", made.Keys), zap.Int64("revision", made.Revision),
 		zap.Int64("leases", made.Leases))
-	if !shared && len(old.Members) > 1 {
+	if m.flags.ForceNewCluster && len(old.Members) > 1 {
 		m.log.Warn(forcedMessage)
 	}
 	return nil
@@ -166,14 +185,3 @@ If the other members are lost for good, start this one with --force-new-cluster`
 const forcedMessage = "--force-new-cluster has removed the other members; writes that only they " +
 	"had are lost. Keep them off until their data directories are empty, and add them with " +
 	"'etcdctl member add'. Remove the flag before the next start"
-
-func initialClusterOf(old *etcddir.Dir) string {
-	var list []string
-	for _, member := range old.Members {
-		for _, u := range member.PeerURLs {
-			list = append(list, member.Name+"="+u)
-		}
-	}
-	slices.Sort(list)
-	return strings.Join(list, ",")
-}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -25,6 +26,9 @@ import (
 type Dir struct {
 	PeerURLs     []string // one for each member
 	Self         uint64
+	Learners     []uint64
+	Unstarted    []uint64 // members without a name
+	Voters       []uint64 // Raft's own list; it may be nil
 	Restored     bool     // as etcdutl leaves it; otherwise the member has had a leader
 	Changes      []Change // in the database, from revision 2 on
 	Leases       []int64
@@ -45,6 +49,12 @@ func Entry(r pb.InternalRaftRequest) raftpb.Entry {
 	r.Header = &pb.RequestHeader{ID: 1}
 	data, _ := r.Marshal()
 	return raftpb.Entry{Data: data}
+}
+
+// ConfChange returns a log entry with a change of members.
+func ConfChange(kind raftpb.ConfChangeType, id uint64, context string) raftpb.Entry {
+	data, _ := (&raftpb.ConfChange{Type: kind, NodeID: id, Context: []byte(context)}).Marshal()
+	return raftpb.Entry{Type: raftpb.EntryConfChange, Data: data}
 }
 
 // Put returns a log entry that puts a key.
@@ -83,12 +93,19 @@ func (d Dir) writeDatabase(path string) error {
 		"lease":   {},
 	}
 	for i, url := range d.PeerURLs {
+		id := uint64(i + 1)
 		member := map[string]any{
-			"id":       i + 1,
-			"name":     fmt.Sprint("m", i+1),
-			"peerURLs": []string{url},
+			"id":        id,
+			"peerURLs":  []string{url},
+			"isLearner": slices.Contains(d.Learners, id),
+		}
+		if !slices.Contains(d.Unstarted, id) {
+			member["name"] = fmt.Sprint("m", id)
 		}
 		buckets["members"][fmt.Sprint(i+1)], _ = json.Marshal(member)
+	}
+	if d.Voters != nil {
+		buckets["meta"]["confState"], _ = json.Marshal(raftpb.ConfState{Voters: d.Voters})
 	}
 	for _, id := range d.Leases {
 		lease := &leasepb.Lease{ID: id, TTL: 60}
