@@ -211,3 +211,45 @@ func TestForceNewCluster(t *testing.T) {
 	awaitMembers(t, c, survivor)
 	requireKeys(t, c, 2)
 }
+
+// TestForcedCopy runs the copy of a member's directory beside the original, and lets it grow.
+func TestForcedCopy(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	force := []string{"--force-new-cluster"}
+	for name, c := range map[string]struct {
+		members int
+		flags   []string
+	}{
+		"one of three":             {3, nil},
+		"the only member":          {1, nil},
+		"a member that was forced": {1, force},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			all, copies := newMembers(t, "http", c.members), newMembers(t, "http", 2)
+			original, copied := all[0], copies[0]
+			startMembers(t, zebu, c.flags, all...)
+			old := connectTo(t, original.ClientURL, nil)
+			putKey(t, old, "a")
+			original.End(syscall.SIGTERM)
+			noError(t, os.CopyFS(copied.DataDir, os.DirFS(original.DataDir)))
+			startMembers(t, zebu, nil, original)
+			if c.members > 1 {
+				requireStartError(t, copied, zebu, "start it with --force-new-cluster")
+			}
+			startMembers(t, zebu, force, copied)
+			detached := connectTo(t, copied.ClientURL, nil)
+			awaitMembers(t, detached, copied)
+			putKey(t, detached, "b")
+			copied.End(os.Kill)
+			startMembers(t, zebu, force, copied)
+			addMember(t, detached, copies[1])
+			startMembers(t, zebu, existing, copies[1])
+			awaitMembers(t, detached, copies...)
+			requireKeys(t, detached, 2)
+			requireKeys(t, old, 1)
+			awaitMembers(t, old, all...)
+		})
+	}
+}
