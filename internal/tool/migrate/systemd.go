@@ -179,7 +179,9 @@ func (p *plan) newDropIn() string {
 		"ExecStart=",
 		"ExecStart="+command,
 		"ReadWritePaths="+unitWords(paths...),
-		"ProtectHome=read-only")
+		"ProtectHome=read-only",
+		"LogRateLimitIntervalSec=0", // as in the package's unit, which may be an older one
+		"LogRateLimitBurst=100000000")
 	if p.UID == 0 {
 		text += lines("CapabilityBoundingSet=CAP_DAC_OVERRIDE") // the files may be another user's
 	}
