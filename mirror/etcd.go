@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"sync"
 	"time"
@@ -50,6 +51,8 @@ func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (
 		Password:    l.Password,
 		DialTimeout: requestTimeout,
 		Logger:      zap.NewNop(),
+		// The server has the limit. That of the client would be 2 MiB.
+		MaxCallSendMsgSize: math.MaxInt32,
 	}
 	if l.TLS != nil {
 		dialer, err := l.TLS.load()
