@@ -314,7 +314,7 @@ func TestLifeOfAnEtcdLease(t *testing.T) {
 	f.commit()
 	f.wantCalls(nil, late)
 	f.equal("late renewal", late.Value, int64(0))
-	f.equal("counts", f.r.LeaseCounts(), LeaseCounts{Granted: 2, Revoked: 2, Renewed: 1})
+	f.equal("counts", f.r.LeaseCounts(), LeaseCounts{Granted: 2, Revoked: 2, Renewed: 1, Expired: 1})
 	f.equal("endings", f.r.TakeEndings(), []Ending{
 		{Lease: 1, Expired: true, Decided: true, Timeout: 5000, Names: []string{"a"}, Total: 2},
 	})

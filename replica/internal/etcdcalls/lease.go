@@ -28,8 +28,9 @@ import (
 //
 // A new leader extends all leases in addition; see margin.go.
 
-// LeaseCounts counts the operations on leases since the start. Only the leader counts renewals.
-type LeaseCounts struct{ Granted, Revoked, Renewed int64 }
+// LeaseCounts counts the operations on leases since the start. Only the leader counts renewals and
+// expiries.
+type LeaseCounts struct{ Granted, Revoked, Renewed, Expired int64 }
 
 // LeaseCounts returns the counts of leases.
 func (k *KeySpace) LeaseCounts() LeaseCounts { return k.leaseCounts }

@@ -115,6 +115,7 @@ func (k *KeySpace) Tick() {
 		return
 	}
 	for _, id := range s.lessor.Expired(k.leaseTime(), maxRevokes) {
+		k.leaseCounts.Expired++
 		k.reports.LeaseExpiring(id, k.store)
 		k.proposeOwn(&pb.LeaseRevokeRequest{ID: int64(id)})
 	}
