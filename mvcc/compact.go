@@ -48,4 +48,5 @@ func (s *Store) CompactStep(n int) bool {
 func (s *Store) drop(v version, tombstone bool) {
 	s.remove(appendChangeKey(make([]byte, 0, tombstoneKeyLen), v.revision(), tombstone))
 	s.size -= int64(v.size)
+	s.counts.Compacted++
 }

@@ -11,6 +11,7 @@ import (
 // deletion passes the index once, allocates for many keys together, and reads values in bulk.
 
 func (w *writer) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
+	w.s.counts.Deletes++
 	keys, tree := spanOf(r.Key, r.RangeEnd), &w.s.index.keys
 	rev := w.s.meta.Revision + 1
 	response := &pb.DeleteRangeResponse{Deleted: tree.root.count(keys, rev, countExisting)}
@@ -39,6 +40,7 @@ func (w *writer) deleteLeased(id LeaseID) {
 		return true
 	})
 	w.expect(n)
+	s.counts.Deletes += int64(n)
 	s.visitLeased(id, func(key []byte) {
 		s.index.keys.update(key, s.meta.Revision+1, func(e *entry) {
 			w.delete(key, e)

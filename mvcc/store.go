@@ -45,6 +45,7 @@ type Store struct {
 	auth    authRecords
 	size    int64 // bytes of all records
 	digest  digest
+	counts  Counts
 
 	batch     Batch    // changes since the last Take
 	atomicOps int      // operations in batch that are not new changes

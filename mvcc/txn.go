@@ -112,6 +112,7 @@ func (s *Store) applyTxn(w *writer, r *pb.TxnRequest) (Message, error) {
 		return nil, clientErr
 	}
 	w.end()
+	s.counts.Txns++
 	return resp, nil
 }
 
@@ -251,6 +252,7 @@ func (w *writer) run(d *decision) (*pb.TxnResponse, error) {
 		r := &pb.ResponseOp{}
 		switch o := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
+			w.s.counts.Ranges++
 			read, err := w.s.selectRange(o.RequestRange, w.revision(), math.MaxInt)
 			if err != nil {
 				return nil, err

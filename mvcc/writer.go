@@ -49,6 +49,8 @@ func (w *writer) fetch(v version) *mvccpb.KeyValue {
 }
 
 func (w *writer) put(r *pb.PutRequest) *pb.PutResponse {
+	w.s.counts.Puts++
+	w.s.counts.PutBytes += int64(len(r.Key) + len(r.Value))
 	rev := w.s.meta.Revision + 1
 	var all struct { // one allocation
 		response pb.PutResponse

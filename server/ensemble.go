@@ -270,7 +270,7 @@ func (e *ensemble) deliver() error {
 	applied := e.replica.Counts().Transactions - e.txns
 	if applied != 0 && e.member.Serving() {
 		e.links.Stats().Applied(applied, e.replica.Applied(), start, time.Now(), e.member.State())
-		e.env.Etcd.AddApplied(applied)
+		e.env.Etcd.AddApplied(applied, start)
 		e.maybeSnapshot(int(applied), e.logged)
 		e.txns += applied
 		e.logged = 0

@@ -96,6 +96,7 @@ func (w *logWriter) append(job *logJob) error {
 	if isNewLog && !w.history.Member { // a member does that after it has acknowledged the batch
 		w.markLogged()
 	}
+	w.env.Etcd.LogBytes.Add(int64(job.batch.Bytes()))
 	met.SyncProcessTime.Observe(took.Milliseconds())
 	met.SyncProcessorFlushTime.Observe(took.Milliseconds())
 	met.LogTime.Observe(took.Microseconds())

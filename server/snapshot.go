@@ -150,6 +150,7 @@ func (s *snapshotter) report(start time.Time, info storage.SnapshotInfo, err err
 	}
 	took := time.Since(start)
 	s.env.Metrics.SnapshotTime.Observe(took.Milliseconds())
+	s.env.Etcd.SnapshotSave.Observe(took.Seconds())
 	s.env.Log.Info("snapshot written", zap.Stringer("zxid", info.Zxid),
 		zap.String("file", info.Name), zap.Int64("bytes", info.Size), zap.Duration("took", took))
 }

@@ -136,7 +136,7 @@ func (l *standalone) apply(b *storage.Batch) error {
 	txns, bytes := b.Len(), int64(b.Bytes())
 	l.log.finishBatch(b)
 	if err == nil {
-		l.env.Etcd.AddApplied(int64(txns))
+		l.env.Etcd.AddApplied(int64(txns), start)
 		l.reportDigestMismatches()
 		l.maybeSnapshot(txns, bytes)
 	}

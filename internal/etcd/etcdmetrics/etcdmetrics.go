@@ -1,13 +1,13 @@
-// Package etcdmetrics has the metrics of disks, proposals and peers that etcd's alerts and
-// dashboards use, with etcd's names, labels and buckets.
+// Package etcdmetrics has the metrics that etcd's alerts, dashboards and monitoring agents
+// use, with etcd's names, labels and buckets.
 //
 // Recording takes a few atomic operations, and no lock.
 package etcdmetrics
 
 import (
 	"io"
-	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/expfmt"
@@ -34,6 +34,23 @@ func (r Registry) Counters(name, help string, labels ...string) *prometheus.Coun
 // Counter adds a counter without labels.
 func (r Registry) Counter(name, help string) prometheus.Counter {
 	return r.Counters(name, help).WithLabelValues()
+}
+
+// Gauges adds a gauge for each combination of values of the labels.
+func (r Registry) Gauges(name, help string, labels ...string) *prometheus.GaugeVec {
+	g := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
+	r.all.MustRegister(g)
+	return g
+}
+
+func (r Registry) gaugeFunc(name, help string, value func() int64) {
+	o := prometheus.GaugeOpts{Name: name, Help: help}
+	r.all.MustRegister(prometheus.NewGaugeFunc(o, func() float64 { return float64(value()) }))
+}
+
+func (r Registry) counterFunc(name, help string, value func() int64) {
+	o := prometheus.CounterOpts{Name: name, Help: help}
+	r.all.MustRegister(prometheus.NewCounterFunc(o, func() float64 { return float64(value()) }))
 }
 
 // Histograms adds a histogram for each combination of values of the labels.
@@ -63,7 +80,14 @@ type Server struct {
 	LogSync, BackendCommit prometheus.Observer
 	LeaderChanges          prometheus.Counter
 	ProposalsFailed        prometheus.Counter
+	LogBytes               atomic.Int64
+	SnapshotSave           prometheus.Observer
+	Keys                   KeySpace
 
+	ReadIndexesFailed, ReadIndexesSlow prometheus.Counter
+
+	links                    linkMetrics
+	slowApplies              prometheus.Counter
 	pending, applied         atomic.Int64
 	sent, received, failures *prometheus.CounterVec
 	roundTrip                *prometheus.HistogramVec
@@ -81,14 +105,14 @@ func New() *Server {
 		"Number of times that this server has begun to lead or to follow a leader.")
 	s.ProposalsFailed = r.Counter("etcd_server_proposals_failed_total",
 		"Writes of this server's clients that were not committed, or whose outcome is unknown.")
-	s.gauge("etcd_server_proposals_pending",
-		"Writes of this server's clients that wait to be applied.", &s.pending)
+	r.gaugeFunc("etcd_server_proposals_pending",
+		"Writes of this server's clients that wait to be applied.", s.pending.Load)
 	// A server applies a transaction in the same step in which it learns of the commit. etcd
 	// reports its index here, but a zxid jumps with each leader, which would spoil rates.
-	s.gauge("etcd_server_proposals_committed_total",
-		"Transactions that were committed while this server served.", &s.applied)
-	s.gauge("etcd_server_proposals_applied_total",
-		"Transactions that this server has applied while it served.", &s.applied)
+	r.gaugeFunc("etcd_server_proposals_committed_total",
+		"Transactions that were committed while this server served.", s.applied.Load)
+	r.gaugeFunc("etcd_server_proposals_applied_total",
+		"Transactions that this server has applied while it served.", s.applied.Load)
 	s.sent = r.Counters("etcd_network_peer_sent_bytes_total",
 		"Bytes sent over the link between a leader and a learner.", "To")
 	s.received = r.Counters("etcd_network_peer_received_bytes_total",
@@ -98,19 +122,40 @@ func New() *Server {
 	s.roundTrip = r.Histograms("etcd_network_peer_round_trip_time_seconds",
 		"Time from a ping of the leader to its answer.",
 		prometheus.ExponentialBuckets(0.0001, 2, 16), "To")
+	s.registerForAgents()
 	return s
 }
 
-func (s *Server) gauge(name, help string, value *atomic.Int64) {
-	read := func() float64 { return float64(value.Load()) }
-	s.all.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
+func (s *Server) registerForAgents() {
+	r := s.Registry
+	s.Keys.register(r)
+	s.links = newLinkMetrics(r)
+	r.all.MustRegister(newDescriptors())
+	r.gaugeFunc("etcd_disk_wal_write_bytes_total", // a gauge in etcd too
+		"Bytes of the transactions that were written to the log.", s.LogBytes.Load)
+	s.SnapshotSave = r.Histograms("etcd_debugging_snap_save_total_duration_seconds",
+		"Time to write a snapshot of the server's state.", DurationBuckets).WithLabelValues()
+	s.slowApplies = r.Counter("etcd_server_slow_apply_total",
+		"Batches of transactions that took 100 ms or more to apply.")
+	s.ReadIndexesFailed = r.Counter("etcd_server_read_indexes_failed_total",
+		"Linearizable reads for which no leader has confirmed the state.")
+	s.ReadIndexesSlow = r.Counter("etcd_server_slow_read_indexes_total",
+		"Linearizable reads that have waited half a second for that confirmation.")
 }
 
 // AddPending changes the number of proposals in progress.
 func (s *Server) AddPending(n int64) { s.pending.Add(n) }
 
-// AddApplied counts transactions.
-func (s *Server) AddApplied(n int64) { s.applied.Add(n) }
+// slowApply is the default of etcd's --warning-apply-duration.
+const slowApply = 100 * time.Millisecond
+
+// AddApplied counts transactions that were applied together, from start until now.
+func (s *Server) AddApplied(n int64, start time.Time) {
+	s.applied.Add(n)
+	if time.Since(start) >= slowApply {
+		s.slowApplies.Inc()
+	}
+}
 
 // Peer has the metrics of the link to another member.
 type Peer struct {
@@ -120,7 +165,7 @@ type Peer struct {
 
 // Peer returns the metrics of a member. They stay until the server ends.
 func (s *Server) Peer(id proto.ServerID) *Peer {
-	label := strconv.FormatUint(uint64(id), 16)
+	label := Label(id)
 	return &Peer{
 		Sent:      s.sent.WithLabelValues(label),
 		Received:  s.received.WithLabelValues(label),

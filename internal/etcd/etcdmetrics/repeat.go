@@ -4,7 +4,7 @@ import "context"
 
 type repeatKey struct{}
 
-// AsRepeat marks a further attempt of a proposal. Its failure has been counted already.
+// AsRepeat marks a further attempt of a proposal or a read. Its failure has been counted already.
 func AsRepeat(ctx context.Context) context.Context {
 	return context.WithValue(ctx, repeatKey{}, true)
 }
