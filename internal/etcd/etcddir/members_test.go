@@ -14,7 +14,8 @@ func TestStateOfAnAddedLearner(t *testing.T) {
 	promotion := etcddirtest.ConfChange(raftpb.ConfChangeAddNode, 3, `{"id":3,"isPromote":true}`)
 	start35 := etcddirtest.V2(pb.Request{Method: "PUT", Path: "/0/members/3/attributes", Val: `{"name":"a"}`})
 	start36 := etcddirtest.Entry(pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-		Member_ID: 3, MemberAttributes: &membershippb.Attributes{Name: "b"},
+		Member_ID:        3,
+		MemberAttributes: &membershippb.Attributes{Name: "b"},
 	}})
 	for name, c := range map[string]struct {
 		dir  etcddirtest.Dir
