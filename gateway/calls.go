@@ -32,6 +32,18 @@ type call struct {
 	handled  [codes.Unauthenticated + 1]atomic.Int64
 	handling lazyHistogram // may be nil
 	requests *requestTimes // may be nil
+	isUnary  bool
+	// Only streams count their messages.
+	received, sent atomic.Int64
+}
+
+// messages returns the numbers of messages. A unary call has one request, and one response unless
+// it fails.
+func (c *call) messages() (received, sent int64) {
+	if c.isUnary {
+		return c.started.Load(), c.handled[codes.OK].Load()
+	}
+	return c.received.Load(), c.sent.Load()
 }
 
 // runningCall is a call that has started.
@@ -63,6 +75,7 @@ func (c *calls) addMethods(services map[string]grpc.ServiceInfo) {
 				m.Name, service, kind)
 			c.methods["/"+service+"/"+m.Name] = &call{
 				labels:   labels,
+				isUnary:  kind == "unary",
 				handling: c.metrics.handlingTimes(service, m.Name, kind),
 				requests: c.metrics.requestTimes(requestType(service, m.Name)),
 			}
@@ -120,8 +133,24 @@ func (c *calls) write(w io.Writer) error {
 			}
 		}
 	}
+	c.writeMessages(&b, names)
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return err
 	}
 	return c.metrics.Write(w)
+}
+
+func (c *calls) writeMessages(b *strings.Builder, names []string) {
+	const head = "# HELP grpc_server_msg_%[1]s_total Messages that the server has %[1]s.\n" +
+		"# TYPE grpc_server_msg_%[1]s_total counter\n"
+	var rest strings.Builder
+	fmt.Fprintf(b, head, "received")
+	fmt.Fprintf(&rest, head, "sent")
+	for _, name := range names {
+		m := c.methods[name]
+		received, sent := m.messages()
+		fmt.Fprintf(b, "grpc_server_msg_received_total{%s} %d\n", m.labels, received)
+		fmt.Fprintf(&rest, "grpc_server_msg_sent_total{%s} %d\n", m.labels, sent)
+	}
+	b.WriteString(rest.String())
 }

@@ -105,9 +105,11 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	case reason != "":
+		s.calls.metrics.health.failures.Inc()
 		s.Log.Warn("etcd health check failed", zap.String("reason", reason))
 		http.Error(w, string(b), http.StatusServiceUnavailable)
 	default:
+		s.calls.metrics.health.successes.Inc()
 		_, _ = w.Write(b)
 	}
 }
@@ -160,6 +162,7 @@ func (s *Server) answerChecks(w http.ResponseWriter, r *http.Request, path strin
 		if err == nil {
 			err = c.test(r.Context())
 		}
+		s.calls.metrics.health.recordCheck(path, c.name, err)
 		if err != nil {
 			failed = true
 			fmt.Fprintf(&report, "[-]%s failed: %v\n", c.name, err)

@@ -192,6 +192,9 @@ func (s *Server) writeState(w io.Writer) error {
 			return err
 		}
 	}
+	if err := writeMembers(w, &node); err != nil {
+		return err
+	}
 	_, err := fmt.Fprintf(w, versionMetrics, version.Version, version.Cluster(version.Version))
 	return err
 }

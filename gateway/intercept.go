@@ -13,22 +13,30 @@ import (
 // errStopped ends calls when the server stops. Clients then continue with another server.
 var errStopped = rpctypes.ErrGRPCStopped
 
-// checkMetadata checks the metadata of a call. It reports whether the client requires a leader.
-func (s *Server) checkMetadata(ctx context.Context) (needsLeader bool, err error) {
+// checkMetadata checks the metadata of a call, and counts it. It reports whether the client
+// requires a leader.
+func (s *Server) checkMetadata(
+	ctx context.Context, counts *clientVersions,
+) (needsLeader bool, err error) {
 	if err := s.checkCallOrigin(ctx); err != nil {
 		return false, err
 	}
 	versions := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataClientAPIVersionKey)
-	if len(versions) > 0 && !utf8.ValidString(versions[0]) {
+	version := unknownClientVersion
+	if len(versions) > 0 {
+		version = versions[0]
+	}
+	if !utf8.ValidString(version) {
 		return false, rpctypes.ErrGRPCInvalidClientAPIVersion
 	}
+	counts.count(version)
 	v := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
 	return len(v) > 0 && v[0] == rpctypes.MetadataHasLeader, nil
 }
 
 // checkCall returns an error if a call must be refused.
 func (s *Server) checkCall(ctx context.Context) error {
-	needsLeader, err := s.checkMetadata(ctx)
+	needsLeader, err := s.checkMetadata(ctx, &s.calls.metrics.unary)
 	if needsLeader && err == nil {
 		err = s.awaitLeader(ctx)
 	}
@@ -76,7 +84,12 @@ func (s *Server) stream(
 ) error {
 	call := s.calls.start(info.FullMethod, nil)
 	audited := s.startAudit(stream.Context(), info.FullMethod, nil)
-	sampled := &sampledStream{ServerStream: stream, server: s, fullMethod: info.FullMethod}
+	sampled := &sampledStream{
+		ServerStream: stream,
+		server:       s,
+		fullMethod:   info.FullMethod,
+		counts:       call.call,
+	}
 	err := s.handleStream(server, sampled, handle)
 	audited.end(nil, nil, err)
 	call.ended(err)
@@ -87,7 +100,7 @@ func (s *Server) stream(
 func (s *Server) handleStream(
 	server any, stream grpc.ServerStream, handle grpc.StreamHandler,
 ) error {
-	needsLeader, err := s.checkMetadata(stream.Context())
+	needsLeader, err := s.checkMetadata(stream.Context(), &s.calls.metrics.streams)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"io"
+	"time"
 
 	"github.com/coreos/go-semver/semver"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -219,6 +220,7 @@ func (s *maintenanceServer) Snapshot(
 		return err
 	}
 	defer free()
+	start := time.Now()
 	view, err := s.Node.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -228,6 +230,7 @@ func (s *maintenanceServer) Snapshot(
 	if err := s.SnapshotFile(view, send); err != nil {
 		return s.failed(err)
 	}
+	s.calls.metrics.snapshots.Observe(time.Since(start).Seconds())
 	return nil
 }
 

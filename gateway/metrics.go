@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"io"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -9,6 +11,8 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"zebu/internal/etcd/etcdmetrics"
+	"zebu/internal/optional"
+	"zebu/status"
 )
 
 // callMetrics has the times and sizes of calls. A histogram appears with its first value.
@@ -16,12 +20,25 @@ type callMetrics struct {
 	etcdmetrics.Registry
 	handling, requests *prometheus.HistogramVec
 	received, sent     prometheus.Counter
+	unary, streams     clientVersions
+	snapshots          prometheus.Observer
+	health             healthMetrics
 }
 
 func newCallMetrics() *callMetrics {
 	r := etcdmetrics.NewRegistry()
+	versions := r.Counters("etcd_server_client_requests_total",
+		"Calls by the version of the API that the client names.", "type", "client_api_version")
+	r.Gauges("etcd_server_go_version", "The version of Go with which the server was built.",
+		"server_go_version").WithLabelValues(runtime.Version()).Set(1)
 	return &callMetrics{
 		Registry: r,
+		unary:    clientVersions{all: versions, callType: "unary"},
+		streams:  clientVersions{all: versions, callType: "stream"},
+		health:   newHealthMetrics(r),
+		snapshots: r.Histograms("etcd_disk_backend_snapshot_duration_seconds",
+			"Time to make a snapshot and send it to a client.",
+			prometheus.ExponentialBuckets(0.01, 2, 17)).WithLabelValues(),
 		handling: r.Histograms("grpc_server_handling_seconds",
 			"Time from the start of a call to its end.", prometheus.DefBuckets,
 			"grpc_method", "grpc_service", "grpc_type"),
@@ -32,6 +49,55 @@ func newCallMetrics() *callMetrics {
 		sent: r.Counter("etcd_network_client_grpc_sent_bytes_total",
 			"Bytes of the messages sent to clients."),
 	}
+}
+
+func (s *Server) countReads(ranges, txns int) {
+	if node, ok := s.Node.(optional.MeteredNode); ok {
+		node.CountReads(ranges, txns)
+	}
+}
+
+// healthMetrics has the results of /health, and those of the checks of /livez and /readyz.
+type healthMetrics struct {
+	successes, failures prometheus.Counter
+	lastChecks          *prometheus.GaugeVec
+	checks              *prometheus.CounterVec
+}
+
+func newHealthMetrics(r etcdmetrics.Registry) healthMetrics {
+	return healthMetrics{
+		successes: r.Counter("etcd_server_health_success", "Healthy answers of /health."),
+		failures:  r.Counter("etcd_server_health_failures", "Unhealthy answers of /health."),
+		lastChecks: r.Gauges("etcd_server_healthcheck",
+			"1 if a check of /livez or /readyz has passed the last time.", "type", "name"),
+		checks: r.Counters("etcd_server_healthchecks_total",
+			"Checks of /livez and /readyz by their results.", "type", "name", "status"),
+	}
+}
+
+// recordCheck records a check of a path such as /readyz or /readyz/data_corruption.
+func (m *healthMetrics) recordCheck(path, name string, err error) {
+	kind, _, _ := strings.Cut(path[1:], "/")
+	result, passed := "success", 1.0
+	if err != nil {
+		result, passed = "error", 0
+	}
+	m.lastChecks.WithLabelValues(kind, name).Set(passed)
+	m.checks.WithLabelValues(kind, name, result).Inc()
+}
+
+// writeMembers writes the ids of this server and of all members.
+func writeMembers(w io.Writer, node *status.Etcd) error {
+	r, self := etcdmetrics.NewRegistry(), strconv.FormatUint(MemberID(node.ServerID), 16)
+	r.Gauges("etcd_server_id", "The id of this member.", "server_id").WithLabelValues(self).Set(1)
+	known := r.Gauges("etcd_network_known_peers", "1 for each member.", "Local", "Remote")
+	known.WithLabelValues(self, self).Set(1)
+	if node.Config != nil {
+		for _, m := range node.Config.Members {
+			known.WithLabelValues(self, strconv.FormatUint(MemberID(m.ID), 16)).Set(1)
+		}
+	}
+	return r.Write(w)
 }
 
 // lazyHistogram returns a histogram. It looks it up only at the first call.

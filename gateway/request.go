@@ -131,7 +131,13 @@ func (s *Server) permit(ctx context.Context, r mvcc.Message) error {
 
 // readPoint waits until this server has applied everything that was committed before the call.
 func (s *Server) readPoint(ctx context.Context) error {
-	return s.retryRefused(ctx, func() error { return s.Node.ReadPoint(ctx) })
+	return s.retryRefused(ctx, func() error {
+		err := s.Node.ReadPoint(ctx)
+		if err != nil && !etcdmetrics.IsRepeat(ctx) {
+			ctx = etcdmetrics.AsRepeat(ctx)
+		}
+		return err
+	})
 }
 
 // timedOut returns etcd's timeout error if the server's own timeout has passed. If the client's

@@ -181,6 +181,7 @@ type sampledStream struct {
 	grpc.ServerStream
 	server     *Server
 	fullMethod string
+	counts     *call
 	keys       *pb.RangeRequest // the request of a RangeStream
 }
 
@@ -189,6 +190,7 @@ func (s *sampledStream) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(m); err != nil {
 		return err
 	}
+	s.counts.received.Add(1)
 	if r, ok := m.(*pb.RangeRequest); ok {
 		s.keys = r
 	}
@@ -206,5 +208,9 @@ func (s *sampledStream) SendMsg(m any) error {
 			s.server.sample(s.Context(), s.fullMethod, s.keys, 0, p.Size())
 		}
 	}
-	return s.ServerStream.SendMsg(m)
+	err := s.ServerStream.SendMsg(m)
+	if err == nil {
+		s.counts.sent.Add(1)
+	}
+	return err
 }

@@ -76,9 +76,27 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	return c.Result, err
 }
 
-// WriteEtcdMetrics writes etcd's metrics of disks, proposals and peers in the text format of
-// Prometheus.
-func (a *etcdAPI) WriteEtcdMetrics(w io.Writer) error { return a.env.Etcd.Write(w) }
+// WriteEtcdMetrics writes etcd's metrics of keys, disks, proposals and peers in the text format of
+// Prometheus. While the keys cannot be read, their metrics keep the last values.
+func (a *etcdAPI) WriteEtcdMetrics(w io.Writer) error {
+	if r := a.progress.LockForReport(a.state); r != nil {
+		if a.keys.IsOpen(r) {
+			measured := a.keys.Measure(r)
+			measured.LeasesExpired = a.loop.leases.Load().Expired
+			a.env.Etcd.Keys.SetState(measured)
+		}
+		a.state.RUnlock()
+	}
+	return a.env.Etcd.Write(w)
+}
+
+// CountReads counts ranges and read-only transactions, which do not pass through the log.
+func (a *etcdAPI) CountReads(ranges, txns int) {
+	a.env.Etcd.Keys.Ranges.Add(int64(ranges))
+	if txns > 0 {
+		a.env.Etcd.Keys.Txns.Add(int64(txns))
+	}
+}
 
 // Read calls f with the keys. It returns false and does not call f if this server has no key space,
 // has closed it, or must not serve it.
@@ -125,9 +143,19 @@ func (a *etcdAPI) ReadPoint(ctx context.Context) error {
 	if !a.loop.isMember() {
 		return nil // a standalone server acknowledges nothing before it has applied it
 	}
+	start := a.env.Now()
 	_, err := a.call(ctx, replica.Call{Kind: replica.ReadIndex})
+	if a.env.Now()-start >= slowReadIndex {
+		a.env.Etcd.ReadIndexesSlow.Inc()
+	}
+	if err != nil && ctx.Err() == nil && !etcdmetrics.IsRepeat(ctx) {
+		a.env.Etcd.ReadIndexesFailed.Inc()
+	}
 	return err
 }
+
+// slowReadIndex is the time after which etcd repeats its request for a read index.
+const slowReadIndex proto.Millis = 500
 
 // Renew renews a lease. It returns the time to live in seconds.
 func (a *etcdAPI) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {

@@ -43,6 +43,7 @@ var _ gateway.Node = (*etcdNode)(nil)
 var (
 	_ gateway.ProgressReporter = (*etcdNode)(nil)
 	_ optional.LimitedNode     = (*etcdNode)(nil)
+	_ optional.MeteredNode     = (*etcdNode)(nil)
 	_ optional.SpaceNode       = (*etcdNode)(nil)
 	_ optional.TrafficNode     = (*etcdNode)(nil)
 	_ optional.TurnsNode       = (*etcdNode)(nil)

@@ -41,6 +41,11 @@ type SpaceNode interface {
 	RefusesPuts() bool
 }
 
+// MeteredNode is a gateway.Node that reports how many reads the gateway has served.
+type MeteredNode interface {
+	CountReads(ranges, txns int)
+}
+
 // VersionedMembership is a gateway.Membership that knows how the version of each member behaves.
 type VersionedMembership interface {
 	// FollowsSingleVoter reports whether a member connects as a follower while it is the learner of

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -106,4 +107,107 @@ func TestMetricsOfEtcdsAlerts(t *testing.T) {
 	awaitGrowth(t, follower, nil, map[string]float64{"etcd_server_proposals_pending": 1})
 	cancel()
 	awaitGrowth(t, follower, nil, map[string]float64{"etcd_server_proposals_failed_total": 1})
+}
+
+// TestMetricsOfAgentsAsInEtcd runs the same requests on etcd and on zebu. The metrics that Zabbix
+// and Datadog read must then have the same values.
+func TestMetricsOfAgentsAsInEtcd(t *testing.T) {
+	t.Parallel()
+	etcd, zebu := programs(t)
+	want := map[string]float64{
+		"etcd_mvcc_put_total":                                           5,
+		"etcd_mvcc_delete_total":                                        1,
+		"etcd_mvcc_txn_total":                                           1,
+		"etcd_debugging_mvcc_keys_total":                                3,
+		"etcd_debugging_mvcc_total_put_size_in_bytes":                   12,
+		"etcd_debugging_mvcc_events_total":                              4,
+		"etcd_debugging_mvcc_pending_events_total":                      0,
+		"etcd_debugging_mvcc_watch_stream_total":                        1,
+		"etcd_debugging_mvcc_slow_watcher_total":                        0,
+		"etcd_debugging_mvcc_db_compaction_keys_total":                  3,
+		"etcd_debugging_mvcc_db_compaction_total_duration_milliseconds": 1,
+		"etcd_debugging_server_lease_expired_total":                     1,
+		"etcd_server_health_success":                                    1,
+		"etcd_server_health_failures":                                   0,
+		"etcd_server_read_indexes_failed_total":                         0,
+		"etcd_server_client_requests_total":                             9,
+		"etcd_server_id":                                                1,
+		"etcd_network_known_peers":                                      1,
+		"grpc_server_msg_received_total":                                9,
+		"grpc_server_msg_sent_total":                                    12,
+	}
+	for name, program := range map[string]string{"etcd": etcd, "zebu": zebu} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newMembers(t, "http", 1)[0]
+			startMembers(t, program, nil, m)
+			useKeys(t, m)
+			wait.Within(t, peertest.RecoveryLimit, "the metrics", func() error {
+				now := scrape(t, m)
+				for name, value := range want {
+					if got, ok := now[name]; !ok || got != value {
+						return fmt.Errorf("%s is %v (present: %v), expected %v", name, got, ok, value)
+					}
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// useKeys makes eight unary calls and one health check, and leaves a watch open.
+func useKeys(t *testing.T, m *peers.EtcdMember) {
+	t.Helper()
+	c, ctx := connectTo(t, m.ClientURL, nil), t.Context()
+	_, err := c.Grant(ctx, 1)
+	noError(t, err)
+	events := c.Watch(ctx, "a", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
+	<-events
+	for _, op := range []clientv3.Op{
+		clientv3.OpPut("a", "1"), clientv3.OpPut("c", "1"), clientv3.OpDelete("c"), clientv3.OpPut("a", "2"),
+		clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpPut("ab", "1"), clientv3.OpPut("ac", "1")}, nil),
+		clientv3.OpGet("a"),
+	} {
+		_, err := c.Do(ctx, op)
+		noError(t, err)
+	}
+	for seen := 0; seen < 4; {
+		seen += len((<-events).Events)
+	}
+	_, err = c.Compact(ctx, 6)
+	noError(t, err)
+	noError(t, httpGet(ctx, m.ClientURL+"/health", nil))
+}
+
+// TestMetricsOfLinks adds a member, which gets a snapshot, and kills it.
+func TestMetricsOfLinks(t *testing.T) {
+	t.Parallel()
+	_, zebu := programs(t)
+	all := newMembers(t, "http", 2)
+	leader, learner := all[0], all[1]
+	leader.InitialCluster = peers.InitialCluster(leader)
+	startMembers(t, zebu, nil, leader)
+	addLearner(t, connectTo(t, leader.ClientURL, nil), learner)
+	startMembers(t, zebu, existing, learner)
+	for m, direction := range map[*peers.EtcdMember]string{leader: "send", learner: "receive"} {
+		prefix := "etcd_network_snapshot_" + direction
+		awaitGrowth(t, m, nil, map[string]float64{
+			"etcd_network_active_peers":        1,
+			"etcd_network_known_peers":         2,
+			"etcd_disk_wal_write_bytes_total":  0,
+			prefix + "_success":                1,
+			prefix + "_total_duration_seconds": 1,
+		})
+	}
+	learner.End(os.Kill)
+	awaitGrowth(t, leader, nil, map[string]float64{
+		"etcd_network_disconnected_peers_total":     1,
+		"etcd_network_peer_received_failures_total": 1,
+	})
+	now := scrape(t, leader)
+	for _, name := range []string{"etcd_network_active_peers", "etcd_network_snapshot_send_inflights_total"} {
+		if now[name] != 0 {
+			t.Errorf("%s is %v without a link, expected 0", name, now[name])
+		}
+	}
 }

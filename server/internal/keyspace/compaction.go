@@ -43,6 +43,7 @@ func (s *Service) compactLoop() {
 func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) error {
 	var store *mvcc.Store
 	var replaced int64
+	metrics, start, hasWorked := &s.env.Etcd.Keys, time.Now(), false
 	for more := true; more; {
 		s.state.Lock()
 		steps := 1
@@ -52,16 +53,19 @@ func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) err
 		store, replaced = s.current.store, s.current.store.Replaced()
 		s.state.Unlock()
 		for ; steps > 0 && more; steps-- {
-			s.state.Lock()
-			more = s.current.store.CompactStep(compactionStep)
-			s.state.Unlock()
+			var worked bool
+			worked, more = s.compactStep()
+			hasWorked = hasWorked || worked
 		}
-		done := make(chan struct{})
+		done, queued := make(chan struct{}), time.Now()
 		s.state.Lock()
 		s.CommitThen(takeAll(s.current.store.Take), func() { close(done) })
 		s.state.Unlock()
 		select {
 		case <-done:
+			if hasWorked {
+				metrics.StoragePause.Observe(millisSince(queued))
+			}
 			sleep.For(ctx, pause)
 		case <-ctx.Done():
 			return ctx.Err()
@@ -71,8 +75,27 @@ func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) err
 			return ErrStopped
 		}
 	}
+	if hasWorked {
+		metrics.Compaction.Observe(millisSince(start))
+		metrics.LastCompaction.SetToCurrentTime()
+	}
 	return nil
 }
+
+// compactStep reports whether a compaction was in progress, and whether it still is.
+func (s *Service) compactStep() (worked, more bool) {
+	s.state.Lock()
+	defer s.state.Unlock()
+	if !s.current.store.Compacting() {
+		return false, false
+	}
+	start := time.Now()
+	more = s.current.store.CompactStep(compactionStep)
+	s.env.Etcd.Keys.IndexPause.Observe(millisSince(start))
+	return true, more
+}
+
+func millisSince(t time.Time) float64 { return float64(time.Since(t)) / float64(time.Millisecond) }
 
 // Defragment returns unused disk space to the file system, including that of the last compaction.
 func (s *Service) Defragment(ctx context.Context) error {

@@ -24,6 +24,8 @@ type Service struct {
 	// The state lock guards these fields. The loop reads them without it.
 	current *KeySpace // nil while a member waits for the leader's
 	closing bool      // current is being closed and must not be used any more
+	// earlierCounts are those of the key spaces that current has replaced.
+	earlierCounts mvcc.Counts
 
 	queue     *commitQueue
 	committer *committer

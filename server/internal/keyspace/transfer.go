@@ -125,6 +125,7 @@ func (s *Service) Replace(p *KeySpace) {
 	s.current = p
 	s.stopOnDamage(p)
 	if old != nil {
+		s.earlierCounts = addCounts(s.earlierCounts, old.store.Counts())
 		// The job comes after the batches that are still being written.
 		s.queue.push(commitJob{then: func() { s.Discard(old) }})
 		env.Signal(s.findKept)

@@ -37,6 +37,8 @@ type WatchStream struct {
 	failed  error         // the error with which the stream ends
 	// the client has asked for the progress; it is answered when the stream is synced
 	progressRequested bool
+	// the numbers of events in waiting and in given
+	waitingEvents, givenEvents int
 }
 
 // OpenWatches opens a stream of watches.
@@ -73,6 +75,7 @@ func (s *Service) queueResponses(h *mvcc.Hub, out []mvcc.WatchResponse) {
 		w.mu.Lock()
 		w.waiting = append(w.waiting, out[i])
 		w.bytes += out[i].Bytes
+		w.waitingEvents += len(out[i].Events)
 		if (len(w.waiting) >= maxResponses || w.bytes >= maxResponseBytes) && !w.blocked {
 			w.blocked = true
 			h.Block(w.id)
@@ -151,6 +154,10 @@ func (w *WatchStream) Next(ctx context.Context) ([]mvcc.WatchResponse, error) {
 			w.given = nil
 		}
 		w.given, w.waiting, w.bytes = w.waiting, w.given[:0], 0
+		if w.givenEvents > 0 { // the caller has sent them
+			w.service.env.Etcd.Keys.Events.Add(float64(w.givenEvents))
+		}
+		w.givenEvents, w.waitingEvents = w.waitingEvents, 0
 		blocked, failed := w.blocked, w.failed
 		w.mu.Unlock()
 		if failed != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"zebu/internal/etcd/etcdmetrics"
 	"zebu/proto"
 	"zebu/transport"
 )
@@ -22,6 +23,15 @@ func (s *Set) measure(id proto.ServerID, link *transport.Link) {
 	peer := s.env.Etcd.Peer(id)
 	link.CountBytes(peer.Sent, peer.Received)
 	s.stats.links[id].pings.roundTrip = peer.RoundTrip
+	s.stats.links[id].etcd = s.env.Etcd.OpenLink(s.env.Config.Quorum.ServerID, id)
+}
+
+// etcdLink returns nil if there is no link to a member with that id.
+func (st *Stats) etcdLink(id proto.ServerID) *etcdmetrics.Link {
+	if l := st.links[id]; l != nil {
+		return l.etcd
+	}
+	return nil
 }
 
 // CountUnreachable counts a failure for each member to which this leader cannot send. etcd's alerts

@@ -18,6 +18,7 @@ func (s *Set) Receive(ev *transport.LinkEvent) {
 		if known {
 			delete(s.links, id)
 			delete(s.peers, ev.Link)
+			s.stats.etcdLink(id).Fail()
 			s.stats.removeLink(id)
 			s.checkMaxBuffers()
 			s.recordLinkLost(id, ev.Err)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/status"
@@ -58,6 +59,7 @@ type linkStats struct {
 	// whether it gets a snapshot, and whether synchronisation is in progress
 	snapshot, syncing bool
 	pings             pingTimer
+	etcd              *etcdmetrics.Link // nil unless the other server is a member
 }
 
 // Stats updates the metrics of a member of an ensemble. They have ZooKeeper's names. They are
@@ -114,6 +116,9 @@ func serverKey(id proto.ServerID) string { return strconv.FormatInt(int64(id), 1
 
 // SetRole records the beginning of a role or of an election.
 func (st *Stats) SetRole(s proto.PeerState) {
+	for _, l := range st.links {
+		l.etcd.Close()
+	}
 	clear(st.links)
 	st.timings.n, st.logged, st.committed = 0, 0, 0
 	now := max(1, st.now)
@@ -187,6 +192,7 @@ func (st *Stats) recordLink(id proto.ServerID, observer bool) {
 func (st *Stats) removeLink(id proto.ServerID) {
 	if l := st.links[id]; l != nil {
 		delete(st.links, id)
+		l.etcd.Close()
 		if l.syncing {
 			st.inflight(l.snapshot)
 		}
@@ -248,6 +254,7 @@ func (st *Stats) sent(
 
 // recordSync records how a learner is synchronised, and when that is done.
 func (st *Stats) recordSync(l *linkStats, t proto.PacketType) {
+	l.etcd.Observe(t, true)
 	switch t {
 	case proto.PacketSnap:
 		st.metrics.SnapCount.Inc()
@@ -281,6 +288,8 @@ func (st *Stats) received(id proto.ServerID, packets []proto.QuorumPacket, leadi
 		case proto.PacketInform:
 			commits++
 			last = p
+		case proto.PacketSnap, proto.PacketUpToDate:
+			st.etcdLink(id).Observe(p.Type, false)
 		}
 	}
 	st.metrics.LearnerProposalReceivedCount.Add(proposals)
