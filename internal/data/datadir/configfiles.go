@@ -92,6 +92,7 @@ func (f *ConfigFiles) Repair(cfg *conf.Config) (restored []string) {
 			restored = append(restored, path)
 		}
 	}
+	f.removeOld(cfg.Quorum.Config.Version) // earlier versions have left them
 	return restored
 }
 

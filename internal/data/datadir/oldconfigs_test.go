@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
+	"zebu/internal/sys/secondcopy"
 	"zebu/quorum"
 )
 
@@ -32,9 +33,16 @@ func TestOnlyEtcdMembersRemoveOldDynamicFiles(t *testing.T) {
 				err = errors.Join(err, os.Link(cfg.File, filepath.Join(recovery, "members.cfg")))
 			}
 		}
+		// An earlier version has left this one, and a start removes it.
+		err = errors.Join(err, secondcopy.Write(cfg.File+".dynamic.1", nil, 0o600))
 		if err != nil {
 			t.Fatal(err)
 		}
+		if names, _ := filepath.Glob(cfg.File + ".dynamic.3"); etcdMember && names != nil {
+			t.Errorf("a change of members has left %v", names)
+		}
+		cfg.Quorum.Reconfig, cfg.Quorum.Config.Version = true, 15
+		f.Repair(cfg)
 		for _, prefix := range []string{"members.cfg.dynamic.", "copy.members.cfg.dynamic."} {
 			names, _ := fs.Glob(os.DirFS(cfg.DataDir), prefix+"*")
 			if got := strings.ReplaceAll(strings.Join(names, " "), prefix, ""); got != want {
