@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"zebu/internal/security/certs"
+	"zebu/internal/sys/javaopt"
 	"zebu/internal/sys/textfile"
 )
 
@@ -25,11 +26,13 @@ func (c *Config) LocalClient() (o certs.Options, names bool) {
 
 // ClientProperties returns the Java system properties that the environment sets for ZooKeeper's
 // command-line client, in CLIENT_JVMFLAGS and JVMFLAGS. If both contain a name, JVMFLAGS counts.
+// Under zebu's scripts, the variables that Java reads count too.
 func ClientProperties(env func(name string) string) map[string]string {
 	properties := map[string]string{}
-	for _, name := range []string{"CLIENT_JVMFLAGS", "JVMFLAGS"} {
-		for _, d := range definesIn(env(name)) {
-			properties[d.name] = d.value
+	options, _ := javaopt.FromEnv(env, "CLIENT_JVMFLAGS", "JVMFLAGS") // the shell reports errors
+	for _, o := range options {
+		if name, value, ok := o.Property(); ok {
+			properties[name] = value
 		}
 	}
 	return properties

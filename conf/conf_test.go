@@ -361,19 +361,6 @@ func TestArgs(t *testing.T) {
 	}
 }
 
-func TestWords(t *testing.T) {
-	for text, want := range map[string][]string{
-		"":                         nil,
-		" -a\t -b\n":               {"-a", "-b"},
-		`-Da="b c" -Dd='e "f'`:     {"-Da=b c", `-Dd=e "f`},
-		`-Dp=C:\x -De="" '' x"y"z`: {`-Dp=C:\x`, "-De=", "", "xyz"},
-	} {
-		if got := splitWords(text); !slices.Equal(got, want) {
-			t.Errorf("%q: %q, want %q", text, got, want)
-		}
-	}
-}
-
 func TestSecretsAreHidden(t *testing.T) {
 	const secrets = "DigestAuthenticationProvider.superDigest=super:TOPSECRET\nssl.keyStore.password \\\n  = TOPSECRET\n"
 	c := mustLoad(t, base+secrets+"tickTime=77\n", Options{

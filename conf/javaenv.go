@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/sys/javaopt"
 	"zebu/internal/sys/textfile"
 )
 
@@ -18,15 +19,14 @@ import (
 // the start.
 
 // sourcedVariable names the directory whose files zkEnv.sh has run.
-const sourcedVariable = "ZEBU_SOURCED_DIR"
+const sourcedVariable = javaopt.SourcedVariable
 
 // flagVariables contain the Java options of a server. Those of the last one count.
 var flagVariables = []string{"SERVER_JVMFLAGS", "JVMFLAGS"}
 
 // otherFlagVariables reach a Java server in other ways than through ZooKeeper's own scripts.
-var otherFlagVariables = []string{
-	"JAVA_OPTS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "KAFKA_OPTS",
-}
+var otherFlagVariables = slices.Concat(javaopt.Before, javaopt.After,
+	[]string{"JAVA_OPTS", "KAFKA_OPTS", "EXTRA_ARGS"})
 
 // riskyProperties turn a protection off, so they are not taken from a file that was only found.
 var riskyProperties = map[string]bool{"zookeeper.skipACL": true, "zookeeper.forceSync": true}
@@ -73,10 +73,10 @@ func (l *loader) readEnvFiles(o Options) {
 	}
 	switch {
 	case isSameDir(dir, o.Env(sourcedVariable)):
-		l.checkOtherFlags(o.Env, files)
+		l.checkOtherFlags(o.Env, files, false)
 	case simple:
 		l.useVariables(shell.vars, files)
-		l.checkOtherFlags(func(name string) string { return shell.vars[name] }, files)
+		l.checkOtherFlags(func(name string) string { return shell.vars[name] }, files, true)
 	default:
 		for _, f := range files {
 			l.checkEnvFile(f, &shell, 0)
@@ -149,6 +149,7 @@ func (l *loader) loadEnvFiles(dir string, names ...string) (files []envFile) {
 		}
 		files = append(files, envFile{path, strings.ReplaceAll(string(text), "\r\n", "\n")})
 	}
+	l.shellFiles = append(l.shellFiles, files...)
 	return files
 }
 
@@ -156,7 +157,12 @@ func (l *loader) loadEnvFiles(dir string, names ...string) (files []envFile) {
 func (l *loader) useVariables(vars map[string]string, files []envFile) {
 	found := map[string]Setting{}
 	for _, variable := range flagVariables {
-		for _, d := range definesIn(vars[variable]) {
+		defines, err := definesIn(variable, vars[variable])
+		if err != nil {
+			src, _ := sourceIn(files, "")
+			l.warnOfUnreadOptions(src, err)
+		}
+		for _, d := range defines {
 			src, _ := sourceIn(files, d.name)
 			found[d.name] = Setting{d.value, src}
 		}
@@ -181,7 +187,8 @@ func (l *loader) useVariables(vars map[string]string, files []envFile) {
 // contradictsRestriction reports whether other overrides a security setting of a file that would
 // win with ZooKeeper's scripts. There, a file replaces the variables that it assigns.
 func contradictsRestriction(name string, other Setting, assignsJVMFlags bool) bool {
-	if other.Source.Kind != FromEnv || !isRestriction(name) {
+	isStronger := other.Source.Kind != FromEnv || other.Source.Name == javaopt.OverrideVariable
+	if isStronger || !isRestriction(name) {
 		return false
 	}
 	return assignsJVMFlags || other.Source.Name != "JVMFLAGS"
@@ -192,11 +199,14 @@ func (l *loader) refuseOverridden(name string, src Source, other Setting) {
 		other.Source.String()+" overrides it: remove one of the two")
 }
 
-// checkOtherFlags looks for settings that the files have put into other variables.
-func (l *loader) checkOtherFlags(value func(string) string, files []envFile) {
+// checkOtherFlags looks for settings that the files have put into other variables. Unless
+// areAssigned is set, the variables can also have come from elsewhere.
+func (l *loader) checkOtherFlags(value func(string) string, files []envFile, areAssigned bool) {
 	for _, variable := range otherFlagVariables {
-		for _, d := range definesIn(value(variable)) {
-			if src, found := sourceIn(files, d.name); found {
+		defines, _ := definesIn(variable, value(variable)) // this only looks for settings
+		for _, d := range defines {
+			src, found := sourceIn(files, d.name)
+			if found || areAssigned { // it may be in an @FILE
 				l.requireInEffect(d.name, src)
 			}
 		}
@@ -212,7 +222,9 @@ var (
 	// setsOptions matches a usual variable for Java options, or any other one that gets a -D.
 	setsOptions = regexp.MustCompile(
 		`(?m)JVMFLAGS|_OPTS|_OPTIONS|^[ \t]*(?:export[ \t]+)?\w+\+?=.*-D`)
-	shellInclude = regexp.MustCompile(
+	// shellOptionsFile matches an option that names a file of options by its absolute path.
+	shellOptionsFile = regexp.MustCompile(`[\s"'=]((?:@|-XX:VMOptionsFile=)(/[^\s"';$]+))`)
+	shellInclude     = regexp.MustCompile(
 		`(?m)(?:^|[;&|{(]|\b(?:then|do|else))[ \t]*(?:\.|source)[ \t]+`)
 )
 
@@ -231,6 +243,12 @@ func (l *loader) checkEnvFile(f envFile, shell *shellText, depth int) {
 		differs := given && isPlain && !strings.Contains(text, "-D"+name+"="+other.Value)
 		if differs && contradictsRestriction(name, other, false) {
 			l.refuseOverridden(name, src, other)
+		}
+	}
+	for _, option := range shellOptionsFile.FindAllStringSubmatch(text, -1) {
+		defines, _ := definesIn("JVMFLAGS", option[1]) // the word may be something else
+		for _, d := range defines {
+			l.requireInEffect(d.name, Source{Kind: FromFile, File: option[2], Line: 1})
 		}
 	}
 	for _, at := range shellInclude.FindAllStringIndex(text, -1) {

@@ -111,8 +111,12 @@ func TestEnvFileThatHasBeenRun(t *testing.T) {
 		t.Error(c.StartErrors(), c.Warnings())
 	}
 	env["_JAVA_OPTIONS"] = enforceFlags
+	if c := loadValid(t, o); !c.Auth.Enforce || len(c.StartErrors()) > 0 {
+		t.Errorf("the options that Java reads are not in effect: %v", c.StartErrors())
+	}
+	env["JAVA_OPTS"], env["_JAVA_OPTIONS"] = enforceFlags, ""
 	if len(loadValid(t, o).StartErrors()) == 0 {
-		t.Error("options that only Java reads are ignored")
+		t.Error("options that only other scripts read are ignored")
 	}
 }
 

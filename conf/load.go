@@ -19,8 +19,9 @@ type Options struct {
 	// Define contains Java system properties in the form "name=value". If a name occurs more than
 	// once, the last value counts.
 	Define []string
-	// Env returns the value of an environment variable. SERVER_JVMFLAGS and JVMFLAGS are used. If
-	// Env is nil, java.env, zookeeper-env.sh and zoo.cfg.options next to File are not read either.
+	// Env returns the value of an environment variable. SERVER_JVMFLAGS and JVMFLAGS are used, and
+	// under zebu's scripts also the variables that Java reads. If Env is nil, java.env,
+	// zookeeper-env.sh and zoo.cfg.options next to File are not read either.
 	Env func(name string) string
 }
 
@@ -74,10 +75,14 @@ func Inspect(o Options) (*Config, Errors) {
 		l.readText(o.File, text)
 	}
 	l.readEnvFiles(o)
+	if o.Env != nil {
+		l.warnOfOtherVariables(o.Env)
+	}
 	l.apply()
 	l.applyNumberedKeys()
 	l.readDiscovery()
 	l.warnIgnored()
+	l.warnOfLogs(o)
 	l.setDerivedValues()
 	l.readEnsemble()
 	l.check()
@@ -93,6 +98,9 @@ type loader struct {
 	file []fileEntry // lines of zoo.cfg; for repeated keys only the last one
 	// bad contains the keys with errors. Checks that need these keys are skipped.
 	bad map[string]bool
+
+	classPath  string    // that in Java's options
+	shellFiles []envFile // all that have been read
 }
 
 // fileEntry is a line of zoo.cfg.
@@ -115,29 +123,6 @@ func (l *loader) warn(src Source, key, message string) { l.warnAs(Minor, src, ke
 func (l *loader) warnAs(s Severity, src Source, key, message string) {
 	w := Warning{Source: src, Key: key, Message: message, Severity: s}
 	l.c.warnings = append(l.c.warnings, w)
-}
-
-// readProperties reads the system properties in the order in which Java processes them. The last
-// value of a name counts.
-func (l *loader) readProperties(o Options) {
-	if o.Env != nil && o.File != "" {
-		l.readOptionsFile(o.File + optionsSuffix)
-	}
-	if o.Env != nil {
-		for _, name := range flagVariables {
-			for _, d := range definesIn(o.Env(name)) {
-				l.c.props[d.name] = Setting{d.value, Source{Kind: FromEnv, Name: name}}
-			}
-		}
-	}
-	for _, s := range o.Define {
-		d := parseDefine(s)
-		if d.name == "" {
-			l.fail(Source{Kind: FromFlag}, "-D", s, "expected -Dname=value")
-			continue
-		}
-		l.c.props[d.name] = Setting{d.value, Source{Kind: FromFlag}}
-	}
 }
 
 // readArgs reads the arguments of ZooKeeperServerMain.

@@ -35,8 +35,12 @@ ZOO_LOG_DIR=${ZOO_LOG_DIR:-$ZOOBINDIR/../logs}
 # In a container, the user id may have no name.
 USER=${USER:-$(id -un 2>/dev/null || id -u)}
 export SERVER_JVMFLAGS=${SERVER_JVMFLAGS:-}
+export CLIENT_JVMFLAGS=${CLIENT_JVMFLAGS:-}
 export JVMFLAGS=${JVMFLAGS:-}
-# zebu need not look at the files above again.
+# The server warns if it asks for a log file.
+export ZOO_LOG4J_PROP
+# zebu need not look at the files above again. It also learns that it stands in for Java, and so
+# reads Java's own variables, such as _JAVA_OPTIONS.
 export ZEBU_SOURCED_DIR=$ZOOCFGDIR
 
 # find_zebu sets ZEBU to the path of zebu. It looks at $ZEBU, then next to this script, in ../bin,

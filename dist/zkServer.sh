@@ -51,7 +51,10 @@ start() {
 		exit 1
 	fi
 	mkdir -p "$(dirname "$ZOOPIDFILE")" "$ZOO_LOG_DIR"
-	nohup "${COMMAND[@]}" >"$OUT" 2>&1 </dev/null &
+	# The file is not emptied, because it can have the audit log.
+	local old=0
+	if [[ -f $OUT && -r $OUT ]]; then old=$(wc -c <"$OUT"); fi
+	nohup "${COMMAND[@]}" >>"$OUT" 2>&1 </dev/null &
 	echo -n $! >"$ZOOPIDFILE"
 	# A server that cannot start exits within a second. ZooKeeper's script waits as long.
 	sleep 1
@@ -60,7 +63,7 @@ start() {
 	else
 		echo FAILED TO START
 		rm -f "$ZOOPIDFILE"
-		tail -n 20 "$OUT" >&2 || true
+		tail -c "+$((old + 1))" "$OUT" | tail -n 20 >&2 || true
 		exit 1
 	fi
 }
@@ -131,6 +134,9 @@ version)
 *) usage ;;
 esac
 
+if [[ -n ${JMXPORT:-} && $verb == *start* ]]; then
+	echo "Warning: JMXPORT has no effect, because zebu has no JMX" >&2
+fi
 choose_config "${2:-}"
 find_zebu
 AUTOCREATE=()
@@ -144,7 +150,7 @@ start-foreground)
 	;;
 print-cmd)
 	printf '%q ' "${COMMAND[@]}"
-	printf '> %q 2>&1 < /dev/null\n' "$OUT"
+	printf '>> %q 2>&1 < /dev/null\n' "$OUT"
 	;;
 stop) stop ;;
 restart)

@@ -64,6 +64,10 @@ Exit codes:
 
 With -zkcli there are only 0, 1, 127 and 130.`
 
+// defaultMaxFrame is the size of the largest reply that the shell accepts, in bytes. The
+// jute.maxbuffer in Java's options only raises it, because JVMFLAGS also has that of the server.
+const defaultMaxFrame = 64 << 20
+
 func newCLICommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "cli [flags] [command [argument…]]",
@@ -82,6 +86,9 @@ func newCLICommand() *cobra.Command {
 				Err:     cmd.ErrOrStderr(),
 				Version: daemon.ZooKeeperVersion + " (zebu " + daemon.Version + revision() + ")",
 			}
+			if n, err := strconv.ParseInt(o.TLS.Properties["jute.maxbuffer"], 0, 32); err == nil {
+				o.MaxFrame = max(int(n), defaultMaxFrame)
+			}
 			var server connect.Options
 			help, err := parseCLIFlags(&o, &server, args)
 			if err != nil {
@@ -89,6 +96,9 @@ func newCLICommand() *cobra.Command {
 			}
 			if help {
 				return cmd.Help()
+			}
+			if err := checkClientOptions(o.Err); err != nil {
+				return err
 			}
 			if err := nameShellServer(cmd.Context(), &o, server); err != nil {
 				return err

@@ -23,6 +23,7 @@ var (
 		"cli":        "has zkCli's flags; package cli tests its commands",
 		"etcd":       "has etcd's flags",
 		"entrypoint": "runs another command",
+		"java-class": "has Java's flags",
 	}
 	reportsNothing = map[string]string{
 		"server":    "runs until it is stopped, and has --log-format",

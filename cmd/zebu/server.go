@@ -22,7 +22,9 @@ the arguments of ZooKeeper's ZooKeeperServerMain.
 The server reads all settings and Java system properties of ZooKeeper 3.9. It logs a
 warning for each one that has no effect. Set properties with -Dname=value, with the
 environment variables SERVER_JVMFLAGS and JVMFLAGS, or in the file, without the
-prefix "zookeeper.". As in ZooKeeper, the file takes precedence.
+prefix "zookeeper.". As in ZooKeeper, the file takes precedence. Settings in
+_JAVA_OPTIONS, JAVA_TOOL_OPTIONS and JDK_JAVA_OPTIONS get a warning; they have an
+effect only if zkServer.sh or zebu's script java has started the server.
 
 Exit codes:
 

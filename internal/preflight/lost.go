@@ -16,6 +16,9 @@ const notInEffect = "is not in effect"
 // IsLost reports whether a warning is about a setting that a migration would lose.
 func IsLost(w conf.Warning) bool { return strings.HasPrefix(w.Message, notInEffect) }
 
+// IsUnwrittenLog reports whether a warning is about a log file that only ZooKeeper would write.
+func IsUnwrittenLog(w conf.Warning) bool { return strings.HasPrefix(w.Message, "is not written") }
+
 // WarnOfLostOptions compares c with the ZooKeeper that runs with the same zoo.cfg, if there is one.
 // Only its process shows the options that a unit of systemd or a script has added.
 func WarnOfLostOptions(c *conf.Config) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"os"
 	"sync"
 
 	systemd "github.com/coreos/go-systemd/v22/daemon"
@@ -32,7 +33,7 @@ func RunServer(ctx context.Context, cfg *conf.Config, logs LogFlags, out io.Writ
 	if err != nil {
 		return err
 	}
-	o := daemon.Options{Config: cfg, Log: log, Level: level}
+	o := daemon.Options{Config: cfg, Log: keepAuditLines(log, cfg, os.Stderr), Level: level}
 	if logs.Format != "json" {
 		o.Out = out
 	}

@@ -5,12 +5,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"zebu/conf"
+	"zebu/internal/sys/javaopt"
 )
 
 // logPatterns match the logs of ZooKeeper and of etcd in a data directory.
@@ -163,31 +163,16 @@ func findZooKeeper(file string) *ZooKeeper {
 	return nil
 }
 
-var (
-	// optionWord matches an option in a variable of Java, where quotes protect spaces.
-	optionWord = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|\S)+`)
-	quotedPart = regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
-)
-
-func splitOptions(text string) (options []string) {
-	for _, word := range optionWord.FindAllString(text, -1) {
-		options = append(options, quotedPart.ReplaceAllString(word, "$1$2"))
-	}
-	return options
-}
-
 // javaOptions returns the options of a Java process in the order in which Java applies them.
 func javaOptions(args, environ []string) []string {
-	variable := func(name string) []string {
+	return javaopt.OfProcess(args, func(name string) string {
 		for _, entry := range environ {
 			if value, ok := strings.CutPrefix(entry, name+"="); ok {
-				return splitOptions(value)
+				return value
 			}
 		}
-		return nil
-	}
-	return slices.Concat(variable("JAVA_TOOL_OPTIONS"), variable("JDK_JAVA_OPTIONS"), args,
-		variable("_JAVA_OPTIONS"))
+		return ""
+	})
 }
 
 func properties(options []string) (define []string) {

@@ -12,6 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/preflight"
+	"zebu/internal/sys/javaopt"
 	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/ui"
 	"zebu/status"
@@ -49,6 +50,7 @@ func (j *job) examine(ctx context.Context, zk *process, saved []*plan) (*examina
 		return nil, err
 	}
 	e.checkStart()
+	e.checkLogs()
 	e.checkSpace()
 	if err := j.examineUnits(ctx, e, saved); err != nil {
 		return nil, err
@@ -119,7 +121,7 @@ func (e *examination) checkProcess() {
 		}
 	}
 	for _, option := range zk.Java {
-		if strings.HasPrefix(option, "@") || strings.HasPrefix(option, "-XX:VMOptionsFile=") {
+		if javaopt.NamesFile(option) {
 			e.refuse("Java has read further options from a file (%s): start ZooKeeper with them "+
 				"on its command line first", option)
 		}
@@ -214,6 +216,20 @@ func (e *examination) checkStart() {
 		case w.Severity == conf.Serious:
 			e.note("%v", w)
 		}
+	}
+}
+
+// checkLogs says that ZooKeeper's log files end. The plan has none of the options for them.
+func (e *examination) checkLogs() {
+	o := e.sources()
+	o.Define = e.process.Define
+	running, _ := conf.Inspect(o)
+	if !slices.ContainsFunc(running.Warnings(), preflight.IsUnwrittenLog) {
+		return
+	}
+	e.note("zebu logs to standard error, and does not write ZooKeeper's log files")
+	if e.cfg.Audit && e.cfg.AuditFile.Path == "" {
+		e.note("the audit lines go there too, unless you set zebu.audit.file")
 	}
 }
 

@@ -307,3 +307,13 @@ func TestInSyncWithBusyLeader(t *testing.T) {
 		t.Error("a follower that falls behind is in sync, want an error")
 	}
 }
+
+func TestLogsAfterTheMigration(t *testing.T) {
+	m := newSimulated(t)
+	m.process.Define = []string{"zookeeper.root.logger=INFO,ROLLINGFILE", "zookeeper.audit.enable=true"}
+	m.expect(Options{}, "does not write ZooKeeper's log files", "zebu.audit.file", "zebu serves")
+	text, err := os.ReadFile(m.root + dropInFile(packageUnit))
+	if want := "LogRateLimitIntervalSec=0"; !strings.Contains(string(text), want) {
+		t.Errorf("got the unit %q (%v), want %s in it", text, err, want)
+	}
+}

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"zebu/conf"
+	"zebu/internal/access/jaas"
+	"zebu/internal/sys/exit"
+	"zebu/internal/sys/javaopt"
+)
+
+// checkClientOptions names the options for ZooKeeper's client that the shell does not follow. Where
+// Java would not start, the shell does not either: the options may ask for TLS.
+func checkClientOptions(w io.Writer) error {
+	_, err := javaopt.FromEnv(os.Getenv, "CLIENT_JVMFLAGS", "JVMFLAGS")
+	if err != nil {
+		err = fmt.Errorf("cannot read Java's options: %w", err)
+		if javaopt.StandsIn(os.Getenv) {
+			return exit.With(exit.Unexpected, err)
+		}
+		fmt.Fprintln(w, "zebu: warning:", err)
+	}
+	if file := jaas.ClientFile(conf.ClientProperties(os.Getenv)); file != "" {
+		fmt.Fprintf(w, "zebu: warning: the shell does not support SASL, so it does not log in "+
+			"with %s; use addauth digest or a certificate\n", file)
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package conf
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"zebu/internal/sys/javaopt"
+)
+
+type texts = map[string]string
+
+// enterEnvDir is envDir with the directory as the working one.
+func enterEnvDir(t *testing.T, files, env texts) Options {
+	o := envDir(t, files, env)
+	t.Chdir(filepath.Dir(o.File))
+	return o
+}
+
+func TestVariablesOfJava(t *testing.T) {
+	for variable, value := range map[string]string{
+		"_JAVA_OPTIONS":     enforceFlags,
+		"JAVA_TOOL_OPTIONS": "-XX:VMOptionsFile=more",
+		"JDK_JAVA_OPTIONS":  "@more",
+	} {
+		env := texts{variable: value}
+		o := enterEnvDir(t, texts{"more": enforceFlags}, env)
+		c := loadValid(t, o)
+		want := variable + ": zookeeper.enforce.auth.enabled: has no effect"
+		if got := fmt.Sprint(c.Warnings()); c.Auth.Enforce || !strings.Contains(got, want) {
+			t.Errorf("a plain server: got %s, want only the warning %q", got, want)
+		}
+		env[javaopt.CommandVariable] = "Main"
+		c = loadValid(t, o)
+		if !c.Auth.Enforce || len(c.Warnings()) > 0 {
+			t.Errorf("in place of Java: %s is not in effect; %v", variable, c.Warnings())
+		}
+	}
+}
+
+func TestPrecedenceInPlaceOfJava(t *testing.T) {
+	order := []string{
+		"_JAVA_OPTIONS", javaopt.CommandVariable, "JVMFLAGS", "SERVER_JVMFLAGS", "JDK_JAVA_OPTIONS",
+		"JAVA_TOOL_OPTIONS",
+	}
+	env := texts{sourcedVariable: "/other"}
+	for i, variable := range order {
+		env[variable] = fmt.Sprint("-Dzookeeper.snapCount=", 100+i)
+	}
+	o := envDir(t, nil, env)
+	for i, variable := range order {
+		if got := loadValid(t, o).Snapshot.Count; int(got) != 100+i {
+			t.Errorf("got %d, want %d from %s", got, 100+i, variable)
+		}
+		delete(env, variable)
+	}
+}
+
+func TestOptionsThatCannotBeRead(t *testing.T) {
+	for variable, value := range map[string]string{
+		"_JAVA_OPTIONS":     `-Da="b`,
+		"JAVA_TOOL_OPTIONS": "-XX:VMOptionsFile=none",
+		"JVMFLAGS":          "@none",
+	} {
+		env := texts{variable: value}
+		o := enterEnvDir(t, nil, env)
+		c := loadValid(t, o)
+		if got := fmt.Sprint(c.Warnings()); len(c.StartErrors()) > 0 || !strings.Contains(got, variable) {
+			t.Errorf("a plain server: got %s and %v, want only a warning", got, c.StartErrors())
+		}
+		env[sourcedVariable] = "/other"
+		if got := fmt.Sprint(loadValid(t, o).StartErrors()); !strings.Contains(got, variable) {
+			t.Errorf("in place of Java: got %s, want an error about %s", got, variable)
+		}
+	}
+}
+
+func TestFileOfOptionsInJavaEnv(t *testing.T) {
+	more := filepath.Join(filepath.Dir(envDir(t, texts{"more": enforceFlags}, nil).File), "more")
+	if !strings.HasPrefix(more, "/") {
+		t.Skip("shell files have no such paths")
+	}
+	o := envDir(t, texts{"java.env": "JVMFLAGS=@" + more}, nil)
+	if !loadValid(t, o).Auth.Enforce {
+		t.Error("the options in the file are not in effect")
+	}
+	for _, text := range []string{"ulimit -n 9; JVMFLAGS=@", "JDK_JAVA_OPTIONS=@"} {
+		o = envDir(t, texts{"java.env": text + more}, nil)
+		if len(loadValid(t, o).StartErrors()) == 0 {
+			t.Errorf("%s: got no error, want one about the security settings", text)
+		}
+	}
+}
+
+func TestLogsThatAreNotWritten(t *testing.T) {
+	const (
+		log4j = "log4j.appender.out=org.apache.log4j.ConsoleAppender\n" +
+			"log4j.appender.disk=org.apache.log4j.DailyRollingFileAppender\n"
+		logback = `<configuration><appender name="OUT" class="a.ConsoleAppender"/>
+			<appender class="a.RollingFileAppender" name="DISK"/><root><appender-ref ref="OUT"/>`
+		toDisk = `<appender-ref ref="DISK"/>`
+	)
+	for _, c := range []struct {
+		files, env texts
+		want       string // the key of the warning, or ""
+	}{
+		{nil, texts{"ZOO_LOG4J_PROP": "INFO,ROLLINGFILE"}, "ZOO_LOG4J_PROP"},
+		{nil, texts{"ZOO_LOG4J_PROP": "INFO, CONSOLE", "JVMFLAGS": "-Dzookeeper.log.dir=/l"}, ""},
+		{nil, texts{"JVMFLAGS": "-Dzookeeper.root.logger=INFO,RFA"}, "zookeeper.root.logger"},
+		{nil, texts{"JVMFLAGS": "-Dlog4j.configuration=file:none"}, "log4j.configuration"},
+		{nil, texts{"KAFKA_LOG4J_OPTS": "-Dlog4j.configuration=file:k"}, "KAFKA_LOG4J_OPTS"},
+		{texts{"environment": `ZOO_LOG4J_PROP="INFO,ROLLINGFILE"`}, nil, "ZOO_LOG4J_PROP"},
+		{texts{"java.env": "#ZOO_LOG4J_PROP=INFO,ROLLINGFILE"}, nil, ""},
+		{texts{"logback.xml": logback + toDisk}, nil, "logback.xml"},
+		{texts{"logback.xml": logback + "<!--\n" + toDisk + "-->"}, nil, ""},
+		{texts{"c/logback.xml": logback + toDisk}, texts{"JVMFLAGS": "-cp c"}, "logback.xml"},
+		{texts{"log4j.properties": log4j + "a=INFO, out\nlog4j.rootLogger=${a}"}, nil, ""},
+		{texts{"log4j.properties": log4j + "a=INFO, disk\nlog4j.logger.x=${a}"}, nil, "log4j.properties"},
+		{texts{"log4j2.yaml": "Appenders:\n  RollingFile:\n"}, nil, "log4j2.yaml"},
+		{texts{"k": log4j + "log4j.rootLogger=INFO,out"}, texts{"JVMFLAGS": "-Dlog4j.configuration=file:k"}, ""},
+	} {
+		got := loadValid(t, enterEnvDir(t, c.files, c.env)).Warnings()
+		isWanted := len(got) == 1 && got[0].Key == c.want && strings.HasPrefix(got[0].Message, notWritten)
+		if !isWanted && (c.want != "" || len(got) > 0) {
+			t.Errorf("%v %v: got %v, want a warning about %q", c.files, c.env, got, c.want)
+		}
+	}
+}
