@@ -409,7 +409,7 @@ func (b *Backend) commit(batch *mvcc.Batch) error {
 	defer w.discard()
 	this, value, old := b.mark(seq, batch)
 	s := b.newBatchWriter(w)
-	if err := s.write(seq, batch.Ops); isDiskFull(err) && w.err == nil {
+	if err := s.write(seq, batch.Ops); vfs.IsDiskFull(err) && w.err == nil {
 		return &SpaceError{Dir: b.dir, Free: b.free(b.dir), Needed: minSpace + int64(batch.Bytes)}
 	} else if err != nil {
 		b.fail(err)

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/backend/internal/badgerfiles"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 
@@ -205,7 +206,7 @@ func (b *Backend) findMove(from map[uint32]bool, start []byte, limit int) (m mov
 // records as they were: both copies of the value exist until the new record is durable.
 func (b *Backend) writeMove(m move) error {
 	to, err := b.segments.write(m.changes)
-	if isDiskFull(err) {
+	if vfs.IsDiskFull(err) {
 		return fmt.Errorf("%w: %w", errNoSpaceForValues, err)
 	}
 	if err != nil {

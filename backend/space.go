@@ -46,10 +46,6 @@ func (e *SpaceError) Error() string {
 // Unwrap returns [syscall.ENOSPC].
 func (e *SpaceError) Unwrap() error { return syscall.ENOSPC }
 
-func isDiskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
-
 // CheckSpace returns a [SpaceError] if the disk has too little space for the next batch and the
 // given number of further bytes.
 func (b *Backend) CheckSpace(besides int64) error {
@@ -131,7 +127,7 @@ func (b *Backend) allocate(path string) error {
 	}
 	size := b.db.Opts().MemTableSize
 	err = vfs.Allocate(f, size+size/4)
-	if isDiskFull(err) {
+	if vfs.IsDiskFull(err) {
 		err = &SpaceError{Dir: b.dir, Free: b.free(b.dir), Needed: minSpace}
 	}
 	return errors.Join(err, f.Close())

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -210,17 +209,13 @@ func (l *Log) extend(n int64) error {
 	}
 	err := l.f.Preallocate(size)
 	switch {
-	case isDiskFull(err), errors.Is(err, errors.ErrUnsupported):
+	case vfs.IsDiskFull(err), errors.Is(err, errors.ErrUnsupported):
 		return nil
 	case err != nil:
 		return fmt.Errorf("extend %s to %d bytes: %w", l.name, size, err)
 	}
 	l.allocated = size
 	return nil
-}
-
-func isDiskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // fill writes zeros after a batch of n bytes at the current position, if the batch ends after the

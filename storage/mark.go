@@ -73,7 +73,7 @@ func (m *mark) set(z proto.Zxid) error {
 	if errors.Is(err, vfs.ErrReadOnly) {
 		return nil
 	}
-	if !isDiskFull(err) {
+	if !vfs.IsDiskFull(err) {
 		return err
 	}
 	// The server must start nevertheless. A mark that exists can be changed without more space.
