@@ -154,6 +154,9 @@ func (b *Backend) open(memTable int64) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := vfs.CheckFiles(vfs.OS, b.dir); err != nil { // Badger follows all links
+		return err
+	}
 	if b.guard, err = vfs.OS.Lock(filepath.Join(b.dir, guardName)); err != nil {
 		return err
 	}

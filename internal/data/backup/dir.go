@@ -96,7 +96,7 @@ func readDir(path string) (*Dir, error) {
 
 // lockDir creates a directory for backups if necessary, and locks it.
 func lockDir(path string) (io.Closer, error) {
-	if err := os.MkdirAll(path, dirMode); err != nil {
+	if err := vfs.MkdirAll(path, dirMode); err != nil {
 		return nil, err
 	}
 	name := filepath.Join(path, lockName)
@@ -109,7 +109,7 @@ func lockDir(path string) (io.Closer, error) {
 			return nil, err
 		}
 	}
-	lock, err := vfs.OS.Lock(name)
+	lock, err := vfs.Guarded.Lock(name)
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("another zebu backup is writing to %s", path)
 	}
@@ -129,13 +129,13 @@ func (d *Dir) removeOld(keep int) error {
 	for ; keep > 0 && len(d.Backups) > keep; d.Backups = d.Backups[1:] {
 		b := d.Backups[0]
 		tmp := filepath.Join(d.Path, tmpPrefix+b.name())
-		if err := os.Rename(b.Path, tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := vfs.Guarded.Rename(b.Path, tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 		if err := vfs.OS.SyncDir(d.Path); err != nil {
 			return err
 		}
-		if err := os.RemoveAll(tmp); err != nil {
+		if err := vfs.RemoveAll(tmp); err != nil {
 			return err
 		}
 	}

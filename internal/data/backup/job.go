@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/vfs"
 )
 
 // stopTimeout is how long a job that is stopped waits for the last transactions.
@@ -57,7 +57,7 @@ func (j *Job) Run(ctx context.Context) (*Backup, error) {
 		return nil, err
 	}
 	for _, path := range j.dir.Incomplete {
-		if err := os.RemoveAll(path); err != nil {
+		if err := vfs.RemoveAll(path); err != nil {
 			return nil, err
 		}
 	}

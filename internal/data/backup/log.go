@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -18,7 +19,7 @@ const idleManifestInterval = 5 * time.Second
 // receiveLog appends transactions to the log. After each position it calls more, which says whether
 // to continue. Transactions that no position follows do not become part of the backup.
 func (b *Backup) receiveLog(r *frameReader, more func() bool) error {
-	f, err := os.OpenFile(b.file(logName), os.O_WRONLY, 0)
+	f, err := vfs.OpenFile(b.file(logName), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

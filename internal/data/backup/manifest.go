@@ -107,7 +107,7 @@ func (b *Backup) writeManifest(m *Manifest) error {
 		return err
 	}
 	file := manifestFile{format, data, crc32.Checksum(data, castagnoli)}
-	err = vfs.Replace(vfs.OS, vfs.Replacement{
+	err = vfs.Replace(vfs.Guarded, vfs.Replacement{
 		Path:  b.file(manifestName),
 		Temp:  b.file("tmp." + manifestName),
 		Perm:  fileMode,
@@ -120,7 +120,7 @@ func (b *Backup) writeManifest(m *Manifest) error {
 }
 
 func createFile(path string) (*os.File, error) {
-	return os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, fileMode)
+	return vfs.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, fileMode)
 }
 
 func createEmptyFile(path string) error {

@@ -65,7 +65,7 @@ func (d *Dir) receive(r *frameReader, progress Progress) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(tmp)
+	defer vfs.RemoveAll(tmp)
 	b := &Backup{Path: tmp, Manifest: Manifest{Series: rand.Text(), Number: 1}}
 	if previous := d.newest(); previous != nil {
 		b.Series, b.Number = previous.Series, previous.Number+1
@@ -85,7 +85,7 @@ func (d *Dir) receive(r *frameReader, progress Progress) error {
 		return err
 	}
 	b.Path = filepath.Join(d.Path, b.name())
-	if err := os.Rename(tmp, b.Path); err != nil {
+	if err := vfs.Guarded.Rename(tmp, b.Path); err != nil {
 		return err
 	}
 	d.Backups = append(d.Backups, b)

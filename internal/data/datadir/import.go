@@ -64,6 +64,9 @@ func importZxid(from etcdSource) (proto.Zxid, error) {
 // dataDir, or can be moved there later. The file must have its checksum. Errors about the file wrap
 // [etcdfile.ErrFile].
 func ImportEtcd(cfg *conf.Config, file, dir string, log *zap.Logger) (made OfflineEtcd, err error) {
+	if err := errors.Join(vfs.CheckDir(dir), vfs.CheckDir(VersionDir(cfg.DataLogDir))); err != nil {
+		return made, err
+	}
 	sum, err := etcdfile.CheckSum(file)
 	if err != nil {
 		return made, err
@@ -178,7 +181,7 @@ func importSource(
 		return made, err
 	}
 	made.Dir = filepath.Join(VersionDir(dir), "etcd")
-	return made, moveIntoPlace(cfg, tmp, dir)
+	return made, moveIntoPlace(vfs.OS, cfg, tmp, dir)
 }
 
 // checkUnused returns an error if dir cannot become the data directory of cfg.

@@ -56,6 +56,17 @@ type OfflineEtcd struct {
 	Size         int64 // bytes of keys and values, including old revisions
 }
 
+// CheckLinks returns an error if [OpenOffline] would write through a link that [vfs.Guarded]
+// refuses. It creates the locks, and Badger writes to its files when it opens them.
+func CheckLinks(cfg *conf.Config) error {
+	for _, dir := range []string{cfg.DataDir, cfg.DataLogDir} {
+		if err := vfs.CheckDir(VersionDir(dir)); err != nil {
+			return err
+		}
+	}
+	return vfs.CheckFiles(vfs.Guarded, keysOf(cfg).Root())
+}
+
 // OpenOffline opens the data directories in cfg and reads their state.
 func OpenOffline(cfg *conf.Config, log *zap.Logger) (*Offline, error) {
 	if err := inuse.Check(cfg.DataDir, cfg.DataLogDir); err != nil {
@@ -193,6 +204,9 @@ func (o *Offline) WriteForZooKeeper(dir string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := vfs.CheckDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
 	// The directory gets its final name last, so that an incomplete one is never used.
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+".*")
 	if err != nil {
@@ -200,10 +214,10 @@ func (o *Offline) WriteForZooKeeper(dir string) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, os.RemoveAll(tmp))
+			err = errors.Join(err, vfs.RemoveAll(tmp))
 		}
 	}()
-	if err := os.Chmod(tmp, from.Mode().Perm()); err != nil {
+	if err := vfs.Chmod(tmp, from.Mode().Perm()); err != nil {
 		return err
 	}
 	if err := o.writeState(tmp); err != nil {
@@ -212,7 +226,7 @@ func (o *Offline) WriteForZooKeeper(dir string) (err error) {
 	if err := o.copyID(tmp); err != nil {
 		return err
 	}
-	if err := os.Rename(tmp, dir); err != nil {
+	if err := vfs.Guarded.Rename(tmp, dir); err != nil {
 		return err
 	}
 	return vfs.OS.SyncDir(filepath.Dir(dir))
@@ -245,7 +259,7 @@ func (o *Offline) copyID(dir string) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, "myid"), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o640)
+	f, err := vfs.OpenFile(filepath.Join(dir, "myid"), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o640)
 	if err != nil {
 		return err
 	}

@@ -37,6 +37,13 @@ func StorageOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
 	return opt
 }
 
+// CommandOptions is [StorageOptions] for a command that root may run in another user's directory.
+func CommandOptions(cfg *conf.Config, log *zap.Logger) storage.Options {
+	opt := StorageOptions(cfg, log)
+	opt.FS = vfs.Guarded
+	return opt
+}
+
 // History returns the history in store, without etcd keys.
 func History(cfg *conf.Config, store *storage.Store, log *zap.Logger) *persist.History {
 	return &persist.History{

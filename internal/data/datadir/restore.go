@@ -25,7 +25,10 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	if err := CheckUnused(cfg); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(cfg.DataDir, 0o750); err != nil {
+	if err := vfs.CheckDir(VersionDir(cfg.DataLogDir)); err != nil {
+		return err
+	}
+	if err := vfs.MkdirAll(cfg.DataDir, 0o750); err != nil {
 		return err
 	}
 	// The directory gets its final name last, so that an incomplete one is never used.
@@ -33,7 +36,7 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
+	defer func() { err = errors.Join(err, vfs.RemoveAll(tmp)) }()
 	own := *cfg
 	own.DataDir, own.DataLogDir = tmp, tmp
 	if err := writeRestoredTree(&own, r); err != nil {
@@ -47,11 +50,11 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return moveIntoPlace(cfg, tmp, cfg.DataDir)
+	return moveIntoPlace(vfs.Guarded, cfg, tmp, cfg.DataDir)
 }
 
 // moveIntoPlace moves the new history in tmp to dir, which has passed checkUnused.
-func moveIntoPlace(cfg *conf.Config, tmp, dir string) error {
+func moveIntoPlace(fsys vfs.FS, cfg *conf.Config, tmp, dir string) error {
 	// An operator who has cleared dataLogDir may have left the mark of the old history there.
 	// If dataDir has a history, dir is another directory, and the mark still belongs to dataDir.
 	_, err := os.Lstat(VersionDir(cfg.DataDir))
@@ -60,14 +63,14 @@ func moveIntoPlace(cfg *conf.Config, tmp, dir string) error {
 			return err
 		}
 	}
-	if err := os.Rename(VersionDir(tmp), VersionDir(dir)); err != nil {
+	if err := fsys.Rename(VersionDir(tmp), VersionDir(dir)); err != nil {
 		return err
 	}
 	return vfs.OS.SyncDir(dir)
 }
 
 func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {
-	opt := StorageOptions(cfg, zap.NewNop())
+	opt := CommandOptions(cfg, zap.NewNop())
 	opt.NoSync, opt.AutoCreateDir = false, true
 	store, err := storage.Open(opt)
 	if err != nil {

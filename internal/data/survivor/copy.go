@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"zebu/internal/sys/vfs"
 )
 
 // copyHistory copies the server's files in a version-2. Snapshots and old logs become symbolic
@@ -24,7 +26,7 @@ func copyHistory(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(to, dirMode); err != nil {
+	if err := vfs.MkdirAll(to, dirMode); err != nil {
 		return err
 	}
 	logs := slices.DeleteFunc(slices.Clone(names),
@@ -57,7 +59,7 @@ func logStart(name string) int64 {
 	return z
 }
 
-// copyAll copies a file or a directory. It follows symbolic links.
+// copyAll copies a file or a directory. It follows the symbolic links that [vfs.Guarded] allows.
 func copyAll(ctx context.Context, from, to string) error {
 	info, err := os.Stat(from)
 	if err != nil {
@@ -70,7 +72,7 @@ func copyAll(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Mkdir(to, dirMode); err != nil {
+	if err := vfs.MkdirAll(to, dirMode); err != nil {
 		return err
 	}
 	for _, e := range entries {
@@ -84,12 +86,12 @@ func copyAll(ctx context.Context, from, to string) error {
 
 // copyFile leaves holes for blocks of zeros. Logs and Badger's files are mostly unused space.
 func copyFile(ctx context.Context, from, to string) (err error) {
-	in, err := os.Open(from)
+	in, err := vfs.OpenFile(from, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	out, err := vfs.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func serverFiles(dir string) ([]string, error) {
 
 // finish does steps 3 to 5, or what is left of them.
 func (j *job) finish(r *Report) error {
-	if err := os.RemoveAll(filepath.Join(j.snapDir, workName)); err != nil {
+	if err := vfs.RemoveAll(filepath.Join(j.snapDir, workName)); err != nil {
 		return err
 	}
 	if err := j.exchangeFiles(r); err != nil {
@@ -83,7 +83,7 @@ func (j *job) exchangeFiles(r *Report) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.RemoveAll(moving)
+	return vfs.RemoveAll(moving)
 }
 
 func (j *job) moveOldFiles(r *Report) error {
@@ -91,7 +91,7 @@ func (j *job) moveOldFiles(r *Report) error {
 	targets[j.snapDir] = j.recovering() // replaces the first entry if the directories are the same
 	for from, parent := range targets {
 		to := filepath.Join(parent, oldName)
-		if err := os.MkdirAll(to, dirMode); err != nil {
+		if err := vfs.MkdirAll(to, dirMode); err != nil {
 			return err
 		}
 		err := errors.Join(copyOwner(from, parent), vfs.OS.SyncDir(parent), vfs.OS.SyncDir(from))
@@ -112,7 +112,8 @@ func (j *job) moveFiles(from, to string) error {
 		return err
 	}
 	for _, name := range names {
-		if err := os.Rename(filepath.Join(from, name), filepath.Join(to, name)); err != nil {
+		err := vfs.Guarded.Rename(filepath.Join(from, name), filepath.Join(to, name))
+		if err != nil {
 			return err
 		}
 		if err := j.step(); err != nil {
@@ -124,7 +125,7 @@ func (j *job) moveFiles(from, to string) error {
 
 // rename renames a directory durably.
 func (j *job) rename(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
+	if err := vfs.Guarded.Rename(from, to); err != nil {
 		return err
 	}
 	return errors.Join(vfs.OS.SyncDir(filepath.Dir(to)), j.step())
@@ -170,10 +171,5 @@ func copyOwner(like, dir string) error {
 	if err != nil {
 		return err
 	}
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		return setOwner(path, info)
-	})
+	return setOwner(dir, info)
 }

@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"zebu/internal/sys/vfs"
 )
 
-// setOwner gives a file the owner of another one. Only root can do that.
+// setOwner gives a file, and all below it, the owner of another one. Only root can do that.
 func setOwner(path string, like fs.FileInfo) error {
 	stat, ok := like.Sys().(*syscall.Stat_t)
 	if !ok || os.Geteuid() != 0 {
@@ -18,8 +20,9 @@ func setOwner(path string, like fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	if own := now.Sys().(*syscall.Stat_t); own.Uid == stat.Uid && own.Gid == stat.Gid {
+	own := now.Sys().(*syscall.Stat_t)
+	if own.Uid == stat.Uid && own.Gid == stat.Gid && !now.IsDir() {
 		return nil // the file system may be read-only
 	}
-	return os.Lchown(path, int(stat.Uid), int(stat.Gid))
+	return vfs.ChownAll(path, int(stat.Uid), int(stat.Gid))
 }

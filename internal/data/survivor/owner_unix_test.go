@@ -3,11 +3,18 @@
 package survivor
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
+
+	"zebu/internal/incident"
+	"zebu/internal/sys/secondcopy"
+	"zebu/internal/sys/vfs"
 )
 
 // TestRootKeepsTheOwner checks that the server's own user can start it after "sudo zebu recover".
@@ -34,5 +41,40 @@ func TestRootKeepsTheOwner(t *testing.T) {
 			}
 			return err
 		})
+	}
+}
+
+// TestRootFollowsNoLink puts links to a file of root at the names that a recovery writes.
+func TestRootFollowsNoLink(t *testing.T) {
+	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
+		t.Skip("only root on Linux checks links")
+	}
+	const user = 4711
+	for kind, link := range map[string]func(target, path string) error{
+		"symbolic": func(target, path string) error {
+			return errors.Join(os.Symlink(target, path), os.Lchown(path, user, user))
+		},
+		"hard": os.Link,
+	} {
+		m := newMember(t, false)
+		cfg := m.config()
+		must(t, vfs.ChownAll(m.dir, user, user))
+		private := filepath.Join(t.TempDir(), "private")
+		must(t, os.WriteFile(private, []byte("for root"), 0o600))
+		events := filepath.Join(cfg.DataDir, incident.FileName)
+		for _, path := range []string{
+			cfg.File + ".tmp", cfg.File + ".bak.tmp", secondcopy.Path(cfg.File), events + ".tmp",
+		} {
+			must(t, link(private, path))
+		}
+		_, err := Recover(t.Context(), cfg, Options{})
+		must(t, err)
+		text, _ := os.ReadFile(private)
+		info, err := os.Stat(private)
+		must(t, err)
+		got := fmt.Sprintf("%s %v %d", text, info.Mode(), info.Sys().(*syscall.Stat_t).Uid)
+		if want := "for root -rw------- 0"; got != want {
+			t.Errorf("%s links: root's file is %q, want %q", kind, got, want)
+		}
 	}
 }

@@ -69,7 +69,7 @@ func (j *job) readCopy(ctx context.Context, dir string) (*oldState, error) {
 
 func (s *oldState) read() (err error) {
 	log := zap.NewNop()
-	if s.store, err = storage.Open(datadir.StorageOptions(s.cfg, log)); err != nil {
+	if s.store, err = storage.Open(datadir.CommandOptions(s.cfg, log)); err != nil {
 		return err
 	}
 	h, err := datadir.HistoryWithKeys(s.cfg, s.store, log)
@@ -178,7 +178,7 @@ func (j *job) writeNew(
 	if err := datadir.WriteRestored(ctx, &cfg, state); err != nil {
 		return err
 	}
-	opt := datadir.StorageOptions(&cfg, j.Log)
+	opt := datadir.CommandOptions(&cfg, j.Log)
 	store, err := storage.Open(opt)
 	if err != nil {
 		return err
@@ -197,7 +197,7 @@ func (j *job) writeNew(
 	}
 	files := map[string][]byte{filepath.Base(cfg.File): config, reportName: report}
 	for name, content := range files {
-		err := vfs.Replace(vfs.OS, vfs.Replacement{
+		err := vfs.Replace(vfs.Guarded, vfs.Replacement{
 			Path:  filepath.Join(dir, name),
 			Perm:  0o600, // zoo.cfg may contain passwords
 			Write: vfs.Content(content),

@@ -136,7 +136,7 @@ func (j *job) open() (err error) {
 		return err
 	}
 	opt := datadir.StorageOptions(j.cfg, j.Log)
-	opt.FS, opt.AutoCreateDir, opt.Recovering = vfs.ReadOnly(vfs.OS), false, true
+	opt.FS, opt.AutoCreateDir, opt.Recovering = vfs.ReadOnly(vfs.Guarded), false, true
 	j.store, err = storage.Open(opt)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (j *job) begin(ctx context.Context) (_ *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
+	defer func() { err = errors.Join(err, vfs.RemoveAll(work)) }()
 	old, err := j.readCopy(ctx, filepath.Join(work, "copy"))
 	if err != nil {
 		return nil, err
@@ -193,10 +193,10 @@ func (j *job) makeWorkDir() (string, error) {
 		return os.MkdirTemp("", "zebu-recover-*")
 	}
 	work := filepath.Join(j.snapDir, workName)
-	if err := os.RemoveAll(work); err != nil {
+	if err := vfs.RemoveAll(work); err != nil {
 		return "", err
 	}
-	return work, os.Mkdir(work, dirMode)
+	return work, vfs.MkdirAll(work, dirMode)
 }
 
 // readOnlyAdvice is for a configuration that cannot be changed.

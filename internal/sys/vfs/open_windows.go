@@ -19,14 +19,10 @@ func openFile(name string, flag int, _ fs.FileMode) (*os.File, error) {
 	if flag&os.O_CREATE != 0 {
 		ifMissing = windows.OPEN_ALWAYS
 	}
-	f, err := createFile(name, access, ifMissing, windows.FILE_ATTRIBUTE_NORMAL)
-	if err != nil || flag&os.O_TRUNC == 0 {
-		return f, err
+	if flag&os.O_EXCL != 0 {
+		ifMissing = windows.CREATE_NEW
 	}
-	if err := f.Truncate(0); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return createFile(name, access, ifMissing, windows.FILE_ATTRIBUTE_NORMAL)
 }
 
 // syncDir needs the right to write to the directory, as FlushFileBuffers does for every handle.

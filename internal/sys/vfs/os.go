@@ -22,38 +22,76 @@ type NoLock struct {
 // OS is the file system of the operating system.
 var OS FS = osFS{}
 
-type osFS struct{}
+type osFS struct{ isGuarded bool }
 
 type osFile struct {
 	*os.File
 	writebackErr error // a failed write that AwaitWriteback has seen; Sync returns it
 }
 
-// New files and directories are accessible only to their owner and group. Existing ones keep their
-// permissions.
+// New files and directories are accessible only to their owner and group.
 const (
 	fileMode = 0o640
 	dirMode  = 0o750
 )
 
-func open(name string, flag int) (File, error) {
-	f, err := openFile(name, flag, fileMode)
+func asFile(f *os.File, err error) (File, error) {
 	if err != nil {
 		return nil, err
 	}
 	return &osFile{File: f}, nil
 }
 
-func (osFS) Create(name string) (File, error) {
-	return open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+func openToWrite(name string, flag int, perm fs.FileMode, checks linkChecks) (*os.File, error) {
+	if checksLinks() {
+		return openChecked(name, os.O_RDWR|flag, perm, checks)
+	}
+	return openFile(name, os.O_RDWR|flag, perm)
 }
 
-func (osFS) Open(name string) (File, error)        { return open(name, os.O_RDONLY) }
-func (osFS) OpenWrite(name string) (File, error)   { return open(name, os.O_RDWR) }
-func (osFS) Rename(oldname, newname string) error  { return os.Rename(oldname, newname) }
-func (osFS) Remove(name string) error              { return os.Remove(name) }
-func (osFS) MkdirAll(name string) error            { return os.MkdirAll(name, dirMode) }
+// createNew never opens an existing file, because that may be a link, or open in another process.
+func (s osFS) createNew(name string, perm fs.FileMode) (*os.File, error) {
+	f, err := openToWrite(name, os.O_CREATE|os.O_EXCL, perm, s.checks())
+	if !errors.Is(err, fs.ErrExist) {
+		return f, err
+	}
+	if info, err := os.Lstat(name); err == nil && info.IsDir() {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: syscall.EISDIR}
+	}
+	if err := s.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return openToWrite(name, os.O_CREATE|os.O_EXCL, perm, s.checks())
+}
+
+func (s osFS) Create(name string) (File, error)    { return asFile(s.createNew(name, fileMode)) }
+func (osFS) Open(name string) (File, error)        { return asFile(openFile(name, os.O_RDONLY, 0)) }
 func (osFS) Stat(name string) (fs.FileInfo, error) { return os.Stat(name) }
+
+func (s osFS) OpenWrite(name string) (File, error) {
+	return asFile(openToWrite(name, 0, 0, s.checks()))
+}
+
+func (s osFS) Rename(oldname, newname string) error {
+	if s.isGuarded && checksLinks() {
+		return renameChecked(oldname, newname)
+	}
+	return os.Rename(oldname, newname)
+}
+
+func (s osFS) Remove(name string) error {
+	if s.isGuarded && checksLinks() {
+		return removeChecked(name)
+	}
+	return os.Remove(name)
+}
+
+func (s osFS) MkdirAll(name string) error {
+	if s.isGuarded {
+		return MkdirAll(name, dirMode)
+	}
+	return os.MkdirAll(name, dirMode)
+}
 
 func (osFS) ReadDir(name string) ([]string, error) {
 	entries, err := os.ReadDir(name)
@@ -90,8 +128,9 @@ func (osFS) CheckSyncDir(name string) error {
 	return nil
 }
 
-func (osFS) Lock(name string) (io.Closer, error) {
-	f, err := openFile(name, os.O_RDWR|os.O_CREATE, fileMode)
+func (s osFS) Lock(name string) (io.Closer, error) {
+	// A hard link does no harm, because nothing is written.
+	f, err := openToWrite(name, os.O_CREATE, fileMode, linkChecks{dirs: s.isGuarded})
 	if err != nil {
 		return nil, err
 	}
@@ -111,12 +150,12 @@ func (f *osFile) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-func (osFS) createWithPerm(name string, perm fs.FileMode) (File, error) {
-	f, err := openFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, perm)
+func (s osFS) createWithPerm(name string, perm fs.FileMode) (File, error) {
+	f, err := s.createNew(name, perm)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.Chmod(perm); err != nil { // independent of the umask and of an existing file
+	if err := f.Chmod(perm); err != nil { // independent of the umask
 		return nil, errors.Join(err, f.Close())
 	}
 	return &osFile{File: f}, nil

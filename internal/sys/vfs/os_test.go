@@ -41,7 +41,7 @@ func TestModes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lock.Close()
-	for name, others := range map[string]os.FileMode{"..": 0, ".": 0, "new": 0, "lock": 0, "old": 0o004} {
+	for name, others := range map[string]os.FileMode{"..": 0, ".": 0, "new": 0, "lock": 0, "old": 0} {
 		st, err := os.Stat(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)

@@ -60,7 +60,7 @@ func Content(content []byte) func(File) error {
 	}
 }
 
-// create creates a file. Only [OS] has permissions.
+// create creates a file. Only [OS] and [Guarded] have permissions.
 func create(fsys FS, name string, perm fs.FileMode) (File, error) {
 	if system, ok := fsys.(osFS); ok && perm != 0 {
 		return system.createWithPerm(name, perm)

@@ -2,7 +2,10 @@
 // file system with one that fails on request ([Faulty]), or with one that loses unsynced data in a
 // simulated crash ([Crashing]).
 //
-// Nothing is cached or buffered. Unless its comment says otherwise, a method makes one system call.
+// Nothing is cached or buffered.
+//
+// A command that writes where another user can uses [Guarded], and functions such as [OpenFile] in
+// place of those of package os. Then that user cannot redirect root's writes with links.
 package vfs
 
 import (
@@ -13,8 +16,8 @@ import (
 // FS is a file system. Names are paths as package path/filepath creates them. Errors wrap those of
 // package io/fs (fs.ErrNotExist, fs.ErrExist) in every implementation.
 type FS interface {
-	// Create creates a file, or truncates an existing one, for reading and writing. The directory
-	// entry is durable only after SyncDir.
+	// Create creates an empty file for reading and writing. It takes the place of an existing file
+	// or link. The directory entry is durable only after SyncDir.
 	Create(name string) (File, error)
 	// Open opens a file for reading.
 	Open(name string) (File, error)

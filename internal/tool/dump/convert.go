@@ -22,6 +22,9 @@ func ForZooKeeper(w ui.Results, cfg *conf.Config, dir string) (err error) {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s already exists; choose a new directory", dir)
 	}
+	if err := datadir.CheckLinks(cfg); err != nil {
+		return err
+	}
 	o, err := datadir.OpenOffline(cfg, zap.NewNop())
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 
 // Purge removes all but the newest snapshots and their logs, and prints the names of the files.
 func Purge(w ui.Results, opt storage.Options, keep int, dryRun bool) error {
-	files := &verboseFS{FS: vfs.OS, w: w, dryRun: dryRun, removed: []string{}}
+	files := &verboseFS{FS: vfs.Guarded, w: w, dryRun: dryRun, removed: []string{}}
 	opt.FS = files
 	err := storage.PurgeFiles(opt, keep)
 	text := ""

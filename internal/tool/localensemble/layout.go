@@ -13,6 +13,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/preflight"
+	"zebu/internal/sys/vfs"
 )
 
 const (
@@ -179,14 +180,14 @@ func (l *layout) checkPortsFree() error {
 // run.
 func (l *layout) write() error {
 	for id := 1; id <= l.size(); id++ {
-		if err := os.MkdirAll(l.data(id), 0o750); err != nil {
+		if err := vfs.MkdirAll(l.data(id), 0o750); err != nil {
 			return err
 		}
 		myid := filepath.Join(l.data(id), "myid")
-		if err := os.WriteFile(myid, fmt.Appendln(nil, id), 0o640); err != nil {
+		if err := vfs.WriteFile(myid, fmt.Appendln(nil, id), 0o640); err != nil {
 			return err
 		}
-		if err := os.WriteFile(l.config(id), []byte(l.configText(id)), 0o640); err != nil {
+		if err := vfs.WriteFile(l.config(id), []byte(l.configText(id)), 0o640); err != nil {
 			return err
 		}
 	}

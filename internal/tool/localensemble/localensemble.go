@@ -54,10 +54,10 @@ func (o *Options) Run(ctx context.Context, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := vfs.MkdirAll(dir, 0o750); err != nil {
 		return exit.With(exit.DataDir, err)
 	}
-	lock, err := vfs.OS.Lock(filepath.Join(dir, "ensemble.lock"))
+	lock, err := vfs.Guarded.Lock(filepath.Join(dir, "ensemble.lock"))
 	if errors.Is(err, vfs.ErrLocked) {
 		return exit.With(exit.DataDir, fmt.Errorf("%s is used by another 'zebu ensemble'; choose "+
 			"another directory with --dir", dir))

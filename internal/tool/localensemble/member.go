@@ -11,6 +11,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/statusreport"
 	"zebu/status"
@@ -51,7 +52,7 @@ type observedState struct {
 
 // start runs the server. When the server ends, it reports that on exits, which must not block.
 func (m *member) start(cmd *exec.Cmd, exits chan<- processExit) error {
-	log, err := os.OpenFile(m.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
+	log, err := vfs.OpenFile(m.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
 	if err != nil {
 		return err
 	}
