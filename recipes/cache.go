@@ -61,6 +61,9 @@ type cache struct {
 	dirty   map[string]nodePart
 	order   []string
 	wake    chan struct{}
+	// exhausted has the nodes without sequence numbers. A new child does not change their pzxid, so
+	// a server cannot report one that was created while the client had no connection.
+	exhausted map[string]bool
 }
 
 // cached is a node with the names of its cached children.
@@ -98,6 +101,8 @@ func newPartialCache(
 		nodes:    map[string]*cached{},
 		dirty:    map[string]nodePart{},
 		wake:     make(chan struct{}, 1),
+
+		exhausted: map[string]bool{},
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	c.stop = stop
@@ -116,6 +121,11 @@ func newPartialCache(
 
 // handleEvent marks what a watch has reported as changed.
 func (c *cache) handleEvent(e zk.Event) {
+	if e.Type == zk.EventSession && e.State == zk.StateHasSession {
+		for _, p := range c.takeExhausted() {
+			c.markDirty(p, nodeChildren)
+		}
+	}
 	if e.Path != c.root && !strings.HasPrefix(e.Path, c.childPrefix(c.root)) {
 		return
 	}
@@ -221,7 +231,7 @@ func (c *cache) refresh(ctx context.Context, p string, a nodePart) error {
 	if a&nodeChildren == 0 || c.level(p) == c.depth {
 		return nil
 	}
-	names, err := readWithNewWatch(ctx, c.client, readChildrenW(p))
+	names, err := c.readChildren(ctx, p)
 	if errors.Is(err, zk.ErrNoNode) {
 		c.markDirty(p, data|nodeChildren)
 		return nil
@@ -234,6 +244,26 @@ func (c *cache) refresh(ctx context.Context, p string, a nodePart) error {
 	}
 	c.updateChildren(p, names)
 	return nil
+}
+
+// readChildren reads and watches the children of a node.
+func (c *cache) readChildren(ctx context.Context, p string) ([]string, error) {
+	return retry(ctx, c.client, func(conn *zk.Conn) ([]string, error) {
+		names, stat, _, err := conn.ChildrenW(p)
+		if err == nil && isExhausted(stat) {
+			c.dirtyMu.Lock()
+			defer c.dirtyMu.Unlock()
+			c.exhausted[p] = true
+		}
+		return names, err
+	})
+}
+
+func (c *cache) takeExhausted() []string {
+	c.dirtyMu.Lock()
+	defer c.dirtyMu.Unlock()
+	defer clear(c.exhausted)
+	return slices.Sorted(maps.Keys(c.exhausted))
 }
 
 func (c *cache) has(parent, name string) bool {

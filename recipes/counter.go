@@ -131,7 +131,7 @@ func (c *Counter) swap(ctx context.Context, v int64, old node) (bool, error) {
 		data = data[4:]
 	}
 	for {
-		_, err := c.client.set(ctx, c.path, data, version)
+		_, err := c.client.compareAndSet(ctx, c.path, data, version)
 		switch {
 		case err == nil:
 			return true, nil

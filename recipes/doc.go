@@ -36,6 +36,11 @@
 // same event: the release of a writer's lock, a barrier, a new leader to observe, or a change in a
 // cache.
 //
+// # The end of sequence numbers
+//
+// A directory has sequence numbers for 2^31-1 children. After them, locks, elections, semaphores,
+// the Put of queues and [Sequence] return an error. docs/recipes.md says how to go on.
+//
 // # Layouts
 //
 // The nodes have the layout of Apache Curator or of kazoo ([Layout]), so that programs in Java,

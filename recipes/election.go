@@ -100,9 +100,19 @@ type Leader struct {
 	Token int64  // fencing token of the term; 0 if there is no leader
 }
 
+// contenders returns the nodes whose order is known. It fails if there are only others.
+func (e *Election) contenders(ctx context.Context) ([]contender, error) {
+	all, err := e.waitQueue.contenders(ctx)
+	known := slices.DeleteFunc(slices.Clone(all), func(c contender) bool { return isPastEnd(c.seq) })
+	if len(known) == 0 && len(all) > 0 {
+		return nil, errSequenceEnd
+	}
+	return known, err
+}
+
 // Candidates returns all candidates, the leader first.
 func (e *Election) Candidates(ctx context.Context) ([]Leader, error) {
-	contenders, err := e.waitQueue.contenders(ctx)
+	contenders, err := e.contenders(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +157,7 @@ func (e *Election) Observe(ctx context.Context, f func(Leader) error) error {
 func (e *Election) watchLeader(ctx context.Context) (Leader, <-chan struct{}, error) {
 	c := e.waitQueue.c
 	for {
-		contenders, err := e.waitQueue.contenders(ctx)
+		contenders, err := e.contenders(ctx)
 		if err != nil {
 			return Leader{}, nil, err
 		}

@@ -180,7 +180,7 @@ func (e *ephemeralNode) createOrUpdate(ctx context.Context) error {
 			if string(n.data) == string(data) {
 				return nil
 			}
-			_, err := e.c.set(uncancelled, e.path, data, n.stat.Version)
+			_, err := e.c.compareAndSet(uncancelled, e.path, data, n.stat.Version)
 			if err == nil {
 				return nil
 			}

@@ -21,6 +21,9 @@ import (
 // RECIPES_ON=apache is set.
 var server *peers.Server
 
+// maker starts servers of the same kind.
+var maker peers.Factory
+
 func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
@@ -34,7 +37,6 @@ func run(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	defer peers.RemoveBuild()
-	var maker peers.Factory
 	if os.Getenv("RECIPES_ON") == "apache" {
 		maker, err = peers.Apache39(ctx)
 	} else {

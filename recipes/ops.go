@@ -172,6 +172,24 @@ func (c *Client) set(ctx context.Context, p string, data []byte, version int32) 
 	return call(ctx, c, func(conn *zk.Conn) (*zk.Stat, error) { return conn.Set(p, data, version) })
 }
 
+// compareAndSet is set for a version that has been read from the node.
+func (c *Client) compareAndSet(
+	ctx context.Context, p string, data []byte, version int32,
+) (*zk.Stat, error) {
+	if version != -1 {
+		return c.set(ctx, p, data, version)
+	}
+	// On older servers, a node has the version -1 after 2^32-1 changes. In a request that means any
+	// version, so the transaction checks the version after the change instead.
+	results, err := c.multi(ctx,
+		&zk.SetDataRequest{Path: p, Data: data, Version: -1},
+		&zk.CheckVersionRequest{Path: p, Version: 0})
+	if err != nil {
+		return nil, err
+	}
+	return results[0].Stat, nil
+}
+
 // remove deletes a node. It returns nil if the node does not exist. Nothing may create the node
 // again, because remove repeats its request after a lost connection.
 func (c *Client) remove(ctx context.Context, p string) error {
@@ -193,9 +211,10 @@ func (c *Client) removeAsync(p string) {
 }
 
 // removeFailedAttempt deletes the node of an attempt that has failed with err. After a Try method
-// it waits for the deletion, so that the next attempt does not find the node.
+// it waits for the deletion, so that the next attempt does not find the node. It also waits at the
+// end of the sequence numbers, so that the caller can delete the directory.
 func (c *Client) removeFailedAttempt(ctx context.Context, p string, err error) {
-	if errors.Is(err, ErrNotAcquired) {
+	if errors.Is(err, ErrNotAcquired) || errors.Is(err, errSequenceEnd) {
 		if err := c.remove(ctx, p); err == nil {
 			return
 		}

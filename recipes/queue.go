@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-zookeeper/zk"
@@ -47,7 +48,7 @@ func NewQueue(c *Client, dir string, o QueueOptions) *Queue {
 }
 
 // Put appends an item. If the connection is lost meanwhile, it tries again, which can add the item
-// twice.
+// twice. After an error, the item may have been added.
 func (q *Queue) Put(ctx context.Context, data []byte) error {
 	if q.layout == Kazoo {
 		return q.put(ctx, fmt.Sprintf("entry-%03d-", kazooPriority), data)
@@ -66,6 +67,8 @@ type queue struct {
 	compare        func(a, b string) int       // sorts the items, the next one first
 	consumers      *Mutex                      // held by the client that watches the queue
 	fifo           bool                        // new items are handed out last
+
+	isFarFromEnd atomic.Bool // the last item has got a low sequence number
 
 	mu          sync.Mutex
 	sessionNode sessionNode
@@ -108,10 +111,17 @@ func (q *queue) put(ctx context.Context, prefix string, data []byte) error {
 	if q.layout == Curator {
 		data = encodeItems(data)
 	}
+	if err := q.checkNumbersLeft(ctx); err != nil {
+		return fmt.Errorf("put into %s: %w", q.entries, err)
+	}
+	prefix = path.Join(q.entries, prefix)
 	for {
-		_, err := retry(ctx, q.c, func(conn *zk.Conn) (string, error) {
-			return conn.Create(path.Join(q.entries, prefix), data, zk.FlagSequence, q.c.acl)
+		created, err := retry(ctx, q.c, func(conn *zk.Conn) (string, error) {
+			return conn.Create(prefix, data, zk.FlagSequence, q.c.acl)
 		})
+		// An item past the end stays, because a consumer may already have it.
+		seq, err := parseCreated(prefix, created, err)
+		q.isFarFromEnd.Store(err == nil && seq < lastSequence/2)
 		if errors.Is(err, zk.ErrNoNode) {
 			err = q.c.ensure(ctx, q.entries)
 			if err == nil {
@@ -123,6 +133,21 @@ func (q *queue) put(ctx context.Context, prefix string, data []byte) error {
 		}
 		return nil
 	}
+}
+
+// checkNumbersLeft keeps put from adding an item whose name has been used before.
+func (q *queue) checkNumbersLeft(ctx context.Context) error {
+	if q.isFarFromEnd.Load() {
+		return nil
+	}
+	stat, err := q.c.exists(ctx, q.entries)
+	switch {
+	case errors.Is(err, zk.ErrNoAuth): // a producer needs no right to read
+		return nil
+	case stat != nil && isExhausted(stat):
+		return errSequenceEnd
+	}
+	return err
 }
 
 // Len returns the number of items, including those that are taken but not acknowledged.

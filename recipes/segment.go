@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path"
 	"strconv"
 	"sync"
@@ -105,7 +106,11 @@ func (s *SegmentIDs) reserve(ctx context.Context) (first, end int64, err error) 
 				return 0, 0, err
 			}
 		}
-		_, err = s.c.set(ctx, s.path, strconv.AppendInt(nil, first+s.size, 10), n.stat.Version)
+		if first > math.MaxInt64-s.size {
+			return 0, 0, fmt.Errorf("no range of %d numbers is left after %d", s.size, first)
+		}
+		next := strconv.AppendInt(nil, first+s.size, 10)
+		_, err = s.c.compareAndSet(ctx, s.path, next, n.stat.Version)
 		switch {
 		case err == nil:
 			return first, first + s.size, nil

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"strconv"
 
 	"github.com/go-zookeeper/zk"
 )
 
 // Sequence returns increasing numbers by creating sequential nodes. Each number costs one round
-// trip, and there are 2^31 numbers.
+// trip, and there are 2^31-1 numbers. After them, Next returns an error.
 //
 // No number is returned twice. A number that is requested after another was received is greater.
 // Both hold unless the directory is deleted. Numbers are skipped when connections are lost. The
@@ -28,25 +27,22 @@ func NewSequence(c *Client, dir string) *Sequence { return &Sequence{c, path.Cle
 
 // Next returns the next number. The first is 0.
 func (s *Sequence) Next(ctx context.Context) (int64, error) {
+	prefix := path.Join(s.dir, "id-")
 	for {
 		created, err := callWithCleanup(ctx, s.c, func(conn *zk.Conn) (string, error) {
-			return conn.Create(path.Join(s.dir, "id-"), nil, zk.FlagEphemeralSequential, s.c.acl)
+			return conn.Create(prefix, nil, zk.FlagEphemeralSequential, s.c.acl)
 		}, func(created string, err error) {
 			if err == nil {
 				s.c.removeAsync(created)
 			}
 		})
+		if err == nil {
+			s.c.removeAsync(created)
+		}
+		n, err := parseCreated(prefix, created, err)
 		switch {
 		case err == nil:
-			s.c.removeAsync(created)
-			n, err := strconv.ParseInt(path.Base(created)[len("id-"):], 10, 32)
-			if err == nil && n < 0 {
-				err = strconv.ErrRange
-			}
-			if err != nil {
-				return 0, fmt.Errorf("sequence %s: %w", s.dir, err)
-			}
-			return n, nil
+			return int64(n), nil
 		case errors.Is(err, zk.ErrNoNode):
 			err = s.c.ensure(ctx, s.dir)
 		case transient(err):

@@ -237,7 +237,7 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 func (s *Snowflake) reserve(ctx context.Context, now int64) error {
 	until := now + reservationTime.Milliseconds()
 	untilPath := path.Join(s.dir, "until", path.Base(s.lease.Path()))
-	stat, err := s.c.set(ctx, untilPath, strconv.AppendInt(nil, until, 10), s.version)
+	stat, err := s.c.compareAndSet(ctx, untilPath, strconv.AppendInt(nil, until, 10), s.version)
 	switch {
 	case err == nil:
 		s.version, s.reserved = stat.Version, until

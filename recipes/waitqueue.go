@@ -90,8 +90,8 @@ func (q *waitQueue) contenders(ctx context.Context) ([]contender, error) {
 		}
 	}
 	slices.SortFunc(contenders, func(a, b contender) int {
-		// The difference is correct even after an overflow.
-		return cmp.Or(cmp.Compare(a.seq-b.seq, 0), cmp.Compare(a.name, b.name))
+		// Negative numbers come last.
+		return cmp.Or(cmp.Compare(uint32(a.seq), uint32(b.seq)), cmp.Compare(a.name, b.name))
 	})
 	return contenders, nil
 }
@@ -141,7 +141,12 @@ func (q *waitQueue) enqueue(ctx context.Context) (contender, error) {
 		}
 		p, ok := q.parse(name)
 		if !ok {
+			q.c.removeAsync(path.Join(q.dir, name))
 			return contender{}, fmt.Errorf("%s: the server returned the name %q", q.dir, name)
+		}
+		if isPastEnd(p.seq) { // the order of such nodes is unknown
+			q.c.removeFailedAttempt(ctx, p.path(), errSequenceEnd)
+			return contender{}, errSequenceEnd
 		}
 		stat, err := q.c.exists(ctx, p.path())
 		if err != nil {
