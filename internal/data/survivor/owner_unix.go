@@ -20,9 +20,11 @@ func setOwner(path string, like fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	own := now.Sys().(*syscall.Stat_t)
-	if own.Uid == stat.Uid && own.Gid == stat.Gid && !now.IsDir() {
+	if now.IsDir() {
+		return vfs.ChownAll(path, int(stat.Uid), int(stat.Gid))
+	}
+	if own := now.Sys().(*syscall.Stat_t); own.Uid == stat.Uid && own.Gid == stat.Gid {
 		return nil // the file system may be read-only
 	}
-	return vfs.ChownAll(path, int(stat.Uid), int(stat.Gid))
+	return vfs.Chown(path, int(stat.Uid), int(stat.Gid))
 }

@@ -97,7 +97,10 @@ func CheckFiles(fsys FS, dir string) error {
 		return nil
 	}
 	// With the separator, WalkDir enters a directory that is itself a link.
-	return filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, _ error) error {
+	return filepath.WalkDir(dir+"/", func(path string, entry fs.DirEntry, _ error) error {
+		if entry != nil && entry.Type() != fs.ModeSymlink && !system.isGuarded {
+			return nil
+		}
 		if err := checkFile(path, system.checks()); errors.Is(err, ErrForeignLink) {
 			return err
 		}

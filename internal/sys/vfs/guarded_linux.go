@@ -114,18 +114,22 @@ func renameChecked(oldPath, newPath string) error {
 	return nil
 }
 
-// Chown is [os.Lchown] with the checks of [Guarded]. A file with several hard links keeps its
-// owner, and that is no error: the caller cannot have created it.
+// Chown is [os.Lchown], but a file with several hard links keeps its owner. That is no error,
+// because the caller cannot have created it. The links to its directory are not checked.
 func Chown(path string, uid, gid int) error {
 	if !checksLinks() {
 		return os.Lchown(path, uid, gid)
 	}
-	return withPath("chown", path, inParent(path, func(dir *handle, name string) error {
-		return dir.chown(name, uid, gid, false)
-	}))
+	parent, name := split(path)
+	dir, err := workDir.open(parent, dirFlags, 0)
+	if err == nil {
+		defer dir.close()
+		err = dir.chown(name, uid, gid, false)
+	}
+	return withPath("chown", path, err)
 }
 
-// ChownAll is [Chown] for a directory and all that it contains. Only root can use it.
+// ChownAll is [Chown] for a directory and all that it contains, with the checks of [Guarded].
 func ChownAll(path string, uid, gid int) error {
 	return withPath("chown", path, inParent(path, func(dir *handle, name string) error {
 		return dir.chown(name, uid, gid, true)

@@ -94,7 +94,6 @@ var changes = map[string]func(path string) error{
 	"Rename":    func(p string) error { return Guarded.Rename(p, p+".old") },
 	"WriteFile": func(p string) error { return WriteFile(p, []byte("new"), 0o644) },
 	"Chmod":     func(p string) error { return Chmod(p, 0o644) },
-	"Chown":     func(p string) error { return Chown(p, otherUser, otherUser) },
 	"ChownAll":  func(p string) error { return ChownAll(p, otherUser, otherUser) },
 	"MkdirAll":  func(p string) error { return Guarded.MkdirAll(p + ".d/sub") },
 	"Replace": func(p string) error {
@@ -192,6 +191,12 @@ func TestServerChecksOnlyFiles(t *testing.T) {
 	if err := CheckDir(dataDir + "/missing"); !errors.Is(err, ErrForeignLink) {
 		t.Errorf("CheckDir: got %v, want %v", err, ErrForeignLink)
 	}
+}
+
+func TestChownLeavesHardLinks(t *testing.T) {
+	s := newScene(t)
+	s.must(os.Link(s.roots+"/file", s.users+"/link"))
+	s.must(s.spareRoot(func() error { return Chown(s.users+"/link", otherUser, otherUser) }))
 }
 
 func TestWriteFileToDescriptor(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/connect"
 )
 
@@ -47,6 +48,9 @@ func (l *layout) writeCerts() error {
 	issue := func(dir string, r ca.Request) error {
 		pair, err := authority.Issue(r)
 		if err != nil {
+			return err
+		}
+		if err := vfs.CheckDir(dir); err != nil {
 			return err
 		}
 		return pair.Write(dir, authority)

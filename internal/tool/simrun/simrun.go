@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"zebu/internal/sys/exit"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/ui"
 	"zebu/sim"
 )
@@ -55,7 +55,7 @@ func (o *Options) Run(out io.Writer, p *sim.Plan) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(o.EtcdHistory, b, 0o640)
+	return vfs.WriteFile(o.EtcdHistory, b, 0o640)
 }
 
 // Search runs many seeds and shows the progress.

@@ -16,6 +16,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"zebu/internal/sys/vfs"
 )
 
 // The names of the files in a directory that cert-manager mounts.
@@ -172,7 +174,13 @@ func (p *Pair) Write(dir string, trusted ...*Pair) error {
 		text []byte
 		mode os.FileMode
 	}{{CertFile, p.CertPEM(), 0o644}, {KeyFile, key, 0o600}, {TrustFile, authorities, 0o644}} {
-		if err := os.WriteFile(filepath.Join(dir, f.name), f.text, f.mode); err != nil {
+		err := vfs.Replace(vfs.OS, vfs.Replacement{
+			Path:   filepath.Join(dir, f.name),
+			Perm:   f.mode,
+			NoSync: true,
+			Write:  vfs.Content(f.text),
+		})
+		if err != nil {
 			return fmt.Errorf("write certificates: %w", err)
 		}
 	}
