@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"zebu/internal/sys/textfile"
+	"zebu/internal/sys/vfs"
 )
 
 // maxHistoryLines is the number of commands that a new shell loads from the history file.
@@ -44,7 +45,7 @@ func newHistory(file string) *lineHistory {
 	if n := len(h.lines); n > maxHistoryLines {
 		h.lines = h.lines[n-maxHistoryLines:]
 		if n > 2*maxHistoryLines {
-			_ = os.WriteFile(file, []byte(strings.Join(h.lines, "\n")+"\n"), 0o600)
+			_ = vfs.WriteFile(file, []byte(strings.Join(h.lines, "\n")+"\n"), 0o600)
 		}
 	}
 	return h
@@ -62,11 +63,11 @@ func (h *lineHistory) Write(line string) (int, error) {
 	if h.file == "" || strings.HasPrefix(line, "addauth") {
 		return len(h.lines), nil
 	}
-	if err := os.MkdirAll(filepath.Dir(h.file), 0o700); err != nil {
+	if err := vfs.MkdirAll(filepath.Dir(h.file), 0o700); err != nil {
 		h.file = ""
 		return len(h.lines), nil
 	}
-	f, err := os.OpenFile(h.file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	f, err := vfs.OpenFile(h.file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
 		_, err = f.WriteString(line + "\n")
 		err = errors.Join(err, f.Close())

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 
@@ -198,7 +198,7 @@ func export(ctx context.Context, c *call) error {
 		_, err := c.out.Write(text)
 		return err
 	}
-	if err := os.WriteFile(c.args[1], text, 0o600); err != nil { // data may be secret
+	if err := vfs.WriteFile(c.args[1], text, 0o600); err != nil { // data may be secret
 		return err
 	}
 	if c.json {

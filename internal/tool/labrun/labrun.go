@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"zebu/internal/sys/textfile"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/ui"
 	"zebu/lab"
 	"zebu/lab/report"
@@ -186,7 +187,7 @@ func (o *Options) write(out io.Writer, result *Result) error {
 }
 
 func writeFile(path string, write func(w io.Writer) error) error {
-	file, err := os.Create(path)
+	file, err := vfs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666)
 	if err != nil {
 		return err
 	}

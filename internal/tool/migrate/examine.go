@@ -243,6 +243,9 @@ func (e *examination) checkSpace() {
 			e.refuse("--copy-to is inside the data, %s", versionDir(dir))
 		}
 	}
+	if err := vfs.CheckDir(e.Copy); err != nil {
+		e.refuse("--copy-to: %v", err)
+	}
 	dir := e.Copy
 	for !exists(dir) {
 		dir = filepath.Dir(dir)

@@ -3,13 +3,13 @@ package migrate
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"zebu/internal/data/inuse"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/vfs"
 )
 
 // step is a change that can be made twice. If it has a text, that is printed first.
@@ -114,7 +114,7 @@ func (j *job) cleanUp(ctx context.Context, p *plan) error {
 	return j.perform(ctx,
 		step{"", func() error { return j.removeUnits(ctx, p) }},
 		step{"", p.removeOptions},
-		step{"", func() error { return os.RemoveAll(p.partialCopy()) }},
+		step{"", func() error { return vfs.RemoveAll(p.partialCopy()) }},
 		step{"", func() error { return removeFile(j.root + p.file()) }})
 }
 
@@ -159,7 +159,7 @@ func (p *plan) writeOptions() error {
 			return err
 		}
 	}
-	return os.Lchown(p.optionsFile(), p.UID, p.GID)
+	return vfs.Chown(p.optionsFile(), p.UID, p.GID)
 }
 
 func (p *plan) removeOptions() error {
@@ -195,19 +195,19 @@ func (j *job) copyData(ctx context.Context, p *plan) error {
 		return nil
 	}
 	j.printStep("Copying the data to " + p.Copy)
-	if err := os.RemoveAll(p.partialCopy()); err != nil {
+	if err := vfs.RemoveAll(p.partialCopy()); err != nil {
 		return err
 	}
 	for _, command := range p.copyCommands(p.partialCopy()) {
 		if _, err := j.run(ctx, command...); err != nil {
-			_ = os.RemoveAll(p.partialCopy()) // it may have filled the disk that ZooKeeper needs
+			_ = vfs.RemoveAll(p.partialCopy()) // it may have filled the disk that ZooKeeper needs
 			return err
 		}
 	}
 	if err := inuse.Check(p.Dirs...); err != nil {
 		return fmt.Errorf("something has started ZooKeeper during the copy: %w", err)
 	}
-	return os.Rename(p.partialCopy(), p.Copy)
+	return vfs.Guarded.Rename(p.partialCopy(), p.Copy)
 }
 
 // checkDataForZooKeeper returns an error if ZooKeeper must not start on the current data.
