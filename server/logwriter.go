@@ -1,16 +1,15 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 
 	"zebu/internal/data/persist"
 	"zebu/internal/sys/turns"
+	"zebu/internal/sys/vfs"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 )
@@ -135,7 +134,7 @@ func (w *logWriter) syncMark() {
 // acknowledged.
 func logError(err error) error {
 	hint := "check the disk of dataLogDir"
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if vfs.IsDiskFull(err) {
 		hint = "free some space in dataLogDir"
 	}
 	return fmt.Errorf("transaction log: %w (%s, then start the server again. No acknowledged "+

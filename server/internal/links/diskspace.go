@@ -116,8 +116,7 @@ func (s *Set) makeSpaceForKeys(z snapshotSize, neededBefore int64) {
 // asSpaceError returns a [spaceError] if receiving a snapshot failed for lack of disk space.
 // Otherwise it returns err. free is the free space before the attempt.
 func asSpaceError(err error, free int64) error {
-	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-	if !isFull || errors.As(err, new(*spaceError)) {
+	if !vfs.IsDiskFull(err) || errors.As(err, new(*spaceError)) {
 		return err
 	}
 	return &spaceError{free, free + spaceStep, err}
