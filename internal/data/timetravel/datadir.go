@@ -17,6 +17,8 @@ import (
 	"zebu/internal/data/backup"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
 	"zebu/storage"
 )
 
@@ -165,9 +167,19 @@ func (d *dataDir) skipsSnapshot(after, before proto.Zxid) bool {
 	})
 }
 
+// servers returns this server and its last voters. The files that name them may be missing.
+func (d *dataDir) servers() (all quorum.Set) {
+	for _, path := range []string{filepath.Join(d.path, "voters"), filepath.Join(d.path, "../myid")} {
+		if text, err := os.ReadFile(path); err == nil {
+			all = all.Union(replica.ParseIDs(strings.TrimSpace(string(text))))
+		}
+	}
+	return all
+}
+
 // runAt describes the run that begins with z.
 func (d *dataDir) runAt(z proto.Zxid, first bool) *Run {
-	run := &Run{}
+	run := &Run{Servers: d.servers()}
 	if len(d.snapshots) == 0 {
 		return run
 	}

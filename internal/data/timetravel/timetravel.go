@@ -22,6 +22,7 @@ import (
 	"zebu/internal/data/backup"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/storage"
 	"zebu/znode"
 )
@@ -55,6 +56,8 @@ type Run struct {
 	Znodes func(storage.Builder) error
 	// Keys returns the etcd keys of exactly that state. It is nil if they are unknown.
 	Keys func(context.Context) (*backup.Keys, error)
+	// Servers are the members that other files than snapshots name.
+	Servers quorum.Set
 }
 
 // Gap says that transactions are missing.

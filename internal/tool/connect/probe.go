@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/client/fourletter"
 	"zebu/internal/client/roster"
+	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
@@ -86,7 +87,7 @@ func (t *Target) probeClientPort(ctx context.Context, addr string) (p probe) {
 }
 
 // readRoster reads /zookeeper/config in a session. It is for servers that answer only srvr, and
-// returns nil if that fails. The first byte of a session's id is that of the server.
+// returns nil if that fails. The session's id says which member the server is.
 func (t *Target) readRoster(ctx context.Context, addr string, auths []Auth) *roster.Roster {
 	session, err := t.openSession(ctx, addr, auths)
 	if err != nil {
@@ -103,12 +104,11 @@ func (t *Target) readRoster(ctx context.Context, addr string, auths []Auth) *ros
 	if err != nil {
 		return nil
 	}
-	for _, m := range c.Members {
-		if byte(m.ID) == byte(session.SessionID()>>56) {
-			return roster.FromConfig(m.ID, c)
-		}
+	id, isKnown := incident.SessionServer(session.SessionID(), c.Voters().Union(c.Observers()))
+	if !isKnown || c.Member(id) == nil {
+		return nil
 	}
-	return nil
+	return roster.FromConfig(id, c)
 }
 
 // probeAdminServer asks an AdminServer for its ensemble, without credentials.

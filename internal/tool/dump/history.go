@@ -11,7 +11,9 @@ import (
 
 	"zebu/internal/data/backup"
 	"zebu/internal/data/timetravel"
+	"zebu/internal/incident"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/storage"
 )
 
@@ -71,6 +73,7 @@ type historyReader struct {
 	ephemerals map[proto.SessionID]map[string]bool
 	owners     map[string]proto.SessionID // the inverse of ephemerals
 	keys       keyHistory
+	servers    quorum.Set // all that are known to have been members
 
 	previous   proto.Zxid // the state before the current transaction; 0 if it is unknown
 	runs       map[proto.SessionID]deletionRun
@@ -112,14 +115,16 @@ type change struct {
 	Lease    string   `json:"lease,omitempty"`
 	Revision int64    `json:"revision,omitempty"`
 
-	// Server has opened the session, or has received the request of the etcd API.
-	Server  *int         `json:"server,omitempty"`
-	Session *sessionInfo `json:"session,omitempty"`
-	Client  *clientInfo  `json:"client,omitempty"`
+	// Server has opened the session, or has received the request of the etcd API. It is absent
+	// if it is unknown.
+	Server  *proto.ServerID `json:"server,omitempty"`
+	Session *sessionInfo    `json:"session,omitempty"`
+	Client  *clientInfo     `json:"client,omitempty"`
 
 	name      string // the path or key as it is
 	span      string // a range of keys, to print instead
 	automatic bool   // no request has named the path
+	isRequest bool   // the leader has not made the transaction by itself
 }
 
 // Types of changes that are not the names of ZooKeeper's operations.
@@ -141,12 +146,16 @@ func newSession(id proto.SessionID, timeout int32) *sessionInfo {
 	return &sessionInfo{ID: id.String(), Timeout: timeout, id: id}
 }
 
-// serverOf returns the id of the server that has made a session id.
-func serverOf(id proto.SessionID) *int { return new(int(uint64(id) >> 56)) }
+// addServers takes the members from a text of /zookeeper/config.
+func (r *historyReader) addServers(config []byte) {
+	if c, err := quorum.ParseConfig(string(config)); err == nil {
+		r.servers = r.servers.Union(c.Voters()).Union(c.Observers())
+	}
+}
 
 // Begin implements [timetravel.Reader].
 func (r *historyReader) Begin(run *timetravel.Run) error {
-	r.previous = run.Before
+	r.previous, r.servers = run.Before, r.servers.Union(run.Servers)
 	r.ephemerals, r.owners = map[proto.SessionID]map[string]bool{}, map[string]proto.SessionID{}
 	clear(r.runs)
 	if run.Znodes != nil {
@@ -193,10 +202,11 @@ func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
 	if !r.Only.HasTime(c.Time) || (c.span == "" && !selected.names.Has(c.name)) {
 		return nil
 	}
-	if hdr.ClientID != 0 {
-		c.Server = serverOf(hdr.ClientID)
+	c.isRequest = hdr.ClientID != 0
+	if server, isKnown := incident.SessionServer(hdr.ClientID, r.servers); c.isRequest && isKnown {
+		c.Server = &server
 	}
-	if hdr.ClientID != 0 && hdr.Type != proto.OpEtcd {
+	if c.isRequest && hdr.Type != proto.OpEtcd {
 		c.Session = r.sessions[hdr.ClientID]
 		if c.Session == nil {
 			c.Session = newSession(hdr.ClientID, 0)

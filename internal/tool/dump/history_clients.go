@@ -137,7 +137,7 @@ func (f *clientFinder) find(c *change) (found *clientInfo) {
 	if c.Session != nil {
 		return f.findWriter(c.Session, c.Time)
 	}
-	if c.Server == nil {
+	if !c.isRequest {
 		return nil
 	}
 	first, _ := slices.BinarySearchFunc(f.calls, c.Time.Add(-maxAuditDelay),

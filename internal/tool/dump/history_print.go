@@ -43,11 +43,18 @@ func (c *change) text() string {
 	}
 	switch s := c.Session; {
 	case s != nil:
-		fmt.Fprintf(&b, " session %s opened on server %d", s.ID, *c.Server)
+		fmt.Fprintf(&b, " session %s", s.ID)
+		if c.Server != nil {
+			fmt.Fprintf(&b, " opened on server %d", *c.Server)
+		} else if !s.Opened.IsZero() {
+			b.WriteString(" opened")
+		}
 		add(!s.Opened.IsZero(), " at %s", s.Opened.Format(timeLayout))
 		add(s.Timeout != 0, ", timeout %v", time.Duration(s.Timeout)*time.Millisecond)
 	case c.Server != nil:
 		fmt.Fprintf(&b, " through server %d", *c.Server)
+	case c.isRequest:
+		b.WriteString(" through an unknown server")
 	default:
 		b.WriteString(" by the leader")
 	}

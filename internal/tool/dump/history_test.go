@@ -259,3 +259,22 @@ func TestHistoryTellsPasswordsApart(t *testing.T) {
 		}
 	}
 }
+
+// TestHistoryWithLargeServerIDs covers ids of which a session id has only the lowest byte.
+func TestHistoryWithLargeServerIDs(t *testing.T) {
+	const line = "0x1 create /a acl world:anyone:cdrwa; session 0x200000000000001"
+	for _, c := range []struct{ myid, voters, want string }{
+		{"1026", "", " opened on server 1026"},
+		{"1", "1 1026 3", " opened on server 1026"},
+		{"1", "1 3", " opened on server 2"},
+		{"2", "2 258 514", ""},
+		{"1001", "", ""},
+	} {
+		d := timetraveltest.New(t)
+		d.Create(alice, "/a", false)
+		timetraveltest.Write(t, filepath.Join(d.Path, "myid"), c.myid+"\n")
+		timetraveltest.Write(t, filepath.Join(d.Path, "version-2", "voters"), c.voters+"\n")
+		h := History{Dir: d.Path, Only: timetravel.Selection{Path: "/a"}}
+		expectHistory(t, h, line+c.want, "# Changes: 1...")
+	}
+}

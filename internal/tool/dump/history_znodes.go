@@ -16,6 +16,10 @@ import (
 // znodeChanges returns the changes that a transaction of ZooKeeper's API makes in the subtree.
 func (r *historyReader) znodeChanges(rec *storage.Record) (changes []change) {
 	hdr := &rec.Header
+	if hdr.Type == proto.OpReconfig {
+		d := proto.NewDecoder(rec.Body)
+		r.addServers(decodeOp(hdr.Type, &d, true).Data)
+	}
 	aboutSession := hdr.Type == proto.OpCreateSession || hdr.Type == proto.OpCloseSession
 	if !aboutSession && !bytes.Contains(rec.Body, []byte(r.znodeScope.subtree[0].Key)) {
 		return nil
@@ -121,7 +125,7 @@ func (r *historyReader) removeOwner(path string) {
 	delete(r.owners, path)
 }
 
-// sessionBuilder takes the sessions and their ephemeral nodes from a snapshot.
+// sessionBuilder takes the sessions, their ephemeral nodes and the members from a snapshot.
 type sessionBuilder struct {
 	storage.NopBuilder
 	r *historyReader
@@ -136,7 +140,10 @@ func (b sessionBuilder) AddSession(id proto.SessionID, timeout int32) error {
 }
 
 // AddNode implements [storage.Builder].
-func (b sessionBuilder) AddNode(path string, _ []byte, _ int64, st *proto.StatPersisted) error {
+func (b sessionBuilder) AddNode(path string, data []byte, _ int64, st *proto.StatPersisted) error {
+	if path == "/zookeeper/config" {
+		b.r.addServers(data)
+	}
 	owner := st.EphemeralOwner
 	isSession := owner != 0 && owner != proto.ContainerOwner && !znode.EncodesTTL(owner)
 	if isSession && b.r.znodeScope.subtree.Has(path) {
