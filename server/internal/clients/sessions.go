@@ -157,10 +157,12 @@ func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.
 func (s *Set) describeRemoteExpiry(e *replica.Ending) incident.Incident {
 	text := fmt.Sprintf("session %v expired: no server has heard from it within its timeout of %s",
 		e.Session, incident.Span(e.Timeout))
-	if creator := proto.ServerID(uint64(e.Session) >> 56); s.isMember {
-		text += fmt.Sprintf("; it was opened on server %d", creator)
-	} else {
+	first := &s.env.Config.Quorum.Config // as it was at the start
+	members := first.Voters().Union(first.Observers())
+	if !s.isMember {
 		text += "; its client has not connected since this server started"
+	} else if creator, isKnown := incident.SessionServer(e.Session, members); isKnown {
+		text += fmt.Sprintf("; it was opened on server %d", creator)
 	}
 	return describeLoss(e, text, "ephemeral node")
 }
