@@ -109,13 +109,11 @@ func (r *Report) mntr(w *bufio.Writer) {
 	})
 }
 
-// overdueCertificates counts the certificates that have less than 14 days and at most a sixth of
-// their lifetime left. That is the rule of the alert ZebuCertificateExpires.
+// overdueCertificates counts the certificates that should have been renewed.
 func (r *Report) overdueCertificates(now time.Time) (n int64) {
 	for _, source := range r.TLS.All() {
 		for _, c := range source.Certificates() {
-			left := c.NotAfter.Sub(now)
-			if left < 14*24*time.Hour && left <= c.NotAfter.Sub(c.NotBefore)/6 {
+			if c.IsOverdue(now) {
 				n++
 			}
 		}

@@ -106,6 +106,7 @@ function tiles(s) {
       h("small", {}, detail),
     );
   const days = m.tls_expires_in_days;
+  const overdue = m.tls_overdue_certificates > 0;
   const revision = m.etcd_debugging_mvcc_current_revision;
   return [
     tile(
@@ -127,7 +128,7 @@ function tiles(s) {
       ? tile("Certificates", "None", "TLS is off")
       : days < 0
         ? tile("Certificates", "Expired", "replace them now", "bad")
-        : tile("Certificates", plural(days, "day"), "until the first expires", days < 30 && "warn"),
+        : tile("Certificates", plural(days, "day"), "until the first expires", overdue && "warn"),
   ];
 }
 

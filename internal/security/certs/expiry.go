@@ -87,6 +87,13 @@ func (c *Certificate) WarningLevel(now time.Time) int {
 	return level
 }
 
+// IsOverdue reports whether the certificate has less than 14 days and at most a sixth of its
+// lifetime left. That is also the rule of the alert ZebuCertificateExpires.
+func (c *Certificate) IsOverdue(now time.Time) bool {
+	left := c.NotAfter.Sub(now)
+	return left < 14*oneDay && left <= c.NotAfter.Sub(c.NotBefore)/6
+}
+
 // Poll reads files that have changed and logs warnings about certificates that expire soon. The
 // owner of the source calls it regularly, for example every minute. Files are also checked at each
 // handshake.

@@ -3,6 +3,7 @@ package doctor
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -67,6 +68,9 @@ func TestHealthyEnsembleHasNoFindings(t *testing.T) {
 	state.Servers[1].clock = &clockOffset{-time.Millisecond, 9 * time.Second} // a slow connection
 	shortLived := state.Servers[0].metrics
 	shortLived["tls_expires_in_days"], shortLived["tls_overdue_certificates"] = "0", "0"
+	state.Warnings = []string{"a: a certificate expires within 14 days"}
+	state.tree.add(node{path: "/zookeeper/config", stat: proto.Stat{Version: -1}})
+	state.tree.add(node{path: "/half", stat: proto.Stat{Cversion: math.MinInt32, Aversion: -1}})
 	if all := Check(state); len(all) > 0 {
 		t.Errorf("%+v", all)
 	}
@@ -137,6 +141,23 @@ func TestNodes(t *testing.T) {
 	requireFinding(t, state, manyChildren, "30000 children")
 	requireFinding(t, state, unknownScheme, "ldap")
 	requireFinding(t, state, kafkaFound, "at / ")
+}
+
+func TestCountersNearTheirEnd(t *testing.T) {
+	for _, c := range []struct {
+		stat   proto.Stat
+		rule   rule
+		detail string
+	}{
+		{proto.Stat{Cversion: -1_000_000_000}, fewSequenceNumbersLeft, "/a has used 76%"},
+		{proto.Stat{Cversion: -5, NumChildren: 3}, fewSequenceNumbersLeft, "; 0 are left"},
+		{proto.Stat{Version: 2_000_000_000}, fewVersionsLeft, "2000000000"},
+		{proto.Stat{Version: -7}, fewVersionsLeft, "/a has the version -7"},
+	} {
+		state := healthy(t)
+		state.tree.add(node{path: "/a", stat: c.stat})
+		requireFinding(t, state, c.rule, c.detail)
+	}
 }
 
 func TestOrderAndLimit(t *testing.T) {

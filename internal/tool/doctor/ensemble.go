@@ -66,7 +66,9 @@ func (all *findings) checkQuorum(state *State) {
 		all.add(unhealthy, "%s", text)
 	}
 	for _, text := range state.Warnings {
-		all.add(reportedProblem, "%s", text)
+		if !slices.ContainsFunc(state.Servers, func(s *Server) bool { return s.repeats(text) }) {
+			all.add(reportedProblem, "%s", text)
+		}
 	}
 	for _, w := range state.Loopbacks {
 		all.add(loopbackLine, "%v", w)

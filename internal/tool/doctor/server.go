@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"zebu/status"
@@ -132,6 +133,12 @@ func (all *findings) checkLimits(s *Server) {
 			all.add(manyConnections, "%s uses %d of %d connections to %s", ip, n, limit, s.Addr)
 		}
 	}
+}
+
+// repeats reports whether a warning of 'zebu status' is about what checkCertificates examines.
+func (s *Server) repeats(warning string) bool {
+	_, isExamined := s.metrics.Int("tls_expires_in_days")
+	return isExamined && strings.HasPrefix(warning, s.Addr+": a certificate ")
 }
 
 func (all *findings) checkCertificates(s *Server) {

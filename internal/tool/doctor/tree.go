@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -25,6 +26,12 @@ var (
 	manyChildren = rule{Warning, "nodes",
 		"Delete old children, or spread them over several parents. " +
 			"Java clients cannot list more than jute.maxbuffer, which is 1 MiB by default."}
+	fewSequenceNumbersLeft = rule{Warning, "limits",
+		"After the last one, locks can have two holders and queues fail. Delete the node while " +
+			"its clients are stopped. See docs/recipes.md#the-end-of-sequence-numbers."}
+	fewVersionsLeft = rule{Warning, "limits",
+		"The version turns negative at 2^31, and starts again at 2^32. If programs rely on its " +
+			"order, delete the node and create it again. See docs/recipes.md#the-end-of-versions."}
 	unknownScheme = rule{Warning, "migration",
 		"zebu cannot load an authentication provider that is " +
 			"written in Java. Change these ACLs to digest, ip, sasl or x509 before you migrate."}
@@ -129,6 +136,7 @@ func (t *tree) add(n node) {
 		t.findings.add(manyChildren, "%s has %d children, whose list takes %d KiB",
 			n.path, len(n.children), listSize>>10)
 	}
+	t.findings.checkCounters(&n)
 	for _, entry := range n.acl {
 		if !slices.Contains([]string{"world", "digest", "ip", "sasl", "x509"}, entry.ID.Scheme) {
 			t.findings.add(unknownScheme, "the ACL of %s has the scheme %s", n.path,
@@ -145,6 +153,19 @@ func (t *tree) add(n node) {
 	if strings.HasSuffix(n.path, "/brokers") &&
 		slices.Contains(n.children, "ids") && slices.Contains(n.children, "topics") {
 		t.kafkaRoots = append(t.kafkaRoots, path.Dir(n.path))
+	}
+}
+
+func (all *findings) checkCounters(n *node) {
+	// The cversion that clients see counts creations and deletions, and overflows halfway.
+	created := int64(uint32(n.stat.Cversion)+uint32(n.stat.NumChildren)) / 2
+	if nearLimit(created, math.MaxInt32) {
+		all.add(fewSequenceNumbersLeft, "%s has used %d%% of its sequence numbers; %d are left",
+			n.path, created*100/math.MaxInt32, math.MaxInt32-created)
+	}
+	isConfig := n.path == "/zookeeper/config" // the server gives it the version -1
+	if !isConfig && nearLimit(int64(uint32(n.stat.Version)), math.MaxInt32) {
+		all.add(fewVersionsLeft, "%s has the version %d", n.path, n.stat.Version)
 	}
 }
 
