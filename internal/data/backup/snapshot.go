@@ -65,7 +65,7 @@ func (d *Dir) receive(r *frameReader, progress Progress) error {
 	if err != nil {
 		return err
 	}
-	defer vfs.RemoveAll(tmp)
+	defer func() { _ = vfs.RemoveAll(tmp) }() // otherwise the next backup removes it
 	b := &Backup{Path: tmp, Manifest: Manifest{Series: rand.Text(), Number: 1}}
 	if previous := d.newest(); previous != nil {
 		b.Series, b.Number = previous.Series, previous.Number+1
