@@ -84,9 +84,10 @@ func TestStatusWatch(t *testing.T) {
 func TestStatusShowsExpiry(t *testing.T) {
 	root := certstest.Authority(t, "root")
 	own := certstest.Issue(t, root, ca.Request{
-		Name:     "zk",
-		Hosts:    []string{loopback},
-		NotAfter: time.Now().Add(84 * time.Hour),
+		Name:      "zk",
+		Hosts:     []string{loopback},
+		NotBefore: time.Now().AddDate(0, 0, -90),
+		NotAfter:  time.Now().Add(84 * time.Hour),
 	})
 	files := certstest.Dir(t, certstest.Client(t, root, "joe"), root)
 	for mntr, want := range map[string]string{

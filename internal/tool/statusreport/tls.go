@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/security/certs"
 	"zebu/internal/tool/ui"
 )
 
@@ -24,6 +25,8 @@ type tlsStatus struct {
 	// SSLQuorum is nil unless the server has reported that it accepts TLS from other servers.
 	SSLQuorum      *bool    `json:"sslQuorum"`
 	PlainTextPeers []string `json:"plainTextPeers,omitempty"` // server ids
+
+	isFresh bool // it is known that no certificate is overdue
 }
 
 // recordCertificate returns a function that dials, and sets s.TLS from the server's certificate.
@@ -32,8 +35,12 @@ func (s *Server) recordCertificate(dial client.DialFunc) client.DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)
 		if secure, ok := c.(interface{ ConnectionState() tls.ConnectionState }); ok {
-			left := time.Until(secure.ConnectionState().PeerCertificates[0].NotAfter)
-			s.TLS = &tlsStatus{ExpiresInDays: int64(math.Floor(left.Hours() / 24))}
+			leaf := secure.ConnectionState().PeerCertificates[0]
+			dates := certs.Certificate{NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
+			s.TLS = &tlsStatus{
+				ExpiresInDays: int64(math.Floor(time.Until(leaf.NotAfter).Hours() / 24)),
+				isFresh:       !dates.IsOverdue(time.Now()),
+			}
 		}
 		return c, err
 	}
@@ -45,7 +52,8 @@ func tlsFrom(v fourletter.Values) *tlsStatus {
 	if !ok {
 		return nil
 	}
-	t := &tlsStatus{ExpiresInDays: days}
+	overdue, isCounted := v.Int("tls_overdue_certificates") // older servers lack it
+	t := &tlsStatus{ExpiresInDays: days, isFresh: isCounted && overdue == 0}
 	if enabled, ok := v.Int("quorum_tls_enabled"); ok {
 		t.SSLQuorum = new(enabled == 1)
 	}
@@ -58,7 +66,7 @@ func tlsFrom(v fourletter.Values) *tlsStatus {
 // warning returns "" unless a certificate must be renewed soon.
 func (t *tlsStatus) warning() string {
 	switch {
-	case t == nil || t.ExpiresInDays >= expiryWarningDays:
+	case t == nil || t.isFresh || t.ExpiresInDays >= expiryWarningDays:
 		return ""
 	case t.ExpiresInDays < 0:
 		return "a certificate has expired"
