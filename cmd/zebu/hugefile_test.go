@@ -35,6 +35,7 @@ func TestHugeFileIsRefused(t *testing.T) {
 		{"cli", "-client-configuration", huge, "ls", "/"},
 		{"cli", "-config", huge, "ls", "/"},
 		{"lab", "run", huge},
+		{"etcd", "--config-file", huge},
 	} {
 		if out, code := run(t, args...); code == 0 || !strings.Contains(out, "larger than 16 MiB") {
 			t.Errorf("%v: got exit code %d, want a refusal with the limit:\n%s", args, code, out)

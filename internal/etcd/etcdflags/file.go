@@ -3,7 +3,6 @@ package etcdflags
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"zebu/conf"
+	"zebu/internal/sys/textfile"
 )
 
 // etcd converts its file to JSON, and decodes that. So the case of a key does not matter, the last
@@ -42,7 +42,7 @@ const maxSectionDepth = 2
 
 // readFile reads a configuration file in YAML or JSON.
 func (v *values) readFile(path string) error {
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadBytes(path)
 	if err != nil {
 		return err
 	}
