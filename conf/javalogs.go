@@ -144,7 +144,7 @@ func (l *loader) hasOtherAppenders(path string) (bool, error) {
 	case strings.Contains(text, "log4j.appender."):
 		properties, err := ReadProperties(path)
 		return l.log4jHasOtherAppenders(properties), err
-	case strings.Contains(text, "<appender "):
+	case xmlAppender.MatchString(text):
 		return xmlHasOtherAppenders(text), nil
 	}
 	return log4j2Appender.MatchString(text), nil

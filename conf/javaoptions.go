@@ -62,6 +62,7 @@ func (l *loader) readProperties(o Options) {
 func (l *loader) readJavaOptions(env func(string) string) []javaopt.Option {
 	options, err := javaopt.FromEnv(env, flagVariables...)
 	standsIn := javaopt.StandsIn(env)
+	l.standsIn = standsIn
 	switch {
 	case err != nil && standsIn:
 		l.refuseStart(Source{}, "", "cannot read Java's options, which may have security "+

@@ -40,20 +40,53 @@ func TestVariablesOfJava(t *testing.T) {
 }
 
 func TestPrecedenceInPlaceOfJava(t *testing.T) {
-	order := []string{
-		"_JAVA_OPTIONS", javaopt.CommandVariable, "JVMFLAGS", "SERVER_JVMFLAGS", "JDK_JAVA_OPTIONS",
-		"JAVA_TOOL_OPTIONS",
-	}
-	env := texts{sourcedVariable: "/other"}
-	for i, variable := range order {
-		env[variable] = fmt.Sprint("-Dzookeeper.snapCount=", 100+i)
-	}
-	o := envDir(t, nil, env)
-	for i, variable := range order {
-		if got := loadValid(t, o).Snapshot.Count; int(got) != 100+i {
-			t.Errorf("got %d, want %d from %s", got, 100+i, variable)
+	for name, order := range map[string][]string{
+		"the scripts": {"_JAVA_OPTIONS", "JVMFLAGS", "SERVER_JVMFLAGS", "JDK_JAVA_OPTIONS", "JAVA_TOOL_OPTIONS"},
+		"java": {
+			"_JAVA_OPTIONS", javaopt.CommandVariable, "JDK_JAVA_OPTIONS", "JAVA_TOOL_OPTIONS", "JVMFLAGS",
+		},
+	} {
+		env := texts{sourcedVariable: "/other"}
+		for i, variable := range order {
+			env[variable] = fmt.Sprint("-Dzookeeper.snapCount=", 100+i)
 		}
-		delete(env, variable)
+		o := envDir(t, nil, env)
+		for i, variable := range order {
+			if got := loadValid(t, o).Snapshot.Count; int(got) != 100+i {
+				t.Errorf("%s: got %d, want %d from %s", name, got, 100+i, variable)
+			}
+			env[variable] = "-Xmx1g"
+		}
+	}
+}
+
+func TestSecuritySettingsOfJava(t *testing.T) {
+	const (
+		tls  = "\nsecureClientPort=2281"
+		file = "-Djava.security.properties=security"
+	)
+	for _, c := range []struct {
+		flags, security, config string
+		want                    string // in the reason not to start, or ""
+	}{
+		{file, "networkaddress.cache.ttl=5", tls, ""},
+		{file, "login.config.url.1=file:jaas.conf", "", "login.config.url.1"},
+		{"-Djava.security.properties==file:security", "login.config.url.1=a", "", "login.config.url.1"},
+		{file, "jdk.tls.disabledAlgorithms=TLSv1.2", "", ""},
+		{file, "jdk.tls.disabledAlgorithms=TLSv1.2", tls, "jdk.tls.disabledAlgorithms"},
+		{"-Djdk.tls.namedGroups=secp384r1", "", tls, ""},
+	} {
+		env := texts{javaopt.CommandVariable: c.flags + " Main"}
+		files := texts{"security": c.security, "zoo.cfg": "dataDir=data\nclientPort=2181" + c.config}
+		cfg, _ := Inspect(enterEnvDir(t, files, env))
+		got := fmt.Sprint(cfg.StartErrors())
+		if !strings.Contains(got, c.want) || (c.want == "" && got != "[]") {
+			t.Errorf("%s with %s: got the errors %s, want %q", c.flags, c.security, got, c.want)
+		}
+		name, _, _ := strings.Cut(strings.TrimPrefix(c.flags, "-D"), "=")
+		if got := fmt.Sprint(cfg.Warnings()); !strings.Contains(got, name) {
+			t.Errorf("%s: got the warnings %s, want one about %s", c.flags, got, name)
+		}
 	}
 }
 
@@ -113,6 +146,7 @@ func TestLogsThatAreNotWritten(t *testing.T) {
 		{texts{"environment": `ZOO_LOG4J_PROP="INFO,ROLLINGFILE"`}, nil, "ZOO_LOG4J_PROP"},
 		{texts{"java.env": "#ZOO_LOG4J_PROP=INFO,ROLLINGFILE"}, nil, ""},
 		{texts{"logback.xml": logback + toDisk}, nil, "logback.xml"},
+		{texts{"logback.xml": strings.ReplaceAll(logback, "<appender ", "<appender\n") + toDisk}, nil, "logback.xml"},
 		{texts{"logback.xml": logback + "<!--\n" + toDisk + "-->"}, nil, ""},
 		{texts{"c/logback.xml": logback + toDisk}, texts{"JVMFLAGS": "-cp c"}, "logback.xml"},
 		{texts{"log4j.properties": log4j + "a=INFO, out\nlog4j.rootLogger=${a}"}, nil, ""},

@@ -99,6 +99,7 @@ type loader struct {
 	// bad contains the keys with errors. Checks that need these keys are skipped.
 	bad map[string]bool
 
+	standsIn   bool      // see [javaopt.StandsIn]
 	classPath  string    // that in Java's options
 	shellFiles []envFile // all that have been read
 }

@@ -1,6 +1,8 @@
 package conf
 
 import (
+	"maps"
+	"os"
 	"slices"
 	"strings"
 )
@@ -72,11 +74,18 @@ const (
 	protocolsProperty  = "jdk.tls.server.protocols"
 )
 
-// checkJavaTLS refuses Java's own restriction of the versions of TLS.
+// checkJavaTLS refuses Java's own restriction of the versions of TLS, and names its other settings.
 func (l *loader) checkJavaTLS() {
 	c := l.c
-	if !c.ClientTLS() && !c.QuorumTLS() {
+	usesTLS := c.ClientTLS() || c.QuorumTLS()
+	l.checkSecurityFile(usesTLS)
+	if !usesTLS {
 		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.props)) {
+		if strings.HasPrefix(name, "jdk.tls.") && name != protocolsProperty {
+			l.warnAs(Serious, c.props[name].Source, name, noSecurity)
+		}
 	}
 	clientDefault := c.ClientTLS() && len(c.SSL.Protocols) == 0
 	quorumDefault := c.QuorumTLS() && len(c.QuorumSSL.Protocols) == 0
@@ -84,5 +93,29 @@ func (l *loader) checkJavaTLS() {
 	if given && !strings.Contains(set.Value, "TLSv1.2") && (clientDefault || quorumDefault) {
 		l.refuseStart(set.Source, protocolsProperty, "has no effect: set ssl.enabledProtocols and "+
 			"ssl.quorum.enabledProtocols to the same value")
+	}
+}
+
+// checkSecurityFile refuses the restrictions in Java's file of security properties, for a server in
+// Java's place. Most such files only set how long names are cached.
+func (l *loader) checkSecurityFile(usesTLS bool) {
+	const property = "java.security.properties"
+	set := l.c.props[property]
+	path := strings.TrimPrefix(set.Value, "=") // a second "=" replaces Java's own file
+	path = strings.TrimPrefix(strings.TrimPrefix(path, "file:"), "//")
+	if info, err := os.Stat(path); !l.standsIn || err != nil || !info.Mode().IsRegular() {
+		return
+	}
+	settings, _ := ReadProperties(path) // Java also ignores a file that it cannot read
+	_, namesJAAS := l.c.props["java.security.auth.login.config"]
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		switch {
+		case strings.HasPrefix(name, "login.config.url.") && !namesJAAS:
+			l.refuseStart(set.Source, property, "zebu does not follow "+name+" in "+path+
+				": name the JAAS file with -Djava.security.auth.login.config")
+		case usesTLS && settings[name] != "" && strings.HasSuffix(name, ".disabledAlgorithms"):
+			l.refuseStart(set.Source, property, "zebu does not follow "+name+" in "+path+
+				": remove that line, and use ssl.enabledProtocols and ssl.ciphersuites")
+		}
 	}
 }

@@ -49,6 +49,25 @@ func TestFileOfOptionsForAnotherProgram(t *testing.T) {
 	want(t, out, "@options "+serverClass)
 }
 
+func TestJavaFindsTheServerInOddCommandLines(t *testing.T) {
+	long := strings.Repeat("/opt/library.jar:", 4000)
+	for name, c := range map[string]struct {
+		args []string
+		want string
+	}{
+		"a file that cannot be read": {[]string{"@."}, "cannot read Java's options"},
+		"more than a variable holds": {[]string{"-cp", long, "-p", long}, "2181"},
+	} {
+		b := install(t, "clientPort=2181\n")
+		b.write(t, filepath.Join(b.bin, "zebu"), strings.Replace(checkingZebu, " --other-machine", "", 1))
+		b.env = append(b.env, "ZEBU_JAVA=/bin/false")
+		config := filepath.Join(b.dir, "conf", "zoo.cfg")
+		if out, _ := b.run(t, "java", append(c.args, serverClass, config)...); !strings.Contains(out, c.want) {
+			t.Errorf("%s: got %.2000q, want %q", name, out, c.want)
+		}
+	}
+}
+
 func TestShellNamesWhatItDoesNotFollow(t *testing.T) {
 	b := install(t, "")
 	b.write(t, filepath.Join(b.bin, "zebu"), checkingZebu)

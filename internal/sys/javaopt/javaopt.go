@@ -61,8 +61,11 @@ func StandsIn(env func(string) string) bool {
 // the variables that a script would put on Java's command line. The variables of Java itself count
 // only if the program [StandsIn]. After an error, the result has the options that could be read.
 func FromEnv(env func(string) string, flags ...string) (all []Option, err error) {
-	if StandsIn(env) {
-		flags = slices.Concat(Before, flags, []string{CommandVariable}, After)
+	switch {
+	case env(CommandVariable) != "": // Java would know only those flags that are in its arguments
+		flags = slices.Concat(flags, Before, []string{CommandVariable}, After)
+	case StandsIn(env):
+		flags = slices.Concat(Before, flags, After)
 	}
 	for _, name := range flags {
 		options, variableErr := FromVariable(name, env(name))
