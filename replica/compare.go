@@ -12,7 +12,7 @@ func (r *Replica) version(s compare.Subject) (v compare.Version, ok bool) {
 	v.Zxid = r.Reached()
 	switch {
 	case s == compare.Tree:
-		v.Digest, ok = r.state.DigestWithSessions()
+		v.Digest, ok = r.state.WholeDigest()
 	case r.Etcd() != nil:
 		v.Digest, ok = r.Etcd().Digest(), true
 	}

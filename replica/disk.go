@@ -96,8 +96,6 @@ func (m *Member) Wrote(reread *Replica) {
 		m.learner.incoming = nil
 		incoming.state.FuzzyUntil = incoming.Applied()
 		m.r.locked().replaceState(incoming, 0)
-		// The old files have been set aside like damaged ones, which costs the vote until EnterEpoch.
-		m.voter.Damaged = m.voter.Damaged || m.tree.State.Differs()
 		m.keys.Installed()
 		m.tree.Installed()
 	}

@@ -106,15 +106,8 @@ func (m *Member) TreeState() (state KeyState, refuses bool) {
 	return KeyState(m.tree.State), m.tree.Refused
 }
 
-// Intact reports whether this server serves a committed state that is not in doubt. A wrong digest
-// in a transaction is a doubt, unless the members have compared their trees since.
+// Intact reports whether this server serves a committed state, and has not found that it differs.
 func (m *Member) Intact() bool {
-	if !m.Serving() || m.r.lacksKeys() || m.keys.State.Differs() || m.tree.State != compare.Equal {
-		return false
-	}
-	compared := m.compares(compare.Tree, m.leaderID)
-	if m.leader != nil {
-		compared = m.leader.rounds[compare.Tree].Shared() && m.Config().Voters().Len() > 1
-	}
-	return compared || m.r.state.DigestMismatches == 0
+	keysAreIntact := !m.r.lacksKeys() && !m.keys.State.Differs()
+	return m.Serving() && keysAreIntact && m.tree.State == compare.Equal
 }

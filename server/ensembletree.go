@@ -76,7 +76,7 @@ func (t *treeReport) problem() string {
 func reportDiverged(e *env.Env, h *persist.History) bool {
 	problem := ""
 	if kept := h.DivergedFiles(); len(kept) > 0 {
-		problem = "its znodes differed from those of other members, and were replaced. Clients may " +
+		problem = "its history differed from that of other members, and was replaced. Clients may " +
 			"have read wrong data. The old logs and snapshots may have writes that no other server " +
 			"has: examine them as docs/recovery.md#the-znodes-differ says, then remove " +
 			strings.Join(kept, " and ")

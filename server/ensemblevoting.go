@@ -27,8 +27,8 @@ const (
 		"db.autocreate=false"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
 		"server %d. To join that server, stop this one and empty it; see docs/recovery.md"
-	outsideReason = "it stays outside with its data of epoch %d, because the others serve in an " +
-		"earlier epoch: they were restored without it. Both sides may have acknowledged writes " +
+	outsideReason = "it stays outside with its data of epoch %d, because others have served in an " +
+		"earlier epoch since: they were restored without it. Both sides may have acknowledged writes " +
 		"that the other lacks. To keep their data, stop this server and empty it. To keep its " +
 		"data, stop all servers and run 'zebu recover' on this one; see " +
 		"docs/recovery.md#a-member-stays-outside"

@@ -94,18 +94,15 @@ func (e *ensemble) install(
 	e.snapshots.mu.Lock()
 	defer e.snapshots.mu.Unlock()
 	if diverged {
-		if err := e.history.KeepDiverged(); err != nil {
-			return err
-		}
+		e.history.SetDiverged()
 	}
 	if err := e.snapshots.install(img, received, tail); err != nil {
 		return fmt.Errorf("write the leader's snapshot: %w", err)
 	}
 	if diverged {
 		recordRepair(e.env, "this server has received the leader's tree, and has kept its old files")
-		reportDiverged(e.env, e.history)
-		e.snapshots.diverged.Store(true)
 	}
+	e.snapshots.diverged.Store(reportDiverged(e.env, e.history))
 	return nil
 }
 

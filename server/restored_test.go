@@ -29,6 +29,8 @@ type restorable struct {
 	cfg     *conf.Config
 	backup  string
 	stopRun func() error
+	// lastEpoch is the epoch in which it was stopped.
+	lastEpoch proto.Epoch
 }
 
 // newRestorables returns three members that have not started.
@@ -59,6 +61,9 @@ func (m *restorable) start() {
 func (m *restorable) stop() {
 	if m.Server != nil {
 		m.must(m.stopRun())
+		if m.ensemble != nil {
+			m.lastEpoch = m.epoch()
+		}
 		m.Server = nil
 	}
 }
@@ -161,15 +166,19 @@ func (m *restorable) filesHave(pattern, text string) bool {
 	})
 }
 
-// spoil adds a node to the tree of one member, as a bug could.
-func (m *restorable) spoil(path string) {
+// applyAlone changes the tree of one member, as a bug could.
+func (m *restorable) applyAlone(op proto.OpCode, txn zktest.Body) {
 	m.loop.doOrStop(func(s loopState) error {
 		m.state.Lock()
 		defer m.state.Unlock()
-		txn := proto.CreateTxn{Path: path, ACL: zktest.OnlyFor(proto.PermAll), ParentCVersion: 1}
-		hdr := proto.TxnHeader{Type: proto.OpCreate, Zxid: s.replica.Applied()}
+		hdr := proto.TxnHeader{Type: op, Zxid: s.replica.Applied()}
 		return s.replica.Tree().Apply(&hdr, txn.Append(nil), new(znode.Result))
 	})
+}
+
+func (m *restorable) spoil(path string) {
+	acl := zktest.OnlyFor(proto.PermAll)
+	m.applyAlone(proto.OpCreate, &proto.CreateTxn{Path: path, ACL: acl, ParentCVersion: 1})
 }
 
 func (m *restorable) leads() bool {
@@ -259,6 +268,38 @@ func TestMemberWithReusedZxidsTakesTheTreeOfTheQuorum(t *testing.T) {
 	}
 }
 
+// The keys cannot be truncated, so the member gets a snapshot before anything is compared.
+func TestMemberWithLaterKeysKeepsItsFiles(t *testing.T) {
+	t.Parallel()
+	all := newRestorables(t, "")
+	for _, m := range all {
+		m.cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
+	}
+	late := all[2]
+	restartAll(all...)
+	createOn(all, "base", 1)
+	stopAll(all...)
+	all[0].save()
+	all[1].save()
+	restartAll(all...)
+	createOn(all, "undone", 12)
+	late.mustPut(t, "undone", "value")
+	stopAll(all...)
+	all[0].restore()
+	all[1].restore()
+	restartAll(all[:2]...)
+	for all[0].epoch() < late.lastEpoch {
+		restartAll(all[:2]...)
+	}
+	createOn(all[:2], "new", 1)
+	late.start()
+	late.awaitProblem("diverged.*")
+	late.awaitProblem("The old keys are in")
+	if !late.filesHave("diverged.*", "/undone11") {
+		t.Error("no file diverged.* has /undone11")
+	}
+}
+
 // Without digests nothing could find the difference, so the member must get a snapshot.
 func TestNoTruncationAcrossEpochsWithoutDigests(t *testing.T) {
 	t.Parallel()
@@ -290,6 +331,18 @@ func TestLeaderWithWrongTreeResigns(t *testing.T) {
 	if got := others[0].problems() + others[1].problems(); leader.leads() || got != "" {
 		t.Errorf("it still leads: %t; the others report %q; want neither", leader.leads(), got)
 	}
+}
+
+// ZooKeeper's digest has only the version of an ACL.
+func TestOtherACLIsADifference(t *testing.T) {
+	t.Parallel()
+	all := newRestorables(t, "")
+	restartAll(all...)
+	createOn(all, "base", 1)
+	_, others := splitLeader(t, all)
+	others[0].applyAlone(proto.OpSetACL,
+		&proto.SetACLTxn{Path: "/base0", ACL: zktest.OnlyFor(proto.PermRead)})
+	others[0].awaitProblem("diverged.*")
 }
 
 func TestNoTreeIsReplacedWithoutAQuorum(t *testing.T) {
@@ -350,8 +403,13 @@ func TestMemberFromALaterEpochStaysOutside(t *testing.T) {
 		t.Fatal("one history has replaced the other")
 	}
 
+	// The record ends with the history that it is about.
 	late.stop()
+	record, err := os.ReadFile(filepath.Join(late.dir(), "voters"))
+	late.must(err)
 	late.empty()
+	late.must(os.Mkdir(late.dir(), 0o750))
+	late.must(os.WriteFile(filepath.Join(late.dir(), "voters"), record, 0o600))
 	restartAll(late)
 	createOn(all, "joined", 1)
 	late.awaitProblem("")

@@ -103,8 +103,7 @@ func (l *standalone) handle(done *logJob) error {
 		}
 	}
 	if l.snapshots.extra.wanted {
-		// A wrong digest may come from a missing log, and a snapshot would make that loss final.
-		l.snapshots.continueExtra(l.replica, l.mismatches == 0, l.in.Wake)
+		l.snapshots.continueExtra(l.replica, true, l.in.Wake)
 	}
 	l.answerReady()
 	l.finish(full || l.log.appending.Elapsed(l.env.Now()) > l.progress.Limit)

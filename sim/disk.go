@@ -132,6 +132,9 @@ func (h *Host) wrote(j *job) {
 	if j.write.Kind == zab.Truncate || j.write.Kind == zab.InstallSnapshot {
 		h.lastSnapshot = h.rep.Applied()
 		h.w.check.checkState(h)
+		if kept := h.history.DivergedFiles(); len(kept) > 0 && !h.w.dismissed {
+			h.w.recordFailure("server %d keeps %v, but no quorum was restored", h.id, kept)
+		}
 	}
 }
 
@@ -159,10 +162,7 @@ func (h *Host) runJob() error {
 	case zab.InstallSnapshot:
 		h.snapshotImage = nil
 		if j.diverged {
-			h.lost = true // a crash now leaves an incomplete history
-			if err := h.history.KeepDiverged(); err != nil {
-				return err
-			}
+			h.history.SetDiverged()
 		}
 		_, err := h.history.Install(j.img, j.received, j.tail)
 		return err

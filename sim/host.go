@@ -359,7 +359,10 @@ func (h *Host) checkRecovered(r *persist.Recovered) {
 	w := h.w
 	if r.Damage != "" {
 		w.tracef("%d has a damaged history: %s", h.id, r.Damage)
-		if h.corrupt == "" && !h.lost {
+		// A crash has interrupted the snapshot that replaces a history which the operator gave up.
+		diverged := w.dismissed && strings.HasPrefix(r.Damage, "it differed from")
+		w.keysMayDiffer = w.keysMayDiffer || (diverged && r.Disk.KeysDiffer)
+		if h.corrupt == "" && !h.lost && !diverged {
 			w.recordFailure("server %d reports damage, but there is none: %s", h.id, r.Damage)
 		}
 		if h.corrupt != "" {

@@ -41,11 +41,18 @@ const corruptPrefix = "damaged."
 // acknowledged writes that no other server has, so no purge removes them.
 const DivergedPrefix = "diverged."
 
-const divergedReason = "its tree differed from that of a quorum, and was being replaced"
+const divergedReason = "it differed from that of other members, and was being replaced"
 
-// SetDiverged is [Store.SetIncomplete] for a history that differs from that of a quorum, and that a
-// snapshot is about to replace.
-func (s *Store) SetDiverged() error { return s.SetIncomplete(divergedReason) }
+// SetDiverged makes the next replacement keep the files of a history that differs from that of
+// other members. Until [Store.EndReplace], the history is marked as with [Store.SetIncomplete].
+// Only the goroutine that appends to the log may call SetDiverged.
+func (s *Store) SetDiverged() error {
+	if s.checkComplete() != nil {
+		return nil // the earlier mark must stay until the member enters an epoch
+	}
+	s.diverged = true
+	return s.SetIncomplete(divergedReason)
+}
 
 // prefixFor returns the prefix for the files of a history that is incomplete for a reason.
 func prefixFor(reason string) string {

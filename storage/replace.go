@@ -185,7 +185,11 @@ func (s *Store) replaceBy(z proto.Zxid) error {
 	if err := s.removeMarkers(markers); err != nil {
 		return err
 	}
-	return s.log.mark.set(z)
+	if err := s.log.mark.set(z); err != nil || !s.diverged {
+		return err
+	}
+	s.diverged = false
+	return s.markComplete()
 }
 
 // renameReplaced renames files so that they are no longer part of the history.

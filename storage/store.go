@@ -79,6 +79,8 @@ type Store struct {
 	logDir  string
 	locks   []io.Closer
 	log     Log
+	// diverged says that SetDiverged has marked the history, and EndReplace has not followed yet.
+	diverged bool
 
 	generation atomic.Int64
 	progress   atomic.Int64

@@ -1,6 +1,10 @@
 package znode
 
-import "zebu/proto"
+import (
+	"hash/crc32"
+
+	"zebu/proto"
+)
 
 // Fixed indexes in aclTable.entries.
 const (
@@ -24,11 +28,13 @@ type aclTable struct {
 	numbers map[string]uint32 // index of a list by its encoding
 	free    []uint32          // indexes to reuse
 	key     []byte            // buffer for an encoding
+	digest  uint64            // the sum of the lists' checksums, once for each reference
 }
 
 type aclEntry struct {
 	list []proto.ACL
 	refs int
+	sum  uint32 // the checksum of its encoding
 }
 
 func newACLTable() aclTable {
@@ -71,16 +77,24 @@ func (a *aclTable) acquire(l []proto.ACL) uint32 {
 			a.entries = append(a.entries, aclEntry{})
 		}
 		a.numbers[string(a.key)] = id
-		a.entries[id].list = cloneACL(l)
+		a.entries[id] = aclEntry{list: cloneACL(l), sum: crc32.ChecksumIEEE(a.key)}
 	}
-	a.entries[id].refs++
+	a.retain(id)
 	return id
+}
+
+// retain adds a reference to a list of the table.
+func (a *aclTable) retain(id uint32) {
+	e := &a.entries[id]
+	e.refs++
+	a.digest += uint64(e.sum)
 }
 
 // release drops a reference to a list, and removes the list after the last one.
 func (a *aclTable) release(id uint32) {
 	e := &a.entries[id]
 	e.refs--
+	a.digest -= uint64(e.sum)
 	if e.refs > 0 {
 		return
 	}

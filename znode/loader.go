@@ -81,7 +81,7 @@ func (l *Loader) AddNode(path string, data []byte, aclID int64, st *proto.StatPe
 	case !ok:
 		acl = aclNoPermissions
 	}
-	l.t.acls.entries[acl].refs++
+	l.t.acls.retain(acl)
 	m := meta{
 		czxid:    st.Czxid,
 		mzxid:    st.Mzxid,

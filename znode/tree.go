@@ -342,6 +342,9 @@ func (t *Tree) DataSize() int64 { return t.dataSize }
 // false if digests are off.
 func (t *Tree) Digest() (uint64, bool) { return t.digest, !t.opts.NoDigest }
 
+// ACLDigest returns a digest of the nodes' access control lists, which [Tree.Digest] leaves out.
+func (t *Tree) ACLDigest() uint64 { return t.acls.digest }
+
 // LastZxid returns the zxid of the last applied transaction.
 func (t *Tree) LastZxid() proto.Zxid { return t.last }
 

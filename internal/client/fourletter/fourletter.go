@@ -55,7 +55,7 @@ func AskWith(
 	case err != nil:
 		return "", fmt.Errorf("%s: %w", word, err)
 	}
-	return answer, answerError(word, answer)
+	return answer, AnswerError(word, answer)
 }
 
 func exchange(c net.Conn, word string) (string, error) {
@@ -80,8 +80,8 @@ func (e *NotServingError) Error() string { return ErrNotServing.Error() + ": " +
 // Unwrap returns [ErrNotServing].
 func (e *NotServingError) Unwrap() error { return ErrNotServing }
 
-// answerError returns the error that an answer stands for, or nil for a report.
-func answerError(word, answer string) error {
+// AnswerError returns the error that an answer stands for, or nil for a report.
+func AnswerError(word, answer string) error {
 	first, more, _ := strings.Cut(strings.TrimSpace(answer), "\n")
 	if first == status.ErrNotServing && more != "" {
 		return &NotServingError{strings.ReplaceAll(more, "\n", "; ")}

@@ -3,9 +3,6 @@ package persist
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -35,6 +32,7 @@ type History struct {
 
 	// lacksOnlyKeys says that a member has a whole history, and waits for the keys of a leader.
 	lacksOnlyKeys bool
+	diverged      divergence
 	// unusableKeys are the directories of a member that has started without keys. An operator may
 	// need them until a leader's keys are in use.
 	unusableKeys []string
@@ -69,6 +67,9 @@ func (h *History) Install(
 	img *replica.Image, received *KeySpace, tail []replica.EtcdTxn,
 ) (info storage.SnapshotInfo, err error) {
 	z := img.Zxid()
+	if err := h.keepDiverged(received); err != nil {
+		return info, err
+	}
 	if received == nil {
 		err = h.syncKeys()
 	} else {
@@ -86,26 +87,6 @@ func (h *History) Install(
 	h.lacksOnlyKeys = false
 	h.removeUnusableKeys()
 	return info, nil
-}
-
-// KeepDiverged makes the next Install keep the old logs and snapshots for good. The member's tree
-// differs from that of a quorum, so they may have writes that no other server has.
-func (h *History) KeepDiverged() error {
-	h.lacksOnlyKeys = false
-	return h.Store.SetDiverged()
-}
-
-// DivergedFiles returns a pattern for each directory that has files which were kept in this way.
-// Any goroutine may call it.
-func (h *History) DivergedFiles() (patterns []string) {
-	snapshots, logs := h.Store.Dirs()
-	isKept := func(name string) bool { return strings.HasPrefix(name, storage.DivergedPrefix) }
-	for _, dir := range slices.Compact([]string{snapshots, logs}) {
-		if names, _ := h.Store.FS().ReadDir(dir); slices.ContainsFunc(names, isKept) {
-			patterns = append(patterns, filepath.Join(dir, storage.DivergedPrefix+"*"))
-		}
-	}
-	return patterns
 }
 
 // installTree makes img the newest snapshot, and sets the old logs and snapshots aside.
@@ -166,6 +147,7 @@ func (h *History) EmptyUnusableKeys() error {
 // leader's snapshot. That is the case if the keys contain a later transaction.
 func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 	if keys > z {
+		h.diverged.keys = h.hasLogged(keys)
 		return nil, fmt.Errorf("truncate to %v: the etcd keys contain %v: %w", z, keys,
 			storage.ErrCannotTruncate)
 	}

@@ -35,8 +35,9 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 	_, _ = fmt.Sscanf(line, outside, &outsideIn) // it stays 0 for any other line
 	switch {
 	case outsideIn != 0:
-		// The file is out of date if another program has entered an epoch since.
-		if current, err := store.CurrentEpoch(); err == nil && current > outsideIn {
+		// The file is out of date if the history has been removed, replaced or continued since.
+		current, _ := store.CurrentEpoch() // without that file, the last zxid has the epoch
+		if last <= 0 || max(current, last.Epoch()) != outsideIn {
 			outsideIn = 0
 		}
 		return replica.Voting{OutsideIn: outsideIn}, nil

@@ -130,7 +130,7 @@ func (t *Target) Summary(ctx context.Context, m *Member) (fourletter.Summary, er
 	case err != nil:
 		return fourletter.Summary{}, err
 	case strings.HasPrefix(r.Summary, status.ErrNotServing):
-		return fourletter.Summary{}, fourletter.ErrNotServing
+		return fourletter.Summary{}, fourletter.AnswerError("srvr", r.Summary)
 	}
 	return fourletter.ParseSummary(r.Summary)
 }

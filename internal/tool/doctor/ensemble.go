@@ -18,6 +18,7 @@ var (
 	unhealthy = rule{Problem, "quorum",
 		"Check that you have named all servers of one ensemble. Start those that are down, " +
 			"and read the logs of those that are looking. Stop no other server."}
+	differingData    = rule{Problem, "data", "That section of the manual has the steps."}
 	missingFollowers = rule{Problem, "quorum", "Start the missing followers, or repair their " +
 		"connections to the leader. Stop no other server."}
 	reportedProblem = rule{Warning, "server", "The server's log has the details."}
@@ -63,7 +64,11 @@ var (
 
 func (all *findings) checkQuorum(state *State) {
 	for _, text := range state.Problems {
-		all.add(unhealthy, "%s", text)
+		if strings.Contains(text, "docs/recovery.md#") { // it has its own advice
+			all.add(differingData, "%s", text)
+		} else {
+			all.add(unhealthy, "%s", text)
+		}
 	}
 	for _, text := range state.Warnings {
 		if !slices.ContainsFunc(state.Servers, func(s *Server) bool { return s.repeats(text) }) {

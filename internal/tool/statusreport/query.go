@@ -55,7 +55,7 @@ func (q *Query) queryByHTTP(ctx context.Context, m *connect.Member) Server {
 	}
 	switch sum, err := q.target.Summary(ctx, m); {
 	case errors.Is(err, fourletter.ErrNotServing):
-		s.Role, s.Reason = Looking, "it is electing or joining a leader"
+		s.Role, s.Reason = Looking, whyLooking(err)
 	case err != nil:
 		s.Role, s.Reason = Down, connect.FailureReason(err, q.Timeout)
 		s.mayBeUp = m.MayBeUp && !m.Named
@@ -63,6 +63,14 @@ func (q *Query) queryByHTTP(ctx context.Context, m *connect.Member) Server {
 		s.setSummary(sum)
 	}
 	return s
+}
+
+// whyLooking returns the reason in a [fourletter.ErrNotServing].
+func whyLooking(err error) string {
+	if why := new(fourletter.NotServingError); errors.As(err, &why) {
+		return why.Reason
+	}
+	return "it is electing or joining a leader"
 }
 
 func newQuery(t *connect.Target, members []connect.Member) *Query {
@@ -144,11 +152,7 @@ func (q *Query) queryServer(ctx context.Context, addr string) Server {
 	sum, err := QuerySummary(ctx, s.recordCertificate(q.Dial), addr)
 	switch {
 	case errors.Is(err, fourletter.ErrNotServing):
-		s.Role, s.Reason = Looking, "it is electing or joining a leader"
-		var why *fourletter.NotServingError
-		if errors.As(err, &why) {
-			s.Reason = why.Reason
-		}
+		s.Role, s.Reason = Looking, whyLooking(err)
 		s.queryLastZxid(ctx, q.Dial)
 		return s
 	case err != nil:

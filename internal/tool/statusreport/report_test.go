@@ -98,8 +98,8 @@ func TestDiscovery(t *testing.T) {
 func TestDifferingTreeIsNotHealthy(t *testing.T) {
 	leader := tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x100000009")
 	for problem, want := range map[string]bool{
-		datadir.TreeDiffers + " between the members":                         false,
-		"its znodes differed from those of other members, and were replaced": true,
+		datadir.TreeDiffers + " between the members":                        false,
+		"its history differed from that of other members, and was replaced": true,
 	} {
 		server := tooltest.FakeServer(t, tooltest.Words{"srvr": leader + "Problems: " + problem + "\n"})
 		out, healthy := report(t, []string{server}, false)

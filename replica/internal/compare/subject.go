@@ -13,7 +13,7 @@ type Subject uint8
 // The subjects, in the order in which their packets are sent.
 const (
 	Keys Subject = iota // the etcd keys, leases, users and roles
-	Tree                // the znodes and the sessions
+	Tree                // the znodes, their ACLs and the sessions
 
 	Subjects Subject = iota // their number
 )

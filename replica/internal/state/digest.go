@@ -35,11 +35,12 @@ func (m *Machine) Digests() []Digest {
 	return append(append([]Digest(nil), d.at[d.next:]...), d.at[:d.next]...)
 }
 
-// DigestWithSessions returns a digest of the tree and the sessions, which members compare. ok is
+// WholeDigest returns a digest of the tree, its ACLs and the sessions, which members compare. ok is
 // false if digests are off.
-func (m *Machine) DigestWithSessions() (digest uint64, ok bool) {
+func (m *Machine) WholeDigest() (digest uint64, ok bool) {
 	const odd = 0x9e3779b97f4a7c15 // spreads ids that differ in few bits over the whole word
 	digest, ok = m.Tree.Digest()
+	digest += m.Tree.ACLDigest() * odd
 	for id := range m.Sessions.All {
 		x := uint64(id) * odd
 		digest += x ^ x>>32

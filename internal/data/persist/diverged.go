@@ -1,0 +1,65 @@
+package persist
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"zebu/proto"
+	"zebu/storage"
+)
+
+// divergence is the evidence that a member has committed transactions which its leader lacks. That
+// happens if the ensemble was restored without it. The next Install then keeps the old files for
+// good, because no other server may have these writes.
+type divergence struct {
+	tree bool // the members have compared their trees
+	// keys says that the leader has asked to truncate a transaction that went from the log into the
+	// keys. Only committed ones do. The member gets a snapshot then, so nothing is compared.
+	keys bool
+}
+
+// SetDiverged records that the member's tree differs from that of other members.
+func (h *History) SetDiverged() { h.diverged.tree = true }
+
+// hasLogged reports whether z came through this server's logs, and not with a leader's snapshot.
+func (h *History) hasLogged(z proto.Zxid) bool {
+	logs, err := h.logs()
+	if err != nil || len(logs) == 0 {
+		return false
+	}
+	var first proto.Zxid
+	_, err = fmt.Sscanf(logs[0], "log.%x", &first)
+	return err == nil && first <= z
+}
+
+// keepDiverged prepares the files for an Install. received is nil if the keys stay.
+func (h *History) keepDiverged(received *KeySpace) error {
+	d := h.diverged
+	h.diverged = divergence{}
+	if !d.tree && !d.keys {
+		return nil
+	}
+	h.lacksOnlyKeys = false // so the old logs leave the history
+	if err := h.Store.SetDiverged(); err != nil {
+		return err
+	}
+	if d.keys && received != nil && h.Keys.inUse != nil && !h.Keys.inUse.isEmpty() {
+		return h.Keys.SetDiffers(h.Keys.inUse, true)
+	}
+	return nil
+}
+
+// DivergedFiles returns a pattern for each directory that has files which were kept in this way.
+// Any goroutine may call it.
+func (h *History) DivergedFiles() (patterns []string) {
+	snapshots, logs := h.Store.Dirs()
+	isKept := func(name string) bool { return strings.HasPrefix(name, storage.DivergedPrefix) }
+	for _, dir := range slices.Compact([]string{snapshots, logs}) {
+		if names, _ := h.Store.FS().ReadDir(dir); slices.ContainsFunc(names, isKept) {
+			patterns = append(patterns, filepath.Join(dir, storage.DivergedPrefix+"*"))
+		}
+	}
+	return patterns
+}
