@@ -82,17 +82,28 @@ func (j *job) checkOthers(ctx context.Context, last proto.Zxid) error {
 	if err := cmp.Or(ctx.Err(), err); err != nil {
 		return fmt.Errorf("ask the other members: %w", err)
 	}
-	return checkAnswers(&j.cfg.Quorum, last, answers)
+	return checkAnswers(j.cfg, last, answers)
 }
 
-func checkAnswers(q *conf.Quorum, last proto.Zxid, answers []Answer) error {
+// A copy of a member's directory that is simply started takes the connections of its original.
+const (
+	copyAdvice     = "If it is a copy, do not start it with these server lines"
+	etcdCopyAdvice = "If it is a copy, start it only with --force-new-cluster, a new --name and " +
+		"URLs of its own, while its original runs"
+)
+
+func checkAnswers(cfg *conf.Config, last proto.Zxid, answers []Answer) error {
+	q, ifCopy := &cfg.Quorum, copyAdvice
+	if cfg.Etcd.Member {
+		ifCopy = etcdCopyAdvice
+	}
 	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Compare(a.ID, b.ID) })
 	var withData quorum.Set
 	for _, a := range answers {
 		if a.HasLeader {
 			return fmt.Errorf("server %d has a leader, so a quorum is running. Nothing was "+
-				"changed. Start this server instead. If that ensemble has the wrong data, "+
-				"stop it first", a.ID)
+				"changed. If this is their member, start it instead. If that ensemble has the "+
+				"wrong data, stop it first. %s", a.ID, ifCopy)
 		}
 		if !a.NoData {
 			withData.Add(a.ID)
@@ -102,8 +113,8 @@ func checkAnswers(q *conf.Quorum, last proto.Zxid, answers []Answer) error {
 	withData.Add(q.ServerID)
 	if others != "" && q.Config.Verifier().HasQuorum(withData) {
 		return fmt.Errorf("this server is a quorum together with those that answer: %s. Nothing "+
-			"was changed. Start this server instead. If no leader is elected then, "+
-			"stop all servers", others)
+			"was changed. If this is their member, start it instead, and if no leader is elected "+
+			"then, stop all servers. %s", others, ifCopy)
 	}
 	for _, a := range answers {
 		if a.Zxid > last {

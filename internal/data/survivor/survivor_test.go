@@ -200,9 +200,25 @@ func TestOthersAnswer(t *testing.T) {
 		"is a quorum":         {{ID: 2}, {ID: 3}},
 		"the highest zxid":    {{ID: 2, Zxid: oldZxid + 1}},
 	} {
-		err := checkAnswers(&m.config().Quorum, oldZxid, answers)
+		err := checkAnswers(m.config(), oldZxid, answers)
 		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%+v: %v", answers, err)
+		}
+	}
+}
+
+func TestAdviceIsSafeForACopy(t *testing.T) {
+	cfg := newMember(t, false).config()
+	for isEtcdMember, want := range map[bool]string{
+		false: "If it is a copy, do not start it",
+		true:  "If it is a copy, start it only with --force-new-cluster",
+	} {
+		cfg.Etcd.Member = isEtcdMember
+		for _, answer := range []Answer{{ID: 2, HasLeader: true}, {ID: 2}} {
+			err := checkAnswers(cfg, oldZxid, []Answer{answer, {ID: 3}})
+			if !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("%+v: got %v, want %q", answer, err, want)
+			}
 		}
 	}
 }
