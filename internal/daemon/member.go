@@ -156,7 +156,7 @@ func (m *EtcdMember) run(ctx context.Context, s *server.Server, log *zap.Logger)
 	callers := make(chan quorum.PeerAddr, 1)
 	state := func() peerport.State {
 		state := peerport.State{Members: s.Members(), HasLeader: hasLeader(s)}
-		state.Describe = m.data.Describe
+		state.Self, state.Describe = m.data.Config.Quorum.ServerID, m.data.Describe
 		if m.data.ExpectsNoCallers(state.Members) {
 			state.Callers = callers
 		}

@@ -237,6 +237,9 @@ func TestForcedCopy(t *testing.T) {
 			startMembers(t, zebu, nil, original)
 			if c.members > 1 {
 				requireStartError(t, copied, zebu, "start it with --force-new-cluster")
+			} else if c.flags == nil {
+				startMembers(t, zebu, nil, copied)
+				copied.End(syscall.SIGTERM)
 			}
 			startMembers(t, zebu, force, copied)
 			detached := connectTo(t, copied.ClientURL, nil)

@@ -3,28 +3,42 @@ package etcdmember
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.uber.org/zap"
 
 	"zebu/internal/data/survivor"
+	"zebu/internal/etcd/peerport"
 	"zebu/proto"
 	"zebu/quorum"
 )
 
 // applyForce carries out --force-new-cluster. The flag acts once: if it is left in place, a later
 // start must not split the cluster that has grown again.
+//
+// Only a running original proves that the directory is a copy. The flags do not, because a member
+// may be behind a proxy, and --initial-* need not follow a 'member update'. So they count only at
+// the start at which the flag is new, and against a leader only together with a new name.
 func (m *Member) applyForce(ctx context.Context) (err error) {
-	force, relocated := m.flags.ForceNewCluster, m.isRelocated()
-	if relocated && !force && m.originalRuns(ctx) {
+	force := m.flags.ForceNewCluster
+	isNew := force && !m.state.Forced
+	listensElsewhere, hasOtherURLs := m.listensElsewhere(), m.hasOtherPeerURLs()
+	moved := listensElsewhere && hasOtherURLs
+	lastName := m.state.Members[m.self().ID].Name
+	renamed := lastName != "" && lastName != m.flags.Name
+	mayBeCopy := isNew || listensElsewhere || hasOtherURLs // other starts do not wait for an answer
+	isCopy := mayBeCopy && m.originalRuns(ctx)
+	switch {
+	case isCopy && force, isNew && moved && renamed:
+		err = m.detachCopy(ctx)
+	case isCopy && !m.Config.IsAlone(): // the two would take each other's connections
 		return fmt.Errorf("%s is a copy of the member that runs at %s. To run it as a cluster of "+
 			"its own, start it with --force-new-cluster", m.path(""), m.peerURL(m.self().Addrs[0]))
-	}
-	switch {
-	case force && relocated:
-		err = m.detachCopy(ctx)
 	case force == m.state.Forced:
 		if force && len(m.Config.Quorum.Config.Members) > 1 {
 			m.log.Warn("--force-new-cluster has no effect, because it acts only once on a data " +
@@ -34,7 +48,10 @@ func (m *Member) applyForce(ctx context.Context) (err error) {
 	case force && m.othersServe(ctx):
 		err = fmt.Errorf("the other members still run the cluster. If this is their member, start "+
 			"without the flag, or stop them first if you want only the data in %s. If it is a "+
-			"copy, keep the flag, and give it a name and peer URLs of its own", m.path(""))
+			"copy, keep the flag, and start its original first, or give the copy a new --name "+
+			"and another port in --listen-peer-urls and --initial-advertise-peer-urls", m.path(""))
+	case force && moved:
+		err = m.detachCopy(ctx)
 	case force:
 		err = m.removeOthers(ctx)
 	}
@@ -50,56 +67,78 @@ func (m *Member) self() *quorum.Member {
 	return q.Config.Member(q.ServerID)
 }
 
-// isRelocated reports whether the directory has been copied or moved: no flag has a peer URL of its
-// member, and its name or client URLs have changed. The first alone would prove nothing, because
-// the flags --initial-* need not follow a 'member update'.
-func (m *Member) isRelocated() bool {
-	f, self := m.flags, m.self()
-	urls := f.ListenPeer.StringSlice()
-	if f.HasPeerURLs {
-		urls = append(urls, f.AdvertisePeer.StringSlice()...)
-	}
-	isOwn := func(a quorum.PeerAddr) bool { return slices.Contains(self.Addrs, a) }
-	last, now := m.state.Members[self.ID], m.ownAttributes()
-	isUnchanged := last.Name == now.Name && slices.Equal(last.ClientURLs, now.ClientURLs)
-	return !isUnchanged && !slices.ContainsFunc(m.usableAddrs(urls), isOwn)
+// hasOtherPeerURLs reports whether the flags give peer URLs, and none of them is a stored one.
+func (m *Member) hasOtherPeerURLs() bool {
+	isStored := func(a quorum.PeerAddr) bool { return slices.Contains(m.self().Addrs, a) }
+	given := m.usableAddrs(m.flags.AdvertisePeer.StringSlice())
+	return m.flags.HasPeerURLs && !slices.ContainsFunc(given, isStored)
 }
 
-// originalTimeout is how long a relocated member waits for an answer from its old address.
+// listensElsewhere reports whether no listener can be at a stored peer URL.
+func (m *Member) listensElsewhere() bool {
+	for _, u := range m.flags.ListenPeer {
+		for _, a := range m.self().Addrs {
+			if u.Port() == strconv.Itoa(a.Quorum) && mayBeSameHost(u.Hostname(), a.Host) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// mayBeSameHost is false only for two different IP addresses. A name or a wildcard may be any.
+func mayBeSameHost(a, b string) bool {
+	x, y := net.ParseIP(a), net.ParseIP(b)
+	return x == nil || y == nil || x.IsUnspecified() || y.IsUnspecified() || x.Equal(y)
+}
+
+// originalTimeout is how long a member waits for an answer from its stored peer URL.
 const originalTimeout = time.Second
 
-// originalRuns reports whether another process runs as this member of a larger cluster. The two
-// would take each other's connections.
+// originalRuns reports whether another process runs as this member at the stored peer URL. It is
+// not an earlier process of this server, because the directory and the ports have been found free.
 func (m *Member) originalRuns(ctx context.Context) bool {
-	if m.Config.IsAlone() {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(ctx, originalTimeout)
 	defer cancel()
 	self := m.self()
-	answers, _ := m.ask(ctx, self.Addrs[:1])
-	c, _ := newestCluster(answers)
-	if c == nil || c.id != m.state.ClusterID {
+	answer, err := peerport.AskCluster(ctx, m.tls, self.Addrs[0])
+	// Another member answers if it has taken over the address, or shares a load balancer.
+	isSelf := answer.Self != nil && *answer.Self == self.ID
+	if err != nil || answer.ID != m.state.ClusterID || !isSelf {
 		return false
 	}
-	listed := c.config.Member(self.ID) // another member may have taken over the address
+	config, err := quorum.ParseConfig(answer.Config)
+	if err != nil {
+		return false
+	}
+	listed := config.Member(self.ID) // after a 'member update', the other process is the stale one
 	return listed != nil && slices.Contains(listed.Addrs, self.Addrs[0])
 }
 
-// detachCopy makes a relocated directory a cluster of its own. It connects to no other member. It
-// takes the peer URLs of the flags and a new cluster id, so that its later members cannot reach the
-// original cluster either.
+// detachCopy makes the directory a cluster of its own. It connects to no other member. It takes a
+// new cluster id, and the peer URLs of the flags if they give any, so that its later members cannot
+// reach the original cluster either.
 func (m *Member) detachCopy(ctx context.Context) error {
 	c, err := m.newCluster(types.URLsMap{m.flags.Name: m.flags.AdvertisePeer})
 	if err != nil {
 		return err
 	}
-	self, wasAlone := m.self(), m.Config.IsAlone()
-	c.config.Members[0].ID = self.ID
-	*self = c.config.Members[0] // a recovery stores this line
-	if wasAlone {               // a recovery may then change nothing
-		if err := m.Config.SaveAlone(m.Config.Quorum.Config.Version); err != nil {
-			return err
+	if c.id == m.state.ClusterID { // the flags are those with which the original was founded
+		c.id++
+	}
+	self := m.self()
+	message := "this cluster has a new id, but still the peer URLs of the original. Change them " +
+		"with 'etcdctl member update' before you add members"
+	if m.hasOtherPeerURLs() {
+		message = "the directory comes from a member with other peer URLs, so this cluster has a " +
+			"new id and the peer URLs of the flags"
+		wasAlone := m.Config.IsAlone()
+		c.config.Members[0].ID = self.ID
+		*self = c.config.Members[0] // a recovery stores this line
+		if wasAlone {               // a recovery may then change nothing
+			if err := m.Config.SaveAlone(m.Config.Quorum.Config.Version); err != nil {
+				return err
+			}
 		}
 	}
 	if err := m.removeOthers(ctx); err != nil {
@@ -107,8 +146,7 @@ func (m *Member) detachCopy(ctx context.Context) error {
 	}
 	m.state.ClusterID = c.id
 	m.state.Members = map[proto.ServerID]attributes{self.ID: m.ownAttributes()}
-	m.log.Warn("the directory comes from a member with other peer URLs, so this cluster has a new "+
-		"id and the peer URLs of the flags", zap.Stringer("peerURLs", m.flags.AdvertisePeer))
+	m.log.Warn(message, zap.String("peerURLs", strings.Join(m.peerURLs(m.self()), ",")))
 	return nil
 }
 

@@ -302,21 +302,3 @@ func TestAddedMemberWithTTLNodes(t *testing.T) {
 		t.Errorf("the id %x gives no session ids: %v", id, err)
 	}
 }
-
-func TestIsRelocated(t *testing.T) {
-	s := newSite(t)
-	m := must(s.open(s.all()))
-	m.Remember(map[proto.ServerID]string{1: m.EncodeAttributes()})
-	const listen, advertise = " --listen-peer-urls=http://0.0.0.0:1", " --initial-advertise-peer-urls=http://b:1"
-	for flags, want := range map[string]bool{
-		"--name=renamed":                                          false,
-		"--name=renamed" + listen:                                 false, // behind NAT
-		"--name=m1" + listen + advertise:                          false, // as after 'member update'
-		"--name=copy" + listen + advertise:                        true,
-		"--advertise-client-urls=http://b:2" + listen + advertise: true,
-	} {
-		if got := must(s.open(strings.Fields(flags)...)).isRelocated(); got != want {
-			t.Errorf("%s: %v, expected %v", flags, got, want)
-		}
-	}
-}

@@ -31,6 +31,7 @@ import (
 	"zebu/internal/sys/loglimit"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/sock"
+	"zebu/proto"
 	"zebu/quorum"
 )
 
@@ -60,11 +61,14 @@ type Cluster struct {
 	Config string `json:"config"` // in the format of [quorum.Config.String]
 	// HasLeader says whether the member leads or follows a leader. It is nil for earlier versions.
 	HasLeader *bool `json:"hasLeader,omitempty"`
+	// Self is the id of the member that answers. It is nil for earlier versions.
+	Self *proto.ServerID `json:"self,omitempty"`
 }
 
 // State is what the port needs to know about its member.
 type State struct {
 	Members   *quorum.Config // nil if the member belongs to no cluster yet
+	Self      proto.ServerID
 	HasLeader bool
 	// Describe returns one of Members for clients. It may be nil.
 	Describe func(*quorum.Member) *pb.Member
@@ -163,7 +167,8 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 	case path == clusterPath && state.Members == nil:
 		respond(c, http.StatusServiceUnavailable, "")
 	case path == clusterPath:
-		body, _ := json.Marshal(Cluster{p.clusterID, state.Members.String(), &state.HasLeader})
+		cluster := Cluster{p.clusterID, state.Members.String(), &state.HasLeader, &state.Self}
+		body, _ := json.Marshal(cluster)
 		respond(c, http.StatusOK, string(body))
 	case path == membersPath, path == versionPath:
 		p.serveEtcdRoute(c, r, state)
