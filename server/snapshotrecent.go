@@ -27,6 +27,9 @@ import (
 //   - There is none if the newest snapshot has all transactions.
 //   - It replaces the previous snapshot if that was an extra one of the same process.
 //   - There is none if the disk is nearly full.
+//
+// "zebu etcd" writes none. It has no such runbooks, and its own purge would soon remove logs from
+// which damaged keys can be rebuilt.
 
 // settleRate gives the wait before an extra snapshot: one second for so many bytes of the tree.
 const settleRate = 64 << 20
@@ -43,6 +46,9 @@ type extraSnapshot struct {
 
 // requestExtra asks for an extra snapshot, unless the newest snapshot has the state at z.
 func (s *snapshotter) requestExtra(z proto.Zxid) {
+	if s.env.Config.Etcd.Member {
+		return
+	}
 	if newest, ok := s.history.Store.LastSnapshot(); z > 0 && (!ok || newest.Zxid < z) {
 		s.extra.wanted, s.extra.since = true, s.env.Now()
 	}

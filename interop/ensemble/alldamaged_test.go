@@ -28,6 +28,8 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	onEach("grep -q /later $logs/version-2/log.*")
 	onEach("systemctl stop zebu")
 	onEach("LC_ALL=C sed -i s,/lost,/junk, $file")
+	// With the snapshot of the second start, no member would need the damaged log.
+	onEach("grep -l /lost /var/lib/zebu/version-2/snapshot.* | xargs -r rm")
 	onEach("systemctl start zebu")
 	onEach(`grep -q 'history of this server is damaged' "$OWN/log"`)
 
