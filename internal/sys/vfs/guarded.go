@@ -13,7 +13,8 @@ import (
 // root's on Linux. Then they refuse two kinds of links, and a link that appears meanwhile too:
 //
 //   - a symbolic link of another user, in a directory that others can change, if that user cannot
-//     write to its target. It may be any part of the path.
+//     write to its target. It may be any part of the path. A link to a directory is followed if
+//     the path continues to a directory to which that user can write.
 //   - a file with several hard links, in a directory that others can change, unless the file and
 //     the directory belong to the same user. This applies only to changes of the file itself.
 
@@ -32,6 +33,15 @@ func OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	}
 	writes := flag&(os.O_WRONLY|os.O_RDWR) != 0
 	return openChecked(name, flag, perm, linkChecks{dirs: true, hardLinks: writes})
+}
+
+// OpenForServer is [OpenFile] for a file that a server writes. As with [OS], its directory may be
+// behind any link.
+func OpenForServer(name string, flag int, perm fs.FileMode) (*os.File, error) {
+	if !checksLinks() {
+		return os.OpenFile(name, flag, perm)
+	}
+	return openChecked(name, flag, perm, linkChecks{hardLinks: true})
 }
 
 // WriteFile is [os.WriteFile] with the checks of [Guarded].
@@ -88,6 +98,18 @@ func CheckDir(name string) error {
 	return nil
 }
 
+// CheckRead returns an error if another user's link leads to a file that this user cannot read. It
+// is for files whose contents a command copies. It cannot protect from a link that appears later.
+func CheckRead(name string) error {
+	if !checksLinks() {
+		return nil
+	}
+	if err := checkRead(name); errors.Is(err, ErrForeignLink) {
+		return err
+	}
+	return nil
+}
+
 // CheckFiles returns an error if a directory, or one below it, has a link through which fsys
 // refuses to write. It is for libraries that open their files themselves. It cannot protect them
 // from a link that appears later.
@@ -113,10 +135,10 @@ type linkChecks struct{ dirs, hardLinks bool }
 
 func (s osFS) checks() linkChecks { return linkChecks{dirs: s.isGuarded, hardLinks: s.isGuarded} }
 
-func symlinkError(path, target string, owner uint32) error {
-	return fmt.Errorf("%w: %s belongs to user %d, who cannot write to its target %s. Remove the "+
+func symlinkError(path, target string, owner uint32, action string) error {
+	return fmt.Errorf("%w: %s belongs to user %d, who cannot %s its target %s. Remove the "+
 		"link. If you have made it, give it to root with 'chown -h'",
-		ErrForeignLink, path, owner, target)
+		ErrForeignLink, path, owner, action, target)
 }
 
 func hardLinkError(path string) error {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -44,6 +45,9 @@ func inDir(path string, perm fs.FileMode, use func(dir *handle) error) error {
 		return err
 	}
 	defer dir.close()
+	if err := dir.checkBehind(); err != nil {
+		return err
+	}
 	return use(dir)
 }
 
@@ -66,6 +70,42 @@ func checkFile(path string, checks linkChecks) error {
 		file.close()
 	}
 	return err
+}
+
+func checkRead(path string) error {
+	r := resolver{linkChecks: linkChecks{dirs: true}, onlyLists: true}
+	file, err := r.openPath(workDir, path, unix.O_PATH, 0)
+	if err != nil {
+		return err
+	}
+	defer file.close()
+	for _, link := range r.foreign {
+		if !link.permits(&file.stat, unix.S_IROTH) || !canReach(link, file.path) {
+			return symlinkError(link.path, link.target, link.uid, "read")
+		}
+	}
+	if file.stat.Mode&unix.S_IROTH != 0 {
+		return nil
+	}
+	r = resolver{linkChecks: linkChecks{dirs: true, hardLinks: true}, onlyLists: true}
+	again, err := r.openPath(workDir, path, unix.O_PATH, 0)
+	if err == nil {
+		again.close()
+	}
+	return err
+}
+
+// canReach reports whether the owner of a link may enter all directories above a file.
+func canReach(link foreignLink, path string) bool {
+	path, err := filepath.Abs(path)
+	for err == nil && path != "/" {
+		path = filepath.Dir(path)
+		var dir unix.Stat_t
+		if unix.Stat(path, &dir) != nil || !link.permits(&dir, unix.S_IXOTH) {
+			return false
+		}
+	}
+	return err == nil
 }
 
 func removeChecked(path string) error {

@@ -109,6 +109,14 @@ func TestLinksDoNotLeadToRootsFiles(t *testing.T) {
 		"out of the user's directory": func(s scene) string {
 			return s.link(s.users+"/../"+filepath.Base(s.roots), s.users+"/link") + "/file"
 		},
+		"past the user's directory": func(s scene) string {
+			s.must(errors.Join(os.Mkdir(s.roots+"/own", 0o755), os.Chown(s.roots+"/own", otherUser, 0)))
+			s.link(s.roots, s.users+"/mount")
+			return s.link("mount/own/..", s.users+"/link") + "/file"
+		},
+		"to the parent of root's directory": func(s scene) string {
+			return s.link(filepath.Dir(s.roots), s.users+"/link") + "/" + filepath.Base(s.roots) + "/file"
+		},
 		"behind root's link": func(s scene) string {
 			s.must(os.Symlink(s.link(s.roots, s.users+"/link")+"/file", s.users+"/first"))
 			return s.users + "/first"
@@ -144,6 +152,9 @@ func TestOrdinaryLinksWork(t *testing.T) {
 		"the user's own directory": func(s scene) string {
 			return s.link(s.users, s.users+"/link") + "/file"
 		},
+		"the user's directory on root's mount point": func(s scene) string {
+			return s.link(filepath.Dir(s.users), s.users+"/link") + "/" + filepath.Base(s.users) + "/file"
+		},
 		"root's link": func(s scene) string {
 			s.must(os.Symlink(s.roots, s.users+"/link"))
 			return s.users + "/link/file"
@@ -177,9 +188,10 @@ func TestServerChecksOnlyFiles(t *testing.T) {
 	s.must(s.spareRoot(func() error { return ReplaceFile(OS, s.users+"/epoch", nil) }))
 	link := s.link(s.roots+"/file", s.users+"/link")
 	for name, err := range map[string]error{
-		"OpenWrite":  closeAfter(OS.OpenWrite(link)),
-		"Lock":       closeAfter(OS.Lock(link)),
-		"CheckFiles": CheckFiles(OS, s.users),
+		"OpenWrite":     closeAfter(OS.OpenWrite(link)),
+		"Lock":          closeAfter(OS.Lock(link)),
+		"CheckFiles":    CheckFiles(OS, s.users),
+		"OpenForServer": closeAfter(OpenForServer(link, os.O_WRONLY|os.O_APPEND, 0)),
 	} {
 		if !errors.Is(err, ErrForeignLink) {
 			t.Errorf("%s: got %v, want %v", name, err, ErrForeignLink)
@@ -187,6 +199,7 @@ func TestServerChecksOnlyFiles(t *testing.T) {
 	}
 	dataDir := s.link(s.roots, s.users+"/data")
 	s.must(overwrite(OS.OpenWrite(dataDir + "/file")))
+	s.must(closeAfter(OpenForServer(dataDir+"/file", os.O_WRONLY, 0)))
 	s.must(CheckFiles(OS, dataDir))
 	if err := CheckDir(dataDir + "/missing"); !errors.Is(err, ErrForeignLink) {
 		t.Errorf("CheckDir: got %v, want %v", err, ErrForeignLink)
@@ -215,5 +228,36 @@ func TestLoopOfLinks(t *testing.T) {
 	s := newScene(t)
 	if err := WriteFile(s.link("loop", s.users+"/loop"), nil, 0o600); !errors.Is(err, syscall.ELOOP) {
 		t.Errorf("got %v, want %v", err, syscall.ELOOP)
+	}
+}
+
+func TestCheckRead(t *testing.T) {
+	for _, c := range []struct {
+		dir, file fs.FileMode
+		gid       int
+		want      error
+	}{
+		{0o755, 0o644, 0, nil},
+		{0o755, 0o640, otherUser, nil},
+		{0o755, 0o640, 0, ErrForeignLink},
+		{0o700, 0o644, 0, ErrForeignLink},
+	} {
+		s := newScene(t)
+		file := s.roots + "/file"
+		s.must(errors.Join(os.Chmod(filepath.Dir(s.roots), 0o755), os.Chmod(s.roots, c.dir),
+			os.Chmod(file, c.file), os.Chown(file, 0, c.gid), CheckRead(file)))
+		toFile, toDir := s.link(file, s.users+"/link"), s.link(s.roots, s.users+"/dir")
+		for _, path := range []string{toFile, toDir + "/file"} {
+			if err := CheckRead(path); !errors.Is(err, c.want) {
+				t.Errorf("%s with %+v: got %v", path, c, err)
+			}
+		}
+	}
+	s := newScene(t)
+	s.must(os.WriteFile(s.users+"/of root", nil, 0o600))
+	s.must(CheckRead(s.link(s.users, s.users+"/own") + "/of root"))
+	s.must(os.Link(s.roots+"/file", s.users+"/hard"))
+	if err := CheckRead(s.users + "/hard"); !errors.Is(err, ErrForeignLink) {
+		t.Errorf("hard link: got %v, want %v", err, ErrForeignLink)
 	}
 }

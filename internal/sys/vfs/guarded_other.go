@@ -21,6 +21,7 @@ func removeChecked(string) error                { return errors.ErrUnsupported }
 func removeAllChecked(string) error             { return errors.ErrUnsupported }
 func renameChecked(string, string) error        { return errors.ErrUnsupported }
 func checkDir(string) error                     { return errors.ErrUnsupported }
+func checkRead(string) error                    { return errors.ErrUnsupported }
 func checkFile(string, linkChecks) error        { return errors.ErrUnsupported }
 
 // Chown is [os.Lchown].

@@ -3,9 +3,12 @@ package vfs
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -20,6 +23,36 @@ type handle struct {
 	fd   int
 	path string // for errors
 	stat unix.Stat_t
+	// behind has the links of other users that have led to this directory, although their owners
+	// can write neither to it nor to a directory on the way from their targets. Nothing may be
+	// opened or changed in it, but the path may continue to a directory of those users.
+	behind []foreignLink
+}
+
+// foreignLink is a symbolic link of another user, in a directory that others than root can change.
+type foreignLink struct {
+	path, target string
+	uid, gid     uint32
+}
+
+func (l foreignLink) refuse() error { return symlinkError(l.path, l.target, l.uid, "write to") }
+
+// permits reports whether the owner of the link has a right to a file, such as S_IROTH.
+func (l foreignLink) permits(file *unix.Stat_t, right uint32) bool {
+	return file.Uid == l.uid || file.Mode&right != 0 ||
+		(file.Mode&(right<<3) != 0 && l.isInGroup(file.Gid))
+}
+
+func (l foreignLink) isInGroup(gid uint32) bool {
+	if gid == l.gid {
+		return true
+	}
+	owner, err := user.LookupId(fmt.Sprint(l.uid))
+	if err != nil {
+		return false
+	}
+	groups, _ := owner.GroupIds() // after an error, there are none
+	return slices.Contains(groups, fmt.Sprint(gid))
 }
 
 // workDir is where relative paths begin. It is never closed.
@@ -60,11 +93,22 @@ func (h *handle) isShared() bool {
 }
 
 // isWritableFor reports whether the owner of a link can change all of h without root's help.
-func (h *handle) isWritableFor(link *handle) bool {
-	groupWrites := h.stat.Gid == link.stat.Gid && h.stat.Mode&unix.S_IWGRP != 0
-	othersWrite := groupWrites || h.stat.Mode&unix.S_IWOTH != 0
+func (h *handle) isWritableFor(link foreignLink) bool {
 	isSticky := h.stat.Mode&unix.S_ISVTX != 0
-	return h.stat.Uid == link.stat.Uid || (othersWrite && !isSticky)
+	return h.stat.Uid == link.uid || (!isSticky && link.permits(&h.stat, unix.S_IWOTH))
+}
+
+// addBehind notes links that have led to a directory.
+func (h *handle) addBehind(links ...foreignLink) {
+	h.behind = slices.DeleteFunc(append(h.behind, links...), h.isWritableFor)
+}
+
+// checkBehind returns an error if a directory must not be changed.
+func (h *handle) checkBehind() error {
+	if len(h.behind) > 0 {
+		return h.behind[0].refuse()
+	}
+	return nil
 }
 
 // isProc reports whether h is in /proc. Only the kernel can follow a link such as /proc/self/fd/1.
@@ -97,11 +141,15 @@ func split(path string) (dir, name string) {
 type resolver struct {
 	linkChecks
 	links int // how many it has followed
+	// If onlyLists is set, foreign gets the links that would need a check of the file itself.
+	onlyLists bool
+	foreign   []foreignLink
 }
 
 const dirFlags = unix.O_PATH | unix.O_DIRECTORY
 
-// openDir opens a directory. If perm is not 0, it creates the missing ones.
+// openDir opens a directory. If perm is not 0, it creates the missing ones. The caller must use
+// checkBehind before it changes the directory.
 func (r *resolver) openDir(from *handle, path string, perm fs.FileMode) (*handle, error) {
 	if !r.dirs {
 		return from.open(path, dirFlags, 0)
@@ -116,6 +164,9 @@ func (r *resolver) openDir(from *handle, path string, perm fs.FileMode) (*handle
 	}
 	for name := range strings.FieldsFuncSeq(path, func(c rune) bool { return c == '/' }) {
 		next, err := r.openEntry(dir, name, dirFlags, 0)
+		if errors.Is(err, unix.ENOENT) {
+			err = cmp.Or(dir.checkBehind(), err)
+		}
 		if perm != 0 && errors.Is(err, unix.ENOENT) {
 			err = retry(func() error { return unix.Mkdirat(dir.fd, name, uint32(perm.Perm())) })
 			if err == nil || errors.Is(err, unix.EEXIST) {
@@ -126,6 +177,7 @@ func (r *resolver) openDir(from *handle, path string, perm fs.FileMode) (*handle
 		if err != nil {
 			return nil, err
 		}
+		next.addBehind(dir.behind...)
 		dir = next
 	}
 	return dir, nil
@@ -133,6 +185,9 @@ func (r *resolver) openDir(from *handle, path string, perm fs.FileMode) (*handle
 
 // openPath opens a file. flag must not have O_TRUNC, which would act before the checks.
 func (r *resolver) openPath(from *handle, path string, flag int, perm fs.FileMode) (*handle, error) {
+	if flag == dirFlags {
+		return r.openDir(from, path, 0)
+	}
 	parent, name := split(path)
 	if strings.HasSuffix(path, "/") {
 		parent, name = path, "."
@@ -142,6 +197,11 @@ func (r *resolver) openPath(from *handle, path string, flag int, perm fs.FileMod
 		return nil, err
 	}
 	defer dir.close()
+	if r.onlyLists {
+		r.foreign = append(r.foreign, dir.behind...)
+	} else if err := dir.checkBehind(); err != nil {
+		return nil, err
+	}
 	return r.openEntry(dir, name, flag, perm)
 }
 
@@ -188,28 +248,41 @@ func (r *resolver) follow(dir, link *handle, flag int, perm fs.FileMode) (*handl
 	if link.stat.Uid == 0 || !dir.isShared() {
 		return r.openPath(dir, target, flag, perm)
 	}
+	foreign := foreignLink{link.path, target, link.stat.Uid, link.stat.Gid}
+	if r.onlyLists && flag != dirFlags {
+		r.foreign = append(r.foreign, foreign)
+		return r.openPath(dir, target, flag, perm)
+	}
 	// The first attempt only looks, because opening a device or a pipe has effects.
-	probe, err := r.openForeign(dir, link, target, unix.O_PATH)
-	if errors.Is(err, unix.ENOENT) && flag&os.O_CREATE != 0 {
-		err = symlinkError(link.path, target, link.stat.Uid)
+	if flag != dirFlags {
+		probe, err := r.openForeign(dir, foreign, unix.O_PATH)
+		if errors.Is(err, unix.ENOENT) && flag&os.O_CREATE != 0 {
+			err = foreign.refuse()
+		}
+		if err != nil {
+			return nil, err
+		}
+		probe.close()
 	}
-	if err != nil {
-		return nil, err
-	}
-	probe.close()
 	// The kernel has its own rule for directories such as /tmp: fs.protected_symlinks.
 	if err := unix.Fstatat(dir.fd, name, new(unix.Stat_t), 0); errors.Is(err, unix.EACCES) {
-		return nil, err
+		return nil, fmt.Errorf("%w: %s: %w", ErrForeignLink, link.path, err)
 	}
-	return r.openForeign(dir, link, target, flag&^os.O_CREATE)
+	return r.openForeign(dir, foreign, flag&^os.O_CREATE)
 }
 
-// openForeign opens the target of another user's link, if that user can write to it.
-func (r *resolver) openForeign(dir, link *handle, target string, flag int) (*handle, error) {
-	file, err := r.openPath(dir, target, flag, 0)
-	if err == nil && !file.isWritableFor(link) {
+// openForeign opens the target of another user's link, if that user can write to it. For a
+// directory on the way, the rest of the path decides.
+func (r *resolver) openForeign(dir *handle, link foreignLink, flag int) (*handle, error) {
+	file, err := r.openPath(dir, link.target, flag, 0)
+	switch {
+	case err != nil:
+		return nil, err
+	case flag == dirFlags:
+		file.addBehind(link)
+	case !file.isWritableFor(link):
 		file.close()
-		return nil, symlinkError(link.path, target, link.stat.Uid)
+		return nil, link.refuse()
 	}
-	return file, err
+	return file, nil
 }
