@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"zebu/internal/sys/vfs"
 )
 
 // FileOptions describe a file for the audit log.
@@ -32,7 +34,7 @@ type file struct {
 }
 
 func (f *file) open() error {
-	out, err := os.OpenFile(f.Path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
+	out, err := vfs.OpenForServer(f.Path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
 	if err != nil {
 		return err
 	}
