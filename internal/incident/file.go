@@ -95,12 +95,15 @@ func AddToFile(dir string, in Incident) error {
 	var entries []*entry
 	add := func(in *Incident) { entries = append(entries, &entry{Incident: in.trimmed()}) }
 	path := filepath.Join(dir, FileName)
+	if err := vfs.CheckRead(path); err != nil {
+		return err
+	}
 	if _, err := scan(vfs.OS, path, add); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	in.Time = now()
 	add(&in)
-	return vfs.Replace(vfs.OS, vfs.Replacement{
+	return vfs.Replace(vfs.Guarded, vfs.Replacement{
 		Path:  path,
 		Write: func(to vfs.File) error { return encode(to, entries) },
 	})

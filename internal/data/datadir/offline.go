@@ -252,7 +252,11 @@ func (o *Offline) writeState(dir string) (err error) {
 
 // copyID copies the file myid if it exists.
 func (o *Offline) copyID(dir string) error {
-	b, err := os.ReadFile(filepath.Join(o.cfg.DataDir, "myid"))
+	path := filepath.Join(o.cfg.DataDir, "myid")
+	if err := vfs.CheckRead(path); err != nil {
+		return err
+	}
+	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

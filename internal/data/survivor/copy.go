@@ -38,7 +38,7 @@ func copyHistory(ctx context.Context, from, to string) error {
 		switch {
 		case strings.HasPrefix(name, "replaced."), strings.HasPrefix(name, "damaged."):
 		case strings.HasPrefix(name, "snapshot."), slices.Contains(oldLogs, name):
-			err = os.Symlink(source, target)
+			err = errors.Join(vfs.CheckRead(source), os.Symlink(source, target))
 		default:
 			err = copyAll(ctx, source, target)
 		}

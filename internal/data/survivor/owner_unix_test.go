@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -76,5 +77,43 @@ func TestRootFollowsNoLink(t *testing.T) {
 		if want := "for root -rw------- 0"; got != want {
 			t.Errorf("%s links: root's file is %q, want %q", kind, got, want)
 		}
+	}
+}
+
+// TestRootCopiesNoPrivateConfiguration makes zoo.cfg the user's link to a file of root.
+func TestRootCopiesNoPrivateConfiguration(t *testing.T) {
+	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
+		t.Skip("only root on Linux checks links")
+	}
+	const user = 4711
+	for mode, want := range map[fs.FileMode]error{0o600: vfs.ErrForeignLink, 0o644: nil} {
+		m, roots := newMember(t, false), t.TempDir()
+		cfg, target := m.config(), filepath.Join(roots, "zoo.cfg")
+		must(t, errors.Join(os.Chmod(filepath.Dir(roots), 0o755), os.Chmod(roots, 0o755),
+			os.Rename(cfg.File, target), os.Chmod(target, mode), os.Symlink(target, cfg.File),
+			vfs.ChownAll(m.dir, user, user)))
+		if _, err := Recover(t.Context(), cfg, Options{}); !errors.Is(err, want) {
+			t.Errorf("mode %v: got %v, want %v", mode, err, want)
+		}
+	}
+}
+
+// TestRootRecoversOnItsMountPoint makes dataDir the user's link to a directory of root, in which
+// only version-2 belongs to the user.
+func TestRootRecoversOnItsMountPoint(t *testing.T) {
+	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
+		t.Skip("only root on Linux checks links")
+	}
+	const user = 4711
+	m, mount := newMember(t, false), filepath.Join(t.TempDir(), "mount")
+	cfg := m.config()
+	must(t, errors.Join(os.Rename(cfg.DataDir, mount), os.Symlink(mount, cfg.DataDir),
+		vfs.ChownAll(m.dir, user, user), vfs.ChownAll(mount+"/version-2", user, user)))
+	before, err := vfs.OS.ReadDir(mount)
+	must(t, err)
+	_, err = Recover(t.Context(), cfg, Options{})
+	must(t, err)
+	if after, _ := vfs.OS.ReadDir(mount); !slices.Equal(before, after) {
+		t.Errorf("root's directory has %v, want %v", after, before)
 	}
 }

@@ -135,6 +135,9 @@ func (j *job) open() (err error) {
 	if err := inuse.Check(j.cfg.DataDir, j.cfg.DataLogDir); err != nil {
 		return err
 	}
+	if err := j.checkConfigLinks(); err != nil {
+		return err
+	}
 	opt := datadir.StorageOptions(j.cfg, j.Log)
 	opt.FS, opt.AutoCreateDir, opt.Recovering = vfs.ReadOnly(vfs.Guarded), false, true
 	j.store, err = storage.Open(opt)
@@ -143,6 +146,16 @@ func (j *job) open() (err error) {
 	}
 	j.snapDir, j.logDir = j.store.Dirs()
 	return nil
+}
+
+// checkConfigLinks keeps root from giving the server's user the copy of a private file. A member of
+// "zebu etcd" also writes its configuration to the data directory.
+func (j *job) checkConfigLinks() error {
+	err := vfs.CheckRead(j.cfg.File)
+	if err == nil && j.cfg.Etcd.Member {
+		return vfs.CheckDir(filepath.Dir(j.cfg.File))
+	}
+	return err
 }
 
 // isDone reports whether the server is alone, and has written its history alone.
