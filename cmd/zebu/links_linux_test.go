@@ -24,7 +24,9 @@ func TestRootFollowsNoLinkToItsDirectory(t *testing.T) {
 		roots.Snapshot()
 	}
 	link, config := filepath.Join(users, "data"), filepath.Join(users, "zoo.cfg")
-	err := errors.Join(os.Symlink(roots.Path, link), vfs.ChownAll(users, user, user),
+	data := filepath.Join(users, "1", "data")
+	err := errors.Join(os.Symlink(roots.Path, link), os.MkdirAll(data, 0o755),
+		os.Symlink(t.TempDir(), filepath.Join(data, "version-2")), vfs.ChownAll(users, user, user),
 		os.WriteFile(config, []byte("clientPort=2181\ndataDir="+link), 0o600))
 	if err != nil {
 		t.Fatal(err)
@@ -34,6 +36,7 @@ func TestRootFollowsNoLinkToItsDirectory(t *testing.T) {
 		{"datadir", "for-zookeeper", "--config", config, filepath.Join(users, "new")},
 		{"datadir", "from-etcd", "--config", config, config, filepath.Join(link, "new")},
 		{"ensemble", "--dir", link},
+		{"ensemble", "--dir", users},
 	} {
 		out, code := run(t, args...)
 		if code == 0 || !strings.Contains(out, vfs.ErrForeignLink.Error()) {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+
+	"zebu/internal/sys/vfs"
 )
 
 // execute replaces the process, so that the command gets the container's signals.
@@ -46,6 +48,9 @@ func giveTo(u user, dirs []string) error {
 }
 
 func giveTree(u user, dir string) error {
+	if err := vfs.CheckDir(dir); err != nil {
+		return err
+	}
 	root, err := os.OpenRoot(dir) // no link leads out of it
 	if err != nil {
 		return err

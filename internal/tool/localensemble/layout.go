@@ -183,6 +183,12 @@ func (l *layout) write() error {
 		if err := vfs.MkdirAll(l.data(id), 0o750); err != nil {
 			return err
 		}
+		// The server itself follows all links to directories.
+		versionDir := filepath.Join(l.data(id), "version-2")
+		err := errors.Join(vfs.CheckDir(versionDir), vfs.CheckFiles(vfs.Guarded, versionDir))
+		if err != nil {
+			return err
+		}
 		myid := filepath.Join(l.data(id), "myid")
 		if err := vfs.WriteFile(myid, fmt.Appendln(nil, id), 0o640); err != nil {
 			return err
