@@ -25,10 +25,12 @@ func TestMain(m *testing.M) {
 }
 
 // fakeZebu prints its arguments and the flags in its environment. If the configuration file
-// contains the word "wait", it then waits for SIGTERM. The real zebu handles 'zebu config',
-// 'zebu status' and 'zebu datadir check-stopped', because the scripts need their results.
+// contains the word "wait", it then waits for SIGTERM. The real zebu handles the commands whose
+// results the scripts need.
 const fakeZebu = `#!/usr/bin/env bash
-if [[ $1 == config || $1 == status || $2 == check-stopped ]]; then exec "$REAL_ZEBU" "$@"; fi
+case "$1 $2" in
+config\ * | status\ * | launch\ * | *\ check-stopped | *\ initialize) exec "$REAL_ZEBU" "$@" ;;
+esac
 printf 'arg<%s>\n' "$@"
 echo "env<${SERVER_JVMFLAGS:-}><${JVMFLAGS:-}>"
 if grep -q wait "${!#}" 2>/dev/null; then

@@ -64,14 +64,10 @@ for dir in "$datadir" "$logdir"; do
 		exit 1
 	fi
 done
-for dir in "$datadir" "$logdir"; do
-	rm -rf "${dir:?}/myid" "${dir:?}/version-2"
-	mkdir -p "$dir/version-2"
-done
+# Unlike the shell, zebu does not follow the links of other users when it runs as root.
+"$ZEBU" datadir initialize -- "$datadir" "$logdir" ${myid:+"$myid"}
 if [[ -n $myid ]]; then
-	echo "$myid" >"$datadir/myid"
 	echo "myid is $myid."
 else
 	echo "No myid was written. A member of an ensemble needs $datadir/myid."
 fi
-touch "$datadir/initialize"

@@ -54,16 +54,21 @@ start() {
 	# The file is not emptied, because it can have the audit log.
 	local old=0
 	if [[ -f $OUT && -r $OUT ]]; then old=$(wc -c <"$OUT"); fi
-	nohup "${COMMAND[@]}" >>"$OUT" 2>&1 </dev/null &
-	echo -n $! >"$ZOOPIDFILE"
+	if [[ $EUID == 0 ]]; then
+		# The shell would write through the links of other users.
+		"$ZEBU" launch -- "$ZOOPIDFILE" "$OUT" nohup "${COMMAND[@]}" </dev/null &
+	else
+		nohup "${COMMAND[@]}" >>"$OUT" 2>&1 </dev/null &
+		echo -n $! >"$ZOOPIDFILE"
+	fi
 	# A server that cannot start exits within a second. ZooKeeper's script waits as long.
 	sleep 1
-	if running; then
+	if kill -0 $! 2>/dev/null; then
 		echo STARTED
 	else
 		echo FAILED TO START
 		rm -f "$ZOOPIDFILE"
-		tail -c "+$((old + 1))" "$OUT" | tail -n 20 >&2 || true
+		tail -c "+$((old + 1))" "$OUT" 2>/dev/null | tail -n 20 >&2 || true
 		exit 1
 	fi
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/data/inuse"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/tool/connect"
 	"zebu/internal/tool/dump"
 	"zebu/storage"
@@ -20,7 +22,7 @@ func newDatadirCommand() *cobra.Command {
 		Short: "Clean up or convert data directories",
 	}
 	cmd.AddCommand(newPurgeCommand(), newForZooKeeperCommand(), newFromEtcdCommand(),
-		newCheckStoppedCommand())
+		newCheckStoppedCommand(), newInitializeCommand())
 	return cmd
 }
 
@@ -31,6 +33,22 @@ func newCheckStoppedCommand() *cobra.Command {
 		Hidden: true, // only zkServer-initialize.sh uses it
 		Args:   arguments(1, 1, "DIR"),
 		RunE:   func(_ *cobra.Command, args []string) error { return inuse.Check(args[0]) },
+	}
+}
+
+func newInitializeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "initialize DIR LOGDIR [MYID]",
+		Short:  "Replace the data of a server with empty directories",
+		Hidden: true, // only zkServer-initialize.sh uses it
+		Args:   arguments(2, 3, "DIR LOGDIR [MYID]"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			id := ""
+			if len(args) > 2 {
+				id = args[2]
+			}
+			return datadir.Initialize(args[0], args[1], id)
+		},
 	}
 }
 
@@ -176,6 +194,11 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 				}
 				opt = storage.DefaultOptions(cfg.DataDir)
 				opt.LogDir = cmp.Or(cfg.DataLogDir, cfg.DataDir)
+			}
+			for _, dir := range []string{opt.DataDir, opt.LogDir} {
+				if err := vfs.CheckDir(datadir.VersionDir(dir)); err != nil && !dryRun {
+					return err
+				}
 			}
 			return dump.Purge(output.results(cmd), opt, keep, dryRun)
 		},

@@ -32,6 +32,8 @@ var (
 		"help":      "is for people",
 
 		"datadir check-stopped": "has only an exit code, for a script",
+		"datadir initialize":    "has only an exit code, for a script",
+		"launch":                "runs another command",
 	}
 	deletesNothing = map[string]string{
 		"history":     "prints deletions",
