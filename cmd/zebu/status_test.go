@@ -91,7 +91,8 @@ func TestStatusShowsExpiry(t *testing.T) {
 	})
 	files := certstest.Dir(t, certstest.Client(t, root, "joe"), root)
 	for mntr, want := range map[string]string{
-		tooltest.ApacheMntr: "ADDR 3 - - warning: ADDR: a certificate expires within 14 days",
+		tooltest.ApacheMntr:           "ADDR 3 - - warning: ADDR: a certificate expires within 14 days",
+		"zk_tls_expires_in_days\t0\n": "ADDR 0 - - warning: ADDR: a certificate expires within 24 hours",
 		"zk_tls_expires_in_days\t-1\nzk_quorum_tls_enabled\t0\nzk_quorum_plain_text_peer_ids\t1,3\n": "ADDR -1 false 1,3 " +
 			"warning: ADDR: a certificate has expired",
 	} {

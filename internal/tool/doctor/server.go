@@ -149,9 +149,10 @@ func (all *findings) checkCertificates(s *Server) {
 	case days < 0:
 		all.add(certificateExpiry, "a certificate of %s has expired", s.Addr)
 	case isCounted && overdue == 0:
+	case days == 0:
+		all.add(certificateExpiry, "a certificate of %s expires within 24 hours", s.Addr)
 	case days < expiryWarningDays:
-		all.add(certificateExpiry, "a certificate of %s expires within %d days", s.Addr,
-			max(2, days+1))
+		all.add(certificateExpiry, "a certificate of %s expires within %d days", s.Addr, days+1)
 	}
 }
 

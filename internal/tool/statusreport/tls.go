@@ -70,6 +70,8 @@ func (t *tlsStatus) warning() string {
 		return ""
 	case t.ExpiresInDays < 0:
 		return "a certificate has expired"
+	case t.ExpiresInDays == 0:
+		return "a certificate expires within 24 hours"
 	}
 	return fmt.Sprintf("a certificate expires within %d days", expiryWarningDays)
 }
