@@ -39,7 +39,8 @@
 // # The end of sequence numbers
 //
 // A directory has sequence numbers for 2^31-1 children. After them, locks, elections, semaphores,
-// the Put of queues and [Sequence] return an error. docs/recipes.md says how to go on.
+// the Put of queues, a Take that has to wait, and [Sequence] return an error.
+// docs/recipes.md says how to go on.
 //
 // # Layouts
 //

@@ -10,7 +10,8 @@ const ensembleHelp = `Run several servers as an ensemble on the loopback address
 its own process. Ctrl-C or SIGTERM stops them all. Use this to test clients and
 failures. In production, run each server on its own machine.
 
-The command prints the connect string and each change of a server's role. It reads
+Each server has a port for ZooKeeper's clients and one for etcd's. The command prints
+the connect string, the etcd endpoints and each change of a server's role. It reads
 these commands from standard input. N is the number of a server, or "leader":
 
   status     show role, zxid, lag and load of every server, like 'zebu status'
@@ -34,7 +35,11 @@ again with the same DIR, it uses the same data, the same number of servers and, 
 they are free, the same ports. The ports are consecutive. Without --base-port they
 start at 2181, or at the first of 2281, 2381, ... from which all ports are free. As
 for 'zebu server', the environment variable SERVER_JVMFLAGS sets Java system
-properties (-Dname=value) for all servers.`
+properties (-Dname=value) for all servers.
+
+The client ports come first, then the quorum ports, the election ports and the etcd
+ports. So three servers from 2181 serve etcd's clients on 2190 to 2192. A standalone
+server has only two ports: 2181, and 2182 for etcd's clients.`
 
 func newEnsembleCommand() *cobra.Command {
 	var o localensemble.Options
