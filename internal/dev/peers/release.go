@@ -15,6 +15,7 @@ type Release struct{ Version, Commit string }
 var Releases = []Release{
 	{"0.1.0", "684963d3c5e788297c2d23e771d3523716593635"},
 	{"0.2.0", "807bde7aca6e897723b9758bcc948435ff2fde0a"},
+	{"0.3.0", "a93f458946e5eb5d6433603a6652089d1878c17e"},
 }
 
 // PreviousZebu returns zebu 0.1.0.
