@@ -23,12 +23,13 @@ func (r *Report) Roster() *roster.Roster {
 
 // summaryText returns the answer to srvr.
 func (r *Report) summaryText() string {
-	if !r.Server().Serving {
-		return notServing
-	}
 	var text strings.Builder
 	w := bufio.NewWriter(&text)
-	r.srvr(w)
+	if r.Server().Serving {
+		r.srvr(w)
+	} else {
+		r.writeNotServing(w, "srvr")
+	}
 	_ = w.Flush() // it writes to memory
 	return text.String()
 }
