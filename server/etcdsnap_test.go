@@ -253,7 +253,18 @@ func TestKeysThatTheLeaderLacks(t *testing.T) {
 			b.start()
 			a.put("new")
 			c.start()
-			requireSameKeys("first new", a, b, c)
+			requireSameKeys("first new", a, b)
+			if !inLog {
+				requireSameKeys("first new", c)
+				return
+			}
+			// Its log shows that the put was committed, so it keeps the old keys.
+			wait.Until(t, "the leader's keys", func() bool {
+				return c.s.loop.role.Load().serving && c.keys() == "first new"
+			})
+			if kept, err := c.s.snapshots.history.Keys.ReplacedDirs(); len(kept) != 1 {
+				t.Errorf("got the old keys %v (%v), want one directory", kept, err)
+			}
 		})
 	}
 }
