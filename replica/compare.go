@@ -69,7 +69,7 @@ func (m *Member) mustAskForSnapshot() bool {
 	return m.keys.WantsSnapshot(leader)
 }
 
-// admitSnapshot returns an error if the members differ, and the leader's state may be the wrong one.
+// admitSnapshot returns an error if the members differ, and the leader's state may be wrong.
 //
 // An empty member takes any tree. That is how an operator chooses one. It does not take any keys,
 // because members that differ serve none, so that nothing presses for a choice.

@@ -71,8 +71,8 @@ func (t *treeReport) problem() string {
 	return ""
 }
 
-// reportDiverged reports the files of a tree that was replaced, until the operator has removed them.
-// The repair itself is over too soon for anyone to notice it. It reports whether there are any.
+// reportDiverged reports the files of a tree that was replaced, until the operator has removed
+// them. The repair itself is over too soon for anyone to notice. It reports whether there are any.
 func reportDiverged(e *env.Env, h *persist.History) bool {
 	problem := ""
 	if kept := h.DivergedFiles(); len(kept) > 0 {

@@ -15,8 +15,8 @@ import (
 )
 
 // ZooKeeper writes a snapshot at a start and when it begins to lead. Runbooks rely on that: they
-// copy only the newest snapshot and the newest log, or keep only a few of each. A start begins a new
-// log, so without such a snapshot these files would lack the earlier writes.
+// copy only the newest snapshot and the newest log, or keep only a few of each. A start begins a
+// new log, so without such a snapshot these files would lack the earlier writes.
 //
 // zebu writes an extra snapshot on the same occasions, and after a truncation, which also begins a
 // new log. It must cost neither time in an election nor much space:

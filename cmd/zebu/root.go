@@ -38,7 +38,8 @@ API.`,
 		newRecoverCommand(), newCopyCommand())
 	addGroup(root, "Work with a server's files", newHistoryCommand(), newTxnlogCommand(),
 		newSnapshotCommand(), newDatadirCommand())
-	addGroup(root, aboutGroup, newVersionCommand(), newEntrypointCommand(), newLaunchCommand(), newJavaClassCommand())
+	addGroup(root, aboutGroup, newVersionCommand(), newEntrypointCommand(), newLaunchCommand(),
+		newJavaClassCommand())
 	addGroup(root, "Try, learn and test", newEnsembleCommand(), newLabCommand(), newSimCommand())
 	acceptDurations(root)
 	addHelp(root)

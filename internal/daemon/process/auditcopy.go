@@ -15,9 +15,9 @@ import (
 // auditCopyName is the name that ZooKeeper's logback.xml gives to the audit log.
 const auditCopyName = "zookeeper_audit.log"
 
-// keepAuditLines returns the logger for a server. The start scripts of ZooKeeper and Kafka empty the
-// file with a server's output at each start. If the audit lines are in such a file, the logger also
-// writes them into the directory that these scripts name for logs.
+// keepAuditLines returns the logger for a server. The start scripts of ZooKeeper and Kafka empty
+// the file with a server's output at each start. If the audit lines are in such a file, the logger
+// also writes them into the directory that these scripts name for logs.
 func keepAuditLines(log *zap.Logger, cfg *conf.Config, out *os.File) *zap.Logger {
 	if !cfg.Audit || cfg.AuditFile.Path != "" || !isOverwritten(out) {
 		return log

@@ -184,7 +184,9 @@ func (r *resolver) openDir(from *handle, path string, perm fs.FileMode) (*handle
 }
 
 // openPath opens a file. flag must not have O_TRUNC, which would act before the checks.
-func (r *resolver) openPath(from *handle, path string, flag int, perm fs.FileMode) (*handle, error) {
+func (r *resolver) openPath(
+	from *handle, path string, flag int, perm fs.FileMode,
+) (*handle, error) {
 	if flag == dirFlags {
 		return r.openDir(from, path, 0)
 	}
@@ -206,7 +208,9 @@ func (r *resolver) openPath(from *handle, path string, flag int, perm fs.FileMod
 }
 
 // openEntry opens a name in a directory.
-func (r *resolver) openEntry(dir *handle, name string, flag int, perm fs.FileMode) (*handle, error) {
+func (r *resolver) openEntry(
+	dir *handle, name string, flag int, perm fs.FileMode,
+) (*handle, error) {
 	if flag&os.O_EXCL != 0 {
 		return dir.open(name, flag, perm) // it follows no link
 	}
