@@ -69,7 +69,12 @@ func TestMigrateOneVoter(t *testing.T) {
 		_, err := c.MemberPromote(ctx, id)
 		return err
 	})
-	awaitMembers(t, c, all...)
+	// The other members are numbered in the order of etcd's ids, which are hashes.
+	if id == 2 {
+		awaitMembers(t, c, voter, learner, unstarted)
+	} else {
+		awaitMembers(t, c, voter, unstarted, learner)
+	}
 	if files, _ := filepath.Glob(filepath.Join(voter.DataDir, "zebu", "members.cfg.dynamic.[0-9]*")); len(files) > 2 {
 		t.Errorf("old lists of members remain: %v", files)
 	}
