@@ -28,8 +28,7 @@ func (r *Replica) keyExtensions() proto.Extensions {
 		return 0
 	}
 	hasNoData := r.state.HasNoData() && r.EtcdWaiting() == 0 && len(r.tail) == 0
-	// A snapshot from within an epoch may stand for etcd transactions, of which the tree shows none.
-	if hasNoData && r.state.LoadedAt.Counter() == 0 && r.Applied().Counter() > 0 {
+	if hasNoData && !r.snapshotMayHideKeys && r.Applied().Counter() > 0 {
 		return proto.ExtLacksKeys | proto.ExtOnlySessions
 	}
 	return proto.ExtLacksKeys

@@ -61,6 +61,9 @@ type Disk struct {
 	// KeysDiffer says that the etcd key space was found to differ from another member's; see
 	// [KeyState.Differs].
 	KeysDiffer bool
+	// SnapshotMayHideKeys is for a member that lacks its keys. It says that there may be etcd
+	// transactions before its snapshot, of which the tree shows nothing.
+	SnapshotMayHideKeys bool
 }
 
 // Member is one server of an ensemble. It takes part in elections, plays the role that results from
@@ -147,6 +150,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 		Keeper:       r.opt.Znode.Keeper,
 		CatchUp:      o.SendWindow != 0,
 	})
+	r.snapshotMayHideKeys = d.SnapshotMayHideKeys
 	m.keys.Subject, m.tree.Subject = compare.Keys, compare.Tree
 	if d.KeysDiffer {
 		m.keys.State = compare.Disputed

@@ -82,6 +82,8 @@ type Replica struct {
 	kv    *etcdcalls.KeySpace
 	// tail follows the state in the log of a member that does not serve; see tail.go.
 	tail []zab.Txn
+	// snapshotMayHideKeys is as in [Disk]. It matters only while a member lacks its keys.
+	snapshotMayHideKeys bool
 
 	// This server's clients.
 	reader  reads.Reader

@@ -82,6 +82,23 @@ func (k *Keys) isAccepted(problem *KeysError) (bool, error) {
 	return !problem.opensAccess || strings.TrimSpace(text) == accessWord, nil
 }
 
+// snapshotMayHideKeys reports whether there may be etcd transactions before a snapshot that this
+// server has written itself. That matters only if the tree has never been changed.
+func (r *recoverer) snapshotMayHideKeys() bool {
+	z := r.Info.SnapshotZxid
+	if !r.Info.HasSnapshot || z.Counter() == 0 {
+		return false
+	}
+	var root proto.Stat
+	tree := r.Replica.Tree()
+	tree.Stat(tree.Lookup("/"), &root)
+	if root.Pzxid != 0 || root.Mzxid != 0 {
+		return true // the logs need not be read
+	}
+	complete, err := r.h.scanEtcd(0, z, func(replica.EtcdTxn) error { return errFound })
+	return !complete || err != nil
+}
+
 // scanEtcd is [storage.Store.Scan] for the transactions of the etcd API.
 func (h *History) scanEtcd(
 	after, through proto.Zxid, f func(replica.EtcdTxn) error,

@@ -280,7 +280,7 @@ func (r *recoverer) recoverKeys() error {
 	p, err := r.match()
 	var bad *KeysError
 	if errors.As(err, &bad) && r.h.hasPeers() {
-		r.BadKeys = bad
+		r.BadKeys, r.Disk.SnapshotMayHideKeys = bad, r.snapshotMayHideKeys()
 		r.h.unusableKeys, err = r.h.Keys.dirs()
 		return errors.Join(err, r.closeUnused(), r.forgetAcceptance())
 	}
