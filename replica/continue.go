@@ -28,6 +28,7 @@ func (m *Member) Continue() {
 		m.leader.serveRenewals(m.r)
 	}
 	m.continueComparisons()
+	m.resignIfUnconfirmed()
 	if m.r.mode == leading {
 		m.leader.closeOrphans(m.r)
 	}

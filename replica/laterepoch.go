@@ -2,6 +2,7 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/learners"
 	"zebu/zab"
@@ -73,6 +74,19 @@ func (m *Member) appendRefusals(messages []zab.Message) []zab.Message {
 		}
 	})
 	return messages
+}
+
+// resignIfUnconfirmed ends the role if such a learner waits, and the followers are no quorum. The
+// later epoch has then replaced this one in the ordinary way.
+func (m *Member) resignIfUnconfirmed() {
+	l := m.leader
+	if l == nil || !m.Serving() || l.refusals.Len() == 0 {
+		return
+	}
+	committed, newest := l.Configs()
+	if !quorum.NewJoint(committed.Verifier(), newest.Verifier()).HasQuorum(l.InSync()) {
+		l.Leave(zab.ErrLaterEpoch)
+	}
 }
 
 // noticeEarlierEpoch makes a learner stay outside if a packet is such an answer.
