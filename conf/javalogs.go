@@ -160,7 +160,8 @@ var (
 	xmlAppender  = regexp.MustCompile(`<appender\s[^>]*>`)
 	xmlName      = regexp.MustCompile(`\bname\s*=\s*["']([^"']*)`)
 	xmlReference = regexp.MustCompile(`<appender-ref\s+ref\s*=\s*["']([^"']*)`)
-	// harmlessAppender matches the classes that write to the console, nowhere, or to other appenders.
+	// harmlessAppender matches the classes that write to the console, to other appenders,
+	// or nowhere.
 	harmlessAppender = regexp.MustCompile(`(?:Console|Null|NOP|Async)Appender`)
 )
 

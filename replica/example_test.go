@@ -120,7 +120,7 @@ func (s *server) SetRole(role *replica.Role) error {
 	return nil
 }
 
-// SendMessages sends the packets of ZAB, and the ASK packets with which members compare their trees.
+// SendMessages sends the packets of ZAB, and the ASK packets with which members compare trees.
 func (s *server) SendMessages(messages []zab.Message) error {
 	for _, msg := range messages {
 		if (s.id == 1 || msg.To == 1) && msg.Packet.Type != proto.PacketAsk {

@@ -12,7 +12,7 @@ import (
 
 // divergence is the evidence that a member has committed transactions which its leader lacks. That
 // happens if the ensemble was restored without it. The next Install then keeps the old files for
-// good, because no other server may have these writes.
+// good, because these writes may be on no other server.
 type divergence struct {
 	tree bool // the members have compared their trees
 	// keys says that the leader has asked to truncate a transaction that went from the log into the

@@ -174,7 +174,8 @@ func (d *driver) checkVote(n *proto.Notification) error {
 
 func (d *driver) SendMessages(messages []zab.Message) error {
 	for _, m := range messages {
-		// The comparison of the trees would only multiply the states. The search compares them itself.
+		// The comparison of the trees would only multiply the states.
+		// The search compares them itself.
 		if !d.replaying && m.Packet.Type != proto.PacketAsk {
 			for _, p := range d.packetsOf(&m) {
 				p.Data = bytes.Clone(p.Data)
