@@ -12,6 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/data/survivor"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
@@ -413,4 +414,51 @@ func TestMemberFromALaterEpochStaysOutside(t *testing.T) {
 	restartAll(late)
 	createOn(all, "joined", 1)
 	late.awaitProblem("")
+}
+
+// The other choice that the advice offers is to keep the data of the member that stays outside.
+func TestMemberThatStaysOutsideCanBeRecovered(t *testing.T) {
+	t.Parallel()
+	all := newRestorables(t, "")
+	late := all[2]
+	restoreTwo(all, 1, 1)
+	createOn(all[:2], "new", 1)
+	late.start()
+	late.awaitProblem("run 'zebu recover' on this one")
+	wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
+
+	stopAll(all...)
+	_, err := survivor.Recover(t.Context(), late.cfg, survivor.Options{})
+	late.must(err)
+	late.cfg, err = conf.Load(conf.Options{File: filepath.Join(late.cfg.DataDir, "zoo.cfg")})
+	late.must(err)
+	restartAll(late)
+	createOn(all[2:], "recovered", 1)
+	if !late.has("/undone0") || late.has("/new0") {
+		t.Errorf("has /undone0: %t, has /new0: %t; want only the first",
+			late.has("/undone0"), late.has("/new0"))
+	}
+}
+
+// An operator who wants the follower's tree moves the leadership first.
+func TestFollowersTreeCanBeChosen(t *testing.T) {
+	t.Parallel()
+	all := newRestorables(t, "")
+	restartAll(all...)
+	createOn(all, "base", 1)
+	leader, others := splitLeader(t, all)
+	chosen, absent := others[0], others[1]
+	absent.stop()
+	chosen.spoil("/chosen")
+	chosen.awaitProblem("zebu move-leader")
+
+	_, err := leader.TransferLeadership(t.Context(), chosen.id())
+	leader.must(err)
+	wait.Until(t, "the new leader", chosen.leads)
+	absent.empty()
+	absent.start()
+	for _, m := range all {
+		wait.Until(t, "the chosen tree", func() bool { return m.has("/chosen") })
+	}
+	leader.awaitProblem("diverged.*")
 }
