@@ -258,7 +258,9 @@ func isForbidden(file string) bool {
 // localServer returns the configuration that o names, or else that of this machine's server, or
 // nil if there is none.
 func localServer(o conf.Options) (*conf.Config, error) {
-	o.File = cmp.Or(o.File, LocalFile())
+	if o.File == "" {
+		o.File = LocalFile() // it looks at every process
+	}
 	if o.File == "" {
 		return nil, nil
 	}

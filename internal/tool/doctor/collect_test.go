@@ -17,9 +17,7 @@ func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
 
 // TestCollect reads the same facts from Apache ZooKeeper and from zebu.
 func TestCollect(t *testing.T) {
-	if level.Short() {
-		t.Skip("starts Apache ZooKeeper")
-	}
+	level.NeedAll(t)
 	e := peertest.NewEnsemble(t, "3.9", "zebu")
 	e.Start(1, 2)
 	e.AwaitServing(1, 2)

@@ -17,6 +17,8 @@ type machine interface {
 	// run returns the standard output of a program.
 	run(ctx context.Context, args ...string) (string, error)
 	zooKeepers() ([]*process, error)
+	// checkUnused fails if a server runs on one of the directories.
+	checkUnused(dirs []string) error
 	status(ctx context.Context, t *connect.Target) []statusreport.Server
 	doctor(ctx context.Context, t *connect.Target, o conf.Options, maxNodes int) *doctor.Report
 	takeLock(

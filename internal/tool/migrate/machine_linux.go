@@ -43,6 +43,8 @@ func (linux) run(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
+func (linux) checkUnused(dirs []string) error { return inuse.Check(dirs...) }
+
 func (linux) status(ctx context.Context, t *connect.Target) []statusreport.Server {
 	return statusreport.NewQuery(ctx, t).Run(ctx).Servers
 }

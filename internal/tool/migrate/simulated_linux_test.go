@@ -48,6 +48,12 @@ type simulated struct {
 	hidesIDs bool // as members do that enforce authentication
 }
 
+func TestMain(m *testing.M) {
+	// Without this, each connection would look for a server among the processes of the real machine.
+	os.Setenv("ZOOCFGDIR", "/nonexistent")
+	os.Exit(m.Run())
+}
+
 func newSimulated(t *testing.T) *simulated {
 	port, err := freeport.NextRange(3)
 	if err != nil {
@@ -181,6 +187,13 @@ func (m *simulated) zooKeepers() ([]*process, error) {
 		return append([]*process{&m.process}, m.others...), nil
 	}
 	return nil, nil
+}
+
+func (m *simulated) checkUnused([]string) error {
+	if m.active[oldUnit] || m.active[packageUnit] {
+		return errors.New("a server runs on the data")
+	}
+	return nil
 }
 
 func (m *simulated) status(context.Context, *connect.Target) (rows []statusreport.Server) {

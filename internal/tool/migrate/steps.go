@@ -102,7 +102,7 @@ func (j *job) awaitServerExit(ctx context.Context, p *plan) error {
 	ctx, cancel := context.WithTimeout(ctx, endLimit)
 	defer cancel()
 	for {
-		err := inuse.Check(p.Dirs...)
+		err := j.checkUnused(p.Dirs)
 		if err == nil || !sleep.For(ctx, pollInterval) {
 			return err
 		}
@@ -204,7 +204,7 @@ func (j *job) copyData(ctx context.Context, p *plan) error {
 			return err
 		}
 	}
-	if err := inuse.Check(p.Dirs...); err != nil {
+	if err := j.checkUnused(p.Dirs); err != nil {
 		return fmt.Errorf("something has started ZooKeeper during the copy: %w", err)
 	}
 	return vfs.Guarded.Rename(p.partialCopy(), p.Copy)

@@ -142,9 +142,7 @@ func TestTopWithZebu(t *testing.T) {
 }
 
 func TestTopWithApache(t *testing.T) {
-	if level.Short() {
-		t.Skip("starts Apache ZooKeeper")
-	}
+	level.NeedAll(t)
 	useTop(t, peertest.StartServer(t, peertest.Apache39(t), peers.Config{Dir: t.TempDir()}).Addr)
 }
 
