@@ -8,29 +8,27 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
-	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/dev/mutant"
 )
 
 const (
 	// mutated are the packages from which mutations are drawn.
-	mutated = "zab election replica/internal/* replica server/internal/clients"
-	// tested are the packages whose tests may notice a mutation, the fastest first.
-	tested = mutated + " internal/dev/search admin internal/daemon server sim"
+	mutated = "zab election replica/internal/* replica storage internal/data/persist " +
+		"server/internal/* gateway server"
+	// tested are the packages whose tests may notice a mutation.
+	tested = mutated + " internal/dev/search internal/data/* admin internal/daemon " +
+		"internal/etcd/etcdmember zebutest sim"
 )
 
 // options are the flags and arguments.
@@ -43,21 +41,11 @@ type options struct {
 	selected []string
 }
 
-// suite is the compiled tests of one package.
-type suite struct {
-	dir     string
-	binary  string
-	reached string        // see [mutant.ReachedVariable]
-	limit   time.Duration // after which the tests seem to hang; see [suite.runMutated]
-}
-
-var errHangs = errors.New("the tests hang")
-
 func main() {
 	var o options
 	flag.Uint64Var(&o.seed, "seed", 1, "selects the mutations")
 	flag.IntVar(&o.count, "n", 100, "number of mutations")
-	flag.IntVar(&o.jobs, "j", 3, "number of mutations to try at the same time")
+	flag.IntVar(&o.jobs, "j", 4, "number of tests that run at the same time")
 	flag.StringVar(&o.from, "from", mutated, "the directories and files to draw from")
 	flag.StringVar(&o.tests, "tests", tested, "the directories whose tests run")
 	flag.Parse()
@@ -100,15 +88,11 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	var suites []*suite
-	for i, pkg := range expand(o.tests) {
-		s, err := prepare(pkg, overlay, filepath.Join(dir, strconv.Itoa(i)), o.jobs)
-		if err != nil {
-			return err
-		}
-		suites = append(suites, s)
+	tests, err := prepare(expand(o.tests), overlay, dir, o.jobs)
+	if err != nil {
+		return err
 	}
-	tryAll(o, mutations, suites)
+	tryAll(o, mutations, tests)
 	return nil
 }
 
@@ -124,106 +108,48 @@ func expand(list string) (paths []string) {
 			paths = append(paths, filepath.Dir(file))
 		}
 	}
+	slices.Sort(paths)
 	return slices.Compact(paths)
 }
 
 // tryAll tries the selected mutations, and prints each result when it is known.
-func tryAll(o options, mutations []mutant.Mutation, suites []*suite) {
-	var running sync.WaitGroup
+func tryAll(o options, mutations []mutant.Mutation, tests []*test) {
 	var tried, found atomic.Int64
-	slots := make(chan struct{}, o.jobs)
+	var running errgroup.Group
+	running.SetLimit(o.jobs)
 	for i, m := range mutations {
 		number := strconv.Itoa(i)
 		if len(o.selected) > 0 && !slices.Contains(o.selected, number) {
 			continue
 		}
-		slots <- struct{}{}
-		running.Go(func() {
-			defer func() { <-slots }()
-			result, isFound := try(number, suites)
+		running.Go(func() error {
+			result, isFound := try(number, tests)
 			fmt.Printf("%3d %s:%d: %s: %s\n", i, m.File, m.Line, m.Change, result)
 			tried.Add(1)
 			if isFound {
 				found.Add(1)
 			}
+			return nil
 		})
 	}
-	running.Wait()
+	_ = running.Wait() // they return no error
 	fmt.Printf("Found %d of %d mutations.\n", found.Load(), tried.Load())
 }
 
-// prepare compiles the tests of a package, and runs them without a mutation. That shows that they
-// pass, how long they take, and which mutations they reach.
-func prepare(pkg, overlay, dir string, jobs int) (*suite, error) {
-	s := &suite{
-		dir:     pkg,
-		binary:  filepath.Join(dir, "test"),
-		reached: filepath.Join(dir, "reached"),
-	}
-	if err := os.MkdirAll(s.reached, 0o700); err != nil {
-		return nil, err
-	}
-	compile := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", s.binary)
-	compile.Dir = pkg
-	if out, err := compile.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("compile %s: %w\n%s", pkg, err, out)
-	}
-	began := time.Now()
-	if out, err := s.run(time.Hour, mutant.ReachedVariable+"="+s.reached); err != nil {
-		return nil, fmt.Errorf("%s fails without a mutation: %w\n%s", pkg, err, out)
-	}
-	// Other mutations are tried at the same time, and slow these tests down.
-	s.limit = time.Duration(jobs+1)*time.Since(began) + 10*time.Second
-	return s, nil
-}
-
-// run runs the tests with a further environment variable, until the first one fails.
-func (s *suite) run(limit time.Duration, variable string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, s.binary, "-test.failfast")
-	cmd.Dir = s.dir
-	cmd.Env = append(os.Environ(), variable, "TMPDIR="+filepath.Dir(s.binary))
-	cmd.WaitDelay = time.Second
-	out, err := cmd.CombinedOutput()
-	if ctx.Err() != nil {
-		return out, errHangs
-	}
-	return out, err
-}
-
-// runMutated runs the tests with a mutation. Other programs may have slowed the machine down since
-// the limit was measured. So a hang counts only if it also exceeds a limit that is measured anew.
-func (s *suite) runMutated(number string) ([]byte, error) {
-	active := mutant.ActiveVariable + "=" + number
-	out, err := s.run(s.limit, active)
-	if !errors.Is(err, errHangs) {
-		return out, err
-	}
-	began := time.Now()
-	_, _ = s.run(time.Hour, mutant.ActiveVariable+"=") // only its time matters
-	return s.run(max(s.limit, 3*time.Since(began)), active)
-}
-
-// failureLine matches what a test binary prints if a test fails or panics.
-var failureLine = regexp.MustCompile(`(?m)^(--- FAIL: \S+|panic: .{0,60}|fatal error: .*)`)
-
-// try runs the suites that reach a mutation, until one of them fails.
-func try(number string, suites []*suite) (result string, found bool) {
-	result = "NOT REACHED"
-	for _, s := range suites {
-		if _, err := os.Stat(filepath.Join(s.reached, number)); err != nil {
+// try runs the tests that reach a mutation, until one of them fails.
+func try(number string, tests []*test) (result string, found bool) {
+	tried := 0
+	for _, t := range tests {
+		if !t.reaches(number) {
 			continue
 		}
-		result = "SURVIVES"
-		out, err := s.runMutated(number)
-		if err == nil {
-			continue
+		tried++
+		if err := t.runMutated(number); err != nil {
+			return fmt.Sprintf("found by %s %s (%v)", t.dir, t.name, err), true
 		}
-		if line := failureLine.Find(out); line != nil {
-			return fmt.Sprintf("found by %s (%s)", s.dir, line), true
-		}
-		return fmt.Sprintf("found by %s (%v)", s.dir, err), true
 	}
-	return result, false
+	if tried == 0 {
+		return "NOT REACHED", false
+	}
+	return fmt.Sprintf("SURVIVES %d tests", tried), false
 }
