@@ -1,4 +1,4 @@
-# "make help" lists the targets, and CONTRIBUTING.md describes them. Most of them need only Go.
+# "make help" lists the targets, and CONTRIBUTING.md says which to run after a change.
 
 GO ?= go
 GOLANGCI ?= $(shell command -v golangci-lint 2>/dev/null || echo $(shell $(GO) env GOPATH)/bin/golangci-lint)
@@ -8,18 +8,17 @@ FUZZTIME ?= 10s
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
-# Packages whose goroutines share state.
-RACE = admin auth backend cli cmd discovery gateway internal mirror server storage transport \
-	zebutest
-
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
-.PHONY: build test test-rest test-all test-long race lint fuzz sim search mutants mutations
+.PHONY: build run test test-rest test-all test-long race lint fuzz sim search mutants mutations
 .PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean help
 
 build: ## build bin/zebu
 	$(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
+
+run: build ## build and start a server on 127.0.0.1, with its data in ./zebu-data
+	bin/zebu server
 
 .PHONY: packages test-packages test-platforms
 
@@ -38,38 +37,30 @@ test-packages: build ## install and test the packages on this machine; needs roo
 test-platforms: ## test kubeadm, systemd, containers, the chart, power cuts, arm64, Wine; needs root
 	TEST_PLATFORMS=1 $(GO) test ./interop/platforms -count=1 -v -timeout 0
 
-# gotestsum ends its output with the tests that were skipped, have failed or hang.
-GOTESTSUM = $(GO) tool -modfile=internal/dev/runtests/go.mod gotestsum \
-	--format=pkgname --format-hide-empty-pkg --jsonfile=bin/$@.json \
-	--post-run-command='sed -n -f internal/dev/runtests/timeouts.sed bin/$@.json'
+# internal/dev/level describes the levels of the tests, and run.sh selects the tests.
 RUN_TESTS = GO='$(GO)' ZEBU_BINARY='$(CURDIR)/bin/zebu' \
-	$(GOTESTSUM) --raw-command -- internal/dev/runtests/run.sh
+	$(GO) tool -modfile=internal/dev/runtests/go.mod gotestsum \
+	--format=pkgname --format-hide-empty-pkg --hide-summary=skipped --jsonfile=bin/$@.json \
+	--post-run-command='$(GO) run ./internal/dev/testsummary bin/$@.json' \
+	--raw-command -- internal/dev/runtests/run.sh
 
-# The short level: the same tests as "go test ./...".
-test: build ## run the short tests
-	$(RUN_TESTS) short
+test: build ## run the short tests; needs only Go
+	@$(RUN_TESTS) short
 
-# What "make test-all" adds to "make test".
+test-all: test test-rest ## run the tests of CI, also those with other servers and clients
+
 test-rest: build ## run only what test-all adds to test
-	$(RUN_TESTS) rest $(MODULES)
+	@$(RUN_TESTS) rest $(MODULES)
 
-# All tests, with their most important cases.
-test-all: build ## run all tests with their most important cases
-	$(RUN_TESTS) all $(MODULES)
+test-long: build ## run the further rounds, seeds and versions that have no target of their own
+	@$(RUN_TESTS) long $(MODULES)
 
-# All tests, with all rounds, seeds and combinations of versions.
-test-long: build ## run all tests with all rounds, seeds and versions
-	$(RUN_TESTS) long $(MODULES)
+race: build ## run the short tests of concurrent code with the race detector
+	@$(RUN_TESTS) race
 
-# The tests of lint, mutant and search have no goroutines, and would take long. By default, each
-# process with the race detector sleeps for a second before it exits.
-race: ## run the short tests with the race detector
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GOTESTSUM) -- -race -vet=off -count=1 -timeout=25m \
-		$$($(GO) list -e $(RACE:%=zebu/%/...) | grep -vE '/dev/(lint|mutant|search)')
-
-lint: ## run gofmt, go vet, a type check for macOS and Windows, golangci-lint, shellcheck, ruff and mypy
+# go vet is one of the linters of golangci-lint.
+lint: ## run gofmt, a type check for macOS and Windows, golangci-lint, shellcheck, ruff and mypy
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
-	$(GO) vet ./...
 	$(GO) run ./internal/dev/typecheck darwin windows
 	$(GOLANGCI) run
 	@set -e; for module in $(MODULES); do \
@@ -94,7 +85,7 @@ fuzz: ## run every fuzz target for FUZZTIME
 	done
 
 # sim and chaos run new seeds for MINUTES, or the given SEEDS: numbers and ranges, as in 1..9,42.
-MINUTES ?= 10
+MINUTES ?= 5
 SEEDS ?=
 comma := ,
 SEED_RANGES = $(foreach s,$(subst $(comma), ,$(SEEDS)),$(if $(findstring ..,$s),$s,$s..$s))
@@ -123,7 +114,7 @@ mutations: ## draw mechanical bugs, and report which ones the tests find
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
 etcd-suites: ## run etcd's own tests
-	ZEBU_TESTS=long ETCD_SUITES=all $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
+	ZEBU_TESTS=long $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
 
 # Kubernetes' storage tests, and an API server whose leader is killed. The first run compiles for
 # minutes. KUBERNETES_SUITES=etcd runs them with etcd.
@@ -136,7 +127,7 @@ kubernetes: ## run Kubernetes' storage tests, and an API server
 etcd-robustness: ## run etcd's robustness tests for MINUTES
 	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
-.PHONY: chaos damage upgrade cover vuln release-check
+.PHONY: chaos damage upgrade cover vuln compare-release release-check
 
 # Storms of faults on real processes, interop/README.md: for MINUTES, or the given SEEDS. Then the
 # same again with servers that have the race detector.
@@ -158,8 +149,8 @@ upgrade: build ## upgrade ensembles of each release under load, and go back
 	mkdir -p bin/chaos
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestUpgrade$$'
 
-# The statements that the short tests of PACKAGES run, in any package. Servers in processes of their
-# own are not counted.
+# The statements that the short tests of PACKAGES, such as ./zab, run, in any package. Servers in
+# processes of their own are not counted.
 PACKAGES ?= $$($(GO) list ./... | grep -vE '^zebu/(interop|bench|internal/dev)(/|$$)')
 cover: ## write the coverage of the short tests to bin/cover.html
 	rm -rf bin/cover && mkdir -p bin/cover
@@ -177,13 +168,17 @@ vuln: ## look for known vulnerabilities with govulncheck
 	$(GO) run ./internal/dev/vuln '$(VULNDB)' \
 		$(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
 
-# All long targets, the quick ones first. A second run skips what has passed with the same source
-# and settings.
-TARGETS ?= lint vuln race upgrade damage search mutants chaos sim fuzz etcd-robustness \
-	etcd-suites kubernetes test-platforms cover test-long failover bench
-release-check: ## run all long targets; takes several hours
+compare-release: build ## measure gets and sets beside the last release
+	$(GO) run ./bench release
+
+# What a release needs beyond CI. A second run skips what has passed with the same source and
+# settings. The targets that only compute run beside the others, which mostly wait.
+COMPUTING = mutants search sim fuzz
+TARGETS ?= vuln upgrade damage chaos etcd-robustness etcd-suites kubernetes test-long \
+	$(COMPUTING) compare-release
+release-check: build ## run the long tests that CI leaves out; takes up to 90 minutes
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
-	@bin/releasecheck $(TARGETS)
+	@bin/releasecheck -computing '$(COMPUTING)' -alone compare-release $(TARGETS)
 
 # The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
 BENCH ?= compare ensemble release tls large etcd ranges store hugestore steady kubernetes abuse \
@@ -192,7 +187,9 @@ bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 
 # Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd: about half
-# an hour. For FLAGS, see "go run ./bench failover --help".
+# an hour. It needs Linux 5.19, user namespaces, /dev/net/tun, iproute2 and strace.
+# FLAGS='--scenarios star,grid-600ms-* --systems zebu' repeats a part, and FLAGS=--continue does
+# what is missing. For more, see "go run ./bench failover --help".
 failover: build ## measure what clients see of one fault
 	$(GO) run ./bench failover --zebu bin/zebu --out bench/README.md $(FLAGS)
 

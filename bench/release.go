@@ -38,7 +38,7 @@ func releaseCommand() *cobra.Command {
 	}
 	f.addTo(cmd)
 	fl := cmd.Flags()
-	fl.StringVar(&f.version, "version", peers.Releases[0].Version,
+	fl.StringVar(&f.version, "version", peers.Releases[len(peers.Releases)-1].Version,
 		"release to compare with; it is built from the history of this repository")
 	fl.StringVar(&f.binary, "binary", "", "zebu binary to compare with, in place of a release")
 	fl.IntSliceVar(&f.members, "members", []int{1, ensembleSize}, "numbers of servers")

@@ -1,5 +1,6 @@
-// Package interop has only subdirectories. Their tests compare zebu with Apache ZooKeeper and etcd,
-// and use the clients of both:
+// Package interop tests zebu's binary with the Go clients of both APIs. The tests of its
+// subdirectories need the level all. They compare zebu with Apache ZooKeeper and etcd, and use the
+// clients of both:
 //
 //   - backup: zebu backup and zebu restore; going back to the previous release
 //   - clickhouse: ClickHouse's client, and Keeper's dialect in ensembles

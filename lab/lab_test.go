@@ -71,9 +71,7 @@ func TestRecordingChangesNothing(t *testing.T) {
 // TestGuarantees checks in every run that there are no violations, and that acknowledged writes are
 // committed.
 func TestGuarantees(t *testing.T) {
-	if level.Short() {
-		t.Skip("TestSameSeedSameRun checks one run of each scenario")
-	}
+	level.NeedLong(t) // TestSameSeedSameRun checks one run of each scenario
 	for _, sc := range Scenarios() {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()

@@ -68,6 +68,10 @@ const limit = 30 * time.Second
 
 func testContext(t *testing.T) context.Context {
 	t.Helper()
+	// This call makes go test repeat the test when zebu has changed.
+	if _, isZebu := maker.(*peers.Zebu); isZebu {
+		must(peers.BuildZebu(t.Context(), false))(t)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
 	return ctx

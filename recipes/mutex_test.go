@@ -239,9 +239,7 @@ func TestMutexLostWithSession(t *testing.T) {
 // TestMutexLostWhenCutOff checks that a holder without a connection gives the lock up before its
 // session times out.
 func TestMutexLostWhenCutOff(t *testing.T) {
-	if level.Short() {
-		t.Skip("waits for most of a session timeout")
-	}
+	level.NeedAll(t)
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	network := newPartition()

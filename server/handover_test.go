@@ -163,9 +163,7 @@ func testFullLeaderHandsOver(t *testing.T, inOtherWrite bool) {
 }
 
 func TestLeaderWithHangingKeysHandsOver(t *testing.T) {
-	if level.Short() {
-		t.Skip("the keys must hang for two seconds")
-	}
+	level.NeedAll(t)
 	t.Parallel()
 	leader, a, b := startHangingEnsemble(t)
 	var disk zktest.Gate

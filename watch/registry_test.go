@@ -169,9 +169,7 @@ func heapInUse() uint64 {
 }
 
 func TestMemoryPerWatch(t *testing.T) {
-	if level.Short() {
-		t.Skip("a million watches")
-	}
+	level.NeedAll(t)
 	const limit = 100 << 20
 	for _, shape := range distributions {
 		t.Run(shape.name, func(t *testing.T) {

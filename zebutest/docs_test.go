@@ -60,9 +60,7 @@ func TestPageShowsTheExamples(t *testing.T) {
 
 // TestFromAnotherModule makes a module of the page's lines for go.mod and its first example.
 func TestFromAnotherModule(t *testing.T) {
-	if level.Short() {
-		t.Skip("it links another test program")
-	}
+	level.NeedAll(t)
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)

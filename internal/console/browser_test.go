@@ -65,6 +65,7 @@ func (tb tab) checkLayout() {
 
 // TestBrowser uses the console with the keyboard, on a screen as narrow as a phone's.
 func TestBrowser(t *testing.T) {
+	level.NeedAll(t)
 	f := start(t)
 	f.create("/app", `{"id":9007199254740993,"s":"a, \"b\": [c]"}`, creatorACL...)
 	f.create("/app/"+markup, markup+"\u202e"+strings.Repeat("x", 500))
@@ -99,15 +100,13 @@ func TestBrowser(t *testing.T) {
 	b.checkLayout()
 
 	b.browseZnodes()
-	if !level.Short() {
-		b.editZnodes()
-		b.press("Changes")
-		b.awaitText("table", markup)
-		f.create("/later", "")
-		b.awaitText("table", "/later")
-		b.checkLayout()
-		b.useKeys()
-	}
+	b.editZnodes()
+	b.press("Changes")
+	b.awaitText("table", markup)
+	f.create("/later", "")
+	b.awaitText("table", "/later")
+	b.checkLayout()
+	b.useKeys()
 
 	b.press("Sign out")
 	b.awaitText("main", "Sign in")

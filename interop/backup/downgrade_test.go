@@ -62,9 +62,7 @@ func requireUpgrade(t *testing.T, nodes ...*node) {
 }
 
 func TestDowngradeWithSmallValues(t *testing.T) {
-	if !level.Long() {
-		t.Skip("builds the previous release")
-	}
+	level.NeedLong(t)
 	previous, n := previousRelease(t), startNode(t)
 	n.fill("first", 10, 200)
 	want := n.dump()
@@ -76,9 +74,7 @@ func TestDowngradeWithSmallValues(t *testing.T) {
 }
 
 func TestDowngradeOneServer(t *testing.T) {
-	if !level.Long() {
-		t.Skip("builds the previous release")
-	}
+	level.NeedLong(t)
 	previous, n, dir := previousRelease(t), startNode(t), t.TempDir()
 	runPrevious := func(args ...string) (string, error) {
 		out, err := exec.CommandContext(timeoutContext(t), previous.Binary, args...).CombinedOutput()
@@ -104,9 +100,7 @@ func TestDowngradeOneServer(t *testing.T) {
 }
 
 func TestDowngradeEnsemble(t *testing.T) {
-	if !level.Long() {
-		t.Skip("builds the previous release")
-	}
+	level.NeedLong(t)
 	previous, nodes := previousRelease(t), startEnsemble(t)
 	// The leader is the second, so that the others elect one while their releases differ.
 	leader, followers := roles(t, nodes)

@@ -18,7 +18,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
@@ -162,9 +161,6 @@ func requireRestores(t *testing.T, dir string, n *node) {
 
 // TestMixedEnsemble has a leader that runs Apache ZooKeeper, and no etcd API.
 func TestMixedEnsemble(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts Apache ZooKeeper twice")
-	}
 	t.Parallel()
 	e, dir, port := peertest.NewEnsemble(t, "zebu", "3.9"), t.TempDir(), peertest.FreePort(t)
 	e.Launch(2)
@@ -194,9 +190,6 @@ func TestMixedEnsemble(t *testing.T) {
 
 // TestUncommittedIsNotSaved follows a leader that logs a transaction which no follower gets.
 func TestUncommittedIsNotSaved(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: waits until a leader gives up")
-	}
 	t.Parallel()
 	// The leader must still lead when the request arrives.
 	nodes, dir := startEnsemble(t, "zebu.fastFailover=false"), t.TempDir()

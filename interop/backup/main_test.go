@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/data/backup"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -29,7 +30,10 @@ import (
 
 const timeout = 2 * time.Minute
 
-func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
+func TestMain(m *testing.M) {
+	level.PackageNeedsAll()
+	os.Exit(peertest.RunTests(m))
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()

@@ -24,7 +24,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/data/backup"
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
@@ -42,9 +41,6 @@ func lock(n *node, ttl time.Duration) (*peertest.Client, string) {
 }
 
 func TestRestoredLocksExpire(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: waits for a session and a lease")
-	}
 	t.Parallel()
 	n, dir := startNode(t), t.TempDir()
 	p := follow(t, n.admin, dir)
@@ -86,9 +82,6 @@ func TestEndSessions(t *testing.T) {
 
 // TestLargeData has more than one batch of keys in both the snapshot and the log.
 func TestLargeData(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: writes many keys")
-	}
 	t.Parallel()
 	n, dir := startNode(t), t.TempDir()
 	c, e, ctx := n.connect(), n.connectEtcd("", ""), timeoutContext(t)

@@ -124,9 +124,7 @@ var statements = []string{
 
 // TestSameResultsAsZooKeeper runs the same statements on Apache ZooKeeper and on zebu.
 func TestSameResultsAsZooKeeper(t *testing.T) {
-	if !level.Long() {
-		t.Skip("downloads ClickHouse")
-	}
+	level.NeedLong(t)
 	results := map[string][]string{}
 	for _, kinds := range [][]string{{"3.9"}, {"zebu", "zebu", "zebu"}} {
 		t.Run(kinds[0], func(t *testing.T) {
@@ -157,9 +155,7 @@ func TestSameResultsAsZooKeeper(t *testing.T) {
 // TestSessionSurvivesTheLeader kills the leader while ClickHouse is connected to a follower.
 // ClickHouse never resumes a session, so the connection must stay open.
 func TestSessionSurvivesTheLeader(t *testing.T) {
-	if !level.Long() {
-		t.Skip("downloads ClickHouse")
-	}
+	level.NeedLong(t)
 	e := newEnsemble(t, "zebu", "zebu", "zebu")
 	e.StartWithLeader(3)
 	c := startClickHouse(t, "", e.Member(1))
@@ -176,9 +172,7 @@ func TestSessionSurvivesTheLeader(t *testing.T) {
 
 // TestMigration follows the steps of docs/clickhouse.md under a running ClickHouse.
 func TestMigration(t *testing.T) {
-	if !level.Long() {
-		t.Skip("downloads ClickHouse")
-	}
+	level.NeedLong(t)
 	e := newEnsemble(t, "3.9", "3.9", "3.9")
 	e.Properties = peertest.Properties
 	e.StartWithLeader(3)
@@ -210,9 +204,7 @@ func TestMigration(t *testing.T) {
 // TestRefusedSettings checks that ClickHouse names a setting that zebu does not support. Without
 // compression it connects again by itself.
 func TestRefusedSettings(t *testing.T) {
-	if !level.Long() {
-		t.Skip("downloads ClickHouse")
-	}
+	level.NeedLong(t)
 	e := newEnsemble(t, "zebu", "zebu")
 	e.Start(1, 2)
 	for setting, want := range map[string]string{

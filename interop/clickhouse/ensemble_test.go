@@ -14,7 +14,10 @@ import (
 	"zebu/proto"
 )
 
-func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
+func TestMain(m *testing.M) {
+	level.PackageNeedsAll()
+	os.Exit(peertest.RunTests(m))
+}
 
 const (
 	key       = "zebu.keeper=true"
@@ -202,9 +205,7 @@ func TestPathTakenUnderAnotherLeader(t *testing.T) {
 // TestApacheAppliesTheWrites lets Apache ZooKeeper get the transactions as an observer, and read
 // them from zebu's log as a follower and as the leader.
 func TestApacheAppliesTheWrites(t *testing.T) {
-	if !level.Long() {
-		t.Skip("starts Apache ZooKeeper twice")
-	}
+	level.NeedLong(t)
 	e := newEnsemble(t, "zebu", "zebu", "zebu", "3.9+o")
 	e.Start(1, 2)
 	e.Start(3, 4)

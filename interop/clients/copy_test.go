@@ -215,9 +215,6 @@ const copyNodes = 20_000
 // TestCopyRoundTrip copies a tree from Apache ZooKeeper to zebu and back to another path. One copy
 // is interrupted, and one loses its connection. Then the test changes the copy and repairs it.
 func TestCopyRoundTrip(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: copies 20,000 nodes several times")
-	}
 	t.Parallel()
 	factories := peertest.BothFactories(t)
 	var servers [2]*peers.Server

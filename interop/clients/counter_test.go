@@ -13,9 +13,7 @@ import (
 // TestCopiedQueue copies a queue whose first items are gone, on each kind of server. New items must
 // follow the copied ones.
 func TestCopiedQueue(t *testing.T) {
-	if !level.Long() {
-		t.Skip("only at the level long: starts Apache ZooKeeper")
-	}
+	level.NeedLong(t)
 	t.Parallel()
 	for _, factory := range peertest.BothFactories(t) {
 		addr := peertest.StartServer(t, factory, scenarioConfig(t.TempDir())).Addr

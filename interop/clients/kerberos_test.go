@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos"
@@ -124,9 +123,6 @@ func byName(s *peers.Server) string { return strings.Replace(s.Addr, "127.0.0.1"
 
 // TestKerberosClients expects the same identities and the same refusals from both servers.
 func TestKerberosClients(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts several Java programs")
-	}
 	t.Parallel()
 	onEach(t, bothServers(t), func(t *testing.T, m peers.Factory) {
 		r := startRealm(t)

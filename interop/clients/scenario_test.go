@@ -273,7 +273,7 @@ func scenarioConfig(dir string) peers.Config {
 }
 
 // TestScenarios runs every scenario with every driver on both servers and compares the results line
-// by line. The short level runs a scenario with one driver, and the next with two; see driverOrder.
+// by line. Below the long level, a scenario runs with two drivers; see driverOrder.
 func TestScenarios(t *testing.T) {
 	factories := peertest.BothFactories(t)
 	files, err := filepath.Glob("scenarios/*.txt")

@@ -261,9 +261,6 @@ func sameLines(t *testing.T, got [2]string) {
 // TestShellCommands runs single commands with both shells and compares the standard output and the
 // exit code.
 func TestShellCommands(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts a JVM for each command")
-	}
 	t.Parallel()
 	ref := peers.Factory(peertest.Apache39(t))
 	s := peertest.StartServer(t, ref, scenarioConfig(t.TempDir()))
@@ -307,9 +304,6 @@ func TestShellCommands(t *testing.T) {
 
 // TestShellScripts sends a script to both shells. The exit code must be that of the last command.
 func TestShellScripts(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts a JVM for each command")
-	}
 	t.Parallel()
 	s := peertest.StartServer(t, peertest.Apache39(t), scenarioConfig(t.TempDir()))
 	for input, want := range map[string]int{"get /none\n": 1, "get /none\nls /\n": 0, "nonsense\nquit\n": 127, "": 0} {

@@ -140,9 +140,6 @@ func checkWithOpenSSL(t *testing.T, s *tlsServer) {
 // ZooKeeper's guide, the certificate is self-signed and in the trust store. One port accepts TLS
 // and plain text.
 func TestJavaKeyStores(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts many Java programs")
-	}
 	t.Parallel()
 	dir := t.TempDir()
 	for _, args := range []string{
@@ -195,9 +192,6 @@ func TestJavaKeyStores(t *testing.T) {
 // TestHostNames compares the rules for names in certificates with those of ZooKeeper without
 // fips-mode.
 func TestHostNames(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: compiles a Java program")
-	}
 	t.Parallel()
 	classPath := peertest.Apache39(t).ClassPath()
 	java := peertest.StartProcess(t, tool(t, "java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "HostNames.java"))

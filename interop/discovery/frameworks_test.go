@@ -186,9 +186,7 @@ func (f *framework) chosenByRecipes(tags []string) (ports []string) {
 }
 
 func TestDubboByInterface(t *testing.T) {
-	if !level.Long() {
-		t.Skip("make test-long runs it")
-	}
+	level.NeedLong(t)
 	const service = "org.example.Greeter"
 	f := startFramework(t, peers.DubboJars, "DubboDriver", providerHost, service, "interface")
 	f.discover("/dubbo", recipes.DubboServices, service)
@@ -239,9 +237,7 @@ func TestDubboByInterface(t *testing.T) {
 }
 
 func TestDubboByApplication(t *testing.T) {
-	if !level.Long() {
-		t.Skip("make test-long runs it")
-	}
+	level.NeedLong(t)
 	f := startFramework(t, peers.DubboJars, "DubboDriver", providerHost, "org.example.Greeter", "instance")
 	f.discover("/services", recipes.CuratorServices, "shop")
 	f.restart = true // a running consumer does not take back an application that was disabled
@@ -280,9 +276,7 @@ func TestDubboByApplication(t *testing.T) {
 }
 
 func TestSpringCloud(t *testing.T) {
-	if !level.Long() {
-		t.Skip("make test-long runs it")
-	}
+	level.NeedLong(t)
 	f := startFramework(t, peers.SpringJars, "SpringDriver")
 	f.discover("/services", recipes.CuratorServices, "shop")
 	for _, step := range [][2]string{

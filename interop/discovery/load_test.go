@@ -14,7 +14,6 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -32,9 +31,6 @@ const (
 // and one service flaps on both. One of them has discovery, with 1,000 calls that wait for changes.
 // Every call for the service that flaps must see its last change.
 func TestLoad(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: a measurement")
-	}
 	with := start(t)
 	plain := &zebu{}
 	plain.Server = peertest.StartServer(t, peertest.Zebu(t), peers.Config{Dir: t.TempDir()})

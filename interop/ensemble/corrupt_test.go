@@ -18,10 +18,8 @@ import (
 // other servers does not have this write. The third one has it, but does not run. So the first two
 // must not elect a leader until the third one runs again.
 func TestCorruptHistory(t *testing.T) {
-	restarts, period := 2, 500*time.Millisecond
-	if !level.Short() {
-		period = 3 * time.Second // a Java server must start and vote in this time
-	}
+	const period = 3 * time.Second // a Java server must start and vote in this time
+	restarts := 2
 	if level.Long() {
 		restarts = 3
 	}
@@ -75,9 +73,6 @@ func TestCorruptHistory(t *testing.T) {
 // one of them. The ensemble must get the history of the third server, although that has missed an
 // epoch.
 func TestDiscardCorruptHistory(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: it waits for an election that must not end")
-	}
 	t.Parallel()
 	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")
 	e.Start(1, 2, 3)

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -15,15 +14,19 @@ import (
 // not request the snapshot repeatedly. When there is enough space, it must join.
 func TestNoSpaceForSnapshot(t *testing.T) {
 	t.Parallel()
+	t.Run("from zebu", func(t *testing.T) { joinWithoutSpace(t, "zebu", time.Second) })
+	// ZooKeeper does not send the size of the snapshot.
+	t.Run("from 3.9", func(t *testing.T) { joinWithoutSpace(t, "3.9", 10*time.Second) })
+}
+
+// joinWithoutSpace expects no second snapshot during the period.
+func joinWithoutSpace(t *testing.T, leader string, period time.Duration) {
+	t.Parallel()
 	disk := peertest.NewSmallDisk(t, "100m")
 	for name, size := range map[string]int{"myid": 1, "filler": 80 << 20} {
 		if err := os.WriteFile(disk.Path(name), []byte(strings.Repeat("3", size)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-	}
-	leader, period := "3.9", 10*time.Second // ZooKeeper does not send the size of the snapshot
-	if level.Short() {
-		leader, period = "zebu", time.Second
 	}
 	e := peertest.NewEnsemble(t, "zebu", leader, "zebu")
 	e.Properties = append(e.Properties, "zookeeper.preAllocSize=1024")

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -13,9 +12,6 @@ import (
 // TestGuides follows the examples of the guides that manual_test.go leaves out. Each guide gets new
 // machines, on which no server runs yet.
 func TestGuides(t *testing.T) {
-	if level.Short() {
-		t.Skip("each guide takes a few seconds")
-	}
 	t.Parallel()
 	for _, guide := range []struct {
 		name     string

@@ -83,9 +83,6 @@ func (s stage) ask(command string, patterns ...string) {
 // TestQuestionsAfterIncidents stages incidents. Afterwards it asks each question of
 // docs/incidents.md with one command, which names only server 1.
 func TestQuestionsAfterIncidents(t *testing.T) {
-	if level.Short() {
-		t.Skip("it takes several seconds")
-	}
 	s := newStage(t)
 
 	// A client of server 2 deletes a subtree, and closes its session.
@@ -149,9 +146,7 @@ func TestQuestionsAfterIncidents(t *testing.T) {
 
 // TestCausesOfOtherElections covers the rarer causes.
 func TestCausesOfOtherElections(t *testing.T) {
-	if !level.Long() {
-		t.Skip("it takes several seconds")
-	}
+	level.NeedLong(t)
 	s := newStage(t, "reconfigEnabled=true")
 	s.signal(1, peers.SIGSTOP)
 	s.signal(2, peers.SIGSTOP)

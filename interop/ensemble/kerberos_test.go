@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos/kdctest"
 )
@@ -36,9 +35,6 @@ func enableKerberos(e *peertest.Ensemble, kdc *kdctest.KDC) string {
 // TestMixedKerberos tests Kerberos inside TLS between zebu and Apache ZooKeeper. The third member
 // leads.
 func TestMixedKerberos(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts Apache ZooKeeper with Kerberos and TLS")
-	}
 	t.Parallel()
 	for _, kinds := range []string{"zebu zebu 3.9", "3.9 zebu zebu"} {
 		t.Run(kinds, func(t *testing.T) {

@@ -5,11 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
 
-func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
+func TestMain(m *testing.M) {
+	level.PackageNeedsAll()
+	os.Exit(peertest.RunTests(m))
+}
 
 // repeatFor calls check again and again during a period in which something must not happen.
 func repeatFor(t *testing.T, period time.Duration, check func()) {

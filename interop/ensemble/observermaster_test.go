@@ -81,9 +81,6 @@ func TestObserverMasterIsMissing(t *testing.T) {
 // TestObserversCatchUp restarts an observer while clients write. The observer has missed many or
 // few transactions.
 func TestObserversCatchUp(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: takes half a minute")
-	}
 	t.Parallel()
 	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu", "zebu+o")
 	enableObserverMasters(e)

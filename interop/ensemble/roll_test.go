@@ -29,9 +29,7 @@ func TestRollingReplacement(t *testing.T) {
 
 // TestRollingReplacementByKill does the same, but kills the servers.
 func TestRollingReplacementByKill(t *testing.T) {
-	if !level.Long() {
-		t.Skip("make test-long runs it")
-	}
+	level.NeedLong(t)
 	t.Parallel()
 	roll(t, []string{"3.8", "3.9", "3.8"}, (*peertest.Ensemble).Kill)
 }

@@ -87,9 +87,6 @@ func awaitRejected(e *peertest.Ensemble, why string) {
 // TestMixedTLS tests the election port, the quorum port and the observer master port between zebu
 // and Apache ZooKeeper, in both directions. The third member leads.
 func TestMixedTLS(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts several Java servers with TLS")
-	}
 	t.Parallel()
 	cases := []struct{ kinds, protocol string }{
 		{"zebu zebu 3.9 3.9+o", "TLSv1.3"},
@@ -144,10 +141,13 @@ func startLightLoad(t *testing.T, addrs []string) *goLoad {
 // No session and no acknowledged write may be lost. The servers also use DIGEST-MD5.
 func TestRollToTLS(t *testing.T) {
 	t.Parallel()
-	second := "3.9"
-	if level.Short() {
-		second = "zebu"
+	for _, second := range level.Cases([]string{"zebu", "3.9"}, 0) {
+		t.Run("with "+second, func(t *testing.T) { rollToTLS(t, second) })
 	}
+}
+
+func rollToTLS(t *testing.T, second string) {
+	t.Parallel()
 	e := peertest.NewEnsemble(t, "zebu", second, "zebu")
 	issueCertificates(e)
 	jaas := replaceFile(t, e.Member(1), "jaas.conf", []byte(quorumJAAS))

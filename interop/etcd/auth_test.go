@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -148,9 +147,6 @@ get --from-key a --keys-only
 
 // TestEtcdctlAuth runs the same commands on etcd and on zebu, and compares the output.
 func TestEtcdctlAuth(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts etcdctl for each of many commands")
-	}
 	t.Parallel()
 	ours, theirs := peertest.Etcdctl(t, startZebuEtcd(t)), peertest.Etcdctl(t, startEtcd(t, filepath.Join(t.TempDir(), "etcd")))
 	done := 0

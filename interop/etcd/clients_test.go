@@ -9,7 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -18,9 +17,6 @@ import (
 // elections must work before and after that. A watch, a lease with keep-alive, a lock, and a client
 // that waits for the lock must survive it. The results must be the same as with etcd.
 func TestJetcd(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts two Java programs")
-	}
 	t.Parallel()
 	jars, err := peers.JetcdJars(t.Context())
 	peertest.RequirePeer(t, err)
@@ -39,9 +35,6 @@ func TestJetcd(t *testing.T) {
 // TestAetcd does the same with a Python client. This client does not repeat requests or resume
 // watches itself, so the test's program does.
 func TestAetcd(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: waits for leases")
-	}
 	t.Parallel()
 	python := peertest.PythonWith(t, "aetcd", "aetcd")
 	program := func(endpoints ...string) peertest.Driver {

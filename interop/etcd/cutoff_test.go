@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -19,9 +18,6 @@ import (
 // TestFollowerThatHearsNobody pauses all other members. The follower must not let its etcd clients
 // wait for syncLimit. It must refuse a write in such a way that clientv3 repeats it elsewhere.
 func TestFollowerThatHearsNobody(t *testing.T) {
-	if level.Short() {
-		t.Skip("waits for three seconds without a leader")
-	}
 	t.Parallel()
 	e := withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))
 	e.Lines = append(e.Lines, "syncLimit=200")

@@ -18,7 +18,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -217,9 +216,6 @@ func (d *diskServer) rewriteZnode(megabytes int) error {
 // TestGetsOutOfFullDisk lets another program take all free space for good, so that the log fails.
 // The server must start from its reserve, and purge the logs that it had to keep until then.
 func TestGetsOutOfFullDisk(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode")
-	}
 	d := startOnSmallDisk(t, "autopurge.purgeInterval=1")
 	if err := errors.Join(d.put(5), d.rewriteZnode(30)); err != nil {
 		t.Fatal(err)
@@ -238,9 +234,6 @@ func TestGetsOutOfFullDisk(t *testing.T) {
 
 // The logs hold the space that puts need, and no client writes anything else.
 func TestPurgesWhilePutsAreRefused(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode")
-	}
 	d := startOnSmallDisk(t, "autopurge.purgeInterval=1")
 	if err := errors.Join(d.put(5), d.rewriteZnode(30)); err != nil {
 		t.Fatal(err)

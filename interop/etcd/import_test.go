@@ -12,7 +12,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -159,9 +158,6 @@ func TestFromEtcd(t *testing.T) {
 // without data and must receive everything from the others. Apache ZooKeeper must be refused as the
 // third member.
 func TestFromEtcdEnsemble(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts Apache ZooKeeper")
-	}
 	t.Parallel()
 	source := peertest.Etcdctl(t, startZebuEtcd(t))
 	for i := range 5 {

@@ -18,9 +18,7 @@ import (
 
 // TestEventsOfMembers asks members that have no AdminServer.
 func TestEventsOfMembers(t *testing.T) {
-	if !level.Long() {
-		t.Skip("a lease lasts for seconds")
-	}
+	level.NeedLong(t)
 	zebu := peertest.Zebu(t)
 	program, err := zebu.LinkAsEtcd(t.TempDir())
 	noError(t, err)

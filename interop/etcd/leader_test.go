@@ -8,7 +8,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
@@ -97,10 +96,7 @@ func TestEtcdWatchesAcrossLeaders(t *testing.T) {
 	}
 	writers := startEtcdWriters(e, 2)
 	writers.awaitProgress(t, 50)
-	rounds := 8
-	if level.Short() {
-		rounds = 1
-	}
+	const rounds = 8
 	for round := range rounds {
 		leader := e.Leader()
 		if round%4 == 3 {

@@ -5,11 +5,13 @@ import (
 	"os"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
 
 func TestMain(m *testing.M) {
+	level.PackageNeedsAll()
 	// The first build uses all processors for minutes, so it must not run beside tests.
 	for _, program := range []string{"etcd", "etcdctl", "etcdutl"} {
 		_, _ = peers.Etcd(context.Background(), program) // the tests that need it report the error

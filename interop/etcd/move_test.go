@@ -15,7 +15,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 )
@@ -180,9 +179,6 @@ func checkInvalidTransfers(t *testing.T, e *peertest.Ensemble, endpoints []strin
 // leadership transfer. It wins against a requested server with a smaller id. It can also be
 // requested itself.
 func TestEtcdMoveLeaderMixed(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts Apache ZooKeeper")
-	}
 	t.Parallel()
 	e := withEtcd(peertest.NewEnsemble(t, "zebu", "3.9", "zebu"))
 	e.StartWithLeader(3)

@@ -24,7 +24,6 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -81,9 +80,6 @@ func (compactingTraffic) RunCompactLoop(ctx context.Context, c *client.Recording
 // runs all kinds of traffic with several random faults for that time. It writes diagrams of wrong
 // histories to the directory ROBUSTNESS_REPORT.
 func TestRobustness(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts ensembles")
-	}
 	z := peertest.Zebu(t)
 	minutes, _ := strconv.Atoi(os.Getenv("ROBUSTNESS_MINUTES"))
 	if minutes == 0 {

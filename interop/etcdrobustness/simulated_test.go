@@ -22,7 +22,6 @@ import (
 	"go.uber.org/zap"
 	goproto "google.golang.org/protobuf/proto"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
@@ -48,9 +47,6 @@ type history struct {
 // TestSimulated checks the results of clients in simulated ensembles with many faults against
 // etcd's model. It uses the seeds from 1 to SIMULATED_SEEDS, or to 12.
 func TestSimulated(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: runs the simulator")
-	}
 	binary := peertest.Zebu(t).Binary
 	seeds, _ := strconv.Atoi(os.Getenv("SIMULATED_SEEDS"))
 	if seeds == 0 {
@@ -71,9 +67,6 @@ type checkCounts struct{ Operations, Unknown, Events, Undecided int }
 
 // TestSimulatedInvalidHistories checks that wrong histories are detected.
 func TestSimulatedInvalidHistories(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: runs the simulator")
-	}
 	binary := peertest.Zebu(t).Binary
 	for name, corrupt := range map[string]func(h *history){
 		"a write that is lost":    func(h *history) { h.Committed = h.Committed[:len(h.Committed)/2] },

@@ -28,13 +28,13 @@ import (
 
 const sessionTimeout = 30 * time.Second
 
-func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
+func TestMain(m *testing.M) {
+	level.PackageNeedsAll()
+	os.Exit(peertest.RunTests(m))
+}
 
 // TestClientsStayConnected kills, suspends and stops the leader, and moves the leadership.
 func TestClientsStayConnected(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts Curator")
-	}
 	t.Parallel()
 	c := startClients(t, "zebu", "zebu", "zebu")
 	for range level.Rounds(25) {
@@ -48,9 +48,6 @@ func TestClientsStayConnected(t *testing.T) {
 
 // TestClientsStayConnectedUnderApache kills leaders that are Apache ZooKeeper.
 func TestClientsStayConnectedUnderApache(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts Apache ZooKeeper and Curator")
-	}
 	t.Parallel()
 	c := startClients(t, "zebu", "3.9", "3.9")
 	for range level.Rounds(10) {

@@ -58,9 +58,6 @@ const (
 
 // TestDamage damages one file of one member in each case; see "Damaged files" in ../README.md.
 func TestDamage(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode")
-	}
 	peertest.Program(t, "strace", "strace")
 	selected, rows, only := layouts, []string{anotherLags, othersCurrent}, []string(nil)
 	if !level.Long() {
@@ -94,9 +91,7 @@ func (x *experiment) requireRepair(t *testing.T, c damageCase) outcome {
 // TestDamageCheckerSeesLoss removes the last log together with all records of its end. No member
 // can notice that, so the experiment must report the loss.
 func TestDamageCheckerSeesLoss(t *testing.T) {
-	if !level.Long() {
-		t.Skip("runs at the level long")
-	}
+	level.NeedLong(t)
 	x := newExperiment(t, layouts[0])
 	files := x.saved[damagedID]
 	targets := files.targets()

@@ -4,7 +4,11 @@ import (
 	"os"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
 
-func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
+func TestMain(m *testing.M) {
+	level.PackageNeedsAll()
+	os.Exit(peertest.RunTests(m))
+}

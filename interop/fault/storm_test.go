@@ -18,7 +18,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -30,9 +29,6 @@ import (
 // CHAOS_SEEDS lists seeds and ranges. Without it, CHAOS_MINUTES runs random ones for that time. The
 // logs of a storm that fails are kept in the directory CHAOS_LOGS.
 func TestStorms(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode")
-	}
 	seeds, err := parseSeeds(os.Getenv("CHAOS_SEEDS"))
 	if err != nil {
 		t.Fatal(err)

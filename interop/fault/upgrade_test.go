@@ -13,9 +13,7 @@ import (
 // TestUpgrade follows docs/upgrade.md under the load of a storm: it upgrades an ensemble of
 // released versions, and takes it back. The leader is killed in each mix of versions.
 func TestUpgrade(t *testing.T) {
-	if !level.Long() {
-		t.Skip("only at the level long")
-	}
+	level.NeedLong(t)
 	for _, r := range peers.Releases {
 		t.Run(r.Version+"_zoo.cfg", func(t *testing.T) { upgradeAndReturn(t, false, r) })
 		t.Run(r.Version+"_etcd", func(t *testing.T) { upgradeAndReturn(t, true, r) })

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"testing"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
@@ -15,9 +14,6 @@ import (
 // section before another client enters. Every item of the queue must be taken, but not again
 // after its acknowledgement.
 func TestRecipesPartition(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: waits for sessions to expire")
-	}
 	t.Parallel()
 	n := peertest.NewNamespaceNetwork(t, 3)
 	if n == nil {

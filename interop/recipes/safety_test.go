@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
@@ -238,9 +237,6 @@ func (c *workerPool) restartServers(progress func()) {
 // TestMutualExclusion kills and disconnects workers in their critical sections, and also kills
 // servers. There must never be two workers inside.
 func TestMutualExclusion(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: waits for sessions to expire")
-	}
 	t.Parallel()
 	for _, task := range []string{"mutex", "election"} {
 		t.Run(task, func(t *testing.T) {
@@ -291,9 +287,6 @@ func TestMutualExclusion(t *testing.T) {
 // expired. When it continues, it does not check whether it still has the lock. The resource must
 // refuse its old token.
 func TestFencingStopsSuspended(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: waits for sessions to expire")
-	}
 	t.Parallel()
 	c := newWorkerPool(t, "unchecked", 3)
 	c.r.awaitProgress(3)
@@ -325,9 +318,6 @@ func TestFencingStopsSuspended(t *testing.T) {
 // TestQueueLosesNothing kills servers, and workers that have taken an item from a queue. Every
 // item must be taken, but not again after its acknowledgement.
 func TestQueueLosesNothing(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: waits for sessions to expire")
-	}
 	t.Parallel()
 	c := newWorkerPool(t, "queue", 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*recipeLimit)

@@ -44,9 +44,6 @@ func suiteEnv(t *testing.T, more ...string) []string {
 
 // TestGoClientEnsembleSuite runs the integration tests of go-zookeeper/zk that need an ensemble.
 func TestGoClientEnsembleSuite(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: takes half a minute, mostly of waiting")
-	}
 	t.Parallel()
 	// Two tests are left out, because they can fail with any server. IncrementalReconfig sends one
 	// request without retries, perhaps while there is no leader; see TestMixedReconfiguration.
@@ -101,13 +98,12 @@ func goClientSource(t *testing.T) string {
 // selectors_select, do not use a server.
 var kazooParts = []struct {
 	name    string
-	long    bool // only "make test-long" runs it
 	modules []string
 }{
-	{"client", false, []string{"client", "exceptions", "hosts", "interrupt", "paths", "retry", "security", "threading_handler", "utils"}},
-	{"sasl", false, []string{"sasl"}},
-	{"connection", true, []string{"connection", "watchers", "barrier", "counter"}},
-	{"recipes", true, []string{"cache", "election", "lease", "lock", "partitioner", "party", "queue"}},
+	{"client", []string{"client", "exceptions", "hosts", "interrupt", "paths", "retry", "security", "threading_handler", "utils"}},
+	{"sasl", []string{"sasl"}},
+	{"connection", []string{"connection", "watchers", "barrier", "counter"}},
+	{"recipes", []string{"cache", "election", "lease", "lock", "partitioner", "party", "queue"}},
 }
 
 // kazooLeftOut has single tests that are left out, with the reason. Their replacements are in
@@ -122,9 +118,7 @@ var kazooLeftOut = map[string]string{
 // TestKazooEnsembleSuite runs kazoo's tests. It runs the parts in parallel, because they spend
 // most of the time waiting.
 func TestKazooEnsembleSuite(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: takes a minute, mostly of waiting")
-	}
+	level.NeedLong(t)
 	python := peertest.PythonWith(t, "kazoo's own tests", "kazoo")
 	t.Parallel()
 	replacements, err := filepath.Abs("test_kazoo_replacements.py")
@@ -137,9 +131,6 @@ func TestKazooEnsembleSuite(t *testing.T) {
 	}
 	for _, part := range kazooParts {
 		t.Run(part.name, func(t *testing.T) {
-			if part.long && !level.Long() {
-				t.Skip("make test-long runs it")
-			}
 			t.Parallel()
 			args := []string{"-m", "pytest", "-q", "-p", "no:cacheprovider", "--timeout=120", "-k", strings.Join(selected, " and "), "--pyargs"}
 			for _, module := range part.modules {

@@ -21,8 +21,7 @@ import (
 // the name etcd. Most tests run twice: on one server and on an ensemble of three. The suite calls
 // the second case PeerTLS, after the flags that it passes.
 
-// etcdSuite has the tests that always run. They cover most features. The tests of [etcdLongSuite]
-// repeat them with other permissions.
+// etcdSuite has the tests that run.
 var etcdSuite = []string{
 	"TestAlarm", "TestAlarmlistOnMemberRestart",
 	"TestAuthEnable", "TestAuthDisable", "TestAuthGracefulDisable", "TestAuthStatus", "TestAuthRoleUpdate", "TestAuthUserDeleteDuringOps",
@@ -31,10 +30,6 @@ var etcdSuite = []string{
 	"TestKVPut", "TestKVGet", "TestKVGetNoQuorum", "TestLeaseGrantTimeToLive", "TestLeaseGrantKeepAliveOnce", "TestLeaseGrantRevoke",
 	"TestMemberList", "TestRoleAdd_Error", "TestRootRole", "TestRoleGrantRevokePermission", "TestRoleDelete",
 	"TestStatus", "TestTxnSucc", "TestUserDelete", "TestUserChangePassword", "TestWaitLeader", "TestWatch",
-}
-
-// etcdLongSuite has the tests that run only if ETCD_SUITES is set.
-var etcdLongSuite = []string{
 	"TestAuthRoleRevokeDuringOps", "TestAuthWriteKey", "TestAuthLeaseKeepAlive", "TestAuthLeaseGrantLeases", "TestAuthCompact", "TestAuthLeaseLeases",
 	"TestAuthMemberList", "TestAuthTestInvalidMgmt", "TestAuthLeaseRevoke", "TestAuthRoleGet", "TestAuthUserGet", "TestAuthRoleList",
 	"TestAuthJWTExpire", "TestAuthTestCacheReload", "TestAuthLeaseTimeToLive", "TestAuthAlarm", "TestAuthMemberRemove",
@@ -46,9 +41,6 @@ var etcdLongSuite = []string{
 	"TestRoleAdd_Simple", "TestTxnFail", "TestUserAdd_Simple", "TestUserAdd_DuplicateUserNotAllowed", "TestUserList", "TestWaitLeader_MemberStop",
 }
 
-// etcdLongPart matches the parts of each test that run only if ETCD_SUITES is set.
-const etcdLongPart = "/(ClientTLS|ClientAutoTLS|PeerAutoTLS)"
-
 // etcdLeftOut has patterns of tests that are left out, with the reason.
 var etcdLeftOut = map[string]string{
 	"TestMemberAdd//StrictReconfigCheck/NoWaitForQuorum":                "etcd refuses until its members have been connected for 5 s; ZooKeeper's reconfig checks only the current connections",
@@ -58,9 +50,7 @@ var etcdLeftOut = map[string]string{
 
 // TestEtcdSuite runs etcd's tests with zebu.
 func TestEtcdSuite(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: takes a minute, mostly of starting servers")
-	}
+	level.NeedLong(t)
 	bin := t.TempDir()
 	programs := map[string]string{"etcd": peertest.Zebu(t).Binary, "etcdctl": peertest.Etcdctl(t).Path, "etcdutl": peertest.Etcdutl(t).Path}
 	for name, path := range programs {
@@ -73,8 +63,8 @@ func TestEtcdSuite(t *testing.T) {
 	etcdTests("e2e").compile(t)
 	t.Parallel()
 	lockEtcdPorts(t)
-	t.Run("common", func(t *testing.T) { runEtcdTests(t, bin, "common", etcdSuite, etcdLongSuite, etcdLeftOut) })
-	t.Run("e2e", func(t *testing.T) { runEtcdTests(t, bin, "e2e", e2eSuite, e2eLongSuite, e2eLeftOut) })
+	t.Run("common", func(t *testing.T) { runEtcdTests(t, bin, "common", etcdSuite, etcdLeftOut) })
+	t.Run("e2e", func(t *testing.T) { runEtcdTests(t, bin, "e2e", e2eSuite, e2eLeftOut) })
 }
 
 // lockAddress is a lock for the ports of etcd's tests, which are always the same. It is also the
@@ -113,7 +103,7 @@ func etcdTests(pkg string) goSuite {
 }
 
 // runEtcdTests runs a package of etcd's tests. Each test must match a pattern of one of the lists.
-func runEtcdTests(t *testing.T, bin, pkg string, always, long []string, leftOut map[string]string) {
+func runEtcdTests(t *testing.T, bin, pkg string, suite []string, leftOut map[string]string) {
 	program, dir := etcdTests(pkg).compile(t)
 	run := func(args ...string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), program, append(args, "-bin-dir="+bin)...)
@@ -124,21 +114,18 @@ func runEtcdTests(t *testing.T, bin, pkg string, always, long []string, leftOut 
 	if err != nil {
 		t.Fatal(err, names)
 	}
-	skip, all := slices.Collect(maps.Keys(leftOut)), os.Getenv("ETCD_SUITES") != ""
+	skip := slices.Collect(maps.Keys(leftOut))
 	var want []string
 	for name := range strings.FieldsSeq(names) {
 		switch {
 		case matchesAny(skip, name):
-		case matchesAny(always, name), all && matchesAny(long, name):
+		case matchesAny(suite, name):
 			want = append(want, name)
-		case !matchesAny(long, name):
+		default:
 			t.Errorf("%s is neither run nor left out", name)
 		}
 	}
 	parts := slices.DeleteFunc(skip, func(pattern string) bool { return !strings.Contains(pattern, "/") })
-	if !all {
-		parts = append(parts, etcdLongPart)
-	}
 	// A failed test may leak a goroutine. All later tests then skip themselves, and hide the failure.
 	out, err := run("-test.v", "-test.failfast", "-test.timeout=20m",
 		"-test.run=^("+strings.Join(want, "|")+")$", "-test.skip="+strings.Join(parts, "|"))

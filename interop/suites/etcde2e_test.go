@@ -3,16 +3,9 @@ package suites
 // These patterns divide tests/e2e of etcd 3.6.16. interop/README.md#tests-of-etcd-and-kubernetes
 // has the reasons of e2eLeftOut too.
 
-// e2eSuite has the tests that always run.
+// e2eSuite has the tests that run, unless they are left out.
 var e2eSuite = []string{
-	"TestCtlV3(AuthCertCN|PutClientTLSFlagByEnv|PutIgnore.*|GetRev|GetMinMaxCreateModRev|LockWithCmd)",
-	"TestCtlV3(MemberList|MemberListWithHex|MemberUpdateNoTLS|Snapshot|SnapshotVersion)",
-	"TestCurlV3(CipherSuites.*|Lease.*|Auth(User|Role).*|MaintenanceHashKV)",
 	"TestEtcd(MultiPeer|PeerMultiCNAuth|TLSVersion)", "TestRemoveNonExistingMember", "TestServerJsonLogging",
-}
-
-// e2eLongSuite has the tests that run only if ETCD_SUITES is set.
-var e2eLongSuite = []string{
 	"TestCtlV3.*", "TestCurl.*", "TestEtcdPeerNameAuth", "TestMemberReplace.*", "TestV3LearnerMetric.*",
 	"TestRuntimeReconfig.*", "TestInPlaceRecovery", "TestAuth_CVE_2021_28235", "TestReproduce20340",
 	"TestEtcdHealthyWithTinySnapshotCatchupEntries", "TestVerifyHashKVAfterCompact", "TestHTTP.*Handler",

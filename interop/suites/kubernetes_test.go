@@ -26,9 +26,7 @@ func kubernetesStorage(t *testing.T) string {
 
 // TestKubernetesStorage runs the storage tests of k8s.io/apiserver, each with a server of its own.
 func TestKubernetesStorage(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: the first run compiles for minutes")
-	}
+	level.NeedLong(t)
 	const module, pkg = "k8s.io/apiserver", "pkg/storage/etcd3"
 	server := kubernetesStorage(t)
 	program, dir := goSuite{"../../internal/dev/peers/kubernetes", module, pkg, "", []sourceEdit{
@@ -54,9 +52,7 @@ func TestKubernetesStorage(t *testing.T) {
 
 // TestKubernetesAPIServer kills leaders under an API server that creates objects.
 func TestKubernetesAPIServer(t *testing.T) {
-	if os.Getenv("KUBERNETES_SUITES") == "" {
-		t.Skip("compiles an API server for minutes: make kubernetes")
-	}
+	level.NeedLong(t)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

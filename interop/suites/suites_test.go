@@ -16,9 +16,6 @@ import (
 // TestGoClientSuite runs the integration tests of go-zookeeper/zk with zebu. They start servers
 // with zkServer.sh.
 func TestGoClientSuite(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: takes a minute, mostly of waiting")
-	}
 	// This test is not parallel, because the suite has short timeouts, which fail on a busy
 	// machine.
 	dist, err := filepath.Abs("../../dist")
@@ -45,9 +42,7 @@ func TestGoClientSuite(t *testing.T) {
 
 // TestCuratorRecipes runs Apache Curator's recipes on both servers. Many Java programs use them.
 func TestCuratorRecipes(t *testing.T) {
-	if level.Short() {
-		t.Skip("not in short mode: starts two Java programs")
-	}
+	level.NeedLong(t)
 	jars, err := peers.CuratorJars(t.Context())
 	peertest.RequirePeer(t, err)
 	classPath := peertest.CompileJava(t, "Recipes.java", peers.ClassPath(jars))

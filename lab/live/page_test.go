@@ -60,9 +60,7 @@ const (
 )
 
 func TestPage(t *testing.T) {
-	if level.Short() {
-		t.Skip("runs many simulations in a browser")
-	}
+	level.NeedAll(t)
 	b, url := browser.ForTest(t), serve(t).URL
 	open := func(t *testing.T, fragment string) page {
 		return openPage(t, b, url+"/"+fragment, 390)

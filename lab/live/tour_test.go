@@ -127,8 +127,8 @@ const (
 
 // TestTour checks that each step of the tour shows what its text says, at 1280 by 800 pixels.
 func TestTour(t *testing.T) {
-	if level.Short() && *screenshots == "" {
-		t.Skip("runs many simulations in a browser")
+	if *screenshots == "" {
+		level.NeedAll(t)
 	}
 	p := openPage(t, browser.ForTest(t), serve(t).URL, 1280)
 	p.click(`[data-do="tour"]`)

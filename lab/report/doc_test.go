@@ -109,8 +109,8 @@ func TestDocument(t *testing.T) {
 
 // TestDocumentNumbers runs the scenarios of the articles' tables, and compares the results.
 func TestDocumentNumbers(t *testing.T) {
-	if !level.Long() && !*update {
-		t.Skip("runs each scenario with up to 100 seeds")
+	if !*update {
+		level.NeedLong(t) // it runs each scenario with up to 100 seeds
 	}
 	for _, a := range articles() {
 		checkNumbers(t, a)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/browser"
+	"zebu/internal/dev/level"
 	"zebu/lab"
 )
 
@@ -57,6 +58,7 @@ func check[T any](t *testing.T, p *browser.Page, expression string, want T) {
 
 // TestPage uses a report in a browser.
 func TestPage(t *testing.T) {
+	level.NeedAll(t)
 	b := browser.ForTest(t)
 	runs, series := sample()
 	p := open(t, b, runs, series)

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 )
 
 // TestPage uses the mouse and the keyboard, and checks that the problems of a page are reported.
 func TestPage(t *testing.T) {
+	level.NeedAll(t)
 	b := ForTest(t)
 	const page = `<!doctype html><title>t</title><button onclick="n=1">press</button>
 		<script>let n = 0, k = ""; onkeydown = e => { k += e.key; };</script>`

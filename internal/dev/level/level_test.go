@@ -19,6 +19,20 @@ func setShortFlag(t *testing.T, value bool) {
 	set(value)
 }
 
+// skipRecorder is a test that only records that it was skipped.
+type skipRecorder struct {
+	testing.TB
+	skipped bool
+}
+
+func (r *skipRecorder) Skip(...any) { r.skipped = true }
+
+func isSkipped(t *testing.T, need func(testing.TB)) bool {
+	r := &skipRecorder{TB: t}
+	need(r)
+	return r.skipped
+}
+
 func TestLevels(t *testing.T) {
 	for _, want := range []struct {
 		name      string
@@ -29,7 +43,6 @@ func TestLevels(t *testing.T) {
 	}{
 		{"", false, true, []int{1}, 1},
 		{"short", false, true, []int{1}, 1},
-		{"rest", false, false, []int{2, 3}, 1},
 		{"all", false, false, []int{1, 2, 3}, 1},
 		{"long", false, false, []int{1, 2, 3, 4}, 5},
 		{"long", true, true, []int{1}, 1},
@@ -40,6 +53,12 @@ func TestLevels(t *testing.T) {
 			cases := Cases([]int{1, 2, 3, 4}, 2)
 			if Short() != want.short || !slices.Equal(cases, want.cases) || Rounds(5) != want.rounds {
 				t.Errorf("short %v, cases %v, %d rounds; want %+v", Short(), cases, Rounds(5), want)
+			}
+			if got := isSkipped(t, NeedAll); got != want.short {
+				t.Errorf("NeedAll skips: got %v, want %v", got, want.short)
+			}
+			if got := isSkipped(t, NeedLong); got == Long() {
+				t.Errorf("NeedLong skips: got %v, want %v", got, !got)
 			}
 		})
 	}

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestLevelIsVisible checks that only test functions ask for the level of the tests. "make
-// test-rest" looks there for the tests that "make test" skips or shortens.
+// TestLevelIsVisible checks that only test functions ask for the level of the tests. The
+// Makefile looks there for the tests that a lower level skips or shortens.
 func TestLevelIsVisible(t *testing.T) {
 	for _, path := range goFiles(t) {
 		if strings.Contains(filepath.ToSlash(path), "internal/dev/level/") {
@@ -21,7 +21,8 @@ func TestLevelIsVisible(t *testing.T) {
 				switch name := qualifiedName(n); name {
 				case "testing.Short":
 					t.Errorf("%s calls testing.Short: call level.Short", path)
-				case "level.Short", "level.Long", "level.Cases", "level.Rounds":
+				case "level.Short", "level.Long", "level.Cases", "level.Rounds",
+					"level.NeedAll", "level.NeedLong":
 					if !isTest {
 						t.Errorf("%s uses %s outside a test function", path, name)
 					}

@@ -13,32 +13,40 @@ import (
 
 var buildOnce = struct {
 	sync.Once
-	path string
-	err  error
+	root, path string
+	err        error
 }{}
 
 // BuildZebu compiles cmd/zebu once per process. The first call decides about the race detector. If
 // $ZEBU_BINARY is set, BuildZebu returns that binary instead, for example a release.
 //
 // The compiler gets the environment of the caller, so it reuses what was compiled for the tests.
+//
+// A test that calls BuildZebu runs again when the binary has changed. A call in TestMain does not
+// have this effect, because go test records only what happens while the tests run.
 func BuildZebu(ctx context.Context, race bool) (*Zebu, error) {
 	if binary := os.Getenv("ZEBU_BINARY"); binary != "" {
+		// Go test keeps a result until a file changes that the test has looked at.
+		if _, err := os.Stat(binary); err != nil {
+			return nil, fmt.Errorf("ZEBU_BINARY: %w", err)
+		}
 		return &Zebu{Binary: binary}, nil
 	}
 	b := &buildOnce
-	b.Do(func() { b.path, b.err = build(ctx, race) })
+	b.Do(func() {
+		b.root, b.err = SourceDir(ctx)
+		if b.err == nil {
+			b.path, b.err = build(ctx, b.root, race)
+		}
+	})
 	if b.err != nil {
 		return nil, b.err
 	}
+	dependOnSource(b.root)
 	return &Zebu{Binary: b.path}, nil
 }
 
-func build(ctx context.Context, race bool) (string, error) {
-	root, err := SourceDir(ctx)
-	if err != nil {
-		return "", err
-	}
-	dependOnSource(root)
+func build(ctx context.Context, root string, race bool) (string, error) {
 	cache, err := CacheDir()
 	if err != nil {
 		return "", err

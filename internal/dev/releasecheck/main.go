@@ -1,8 +1,12 @@
 //go:build unix
 
-// Command releasecheck runs targets of the Makefile one after the other, and ends with a table.
+// Command releasecheck runs targets of the Makefile, and ends with a table.
 //
-//	releasecheck [-dir DIRECTORY] [-make PROGRAM] TARGET...
+//	releasecheck [-dir DIRECTORY] [-make PROGRAM] [-computing LIST] [-alone LIST] TARGET...
+//
+// The targets run one after the other, in two sequences at once. Those that only compute have a low
+// priority, and get the processor time that the others leave while they wait. Those that measure
+// follow at the end, alone.
 //
 // The directory gets the log of each target, and a record of each that has passed. A later run on
 // the same source, with the same settings, runs only the others.
@@ -22,7 +26,9 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"text/tabwriter"
 	"time"
@@ -33,6 +39,8 @@ func main() {
 	r := runner{out: os.Stdout}
 	flag.StringVar(&r.dir, "dir", "bin/release-check", "directory for the logs and records")
 	flag.StringVar(&r.make, "make", "make", "program that runs a target")
+	flag.StringVar(&r.computing, "computing", "", "those of the targets that only compute")
+	flag.StringVar(&r.alone, "alone", "", "those of the targets that need the whole machine")
 	flag.Parse()
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup must keep its effect
@@ -50,7 +58,15 @@ type runner struct {
 	out       io.Writer
 	dir, make string
 	root      string // of the source; "" for the current directory
+
+	computing, alone string // lists of targets, separated by spaces
+
+	outMu sync.Mutex // guards out while targets run
 }
+
+func (r *runner) computes(target string) bool { return isListed(r.computing, target) }
+
+func isListed(list, target string) bool { return slices.Contains(strings.Fields(list), target) }
 
 type outcome string
 
@@ -84,10 +100,12 @@ func (r *runner) run(ctx context.Context, targets []string) error {
 	if err != nil {
 		return err
 	}
+	start := time.Now()
+	results := r.checkAll(ctx, targets, source)
 	var rows bytes.Buffer
 	open := 0
-	for _, target := range targets {
-		got := r.check(ctx, target, source)
+	for i, target := range targets {
+		got := results[i]
 		if got.Outcome != passed {
 			open++
 		}
@@ -99,6 +117,7 @@ func (r *runner) run(ctx context.Context, targets []string) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
+	fmt.Fprintf(r.out, "\nThis run took %v.\n", time.Since(start).Round(time.Second))
 	if open > 0 {
 		return fmt.Errorf("%d of %d targets have not passed; the next run continues with them",
 			open, len(targets))
@@ -106,7 +125,34 @@ func (r *runner) run(ctx context.Context, targets []string) error {
 	return nil
 }
 
-// source names the commit, and the changes to it. It ignores the page that the measurements write.
+// checkAll returns the result of each target.
+func (r *runner) checkAll(ctx context.Context, targets []string, source string) []result {
+	results := make([]result, len(targets))
+	var computing, waiting, alone []int
+	for i, target := range targets {
+		switch {
+		case isListed(r.alone, target):
+			alone = append(alone, i)
+		case r.computes(target):
+			computing = append(computing, i)
+		default:
+			waiting = append(waiting, i)
+		}
+	}
+	inTurn := func(indexes []int) {
+		for _, i := range indexes {
+			results[i] = r.check(ctx, targets[i], source)
+		}
+	}
+	var background sync.WaitGroup
+	background.Go(func() { inTurn(computing) })
+	inTurn(waiting)
+	background.Wait()
+	inTurn(alone)
+	return results
+}
+
+// source names the commit, and the changes to it.
 func (r *runner) source() (string, error) {
 	git := func(args ...string) ([]byte, error) {
 		cmd := exec.Command("git", args...)
@@ -114,7 +160,7 @@ func (r *runner) source() (string, error) {
 		return cmd.Output()
 	}
 	commit, err1 := git("rev-parse", "--short=12", "HEAD")
-	changes, err2 := git("diff", "--binary", "HEAD", "--", ".", ":!bench/README.md")
+	changes, err2 := git("diff", "--binary", "HEAD")
 	untracked, err3 := git("ls-files", "-z", "--others", "--exclude-standard")
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return "", fmt.Errorf("ask git for the source: %w", err)
@@ -172,13 +218,19 @@ func (r *runner) check(ctx context.Context, target, source string) result {
 
 func (r *runner) makeTarget(ctx context.Context, target string) (_ outcome, note string) {
 	name := filepath.Join(r.dir, target+".log")
+	r.outMu.Lock()
 	fmt.Fprintf(r.out, "%s make %s > %s\n", time.Now().Format(time.TimeOnly), target, name)
+	r.outMu.Unlock()
 	file, err := os.Create(name)
 	if err != nil {
 		return failed, err.Error()
 	}
 	defer file.Close()
 	cmd := exec.CommandContext(ctx, r.make, target)
+	if r.computes(target) {
+		// With the lowest priority, the fuzzer would get so little time that it reports a hang.
+		cmd = exec.CommandContext(ctx, "nice", "-n", "10", r.make, target)
+	}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = r.root, file, file
 	cmd.Env = append(os.Environ(), "CI=true") // a test whose peer is missing must not be skipped
 	// make passes a signal only to its own children, so tests would outlive an interruption.

@@ -4,12 +4,14 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"zebu/internal/dev/wait"
 )
@@ -27,9 +29,15 @@ slow:
 	$(RAN); (trap 'touch bin/ended; exit 1' TERM; touch bin/waiting; \
 		while test -e bin/hang; do sleep 0.05; done); true
 measure:
-	$(RAN); echo figures $(STUB_ROUNDS) >>bench/README.md
+	$(RAN); echo figures $(STUB_ROUNDS)
 edit:
 	$(RAN); echo text >new.go
+compute:
+	$(RAN); touch bin/computes; until test -e bin/waits; do sleep 0.05; done; nice >bin/niceness
+wait:
+	until test -e bin/computes; do sleep 0.05; done; $(RAN); nice >bin/waits
+alone:
+	test -e bin/niceness && $(RAN)
 `
 
 type fixture struct {
@@ -46,7 +54,6 @@ func newFixture(t *testing.T) fixture {
 	f := fixture{t, t.TempDir()}
 	f.write("Makefile", stubs)
 	f.write(".gitignore", "/bin/\n")
-	f.write("bench/README.md", "")
 	for _, args := range []string{
 		"init -q", "add .",
 		"-c user.name=a -c user.email=a@example.test -c commit.gpgsign=false commit -qm stubs",
@@ -76,6 +83,7 @@ func (f fixture) expect(ctx context.Context, targets, wantRan, wantTable string)
 	f.write("bin/ran", "")
 	var out strings.Builder
 	r := runner{out: &out, dir: filepath.Join(f.root, "bin", "check"), make: "make", root: f.root}
+	r.computing, r.alone = "compute", "alone"
 	err := r.run(ctx, strings.Fields(targets))
 	var results []string
 	for _, found := range row.FindAllStringSubmatch(out.String(), -1) {
@@ -99,6 +107,22 @@ func TestRepeatsOnlyWhatHasNotPassed(t *testing.T) {
 	f.write("bin/repaired", "")
 	f.expect(t.Context(), "bad partial good", "bad partial", "passed, INCOMPLETE, passed")
 	f.expect(t.Context(), "bad good", "", "passed, passed")
+}
+
+// TestComputesBesideOtherTargets has two targets that wait for each other.
+func TestComputesBesideOtherTargets(t *testing.T) {
+	f := newFixture(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	f.expect(ctx, "alone wait compute", "compute wait alone", "passed, passed, passed")
+	niceness := func(name string) (n int) {
+		text, _ := os.ReadFile(filepath.Join(f.root, "bin", name))
+		fmt.Sscan(string(text), &n)
+		return n
+	}
+	if got, want := niceness("niceness"), min(niceness("waits")+10, 19); got != want {
+		t.Errorf("the target that computes has the niceness %d, want %d", got, want)
+	}
 }
 
 func TestResultsBelongToOneSource(t *testing.T) {

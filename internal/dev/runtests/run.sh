@@ -1,87 +1,132 @@
 #!/bin/sh
-# Runs tests and prints the events of "go test -json". The Makefile passes them to gotestsum, whose
-# version is in the go.mod beside this file.
+# Selects and runs tests, and prints the events of "go test -json". The Makefile passes them to
+# gotestsum, whose version is in the go.mod beside this file.
 #
-#	run.sh LEVEL [MODULE...]
+#	run.sh short           the tests of the short level; see internal/dev/level
+#	run.sh race            those of concurrent code, with the race detector
+#	run.sh rest MODULE...  what the level all adds, and the other modules
+#	run.sh long MODULE...  what the level long adds, unless it has a make target of its own
 #
-# It tests the main module and the other modules at the LEVEL; see internal/dev/level.
+# The lists of packages are words, and are meant to be split.
+# shellcheck disable=SC2046,SC2086
 set -eu
-export ZEBU_TESTS="$1"
+mode=$1
 shift
 GO=${GO:-go}
 status=0
 niceness=0
 
-# go_test MODULE ARGUMENT... goes on after a failure. "make lint" runs go vet.
+# go_test ARGUMENT... goes on after a failure. "make lint" runs go vet. CI uses no cached results.
 go_test() {
-  in_module=$1
-  shift
-  # The first run of a test may download and compile the programs that it starts.
-  timeout=35m
-  if [ "$ZEBU_TESTS" = short ]; then
-    timeout=15m
-  fi
-  nice -n "$niceness" "$GO" test -C "$in_module" -json -vet=off -count=1 -timeout="$timeout" "$@" ||
-    status=1
+  nice -n "$niceness" "$GO" test -json -vet=off -timeout="$timeout" ${CI:+-count=1} "$@" || status=1
 }
 
-test_everything() {
-  # shellcheck disable=SC2046 # one argument for each package
-  go_test . $(echo "$packages" | grep -v '^zebu/interop/')
-  # These tests start many servers and have deadlines, so each package gets the whole machine.
-  go_test . -p=1 ./interop/...
+# slow_first PACKAGE... sorts packages. go test starts them in this order, so a slow one at the end
+# would leave the other processors idle.
+slow_first() {
+  slow='^\./(server|gateway|backend|dist|sim|interop/(ensemble|clients))$'
+  printf '%s\n' "$@" | grep -E "$slow" || true
+  printf '%s\n' "$@" | grep -vE "$slow" || true
 }
 
-# further_tests DIRECTORY prints a pattern for the tests that do more than at the short level.
-further_tests() {
-  find "$1" -maxdepth 1 -name '*_test.go' -exec awk '
-    /^func / { name = $2; sub(/\(.*/, "", name) }
-    name ~ /^Test/ && /level\.(Short|Cases)\(/ { print name }' {} + | uniq | paste -s -d '|' -
+# packages prints those of the module in the working directory that have tests, such as ./zab.
+packages() {
+  slow_first $("$GO" list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... |
+    sed "s|^$("$GO" list -m)|.|")
 }
 
-# test_further PATTERN ARGUMENT... runs the further tests of the packages that match.
-test_further() {
-  selected='' all_tests=''
-  for package in $(echo "$packages" | grep -E "$1"); do
-    tests=$(further_tests ".${package#zebu}")
-    if [ -n "$tests" ]; then
-      selected="$selected $package" all_tests="$all_tests|$tests"
-      packages=$(echo "$packages" | grep -vx "$package") # a later pattern may match it too
+short_packages() {
+  packages | grep -v '^\./interop/'
+}
+
+# concurrent_packages prints those whose code or tests start a goroutine. The simulator and the lab
+# run independent seeds in theirs, and bench is a tool for measurements.
+concurrent_packages() {
+  for package in $(short_packages | grep -vxE '\./(sim|lab|bench)'); do
+    if grep -qE '^[[:space:]]*go |\.Go\(|AfterFunc\(' "$package"/*.go; then
+      echo "$package"
     fi
   done
-  shift
-  # shellcheck disable=SC2086 # one argument for each package
-  go_test . $selected -run="^(${all_tests#|})\$" "$@"
 }
 
-test_rest() {
-  # These tests only compute and have no deadlines, so they get the time that the others leave.
-  computing='^zebu/(lab|sim|storage|watch|zab)$'
+# test_further CALLS PACKAGE... runs the tests that call one of these functions of package level.
+test_further() {
+  calls=$1 selected='' names=''
+  shift
+  for package in "$@"; do
+    found=$(awk -v calls="level[.]($calls)[(]" '
+      /^func / { name = $2; sub(/\(.*/, "", name) }
+      name ~ /^Test/ && $0 ~ calls { print name }' "$package"/*_test.go | uniq | paste -s -d '|' -)
+    if [ -n "$found" ]; then
+      selected="$selected $package" names="$names|$found"
+    fi
+  done
+  if [ -n "$selected" ]; then
+    go_test -p=2 -run="^(${names#|})\$" -skip="$skip" $selected
+  fi
+}
+
+# The tests of these packages only compute and have no deadlines.
+computing='^\./(lab|sim|storage|watch|zab)$'
+
+# compute_beside CALLS starts their further tests, with the processor time that other tests leave.
+compute_beside() {
   events=$(mktemp)
   trap 'rm -f "$events"' EXIT
   (
     niceness=19
-    test_further "$computing"
+    test_further "$1" $(packages | grep -E "$computing")
     exit "$status"
   ) >"$events" &
   background=$!
-  packages=$(echo "$packages" | grep -vE "$computing")
-  # The tests of interop/recipes mostly wait for sessions to expire, so they can share the machine.
-  alone=$(echo "$packages" | grep '^zebu/interop/' | grep -vx zebu/interop/recipes | paste -s -d '|' -)
-  test_further "^($alone)\$" -p=1
-  test_further .
+}
+
+await_computing() {
   wait "$background" || status=1
   cat "$events"
 }
 
-packages=$("$GO" list -e ./...)
-if [ "$ZEBU_TESTS" = rest ]; then
-  test_rest
-  ZEBU_TESTS=all # the other modules have had no short run
-else
-  test_everything
-fi
-for module in "$@"; do
-  go_test "$module" -mod=mod ./...
-done
+case $mode in
+short)
+  # Many tests wait, so more packages run at once than there are processors.
+  export ZEBU_TESTS=short
+  timeout=10m
+  go_test -p=$(($(getconf _NPROCESSORS_ONLN) + 2)) $(short_packages)
+  ;;
+race)
+  # By default, each process with the race detector sleeps for a second before it exits.
+  export ZEBU_TESTS=short CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
+  timeout=15m
+  go_test -race -p=$(($(getconf _NPROCESSORS_ONLN) + 1)) $(concurrent_packages)
+  ;;
+rest)
+  # The first run of a test may download and compile the programs that it starts.
+  export ZEBU_TESTS=all
+  timeout=35m skip=''
+  compute_beside 'Short|Cases|NeedAll'
+  go_test -p=2 $(packages | grep '^\./interop/' | grep -vE '/(packages|platforms)$')
+  test_further 'Short|Cases|NeedAll' $(short_packages | grep -vE "$computing")
+  for module in "$@"; do
+    (cd "$module" && go_test -mod=mod ./... && exit "$status") || status=1
+  done
+  await_computing
+  ;;
+long)
+  export ZEBU_TESTS=long
+  timeout=60m
+  skip='^Test(Damage|DamageCheckerSeesLoss|Upgrade|Searches|EtcdSuite|Kubernetes.*)$'
+  compute_beside 'Long|Cases|Rounds|NeedLong'
+  test_further 'Long|Cases|Rounds|NeedLong' $(packages | grep -vE "$computing")
+  export GOFLAGS="${GOFLAGS:-} -mod=mod"
+  for module in "$@"; do
+    (cd "$module" && test_further 'Long|Cases|Rounds|NeedLong' $(packages) && exit "$status") ||
+      status=1
+  done
+  await_computing
+  ;;
+*)
+  echo "usage: $0 short|race|rest|long [MODULE...]" >&2
+  exit 2
+  ;;
+esac
 exit "$status"

@@ -131,11 +131,9 @@ func TestParseName(t *testing.T) {
 
 // TestNamesAsJava compares random names with Java.
 func TestNamesAsJava(t *testing.T) {
+	level.NeedAll(t)
 	java := find(t, "java")
-	count := 20000
-	if level.Short() {
-		count = 2000
-	}
+	const count = 20000
 	var input strings.Builder
 	var ours, texts []string
 	add := func(kind, text, name string, err error) {

@@ -19,6 +19,7 @@ import (
 
 	"software.sslmate.com/src/go-pkcs12"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -173,6 +174,7 @@ func TestPKCS12Algorithms(t *testing.T) {
 }
 
 func TestPasswordForms(t *testing.T) {
+	level.NeedAll(t)
 	const password = "pässwörd€"
 	pair := certstest.Member(t, certstest.Authority(t, "root"), "zk1")
 	store := filepath.Join(t.TempDir(), "store.jks")

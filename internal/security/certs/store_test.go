@@ -16,6 +16,7 @@ import (
 
 	"software.sslmate.com/src/go-pkcs12"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
@@ -64,6 +65,7 @@ func write(t *testing.T, name string, text []byte) string {
 // TestKeytoolStores reads stores of both types that keytool has made, under misleading names. The
 // store has a private key, its chain, and a trusted certificate that does not belong to the chain.
 func TestKeytoolStores(t *testing.T) {
+	level.NeedAll(t)
 	for _, kind := range []string{"PKCS12", "JKS"} {
 		t.Run(kind, func(t *testing.T) {
 			store := filepath.Join(t.TempDir(), "store.pem")
@@ -135,6 +137,7 @@ func TestOpenSSLTrustStore(t *testing.T) {
 }
 
 func TestSeveralKeys(t *testing.T) {
+	level.NeedAll(t)
 	store := filepath.Join(t.TempDir(), "store.p12")
 	for _, alias := range []string{"first", "second"} {
 		keytool(t, store, "-genkeypair", "-keyalg", "EC", "-alias", alias, "-dname", "CN="+alias)
@@ -234,6 +237,7 @@ func TestKeyForms(t *testing.T) {
 
 // TestKeyPassword reads a JKS store whose private key has another password than the store.
 func TestKeyPassword(t *testing.T) {
+	level.NeedAll(t)
 	store := filepath.Join(t.TempDir(), "store.jks")
 	keytool(t, store, "-genkeypair", "-keyalg", "EC", "-alias", "me", "-dname", "CN=me",
 		"-storetype", "JKS", "-keypass", "different")

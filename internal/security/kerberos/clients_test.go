@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos"
@@ -176,6 +177,7 @@ func jaasFile(t *testing.T, section, keytab, principal string) string {
 
 // TestClients authenticates the Java client and kazoo.
 func TestClients(t *testing.T) {
+	level.NeedAll(t)
 	t.Parallel()
 	kdc := kdctest.Start(t)
 	keytab := kdc.AddPrincipal(t, principal)
@@ -221,6 +223,7 @@ c.exists("/")
 
 // TestApacheServer authenticates our client to Apache ZooKeeper.
 func TestApacheServer(t *testing.T) {
+	level.NeedAll(t)
 	t.Parallel()
 	kdc := kdctest.Start(t)
 	java := peertest.Apache39(t)

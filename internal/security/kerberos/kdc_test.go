@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos"
 	"zebu/internal/security/kerberos/kdctest"
 )
@@ -68,6 +69,7 @@ func exchange(s *kerberos.Service, ticket kerberos.Ticket, serverTime time.Time)
 
 // TestEncryptionTypes uses tickets of a KDC whose principals have keys of one type only.
 func TestEncryptionTypes(t *testing.T) {
+	level.NeedAll(t)
 	kdc := kdctest.Start(t)
 	for _, etype := range []string{"aes128-cts", "aes256-cts", "aes128-sha2", "aes256-sha2"} {
 		t.Run(etype, func(t *testing.T) {
@@ -85,6 +87,7 @@ func TestEncryptionTypes(t *testing.T) {
 }
 
 func TestKDC(t *testing.T) {
+	level.NeedAll(t)
 	kdc := kdctest.Start(t)
 	keytab := kdc.AddPrincipal(t, principal)
 	service := newService(t, principal, keytab)

@@ -3,11 +3,13 @@ package kerberos
 import (
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos/kdctest"
 )
 
 // TestLoginUsesHighestVersion logs in with a keytab whose keys were written within the same second.
 func TestLoginUsesHighestVersion(t *testing.T) {
+	level.NeedAll(t)
 	t.Parallel()
 	const name = "quorum/localhost"
 	kdc := kdctest.Start(t)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos/kdctest"
 )
 
@@ -121,6 +122,7 @@ func TestUDPLimit(t *testing.T) {
 
 // TestProfileWithKDC logs in with a KDC that only a property names, and applies clockskew.
 func TestProfileWithKDC(t *testing.T) {
+	level.NeedAll(t)
 	const name = "quorum/localhost"
 	kdc := kdctest.Start(t)
 	keytab, principal := kdc.AddPrincipal(t, name), Principal{"quorum", "localhost", kdctest.Realm}

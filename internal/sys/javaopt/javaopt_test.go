@@ -124,9 +124,7 @@ func show(options []Option) (text string) {
 
 // TestJavaAgrees checks the expectations of TestFromEnv with the real Java.
 func TestJavaAgrees(t *testing.T) {
-	if level.Short() {
-		t.Skip("it starts Java many times")
-	}
+	level.NeedAll(t)
 	javac, classes := peertest.Program(t, "javac", "default-jdk-headless"), t.TempDir()
 	java := peertest.Program(t, "java", "default-jdk-headless")
 	source := filepath.Join("testdata", "Show.java")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"zebu/conf"
+	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos"
 	"zebu/internal/security/kerberos/kdctest"
 	"zebu/proto"
@@ -74,6 +75,7 @@ func loginWithKerberos(r *zktest.Client, kdc *kdctest.KDC, user, keytab string) 
 }
 
 func TestKerberos(t *testing.T) {
+	level.NeedAll(t)
 	kdc := kdctest.Start(t)
 	keytab := kdc.AddPrincipal(t, zookeeperService)
 	alice, root := kdc.AddPrincipal(t, "alice"), kdc.AddPrincipal(t, "root/admin")
@@ -122,6 +124,7 @@ func TestKerberos(t *testing.T) {
 
 // TestKerberosNames checks the names that the rules and the kerberos.remove… properties make.
 func TestKerberosNames(t *testing.T) {
+	level.NeedAll(t)
 	kdc := kdctest.Start(t)
 	keytab := kdc.AddPrincipal(t, zookeeperService)
 	hbase := kdc.AddPrincipal(t, "hbase/h1")
