@@ -17,8 +17,10 @@ status=0
 niceness=0
 
 # go_test ARGUMENT... goes on after a failure. "make lint" runs go vet. CI uses no cached results.
+# With fewer garbage collections, the compiler needs a quarter less time.
 go_test() {
-  nice -n "$niceness" "$GO" test -json -vet=off -timeout="$timeout" ${CI:+-count=1} "$@" || status=1
+  nice -n "$niceness" "$GO" test -json -vet=off -toolexec='env GOGC=400' -timeout="$timeout" \
+    ${CI:+-count=1} "$@" || status=1
 }
 
 # slow_first PACKAGE... sorts packages. go test starts them in this order, so a slow one at the end
