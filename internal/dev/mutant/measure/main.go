@@ -84,6 +84,10 @@ func run(o options) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	// The tests have their temporary files here, and some act as another user.
+	if err := os.Chmod(dir, 0o755); err != nil {
+		return err
+	}
 	overlay, err := mutant.WriteMutations(".", dir, mutations)
 	if err != nil {
 		return err

@@ -24,13 +24,13 @@ type test struct {
 	dir, name string
 	binary    string
 	reached   string        // see [mutant.ReachedVariable]
-	took      time.Duration // without a mutation
+	took      time.Duration // without a mutation; 0 if it fails
 }
 
 var errHangs = errors.New("it hangs")
 
 // prepare compiles the tests of the packages into dir, and runs them without a mutation. That shows
-// that they pass, how long they take, and what they reach. It returns the quickest first.
+// how long they take, and what they reach. It returns those that pass, the quickest first.
 func prepare(packages []string, overlay, dir string, jobs int) ([]*test, error) {
 	var tests []*test
 	for i, pkg := range packages {
@@ -48,6 +48,7 @@ func prepare(packages []string, overlay, dir string, jobs int) ([]*test, error) 
 	if err := running.Wait(); err != nil {
 		return nil, err
 	}
+	tests = slices.DeleteFunc(tests, func(t *test) bool { return t.took == 0 })
 	slices.SortFunc(tests, func(a, b *test) int { return cmp.Compare(a.took, b.took) })
 	return tests, nil
 }
@@ -84,7 +85,8 @@ func (t *test) measure() error {
 	}
 	began := time.Now()
 	if out, err := t.run(10*time.Minute, mutant.ReachedVariable+"="+t.reached); err != nil {
-		return fmt.Errorf("%s %s fails without a mutation: %w\n%s", t.dir, t.name, err, out)
+		fmt.Printf("%s %s fails without a mutation, and is left out: %v\n%s", t.dir, t.name, err, out)
+		return nil
 	}
 	t.took = time.Since(began)
 	return nil
