@@ -26,3 +26,17 @@ func (c *Crashing) SetContents(name string, data []byte) {
 		*i = crashInode{data: slices.Clone(data)}
 	}
 }
+
+// Durable returns the bytes that a file had at its last sync, or nil if there is no such file.
+func (c *Crashing) Durable(name string) []byte {
+	i := c.lookup(name)
+	if i == nil {
+		return nil
+	}
+	if i.disk != nil {
+		return slices.Clone(i.disk)
+	}
+	synced := crashInode{data: slices.Clone(i.data), changes: i.changes}
+	synced.undo()
+	return synced.data
+}
