@@ -123,11 +123,11 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 		if last, err := lastRead(t, log); last != 7 || err != nil {
 			t.Fatalf("%s: the whole log is read up to %v: %v", name, last, err)
 		}
-		flips := []byte{1, 0x10, 0x80, 0xff}
-		if level.Short() {
-			flips = []byte{1, 0x80}
-		}
 		for at := range end + 2*sectorSize {
+			flips := []byte{1, 0x10, 0x80, 0xff}
+			if level.Short() {
+				flips = flips[at%len(flips):][:1]
+			}
 			for _, flip := range flips {
 				log[at] ^= flip
 				last, err := lastRead(t, log)
