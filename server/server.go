@@ -66,6 +66,7 @@ type Server struct {
 	clients   *clients.Set
 	keys      *keyspace.Service // nil if the etcd API is disabled
 	snapshots *snapshotter
+	verifier  *verifier
 	report    *status.Report
 	loop      *loop
 
@@ -166,6 +167,12 @@ func (s *Server) makeParts(files *persist.History, r *persist.Recovered, writer 
 		files.SyncKeys = s.keys.Sync
 	}
 	s.snapshots = newSnapshotter(s.env, files, r)
+	s.verifier = &verifier{
+		env:       s.env,
+		store:     s.store,
+		snapshots: s.snapshots,
+		interval:  verifyInterval,
+	}
 	s.clients = clients.New(clients.Options{
 		Env:      s.env,
 		State:    s.state,
@@ -277,7 +284,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.env.Go(s.snapshots.purge)
 	s.env.Go(func() { s.snapshots.watchSpace(s.writeIfPutsAreRefused) })
 	s.env.Go(s.loop.writer.syncMark)
-	s.env.Go((&verifier{env: s.env, store: s.store, snapshots: s.snapshots}).run)
+	s.env.Go(s.verifier.run)
 	if s.keys != nil {
 		s.keys.Start()
 	}

@@ -35,16 +35,17 @@ type verifier struct {
 	env       *env.Env
 	store     *storage.Store
 	snapshots *snapshotter
+	interval  time.Duration // verifyInterval, except in tests
 
 	seen     []string // the damage that the last pass has found
 	reported []string // the part of it that two passes in a row have found
 }
 
 func (v *verifier) run() {
-	for wait := verifyInterval; v.sleep(wait); {
-		wait = verifyInterval
+	for wait := v.interval; v.sleep(wait); {
+		wait = v.interval
 		if isPending := v.pass(); isPending {
-			wait = verifyAgain
+			wait = min(wait, verifyAgain)
 		}
 	}
 }

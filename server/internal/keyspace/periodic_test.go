@@ -1,0 +1,98 @@
+package keyspace
+
+import (
+	"errors"
+	"math"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/data/persist"
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/server/internal/state"
+)
+
+// startWithoutKeys starts the goroutines of a member that waits for its leader's keys. Without
+// Badger, they can run on the clock of synctest.
+func startWithoutKeys(t *testing.T) *Service {
+	t.Helper()
+	e := env.New(conf.Default(), nil, nil)
+	keys := persist.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop())
+	first, err := keys.Create(0, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(keys.Use(first), first.Close()); err != nil {
+		t.Fatal(err)
+	}
+	s := New(e, state.New(replica.New(replica.Options{})), keys, &persist.Recovered{})
+	s.Start()
+	t.Cleanup(func() {
+		e.Stop()
+		e.Wait()
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	synctest.Wait()
+	return s
+}
+
+func TestKeptKeysAreReportedUntilTheyAreRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startWithoutKeys(t)
+		check := func(want int) {
+			t.Helper()
+			time.Sleep(5 * time.Second)
+			if got := s.env.Problems.List(); len(got) != want {
+				t.Fatalf("got the problems %q, want %d", got, want)
+			}
+		}
+		for _, name := range []string{"1", "2"} {
+			kept := &persist.KeySpace{Dir: filepath.Join(s.Root(), name)}
+			err := errors.Join(os.Mkdir(kept.Dir, 0o750), s.keys.SetDiffers(kept, true))
+			if err != nil {
+				t.Fatal(err)
+			}
+			env.Signal(s.findKept)
+			check(1)
+			if err := os.RemoveAll(kept.Dir); err != nil {
+				t.Fatal(err)
+			}
+			check(0)
+		}
+	})
+}
+
+// No batch comes while all servers refuse requests, so nothing else would look at the disk.
+func TestFreedSpaceIsNoticedWithoutABatch(t *testing.T) {
+	if vfs.FreeBytes(t.TempDir()) < 0 {
+		t.Skip("the free space is unknown on this system")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s := startWithoutKeys(t)
+		check := func(wanted int64, wantLow bool) {
+			t.Helper()
+			s.committer.spaceWanted.Store(wanted)
+			time.Sleep(5 * spaceInterval)
+			synctest.Wait()
+			if got := s.LowOnSpace(); got != wantLow {
+				t.Fatalf("low on space with %d bytes wanted: got %t, want %t", wanted, got, wantLow)
+			}
+		}
+		for range 2 {
+			s.committer.spaceWanted.Store(math.MaxInt64)
+			env.Signal(s.committer.low)
+			check(math.MaxInt64, true)
+			check(1, false)
+		}
+	})
+}
