@@ -69,14 +69,15 @@ func (m *machine) before(op vfs.Op, name string) *vfs.Fault {
 	return nil
 }
 
-// copySynced copies the etcd keys if they have been synced since the last copy. The file CURRENT is
-// synced separately.
+// copySynced copies the etcd keys if they have been synced since the last copy. The files CURRENT and
+// keysSynced are synced separately.
 func (m *machine) copySynced() error {
-	// CURRENT is copied first, so that its copy is never newer than that of the keys.
-	current := filepath.Join("etcd", "CURRENT")
-	err := copyFile(filepath.Join(m.dir, current), filepath.Join(m.copied, current))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	// They are copied in the reverse order of their writes, so that no copy is too new.
+	for _, name := range []string{"keysSynced", filepath.Join("etcd", "CURRENT")} {
+		err := copyFile(filepath.Join(m.dir, name), filepath.Join(m.copied, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	files, err := filepath.Glob(filepath.Join(m.dir, "etcd", "*", "STATE"))
 	if err != nil {
