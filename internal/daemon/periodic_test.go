@@ -1,0 +1,149 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/conf"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
+	"zebu/internal/etcd/etcdflags"
+	"zebu/internal/etcd/etcdmember"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
+)
+
+// Without a handshake, only the daemon's poll reads the files of certificates again.
+func TestIdleServerReloadsCertificates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := conf.Default()
+		cfg.DataDir = t.TempDir()
+		cfg.DataLogDir = cfg.DataDir
+		// A socket would stop the clock.
+		cfg.Client.Addr, cfg.Etcd = conf.HostPort{}, conf.Etcd{}
+		cfg.Admin.Enabled = false
+		d, err := Open(Options{Config: cfg, Log: zap.NewNop()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		root := certstest.Authority(t, "root")
+		issue := func(name string) string {
+			return certstest.Combined(t, certstest.Issue(t, root, ca.Request{Name: name}))
+		}
+		file := issue("first")
+		core, logs := observer.New(zap.InfoLevel)
+		options := certs.Options{KeyStore: certs.Store{Location: file}}
+		source, err := certs.New(options, zap.New(core))
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.Server().Report().TLS.Add(source)
+		ctx, stop := context.WithCancel(t.Context())
+		stopped := make(chan error)
+		go func() { stopped <- d.Run(ctx) }()
+		for _, name := range []string{"second", "the third"} {
+			if err := os.Rename(issue(name), file); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Minute + time.Second)
+			if got := logs.FilterField(zap.String("subject", "CN="+name)).Len(); got != 1 {
+				t.Errorf("the certificate %q was loaded %d times, want once", name, got)
+			}
+		}
+		stop()
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestStopEndsWhenTheServerHangsLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		start := time.Now()
+		limit, end := context.WithTimeout(t.Context(), time.Minute)
+		defer end()
+		wait := func() error { <-limit.Done(); return nil }
+		hangs := func() bool { return time.Since(start) > 5*time.Second }
+		if err := awaitStop(ctx, wait, hangs); !errors.Is(err, errStopHangs) {
+			t.Errorf("got %v, want %v", err, errStopHangs)
+		}
+	})
+}
+
+// A member learns the client URLs of one that starts later, although no client asks for them. A
+// member that has been removed stops.
+func TestEtcdMembersFollowTheirCluster(t *testing.T) {
+	t.Parallel()
+	port, err := freeport.NextRange(6)
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := func(n int) string { return fmt.Sprint("http://127.0.0.1:", port+n) }
+	cluster := fmt.Sprintf("m0=%s,m1=%s,m2=%s", url(0), url(1), url(2))
+	var ready atomic.Int64
+	start := func(i int) (*EtcdMember, *Daemon, <-chan error) {
+		m, d := openEtcdMember(t, fmt.Sprint("--name=m", i), "--initial-cluster="+cluster,
+			"--listen-peer-urls="+url(i), "--initial-advertise-peer-urls="+url(i),
+			"--listen-client-urls="+url(3+i), "--advertise-client-urls="+url(3+i))
+		m.OnReady = func() { ready.Add(1) }
+		ended := make(chan error, 1)
+		go func() { ended <- d.Run(t.Context()); close(ended) }()
+		t.Cleanup(func() { <-ended })
+		return m, d, ended
+	}
+	first, firstDaemon, _ := start(0)
+	start(1)
+	wait.Until(t, "two members that are ready", func() bool { return ready.Load() == 2 })
+	last, _, ended := start(2)
+	wait.Until(t, "the URLs of the last member", func() bool {
+		return first.data.KnowsAll(firstDaemon.Server().Members()) && ready.Load() == 3
+	})
+
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url(3)}, Logger: zap.NewNop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	wait.NoError(t, "the removal", func() error {
+		_, err := c.MemberRemove(t.Context(), uint64(last.data.Config.Quorum.ServerID))
+		if errors.Is(err, rpctypes.ErrMemberNotFound) {
+			return nil // an earlier attempt has succeeded
+		}
+		return err
+	})
+	wait.Until(t, "the end of the removed member", func() bool { return len(ended) > 0 })
+	if err := <-ended; !errors.Is(err, etcdmember.ErrRemoved) {
+		t.Errorf("got %v, want %v", err, etcdmember.ErrRemoved)
+	}
+}
+
+func openEtcdMember(t *testing.T, args ...string) (*EtcdMember, *Daemon) {
+	t.Helper()
+	flags, err := etcdflags.Parse(append(args, "--data-dir="+t.TempDir()), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := OpenEtcdMember(t.Context(), flags, zap.NewNop())
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := Open(m.Options(zap.NewNop(), nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m, d
+}
