@@ -243,7 +243,7 @@ func (g *growth) requireCopies(want string) {
 func TestWhateverIsAppliedCanBeStored(t *testing.T) {
 	seeds := 8
 	if level.Short() {
-		seeds = 3
+		seeds = 1
 	} else if level.Long() {
 		seeds = 80
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
@@ -62,6 +63,9 @@ func TestKillDuringInstall(t *testing.T) {
 		"at the same zxid":  {steps: []string{"old", "znode", "znode", "znode"}},
 		"ahead":             {steps: []string{"old", "epoch", "snapshot", "znode"}},
 	} {
+		if level.Short() && name != "ahead" {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newServer(t, true)

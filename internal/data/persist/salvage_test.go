@@ -11,6 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
@@ -242,7 +243,11 @@ func TestKillDuringSalvage(t *testing.T) {
 	prepared.run(append([]string{"fill a", "fill b"}, enableAuth...)...)
 	prepared.damageValue("a")
 	prepared.followAccept(prepared.requireRefusal(`the keys ["a"]`))
-	for changes, finished := 0, false; !finished; changes++ {
+	step := 1
+	if level.Short() {
+		step = 3
+	}
+	for changes, finished := 0, false; !finished; changes += step {
 		s := newServer(t, false)
 		s.must(copyAll(prepared.dataDir, s.dataDir))
 		left := changes
