@@ -7,8 +7,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -72,9 +74,10 @@ func TestQuota(t *testing.T) {
 	must[*clientv3.PutResponse](t)(c.Put(ctx, "k", "y"))
 }
 
-func TestLeases(t *testing.T) {
-	t.Parallel() // it mostly waits
-	s := start(t, gatewaytest.Options{}, gateway.Options{})
+func TestLeases(t *testing.T) { synctest.Test(t, testLeases) }
+
+func testLeases(t *testing.T) {
+	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
 	began := time.Now()
 	short := must[*clientv3.LeaseGrantResponse](t)(c.Grant(ctx, 1))
@@ -88,8 +91,14 @@ func TestLeases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	watching := c.Watch(ctx, "short", clientv3.WithRev(1))
-	for r := range watching {
+	// The watches of etcd's client wait for a global channel, which would stop the clock.
+	watching := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(s.dial(t)).Watch(ctx))
+	create := &pb.WatchCreateRequest{Key: []byte("short"), StartRevision: 1}
+	must[any](t)(nil, watching.Send(&pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create},
+	}))
+	for {
+		r := must[*pb.WatchResponse](t)(watching.Recv())
 		if len(r.Events) > 0 && r.Events[0].Type == clientv3.EventTypeDelete {
 			break
 		}

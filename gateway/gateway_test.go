@@ -3,6 +3,8 @@ package gateway_test
 import (
 	"context"
 	"io"
+	"net"
+	"net/http"
 	"testing"
 	"time"
 
@@ -21,35 +23,75 @@ const testTimeout = 30 * time.Second
 // server is a gateway with a node in memory.
 type server struct {
 	*gateway.Server
-	node *gatewaytest.Node
-	addr string
+	node   *gatewaytest.Node
+	addr   string
+	inside func(context.Context) (net.Conn, error) // connects, if there is no socket
 }
 
 // start runs a gateway until the test ends.
 func start(t testing.TB, nodes gatewaytest.Options, o gateway.Options) *server {
 	t.Helper()
 	g, node, addr := gatewaytest.Serve(t, nodes, o)
-	return &server{g, node, addr}
+	return &server{Server: g, node: node, addr: addr}
+}
+
+// startInside is start without a socket, for the clock of package synctest.
+func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
+	t.Helper()
+	o.Node, o.Log = node, zap.NewNop()
+	s := &server{Server: must[*gateway.Server](t)(gateway.New(o)), addr: "inside:1"}
+	s.node, _ = node.(*gatewaytest.Node)
+	var l net.Listener
+	l, s.inside = gateway.ListenInside()
+	go func() { _ = s.Serve(l) }()
+	t.Cleanup(func() { s.Stop(t.Context()) })
+	return s
+}
+
+// newNode returns a node that runs until the test ends.
+func newNode(t testing.TB, o gatewaytest.Options) *gatewaytest.Node {
+	t.Helper()
+	node := must[*gatewaytest.Node](t)(gatewaytest.New(o))
+	t.Cleanup(node.Close)
+	return node
+}
+
+func (s *server) connect(ctx context.Context, _ string) (net.Conn, error) {
+	if s.inside != nil {
+		return s.inside(ctx)
+	}
+	return (&net.Dialer{}).DialContext(ctx, "tcp", s.addr)
 }
 
 func (s *server) client(t testing.TB) *clientv3.Client {
 	t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.addr}, DialTimeout: testTimeout, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must[*clientv3.Client](t)(clientv3.New(clientv3.Config{
+		Endpoints:   []string{s.addr},
+		DialTimeout: testTimeout,
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(s.connect)},
+		Logger:      zap.NewNop(),
+	}))
 	t.Cleanup(func() { c.Close() })
 	return c
 }
 
 func (s *server) dial(t testing.TB) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient(s.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := must[*grpc.ClientConn](t)(grpc.NewClient("passthrough:///"+s.addr,
+		grpc.WithContextDialer(s.connect),
+		grpc.WithTransportCredentials(insecure.NewCredentials())))
 	t.Cleanup(func() { conn.Close() })
 	return conn
+}
+
+// web returns a client for HTTP without TLS.
+func (s *server) web(t testing.TB) *http.Client {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return s.connect(ctx, addr)
+	}
+	c := &http.Client{Transport: &http.Transport{DialContext: dial}}
+	t.Cleanup(c.CloseIdleConnections)
+	return c
 }
 
 // testContext returns a context that ends after testTimeout.

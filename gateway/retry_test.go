@@ -70,7 +70,7 @@ func startCutOff(t *testing.T, requestTimeout time.Duration) (*server, *cutOffNo
 	})
 	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
 	go func() { _ = g.Serve(l) }()
-	return &server{g, node.Node, l.Addr().String()}, node
+	return &server{Server: g, node: node.Node, addr: l.Addr().String()}, node
 }
 
 func TestJSONCallsOutlastRefusals(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -76,10 +77,12 @@ func TestDeepTransaction(t *testing.T) {
 
 // TestAnyMessage sends every body to every method: with a leader, without one, and without a state.
 // The server must always answer and must not crash.
-func TestAnyMessage(t *testing.T) {
-	t.Parallel()
-	s := start(t, gatewaytest.Options{}, gateway.Options{RequestTimeout: time.Second})
-	conn := s.dial(t)
+func TestAnyMessage(t *testing.T) { synctest.Test(t, testAnyMessage) }
+
+func testAnyMessage(t *testing.T) {
+	node := newNode(t, gatewaytest.Options{})
+	s := startInside(t, node, gateway.Options{RequestTimeout: time.Second})
+	conn, web := s.dial(t), s.web(t)
 	for _, state := range []func(){
 		func() {}, func() { s.node.SetLeader(proto.NoServer) }, func() { s.node.SetLeader(1); s.node.SetLost(true) },
 	} {
@@ -92,7 +95,7 @@ func TestAnyMessage(t *testing.T) {
 			}
 		}
 		for _, path := range []string{"/health", "/readyz", "/livez", "/metrics", "/version", "/health?serializable=true"} {
-			resp := must[*http.Response](t)(http.Get("http://" + s.addr + path))
+			resp := must[*http.Response](t)(web.Get("http://" + s.addr + path))
 			must[string](t)(readAll(resp.Body))
 		}
 	}

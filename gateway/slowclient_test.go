@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -49,7 +50,7 @@ func (s *server) dialStoppable(t *testing.T) (conn *grpc.ClientConn, stop func()
 	t.Helper()
 	stopped := make(chan struct{})
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {
-		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+		c, err := s.connect(ctx, addr)
 		return &stoppableConn{c, stopped, t.Context().Done()}, err
 	}
 	conn = must[*grpc.ClientConn](t)(grpc.NewClient("passthrough:///"+s.addr, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -72,8 +73,18 @@ func liveHeap() int64 {
 // TestSlowClients has ten clients that request two gigabytes and read nothing. The server must stay
 // within its memory limit and must still serve other clients.
 func TestSlowClients(t *testing.T) {
-	const maxUnread, value, keys, requests = 64 << 20, 1 << 20, 8, 25
-	s := start(t, gatewaytest.Options{}, gateway.Options{MaxUnread: maxUnread})
+	o := gateway.Options{MaxUnread: 64 << 20}
+	if !level.Short() {
+		testSlowClients(t, start(t, gatewaytest.Options{}, o), 20)
+		return
+	}
+	synctest.Test(t, func(t *testing.T) { // the server's patience takes no time here
+		testSlowClients(t, startInside(t, newNode(t, gatewaytest.Options{}), o), 3)
+	})
+}
+
+func testSlowClients(t *testing.T, s *server, reads int) {
+	const value, keys, requests = 1 << 20, 8, 25
 	c, ctx := s.client(t), testContext(t)
 	for i := range keys {
 		must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("v", value)))
@@ -102,15 +113,11 @@ func TestSlowClients(t *testing.T) {
 			}
 		})
 	}
-	reads := 20
-	if level.Short() {
-		reads = 3
-	}
 	for range reads {
 		if r := must[*clientv3.GetResponse](t)(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2))); len(r.Kvs) != 2 {
 			t.Fatalf("%d keys", len(r.Kvs))
 		}
-		if unread := s.Unread(); unread > maxUnread {
+		if unread := s.Unread(); unread > s.MaxUnread {
 			t.Fatalf("%d MiB are unread", unread>>20)
 		}
 		// most of this is garbage if the machine is busy
@@ -122,13 +129,14 @@ func TestSlowClients(t *testing.T) {
 
 // TestSlowSnapshots has clients that use all snapshot slots and do not read. Another client must
 // still get its snapshot.
-func TestSlowSnapshots(t *testing.T) {
-	t.Parallel() // it mostly waits
+func TestSlowSnapshots(t *testing.T) { synctest.Test(t, testSlowSnapshots) }
+
+func testSlowSnapshots(t *testing.T) {
 	const size = 1 << 20
 	snapshot := func(_ mvcc.View, send func(io.Reader, int64) error) error {
 		return send(strings.NewReader(strings.Repeat("s", size)), size)
 	}
-	s := start(t, gatewaytest.Options{}, gateway.Options{SnapshotFile: snapshot})
+	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{SnapshotFile: snapshot})
 	ctx := testContext(t)
 	for range 4 {
 		stream := must[pb.Maintenance_SnapshotClient](t)(pb.NewMaintenanceClient(s.dial(t)).Snapshot(ctx, &pb.SnapshotRequest{}))
@@ -153,6 +161,9 @@ func TestUnreadAnswers(t *testing.T) {
 		return send(strings.NewReader(strings.Repeat("s", 1<<20)), 1<<20)
 	}
 	for name, o := range map[string]*gateway.TLSOptions{"plain": nil, "TLS": {CertFile: certFile, KeyFile: keyFile}} {
+		if o != nil && level.Short() {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			s := start(t, gatewaytest.Options{}, gateway.Options{TLS: o, SnapshotFile: snapshot})
 			config, scheme := clientv3.Config{Endpoints: []string{s.addr}, DialTimeout: testTimeout, Logger: zap.NewNop()}, "http"

@@ -160,7 +160,7 @@ func TestWatchResumes(t *testing.T) {
 // all events when it reads again.
 func TestSlowWatch(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
-	c, ctx := s.client(t), testContext(t)
+	ctx := testContext(t)
 	slow := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(s.dial(t)).Watch(ctx))
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
 	if err := slow.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
@@ -168,9 +168,9 @@ func TestSlowWatch(t *testing.T) {
 	}
 	must[*pb.WatchResponse](t)(slow.Recv())
 	const events = 4000
-	value := strings.Repeat("x", 1000)
+	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}
 	for range events {
-		must[*clientv3.PutResponse](t)(c.Put(ctx, "k", value))
+		must[mvcc.Result](t)(s.node.Propose(ctx, mvcc.NewRecord(put)))
 	}
 	for next := int64(2); next < events+2; {
 		for _, e := range must[*pb.WatchResponse](t)(slow.Recv()).Events {

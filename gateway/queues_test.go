@@ -1,0 +1,113 @@
+package gateway_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+	"zebu/internal/sys/turns"
+	"zebu/mvcc"
+)
+
+// turnsNode has a scheduler, and notes for which of its clients a write is proposed.
+type turnsNode struct {
+	*gatewaytest.Node
+	turns   *turns.Scheduler
+	writers chan *turns.Client
+}
+
+func (n *turnsNode) Turns() *turns.Scheduler { return n.turns }
+
+func (n *turnsNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+	n.writers <- turns.FromContext(ctx)
+	return n.Node.Propose(ctx, r)
+}
+
+func startWithTurns(t *testing.T) (*server, *turnsNode) {
+	node := &turnsNode{newNode(t, gatewaytest.Options{}), turns.New(1), make(chan *turns.Client, 9)}
+	return startInside(t, node, gateway.Options{}), node
+}
+
+// isAnswered makes a call in a goroutine. The channel has an element when it has succeeded.
+func isAnswered(t *testing.T, call func() error) <-chan bool {
+	answered := make(chan bool, 1)
+	go func() {
+		if err := call(); err != nil {
+			t.Error(err)
+		}
+		answered <- true
+	}()
+	synctest.Wait()
+	return answered
+}
+
+func TestConnectionIsNotReadWhileManyOfItsWritesWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, node := startWithTurns(t)
+		kv, other := pb.NewKVClient(s.dial(t)), pb.NewKVClient(s.dial(t))
+		key := []byte("k")
+		must[*pb.PutResponse](t)(kv.Put(t.Context(), &pb.PutRequest{Key: key}))
+		client := <-node.writers
+		if client == nil {
+			t.Fatal("the node does not learn whose write it is")
+		}
+		get := func(kv pb.KVClient) <-chan bool {
+			return isAnswered(t, func() error {
+				return errorOf(kv.Range(t.Context(), &pb.RangeRequest{Key: key}))
+			})
+		}
+		node.turns.TryWrite(new(turns.Client), 16<<20) // fills the window
+		for _, waiting := range []int64{16 << 20, 16<<20 + 1, 16<<20 + 1} {
+			ctx, cancel := context.WithCancel(t.Context())
+			go func() { _, _ = node.turns.AwaitWrite(ctx, client, waiting) }()
+			synctest.Wait()
+			first, second := get(kv), get(kv) // a read of the socket may have begun before
+			if got, want := len(second) == 1, waiting <= 16<<20; got != want {
+				t.Errorf("with %d waiting bytes the connection is read: %t, want %t",
+					waiting, got, want)
+			}
+			<-get(other)
+			cancel()
+			<-first
+			<-second
+		}
+	})
+}
+
+func TestOnlyCostlyReadsWaitForAProcessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, node := startWithTurns(t)
+		kv := pb.NewKVClient(s.dial(t))
+		for key, size := range map[string]int{"small": 1, "large": 4 * turns.CheapRead} {
+			put := &pb.PutRequest{Key: []byte(key), Value: make([]byte, size)}
+			must[*pb.PutResponse](t)(kv.Put(t.Context(), put))
+		}
+		get := func(key string) <-chan bool {
+			return isAnswered(t, func() error {
+				return errorOf(kv.Range(t.Context(), &pb.RangeRequest{Key: []byte(key)}))
+			})
+		}
+		for range 2 {
+			var readings [2]turns.Reading
+			for i := range readings {
+				readings[i] = node.turns.NewReading(new(turns.Client))
+				must[any](t)(nil, readings[i].Continue(t.Context()))
+			}
+			small, large := get("small"), get("large")
+			if len(small) != 1 || len(large) != 0 {
+				t.Errorf("got %d small and %d large answers, want 1 and 0", len(small), len(large))
+			}
+			for i := range readings {
+				readings[i].Pause()
+			}
+			synctest.Wait()
+			if len(large) != 1 {
+				t.Fatal("the large answer still waits when the processors are free")
+			}
+		}
+	})
+}
