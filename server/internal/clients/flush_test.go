@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/proto"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/zktest"
@@ -21,7 +22,11 @@ func TestEventForManyClients(t *testing.T) {
 	for i := range watchers {
 		watchers[i] = newClient(t, s)
 	}
-	for range 5 {
+	rounds := 5
+	if level.Short() {
+		rounds = 2
+	}
+	for range rounds {
 		for _, c := range watchers {
 			c.Must(1, proto.OpGetData, zktest.Read("/n", true))
 		}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/clients"
@@ -111,6 +112,9 @@ func TestEventsRaceWithFlushes(t *testing.T) {
 		"sockets that become full": {8, 3, 60, 30_000},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if level.Short() {
+				c.bursts = max(1, c.bursts/8)
+			}
 			s, writer := startPublisher(t)
 			subscribers := make([]*subscriber, c.clients)
 			for i := range subscribers {

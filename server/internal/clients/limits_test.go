@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"zebu/conf"
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server"
@@ -130,6 +131,9 @@ func TestConnectionLimits(t *testing.T) {
 		}
 		a.Must(1, proto.OpCloseSession, nil)
 		a.Closed()
+		if level.Short() { // otherwise the server waits a second for that
+			a.Conn.Close()
+		}
 		wait.Until(t, "the connection is removed", func() bool { return s.Server().Connections == 1 })
 		newClient(t, s)
 	}
@@ -277,6 +281,10 @@ func TestConnectionsWithoutASessionAreClosed(t *testing.T) {
 	}
 	silent.Closed()
 	half.Closed()
+	if level.Short() { // otherwise the server waits a second for that
+		silent.Conn.Close()
+		half.Conn.Close()
+	}
 	wait.Until(t, "both are counted", func() bool { return s.metrics.SessionlessConnectionsExpired.Count() == 2 })
 	wait.Until(t, "both connections are removed", func() bool { return s.Server().Connections == 0 })
 }
@@ -286,6 +294,9 @@ func TestFragmentedFourLetterWords(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	ask := func(pieces ...string) string {
 		r := zktest.Dial(t, s)
+		if level.Short() { // otherwise the server waits a second for that
+			defer r.Conn.Close()
+		}
 		for _, p := range pieces {
 			before := s.metrics.BytesReceivedCount.Count()
 			if _, err := r.Conn.Write([]byte(p)); err != nil {

@@ -73,7 +73,7 @@ func newRig(t *testing.T, cfg *conf.Config) *rig {
 	e := env.New(cfg, zap.New(core), nil)
 	r := &rig{t: t, metrics: e.Metrics, logs: logs}
 	options := replica.Options{Tick: rigTick, MaxSessionTimeout: 60_000, Audit: cfg.Audit}
-	options.Znode.ExtendedTypes = true
+	options.Znode.ExtendedTypes, options.Znode.Keeper = true, cfg.Tree.Keeper
 	r.replica = replica.New(options)
 	r.replica.KeepEndings(incident.MaxNames)
 	r.replica.Advance(e.Clock())

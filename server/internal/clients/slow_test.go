@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/clients"
@@ -172,6 +173,9 @@ func TestCloseWithUnreadOutput(t *testing.T) {
 			return c
 		},
 	} {
+		if name == "expiry" && level.Short() {
+			continue // it takes more than a second
+		}
 		c := end()
 		wait.Until(t, name+": the connection ends", c.Gone)
 	}
