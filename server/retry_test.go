@@ -1,0 +1,279 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"zebu/gateway"
+	"zebu/mvcc"
+	"zebu/replica"
+	"zebu/server/internal/inbox"
+	"zebu/server/internal/keyspace"
+	"zebu/server/internal/zktest"
+)
+
+// gatewayNode adapts a server for the gateway, as package daemon does.
+type gatewayNode struct{ *Server }
+
+func (n gatewayNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches() }
+func (n gatewayNode) Read(f func(*mvcc.Store))     { n.Server.Read(f) }
+func (n gatewayNode) Metrics(io.Writer) error      { return nil }
+
+func errorOnly[T any](_ T, err error) error { return err }
+
+// loopCall is a method of the etcd API that goes to the loop.
+type loopCall struct {
+	name     string
+	kind     replica.CallKind
+	isChange bool
+	call     func(context.Context, *Server) error
+}
+
+var loopCalls = []loopCall{
+	{"Propose", replica.Propose, true, func(ctx context.Context, s *Server) error {
+		return errorOnly(s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})))
+	}},
+	{"Reconfigure", replica.Reconfigure, true, func(ctx context.Context, s *Server) error {
+		return errorOnly(s.Reconfigure(ctx, "", "9"))
+	}},
+	{"MoveLeader", replica.TransferLeadership, true, func(ctx context.Context, s *Server) error {
+		return s.MoveLeader(ctx, 9)
+	}},
+	{"ReadPoint", replica.ReadIndex, false, func(ctx context.Context, s *Server) error {
+		return s.ReadPoint(ctx)
+	}},
+	{"Renew", replica.Renew, false, func(ctx context.Context, s *Server) error {
+		return errorOnly(s.Renew(ctx, 1))
+	}},
+	{"Remaining", replica.Remaining, false, func(ctx context.Context, s *Server) error {
+		return errorOnly(s.Remaining(ctx, 1))
+	}},
+	{"EtcdURLs", replica.ClientURLs, false, func(ctx context.Context, s *Server) error {
+		return errorOnly(s.EtcdURLs(ctx))
+	}},
+}
+
+func TestEveryCallOfTheGatewayIsListed(t *testing.T) {
+	local := []string{"Snapshot", "Defragment"} // they need neither the loop nor a leader
+	for m := range reflect.TypeFor[gateway.Node]().Methods() {
+		mayWait := m.Type.NumIn() > 0 && m.Type.In(0) == reflect.TypeFor[context.Context]()
+		isNamed := func(c loopCall) bool { return c.name == m.Name }
+		if mayWait && !slices.ContainsFunc(loopCalls, isNamed) && !slices.Contains(local, m.Name) {
+			t.Errorf("%s is not in loopCalls: decide when it is held back and repeated", m.Name)
+		}
+	}
+}
+
+// playedLoop is a member whose loop hangs. The test answers its calls.
+type playedLoop struct {
+	*Server
+	t *testing.T
+}
+
+func playLoop(t *testing.T) playedLoop {
+	s, _ := startServer(t, hangingConfigs(t, 1, "tickTime=60000")[0])
+	awaitServing(t, s)
+	s.hangLoop(t, false)
+	return playedLoop{s, t}
+}
+
+func (p playedLoop) begin(ctx context.Context, c loopCall) <-chan error {
+	ended := make(chan error, 1)
+	go func() { ended <- c.call(ctx, p.Server) }()
+	return ended
+}
+
+// next returns the next call that reaches the loop, or else the error with which its caller ends.
+func (p playedLoop) next(ended <-chan error) (*etcdCall, error) {
+	p.t.Helper()
+	for {
+		select {
+		case <-p.loop.in.Woken():
+			for _, it := range p.loop.in.Take() {
+				if it.Kind == inbox.Call {
+					return it.Call.Handle.(*etcdCall), nil
+				}
+			}
+		case err := <-ended:
+			return nil, err
+		case <-time.After(zktest.Timeout):
+			p.t.Fatal("a call neither reaches the loop nor ends")
+		}
+	}
+}
+
+// send begins a call, and waits until the loop has it.
+func (p playedLoop) send(ctx context.Context, c loopCall) (*etcdCall, <-chan error) {
+	p.t.Helper()
+	ended := p.begin(ctx, c)
+	sent, err := p.next(ended)
+	if sent == nil || sent.Kind != c.kind {
+		p.t.Fatalf("%s: got %+v and %v, want a call for the loop", c.name, sent, err)
+	}
+	return sent, ended
+}
+
+func (c *etcdCall) answer(err error) {
+	c.Err = err
+	c.done <- struct{}{}
+}
+
+var errLastAnswer = errors.New("the answer to the last attempt")
+
+// Only ErrNoLeader promises that a change has had no effect.
+func TestWhichAnswersOfTheLoopRepeatACall(t *testing.T) {
+	t.Parallel()
+	p := playLoop(t)
+	for _, c := range loopCalls {
+		for _, answer := range []error{
+			mvcc.ErrNoLeader, mvcc.ErrFenced, mvcc.ErrUnknown, mvcc.ErrMixedEnsemble,
+			mvcc.ErrKeysDiffer,
+		} {
+			repeats := answer == mvcc.ErrNoLeader || (answer == mvcc.ErrFenced && !c.isChange)
+			wantAttempts, wantErr := 1, answer
+			switch {
+			case repeats && c.kind == replica.TransferLeadership:
+				wantErr = rpctypes.ErrGRPCNotLeader
+			case repeats:
+				wantAttempts, wantErr = 3, errLastAnswer
+			}
+			sent, ended := p.send(t.Context(), c)
+			attempts, err := 0, error(nil)
+			for ; sent != nil; attempts++ {
+				sent.answer([]error{answer, answer, errLastAnswer}[attempts])
+				sent, err = p.next(ended)
+			}
+			if attempts != wantAttempts || err != wantErr {
+				t.Errorf("%s after %q: got %d attempts and %v, want %d and %v",
+					c.name, answer, attempts, err, wantAttempts, wantErr)
+			}
+		}
+	}
+}
+
+// troubles are the states in which a member sends etcd clients to another one.
+var troubles = map[string]func(*Server){
+	"cut off": func(s *Server) { s.loop.contact.at.Store(int64(s.env.Now() - 2*leaderAbsence)) },
+	"disk hangs": func(s *Server) {
+		role := *s.loop.role.Load()
+		role.serving = false
+		s.loop.role.Store(&role)
+		s.loop.diskHangs.Store(true)
+	},
+	"stalled": func(s *Server) { s.progress.Record(s.env.Now() - 2*s.progress.Limit) },
+}
+
+// Clients repeat a write after these errors, so the loop must never get the call.
+func TestMemberInTroubleRefusesCallsBeforeItsLoop(t *testing.T) {
+	t.Parallel()
+	for name, begin := range troubles {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := playLoop(t)
+			begin(p.Server)
+			want := keyspace.ErrTryElsewhere
+			if name == "stalled" {
+				want = errStalled
+			}
+			calls := map[string]<-chan error{}
+			for _, c := range loopCalls {
+				if c.kind != replica.TransferLeadership || name == "stalled" { // it may help
+					calls[c.name] = p.begin(t.Context(), c)
+				}
+			}
+			for name, ended := range calls {
+				if sent, err := p.next(ended); sent != nil || err != want {
+					t.Fatalf("%s: got %v and the call %+v, want only %v", name, err, sent, want)
+				}
+			}
+			if items := p.loop.in.Take(); len(items) > 0 {
+				t.Errorf("the loop has got %+v, want nothing", items[0].Call)
+			}
+		})
+	}
+}
+
+// A change that the loop has may still be committed. Other calls go to another member.
+func TestTroubleRefusesNoChangeThatTheLoopHas(t *testing.T) {
+	t.Parallel()
+	p := playLoop(t)
+	sent, ended := make([]*etcdCall, len(loopCalls)), make([]<-chan error, len(loopCalls))
+	for i, c := range loopCalls {
+		sent[i], ended[i] = p.send(t.Context(), c)
+	}
+	for _, begin := range troubles {
+		begin(p.Server)
+	}
+	// The changes have begun first, so they have seen the trouble when the other calls end.
+	for i, c := range slices.Backward(loopCalls) {
+		want := keyspace.ErrTryElsewhere
+		if c.isChange {
+			want = errLastAnswer
+			sent[i].answer(want)
+		}
+		if err := <-ended[i]; err != want && err != rpctypes.ErrGRPCTimeout {
+			t.Errorf("%s: got %v, want %v", c.name, err, want)
+		}
+	}
+}
+
+// Calls are reused, but not while the loop may answer them.
+func TestAnswerToAnAbandonedCallReachesNoOther(t *testing.T) {
+	t.Parallel()
+	p := playLoop(t)
+	for _, c := range loopCalls {
+		ctx, cancel := context.WithCancel(t.Context())
+		abandoned, ended := p.send(ctx, c)
+		cancel()
+		if err := <-ended; err != context.Canceled {
+			t.Fatalf("%s: got %v, want %v", c.name, err, context.Canceled)
+		}
+		sent, ended := p.send(t.Context(), c)
+		if sent == abandoned {
+			t.Fatalf("%s: the next call has the memory of the abandoned one", c.name)
+		}
+		abandoned.answer(mvcc.ErrNoLeader)
+		sent.answer(errLastAnswer)
+		if again, err := p.next(ended); again != nil || err != errLastAnswer {
+			t.Fatalf("%s: got %v and the attempt %+v, want %v", c.name, err, again, errLastAnswer)
+		}
+	}
+}
+
+// A full disk refuses what adds keys, so that clients can still make room.
+func TestWhichWritesNeedDiskSpace(t *testing.T) {
+	t.Parallel()
+	p, key := playLoop(t), []byte("k")
+	p.keys.SetEnsembleSpace(replica.SpaceExhausted)
+	put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key}}
+	for r, isRefused := range map[mvcc.Message]bool{
+		put.RequestPut: true,
+		&pb.TxnRequest{Failure: []*pb.RequestOp{{Request: put}}}: true,
+		&pb.LeaseGrantRequest{TTL: 60}:                           true,
+
+		&pb.TxnRequest{}:                   false,
+		&pb.DeleteRangeRequest{Key: key}:   false,
+		&pb.CompactionRequest{Revision: 1}: false,
+		&pb.LeaseRevokeRequest{ID: 1}:      false,
+		&pb.AlarmRequest{}:                 false,
+		&pb.AuthRoleAddRequest{Name: "r"}:  false,
+	} {
+		ended := make(chan error, 1)
+		go func() { ended <- errorOnly(p.Propose(t.Context(), mvcc.NewRecord(r))) }()
+		sent, err := p.next(ended)
+		if sent != nil {
+			sent.answer(nil)
+		}
+		if (err == mvcc.ErrNoSpace) != isRefused || (sent == nil) != isRefused {
+			t.Errorf("%T: got %v, sent: %t; want a refusal: %t", r, err, sent != nil, isRefused)
+		}
+	}
+}
