@@ -1,0 +1,35 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"runtime/debug"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/dev/zoocfg"
+)
+
+func TestUnreadEtcdRepliesGetAQuarterOfTheMemoryLimit(t *testing.T) {
+	const limit = 1 << 40 // no other test feels it
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
+	dir := t.TempDir()
+	cfg := zoocfg.LoadMember(t, dir, 1, fmt.Sprintf(
+		"dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n", dir))
+	cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
+	d, err := Open(Options{Config: cfg, Log: zap.NewNop(), Out: io.Discard})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := d.etcd.gateway.MaxUnread; got != limit/4 {
+		t.Errorf("got %d bytes, want %d", got, int64(limit/4))
+	}
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	if err := d.Run(stopped); err != nil {
+		t.Error(err)
+	}
+}

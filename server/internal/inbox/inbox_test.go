@@ -1,0 +1,56 @@
+package inbox
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"zebu/replica"
+)
+
+// push adds items in a goroutine, and returns when that has ended or waits.
+func push(in *Inbox, items []Item) <-chan bool {
+	result := make(chan bool, 1)
+	go func() { result <- in.Push(items) }()
+	synctest.Wait()
+	return result
+}
+
+func TestReadersWaitWhileTheInboxIsFull(t *testing.T) {
+	large := make([]Item, 1)
+	large[0].Request.Body = make([]byte, 64<<20)
+	one := []Item{{Request: replica.Request{Body: []byte{1}}}}
+	for name, limit := range map[string][]Item{"items": make([]Item, 16<<10), "bytes": large} {
+		synctest.Test(t, func(t *testing.T) {
+			in := New()
+			defer in.Close()
+			for round := range 2 {
+				if len(push(in, limit)) == 0 || len(push(in, one)) == 0 {
+					t.Fatalf("%s, round %d: a reader waits below the limit", name, round)
+				}
+				first, second := push(in, one), push(in, one)
+				if len(first)+len(second) > 0 {
+					t.Fatalf("%s, round %d: a reader does not wait above the limit", name, round)
+				}
+				if got := len(in.Take()); got != len(limit)+1 {
+					t.Errorf("%s: got %d items, want %d", name, got, len(limit)+1)
+				}
+				synctest.Wait()
+				if got := len(in.Take()); got != 2 {
+					t.Fatalf("%s, round %d: %d readers have continued, want 2", name, round, got)
+				}
+			}
+		})
+	}
+}
+
+func TestCloseEndsTheWaitForRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := New()
+		in.Push(make([]Item, MaxItems+1))
+		waiting := push(in, make([]Item, 1))
+		in.Close()
+		if <-waiting {
+			t.Error("a closed inbox has taken an item")
+		}
+	})
+}
