@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 )
 
@@ -19,8 +20,12 @@ var ErrRecovering = errors.New("a recovery was interrupted: run 'zebu recover' a
 
 func (s *Store) checkNotRecovering() error {
 	dir := filepath.Join(s.snapDir, RecoveringName)
-	if _, err := s.opt.FS.Stat(dir); err == nil && !s.opt.Recovering {
-		return fmt.Errorf("%s: %w", dir, ErrRecovering)
+	_, err := s.opt.FS.Stat(dir)
+	if s.opt.Recovering || errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return nil
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%s: %w", dir, ErrRecovering)
 }
