@@ -154,6 +154,7 @@ func TestHangingAuditLog(t *testing.T) {
 	s, stop := startWith(t, Options{Config: hangingConfigs(t, 1, "audit.enable=true")[0], Log: log})
 	awaitServing(t, s)
 	r := newClient(t, s)
+	wait.Until(t, "a server that does not hang", func() bool { return !s.Hangs() })
 	release := out.disk.Close(t)
 	const writes = 20
 	for range writes {

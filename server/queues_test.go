@@ -311,9 +311,7 @@ func TestQueuesOfALearnerThatWritesItsHistory(t *testing.T) {
 }
 
 func TestLeaderReadsPastItsLogUpToALimit(t *testing.T) {
-	if level.Short() {
-		t.Skip("it fills a batch of 128 MiB")
-	}
+	level.NeedAll(t)
 	t.Parallel()
 	q, txn := newLogQueue(), make([]byte, mebibyte)
 	q.inFlight = 1
@@ -340,9 +338,7 @@ func TestLeaderReadsPastItsLogUpToALimit(t *testing.T) {
 }
 
 func TestFollowerIsFedFromTheLogEachTimeItFallsBehind(t *testing.T) {
-	if level.Short() {
-		t.Skip("it writes 100 MB")
-	}
+	level.NeedAll(t)
 	t.Parallel()
 	leader, slow, _ := startHangingEnsemble(t, "zebu.fastFailover=false", "tickTime=60000")
 	writer, value := newClient(t, leader.Server), zktest.Set("/", make([]byte, 1_000_000))
