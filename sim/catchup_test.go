@@ -141,7 +141,7 @@ func backlogAheadOfLeadersLog(t testing.TB) {
 // The power fails at each step with which a follower installs a snapshot. Then an operator restores
 // the keys from before. The follower must not use them with the new snapshot.
 func oldKeysAfterInterruptedInstall(t testing.TB) {
-	for n, crashed := 0, true; crashed; n++ {
+	untilNoFault(t, 5, func(n int) bool {
 		s := newEtcdScript(t, func(o *Options) { o.SnapSync = true })
 		h := lagForDiff(s)
 		h.start()
@@ -158,7 +158,7 @@ func oldKeysAfterInterruptedInstall(t testing.TB) {
 		}
 		h.start()
 		s.await("a crash or service", func() bool { return !h.up || h.m.Serving() })
-		crashed = !h.up
+		crashed := !h.up
 		h.switchOff()
 		h.restoreKeys(old)
 		h.start()
@@ -166,5 +166,6 @@ func oldKeysAfterInterruptedInstall(t testing.TB) {
 			t.Fatalf("after %d changes, the old keys are in use with the new snapshot", n)
 		}
 		s.await("service", s.allServing)
-	}
+		return crashed
+	})
 }

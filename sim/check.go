@@ -3,7 +3,6 @@ package sim
 import (
 	"hash/fnv"
 	"slices"
-	"sort"
 
 	"zebu/proto"
 	"zebu/quorum"
@@ -23,11 +22,13 @@ import (
 //     later leader contains all committed transactions. Of older epochs it contains only
 //     transactions that the epoch before started with.
 //   - When a server votes, its state in memory and on disk are the same.
+//   - Each transaction does what the model says, and a request has at most one (checktxn.go).
 //   - A reply matches the state at its zxid, and that zxid is committed: no acknowledged write is
 //     lost. Replies have the order of the requests, and their zxids never decrease. The
 //     transactions of a session have the order of its requests too.
-//   - A write gets a higher zxid than everything that any client had seen when the write was sent.
-//     So does a read after a sync, if syncs ask a quorum. No write is applied twice.
+//   - A write gets a higher zxid than everything that was committed when it was sent. A read after
+//     a sync sees all of that, unless syncs ask no quorum and its server is in an old epoch.
+//   - A server answers when it can, and closes a connection only when it must (checkconn.go).
 //   - A watch fires once, for the first change after the state that its client saw. The event
 //     arrives before the client sees anything newer.
 //   - An ephemeral node exists until its session ends or a client deletes it. A container is
@@ -50,70 +51,57 @@ type checker struct {
 	epoch       proto.Epoch // the last one that has started
 	committed   []proto.Zxid
 	isCommitted map[proto.Zxid]bool // whether a zxid is in committed
-	changes     [][]proto.Zxid      // committed changes by key, and those of the root's children
-	writtenBy   map[string]proto.Zxid
+	writes      map[requestID]*sentWrite
+	closed      map[proto.SessionID]bool  // a server has logged their end
 	cxids       map[proto.SessionID]int32 // has each session's last committed request
 	sessions    map[proto.SessionID]*sessionRecord
-	seen        proto.Zxid        // the newest one that any client has seen
 	maxToken    proto.Zxid        // the greatest token used so far
 	oldSessions []proto.SessionID // ended by a recovery; their nodes are deleted later
 	counts      map[string]int
-	model       model
 	history     [][]operation // by key
 	fullSince   []Time        // when the history was full, or 0
 	unchecked   int           // number of histories that were too complex to check in time
 }
 
 type txn struct {
-	hash   uint64
-	hdr    proto.TxnHeader
-	config *quorum.Config // set by a reconfiguration
+	hash    uint64
+	hdr     proto.TxnHeader
+	config  *quorum.Config // set by a reconfiguration
+	path    string         // the container or TTL node that it removes
+	err     proto.ErrCode  // of a transaction that records a failure
+	refusal proto.ErrCode  // says that its session has expired or moved
+
+	// These are known when a server has applied it.
+	write   *sentWrite // nil unless a client has sent it
+	answer  answer
+	created []string // the paths of its sequential nodes
 }
 
 // epochStart describes the start of an epoch: its leader and the last transaction before it.
 type epochStart struct {
 	leader *Host
 	after  proto.Zxid
+	at     Time
 }
 
 // state is the state after a transaction.
 type state struct {
 	checksums
-	parent proto.Zxid
-	nodes  []node
-	dirs   [numDirs]directory
-}
-
-// node is the state of the node of a key.
-type node struct {
-	exists  bool
-	czxid   proto.Zxid
-	mzxid   proto.Zxid
-	version int32
-	owner   proto.SessionID
-	value   string
-
-	// Changes of these fields fire no watch.
-	acl      acl
-	aversion int32
-}
-
-// withoutSilentFields returns n without the fields whose changes fire no watch.
-func (n node) withoutSilentFields() node {
-	n.acl, n.aversion = 0, 0
-	return n
+	tree
+	parent    proto.Zxid
+	changes   []change // of the transaction
+	unordered bool     // they may be reported in any order
 }
 
 func (c *checker) init(w *World) {
-	n := w.o.paths()
 	*c = checker{
 		w:           w,
 		txns:        map[proto.Zxid]*txn{},
-		states:      map[proto.Zxid]*state{0: {nodes: make([]node, n)}},
+		states:      map[proto.Zxid]*state{0: {tree: emptyTree(w.o.paths())}},
 		epochStarts: map[proto.Epoch]epochStart{},
 		isCommitted: map[proto.Zxid]bool{0: true},
-		changes:     make([][]proto.Zxid, n+1),
-		writtenBy:   map[string]proto.Zxid{},
+		writes:      map[requestID]*sentWrite{},
+		closed:      map[proto.SessionID]bool{},
 		cxids:       map[proto.SessionID]int32{},
 		sessions:    map[proto.SessionID]*sessionRecord{},
 		history:     make([][]operation, w.o.Keys),
@@ -154,6 +142,7 @@ func (c *checker) checkLogged(h *Host, t zab.Txn) {
 	d := proto.NewDecoder(t.Data)
 	x := &txn{hash: hash}
 	x.hdr.Decode(&d)
+	x.decodeBody(d)
 	if last := c.w.o.LastCounter; last != 0 && t.Zxid.Counter() > last {
 		c.w.recordFailure("server %d: %s comes after the last zxid of its epoch",
 			h.id, lazyZxid(t.Zxid))
@@ -171,6 +160,9 @@ func (c *checker) checkLogged(h *Host, t zab.Txn) {
 	}
 	if x.hdr.Type == proto.OpEtcd {
 		c.w.etcd.log(t.Zxid, d.Buf())
+	}
+	if x.hdr.Type == proto.OpCloseSession {
+		c.checkProposedEnd(&x.hdr)
 	}
 	c.txns[t.Zxid] = x
 }
@@ -202,6 +194,8 @@ func (c *checker) checkState(h *Host) {
 		c.w.recordFailure("server %d: state at %s differs from that of other servers: digest %t, "+
 			"sessions %t",
 			h.id, lazyZxid(z), s.digest != known.digest, s.sessions != known.sessions)
+	default:
+		c.compareTree(h, &known.tree) // the digest leaves out the ACLs
 	}
 }
 
@@ -225,14 +219,13 @@ func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 			c.w.tracef("%s is %v of %v, request %d",
 				lazyZxid(z), x.hdr.Type, x.hdr.ClientID, x.hdr.Cxid)
 		}
-		if before := c.states[p]; before != nil && before.digest == s.digest {
-			s.nodes, s.dirs = before.nodes, before.dirs
-		} else {
-			c.readNodes(h, s)
+		if c.states[p] == nil {
+			c.w.recordFailure("%s follows %s, which no server has reached", lazyZxid(z), lazyZxid(p))
+			return
 		}
+		c.checkFirstApplication(h, x, s, c.states[p])
 		c.checkEphemerals(h)
 		c.states[z] = s
-		c.checkTransition(z, s)
 		return
 	}
 	if known.parent != p {
@@ -245,33 +238,6 @@ func (c *checker) checkApplied(h *Host, before proto.Zxid) {
 	}
 }
 
-// readNodes reads the state of the clients' nodes from a server.
-func (c *checker) readNodes(h *Host, s *state) {
-	tree := h.rep.Tree()
-	s.nodes = make([]node, len(c.w.paths))
-	for k := range s.nodes {
-		n := tree.Lookup(c.w.path(k))
-		if n == nil {
-			continue
-		}
-		var st proto.Stat
-		tree.Stat(n, &st)
-		s.nodes[k] = node{
-			exists:   true,
-			czxid:    st.Czxid,
-			mzxid:    st.Mzxid,
-			version:  st.Version,
-			owner:    st.EphemeralOwner,
-			value:    string(n.Data()),
-			acl:      aclOf(tree.ACL(n)),
-			aversion: st.Aversion,
-		}
-		if i := c.w.o.directoryOf(k); i >= 0 {
-			s.dirs[i] = readDirectory(tree, n, &st)
-		}
-	}
-}
-
 // checkEphemerals checks that every ephemeral node has a session.
 func (c *checker) checkEphemerals(h *Host) {
 	for _, owner := range c.orphans(h) {
@@ -279,52 +245,6 @@ func (c *checker) checkEphemerals(h *Host) {
 			c.w.recordFailure("server %d at %s: session %v has ended, but has ephemeral nodes",
 				h.id, lazyZxid(h.rep.Applied()), owner)
 		}
-	}
-}
-
-// checkTransition checks the changes of a transaction when it is applied for the first time.
-func (c *checker) checkTransition(z proto.Zxid, s *state) {
-	x, before := c.txns[z], c.states[s.parent]
-	if before == nil {
-		c.w.recordFailure("%s follows %s, which no server has reached",
-			lazyZxid(z), lazyZxid(s.parent))
-		return
-	}
-	for k := range s.nodes {
-		old, now := &before.nodes[k], &s.nodes[k]
-		if old.exists && !now.exists && x.hdr.Type == proto.OpDeleteContainer {
-			c.checkAutomaticRemoval(z, before, k)
-			continue
-		}
-		if old.exists && !now.exists && old.owner != 0 {
-			deletes := x.hdr.Type == proto.OpDelete || x.hdr.Type == proto.OpMulti
-			if !deletes && (x.hdr.Type != proto.OpCloseSession || x.hdr.ClientID != old.owner) {
-				c.w.recordFailure("%s (%v of %v) changes the ephemeral node of session %v",
-					lazyZxid(z), x.hdr.Type, x.hdr.ClientID, old.owner)
-			}
-		}
-	}
-}
-
-// checkAutomaticRemoval checks the removal of a container or TTL node by the servers.
-func (c *checker) checkAutomaticRemoval(z proto.Zxid, before *state, key int) {
-	i := c.w.o.directoryOf(key)
-	if i < 0 {
-		c.w.recordFailure("%s removes %s, which is neither a container nor a TTL node",
-			lazyZxid(z), c.w.path(key))
-		return
-	}
-	d, due := before.dirs[i], false
-	switch i {
-	case containerDir:
-		due = d.creations > 0
-	case ttlDir:
-		due = c.txns[z].hdr.Time-d.mtime > timeToLive
-	}
-	c.count("reaped")
-	if !due || d.children > 0 {
-		c.w.recordFailure("%s removes %s, which has %d children and was changed at %d; "+
-			"the time is %d", lazyZxid(z), c.w.path(key), d.children, d.mtime, c.txns[z].hdr.Time)
 	}
 }
 
@@ -365,7 +285,7 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 			"previous epoch %d began after %s",
 			h.id, e, lazyZxid(z), lazyZxid(at), c.epoch, lazyZxid(before.after))
 	}
-	c.epochStarts[e], c.epoch = epochStart{h, z}, e
+	c.epochStarts[e], c.epoch = epochStart{h, z, c.w.now}, e
 	c.count("epochs")
 	// Its voters may have logged the last change without learning of its commit.
 	elected := canLead(h.electedIn, h.id)
@@ -397,7 +317,7 @@ func (c *checker) checkStaleLeader(h *Host, e proto.Epoch, z proto.Zxid) {
 		c.w.recordFailure("server %d leads epoch %d at %s, but epoch %d has begun after %s "+
 			"without it", h.id, e, lazyZxid(z), next, lazyZxid(c.epochStarts[next].after))
 	}
-	c.epochStarts[e] = epochStart{h, z}
+	c.epochStarts[e] = epochStart{h, z, c.w.now}
 	c.count("late epochs")
 }
 
@@ -449,22 +369,6 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 			c.checkDurable(z, z.Epoch()) // the old configuration needs a quorum too
 			c.config = next
 		}
-		s := c.states[z]
-		before := c.states[s.parent]
-		rootChildrenChanged := false
-		for k := range s.nodes {
-			now, was := &s.nodes[k], &before.nodes[k]
-			if *now != *was && now.withoutSilentFields() != was.withoutSilentFields() {
-				c.changes[k] = append(c.changes[k], z)
-				// A multi may delete a node and create it again.
-				if now.czxid != was.czxid && c.w.atRoot(k) {
-					rootChildrenChanged = true
-				}
-			}
-		}
-		if root := c.w.root(); rootChildrenChanged {
-			c.changes[root] = append(c.changes[root], z)
-		}
 	}
 	c.checkDurable(newest, newest.Epoch())
 }
@@ -473,14 +377,13 @@ func (c *checker) recordCommits(h *Host, z proto.Zxid) {
 // sent them to different servers. The end of the session is not checked. As in Apache ZooKeeper, it
 // takes effect even if the server that received the request is no longer the session's server.
 func (c *checker) checkSessionOrder(z proto.Zxid) {
-	hdr := &c.txns[z].hdr
-	changed := slices.ContainsFunc(c.states[z].nodes, func(n node) bool { return n.mzxid == z })
+	x := c.txns[z]
+	hdr := &x.hdr
 	if hdr.Type == proto.OpCreateSession {
 		delete(c.cxids, hdr.ClientID)
 	}
-	// A failed multi has the type multi too.
-	failed := hdr.Type == proto.OpError || (hdr.Type == proto.OpMulti && !changed)
-	if hdr.Cxid <= 0 || hdr.Type == proto.OpCloseSession || failed {
+	isRefused := x.refusal != proto.OK || (hdr.Type == proto.OpError && x.write == nil)
+	if hdr.Cxid <= 0 || hdr.Type == proto.OpCloseSession || isRefused {
 		return
 	}
 	// A server takes the ids of its sessions and of its etcd transactions from its wall clock when
@@ -569,16 +472,6 @@ func (c *checker) checkLooking(h *Host) {
 	}
 }
 
-// nextChange returns the first committed change of a key after z, or 0.
-func (c *checker) nextChange(key int, z proto.Zxid) proto.Zxid {
-	ch := c.changes[key]
-	at := sort.Search(len(ch), func(i int) bool { return ch[i] > z })
-	if at == len(ch) {
-		return 0
-	}
-	return ch[at]
-}
-
 // recordUnknown records a request that will not be answered.
 func (c *checker) recordUnknown(cl *client, r *request) {
 	c.record(cl, r, nil, proto.ErrConnectionLoss)
@@ -588,13 +481,8 @@ func (c *checker) recordUnknown(cl *client, r *request) {
 // be about to end. The report is also correct if the session was not yet known to be committed when
 // the client connected, for example a local session of another server.
 func (c *checker) checkSessionExpired(cl *client) {
-	if cl.closing {
+	if cl.closing || c.closed[cl.session] {
 		return
-	}
-	for _, x := range c.txns {
-		if x.hdr.Type == proto.OpCloseSession && x.hdr.ClientID == cl.session {
-			return
-		}
 	}
 	if !slices.ContainsFunc(c.committed[:cl.committedAtConnect], func(z proto.Zxid) bool {
 		x := c.txns[z] // the first state after a recovery has none
@@ -604,167 +492,4 @@ func (c *checker) checkSessionExpired(cl *client) {
 	}
 	c.w.recordFailure("client %d: session %v was reported as expired, but no transaction closed it",
 		cl.index, cl.session)
-}
-
-// checkReply compares a reply with the state at its zxid.
-func (c *checker) checkReply(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder) {
-	if r.op == proto.OpSetWatches || r.op == proto.OpSetWatches2 {
-		c.recordWatchesReset(cl, hdr)
-		return
-	}
-	z := c.lastTxnBefore(hdr.Zxid)
-	if hdr.Err == proto.ErrSessionMoved || hdr.Err == proto.ErrSessionExpired {
-		c.count(hdr.Err.String())
-		c.record(cl, r, nil, hdr.Err)
-		c.recordSeen(cl, hdr.Zxid)
-		return
-	}
-	if z > c.lastCommitted() { // the server lost its role right after the commit
-		c.recordCommits(c.w.hosts[cl.e.peer.node], z)
-	}
-	if !c.isCommitted[z] {
-		c.w.recordFailure("client %d: reply at %s, which was not committed",
-			cl.index, lazyZxid(hdr.Zxid))
-		return
-	}
-	if r.watch {
-		c.removeForbiddenWatch(cl, r.key, hdr.Zxid) // the request sets the watch again
-	}
-	setsWatch := hdr.Err == proto.OK || (r.op == proto.OpExists && hdr.Err == proto.ErrNoNode)
-	if r.watch && setsWatch && !cl.watches[r.key].set {
-		cl.watches[r.key] = oneTimeWatch{true, hdr.Err == proto.OK, hdr.Zxid}
-	}
-	c.recordSeen(cl, hdr.Zxid)
-	switch r.op {
-	case proto.OpReconfig:
-		c.count("reconfig " + hdr.Err.String())
-		return
-	case proto.OpAddWatch:
-		c.recordPersistentWatch(cl, r, hdr)
-		return
-	case proto.OpGetChildren2:
-		c.checkChildren(cl, hdr, d)
-		return
-	case proto.OpRemoveWatches, proto.OpCheckWatches:
-		c.checkWatchRemoval(cl, r, hdr)
-		return
-	}
-	s := c.states[z]
-	n := &s.nodes[r.key]
-	cl.versions[r.key] = n.version
-	switch r.op {
-	case proto.OpGetData, proto.OpExists:
-		c.checkRead(cl, r, hdr, d, n)
-	case proto.OpSync:
-		return
-	case proto.OpGetACL:
-		c.checkReadACL(cl, hdr, d, r.key, n)
-		return
-	default:
-		c.checkWriteReply(cl, r, hdr, d, n)
-	}
-	c.record(cl, r, n, hdr.Err)
-}
-
-func (c *checker) checkRead(
-	cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node,
-) {
-	if r.afterSync && c.w.o.QuorumSync && hdr.Zxid < r.minZxid {
-		c.w.recordFailure("client %d: a read after a sync has zxid %s, but must have at least %s",
-			cl.index, lazyZxid(hdr.Zxid), lazyZxid(r.minZxid))
-	}
-	want := proto.OK
-	switch {
-	case !n.exists:
-		want = proto.ErrNoNode
-	case !n.acl.permits(cl.user, proto.PermRead):
-		want = proto.ErrNoAuth
-	}
-	if hdr.Err != want {
-		c.w.recordFailure("client %d (user %d): %v of %s at %s: %v, expected %v: %+v",
-			cl.index, cl.user, r.op, c.w.path(r.key), lazyZxid(hdr.Zxid), hdr.Err, want, *n)
-		return
-	}
-	if hdr.Err != proto.OK {
-		return
-	}
-	// the reply to its create was lost
-	if r.key == c.w.o.key(lockNode) && n.owner == cl.session && !cl.hasLock {
-		cl.hasLock, cl.token = true, n.czxid
-	}
-	value := n.value
-	if r.op == proto.OpGetData {
-		value = string(d.Buf())
-	}
-	var st proto.Stat
-	st.Decode(d)
-	sameStat := st.Mzxid == n.mzxid && st.Version == n.version && st.EphemeralOwner == n.owner
-	if value != n.value || !sameStat {
-		c.w.recordFailure("client %d: %s at %s is %q of %s, but the client read %q of %s",
-			cl.index, c.w.path(r.key), lazyZxid(hdr.Zxid),
-			n.value, lazyZxid(n.mzxid), value, lazyZxid(st.Mzxid))
-	}
-}
-
-// checkReadACL compares the reply to getACL with the state at its zxid.
-func (c *checker) checkReadACL(
-	cl *client, hdr *proto.ReplyHeader, d *proto.Decoder, key int, n *node,
-) {
-	want := proto.OK
-	switch {
-	case !n.exists:
-		want = proto.ErrNoNode
-	case !n.acl.permits(cl.user, proto.PermRead|proto.PermAdmin):
-		want = proto.ErrNoAuth
-	}
-	if hdr.Err != want {
-		c.w.recordFailure("client %d (user %d): getACL of %s at %s: %v, expected %v: %+v",
-			cl.index, cl.user, c.w.path(key), lazyZxid(hdr.Zxid), hdr.Err, want, *n)
-	}
-	if hdr.Err != proto.OK || want != proto.OK {
-		return
-	}
-	entries := n.acl.entries()
-	if !n.acl.permits(cl.user, proto.PermAdmin) {
-		entries = masked(entries)
-	}
-	var r proto.GetACLResponse
-	r.Decode(d)
-	if !slices.Equal(r.ACL, entries) || r.Stat.Aversion != n.aversion {
-		c.w.recordFailure("client %d (user %d): the ACL of %s at %s is %v, expected %v",
-			cl.index, cl.user, c.w.path(key), lazyZxid(hdr.Zxid), r.ACL, entries)
-	}
-}
-
-// checkWriteReply compares the reply to a write with its transaction and the state after it.
-func (c *checker) checkWriteReply(
-	cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder, n *node,
-) {
-	z := hdr.Zxid
-	x := c.txns[z]
-	if r.op == proto.OpCloseSession && c.wasLocal(cl.session, x) {
-		return // only its server knew the session, so its end needs no transaction
-	}
-	if x == nil || x.hdr.ClientID != cl.session ||
-		(x.hdr.Cxid != r.xid && r.op != proto.OpCloseSession) {
-		c.w.recordFailure("client %d: the response to %v has zxid %s, which is not its transaction",
-			cl.index, r.op, lazyZxid(z))
-		return
-	}
-	if z <= r.minZxid || z <= cl.lastWrite {
-		c.w.recordFailure("client %d: %v became %s, but must come after %s",
-			cl.index, r.op, lazyZxid(z), lazyZxid(max(r.minZxid, cl.lastWrite)))
-	}
-	cl.lastWrite = z
-	if r.op == proto.OpCloseSession {
-		return
-	}
-	c.checkWrite(cl, r, hdr, d)
-	switch {
-	// With ErrNoNode the reply to the first attempt was lost.
-	case r.op == proto.OpDelete && (hdr.Err == proto.OK || hdr.Err == proto.ErrNoNode):
-		c.recordUnlocked(cl, r)
-	case r.op == proto.OpCreate2 && hdr.Err == proto.OK:
-		c.recordLocked(cl, r, n)
-	}
 }

@@ -66,6 +66,18 @@ func (w *World) clocksDrift() bool {
 	return false
 }
 
+// checkProposedEnd checks the end of a session when it is first logged. With any timing, a leader
+// gives each session its full timeout from the start of its epoch.
+func (c *checker) checkProposedEnd(hdr *proto.TxnHeader) {
+	c.closed[hdr.ClientID] = true
+	timeout := Time(c.w.o.negotiatedTimeout()) * fastestSecond / 1000
+	since := c.epochStarts[hdr.Zxid.Epoch()].at
+	if hdr.Cxid == 0 && c.w.now < since+timeout && !c.w.dismissed {
+		c.w.recordFailure("%s expires session %v, whose timeout has begun at %v",
+			lazyZxid(hdr.Zxid), hdr.ClientID, since)
+	}
+}
+
 // checkExpiry checks a committed transaction that may be the expiry of a session. The requests of
 // clients have positive cxids.
 func (c *checker) checkExpiry(z proto.Zxid) {
@@ -92,24 +104,7 @@ func (c *checker) wasLocal(id proto.SessionID, x *txn) bool {
 	return c.w.o.LocalSessions && !closesIt && !c.sessionRecord(id).isGlobal
 }
 
-// checkWrittenOnce checks that no other committed transaction has written the values of this one. A
-// request that is sent again may also be in the log of an old leader, which never commits it.
-func (c *checker) checkWrittenOnce(z proto.Zxid) {
-	nodes := c.states[z].nodes
-	for k := range nodes {
-		n := &nodes[k]
-		if !n.exists || n.mzxid != z {
-			continue
-		}
-		if other, ok := c.writtenBy[n.value]; ok && other != z {
-			c.w.recordFailure("%q was written by %s and again by %s",
-				n.value, lazyZxid(other), lazyZxid(z))
-		}
-		c.writtenBy[n.value] = z
-	}
-}
-
-// checkNotOvertaken checks a successful write when it is committed. No later request of its session
+// checkNotOvertaken checks a write when it is committed. No later request of its session
 // may have been answered, not even a read on another connection.
 func (c *checker) checkNotOvertaken(z proto.Zxid) {
 	hdr := &c.txns[z].hdr

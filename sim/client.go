@@ -1,9 +1,13 @@
 package sim
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 
 	"zebu/proto"
+	"zebu/replica"
+	"zebu/session"
 )
 
 // client sends requests in one session after the other. It connects to any server.
@@ -23,10 +27,15 @@ type client struct {
 	lastReply          Time
 	xid                int32
 	pending            []request
-	watches            []oneTimeWatch    // by key; the last one is for the root's children
-	persistentWatches  []persistentWatch // by key; the last one is for the root's children
-	recursiveWatch     []persistentWatch // by key; together they are one watch on the root
-	hasLock            bool              // the client has the lock
+	watches            []oneTimeWatch       // by key; the last one is for the root's children
+	persistentWatches  []persistentWatch    // by key; the last one is for the root's children
+	recursiveWatch     persistentWatch      // on the root
+	compared           int                  // number of committed transactions whose events are known, or -1
+	owed               []owedEvent          // of the last one of them
+	oldEvents          []proto.WatcherEvent // have come before the reply to setWatches
+	// The client has left a server that may still take over its session.
+	mayBeTakenOver bool
+	hasLock        bool // the client has the lock
 	// The client has asked to end the session. The server may know that before it is logged.
 	closing           bool
 	token             proto.Zxid // the czxid of the lock's node
@@ -64,8 +73,9 @@ type request struct {
 	acl       acl
 	mode      proto.CreateMode
 	steps     []action   // the operations of a multi
+	write     *sentWrite // nil unless it may change the clients' nodes
 	afterSync bool       // the read must return at least the state at minZxid
-	minZxid   proto.Zxid // the newest zxid that any client had seen when the request was sent
+	minZxid   proto.Zxid // the last one that was committed when the request was sent
 	call      Time
 }
 
@@ -80,7 +90,6 @@ func newClient(w *World, index int) *client {
 		lastServer:        -1,
 		preferredServer:   -1,
 		persistentWatches: make([]persistentWatch, n+1),
-		recursiveWatch:    make([]persistentWatch, n),
 		user:              w.o.userOf(index),
 	}
 }
@@ -184,13 +193,10 @@ func (c *client) disconnect(why string) {
 	c.lostConnections++
 	c.w.tracef("client %d leaves server %d: %s", c.index, c.e.peer.node+1, why)
 	c.e.close(true)
+	c.mayBeTakenOver = c.mayBeTakenOver || (!c.ready && c.session != 0 && !c.sentWrongPassword)
 	c.e, c.ready, c.sentWrongPassword = nil, false, false
-	for k := range c.persistentWatches {
-		c.persistentWatches[k].registered = false
-	}
-	for k := range c.recursiveWatch {
-		c.recursiveWatch[k].registered = false
-	}
+	c.registerPersistentWatches(false)
+	c.compared, c.owed, c.oldEvents = -1, nil, nil
 	for i := range c.pending {
 		c.w.check.recordUnknown(c, &c.pending[i])
 	}
@@ -203,7 +209,7 @@ func (c *client) resetSession() {
 	c.session, c.passwd, c.last, c.lastWrite = 0, nil, 0, 0
 	clear(c.watches)
 	clear(c.persistentWatches)
-	clear(c.recursiveWatch)
+	c.recursiveWatch, c.mayBeTakenOver = persistentWatch{}, false
 	c.hasLock, c.closing, c.sequentialNodes = false, false, nil
 }
 
@@ -273,12 +279,16 @@ func (c *client) handleConnectResponse(frame []byte) {
 		c.disconnect("expired")
 		return
 	}
-	if r.ReadOnly {
-		w.recordFailure("client %d got a read-only session without requesting one", c.index)
+	id := cmp.Or(c.session, r.SessionID)
+	passwd := session.Password(id)
+	want := proto.ConnectResponse{
+		Timeout:     w.o.negotiatedTimeout(),
+		SessionID:   id,
+		Passwd:      passwd[:],
+		HasReadOnly: true,
 	}
-	if c.session != 0 && r.SessionID != c.session {
-		w.recordFailure("client %d requested session %v and got %v",
-			c.index, c.session, r.SessionID)
+	if !bytes.Equal(frame, want.Append(nil)) {
+		w.recordFailure("client %d: got the session %+v, want %+v", c.index, r, want)
 	}
 	w.tracef("client %d: session %v at server %d", c.index, r.SessionID, c.e.peer.node+1)
 	c.session, c.passwd, c.ready = r.SessionID, append([]byte(nil), r.Passwd...), true
@@ -286,8 +296,16 @@ func (c *client) handleConnectResponse(frame []byte) {
 	c.scheduleRequest()
 }
 
+// The limits of the servers for session timeouts, in milliseconds.
+const minSessionTimeout, maxSessionTimeout = 100, 60_000
+
+// negotiatedTimeout returns the timeout that each session must get.
+func (o *Options) negotiatedTimeout() int32 {
+	return min(max(o.SessionTimeout, minSessionTimeout), maxSessionTimeout)
+}
+
 // path returns the path of a key. The first keys are persistent nodes, then come the clients'
-// ephemeral nodes, then a few special ones.
+// ephemeral nodes, then a few special ones, and the root.
 func (w *World) path(key int) string { return w.paths[key] }
 
 // The special nodes, whose keys come after those of the clients' ephemeral nodes.
@@ -402,7 +420,6 @@ func (c *client) sendRandomRequest() {
 
 // close closes the session. Sometimes the client still sends requests after that.
 func (c *client) close() {
-	c.closing = true
 	c.send(request{op: proto.OpCloseSession}, nil)
 	if e, own := c.e, c.w.o.Keys+c.index; c.w.chance(2) {
 		for range 1 + c.w.intn(3) {
@@ -451,15 +468,18 @@ func (c *client) lock() {
 func (c *client) sync(key int) {
 	body := proto.PathRequest{Path: c.w.path(key)}
 	c.send(request{op: proto.OpSync, key: key}, body.Append(nil))
-	floor, call := c.pending[len(c.pending)-1].minZxid, c.w.now
-	c.get(key, false, true)
-	r := &c.pending[len(c.pending)-1]
-	r.minZxid, r.call = floor, call
+	// Without a quorum, a leader that has been replaced knows nothing of later commits.
+	isNewest := c.w.hosts[c.e.peer.node].entered >= c.w.check.epoch
+	c.get(key, false, c.w.o.QuorumSync || isNewest)
 }
 
 func (c *client) send(r request, body []byte) {
 	c.xid++
-	r.xid, r.minZxid, r.call = c.xid, c.w.check.seen, c.w.now
+	r.xid, r.minZxid, r.call = c.xid, c.w.check.lastCommitted(), c.w.now
+	c.closing = c.closing || r.op == proto.OpCloseSession
+	if replica.IsWrite(r.op) && r.op != proto.OpCloseSession && r.op != proto.OpReconfig {
+		c.w.check.recordWrite(c, &r)
+	}
 	c.pending = append(c.pending, r)
 	hdr := proto.RequestHeader{Xid: r.xid, Op: r.op}
 	c.e.send(append(hdr.Append(nil), body...))
@@ -474,11 +494,10 @@ func (c *client) handleMessage(frame []byte) {
 		uint64(hdr.Zxid), uint64(uint32(hdr.Err)))
 	switch hdr.Xid {
 	case proto.XidPing:
+		c.w.check.checkPing(c, &hdr, d.Rest())
 		return
 	case proto.XidWatcherEvent:
-		var ev proto.WatcherEvent
-		ev.Decode(&d)
-		c.w.check.checkEvent(c, &hdr, &ev)
+		c.w.check.checkEvent(c, &hdr, d.Rest())
 		return
 	}
 	if len(c.pending) == 0 || c.pending[0].xid != hdr.Xid {
@@ -497,7 +516,7 @@ func (c *client) handleMessage(frame []byte) {
 	}
 	c.done++
 	c.w.check.recordAnswered(c, r.xid)
-	c.w.check.checkReply(c, &r, &hdr, &d)
+	c.w.check.checkReply(c, &r, &hdr, d.Rest())
 	if r.op == proto.OpCloseSession && hdr.Err == proto.OK {
 		c.resetSession()
 		c.disconnect("session closed")

@@ -19,6 +19,8 @@ type clientConn struct {
 	lastReceived Time
 	// lastSeen is lastReceived by the server's clock. The replica has been told of touchedAt.
 	lastSeen, touchedAt proto.Millis
+
+	promise connPromise
 }
 
 // accept accepts a client connection.
@@ -63,6 +65,7 @@ func (c *clientConn) onClose() {
 func (c *clientConn) submit() {
 	for i := range c.inbox {
 		body := c.inbox[i].Body
+		c.promise.unanswered = append(c.promise.unanswered, c.inbox[i].Xid)
 		c.h.m.Submit(&c.rc, &c.inbox[i])
 		overwrite(body)
 		c.inbox[i] = replica.Request{}
@@ -83,6 +86,7 @@ func (c *clientConn) receive(m any) {
 	h, now := c.h, c.h.mono()
 	c.lastReceived, c.lastSeen = h.w.now, now
 	if req, ok := m.(*proto.ConnectRequest); ok {
+		c.recordHandshake(req)
 		h.withOutputs(func() { h.rep.Connect(&c.rc, req, now) })
 		overwrite(req.Passwd)
 		return
@@ -144,7 +148,9 @@ func (c *clientConn) send(frame []byte, staysOpen bool) {
 	}
 	if staysOpen {
 		d := proto.NewDecoder(frame[4:])
-		c.h.w.check.checkSent(c, d.Int32() == proto.XidWatcherEvent)
+		isEvent := d.Int32() == proto.XidWatcherEvent
+		c.h.w.check.checkSent(c, isEvent)
+		c.recordSent(isEvent)
 	}
 	c.e.send(frame)
 }
@@ -159,6 +165,10 @@ func sendOutputs(outs []replica.Output, buf []byte) {
 		c := o.Conn.Handle.(*clientConn)
 		if o.Reply && o.Op != proto.OpCreateSession {
 			c.inFlight--
+			c.promise.unanswered = c.promise.unanswered[1:]
+		}
+		if o.Close {
+			c.checkClose(o)
 		}
 		c.send(slices.Clone(buf[o.Start:o.End]), !closes)
 		if o.Close {

@@ -5,32 +5,34 @@ import "zebu/proto"
 // oneTimeWatch is a one-time watch that has not fired.
 type oneTimeWatch struct {
 	set    bool
-	exists bool       // whether the node existed
-	since  proto.Zxid // the zxid of the state that the client knows
+	exists bool // whether the node existed
 }
 
 type persistentWatch struct {
 	wanted     bool
 	registered bool // set on this connection
-	// The last change that the watch has reported, or that the client could see when it set the
-	// watch.
-	since proto.Zxid
 }
 
-// root returns the key that stands for the root's children, in changes and watches.
-func (w *World) root() int { return len(w.paths) }
-
-// atRoot reports whether a node is a child of the root.
-func (w *World) atRoot(key int) bool {
-	return key != w.o.key(containerChild) && key != w.o.key(multiChild)
+// owedEvent is an event that a client must get.
+type owedEvent struct {
+	change
+	endsWatch bool // it is for a one-time watch
 }
 
-// watched returns the path for the key of a watch. The root has one too.
-func (w *World) watched(key int) string {
-	if key == w.root() {
-		return "/"
+// root returns the key of the root. Its watches are those on its children.
+func (w *World) root() int { return len(w.paths) - 1 }
+
+// registerPersistentWatches records whether the connection has the persistent watches.
+func (c *client) registerPersistentWatches(has bool) {
+	for k := range c.persistentWatches {
+		c.persistentWatches[k].registered = has && c.persistentWatches[k].wanted
 	}
-	return w.paths[key]
+	c.recursiveWatch.registered = has && c.recursiveWatch.wanted
+}
+
+// resetsWatches reports whether the client waits for the reply to setWatches.
+func (c *client) resetsWatches() bool {
+	return len(c.pending) > 0 && c.pending[0].xid == proto.XidSetWatches
 }
 
 // resetWatches sets the watches of the previous connection again.
@@ -46,10 +48,10 @@ func (c *client) resetWatches() {
 			sw.ExistWatches = append(sw.ExistWatches, c.w.path(k))
 		}
 		if c.persistentWatches[k].wanted {
-			sw.PersistentWatches = append(sw.PersistentWatches, c.w.watched(k))
+			sw.PersistentWatches = append(sw.PersistentWatches, c.w.path(k))
 		}
 	}
-	if c.recursiveWatch[0].wanted {
+	if c.recursiveWatch.wanted {
 		sw.PersistentRecursiveWatches = []string{"/"}
 	}
 	switch {
@@ -87,20 +89,28 @@ func (c *client) addPersistentWatch() {
 }
 
 func (c *client) addPersistentWatchOn(key int) {
-	body := proto.AddWatchRequest{Path: c.w.watched(key), Mode: proto.AddWatchPersistent}
+	body := proto.AddWatchRequest{Path: c.w.path(key), Mode: proto.AddWatchPersistent}
 	c.send(request{op: proto.OpAddWatch, key: key}, body.Append(nil))
 }
 
-// useWatches lists the root's children, or removes a watch, or checks whether one exists.
+// useWatches lists nodes, or removes a watch, or checks whether one exists.
 func (c *client) useWatches() {
 	w := c.w
-	if w.chance(2) {
-		body := proto.PathWatchRequest{Path: "/", Watch: w.chance(2)}
-		r := request{op: proto.OpGetChildren2, key: w.root(), watch: body.Watch}
-		c.send(r, body.Append(nil))
+	switch parent := w.o.key(multiParent); w.intn(8) {
+	case 0:
+		body := proto.PathWatchRequest{Path: w.path(parent)}
+		c.send(request{op: proto.OpGetChildren2, key: parent}, body.Append(nil))
+		return
+	case 1:
+		body := proto.PathRequest{Path: "/"}
+		c.send(request{op: proto.OpGetEphemerals, key: w.root()}, body.Append(nil))
 		return
 	}
-	key := w.intn(len(w.paths) + 1)
+	if w.chance(2) {
+		c.listRoot(w.chance(2))
+		return
+	}
+	key := w.intn(len(w.paths))
 	// A client that waits for the lock needs the event.
 	if c.w.o.Locking && key == w.o.key(lockNode) {
 		return
@@ -112,8 +122,13 @@ func (c *client) useWatches() {
 	c.removeWatch(op, key, proto.WatcherType(1+w.intn(int(proto.WatcherPersistentRecursive))))
 }
 
+func (c *client) listRoot(watch bool) {
+	body := proto.PathWatchRequest{Path: "/", Watch: watch}
+	c.send(request{op: proto.OpGetChildren2, key: c.w.root(), watch: watch}, body.Append(nil))
+}
+
 // removeWatch sends removeWatches or checkWatches.
 func (c *client) removeWatch(op proto.OpCode, key int, kind proto.WatcherType) {
-	body := proto.PathWatcherType{Path: c.w.watched(key), Type: kind}
+	body := proto.PathWatcherType{Path: c.w.path(key), Type: kind}
 	c.send(request{op: op, key: key, kind: kind}, body.Append(nil))
 }

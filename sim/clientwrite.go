@@ -20,6 +20,18 @@ func (a *action) sequential() bool {
 	return a.mode.Sequential() || (a.op == proto.OpDelete && a.value != "")
 }
 
+// node returns the key and the path of the action's node. A sequential node has the key -1, and a
+// new one has no number yet.
+func (a *action) node(w *World) (key int, path string) {
+	switch {
+	case a.mode.Sequential():
+		return -1, w.path(a.key) + sequence
+	case a.sequential():
+		return -1, a.value
+	}
+	return a.key, w.path(a.key)
+}
+
 // sequence is the prefix of the names of sequential nodes.
 const sequence = "/q-"
 
@@ -28,10 +40,7 @@ func (a *action) body(w *World, b []byte) []byte {
 	if a.op.IsKeeper() {
 		return a.keeperBody(w, b)
 	}
-	path := w.path(a.key)
-	if a.mode.Sequential() {
-		path += sequence
-	}
+	_, path := a.node(w)
 	switch a.op {
 	case proto.OpCreateTTL:
 		r := proto.CreateTTLRequest{
@@ -56,9 +65,6 @@ func (a *action) body(w *World, b []byte) []byte {
 	case proto.OpSetACL:
 		r := proto.SetACLRequest{Path: path, ACL: a.acl.entries(), Version: a.version}
 		return r.Append(b)
-	}
-	if a.sequential() {
-		path = a.value
 	}
 	r := proto.PathVersion{Path: path, Version: a.version}
 	return r.Append(b)
@@ -175,8 +181,7 @@ func (c *client) sendMulti(key int, steps ...action) {
 			value = steps[i].value
 		}
 	}
-	end := proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}
-	c.send(request{op: proto.OpMulti, key: key, value: value, steps: steps}, end.Append(body))
+	c.send(request{op: proto.OpMulti, key: key, value: value, steps: steps}, endMulti(body))
 }
 
 // changeChildren changes multiParent or its children, with a single request or a multi. Many of

@@ -131,6 +131,7 @@ func (h *Host) wrote(j *job) {
 	}
 	if j.write.Kind == zab.Truncate || j.write.Kind == zab.InstallSnapshot {
 		h.lastSnapshot = h.rep.Applied()
+		h.service.isReplaced = h.service.isReplaced || j.state != nil || j.img != nil
 		h.w.check.checkState(h)
 		if kept := h.history.DivergedFiles(); len(kept) > 0 && !h.w.dismissed {
 			h.w.recordFailure("server %d keeps %v, but no quorum was restored", h.id, kept)

@@ -1,10 +1,6 @@
 package sim
 
 import (
-	"go.etcd.io/etcd/api/v3/mvccpb"
-
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -50,17 +46,9 @@ func (w *World) referenceEtcd(
 // checkEtcd checks the key spaces of all members at the end of a run, after all leases have ended.
 // They and all responses to users must match the committed transactions.
 func (w *World) checkEtcd(members []*Host) {
-	changes := map[int64][]*mvccpb.Event{}
-	answers := map[string]int64{} // revisions by value; every put has a different value
 	var results []mvcc.Result
 	reference, memory := w.referenceEtcd(w.check.lastCommitted(), func(res *mvcc.Result) {
 		results = append(results, *res)
-		for _, e := range res.Events {
-			changes[res.Revision] = append(changes[res.Revision], e)
-			if e.Type == mvccpb.PUT {
-				answers[string(e.Kv.Value)] = res.Revision
-			}
-		}
 	})
 	if reference == nil {
 		return
@@ -82,23 +70,19 @@ func (w *World) checkEtcd(members []*Host) {
 				"give %+v", h.id, hash, err, want)
 		}
 	}
-	for _, op := range w.etcd.ops {
-		put, ok := op.request.(*pb.PutRequest)
-		acknowledged := op.ended != 0 && op.refused == nil
-		if ok && acknowledged && answers[string(put.Value)] != op.revision {
-			w.recordFailure("%s was acknowledged at revision %d, but was put at %d",
-				put.Value, op.revision, answers[string(put.Value)])
-		}
+	w.addToHash(uint64(want.Hash), uint64(reference.Revision()))
+	if w.dismissed { // a disaster ends all promises
+		return
 	}
+	changes := w.compareWithModel(results)
 	w.checkWrites(results)
+	w.checkRefusedReconfigs()
 	w.checkLeases(results)
-	w.etcd.leaseAnswers = nil // a disaster may follow, which ends all promises
 	for _, x := range w.etcd.watchers {
 		for _, watch := range x.watches {
 			w.checkWatch(x, watch, changes)
 		}
 	}
-	w.addToHash(uint64(want.Hash), uint64(reference.Revision()))
 }
 
 func storeAll(memory *mvcc.Memory, store *mvcc.Store) {

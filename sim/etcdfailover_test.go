@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -15,6 +16,7 @@ func init() {
 		{"an etcd write is found after an election", etcdWriteIsFound, []string{"EtcdWriteNotFound", "EtcdWriteGivenUp"}},
 		{"an etcd write is repeated after an election", etcdWriteIsRepeated, []string{"EtcdWriteForgotten"}},
 		{"an etcd write and a broken link", etcdWriteAndBrokenLink, []string{"EtcdWriteRepeatedInEpoch", "EtcdWriteWaitsInEpoch"}},
+		{"an etcd member is removed during an election", removalIsInterrupted, nil},
 		{"an etcd write in a snapshot", etcdWriteInSnapshot, []string{"EtcdWriteRepeatedAfterSnapshot"}},
 		{"a replaced leader is asked about leases", replacedLeaderAndLeases, []string{"LeaseNotConfirmed", "LeaseConfirmedByAnyLearner"}},
 		{"a lease that is kept alive survives its leader", leaseSurvivesItsLeader, []string{"LeasesNotRestarted"}},
@@ -51,10 +53,8 @@ func (s *script) grant(h *Host, ttl int64) mvcc.LeaseID {
 }
 
 func (s *script) askAboutLease(h *Host, kind replica.CallKind, id mvcc.LeaseID) *etcdOp {
-	op := &etcdOp{user: s.users[0], kind: kind}
-	op.call = &replica.Call{Kind: kind, Lease: id, Handle: op}
-	op.user.op = op
-	op.send(h)
+	op := &etcdOp{kind: kind}
+	s.users[0].send(h, op, id)
 	return op
 }
 
@@ -141,6 +141,18 @@ func etcdWriteAndBrokenLink(t testing.TB) {
 	s.await("the return", h.m.Serving)
 	s.HealAll()
 	s.awaitAnswer(op, nil)
+	s.finishEtcd()
+}
+
+// The leader dies when its followers have the proposal of a removal. The next leader commits it, so
+// the call must not be refused.
+func removalIsInterrupted(t testing.TB) {
+	s := newEtcdScript(t, func(o *Options) { o.Voters, o.allEtcd, o.Reconfigure = 5, true, Second })
+	leader := s.currentLeader()
+	h, removed := s.others(leader)[3], s.others(leader)[0]
+	s.onceBefore(h, proto.PacketProposal, func() { s.after(0, func() { leader.Crash(false) }) })
+	op := h.administer(&replica.Call{Kind: replica.Reconfigure, Leaving: fmt.Sprint(removed.id)})
+	s.await("an answer", func() bool { return op.isAnswered })
 	s.finishEtcd()
 }
 

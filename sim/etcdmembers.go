@@ -66,7 +66,7 @@ func (w *World) changeEtcdMember(r random, h *Host) {
 		return
 	}
 	w.tracef("server %d is asked for +%s -%s", via.id, call.Joining, call.Leaving)
-	via.input(func() { via.m.Call(call) })
+	via.administer(call)
 }
 
 // countEtcdChange counts the rare steps in a change of the configuration in force at a leader.

@@ -17,12 +17,13 @@ import (
 
 // callOrigin is the state of a server when it got a call.
 type callOrigin struct {
-	at         Time
-	host       *Host
-	generation int
-	role       int // the number of role changes
-	epoch      proto.Epoch
-	store      *mvcc.Store
+	at        Time
+	host      *Host
+	role      int // the number of role changes
+	epoch     proto.Epoch
+	store     *mvcc.Store
+	committed proto.Zxid // the last one of the ensemble
+	serving   bool
 	// firstWrite means that no etcd write has been applied before, so the leader may refuse it.
 	firstWrite bool
 }
@@ -34,23 +35,27 @@ func (op *etcdOp) send(h *Host) {
 		op.origin = callOrigin{
 			at:         h.w.now,
 			host:       h,
-			generation: h.generation,
 			role:       h.roleChanges,
 			epoch:      epoch,
 			store:      h.rep.Etcd(),
+			committed:  h.w.check.lastCommitted(),
+			serving:    h.m.Serving() && h.service.role == h.roleChanges,
 			firstWrite: !h.w.etcd.applied && !h.w.o.allEtcd,
 		}
+		h.openCalls = append(h.openCalls, op)
 		h.m.Call(op.call)
 	})
 }
 
-// servesLaterEpoch reports whether the process that got the call serves in a later epoch now.
-func (o *callOrigin) servesLaterEpoch() bool {
-	if o.host == nil || o.host.generation != o.generation {
-		return false
+// administer passes a call of an operator to a server. Only the checks wait for its answer.
+func (h *Host) administer(call *replica.Call) *etcdOp {
+	op := &etcdOp{kind: call.Kind, call: call}
+	call.Handle = op
+	if call.Kind == replica.Reconfigure {
+		h.w.etcd.reconfigs = append(h.w.etcd.reconfigs, op)
 	}
-	_, epoch := o.host.m.Epochs()
-	return o.host.m.Serving() && epoch > o.epoch
+	op.send(h)
+	return op
 }
 
 // service stands for the roles in which a server has served in one epoch.
@@ -67,91 +72,189 @@ func (c *etcdChecker) recordService(h *Host) {
 	}
 }
 
-// checkUnanswered checks a call for which its user has stopped waiting.
-func (c *etcdChecker) checkUnanswered(op *etcdOp) {
-	if op.origin.servesLaterEpoch() {
-		c.w.recordFailure("server %d has not answered a call from epoch %d",
-			op.origin.host.id, op.origin.epoch)
+// checkOpenCalls checks that a server's calls still have something to wait for. Only a write can
+// outlast the role in which it was sent, and no call outlasts its epoch or its transaction.
+func (h *Host) checkOpenCalls() {
+	_, epoch := h.m.Epochs()
+	for _, op := range h.openCalls {
+		z, isLogged := h.w.etcd.zxids[string(op.call.Record)]
+		isApplied := isLogged && h.w.check.isCommitted[z] && z <= h.rep.Applied()
+		isOwed := h.m.Serving() && (epoch > op.origin.epoch || isApplied)
+		if op.kind != replica.Propose {
+			isOwed = !h.m.Serving() || h.roleChanges != op.origin.role
+		}
+		if isOwed {
+			h.w.recordFailure("server %d does not answer a call of kind %d from %v in epoch %d",
+				h.id, op.kind, op.origin.at, op.origin.epoch)
+		}
 	}
 }
 
-// checkOutcome checks that a write has an unknown result only if the server cannot know it: after a
-// snapshot, or after it has returned to the same leader, which may still have had the write.
+// checkCallsEnd checks that all calls are answered, when there are no more faults.
+func (w *World) checkCallsEnd() {
+	waits := func(h *Host) bool { return len(h.openCalls) > 0 }
+	if !w.Await(w.recoveryTimeout(), func() bool { return !slices.ContainsFunc(w.members(), waits) }) {
+		w.recordFailure("an etcd call is never answered: %s", w.describe())
+	}
+}
+
+// checkOutcome checks that a call is answered once, and fails only if it must.
 func (c *etcdChecker) checkOutcome(h *Host, op *etcdOp) {
-	if op.kind != replica.Propose || op.origin.host == nil {
+	i := slices.Index(h.openCalls, op)
+	if i < 0 {
+		c.w.recordFailure("server %d answers a call of kind %d twice", h.id, op.kind)
 		return
 	}
-	_, epoch := h.m.Epochs()
-	switch err := op.call.Err; {
-	case err == nil && epoch > op.origin.epoch:
-		c.w.check.count("etcd writes found after an election")
-	case err == mvcc.ErrNoLeader && epoch > op.origin.epoch:
-		c.w.check.count("etcd writes to repeat after an election")
-	case err != mvcc.ErrUnknown || !h.memberOptions().FastFailover || op.origin.firstWrite:
-	case h.rep.Etcd() != op.origin.store:
-		c.w.check.count("etcd results hidden by a snapshot")
-	case c.lastRole[service{h, op.origin.epoch}] > op.origin.role:
-		c.w.check.count("etcd writes lost with a link")
-	default:
-		c.w.recordFailure("server %d says that the result of a write from epoch %d is unknown",
-			h.id, op.origin.epoch)
+	h.openCalls, op.isAnswered = slices.Delete(h.openCalls, i, i+1), true
+	err := op.call.Err
+	if err != nil && !c.mayFail(h, op) {
+		c.w.recordFailure("server %d ends a call of kind %d from epoch %d without need: %v",
+			h.id, op.kind, op.origin.epoch, err)
+	}
+	if _, epoch := h.m.Epochs(); op.kind == replica.Propose && epoch > op.origin.epoch {
+		switch err {
+		case nil:
+			c.w.check.count("etcd writes found after an election")
+		case mvcc.ErrNoLeader:
+			c.w.check.count("etcd writes to repeat after an election")
+		}
+	}
+	if op.kind == replica.Reconfigure && err == nil {
+		c.checkReconfiguration(h, op)
+	}
+	if op.kind == replica.ReadIndex && err == nil && h.rep.Applied() < op.origin.committed {
+		c.w.recordFailure("server %d allows a read at %s, want at least %s",
+			h.id, lazyZxid(h.rep.Applied()), lazyZxid(op.origin.committed))
 	}
 }
 
-// checkWrites compares the users' writes with the results of the committed transactions. Equal
-// requests cannot be told apart, so they are counted.
+// checkReconfiguration checks that a change of the members is answered with its configuration, if
+// it has succeeded.
+func (c *etcdChecker) checkReconfiguration(h *Host, op *etcdOp) {
+	check := &c.w.check
+	for z := h.rep.Applied(); op.call.Code == proto.OK; z = check.previous(z) {
+		z = check.lastReconfig(z, op.origin.committed)
+		if z == 0 {
+			c.w.recordFailure("server %d reports the configuration %q, but no transaction has it",
+				h.id, op.call.Config)
+		}
+		if z == 0 || check.txns[z].config.String() == op.call.Config {
+			return
+		}
+	}
+}
+
+// checkRefusedReconfigs checks that each committed change of the members comes from a call that has
+// not been refused. With etcd's flags, no ZooKeeper client asks for one.
+func (w *World) checkRefusedReconfigs() {
+	calls := slices.Clone(w.etcd.reconfigs)
+	for _, z := range w.check.committed {
+		x := w.check.txns[z]
+		if !w.o.allEtcd || x.config == nil {
+			continue
+		}
+		i := slices.IndexFunc(calls, func(op *etcdOp) bool {
+			server := proto.ServerID(uint64(x.hdr.ClientID) >> 56) // a session id begins with it
+			isRefused := op.call.Code != proto.OK ||
+				(op.call.Err != nil && op.call.Err != mvcc.ErrUnknown)
+			return !isRefused && op.origin.epoch == z.Epoch() && op.origin.host.id == server
+		})
+		if i < 0 {
+			w.recordFailure("%s changes the members, but that call was refused", lazyZxid(z))
+			return
+		}
+		calls = slices.Delete(calls, i, i+1)
+	}
+}
+
+// mayFail reports whether a server has a reason for the error of a call. A write has an unknown
+// result only if the server cannot know it: after a snapshot, or after it has returned to the same
+// leader, which may still have had the write.
+func (c *etcdChecker) mayFail(h *Host, op *etcdOp) bool {
+	o, isWrite := &op.origin, op.kind == replica.Propose || op.kind == replica.Reconfigure
+	isInterrupted := !o.serving || !h.m.Serving() || h.roleChanges != o.role
+	switch op.call.Err {
+	case mvcc.ErrNoLeader:
+		return isInterrupted || (op.kind == replica.TransferLeadership && h.role != proto.Leading)
+	case mvcc.ErrFenced:
+		return isInterrupted && !isWrite
+	case mvcc.ErrMixedEnsemble:
+		return o.firstWrite && op.kind == replica.Propose
+	case mvcc.ErrKeysDiffer:
+		return c.w.keysMayDiffer
+	case mvcc.ErrUnknown:
+	default:
+		return op.kind == replica.TransferLeadership // it has many reasons of its own
+	}
+	switch {
+	case !isWrite || !isInterrupted:
+		return false
+	case !h.memberOptions().FastFailover || op.kind == replica.Reconfigure:
+	case h.rep.Etcd() != o.store:
+		c.w.check.count("etcd results hidden by a snapshot")
+	case c.lastRole[service{h, o.epoch}] > o.role:
+		c.w.check.count("etcd writes lost with a link")
+	default:
+		return false
+	}
+	return true
+}
+
+// checkWrites compares the users' writes with the results of the committed transactions. None is
+// executed twice, and a refused one never.
 func (w *World) checkWrites(results []mvcc.Result) {
 	committed := map[string][]mvcc.Result{}
 	for i, z := range w.committedEtcd() {
 		record := string(w.etcd.bodies[z])
 		committed[record] = append(committed[record], results[i])
 	}
-	attempts := map[string]int{}
 	for _, op := range w.etcd.ops {
-		if op.kind == replica.Propose && op.call.Err != mvcc.ErrNoLeader {
-			attempts[string(op.call.Record)]++
-		}
-	}
-	for _, op := range w.etcd.ops {
-		if op.kind != replica.Propose {
-			continue
-		}
-		outcomes, tries := committed[string(op.call.Record)], attempts[string(op.call.Record)]
-		same := func(r mvcc.Result) bool { return w.sameResult(&r, &op.call.Result) }
+		outcomes, err := committed[string(op.call.Record)], op.call.Err
 		switch {
-		case len(outcomes) > tries:
-			w.recordFailure("%T %v was executed %d times, but %d attempts could have had an effect",
-				op.request, op.request, len(outcomes), tries)
-		case op.ended != 0 && !slices.ContainsFunc(outcomes, same):
-			w.recordFailure("%T %v was answered with %+v, but its result is one of %+v",
+		case op.kind != replica.Propose:
+		case len(outcomes) > 1:
+			w.recordFailure("%T %v was executed %d times", op.request, op.request, len(outcomes))
+		case !op.isAnswered || err == mvcc.ErrUnknown:
+		case err != nil && len(outcomes) > 0:
+			w.recordFailure("%T %v was refused with %q, but executed", op.request, op.request, err)
+		case err == nil && (len(outcomes) == 0 || !w.sameResult(&outcomes[0], &op.call.Result)):
+			w.recordFailure("%T %v: got %+v, want %+v",
 				op.request, op.request, op.call.Result, outcomes)
 		}
 	}
 }
 
 func (w *World) sameResult(a, b *mvcc.Result) bool {
-	if a.Response == nil || b.Response == nil {
-		return a.Response == b.Response && a.Err == b.Err
+	return a.Err == b.Err && a.Revision == b.Revision && w.sameMessage(a.Response, b.Response)
+}
+
+func (w *World) sameMessage(a, b mvcc.Message) bool {
+	if a == nil || b == nil {
+		return a == b
 	}
-	return a.Revision == b.Revision && bytes.Equal(w.marshal(a.Response), w.marshal(b.Response))
+	return bytes.Equal(w.marshal(a), w.marshal(b))
 }
 
 // leaseAnswer is what a user has been told about a lease that has been granted.
 type leaseAnswer struct {
-	lease   int64
-	exists  bool
-	seconds int64
-	sent    Time // when the request was sent
-	at      Time
+	lease     int64
+	exists    bool
+	seconds   int64
+	isRenewal bool
+	committed proto.Zxid // the last one when the request was sent
+	sent      Time       // when the request was sent
+	at        Time
 }
 
 // recordLeaseAnswer records a successful response if it is about the time of a lease.
 func (c *etcdChecker) recordLeaseAnswer(op *etcdOp) {
 	a := leaseAnswer{
-		lease:   int64(op.call.Lease),
-		seconds: op.call.Value,
-		sent:    op.origin.at,
-		at:      c.w.now,
+		lease:     int64(op.call.Lease),
+		seconds:   op.call.Value,
+		isRenewal: op.kind == replica.Renew,
+		committed: op.origin.committed,
+		sent:      op.origin.at,
+		at:        c.w.now,
 	}
 	grant, granted := op.response.(*pb.LeaseGrantResponse)
 	switch {
@@ -170,29 +273,57 @@ func (c *etcdChecker) recordLeaseAnswer(op *etcdOp) {
 // fastestSecond is how long a second takes at least on the clock of a server.
 const fastestSecond = 940 * Millisecond
 
-// checkLeases checks that no lease has expired before the time that a user was told, and that no
-// user was told that a lease is gone before it was revoked.
-func (w *World) checkLeases(results []mvcc.Result) {
-	type end struct {
-		at      Time // when the revocation was proposed
-		expired bool
-	}
-	ends := map[int64]end{}
+// leaseLife is what the committed transactions say about a lease.
+type leaseLife struct {
+	ttl     int64
+	end     proto.Zxid // its revocation, or 0
+	expired bool
+}
+
+func (w *World) leaseLives(results []mvcc.Result) map[int64]leaseLife {
+	lives := map[int64]leaseLife{}
 	for i, z := range w.committedEtcd() {
 		r, err := mvcc.DecodeRecord(w.etcd.bodies[z])
-		if q, ok := r.Request.(*pb.LeaseRevokeRequest); err == nil && ok && results[i].Err == nil {
-			ends[q.ID] = end{w.etcd.loggedAt[z], r.IsInternal()}
+		if err != nil || results[i].Err != nil {
+			continue
+		}
+		switch q := r.Request.(type) {
+		case *pb.LeaseGrantRequest:
+			lives[q.ID] = leaseLife{ttl: q.TTL}
+		case *pb.LeaseRevokeRequest:
+			lives[q.ID] = leaseLife{lives[q.ID].ttl, z, r.IsInternal()}
 		}
 	}
+	return lives
+}
+
+// checkLeases checks the answers about leases. A lease exists until its revocation. It does not
+// expire before the time that a user was told, and no later answer takes that time back.
+func (w *World) checkLeases(results []mvcc.Result) {
+	lives := w.leaseLives(results)
+	promises := map[int64]leaseAnswer{} // the last grant or renewal
 	for _, a := range w.etcd.leaseAnswers {
-		e, ended := ends[a.lease]
+		l, p := lives[a.lease], promises[a.lease]
+		endedAt := w.etcd.loggedAt[l.end]
 		switch {
-		case !a.exists && (!ended || e.at > a.at):
+		case !a.exists && (l.end == 0 || endedAt > a.at):
 			w.recordFailure("at %v a user was told that lease %d is gone, but it was not",
 				a.at, a.lease)
-		case e.expired && a.seconds > 0 && e.at < a.sent+Time(a.seconds)*fastestSecond:
+		case !a.exists:
+		case l.end != 0 && l.end <= a.committed:
+			w.recordFailure("at %v a user was told that lease %d exists, but %s has revoked it",
+				a.at, a.lease, lazyZxid(l.end))
+		case a.seconds > l.ttl || (a.isRenewal && a.seconds != l.ttl):
+			w.recordFailure("at %v a user was told %d s for lease %d, whose TTL is %d s",
+				a.at, a.seconds, a.lease, l.ttl)
+		case l.expired && a.seconds > 0 && endedAt < a.sent+Time(a.seconds)*fastestSecond:
 			w.recordFailure("lease %d has expired at %v, but a request from %v was told %d s",
-				a.lease, e.at, a.sent, a.seconds)
+				a.lease, endedAt, a.sent, a.seconds)
+		case p.at < a.sent && a.at < p.sent+Time(p.seconds-a.seconds-1)*fastestSecond:
+			w.recordFailure("at %v a user was told %d s for lease %d, but %d s at %v",
+				a.at, a.seconds, a.lease, p.seconds, p.at)
+		case a.seconds == l.ttl:
+			promises[a.lease] = a
 		}
 	}
 }

@@ -14,18 +14,22 @@ import (
 
 // etcdOp is one request of a user.
 type etcdOp struct {
-	user        *etcdUser
-	kind        replica.CallKind
-	request     mvcc.Message // also set for reads; nil for Renew and Remaining
-	minRevision int64        // the newest revision that any user had seen before
-	call        *replica.Call
-	origin      callOrigin
+	user    *etcdUser
+	kind    replica.CallKind
+	request mvcc.Message // also set for reads; nil for Renew and Remaining
+	call    *replica.Call
+	origin  callOrigin
 
 	started, ended int64 // times in the history; ended is 0 if the outcome is unknown
 	response       mvcc.Message
 	revision       int64 // the revision in the response
 	dropped        bool  // the request was never proposed
 	refused        error // why the request changed nothing
+
+	isAnswered bool // its user may have stopped waiting before
+	isRead     bool // the keys were read at readAt, with the result response or readErr
+	readAt     proto.Zxid
+	readErr    error
 }
 
 // etcdUser sends requests of the etcd API, one after the other, to any server.
@@ -65,32 +69,34 @@ func (u *etcdUser) sendRequest() {
 		u.start()
 		return
 	}
-	op := &etcdOp{user: u, kind: replica.Propose, minRevision: w.etcd.seen, started: w.etcd.tick()}
-	u.op = op
+	op := &etcdOp{kind: replica.Propose}
 	u.choose(op)
-	op.call = &replica.Call{Kind: op.kind, Handle: op}
-	switch op.kind {
-	case replica.Propose:
-		record, err := mvcc.NewRecord(op.request).Encode()
-		if err != nil {
-			w.recordFailure("%v", err)
-			return
-		}
-		op.call.Record = record
-	case replica.Renew, replica.Remaining:
-		op.call.Lease = mvcc.LeaseID(w.etcd.lease)
-	}
-	if op.request != nil {
-		w.etcd.ops = append(w.etcd.ops, op)
-	}
-	op.send(h)
+	u.send(h, op, mvcc.LeaseID(w.etcd.lease))
 	w.after(etcdTimeout, func() { // the server may have crashed
 		if u.op == op {
-			w.etcd.checkUnanswered(op)
 			u.op = nil
 			u.start()
 		}
 	})
+}
+
+// send sends a request to a server. Only Renew and Remaining use the lease.
+func (u *etcdUser) send(h *Host, op *etcdOp, lease mvcc.LeaseID) {
+	c := &u.w.etcd
+	u.op, op.user, op.started = op, u, c.tick()
+	op.call = &replica.Call{Kind: op.kind, Handle: op, Lease: lease}
+	if op.kind == replica.Propose {
+		r := mvcc.NewRecord(op.request)
+		r.User = fmt.Sprint(op.started) // tells equal requests apart
+		var err error
+		if op.call.Record, err = r.Encode(); err != nil {
+			u.w.recordFailure("%v", err)
+		}
+	}
+	if op.request != nil {
+		c.ops = append(c.ops, op)
+	}
+	op.send(h)
 }
 
 // choose sets op to a random request.
@@ -116,13 +122,13 @@ func (u *etcdUser) choose(op *etcdOp) {
 	case n < 10 && c.lease != 0:
 		op.request = &pb.PutRequest{Key: key, Value: c.value(), Lease: c.lease}
 	case n < 12:
-		op.request = &pb.DeleteRangeRequest{Key: key}
+		op.request = &pb.DeleteRangeRequest{Key: key, PrevKv: n == 10}
 	case n < 16:
 		op.request = u.txn(key)
 	case n == 16:
 		op.request = &pb.CompactionRequest{Revision: c.seen - int64(w.intn(20))}
 	default:
-		op.request = &pb.PutRequest{Key: key, Value: c.value()}
+		op.request = &pb.PutRequest{Key: key, Value: c.value(), PrevKv: n == 17}
 	}
 }
 
@@ -181,7 +187,7 @@ func (h *Host) answerEtcd() {
 		}
 		h.w.etcd.checkOutcome(h, op)
 		u := op.user
-		if u.op != op { // the user no longer waits for the response
+		if u == nil || u.op != op { // no user waits for the response
 			continue
 		}
 		h.finishEtcd(op)
@@ -215,6 +221,7 @@ func (h *Host) finishEtcd(op *etcdOp) {
 		if resp, err = h.rep.Etcd().Range(read); err == nil {
 			op.response, op.revision = resp, resp.Header.Revision
 		}
+		op.isRead, op.readAt, op.readErr = true, h.rep.Applied(), err
 	default:
 		op.response, op.revision = op.call.Result.Response, op.call.Result.Revision
 	}
@@ -226,17 +233,12 @@ func (h *Host) finishEtcd(op *etcdOp) {
 		return
 	}
 	h.w.check.count("etcd answers")
-	c.checkAnswer(h, op)
+	c.recordAnswer(op)
 }
 
-// checkAnswer checks a response against what is known so far. checkEtcd checks the rest.
-func (c *etcdChecker) checkAnswer(h *Host, op *etcdOp) {
-	w := h.w
+// recordAnswer records what users learn from a response. checkEtcd checks it.
+func (c *etcdChecker) recordAnswer(op *etcdOp) {
 	c.recordLeaseAnswer(op)
-	if op.request != nil && op.revision < op.minRevision {
-		w.recordFailure("server %d: a response has revision %d, but must have at least %d",
-			h.id, op.revision, op.minRevision)
-	}
 	c.seen = max(c.seen, op.revision)
 	switch q := op.request.(type) {
 	case *pb.LeaseGrantRequest:
@@ -254,17 +256,19 @@ func (c *etcdChecker) checkAnswer(h *Host, op *etcdOp) {
 
 // etcdChecker checks the requests and responses of the etcd API.
 type etcdChecker struct {
-	w      *World
-	lastID int
-	clock  int64            // gives every event of the history its own time
-	seen   int64            // the newest revision that any user has seen
-	acked  map[string]int64 // by key, a revision that a user has seen recently
-	lease  int64            // the last one
-	ops    []*etcdOp
-	at     map[proto.Zxid]etcdState
-	logged map[proto.Zxid]int64 // time when a transaction was first in a log
-	bodies map[proto.Zxid][]byte
-	first  *mvcc.Memory // the key space with which the ensemble began
+	w         *World
+	lastID    int
+	clock     int64            // gives every event of the history its own time
+	seen      int64            // the newest revision that any user has seen
+	acked     map[string]int64 // by key, a revision that a user has seen recently
+	lease     int64            // the last one
+	ops       []*etcdOp
+	reconfigs []*etcdOp // the calls that change the members
+	at        map[proto.Zxid]etcdState
+	logged    map[proto.Zxid]int64 // time when a transaction was first in a log
+	bodies    map[proto.Zxid][]byte
+	zxids     map[string]proto.Zxid // by body
+	first     *mvcc.Memory          // the key space with which the ensemble began
 
 	applied      bool                // a server has applied an etcd transaction
 	loggedAt     map[proto.Zxid]Time // like logged, in virtual time
@@ -290,6 +294,7 @@ func (c *etcdChecker) init(w *World) {
 		loggedAt: map[proto.Zxid]Time{},
 		lastRole: map[service]int{},
 		bodies:   map[proto.Zxid][]byte{},
+		zxids:    map[string]proto.Zxid{},
 		streams:  map[mvcc.StreamID]*etcdWatcher{},
 		first:    new(mvcc.Memory),
 	}
@@ -305,7 +310,7 @@ func (c *etcdChecker) value() []byte { return []byte(fmt.Sprintf("v%d", c.next()
 func (c *etcdChecker) log(z proto.Zxid, record []byte) {
 	if _, known := c.logged[z]; !known {
 		c.logged[z], c.bodies[z] = c.tick(), bytes.Clone(record)
-		c.loggedAt[z] = c.w.now
+		c.loggedAt[z], c.zxids[string(record)] = c.w.now, z
 	}
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -30,13 +31,16 @@ type etcdWatch struct {
 	revision      int64
 	prev          bool
 	received      []etcdNotification
+	first         int64 // the first revision to report
+	complete      int64 // its server has had no events left to send up to this revision
+	compacted     int64 // the compaction that has ended it, or 0
 }
 
 // etcdNotification is a response with events, or a progress notification.
 type etcdNotification struct {
-	events   []*mvccpb.Event
-	revision int64
-	progress bool
+	events    []*mvccpb.Event
+	revision  int64
+	compacted int64 // by its server at that time
 }
 
 func newEtcdWatcher(w *World, id int) *etcdWatcher {
@@ -63,7 +67,8 @@ func (ew *etcdWatcher) step() {
 		return
 	}
 	w.after(Time(w.intn(int(2*Second))), ew.step)
-	if ew.rep == nil || !ew.host.up || ew.host.rep != ew.rep || w.chance(10) {
+	ew.recordProgress()
+	if !ew.isOpen() || w.chance(10) {
 		ew.leave()
 		ew.open()
 		return
@@ -84,9 +89,39 @@ func (ew *etcdWatcher) step() {
 	}
 }
 
+func (ew *etcdWatcher) isOpen() bool { return ew.rep != nil && ew.host.rep == ew.rep }
+
+func (ew *etcdWatcher) current() *etcdWatch { return ew.watches[len(ew.watches)-1] }
+
+// recordProgress records that the watch must have all events, if none lags at its server.
+func (ew *etcdWatcher) recordProgress() {
+	if ew.isOpen() && ew.rep.EtcdHub().Lagging() == 0 {
+		ew.current().complete = max(ew.current().complete, ew.rep.Etcd().Revision())
+	}
+}
+
+// finishWatches lets all watches catch up, which must not take long.
+func (w *World) finishWatches() {
+	for _, x := range w.etcd.watchers {
+		for tries := 0; x.isOpen() && !x.host.paused && x.rep.EtcdHub().Lagging() > 0; tries++ {
+			if tries == 100 {
+				w.recordFailure("server %d: an etcd watch does not catch up", x.host.id)
+				return
+			}
+			for _, other := range w.etcd.watchers {
+				x.rep.EtcdHub().Unblock(other.stream)
+			}
+			x.host.commitEtcd(x.rep.Etcd().Take())
+			x.host.catchUp()
+			w.RunUntil(w.now + 10*Millisecond)
+		}
+		x.recordProgress()
+	}
+}
+
 // leave closes the watch if its server is still running.
 func (ew *etcdWatcher) leave() {
-	if ew.rep != nil && ew.host.up && ew.host.rep == ew.rep {
+	if ew.isOpen() {
 		ew.rep.EtcdHub().CloseStream(ew.stream)
 	}
 	delete(ew.w.etcd.streams, ew.stream)
@@ -122,28 +157,38 @@ func (c *etcdChecker) checkWatchResponses(h *Host, list []mvcc.WatchResponse) {
 // received handles a response for a watch.
 func (c *etcdChecker) received(h *Host, d mvcc.WatchResponse) {
 	x := c.streams[d.Stream]
+	if x == nil || x.host != h {
+		return
+	}
+	watch, store := x.current(), h.rep.Etcd()
 	switch {
-	case x == nil || x.host != h || d.Created:
-	case d.Canceled && d.CompactRevision == 0:
-		h.w.recordFailure("server %d: a watch is canceled: %q", h.id, d.Reason)
+	case d.Canceled && (d.CompactRevision == 0 || d.CompactRevision != store.Compacted()):
+		h.w.recordFailure("server %d has compacted up to %d, and cancels a watch: %+v",
+			h.id, store.Compacted(), d)
 	case d.Canceled:
 		x.leave()
-		x.next = d.CompactRevision
+		x.next, watch.compacted = d.CompactRevision, d.CompactRevision
 		h.w.check.count("etcd watches compacted")
-	case len(d.Events) == 0:
-		x.receive(etcdNotification{revision: d.Revision, progress: true})
-		x.next = d.Revision + 1
+	case d.Revision > store.Revision() || (len(d.Events) == 0 && d.Revision != store.Revision()):
+		h.w.recordFailure("server %d is at revision %d, and sends %+v", h.id, store.Revision(), d)
+	case d.Created:
+		watch.first = cmp.Or(watch.revision, d.Revision+1)
 	default:
-		last := d.Events[len(d.Events)-1].Kv.ModRevision
-		x.receive(etcdNotification{events: slices.Clone(d.Events), revision: d.Revision})
-		x.next = last + 1
-		h.w.check.count("etcd events")
+		t := etcdNotification{slices.Clone(d.Events), d.Revision, store.Compacted()}
+		watch.received = append(watch.received, t)
+		x.next = t.last() + 1
+		if len(d.Events) > 0 {
+			h.w.check.count("etcd events")
+		}
 	}
 }
 
-func (ew *etcdWatcher) receive(t etcdNotification) {
-	now := ew.watches[len(ew.watches)-1]
-	now.received = append(now.received, t)
+// last returns the revision up to which a watch has everything after the response.
+func (t *etcdNotification) last() int64 {
+	if n := len(t.events); n > 0 {
+		return t.events[n-1].Kv.ModRevision
+	}
+	return t.revision
 }
 
 // catchUp sends old events to the watches of a server that lag behind. Reading them takes some
@@ -181,7 +226,7 @@ func (h *Host) catchUp() {
 // checkWatch compares the events of a watch with the committed changes. The watch must have
 // reported every change exactly once, in order, and no revision partially.
 func (w *World) checkWatch(ew *etcdWatcher, watch *etcdWatch, changes map[int64][]*mvccpb.Event) {
-	next := watch.revision // 0: the revision of the first response
+	next := watch.first
 	expect := func(to int64) (list []*mvccpb.Event) {
 		for ; next <= to; next++ {
 			for _, e := range changes[next] {
@@ -195,30 +240,32 @@ func (w *World) checkWatch(ew *etcdWatcher, watch *etcdWatch, changes map[int64]
 		return list
 	}
 	for _, t := range watch.received {
-		to := t.revision
-		if len(t.events) > 0 {
-			to = t.events[len(t.events)-1].Kv.ModRevision
-			if next == 0 {
-				next = t.events[0].Kv.ModRevision
-			}
+		from, want := next, expect(t.last())
+		isSame := func(got, want *mvccpb.Event) bool {
+			return w.sameEvent(got, want, watch.prev, t.compacted)
 		}
-		if next == 0 {
-			next = to + 1
-			continue
-		}
-		from := next
-		want := expect(to)
-		if !slices.EqualFunc(t.events, want, sameEvent) {
-			w.recordFailure("etcd watcher %d from revision %d on: got %v up to revision %d, "+
-				"expected %v", ew.id, from, t.events, to, want)
+		if !slices.EqualFunc(t.events, want, isSame) || t.revision < t.last() {
+			w.recordFailure("etcd watcher %d from revision %d on: got %v at revision %d, want %v",
+				ew.id, from, t.events, t.revision, want)
 			return
 		}
 	}
+	if watch.compacted != 0 && watch.compacted <= next {
+		w.recordFailure("etcd watcher %d needs revision %d, and is canceled by a compaction to %d",
+			ew.id, next, watch.compacted)
+	}
+	if missing := expect(watch.complete); len(missing) > 0 {
+		w.recordFailure("etcd watcher %d does not lag at revision %d, but lacks %v",
+			ew.id, watch.complete, missing)
+	}
 }
 
-// sameEvent compares two events without the previous value, which may have been compacted.
-func sameEvent(a, b *mvccpb.Event) bool {
-	return a.Type == b.Type && a.Kv.ModRevision == b.Kv.ModRevision &&
-		string(a.Kv.Key) == string(b.Kv.Key) && string(a.Kv.Value) == string(b.Kv.Value) &&
-		a.Kv.CreateRevision == b.Kv.CreateRevision && a.Kv.Version == b.Kv.Version
+// sameEvent compares an event with that of the model. It has the previous value if the watch asks
+// for it, unless that was compacted.
+func (w *World) sameEvent(got, want *mvccpb.Event, withPrevious bool, compacted int64) bool {
+	isGone := got.PrevKv == nil && want.Kv.ModRevision <= compacted
+	if !withPrevious || isGone {
+		want = &mvccpb.Event{Type: want.Type, Kv: want.Kv}
+	}
+	return w.sameMessage(got, want)
 }

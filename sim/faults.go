@@ -105,7 +105,7 @@ func (h *Host) avoidLeading(applies bool) {
 func (w *World) moveLeader(to *Host) {
 	if h := w.newestLeader(); h != nil {
 		w.tracef("server %d is asked to transfer leadership to %d", h.id, to.id)
-		h.input(func() { h.m.Call(&replica.Call{Kind: replica.TransferLeadership, To: to.id}) })
+		h.administer(&replica.Call{Kind: replica.TransferLeadership, To: to.id})
 	}
 }
 

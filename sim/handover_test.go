@@ -222,6 +222,7 @@ func TestSlowFailoverKeepsLeader(t *testing.T) {
 
 // TestHandOverUnderFaults lets disks hang and members avoid leading while random faults happen.
 func TestHandOverUnderFaults(t *testing.T) {
+	t.Parallel()
 	first, last := *fromFlag, *fromFlag+*movesFlag-1
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
@@ -234,8 +235,7 @@ func TestHandOverUnderFaults(t *testing.T) {
 		p.Options.Pipeline, p.Options.InitLimit = min(5, p.Options.Pipeline), 10
 		w := NewWorld(seed, p.Options)
 		m := &mover{World: w}
-		trace := &Tail{Size: *lastFlag}
-		w.trace = trace.Add
+		w.traceOnFailure(t)
 		w.Start()
 		m.disturb()
 		m.put()
@@ -252,10 +252,7 @@ func TestHandOverUnderFaults(t *testing.T) {
 			w.checkRecovery(true)
 		}
 		if w.Err() != nil {
-			for _, line := range trace.Lines() {
-				t.Log(line)
-			}
-			t.Fatalf("%v\nrerun: go test ./sim -run TestHandOverUnderFaults -sim.seed=%d -v", w.Err(), seed)
+			t.Fatalf("%v\nrerun: go test ./sim -run TestHandOverUnderFaults -sim.seed=%d -sim.trace", w.Err(), seed)
 		}
 		m.verify(t)
 	}

@@ -108,7 +108,7 @@ func slowNetwork(t testing.TB) {
 
 // The server with the newest history wins no election if nobody can connect to it.
 func blockedQuorumPort(t testing.TB) {
-	for seed := range uint64(4) {
+	for seed := range variants(t, 4) {
 		s := newPatientScript(t, seed, 3)
 		c, old := s.clients[0], s.currentLeader()
 		s.move(c, old)
@@ -126,7 +126,7 @@ func blockedQuorumPort(t testing.TB) {
 // If only one server can be reached on its quorum port, that one comes to lead. The others must not
 // be elected in turn, however long the attempts to connect to them take.
 func oneOpenQuorumPort(t testing.TB) {
-	for seed := range uint64(6) {
+	for seed := range variants(t, 6) {
 		s := newScript(t, seed, func(o *Options) {
 			o.Voters = 3 + 2*int(seed%2)
 			o.Tick, o.SyncLimit, o.InitLimit, o.SessionTimeout = 2000, 5, 10, 30_000
@@ -151,7 +151,7 @@ func oneOpenQuorumPort(t testing.TB) {
 // voter without heartbeats, which is never silent. The others see a quorum that the winner never
 // sees, and must come to elect another server.
 func winnerWithoutQuorum(t testing.TB) {
-	for seed := range uint64(3) {
+	for seed := range variants(t, 3) {
 		s := newScript(t, seed, func(o *Options) { o.Voters, o.SlowFailover = 5, 1<<1 })
 		winner := s.host(5)
 		s.moveLeader(s.host(4))

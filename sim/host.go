@@ -88,7 +88,9 @@ type Host struct {
 	voting  replica.Voting // as on the disk
 
 	role         proto.PeerState
-	roleChanges  int            // number of role changes
+	roleChanges  int // number of role changes
+	service      serviceRecord
+	openCalls    []*etcdOp      // that the process has not answered
 	electedIn    *quorum.Config // its committed configuration when its role began
 	leaderLink   *link
 	links        []*link
@@ -255,8 +257,8 @@ func (h *Host) replicaOptions() replica.Options {
 		ServerID:          h.id,
 		QuorumSync:        h.w.o.QuorumSync,
 		Tick:              h.w.o.Tick,
-		MinSessionTimeout: 100,
-		MaxSessionTimeout: 60000,
+		MinSessionTimeout: minSessionTimeout,
+		MaxSessionTimeout: maxSessionTimeout,
 		ReapInterval:      300,
 		ReapPerCheck:      100,
 		StrictDigest:      h.foreignUntil == 0,
@@ -423,7 +425,7 @@ func (h *Host) stop(power bool) {
 	h.clients = nil
 	clear(h.pendingVotes)
 	h.role = proto.Looking
-	h.snapshots = nil
+	h.snapshots, h.openCalls, h.service = nil, nil, serviceRecord{}
 	h.m, h.rep, h.store, h.history, h.etcd, h.staged = nil, nil, nil, nil, nil, nil
 	h.w.addToHash(uint64(h.id), uint64(h.generation))
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"zebu/proto"
-	"zebu/znode"
 )
 
 // opReadFlags marks a pending getData of Keeper's feature flags.
@@ -109,17 +108,15 @@ func (a *action) keeperBody(w *World, b []byte) []byte {
 }
 
 // doKeeper is [model.do] for Keeper's operations.
-func (m *model) doKeeper(a *action) proto.ErrCode {
-	err := proto.OK
+func (m *model) doKeeper(a *action) (body []byte, err proto.ErrCode) {
 	switch a.op {
 	case proto.OpCreateIfNotExists:
-		if err = m.create(a); err == proto.ErrNodeExists {
-			err = proto.OK
+		if _, err = m.create(a); err == proto.OK || err == proto.ErrNodeExists {
+			body, err = proto.AppendStr(nil, m.w.path(a.key)), proto.OK
 		}
 	case proto.OpTryRemove:
-		dirs := m.dirs
-		if err = m.remove(a); err != proto.OK && err != proto.ErrNoAuth {
-			m.dirs, err = dirs, proto.OK
+		if err = m.remove(a); err != proto.ErrNoAuth {
+			err = proto.OK
 		}
 	case proto.OpRemoveRecursive:
 		err = m.removeRecursive(a)
@@ -127,7 +124,7 @@ func (m *model) doKeeper(a *action) proto.ErrCode {
 		err = m.check(a)
 	}
 	m.w.check.count(fmt.Sprintf("%v %v", a.op, err.String()))
-	return err
+	return body, err
 }
 
 // removeRecursive deletes multiParent. Everybody may delete its children.
@@ -136,18 +133,23 @@ func (m *model) removeRecursive(a *action) proto.ErrCode {
 	switch {
 	case !n.exists:
 		return proto.OK
-	case 1+m.dirs[multiParentDir].children > max(a.version, 1):
+	case 1+n.stat.NumChildren > max(a.version, 1):
 		return proto.ErrNotEmpty
 	case !n.acl.permits(m.user, proto.PermDelete):
 		return proto.ErrNoAuth
 	}
-	*n, m.nodes[m.w.o.key(multiChild)], m.dirs[multiParentDir] = node{}, node{}, directory{}
+	m.unordered = true
+	m.dropSequential(func(sequentialNode) bool { return true })
+	if child := m.w.o.key(multiChild); m.nodes[child].exists {
+		m.drop(child)
+	}
+	m.drop(a.key)
 	return proto.OK
 }
 
 func (m *model) check(a *action) proto.ErrCode {
 	n := &m.nodes[a.key]
-	matches := n.exists && (a.version == -1 || a.version == n.version)
+	matches := n.exists && (a.version == -1 || a.version == n.stat.Version)
 	switch {
 	case n.exists && !n.acl.permits(m.user, proto.PermRead):
 		return proto.ErrNoAuth
@@ -161,14 +163,4 @@ func (m *model) check(a *action) proto.ErrCode {
 		return proto.ErrBadVersion
 	}
 	return proto.OK
-}
-
-// readDirectory reads the state of a node's children from a server.
-func readDirectory(tree *znode.Tree, n *znode.Node, st *proto.Stat) directory {
-	// The numbers in a Stat give the number of creations.
-	d := directory{st.NumChildren, (st.Cversion + st.NumChildren) / 2, st.Mtime, ""}
-	for child := range tree.Children(n) {
-		d.names += "/" + child.Name()
-	}
-	return d
 }

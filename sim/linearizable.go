@@ -59,7 +59,7 @@ func (c *checker) record(cl *client, r *request, n *node, err proto.ErrCode) {
 	default:
 		return
 	}
-	// the reply was lost, or a server refused the request but may have forwarded it before
+	// the reply was lost
 	if n == nil {
 		o.err = proto.ErrConnectionLoss
 		o.ret = math.MaxInt64
@@ -75,7 +75,7 @@ const maxHistory = 300
 
 // step is the sequential model of a node.
 func step(n node, o *operation) (bool, node) {
-	possible := n.exists && (o.expected == -1 || o.expected == n.version)
+	possible := n.exists && (o.expected == -1 || o.expected == n.stat.Version)
 	next := n
 	switch o.op {
 	case proto.OpCreate2:
@@ -85,16 +85,16 @@ func step(n node, o *operation) (bool, node) {
 		next = node{}
 	case proto.OpMulti:
 		possible = n.exists
-		next.value, next.version = o.value, n.version+1
+		next.value, next.stat.Version = o.value, n.stat.Version+1
 	case proto.OpSetData:
-		next.value, next.version = o.value, n.version+1
+		next.value, next.stat.Version = o.value, n.stat.Version+1
 	case proto.OpGetData:
-		sameData := n.value == o.node.value && n.version == o.node.version
+		sameData := n.value == o.node.value && n.stat.Version == o.node.stat.Version
 		return n.exists == (o.err == proto.OK) && (!n.exists || sameData), n
 	}
 	switch o.err {
 	case proto.OK:
-		return possible && (!next.exists || next.version == o.node.version), next
+		return possible && (!next.exists || next.stat.Version == o.node.stat.Version), next
 	case proto.ErrConnectionLoss:
 		if possible {
 			return true, next
@@ -104,7 +104,7 @@ func step(n node, o *operation) (bool, node) {
 	case proto.ErrNodeExists:
 		return n.exists, n
 	case proto.ErrBadVersion:
-		return n.exists && n.version != o.expected, n
+		return n.exists && n.stat.Version != o.expected, n
 	}
 	return true, n
 }

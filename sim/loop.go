@@ -73,6 +73,7 @@ func (h *Host) runMember() {
 		h.withOutputs(h.rep.AnswerReadyRequests)
 	}
 	h.answerEtcd()
+	h.checkNothingIsOwed()
 	if h.rep.MustSweep() {
 		h.rep.Sweep()
 		h.scheduleRun()
@@ -110,6 +111,7 @@ func (h *Host) deliver() {
 		h.w.resetOracleIfBothServe()
 	}
 	h.w.check.checkServing(h)
+	h.recordService()
 	if h.m.Serving() && !h.isForeign() {
 		h.lost, h.keysChanged = false, false
 	}

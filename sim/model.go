@@ -3,71 +3,131 @@ package sim
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"zebu/proto"
 )
 
-// model is a second implementation of the effects of writes on the clients' nodes. The checker
-// compares the servers' replies and state with it.
+// node is the state of a node. The zero value is a node that does not exist.
+type node struct {
+	exists bool
+	acl    acl
+	value  string
+	stat   proto.Stat
+}
+
+// sequentialNode is an ephemeral child of multiParent. It has no key.
+type sequentialNode struct {
+	path  string
+	owner proto.SessionID
+}
+
+// tree is the state of the nodes that clients use.
+type tree struct {
+	nodes      []node // by key; the last one is the root
+	sequential []sequentialNode
+}
+
+// emptyTree returns the tree of a new ensemble. Its root has the child /zookeeper.
+func emptyTree(keys int) tree {
+	t := tree{nodes: make([]node, keys+1)}
+	t.nodes[keys] = node{exists: true, stat: proto.Stat{Cversion: -1, NumChildren: 1}}
+	return t
+}
+
+// change is something that triggers watches.
+type change struct {
+	kind proto.EventType
+	path string
+	key  int // -1 for a sequential node
+	acl  acl // only those who may read the node get an event
+}
+
+// answer is the reply to a request, without its xid and zxid.
+type answer struct {
+	err  proto.ErrCode
+	body []byte
+}
+
+// model is a second implementation of the effects of transactions on the clients' nodes. The
+// checker compares the servers' state, replies and events with it.
 type model struct {
-	w       *World
-	user    user
-	session proto.SessionID
-	zxid    proto.Zxid
-	nodes   []node
-	dirs    [numDirs]directory
+	w    *World
+	hdr  *proto.TxnHeader
+	user user
+	tree
+	shared  bool // the tree is still that of the state before, which must not change
+	changes []change
+	// unordered says that the changes may have any order, as no client has chosen one.
+	unordered bool
+	created   []string // the paths of new sequential nodes
 }
 
-// directory is the state of a node's children, and the time of the node's last write.
-type directory struct {
-	children, creations int32 // the numbers of existing children and of all created ones
-	mtime               proto.Millis
-	names               string // of the children, each after a slash; the model does not update it
-}
-
-// The nodes that have a directory.
-const (
-	containerDir = iota
-	ttlDir
-	multiParentDir
-	numDirs
-)
-
-// directoryOf returns the directory of a key, or -1 if it has none.
-func (o *Options) directoryOf(key int) int {
-	switch key - o.key(0) {
-	case container:
-		return containerDir
-	case ttlNode:
-		return ttlDir
-	case multiParent:
-		return multiParentDir
+// edit returns a node that may be changed.
+func (m *model) edit(key int) *node {
+	if m.shared {
+		m.tree, m.shared = tree{slices.Clone(m.nodes), slices.Clone(m.sequential)}, false
 	}
-	return -1
+	return &m.nodes[key]
 }
 
-// parentOf returns the key of a node's parent, or -1 for the root.
-func (o *Options) parentOf(a *action) int {
-	switch {
-	case a.sequential():
-		return a.key
-	case a.key == o.key(containerChild):
-		return o.key(container)
-	case a.key == o.key(multiChild):
-		return o.key(multiParent)
+// parentOf returns the key of a node's parent.
+func (w *World) parentOf(key int) int {
+	switch key {
+	case w.o.key(containerChild):
+		return w.o.key(container)
+	case w.o.key(multiChild), -1:
+		return w.o.key(multiParent)
 	}
-	return -1
+	return w.root()
 }
 
-// begin sets the model to state s, before a transaction from a client's request.
-func (m *model) begin(c *client, s *state, z proto.Zxid) {
-	m.w, m.user, m.session, m.zxid = c.w, c.user, c.session, z
-	m.nodes, m.dirs = append(m.nodes[:0], s.nodes...), s.dirs
+// write applies the request of a client, and returns the answer that it must get.
+func (m *model) write(r *request) answer {
+	if r.op == proto.OpMulti {
+		return answer{body: m.multi(r.steps)}
+	}
+	a := r.action()
+	body, err := m.do(&a)
+	return answer{err, body}
 }
 
-// do applies an action. It returns the error that the client must get.
-func (m *model) do(a *action) proto.ErrCode {
+// multi applies all actions, or none if one fails. The results are then OK for the actions before
+// it and RUNTIMEINCONSISTENCY for those after it.
+func (m *model) multi(steps []action) (reply []byte) {
+	before := *m
+	for i := range steps {
+		body, err := m.do(&steps[i])
+		if err != proto.OK {
+			*m, reply = before, failedMulti(len(steps), i, err)
+			break
+		}
+		hdr := proto.MultiHeader{Op: steps[i].op}
+		reply = append(hdr.Append(reply), body...)
+	}
+	return endMulti(reply)
+}
+
+// endMulti appends the header that ends the operations or results of a multi.
+func endMulti(b []byte) []byte {
+	end := proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}
+	return end.Append(b)
+}
+
+func failedMulti(steps, failed int, err proto.ErrCode) (reply []byte) {
+	for i := range steps {
+		hdr := proto.MultiHeader{Op: proto.OpError}
+		if i == failed {
+			hdr.Err = err
+		} else if i > failed {
+			hdr.Err = proto.ErrRuntimeInconsistency
+		}
+		reply = proto.AppendInt32(hdr.Append(reply), int32(hdr.Err))
+	}
+	return reply
+}
+
+// do applies an action, and returns its result. An action that fails changes nothing.
+func (m *model) do(a *action) ([]byte, proto.ErrCode) {
 	if a.op.IsKeeper() {
 		return m.doKeeper(a)
 	}
@@ -75,254 +135,189 @@ func (m *model) do(a *action) proto.ErrCode {
 	case proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
 		return m.create(a)
 	case proto.OpDelete:
-		return m.remove(a)
+		return nil, m.remove(a)
 	}
 	n := &m.nodes[a.key]
-	perm, version := proto.PermRead, n.version
+	perm, version := proto.PermRead, n.stat.Version
 	switch a.op {
 	case proto.OpSetData:
 		perm = proto.PermWrite
 	case proto.OpSetACL:
-		perm, version = proto.PermAdmin, n.aversion
+		perm, version = proto.PermAdmin, n.stat.Aversion
 	}
 	list, err := a.acl.resolve(m.user)
 	switch {
 	case err != proto.OK:
-		return err
+		return nil, err
 	case !n.exists:
-		return proto.ErrNoNode
+		return nil, proto.ErrNoNode
 	case !n.acl.permits(m.user, perm):
-		return proto.ErrNoAuth
+		return nil, proto.ErrNoAuth
 	case a.version != -1 && a.version != version:
-		return proto.ErrBadVersion
+		return nil, proto.ErrBadVersion
+	case a.op == proto.OpCheck:
+		return nil, proto.OK
 	}
-	switch a.op {
-	case proto.OpSetData:
-		n.value, n.version, n.mzxid = a.value, n.version+1, m.zxid
-	case proto.OpSetACL:
-		n.acl, n.aversion = list, n.aversion+1
+	n = m.edit(a.key)
+	if a.op == proto.OpSetACL {
+		n.acl = list
+		n.stat.Aversion++
+		return n.stat.Append(nil), proto.OK
 	}
-	return proto.OK
+	n.value, n.stat.DataLength = a.value, int32(len(a.value))
+	n.stat.Mzxid, n.stat.Mtime = m.hdr.Zxid, m.hdr.Time
+	n.stat.Version++
+	m.changes = append(m.changes, change{proto.EventNodeDataChanged, m.w.path(a.key), a.key, n.acl})
+	return n.stat.Append(nil), proto.OK
 }
 
-func (m *model) create(a *action) proto.ErrCode {
+func (m *model) create(a *action) ([]byte, proto.ErrCode) {
+	key, path := a.node(m.w)
+	parent := &m.nodes[m.w.parentOf(key)]
 	list, err := a.acl.resolve(m.user)
-	if err != proto.OK {
-		return err
-	}
-	parent := m.w.o.parentOf(a)
 	switch {
-	case parent >= 0 && !m.nodes[parent].exists:
-		return proto.ErrNoNode
-	case parent >= 0 && !m.nodes[parent].acl.permits(m.user, proto.PermCreate):
-		return proto.ErrNoAuth
-	case !a.sequential() && m.nodes[a.key].exists:
-		return proto.ErrNodeExists
+	case err != proto.OK:
+		return nil, err
+	case !parent.exists:
+		return nil, proto.ErrNoNode
+	case !parent.acl.permits(m.user, proto.PermCreate):
+		return nil, proto.ErrNoAuth
+	case key >= 0 && m.nodes[key].exists:
+		return nil, proto.ErrNodeExists
 	}
-	if parent >= 0 {
-		d := &m.dirs[m.w.o.directoryOf(parent)]
-		d.children++
-		d.creations++
-	}
-	if a.sequential() {
-		return proto.OK
-	}
-	n := node{exists: true, czxid: m.zxid, mzxid: m.zxid, value: a.value, acl: list}
+	z, now := m.hdr.Zxid, m.hdr.Time
+	stat := proto.Stat{Czxid: z, Mzxid: z, Pzxid: z, Ctime: now, Mtime: now}
+	stat.DataLength = int32(len(a.value))
 	if a.mode.Ephemeral() {
-		n.owner = m.session
+		stat.EphemeralOwner = m.hdr.ClientID
 	}
-	m.nodes[a.key] = n
-	if i := m.w.o.directoryOf(a.key); i >= 0 {
-		m.dirs[i] = directory{}
+	if key < 0 {
+		path = fmt.Sprintf("%s%010d", path, parent.creations())
+		m.created = append(m.created, path)
 	}
-	return proto.OK
+	m.changeChildren(change{proto.EventNodeCreated, path, key, list}, +1)
+	if key < 0 {
+		m.sequential = append(m.sequential, sequentialNode{path, stat.EphemeralOwner})
+	} else {
+		m.nodes[key] = node{true, list, a.value, stat}
+	}
+	return stat.Append(proto.AppendStr(nil, path)), proto.OK
 }
 
-// remove deletes a node. A sequential node is deleted only by the first action of a request.
+// creations returns how many children a node has ever got. Its cversion also counts deletions.
+func (n *node) creations() int32 { return (n.stat.Cversion + n.stat.NumChildren) / 2 }
+
+// changeChildren records that a node is created or deleted, and updates its parent.
+func (m *model) changeChildren(c change, more int32) {
+	key := m.w.parentOf(c.key)
+	parent := m.edit(key)
+	parent.stat.NumChildren += more
+	parent.stat.Cversion++
+	parent.stat.Pzxid = m.hdr.Zxid
+	m.changes = append(m.changes, c,
+		change{proto.EventNodeChildrenChanged, m.w.path(key), key, parent.acl})
+}
+
 func (m *model) remove(a *action) proto.ErrCode {
-	if parent := m.w.o.parentOf(a); parent >= 0 {
-		switch p := &m.nodes[parent]; {
-		case !p.exists:
-			return proto.ErrNoNode
-		case !p.acl.permits(m.user, proto.PermDelete):
-			return proto.ErrNoAuth
-		case !m.exists(a):
-			return proto.ErrNoNode
-		}
-		m.dirs[m.w.o.directoryOf(parent)].children--
+	key, path := a.node(m.w)
+	isIt := func(n sequentialNode) bool { return n.path == path }
+	n := node{exists: slices.ContainsFunc(m.sequential, isIt)}
+	if key >= 0 {
+		n = m.nodes[key]
 	}
-	if a.sequential() {
-		return proto.OK
-	}
-	n := &m.nodes[a.key]
-	i := m.w.o.directoryOf(a.key)
-	switch {
+	switch parent := &m.nodes[m.w.parentOf(key)]; {
+	case !parent.exists:
+		return proto.ErrNoNode
+	case !parent.acl.permits(m.user, proto.PermDelete):
+		return proto.ErrNoAuth
 	case !n.exists:
 		return proto.ErrNoNode
-	case a.version != -1 && a.version != n.version:
+	case a.version != -1 && a.version != n.stat.Version:
 		return proto.ErrBadVersion
-	case i >= 0 && m.dirs[i].children > 0:
+	case n.stat.NumChildren > 0:
 		return proto.ErrNotEmpty
 	}
-	*n = node{}
-	if i >= 0 {
-		m.dirs[i] = directory{}
+	if key >= 0 {
+		m.drop(key)
+	} else {
+		m.dropSequential(isIt)
 	}
 	return proto.OK
 }
 
-// exists reports whether the node of an action exists. A recursive delete may have taken a
-// sequential node from the client that created it.
-func (m *model) exists(a *action) bool {
-	if !a.sequential() {
-		return m.nodes[a.key].exists
-	}
-	return strings.Contains(m.dirs[multiParentDir].names, a.value[len(m.w.path(a.key)):])
+// drop deletes a node that exists.
+func (m *model) drop(key int) {
+	m.changeChildren(change{proto.EventNodeDeleted, m.w.path(key), key, m.nodes[key].acl}, -1)
+	m.nodes[key] = node{}
 }
 
-// nextSequential returns the path that a sequential node gets if a is applied now.
-func (m *model) nextSequential(a *action) string {
-	number := m.dirs[m.w.o.directoryOf(a.key)].creations
-	return fmt.Sprintf("%s%s%010d", m.w.path(a.key), sequence, number)
-}
-
-// difference describes the first difference between the model and a server's state. It returns ""
-// if there is none.
-func (m *model) difference(s *state) string {
-	for k := range m.nodes {
-		if m.nodes[k] != s.nodes[k] {
-			return fmt.Sprintf("%s is %+v, expected %+v", m.w.path(k), s.nodes[k], m.nodes[k])
+// dropSequential deletes some sequential nodes.
+func (m *model) dropSequential(which func(sequentialNode) bool) {
+	for _, n := range slices.Clone(m.sequential) {
+		if which(n) {
+			m.changeChildren(change{proto.EventNodeDeleted, n.path, -1, openToAll}, -1)
+			m.sequential = slices.DeleteFunc(m.sequential, func(o sequentialNode) bool {
+				return o == n
+			})
 		}
-	}
-	for i := range m.dirs {
-		if a, b := m.dirs[i], s.dirs[i]; a.children != b.children || a.creations != b.creations {
-			return fmt.Sprintf("directory %d has %d children of %d, expected %d of %d",
-				i, b.children, b.creations, a.children, a.creations)
-		}
-	}
-	return ""
-}
-
-// checkWrite applies a write to the model, starting from the state before the write. Then it
-// compares the reply and the new state with those of the servers.
-func (c *checker) checkWrite(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder) {
-	z := hdr.Zxid
-	m := &c.model
-	m.begin(cl, c.states[c.states[z].parent], z)
-	var why string
-	if r.op == proto.OpMulti {
-		why = m.multi(cl, r, hdr, d)
-	} else {
-		why = m.single(cl, r, hdr, d)
-	}
-	if why == "" {
-		why = m.difference(c.states[z])
-	}
-	if why != "" {
-		c.w.recordFailure("client %d (user %d): %v of %s at %s: %s",
-			cl.index, cl.user, r.op, c.w.path(r.key), lazyZxid(z), why)
 	}
 }
 
-// single compares the reply to a single action.
-func (m *model) single(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder) string {
-	a := r.action()
-	path := m.pathOf(&a)
-	if want := m.do(&a); hdr.Err != want {
-		return fmt.Sprintf("the response is %v, expected %v", hdr.Err, want)
+// endSession deletes the ephemeral nodes of the transaction's session.
+func (m *model) endSession() {
+	m.unordered = true
+	for key := range m.nodes {
+		if m.nodes[key].stat.EphemeralOwner == m.hdr.ClientID {
+			m.drop(key)
+		}
 	}
-	if hdr.Err != proto.OK {
-		return ""
-	}
-	return m.checkReply(cl, &a, path, d)
+	m.dropSequential(func(n sequentialNode) bool { return n.owner == m.hdr.ClientID })
 }
 
-// multi compares the replies to all actions of a multi. If one action fails, the multi changes
-// nothing. The replies are then OK for the actions before it and RUNTIMEINCONSISTENCY for those
-// after it.
-func (m *model) multi(cl *client, r *request, hdr *proto.ReplyHeader, d *proto.Decoder) string {
-	if hdr.Err != proto.OK {
-		return fmt.Sprintf("unexpected response %v", hdr.Err)
+// mayReap reports whether the servers may remove a node: a container that is empty and has had
+// children, or a TTL node whose time is over.
+func (m *model) mayReap(key int) bool {
+	if key < 0 || !m.nodes[key].exists || m.nodes[key].stat.NumChildren > 0 {
+		return false
 	}
-	nodes, dirs := slices.Clone(m.nodes), m.dirs
-	failed, paths := -1, make([]string, len(r.steps))
-	err := proto.OK
-	for i := range r.steps {
-		paths[i] = m.pathOf(&r.steps[i])
-		if err = m.do(&r.steps[i]); err != proto.OK {
-			failed = i
-			m.nodes, m.dirs = nodes, dirs
-			break
-		}
+	if key == m.w.o.key(ttlNode) {
+		return m.hdr.Time-m.nodes[key].stat.Mtime > timeToLive
 	}
-	for i := range r.steps {
-		var h proto.MultiHeader
-		h.Decode(d)
-		if failed < 0 {
-			if op := r.steps[i].op; op.IsKeeper() && h.Op != op && h.Op != proto.OpError {
-				return fmt.Sprintf("action %d has a result of type %v, expected %v", i, h.Op, op)
-			}
-			if h.Op == proto.OpError || h.Err != proto.OK {
-				return fmt.Sprintf("action %d fails with %v, expected success", i, h.Err)
-			}
-			if why := m.checkReply(cl, &r.steps[i], paths[i], d); why != "" {
-				return why
-			}
-			continue
-		}
-		want := proto.OK
-		if i == failed {
-			want = err
-		} else if i > failed {
-			want = proto.ErrRuntimeInconsistency
-		}
-		if got := proto.ErrCode(d.Int32()); h.Op != proto.OpError || got != want {
-			return fmt.Sprintf("the response to action %d is %v, expected %v", i, got, want)
-		}
-	}
-	if failed >= 0 {
-		hdr.Err = err
-	}
-	return ""
+	return key == m.w.o.key(container) && m.nodes[key].creations() > 0
 }
 
-// pathOf returns the path of an action's node. For a new sequential node this is the path that it
-// gets if the action is applied now.
-func (m *model) pathOf(a *action) string {
-	if a.mode.Sequential() {
-		return m.nextSequential(a)
+// childrenOf returns the sorted names of a node's children.
+func (t *tree) childrenOf(w *World, parent int) (names []string) {
+	prefix := len(w.path(parent)) + 1
+	switch parent {
+	case w.root():
+		names, prefix = []string{"zookeeper"}, 1
+	case w.o.key(multiParent):
+		for _, n := range t.sequential {
+			names = append(names, n.path[prefix:])
+		}
 	}
-	return m.w.path(a.key)
+	for key := range w.root() {
+		if t.nodes[key].exists && w.parentOf(key) == parent {
+			names = append(names, w.path(key)[prefix:])
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
-// checkReply compares the reply to a successful action. The model must have the state after the
-// whole transaction.
-func (m *model) checkReply(cl *client, a *action, path string, d *proto.Decoder) string {
-	switch a.op {
-	case proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
-		got := d.Str()
-		if got != path {
-			return fmt.Sprintf("created %s, expected %s", got, path)
+// ephemeralsOf returns the sorted paths of a session's nodes.
+func (t *tree) ephemeralsOf(w *World, id proto.SessionID) (paths []string) {
+	for key := range t.nodes {
+		if t.nodes[key].stat.EphemeralOwner == id {
+			paths = append(paths, w.path(key))
 		}
-		if a.sequential() {
-			cl.sequentialNodes = append(cl.sequentialNodes, string(append([]byte(nil), got...)))
-		}
-	case proto.OpCreateIfNotExists:
-		if got := d.Str(); got != path {
-			return fmt.Sprintf("the response has the path %s, expected %s", got, path)
-		}
-		return ""
-	case proto.OpSetData, proto.OpSetACL:
-	default:
-		return ""
 	}
-	var st proto.Stat
-	st.Decode(d)
-	n := &m.nodes[a.key]
-	same := st.Czxid == n.czxid && st.Mzxid == n.mzxid && st.EphemeralOwner == n.owner &&
-		st.Version == n.version && st.Aversion == n.aversion
-	if !a.sequential() && !same {
-		return fmt.Sprintf("the response has %+v, but the node is %+v", st, *n)
+	for _, n := range t.sequential {
+		if n.owner == id {
+			paths = append(paths, n.path)
+		}
 	}
-	return ""
+	slices.Sort(paths)
+	return paths
 }

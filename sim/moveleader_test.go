@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -163,9 +164,12 @@ func TestMoveLeaderInEmptyEpoch(t *testing.T) {
 
 // TestMoveLeaderUnderFaults transfers the leadership while random faults happen.
 func TestMoveLeaderUnderFaults(t *testing.T) {
+	t.Parallel()
 	first, last := *fromFlag, *fromFlag+*movesFlag-1
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
+	} else if level.Short() {
+		last = first + 2
 	}
 	var moved, aborted, done, refused, unknown int
 	for seed := first; seed <= last; seed++ {
@@ -175,8 +179,7 @@ func TestMoveLeaderUnderFaults(t *testing.T) {
 		p.Options.Pipeline, p.Options.InitLimit = min(5, p.Options.Pipeline), 10
 		w := NewWorld(seed, p.Options)
 		m := &mover{World: w, every: 700 * Millisecond}
-		trace := &Tail{Size: *lastFlag}
-		w.trace = trace.Add
+		w.traceOnFailure(t)
 		w.Start()
 		m.move()
 		m.put()
@@ -190,10 +193,7 @@ func TestMoveLeaderUnderFaults(t *testing.T) {
 			w.checkRecovery(true)
 		}
 		if w.Err() != nil {
-			for _, line := range trace.Lines() {
-				t.Log(line)
-			}
-			t.Fatalf("%v\nrerun: go test ./sim -run TestMoveLeaderUnderFaults -sim.seed=%d -v", w.Err(), seed)
+			t.Fatalf("%v\nrerun: go test ./sim -run TestMoveLeaderUnderFaults -sim.seed=%d -sim.trace", w.Err(), seed)
 		}
 		d, r, u := m.verify(t)
 		done, refused, unknown = done+d, refused+r, unknown+u
@@ -207,7 +207,7 @@ func TestMoveLeaderUnderFaults(t *testing.T) {
 		}
 	}
 	t.Logf("%d transfers completed, %d aborted; summed over the servers, %d puts were done, %d refused, %d have an unknown result", moved, aborted, done, refused, unknown)
-	if first != last && (moved == 0 || aborted == 0 || refused == 0) {
+	if last-first >= 19 && (moved == 0 || aborted == 0 || refused == 0) {
 		t.Error("want at least one completed transfer, one aborted transfer and one refused put")
 	}
 }

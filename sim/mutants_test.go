@@ -15,6 +15,13 @@ import (
 // seedsForEachBug is how many seeds TestMutants tries for a bug that no scenario lists.
 const seedsForEachBug = 60
 
+// setCrashRounds changes crashRounds until the test ends.
+func setCrashRounds(t *testing.T, n uint64) {
+	before := crashRounds
+	crashRounds = n
+	t.Cleanup(func() { crashRounds = before })
+}
+
 // recorder is a testing.TB that records failures.
 type recorder struct {
 	testing.TB
@@ -26,6 +33,7 @@ func (r *recorder) Helper()                   {}
 func (r *recorder) Log(...any)                {}
 func (r *recorder) Logf(string, ...any)       {}
 func (r *recorder) Cleanup(f func())          { r.cleanups = append(r.cleanups, f) }
+func (r *recorder) Skip(...any)               { runtime.Goexit() }
 func (r *recorder) Failed() bool              { return r.why != "" }
 func (r *recorder) Error(args ...any)         { r.fail(fmt.Sprint(args...)) }
 func (r *recorder) Errorf(f string, a ...any) { r.fail(fmt.Sprintf(f, a...)) }

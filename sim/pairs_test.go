@@ -3,6 +3,7 @@ package sim
 import (
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/replica"
 )
 
@@ -76,9 +77,14 @@ func events() []event {
 // Random faults seldom do that: a crash between the two clears the state, or no request is in
 // flight at the second. So here each event follows each other one, under steady load.
 func TestPairsOfEvents(t *testing.T) {
+	t.Parallel()
 	for i, first := range events() {
 		for j, second := range events() {
+			if level.Short() && (i+j)%4 != 0 {
+				continue
+			}
 			t.Run(first.name+", then "+second.name, func(t *testing.T) {
+				t.Parallel()
 				runPair(t, uint64(100*i+j), first, second)
 			})
 		}

@@ -115,14 +115,9 @@ func (c *readOnlyClient) checkReply(frame []byte) {
 		return
 	}
 	c.last = hdr.Zxid
-	n := &s.nodes[key]
-	var st proto.Stat
-	if hdr.Err == proto.OK {
-		st.Decode(&d)
-	}
-	found := hdr.Err == proto.OK
-	if found != n.exists || (found && (st.Mzxid != n.mzxid || st.EphemeralOwner != n.owner)) {
-		w.recordFailure("read without a leader of %s at %s: %v, of %s, but it is %+v",
-			w.path(key), lazyZxid(hdr.Zxid), hdr.Err, lazyZxid(st.Mzxid), *n)
+	want := s.read(w, super, 0, &request{op: proto.OpExists, key: key})
+	if why := want.difference(hdr.Err, d.Rest()); why != "" {
+		w.recordFailure("read without a leader of %s at %s: %s",
+			w.path(key), lazyZxid(hdr.Zxid), why)
 	}
 }

@@ -12,26 +12,14 @@ import (
 
 // sendEtcdRequest sends a request of an etcd user to a server.
 func (s *script) sendEtcdRequest(u *etcdUser, h *Host, kind replica.CallKind, request mvcc.Message) {
-	s.t.Helper()
-	op := &etcdOp{user: u, kind: kind, request: request, minRevision: s.etcd.seen, started: s.etcd.tick()}
-	op.call = &replica.Call{Kind: kind, Handle: op}
-	if kind == replica.Propose {
-		record, err := mvcc.NewRecord(request).Encode()
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		op.call.Record = record
-	}
-	u.op = op
-	s.etcd.ops = append(s.etcd.ops, op)
-	op.send(h)
+	u.send(h, &etcdOp{kind: kind, request: request}, 0)
 }
 
 // Two of five machines are suspended: the leader's and a follower's. The others elect a new leader.
 // When the two resume, they still follow each other. They are not a quorum, so they must not
 // confirm reads.
 func twoOfFiveReadNothing(t testing.TB) {
-	for seed := range uint64(10) {
+	for seed := range variants(t, 10) {
 		s := newScript(t, seed, func(o *Options) { o.Voters, o.EtcdUsers, o.SessionTimeout = 5, 1, 30_000 })
 		u, old := s.users[0], s.currentLeader()
 		follower := s.others(old)[0]

@@ -95,11 +95,7 @@ func (w *World) forgetEpochsAfter(x *disaster) {
 	deleteEpochsAfter(w.etcd.logged, x.epoch)
 	deleteEpochsAfter(w.etcd.at, x.epoch)
 	maps.DeleteFunc(c.epochStarts, func(e proto.Epoch, _ epochStart) bool { return e > x.epoch })
-	clear(c.writtenBy)
-	for k := range c.changes {
-		c.changes[k] = slices.DeleteFunc(c.changes[k], func(z proto.Zxid) bool { return z > x.kept })
-	}
-	c.epoch, c.seen, w.keysMayDiffer, w.treesMayDiffer = x.epoch, 0, true, true
+	c.epoch, w.keysMayDiffer, w.treesMayDiffer = x.epoch, true, true
 }
 
 func deleteEpochsAfter[T any](m map[proto.Zxid]T, e proto.Epoch) {

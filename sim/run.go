@@ -201,11 +201,13 @@ func (w *World) checkRecovery(checkStable bool) {
 			w.recordFailure("leases have not ended after %v", w.recoveryTimeout())
 		}
 	}
-	w.Await(w.recoveryTimeout(), func() bool { return w.isIdle() })
+	w.checkCallsEnd()
+	w.Await(w.recoveryTimeout(), w.isIdle)
 	if w.failure == "" && !w.isIdle() {
 		w.recordFailure("servers do not agree after %v: %s", w.recoveryTimeout(), w.describe())
 	}
 	if w.failure == "" && len(w.users) > 0 {
+		w.finishWatches()
 		w.checkEtcd(w.members())
 	}
 	w.check.checkLinearizable()

@@ -8,7 +8,7 @@ import (
 // The best candidate hears only one voter and an emptied server, which does not vote. It must stand
 // back, or that voter keeps voting for it, and the other two are no quorum.
 func emptiedServerIsNoSupporter(t testing.TB) {
-	for seed := range uint64(3) {
+	for seed := range variants(t, 3) {
 		s := newPatientScript(t, seed, 5)
 		for _, h := range s.hosts {
 			h.Crash(false)
@@ -29,6 +29,7 @@ func emptiedServerIsNoSupporter(t testing.TB) {
 // The first transaction of an ensemble reaches only its leader, and the others begin an epoch
 // without it. They then look like servers whose logs were removed, but must vote.
 func firstTransactionIsNeverCommitted(t testing.TB) {
+	needsNewEnsemble(t, "it is about the first transaction")
 	for _, etcdFlags := range []bool{false, true} {
 		s := newStoppedScript(t, 1, func(o *Options) {
 			if etcdFlags {

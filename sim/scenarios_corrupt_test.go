@@ -96,7 +96,7 @@ func corruptLogDoesNotVote(t testing.TB) {
 // disk in turn. It had acknowledged a write that only the leader has too, and then the leader
 // fails. So there must be no other leader, unless the server has received that write again.
 func recoveryIsInterrupted(t testing.TB) {
-	for changes, finished := 0, false; !finished; changes++ {
+	untilNoFault(t, 5, func(changes int) bool {
 		s := newScript(t, 1, func(o *Options) { o.SessionTimeout, o.SyncLimit = 30_000, 1000 })
 		c, leader := s.clients[0], s.currentLeader()
 		behind, damaged := s.others(leader)[0], s.others(leader)[1]
@@ -113,7 +113,7 @@ func recoveryIsInterrupted(t testing.TB) {
 		if damaged.up {
 			s.await("the leader's state, or a crash", func() bool { return damaged.generation != generation || damaged.m.Serving() })
 		}
-		finished = damaged.up && damaged.generation == generation
+		finished := damaged.up && damaged.generation == generation
 		leader.Crash(true)
 		damaged.Crash(true)
 		behind.Crash(true)
@@ -132,13 +132,14 @@ func recoveryIsInterrupted(t testing.TB) {
 		leader.start()
 		s.await("service", s.allServing)
 		s.finish()
-	}
+		return !finished
+	})
 }
 
 // Two of five servers are corrupt at the same time. They crash several times while they recover.
 // The other servers must serve.
 func minorityIsCorrupt(t testing.TB) {
-	for seed := range uint64(20) {
+	for seed := range variants(t, 20) {
 		s := newScript(t, seed+1, func(o *Options) { o.Voters, o.SessionTimeout = 5, 30_000 })
 		s.move(s.clients[0], s.currentLeader())
 		for range 3 {
@@ -202,7 +203,7 @@ func majorityIsCorrupt(t testing.TB) {
 
 // A corrupt server must also receive the etcd keys with the leader's state.
 func corruptLogWithEtcd(t testing.TB) {
-	for seed := range uint64(10) {
+	for seed := range variants(t, 10) {
 		s := newScript(t, seed+1, func(o *Options) { o.EtcdUsers, o.SessionTimeout = 2, 30_000 })
 		s.RunUntil(s.now + 5*Second)
 		h := s.others(s.currentLeader())[0]

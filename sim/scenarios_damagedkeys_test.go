@@ -32,7 +32,7 @@ func (s *script) requireRepair(hosts ...*Host) {
 
 // A bare quorum runs, and only its member with the oldest history has keys.
 func onlyLaggardHasKeys(t testing.TB) {
-	for seed := range uint64(8) {
+	for seed := range variants(t, 8) {
 		s := newScript(t, seed+1, func(o *Options) {
 			o.EtcdUsers, o.SessionTimeout = 1, 30_000
 			o.Voters = 3 + int(seed&2)

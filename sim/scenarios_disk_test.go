@@ -8,16 +8,7 @@ import "testing"
 // it serves (ZOOKEEPER-3701).
 func errorAtEveryOperation(prepare func(*script) *Host) func(testing.TB) {
 	return func(t testing.TB) {
-		n := 1
-		for errorAt(t, prepare, n) {
-			n++
-			if t.Failed() {
-				t.Fatalf("after %d operations", n)
-			}
-		}
-		if n < 10 {
-			t.Errorf("there were only %d operations", n)
-		}
+		untilNoFault(t, 10, func(point int) bool { return errorAt(t, prepare, point+1) })
 	}
 }
 
@@ -75,13 +66,13 @@ func purgedLogsAreNotNeeded(t testing.TB) {
 // A bit flips somewhere in the newest snapshot. The server must start from the previous snapshot
 // and the logs.
 func newestSnapshotIsCorrupt(t testing.TB) {
-	for i := range 40 {
-		s := newScript(t, uint64(i), longSessions)
+	for i := range variants(t, 40) {
+		s := newScript(t, i, longSessions)
 		h := snapshots(s)
 		h.Crash(true)
 		files := h.files("snapshot.")
 		newest := files[len(files)-1]
-		h.flipBit(newest, h.disk.Length(newest)*i/40)
+		h.flipBit(newest, h.disk.Length(newest)*int(i)/40)
 		h.start()
 		if s.check.counts["damage noticed"] != 0 {
 			t.Fatalf("with a bit in %s flipped the server has lost everything", newest)

@@ -5,19 +5,9 @@ import (
 	"testing"
 
 	"zebu/proto"
-	"zebu/replica"
 )
 
 func withReconfig(o *Options) { o.Reconfigure, o.SessionTimeout = Second, 30_000 }
-
-// makeLeader transfers the leadership to h.
-func (s *script) makeLeader(h *Host) {
-	s.t.Helper()
-	if old := s.currentLeader(); old != h {
-		old.input(func() { old.m.Call(&replica.Call{Kind: replica.TransferLeadership, To: h.id}) })
-	}
-	s.await("the leader", func() bool { return h.m.State() == proto.Leading && s.allServing() })
-}
 
 // requestMembers asks for a configuration that has only these servers.
 func (c *client) requestMembers(members ...*Host) {

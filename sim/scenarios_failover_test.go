@@ -75,7 +75,7 @@ func (s *script) moveTo(c *client, h *Host) {
 // Under load, the leader is killed, loses power, is paused, or hands over. No client of a server
 // that survives may lose its connection. The checker compares their replies and events.
 func clientsStayConnected(t testing.TB) {
-	for seed := range uint64(4) {
+	for seed := range variants(t, 4) {
 		clientsStayConnectedWith(t, seed)
 	}
 }
@@ -276,6 +276,7 @@ func lostWritesAreNotShown(t testing.TB) {
 			s.applyTail(old)
 		}
 		watcher.get(0, false, false)
+		s.await("the other client", func() bool { return other.ready })
 		other.set(0, -1) // the truncation then crosses an epoch
 		s.await("a write in the new epoch", func() bool { return len(other.pending) == 0 })
 		s.HealAll()

@@ -13,7 +13,6 @@ func TestRequestAfterEndOfLocalSession(t *testing.T) {
 	c, own := s.clients[0], s.o.Keys
 	s.newSession(c, s.others(s.currentLeader())[0])
 	c.set(0, -1)
-	c.closing = true
 	c.send(request{op: proto.OpCloseSession}, nil)
 	c.create(own, proto.Ephemeral)
 	if !s.RunUntil(s.now + Second) {

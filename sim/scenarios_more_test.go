@@ -14,13 +14,10 @@ import (
 // may stop and start again. It must not treat a failed read as the end of its log or as an empty
 // disk.
 func readErrors(t testing.TB) {
-	n := 1
-	for ; readErrorAt(t, n, false); n++ {
-		readErrorAt(t, n, true)
-	}
-	if n < 10 {
-		t.Errorf("there were only %d reads", n)
-	}
+	untilNoFault(t, 10, func(point int) bool {
+		readErrorAt(t, point+1, true)
+		return readErrorAt(t, point+1, false)
+	})
 }
 
 // readErrorAt makes the n-th read fail, once or twice. It reports whether there were so many reads.
@@ -48,7 +45,7 @@ func readErrorAt(t testing.TB, n int, twice bool) bool {
 // although it is only in memory. Later the machine loses power. All acknowledged writes must be on
 // the disk.
 func failedSync(t testing.TB) {
-	for seed := range uint64(8) {
+	for seed := range variants(t, 8) {
 		s := newScript(t, seed, func(o *Options) { o.Voters, o.SessionTimeout = 1, 30_000 })
 		h, c := s.hosts[0], s.clients[0]
 		s.write(c, 0)
@@ -140,7 +137,7 @@ func failedMultis(t testing.TB) {
 // weightsDecide uses ensembles with groups and weights. The smallest possible quorum must serve.
 // With one server less, no server may serve.
 func weightsDecide(t testing.TB) {
-	for n := range uint64(16) {
+	for n := range variants(t, 16) {
 		s := newScript(t, n, func(o *Options) { o.Voters, o.Groups, o.SessionTimeout = 5, n+1, 30_000 })
 		rest := slices.Clone(s.hosts)
 		for i := len(rest) - 1; i >= 0; i-- {

@@ -54,7 +54,7 @@ func (s *script) finishKeys() {
 // A leader whose last puts are only in its log needs a follower that is behind. The follower gets
 // them after the image of the keys, and is switched off at each change of its disk in turn.
 func crashDuringKeyInstall(t testing.TB) {
-	for changes, crashed := 0, true; crashed; changes++ {
+	untilNoFault(t, 5, func(changes int) bool {
 		s := newPutScript(t, uint64(changes+1), true)
 		leader := s.currentLeader()
 		h, other := s.others(leader)[0], s.others(leader)[1]
@@ -72,12 +72,13 @@ func crashDuringKeyInstall(t testing.TB) {
 		generation := h.generation
 		s.await("service or a crash",
 			func() bool { return h.generation != generation || h.m.Serving() })
-		crashed = h.generation != generation
+		crashed := h.generation != generation
 		s.finishKeys()
 		if s.check.counts["etcd transactions sent after an image"] == 0 && !crashed {
 			t.Fatal("the leader has sent no transactions after its image")
 		}
-	}
+		return crashed
+	})
 }
 
 func putIsTruncated(t testing.TB) {
@@ -161,7 +162,9 @@ func quorumForgetsPuts(onlyInKeys bool) func(testing.TB) {
 		if s.Err() != nil {
 			t.Fatal(s.Err())
 		}
-		if got := s.check.counts["impossible truncations"]; got == 0 && !onlyInKeys {
+		// From other starting states, the copies may end with a snapshot, which the leader sends.
+		mustTruncate := !onlyInKeys && trialOf(t).start == 0
+		if s.check.counts["impossible truncations"] == 0 && mustTruncate {
 			t.Fatal("got no truncation that the keys prevent, want one")
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // not report them as expired, because the client would give up a valid session. The client has not
 // seen any zxid that would show that the server is behind.
 func oldLeaderExpiresNoSession(t testing.TB) {
-	for seed := range uint64(10) {
+	for seed := range variants(t, 10) {
 		s := newScript(t, seed, func(o *Options) { o.SessionTimeout = 30_000 })
 		old, c := s.currentLeader(), s.clients[0]
 		old.Pause()
@@ -136,7 +136,7 @@ func oneClient(t testing.TB) {
 // ZOOKEEPER-2355, 5010: ephemeral nodes must be deleted on every server when their session ends,
 // even if the leader fails at that time.
 func ephemeralsEndWithTheirSession(t testing.TB) {
-	for seed := range uint64(30) {
+	for seed := range variants(t, 30) {
 		s := newScript(t, seed, func(o *Options) { o.Clients = 2 })
 		a := s.clients[0]
 		s.await("the clients", s.ready)
@@ -264,15 +264,47 @@ func multiOfAMovedSession(t testing.TB) {
 	slow, next := s.others(leader)[0], s.others(leader)[1]
 	s.move(c, leader)
 	s.write(c, 0)
-	s.slow[slow.node][leader.node] = 2000
-	c.preferredServer = slow.index
-	c.disconnect("moves")
+	s.await("the logs", s.isSettled)
+	s.Cut(slow.node, leader.node)
+	c.onlySafeRequests = true // so it waits for each answer
+	s.moveTo(c, slow)
 	s.await("an attempt", func() bool { return c.e != nil && c.e.peer.node == slow.node })
 	s.RunUntil(s.now + 10*s.o.Latency)
-	s.move(c, next)
+	s.moveTo(c, next)
+	s.await("the move", s.ready)
+	c.onlyServer = nil
 	s.write(c, 0)
-	s.RunUntil(s.now + 5*Second)
+	s.HealAll()
+	s.RunUntil(s.now + Second)
 	c.multi(0, 0)
 	s.await("the end of the connection", func() bool { return c.e == nil })
+	s.finish()
+}
+
+// A client watches what it has just written, and moves. It is owed an event only for what has
+// changed while it was away. Under load, its last zxid is hardly ever that of a watched node.
+func watchesAfterMove(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) { o.Clients, o.SessionTimeout = 2, 30_000 })
+	c, other := s.clients[0], s.clients[1]
+	for _, changes := range []bool{false, true} {
+		c.remove(0)
+		c.create(0, proto.Persistent)
+		c.get(0, true, false)
+		c.exists(1, true)
+		c.listRoot(true)
+		s.await("the watches", s.ready)
+		c.stop()
+		if changes {
+			other.set(0, -1)
+			other.create(1, proto.Persistent)
+			s.await("the changes", func() bool { return len(other.pending) == 0 })
+		}
+		c.stopped = false
+		c.connect()
+		s.await("the next connection", s.ready)
+	}
+	if got := s.check.counts["old events"]; got != 3 {
+		t.Errorf("got %d events for changes without a connection, want 3", got)
+	}
 	s.finish()
 }

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/mutant"
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -120,32 +118,15 @@ func forceElection(s *script) *Host {
 }
 
 // crashRounds is the number of rounds of crashAtEveryChange. Five have all its variants.
-var crashRounds = 5
-
-// setCrashRounds changes crashRounds until the test ends.
-func setCrashRounds(t *testing.T, n int) {
-	before := crashRounds
-	crashRounds = n
-	t.Cleanup(func() { crashRounds = before })
-}
+var crashRounds uint64 = 5
 
 // crashAtEveryChange switches a server off at each change of its disk in turn, from its start until
 // it serves (ZOOKEEPER-3911, 4646, 4643, 4785, 5094, 3642, 1154, 2307). In further rounds the
 // leader crashes at the same moment, or logs have their own directory and snapshots are compressed.
 func crashAtEveryChange(prepare func(*script) *Host) func(testing.TB) {
 	return func(t testing.TB) {
-		for round := range crashRounds {
-			points := 0
-			for crashed := true; crashed; points++ {
-				crashed = crashAt(t, prepare, points, round)
-				if t.Failed() {
-					t.Fatalf("after %d changes, round %d", points, round)
-				}
-			}
-			if points < 5 {
-				t.Errorf("there were only %d changes", points)
-			}
-			t.Logf("%d changes", points)
+		for round := range variants(t, crashRounds) {
+			untilNoFault(t, 5, func(point int) bool { return crashAt(t, prepare, point, int(round)) })
 		}
 	}
 }
@@ -286,7 +267,7 @@ func powerFailsAfterSnap(t testing.TB) {
 // when another server has acknowledged them. At that moment all servers lose power, and the first
 // server does not come back at once.
 func powerFailsAfterAck(t testing.TB) {
-	for seed := range uint64(20) {
+	for seed := range variants(t, 20) {
 		s := newScript(t, seed, longSessions)
 		first, c := s.currentLeader(), s.clients[0]
 		second, third := s.others(first)[0], s.others(first)[1]
@@ -328,7 +309,7 @@ func powerFailsAfterAck(t testing.TB) {
 // (etcd 20418, and stale reads in etcd and Consul).
 func pausedLeaderServesNothingStale(t testing.TB) {
 	for _, stop := range []func(*Host){(*Host).Pause, (*Host).Suspend} {
-		for seed := range uint64(40) {
+		for seed := range variants(t, 40) {
 			pausedLeader(t, seed, stop)
 		}
 	}
@@ -388,6 +369,7 @@ func oracleGrantEnds(t testing.TB) {
 	s.write(c, 0)
 	other.start()
 	s.await("the other server", func() bool { return s.oracleGrantedTo == 0 })
+	s.await("the client", s.ready)
 	s.slow[alone.node][other.node] = 300
 	c.set(0, -1)
 	s.await("an answer", s.ready)
@@ -425,7 +407,7 @@ func reconfigDuringSync(t testing.TB) {
 // clients write. Its role changes with UPTODATE, when it still has committed and uncommitted
 // transactions to handle.
 func demotedWhileAway(t testing.TB) {
-	for seed := range uint64(20) {
+	for seed := range variants(t, 20) {
 		s := newScript(t, seed, func(o *Options) {
 			o.Voters, o.Reconfigure, o.SessionTimeout, o.Pipeline, o.Turn = 4, Second, 30_000, 100, 2*Millisecond
 		})
@@ -480,7 +462,7 @@ func demotedLeaderStepsDown(t testing.TB) {
 // A reconfiguration makes the leader an observer, and its commit reaches one follower late. The
 // designated leader needs this follower for a quorum, so the follower must not start an election.
 func lateCommitOfNewLeader(t testing.TB) {
-	for seed := range uint64(10) {
+	for seed := range variants(t, 10) {
 		s := newScript(t, seed, func(o *Options) { o.Reconfigure, o.SessionTimeout = Second, 30_000 })
 		leader, c := s.currentLeader(), s.clients[0]
 		s.move(c, leader)
@@ -531,7 +513,7 @@ func emptyDiskDoesNotVote(t testing.TB) {
 // reply. The late reply must not count for a sync over the next connection, which must return newer
 // data.
 func lostSyncIsDropped(t testing.TB) {
-	for seed := range uint64(6) { // the order of the last packets depends on the seed
+	for seed := range variants(t, 6) { // the order of the last packets depends on the seed
 		loseSync(t, seed)
 	}
 }
@@ -705,21 +687,7 @@ var scenarios = []scenario{
 	{"a damaged snapshot", newestSnapshotIsCorrupt, []string{"CorruptSnapshotLoaded"}},
 	{"ZOOKEEPER-3642: a damaged snapshot of the leader", replacedHistoryIsNotLoaded, []string{"OldHistoryKept"}},
 	{"the current epoch after a restart", currentEpochSurvivesRestart, []string{"CurrentEpochNotWritten"}},
+	{"watches after a move", watchesAfterMove, nil},
 	{"many watches", manyWatches, []string{"WatchTriggersTwice"}},
 	{"a sync in an epoch without transactions", syncInAnEpochWithoutTransactions, nil},
-}
-
-// TestScenarios runs all scenarios.
-func TestScenarios(t *testing.T) {
-	if level.Short() {
-		setCrashRounds(t, 2)
-	}
-	for _, d := range scenarios {
-		for _, name := range d.bugs {
-			if !mutant.Known(name) {
-				t.Errorf("scenario %q lists the unknown bug %s", d.id, name)
-			}
-		}
-		t.Run(d.id, func(t *testing.T) { d.run(t) })
-	}
 }

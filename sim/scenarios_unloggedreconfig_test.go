@@ -110,6 +110,7 @@ func unloggedProposalBlocksNoElection(t testing.TB) {
 	s := newReconfigScript(t, 1, nil)
 	needed, follower, proposer := s.hosts[0], s.hosts[1], s.hosts[2]
 	s.Cut(proposer.node, needed.node)
+	proposer.HangDisk(40 * s.o.Latency) // so the proposal reaches the follower before the crash
 	s.clients[0].requestMembers(proposer, needed)
 	s.crashAfterSave(proposer, follower)
 	needed.Crash(false)
@@ -187,7 +188,7 @@ func readOnlyServerKeepsProposal(t testing.TB) {
 // Reconfigurations follow each other while servers crash right after they have saved a
 // configuration, and links break just before NEWLEADER. Random faults rarely hit these moments.
 func interruptedReconfigs(t testing.TB) {
-	for seed := range uint64(*interruptedFlag) {
+	for seed := range variants(t, uint64(*interruptedFlag)) {
 		s := newScript(t, seed+1, func(o *Options) {
 			withReconfig(o)
 			o.Voters = 3 + int(seed%3)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"zebu/proto"
@@ -16,8 +17,7 @@ func password(id proto.SessionID) []byte {
 // script is an ensemble in which, as far as possible, only the steps of a test happen.
 type script struct {
 	*World
-	t    testing.TB
-	last Tail
+	t testing.TB
 }
 
 // newScript starts an ensemble. Its clients are connected but send no requests.
@@ -28,6 +28,7 @@ func newScript(t testing.TB, seed uint64, change func(o *Options)) *script {
 	s.await("service", func() bool {
 		return s.allServing() && !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up })
 	})
+	s.reachStart()
 	return s
 }
 
@@ -39,21 +40,26 @@ func newStoppedScript(t testing.TB, seed uint64, change func(o *Options)) *scrip
 	if change != nil {
 		change(&o)
 	}
-	s := &script{World: NewWorld(seed, o), t: t}
-	s.last.Size = *lastFlag
-	s.trace = s.last.Add
-	t.Cleanup(func() {
-		if !t.Failed() {
-			return
-		}
-		for _, line := range s.last.Lines() {
-			t.Log(line)
-		}
-	})
+	s := &script{World: NewWorld(seed+*noiseFlag<<32, o), t: t}
+	s.traceOnFailure(t)
 	for _, c := range s.clients {
 		c.idle = true
 	}
 	return s
+}
+
+// traceOnFailure shows the last events if the test fails. That costs time, so a flag must ask for it.
+func (w *World) traceOnFailure(t testing.TB) {
+	if !*traceFlag {
+		return
+	}
+	last := &Tail{Size: *lastFlag}
+	w.trace = last.Add
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(strings.Join(last.Lines(), "\n"))
+		}
+	})
 }
 
 func (s *script) allServing() bool {

@@ -13,6 +13,8 @@ var (
 	seedFlag  = flag.Uint64("sim.seed", 0, "run this seed only")
 	seedsFlag = flag.Uint64("sim.seeds", 0, "number of seeds; 0: those of the level")
 	fromFlag  = flag.Uint64("sim.from", 1, "the first seed, with -sim.seeds")
+	traceFlag = flag.Bool("sim.trace", false, "show the trace of a scenario that fails")
+	noiseFlag = flag.Uint64("sim.noise", 0, "give the scenarios other random numbers")
 	lastFlag  = flag.Int("sim.last", 400, "number of trace lines to show after a failure; 0 for all")
 )
 
@@ -33,6 +35,7 @@ func describeFailure(t *testing.T, seed uint64) {
 
 // TestSeeds runs seeds until one fails.
 func TestSeeds(t *testing.T) {
+	t.Parallel()
 	if *seedFlag != 0 {
 		r := Run(*seedFlag, nil)
 		t.Logf("seed %d: %v", *seedFlag, &r)
@@ -45,17 +48,13 @@ func TestSeeds(t *testing.T) {
 		runSeeds(t, *fromFlag, *fromFlag+*seedsFlag-1)
 		return
 	}
-	// CI runs the first two parts in different processes, so one must reach the rare states alone.
-	type part struct {
-		from, to      uint64
-		hasRareStates bool
-	}
-	parts := []part{{1, 100, false}, {101, seedsOfCI, true}, {seedsOfCI + 1, 1000, true}}
-	for _, p := range level.Cases(parts, 1) {
-		counts := runSeeds(t, p.from, p.to)
-		if p.hasRareStates {
-			requireRareStates(t, counts)
-		}
+	switch {
+	case level.Short():
+		runSeeds(t, 1, shortSeeds)
+	case level.Long():
+		requireRareStates(t, runSeeds(t, 1, longSeeds))
+	default:
+		requireRareStates(t, runSeeds(t, 1, seedsOfCI))
 	}
 }
 
@@ -73,7 +72,8 @@ func runSeeds(t *testing.T, from, to uint64) map[string]int {
 
 // TestSameSeedSameRun checks that the simulation is deterministic.
 func TestSameSeedSameRun(t *testing.T) {
-	for seed := uint64(1); seed <= 8; seed++ {
+	t.Parallel()
+	for _, seed := range level.Cases([]uint64{2, 1, 3, 4, 5, 6, 7, 8}, 3) {
 		a, b := Run(seed, nil), Run(seed, func(string, ...any) {})
 		if a.Hash != b.Hash || a.Steps != b.Steps {
 			t.Errorf("seed %d: hash %016x after %d events, then %016x after %d", seed, a.Hash, a.Steps, b.Hash, b.Steps)

@@ -204,18 +204,16 @@ func (h *Host) writeFirstState(state *newensemble.State) error {
 // transaction last, and no sessions. The commits after last are lost.
 func (c *checker) beginAfterRecovery(h *Host, last proto.Zxid) {
 	z := h.rep.Applied()
-	s := &state{checksums: c.checksumsOf(h), parent: last}
-	c.readNodes(h, s)
-	switch before := c.states[last]; {
+	s := &state{checksums: c.checksumsOf(h), tree: c.states[last].tree, parent: last}
+	c.compareTree(h, &s.tree)
+	switch {
 	case z.Epoch() <= c.epoch:
 		c.w.recordFailure("the recovered ensemble begins at %s, in an old epoch", lazyZxid(z))
 	case h.rep.Sessions().Len() > 0:
 		c.w.recordFailure("the recovered ensemble has old sessions")
-	case !slices.Equal(s.nodes, before.nodes):
-		c.w.recordFailure("the recovered ensemble lacks the znodes of %s", lazyZxid(last))
 	}
 	c.forgetCommitsAfter(last)
-	c.states[z], c.epochStarts[z.Epoch()], c.epoch = s, epochStart{h, last}, z.Epoch()
+	c.states[z], c.epochStarts[z.Epoch()], c.epoch = s, epochStart{h, last, c.w.now}, z.Epoch()
 	c.committed, c.isCommitted[z] = append(c.committed, z), true
 	c.oldSessions = c.orphans(h)
 }

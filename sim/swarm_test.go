@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// seedsOfCI is the number of seeds that TestSeeds runs at the level all, which is that of CI.
-const seedsOfCI = 300
+// The numbers of seeds that TestSeeds runs at the levels short, all and long. CI has the level all.
+const shortSeeds, seedsOfCI, longSeeds = 60, 300, 1000
 
 // switches are the settings that change the protocol, and the conditions under which it runs.
 var switches = []struct {
@@ -101,7 +101,7 @@ func TestSeedsHaveAllPairsOfFaults(t *testing.T) {
 // never has an effect, so the plans alone do not show that.
 //
 // A change of the servers changes all runs. So that this does not fail the test by chance, about 8
-// or more of 200 seeds should reach each state. If fewer do, make the plans aim at it.
+// or more of 300 seeds should reach each state. If fewer do, make the plans aim at it.
 var rareStates = []string{
 	"faults in an election",
 	"faults in a discovery",

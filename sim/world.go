@@ -145,6 +145,7 @@ func NewWorld(seed uint64, o Options) *World {
 	for k := range o.paths() {
 		w.paths = append(w.paths, o.path(k))
 	}
+	w.paths = append(w.paths, "/")
 	w.check.init(w)
 	n := o.Voters + o.Observers + o.Clients + 1
 	w.cut, w.slow = make([][]bool, n), make([][]Time, n)

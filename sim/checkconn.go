@@ -1,0 +1,147 @@
+package sim
+
+import (
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/session"
+)
+
+// A client that loses its connection does not learn the results of its requests. So this file
+// checks that a server closes one only when it must, and leaves no request waiting.
+
+// maxSuspension is how long a server without a leader keeps its clients, in milliseconds.
+const maxSuspension proto.Millis = 3000
+
+// serviceRecord describes the last time at which a process has served.
+type serviceRecord struct {
+	at         proto.Millis
+	epoch      proto.Epoch
+	role       int  // the number of role changes
+	isReplaced bool // a snapshot or a truncation has replaced its state since
+}
+
+// connPromise is what the checks know about the server's side of a connection.
+type connPromise struct {
+	mayRefuse  bool         // the server cannot serve this client
+	answeredAt proto.Millis // the last reply, or the arrival of the handshake
+	isOpen     bool         // the handshake has been answered
+	unanswered []int32      // the xids that the member has got
+}
+
+// recordHandshake records whether a server may close a new connection at once.
+func (c *clientConn) recordHandshake(req *proto.ConnectRequest) {
+	h := c.h
+	isAhead := req.LastZxidSeen > max(h.rep.Applied(), proto.MakeZxid(h.entered, 0))
+	c.promise.mayRefuse = isAhead || !h.m.Serving()
+	c.promise.answeredAt = h.mono()
+}
+
+func (c *clientConn) recordSent(isEvent bool) {
+	if !isEvent {
+		c.promise.isOpen, c.promise.mayRefuse, c.promise.answeredAt = true, false, c.h.mono()
+	}
+}
+
+// client returns the client that still uses the connection, or nil.
+func (c *clientConn) client() *client {
+	w := c.h.w
+	if i := c.e.peer.node - len(w.hosts); i < len(w.clients) && w.clients[i].e == c.e.peer {
+		return w.clients[i]
+	}
+	return nil
+}
+
+// checkClose checks an output with which a server closes a connection.
+func (c *clientConn) checkClose(o *replica.Output) {
+	cl, saysWhy := c.client(), o.End > o.Start
+	if cl == nil || saysWhy || c.promise.mayRefuse || !c.e.open {
+		return
+	}
+	reason := c.reasonToClose(cl)
+	if reason == "" {
+		c.h.w.recordFailure("server %d closes the connection of client %d without a reason (%v)",
+			c.h.id, cl.index, o.Err)
+	}
+	c.h.w.check.count("closed: " + reason)
+}
+
+// reasonToClose returns why the server may close the connection, or "".
+func (c *clientConn) reasonToClose(cl *client) string {
+	h, timeout := c.h, c.h.w.o.negotiatedTimeout()
+	_, epoch := h.m.Epochs()
+	isInterrupted := !h.m.Serving() || h.roleChanges != h.service.role
+	_, isGlobal := h.rep.Sessions().Timeout(c.rc.Session)
+	isSilent := h.mono()-c.touchedAt >= proto.Millis(timeout)
+	// The lease allowed the last reply, so it began at most AnswerTime before.
+	leaseEnd := c.promise.answeredAt - session.AnswerTime(timeout) + session.CloseTime(timeout)
+	switch {
+	case isInterrupted && !h.memberOptions().FastFailover:
+		return "the role has ended"
+	case isInterrupted && h.mono()-h.service.at >= min(maxSuspension, proto.Millis(timeout)/3):
+		return "no leader"
+	case isInterrupted && h.service.isReplaced:
+		return "the state is replaced"
+	case isInterrupted && h.m.ReadOnly():
+		return "read-only"
+	case isInterrupted && h.m.Serving() && epoch == h.service.epoch:
+		return "the same leader"
+	case h.memberOptions().FastFailover && h.mono() >= leaseEnd:
+		return "no lease"
+	case !isGlobal && (isSilent || h.w.check.closed[c.rc.Session]):
+		return "the session has ended"
+	case h.mayLoseKeeper():
+		return "a server lacks Keeper's dialect"
+	case cl.mayBeTakenOver:
+		return "the session has moved"
+	}
+	return ""
+}
+
+// mayLoseKeeper reports whether a server with Keeper's dialect may hear of one without it. An
+// observer master does not pass it on.
+func (h *Host) mayLoseKeeper() bool {
+	o := &h.w.o
+	servers := uint64(1)<<(len(h.w.hosts)+1) - 2
+	mayHaveMaster := o.ObserverMasters && h.role == proto.Observing
+	return o.Keeper&(1<<h.id) != 0 && (o.Keeper&servers != servers || mayHaveMaster)
+}
+
+// recordService records that a server serves.
+func (h *Host) recordService() {
+	if h.m.Serving() {
+		_, epoch := h.m.Epochs()
+		h.service = serviceRecord{at: h.mono(), epoch: epoch, role: h.roleChanges}
+	}
+}
+
+// checkNothingIsOwed checks that a server has answered all that it can, at the end of an iteration.
+func (h *Host) checkNothingIsOwed() {
+	h.checkOpenCalls()
+	if !h.m.Serving() {
+		return
+	}
+	h.recordService()
+	for _, c := range h.clients {
+		if len(c.promise.unanswered) > 0 && h.rep.MayAnswer(&c.rc, h.mono()) {
+			c.checkOldestRequest(c.promise.unanswered[0])
+		}
+	}
+}
+
+// checkOldestRequest checks that a request still has something to wait for.
+func (c *clientConn) checkOldestRequest(xid int32) {
+	cl := c.client()
+	if cl == nil {
+		return
+	}
+	for i := range cl.pending {
+		r := &cl.pending[i]
+		isRead := !replica.IsWrite(r.op) && r.op != proto.OpSync
+		isApplied := r.write != nil && r.write.committed != 0 &&
+			r.write.committed <= c.h.rep.Applied()
+		if r.xid == xid && (isRead || isApplied) {
+			c.h.w.recordFailure("server %d does not answer %v of client %d, although it could",
+				c.h.id, r.op, cl.index)
+		}
+	}
+}

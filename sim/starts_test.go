@@ -1,0 +1,188 @@
+package sim
+
+import (
+	"iter"
+	"runtime/debug"
+	"slices"
+	"testing"
+
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/mutant"
+	"zebu/replica"
+)
+
+// start is a state from which scenarios begin. An event may leave something behind in a process
+// that only the next event shows, and a new ensemble has nothing of that sort.
+type start struct {
+	name  string
+	reach func(s *script) // begins and ends with all servers serving
+}
+
+var starts = []start{
+	{"new", func(*script) {}},
+	{"after elections without a write", (*script).electTwice},
+	{"after a return to the same leader", (*script).returnToLeader},
+	{"after a snapshot", (*script).sendSnapshots},
+}
+
+// electTwice restarts the leader, and makes it the leader again when another one has served.
+func (s *script) electTwice() {
+	leader, epoch := s.currentLeader(), s.check.epoch
+	leader.Crash(false)
+	if hasQuorum(s.config, ids(s.others(leader))) {
+		s.awaitServers(epoch)
+	}
+	leader.start()
+	s.awaitServers(epoch)
+	s.await("service", s.allServing)
+	s.makeLeader(leader)
+}
+
+// returnToLeader breaks the link of each learner in turn.
+func (s *script) returnToLeader() {
+	for _, h := range s.others(s.currentLeader()) {
+		changes := h.roleChanges
+		s.breakLink(h)
+		s.await("its return", func() bool { return h.roleChanges > changes && s.allServing() })
+	}
+}
+
+// sendSnapshots gives each server its state from a snapshot. It gets that from the leader if the
+// others can do without its disk, and otherwise from its own files.
+func (s *script) sendSnapshots() {
+	leader := s.currentLeader()
+	for _, h := range append(s.others(leader), leader) {
+		s.await("its log", s.isSettled)
+		h.store.Log().Roll()
+		if _, err := h.history.Snapshot(h.rep.Image()); err != nil {
+			s.t.Fatal(err)
+		}
+		h.Crash(false)
+		if s.canLoseDisk(h) {
+			h.LoseDisk()
+		}
+		h.start()
+		s.await("service", func() bool { return s.allServing() && !h.lost && votes(h) })
+		h.diskReplaced = false
+	}
+	s.makeLeader(leader)
+}
+
+// makeLeader transfers the leadership to h.
+func (s *script) makeLeader(h *Host) {
+	s.t.Helper()
+	if old := s.currentLeader(); old != h {
+		old.input(func() { old.m.Call(&replica.Call{Kind: replica.TransferLeadership, To: h.id}) })
+	}
+	s.await("the leader", func() bool { return h.leads() && s.allServing() })
+}
+
+// trial is the test that a scenario gets from TestScenarios. With any other test, a scenario begins
+// with a new ensemble and runs all its variants.
+type trial struct {
+	testing.TB
+	start int // the index in starts
+	step  int // it runs one of so many variants
+}
+
+func trialOf(t testing.TB) trial {
+	if x, ok := t.(trial); ok {
+		return x
+	}
+	return trial{TB: t, step: 1}
+}
+
+// reachStart brings a new ensemble into the starting state of its trial.
+func (s *script) reachStart() {
+	s.t.Helper()
+	if x := trialOf(s.t); x.start > 0 {
+		// A snapshot without znodes looks like a lost history, so its server could not take over.
+		for _, c := range s.clients[:min(1, len(s.clients))] {
+			s.write(c, s.o.Keys-1)
+		}
+		s.await("the logs", s.isSettled)
+		starts[x.start].reach(s)
+		s.await("the logs", s.isSettled)
+		clear(s.check.counts)
+	}
+}
+
+// isSettled reports whether all clients are connected, and all transactions are on all disks.
+func (s *script) isSettled() bool {
+	writes := func(h *Host) bool { return h.writing }
+	return s.ready() && s.isIdle() && !slices.ContainsFunc(s.hosts, writes)
+}
+
+// needsNewEnsemble skips a scenario unless it begins with a new ensemble.
+func needsNewEnsemble(t testing.TB, why string) {
+	if trialOf(t).start > 0 {
+		t.Skip(why)
+	}
+}
+
+// variants yields the numbers below n that a scenario tries, as seeds or as points for a fault.
+// There is at least one. Each starting state has others.
+func variants(t testing.TB, n uint64) iter.Seq[uint64] {
+	x := trialOf(t)
+	step := min(uint64(x.step), n)
+	return func(yield func(uint64) bool) {
+		for i := uint64(x.start) % step; i < n && yield(i); i += step {
+		}
+	}
+}
+
+// untilNoFault calls try with 0, 1, 2 and so on, or with the variants of its trial, until it
+// reports that the point for its fault was not reached. There must be some such points.
+func untilNoFault(t testing.TB, least int, try func(point int) bool) {
+	t.Helper()
+	for point := range variants(t, 1<<20) {
+		reached := try(int(point))
+		switch {
+		case t.Failed():
+			t.Fatalf("with the fault at point %d", point)
+		case !reached && int(point) < least:
+			t.Fatalf("got at most %d points for a fault, want at least %d", point, least)
+		case !reached:
+			return
+		}
+	}
+}
+
+// TestScenarios runs all scenarios from each starting state. The short level gives each scenario
+// one of these states, and tries only some of its variants.
+func TestScenarios(t *testing.T) {
+	t.Parallel()
+	fromNew, fromOthers := 1, 9
+	switch {
+	case level.Short():
+		fromNew, fromOthers = 13, 13
+	case level.Long():
+		fromOthers = 2
+	}
+	isShort := level.Short()
+	for i, d := range scenarios {
+		for _, name := range d.bugs {
+			if !mutant.Known(name) {
+				t.Errorf("scenario %q lists the unknown bug %s", d.id, name)
+			}
+		}
+		for n, start := range starts {
+			step := fromOthers
+			if n == 0 {
+				step = fromNew
+			}
+			if isShort && n != i%len(starts) {
+				continue
+			}
+			t.Run(d.id+"/"+start.name, func(t *testing.T) {
+				t.Parallel()
+				defer func() { // so that the other scenarios still run
+					if p := recover(); p != nil {
+						t.Errorf("panic: %v\n%s", p, debug.Stack())
+					}
+				}()
+				d.run(trial{t, n, step})
+			})
+		}
+	}
+}
