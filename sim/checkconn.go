@@ -24,8 +24,14 @@ type serviceRecord struct {
 type connPromise struct {
 	mayRefuse  bool         // the server cannot serve this client
 	answeredAt proto.Millis // the last reply, or the arrival of the handshake
-	isOpen     bool         // the handshake has been answered
-	unanswered []int32      // the xids that the member has got
+	arrivedAt  Time         // of the handshake
+	unanswered []submitted
+}
+
+// submitted is a request that the member has got.
+type submitted struct {
+	xid int32
+	at  Time
 }
 
 // recordHandshake records whether a server may close a new connection at once.
@@ -33,12 +39,12 @@ func (c *clientConn) recordHandshake(req *proto.ConnectRequest) {
 	h := c.h
 	isAhead := req.LastZxidSeen > max(h.rep.Applied(), proto.MakeZxid(h.entered, 0))
 	c.promise.mayRefuse = isAhead || !h.m.Serving()
-	c.promise.answeredAt = h.mono()
+	c.promise.answeredAt, c.promise.arrivedAt = h.mono(), h.w.now
 }
 
 func (c *clientConn) recordSent(isEvent bool) {
 	if !isEvent {
-		c.promise.isOpen, c.promise.mayRefuse, c.promise.answeredAt = true, false, c.h.mono()
+		c.promise.mayRefuse, c.promise.answeredAt = false, c.h.mono()
 	}
 }
 
@@ -51,10 +57,28 @@ func (c *clientConn) client() *client {
 	return nil
 }
 
+// checkOutput checks that a server may send an output now.
+func (c *clientConn) checkOutput(o *replica.Output) {
+	cl, p := c.client(), &c.promise
+	switch {
+	case !o.Reply:
+	case o.Op != proto.OpCreateSession:
+		if o.Op == proto.OpSync && c.h.w.o.QuorumSync && cl != nil {
+			c.h.checkConfirmed("a sync", p.unanswered[0].at)
+		}
+		p.unanswered = p.unanswered[1:]
+	case o.Err == proto.ErrSessionExpired && cl != nil && !cl.sentWrongPassword:
+		c.h.checkConfirmed("a handshake for an unknown session", p.arrivedAt)
+	}
+	if o.Close && cl != nil {
+		c.checkClose(cl, o)
+	}
+}
+
 // checkClose checks an output with which a server closes a connection.
-func (c *clientConn) checkClose(o *replica.Output) {
-	cl, saysWhy := c.client(), o.End > o.Start
-	if cl == nil || saysWhy || c.promise.mayRefuse || !c.e.open {
+func (c *clientConn) checkClose(cl *client, o *replica.Output) {
+	saysWhy := o.End > o.Start
+	if saysWhy || c.promise.mayRefuse || !c.e.open {
 		return
 	}
 	reason := c.reasonToClose(cl)
@@ -123,7 +147,7 @@ func (h *Host) checkNothingIsOwed() {
 	h.recordService()
 	for _, c := range h.clients {
 		if len(c.promise.unanswered) > 0 && h.rep.MayAnswer(&c.rc, h.mono()) {
-			c.checkOldestRequest(c.promise.unanswered[0])
+			c.checkOldestRequest(c.promise.unanswered[0].xid)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (c *clientConn) onClose() {
 func (c *clientConn) submit() {
 	for i := range c.inbox {
 		body := c.inbox[i].Body
-		c.promise.unanswered = append(c.promise.unanswered, c.inbox[i].Xid)
+		c.promise.unanswered = append(c.promise.unanswered, submitted{c.inbox[i].Xid, c.h.w.now})
 		c.h.m.Submit(&c.rc, &c.inbox[i])
 		overwrite(body)
 		c.inbox[i] = replica.Request{}
@@ -165,11 +165,8 @@ func sendOutputs(outs []replica.Output, buf []byte) {
 		c := o.Conn.Handle.(*clientConn)
 		if o.Reply && o.Op != proto.OpCreateSession {
 			c.inFlight--
-			c.promise.unanswered = c.promise.unanswered[1:]
 		}
-		if o.Close {
-			c.checkClose(o)
-		}
+		c.checkOutput(o)
 		c.send(slices.Clone(buf[o.Start:o.End]), !closes)
 		if o.Close {
 			c.close()

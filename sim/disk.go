@@ -187,7 +187,7 @@ func (h *Host) configure(c *quorum.Config) {
 	if h.role == proto.Leading && h.w.o.allEtcd {
 		h.w.countEtcdChange(h.config, c)
 	}
-	h.config = c
+	h.config, h.w.configuredAt = c, h.w.now
 	if h.lastSeenConfig != nil && h.lastSeenConfig.Version <= c.Version {
 		h.lastSeenConfig = nil
 	}

@@ -20,6 +20,8 @@ func init() {
 		{"an etcd write in a snapshot", etcdWriteInSnapshot, []string{"EtcdWriteRepeatedAfterSnapshot"}},
 		{"a replaced leader is asked about leases", replacedLeaderAndLeases, []string{"LeaseNotConfirmed", "LeaseConfirmedByAnyLearner"}},
 		{"a lease that is kept alive survives its leader", leaseSurvivesItsLeader, []string{"LeasesNotRestarted"}},
+		{"a keepalive for a lease that is being revoked", keepAliveMeetsExpiry, nil},
+		{"a leader is lost while it moves", leaderIsLostWhileItMoves, nil},
 		{"disks are nearly full", disksAreNearlyFull, nil},
 	}...)
 }
@@ -208,6 +210,35 @@ func leaseSurvivesItsLeader(t testing.TB) {
 			t.Fatalf("keepalive %d was answered with %d", i, op.call.Value)
 		}
 		s.RunUntil(s.now + Second)
+	}
+	s.finishEtcd()
+}
+
+// A keepalive arrives when the revocation of its lease is proposed. The commit must answer it.
+func keepAliveMeetsExpiry(t testing.TB) {
+	s := newEtcdScript(t, nil)
+	leader := s.currentLeader()
+	id := s.grant(leader, 1)
+	proposed := leader.rep.Proposed()
+	s.await("the revocation", func() bool { return leader.rep.Proposed() > proposed })
+	op := s.askAboutLease(leader, replica.Renew, id)
+	s.awaitAnswer(op, nil)
+	if op.call.Value != 0 {
+		t.Errorf("got a TTL of %d s, want 0", op.call.Value)
+	}
+	s.finishEtcd()
+}
+
+// A leader waits for its successor to catch up, and loses its followers. The move must fail.
+func leaderIsLostWhileItMoves(t testing.TB) {
+	s := newEtcdScript(t, nil)
+	leader := s.currentLeader()
+	s.Isolate(leader, true, true)
+	s.putEtcd(leader)
+	op := leader.administer(&replica.Call{Kind: replica.TransferLeadership, To: s.others(leader)[0].id})
+	s.await("an answer", func() bool { return op.isAnswered })
+	if op.call.Err == nil {
+		t.Error("got a successful move, want an error")
 	}
 	s.finishEtcd()
 }

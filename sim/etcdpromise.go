@@ -8,6 +8,7 @@ import (
 
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica"
 )
 
@@ -119,6 +120,10 @@ func (c *etcdChecker) checkOutcome(h *Host, op *etcdOp) {
 			c.w.check.count("etcd writes to repeat after an election")
 		}
 	}
+	asksQuorum := op.kind == replica.ReadIndex || op.kind == replica.Renew || op.kind == replica.Remaining
+	if asksQuorum && err == nil {
+		h.checkConfirmed("a call", op.origin.at)
+	}
 	if op.kind == replica.Reconfigure && err == nil {
 		c.checkReconfiguration(h, op)
 	}
@@ -148,9 +153,18 @@ func (c *etcdChecker) checkReconfiguration(h *Host, op *etcdOp) {
 // not been refused. With etcd's flags, no ZooKeeper client asks for one.
 func (w *World) checkRefusedReconfigs() {
 	calls := slices.Clone(w.etcd.reconfigs)
+	before := w.config
 	for _, z := range w.check.committed {
 		x := w.check.txns[z]
 		if !w.o.allEtcd || x.config == nil {
+			continue
+		}
+		isPromoted := func(m quorum.Member) bool {
+			return m.AwaitsPromotion() && x.config.Voters().Has(m.ID)
+		}
+		isLeadersOwn := slices.ContainsFunc(before.Members, isPromoted)
+		before = x.config
+		if isLeadersOwn {
 			continue
 		}
 		i := slices.IndexFunc(calls, func(op *etcdOp) bool {

@@ -92,6 +92,7 @@ type Host struct {
 	service      serviceRecord
 	openCalls    []*etcdOp      // that the process has not answered
 	electedIn    *quorum.Config // its committed configuration when its role began
+	followedAt   Time           // when it sent the newest packet that a leader has got
 	leaderLink   *link
 	links        []*link
 	newLinks     []*link // links whose other side has not sent its id yet

@@ -129,6 +129,7 @@ func (h *Host) link(o *Host, leader proto.ServerID) {
 func (l *link) open() {
 	h, generation := l.h, l.h.generation
 	l.e.recv = func(m any) {
+		l.recordFollowing()
 		switch {
 		case h.generation != generation:
 		case h.paused:

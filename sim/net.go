@@ -11,6 +11,8 @@ type endpoint struct {
 	out   []sent // messages to the peer, in order
 	stuck bool   // the first message waits until a cut is healed
 
+	lastSentAt Time // when the peer has sent the last message that has arrived
+
 	arriveFunc func() // the method value of arrive
 
 	recv   func(m any) // handles an incoming message
@@ -19,8 +21,9 @@ type endpoint struct {
 
 // sent is a message that has not arrived yet.
 type sent struct {
-	m  any
-	at Time // time of arrival
+	m    any
+	from Time // when it was sent
+	at   Time // time of arrival
 }
 
 // eof is the last message of a connection.
@@ -49,7 +52,7 @@ func (e *endpoint) push(m any, extra Time) {
 	if n := len(e.out); n > 0 {
 		at = max(at, e.out[n-1].at)
 	}
-	e.out = append(e.out, sent{m, at})
+	e.out = append(e.out, sent{m, w.now, at})
 	if len(e.out) == 1 {
 		e.schedule()
 	}
@@ -68,6 +71,7 @@ func (e *endpoint) arrive() {
 		return
 	}
 	m := e.out[0].m
+	e.peer.lastSentAt = e.out[0].from
 	e.out = withoutFirst(e.out)
 	if len(e.out) > 0 {
 		e.schedule()

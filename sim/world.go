@@ -97,6 +97,7 @@ type World struct {
 	slowUntil     Time     // the last slow message or write is done at this time
 	stuck         []*endpoint
 	config        *quorum.Config
+	configuredAt  Time // when a server has last put a configuration into force
 
 	paths               []string // by key
 	check               checker
