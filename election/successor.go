@@ -1,6 +1,10 @@
 package election
 
-import "zebu/proto"
+import (
+	"slices"
+
+	"zebu/proto"
+)
 
 // successor is the server to which the last leader transferred leadership.
 type successor struct {
@@ -17,6 +21,10 @@ type successor struct {
 // successor's own vote, because the successor may have failed.
 func (e *Election) SetSuccessor(v Vote, deadline proto.Millis) {
 	e.successor = successor{v, deadline}
+	// A kept vote for another server is from a follower that has lost its link and returned since.
+	e.earlyVotes = slices.DeleteFunc(e.earlyVotes, func(early receivedVote) bool {
+		return early.Leader != v.Leader
+	})
 }
 
 // HasSuccessor reports whether the leader of an epoch has just named its successor.

@@ -66,8 +66,8 @@ func (m *mover) putAt(h *Host) *replica.Call {
 	return call
 }
 
-// verify compares the keys with the results of the puts. If a put failed because there was no
-// leader, a client may repeat it, so it must not have been applied.
+// verify compares the keys with the results of the puts. If a put was refused, a client may
+// repeat it, so it must not have been applied.
 func (m *mover) verify(t *testing.T) (done, refused, unknown int) {
 	t.Helper()
 	for _, h := range m.members() {
@@ -82,7 +82,7 @@ func (m *mover) verify(t *testing.T) (done, refused, unknown int) {
 				if len(resp.Kvs) != 1 || resp.Kvs[0].ModRevision != call.Result.Revision {
 					t.Fatalf("server %d: m%d was put at revision %d, and is %v", h.id, i, call.Result.Revision, resp.Kvs)
 				}
-			case errors.Is(call.Err, mvcc.ErrNoLeader):
+			case call.Err != nil && !errors.Is(call.Err, mvcc.ErrUnknown):
 				refused++
 				if len(resp.Kvs) != 0 {
 					t.Fatalf("server %d: m%d was not proposed, and is %v", h.id, i, resp.Kvs)
@@ -162,6 +162,23 @@ func TestMoveLeaderInEmptyEpoch(t *testing.T) {
 	s.finish()
 }
 
+// A follower that loses its link votes for itself before it returns to its leader. That vote is out
+// of date in the election after a transfer, and must not win against the successor.
+func TestMoveLeaderAfterReturnOfAFollower(t *testing.T) {
+	s := newScript(t, 1, nil)
+	s.write(s.clients[0], 0)
+	s.await("the logs", s.isSettled)
+	from := s.currentLeader()
+	to, returned := s.others(from)[0], s.others(from)[1]
+	s.reconnect(returned)
+	s.startTransfer(to)
+	s.awaitServers(s.check.epoch)
+	if got := s.currentLeader(); got != to {
+		t.Errorf("server %d leads, want %d", got.id, to.id)
+	}
+	s.finish()
+}
+
 // TestMoveLeaderUnderFaults transfers the leadership while random faults happen.
 func TestMoveLeaderUnderFaults(t *testing.T) {
 	t.Parallel()
@@ -193,7 +210,8 @@ func TestMoveLeaderUnderFaults(t *testing.T) {
 			w.checkRecovery(true)
 		}
 		if w.Err() != nil {
-			t.Fatalf("%v\nrerun: go test ./sim -run TestMoveLeaderUnderFaults -sim.seed=%d -sim.trace", w.Err(), seed)
+			t.Fatalf("%v\nrerun: go test ./sim -run TestMoveLeaderUnderFaults -sim.seed=%d -sim.trace",
+				w.Err(), seed)
 		}
 		d, r, u := m.verify(t)
 		done, refused, unknown = done+d, refused+r, unknown+u
