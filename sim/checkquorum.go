@@ -6,9 +6,9 @@ import (
 )
 
 // Some answers are true only if no other server has begun to lead: a read index, the time of a
-// lease, a sync by a quorum, and the report that a session has expired. A leader that answers on its
-// own is wrong only in the rare moments after it was replaced. So this file checks the cause, which
-// shows each time: a quorum has followed a leader after the question arrived.
+// lease, a sync by a quorum, and the report that a session has expired. A leader that answers on
+// its own is wrong only in the rare moments after it was replaced. So this file checks the cause,
+// which shows each time: a quorum must have followed a leader after the question arrived.
 
 // recordFollowing records when a server has sent a packet that its leader gets now.
 func (l *link) recordFollowing() {

@@ -30,7 +30,7 @@ type client struct {
 	watches            []oneTimeWatch       // by key; the last one is for the root's children
 	persistentWatches  []persistentWatch    // by key; the last one is for the root's children
 	recursiveWatch     persistentWatch      // on the root
-	compared           int                  // number of committed transactions whose events are known, or -1
+	compared           int                  // committed transactions whose events are known, or -1
 	owed               []owedEvent          // of the last one of them
 	oldEvents          []proto.WatcherEvent // have come before the reply to setWatches
 	// The client has left a server that may still take over its session.

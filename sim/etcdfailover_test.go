@@ -15,13 +15,16 @@ func init() {
 	scenarios = append(scenarios, []scenario{
 		{"an etcd write is found after an election", etcdWriteIsFound, []string{"EtcdWriteNotFound", "EtcdWriteGivenUp"}},
 		{"an etcd write is repeated after an election", etcdWriteIsRepeated, []string{"EtcdWriteForgotten"}},
-		{"an etcd write and a broken link", etcdWriteAndBrokenLink, []string{"EtcdWriteRepeatedInEpoch", "EtcdWriteWaitsInEpoch"}},
-		{"an etcd member is removed during an election", removalIsInterrupted, nil},
+		{"an etcd write and a broken link", etcdWriteAndBrokenLink,
+			[]string{"EtcdWriteRepeatedInEpoch", "EtcdWriteWaitsInEpoch", "WritesKeepFirstEpoch"}},
+		{"an etcd member is removed during an election", removalIsInterrupted,
+			[]string{"TransferNotForgotten"}},
 		{"an etcd write in a snapshot", etcdWriteInSnapshot, []string{"EtcdWriteRepeatedAfterSnapshot"}},
 		{"a replaced leader is asked about leases", replacedLeaderAndLeases, []string{"LeaseNotConfirmed", "LeaseConfirmedByAnyLearner"}},
 		{"a lease that is kept alive survives its leader", leaseSurvivesItsLeader, []string{"LeasesNotRestarted"}},
-		{"a keepalive for a lease that is being revoked", keepAliveMeetsExpiry, nil},
-		{"a leader is lost while it moves", leaderIsLostWhileItMoves, nil},
+		{"a keepalive for a lease that is being revoked", keepAliveMeetsExpiry,
+			[]string{"KeepAliveForgotten"}},
+		{"a leader is lost while it moves", leaderIsLostWhileItMoves, []string{"MoveForgotten"}},
 		{"disks are nearly full", disksAreNearlyFull, nil},
 	}...)
 }
@@ -235,7 +238,8 @@ func leaderIsLostWhileItMoves(t testing.TB) {
 	leader := s.currentLeader()
 	s.Isolate(leader, true, true)
 	s.putEtcd(leader)
-	op := leader.administer(&replica.Call{Kind: replica.TransferLeadership, To: s.others(leader)[0].id})
+	move := &replica.Call{Kind: replica.TransferLeadership, To: s.others(leader)[0].id}
+	op := leader.administer(move)
 	s.await("an answer", func() bool { return op.isAnswered })
 	if op.call.Err == nil {
 		t.Error("got a successful move, want an error")

@@ -94,7 +94,8 @@ func (h *Host) checkOpenCalls() {
 // checkCallsEnd checks that all calls are answered, when there are no more faults.
 func (w *World) checkCallsEnd() {
 	waits := func(h *Host) bool { return len(h.openCalls) > 0 }
-	if !w.Await(w.recoveryTimeout(), func() bool { return !slices.ContainsFunc(w.members(), waits) }) {
+	allAnswered := func() bool { return !slices.ContainsFunc(w.members(), waits) }
+	if !w.Await(w.recoveryTimeout(), allAnswered) {
 		w.recordFailure("an etcd call is never answered: %s", w.describe())
 	}
 }
@@ -120,8 +121,8 @@ func (c *etcdChecker) checkOutcome(h *Host, op *etcdOp) {
 			c.w.check.count("etcd writes to repeat after an election")
 		}
 	}
-	asksQuorum := op.kind == replica.ReadIndex || op.kind == replica.Renew || op.kind == replica.Remaining
-	if asksQuorum && err == nil {
+	isAboutLease := op.kind == replica.Renew || op.kind == replica.Remaining
+	if (isAboutLease || op.kind == replica.ReadIndex) && err == nil {
 		h.checkConfirmed("a call", op.origin.at)
 	}
 	if op.kind == replica.Reconfigure && err == nil {

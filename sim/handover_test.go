@@ -252,7 +252,8 @@ func TestHandOverUnderFaults(t *testing.T) {
 			w.checkRecovery(true)
 		}
 		if w.Err() != nil {
-			t.Fatalf("%v\nrerun: go test ./sim -run TestHandOverUnderFaults -sim.seed=%d -sim.trace", w.Err(), seed)
+			t.Fatalf("%v\nrerun: go test ./sim -run TestHandOverUnderFaults -sim.seed=%d -sim.trace",
+				w.Err(), seed)
 		}
 		m.verify(t)
 	}

@@ -87,8 +87,8 @@ func TestMutants(t *testing.T) {
 	}
 }
 
-// find looks for the active bug. Every scenario that lists it must fail. If there is none, a seed
-// or another scenario must fail.
+// find looks for the active bug. Every scenario that lists it must fail from some starting state.
+// If there is none, a seed or another scenario must fail.
 func find(t *testing.T, b mutant.Bug) {
 	listed := false
 	for _, s := range scenarios {
@@ -96,7 +96,7 @@ func find(t *testing.T, b mutant.Bug) {
 			continue
 		}
 		listed = true
-		if why := fails(s.run); why != "" {
+		if why := failsFromAnyStart(s); why != "" {
 			t.Logf("scenario %q: %.150s", s.id, why)
 		} else {
 			t.Errorf("scenario %q does not notice that %s", s.id, b.Description)
@@ -113,6 +113,16 @@ func find(t *testing.T, b mutant.Bug) {
 		t.Fatalf("no seed and no scenario notices that %s", b.Description)
 	}
 	t.Logf("%.150s", why)
+}
+
+// failsFromAnyStart returns the first failure of a scenario from one of the starting states, or "".
+func failsFromAnyStart(s scenario) string {
+	for n, start := range starts {
+		if why := fails(func(t testing.TB) { s.run(trial{t, n, 1}) }); why != "" {
+			return start.name + ": " + why
+		}
+	}
+	return ""
 }
 
 // firstFailingSeed describes the first seed that fails. It returns "" if all pass.

@@ -24,8 +24,10 @@ func (s *script) requireRepair(hosts ...*Host) {
 	s.t.Helper()
 	for _, h := range hosts {
 		s.await("service", h.m.Serving)
-		if got := len(h.keys.spaces); got != 1 {
-			s.t.Fatalf("server %d has %d key spaces, want 1", h.id, got)
+		for dir := range h.keys.spaces {
+			if err := h.keys.verify(dir); err != nil {
+				s.t.Fatalf("server %d has kept damaged keys, want none: %v", h.id, err)
+			}
 		}
 	}
 }

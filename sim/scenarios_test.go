@@ -126,7 +126,9 @@ var crashRounds uint64 = 5
 func crashAtEveryChange(prepare func(*script) *Host) func(testing.TB) {
 	return func(t testing.TB) {
 		for round := range variants(t, crashRounds) {
-			untilNoFault(t, 5, func(point int) bool { return crashAt(t, prepare, point, int(round)) })
+			untilNoFault(t, 5, func(point int) bool {
+				return crashAt(t, prepare, point, int(round))
+			})
 		}
 	}
 }
@@ -687,7 +689,7 @@ var scenarios = []scenario{
 	{"a damaged snapshot", newestSnapshotIsCorrupt, []string{"CorruptSnapshotLoaded"}},
 	{"ZOOKEEPER-3642: a damaged snapshot of the leader", replacedHistoryIsNotLoaded, []string{"OldHistoryKept"}},
 	{"the current epoch after a restart", currentEpochSurvivesRestart, []string{"CurrentEpochNotWritten"}},
-	{"watches after a move", watchesAfterMove, nil},
+	{"watches after a move", watchesAfterMove, []string{"OldEventRepeated"}},
 	{"many watches", manyWatches, []string{"WatchTriggersTwice"}},
 	{"a sync in an epoch without transactions", syncInAnEpochWithoutTransactions, nil},
 }

@@ -48,7 +48,7 @@ func newStoppedScript(t testing.TB, seed uint64, change func(o *Options)) *scrip
 	return s
 }
 
-// traceOnFailure shows the last events if the test fails. That costs time, so a flag must ask for it.
+// traceOnFailure shows the last events if the test fails. That costs time, so it needs -sim.trace.
 func (w *World) traceOnFailure(t testing.TB) {
 	if !*traceFlag {
 		return

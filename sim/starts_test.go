@@ -8,6 +8,7 @@ import (
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/mutant"
+	"zebu/proto"
 	"zebu/replica"
 )
 
@@ -41,31 +42,52 @@ func (s *script) electTwice() {
 // returnToLeader breaks the link of each learner in turn.
 func (s *script) returnToLeader() {
 	for _, h := range s.others(s.currentLeader()) {
-		changes := h.roleChanges
-		s.breakLink(h)
-		s.await("its return", func() bool { return h.roleChanges > changes && s.allServing() })
+		s.reconnect(h)
 	}
 }
 
-// sendSnapshots gives each server its state from a snapshot. It gets that from the leader if the
-// others can do without its disk, and otherwise from its own files.
+func (s *script) reconnect(h *Host) {
+	changes := h.roleChanges
+	s.breakLink(h)
+	s.await("its return", func() bool { return h.roleChanges > changes && s.isSettled() })
+}
+
+// sendSnapshots replaces the state of each running server with a leader's snapshot. A server
+// without which there is no leader restarts from its own snapshot instead.
 func (s *script) sendSnapshots() {
-	leader := s.currentLeader()
-	for _, h := range append(s.others(leader), leader) {
-		s.await("its log", s.isSettled)
-		h.store.Log().Roll()
-		if _, err := h.history.Snapshot(h.rep.Image()); err != nil {
-			s.t.Fatal(err)
+	first := s.currentLeader()
+	for _, h := range append(s.others(first), first) {
+		if !hasQuorum(s.config, ids(s.others(h))) {
+			s.restartFromSnapshot(h)
+			continue
 		}
-		h.Crash(false)
-		if s.canLoseDisk(h) {
-			h.LoseDisk()
+		if h.leads() {
+			mayLead := func(o *Host) bool { return o != h && canLead(s.config, o.id) }
+			s.makeLeader(s.hosts[slices.IndexFunc(s.hosts, mayLead)])
 		}
-		h.start()
-		s.await("service", func() bool { return s.allServing() && !h.lost && votes(h) })
-		h.diskReplaced = false
+		installed := s.check.counts["snapshots installed"]
+		s.hooks.packet = func(_ *Host, p *proto.QuorumPacket) {
+			if p.Type == proto.PacketAckEpoch { // as from a server that needs a snapshot
+				p.Zxid, p.Data = -1, proto.AppendInt32(nil, -1)
+			}
+		}
+		s.reconnect(h)
+		s.hooks.packet = nil
+		if s.check.counts["snapshots installed"] == installed {
+			s.t.Fatalf("server %d has got no snapshot, want one", h.id)
+		}
 	}
-	s.makeLeader(leader)
+	s.makeLeader(first)
+}
+
+func (s *script) restartFromSnapshot(h *Host) {
+	h.store.Log().Roll()
+	if _, err := h.history.Snapshot(h.rep.Image()); err != nil {
+		s.t.Fatal(err)
+	}
+	h.Crash(false)
+	h.start()
+	s.await("service", s.isSettled)
 }
 
 // makeLeader transfers the leadership to h.
