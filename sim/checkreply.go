@@ -160,6 +160,10 @@ func (c *checker) checkWriteReply(
 		c.w.recordFailure("client %d: %v became %s, but must come after %s",
 			cl.index, r.op, lazyZxid(z), lazyZxid(max(r.minZxid, cl.lastWrite)))
 	}
+	if x.refusal != proto.OK { // the end or the move of its session closes a connection before
+		c.w.recordFailure("client %d: %v is refused with %v on a connection that is in use",
+			cl.index, r.op, x.refusal)
+	}
 	cl.lastWrite = z
 	cl.sequentialNodes = append(cl.sequentialNodes, x.created...)
 	switch {
