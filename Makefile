@@ -5,8 +5,10 @@ GOLANGCI ?= $(shell command -v golangci-lint 2>/dev/null || echo $(shell $(GO) e
 FUZZTIME ?= 10s
 
 # All targets compile with the settings of a release, so that they share Go's build cache.
+# The linker drops the debug information anyway, and the compiler is a sixth faster without it.
 export CGO_ENABLED := 0
-export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+OUR_FLAGS = -trimpath -gcflags=zebu/...=-dwarf=false
+export GOFLAGS := $(filter-out $(OUR_FLAGS),$(shell $(GO) env GOFLAGS)) $(OUR_FLAGS)
 
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
@@ -15,7 +17,7 @@ MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/di
 .PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean help
 
 build: ## build bin/zebu
-	$(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
+	GOGC=400 $(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
 
 run: build ## build and start a server on 127.0.0.1, with its data in ./zebu-data
 	bin/zebu server

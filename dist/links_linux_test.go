@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 )
 
@@ -81,6 +82,7 @@ func TestScriptsOfRootFollowNoForeignLink(t *testing.T) {
 }
 
 func TestStartFollowsOrdinaryLinks(t *testing.T) {
+	level.NeedAll(t)
 	for _, c := range []struct {
 		link, target string
 		owner        int

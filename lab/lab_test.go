@@ -39,7 +39,7 @@ func digest(t *testing.T, r *Run) [sha256.Size]byte {
 
 // TestSameSeedSameRun runs every scenario twice, in parallel with the other scenarios.
 func TestSameSeedSameRun(t *testing.T) {
-	for _, sc := range Scenarios() {
+	for _, sc := range level.Cases(Scenarios(), len(Scenarios())-1) {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()
 			for _, p := range Protocols() {

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"zebu/internal/dev/level"
 	"zebu/proto"
 )
 
@@ -344,6 +345,7 @@ func (m *watchModel) step() {
 // TestWatchModel does random operations, lets all watches catch up, and checks what each has
 // received.
 func TestWatchModel(t *testing.T) {
+	level.NeedAll(t)
 	seen := map[string]int{}
 	for seed := range uint64(120) {
 		m := newWatchModel(t, seed)

@@ -9,6 +9,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"zebu/internal/dev/level"
 )
 
 func numberedKey(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
@@ -16,6 +18,7 @@ func numberedKey(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
 // TestLargeRanges compares ranges over many leaves with reads of single keys, which use neither
 // the counts of nodes nor scans.
 func TestLargeRanges(t *testing.T) {
+	level.NeedAll(t)
 	const keys = 24 * maxNodeKeys
 	g := rand.New(rand.NewPCG(1, 2))
 	s := newTestStore(t, Options{})

@@ -33,7 +33,7 @@ func (r *recorder) Helper()                   {}
 func (r *recorder) Log(...any)                {}
 func (r *recorder) Logf(string, ...any)       {}
 func (r *recorder) Cleanup(f func())          { r.cleanups = append(r.cleanups, f) }
-func (r *recorder) Skip(...any)               { runtime.Goexit() }
+func (r *recorder) SkipNow()                  { runtime.Goexit() }
 func (r *recorder) Failed() bool              { return r.why != "" }
 func (r *recorder) Error(args ...any)         { r.fail(fmt.Sprint(args...)) }
 func (r *recorder) Errorf(f string, a ...any) { r.fail(fmt.Sprintf(f, a...)) }

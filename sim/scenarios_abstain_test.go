@@ -29,7 +29,7 @@ func emptiedServerIsNoSupporter(t testing.TB) {
 // The first transaction of an ensemble reaches only its leader, and the others begin an epoch
 // without it. They then look like servers whose logs were removed, but must vote.
 func firstTransactionIsNeverCommitted(t testing.TB) {
-	needsNewEnsemble(t, "it is about the first transaction")
+	needsNewEnsemble(t) // it is about the first transaction
 	for _, etcdFlags := range []bool{false, true} {
 		s := newStoppedScript(t, 1, func(o *Options) {
 			if etcdFlags {

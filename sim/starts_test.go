@@ -136,9 +136,9 @@ func (s *script) isSettled() bool {
 }
 
 // needsNewEnsemble skips a scenario unless it begins with a new ensemble.
-func needsNewEnsemble(t testing.TB, why string) {
+func needsNewEnsemble(t testing.TB) {
 	if trialOf(t).start > 0 {
-		t.Skip(why)
+		t.SkipNow()
 	}
 }
 

@@ -97,6 +97,7 @@ func (s *server) attemptStart(arm func(bool)) string {
 }
 
 func TestEachOperationOfAStartFailsOnce(t *testing.T) {
+	level.NeedAll(t)
 	for name, tt := range map[string]struct {
 		prepare func(*server)
 		keys    string
@@ -104,9 +105,6 @@ func TestEachOperationOfAStartFailsOnce(t *testing.T) {
 		"first": {func(s *server) { s.must(os.MkdirAll(s.path(), 0o755)) }, ""},
 		"again": {func(s *server) { s.run("a", "snapshot", "b") }, "a b"},
 	} {
-		if level.Short() && name != "first" {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newServer(t, false)
@@ -118,6 +116,7 @@ func TestEachOperationOfAStartFailsOnce(t *testing.T) {
 }
 
 func TestEachOperationOfAnInstallFailsOnce(t *testing.T) {
+	level.NeedAll(t)
 	t.Parallel()
 	data, z := leadersSnapshot(t)
 	s := newServer(t, true)

@@ -14,6 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/dev/level"
 	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/replica"
@@ -105,6 +106,7 @@ func (m testMember) files(dirs ...string) map[string]string {
 
 // TestInterrupted ends a recovery after each step in turn, and runs it again.
 func TestInterrupted(t *testing.T) {
+	level.NeedAll(t)
 	killed := errors.New("killed")
 	for _, dynamic := range []bool{false, true} {
 		for steps, done := 0, false; !done; steps++ {

@@ -37,14 +37,17 @@ packages() {
     sed "s|^$("$GO" list -m)|.|")
 }
 
+# The short level leaves out these packages: those that need peers, and tools that only they use.
+later='^\./(interop/.*|bench|internal/dev/(browser|failover|peers|releasecheck|typecheck|vuln))$'
+
 short_packages() {
-  packages | grep -v '^\./interop/'
+  packages | grep -vE "$later"
 }
 
 # concurrent_packages prints those whose code or tests start a goroutine. The simulator and the lab
 # run independent seeds in theirs, and bench is a tool for measurements.
 concurrent_packages() {
-  for package in $(short_packages | grep -vxE '\./(sim|lab|bench)'); do
+  for package in $(packages | grep -vxE '\./(sim|lab|bench|interop/.*)'); do
     if grep -qE '^[[:space:]]*go |\.Go\(|AfterFunc\(' "$package"/*.go; then
       echo "$package"
     fi
@@ -106,7 +109,7 @@ rest)
   export ZEBU_TESTS=all
   timeout=35m skip=''
   compute_beside 'Short|Cases|NeedAll'
-  go_test -p=2 $(packages | grep '^\./interop/' | grep -vE '/(packages|platforms)$')
+  go_test -p=2 $(packages | grep -E "$later" | grep -vE '/(packages|platforms)$')
   test_further 'Short|Cases|NeedAll' $(short_packages | grep -vE "$computing")
   for module in "$@"; do
     (cd "$module" && go_test -mod=mod ./... && exit "$status") || status=1

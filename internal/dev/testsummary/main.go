@@ -84,8 +84,9 @@ func (s *summary) add(e event) {
 		}
 	case e.Test == "":
 	case e.Action == "skip":
-		reason := cmp.Or(s.lastLog[name], "no reason is given")
-		if !strings.HasPrefix(reason, level.SkipPrefix) {
+		// A test that lacks something says what. Without a message, it is a case that does not apply.
+		reason := s.lastLog[name]
+		if reason != "" && !strings.HasPrefix(reason, level.SkipPrefix) {
 			s.lacking[reason] = append(s.lacking[reason], name)
 		}
 	case e.Action == "pass", e.Action == "fail":

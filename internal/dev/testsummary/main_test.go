@@ -25,6 +25,7 @@ func TestSummary(t *testing.T) {
 	add("Test0/parallel", "fail", "", 9.5)
 	add("", "pass", "", 100)
 	skip("TestLater", level.SkipPrefix+"all")
+	add("TestDoesNotApply", "skip", "", 0)
 	skip("TestB", "needs root")
 	skip("TestA", "needs root")
 	skip("TestC/part", "openssl is missing")

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/level"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
@@ -50,6 +51,7 @@ func (s *site) outcome(before, after *Member, err error) string {
 }
 
 func TestMemberOrCopy(t *testing.T) {
+	level.NeedAll(t)
 	const (
 		force    = " --force-new-cluster"
 		renamed  = " --name=other --advertise-client-urls=http://b:1"

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"zebu/conf"
+	"zebu/internal/dev/level"
 	"zebu/internal/tool/doctor"
 	"zebu/internal/tool/statusreport"
 	"zebu/internal/tool/ui"
@@ -73,6 +74,7 @@ func (m *simulated) kill(point int, o Options) (wasKilled bool) {
 }
 
 func TestKilledAtEachStep(t *testing.T) {
+	level.NeedAll(t)
 	for variant := range 8 {
 		killed, next := Options{Undo: variant&1 != 0}, Options{Undo: variant&2 != 0}
 		reboots := variant&4 != 0
