@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -13,14 +14,8 @@ import (
 var seedsFlag = flag.Uint64("lab.seeds", 0, "how many random scenarios the tests run; 0 leaves it to the level")
 
 // randomSeeds returns how many random scenarios a test runs under each protocol.
-func randomSeeds(short bool) uint64 {
-	switch {
-	case *seedsFlag > 0:
-		return *seedsFlag
-	case short:
-		return 1
-	}
-	return 5
+func randomSeeds() uint64 {
+	return cmp.Or(*seedsFlag, 5)
 }
 
 // randomScenario creates a scenario with many random faults, all of which end before the scenario
@@ -66,7 +61,8 @@ func randomScenario(seed uint64) string {
 // TestRandomFaults checks that no protocol violates its guarantees under random faults. When the
 // faults have ended, all servers must serve and agree.
 func TestRandomFaults(t *testing.T) {
-	for seed := uint64(1); seed <= randomSeeds(level.Short()); seed++ {
+	level.NeedAll(t)
+	for seed := uint64(1); seed <= randomSeeds(); seed++ {
 		sc, err := ParseScenario("random", randomScenario(seed))
 		if err != nil {
 			t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/sys/exit"
 )
 
@@ -16,6 +17,7 @@ func runSim(t *testing.T, args ...string) (string, error) {
 // TestSimSeed checks that a seed gives the same run every time, that --noise and --faults change
 // the run, and that a range of seeds passes.
 func TestSimSeed(t *testing.T) {
+	level.NeedAll(t)
 	hash := regexp.MustCompile(`hash [0-9a-f]{16}`)
 	a, err := runSim(t, "--seed", "7")
 	if err != nil {

@@ -53,6 +53,7 @@ func (s *server) install(data []byte, z proto.Zxid) error {
 // TestKillDuringInstall ends a member before each change of its files in turn. It must then start
 // with its old tree and its old keys, or with the leader's tree and the leader's keys.
 func TestKillDuringInstall(t *testing.T) {
+	level.NeedAll(t)
 	data, z := leadersSnapshot(t)
 	for name, tt := range map[string]struct {
 		steps   []string
@@ -63,9 +64,6 @@ func TestKillDuringInstall(t *testing.T) {
 		"at the same zxid":  {steps: []string{"old", "znode", "znode", "znode"}},
 		"ahead":             {steps: []string{"old", "epoch", "snapshot", "znode"}},
 	} {
-		if level.Short() && name != "ahead" {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newServer(t, true)

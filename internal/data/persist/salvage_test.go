@@ -239,15 +239,12 @@ func TestMemberWithPeersDoesNotSalvage(t *testing.T) {
 
 // TestKillDuringSalvage ends the server before each change of its files in turn.
 func TestKillDuringSalvage(t *testing.T) {
+	level.NeedAll(t)
 	prepared := newServer(t, false)
 	prepared.run(append([]string{"fill a", "fill b"}, enableAuth...)...)
 	prepared.damageValue("a")
 	prepared.followAccept(prepared.requireRefusal(`the keys ["a"]`))
-	step := 1
-	if level.Short() {
-		step = 3
-	}
-	for changes, finished := 0, false; !finished; changes += step {
+	for changes, finished := 0, false; !finished; changes++ {
 		s := newServer(t, false)
 		s.must(copyAll(prepared.dataDir, s.dataDir))
 		left := changes

@@ -11,6 +11,7 @@ import (
 )
 
 func TestSearches(t *testing.T) {
+	level.NeedAll(t)
 	searches := small
 	if level.Long() {
 		searches = slices.Concat(small, large)
