@@ -112,7 +112,7 @@ mutants: ## put known bugs back, and check that the tests find them
 
 # Draws mechanical mutations, and reports which of them the tests notice; see sim/README.md.
 mutations: ## draw mechanical bugs, and report which ones the tests find
-	$(GO) run ./internal/dev/mutant/measure $(FLAGS)
+	ZEBU_TESTS=$${ZEBU_TESTS:-all} $(GO) run ./internal/dev/mutant/measure $(FLAGS)
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
 etcd-suites: ## run etcd's own tests

@@ -58,7 +58,7 @@ func TestCorrectServersDiverge(t *testing.T) {
 // and recover.
 func TestRandomAndByzantineFaults(t *testing.T) {
 	level.NeedAll(t)
-	for seed := uint64(1); seed <= randomSeeds(); seed++ {
+	for seed := uint64(1); seed <= *randomSeeds; seed++ {
 		text := fmt.Sprintf("servers 4\nat 200ms %s server %d", byzantineFaults[seed%3], 1+seed%4)
 		sc, err := ParseScenario("random", randomScenario(seed)+text)
 		if err != nil {

@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -11,12 +10,7 @@ import (
 	"zebu/internal/dev/level"
 )
 
-var seedsFlag = flag.Uint64("lab.seeds", 0, "how many random scenarios the tests run; 0 leaves it to the level")
-
-// randomSeeds returns how many random scenarios a test runs under each protocol.
-func randomSeeds() uint64 {
-	return cmp.Or(*seedsFlag, 5)
-}
+var randomSeeds = flag.Uint64("lab.seeds", 5, "how many random scenarios run under each protocol")
 
 // randomScenario creates a scenario with many random faults, all of which end before the scenario
 // does.
@@ -62,7 +56,7 @@ func randomScenario(seed uint64) string {
 // faults have ended, all servers must serve and agree.
 func TestRandomFaults(t *testing.T) {
 	level.NeedAll(t)
-	for seed := uint64(1); seed <= randomSeeds(); seed++ {
+	for seed := uint64(1); seed <= *randomSeeds; seed++ {
 		sc, err := ParseScenario("random", randomScenario(seed))
 		if err != nil {
 			t.Fatal(err)

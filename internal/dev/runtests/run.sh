@@ -44,11 +44,17 @@ short_packages() {
   packages | grep -vE "$later"
 }
 
-# concurrent_packages prints those whose code or tests start a goroutine. The simulator and the lab
-# run independent seeds in theirs, and bench is a tool for measurements.
+# The race detector leaves out these packages. Those of sim, lab, bench and interop share nothing of
+# the server. The tests of server and daemon run the goroutines of persist and cmd/zebu. In recipes,
+# it would report go-zookeeper/zk 1.0.4, which reads its last zxid without a lock at a reconnection.
+not_raced='\./(sim|lab|bench|interop.*|internal/data/persist|cmd/zebu|recipes)'
+
+# concurrent_packages prints those that start goroutines, and those with locks whose tests do.
 concurrent_packages() {
-  for package in $(packages | grep -vxE '\./(sim|lab|bench|interop/.*)'); do
-    if grep -qE '^[[:space:]]*go |\.Go\(|AfterFunc\(' "$package"/*.go; then
+  starts='^[[:space:]]*go |\.Go\(|AfterFunc\('
+  for package in $(packages | grep -vxE "$not_raced"); do
+    if grep -qE --exclude='*_test.go' "$starts|^	\"sync(/atomic)?\"" "$package"/*.go &&
+      grep -qE "$starts" "$package"/*.go; then
       echo "$package"
     fi
   done
