@@ -60,7 +60,7 @@ func TestPageShowsTheExamples(t *testing.T) {
 
 // TestFromAnotherModule makes a module of the page's lines for go.mod and its first example.
 func TestFromAnotherModule(t *testing.T) {
-	level.NeedAll(t)
+	level.NeedLong(t) // it compiles zebu again
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos/kdctest"
@@ -154,7 +155,10 @@ func TestMalformedQuotas(t *testing.T) {
 // (CVE-2026-115448).
 func TestDeepTree(t *testing.T) {
 	t.Parallel()
-	const depth = 6000
+	depth := 1000
+	if level.Long() {
+		depth = 6000
+	}
 	admin := nextPort(t)
 	s := startZebu(t, "admin.enableServer=true", "admin.serverAddress=127.0.0.1",
 		fmt.Sprint("admin.serverPort=", admin), "admin.snapshot.enabled=true",

@@ -215,6 +215,7 @@ const copyNodes = 20_000
 // TestCopyRoundTrip copies a tree from Apache ZooKeeper to zebu and back to another path. One copy
 // is interrupted, and one loses its connection. Then the test changes the copy and repairs it.
 func TestCopyRoundTrip(t *testing.T) {
+	level.NeedLong(t)
 	t.Parallel()
 	factories := peertest.BothFactories(t)
 	var servers [2]*peers.Server

@@ -140,6 +140,7 @@ func checkWithOpenSSL(t *testing.T, s *tlsServer) {
 // ZooKeeper's guide, the certificate is self-signed and in the trust store. One port accepts TLS
 // and plain text.
 func TestJavaKeyStores(t *testing.T) {
+	level.NeedLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for _, args := range []string{

@@ -42,12 +42,12 @@ func TestDataDirectory(t *testing.T) {
 		old              bool
 	}{
 		{"", "torn", false},
-		{"", "stopped", false},
 		{"gz", "killed", false},
+		{"", "stopped", false},
 		{"snappy", "torn-zeros", false},
 		{"", "killed", true},
 	}
-	for _, c := range level.Cases(trips, 3) {
+	for _, c := range level.Cases(trips, 1) {
 		from := peers.Factory(factories[0])
 		if c.old {
 			from = peertest.Apache38(t)

@@ -26,7 +26,7 @@ func TestObserverMasters(t *testing.T) {
 		{"zebu", "zebu", "3.9", "3.9+o"},
 		{"3.9", "3.9", "zebu", "zebu+o"},
 	}
-	for _, kinds := range level.Cases(combinations, 2) {
+	for _, kinds := range level.Cases(combinations, 1) {
 		t.Run(strings.Join(kinds, "_"), func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)

@@ -17,7 +17,7 @@ import (
 func TestOracle(t *testing.T) {
 	t.Parallel()
 	pairs := [][]string{{"zebu", "zebu"}, {"zebu", "3.9"}, {"3.9", "zebu"}}
-	for _, kinds := range level.Cases(pairs, 2) {
+	for _, kinds := range level.Cases(pairs, 1) {
 		t.Run(kinds[0]+"_"+kinds[1], func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)

@@ -34,7 +34,7 @@ func TestMixedReconfiguration(t *testing.T) {
 		{[]string{"zebu", "3.8", "zebu"}, "zebu"},
 		{[]string{"3.8", "zebu", "3.8"}, "3.9"},
 	}
-	for _, c := range level.Cases(ensembles, 2) {
+	for _, c := range level.Cases(ensembles, 1) {
 		t.Run(strings.Join(c.kinds, "_")+"_and_"+c.joiner, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, c.kinds...)
