@@ -167,9 +167,10 @@ func winnerWithoutQuorum(t testing.TB) {
 
 // The quorum port of the leader is blocked, and the next leader needs the vote of a server without
 // heartbeats. That server tries to connect for all of initLimit. When it gives up, the third server
-// must be there to vote with it. With ZooKeeper's timing on all servers, a leader is found too.
+// must be there to vote with it. If no server has heartbeats, they may elect the blocked one again
+// and again, as ZooKeeper does.
 func blockedPortBesidePlainVoter(t testing.TB) {
-	for _, plain := range []uint64{slowFailover, 1 << 1, 1 << 2} {
+	for _, plain := range []uint64{1 << 1, 1 << 2} {
 		for seed := range uint64(2) {
 			s := newScript(t, seed, func(o *Options) {
 				o.Tick, o.SyncLimit, o.InitLimit, o.SessionTimeout = 1000, 5, 20, 30_000
