@@ -120,6 +120,7 @@ type rig struct {
 
 	token    string // for the next call
 	metadata []string
+	response []byte // the last one of callGRPC
 
 	conn     *grpc.ClientConn
 	goClient *clientv3.Client
@@ -210,11 +211,11 @@ func (g *rig) callGRPC(k *callKind) error {
 	message := g.encode(k)
 	_ = stream.SendMsg(&message) // RecvMsg returns the error
 	_ = stream.CloseSend()
-	if err := stream.RecvMsg(&message); err != nil || k.method != watchMethod {
+	if err := stream.RecvMsg(&g.response); err != nil || k.method != watchMethod {
 		return err
 	}
 	var created pb.WatchResponse
-	if err := created.Unmarshal(message); err != nil || !created.Canceled {
+	if err := created.Unmarshal(g.response); err != nil || !created.Canceled {
 		return err
 	}
 	return errors.New(created.CancelReason)

@@ -147,3 +147,23 @@ func TestUnreadStalled(t *testing.T) {
 		t.Errorf("a request whose connection is closed: %v", err)
 	}
 }
+
+func TestAnswerAboveTheLimitTakesAllOfIt(t *testing.T) {
+	u, c := clients(t, 1000, 1)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // so that it cannot wait
+	if err := c[0].take(ctx, 5000); err != nil || u.used != 1000 {
+		t.Errorf("got %v and %d used bytes, want no error and 1000", err, u.used)
+	}
+}
+
+func TestClientThatReadsAPieceIsNotStalled(t *testing.T) {
+	_, c := clients(t, 1000, 1)
+	c[0].tryTake(500)
+	before := time.Now().Add(-time.Minute)
+	c[0].moved = before
+	progress{&reservation{conn: c[0]}}.Put(nil)
+	if got := c[0].moved; !got.After(before) {
+		t.Errorf("got the last progress at %v, want a later one", got)
+	}
+}

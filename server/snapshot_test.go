@@ -2,8 +2,10 @@ package server
 
 import (
 	"testing"
+	"time"
 
 	"zebu/conf"
+	"zebu/server/internal/zktest"
 )
 
 func TestLargeTreeNeedsOneToTwoTimesItsSizeInLog(t *testing.T) {
@@ -32,5 +34,42 @@ func TestSnapshotIsDue(t *testing.T) {
 		if got := trigger.due(c.txns, c.logged, c.size); got != c.due {
 			t.Errorf("%s: due is %t", name, got)
 		}
+	}
+}
+
+// A snapshot that replaces a damaged file must be newer than one that is already being written.
+func TestSnapshotStaysWantedWhileAnotherIsWritten(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, zktest.Config(t))
+	s.snapshots.mu.Lock() // as while a snapshot is written
+	defer s.snapshots.mu.Unlock()
+	s.snapshots.wanted.Store(true)
+	s.loop.do(func(loopState) { s.loop.maybeSnapshot(0, 0) })
+	if !s.snapshots.wanted.Load() {
+		t.Error("got no wanted snapshot, want one after the present snapshot")
+	}
+}
+
+// The loop may have stopped taking writes until the snapshot is written.
+func TestFinishedSnapshotWakesTheLoop(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, zktest.Config(t))
+	woken := s.loop.in.Woken()
+	for round := range 2 {
+		s.snapshots.mu.Lock() // wait for the snapshot before
+		s.loop.do(func(loopState) { // the loop is here, so it cannot take the signal
+			select {
+			case <-woken:
+			default:
+			}
+			s.snapshots.wanted.Store(true)
+			s.snapshots.mu.Unlock()
+			s.loop.maybeSnapshot(0, 0)
+			select {
+			case <-woken:
+			case <-time.After(zktest.Timeout):
+				t.Errorf("round %d: got no signal for the loop, want one", round)
+			}
+		})
 	}
 }
