@@ -31,6 +31,10 @@ func TestJavaEnvThatNeedsAShell(t *testing.T) {
 		t.Errorf("config get: %s", out)
 	}
 
+	// Go test repeats a test if a file has changed that the test itself has looked at.
+	if _, err := os.Stat("../../dist/zkEnv.sh"); err != nil {
+		t.Fatal(err)
+	}
 	const variable = "ZEBU_SOURCED_DIR"
 	script := exec.Command("bash", "-c", ". ../../dist/zkEnv.sh; printenv "+variable)
 	script.Env = append(os.Environ(), "ZOOBINDIR=.", "ZOOCFGDIR="+dir)

@@ -93,7 +93,7 @@ func TestMixedTLS(t *testing.T) {
 		{"3.9 3.9 zebu zebu+o", "TLSv1.3"},
 		{"zebu 3.9 zebu zebu+o", "TLSv1.2"},
 	}
-	for _, tt := range level.Cases(cases, 0) {
+	for _, tt := range level.Cases(cases, 1) {
 		t.Run(tt.kinds, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, strings.Fields(tt.kinds)...)
