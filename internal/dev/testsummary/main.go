@@ -84,7 +84,7 @@ func (s *summary) add(e event) {
 		}
 	case e.Test == "":
 	case e.Action == "skip":
-		// A test that lacks something says what. Without a message, it is a case that does not apply.
+		// A test that lacks something says what. A case that does not apply has no message.
 		reason := s.lastLog[name]
 		if reason != "" && !strings.HasPrefix(reason, level.SkipPrefix) {
 			s.lacking[reason] = append(s.lacking[reason], name)

@@ -85,7 +85,8 @@ func (t *test) measure() error {
 	}
 	began := time.Now()
 	if out, err := t.run(10*time.Minute, mutant.ReachedVariable+"="+t.reached); err != nil {
-		fmt.Printf("%s %s fails without a mutation, and is left out: %v\n%s", t.dir, t.name, err, out)
+		fmt.Printf("%s %s fails without a mutation, and is left out: %v\n%s",
+			t.dir, t.name, err, out)
 		return nil
 	}
 	t.took = time.Since(began)
