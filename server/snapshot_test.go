@@ -56,7 +56,7 @@ func TestFinishedSnapshotWakesTheLoop(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	woken := s.loop.in.Woken()
 	for round := range 2 {
-		s.snapshots.mu.Lock() // wait for the snapshot before
+		s.snapshots.mu.Lock()       // wait for the snapshot before
 		s.loop.do(func(loopState) { // the loop is here, so it cannot take the signal
 			select {
 			case <-woken:

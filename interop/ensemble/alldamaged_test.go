@@ -74,18 +74,20 @@ func TestRecoveryPageAdvice(t *testing.T) {
 		return
 	}
 	m := all[2]
-	m.await("zebu cli create -s /node; set -- /var/lib/zebu/version-2/snapshot.*; test $# -gt 3")
+	m.await("zebu cli create -s /node; set -- $logs/version-2/log.*; test $# -gt 3")
 	for _, member := range all {
 		member.run("systemctl stop zebu")
 	}
 	m.run("tar cPf saved.tar /var/lib/zebu $logs /etc/zebu")
-	m.run("data=/var/lib/zebu/version-2; snapshots=($data/snapshot.*)")
-	m.run("txnlogs=($logs/version-2/log.*)")
+	m.run("data=/var/lib/zebu/version-2; txnlogs=($logs/version-2/log.*)")
+	// These are the snapshots after the first log. An election may add others before its end.
+	m.run("later=(); second=0x${txnlogs[1]##*.}")
+	m.run("for f in $data/snapshot.*; do ((0x${f##*.} < second)) || later+=($f); done")
 
 	const loseVolume = "rm -r $logs/version-2"
 	// Only the first and the last log stay, and the invalid snapshot lies between them.
-	const damageBetweenLogs = "truncate -s 50 ${snapshots[2]}; " +
-		"rm ${snapshots[@]:3} ${txnlogs[@]:1:${#txnlogs[@]}-2}"
+	const damageBetweenLogs = "truncate -s 50 ${later[0]}; " +
+		"rm ${later[@]:1} ${txnlogs[@]:1:${#txnlogs[@]}-2}"
 	const trustEmpty = "rm -f $data/snapshot.*; echo snapshot.trust.empty=true >>/etc/zebu/zoo.cfg"
 	table := section(t, "recovery.md", "Find the damage")
 	for _, c := range []struct {
@@ -97,7 +99,7 @@ func TestRecoveryPageAdvice(t *testing.T) {
 			{"there were transaction logs", "rm $data/logged"},
 		}},
 		{damageBetweenLogs, []recoveryAdvice{
-			{"is invalid, and without it the history ends", "rm ${snapshots[2]} ${txnlogs[-1]}"},
+			{"is invalid, and without it the history ends", "rm ${later[0]} ${txnlogs[-1]}"},
 		}},
 		{"truncate -s 50 $data/snapshot.*", []recoveryAdvice{
 			{"no valid snapshot", trustEmpty},
