@@ -3,6 +3,7 @@ package ensemble
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -130,16 +131,32 @@ func hasLogged(m *peertest.Member, t *testing.T, text string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range names {
-		b, err := os.ReadFile(n)
+	return slices.ContainsFunc(names, func(name string) bool {
+		return bytes.Contains(readWrittenPart(t, name), []byte(text))
+	})
+}
+
+// readWrittenPart reads a log up to its preallocated zeros. To read those of all logs can take a
+// busy machine longer than followers wait for a silent leader.
+func readWrittenPart(t *testing.T, name string) []byte {
+	t.Helper()
+	file, err := os.Open(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	zeros := make([]byte, 64<<10)
+	var written bytes.Buffer
+	for !bytes.HasSuffix(written.Bytes(), zeros) {
+		_, err := io.CopyN(&written, file, int64(len(zeros)))
+		if err == io.EOF {
+			break
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if bytes.Contains(b, []byte(text)) {
-			return true
-		}
 	}
-	return false
+	return written.Bytes()
 }
 
 // hasSnapshot reports whether a member has a snapshot of more than size bytes.
