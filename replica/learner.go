@@ -19,6 +19,9 @@ type learnerRole struct {
 
 	master      *zab.ObserverMaster // nil unless this follower serves observers
 	toObservers []zab.Message       // the leader's answers about their session leases
+	// endedMaster is the master after the end of the role. The leader's last answers are delivered
+	// after that, and only the master knows which of them are for observers.
+	endedMaster *zab.ObserverMaster
 
 	// What the leader has been told.
 	askedKeeper bool // the question which servers speak Keeper's dialect
@@ -92,6 +95,9 @@ func (l *learnerRole) forward(p *proto.QuorumPacket, clients *conns.Table) {
 // the commits.
 func (m *Member) handleFromLeader(x exclusive, d *zab.Delivery) {
 	p, master := &d.Packet, m.master()
+	if master == nil && m.learner != nil {
+		master = m.learner.endedMaster
+	}
 	switch p.Type {
 	case proto.PacketTransfer:
 		if successor, err := proto.DecodeSuccessor(p.Data); err == nil {

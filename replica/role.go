@@ -174,8 +174,8 @@ func (m *Member) endRole(err error) {
 		// It could not pass its history on, and would win again. The others may do without it.
 		m.electionTimer.abstainUntil = m.now() + m.o.Timing.Tick*proto.Millis(m.o.Timing.InitLimit)
 	}
-	if m.learner != nil {
-		m.learner.master = nil
+	if master := m.master(); master != nil {
+		m.learner.master, m.learner.endedMaster = nil, master
 	}
 	if errors.Is(err, zab.ErrLeadershipTransferred) {
 		m.leader.transferComplete = true

@@ -35,3 +35,34 @@ func syncsOfObserverAndMaster(t testing.TB) {
 	}
 	s.finish()
 }
+
+// The answer to an observer's sync reaches its master together with the end of the link. If the
+// master took it for its own, it would answer a later sync without the writes before that one.
+func observersSyncAtTheEndOfTheRole(t testing.TB) {
+	for seed := range uint64(4) {
+		s := newScript(t, seed, func(o *Options) {
+			o.Observers, o.ObserverMasters, o.Clients = 1, true, 3
+			o.QuorumSync, o.SyncLimit, o.SessionTimeout = false, 1000, 30_000
+		})
+		leader, observer := s.currentLeader(), s.observerOfMaster()
+		master := s.hosts[observer.leaderLink.e.peer.node]
+		first, second, writer := s.clients[0], s.clients[1], s.clients[2]
+		s.move(first, observer)
+		s.move(second, master)
+		s.move(writer, leader)
+		s.write(writer, 0)
+
+		s.Cut(leader.node, master.node)
+		first.sync(0)
+		s.RunUntil(s.now + 50*Millisecond)
+		writer.set(0, -1)
+		s.await("the write", func() bool { return len(writer.pending) == 0 })
+		second.sync(0)
+		s.RunUntil(s.now + 50*Millisecond)
+		leader.Crash(false)
+		s.HealAll()
+		s.RunUntil(s.now + Second)
+		leader.start()
+		s.finish()
+	}
+}

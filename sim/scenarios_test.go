@@ -679,6 +679,7 @@ var scenarios = []scenario{
 	{"unused epochs", unusedEpochs, []string{"LaterEpochIgnored", "OldEpochAccepted"}},
 	{"an observer ahead of its master", observerIsAheadOfMaster, []string{"MasterTruncatesObserver"}},
 	{"syncs of an observer and its master", syncsOfObserverAndMaster, []string{"MasterMixesSyncs"}},
+	{"an observer's sync at the end of the role", observersSyncAtTheEndOfTheRole, nil},
 	{"ZOOKEEPER-417", movedSessionWritesNothing, []string{"MovedSessionWrites"}},
 	{"ZOOKEEPER-417: an observer", movedSessionOnObserver, nil},
 	{"a late sync of a session on an observer", lateSyncOfAMovedSession, nil},
