@@ -21,7 +21,8 @@ type successor struct {
 // successor's own vote, because the successor may have failed.
 func (e *Election) SetSuccessor(v Vote, deadline proto.Millis) {
 	e.successor = successor{v, deadline}
-	// A kept vote for another server is from a follower that has lost its link and returned since.
+	// An early vote for another server is stale: its sender has lost its link and returned since.
+	// It would split the election against the successor.
 	e.earlyVotes = slices.DeleteFunc(e.earlyVotes, func(early receivedVote) bool {
 		return early.Leader != v.Leader
 	})

@@ -69,8 +69,8 @@ func (m *machine) before(op vfs.Op, name string) *vfs.Fault {
 	return nil
 }
 
-// copySynced copies the etcd keys if they have been synced since the last copy. The files CURRENT and
-// keysSynced are synced separately.
+// copySynced copies the etcd keys if they have been synced since the last copy. The files CURRENT
+// and keysSynced are synced separately.
 func (m *machine) copySynced() error {
 	// They are copied in the reverse order of their writes, so that no copy is too new.
 	for _, name := range []string{"keysSynced", filepath.Join("etcd", "CURRENT")} {

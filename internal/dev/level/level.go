@@ -4,8 +4,8 @@
 //   - all: also tests with a JVM, a browser or another project's server, and more cases. CI runs it
 //   - long: also the suites of other projects, and all cases and rounds. A release needs it
 //
-// Only test functions may call this package, because the Makefile looks there for the tests that
-// do more at a higher level.
+// Only test functions may call this package, because ../runtests/run.sh looks there for the tests
+// that do more at a higher level.
 package level
 
 import (

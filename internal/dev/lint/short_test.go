@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestLevelIsVisible checks that only test functions ask for the level of the tests. The
-// Makefile looks there for the tests that a lower level skips or shortens.
+// TestLevelIsVisible checks that only test functions ask for the level of the tests. The script
+// run.sh looks there for the tests that a lower level skips or shortens.
 func TestLevelIsVisible(t *testing.T) {
 	for _, path := range goFiles(t) {
 		if strings.Contains(filepath.ToSlash(path), "internal/dev/level/") {
