@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/security/certs/certstest"
-	"zebu/internal/tool/tooltest"
 	"zebu/recipes"
 	"zebu/server/servertest"
 	"zebu/zktls"

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/backups"
 	"zebu/internal/data/backup"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/tool/backups"
 )
 
 const backupHelp = `Save the znodes, sessions and etcd keys of a running ensemble at one zxid. Each run

@@ -13,14 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cli"
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/client/samehost"
 	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/ui"
 	"zebu/internal/sys/userinput"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/ui"
 )
 
 const cliHelp = `Run one command on a ZooKeeper or zebu server. Without a command, start a shell. On
@@ -262,7 +263,7 @@ func useLocalServer(o *cli.Options) {
 		return
 	}
 	if !o.TLS.IsSet() && local.Client.SecureAddr.IsSet() {
-		o.Dial = connect.AsServer(local)
+		o.Dial = samehost.Dialer(local)
 	}
 	dial, _ := o.TLS.Dialer() // the shell reports the error
 	addr := connect.LocalAddress(local, dial != nil)
@@ -283,7 +284,7 @@ func useServerConfig(o *cli.Options, server *configFlags) error {
 		return exit.With(exit.Invalid, err)
 	}
 	if !o.TLS.IsSet() && c.Client.SecureAddr.IsSet() {
-		o.Dial = connect.AsServer(c)
+		o.Dial = samehost.Dialer(c)
 	}
 	o.Server = cmp.Or(o.Server, connect.LocalAddress(c, o.Dial != nil))
 	if o.Server == "" {

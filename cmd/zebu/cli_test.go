@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"zebu/cli"
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/connect"
 )
 
 func TestCLIFlags(t *testing.T) {

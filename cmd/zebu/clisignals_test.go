@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"zebu/internal/tool/tooltest"
+	"zebu/internal/dev/tooltest"
 )
 
 func TestShellLeavesNoSession(t *testing.T) {

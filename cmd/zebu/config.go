@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 )
 
 func newConfigCommand() *cobra.Command {

@@ -8,10 +8,10 @@ import (
 	"zebu/conf"
 	"zebu/discovery"
 	"zebu/internal/access/guard"
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/tooltest"
 )
 
 func TestConfigCheck(t *testing.T) {

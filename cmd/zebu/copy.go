@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/copytree"
 	"zebu/mirror"
 )
 

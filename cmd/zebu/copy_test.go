@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/client"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/copytree"
 	"zebu/server/servertest"
 )
 

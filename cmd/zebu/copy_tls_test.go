@@ -6,10 +6,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/cmd/zebu/internal/copytree"
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/copytree"
 	"zebu/mvcc"
 )
 

@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/dump"
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/data/inuse"
 	"zebu/internal/sys/vfs"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/dump"
 	"zebu/storage"
 )
 

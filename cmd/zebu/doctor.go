@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/doctor"
-	"zebu/internal/tool/ui"
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/doctor"
+	"zebu/internal/sys/ui"
 )
 
 const doctorHelp = `Examine an ensemble of zebu or Apache ZooKeeper servers, before a migration or after

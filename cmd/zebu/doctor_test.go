@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/cmd/zebu/internal/doctor"
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/zoocfg"
-	"zebu/internal/tool/doctor"
-	"zebu/internal/tool/tooltest"
 )
 
 func TestDoctor(t *testing.T) {

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/localensemble"
+	"zebu/cmd/zebu/internal/localensemble"
 )
 
 const ensembleHelp = `Run several servers as an ensemble on the loopback address of this machine, each in

@@ -24,10 +24,10 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/vfs"
-	"zebu/internal/tool/tooltest"
 )
 
 // ensembleProcess is a running 'zebu ensemble'.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/container"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/tool/container"
 )
 
 func newEntrypointCommand() *cobra.Command {

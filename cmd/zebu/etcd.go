@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
+	"zebu/cmd/zebu/internal/process"
 	"zebu/internal/daemon"
-	"zebu/internal/daemon/process"
 	"zebu/internal/etcd/etcdflags"
 )
 

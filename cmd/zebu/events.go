@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/timeline"
 	"zebu/internal/data/timetravel"
 	"zebu/internal/incident"
-	"zebu/internal/tool/timeline"
 )
 
 const eventsHelp = `Print what has happened on all members, as one timeline with causes: expired

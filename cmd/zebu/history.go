@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/dump"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/userinput"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/dump"
 )
 
 const historyHelp = `Print every change of a znode or an etcd key: when it happened, what it was,

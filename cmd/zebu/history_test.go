@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/copytree"
 )
 
 // TestHistoryAndRestoreOfPath checks the arguments and the exit codes of the commands that read the

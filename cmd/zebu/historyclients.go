@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/dump"
+	"zebu/cmd/zebu/internal/timeline"
 	"zebu/internal/incident"
-	"zebu/internal/tool/dump"
-	"zebu/internal/tool/timeline"
 )
 
 // clientSources returns where 'zebu history' finds the clients of sessions: in the events of its

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/labrun"
-	"zebu/internal/tool/ui"
+	"zebu/cmd/zebu/internal/labrun"
+	"zebu/internal/sys/ui"
 	"zebu/lab"
 )
 

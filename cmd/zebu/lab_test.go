@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/cmd/zebu/internal/labrun"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/labrun"
 	"zebu/lab"
 )
 

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/labrun"
+	"zebu/cmd/zebu/internal/labrun"
 )
 
 func newLabServeCommand() *cobra.Command {

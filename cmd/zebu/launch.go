@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/launch"
+	"zebu/cmd/zebu/internal/launch"
 )
 
 func newLaunchCommand() *cobra.Command {

@@ -2,14 +2,15 @@
 // protocols, uses its data files and reads its configuration. It can also serve the etcd v3 API.
 //
 // This package has the flags and the help, with one file for each command. What the commands do is
-// in internal/daemon and internal/tool. It is a program, and is not meant for other modules.
+// in the packages below it, and a server is in internal/daemon. It is a program, and is not meant
+// for other modules.
 package main
 
 import (
 	"errors"
 	"os"
 
-	"zebu/internal/daemon/process"
+	"zebu/cmd/zebu/internal/process"
 	"zebu/internal/sys/exit"
 )
 

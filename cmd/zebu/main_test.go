@@ -6,9 +6,9 @@ import (
 	"sync"
 	"testing"
 
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/tooltest"
 )
 
 // programVariable makes this test program run as zebu, for tests that need zebu as a process. Its

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/migrate"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/tool/migrate"
 )
 
 const migrateHelp = `Replace the running ZooKeeper server of this machine with zebu.

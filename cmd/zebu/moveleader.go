@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/moveleader"
 	"zebu/internal/sys/userinput"
-	"zebu/internal/tool/moveleader"
 )
 
 const moveLeaderHelp = `Make another voter the leader. Writes wait for some milliseconds.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/dump"
 	"zebu/conf"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/terminal"
-	"zebu/internal/tool/dump"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 )
 
 // configFlags are the flags that select a configuration.

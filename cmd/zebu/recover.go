@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/backups"
 	"zebu/conf"
 	"zebu/internal/data/survivor"
-	"zebu/internal/tool/backups"
 )
 
 const recoverHelp = `Make a stopped server the only member of a new ensemble. Use it

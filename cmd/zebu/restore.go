@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/backups"
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/sys/userinput"
-	"zebu/internal/tool/backups"
-	"zebu/internal/tool/connect"
 	"zebu/proto"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/copytree"
 )
 
 // pathFlags are the flags of 'zebu restore' for a subtree.

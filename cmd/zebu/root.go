@@ -9,7 +9,7 @@ import (
 
 	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 )
 
 func newRootCommand() *cobra.Command {

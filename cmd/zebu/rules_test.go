@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cli"
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/connect"
 )
 
 // The commands to which a rule does not apply, and why.

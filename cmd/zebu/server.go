@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"zebu/internal/daemon/process"
+	"zebu/cmd/zebu/internal/process"
 )
 
 func newServerCommand() *cobra.Command {

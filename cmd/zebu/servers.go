@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/connect"
+	"zebu/cmd/zebu/internal/connect"
 )
 
 // serversHelp is a paragraph in the help of each command that has serverFlags.

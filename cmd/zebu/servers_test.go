@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/certstest"
-	"zebu/internal/tool/statusreport"
 )
 
 // sameHost is an ensemble on one host whose server lines have no client ports.

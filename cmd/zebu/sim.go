@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/simrun"
-	"zebu/internal/tool/ui"
+	"zebu/cmd/zebu/internal/simrun"
+	"zebu/internal/sys/ui"
 	"zebu/sim"
 )
 

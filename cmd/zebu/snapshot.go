@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/dump"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/userinput"
-	"zebu/internal/tool/dump"
 )
 
 func newSnapshotCommand() *cobra.Command {

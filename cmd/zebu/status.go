@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/tool/statusreport"
+	"zebu/cmd/zebu/internal/statusreport"
 )
 
 const statusHelp = `Query the servers of a zebu or Apache ZooKeeper ensemble, and print a row for each.

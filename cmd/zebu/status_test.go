@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/statusreport"
-	"zebu/internal/tool/tooltest"
 	"zebu/status"
 )
 

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/dev/need"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
-	"zebu/internal/tool/copytree"
-	"zebu/internal/tool/tooltest"
 	"zebu/server/servertest"
 )
 

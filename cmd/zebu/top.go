@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/top"
 	"zebu/internal/sys/terminal"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/top"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 	"zebu/internal/traffic"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"zebu/internal/tool/tooltest"
+	"zebu/internal/dev/tooltest"
 )
 
 // topProcess is 'zebu top' on a pseudo-terminal.

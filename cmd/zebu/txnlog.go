@@ -3,9 +3,9 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/dump"
 	"zebu/internal/data/timetravel"
 	"zebu/internal/sys/terminal"
-	"zebu/internal/tool/dump"
 )
 
 func newTxnlogCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/daemon"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 )
 
 func newVersionCommand() *cobra.Command {

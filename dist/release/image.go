@@ -19,8 +19,8 @@ import (
 // imageUser is the id of the user and the group zookeeper.
 const imageUser = 1000
 
-// imageConfig has the defaults of the official ZooKeeper image. internal/tool/container has the
-// same values of the variables.
+// imageConfig has the defaults of the official ZooKeeper image. cmd/zebu/internal/container has
+// the same values of the variables.
 //
 // It sets no user. The entry point needs root to change the owner of volumes, and then runs the
 // server as imageUser. kubeadm's pod for etcd needs root to read its keys and its data.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -17,6 +18,11 @@ const sslPrefix = "zookeeper.ssl."
 
 // DialFunc opens a connection to a server, as [net.Dialer.DialContext] does.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// DialPlain is the [DialFunc] for connections without TLS.
+func DialPlain(ctx context.Context, network, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, network, addr)
+}
 
 // TLSSettings are the TLS flags and properties of a command.
 type TLSSettings struct {
@@ -96,6 +102,19 @@ func (t *TLS) Load() (*certs.Dialer, error) {
 		return nil, err
 	}
 	return &certs.Dialer{Source: source, AnyName: t.AnyName, TrustSelf: t.TrustSelf}, nil
+}
+
+// LazyDialer is like [TLS.Dialer], but reads the files at the first connection. Only root may be
+// able to read the key, and it is not needed for other ports.
+func (t *TLS) LazyDialer() DialFunc {
+	dialer := sync.OnceValues(t.Dialer)
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		dial, err := dialer()
+		if err != nil {
+			return nil, err
+		}
+		return dial(ctx, network, addr)
+	}
 }
 
 // Dialer calls [TLS.Load] and returns a function for [Options.Dial].

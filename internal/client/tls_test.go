@@ -11,10 +11,10 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
+	"zebu/internal/dev/tooltest"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
-	"zebu/internal/tool/tooltest"
 	"zebu/proto"
 	"zebu/server/servertest"
 )

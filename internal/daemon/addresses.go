@@ -7,10 +7,10 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/client/samehost"
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/terminal"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 )
 
 // logAddresses logs how to connect to the server, and where its data is.
@@ -69,12 +69,12 @@ func (d *Daemon) connectString() string {
 	if !configured.IsSet() {
 		configured = d.cfg.Client.SecureAddr
 	}
-	return connect.Address(configured.Host, d.server.Addr())
+	return samehost.Address(configured.Host, d.server.Addr())
 }
 
 // etcdEndpoint returns the URL for an etcd client on this machine.
 func (d *Daemon) etcdEndpoint() string {
-	endpoint := connect.Address(d.cfg.Etcd.Addr.Host, d.etcd.addr())
+	endpoint := samehost.Address(d.cfg.Etcd.Addr.Host, d.etcd.addr())
 	if d.cfg.Etcd.CertFile != "" {
 		return "https://" + endpoint
 	}

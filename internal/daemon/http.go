@@ -12,11 +12,12 @@ import (
 
 	"zebu/admin"
 	"zebu/internal/access/guard"
+	"zebu/internal/client"
+	"zebu/internal/client/samehost"
 	"zebu/internal/console"
 	"zebu/internal/preflight"
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/sock"
-	"zebu/internal/tool/connect"
 )
 
 const httpPortFailed = "HTTP port failed; the server runs without it"
@@ -95,10 +96,10 @@ func (d *Daemon) newConsole(g *guard.Guard) http.Handler {
 		Config: d.cfg,
 		Log:    d.log,
 		Guard:  g,
-		Dial:   connect.Plain,
+		Dial:   client.DialPlain,
 	}
 	if d.cfg.Client.SecureAddr.IsSet() {
-		o.Dial = connect.AsServer(d.cfg)
+		o.Dial = samehost.Dialer(d.cfg)
 	}
 	if d.etcd != nil {
 		o.Etcd = d.etcd.gateway.LocalConn()

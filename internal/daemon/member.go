@@ -23,7 +23,7 @@ import (
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/sock"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/server"

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"zebu/internal/client/roster"
+	"zebu/internal/client/samehost"
 	"zebu/internal/preflight"
-	"zebu/internal/tool/connect"
 )
 
 // ports returns the addresses that the server has opened.
@@ -63,7 +63,7 @@ func (d *Daemon) consoleURL() string {
 	if d.cfg.Admin.ForceHTTPS {
 		scheme = "https://"
 	}
-	return scheme + connect.Address(d.cfg.Admin.Addr.Host, d.adminAddr) + "/console/"
+	return scheme + samehost.Address(d.cfg.Admin.Addr.Host, d.adminAddr) + "/console/"
 }
 
 func (d *Daemon) printConsoleURL(w io.Writer) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,8 +19,6 @@ import (
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/etcd/etcdmember"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/moveleader"
 	"zebu/proto"
 )
 
@@ -124,34 +121,8 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 	}
 }
 
-func TestMoveLeaderCommand(t *testing.T) {
+func TestMoveLeaderRefusesMalformedID(t *testing.T) {
 	all := startEnsemble(t)
-	move := func(auth string, to []int64) (string, error) {
-		servers := []string{all[0].admin, all[1].admin, all[2].admin}
-		target, err := (&connect.Options{AdminServers: servers, Auth: []string{auth}, Timeout: wait.Limit}).Target()
-		if err != nil {
-			t.Fatal(err)
-		}
-		var out strings.Builder
-		err = moveleader.Run(t.Context(), moveleader.Options{Target: target, To: to}, &out)
-		awaitLeader(t, all)
-		return out.String(), err
-	}
-	if _, err := move("sasl:joe", nil); err == nil || !strings.Contains(err.Error(), "expected digest") {
-		t.Errorf("with an unfit identity: %v", err)
-	}
-	if out, err := move("ip", nil); err != nil || !strings.HasPrefix(out, "Moved the leader") {
-		t.Errorf("to any server: %q, %v", out, err)
-	}
-	to := int64(awaitLeader(t, all).cfg.Quorum.ServerID)%3 + 1
-	for _, want := range []string{fmt.Sprintf("to server %d.", to), "already"} {
-		if out, err := move("ip", []int64{to}); err != nil || !strings.Contains(out, want) {
-			t.Errorf("to server %d: %q, %v", to, out, err)
-		}
-	}
-	if _, err := move("ip", []int64{9}); err == nil || !strings.Contains(err.Error(), "no voter") {
-		t.Errorf("to a stranger: %v", err)
-	}
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+all[0].admin+"/commands/move_leader?to=x", nil)
 	req.Header.Set("Authorization", "ip")
 	req.Close = true

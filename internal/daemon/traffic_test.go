@@ -7,17 +7,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"zebu/internal/client"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
-	"zebu/internal/tool/connect"
-	"zebu/internal/tool/top"
-	"zebu/internal/traffic"
 )
 
-// TestTrafficOfAnotherMember looks at server 1 for a client of server 3.
+// TestTrafficOfAnotherMember looks at the console of server 1 for a client of server 3.
 func TestTrafficOfAnotherMember(t *testing.T) {
 	base := peertest.FreePorts(t, 12)
 	for i := range 3 {
@@ -42,20 +38,6 @@ func TestTrafficOfAnotherMember(t *testing.T) {
 			return err
 		})
 	}
-
-	o := connect.Options{Servers: []string{fmt.Sprint("127.0.0.1:", base+9)}, Timeout: time.Minute}
-	target, err := o.Target()
-	if err != nil {
-		t.Fatal(err)
-	}
-	await(`127.0.0.1:\d+ .* /jobs/\* +\S+ +exists +3 .*`+zk.SessionID().String(), func() (string, error) {
-		q := top.TrafficQuery{Since: traffic.History, Order: traffic.ByLoad, Limit: 1}
-		result, err := top.QueryTraffic(t.Context(), target, target.Find(t.Context()), q)
-		if err != nil {
-			return "", err
-		}
-		return result.Text(q), nil
-	})
 
 	call := func(name, body string) func() (string, error) {
 		return func() (string, error) {

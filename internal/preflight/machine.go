@@ -16,8 +16,8 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/sys/sock"
+	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
-	"zebu/internal/tool/ui"
 )
 
 // machineCheck looks for reasons why a server could not start on this machine now. It changes

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 )
 
 // valuesToPrint returns the values to print. If given is set, it leaves out defaults.

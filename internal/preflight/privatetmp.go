@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/tool/ui"
+	"zebu/internal/sys/ui"
 )
 
 // privateTmpErrors refuses data directories that systemd deletes when the service stops.

@@ -3,6 +3,7 @@ package lint
 import (
 	"go/parser"
 	"go/token"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -74,11 +75,12 @@ var layers = []string{
 	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
 	"auth", "etcdfile", "backend", "storage", "internal/looprules",
 	"internal/security", "internal/incident", "internal/traffic", "internal/client/roster", "status",
-	"internal/client", "transport", "conf", "internal/checklist", "zktls",
+	"internal/client", "transport", "conf", "internal/client/samehost",
+	"internal/checklist", "zktls",
 	"internal/access", "internal/optional", "internal/data", "internal/etcd", "sim",
 	"server", "gateway", "discovery", "admin",
-	"internal/tool/ui", "internal/preflight", "internal/console",
-	"mirror", "cli", "lab", "internal/tool", "internal/daemon", "cmd", "zebutest", "examples",
+	"internal/preflight", "internal/console",
+	"mirror", "cli", "lab", "internal/daemon", "cmd", "zebutest", "examples",
 	"internal/dev", "bench", "interop", "dist",
 }
 
@@ -109,11 +111,14 @@ func TestImportsPointDown(t *testing.T) {
 	}
 }
 
-// layerOf returns the index in layers of the package in dir, or -1.
+// layerOf returns the index in layers of the longest entry that contains dir, or -1.
 func layerOf(dir string) int {
-	return slices.IndexFunc(layers, func(layer string) bool {
-		return dir == layer || strings.HasPrefix(dir, layer+"/")
-	})
+	for ; dir != "."; dir = path.Dir(dir) {
+		if i := slices.Index(layers, dir); i >= 0 {
+			return i
+		}
+	}
+	return -1
 }
 
 func importsOf(t *testing.T, path string) []string {

@@ -1,0 +1,139 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"zebu/conf"
+	"zebu/internal/data/backup"
+	"zebu/internal/data/datadir"
+	"zebu/internal/sys/exit"
+	"zebu/internal/sys/ui"
+)
+
+// Restore creates the data directory of a new server from a backup.
+type Restore struct {
+	Config *conf.Config // describes the new server
+	Target backup.Target
+
+	// There are three ways to say what clients have seen: Old, Seen and NewClients. Only a dry run
+	// and List need none of them.
+	Old                           *backup.Client // asks the old ensemble
+	Seen                          backup.Seen
+	HasSeenEpoch, HasSeenRevision bool
+	NewClients                    bool
+
+	List        bool // only list the backups
+	DryRun      bool
+	EndSessions bool
+	Limit       uint // how many names to print for each kind of difference; 0 prints all
+
+	out    *Output
+	result ui.Object // for JSON
+}
+
+// Run restores from the backups in the directory path.
+func (r *Restore) Run(ctx context.Context, path string, out *Output) (err error) {
+	r.out, r.result = out, ui.Object{"dryRun": r.DryRun}
+	dir, err := backup.Open(path)
+	if err != nil {
+		return err
+	}
+	for _, name := range dir.Incomplete {
+		r.out.warnf("ignoring %s: it was interrupted, or is still being written", name)
+	}
+	if r.List {
+		listBackups(r.out, dir)
+		return nil
+	}
+	if err := datadir.CheckUnused(r.Config); err != nil && !r.DryRun {
+		return fmt.Errorf("%w: stop that server and move its version-2 away", err)
+	} else if err != nil && r.Config.File != "" {
+		r.out.warnf("%v: move its version-2 away before the restore", err)
+	}
+	known, err := r.findSeen(ctx, dir)
+	if err != nil {
+		return err
+	}
+	state, err := dir.Load(ctx, r.Target, r.out.progress)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, state.Close()) }()
+	if state.UsesEtcd() && !r.Config.Etcd.Addr.IsSet() && (!r.DryRun || r.Config.File != "") {
+		return exit.With(exit.Invalid,
+			errors.New("the backup contains data of the etcd API: set etcd.clientPort in zoo.cfg"))
+	}
+	if err := r.reportState(state); err != nil {
+		return err
+	}
+	if err := r.reportDifferences(ctx, state); err != nil {
+		return err
+	}
+	if !known {
+		r.out.printf("\nThis state can be restored. Add --old to see what differs from now.\n")
+	} else if err := r.write(ctx, state); err != nil {
+		return err
+	}
+	r.out.printJSON(r.result)
+	return nil
+}
+
+// findSeen sets r.Seen. It returns false for a dry run without flags for that.
+func (r *Restore) findSeen(ctx context.Context, dir *backup.Dir) (known bool, err error) {
+	switch {
+	case r.NewClients:
+		r.Seen = dir.Seen()
+	case r.Old != nil:
+		if r.Seen, err = r.Old.Seen(ctx, dir); err != nil {
+			return false, fmt.Errorf("--old: %w", err)
+		}
+	case !r.HasSeenEpoch:
+		return false, nil
+	case !r.HasSeenRevision && dir.Seen().Revision > 0:
+		return false, exit.With(exit.Invalid,
+			errors.New("the old ensemble had the etcd API: give --seen-revision too"))
+	}
+	if err := r.Seen.Check(dir); err != nil {
+		return false, exit.With(exit.Invalid, err)
+	}
+	return true, nil
+}
+
+func (r *Restore) write(ctx context.Context, state *backup.State) error {
+	flags := fmt.Sprintf("--zxid %v --seen-epoch %d", state.Zxid(), r.Seen.Epoch)
+	if r.Seen.Revision > 0 {
+		flags += fmt.Sprintf(" --seen-revision %d", r.Seen.Revision)
+	}
+	if r.EndSessions {
+		flags += " --end-sessions"
+	}
+	restored, err := state.Restore(r.Seen, r.EndSessions, !r.Config.Distributed())
+	if err != nil {
+		return err
+	}
+	r.result["newZxid"], r.result["newRevision"] = restored.Zxid().String(), restored.Revision
+	r.result["flags"], r.result["dataDir"] = strings.Fields(flags), ui.AbsPath(r.Config.DataDir)
+	r.out.printf("\nThe new ensemble starts at zxid %v", restored.Zxid())
+	if restored.Revision > 1 {
+		r.out.printf(" and etcd revision %d", restored.Revision)
+	}
+	r.out.printf(".\n")
+	if r.DryRun {
+		r.out.printf("Nothing was written. To restore this state, use these flags on every "+
+			"member:\n  %s\n", flags)
+		return nil
+	}
+	r.out.printf("Writing %s.\n", ui.AbsPath(r.Config.DataDir))
+	if err := datadir.WriteRestored(ctx, r.Config, restored); err != nil {
+		return err
+	}
+	r.out.printf("Done. The user that zebu runs as must own the directory.\n")
+	if r.Config.Distributed() {
+		r.out.printf("Before you start any member, restore all of them with these flags:\n  %s\n",
+			flags)
+	}
+	return nil
+}

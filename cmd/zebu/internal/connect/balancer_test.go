@@ -1,0 +1,106 @@
+package connect
+
+import (
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"zebu/internal/client/roster"
+	"zebu/internal/dev/tooltest"
+	"zebu/proto"
+)
+
+// proxyOf answers in turn as each of the first n members.
+func proxyOf(t *testing.T, r *roster.Roster, n int64) string {
+	var requests atomic.Int64
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		self := proto.ServerID((requests.Add(1)-1)%n + 1)
+		_ = json.NewEncoder(w).Encode(roster.Roster{Self: self, Members: r.Members})
+	}))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func expectAdmins(t *testing.T, server string, want ...string) {
+	t.Helper()
+	var got []string
+	for _, m := range newTarget(t, Options{Servers: []string{server}}).Find(t.Context()) {
+		got = append(got, m.Admin)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the AdminServers %q, want %q", got, want)
+	}
+}
+
+func TestBalancerIsReplacedButTunnelIsKept(t *testing.T) {
+	var r roster.Roster
+	first, second := adminServer(t, 1, &r, new(atomic.Int64)), adminServer(t, 2, &r, new(atomic.Int64))
+	r.Members = []roster.Member{member(1, 1, first), member(2, 2, second)}
+	expectAdmins(t, proxyOf(t, &r, 2), "http://"+first, "http://"+second)
+	tunnel := proxyOf(t, &r, 1)
+	expectAdmins(t, tunnel, tunnel, "http://"+second)
+}
+
+func TestBalancerIsKeptIfNoMemberAnswers(t *testing.T) {
+	down := tooltest.UnusedAddr(t)
+	r := roster.Roster{Members: []roster.Member{member(1, 1, down), member(2, 2, down)}}
+	balancer := proxyOf(t, &r, 2)
+	expectAdmins(t, balancer, balancer, "")
+}
+
+// The client port is silent until the AdminServer has been asked.
+func TestPortsOfSilentMemberAreAskedTogether(t *testing.T) {
+	client, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	admin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		client.Close()
+	}))
+	defer admin.Close()
+	var r roster.Roster
+	first := adminServer(t, 1, &r, new(atomic.Int64))
+	r.Members = []roster.Member{member(1, 1, first), member(2, 2, admin.Listener.Addr().String())}
+	r.Members[1].Client = client.Addr().String()
+	target := newTarget(t, Options{Servers: []string{"http://" + first}})
+	target.Timeout = 20 * time.Second
+	if got := target.Find(t.Context())[1].Failure; strings.Contains(got, "no answer") {
+		t.Errorf("the client port has failed with %q, want a closed connection", got)
+	}
+}
+
+func TestSpellingsOfServers(t *testing.T) {
+	for text, want := range map[string]string{
+		"zk://a,b:1/app":                "a,b:1/app",
+		"zookeeper://a,zookeeper://b":   "a,b",
+		"etcds://a,b:1":                 "https://a:2379,https://b:1",
+		"http://a:8080/console/#events": "http://a:8080",
+		"a/console":                     "a/console",
+	} {
+		if got := respell(text); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestFileOfRunningServerComesFirst(t *testing.T) {
+	leftover, used := t.TempDir(), t.TempDir()
+	for command, want := range map[string]string{
+		"zebu\x00server\x00" + used:        used,
+		"vi\x00" + used:                    leftover,
+		"zebu\x00server\x00" + t.TempDir(): leftover,
+	} {
+		proc := fstest.MapFS{"7/cmdline": {Data: []byte(command)}}
+		if got := chooseFile([]string{leftover, used}, proc); got != want {
+			t.Errorf("with the process %q: got %s, want %s", command, got, want)
+		}
+	}
+}

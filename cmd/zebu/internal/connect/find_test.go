@@ -1,0 +1,129 @@
+package connect
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"zebu/internal/client/roster"
+	"zebu/internal/dev/tooltest"
+	"zebu/proto"
+)
+
+func newTarget(t *testing.T, o Options) *Target {
+	t.Helper()
+	t.Setenv("ZOOCFGDIR", t.TempDir())
+	t.Setenv("CLIENT_JVMFLAGS", "")
+	t.Setenv("JVMFLAGS", "")
+	o.Timeout = time.Minute
+	target, err := o.Target()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return target
+}
+
+// adminServer serves the roster that r has at the time, and counts requests with credentials.
+func adminServer(t *testing.T, self proto.ServerID, r *roster.Roster, secrets *atomic.Int64) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.Header.Get("Authorization") != "" {
+			secrets.Add(1)
+		}
+		_ = json.NewEncoder(w).Encode(roster.Roster{Self: self, Members: r.Members})
+	}))
+	t.Cleanup(s.Close)
+	return strings.TrimPrefix(s.URL, "http://")
+}
+
+func member(id proto.ServerID, quorumPort int, admin string) roster.Member {
+	return roster.Member{ID: id, Host: "127.0.0.1", Quorum: quorumPort, Announced: true, Ports: roster.Ports{Admin: admin}}
+}
+
+// TestCredentialsGoOnlyToMembers has a member at whose address another ensemble's server answers.
+func TestCredentialsGoOnlyToMembers(t *testing.T) {
+	var ours, theirs roster.Roster
+	var secrets, leaked atomic.Int64
+	first, second := adminServer(t, 1, &ours, &secrets), adminServer(t, 2, &ours, &secrets)
+	stranger := adminServer(t, 3, &theirs, &leaked)
+	theirs.Members = []roster.Member{member(3, 99, stranger)}
+	ours.Members = []roster.Member{member(1, 1, first), member(2, 2, second), member(3, 3, stranger)}
+
+	target := newTarget(t, Options{Servers: []string{"http://" + first}, Auth: []string{"digest:a:b"}})
+	members := target.Find(t.Context())
+	if len(members) != 3 || members[1].Admin != "http://"+second || !strings.Contains(members[2].NoAdmin, "another server") {
+		t.Fatalf("%+v", members)
+	}
+	resp, err := target.Get(t.Context(), members[1].Admin+"/x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	if _, err := target.Get(t.Context(), "http://"+stranger+"/x"); !errors.Is(err, errNotMember) {
+		t.Error(err)
+	}
+	if _, err := target.Connect(t.Context(), stranger); !errors.Is(err, errNotMember) {
+		t.Error(err)
+	}
+	if secrets.Load() != 1 || leaked.Load() != 0 {
+		t.Errorf("members got the credentials %d times, the stranger %d times", secrets.Load(), leaked.Load())
+	}
+}
+
+func TestCertificateCountsOnlyIfAsked(t *testing.T) {
+	for asks, want := range map[bool]string{true: "x509", false: "ip"} {
+		var r roster.Roster
+		addr := adminServer(t, 1, &r, new(atomic.Int64))
+		r.Members = []roster.Member{member(1, 1, addr)}
+		r.Members[0].AdminCerts = asks
+		target := newTarget(t, Options{Servers: []string{"http://" + addr}})
+		target.TLS.Cert = "me.pem"
+		target.Find(t.Context())
+		if got, err := target.Authorization(); got != want {
+			t.Errorf("%q, %v; want %s", got, err, want)
+		}
+	}
+}
+
+func TestTLSIsNeverDropped(t *testing.T) {
+	s := &search{Target: newTarget(t, Options{Servers: []string{"https://zk1"}})}
+	s.contacts = []*contact{{Member: Member{Admin: "https://zk1:8080"}}}
+	c := &contact{line: member(2, 2, ":8080"), host: "zk2"}
+	if url, _ := s.chooseAdminServer(c, s.entryPorts()); url != "" || !strings.Contains(s.whyNoAdminServer(c), "no TLS") {
+		t.Errorf("%q: %s", url, s.whyNoAdminServer(c))
+	}
+	if !s.usesTLS("zk2:2181") {
+		t.Error("a client port gets plain text")
+	}
+}
+
+// TestFindZooKeeper finds members by the server lines in the answer to conf.
+func TestFindZooKeeper(t *testing.T) {
+	srvr := func(mode string) string { return tooltest.Srvr(tooltest.ApacheVersion, mode, "0x5") }
+	leader, down := tooltest.FakeServer(t, tooltest.Limited(srvr("leader"))), tooltest.UnusedAddr(t)
+	conf := fmt.Sprintf("serverId=1\nmembership: \nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4;%s\n"+
+		"server.3=127.0.0.1:5:6;%s\nserver.4=127.0.0.1:7:8\nversion=0", leader, down)
+	follower := tooltest.FakeServer(t, tooltest.Words{"srvr": srvr("follower"), "conf": conf})
+	m := newTarget(t, Options{Servers: []string{follower}}).FindClientPorts(t.Context())
+	if len(m) != 4 || m[0].ID != 1 || m[1].Client != leader || m[2].Unconfirmed != down || m[2].MayBeUp ||
+		!strings.Contains(m[3].NoClient, "unknown") {
+		t.Errorf("%+v", m)
+	}
+}
+
+func TestFlagsComeBeforeVariables(t *testing.T) {
+	for _, name := range []string{"SERVER", "AUTH", "CACERT", "CERT", "KEY"} {
+		t.Setenv("ZEBU_"+name, name)
+	}
+	o := Options{Auth: []string{"flag"}}
+	o.TLS.Cert, o.Local.File = "flag", "zoo.cfg"
+	o.ReadVariables()
+	if got := fmt.Sprint(o.Servers, o.Auth, o.Files()); got != "[] [flag] {CACERT flag  --}" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,124 @@
+package copytree
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/client"
+	"zebu/internal/sys/exit"
+	"zebu/mirror"
+	"zebu/proto"
+)
+
+func TestCopyError(t *testing.T) {
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, c := range []struct {
+		ctx  context.Context
+		err  error
+		code int
+	}{
+		{t.Context(), errors.New("x"), exit.Unexpected},
+		{t.Context(), &client.ConnectionError{Err: errors.New("x")}, ExitUnreachable},
+		{t.Context(), context.DeadlineExceeded, ExitUnreachable},
+		{t.Context(), mirror.ErrNoSource, ExitNoNode},
+		{t.Context(), proto.ErrNoAuth, exit.Unexpected},
+		{cancelled, mirror.ErrNoSource, ExitInterrupted},
+	} {
+		if got := exit.Code(new(Job).exitError(c.ctx, c.err)); got != c.code {
+			t.Errorf("%v: %d, want %d", c.err, got, c.code)
+		}
+	}
+}
+
+func TestCopyProgress(t *testing.T) {
+	for _, c := range []struct {
+		now, before mirror.Progress
+		want        string
+	}{
+		{mirror.Progress{Visited: 500, Total: 2000, Bytes: 3 << 20}, mirror.Progress{Visited: 400}, "copy: 500 of 2000 nodes, 3072 KiB, 50 nodes/s, ETA 30s"},
+		{mirror.Progress{Visited: 500, Total: -1, Bytes: 30 << 20, Failed: 2}, mirror.Progress{}, "copy: 500 nodes, 30 MiB, 250 nodes/s, 2 failed"},
+		{mirror.Progress{Visited: 500, Total: 499, Bytes: 7}, mirror.Progress{Visited: 500}, "copy: 500 of 500 nodes, 7 B, 0 nodes/s"},
+		{mirror.Progress{Following: true, Changes: 7, Pending: 3, LagMillis: 1250, Created: 1}, mirror.Progress{}, "following: 7 changes, 3 pending, lag 1.2s, 1 created, 0 updated, 0 deleted, 0 failed"},
+	} {
+		if got := progressText("copy", c.now, c.before, 2*time.Second); got != c.want {
+			t.Errorf("%s\nwant %s", got, c.want)
+		}
+	}
+}
+
+// TestCopyIdentity checks how --src-auth is parsed.
+func TestCopyIdentity(t *testing.T) {
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte("joe:a:b\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		end, auth string
+		// The user and password for etcd, the credentials for ZooKeeper, or a part of the error.
+		want string
+	}{
+		{"etcd://h", "", ":[]"},
+		{"etcd://h", "joe:secret", "joe:secret[]"},
+		{"etcds://h", "@" + secret, "joe:a:b[]"},
+		{"etcd://joe:secret@h", "", "joe:secret[]"},
+		{"etcd://joe:secret@h", "joe:secret", "accepts only one user"},
+		{"etcd://h", "joe:secret ann:secret", "accepts only one user"},
+		{"etcd://h", "joe", "USER:PASSWORD"},
+		{"etcd://h", "joe:", "USER:PASSWORD"},
+		{"etcd://h", ":secret", "USER:PASSWORD"},
+		{"etcd://h", "@/none/such", "no such file"},
+		{"h", "@" + secret + " ip:1", ":[{joe a:b} {ip 1}]"},
+	} {
+		l, err := mirror.ParseLocation(c.end)
+		if err != nil {
+			t.Fatal(err)
+		}
+		auths, err := ParseCredentials("src", &l, strings.Fields(c.auth), mirror.TLS{}, &connect.Target{})
+		got := fmt.Sprint(l.User, ":", l.Password, auths)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s %s: %s, want %s", c.end, c.auth, got, c.want)
+		}
+	}
+}
+
+func TestEndHint(t *testing.T) {
+	for want, err := range map[string]*mirror.EndError{
+		"":                            {Err: errors.New("x")},
+		"--dst-auth":                  {Destination: true, Err: rpctypes.ErrUserEmpty},
+		"--src-auth":                  {Err: fmt.Errorf("x: %w", rpctypes.ErrAuthFailed)},
+		"in the server's certificate": {Err: x509.HostnameError{Certificate: &x509.Certificate{}, Host: "h"}},
+	} {
+		if got := endHint(err); !strings.Contains(got, want) || (want == "") != (got == "") {
+			t.Errorf("%v: %s", err, got)
+		}
+	}
+}
+
+func TestSummaryCountsCounters(t *testing.T) {
+	for n, parts := range map[int64][]string{
+		1: {"1 counter of sequential nodes advanced", "1 counter of sequential nodes is behind"},
+		2: {"2 counters of sequential nodes advanced", "2 counters of sequential nodes are behind"},
+	} {
+		var s Summary
+		s.CountersAdvanced, s.CountersBehind = n, n
+		for _, want := range parts {
+			if got := summaryText(s); !strings.Contains(got, want) {
+				t.Errorf("got %q, want %q in it", got, want)
+			}
+		}
+	}
+}

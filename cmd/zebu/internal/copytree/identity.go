@@ -1,0 +1,203 @@
+package copytree
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/conf"
+	"zebu/internal/client"
+	"zebu/internal/client/samehost"
+	"zebu/internal/sys/userinput"
+	"zebu/mirror"
+	"zebu/proto"
+)
+
+// ParseEnd parses the source or the destination. A path alone means the servers of t.
+func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Location, error) {
+	if !strings.HasPrefix(text, "/") {
+		return mirror.ParseLocation(text)
+	}
+	text, err := wholePath(text, t)
+	if err != nil {
+		return mirror.Location{}, err
+	}
+	addrs, err := t.ClientPorts(ctx)
+	if err != nil {
+		return mirror.Location{}, err
+	}
+	scheme := "zk://"
+	if t.UsesTLS(addrs) {
+		scheme = "zks://"
+	}
+	l, err := mirror.ParseLocation(scheme + strings.Join(addrs, ",") + text)
+	l.Dial = t.Dial
+	return l, err
+}
+
+// wholePath applies the chroot of --server or ZEBU_SERVER to a path.
+func wholePath(path string, t *connect.Target) (string, error) {
+	whole, err := userinput.BelowRoot(t.Chroot, path)
+	if err != nil {
+		return "", fmt.Errorf("%w; name the servers without a chroot, and write the whole path", err)
+	}
+	return whole, nil
+}
+
+// sharedCredentials returns the credentials that every command has. For etcd, it stores them in the
+// location. If the user has asked for TLS, an address without TLS gets none.
+func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Auth) {
+	switch {
+	case t.WantsTLS() && l.TLS == nil:
+	case l.Etcd && l.User == "":
+		l.User, l.Password, _ = strings.Cut(t.EtcdUser, ":")
+	case !l.Etcd:
+		for _, a := range t.Auth {
+			auths = append(auths, mirror.Auth(a))
+		}
+	}
+	return auths
+}
+
+// ParseCredentials parses the credentials for the source or the destination. For etcd, it stores
+// them in the location. Without flags for this side, it uses those of shared.
+func ParseCredentials(
+	side string, l *mirror.Location, auths []string, t mirror.TLS, shared *connect.Target,
+) ([]mirror.Auth, error) {
+	switch {
+	case l.TLS != nil && t == mirror.TLS{} && shared.TLS.IsSet():
+		l.TLS = new(mirror.TLS(shared.TLS))
+	case l.TLS != nil:
+		if (t != mirror.TLS{}) {
+			l.Dial = nil
+		} else if shared.WantsTLS() && !l.Etcd {
+			l.Dial = shared.Dial
+		}
+		t.Flags = "--" + side + "-"
+		l.TLS = &t
+	case t != mirror.TLS{}:
+		return nil, fmt.Errorf("--%s-cacert, --%s-cert and --%s-key need a zks:// or etcds:// "+
+			"address, not %v", side, side, side, l)
+	}
+	if len(auths) == 0 {
+		return sharedCredentials(l, shared), nil
+	}
+	if !l.Etcd {
+		return sessionAuths(auths)
+	}
+	for _, a := range auths {
+		text, err := connect.Secret(a)
+		if err != nil {
+			return nil, err
+		}
+		if l.User != "" {
+			return nil, fmt.Errorf("--%s-auth: etcd accepts only one user", side)
+		}
+		var ok bool
+		l.User, l.Password, ok = strings.Cut(text, ":")
+		if !ok || l.User == "" || l.Password == "" {
+			return nil, fmt.Errorf("--%s-auth: expected USER:PASSWORD for etcd", side)
+		}
+	}
+	return nil, nil
+}
+
+func sessionAuths(args []string) ([]mirror.Auth, error) {
+	parsed, err := connect.ParseAuths(args)
+	var auths []mirror.Auth
+	for _, a := range parsed {
+		auths = append(auths, mirror.Auth(a))
+	}
+	return auths, err
+}
+
+// copyHint returns a hint for a node that could not be copied.
+func copyHint(err error) string {
+	switch {
+	case errors.Is(err, mirror.ErrCounterLimit):
+		return " (see --counter-steps)"
+	case errors.Is(err, proto.ErrNoAuth), errors.Is(err, rpctypes.ErrPermissionDenied):
+		return " (set the user with --src-auth or --dst-auth)"
+	case errors.Is(err, proto.ErrInvalidACL):
+		return " (the destination does not support the scheme; use --acl=open or --acl=skip)"
+	}
+	return ""
+}
+
+// restoreHint returns a hint for a node that could not be restored.
+func restoreHint(err error) string {
+	switch {
+	case errors.Is(err, proto.ErrNoAuth):
+		return " (set the user with --auth)"
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
+		return " (set the user with --etcd-user)"
+	case errors.Is(err, proto.ErrUnimplemented):
+		return " (TTL nodes need extendedTypesEnabled=true)"
+	case errors.Is(err, proto.ErrInvalidACL):
+		return " (the destination does not support the scheme)"
+	}
+	return copyHint(err)
+}
+
+// endHint returns a hint for a source or destination that could not be opened.
+func endHint(err *mirror.EndError) string {
+	if err.Destination {
+		return connectHint(err, "--dst-", "--dst-auth")
+	}
+	return connectHint(err, "--src-", "--src-auth")
+}
+
+// connectHint returns a hint for a failed connection. The flags for TLS begin with prefix.
+func connectHint(err error, prefix, userFlag string) string {
+	var authority x509.UnknownAuthorityError
+	var name x509.HostnameError
+	switch {
+	case errors.As(err, &authority):
+		return fmt.Sprintf(" (set the CA certificates to trust with %scacert FILE)", prefix)
+	case errors.As(err, &name):
+		return " (use the host name in the server's certificate)"
+	case errors.Is(err, mirror.ErrRefused):
+		return fmt.Sprintf(" (set a client certificate that the server accepts with %scert "+
+			"FILE and %skey FILE)", prefix, prefix)
+	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed),
+		errors.Is(err, rpctypes.ErrPermissionDenied):
+		return fmt.Sprintf(" (set the user with %s USER:PASSWORD or @FILE)", userFlag)
+	}
+	return ""
+}
+
+// DefaultTLS finds certificates for each zks:// address that has no flags for them. They come
+// from the properties of ZooKeeper's client, or else from this machine's server.
+func DefaultTLS(ends ...*mirror.Location) (err error) {
+	settings := client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)}
+	for _, l := range ends {
+		if l.Etcd || l.TLS == nil || l.Dial != nil || client.TLSFiles(*l.TLS).IsSet() {
+			continue
+		}
+		if settings.IsSet() {
+			if l.Dial, err = settings.Dialer(); err != nil {
+				return err
+			}
+			continue
+		}
+		local := connect.LocalServer()
+		if local != nil && local.Client.SecureAddr.IsSet() &&
+			allHavePort(l.Servers, local.Client.SecureAddr.Port) {
+			l.Dial = samehost.Dialer(local) // it would use plain text for other ports
+		}
+	}
+	return nil
+}
+
+func allHavePort(addrs []string, port int) bool {
+	suffix := ":" + strconv.Itoa(port)
+	return !slices.ContainsFunc(addrs, func(a string) bool { return !strings.HasSuffix(a, suffix) })
+}

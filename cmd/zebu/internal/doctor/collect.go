@@ -1,0 +1,172 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/client"
+	"zebu/internal/client/fourletter"
+	"zebu/quorum"
+	"zebu/status"
+)
+
+// maxListedWatches limits the use of wchp, which blocks writes on ZooKeeper while it runs.
+const maxListedWatches = 10_000
+
+// Collector reads the state of servers.
+type Collector struct {
+	Dial     client.DialFunc
+	Timeout  time.Duration // limits each request
+	Auth     []connect.Auth
+	MaxNodes int             // 0 skips the tree
+	Progress func(nodes int) // called while the tree is read
+	// Production makes warnings of the rows of the checklist. Otherwise they are notes, because
+	// they would fail the scripts that examine an ensemble for tests.
+	Production bool
+}
+
+// Collect fills in the unexported fields of state. It connects only to state.Servers and
+// state.Members. [Check] reports what could not be read.
+func (c *Collector) Collect(ctx context.Context, state *State) {
+	var group sync.WaitGroup
+	for _, s := range state.Servers {
+		group.Go(func() { c.collectServer(ctx, s) })
+	}
+	group.Go(func() { state.collectIncidents(ctx) })
+	group.Wait()
+	// The leader has the most work, so the tree is read from another server if possible.
+	var source *Server
+	for _, s := range state.Servers {
+		if s.failures["session"] == nil && (source == nil || source.Mode == status.Leader) {
+			source = s
+		}
+	}
+	if source != nil && c.MaxNodes > 0 {
+		state.tree, state.treeErr = c.readTree(ctx, source.Addr)
+	}
+}
+
+func (c *Collector) collectServer(ctx context.Context, s *Server) {
+	s.failures = map[string]error{}
+	s.metrics = fourletter.ParseMonitor(c.ask(ctx, s, "mntr"))
+	s.settings = fourletter.ParseConfig(c.ask(ctx, s, "conf"))
+	if watches := s.metric("watch_count"); watches > maxListedWatches {
+		s.failures["wchp"] = fmt.Errorf("listing %d watches would slow the server down", watches)
+	} else if watches >= maxWatchers {
+		s.watchers = parseWatchers(c.ask(ctx, s, "wchp"))
+	}
+	before := time.Now()
+	session, err := c.connect(ctx, s.Addr)
+	after := time.Now()
+	connections := c.ask(ctx, s, "cons")
+	s.connections = parseConnections(connections)
+	if err != nil {
+		s.failures["session"] = err
+		return
+	}
+	defer c.close(ctx, session)
+	// No command returns the time. But cons says when the server accepted this connection.
+	if at, ok := parseEstablished(connections, uint64(session.SessionID())); ok {
+		s.clock = &clockOffset{at.Sub(after), at.Add(time.Millisecond).Sub(before)}
+	}
+	limited, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	s.keeperFlags = session.KeeperFlags(limited)
+	text, _, err := session.Config(limited, false)
+	if err == nil && len(text) > 0 {
+		s.members, err = quorum.ParseConfig(string(text))
+	}
+	if err != nil {
+		s.failures["/zookeeper/config"] = err
+	}
+}
+
+// ask returns the answer to a four-letter word, or records the error and returns "".
+func (c *Collector) ask(ctx context.Context, s *Server, word string) string {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	answer, err := fourletter.AskWith(ctx, c.Dial, s.Addr, word)
+	if err != nil {
+		s.failures[word] = err
+		return ""
+	}
+	return answer
+}
+
+func (c *Collector) connect(ctx context.Context, addr string) (*client.Client, error) {
+	session, err := client.New(client.Options{Servers: addr, Dial: c.Dial, ReadOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	err = session.Connected(ctx)
+	for _, a := range c.Auth {
+		if err == nil {
+			err = session.AddAuth(ctx, a.Scheme, []byte(a.Credentials))
+		}
+	}
+	if err != nil {
+		c.close(ctx, session)
+		return nil, err
+	}
+	return session, nil
+}
+
+func (c *Collector) close(ctx context.Context, session *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	_ = session.Close(ctx) // otherwise the session expires
+}
+
+// metric returns the first of the named metrics that the server has, or 0. ZooKeeper uses other
+// names for summaries if its Prometheus provider is on.
+func (s *Server) metric(names ...string) int64 {
+	for _, name := range names {
+		if n, ok := s.metrics.Int(name); ok {
+			return n
+		}
+	}
+	return 0
+}
+
+var connectionLine = regexp.MustCompile(`(?m)^ \S*/(\S+):\d+\[\w+\]\(`)
+
+// parseConnections counts the connections in an answer to cons.
+func parseConnections(answer string) map[string]int {
+	counts := map[string]int{}
+	for _, match := range connectionLine.FindAllStringSubmatch(answer, -1) {
+		counts[match[1]]++
+	}
+	return counts
+}
+
+// parseEstablished finds the start of a session's connection in an answer to cons.
+func parseEstablished(answer string, session uint64) (time.Time, bool) {
+	pattern := fmt.Sprintf(`sid=0x%x,.*\best=(\d+)`, session)
+	match := regexp.MustCompile(pattern).FindStringSubmatch(answer)
+	if match == nil {
+		return time.Time{}, false
+	}
+	millis, err := strconv.ParseInt(match[1], 10, 64)
+	return time.UnixMilli(millis), err == nil
+}
+
+// parseWatchers counts the sessions of each path in an answer to wchp.
+func parseWatchers(answer string) map[string]int {
+	counts, path := map[string]int{}, ""
+	for line := range strings.SplitSeq(answer, "\n") {
+		if strings.HasPrefix(line, "\t") {
+			counts[path]++
+		} else {
+			path = line
+		}
+	}
+	return counts
+}

@@ -1,0 +1,71 @@
+package doctor
+
+import (
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/client"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/peertest"
+	"zebu/proto"
+)
+
+func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
+
+// TestCollect reads the same facts from Apache ZooKeeper and from zebu.
+func TestCollect(t *testing.T) {
+	level.NeedAll(t)
+	e := peertest.NewEnsemble(t, "3.9", "zebu")
+	e.Start(1, 2)
+	e.AwaitServing(1, 2)
+	e.Digests.Poll() // the test can end before the first periodic poll
+	owner := Collector{
+		Dial:     new(net.Dialer).DialContext,
+		Timeout:  time.Minute,
+		MaxNodes: 100,
+		Progress: func(int) {},
+		Auth:     []connect.Auth{{Scheme: "digest", Credentials: "owner:secret"}},
+	}
+	session, err := owner.connect(t.Context(), e.Member(1).Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer owner.close(t.Context(), session)
+	for _, path := range []string{
+		"/k", "/k/migration", "/k/brokers", "/k/brokers/ids", "/k/brokers/topics", "/private",
+	} {
+		n := client.Create{Path: path, ACL: client.OpenACL()}
+		if path == "/private" {
+			n.Data, n.ACL = make([]byte, 600<<10), []proto.ACL{{Perms: 31, ID: proto.ID{Scheme: "auth"}}}
+		}
+		if _, _, err := session.Create(t.Context(), n); err != nil {
+			t.Fatal(err)
+		}
+	}
+	anonymous, limited, wrong := owner, owner, owner
+	anonymous.Auth, limited.MaxNodes, wrong.Auth = nil, 3, []connect.Auth{{Scheme: "none", Credentials: "x"}}
+	for id := 1; id <= 2; id++ {
+		collect := func(c Collector) *State {
+			state := &State{Named: 1, Servers: []*Server{{Addr: e.Member(id).Addr()}}}
+			c.Collect(t.Context(), state)
+			return state
+		}
+		state := collect(owner)
+		s := state.Servers[0]
+		if len(s.failures) > 0 || s.voterIDs() != "1,2" || s.settings["tickTime"] != "200" ||
+			s.metric("cnt_fsynctime") == 0 || s.connections["127.0.0.1"] == 0 || state.Nodes() != 10 {
+			t.Errorf("server %d: %d nodes, %+v", id, state.Nodes(), s)
+		}
+		if s.clock == nil || s.clock.min > maxClockDifference || s.clock.max < -maxClockDifference {
+			t.Errorf("server %d has this machine's clock, but the offset is %+v", id, s.clock)
+		}
+		requireFinding(t, state, largeData, "/private has 600 KiB")
+		requireFinding(t, state, kafkaMigrating, "at /k ")
+		requireFinding(t, collect(anonymous), treeDenied, "1 of the nodes")
+		requireFinding(t, collect(limited), treeTooLarge, "limit of 3")
+		requireFinding(t, collect(wrong), notRead, "session")
+	}
+}

@@ -1,0 +1,81 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"zebu/cmd/zebu/internal/timeline"
+	"zebu/internal/incident"
+)
+
+// recentIncident is how far back incidents are findings.
+const recentIncident = 24 * time.Hour
+
+// incidentRules says which kinds of incidents are findings. They are in the past, so only a slow
+// or bad disk, which stays so, is more than a note.
+var incidentRules = map[incident.Kind]rule{
+	incident.Election:       elections,
+	incident.SessionExpired: expiredSessions,
+	incident.SlowDisk:       slowFsync,
+	incident.Start:          crashes,
+	incident.Stop:           crashes,
+	incident.Damage: {Warning, "damage", "Check this disk, and replace it if damage comes back. " +
+		"'zebu events --kind damage' shows what was repaired."},
+	incident.Stall: {Note, "stalls", "Give the server enough processor time and memory, turn " +
+		"swapping off, and check its disks. 'zebu events' shows what followed."},
+	incident.SlowRequest: {Note, "slow requests", "Each line says where the time went. " +
+		"'zebu events' shows what happened on the other members meanwhile."},
+	incident.Limit: {Note, "limits", "Fix these clients, or raise the limits. 'zebu top' shows " +
+		"what they do."},
+}
+
+var crashes = rule{Note, "crashes", "Read the end of that run's log, and look for the " +
+	"out-of-memory killer in the machine's."}
+
+// collectIncidents reads the recent incidents of the members that record any.
+func (state *State) collectIncidents(ctx context.Context) {
+	if state.Target == nil {
+		return
+	}
+	q := incident.Query{Since: time.Now().Add(-recentIncident)}
+	sources := timeline.Members(state.Target, state.Members)
+	lastStart := incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1}
+	var group sync.WaitGroup
+	group.Go(func() { state.timeline = *timeline.Collect(ctx, sources, q) })
+	group.Go(func() { state.starts = timeline.Collect(ctx, sources, lastStart).Entries })
+	group.Wait()
+}
+
+var eventsUnseen = rule{Note, "skipped", "Recent events may be missing from this report. " +
+	"docs/reference/adminserver.md says who may see them."}
+
+// checkTimelineGaps reports the events that could not be read. Apache ZooKeeper has none to miss.
+func (all *findings) checkTimelineGaps(state *State) {
+	t := &state.timeline
+	if len(t.Asked) == 0 && !slices.ContainsFunc(state.Servers, (*Server).isZebu) {
+		return
+	}
+	for _, text := range t.Gaps() {
+		all.add(eventsUnseen, "%s", text)
+	}
+}
+
+// checkIncidents reports the latest incidents first.
+func (all *findings) checkIncidents(entries []incident.Entry) {
+	for _, e := range slices.Backward(entries) {
+		r, isFinding := incidentRules[e.Kind]
+		// The beginning of service repeats why the role before has ended.
+		isRoleEnd := e.Kind == incident.Election && e.Facts["epoch"] == ""
+		if !isFinding || !e.IsProblem() || isRoleEnd {
+			continue
+		}
+		when := e.Time.UTC().Format(time.RFC3339)
+		if e.Server == 0 {
+			all.add(r, "%s: %s", when, e.Text)
+		} else {
+			all.add(r, "%s, server %s: %s", when, incident.ServerName(e.Server), e.Text)
+		}
+	}
+}

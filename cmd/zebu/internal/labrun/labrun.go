@@ -1,0 +1,195 @@
+// Package labrun runs the scenarios of 'zebu lab run', and writes their results as tables, as JSON
+// and as a page. It also has the server of 'zebu lab serve'.
+package labrun
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"zebu/internal/sys/textfile"
+	"zebu/internal/sys/ui"
+	"zebu/internal/sys/vfs"
+	"zebu/lab"
+	"zebu/lab/report"
+)
+
+// Options are the flags of 'zebu lab run'.
+type Options struct {
+	Protocols []string
+	Servers   int    // 0 keeps the number of the scenario
+	Seed      uint64 // the first one
+	Seeds     int
+	Report    string // file for the page, or ""
+	JSON      string // file for the results, "-" for standard output, or ""
+}
+
+// Scenarios returns the scenarios that the arguments name, or all. It also checks the flags.
+func (o *Options) Scenarios(args []string) (all []*lab.Scenario, err error) {
+	known := lab.Protocols()
+	for _, p := range o.Protocols {
+		if !slices.Contains(known, p) {
+			return nil, fmt.Errorf("--protocols %s: expected some of %s",
+				p, strings.Join(known, ", "))
+		}
+	}
+	if o.Seeds < 1 || o.Seeds > 100000 || len(o.Protocols) == 0 {
+		return nil, errors.New("expected at least one of --protocols, and --seeds from 1 to 100000")
+	}
+	if len(args) == 0 {
+		all = lab.Scenarios()
+		if !slices.Contains(o.Protocols, lab.PBFT) {
+			all = slices.DeleteFunc(all, (*lab.Scenario).HasByzantineFaults)
+		}
+	}
+	for _, arg := range args {
+		sc := lab.Lookup(arg)
+		if sc == nil {
+			if sc, err = scenarioFile(arg); err != nil {
+				return nil, err
+			}
+		}
+		all = append(all, sc)
+	}
+	for i := range all {
+		if o.Servers == 0 {
+			break
+		}
+		if all[i], err = all[i].WithServers(o.Servers); err != nil {
+			return nil, fmt.Errorf("%s with --servers %d: %w", all[i].Name, o.Servers, err)
+		}
+	}
+	return all, nil
+}
+
+// scenarioFile reads a scenario from a file.
+func scenarioFile(path string) (*lab.Scenario, error) {
+	text, err := textfile.ReadBytes(path)
+	if errors.Is(err, os.ErrNotExist) && !strings.ContainsAny(path, "/.") {
+		return nil, fmt.Errorf("unknown scenario %q: 'zebu lab list' shows all", path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return lab.ParseScenario(strings.TrimSuffix(filepath.Base(path), ".txt"), string(text))
+}
+
+// Result is written by --json.
+type Result struct {
+	Cost   string       `json:"cost"`
+	Runs   []lab.Run    `json:"runs"`
+	Series []lab.Series `json:"series"`
+}
+
+// Run runs the scenarios and writes the results.
+func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
+	result := Result{Cost: lab.CostModel()}
+	violations, byzantineViolations := 0, false
+	warnings := o.warn(errs, scenarios)
+	all := len(scenarios) * len(o.Protocols) * o.Seeds
+	var finished atomic.Int64
+	progress := ui.NewProgress(errs)
+	defer progress.Clear()
+	for _, sc := range scenarios {
+		var series []lab.Series
+		for _, p := range o.Protocols {
+			run, s, err := lab.SweepWithProgress(sc, p, o.Seed, o.Seeds, func() {
+				n := finished.Add(1)
+				progress.Show(func() string {
+					return fmt.Sprintf("%d of %d runs: %s, %s", n, all, sc.Name, p)
+				})
+			})
+			if err != nil {
+				return err
+			}
+			run.Warnings = warnings[len(result.Runs)]
+			byzantineViolations = byzantineViolations || hasByzantineViolations(s)
+			result.Runs, series = append(result.Runs, *run), append(series, s)
+			violations += s.Violations
+			if s.Violated != "" {
+				progress.Clear()
+				fmt.Fprintf(errs, "zebu: %s, %s, %s\n", sc.Name, p, s.Violated)
+			}
+		}
+		result.Series = append(result.Series, series...)
+		if o.JSON != "-" {
+			progress.Clear()
+			if err := printTable(out, sc, series); err != nil {
+				return err
+			}
+		}
+	}
+	progress.Clear()
+	if err := o.write(out, &result); err != nil {
+		return err
+	}
+	switch {
+	case o.JSON == "-":
+		out = errs
+	case violations > 0:
+	case byzantineViolations:
+		fmt.Fprintf(out, "More Byzantine servers than a protocol tolerates caused violations. "+
+			"There were no other violations in %d runs.\n", all)
+	default:
+		fmt.Fprintf(out, "The protocols kept their guarantees in all %d runs.\n", all)
+	}
+	if o.Report != "" {
+		fmt.Fprintf(out, "Wrote the report to %s\n", o.Report)
+	}
+	if violations > 0 {
+		return fmt.Errorf("the protocols violated their guarantees %d times in %d runs",
+			violations, all)
+	}
+	return nil
+}
+
+func hasByzantineViolations(s lab.Series) bool {
+	return slices.ContainsFunc(s.Stats, func(st lab.Stat) bool {
+		return st.Name == "byzantineViolations" && st.Max > 0
+	})
+}
+
+// warn prints the warnings for each scenario and protocol, and returns them in this order.
+func (o *Options) warn(errs io.Writer, scenarios []*lab.Scenario) (all [][]string) {
+	for _, sc := range scenarios {
+		for _, p := range o.Protocols {
+			warnings := lab.Warnings(sc, p, o.Seed)
+			for _, text := range warnings {
+				fmt.Fprintf(errs, "zebu: %s, %s: %s\n", sc.Name, p, text)
+			}
+			all = append(all, warnings)
+		}
+	}
+	return all
+}
+
+// write writes the files for --json and --report.
+func (o *Options) write(out io.Writer, result *Result) error {
+	encode := func(w io.Writer) error { return json.NewEncoder(w).Encode(result) }
+	var err error
+	if o.JSON == "-" {
+		err = encode(out)
+	} else if o.JSON != "" {
+		err = writeFile(o.JSON, encode)
+	}
+	if err != nil || o.Report == "" {
+		return err
+	}
+	return writeFile(o.Report, func(w io.Writer) error {
+		return report.Write(w, result.Runs, result.Series, result.Cost)
+	})
+}
+
+func writeFile(path string, write func(w io.Writer) error) error {
+	file, err := vfs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666)
+	if err != nil {
+		return err
+	}
+	return errors.Join(write(file), file.Close())
+}

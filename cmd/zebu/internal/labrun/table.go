@@ -1,0 +1,79 @@
+package labrun
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"zebu/internal/sys/ui"
+	"zebu/lab"
+)
+
+// printTable prints the measures of a scenario, with a column for each protocol.
+func printTable(out io.Writer, sc *lab.Scenario, series []lab.Series) error {
+	seeds := "1 seed"
+	if n := series[0].Seeds; n > 1 {
+		seeds = fmt.Sprintf("%d seeds: median (99th percentile)", n)
+	}
+	fmt.Fprintf(out, "%s: %s\n%d servers, %s\n", sc.Name, sc.Title, sc.Servers, seeds)
+	titles := []string{" "}
+	for i := range series {
+		titles = append(titles, series[i].Protocol)
+	}
+	table := ui.NewTable(titles...)
+	for _, row := range measureRows(series) {
+		table.Add(row...)
+	}
+	_, err := fmt.Fprintln(out, table)
+	return err
+}
+
+// measureRows returns the measures of several protocols side by side. It leaves out those that are
+// 0 for all protocols.
+func measureRows(series []lab.Series) (rows [][]any) {
+	var names []string
+	cells := map[string][]any{}
+	nonZero := map[string]bool{}
+	for i := range series {
+		for _, st := range series[i].Stats {
+			if cells[st.Name] == nil {
+				names = append(names, st.Name)
+				cells[st.Name] = slices.Repeat([]any{"-"}, 1+len(series))
+				cells[st.Name][0] = "  " + st.Title
+			}
+			nonZero[st.Name] = nonZero[st.Name] || st.Max > 0
+			text := formatMeasure(st.Unit, st.Median)
+			if series[i].Seeds > 1 {
+				text += " (" + formatMeasure(st.Unit, st.P99) + ")"
+			}
+			cells[st.Name][i+1] = text
+		}
+	}
+	order := lab.MeasureNames()
+	slices.SortStableFunc(names, func(a, b string) int {
+		return slices.Index(order, a) - slices.Index(order, b)
+	})
+	for _, name := range names {
+		if nonZero[name] {
+			rows = append(rows, cells[name])
+		}
+	}
+	return rows
+}
+
+// formatMeasure formats a measure with its unit.
+func formatMeasure(unit string, v float64) string {
+	switch {
+	case unit == "us" && v >= 1e6:
+		return fmt.Sprintf("%.2f s", v/1e6)
+	case unit == "us" && v >= 100e3:
+		return fmt.Sprintf("%.0f ms", v/1e3)
+	case unit == "us":
+		return fmt.Sprintf("%.1f ms", v/1e3)
+	case unit == "1/s":
+		return fmt.Sprintf("%.0f/s", v)
+	case v == float64(int64(v)):
+		return fmt.Sprintf("%.0f", v)
+	}
+	return fmt.Sprintf("%.2f", v)
+}

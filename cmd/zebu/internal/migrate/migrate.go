@@ -1,0 +1,291 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/internal/sys/ui"
+	"zebu/internal/sys/vfs"
+)
+
+// DefaultWait is the default of [Options].Wait.
+const DefaultWait = 5 * time.Minute
+
+// Options are those of 'zebu migrate'.
+type Options struct {
+	Config   string // selects one of several servers on this machine
+	Servers  connect.Options
+	CopyTo   string
+	MaxNodes int
+	Wait     time.Duration // for a server to serve and be in sync
+	Undo     bool
+	DryRun   bool
+	// Confirm returns an error unless the operator agrees.
+	Confirm func(ctx context.Context, question string) error
+	Out     ui.Results
+}
+
+type job struct {
+	Options
+	machine
+	root string // precedes the paths in /etc and /run; only tests set it
+}
+
+// Run replaces the server, or puts it back. If ctx ends halfway, it restores the previous server.
+func Run(ctx context.Context, o Options) error {
+	m, err := thisMachine()
+	if err != nil {
+		return err
+	}
+	return (&job{Options: o, machine: m}).executeAs(ctx, os.Geteuid())
+}
+
+// executeAs lets only root change something, and only in one run at a time.
+func (j *job) executeAs(ctx context.Context, uid int) error {
+	if uid != 0 {
+		j.Confirm = func(context.Context, string) error {
+			return errors.New("only root can change services: run the command with sudo")
+		}
+	} else if !j.DryRun {
+		held, err := j.lockMachine()
+		if err != nil {
+			return err
+		}
+		defer held.Close()
+	}
+	return j.execute(ctx)
+}
+
+func (j *job) lockMachine() (io.Closer, error) {
+	held, err := vfs.OS.Lock(j.root + "/run/zebu-migrate.lock")
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, errors.New("another 'zebu migrate' is running on this machine")
+	}
+	return held, err
+}
+
+func (j *job) execute(ctx context.Context) error {
+	saved, err := j.savedPlans()
+	if err != nil {
+		return err
+	}
+	running, err := j.zooKeepers()
+	if err != nil {
+		return err
+	}
+	config, err := j.chooseServer(saved, running)
+	if err != nil {
+		return err
+	}
+	p := find(saved, func(p *plan) bool { return p.Config == config })
+	zk := find(running, func(zk *process) bool { return zk.config == config })
+	twin := find(running, func(other *process) bool {
+		return other != zk && other.config == config
+	})
+	switch {
+	case twin != nil:
+		return fmt.Errorf("the processes %d and %d have the same configuration: stop the one "+
+			"that does not serve", zk.PID, twin.PID)
+	case j.Undo && p == nil:
+		j.printResult("zookeeper", "ZooKeeper runs with "+config+". There is nothing to undo.\n")
+		return nil
+	case j.Undo:
+		return j.undo(ctx, p)
+	case zk != nil && (p == nil || (j.zooKeeperRuns(ctx, p) && !j.isSwitched(p))):
+		return j.begin(ctx, zk, p, saved)
+	case p.Phase == replaced:
+		return j.printNextSteps(ctx, p)
+	}
+	j.print(nil, "An earlier run was interrupted.\n")
+	if j.DryRun {
+		return nil
+	}
+	if err := j.Confirm(ctx, "Continue to replace ZooKeeper?"); err != nil {
+		return err
+	}
+	l, err := j.prepareStop(ctx, p, func() (bool, error) {
+		if zk == nil {
+			return false, nil
+		}
+		return true, j.recheckQuorum(ctx, p) // it may vote, even while its unit starts or stops
+	})
+	defer l.unlock()
+	if err != nil {
+		return err
+	}
+	return j.replace(ctx, p, l)
+}
+
+// recheckQuorum returns an error unless the other members are a quorum right now.
+func (j *job) recheckQuorum(ctx context.Context, p *plan) error {
+	m, c, err := j.askMembers(ctx, p)
+	if err != nil {
+		return err
+	}
+	return m.checkQuorumOfOthers(c)
+}
+
+func find[T any](all []*T, matches func(*T) bool) *T {
+	if i := slices.IndexFunc(all, matches); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// chooseServer returns the zoo.cfg of the server that the user means.
+func (j *job) chooseServer(saved []*plan, running []*process) (string, error) {
+	var configs []string
+	for _, p := range saved {
+		configs = append(configs, p.Config)
+	}
+	for _, zk := range running {
+		configs = append(configs, zk.config)
+	}
+	slices.Sort(configs)
+	configs = slices.DeleteFunc(slices.Compact(configs), func(config string) bool {
+		return j.Config != "" && !isSameFile(config, j.Config)
+	})
+	switch {
+	case len(configs) == 1:
+		return configs[0], nil
+	case len(configs) > 1:
+		return "", fmt.Errorf("this machine has several servers: choose one of %s with --config",
+			strings.Join(configs, ", "))
+	case j.Undo:
+		return "", errors.New("this command has replaced no such server. To go back by hand, " +
+			"see docs/replace-zookeeper.md#going-back")
+	case j.Config != "":
+		return "", fmt.Errorf("no ZooKeeper runs with %s; only root sees other users' servers",
+			j.Config)
+	}
+	return "", errors.New("no ZooKeeper runs on this machine; only root sees other users' servers")
+}
+
+// begin examines a running ZooKeeper and replaces it. outdated is the plan of an interrupted run
+// after which ZooKeeper still runs, or nil.
+func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*plan) error {
+	e, err := j.examine(ctx, zk, saved)
+	if err != nil {
+		return err
+	}
+	if exists(e.optionsFile()) && (outdated == nil || outdated.hasEditedOptions()) {
+		e.refuse("%s exists already: move it away", e.optionsFile())
+	}
+	j.printPlan(e)
+	switch {
+	case len(e.obstacles) > 0:
+		return errors.New("this server is not ready. Nothing was changed")
+	case j.DryRun:
+		return nil
+	case e.OldUnit == "":
+		return errors.New("nothing was changed: follow the steps above")
+	}
+	if err := j.Confirm(ctx, "Replace this server now?"); err != nil {
+		return err
+	}
+	// Another member may have stopped since the plan was made.
+	l, err := j.prepareStop(ctx, &e.plan, func() (bool, error) {
+		return true, j.recheckQuorum(ctx, &e.plan)
+	})
+	defer l.unlock()
+	if err != nil {
+		return err
+	}
+	if outdated != nil {
+		if err := j.cleanUp(ctx, outdated); err != nil {
+			return err
+		}
+	}
+	return j.replace(ctx, &e.plan, l)
+}
+
+// replace makes zebu serve, or else ZooKeeper again.
+func (j *job) replace(ctx context.Context, p *plan, l lock) error {
+	failure := j.toZebu(ctx, p, l)
+	if failure == nil {
+		return j.printNextSteps(ctx, p)
+	}
+	j.printFailure(ctx, failure)
+	ctx = context.WithoutCancel(ctx)
+	j.Wait = max(j.Wait, DefaultWait) // Java takes longer to start
+	if err := j.toZooKeeper(ctx, p, noLock); err != nil {
+		return fmt.Errorf("going back has failed too: %w\n%s", err, retryAdvice)
+	}
+	if err := j.cleanUp(ctx, p); err != nil {
+		return err
+	}
+	return errors.New("the server was not replaced. ZooKeeper serves again")
+}
+
+const retryAdvice = "Remove the cause, and run 'zebu migrate --undo' or 'zebu migrate'"
+
+// undo makes ZooKeeper serve, or else zebu again if that has served before.
+func (j *job) undo(ctx context.Context, p *plan) error {
+	if _, err := j.checkUndo(ctx, p); err != nil {
+		return err
+	}
+	j.print(nil, fmt.Sprintf("%s will take the place of %s, with the current data.\n",
+		p.OldUnit, p.NewUnit))
+	if p.hasEditedOptions() {
+		note := "ZooKeeper will lack your changes to " + p.optionsFile() + ", which is kept"
+		j.print(ui.Object{"note": note}, note+".\n")
+	}
+	if j.DryRun {
+		return nil
+	}
+	if err := j.Confirm(ctx, "Go back to ZooKeeper now?"); err != nil {
+		return err
+	}
+	var hasServed bool
+	l, err := j.prepareStop(ctx, p, func() (_ bool, err error) {
+		hasServed, err = j.checkUndo(ctx, p)
+		return hasServed, err
+	})
+	defer l.unlock()
+	if err != nil {
+		return err
+	}
+	p.WasEnabled = p.WasEnabled || j.isEnabled(ctx, p.NewUnit)
+	failure := j.toZooKeeper(ctx, p, l)
+	if failure == nil {
+		j.printResult("zookeeper", "ZooKeeper serves and is in sync.\n")
+		return j.cleanUp(context.WithoutCancel(ctx), p)
+	}
+	if !hasServed {
+		return fmt.Errorf("%w\n%s", failure, retryAdvice)
+	}
+	j.printFailure(ctx, failure)
+	if err := j.toZebu(context.WithoutCancel(ctx), p, noLock); err != nil {
+		return fmt.Errorf("zebu has failed too: %w\n%s", err, retryAdvice)
+	}
+	return errors.New("ZooKeeper was not put back. zebu serves again")
+}
+
+func (j *job) checkUndo(ctx context.Context, p *plan) (zebuServes bool, _ error) {
+	if !j.isSwitched(p) {
+		return false, nil
+	}
+	if err := p.checkDataForZooKeeper(); err != nil {
+		return false, err
+	}
+	old, oldErr := j.show(ctx, p.OldUnit)
+	own, ownErr := j.show(ctx, p.NewUnit)
+	m, c, err := j.askMembers(ctx, p)
+	switch err := errors.Join(oldErr, ownErr, err); {
+	case err != nil:
+		return false, err
+	case old["LoadState"] != "loaded":
+		return false, fmt.Errorf("%s is %s: restore that unit first", p.OldUnit, old["LoadState"])
+	case own.hasEnded(), m.own().Role == statusreport.Looking:
+		return false, nil // it is in no quorum; a server that only does not answer may be in one
+	}
+	return true, m.checkQuorumOfOthers(c)
+}

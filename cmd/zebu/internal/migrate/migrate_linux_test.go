@@ -1,0 +1,321 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/cmd/zebu/internal/doctor"
+	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/conf"
+	"zebu/internal/dev/level"
+	"zebu/internal/sys/ui"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/status"
+)
+
+var undo = Options{Undo: true}
+
+func TestReplaceAndUndo(t *testing.T) {
+	m := newSimulated(t)
+	m.process.Define = append(m.process.Define,
+		"zookeeper.DigestAuthenticationProvider.superDigest=super:SECRET", "forJaas=SECRET")
+	out := m.migrate(t.Context(), Options{DryRun: true})
+	if strings.Contains(out, "SECRET") || !strings.Contains(out, "Verdict:   ready") {
+		t.Errorf("got this plan, want a verdict and no secret:\n%s", out)
+	}
+	m.requireOnly(oldUnit)
+
+	m.expect(Options{}, "on the machine of 127.0.0.3:", "the AdminServer, which is off")
+	m.requireOnly(packageUnit)
+	c, err := conf.Load(conf.Options{File: m.process.config, Env: os.Getenv})
+	if err != nil || c.Limits.MaxBuffer != 4000000 || c.Admin.Enabled {
+		t.Errorf("got %v and these options, want ZooKeeper's and no AdminServer:\n%s",
+			err, m.read("/zoo.cfg.options"))
+	}
+	m.start(oldUnit) // as an upgrade of its package does
+	m.expect(Options{}, "zebu serves as follower")
+
+	m.expect(undo, "ZooKeeper serves")
+	m.expect(undo, "nothing to undo")
+	m.requireOnly(oldUnit)
+	copies, _ := filepath.Glob(m.root + "/copies/*/dataDir/version-2/acceptedEpoch")
+	if len(copies) != 1 {
+		t.Errorf("got the copies %v, want one", copies)
+	}
+}
+
+var errKilled = errors.New("killed")
+
+// kill runs the command, and ends it at a point. It returns false if there is no such point.
+func (m *simulated) kill(point int, o Options) (wasKilled bool) {
+	m.atChange = func() {
+		point--
+		if point == -1 {
+			panic(errKilled)
+		}
+	}
+	defer func() {
+		m.atChange = func() {}
+		wasKilled = point < 0
+		if wasKilled {
+			recover()
+		}
+	}()
+	m.migrate(m.Context(), o)
+	return false
+}
+
+func TestKilledAtEachStep(t *testing.T) {
+	level.NeedAll(t)
+	for variant := range 8 {
+		killed, next := Options{Undo: variant&1 != 0}, Options{Undo: variant&2 != 0}
+		reboots := variant&4 != 0
+		name := fmt.Sprintf("undo=%v,reboot=%v,undo=%v", killed.Undo, reboots, next.Undo)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for point := 0; ; point++ {
+				m := newSimulated(t)
+				if killed.Undo {
+					m.expect(Options{}, "zebu serves")
+				}
+				if !m.kill(point, killed) {
+					if point < 10 {
+						t.Errorf("the command has %d points, want 10 or more", point)
+					}
+					return
+				}
+				t.Log("killed at point", point)
+				if reboots {
+					m.reboot()
+				}
+				if next.Undo {
+					m.expect(next, "ZooKeeper serves")
+					m.requireOnly(oldUnit)
+				} else {
+					m.expect(next, "zebu serves")
+					m.requireOnly(packageUnit)
+				}
+			}
+		})
+	}
+}
+
+func TestFailureRestoresPreviousServer(t *testing.T) {
+	m := newSimulated(t)
+	for _, broken := range []string{"cp", packageUnit} {
+		m.broken = map[string]bool{broken: true}
+		m.expect(Options{}, "Failed: ", "ZooKeeper serves again")
+		m.requireOnly(oldUnit)
+	}
+
+	clear(m.broken)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	m.atChange = func() {
+		if m.active[packageUnit] {
+			interrupt()
+		}
+	}
+	m.migrate(ctx, Options{})
+	m.requireOnly(oldUnit)
+
+	m.expect(Options{}, "zebu serves")
+	os.RemoveAll(m.root + "/copies")
+	m.broken[oldUnit], m.broken["cp"] = true, true
+	m.expect(undo, "zebu serves again")
+	m.requireOnly(packageUnit)
+}
+
+func TestRefusals(t *testing.T) {
+	setting := func(line string) func(*simulated) {
+		return func(m *simulated) { m.append("/zoo.cfg", line) }
+	}
+	for want, prepare := range map[string]func(*simulated){
+		"cannot load Java classes": setting("authProvider.1=org.example.Provider"),
+		"(admin.serverPort)":       setting("admin.enableServer=true\nadmin.serverAddress=127.0.0.1"),
+		"tickTime=soon":            setting("tickTime=soon"),
+		"zebu would use snapCount": func(m *simulated) {
+			m.append("/java.env", "JVMFLAGS=-Dzookeeper.snapCount=9")
+		},
+		"cannot spare":      func(m *simulated) { m.roles[2] = statusreport.Looking },
+		"has changed since": func(m *simulated) { m.process.started = time.Time{} },
+		"from a file":       func(m *simulated) { m.process.Java = []string{"@options"} },
+		"control character": func(m *simulated) { m.process.Define = []string{"a=\n-Db"} },
+		"another Java":      func(m *simulated) { m.process.sharesUnit = true },
+		"PrivateTmp":        func(m *simulated) { m.process.root = m.root },
+		"in a container":    func(m *simulated) { m.process.hasOwnNetwork = true },
+		"without a zoo.cfg": func(m *simulated) { m.process.config = "" },
+		"has no unit":       func(m *simulated) { m.process.unit = "ssh.service" },
+
+		"DynamicUser=yes":     func(m *simulated) { m.properties = "DynamicUser=yes" },
+		"would stop together": func(m *simulated) { m.properties = "BoundBy=kafka.service" },
+		"install zebu's":      func(m *simulated) { m.properties = "LoadState=not-found" },
+		"service is in use":   func(m *simulated) { m.properties = "ActiveState=active" },
+		"has other voters":    func(m *simulated) { m.report.Members = new(quorum.Config) },
+		"same configuration":  func(m *simulated) { m.others = []*process{new(m.process)} },
+		"several servers":     func(m *simulated) { m.others = []*process{{config: "/b.cfg"}} },
+		"dataDir":             func(m *simulated) { m.setConfig("") },
+		"neither clientPort":  func(m *simulated) { m.setConfig("dataDir=" + m.root + "/data") },
+		"the relative path": func(m *simulated) {
+			m.process.workDir = m.root
+			m.append("/zoo.cfg", "dataLogDir=data")
+		},
+		"some advice": func(m *simulated) {
+			m.report.Findings = []doctor.Finding{{Severity: doctor.Problem, Hint: "some advice"}}
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			m := newSimulated(t)
+			prepare(m)
+			m.atChange = func() { t.Error("the command changes something") }
+			m.expect(Options{}, want, "error: ")
+			m.requireOnly(oldUnit)
+		})
+	}
+}
+
+func TestRefusalsToChooseServer(t *testing.T) {
+	m := newSimulated(t)
+	m.atChange = func() { t.Error("the command changes something") }
+	m.expect(Options{Config: m.root + "/b.cfg"}, "error: no ZooKeeper runs with")
+	m.others, m.properties = []*process{{config: "/b.cfg"}}, "ExecStop=zookeeper-server-stop.sh"
+	m.expect(Options{Config: m.process.config}, "stops all ZooKeeper servers", "error: ")
+	clear(m.active)
+	m.expect(Options{}, "error: no ZooKeeper runs on this machine")
+	m.expect(undo, "error: this command has replaced no such server")
+	m.append(stateDir+"/damaged.json", "{")
+	m.expect(Options{}, "damaged.json: unexpected end")
+	m.append(stateDir+"/a-directory.json/file", "")
+	m.expect(Options{}, "run the command as root")
+}
+
+func TestRefusalsOfCopy(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{CopyTo: m.root + "/data/version-2"}, "is inside the data", "error: ")
+	m.requireOnly(oldUnit)
+
+	e := examination{plan: plan{Copy: m.root + "/copies"}, dataBytes: 1 << 60}
+	e.checkSpace()
+	if !strings.Contains(fmt.Sprint(e.obstacles), "the copy needs") {
+		t.Errorf("got the obstacles %q, want a lack of space", e.obstacles)
+	}
+}
+
+func TestOnlyOneRunOfRootChangesSomething(t *testing.T) {
+	m := newSimulated(t)
+	j := job{Options{Out: ui.Results{W: io.Discard}, CopyTo: m.root}, m, m.root}
+	held, err := j.lockMachine()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+	for uid, want := range map[int]string{0: "is running on this machine", 1000: "only root can"} {
+		if err := j.executeAs(t.Context(), uid); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("user %d: got %v, want %q", uid, err, want)
+		}
+	}
+	m.requireOnly(oldUnit)
+}
+
+func TestNeitherServerStarts(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{}, "zebu serves")
+	m.broken[oldUnit], m.broken[packageUnit] = true, true
+	m.expect(undo, "zebu has failed too", retryAdvice)
+	m.expect(Options{}, "going back has failed too", retryAdvice)
+	m.expect(undo, "error: "+oldUnit+" has ended", retryAdvice)
+}
+
+func TestEnsembleIsAskedAgainAfterQuestion(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{Confirm: func(context.Context, string) error {
+		m.roles = [3]status.Mode{statusreport.Looking, statusreport.Down, statusreport.Looking}
+		return nil
+	}}, "Verdict:   ready", "error: the ensemble cannot spare")
+	m.requireOnly(oldUnit)
+}
+
+func TestContinuingDoesNotStopNeededServer(t *testing.T) {
+	m := newSimulated(t)
+	m.kill(0, Options{})
+	m.process.unit = "" // so the next run continues with the saved plan
+	m.roles[2] = statusreport.Down
+	m.expect(Options{}, "was interrupted", "error: the ensemble cannot spare")
+}
+
+func TestUndoRefusals(t *testing.T) {
+	m := newSimulated(t)
+	m.roles = [3]status.Mode{status.Leader, status.Follower, status.Follower}
+	m.expect(Options{}, "should come last", "zebu serves as leader")
+	m.properties = "LoadState=masked"
+	m.expect(undo, "restore that unit first")
+	m.properties = ""
+	m.roles[1] = statusreport.Down
+	m.expect(undo, "error: the ensemble cannot spare")
+	m.roles[0], m.roles[2] = statusreport.Down, statusreport.Down // as with a wrong certificate
+	m.expect(undo, "error: the ensemble cannot spare")
+	m.append("/zoo.cfg", "reconfigEnabled=true")
+	m.append("/data/version-2/lastSeenConfig", "server.1=a:1:2\nserver.4=b:1:2\nversion=5")
+	m.expect(undo, "outdated voters")
+	m.append("/data/version-2/incomplete", "")
+	m.expect(undo, "would vote with it")
+	m.append("/data/version-2/etcdBegun", "")
+	m.expect(undo, "convert the data")
+	m.requireOnly(packageUnit)
+}
+
+func TestEditedOptionsAreKept(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{}, "zebu serves")
+	m.append("/zoo.cfg.options", "-Djute.maxbuffer=9000000\n")
+	m.expect(undo, "will lack your changes", "ZooKeeper serves")
+	m.expect(Options{}, "zoo.cfg.options exists already", "error: ")
+}
+
+func TestNamesOfThisMachine(t *testing.T) {
+	for _, c := range []struct {
+		host, bound string
+		want        bool
+	}{
+		{"127.0.0.2", "", true},
+		{"127.0.0.2", "127.0.0.3", false},
+		{"203.0.113.9", "0.0.0.0", false},
+	} {
+		if got := isLocalName(c.host, c.bound); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+func TestInSyncWithBusyLeader(t *testing.T) {
+	at := func(own, leader proto.Zxid) members {
+		return members{
+			{Role: status.Follower, LastZxid: own},
+			{Role: status.Leader, LastZxid: leader},
+		}
+	}
+	if err := at(20, 30).checkSync(at(10, 20), false); err != nil {
+		t.Errorf("a follower that keeps up: got %v, want no error", err)
+	}
+	if at(15, 30).checkSync(at(10, 20), false) == nil {
+		t.Error("a follower that falls behind is in sync, want an error")
+	}
+}
+
+func TestLogsAfterTheMigration(t *testing.T) {
+	m := newSimulated(t)
+	m.process.Define = []string{"zookeeper.root.logger=INFO,ROLLINGFILE", "zookeeper.audit.enable=true"}
+	m.expect(Options{}, "does not write ZooKeeper's log files", "zebu.audit.file", "zebu serves")
+	text, err := os.ReadFile(m.root + dropInFile(packageUnit))
+	if want := "LogRateLimitIntervalSec=0"; !strings.Contains(string(text), want) {
+		t.Errorf("got the unit %q (%v), want %s in it", text, err, want)
+	}
+}

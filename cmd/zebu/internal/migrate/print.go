@@ -1,0 +1,191 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/user"
+	"slices"
+	"strconv"
+	"strings"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/conf"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/ui"
+)
+
+// print ignores errors, because a closed terminal must not end a migration halfway.
+func (j *job) print(v any, text string) { _ = j.Out.Print(v, text) }
+
+func (j *job) printStep(text string) { j.print(ui.Object{"step": text}, text+"\n") }
+
+func (j *job) printResult(server, text string) { j.print(ui.Object{"serves": server}, text) }
+
+func (j *job) printFailure(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		err = errors.New("the command was interrupted")
+	}
+	j.print(ui.Object{"failure": err.Error()}, fmt.Sprintf("\nFailed: %v\n\n", err))
+}
+
+func userName(uid int) string {
+	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
+		return u.Username
+	}
+	return "#" + strconv.Itoa(uid)
+}
+
+// shownOptions returns zebu's -D options. Those that may be passwords have no value.
+func (e *examination) shownOptions() []string {
+	values := e.cfg.Properties()
+	shown := []string{}
+	for _, define := range e.Define {
+		name, _, _ := strings.Cut(define, "=")
+		if strings.HasPrefix(name, "zookeeper.") || strings.HasPrefix(name, "jute.") {
+			name += "=" + values[name]
+		}
+		shown = append(shown, "-D"+name)
+	}
+	slices.Sort(shown)
+	return slices.Compact(shown)
+}
+
+func (j *job) printPlan(e *examination) {
+	own := e.members.own()
+	version := statusreport.ShortVersion(own.Version)
+	var b strings.Builder
+	row := func(label string, values ...string) {
+		for _, value := range values {
+			fmt.Fprintf(&b, "%-11s%s\n", label, terminal.Line(value))
+			label = ""
+		}
+	}
+	row("Server:", fmt.Sprintf("ZooKeeper %s, %s, process %d of the user %s",
+		version, own.Role, e.process.PID, userName(e.UID)))
+	row("Settings:", append([]string{e.Config}, e.shownOptions()...)...)
+	row("Data:", strings.Join(e.Dirs, " and ")+", "+ui.Bytes(e.dataBytes))
+	if e.OldUnit != "" {
+		row("Plan:",
+			"stop "+e.OldUnit,
+			"copy the data to "+e.Copy,
+			"start "+e.NewUnit+" with this user, these settings and this data")
+	}
+	for _, text := range e.notes {
+		row("Note:", text)
+	}
+	for _, text := range e.obstacles {
+		row("Obstacle:", text)
+	}
+	isReady, steps := len(e.obstacles) == 0, ""
+	if isReady {
+		row("Verdict:", "ready")
+	} else {
+		row("Verdict:", "not ready")
+	}
+	if isReady && e.OldUnit == "" {
+		steps = e.manualSteps()
+	}
+	j.print(ui.Object{
+		"ready":       isReady,
+		"version":     version,
+		"role":        own.Role,
+		"pid":         e.process.PID,
+		"user":        userName(e.UID),
+		"config":      e.Config,
+		"options":     e.shownOptions(),
+		"dirs":        e.Dirs,
+		"copy":        e.Copy,
+		"oldUnit":     e.OldUnit,
+		"newUnit":     e.NewUnit,
+		"notes":       append([]string{}, e.notes...),
+		"obstacles":   append([]string{}, e.obstacles...),
+		"manualSteps": steps,
+	}, b.String()+"\n"+steps)
+}
+
+func shellLine(words ...string) string {
+	var quoted []string
+	for _, word := range words {
+		quoted = append(quoted, terminal.ShellWord(word))
+	}
+	return strings.Join(quoted, " ")
+}
+
+// manualSteps returns a script for root.
+func (e *examination) manualSteps() string {
+	pid, uid, gid := strconv.Itoa(e.process.PID), strconv.Itoa(e.UID), strconv.Itoa(e.GID)
+	text := lines(
+		"# ZooKeeper has no unit of systemd, so run these steps as root. Stop if one fails.",
+		"# 1. Give zebu the same options. They may contain passwords.",
+		shellLine("install", "-m", "600", "-o", uid, "/dev/stdin", e.optionsFile())+" <<'END'",
+		e.optionsText()+"END",
+		"# 2. Turn off whatever starts or restarts ZooKeeper. Then stop it.",
+		"kill "+pid,
+		"while [ -e /proc/"+pid+"/exe ]; do sleep 1; done",
+		"# 3. Copy the data.")
+	for _, command := range e.copyCommands(e.Copy) {
+		text += lines(shellLine(command...))
+	}
+	var addrs []string
+	for i := range e.members {
+		addrs = append(addrs, e.members[i].Address)
+	}
+	return text + lines(
+		"# 4. Start zebu. Give this command to whatever has started ZooKeeper.",
+		shellLine("cd", e.WorkDir),
+		shellLine("setsid", "-f", "setpriv", "--reuid", uid, "--regid", gid, "--init-groups",
+			e.Program, "server", e.Config)+" >>/var/log/zebu.log 2>&1",
+		"# 5. Repeat this until all servers serve and none lags.",
+		shellLine(e.Program, "status", "--config", e.Config, "--server", strings.Join(addrs, ",")),
+		"# To go back, stop zebu, remove the file of step 1, and start ZooKeeper.")
+}
+
+// printNextSteps says what to do after a server has been replaced.
+func (j *job) printNextSteps(ctx context.Context, p *plan) error {
+	m, c, err := j.askMembers(context.WithoutCancel(ctx), p)
+	if err != nil {
+		return err
+	}
+	if !serves(m.own()) || !isZebu(m.own()) {
+		return fmt.Errorf("zebu has replaced this server, but does not serve now: see "+
+			"'systemctl status %s', or run 'zebu migrate --undo'", p.NewUnit)
+	}
+	result := ui.Object{"serves": "zebu", "copy": p.Copy, "advice": toolAdvice(c)}
+	text := lines("",
+		fmt.Sprintf("zebu serves as %s. To go back, run 'zebu migrate --undo'.", m.own().Role),
+		fmt.Sprintf("From now on, stop and restart %s in place of %s.", p.NewUnit, p.OldUnit))
+	if !isSameFile(connect.LocalFile(), p.Config) {
+		text += lines("zebu's commands need " + shellLine("--config", p.Config) + ".")
+	}
+	isSilent := func(s statusreport.Server) bool { return !serves(&s) }
+	switch next := m.next(); {
+	case next != nil:
+		result["next"] = next.Address
+		text += fmt.Sprintf("Next, run 'zebu migrate' on the machine of %s (%s).\n",
+			next.Address, next.Role)
+	case len(m) < len(c.Quorum.Config.Members), slices.ContainsFunc(m, isSilent):
+		text += lines("Some members do not answer, and may still have ZooKeeper.")
+	default:
+		text += lines("All members run zebu. Next, run 'zebu doctor --production'.")
+	}
+	j.print(result, text+toolAdvice(c))
+	return nil
+}
+
+// toolAdvice says what the configuration lacks for the commands that use the AdminServer.
+func toolAdvice(c *conf.Config) string {
+	text := lines("'zebu backup', 'zebu top' and 'zebu events' need:")
+	if !c.Admin.Enabled {
+		text += lines(
+			"  - the AdminServer, which is off as it was with ZooKeeper. For this machine alone,",
+			"    set admin.enableServer=true and admin.serverAddress=127.0.0.1 in zoo.cfg.")
+	}
+	if c.Auth.SuperDigest+c.Auth.X509SuperUser != "" {
+		return text + lines("  - your super user in --auth, if ACLs protect some nodes.")
+	}
+	return text + lines(
+		"  - a super user, if ACLs protect some nodes. Set",
+		"    DigestAuthenticationProvider.superDigest as docs/production.md shows.")
+}

@@ -1,0 +1,283 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/doctor"
+	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/conf"
+	"zebu/internal/data/inuse"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/sys/ui"
+	"zebu/proto"
+	"zebu/status"
+)
+
+const oldUnit = "zookeeper.service"
+
+// simulated is the machine of server 1 of three. Its systemd obeys the drop-ins.
+type simulated struct {
+	*testing.T
+	root    string
+	process process
+	roles   [3]status.Mode
+
+	others     []*process    // further ZooKeeper servers of the machine
+	properties string        // further lines of 'systemctl show', for all units
+	report     doctor.Report // its findings and members
+
+	active, enabled, broken map[string]bool
+	loaded                  map[string]string // the drop-ins as of the last reload
+
+	// atChange is called before and after each program that changes something.
+	atChange func()
+
+	atLock   func() // is called before the ensemble's lock is taken
+	lockErr  error
+	isLocked bool
+
+	hidesIDs bool // as members do that enforce authentication
+}
+
+func TestMain(m *testing.M) {
+	// Without this, each connection would look for a server among the processes of the real machine.
+	os.Setenv("ZOOCFGDIR", "/nonexistent")
+	os.Exit(m.Run())
+}
+
+func newSimulated(t *testing.T) *simulated {
+	port, err := freeport.NextRange(3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &simulated{
+		T:        t,
+		root:     t.TempDir(),
+		roles:    [3]status.Mode{status.Follower, status.Leader, status.Follower},
+		active:   map[string]bool{oldUnit: true},
+		enabled:  map[string]bool{oldUnit: true},
+		broken:   map[string]bool{},
+		loaded:   map[string]string{},
+		atChange: func() {},
+		atLock:   func() {},
+	}
+	m.append("/run/systemd/system/unit", "")
+	m.append("/data/myid", "1")
+	m.append("/data/version-2/acceptedEpoch", "0")
+	m.append("/zoo.cfg", fmt.Sprintf(`dataDir=%s/data
+initLimit=5
+syncLimit=5
+server.1=127.0.0.1:%d:%d;127.0.0.1:%d
+server.2=127.0.0.2:1:2
+server.3=127.0.0.3:1:2
+`, m.root, port+1, port+2, port))
+	m.process = process{
+		ZooKeeper: inuse.ZooKeeper{PID: 7, Define: []string{"jute.maxbuffer=4000000"}},
+		config:    m.root + "/zoo.cfg",
+		workDir:   "/",
+		uid:       os.Getuid(),
+		gid:       os.Getgid(),
+		started:   time.Now().Add(time.Hour), // after all that the test does to zoo.cfg
+		ports:     []int{port},
+		unit:      oldUnit,
+	}
+	return m
+}
+
+func (m *simulated) append(path, text string) {
+	err := errors.Join(os.MkdirAll(filepath.Dir(m.root+path), 0o700),
+		os.WriteFile(m.root+path, []byte(m.read(path)+text), 0o600))
+	if err != nil {
+		m.Fatal(err)
+	}
+}
+
+func (m *simulated) setConfig(text string) {
+	if err := os.WriteFile(m.process.config, []byte(text), 0o600); err != nil {
+		m.Fatal(err)
+	}
+}
+
+func (m *simulated) read(path string) string {
+	text, _ := os.ReadFile(m.root + path)
+	return string(text)
+}
+
+func (m *simulated) run(ctx context.Context, args ...string) (string, error) {
+	name := args[len(args)-1]
+	switch {
+	case args[0] == "journalctl", args[0] == "sync", args[1] == "reset-failed":
+		return "", nil
+	case args[1] == "show" && m.active[name]:
+		return "LoadState=loaded\nActiveState=active\n" + m.properties, nil
+	case args[1] == "show":
+		return "LoadState=loaded\nActiveState=inactive\n" + m.properties, nil
+	case args[1] == "is-enabled" && m.enabled[name]:
+		return "enabled\n", nil
+	case args[1] == "is-enabled":
+		return "disabled\n", errors.New("exit status 1")
+	}
+	m.atChange()
+	defer m.atChange()
+	switch args[1] {
+	case "daemon-reload":
+		m.reload()
+	case "enable", "disable":
+		m.enabled[name] = args[1] == "enable"
+	case "stop":
+		m.active[name] = false
+	case "start":
+		m.start(name)
+	default:
+		if args[0] == "systemctl" || m.broken[args[0]] {
+			return "", fmt.Errorf("%v fails", args)
+		}
+		return linux{}.run(ctx, args...)
+	}
+	return "", nil
+}
+
+func (m *simulated) reload() {
+	for _, name := range []string{oldUnit, packageUnit} {
+		m.loaded[name] = m.read(dropInFile(name))
+	}
+}
+
+func (m *simulated) start(name string) {
+	starts := !m.broken[name]
+	for line := range strings.Lines(m.loaded[name]) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
+		case "Wants":
+			m.start(value)
+		case "ConditionPathExists":
+			path, isNegated := strings.CutPrefix(value, "!")
+			starts = starts && exists(m.root+path) != isNegated
+		}
+	}
+	m.active[name] = m.active[name] || starts
+	if m.active[oldUnit] && m.active[packageUnit] {
+		m.Fatal("both servers run, want one")
+	}
+}
+
+func (m *simulated) reboot() {
+	clear(m.active)
+	m.reload()
+	for name, isEnabled := range m.enabled {
+		if isEnabled {
+			m.start(name)
+		}
+	}
+	if !m.active[oldUnit] && !m.active[packageUnit] {
+		m.Fatal("no server runs after a boot, want one")
+	}
+}
+
+func (m *simulated) zooKeepers() ([]*process, error) {
+	if m.active[oldUnit] {
+		return append([]*process{&m.process}, m.others...), nil
+	}
+	return nil, nil
+}
+
+func (m *simulated) checkUnused([]string) error {
+	if m.active[oldUnit] || m.active[packageUnit] {
+		return errors.New("a server runs on the data")
+	}
+	return nil
+}
+
+func (m *simulated) status(context.Context, *connect.Target) (rows []statusreport.Server) {
+	for i, role := range m.roles {
+		rows = append(rows, statusreport.Server{
+			Address: fmt.Sprintf("127.0.0.%d:%d", i+1, m.process.ports[0]),
+			ID:      new(int64(i + 1)),
+			Role:    role,
+			Version: "3.9.5",
+		})
+		if m.hidesIDs {
+			rows[i].ID = nil
+		}
+	}
+	if m.active[packageUnit] {
+		rows[0].Version += "-zebu"
+	} else if !m.active[oldUnit] {
+		rows[0].Role = statusreport.Down
+	}
+	return rows
+}
+
+func (m *simulated) doctor(
+	ctx context.Context, t *connect.Target, _ conf.Options, _ int,
+) *doctor.Report {
+	m.report.Servers, m.report.Migration = m.status(ctx, t), &doctor.Verdict{}
+	return &m.report
+}
+
+func (m *simulated) takeLock(
+	_ context.Context, _ *connect.Target, addrs []string, _ proto.ServerID,
+) (lock, error) {
+	if strings.Contains(fmt.Sprint(addrs), "127.0.0.1:") {
+		m.Errorf("the lock is held through %v, want only other members", addrs)
+	}
+	m.atLock()
+	m.isLocked = m.lockErr == nil
+	check := func(context.Context) error {
+		if !m.isLocked {
+			return proto.ErrSessionExpired
+		}
+		return nil
+	}
+	return lock{check, func() { m.isLocked = false }}, m.lockErr
+}
+
+// migrate runs the command, and returns its output with its error.
+func (m *simulated) migrate(ctx context.Context, o Options) string {
+	var out strings.Builder
+	o.Out, o.CopyTo = ui.Results{W: &out}, cmp.Or(o.CopyTo, m.root+"/copies")
+	if o.Confirm == nil {
+		o.Confirm = func(context.Context, string) error { return nil }
+	}
+	if err := (&job{o, m, m.root}).execute(ctx); err != nil {
+		fmt.Fprintln(&out, "error:", err)
+	}
+	return out.String()
+}
+
+// expect runs the command, whose output must have some parts.
+func (m *simulated) expect(o Options, parts ...string) {
+	m.Helper()
+	out := m.migrate(m.Context(), o)
+	for _, part := range parts {
+		if !strings.Contains(out, part) {
+			m.Fatalf("got this output, want %q in it:\n%s", part, out)
+		}
+	}
+}
+
+// requireOnly checks that a unit runs and is enabled, and that the other one is neither.
+func (m *simulated) requireOnly(want string) {
+	m.Helper()
+	for _, name := range []string{oldUnit, packageUnit} {
+		if m.active[name] != (name == want) || m.enabled[name] != (name == want) {
+			m.Fatalf("active: %v, enabled: %v; want only %s", m.active, m.enabled, want)
+		}
+	}
+	var files []string
+	for _, pattern := range []string{stateDir + "/*", unitDir + "/*/*", "/zoo.cfg.*"} {
+		found, _ := filepath.Glob(m.root + pattern)
+		files = append(files, found...)
+	}
+	if want == oldUnit && files != nil {
+		m.Fatalf("got the files %v, want none", files)
+	}
+}

@@ -1,0 +1,228 @@
+package statusreport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/client"
+	"zebu/internal/client/fourletter"
+	"zebu/proto"
+	"zebu/status"
+)
+
+// Query says which servers to ask, and how.
+type Query struct {
+	connect.Servers
+	Timeout time.Duration // limits the query of each server
+	// Members are the servers that [NewQuery] has found. Addrs has those with a client port.
+	Members []connect.Member
+
+	target *connect.Target // for members without a client port; nil leaves them out
+	local  bool            // only this machine's server decides about the health
+	ran    atomic.Bool
+	hint   string // see [connect.Target]
+}
+
+// NewQuery returns a query of the named servers and of the rest of their ensemble.
+func NewQuery(ctx context.Context, t *connect.Target) *Query {
+	return newQuery(t, t.Find(ctx))
+}
+
+// NewClientPortQuery is like [NewQuery], but does not look for AdminServers that it does not need.
+func NewClientPortQuery(ctx context.Context, t *connect.Target) *Query {
+	return newQuery(t, t.FindClientPorts(ctx))
+}
+
+// AlsoByHTTP makes reports have rows for members without a client port too.
+func (q *Query) AlsoByHTTP(t *connect.Target) *Query {
+	q.target = t
+	return q
+}
+
+// queryByHTTP returns the status of a member that has no client port.
+func (q *Query) queryByHTTP(ctx context.Context, m *connect.Member) Server {
+	s := Server{Address: cmp.Or(m.Admin, m.Etcd, m.Name()), ID: new(int64(m.ID))}
+	if m.Admin+m.Etcd == "" {
+		s.Role, s.Reason, s.mayBeUp = Down, "none of its ports answers", m.MayBeUp
+		return s
+	}
+	switch sum, err := q.target.Summary(ctx, m); {
+	case errors.Is(err, fourletter.ErrNotServing):
+		s.Role, s.Reason = Looking, whyLooking(err)
+	case err != nil:
+		s.Role, s.Reason = Down, connect.FailureReason(err, q.Timeout)
+		s.mayBeUp = m.MayBeUp && !m.Named
+	default:
+		s.setSummary(sum)
+	}
+	return s
+}
+
+// whyLooking returns the reason in a [fourletter.ErrNotServing].
+func whyLooking(err error) string {
+	if why := new(fourletter.NotServingError); errors.As(err, &why) {
+		return why.Reason
+	}
+	return "it is electing or joining a leader"
+}
+
+func newQuery(t *connect.Target, members []connect.Member) *Query {
+	q := &Query{Timeout: t.Timeout, Members: members, local: t.Local, hint: t.Hint}
+	for i := range members {
+		if addr := clientPort(&members[i]); addr != "" && !slices.Contains(q.Addrs, addr) {
+			q.Addrs = append(q.Addrs, addr)
+		}
+	}
+	q.Dial, q.Single = t.Dial, len(members) == 1
+	return q
+}
+
+// clientPort returns the address for a member's four-letter words, or "".
+func clientPort(m *connect.Member) string { return cmp.Or(m.Client, m.Unconfirmed) }
+
+// Run queries all servers concurrently.
+func (q *Query) Run(ctx context.Context) *Report {
+	r := &Report{Problems: []string{}, Servers: make([]Server, len(q.Addrs))}
+	first := !q.ran.Swap(true)
+	var group sync.WaitGroup
+	for i, addr := range q.Addrs {
+		// The search has just waited for these.
+		failed := func(m connect.Member) bool { return clientPort(&m) == addr && m.Failure != "" }
+		if at := slices.IndexFunc(q.Members, failed); at >= 0 && first {
+			r.Servers[i] = Server{Address: addr, Role: Down, Reason: q.Members[at].Failure}
+			continue
+		}
+		group.Go(func() { r.Servers[i] = q.queryServer(ctx, addr) })
+	}
+	byHTTP := make([]Server, len(q.Members))
+	for i := range q.Members {
+		if m := &q.Members[i]; m.OnlyHTTP && q.target != nil {
+			group.Go(func() { byHTTP[i] = q.queryByHTTP(ctx, m) })
+		} else if m.NoRoster && q.target != nil {
+			byHTTP[i] = Server{Address: m.Etcd, Role: Unknown, Reason: connect.WhyNoRoster}
+		}
+	}
+	group.Wait()
+	q.addMembers(r, byHTTP)
+	r.findProblems(q.Single)
+	if len(q.Members) == 1 && !q.local && r.Healthy && r.Servers[0].follows() {
+		r.warn("%s has a leader, but no other member was asked", q.Addrs[0])
+	}
+	return r
+}
+
+// addMembers adds what the search for the members has found.
+func (q *Query) addMembers(r *Report, byHTTP []Server) {
+	for at, m := range q.Members {
+		if s := byHTTP[at]; s.Address != "" {
+			s.foreign = q.local && !m.Named
+			r.Servers = append(r.Servers, s)
+			continue
+		}
+		i := slices.Index(q.Addrs, clientPort(&m))
+		if i < 0 {
+			r.notAsked = append(r.notAsked, m.Name()+" was not asked: "+m.NoClient)
+			continue
+		}
+		s := &r.Servers[i]
+		if s.ID == nil && m.ID != proto.NoServer {
+			s.ID = new(int64(m.ID))
+		}
+		s.foreign = q.local && !m.Named
+		s.mayBeUp = m.MayBeUp && !m.Named && s.Role == Down
+		if s.Role == Down && q.hint != "" {
+			s.warning = q.hint
+		}
+	}
+}
+
+// queryServer first sends srvr, which every server answers, and then the
+// commands that may be disabled.
+func (q *Query) queryServer(ctx context.Context, addr string) Server {
+	ctx, cancel := context.WithTimeout(ctx, q.Timeout)
+	defer cancel()
+	s := Server{Address: addr}
+	sum, err := QuerySummary(ctx, s.recordCertificate(q.Dial), addr)
+	switch {
+	case errors.Is(err, fourletter.ErrNotServing):
+		s.Role, s.Reason = Looking, whyLooking(err)
+		s.queryLastZxid(ctx, q.Dial)
+		return s
+	case err != nil:
+		s.Role, s.Reason = Down, connect.FailureReason(err, q.Timeout)
+		return s
+	}
+	s.setSummary(sum)
+	var more sync.WaitGroup
+	more.Go(func() {
+		if text, err := fourletter.AskWith(ctx, q.Dial, addr, "mntr"); err == nil {
+			v := fourletter.ParseMonitor(text)
+			if global, ok := v.Int("global_sessions"); ok {
+				local, _ := v.Int("local_sessions")
+				sessions := global + local
+				s.Sessions = &sessions
+			}
+			s.Monitor, s.Etcd, s.Discovery = v, etcdFrom(v), discoveryFrom(v)
+			s.TLS = cmp.Or(tlsFrom(v), s.TLS)
+		}
+	})
+	more.Go(func() {
+		if text, err := fourletter.AskWith(ctx, q.Dial, addr, "conf"); err == nil {
+			s.Config = fourletter.ParseConfig(text)
+			if id, ok := s.Config.Int("serverId"); ok && s.Role != status.Standalone {
+				s.ID = &id
+			}
+		}
+	})
+	more.Wait()
+	return s
+}
+
+func (s *Server) setSummary(sum fourletter.Summary) {
+	s.Role, s.Version, s.LastZxid, s.warning = sum.Mode, sum.Version, sum.Zxid, sum.Problems
+	epoch, zxid := int64(sum.Zxid.Epoch()), sum.Zxid.String()
+	s.Epoch, s.Zxid, s.Nodes = &epoch, &zxid, &sum.Nodes
+	s.Connections, s.Outstanding = &sum.Connections, &sum.Outstanding
+	s.Latency = &latency{sum.LatencyMin, sum.LatencyAvg, sum.LatencyMax}
+	s.Summary = &sum
+}
+
+// queryLastZxid asks a server that does not serve clients for its last zxid. Only zebu answers.
+func (s *Server) queryLastZxid(ctx context.Context, dial client.DialFunc) {
+	text, err := fourletter.AskWith(ctx, dial, s.Address, "zxid")
+	var z proto.Zxid
+	if _, scanErr := fmt.Sscanf(text, "Zxid: 0x%x", (*int64)(&z)); err != nil || scanErr != nil {
+		return
+	}
+	s.LastZxid, s.Epoch, s.Zxid = z, new(int64(z.Epoch())), new(z.String())
+}
+
+// QuerySummary sends srvr to a server.
+func QuerySummary(
+	ctx context.Context, dial client.DialFunc, addr string,
+) (fourletter.Summary, error) {
+	text, err := fourletter.AskWith(ctx, dial, addr, "srvr")
+	if err != nil {
+		return fourletter.Summary{}, err
+	}
+	return fourletter.ParseSummary(text)
+}
+
+// readInts stores the values with the given names. It reports whether v has them all.
+func readInts(v fourletter.Values, values map[string]*int64) bool {
+	for name, to := range values {
+		n, ok := v.Int(name)
+		if !ok {
+			return false
+		}
+		*to = n
+	}
+	return true
+}

@@ -1,0 +1,46 @@
+package statusreport
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/timeline"
+	"zebu/internal/incident"
+)
+
+func TestEtcdPortThatWithholdsItsMembers(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/version":
+			fmt.Fprint(w, `{"etcdserver":"3.6.0"}`)
+		case incident.Path:
+			fmt.Fprintf(w, `{"server":1,"now":%q}`, time.Now().Format(time.RFC3339))
+		case "/zebu/addresses", "/v3/cluster/member/list":
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	defer server.Close()
+	o := connect.Options{Servers: []string{server.URL}, Timeout: time.Minute}
+	target, err := o.Target()
+	if err != nil {
+		t.Fatal(err)
+	}
+	q := NewClientPortQuery(t.Context(), target).AlsoByHTTP(target)
+	r := q.Run(t.Context())
+	if len(r.Servers) != 1 || r.Servers[0].Role != Unknown || r.Healthy ||
+		!strings.Contains(r.Problems[0], "--etcd-user") {
+		t.Errorf("status: %+v", r)
+	}
+	events := timeline.Collect(t.Context(), timeline.Members(target, q.Members), incident.Query{})
+	if len(events.Asked) != 1 || len(events.Missing) != 1 ||
+		!strings.Contains(events.Missing[0].Reason, "--etcd-user") {
+		t.Errorf("events: %+v", events)
+	}
+}

@@ -1,0 +1,118 @@
+package top_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/cmd/zebu/internal/top"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/tooltest"
+)
+
+// startForKeys starts a server, and returns a client of its etcd API. The server hashes passwords
+// at the lowest cost. With the default, a login can time out on a busy machine.
+func startForKeys(t *testing.T) *clientv3.Client {
+	members, err := peers.NewEtcdCluster(t.TempDir(), "http", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := members[0]
+	program, err := peertest.Zebu(t).LinkAsEtcd(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Start(program, "--bcrypt-cost=4"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.End(os.Kill) })
+	if err := m.AwaitLog(t.Context(), peers.EtcdReady); err != nil {
+		t.Fatal(err)
+	}
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+func startTopForKeys(t *testing.T, endpoint, user string) recordedScreen {
+	etcd, err := (&top.EtcdFlags{Endpoint: endpoint, User: user}).Resolve(time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startTopWith(t, etcd, tooltest.FakeServer(t, tooltest.NotServing))
+}
+
+func TestTopKeys(t *testing.T) {
+	c := startForKeys(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	ok := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ok(c.Get(ctx, "ready"))
+	for i := range 21 {
+		var puts []clientv3.Op
+		for j := range 100 {
+			puts = append(puts, clientv3.OpPut(fmt.Sprintf("/many/%02d%02d", i, j), ""))
+		}
+		ok(c.Txn(ctx).Then(puts...).Commit())
+	}
+	lease, err := c.Grant(ctx, 3600)
+	ok(lease, err)
+	ok(c.Put(ctx, "/queue/\x1b[2J", `{"a":1}`, clientv3.WithLease(lease.ID)))
+
+	addr := strings.TrimPrefix(c.Endpoints()[0], "http://")
+	s := startTopForKeys(t, addr, "not:needed")
+	s.sendKeys(t, "6", `(?s)1000 examined: stopped at the limit.*> /many/0000`)
+	s.sendKeys(t, "n", `limit\s+KEY\s+> /many/1000`)
+	s.sendKeys(t, "/q\n", `(?s)1 found, 2101 examined: complete.*/queue/\\u001b\[2J`)
+	s.sendKeys(t, "\n", fmt.Sprintf(`(?s)lease %x, \d+ s left.*  "a": 1`, lease.ID))
+	s.sendKeys(t, "t", `\{"a":1\}`)
+	s.sendKeys(t, "x", "7b 22 61")
+	ok(c.Revoke(ctx, lease.ID))
+	s.sendKeys(t, "r", "has been deleted")
+	s.sendKeys(t, "\x1br", "0 found, 2100 examined: complete")
+
+	for _, name := range []string{"root", "reader"} {
+		ok(c.UserAdd(ctx, name, "secret"))
+		ok(c.RoleAdd(ctx, name))
+		ok(c.UserGrantRole(ctx, name, name))
+	}
+	ok(c.RoleGrantPermission(ctx, "reader", "/many/2", "/many/3",
+		clientv3.PermissionType(clientv3.PermRead)))
+	ok(c.AuthEnable(ctx))
+	s.sendKeys(t, "r", "authentication failed")
+	startTopForKeys(t, addr, "").sendKeys(t, "6", "use --etcd-user")
+	s = startTopForKeys(t, "http://"+addr, "reader:secret")
+	s.sendKeys(t, "6", "permission denied: choose a prefix")
+	s.sendKeys(t, "p/many/2\n", "100 found, 100 examined: complete")
+}
+
+func TestTopEtcdFlags(t *testing.T) {
+	const addr = "127.0.0.1:0"
+	for f, want := range map[top.EtcdFlags]string{
+		{User: "a:b"}:                                     "--etcd-endpoint",
+		{Endpoint: addr + "," + addr}:                     "expected one",
+		{Endpoint: addr, User: "a"}:                       "USER:PASSWORD",
+		{Endpoint: addr, CACert: "a"}:                     "need an https://",
+		{Endpoint: "https://" + addr, Key: "a"}:           "needs --etcd-cert",
+		{Endpoint: "https://" + addr, CACert: "none.pem"}: "none.pem",
+	} {
+		if _, err := f.Resolve(time.Second); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: %v", f, err)
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package top
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gdamore/tcell/v2"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/internal/client"
+	"zebu/internal/client/fourletter"
+	"zebu/internal/sys/interrupt"
+	"zebu/internal/traffic"
+)
+
+// RunOnTerminal is [Run] on the terminal of this process. It also ends on a signal.
+func RunOnTerminal(ctx context.Context, o Options) error {
+	ctx, stop := interrupt.Context(ctx, interrupt.Stop)
+	defer stop()
+	screen, err := tcell.NewScreen()
+	if err == nil {
+		err = screen.Init()
+	}
+	if err != nil {
+		return fmt.Errorf("open the terminal that TERM names: %w", err)
+	}
+	defer screen.Fini()
+	Run(ctx, screen, o)
+	return nil
+}
+
+// NewOptions looks for the members of an ensemble, and returns options that show them. etcd may be
+// nil.
+func NewOptions(
+	ctx context.Context, t *connect.Target, interval time.Duration, etcd *Etcd,
+) Options {
+	s := &source{Query: statusreport.NewQuery(ctx, t), target: t, find: t.Find}
+	s.members, s.foundAt = s.Members, time.Now()
+	return Options{
+		Interval: interval,
+		Query:    s.sample,
+		Ask:      s.ask,
+		Connect:  s.connect,
+		Traffic:  s.traffic,
+		Order:    traffic.ByLoad,
+		Etcd:     etcd,
+	}
+}
+
+// source talks to the servers.
+type source struct {
+	*statusreport.Query
+	target *connect.Target
+	find   func(context.Context) []connect.Member
+
+	mu        sync.Mutex
+	members   []connect.Member // for the traffic
+	foundAt   time.Time
+	isFinding bool
+}
+
+// findInterval is the shortest time between two searches for AdminServers that are missing.
+const findInterval = 10 * time.Second
+
+// traffic looks for the members again while some give no report, because a member that was down
+// has not named its AdminServer.
+func (s *source) traffic(ctx context.Context, q TrafficQuery) (*Traffic, error) {
+	s.mu.Lock()
+	members := s.members
+	s.mu.Unlock()
+	result, err := QueryTraffic(ctx, s.target, members, q)
+	if err != nil || len(result.Missing) > 0 {
+		s.findAgain(context.WithoutCancel(ctx)) // the target's timeout ends it
+	}
+	return result, err
+}
+
+// findAgain begins a search if one is due. It does not wait, because a member may hang.
+func (s *source) findAgain(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isFinding || time.Since(s.foundAt) < findInterval {
+		return
+	}
+	s.isFinding = true
+	go func() {
+		members := s.find(ctx)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.members, s.foundAt, s.isFinding = members, time.Now(), false
+	}()
+}
+
+func (s *source) sample(ctx context.Context) Sample {
+	sample := Sample{Time: time.Now(), NoteOnOthers: noteOnOthers(s.Members)}
+	report := s.Run(ctx)
+	sample.Problems = slices.Concat(report.Problems, report.Warnings)
+	for i := range report.Servers {
+		server := &report.Servers[i]
+		sample.Servers = append(sample.Servers, Server{
+			Address: server.Address,
+			Role:    server.Role,
+			Lag:     statusreport.Optional(server.Lag),
+			Version: statusreport.ShortVersion(server.Version),
+			Summary: server.Summary,
+			Monitor: server.Monitor,
+			Config:  server.Config,
+		})
+	}
+	return sample
+}
+
+// noteOnOthers returns a line if the ensemble may have further members than these, or else "".
+func noteOnOthers(members []connect.Member) string {
+	why := connect.WhyNoOthers(members)
+	if why == "" {
+		return ""
+	}
+	return "the other members are unknown: " + why
+}
+
+func (s *source) ask(ctx context.Context, addr, word string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	text, err := fourletter.AskWith(ctx, s.Dial, addr, word)
+	switch {
+	case errors.Is(err, fourletter.ErrNoAnswer) && text != "": // an empty list is an empty line
+	case errors.Is(err, fourletter.ErrNotAllowed):
+		return "", fmt.Errorf("%s on %s: %w", word, addr, err)
+	case err != nil:
+		return "", fmt.Errorf("%s on %s: %s",
+			word, addr, connect.FailureReason(err, s.Timeout))
+	}
+	return text, nil
+}
+
+func (s *source) connect(ctx context.Context) (*client.Client, error) {
+	return s.target.Connect(ctx, s.Addrs...)
+}

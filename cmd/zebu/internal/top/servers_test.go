@@ -1,0 +1,62 @@
+package top
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/traffic"
+)
+
+func TestTrafficDoesNotWaitForTheSearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		searches, found := 0, make(chan []connect.Member)
+		s := &source{find: func(context.Context) []connect.Member {
+			searches++
+			return <-found
+		}}
+		q := TrafficQuery{Order: traffic.ByLoad}
+		for range 2 {
+			_, _ = s.traffic(t.Context(), q)
+		}
+		found <- []connect.Member{{ID: 2, NoAdmin: "down"}}
+		synctest.Wait()
+		_, err := s.traffic(t.Context(), q)
+		if searches != 1 || err == nil || !strings.Contains(err.Error(), "server 2: down") {
+			t.Errorf("after %d searches: %v", searches, err)
+		}
+	})
+}
+
+func TestTrafficNamesARestart(t *testing.T) {
+	var recorder traffic.Recorder
+	recorder.Tick(time.Now().Add(-time.Minute))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		since, _ := traffic.ParseSince(r.URL.Query())
+		_ = json.NewEncoder(w).Encode(recorder.Report(time.Now(), since))
+	}))
+	defer server.Close()
+	o := connect.Options{Servers: []string{server.URL}, Timeout: time.Minute}
+	target, err := o.Target()
+	if err != nil {
+		t.Fatal(err)
+	}
+	target.Find(t.Context()) // only then does the target send requests to the server
+	members := []connect.Member{{ID: 2, Admin: server.URL}}
+	for since, want := range map[time.Duration]bool{0: false, time.Second: false, time.Hour: true} {
+		q := TrafficQuery{Since: since, Order: traffic.ByLoad}
+		result, err := QueryTraffic(t.Context(), target, members, q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text := result.Text(q); strings.Contains(text, "server 2: its traffic before") != want {
+			t.Errorf("since %v: %s", since, text)
+		}
+	}
+}
