@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 )
 
@@ -69,10 +71,10 @@ func TestOwnerAdmitsTheUserOfTheServer(t *testing.T) {
 	defer web.Close()
 	for _, path := range []string{"/commands/snapshot", "/commands/dump"} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, web.URL+path, nil)
-		check(t, err)
+		require.NoError(t, err)
 		request.Header.Set("Authorization", "ip")
 		answer, err := web.Client().Do(request)
-		check(t, err)
+		require.NoError(t, err)
 		answer.Body.Close()
 		if answer.StatusCode != http.StatusOK {
 			t.Errorf("%s: got %s, want 200", path, answer.Status)

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -71,13 +72,13 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 		adjust(c)
 	}
 	s, err := server.New(server.Options{Config: c, Log: zap.NewNop()})
-	check(t, err)
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		check(t, <-done)
+		require.NoError(t, <-done)
 	})
 	g, level := s.NewGuard(nil), zap.NewAtomicLevel()
 	return &guarded{
@@ -94,13 +95,6 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 			Guard:        g,
 			Console:      console.New(console.Options{Server: s, Config: c, Log: zap.NewNop(), Guard: g}),
 		}),
-	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -163,7 +157,7 @@ func (g *guarded) want(v visitor, refused, text string) {
 		if name == "restore" {
 			var b bytes.Buffer
 			_, err := g.server.WriteSnapshot(&b)
-			check(g.t, err)
+			require.NoError(g.t, err)
 			body = b.Bytes()
 		}
 		w := g.ask(v, route, body)
@@ -190,12 +184,12 @@ func (g *guarded) setACL(path string, acl ...proto.ACL) {
 			[]proto.ID{{Scheme: "super"}})
 	}
 	c, err := client.New(client.Options{Servers: "127.0.0.1:1", Dial: dial})
-	check(g.t, err)
+	require.NoError(g.t, err)
 	ctx := g.t.Context()
 	defer c.Close(ctx)
 	c.Create(ctx, client.Create{Path: path, ACL: acl})
 	_, err = c.SetACL(ctx, path, acl, -1)
-	check(g.t, err)
+	require.NoError(g.t, err)
 }
 
 func grant(perms int32, scheme, id string) proto.ACL {
@@ -213,7 +207,7 @@ const asOwner = "digest test:test"
 func TestForeignHost(t *testing.T) {
 	g := startGuarded(t, func(c *conf.Config) { c.Admin.HostNames = []string{"zk.example"} })
 	hostname, err := os.Hostname()
-	check(t, err)
+	require.NoError(t, err)
 	for _, host := range []string{"localhost", "[::1]", "ZK.example.", hostname} {
 		g.want(visitor{host: host}, "", "")
 	}
@@ -333,7 +327,7 @@ func TestRestoreThatLosesItsPermission(t *testing.T) {
 	g := startGuarded(t, nil)
 	var snapshot bytes.Buffer
 	_, err := g.server.WriteSnapshot(&snapshot)
-	check(t, err)
+	require.NoError(t, err)
 	restrict := readerFunc(func() { g.setACL("/locked", ownerAll) })
 	body := io.MultiReader(io.LimitReader(&snapshot, 20), restrict, &snapshot)
 	if w := g.send(visitor{from: otherHost}, guardedRoutes["restore"], body); w.Code != http.StatusForbidden {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/wait"
 )
@@ -14,10 +15,10 @@ import (
 func TestShedConnections(t *testing.T) {
 	g := startGuarded(t, nil)
 	client, _, err := zk.Connect([]string{g.server.Addr().String()}, time.Minute, zk.WithLogInfo(false))
-	check(t, err)
+	require.NoError(t, err)
 	defer client.Close()
 	_, err = client.Create("/mine", nil, zk.FlagEphemeral, zk.WorldACL(zk.PermAll))
-	check(t, err)
+	require.NoError(t, err)
 	before := g.server.Conns()[0]
 	const bad, ok = http.StatusBadRequest, http.StatusOK
 	for _, tt := range []struct {

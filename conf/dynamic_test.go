@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -88,13 +90,6 @@ func (f *files) config(name, version string) *quorum.Config {
 	return c
 }
 
-func (f *files) do(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
-}
-
 func asMap(text string) map[string]string {
 	m := map[string]string{}
 	props, _ := parseProperties([]byte(text))
@@ -116,8 +111,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	if !first.SameMembers(&c.Quorum.Config) {
 		t.Errorf("%v is not %v", first, &c.Quorum.Config)
 	}
-	s.do(s.d.SaveSeen([]byte(first.String())))
-	s.do(s.d.Activate(first))
+	require.NoError(s, s.d.SaveSeen([]byte(first.String())))
+	require.NoError(s, s.d.Activate(first))
 	const dynamic = "zoo.cfg.dynamic.100000000"
 	if got := s.read(dynamic); got != s.apache(dynamic) {
 		t.Errorf("%s:\n%s", dynamic, got)
@@ -134,8 +129,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	}
 
 	next, err := quorum.ParseConfig(s.apache("zoo.cfg.dynamic.next"))
-	s.do(err)
-	s.do(s.d.SaveSeen([]byte(next.String())))
+	require.NoError(s, err)
+	require.NoError(s, s.d.SaveSeen([]byte(next.String())))
 	if got := s.read("zoo.cfg.dynamic.next"); got != s.apache("zoo.cfg.dynamic.next") {
 		t.Errorf("zoo.cfg.dynamic.next:\n%s", got)
 	}
@@ -146,7 +141,7 @@ func TestDynamicFilesAsApache(t *testing.T) {
 
 	s.write("zoo.cfg.bak", "the first one")
 	groups := s.config("zoo.cfg.dynamic.10000004c", "10000004c")
-	s.do(s.d.Activate(groups))
+	require.NoError(s, s.d.Activate(groups))
 	if got := s.read("zoo.cfg.dynamic.10000004c"); got != s.apache("zoo.cfg.dynamic.10000004c") {
 		t.Errorf("zoo.cfg.dynamic.10000004c:\n%s", got)
 	}
@@ -220,11 +215,11 @@ func TestNextFile(t *testing.T) {
 	s := newFiles(t, "zoo.cfg")
 	s.write(dynamic, s.apache(dynamic))
 	s.write(next, "server.1=a:1:2\nversion=100000005")
-	s.do(s.d.Activate(s.config(dynamic, "100000004")))
+	require.NoError(s, s.d.Activate(s.config(dynamic, "100000004")))
 	if !s.exists(next) {
 		t.Error("a proposal newer than the configuration in effect is gone")
 	}
-	s.do(s.d.Activate(s.config(dynamic, "100000005")))
+	require.NoError(s, s.d.Activate(s.config(dynamic, "100000005")))
 	if s.exists(next) {
 		t.Error("the active configuration is still proposed")
 	}
@@ -335,8 +330,8 @@ func TestDynamicFileErrors(t *testing.T) {
 // TestZooCfgStaysPrivate checks the file mode, because the file can contain passwords.
 func TestZooCfgStaysPrivate(t *testing.T) {
 	s := newFiles(t, "before.cfg")
-	s.do(os.Chmod(s.d.Static, 0o600))
-	s.do(s.d.Activate(&s.load().Quorum.Config))
+	require.NoError(s, os.Chmod(s.d.Static, 0o600))
+	require.NoError(s, s.d.Activate(&s.load().Quorum.Config))
 	for _, name := range []string{"zoo.cfg", "zoo.cfg.bak"} {
 		info, err := os.Stat(filepath.Join(s.dir, name))
 		if err != nil || info.Mode().Perm() != 0o600 {
@@ -354,7 +349,7 @@ func TestNonASCIINames(t *testing.T) {
 			{ID: 3, Addrs: []quorum.PeerAddr{{Host: "b", Quorum: 1, Election: 2}}},
 		},
 	}
-	s.do(s.d.Activate(c))
+	require.NoError(s, s.d.Activate(c))
 	if got := s.load().Quorum.Config; got.String() != c.String() {
 		t.Errorf("%v", &got)
 	}

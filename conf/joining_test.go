@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -26,9 +28,9 @@ func TestJoiningServerRestarts(t *testing.T) {
 			activate := func(lines string, version proto.Zxid) {
 				t.Helper()
 				c, err := quorum.ParseConfig(lines)
-				f.do(err)
+				require.NoError(f, err)
 				c.Version = version
-				f.do(f.d.Activate(c))
+				require.NoError(f, f.d.Activate(c))
 			}
 			for i, lines := range []string{old, old + "server.3=c:1:2:observer;3\n", all} {
 				version := proto.Zxid(i + 1)

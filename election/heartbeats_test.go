@@ -3,6 +3,8 @@ package election
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -94,18 +96,18 @@ func TestWhenAVoterStandsBack(t *testing.T) {
 		s.hear(2, c.report, c.cannotReach...)
 		s.hear(3, proto.Report{Abstains: true})
 		list := (&scriptRunner{T: t}).list
-		check(t, c.name+": unreachable", s.Obstacle().Unreachable.IDs(), list(c.unreachable))
-		check(t, c.name+": ahead", s.Obstacle().Ahead.IDs(), list(c.ahead))
-		check(t, c.name+": is a candidate", s.Vote().Leader == 1, c.unreachable == "")
+		assert.Equal(t, list(c.unreachable), s.Obstacle().Unreachable.IDs(), c.name+": unreachable")
+		assert.Equal(t, list(c.ahead), s.Obstacle().Ahead.IDs(), c.name+": ahead")
+		assert.Equal(t, c.unreachable == "", s.Vote().Leader == 1, c.name+": is a candidate")
 	}
 }
 
 func TestVotersThatAreAheadAreAnObstacle(t *testing.T) {
 	s := startServer(t, 1, 2)
 	s.hear(2, proto.Report{StandsBack: true, Epoch: 3})
-	check(t, "candidate", s.Vote().Leader, proto.NoServer)
+	assert.Equal(t, proto.NoServer, s.Vote().Leader, "candidate")
 	s.hear(2, proto.Report{Epoch: 3})
-	check(t, "candidate when the other one may win", s.Vote().Leader, 1)
+	assert.EqualValues(t, 1, s.Vote().Leader, "candidate when the other one may win")
 }
 
 func TestOnlyVotersInAnElectionStandBack(t *testing.T) {
@@ -124,12 +126,12 @@ func TestOnlyVotersInAnElectionStandBack(t *testing.T) {
 		beat(s.Peers(), 2, proto.Report{Abstains: true})
 		beat(s.Peers(), 3, proto.Report{Abstains: true})
 		s.Start(1, c.zxid, 2)
-		check(t, c.name, s.Obstacle().Exists(), c.want)
+		assert.Equal(t, c.want, s.Obstacle().Exists(), c.name)
 		s.Designate(2, ownZxid)
-		check(t, c.name+" with a role", s.Obstacle().Exists(), false)
+		assert.False(t, s.Obstacle().Exists(), c.name+" with a role")
 		s.ApplyHeartbeats(1)
-		check(t, c.name+" with a role, later", s.Obstacle().Exists(), false)
-		check(t, c.name+" keeps its leader", s.Vote().Leader, 2)
+		assert.False(t, s.Obstacle().Exists(), c.name+" with a role, later")
+		assert.EqualValues(t, 2, s.Vote().Leader, c.name+" keeps its leader")
 	}
 }
 
@@ -137,20 +139,20 @@ func TestLoneServerIsACandidateOnlyAtFirst(t *testing.T) {
 	s := startServer(t, 1, 2, 3)
 	s.silence(2, 3)
 	s.ApplyHeartbeats(s.peers.now)
-	check(t, "candidate in the first election", s.Vote().Leader, 1)
+	assert.EqualValues(t, 1, s.Vote().Leader, "candidate in the first election")
 	s.hear(2, proto.Report{Abstains: true})
-	check(t, "candidate when one peer is heard", s.Vote().Leader, proto.NoServer)
+	assert.Equal(t, proto.NoServer, s.Vote().Leader, "candidate when one peer is heard")
 	s.silence(2, 3)
 	s.Designate(2, ownZxid)
 	s.Start(s.peers.now, ownZxid, 2)
-	check(t, "candidate in a later election", s.Vote().Leader, proto.NoServer)
+	assert.Equal(t, proto.NoServer, s.Vote().Leader, "candidate in a later election")
 }
 
 func TestHeartbeatsBeforeTheStartCauseNothing(t *testing.T) {
 	s := newServer(t, ids{1, 2, 3}, nil, "")
 	s.hear(2, proto.Report{})
 	s.PeerUp(1, 2)
-	check(t, "receivers", s.receivers(), nil)
+	assert.Nil(t, s.receivers(), "receivers")
 }
 
 func TestVoteFollowsTheCandidates(t *testing.T) {
@@ -161,16 +163,16 @@ func TestVoteFollowsTheCandidates(t *testing.T) {
 		s := startServer(t, 1, 2, 3, 4, 5)
 		s.notify(2, proto.Looking, Vote{2, ownZxid, 1, 2})
 		s.hear(2, r)
-		check(t, "when the candidate "+name, s.Vote(), Vote{1, ownZxid, 2, 2})
+		assert.Equal(t, Vote{1, ownZxid, 2, 2}, s.Vote(), "when the candidate "+name)
 		s.notify(2, proto.Looking, Vote{2, ownZxid, 2, 2})
 		s.notify(4, proto.Following, Vote{5, ownZxid, 2, 2})
 		s.Ready()
 		s.hear(2, r)
-		check(t, "while it "+name, s.Vote().Leader, 1)
-		check(t, "receivers of an unchanged vote", s.receivers(), nil)
+		assert.EqualValues(t, 1, s.Vote().Leader, "while it "+name)
+		assert.Nil(t, s.receivers(), "receivers of an unchanged vote")
 		s.hear(2, proto.Report{})
-		check(t, "when it no longer "+name, s.Vote(), Vote{2, ownZxid, 2, 2})
-		check(t, "receivers of the new vote", s.receivers(), ids{2, 3, 4, 5})
+		assert.Equal(t, Vote{2, ownZxid, 2, 2}, s.Vote(), "when it no longer "+name)
+		assert.Equal(t, ids{2, 3, 4, 5}, s.receivers(), "receivers of the new vote")
 	}
 }
 
@@ -182,11 +184,11 @@ func TestNobodyWaitsForAServerThatIsNoCandidate(t *testing.T) {
 			s.Start(1, ownZxid, 2)
 		}
 		s.notify(2, proto.Looking, s.Vote())
-		check(t, "state while a vote is missing", s.State(), proto.Looking)
+		assert.Equal(t, proto.Looking, s.State(), "state while a vote is missing")
 		s.Ready()
 		s.hear(3, proto.Report{StandsBack: true})
-		check(t, "leads at once", s.State() == proto.Leading, hadElection)
-		check(t, "tells the voters", len(s.receivers()) == 2, hadElection)
+		assert.Equal(t, hadElection, s.State() == proto.Leading, "leads at once")
+		assert.Equal(t, hadElection, len(s.receivers()) == 2, "tells the voters")
 	}
 }
 
@@ -207,7 +209,7 @@ func TestWhichEmptyHistoriesGetAVote(t *testing.T) {
 		s.Start(1, c.own, 2)
 		s.Peers().Announced(2, c.heartbeats)
 		s.notify(2, proto.Looking, Vote{2, c.other, 1, 3})
-		check(t, c.name, s.Vote().Leader, c.want)
+		assert.Equal(t, c.want, s.Vote().Leader, c.name)
 	}
 }
 
@@ -217,7 +219,7 @@ func TestEmptyHistoryThatAnOracleHasAllowedGetsAVote(t *testing.T) {
 	s.SetOracle(1, quorum.Oracle{Needed: true})
 	s.Peers().Announced(2, true)
 	s.notify(2, proto.Looking, Vote{2, 0, 1, 3})
-	check(t, "candidate", s.Vote().Leader, 2)
+	assert.EqualValues(t, 2, s.Vote().Leader, "candidate")
 }
 
 func TestLeadershipEndsIfAQuorumCannotReachIt(t *testing.T) {
@@ -243,21 +245,21 @@ func TestLeadershipEndsIfAQuorumCannotReachIt(t *testing.T) {
 		if c.ends {
 			want = proto.Leadership{Leader: 3, Epoch: 2}
 		}
-		check(t, c.name, s.Ended(), want)
+		assert.Equal(t, want, s.Ended(), c.name)
 	}
 }
 
 func TestQuorumCannotReach(t *testing.T) {
 	s := startServer(t, 1, 2, 3)
-	check(t, "voters", s.Voters().IDs(), ids{1, 2, 3})
-	check(t, "1 and 2 are a quorum", s.IsQuorum(ids{1, 2}), true)
-	check(t, "1 and 4 are a quorum", s.IsQuorum(ids{1, 4}), false)
-	check(t, "only this server", s.QuorumCannotReach(3, true), false)
+	assert.Equal(t, ids{1, 2, 3}, s.Voters().IDs(), "voters")
+	assert.True(t, s.IsQuorum(ids{1, 2}), "1 and 2 are a quorum")
+	assert.False(t, s.IsQuorum(ids{1, 4}), "1 and 4 are a quorum")
+	assert.False(t, s.QuorumCannotReach(3, true), "only this server")
 	s.hear(2, proto.Report{}, 3)
-	check(t, "only another", s.QuorumCannotReach(3, false), false)
-	check(t, "both", s.QuorumCannotReach(3, true), true)
+	assert.False(t, s.QuorumCannotReach(3, false), "only another")
+	assert.True(t, s.QuorumCannotReach(3, true), "both")
 	s.Peers().Announced(3, false)
-	check(t, "both, but it sends no heartbeats", s.QuorumCannotReach(3, true), false)
+	assert.False(t, s.QuorumCannotReach(3, true), "both, but it sends no heartbeats")
 }
 
 func TestJoiningALeaderWithoutItsFollowers(t *testing.T) {
@@ -305,11 +307,11 @@ func TestJoiningALeaderWithoutItsFollowers(t *testing.T) {
 			}
 			s.notify(3, proto.Leading, Vote{3, c.zxid, 7, 2})
 			if !heartbeatFirst {
-				check(t, c.name+", without a heartbeat", s.State(), proto.Looking)
+				assert.Equal(t, proto.Looking, s.State(), c.name+", without a heartbeat")
 				s.hear(3, c.report)
 			}
-			check(t, c.name, s.State() == proto.Following, c.want)
-			check(t, c.name+": adopts the round", s.Round() == 7, c.want)
+			assert.Equal(t, c.want, s.State() == proto.Following, c.name)
+			assert.Equal(t, c.want, s.Round() == 7, c.name+": adopts the round")
 		}
 	}
 }
@@ -320,7 +322,7 @@ func TestOnlyTheLeadersOwnNotificationIsEnough(t *testing.T) {
 	s.hear(4, leads(4, 2, true))
 	s.notify(3, proto.Following, Vote{3, ownZxid, 7, 2})
 	s.notify(3, proto.Leading, Vote{4, ownZxid, 7, 2})
-	check(t, "state", s.State(), proto.Looking)
+	assert.Equal(t, proto.Looking, s.State(), "state")
 }
 
 func TestHeartbeatsOverruleAQuorumOfNotifications(t *testing.T) {
@@ -352,7 +354,7 @@ func TestHeartbeatsOverruleAQuorumOfNotifications(t *testing.T) {
 		}
 		s.notify(2, proto.Following, Vote{3, ownZxid, 7, 2})
 		s.notify(3, proto.Leading, Vote{3, ownZxid, 7, 2})
-		check(t, c.name, s.State() == proto.Following, c.want)
+		assert.Equal(t, c.want, s.State() == proto.Following, c.name)
 	}
 }
 
@@ -363,13 +365,13 @@ func TestLeaderIsAskedSoon(t *testing.T) {
 	}
 	late := s.Ready().Wake
 	s.hear(2, proto.Report{State: proto.Following, Leader: 3})
-	check(t, "next notification after a follower's heartbeat", s.Ready().Wake, late)
+	assert.Equal(t, late, s.Ready().Wake, "next notification after a follower's heartbeat")
 	s.hear(3, leads(3, 2, true))
 	soon := s.peers.now + DefaultMinNotification
-	check(t, "next notification after the leader's", s.Ready().Wake, soon)
+	assert.Equal(t, soon, s.Ready().Wake, "next notification after the leader's")
 	s.Tick(soon - 1)
 	s.hear(3, leads(3, 2, true))
-	check(t, "next notification after another one", s.Ready().Wake, soon)
+	assert.Equal(t, soon, s.Ready().Wake, "next notification after another one")
 }
 
 func TestWhoGetsHeartbeats(t *testing.T) {
@@ -379,22 +381,22 @@ func TestWhoGetsHeartbeats(t *testing.T) {
 	s.hear(4, proto.Report{})
 	s.hear(6, proto.Report{})
 	s.SendHeartbeats(proto.Report{}, nil)
-	check(t, "receivers of a voter", s.receivers(), ids{2, 4, 6})
+	assert.Equal(t, ids{2, 4, 6}, s.receivers(), "receivers of a voter")
 	s.silence()
 	s.SendHeartbeats(proto.Report{}, nil)
-	check(t, "receivers when all are silent", s.receivers(), ids{2})
+	assert.Equal(t, ids{2}, s.receivers(), "receivers when all are silent")
 	for id, want := range map[proto.ServerID]bool{1: false, 2: true, 4: true, 6: false} {
-		check(t, "remembers only the silence of members", s.Peers().Silent(id), want)
+		assert.Equal(t, want, s.Peers().Silent(id), "remembers only the silence of members")
 	}
 	s.SetConfigs(1, s.Committed(), members(t, ids{1, 2, 7}, nil, "version=9"))
 	s.silence(7)
 	s.SendHeartbeats(proto.Report{}, nil)
-	check(t, "a proposed voter is silent", s.Peers().Silent(7), true)
+	assert.True(t, s.Peers().Silent(7), "a proposed voter is silent")
 
 	s = newServer(t, ids{2, 3}, ids{1, 4}, "")
 	s.hear(4, proto.Report{})
 	s.SendHeartbeats(proto.Report{}, nil)
-	check(t, "receivers of an observer", s.receivers(), ids{2, 3})
+	assert.Equal(t, ids{2, 3}, s.receivers(), "receivers of an observer")
 }
 
 func TestHeartbeatEchoesThePeersClock(t *testing.T) {
@@ -405,9 +407,9 @@ func TestHeartbeatEchoesThePeersClock(t *testing.T) {
 	m := s.Ready().Messages
 	want := proto.Heartbeat{Report: leads(1, 2, true), Unreachable: ids{3}}
 	want.SentAt = s.Peers().Clock()
-	check(t, "heartbeat to a peer that has sent none", *m[1].Heartbeat, want)
+	assert.Equal(t, want, *m[1].Heartbeat, "heartbeat to a peer that has sent none")
 	want.Echo = 7030
-	check(t, "heartbeat", *m[0].Heartbeat, want)
+	assert.Equal(t, want, *m[0].Heartbeat, "heartbeat")
 }
 
 func TestNewConnectionsLearnOfHeartbeats(t *testing.T) {
@@ -415,7 +417,7 @@ func TestNewConnectionsLearnOfHeartbeats(t *testing.T) {
 	s.Designate(3, ownZxid)
 	s.PeerUp(1, 1)
 	s.PeerUp(1, 4)
-	check(t, "receivers", s.receivers(), ids{4})
+	assert.Equal(t, ids{4}, s.receivers(), "receivers")
 	for _, c := range []struct {
 		looks bool
 		n     proto.Notification
@@ -430,29 +432,29 @@ func TestNewConnectionsLearnOfHeartbeats(t *testing.T) {
 		if !c.looks {
 			s.Designate(3, ownZxid)
 		}
-		check(t, "error", s.Recv(1, 4, &c.n), nil)
-		check(t, "receivers of the answer", s.receivers(), c.want)
+		assert.NoError(t, s.Recv(1, 4, &c.n), "error")
+		assert.Equal(t, c.want, s.receivers(), "receivers of the answer")
 	}
 }
 
 func TestNoHistoryBeforeTheOldestIsElected(t *testing.T) {
 	s := startServer(t, 1, 2, 3)
 	s.notify(2, proto.Looking, s.Vote())
-	check(t, "restart with a vote for itself", s.SetOldest(2, ownZxid+2), false)
+	assert.False(t, s.SetOldest(2, ownZxid+2), "restart with a vote for itself")
 	s.Tick(1 + finalizeWait)
 	s.notify(3, proto.Looking, s.Vote())
 	s.notify(2, proto.Following, s.Vote())
 	s.notify(3, proto.Following, s.Vote())
-	check(t, "state", s.State(), proto.Looking)
+	assert.Equal(t, proto.Looking, s.State(), "state")
 	s.notify(2, proto.Looking, Vote{2, ownZxid + 1, 1, 2})
-	check(t, "candidate after an older vote", s.Vote().Leader, 1)
+	assert.EqualValues(t, 1, s.Vote().Leader, "candidate after an older vote")
 	s.notify(2, proto.Looking, Vote{2, ownZxid + 2, 1, 2})
-	check(t, "candidate", s.Vote().Leader, 2)
-	check(t, "restart with a vote that is new enough", s.SetOldest(2, ownZxid+2), false)
-	check(t, "restart with an older vote", s.SetOldest(3, 0), true)
+	assert.EqualValues(t, 2, s.Vote().Leader, "candidate")
+	assert.False(t, s.SetOldest(2, ownZxid+2), "restart with a vote that is new enough")
+	assert.True(t, s.SetOldest(3, 0), "restart with an older vote")
 
 	s = startServer(t, 2, 3)
-	check(t, "restart without a candidate", s.SetOldest(3, 0), false)
+	assert.False(t, s.SetOldest(3, 0), "restart without a candidate")
 }
 
 func TestWhenTheSuccessorGetsTheFirstVote(t *testing.T) {
@@ -473,12 +475,12 @@ func TestWhenTheSuccessorGetsTheFirstVote(t *testing.T) {
 	} {
 		s := newServer(t, ids{1, 2, 3}, nil, c.more)
 		s.SetSuccessor(Vote{Leader: c.successor, Zxid: ownZxid, Epoch: 2}, 100)
-		check(t, "has a successor", s.HasSuccessor(99, 2), true)
-		check(t, "has one at the deadline", s.HasSuccessor(100, 2), false)
-		check(t, "has one of another epoch", s.HasSuccessor(99, 1), false)
+		assert.True(t, s.HasSuccessor(99, 2), "has a successor")
+		assert.False(t, s.HasSuccessor(100, 2), "has one at the deadline")
+		assert.False(t, s.HasSuccessor(99, 1), "has one of another epoch")
 		c.before(s)
 		s.Start(s.peers.now, ownZxid, 2)
-		check(t, c.name, s.Vote().Leader, c.want)
+		assert.Equal(t, c.want, s.Vote().Leader, c.name)
 	}
 }
 
@@ -487,7 +489,7 @@ func TestOracleKeepsALoneVoterACandidate(t *testing.T) {
 	s.SetOracle(1, quorum.Oracle{Needed: true, Grants: true})
 	s.hear(2, proto.Report{Abstains: true})
 	s.Start(1, ownZxid, 2)
-	check(t, "candidate", s.Vote().Leader, 1)
+	assert.EqualValues(t, 1, s.Vote().Leader, "candidate")
 }
 
 // Server 2 sends no heartbeats. It may be waiting for server 3 only while that says that it leads.
@@ -505,6 +507,6 @@ func TestAvoidanceAmongPlainVotersEnds(t *testing.T) {
 				beat(s.Peers(), 3, leads(3, 2, false))
 			}
 		}
-		check(t, "is avoided", s.Peers().Unreachable(3), saysItLeads)
+		assert.Equal(t, saysItLeads, s.Peers().Unreachable(3), "is avoided")
 	}
 }

@@ -3,6 +3,8 @@ package election
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -82,7 +84,7 @@ func TestWinnerThatStaysInItsRound(t *testing.T) {
 			v := Vote{Leader: winner, Zxid: ownZxid, Round: s.Round(), Epoch: 2}
 			s.notify(winner, proto.Looking, v)
 			s.notify(other, proto.Looking, v)
-			check(t, name+": state", s.State(), proto.Following)
+			assert.Equal(t, proto.Following, s.State(), name+": state")
 			if c.laterRound {
 				v.Round++
 			}
@@ -90,6 +92,6 @@ func TestWinnerThatStaysInItsRound(t *testing.T) {
 			s.Peers().Failed(winner)
 			s.Start(1, ownZxid, 2)
 		}
-		check(t, name+": avoided", s.Peers().Unreachable(winner), c.want)
+		assert.Equal(t, c.want, s.Peers().Unreachable(winner), name+": avoided")
 	}
 }

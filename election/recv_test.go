@@ -3,6 +3,8 @@ package election
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -41,8 +43,8 @@ func TestWhoJoinsTheRoundOfAVoterWithoutACandidate(t *testing.T) {
 		s.Start(1, c.zxid, 2)
 		s.Ready()
 		s.notify(2, c.state, c.vote)
-		check(t, c.name+": joins", s.Round() == 5, c.joins)
-		check(t, c.name+": sends its vote", s.receivers() != nil, c.joins)
+		assert.Equal(t, c.joins, s.Round() == 5, c.name+": joins")
+		assert.Equal(t, c.joins, s.receivers() != nil, c.name+": sends its vote")
 	}
 }
 
@@ -51,7 +53,7 @@ func TestVoterThatIsAQuorumDecidesInTheRoundItJoins(t *testing.T) {
 	s.Start(1, ownZxid, 2)
 	s.notify(2, proto.Looking, noCandidate(5))
 	s.Tick(1 + finalizeWait)
-	check(t, "state", s.State(), proto.Leading)
+	assert.Equal(t, proto.Leading, s.State(), "state")
 }
 
 func TestWhatANonVoterRepeats(t *testing.T) {
@@ -72,8 +74,8 @@ func TestWhatANonVoterRepeats(t *testing.T) {
 		s.Start(1, c.zxid, 2)
 		s.Ready()
 		s.notify(2, c.state, c.vote)
-		check(t, c.name, s.sentVotes(), c.want)
-		check(t, c.name+": round", s.Round(), 1)
+		assert.Equal(t, c.want, s.sentVotes(), c.name)
+		assert.EqualValues(t, 1, s.Round(), c.name+": round")
 	}
 }
 
@@ -86,7 +88,7 @@ func TestOnlyNonVotersThatLookAreToldTheResult(t *testing.T) {
 		s.notify(2, proto.Looking, vote)
 		s.Ready()
 		s.notify(3, proto.Looking, vote)
-		check(t, "receivers of the result", s.receivers(), want)
+		assert.Equal(t, want, s.receivers(), "receivers of the result")
 		s.notify(6, proto.Looking, noCandidate(1))
 		s.Start(1, ownZxid, 2)
 	}
@@ -113,9 +115,9 @@ func TestWhichConfigurationsAreAdopted(t *testing.T) {
 		}
 		n := proto.Notification{Leader: 2, Zxid: ownZxid, Round: 7, PeerEpoch: 2}
 		n.Config = members(t, c.voters, nil, "version="+c.version).String()
-		check(t, c.name+": error", e.Recv(1, 2, &n), nil)
-		check(t, c.name+": adopted", e.Ready().Config != nil, c.adopts)
-		check(t, c.name+": vote", e.Vote(), c.want)
+		assert.NoError(t, e.Recv(1, 2, &n), c.name+": error")
+		assert.Equal(t, c.adopts, e.Ready().Config != nil, c.name+": adopted")
+		assert.Equal(t, c.want, e.Vote(), c.name+": vote")
 	}
 }
 
@@ -139,7 +141,7 @@ func TestWhichEarlyVotesCount(t *testing.T) {
 		s.Tick(1000 + c.wait)
 		s.notify(5, proto.Looking, Vote{5, ownZxid, 1, 2})
 		s.Start(1000+c.wait, ownZxid, 2)
-		check(t, c.name, s.Vote().Leader, c.wins)
+		assert.Equal(t, c.wins, s.Vote().Leader, c.name)
 	}
 }
 
@@ -155,19 +157,19 @@ func TestNothingChangesARoleExceptAStart(t *testing.T) {
 		vote := Vote{3, ownZxid, 1, 2}
 		s.notify(2, proto.Looking, vote)
 		s.notify(3, proto.Looking, vote)
-		check(t, "decision", s.Ready().Decision, &Decision{proto.Following, vote})
+		assert.Equal(t, &Decision{proto.Following, vote}, s.Ready().Decision, "decision")
 		event(s)
 		r := s.Ready()
-		check(t, name+": decision", r.Decision, nil)
-		check(t, name+": messages", len(r.Messages), 0)
-		check(t, name+": next tick", r.Wake, 0)
+		assert.Nil(t, r.Decision, name+": decision")
+		assert.Empty(t, r.Messages, name+": messages")
+		assert.Zero(t, r.Wake, name+": next tick")
 	}
 }
 
 func TestEpochDoesNotChangeARunningElection(t *testing.T) {
 	s := startServer(t, 1, 2, 3)
 	s.Synced(9)
-	check(t, "vote", s.Vote(), Vote{1, ownZxid, 1, 2})
+	assert.Equal(t, Vote{1, ownZxid, 1, 2}, s.Vote(), "vote")
 }
 
 func TestWaitForABetterVoteEnds(t *testing.T) {
@@ -194,7 +196,7 @@ func TestWaitForABetterVoteEnds(t *testing.T) {
 		s.Tick(101)
 		c.event(s)
 		s.Tick(1 + finalizeWait)
-		check(t, name, s.State(), c.want)
+		assert.Equal(t, c.want, s.State(), name)
 	}
 }
 
@@ -204,9 +206,9 @@ func TestElectionEndsWhenTheMissingVoterIsDown(t *testing.T) {
 	s.PeerDown(1, 4)
 	s.Start(1, ownZxid, 2)
 	s.notify(2, proto.Looking, s.Vote())
-	check(t, "state before", s.State(), proto.Looking)
+	assert.Equal(t, proto.Looking, s.State(), "state before")
 	s.PeerDown(1, 3)
-	check(t, "state", s.State(), proto.Leading)
+	assert.Equal(t, proto.Leading, s.State(), "state")
 }
 
 func TestOnlyNewsOfALeaderShortenTheInterval(t *testing.T) {
@@ -217,9 +219,9 @@ func TestOnlyNewsOfALeaderShortenTheInterval(t *testing.T) {
 		}
 		s.notify(2, proto.Following, Vote{3, ownZxid, 7, 2})
 		soon := s.peers.now + DefaultMinNotification
-		check(t, "asks soon", s.Ready().Wake == soon, want)
+		assert.Equal(t, want, s.Ready().Wake == soon, "asks soon")
 		s.Tick(soon)
-		check(t, "asks again soon", s.Ready().Wake == soon+2*DefaultMinNotification, want)
+		assert.Equal(t, want, s.Ready().Wake == soon+2*DefaultMinNotification, "asks again soon")
 	}
 }
 
@@ -228,19 +230,19 @@ func TestServerWithoutDataNeitherLeadsNorWins(t *testing.T) {
 	s.Start(1, noZxid, 2)
 	s.notify(2, proto.Following, Vote{1, ownZxid, 1, 2})
 	s.notify(3, proto.Following, Vote{1, ownZxid, 1, 2})
-	check(t, "state", s.State(), proto.Looking)
+	assert.Equal(t, proto.Looking, s.State(), "state")
 
 	s = startServer(t, 1, 2, 3)
 	s.notify(2, proto.Looking, Vote{2, noZxid, 5, 9})
-	check(t, "vote", s.Vote(), Vote{1, ownZxid, 1, 2})
+	assert.Equal(t, Vote{1, ownZxid, 1, 2}, s.Vote(), "vote")
 }
 
 func TestSettingsBeforeTheStartCauseNothing(t *testing.T) {
 	s := newServer(t, ids{1, 2}, nil, "")
 	s.SetConfigs(1, members(t, ids{1}, nil, ""), nil)
 	s.SetOracle(1, quorum.Oracle{})
-	check(t, "round", s.Round(), 0)
-	check(t, "decision", s.Ready().Decision, nil)
+	assert.Zero(t, s.Round(), "round")
+	assert.Nil(t, s.Ready().Decision, "decision")
 }
 
 func TestOnlyTheSuccessorsOwnVoteIsAwaited(t *testing.T) {
@@ -262,7 +264,7 @@ func TestOnlyTheSuccessorsOwnVoteIsAwaited(t *testing.T) {
 		s.notify(3, proto.Looking, c.ofOthers)
 		s.notify(5, proto.Looking, c.ofOthers)
 		s.Tick(1 + finalizeWait)
-		check(t, c.name, s.State(), c.want)
+		assert.Equal(t, c.want, s.State(), c.name)
 	}
 }
 
@@ -272,7 +274,7 @@ func TestFormerSuccessorIsNotAwaited(t *testing.T) {
 	s.Tick(100)
 	s.notify(3, proto.Looking, Vote{2, ownZxid, 1, 2})
 	s.Tick(100 + finalizeWait)
-	check(t, "state", s.State(), proto.Following)
+	assert.Equal(t, proto.Following, s.State(), "state")
 }
 
 func TestNewVoterIsAwaitedAlthoughItWasDown(t *testing.T) {
@@ -282,7 +284,7 @@ func TestNewVoterIsAwaitedAlthoughItWasDown(t *testing.T) {
 	s.SetConfigs(1, members(t, ids{1, 2, 3}, nil, "version=9"), nil)
 	s.Start(1, ownZxid, 2)
 	s.notify(2, proto.Looking, s.Vote())
-	check(t, "state", s.State(), proto.Looking)
+	assert.Equal(t, proto.Looking, s.State(), "state")
 }
 
 // See ZOOKEEPER-1732 and ZOOKEEPER-1805.
@@ -306,8 +308,8 @@ func TestWhichVotesAreForTheSameLeader(t *testing.T) {
 	} {
 		a := receivedVote{Vote: own, state: proto.Leading, version: c.versions[0]}
 		b := receivedVote{Vote: c.vote, state: c.state, version: c.versions[1]}
-		check(t, c.name, a.matches(&b), c.want)
-		check(t, c.name+", reversed", b.matches(&a), c.want)
+		assert.Equal(t, c.want, a.matches(&b), c.name)
+		assert.Equal(t, c.want, b.matches(&a), c.name+", reversed")
 	}
 }
 
@@ -317,7 +319,7 @@ func TestSuccessorVotesWithItsOwnHistory(t *testing.T) {
 	s := newServer(t, ids{1, 2, 3}, nil, "")
 	s.SetSuccessor(Vote{Leader: 1, Zxid: ownZxid + 1, Epoch: 2}, 100)
 	s.Start(1, ownZxid, 2)
-	check(t, "zxid of the vote", s.Vote().Zxid, ownZxid)
+	assert.Equal(t, ownZxid, s.Vote().Zxid, "zxid of the vote")
 }
 
 // Followers may not have noticed yet that their leader has gone on to follow another server.
@@ -336,7 +338,7 @@ func TestQuorumOfFollowersNeedsALeaderThatLeads(t *testing.T) {
 		for _, follower := range (ids{2, 3, 4}) {
 			s.notify(follower, proto.Following, followed)
 		}
-		check(t, "state if the leader is "+state.String(), s.State(), want)
+		assert.Equal(t, want, s.State(), "state if the leader is "+state.String())
 	}
 }
 
@@ -346,14 +348,14 @@ func TestVoterThatStandsBackNamesNoHistory(t *testing.T) {
 	s.hear(2, proto.Report{Abstains: true})
 	s.hear(3, proto.Report{Abstains: true})
 	none := noCandidate(s.Round())
-	check(t, "votes", s.sentVotes(), []Vote{none, none})
+	assert.Equal(t, []Vote{none, none}, s.sentVotes(), "votes")
 }
 
 func TestVoterWithoutWeightIsNotAwaited(t *testing.T) {
 	s := newServer(t, ids{1, 2, 3}, nil, "group.1=1:2:3\nweight.3=0")
 	s.Start(1, ownZxid, 2)
 	s.notify(2, proto.Looking, s.Vote())
-	check(t, "state", s.State(), proto.Leading)
+	assert.Equal(t, proto.Leading, s.State(), "state")
 }
 
 func TestObserverWithALeaderRepeatsNoVote(t *testing.T) {
@@ -362,13 +364,13 @@ func TestObserverWithALeaderRepeatsNoVote(t *testing.T) {
 	s.Designate(3, ownZxid)
 	s.Ready()
 	s.notify(2, proto.Looking, Vote{2, ownZxid, 5, 2})
-	check(t, "answer", s.sentVotes(), []Vote{s.Vote()})
+	assert.Equal(t, []Vote{s.Vote()}, s.sentVotes(), "answer")
 }
 
 func TestNotificationNeedsNoConfiguration(t *testing.T) {
 	e := New(Options{ID: 1, Committed: members(t, ids{1, 2, 3}, nil, ""), Reconfig: true})
 	e.Start(1, ownZxid, 2)
-	check(t, "error", e.Recv(1, 2, &proto.Notification{Leader: 2, Round: 1}), nil)
+	assert.NoError(t, e.Recv(1, 2, &proto.Notification{Leader: 2, Round: 1}), "error")
 }
 
 func TestAvoidanceUsesTheTimeOfEachInput(t *testing.T) {
@@ -380,8 +382,8 @@ func TestAvoidanceUsesTheTimeOfEachInput(t *testing.T) {
 		e.Start(1, ownZxid, 2)
 		e.Unreachable(5000, 2)
 		n := proto.Notification{Leader: 2, Zxid: ownZxid, Round: 1, PeerEpoch: 2}
-		check(t, "error", e.Recv(5000+wait, 2, &n), nil)
-		check(t, "candidate", e.Vote().Leader, want)
+		assert.NoError(t, e.Recv(5000+wait, 2, &n), "error")
+		assert.Equal(t, want, e.Vote().Leader, "candidate")
 	}
 }
 
@@ -390,7 +392,7 @@ func TestServerWithoutDataGivesTheSuccessorNoVote(t *testing.T) {
 	s.SetSuccessor(Vote{2, ownZxid, 1, 2}, 100)
 	s.Start(1, noZxid, 0)
 	own := Vote{1, noZxid, 1, 0}
-	check(t, "votes", s.sentVotes(), []Vote{own, own})
+	assert.Equal(t, []Vote{own, own}, s.sentVotes(), "votes")
 }
 
 // Server 3 has voted and failed. The vote of server 2 ends the election, and that is final.
@@ -402,8 +404,8 @@ func TestEarlyVotesDoNotChangeADecision(t *testing.T) {
 	s.notify(3, proto.Looking, Vote{3, ownZxid, 2, 2})
 	s.PeerDown(1, 3)
 	s.Start(1, ownZxid, 2)
-	check(t, "decision", s.Ready().Decision, &Decision{proto.Following, want})
-	check(t, "vote", s.Vote(), want)
+	assert.Equal(t, &Decision{proto.Following, want}, s.Ready().Decision, "decision")
+	assert.Equal(t, want, s.Vote(), "vote")
 }
 
 func TestLateVoteOfThePastRoundDoesNotAgeEarlyVotes(t *testing.T) {
@@ -414,7 +416,7 @@ func TestLateVoteOfThePastRoundDoesNotAgeEarlyVotes(t *testing.T) {
 	early := Vote{2, ownZxid, 2, 2}
 	s.notify(2, proto.Looking, early)
 	s.Start(DefaultMinNotification+50, ownZxid, 2)
-	check(t, "vote", s.Vote(), early)
+	assert.Equal(t, early, s.Vote(), "vote")
 }
 
 // The zero value of a leadership that has ended names server 0 and epoch 0.
@@ -423,5 +425,5 @@ func TestFirstLeaderMayHaveTheIDZero(t *testing.T) {
 	s.Start(1, 0, 0)
 	s.notify(0, proto.Leading, Vote{0, 0, 1, 0})
 	s.notify(2, proto.Following, Vote{0, 0, 1, 0})
-	check(t, "state", s.State(), proto.Following)
+	assert.Equal(t, proto.Following, s.State(), "state")
 }

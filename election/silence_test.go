@@ -1,19 +1,12 @@
 package election
 
 import (
-	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"zebu/proto"
 )
-
-// check compares a result with the wanted one.
-func check[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
 
 func newPeers() *Peers { return &Peers{enabled: true, maxLimit: 10_000, clock: 1} }
 
@@ -33,12 +26,12 @@ func TestPausesDoNotCountAgainstPeers(t *testing.T) {
 	ps := newPeers()
 	beat(ps, 2, proto.Report{})
 	ps.advance(60_000)
-	check(t, "clock after a pause", ps.Clock(), 1+maxStep)
-	check(t, "silent after a pause", ps.Silent(2), false)
-	check(t, "next silence", ps.NextSilence(), 60_000+minSilence-maxStep)
+	assert.Equal(t, 1+maxStep, ps.Clock(), "clock after a pause")
+	assert.False(t, ps.Silent(2), "silent after a pause")
+	assert.Equal(t, 60_000+minSilence-maxStep, ps.NextSilence(), "next silence")
 	ps.advance(59_000)
 	ps.advance(60_010)
-	check(t, "clock after an old time", ps.Clock(), 11+maxStep)
+	assert.Equal(t, 11+maxStep, ps.Clock(), "clock after an old time")
 }
 
 func TestPeerBecomesSilentAtItsLimit(t *testing.T) {
@@ -48,30 +41,30 @@ func TestPeerBecomesSilentAtItsLimit(t *testing.T) {
 	listen(ps, minSilence-1)
 	ps.Heard(3)
 	ps.Heard(4)
-	check(t, "known peers", ps.Len(), 2)
-	check(t, "silent before the limit", ps.Silent(2), false)
-	check(t, "unreachable before the limit", ps.Unreachable(2), false)
-	check(t, "epoch of the last heartbeat", ps.Last(2).Epoch, 7)
+	assert.Equal(t, 2, ps.Len(), "known peers")
+	assert.False(t, ps.Silent(2), "silent before the limit")
+	assert.False(t, ps.Unreachable(2), "unreachable before the limit")
+	assert.EqualValues(t, 7, ps.Last(2).Epoch, "epoch of the last heartbeat")
 	listen(ps, 1)
-	check(t, "silent at the limit", ps.Silent(2), true)
-	check(t, "unreachable at the limit", ps.Unreachable(2), true)
-	check(t, "silent after another packet", ps.Silent(3), false)
-	check(t, "old heartbeat of a peer that is heard", ps.Last(3), nil)
+	assert.True(t, ps.Silent(2), "silent at the limit")
+	assert.True(t, ps.Unreachable(2), "unreachable at the limit")
+	assert.False(t, ps.Silent(3), "silent after another packet")
+	assert.Nil(t, ps.Last(3), "old heartbeat of a peer that is heard")
 	ps.Announced(2, true)
-	check(t, "silent after a notification", ps.Silent(2), false)
+	assert.False(t, ps.Silent(2), "silent after a notification")
 }
 
 func TestUnknownPeer(t *testing.T) {
 	ps := newPeers()
 	listen(ps, 2*minSilence)
 	ps.Failed(2)
-	check(t, "silent", ps.Silent(2), false)
-	check(t, "plain", ps.Plain(2), false)
-	check(t, "unreachable", ps.Unreachable(2), false)
-	check(t, "limit", ps.Limit(2), minSilence)
-	check(t, "limit for connecting", ps.ConnectLimit(2), 0)
+	assert.False(t, ps.Silent(2), "silent")
+	assert.False(t, ps.Plain(2), "plain")
+	assert.False(t, ps.Unreachable(2), "unreachable")
+	assert.Equal(t, minSilence, ps.Limit(2), "limit")
+	assert.Zero(t, ps.ConnectLimit(2), "limit for connecting")
 	ps.Announced(2, true)
-	check(t, "heartbeat before the first one", ps.Last(2), nil)
+	assert.Nil(t, ps.Last(2), "heartbeat before the first one")
 }
 
 // A peer may be replaced by Apache ZooKeeper, and the other way round.
@@ -79,22 +72,22 @@ func TestPeerWithoutHeartbeatsIsNeverSilent(t *testing.T) {
 	ps := newPeers()
 	beat(ps, 2, proto.Report{})
 	ps.Announced(2, true)
-	check(t, "has a heartbeat after it has announced them", ps.Last(2) != nil, true)
+	assert.True(t, ps.Last(2) != nil, "has a heartbeat after it has announced them")
 	ps.Announced(2, false)
-	check(t, "heartbeat of the former server", ps.Last(2), nil)
-	check(t, "limit for connecting", ps.ConnectLimit(2), 0)
-	check(t, "next silence", ps.NextSilence(), 0)
+	assert.Nil(t, ps.Last(2), "heartbeat of the former server")
+	assert.Zero(t, ps.ConnectLimit(2), "limit for connecting")
+	assert.Zero(t, ps.NextSilence(), "next silence")
 	listen(ps, 2*minSilence)
-	check(t, "silent", ps.Silent(2), false)
+	assert.False(t, ps.Silent(2), "silent")
 	beat(ps, 2, proto.Report{})
-	check(t, "plain after a heartbeat", ps.Plain(2), false)
+	assert.False(t, ps.Plain(2), "plain after a heartbeat")
 }
 
 func TestAnnouncementsNeedHeartbeatsHere(t *testing.T) {
 	ps := &Peers{clock: 1}
 	ps.Announced(2, true)
 	listen(ps, 2*minSilence)
-	check(t, "silent", ps.Silent(2), false)
+	assert.False(t, ps.Silent(2), "silent")
 }
 
 func TestNextSilenceIsTheEarliest(t *testing.T) {
@@ -105,7 +98,7 @@ func TestNextSilenceIsTheEarliest(t *testing.T) {
 	}
 	listen(ps, 100)
 	for _, want := range []proto.Millis{500, 600, 700, 0} {
-		check(t, "next silence", ps.NextSilence(), want)
+		assert.Equal(t, want, ps.NextSilence(), "next silence")
 		listen(ps, 100)
 	}
 }
@@ -128,7 +121,7 @@ func TestLimitFollowsTheDelays(t *testing.T) {
 	} {
 		ps := newPeers()
 		listen(ps, 300)
-		check(t, "the first one is a repetition", ps.Recv(2, &proto.Heartbeat{}), false)
+		assert.False(t, ps.Recv(2, &proto.Heartbeat{}), "the first one is a repetition")
 		listen(ps, c.gap)
 		var h proto.Heartbeat
 		if !c.repeated {
@@ -137,10 +130,10 @@ func TestLimitFollowsTheDelays(t *testing.T) {
 		if c.roundTrip != 0 {
 			h.Echo = ps.Clock() - c.roundTrip
 		}
-		check(t, c.name+": repetition", ps.Recv(2, &h), c.repeated)
-		check(t, c.name+": limit", ps.Limit(2), c.want)
-		check(t, c.name+": limit of the link", ps.LinkLimit(2), 3*c.want)
-		check(t, c.name+": silent", ps.Silent(2), false)
+		assert.Equal(t, c.repeated, ps.Recv(2, &h), c.name+": repetition")
+		assert.Equal(t, c.want, ps.Limit(2), c.name+": limit")
+		assert.Equal(t, 3*c.want, ps.LinkLimit(2), c.name+": limit of the link")
+		assert.False(t, ps.Silent(2), c.name+": silent")
 	}
 }
 
@@ -150,7 +143,7 @@ func TestLimitReturnsToTheMinimum(t *testing.T) {
 	listen(ps, 400)
 	beat(ps, 2, proto.Report{})
 	for _, want := range []proto.Millis{1100, 800, 500, 500} {
-		check(t, "limit", ps.Limit(2), want)
+		assert.Equal(t, want, ps.Limit(2), "limit")
 		listen(ps, delayMemory/2)
 	}
 }
@@ -162,7 +155,7 @@ func TestLimitIsAtMostMaxSilence(t *testing.T) {
 		beat(ps, 2, proto.Report{})
 		listen(ps, 400)
 		beat(ps, 2, proto.Report{})
-		check(t, "limit", ps.Limit(2), want)
+		assert.Equal(t, want, ps.Limit(2), "limit")
 	}
 }
 
@@ -172,12 +165,12 @@ func TestLimitIsAtLeastMinSilence(t *testing.T) {
 	for least, want := range map[proto.Millis]proto.Millis{100: minSilence, 3000: 3000, 9000: 4000} {
 		o.MinSilence = least
 		ps := New(o).Peers()
-		check(t, "limit of an unknown server", ps.Limit(9), want)
+		assert.Equal(t, want, ps.Limit(9), "limit of an unknown server")
 		beat(ps, 2, proto.Report{})
 		listen(ps, want-1)
-		check(t, "silent before the limit", ps.Silent(2), false)
+		assert.False(t, ps.Silent(2), "silent before the limit")
 		listen(ps, 1)
-		check(t, "silent at the limit", ps.Silent(2), true)
+		assert.True(t, ps.Silent(2), "silent at the limit")
 	}
 }
 
@@ -186,9 +179,9 @@ func TestRestartOfAPeerIsNoDelay(t *testing.T) {
 	beat(ps, 2, proto.Report{})
 	listen(ps, 400)
 	ps.reconnected(2)
-	check(t, "heartbeat from the old connection", ps.Last(2), nil)
+	assert.Nil(t, ps.Last(2), "heartbeat from the old connection")
 	beat(ps, 2, proto.Report{})
-	check(t, "limit", ps.Limit(2), minSilence)
+	assert.Equal(t, minSilence, ps.Limit(2), "limit")
 }
 
 // avoidedFor returns how long it takes until a peer that is heard may be elected again.
@@ -222,7 +215,7 @@ func TestHowLongALeaderIsAvoided(t *testing.T) {
 			e.Peers().Announced(2, heartbeats)
 			e.Unreachable(1, 2)
 			c.then(e)
-			check(t, name, avoidedFor(e.Peers(), 2), want)
+			assert.Equal(t, want, avoidedFor(e.Peers(), 2), name)
 		}
 	}
 }
@@ -246,8 +239,8 @@ func TestAvoidanceWaitsForTheOtherVoters(t *testing.T) {
 			beat(ps, winner, c.report)
 			beat(ps, earlier, proto.Report{})
 		}
-		check(t, name+": avoided after 10 s", ps.Unreachable(winner), c.want)
-		check(t, name+": so is the earlier winner", ps.Unreachable(earlier), c.want)
+		assert.Equal(t, c.want, ps.Unreachable(winner), name+": avoided after 10 s")
+		assert.Equal(t, c.want, ps.Unreachable(earlier), name+": so is the earlier winner")
 	}
 }
 
@@ -259,7 +252,7 @@ func TestAvoidanceEndsWhileAPlainWinnerIsJoined(t *testing.T) {
 		ps.elected(3, nil)
 		listen(ps, avoidedLimits*minSilence)
 		beat(ps, 2, proto.Report{})
-		check(t, "avoided", ps.Unreachable(2), heartbeats)
+		assert.Equal(t, heartbeats, ps.Unreachable(2), "avoided")
 	}
 }
 
@@ -270,7 +263,7 @@ func TestJoiningDoesNotRenewAnAvoidance(t *testing.T) {
 	avoidedFor(ps, 2)
 	ps.elected(3, nil)
 	listen(ps, 100)
-	check(t, "avoided", ps.Unreachable(2), false)
+	assert.False(t, ps.Unreachable(2), "avoided")
 }
 
 func TestWhichFailuresCount(t *testing.T) {
@@ -297,7 +290,7 @@ func TestWhichFailuresCount(t *testing.T) {
 		c.between(ps)
 		ps.Failed(2)
 		ps.joining = false
-		check(t, name, avoidedFor(ps, 2), c.want)
+		assert.Equal(t, c.want, avoidedFor(ps, 2), name)
 	}
 }
 
@@ -306,7 +299,7 @@ func TestUnknownPeersAreLimited(t *testing.T) {
 	for id := range proto.ServerID(maxPeers + 10) {
 		e.Peers().Announced(2+id, false)
 	}
-	check(t, "known peers", e.Peers().Len(), maxPeers)
+	assert.Equal(t, maxPeers, e.Peers().Len(), "known peers")
 	e.SendHeartbeats(proto.Report{}, nil)
-	check(t, "known peers after a heartbeat", e.Peers().Len(), 2)
+	assert.Equal(t, 2, e.Peers().Len(), "known peers after a heartbeat")
 }

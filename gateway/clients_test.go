@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -17,28 +18,29 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 func TestKV(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
-	first := must[*clientv3.PutResponse](t)(c.Put(ctx, "k", "1"))
+	first := must.Get(c.Put(ctx, "k", "1"))(t)
 	if h := first.Header; h.ClusterId != gateway.ClusterID || h.MemberId != 1 || h.RaftTerm != 1 || h.Revision != 2 {
 		t.Errorf("header %v", h)
 	}
-	txn := must[*clientv3.TxnResponse](t)(c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision("k"), "=", 2)).Then(clientv3.OpPut("k", "2"), clientv3.OpGet("k")).Commit())
+	txn := must.Get(c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision("k"), "=", 2)).Then(clientv3.OpPut("k", "2"), clientv3.OpGet("k")).Commit())(t)
 	if !txn.Succeeded || string(txn.Responses[1].GetResponseRange().Kvs[0].Value) != "2" {
 		t.Errorf("transaction: %v", txn)
 	}
-	old := must[*clientv3.GetResponse](t)(c.Get(ctx, "k", clientv3.WithRev(2)))
+	old := must.Get(c.Get(ctx, "k", clientv3.WithRev(2)))(t)
 	if string(old.Kvs[0].Value) != "1" || old.Header.Revision != 3 {
 		t.Errorf("old revision: %v", old)
 	}
-	must[*clientv3.CompactResponse](t)(c.Compact(ctx, 3, clientv3.WithCompactPhysical()))
+	must.Get(c.Compact(ctx, 3, clientv3.WithCompactPhysical()))(t)
 	if _, err := c.Get(ctx, "k", clientv3.WithRev(2)); !errors.Is(err, rpctypes.ErrCompacted) {
 		t.Errorf("compacted revision: %v", err)
 	}
-	if d := must[*clientv3.DeleteResponse](t)(c.Delete(ctx, "", clientv3.WithPrefix())); d.Deleted != 1 {
+	if d := must.Get(c.Delete(ctx, "", clientv3.WithPrefix()))(t); d.Deleted != 1 {
 		t.Errorf("deleted %d", d.Deleted)
 	}
 }
@@ -57,21 +59,21 @@ func TestQuota(t *testing.T) {
 	if !errors.Is(err, rpctypes.ErrNoSpace) {
 		t.Fatalf("too much: %v", err)
 	}
-	alarms := must[*clientv3.AlarmResponse](t)(c.AlarmList(ctx))
+	alarms := must.Get(c.AlarmList(ctx))(t)
 	if len(alarms.Alarms) != 1 || alarms.Alarms[0].MemberID != 1 {
 		t.Fatalf("alarms: %v", alarms)
 	}
-	status := must[*clientv3.StatusResponse](t)(c.Status(ctx, s.addr))
+	status := must.Get(c.Status(ctx, s.addr))(t)
 	if len(status.Errors) != 1 || status.DbSizeQuota != 10000 || status.Leader != 1 || status.Version != "3.6.16" {
 		t.Errorf("status: %v", status)
 	}
-	revision := must[*clientv3.GetResponse](t)(c.Get(ctx, "k")).Header.Revision
-	must[*clientv3.CompactResponse](t)(c.Compact(ctx, revision, clientv3.WithCompactPhysical()))
+	revision := must.Get(c.Get(ctx, "k"))(t).Header.Revision
+	must.Get(c.Compact(ctx, revision, clientv3.WithCompactPhysical()))(t)
 	if _, err := c.Put(ctx, "k", "y"); !errors.Is(err, rpctypes.ErrNoSpace) {
 		t.Errorf("with the alarm: %v", err)
 	}
-	must[*clientv3.AlarmResponse](t)(c.AlarmDisarm(ctx, &clientv3.AlarmMember{}))
-	must[*clientv3.PutResponse](t)(c.Put(ctx, "k", "y"))
+	must.Get(c.AlarmDisarm(ctx, &clientv3.AlarmMember{}))(t)
+	must.Get(c.Put(ctx, "k", "y"))(t)
 }
 
 func TestLeases(t *testing.T) { synctest.Test(t, testLeases) }
@@ -80,25 +82,25 @@ func testLeases(t *testing.T) {
 	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
 	began := time.Now()
-	short := must[*clientv3.LeaseGrantResponse](t)(c.Grant(ctx, 1))
-	kept := must[*clientv3.LeaseGrantResponse](t)(c.Grant(ctx, 2))
+	short := must.Get(c.Grant(ctx, 1))(t)
+	kept := must.Get(c.Grant(ctx, 2))(t)
 	if short.TTL != 2 || short.ID == kept.ID {
 		t.Errorf("granted %v and %v", short, kept)
 	}
-	must[*clientv3.PutResponse](t)(c.Put(ctx, "short", "", clientv3.WithLease(short.ID)))
-	must[*clientv3.PutResponse](t)(c.Put(ctx, "kept", "", clientv3.WithLease(kept.ID)))
+	must.Get(c.Put(ctx, "short", "", clientv3.WithLease(short.ID)))(t)
+	must.Get(c.Put(ctx, "kept", "", clientv3.WithLease(kept.ID)))(t)
 	alive, err := c.KeepAlive(ctx, kept.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// The watches of etcd's client wait for a global channel, which would stop the clock.
-	watching := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(s.dial(t)).Watch(ctx))
+	watching := must.Get(pb.NewWatchClient(s.dial(t)).Watch(ctx))(t)
 	create := &pb.WatchCreateRequest{Key: []byte("short"), StartRevision: 1}
-	must[any](t)(nil, watching.Send(&pb.WatchRequest{
+	require.NoError(t, watching.Send(&pb.WatchRequest{
 		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create},
 	}))
 	for {
-		r := must[*pb.WatchResponse](t)(watching.Recv())
+		r := must.Get(watching.Recv())(t)
 		if len(r.Events) > 0 && r.Events[0].Type == clientv3.EventTypeDelete {
 			break
 		}
@@ -106,23 +108,23 @@ func testLeases(t *testing.T) {
 	if waited := time.Since(began); waited < time.Second {
 		t.Errorf("the lease ended after %v", waited)
 	}
-	if r := must[*clientv3.GetResponse](t)(c.Get(ctx, "kept")); r.Count != 1 {
+	if r := must.Get(c.Get(ctx, "kept"))(t); r.Count != 1 {
 		t.Error("the lease that is kept alive ended")
 	}
 	if r, ok := <-alive; !ok || r.TTL != 2 {
 		t.Errorf("keepalive: %v", r)
 	}
-	left := must[*clientv3.LeaseTimeToLiveResponse](t)(c.TimeToLive(ctx, kept.ID, clientv3.WithAttachedKeys()))
+	left := must.Get(c.TimeToLive(ctx, kept.ID, clientv3.WithAttachedKeys()))(t)
 	if left.TTL > 2 || left.TTL < 0 || left.GrantedTTL != 2 || len(left.Keys) != 1 {
 		t.Errorf("time to live: %v", left)
 	}
-	if gone := must[*clientv3.LeaseTimeToLiveResponse](t)(c.TimeToLive(ctx, short.ID)); gone.TTL != -1 {
+	if gone := must.Get(c.TimeToLive(ctx, short.ID))(t); gone.TTL != -1 {
 		t.Errorf("a lease that is gone: %v", gone)
 	}
-	if r := must[*clientv3.LeaseLeasesResponse](t)(c.Leases(ctx)); len(r.Leases) != 1 {
+	if r := must.Get(c.Leases(ctx))(t); len(r.Leases) != 1 {
 		t.Errorf("leases: %v", r)
 	}
-	must[*clientv3.LeaseRevokeResponse](t)(c.Revoke(ctx, kept.ID))
+	must.Get(c.Revoke(ctx, kept.ID))(t)
 	for range alive { // the channel is closed when the lease ends
 	}
 	if _, err := c.KeepAliveOnce(ctx, short.ID); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
@@ -147,7 +149,7 @@ func TestMutex(t *testing.T) {
 	wg.Wait()
 	c := s.client(t)
 	for _, key := range []string{"locked", "stm"} {
-		r := must[*clientv3.GetResponse](t)(c.Get(ctx, key))
+		r := must.Get(c.Get(ctx, key))(t)
 		if len(r.Kvs) != 1 || string(r.Kvs[0].Value) != fmt.Sprint(workers*rounds) {
 			t.Errorf("%s: %v", key, r.Kvs)
 		}
@@ -196,7 +198,7 @@ func TestElection(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	ctx := testContext(t)
 	c := s.client(t)
-	first, second := must[*concurrency.Session](t)(concurrency.NewSession(c)), must[*concurrency.Session](t)(concurrency.NewSession(c))
+	first, second := must.Get(concurrency.NewSession(c))(t), must.Get(concurrency.NewSession(c))(t)
 	defer second.Close()
 	one, two := concurrency.NewElection(first, "e"), concurrency.NewElection(second, "e")
 	if err := one.Campaign(ctx, "one"); err != nil {

@@ -9,11 +9,12 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 func TestClientURLOfPlainListenerBesideTLS(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{TLS: newTestCA(t).server()})
-	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go func() { _ = s.ServePlain(l) }() // returns when the server stops
 	plain := *s
 	plain.addr = l.Addr().String()

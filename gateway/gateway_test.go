@@ -15,6 +15,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 // testTimeout is the timeout of the tests. It is much longer than they normally take.
@@ -39,7 +40,7 @@ func start(t testing.TB, nodes gatewaytest.Options, o gateway.Options) *server {
 func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
 	t.Helper()
 	o.Node, o.Log = node, zap.NewNop()
-	s := &server{Server: must[*gateway.Server](t)(gateway.New(o)), addr: "inside:1"}
+	s := &server{Server: must.Get(gateway.New(o))(t), addr: "inside:1"}
 	s.node, _ = node.(*gatewaytest.Node)
 	var l net.Listener
 	l, s.inside = gateway.ListenInside()
@@ -51,7 +52,7 @@ func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
 // newNode returns a node that runs until the test ends.
 func newNode(t testing.TB, o gatewaytest.Options) *gatewaytest.Node {
 	t.Helper()
-	node := must[*gatewaytest.Node](t)(gatewaytest.New(o))
+	node := must.Get(gatewaytest.New(o))(t)
 	t.Cleanup(node.Close)
 	return node
 }
@@ -65,21 +66,21 @@ func (s *server) connect(ctx context.Context, _ string) (net.Conn, error) {
 
 func (s *server) client(t testing.TB) *clientv3.Client {
 	t.Helper()
-	c := must[*clientv3.Client](t)(clientv3.New(clientv3.Config{
+	c := must.Get(clientv3.New(clientv3.Config{
 		Endpoints:   []string{s.addr},
 		DialTimeout: testTimeout,
 		DialOptions: []grpc.DialOption{grpc.WithContextDialer(s.connect)},
 		Logger:      zap.NewNop(),
-	}))
+	}))(t)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
 
 func (s *server) dial(t testing.TB) *grpc.ClientConn {
 	t.Helper()
-	conn := must[*grpc.ClientConn](t)(grpc.NewClient("passthrough:///"+s.addr,
+	conn := must.Get(grpc.NewClient("passthrough:///"+s.addr,
 		grpc.WithContextDialer(s.connect),
-		grpc.WithTransportCredentials(insecure.NewCredentials())))
+		grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -100,16 +101,6 @@ func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-func must[T any](t testing.TB) func(T, error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }
 
 func readAll(r io.ReadCloser) (string, error) {

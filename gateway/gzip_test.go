@@ -10,6 +10,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 // TestGzip sends compressed requests, and gets small and large answers and streams.
@@ -17,19 +18,19 @@ func TestGzip(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	conn, ctx, compressed := s.dial(t), testContext(t), grpc.UseCompressor(gzip.Name)
 	kv := pb.NewKVClient(conn)
-	watch := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(conn).Watch(ctx, compressed))
+	watch := must.Get(pb.NewWatchClient(conn).Watch(ctx, compressed))(t)
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
 	if err := watch.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
 		t.Fatal(err)
 	}
-	must[*pb.WatchResponse](t)(watch.Recv())
+	must.Get(watch.Recv())(t)
 	for _, size := range []int{10, 1 << 20} {
 		value := strings.Repeat("v", size)
-		must[*pb.PutResponse](t)(kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: []byte(value)}, compressed))
-		if r := must[*pb.RangeResponse](t)(kv.Range(ctx, &pb.RangeRequest{Key: []byte("k")}, compressed)); string(r.Kvs[0].Value) != value {
+		must.Get(kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: []byte(value)}, compressed))(t)
+		if r := must.Get(kv.Range(ctx, &pb.RangeRequest{Key: []byte("k")}, compressed))(t); string(r.Kvs[0].Value) != value {
 			t.Errorf("%d bytes are read as %d", size, len(r.Kvs[0].Value))
 		}
-		if r := must[*pb.WatchResponse](t)(watch.Recv()); string(r.Events[0].Kv.Value) != value {
+		if r := must.Get(watch.Recv())(t); string(r.Events[0].Kv.Value) != value {
 			t.Errorf("%d bytes are watched as %d", size, len(r.Events[0].Kv.Value))
 		}
 	}

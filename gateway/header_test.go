@@ -7,10 +7,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 )
 
@@ -56,10 +58,10 @@ func TestKeepAliveHasTheRevisionFromBeforeItsRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startInside(t, writingNode{newNode(t, gatewaytest.Options{})}, gateway.Options{})
 		leases := pb.NewLeaseClient(s.dial(t))
-		stream := must[pb.Lease_LeaseKeepAliveClient](t)(leases.LeaseKeepAlive(testContext(t)))
+		stream := must.Get(leases.LeaseKeepAlive(testContext(t)))(t)
 		for want := int64(1); want <= 2; want++ {
-			must[any](t)(nil, stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
-			response := must[*pb.LeaseKeepAliveResponse](t)(stream.Recv())
+			require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+			response := must.Get(stream.Recv())(t)
 			if got := response.Header.Revision; got != want {
 				t.Errorf("got the revision %d, want %d", got, want)
 			}

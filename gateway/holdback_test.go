@@ -15,6 +15,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/limit"
+	"zebu/internal/dev/must"
 	"zebu/internal/sys/metrics"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -112,7 +113,7 @@ func useUpRate(g *rig, on bool) {
 func (g *rig) state() (text string) {
 	config := g.node.Status().Config
 	g.node.Read(func(s *mvcc.Store) {
-		users := must[mvcc.Message](g.t)(g.users.Query(s, &pb.AuthStatusRequest{}))
+		users := must.Get(g.users.Query(s, &pb.AuthStatusRequest{}))(g.t)
 		text = fmt.Sprint("revision ", s.Revision(), ", compacted ", s.Compacted(), ", leases ",
 			s.NumLeases(), ", alarms ", s.Alarms(pb.AlarmType_NONE), ", ", users, config)
 	})

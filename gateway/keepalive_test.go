@@ -16,6 +16,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 )
 
@@ -39,19 +40,19 @@ func (n *reversingNode) Renew(ctx context.Context, id mvcc.LeaseID) (int64, erro
 // are answered in order, even after the client has closed its side.
 func TestKeepAlivesOverlap(t *testing.T) {
 	const leases = 20
-	node := &reversingNode{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+	node := &reversingNode{Node: must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 	defer node.Close()
 	for range leases + 1 {
 		node.renewed = append(node.renewed, make(chan struct{}))
 	}
 	close(node.renewed[leases])
-	g := must[*gateway.Server](t)(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))
-	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	g := must.Get(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))(t)
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go g.Serve(l)
 	ctx := testContext(t)
 	defer g.Stop(ctx)
 	conn := (&server{addr: l.Addr().String()}).dial(t)
-	stream := must[pb.Lease_LeaseKeepAliveClient](t)(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))
+	stream := must.Get(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))(t)
 	for id := range int64(leases) {
 		if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
 			t.Fatal(err)
@@ -85,18 +86,18 @@ func (n *renewalCounter) Renew(ctx context.Context, id mvcc.LeaseID) (int64, err
 // services start keepalives and cancel them at once, so only some rounds would show a renewal.
 func TestOnlyClientsRenewLeases(t *testing.T) {
 	ctx := testContext(t)
-	node := &renewalCounter{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+	node := &renewalCounter{Node: must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 	defer node.Close()
 	round := func(name []byte) {
-		g := must[*gateway.Server](t)(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))
+		g := must.Get(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))(t)
 		defer g.Stop(ctx)
 		conn := g.LocalConn()
-		lease := must[*pb.LeaseGrantResponse](t)(pb.NewLeaseClient(conn).LeaseGrant(ctx,
-			&pb.LeaseGrantRequest{TTL: 600}))
-		must[*v3lockpb.LockResponse](t)(v3lockpb.NewLockClient(conn).Lock(ctx,
-			&v3lockpb.LockRequest{Name: name, Lease: lease.ID}))
-		must[*v3electionpb.CampaignResponse](t)(v3electionpb.NewElectionClient(conn).Campaign(ctx,
-			&v3electionpb.CampaignRequest{Name: append(name, "-election"...), Lease: lease.ID}))
+		lease := must.Get(pb.NewLeaseClient(conn).LeaseGrant(ctx,
+			&pb.LeaseGrantRequest{TTL: 600}))(t)
+		must.Get(v3lockpb.NewLockClient(conn).Lock(ctx,
+			&v3lockpb.LockRequest{Name: name, Lease: lease.ID}))(t)
+		must.Get(v3electionpb.NewElectionClient(conn).Campaign(ctx,
+			&v3electionpb.CampaignRequest{Name: append(name, "-election"...), Lease: lease.ID}))(t)
 	}
 	for i := range 100 {
 		round([]byte(strconv.Itoa(i)))

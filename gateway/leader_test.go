@@ -13,6 +13,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 )
@@ -23,7 +24,7 @@ func startWithoutLeader(t *testing.T, o gateway.Options) (s *server, waiting fun
 	s = start(t, gatewaytest.Options{}, o)
 	kv := pb.NewKVClient(s.dial(t))
 	request := &pb.RangeRequest{Key: []byte("k"), Serializable: true}
-	must[*pb.RangeResponse](t)(kv.Range(clientv3.WithRequireLeader(testContext(t)), request))
+	must.Get(kv.Range(clientv3.WithRequireLeader(testContext(t)), request))(t)
 	s.node.SetLeader(proto.NoServer)
 	return s, func() {
 		t.Helper()
@@ -77,7 +78,7 @@ func TestCallsAwaitLeader(t *testing.T) {
 // with an error after which clients continue at another server.
 func TestStopWhileWaitingForLeader(t *testing.T) {
 	s, waiting := startWithoutLeader(t, gateway.Options{ElectionTimeout: testTimeout})
-	stream := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(s.dial(t)).Watch(clientv3.WithRequireLeader(testContext(t))))
+	stream := must.Get(pb.NewWatchClient(s.dial(t)).Watch(clientv3.WithRequireLeader(testContext(t))))(t)
 	waiting()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
@@ -128,7 +129,7 @@ func TestEndCallWaitingForLeader(t *testing.T) {
 func TestNotJoined(t *testing.T) {
 	s := start(t, gatewaytest.Options{Leaderless: true}, gateway.Options{ElectionTimeout: 10 * time.Millisecond})
 	ctx := testContext(t)
-	stream := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(s.dial(t)).Watch(clientv3.WithRequireLeader(ctx)))
+	stream := must.Get(pb.NewWatchClient(s.dial(t)).Watch(clientv3.WithRequireLeader(ctx)))(t)
 	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || rpctypes.ErrorDesc(err) == "etcdserver: no leader" {
 		t.Errorf("watch: %v", err)
 	}

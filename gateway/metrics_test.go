@@ -11,25 +11,25 @@ import (
 	"testing"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 // TestServeMetrics requests metrics and health without a client certificate. All other requests
 // need one.
 func TestServeMetrics(t *testing.T) {
-	a := must[*gatewaytest.Authority](t)(gatewaytest.NewAuthority(t.TempDir(), "ca"))
+	a := must.Get(gatewaytest.NewAuthority(t.TempDir(), "ca"))(t)
 	certFile, keyFile, err := a.Issue("server", "server")
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := start(t, gatewaytest.Options{}, gateway.Options{TLS: &gateway.TLSOptions{CertFile: certFile, KeyFile: keyFile, TrustedCAFile: a.File, ClientCertAuth: true}})
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must[[]byte](t)(os.ReadFile(a.File)))
+	roots.AppendCertsFromPEM(must.Get(os.ReadFile(a.File))(t))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: testTimeout}
@@ -37,7 +37,7 @@ func TestServeMetrics(t *testing.T) {
 		t.Error("the clients' port answers without a client certificate")
 	}
 	for scheme, secure := range map[string]bool{"http": false, "https": true} {
-		l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+		l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 		served := make(chan error, 1)
 		go func() { served <- s.ServeMetrics(l, secure) }()
 		t.Cleanup(func() {
@@ -57,8 +57,8 @@ func TestServeMetrics(t *testing.T) {
 			"/v3/kv/range":            "404",
 			"/":                       "404",
 		} {
-			resp := must[*http.Response](t)(client.Get(scheme + "://" + addr + path))
-			if text := resp.Status + "\n" + must[string](t)(readAll(resp.Body)); !strings.Contains(text, want) {
+			resp := must.Get(client.Get(scheme + "://" + addr + path))(t)
+			if text := resp.Status + "\n" + must.Get(readAll(resp.Body))(t); !strings.Contains(text, want) {
 				t.Errorf("%s %s: %s", scheme, path, text)
 			}
 		}
@@ -68,12 +68,12 @@ func TestServeMetrics(t *testing.T) {
 		if !secure {
 			continue
 		}
-		conn := must[net.Conn](t)(net.Dial("tcp", addr))
+		conn := must.Get(net.Dial("tcp", addr))(t)
 		defer conn.Close()
 		if err := conn.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 			t.Fatal(err)
 		}
-		must[int](t)(io.WriteString(conn, "GET /health HTTP/1.0\r\n\r\n"))
+		must.Get(io.WriteString(conn, "GET /health HTTP/1.0\r\n\r\n"))(t)
 		if answer, _ := io.ReadAll(conn); strings.Contains(string(answer), "HTTP") {
 			t.Errorf("an answer in plain text: %q", answer)
 		}
@@ -85,13 +85,13 @@ func TestHealthyServerRaisesNoAlert(t *testing.T) {
 	var nodes gatewaytest.Options
 	nodes.Mvcc.Quota = -1
 	s, ctx := start(t, nodes, gateway.Options{}), testContext(t)
-	conn, lease := s.dial(t), int64(must[*clientv3.LeaseGrantResponse](t)(s.client(t).Grant(ctx, 60)).ID)
-	must[*v3lockpb.LockResponse](t)(v3lockpb.NewLockClient(conn).Lock(ctx,
-		&v3lockpb.LockRequest{Name: []byte("lock"), Lease: lease}))
-	must[*v3electionpb.CampaignResponse](t)(v3electionpb.NewElectionClient(conn).Campaign(ctx,
-		&v3electionpb.CampaignRequest{Name: []byte("election"), Lease: lease}))
-	resp := must[*http.Response](t)(http.Get("http://" + s.addr + "/metrics"))
-	text := must[string](t)(readAll(resp.Body))
+	conn, lease := s.dial(t), int64(must.Get(s.client(t).Grant(ctx, 60))(t).ID)
+	must.Get(v3lockpb.NewLockClient(conn).Lock(ctx,
+		&v3lockpb.LockRequest{Name: []byte("lock"), Lease: lease}))(t)
+	must.Get(v3electionpb.NewElectionClient(conn).Campaign(ctx,
+		&v3electionpb.CampaignRequest{Name: []byte("election"), Lease: lease}))(t)
+	resp := must.Get(http.Get("http://" + s.addr + "/metrics"))(t)
+	text := must.Get(readAll(resp.Body))(t)
 	for part, want := range map[string]bool{
 		"etcd_server_quota_backend_bytes +Inf\n":                      true,
 		`grpc_server_handling_seconds_count{grpc_method="LeaseGrant"`: true,

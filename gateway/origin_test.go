@@ -11,13 +11,13 @@ import (
 
 	"github.com/gorilla/websocket"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 const page = "https://ui.example.com"
@@ -26,16 +26,16 @@ const page = "https://ui.example.com"
 // it sends no Origin header.
 func fromPage(t *testing.T, c *http.Client, method, url, origin, body string) (status int, allowed string) {
 	t.Helper()
-	r := must[*http.Request](t)(http.NewRequestWithContext(testContext(t), method, url, strings.NewReader(body)))
+	r := must.Get(http.NewRequestWithContext(testContext(t), method, url, strings.NewReader(body)))(t)
 	// a page can send this type without a preflight request
 	r.Header.Set("Content-Type", "text/plain")
 	r.Host = "rebound.example"
 	if origin != "" {
 		r.Header.Set("Origin", origin)
 	}
-	resp := must[*http.Response](t)(c.Do(r))
+	resp := must.Get(c.Do(r))(t)
 	defer resp.Body.Close()
-	must[int64](t)(io.Copy(io.Discard, resp.Body))
+	must.Get(io.Copy(io.Discard, resp.Body))(t)
 	if !strings.Contains(strings.Join(resp.Header.Values("Vary"), ","), "Origin") {
 		t.Errorf("%s %s from %q: a browser may give the answer to other pages", method, url, origin)
 	}
@@ -75,7 +75,7 @@ func TestOrigins(t *testing.T) {
 				t.Errorf("origins %q, %s %s from %q: %d, %q", tt.cors, method, path, tt.origin, status, header)
 			}
 		}
-		if got := must[*clientv3.GetResponse](t)(s.client(t).Get(testContext(t), "k")); (got.Count == 1) != (tt.status == http.StatusOK) {
+		if got := must.Get(s.client(t).Get(testContext(t), "k"))(t); (got.Count == 1) != (tt.status == http.StatusOK) {
 			t.Errorf("origins %q: %d keys were written from %q", tt.cors, got.Count, tt.origin)
 		}
 		header := http.Header{}
@@ -97,14 +97,14 @@ func TestOrigins(t *testing.T) {
 
 // TestOriginsTLS does the same over HTTP/2, where one handler gets both gRPC and JSON.
 func TestOriginsTLS(t *testing.T) {
-	a := must[*gatewaytest.Authority](t)(gatewaytest.NewAuthority(t.TempDir(), "ca"))
+	a := must.Get(gatewaytest.NewAuthority(t.TempDir(), "ca"))(t)
 	certFile, keyFile, err := a.Issue("server", "server")
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := start(t, gatewaytest.Options{}, gateway.Options{TLS: &gateway.TLSOptions{CertFile: certFile, KeyFile: keyFile}})
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must[[]byte](t)(os.ReadFile(a.File)))
+	roots.AppendCertsFromPEM(must.Get(os.ReadFile(a.File))(t))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
 	for origin, want := range map[string]int{"": http.StatusOK, page: http.StatusForbidden} {
@@ -124,7 +124,7 @@ func TestOriginsGRPC(t *testing.T) {
 		if _, err := c.Get(ctx, "k"); status.Code(err) != want {
 			t.Errorf("range from %q: %v", origin, err)
 		}
-		watch := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(c.ActiveConnection()).Watch(ctx))
+		watch := must.Get(pb.NewWatchClient(c.ActiveConnection()).Watch(ctx))(t)
 		create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
 		if err := watch.Send(&pb.WatchRequest{RequestUnion: create}); err != nil && err != io.EOF {
 			t.Fatal(err)

@@ -5,10 +5,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/internal/sys/turns"
 	"zebu/mvcc"
 )
@@ -50,7 +52,7 @@ func TestConnectionIsNotReadWhileManyOfItsWritesWait(t *testing.T) {
 		s, node := startWithTurns(t)
 		kv, other := pb.NewKVClient(s.dial(t)), pb.NewKVClient(s.dial(t))
 		key := []byte("k")
-		must[*pb.PutResponse](t)(kv.Put(t.Context(), &pb.PutRequest{Key: key}))
+		must.Get(kv.Put(t.Context(), &pb.PutRequest{Key: key}))(t)
 		client := <-node.writers
 		if client == nil {
 			t.Fatal("the node does not learn whose write it is")
@@ -84,7 +86,7 @@ func TestOnlyCostlyReadsWaitForAProcessor(t *testing.T) {
 		kv := pb.NewKVClient(s.dial(t))
 		for key, size := range map[string]int{"small": 1, "large": 4 * turns.CheapRead} {
 			put := &pb.PutRequest{Key: []byte(key), Value: make([]byte, size)}
-			must[*pb.PutResponse](t)(kv.Put(t.Context(), put))
+			must.Get(kv.Put(t.Context(), put))(t)
 		}
 		get := func(key string) <-chan bool {
 			return isAnswered(t, func() error {
@@ -95,7 +97,7 @@ func TestOnlyCostlyReadsWaitForAProcessor(t *testing.T) {
 			var readings [2]turns.Reading
 			for i := range readings {
 				readings[i] = node.turns.NewReading(new(turns.Client))
-				must[any](t)(nil, readings[i].Continue(t.Context()))
+				require.NoError(t, readings[i].Continue(t.Context()))
 			}
 			small, large := get("small"), get("large")
 			if len(small) != 1 || len(large) != 0 {

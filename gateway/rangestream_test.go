@@ -18,14 +18,15 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 // partsOf reads a range with RangeStream. It returns the number of keys in each message, the other
 // fields of the last message, and all messages combined.
 func partsOf(ctx context.Context, t *testing.T, conn *grpc.ClientConn, r *pb.RangeRequest) (summary string, all *pb.RangeResponse) {
 	t.Helper()
-	stream := must[grpc.ClientStream](t)(conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/etcdserverpb.KV/RangeStream", grpc.ForceCodecV2(raw{})))
-	b := must[[]byte](t)(r.Marshal())
+	stream := must.Get(conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/etcdserverpb.KV/RangeStream", grpc.ForceCodecV2(raw{})))(t)
+	b := must.Get(r.Marshal())(t)
 	if err := errors.Join(stream.SendMsg(&b), stream.CloseSend()); err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +81,7 @@ func TestRangeStream(t *testing.T) {
 		n, length int
 	}{{"s", 100, 5}, {"m", 60, 200}, {"b", 30, 1000}} {
 		for i := range keys.n {
-			must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprintf("%s%03d", keys.prefix, i), strings.Repeat("v", keys.length)))
+			must.Get(c.Put(ctx, fmt.Sprintf("%s%03d", keys.prefix, i), strings.Repeat("v", keys.length)))(t)
 		}
 	}
 	const sorted, filtered = "Unimplemented: RangeStream does not support custom sort orders", "Unimplemented: RangeStream does not support revision filters"
@@ -125,7 +126,7 @@ func TestRangeStream(t *testing.T) {
 		if all.Header == nil {
 			continue
 		}
-		whole := must[*pb.RangeResponse](t)(pb.NewKVClient(conn).Range(ctx, &r))
+		whole := must.Get(pb.NewKVClient(conn).Range(ctx, &r))(t)
 		if whole.String() != all.String() {
 			t.Errorf("%v: %v, at once %v", &r, all, whole)
 		}
@@ -150,12 +151,12 @@ func TestRangeStreamLargeMessages(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	c, conn, ctx := s.client(t), s.dial(t), testContext(t)
 	for i, length := range []int{400_000, 10, 400_000, 400_000, 1_200_000, 0, 300_000} {
-		must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat(fmt.Sprint(i), length)))
+		must.Get(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat(fmt.Sprint(i), length)))(t)
 	}
 	r := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Limit: 6}
 	summary, all := partsOf(ctx, t, conn, r)
-	whole := must[*pb.RangeResponse](t)(pb.NewKVClient(conn).Range(ctx, r))
-	if summary != "6 of 7 more" || !bytes.Equal(must[[]byte](t)(all.Marshal()), must[[]byte](t)(whole.Marshal())) {
+	whole := must.Get(pb.NewKVClient(conn).Range(ctx, r))(t)
+	if summary != "6 of 7 more" || !bytes.Equal(must.Get(all.Marshal())(t), must.Get(whole.Marshal())(t)) {
 		t.Errorf("%s, or other keys than in a range", summary)
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 	"zebu/internal/etcd/etcdmetrics"
 	"zebu/mvcc"
@@ -60,15 +61,15 @@ func (n *cutOffNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, e
 
 func startCutOff(t *testing.T, requestTimeout time.Duration) (*server, *cutOffNode) {
 	t.Parallel()
-	node := &cutOffNode{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+	node := &cutOffNode{Node: must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 	node.refusals.Store(1 << 40)
 	o := gateway.Options{Node: node, Log: zap.NewNop(), RequestTimeout: requestTimeout}
-	g := must[*gateway.Server](t)(gateway.New(o))
+	g := must.Get(gateway.New(o))(t)
 	t.Cleanup(func() {
 		g.Stop(context.Background())
 		node.Close()
 	})
-	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go func() { _ = g.Serve(l) }()
 	return &server{Server: g, node: node.Node, addr: l.Addr().String()}, node
 }
@@ -87,7 +88,7 @@ func TestJSONCallsOutlastRefusals(t *testing.T) {
 		node.refusals.Store(1)
 		node.stalls.Store(1)
 		resp, err := http.Post("http://"+s.addr+"/v3/"+path, "application/json", strings.NewReader(body))
-		text, _ := readAll(must[*http.Response](t)(resp, err).Body)
+		text, _ := readAll(must.Get(resp, err)(t).Body)
 		if !strings.Contains(text, `"header"`) {
 			t.Errorf("%s: got %s, want a result", path, text)
 		}
@@ -133,7 +134,7 @@ func TestGoClientIsSentElsewhere(t *testing.T) {
 func TestHealthChecksDoNotOutlastRefusals(t *testing.T) {
 	s, node := startCutOff(t, testTimeout)
 	node.refusals.Store(1)
-	resp := must[*http.Response](t)(http.Get("http://" + s.addr + "/readyz"))
+	resp := must.Get(http.Get("http://" + s.addr + "/readyz"))(t)
 	if text, _ := readAll(resp.Body); resp.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("got %s %s, want status 503", resp.Status, text)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -30,6 +31,7 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/access/limit"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
@@ -129,12 +131,12 @@ type rig struct {
 
 func withRig(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		keeper := must[*auth.Keeper](t)(auth.New(auth.Options{
+		keeper := must.Get(auth.New(auth.Options{
 			Cost:     bcrypt.MinCost,
 			TokenTTL: longTTL * time.Second,
-		}))
-		config := must[*quorum.Config](t)(quorum.ParseConfig("server.1=192.0.2.1:2888:3888\n" +
-			"server.2=192.0.2.2:2888:3888\nserver.3=192.0.2.3:2888:3888\nversion=0"))
+		}))(t)
+		config := must.Get(quorum.ParseConfig("server.1=192.0.2.1:2888:3888\n" +
+			"server.2=192.0.2.2:2888:3888\nserver.3=192.0.2.3:2888:3888\nversion=0"))(t)
 		node := &faultyNode{Node: newNode(t, gatewaytest.Options{
 			Config: config,
 			Mvcc:   mvcc.Options{Authority: keeper.Authority},
@@ -160,7 +162,7 @@ func (g *rig) fill() {
 	}
 	login := func(name string) string {
 		r := &pb.AuthenticateRequest{Name: name, Password: "secret"}
-		return must[*pb.AuthenticateResponse](g.t)(g.users.Authenticate(g.t.Context(), r)).Token
+		return must.Get(g.users.Authenticate(g.t.Context(), r))(g.t).Token
 	}
 	g.root, g.guest = login("root"), login("guest")
 	g.token = g.root
@@ -169,9 +171,9 @@ func (g *rig) fill() {
 // apply executes a request without the gateway.
 func (g *rig) apply(r mvcc.Message) {
 	g.t.Helper()
-	must[any](g.t)(nil, g.users.Prepare(r))
-	result := must[mvcc.Result](g.t)(g.node.Node.Propose(g.t.Context(), mvcc.NewRecord(r)))
-	must[any](g.t)(nil, result.Err)
+	require.NoError(g.t, g.users.Prepare(r))
+	result := must.Get(g.node.Node.Propose(g.t.Context(), mvcc.NewRecord(r)))(g.t)
+	require.NoError(g.t, result.Err)
 }
 
 func (g *rig) serve() {
@@ -197,7 +199,7 @@ func (g *rig) context() (context.Context, context.CancelFunc) {
 }
 
 func (g *rig) encode(k *callKind) []byte {
-	return must[[]byte](g.t)(protobuf.Marshal(protoadapt.MessageV2Of(k.request)))
+	return must.Get(protobuf.Marshal(protoadapt.MessageV2Of(k.request)))(g.t)
 }
 
 // callGRPC makes a call as a client that repeats nothing. It waits for the first response.
@@ -206,8 +208,8 @@ func (g *rig) callGRPC(k *callKind) error {
 	defer synctest.Wait()
 	defer cancel()
 	both := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
-	stream := must[grpc.ClientStream](g.t)(
-		g.conn.NewStream(ctx, both, k.method, grpc.ForceCodecV2(raw{})))
+	stream := must.Get(
+		g.conn.NewStream(ctx, both, k.method, grpc.ForceCodecV2(raw{})))(g.t)
 	message := g.encode(k)
 	_ = stream.SendMsg(&message) // RecvMsg returns the error
 	_ = stream.CloseSend()
@@ -232,15 +234,15 @@ func (g *rig) callGo(k *callKind) error {
 
 // callJSON makes a unary call through the JSON gateway.
 func (g *rig) callJSON(k *callKind) error {
-	body := must[[]byte](g.t)(protojson.Marshal(protoadapt.MessageV2Of(k.request)))
-	r := must[*http.Request](g.t)(
-		http.NewRequest(http.MethodPost, "http://inside/v3/"+k.path, bytes.NewReader(body)))
+	body := must.Get(protojson.Marshal(protoadapt.MessageV2Of(k.request)))(g.t)
+	r := must.Get(
+		http.NewRequest(http.MethodPost, "http://inside/v3/"+k.path, bytes.NewReader(body)))(g.t)
 	r.Header.Set("Authorization", g.token)
-	text := must[string](g.t)(readAll(must[*http.Response](g.t)(g.web.Do(r)).Body))
+	text := must.Get(readAll(must.Get(g.web.Do(r))(g.t).Body))(g.t)
 	var failure struct {
 		Code    codes.Code
 		Message string
 	}
-	must[any](g.t)(nil, json.Unmarshal([]byte(text), &failure))
+	require.NoError(g.t, json.Unmarshal([]byte(text), &failure))
 	return status.Error(failure.Code, failure.Message)
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"net/http"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -18,6 +17,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/proto"
 )
 
@@ -95,8 +95,8 @@ func testAnyMessage(t *testing.T) {
 			}
 		}
 		for _, path := range []string{"/health", "/readyz", "/livez", "/metrics", "/version", "/health?serializable=true"} {
-			resp := must[*http.Response](t)(web.Get("http://" + s.addr + path))
-			must[string](t)(readAll(resp.Body))
+			resp := must.Get(web.Get("http://" + s.addr + path))(t)
+			must.Get(readAll(resp.Body))(t)
 		}
 	}
 }

@@ -16,7 +16,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/codes"
@@ -27,11 +26,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	zebu "zebu/proto"
@@ -44,9 +43,9 @@ func TestLocks(t *testing.T) {
 	conn, ctx := s.dial(t), testContext(t)
 	leases, locks := pb.NewLeaseClient(conn), v3lockpb.NewLockClient(conn)
 	lease := func() int64 {
-		return must[*pb.LeaseGrantResponse](t)(leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})).ID
+		return must.Get(leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60}))(t).ID
 	}
-	first := must[*v3lockpb.LockResponse](t)(locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: lease()}))
+	first := must.Get(locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: lease()}))(t)
 	got := make(chan error, 1)
 	second := lease()
 	go func() {
@@ -58,22 +57,22 @@ func TestLocks(t *testing.T) {
 		t.Fatalf("two clients have the lock: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
-	must[*v3lockpb.UnlockResponse](t)(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: first.Key}))
+	must.Get(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: first.Key}))(t)
 	if err := <-got; err != nil {
 		t.Fatal(err)
 	}
 
 	elections := v3electionpb.NewElectionClient(conn)
-	watching := must[v3electionpb.Election_ObserveClient](t)(elections.Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")}))
-	won := must[*v3electionpb.CampaignResponse](t)(elections.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte("e"), Lease: lease(), Value: []byte("one")}))
-	if r := must[*v3electionpb.LeaderResponse](t)(watching.Recv()); string(r.Kv.Value) != "one" {
+	watching := must.Get(elections.Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")}))(t)
+	won := must.Get(elections.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte("e"), Lease: lease(), Value: []byte("one")}))(t)
+	if r := must.Get(watching.Recv())(t); string(r.Kv.Value) != "one" {
 		t.Errorf("leader %v", r.Kv)
 	}
-	must[*v3electionpb.ProclaimResponse](t)(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: []byte("two")}))
-	if r := must[*v3electionpb.LeaderResponse](t)(watching.Recv()); string(r.Kv.Value) != "two" {
+	must.Get(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: []byte("two")}))(t)
+	if r := must.Get(watching.Recv())(t); string(r.Kv.Value) != "two" {
 		t.Errorf("leader %v", r.Kv)
 	}
-	must[*v3electionpb.ResignResponse](t)(elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.Leader}))
+	must.Get(elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.Leader}))(t)
 	_, err := elections.Leader(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
 	if status.Convert(err).Message() != "election: no leader" {
 		t.Errorf("leader after resigning: %v", err)
@@ -97,7 +96,7 @@ func TestLocksOfUsers(t *testing.T) {
 			}
 			return locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte(user), Lease: lease.ID})
 		}
-		held = append(held, must[*v3lockpb.LockResponse](t)(lock()).Key)
+		held = append(held, must.Get(lock())(t).Key)
 		go func() {
 			_, err := lock()
 			waiting <- err
@@ -113,7 +112,7 @@ func TestLocksOfUsers(t *testing.T) {
 	})
 	for i, key := range held {
 		ctx := metadata.AppendToOutgoingContext(ctx, "token", string("uv"[i]))
-		must[*v3lockpb.UnlockResponse](t)(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: key}))
+		must.Get(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: key}))(t)
 	}
 	for range held {
 		if err := <-waiting; err != nil {
@@ -128,17 +127,17 @@ func TestLocksOfUsers(t *testing.T) {
 func TestHealthAndReflection(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	conn, ctx := s.dial(t), testContext(t)
-	h := must[*healthpb.HealthCheckResponse](t)(healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{}))
+	h := must.Get(healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{}))(t)
 	if h.Status != healthpb.HealthCheckResponse_SERVING {
 		t.Errorf("health %v", h)
 	}
-	stream := must[reflectionpb.ServerReflection_ServerReflectionInfoClient](t)(reflectionpb.NewServerReflectionClient(conn).ServerReflectionInfo(ctx))
+	stream := must.Get(reflectionpb.NewServerReflectionClient(conn).ServerReflectionInfo(ctx))(t)
 	ask := func(r *reflectionpb.ServerReflectionRequest) *reflectionpb.ServerReflectionResponse {
 		t.Helper()
 		if err := stream.Send(r); err != nil {
 			t.Fatal(err)
 		}
-		return must[*reflectionpb.ServerReflectionResponse](t)(stream.Recv())
+		return must.Get(stream.Recv())(t)
 	}
 	var services []string
 	for _, service := range ask(&reflectionpb.ServerReflectionRequest{MessageRequest: &reflectionpb.ServerReflectionRequest_ListServices{}}).GetListServicesResponse().GetService() {
@@ -172,7 +171,7 @@ func TestHealthAndReflection(t *testing.T) {
 			}
 		}
 	}
-	files := must[*protoregistry.Files](t)(protodesc.NewFiles(set))
+	files := must.Get(protodesc.NewFiles(set))(t)
 	for _, name := range []protoreflect.FullName{"etcdserverpb.KV.Txn", "etcdserverpb.KV.RangeStream", "mvccpb.KeyValue.lease", "v3electionpb.LeaderKey"} {
 		if _, err := files.FindDescriptorByName(name); err != nil {
 			t.Error(err)
@@ -228,13 +227,13 @@ func TestSnapshot(t *testing.T) {
 	}
 	s := start(t, gatewaytest.Options{}, gateway.Options{SnapshotFile: write})
 	c, ctx := s.client(t), testContext(t)
-	must[*clientv3.PutResponse](t)(c.Put(ctx, "k", "v"))
-	file := must[string](t)(readAll(must[*clientv3.SnapshotResponse](t)(c.SnapshotWithVersion(ctx)).Snapshot))
+	must.Get(c.Put(ctx, "k", "v"))(t)
+	file := must.Get(readAll(must.Get(c.SnapshotWithVersion(ctx))(t).Snapshot))(t)
 	sum := sha256.Sum256(data)
 	if file != string(data)+string(sum[:]) {
 		t.Errorf("%d bytes instead of %d and a sum", len(file), len(data))
 	}
-	stream := must[pb.Maintenance_SnapshotClient](t)(pb.NewMaintenanceClient(c.ActiveConnection()).Snapshot(ctx, &pb.SnapshotRequest{}))
+	stream := must.Get(pb.NewMaintenanceClient(c.ActiveConnection()).Snapshot(ctx, &pb.SnapshotRequest{}))(t)
 	for left := len(data); ; {
 		part, err := stream.Recv()
 		if err == io.EOF {
@@ -249,7 +248,7 @@ func TestSnapshot(t *testing.T) {
 		}
 	}
 	none := start(t, gatewaytest.Options{}, gateway.Options{})
-	if _, err := readAll(must[io.ReadCloser](t)(none.client(t).Snapshot(ctx))); status.Code(err) != codes.Unimplemented {
+	if _, err := readAll(must.Get(none.client(t).Snapshot(ctx))(t)); status.Code(err) != codes.Unimplemented {
 		t.Errorf("without a writer: %v", err)
 	}
 }
@@ -257,7 +256,7 @@ func TestSnapshot(t *testing.T) {
 // TestMemberURLs checks the client URLs of members if ClientURLs returns only some of them, and if
 // it fails.
 func TestMemberURLs(t *testing.T) {
-	config := must[*quorum.Config](t)(quorum.ParseConfig("server.1=10.0.0.1:2888:3888;2181\nserver.2=10.0.0.2:2888:3888;2181\nserver.3=10.0.0.3:2888:3888;2181\nversion=0"))
+	config := must.Get(quorum.ParseConfig("server.1=10.0.0.1:2888:3888;2181\nserver.2=10.0.0.2:2888:3888;2181\nserver.3=10.0.0.3:2888:3888;2181\nversion=0"))(t)
 	var failure error
 	ask := func(context.Context) (map[zebu.ServerID]string, error) {
 		return map[zebu.ServerID]string{1: "https://one:1", 2: "http://two:2"}, failure
@@ -267,7 +266,7 @@ func TestMemberURLs(t *testing.T) {
 	_, port, _ := net.SplitHostPort(s.addr)
 	for _, failure = range []error{nil, rpctypes.ErrGRPCNoLeader} {
 		var got []string
-		for _, m := range must[*clientv3.MemberListResponse](t)(c.MemberList(ctx)).Members {
+		for _, m := range must.Get(c.MemberList(ctx))(t).Members {
 			got = append(got, m.ClientURLs...)
 		}
 		if want := []string{"https://one:1", "http://two:2", "http://10.0.0.3:" + port}; !slices.Equal(got, want) {
@@ -280,7 +279,7 @@ func TestMemberURLs(t *testing.T) {
 // does.
 func TestStandaloneMember(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
-	members := must[*clientv3.MemberListResponse](t)(s.client(t).MemberList(testContext(t))).Members
+	members := must.Get(s.client(t).MemberList(testContext(t)))(t).Members
 	if len(members) != 1 || !slices.Equal(members[0].PeerURLs, []string{"http://localhost:2380"}) || !slices.Equal(members[0].ClientURLs, []string{"http://" + s.addr}) {
 		t.Errorf("%v", members)
 	}
@@ -288,7 +287,7 @@ func TestStandaloneMember(t *testing.T) {
 
 // TestMembers changes the configuration of an ensemble with etcd's member calls.
 func TestMembers(t *testing.T) {
-	config := must[*quorum.Config](t)(quorum.ParseConfig("server.1=10.0.0.1:2888:3888;2181\nserver.2=10.0.0.2:2888:3999;2181\nserver.3=10.0.0.3:2888:3888:observer;2181\nversion=0"))
+	config := must.Get(quorum.ParseConfig("server.1=10.0.0.1:2888:3888;2181\nserver.2=10.0.0.2:2888:3999;2181\nserver.3=10.0.0.3:2888:3888:observer;2181\nversion=0"))(t)
 	s := start(t, gatewaytest.Options{Config: config}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
 	show := func(list []*pb.Member) (all []string) {
@@ -305,22 +304,22 @@ func TestMembers(t *testing.T) {
 	}
 	one, two := "1 server.1 [http://10.0.0.1:2888] false", "2 server.2 [http://10.0.0.2:2888?election=3999] false"
 	three := "3 server.3 [http://10.0.0.3:2888] true"
-	members := must[*clientv3.MemberListResponse](t)(c.MemberList(ctx))
+	members := must.Get(c.MemberList(ctx))(t)
 	check("at first", members.Members, one, two, three)
 	if _, port, _ := net.SplitHostPort(s.addr); !slices.Equal(members.Members[0].ClientURLs, []string{"http://" + s.addr}) ||
 		!slices.Equal(members.Members[1].ClientURLs, []string{"http://10.0.0.2:" + port}) || members.Header.Revision != 0 {
 		t.Errorf("%v", members)
 	}
-	added := must[*clientv3.MemberAddResponse](t)(c.MemberAddAsLearner(ctx, []string{"http://10.0.0.4:2888?client=10.0.0.4:2182"}))
+	added := must.Get(c.MemberAddAsLearner(ctx, []string{"http://10.0.0.4:2888?client=10.0.0.4:2182"}))(t)
 	check("added", added.Members, one, two, three, "4 server.4 [http://10.0.0.4:2888] true")
 	if added.Member.ID != 4 {
 		t.Errorf("added %v", added.Member)
 	}
-	promoted := must[*clientv3.MemberPromoteResponse](t)(c.MemberPromote(ctx, 4))
+	promoted := must.Get(c.MemberPromote(ctx, 4))(t)
 	check("promoted", promoted.Members, one, two, three, "4 server.4 [http://10.0.0.4:2888] false")
-	updated := must[*clientv3.MemberUpdateResponse](t)(c.MemberUpdate(ctx, 4, []string{"http://10.0.0.5:2888"}))
+	updated := must.Get(c.MemberUpdate(ctx, 4, []string{"http://10.0.0.5:2888"}))(t)
 	check("updated", updated.Members, one, two, three, "4 server.4 [http://10.0.0.5:2888] false")
-	removed := must[*clientv3.MemberRemoveResponse](t)(c.MemberRemove(ctx, 4))
+	removed := must.Get(c.MemberRemove(ctx, 4))(t)
 	check("removed", removed.Members, one, two, three)
 	for what, err := range map[error]error{
 		rpctypes.ErrMemberNotFound:   errorOf(c.MemberRemove(ctx, 4)),
@@ -336,7 +335,7 @@ func TestMembers(t *testing.T) {
 			t.Errorf("%v instead of %v", err, what)
 		}
 	}
-	must[*clientv3.MoveLeaderResponse](t)(c.MoveLeader(ctx, 2))
+	must.Get(c.MoveLeader(ctx, 2))(t)
 	if _, err := c.MoveLeader(ctx, 1); err == nil || err.Error() != rpctypes.ErrNotLeader.Error() {
 		t.Errorf("MoveLeader at a follower: %v", err)
 	}
@@ -348,9 +347,9 @@ func errorOf[T any](_ T, err error) error { return err }
 func TestMetrics(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
-	must[*clientv3.PutResponse](t)(c.Put(ctx, "k", "v"))
-	resp := must[*http.Response](t)(http.Get("http://" + s.addr + "/metrics"))
-	text := must[string](t)(readAll(resp.Body))
+	must.Get(c.Put(ctx, "k", "v"))(t)
+	resp := must.Get(http.Get("http://" + s.addr + "/metrics"))(t)
+	text := must.Get(readAll(resp.Body))(t)
 	for _, line := range []string{
 		"# TYPE etcd_debugging_lease_granted_total counter", "# HELP etcd_debugging_lease_total Deprecated: etcd has no such metric. Number of leases.",
 		"test_node 1", "etcd_server_has_leader 1", "etcd_server_is_leader 1",
@@ -369,17 +368,17 @@ func TestStop(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	ctx := testContext(t)
 	conn := s.dial(t)
-	watch := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(conn).Watch(ctx))
-	keep := must[pb.Lease_LeaseKeepAliveClient](t)(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))
+	watch := must.Get(pb.NewWatchClient(conn).Watch(ctx))(t)
+	keep := must.Get(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))(t)
 	if err := keep.Send(&pb.LeaseKeepAliveRequest{ID: 1}); err != nil {
 		t.Fatal(err)
 	}
-	must[*pb.LeaseKeepAliveResponse](t)(keep.Recv())
+	must.Get(keep.Recv())(t)
 	for range 2 {
-		lease := must[*pb.LeaseGrantResponse](t)(pb.NewLeaseClient(conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})).ID
+		lease := must.Get(pb.NewLeaseClient(conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60}))(t).ID
 		go v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: lease})
 	}
-	silent := must[net.Conn](t)(net.Dial("tcp", s.addr))
+	silent := must.Get(net.Dial("tcp", s.addr))(t)
 	defer silent.Close()
 	bounded, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
@@ -397,7 +396,7 @@ func TestStop(t *testing.T) {
 	if _, err := silent.Read(make([]byte, 1)); err == nil {
 		t.Error("a silent connection is still open")
 	}
-	late := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	late := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	if err := s.Serve(late); err != nil {
 		t.Errorf("Serve after Stop: %v", err)
 	}
@@ -417,8 +416,8 @@ func TestLargeRequests(t *testing.T) {
 		t.Errorf("a very large request: %v", err)
 	}
 	body := fmt.Sprintf(`{"key": "%s"}`, strings.Repeat("QUFB", 1<<19))
-	resp := must[*http.Response](t)(http.Post("http://"+s.addr+"/v3/kv/put", "application/json", strings.NewReader(body)))
-	if text := must[string](t)(readAll(resp.Body)); resp.StatusCode != http.StatusBadRequest {
+	resp := must.Get(http.Post("http://"+s.addr+"/v3/kv/put", "application/json", strings.NewReader(body)))(t)
+	if text := must.Get(readAll(resp.Body))(t); resp.StatusCode != http.StatusBadRequest {
 		t.Errorf("a very large body: %s %s", resp.Status, text)
 	}
 	op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("k")}}}

@@ -25,6 +25,7 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 )
@@ -53,10 +54,10 @@ func (s *server) dialStoppable(t *testing.T) (conn *grpc.ClientConn, stop func()
 		c, err := s.connect(ctx, addr)
 		return &stoppableConn{c, stopped, t.Context().Done()}, err
 	}
-	conn = must[*grpc.ClientConn](t)(grpc.NewClient("passthrough:///"+s.addr, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn = must.Get(grpc.NewClient("passthrough:///"+s.addr, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		// Small windows keep the answers out of the client's memory, which belongs to the same
 		// process.
-		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10)))
+		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10)))(t)
 	t.Cleanup(func() { conn.Close() })
 	return conn, sync.OnceFunc(func() { close(stopped) })
 }
@@ -87,7 +88,7 @@ func testSlowClients(t *testing.T, s *server, reads int) {
 	const value, keys, requests = 1 << 20, 8, 25
 	c, ctx := s.client(t), testContext(t)
 	for i := range keys {
-		must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("v", value)))
+		must.Get(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("v", value)))(t)
 	}
 	before := liveHeap()
 	whole := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
@@ -102,7 +103,7 @@ func testSlowClients(t *testing.T, s *server, reads int) {
 	t.Cleanup(asking.Wait)
 	for i := range 10 {
 		conn, stop := s.dialStoppable(t)
-		must[*pb.RangeResponse](t)(pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("none")}))
+		must.Get(pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("none")}))(t)
 		if i%2 == 0 {
 			stop() // the other clients read what gRPC reads itself, but no answers
 		}
@@ -114,7 +115,7 @@ func testSlowClients(t *testing.T, s *server, reads int) {
 		})
 	}
 	for range reads {
-		if r := must[*clientv3.GetResponse](t)(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2))); len(r.Kvs) != 2 {
+		if r := must.Get(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2)))(t); len(r.Kvs) != 2 {
 			t.Fatalf("%d keys", len(r.Kvs))
 		}
 		if unread := s.Unread(); unread > s.MaxUnread {
@@ -139,10 +140,10 @@ func testSlowSnapshots(t *testing.T) {
 	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{SnapshotFile: snapshot})
 	ctx := testContext(t)
 	for range 4 {
-		stream := must[pb.Maintenance_SnapshotClient](t)(pb.NewMaintenanceClient(s.dial(t)).Snapshot(ctx, &pb.SnapshotRequest{}))
-		must[*pb.SnapshotResponse](t)(stream.Recv())
+		stream := must.Get(pb.NewMaintenanceClient(s.dial(t)).Snapshot(ctx, &pb.SnapshotRequest{}))(t)
+		must.Get(stream.Recv())(t)
 	}
-	if file := must[string](t)(readAll(must[io.ReadCloser](t)(s.client(t).Snapshot(ctx)))); len(file) < size {
+	if file := must.Get(readAll(must.Get(s.client(t).Snapshot(ctx))(t)))(t); len(file) < size {
 		t.Errorf("%d bytes", len(file))
 	}
 }
@@ -150,13 +151,13 @@ func testSlowSnapshots(t *testing.T) {
 // TestUnreadAnswers makes calls of all kinds. It checks that an answer counts as unread until the
 // client has read it, and not longer.
 func TestUnreadAnswers(t *testing.T) {
-	a := must[*gatewaytest.Authority](t)(gatewaytest.NewAuthority(t.TempDir(), "ca"))
+	a := must.Get(gatewaytest.NewAuthority(t.TempDir(), "ca"))(t)
 	certFile, keyFile, err := a.Issue("server", "server")
 	if err != nil {
 		t.Fatal(err)
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must[[]byte](t)(os.ReadFile(a.File)))
+	roots.AppendCertsFromPEM(must.Get(os.ReadFile(a.File))(t))
 	snapshot := func(_ mvcc.View, send func(io.Reader, int64) error) error {
 		return send(strings.NewReader(strings.Repeat("s", 1<<20)), 1<<20)
 	}
@@ -170,7 +171,7 @@ func TestUnreadAnswers(t *testing.T) {
 			if o != nil {
 				config.TLS, scheme = &tls.Config{RootCAs: roots}, "https"
 			}
-			c := must[*clientv3.Client](t)(clientv3.New(config))
+			c := must.Get(clientv3.New(config))(t)
 			defer c.Close()
 			ctx := testContext(t)
 			returned := func(what string) {
@@ -178,43 +179,43 @@ func TestUnreadAnswers(t *testing.T) {
 				wait.Until(t, what+": no bytes are unread", func() bool { return s.Unread() == 0 })
 			}
 			watch := c.Watch(ctx, "k", clientv3.WithPrefix(), clientv3.WithFragment())
-			must[*clientv3.PutResponse](t)(c.Put(ctx, "k", strings.Repeat("v", 1<<20)))
+			must.Get(c.Put(ctx, "k", strings.Repeat("v", 1<<20)))(t)
 			if r := <-watch; len(r.Events) != 1 {
 				t.Fatalf("%v", r)
 			}
 			returned("put and watch")
-			must[*clientv3.GetResponse](t)(c.Get(ctx, "k"))
-			must[*clientv3.TxnResponse](t)(c.Txn(ctx).Then(clientv3.OpGet("k"), clientv3.OpGet("k")).Commit())
+			must.Get(c.Get(ctx, "k"))(t)
+			must.Get(c.Txn(ctx).Then(clientv3.OpGet("k"), clientv3.OpGet("k")).Commit())(t)
 			returned("range and txn")
 			if _, err := c.Get(ctx, "k", clientv3.WithRev(100)); err == nil {
 				t.Error("a revision that is not there")
 			}
 			returned("an error")
-			must[string](t)(readAll(must[io.ReadCloser](t)(c.Snapshot(ctx))))
+			must.Get(readAll(must.Get(c.Snapshot(ctx))(t)))(t)
 			returned("snapshot")
 
 			transport := &http.Transport{TLSClientConfig: config.TLS, ForceAttemptHTTP2: true}
 			defer transport.CloseIdleConnections()
 			post := func(path, body string) *http.Response {
 				t.Helper()
-				return must[*http.Response](t)((&http.Client{Transport: transport}).Post(scheme+"://"+s.addr+path, "application/json", strings.NewReader(body)))
+				return must.Get((&http.Client{Transport: transport}).Post(scheme+"://"+s.addr+path, "application/json", strings.NewReader(body)))(t)
 			}
 			const more = 16
 			for i := range more {
-				must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprint("l", i), strings.Repeat("v", 1<<20)))
+				must.Get(c.Put(ctx, fmt.Sprint("l", i), strings.Repeat("v", 1<<20)))(t)
 			}
 			returned("more keys")
 			ranges := post("/v3/kv/range", `{"key": "bA==", "range_end": "bQ=="}`)
 			if s.Unread() < more<<20 {
 				t.Errorf("%d bytes count while %d MiB of JSON are unread", s.Unread(), more)
 			}
-			must[string](t)(readAll(ranges.Body))
+			must.Get(readAll(ranges.Body))(t)
 			returned("range in JSON")
 			stream := post("/v3/watch", `{"create_request": {"key": "aw==", "start_revision": "1"}}`)
 			defer stream.Body.Close()
 			lines := bufio.NewReader(stream.Body)
 			for range 2 {
-				must[string](t)(lines.ReadString('\n'))
+				must.Get(lines.ReadString('\n'))(t)
 			}
 			returned("watch in JSON")
 		})

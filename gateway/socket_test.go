@@ -9,11 +9,11 @@ import (
 	"testing"
 
 	"github.com/gorilla/websocket"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 )
 
 // dialSocket opens a WebSocket.
@@ -55,7 +55,7 @@ func TestSocketStream(t *testing.T) {
 		}
 	}
 	for _, key := range []string{"b", "a"} {
-		must[*clientv3.PutResponse](t)(c.Put(testContext(t), key, strings.Repeat("v", 1<<20)))
+		must.Get(c.Put(testContext(t), key, strings.Repeat("v", 1<<20)))(t)
 		if got := receiveText(t, conn); len(got) < 1<<20 || strings.Contains(got, `"watch_id":"1"`) != (key == "b") {
 			t.Errorf("%d bytes: %.100s", len(got), got)
 		}
@@ -128,7 +128,7 @@ func TestSocketMessageTooLarge(t *testing.T) {
 	for err == nil {
 		_, _, err = conn.ReadMessage()
 	}
-	if got := must[*clientv3.StatusResponse](t)(s.client(t).Status(testContext(t), s.addr)); len(got.Errors) > 0 || s.node.Status().Watches != 0 {
+	if got := must.Get(s.client(t).Status(testContext(t), s.addr))(t); len(got.Errors) > 0 || s.node.Status().Watches != 0 {
 		t.Errorf("a message of 4 MiB has made %d watches, %v", s.node.Status().Watches, got.Errors)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 )
 
@@ -37,18 +38,18 @@ func (n *stallingNode) Read(f func(*mvcc.Store)) {
 }
 
 func TestHealthOfStalledNode(t *testing.T) {
-	inner := must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))
+	inner := must.Get(gatewaytest.New(gatewaytest.Options{}))(t)
 	node := &stallingNode{Node: inner, t: t}
 	defer node.Close()
 	o := gateway.Options{Node: node, Log: zap.NewNop(), ElectionTimeout: 10 * time.Millisecond}
 	o.RequestTimeout = time.Millisecond
-	g := must[*gateway.Server](t)(gateway.New(o))
+	g := must.Get(gateway.New(o))(t)
 	defer g.Stop(context.Background())
-	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go func() { _ = g.Serve(l) }()
 	ctx, conn := testContext(t), (&server{addr: l.Addr().String()}).dial(t)
 	health, ask := healthpb.NewHealthClient(conn), &healthpb.HealthCheckRequest{}
-	changes := must[healthpb.Health_WatchClient](t)(health.Watch(ctx, ask))
+	changes := must.Get(health.Watch(ctx, ask))(t)
 
 	for _, stalled := range []bool{false, true, false} {
 		node.stalled.Store(stalled)
@@ -66,7 +67,7 @@ func TestHealthOfStalledNode(t *testing.T) {
 		for _, path := range []string{
 			"/livez", "/readyz", "/readyz/data_corruption", "/health", "/health?serializable=true",
 		} {
-			resp := must[*http.Response](t)(http.Get("http://" + l.Addr().String() + path))
+			resp := must.Get(http.Get("http://" + l.Addr().String() + path))(t)
 			if text, _ := readAll(resp.Body); resp.StatusCode != httpCode {
 				t.Errorf("stalled %t: %s: %s %s", stalled, path, resp.Status, text)
 			}

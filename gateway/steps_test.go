@@ -13,6 +13,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 )
 
@@ -30,11 +31,11 @@ func (n *countingNode) Read(f func(*mvcc.Store)) {
 // TestLargeSelectionsReleaseTheLock checks that writes need not wait for a whole selection.
 func TestLargeSelectionsReleaseTheLock(t *testing.T) {
 	const keys = 40_000
-	node := &countingNode{Node: must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+	node := &countingNode{Node: must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 	defer node.Close()
-	g := must[*gateway.Server](t)(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))
+	g := must.Get(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))(t)
 	defer g.Stop(context.Background())
-	l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go func() { _ = g.Serve(l) }()
 	ctx, s := testContext(t), &server{addr: l.Addr().String()}
 	c := s.client(t)
@@ -43,17 +44,17 @@ func TestLargeSelectionsReleaseTheLock(t *testing.T) {
 		for i := range 100 {
 			puts = append(puts, clientv3.OpPut(fmt.Sprint(first+i), ""))
 		}
-		must[*clientv3.TxnResponse](t)(c.Txn(ctx).Then(puts...).Commit())
+		must.Get(c.Txn(ctx).Then(puts...).Commit())(t)
 	}
-	must[*clientv3.CompactResponse](t)(c.Compact(ctx, 2, clientv3.WithCompactPhysical()))
+	must.Get(c.Compact(ctx, 2, clientv3.WithCompactPhysical()))(t)
 
 	node.reads.Store(0)
-	all := must[*clientv3.GetResponse](t)(c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithKeysOnly()))
+	all := must.Get(c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
 	if steps := node.reads.Swap(0); len(all.Kvs) != keys || steps < 3 {
 		t.Errorf("%d keys in %d steps", len(all.Kvs), steps)
 	}
 	maintenance := pb.NewMaintenanceClient(s.dial(t))
-	got := must[*pb.HashKVResponse](t)(maintenance.HashKV(ctx, &pb.HashKVRequest{}))
+	got := must.Get(maintenance.HashKV(ctx, &pb.HashKVRequest{}))(t)
 	steps := node.reads.Load()
 	var want mvcc.Hash
 	node.Read(func(state *mvcc.Store) { want, _ = state.HashKV(0) })

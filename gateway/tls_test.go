@@ -29,6 +29,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 )
 
@@ -40,7 +41,7 @@ type testCA struct {
 
 func newTestCA(t testing.TB) *testCA {
 	t.Helper()
-	return &testCA{must[*gatewaytest.Authority](t)(gatewaytest.NewAuthority(t.TempDir(), "ca")), t}
+	return &testCA{must.Get(gatewaytest.NewAuthority(t.TempDir(), "ca"))(t), t}
 }
 
 func (ca *testCA) issue(name, commonName string) (cert, key string) {
@@ -63,16 +64,16 @@ func (ca *testCA) server() *gateway.TLSOptions {
 func (ca *testCA) client(commonName string, protocols ...string) *tls.Config {
 	ca.t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), NextProtos: protocols}
-	c.RootCAs.AppendCertsFromPEM(must[[]byte](ca.t)(os.ReadFile(ca.File)))
+	c.RootCAs.AppendCertsFromPEM(must.Get(os.ReadFile(ca.File))(ca.t))
 	if commonName != "" {
-		c.Certificates = []tls.Certificate{must[tls.Certificate](ca.t)(tls.LoadX509KeyPair(ca.issue("client", commonName)))}
+		c.Certificates = []tls.Certificate{must.Get(tls.LoadX509KeyPair(ca.issue("client", commonName)))(ca.t)}
 	}
 	return c
 }
 
 func (s *server) dialTLS(t testing.TB, c *tls.Config) *grpc.ClientConn {
 	t.Helper()
-	conn := must[*grpc.ClientConn](t)(grpc.NewClient(s.addr, grpc.WithTransportCredentials(credentials.NewTLS(c))))
+	conn := must.Get(grpc.NewClient(s.addr, grpc.WithTransportCredentials(credentials.NewTLS(c))))(t)
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -83,9 +84,9 @@ func TestTLS(t *testing.T) {
 	v := newTestCA(t)
 	s := start(t, gatewaytest.Options{}, gateway.Options{TLS: v.server()})
 	ctx := testContext(t)
-	c := must[*clientv3.Client](t)(clientv3.New(clientv3.Config{Endpoints: []string{s.addr}, TLS: v.client(""), Logger: zap.NewNop()}))
+	c := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{s.addr}, TLS: v.client(""), Logger: zap.NewNop()}))(t)
 	defer c.Close()
-	if list := must[*clientv3.MemberListResponse](t)(c.MemberList(ctx)); list.Members[0].ClientURLs[0] != "https://"+s.addr {
+	if list := must.Get(c.MemberList(ctx))(t); list.Members[0].ClientURLs[0] != "https://"+s.addr {
 		t.Errorf("members %v", list.Members)
 	}
 	for _, protocols := range [][]string{{"h2"}, {"http/1.1", "h2"}} {
@@ -95,12 +96,12 @@ func TestTLS(t *testing.T) {
 		transport := &http.Transport{TLSClientConfig: v.client(""), ForceAttemptHTTP2: http2}
 		defer transport.CloseIdleConnections()
 		for path, want := range map[string]string{"/v3/kv/range": `"count":"1"`, "/health": `{"health":"true","reason":""}`, "/v3/nothing": `{"code":5,`} {
-			r := must[*http.Request](t)(http.NewRequestWithContext(ctx, http.MethodPost, "https://"+s.addr+path, strings.NewReader(`{"key":"aw=="}`)))
+			r := must.Get(http.NewRequestWithContext(ctx, http.MethodPost, "https://"+s.addr+path, strings.NewReader(`{"key":"aw=="}`)))(t)
 			if path == "/health" {
 				r.Method = http.MethodGet
 			}
-			resp := must[*http.Response](t)((&http.Client{Transport: transport}).Do(r))
-			if text := must[string](t)(readAll(resp.Body)); !strings.Contains(text, want) || (resp.ProtoMajor == 2) != http2 {
+			resp := must.Get((&http.Client{Transport: transport}).Do(r))(t)
+			if text := must.Get(readAll(resp.Body))(t); !strings.Contains(text, want) || (resp.ProtoMajor == 2) != http2 {
 				t.Errorf("%s over %s: %s", path, resp.Proto, text)
 			}
 		}
@@ -110,23 +111,23 @@ func TestTLS(t *testing.T) {
 // useAll makes calls of all kinds.
 func useAll(ctx context.Context, t *testing.T, conn *grpc.ClientConn) {
 	t.Helper()
-	watching := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(conn).Watch(ctx))
+	watching := must.Get(pb.NewWatchClient(conn).Watch(ctx))(t)
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
 	if err := watching.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
 		t.Fatal(err)
 	}
-	must[*pb.WatchResponse](t)(watching.Recv())
-	must[*pb.PutResponse](t)(pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: bytes.Repeat([]byte("v"), 1<<20)}))
-	if r := must[*pb.WatchResponse](t)(watching.Recv()); len(r.Events) != 1 || len(r.Events[0].Kv.Value) != 1<<20 {
+	must.Get(watching.Recv())(t)
+	must.Get(pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: bytes.Repeat([]byte("v"), 1<<20)}))(t)
+	if r := must.Get(watching.Recv())(t); len(r.Events) != 1 || len(r.Events[0].Kv.Value) != 1<<20 {
 		t.Errorf("watch: %d events", len(r.Events))
 	}
 	_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{})
 	if got := status.Convert(err).Message(); got != "etcdserver: key is not provided" {
 		t.Errorf("error %q", got)
 	}
-	lease := must[*pb.LeaseGrantResponse](t)(pb.NewLeaseClient(conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60}))
-	locked := must[*v3lockpb.LockResponse](t)(v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: lease.ID}))
-	must[*v3lockpb.UnlockResponse](t)(v3lockpb.NewLockClient(conn).Unlock(ctx, &v3lockpb.UnlockRequest{Key: locked.Key}))
+	lease := must.Get(pb.NewLeaseClient(conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60}))(t)
+	locked := must.Get(v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: lease.ID}))(t)
+	must.Get(v3lockpb.NewLockClient(conn).Unlock(ctx, &v3lockpb.UnlockRequest{Key: locked.Key}))(t)
 }
 
 // TestTLSRejectsClients checks that clients are refused for the right reason, as far as TLS reports
@@ -167,9 +168,9 @@ func TestTLSRejectsClients(t *testing.T) {
 			t.Errorf("%s: %v, not %s", name, err, c.want)
 		}
 	}
-	conn := must[net.Conn](t)(net.Dial("tcp", open.addr))
+	conn := must.Get(net.Dial("tcp", open.addr))(t)
 	defer conn.Close()
-	must[int](t)(io.WriteString(conn, "GET /version HTTP/1.1\r\nHost: x\r\n\r\n"))
+	must.Get(io.WriteString(conn, "GET /version HTTP/1.1\r\nHost: x\r\n\r\n"))(t)
 	if text, err := io.ReadAll(conn); bytes.HasPrefix(text, []byte("HTTP")) || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("plain text is answered: %q", text)
 	}
@@ -269,7 +270,7 @@ func TestTLSUsers(t *testing.T) {
 			s := start(t, gatewaytest.Options{}, gateway.Options{TLS: c.tls, Authenticator: certAuth{}})
 			ctx := testContext(t)
 			config := v.client("x")
-			config.Certificates = []tls.Certificate{must[tls.Certificate](t)(tls.LoadX509KeyPair(v.issue("client", c.commonName)))}
+			config.Certificates = []tls.Certificate{must.Get(tls.LoadX509KeyPair(v.issue("client", c.commonName)))(t)}
 			for _, protocols := range [][]string{nil, {"h2", "http/1.1"}} {
 				config.NextProtos = protocols
 				conn := s.dialTLS(t, config)
@@ -285,8 +286,8 @@ func TestTLSUsers(t *testing.T) {
 			config.NextProtos = nil
 			transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}
 			defer transport.CloseIdleConnections()
-			resp := must[*http.Response](t)((&http.Client{Transport: transport}).Post("https://"+s.addr+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"aw=="}`)))
-			if text := must[string](t)(readAll(resp.Body)); !strings.Contains(text, c.json) {
+			resp := must.Get((&http.Client{Transport: transport}).Post("https://"+s.addr+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"aw=="}`)))(t)
+			if text := must.Get(readAll(resp.Body))(t); !strings.Contains(text, c.json) {
 				t.Errorf("JSON: %s", text)
 			}
 		})

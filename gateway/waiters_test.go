@@ -17,6 +17,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 )
 
@@ -48,12 +49,12 @@ func TestStopEndsWaiters(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			ctx := testContext(t)
-			node := distantNode{must[*gatewaytest.Node](t)(gatewaytest.New(gatewaytest.Options{}))}
+			node := distantNode{must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 			defer node.Close()
 			options := gateway.Options{Node: node, Log: zap.NewNop()}
-			g := must[*gateway.Server](t)(gateway.New(options))
+			g := must.Get(gateway.New(options))(t)
 			defer g.Stop(ctx)
-			l := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+			l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 			go g.Serve(l)
 			s := &server{addr: l.Addr().String()}
 			conn := s.dial(t)

@@ -18,6 +18,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/tcpproxy"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -57,7 +58,7 @@ func TestWatchManyStreams(t *testing.T) {
 		if i%(events/streams) == 0 {
 			begin(int64(i))
 		}
-		must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprint("k", i%7), fmt.Sprint(i)))
+		must.Get(c.Put(ctx, fmt.Sprint("k", i%7), fmt.Sprint(i)))(t)
 	}
 	wg.Wait()
 }
@@ -68,7 +69,7 @@ func TestWatchFragments(t *testing.T) {
 	c, ctx := s.client(t), testContext(t)
 	const n = 8
 	for i := range n {
-		must[*clientv3.PutResponse](t)(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("x", 1<<19)))
+		must.Get(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("x", 1<<19)))(t)
 	}
 	r := <-c.Watch(ctx, "k", clientv3.WithPrefix(), clientv3.WithRev(1), clientv3.WithFragment())
 	if len(r.Events) != n {
@@ -80,9 +81,9 @@ func TestWatchCompacted(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
 	for i := range 5 {
-		must[*clientv3.PutResponse](t)(c.Put(ctx, "k", fmt.Sprint(i)))
+		must.Get(c.Put(ctx, "k", fmt.Sprint(i)))(t)
 	}
-	must[*clientv3.CompactResponse](t)(c.Compact(ctx, 4))
+	must.Get(c.Compact(ctx, 4))(t)
 	r := <-c.Watch(ctx, "k", clientv3.WithRev(3))
 	if !errors.Is(r.Err(), rpctypes.ErrCompacted) || r.CompactRevision != 4 {
 		t.Errorf("%+v", r)
@@ -94,7 +95,7 @@ func TestWatchCompacted(t *testing.T) {
 func TestWatchProgress(t *testing.T) {
 	s := start(t, gatewaytest.Options{Progress: 20 * time.Millisecond}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
-	must[*clientv3.PutResponse](t)(c.Put(ctx, "other", ""))
+	must.Get(c.Put(ctx, "other", ""))(t)
 	watching := c.Watch(ctx, "k", clientv3.WithProgressNotify())
 	for range 2 {
 		if r := <-watching; !r.IsProgressNotify() || r.Header.Revision != 2 {
@@ -119,11 +120,11 @@ func TestWatchResumes(t *testing.T) {
 	p := tcpproxy.Start(t, func(ctx context.Context, client net.Conn) {
 		tcpproxy.Forward(ctx, client, s.addr)
 	})
-	c := must[*clientv3.Client](t)(clientv3.New(clientv3.Config{
+	c := must.Get(clientv3.New(clientv3.Config{
 		Endpoints:   []string{p.Addr()},
 		DialTimeout: testTimeout,
 		Logger:      zap.NewNop(),
-	}))
+	}))(t)
 	defer c.Close()
 	watching := c.Watch(ctx, "k", clientv3.WithCreatedNotify())
 	<-watching
@@ -161,19 +162,19 @@ func TestWatchResumes(t *testing.T) {
 func TestSlowWatch(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	ctx := testContext(t)
-	slow := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(s.dial(t)).Watch(ctx))
+	slow := must.Get(pb.NewWatchClient(s.dial(t)).Watch(ctx))(t)
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
 	if err := slow.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
 		t.Fatal(err)
 	}
-	must[*pb.WatchResponse](t)(slow.Recv())
+	must.Get(slow.Recv())(t)
 	const events = 4000
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}
 	for range events {
-		must[mvcc.Result](t)(s.node.Propose(ctx, mvcc.NewRecord(put)))
+		must.Get(s.node.Propose(ctx, mvcc.NewRecord(put)))(t)
 	}
 	for next := int64(2); next < events+2; {
-		for _, e := range must[*pb.WatchResponse](t)(slow.Recv()).Events {
+		for _, e := range must.Get(slow.Recv())(t).Events {
 			if e.Kv.ModRevision != next {
 				t.Fatalf("revision %d instead of %d", e.Kv.ModRevision, next)
 			}
@@ -191,11 +192,11 @@ func TestWithoutLeader(t *testing.T) {
 	ordinary := c.Watch(ctx, "k", clientv3.WithCreatedNotify())
 	<-needs
 	<-ordinary
-	stream := must[pb.Lease_LeaseKeepAliveClient](t)(pb.NewLeaseClient(s.dial(t)).LeaseKeepAlive(clientv3.WithRequireLeader(ctx)))
+	stream := must.Get(pb.NewLeaseClient(s.dial(t)).LeaseKeepAlive(clientv3.WithRequireLeader(ctx)))(t)
 	if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}); err != nil {
 		t.Fatal(err)
 	}
-	must[*pb.LeaseKeepAliveResponse](t)(stream.Recv())
+	must.Get(stream.Recv())(t)
 	s.node.SetLeader(proto.NoServer)
 	if r := <-needs; !errors.Is(r.Err(), rpctypes.ErrNoLeader) {
 		t.Errorf("watch: %v", r.Err())
@@ -211,7 +212,7 @@ func TestWithoutLeader(t *testing.T) {
 		t.Errorf("range of the local state: %v", err)
 	}
 	s.node.SetLeader(1)
-	must[*clientv3.PutResponse](t)(c.Put(ctx, "k", ""))
+	must.Get(c.Put(ctx, "k", ""))(t)
 	if r := <-ordinary; len(r.Events) != 1 {
 		t.Errorf("the other watch: %+v", r)
 	}
@@ -244,7 +245,7 @@ func (prefixAuth) Permit(_ *mvcc.Store, user string, revision uint64, r mvcc.Mes
 func TestWatchErrorsInOrder(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{Authenticator: prefixAuth{}})
 	ctx := metadata.AppendToOutgoingContext(testContext(t), "token", "u")
-	stream := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(s.dial(t)).Watch(ctx))
+	stream := must.Get(pb.NewWatchClient(s.dial(t)).Watch(ctx))(t)
 	keys := strings.Split("u1 x u2 x x u3 u4 x", " ")
 	for round := range 20 {
 		for _, key := range keys {
@@ -255,7 +256,7 @@ func TestWatchErrorsInOrder(t *testing.T) {
 		}
 		id := int64(4 * round)
 		for _, key := range keys {
-			r := must[*pb.WatchResponse](t)(stream.Recv())
+			r := must.Get(stream.Recv())(t)
 			want := pb.WatchResponse{WatchId: id, Created: true}
 			if key == "x" {
 				want = pb.WatchResponse{WatchId: -1, Created: true, Canceled: true, CancelReason: rpctypes.ErrGRPCPermissionDenied.Error()}

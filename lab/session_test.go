@@ -4,6 +4,8 @@ import (
 	"errors"
 	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func newTestSession(t *testing.T, protocol string, servers int, cold bool) *Session {
@@ -23,28 +25,22 @@ func newTestSession(t *testing.T, protocol string, servers int, cold bool) *Sess
 func runActions(t *testing.T, protocol string) (*Run, []State) {
 	t.Helper()
 	s := newTestSession(t, protocol, 5, false)
-	do := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	leader := s.w.leaderID()
 	for range 3 {
 		_, err := s.ClientWrite(0)
-		do(err)
+		require.NoError(t, err)
 	}
-	do(s.RunUntil(100 * Millisecond))
-	do(s.Crash(leader, true))
-	do(s.RunUntil(3 * Second))
+	require.NoError(t, s.RunUntil(100*Millisecond))
+	require.NoError(t, s.Crash(leader, true))
+	require.NoError(t, s.RunUntil(3*Second))
 	_, err := s.ClientWrite(0)
-	do(err)
-	do(s.Cut(1, 2))
-	do(s.Cut(1, 2))
-	do(s.Restart(leader))
-	do(s.RunUntil(4 * Second))
-	do(s.Heal(0, 0))
-	do(s.RunUntil(8 * Second))
+	require.NoError(t, err)
+	require.NoError(t, s.Cut(1, 2))
+	require.NoError(t, s.Cut(1, 2))
+	require.NoError(t, s.Restart(leader))
+	require.NoError(t, s.RunUntil(4*Second))
+	require.NoError(t, s.Heal(0, 0))
+	require.NoError(t, s.RunUntil(8*Second))
 	return s.Run(), s.State()
 }
 

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/client"
 	"zebu/internal/dev/wait"
 	"zebu/mirror"
@@ -13,26 +16,19 @@ import (
 	"zebu/znode"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // enqueue creates a sequential node and returns its path.
 func enqueue(t *testing.T, c *client.Client, prefix string) string {
 	t.Helper()
 	n := client.Create{Path: prefix, ACL: client.OpenACL(), Mode: proto.PersistentSequential}
 	path, _, err := c.Create(t.Context(), n)
-	must(t, err)
+	require.NoError(t, err)
 	return path
 }
 
 // consume advances the counter of a queue by n, in one transaction.
 func consume(t *testing.T, c *client.Client, queue string, n int) {
 	t.Helper()
-	must(t, c.Multi(t.Context(), slices.Repeat([]client.Op{
+	require.NoError(t, c.Multi(t.Context(), slices.Repeat([]client.Op{
 		{Op: proto.OpCreate, Path: queue + "/x", ACL: client.OpenACL()},
 		{Op: proto.OpDelete, Path: queue + "/x", Version: client.AnyVersion},
 	}, n)))
@@ -114,7 +110,7 @@ func TestCopyKeepsNumbersOfDeletedChildren(t *testing.T) {
 	consume(t, c, "/s/ids", 50)
 	lock := client.Create{Path: "/s/lock/n", ACL: client.OpenACL(), Mode: proto.EphemeralSequential}
 	_, _, err := c.Create(t.Context(), lock)
-	must(t, err)
+	require.NoError(t, err)
 	consume(t, c, "/s/q", 5)
 	enqueue(t, c, "/s/q/")
 	consume(t, c, "/s/q", 200) // above the limit, unlike the name
@@ -124,7 +120,7 @@ func TestCopyKeepsNumbersOfDeletedChildren(t *testing.T) {
 		t.Errorf("%d counters are behind, want 1", p.CountersBehind)
 	}
 	for _, want := range []string{"/d/ids/0000000050", "/d/lock/0000000001", "/d/q/0000000006"} {
-		expect(t, "the next child", enqueue(t, c, want[:len(want)-10]), want)
+		assert.Equal(t, want, enqueue(t, c, want[:len(want)-10]), "the next child")
 	}
 }
 
@@ -143,12 +139,12 @@ func TestDeletedChildrenShareTheLimitOfACopy(t *testing.T) {
 
 func TestRestoreKeepsCounters(t *testing.T) {
 	l := znode.NewLoader(znode.Options{})
-	must(t, l.AddACL(1, savedACL))
+	require.NoError(t, l.AddACL(1, savedACL))
 	for _, path := range []string{"", "/p", "/p/a", "/p/a/ids", "/p/a/more"} {
-		must(t, l.AddNode(path, nil, 1, &proto.StatPersisted{Cversion: 50}))
+		require.NoError(t, l.AddNode(path, nil, 1, &proto.StatPersisted{Cversion: 50}))
 	}
 	saved, err := l.Finish(1)
-	must(t, err)
+	require.NoError(t, err)
 	c, addr := startServer(t)
 	createNodes(t, c, "/old", "/old/ids", "/old/more")
 	consume(t, c, "/old/more", 70)
@@ -156,7 +152,7 @@ func TestRestoreKeepsCounters(t *testing.T) {
 		restore(t, mirror.Options{}, mirror.Saved{Tree: saved}, "/p/a", addr+to)
 	}
 	for _, parent := range []string{"/p/", "/p/a/", "/p/a/ids/", "/old/", "/old/ids/"} {
-		expect(t, "the next child", enqueue(t, c, parent), parent+"0000000050")
+		assert.Equal(t, parent+"0000000050", enqueue(t, c, parent), "the next child")
 	}
-	expect(t, "a counter that was ahead", enqueue(t, c, "/old/more/"), "/old/more/0000000070")
+	assert.Equal(t, "/old/more/0000000070", enqueue(t, c, "/old/more/"), "a counter that was ahead")
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -27,15 +29,12 @@ var savedACL = append(client.OpenACL(),
 // are not persistent.
 func savedTree(t *testing.T, owners map[string]proto.SessionID, paths ...string) *znode.Tree {
 	l := znode.NewLoader(znode.Options{ExtendedTypes: true})
-	must(t, l.AddACL(1, savedACL))
+	require.NoError(t, l.AddACL(1, savedACL))
 	for _, path := range append([]string{""}, paths...) {
-		must(
-			t,
-			l.AddNode(path, []byte("old"), 1, &proto.StatPersisted{EphemeralOwner: owners[path]}),
-		)
+		require.NoError(t, l.AddNode(path, []byte("old"), 1, &proto.StatPersisted{EphemeralOwner: owners[path]}))
 	}
 	tree, err := l.Finish(1)
-	must(t, err)
+	require.NoError(t, err)
 	return tree
 }
 
@@ -45,7 +44,7 @@ func restore(t *testing.T, o mirror.Options, s mirror.Saved, path, to string) st
 	t.Helper()
 	var err error
 	o.Destination, err = mirror.ParseLocation(to)
-	must(t, err)
+	require.NoError(t, err)
 	o.Source.Root = path
 	var reported []string
 	also := o.Report
@@ -57,18 +56,11 @@ func restore(t *testing.T, o mirror.Options, s mirror.Saved, path, to string) st
 	}
 	o.Warn = func(path string, _ error) { reported = append(reported, "failed "+path) }
 	m, err := mirror.OpenRestore(t.Context(), o, s)
-	must(t, err)
+	require.NoError(t, err)
 	defer m.Close()
-	must(t, m.Copy(t.Context()))
+	require.NoError(t, m.Copy(t.Context()))
 	slices.Sort(reported)
 	return strings.Join(reported, ",")
-}
-
-func expect(t *testing.T, what, got, want string) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s:\n got %q\nwant %q", what, got, want)
-	}
 }
 
 func TestRestoreZnodes(t *testing.T) {
@@ -77,8 +69,8 @@ func TestRestoreZnodes(t *testing.T) {
 		"/p", "/p/other", "/p/a", "/p/a/b", "/p/a/c", "/p/a/e", "/p/a/n0000000041")}
 	step := func(o mirror.Options, reported, nodes string) {
 		t.Helper()
-		expect(t, "reported", restore(t, o, s, "/p/a", addr+"/p/a"), reported)
-		expect(t, "nodes", strings.Join(tree(t, c, "/"), " "), nodes)
+		assert.Equal(t, reported, restore(t, o, s, "/p/a", addr+"/p/a"), "reported")
+		assert.Equal(t, nodes, strings.Join(tree(t, c, "/"), " "), "nodes")
 	}
 	step(
 		mirror.Options{DryRun: true},
@@ -89,11 +81,11 @@ func TestRestoreZnodes(t *testing.T) {
 	step(mirror.Options{}, "", all)
 	step(mirror.Options{DryRun: true}, "", all)
 	acl, _, err := c.ACL(t.Context(), "/p")
-	must(t, err)
-	expect(t, "the ACL of the parent", fmt.Sprint(acl), fmt.Sprint(savedACL))
+	require.NoError(t, err)
+	assert.Equal(t, fmt.Sprint(savedACL), fmt.Sprint(acl), "the ACL of the parent")
 
-	expect(t, "the next item", enqueue(t, c, "/p/a/n"), "/p/a/n0000000042")
-	must(t, c.DeleteAll(t.Context(), []string{"/p/a/b", "/p/a/c"}))
+	assert.Equal(t, "/p/a/n0000000042", enqueue(t, c, "/p/a/n"), "the next item")
+	require.NoError(t, c.DeleteAll(t.Context(), []string{"/p/a/b", "/p/a/c"}))
 	createNodes(t, c, "/p/a/c=new")
 	step(mirror.Options{}, "differs /p/a/c",
 		"/p=old /p/a=old /p/a/b=old /p/a/c=new /p/a/n0000000041=old /p/a/n0000000042=")
@@ -111,15 +103,16 @@ func TestRestoreZnodes(t *testing.T) {
 func TestRestoreKeepsTypesOfNodes(t *testing.T) {
 	server := zebutest.Start(t, "extendedTypesEnabled=true", "-Dznode.container.checkIntervalMs=20")
 	c, err := client.New(client.Options{Servers: server.ConnectString()})
-	must(t, err)
+	require.NoError(t, err)
 	defer c.Close(t.Context())
 	owners := map[string]proto.SessionID{
 		"/a/container": proto.ContainerOwner,
 		"/a/ttl":       proto.TTLOwnerPrefix | 1,
 	}
 	s := mirror.Saved{Tree: savedTree(t, owners, "/a", "/a/container", "/a/container/x", "/a/ttl")}
-	expect(t, "reported", restore(t, mirror.Options{}, s, "/a", server.ConnectString()+"/b"), "")
-	must(t, c.Delete(t.Context(), "/b/container/x", client.AnyVersion))
+	assert.Equal(t, "", restore(t, mirror.Options{}, s, "/a", server.ConnectString()+"/b"),
+		"reported")
+	require.NoError(t, c.Delete(t.Context(), "/b/container/x", client.AnyVersion))
 	wait.Until(t, "their removal", func() bool { return len(tree(t, c, "/b")) == 0 })
 }
 
@@ -129,14 +122,14 @@ func TestRestoreLeavesConcurrentChanges(t *testing.T) {
 	createNodes(t, c, "/a=new")
 	s := mirror.Saved{Tree: savedTree(t, nil, "/a", "/a/b", "/a/c")}
 	o := mirror.Options{Report: func(mirror.Step) { createNodes(t, c, "/a/b=new") }}
-	expect(t, "reported", restore(t, o, s, "/a", addr+"/a"), "differs /a,failed /a/b")
-	expect(t, "nodes", strings.Join(tree(t, c, "/a"), " "), "/a/b=new /a/c=old")
+	assert.Equal(t, "differs /a,failed /a/b", restore(t, o, s, "/a", addr+"/a"), "reported")
+	assert.Equal(t, "/a/b=new /a/c=old", strings.Join(tree(t, c, "/a"), " "), "nodes")
 }
 
 // savedKeys returns keys with the value "old". Those that end with "leased" have a lease.
 func savedKeys(t *testing.T, keys ...string) *mvcc.Store {
 	store, err := mvcc.Open(&mvcc.Memory{}, mvcc.Options{})
-	must(t, err)
+	require.NoError(t, err)
 	requests := []mvcc.Message{&pb.LeaseGrantRequest{ID: 1, TTL: 100}}
 	for _, key := range keys {
 		put := &pb.PutRequest{Key: []byte(key), Value: []byte("old")}
@@ -147,9 +140,9 @@ func savedKeys(t *testing.T, keys ...string) *mvcc.Store {
 	}
 	for _, r := range requests {
 		record, err := mvcc.NewRecord(r).Encode()
-		must(t, err)
+		require.NoError(t, err)
 		_, err = store.Apply(store.Applied()+1, record)
-		must(t, err)
+		require.NoError(t, err)
 	}
 	return store
 }
@@ -157,15 +150,15 @@ func savedKeys(t *testing.T, keys ...string) *mvcc.Store {
 func TestRestoreKeys(t *testing.T) {
 	endpoints := zebutest.Start(t).EtcdEndpoints()
 	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
-	must(t, err)
+	require.NoError(t, err)
 	defer c.Close()
 	put := func(key string, o ...clientv3.OpOption) {
 		_, err := c.Put(t.Context(), key, "new", o...)
-		must(t, err)
+		require.NoError(t, err)
 	}
 	keys := func(prefix string) string {
 		r, err := c.Get(t.Context(), prefix, clientv3.WithPrefix())
-		must(t, err)
+		require.NoError(t, err)
 		var list []string
 		for _, kv := range r.Kvs {
 			list = append(list, fmt.Sprintf("%s=%s", kv.Key, kv.Value))
@@ -178,11 +171,11 @@ func TestRestoreKeys(t *testing.T) {
 	}
 	step := func(o mirror.Options, reported, want string) {
 		t.Helper()
-		expect(t, "reported", restore(t, o, s, "/a", to+"/a"), reported)
-		expect(t, "keys", keys("/"), want)
+		assert.Equal(t, reported, restore(t, o, s, "/a", to+"/a"), "reported")
+		assert.Equal(t, want, keys("/"), "keys")
 	}
 	lease, err := c.Grant(t.Context(), 1000)
-	must(t, err)
+	require.NoError(t, err)
 	put("/a/held", clientv3.WithLease(lease.ID))
 	put("/a/b")
 	put("/a/x")
@@ -211,7 +204,7 @@ func TestRestoreKeys(t *testing.T) {
 		many = append(many, fmt.Sprint("user:", i))
 	}
 	s.Keys = savedKeys(t, many...)
-	expect(t, "reported", restore(t, mirror.Options{}, s, "user*", to+"?prefix=copy*"), "")
+	assert.Equal(t, "", restore(t, mirror.Options{}, s, "user*", to+"?prefix=copy*"), "reported")
 	if n := strings.Count(keys("copy:"), "=old"); n != len(many) {
 		t.Errorf("%d keys were restored", n)
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -12,8 +14,8 @@ func TestBarrier(t *testing.T) {
 	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, p := testContext(t), uniquePath(t)
 		b := NewBarrier(c, p)
-		ok(t, b.Wait(ctx))
-		ok(t, b.Set(ctx))
+		require.NoError(t, b.Wait(ctx))
+		require.NoError(t, b.Set(ctx))
 		passed := make(chan error, 1)
 		go func() { passed <- b.Wait(ctx) }()
 		other := client(t)
@@ -22,9 +24,9 @@ func TestBarrier(t *testing.T) {
 			t.Fatalf("passed a barrier that is up: %v", err)
 		default:
 		}
-		ok(t, NewBarrier(other, p).Remove(ctx))
-		ok(t, receive(t, passed, "the barrier to open"))
-		ok(t, b.Remove(ctx))
+		require.NoError(t, NewBarrier(other, p).Remove(ctx))
+		require.NoError(t, receive(t, passed, "the barrier to open"))
+		require.NoError(t, b.Remove(ctx))
 	})
 }
 
@@ -51,11 +53,11 @@ func TestDoubleBarrier(t *testing.T) {
 		}
 	}
 	for range members {
-		ok(t, receive(t, entered, "all to enter"))
+		require.NoError(t, receive(t, entered, "all to enter"))
 	}
 	close(goOn)
 	for range members {
-		ok(t, receive(t, left, "all to leave"))
+		require.NoError(t, receive(t, left, "all to leave"))
 	}
 	awaitNoChildren(t, client(t), dir)
 }

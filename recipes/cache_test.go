@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 )
 
 // changes receives the changes that a cache reports.
@@ -36,22 +38,22 @@ func TestNodeCache(t *testing.T) {
 	ctx, p := testContext(t), uniquePath(t)
 	f, reported := newFaults(-1, requestLost), make(changes, 100)
 	k := NewNodeCache(faultyClient(t, f), p, reported.record)
-	ok(t, k.Ready(ctx))
+	require.NoError(t, k.Ready(ctx))
 	if _, there := k.Node(); there {
 		t.Error("a node that does not exist")
 	}
 	c := client(t)
-	must(c.create(ctx, p, []byte("1"), 0))(t)
+	must.Get(c.create(ctx, p, []byte("1"), 0))(t)
 	reported.expect(t, "added "+p+"=1")
-	must(c.set(ctx, p, []byte("2"), -1))(t)
+	must.Get(c.set(ctx, p, []byte("2"), -1))(t)
 	reported.expect(t, "updated "+p+"=2")
 	f.disconnect()
-	must(c.set(ctx, p, []byte("3"), -1))(t)
+	must.Get(c.set(ctx, p, []byte("3"), -1))(t)
 	reported.expect(t, "updated "+p+"=3")
 	f.expire(t)
-	ok(t, c.remove(ctx, p))
+	require.NoError(t, c.remove(ctx, p))
 	reported.expect(t, "removed "+p+"=3")
-	must(c.create(ctx, p, []byte("4"), 0))(t)
+	must.Get(c.create(ctx, p, []byte("4"), 0))(t)
 	reported.expect(t, "added "+p+"=4")
 	if n, there := k.Node(); !there || string(n.Data) != "4" || n.Stat.Version != 0 {
 		t.Errorf("%+v", n)
@@ -65,16 +67,16 @@ func TestChildrenCache(t *testing.T) {
 	f, reported := newFaults(-1, requestLost), make(changes, 100)
 	c := client(t)
 	k := NewChildrenCache(faultyClient(t, f), dir, reported.record)
-	ok(t, c.ensure(ctx, dir))
-	must(c.create(ctx, dir+"/a", []byte("1"), 0))(t)
+	require.NoError(t, c.ensure(ctx, dir))
+	must.Get(c.create(ctx, dir+"/a", []byte("1"), 0))(t)
 	reported.expect(t, "added "+dir+"/a=1")
-	must(c.create(ctx, dir+"/b", []byte("2"), 0))(t)
+	must.Get(c.create(ctx, dir+"/b", []byte("2"), 0))(t)
 	reported.expect(t, "added "+dir+"/b=2")
-	must(c.create(ctx, dir+"/b/deep", nil, 0))(t)
+	must.Get(c.create(ctx, dir+"/b/deep", nil, 0))(t)
 	f.expire(t)
-	must(c.set(ctx, dir+"/a", []byte("3"), -1))(t)
+	must.Get(c.set(ctx, dir+"/a", []byte("3"), -1))(t)
 	reported.expect(t, "updated "+dir+"/a=3")
-	ok(t, c.remove(ctx, dir+"/a"))
+	require.NoError(t, c.remove(ctx, dir+"/a"))
 	reported.expect(t, "removed "+dir+"/a=3")
 	if all := k.Children(); len(all) != 1 || all[0].Path != dir+"/b" {
 		t.Errorf("%+v", all)
@@ -89,17 +91,17 @@ func TestTreeCache(t *testing.T) {
 	ctx, root := testContext(t), uniquePath(t)
 	f, reported := newFaults(-1, requestLost), make(changes, 100)
 	c := client(t)
-	ok(t, c.ensure(ctx, root+"/a/b"))
+	require.NoError(t, c.ensure(ctx, root+"/a/b"))
 	k := NewTreeCache(faultyClient(t, f), root, reported.record)
-	ok(t, k.Ready(ctx))
+	require.NoError(t, k.Ready(ctx))
 	reported.expect(t, "added "+root+"=", "added "+root+"/a=", "added "+root+"/a/b=")
-	must(c.create(ctx, root+"/a/b/c", []byte("x"), 0))(t)
+	must.Get(c.create(ctx, root+"/a/b/c", []byte("x"), 0))(t)
 	reported.expect(t, "added "+root+"/a/b/c=x")
 	f.expire(t)
-	ok(t, c.remove(ctx, root+"/a/b/c"))
-	ok(t, c.remove(ctx, root+"/a/b"))
+	require.NoError(t, c.remove(ctx, root+"/a/b/c"))
+	require.NoError(t, c.remove(ctx, root+"/a/b"))
 	reported.expect(t, "removed "+root+"/a/b/c=x", "removed "+root+"/a/b=")
-	must(c.set(ctx, root+"/a", []byte("y"), -1))(t)
+	must.Get(c.set(ctx, root+"/a", []byte("y"), -1))(t)
 	reported.expect(t, "updated "+root+"/a=y")
 	var paths []string
 	for _, n := range k.Nodes() {
@@ -119,14 +121,14 @@ func TestChildRecreated(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	c, reported := client(t), make(changes, 100)
-	ok(t, c.ensure(ctx, dir+"/a"))
+	require.NoError(t, c.ensure(ctx, dir+"/a"))
 	NewChildrenCache(client(t), dir, reported.record, func(ch Change) {
 		if ch.Type == Removed {
-			must(c.create(ctx, dir+"/a", []byte("again"), 0))(t)
+			must.Get(c.create(ctx, dir+"/a", []byte("again"), 0))(t)
 		}
 	})
 	reported.expect(t, "added "+dir+"/a=")
-	ok(t, c.remove(ctx, dir+"/a"))
+	require.NoError(t, c.remove(ctx, dir+"/a"))
 	reported.expect(t, "removed "+dir+"/a=", "added "+dir+"/a=again")
 }
 
@@ -137,18 +139,18 @@ func TestTreeCacheEachStep(t *testing.T) {
 	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, root := testContext(t), uniquePath(t)
 		writer := client(t)
-		ok(t, writer.ensure(ctx, root+"/a/b"))
+		require.NoError(t, writer.ensure(ctx, root+"/a/b"))
 		done := make(chan struct{})
 		k := NewTreeCache(c, root, func(c Change) {
 			if c.Type == Added && c.Node.Path == root+"/last" {
 				close(done)
 			}
 		})
-		must(writer.set(ctx, root+"/a/b", []byte("x"), -1))(t)
-		must(writer.create(ctx, root+"/a/c", nil, 0))(t)
-		ok(t, writer.remove(ctx, root+"/a/c"))
-		ok(t, k.Ready(ctx))
-		must(writer.create(ctx, root+"/last", nil, 0))(t)
+		must.Get(writer.set(ctx, root+"/a/b", []byte("x"), -1))(t)
+		must.Get(writer.create(ctx, root+"/a/c", nil, 0))(t)
+		require.NoError(t, writer.remove(ctx, root+"/a/c"))
+		require.NoError(t, k.Ready(ctx))
+		must.Get(writer.create(ctx, root+"/last", nil, 0))(t)
 		receive(t, done, "the last change")
 		var have []string
 		for _, n := range k.Nodes() {
@@ -165,10 +167,10 @@ func TestCacheOutlivesServers(t *testing.T) {
 	t.Parallel()
 	ctx, root, g := testContext(t), uniquePath(t), newPartition()
 	c := clientWith(t, Options{Dial: g.dial, SessionTimeout: limit / 20})
-	must(c.create(ctx, root, []byte("x"), zk.FlagPersistent))(t)
+	must.Get(c.create(ctx, root, []byte("x"), zk.FlagPersistent))(t)
 	k, reported := NewNodeCache(c, root), make(changes, 10)
-	ok(t, k.Ready(ctx))
-	s := must(c.session(ctx))(t)
+	require.NoError(t, k.Ready(ctx))
+	s := must.Get(c.session(ctx))(t)
 	g.start()
 	receive(t, s.ctx.Done(), "the session to be given up")
 	if n, there := k.Node(); !there || string(n.Data) != "x" {
@@ -190,8 +192,8 @@ func TestWatchesAgain(t *testing.T) {
 		conn, err := f.dial(network, address, timeout)
 		return recordingConn{conn, sent}, err
 	}})
-	must(c.create(ctx, dir, nil, 0))(t)
-	must(c.watchChildren(ctx, dir))(t)
+	must.Get(c.create(ctx, dir, nil, 0))(t)
+	must.Get(c.watchChildren(ctx, dir))(t)
 	c.mu.Lock()
 	seen := c.lastZxid
 	c.mu.Unlock()
@@ -221,14 +223,14 @@ func TestChildRecreatedBeforeFirstRead(t *testing.T) {
 	ctx, dir := testContext(t), uniquePath(t)
 	c, reported := client(t), make(changes, 100)
 	for _, name := range []string{"/a", "/b", "/c"} {
-		ok(t, c.ensure(ctx, dir+name))
+		require.NoError(t, c.ensure(ctx, dir+name))
 	}
 	NewChildrenCache(client(t), dir, reported.record, func(ch Change) {
 		switch ch.Node.Path {
 		case dir + "/a":
-			ok(t, c.remove(ctx, dir+"/b"))
+			require.NoError(t, c.remove(ctx, dir+"/b"))
 		case dir + "/c":
-			ok(t, c.ensure(ctx, dir+"/b"))
+			require.NoError(t, c.ensure(ctx, dir+"/b"))
 		}
 	})
 	reported.expect(t, "added "+dir+"/a=", "added "+dir+"/c=", "added "+dir+"/b=")

@@ -11,7 +11,9 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 )
 
@@ -56,13 +58,13 @@ func chooseFrom(t *testing.T, layout RegistryLayout, instanceNodes, ruleNodes []
 	var instances []*Instance
 	for _, node := range instanceNodes {
 		name, data := split(node)
-		i := must(ParseInstance(layout, "S", name, data))(t)
+		i := must.Get(ParseInstance(layout, "S", name, data))(t)
 		instances = append(instances, &i)
 	}
 	var rules []*Rule
 	for _, node := range ruleNodes {
 		name, data := split(node)
-		if r := must(ParseRule(layout, rulePath(name), data))(t); r != nil {
+		if r := must.Get(ParseRule(layout, rulePath(name), data))(t); r != nil {
 			rules = append(rules, r)
 		}
 	}
@@ -206,8 +208,8 @@ func TestRegisterWritesTheState(t *testing.T) {
 		for _, i := range []Instance{{Disabled: true}, {Standby: true}, {Weight: 3}} {
 			i.ID, i.Address, i.Port, i.Params = "i", "::1", 1, map[string]string{"note": "a+b c", "share": "5% & more"}
 			name, data, err := layout.encode(i)
-			ok(t, err)
-			got := must(ParseInstance(layout, "S", name, data))(t)
+			require.NoError(t, err)
+			got := must.Get(ParseInstance(layout, "S", name, data))(t)
 			if got.Disabled != i.Disabled || got.Standby != i.Standby || got.Weight != i.Weight || got.Address != i.Address || !got.hasParams(i.Params) {
 				t.Errorf("%+v instead of %+v", got, i)
 			}
@@ -220,18 +222,18 @@ func TestDiscoverFollowsRules(t *testing.T) {
 	ctx, base, c := testContext(t), uniquePath(t), client(t)
 	r := NewRegistry(c, base, DubboServices)
 	for host, params := range map[string]map[string]string{"a": nil, "b": nil, "c": {"version": "2"}, "d": {DubboTag: "gray"}} {
-		must(r.Register(ctx, Instance{Service: "S", Address: host, Port: 1, Params: params}, Health{}))(t)
+		must.Get(r.Register(ctx, Instance{Service: "S", Address: host, Port: 1, Params: params}, Health{}))(t)
 	}
 	create := func(node, data string) {
-		ok(t, c.ensure(ctx, path.Dir(node)))
-		must(c.create(ctx, node, []byte(data), 0))(t)
+		require.NoError(t, c.ensure(ctx, path.Dir(node)))
+		must.Get(c.create(ctx, node, []byte(data), 0))(t)
 	}
 	override := base + "/S/configurators/" + url.QueryEscape("override://a:1/S?disabled=true")
 	create(override, "")
-	must(call(ctx, c, func(conn *zk.Conn) (string, error) {
+	must.Get(call(ctx, c, func(conn *zk.Conn) (string, error) {
 		return conn.Create(base+"/S/routers", nil, 0, zk.DigestACL(zk.PermAll, "admin", "secret"))
 	}))(t)
-	s := must(r.Discover(ctx, "S"))(t)
+	s := must.Get(r.Discover(ctx, "S"))(t)
 	defer s.Close()
 	picked := func(params map[string]string) string {
 		var hosts []string
@@ -251,7 +253,7 @@ func TestDiscoverFollowsRules(t *testing.T) {
 	if _, _, err := s.PickMatching(&RoundRobin{}, "", map[string]string{"version": "3"}); !errors.Is(err, ErrNoInstance) {
 		t.Error(err)
 	}
-	ok(t, c.remove(ctx, override))
+	require.NoError(t, c.remove(ctx, override))
 	create(base+"/config/dubbo/S::.condition-router", `conditions: ["=> host != b"]`)
 	wait.Until(t, "the new rules", func() bool { return picked(nil) == "ac" })
 }
@@ -299,15 +301,15 @@ func TestDiscoverReadsOnlyItsRules(t *testing.T) {
 		"/S$N/providers/" + url.QueryEscape("dubbo://b:1/S$N"):   "",
 		"/web/a": `{"address":"a","payload":{"metadata":{"dubbo.tag":"gray"}}}`,
 	} {
-		ok(t, c.ensure(ctx, path.Dir(base+node)))
-		must(c.create(ctx, base+node, []byte(data), 0))(t)
+		require.NoError(t, c.ensure(ctx, path.Dir(base+node)))
+		must.Get(c.create(ctx, base+node, []byte(data), 0))(t)
 	}
-	s := must(NewRegistry(c, base, DubboServices).Discover(ctx, "S$N"))(t)
+	s := must.Get(NewRegistry(c, base, DubboServices).Discover(ctx, "S$N"))(t)
 	defer s.Close()
 	if list := s.Instances(); len(list) != 2 || !list[0].Disabled || list[1].Disabled || len(s.Unreadable()) > 0 {
 		t.Errorf("%+v, %v", list, s.Unreadable())
 	}
-	web := must(NewRegistry(c, base, CuratorServices).Discover(ctx, "web"))(t)
+	web := must.Get(NewRegistry(c, base, CuratorServices).Discover(ctx, "web"))(t)
 	web.Close()
 	if _, _, err := web.Pick(&RoundRobin{}, ""); err != nil || len(web.ruleCaches) > 0 {
 		t.Errorf("a service without Dubbo watches %d directories of rules: %v", len(web.ruleCaches), err)

@@ -12,6 +12,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 )
 
@@ -51,12 +52,12 @@ func TestWithoutServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	closed := fmt.Sprint("127.0.0.1:", must(freeport.Next())(t))
+	closed := fmt.Sprint("127.0.0.1:", must.Get(freeport.Next())(t))
 	for addr, want := range map[string]string{
 		closed:                 "connection refused",
 		silent.Addr().String(): "accepts connections but no session",
 	} {
-		c := must(Connect([]string{addr}, Options{}))(t)
+		c := must.Get(Connect([]string{addr}, Options{}))(t)
 		wait.Until(t, "the first attempt to connect", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()

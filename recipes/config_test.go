@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 )
 
 func TestConfig(t *testing.T) {
@@ -17,8 +20,8 @@ func TestConfig(t *testing.T) {
 	ctx, root := testContext(t), uniquePath(t)
 	c := client(t)
 	for key, v := range map[string]string{"/db/pool": "5", "/db/timeout": "250ms", "/on": "true", "/empty": ""} {
-		ok(t, c.ensure(ctx, root+key))
-		must(c.set(ctx, root+key, []byte(v), -1))(t)
+		require.NoError(t, c.ensure(ctx, root+key))
+		must.Get(c.set(ctx, root+key, []byte(v), -1))(t)
 	}
 	changed, failures := make(chan []string, 10), make(chan error, 10)
 	f := newFaults(-1, requestLost)
@@ -32,7 +35,7 @@ func TestConfig(t *testing.T) {
 		OnError:  func(err error) { failures <- err },
 		Settle:   time.Millisecond,
 	}
-	k := must(OpenConfig(ctx, faultyClient(t, f), root, o))(t)
+	k := must.Get(OpenConfig(ctx, faultyClient(t, f), root, o))(t)
 	if n, d, on := Setting(k, "db/pool", 0), Setting(k, "db/timeout", time.Second), Setting(k, "on", false); n != 5 || d != 250*time.Millisecond || !on {
 		t.Errorf("%d %v %v", n, d, on)
 	}
@@ -46,16 +49,16 @@ func TestConfig(t *testing.T) {
 		t.Errorf("%v", v)
 	}
 	f.expire(t)
-	must(c.set(ctx, root+"/db/pool", []byte("6"), -1))(t)
+	must.Get(c.set(ctx, root+"/db/pool", []byte("6"), -1))(t)
 	if keys := receive(t, changed, "a change"); !slices.Equal(keys, []string{"db/pool"}) || Setting(k, "db/pool", 0) != 6 {
 		t.Errorf("%q", keys)
 	}
-	must(c.set(ctx, root+"/db/pool", []byte("many"), -1))(t)
+	must.Get(c.set(ctx, root+"/db/pool", []byte("many"), -1))(t)
 	receive(t, failures, "the refusal")
 	if Setting(k, "db/pool", 0) != 6 {
 		t.Error("a setting that was refused is in effect")
 	}
-	must(c.set(ctx, root+"/db/pool", []byte(`{"x":1}`), -1))(t)
+	must.Get(c.set(ctx, root+"/db/pool", []byte(`{"x":1}`), -1))(t)
 	receive(t, failures, "the refusal")
 	k.Close()
 
@@ -66,13 +69,13 @@ func TestConfig(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
 	cutOff := clientWith(t, Options{Dial: g.dial})
-	again := must(OpenConfig(short, cutOff, root, o))(t)
+	again := must.Get(OpenConfig(short, cutOff, root, o))(t)
 	receive(t, failures, "the note that settings are old")
 	if Setting(again, "db/pool", 0) != 6 {
 		t.Errorf("%v", again.All())
 	}
 	again.Close()
-	ok(t, os.WriteFile(o.File, []byte("not JSON"), 0o600))
+	require.NoError(t, os.WriteFile(o.File, []byte("not JSON"), 0o600))
 	if _, err := OpenConfig(short, cutOff, root, o); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
@@ -83,10 +86,10 @@ func TestConfigEachStep(t *testing.T) {
 	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, root := testContext(t), uniquePath(t)
 		writer := client(t)
-		ok(t, writer.ensure(ctx, root+"/a"))
+		require.NoError(t, writer.ensure(ctx, root+"/a"))
 		changed := make(chan []string, 100)
-		k := must(OpenConfig(ctx, c, root, ConfigOptions{Settle: time.Millisecond, OnChange: func(keys []string) { changed <- keys }}))(t)
-		must(writer.set(ctx, root+"/a", []byte("1"), -1))(t)
+		k := must.Get(OpenConfig(ctx, c, root, ConfigOptions{Settle: time.Millisecond, OnChange: func(keys []string) { changed <- keys }}))(t)
+		must.Get(writer.set(ctx, root+"/a", []byte("1"), -1))(t)
 		receive(t, changed, "the change")
 		if v := Setting(k, "a", 0); v != 1 {
 			t.Errorf("%d", v)

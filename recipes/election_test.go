@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -50,11 +52,11 @@ func TestElectionRun(t *testing.T) {
 		}
 		awaitChildCount(t, client(t), dir, 2)
 		all, err := observer.Candidates(ctx)
-		ok(t, err)
+		require.NoError(t, err)
 		if len(all) != 2 || all[0].ID != "b" || all[1].ID != "a" {
 			t.Errorf("candidates %+v", all)
 		}
-		ok(t, second.Release(ctx))
+		require.NoError(t, second.Release(ctx))
 		if third := receive(t, terms, "a to lead again"); third <= second.Token() || second.Token() <= first {
 			t.Errorf("tokens %d, %d, %d", first, second.Token(), third)
 		}
@@ -83,7 +85,7 @@ func TestElectionEachStep(t *testing.T) {
 	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
 		terms := 0
-		ok(t, NewElection(c, dir, ElectionOptions{ID: "x"}).Run(ctx, func(ctx context.Context, _ int64) error {
+		require.NoError(t, NewElection(c, dir, ElectionOptions{ID: "x"}).Run(ctx, func(ctx context.Context, _ int64) error {
 			terms++
 			return nil
 		}))

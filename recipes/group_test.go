@@ -10,7 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 )
 
 func TestGroup(t *testing.T) {
@@ -35,21 +38,21 @@ func TestGroup(t *testing.T) {
 	}
 	expect("")
 	f := newFaults(-1, requestLost)
-	a := must(NewGroup(faultyClient(t, f), dir).Join(ctx, "a", []byte("1")))(t)
+	a := must.Get(NewGroup(faultyClient(t, f), dir).Join(ctx, "a", []byte("1")))(t)
 	expect("a=1")
-	b := must(NewGroup(client(t), dir).Join(ctx, "b", nil))(t)
+	b := must.Get(NewGroup(client(t), dir).Join(ctx, "b", nil))(t)
 	expect("a=1 b=")
 	a.Update([]byte("2"))
 	expect("a=2 b=")
 	f.expire(t)
-	ok(t, b.Leave(ctx))
+	require.NoError(t, b.Leave(ctx))
 	expect("a=2") // it has joined again by itself
 	short, cancel := context.WithCancel(ctx)
 	cancel()
 	if _, err := NewGroup(client(t), dir).Join(short, "a", nil); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	ok(t, a.Leave(ctx))
+	require.NoError(t, a.Leave(ctx))
 	expect("")
 	if m, err := observer.Members(ctx); err != nil || len(m) != 0 {
 		t.Errorf("%v %v", m, err)
@@ -60,7 +63,7 @@ func TestGroupEachStep(t *testing.T) {
 	t.Parallel()
 	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, dir := testContext(t), uniquePath(t)
-		m := must(NewGroup(c, dir).Join(ctx, "x", []byte("y")))(t)
+		m := must.Get(NewGroup(c, dir).Join(ctx, "x", []byte("y")))(t)
 		awaitChildCount(t, client(t), dir, 1)
 		m.Update([]byte("z"))
 		watcher := NewGroup(client(t), dir)
@@ -73,7 +76,7 @@ func TestGroupEachStep(t *testing.T) {
 		if ctx.Err() != nil {
 			t.Error("the update is not seen")
 		}
-		ok(t, m.Leave(ctx))
+		require.NoError(t, m.Leave(ctx))
 		awaitNoChildren(t, client(t), dir)
 	})
 }
@@ -84,9 +87,9 @@ func TestGroupLeaveWhileJoining(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	c := client(t)
-	ok(t, c.ensureContainer(ctx, dir))
+	require.NoError(t, c.ensureContainer(ctx, dir))
 	_, err := c.session(ctx)
-	ok(t, err)
+	require.NoError(t, err)
 	released := make(chan struct{})
 	c.authenticated = released // requests now wait for this channel, and then run in any order
 	const members = 100
@@ -100,7 +103,7 @@ func TestGroupLeaveWhileJoining(t *testing.T) {
 	}
 	close(released)
 	for range all {
-		ok(t, <-left)
+		require.NoError(t, <-left)
 	}
 	if names, err := c.children(ctx, dir); err != nil || len(names) > 0 {
 		t.Errorf("%d nodes are left, error %v", len(names), err)

@@ -6,7 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 )
 
 func TestRWMutex(t *testing.T) {
@@ -15,7 +18,7 @@ func TestRWMutex(t *testing.T) {
 		ctx, dir := testContext(t), uniquePath(t)
 		o := LockOptions{Layout: layout}
 		lock := func() *RWMutex { return NewRWMutex(client(t), dir, o) }
-		r1, r2 := must(lock().RLock(ctx))(t), must(lock().RLock(ctx))(t)
+		r1, r2 := must.Get(lock().RLock(ctx))(t), must.Get(lock().RLock(ctx))(t)
 		if _, err := lock().TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
 			t.Errorf("a writer beside readers: %v", err)
 		}
@@ -36,8 +39,8 @@ func TestRWMutex(t *testing.T) {
 		if _, err := lock().TryRLock(ctx); !errors.Is(err, ErrNotAcquired) {
 			t.Errorf("a reader passes a writer that waits: %v", err)
 		}
-		ok(t, r1.Release(ctx))
-		ok(t, r2.Release(ctx))
+		require.NoError(t, r1.Release(ctx))
+		require.NoError(t, r2.Release(ctx))
 		w := receive(t, got, "the writer")
 		if w.Token() <= r2.Token() {
 			t.Error("the writer's token is not the greater")
@@ -47,7 +50,7 @@ func TestRWMutex(t *testing.T) {
 			t.Error("a reader beside the writer")
 		default:
 		}
-		ok(t, w.Release(ctx))
+		require.NoError(t, w.Release(ctx))
 		for range 2 { // both at the same time
 			if r := receive(t, got, "a reader"); r.Token() <= w.Token() {
 				t.Error("a reader's token is not greater than that of the writer before")
@@ -61,21 +64,21 @@ func TestRWMutexReentrant(t *testing.T) {
 	ctx, dir := testContext(t), uniquePath(t)
 	c := client(t)
 	m := NewRWMutex(c, dir, LockOptions{Reentrant: true})
-	w := must(m.Lock(ctx))(t)
-	r := must(m.RLock(w.Context()))(t)
-	ok(t, must(m.Lock(r.Context()))(t).Release(ctx))
-	ok(t, w.Release(ctx))
+	w := must.Get(m.Lock(ctx))(t)
+	r := must.Get(m.RLock(w.Context()))(t)
+	require.NoError(t, must.Get(m.Lock(r.Context()))(t).Release(ctx))
+	require.NoError(t, w.Release(ctx))
 	if _, err := m.TryRLock(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Errorf("TryRLock while the writer still has a lease: %v", err)
 	}
-	ok(t, r.Release(ctx))
-	r = must(m.RLock(ctx))(t)
+	require.NoError(t, r.Release(ctx))
+	r = must.Get(m.RLock(ctx))(t)
 	if _, err := m.Lock(r.Context()); !errors.Is(err, ErrDeadlock) {
 		t.Errorf("a reader becomes a writer: %v", err)
 	}
-	ok(t, must(m.RLock(r.Context()))(t).Release(ctx))
+	require.NoError(t, must.Get(m.RLock(r.Context()))(t).Release(ctx))
 	strict := NewRWMutex(c, uniquePath(t), LockOptions{})
-	w = must(strict.Lock(ctx))(t)
+	w = must.Get(strict.Lock(ctx))(t)
 	if _, err := strict.RLock(w.Context()); !errors.Is(err, ErrDeadlock) {
 		t.Errorf("a writer reads: %v", err)
 	}
@@ -87,7 +90,7 @@ func TestRWMutexEachStep(t *testing.T) {
 		ctx, dir := testContext(t), uniquePath(t)
 		m := NewRWMutex(c, dir, LockOptions{})
 		for _, take := range []func(context.Context) (*Lease, error){m.RLock, m.Lock} {
-			l := must(take(ctx))(t)
+			l := must.Get(take(ctx))(t)
 			if err := l.Release(ctx); err != nil && !errors.Is(err, ErrLost) {
 				t.Fatal(err)
 			}
@@ -103,7 +106,7 @@ func TestSemaphore(t *testing.T) {
 		sem := func(id string, n int) *Semaphore {
 			return NewSemaphore(client(t), dir, n, LockOptions{Layout: layout, ID: id})
 		}
-		a, b := must(sem("a", 2).Acquire(ctx))(t), must(sem("b", 2).Acquire(ctx))(t)
+		a, b := must.Get(sem("a", 2).Acquire(ctx))(t), must.Get(sem("b", 2).Acquire(ctx))(t)
 		if _, err := sem("c", 2).TryAcquire(ctx); !errors.Is(err, ErrNotAcquired) {
 			t.Errorf("a third holder of two: %v", err)
 		}
@@ -114,15 +117,15 @@ func TestSemaphore(t *testing.T) {
 				got <- l
 			}
 		}()
-		ok(t, a.Release(ctx))
+		require.NoError(t, a.Release(ctx))
 		third := receive(t, got, "the third holder")
 		ids, err := sem("", 2).Holders(ctx)
-		ok(t, err)
+		require.NoError(t, err)
 		if len(ids) != 2 {
 			t.Errorf("holders %q", ids)
 		}
-		ok(t, b.Release(ctx))
-		ok(t, third.Release(ctx))
+		require.NoError(t, b.Release(ctx))
+		require.NoError(t, third.Release(ctx))
 		if layout == Kazoo {
 			if _, err := sem("d", 3).Acquire(ctx); err == nil {
 				t.Error("another number of leases is accepted")
@@ -140,7 +143,7 @@ func TestSemaphoreEachStep(t *testing.T) {
 		eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 			ctx, dir := testContext(t), uniquePath(t)
 			o := LockOptions{Layout: layout}
-			l := must(NewSemaphore(c, dir, 1, o).Acquire(ctx))(t)
+			l := must.Get(NewSemaphore(c, dir, 1, o).Acquire(ctx))(t)
 			if err := l.Release(ctx); err != nil && !errors.Is(err, ErrLost) {
 				t.Fatal(err)
 			}
@@ -148,7 +151,7 @@ func TestSemaphoreEachStep(t *testing.T) {
 			s := NewSemaphore(other, dir, 1, o)
 			awaitNoChildren(t, other, s.leases.dir)
 			awaitNoChildren(t, other, s.mutex.Path())
-			ok(t, must(s.Acquire(ctx))(t).Release(ctx))
+			require.NoError(t, must.Get(s.Acquire(ctx))(t).Release(ctx))
 		})
 	}
 }
@@ -161,7 +164,7 @@ func TestMultiLock(t *testing.T) {
 		return NewMultiLock(NewMutex(c, first, LockOptions{}), NewRWMutex(c, second, LockOptions{}).Reader())
 	}
 	c, other := faultyClient(t, f), client(t)
-	held := must(lock(c, b, a).Lock(ctx))(t)
+	held := must.Get(lock(c, b, a).Lock(ctx))(t)
 	if held.Parts()[0].Path() > held.Parts()[1].Path() {
 		t.Error("taken in the order given")
 	}
@@ -175,8 +178,8 @@ func TestMultiLock(t *testing.T) {
 	if err := held.Release(ctx); !errors.Is(err, ErrLost) {
 		t.Error(err)
 	}
-	again := must(lock(other, b, a).Lock(ctx))(t)
-	ok(t, again.Release(ctx))
+	again := must.Get(lock(other, b, a).Lock(ctx))(t)
+	require.NoError(t, again.Release(ctx))
 	if err := context.Cause(again.Context()); !errors.Is(err, ErrReleased) {
 		t.Error(err)
 	}
@@ -196,7 +199,7 @@ func TestMultiLockEachStep(t *testing.T) {
 		if err != nil && !errors.Is(err, ErrLost) {
 			t.Fatal(err)
 		}
-		ok(t, must(lock(client(t)).Lock(ctx))(t).Release(ctx)) // no old node blocks the lock
+		require.NoError(t, must.Get(lock(client(t)).Lock(ctx))(t).Release(ctx)) // no old node blocks the lock
 	})
 }
 

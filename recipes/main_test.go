@@ -14,6 +14,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/peers"
 )
 
@@ -70,7 +71,7 @@ func testContext(t *testing.T) context.Context {
 	t.Helper()
 	// This call makes go test repeat the test when zebu has changed.
 	if _, isZebu := maker.(*peers.Zebu); isZebu {
-		must(peers.BuildZebu(t.Context(), false))(t)
+		must.Get(peers.BuildZebu(t.Context(), false))(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
@@ -103,23 +104,6 @@ var pathCount atomic.Int64
 func uniquePath(t *testing.T) string {
 	t.Helper()
 	return fmt.Sprintf("/%s-%d", strings.ReplaceAll(t.Name(), "/", "-"), pathCount.Add(1))
-}
-
-func must[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
-func ok(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // receive waits until ch is closed or has a value.

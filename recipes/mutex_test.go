@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 )
 
@@ -18,7 +20,7 @@ func TestMutexInOrder(t *testing.T) {
 	for _, layout := range []Layout{Curator, Kazoo} {
 		ctx, dir := testContext(t), uniquePath(t)
 		o := LockOptions{Layout: layout}
-		first := must(NewMutex(client(t), dir, o).Lock(ctx))(t)
+		first := must.Get(NewMutex(client(t), dir, o).Lock(ctx))(t)
 		watcher := client(t)
 		const waiters = 5
 		order := make(chan int64, waiters)
@@ -40,7 +42,7 @@ func TestMutexInOrder(t *testing.T) {
 		if _, err := NewMutex(watcher, dir, o).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
 			t.Errorf("TryLock on a lock that is held: %v", err)
 		}
-		ok(t, first.Release(ctx))
+		require.NoError(t, first.Release(ctx))
 		last := first.Token()
 		for range waiters {
 			token := receive(t, order, "the next holder")
@@ -50,8 +52,8 @@ func TestMutexInOrder(t *testing.T) {
 			last = token
 		}
 		awaitNoChildren(t, watcher, dir)
-		l := must(NewMutex(watcher, dir, o).TryLock(ctx))(t)
-		ok(t, l.Release(ctx))
+		l := must.Get(NewMutex(watcher, dir, o).TryLock(ctx))(t)
+		require.NoError(t, l.Release(ctx))
 		if err := context.Cause(l.Context()); !errors.Is(err, ErrReleased) {
 			t.Errorf("cause after release: %v", err)
 		}
@@ -65,7 +67,7 @@ func TestMutexNoHerd(t *testing.T) {
 	ctx, dir := testContext(t), uniquePath(t)
 	var mu sync.Mutex
 	events := 0
-	holder := must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
+	holder := must.Get(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
 	got := make(chan *Lease, 1)
 	const waiters = 8
 	watcher := client(t)
@@ -92,7 +94,7 @@ func TestMutexNoHerd(t *testing.T) {
 			return len(c.watches) > 0
 		})
 	}
-	ok(t, holder.Release(ctx))
+	require.NoError(t, holder.Release(ctx))
 	receive(t, got, "the next holder")
 	mu.Lock()
 	defer mu.Unlock()
@@ -106,26 +108,26 @@ func TestMutexReentrant(t *testing.T) {
 	ctx, dir := testContext(t), uniquePath(t)
 	c := client(t)
 	m := NewMutex(c, dir, LockOptions{Reentrant: true})
-	outer := must(m.Lock(ctx))(t)
-	inner := must(m.Lock(outer.Context()))(t)
-	innermost := must(m.TryLock(inner.Context()))(t)
+	outer := must.Get(m.Lock(ctx))(t)
+	inner := must.Get(m.Lock(outer.Context()))(t)
+	innermost := must.Get(m.TryLock(inner.Context()))(t)
 	if inner.Token() != outer.Token() || innermost.Token() != outer.Token() {
 		t.Error("different tokens of one holder")
 	}
-	ok(t, outer.Release(ctx))
-	ok(t, must(m.Lock(innermost.Context()))(t).Release(ctx))
-	ok(t, innermost.Release(ctx))
+	require.NoError(t, outer.Release(ctx))
+	require.NoError(t, must.Get(m.Lock(innermost.Context()))(t).Release(ctx))
+	require.NoError(t, innermost.Release(ctx))
 	if inner.Context().Err() != nil {
 		t.Error("the inner lease ended with others")
 	}
 	if _, err := m.TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Errorf("another locks in between: %v", err)
 	}
-	ok(t, inner.Release(ctx))
-	ok(t, must(m.TryLock(ctx))(t).Release(ctx))
+	require.NoError(t, inner.Release(ctx))
+	require.NoError(t, must.Get(m.TryLock(ctx))(t).Release(ctx))
 
 	strict := NewMutex(c, dir, LockOptions{})
-	l := must(strict.Lock(ctx))(t)
+	l := must.Get(strict.Lock(ctx))(t)
 	if _, err := strict.Lock(l.Context()); !errors.Is(err, ErrDeadlock) {
 		t.Errorf("locking again: %v", err)
 	}
@@ -134,7 +136,7 @@ func TestMutexReentrant(t *testing.T) {
 func TestMutexContextEnds(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
-	holder := must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
+	holder := must.Get(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
 	short, cancel := context.WithCancel(ctx)
 	result := make(chan error, 1)
 	c, watcher := client(t), client(t)
@@ -157,7 +159,7 @@ func TestMutexContextEnds(t *testing.T) {
 func TestMutexOneWatch(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
-	must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
+	must.Get(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
 	c, watcher := client(t), client(t)
 	for range 10 {
 		short, cancel := context.WithCancel(ctx)
@@ -185,14 +187,14 @@ func TestMutexEachStep(t *testing.T) {
 	for _, layout := range []Layout{Curator, Kazoo} {
 		eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 			ctx, dir := testContext(t), uniquePath(t)
-			l := must(NewMutex(c, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
+			l := must.Get(NewMutex(c, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
 			err := l.Release(ctx)
 			if err != nil && !errors.Is(err, ErrLost) {
 				t.Fatal(err)
 			}
 			watcher := client(t)
 			awaitNoChildren(t, watcher, dir) // there is no old node for which others would wait
-			other := must(NewMutex(watcher, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
+			other := must.Get(NewMutex(watcher, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
 			if other.Token() <= l.Token() {
 				t.Errorf("token %d after %d", other.Token(), l.Token())
 			}
@@ -204,18 +206,18 @@ func TestMutexLostWithSession(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	f := newFaults(-1, requestLost)
-	l := must(NewMutex(faultyClient(t, f), dir, LockOptions{}).Lock(ctx))(t)
+	l := must.Get(NewMutex(faultyClient(t, f), dir, LockOptions{}).Lock(ctx))(t)
 	f.disconnect() // a lost connection does not end the lease
 	c := client(t)
 	if _, err := NewMutex(c, dir, LockOptions{}).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Fatal(err)
 	}
-	ok(t, l.node.c.sync(ctx, "/"))
+	require.NoError(t, l.node.c.sync(ctx, "/"))
 	if l.Context().Err() != nil {
 		t.Fatal("lost with the connection")
 	}
 	f.expire(t)
-	next := must(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t)
+	next := must.Get(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t)
 	receive(t, l.Context().Done(), "the lease to be lost")
 	if err := context.Cause(l.Context()); !errors.Is(err, ErrLost) {
 		t.Error(err)
@@ -224,7 +226,7 @@ func TestMutexLostWithSession(t *testing.T) {
 		t.Errorf("release of a lost lease: %v", err)
 	}
 	var fence Fence
-	ok(t, fence.Admit(next.Token()))
+	require.NoError(t, fence.Admit(next.Token()))
 	if err := fence.Admit(l.Token()); !errors.Is(err, ErrFenced) {
 		t.Errorf("the old holder is let in: %v", err)
 	}
@@ -244,10 +246,10 @@ func TestMutexLostWhenCutOff(t *testing.T) {
 	ctx, dir := testContext(t), uniquePath(t)
 	network := newPartition()
 	c := clientWith(t, Options{Dial: network.dial, SessionTimeout: limit / 5})
-	l := must(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t)
+	l := must.Get(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t)
 	watcher := client(t)
 	w, err := watcher.watchNode(ctx, l.Path())
-	ok(t, err)
+	require.NoError(t, err)
 	network.start()
 	receive(t, l.Context().Done(), "the lease to be given up")
 	select {
@@ -257,13 +259,13 @@ func TestMutexLostWhenCutOff(t *testing.T) {
 	}
 	network.heal() // the session continues, and the client deletes the node
 	receive(t, w.triggered, "the node to go")
-	ok(t, must(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t).Release(ctx))
+	require.NoError(t, must.Get(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t).Release(ctx))
 }
 
 func TestMutexWaiterSurvivesItsSession(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
-	holder := must(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
+	holder := must.Get(NewMutex(client(t), dir, LockOptions{}).Lock(ctx))(t)
 	f := newFaults(-1, requestLost)
 	c, watcher := faultyClient(t, f), client(t)
 	got := make(chan *Lease, 1)
@@ -277,7 +279,7 @@ func TestMutexWaiterSurvivesItsSession(t *testing.T) {
 	awaitChildren(t, watcher, dir, "a new node of the waiter", func(names []string) bool {
 		return len(names) == 2 && fmt.Sprint(names) != fmt.Sprint(before)
 	})
-	ok(t, holder.Release(ctx))
+	require.NoError(t, holder.Release(ctx))
 	receive(t, got, "the waiter to hold the lock")
 }
 
@@ -308,7 +310,7 @@ func TestIdentity(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	o := Options{Scheme: "digest", Auth: []byte("me:secret"), ACL: zk.DigestACL(zk.PermAll, "me", "secret")}
-	l := must(NewMutex(clientWith(t, o), dir, LockOptions{}).Lock(ctx))(t)
+	l := must.Get(NewMutex(clientWith(t, o), dir, LockOptions{}).Lock(ctx))(t)
 	again := clientWith(t, o)
 	if _, err := NewMutex(again, dir, LockOptions{}).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Errorf("the same identity: %v", err)
@@ -316,8 +318,8 @@ func TestIdentity(t *testing.T) {
 	if _, err := NewMutex(client(t), dir, LockOptions{}).TryLock(ctx); !errors.Is(err, zk.ErrNoAuth) {
 		t.Errorf("another identity: %v", err)
 	}
-	ok(t, l.Release(ctx))
-	ok(t, must(NewMutex(again, dir, LockOptions{}).TryLock(ctx))(t).Release(ctx))
+	require.NoError(t, l.Release(ctx))
+	require.NoError(t, must.Get(NewMutex(again, dir, LockOptions{}).TryLock(ctx))(t).Release(ctx))
 }
 
 // TestMutexSessionSurvives loses the response to the creation of the lock's node. The client gives
@@ -325,14 +327,14 @@ func TestIdentity(t *testing.T) {
 func TestMutexSessionSurvives(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
-	ok(t, client(t).ensure(ctx, dir))
+	require.NoError(t, client(t).ensure(ctx, dir))
 	c := faultyClient(t, newFaults(0, responseLost))
 	c.addHook(func(e zk.Event) {
 		if e.State == zk.StateDisconnected {
 			c.loseSession() // hooks run with c.mu held
 		}
 	})
-	lease := must(NewMutex(c, dir, LockOptions{}).TryLock(ctx))(t)
-	ok(t, lease.Release(ctx))
+	lease := must.Get(NewMutex(c, dir, LockOptions{}).TryLock(ctx))(t)
+	require.NoError(t, lease.Release(ctx))
 	awaitNoChildren(t, c, dir)
 }

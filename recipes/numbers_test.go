@@ -8,7 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 )
 
 func TestCounter(t *testing.T) {
@@ -29,17 +32,17 @@ func TestCounter(t *testing.T) {
 		}
 		all.Wait()
 		n := NewCounter(client(t), p, layout)
-		if v := must(n.Value(ctx))(t); v != adders*times*3 {
+		if v := must.Get(n.Value(ctx))(t); v != adders*times*3 {
 			t.Errorf("counted to %d", v)
 		}
-		if swapped := must(n.CompareAndSet(ctx, 1, 2))(t); swapped {
+		if swapped := must.Get(n.CompareAndSet(ctx, 1, 2))(t); swapped {
 			t.Error("swapped another value")
 		}
-		if swapped := must(n.CompareAndSet(ctx, adders*times*3, -5))(t); !swapped {
+		if swapped := must.Get(n.CompareAndSet(ctx, adders*times*3, -5))(t); !swapped {
 			t.Error("not swapped")
 		}
-		ok(t, n.Set(ctx, -7))
-		if v := must(n.Add(ctx, 1))(t); v != -6 {
+		require.NoError(t, n.Set(ctx, -7))
+		if v := must.Get(n.Add(ctx, 1))(t); v != -6 {
 			t.Errorf("-7+1 = %d", v)
 		}
 	}
@@ -62,7 +65,7 @@ func TestCounterEachStep(t *testing.T) {
 				want = v
 			}
 		}
-		got := must(NewCounter(client(t), p, Curator).Value(ctx))(t)
+		got := must.Get(NewCounter(client(t), p, Curator).Value(ctx))(t)
 		if (unknown == 0 && got != 2) || got < want || got > 2 {
 			t.Errorf("counted to %d, %d unknown", got, unknown)
 		}
@@ -75,7 +78,7 @@ func TestSequenceEachStep(t *testing.T) {
 		ctx, dir := testContext(t), uniquePath(t)
 		s, last := NewSequence(c, dir), int64(-1)
 		for range 3 {
-			n := must(s.Next(ctx))(t)
+			n := must.Get(s.Next(ctx))(t)
 			if n <= last {
 				t.Errorf("%d after %d", n, last)
 			}
@@ -92,7 +95,7 @@ func TestSegmentIDsEachStep(t *testing.T) {
 		seen := map[int64]bool{}
 		for range 12 {
 			for _, s := range []*SegmentIDs{a, b} {
-				n := must(s.Next(ctx))(t)
+				n := must.Get(s.Next(ctx))(t)
 				if seen[n] || n < 1 {
 					t.Errorf("%d twice, or not from 1", n)
 				}
@@ -108,11 +111,11 @@ func TestSegmentIDsWithoutServer(t *testing.T) {
 	t.Parallel()
 	ctx, g := testContext(t), newPartition()
 	s := NewSegmentIDs(clientWith(t, Options{Dial: g.dial}), uniquePath(t), 100)
-	must(s.Next(ctx))(t)
+	must.Get(s.Next(ctx))(t)
 	g.start()
 	defer g.heal()
 	for range 99 {
-		must(s.Next(ctx))(t)
+		must.Get(s.Next(ctx))(t)
 	}
 }
 
@@ -143,7 +146,7 @@ func TestSnowflake(t *testing.T) {
 	a, b := NewSnowflake(faultyClient(t, f), dir, o), NewSnowflake(client(t), dir, o)
 	var ids []int64
 	for range 3 {
-		ids = append(ids, must(a.Next(ctx))(t), must(b.Next(ctx))(t))
+		ids = append(ids, must.Get(a.Next(ctx))(t), must.Get(b.Next(ctx))(t))
 	}
 	if Worker(ids[0]) == Worker(ids[1]) {
 		t.Error("two workers of one number")
@@ -156,25 +159,25 @@ func TestSnowflake(t *testing.T) {
 		t.Errorf("the clock went backwards: %v", err)
 	}
 	k.move(2 * time.Millisecond)
-	ids = append(ids, must(a.Next(ctx))(t))
+	ids = append(ids, must.Get(a.Next(ctx))(t))
 	// The reserved time of a's worker number is not over, so the number must not be leased again,
 	// not even by a itself.
 	lease := a.lease
 	f.expire(t)
 	receive(t, lease.Context().Done(), "the lease to be lost")
-	again := must(a.Next(ctx))(t)
+	again := must.Get(a.Next(ctx))(t)
 	if Worker(again) == Worker(ids[0]) {
 		t.Error("a number is leased again while its time is reserved")
 	}
 	ids = append(ids, again)
 	k.move(2 * reservationTime)
 	c := NewSnowflake(client(t), dir, o)
-	first := must(c.Next(ctx))(t)
+	first := must.Get(c.Next(ctx))(t)
 	if Worker(first) != Worker(ids[0]) {
 		t.Errorf("worker %d is not leased again when its time is over: %d", Worker(ids[0]), Worker(first))
 	}
-	ids = append(ids, first, must(a.Next(ctx))(t))
-	ok(t, c.Close(ctx))
+	ids = append(ids, first, must.Get(a.Next(ctx))(t))
+	require.NoError(t, c.Close(ctx))
 	slices.Sort(ids)
 	if len(slices.Compact(ids)) != 10 {
 		t.Errorf("an id was handed out twice: %v", ids)
@@ -187,7 +190,7 @@ func TestSnowflakeMany(t *testing.T) {
 	s := NewSnowflake(client(t), uniquePath(t), SnowflakeOptions{})
 	last := int64(0)
 	for range 3 << sequenceBits {
-		id := must(s.Next(ctx))(t)
+		id := must.Get(s.Next(ctx))(t)
 		if id <= last {
 			t.Fatalf("%d after %d", id, last)
 		}
@@ -203,7 +206,7 @@ func TestSnowflakeEachStep(t *testing.T) {
 		seen := map[int64]bool{}
 		for range 5 {
 			for _, s := range []*Snowflake{a, b} {
-				id := must(s.Next(ctx))(t)
+				id := must.Get(s.Next(ctx))(t)
 				if seen[id] {
 					t.Errorf("%d twice", id)
 				}
@@ -230,13 +233,13 @@ func TestCounterLayouts(t *testing.T) {
 func TestCounterKeepsFourBytes(t *testing.T) {
 	t.Parallel()
 	ctx, p, c := testContext(t), uniquePath(t), client(t)
-	must(c.create(ctx, p, []byte{0, 0, 0, 5}, 0))(t)
+	must.Get(c.create(ctx, p, []byte{0, 0, 0, 5}, 0))(t)
 	n := NewCounter(c, p, Curator)
-	must(n.Add(ctx, -7))(t)
+	must.Get(n.Add(ctx, -7))(t)
 	if err := n.Set(ctx, 1<<31); err == nil {
 		t.Error("Set accepts a number that does not fit")
 	}
-	if got := must(c.get(ctx, p))(t).data; string(got) != "\xff\xff\xff\xfe" {
+	if got := must.Get(c.get(ctx, p))(t).data; string(got) != "\xff\xff\xff\xfe" {
 		t.Errorf("the node contains %x", got)
 	}
 }

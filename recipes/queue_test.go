@@ -11,8 +11,10 @@ import (
 	"weak"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 )
 
@@ -35,20 +37,20 @@ func TestQueue(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 3 {
-			ok(t, q.Put(ctx, []byte{byte(i)}))
+			require.NoError(t, q.Put(ctx, []byte{byte(i)}))
 		}
-		first, second := must(q.Take(ctx))(t), must(other.Take(ctx))(t)
+		first, second := must.Get(q.Take(ctx))(t), must.Get(other.Take(ctx))(t)
 		if first.Data[0] != 0 || second.Data[0] != 1 {
 			t.Errorf("took %d and %d", first.Data, second.Data)
 		}
-		ok(t, second.Return(ctx))
-		again := must(other.Take(ctx))(t)
+		require.NoError(t, second.Return(ctx))
+		again := must.Get(other.Take(ctx))(t)
 		if again.Data[0] != 1 {
 			t.Errorf("took %d after it was given back", again.Data)
 		}
-		ok(t, again.Ack(ctx))
-		third := must(other.Take(ctx))(t)
-		ok(t, third.Ack(ctx))
+		require.NoError(t, again.Ack(ctx))
+		third := must.Get(other.Take(ctx))(t)
+		require.NoError(t, third.Ack(ctx))
 		if n, err := q.Len(ctx); err != nil || n != 1 {
 			t.Errorf("%d items are left, %v", n, err)
 		}
@@ -68,7 +70,7 @@ func TestQueue(t *testing.T) {
 		if retaken.Data[0] != 0 {
 			t.Errorf("taken again: %d", retaken.Data)
 		}
-		ok(t, retaken.Ack(ctx))
+		require.NoError(t, retaken.Ack(ctx))
 		awaitNoChildren(t, client(t), q.entries)
 	})
 }
@@ -100,7 +102,7 @@ func TestQueueNoHerd(t *testing.T) {
 			}
 		})
 	}
-	ok(t, q.Put(ctx, []byte("x")))
+	require.NoError(t, q.Put(ctx, []byte("x")))
 	receive(t, got, "the item")
 	awaitChildCount(t, watcher, q.consumers.Path(), 5)
 	mu.Lock()
@@ -121,9 +123,9 @@ func TestQueueEachStep(t *testing.T) {
 			ctx, dir := testContext(t), uniquePath(t)
 			o := QueueOptions{Layout: layout}
 			q := NewQueue(c, dir, o)
-			ok(t, q.Put(ctx, []byte("a")))
-			ok(t, q.Put(ctx, []byte("b")))
-			item := must(q.Take(ctx))(t)
+			require.NoError(t, q.Put(ctx, []byte("a")))
+			require.NoError(t, q.Put(ctx, []byte("b")))
+			item := must.Get(q.Take(ctx))(t)
 			err := item.Ack(ctx)
 			if err != nil && !errors.Is(err, ErrLost) {
 				t.Fatal(err)
@@ -135,13 +137,13 @@ func TestQueueEachStep(t *testing.T) {
 			}
 			for {
 				n, err := checker.Len(ctx)
-				ok(t, err)
+				require.NoError(t, err)
 				if n == 0 {
 					break
 				}
-				left := must(checker.Take(ctx))(t)
+				left := must.Get(checker.Take(ctx))(t)
 				seen[string(left.Data)] = true
-				ok(t, left.Ack(ctx))
+				require.NoError(t, left.Ack(ctx))
 			}
 			if !seen["a"] || !seen["b"] {
 				t.Errorf("taken %v", seen)
@@ -160,14 +162,14 @@ func TestPriorityQueue(t *testing.T) {
 			priorities, want = []int32{5, -3, 1 << 30, -7}, []string{"-7-3", "-3-1", "5-0", "1073741824-2"}
 		}
 		for i, p := range priorities {
-			ok(t, q.Put(ctx, fmt.Appendf(nil, "%d-%d", p, i), p))
+			require.NoError(t, q.Put(ctx, fmt.Appendf(nil, "%d-%d", p, i), p))
 		}
 		for _, w := range want {
-			item := must(q.Take(ctx))(t)
+			item := must.Get(q.Take(ctx))(t)
 			if string(item.Data) != w {
 				t.Errorf("took %s, expected %s", item.Data, w)
 			}
-			ok(t, item.Ack(ctx))
+			require.NoError(t, item.Ack(ctx))
 		}
 		if err := q.Put(ctx, nil, 1000); (err == nil) != (o.Layout == Curator) {
 			t.Errorf("priority 1000: %v", err)
@@ -179,22 +181,22 @@ func TestDelayQueue(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	q := NewDelayQueue(client(t), uniquePath(t), "")
-	ok(t, q.Put(ctx, []byte("never"), time.Now().Add(time.Hour)))
+	require.NoError(t, q.Put(ctx, []byte("never"), time.Now().Add(time.Hour)))
 	if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Errorf("taken before it was due: %v", err)
 	}
 	start := time.Now()
-	ok(t, q.Put(ctx, []byte("later"), start.Add(700*time.Millisecond)))
-	ok(t, q.Put(ctx, []byte("sooner"), start.Add(300*time.Millisecond)))
+	require.NoError(t, q.Put(ctx, []byte("later"), start.Add(700*time.Millisecond)))
+	require.NoError(t, q.Put(ctx, []byte("sooner"), start.Add(300*time.Millisecond)))
 	for i, want := range []string{"sooner", "later"} {
-		item := must(q.Take(ctx))(t)
+		item := must.Get(q.Take(ctx))(t)
 		if string(item.Data) != want {
 			t.Errorf("took %s, expected %s", item.Data, want)
 		}
 		if due := []time.Duration{300, 700}[i] * time.Millisecond; time.Since(start) < due-time.Millisecond {
 			t.Errorf("%s was taken after %v", want, time.Since(start))
 		}
-		ok(t, item.Ack(ctx))
+		require.NoError(t, item.Ack(ctx))
 	}
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
@@ -228,15 +230,15 @@ func TestQueueKeepsOtherLocks(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	q, other := NewQueue(client(t), dir, QueueOptions{}), NewQueue(client(t), dir, QueueOptions{})
-	ok(t, q.Put(ctx, []byte("a")))
-	first := must(q.Take(ctx))(t)
-	ok(t, q.c.remove(ctx, q.locks+"/"+first.Name())) // the request whose response is lost
-	second := must(other.Take(ctx))(t)
-	ok(t, first.Return(ctx))
+	require.NoError(t, q.Put(ctx, []byte("a")))
+	first := must.Get(q.Take(ctx))(t)
+	require.NoError(t, q.c.remove(ctx, q.locks+"/"+first.Name())) // the request whose response is lost
+	second := must.Get(other.Take(ctx))(t)
+	require.NoError(t, first.Return(ctx))
 	if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
 		t.Fatalf("TryTake while another client has the item: %v", err)
 	}
-	ok(t, second.Ack(ctx))
+	require.NoError(t, second.Ack(ctx))
 }
 
 // TestQueueFreesItems checks that the session does not keep an acknowledged item in memory.
@@ -244,9 +246,9 @@ func TestQueueFreesItems(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	q := NewQueue(client(t), uniquePath(t), QueueOptions{})
-	ok(t, q.Put(ctx, []byte("a")))
-	item := must(q.Take(ctx))(t)
-	ok(t, item.Ack(ctx))
+	require.NoError(t, q.Put(ctx, []byte("a")))
+	item := must.Get(q.Take(ctx))(t)
+	require.NoError(t, item.Ack(ctx))
 	pointer := weak.Make(item)
 	wait.Until(t, "the garbage collection of the item", func() bool {
 		runtime.GC()
@@ -260,17 +262,17 @@ func TestLateAck(t *testing.T) {
 	for _, returned := range []bool{true, false} {
 		ctx, dir, c := testContext(t), uniquePath(t), client(t)
 		q, other := NewQueue(c, dir, QueueOptions{}), NewQueue(client(t), dir, QueueOptions{})
-		ok(t, q.Put(ctx, []byte("a")))
-		first := must(q.Take(ctx))(t)
+		require.NoError(t, q.Put(ctx, []byte("a")))
+		first := must.Get(q.Take(ctx))(t)
 		if returned {
-			ok(t, first.Return(ctx))
+			require.NoError(t, first.Return(ctx))
 		} else { // the client gives up a session that survives
 			c.mu.Lock()
 			c.loseSession()
 			c.onConnected()
 			c.mu.Unlock()
 		}
-		second := must(other.Take(ctx))(t)
+		second := must.Get(other.Take(ctx))(t)
 		if err := first.Ack(ctx); !errors.Is(err, ErrLost) {
 			t.Errorf("returned %t: late Ack: %v", returned, err)
 		}

@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 )
 
 func TestRegistry(t *testing.T) {
@@ -24,13 +27,13 @@ func TestRegistry(t *testing.T) {
 			f, g := newFaults(-1, requestLost), newPartition()
 			lists := make(chan []Instance, 100)
 			consumer := NewRegistry(clientWith(t, Options{Dial: g.dial}), base, layout)
-			s := must(consumer.Discover(ctx, "org.example.Greeter", func(l []Instance) { lists <- l }))(t)
+			s := must.Get(consumer.Discover(ctx, "org.example.Greeter", func(l []Instance) { lists <- l }))(t)
 			if _, _, err := s.Pick(&RoundRobin{}, ""); !errors.Is(err, ErrNoInstance) {
 				t.Error(err)
 			}
 			provider := NewRegistry(faultyClient(t, f), base, layout)
 			i := Instance{Service: "org.example.Greeter", Address: "10.1.2.3", Port: 8080, Weight: 50}
-			r := must(provider.Register(ctx, i, Health{}))(t)
+			r := must.Get(provider.Register(ctx, i, Health{}))(t)
 			l := receive(t, lists, "the instance")
 			if len(l) != 1 || l[0].HostPort() != "10.1.2.3:8080" || l[0].ID != r.Instance().ID {
 				t.Fatalf("%+v", l)
@@ -45,10 +48,10 @@ func TestRegistry(t *testing.T) {
 				done()
 			}
 			g.heal()
-			ok(t, r.Unregister(ctx))
+			require.NoError(t, r.Unregister(ctx))
 			for len(receive(t, lists, "the instance to be gone")) != 0 {
 			}
-			if names := must(consumer.Services(ctx))(t); !slices.Equal(names, []string{"org.example.Greeter"}) {
+			if names := must.Get(consumer.Services(ctx))(t); !slices.Equal(names, []string{"org.example.Greeter"}) {
 				t.Errorf("%q", names)
 			}
 			s.Close()
@@ -61,14 +64,14 @@ func TestRegistryEachStep(t *testing.T) {
 	eachStep(t, level.Short(), func(t *testing.T, c *Client, _ *faults) {
 		ctx, base := testContext(t), uniquePath(t)
 		r := NewRegistry(c, base, CuratorServices)
-		g := must(r.Register(ctx, Instance{Service: "s", ID: "i", Port: 7}, Health{}))(t)
-		s := must(r.Discover(ctx, "s"))(t)
+		g := must.Get(r.Register(ctx, Instance{Service: "s", ID: "i", Port: 7}, Health{}))(t)
+		s := must.Get(r.Discover(ctx, "s"))(t)
 		watcher := client(t)
 		awaitChildCount(t, watcher, base+"/s", 1)
 		if l := s.Instances(); len(l) > 1 || (len(l) == 1 && l[0].Port != 7) {
 			t.Errorf("%+v", l)
 		}
-		ok(t, g.Unregister(ctx))
+		require.NoError(t, g.Unregister(ctx))
 		awaitNoChildren(t, watcher, base+"/s")
 	})
 }
@@ -79,7 +82,7 @@ func TestRegistryHealth(t *testing.T) {
 	var unhealthy atomic.Bool
 	unhealthy.Store(true)
 	c := client(t)
-	r := must(NewRegistry(c, base, CuratorServices).Register(ctx, Instance{Service: "s", ID: "i"}, Health{
+	r := must.Get(NewRegistry(c, base, CuratorServices).Register(ctx, Instance{Service: "s", ID: "i"}, Health{
 		Interval: 10 * time.Millisecond,
 		Check: func(context.Context) error {
 			if unhealthy.Load() {
@@ -88,14 +91,14 @@ func TestRegistryHealth(t *testing.T) {
 			return nil
 		},
 	}))(t)
-	if stat := must(c.exists(ctx, base+"/s/i"))(t); stat != nil {
+	if stat := must.Get(c.exists(ctx, base+"/s/i"))(t); stat != nil {
 		t.Error("an unhealthy instance is listed")
 	}
 	unhealthy.Store(false)
 	awaitChildCount(t, c, base+"/s", 1)
 	unhealthy.Store(true)
 	awaitNoChildren(t, c, base+"/s")
-	ok(t, r.Unregister(ctx))
+	require.NoError(t, r.Unregister(ctx))
 }
 
 func TestCuratorInstance(t *testing.T) {
@@ -219,7 +222,7 @@ func TestUnregisterWithEndedContext(t *testing.T) {
 			return nil
 		},
 	}
-	g := must(NewRegistry(c, dir, CuratorServices).Register(ctx, Instance{Service: "web"}, h))(t)
+	g := must.Get(NewRegistry(c, dir, CuratorServices).Register(ctx, Instance{Service: "web"}, h))(t)
 	awaitChildCount(t, c, dir+"/web", 1)
 	receive(t, checking, "the second health check")
 	cancel()

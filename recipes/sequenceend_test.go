@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/peers"
 	"zebu/proto"
 )
@@ -38,12 +40,12 @@ func startAged(t *testing.T, nodes ...agedNode) func(Options) *Client {
 	b = proto.AppendStr(binary.BigEndian.AppendUint64(b, uint64(adler32.Checksum(b))), "/")
 	dir := t.TempDir()
 	files := filepath.Join(dir, "data", "version-2")
-	ok(t, os.MkdirAll(files, 0o700))
-	ok(t, os.WriteFile(filepath.Join(files, "snapshot.10"), b, 0o600))
-	s := must(peers.Start(t.Context(), maker, peers.Config{Dir: dir}))(t)
+	require.NoError(t, os.MkdirAll(files, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(files, "snapshot.10"), b, 0o600))
+	s := must.Get(peers.Start(t.Context(), maker, peers.Config{Dir: dir}))(t)
 	t.Cleanup(s.Kill)
 	return func(o Options) *Client {
-		c := must(Connect(slices.Repeat([]string{s.Addr}, 20), o))(t)
+		c := must.Get(Connect(slices.Repeat([]string{s.Addr}, 20), o))(t)
 		t.Cleanup(c.Close)
 		return c
 	}
@@ -73,14 +75,14 @@ func TestLocksAtTheEndOfTheNumbers(t *testing.T) {
 		"/election":        election.Campaign,
 		"/semaphore/locks": NewSemaphore(c, "/semaphore", 1, LockOptions{}).Acquire,
 	} {
-		lease := must(acquire(ctx))(t)
+		lease := must.Get(acquire(ctx))(t)
 		_, err := acquire(ctx)
 		wantSequenceEnd(t, dir+" with a holder", err)
-		ok(t, lease.Release(ctx))
+		require.NoError(t, lease.Release(ctx))
 		_, err = acquire(ctx)
 		wantSequenceEnd(t, dir, err)
-		ok(t, c.Conn().Delete(dir, -1)) // the way out; the failed calls have left no node
-		must(acquire(ctx))(t)
+		require.NoError(t, c.Conn().Delete(dir, -1)) // the way out; the failed calls have left no node
+		must.Get(acquire(ctx))(t)
 	}
 }
 
@@ -89,15 +91,15 @@ func TestNodesOfOtherLibrariesPastTheEnd(t *testing.T) {
 	t.Parallel()
 	c, ctx, dir := client(t), testContext(t), uniquePath(t)
 	e := NewElection(c, dir, ElectionOptions{ID: "first"})
-	term := must(e.Campaign(ctx))(t)
+	term := must.Get(e.Campaign(ctx))(t)
 	for _, name := range []string{"a-latch--2147483640", "b-latch-2147483647"} {
-		must(c.create(ctx, dir+"/"+name, nil, zk.FlagEphemeral))(t)
+		must.Get(c.create(ctx, dir+"/"+name, nil, zk.FlagEphemeral))(t)
 	}
 	want := []Leader{{"first", term.Token()}}
-	if got := must(e.Candidates(ctx))(t); !slices.Equal(got, want) {
+	if got := must.Get(e.Candidates(ctx))(t); !slices.Equal(got, want) {
 		t.Errorf("the candidates are %v, want %v", got, want)
 	}
-	ok(t, term.Release(ctx))
+	require.NoError(t, term.Release(ctx))
 	wantSequenceEnd(t, "Observe", e.Observe(ctx, func(l Leader) error {
 		return errors.New("there is a leader")
 	}))
@@ -110,7 +112,7 @@ func TestQueuesAndSequenceAtTheEndOfTheNumbers(t *testing.T) {
 		agedNode{"/priority", 0, last}, agedNode{"/delay", 0, last})(Options{})
 	ctx := testContext(t)
 	ids := NewSequence(c, "/ids")
-	if got := must(ids.Next(ctx))(t); got != last {
+	if got := must.Get(ids.Next(ctx))(t); got != last {
 		t.Errorf("got the number %d, want %d", got, last)
 	}
 	plain := NewQueue(c, "/plain", QueueOptions{})
@@ -121,9 +123,9 @@ func TestQueuesAndSequenceAtTheEndOfTheNumbers(t *testing.T) {
 		priority.queue: func() error { return priority.Put(ctx, nil, 1) },
 		delay.queue:    func() error { return delay.Put(ctx, nil, time.Time{}) },
 	} {
-		ok(t, put())
+		require.NoError(t, put())
 		wantSequenceEnd(t, q.entries, put())
-		ok(t, must(q.TryTake(ctx))(t).Ack(ctx))
+		require.NoError(t, must.Get(q.TryTake(ctx))(t).Ack(ctx))
 		if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
 			t.Errorf("%s: got %v, want no further item", q.entries, err)
 		}
@@ -151,10 +153,10 @@ func TestCacheAtTheEndOfTheNumbers(t *testing.T) {
 		added <- c.Node.Path
 	})
 	defer cache.Close()
-	ok(t, cache.Ready(ctx))
+	require.NoError(t, cache.Ready(ctx))
 	network.start()
-	ok(t, (<-conns).Close())
-	must(writer.create(ctx, "/group/a", nil, zk.FlagPersistent))(t)
+	require.NoError(t, (<-conns).Close())
+	must.Get(writer.create(ctx, "/group/a", nil, zk.FlagPersistent))(t)
 	network.heal()
 	for receive(t, added, "the new child") != "/group/a" {
 	}
@@ -164,11 +166,11 @@ func TestCacheAtTheEndOfTheNumbers(t *testing.T) {
 func TestVersionMinusOne(t *testing.T) {
 	t.Parallel()
 	c, ctx := startAged(t, agedNode{"/counter", -1, 0})(Options{}), testContext(t)
-	if stat := must(c.compareAndSet(ctx, "/counter", []byte("1"), -1))(t); stat.Version != 0 {
+	if stat := must.Get(c.compareAndSet(ctx, "/counter", []byte("1"), -1))(t); stat.Version != 0 {
 		t.Errorf("got the version %d, want 0", stat.Version)
 	}
 	_, err := c.compareAndSet(ctx, "/counter", []byte("2"), -1)
-	got := string(must(c.get(ctx, "/counter"))(t).data)
+	got := string(must.Get(c.get(ctx, "/counter"))(t).data)
 	if !errors.Is(err, zk.ErrBadVersion) || got != "1" {
 		t.Errorf("the second change has led to %q and %v, want %v", got, err, zk.ErrBadVersion)
 	}

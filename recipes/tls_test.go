@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/peers"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
@@ -28,7 +30,7 @@ type tlsServer struct {
 
 func startTLSServer(t *testing.T) *tlsServer {
 	t.Helper()
-	s := &tlsServer{authority: certstest.Authority(t, "CA"), port: must(freeport.Next())(t)}
+	s := &tlsServer{authority: certstest.Authority(t, "CA"), port: must.Get(freeport.Next())(t)}
 	s.files = certstest.Dir(t, certstest.Server(t, s.authority, "localhost"), s.authority)
 	config := peers.Config{
 		Dir: t.TempDir(),
@@ -38,8 +40,8 @@ func startTLSServer(t *testing.T) *tlsServer {
 			"maxSessionTimeout=60000",
 		},
 	}
-	zebu := must(peers.BuildZebu(t.Context(), false))(t)
-	s.Server = must(peers.Start(t.Context(), zebu, config))(t)
+	zebu := must.Get(peers.BuildZebu(t.Context(), false))(t)
+	s.Server = must.Get(peers.Start(t.Context(), zebu, config))(t)
 	t.Cleanup(func() { s.Kill() })
 	return s
 }
@@ -50,7 +52,7 @@ func (s *tlsServer) connect(t *testing.T, host string, config *tls.Config) *Clie
 	config.RootCAs = x509.NewCertPool()
 	config.RootCAs.AddCert(s.authority.Cert)
 	loopback := func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }
-	c := must(Connect([]string{fmt.Sprint(host, ":", s.port)}, Options{
+	c := must.Get(Connect([]string{fmt.Sprint(host, ":", s.port)}, Options{
 		TLS:            config,
 		ACL:            zk.AuthACL(zk.PermAll),
 		SessionTimeout: time.Minute,
@@ -72,17 +74,17 @@ func TestTLS(t *testing.T) {
 			return &pair, nil
 		},
 	})
-	lease := must(NewMutex(c, "/lock", LockOptions{}).Lock(testContext(t)))(t)
+	lease := must.Get(NewMutex(c, "/lock", LockOptions{}).Lock(testContext(t)))(t)
 	if acl, _, err := c.Conn().GetACL("/lock"); err != nil || acl[0].ID != "CN=alice" {
 		t.Errorf("ACL of the lock: %v %v", acl, err)
 	}
 
 	s.Kill()
 	next := certstest.Authority(t, "Next CA")
-	ok(t, certstest.Server(t, s.authority, "localhost").Write(s.files, next))
+	require.NoError(t, certstest.Server(t, s.authority, "localhost").Write(s.files, next))
 	own.Store(certstest.Client(t, next, "alice"))
-	s.Server = must(peers.Start(t.Context(), s.Factory, s.Config))(t)
-	ok(t, lease.Release(testContext(t)))
+	s.Server = must.Get(peers.Start(t.Context(), s.Factory, s.Config))(t)
+	require.NoError(t, lease.Release(testContext(t)))
 }
 
 // TestTLSErrors checks that a call says why it has no connection when its context ends.

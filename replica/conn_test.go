@@ -4,6 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/session"
 )
@@ -21,12 +24,12 @@ func TestAnswerToHandshake(t *testing.T) {
 		c := f.handshake("a", proto.ConnectRequest{Timeout: 1, HasReadOnly: hasFlag})
 		f.commit()
 		pw := session.Password(c.Session)
-		f.equal("answer", f.connectResponse(), proto.ConnectResponse{
+		assert.Equal(f.t, proto.ConnectResponse{
 			Timeout:     2000,
 			SessionID:   c.Session,
 			Passwd:      pw[:],
 			HasReadOnly: hasFlag,
-		})
+		}, f.connectResponse(), "answer")
 	}
 }
 
@@ -35,25 +38,25 @@ func TestHandshakeDependsOnRoleAndHistory(t *testing.T) {
 	f.open("idle")
 	f.want(f.sent(), "idle: close")
 	epoch := proto.MakeZxid(3, 0)
-	f.ok(f.r.locked().start(forwarding, epoch))
+	require.NoError(f.t, f.r.locked().start(forwarding, epoch))
 	f.handshake("level", proto.ConnectRequest{Timeout: 4000, LastZxidSeen: epoch})
 	f.want(f.sent(), "level"+accepted)
 	f.handshake("ahead", proto.ConnectRequest{Timeout: 4000, LastZxidSeen: epoch + 1})
 	f.want(f.sent(), "ahead: close")
 	f.endRole(0)
-	f.ok(f.r.locked().start(readOnly, 0))
+	require.NoError(f.t, f.r.locked().start(readOnly, 0))
 	f.handshake("old epoch", proto.ConnectRequest{ReadOnly: true, LastZxidSeen: epoch})
 	f.want(f.sent(), "old epoch: close")
 }
 
 func TestReadOnlyServerRefusesWhatNeedsALeader(t *testing.T) {
 	f := idleFixture(t, withUpgrades)
-	f.ok(f.r.locked().start(readOnly, 0))
+	require.NoError(f.t, f.r.locked().start(readOnly, 0))
 	f.open("writer")
 	f.want(f.sent(), "writer: close")
 	req := proto.ConnectRequest{Timeout: 4000, ReadOnly: true, HasReadOnly: true}
 	c := f.handshake("a", req)
-	f.equal("read-only", f.connectResponse().ReadOnly, true)
+	assert.True(f.t, f.connectResponse().ReadOnly, "read-only")
 	f.submit(c, 1, proto.OpCreate, create("/n", proto.Ephemeral))
 	f.submit(c, 2, proto.OpSync, readOf("/"))
 	f.submit(c, 3, proto.OpExists, readOf("/"))
@@ -65,10 +68,10 @@ func TestReadOnlyServerRefusesWhatNeedsALeader(t *testing.T) {
 	f.want(f.sent(), "global: close")
 
 	f = idleFixture(t, nil)
-	f.ok(f.r.locked().start(readOnly, 0))
+	require.NoError(f.t, f.r.locked().start(readOnly, 0))
 	f.handshake("new", req)
 	f.want(f.sent(), "new: reply 0 NOTREADONLY 0x0", "new: close")
-	f.equal("connections", len(slices.Collect(f.r.Conns)), 0)
+	assert.Empty(f.t, slices.Collect(f.r.Conns), "connections")
 }
 
 // After a restart with an earlier wall clock, the next ids may belong to sessions that still exist.
@@ -78,14 +81,14 @@ func TestNewSessionGetsAnUnusedID(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		f := idleFixture(t, nil)
 		for _, txn := range before.log.txns {
-			f.ok(f.r.replay(txn))
+			require.NoError(f.t, f.r.replay(txn))
 		}
 		if leads {
-			f.ok(f.r.Lead())
+			require.NoError(f.t, f.r.Lead())
 		} else {
-			f.ok(f.r.locked().start(forwarding, 0))
+			require.NoError(f.t, f.r.locked().start(forwarding, 0))
 		}
-		f.equal("session", f.open("c").Session, used[1]+1)
+		assert.Equal(f.t, used[1]+1, f.open("c").Session, "session")
 	}
 }
 
@@ -94,7 +97,7 @@ func TestSessionIDsContinueInTheNextRole(t *testing.T) {
 	first := f.open("a").Session
 	f.endRole(0)
 	f.leadAgain()
-	f.equal("session", f.open("b").Session, first+1)
+	assert.Equal(f.t, first+1, f.open("b").Session, "session")
 }
 
 func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
@@ -107,7 +110,7 @@ func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
 	f.r.Disconnect((*Conn)(waiting[0].Conn))
 	created := proto.ForwardedRequest{Session: 9, Op: proto.OpCreateSession}
 	created.Body = proto.AppendInt32(nil, 4000)
-	f.ok(f.r.planForwarded(-1, &created, nil))
+	require.NoError(f.t, f.r.planForwarded(-1, &created, nil))
 	for i, want := range [][]string{nil, {"a" + refused, "a: close"}, {"a" + accepted}} {
 		f.want(f.sentDuring(func() { f.r.locked().resumeOrRefuse(waiting[i]) }), want...)
 	}
@@ -124,7 +127,7 @@ func TestResumedSessionGetsItsNewTimeoutAndOwner(t *testing.T) {
 		f.want(f.sent(), "old: close", "a"+accepted)
 		f.r.Disconnect(old)
 		f.submit(c, 1, proto.OpSetData, setDataOf("/"))
-		f.equal("outputs of a write", len(f.commit()), 1)
+		assert.Len(f.t, f.commit(), 1, "outputs of a write")
 		f.want(f.tickUntil(5900))
 		f.r.Touch(old, f.now)
 		f.want(f.commit())
@@ -139,7 +142,7 @@ func TestClosingSessionCannotBeResumed(t *testing.T) {
 	f.resume("b", c.Session)
 	f.want(f.sent(), "b"+refused, "b: close")
 	f.commit()
-	f.equal("tracked sessions", f.r.Tracker().Len(), 0)
+	assert.Equal(f.t, 0, f.r.Tracker().Len(), "tracked sessions")
 }
 
 func TestConnectionsAreListedBySlot(t *testing.T) {
@@ -147,50 +150,50 @@ func TestConnectionsAreListedBySlot(t *testing.T) {
 	a, b, c := f.connect("a"), f.connect("b"), f.connect("c")
 	f.r.Disconnect(a)
 	f.r.Disconnect(a)
-	f.equal("connections", slices.Collect(f.r.Conns), []*Conn{b, c})
+	assert.Equal(f.t, []*Conn{b, c}, slices.Collect(f.r.Conns), "connections")
 	for first := range f.r.Conns {
-		f.equal("first connection", first, b)
+		assert.Equal(f.t, b, first, "first connection")
 		break
 	}
-	f.equal("last slot", f.r.ConnOf(c.ID), c)
-	f.equal("slot after the last", f.r.ConnOf(c.ID+1), (*Conn)(nil))
+	assert.Equal(f.t, c, f.r.ConnOf(c.ID), "last slot")
+	assert.Equal(f.t, (*Conn)(nil), f.r.ConnOf(c.ID+1), "slot after the last")
 	d, e := f.connect("d"), f.connect("e")
-	f.equal("connections later", slices.Collect(f.r.Conns), []*Conn{d, b, c, e})
+	assert.Equal(f.t, []*Conn{d, b, c, e}, slices.Collect(f.r.Conns), "connections later")
 }
 
 func TestLocalSessionEndsWithoutATransaction(t *testing.T) {
 	f := leaderFixture(t, withLocalSessions)
 	c := f.open("a")
 	f.want(f.sent(), "a"+accepted)
-	f.equal("local sessions", f.r.LocalSessions(), 1)
+	assert.Equal(f.t, 1, f.r.LocalSessions(), "local sessions")
 	f.submit(c, 1, proto.OpCreate, create("/e", proto.Ephemeral))
 	f.submit(c, 2, proto.OpCreate, create("/n", 0))
 	f.submit(c, 3, proto.OpCloseSession, nil)
 	f.want(f.commit(), "a: reply 1 "+proto.ErrEphemeralOnLocalSession.String()+" 0x0",
 		"a: reply 2 OK 0x1", "a: reply 3 OK 0x1", "a: close")
-	f.equal("local sessions afterwards", f.r.LocalSessions(), 0)
-	f.equal("connections", len(slices.Collect(f.r.Conns)), 0)
+	assert.Equal(f.t, 0, f.r.LocalSessions(), "local sessions afterwards")
+	assert.Empty(f.t, slices.Collect(f.r.Conns), "connections")
 	other := f.open("b")
 	f.submit(other, 1, 999, nil)
 	f.commit()
-	f.equal("local sessions after a closed connection", f.r.LocalSessions(), 1)
+	assert.Equal(f.t, 1, f.r.LocalSessions(), "local sessions after a closed connection")
 }
 
 func TestLocalSessionExpires(t *testing.T) {
 	f := idleFixture(t, withLocalSessions)
-	f.ok(f.r.locked().start(forwarding, 0))
+	require.NoError(f.t, f.r.locked().start(forwarding, 0))
 	f.r.KeepEndings(1)
 	a, gone, alive := f.open("a"), f.open("gone"), f.open("alive")
 	f.r.Disconnect(gone)
 	f.want(f.tickUntil(4900))
 	f.r.Touch(alive, f.now)
 	f.want(f.tickUntil(8000), "a: close")
-	f.equal("expired", f.r.Counts().ExpiredSessions, int64(2))
-	f.equal("local sessions", f.r.LocalSessions(), 1)
-	f.equal("endings", f.r.TakeEndings(), []Ending{
+	assert.Equal(f.t, int64(2), f.r.Counts().ExpiredSessions, "expired")
+	assert.Equal(f.t, 1, f.r.LocalSessions(), "local sessions")
+	assert.Equal(f.t, []Ending{
 		{Session: a.Session, Expired: true, Decided: true},
 		{Session: gone.Session, Expired: true, Decided: true},
-	})
+	}, f.r.TakeEndings(), "endings")
 }
 
 func TestEphemeralNodeUpgradesLocalSession(t *testing.T) {
@@ -222,7 +225,7 @@ func TestEphemeralNodeUpgradesLocalSession(t *testing.T) {
 		f := leaderFixture(t, withUpgrades)
 		c := f.open("a")
 		f.submit(c, 1, tt.op, tt.body)
-		f.equal("number of outputs", len(f.commit()), 1)
+		assert.Len(f.t, f.commit(), 1, "number of outputs")
 		_, global := f.r.Sessions().Timeout(c.Session)
 		if local := f.r.LocalSessions() == 1; global != tt.upgrades || local == tt.upgrades {
 			t.Errorf("%v %+v: got global=%t local=%t, want global=%t",
@@ -248,9 +251,10 @@ func TestLeaderKnowsItsOwnLocalSessions(t *testing.T) {
 		f := leaderFixture(t, func(o *Options) { o.LocalSessions = tt.local })
 		req := proto.ForwardedRequest{Session: tt.session, Op: proto.OpSetData}
 		req.Body = setDataOf("/").Append(nil)
-		f.ok(f.r.planForwarded(-1, &req, nil))
+		require.NoError(f.t, f.r.planForwarded(-1, &req, nil))
 		f.commit()
-		f.equal("failed writes of "+tt.session.String(), f.r.Counts().FailedTxns, tt.failed)
+		assert.Equal(f.t, tt.failed, f.r.Counts().FailedTxns,
+			"failed writes of "+tt.session.String())
 	}
 }
 
@@ -260,7 +264,7 @@ func TestServerWithoutSessionIDsTakesNoRole(t *testing.T) {
 	roles := []func(*Replica) error{(*Replica).Lead, forward, serveReads}
 	for _, start := range roles {
 		f := idleFixture(t, func(o *Options) { o.ServerID = -1 })
-		f.equal("fails", start(f.r) != nil, true)
+		assert.True(f.t, start(f.r) != nil, "fails")
 		f.open("a")
 		f.want(f.sent(), "a: close")
 	}

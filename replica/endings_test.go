@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -17,22 +19,23 @@ func TestEndingsTellExpiryFromClosing(t *testing.T) {
 	f.pass(leader)
 	f.commitFrom(leader)
 	closed := []Ending{{Session: c[1].Session}}
-	f.equal("closed, on the learner", f.r.TakeEndings(), closed)
-	f.equal("closed, on the leader", leader.r.TakeEndings(), closed)
+	assert.Equal(f.t, closed, f.r.TakeEndings(), "closed, on the learner")
+	assert.Equal(f.t, closed, leader.r.TakeEndings(), "closed, on the leader")
 	leader.tickUntil(5000)
 	names, _ := leader.r.Tree().SomeEphemerals(c[0].Session, 1)
 	f.commitFrom(leader)
 	expired := []Ending{
 		{Session: c[0].Session, Expired: true, Timeout: 4000, Names: names, Total: 2},
 	}
-	f.equal("expired, on the learner", f.r.TakeEndings(), expired)
+	assert.Equal(f.t, expired, f.r.TakeEndings(), "expired, on the learner")
 	expired[0].Decided = true
-	f.equal("expired, on the leader", leader.r.TakeEndings(), expired)
+	assert.Equal(f.t, expired, leader.r.TakeEndings(), "expired, on the leader")
 
 	own := leader.connect("own")
 	leader.submit(own, 0, proto.OpCloseSession, nil)
 	leader.commit()
-	f.equal("closed with cxid 0", leader.r.TakeEndings(), []Ending{{Session: own.Session}})
+	assert.Equal(f.t, []Ending{{Session: own.Session}}, leader.r.TakeEndings(),
+		"closed with cxid 0")
 }
 
 func TestEndingsAreKeptOnlyOnRequest(t *testing.T) {
@@ -41,7 +44,7 @@ func TestEndingsAreKeptOnlyOnRequest(t *testing.T) {
 		f.open("a")
 		f.tickUntil(5000)
 		f.commit()
-		f.equal("expired sessions", f.r.Counts().ExpiredSessions, int64(1))
-		f.equal("endings", len(f.r.TakeEndings()), 0)
+		assert.Equal(f.t, int64(1), f.r.Counts().ExpiredSessions, "expired sessions")
+		assert.Empty(f.t, f.r.TakeEndings(), "endings")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -163,14 +165,14 @@ func TestAnswersInAnyOrder(t *testing.T) {
 		}
 	}
 	f.r.locked().stop(nil)
-	f.equal("calls that still waited", len(f.r.TakeCalls()), 0)
+	assert.Empty(f.t, f.r.TakeCalls(), "calls that still waited")
 }
 
 // TestPartitionedLeaderExpiresNoLease checks that a new leader does not expire leases too early.
 // The previous leader may have lost its connections and still have answered keepalives for a while.
 func TestPartitionedLeaderExpiresNoLease(t *testing.T) {
 	f := idleFixture(t, func(o *Options) { o.Etcd, o.SyncLimit = true, 20 }).attachKeys()
-	f.ok(f.r.Lead())
+	require.NoError(f.t, f.r.Lead())
 	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
 	f.commit()
 	f.r.locked().stop(nil)

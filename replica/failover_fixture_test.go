@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/session"
 )
@@ -21,7 +23,7 @@ func failoverFixture(t *testing.T, change func(*Options)) *fixture {
 	f := idleFixture(t, change)
 	f.r.conns.KeepClients()
 	f.r.conns.StartLeases(true)
-	f.ok(f.r.locked().start(leading, 0))
+	require.NoError(f.t, f.r.locked().start(leading, 0))
 	return f
 }
 
@@ -31,7 +33,7 @@ func failoverLearner(t *testing.T) (f, leader *fixture) {
 	f = idleFixture(t, func(o *Options) { o.ServerID = 2 })
 	f.r.conns.KeepClients()
 	f.r.conns.StartLeases(true)
-	f.ok(f.r.locked().start(forwarding, 0))
+	require.NoError(f.t, f.r.locked().start(forwarding, 0))
 	return f, leaderFixture(t, nil)
 }
 
@@ -42,10 +44,10 @@ func (f *fixture) endRole(surviving int) []string {
 	f.r.LendBuffer(nil)
 	f.r.locked().stop(nil)
 	for _, txn := range f.log.txns[:surviving] {
-		f.ok(f.r.locked().apply(txn, false))
+		require.NoError(f.t, f.r.locked().apply(txn, false))
 	}
 	f.log.txns = nil
-	f.ok(f.r.checkInvariants())
+	require.NoError(f.t, f.r.checkInvariants())
 	return f.sent()
 }
 
@@ -54,12 +56,12 @@ func (f *fixture) leadAgain() []string {
 	f.t.Helper()
 	f.r.LendBuffer(nil)
 	f.r.conns.StartLeases(f.r.conns.KeepsClients())
-	f.ok(f.r.locked().start(leading, proto.MakeZxid(f.r.Applied().Epoch()+1, 0)))
+	require.NoError(f.t, f.r.locked().start(leading, proto.MakeZxid(f.r.Applied().Epoch()+1, 0)))
 	if f.r.conns.Suspended() {
 		f.r.locked().endSuspension()
 	}
 	f.sendKept()
-	f.ok(f.r.checkInvariants())
+	require.NoError(f.t, f.r.checkInvariants())
 	return f.sent()
 }
 

@@ -1,8 +1,10 @@
 package replica
 
 import (
-	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/session"
@@ -32,7 +34,7 @@ func idleFixture(t *testing.T, change func(*Options)) *fixture {
 func standaloneFixture(t *testing.T, change func(*Options)) *fixture {
 	t.Helper()
 	f := idleFixture(t, change)
-	f.ok(f.r.Lead())
+	require.NoError(f.t, f.r.Lead())
 	return f
 }
 
@@ -40,27 +42,13 @@ func standaloneFixture(t *testing.T, change func(*Options)) *fixture {
 func leaderFixture(t *testing.T, change func(*Options)) *fixture {
 	t.Helper()
 	f := idleFixture(t, change)
-	f.ok(f.r.locked().start(leading, 0))
+	require.NoError(f.t, f.r.locked().start(leading, 0))
 	return f
 }
 
 func withAudit(o *Options)         { o.Audit = true }
 func withLocalSessions(o *Options) { o.LocalSessions = true }
 func withUpgrades(o *Options)      { o.LocalSessions, o.UpgradeLocal = true, true }
-
-func (f *fixture) ok(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
-func (f *fixture) equal(what string, got, want any) {
-	f.t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		f.t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
 
 // sentDuring returns as text what the connections are sent during a step.
 func (f *fixture) sentDuring(step func()) []string {
@@ -139,11 +127,11 @@ func (f *fixture) read(c *Conn, op proto.OpCode, body encodable) (encoded, Effec
 		f.r.Register(c, effect.Watch)
 	}
 	d := proto.NewDecoder(buf[len(earlier):])
-	f.equal("length of the frame", int(d.Int32()), len(buf)-len(earlier)-4)
+	assert.Equal(f.t, len(buf)-len(earlier)-4, int(d.Int32()), "length of the frame")
 	var hdr proto.ReplyHeader
 	hdr.Decode(&d)
-	f.equal("xid of the reply", hdr.Xid, int32(9))
-	f.equal("error in the reply", hdr.Err, effect.Err)
+	assert.Equal(f.t, int32(9), hdr.Xid, "xid of the reply")
+	assert.Equal(f.t, effect.Err, hdr.Err, "error in the reply")
 	return d.Rest(), effect
 }
 

@@ -3,6 +3,9 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -19,7 +22,7 @@ func divergedFixture(t *testing.T, strict bool, fuzzyUntil proto.Zxid) (*fixture
 	l := f.r.Loader()
 	fill(t, l, img)
 	l.SetDigest(fuzzyUntil, proto.DigestVersion, 1)
-	f.ok(l.Finish(2))
+	require.NoError(f.t, l.Finish(2))
 	return f, source.log.txns[1:]
 }
 
@@ -27,15 +30,15 @@ func TestDigestsAreComparedAfterTheFuzzyRange(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		for _, replays := range []bool{false, true} {
 			f, txns := divergedFixture(t, strict, 3)
-			f.ok(f.r.DigestError())
-			f.ok(f.r.replay(txns[0]))
-			f.equal("mismatches in the range", f.r.Counts().DigestMismatches, int64(0))
+			require.NoError(f.t, f.r.DigestError())
+			require.NoError(f.t, f.r.replay(txns[0]))
+			assert.Equal(f.t, int64(0), f.r.Counts().DigestMismatches, "mismatches in the range")
 			apply := f.r.Apply
 			if replays {
 				apply = f.r.replay
 			}
-			f.equal("failed after the range", apply(txns[1]) != nil, strict)
-			f.equal("mismatches after the range", f.r.Counts().DigestMismatches, int64(1))
+			assert.Equal(f.t, strict, apply(txns[1]) != nil, "failed after the range")
+			assert.Equal(f.t, int64(1), f.r.Counts().DigestMismatches, "mismatches after the range")
 		}
 	}
 }
@@ -61,8 +64,8 @@ func TestDigestOfSnapshotIsCheckedIfItCanBe(t *testing.T) {
 		l := f.r.Loader()
 		fill(t, l, img)
 		l.SetDigest(1, tt.version, tt.digest)
-		f.equal(tt.name+" fails", l.Finish(1) != nil, tt.fails)
-		f.equal(tt.name+" has sessions", f.r.Image().NumSessions() == 1, !tt.fails)
+		assert.Equal(f.t, tt.fails, l.Finish(1) != nil, tt.name+" fails")
+		assert.Equal(f.t, !tt.fails, f.r.Image().NumSessions() == 1, tt.name+" has sessions")
 	}
 }
 
@@ -72,23 +75,23 @@ func TestDigestsMayBeOffOnOneServer(t *testing.T) {
 		f := idleFixture(t, func(o *Options) { o.Znode.NoDigest = !offOnLeader })
 		leader.submit(leader.open("a"), 1, proto.OpCreate, create("/n", 0))
 		f.commitFrom(leader)
-		f.equal("counts", f.r.Counts(), Counts{Transactions: 2, RemoteWrites: 1})
+		assert.Equal(f.t, Counts{Transactions: 2, RemoteWrites: 1}, f.r.Counts(), "counts")
 	}
 }
 
 func TestReplacedStateBringsItsChecks(t *testing.T) {
 	other, txns := divergedFixture(t, false, 2)
-	other.ok(other.r.replay(txns[0]))
+	require.NoError(other.t, other.r.replay(txns[0]))
 	f := failoverFixture(t, nil)
 	f.connect("a")
 	f.endRole(0)
 	f.r.locked().replaceState(other.r, 0)
-	f.equal("mismatches", f.r.Counts().DigestMismatches, int64(1))
-	f.equal("has a digest error", f.r.DigestError() != nil, true)
-	f.equal("applied", f.r.Applied(), proto.Zxid(3))
-	f.equal("sessions", f.r.Sessions().Len(), 0)
-	f.equal("has /b", f.r.Tree().Lookup("/b") != nil, true)
-	f.equal("sends clients away", f.r.conns.MustClose(), true)
+	assert.Equal(f.t, int64(1), f.r.Counts().DigestMismatches, "mismatches")
+	assert.True(f.t, f.r.DigestError() != nil, "has a digest error")
+	assert.Equal(f.t, proto.Zxid(3), f.r.Applied(), "applied")
+	assert.Equal(f.t, 0, f.r.Sessions().Len(), "sessions")
+	assert.True(f.t, f.r.Tree().Lookup("/b") != nil, "has /b")
+	assert.True(f.t, f.r.conns.MustClose(), "sends clients away")
 }
 
 func TestEvery128thDigestIsRecorded(t *testing.T) {
@@ -102,7 +105,7 @@ func TestEvery128thDigestIsRecorded(t *testing.T) {
 			want = append(want, Digest{Zxid: f.r.Applied(), Digest: digest})
 		}
 	}
-	f.equal("digests", f.r.Digests(), want)
+	assert.Equal(f.t, want, f.r.Digests(), "digests")
 }
 
 func TestOrphanedEphemeralsAreDeletedAtTheStart(t *testing.T) {
@@ -116,14 +119,14 @@ func TestOrphanedEphemeralsAreDeletedAtTheStart(t *testing.T) {
 	f := idleFixture(t, nil)
 	l := f.r.Loader()
 	fill(t, l, source.r.Image())
-	f.ok(l.Finish(source.r.Applied()))
-	f.ok(f.r.Lead())
+	require.NoError(f.t, l.Finish(source.r.Applied()))
+	require.NoError(f.t, f.r.Lead())
 	for path, stays := range map[string]bool{"/alive": true, "/ttl": true, "/lost": false} {
-		f.equal(path+" exists", f.r.Tree().Lookup(path) != nil, stays)
+		assert.Equal(f.t, stays, f.r.Tree().Lookup(path) != nil, path+" exists")
 	}
-	f.equal("orphans", f.r.Counts().Orphans, int64(1))
+	assert.Equal(f.t, int64(1), f.r.Counts().Orphans, "orphans")
 	f.tickUntil(5000)
-	f.equal("expired sessions", f.r.Counts().ExpiredSessions, int64(1))
+	assert.Equal(f.t, int64(1), f.r.Counts().ExpiredSessions, "expired sessions")
 }
 
 func TestDigestOfAnotherVersionIsNotCompared(t *testing.T) {
@@ -131,6 +134,6 @@ func TestDigestOfAnotherVersionIsNotCompared(t *testing.T) {
 		f := newFixture(t)
 		txn := joined(&proto.TxnHeader{Zxid: 1, Type: proto.OpError}, number(0),
 			&proto.TxnDigest{Version: version, TreeDigest: 1})
-		f.equal("fails", f.r.Apply(txn) != nil, fails)
+		assert.Equal(f.t, fails, f.r.Apply(txn) != nil, "fails")
 	}
 }

@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -38,7 +40,7 @@ func TestKeeperFlagsDependOnTheServer(t *testing.T) {
 	agreed, taken := leaderFixture(t, extended), newFixture(t)
 	agreed.r.reader.KeeperWrites = true
 	taken.createAll(taken.connect("a"), create(proto.KeeperPath, 0))
-	taken.equal("taken without the dialect", taken.r.KeeperPathTaken(), false)
+	assert.False(taken.t, taken.r.KeeperPathTaken(), "taken without the dialect")
 	taken.r.reader.Options.Keeper = true
 	for _, tt := range []struct {
 		f    *fixture
@@ -60,10 +62,10 @@ func TestKeeperFlagsDependOnTheServer(t *testing.T) {
 		for range 2 { // the flags of a connection never change
 			body, _ := f.read(c, proto.OpGetData, readOf(proto.KeeperFlagsPath))
 			d := proto.NewDecoder(body)
-			f.equal("flags", proto.DecodeKeeperFlags([]byte(d.Str())), tt.want)
+			assert.Equal(f.t, tt.want, proto.DecodeKeeperFlags([]byte(d.Str())), "flags")
 			f.r.reader.KeeperWrites = !f.r.reader.KeeperWrites
 		}
-		f.equal("taken", f.r.KeeperPathTaken(), f == taken)
+		assert.Equal(f.t, f == taken, f.r.KeeperPathTaken(), "taken")
 	}
 }
 
@@ -124,9 +126,9 @@ func TestAnswersToKeeperReads(t *testing.T) {
 			proto.ErrMarshalling, nil,
 		},
 	})
-	f.equal("watches", f.r.Watches().Count(c.ID), 0)
+	assert.Equal(f.t, 0, f.r.Watches().Count(c.ID), "watches")
 	_, effect := f.read(c, 999, encoded{})
-	f.equal("unknown operation", effect, Effect{Err: proto.ErrUnimplemented, Close: true})
+	assert.Equal(f.t, Effect{Err: proto.ErrUnimplemented, Close: true}, effect, "unknown operation")
 }
 
 func TestKeeperMultiReadSetsWatches(t *testing.T) {
@@ -140,7 +142,7 @@ func TestKeeperMultiReadSetsWatches(t *testing.T) {
 			&proto.MultiHeader{Op: proto.OpExists, Err: proto.ErrNoNode},
 			opHeader(proto.OpExists), f.stat("/n")),
 	}})
-	f.equal("watches", f.r.Watches().Count(c.ID), 2)
+	assert.Equal(f.t, 2, f.r.Watches().Count(c.ID), "watches")
 	f.submit(c, 1, proto.OpCreate, create("/n/new", 0))
 	f.want(f.commit(), "k: event 1 /n/new", "k: event 4 /n", "k: reply 1 OK 0x9")
 }
@@ -150,13 +152,13 @@ func TestKeeperWritesNeedTheDialect(t *testing.T) {
 	path := &proto.PathRequest{Path: "/new"}
 	f.submit(k, 1, proto.OpCreateIfNotExists, create("/new", 0))
 	f.want(f.commit(), "k: reply 1 OK 0x9")
-	f.equal("reply", f.lastBody(), joined(path))
+	assert.Equal(f.t, joined(path), f.lastBody(), "reply")
 	gone := &proto.PathVersion{Path: "/gone", Version: -1}
 	f.submit(k, 2, proto.OpMulti,
 		multiOf(opHeader(proto.OpTryRemove), gone, opHeader(proto.OpCreate), create("/b", 0)))
 	f.commit()
-	f.equal("reply to a multi", f.lastBody(), multiOf(opHeader(proto.OpTryRemove),
-		opHeader(proto.OpCreate), &proto.PathRequest{Path: "/b"}))
+	assert.Equal(f.t, multiOf(opHeader(proto.OpTryRemove),
+		opHeader(proto.OpCreate), &proto.PathRequest{Path: "/b"}), f.lastBody(), "reply to a multi")
 	for _, refusal := range []proto.ErrCode{proto.OK, proto.ErrNoAuth} {
 		req := Request{Xid: 3, Op: proto.OpTryRemove, Body: joined(gone), Refuse: refusal}
 		f.r.Submit(f.connect("a"), &req)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -18,7 +20,7 @@ func withEtcd(o *Options) { o.Etcd = true }
 func (f *fixture) attachKeys() *fixture {
 	f.t.Helper()
 	store, err := mvcc.Open(new(mvcc.Memory), mvcc.Options{})
-	f.ok(err)
+	require.NoError(f.t, err)
 	f.r.AttachEtcd(store)
 	return f
 }
@@ -27,7 +29,7 @@ func (f *fixture) attachKeys() *fixture {
 func keysLeader(t *testing.T) *fixture {
 	t.Helper()
 	f := idleFixture(t, withEtcd).attachKeys()
-	f.ok(f.r.locked().start(leading, 0))
+	require.NoError(f.t, f.r.locked().start(leading, 0))
 	return f
 }
 
@@ -35,7 +37,7 @@ func keysLeader(t *testing.T) *fixture {
 func keysLearner(t *testing.T) *fixture {
 	t.Helper()
 	f := idleFixture(t, func(o *Options) { o.ServerID, o.Etcd = 2, true }).attachKeys()
-	f.ok(f.r.locked().start(forwarding, 0))
+	require.NoError(f.t, f.r.locked().start(forwarding, 0))
 	return f
 }
 
@@ -61,7 +63,7 @@ func (f *fixture) questions() (asks []proto.Ask) {
 	f.r.flushEtcd()
 	for _, p := range f.r.uplink.packets {
 		a, err := proto.DecodeAsk(p.Data)
-		f.ok(err)
+		require.NoError(f.t, err)
 		asks = append(asks, a)
 	}
 	f.r.uplink.packets = nil
@@ -72,7 +74,7 @@ func (f *fixture) questions() (asks []proto.Ask) {
 func (f *fixture) passWrites(leader *fixture, indices ...int) {
 	for _, i := range indices {
 		w, err := proto.DecodeForwardedRequest(f.r.uplink.packets[i].Data)
-		f.ok(err)
+		require.NoError(f.t, err)
 		leader.r.plan(nil, 0, w.Session, &requests.Request{Xid: w.Cxid, Op: w.Op, Body: w.Body})
 	}
 	f.r.uplink.packets = nil
@@ -81,40 +83,40 @@ func (f *fixture) passWrites(leader *fixture, indices ...int) {
 func TestCallsNeedKeysAndALeader(t *testing.T) {
 	for _, f := range []*fixture{newFixture(t), idleFixture(t, withEtcd).attachKeys()} {
 		f.wantCalls(mvcc.ErrNoLeader, f.put())
-		f.ok(f.r.ConfirmEtcd(1))
-		f.equal("applied", f.r.EtcdApplied(), proto.Zxid(0))
+		require.NoError(f.t, f.r.ConfirmEtcd(1))
+		assert.Equal(f.t, proto.Zxid(0), f.r.EtcdApplied(), "applied")
 	}
 	f := etcdFixture(t, mvcc.Options{})
 	f.wantCalls(nil, f.ask(&Call{Kind: ReadIndex}))
 	reconfig := f.ask(&Call{Kind: Reconfigure, Leaving: "2"})
 	f.commit()
 	f.wantCalls(nil, reconfig)
-	f.equal("result of a reconfiguration", reconfig.Code, proto.ErrReconfigDisabled)
+	assert.Equal(f.t, proto.ErrReconfigDisabled, reconfig.Code, "result of a reconfiguration")
 }
 
 func TestReadPointsShareQuestionsAndWaitForTheirZxid(t *testing.T) {
 	f, leader := keysLearner(t), keysLeader(t)
-	f.equal("questions without calls", len(f.questions()), 0)
+	assert.Empty(f.t, f.questions(), "questions without calls")
 	first, renew := f.ask(&Call{Kind: ReadIndex}), f.ask(&Call{Kind: Renew, Lease: 7})
 	asks := f.questions()
-	f.equal("questions", asks, []proto.Ask{
+	assert.Equal(f.t, []proto.Ask{
 		{Kind: int32(Renew), ID: 1, Value: 7}, {Kind: int32(ReadIndex), ID: 2},
-	})
+	}, asks, "questions")
 	second, third := f.ask(&Call{Kind: ReadIndex}), f.ask(&Call{Kind: ReadIndex})
 	f.r.kv.HandleAnswer(asks[0])
 	f.wantCalls(nil, renew)
-	f.equal("questions while one is open", len(f.questions()), 0)
+	assert.Empty(f.t, f.questions(), "questions while one is open")
 	f.r.kv.HandleAnswer(asks[1])
 	f.wantCalls(nil, first)
-	f.equal("next question", f.questions(), []proto.Ask{{Kind: int32(ReadIndex), ID: 3}})
+	assert.Equal(f.t, []proto.Ask{{Kind: int32(ReadIndex), ID: 3}}, f.questions(), "next question")
 	f.r.kv.HandleAnswer(proto.Ask{ID: 3, Value: 2})
 	for _, want := range [][]*Call{nil, {second, third}, nil} {
 		leader.put()
 		f.commitFrom(leader)
 		f.wantCalls(nil, want...)
 	}
-	f.equal("writes of other servers", f.r.Counts().RemoteWrites, int64(3))
-	f.equal("on the leader", leader.r.Counts().RemoteWrites, int64(0))
+	assert.Equal(f.t, int64(3), f.r.Counts().RemoteWrites, "writes of other servers")
+	assert.Equal(f.t, int64(0), leader.r.Counts().RemoteWrites, "on the leader")
 }
 
 func TestOpenReadsEndWithTheRole(t *testing.T) {
@@ -126,9 +128,9 @@ func TestOpenReadsEndWithTheRole(t *testing.T) {
 	next := f.ask(&Call{Kind: ReadIndex})
 	f.endRole(0)
 	f.wantCalls(mvcc.ErrFenced, asked, next, waiting)
-	f.ok(f.r.locked().start(forwarding, 0))
+	require.NoError(f.t, f.r.locked().start(forwarding, 0))
 	f.ask(&Call{Kind: ReadIndex})
-	f.equal("questions to the next leader", len(f.questions()), 1)
+	assert.Len(f.t, f.questions(), 1, "questions to the next leader")
 }
 
 func TestOpenLeaseCallsEndWithTheRole(t *testing.T) {
@@ -162,15 +164,15 @@ func TestOpenWritesAtTheEndOfARole(t *testing.T) {
 		}
 		found, lost, reconfig := f.put(), f.put(), f.ask(&Call{Kind: Reconfigure})
 		f.endRole(1)
-		f.equal("revision before the commit is known", f.r.Etcd().Revision(), int64(1))
+		assert.Equal(f.t, int64(1), f.r.Etcd().Revision(), "revision before the commit is known")
 		if !tt.keeps && !tt.transfers {
 			f.wantCalls(mvcc.ErrUnknown, found, lost, reconfig)
 			continue
 		}
 		f.wantCalls(tt.reconfigErr, reconfig)
-		f.ok(f.r.ConfirmEtcd(5))
+		require.NoError(f.t, f.r.ConfirmEtcd(5))
 		f.wantCalls(nil, found)
-		f.equal("revision of the write", found.Result.Revision, int64(2))
+		assert.Equal(f.t, int64(2), found.Result.Revision, "revision of the write")
 		f.leadAgain()
 		f.wantCalls(mvcc.ErrNoLeader, lost)
 		if tt.transfers { // the next role ends without one
@@ -185,21 +187,22 @@ func TestWriteIsNotRepeatedInTheSameEpoch(t *testing.T) {
 	f, leader := idleFixture(t, withEtcd).attachKeys(), keysLeader(t)
 	f.r.kv.KeepWrites()
 	epoch := proto.MakeZxid(1, 0)
-	f.ok(f.r.locked().start(forwarding, epoch))
-	f.equal("packets without open writes", len(f.r.uplink.packets), 0)
+	require.NoError(f.t, f.r.locked().start(forwarding, epoch))
+	assert.Empty(f.t, f.r.uplink.packets, "packets without open writes")
 	synced, late, lost := f.put(), f.put(), f.put()
 	f.passWrites(leader, 0, 1)
 	f.endRole(0)
-	f.ok(f.r.Apply(leader.log.txns[0]))
+	require.NoError(f.t, f.r.Apply(leader.log.txns[0]))
 	f.wantCalls(nil)
-	f.ok(f.r.locked().start(forwarding, epoch))
+	require.NoError(f.t, f.r.locked().start(forwarding, epoch))
 	f.wantCalls(nil, synced)
 	f.passWrites(leader, 0)
-	f.ok(f.r.Apply(leader.log.txns[1]))
+	require.NoError(f.t, f.r.Apply(leader.log.txns[1]))
 	f.wantCalls(nil, late)
-	f.equal("revisions", []int64{synced.Result.Revision, late.Result.Revision}, []int64{2, 3})
-	f.ok(f.r.Apply(leader.log.txns[2]))
-	f.equal("error of the lost write", lost.Err, mvcc.ErrUnknown)
+	assert.Equal(f.t, []int64{2, 3}, []int64{synced.Result.Revision, late.Result.Revision},
+		"revisions")
+	require.NoError(f.t, f.r.Apply(leader.log.txns[2]))
+	assert.Equal(f.t, mvcc.ErrUnknown, lost.Err, "error of the lost write")
 }
 
 func TestCallIsAnsweredOnlyByItsOwnTransaction(t *testing.T) {
@@ -211,7 +214,7 @@ func TestCallIsAnsweredOnlyByItsOwnTransaction(t *testing.T) {
 	leader.r.plan(nil, 0, f.r.kv.Session(), &requests.Request{Xid: 1, Op: proto.OpError})
 	f.commitFrom(leader)
 	f.wantCalls(mvcc.ErrMixedEnsemble, c)
-	f.equal("applied by the key space", f.r.EtcdApplied(), proto.Zxid(2))
+	assert.Equal(f.t, proto.Zxid(2), f.r.EtcdApplied(), "applied by the key space")
 }
 
 func TestReplayedWritesWaitUntilTheyAreConfirmed(t *testing.T) {
@@ -221,23 +224,23 @@ func TestReplayedWritesWaitUntilTheyAreConfirmed(t *testing.T) {
 	f := idleFixture(t, withEtcd)
 	f.r.EtcdSeen(1)
 	for _, txn := range leader.log.txns {
-		f.ok(f.r.replay(txn))
+		require.NoError(f.t, f.r.replay(txn))
 		clear(txn)
 	}
 	tail := []EtcdTxn{{Zxid: 2, Record: calls[1].Record}, {Zxid: 3, Record: calls[2].Record}}
-	f.equal("tail", f.r.EtcdTail(), tail)
+	assert.Equal(f.t, tail, f.r.EtcdTail(), "tail")
 	f.attachKeys()
 	f.r.EtcdHub().Create(1, &pb.WatchCreateRequest{Key: []byte("k")})
 	for i, applied := range []proto.Zxid{2, 4} {
-		f.ok(f.r.ConfirmEtcd(1))
-		f.equal("waiting", f.r.EtcdWaiting(), 1-i)
-		f.equal("applied", f.r.EtcdApplied(), applied)
-		f.equal("watch responses", len(f.r.TakeEtcdWatchResponses()), 1)
+		require.NoError(f.t, f.r.ConfirmEtcd(1))
+		assert.Equal(f.t, 1-i, f.r.EtcdWaiting(), "waiting")
+		assert.Equal(f.t, applied, f.r.EtcdApplied(), "applied")
+		assert.Len(f.t, f.r.TakeEtcdWatchResponses(), 1, "watch responses")
 	}
-	f.ok(f.r.Lead())
+	require.NoError(f.t, f.r.Lead())
 	f.put()
 	f.commit()
-	f.equal("watch responses in service", len(f.r.TakeEtcdWatchResponses()), 1)
+	assert.Len(f.t, f.r.TakeEtcdWatchResponses(), 1, "watch responses in service")
 }
 
 func TestKeySpaceMustFitTheHistory(t *testing.T) {
@@ -255,9 +258,9 @@ func TestKeySpaceMustFitTheHistory(t *testing.T) {
 		f := idleFixture(t, withEtcd)
 		f.r.EtcdSeen(seen)
 		for _, zxid := range []proto.Zxid{z(1, 1), z(1, 2), z(3, 1)} {
-			f.ok(f.r.Replay(&proto.TxnHeader{Zxid: zxid, Type: proto.OpError}, make([]byte, 4)))
+			require.NoError(f.t, f.r.Replay(&proto.TxnHeader{Zxid: zxid, Type: proto.OpError}, make([]byte, 4)))
 		}
-		f.equal("fits "+seen.String(), f.r.EtcdFits(), fits)
+		assert.Equal(f.t, fits, f.r.EtcdFits(), "fits "+seen.String())
 	}
 }
 
@@ -266,21 +269,22 @@ func TestReplacedStateDecidesAboutOpenWrites(t *testing.T) {
 		f, other := keysLeader(t), idleFixture(t, withEtcd)
 		f.r.kv.KeepWrites()
 		first, second := f.put(), f.put()
-		other.ok(other.r.replay(f.log.txns[0]))
+		require.NoError(other.t, other.r.replay(f.log.txns[0]))
 		f.endRole(2)
 		if snapshot {
 			other.attachKeys()
 		}
 		f.r.locked().replaceState(other.r, 0)
-		f.equal("waiting", f.r.EtcdWaiting(), 1)
-		f.equal("behind", f.r.EtcdBehind(), false)
+		assert.Equal(f.t, 1, f.r.EtcdWaiting(), "waiting")
+		assert.False(f.t, f.r.EtcdBehind(), "behind")
 		if snapshot {
 			f.wantCalls(mvcc.ErrUnknown, first, second)
 		}
 		f.leadAgain()
-		f.equal("revision", f.r.Etcd().Revision(), int64(2))
+		assert.Equal(f.t, int64(2), f.r.Etcd().Revision(), "revision")
 		if !snapshot {
-			f.equal("errors", []error{first.Err, second.Err}, []error{nil, mvcc.ErrNoLeader})
+			assert.Equal(f.t, []error{nil, mvcc.ErrNoLeader}, []error{first.Err, second.Err},
+				"errors")
 		}
 	}
 }
@@ -300,28 +304,29 @@ func TestLifeOfAnEtcdLease(t *testing.T) {
 	value := func(kind CallKind, id mvcc.LeaseID) int {
 		return int(f.ask(&Call{Kind: kind, Lease: id}).Value)
 	}
-	f.equal("remaining", value(Remaining, 1), 3)
-	f.equal("remaining of a revoked lease", value(Remaining, 2), -1)
-	f.equal("remaining of a refused lease", value(Remaining, 3), -1)
-	f.equal("renewal", value(Renew, 1), 5)
-	f.equal("renewal of a revoked lease", value(Renew, 2), 0)
+	assert.Equal(f.t, 3, value(Remaining, 1), "remaining")
+	assert.Equal(f.t, -1, value(Remaining, 2), "remaining of a revoked lease")
+	assert.Equal(f.t, -1, value(Remaining, 3), "remaining of a refused lease")
+	assert.Equal(f.t, 5, value(Renew, 1), "renewal")
+	assert.Equal(f.t, 0, value(Renew, 2), "renewal of a revoked lease")
 	f.tickUntil(7000)
-	f.equal("revocations before the expiry", len(f.log.txns), 0)
+	assert.Empty(f.t, f.log.txns, "revocations before the expiry")
 	f.tickUntil(7001)
 	f.done()
 	late := f.ask(&Call{Kind: Renew, Lease: 1})
 	f.wantCalls(nil)
 	f.commit()
 	f.wantCalls(nil, late)
-	f.equal("late renewal", late.Value, int64(0))
-	f.equal("counts", f.r.LeaseCounts(), LeaseCounts{Granted: 2, Revoked: 2, Renewed: 1, Expired: 1})
-	f.equal("endings", f.r.TakeEndings(), []Ending{
+	assert.Equal(f.t, int64(0), late.Value, "late renewal")
+	assert.Equal(f.t, LeaseCounts{Granted: 2, Revoked: 2, Renewed: 1, Expired: 1},
+		f.r.LeaseCounts(), "counts")
+	assert.Equal(f.t, []Ending{
 		{Lease: 1, Expired: true, Decided: true, Timeout: 5000, Names: []string{"a"}, Total: 2},
-	})
+	}, f.r.TakeEndings(), "endings")
 	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
 	f.propose(&pb.LeaseRevokeRequest{ID: 1})
 	f.commit()
-	f.equal("endings after a revocation", len(f.r.TakeEndings()), 0)
+	assert.Empty(f.t, f.r.TakeEndings(), "endings after a revocation")
 }
 
 func TestLostExpiryOfALeaseIsNotReported(t *testing.T) {
@@ -331,15 +336,15 @@ func TestLostExpiryOfALeaseIsNotReported(t *testing.T) {
 	f.commit()
 	f.r.kv.PauseLeases(true)
 	f.tickUntil(6000)
-	f.equal("revocations while paused", len(f.log.txns), 0)
+	assert.Empty(f.t, f.log.txns, "revocations while paused")
 	f.r.kv.PauseLeases(false)
 	f.tickUntil(6100)
-	f.equal("revocations", len(f.log.txns), 1)
+	assert.Len(f.t, f.log.txns, 1, "revocations")
 	f.endRole(0)
 	f.leadAgain()
 	f.propose(&pb.LeaseRevokeRequest{ID: 1})
 	f.commit()
-	f.equal("endings", len(f.r.TakeEndings()), 0)
+	assert.Empty(f.t, f.r.TakeEndings(), "endings")
 }
 
 func TestLongLeaseGetsCheckpoints(t *testing.T) {
@@ -349,13 +354,13 @@ func TestLongLeaseGetsCheckpoints(t *testing.T) {
 	f.tickUntil(1 + mvcc.CheckpointInterval)
 	f.commit()
 	lease, _ := f.r.Etcd().Lease(1)
-	f.equal("remaining seconds", lease.Remaining, int64(700))
+	assert.Equal(f.t, int64(700), lease.Remaining, "remaining seconds")
 }
 
 func TestLeaderCompactsAsConfigured(t *testing.T) {
 	for option, want := range map[Compaction]int64{{Keep: 2}: 4, {Period: 1000}: 6, {}: 0} {
 		f := idleFixture(t, func(o *Options) { o.Etcd, o.Compact = true, option }).attachKeys()
-		f.ok(f.r.Lead())
+		require.NoError(f.t, f.r.Lead())
 		for range 5 {
 			f.put()
 		}
@@ -363,7 +368,7 @@ func TestLeaderCompactsAsConfigured(t *testing.T) {
 			f.commit()
 			f.tickUntil(f.now + 1000)
 		}
-		f.equal("compacted revision", max(0, f.r.Etcd().Compacted()), want)
+		assert.Equal(f.t, want, max(0, f.r.Etcd().Compacted()), "compacted revision")
 	}
 }
 
@@ -372,32 +377,32 @@ func TestCorruptEtcdRecordStopsTheServer(t *testing.T) {
 	record := source.put().Record
 	txn := bytes.Replace(source.log.txns[0], record, bytes.Repeat([]byte{0xff}, len(record)), 1)
 	f := keysLearner(t)
-	f.equal("Apply fails", f.r.Apply(txn) != nil, true)
+	assert.True(f.t, f.r.Apply(txn) != nil, "Apply fails")
 	f = idleFixture(t, withEtcd).attachKeys()
-	f.ok(f.r.replay(txn))
-	f.equal("Lead fails", f.r.Lead() != nil, true)
+	require.NoError(f.t, f.r.replay(txn))
+	assert.True(f.t, f.r.Lead() != nil, "Lead fails")
 }
 
 // Once there are keys, servers without a key space must stay out of the ensemble.
 func TestKeySpaceIsUsedFromItsFirstWrite(t *testing.T) {
 	f := keysLeader(t)
 	f.connect("a")
-	f.equal("used at first", f.r.kv.Used(), false)
+	assert.False(f.t, f.r.kv.Used(), "used at first")
 	f.put()
 	f.open("b")
-	f.equal("used with a planned write", f.r.kv.Used(), true)
+	assert.True(f.t, f.r.kv.Used(), "used with a planned write")
 	f.commit()
 	attached, replaced, loaded := New(f.r.opt), New(f.r.opt), New(f.r.opt)
 	attached.AttachEtcd(f.r.Etcd())
 	l := loaded.Loader()
 	l.Etcd = f.r.Etcd()
 	fill(t, l, f.r.Image())
-	f.ok(l.Finish(9))
+	require.NoError(f.t, l.Finish(9))
 	replaced.locked().replaceState(loaded, 0)
-	f.equal("applied by the loaded key space", replaced.EtcdApplied(), proto.Zxid(9))
-	f.equal("used", []bool{attached.kv.Used(), replaced.kv.Used()}, []bool{true, true})
+	assert.Equal(f.t, proto.Zxid(9), replaced.EtcdApplied(), "applied by the loaded key space")
+	assert.Equal(f.t, []bool{true, true}, []bool{attached.kv.Used(), replaced.kv.Used()}, "used")
 	attached.locked().replaceState(New(f.r.opt), 0)
-	f.equal("used after a truncation", attached.kv.Used(), true)
+	assert.True(f.t, attached.kv.Used(), "used after a truncation")
 }
 
 func TestTruncationDoesNotDelayCompaction(t *testing.T) {
@@ -410,7 +415,7 @@ func TestTruncationDoesNotDelayCompaction(t *testing.T) {
 	f.commit()
 	f.r.Tick()
 	f.commit()
-	f.equal("compacted revision", f.r.Etcd().Compacted(), int64(2))
+	assert.Equal(f.t, int64(2), f.r.Etcd().Compacted(), "compacted revision")
 }
 
 func TestWatchCatchesUpWithAReceivedKeySpace(t *testing.T) {
@@ -420,7 +425,7 @@ func TestWatchCatchesUpWithAReceivedKeySpace(t *testing.T) {
 	leader.commit()
 	f.endRole(0)
 	f.r.locked().replaceState(leader.r, 0)
-	f.equal("lagging watches", f.r.EtcdHub().Lagging(), 1)
+	assert.Equal(f.t, 1, f.r.EtcdHub().Lagging(), "lagging watches")
 }
 
 func TestCheckpointOfAnotherEpochDoesNotCount(t *testing.T) {
@@ -431,12 +436,12 @@ func TestCheckpointOfAnotherEpochDoesNotCount(t *testing.T) {
 		&pb.LeaseRevokeRequest{ID: 1},
 	} {
 		record, err := mvcc.NewInternalRecord(m, 7).Encode()
-		f.ok(err)
+		require.NoError(f.t, err)
 		f.ask(&Call{Kind: Propose, Record: record})
 	}
 	f.commit()
 	f.done()
 	renewal := f.ask(&Call{Kind: Renew, Lease: 1})
 	f.wantCalls(nil, renewal)
-	f.equal("TTL", renewal.Value, int64(5))
+	assert.Equal(f.t, int64(5), renewal.Value, "TTL")
 }

@@ -3,6 +3,9 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/session"
 )
@@ -171,14 +174,16 @@ func fill(t *testing.T, l *Loader, img *Image) {
 func TestLearnerReportsEachActiveSessionOnce(t *testing.T) {
 	f, _, c := newLearner(t, "a", "b")
 	touch := func(c *Conn) proto.Touch { return proto.Touch{Session: c.Session, Timeout: 4000} }
-	f.equal("new sessions", f.r.conns.TakeActive(), proto.AppendTouches(nil, touch(c[0]), touch(c[1])))
-	f.equal("no activity", f.r.conns.TakeActive(), []byte{})
+	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[0]), touch(c[1])), f.r.conns.TakeActive(),
+		"new sessions")
+	assert.Equal(f.t, []byte{}, f.r.conns.TakeActive(), "no activity")
 	f.r.Touch(c[1], f.now)
 	f.r.Touch(c[1], f.now)
-	f.equal("activity", f.r.conns.TakeActive(), proto.AppendTouches(nil, touch(c[1])))
+	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[1])), f.r.conns.TakeActive(), "activity")
 	f.resume("again", c[0].Session)
 	f.r.locked().handleRevalidation(proto.Revalidation{Session: c[0].Session, Valid: true})
-	f.equal("resumed session", f.r.conns.TakeActive(), proto.AppendTouches(nil, touch(c[0])))
+	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[0])), f.r.conns.TakeActive(),
+		"resumed session")
 }
 
 func TestKeptClientIsReportedToTheNextLeader(t *testing.T) {
@@ -187,10 +192,10 @@ func TestKeptClientIsReportedToTheNextLeader(t *testing.T) {
 	f.pass(leader)
 	f.commitFrom(leader)
 	f.endRole(0)
-	f.ok(f.r.locked().start(forwarding, proto.MakeZxid(1, 0)))
+	require.NoError(f.t, f.r.locked().start(forwarding, proto.MakeZxid(1, 0)))
 	f.r.locked().endSuspension()
 	want := proto.AppendTouches(nil, proto.Touch{Session: c.Session, Timeout: 4000})
-	f.equal("active sessions", f.r.conns.TakeActive(), want)
+	assert.Equal(f.t, want, f.r.conns.TakeActive(), "active sessions")
 }
 
 func TestRevalidationAnswersTheOldestHandshakeOfItsSession(t *testing.T) {
@@ -216,24 +221,24 @@ func TestRevalidationAnswersTheOldestHandshakeOfItsSession(t *testing.T) {
 func TestLeaderKeepsSessionsOfLearnersAlive(t *testing.T) {
 	_, f, c := newLearner(t, "touched", "moved", "silent")
 	f.tickUntil(3000)
-	f.ok(new(leaderRole).touchSessions(f.r, proto.AppendTouches(nil, proto.Touch{Session: c[0].Session, Timeout: 4000})))
-	f.equal("moves", f.moveSession(-2, proto.Touch{Session: c[1].Session, Timeout: 4000}), true)
+	require.NoError(f.t, new(leaderRole).touchSessions(f.r, proto.AppendTouches(nil, proto.Touch{Session: c[0].Session, Timeout: 4000})))
+	assert.True(f.t, f.moveSession(-2, proto.Touch{Session: c[1].Session, Timeout: 4000}), "moves")
 	f.tickUntil(7900)
-	f.equal("expired", f.r.Counts().ExpiredSessions, int64(1))
-	f.equal("moves late", f.moveSession(-2, proto.Touch{Session: c[2].Session}), false)
-	f.equal("unknown one moves", f.moveSession(-2, proto.Touch{Session: 77}), false)
+	assert.Equal(f.t, int64(1), f.r.Counts().ExpiredSessions, "expired")
+	assert.False(f.t, f.moveSession(-2, proto.Touch{Session: c[2].Session}), "moves late")
+	assert.False(f.t, f.moveSession(-2, proto.Touch{Session: 77}), "unknown one moves")
 }
 
 func TestSessionBelongsToTheServerThatCreatedIt(t *testing.T) {
 	_, f, c := newLearner(t, "remote")
 	for _, s := range []proto.SessionID{c[0].Session, f.connect("own").Session} {
 		req := proto.ForwardedRequest{Session: s, Op: proto.OpSetData, Body: joined(setDataOf("/"))}
-		f.ok(f.r.planForwarded(-2, &req, nil))
+		require.NoError(f.t, f.r.planForwarded(-2, &req, nil))
 	}
 	f.commit()
-	f.equal("refused writes", f.r.Counts().FailedTxns, int64(2))
+	assert.Equal(f.t, int64(2), f.r.Counts().FailedTxns, "refused writes")
 	short := proto.ForwardedRequest{Session: 77, Op: proto.OpCreateSession, Body: []byte{0}}
-	f.equal("short createSession fails", f.r.planForwarded(-2, &short, nil) != nil, true)
+	assert.True(f.t, f.r.planForwarded(-2, &short, nil) != nil, "short createSession fails")
 }
 
 func TestExpiryIsNotTakenForAForwardedWrite(t *testing.T) {
@@ -267,7 +272,7 @@ func TestLearnerCannotForwardTheLeadersOwnOperations(t *testing.T) {
 	req := proto.ForwardedRequest{Session: f.connect("a").Session, Op: proto.OpDeleteContainer}
 	req.Body = joined(&proto.PathRequest{Path: "/c0"})
 	f.moveSession(-1, proto.Touch{Session: req.Session, Timeout: 4000})
-	f.ok(f.r.planForwarded(-1, &req, nil))
+	require.NoError(f.t, f.r.planForwarded(-1, &req, nil))
 	f.commit()
-	f.equal("the container exists", f.r.Tree().Lookup("/c0") != nil, true)
+	assert.True(f.t, f.r.Tree().Lookup("/c0") != nil, "the container exists")
 }

@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -21,8 +23,8 @@ func TestFirstLeaseBeginsWithTheHandshake(t *testing.T) {
 		}
 		f.advance(500)
 		f.want(f.commit(), "a"+accepted)
-		f.equal("may answer at the end", f.r.MayAnswer(c, began+answerTime), true)
-		f.equal("may answer after the end", f.r.MayAnswer(c, began+answerTime+1), false)
+		assert.True(f.t, f.r.MayAnswer(c, began+answerTime), "may answer at the end")
+		assert.False(f.t, f.r.MayAnswer(c, began+answerTime+1), "may answer after the end")
 	}
 }
 
@@ -33,45 +35,47 @@ func TestReplyWaitsForTheNextLease(t *testing.T) {
 	f.submit(a, 1, proto.OpCreate, create("/n", 0))
 	f.submit(a, 2, proto.OpExists, readOf("/n"))
 	f.want(f.commit())
-	f.equal("may overtake held output", f.r.MayAnswer(a, 1), false)
+	assert.False(f.t, f.r.MayAnswer(a, 1), "may overtake held output")
 	request, askedAt := f.requestLeases(), f.now
-	f.equal("sessions", request.Sessions, []proto.Touch{{Session: a.Session, Timeout: 4000}})
-	f.equal("server", request.Server, proto.ServerID(1))
+	assert.Equal(f.t, []proto.Touch{{Session: a.Session, Timeout: 4000}}, request.Sessions,
+		"sessions")
+	assert.Equal(f.t, proto.ServerID(1), request.Server, "server")
 	f.submit(b, 3, proto.OpExists, readOf("/n"))
 	f.want(f.commit())
 	f.advance(300)
 	f.want(f.grantLeases(proto.Renewal{ID: request.ID - 1}))
 	f.want(f.grantLeases(request), "a: reply 1 OK 0x3", "a: reply 2 OK 0x3")
-	f.equal("may answer at the end", f.r.MayAnswer(a, askedAt+answerTime), true)
-	f.equal("may answer after the end", f.r.MayAnswer(a, askedAt+answerTime+1), false)
+	assert.True(f.t, f.r.MayAnswer(a, askedAt+answerTime), "may answer at the end")
+	assert.False(f.t, f.r.MayAnswer(a, askedAt+answerTime+1), "may answer after the end")
 	f.want(f.grantLeases(f.requestLeases()), "b: reply 3 OK 0x3")
-	f.equal("next request", f.renewalDue(), -1)
+	assert.Equal(f.t, -1, f.renewalDue(), "next request")
 }
 
 func TestLeaseRequestsArePacedUnlessOutputWaits(t *testing.T) {
 	f := failoverFixture(t, nil)
 	a, b, gone := f.connect("a"), f.connect("b"), f.connect("gone")
 	f.advance(answerTime + 1)
-	f.equal("request without activity", f.renewalDue(), -1)
+	assert.Equal(f.t, -1, f.renewalDue(), "request without activity")
 	for _, c := range []*Conn{a, a, gone} {
 		f.r.Touch(c, f.now)
 	}
 	f.r.Disconnect(gone)
 	request := f.requestLeases()
-	f.equal("sessions", request.Sessions, []proto.Touch{{Session: a.Session, Timeout: 4000}})
+	assert.Equal(f.t, []proto.Touch{{Session: a.Session, Timeout: 4000}}, request.Sessions,
+		"sessions")
 	f.r.Touch(a, f.now)
-	f.equal("request while one is on its way", f.renewalDue(), -1)
+	assert.Equal(f.t, -1, f.renewalDue(), "request while one is on its way")
 	f.grantLeases(request)
-	f.equal("request for an active client", f.renewalDue(), 100)
+	assert.Equal(f.t, 100, f.renewalDue(), "request for an active client")
 	f.submit(b, 1, proto.OpExists, watchOf("/n"))
 	f.want(f.commit())
-	f.equal("request for a held reply", f.renewalDue(), 0)
+	assert.Equal(f.t, 0, f.renewalDue(), "request for a held reply")
 	next := f.requestLeases()
-	f.equal("number of sessions", len(next.Sessions), 2)
+	assert.Len(f.t, next.Sessions, 2, "number of sessions")
 	f.want(f.grantLeases(request)) // the same millisecond, but another request
 	f.want(f.grantLeases(next), "b: reply 1 NONODE 0x3")
 	f.r.Touch(a, f.now)
-	f.equal("request after the held reply", f.renewalDue(), 100)
+	assert.Equal(f.t, 100, f.renewalDue(), "request after the held reply")
 }
 
 func TestAnswerForEarlierProcessGrantsNoLease(t *testing.T) {
@@ -84,7 +88,7 @@ func TestAnswerForEarlierProcessGrantsNoLease(t *testing.T) {
 		f.submit(c, 1, proto.OpPing, nil)
 		f.commit()
 		requests = append(requests, f.requestLeases())
-		f.equal("replies", len(f.grantLeases(requests[0])), 2-len(requests))
+		assert.Equal(f.t, 2-len(requests), len(f.grantLeases(requests[0])), "replies")
 	}
 }
 
@@ -125,7 +129,7 @@ func TestActiveClientWithoutLeaseIsSentAway(t *testing.T) {
 			if at == tt.closesAt {
 				want = []string{"a: close"}
 			}
-			f.equal(tt.name, f.checkAt(at), want)
+			assert.Equal(f.t, want, f.checkAt(at), tt.name)
 		}
 	}
 }
@@ -154,7 +158,7 @@ func TestSilentClientGetsEventsWhileItsLeaseLasts(t *testing.T) {
 	w := f.connect("w")
 	f.submit(w, 1, proto.OpCreate, create("/n", 0))
 	f.want(f.commit(), "w: reply 1 OK 0x6")
-	f.equal("request for events", f.renewalDue(), -1)
+	assert.Equal(f.t, -1, f.renewalDue(), "request for events")
 	f.r.Touch(active, f.now)
 	f.want(f.checkAt(f.now), "silent: event 1 /n")
 	f.want(f.grantLeases(f.requestLeases()), "active: event 1 /n")
@@ -173,8 +177,8 @@ func TestSomeSessionsNeedNoLease(t *testing.T) {
 		f.commit()
 		f.r.Touch(c, f.now)
 		f.want(f.checkAt(10_000))
-		f.equal("may answer", f.r.MayAnswer(c, f.now), true)
-		f.equal("request", f.renewalDue(), -1)
+		assert.True(f.t, f.r.MayAnswer(c, f.now), "may answer")
+		assert.Equal(f.t, -1, f.renewalDue(), "request")
 	}
 }
 
@@ -202,7 +206,7 @@ func TestClosingNeedsNoLease(t *testing.T) {
 		f.advance(answerTime + 1)
 		f.submit(c, 1, proto.OpExists, readOf("/"))
 		f.want(f.commit())
-		f.equal(tt.name, tt.end(f, c), tt.want)
+		assert.Equal(f.t, tt.want, tt.end(f, c), tt.name)
 		f.want(f.checkAt(f.now))
 	}
 }
@@ -236,5 +240,5 @@ func TestHeldEventDoesNotDelayTheLeaseForAReply(t *testing.T) {
 	f.submit(a, 1, proto.OpPing, nil)
 	f.submit(w, 2, proto.OpCreate, create("/n", 0))
 	f.want(f.commit(), "w: reply 2 OK 0x4")
-	f.equal("next request", f.renewalDue(), 0)
+	assert.Equal(f.t, 0, f.renewalDue(), "next request")
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/election"
@@ -166,16 +167,9 @@ func (e *cluster) add(id proto.ServerID) *node {
 
 func (e *cluster) open(memory *mvcc.Memory) *mvcc.Store {
 	store, err := mvcc.Open(memory, mvcc.Options{})
-	e.must(err)
+	require.NoError(e.t, err)
 	e.stores[store] = memory
 	return store
-}
-
-func (e *cluster) must(err error) {
-	e.t.Helper()
-	if err != nil {
-		e.t.Fatal(err)
-	}
 }
 
 // settle handles inputs until there are none left.
@@ -252,13 +246,6 @@ func cutBetween(cut map[route]bool, id proto.ServerID, others ...proto.ServerID)
 	}
 }
 
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: got %v, want %v", what, got, want)
-	}
-}
-
 // post queues an input.
 func (n *node) post(input func()) {
 	e := n.cluster
@@ -303,7 +290,7 @@ func (n *node) wantAnswer(c *replica.Call, want error) {
 
 func (n *node) propose(request mvcc.Message) *replica.Call {
 	record, err := mvcc.NewRecord(request).Encode()
-	n.cluster.must(err)
+	require.NoError(n.cluster.t, err)
 	return n.call(replica.Call{Kind: replica.Propose, Record: record})
 }
 
@@ -503,9 +490,9 @@ func (n *node) sendSnapshot(to *node, z proto.Zxid) func() {
 	s := n.snapshots[0]
 	n.snapshots = n.snapshots[1:]
 	var tree bytes.Buffer
-	e.must(storage.EncodeSnapshot(&tree, s.Image))
+	require.NoError(e.t, storage.EncodeSnapshot(&tree, s.Image))
 	loader := to.NewLoader()
-	e.must(storage.DecodeSnapshot(&tree, loader))
+	require.NoError(e.t, storage.DecodeSnapshot(&tree, loader))
 	if s.Etcd {
 		memory := e.stores[n.r.Etcd()]
 		for _, b := range s.Marks {
@@ -515,7 +502,7 @@ func (n *node) sendSnapshot(to *node, z proto.Zxid) func() {
 		loader.Etcd = e.open(memory.Copy())
 		for _, txn := range s.Tail {
 			_, err := loader.Etcd.Apply(txn.Zxid, txn.Record)
-			e.must(err)
+			require.NoError(e.t, err)
 		}
 	}
 	return func() {

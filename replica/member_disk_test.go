@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/zab"
@@ -37,11 +39,11 @@ func TestMemberLeavesLeaderWhenItsDiskHangs(t *testing.T) {
 			n.hangDisk()
 			e.wantAfter("DiskHangs", c.hangs, c.hangs, n.DiskHangs)
 			e.wantAfter("leaves", c.ends, c.ends, n.hasEnded)
-			wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
+			assert.Equal(t, zab.ErrDiskHangs, n.ends[0], "reason")
 			e.pass(1000)
-			wantEqual(t, "DiskHangs after the role", n.DiskHangs(), true)
+			assert.True(t, n.DiskHangs(), "DiskHangs after the role")
 			n.repairDisk()
-			wantEqual(t, "DiskHangs after the repair", n.DiskHangs(), false)
+			assert.False(t, n.DiskHangs(), "DiskHangs after the repair")
 			e.wantLeader(3, 1)
 		})
 	}
@@ -53,10 +55,10 @@ func TestMemberHandsOverWhenItsDiskHangs(t *testing.T) {
 	leader.hangDisk()
 	e.wantAfter("DiskHangs", 2000, 2000, leader.DiskHangs)
 	e.wantAfter("hands over", 200, 200, leader.hasEnded)
-	wantEqual(t, "reason", leader.ReasonsNotToLead().String(),
-		"a write to its transaction log does not finish")
+	assert.Equal(t, "a write to its transaction log does not finish",
+		leader.ReasonsNotToLead().String(), "reason")
 	leader.repairDisk()
-	wantEqual(t, "reasons after the repair", leader.ReasonsNotToLead(), 0)
+	assert.Zero(t, leader.ReasonsNotToLead(), "reasons after the repair")
 }
 
 func TestMemberIsNoCandidateWhileItsDiskIsLate(t *testing.T) {
@@ -66,7 +68,7 @@ func TestMemberIsNoCandidateWhileItsDiskIsLate(t *testing.T) {
 	e.wantAfter("tells the leader", 600, 600,
 		func() bool { return n.count(proto.PacketAvoidLeading, 3) == 1 })
 	n.repairDisk()
-	wantEqual(t, "packets after the repair", n.count(proto.PacketAvoidLeading, 3), 2)
+	assert.Equal(t, 2, n.count(proto.PacketAvoidLeading, 3), "packets after the repair")
 }
 
 func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
@@ -102,7 +104,7 @@ func TestMemberDoesNotBlameItsDiskWithoutCause(t *testing.T) {
 			e := servingCluster(t, "vvv")
 			fault(e)
 			e.wantNoEnd(1, 2, 3)
-			wantEqual(t, "DiskHangs", e.nodes[1].DiskHangs() || e.nodes[3].DiskHangs(), false)
+			assert.False(t, e.nodes[1].DiskHangs() || e.nodes[3].DiskHangs(), "DiskHangs")
 		})
 	}
 }
@@ -128,7 +130,7 @@ func TestMemberKeepsLeadingIfElectionWouldDisconnectClients(t *testing.T) {
 	leader := e.nodes[3]
 	leader.hangDisk()
 	e.pass(3000)
-	wantEqual(t, "DiskHangs", leader.DiskHangs(), false)
+	assert.False(t, leader.DiskHangs(), "DiskHangs")
 }
 
 func TestNewLeaderResignsOnlyForBetterDisks(t *testing.T) {
@@ -144,7 +146,7 @@ func TestNewLeaderResignsOnlyForBetterDisks(t *testing.T) {
 			continue
 		}
 		e.wantAfter("resigns", 600, 600, n.hasEnded)
-		wantEqual(t, "reason", n.ends[0], zab.ErrDiskHangs)
+		assert.Equal(t, zab.ErrDiskHangs, n.ends[0], "reason")
 	}
 }
 
@@ -160,19 +162,19 @@ func TestNewLeaderDoesNotBlameItsDiskForSlowFollowers(t *testing.T) {
 func TestMemberResignsForDiskOnlyIfOthersCanGoOn(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	leader, follower := e.nodes[3], e.nodes[1]
-	wantEqual(t, "NeedsOwnDisk of a follower", follower.NeedsOwnDisk(), false)
-	wantEqual(t, "NeedsOwnDisk with two followers", leader.NeedsOwnDisk(), false)
+	assert.False(t, follower.NeedsOwnDisk(), "NeedsOwnDisk of a follower")
+	assert.False(t, leader.NeedsOwnDisk(), "NeedsOwnDisk with two followers")
 	follower.do(follower.ResignForDisk)
 	e.wantNoEnd(1, 2, 3)
 	leader.do(leader.ResignForDisk)
-	wantEqual(t, "resigned", errors.Is(errors.Join(leader.ends...), zab.ErrDiskHangs), true)
-	wantEqual(t, "NeedsOwnDisk without a role", leader.NeedsOwnDisk(), true)
+	assert.True(t, errors.Is(errors.Join(leader.ends...), zab.ErrDiskHangs), "resigned")
+	assert.True(t, leader.NeedsOwnDisk(), "NeedsOwnDisk without a role")
 	e.wantAfter("joins again", tickTime, tickTime, leader.Serving)
 	e.wantLeader(2, 1, 2, 3)
 
 	e = servingCluster(t, "vv")
 	leader = e.nodes[2]
-	wantEqual(t, "NeedsOwnDisk with one follower", leader.NeedsOwnDisk(), true)
+	assert.True(t, leader.NeedsOwnDisk(), "NeedsOwnDisk with one follower")
 	leader.do(leader.ResignForDisk)
 	e.wantNoEnd(2)
 }
@@ -194,7 +196,7 @@ func TestMemberRefusesKeysOnlyIfNoQuorumHasSpace(t *testing.T) {
 	a.setLow(true)
 	observer.sent = nil
 	observer.setLow(true)
-	wantEqual(t, "reports of an observer", len(observer.sent), 0)
+	assert.Empty(t, observer.sent, "reports of an observer")
 	e.wantSpace("with one low voter", replica.SpaceEnough, 1, 2, 3, 4)
 	b.setLow(true)
 	e.wantSpace("with two low voters", replica.SpaceExhausted, 1, 2, 3, 4)
@@ -239,7 +241,7 @@ func TestMemberCountsItsOwnSpaceAsLeader(t *testing.T) {
 	e = servingCluster(t, "vvv")
 	e.nodes[3].setLow(true)
 	e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
-	wantEqual(t, "state of a low leader of three", e.nodes[3].State(), proto.Following)
+	assert.Equal(t, proto.Following, e.nodes[3].State(), "state of a low leader of three")
 }
 
 func TestMemberGivesAbsentVotersTimeToBringSpace(t *testing.T) {
@@ -255,7 +257,7 @@ func TestMemberDecidesAloneAboutSpaceWithOlderServers(t *testing.T) {
 	e := servingCluster(t, "vvv", withoutHeartbeats(3))
 	e.nodes[1].sent = nil
 	e.nodes[1].setLow(true)
-	wantEqual(t, "reports to an older leader", len(e.nodes[1].sent), 0)
+	assert.Empty(t, e.nodes[1].sent, "reports to an older leader")
 	e.wantSpace("with an older leader", replica.SpaceUnknown, 1, 2, 3)
 
 	e = servingCluster(t, "vvo", withoutHeartbeats(3))
@@ -263,5 +265,5 @@ func TestMemberDecidesAloneAboutSpaceWithOlderServers(t *testing.T) {
 	e.nodes[1].setLow(true)
 	e.wantSpace("with an older observer", replica.SpaceExhausted, 1, 2)
 	e.wantSpace("that is older", replica.SpaceUnknown, 3)
-	wantEqual(t, "decisions sent to it", e.nodes[2].count(proto.PacketAsk, 3), 0)
+	assert.Equal(t, 0, e.nodes[2].count(proto.PacketAsk, 3), "decisions sent to it")
 }

@@ -4,6 +4,9 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/zab"
@@ -16,14 +19,14 @@ func TestMemberHasWholeLogOnlyWithoutLeader(t *testing.T) {
 		if written {
 			n.connect()
 		}
-		wantEqual(t, "HasWholeLog while it follows", n.HasWholeLog(), false)
+		assert.False(t, n.HasWholeLog(), "HasWholeLog while it follows")
 		e.nodes[2].frozen, e.nodes[3].frozen = true, true
 		n.breakLink(3)
-		wantEqual(t, "HasWholeLog in an election", n.HasWholeLog(), written)
+		assert.Equal(t, written, n.HasWholeLog(), "HasWholeLog in an election")
 
 		n.o.disk.Lost = true
 		damaged := replica.NewMember(n.o.MemberOptions, n.r, n.o.disk)
-		wantEqual(t, "HasWholeLog with a damaged history", damaged.HasWholeLog(), false)
+		assert.False(t, damaged.HasWholeLog(), "HasWholeLog with a damaged history")
 	}
 }
 
@@ -32,7 +35,7 @@ func TestMemberKnowsWhenMajorityIsDown(t *testing.T) {
 	vote := func(from proto.ServerID, z proto.Zxid) func() {
 		return func() {
 			v := proto.Notification{State: proto.Looking, Leader: 1, Zxid: z}
-			wantEqual(t, "error", n.HandleNotification(from, &v), nil)
+			assert.NoError(t, n.HandleNotification(from, &v), "error")
 		}
 	}
 	for _, step := range []struct {
@@ -48,7 +51,7 @@ func TestMemberKnowsWhenMajorityIsDown(t *testing.T) {
 		{"3 votes", vote(3, 0), false},
 	} {
 		n.do(step.input)
-		wantEqual(t, "MajorityIsDown when "+step.what, n.MajorityIsDown(), step.want)
+		assert.Equal(t, step.want, n.MajorityIsDown(), "MajorityIsDown when "+step.what)
 	}
 }
 
@@ -58,7 +61,7 @@ func TestMemberDoesNotWaitForVoterThatRefuses(t *testing.T) {
 	e.nodes[3].frozen = true
 	a.breakLink(3)
 	b.breakLink(3)
-	wantEqual(t, "state while server 3 may still vote", b.State(), proto.Looking)
+	assert.Equal(t, proto.Looking, b.State(), "state while server 3 may still vote")
 	a.do(func() { a.PeerDown(3) })
 	b.do(func() { b.PeerDown(3) })
 	e.wantLeader(2, 1, 2)
@@ -82,14 +85,14 @@ func TestLeaderWaitsForVoterThatStillVotesForIt(t *testing.T) {
 		n := e.add(3)
 		vote := func(from, leader proto.ServerID, round proto.Round) {
 			v := proto.Notification{State: proto.Looking, Leader: leader, Round: round}
-			n.do(func() { e.must(n.HandleNotification(from, &v)) })
+			n.do(func() { require.NoError(e.t, n.HandleNotification(from, &v)) })
 		}
 		vote(1, 3, 1)
 		vote(2, 3, 1)
-		wantEqual(t, "state after all votes", n.State(), proto.Leading)
+		assert.Equal(t, proto.Leading, n.State(), "state after all votes")
 		e.pass(200)
 		vote(1, c.leader, c.round)
-		wantEqual(t, "role has ended after "+name, n.hasEnded(), c.givesUp)
+		assert.Equal(t, c.givesUp, n.hasEnded(), "role has ended after "+name)
 	}
 }
 
@@ -111,7 +114,7 @@ func TestMemberDelaysOneElection(t *testing.T) {
 		n.DelayElection(730)
 		n.breakLink(3)
 		if fast {
-			wantEqual(t, "Abstains during the delay", n.lastHeartbeat(2).Abstains, true)
+			assert.True(t, n.lastHeartbeat(2).Abstains, "Abstains during the delay")
 		}
 		e.wantAfter("serves again", 730, 730, n.Serving)
 		n.breakLink(3)
@@ -128,13 +131,13 @@ func TestMemberServesReadsWhenElectionTakesLong(t *testing.T) {
 		n := e.add(1)
 		e.wantAfter("ReadOnly", want, want, n.ReadOnly)
 		c := n.connect()
-		wantEqual(t, "client closed without a leader", n.hasClosed(c), false)
+		assert.False(t, n.hasClosed(c), "client closed without a leader")
 		e.add(2)
 		e.add(3)
 		e.pass(3 * tickTime)
 		e.wantLeader(3, 1, 2, 3)
-		wantEqual(t, "ReadOnly with a leader", n.ReadOnly(), false)
-		wantEqual(t, "client closed with a leader", n.hasClosed(c), true)
+		assert.False(t, n.ReadOnly(), "ReadOnly with a leader")
+		assert.True(t, n.hasClosed(c), "client closed with a leader")
 	}
 }
 
@@ -142,7 +145,7 @@ func TestMemberWithoutStateServesNoReads(t *testing.T) {
 	e := stoppedCluster(t, "vvv", func(o *nodeOptions) { o.ReadOnly, o.disk.Lost = true, true })
 	n := e.add(1)
 	e.pass(2 * tickTime)
-	wantEqual(t, "ReadOnly", n.ReadOnly(), false)
+	assert.False(t, n.ReadOnly(), "ReadOnly")
 }
 
 func TestMemberReportsItsStage(t *testing.T) {
@@ -180,7 +183,7 @@ func TestMemberGivesUpOnlyTheLinkToItsLeader(t *testing.T) {
 	e.add(3)
 	e.settle()
 	n.do(func() { n.LinkUp(2) })
-	wantEqual(t, "packets after a link to another server", len(n.sent), 0)
+	assert.Empty(t, n.sent, "packets after a link to another server")
 	n.do(func() { n.LinkDown(2, io.EOF) })
 	e.wantNoEnd(1)
 	clear(e.linkCut)
@@ -193,32 +196,37 @@ func TestMemberGivesUpOnlyTheLinkToItsLeader(t *testing.T) {
 
 func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
 	oracle := func(o *nodeOptions) { o.Oracle = true }
-	wantEqual(t, "asks without an oracle", stoppedCluster(t, "vv").add(1).AsksOracle(), false)
-	wantEqual(t, "asks as one of three",
-		stoppedCluster(t, "vvv", oracle).add(1).AsksOracle(), false)
+	assert.False(t, stoppedCluster(t, "vv").add(1).AsksOracle(), "asks without an oracle")
+	assert.False(t, stoppedCluster(t, "vvv", oracle).add(1).AsksOracle(), "asks as one of three")
 
 	e := stoppedCluster(t, "vv", oracle)
 	n := e.add(1)
 	e.settle()
-	wantEqual(t, "asks as one of two", n.AsksOracle(), true)
+	assert.True(t, n.AsksOracle(), "asks as one of two")
 	n.do(func() { n.SetOracleAnswer(false) })
 	e.pass(tickTime/2 - 1)
-	n.do(func() { wantEqual(t, "asks again too early", n.AsksOracle(), false) })
+	n.do(func() {
+		assert.False(t, n.AsksOracle(),
+			"asks again too early")
+	})
 	e.pass(1)
-	n.do(func() { wantEqual(t, "asks again after half a tick", n.AsksOracle(), true) })
-	wantEqual(t, "state after a refusal", n.State(), proto.Looking)
+	n.do(func() {
+		assert.True(t, n.AsksOracle(),
+			"asks again after half a tick")
+	})
+	assert.Equal(t, proto.Looking, n.State(), "state after a refusal")
 	n.do(func() { n.SetOracleAnswer(true) })
 	e.wantAfter("serves alone", 0, 500, n.Serving)
 
 	follower := e.add(2)
 	follower.SetOracleAnswer(false)
 	e.wantAfter("the other one joins", 0, 200, follower.Serving)
-	wantEqual(t, "the follower asks", follower.AsksOracle(), false)
-	wantEqual(t, "asks with a follower", n.AsksOracle(), false)
+	assert.False(t, follower.AsksOracle(), "the follower asks")
+	assert.False(t, n.AsksOracle(), "asks with a follower")
 	follower.frozen = true
 	n.do(func() {
 		n.LinkDown(2, io.EOF)
-		wantEqual(t, "asks at once without the follower", n.AsksOracle(), true)
+		assert.True(t, n.AsksOracle(), "asks at once without the follower")
 		n.SetOracleAnswer(true)
 	})
 	e.pass(900)
@@ -234,8 +242,8 @@ func TestMemberNeedsNewAnswerOfOracleInEachElection(t *testing.T) {
 	n.do(func() { n.SetOracleAnswer(false) })
 	e.wantAfter("the role ends", 0, 6*tickTime, n.hasEnded)
 	e.pass(tickTime)
-	wantEqual(t, "state without a new answer", n.State(), proto.Looking)
-	wantEqual(t, "roles", len(n.ends), 1)
+	assert.Equal(t, proto.Looking, n.State(), "state without a new answer")
+	assert.Len(t, n.ends, 1, "roles")
 }
 
 func TestMemberDoesNotVoteAgainForUnreachableLeader(t *testing.T) {
@@ -244,10 +252,10 @@ func TestMemberDoesNotVoteAgainForUnreachableLeader(t *testing.T) {
 	a, b := e.add(1), e.add(2)
 	e.add(3)
 	e.settle()
-	wantEqual(t, "leader", a.Leader(), 3)
+	assert.EqualValues(t, 3, a.Leader(), "leader")
 	a.post(func() { a.Unreachable(3, io.EOF) })
 	b.do(func() { b.Unreachable(3, io.EOF) })
-	wantEqual(t, "reason", a.ends[0], io.EOF)
+	assert.Equal(t, io.EOF, a.ends[0], "reason")
 	e.wantAfter("serves", 0, 700, a.Serving)
 	e.wantLeader(2, 1, 2)
 }
@@ -258,8 +266,8 @@ func TestMemberStandsBackIfItHearsNoQuorum(t *testing.T) {
 	e.nodes[2].frozen, e.nodes[3].frozen = true, true
 	e.await(6*tickTime, n.hasEnded)
 	e.pass(tickTime)
-	wantEqual(t, "has an obstacle", n.Obstacle().Exists(), true)
-	wantEqual(t, "StandsBack", n.lastHeartbeat(2).StandsBack, true)
+	assert.True(t, n.Obstacle().Exists(), "has an obstacle")
+	assert.True(t, n.lastHeartbeat(2).StandsBack, "StandsBack")
 }
 
 func TestMemberReportsEpochOnlyWhenItIsDurable(t *testing.T) {
@@ -273,12 +281,12 @@ func TestMemberReportsEpochOnlyWhenItIsDurable(t *testing.T) {
 	for _, want := range [][2]proto.Epoch{{4, 3}, {5, 3}} {
 		e.settle()
 		accepted, current := n.Epochs()
-		wantEqual(t, "epochs", [2]proto.Epoch{accepted, current}, want)
+		assert.Equal(t, want, [2]proto.Epoch{accepted, current}, "epochs")
 		n.diskHangs = false
 		n.write() // only the writes so far
 		n.diskHangs = true
 	}
 	n.repairDisk()
 	accepted, current := n.Epochs()
-	wantEqual(t, "epochs in service", [2]proto.Epoch{accepted, current}, [2]proto.Epoch{5, 5})
+	assert.Equal(t, [2]proto.Epoch{5, 5}, [2]proto.Epoch{accepted, current}, "epochs in service")
 }

@@ -3,6 +3,8 @@ package replica_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -28,17 +30,17 @@ func TestMemberNamesItsMainReasonNotToLead(t *testing.T) {
 		{replica.DiskFull, false, ""},
 	} {
 		n.avoid(step.reason, step.applies)
-		wantEqual(t, "reason", n.ReasonsNotToLead().String(), step.want)
+		assert.Equal(t, step.want, n.ReasonsNotToLead().String(), "reason")
 	}
 	plain := stoppedCluster(t, "vvv", withoutHeartbeats(1)).add(1)
 	plain.avoid(replica.Stopping, true)
-	wantEqual(t, "reasons without fast failover", plain.ReasonsNotToLead(), 0)
+	assert.Zero(t, plain.ReasonsNotToLead(), "reasons without fast failover")
 }
 
 func TestMemberHandsOverToFollowerThatMayLead(t *testing.T) {
 	for avoids, want := range map[proto.ServerID]proto.ServerID{1: 2, 2: 1} {
 		e := servingCluster(t, "vvv")
-		wantEqual(t, "HasSuccessor before", e.nodes[avoids].HasSuccessor(), false)
+		assert.False(t, e.nodes[avoids].HasSuccessor(), "HasSuccessor before")
 		e.nodes[avoids].avoid(replica.DiskFull, true)
 		e.nodes[3].avoid(replica.Stopping, true)
 		e.wantLeader(want, 1, 2, 3)
@@ -51,9 +53,12 @@ func TestMemberKnowsSuccessorForShortTime(t *testing.T) {
 	cutBetween(e.meshCut, 1, 2, 3)
 	n := e.nodes[1]
 	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 2})
-	wantEqual(t, "HasSuccessor", n.HasSuccessor(), true)
+	assert.True(t, n.HasSuccessor(), "HasSuccessor")
 	e.pass(1600)
-	n.do(func() { wantEqual(t, "HasSuccessor later", n.HasSuccessor(), false) })
+	n.do(func() {
+		assert.False(t, n.HasSuccessor(),
+			"HasSuccessor later")
+	})
 }
 
 func TestMemberKeepsLeadingUntilThereIsSuccessor(t *testing.T) {
@@ -63,7 +68,7 @@ func TestMemberKeepsLeadingUntilThereIsSuccessor(t *testing.T) {
 	}
 	e.pass(tickTime + 10)
 	e.wantNoEnd(1, 2, 3)
-	wantEqual(t, "HandingOver", e.nodes[3].HandingOver(), false)
+	assert.False(t, e.nodes[3].HandingOver(), "HandingOver")
 	e.nodes[1].avoid(replica.DiskFull, false)
 	e.wantAfter("hands over", 0, 100, e.nodes[3].hasEnded)
 	e.wantLeader(1, 1, 2, 3)
@@ -78,15 +83,15 @@ func TestMemberPausesAfterAbortedHandOver(t *testing.T) {
 	leader.connect() // no follower is known to have this write
 	leader.avoid(replica.DiskFull, true)
 	start := e.now
-	wantEqual(t, "HandingOver", leader.HandingOver(), true)
+	assert.True(t, leader.HandingOver(), "HandingOver")
 	e.await(4000, func() bool { return !leader.HandingOver() })
 	leader.avoid(replica.DiskFull, true)
-	wantEqual(t, "HandingOver after the same reason again", leader.HandingOver(), false)
+	assert.False(t, leader.HandingOver(), "HandingOver after the same reason again")
 	pause := start + 5000 - e.now
 	e.wantAfter("tries again", pause, pause, leader.HandingOver)
 	e.await(4000, func() bool { return !leader.HandingOver() })
 	leader.avoid(replica.Stopping, true)
-	wantEqual(t, "HandingOver after a new reason", leader.HandingOver(), true)
+	assert.True(t, leader.HandingOver(), "HandingOver after a new reason")
 }
 
 func TestMemberTellsEachLeaderOnceThatItAvoidsLeading(t *testing.T) {
@@ -95,7 +100,7 @@ func TestMemberTellsEachLeaderOnceThatItAvoidsLeading(t *testing.T) {
 	want := func(when string, want int) {
 		t.Helper()
 		e.pass(300)
-		wantEqual(t, "packets "+when, n.count(proto.PacketAvoidLeading, 3), want)
+		assert.Equal(t, want, n.count(proto.PacketAvoidLeading, 3), "packets "+when)
 	}
 	want("without a reason", 0)
 	n.avoid(replica.DiskFull, true)
@@ -105,7 +110,7 @@ func TestMemberTellsEachLeaderOnceThatItAvoidsLeading(t *testing.T) {
 	want("after a new link", 2)
 	n.avoid(replica.DiskFull, false)
 	want("after the end of the reason", 3)
-	wantEqual(t, "packets of an observer", observer.count(proto.PacketAvoidLeading, 3), 0)
+	assert.Equal(t, 0, observer.count(proto.PacketAvoidLeading, 3), "packets of an observer")
 
 	e = servingCluster(t, "vvv", withoutHeartbeats(3))
 	n = e.nodes[1]
@@ -125,7 +130,7 @@ func TestMemberAnswersCallsToTransferLeadership(t *testing.T) {
 	e.wantLeader(1, 1, 2, 3)
 	leader = e.nodes[1]
 	leader.wantAnswer(transfer(leader, proto.NoServer), nil)
-	wantEqual(t, "state after the transfer", leader.State(), proto.Following)
+	assert.Equal(t, proto.Following, leader.State(), "state after the transfer")
 
 	e = servingCluster(t, "vvv")
 	leader = e.nodes[3]

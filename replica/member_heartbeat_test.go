@@ -5,6 +5,8 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -20,14 +22,14 @@ func TestMemberPingsOnlyFollowersWithHeartbeatsOften(t *testing.T) {
 	leader := e.nodes[3]
 	leader.sent, leader.notifications = nil, nil
 	e.pass(tickTime)
-	wantEqual(t, "pings without heartbeats", leader.count(proto.PacketPing, 1), 2)
+	assert.Equal(t, 2, leader.count(proto.PacketPing, 1), "pings without heartbeats")
 	if got := leader.count(proto.PacketPing, 2); got < 10 || got > 12 {
 		t.Errorf("got %d pings in a tick, want 10 to 12", got)
 	}
-	wantEqual(t, "heartbeats in a tick", len(leader.heartbeats(2)), 20)
-	wantEqual(t, "heartbeats of the plain server", len(e.nodes[1].heartbeats(3)), 0)
-	wantEqual(t, "ConnectLimit without heartbeats", leader.ConnectLimit(1), 0)
-	wantEqual(t, "ConnectLimit with heartbeats", leader.ConnectLimit(2), 1500)
+	assert.Len(t, leader.heartbeats(2), 20, "heartbeats in a tick")
+	assert.Empty(t, e.nodes[1].heartbeats(3), "heartbeats of the plain server")
+	assert.Zero(t, leader.ConnectLimit(1), "ConnectLimit without heartbeats")
+	assert.EqualValues(t, 1500, leader.ConnectLimit(2), "ConnectLimit with heartbeats")
 }
 
 func TestMemberReplacesSilentLeader(t *testing.T) {
@@ -35,10 +37,10 @@ func TestMemberReplacesSilentLeader(t *testing.T) {
 	e.nodes[3].frozen = true
 	n := e.nodes[1]
 	e.wantAfter("leaves the leader", 500, 500, n.hasEnded)
-	wantEqual(t, "Silent(3)", n.Silent(3), true)
-	wantEqual(t, "Silent(2)", n.Silent(2), false)
+	assert.True(t, n.Silent(3), "Silent(3)")
+	assert.False(t, n.Silent(2), "Silent(2)")
 	e.wantLeader(2, 1, 2)
-	wantEqual(t, "Ended", n.lastHeartbeat(2).Ended, proto.Leadership{Leader: 3, Epoch: 1})
+	assert.Equal(t, proto.Leadership{Leader: 3, Epoch: 1}, n.lastHeartbeat(2).Ended, "Ended")
 	e.wantAfter("the observer follows", 0, 200, func() bool { return e.nodes[4].Leader() == 2 })
 }
 
@@ -51,7 +53,8 @@ func TestMemberStopsLeadingWithoutQuorum(t *testing.T) {
 		leader := e.nodes[5]
 		e.wantAfter("the role ends", 500, 500, leader.hasEnded)
 		leader.wantEnd("it hears only from the servers 4,5")
-		wantEqual(t, "Ended", leader.lastHeartbeat(4).Ended, proto.Leadership{Leader: 5, Epoch: 1})
+		assert.Equal(t, proto.Leadership{Leader: 5, Epoch: 1}, leader.lastHeartbeat(4).Ended,
+			"Ended")
 	})
 	t.Run("voters that do not join", func(t *testing.T) {
 		e := stoppedCluster(t, "vv")
@@ -82,7 +85,7 @@ func TestMemberLeavesLeaderWhoseLinksAreDead(t *testing.T) {
 	e.wantLeader(2, 1, 2)
 	for _, id := range []proto.ServerID{1, 2} {
 		got := e.nodes[id].lastHeartbeat(3).Unreachable
-		wantEqual(t, "Unreachable afterwards", fmt.Sprint(got), "[3]")
+		assert.Equal(t, "[3]", fmt.Sprint(got), "Unreachable afterwards")
 	}
 }
 
@@ -95,10 +98,10 @@ func TestMemberDoesNotLeaveLeaderOnItsOwnFinding(t *testing.T) {
 		}
 		n := e.nodes[1]
 		e.pass(1000)
-		wantEqual(t, name+": MasterSilent after 1 s", n.MasterSilent(3), false)
+		assert.False(t, n.MasterSilent(3), name+": MasterSilent after 1 s")
 		e.pass(1000)
-		wantEqual(t, name+": MasterSilent after 2 s", n.MasterSilent(3), meshToo)
-		wantEqual(t, name+": Unreachable", fmt.Sprint(n.lastHeartbeat(2).Unreachable), "[3]")
+		assert.Equal(t, meshToo, n.MasterSilent(3), name+": MasterSilent after 2 s")
+		assert.Equal(t, "[3]", fmt.Sprint(n.lastHeartbeat(2).Unreachable), name+": Unreachable")
 		e.wantNoEnd(1, 2, 3)
 	}
 }
@@ -120,7 +123,7 @@ func TestMemberTakesOtherSignsOfLifeForPings(t *testing.T) {
 				e.pass(300)
 				n.do(func() { sign(n) })
 			}
-			wantEqual(t, "Unreachable", fmt.Sprint(n.lastHeartbeat(2).Unreachable), "[]")
+			assert.Equal(t, "[]", fmt.Sprint(n.lastHeartbeat(2).Unreachable), "Unreachable")
 		})
 	}
 }
@@ -150,7 +153,7 @@ func TestMemberBelievesOnlyVotersThatLeadershipHasEnded(t *testing.T) {
 				return
 			}
 			e.wantNoEnd(1, 2, 3, 4)
-			wantEqual(t, "Ended", n.lastHeartbeat(3).Ended, proto.Leadership{})
+			assert.Equal(t, proto.Leadership{}, n.lastHeartbeat(3).Ended, "Ended")
 		})
 	}
 }
@@ -190,7 +193,7 @@ func TestMemberReportsItsStateAtOnce(t *testing.T) {
 	n := e.nodes[1]
 	n.connect()
 	want := proto.Report{State: proto.Following, Leader: 3, Serving: true, Epoch: 1}
-	wantEqual(t, "report in service", n.lastHeartbeat(2).Report, want)
+	assert.Equal(t, want, n.lastHeartbeat(2).Report, "report in service")
 
 	e.pass(30)
 	n.diskHangs = true
@@ -198,13 +201,13 @@ func TestMemberReportsItsStateAtOnce(t *testing.T) {
 	e.meshCut[route{2, 1}], e.meshCut[route{3, 1}] = true, true
 	n.breakLink(3)
 	want = proto.Report{State: proto.Looking, Leader: proto.NoServer, Epoch: 1}
-	wantEqual(t, "report at the end of the role", n.lastHeartbeat(2).Report, want)
+	assert.Equal(t, want, n.lastHeartbeat(2).Report, "report at the end of the role")
 	e.wantAfter("abstains while its writes take long", 100, 200,
 		func() bool { return n.lastHeartbeat(2).Abstains })
 
 	n.repairDisk()
 	want.Zxid = e.nodes[3].r.Applied()
-	wantEqual(t, "report in the election", n.lastHeartbeat(2).Report, want)
+	assert.Equal(t, want, n.lastHeartbeat(2).Report, "report in the election")
 }
 
 func TestMemberSleepsWhenItIsTheOnlyOne(t *testing.T) {

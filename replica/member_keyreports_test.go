@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -102,7 +103,7 @@ func TestLeaderDecidesAboutKeysOnlyWithAllReports(t *testing.T) {
 		leader := e.nodes[3]
 		e.filter = dropAll
 		leader.recvKeyReports(c.reports...)
-		wantEqual(t, name, leader.keyVerdicts(), c.want)
+		assert.Equal(t, c.want, leader.keyVerdicts(), name)
 	}
 }
 
@@ -112,7 +113,7 @@ func TestLeaderForgetsKeyReportWithItsLink(t *testing.T) {
 	e.filter, e.nodes[2].frozen = dropAll, true
 	leader.breakLink(2)
 	leader.recvKeyReports(keyReport{1, 0, 11})
-	wantEqual(t, "KeyState", leader.KeyState(), replica.KeysDisputed)
+	assert.Equal(t, replica.KeysDisputed, leader.KeyState(), "KeyState")
 }
 
 func TestLeaderComparesKeysOnceInATick(t *testing.T) {
@@ -124,8 +125,8 @@ func TestLeaderComparesKeysOnceInATick(t *testing.T) {
 		leader.put()
 		leader.do(leader.Tick)
 	}
-	wantEqual(t, "digests", len(leader.sentAsks(kindLeaderDigest, 1)), 3)
-	wantEqual(t, "repeated verdicts", len(leader.sentAsks(kindKeyState, 1)), 0)
+	assert.Len(t, leader.sentAsks(kindLeaderDigest, 1), 3, "digests")
+	assert.Empty(t, leader.sentAsks(kindKeyState, 1), "repeated verdicts")
 }
 
 func TestLearnerComparesKeysOnlyAtItsOwnZxid(t *testing.T) {
@@ -134,7 +135,7 @@ func TestLearnerComparesKeysOnlyAtItsOwnZxid(t *testing.T) {
 	e.filter, n.sent = dropAll, nil
 	for ahead := range proto.Zxid(2) {
 		n.recvAsk(3, proto.Ask{Kind: kindLeaderDigest, ID: int64(n.r.Reached() + ahead), Value: 11})
-		wantEqual(t, "reports", len(n.sentAsks(kindOtherDigest, 3)), 1)
+		assert.Len(t, n.sentAsks(kindOtherDigest, 3), 1, "reports")
 	}
 }
 
@@ -143,10 +144,10 @@ func TestLearnerHoldsCallsDuringALaterComparison(t *testing.T) {
 	n := e.nodes[1]
 	n.recvAsk(3, proto.Ask{Kind: kindKeyState, Value: int64(replica.KeysUnchecked)})
 	put := n.put()
-	wantEqual(t, "answered during the comparison", slices.Contains(n.calls, put), false)
+	assert.False(t, slices.Contains(n.calls, put), "answered during the comparison")
 	n.DelayElection(tickTime)
 	n.recvAsk(3, proto.Ask{Kind: kindKeyState, Value: int64(replica.KeysWrong)})
-	wantEqual(t, "has failed", put.Err != nil, true)
+	assert.True(t, put.Err != nil, "has failed")
 	n.wantAnswer(n.put(), mvcc.ErrKeysDiffer)
 }
 
@@ -168,8 +169,8 @@ func TestLeasesStartAgainAfterADispute(t *testing.T) {
 		leader.recvKeyReports(keyReport{1, 2, 0})
 		remaining := leader.call(replica.Call{Kind: replica.Remaining, Lease: 7})
 		leader.wantAnswer(remaining, nil)
-		wantEqual(t, fmt.Sprintf("%s: a TTL of %d is new", name, remaining.Value),
-			remaining.Value >= 60, c.restarts)
+		assert.Equal(t, c.restarts, remaining.Value >= 60,
+			fmt.Sprintf("%s: a TTL of %d is new", name, remaining.Value))
 	}
 }
 
@@ -181,10 +182,10 @@ func TestDisputeEndsOnlyAfterEarlierProposals(t *testing.T) {
 	e.nodes[1].diskHangs, e.nodes[2].diskHangs = true, true
 	leader.put()
 	leader.recvKeyReports(keyReport{1, 0, 11}, keyReport{2, 0, 12}, keyReport{1, 0, 0})
-	wantEqual(t, "before the commit", leader.KeyState(), replica.KeysDisputed)
+	assert.Equal(t, replica.KeysDisputed, leader.KeyState(), "before the commit")
 	e.nodes[1].repairDisk()
 	leader.recvKeyReports(keyReport{1, 0, 0})
-	wantEqual(t, "after it", leader.KeyState(), replica.KeysEqual)
+	assert.Equal(t, replica.KeysEqual, leader.KeyState(), "after it")
 }
 
 func TestMemberInDoubtTakesOnlyKeysThatItHasAlready(t *testing.T) {
@@ -200,7 +201,7 @@ func TestMemberInDoubtTakesOnlyKeysThatItHasAlready(t *testing.T) {
 		leader.recvKeyReports(keyReport{1, 1, 11}, keyReport{2, 1, 12})
 		n.recvAsk(3, proto.Ask{Kind: kindKeyState, Value: int64(replica.KeysDisputed)})
 		n.breakLink(3)
-		wantEqual(t, "RefusesKeys", n.RefusesKeys(), differs)
-		wantEqual(t, "is in doubt", n.KeyState().Differs(), differs)
+		assert.Equal(t, differs, n.RefusesKeys(), "RefusesKeys")
+		assert.Equal(t, differs, n.KeyState().Differs(), "is in doubt")
 	}
 }

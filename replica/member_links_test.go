@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -44,8 +46,8 @@ func TestMemberClosesLinkAfterInvalidPacket(t *testing.T) {
 			p := proto.QuorumPacket{Type: c.kind, Zxid: -1, Data: c.data}
 			leader.do(func() { leader.Recv(1, p) })
 			leader.wantDrop(1, c.want)
-			wantEqual(t, "learners", leader.LearnerCounts().Learners, 1)
-			wantEqual(t, "transactions", leader.r.Applied().Counter(), 0)
+			assert.Equal(t, 1, leader.LearnerCounts().Learners, "learners")
+			assert.Zero(t, leader.r.Applied().Counter(), "transactions")
 			e.wantNoEnd(2, 3)
 		})
 	}
@@ -71,9 +73,9 @@ func TestMemberListsClientURLsOfAllServers(t *testing.T) {
 	for _, id := range []proto.ServerID{2, 3} {
 		c := e.nodes[id].call(replica.Call{Kind: replica.ClientURLs})
 		e.nodes[id].wantAnswer(c, nil)
-		wantEqual(t, "URLs", c.URLs, "1 http://host1\n3 http://host3\n4 http://host4\n")
-		wantEqual(t, "parsed URLs", fmt.Sprint(replica.ParseClientURLs(c.URLs+"5\nsix x\n")),
-			"map[1:http://host1 3:http://host3 4:http://host4]")
+		assert.Equal(t, "1 http://host1\n3 http://host3\n4 http://host4\n", c.URLs, "URLs")
+		assert.Equal(t, "map[1:http://host1 3:http://host3 4:http://host4]",
+			fmt.Sprint(replica.ParseClientURLs(c.URLs+"5\nsix x\n")), "parsed URLs")
 	}
 }
 
@@ -82,14 +84,14 @@ func TestMemberKnowsWhatItsPeersReport(t *testing.T) {
 		o.MaxBuffer = 1000 * int32(o.ID)
 	})
 	leader := e.nodes[3]
-	wantEqual(t, "MaxBuffer of a follower", leader.MaxBuffer(1), 1000)
-	wantEqual(t, "MaxBuffer of the leader", e.nodes[1].MaxBuffer(3), 3000)
-	wantEqual(t, "both have keys", leader.SharesEtcd(1), true)
-	wantEqual(t, "the other has no keys", leader.SharesEtcd(2), false)
-	wantEqual(t, "this one has no keys", e.nodes[2].SharesEtcd(3), false)
-	wantEqual(t, "learners", leader.LearnerCounts(),
-		zab.LearnerCounts{Learners: 3, SyncedFollowers: 2, SyncedObservers: 1})
-	wantEqual(t, "learners of a follower", e.nodes[1].LearnerCounts(), zab.LearnerCounts{})
+	assert.EqualValues(t, 1000, leader.MaxBuffer(1), "MaxBuffer of a follower")
+	assert.EqualValues(t, 3000, e.nodes[1].MaxBuffer(3), "MaxBuffer of the leader")
+	assert.True(t, leader.SharesEtcd(1), "both have keys")
+	assert.False(t, leader.SharesEtcd(2), "the other has no keys")
+	assert.False(t, e.nodes[2].SharesEtcd(3), "this one has no keys")
+	assert.Equal(t, zab.LearnerCounts{Learners: 3, SyncedFollowers: 2, SyncedObservers: 1},
+		leader.LearnerCounts(), "learners")
+	assert.Equal(t, zab.LearnerCounts{}, e.nodes[1].LearnerCounts(), "learners of a follower")
 }
 
 func TestMemberWritesEtcdKeysOnlyIfAllServersCanApplyThem(t *testing.T) {
@@ -153,24 +155,24 @@ func TestMemberServesObserversAsFollower(t *testing.T) {
 	e := trioWithMaster(t)
 	master, observer := e.nodes[1], e.nodes[4]
 	for id, n := range e.nodes {
-		wantEqual(t, fmt.Sprint("ServesObservers of ", id), n.ServesObservers(), id == 1)
+		assert.Equal(t, id == 1, n.ServesObservers(), fmt.Sprint("ServesObservers of ", id))
 	}
-	wantEqual(t, "learners", master.LearnerCounts(),
-		zab.LearnerCounts{Learners: 1, SyncedObservers: 1})
+	assert.Equal(t, zab.LearnerCounts{Learners: 1, SyncedObservers: 1}, master.LearnerCounts(),
+		"learners")
 
 	c := observer.connect()
 	for range 25 { // longer than the timeout of the session
 		e.pass(tickTime)
 		observer.do(func() { observer.r.Touch(c, e.now) })
 	}
-	wantEqual(t, "the observer's client is closed", observer.hasClosed(c), false)
-	wantEqual(t, "it gets leases", master.count(proto.PacketRenew, 4) > 0, true)
+	assert.False(t, observer.hasClosed(c), "the observer's client is closed")
+	assert.True(t, master.count(proto.PacketRenew, 4) > 0, "it gets leases")
 	e.wantNoEnd(1, 2, 3, 4)
 
 	observer.frozen = true
 	e.wantAfter("drops a silent observer", 4*tickTime, 6*tickTime,
 		func() bool { return len(master.drops) > 0 })
-	wantEqual(t, "learners afterwards", master.LearnerCounts().Learners, 0)
+	assert.Equal(t, 0, master.LearnerCounts().Learners, "learners afterwards")
 }
 
 func TestMemberKeepsLinkOnWhichLargePacketArrives(t *testing.T) {
@@ -182,13 +184,13 @@ func TestMemberKeepsLinkOnWhichLargePacketArrives(t *testing.T) {
 		leader.do(func() { leader.Receiving(2) })
 		follower.do(func() { follower.Receiving(3) })
 	}
-	wantEqual(t, "closed links", fmt.Sprint(leader.drops), "[]")
+	assert.Equal(t, "[]", fmt.Sprint(leader.drops), "closed links")
 	e.wantNoEnd(2)
 	for range 6 {
 		e.pass(tickTime)
 		follower.do(func() { follower.Receiving(1) })
 	}
-	wantEqual(t, "leaves when only another server sends", follower.hasEnded(), true)
+	assert.True(t, follower.hasEnded(), "leaves when only another server sends")
 }
 
 func TestMemberKeepsLogForLearnerThatFallsBehind(t *testing.T) {
@@ -198,9 +200,9 @@ func TestMemberKeepsLogForLearnerThatFallsBehind(t *testing.T) {
 			server := e.nodes[link.from]
 			server.connect()
 			_, needed := server.NeededLog()
-			wantEqual(t, "needs the log while all keep up", needed, false)
-			wantEqual(t, "has bytes in memory", server.BytesInMemory() > 0, true)
-			wantEqual(t, "bytes without learners", e.nodes[2].BytesInMemory(), 0)
+			assert.False(t, needed, "needs the log while all keep up")
+			assert.True(t, server.BytesInMemory() > 0, "has bytes in memory")
+			assert.Zero(t, e.nodes[2].BytesInMemory(), "bytes without learners")
 
 			cutBetween(e.linkCut, link.from, link.to)
 			last := server.r.Applied()
@@ -236,7 +238,7 @@ func TestMemberConfirmsItsLeadershipBeforeAnswers(t *testing.T) {
 			}
 			call := n.call(replica.Call{Kind: kind, Lease: 7})
 			what := fmt.Sprintf("%s, call %d on %d: answered without pings", c.kinds, kind, n.id)
-			wantEqual(t, what, slices.Contains(n.calls, call), c.answered)
+			assert.Equal(t, c.answered, slices.Contains(n.calls, call), what)
 			if leader := e.nodes[n.Leader()]; !c.answered {
 				leader.do(leader.ResignForDisk)
 				n.wantAnswer(call, mvcc.ErrFenced)
@@ -264,7 +266,7 @@ func (e *cluster) spoil(apart bool, ids ...proto.ServerID) {
 func (e *cluster) wantKeys(want replica.KeyState, ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
-		wantEqual(e.t, fmt.Sprint("KeyState of server ", id), e.nodes[id].KeyState(), want)
+		assert.Equal(e.t, want, e.nodes[id].KeyState(), fmt.Sprint("KeyState of server ", id))
 	}
 }
 
@@ -286,7 +288,7 @@ func TestMemberReplacesKeysThatNoQuorumShares(t *testing.T) {
 				e.pass(tickTime)
 			}
 			for id, n := range e.nodes {
-				wantEqual(t, fmt.Sprint("digest of server ", id), n.r.Etcd().Digest(), want)
+				assert.Equal(t, want, n.r.Etcd().Digest(), fmt.Sprint("digest of server ", id))
 			}
 			e.wantKeys(replica.KeysEqual, 1, 2, 3, 4)
 		})
@@ -299,7 +301,7 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 	e.pass(tickTime)
 	e.wantKeys(replica.KeysDisputed, 1, 2, 3, 4)
 	e.wantNoEnd(1, 2, 3, 4)
-	wantEqual(t, "wishes not to lead", e.nodes[1].count(proto.PacketAvoidLeading, 3), 1)
+	assert.Equal(t, 1, e.nodes[1].count(proto.PacketAvoidLeading, 3), "wishes not to lead")
 	e.nodes[1].breakLink(3)
 	const keyState = 68
 	unchecked := proto.Ask{Kind: keyState, Value: int64(replica.KeysUnchecked)}
@@ -316,9 +318,9 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 	e.nodes[4].frozen = true
 	emptied := e.add(4)
 	e.settle()
-	wantEqual(t, "RefusesKeys", emptied.RefusesKeys(), true)
-	wantEqual(t, "refusals", fmt.Sprint(emptied.refusals),
-		fmt.Sprint([]error{replica.ErrUncheckedKeys}))
+	assert.True(t, emptied.RefusesKeys(), "RefusesKeys")
+	assert.Equal(t, fmt.Sprint([]error{replica.ErrUncheckedKeys}), fmt.Sprint(emptied.refusals),
+		"refusals")
 	e.wantAfter("asks again", 5*tickTime, 5*tickTime,
 		func() bool { return len(emptied.refusals) > 1 })
 }
@@ -326,7 +328,7 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 func TestMemberHoldsCallsUntilItsKeysAreChecked(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
-	wantEqual(t, "KeyState", n.KeyState(), replica.KeysEqual)
+	assert.Equal(t, replica.KeysEqual, n.KeyState(), "KeyState")
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 		return to != 1 || p.Type != proto.PacketAsk
 	}
@@ -336,7 +338,7 @@ func TestMemberHoldsCallsUntilItsKeysAreChecked(t *testing.T) {
 	n.breakLink(3)
 	n.wantAnswer(first, mvcc.ErrNoLeader)
 	second := n.put()
-	wantEqual(t, "answered before the check", slices.Contains(n.calls, second), false)
+	assert.False(t, slices.Contains(n.calls, second), "answered before the check")
 	e.filter = nil
 	e.pass(tickTime)
 	n.wantAnswer(second, nil)
@@ -373,7 +375,7 @@ func TestMemberExpiresNoLeaseWhileKeysAreDisputed(t *testing.T) {
 	leader.wantAnswer(leader.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 5}), nil)
 	e.spoil(true, 1, 2)
 	e.pass(5 * tickTime)
-	wantEqual(t, "leases", leader.r.Etcd().NumLeases(), 1)
+	assert.Equal(t, 1, leader.r.Etcd().NumLeases(), "leases")
 }
 
 func TestMemberDropsItsObserversBeforeEtcdTransaction(t *testing.T) {
@@ -383,7 +385,7 @@ func TestMemberDropsItsObserversBeforeEtcdTransaction(t *testing.T) {
 	master.sent = nil
 	master.wantAnswer(master.put(), nil)
 	master.wantDrop(4, "it cannot apply transactions of the etcd API")
-	wantEqual(t, "transactions sent to it", master.count(proto.PacketInform, 4), 0)
+	assert.Equal(t, 0, master.count(proto.PacketInform, 4), "transactions sent to it")
 }
 
 func TestMemberSendsObserversWithKeysToTheLeader(t *testing.T) {
@@ -403,8 +405,8 @@ func TestMemberPassesOnRenewalsOnlyOfItsObservers(t *testing.T) {
 		p := proto.QuorumPacket{Type: proto.PacketRenew, Zxid: -1, Data: renewal.Append(nil)}
 		master.sent = nil
 		master.do(func() { master.Recv(4, p) })
-		wantEqual(t, "requests passed on", master.count(proto.PacketRenew, 3), want)
-		wantEqual(t, "answers passed on", master.count(proto.PacketRenew, server), want)
+		assert.Equal(t, want, master.count(proto.PacketRenew, 3), "requests passed on")
+		assert.Equal(t, want, master.count(proto.PacketRenew, server), "answers passed on")
 	}
 }
 
@@ -425,10 +427,14 @@ func TestMemberRefusesSnapshotWithWrongDigest(t *testing.T) {
 	n, z := e.nodes[1], proto.MakeZxid(1, 5)
 	loader := n.NewLoader()
 	var tree bytes.Buffer
-	e.must(storage.EncodeSnapshot(&tree, n.r.Image()))
-	e.must(storage.DecodeSnapshot(&tree, loader))
+	require.NoError(e.t, storage.EncodeSnapshot(&tree, n.r.Image()))
+	require.NoError(e.t, storage.DecodeSnapshot(&tree, loader))
 	loader.SetDigest(z, proto.DigestVersion, 12345)
-	n.do(func() { wantEqual(t, "refused", n.SnapshotLoaded(loader, z) != nil, true) })
+	n.do(func() {
+		assert.True(t,
+			n.SnapshotLoaded(loader, z) != nil,
+			"refused")
+	})
 	e.wantNoEnd(1)
 }
 
@@ -451,7 +457,7 @@ func TestMemberWaitsForSnapshotWhileItsDiskAdvances(t *testing.T) {
 				n.do(n.Writing)
 			}
 		}
-		wantEqual(t, "has given up", n.hasEnded(), !advances)
+		assert.Equal(t, !advances, n.hasEnded(), "has given up")
 	}
 }
 
@@ -466,7 +472,7 @@ func TestMemberTakesCommittedKeysWhileItCatchesUp(t *testing.T) {
 	}
 	leader.put()
 	e.pass(100)
-	wantEqual(t, "Serving", n.Serving(), false)
-	wantEqual(t, "Full", n.Full(), false)
-	wantEqual(t, "revision", n.r.Etcd().Revision(), leader.r.Etcd().Revision())
+	assert.False(t, n.Serving(), "Serving")
+	assert.False(t, n.Full(), "Full")
+	assert.Equal(t, leader.r.Etcd().Revision(), n.r.Etcd().Revision(), "revision")
 }

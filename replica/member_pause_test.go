@@ -3,6 +3,8 @@ package replica_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/proto"
@@ -26,8 +28,8 @@ func TestReplacedLeaderProposesNothingAfterItsPause(t *testing.T) {
 	e.wantLeader(2, 1, 2)
 	old.sent = nil
 	old.put()
-	wantEqual(t, "proposals", old.count(proto.PacketProposal, 1), 0)
-	wantEqual(t, "end of its log", old.r.LastLogged(), last)
+	assert.Equal(t, 0, old.count(proto.PacketProposal, 1), "proposals")
+	assert.Equal(t, last, old.r.LastLogged(), "end of its log")
 }
 
 func TestLeaderProposesWhenAQuorumHasAnsweredAfterAPause(t *testing.T) {
@@ -36,7 +38,7 @@ func TestLeaderProposesWhenAQuorumHasAnsweredAfterAPause(t *testing.T) {
 	e.now += 1500 // all members pause
 	leader.sent = nil
 	leader.wantAnswer(leader.put(), nil)
-	wantEqual(t, "first packet", leader.sent[0].Packet.Type, proto.PacketPing)
+	assert.Equal(t, proto.PacketPing, leader.sent[0].Packet.Type, "first packet")
 	e.wantNoEnd(1, 2, 3)
 }
 
@@ -57,20 +59,20 @@ func cutOffWithTail(t *testing.T) (old *node, client *replica.Conn) {
 func TestTailWaitsForTheNextLeader(t *testing.T) {
 	old, client := cutOffWithTail(t)
 	e, applied := old.cluster, old.r.Applied()
-	wantEqual(t, "end of the log", old.r.LastLogged(), applied+2)
-	wantEqual(t, "zxid of the vote", old.Vote().Zxid, applied+2)
-	wantEqual(t, "etcd transactions that wait", old.r.EtcdWaiting(), 1)
-	wantEqual(t, "sessions", old.r.Sessions().Len(), 0)
+	assert.Equal(t, applied+2, old.r.LastLogged(), "end of the log")
+	assert.Equal(t, applied+2, old.Vote().Zxid, "zxid of the vote")
+	assert.Equal(t, 1, old.r.EtcdWaiting(), "etcd transactions that wait")
+	assert.Equal(t, 0, old.r.Sessions().Len(), "sessions")
 
 	e.nodes[2].wantAnswer(e.nodes[2].put(), nil)
 	clear(e.meshCut)
 	clear(e.linkCut)
 	e.pass(1000)
 	e.wantLeader(2, 1, 2, 3)
-	wantEqual(t, "truncations", e.nodes[2].count(proto.PacketTrunc, 3), 1)
-	wantEqual(t, "snapshots", e.nodes[2].count(proto.PacketSnap, 3), 0)
-	wantEqual(t, "the connection is closed", old.hasClosed(client), false)
-	wantEqual(t, "sessions after the request was sent again", old.r.Sessions().Len(), 1)
+	assert.Equal(t, 1, e.nodes[2].count(proto.PacketTrunc, 3), "truncations")
+	assert.Equal(t, 0, e.nodes[2].count(proto.PacketSnap, 3), "snapshots")
+	assert.False(t, old.hasClosed(client), "the connection is closed")
+	assert.Equal(t, 1, old.r.Sessions().Len(), "sessions after the request was sent again")
 }
 
 func TestTailIsAppliedForABackup(t *testing.T) {
@@ -78,14 +80,14 @@ func TestTailIsAppliedForABackup(t *testing.T) {
 	last := old.r.LastLogged()
 	for _, wantMore := range []bool{true, false} {
 		more, err := old.ApplyTail()
-		old.cluster.must(err)
-		wantEqual(t, "more", more, wantMore)
+		require.NoError(old.cluster.t, err)
+		assert.Equal(t, wantMore, more, "more")
 	}
-	wantEqual(t, "applied", old.r.Applied(), last)
-	wantEqual(t, "etcd transactions that wait", old.r.EtcdWaiting(), 1)
+	assert.Equal(t, last, old.r.Applied(), "applied")
+	assert.Equal(t, 1, old.r.EtcdWaiting(), "etcd transactions that wait")
 	outputs, _ := old.r.Outputs()
-	wantEqual(t, "outputs", len(outputs), 0)
-	wantEqual(t, "survives a truncation", old.r.SurvivesTruncation(last-1), false)
+	assert.Empty(t, outputs, "outputs")
+	assert.False(t, old.r.SurvivesTruncation(last-1), "survives a truncation")
 }
 
 // The answers on the link never arrive, as if they waited behind many transactions.
@@ -104,7 +106,7 @@ func TestSessionLeasesOvertakeTheLink(t *testing.T) {
 			observer.do(func() { observer.r.Touch(c, e.now) })
 			e.pass(1000)
 		}
-		wantEqual(t, "may answer", observer.r.MayAnswer(c, e.now), confirmed)
+		assert.Equal(t, confirmed, observer.r.MayAnswer(c, e.now), "may answer")
 	}
 }
 
@@ -127,7 +129,7 @@ func TestFollowerMayBeAsSlowAsTheLeader(t *testing.T) {
 	write()
 	write(1)
 	e.pass(1300)
-	wantEqual(t, "closed links", len(leader.drops), 0)
+	assert.Empty(t, leader.drops, "closed links")
 }
 
 func TestPauseOfAllMembersEndsNoRole(t *testing.T) {
@@ -135,7 +137,7 @@ func TestPauseOfAllMembersEndsNoRole(t *testing.T) {
 	e.now += 30 * tickTime
 	e.pass(tickTime)
 	e.wantNoEnd(1, 2, 3, 4)
-	wantEqual(t, "closed links", len(e.nodes[3].drops), 0)
+	assert.Empty(t, e.nodes[3].drops, "closed links")
 }
 
 func TestPauseCountsWithoutSessionLeases(t *testing.T) {
@@ -166,7 +168,7 @@ func TestPauseOfTheLeaderDoesNotCountAgainstLeases(t *testing.T) {
 	e.now += 9000
 	keepAlive := leader.call(replica.Call{Kind: replica.Renew, Lease: 7})
 	leader.wantAnswer(keepAlive, nil)
-	wantEqual(t, "TTL", keepAlive.Value, 3)
+	assert.EqualValues(t, 3, keepAlive.Value, "TTL")
 	e.wantAfter("the lease ends", 3000, 3000+2*tickTime, func() bool {
 		leader.do(leader.Tick)
 		return leader.r.Etcd().NumLeases() == 0

@@ -5,6 +5,9 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -14,7 +17,7 @@ func (n *node) reconfigure(joining, leaving string) {
 	n.cluster.t.Helper()
 	c := n.call(replica.Call{Kind: replica.Reconfigure, Joining: joining, Leaving: leaving})
 	n.wantAnswer(c, nil)
-	wantEqual(n.cluster.t, "result of the reconfiguration", c.Code, proto.OK)
+	assert.Equal(n.cluster.t, proto.OK, c.Code, "result of the reconfiguration")
 }
 
 func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
@@ -22,8 +25,8 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 	t.Run("all leave", func(t *testing.T) {
 		e := servingCluster(t, "vvv")
 		e.nodes[1].reconfigure(observer, "")
-		wantEqual(t, "state", e.nodes[3].State(), proto.Observing)
-		wantEqual(t, "ChangesRole afterwards", e.nodes[3].ChangesRole(), false)
+		assert.Equal(t, proto.Observing, e.nodes[3].State(), "state")
+		assert.False(t, e.nodes[3].ChangesRole(), "ChangesRole afterwards")
 		e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
 	})
 	t.Run("one stays", func(t *testing.T) {
@@ -31,7 +34,7 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 		old := e.nodes[3]
 		e.nodes[4].frozen = true
 		e.nodes[1].reconfigure(observer, "")
-		wantEqual(t, "ChangesRole", old.ChangesRole(), true)
+		assert.True(t, old.ChangesRole(), "ChangesRole")
 		e.pass(300)
 		old.do(func() { old.LinkDown(e.nodes[1].Leader(), io.EOF) }) // does not prolong the wait
 		e.wantAfter("resigns", tickTime/2-300, tickTime/2-300, old.hasEnded)
@@ -54,12 +57,12 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 func TestMemberRecordsVotersOfEachConfiguration(t *testing.T) {
 	e := servingCluster(t, "vvvo")
 	n := e.nodes[1]
-	wantEqual(t, "voters before the first commit", n.Voting().LastVoters, "no commit in epoch 1")
+	assert.Equal(t, "no commit in epoch 1", n.Voting().LastVoters, "voters before the first commit")
 	n.connect()
-	wantEqual(t, "voters", n.Voting(), replica.Voting{LastVoters: "1 2 3"})
+	assert.Equal(t, replica.Voting{LastVoters: "1 2 3"}, n.Voting(), "voters")
 	n.reconfigure("", "2")
-	wantEqual(t, "voters after a removal", n.Voting(), replica.Voting{LastVoters: "1 3"})
-	wantEqual(t, "LastSeen", n.LastSeen(), nil)
+	assert.Equal(t, replica.Voting{LastVoters: "1 3"}, n.Voting(), "voters after a removal")
+	assert.Nil(t, n.LastSeen(), "LastSeen")
 	e.wantNoEnd(1, 3, 4)
 }
 
@@ -68,12 +71,12 @@ func TestMemberSendsNothingToRemovedEtcdMember(t *testing.T) {
 		e := servingCluster(t, "vvvo", func(o *nodeOptions) { o.replica.AllEtcd = etcdFlags })
 		leader, removed := e.nodes[3], e.nodes[4]
 		leader.reconfigure("", "4")
-		wantEqual(t, "it knows of its removal", removed.Config().Member(4), nil)
+		assert.Nil(t, removed.Config().Member(4), "it knows of its removal")
 		leader.sent = nil
 		leader.put()
 		got := leader.count(proto.PacketInform, 4) + leader.count(proto.PacketProposal, 4)
-		wantEqual(t, "it gets no data", got == 0, etcdFlags)
-		wantEqual(t, "proposals to a member", leader.count(proto.PacketProposal, 1), 1)
+		assert.Equal(t, etcdFlags, got == 0, "it gets no data")
+		assert.Equal(t, 1, leader.count(proto.PacketProposal, 1), "proposals to a member")
 	}
 }
 
@@ -96,7 +99,7 @@ func TestMemberPromotesOnlyLearnersThatAwaitIt(t *testing.T) {
 			if c.marks {
 				e.config.Member(id).DeferVote()
 				config, err := quorum.ParseConfig(e.config.String())
-				e.must(err)
+				require.NoError(e.t, err)
 				e.config = config
 			}
 			for i := range id {
@@ -104,8 +107,8 @@ func TestMemberPromotesOnlyLearnersThatAwaitIt(t *testing.T) {
 			}
 			e.pass(2 * tickTime)
 			e.wantLeader(id-1, e.ids()...)
-			wantEqual(t, "it votes", e.nodes[1].Config().Voters().Has(id), c.want)
-			wantEqual(t, "it follows", e.nodes[id].State() == proto.Following, c.want)
+			assert.Equal(t, c.want, e.nodes[1].Config().Voters().Has(id), "it votes")
+			assert.Equal(t, c.want, e.nodes[id].State() == proto.Following, "it follows")
 			if c.kinds == "vo" {
 				e.wantNoEnd(1, 2)
 			}
@@ -169,13 +172,13 @@ func TestMemberFollowsConfigurationWithKeeperWrites(t *testing.T) {
 
 	writer, _ := n.keeperClient()
 	e.nodes[1].breakLink(3)
-	wantEqual(t, "closed while it is an observer", n.hasClosed(writer), false)
+	assert.False(t, n.hasClosed(writer), "closed while it is an observer")
 	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
 		return p.Type != proto.PacketAck
 	}
 	n.call(replica.Call{Kind: replica.Reconfigure, Joining: "server.1=host1:1:2:participant;3"})
-	wantEqual(t, "closed once it is proposed as a voter", n.hasClosed(writer), true)
-	wantEqual(t, "a client without the writes is closed", n.hasClosed(reader), false)
+	assert.True(t, n.hasClosed(writer), "closed once it is proposed as a voter")
+	assert.False(t, n.hasClosed(reader), "a client without the writes is closed")
 }
 
 func TestMemberKeepsKeeperClientsWhenUnknownVoterIsAdded(t *testing.T) {
@@ -183,7 +186,7 @@ func TestMemberKeepsKeeperClientsWhenUnknownVoterIsAdded(t *testing.T) {
 	n := e.nodes[1]
 	writer, _ := n.keeperClient()
 	n.reconfigure("server.4=host4:1:2:participant;3", "")
-	wantEqual(t, "closed", n.hasClosed(writer), false)
+	assert.False(t, n.hasClosed(writer), "closed")
 	e.wantKeeperWrites("with an unknown voter", false, 1, 2, 3)
 }
 
@@ -195,8 +198,8 @@ func TestMemberClosesKeeperClientsWhenVoterReturnsWithoutDialect(t *testing.T) {
 	e.adjust = append(e.adjust, trioKeeper(1))
 	e.add(1)
 	e.settle()
-	wantEqual(t, "closed on the follower", e.nodes[2].hasClosed(onFollower), true)
-	wantEqual(t, "closed on the leader", e.nodes[3].hasClosed(onLeader), true)
+	assert.True(t, e.nodes[2].hasClosed(onFollower), "closed on the follower")
+	assert.True(t, e.nodes[3].hasClosed(onLeader), "closed on the leader")
 	e.pass(tickTime)
 	e.wantLeader(3, 1, 2, 3)
 }
@@ -209,7 +212,7 @@ func TestMemberThatIsReplacedWaitsForNewLeaderFirst(t *testing.T) {
 	}
 	old.reconfigure("server.3=host3:1:2:observer;3", "") // only the observer learns of the commit
 	e.pass(tickTime)
-	wantEqual(t, "the observer has left", e.nodes[4].hasEnded(), true)
+	assert.True(t, e.nodes[4].hasEnded(), "the observer has left")
 	e.wantNoEnd(3)
 }
 
@@ -236,7 +239,7 @@ func TestMemberThatIsReplacedResignsIfItsLearnersHaveLeftAlready(t *testing.T) {
 	})
 	e.pass(5 * tickTime)
 	old.wantEnd("another server leads") // it does not depend on the loss of its quorum
-	wantEqual(t, "state of the old leader", old.State(), proto.Observing)
+	assert.Equal(t, proto.Observing, old.State(), "state of the old leader")
 	e.wantLeader(e.nodes[1].Leader(), 1, 2, 3)
 }
 
@@ -262,14 +265,14 @@ func TestMemberContinuesAfterConfigurationThatItCannotParse(t *testing.T) {
 	before := n.Config().String()
 	n.breakLink(3)
 	e.wantLeader(3, 1)
-	wantEqual(t, "configuration", n.Config().String(), before)
+	assert.Equal(t, before, n.Config().String(), "configuration")
 }
 
 func TestSingleVoterRemovesItsObserver(t *testing.T) {
 	for _, etcdFlags := range []bool{false, true} {
 		e := servingCluster(t, "vo", func(o *nodeOptions) { o.replica.AllEtcd = etcdFlags })
 		e.nodes[1].reconfigure("", "2")
-		wantEqual(t, "members", len(e.nodes[1].Config().Members), 1)
+		assert.Len(t, e.nodes[1].Config().Members, 1, "members")
 		e.wantLeader(1, 1)
 	}
 }

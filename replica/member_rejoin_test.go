@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/zab"
 )
@@ -28,7 +31,8 @@ func TestMasterSendsBacklogFromItsLogAsFarAsThatIsDurable(t *testing.T) {
 			got = append(got, fmt.Sprint("memory ", m.Packet.Zxid))
 		}
 	}
-	wantEqual(t, "backlog", fmt.Sprint(got), fmt.Sprintf("[log %v memory %v]", durable, durable+1))
+	assert.Equal(t, fmt.Sprintf("[log %v memory %v]", durable, durable+1), fmt.Sprint(got),
+		"backlog")
 }
 
 func TestMemberThatCannotTruncateGetsASnapshot(t *testing.T) {
@@ -52,9 +56,9 @@ func TestMemberThatCannotTruncateGetsASnapshot(t *testing.T) {
 	n.do(n.CannotTruncate)
 	e.pass(tickTime)
 	e.wantLeader(2, 3)
-	wantEqual(t, "snapshots", leader.count(proto.PacketSnap, 3) > 0, true)
+	assert.True(t, leader.count(proto.PacketSnap, 3) > 0, "snapshots")
 	leader.connect()
-	wantEqual(t, "sessions", n.r.Sessions().Len(), 2)
+	assert.Equal(t, 2, n.r.Sessions().Len(), "sessions")
 }
 
 func TestLearnerTellsTheVersionOfItsConfiguration(t *testing.T) {
@@ -65,8 +69,8 @@ func TestLearnerTellsTheVersionOfItsConfiguration(t *testing.T) {
 		e.add(2)
 		e.pass(tickTime)
 		info, err := proto.DecodeLearnerInfo(n.sent[0].Packet.Data)
-		e.must(err)
-		wantEqual(t, "version", int64(info.ConfigVersion), want)
+		require.NoError(e.t, err)
+		assert.Equal(t, want, int64(info.ConfigVersion), "version")
 	}
 }
 
@@ -78,7 +82,7 @@ func TestSnapshotHasKeysOnlyForLearnersThatTakeThem(t *testing.T) {
 	e.add(1)
 	e.add(2)
 	e.pass(tickTime)
-	wantEqual(t, "snapshots with keys", fmt.Sprint(hasKeys), "map[1:false 2:true]")
+	assert.Equal(t, "map[1:false 2:true]", fmt.Sprint(hasKeys), "snapshots with keys")
 }
 
 // snapshotSpy records for each learner whether its snapshot has keys.
@@ -101,7 +105,7 @@ func TestMemberThatJoinsAnEmptyEnsembleHasSeenNoCommit(t *testing.T) {
 	e.await(tickTime, e.add(2).Serving)
 	late := e.add(3)
 	e.await(tickTime, late.Serving)
-	wantEqual(t, "voters", late.Voting().LastVoters, "no commit in epoch 1")
+	assert.Equal(t, "no commit in epoch 1", late.Voting().LastVoters, "voters")
 	late.connect()
-	wantEqual(t, "voters after a commit", late.Voting().LastVoters, "1 2 3")
+	assert.Equal(t, "1 2 3", late.Voting().LastVoters, "voters after a commit")
 }

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/session"
@@ -29,7 +32,7 @@ func (n *node) request(c *replica.Conn, op proto.OpCode) {
 	})
 	n.do(func() {
 		n.r.AnswerReadyRequests()
-		n.cluster.must(n.io.Deliver())
+		require.NoError(n.cluster.t, n.io.Deliver())
 	})
 }
 
@@ -96,7 +99,7 @@ func TestMasterRefusesWriteOfSessionThatHasMovedToItsObserver(t *testing.T) {
 	master.wantSent("the old connection", old, "createSession", "end")
 	master.request(other, proto.OpSync)
 	master.wantSent("another connection", other, "createSession", "sync")
-	wantEqual(t, "last transaction", leader.r.Applied(), before)
+	assert.Equal(t, before, leader.r.Applied(), "last transaction")
 }
 
 // A leader that has been replaced does not know the sessions of its successor.

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/election"
 	"zebu/proto"
 	"zebu/quorum"
@@ -73,8 +76,8 @@ func TestMemberStopsAtFirstErrorOfItsIO(t *testing.T) {
 	}
 	want := func(io *trioFailingIO) {
 		t.Helper()
-		wantEqual(t, io.kind+": error of Run", io.n.failure, errTrioIO)
-		wantEqual(t, io.kind+": operations after the error", io.later, 0)
+		assert.Equal(t, errTrioIO, io.n.failure, io.kind+": error of Run")
+		assert.Equal(t, 0, io.later, io.kind+": operations after the error")
 	}
 	for _, kind := range []string{
 		"Deliver", "ServeObservers", "Write", "SendNotifications", "SendMessages", "SetConfig",
@@ -117,13 +120,17 @@ func TestMemberStopsAtTransactionThatItCannotApply(t *testing.T) {
 		return true
 	}
 	e.nodes[3].connect()
-	wantEqual(t, "Run has failed", n.failure != nil, true)
+	assert.True(t, n.failure != nil, "Run has failed")
 }
 
 func TestMemberIgnoresSnapshotAfterItsRole(t *testing.T) {
 	n := stoppedCluster(t, "vvv").add(1)
-	n.do(func() { wantEqual(t, "error", n.SnapshotLoaded(n.NewLoader(), 5), nil) })
-	wantEqual(t, "applied", n.r.Applied(), 0)
+	n.do(func() {
+		assert.NoError(t,
+			n.SnapshotLoaded(n.NewLoader(), 5),
+			"error")
+	})
+	assert.Zero(t, n.r.Applied(), "applied")
 }
 
 func TestIdleMemberDoesNotAllocate(t *testing.T) {
@@ -132,8 +139,8 @@ func TestIdleMemberDoesNotAllocate(t *testing.T) {
 		n := e.nodes[id]
 		run := func() {
 			_, err := n.Run(n.io)
-			e.must(err)
+			require.NoError(e.t, err)
 		}
-		wantEqual(t, "allocations", testing.AllocsPerRun(100, run), 0)
+		assert.Zero(t, testing.AllocsPerRun(100, run), "allocations")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -24,7 +26,7 @@ func (n *node) create(c *replica.Conn, path string, mode proto.CreateMode) {
 	}
 	open := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
 	n.submit(c, op, &proto.CreateRequest{Path: path, ACL: open, Flags: mode})
-	wantEqual(n.cluster.t, "has created "+path, n.has(path), true)
+	assert.True(n.cluster.t, n.has(path), "has created "+path)
 }
 
 func (n *node) removeServer(c *replica.Conn, id string) {
@@ -51,9 +53,9 @@ func TestLeaseNeedsAQuorumThatStillFollows(t *testing.T) {
 		e.pass(24_000) // its lease is too old for an answer, but its session lives
 		release := e.holdPings()
 		n.do(func() { n.r.Touch(client, e.now) })
-		wantEqual(t, name+": waits for pings", !n.r.MayAnswer(client, e.now), c.waits)
+		assert.Equal(t, c.waits, !n.r.MayAnswer(client, e.now), name+": waits for pings")
 		release()
-		wantEqual(t, name+": has a lease after them", n.r.MayAnswer(client, e.now), true)
+		assert.True(t, n.r.MayAnswer(client, e.now), name+": has a lease after them")
 	}
 }
 
@@ -69,8 +71,8 @@ func TestNewLeaderDeletesOrphanedEphemerals(t *testing.T) {
 	}
 	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 2})
 	e.wantLeader(2, 1, 2, 3)
-	wantEqual(t, "has the node of a session", n.has("/alive"), true)
-	wantEqual(t, "has the node without one", n.has("/lost"), false)
+	assert.True(t, n.has("/alive"), "has the node of a session")
+	assert.False(t, n.has("/lost"), "has the node without one")
 }
 
 func TestLeaderReapsUnlessItTransfersLeadership(t *testing.T) {
@@ -89,11 +91,11 @@ func TestLeaderReapsUnlessItTransfersLeadership(t *testing.T) {
 		}
 		e.pass(200)
 		n.do(n.Reap)
-		wantEqual(t, "HandingOver", n.HandingOver(), transfers)
-		wantEqual(t, "HandingOver on a follower", e.nodes[2].HandingOver(), false)
+		assert.Equal(t, transfers, n.HandingOver(), "HandingOver")
+		assert.False(t, e.nodes[2].HandingOver(), "HandingOver on a follower")
 		e.await(tickTime/2, func() bool { return !n.HandingOver() })
-		wantEqual(t, fmt.Sprint("has the container, with a transfer: ", transfers), n.has("/c"),
-			transfers)
+		assert.Equal(t, transfers, n.has("/c"),
+			fmt.Sprint("has the container, with a transfer: ", transfers))
 	}
 }
 
@@ -103,7 +105,7 @@ func TestElectedLeaderTransfersNothingBeforeItServes(t *testing.T) {
 	e.add(1)
 	n := e.add(2)
 	e.settle()
-	wantEqual(t, "state", n.State(), proto.Leading)
+	assert.Equal(t, proto.Leading, n.State(), "state")
 	n.wantAnswer(n.call(replica.Call{Kind: replica.TransferLeadership, To: 1}), mvcc.ErrNoLeader)
 }
 
@@ -112,7 +114,7 @@ func TestClientReconfiguresThroughAnyMember(t *testing.T) {
 		e := servingCluster(t, "vvvo")
 		n := e.nodes[id]
 		n.removeServer(n.connect(), "4")
-		wantEqual(t, fmt.Sprint("members on server ", id), len(n.Config().Members), 3)
+		assert.Len(t, n.Config().Members, 3, fmt.Sprint("members on server ", id))
 	}
 }
 
@@ -125,7 +127,7 @@ func TestKeptReconfigurationReachesTheNextLeader(t *testing.T) {
 	n.removeServer(c, "4")
 	e.await(tickTime, n.Serving)
 	e.wantLeader(2, 1, 2)
-	wantEqual(t, "members", len(n.Config().Members), 3)
+	assert.Len(t, n.Config().Members, 3, "members")
 }
 
 func TestMemberWithoutALeaderKeepsItsClientsOnlyForAWhile(t *testing.T) {
@@ -134,9 +136,9 @@ func TestMemberWithoutALeaderKeepsItsClientsOnlyForAWhile(t *testing.T) {
 	c := n.connect()
 	e.nodes[2].frozen, e.nodes[3].frozen = true, true
 	e.await(6*tickTime, n.hasEnded)
-	wantEqual(t, "is kept at the end of the role", n.r.ConnOf(c.ID) == c, true)
+	assert.True(t, n.r.ConnOf(c.ID) == c, "is kept at the end of the role")
 	e.pass(proto.Millis(c.Timeout))
-	wantEqual(t, "is kept after its timeout", n.r.ConnOf(c.ID) == c, false)
+	assert.False(t, n.r.ConnOf(c.ID) == c, "is kept after its timeout")
 }
 
 func TestWriteOfKeysOutlastsAnElection(t *testing.T) {
@@ -166,8 +168,8 @@ func TestOnlyFollowersThatGetPingsKnowASilentLeader(t *testing.T) {
 	} {
 		e := servingCluster(t, "vvvo", withoutHeartbeats(c.plain))
 		heard := e.nodes[c.id].LeaderHeard()
-		wantEqual(t, c.name+": knows", heard != replica.NeverSilent, c.want)
-		wantEqual(t, c.name+": is recent", heard >= e.now-200, true)
+		assert.Equal(t, c.want, heard != replica.NeverSilent, c.name+": knows")
+		assert.True(t, heard >= e.now-200, c.name+": is recent")
 	}
 }
 
@@ -201,7 +203,7 @@ func TestMemberDeliversInParts(t *testing.T) {
 		leader.submit(c, proto.OpSetData, &proto.SetDataRequest{Path: "/", Version: -1})
 	}
 	e.nodes[1].repairDisk()
-	wantEqual(t, "applied without a quorum", leader.r.Applied(), before)
+	assert.Equal(t, before, leader.r.Applied(), "applied without a quorum")
 	leader.do(func() { leader.Synced(before + 3) })
-	wantEqual(t, "applied", leader.r.Applied(), before+3)
+	assert.Equal(t, before+3, leader.r.Applied(), "applied")
 }

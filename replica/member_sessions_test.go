@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -32,8 +34,8 @@ func TestMemberKeepsOnlyActiveSessionsOfLearnersAlive(t *testing.T) {
 				e.pass(5 * tickTime)
 				n.do(func() { n.r.Touch(active, e.now) })
 			}
-			wantEqual(t, "the active client is closed", n.hasClosed(active), false)
-			wantEqual(t, "the idle client is closed", n.hasClosed(idle), true)
+			assert.False(t, n.hasClosed(active), "the active client is closed")
+			assert.True(t, n.hasClosed(idle), "the idle client is closed")
 		})
 	}
 }
@@ -52,11 +54,11 @@ func TestMemberAnswersAsSoonAsLeaseArrives(t *testing.T) {
 		return true
 	}
 	n.sync(c, 1)
-	wantEqual(t, "answered without a lease", n.hasAnswered(c, 1), false)
+	assert.False(t, n.hasAnswered(c, 1), "answered without a lease")
 	for _, p := range answers {
 		n.do(func() { n.Recv(3, p) })
 	}
-	wantEqual(t, "answered with the lease", n.hasAnswered(c, 1), true)
+	assert.True(t, n.hasAnswered(c, 1), "answered with the lease")
 }
 
 func TestMemberConfirmsSyncOfLearnerWithTransactionIfConfigured(t *testing.T) {
@@ -66,8 +68,8 @@ func TestMemberConfirmsSyncOfLearnerWithTransactionIfConfigured(t *testing.T) {
 		c := n.connect()
 		before := n.r.Applied()
 		n.sync(c, 1)
-		wantEqual(t, "answered", n.hasAnswered(c, 1), true)
-		wantEqual(t, "a transaction was committed", n.r.Applied() > before, quorumSync)
+		assert.True(t, n.hasAnswered(c, 1), "answered")
+		assert.Equal(t, quorumSync, n.r.Applied() > before, "a transaction was committed")
 	}
 }
 
@@ -78,7 +80,7 @@ func TestMemberSendsKeptClientsAwayOnRequest(t *testing.T) {
 	n.do(n.SendClientsAway)
 	n.DelayElection(tickTime)
 	n.breakLink(3)
-	wantEqual(t, "closed at the end of the role", n.hasClosed(c), false)
+	assert.False(t, n.hasClosed(c), "closed at the end of the role")
 	n.do(n.SendClientsAway)
-	wantEqual(t, "closed on request", n.hasClosed(c), true)
+	assert.True(t, n.hasClosed(c), "closed on request")
 }

@@ -3,6 +3,9 @@ package replica_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/election"
 	"zebu/proto"
 	"zebu/replica"
@@ -12,7 +15,7 @@ import (
 func (n *node) recvForeignVote(id proto.ServerID) {
 	v := proto.Notification{State: proto.Looking, Leader: id, Zxid: proto.MakeZxid(9, 1)}
 	v.History = proto.SenderHistory{Exists: true, Origin: proto.MakeZxid(9, 0)}
-	n.do(func() { n.cluster.must(n.HandleNotification(id, &v)) })
+	n.do(func() { require.NoError(n.cluster.t, n.HandleNotification(id, &v)) })
 }
 
 func TestMemberAnswersStrangerOnceInSecond(t *testing.T) {
@@ -26,7 +29,7 @@ func TestMemberAnswersStrangerOnceInSecond(t *testing.T) {
 		e.pass(step.after)
 		n.notifications = nil
 		n.recvForeignVote(7)
-		wantEqual(t, "answers", len(n.notifications), step.want)
+		assert.Equal(t, step.want, len(n.notifications), "answers")
 	}
 }
 
@@ -37,9 +40,9 @@ func TestMemberForgetsStrangers(t *testing.T) {
 	for _, id := range []proto.ServerID{9, 7, 8} {
 		n.recvForeignVote(id)
 	}
-	wantEqual(t, "exclusions", n.Exclusions(), replica.Exclusions{Strangers: "7 8 9"})
+	assert.Equal(t, replica.Exclusions{Strangers: "7 8 9"}, n.Exclusions(), "exclusions")
 	n.do(func() { n.PeerUp(8) })
-	wantEqual(t, "strangers after a new connection", n.Exclusions().Strangers, "7 9")
+	assert.Equal(t, "7 9", n.Exclusions().Strangers, "strangers after a new connection")
 	e.pass(tickTime)
 	n.recvForeignVote(9)
 	const memory = 2 * election.DefaultMaxNotification
@@ -54,11 +57,11 @@ func TestMemberRemembersLimitedNumberOfStrangers(t *testing.T) {
 	for id := range proto.ServerID(258) {
 		n.recvForeignVote(id + 10)
 	}
-	wantEqual(t, "strangers", replica.ParseIDs(n.Exclusions().Strangers).Len(), 256)
+	assert.Equal(t, 256, replica.ParseIDs(n.Exclusions().Strangers).Len(), "strangers")
 	e.pass(1000)
 	n.notifications = nil
 	n.recvForeignVote(10)
-	wantEqual(t, "answers to a known one", len(n.notifications), 1)
+	assert.Len(t, n.notifications, 1, "answers to a known one")
 }
 
 func TestMemberIgnoresHeartbeatsOfStrangers(t *testing.T) {
@@ -74,7 +77,7 @@ func TestMemberIgnoresHeartbeatsOfStrangers(t *testing.T) {
 
 func TestMemberReadsNoVotersFromDamagedList(t *testing.T) {
 	for text, want := range map[string]string{"3 1 2": "1 2 3", "1 x 2": "", "1,2": "", "": ""} {
-		wantEqual(t, "ids in "+text, replica.FormatIDs(replica.ParseIDs(text).IDs()...), want)
+		assert.Equal(t, want, replica.FormatIDs(replica.ParseIDs(text).IDs()...), "ids in "+text)
 	}
 }
 
@@ -87,10 +90,10 @@ func TestMemberStopsServingReadsWhenItsEnsembleIsReplaced(t *testing.T) {
 	c := n.connect()
 	v := proto.Notification{State: proto.Leading, Leader: 2, Zxid: proto.MakeZxid(9, 1)}
 	v.History = proto.SenderHistory{Exists: true, Serving: true, Origin: proto.MakeZxid(9, 0)}
-	n.do(func() { e.must(n.HandleNotification(2, &v)) })
-	wantEqual(t, "the client is closed", n.hasClosed(c), true)
+	n.do(func() { require.NoError(e.t, n.HandleNotification(2, &v)) })
+	assert.True(t, n.hasClosed(c), "the client is closed")
 	e.pass(2 * tickTime)
-	wantEqual(t, "ReadOnly", n.ReadOnly(), false)
-	wantEqual(t, "exclusions", n.Exclusions(),
-		replica.Exclusions{Superseded: true, SupersededBy: 2})
+	assert.False(t, n.ReadOnly(), "ReadOnly")
+	assert.Equal(t, replica.Exclusions{Superseded: true, SupersededBy: 2}, n.Exclusions(),
+		"exclusions")
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -79,7 +81,7 @@ func TestAnswersToReads(t *testing.T) {
 			multiOf(failedOp(proto.ErrNoAuth), opHeader(proto.OpGetChildren), stringList("e")),
 		},
 	})
-	f.equal("watches", f.r.Watches().Count(c.ID), 0)
+	assert.Equal(f.t, 0, f.r.Watches().Count(c.ID), "watches")
 }
 
 func TestMalformedReadsAreRefused(t *testing.T) {
@@ -110,7 +112,7 @@ func TestMalformedReadsAreRefused(t *testing.T) {
 	add(proto.OpCheckWatches, &proto.PathWatcherType{Path: "/", Type: 0})
 	add(proto.OpRemoveWatches, &proto.PathWatcherType{Path: "/", Type: 6})
 	f.checkReads(c, cases)
-	f.equal("watches", f.r.Watches().Count(c.ID), 0)
+	assert.Equal(f.t, 0, f.r.Watches().Count(c.ID), "watches")
 }
 
 func TestWatchesAreCheckedAndRemovedByType(t *testing.T) {
@@ -174,7 +176,7 @@ func TestAnswerSizeIsEstimated(t *testing.T) {
 		{proto.OpExists, "/n", 7},
 	} {
 		got := f.r.AnswerSize(&Request{Op: tt.op, Body: joined(readOf(tt.path))})
-		f.equal(tt.op.String()+" "+tt.path, got, tt.want)
+		assert.Equal(f.t, tt.want, got, tt.op.String()+" "+tt.path)
 	}
 }
 
@@ -207,7 +209,7 @@ func TestReadChildrenAnswersLikeRead(t *testing.T) {
 		}
 		if tt.handled {
 			want, _ := f.r.Read(tt.c, &tt.req, []byte{1})
-			f.equal("reply", reply.Append([]byte{1}), want)
+			assert.Equal(f.t, want, reply.Append([]byte{1}), "reply")
 		}
 	}
 }
@@ -254,12 +256,12 @@ func TestWatchesAreCountedForTheLimit(t *testing.T) {
 	}
 	req := &Request{Op: proto.OpGetData, Body: joined(watchOf("/a"))}
 	has, _ := f.r.CountWatches(c, req)
-	f.equal("watches", has, 1)
-	f.equal("listed watches", len(f.r.SessionWatches(c.Session, 5)), 1)
+	assert.Equal(f.t, 1, has, "watches")
+	assert.Len(f.t, f.r.SessionWatches(c.Session, 5), 1, "listed watches")
 	f.r.Disconnect(c)
-	f.equal("listed without a connection", len(f.r.SessionWatches(c.Session, 5)), 0)
+	assert.Empty(f.t, f.r.SessionWatches(c.Session, 5), "listed without a connection")
 	has, adds := f.r.CountWatches(c, req)
-	f.equal("watches of a closed connection", has+adds, 0)
+	assert.Equal(f.t, 0, has+adds, "watches of a closed connection")
 }
 
 func TestThrottledMultiHasResults(t *testing.T) {
@@ -283,9 +285,9 @@ func TestThrottledMultiHasResults(t *testing.T) {
 		{Request{Op: proto.OpMulti, Body: two, Refuse: proto.ErrNoAuth}, proto.ErrNoAuth, nil},
 	} {
 		got, effect := f.r.Read(c, &tt.req, nil)
-		f.equal("effect", effect, Effect{Err: tt.req.Refuse})
+		assert.Equal(f.t, Effect{Err: tt.req.Refuse}, effect, "effect")
 		header := &proto.ReplyHeader{Zxid: 1, Err: tt.err}
-		f.equal("reply", encoded(got[4:]), joined(header, tt.want))
+		assert.Equal(f.t, joined(header, tt.want), encoded(got[4:]), "reply")
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/replica/internal/expiry"
 	"zebu/replica/internal/requests"
@@ -418,8 +420,8 @@ func TestClosedSessionIsNotLocal(t *testing.T) {
 		return f.r.planning.sessions.CheckRequest(from, &requests.Request{Op: proto.OpDelete})
 	}
 	f.r.planning.sessions.Create(proto.Touch{Session: elsewhere, Timeout: 4000}, 6, 0)
-	f.equal("request of a session that has moved", checkLate(), proto.ErrSessionMoved)
+	assert.Equal(f.t, proto.ErrSessionMoved, checkLate(), "request of a session that has moved")
 	f.r.plan(nil, 6, elsewhere, &requests.Request{Op: proto.OpCloseSession})
 	f.commit()
-	f.equal("request of a session that has ended", checkLate(), proto.ErrSessionExpired)
+	assert.Equal(f.t, proto.ErrSessionExpired, checkLate(), "request of a session that has ended")
 }

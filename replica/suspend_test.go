@@ -3,6 +3,9 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -13,7 +16,7 @@ func closingSession(t *testing.T, keepsClients bool) *fixture {
 	if keepsClients {
 		f.r.conns.KeepClients()
 	}
-	f.ok(f.r.locked().start(leading, 0))
+	require.NoError(f.t, f.r.locked().start(leading, 0))
 	c := f.connect("a")
 	f.createAll(c, create("/lock", proto.Ephemeral))
 	f.r.TakeTriggeredWatches()
@@ -32,9 +35,9 @@ func TestSessionEndInElectionIsReportedLater(t *testing.T) {
 	for _, keepsClients := range []bool{false, true} {
 		f := closingSession(t, keepsClients)
 		f.endRole(1)
-		f.equal("reports without a leader", f.reported(), []int{0, 0, 0})
+		assert.Equal(f.t, []int{0, 0, 0}, f.reported(), "reports without a leader")
 		f.leadAgain()
-		f.equal("reports under the next leader", f.reported(), []int{2, 1, 1})
+		assert.Equal(f.t, []int{2, 1, 1}, f.reported(), "reports under the next leader")
 	}
 }
 
@@ -45,7 +48,7 @@ func TestTruncatedSessionEndIsNotAudited(t *testing.T) {
 	f.r.locked().replaceState(New(f.r.opt), before)
 	f.r.locked().conns.CloseMarked()
 	f.leadAgain()
-	f.equal("reports", f.reported(), []int{2, 0, 0})
+	assert.Equal(f.t, []int{2, 0, 0}, f.reported(), "reports")
 }
 
 // Readers use the tree while the member has no leader.
@@ -68,7 +71,7 @@ func TestUncommittedWriteOfClosedConnectionIsNotAudited(t *testing.T) {
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	f.r.Disconnect(c)
 	f.endRole(1)
-	f.equal("writes for the audit log", f.auditOnlyXids(), []int32(nil))
+	assert.Equal(f.t, []int32(nil), f.auditOnlyXids(), "writes for the audit log")
 }
 
 // The leader reuses the memory for the bodies of writes, while it sends earlier ones again.

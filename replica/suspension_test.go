@@ -3,6 +3,9 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -15,7 +18,7 @@ func TestRequestsAreAnsweredOnceAcrossLeaders(t *testing.T) {
 	f.submit(c, 3, proto.OpCreate, create("/found", 0))
 	f.submit(c, 4, proto.OpCreate, create("/lost", 0))
 	f.want(f.endRole(1))
-	f.equal("may answer", f.r.MayAnswer(c, f.now), false)
+	assert.False(f.t, f.r.MayAnswer(c, f.now), "may answer")
 	body := create("/late", 0).Append(nil)
 	f.r.Submit(c, &Request{Xid: 5, Op: proto.OpCreate, Body: body})
 	clear(body)
@@ -23,12 +26,12 @@ func TestRequestsAreAnsweredOnceAcrossLeaders(t *testing.T) {
 	f.submit(c, 7, proto.OpSync, &proto.PathRequest{Path: "/s"})
 	f.want(f.commit())
 	f.want(f.checkAt(500))
-	f.equal("request without a leader", f.renewalDue(), -1)
+	assert.Equal(f.t, -1, f.renewalDue(), "request without a leader")
 	f.want(f.leadAgain(), "a: reply 1 OK 0x2", "a: reply 2 NONODE 0x2", "a: reply 3 OK 0x3",
 		"w: event 1 /found")
 	f.want(f.commit(), "a: reply 4 OK 0x100000001", "a: reply 5 OK 0x100000002",
 		"a: reply 6 OK 0x100000002", "a: reply 7 OK 0x100000002")
-	f.equal("path of the sync", f.lastBody(), joined(&proto.PathRequest{Path: "/s"}))
+	assert.Equal(f.t, joined(&proto.PathRequest{Path: "/s"}), f.lastBody(), "path of the sync")
 }
 
 func TestLeaderKeepsCopiesOfItsClientsWrites(t *testing.T) {
@@ -58,8 +61,8 @@ func TestNewLeaderIsAskedForLeasesAtOnce(t *testing.T) {
 	f.commit()
 	f.want(f.grantLeases(old))
 	f.leadAgain()
-	f.equal("next request", f.renewalDue(), 0)
-	f.equal("number of sessions", len(f.requestLeases().Sessions), 2)
+	assert.Equal(f.t, 0, f.renewalDue(), "next request")
+	assert.Len(f.t, f.requestLeases().Sessions, 2, "number of sessions")
 }
 
 func TestNewLeaderDoesNotProlongTheWaitForALease(t *testing.T) {
@@ -89,7 +92,7 @@ func TestSuspensionIsLimited(t *testing.T) {
 			if waited == limit {
 				want = []string{"open: close", "closing: close", "resuming: close"}
 			}
-			f.equal("outputs", f.checkAt(f.now+waited), want)
+			assert.Equal(f.t, want, f.checkAt(f.now+waited), "outputs")
 			if waited == limit {
 				f.want(f.leadAgain())
 			}
@@ -159,7 +162,7 @@ func TestOnlyItsOwnTransactionAnswersAKeptWrite(t *testing.T) {
 		c := f.connect("a")
 		other := proto.ForwardedRequest{Session: c.Session, Cxid: tt.xid, Op: tt.op}
 		other.Body = tt.body.Append(nil)
-		f.ok(f.r.planForwarded(c.part().Owner(), &other, nil))
+		require.NoError(f.t, f.r.planForwarded(c.part().Owner(), &other, nil))
 		txn := f.log.txns[0]
 		if !tt.unsent {
 			f.submit(c, 1, proto.OpCreate, create("/n", 0))
@@ -168,8 +171,8 @@ func TestOnlyItsOwnTransactionAnswersAKeptWrite(t *testing.T) {
 		if tt.unsent {
 			f.submit(c, 1, proto.OpCreate, create("/n", 0))
 		}
-		f.ok(f.r.locked().apply(txn, false))
-		f.equal(tt.name, f.leadAgain(), []string{"a: close"})
+		require.NoError(f.t, f.r.locked().apply(txn, false))
+		assert.Equal(f.t, []string{"a: close"}, f.leadAgain(), tt.name)
 	}
 }
 
@@ -186,10 +189,10 @@ func TestMovedSessionDoesNotOutlastTheEpoch(t *testing.T) {
 		if !moved { // a late write from a server that the client has left
 			claim.Body = multiOf(opHeader(proto.OpSetData), setDataOf("/"))
 		}
-		f.ok(f.r.planForwarded(-1, &claim, nil))
+		require.NoError(f.t, f.r.planForwarded(-1, &claim, nil))
 		f.want(f.commit())
 		f.endRole(0)
-		f.equal("outputs under the next leader", f.leadAgain(), want)
+		assert.Equal(f.t, want, f.leadAgain(), "outputs under the next leader")
 	}
 }
 
@@ -206,8 +209,8 @@ func TestInterruptedHandshakesContinueUnderTheNextLeader(t *testing.T) {
 	f.want(f.endRole(0))
 	f.want(f.leadAgain())
 	f.want(f.commit(), "new"+accepted, "other"+accepted, "claiming"+accepted)
-	f.equal("handshakes that wait for a quorum", len(f.r.planning.unknownSessions), 1)
-	f.ok(f.r.checkInvariants())
+	assert.Len(f.t, f.r.planning.unknownSessions, 1, "handshakes that wait for a quorum")
+	require.NoError(f.t, f.r.checkInvariants())
 }
 
 func TestClaimsHaveDistinctCxids(t *testing.T) {
@@ -272,8 +275,8 @@ func TestClientsAreNotKeptWithoutFastFailover(t *testing.T) {
 	f.submit(c, 1, proto.OpCreate, create("/n", 0))
 	f.resume("resuming", 77)
 	f.want(f.endRole(1), "a: close", "resuming: close")
-	f.equal("outstanding writes", f.r.Outstanding(), 0)
-	f.equal("local sessions", f.r.LocalSessions(), 0)
+	assert.Equal(f.t, 0, f.r.Outstanding(), "outstanding writes")
+	assert.Equal(f.t, 0, f.r.LocalSessions(), "local sessions")
 	f.want(f.leadAgain())
 }
 
@@ -287,12 +290,14 @@ func TestPostponedChangesAreReportedOnceAndIntact(t *testing.T) {
 		f.endRole(1)
 		clear(txn)
 		changed := TriggeredWatch{Type: proto.EventNodeDataChanged, Path: "/"}
-		f.equal("committed changes", f.r.TakeTriggeredWatches(), []TriggeredWatch{changed})
+		assert.Equal(f.t, []TriggeredWatch{changed}, f.r.TakeTriggeredWatches(),
+			"committed changes")
 		f.leadAgain()
-		f.equal("postponed changes", f.r.TakeTriggeredWatches(), []TriggeredWatch{{Path: "/"}})
+		assert.Equal(f.t, []TriggeredWatch{{Path: "/"}}, f.r.TakeTriggeredWatches(),
+			"postponed changes")
 		f.endRole(0)
 		f.leadAgain()
-		f.equal("later changes", len(f.r.TakeTriggeredWatches()), 0)
+		assert.Empty(f.t, f.r.TakeTriggeredWatches(), "later changes")
 	}
 }
 
@@ -329,7 +334,7 @@ func TestInterruptedUpgradeContinuesUnderTheNextLeader(t *testing.T) {
 	f.endRole(0)
 	f.leadAgain()
 	f.want(f.commit(), "a: reply 1 OK 0x100000001", "a: reply 2 OK 0x100000003")
-	f.equal("local sessions", f.r.LocalSessions(), 0)
+	assert.Equal(f.t, 0, f.r.LocalSessions(), "local sessions")
 }
 
 func TestKeptSyncWaitsForTheNextLeader(t *testing.T) {
@@ -339,8 +344,8 @@ func TestKeptSyncWaitsForTheNextLeader(t *testing.T) {
 	txn := f.log.txns[0]
 	f.endRole(0)
 	f.submit(c, 2, proto.OpSync, readOf("/"))
-	f.ok(f.r.Apply(txn))
-	f.ok(f.r.Apply(joined(&proto.TxnHeader{Zxid: 3, Type: proto.OpError}, number(0))))
+	require.NoError(f.t, f.r.Apply(txn))
+	require.NoError(f.t, f.r.Apply(joined(&proto.TxnHeader{Zxid: 3, Type: proto.OpError}, number(0))))
 	f.want(f.leadAgain(), "a: reply 1 OK 0x2")
 	f.want(f.commit(), "a: reply 2 OK 0x3")
 }

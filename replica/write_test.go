@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/znode"
 )
@@ -18,9 +21,9 @@ func TestQueuedRequestEndsTheConnection(t *testing.T) {
 	f.submit(c, 4, proto.OpSetData, setDataOf("/n"))
 	f.want(f.commit(), "a: reply 1 OK 0x2", "a: reply 2 UNIMPLEMENTED "+proto.Zxid(-1).String(),
 		"a: close")
-	f.equal("connection in the slot", f.r.ConnOf(c.ID), (*Conn)(nil))
+	assert.Equal(f.t, (*Conn)(nil), f.r.ConnOf(c.ID), "connection in the slot")
 	f.submit(c, 5, proto.OpSetData, setDataOf("/n"))
-	f.equal("writes of a closed connection", len(f.log.txns), 0)
+	assert.Empty(f.t, f.log.txns, "writes of a closed connection")
 	f.resume("b", c.Session)
 	f.want(f.sent(), "b"+accepted)
 }
@@ -48,20 +51,20 @@ func TestWaitingRequestsDoNotUseTheCallersBuffer(t *testing.T) {
 		clear(body)
 	}
 	f.want(f.commit(), "a: reply 1 OK 0x2", "a: reply 2 OK 0x2", "a: reply 2 OK 0x2")
-	f.equal("path of the sync", f.lastBody(), joined(&proto.PathRequest{Path: "/n"}))
+	assert.Equal(f.t, joined(&proto.PathRequest{Path: "/n"}), f.lastBody(), "path of the sync")
 }
 
 func TestReadyReadDoesNotSeeALaterWrite(t *testing.T) {
 	f := newFixture(t)
 	a, b := f.connect("a"), f.connect("b")
 	f.submit(a, 1, proto.OpExists, readOf("/n"))
-	f.equal("ready", f.r.HasReadyRequests(), true)
+	assert.True(f.t, f.r.HasReadyRequests(), "ready")
 	f.submit(b, 1, proto.OpCreate, create("/n", 0))
 	f.want(f.commit(), "a: reply 1 NONODE 0x2", "b: reply 1 OK 0x3")
-	f.equal("ready afterwards", f.r.HasReadyRequests(), false)
+	assert.False(f.t, f.r.HasReadyRequests(), "ready afterwards")
 	f.submit(a, 2, proto.OpDelete, &proto.PathVersion{Path: "/n", Version: -1})
 	f.submit(a, 3, proto.OpExists, readOf("/n"))
-	f.equal("ready behind a write", f.r.HasReadyRequests(), false)
+	assert.False(f.t, f.r.HasReadyRequests(), "ready behind a write")
 }
 
 func TestOutputsDescribeTheirRequests(t *testing.T) {
@@ -82,13 +85,13 @@ func TestOutputsDescribeTheirRequests(t *testing.T) {
 		outs[i].Conn, outs[i].Start, outs[i].End = nil, 0, 0
 	}
 	const expired = proto.ErrSessionExpired
-	f.equal("outputs", outs, []Output{
+	assert.Equal(f.t, []Output{
 		{Reply: true, Op: proto.OpCreateSession, At: 10, Zxid: 1},
 		{Reply: true, Xid: 1, Op: proto.OpSetData, Err: proto.ErrNoNode, At: 20, Zxid: 2},
 		{Reply: true, Xid: 2, Op: proto.OpGetData, Err: proto.ErrNoNode, At: 20, Zxid: 2},
 		{Reply: true, Xid: 3, Op: proto.OpSync, At: 20, Zxid: 2},
 		{Reply: true, Close: true, Op: proto.OpCreateSession, Err: expired, At: 20, Zxid: 2},
-	})
+	}, outs, "outputs")
 }
 
 func TestSyncsOfOneBatchShareABarrier(t *testing.T) {
@@ -96,10 +99,10 @@ func TestSyncsOfOneBatchShareABarrier(t *testing.T) {
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpSync, readOf("/"))
 	f.submit(c, 2, proto.OpSync, readOf("/"))
-	f.equal("ready before the commit", f.r.HasReadyRequests(), false)
+	assert.False(f.t, f.r.HasReadyRequests(), "ready before the commit")
 	f.r.EndBatch()
 	f.submit(c, 3, proto.OpSync, readOf("/"))
-	f.equal("proposed", f.r.Proposed(), proto.Zxid(3))
+	assert.Equal(f.t, proto.Zxid(3), f.r.Proposed(), "proposed")
 	f.want(f.commit(), "a: reply 1 OK 0x2", "a: reply 2 OK 0x2", "a: reply 3 OK 0x3")
 	f.endRole(0)
 	f.leadAgain()
@@ -123,12 +126,12 @@ func TestAuditGetsWritesOfClosedConnections(t *testing.T) {
 		}
 		if audit {
 			f.want(sent, "a: reply 1 OK 0x2", "a: reply 3 OK 0x3")
-			f.equal("audited", f.auditOnlyXids(), []int32{1, 3})
-			f.equal("ended", f.r.TakeEnded(), []Ended{{Session: c.Session, Path: "/e"}})
+			assert.Equal(f.t, []int32{1, 3}, f.auditOnlyXids(), "audited")
+			assert.Equal(f.t, []Ended{{Session: c.Session, Path: "/e"}}, f.r.TakeEnded(), "ended")
 		} else {
 			f.want(sent)
 		}
-		f.equal("further ended nodes", len(f.r.TakeEnded()), 0)
+		assert.Empty(f.t, f.r.TakeEnded(), "further ended nodes")
 	}
 }
 
@@ -148,11 +151,11 @@ func TestCountsOfTransactions(t *testing.T) {
 			{Session: 7, Op: proto.OpCloseSession},
 			{Op: proto.OpError},
 		} {
-			f.ok(f.r.planForwarded(-1, &req, nil))
+			require.NoError(f.t, f.r.planForwarded(-1, &req, nil))
 		}
-		f.equal("outstanding", f.r.Outstanding(), 6)
+		assert.Equal(f.t, 6, f.r.Outstanding(), "outstanding")
 		f.commit()
-		f.equal("counts", f.r.Counts(), want)
+		assert.Equal(f.t, want, f.r.Counts(), "counts")
 	}
 }
 
@@ -164,16 +167,16 @@ func TestChangesAreReportedWithTheirWatches(t *testing.T) {
 	node.Flags = proto.PersistentTTL
 	f.submit(c, 1, proto.OpCreateTTL, node)
 	f.commit()
-	f.equal("changes", f.r.TakeTriggeredWatches(), []TriggeredWatch{
+	assert.Equal(f.t, []TriggeredWatch{
 		{Type: proto.EventNodeCreated, Path: "/t", Size: 3, Watches: 1},
 		{Type: proto.EventNodeChildrenChanged, Path: "/"},
-	})
-	f.equal("further changes", len(f.r.TakeTriggeredWatches()), 0)
-	f.equal("TTL nodes", f.r.TakeTTLCounts(), znode.TTLCounts{Created: 1})
+	}, f.r.TakeTriggeredWatches(), "changes")
+	assert.Empty(f.t, f.r.TakeTriggeredWatches(), "further changes")
+	assert.Equal(f.t, znode.TTLCounts{Created: 1}, f.r.TakeTTLCounts(), "TTL nodes")
 	f.advance(60_000)
 	f.r.Reap()
 	f.commit()
-	f.equal("TTL nodes later", f.r.TakeTTLCounts(), znode.TTLCounts{Deleted: 1})
+	assert.Equal(f.t, znode.TTLCounts{Deleted: 1}, f.r.TakeTTLCounts(), "TTL nodes later")
 }
 
 func TestRepliesToWritesHaveTheirResults(t *testing.T) {
@@ -185,20 +188,20 @@ func TestRepliesToWritesHaveTheirResults(t *testing.T) {
 		f.commit()
 		return f.lastBody()
 	}
-	f.equal("create", write(proto.OpCreate, create("/a", 0)), joined(path("/a")))
-	f.equal("failed create", write(proto.OpCreate, create("/a", 0)), encoded{})
+	assert.Equal(f.t, joined(path("/a")), write(proto.OpCreate, create("/a", 0)), "create")
+	assert.Equal(f.t, encoded{}, write(proto.OpCreate, create("/a", 0)), "failed create")
 	got := write(proto.OpCreate2, create("/b", 0))
-	f.equal("create2", got, joined(path("/b"), f.stat("/b")))
+	assert.Equal(f.t, joined(path("/b"), f.stat("/b")), got, "create2")
 	got = write(proto.OpSetData, setDataOf("/b"))
-	f.equal("setData", got, joined(f.stat("/b")))
+	assert.Equal(f.t, joined(f.stat("/b")), got, "setData")
 	got = write(proto.OpMulti, multiOf(opHeader(proto.OpCreate), create("/c", 0),
 		opHeader(proto.OpCreateContainer), create("/d", proto.Container),
 		opHeader(proto.OpSetData), setDataOf("/a")))
-	f.equal("multi", got, multiOf(opHeader(proto.OpCreate), path("/c"),
+	assert.Equal(f.t, multiOf(opHeader(proto.OpCreate), path("/c"),
 		opHeader(proto.OpCreate2), path("/d"), f.stat("/d"),
-		opHeader(proto.OpSetData), f.stat("/a")))
+		opHeader(proto.OpSetData), f.stat("/a")), got, "multi")
 	got = write(proto.OpMulti, multiOf(opHeader(proto.OpSetData), setDataOf("/none")))
-	f.equal("failed multi", got, multiOf(failedOp(proto.ErrNoNode)))
+	assert.Equal(f.t, multiOf(failedOp(proto.ErrNoNode)), got, "failed multi")
 	f.submit(c, 2, proto.OpMulti, encoded{0})
 	f.want(f.commit(), "a: reply 2 "+proto.ErrMarshalling.String()+" 0x8")
 }
@@ -241,10 +244,11 @@ func TestRequestsOverLimitsAreReported(t *testing.T) {
 	stats.Data = []byte("count=0,bytes=0")
 	f.createAll(c, create("/q", 0), create("/zookeeper/quota/q", 0), limit, stats)
 	f.createAll(c, create("/q/n", 0), create("/a", proto.Ephemeral), create("/b", proto.Ephemeral))
-	f.equal("over quota", f.r.TakeOverQuota(), []string{"q"})
-	f.equal("over the limit", len(f.r.TakeOverLimit()), 1)
+	assert.Equal(f.t, []string{"q"}, f.r.TakeOverQuota(), "over quota")
+	assert.Len(f.t, f.r.TakeOverLimit(), 1, "over the limit")
 	f.endRole(0)
-	f.equal("reports without a role", len(f.r.TakeOverQuota())+len(f.r.TakeOverLimit()), 0)
+	assert.Equal(f.t, 0, len(f.r.TakeOverQuota())+len(f.r.TakeOverLimit()),
+		"reports without a role")
 }
 
 func TestExpiryResumesOneTickAfterAPause(t *testing.T) {
@@ -257,7 +261,7 @@ func TestExpiryResumesOneTickAfterAPause(t *testing.T) {
 		for len(f.log.txns) == 0 && f.now < 7000 {
 			f.tickUntil(f.now + 1)
 		}
-		f.equal("time of the expiry", f.now, tt.expiresAt)
+		assert.Equal(f.t, tt.expiresAt, f.now, "time of the expiry")
 	}
 }
 
@@ -267,46 +271,46 @@ func TestOnlyAnAwakeLeaderRemovesContainers(t *testing.T) {
 	f.advance(1001)
 	f.r.Tick()
 	f.r.Reap()
-	f.equal("removals after a pause", len(f.log.txns), 0)
+	assert.Empty(f.t, f.log.txns, "removals after a pause")
 	f.advance(1000)
 	f.r.Reap()
-	f.equal("removals a tick later", len(f.log.txns), 1)
+	assert.Len(f.t, f.log.txns, 1, "removals a tick later")
 	f.advance(500)
 	f.r.Reap()
-	f.equal("removals while one is planned", len(f.log.txns), 1)
+	assert.Len(f.t, f.log.txns, 1, "removals while one is planned")
 
 	f = reapFixture(t, 1, 500, 0)
 	f.endRole(0)
 	f.advance(500)
 	f.r.Reap()
-	f.equal("removals without a role", len(f.log.txns), 0)
+	assert.Empty(f.t, f.log.txns, "removals without a role")
 	_, due := f.r.ReapAt()
-	f.equal("due without a role", due, false)
+	assert.False(f.t, due, "due without a role")
 
 	f = reapFixture(t, 1, 500, 0)
 	f.tickUntil(501)
-	f.equal("removals by Tick", len(f.log.txns), 1)
+	assert.Len(f.t, f.log.txns, 1, "removals by Tick")
 	f.endRole(0)
 	f.advance(500)
 	f.leadAgain()
 	f.tickUntil(f.now + 500)
-	f.equal("removals after a lost one", len(f.log.txns), 1)
+	assert.Len(f.t, f.log.txns, 1, "removals after a lost one")
 }
 
 func TestFormerNamesStillWork(t *testing.T) {
 	f := leaderFixture(t, func(o *Options) { o.QuorumSync = true })
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpExists, readOf("/"))
-	f.equal("unsettled", f.r.Unsettled(), true)
+	assert.True(f.t, f.r.Unsettled(), "unsettled")
 	f.want(f.sentDuring(f.r.Settle), "a: reply 1 OK 0x1")
 	f.submit(c, 2, proto.OpSync, readOf("/"))
 	f.r.EndTurn()
 	f.submit(c, 3, proto.OpSync, readOf("/"))
 	f.submit(c, 4, proto.OpSetData, setDataOf("/"))
 	f.want(f.commit(), "a: reply 2 OK 0x2", "a: reply 3 OK 0x3", "a: reply 4 OK 0x4")
-	f.equal("fired", len(f.r.TakeFired()), 1)
-	f.ok(f.r.Unproven())
-	f.equal("deliveries", len(f.r.TakeEtcdDeliveries()), 0)
+	assert.Len(f.t, f.r.TakeFired(), 1, "fired")
+	require.NoError(f.t, f.r.Unproven())
+	assert.Empty(f.t, f.r.TakeEtcdDeliveries(), "deliveries")
 }
 
 func TestManyOutstandingWritesAreAnsweredInOrder(t *testing.T) {
@@ -317,10 +321,10 @@ func TestManyOutstandingWritesAreAnsweredInOrder(t *testing.T) {
 		f.submit(c, i, proto.OpSetData, setDataOf("/"))
 		want = append(want, fmt.Sprintf("a: reply %d OK %v", i, f.r.Proposed()))
 	}
-	f.equal("busy", c.Busy(), true)
+	assert.True(f.t, c.Busy(), "busy")
 	f.want(f.commit(), want...)
 	f.submit(c, 1, proto.OpPing, nil)
-	f.equal("busy with a read", c.Busy(), true)
+	assert.True(f.t, c.Busy(), "busy with a read")
 }
 
 func TestSyncAfterAClosingRequestIsNotAnswered(t *testing.T) {
@@ -335,5 +339,5 @@ func TestNestedContainersAreRemovedWithoutOtherWrites(t *testing.T) {
 	f := reapFixture(t, 1, 500, 0)
 	f.submit(f.connect("a"), 1, proto.OpCreateContainer, create("/c0/inner", proto.Container))
 	f.commit()
-	f.equal("nodes after each check", f.reap(2, 500), []int{1, 0})
+	assert.Equal(f.t, []int{1, 0}, f.reap(2, 500), "nodes after each check")
 }

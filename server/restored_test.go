@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -61,7 +62,7 @@ func (m *restorable) start() {
 
 func (m *restorable) stop() {
 	if m.Server != nil {
-		m.must(m.stopRun())
+		require.NoError(m.t, m.stopRun())
 		if m.ensemble != nil {
 			m.lastEpoch = m.epoch()
 		}
@@ -69,25 +70,18 @@ func (m *restorable) stop() {
 	}
 }
 
-func (m *restorable) must(err error) {
-	m.t.Helper()
-	if err != nil {
-		m.t.Fatal(err)
-	}
-}
-
 func (m *restorable) dir() string { return datadir.VersionDir(m.cfg.DataDir) }
 
 func (m *restorable) save() {
 	m.backup = m.t.TempDir()
-	m.must(os.CopyFS(m.backup, os.DirFS(m.dir())))
+	require.NoError(m.t, os.CopyFS(m.backup, os.DirFS(m.dir())))
 }
 
-func (m *restorable) empty() { m.must(os.RemoveAll(m.dir())) }
+func (m *restorable) empty() { require.NoError(m.t, os.RemoveAll(m.dir())) }
 
 func (m *restorable) restore() {
 	m.empty()
-	m.must(os.CopyFS(m.dir(), os.DirFS(m.backup)))
+	require.NoError(m.t, os.CopyFS(m.dir(), os.DirFS(m.backup)))
 }
 
 // restartAll stops the members, starts them, and waits until they serve.
@@ -125,7 +119,7 @@ func createOn(members []*restorable, prefix string, n int) {
 	for i := range n {
 		last = fmt.Sprint("/", prefix, i)
 		_, err := c.Create(last, nil, 0, open)
-		members[0].must(err)
+		require.NoError(members[0].t, err)
 	}
 	for _, m := range members {
 		wait.Until(t, last, func() bool { return m.has(last) })
@@ -257,9 +251,9 @@ func TestMemberWithReusedZxidsTakesTheTreeOfTheQuorum(t *testing.T) {
 			for i := range storage.MinRetain + 1 {
 				createOn(all, fmt.Sprint("more", i, "-"), 1)
 				_, err := late.TakeSnapshot()
-				late.must(err)
+				require.NoError(late.t, err)
 			}
-			late.must(late.store.Purge(storage.MinRetain))
+			require.NoError(late.t, late.store.Purge(storage.MinRetain))
 			if last := fmt.Sprint("/undone", tt.undone-1); !late.filesHave("diverged.*", last) {
 				t.Errorf("no file diverged.* has %s after a purge", last)
 			}
@@ -407,10 +401,10 @@ func TestMemberFromALaterEpochStaysOutside(t *testing.T) {
 	// The record ends with the history that it is about.
 	late.stop()
 	record, err := os.ReadFile(filepath.Join(late.dir(), "voters"))
-	late.must(err)
+	require.NoError(late.t, err)
 	late.empty()
-	late.must(os.Mkdir(late.dir(), 0o750))
-	late.must(os.WriteFile(filepath.Join(late.dir(), "voters"), record, 0o600))
+	require.NoError(late.t, os.Mkdir(late.dir(), 0o750))
+	require.NoError(late.t, os.WriteFile(filepath.Join(late.dir(), "voters"), record, 0o600))
 	restartAll(late)
 	createOn(all, "joined", 1)
 	late.awaitProblem("")
@@ -429,9 +423,9 @@ func TestMemberThatStaysOutsideCanBeRecovered(t *testing.T) {
 
 	stopAll(all...)
 	_, err := survivor.Recover(t.Context(), late.cfg, survivor.Options{})
-	late.must(err)
+	require.NoError(late.t, err)
 	late.cfg, err = conf.Load(conf.Options{File: filepath.Join(late.cfg.DataDir, "zoo.cfg")})
-	late.must(err)
+	require.NoError(late.t, err)
 	restartAll(late)
 	createOn(all[2:], "recovered", 1)
 	if !late.has("/undone0") || late.has("/new0") {
@@ -453,7 +447,7 @@ func TestFollowersTreeCanBeChosen(t *testing.T) {
 	chosen.awaitProblem("zebu move-leader")
 
 	_, err := leader.TransferLeadership(t.Context(), chosen.id())
-	leader.must(err)
+	require.NoError(leader.t, err)
 	wait.Until(t, "the new leader", chosen.leads)
 	absent.empty()
 	absent.start()

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/wait"
 	"zebu/replica"
@@ -123,7 +125,7 @@ func TestNoExtraSnapshotOnAFullDisk(t *testing.T) {
 	m.stop()
 	log, warnings := zktest.Observed(t)
 	s, err := New(Options{Config: m.cfg, Log: log})
-	m.must(err)
+	require.NoError(m.t, err)
 	s.snapshots.freeBytes = func(string) int64 { return snapshotSlack / 2 }
 	s.snapshots.measureSpace()
 	zktest.Run(t, s.Run)

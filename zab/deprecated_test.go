@@ -3,6 +3,8 @@ package zab
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -17,13 +19,13 @@ func TestFormerNamesOfALeaderStillWork(t *testing.T) {
 	p.Ready()
 	l.SnapshotSent(6)
 	p.expect("after the oracle's answer and a batch", ">6 log 2:1..2:1")
-	check(t, "counts", l.Census(), Census{Learners: 1, SyncedObservers: 1})
+	assert.Equal(t, Census{Learners: 1, SyncedObservers: 1}, l.Census(), "counts")
 
 	l = servingLeader(t, LeaderOptions{}, 2).leader
 	checkError(t, "transfer", l.HandOver(2), nil)
-	check(t, "transferring", l.HandingOver(), true)
+	assert.True(t, l.HandingOver(), "transferring")
 	heir, _ := l.Heir()
-	check(t, "successor", heir, proto.Successor{ID: 2, Epoch: 2})
+	assert.Equal(t, proto.Successor{ID: 2, Epoch: 2}, heir, "successor")
 }
 
 func TestFormerNamesOfAnObserverMasterStillWork(t *testing.T) {
@@ -34,5 +36,5 @@ func TestFormerNamesOfAnObserverMasterStillWork(t *testing.T) {
 	p.Ready()
 	p.master.SnapshotSent(6)
 	p.expect("after a batch", ">6 log 2:1..2:1")
-	check(t, "counts", p.master.Census(), Census{Learners: 1, SyncedObservers: 1})
+	assert.Equal(t, Census{Learners: 1, SyncedObservers: 1}, p.master.Census(), "counts")
 }

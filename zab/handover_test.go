@@ -3,6 +3,8 @@ package zab
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -46,7 +48,7 @@ func TestWhenAHandOverStarts(t *testing.T) {
 		p := servingLeader(t, LeaderOptions{}, 2, 3)
 		c.before(p)
 		checkError(t, name, p.leader.TransferToAny(), c.want)
-		check(t, name+": begun", p.leader.TransferBegun(), c.want == nil)
+		assert.Equal(t, c.want == nil, p.leader.TransferBegun(), name+": begun")
 	}
 }
 
@@ -72,10 +74,10 @@ func TestHandOverChoosesTheFirstCandidateWithAllProposals(t *testing.T) {
 	p.Tick(50)
 	p.ack(newEpoch+1, 4)
 	p.expect("afterwards", ">2 TRANSFER 2:1, >3 TRANSFER 2:1, >4 TRANSFER 2:1, >6 TRANSFER 2:1")
-	check(t, "successor", p.successor(), 4)
+	assert.EqualValues(t, 4, p.successor(), "successor")
 
 	p.confirmSuccessor(2)
-	check(t, "waits for the successor until", p.Ready().Wake, 50+successorAckTimeout)
+	assert.Equal(t, 50+successorAckTimeout, p.Ready().Wake, "waits for the successor until")
 	p.confirmSuccessor(4)
 	p.Tick(50 + stragglerTimeout - 1)
 	p.confirmSuccessor(3)
@@ -94,14 +96,14 @@ func TestHandOverWaitsForCommitsButNotForItsDisk(t *testing.T) {
 	p.expect("before the commit", "")
 	p.ack(p.last, 3)
 	p.expect("after it", ">2 COMMIT 2:1, >3 COMMIT 2:1, >2 TRANSFER 2:1, >3 TRANSFER 2:1")
-	check(t, "successor among equals", p.successor(), 3)
+	assert.EqualValues(t, 3, p.successor(), "successor among equals")
 }
 
 func TestHandOverPassesOverWeightZero(t *testing.T) {
 	p := servingLeader(t, LeaderOptions{Committed: weightless(t, 4, 1)}, 2, 3, 4)
 	checkError(t, "start", p.leader.TransferToAny(), nil)
 	p.answerPing(4, 3, 2)
-	check(t, "successor", p.successor(), 3)
+	assert.EqualValues(t, 3, p.successor(), "successor")
 }
 
 func TestHandOverIsAborted(t *testing.T) {
@@ -118,10 +120,10 @@ func TestHandOverIsAborted(t *testing.T) {
 		p.answerPing(2, 3)
 		p.propose()
 		p.Tick(catchUpTimeout - 1)
-		check(t, name+": writes before", len(p.Ready().Writes), 1)
+		assert.Len(t, p.Ready().Writes, 1, name+": writes before")
 		event(p)
-		check(t, name+": begun", p.leader.TransferBegun(), false)
-		check(t, name+": writes", len(p.Ready().Writes), int(p.last.Counter())-1)
+		assert.False(t, p.leader.TransferBegun(), name+": begun")
+		assert.Equal(t, int(p.last.Counter())-1, len(p.Ready().Writes), name+": writes")
 	}
 }
 
@@ -145,8 +147,8 @@ func TestSuccessorMustBeAVoterInSync(t *testing.T) {
 	}
 	want := LearnerCounts{Learners: 5, SyncedFollowers: 3, NonVotingFollowers: 2}
 	want.SyncedObservers = 1
-	check(t, "counts", p.LearnerCounts(), want)
-	check(t, "in sync", p.leader.InSync().IDs(), serverIDs{1, 5, 6, 9})
+	assert.Equal(t, want, p.LearnerCounts(), "counts")
+	assert.Equal(t, serverIDs{1, 5, 6, 9}, p.leader.InSync().IDs(), "in sync")
 }
 
 func TestTransferWaitsForThoseThatUnderstandIt(t *testing.T) {
@@ -186,7 +188,7 @@ func TestTransferIsAbortedIfTheSuccessorReconnects(t *testing.T) {
 	p.propose()
 	checkError(t, "start", p.leader.TransferLeadership(2), nil)
 	p.hello(2, 0)
-	check(t, "begun", p.leader.TransferBegun(), false)
+	assert.False(t, p.leader.TransferBegun(), "begun")
 }
 
 func TestSyncDuringATransferWaitsOnlyForProposals(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -14,14 +16,14 @@ func TestLeaderGoesThroughItsStages(t *testing.T) {
 	now := proto.Millis(0)
 	step := func(when string, stage Stage, wake proto.Millis) {
 		t.Helper()
-		check(t, when+": stage", l.Stage(), stage)
-		check(t, when+": needs its disk", l.NeedsOwnDisk(), true)
-		check(t, when+": next tick", p.Ready().Wake, wake)
+		assert.Equal(t, stage, l.Stage(), when+": stage")
+		assert.True(t, l.NeedsOwnDisk(), when+": needs its disk")
+		assert.Equal(t, wake, p.Ready().Wake, when+": next tick")
 		checkError(t, when+": proposal", l.Propose(Proposal{Txn: txn(newEpoch + 1)}), ErrEnded)
 		l.Sync(1)
 		l.Send(2, packet(proto.PacketRevalidate, 0))
 		r := p.Ready()
-		check(t, when+": answers", len(r.Deliver)+len(r.Messages), 0)
+		assert.Equal(t, 0, len(r.Deliver)+len(r.Messages), when+": answers")
 		now += 10
 		p.Tick(now)
 	}
@@ -37,13 +39,13 @@ func TestLeaderGoesThroughItsStages(t *testing.T) {
 	p.ackEpoch(3, oldLast)
 	p.ack(newEpoch, 3)
 	step("before its own write", Synchronization, 30+pingTime)
-	check(t, "confirmed before it serves", l.ConfirmedBy(2), false)
+	assert.False(t, l.ConfirmedBy(2), "confirmed before it serves")
 	l.Wrote(EnterEpoch)
-	check(t, "stage", l.Stage(), Broadcast)
-	check(t, "next tick", p.Ready().Wake, 50+pingTime)
-	check(t, "needs its disk with two followers", l.NeedsOwnDisk(), false)
+	assert.Equal(t, Broadcast, l.Stage(), "stage")
+	assert.Equal(t, 50+pingTime, p.Ready().Wake, "next tick")
+	assert.False(t, l.NeedsOwnDisk(), "needs its disk with two followers")
 	p.LinkDown(3)
-	check(t, "needs its disk with one", l.NeedsOwnDisk(), true)
+	assert.True(t, l.NeedsOwnDisk(), "needs its disk with one")
 }
 
 func TestLeaderThatHasEndedDoesNothing(t *testing.T) {
@@ -78,13 +80,14 @@ func TestLeaderThatHasEndedDoesNothing(t *testing.T) {
 		l.Send(2, packet(proto.PacketRevalidate, 0))
 		p.Tick(2 * initTime)
 		r := p.Ready()
-		check(t, "summary", summary(r), "")
-		check(t, "deliveries", len(r.Deliver), 0)
-		check(t, "next tick", r.Wake, 0)
-		check(t, "learners", p.LearnerCounts().Learners, 4)
-		check(t, "confirmed by a follower", l.ConfirmedBy(2), false)
+		assert.Equal(t, "", summary(r), "summary")
+		assert.Empty(t, r.Deliver, "deliveries")
+		assert.Zero(t, r.Wake, "next tick")
+		assert.Equal(t, 4, p.LearnerCounts().Learners, "learners")
+		assert.False(t, l.ConfirmedBy(2), "confirmed by a follower")
 		l.Synced(p.last)
-		check(t, "late write", p.Ready().Deliver, []Delivery{{Kind: Replay, Txn: txn(p.last)}})
+		assert.Equal(t, []Delivery{{Kind: Replay, Txn: txn(p.last)}}, p.Ready().Deliver,
+			"late write")
 	}
 }
 
@@ -109,16 +112,16 @@ func TestWhoCountsForTheStartOfAnEpoch(t *testing.T) {
 	for _, e := range []proto.Extensions{0, proto.ExtDurable} {
 		p := newPlayedLeader(t, LeaderOptions{}, 1, 2, 6)
 		p.hello(6, e)
-		check(t, "writes after an observer's info", len(p.Ready().Writes), 0)
+		assert.Empty(t, p.Ready().Writes, "writes after an observer's info")
 		p.hello(2, 0)
 		p.leader.Wrote(AcceptEpoch)
 		p.ackEpoch(6, oldLast)
 		p.ackEpoch(2, -1)
-		check(t, "stage without a voter's history", p.leader.Stage(), Discovery)
+		assert.Equal(t, Discovery, p.leader.Stage(), "stage without a voter's history")
 		p.connect(2, 0)
 		p.leader.Wrote(EnterEpoch)
 		p.ack(newEpoch, 6)
-		check(t, "serves with the observer", p.Ready().Serving, e != 0)
+		assert.Equal(t, e != 0, p.Ready().Serving, "serves with the observer")
 	}
 }
 
@@ -140,7 +143,7 @@ func TestWrongAcknowledgementsCloseTheLink(t *testing.T) {
 		for _, counter := range c.acks {
 			p.ack(newEpoch+counter, 2)
 		}
-		check(t, name, p.dropped(), c.want)
+		assert.Equal(t, c.want, p.dropped(), name)
 	}
 }
 
@@ -151,7 +154,7 @@ func TestFirstProposalMustBeOfTheEpoch(t *testing.T) {
 		newEpoch + 9: true,
 	} {
 		l := servingLeader(t, LeaderOptions{LastCounter: 9}).leader
-		check(t, "accepts "+zx(z), l.Propose(Proposal{Txn: txn(z)}) == nil, want)
+		assert.Equal(t, want, l.Propose(Proposal{Txn: txn(z)}) == nil, "accepts "+zx(z))
 	}
 }
 
@@ -172,9 +175,9 @@ func TestOnlySynchronisedFollowersKeepALeader(t *testing.T) {
 		if c.synced {
 			p.ack(newEpoch, 2)
 		}
-		check(t, name+": confirms", p.leader.ConfirmedBy(2), !c.want)
+		assert.Equal(t, !c.want, p.leader.ConfirmedBy(2), name+": confirms")
 		p.Tick(2 * pingTime)
-		check(t, name+": ended", p.Ready().Ended != nil, c.want)
+		assert.Equal(t, c.want, p.Ready().Ended != nil, name+": ended")
 	}
 }
 
@@ -183,10 +186,10 @@ func TestWhichQuestionsConfirmTheLeader(t *testing.T) {
 	p.join(3)
 	p.LinkDown(2)
 	for id, want := range map[proto.ServerID]bool{2: false, 3: false, 4: true, 5: false} {
-		check(t, "confirmed", p.leader.ConfirmedBy(id), want)
+		assert.Equal(t, want, p.leader.ConfirmedBy(id), "confirmed")
 	}
 	p.propose(1, 2, 3)
-	check(t, "confirmed without the next quorum", p.leader.ConfirmedBy(4), false)
+	assert.False(t, p.leader.ConfirmedBy(4), "confirmed without the next quorum")
 }
 
 func TestLeaderSendsOnlyToLearnersThatCanAnswer(t *testing.T) {
@@ -215,13 +218,13 @@ func TestPendingSyncsEndWithTheirLink(t *testing.T) {
 	p.propose()
 	p.leader.Sync(2)
 	p.leader.Sync(3)
-	check(t, "pending", p.LearnerCounts().PendingSyncs, 2)
+	assert.Equal(t, 2, p.LearnerCounts().PendingSyncs, "pending")
 	p.join(3)
-	check(t, "pending after a new link", p.LearnerCounts().PendingSyncs, 1)
+	assert.Equal(t, 1, p.LearnerCounts().PendingSyncs, "pending after a new link")
 	p.leader.Synced(p.last)
 	p.ack(p.last, 2)
 	p.expect("commit", ">2 COMMIT 2:1, >3 COMMIT 2:1, >2 SYNC")
-	check(t, "pending after the commit", p.LearnerCounts().PendingSyncs, 0)
+	assert.Equal(t, 0, p.LearnerCounts().PendingSyncs, "pending after the commit")
 }
 
 func TestAcknowledgementsMayWaitBehindALargePacket(t *testing.T) {
@@ -231,7 +234,7 @@ func TestAcknowledgementsMayWaitBehindALargePacket(t *testing.T) {
 	p.Receiving(2)
 	p.Tick(syncTime + 6*pingTime)
 	r := p.Ready()
-	check(t, "closed links", len(r.Drop), 0)
+	assert.Empty(t, r.Drop, "closed links")
 	checkError(t, "end", r.Ended, nil)
 }
 
@@ -251,8 +254,8 @@ func TestSnapshotDoesNotReplaceKeysThatCannotBeCompared(t *testing.T) {
 		p.hello(6, c.learner)
 		p.ackEpoch(6, c.last)
 		r := p.Ready()
-		check(t, name+": closed links", len(r.Drop) == 1, c.refused)
-		check(t, name+": sends", len(r.Messages) > 0, !c.refused)
+		assert.Equal(t, c.refused, len(r.Drop) == 1, name+": closed links")
+		assert.Equal(t, !c.refused, len(r.Messages) > 0, name+": sends")
 	}
 }
 
@@ -281,44 +284,45 @@ func TestWhoLeadsAfterAReconfiguration(t *testing.T) {
 		l := p.leader
 		checkError(t, name, l.Propose(Proposal{Txn: txn(z), Config: c.config}), nil)
 		committed, lastSeen := l.Configs()
-		check(t, "versions", []proto.Zxid{committed.Version, lastSeen.Version}, []proto.Zxid{1, z})
+		assert.Equal(t, []proto.Zxid{1, z}, []proto.Zxid{committed.Version, lastSeen.Version},
+			"versions")
 		p.last++
 		p.propose()
 		l.Synced(z + 1)
 		p.ack(z, 3)
 		p.ack(z+1, 3)
 		p.ack(z, 2)
-		check(t, name, p.Ready().Deliver[0].Leader, c.want)
+		assert.Equal(t, c.want, p.Ready().Deliver[0].Leader, name)
 		p.ack(z+1, 2)
-		check(t, name+": still commits", len(p.Ready().Deliver) == 1, c.want == 1)
+		assert.Equal(t, c.want == 1, len(p.Ready().Deliver) == 1, name+": still commits")
 	}
 }
 
 func TestOracleLetsALeaderContinueAtOnce(t *testing.T) {
 	l := newPlayedLeader(t, LeaderOptions{Oracle: true}, 1, 2).leader
 	for _, kind := range []WriteKind{AcceptEpoch, EnterEpoch} {
-		check(t, "writes before the answer", len(l.Ready().Writes), 0)
+		assert.Empty(t, l.Ready().Writes, "writes before the answer")
 		l.SetOracleAnswer(true)
-		check(t, "writes", l.Ready().Writes, []Write{{Kind: kind, Epoch: 2}})
+		assert.Equal(t, []Write{{Kind: kind, Epoch: 2}}, l.Ready().Writes, "writes")
 		l.SetOracleAnswer(false)
 		l.Wrote(kind)
 	}
-	check(t, "serves before the answer", l.Ready().Serving, false)
+	assert.False(t, l.Ready().Serving, "serves before the answer")
 	l.SetOracleAnswer(true)
-	check(t, "serves", l.Ready().Serving, true)
+	assert.True(t, l.Ready().Serving, "serves")
 	l.SetOracleAnswer(false)
 	ticket := l.Confirm()
-	check(t, "confirmed before the answer", l.Ready().Confirmed, 0)
+	assert.Zero(t, l.Ready().Confirmed, "confirmed before the answer")
 	l.SetOracleAnswer(true)
-	check(t, "confirmed", l.Ready().Confirmed, ticket)
+	assert.Equal(t, ticket, l.Ready().Confirmed, "confirmed")
 	l.Resign()
-	check(t, "asks after the end", l.AsksOracle(), false)
+	assert.False(t, l.AsksOracle(), "asks after the end")
 }
 
 func TestEarlierGrantNeedsAnOracle(t *testing.T) {
 	for _, oracle := range []bool{false, true} {
 		l := newPlayedLeader(t, LeaderOptions{Oracle: oracle, Granted: true}, 1, 2).leader
-		check(t, "chooses an epoch alone", len(l.Ready().Writes) == 1, oracle)
+		assert.Equal(t, oracle, len(l.Ready().Writes) == 1, "chooses an epoch alone")
 	}
 }
 
@@ -326,16 +330,16 @@ func TestOracleMattersOnlyWithoutAFollower(t *testing.T) {
 	p := servingLeader(t, LeaderOptions{Oracle: true}, 2)
 	l := p.leader
 	p.join(6)
-	check(t, "asks with a follower", l.AsksOracle(), false)
+	assert.False(t, l.AsksOracle(), "asks with a follower")
 	l.SetOracleAnswer(true)
 	p.connect(2, 0)
-	check(t, "asks while it synchronises", l.AsksOracle(), true)
+	assert.True(t, l.AsksOracle(), "asks while it synchronises")
 	p.commit(1)
-	check(t, "commits before the answer", len(p.Ready().Deliver), 0)
+	assert.Empty(t, p.Ready().Deliver, "commits before the answer")
 	l.SetOracleAnswer(true)
 	p.join(7)
 	p.commit(1)
-	check(t, "commits after an observer has joined", len(p.Ready().Deliver), 1)
+	assert.Len(t, p.Ready().Deliver, 1, "commits after an observer has joined")
 }
 
 func TestLookingVoterEndsOnlyTheWaitForEpochs(t *testing.T) {
@@ -370,10 +374,10 @@ func TestLeaderWaitsOnlyForAQuorumThatSynchronises(t *testing.T) {
 		checkError(t, name+": before the limit", p.Ready().Ended, nil)
 		p.Tick(initTime)
 		r := p.Ready()
-		check(t, name+": ends", r.Ended != nil, c.ends)
+		assert.Equal(t, c.ends, r.Ended != nil, name+": ends")
 		if !c.ends {
-			check(t, name+": next tick", r.Wake, initTime-1+pingTime)
-			check(t, name+": between pings", summary(r), "")
+			assert.Equal(t, initTime-1+pingTime, r.Wake, name+": next tick")
+			assert.Equal(t, "", summary(r), name+": between pings")
 		}
 	}
 }
@@ -393,9 +397,9 @@ func TestGrantDoesNotReplaceTheLeadersDisk(t *testing.T) {
 	p.LinkDown(2)
 	p.propose()
 	p.leader.SetOracleAnswer(true)
-	check(t, "commits before the write", len(p.Ready().Deliver), 0)
+	assert.Empty(t, p.Ready().Deliver, "commits before the write")
 	p.leader.Synced(p.last)
-	check(t, "commits after it", len(p.Ready().Deliver), 1)
+	assert.Len(t, p.Ready().Deliver, 1, "commits after it")
 }
 
 func TestAcknowledgementsOfObserversAreIgnored(t *testing.T) {
@@ -419,9 +423,9 @@ func TestOnlyAnInitialConfigurationGetsTheEpochAsItsVersion(t *testing.T) {
 		o.Committed = testConfig(serverIDs{1}, nil, c.committed)
 		o.LastSeen = testConfig(serverIDs{1}, nil, c.lastSeen)
 		committed, lastSeen := servingLeader(t, o).leader.Configs()
-		check(t, "committed version", committed.Version, c.want)
-		check(t, "last seen version", lastSeen.Version, c.want)
-		check(t, "version in the caller's configuration", o.Committed.Version, c.committed)
+		assert.Equal(t, c.want, committed.Version, "committed version")
+		assert.Equal(t, c.want, lastSeen.Version, "last seen version")
+		assert.Equal(t, c.committed, o.Committed.Version, "version in the caller's configuration")
 	}
 }
 
@@ -437,9 +441,9 @@ func TestOldestProposalMustBeAcknowledgedInTime(t *testing.T) {
 			p.Tick(now)
 			p.answerPing(2)
 		}
-		check(t, "dropped before the limit", p.dropped(), nil)
+		assert.Nil(t, p.dropped(), "dropped before the limit")
 		p.Tick(limit)
-		check(t, "dropped at the limit", p.dropped(), serverIDs{2})
+		assert.Equal(t, serverIDs{2}, p.dropped(), "dropped at the limit")
 	}
 }
 
@@ -467,8 +471,8 @@ func TestLeaderAppliesNothingThatDoesNotFitItsLog(t *testing.T) {
 		}
 		p.leader.Synced(p.last)
 		r := p.Ready()
-		check(t, "summary", summary(r), "end")
-		check(t, "deliveries", len(r.Deliver), 0)
+		assert.Equal(t, "end", summary(r), "summary")
+		assert.Empty(t, r.Deliver, "deliveries")
 	}
 }
 
@@ -478,10 +482,10 @@ func TestOnlyAnswersToNewPingsConfirmTheLeader(t *testing.T) {
 	ticket := p.leader.Confirm()
 	p.Tick(pingTime)
 	p.answerPing(6)
-	check(t, "confirmed by an observer, or without an answer", p.Ready().Confirmed, 0)
+	assert.Zero(t, p.Ready().Confirmed, "confirmed by an observer, or without an answer")
 	p.ack(newEpoch, 2)
 	p.leader.Ping(2)
 	p.leader.Ping(2)
 	p.answerPing(2)
-	check(t, "confirmed by the first answer", p.Ready().Confirmed, ticket)
+	assert.Equal(t, ticket, p.Ready().Confirmed, "confirmed by the first answer")
 }

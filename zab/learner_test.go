@@ -3,6 +3,8 @@ package zab
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -57,7 +59,7 @@ func TestEmptyLearnerAsksForASnapshotIfTheLeaderMayHaveData(t *testing.T) {
 		data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
 		l.Recv(packet(proto.PacketLeaderInfo, newEpoch, leader.Append(data)...))
 		l.Wrote(AcceptEpoch)
-		check(t, "zxid of ACKEPOCH", l.Ready().Messages[0].Packet.Zxid, want)
+		assert.Equal(t, want, l.Ready().Messages[0].Packet.Zxid, "zxid of ACKEPOCH")
 	}
 }
 
@@ -82,15 +84,15 @@ func TestLearnerGoesThroughItsStages(t *testing.T) {
 		if want.limit != 0 {
 			want.limit += now
 		}
-		check(t, "next tick", l.Ready().Wake, want.limit)
-		check(t, "stage", l.Stage(), want.stage)
-		check(t, "serves", l.Serving(), want.stage == Broadcast)
+		assert.Equal(t, want.limit, l.Ready().Wake, "next tick")
+		assert.Equal(t, want.stage, l.Stage(), "stage")
+		assert.Equal(t, want.stage == Broadcast, l.Serving(), "serves")
 		l.Tick(now + 1)
 		l.Receiving()
 		l.Writing()
 		l.Send(packet(proto.PacketRequest, 0))
-		check(t, "last heard", l.LastHeard(), now+1)
-		check(t, "messages", summary(l.Ready()), want.sent)
+		assert.Equal(t, now+1, l.LastHeard(), "last heard")
+		assert.Equal(t, want.sent, summary(l.Ready()), "messages")
 	}
 	l.Leave(ErrResigned)
 	l.LinkDown()
@@ -98,10 +100,10 @@ func TestLearnerGoesThroughItsStages(t *testing.T) {
 	l.Recv(packet(proto.PacketProposal, newEpoch+1))
 	r := l.Ready()
 	checkError(t, "reason", r.Ended, ErrResigned)
-	check(t, "messages and writes after the end", len(r.Messages)+len(r.Writes), 0)
-	check(t, "next tick after the end", r.Wake, 0)
-	check(t, "serves after the end", l.Serving(), false)
-	check(t, "first stage", newPlayedLearner(LearnerOptions{}).Stage(), Discovery)
+	assert.Equal(t, 0, len(r.Messages)+len(r.Writes), "messages and writes after the end")
+	assert.Zero(t, r.Wake, "next tick after the end")
+	assert.False(t, l.Serving(), "serves after the end")
+	assert.Equal(t, Discovery, newPlayedLearner(LearnerOptions{}).Stage(), "first stage")
 }
 
 func TestLearnerWaitsForItsDiskWithoutALimit(t *testing.T) {
@@ -156,8 +158,8 @@ func TestFaultyLeaderEndsTheRole(t *testing.T) {
 		checkError(t, name+": before", l.Ready().Ended, nil)
 		l.Recv(c.bad)
 		r := l.Ready()
-		check(t, name, summary(r), "end")
-		check(t, name+": writes and deliveries", len(r.Writes)+len(r.Deliver), 0)
+		assert.Equal(t, "end", summary(r), name)
+		assert.Equal(t, 0, len(r.Writes)+len(r.Deliver), name+": writes and deliveries")
 	}
 }
 
@@ -168,7 +170,7 @@ func TestFaultyPacketThatHasWaitedEndsTheRole(t *testing.T) {
 	l.Wrote(EnterEpoch)
 	r := l.Ready()
 	checkError(t, "end", r.Ended, errWrongHead)
-	check(t, "serves", r.Serving, false)
+	assert.False(t, r.Serving, "serves")
 }
 
 func TestLearnerPassesOnPacketsOnlyWhenItServes(t *testing.T) {
@@ -177,8 +179,8 @@ func TestLearnerPassesOnPacketsOnlyWhenItServes(t *testing.T) {
 		l.Recv(packet(proto.PacketPing, 0))
 		l.Receiving()
 		r := l.Ready()
-		check(t, "deliveries", len(r.Deliver), want)
-		check(t, "messages without PROGRESS", summary(r), "")
+		assert.Equal(t, want, len(r.Deliver), "deliveries")
+		assert.Equal(t, "", summary(r), "messages without PROGRESS")
 	}
 }
 
@@ -189,9 +191,9 @@ func TestSnapshotCanBeRequestedUntilLeaderInfo(t *testing.T) {
 		for _, step := range syncSteps[steps:afterAckEpoch] {
 			step(l)
 		}
-		check(t, "answer", summary(l.Ready()), want)
+		assert.Equal(t, want, summary(l.Ready()), "answer")
 		l.Recv(packet(proto.PacketDiff, oldLast))
-		check(t, "refuses DIFF", l.Ready().Ended != nil, steps == atStart)
+		assert.Equal(t, steps == atStart, l.Ready().Ended != nil, "refuses DIFF")
 	}
 }
 
@@ -214,18 +216,18 @@ func TestTransactionsInTheSnapshotAreSkipped(t *testing.T) {
 		l.Recv(packet(proto.PacketInform, z))
 		r := l.Ready()
 		checkError(t, when, r.Ended, nil)
-		check(t, when+": writes and deliveries", len(r.Writes)+len(r.Deliver), 0)
+		assert.Equal(t, 0, len(r.Writes)+len(r.Deliver), when+": writes and deliveries")
 	}
-	check(t, "next tick", l.Ready().Wake, 3*initTime)
+	assert.Equal(t, 3*initTime, l.Ready().Wake, "next tick")
 	repeat("before NEWLEADER")
 	l.Recv(packet(proto.PacketInform, z+1))
 	l.Recv(packet(proto.PacketNewLeader, newEpoch, []byte("config")...))
-	check(t, "writes", l.Ready().Writes, []Write{
+	assert.Equal(t, []Write{
 		{Kind: SaveConfig, Config: []byte("config")},
 		{Kind: InstallSnapshot, Zxid: z + 1},
-	})
+	}, l.Ready().Writes, "writes")
 	l.Wrote(InstallSnapshot)
-	check(t, "committed log", l.o.Log.all(), []Txn{{Zxid: z + 1}})
+	assert.Equal(t, []Txn{{Zxid: z + 1}}, l.o.Log.all(), "committed log")
 	l.Wrote(EnterEpoch)
 	l.Ready()
 	repeat("after NEWLEADER")
@@ -237,15 +239,15 @@ func TestProgressOfTheDiskKeepsALearnerWaiting(t *testing.T) {
 	l.Tick(10)
 	l.Writing()
 	r := l.Ready()
-	check(t, "while it truncates", summary(r), ">2 PROGRESS 1:2")
-	check(t, "next tick", r.Wake, 10+initTime)
+	assert.Equal(t, ">2 PROGRESS 1:2", summary(r), "while it truncates")
+	assert.Equal(t, 10+initTime, r.Wake, "next tick")
 	l.Wrote(Truncate)
 	l.Recv(packet(proto.PacketInform, newEpoch+1))
 	l.Receiving()
-	check(t, "while it logs", summary(l.Ready()), "")
+	assert.Equal(t, "", summary(l.Ready()), "while it logs")
 	l.Synced(newEpoch + 1)
 	l.Synced(newEpoch + 1)
-	check(t, "when it has logged", summary(l.Ready()), ">2 PROGRESS 2:1")
+	assert.Equal(t, ">2 PROGRESS 2:1", summary(l.Ready()), "when it has logged")
 	for _, step := range syncSteps[afterDiff:] {
 		step(l)
 	}
@@ -253,8 +255,8 @@ func TestProgressOfTheDiskKeepsALearnerWaiting(t *testing.T) {
 	l.Ready()
 	l.Tick(20)
 	l.Synced(newEpoch + 2)
-	check(t, "when it serves", summary(l.Ready()), ">2 ACK 2:2")
-	check(t, "last heard", l.LastHeard(), 10)
+	assert.Equal(t, ">2 ACK 2:2", summary(l.Ready()), "when it serves")
+	assert.EqualValues(t, 10, l.LastHeard(), "last heard")
 }
 
 func TestWhatWasPendingAtUpToDate(t *testing.T) {
@@ -264,15 +266,15 @@ func TestWhatWasPendingAtUpToDate(t *testing.T) {
 	l.Recv(packet(proto.PacketInform, newEpoch+2))
 	cases := map[proto.Zxid]bool{newEpoch + 1: false, newEpoch + 2: true, 3<<32 | 1: false}
 	for z, want := range cases {
-		check(t, zx(z), l.PendingAtUpToDate(z), want)
+		assert.Equal(t, want, l.PendingAtUpToDate(z), zx(z))
 	}
 	l = learnerAfter(afterUpToDate, LearnerOptions{})
-	check(t, "the start of the epoch", l.PendingAtUpToDate(newEpoch), false)
+	assert.False(t, l.PendingAtUpToDate(newEpoch), "the start of the epoch")
 }
 
 func TestObserverLogsOnlyWhatIsCommitted(t *testing.T) {
 	l := learnerAfter(afterDiff, LearnerOptions{Observer: true})
-	check(t, "is an observer", l.Observer(), true)
+	assert.True(t, l.Observer(), "is an observer")
 	l.Recv(packet(proto.PacketProposal, newEpoch+1))
 	l.Recv(packet(proto.PacketNewLeader, newEpoch))
 	l.Ready()
@@ -281,8 +283,8 @@ func TestObserverLogsOnlyWhatIsCommitted(t *testing.T) {
 	activation := proto.AppendActivation(nil, 3, []byte("x"))
 	l.Recv(packet(proto.PacketInformAndActivate, newEpoch+1, activation...))
 	r, want := l.Ready(), Txn{newEpoch + 1, []byte("x")}
-	check(t, "writes", r.Writes, []Write{{Txn: want}})
-	check(t, "deliveries", r.Deliver, []Delivery{{Txn: want, Activate: true, Leader: 3}})
+	assert.Equal(t, []Write{{Txn: want}}, r.Writes, "writes")
+	assert.Equal(t, []Delivery{{Txn: want, Activate: true, Leader: 3}}, r.Deliver, "deliveries")
 }
 
 func TestLearnerEndsIfTheHistoryDoesNotFitItsLog(t *testing.T) {
@@ -293,8 +295,8 @@ func TestLearnerEndsIfTheHistoryDoesNotFitItsLog(t *testing.T) {
 	l.Ready()
 	l.Synced(newEpoch + 1)
 	r := l.Ready()
-	check(t, "summary", summary(r), "end")
-	check(t, "writes", len(r.Writes), 0)
+	assert.Equal(t, "end", summary(r), "summary")
+	assert.Empty(t, r.Writes, "writes")
 }
 
 func TestLearnerIgnoresReportsThatItDoesNotAwait(t *testing.T) {
@@ -309,9 +311,9 @@ func TestLearnerIgnoresReportsThatItDoesNotAwait(t *testing.T) {
 		}
 		l.SnapshotLoaded()
 		r := l.Ready()
-		check(t, "summary", summary(r), "")
-		check(t, "stage", l.Stage(), stage)
-		check(t, "committed log", l.o.Log.Len(), 3)
+		assert.Equal(t, "", summary(r), "summary")
+		assert.Equal(t, stage, l.Stage(), "stage")
+		assert.Equal(t, 3, l.o.Log.Len(), "committed log")
 	}
 }
 
@@ -323,9 +325,9 @@ func TestEpochIsWrittenOnlyAfterTheHistory(t *testing.T) {
 		l.Recv(packet(proto.PacketNewLeader, newEpoch))
 		l.Ready()
 		l.Wrote(SaveConfig)
-		check(t, "writes after the configuration", len(l.Ready().Writes), 0)
+		assert.Empty(t, l.Ready().Writes, "writes after the configuration")
 		l.Wrote(kind)
-		check(t, "writes after the history", l.Ready().Writes,
-			[]Write{{Kind: EnterEpoch, Epoch: 2}})
+		assert.Equal(t, []Write{{Kind: EnterEpoch, Epoch: 2}}, l.Ready().Writes,
+			"writes after the history")
 	}
 }

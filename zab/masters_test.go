@@ -3,6 +3,8 @@ package zab
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -52,7 +54,7 @@ func TestFaultyLearnerLosesItsLink(t *testing.T) {
 			p.Recv(6, c.packet)
 			p.Recv(6, c.packet)
 			p.expect(name, "drop 6")
-			check(t, name+": learners", p.LearnerCounts().Learners, 0)
+			assert.Equal(t, 0, p.LearnerCounts().Learners, name+": learners")
 		})
 	}
 }
@@ -61,12 +63,12 @@ func TestProgressNeedsBothSidesAndAHistory(t *testing.T) {
 	for _, e := range []proto.Extensions{0, proto.ExtProgress} {
 		forBothMasters(t, LeaderOptions{Extensions: e}, func(t *testing.T, p *played) {
 			p.hello(6, proto.ExtProgress)
-			check(t, "extensions", proto.PacketExtensions(&p.Ready().Messages[0].Packet), e)
+			assert.Equal(t, e, proto.PacketExtensions(&p.Ready().Messages[0].Packet), "extensions")
 			p.Recv(6, packet(proto.PacketProgress, 0))
 			p.expect("before the history", "drop 6")
 			p.connect(6, proto.ExtProgress)
 			p.Recv(6, packet(proto.PacketProgress, 0))
-			check(t, "dropped after it", p.dropped() != nil, e == 0)
+			assert.Equal(t, e == 0, p.dropped() != nil, "dropped after it")
 		})
 	}
 }
@@ -90,9 +92,9 @@ func TestNewLinkGetsNothingOfTheOldOne(t *testing.T) {
 		}
 		p.LinkUp(6)
 		r := p.Ready()
-		check(t, "messages", summary(r), ">7 LEADERINFO 2:0")
-		check(t, "queries", r.Queries, []LogQuery{{7, 1, oldLast - 2}})
-		check(t, "learners", p.LearnerCounts().Learners, 2)
+		assert.Equal(t, ">7 LEADERINFO 2:0", summary(r), "messages")
+		assert.Equal(t, []LogQuery{{7, 1, oldLast - 2}}, r.Queries, "queries")
+		assert.Equal(t, 2, p.LearnerCounts().Learners, "learners")
 		p.answerPing(6, 7)
 		p.LinkUp(6)
 		p.expect("after a link was replaced that was to be closed", "drop 7")
@@ -101,7 +103,7 @@ func TestNewLinkGetsNothingOfTheOldOne(t *testing.T) {
 
 func TestOnlyTheAwaitedLogAnswerCounts(t *testing.T) {
 	forBothMasters(t, LeaderOptions{LogSync: true}, func(t *testing.T, p *played) {
-		check(t, "bytes in memory", p.BytesInMemory(), 3*txnSize)
+		assert.EqualValues(t, 3*txnSize, p.BytesInMemory(), "bytes in memory")
 		p.hello(6, 0)
 		p.ackEpoch(6, 5)
 		q := p.Ready().Queries[0]
@@ -125,7 +127,7 @@ func TestObserversTakeTurnsToSynchronise(t *testing.T) {
 		}
 		try(6, fromLog)
 		try(7, LogAnswer{})
-		check(t, "dropped within the limits", p.dropped(), nil)
+		assert.Nil(t, p.dropped(), "dropped within the limits")
 		try(8, fromLog)
 		p.expect("second one from the log", "drop 8")
 		try(8, LogAnswer{})
@@ -133,7 +135,7 @@ func TestObserversTakeTurnsToSynchronise(t *testing.T) {
 		p.ack(newEpoch, 6, 7)
 		try(8, fromLog)
 		try(9, LogAnswer{})
-		check(t, "dropped when the others are done", p.dropped(), nil)
+		assert.Nil(t, p.dropped(), "dropped when the others are done")
 	})
 }
 
@@ -182,7 +184,7 @@ func TestLearnerCatchesUpInRounds(t *testing.T) {
 		p.expect("within the window", ">6 INFORM 2:1")
 		p.ack(newEpoch, 6)
 		p.expect("first round", ">6 log 2:2..2:4")
-		check(t, "counts while it catches up", p.LearnerCounts(), LearnerCounts{Learners: 1})
+		assert.Equal(t, LearnerCounts{Learners: 1}, p.LearnerCounts(), "counts while it catches up")
 		p.commit(1)
 		p.Sent(6)
 		p.Recv(6, packet(proto.PacketProgress, newEpoch+3))
@@ -195,10 +197,10 @@ func TestLearnerCatchesUpInRounds(t *testing.T) {
 
 		p.Congested(6)
 		p.Congested(6)
-		check(t, "messages when it is congested", len(p.Ready().Messages), 1)
+		assert.Len(t, p.Ready().Messages, 1, "messages when it is congested")
 		p.commit(3)
 		p.LimitBacklogs(0)
-		check(t, "counts when it serves", p.LearnerCounts().SyncedObservers, 1)
+		assert.Equal(t, 1, p.LearnerCounts().SyncedObservers, "counts when it serves")
 		p.Sent(6)
 		p.commit(1)
 		p.Sent(6)
@@ -222,9 +224,9 @@ func TestBacklogIsLimited(t *testing.T) {
 		p.commit(3)
 		p.connect(8, 0)
 		p.LimitBacklogs(2 * txnSize)
-		check(t, "dropped at the limit", p.dropped(), nil)
+		assert.Nil(t, p.dropped(), "dropped at the limit")
 		p.LimitBacklogs(2*txnSize - 1)
-		check(t, "dropped above it", p.dropped(), serverIDs{7, 6})
+		assert.Equal(t, serverIDs{7, 6}, p.dropped(), "dropped above it")
 	})
 }
 
@@ -267,9 +269,9 @@ func TestWhenASilentLearnerIsDropped(t *testing.T) {
 			p.Tick(1) // time does not go back
 			c.then(p)
 			p.Tick(c.want - 1)
-			check(t, name+": dropped before the limit", p.dropped(), nil)
+			assert.Nil(t, p.dropped(), name+": dropped before the limit")
 			p.Tick(c.want)
-			check(t, name+": dropped at the limit", p.dropped(), serverIDs{6})
+			assert.Equal(t, serverIDs{6}, p.dropped(), name+": dropped at the limit")
 		})
 	}
 }
@@ -286,7 +288,7 @@ func TestLearnerMayBeSilentWhileItIsSentASnapshot(t *testing.T) {
 			p.Tick(700 + initTime/2)
 			p.expect("when that takes too long", ">6 SNAP 2:0, >6 NEWLEADER 2:0")
 			p.Tick(3 * initTime)
-			check(t, "dropped", p.dropped(), nil)
+			assert.Nil(t, p.dropped(), "dropped")
 		})
 	}
 }
@@ -296,7 +298,7 @@ func TestObserverThatAnswersPingsStays(t *testing.T) {
 		p.connect(6, 0)
 		p.Tick(pingTime) // it does not answer this one
 		p.ack(newEpoch, 6)
-		check(t, "next tick", p.Ready().Wake, 2*pingTime)
+		assert.Equal(t, 2*pingTime, p.Ready().Wake, "next tick")
 		for now := 2 * pingTime; now < 3*syncTime; now += pingTime {
 			p.Tick(now - 1)
 			p.expect("between pings", "")
@@ -317,8 +319,8 @@ func TestHistoryIsOneBatch(t *testing.T) {
 				q := LogQuery{6, last, oldLast - 2}
 				p.LogAnswer(q, LogAnswer{Prev: 5, Next: 6, Through: q.Max})
 				m := p.Ready().Messages
-				check(t, "mode", m[1].Packet.Type, proto.PacketDiff)
-				check(t, "NEWLEADER ends a batch", m[len(m)-1].EndsBatch, window != 0)
+				assert.Equal(t, proto.PacketDiff, m[1].Packet.Type, "mode")
+				assert.Equal(t, window != 0, m[len(m)-1].EndsBatch, "NEWLEADER ends a batch")
 			}
 		})
 	}
@@ -373,7 +375,7 @@ func TestLogOnDiskMustReachTheCommittedLog(t *testing.T) {
 		p.commit(1)
 		p.master.Logged(c.logged)
 		p.LogAnswer(q, c.answer)
-		check(t, name, p.Ready().Messages[0].Packet.Type, c.want)
+		assert.Equal(t, c.want, p.Ready().Messages[0].Packet.Type, name)
 	}
 }
 
@@ -413,9 +415,9 @@ func TestObserverThatIsFarBehindIsDropped(t *testing.T) {
 		p.Tick(pingTime + syncTime - 1001)
 		p.Receiving(6)
 		p.Tick(pingTime + syncTime)
-		check(t, "dropped before the limit", p.dropped(), nil)
+		assert.Nil(t, p.dropped(), "dropped before the limit")
 		p.Tick(pingTime + syncTime + 1)
-		check(t, "closed links", p.Ready().Drop, []Drop{{6, ErrFarBehind}})
+		assert.Equal(t, []Drop{{6, ErrFarBehind}}, p.Ready().Drop, "closed links")
 	})
 }
 
@@ -424,7 +426,7 @@ func TestLearnerIsTruncatedToTheCommittedLog(t *testing.T) {
 	h := localHistory{log: oldLog(), applied: newEpoch + 9}
 	h.log.add(txn(h.applied))
 	plan, _, _ := h.plan(&peer{last: newEpoch + 5})
-	check(t, "plan", plan, syncPlan{proto.PacketTrunc, oldLast})
+	assert.Equal(t, syncPlan{proto.PacketTrunc, oldLast}, plan, "plan")
 }
 
 // A report of progress may cross the report that the link is congested.

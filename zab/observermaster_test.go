@@ -3,6 +3,8 @@ package zab
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -38,7 +40,7 @@ func TestObserverMasterForwardsNoFaultyPacket(t *testing.T) {
 		p.join(6, 7)
 		p.Recv(6, faulty)
 		p.expect(faulty.Type.String(), "drop 6")
-		check(t, "observers", p.master.Observers(), serverIDs{7})
+		assert.Equal(t, serverIDs{7}, p.master.Observers(), "observers")
 	}
 }
 
@@ -47,8 +49,8 @@ func TestObserverMasterReportsEachActiveSessionOnce(t *testing.T) {
 	p.join(6)
 	for range 2 {
 		p.Recv(6, packet(proto.PacketPing, 0, touches(1, 2, 1)...))
-		check(t, "sessions", p.master.AppendTouches(touches(9)), touches(9, 1, 2))
-		check(t, "sessions in the next report", p.master.AppendTouches(nil), nil)
+		assert.Equal(t, touches(9, 1, 2), p.master.AppendTouches(touches(9)), "sessions")
+		assert.Nil(t, p.master.AppendTouches(nil), "sessions in the next report")
 	}
 }
 
@@ -56,11 +58,11 @@ func TestRevalidationsReturnToWhoAsked(t *testing.T) {
 	p := playedMaster(t, LeaderOptions{})
 	m := p.master
 	p.join(6, 7)
-	check(t, "forwarded", m.Forward(revalidate(0)), true)
+	assert.True(t, m.Forward(revalidate(0)), "forwarded")
 	p.Recv(6, revalidate(0))
 	p.Recv(6, revalidate(2))
 	p.Recv(7, revalidate(3))
-	check(t, "messages to the leader", len(p.Ready().Messages), 4)
+	assert.Len(t, p.Ready().Messages, 4, "messages to the leader")
 	p.join(7)
 	for _, c := range []struct {
 		name, sent  string
@@ -75,9 +77,9 @@ func TestRevalidationsReturnToWhoAsked(t *testing.T) {
 		{"valid", ">6 REVALIDATE", revalidated(0, true), true, touches(0)},
 		{"old link", "", revalidated(3, true), true, nil},
 	} {
-		check(t, c.name+": for an observer", m.Revalidated(c.answer), c.forObserver)
+		assert.Equal(t, c.forObserver, m.Revalidated(c.answer), c.name+": for an observer")
 		p.expect(c.name, c.sent)
-		check(t, c.name+": active sessions", m.AppendTouches(nil), c.active)
+		assert.Equal(t, c.active, m.AppendTouches(nil), c.name+": active sessions")
 	}
 }
 
@@ -85,12 +87,12 @@ func TestSyncsReturnToWhoAsked(t *testing.T) {
 	p := playedMaster(t, LeaderOptions{})
 	p.join(6, 7)
 	p.Recv(6, request(1, proto.OpSetData))
-	check(t, "forwarded", p.master.Forward(request(2, proto.OpSync)), true)
+	assert.True(t, p.master.Forward(request(2, proto.OpSync)), "forwarded")
 	p.Recv(7, request(3, proto.OpSync))
 	p.Recv(6, request(1, proto.OpSync))
 	p.join(7)
 	for _, want := range []bool{false, true, true, false} {
-		check(t, "for an observer", p.master.Synced(), want)
+		assert.Equal(t, want, p.master.Synced(), "for an observer")
 	}
 	p.expect("answers", ">6 SYNC")
 }
@@ -104,7 +106,7 @@ func TestRequestsOfMovedSessionsAreRefused(t *testing.T) {
 	p.Ready()
 	p.Recv(6, request(1, proto.OpSetData))
 	p.Recv(6, request(2, proto.OpCreateSession))
-	check(t, "own session forwarded", m.Forward(request(2, proto.OpSetData)), true)
+	assert.True(t, m.Forward(request(2, proto.OpSetData)), "own session forwarded")
 	p.expect("from the owners", ">2 REQUEST, >2 REQUEST, >2 REQUEST")
 	p.Recv(6, request(2, proto.OpSetData))
 	p.Recv(7, request(1, proto.OpSetData))
@@ -113,11 +115,11 @@ func TestRequestsOfMovedSessionsAreRefused(t *testing.T) {
 	now := proto.Millis(0)
 	for ; now <= syncTime+pingTime; now += pingTime {
 		p.Tick(now)
-		check(t, "moved session forwarded", m.Forward(request(1, proto.OpSetData)), false)
+		assert.False(t, m.Forward(request(1, proto.OpSetData)), "moved session forwarded")
 	}
 	p.expect("for the moved session", "")
 	m.Forward(revalidate(1))
-	check(t, "returned session forwarded", m.Forward(request(1, proto.OpSetData)), true)
+	assert.True(t, m.Forward(request(1, proto.OpSetData)), "returned session forwarded")
 	p.Tick(3 * syncTime)
 	p.Tick(6 * syncTime)
 	p.join(6)
@@ -127,7 +129,7 @@ func TestRequestsOfMovedSessionsAreRefused(t *testing.T) {
 
 func TestObserverWaitsForASlowerMaster(t *testing.T) {
 	p := playedMaster(t, LeaderOptions{})
-	check(t, "next tick without observers", p.Ready().Wake, 0)
+	assert.Zero(t, p.Ready().Wake, "next tick without observers")
 	p.hello(6, 0)
 	p.ackEpoch(6, newEpoch+2)
 	p.commit(1)
@@ -137,10 +139,10 @@ func TestObserverWaitsForASlowerMaster(t *testing.T) {
 	p.master.SetConfig(config)
 	p.commit(1)
 	r := p.Ready()
-	check(t, "when it is not", summary(r), ">6 DIFF 2:2, >6 NEWLEADER 2:0")
-	check(t, "configuration", string(r.Messages[1].Packet.Data), config.String())
+	assert.Equal(t, ">6 DIFF 2:2, >6 NEWLEADER 2:0", summary(r), "when it is not")
+	assert.Equal(t, config.String(), string(r.Messages[1].Packet.Data), "configuration")
 	p.Tick(3*initTime - 1)
-	check(t, "dropped", p.dropped(), nil)
+	assert.Nil(t, p.dropped(), "dropped")
 }
 
 func TestObserverMasterDropsOneOfSeveralWaitingObservers(t *testing.T) {
@@ -150,13 +152,13 @@ func TestObserverMasterDropsOneOfSeveralWaitingObservers(t *testing.T) {
 		p.ackEpoch(id, newEpoch+1)
 	}
 	p.commit(1)
-	check(t, "dropped", p.dropped(), serverIDs{7, 8})
+	assert.Equal(t, serverIDs{7, 8}, p.dropped(), "dropped")
 }
 
 func TestObserverMasterPassesOnNoGap(t *testing.T) {
 	p := playedMaster(t, LeaderOptions{})
 	p.commit(1)
 	p.join(6)
-	check(t, "fails", p.master.Committed(&Delivery{Txn: txn(newEpoch + 3)}) != nil, true)
+	assert.True(t, p.master.Committed(&Delivery{Txn: txn(newEpoch + 3)}) != nil, "fails")
 	p.expect("after the gap", "")
 }

@@ -3,9 +3,10 @@ package zab
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"zebu/proto"
 	"zebu/quorum"
@@ -29,14 +30,6 @@ const (
 var playedTiming = Timing{Tick: 2 * pingTime, InitLimit: 10, SyncLimit: 5}
 
 type serverIDs = []proto.ServerID
-
-// check compares a result with the wanted one.
-func check[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
 
 func checkError(t *testing.T, what string, got, want error) {
 	t.Helper()
@@ -152,7 +145,7 @@ func (p *played) establish(followers ...proto.ServerID) {
 	}
 	p.leader.Wrote(EnterEpoch)
 	p.ack(newEpoch, followers...)
-	check(p.t, "serves", p.Ready().Serving, true)
+	assert.True(p.t, p.Ready().Serving, "serves")
 }
 
 func infoPacket(id proto.ServerID, e proto.Extensions) proto.QuorumPacket {

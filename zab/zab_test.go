@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -233,15 +235,15 @@ func TestLogIsNotSentThroughTheStartOfAnEpoch(t *testing.T) {
 	l.Recv(2, packet(proto.PacketAckEpoch, oldLast, proto.AppendInt32(nil, 1)...))
 	l.Recv(3, packet(proto.PacketAckEpoch, oldLast-2, proto.AppendInt32(nil, 1)...))
 	query := LogQuery{ID: 3, Last: oldLast - 2, Max: oldLast}
-	check(t, "queries", l.Ready().Queries, []LogQuery{query})
+	assert.Equal(t, []LogQuery{query}, l.Ready().Queries, "queries")
 	l.Wrote(EnterEpoch)
 	l.Recv(2, packet(proto.PacketAck, newEpoch))
 	checkError(t, "proposal", l.Propose(Proposal{Txn: txn(newEpoch + 1)}), nil)
 	l.Synced(newEpoch + 1)
-	check(t, "serves", l.Ready().Serving, true)
+	assert.True(t, l.Ready().Serving, "serves")
 
 	l.LogAnswer(query, LogAnswer{Prev: oldLast - 2, Next: oldLast - 1, Through: oldLast})
-	check(t, "first packet", l.Ready().Messages[0].Packet.Type, proto.PacketSnap)
+	assert.Equal(t, proto.PacketSnap, l.Ready().Messages[0].Packet.Type, "first packet")
 }
 
 // TestLogAnswer checks that a snapshot is sent unless the log on disk covers everything from the
@@ -363,7 +365,8 @@ func TestLearnerThatChecksIsTruncatedAcrossEpochs(t *testing.T) {
 	z := proto.MakeZxid
 	p := &peer{last: z(2, 3), checksTruncation: true}
 	for _, prev := range []proto.Zxid{z(2, 1), z(1, 7)} {
-		check(t, "plan", choosePlan(p, prev, z(3, 1), z(3, 9)), syncPlan{proto.PacketTrunc, prev})
+		assert.Equal(t, syncPlan{proto.PacketTrunc, prev}, choosePlan(p, prev, z(3, 1), z(3, 9)),
+			"plan")
 	}
 }
 

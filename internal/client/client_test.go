@@ -13,6 +13,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/must"
 	"zebu/proto"
 	"zebu/server/servertest"
 )
@@ -52,16 +53,6 @@ func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-func must[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }
 
 func create(t *testing.T, c *client.Client, path, data string, mode proto.CreateMode) string {
@@ -201,7 +192,7 @@ func TestReconnect(t *testing.T) {
 		create(t, c, p, "", proto.Persistent)
 	}
 	create(t, c, "/eph", "", proto.Ephemeral)
-	must(struct{}{}, func() error {
+	must.Get(struct{}{}, func() error {
 		_, _, err1 := c.Get(ctx, "/data", true)
 		_, _, err2 := c.Children(ctx, "/kids", true)
 		_, err3 := c.Exists(ctx, "/soon", true)
@@ -220,7 +211,7 @@ func TestReconnect(t *testing.T) {
 	d.last.Close()
 	go func() { <-hold; d.mu.Unlock() }()
 	waitState(t, c, client.Connecting)
-	must(other.Set(ctx, "/data", []byte("x"), -1))(t)
+	must.Get(other.Set(ctx, "/data", []byte("x"), -1))(t)
 	create(t, other, "/kids/k", "", proto.Persistent)
 	create(t, other, "/soon", "", proto.Persistent)
 	close(hold)
@@ -236,10 +227,10 @@ func TestReconnect(t *testing.T) {
 	if ids, err := c.WhoAmI(ctx); err != nil || !slices.Contains(ids, proto.ClientInfo{AuthScheme: "digest", User: "u"}) {
 		t.Errorf("whoami: %v %v", ids, err)
 	}
-	must(other.Exists(ctx, "/eph", false))(t)
+	must.Get(other.Exists(ctx, "/eph", false))(t)
 	// These watches must still be set: the one-shot watch that was not triggered, the persistent
 	// and the recursive one.
-	must(other.Set(ctx, "/quiet", []byte("x"), -1))(t)
+	must.Get(other.Set(ctx, "/quiet", []byte("x"), -1))(t)
 	wait(t, c, proto.EventNodeDataChanged, "/quiet")
 	create(t, other, "/rec/x", "", proto.Persistent)
 	wait(t, c, proto.EventNodeCreated, "/rec/x")
@@ -249,8 +240,8 @@ func TestReconnect(t *testing.T) {
 	// for them.
 	d.disconnect()
 	waitState(t, c, client.Connected)
-	must(c.Exists(ctx, "/", false))(t) // the server has set the watches when it answers
-	must(other.Set(ctx, "/data", []byte("y"), -1))(t)
+	must.Get(c.Exists(ctx, "/", false))(t) // the server has set the watches when it answers
+	must.Get(other.Set(ctx, "/data", []byte("y"), -1))(t)
 	create(t, other, "/rec/y", "", proto.Persistent)
 	for {
 		e := <-c.Events()
@@ -270,7 +261,7 @@ func TestRemoveWatches(t *testing.T) {
 	if err := c.RemoveWatches(ctx, "/a", proto.WatcherAny, false); err != proto.ErrNoWatcher {
 		t.Errorf("without a watch: %v", err)
 	}
-	must(c.Exists(ctx, "/a", true))(t)
+	must.Get(c.Exists(ctx, "/a", true))(t)
 	if _, _, err := c.Children(ctx, "/a", true); err != nil {
 		t.Fatal(err)
 	}
@@ -286,9 +277,9 @@ func TestRemoveWatches(t *testing.T) {
 	}
 	wait(t, c, client.DataWatchRemoved, "/a")
 	wait(t, c, client.PersistentWatchRemoved, "/a")
-	must(c.Set(ctx, "/a", []byte("x"), -1))(t)
+	must.Get(c.Set(ctx, "/a", []byte("x"), -1))(t)
 	before := c.Queued()
-	must(c.Set(ctx, "/a", []byte("y"), -1))(t)
+	must.Get(c.Set(ctx, "/a", []byte("y"), -1))(t)
 	if c.Queued() != before {
 		t.Error("a removed watch fired")
 	}

@@ -22,6 +22,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/access/guard"
 	"zebu/internal/client"
+	"zebu/internal/dev/must"
 	"zebu/proto"
 )
 
@@ -33,8 +34,8 @@ var (
 
 func TestDataNeedsCredentials(t *testing.T) {
 	f := start(t)
-	f.must(f.zk.SetACL(t.Context(), "/", append(creatorACL,
-		proto.ACL{Perms: proto.PermRead, ID: client.OpenACL()[0].ID}), -1))
+	must.Get(f.zk.SetACL(t.Context(), "/", append(creatorACL,
+		proto.ACL{Perms: proto.PermRead, ID: client.OpenACL()[0].ID}), -1))(t)
 	owner := asOwner["Authorization"]
 	for _, name := range append(readCalls, writeCalls...) {
 		f.want(nil, name, nil, 401, `"signIn":"znode"`)
@@ -79,7 +80,7 @@ func TestSettingsThatLimitAccess(t *testing.T) {
 // TestConnectionProperties calls the handler with a certificate and another local address.
 func TestConnectionProperties(t *testing.T) {
 	f := start(t, func(o *Options) { o.Config.Auth.X509SuperUser = "CN=admin" })
-	f.must(f.zk.SetACL(t.Context(), "/", creatorACL, -1))
+	must.Get(f.zk.SetACL(t.Context(), "/", creatorACL, -1))(t)
 	for _, tt := range []struct{ name, call, want string }{
 		{"other", "znode/create", "all permissions"},
 		{"admin", "znode/create", "{}"},
@@ -127,15 +128,15 @@ func TestACLsApply(t *testing.T) {
 func (f *fixture) enableUsers() {
 	ctx, a := f.t.Context(), pb.NewAuthClient(f.Etcd)
 	for _, name := range []string{"root", "reader"} {
-		f.must(a.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: "pw"}))
-		f.must(a.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}))
-		f.must(a.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
+		must.Get(a.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: "pw"}))(f.t)
+		must.Get(a.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}))(f.t)
+		must.Get(a.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))(f.t)
 	}
-	f.must(a.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{
+	must.Get(a.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{
 		Name: "reader",
 		Perm: &authpb.Permission{Key: []byte("app/"), RangeEnd: []byte("app0")},
-	}))
-	f.must(a.AuthEnable(ctx, &pb.AuthEnableRequest{}))
+	}))(f.t)
+	must.Get(a.AuthEnable(ctx, &pb.AuthEnableRequest{}))(f.t)
 }
 
 func TestEtcdUsers(t *testing.T) {

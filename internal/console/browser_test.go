@@ -1,12 +1,16 @@
 package console
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/browser"
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 )
 
 const markup = `<img src=x onerror=alert(1)>`
@@ -32,7 +36,7 @@ func (tb tab) awaitText(selector, text string) {
 }
 
 func (tb tab) navigate(fragment string) {
-	tb.must(tb.page.Eval(fmt.Sprintf("location.hash = %q", fragment), nil))
+	require.NoError(tb.t, tb.page.Eval(fmt.Sprintf("location.hash = %q", fragment), nil))
 }
 
 // press moves the focus to the last button or link with a text, and presses Enter.
@@ -40,7 +44,7 @@ func (tb tab) press(text string) {
 	tb.t.Helper()
 	tb.await(fmt.Sprintf(`(e => (e?.focus(), e === document.activeElement))(
 		[...document.querySelectorAll("button, a")].findLast(e => e.textContent === %q))`, text))
-	tb.must(tb.page.Key("Enter"))
+	require.NoError(tb.t, tb.page.Key("Enter"))
 }
 
 func (tb tab) awaitDialogs(n int) {
@@ -53,7 +57,8 @@ func (tb tab) signIn(user, password string) {
 	tb.awaitText("main", "Sign in")
 	tb.press("Sign in")
 	tb.awaitText("dialog", "plain HTTP")
-	tb.must(tb.page.Type(user), tb.page.Key("Tab"), tb.page.Type(password), tb.page.Key("Enter"))
+	require.NoError(tb.t, errors.Join(
+		tb.page.Type(user), tb.page.Key("Tab"), tb.page.Type(password), tb.page.Key("Enter")))
 	tb.awaitDialogs(0)
 }
 
@@ -72,22 +77,22 @@ func TestBrowser(t *testing.T) {
 	f.create("/lines", "a\r\n")
 	f.put("\xff"+markup, "\xff\x00")
 	page, err := browser.ForTest(t).Open(f.web.URL, 390, 800)
-	f.must(err)
+	require.NoError(t, err)
 	b := tab{f, page}
 	b.awaitText("h1", "Standalone server")
 	b.await(`document.querySelector("path.s1")?.getAttribute("d")`)
 	b.checkLayout()
-	f.must(page.Emulate("screen", "dark"))
+	require.NoError(t, page.Emulate("screen", "dark"))
 	b.await(`getComputedStyle(document.body).backgroundColor === "rgb(16, 20, 24)"`)
 	b.awaitText("#recent", "start")
 	b.await(`document.querySelector(".graph path.mark title")`)
 	b.press("Events")
 	b.await(`document.querySelector(".filters + section summary")`)
 	b.awaitText(".episode:last-of-type summary", "the server started")
-	f.must(page.Click(".episode:last-of-type summary"))
+	require.NoError(t, page.Click(".episode:last-of-type summary"))
 	b.awaitText("details[open] table", "has started at zxid")
 	b.checkLayout()
-	f.must(page.Key("/"), page.Type("no such text"), page.Key("Enter"))
+	require.NoError(t, errors.Join(page.Key("/"), page.Type("no such text"), page.Key("Enter")))
 	b.awaitText("main", "None.")
 	b.press("Traffic")
 	b.press("Last 10 minutes")
@@ -124,15 +129,17 @@ func (tb tab) browseZnodes() {
 	tb.signIn("owner", "sécret€")
 	tb.press("app")
 	tb.awaitText("pre", `"id": 9007199254740993,`+"\n"+`  "s": "a, \"b\": [c]"`)
-	tb.must(tb.page.Key("ArrowRight"))
+	require.NoError(tb.t, tb.page.Key("ArrowRight"))
 	tb.awaitText(".list", markup)
-	tb.must(tb.page.Key("ArrowDown"), tb.page.Key("Enter"))
+	require.NoError(tb.t, errors.Join(
+		tb.page.Key("ArrowDown"), tb.page.Key("Enter")))
 	tb.awaitText("pre", markup+`\u202e`)
 	tb.checkLayout()
 	tb.press("Hex")
 	tb.awaitText("pre", "3c 69 6d 67")
 	tb.checkLayout()
-	tb.must(tb.page.Key("/"), tb.page.Type("onerror"), tb.page.Key("Enter"))
+	require.NoError(tb.t, errors.Join(
+		tb.page.Key("/"), tb.page.Type("onerror"), tb.page.Key("Enter")))
 	tb.awaitText(".list", "/app/"+markup)
 }
 
@@ -141,7 +148,7 @@ func (tb tab) editZnodes() {
 	tb.awaitText("#details h2", "/lines")
 	tb.press("Edit")
 	tb.awaitText("dialog", "Data in hex")
-	tb.must(tb.page.Eval(`document.querySelector("textarea").value += "62"`, nil))
+	require.NoError(tb.t, tb.page.Eval(`document.querySelector("textarea").value += "62"`, nil))
 	tb.press("Save…")
 	tb.press("Cancel")
 	tb.awaitDialogs(1)
@@ -153,12 +160,13 @@ func (tb tab) editZnodes() {
 	tb.awaitText("#details", "Data, 4 B")
 
 	tb.press("Add child")
-	tb.must(tb.page.Type("50% #?"), tb.page.Key("Tab"), tb.page.Type("é"))
+	require.NoError(tb.t, errors.Join(
+		tb.page.Type("50% #?"), tb.page.Key("Tab"), tb.page.Type("é")))
 	tb.press("Create…")
 	tb.press("Create")
 	tb.awaitText("#details h2", "/lines/50% #?")
 	tb.wantData("/lines/50% #?", "é")
-	tb.must(tb.zk.Set(tb.t.Context(), "/lines/50% #?", []byte("newer"), -1))
+	must.Get(tb.zk.Set(tb.t.Context(), "/lines/50% #?", []byte("newer"), -1))(tb.t)
 	tb.press("Delete")
 	tb.press("Delete")
 	tb.awaitText("dialog", "Another client")
@@ -183,7 +191,8 @@ func (tb tab) useKeys() {
 	tb.press("Delete")
 	tb.awaitText(".list", "Nothing found")
 	tb.press("New key")
-	tb.must(tb.page.Type("greeting"), tb.page.Key("Tab"), tb.page.Type("hello"))
+	require.NoError(tb.t, errors.Join(
+		tb.page.Type("greeting"), tb.page.Key("Tab"), tb.page.Type("hello")))
 	tb.press("Create…")
 	tb.press("Create")
 	tb.awaitText("pre", "hello")

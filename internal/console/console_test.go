@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
@@ -18,6 +19,7 @@ import (
 	"zebu/conf"
 	"zebu/gateway"
 	"zebu/internal/client"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server"
@@ -58,9 +60,9 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 		a(&f.Options)
 	}
 	keeper, err := auth.New(auth.Options{Tokens: "simple", Log: f.Log})
-	f.must(err)
+	require.NoError(t, err)
 	f.Server, err = server.New(server.Options{Config: c, Log: f.Log, Authority: keeper.Authority})
-	f.must(err)
+	require.NoError(t, err)
 	node := etcdNode{f.Server}
 	api, err := gateway.New(gateway.Options{
 		Node:           node,
@@ -69,33 +71,23 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 		RequestTimeout: time.Minute,
 		Audit:          f.Server.AuditLog(),
 	})
-	f.must(err)
+	require.NoError(t, err)
 	f.Etcd, f.Guard = api.LocalConn(), f.Server.NewGuard(nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- f.Server.Run(ctx) }()
 	f.web = httptest.NewServer(New(f.Options))
 	f.zk, err = client.New(client.Options{Servers: f.Server.Addr().String()})
-	f.must(err)
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		f.zk.Close(ctx)
 		api.Stop(ctx)
 		cancel()
 		f.web.Close()
-		f.must(<-done)
+		require.NoError(t, <-done)
 	})
-	f.must(f.zk.AddAuth(ctx, "digest", []byte("owner:sécret€")))
+	require.NoError(t, f.zk.AddAuth(ctx, "digest", []byte("owner:sécret€")))
 	return f
-}
-
-// must fails the test if one of the results of a call is an error.
-func (f *fixture) must(results ...any) {
-	f.t.Helper()
-	for _, r := range results {
-		if err, ok := r.(error); ok {
-			f.t.Fatal(err)
-		}
-	}
 }
 
 func (f *fixture) create(path, data string, acl ...proto.ACL) {
@@ -103,7 +95,8 @@ func (f *fixture) create(path, data string, acl ...proto.ACL) {
 	if acl == nil {
 		acl = client.OpenACL()
 	}
-	f.must(f.zk.Create(f.t.Context(), client.Create{Path: path, Data: []byte(data), ACL: acl}))
+	_, _, err := f.zk.Create(f.t.Context(), client.Create{Path: path, Data: []byte(data), ACL: acl})
+	require.NoError(f.t, err)
 }
 
 func (f *fixture) wantData(path, want string) {
@@ -115,8 +108,8 @@ func (f *fixture) wantData(path, want string) {
 
 func (f *fixture) put(key, value string) {
 	f.t.Helper()
-	f.must(pb.NewKVClient(f.Etcd).Put(f.t.Context(),
-		&pb.PutRequest{Key: []byte(key), Value: []byte(value)}))
+	must.Get(pb.NewKVClient(f.Etcd).Put(f.t.Context(),
+		&pb.PutRequest{Key: []byte(key), Value: []byte(value)}))(f.t)
 }
 
 func (f *fixture) post(h headers, name string, in object) *http.Response {
@@ -124,13 +117,13 @@ func (f *fixture) post(h headers, name string, in object) *http.Response {
 	body, _ := json.Marshal(in)
 	r, err := http.NewRequestWithContext(f.t.Context(),
 		"POST", f.web.URL+"/api/"+name, bytes.NewReader(body))
-	f.must(err)
+	require.NoError(f.t, err)
 	for key, value := range h {
 		r.Header.Set(key, value)
 	}
 	r.Host = h["Host"]
 	resp, err := (&http.Client{Timeout: 2 * time.Minute}).Do(r)
-	f.must(err)
+	require.NoError(f.t, err)
 	return resp
 }
 
@@ -153,6 +146,6 @@ func (f *fixture) want(h headers, name string, in object, code int, texts ...str
 
 func get[T any](f *fixture, h headers, name string, in object) (out T) {
 	f.t.Helper()
-	f.must(json.Unmarshal(f.want(h, name, in, 200), &out))
+	require.NoError(f.t, json.Unmarshal(f.want(h, name, in, 200), &out))
 	return out
 }

@@ -2,15 +2,18 @@ package console
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/client"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
@@ -63,7 +66,7 @@ func TestEditZnodes(t *testing.T) {
 	f.want(asGuest, "znode/create", in, 200)
 	f.want(asGuest, "znode/create", in, 409, "exists")
 	in["mzxid"] = get[znodeDetails](f, asGuest, "znode/get", in).Mzxid
-	f.must(f.zk.Delete(t.Context(), "/a", 0))
+	require.NoError(t, f.zk.Delete(t.Context(), "/a", 0))
 	f.create("/a", "same version")
 	f.want(asGuest, "znode/set", in, 409, "Another client")
 	f.want(asGuest, "znode/delete", in, 409, "Another client")
@@ -83,9 +86,9 @@ func TestEditZnodes(t *testing.T) {
 func TestEditKeys(t *testing.T) {
 	f := start(t)
 	key := []byte("\xff\x00")
-	f.must(pb.NewLeaseClient(f.Etcd).LeaseGrant(t.Context(),
-		&pb.LeaseGrantRequest{ID: 0xab, TTL: 3600}))
-	f.must(pb.NewKVClient(f.Etcd).Put(t.Context(), &pb.PutRequest{Key: key, Lease: 0xab}))
+	must.Get(pb.NewLeaseClient(f.Etcd).LeaseGrant(t.Context(),
+		&pb.LeaseGrantRequest{ID: 0xab, TTL: 3600}))(t)
+	must.Get(pb.NewKVClient(f.Etcd).Put(t.Context(), &pb.PutRequest{Key: key, Lease: 0xab}))(t)
 	in := object{"key": key, "data": []byte("new")}
 	f.want(asGuest, "etcd/put", in, 409, "exists")
 	in["revision"] = "2"
@@ -101,11 +104,15 @@ func TestSessions(t *testing.T) {
 	f := start(t)
 	ctx, id := t.Context(), f.zk.SessionID().String()
 	f.create("/private", "", creatorACL...)
-	f.must(f.zk.Create(ctx,
-		client.Create{Path: "/lock", ACL: client.OpenACL(), Mode: proto.Ephemeral}))
-	f.must(f.zk.Get(ctx, "/lock", true))
-	f.must(f.zk.Children(ctx, "/lock", true))
-	f.must(f.zk.Children(ctx, "/private", true))
+	lock := client.Create{Path: "/lock", ACL: client.OpenACL(), Mode: proto.Ephemeral}
+	_, _, err := f.zk.Create(ctx, lock)
+	require.NoError(t, err)
+	_, _, err = f.zk.Get(ctx, "/lock", true)
+	require.NoError(t, err)
+	for _, path := range []string{"/lock", "/private"} {
+		_, _, err = f.zk.Children(ctx, path, true)
+		require.NoError(t, err)
+	}
 	f.want(nil, "sessions", object{"text": "127.0.0.1"}, 200, id, `"ephemerals":1`)
 	f.want(nil, "sessions", object{"text": "other"}, 200, "!"+id)
 	f.want(nil, "session", object{"id": id}, 200, `["/lock"]`, `"data"`, "!children")
@@ -121,7 +128,7 @@ func (f *fixture) wantChanges(stream *json.Decoder, want ...string) {
 	var got []string
 	for len(got) < len(want) {
 		var b struct{ Changes []change }
-		f.must(stream.Decode(&b))
+		require.NoError(f.t, stream.Decode(&b))
 		for _, c := range b.Changes {
 			got = append(got, c.Kind+" "+string(c.Name))
 		}
@@ -147,8 +154,8 @@ func TestChanges(t *testing.T) {
 	znodes, keys := follow("znode"), follow("etcd")
 	f.wantChanges(znodes, "created /a", "created /a/b")
 	f.wantChanges(keys, "created /a/key")
-	f.must(f.zk.Delete(t.Context(), "/a/private", -1), f.zk.Delete(t.Context(), "/a/b", -1))
-	f.must(f.zk.Set(t.Context(), "/a", nil, -1))
+	require.NoError(t, errors.Join(f.zk.Delete(t.Context(), "/a/private", -1), f.zk.Delete(t.Context(), "/a/b", -1)))
+	must.Get(f.zk.Set(t.Context(), "/a", nil, -1))(t)
 	f.put("/other", "")
 	f.put("/a/key", "")
 	f.wantChanges(znodes, "deleted /a/b", "changed /a")

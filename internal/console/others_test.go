@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/access/guard"
 	"zebu/internal/client/roster"
+	"zebu/internal/dev/must"
 	"zebu/internal/incident"
 	"zebu/internal/security/certs"
 )
@@ -88,7 +90,7 @@ func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 	defer member.Close()
 	f := start(t)
 	trust, err := certs.New(certs.Options{Link: "AdminServer", SystemTrust: true}, zap.NewNop())
-	f.must(err)
+	require.NoError(t, err)
 	f.Server.Report().TLS.Add(trust)
 	c := &console{Options: f.Options}
 	c.others = c.newOthersClient(false)
@@ -99,9 +101,9 @@ func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	conn, err := member.Accept()
-	f.must(err)
+	require.NoError(t, err)
 	defer conn.Close()
-	f.must(conn.SetReadDeadline(time.Now().Add(5 * othersTimeout)))
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(5*othersTimeout)))
 	if _, err := io.Copy(io.Discard, conn); err != nil {
 		t.Errorf("the connection stays open: %v", err)
 	}
@@ -143,7 +145,7 @@ func TestTrafficIsData(t *testing.T) {
 	f.want(nil, "traffic", object{"order": "size"}, 400)
 	f.want(headers{"Origin": "http://other.example"}, "traffic", query, 403)
 	f.want(headers{"Host": "other.example"}, "events", object{}, 403)
-	f.must(f.zk.SetACL(t.Context(), "/", creatorACL, -1))
+	must.Get(f.zk.SetACL(t.Context(), "/", creatorACL, -1))(t)
 	f.want(nil, "traffic", query, 403, "!/private", "signIn")
 	f.want(asOwner, "traffic", query, 200, "/private", "/key")
 	f.enableUsers()

@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"zebu/admin"
 	"zebu/internal/access/guard"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/incident"
 )
@@ -86,19 +88,13 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer etcd.Close()
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(etcd.Grant(t.Context(), 60))
+	must.Get(etcd.Grant(t.Context(), 60))(t)
 	if named := j.Latest(incident.Query{Kinds: []incident.Kind{incident.Lease}}); len(named) != 1 || !named[0].Etcd {
 		t.Errorf("the client of the lease: %+v", named)
 	}
-	must(etcd.UserAdd(t.Context(), "root", "secret"))
-	must(etcd.UserGrantRole(t.Context(), "root", "root"))
-	must(etcd.AuthEnable(t.Context()))
+	must.Get(etcd.UserAdd(t.Context(), "root", "secret"))(t)
+	must.Get(etcd.UserGrantRole(t.Context(), "root", "root"))(t)
+	must.Get(etcd.AuthEnable(t.Context()))(t)
 	expect(adminServer, "", "", "link znode")
 	expect(etcdPort, "", "root:secret", "link key")
 	expect(etcdPort, "", "root:wrong", "link")
@@ -106,9 +102,9 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	expectRoster("root:secret", http.StatusOK)
 
 	c, _, err := zk.Connect([]string{d.server.Addr().String()}, time.Minute, zk.WithLogInfo(false))
-	must(nil, err)
+	require.NoError(t, err)
 	defer c.Close()
-	must(c.SetACL("/", zk.DigestACL(zk.PermAll, "ops", "secret"), -1))
+	must.Get(c.SetACL("/", zk.DigestACL(zk.PermAll, "ops", "secret"), -1))(t)
 	expect(adminServer, "", "", "link")
 	expect(adminServer, "digest ops:wrong", "", "link")
 	expect(adminServer, "digest ops:secret", "root:secret", "link znode key")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -28,7 +29,7 @@ func TestZnodePermissions(t *testing.T) {
 	}
 	p, c := follow(t, n.admin, dir), n.connect()
 	acl := append(zk.DigestACL(zk.PermAll, "admin", "pw"), zk.WorldACL(zk.PermAll&^zk.PermAdmin)...)
-	must(t, errorOf(c.SetACL("/", acl, -1)))
+	require.NoError(t, errorOf(c.SetACL("/", acl, -1)))
 	c.MustCreate("/secret", "", 0)
 	p.wait(1, "all permissions on /")
 	if contains(dir+"/*/log", "secret") {
@@ -45,7 +46,7 @@ func TestLogRequests(t *testing.T) {
 	n.create("/a")
 	zebu(t, 0, "Saved", "backup", n.admin, dir)
 	last := backups(t, dir)[0].Last
-	require := func(zxid any, want int) {
+	expectStatus := func(zxid any, want int) {
 		t.Helper()
 		path := fmt.Sprintf("%slog?follow=true&zxid=%v&token=%s", backup.Path, zxid, last.Token)
 		var got int
@@ -57,18 +58,18 @@ func TestLogRequests(t *testing.T) {
 			t.Fatalf("%s: status %d, want %d", path, got, want)
 		}
 	}
-	require("x", http.StatusBadRequest)
-	require(last.Zxid-1, http.StatusGone) // the log before a snapshot has data that was deleted
+	expectStatus("x", http.StatusBadRequest)
+	expectStatus(last.Zxid-1, http.StatusGone) // the log before a snapshot has data that was deleted
 	for range 8 {
-		require(last.Zxid, http.StatusOK)
+		expectStatus(last.Zxid, http.StatusOK)
 	}
-	require(last.Zxid, http.StatusTooManyRequests)
-	must(t, n.Stop())
+	expectStatus(last.Zxid, http.StatusTooManyRequests)
+	require.NoError(t, n.Stop())
 }
 
 func enableUsers(t *testing.T, e *clientv3.Client) {
 	ctx := timeoutContext(t)
-	must(t, errors.Join(errorOf(e.UserAdd(ctx, "root", "pw")), errorOf(e.UserGrantRole(ctx, "root", "root")),
+	require.NoError(t, errors.Join(errorOf(e.UserAdd(ctx, "root", "pw")), errorOf(e.UserGrantRole(ctx, "root", "root")),
 		errorOf(e.UserAdd(ctx, "app", "pw")), errorOf(e.AuthEnable(ctx))))
 }
 
@@ -87,12 +88,12 @@ func TestEtcdUsers(t *testing.T) {
 			t.Fatalf("put without permission: %v", err)
 		}
 	}
-	must(t, errorOf(root.Put(ctx, "k", "old")))
-	must(t, errorOf(root.Put(ctx, "k", "permitted")))
-	must(t, errorOf(root.Compact(ctx, 3)))
+	require.NoError(t, errorOf(root.Put(ctx, "k", "old")))
+	require.NoError(t, errorOf(root.Put(ctx, "k", "permitted")))
+	require.NoError(t, errorOf(root.Compact(ctx, 3)))
 	requireDenied() // this write is in the log too
 	awaitSaved(t, dir, n.create("/a"))
-	must(t, errorOf(root.UserChangePassword(ctx, "root", "new")))
+	require.NoError(t, errorOf(root.UserChangePassword(ctx, "root", "new")))
 	p.wait(1, "role root")
 	zebu(t, 0, `~ "user root"`, "restore", dir, "-n", "--old", n.admin, "--etcd-user", "root:new")
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/level"
@@ -30,10 +31,10 @@ func (n *node) fill(name string, sizes ...int) {
 	n.create("/" + name)
 	e, ctx := n.connectEtcd("", ""), timeoutContext(n.t)
 	lease, err := e.Grant(ctx, 3600)
-	must(n.t, err)
+	require.NoError(n.t, err)
 	for _, size := range sizes {
 		key, value := fmt.Sprint(name, size), strings.Repeat("v", size)
-		must(n.t, errorOf(e.Put(ctx, key, value, clientv3.WithLease(lease.ID))))
+		require.NoError(n.t, errorOf(e.Put(ctx, key, value, clientv3.WithLease(lease.ID))))
 	}
 }
 
@@ -42,7 +43,7 @@ var allSizes = []int{10, 1500, 500_000}
 
 // stopWithSegments stops the server, and checks whether its keys have segments.
 func (n *node) stopWithSegments(want bool) {
-	must(n.t, n.Stop())
+	require.NoError(n.t, n.Stop())
 	segments, err := filepath.Glob(n.path("data/version-2/etcd/*/*.segment"))
 	if err != nil || (len(segments) > 0) != want {
 		n.t.Fatalf("the segments are %v: %v", segments, err)
@@ -54,7 +55,7 @@ func requireUpgrade(t *testing.T, nodes ...*node) {
 	nodes[0].fill("later", allSizes...)
 	want := nodes[0].dump()
 	for _, n := range nodes {
-		must(t, n.Stop())
+		require.NoError(t, n.Stop())
 		n.member.Factory = peertest.Zebu(t)
 		start(n)
 		peertest.RequireSameTree(t, "upgraded "+n.client, want, n.dump())

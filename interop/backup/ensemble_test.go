@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
@@ -58,7 +59,7 @@ func write(n *node) (stop func()) {
 	}
 	return func() {
 		stopped.Store(true)
-		must(n.t, g.Wait())
+		require.NoError(n.t, g.Wait())
 	}
 }
 
@@ -72,16 +73,16 @@ func TestRestoreInPlace(t *testing.T) {
 	c, e, ctx := nodes[0].connect(), nodes[0].connectEtcd("", ""), timeoutContext(t)
 	c.MustCreate("/held", "", zk.FlagEphemeral)
 	c.MustCreate("/deleted", "", 0)
-	must(t, errorOf(c.Create("/private", []byte("x"), 0, zk.DigestACL(zk.PermAll, "a", "b"))))
+	require.NoError(t, errorOf(c.Create("/private", []byte("x"), 0, zk.DigestACL(zk.PermAll, "a", "b"))))
 	good, want := nodes[0].create("/changed"), nodes[0].dump()
 
-	must(t, errors.Join(c.Delete("/deleted", -1), errorOf(c.Set("/changed", []byte("x"), -1)),
+	require.NoError(t, errors.Join(c.Delete("/deleted", -1), errorOf(c.Set("/changed", []byte("x"), -1)),
 		errorOf(e.Delete(ctx, "k1")), errorOf(e.Put(ctx, "k2", "x"))))
 	p.stop()
 	seen := nodes[0].create("/later")
 	watch := e.Watch(ctx, "later\x1b", clientv3.WithCreatedNotify())
 	<-watch
-	must(t, errorOf(e.Put(ctx, "later\x1b", "x")))
+	require.NoError(t, errorOf(e.Put(ctx, "later\x1b", "x")))
 	revision := (<-watch).Header.Revision
 
 	flags := zebu(t, 0, `znodes: 1 added, 1 changed, 1 removed\s+\+ "/deleted"\s+~ "/changed"\s+- "/later"`+
@@ -178,7 +179,7 @@ func TestMixedEnsemble(t *testing.T) {
 	flags := zebu(t, 0, `- "/lost".*member:(.*)`, "restore", dir, "-n", "--old", loopback(port))[1]
 	for _, m := range e.Members {
 		e.Kill(m.ID)
-		must(t, os.RemoveAll(m.Dir+"/data/version-2"))
+		require.NoError(t, os.RemoveAll(m.Dir+"/data/version-2"))
 		zebu(t, 0, "Done", append([]string{"restore", dir, "-c", m.Dir + "/zoo.cfg"}, strings.Fields(flags)...)...)
 	}
 	e.Start(1, 2)
@@ -195,11 +196,11 @@ func TestUncommittedIsNotSaved(t *testing.T) {
 	nodes, dir := startEnsemble(t, "zebu.fastFailover=false"), t.TempDir()
 	leader, followers := roles(t, nodes)
 	w, err := peertest.ConnectRaw(leader.client, time.Minute)
-	must(t, err)
+	require.NoError(t, err)
 	defer w.Close()
 	p := follow(t, leader.admin, dir)
 	for _, n := range followers {
-		must(t, syscall.Kill(n.PID(), syscall.SIGSTOP))
+		require.NoError(t, syscall.Kill(n.PID(), syscall.SIGSTOP))
 		wait.Until(t, "stopped follower", func() bool {
 			pid, _ := syscall.Wait4(n.PID(), nil, syscall.WUNTRACED|syscall.WNOHANG, nil)
 			return pid == n.PID()

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -37,7 +38,7 @@ func TestHTTPS(t *testing.T) {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{serverCert.TLS()}}
 	config.RootCAs.AddCert(both.Cert)
 	e, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + n.etcd}, TLS: config, Logger: zap.NewNop()})
-	must(t, err)
+	require.NoError(t, err)
 	defer e.Close()
 	enableUsers(t, e)
 	zebu(t, 1, "role root", as(both, "app")...)

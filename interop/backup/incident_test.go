@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peertest"
@@ -26,32 +27,29 @@ func TestDeletedSubtree(t *testing.T) {
 	zebu(t, 0, "", "backup", admins(nodes), dir)
 
 	owner, keys := nodes[0].connect(), nodes[2].connectEtcd("", "")
-	must(t, owner.AddAuth("digest", []byte("ops:secret")))
+	require.NoError(t, owner.AddAuth("digest", []byte("ops:secret")))
 	acl := zk.DigestACL(zk.PermAll, "ops", "secret")
-	must(t, errorOf(owner.Create("/queue", []byte("settings"), 0, acl)))
+	require.NoError(t, errorOf(owner.Create("/queue", []byte("settings"), 0, acl)))
 	var items []string
 	for i := range 5 {
 		item, err := owner.Create("/queue/item-", fmt.Append(nil, i), zk.FlagSequence, acl)
-		must(t, err)
+		require.NoError(t, err)
 		items = append(items, item)
 	}
-	must(
-		t,
-		errorOf(owner.Multi(&zk.DeleteRequest{Path: items[0]}, &zk.DeleteRequest{Path: items[1]})),
-	)
-	must(t, errorOf(owner.Create("/queue/lock", nil, zk.FlagEphemeral, acl)))
-	must(t, errorOf(keys.Put(timeoutContext(t), "/app/colour", "blue")))
+	require.NoError(t, errorOf(owner.Multi(&zk.DeleteRequest{Path: items[0]}, &zk.DeleteRequest{Path: items[1]})))
+	require.NoError(t, errorOf(owner.Create("/queue/lock", nil, zk.FlagEphemeral, acl)))
+	require.NoError(t, errorOf(keys.Put(timeoutContext(t), "/app/colour", "blue")))
 
 	culprit := nodes[1].connect()
-	must(t, culprit.AddAuth("digest", []byte("ops:secret")))
+	require.NoError(t, culprit.AddAuth("digest", []byte("ops:secret")))
 	deleteAll := func() {
 		children, _, err := culprit.Children("/queue")
-		must(t, err)
+		require.NoError(t, err)
 		for _, name := range children {
-			must(t, culprit.Delete("/queue/"+name, -1))
+			require.NoError(t, culprit.Delete("/queue/"+name, -1))
 		}
-		must(t, culprit.Delete("/queue", -1))
-		must(t, errorOf(keys.Delete(timeoutContext(t), "/app/", clientv3.WithPrefix())))
+		require.NoError(t, culprit.Delete("/queue", -1))
+		require.NoError(t, errorOf(keys.Delete(timeoutContext(t), "/app/", clientv3.WithPrefix())))
 	}
 	deleteAll()
 	// A member that has joined late got a snapshot, so its logs do not show the earlier etcd keys.
@@ -94,7 +92,7 @@ func TestDeletedSubtree(t *testing.T) {
 		if err != nil || len(colour.Kvs) != 1 || string(colour.Kvs[0].Value) != "blue" {
 			t.Errorf("the restored key: %v, %v", colour, err)
 		}
-		must(t, errorOf(culprit.Sync("/")))
+		require.NoError(t, errorOf(culprit.Sync("/")))
 		deleteAll()
 	}
 
@@ -104,7 +102,7 @@ func TestDeletedSubtree(t *testing.T) {
 
 	// A further snapshot leaves a gap, after which the keys are known again.
 	zebu(t, 0, "", "backup", admins(nodes), dir)
-	must(t, errorOf(keys.Put(timeoutContext(t), "/app/colour", "red")))
+	require.NoError(t, errorOf(keys.Put(timeoutContext(t), "/app/colour", "red")))
 	follower = follow(t, admins(nodes), dir)
 	awaitSaved(t, dir, nodes[2].create("/saved again"))
 	follower.stop()
@@ -116,12 +114,12 @@ func TestDeletedSubtree(t *testing.T) {
 // has advanced the counter too.
 func checkQueue(t *testing.T, c *peertest.Client, want []zk.ACL) {
 	t.Helper()
-	must(t, errorOf(c.Create("/queue/item-", nil, zk.FlagSequence, want)))
+	require.NoError(t, errorOf(c.Create("/queue/item-", nil, zk.FlagSequence, want)))
 	children, _, err := c.Children("/queue")
-	must(t, err)
+	require.NoError(t, err)
 	slices.Sort(children)
 	acl, _, err := c.GetACL("/queue/item-0000000002")
-	must(t, err)
+	require.NoError(t, err)
 	const items = "item-0000000002 item-0000000003 item-0000000004 item-0000000006"
 	if strings.Join(children, " ") != items || !slices.Equal(acl, want) {
 		t.Errorf("the queue has %q, with the ACL %v", children, acl)

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -33,13 +34,6 @@ const timeout = 2 * time.Minute
 func TestMain(m *testing.M) {
 	level.PackageNeedsAll()
 	os.Exit(peertest.RunTests(m))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -112,7 +106,7 @@ func (n *node) path(name string) string { return filepath.Join(n.member.Dir, nam
 // removeData kills the server and removes its data.
 func (n *node) removeData() {
 	n.Kill()
-	must(n.t, os.RemoveAll(n.path("data/version-2")))
+	require.NoError(n.t, os.RemoveAll(n.path("data/version-2")))
 }
 
 // restore replaces the data of the server. It does not start it.
@@ -131,7 +125,7 @@ func (n *node) connectEtcd(user, password string) *clientv3.Client {
 		Logger:      zap.NewNop(),
 		DialTimeout: timeout,
 	})
-	must(n.t, err)
+	require.NoError(n.t, err)
 	n.t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -141,7 +135,7 @@ func (n *node) create(path string) proto.Zxid {
 	c := n.connect()
 	defer c.Close()
 	_, stat, err := c.Exists(c.MustCreate(path, "", 0))
-	must(n.t, err)
+	require.NoError(n.t, err)
 	n.awaitLogged(path)
 	return proto.Zxid(stat.Czxid)
 }
@@ -166,14 +160,14 @@ func (n *node) awaitLogged(path string) {
 // dump returns all znodes and keys with their metadata.
 func (n *node) dump() map[string]string {
 	w, err := peertest.ConnectRaw(n.client, timeout)
-	must(n.t, err)
+	require.NoError(n.t, err)
 	defer w.Close()
-	must(n.t, w.Auth("digest", "super:test"))
+	require.NoError(n.t, w.Auth("digest", "super:test"))
 	all, err := peertest.DumpTree(w)
-	must(n.t, err)
+	require.NoError(n.t, err)
 	delete(all, "/zookeeper/config")
 	keys, err := n.connectEtcd("", "").Get(timeoutContext(n.t), "", clientv3.WithPrefix())
-	must(n.t, err)
+	require.NoError(n.t, err)
 	for _, kv := range keys.Kvs {
 		all["etcd "+string(kv.Key)] = kv.String()
 	}
@@ -191,10 +185,10 @@ func launch(t *testing.T, args ...string) *process {
 	binary, dir := peertest.Zebu(t).Binary, t.TempDir()
 	p := &process{t, exec.CommandContext(timeoutContext(t), binary, args...), filepath.Join(dir, "output")}
 	f, err := os.Create(p.file)
-	must(t, err)
+	require.NoError(t, err)
 	defer f.Close()
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, f, f
-	must(t, p.cmd.Start())
+	require.NoError(t, p.cmd.Start())
 	t.Cleanup(func() {
 		p.kill()
 		t.Logf("zebu %s\n%s", strings.Join(args, " "), p.output())
@@ -226,7 +220,7 @@ func (p *process) wait(code int, pattern string) []string {
 
 func (p *process) stop() {
 	p.t.Helper()
-	must(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
 	p.wait(0, "The backup ends")
 }
 
@@ -250,7 +244,7 @@ func follow(t *testing.T, args ...string) *process {
 func backups(t *testing.T, dir string) []*backup.Backup {
 	t.Helper()
 	d, err := backup.Open(dir)
-	must(t, err)
+	require.NoError(t, err)
 	return d.Backups
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -64,12 +65,12 @@ func (n *node) recover(code int, pattern string, flags ...string) {
 // empty kills the server and moves its data away.
 func (n *node) empty() {
 	n.Kill()
-	must(n.t, os.Rename(n.path("data/version-2"), filepath.Join(n.t.TempDir(), "old")))
+	require.NoError(n.t, os.Rename(n.path("data/version-2"), filepath.Join(n.t.TempDir(), "old")))
 }
 
 func (n *node) put(key string, options ...clientv3.OpOption) int64 {
 	resp, err := n.connectEtcd("", "").Put(timeoutContext(n.t), key, "value", options...)
-	must(n.t, err)
+	require.NoError(n.t, err)
 	return resp.Header.Revision
 }
 
@@ -87,9 +88,9 @@ func (n *node) require(want map[string]bool) {
 // logs returns the names and sizes of the logs and snapshots.
 func (n *node) logs() string {
 	names, err := filepath.Glob(n.path("data/version-2/*.[0-9a-f]*"))
-	must(n.t, err)
+	require.NoError(n.t, err)
 	epoch, err := os.ReadFile(n.path("data/version-2/acceptedEpoch"))
-	must(n.t, err)
+	require.NoError(n.t, err)
 	return fmt.Sprint(names, string(epoch))
 }
 
@@ -133,9 +134,9 @@ func TestMemberLosesItsLogs(t *testing.T) {
 	damaged.create("/acknowledged")
 	killAll(damaged, complete)
 	logs, err := filepath.Glob(damaged.path("data/version-2/log.*"))
-	must(t, err)
+	require.NoError(t, err)
 	for _, log := range logs {
-		must(t, os.Remove(log))
+		require.NoError(t, os.Remove(log))
 	}
 	launchNodes(lagging, damaged)
 	awaitStatus(t, damaged.client, "there were transaction logs")
@@ -157,11 +158,11 @@ func TestMemberKeepsOnlyEpochs(t *testing.T) {
 	e.Kill(damaged)
 	e.Kill(complete)
 	files, err := filepath.Glob(filepath.Join(e.Member(damaged).DataDir(), "version-2", "*"))
-	must(t, err)
+	require.NoError(t, err)
 	for _, file := range files {
 		name := filepath.Base(file)
 		if !strings.HasSuffix(name, "Epoch") && !strings.HasPrefix(name, "snapshot.") {
-			must(t, os.RemoveAll(file))
+			require.NoError(t, os.RemoveAll(file))
 		}
 	}
 	e.Launch(lagging)
@@ -172,7 +173,7 @@ func TestMemberKeepsOnlyEpochs(t *testing.T) {
 	}
 	e.Start(complete, damaged)
 	_, _, err = peertest.Connect(t, timeout, e.Member(damaged).Addr()).Get("/acknowledged")
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // TestEmptyMembersHaveALaterEpoch follows the advice of zebu status when two emptied members have
@@ -227,7 +228,7 @@ func TestStandaloneBecomesEnsemble(t *testing.T) {
 	first.Kill()
 	e := first.ensemble
 	e.Standalone = false
-	must(t, os.WriteFile(first.path("data/myid"), []byte("1"), 0o644))
+	require.NoError(t, os.WriteFile(first.path("data/myid"), []byte("1"), 0o644))
 	for range 2 {
 		m := e.AddServer(peertest.Zebu(t))
 		m.EtcdPort, m.Lines = peertest.FreePort(t), []string{fmt.Sprint("admin.serverPort=", peertest.FreePort(t))}
@@ -235,7 +236,7 @@ func TestStandaloneBecomesEnsemble(t *testing.T) {
 	e.Start(1, 2)
 	e.Start(3)
 	_, _, err := peertest.Connect(t, timeout, e.Member(3).Addr()).Get("/kept")
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // TestLostMajority goes from two lost disks to three equal members, with a static configuration.
@@ -247,7 +248,7 @@ func TestLostMajority(t *testing.T) {
 	session := survivor.connect()
 	session.MustCreate("/ephemeral", "", 1)
 	lease, err := survivor.connectEtcd("", "").Grant(timeoutContext(t), 600)
-	must(t, err)
+	require.NoError(t, err)
 	survivor.put("leased", clientv3.WithLease(lease.ID))
 	revision := survivor.put("kept")
 	survivor.create("/logged") // waits until the log of the survivor has the puts too
@@ -323,8 +324,8 @@ func TestOldMemberReturns(t *testing.T) {
 	for _, n := range nodes[1:] {
 		line := fmt.Sprintf("server.%d=%s", n.member.ID, n.member.ServerLine())
 		admin := survivor.connect()
-		must(t, admin.AddAuth("digest", []byte("super:test")))
-		must(t, errorOf(admin.IncrementalReconfig([]string{line}, nil, -1)))
+		require.NoError(t, admin.AddAuth("digest", []byte("super:test")))
+		require.NoError(t, errorOf(admin.IncrementalReconfig([]string{line}, nil, -1)))
 	}
 	killAll(survivor, added)
 	start(survivor, added) // their histories are equal, so the higher id leads
@@ -357,15 +358,15 @@ func TestMistakenRecovery(t *testing.T) {
 
 	mistaken.Kill()
 	saved, err := filepath.Glob(mistaken.path("data/version-2/before-recovery.*/zoo.cfg"))
-	must(t, err)
+	require.NoError(t, err)
 	old, err := os.ReadFile(saved[0])
-	must(t, err)
+	require.NoError(t, err)
 	mistaken.empty()
 	start(nodes[1:]...)
 	launchNodes(mistaken) // with the configuration of the recovery, it must not lead
 	awaitStatus(t, mistaken.client, "give this server their configuration")
 	mistaken.Kill()
-	must(t, os.WriteFile(mistaken.path("zoo.cfg"), old, 0o600))
+	require.NoError(t, os.WriteFile(mistaken.path("zoo.cfg"), old, 0o600))
 	start(mistaken)
 	mistaken.require(map[string]bool{"/old": true, "/new": false})
 }
@@ -411,11 +412,11 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	program, err := peertest.Zebu(t).LinkAsEtcd(dir)
-	must(t, err)
+	require.NoError(t, err)
 	members, err := peers.NewEtcdCluster(dir, "http", 3)
-	must(t, err)
+	require.NoError(t, err)
 	run := func(m *peers.EtcdMember, flags ...string) {
-		must(t, m.Start(program, flags...))
+		require.NoError(t, m.Start(program, flags...))
 		p := m.Process
 		t.Cleanup(func() { p.End(os.Kill) })
 	}
@@ -423,7 +424,7 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 		run(m)
 	}
 	survivor := members[0]
-	must(t, survivor.AwaitLog(timeoutContext(t), "ready to serve"))
+	require.NoError(t, survivor.AwaitLog(timeoutContext(t), "ready to serve"))
 	n := &node{t: t, etcd: survivor.ClientURL}
 	n.put("kept")
 	// The other two may have committed the put.
@@ -438,7 +439,7 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	zebu(t, 1, "is a quorum", "recover", "--data-dir", survivor.DataDir)
 	members[1].End(os.Kill)
 	members[2].End(os.Kill)
-	must(t, os.Remove(filepath.Join(survivor.DataDir, "zebu/members.cfg"))) // it has a second copy
+	require.NoError(t, os.Remove(filepath.Join(survivor.DataDir, "zebu/members.cfg"))) // it has a second copy
 	zebu(t, 0, "keys 1,.*Done", "recover", "--data-dir", survivor.DataDir)
 	run(survivor)
 	resp, err := n.connectEtcd("", "").Get(timeoutContext(t), "kept")
@@ -447,11 +448,11 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	}
 
 	for i, m := range members[1:] {
-		must(t, os.RemoveAll(m.DataDir))
-		must(t, errorOf(n.connectEtcd("", "").MemberAdd(timeoutContext(t), []string{m.PeerURL})))
+		require.NoError(t, os.RemoveAll(m.DataDir))
+		require.NoError(t, errorOf(n.connectEtcd("", "").MemberAdd(timeoutContext(t), []string{m.PeerURL})))
 		m.InitialCluster = peers.InitialCluster(members[:i+2]...)
 		run(m, "--initial-cluster-state=existing")
-		must(t, m.AwaitLog(timeoutContext(t), peers.EtcdReady))
+		require.NoError(t, m.AwaitLog(timeoutContext(t), peers.EtcdReady))
 	}
 	last := (&node{t: t, etcd: members[2].ClientURL}).connectEtcd("", "")
 	wait.Until(t, "three voters", func() bool {
@@ -473,12 +474,12 @@ func TestBackupOfSurvivor(t *testing.T) {
 	nodes[2].Kill() // so the survivor logs each acknowledged write
 	survivor.ensemble.Stop(1)
 	synced := filepath.Join(t.TempDir(), "etcd")
-	must(t, os.CopyFS(synced, os.DirFS(keys)))
+	require.NoError(t, os.CopyFS(synced, os.DirFS(keys)))
 	start(survivor)
 	survivor.create("/logged")
 	survivor.put("logged")
 	killAll(nodes...)
-	must(t, errors.Join(os.RemoveAll(keys), os.Rename(synced, keys)))
+	require.NoError(t, errors.Join(os.RemoveAll(keys), os.Rename(synced, keys)))
 	launchNodes(survivor)
 	awaitStatus(t, survivor.client, "highest zxid")
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/creack/pty"
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -33,10 +34,10 @@ func lock(n *node, ttl time.Duration) (*peertest.Client, string) {
 	c, e, ctx := peertest.Connect(n.t, ttl, n.client), n.connectEtcd("", ""), timeoutContext(n.t)
 	defer e.Close()
 	lease, err := e.Grant(ctx, int64(ttl.Seconds()))
-	must(n.t, err)
-	must(n.t, errorOf(e.Put(ctx, "lock", "", clientv3.WithLease(lease.ID))))
+	require.NoError(n.t, err)
+	require.NoError(n.t, errorOf(e.Put(ctx, "lock", "", clientv3.WithLease(lease.ID))))
 	_, stat, err := c.Exists(c.MustCreate("/lock", "", zk.FlagEphemeral))
-	must(n.t, err)
+	require.NoError(n.t, err)
 	return c, fmt.Sprintf("%#x", stat.Czxid)
 }
 
@@ -53,9 +54,9 @@ func TestRestoredLocksExpire(t *testing.T) {
 	c, e, ctx := n.connect(), n.connectEtcd("", ""), timeoutContext(t)
 	wait.Until(t, "release of the locks", func() bool {
 		exists, _, err := c.Exists("/lock")
-		must(t, err)
+		require.NoError(t, err)
 		keys, err := e.Get(ctx, "lock")
-		must(t, err)
+		require.NoError(t, err)
 		return !exists && keys.Count == 0
 	})
 }
@@ -66,7 +67,7 @@ func TestEndSessions(t *testing.T) {
 	n, dir := startNode(t), t.TempDir()
 	owner, _ := lock(n, timeout)
 	zebu(t, 0, "Saved", "backup", n.admin, dir)
-	must(t, owner.Delete("/lock", -1))
+	require.NoError(t, owner.Delete("/lock", -1))
 	zebu(t, 0, "use --end-sessions", "restore", dir, "-n", "--old", n.admin)
 	n.restore(dir, "--seen-epoch", "0", "--seen-revision", "50", "--end-sessions")
 	start(n)
@@ -87,17 +88,17 @@ func TestLargeData(t *testing.T) {
 	c, e, ctx := n.connect(), n.connectEtcd("", ""), timeoutContext(t)
 	for round := range 2 {
 		large := strings.Repeat(fmt.Sprint(round), 1_000_000)
-		must(t, errorOf(e.Put(ctx, c.MustCreate("/large", large, zk.FlagSequence), large)))
+		require.NoError(t, errorOf(e.Put(ctx, c.MustCreate("/large", large, zk.FlagSequence), large)))
 		for i := range 100 {
 			ops := make([]clientv3.Op, 100)
 			for j := range ops {
 				ops[j] = clientv3.OpPut(fmt.Sprint(i%70, "/", j), fmt.Sprint(round, i))
 			}
-			must(t, errorOf(e.Txn(ctx).Then(ops...).Commit()))
+			require.NoError(t, errorOf(e.Txn(ctx).Then(ops...).Commit()))
 		}
 		deleted, err := e.Delete(ctx, fmt.Sprint(round), clientv3.WithPrefix())
-		must(t, err)
-		must(t, errorOf(e.Compact(ctx, deleted.Header.Revision-10)))
+		require.NoError(t, err)
+		require.NoError(t, errorOf(e.Compact(ctx, deleted.Header.Revision-10)))
 		follow(t, n.admin, dir).stop()
 	}
 	want := n.dump()
@@ -112,7 +113,7 @@ func TestLargeData(t *testing.T) {
 func TestInvalidRequests(t *testing.T) {
 	t.Parallel()
 	n, other, dir := startNode(t), startNode(t), filepath.Join(t.TempDir(), "new")
-	must(t, errorOf(n.connectEtcd("", "").Put(timeoutContext(t), "k", "v")))
+	require.NoError(t, errorOf(n.connectEtcd("", "").Put(timeoutContext(t), "k", "v")))
 	p := follow(t, n.admin, dir)
 	zebu(t, 1, "another zebu backup", "backup", n.admin, dir)
 	z := n.create("/a")
@@ -128,7 +129,7 @@ func TestInvalidRequests(t *testing.T) {
 	zebu(t, 1, "contains data of a server", "restore", dir, "--new-clients", "-c", n.path("zoo.cfg"))
 	zebu(t, 2, "--seen-revision too", "restore", dir, "--seen-epoch", "5")
 	zebu(t, 2, "expected at least 2", "restore", dir, "--seen-epoch", "5", "--seen-revision", "1")
-	must(t, os.WriteFile(n.path("plain.cfg"), []byte("clientPort=2181\ndataDir="+t.TempDir()), 0o600))
+	require.NoError(t, os.WriteFile(n.path("plain.cfg"), []byte("clientPort=2181\ndataDir="+t.TempDir()), 0o600))
 	zebu(t, 2, "set etcd.clientPort", "restore", dir, "--new-clients", "-c", n.path("plain.cfg"))
 	zebu(t, 1, "begin at", "restore", dir, "-n", "--time", "24h")
 	zebu(t, 0, "no backup covers", "restore", dir, "-n", "--time", "2999-01-01T00:00:00Z")
@@ -145,21 +146,21 @@ func TestInvalidRequests(t *testing.T) {
 			t.Fatalf("the restore has created %v", left)
 		}
 	}
-	must(t, os.CopyFS(filepath.Join(mixed, "000002-20260101T000000Z"), os.DirFS(b.Path)))
+	require.NoError(t, os.CopyFS(filepath.Join(mixed, "000002-20260101T000000Z"), os.DirFS(b.Path)))
 	requireError(mixed, "different ensembles")
-	must(t, os.CopyFS(filepath.Join(interrupted, "tmp.backup-1"), os.DirFS(b.Path)))
+	require.NoError(t, os.CopyFS(filepath.Join(interrupted, "tmp.backup-1"), os.DirFS(b.Path)))
 	requireError(interrupted, "was interrupted")
-	must(t, os.Truncate(filepath.Join(b.Path, "log"), b.Log.Size-1))
+	require.NoError(t, os.Truncate(filepath.Join(b.Path, "log"), b.Log.Size-1))
 	requireError(dir, "damaged.*up to zxid "+(b.Last.Zxid-1).String())
 	zebu(t, 0, "can be restored", "restore", dir, "-n", "--zxid", (z - 1).String())
-	must(t, os.Truncate(filepath.Join(b.Path, "etcd"), 0))
+	require.NoError(t, os.Truncate(filepath.Join(b.Path, "etcd"), 0))
 	requireError(dir, "etcd: the backup is damaged")
 	follow(t, n.admin, dir).stop()
 	zebu(t, 0, "000002-.*can be restored", "restore", dir, "-n")
 }
 
 func requirePrivate(t *testing.T, dir string) {
-	must(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+	require.NoError(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && info.Mode() != 0o600 && !(info.IsDir() && info.Mode().Perm() == 0o700) {
 			t.Errorf("%s has mode %v", path, info.Mode())
 		}
@@ -188,12 +189,12 @@ func TestPeriodicSnapshotsLeaveNoGap(t *testing.T) {
 
 func (n *node) request(method, path string, body []byte, header ...string) *http.Response {
 	req, err := http.NewRequestWithContext(timeoutContext(n.t), method, "http://"+n.admin+path, bytes.NewReader(body))
-	must(n.t, err)
+	require.NoError(n.t, err)
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
 	resp, err := http.DefaultClient.Do(req)
-	must(n.t, err)
+	require.NoError(n.t, err)
 	n.t.Cleanup(func() { resp.Body.Close() })
 	return resp
 }
@@ -203,7 +204,7 @@ func TestReplacedState(t *testing.T) {
 	t.Parallel()
 	n, dir := startNode(t), t.TempDir()
 	snapshot, err := io.ReadAll(n.request("GET", "/commands/snapshot", nil, "Authorization", "ip").Body)
-	must(t, err)
+	require.NoError(t, err)
 	n.create("/replaced")
 	p := follow(t, n.admin, dir)
 	if r := n.request("POST", "/commands/restore", snapshot, "Authorization", "ip"); r.StatusCode != 200 {
@@ -220,12 +221,12 @@ func TestProgressOnATerminal(t *testing.T) {
 	n := startNode(t)
 	cmd := exec.CommandContext(timeoutContext(t), peertest.Zebu(t).Binary, "backup", "-f", n.admin, t.TempDir())
 	terminal, err := pty.Start(cmd)
-	must(t, err)
+	require.NoError(t, err)
 	defer terminal.Close()
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
 	for r, line := bufio.NewReader(terminal), ""; !strings.HasPrefix(line, "\x1b[KSaved 0 transactions"); {
 		line, err = r.ReadString('\r')
-		must(t, err)
+		require.NoError(t, err)
 	}
 }

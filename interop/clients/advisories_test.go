@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -28,7 +30,7 @@ func startZebu(t *testing.T, lines ...string) *peers.Server {
 func rawSession(t *testing.T, s *peers.Server) *peertest.RawClient {
 	t.Helper()
 	c, err := peertest.ConnectRaw(s.Addr, time.Minute)
-	check(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -63,7 +65,7 @@ func sendBatch(t *testing.T, c *peertest.RawClient, all ...exchange) (body []byt
 		c.Xid++
 		frames = proto.AppendBuf(frames, peertest.EncodeRequest(c.Xid, x.op, x.body))
 	}
-	check(t, c.SendBytes(frames))
+	require.NoError(t, c.SendBytes(frames))
 	for i, x := range all {
 		reply, err := c.ReadReply()
 		if err != nil || reply.Err != x.want {
@@ -179,9 +181,9 @@ func TestDeepTree(t *testing.T) {
 		t.Fatalf("no logs: %v", err)
 	}
 	for _, log := range logs {
-		check(t, os.Remove(log))
+		require.NoError(t, os.Remove(log))
 	}
-	check(t, os.Remove(filepath.Join(filepath.Dir(logs[0]), "logged"))) // confirms the removal
+	require.NoError(t, os.Remove(filepath.Join(filepath.Dir(logs[0]), "logged"))) // confirms the removal
 	c = rawSession(t, peertest.StartServer(t, s.Factory, s.Config))
 	if got := dataOf(t, c, deepest); got != fmt.Sprint(depth) {
 		t.Errorf("the deepest node has %q", got)
@@ -198,10 +200,10 @@ func takeSnapshot(t *testing.T, port int) {
 	t.Helper()
 	url := fmt.Sprintf("http://127.0.0.1:%d/commands/snapshot?streaming=false", port)
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	check(t, err)
+	require.NoError(t, err)
 	request.Header.Set("Authorization", "digest super:test")
 	response, err := http.DefaultClient.Do(request)
-	check(t, err)
+	require.NoError(t, err)
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		t.Fatalf("snapshot: %s", response.Status)
@@ -237,7 +239,7 @@ func TestUnmappedKerberosClient(t *testing.T) {
 
 	d.expect("kerberos zookeeper admin", "ok")
 	_, err := d.Do("connect B " + byName(s) + " 30000") // kazoo may report a session before SASL
-	check(t, err)
+	require.NoError(t, err)
 	d.expect("waitstate B expired", "state=expired")
 	d.expect("get B /admin 0", "err=")
 	if !strings.Contains(s.Log(), "SASL authentication failed") {

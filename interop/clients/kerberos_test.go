@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos"
@@ -42,7 +44,7 @@ func startRealm(t *testing.T) *realm {
 			useKeyTab=true storeKey=true keyTab=%q principal="%s@%s"; };
 			`, section, r.keytabs[name], name, kdctest.Realm)
 	}
-	check(t, os.WriteFile(r.jaas, text, 0o600))
+	require.NoError(t, os.WriteFile(r.jaas, text, 0o600))
 	return r
 }
 
@@ -107,14 +109,14 @@ func (r *realm) startWithMIT(t *testing.T, cmd *exec.Cmd) steps {
 func (r *realm) newClient(t *testing.T, service string, skew time.Duration) *kerberos.Client {
 	t.Helper()
 	name, err := kerberos.ParsePrincipal(clientPrincipal, kdctest.Realm)
-	check(t, err)
+	require.NoError(t, err)
 	profile, err := kerberos.ReadProfile(r.Config)
-	check(t, err)
+	require.NoError(t, err)
 	login, err := kerberos.NewLogin(profile, r.keytabs[clientPrincipal], name)
-	check(t, err)
+	require.NoError(t, err)
 	defer login.Close()
 	ticket, err := login.Ticket(service)
-	check(t, err)
+	require.NoError(t, err)
 	return kerberos.NewClient(ticket, time.Now().Add(skew))
 }
 
@@ -155,7 +157,7 @@ func TestKerberosClients(t *testing.T) {
 func sendTickets(t *testing.T, r *realm, s *peers.Server) {
 	token := func(service string, skew time.Duration) []byte {
 		b, _, err := r.newClient(t, service, skew).Step(nil)
-		check(t, err)
+		require.NoError(t, err)
 		return b
 	}
 	expect := func(what string, token []byte, want proto.ErrCode) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -98,7 +100,7 @@ func reconnectAfterRenewal(d steps, s *tlsServer, path string) {
 	proxy := peertest.NewProxy(t, s.secure)
 	d.connect("A", proxy.Addr())
 	renewed := certstest.Server(t, s.authority, "localhost", "127.0.0.1")
-	check(t, os.Rename(certstest.Combined(t, renewed), filepath.Join(s.files, combinedFile)))
+	require.NoError(t, os.Rename(certstest.Combined(t, renewed), filepath.Join(s.files, combinedFile)))
 	c := tls.Client(s.dial(t, "127.0.0.1"), s.config(certstest.Client(t, s.authority, "probe")))
 	if !ruok(c) || !c.ConnectionState().PeerCertificates[0].Equal(renewed.Cert) {
 		t.Error("the server does not use the new certificate")
@@ -207,7 +209,7 @@ func TestHostNames(t *testing.T) {
 			cert := certstest.Issue(t, nil, r).Cert
 			for _, host := range hosts {
 				want, err := java.Do(fmt.Sprintf("%s %x", host, cert.Raw))
-				check(t, err)
+				require.NoError(t, err)
 				if name == "*" && host == "::1" {
 					want = "false" // ZooKeeper accepts CN=* for every IPv6 address
 				}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -53,7 +55,7 @@ func startTLSServer(t *testing.T, m peers.Factory, trusted []*ca.Pair, lines ...
 	probe := certstest.Member(t, s.authority, "127.0.0.1")
 	wait.Until(t, "answer on the secure port", func() bool {
 		c := s.dial(t, "127.0.0.1")
-		check(t, c.SetDeadline(time.Now().Add(5*time.Second)))
+		require.NoError(t, c.SetDeadline(time.Now().Add(5*time.Second)))
 		return ruok(tls.Client(c, s.config(probe)))
 	})
 	return s
@@ -69,7 +71,7 @@ func (s *tlsServer) dial(t *testing.T, from string) (c net.Conn) {
 		return err == nil
 	})
 	t.Cleanup(func() { c.Close() })
-	check(t, c.SetDeadline(time.Now().Add(peertest.StepTimeout)))
+	require.NoError(t, c.SetDeadline(time.Now().Add(peertest.StepTimeout)))
 	return c
 }
 
@@ -96,7 +98,7 @@ func (s *tlsServer) userDir(t *testing.T, name string) string {
 func certDir(t *testing.T, cert *ca.Pair, trusted ...*ca.Pair) string {
 	t.Helper()
 	dir := certstest.Dir(t, cert, trusted...)
-	check(t, os.Rename(certstest.Combined(t, cert), filepath.Join(dir, combinedFile)))
+	require.NoError(t, os.Rename(certstest.Combined(t, cert), filepath.Join(dir, combinedFile)))
 	return dir
 }
 
@@ -150,13 +152,6 @@ func tool(t *testing.T, program string, args ...string) *exec.Cmd {
 func nextPort(t *testing.T) int {
 	t.Helper()
 	port, err := freeport.Next()
-	check(t, err)
+	require.NoError(t, err)
 	return port
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -36,30 +38,25 @@ func newStage(t *testing.T, lines ...string) stage {
 	return stage{e, t}
 }
 
-func (s stage) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 // connect opens a session of a user on a member.
 func (s stage) connect(id int, user string, timeout time.Duration) *peertest.RawClient {
 	s.t.Helper()
 	c, err := peertest.ConnectRaw(s.Member(id).Addr(), timeout)
-	s.must(err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
-	s.must(c.Auth("digest", user+":secret"))
+	require.NoError(s.t, c.Auth("digest", user+":secret"))
 	return c
 }
 
 func (s stage) create(c *peertest.RawClient, path string, mode proto.CreateMode) {
 	s.t.Helper()
 	_, err := c.Create(path, "data", mode, peertest.OpenACL)
-	s.must(err)
+	require.NoError(s.t, err)
 }
 
-func (s stage) signal(id int, signal syscall.Signal) { s.must(s.Member(id).Server.Signal(signal)) }
+func (s stage) signal(id int, signal syscall.Signal) {
+	require.NoError(s.t, s.Member(id).Server.Signal(signal))
+}
 
 // ask runs one command, and waits until its output matches all patterns, or until it succeeds if
 // there are none. SERVER stands for the client port of server 1.
@@ -93,10 +90,10 @@ func TestQuestionsAfterIncidents(t *testing.T) {
 	wait.Until(t, "a later time", func() bool { return time.Since(before) > 2*time.Millisecond })
 	for _, path := range []string{"/app/config", "/app"} {
 		_, err := ann.MustCall(proto.OpDelete, &proto.PathVersion{Path: path, Version: -1})
-		s.must(err)
+		require.NoError(s.t, err)
 	}
 	_, err := ann.MustCall(proto.OpCloseSession, nil)
-	s.must(err)
+	require.NoError(s.t, err)
 
 	// Another one takes a lock and hangs. A third one floods the server.
 	bob := s.connect(2, "bob", time.Second)
@@ -137,7 +134,7 @@ func TestQuestionsAfterIncidents(t *testing.T) {
 	s.ask(fmt.Sprintf("restore %s --time %s --path /app --to SERVER",
 		s.Member(1).DataDir(), before.Format(time.RFC3339Nano)))
 	_, err = carol.MustCall(proto.OpGetData, &proto.PathWatchRequest{Path: "/app/config"})
-	s.must(err)
+	require.NoError(s.t, err)
 	s.ask("doctor SERVER", `server 3 has been silent`, `\(bob\) expired`, `did not stop cleanly`)
 
 	s.Kill(2)
@@ -167,9 +164,9 @@ func TestCausesOfOtherElections(t *testing.T) {
 	s.Stop(2)
 	s.AwaitServing(1, 3)
 	super := s.connect(1, "ops", time.Minute)
-	s.must(super.Auth("digest", "super:test"))
+	require.NoError(s.t, super.Auth("digest", "super:test"))
 	_, err := super.MustCall(proto.OpReconfig, &proto.ReconfigRequest{LeavingServers: []byte("2"), CurConfigID: -1})
-	s.must(err)
+	require.NoError(s.t, err)
 	s.ask("events SERVER", `link lost: server 2 has closed the link`,
 		`the members have changed: server 2 is removed; the voters are now the servers 1,3`)
 }

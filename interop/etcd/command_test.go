@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -23,25 +24,18 @@ import (
 
 // These tests start zebu under the name etcd.
 
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // programs returns the paths of etcd and of its replacement.
 func programs(t *testing.T) (etcd, zebu string) {
 	t.Helper()
 	zebu, err := peertest.Zebu(t).LinkAsEtcd(t.TempDir())
-	noError(t, err)
+	require.NoError(t, err)
 	return peertest.NewEtcdTool(t, "etcd").Path, zebu
 }
 
 func newMembers(t *testing.T, scheme string, n int) []*peers.EtcdMember {
 	t.Helper()
 	members, err := peers.NewEtcdCluster(t.TempDir(), scheme, n)
-	noError(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		for _, m := range members {
 			m.End(os.Kill)
@@ -57,17 +51,17 @@ func newMembers(t *testing.T, scheme string, n int) []*peers.EtcdMember {
 func startMembers(t *testing.T, program string, flags []string, members ...*peers.EtcdMember) {
 	t.Helper()
 	for _, m := range members {
-		noError(t, m.Start(program, flags...))
+		require.NoError(t, m.Start(program, flags...))
 	}
 	for _, m := range members {
-		noError(t, m.AwaitLog(t.Context(), peers.EtcdReady))
+		require.NoError(t, m.AwaitLog(t.Context(), peers.EtcdReady))
 	}
 }
 
 // requireStartError expects a message and an exit code other than 0.
 func requireStartError(t *testing.T, m *peers.EtcdMember, program, message string, flags ...string) {
 	t.Helper()
-	noError(t, m.Start(program, flags...))
+	require.NoError(t, m.Start(program, flags...))
 	if code := m.Wait(); code <= 0 || !strings.Contains(m.Log(), message) {
 		t.Fatalf("exit code %d, expected a failure with %q", code, message)
 	}
@@ -76,7 +70,7 @@ func requireStartError(t *testing.T, m *peers.EtcdMember, program, message strin
 func connectTo(t *testing.T, url string, secure *tls.Config) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url}, TLS: secure, Logger: zap.NewNop()})
-	noError(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -122,16 +116,16 @@ func TestSystemdUnit(t *testing.T) {
 	_, zebu := programs(t)
 	m, dir, zooKeeper := newMembers(t, "http", 1)[0], t.TempDir(), peertest.FreePort(t)
 	notify, err := net.ListenPacket("unixgram", filepath.Join(dir, "notify"))
-	noError(t, err)
+	require.NoError(t, err)
 	defer notify.Close()
 	socket, cfg := "unix://"+filepath.Join(dir, "socket"), filepath.Join(dir, "zoo.cfg")
-	noError(t, os.WriteFile(cfg, fmt.Append(nil, "clientPortAddress=127.0.0.1\nclientPort=", zooKeeper), 0o600))
+	require.NoError(t, os.WriteFile(cfg, fmt.Append(nil, "clientPortAddress=127.0.0.1\nclientPort=", zooKeeper), 0o600))
 	for i := range 2 { // the second start finds the socket of the first
 		m.End(os.Kill)
 		m.Process, err = peers.StartProcess(m.DataDir+".log", "env", "NOTIFY_SOCKET="+notify.LocalAddr().String(),
 			"ETCD_DATA_DIR="+m.DataDir, "ETCD_LISTEN_CLIENT_URLS="+socket, "ETCD_LISTEN_PEER_URLS=http://127.0.0.1:0",
 			"ETCD_ZOOKEEPER_CONFIG="+cfg, "ETCD_MAX_WALS=9", zebu)
-		noError(t, err)
+		require.NoError(t, err)
 		notify.SetDeadline(time.Now().Add(time.Minute))
 		message := make([]byte, 100)
 		if n, _, err := notify.ReadFrom(message); string(message[:n]) != "READY=1" {
@@ -141,7 +135,7 @@ func TestSystemdUnit(t *testing.T) {
 		requireKeys(t, c, int64(i))
 		putKey(t, c, "a")
 	}
-	noError(t, m.AwaitLog(t.Context(), "ETCD_MAX_WALS"))
+	require.NoError(t, m.AwaitLog(t.Context(), "ETCD_MAX_WALS"))
 	peertest.Connect(t, 30*time.Second, fmt.Sprint("127.0.0.1:", zooKeeper)).MustCreate("/a", "", 0)
 	m.End(syscall.SIGTERM)
 	if m.Wait() != 0 {
@@ -159,17 +153,17 @@ func TestStaticCluster(t *testing.T) {
 	startMembers(t, zebu, auto, all[:2]...)
 	putKey(t, client(0), "without the third member")
 
-	noError(t, all[2].Start(zebu, append(auto, "--initial-cluster-token=other")...))
-	noError(t, all[2].AwaitLog(t.Context(), "cluster ID mismatch"))
+	require.NoError(t, all[2].Start(zebu, append(auto, "--initial-cluster-token=other")...))
+	require.NoError(t, all[2].AwaitLog(t.Context(), "cluster ID mismatch"))
 	all[2].End(os.Kill)
-	noError(t, os.RemoveAll(all[2].DataDir))
+	require.NoError(t, os.RemoveAll(all[2].DataDir))
 	startMembers(t, zebu, auto, all[2])
-	noError(t, all[2].AwaitLog(t.Context(), "does not vote yet")) // it may have lost acknowledged writes
+	require.NoError(t, all[2].AwaitLog(t.Context(), "does not vote yet")) // it may have lost acknowledged writes
 	requireKeys(t, client(2), 1)
 
 	for _, m := range all {
 		m.End(os.Kill)
-		noError(t, os.Rename(m.DataDir, m.DataDir+"-moved"))
+		require.NoError(t, os.Rename(m.DataDir, m.DataDir+"-moved"))
 		m.DataDir += "-moved"
 	}
 	startMembers(t, zebu, auto, all[1:]...)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -59,35 +60,28 @@ func (e comparedEnsemble) spoil(id int, value string) {
 	e.T.Helper()
 	keys := persist.BadgerKeys(e.Member(id).DataDir(), mvcc.Options{}, zap.NewNop())
 	space, err := keys.OpenCurrent()
-	requireNoError(e.T, err)
-	defer func() { requireNoError(e.T, space.Close()) }()
+	require.NoError(e.T, err)
+	defer func() { require.NoError(e.T, space.Close()) }()
 	view := space.Storage.View()
 	defer view.Close()
 	var batch mvcc.Batch
 	batch.Meta, err = mvcc.ReadMeta(view)
-	requireNoError(e.T, err)
+	require.NoError(e.T, err)
 	deletion := mvcc.Batch{Meta: batch.Meta} // the storage relies on each change being new
-	requireNoError(e.T, view.Scan([]byte{0}, []byte{0xff}, func(key, stored []byte) error {
+	require.NoError(e.T, view.Scan([]byte{0}, []byte{0xff}, func(key, stored []byte) error {
 		op := mvcc.Op{Key: []byte(string(key)), Value: []byte(string(stored))}
 		if mvcc.IsChange(key) {
 			deletion.Ops = append(deletion.Ops, mvcc.Op{Key: op.Key, Delete: true})
 			var kv mvccpb.KeyValue
-			requireNoError(e.T, kv.Unmarshal(stored))
+			require.NoError(e.T, kv.Unmarshal(stored))
 			kv.Value = []byte(value)
 			op.Value, err = kv.Marshal()
 		}
 		batch.Ops = append(batch.Ops, op)
 		return err
 	}))
-	requireNoError(e.T, space.Storage.Commit(&deletion))
-	requireNoError(e.T, space.Storage.Commit(&batch))
-}
-
-func requireNoError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(e.T, space.Storage.Commit(&deletion))
+	require.NoError(e.T, space.Storage.Commit(&batch))
 }
 
 // requireValue waits until a server serves k. The first value that it serves must be the wanted
@@ -121,12 +115,12 @@ func (e comparedEnsemble) get(id int, path string) (code int, body string) {
 	e.T.Helper()
 	url := "http://" + e.Member(id).EtcdAddr() + path
 	req, err := http.NewRequestWithContext(e.T.Context(), http.MethodGet, url, nil)
-	requireNoError(e.T, err)
+	require.NoError(e.T, err)
 	resp, err := http.DefaultClient.Do(req)
-	requireNoError(e.T, err)
+	require.NoError(e.T, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	requireNoError(e.T, err)
+	require.NoError(e.T, err)
 	return resp.StatusCode, string(text)
 }
 
@@ -165,11 +159,11 @@ func TestDifferentKeysAreReplacedAndKept(t *testing.T) {
 				Extra: []string{fmt.Sprint("etcd.clientPort=", port)},
 			})
 			c, err := clientv3.NewFromURL(fmt.Sprint("127.0.0.1:", port))
-			requireNoError(t, err)
+			require.NoError(t, err)
 			defer c.Close()
 			requireValue(t, c, "wrong")
 
-			requireNoError(t, os.RemoveAll(kept))
+			require.NoError(t, os.RemoveAll(kept))
 			e.awaitProblem(wrong, `^$`)
 		})
 	}
@@ -319,9 +313,9 @@ func (e comparedEnsemble) requireNoKeysServed(id int) {
 		url := "http://" + e.Member(id).EtcdAddr() + path
 		req, err := http.NewRequestWithContext(e.T.Context(), http.MethodPost, url,
 			strings.NewReader(body))
-		requireNoError(e.T, err)
+		require.NoError(e.T, err)
 		resp, err := http.DefaultClient.Do(req)
-		requireNoError(e.T, err)
+		require.NoError(e.T, err)
 		defer resp.Body.Close()
 		text, _ := io.ReadAll(resp.Body)
 		return string(text)

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -47,7 +49,7 @@ func TestFirstMemberLosesItsDirectory(t *testing.T) {
 	}
 	requireStartError(t, first, zebu, "move "+filepath.Join(first.DataDir, "zebu")+" away")
 	advised := regexp.MustCompile(`start with (\S+) (\S+);`).FindStringSubmatch(first.Log())[1:]
-	noError(t, os.Rename(filepath.Join(first.DataDir, "zebu"), filepath.Join(t.TempDir(), "zebu")))
+	require.NoError(t, os.Rename(filepath.Join(first.DataDir, "zebu"), filepath.Join(t.TempDir(), "zebu")))
 	startMembers(t, zebu, advised, first)
 	requireKeys(t, c, 1)
 	awaitMembers(t, c, all...)
@@ -81,9 +83,9 @@ func TestClusterIsFoundedAgain(t *testing.T) {
 	putKey(t, c, "a")
 	putKey(t, c, "b")
 	killMembers(all[:2]...)
-	noError(t, all[2].Start(zebu))
-	noError(t, first.Start(zebu))
-	noError(t, all[2].AwaitLog(t.Context(), otherHistory))
+	require.NoError(t, all[2].Start(zebu))
+	require.NoError(t, first.Start(zebu))
+	require.NoError(t, all[2].AwaitLog(t.Context(), otherHistory))
 	startMembers(t, zebu, nil, all[1])
 	requireKeys(t, c, 2)
 }
@@ -105,12 +107,12 @@ func TestRemovedMemberGetsNothing(t *testing.T) {
 	})
 	const secret = "written after the removal"
 	putKey(t, c, secret)
-	noError(t, removed.Start(zebu))
+	require.NoError(t, removed.Start(zebu))
 	if code := removed.Wait(); code != 0 ||
 		!strings.Contains(removed.Log(), "permanently removed") {
 		t.Errorf("exit code %d", code)
 	}
-	noError(t, filepath.WalkDir(removed.DataDir, func(path string, _ fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir(removed.DataDir, func(path string, _ fs.DirEntry, err error) error {
 		if data, _ := os.ReadFile(path); strings.Contains(string(data), secret) {
 			t.Errorf("%s has the new key", path)
 		}
@@ -136,13 +138,13 @@ func TestImportsDoNotMix(t *testing.T) {
 	restore := func(m *peers.EtcdMember, snapshot string) {
 		emptyMembers(t, m)
 		fromEtcd(t, snapshot, filepath.Join(m.DataDir, "zebu"))
-		noError(t, m.Start(zebu))
+		require.NoError(t, m.Start(zebu))
 	}
 	restore(all[0], snapshots[0])
 	restore(all[1], snapshots[1])
-	noError(t, all[2].Start(zebu))
+	require.NoError(t, all[2].Start(zebu))
 	for _, m := range all {
-		noError(t, m.AwaitLog(t.Context(), otherHistory))
+		require.NoError(t, m.AwaitLog(t.Context(), otherHistory))
 	}
 	if slices.ContainsFunc(all, func(m *peers.EtcdMember) bool { return strings.Contains(m.Log(), peers.EtcdReady) }) {
 		t.Fatal("members with different data have elected a leader")
@@ -167,7 +169,7 @@ func TestImportsWithZooCfgDoNotMix(t *testing.T) {
 		snapshots = append(snapshots, saveSnapshot(t, source))
 	}
 	restore := func(id int, snapshot string) {
-		noError(t, os.RemoveAll(filepath.Join(e.Member(id).DataDir(), "version-2")))
+		require.NoError(t, os.RemoveAll(filepath.Join(e.Member(id).DataDir(), "version-2")))
 		fromEtcd(t, snapshot, e.Member(id).DataDir())
 		e.Launch(id)
 	}

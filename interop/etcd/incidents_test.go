@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -21,15 +22,15 @@ func TestEventsOfMembers(t *testing.T) {
 	level.NeedLong(t)
 	zebu := peertest.Zebu(t)
 	program, err := zebu.LinkAsEtcd(t.TempDir())
-	noError(t, err)
+	require.NoError(t, err)
 	members := newMembers(t, "http", 3)
 	startMembers(t, program, nil, members...)
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{members[0].ClientURL}, Logger: zap.NewNop()})
-	noError(t, err)
+	require.NoError(t, err)
 	defer c.Close()
 
 	for _, m := range members[1:] {
-		noError(t, m.Signal(peers.SIGSTOP))
+		require.NoError(t, m.Signal(peers.SIGSTOP))
 	}
 	done := make(chan struct{})
 	writing, stop := context.WithCancel(t.Context())
@@ -40,9 +41,9 @@ func TestEventsOfMembers(t *testing.T) {
 			_, _ = c.Put(t.Context(), "/slow", "")
 		}
 	}()
-	noError(t, members[0].AwaitLog(t.Context(), "slow request"))
+	require.NoError(t, members[0].AwaitLog(t.Context(), "slow request"))
 	for _, m := range members[1:] {
-		noError(t, m.Signal(peers.SIGCONT))
+		require.NoError(t, m.Signal(peers.SIGCONT))
 	}
 	stop()
 	<-done

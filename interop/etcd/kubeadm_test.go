@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -135,7 +136,7 @@ func TestKubeadmJoin(t *testing.T) {
 	for i, m := range all[1:] {
 		requireStartError(t, m, zebu, "run 'etcdctl member add' first", joining...)
 		added, err := c.MemberAddAsLearner(t.Context(), []string{m.PeerURL})
-		noError(t, err)
+		require.NoError(t, err)
 		if _, err := c.MemberPromote(t.Context(), added.Member.ID); !errors.Is(err, rpctypes.ErrMemberLearnerNotReady) {
 			t.Fatalf("promotion of a learner that has not started: %v", err)
 		}
@@ -158,7 +159,7 @@ func TestKubeadmJoin(t *testing.T) {
 	requireKeys(t, connectTo(t, all[0].ClientURL, secure), 2)
 
 	_, err := c.MemberRemove(t.Context(), list[0].ID)
-	noError(t, err)
+	require.NoError(t, err)
 	if code := all[0].Wait(); code != 0 {
 		t.Errorf("the removed member has exit code %d", code)
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 )
 
@@ -35,7 +37,7 @@ func withLaggingVoter(t *testing.T) comparedEnsemble {
 // countSnapshots counts the snapshots of a member, including that of its first start.
 func (e comparedEnsemble) countSnapshots(id int) int {
 	names, err := fs.Glob(os.DirFS(e.Member(id).DataDir()), "version-2/snapshot.*")
-	requireNoError(e.T, err)
+	require.NoError(e.T, err)
 	return len(names)
 }
 

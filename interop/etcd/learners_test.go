@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peers"
@@ -56,15 +57,15 @@ func TestMigrateOneVoter(t *testing.T) {
 	addMember(t, c, unstarted)
 	killMembers(voter, learner)
 
-	noError(t, learner.Start(zebu, existing...))
-	noError(t, learner.AwaitLog(t.Context(), "waits until zebu runs on m1="))
+	require.NoError(t, learner.Start(zebu, existing...))
+	require.NoError(t, learner.AwaitLog(t.Context(), "waits until zebu runs on m1="))
 	startMembers(t, zebu, nil, voter)
 	requireKeys(t, connectTo(t, learner.ClientURL, nil), 1)
 	awaitLearners(t, c, learner, unstarted)
 	startMembers(t, zebu, existing, unstarted)
 	awaitLearners(t, c, learner)
 	id, err := idOf(t.Context(), c, learner)
-	noError(t, err)
+	require.NoError(t, err)
 	awaitSuccess(t, "promotion", func(ctx context.Context) error {
 		_, err := c.MemberPromote(ctx, id)
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peers"
@@ -21,11 +22,11 @@ import (
 func scrape(t *testing.T, m *peers.EtcdMember) map[string]float64 {
 	t.Helper()
 	response, err := http.Get(m.ClientURL + "/metrics")
-	noError(t, err)
+	require.NoError(t, err)
 	defer response.Body.Close()
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(response.Body)
-	noError(t, err)
+	require.NoError(t, err)
 	sums := map[string]float64{}
 	for name, family := range families {
 		for _, s := range family.Metric {
@@ -62,10 +63,10 @@ func TestMetricsOfEtcdsAlerts(t *testing.T) {
 	before, leaderBefore := scrape(t, follower), scrape(t, leader)
 	for range puts {
 		_, err := c.Put(t.Context(), "key", string(make([]byte, size)))
-		noError(t, err)
+		require.NoError(t, err)
 	}
 	_, err := c.Get(t.Context(), "key")
-	noError(t, err)
+	require.NoError(t, err)
 	awaitGrowth(t, follower, before, map[string]float64{
 		"etcd_disk_wal_fsync_duration_seconds":          1,
 		"etcd_disk_backend_commit_duration_seconds":     1,
@@ -160,7 +161,7 @@ func useKeys(t *testing.T, m *peers.EtcdMember) {
 	t.Helper()
 	c, ctx := connectTo(t, m.ClientURL, nil), t.Context()
 	_, err := c.Grant(ctx, 1)
-	noError(t, err)
+	require.NoError(t, err)
 	events := c.Watch(ctx, "a", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	<-events
 	for _, op := range []clientv3.Op{
@@ -169,14 +170,14 @@ func useKeys(t *testing.T, m *peers.EtcdMember) {
 		clientv3.OpGet("a"),
 	} {
 		_, err := c.Do(ctx, op)
-		noError(t, err)
+		require.NoError(t, err)
 	}
 	for seen := 0; seen < 4; {
 		seen += len((<-events).Events)
 	}
 	_, err = c.Compact(ctx, 6)
-	noError(t, err)
-	noError(t, httpGet(ctx, m.ClientURL+"/health", nil))
+	require.NoError(t, err)
+	require.NoError(t, httpGet(ctx, m.ClientURL+"/health", nil))
 }
 
 // TestMetricsOfLinks adds a member, which gets a snapshot, and kills it.

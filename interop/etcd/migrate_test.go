@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -18,7 +20,7 @@ import (
 // fileSums lists the files below a directory with their checksums.
 func fileSums(t *testing.T, dir string) (list string) {
 	t.Helper()
-	noError(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -49,7 +51,7 @@ func TestImportReplaysLog(t *testing.T) {
 	startMembers(t, etcd, flags, old)
 	old.End(syscall.SIGTERM)
 	early, err := os.ReadFile(database)
-	noError(t, err)
+	require.NoError(t, err)
 	startMembers(t, etcd, flags, old)
 	for line := range strings.Lines(importScript) {
 		if id, granted := strings.CutPrefix(mustRun(t, ctl, strings.Fields(line)...), "lease "); granted {
@@ -63,18 +65,18 @@ func TestImportReplaysLog(t *testing.T) {
 	mustRun(t, ctl, "--user=root:secret", "put", "final", "1")
 	requireStartError(t, m, zebu, "etcd is still running", "--data-dir="+old.DataDir)
 	old.End(os.Kill)
-	noError(t, os.WriteFile(database, early, 0o600))
-	noError(t, os.CopyFS(m.DataDir, os.DirFS(old.DataDir)))
+	require.NoError(t, os.WriteFile(database, early, 0o600))
+	require.NoError(t, os.CopyFS(m.DataDir, os.DirFS(old.DataDir)))
 
 	log := filepath.Join(m.DataDir, "member/wal/0000000000000000-0000000000000000.wal")
 	intact, err := os.ReadFile(log)
-	noError(t, err)
-	noError(t, os.WriteFile(log, bytes.Replace(intact, []byte("marker"), []byte("damage"), 1), 0o600))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(log, bytes.Replace(intact, []byte("marker"), []byte("damage"), 1), 0o600))
 	requireStartError(t, m, zebu, "crc mismatch")
-	noError(t, os.WriteFile(log, intact, 0o600))
+	require.NoError(t, os.WriteFile(log, intact, 0o600))
 
 	interrupted := filepath.Join(m.DataDir, "zebu", ".from-etcd.1")
-	noError(t, os.MkdirAll(interrupted, 0o700))
+	require.NoError(t, os.MkdirAll(interrupted, 0o700))
 	startMembers(t, zebu, flags, m)
 	if _, err := os.Stat(interrupted); err == nil {
 		t.Error("the files of an interrupted import remain")
@@ -116,7 +118,7 @@ func TestMigrateThreeMembers(t *testing.T) {
 	writeAndStop("b")
 
 	for _, m := range all {
-		noError(t, os.RemoveAll(m.DataDir))
+		require.NoError(t, os.RemoveAll(m.DataDir))
 		mustRun(t, peertest.Etcdutl(t), "snapshot", "restore", snapshot, "--data-dir="+m.DataDir, "--name="+m.Name,
 			"--initial-cluster="+m.InitialCluster, "--initial-advertise-peer-urls="+m.PeerURL)
 	}
@@ -134,7 +136,7 @@ func TestRestoreWithEtcdutl(t *testing.T) {
 	mustRun(t, ctl, "put", "a", "1")
 	mustRun(t, ctl, "snapshot", "save", snapshot)
 	m.End(os.Kill)
-	noError(t, os.RemoveAll(m.DataDir))
+	require.NoError(t, os.RemoveAll(m.DataDir))
 	mustRun(t, peertest.Etcdutl(t), "snapshot", "restore", snapshot, "--data-dir="+m.DataDir,
 		"--bump-revision=1000", "--mark-compacted")
 	startMembers(t, zebu, nil, m)

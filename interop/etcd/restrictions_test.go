@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // probe is an HTTP request, and whether it must succeed.
@@ -33,7 +35,7 @@ func (p probe) send(t *testing.T) (succeeded bool) {
 	protocols.SetHTTP2(isGRPC)
 	protocols.SetUnencryptedHTTP2(isGRPC)
 	request, err := http.NewRequestWithContext(t.Context(), method, p.url, strings.NewReader(body))
-	noError(t, err)
+	require.NoError(t, err)
 	request.Host = p.host
 	if isGRPC {
 		request.Header.Set("Content-Type", "application/grpc")

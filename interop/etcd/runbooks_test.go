@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peers"
@@ -29,7 +30,7 @@ func emptyMembers(t *testing.T, members ...*peers.EtcdMember) {
 	t.Helper()
 	for _, m := range members {
 		m.End(os.Kill)
-		noError(t, os.RemoveAll(m.DataDir))
+		require.NoError(t, os.RemoveAll(m.DataDir))
 	}
 }
 
@@ -78,7 +79,7 @@ func TestSecondMemberWaitsAsALearner(t *testing.T) {
 	startMembers(t, zebu, limit, first)
 	c := connectTo(t, first.ClientURL, nil)
 	added, err := c.MemberAddAsLearner(t.Context(), []string{learner.PeerURL})
-	noError(t, err)
+	require.NoError(t, err)
 	if _, err := c.MemberAddAsLearner(t.Context(), []string{second.PeerURL}); err == nil ||
 		!strings.Contains(err.Error(), "too many learner") {
 		t.Errorf("a learner beyond the limit: %v", err)
@@ -137,7 +138,7 @@ func TestPeersChangeToHTTPS(t *testing.T) {
 	c := connectTo(t, all[0].ClientURL, nil)
 	putKey(t, c, "a")
 	id, err := idOf(t.Context(), c, all[2])
-	noError(t, err)
+	require.NoError(t, err)
 	for _, m := range all {
 		m.PeerURL = strings.Replace(m.PeerURL, "http", "https", 1)
 	}
@@ -150,8 +151,8 @@ func TestPeersChangeToHTTPS(t *testing.T) {
 	}
 	withTLS := []string{"--peer-auto-tls"}
 	killMembers(all[2])
-	noError(t, all[2].Start(zebu, withTLS...))
-	noError(t, all[0].AwaitLog(t.Context(), "restart all members together"))
+	require.NoError(t, all[2].Start(zebu, withTLS...))
+	require.NoError(t, all[0].AwaitLog(t.Context(), "restart all members together"))
 	killMembers(all...)
 	startMembers(t, zebu, withTLS, all...)
 	awaitMembers(t, c, all...)
@@ -166,9 +167,9 @@ func TestUpdatedLearnerStaysALearner(t *testing.T) {
 	startMembers(t, zebu, nil, all[0])
 	c := connectTo(t, all[0].ClientURL, nil)
 	added, err := c.MemberAddAsLearner(t.Context(), []string{all[1].PeerURL})
-	noError(t, err)
+	require.NoError(t, err)
 	updated, err := c.MemberUpdate(t.Context(), added.Member.ID, []string{all[2].PeerURL})
-	noError(t, err)
+	require.NoError(t, err)
 	if m := updated.Members[1]; !m.IsLearner || m.PeerURLs[0] != all[2].PeerURL {
 		t.Errorf("the member is %v", m)
 	}
@@ -199,13 +200,13 @@ func TestForceNewCluster(t *testing.T) {
 
 	// A flag that is left in place has no second effect, until a start without it.
 	killMembers(all...)
-	noError(t, survivor.Start(zebu, force...))
-	noError(t, survivor.AwaitLog(t.Context(), "start once without it"))
+	require.NoError(t, survivor.Start(zebu, force...))
+	require.NoError(t, survivor.AwaitLog(t.Context(), "start once without it"))
 	startMembers(t, zebu, nil, all[1])
 	awaitMembers(t, c, all[:2]...)
 	killMembers(all...)
-	noError(t, survivor.Start(zebu))
-	noError(t, survivor.AwaitLog(t.Context(), "state restored"))
+	require.NoError(t, survivor.Start(zebu))
+	require.NoError(t, survivor.AwaitLog(t.Context(), "state restored"))
 	survivor.End(syscall.SIGTERM)
 	startMembers(t, zebu, force, survivor)
 	awaitMembers(t, c, survivor)
@@ -233,7 +234,7 @@ func TestForcedCopy(t *testing.T) {
 			old := connectTo(t, original.ClientURL, nil)
 			putKey(t, old, "a")
 			original.End(syscall.SIGTERM)
-			noError(t, os.CopyFS(copied.DataDir, os.DirFS(original.DataDir)))
+			require.NoError(t, os.CopyFS(copied.DataDir, os.DirFS(original.DataDir)))
 			startMembers(t, zebu, nil, original)
 			if c.members > 1 {
 				requireStartError(t, copied, zebu, "start it with --force-new-cluster")

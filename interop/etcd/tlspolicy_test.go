@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -27,7 +29,7 @@ func revocationList(t *testing.T, authority, revoked *ca.Pair) []byte {
 			{SerialNumber: revoked.Cert.SerialNumber, RevocationTime: issuer.NotBefore},
 		},
 	}, &issuer, authority.Key)
-	noError(t, err)
+	require.NoError(t, err)
 	return der
 }
 
@@ -41,7 +43,7 @@ func TestTLSRestrictions(t *testing.T) {
 	}
 	good, revoked := issue("peer", "127.0.0.1"), issue("peer", "127.0.0.1")
 	crl := filepath.Join(t.TempDir(), "crl")
-	noError(t, os.WriteFile(crl, revocationList(t, authority, revoked), 0o600))
+	require.NoError(t, os.WriteFile(crl, revocationList(t, authority, revoked), 0o600))
 	flags = append(flags, "--client-crl-file="+crl, "--peer-crl-file="+crl, "--tls-max-version=TLS1.2",
 		"--client-cert-allowed-hostname=127.0.0.1", "--peer-cert-allowed-cn=peer",
 		"--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256")
@@ -84,7 +86,7 @@ func TestRevocationWithoutRestart(t *testing.T) {
 	flags = append(flags, "--client-crl-file="+crl, "--tls-min-version=TLS1.3", "--listen-client-urls="+plain+","+m.ClientURL)
 	requireStartError(t, m, zebu, "--client-crl-file", flags...)
 	a, b := certstest.Client(t, authority, "a"), certstest.Client(t, authority, "b")
-	noError(t, os.WriteFile(crl, revocationList(t, authority, b), 0o600))
+	require.NoError(t, os.WriteFile(crl, revocationList(t, authority, b), 0o600))
 	startMembers(t, zebu, flags, m)
 	putKey(t, connectTo(t, plain, nil), "a")
 	awaitSuccess(t, "plain text", func(ctx context.Context) error { return httpGet(ctx, plain+"/health", nil) })
@@ -94,11 +96,11 @@ func TestRevocationWithoutRestart(t *testing.T) {
 	if served(old) || !served(clientTLS(authority, a)) {
 		t.Error("expected only TLS 1.3")
 	}
-	noError(t, os.WriteFile(crl, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: revocationList(t, authority, a)}), 0o600))
+	require.NoError(t, os.WriteFile(crl, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: revocationList(t, authority, a)}), 0o600))
 	if served(clientTLS(authority, a)) || !served(clientTLS(authority, b)) {
 		t.Error("the new list is not in use")
 	}
-	noError(t, os.WriteFile(crl, []byte("damaged"), 0o600))
+	require.NoError(t, os.WriteFile(crl, []byte("damaged"), 0o600))
 	if served(clientTLS(authority, a)) {
 		t.Error("a damaged list allows a revoked certificate")
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -148,27 +150,27 @@ func (x *experiment) run(t *testing.T, c damageCase) outcome {
 		saved[laggingID] = x.lagging
 	}
 	for _, m := range x.Members {
-		x.must(saved[m.ID].restore(m.Dir))
+		require.NoError(x.T, saved[m.ID].restore(m.Dir))
 	}
 	lagging, late, damaged := x.Member(laggingID), x.Member(lateID), x.Member(damagedID)
 	path := filepath.Join(damaged.Dir, c.path)
-	x.must(c.damage.apply(saved[damagedID][c.path], path))
+	require.NoError(x.T, c.damage.apply(saved[damagedID][c.path], path))
 	if c.damage == unreadable {
 		healthy := damaged.Factory
 		defer func() { damaged.Factory = healthy }()
 		damaged.Factory = unreadableFactory{healthy, path}
 	}
-	x.must(x.LaunchMember(lagging))
+	require.NoError(x.T, x.LaunchMember(lagging))
 	if c.row == anotherLags {
-		x.must(x.LaunchMember(damaged))
+		require.NoError(x.T, x.LaunchMember(damaged))
 		x.awaitElection(lagging, damaged)
-		x.must(x.LaunchMember(late))
+		require.NoError(x.T, x.LaunchMember(late))
 	} else {
-		x.must(x.LaunchMember(late))
+		require.NoError(x.T, x.LaunchMember(late))
 		if !x.readOnlyConfig { // there, the quorum of zoo.cfg needs the damaged member
 			x.AwaitLeader(wait.Limit, lagging, late)
 		}
-		x.must(x.LaunchMember(damaged))
+		require.NoError(x.T, x.LaunchMember(damaged))
 	}
 	return x.judge(filepath.Base(path))
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peers"
@@ -34,13 +35,6 @@ type experiment struct {
 	saved   map[int]savedDir
 	lagging savedDir          // the files of the lagging member before the last writes
 	want    map[string]string // see readData
-}
-
-func (x *experiment) must(err error) {
-	x.T.Helper()
-	if err != nil {
-		x.T.Fatal(err)
-	}
 }
 
 // newExperiment writes a history of several epochs. Only the first ones have snapshots, so a start
@@ -97,7 +91,7 @@ func (x *experiment) addMembers() {
 			m.Observer = m.ID == lateID
 			// Root ignores permissions, but cannot replace a directory with a file either.
 			for _, name := range []string{"zoo.cfg.bak", "zoo.cfg.dynamic.next"} {
-				x.must(savedFile{}.write(filepath.Join(m.Dir, name, "obstacle")))
+				require.NoError(x.T, savedFile{}.write(filepath.Join(m.Dir, name, "obstacle")))
 			}
 		}
 	}
@@ -108,8 +102,8 @@ func (x *experiment) endSnapshots() {
 	for _, m := range x.Members {
 		path := filepath.Join(m.Dir, "zoo.cfg")
 		text, err := os.ReadFile(path)
-		x.must(err)
-		x.must(os.WriteFile(path, bytes.ReplaceAll(text, []byte("snapCount=30"), nil), 0o600))
+		require.NoError(x.T, err)
+		require.NoError(x.T, os.WriteFile(path, bytes.ReplaceAll(text, []byte("snapCount=30"), nil), 0o600))
 	}
 }
 
@@ -119,7 +113,7 @@ func (x *experiment) write(prefix string) {
 	etcd := dialEtcd(x.T, m.EtcdAddr())
 	defer etcd.Close()
 	sizes := append([]int{420 << 10}, slices.Repeat([]int{100, 1000}, 15)...)
-	x.must(peertest.WithSession(m, func(c *peertest.RawClient) error {
+	require.NoError(x.T, peertest.WithSession(m, func(c *peertest.RawClient) error {
 		for i, size := range sizes {
 			name := fmt.Sprintf("%s%s%02d", dataPrefix, prefix, i)
 			value := strings.Repeat(name, size/len(name))
@@ -137,10 +131,10 @@ func (x *experiment) write(prefix string) {
 
 // saveRunning returns the files that a crash of an idle member would leave.
 func (x *experiment) saveRunning(m *peertest.Member) savedDir {
-	x.must(m.Server.Signal(peers.SIGSTOP))
+	require.NoError(x.T, m.Server.Signal(peers.SIGSTOP))
 	saved, err := saveDir(m.Dir)
-	x.must(err)
-	x.must(m.Server.Signal(peers.SIGCONT))
+	require.NoError(x.T, err)
+	require.NoError(x.T, m.Server.Signal(peers.SIGCONT))
 	return saved
 }
 
@@ -156,7 +150,7 @@ func (x *experiment) saveAll() {
 		}
 		var err error
 		x.saved[id], err = saveDir(x.Member(id).Dir)
-		x.must(err)
+		require.NoError(x.T, err)
 	}
 }
 

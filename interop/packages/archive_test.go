@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestChecksums(t *testing.T) {
@@ -19,7 +21,7 @@ func TestChecksums(t *testing.T) {
 func requireLicenses(t *testing.T, binary, licenses string) {
 	t.Helper()
 	info, err := buildinfo.ReadFile(binary)
-	check(t, err)
+	require.NoError(t, err)
 	text := read(t, licenses)
 	contains(t, text, "= Go: LICENSE", "Apache License")
 	for _, module := range info.Deps {
@@ -28,7 +30,7 @@ func requireLicenses(t *testing.T, binary, licenses string) {
 }
 
 func TestArchive(t *testing.T) {
-	require(t, "groff")
+	needInstalled(t, "groff")
 	dir := t.TempDir()
 	run(t, "tar", "-xzf", built(t, "*.tar.gz"), "-C", dir, "--strip-components=1")
 	contains(t, run(t, dir+"/bin/zkServer.sh", "version"), "zebu "+version(t), "3.9.5")
@@ -43,7 +45,7 @@ func TestArchive(t *testing.T) {
 }
 
 func TestWrongArgumentsWriteNothing(t *testing.T) {
-	require(t)
+	needInstalled(t)
 	dir := t.TempDir()
 	for variable, want := range map[string]string{
 		"PLATFORMS=linux":         `unknown platform "linux"`,

@@ -13,7 +13,7 @@ func render(t *testing.T, values string) string {
 }
 
 func TestChartIsValid(t *testing.T) {
-	require(t, "helm", "kubernetes-validate")
+	needInstalled(t, "helm", "kubernetes-validate")
 	for _, values := range []string{
 		"replicas=3",
 		"tls.issuerRef.name=ca,etcd.enabled=true,superSecret=mine,storage.className=ssd," +
@@ -30,7 +30,7 @@ func TestChartIsValid(t *testing.T) {
 }
 
 func TestChartRejectsInvalidValues(t *testing.T) {
-	require(t, "helm")
+	needInstalled(t, "helm")
 	for values, want := range map[string]string{
 		"replicas=0":          "replicas",
 		"replicas=10":         "replicas",

@@ -9,7 +9,7 @@ import (
 // renderValues returns the manifests of the release "r" from the chart's source, or Helm's error.
 func renderValues(t *testing.T, values string) (string, error) {
 	t.Helper()
-	require(t, "helm")
+	needInstalled(t, "helm")
 	file := t.TempDir() + "/values.yaml"
 	write(t, file, values)
 	out, err := exec.Command("helm", "template", "r", source+"/dist/helm/zebu", "-f", file).CombinedOutput()
@@ -40,7 +40,7 @@ extraVolumeMounts: [{name: more, mountPath: /more}]
 `
 
 func TestChartTakesUsualValues(t *testing.T) {
-	require(t, "kubernetes-validate")
+	needInstalled(t, "kubernetes-validate")
 	text, err := renderValues(t, usualValues)
 	if err != nil {
 		t.Fatal(err, text)
@@ -64,7 +64,7 @@ func TestChartTakesUsualValues(t *testing.T) {
 }
 
 func TestChartWithBackupAndMaintenance(t *testing.T) {
-	require(t, "kubernetes-validate")
+	needInstalled(t, "kubernetes-validate")
 	text, err := renderValues(t, usualValues+`
 maintenance: r-keeper-1
 backup:

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -30,7 +32,7 @@ type engine struct {
 
 func newEngine(t *testing.T, hosts ...string) *engine {
 	t.Helper()
-	require(t, "root", "umoci", "nsenter", "ip")
+	needInstalled(t, "root", "umoci", "nsenter", "ip")
 	probe := exec.Command("unshare", "-mnupf", "--mount-proc", "ip", "link", "add", "hub", "type", "bridge")
 	if out, err := probe.CombinedOutput(); err != nil {
 		peertest.RequirePeer(t, &peers.Missing{What: "a namespace", Why: string(out)})
@@ -39,14 +41,14 @@ func newEngine(t *testing.T, hosts ...string) *engine {
 	run(t, "tar", "-xf", built(t, "*_image_*.tar"), "-C", dir)
 	run(t, "umoci", "unpack", "--image", dir+":"+version(t), dir+"/bundle")
 	e := &engine{t: t, root: dir + "/bundle/rootfs", hosts: hosts}
-	check(t, json.Unmarshal([]byte(read(t, dir+"/bundle/config.json")), &struct{ Process any }{&e.process}))
+	require.NoError(t, json.Unmarshal([]byte(read(t, dir+"/bundle/config.json")), &struct{ Process any }{&e.process}))
 	lines := "127.0.0.1 localhost\n"
 	for i, host := range hosts {
 		lines += fmt.Sprintf("127.1.0.%d %s\n", i+1, host)
 	}
 	write(t, e.root+"/etc/hosts", lines)
 	write(t, e.root+"/dev/null", "")
-	check(t, os.Mkdir(e.root+"/proc", 0o755))
+	require.NoError(t, os.Mkdir(e.root+"/proc", 0o755))
 	e.bridge = e.newNetwork()
 	e.inNetwork(e.bridge, "ip link add hub up type bridge")
 	return e

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -18,7 +20,7 @@ import (
 // gitHost puts the source into a new repository. It returns a function that runs scripts for which
 // this repository is git.example.com/team/zebu.git. Git can use no network in these scripts.
 func gitHost(t *testing.T) func(dir, script string) string {
-	require(t, "git")
+	needInstalled(t, "git")
 	host := t.TempDir()
 	write(t, host+"/config", `[url "file://`+host+`/"]
 		insteadOf = https://git.example.com/team/
@@ -63,13 +65,13 @@ func TestImportRecipes(t *testing.T) {
 
 	files := token.NewFileSet()
 	examples, err := parser.ParseFile(files, source+"/recipes/example_test.go", nil, parser.ParseComments)
-	check(t, err)
+	require.NoError(t, err)
 	for _, example := range doc.Examples(examples) {
 		if example.Play == nil {
 			t.Fatalf("Example%s is not a complete program", example.Name)
 		}
 		var program strings.Builder
-		check(t, format.Node(&program, files, example.Play))
+		require.NoError(t, format.Node(&program, files, example.Play))
 		write(t, filepath.Join(dir, example.Name, "main.go"), program.String())
 	}
 

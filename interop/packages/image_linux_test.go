@@ -9,7 +9,7 @@ import (
 )
 
 func TestImageFormats(t *testing.T) {
-	require(t, "skopeo")
+	needInstalled(t, "skopeo")
 	image := built(t, "*_image_*.tar")
 	run(t, "skopeo", "copy", "oci-archive:"+image, "dir:"+t.TempDir())
 	run(t, "skopeo", "copy", "docker-archive:"+image+":zebu:"+version(t), "dir:"+t.TempDir())

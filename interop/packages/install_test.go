@@ -16,7 +16,7 @@ const (
 
 // TestInstall installs, upgrades and removes the packages.
 func TestInstall(t *testing.T) {
-	require(t, "root", "dpkg", "rpm", "systemd-analyze", "setpriv")
+	needInstalled(t, "root", "dpkg", "rpm", "systemd-analyze", "setpriv")
 	for _, path := range []string{"/etc/zebu", "/var/lib/zebu", "/usr/bin/zebu"} {
 		if _, err := os.Lstat(path); err == nil {
 			t.Fatalf("%s exists, and the test would delete it", path)

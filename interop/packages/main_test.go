@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -26,8 +28,9 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
 
-// require skips the test unless it was asked for and the programs exist. "root" means the user.
-func require(t *testing.T, programs ...string) {
+// needInstalled skips the test unless it was asked for and the programs exist. "root" means the
+// user.
+func needInstalled(t *testing.T, programs ...string) {
 	t.Helper()
 	if os.Getenv("TEST_PACKAGES") == "" {
 		t.Skip("make test-packages runs the tests of packages")
@@ -40,13 +43,6 @@ func require(t *testing.T, programs ...string) {
 		} else if _, err := exec.LookPath(name); err != nil {
 			peertest.RequirePeer(t, &peers.Missing{What: name, Why: "it is not in PATH"})
 		}
-	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -79,20 +75,20 @@ func contains(t *testing.T, text string, parts ...string) {
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	check(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	check(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	check(t, os.WriteFile(path, []byte(text), 0o644))
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 }
 
 func port(t *testing.T) string {
 	t.Helper()
 	n, err := freeport.Next()
-	check(t, err)
+	require.NoError(t, err)
 	return fmt.Sprint(n)
 }
 
@@ -118,10 +114,10 @@ type process struct {
 func start(t *testing.T, cmd *exec.Cmd) *process {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	check(t, err)
+	require.NoError(t, err)
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
-	check(t, cmd.Start())
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
@@ -136,12 +132,12 @@ func start(t *testing.T, cmd *exec.Cmd) *process {
 func (p *process) wait() {
 	p.t.Helper()
 	defer time.AfterFunc(deadline, func() { p.cmd.Process.Kill() }).Stop()
-	check(p.t, p.cmd.Wait())
+	require.NoError(p.t, p.cmd.Wait())
 }
 
 func (p *process) stop() {
 	p.t.Helper()
-	check(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
 	p.wait()
 }
 
@@ -166,9 +162,9 @@ var buildOnce = sync.OnceValues(func() (string, error) {
 // built returns the path of a result of "make packages".
 func built(t *testing.T, pattern string) string {
 	t.Helper()
-	require(t, "apt-get")
+	needInstalled(t, "apt-get")
 	dir, err := buildOnce()
-	check(t, err)
+	require.NoError(t, err)
 	return only(t, filepath.Join(dir, pattern))
 }
 

@@ -5,21 +5,23 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestAlertRules(t *testing.T) {
-	require(t, "promtool")
+	needInstalled(t, "promtool")
 	run(t, "promtool", "test", "rules", "testdata/alerts_test.yml",
 		"testdata/alerts_outage_test.yml")
 }
 
 // TestDashboardQueries lets Prometheus parse the queries as recording rules.
 func TestDashboardQueries(t *testing.T) {
-	require(t, "promtool")
+	needInstalled(t, "promtool")
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	check(t, json.Unmarshal([]byte(read(t, source+"/dist/monitoring/dashboard.json")), &dashboard))
+	require.NoError(t, json.Unmarshal([]byte(read(t, source+"/dist/monitoring/dashboard.json")), &dashboard))
 	rules := "groups:\n- name: dashboard\n  rules:\n"
 	for i, panel := range dashboard.Panels {
 		for j, target := range panel.Targets {

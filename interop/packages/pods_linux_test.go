@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"zebu/internal/dev/wait"
@@ -63,7 +64,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, values string, replicas int) *cluster {
-	require(t, "helm")
+	needInstalled(t, "helm")
 	hosts := []string{"job"}
 	for i := range 5 {
 		hosts = append(hosts, fmt.Sprintf("zebu-%d.%s", i, podDomain))
@@ -82,7 +83,7 @@ func newCluster(t *testing.T, values string, replicas int) *cluster {
 	}
 	k.render(replicas, true)
 	password, err := base64.StdEncoding.DecodeString(k.objects["Secret/zebu-super"].Data["password"])
-	check(t, err)
+	require.NoError(t, err)
 	// A secret of the operator can have characters that a shell would interpret.
 	write(t, k.volumes["super"]+"/password", string(password)+`'"$\`)
 	k.apply(replicas)
@@ -99,7 +100,7 @@ func (cl *cluster) render(replicas int, bootstrap bool) {
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		check(cl.t, err)
+		require.NoError(cl.t, err)
 		if o.Kind == "CronJob" {
 			o.Spec.Template = o.Spec.JobTemplate.Spec.Template
 		}

@@ -9,7 +9,7 @@ import (
 // TestARM64 runs an ensemble with members of both architectures. After a kill, each architecture
 // opens the files of the other.
 func TestARM64(t *testing.T) {
-	require(t)
+	needInstalled(t)
 	qemu := debianRoot(t) + "/usr/bin/qemu-aarch64"
 	arm, amd := zebuFor(t, "linux", "arm64"), zebuFor(t, "linux", "amd64")
 	isolate(t, func() {

@@ -7,13 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/security/certs/certstest"
 )
 
 // TestChart follows docs/helm.md on a kubelet.
 func TestChart(t *testing.T) {
-	require(t, "curl")
+	needInstalled(t, "curl")
 	image, kubelet := guestImage(t), installKubernetes(t)+"/kubelet"
 	zebu, archive, chart := zebuFor(t, "linux", "amd64"), packaged(t, "image"), packaged(t, "chart")
 	releasedArchive, releasedChart := releasedPackages(t)
@@ -46,7 +48,7 @@ func releasedPackages(t *testing.T) (archive, chart string) {
 		date := strings.TrimSpace(run(t, "git", "log", "-1", "--format=%ct", commit))
 		run(t, "make", "-C", old, "packages", "PLATFORMS=linux/amd64", "FORMATS=image chart",
 			"OUT="+dir, "SOURCE_DATE_EPOCH="+date)
-		check(t, os.Rename(only(t, dir+"/*.tar"), dir+"/released.tar"))
+		require.NoError(t, os.Rename(only(t, dir+"/*.tar"), dir+"/released.tar"))
 	})
 	return dir + "/released.tar", only(t, dir+"/*.tgz")
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // family has the addresses of a cluster.
@@ -192,7 +194,7 @@ func (c *controlPlane) join(node int) {
 	kubeadm := start(t, c.kubeadm(node, "join phase etcd-join --config /join.yaml")...)
 	await(t, "test", "-s", c.manifest(node, "etcd"))
 	c.startMember(node)
-	check(t, kubeadm.wait())
+	require.NoError(t, kubeadm.wait())
 	c.announce(node)
 }
 
@@ -203,7 +205,7 @@ func (c *controlPlane) reset(node int) {
 	run(t, c.kubeadm(node, "reset phase remove-etcd-member")...)
 	c.members[node].stop()
 	delete(c.members, node)
-	check(t, os.Remove(c.manifest(node, "etcd")))
+	require.NoError(t, os.Remove(c.manifest(node, "etcd")))
 	kubectl(t, "delete --force -n kube-system "+
 		"pod/etcd-"+name+" pod/kube-apiserver-"+name+" node/"+name)
 }

@@ -12,7 +12,7 @@ const imageName = "zebu:" + daemon.Version
 
 // TestEngines follows the section "Containers" of docs/install.md.
 func TestEngines(t *testing.T) {
-	require(t)
+	needInstalled(t)
 	image, archive, zebu := guestImage(t), packaged(t, "image"), zebuFor(t, "linux", "amd64")
 	isolate(t, func() {
 		g := newGuest(t, image, archive, zebu)

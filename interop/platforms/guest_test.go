@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -79,9 +80,9 @@ func (g *guest) connect() {
 	t := g.t
 	t.Helper()
 	key, err := ssh.ParsePrivateKey([]byte(read(t, g.image+"/key")))
-	check(t, err)
+	require.NoError(t, err)
 	hostKey, _, _, _, err := ssh.ParseAuthorizedKey([]byte(read(t, g.image+"/host.pub")))
-	check(t, err)
+	require.NoError(t, err)
 	config := &ssh.ClientConfig{
 		User:              "root",
 		Auth:              []ssh.AuthMethod{ssh.PublicKeys(key)},
@@ -100,7 +101,7 @@ func (g *guest) try(script string) (string, error) {
 	client := g.ssh
 	defer time.AfterFunc(deadline, func() { client.Close() }).Stop()
 	session, err := client.NewSession()
-	check(g.t, err)
+	require.NoError(g.t, err)
 	defer session.Close()
 	out, err := session.CombinedOutput("set -e; PATH=$PATH:/share\n" + script)
 	if err != nil {
@@ -113,7 +114,7 @@ func (g *guest) try(script string) (string, error) {
 func (g *guest) sh(script string, parts ...string) string {
 	g.t.Helper()
 	out, err := g.try(script)
-	check(g.t, err)
+	require.NoError(g.t, err)
 	contains(g.t, out, parts...)
 	return out
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestKubeadm(t *testing.T) { testKubeadm(t, ipv4, 3) }
@@ -20,7 +22,7 @@ type migration struct {
 
 // testKubeadm begins with some members of etcd, replaces them, changes the members, and goes back.
 func testKubeadm(t *testing.T, f family, members int) {
-	require(t, "curl")
+	needInstalled(t, "curl")
 	installKubernetes(t)
 	m := &migration{
 		zebu:    zebuFor(t, "linux", "amd64"),
@@ -123,7 +125,7 @@ func (m *migration) goBack() {
 	snapshot := m.stopAll()
 	for node := range m.members {
 		dir := m.root(node) + "/var/lib/etcd"
-		check(m.t, os.Rename(dir, dir+".old"))
+		require.NoError(m.t, os.Rename(dir, dir+".old"))
 		run(m.t, m.etcdutl, "snapshot", "restore", snapshot, "--data-dir", dir,
 			"--name", fmt.Sprint("cp", node), m.initialCluster(),
 			"--initial-advertise-peer-urls", "https://"+m.addr(node, "2380"))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -122,7 +123,7 @@ type ledger struct {
 func (l *ledger) connect(t *testing.T) store {
 	t.Helper()
 	s, err := l.dial(l.addr)
-	check(t, err)
+	require.NoError(t, err)
 	poll(t, "the server at "+l.addr, s.sync)
 	return s
 }

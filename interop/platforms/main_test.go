@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -26,8 +28,8 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
 
-// require skips the test unless it was asked for, and installs the Debian packages.
-func require(t *testing.T, packages ...string) {
+// needInstalled skips the test unless it was asked for, and installs the Debian packages.
+func needInstalled(t *testing.T, packages ...string) {
 	t.Helper()
 	if os.Getenv("TEST_PLATFORMS") == "" {
 		t.Skip("make test-platforms runs the tests of platforms")
@@ -58,20 +60,13 @@ func isolate(t *testing.T, body func()) {
 	cmd.Stdout = t.Output()
 	cmd.Stderr = cmd.Stdout
 	peers.KillWithParent(cmd)
-	check(t, cmd.Run())
+	require.NoError(t, cmd.Run())
 }
 
 // step logs what the test does next, with the time.
 func step(t *testing.T, what string) {
 	t.Helper()
 	t.Log(time.Now().Format(time.TimeOnly), what)
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // try runs a command and returns its standard output. An error has all its output.
@@ -89,7 +84,7 @@ func try(cmd *exec.Cmd) (string, error) {
 func output(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
 	out, err := try(cmd)
-	check(t, err)
+	require.NoError(t, err)
 	return out
 }
 
@@ -133,14 +128,14 @@ func contains(t *testing.T, text string, parts ...string) {
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	check(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	check(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	check(t, os.WriteFile(path, []byte(text), 0o644))
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 }
 
 // process is a command in the background. It ends with the test.
@@ -152,11 +147,11 @@ type process struct {
 func start(t *testing.T, args ...string) *process {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	check(t, err)
+	require.NoError(t, err)
 	defer log.Close()
 	p := &process{exec.Command(args[0], args[1:]...), log.Name()}
 	p.cmd.Stdout, p.cmd.Stderr = log, log
-	check(t, p.cmd.Start())
+	require.NoError(t, p.cmd.Start())
 	t.Cleanup(func() {
 		p.kill()
 		if text := read(t, p.log); t.Failed() && text != "" {

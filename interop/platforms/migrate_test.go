@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peertest"
 )
@@ -58,7 +59,7 @@ func migrateCommand(id int) string {
 
 // TestMigrate follows docs/replace-zookeeper.md while a client writes.
 func TestMigrate(t *testing.T) {
-	require(t)
+	needInstalled(t)
 	image, deb, zebu := guestImage(t), packaged(t, "deb"), zebuFor(t, "linux", "amd64")
 	isolate(t, func() {
 		g := newGuest(t, image, deb)
@@ -117,12 +118,12 @@ func killMigration(g *guest, command, word string) {
 func startMigrationClient(t *testing.T) func() {
 	conn, _, err := zk.Connect(migratedPorts, 10*time.Minute,
 		zk.WithLogger(peertest.QuietLogger{}), zk.WithMaxConnBufferSize(4_000_000))
-	check(t, err)
+	require.NoError(t, err)
 	t.Cleanup(conn.Close)
 	poll(t, "a session", func() error { return conn.AddAuth("digest", []byte("app:secret")) })
 	large := make([]byte, 2_000_000)
 	_, err = conn.Create("/own", large, zk.FlagEphemeral, zk.AuthACL(zk.PermAll))
-	check(t, err)
+	require.NoError(t, err)
 
 	l := &ledger{dial: dialZnodes, addr: migratedPorts[0]}
 	write := func() (stop func()) {
@@ -146,7 +147,7 @@ func startMigrationClient(t *testing.T) func() {
 		requireNoLoss(t, []*ledger{l})
 		poll(t, "the client's connection", znodes{conn}.sync)
 		_, err := conn.Set("/own", large, -1)
-		check(t, err)
+		require.NoError(t, err)
 		stranger := l.connect(t).(znodes)
 		defer stranger.close()
 		if _, _, err := stranger.conn.Get("/own"); err != zk.ErrNoAuth {

@@ -17,7 +17,7 @@ const (
 
 // TestPowerCuts kills a guest and the cache of its disk while servers acknowledge writes.
 func TestPowerCuts(t *testing.T) {
-	require(t, "nbdkit")
+	needInstalled(t, "nbdkit")
 	image, zebu := guestImage(t), zebuFor(t, "linux", "amd64")
 	isolate(t, func() {
 		g, disk := newGuest(t, image, zebu), newDataDisk(t)

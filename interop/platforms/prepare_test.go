@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -34,8 +36,8 @@ func once(t *testing.T, dir string, create func(dir string)) string {
 	mark := filepath.Join(dir, ".complete")
 	if _, err := os.Stat(mark); err != nil {
 		step(t, "prepare "+dir)
-		check(t, os.RemoveAll(dir))
-		check(t, os.MkdirAll(dir, 0o755))
+		require.NoError(t, os.RemoveAll(dir))
+		require.NoError(t, os.MkdirAll(dir, 0o755))
 		create(dir)
 		write(t, mark, "")
 	}
@@ -46,7 +48,7 @@ func once(t *testing.T, dir string, create func(dir string)) string {
 func cached(t *testing.T, name, recipe string, create func(dir string)) string {
 	t.Helper()
 	cache, err := peers.CacheDir()
-	check(t, err)
+	require.NoError(t, err)
 	name = fmt.Sprintf("%s-%.6x", name, sha256.Sum256([]byte(recipe)))
 	return once(t, filepath.Join(cache, "platforms", name), create)
 }
@@ -91,7 +93,7 @@ func built(t *testing.T, name string, create func(dir string)) string {
 	t.Helper()
 	if os.Getenv(buildsVariable) == "" {
 		dir, err := os.MkdirTemp("", "zebu-platforms-")
-		check(t, err)
+		require.NoError(t, err)
 		peertest.AtExit(func() { os.RemoveAll(dir) })
 		os.Setenv(buildsVariable, dir)
 	}

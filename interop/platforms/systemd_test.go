@@ -5,11 +5,13 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestSystemd follows docs/install.md and docs/backup.md with the .deb.
 func TestSystemd(t *testing.T) {
-	require(t)
+	needInstalled(t)
 	image, deb, etcdctl := guestImage(t), packaged(t, "deb"), etcdProgram(t, "etcdctl")
 	isolate(t, func() {
 		g := newGuest(t, image, deb, etcdctl)
@@ -96,7 +98,7 @@ func checkBackupPassword(g *guest) {
 func firstScript(t *testing.T, page, heading string) string {
 	t.Helper()
 	text, err := os.ReadFile(source + "/docs/" + page)
-	check(t, err)
+	require.NoError(t, err)
 	block := regexp.MustCompile("(?s)# " + regexp.QuoteMeta(heading) + "\n.*?```sh\n(.*?)```")
 	match := block.FindSubmatch(text)
 	if match == nil {

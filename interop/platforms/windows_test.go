@@ -4,11 +4,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestWindows runs the program and the examples of zebutest under Wine.
 func TestWindows(t *testing.T) {
-	require(t)
+	needInstalled(t)
 	root, zebu := debianRoot(t), zebuFor(t, "windows", "amd64")
 	tests := built(t, "windows-tests", func(dir string) {
 		goFor(t, "windows", "amd64", "test", "-c", "-vet=off",
@@ -66,7 +68,7 @@ func startWine(t *testing.T, root string) (wine func(command string) []string, d
 		return slices.Concat(enter, strings.Fields("/usr/lib/wine/wine64 "+command))
 	}
 	step(t, "start Wine")
-	check(t, start(t, append(enter, "/usr/lib/wine/wineserver64", "--persistent")...).wait())
-	check(t, start(t, wine("wineboot")...).wait())
+	require.NoError(t, start(t, append(enter, "/usr/lib/wine/wineserver64", "--persistent")...).wait())
+	require.NoError(t, start(t, wine("wineboot")...).wait())
 	return wine, root + "/tmp"
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -61,14 +63,14 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 		})
 	}
 	lease, err := recipes.NewMutex(pt.c, lock, recipes.LockOptions{Layout: layout}).Lock(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 
 	var output bytes.Buffer
 	cmd.Args = append(cmd.Args, server.Addr)
 	cmd.Stdout, cmd.Stderr = &output, t.Output()
 	keyboard, err := cmd.StdinPipe()
-	pt.ok(err)
-	pt.ok(cmd.Start())
+	require.NoError(pt, err)
+	require.NoError(pt, cmd.Start())
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
@@ -79,20 +81,20 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 		checkTreeOnPage(t, server.Addr, "/locks")
 	}
 
-	pt.ok(lease.Release(pt.ctx))
+	require.NoError(pt, lease.Release(pt.ctx))
 	awaitChildren("/services/billing", 1)
 	checkTreeOnPage(t, server.Addr, "/services")
 	registry := recipes.NewRegistry(pt.c, "/services", recipes.CuratorServices)
 	service, err := registry.Discover(pt.ctx, "billing")
-	pt.ok(err)
+	require.NoError(pt, err)
 	defer service.Close()
 	if all := service.Instances(); len(all) != 1 || all[0].HostPort() != "127.0.0.1:9000" {
 		t.Errorf("the instances are %+v", all)
 	}
 
 	_, err = keyboard.Write([]byte("\n"))
-	pt.ok(err)
-	pt.ok(cmd.Wait())
+	require.NoError(pt, err)
+	require.NoError(pt, cmd.Wait())
 	awaitChildren(lock, 0)
 	awaitChildren("/services/billing", 0)
 	if !strings.Contains(output.String(), pageBlock(t, "text")) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -141,13 +142,6 @@ type peerTest struct {
 	o    recipes.LockOptions
 }
 
-func (pt *peerTest) ok(err error) {
-	pt.Helper()
-	if err != nil {
-		pt.Fatal(err)
-	}
-}
-
 // awaitChildren waits until a node has at least n children.
 func (pt *peerTest) awaitChildren(dir string, n int) {
 	pt.Helper()
@@ -162,7 +156,7 @@ func (pt *peerTest) awaitChildren(dir string, n int) {
 				continue
 			}
 		}
-		pt.ok(err)
+		require.NoError(pt, err)
 		select {
 		case <-event:
 		case <-pt.ctx.Done():
@@ -179,13 +173,13 @@ type acquire func(context.Context) (*recipes.Lease, error)
 func (pt *peerTest) sharesLock(kind, path, dir string, lock, try acquire) {
 	pt.Helper()
 	l, err := lock(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 	if try != nil {
 		pt.peer.ask("no", "try %s %s", kind, path)
 	}
 	pt.peer.send("hold %s x %s", kind, path)
 	pt.awaitChildren(dir, 2)
-	pt.ok(l.Release(pt.ctx))
+	require.NoError(pt, l.Release(pt.ctx))
 	pt.peer.expect("held x")
 	if try != nil {
 		if _, err := try(pt.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
@@ -210,7 +204,7 @@ func (pt *peerTest) sharesLock(kind, path, dir string, lock, try acquire) {
 		if next.Token() <= l.Token() {
 			pt.Errorf("%s: token %d after %d", kind, next.Token(), l.Token())
 		}
-		pt.ok(next.Release(pt.ctx))
+		require.NoError(pt, next.Release(pt.ctx))
 	case <-pt.ctx.Done():
 		pt.Fatalf("%s: not acquired after the peer released it", kind)
 	}
@@ -225,9 +219,9 @@ func (pt *peerTest) locks() {
 	pt.sharesLock("write", "/m/rw", "/m/rw", rw.RLock, rw.TryRLock)
 	pt.sharesLock("read", "/m/rw", "/m/rw", rw.Lock, rw.TryLock)
 	reader, err := rw.RLock(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 	pt.peer.ask("yes", "try read /m/rw")
-	pt.ok(reader.Release(pt.ctx))
+	require.NoError(pt, reader.Release(pt.ctx))
 	o := recipes.ElectionOptions{Layout: pt.o.Layout, ID: "go"}
 	election := recipes.NewElection(pt.c, "/m/election", o)
 	pt.sharesLock("election", "/m/election", "/m/election", election.Campaign, nil)
@@ -238,14 +232,14 @@ func (pt *peerTest) semaphore() {
 	pt.Helper()
 	s := recipes.NewSemaphore(pt.c, "/m/semaphore", 2, pt.o)
 	a, err := s.Acquire(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 	pt.peer.send("hold semaphore s /m/semaphore")
 	pt.peer.expect("held s")
 	if _, err := s.TryAcquire(pt.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
 		pt.Errorf("third acquisition of a semaphore with two leases: %v", err)
 	}
 	pt.peer.ask("no", "try semaphore /m/semaphore")
-	pt.ok(a.Release(pt.ctx))
+	require.NoError(pt, a.Release(pt.ctx))
 	pt.peer.ask("yes", "try semaphore /m/semaphore")
 	pt.peer.ask("dropped s", "drop s")
 }
@@ -253,9 +247,9 @@ func (pt *peerTest) semaphore() {
 func (pt *peerTest) barriers() {
 	pt.Helper()
 	b := recipes.NewBarrier(pt.c, "/m/barrier")
-	pt.ok(b.Set(pt.ctx))
+	require.NoError(pt, b.Set(pt.ctx))
 	pt.peer.send("hold barrier b /m/barrier")
-	pt.ok(b.Remove(pt.ctx))
+	require.NoError(pt, b.Remove(pt.ctx))
 	pt.peer.expect("held b")
 	pt.peer.send("drop b")
 	pt.peer.expect("dropped b")
@@ -263,14 +257,14 @@ func (pt *peerTest) barriers() {
 	passed := make(chan error, 1)
 	go func() { passed <- b.Wait(pt.ctx) }()
 	pt.peer.ask("removed", "remove-barrier /m/barrier")
-	pt.ok(<-passed)
+	require.NoError(pt, <-passed)
 
 	d := recipes.NewDoubleBarrier(pt.c, "/m/double", 2)
 	pt.peer.send("hold double d /m/double")
-	pt.ok(d.Enter(pt.ctx))
+	require.NoError(pt, d.Enter(pt.ctx))
 	pt.peer.expect("held d")
 	pt.peer.send("drop d")
-	pt.ok(d.Leave(pt.ctx))
+	require.NoError(pt, d.Leave(pt.ctx))
 	pt.peer.expect("dropped d")
 }
 
@@ -290,12 +284,12 @@ func TestRecipesWithKazoo(t *testing.T) {
 			m.barriers()
 			mutex := recipes.NewMutex(m.c, "/m/lock2", m.o)
 			l, err := mutex.Lock(ctx)
-			m.ok(err)
+			require.NoError(m, err)
 			m.peer.ask("go", "contenders /m/lock2")
-			m.ok(l.Release(ctx))
+			require.NoError(m, l.Release(ctx))
 			// kazoo can use Curator's layout, but not in a container.
 			_, err = m.c.Conn().Create("/m/lock3", nil, zk.FlagPersistent, zk.WorldACL(zk.PermAll))
-			m.ok(err)
+			require.NoError(m, err)
 			mutex = recipes.NewMutex(m.c, "/m/lock3", recipes.LockOptions{})
 			m.sharesLock("curator-lock", "/m/lock3", "/m/lock3", mutex.Lock, mutex.TryLock)
 			counter := recipes.NewCounter(m.c, "/m/counter", recipes.Kazoo)
@@ -311,24 +305,24 @@ func TestRecipesWithKazoo(t *testing.T) {
 
 func (pt *peerTest) kazooQueue() {
 	q := recipes.NewPriorityQueue(pt.c, "/m/queue", recipes.QueueOptions{Layout: recipes.Kazoo})
-	pt.ok(q.Put(pt.ctx, []byte("usual"), 100))
+	require.NoError(pt, q.Put(pt.ctx, []byte("usual"), 100))
 	pt.peer.ask("put", "put /m/queue urgent 3")
 	pt.peer.ask("put", "simple-put /m/queue late 200")
 	pt.peer.ask("urgent True", "take /m/queue")
 	item, err := q.Take(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 	if string(item.Data) != "usual" {
 		pt.Errorf("took %s", item.Data)
 	}
 	last, err := q.Take(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 	if string(last.Data) != "late" {
 		pt.Errorf("took %s", last.Data)
 	}
 	pt.peer.ask("None", "taken /m/queue") // the queue has no free items
-	pt.ok(item.Return(pt.ctx))
+	require.NoError(pt, item.Return(pt.ctx))
 	pt.peer.ask("usual True", "take /m/queue")
-	pt.ok(last.Ack(pt.ctx))
+	require.NoError(pt, last.Ack(pt.ctx))
 	if n, err := q.Len(pt.ctx); err != nil || n != 0 {
 		pt.Errorf("%d items are left, %v", n, err)
 	}
@@ -348,9 +342,9 @@ func TestRecipesWithCurator(t *testing.T) {
 			m.locks()
 			m.barriers()
 			leads, err := recipes.NewElection(m.c, "/m/election2", recipes.ElectionOptions{ID: "go"}).Campaign(ctx)
-			m.ok(err)
+			require.NoError(m, err)
 			m.peer.ask("go", "leader /m/election2")
-			m.ok(leads.Release(ctx))
+			require.NoError(m, leads.Release(ctx))
 			m.peer.ask("5", "count /m/counter 5")
 			if v, err := recipes.NewCounter(m.c, "/m/counter", recipes.Curator).Add(ctx, -7); err != nil || v != -2 {
 				t.Errorf("counted to %d, %v", v, err)
@@ -365,27 +359,27 @@ func TestRecipesWithCurator(t *testing.T) {
 func (pt *peerTest) take(try func(context.Context) (*recipes.Item, error), want string) {
 	pt.Helper()
 	item, err := try(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 	if string(item.Data) != want {
 		pt.Errorf("took %s, expected %s", item.Data, want)
 	}
-	pt.ok(item.Ack(pt.ctx))
+	require.NoError(pt, item.Ack(pt.ctx))
 }
 
 func (pt *peerTest) curatorQueues() {
 	pt.Helper()
 	q := recipes.NewQueue(pt.c, "/m/queue", recipes.QueueOptions{})
 	pt.peer.ask("put", "put queue /m/queue java 0")
-	pt.ok(q.Put(pt.ctx, []byte("go")))
+	require.NoError(pt, q.Put(pt.ctx, []byte("go")))
 	pt.take(q.Take, "java")
 	held, err := q.Take(pt.ctx)
-	pt.ok(err)
-	pt.ok(q.Put(pt.ctx, []byte("other")))
-	pt.ok(held.Return(pt.ctx))
+	require.NoError(pt, err)
+	require.NoError(pt, q.Put(pt.ctx, []byte("other")))
+	require.NoError(pt, held.Return(pt.ctx))
 	pt.peer.ask("took go other", "take queue /m/queue")
 
 	p := recipes.NewPriorityQueue(pt.c, "/m/priority", recipes.QueueOptions{})
-	pt.ok(p.Put(pt.ctx, []byte("third"), 7))
+	require.NoError(pt, p.Put(pt.ctx, []byte("third"), 7))
 	pt.peer.ask("put", "put priority /m/priority second 5")
 	pt.peer.ask("put", "put priority /m/priority first -5")
 	pt.take(p.Take, "first")
@@ -393,7 +387,7 @@ func (pt *peerTest) curatorQueues() {
 
 	d := recipes.NewDelayQueue(pt.c, "/m/delay", "")
 	now := time.Now()
-	pt.ok(d.Put(pt.ctx, []byte("third"), now.Add(300*time.Millisecond)))
+	require.NoError(pt, d.Put(pt.ctx, []byte("third"), now.Add(300*time.Millisecond)))
 	pt.peer.ask("put", "put delay /m/delay first %d", now.UnixMilli())
 	pt.peer.ask("put", "put delay /m/delay second %d", now.Add(100*time.Millisecond).UnixMilli())
 	pt.take(d.Take, "first")
@@ -404,26 +398,26 @@ func (pt *peerTest) curatorServices() {
 	pt.Helper()
 	r := recipes.NewRegistry(pt.c, "/m/services", recipes.CuratorServices)
 	ours, err := r.Register(pt.ctx, recipes.Instance{Service: "s", ID: "go", Address: "10.0.0.1", Port: 1, Payload: json.RawMessage(`{"a":[1]}`)}, recipes.Health{})
-	pt.ok(err)
+	require.NoError(pt, err)
 	pt.peer.ask("registered", "register /m/services s java 10.0.0.2 2")
 	pt.peer.ask("{go=10.0.0.1:1 {a=[1]} true, java=10.0.0.2:2 {weight=7} true}", "instances /m/services s")
 	s, err := r.Discover(pt.ctx, "s")
-	pt.ok(err)
+	require.NoError(pt, err)
 	defer s.Close()
 	l := s.Instances()
 	if len(l) != 2 || l[0].ID != "go" || l[1].ID != "java" || l[1].HostPort() != "10.0.0.2:2" || l[1].Weight != 7 || l[1].Registered.IsZero() {
 		pt.Errorf("%+v, %v", l, s.Unreadable())
 	}
-	pt.ok(ours.Unregister(pt.ctx))
+	require.NoError(pt, ours.Unregister(pt.ctx))
 	pt.peer.ask("{java=10.0.0.2:2 {weight=7} true}", "instances /m/services s")
 
 	g := recipes.NewGroup(pt.c, "/m/group")
 	_, err = g.Join(pt.ctx, "go", []byte("1"))
-	pt.ok(err)
+	require.NoError(pt, err)
 	pt.peer.ask("joined", "join /m/group java 2")
 	pt.peer.ask("[asks, go, java]", "members /m/group")
 	members, err := g.Members(pt.ctx)
-	pt.ok(err)
+	require.NoError(pt, err)
 	if string(members["java"]) != "2" || string(members["go"]) != "1" {
 		pt.Errorf("members %q", members)
 	}

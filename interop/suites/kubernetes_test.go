@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/kubeload"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -53,21 +55,15 @@ func TestKubernetesStorage(t *testing.T) {
 // TestKubernetesAPIServer kills leaders under an API server that creates objects.
 func TestKubernetesAPIServer(t *testing.T) {
 	level.NeedLong(t)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ctx := t.Context()
 	c, err := kubeload.Start(ctx, kubernetesStorage(t), t.TempDir())
-	check(err)
+	require.NoError(t, err)
 	defer c.Stop()
-	check(c.Create(ctx, 1000))
+	require.NoError(t, c.Create(ctx, 1000))
 	for range 3 {
 		gap, err := c.KillLeader(ctx)
-		check(err)
+		require.NoError(t, err)
 		t.Logf("no create succeeded for %v", gap)
 	}
-	check(c.Verify(ctx))
+	require.NoError(t, c.Verify(ctx))
 }

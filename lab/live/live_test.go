@@ -10,20 +10,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/lab"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func serve(t *testing.T) *httptest.Server {
 	t.Helper()
 	h, err := Handler()
-	must(t, err)
+	require.NoError(t, err)
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
 	return s
@@ -33,12 +28,12 @@ func serve(t *testing.T) *httptest.Server {
 func post(t *testing.T, url string, body any, into any) int {
 	t.Helper()
 	raw, err := json.Marshal(body)
-	must(t, err)
+	require.NoError(t, err)
 	r, err := http.Post(url, "application/json", bytes.NewReader(raw))
-	must(t, err)
+	require.NoError(t, err)
 	defer r.Body.Close()
 	answer, err := io.ReadAll(r.Body)
-	must(t, err)
+	require.NoError(t, err)
 	if err := json.Unmarshal(answer, into); err != nil {
 		t.Fatalf("%s: %v in %.200q", url, err, answer)
 	}
@@ -127,10 +122,10 @@ func TestBadRequests(t *testing.T) {
 		t.Errorf("a long request: status %d", code)
 	}
 	r, err := http.NewRequest(http.MethodPost, s.URL+"/api/begin", strings.NewReader("{}"))
-	must(t, err)
+	require.NoError(t, err)
 	r.Header.Set("Origin", "http://elsewhere.invalid")
 	answer, err := http.DefaultClient.Do(r)
-	must(t, err)
+	require.NoError(t, err)
 	answer.Body.Close()
 	if answer.StatusCode != http.StatusForbidden {
 		t.Errorf("a page of another origin: status %d", answer.StatusCode)
@@ -162,7 +157,7 @@ func TestNoLeader(t *testing.T) {
 		Protocols: []string{lab.ZAB, lab.Raft},
 		Actions:   []userAction{{Do: "crash"}, {Do: "run", For: 100 * lab.Millisecond}, {Do: "crash"}},
 	})
-	must(t, err)
+	require.NoError(t, err)
 	want := fmt.Sprintf("ZAB's leader S%d crashed; Raft's leader S%d crashed.", sim.oldLeaders[0], sim.oldLeaders[1])
 	if sim.notes[0].Text != want || !strings.HasPrefix(sim.notes[1].Text, "There is no leader in Raft.") {
 		t.Errorf("notes: %v", sim.notes)

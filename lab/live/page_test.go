@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/browser"
 	"zebu/internal/dev/level"
 )
@@ -17,7 +19,7 @@ type page struct {
 // openPage opens a page in a window that is 800 pixels high. An error in it fails the test.
 func openPage(t *testing.T, b *browser.Browser, url string, width int) page {
 	p, err := b.Open(url, width, 800)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		if problems := p.Problems(); len(problems) > 0 {
 			t.Errorf("the page has problems:\n%s", strings.Join(problems, "\n"))
@@ -29,8 +31,8 @@ func openPage(t *testing.T, b *browser.Browser, url string, width int) page {
 // text returns the value of an expression when the page has finished its requests.
 func (p page) text(expression string) (text string) {
 	p.t.Helper()
-	must(p.t, p.Await(`lab.live.idle`, 120))
-	must(p.t, p.Eval("String("+expression+")", &text))
+	require.NoError(p.t, p.Await(`lab.live.idle`, 120))
+	require.NoError(p.t, p.Eval("String("+expression+")", &text))
 	return text
 }
 
@@ -49,8 +51,8 @@ func (p page) expect(expression string, texts ...string) {
 
 func (p page) click(selector string) {
 	p.t.Helper()
-	must(p.t, p.Await(`lab.live.idle`, 120))
-	must(p.t, p.Click(selector))
+	require.NoError(p.t, p.Await(`lab.live.idle`, 120))
+	require.NoError(p.t, p.Click(selector))
 }
 
 const (
@@ -72,7 +74,7 @@ func TestPage(t *testing.T) {
 		p.click(`#acts [data-act="crash"]`)
 		p.expect(narration, "ZAB's leader S5 crashed; Raft's leader", "Synchronisation", "can commit")
 		p.expect(`document.documentElement.scrollWidth <= 390`, "true")
-		must(t, p.Key("w"))
+		require.NoError(t, p.Key("w"))
 		before, link := p.text(allEvents), p.text("location.hash")
 		p.click(`.links button`)
 		p.expect(status, "ZAB's S1 cannot send to S2.")
@@ -89,8 +91,8 @@ func TestPage(t *testing.T) {
 		p := open(t, "#scenario=byzantine-too-many&protocols=pbft&do=run:500000")
 		p.expect(narration, "too few servers", "safety is violated")
 		p.click(`[data-do="play"]`)
-		must(t, p.Await(`lab.live.diagram.view.duration > 510000`, 120))
-		must(t, p.Key("p"))
+		require.NoError(t, p.Await(`lab.live.diagram.view.duration > 510000`, 120))
+		require.NoError(t, p.Key("p"))
 		p.expect(`document.querySelector('[data-do="play"]').getAttribute("aria-pressed")`, "false")
 	})
 	t.Run("bad link", func(t *testing.T) {

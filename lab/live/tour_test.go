@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/browser"
 	"zebu/internal/dev/level"
 )
@@ -138,7 +140,7 @@ func TestTour(t *testing.T) {
 			p := page{p.Page, t}
 			p.expect(tourTitle, fmt.Sprintf("%d of %d", i+1, len(tourSteps)))
 			if *screenshots != "" {
-				must(t, p.Screenshot(filepath.Join(*screenshots, fmt.Sprint(i+1, ".png")), false))
+				require.NoError(t, p.Screenshot(filepath.Join(*screenshots, fmt.Sprint(i+1, ".png")), false))
 			}
 			p.expect(narration, step.run...)
 			p.expect(narration+`.includes("PBFT: safety is violated")`, fmt.Sprint(i == 8))
@@ -169,7 +171,7 @@ func (p page) checkLabels(want [][]string) {
 		Panel int
 		Box   image.Rectangle
 	}
-	must(p.t, p.Eval(paintedLabels, &labels))
+	require.NoError(p.t, p.Eval(paintedLabels, &labels))
 	inView := map[int][]string{}
 	for i, label := range labels {
 		if label.Box.In(image.Rect(0, 0, 1280, 800)) {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/lab"
 )
@@ -65,7 +67,7 @@ func (a article) file() string { return docs + a.name + ".md" }
 
 func (a article) text(t *testing.T) string {
 	text, err := os.ReadFile(a.file())
-	must(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
@@ -79,11 +81,11 @@ func (a article) report(t *testing.T, scenario string, seeds int) string {
 	var series []lab.Series
 	for _, protocol := range a.protocols {
 		run, s, err := lab.Sweep(sc, protocol, a.firstSeed, seeds)
-		must(t, err)
+		require.NoError(t, err)
 		runs, series = append(runs, *run), append(series, s)
 	}
 	var page strings.Builder
-	must(t, Write(&page, runs, series, lab.CostModel()))
+	require.NoError(t, Write(&page, runs, series, lab.CostModel()))
 	return page.String()
 }
 
@@ -136,7 +138,7 @@ func checkNumbers(t *testing.T, a article) {
 		t.Errorf("only %d tables of measures", blocks)
 	case renewed == doc:
 	case *update:
-		must(t, os.WriteFile(a.file(), []byte(renewed), 0o644))
+		require.NoError(t, os.WriteFile(a.file(), []byte(renewed), 0o644))
 	default:
 		t.Errorf("%s has other numbers than a run: go test ./lab/report -run TestDocument -update",
 			a.file())

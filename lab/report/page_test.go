@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/browser"
 	"zebu/internal/dev/level"
 	"zebu/lab"
@@ -20,16 +22,8 @@ var shots = flag.String("shots", "", "save screenshots in this directory")
 func screenshot(t *testing.T, p *browser.Page, name string) {
 	t.Helper()
 	if *shots != "" {
-		must(t, p.AwaitFrame())
-		must(t, p.Screenshot(filepath.Join(*shots, name+".png"), false))
-	}
-}
-
-// must fails the test on an error.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
+		require.NoError(t, p.AwaitFrame())
+		require.NoError(t, p.Screenshot(filepath.Join(*shots, name+".png"), false))
 	}
 }
 
@@ -38,19 +32,19 @@ func open(t *testing.T, b *browser.Browser, runs []lab.Run, series []lab.Series)
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "report.html")
 	f, err := os.Create(file)
-	must(t, err)
-	must(t, Write(f, runs, series, sampleCost))
-	must(t, f.Close())
+	require.NoError(t, err)
+	require.NoError(t, Write(f, runs, series, sampleCost))
+	require.NoError(t, f.Close())
 	p, err := b.Open("file://"+file, 1280, 900)
-	must(t, err)
-	must(t, p.Await(`document.documentElement.dataset.drawn === "all"`, 120))
+	require.NoError(t, err)
+	require.NoError(t, p.Await(`document.documentElement.dataset.drawn === "all"`, 120))
 	return p
 }
 
 func check[T any](t *testing.T, p *browser.Page, expression string, want T) {
 	t.Helper()
 	var got T
-	must(t, p.Eval(expression, &got))
+	require.NoError(t, p.Eval(expression, &got))
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%s is %v, expected %v", expression, got, want)
 	}
@@ -67,8 +61,8 @@ func TestPage(t *testing.T) {
 	check(t, p, `document.body.innerText.includes("onmouseover")`, true)
 	check(t, p, `document.querySelectorAll("b").length`, 0)
 	screenshot(t, p, "top")
-	must(t, p.Eval(`document.querySelector("figure").scrollIntoView({behavior: "instant"})`, nil))
-	must(t, p.AwaitFrame())
+	require.NoError(t, p.Eval(`document.querySelector("figure").scrollIntoView({behavior: "instant"})`, nil))
+	require.NoError(t, p.AwaitFrame())
 	screenshot(t, p, "diagram")
 	t.Run("zoom", func(t *testing.T) { zoom(t, p) })
 	t.Run("filter", func(t *testing.T) { filter(t, p) })
@@ -84,7 +78,7 @@ func TestPage(t *testing.T) {
 // roundTrip checks that the page has unpacked the events that were packed.
 func roundTrip(t *testing.T, p *browser.Page, runs []lab.Run) {
 	var got [][]lab.Event
-	must(t, p.Eval(`lab.unpack(document.querySelector(".data").textContent).then((runs) => runs.map((r) => r.events))`, &got))
+	require.NoError(t, p.Eval(`lab.unpack(document.querySelector(".data").textContent).then((runs) => runs.map((r) => r.events))`, &got))
 	for i, r := range runs {
 		if !reflect.DeepEqual(got[i], r.Events) {
 			a, _ := json.Marshal(got[i])
@@ -101,26 +95,26 @@ func zoom(t *testing.T, p *browser.Page) {
 	// Each panel begins with a close-up of its new leader.
 	check(t, p, `[...lab.diagrams.values()][0].closeUps.map((v) => v.to - v.from < 20000 && v.caption)`,
 		[]string{"no leader for 243 ms", "no leader for 155 ms"})
-	must(t, p.Click(`[data-act="whole"]`))
+	require.NoError(t, p.Click(`[data-act="whole"]`))
 	check(t, p, window, []int{0, 900})
-	must(t, p.Click(`[data-act="in"]`))
+	require.NoError(t, p.Click(`[data-act="in"]`))
 	check(t, p, window, []int{225, 675})
-	must(t, p.Key("PageDown"))
+	require.NoError(t, p.Key("PageDown"))
 	check(t, p, window, []int{450, 900})
-	must(t, p.Key("0"))
+	require.NoError(t, p.Key("0"))
 	check(t, p, window, []int{0, 900})
 	// Dragging moves the diagram by the same distance as the mouse.
-	must(t, p.Key("+"))
-	must(t, p.Eval(`document.querySelector(".space-time").scrollIntoView({block: "center", behavior: "instant"})`, nil))
+	require.NoError(t, p.Key("+"))
+	require.NoError(t, p.Eval(`document.querySelector(".space-time").scrollIntoView({block: "center", behavior: "instant"})`, nil))
 	var at []float64
-	must(t, p.Eval(`(() => { const r = document.querySelector(".space-time").getBoundingClientRect(); return [r.x, r.y]; })()`, &at))
-	must(t, p.Mouse("mousePressed", at[0]+700, at[1]+100))
-	must(t, p.Mouse("mouseMoved", at[0]+600, at[1]+100))
-	must(t, p.Mouse("mouseReleased", at[0]+600, at[1]+100))
+	require.NoError(t, p.Eval(`(() => { const r = document.querySelector(".space-time").getBoundingClientRect(); return [r.x, r.y]; })()`, &at))
+	require.NoError(t, p.Mouse("mousePressed", at[0]+700, at[1]+100))
+	require.NoError(t, p.Mouse("mouseMoved", at[0]+600, at[1]+100))
+	require.NoError(t, p.Mouse("mouseReleased", at[0]+600, at[1]+100))
 	check(t, p, `[...lab.diagrams.values()][0].view.from > 240000`, true)
 	// A click on a sentence shows its part of the run.
-	must(t, p.Click(".differences button"))
-	must(t, p.Await(`[...lab.diagrams.values()][0].view.to < 400000`, 60))
+	require.NoError(t, p.Click(".differences button"))
+	require.NoError(t, p.Await(`[...lab.diagrams.values()][0].view.to < 400000`, 60))
 	check(t, p, window, []int{96, 387})
 }
 
@@ -128,41 +122,41 @@ func filter(t *testing.T, p *browser.Page) {
 	const shown = `[...lab.diagrams.values()][0].sequence().filter((s) => %).length`
 	count := func(what string) string { return strings.Replace(shown, "%", what, 1) }
 	check(t, p, count(`s.event.name === "notification"`)+` > 0`, true)
-	must(t, p.Click(`.diagram summary`))
-	must(t, p.Click(`[data-group="election"]`))
+	require.NoError(t, p.Click(`.diagram summary`))
+	require.NoError(t, p.Click(`[data-group="election"]`))
 	check(t, p, count(`s.event.name === "notification"`), 0)
 	check(t, p, `document.querySelector('[data-group="election"]').getAttribute("aria-pressed")`, "false")
-	must(t, p.Click(`[data-group="election"]`))
-	must(t, p.Click(`[data-server="3"]`))
+	require.NoError(t, p.Click(`[data-group="election"]`))
+	require.NoError(t, p.Click(`[data-server="3"]`))
 	check(t, p, count(`s.event.server === 3 && !s.event.peer`), 0)
 	check(t, p, count(`s.event.server === 2`)+` > 0`, true)
-	must(t, p.Click(`[data-server="3"]`))
+	require.NoError(t, p.Click(`[data-server="3"]`))
 }
 
 func step(t *testing.T, p *browser.Page) {
-	must(t, p.Eval(`(() => { const d = [...lab.diagrams.values()][0]; d.clearCursor(); d.show(119500, 125000); d.element.focus(); })()`, nil))
+	require.NoError(t, p.Eval(`(() => { const d = [...lab.diagrams.values()][0]; d.clearCursor(); d.show(119500, 125000); d.element.focus(); })()`, nil))
 	const now = `document.querySelector(".now").textContent`
-	must(t, p.Key("ArrowRight"))
+	require.NoError(t, p.Key("ArrowRight"))
 	check(t, p, now, "120 ms · ZAB: S5 crashes (nothing unsynced).")
 	screenshot(t, p, "step-crash")
-	must(t, p.Key("ArrowRight"))
+	require.NoError(t, p.Key("ArrowRight"))
 	check(t, p, now, "120 ms · Raft: S5 crashes (nothing unsynced).")
 	check(t, p, `[...document.querySelectorAll(".states caption")].map((c) => c.textContent)`, []string{"ZAB", "Raft"})
 	check(t, p, `document.querySelectorAll(".states table")[0].rows[5].cells[1].textContent`, "down")
-	must(t, p.Key("ArrowLeft"))
+	require.NoError(t, p.Key("ArrowLeft"))
 	check(t, p, now, "120 ms · ZAB: S5 crashes (nothing unsynced).")
 	for range 12 {
-		must(t, p.Click(`[data-act="step"]`))
+		require.NoError(t, p.Click(`[data-act="step"]`))
 	}
 	screenshot(t, p, "step-election")
-	must(t, p.Key("Escape"))
+	require.NoError(t, p.Key("Escape"))
 	check(t, p, `[...lab.diagrams.values()][0].cursor === null`, true)
 }
 
 func pointAt(t *testing.T, p *browser.Page) {
 	// Move the mouse to the symbol of the crash.
 	var at []float64
-	must(t, p.Eval(`(() => {
+	require.NoError(t, p.Eval(`(() => {
 		const d = [...lab.diagrams.values()][0];
 		d.show(100000, 160000);
 		d.paint();
@@ -170,26 +164,26 @@ func pointAt(t *testing.T, p *browser.Page) {
 		const r = d.canvas.getBoundingClientRect();
 		return [r.x + d.view.x(120000), r.y + d.panels[0].y(5)];
 	})()`, &at))
-	must(t, p.Mouse("mouseMoved", at[0], at[1]))
+	require.NoError(t, p.Mouse("mouseMoved", at[0], at[1]))
 	check(t, p, `document.querySelector(".tip").hidden`, false)
 	check(t, p, `document.querySelector(".tip").textContent`, "120 ms  S5 crashes (nothing unsynced)")
 	screenshot(t, p, "point")
-	must(t, p.Mouse("mouseMoved", 5, 5))
+	require.NoError(t, p.Mouse("mouseMoved", 5, 5))
 }
 
 // appearance checks dark mode, a narrow screen and printing.
 func appearance(t *testing.T, p *browser.Page) {
-	must(t, p.Emulate("screen", "dark"))
-	must(t, p.Await(`lab.theme(document.querySelector(".diagram")).dark`, 60))
+	require.NoError(t, p.Emulate("screen", "dark"))
+	require.NoError(t, p.Await(`lab.theme(document.querySelector(".diagram")).dark`, 60))
 	screenshot(t, p, "dark")
-	must(t, p.Emulate("screen", "light"))
-	must(t, p.Resize(390, 900))
-	must(t, p.Await(`document.documentElement.scrollWidth <= 390`, 60))
+	require.NoError(t, p.Emulate("screen", "light"))
+	require.NoError(t, p.Resize(390, 900))
+	require.NoError(t, p.Await(`document.documentElement.scrollWidth <= 390`, 60))
 	screenshot(t, p, "narrow")
-	must(t, p.Resize(1280, 900))
+	require.NoError(t, p.Resize(1280, 900))
 	dir := *shots
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	must(t, p.PDF(filepath.Join(dir, "report.pdf")))
+	require.NoError(t, p.PDF(filepath.Join(dir, "report.pdf")))
 }

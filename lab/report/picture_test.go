@@ -14,6 +14,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/browser"
 )
 
@@ -36,10 +38,10 @@ func checkImages(t *testing.T, a article) {
 	pictures := regexp.MustCompile(`lab/` + a.name + `-([\w-]+)\.png`)
 	for _, m := range pictures.FindAllStringSubmatch(a.text(t), -1) {
 		if *update {
-			must(t, os.WriteFile(docs+m[0], drawImage(t, b, a, m[1]), 0o644))
+			require.NoError(t, os.WriteFile(docs+m[0], drawImage(t, b, a, m[1]), 0o644))
 		}
 		info, err := os.Stat(docs + m[0])
-		must(t, err)
+		require.NoError(t, err)
 		if info.Size() > 100_000 {
 			t.Errorf("%s has %d bytes", m[0], info.Size())
 		}
@@ -49,19 +51,19 @@ func checkImages(t *testing.T, a article) {
 // drawImage runs a scenario, and returns its diagram as a PNG file.
 func drawImage(t *testing.T, b *browser.Browser, a article, scenario string) []byte {
 	path := filepath.Join(t.TempDir(), "report.html")
-	must(t, os.WriteFile(path, []byte(a.report(t, scenario, 1)), 0o644))
+	require.NoError(t, os.WriteFile(path, []byte(a.report(t, scenario, 1)), 0o644))
 	page, err := b.Open("file://"+path, 1280, 900)
-	must(t, err)
-	must(t, page.Await(`document.documentElement.dataset.drawn === "all"`, 120))
+	require.NoError(t, err)
+	require.NoError(t, page.Await(`document.documentElement.dataset.drawn === "all"`, 120))
 	var raw []byte
-	must(t, page.Eval(fmt.Sprintf(renderImage, scenario, a.name), &raw))
+	require.NoError(t, page.Eval(fmt.Sprintf(renderImage, scenario, a.name), &raw))
 	return reduceColours(t, raw)
 }
 
 // reduceColours makes a PNG file smaller. It groups similar colours and keeps the largest groups.
 func reduceColours(t *testing.T, raw []byte) []byte {
 	full, err := png.Decode(bytes.NewReader(raw))
-	must(t, err)
+	require.NoError(t, err)
 	type group struct{ r, g, b, n uint32 }
 	groups := make([]group, 1<<12)
 	for y := range full.Bounds().Dy() {
@@ -80,6 +82,6 @@ func reduceColours(t *testing.T, raw []byte) []byte {
 	small := image.NewPaletted(full.Bounds(), palette)
 	draw.Draw(small, small.Rect, full, image.Point{}, draw.Src)
 	var out bytes.Buffer
-	must(t, (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, small))
+	require.NoError(t, (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, small))
 	return out.Bytes()
 }

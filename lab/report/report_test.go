@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/lab"
 )
 
@@ -13,7 +15,7 @@ func renderSample(t *testing.T) string {
 	t.Helper()
 	runs, series := sample()
 	var b bytes.Buffer
-	must(t, Write(&b, runs, series, sampleCost))
+	require.NoError(t, Write(&b, runs, series, sampleCost))
 	return b.String()
 }
 
@@ -40,7 +42,7 @@ func TestWriteEscapes(t *testing.T) {
 		series[i].Stats[0].Title = unsafeHTML
 	}
 	var b bytes.Buffer
-	must(t, Write(&b, runs, series, unsafeHTML))
+	require.NoError(t, Write(&b, runs, series, unsafeHTML))
 	if strings.Contains(b.String(), "<b onmouseover") || strings.Count(b.String(), "</script>") != 1 {
 		t.Error("text from outside has become markup")
 	}

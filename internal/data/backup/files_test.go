@@ -9,17 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // positionAt returns a position. In these tests, the time of a transaction is its zxid in seconds.
 func positionAt(z proto.Zxid) *Position {
@@ -29,8 +24,8 @@ func positionAt(z proto.Zxid) *Position {
 func snapshotStream(t *testing.T, z proto.Zxid) []byte {
 	var b bytes.Buffer
 	w := NewWriter(&b)
-	must(t, storage.EncodeSnapshot(w.Znodes(t.Context()), replica.New(replica.Options{}).Image()))
-	must(t, w.Position(positionAt(z)))
+	require.NoError(t, storage.EncodeSnapshot(w.Znodes(t.Context()), replica.New(replica.Options{}).Image()))
+	require.NoError(t, w.Position(positionAt(z)))
 	return b.Bytes()
 }
 
@@ -44,9 +39,9 @@ func logStream(t *testing.T, end proto.Zxid, txns ...proto.Zxid) []byte {
 			Time:     proto.Millis(z * 1000),
 			Type:     proto.OpCreateSession,
 		}
-		must(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
+		require.NoError(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
 	}
-	must(t, w.Position(positionAt(end)))
+	require.NoError(t, w.Position(positionAt(end)))
 	return b.Bytes()
 }
 
@@ -55,9 +50,9 @@ func appendLog(b *Backup, stream []byte) error {
 }
 
 func addBackup(t *testing.T, d *Dir, first proto.Zxid, txns ...proto.Zxid) *Backup {
-	must(t, d.receive(newFrameReader(bytes.NewReader(snapshotStream(t, first))), noProgress))
+	require.NoError(t, d.receive(newFrameReader(bytes.NewReader(snapshotStream(t, first))), noProgress))
 	if len(txns) > 0 {
-		must(t, appendLog(d.newest(), logStream(t, slices.Max(txns), txns...)))
+		require.NoError(t, appendLog(d.newest(), logStream(t, slices.Max(txns), txns...)))
 	}
 	return d.newest()
 }
@@ -76,7 +71,7 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 	b := addBackup(t, d, 1, 2, 3)
 	for _, name := range []string{manifestName, znodesName, logName} {
 		good, err := os.ReadFile(b.file(name))
-		must(t, err)
+		require.NoError(t, err)
 		for i := range len(good) {
 			if name == manifestName && good[i] == '\n' {
 				continue
@@ -84,17 +79,17 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 			flipped := slices.Clone(good)
 			flipped[i] ^= 1
 			for _, bad := range [][]byte{flipped, good[:i]} {
-				must(t, os.Remove(b.file(name)))
-				must(t, os.WriteFile(b.file(name), bad, fileMode))
+				require.NoError(t, os.Remove(b.file(name)))
+				require.NoError(t, os.WriteFile(b.file(name), bad, fileMode))
 				if _, err := openAndCheck(t, d.Path); err == nil {
 					t.Fatalf("%s of %d bytes: damage at offset %d was not found", name, len(bad), i)
 				}
 			}
 		}
-		must(t, os.WriteFile(b.file(name), good, fileMode))
+		require.NoError(t, os.WriteFile(b.file(name), good, fileMode))
 	}
 	_, err := openAndCheck(t, d.Path)
-	must(t, err)
+	require.NoError(t, err)
 }
 
 func TestInterruptedSnapshotLeavesNothing(t *testing.T) {
@@ -128,7 +123,7 @@ func TestLogKeepsOnlyConfirmedTransactions(t *testing.T) {
 			t.Fatalf("%s: %+v, %v", name, got, err)
 		}
 	}
-	must(t, appendLog(b, logStream(t, 3, 3)))
+	require.NoError(t, appendLog(b, logStream(t, 3, 3)))
 	if got, err := openAndCheck(t, d.Path); err != nil || got.Last.Zxid != 3 {
 		t.Fatalf("%+v, %v", got, err)
 	}
@@ -153,7 +148,7 @@ func TestTargets(t *testing.T) {
 		s, err := d.Load(t.Context(), tt.target, noProgress)
 		if err == nil {
 			got = s.Zxid()
-			must(t, s.Close())
+			require.NoError(t, s.Close())
 		}
 		if got != tt.want {
 			t.Errorf("case %d: zxid %v, %v; want %v", i, got, err, tt.want)

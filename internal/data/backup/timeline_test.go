@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -25,9 +27,9 @@ func backupsWithTimes(t *testing.T, times []proto.Millis) *Dir {
 		}
 		var stream bytes.Buffer
 		w := NewWriter(&stream)
-		must(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
-		must(t, w.Position(positionAt(z)))
-		must(t, appendLog(d.newest(), stream.Bytes()))
+		require.NoError(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
+		require.NoError(t, w.Position(positionAt(z)))
+		require.NoError(t, appendLog(d.newest(), stream.Bytes()))
 	}
 	return d
 }
@@ -53,11 +55,11 @@ func TestTimeAfterClockStep(t *testing.T) {
 	} {
 		target := Target{Time: new(time.Unix(505, 0))}
 		s, err := backupsWithTimes(t, c.times).Load(t.Context(), target, noProgress)
-		must(t, err)
+		require.NoError(t, err)
 		if s.Zxid() != c.want || (s.ClockWarning != "") != c.warns {
 			t.Errorf("%s: got %v and %q, want %v and a warning: %t",
 				c.name, s.Zxid(), s.ClockWarning, c.want, c.warns)
 		}
-		must(t, s.Close())
+		require.NoError(t, s.Close())
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -43,42 +44,36 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 		}
 		return f, seen.Version
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(os.MkdirAll(VersionDir(cfg.DataDir), 0o750))
+	require.NoError(t, os.MkdirAll(VersionDir(cfg.DataDir), 0o750))
 	unwritable := filepath.Join(t.TempDir(), "gone", "zoo.cfg")
 	f, seen := start(unwritable)
 	if seen != 0 {
 		t.Errorf("a new server has seen %v", seen)
 	}
-	must(f.SaveSeen([]byte(three + "version=100000000")))
-	must(f.Activate(parse(three + "version=100000000")))
+	require.NoError(t, f.SaveSeen([]byte(three+"version=100000000")))
+	require.NoError(t, f.Activate(parse(three+"version=100000000")))
 	f, seen = start(unwritable)
 	if seen != 0 {
 		t.Errorf("%v is kept, though zoo.cfg has the same quorums", seen)
 	}
-	must(f.SaveSeen([]byte(two + "version=100000005")))
+	require.NoError(t, f.SaveSeen([]byte(two+"version=100000005")))
 	f, seen = start(unwritable)
 	if seen != 0x100000005 {
 		t.Errorf("the next start has read %v", seen)
 	}
-	must(f.Activate(parse(three + "version=100000000"))) // as after a notification
+	require.NoError(t, f.Activate(parse(three+"version=100000000"))) // as after a notification
 	f, seen = start(unwritable)
 	if seen != 0x100000005 {
 		t.Errorf("%v has replaced a newer proposal", seen)
 	}
-	must(f.Activate(parse(three + "version=100000009")))
+	require.NoError(t, f.Activate(parse(three+"version=100000009")))
 	_, seen = start(unwritable)
 	if seen != 0x100000009 {
 		t.Errorf("the second start after that has read %v", seen)
 	}
 	writable := filepath.Join(t.TempDir(), "zoo.cfg")
 	f, _ = start(writable)
-	must(f.SaveSeen([]byte(two + "version=10000000c")))
+	require.NoError(t, f.SaveSeen([]byte(two+"version=10000000c")))
 	_, seen = start(writable)
 	if seen != 0 { // package conf reads it from there
 		t.Errorf("%v is stored in both directories", seen)
@@ -88,31 +83,25 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 // With a read-only directory, a proposal must not make the server forget the quorums in force. It
 // could then lead without any server that has the acknowledged writes.
 func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	config := func(voters int, version proto.Zxid) *quorum.Config {
 		var text []byte
 		for id := 1; id <= voters; id++ {
 			text = fmt.Appendf(text, "server.%d=h%[1]d:1:2\n", id)
 		}
 		c, err := quorum.ParseConfig(string(text))
-		must(err)
+		require.NoError(t, err)
 		c.Version = version
 		return c
 	}
 	cfg := conf.Default()
 	cfg.DataDir, cfg.File = t.TempDir(), filepath.Join(t.TempDir(), "gone", "zoo.cfg")
 	cfg.Quorum.Config, cfg.Quorum.Reconfig = *config(3, 0), true
-	must(os.MkdirAll(VersionDir(cfg.DataDir), 0o750))
+	require.NoError(t, os.MkdirAll(VersionDir(cfg.DataDir), 0o750))
 	f := NewConfigFiles(cfg, zaptest.NewLogger(t))
 	expect := func(when string, want ...proto.Zxid) {
 		t.Helper()
 		committed, lastSeen, err := f.Load(&cfg.Quorum)
-		must(err)
+		require.NoError(t, err)
 		got := []proto.Zxid{committed.Version}
 		if lastSeen != nil {
 			got = append(got, lastSeen.Version)
@@ -128,35 +117,35 @@ func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
 		}
 	}
 
-	must(f.Activate(config(3, 1)))
+	require.NoError(t, f.Activate(config(3, 1)))
 	expect("with the quorums of zoo.cfg", 0)
-	must(f.SaveSeen([]byte(config(5, 2).String())))
+	require.NoError(t, f.SaveSeen([]byte(config(5, 2).String())))
 	expect("with the first proposal", 1, 2)
-	must(f.Activate(config(5, 2)))
+	require.NoError(t, f.Activate(config(5, 2)))
 	expect("after a commit", 0, 2)
 	expectCommitted(config(5, 2), true)
-	must(f.SaveSeen([]byte(config(3, 4).String())))
+	require.NoError(t, f.SaveSeen([]byte(config(3, 4).String())))
 	expect("with a proposal", 2, 4)
 	expectCommitted(config(3, 4), false)
-	must(f.Activate(config(4, 3)))
+	require.NoError(t, f.Activate(config(4, 3)))
 	expect("after a notification", 3, 4)
-	must(f.SaveSeen([]byte(config(4, 3).String())))
+	require.NoError(t, f.SaveSeen([]byte(config(4, 3).String())))
 	expect("after the proposal was abandoned", 0, 3)
-	must(f.Activate(config(5, 2)))
-	must(f.SaveSeen([]byte(config(5, 6).String())))
+	require.NoError(t, f.Activate(config(5, 2)))
+	require.NoError(t, f.SaveSeen([]byte(config(5, 6).String())))
 	expect("after a notification from a server that is behind", 3, 6)
 	cfg.Quorum.Config.Version = 5
 	expect("with a newer zoo.cfg", 5, 6)
 	cfg.Quorum.Config.Version = 0
-	must(os.Remove(f.spareNewest))
+	require.NoError(t, os.Remove(f.spareNewest))
 	expect("after the operator has removed the file", 0)
 
 	// A catch-up brings an old reconfiguration before any configuration is committed.
-	must(os.Remove(f.spareCommitted))
+	require.NoError(t, os.Remove(f.spareCommitted))
 	f = NewConfigFiles(cfg, zaptest.NewLogger(t))
-	must(f.SaveSeen([]byte(config(1, 2).String())))
-	must(f.Activate(config(3, 7)))
-	must(f.SaveSeen([]byte(config(3, 8).String())))
+	require.NoError(t, f.SaveSeen([]byte(config(1, 2).String())))
+	require.NoError(t, f.Activate(config(3, 7)))
+	require.NoError(t, f.SaveSeen([]byte(config(3, 8).String())))
 	expect("with a proposal that has the quorums of zoo.cfg", 7, 8)
 }
 

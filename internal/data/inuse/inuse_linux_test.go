@@ -6,24 +6,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/stretchr/testify/require"
+)
 
 func TestOpenLog(t *testing.T) {
 	for _, name := range []string{"version-2/log.1", "member/wal/0-0.wal"} {
 		for flag, want := range map[int]bool{os.O_RDONLY: false, os.O_WRONLY: true} {
 			dir, link := t.TempDir(), filepath.Join(t.TempDir(), "zk[1]")
 			path := filepath.Join(dir, name)
-			must(t, os.Symlink(dir, link))
-			must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+			require.NoError(t, os.Symlink(dir, link))
+			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 			log, err := os.OpenFile(path, flag|os.O_CREATE, 0o600)
-			must(t, err)
+			require.NoError(t, err)
 			if err := Check(dir+"/missing", link); (err != nil) != want {
 				t.Errorf("%s with flag %d: got %v, want an error: %t", name, flag, err, want)
 			}
@@ -35,8 +30,8 @@ func TestOpenLog(t *testing.T) {
 			if has := found != ""; has != want {
 				t.Errorf("/proc shows a writer: %t, want %t", has, want)
 			}
-			must(t, log.Close())
-			must(t, Check(link))
+			require.NoError(t, log.Close())
+			require.NoError(t, Check(link))
 		}
 	}
 }
@@ -45,23 +40,23 @@ func TestOpenLog(t *testing.T) {
 func TestZooKeeperWithoutLog(t *testing.T) {
 	dir := t.TempDir()
 	shell, err := os.ReadFile("/bin/sh")
-	must(t, err)
-	must(t, os.WriteFile(dir+"/java", shell, 0o700))
-	must(t, os.WriteFile(dir+"/zoo.cfg", []byte("dataDir=data\ndataLogDir="+dir+"/logs"), 0o600))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(dir+"/java", shell, 0o700))
+	require.NoError(t, os.WriteFile(dir+"/zoo.cfg", []byte("dataDir=data\ndataLogDir="+dir+"/logs"), 0o600))
 	java := exec.Command(dir+"/java", "-c", "echo; read line",
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg")
 	java.Args[0], java.Dir = "sh", dir
 	input, err := java.StdinPipe()
-	must(t, err)
+	require.NoError(t, err)
 	output, err := java.StdoutPipe()
-	must(t, err)
-	must(t, java.Start())
+	require.NoError(t, err)
+	require.NoError(t, java.Start())
 	defer func() { _, _ = input.Close(), java.Wait() }()
 	_, err = output.Read(make([]byte, 1))
-	must(t, err)
+	require.NoError(t, err)
 
 	for name, want := range map[string]bool{"data": true, "logs": true, "other": false} {
-		must(t, os.MkdirAll(filepath.Join(dir, name, versionDir), 0o700))
+		require.NoError(t, os.MkdirAll(filepath.Join(dir, name, versionDir), 0o700))
 		if err := Check(filepath.Join(dir, name)); (err != nil) != want {
 			t.Errorf("%s: got %v, want an error: %t", name, err, want)
 		}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -75,11 +77,11 @@ func TestAcceptedLossOpensNoAccess(t *testing.T) {
 		bothModes(t, name, func(s *server) {
 			s.run("a")
 			lose(s)
-			s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
+			require.NoError(s, os.WriteFile(s.path(acceptName), nil, 0o600))
 			if message := s.requireRefusal("authentication was in use"); strings.Contains(message, "touch") {
 				s.Error(message)
 			}
-			s.must(os.WriteFile(s.path(acceptName), []byte("access\n"), 0o600))
+			require.NoError(s, os.WriteFile(s.path(acceptName), []byte("access\n"), 0o600))
 			s.requireAuth(false)
 		})
 	}
@@ -91,17 +93,17 @@ func TestFoundedClusterIsRebuilt(t *testing.T) {
 		s := newServer(t, true)
 		s.alone, s.etcdFlags = true, true
 		h, err := s.open(s.fs)
-		s.must(err)
+		require.NoError(s, err)
 		rep := replica.New(h.Replica)
 		rep.Tree().SetOrigin(origin)
 		_, err = h.Store.WriteSnapshot(imageAt{rep.Image(), origin})
-		s.must(err)
+		require.NoError(s, err)
 		space, err := h.Keys.Create(origin, nil)
-		s.must(err)
+		require.NoError(s, err)
 		space.Store.Advance(origin)
-		s.must(h.Keys.Use(space))
-		s.must(space.Close())
-		s.must(h.Store.Close())
+		require.NoError(s, h.Keys.Use(space))
+		require.NoError(s, space.Close())
+		require.NoError(s, h.Store.Close())
 
 		s.run(append([]string{"epoch", "a", "snapshot"}, enableAuth...)...)
 		s.remove("etcd")

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/storage"
 )
 
@@ -30,7 +32,7 @@ func (s *server) moveAway(paths ...string) {
 	s.Helper()
 	for _, path := range paths {
 		if err := os.Rename(path, filepath.Join(s.TempDir(), "moved")); !os.IsNotExist(err) {
-			s.must(err)
+			require.NoError(s, err)
 		}
 	}
 }
@@ -57,7 +59,7 @@ func (s *server) followRebuild(message string) {
 
 func (s *server) followAccept(message string) {
 	s.Helper()
-	s.must(os.WriteFile(s.find(message, `run: touch '(\S+)'$`)[0], nil, 0o600))
+	require.NoError(s, os.WriteFile(s.find(message, `run: touch '(\S+)'$`)[0], nil, 0o600))
 }
 
 func (s *server) followTruncate(message string) {
@@ -70,8 +72,8 @@ func (s *server) followTruncate(message string) {
 		logs = logs[:len(logs)-1]
 	}
 	size, err := strconv.ParseInt(m[0], 10, 64)
-	s.must(err)
-	s.must(os.Truncate(m[1], size))
+	require.NoError(s, err)
+	require.NoError(s, os.Truncate(m[1], size))
 }
 
 // damage changes the first byte of a text in the last file that contains it.
@@ -80,10 +82,10 @@ func (s *server) damage(pattern, text string) {
 	paths := s.files(pattern)
 	for i := len(paths) - 1; i >= 0; i-- {
 		b, err := os.ReadFile(paths[i])
-		s.must(err)
+		require.NoError(s, err)
 		if at := bytes.Index(b, []byte(text)); at >= 0 {
 			b[at] ^= 0x20
-			s.must(os.WriteFile(paths[i], b, 0o600))
+			require.NoError(s, os.WriteFile(paths[i], b, 0o600))
 			return
 		}
 	}
@@ -105,7 +107,7 @@ func TestAdviceForKeys(t *testing.T) {
 		s.run("a", "snapshot", "b")
 		restore := s.backUp("etcd")
 		s.run("c")
-		s.must(os.Remove(s.files("log.*")[0]))
+		require.NoError(s, os.Remove(s.files("log.*")[0]))
 		s.remove("etcd", "snapshot.0")
 		s.followRebuild(s.requireRefusal(incomplete))
 		return s.requireRefusal("do not go back to the first transaction"), restore
@@ -180,7 +182,7 @@ func TestMemberCannotAcceptKeysWithoutTheirLog(t *testing.T) {
 	s := newServer(t, true)
 	s.run("a")
 	s.remove("log.*", "snapshot.*", markName)
-	s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
+	require.NoError(s, os.WriteFile(s.path(acceptName), nil, 0o600))
 	if message := s.requireRefusal(aheadText); strings.Contains(message, "touch") {
 		t.Error(message)
 	}
@@ -275,10 +277,10 @@ func TestOnlyMemberAcceptsKeysOfLaterEpoch(t *testing.T) {
 	s.remove("log.*", "snapshot.*", markName)
 	restore(s)
 	for _, name := range []string{"acceptedEpoch", "currentEpoch"} {
-		s.must(os.WriteFile(s.path(name), []byte("1"), 0o600))
+		require.NoError(s, os.WriteFile(s.path(name), []byte("1"), 0o600))
 	}
 	s.followAccept(s.requireRefusal(aheadText))
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	if last := s.r.Replica.Applied().Epoch(); s.r.Disk.AcceptedEpoch < last {
 		t.Errorf("it has accepted epoch %d, and ends in %d", s.r.Disk.AcceptedEpoch, last)
 	}
@@ -305,9 +307,9 @@ func TestAdviceForLostLogs(t *testing.T) {
 		s := newServer(t, true)
 		s.alone = alone
 		s.run("a", "snapshot")
-		s.must(s.recover())
-		s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
-		s.must(s.h.MarkLogged())
+		require.NoError(s, s.recover())
+		require.NoError(s, errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
+		require.NoError(s, s.h.MarkLogged())
 		s.stop()
 		s.remove("log.*")
 		s.followRemoval(s.requireRefusal("there are none now"))
@@ -321,7 +323,7 @@ func TestAdviceForMissingLog(t *testing.T) {
 	s.run("a")
 	s.run("b")
 	s.run("c")
-	s.must(os.Remove(s.files("log.*")[1]))
+	require.NoError(s, os.Remove(s.files("log.*")[1]))
 	s.followTruncate(s.requireRefusal("does not follow"))
 	s.followRebuild(s.requireRefusal(aheadText))
 	s.requireKeys("a")
@@ -339,7 +341,7 @@ func TestAdviceForDamagedMember(t *testing.T) {
 	s, advice, restore := prepare()
 	restore(s)
 	s.requireRefusal("damaged: ")
-	s.must(os.Remove(s.find(advice,
+	require.NoError(s, os.Remove(s.find(advice,
 		`undamaged copies of its logs and snapshots, remove (\S+),`)[0]))
 	s.requireKeys("a b marker")
 
@@ -354,7 +356,7 @@ func TestAdviceForDamagedMember(t *testing.T) {
 	s.member = false
 	message := s.requireRefusal("the history is incomplete")
 	restore(s)
-	s.must(os.Remove(s.find(message, `remove (\S+) only after you have restored`)[0]))
+	require.NoError(s, os.Remove(s.find(message, `remove (\S+) only after you have restored`)[0]))
 	s.requireKeys("a b marker")
 }
 
@@ -367,7 +369,7 @@ func TestAdviceForEpochs(t *testing.T) {
 		s := newServer(t, true)
 		s.run("a")
 		for name, text := range files {
-			s.must(os.WriteFile(s.path(name), []byte(text), 0o600))
+			require.NoError(s, os.WriteFile(s.path(name), []byte(text), 0o600))
 		}
 		s.moveAway(s.find(s.requireRefusal("Epoch"), `move (\S+) away: this server then gets`)...)
 		s.requireKeys("")
@@ -413,31 +415,31 @@ func TestAdviceOfStorage(t *testing.T) {
 			s.remove("log.*")
 			s.damage("snapshot.*", "zookeeper")
 			message := s.requireRefusal("or remove it together with all logs that begin after it")
-			s.must(os.Remove(s.find(message, `(\S+) is invalid`)[0]))
+			require.NoError(s, os.Remove(s.find(message, `(\S+) is invalid`)[0]))
 			s.followRemoval(message)
 			s.followAccept(s.requireRefusal(aheadText))
 		},
 		"wrong name of a snapshot": func(s *server) {
-			s.must(os.Rename(s.path("snapshot.2"), s.path("snapshot.9")))
+			require.NoError(s, os.Rename(s.path("snapshot.2"), s.path("snapshot.9")))
 			m := s.find(s.requireRefusal("the name is wrong"),
 				`(\S+snapshot.9).* should be ([\w.]+)`)
-			s.must(os.Rename(m[0], s.path(m[1])))
+			require.NoError(s, os.Rename(m[0], s.path(m[1])))
 		},
 		"logs in dataDir": func(s *server) {
 			s.options = func(o *storage.Options) { o.LogDir = filepath.Dir(s.dataDir) }
-			s.must(os.Mkdir(filepath.Join(filepath.Dir(s.dataDir), "version-2"), 0o700))
+			require.NoError(s, os.Mkdir(filepath.Join(filepath.Dir(s.dataDir), "version-2"), 0o700))
 			s.requireRefusal("correct dataDir and dataLogDir")
 			s.options = nil
 		},
 		"wrong dataLogDir": func(s *server) {
 			s.run("znode")
 			logs, empty := s.TempDir(), s.TempDir()
-			s.must(os.Mkdir(filepath.Join(logs, "version-2"), 0o700))
+			require.NoError(s, os.Mkdir(filepath.Join(logs, "version-2"), 0o700))
 			for _, path := range s.files("log.*") {
-				s.must(os.Rename(path, filepath.Join(logs, "version-2", filepath.Base(path))))
+				require.NoError(s, os.Rename(path, filepath.Join(logs, "version-2", filepath.Base(path))))
 			}
 			s.options = func(o *storage.Options) { o.LogDir, o.AutoCreateDir = empty, false }
-			s.must(os.Mkdir(s.find(s.requireRefusal("create it"), `^(\S+) does not exist`)[0],
+			require.NoError(s, os.Mkdir(s.find(s.requireRefusal("create it"), `^(\S+) does not exist`)[0],
 				0o700))
 			s.requireRefusal("or correct dataLogDir")
 			s.options = func(o *storage.Options) { o.LogDir = logs }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -17,13 +19,13 @@ func (s *server) logWrongDigest() {
 	body = (&proto.TxnDigest{Version: proto.DigestVersion, TreeDigest: 1}).Append(body)
 	var b storage.Batch
 	b.Add(hdr.Zxid, append(hdr.Append(nil), body...))
-	s.must(errors.Join(s.h.Store.Log().Append(&b), rep.Replay(hdr, body)))
+	require.NoError(s, errors.Join(s.h.Store.Log().Append(&b), rep.Replay(hdr, body)))
 }
 
 func TestWrongDigestCostsTheVote(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, true)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	s.logWrongDigest()
 	s.stop()
 	s.requireRefusal("lead to another digest")
@@ -41,11 +43,11 @@ func TestWrongDigestThatIsNoDamage(t *testing.T) {
 			s.alone = name == "alone"
 			// Such a log has no trailers, like one of ZooKeeper.
 			s.options = func(o *storage.Options) { o.NoSync = name == "foreign log" }
-			s.must(s.recover())
+			require.NoError(s, s.recover())
 			s.logWrongDigest()
 			switch name {
 			case "seen while running":
-				s.must(s.h.RecordDigestMismatch())
+				require.NoError(s, s.h.RecordDigestMismatch())
 			case "older release":
 				s.remove(matchedName)
 			}
@@ -67,11 +69,11 @@ func TestStartWithoutDigestsVouchesForNone(t *testing.T) {
 	s.etcdOff = true
 	s.run("znode")
 	h, err := s.open(s.fs)
-	s.must(err)
+	require.NoError(s, err)
 	h.Replica.Znode.NoDigest = true
 	s.h = h
 	s.r, err = h.Recover(replica.Clock{})
-	s.must(err)
+	require.NoError(s, err)
 	s.logWrongDigest()
 	s.stop()
 	s.run()

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 )
@@ -102,7 +104,7 @@ func TestEachOperationOfAStartFailsOnce(t *testing.T) {
 		prepare func(*server)
 		keys    string
 	}{
-		"first": {func(s *server) { s.must(os.MkdirAll(s.path(), 0o755)) }, ""},
+		"first": {func(s *server) { require.NoError(s, os.MkdirAll(s.path(), 0o755)) }, ""},
 		"again": {func(s *server) { s.run("a", "snapshot", "b") }, "a b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -122,7 +124,7 @@ func TestEachOperationOfAnInstallFailsOnce(t *testing.T) {
 	s := newServer(t, true)
 	s.run("old", "epoch", "snapshot", "znode")
 	s.failEachOperation(func(arm func(bool)) string {
-		s.must(s.recover())
+		require.NoError(s, s.recover())
 		defer s.abandon()
 		arm(true)
 		defer arm(false)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
@@ -51,19 +52,12 @@ func (s *server) TempDir() string {
 	if err != nil {
 		return s.T.TempDir()
 	}
-	s.Cleanup(func() { s.must(os.RemoveAll(dir)) })
+	s.Cleanup(func() { require.NoError(s, os.RemoveAll(dir)) })
 	return dir
 }
 
 func (s *server) path(names ...string) string {
 	return filepath.Join(s.dataDir, "version-2", filepath.Join(names...))
-}
-
-func (s *server) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
 }
 
 func (s *server) open(fsys vfs.FS) (*History, error) {
@@ -84,7 +78,7 @@ func (s *server) open(fsys vfs.FS) (*History, error) {
 	}
 	if !s.etcdOff {
 		users, err := auth.New(auth.Options{})
-		s.must(err)
+		require.NoError(s, err)
 		h.Keys = BadgerKeys(s.dataDir, mvcc.Options{Authority: users.Authority}, zap.NewNop())
 		h.Keys.FS = fsys
 		h.SyncKeys = func() error { return h.Keys.Use(s.r.Keys) }
@@ -128,7 +122,7 @@ func (s *server) start() string {
 		checked = verdict(&Recovered{}, err)
 		if err == nil {
 			checked = verdict(h.Check())
-			s.must(h.Store.Close())
+			require.NoError(s, h.Store.Close())
 		}
 		if after := s.listing(); after != before {
 			s.Errorf("the check has changed\n%s\nto\n%s", before, after)
@@ -152,7 +146,7 @@ func (s *server) start() string {
 
 func (s *server) listing() (text string) {
 	s.Helper()
-	s.must(filepath.Walk(s.dataDir, func(path string, info fs.FileInfo, err error) error {
+	require.NoError(s, filepath.Walk(s.dataDir, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() && info.Name() != "zebu.lock" {
 			text += fmt.Sprintln(path, info.Size(), info.ModTime())
 		}
@@ -164,9 +158,9 @@ func (s *server) listing() (text string) {
 func (s *server) stop() {
 	s.Helper()
 	if s.r.Keys != nil {
-		s.must(s.r.Keys.Close())
+		require.NoError(s, s.r.Keys.Close())
 	}
-	s.must(s.h.Store.Close())
+	require.NoError(s, s.h.Store.Close())
 }
 
 // run starts the server, does the steps, and stops it. A step is "snapshot", "znode" for a
@@ -187,7 +181,7 @@ func (s *server) do(steps ...string) {
 	for _, step := range steps {
 		if step == "snapshot" {
 			_, err := s.h.Snapshot(rep.Image())
-			s.must(err)
+			require.NoError(s, err)
 			s.h.Store.Log().Roll()
 			continue
 		}
@@ -207,13 +201,13 @@ func (s *server) log(step string) {
 	hdr, body := transaction(s.T, z, step)
 	var b storage.Batch
 	b.Add(z, append(hdr.Append(nil), body...))
-	s.must(errors.Join(s.h.Store.Log().Append(&b), rep.Replay(hdr, body)))
+	require.NoError(s, errors.Join(s.h.Store.Log().Append(&b), rep.Replay(hdr, body)))
 }
 
 func (s *server) commit() {
 	s.Helper()
 	if rep := s.r.Replica; s.r.Keys != nil {
-		s.must(errors.Join(rep.ConfirmEtcd(rep.EtcdWaiting()), s.r.Keys.commitAll()))
+		require.NoError(s, errors.Join(rep.ConfirmEtcd(rep.EtcdWaiting()), s.r.Keys.commitAll()))
 	}
 }
 
@@ -318,7 +312,7 @@ func (s *server) requireRefusal(want string) string {
 func (s *server) files(pattern string) (paths []string) {
 	s.Helper()
 	names, err := fs.Glob(os.DirFS(s.path()), pattern)
-	s.must(err)
+	require.NoError(s, err)
 	for _, name := range storage.SortByZxid(names) {
 		paths = append(paths, s.path(name))
 	}
@@ -329,7 +323,7 @@ func (s *server) remove(patterns ...string) {
 	s.Helper()
 	for _, pattern := range patterns {
 		for _, path := range s.files(pattern) {
-			s.must(os.RemoveAll(path))
+			require.NoError(s, os.RemoveAll(path))
 		}
 	}
 }
@@ -342,14 +336,14 @@ func (s *server) backUp(patterns ...string) (restore func(to *server)) {
 	for _, pattern := range patterns {
 		for _, path := range s.files(pattern) {
 			name := filepath.Base(path)
-			s.must(copyAll(path, filepath.Join(dir, name)))
+			require.NoError(s, copyAll(path, filepath.Join(dir, name)))
 			names = append(names, name)
 		}
 	}
 	return func(to *server) {
 		to.Helper()
 		for _, name := range names {
-			to.must(errors.Join(os.RemoveAll(to.path(name)),
+			require.NoError(to, errors.Join(os.RemoveAll(to.path(name)),
 				copyAll(filepath.Join(dir, name), to.path(name))))
 		}
 	}
@@ -369,7 +363,7 @@ func (s *server) purge() {
 	for _, pattern := range []string{"log.*", "snapshot.*"} {
 		paths := s.files(pattern)
 		for _, path := range paths[:len(paths)-1] {
-			s.must(os.Remove(path))
+			require.NoError(s, os.Remove(path))
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -25,14 +27,14 @@ func leadersSnapshot(t *testing.T) ([]byte, proto.Zxid) {
 
 func (s *server) snapshotData() ([]byte, proto.Zxid) {
 	s.Helper()
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	defer s.stop()
 	s.do("a", "znode")
 	s.log("b")
 	view, rep := s.r.Keys.Storage.View(), s.r.Replica
 	defer view.Close()
 	var b bytes.Buffer
-	s.must(errors.Join(SendTree(&b, rep.Image()), SendKeys(&b, view, rep.EtcdTail())))
+	require.NoError(s, errors.Join(SendTree(&b, rep.Image()), SendKeys(&b, view, rep.EtcdTail())))
 	return b.Bytes(), rep.Applied()
 }
 
@@ -44,8 +46,8 @@ func (s *server) install(data []byte, z proto.Zxid) error {
 	if err != nil {
 		return err
 	}
-	defer func() { s.must(received.Close()) }()
-	s.must(errors.Join(l.Finish(z), rep.Replay(transaction(s.T, z+1, "c"))))
+	defer func() { require.NoError(s, received.Close()) }()
+	require.NoError(s, errors.Join(l.Finish(z), rep.Replay(transaction(s.T, z+1, "c"))))
 	_, err = s.h.Install(rep.Image(), received, rep.EtcdTail())
 	return err
 }
@@ -78,7 +80,7 @@ func TestKillDuringInstall(t *testing.T) {
 				if tt.release {
 					s.downgrade()
 				}
-				s.must(s.recover())
+				require.NoError(s, s.recover())
 				if s.r.Disk.Lost {
 					t.Fatalf("after %d changes: %s", changes, verdict(s.r, nil))
 				}
@@ -109,14 +111,14 @@ func (s *server) installUntil(changes int, data []byte, z proto.Zxid) (killed bo
 		}
 		return nil
 	})
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	started, s.fs = true, vfs.OS
 	err := s.install(data, z)
 	killed = changes < 0
 	if !killed {
-		s.must(err)
+		require.NoError(s, err)
 	}
-	s.must(s.r.Keys.Close())
+	require.NoError(s, s.r.Keys.Close())
 	_ = s.h.Store.Close() // its file system may have failed
 	return killed
 }
@@ -125,13 +127,13 @@ func (s *server) installUntil(changes int, data []byte, z proto.Zxid) (killed bo
 func TestReceiveReportsProgress(t *testing.T) {
 	data, z := leadersSnapshot(t)
 	s := newServer(t, true)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	defer s.stop()
 	calls := 0
 	r, l := bufio.NewReaderSize(bytes.NewReader(data), 64<<10), replica.New(s.h.Replica).Loader()
 	received, err := s.h.Receive(r, l, z, true, func() { calls++ })
-	s.must(err)
-	defer func() { s.must(received.Close()) }()
+	require.NoError(s, err)
+	defer func() { require.NoError(s, received.Close()) }()
 	before := calls
 	_, err = received.Store.HashKV(0)
 	if err != nil || before == 0 || calls != before {
@@ -143,7 +145,7 @@ func TestIncompleteSnapshotLeavesNothing(t *testing.T) {
 	data, z := leadersSnapshot(t)
 	s := newServer(t, true)
 	s.run("old")
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	keys := bytes.Index(data, []byte(signature)) + len(signature)
 	for _, n := range []int{keys - 1, keys, (keys + len(data)) / 2, len(data) - 20, len(data) - 1} {
 		if err := s.install(data[:n], z); err == nil {
@@ -164,18 +166,18 @@ func TestEmptyUnusableKeys(t *testing.T) {
 	s.run("old", "snapshot")
 	s.remove("etcd/0/MANIFEST")
 	for range 2 {
-		s.must(s.recover())
+		require.NoError(s, s.recover())
 		if s.r.BadKeys == nil || s.r.Disk.Lost {
 			t.Fatalf("got %v, lost: %t; want bad keys and a vote", s.r.BadKeys, s.r.Disk.Lost)
 		}
-		s.must(s.h.EmptyUnusableKeys())
+		require.NoError(s, s.h.EmptyUnusableKeys())
 		if left, err := os.ReadDir(s.path("etcd/0")); err != nil || len(left) > 0 {
 			t.Fatalf("got %v and %v, want an empty directory", left, err)
 		}
 		s.stop()
 	}
-	s.must(s.recover())
-	s.must(s.install(data, z))
+	require.NoError(s, s.recover())
+	require.NoError(s, s.install(data, z))
 	s.stop()
 	s.requireKeys("a b c")
 }
@@ -186,8 +188,8 @@ func TestInstallKeepsKeysFromBeforeAnAcceptedLoss(t *testing.T) {
 	member.run("good")
 	requireKept := func(s *server, want int) {
 		t.Helper()
-		s.must(s.recover())
-		s.must(s.install(leader.snapshotData()))
+		require.NoError(s, s.recover())
+		require.NoError(s, s.install(leader.snapshotData()))
 		s.stop()
 		s.requireOnly("a b c")
 		if kept, err := s.h.Keys.ReplacedDirs(); len(kept) != want || err != nil {
@@ -196,7 +198,7 @@ func TestInstallKeepsKeysFromBeforeAnAcceptedLoss(t *testing.T) {
 	}
 	requireKept(member, 0)
 	for losses := 1; losses <= 2; losses++ {
-		leader.must(os.WriteFile(leader.path("etcd/0/ID"), []byte("foreign\n"), 0o600))
+		require.NoError(leader, os.WriteFile(leader.path("etcd/0/ID"), []byte("foreign\n"), 0o600))
 		leader.followAccept(leader.requireRefusal("another history"))
 		requireKept(member, losses)
 		requireKept(member, losses) // it has the record now

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/storage"
 )
 
@@ -12,12 +14,12 @@ import (
 func memberWithLogs(t *testing.T, steps ...string) *server {
 	s := newServer(t, true)
 	s.run("a", "snapshot")
-	s.must(s.recover())
-	s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
+	require.NoError(s, s.recover())
+	require.NoError(s, errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
 	for _, step := range steps {
 		s.log(step)
 	}
-	s.must(s.h.MarkLogged())
+	require.NoError(s, s.h.MarkLogged())
 	s.stop()
 	return s
 }
@@ -32,13 +34,13 @@ func TestMemberNoticesLostLogsWithoutTheirMarks(t *testing.T) {
 
 func TestCopyIsWrittenAgainAfterATruncation(t *testing.T) {
 	s := memberWithLogs(t, "znode")
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	defer s.stop()
-	s.must(s.h.TruncateLog(s.r.Replica.Applied() - 1))
-	s.must(s.h.MarkLogged())
+	require.NoError(s, s.h.TruncateLog(s.r.Replica.Applied()-1))
+	require.NoError(s, s.h.MarkLogged())
 	mark, markErr := os.ReadFile(s.path(markName))
 	copied, copyErr := os.ReadFile(s.path(loggedCopyName))
-	s.must(errors.Join(markErr, copyErr))
+	require.NoError(s, errors.Join(markErr, copyErr))
 	if string(copied) != string(mark) {
 		t.Errorf("the copy has %q, want %q", copied, mark)
 	}
@@ -53,15 +55,15 @@ func TestCopyOfLoggedIsOutOfDateAfterAnOlderRelease(t *testing.T) {
 	t.Run("in a later epoch", func(t *testing.T) {
 		s := memberWithLogs(t, "znode")
 		s.remove("log*")
-		s.must(os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
-		s.must(os.WriteFile(s.path("currentEpoch"), []byte("1"), 0o600))
+		require.NoError(s, os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
+		require.NoError(s, os.WriteFile(s.path("currentEpoch"), []byte("1"), 0o600))
 		s.requireKeys("a")
 	})
 	t.Run("with forceSync=no", func(t *testing.T) {
 		s := memberWithLogs(t)
 		s.options = func(o *storage.Options) { o.NoSync = true }
-		s.must(s.recover())
-		s.must(s.h.MarkLogged())
+		require.NoError(s, s.recover())
+		require.NoError(s, s.h.MarkLogged())
 		s.stop()
 		s.remove("log*")
 		s.requireKeys("a")

@@ -7,20 +7,22 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/storage"
 )
 
 // memberWithDamagedMark has whole logs, but cannot know that.
 func memberWithDamagedMark(t *testing.T) *server {
 	s := memberWithLogs(t, "znode")
-	s.must(os.WriteFile(s.path("historyEnd"), make([]byte, 16), 0o600))
+	require.NoError(s, os.WriteFile(s.path("historyEnd"), make([]byte, 16), 0o600))
 	return s
 }
 
 func TestMemberNoticesThatItsLastLogAndItsMarkAreDamaged(t *testing.T) {
 	s := memberWithDamagedMark(t)
 	logs := s.files("log.*")
-	s.must(os.Truncate(logs[len(logs)-1], 0))
+	require.NoError(s, os.Truncate(logs[len(logs)-1], 0))
 	s.requireRefusal("historyEnd is damaged")
 }
 
@@ -33,8 +35,8 @@ func TestMemberNoticesThatItsLastLogAndItsMarkAreMissing(t *testing.T) {
 
 func TestMemberNoticesAMissingMarkAfterATruncation(t *testing.T) {
 	s := memberWithLogs(t, "znode", "znode")
-	s.must(s.recover())
-	s.must(s.h.TruncateLog(s.r.Replica.Applied() - 1))
+	require.NoError(s, s.recover())
+	require.NoError(s, s.h.TruncateLog(s.r.Replica.Applied()-1))
 	s.stop()
 	s.remove("historyEnd")
 	s.requireRefusal("historyEnd is damaged or missing")
@@ -59,9 +61,9 @@ func (s *server) moveLogs() string {
 	s.Helper()
 	logDir := s.TempDir()
 	dir := filepath.Join(logDir, "version-2")
-	s.must(os.Mkdir(dir, 0o700))
+	require.NoError(s, os.Mkdir(dir, 0o700))
 	for _, log := range s.files("log.*") {
-		s.must(os.Rename(log, filepath.Join(dir, filepath.Base(log))))
+		require.NoError(s, os.Rename(log, filepath.Join(dir, filepath.Base(log))))
 	}
 	s.options = func(o *storage.Options) { o.LogDir = logDir }
 	return dir
@@ -71,7 +73,7 @@ func TestMarkFollowsTheLogsToANewDataLogDir(t *testing.T) {
 	s := memberWithLogs(t, "znode")
 	dir := s.moveLogs()
 	s.requireKeys("a")
-	s.must(os.Remove(filepath.Join(dir, "historyEnd")))
+	require.NoError(s, os.Remove(filepath.Join(dir, "historyEnd")))
 	s.requireRefusal("historyEnd is damaged or missing")
 }
 
@@ -100,13 +102,13 @@ func TestOperatorBringsAMissingMarkBack(t *testing.T) {
 func TestOldMarkInDataLogDirDoesNotHideANewerOne(t *testing.T) {
 	s := memberWithLogs(t, "znode")
 	old, err := os.ReadFile(s.path("historyEnd"))
-	s.must(err)
-	s.must(s.recover())
+	require.NoError(s, err)
+	require.NoError(s, s.recover())
 	s.log("znode")
 	s.stop()
 	logs := s.files("log.*")
 	s.moveAway(logs[len(logs)-1])
-	s.must(os.WriteFile(filepath.Join(s.moveLogs(), "historyEnd"), old, 0o600))
+	require.NoError(s, os.WriteFile(filepath.Join(s.moveLogs(), "historyEnd"), old, 0o600))
 	s.requireRefusal("it was durable up to")
 }
 
@@ -115,7 +117,7 @@ func TestDamagedMarkDoesNotHideAValidOne(t *testing.T) {
 	s.alone = true
 	logs := s.files("log.*")
 	s.moveAway(logs[len(logs)-1])
-	s.must(os.WriteFile(filepath.Join(s.moveLogs(), "historyEnd"), []byte("junk"), 0o600))
+	require.NoError(s, os.WriteFile(filepath.Join(s.moveLogs(), "historyEnd"), []byte("junk"), 0o600))
 	s.followRemoval(s.requireRefusal("it was durable up to"))
 	s.requireKeys("a")
 }
@@ -129,12 +131,12 @@ func forEachKindOfServer(t *testing.T, test func(s *server)) {
 			s.alone = kind == "only member"
 			s.etcdOff = true // keys that are ahead of the logs would show the loss too
 			s.run("znode")
-			s.must(s.recover())
+			require.NoError(s, s.recover())
 			if s.member {
-				s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
+				require.NoError(s, errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
 			}
 			s.log("znode")
-			s.must(s.h.MarkLogged())
+			require.NoError(s, s.h.MarkLogged())
 			s.stop()
 			test(s)
 		})
@@ -225,23 +227,23 @@ func TestMemberNoticesThatItsOldDataLogDirIsBack(t *testing.T) {
 	s.etcdOff = true
 	volume, mountPoint := s.TempDir(), s.TempDir()
 	useLogDir := func(dir string) { s.options = func(o *storage.Options) { o.LogDir = dir } }
-	s.must(os.Mkdir(filepath.Join(mountPoint, "version-2"), 0o700))
+	require.NoError(s, os.Mkdir(filepath.Join(mountPoint, "version-2"), 0o700))
 	write := func() {
-		s.must(errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
+		require.NoError(s, errors.Join(s.h.Store.SetAcceptedEpoch(0), s.h.Store.SetCurrentEpoch(0)))
 		s.log("znode")
-		s.must(s.h.MarkLogged())
+		require.NoError(s, s.h.MarkLogged())
 	}
 	useLogDir(volume)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	write()
 	leadersState := s.r.Replica
 	s.stop()
 
 	useLogDir(mountPoint)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	s.r.Replica = leadersState
 	_, err := s.h.Install(leadersState.Image(), nil, nil)
-	s.must(err)
+	require.NoError(s, err)
 	write()
 	s.do("snapshot", "znode")
 	s.stop()
@@ -267,7 +269,7 @@ func TestOlderDataLogDirIsNoticed(t *testing.T) {
 		logs := s.moveLogs()
 		s.run()
 		older := s.TempDir()
-		s.must(os.CopyFS(filepath.Join(older, "version-2"), os.DirFS(logs)))
+		require.NoError(s, os.CopyFS(filepath.Join(older, "version-2"), os.DirFS(logs)))
 		s.run("znode")
 		s.options = func(o *storage.Options) { o.LogDir = older }
 		message := s.requireRefusal("are older than the files")
@@ -280,7 +282,7 @@ func TestOlderDataLogDirIsNoticed(t *testing.T) {
 
 func TestDamagedMarkIsOutOfDateAfterAnOlderRelease(t *testing.T) {
 	s := memberWithDamagedMark(t)
-	s.must(os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
-	s.must(os.WriteFile(s.path("currentEpoch"), []byte("1"), 0o600))
+	require.NoError(s, os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
+	require.NoError(s, os.WriteFile(s.path("currentEpoch"), []byte("1"), 0o600))
 	s.requireKeys("a")
 }

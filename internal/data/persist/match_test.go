@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/storage"
 )
 
@@ -144,12 +146,12 @@ func TestKeysThatDoNotFit(t *testing.T) {
 		"a value file is damaged": func(s *server) {
 			s.run("large")
 			path := s.files("etcd/0/*.value")[0]
-			s.must(os.WriteFile(path, make([]byte, 600<<10), 0o600))
+			require.NoError(s, os.WriteFile(path, make([]byte, 600<<10), 0o600))
 			s.requireRefusal("has a wrong checksum")
 		},
 		"CURRENT is damaged": func(s *server) {
 			s.run("a")
-			s.must(os.WriteFile(s.path("etcd", currentName), []byte(".. 0"), 0o600))
+			require.NoError(s, os.WriteFile(s.path("etcd", currentName), []byte(".. 0"), 0o600))
 			s.requireRefusal(errMalformed.Error())
 		},
 	} {
@@ -183,7 +185,7 @@ func TestMemberWithKeysAheadOfItsLog(t *testing.T) {
 
 func TestTruncationKeepsLogAndKeysTogether(t *testing.T) {
 	s := newServer(t, true)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	s.do("a", "b")
 	s.log("uncommitted")
 	keys := s.r.Replica.EtcdApplied()

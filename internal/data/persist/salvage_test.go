@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
@@ -22,7 +23,7 @@ func valueOf(key string) []byte { return bytes.Repeat([]byte("<"+key+">"), 200) 
 // logOnly runs the server, which logs transactions that its keys do not get.
 func (s *server) logOnly(steps ...string) {
 	s.Helper()
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	defer s.stop()
 	for _, step := range steps {
 		s.log(step)
@@ -38,7 +39,7 @@ func (s *server) damageValue(key string) {
 // requireIntact checks that all revisions that are left can be read, and have their own values.
 func (s *server) requireIntact(compacted int64) {
 	s.Helper()
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	defer s.stop()
 	store := s.r.Keys.Store
 	if got := store.Compacted(); got != compacted {
@@ -46,7 +47,7 @@ func (s *server) requireIntact(compacted int64) {
 	}
 	for rev := max(1, compacted); rev <= store.Revision(); rev++ {
 		all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: rev})
-		s.must(err)
+		require.NoError(s, err)
 		for _, kv := range all.Kvs {
 			if value := string(kv.Value); value != "-" && value != string(valueOf(string(kv.Key))) {
 				s.Errorf("revision %d of %s has the value %q", rev, kv.Key, value)
@@ -107,7 +108,7 @@ func TestSalvage(t *testing.T) {
 				s.logOnly(tt.logged...)
 				s.damageValue("a")
 				damaged, err := os.ReadFile(s.files("etcd/*/*.segment")[0])
-				s.must(err)
+				require.NoError(s, err)
 				s.followAccept(s.requireRefusal(tt.says))
 				s.requireKeys(tt.keys)
 				s.requireIntact(tt.compacted)
@@ -155,7 +156,7 @@ func TestSalvageOfLargeValue(t *testing.T) {
 				s.remove("etcd/*/*.outline") // as older versions leave it
 				s.run()
 			}
-			s.must(spoil(s.files("etcd/*/*.value")[0]))
+			require.NoError(s, spoil(s.files("etcd/*/*.value")[0]))
 			s.followAccept(s.requireRefusal(`the keys ["large"]`))
 			s.requireKeys("b")
 		})
@@ -183,8 +184,8 @@ func TestSalvageOfOtherFiles(t *testing.T) {
 		t.Run(c[0]+" "+c[1], func(t *testing.T) {
 			t.Parallel()
 			s := newServer(t, false)
-			s.must(copyAll(prepared.dataDir, s.dataDir))
-			s.must(spoilers[c[1]](s.files("etcd/" + c[0])[0]))
+			require.NoError(s, copyAll(prepared.dataDir, s.dataDir))
+			require.NoError(s, spoilers[c[1]](s.files("etcd/" + c[0])[0]))
 			s.followAccept(s.requireRefusal("without any loss"))
 			s.requireAuth(true)
 			s.requireOnly("a b large")
@@ -202,9 +203,9 @@ func TestSalvageDoesNotGuess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newServer(t, false)
-			s.must(copyAll(prepared.dataDir, s.dataDir))
+			require.NoError(s, copyAll(prepared.dataDir, s.dataDir))
 			s.remove(lost...)
-			s.must(os.WriteFile(s.path(acceptName), []byte(accessWord), 0o600))
+			require.NoError(s, os.WriteFile(s.path(acceptName), []byte(accessWord), 0o600))
 			s.requireRefusal("that gives up all keys")
 		})
 	}
@@ -222,7 +223,7 @@ func TestSalvageOpensNoAccess(t *testing.T) {
 	s.run("fill a")
 	s.logOnly(append([]string{"compare a"}, enableAuth...)...)
 	s.damageValue("a")
-	s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
+	require.NoError(s, os.WriteFile(s.path(acceptName), nil, 0o600))
 	s.requireRefusal("authentication was in use")
 }
 
@@ -231,7 +232,7 @@ func TestMemberWithPeersDoesNotSalvage(t *testing.T) {
 	s := newServer(t, true)
 	s.run("fill a")
 	s.damageValue("a")
-	s.must(os.WriteFile(s.path(acceptName), nil, 0o600))
+	require.NoError(s, os.WriteFile(s.path(acceptName), nil, 0o600))
 	if message := s.requireRefusal(mvcc.ErrDamaged.Error()); strings.Contains(message, "touch") {
 		t.Error(message)
 	}
@@ -246,7 +247,7 @@ func TestKillDuringSalvage(t *testing.T) {
 	prepared.followAccept(prepared.requireRefusal(`the keys ["a"]`))
 	for changes, finished := 0, false; !finished; changes++ {
 		s := newServer(t, false)
-		s.must(copyAll(prepared.dataDir, s.dataDir))
+		require.NoError(s, copyAll(prepared.dataDir, s.dataDir))
 		left := changes
 		s.fs = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
 			if op == vfs.OpRename || op == vfs.OpRemove {

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/replica"
@@ -39,12 +41,12 @@ func TestUnreadableFile(t *testing.T) {
 		t.Run(pattern, func(t *testing.T) {
 			t.Parallel()
 			s := newServer(t, true)
-			s.must(s.recover())
+			require.NoError(s, s.recover())
 			s.do("a", "snapshot", "b")
-			s.must(errors.Join(s.h.MarkLogged(), s.h.Store.SetVoters("1 2 3")))
+			require.NoError(s, errors.Join(s.h.MarkLogged(), s.h.Store.SetVoters("1 2 3")))
 			s.stop()
 			s.failReads(pattern, syscall.EIO)
-			s.must(s.recover())
+			require.NoError(s, s.recover())
 			defer s.stop()
 			if s.r.Disk.Lost != lost {
 				t.Errorf("lost: %t, want %t: %s", s.r.Disk.Lost, lost, verdict(s.r, nil))
@@ -55,12 +57,12 @@ func TestUnreadableFile(t *testing.T) {
 
 func TestUnreadableMarkOfIncompleteHistory(t *testing.T) {
 	s := newServer(t, true)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	s.do("a")
-	s.must(s.h.Store.SetIncomplete("a reason"))
+	require.NoError(s, s.h.Store.SetIncomplete("a reason"))
 	s.stop()
 	s.failReads("incomplete", syscall.EIO)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	defer s.stop()
 	if !s.r.Disk.Lost {
 		t.Error("the member votes")
@@ -89,7 +91,7 @@ func TestUnreadableTable(t *testing.T) {
 	s := newServer(t, true)
 	s.run("a")
 	h, err := s.open(vfs.OS)
-	s.must(err)
+	require.NoError(s, err)
 	defer h.Store.Close()
 	h.Keys.Engine = unreadableEngine{h.Keys.Engine}
 	if r, err := h.Recover(replica.Clock{}); err != nil || r.BadKeys == nil {
@@ -100,7 +102,7 @@ func TestUnreadableTable(t *testing.T) {
 func TestBrokenLinkIsNoDamage(t *testing.T) {
 	data, z := leadersSnapshot(t)
 	s := newServer(t, true)
-	s.must(s.recover())
+	require.NoError(s, s.recover())
 	defer s.stop()
 	keys := bytes.Index(data, []byte(signature)) + len(signature)
 	receive := func(data []byte) error {

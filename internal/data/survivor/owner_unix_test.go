@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/incident"
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
@@ -27,14 +29,14 @@ func TestRootKeepsTheOwner(t *testing.T) {
 	for _, dynamic := range []bool{false, true} {
 		m := newMember(t, dynamic)
 		walk := func(visit func(path string) error) {
-			must(t, filepath.WalkDir(m.dir, func(path string, _ fs.DirEntry, err error) error {
-				must(t, err)
+			require.NoError(t, filepath.WalkDir(m.dir, func(path string, _ fs.DirEntry, err error) error {
+				require.NoError(t, err)
 				return visit(path)
 			}))
 		}
 		walk(func(path string) error { return os.Lchown(path, user, user) })
 		_, err := Recover(t.Context(), m.config(), Options{})
-		must(t, err)
+		require.NoError(t, err)
 		walk(func(path string) error {
 			info, err := os.Lstat(path)
 			if err == nil && info.Sys().(*syscall.Stat_t).Uid != user {
@@ -59,20 +61,20 @@ func TestRootFollowsNoLink(t *testing.T) {
 	} {
 		m := newMember(t, false)
 		cfg := m.config()
-		must(t, vfs.ChownAll(m.dir, user, user))
+		require.NoError(t, vfs.ChownAll(m.dir, user, user))
 		private := filepath.Join(t.TempDir(), "private")
-		must(t, os.WriteFile(private, []byte("for root"), 0o600))
+		require.NoError(t, os.WriteFile(private, []byte("for root"), 0o600))
 		events := filepath.Join(cfg.DataDir, incident.FileName)
 		for _, path := range []string{
 			cfg.File + ".tmp", cfg.File + ".bak.tmp", secondcopy.Path(cfg.File), events + ".tmp",
 		} {
-			must(t, link(private, path))
+			require.NoError(t, link(private, path))
 		}
 		_, err := Recover(t.Context(), cfg, Options{})
-		must(t, err)
+		require.NoError(t, err)
 		text, _ := os.ReadFile(private)
 		info, err := os.Stat(private)
-		must(t, err)
+		require.NoError(t, err)
 		got := fmt.Sprintf("%s %v %d", text, info.Mode(), info.Sys().(*syscall.Stat_t).Uid)
 		if want := "for root -rw------- 0"; got != want {
 			t.Errorf("%s links: root's file is %q, want %q", kind, got, want)
@@ -89,7 +91,7 @@ func TestRootCopiesNoPrivateConfiguration(t *testing.T) {
 	for mode, want := range map[fs.FileMode]error{0o600: vfs.ErrForeignLink, 0o644: nil} {
 		m, roots := newMember(t, false), t.TempDir()
 		cfg, target := m.config(), filepath.Join(roots, "zoo.cfg")
-		must(t, errors.Join(os.Chmod(filepath.Dir(roots), 0o755), os.Chmod(roots, 0o755),
+		require.NoError(t, errors.Join(os.Chmod(filepath.Dir(roots), 0o755), os.Chmod(roots, 0o755),
 			os.Rename(cfg.File, target), os.Chmod(target, mode), os.Symlink(target, cfg.File),
 			vfs.ChownAll(m.dir, user, user)))
 		if _, err := Recover(t.Context(), cfg, Options{}); !errors.Is(err, want) {
@@ -107,12 +109,12 @@ func TestRootRecoversOnItsMountPoint(t *testing.T) {
 	const user = 4711
 	m, mount := newMember(t, false), filepath.Join(t.TempDir(), "mount")
 	cfg := m.config()
-	must(t, errors.Join(os.Rename(cfg.DataDir, mount), os.Symlink(mount, cfg.DataDir),
+	require.NoError(t, errors.Join(os.Rename(cfg.DataDir, mount), os.Symlink(mount, cfg.DataDir),
 		vfs.ChownAll(m.dir, user, user), vfs.ChownAll(mount+"/version-2", user, user)))
 	before, err := vfs.OS.ReadDir(mount)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = Recover(t.Context(), cfg, Options{})
-	must(t, err)
+	require.NoError(t, err)
 	if after, _ := vfs.OS.ReadDir(mount); !slices.Equal(before, after) {
 		t.Errorf("root's directory has %v, want %v", after, before)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -25,13 +26,6 @@ const (
 	members = "server.1=127.0.0.1:1:2:observer\nserver.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6\n"
 	oldZxid = 0x500000001
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // testMember is the directory of the stopped observer 1, whose log has one session.
 type testMember struct {
@@ -52,24 +46,24 @@ func newMember(t *testing.T, dynamic bool) testMember {
 		text += members
 	}
 	m.write("zoo.cfg", text)
-	must(t, os.Mkdir(filepath.Join(m.dir, "data"), 0o750))
+	require.NoError(t, os.Mkdir(filepath.Join(m.dir, "data"), 0o750))
 	m.write("data/myid", "1")
 	store, _, err := m.start()
-	must(t, err)
+	require.NoError(t, err)
 	hdr := proto.TxnHeader{ClientID: 7, Zxid: oldZxid, Type: proto.OpCreateSession}
 	var batch storage.Batch
 	batch.Add(oldZxid, proto.AppendInt32(hdr.Append(nil), 1000))
-	must(t, errors.Join(store.Log().Append(&batch), store.SetAcceptedEpoch(6), store.Close()))
+	require.NoError(t, errors.Join(store.Log().Append(&batch), store.SetAcceptedEpoch(6), store.Close()))
 	return m
 }
 
 func (m testMember) write(name, text string) {
-	must(m.t, os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o644))
+	require.NoError(m.t, os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o644))
 }
 
 func (m testMember) config() *conf.Config {
 	cfg, err := conf.Load(conf.Options{File: filepath.Join(m.dir, "zoo.cfg")})
-	must(m.t, err)
+	require.NoError(m.t, err)
 	return cfg
 }
 
@@ -81,9 +75,9 @@ func (m testMember) start() (*storage.Store, *replica.Replica, error) {
 		return nil, nil, err
 	}
 	h, err := datadir.HistoryWithKeys(cfg, store, zap.NewNop())
-	must(m.t, err)
+	require.NoError(m.t, err)
 	r, err := h.Recover(replica.Clock{})
-	must(m.t, err)
+	require.NoError(m.t, err)
 	return store, r.Replica, nil
 }
 
@@ -91,7 +85,7 @@ func (m testMember) start() (*storage.Store, *replica.Replica, error) {
 func (m testMember) files(dirs ...string) map[string]string {
 	files := map[string]string{}
 	for _, dir := range dirs {
-		must(m.t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		require.NoError(m.t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || filepath.Base(filepath.Dir(path)) != "version-2" || d.IsDir() {
 				return err
 			}
@@ -141,9 +135,9 @@ func TestInterrupted(t *testing.T) {
 func (m testMember) requireRecovered(err error, old map[string]string) {
 	t := m.t
 	t.Helper()
-	must(t, err)
+	require.NoError(t, err)
 	store, rep, err := m.start()
-	must(t, err)
+	require.NoError(t, err)
 	defer store.Close()
 	cfg, z := m.config(), rep.Applied()
 	if z.Epoch() != 1007 || rep.Tree().Origin() != z || rep.Sessions().Len() != 0 {
@@ -154,7 +148,7 @@ func (m testMember) requireRecovered(err error, old map[string]string) {
 		t.Errorf("the configuration is %v", &cfg.Quorum.Config)
 	}
 	kept, err := filepath.Glob(filepath.Join(m.dir, "*/version-2/before-recovery.1007"))
-	must(t, err)
+	require.NoError(t, err)
 	if got := m.files(kept...); !maps.Equal(got, old) {
 		t.Errorf("%v has %d of %d old files", kept, len(got), len(old))
 	}
@@ -164,13 +158,13 @@ func (m testMember) requireRecovered(err error, old map[string]string) {
 func TestConfigEditedByHand(t *testing.T) {
 	m := newMember(t, false)
 	old, file := m.files(m.dir), filepath.Join(m.dir, "zoo.cfg")
-	must(t, os.MkdirAll(file+".tmp/blocks", 0o750))
+	require.NoError(t, os.MkdirAll(file+".tmp/blocks", 0o750))
 	_, err := Recover(t.Context(), m.config(), Options{})
 	if err == nil || !strings.Contains(err.Error(), readOnlyAdvice) {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(file)
-	must(t, err)
+	require.NoError(t, err)
 	const alone = "server.1=127.0.0.1:1:2\nstandaloneEnabled=false\ndb.autocreate=false"
 	m.write("zoo.cfg", strings.Replace(string(text), members, alone, 1))
 	_, err = Recover(t.Context(), m.config(), Options{})
@@ -228,7 +222,7 @@ func TestAdviceIsSafeForACopy(t *testing.T) {
 func TestRecoveryLeavesAnIncident(t *testing.T) {
 	cfg := newMember(t, false).config()
 	_, err := Recover(t.Context(), cfg, Options{})
-	must(t, err)
+	require.NoError(t, err)
 	got, err := incident.ReadFile(cfg.DataDir, incident.Query{})
 	if len(got) != 1 || got[0].Kind != incident.Recovery {
 		t.Errorf("got %+v and the error %v, want one recovery", got, err)
@@ -238,9 +232,9 @@ func TestRecoveryLeavesAnIncident(t *testing.T) {
 func TestRefusesASurvivorWithoutItsMark(t *testing.T) {
 	cfg := newMember(t, true).config()
 	store, err := storage.Open(datadir.StorageOptions(cfg, zap.NewNop()))
-	must(t, err)
-	must(t, errors.Join(datadir.History(cfg, store, nil).MarkLogged(), store.Close()))
-	must(t, os.Remove(filepath.Join(cfg.DataLogDir, "version-2", "historyEnd")))
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(datadir.History(cfg, store, nil).MarkLogged(), store.Close()))
+	require.NoError(t, os.Remove(filepath.Join(cfg.DataLogDir, "version-2", "historyEnd")))
 
 	const want = "historyEnd is damaged or missing"
 	if _, err = Recover(t.Context(), cfg, Options{}); !strings.Contains(fmt.Sprint(err), want) {
@@ -248,35 +242,35 @@ func TestRefusesASurvivorWithoutItsMark(t *testing.T) {
 	}
 
 	// The step in docs/recovery.md to which the message refers.
-	must(t, os.Remove(filepath.Join(cfg.DataDir, "version-2", "copy.logged")))
+	require.NoError(t, os.Remove(filepath.Join(cfg.DataDir, "version-2", "copy.logged")))
 	_, err = Recover(t.Context(), cfg, Options{})
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // It takes the steps "All members are damaged" of docs/recovery.md.
 func TestRecoversAMemberWhoseLogEndsTooEarly(t *testing.T) {
 	m := newMember(t, false)
 	store, _, err := m.start()
-	must(t, err)
+	require.NoError(t, err)
 	hdr := proto.TxnHeader{ClientID: 8, Zxid: oldZxid + 1, Type: proto.OpCreateSession}
 	var batch storage.Batch
 	batch.Add(hdr.Zxid, proto.AppendInt32(hdr.Append(nil), 1000))
-	must(t, store.Log().Append(&batch))
-	must(t, errors.Join(datadir.History(m.config(), store, nil).MarkLogged(), store.Close()))
+	require.NoError(t, store.Log().Append(&batch))
+	require.NoError(t, errors.Join(datadir.History(m.config(), store, nil).MarkLogged(), store.Close()))
 	dir := filepath.Join(m.dir, "data", "version-2")
-	must(t, os.Remove(filepath.Join(dir, "log.500000002")))
+	require.NoError(t, os.Remove(filepath.Join(dir, "log.500000002")))
 
 	// A start finds the damage, and then waits for a leader.
 	store, _, err = m.start()
-	must(t, err)
-	must(t, store.Close())
+	require.NoError(t, err)
+	require.NoError(t, store.Close())
 	_, err = Recover(t.Context(), m.config(), Options{})
 	if want := "it was durable up to"; !strings.Contains(fmt.Sprint(err), want) {
 		t.Fatalf("got %v, want %q", err, want)
 	}
 
 	for _, name := range []string{"historyEnd", "copy.logged", "incomplete"} {
-		must(t, os.Remove(filepath.Join(dir, name)))
+		require.NoError(t, os.Remove(filepath.Join(dir, name)))
 	}
 	old := m.files(m.dir)
 	_, err = Recover(t.Context(), m.config(), Options{})

@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
@@ -24,7 +25,7 @@ func (s *site) answerAt(index int, id proto.ServerID, m *Member) {
 	members.Members = members.Members[:len(m.Config.Quorum.Config.Members)]
 	state := peerport.State{Members: members, Self: id, HasLeader: true}
 	port := peerport.New(m.ClusterID(), nil, zap.NewNop())
-	l := must(net.Listen("tcp", fmt.Sprint("127.0.0.1:", s.ports[index])))
+	l := must.Get(net.Listen("tcp", fmt.Sprint("127.0.0.1:", s.ports[index])))(s)
 	var serving sync.WaitGroup
 	s.Cleanup(serving.Wait)
 	serving.Go(func() { port.Serve(s.Context(), l, func() peerport.State { return state }) })
@@ -101,7 +102,7 @@ func TestMemberOrCopy(t *testing.T) {
 				old.PeerURLs = s.urls[:1]
 			}
 			old.Write(t, s.dir)
-			before := must(s.open())
+			before := must.Get(s.open())(t)
 			before.state.Forced = c.forced
 			before.Remember(map[proto.ServerID]string{1: before.EncodeAttributes()})
 			if c.leader {
@@ -110,9 +111,9 @@ func TestMemberOrCopy(t *testing.T) {
 			if c.atStored != 0 {
 				s.answerAt(0, c.atStored, before)
 			}
-			ports := strings.NewReplacer("STORED", fmt.Sprint(s.ports[0]), "OTHER", fmt.Sprint(must(freeport.NextRange(1))))
+			ports := strings.NewReplacer("STORED", fmt.Sprint(s.ports[0]), "OTHER", fmt.Sprint(must.Get(freeport.NextRange(1))(t)))
 			flags := strings.Fields(ports.Replace(c.flags))
-			f := must(etcdflags.Parse(append([]string{"--name=m1", "--data-dir=" + s.dir}, flags...), nil))
+			f := must.Get(etcdflags.Parse(append([]string{"--name=m1", "--data-dir=" + s.dir}, flags...), nil))(t)
 			f.Server.DataDir = Dir(s.dir)
 			after, err := Open(t.Context(), f, nil, s.log)
 			if got := s.outcome(before, after, err); got != c.want {

@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/dev/must"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/peerport"
 )
@@ -32,8 +34,8 @@ func rolesOf(m *Member) (letters string) {
 }
 
 func (s *site) importSnapshot() {
-	cfg := must(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))
-	must(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil, zap.NewNop()))
+	cfg := must.Get(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))(s)
+	must.Get(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil, zap.NewNop()))(s)
 }
 
 func TestOnlyVoterMovesAtOnce(t *testing.T) {
@@ -47,8 +49,8 @@ func TestOnlyVoterMovesAtOnce(t *testing.T) {
 			s := newSite(t)
 			old.PeerURLs, old.Self, old.Logged = s.urls, 1, append(old.Logged, etcddirtest.Put("a"))
 			old.Write(t, s.dir)
-			if m := must(s.open(s.all())); rolesOf(m) != want || keys(m).Keys != 1 {
-				t.Errorf("the roles are %s with %+v, expected one key", rolesOf(m), keys(m))
+			if m := must.Get(s.open(s.all()))(t); rolesOf(m) != want || keys(t, m).Keys != 1 {
+				t.Errorf("the roles are %s with %+v, expected one key", rolesOf(m), keys(t, m))
 			}
 		})
 	}
@@ -58,7 +60,7 @@ func TestVoterThatAQuorumDidNotNeed(t *testing.T) {
 	s := newSite(t)
 	etcddirtest.Dir{PeerURLs: s.urls, Self: 1, Unstarted: ids{2, 3}}.Write(t, s.dir)
 	_, err := s.open()
-	requireError(t, err, "--initial-cluster=m1="+s.urls[0]+"\n")
+	require.ErrorContains(t, err, "--initial-cluster=m1="+s.urls[0]+"\n")
 }
 
 func TestStepsNameOnlyTheVoters(t *testing.T) {
@@ -70,9 +72,9 @@ func TestStepsNameOnlyTheVoters(t *testing.T) {
 		old.PeerURLs, old.Self = s.urls, 1
 		old.Write(t, s.dir)
 		_, err := s.open(s.all())
-		requireError(t, err, voters+"\n")
+		require.ErrorContains(t, err, voters+"\n")
 		s.importSnapshot()
-		m := must(s.open(list))
+		m := must.Get(s.open(list))(t)
 		if got := rolesOf(m); got != want {
 			t.Errorf("with %s the roles are %s, expected %s", list, got, want)
 		}
@@ -90,11 +92,11 @@ func TestLearnerJoinsTheVoters(t *testing.T) {
 	s := newSite(t)
 	etcddirtest.Dir{PeerURLs: s.urls, Self: 1, Learners: ids{1}}.Write(t, s.dir)
 	_, err := s.open(s.all())
-	requireError(t, err, "zebu datadir from-etcd")
+	require.ErrorContains(t, err, "zebu datadir from-etcd")
 	running := s.config(3, 1, 2)
 	running.Members[0].Observer = true
 	s.runSecond(77, peerport.State{Members: running})
-	m := must(s.open())
+	m := must.Get(s.open())(t)
 	if q := m.Config.Quorum; m.ClusterID() != 77 || q.ServerID != 3 || !q.Observer {
 		t.Errorf("member %d of cluster %d, expected learner 3 of 77", q.ServerID, m.ClusterID())
 	}

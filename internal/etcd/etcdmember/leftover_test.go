@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/internal/dev/must"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 )
 
@@ -20,7 +22,7 @@ func TestEachStartNamesWhatIsLeftBehind(t *testing.T) {
 	start := func(want int) *Member {
 		t.Helper()
 		logs.TakeAll()
-		m := must(s.open())
+		m := must.Get(s.open())(t)
 		for _, text := range []string{"member/snap/db is not a current backup", "v2 API are left behind"} {
 			if logs.FilterMessageSnippet(text).Len() != want {
 				t.Fatalf("expected %d times %q in %v", want, text, logs.All())
@@ -51,17 +53,17 @@ func TestStepsNameTheDirectoryOfTheLog(t *testing.T) {
 	if err := os.Rename(filepath.Join(member, "wal"), log); err != nil {
 		t.Fatal(err)
 	}
-	must(s.open("--wal-dir=" + log))
+	must.Get(s.open("--wal-dir=" + log))(t)
 	s.remove("member")
 	_, err := s.open("--wal-dir=" + log)
-	requireError(t, err, "move "+member+" and "+log+" away")
+	require.ErrorContains(t, err, "move "+member+" and "+log+" away")
 	s.remove("log")
-	must(s.open("--wal-dir=" + log))
+	must.Get(s.open("--wal-dir=" + log))(t)
 }
 
 func TestSchemeOfPeerURLs(t *testing.T) {
 	s := newSite(t)
 	_, err := s.open(s.all() + ",m4=https://127.0.0.1:1")
-	requireError(t, err, "restart all members together")
-	must(s.open("--initial-cluster=m1=https://127.0.0.1:1"))
+	require.ErrorContains(t, err, "restart all members together")
+	must.Get(s.open("--initial-cluster=m1=https://127.0.0.1:1"))(t)
 }

@@ -6,10 +6,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -17,6 +17,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/must"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
@@ -31,20 +32,6 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
-func requireError(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Fatalf("%v, expected %q", err, want)
-	}
-}
-
 // site has the ports of three members and the directory of m1.
 type site struct {
 	*testing.T
@@ -56,7 +43,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Parallel()
-	s, first := &site{T: t, dir: t.TempDir(), log: zap.NewNop()}, must(freeport.NextRange(3))
+	s, first := &site{T: t, dir: t.TempDir(), log: zap.NewNop()}, must.Get(freeport.NextRange(3))(t)
 	for port := first; port < first+3; port++ {
 		s.ports, s.urls = append(s.ports, port), append(s.urls,
 			fmt.Sprint("http://127.0.0.1:", port))
@@ -74,7 +61,7 @@ func (s *site) open(flags ...string) (*Member, error) {
 		"--name=m1", "--data-dir=" + s.dir,
 		"--listen-peer-urls=" + s.urls[0], "--initial-advertise-peer-urls=" + s.urls[0],
 	}
-	f := must(etcdflags.Parse(append(own, flags...), nil))
+	f := must.Get(etcdflags.Parse(append(own, flags...), nil))(s)
 	f.Server.DataDir = Dir(f.DataDir)
 	return Open(s.Context(), f, nil, s.log)
 }
@@ -100,7 +87,7 @@ func (s *site) config(ids ...proto.ServerID) *quorum.Config {
 // runSecond runs the peer port of m2, which keeps connecting to m1.
 func (s *site) runSecond(cluster uint64, state peerport.State) {
 	port := peerport.New(cluster, nil, zap.NewNop())
-	l := must(net.Listen("tcp", fmt.Sprint("127.0.0.1:", s.ports[1])))
+	l := must.Get(net.Listen("tcp", fmt.Sprint("127.0.0.1:", s.ports[1])))(s)
 	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: "127.0.0.1", Port: s.ports[1] + 1000}}}
 	var tasks sync.WaitGroup
 	s.Cleanup(tasks.Wait)
@@ -117,24 +104,24 @@ func (s *site) runSecond(cluster uint64, state peerport.State) {
 
 func members(m *Member) int { return len(m.Config.Quorum.Config.Members) }
 
-func keys(m *Member) datadir.OfflineEtcd {
-	o := must(datadir.OpenOffline(m.Config, zap.NewNop()))
+func keys(t *testing.T, m *Member) datadir.OfflineEtcd {
+	o := must.Get(datadir.OpenOffline(m.Config, zap.NewNop()))(t)
 	defer o.Close()
 	return o.Etcd
 }
 
 func TestOnlyTheFirstStartReadsTheInitialFlags(t *testing.T) {
 	s := newSite(t)
-	first, later := must(s.open(s.all())), must(s.open("--initial-cluster-token=other"))
+	first, later := must.Get(s.open(s.all()))(t), must.Get(s.open("--initial-cluster-token=other"))(t)
 	if later.ClusterID() != first.ClusterID() || members(later) != 3 ||
 		!later.Config.Log.AutoCreateDB {
 		t.Errorf("%+v", later.state)
 	}
 	os.WriteFile(later.path(stateFile), []byte("{"), 0o600)
 	_, err := s.open()
-	requireError(t, err, "is damaged")
+	require.ErrorContains(t, err, "is damaged")
 	s.remove("zebu")
-	if must(s.open(s.all(), "--initial-cluster-token=other")).ClusterID() == first.ClusterID() {
+	if must.Get(s.open(s.all(), "--initial-cluster-token=other"))(t).ClusterID() == first.ClusterID() {
 		t.Error("the id does not depend on the token")
 	}
 }
@@ -143,21 +130,21 @@ func TestJoin(t *testing.T) {
 	s := newSite(t)
 	const existing = "--initial-cluster-state=existing"
 	_, err := s.open(s.all(), existing)
-	requireError(t, err, "no other member")
+	require.ErrorContains(t, err, "no other member")
 	s.runSecond(77, peerport.State{Members: s.config(9, 12)})
-	m := must(s.open(s.all(), existing))
+	m := must.Get(s.open(s.all(), existing))(t)
 	if m.ClusterID() != 77 || m.Config.Quorum.ServerID != 9 || m.Config.Log.AutoCreateDB {
 		t.Errorf("%+v", m.state)
 	}
 	s.remove("zebu")
-	if m := must(s.open(s.all())); m.state.Joined {
+	if m := must.Get(s.open(s.all()))(t); m.state.Joined {
 		t.Error("a new member has joined a cluster with another id")
 	}
 }
 
 func TestRemovedMember(t *testing.T) {
 	s := newSite(t)
-	m := must(s.open(s.all()))
+	m := must.Get(s.open(s.all()))(t)
 	if err := m.Config.DynamicFiles().Activate(s.config(0, 2, 3)); err != nil {
 		t.Fatal(err)
 	}
@@ -167,22 +154,22 @@ func TestRemovedMember(t *testing.T) {
 	s.runSecond(m.ClusterID(), peerport.State{Members: s.config(0, 2, 3)})
 	s.remove("zebu")
 	_, err := s.open(s.all())
-	requireError(t, err, "run 'etcdctl member add' first")
+	require.ErrorContains(t, err, "run 'etcdctl member add' first")
 }
 
 func TestFirstMemberWithoutItsDirectory(t *testing.T) {
 	s := newSite(t)
-	s.runSecond(must(s.open()).ClusterID(), peerport.State{Members: s.config(1, 2, 3)})
+	s.runSecond(must.Get(s.open())(t).ClusterID(), peerport.State{Members: s.config(1, 2, 3)})
 	s.remove("zebu")
-	if m := must(s.open("--initial-cluster-token=other")); m.state.Joined {
+	if m := must.Get(s.open("--initial-cluster-token=other"))(t); m.state.Joined {
 		t.Error("it has joined in spite of another token")
 	}
 	s.remove("zebu")
 	etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1}.Write(t, s.dir)
 	_, err := s.open()
-	requireError(t, err, "To join it, move "+filepath.Join(s.dir, "member")+" away")
+	require.ErrorContains(t, err, "To join it, move "+filepath.Join(s.dir, "member")+" away")
 	s.remove("member")
-	if m := must(s.open()); members(m) != 3 || m.Config.Log.AutoCreateDB {
+	if m := must.Get(s.open())(t); members(m) != 3 || m.Config.Log.AutoCreateDB {
 		t.Errorf("%+v", m.state)
 	}
 }
@@ -191,7 +178,7 @@ func TestDuplicateCluster(t *testing.T) {
 	for name, hasLeader := range map[string]bool{"both have writes": true, "this one has no writes": false} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			m, callers, grown := must(s.open()), make(chan quorum.PeerAddr, 1), s.config(1, 2)
+			m, callers, grown := must.Get(s.open())(t), make(chan quorum.PeerAddr, 1), s.config(1, 2)
 			if !m.ExpectsNoCallers(&m.Config.Quorum.Config) || m.ExpectsNoCallers(s.config(1)) {
 				t.Error("expected no callers before the first reconfiguration")
 			}
@@ -201,9 +188,9 @@ func TestDuplicateCluster(t *testing.T) {
 			if _, err := s.open(); !errors.Is(err, ErrDuplicate) || err.Error() != stopped.Error() {
 				t.Fatalf("%v, and then %v", stopped, err)
 			}
-			requireError(t, stopped, "delete "+m.path(duplicateFile))
+			require.ErrorContains(t, stopped, "delete "+m.path(duplicateFile))
 			s.remove("zebu/" + duplicateFile)
-			must(s.open())
+			must.Get(s.open())(t)
 		})
 	}
 }
@@ -218,14 +205,14 @@ func TestDirectoryOfOneOfThree(t *testing.T) {
 	}
 	old.Write(t, s.dir)
 	_, err := s.open(s.all())
-	requireError(t, err, "start this one with --force-new-cluster")
-	if m := must(s.open(s.all(), "--force-new-cluster")); members(m) != 1 || keys(m).Keys != 2 {
-		t.Errorf("%d members, %+v", members(m), keys(m))
+	require.ErrorContains(t, err, "start this one with --force-new-cluster")
+	if m := must.Get(s.open(s.all(), "--force-new-cluster"))(t); members(m) != 1 || keys(t, m).Keys != 2 {
+		t.Errorf("%d members, %+v", members(m), keys(t, m))
 	}
 	old.Changes = nil
 	old.Write(t, s.dir)
 	_, err = s.open()
-	requireError(t, err, "has changed since")
+	require.ErrorContains(t, err, "has changed since")
 }
 
 func TestRestoredDirectories(t *testing.T) {
@@ -235,18 +222,18 @@ func TestRestoredDirectories(t *testing.T) {
 		etcddirtest.Dir{PeerURLs: urls, Self: 1, Restored: true, Changes: []etcddirtest.Change{{Key: key}}}.Write(t, s.dir)
 		return s.open(flags...)
 	}
-	m := must(restore("a", s.urls))
-	first := keys(m).Zxid
-	if members(m) != 3 || keys(must(restore("a", s.urls))).Zxid != first ||
-		keys(must(restore("b", s.urls))).Zxid == first {
+	m := must.Get(restore("a", s.urls))(t)
+	first := keys(t, m).Zxid
+	if members(m) != 3 || keys(t, must.Get(restore("a", s.urls))(t)).Zxid != first ||
+		keys(t, must.Get(restore("b", s.urls))(t)).Zxid == first {
 		t.Errorf("%d members; expected three, and the same zxid only for the same content",
 			members(m))
 	}
-	if m := must(restore("a", s.urls[:1], s.all(), "--initial-cluster-state=existing")); members(m) != 1 {
+	if m := must.Get(restore("a", s.urls[:1], s.all(), "--initial-cluster-state=existing"))(t); members(m) != 1 {
 		t.Errorf("%d members, but etcdutl has stored one", members(m))
 	}
 	_, err := restore("a", s.urls, "--name=m2")
-	requireError(t, err, `was restored for the member "m1"`)
+	require.ErrorContains(t, err, `was restored for the member "m1"`)
 }
 
 func TestImportOlderThanEtcdsData(t *testing.T) {
@@ -255,15 +242,15 @@ func TestImportOlderThanEtcdsData(t *testing.T) {
 			s := newSite(t)
 			old := etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}}}
 			old.Write(t, s.dir)
-			cfg := must(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))
-			must(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil,
-				zap.NewNop()))
+			cfg := must.Get(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))(t)
+			must.Get(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil,
+				zap.NewNop()))(t)
 			old.Logged = []raftpb.Entry{etcddirtest.Put("b")}
 			old.Write(t, s.dir)
 			_, err := s.open()
-			requireError(t, err, "move "+filepath.Join(s.dir, away)+" away")
+			require.ErrorContains(t, err, "move "+filepath.Join(s.dir, away)+" away")
 			s.remove(away)
-			if got := keys(must(s.open())).Keys; got != want {
+			if got := keys(t, must.Get(s.open())(t)).Keys; got != want {
 				t.Errorf("%d keys", got)
 			}
 		})
@@ -272,9 +259,9 @@ func TestImportOlderThanEtcdsData(t *testing.T) {
 
 func TestListOfMembers(t *testing.T) {
 	s := newSite(t)
-	m := must(s.open(s.all()))
+	m := must.Get(s.open(s.all()))(t)
 	m.Remember(map[proto.ServerID]string{2: m.EncodeAttributes(), 3: "name=earlier&url=http://c:1"})
-	m = must(s.open())
+	m = must.Get(s.open())(t)
 	c := &m.Config.Quorum.Config
 	if d := m.Describe(c.Member(3)); d.Name != "earlier" || d.ClientURLs[0] != "http://c:1" ||
 		d.PeerURLs[0] != s.urls[2] {
@@ -297,7 +284,7 @@ func TestAddedMemberWithTTLNodes(t *testing.T) {
 	os.WriteFile(file, []byte("extendedTypesEnabled=true\n"), 0o600)
 	id := new(Member).NewID(s.config(1))
 	s.runSecond(77, peerport.State{Members: s.config(id, 1)})
-	m := must(s.open(s.all(), "--initial-cluster-state=existing", "--zookeeper-config="+file))
+	m := must.Get(s.open(s.all(), "--initial-cluster-state=existing", "--zookeeper-config="+file))(t)
 	if _, err := session.NewIDs(m.Config.Quorum.ServerID, 1, true); err != nil {
 		t.Errorf("the id %x gives no session ids: %v", id, err)
 	}

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/must"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/peerport"
 	"zebu/quorum"
@@ -29,16 +32,16 @@ func TestPeerURLsStayAsGiven(t *testing.T) {
 	} {
 		t.Run(urls, func(t *testing.T) {
 			s := newSite(t)
-			must(s.open("--initial-advertise-peer-urls=" + urls))
-			m := must(s.open())
+			must.Get(s.open("--initial-advertise-peer-urls=" + urls))(t)
+			m := must.Get(s.open())(t)
 			checkPeerURLs(t, m, &m.Config.Quorum.Config.Members[0], urls)
 
 			added := quorum.Member{ID: 2}
-			must(0, m.SetPeerURLs(&added, strings.Split(urls, ",")))
+			must.Get(0, m.SetPeerURLs(&added, strings.Split(urls, ",")))(t)
 			added.DeferVote()
-			added = must(quorum.ParseMember(2, added.String()))
+			added = must.Get(quorum.ParseMember(2, added.String()))(t)
 			checkPeerURLs(t, m, &added, urls)
-			must(0, m.SetPeerURLs(&added, []string{"http://[::1]:2380"}))
+			must.Get(0, m.SetPeerURLs(&added, []string{"http://[::1]:2380"}))(t)
 			checkPeerURLs(t, m, &added, "http://[::1]:2380")
 			if !added.AwaitsPromotion() {
 				t.Errorf("got %v, want a learner that awaits its promotion", &added)
@@ -62,7 +65,7 @@ func TestImportKeepsPeerURLs(t *testing.T) {
 	s := newSite(t)
 	const stored = "http://[0::1]:2390"
 	etcddirtest.Dir{PeerURLs: []string{stored}, Self: 1}.Write(t, s.dir)
-	m := must(s.open("--initial-advertise-peer-urls="))
+	m := must.Get(s.open("--initial-advertise-peer-urls="))(t)
 	checkPeerURLs(t, m, &m.Config.Quorum.Config.Members[0], stored)
 }
 
@@ -70,9 +73,9 @@ func TestPeersCannotUseUnixSockets(t *testing.T) {
 	s := newSite(t)
 	const want = "peers cannot use Unix sockets"
 	_, err := s.open("--initial-advertise-peer-urls=unix://m1:1")
-	requireError(t, err, want)
+	require.ErrorContains(t, err, want)
 	_, err = s.open(s.all() + ",m4=unixs://m4:1")
-	requireError(t, err, want)
-	err = must(s.open(s.all())).SetPeerURLs(&quorum.Member{}, []string{"unix:///run/m4"})
-	requireError(t, err, want)
+	require.ErrorContains(t, err, want)
+	err = must.Get(s.open(s.all()))(t).SetPeerURLs(&quorum.Member{}, []string{"unix:///run/m4"})
+	require.ErrorContains(t, err, want)
 }

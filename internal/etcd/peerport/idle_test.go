@@ -6,18 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/must"
 	"zebu/internal/sys/sock"
 )
 
 func TestMemberDisplacesIdleConnection(t *testing.T) {
-	_, addr := serve(t, nil, State{Members: members})
+	_, addr := serve(t, nil, State{Members: members(t)})
 	idle := make([]net.Conn, sock.MaxHandshakes())
 	for i := range idle {
-		idle[i] = must(net.Dial("tcp", quorumAddress(addr)))
+		idle[i] = must.Get(net.Dial("tcp", quorumAddress(addr)))(t)
 		idle[i].SetDeadline(time.Now().Add(handshakeTimeout - time.Second))
 		defer idle[i].Close()
 	}
-	must(AskCluster(t.Context(), nil, addr))
+	must.Get(AskCluster(t.Context(), nil, addr))(t)
 	if _, err := idle[0].Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("the oldest connection: got %v, want its end before the timeout", err)
 	}

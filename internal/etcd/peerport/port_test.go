@@ -8,13 +8,14 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"zebu/internal/dev/must"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/internal/security/etcdtls"
@@ -22,15 +23,8 @@ import (
 	"zebu/quorum"
 )
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
-func addrOf(text string) quorum.PeerAddr {
-	return must(Addrs([]url.URL{*must(url.Parse(text))}, "http"))[0]
+func addrOf(t *testing.T, text string) quorum.PeerAddr {
+	return must.Get(Addrs([]url.URL{*must.Get(url.Parse(text))(t)}, "http"))(t)[0]
 }
 
 func electionAddress(a quorum.PeerAddr) string {
@@ -41,40 +35,35 @@ func quorumAddress(a quorum.PeerAddr) string {
 	return proto.HostPort{Host: a.Host, Port: a.Quorum}.String()
 }
 
-var members = must(quorum.ParseConfig("server.1=listed.example:1:2\nversion=5"))
+func members(t *testing.T) *quorum.Config {
+	return must.Get(quorum.ParseConfig("server.1=listed.example:1:2\nversion=5"))(t)
+}
 
 // serve runs a port of the cluster 1.
 func serve(t *testing.T, secure *TLS, state State) (*Port, quorum.PeerAddr) {
-	l, p := must(net.Listen("tcp", "127.0.0.1:0")), New(1, secure, zap.NewNop())
+	l, p := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t), New(1, secure, zap.NewNop())
 	var serving sync.WaitGroup
 	serving.Go(func() { p.Serve(t.Context(), l, func() State { return state }) })
 	t.Cleanup(serving.Wait)
-	return p, addrOf("http://" + l.Addr().String())
-}
-
-func requireError(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("%v, expected %q", err, want)
-	}
+	return p, addrOf(t, "http://"+l.Addr().String())
 }
 
 func TestAddrs(t *testing.T) {
 	for _, port := range []string{"1", "2380", "64535", "64536", "65535"} {
-		a := addrOf("http://a:" + port)
+		a := addrOf(t, "http://a:"+port)
 		if a.Election < 1 || a.Election > maxPort ||
 			shift(a.Election, -electionOffset) != a.Quorum {
 			t.Errorf("%+v", a)
 		}
 	}
 	for text, want := range map[string]string{"https://a:1": "expected http", "http://a": "a host and a port"} {
-		_, err := Addrs([]url.URL{*must(url.Parse(text))}, "http")
-		requireError(t, err, want)
+		_, err := Addrs([]url.URL{*must.Get(url.Parse(text))(t)}, "http")
+		require.ErrorContains(t, err, want)
 	}
 }
 
 func TestProtocolsShareThePort(t *testing.T) {
-	p, addr := serve(t, nil, State{Members: members})
+	p, addr := serve(t, nil, State{Members: members(t)})
 	other := New(1, nil, zap.NewNop())
 	for address, protocols := range map[string][2]*Protocol{
 		electionAddress(addr): {other.Election, p.Election},
@@ -87,11 +76,11 @@ func TestProtocolsShareThePort(t *testing.T) {
 		}
 		requireRefused()
 		l := protocols[1].Listen()
-		dialed := must(protocols[0].Dial(t.Context(), "tcp", address))
+		dialed := must.Get(protocols[0].Dial(t.Context(), "tcp", address))(t)
 		io.WriteString(dialed, address)
 		dialed.Close()
-		accepted := must(l.Accept())
-		if got := must(io.ReadAll(accepted)); string(got) != address {
+		accepted := must.Get(l.Accept())(t)
+		if got := must.Get(io.ReadAll(accepted))(t); string(got) != address {
 			t.Errorf("%s has received %q", address, got)
 		}
 		accepted.Close()
@@ -102,21 +91,21 @@ func TestProtocolsShareThePort(t *testing.T) {
 
 func TestOtherClustersAreRefused(t *testing.T) {
 	callers := make(chan quorum.PeerAddr, 1)
-	for _, state := range []State{{Members: members}, {Callers: callers}} {
+	for _, state := range []State{{Members: members(t)}, {Callers: callers}} {
 		p, addr := serve(t, nil, state)
 		defer p.Election.Listen().Close()
 		_, err := New(2, nil, zap.NewNop()).Election.Dial(t.Context(), "tcp", electionAddress(addr))
-		requireError(t, err, "cluster ID mismatch")
+		require.ErrorContains(t, err, "cluster ID mismatch")
 	}
 	etcd := httptest.NewServer(http.NotFoundHandler())
 	defer etcd.Close()
-	_, err := AskCluster(t.Context(), nil, addrOf(etcd.URL))
-	requireError(t, err, "not a zebu server")
+	_, err := AskCluster(t.Context(), nil, addrOf(t, etcd.URL))
+	require.ErrorContains(t, err, "not a zebu server")
 }
 
 func TestAskCluster(t *testing.T) {
-	_, addr := serve(t, nil, State{Members: members, HasLeader: true})
-	if c := must(AskCluster(t.Context(), nil, addr)); c.ID != 1 || c.Config != members.String() ||
+	_, addr := serve(t, nil, State{Members: members(t), HasLeader: true})
+	if c := must.Get(AskCluster(t.Context(), nil, addr))(t); c.ID != 1 || c.Config != members(t).String() ||
 		!*c.HasLeader {
 		t.Errorf("%+v", c)
 	}
@@ -127,10 +116,10 @@ func TestAskCluster(t *testing.T) {
 }
 
 func TestUnexpectedCaller(t *testing.T) {
-	callers, from := make(chan quorum.PeerAddr, 1), addrOf("http://caller.example:65000")
-	p, addr := serve(t, nil, State{Members: members, Callers: callers})
+	callers, from := make(chan quorum.PeerAddr, 1), addrOf(t, "http://caller.example:65000")
+	p, addr := serve(t, nil, State{Members: members(t), Callers: callers})
 	defer p.Quorum.Listen().Close()
-	c := must(p.Election.Dial(t.Context(), "tcp", electionAddress(addr)))
+	c := must.Get(p.Election.Dial(t.Context(), "tcp", electionAddress(addr)))(t)
 	defer c.Close()
 	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: from.Host, Port: from.Election}}}
 	c.Write(hello.Append(nil))
@@ -146,23 +135,23 @@ func TestCertificates(t *testing.T) {
 	authority, foreign := certstest.Authority(t, "ca"), certstest.Authority(t, "foreign")
 	newTLS := func(issuer *ca.Pair, host string, policy etcdtls.Policy) *TLS {
 		dir := certstest.Dir(t, certstest.Member(t, issuer, host), authority)
-		return must(NewTLS(TLSOptions{
+		return must.Get(NewTLS(TLSOptions{
 			CertFile:      filepath.Join(dir, "tls.crt"),
 			KeyFile:       filepath.Join(dir, "tls.key"),
 			TrustedCAFile: filepath.Join(dir, "ca.crt"),
 			Policy:        policy,
-		}, zap.NewNop()))
+		}, zap.NewNop()))(t)
 	}
 	all := etcdtls.Policy{}
 	local, listed := newTLS(authority, "127.0.0.1", all), newTLS(authority, "listed.example", all)
 	strict := newTLS(authority, "127.0.0.1",
 		etcdtls.Policy{AllowedHosts: []string{"listed.example"}})
 	dir := certstest.Dir(t, certstest.Member(t, authority, "127.0.0.1"), authority)
-	withoutAuthority := must(NewTLS(TLSOptions{
+	withoutAuthority := must.Get(NewTLS(TLSOptions{
 		CertFile: filepath.Join(dir, "tls.crt"),
 		KeyFile:  filepath.Join(dir, "tls.key"),
 		Policy:   strict.options.Policy,
-	}, zap.NewNop()))
+	}, zap.NewNop()))(t)
 	for name, c := range map[string]struct {
 		from, to *TLS
 		want     bool
@@ -178,7 +167,7 @@ func TestCertificates(t *testing.T) {
 		"a server that is not allowed":  {strict, local, false},
 		"names without an authority":    {local, withoutAuthority, true},
 	} {
-		_, addr := serve(t, c.to, State{Members: members})
+		_, addr := serve(t, c.to, State{Members: members(t)})
 		if _, err := AskCluster(t.Context(), c.from, addr); (err == nil) != c.want {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -186,12 +175,12 @@ func TestCertificates(t *testing.T) {
 
 	// A member that has lost its directory does not know the hosts of the others.
 	callers, unknown := make(chan quorum.PeerAddr, 1), newTLS(authority, "other.example", all)
-	_, addr := serve(t, local, State{Members: members, Callers: callers})
+	_, addr := serve(t, local, State{Members: members(t), Callers: callers})
 	if _, err := AskCluster(t.Context(), unknown, addr); err == nil {
 		t.Error("an unknown host gets the members")
 	}
-	c := must(New(1, unknown, zap.NewNop()).Election.Dial(t.Context(), "tcp",
-		electionAddress(addr)))
+	c := must.Get(New(1, unknown, zap.NewNop()).Election.Dial(t.Context(), "tcp",
+		electionAddress(addr)))(t)
 	defer c.Close()
 	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: "other.example", Port: 3}}}
 	c.Write(hello.Append(nil))

@@ -7,16 +7,11 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 const original = "port=2888\n"
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func requireText(t *testing.T, read func(string) ([]byte, error), path, want string) {
 	t.Helper()
@@ -41,11 +36,11 @@ func TestDamageIsToldFromEdits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "file")
-			must(t, Write(path, []byte(original), 0o600))
+			require.NoError(t, Write(path, []byte(original), 0o600))
 			info, err := os.Stat(path)
-			must(t, err)
-			must(t, os.WriteFile(path, []byte(c.text), 0o600))
-			must(t, os.Chtimes(path, time.Time{}, info.ModTime().Add(c.later)))
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(path, []byte(c.text), 0o600))
+			require.NoError(t, os.Chtimes(path, time.Time{}, info.ModTime().Add(c.later)))
 			want := c.text
 			if c.damaged {
 				want = original
@@ -56,7 +51,7 @@ func TestDamageIsToldFromEdits(t *testing.T) {
 				t.Errorf("damaged: got %t and %v, want %t", got, err, c.damaged)
 			}
 			requireText(t, os.ReadFile, path, want)
-			must(t, os.Remove(path))
+			require.NoError(t, os.Remove(path))
 			requireText(t, Read, path, want)
 			if _, err := ReadOptional(path); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("an optional file: got %v, want that it does not exist", err)
@@ -67,12 +62,12 @@ func TestDamageIsToldFromEdits(t *testing.T) {
 
 func TestDamagedCopyIsIgnored(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
-	must(t, Write(path, []byte(original), 0o600))
+	require.NoError(t, Write(path, []byte(original), 0o600))
 	kept, err := os.ReadFile(Path(path))
-	must(t, err)
+	require.NoError(t, err)
 	for i := range kept {
 		kept[i] ^= 1
-		must(t, os.WriteFile(Path(path), kept, 0o600))
+		require.NoError(t, os.WriteFile(Path(path), kept, 0o600))
 		requireText(t, Read, path, original)
 		kept[i] ^= 1
 	}

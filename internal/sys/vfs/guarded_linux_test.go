@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const otherUser = 4711
@@ -26,32 +28,25 @@ func newScene(t *testing.T) scene {
 	}
 	s := scene{t, t.TempDir(), t.TempDir()}
 	for _, dir := range []string{s.users, s.roots} {
-		s.must(os.Chmod(dir, 0o755))
-		s.must(os.WriteFile(dir+"/file", []byte("old"), 0o600))
+		require.NoError(s, os.Chmod(dir, 0o755))
+		require.NoError(s, os.WriteFile(dir+"/file", []byte("old"), 0o600))
 	}
-	s.must(ChownAll(s.users, otherUser, otherUser))
+	require.NoError(s, ChownAll(s.users, otherUser, otherUser))
 	return s
-}
-
-func (s scene) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
 }
 
 // link makes a symbolic link as the other user would.
 func (s scene) link(target, path string) string {
 	s.Helper()
-	s.must(errors.Join(os.Symlink(target, path), os.Lchown(path, otherUser, otherUser)))
+	require.NoError(s, errors.Join(os.Symlink(target, path), os.Lchown(path, otherUser, otherUser)))
 	return path
 }
 
 // describe returns the mode, the owner and the contents of everything in a directory.
 func (s scene) describe(dir string) map[string]string {
 	all := map[string]string{}
-	s.must(filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
-		s.must(err)
+	require.NoError(s, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		require.NoError(s, err)
 		text, _ := os.ReadFile(path)
 		all[path] = fmt.Sprint(info.Mode(), info.Sys().(*syscall.Stat_t).Uid, " ", string(text))
 		return nil
@@ -110,7 +105,7 @@ func TestLinksDoNotLeadToRootsFiles(t *testing.T) {
 			return s.link(s.users+"/../"+filepath.Base(s.roots), s.users+"/link") + "/file"
 		},
 		"past the user's directory": func(s scene) string {
-			s.must(errors.Join(os.Mkdir(s.roots+"/own", 0o755), os.Chown(s.roots+"/own", otherUser, 0)))
+			require.NoError(s, errors.Join(os.Mkdir(s.roots+"/own", 0o755), os.Chown(s.roots+"/own", otherUser, 0)))
 			s.link(s.roots, s.users+"/mount")
 			return s.link("mount/own/..", s.users+"/link") + "/file"
 		},
@@ -118,16 +113,16 @@ func TestLinksDoNotLeadToRootsFiles(t *testing.T) {
 			return s.link(filepath.Dir(s.roots), s.users+"/link") + "/" + filepath.Base(s.roots) + "/file"
 		},
 		"behind root's link": func(s scene) string {
-			s.must(os.Symlink(s.link(s.roots, s.users+"/link")+"/file", s.users+"/first"))
+			require.NoError(s, os.Symlink(s.link(s.roots, s.users+"/link")+"/file", s.users+"/first"))
 			return s.users + "/first"
 		},
 		"hard": func(s scene) string {
-			s.must(os.Link(s.roots+"/file", s.users+"/link"))
+			require.NoError(s, os.Link(s.roots+"/file", s.users+"/link"))
 			return s.users + "/link"
 		},
 		"hard in a directory for all": func(s scene) string {
-			s.must(errors.Join(os.Chown(s.users, 0, 0), os.Chmod(s.users, 0o777|fs.ModeSticky)))
-			s.must(os.Link(s.roots+"/file", s.users+"/link"))
+			require.NoError(s, errors.Join(os.Chown(s.users, 0, 0), os.Chmod(s.users, 0o777|fs.ModeSticky)))
+			require.NoError(s, os.Link(s.roots+"/file", s.users+"/link"))
 			return s.users + "/link"
 		},
 	}
@@ -156,7 +151,7 @@ func TestOrdinaryLinksWork(t *testing.T) {
 			return s.link(filepath.Dir(s.users), s.users+"/link") + "/" + filepath.Base(s.users) + "/file"
 		},
 		"root's link": func(s scene) string {
-			s.must(os.Symlink(s.roots, s.users+"/link"))
+			require.NoError(s, os.Symlink(s.roots, s.users+"/link"))
 			return s.users + "/link/file"
 		},
 		"a link in root's directory": func(s scene) string {
@@ -167,7 +162,7 @@ func TestOrdinaryLinksWork(t *testing.T) {
 			return "../" + filepath.Base(s.roots) + "//file"
 		},
 		"a copy with hard links": func(s scene) string {
-			s.must(os.Link(s.users+"/file", s.roots+"/copy"))
+			require.NoError(s, os.Link(s.users+"/file", s.roots+"/copy"))
 			return s.users + "/file"
 		},
 	}
@@ -175,7 +170,7 @@ func TestOrdinaryLinksWork(t *testing.T) {
 		for name, change := range changes {
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				s := newScene(t)
-				s.must(change(prepare(s)))
+				require.NoError(s, change(prepare(s)))
 			})
 		}
 	}
@@ -185,7 +180,7 @@ func TestOrdinaryLinksWork(t *testing.T) {
 func TestServerChecksOnlyFiles(t *testing.T) {
 	s := newScene(t)
 	s.link(s.roots+"/file", s.users+"/epoch.tmp")
-	s.must(s.spareRoot(func() error { return ReplaceFile(OS, s.users+"/epoch", nil) }))
+	require.NoError(s, s.spareRoot(func() error { return ReplaceFile(OS, s.users+"/epoch", nil) }))
 	link := s.link(s.roots+"/file", s.users+"/link")
 	for name, err := range map[string]error{
 		"OpenWrite":     closeAfter(OS.OpenWrite(link)),
@@ -198,9 +193,9 @@ func TestServerChecksOnlyFiles(t *testing.T) {
 		}
 	}
 	dataDir := s.link(s.roots, s.users+"/data")
-	s.must(overwrite(OS.OpenWrite(dataDir + "/file")))
-	s.must(closeAfter(OpenForServer(dataDir+"/file", os.O_WRONLY, 0)))
-	s.must(CheckFiles(OS, dataDir))
+	require.NoError(s, overwrite(OS.OpenWrite(dataDir+"/file")))
+	require.NoError(s, closeAfter(OpenForServer(dataDir+"/file", os.O_WRONLY, 0)))
+	require.NoError(s, CheckFiles(OS, dataDir))
 	if err := CheckDir(dataDir + "/missing"); !errors.Is(err, ErrForeignLink) {
 		t.Errorf("CheckDir: got %v, want %v", err, ErrForeignLink)
 	}
@@ -208,8 +203,8 @@ func TestServerChecksOnlyFiles(t *testing.T) {
 
 func TestChownLeavesHardLinks(t *testing.T) {
 	s := newScene(t)
-	s.must(os.Link(s.roots+"/file", s.users+"/link"))
-	s.must(s.spareRoot(func() error { return Chown(s.users+"/link", otherUser, otherUser) }))
+	require.NoError(s, os.Link(s.roots+"/file", s.users+"/link"))
+	require.NoError(s, s.spareRoot(func() error { return Chown(s.users+"/link", otherUser, otherUser) }))
 }
 
 func TestWriteFileToDescriptor(t *testing.T) {
@@ -244,7 +239,7 @@ func TestCheckRead(t *testing.T) {
 	} {
 		s := newScene(t)
 		file := s.roots + "/file"
-		s.must(errors.Join(os.Chmod(filepath.Dir(s.roots), 0o755), os.Chmod(s.roots, c.dir),
+		require.NoError(s, errors.Join(os.Chmod(filepath.Dir(s.roots), 0o755), os.Chmod(s.roots, c.dir),
 			os.Chmod(file, c.file), os.Chown(file, 0, c.gid), CheckRead(file)))
 		toFile, toDir := s.link(file, s.users+"/link"), s.link(s.roots, s.users+"/dir")
 		for _, path := range []string{toFile, toDir + "/file"} {
@@ -254,9 +249,9 @@ func TestCheckRead(t *testing.T) {
 		}
 	}
 	s := newScene(t)
-	s.must(os.WriteFile(s.users+"/of root", nil, 0o600))
-	s.must(CheckRead(s.link(s.users, s.users+"/own") + "/of root"))
-	s.must(os.Link(s.roots+"/file", s.users+"/hard"))
+	require.NoError(s, os.WriteFile(s.users+"/of root", nil, 0o600))
+	require.NoError(s, CheckRead(s.link(s.users, s.users+"/own")+"/of root"))
+	require.NoError(s, os.Link(s.roots+"/file", s.users+"/hard"))
 	if err := CheckRead(s.users + "/hard"); !errors.Is(err, ErrForeignLink) {
 		t.Errorf("hard link: got %v, want %v", err, ErrForeignLink)
 	}

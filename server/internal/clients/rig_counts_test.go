@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/security/audit"
 	"zebu/internal/sys/loglimit"
@@ -103,7 +105,7 @@ func TestFourLetterWordIsNoClient(t *testing.T) {
 		word, _ := r.pipe(r.plain, "192.0.2.1")
 		defer word.Close()
 		_, err := word.Write([]byte("gtmk"))
-		r.must(err)
+		require.NoError(r.t, err)
 		synctest.Wait()
 		r.equal("interest", r.Conns()[0].InterestOps, 0)
 		r.equal("shed connections", r.Shed(100), 0)
@@ -123,7 +125,7 @@ func TestTraceMaskMayArriveLater(t *testing.T) {
 		defer word.Close()
 		for _, part := range []string{"stmk", "\x00\x00\x00\x00", "\x00\x00\x00\x07"} {
 			_, err := word.Write([]byte(part))
-			r.must(err)
+			require.NoError(r.t, err)
 		}
 		answer, _ := io.ReadAll(word)
 		r.equal("answer", string(answer), "7")
@@ -178,7 +180,7 @@ func TestVisitorNeedsNoLoginIfAnonymousAccessIsAllowed(t *testing.T) {
 			}
 		}, func(r *rig) {
 			nc, err := r.DialLocal(netip.MustParseAddrPort("192.0.2.1:1"), nil)
-			r.must(err)
+			require.NoError(r.t, err)
 			c := r.clientOn(nc, "").open(rigTimeout)
 			c.send(getFrame(1, "/"))
 			r.equal("is closed", c.isClosed(), !allowed)

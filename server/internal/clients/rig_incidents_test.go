@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -180,7 +182,7 @@ func TestLearnerRecordsTheExpiryOfItsClient(t *testing.T) {
 			learner.KeepEndings(incident.MaxNames)
 			learn := func() {
 				for _, txn := range r.txns {
-					r.must(learner.Apply(txn))
+					require.NoError(r.t, learner.Apply(txn))
 				}
 				r.RecordEndings(learner)
 			}

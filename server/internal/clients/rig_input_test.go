@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/security/audit"
 	"zebu/proto"
@@ -93,7 +95,7 @@ func TestAnswerShorterThanALengthArrivesOverTLS(t *testing.T) {
 		nc, below, _ := r.dialCounted(config)
 		defer below.Close()
 		_, err := nc.Write(proto.AppendInt64([]byte("stmk"), 7))
-		r.must(err)
+		require.NoError(r.t, err)
 		answer, _ := io.ReadAll(nc)
 		r.equal("answer", string(answer), "7")
 	})
@@ -112,7 +114,7 @@ func TestForbiddenTraceMaskIsNotAwaited(t *testing.T) {
 		word, _ := r.pipe(r.plain, "192.0.2.1")
 		defer word.Close()
 		_, err := word.Write([]byte("stmk"))
-		r.must(err)
+		require.NoError(r.t, err)
 		answer, _ := io.ReadAll(word)
 		r.equal("is refused", strings.Contains(string(answer), "whitelist"), true)
 	})

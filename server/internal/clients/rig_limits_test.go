@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -120,7 +122,7 @@ func TestAddressCountsOnceWhateverTheIdentities(t *testing.T) {
 	for _, ids := range [][]proto.ID{nil, {{Scheme: "ip", ID: "192.0.2.1"}}} {
 		withRig(t, tenASecond, func(r *rig) {
 			nc, err := r.DialLocal(remote, ids)
-			r.must(err)
+			require.NoError(r.t, err)
 			visitor := r.clientOn(nc, remote.String()).open(rigTimeout)
 			visitor.owe(300)
 			c := r.connect()
@@ -331,7 +333,7 @@ func TestOnlyTheFirstRepliesOfAnIterationGetLargeBuffers(t *testing.T) {
 			c.send(setFrame(1, "/", 0))
 		}
 		for _, txn := range r.txns {
-			r.must(r.replica.Apply(txn))
+			require.NoError(r.t, r.replica.Apply(txn))
 		}
 		r.queueOutputs()
 		large := 0
@@ -357,7 +359,7 @@ func TestBatchKeepsItsRoomUntilItsLastAnswer(t *testing.T) {
 		c.send(roomyFrame(1), createFrame(2, "/a"), createFrame(3, "/b"))
 		for _, want := range []int{1, 0} {
 			r.state.Lock()
-			r.must(r.replica.Apply(r.txns[0]))
+			require.NoError(r.t, r.replica.Apply(r.txns[0]))
 			r.state.Unlock()
 			r.txns = r.txns[1:]
 			r.settle()

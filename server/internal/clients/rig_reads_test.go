@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/incident"
 	"zebu/internal/sys/turns"
@@ -36,7 +38,7 @@ func (r *rig) takeReadTurns() (release func()) {
 		r.turns.NewReading(&turns.Client{}), r.turns.NewReading(&turns.Client{}),
 	}
 	for i := range readings {
-		r.must(readings[i].Continue(r.t.Context()))
+		require.NoError(r.t, readings[i].Continue(r.t.Context()))
 	}
 	return func() {
 		for i := range readings {
@@ -192,7 +194,7 @@ func TestManyEventsFollowTheReplyToTheirWrite(t *testing.T) {
 			}
 			r.state.Lock()
 			for _, txn := range r.txns {
-				r.must(r.replica.Apply(txn))
+				require.NoError(r.t, r.replica.Apply(txn))
 			}
 			r.txns = nil
 			r.queueOutputs()

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -78,9 +79,9 @@ func newRig(t *testing.T, cfg *conf.Config) *rig {
 	r.replica.KeepEndings(incident.MaxNames)
 	r.replica.Advance(e.Clock())
 	r.replica.LendLog(r)
-	r.must(r.replica.Lead())
+	require.NoError(r.t, r.replica.Lead())
 	security, err := LoadSecurity(cfg, e.Log)
-	r.must(err)
+	require.NoError(r.t, err)
 	r.Set = New(Options{
 		Env:      e,
 		State:    state.New(r.replica),
@@ -112,13 +113,6 @@ func (r *rig) stop() {
 
 func (r *rig) Begin() []byte                { return nil }
 func (r *rig) End(txn []byte, _ proto.Zxid) { r.txns = append(r.txns, txn) }
-
-func (r *rig) must(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
-}
 
 // equal compares two values as text, so the types of numbers do not matter.
 func (r *rig) equal(what string, got, want any) {
@@ -152,7 +146,7 @@ func (r *rig) iterate() (worked bool) {
 	}
 	for ; len(r.txns) > 0 && !r.holdsCommit; r.txns = r.txns[1:] {
 		worked = true
-		r.must(r.replica.Apply(r.txns[0]))
+		require.NoError(r.t, r.replica.Apply(r.txns[0]))
 	}
 	r.replica.AnswerReadyRequests()
 	r.queueOutputs()

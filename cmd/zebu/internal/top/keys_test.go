@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/cmd/zebu/internal/top"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/tooltest"
@@ -56,23 +57,17 @@ func TestTopKeys(t *testing.T) {
 	c := startForKeys(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	ok := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	ok(c.Get(ctx, "ready"))
+	must.Get(c.Get(ctx, "ready"))(t)
 	for i := range 21 {
 		var puts []clientv3.Op
 		for j := range 100 {
 			puts = append(puts, clientv3.OpPut(fmt.Sprintf("/many/%02d%02d", i, j), ""))
 		}
-		ok(c.Txn(ctx).Then(puts...).Commit())
+		must.Get(c.Txn(ctx).Then(puts...).Commit())(t)
 	}
 	lease, err := c.Grant(ctx, 3600)
-	ok(lease, err)
-	ok(c.Put(ctx, "/queue/\x1b[2J", `{"a":1}`, clientv3.WithLease(lease.ID)))
+	must.Get(lease, err)(t)
+	must.Get(c.Put(ctx, "/queue/\x1b[2J", `{"a":1}`, clientv3.WithLease(lease.ID)))(t)
 
 	addr := strings.TrimPrefix(c.Endpoints()[0], "http://")
 	s := startTopForKeys(t, addr, "not:needed")
@@ -82,18 +77,18 @@ func TestTopKeys(t *testing.T) {
 	s.sendKeys(t, "\n", fmt.Sprintf(`(?s)lease %x, \d+ s left.*  "a": 1`, lease.ID))
 	s.sendKeys(t, "t", `\{"a":1\}`)
 	s.sendKeys(t, "x", "7b 22 61")
-	ok(c.Revoke(ctx, lease.ID))
+	must.Get(c.Revoke(ctx, lease.ID))(t)
 	s.sendKeys(t, "r", "has been deleted")
 	s.sendKeys(t, "\x1br", "0 found, 2100 examined: complete")
 
 	for _, name := range []string{"root", "reader"} {
-		ok(c.UserAdd(ctx, name, "secret"))
-		ok(c.RoleAdd(ctx, name))
-		ok(c.UserGrantRole(ctx, name, name))
+		must.Get(c.UserAdd(ctx, name, "secret"))(t)
+		must.Get(c.RoleAdd(ctx, name))(t)
+		must.Get(c.UserGrantRole(ctx, name, name))(t)
 	}
-	ok(c.RoleGrantPermission(ctx, "reader", "/many/2", "/many/3",
-		clientv3.PermissionType(clientv3.PermRead)))
-	ok(c.AuthEnable(ctx))
+	must.Get(c.RoleGrantPermission(ctx, "reader", "/many/2", "/many/3",
+		clientv3.PermissionType(clientv3.PermRead)))(t)
+	must.Get(c.AuthEnable(ctx))(t)
 	s.sendKeys(t, "r", "authentication failed")
 	startTopForKeys(t, addr, "").sendKeys(t, "6", "use --etcd-user")
 	s = startTopForKeys(t, "http://"+addr, "reader:secret")
