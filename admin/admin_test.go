@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -138,9 +140,7 @@ func sorted(s string) string {
 func TestCommandsAsApache(t *testing.T) {
 	for _, tt := range apacheCases {
 		b, err := os.ReadFile(filepath.Join("testdata", "apache-3.9.5", tt.golden+".txt"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		code, want, _ := strings.Cut(string(b), "\n")
 		norm, method := tt.norm, cmp.Or(tt.method, http.MethodGet)
 		if norm == nil {
@@ -180,9 +180,9 @@ func TestNotServing(t *testing.T) {
 	h := Handler(Options{Report: f.Report()})
 	for path, serves := range map[string]bool{"ruok": false, "srvr": false, "restore": false, "envi": true, "mntr": true, "zabstate": true} {
 		code, _, body := ask(t, h, http.MethodGet, "/commands/"+path, "", "")
-		if strings.Contains(body, status.ErrNotServing) == serves || code != http.StatusOK {
-			t.Errorf("%s: %d %s", path, code, body)
-		}
+		assert.NotEqual(t, serves, strings.Contains(body, status.ErrNotServing),
+			"%s, body: %s", path, body)
+		assert.Equal(t, http.StatusOK, code, "%s, body: %s", path, body)
 	}
 }
 
@@ -197,9 +197,8 @@ func TestMethods(t *testing.T) {
 		// Without Options.Level, log_level is an unknown command.
 		{http.MethodGet, "/", 404}, {http.MethodGet, "/debug/pprof/", 404}, {http.MethodPost, "/commands/log_level?level=debug", 200},
 	} {
-		if code, _, body := ask(t, h, tt.method, tt.path, "digest super:test", ""); code != tt.code {
-			t.Errorf("%s %s: %d %s", tt.method, tt.path, code, body)
-		}
+		code, _, body := ask(t, h, tt.method, tt.path, "digest super:test", "")
+		assert.Equal(t, tt.code, code, "%s %s, body: %s", tt.method, tt.path, body)
 	}
 }
 
@@ -215,32 +214,31 @@ func TestSnapshot(t *testing.T) {
 	report := f.Report()
 	h := Handler(Options{Report: report, RateInterval: longInterval, TempDir: dir})
 	const path, super = "/commands/snapshot", "digest super:test"
-	if code, _, body := ask(t, h, http.MethodGet, path, "digest other:test", ""); code != 403 || !strings.Contains(body, `"Not authorized"`) {
-		t.Errorf("not allowed: %d %s", code, body)
-	}
-	if code, _, _ := ask(t, h, http.MethodGet, path, "ip", ""); code != 403 {
-		t.Errorf("by address: %d", code)
-	}
+	code, _, body := ask(t, h, http.MethodGet, path, "digest other:test", "")
+	assert.Equal(t, 403, code, "not allowed")
+	assert.Contains(t, body, `"Not authorized"`, "not allowed")
+	code, _, _ = ask(t, h, http.MethodGet, path, "ip", "")
+	assert.Equal(t, 403, code, "by address")
 	code, header, body := ask(t, h, http.MethodGet, path, super, "")
-	if code != 200 || body != statustest.Snapshot || header.Get("Content-Type") != "application/octet-stream" ||
-		rawHeader(header, "last_zxid") != "0x92" || rawHeader(header, "snapshot_size") != "10" {
-		t.Errorf("%d %v %s", code, header, body)
-	}
-	if code, _, _ := ask(t, h, http.MethodGet, path, super, ""); code != 429 || report.Metrics.SnapshotRateLimitedCount.Count() != 1 {
-		t.Errorf("second: %d", code)
-	}
+	assert.Equal(t, 200, code)
+	assert.Equal(t, statustest.Snapshot, body)
+	assert.Equal(t, "application/octet-stream", header.Get("Content-Type"))
+	assert.Equal(t, "0x92", rawHeader(header, "last_zxid"))
+	assert.Equal(t, "10", rawHeader(header, "snapshot_size"))
+	code, _, _ = ask(t, h, http.MethodGet, path, super, "")
+	assert.Equal(t, 429, code, "second")
+	assert.EqualValues(t, 1, report.Metrics.SnapshotRateLimitedCount.Count(), "second")
 	h = Handler(Options{Report: report, RateInterval: -1, TempDir: dir})
 	code, header, body = ask(t, h, http.MethodGet, path+"?streaming=false", super, "")
 	if code != 200 || rawHeader(header, "last_zxid") != "0x92" || !strings.Contains(body, `"command" : "snapshot"`) {
 		t.Errorf("not streaming: %d %v %s", code, header, body)
 	}
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v %v", left, err)
-	}
+	left, err := os.ReadDir(dir)
+	require.NoError(t, err, "left behind")
+	assert.Empty(t, left, "left behind")
 	h = Handler(Options{Report: report, NoSnapshot: true})
-	if code, _, _ := ask(t, h, http.MethodGet, path, super, ""); code != 503 {
-		t.Errorf("switched off: %d", code)
-	}
+	code, _, _ = ask(t, h, http.MethodGet, path, super, "")
+	assert.Equal(t, 503, code, "switched off")
 }
 
 func TestRestore(t *testing.T) {
@@ -248,22 +246,20 @@ func TestRestore(t *testing.T) {
 	h := Handler(Options{Report: report, RateInterval: -1})
 	const path, super = "/commands/restore", "digest super:test"
 	code, _, body := ask(t, h, http.MethodPost, path, super, statustest.Snapshot)
-	if code != 200 || body != "{\n  \"last_zxid\" : 146,\n  \"command\" : \"restore\",\n  \"error\" : null\n}" {
-		t.Errorf("%d %s", code, body)
-	}
-	if code, _, _ := ask(t, h, http.MethodPost, path, super, "junk"); code != 500 || report.Metrics.RestoreErrorCount.Count() != 1 {
-		t.Errorf("junk: %d", code)
-	}
+	assert.Equal(t, 200, code)
+	assert.Equal(t,
+		"{\n  \"last_zxid\" : 146,\n  \"command\" : \"restore\",\n  \"error\" : null\n}", body)
+	code, _, _ = ask(t, h, http.MethodPost, path, super, "junk")
+	assert.Equal(t, 500, code, "junk")
+	assert.EqualValues(t, 1, report.Metrics.RestoreErrorCount.Count(), "junk")
 	h = Handler(Options{Report: report})
 	for _, want := range []int{200, 429} {
-		if code, _, _ := ask(t, h, http.MethodPost, path, super, statustest.Snapshot); code != want {
-			t.Errorf("%d, want %d", code, want)
-		}
+		code, _, _ := ask(t, h, http.MethodPost, path, super, statustest.Snapshot)
+		assert.Equal(t, want, code)
 	}
 	h = Handler(Options{Report: report, NoRestore: true})
-	if code, _, _ := ask(t, h, http.MethodPost, path, super, statustest.Snapshot); code != 503 {
-		t.Errorf("switched off: %d", code)
-	}
+	code, _, _ = ask(t, h, http.MethodPost, path, super, statustest.Snapshot)
+	assert.Equal(t, 503, code, "switched off")
 }
 
 // TestErrorMessages checks that no failed command answers with "error": null.
@@ -314,9 +310,7 @@ func TestLogLevel(t *testing.T) {
 	level := zap.NewAtomicLevel()
 	h := Handler(Options{Report: statustest.New().Report(), Level: &level})
 	const path = "/commands/log_level"
-	if body := get(t, h, path); !strings.Contains(body, `"level" : "info"`) {
-		t.Error(body)
-	}
+	assert.Contains(t, get(t, h, path), `"level" : "info"`)
 	if code, _, _ := ask(t, h, http.MethodPut, path+"?level=debug", "", ""); code != 401 || level.String() != "info" {
 		t.Errorf("without authentication: %d, level %s", code, level)
 	}
@@ -328,9 +322,9 @@ func TestLogLevel(t *testing.T) {
 			t.Errorf("level %q: %d, level %s", bad, code, level)
 		}
 	}
-	if body := get(t, h, "/commands"); !strings.Contains(body, `/log_level">`) || strings.Count(body, "log_level") != 2 {
-		t.Error("log_level is not listed once")
-	}
+	body := get(t, h, "/commands")
+	assert.Contains(t, body, `/log_level">`, "log_level is not listed once")
+	assert.Equal(t, 2, strings.Count(body, "log_level"), "log_level is not listed once")
 }
 
 func TestSystemProperties(t *testing.T) {
@@ -342,41 +336,27 @@ func TestSystemProperties(t *testing.T) {
 
 func TestCommandURLAndPprof(t *testing.T) {
 	h := Handler(Options{Report: statustest.New().Report(), CommandURL: "/zk/", Pprof: true})
-	if body := get(t, h, "/zk/ruok"); !strings.Contains(body, `"ruok"`) {
-		t.Error(body)
-	}
-	if body := get(t, h, "/zk"); !strings.Contains(body, `<a href="/zk/ruok">`) {
-		t.Error(body)
-	}
-	if code, _, _ := ask(t, h, http.MethodGet, "/debug/pprof/cmdline", "", ""); code != 200 {
-		t.Errorf("pprof: %d", code)
-	}
+	assert.Contains(t, get(t, h, "/zk/ruok"), `"ruok"`)
+	assert.Contains(t, get(t, h, "/zk"), `<a href="/zk/ruok">`)
+	code, _, _ := ask(t, h, http.MethodGet, "/debug/pprof/cmdline", "", "")
+	assert.Equal(t, 200, code, "pprof")
 }
 
 func TestRunServesAndStops(t *testing.T) {
 	s, err := New(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	res, err := http.Get("http://" + s.Addr().String() + "/commands/ruok")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	body, _ := io.ReadAll(res.Body)
 	_ = res.Body.Close()
-	if !strings.Contains(string(body), `"command" : "ruok"`) {
-		t.Errorf("%s", body)
-	}
+	assert.Contains(t, string(body), `"command" : "ruok"`)
 	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	if _, err := New(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:65536"}); err == nil {
-		t.Error("an impossible address is accepted")
-	}
+	assert.NoError(t, <-done)
+	_, err = New(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:65536"})
+	assert.Error(t, err, "an impossible address is accepted")
 }
 
 func TestHandlerPanicIsLogged(t *testing.T) {
@@ -387,9 +367,7 @@ func TestHandlerPanicIsLogged(t *testing.T) {
 		Addr:    "127.0.0.1:0",
 		Console: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") }),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	done := make(chan error, 1)
 	go func() { done <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-done })
@@ -408,9 +386,7 @@ func TestJSONStrings(t *testing.T) {
 		"a\"\\/\n\t\x01é\xff": `"a\"\\/\n\t\u0001é` + "\uFFFD" + `"`,
 		"":                    `""`,
 	} {
-		if got := string(appendString(nil, in)); got != want {
-			t.Errorf("%q: %s, want %s", in, got, want)
-		}
+		assert.Equal(t, want, string(appendString(nil, in)), "%q", in)
 	}
 }
 
@@ -420,9 +396,9 @@ func TestTextIsEscaped(t *testing.T) {
 	const name = "größe\x1b[2J\u009b1m\u202e\n"
 	body := get(t, Handler(Options{Report: statustest.New().Report()}), "/commands/"+url.PathEscape(name))
 	var answer struct{ Command string }
-	if err := json.Unmarshal([]byte(body), &answer); err != nil || answer.Command != name {
-		t.Errorf("%q, %v", answer.Command, err)
-	}
+	err := json.Unmarshal([]byte(body), &answer)
+	require.NoError(t, err)
+	assert.Equal(t, name, answer.Command)
 	if !strings.Contains(body, "größe") || strings.ContainsAny(body, "\x1b\u009b\u202e") {
 		t.Errorf("%q", body)
 	}
@@ -439,11 +415,8 @@ func TestCommandURLIsLiteral(t *testing.T) {
 		"/debug/pprof/trace": "/debug/pprof/trace",
 	} {
 		h := Handler(Options{Report: statustest.New().Report(), CommandURL: path, Pprof: true})
-		if code, _, body := ask(t, h, http.MethodGet, escaped+"/ruok", "", ""); code != 200 {
-			t.Errorf("%s: %d %s", path, code, body)
-		}
-		if body := get(t, h, escaped); !strings.Contains(body, `href="`+escaped+`/ruok"`) {
-			t.Errorf("%s: %s", path, body)
-		}
+		code, _, body := ask(t, h, http.MethodGet, escaped+"/ruok", "", "")
+		assert.Equal(t, 200, code, "%s, body: %s", path, body)
+		assert.Contains(t, get(t, h, escaped), `href="`+escaped+`/ruok"`, path)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/status"
 	"zebu/status/statustest"
@@ -59,9 +61,7 @@ func TestSlowCommandIsAnswered(t *testing.T) {
 			r.Header.Set("Authorization", "digest super:test")
 			w := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 			Handler(Options{Report: report}).ServeHTTP(w, r)
-			if got := w.Body.String(); !strings.Contains(got, tt.want) {
-				t.Errorf("%s with body %q: %q, want %s", tt.path, tt.body, got, tt.want)
-			}
+			assert.Contains(t, w.Body.String(), tt.want, "%s with body %q", tt.path, tt.body)
 		}
 	})
 }

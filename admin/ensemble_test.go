@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/status"
 	"zebu/status/statustest"
 )
@@ -51,9 +54,7 @@ func TestMembersAsApache(t *testing.T) {
 	} {
 		for _, mode := range []status.Mode{status.Leader, status.Follower, status.Observer} {
 			b, err := os.ReadFile(filepath.Join("testdata", "apache-3.9.5", string(mode), command+".txt"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			_, want, _ := strings.Cut(string(b), "\n")
 			got := get(t, Handler(Options{Report: statustest.NewMember(mode).Report()}), "/commands/"+command)
 			if command == "dump" {
@@ -101,8 +102,6 @@ func TestReadOnlyMember(t *testing.T) {
 		"voting_view": `"current_config" : { }`,
 		"zabstate":    `"zabstate" : ""`,
 	} {
-		if got := get(t, h, "/commands/"+command); !strings.Contains(got, want) {
-			t.Errorf("%s: %s", command, got)
-		}
+		assert.Contains(t, get(t, h, "/commands/"+command), want, command)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
@@ -91,9 +92,8 @@ func TestIsOpenLocally(t *testing.T) {
 	} {
 		g := startWithPolicy(t, policy)
 		expect := func(when string, want bool) {
-			if got := g.guard.IsOpenLocally(&g.cfg.Admin, netip.IPv6Unspecified()); got != want {
-				t.Errorf("%s, %s: got %t, want %t", policy, when, got, want)
-			}
+			assert.Equal(t, want, g.guard.IsOpenLocally(&g.cfg.Admin, netip.IPv6Unspecified()),
+				"%s, %s", policy, when)
 		}
 		expect("without ACLs", false)
 		g.setACL("/protected", ownerAll)

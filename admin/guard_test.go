@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
@@ -33,9 +34,7 @@ import (
 // TestCommandsHaveANeed fails for a new command until its author has decided who may use it.
 func TestCommandsHaveANeed(t *testing.T) {
 	ofZooKeeper, err := os.ReadFile("testdata/apache-3.9.5/index.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, c := range slices.Concat(table, logLevelCommands) {
 		isOwn := !bytes.Contains(ofZooKeeper, []byte(">"+c.names[0]+"<"))
 		if c.need == 0 || (isOwn && c.need == open) {
@@ -170,9 +169,8 @@ func (g *guarded) want(v visitor, refused, text string) {
 		}
 	}
 	for _, command := range []string{"ruok", "mntr", "stat"} {
-		if w := g.ask(v, "GET /commands/"+command, nil); w.Code != http.StatusOK {
-			g.t.Errorf("%s for %+v: %d", command, v, w.Code)
-		}
+		w := g.ask(v, "GET /commands/"+command, nil)
+		assert.Equal(g.t, http.StatusOK, w.Code, "%s for %+v", command, v)
 	}
 }
 
@@ -216,9 +214,8 @@ func TestForeignHost(t *testing.T) {
 	g.want(visitor{host: page, auth: "digest made:up"}, allRoutes, conf.HostNamesKey)
 	g.want(visitor{host: page, auth: asSuper}, "", "")
 	for _, route := range []string{"GET /commands/log_level", "POST /console/api/sessions"} {
-		if w := g.ask(visitor{host: page}, route, []byte("{}")); w.Code != http.StatusForbidden {
-			t.Errorf("%s: %d", route, w.Code)
-		}
+		w := g.ask(visitor{host: page}, route, []byte("{}"))
+		assert.Equal(t, http.StatusForbidden, w.Code, route)
 	}
 }
 
@@ -298,20 +295,16 @@ func TestLogShutsVisitorOut(t *testing.T) {
 	remote := visitor{from: otherHost}
 	position := g.ask(remote, guardedRoutes["position"], nil).Body.String()
 	at := regexp.MustCompile(`"zxid":"?(\w+)"?,.*"token":"(\w+)"`).FindStringSubmatch(position)
-	if at == nil {
-		t.Fatalf("position: %q", position)
-	}
+	require.NotNil(t, at, "position: %q", position)
 	route := fmt.Sprintf("GET %slog?zxid=%s&token=%s", backup.Path, at[1], at[2])
 	g.setACL("/open", anyoneAll)
-	if log := g.ask(remote, route, nil).Body.String(); !strings.Contains(log, "/open") {
-		t.Fatalf("the log of an open server: %q", log)
-	}
+	require.Contains(t, g.ask(remote, route, nil).Body.String(), "/open",
+		"the log of an open server")
 	g.setACL("/secret", ownerAll)
 	g.setACL("/secret", anyoneAll)
 	for v, gets := range map[visitor]bool{remote: false, {}: true, {from: otherHost, auth: asOwner}: true} {
-		if log := g.ask(v, route, nil).Body.String(); strings.Contains(log, ownerAll.ID.ID) != gets {
-			t.Errorf("%+v: %q", v, log)
-		}
+		log := g.ask(v, route, nil).Body.String()
+		assert.Equal(t, gets, strings.Contains(log, ownerAll.ID.ID), "%+v: %q", v, log)
 	}
 }
 
@@ -364,8 +357,7 @@ func TestIsOpen(t *testing.T) {
 func TestCommandLineIsHidden(t *testing.T) {
 	g := startGuarded(t, nil)
 	for _, path := range []string{"/debug/pprof/cmdline", "/debug/vars", "/commands/envi", "/commands/sysp"} {
-		if w := g.ask(visitor{}, "GET "+path, nil); strings.Contains(w.Body.String(), "-test.") {
-			t.Errorf("%s: %s", path, w.Body)
-		}
+		w := g.ask(visitor{}, "GET "+path, nil)
+		assert.NotContains(t, w.Body.String(), "-test.", path)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -57,15 +58,13 @@ func TestWebPagesChangeNothing(t *testing.T) {
 			{"localhost:8080", "http://localhost:8080", 200},
 			{"zk1.example.com:8080", "http://zk1.example.com:8080", 200},
 		} {
-			if code := ask(method, path, tt.host, tt.origin); code != tt.code {
-				t.Errorf("%s, Host %s, Origin %q: %d, want %d", path, tt.host, tt.origin, code, tt.code)
-			}
+			assert.Equal(t, tt.code, ask(method, path, tt.host, tt.origin),
+				"%s, Host %s, Origin %q", path, tt.host, tt.origin)
 		}
 	}
 	for _, path := range []string{"mntr", "stat", "ruok", "log_level", "gtmk"} {
-		if code := ask(http.MethodGet, path, "127.0.0.1:8080", "http://evil.example"); code != 200 {
-			t.Errorf("%s, which changes nothing: %d", path, code)
-		}
+		assert.Equal(t, 200, ask(http.MethodGet, path, "127.0.0.1:8080", "http://evil.example"),
+			"%s, which changes nothing", path)
 	}
 }
 
@@ -99,9 +98,7 @@ func TestLinksAndImagesChangeNothing(t *testing.T) {
 			}
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, r)
-			if w.Code != want {
-				t.Errorf("%s, %s, %q: got %d, want %d", path, tt.host, tt.headers, w.Code, want)
-			}
+			assert.Equal(t, want, w.Code, "%s, %s, %q", path, tt.host, tt.headers)
 		}
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/status"
 	"zebu/status/statustest"
 )
@@ -33,13 +36,9 @@ func TestPrometheusNames(t *testing.T) {
 		t.Fatalf("%d %v %s", code, header, body)
 	}
 	for name := range strings.FieldsSeq(dashboardNames) {
-		if !strings.Contains(body, "\n"+name+" ") {
-			t.Errorf("no %s", name)
-		}
+		assert.Contains(t, body, "\n"+name+" ", "no %s", name)
 	}
-	if strings.Contains(body, "\nzk_") {
-		t.Error("names have mntr's prefix")
-	}
+	assert.NotContains(t, body, "\nzk_", "names have mntr's prefix")
 }
 
 // TestPrometheusEtcd checks that the gauges of the etcd API have etcd's names, and that
@@ -49,14 +48,13 @@ func TestPrometheusEtcd(t *testing.T) {
 	f.KeySpace = &status.Etcd{Revision: 1234}
 	o := MetricsOptions{Report: f.Report()}
 	const want = "etcd_debugging_mvcc_current_revision 1234\n"
-	if _, _, body := ask(t, MetricsHandler(o), http.MethodGet, "/metrics", "", ""); !strings.Contains(body, want) {
-		t.Errorf("no\n%s", want)
-	}
+	_, _, body := ask(t, MetricsHandler(o), http.MethodGet, "/metrics", "", "")
+	assert.Contains(t, body, want, "no")
 	var b strings.Builder
-	if err := MetricsWriter(o)(&b); err != nil || strings.Contains(b.String(), "\netcd_") ||
-		!strings.Contains(b.String(), "znode_count 9\n") {
-		t.Errorf("%v\n%s", err, b.String())
-	}
+	err := MetricsWriter(o)(&b)
+	require.NoError(t, err)
+	assert.NotContains(t, b.String(), "\netcd_")
+	assert.Contains(t, b.String(), "znode_count 9\n")
 }
 
 func TestPrometheusText(t *testing.T) {
@@ -82,17 +80,13 @@ func TestPrometheusText(t *testing.T) {
 		"quota_exceeded_error_per_namespace{key=\"bad\uFFFDkey\"} 2\n",
 		"quota_count_limit_per_namespace{key=\"app\"} 9\n",
 	} {
-		if !strings.Contains(body, want) {
-			t.Errorf("no\n%s", want)
-		}
+		assert.Contains(t, body, want, "no")
 	}
-	if strings.Contains(body, "jvm_memory") || strings.Contains(body, "go_") {
-		t.Error("runtime metrics are exported although exportJvmInfo is off")
-	}
-	if code, _, _ := ask(t, h, http.MethodGet, "/other", "", ""); code != 404 {
-		t.Errorf("other path: %d", code)
-	}
-	if code, _, _ := ask(t, h, http.MethodPost, "/metrics", "", ""); code != 405 {
-		t.Errorf("POST: %d", code)
-	}
+	assert.NotContains(t, body, "jvm_memory",
+		"runtime metrics are exported although exportJvmInfo is off")
+	assert.NotContains(t, body, "go_", "runtime metrics are exported although exportJvmInfo is off")
+	code, _, _ := ask(t, h, http.MethodGet, "/other", "", "")
+	assert.Equal(t, 404, code, "other path")
+	code, _, _ = ask(t, h, http.MethodPost, "/metrics", "", "")
+	assert.Equal(t, 405, code, "POST")
 }

@@ -2,11 +2,11 @@ package admin
 
 import (
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/wait"
@@ -36,16 +36,13 @@ func TestShedConnections(t *testing.T) {
 		{`{"percentage":100}`, ok, "\"connections_shed\" : 1,\n  \"percentage_requested\" : 100,"},
 	} {
 		w := g.ask(visitor{}, "POST /commands/shed_connections", []byte(tt.body))
-		if w.Code != tt.code || !strings.Contains(w.Body.String(), tt.want) {
-			t.Errorf("%s: %d %s", tt.body, w.Code, w.Body)
-		}
+		assert.Equal(t, tt.code, w.Code, tt.body)
+		assert.Contains(t, w.Body.String(), tt.want, tt.body)
 	}
 	wait.Until(t, "the session has a new connection", func() bool {
 		now := g.server.Conns()
 		return len(now) == 1 && now[0].Remote != before.Remote && now[0].Session == before.Session
 	})
 	code, _, _ := ask(t, g.handler, http.MethodPost, "/commands/shed", "", `{"percentage":100}`)
-	if code != http.StatusUnauthorized {
-		t.Errorf("without credentials: %d", code)
-	}
+	assert.Equal(t, http.StatusUnauthorized, code, "without credentials")
 }

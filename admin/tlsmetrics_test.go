@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/security/certs"
@@ -25,9 +27,7 @@ func TestTLSMetrics(t *testing.T) {
 		KeyStore:   certs.Store{Location: dir},
 		TrustStore: certs.Store{Location: dir},
 	}, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	source.HandshakeFailed("127.0.0.1:1", io.EOF)
 	report := statustest.New().Report()
 	report.TLS.Add(source)
@@ -46,7 +46,5 @@ func TestTLSMetrics(t *testing.T) {
 			t.Errorf("%d times %q, want %d", n, text, want)
 		}
 	}
-	if code != http.StatusOK {
-		t.Errorf("%d: %s", code, body)
-	}
+	assert.Equal(t, http.StatusOK, code, "body: %s", body)
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/credentials"
@@ -34,9 +36,7 @@ func (s *server) with(pairs ...string) context.Context {
 func (s *server) login(user, password string) string {
 	s.Helper()
 	r, err := s.keeper.Authenticator(s).Authenticate(s.Context(), &pb.AuthenticateRequest{Name: user, Password: password})
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	return r.Token
 }
 
@@ -47,9 +47,7 @@ func (s *server) identify(ctx context.Context) string {
 	if err != nil {
 		return status.Convert(err).Message()
 	}
-	if (user == "") != (revision == 0) {
-		s.Errorf("user %q has revision %d", user, revision)
-	}
+	assert.Equal(s, revision == 0, user == "", "user %q has revision %d", user, revision)
 	return user
 }
 
@@ -65,15 +63,11 @@ func TestLogin(t *testing.T) {
 		{"both", "", "auth: authentication failed, password was given for no password user"},
 	} {
 		_, err := s.keeper.Authenticator(s).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: c.user, Password: c.password})
-		if got := status.Convert(err).Message(); got != c.want {
-			t.Errorf("%s: %q, want %q", c.user, got, c.want)
-		}
+		assert.Equal(t, c.want, status.Convert(err).Message(), c.user)
 	}
 	s.must("root", &pb.AuthDisableRequest{})
 	_, err := s.keeper.Authenticator(s).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "r", Password: "pr"})
-	if got := status.Convert(err).Message(); got != "etcdserver: authentication is not enabled" {
-		t.Error(got)
-	}
+	assert.Equal(t, "etcdserver: authentication is not enabled", status.Convert(err).Message())
 }
 
 // TestLoginWithConcurrentChange changes the password after it was checked and before the token is
@@ -82,9 +76,8 @@ func TestLoginWithConcurrentChange(t *testing.T) {
 	s := enabled(t, Options{})
 	s.before = func() { s.must("root", &pb.AuthUserChangePasswordRequest{Name: "r", Password: "other"}) }
 	_, err := s.keeper.Authenticator(s).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "r", Password: "pr"})
-	if got := status.Convert(err).Message(); got != "etcdserver: authentication failed, invalid user ID or password" {
-		t.Error(got)
-	}
+	got := status.Convert(err).Message()
+	assert.Equal(t, "etcdserver: authentication failed, invalid user ID or password", got)
 	// After any other change, the password is only checked again.
 	s.before = func() { s.must("root", &pb.AuthRoleAddRequest{Name: "new"}) }
 	reads := s.reads
@@ -96,9 +89,7 @@ func TestLoginWithConcurrentChange(t *testing.T) {
 
 func TestIdentify(t *testing.T) {
 	s := newServer(t, Options{})
-	if got := s.identify(s.with("token", "x")); got != "" {
-		t.Error(got)
-	}
+	assert.Empty(t, s.identify(s.with("token", "x")))
 	s = enabled(t, Options{})
 	token := s.login("r", "pr")
 	const invalid = "etcdserver: invalid auth token"
@@ -117,9 +108,7 @@ func TestIdentify(t *testing.T) {
 		{s.with("token", "x.-1"), invalid},
 		{s.with("token", token+"1"), invalid},
 	} {
-		if got := s.identify(c.ctx); got != c.want {
-			t.Errorf("%v: %q, want %q", c.ctx, got, c.want)
-		}
+		assert.Equal(t, c.want, s.identify(c.ctx), "%v", c.ctx)
 	}
 }
 
@@ -133,9 +122,7 @@ func TestCertificate(t *testing.T) {
 	}
 	root := []*x509.Certificate{{Subject: pkix.Name{CommonName: "root"}}}
 	_, plain, err := insecure.NewCredentials().ServerHandshake(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, c := range map[string]struct {
 		ctx  context.Context
 		want string
@@ -148,9 +135,7 @@ func TestCertificate(t *testing.T) {
 		"nothing":       {shown(t.Context(), nil), ""},
 		"token as well": {shown(s.with("token", s.login("r", "pr")), tlsInfo(root)), "r"},
 	} {
-		if got := s.identify(c.ctx); got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
+		assert.Equal(t, c.want, s.identify(c.ctx), name)
 	}
 }
 
@@ -158,14 +143,10 @@ func TestCertificate(t *testing.T) {
 func TestTokenNotYetApplied(t *testing.T) {
 	s := enabled(t, Options{})
 	b, err := mvcc.NewRecord(&pb.InternalAuthenticateRequest{Name: "r", SimpleToken: "abc"}).Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s.unapplied = append(s.unapplied, b)
 	token := simpleToken("abc", s.store.Applied()+1)
-	if got := s.identify(s.with("token", token)); got != "r" {
-		t.Error(got)
-	}
+	assert.Equal(t, "r", s.identify(s.with("token", token)))
 }
 
 func TestTokensBecomeInvalid(t *testing.T) {
@@ -175,9 +156,7 @@ func TestTokensBecomeInvalid(t *testing.T) {
 	const invalid = "etcdserver: invalid auth token"
 	check := func(token, want string) {
 		t.Helper()
-		if got := s.identify(s.with("token", token)); got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
+		assert.Equal(t, want, s.identify(s.with("token", token)))
 	}
 	token := s.login("r", "pr")
 	for range 3 { // each use resets the expiry
@@ -187,9 +166,7 @@ func TestTokensBecomeInvalid(t *testing.T) {
 	now = now.Add(time.Minute + 1)
 	check(token, invalid)
 	other := s.login("w", "pw")
-	if len(s.keeper.tokens.users) != 1 {
-		t.Errorf("%d tokens are kept", len(s.keeper.tokens.users))
-	}
+	assert.Len(t, s.keeper.tokens.users, 1, "tokens are kept")
 	token = s.login("r", "pr")
 	s.must("root", &pb.AuthUserChangePasswordRequest{Name: "r", Password: "new"})
 	check(token, invalid)
@@ -206,23 +183,15 @@ func TestWebTokens(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, b []byte) string {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, b, 0o600))
 		return path
 	}
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	der, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	pub, err := x509.MarshalPKIXPublicKey(private.Public())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	hmac := write("hmac", []byte("a secret"))
 	priv := write("priv", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	public := write("pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: pub}))
@@ -234,39 +203,31 @@ func TestWebTokens(t *testing.T) {
 		s := enabled(t, Options{Tokens: options})
 		applied := s.store.Applied()
 		token := s.login("w", "pw")
-		if s.store.Applied() != applied {
-			t.Error("a web token went through the log")
-		}
+		assert.Equal(t, applied, s.store.Applied(), "a web token went through the log")
 		user, revision, err := s.keeper.Authenticator(s).Identify(s.with("token", token))
-		if err != nil || user != "w" || revision != s.revision() {
-			t.Error(user, revision, err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, "w", user)
+		assert.Equal(t, s.revision(), revision)
 		// The token contains its revision, so a later change makes it invalid.
 		s.must("root", &pb.AuthRoleAddRequest{Name: "new"})
 		user, revision, err = s.keeper.Authenticator(s).Identify(s.with("authorization", "Bearer "+token))
-		if got := s.at(user, revision, &pb.PutRequest{Key: []byte("d")}); err != nil || got != "etcdserver: revision of auth store is old" {
-			t.Error(got, err)
-		}
+		got := s.at(user, revision, &pb.PutRequest{Key: []byte("d")})
+		require.NoError(t, err)
+		assert.Equal(t, "etcdserver: revision of auth store is old", got)
 		forged := token[:len(token)-8] + strings.Repeat("A", 8)
-		if got := s.identify(s.with("token", forged)); got != "etcdserver: invalid auth token" {
-			t.Error(got)
-		}
+		assert.Equal(t, "etcdserver: invalid auth token", s.identify(s.with("token", forged)))
 		// A server with only the public key accepts tokens from other servers.
 		if strings.Contains(options, "ES256") {
 			v := enabled(t, Options{Tokens: "jwt,sign-method=ES256,pub-key=" + public})
-			if got := v.identify(v.with("token", token)); got != "w" {
-				t.Error(got)
-			}
+			assert.Equal(t, "w", v.identify(v.with("token", token)))
 			_, err := v.keeper.Authenticator(v).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "w", Password: "pw"})
-			if got := status.Convert(err).Message(); got != "auth: token signing attempted with verify-only key" {
-				t.Error(got)
-			}
+			got := status.Convert(err).Message()
+			assert.Equal(t, "auth: token signing attempted with verify-only key", got)
 		}
 	}
 	expired := enabled(t, Options{Tokens: "jwt,sign-method=HS256,ttl=-1s,priv-key=" + hmac})
-	if got := expired.identify(expired.with("token", expired.login("w", "pw"))); got != "etcdserver: invalid auth token" {
-		t.Error(got)
-	}
+	got := expired.identify(expired.with("token", expired.login("w", "pw")))
+	assert.Equal(t, "etcdserver: invalid auth token", got)
 }
 
 func TestBadOptions(t *testing.T) {
@@ -275,9 +236,8 @@ func TestBadOptions(t *testing.T) {
 		{Tokens: "jwt,sign-method=HS256"}, {Tokens: "jwt,sign-method=RS256,pub-key=/does/not/exist"},
 		{Cost: 3}, {Cost: 32},
 	} {
-		if _, err := New(o); err == nil {
-			t.Errorf("%+v was accepted", o)
-		}
+		_, err := New(o)
+		assert.Error(t, err, "%+v was accepted", o)
 	}
 }
 
@@ -358,29 +318,22 @@ func TestPermit(t *testing.T) {
 		return status.Convert(a.Permit(s.store, user, revision, m)).Message()
 	}
 	for i, c := range cases {
-		if got := ask(c.user, s.revision(), c.request); got != c.want {
-			t.Errorf("%d: %s: %T %v: %q, want %q", i, c.user, c.request, c.request, got, c.want)
-		}
+		assert.Equal(t, c.want, ask(c.user, s.revision(), c.request),
+			"%d: %s: %T %v", i, c.user, c.request, c.request)
 	}
-	if got := ask("r", s.revision()-1, &pb.RangeRequest{Key: key("a")}); got != "etcdserver: revision of auth store is old" {
-		t.Error(got)
-	}
+	got := ask("r", s.revision()-1, &pb.RangeRequest{Key: key("a")})
+	assert.Equal(t, "etcdserver: revision of auth store is old", got)
 	s.must("root", &pb.AuthDisableRequest{})
 	for i, c := range cases {
-		if got := ask(c.user, s.revision(), c.request); got != "" {
-			t.Errorf("%d without authentication: %T: %q", i, c.request, got)
-		}
+		assert.Empty(t, ask(c.user, s.revision(), c.request),
+			"%d without authentication: %T", i, c.request)
 	}
 	bare, err := mvcc.Open(&mvcc.Memory{}, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Permit(bare, "", 0, &pb.CompactionRequest{}); err != nil {
-		t.Error(err)
-	}
-	if _, err := a.Query(bare, &pb.AuthUserListRequest{}); status.Convert(err).Message() != "etcdserver: authentication is not enabled" {
-		t.Error(err)
-	}
+	require.NoError(t, err)
+	assert.NoError(t, a.Permit(bare, "", 0, &pb.CompactionRequest{}))
+	_, err = a.Query(bare, &pb.AuthUserListRequest{})
+	assert.Equal(t, "etcdserver: authentication is not enabled", status.Convert(err).Message(),
+		"%v", err)
 }
 
 func TestQuery(t *testing.T) {
@@ -405,9 +358,7 @@ func TestQuery(t *testing.T) {
 		{&pb.RangeRequest{}, nil, "unexpected request *etcdserverpb.RangeRequest"},
 	} {
 		got, err := s.keeper.Authenticator(s).Query(s.store, c.request)
-		if text := status.Convert(err).Message(); text != c.text {
-			t.Errorf("%T: %q, want %q", c.request, text, c.text)
-		}
+		assert.Equal(t, c.text, status.Convert(err).Message(), "%T", c.request)
 		if c.want == nil {
 			if got != nil {
 				t.Errorf("%T: %v", c.request, got)

@@ -3,10 +3,11 @@ package auth
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/crypto/bcrypt"
@@ -34,9 +35,7 @@ func newServer(t *testing.T, o Options) *server {
 	t.Helper()
 	o.Cost = bcrypt.MinCost
 	k, err := New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := &server{T: t, keeper: k, memory: &mvcc.Memory{}}
 	s.open()
 	return s
@@ -45,9 +44,8 @@ func newServer(t *testing.T, o Options) *server {
 func (s *server) open() {
 	s.Helper()
 	var err error
-	if s.store, err = mvcc.Open(s.memory, mvcc.Options{Authority: s.keeper.Authority}); err != nil {
-		s.Fatal(err)
-	}
+	s.store, err = mvcc.Open(s.memory, mvcc.Options{Authority: s.keeper.Authority})
+	require.NoError(s, err)
 }
 
 // save commits the changes of the Store.
@@ -61,9 +59,7 @@ func (s *server) save() {
 func (s *server) apply(record []byte) mvcc.Result {
 	s.Helper()
 	result, err := s.store.Apply(s.store.Applied()+1, record)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	s.save()
 	return result
 }
@@ -75,9 +71,7 @@ func (s *server) Propose(_ context.Context, r mvcc.Record) (mvcc.Result, error) 
 		f()
 	}
 	b, err := r.Encode()
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	return s.apply(b), nil
 }
 
@@ -111,9 +105,7 @@ func (s *server) at(user string, revision uint64, m mvcc.Message) string {
 		r.User, r.AuthRevision = user, revision
 	}
 	result, err := s.Propose(s.Context(), r)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	if result.Err != nil {
 		return status.Convert(result.Err).Message()
 	}
@@ -126,9 +118,7 @@ func (s *server) at(user string, revision uint64, m mvcc.Message) string {
 func (s *server) must(user string, requests ...mvcc.Message) {
 	s.Helper()
 	for _, m := range requests {
-		if text := s.as(user, m); text != "" {
-			s.Fatalf("%s: %T %v: %s", user, m, m, text)
-		}
+		require.Empty(s, s.as(user, m), "%s: %T %v", user, m, m)
 	}
 }
 
@@ -230,9 +220,7 @@ func TestApplyResults(t *testing.T) {
 	}
 	for i, step := range steps {
 		before, size := s.revision(), s.store.Size()
-		if got := s.as(step.user, step.request); got != step.want {
-			t.Errorf("%d: %T: %q, want %q", i, step.request, got, step.want)
-		}
+		assert.Equal(t, step.want, s.as(step.user, step.request), "%d: %T", i, step.request)
 		moved := s.revision() != before
 		if moved != step.moves || (moved && s.revision() != before+1) {
 			t.Errorf("%d: %T: revision from %d to %d", i, step.request, before, s.revision())
@@ -253,18 +241,15 @@ func TestRecordsHaveNoPasswords(t *testing.T) {
 		&pb.AuthUserChangePasswordRequest{Name: "u", Password: "p", HashedPassword: "aGFzaA=="},
 	} {
 		b, err := mvcc.NewRecord(m).Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if result := s.apply(b); !errors.Is(result.Err, errPassword) {
-			t.Errorf("%T: %v", m, result.Err)
-		}
+		require.NoError(t, err)
+		result := s.apply(b)
+		assert.ErrorIs(t, result.Err, errPassword, "%T", m)
 	}
 	// An unnecessary password must not get into the log either.
 	r := &pb.AuthUserAddRequest{Name: "v", Password: "p", Options: &authpb.UserAddOptions{NoPassword: true}}
-	if err := s.keeper.Authenticator(s).Prepare(r); err != nil || r.Password != "" {
-		t.Error(r, err)
-	}
+	err := s.keeper.Authenticator(s).Prepare(r)
+	require.NoError(t, err)
+	assert.Empty(t, r.Password)
 }
 
 func TestPermissionsAtApply(t *testing.T) {
@@ -335,21 +320,18 @@ func TestPermissionsAtApply(t *testing.T) {
 		{"", &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}, ""},
 	}
 	for i, step := range steps {
-		if got := s.as(step.user, step.request); got != step.want {
-			t.Errorf("%d: %s: %T %v: %q, want %q", i, step.user, step.request, step.request, got, step.want)
-		}
+		assert.Equal(t, step.want, s.as(step.user, step.request),
+			"%d: %s: %T %v", i, step.user, step.request, step.request)
 	}
 	// The leader can revoke an expired lease without a user, in an ensemble and on a standalone
 	// server.
 	for epoch, lease := range []int64{8, 10} {
 		epoch := proto.Epoch(epoch)
 		b, err := mvcc.NewInternalRecord(&pb.LeaseRevokeRequest{ID: lease}, epoch).Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if result, err := s.store.Apply(proto.MakeZxid(epoch, 1000), b); err != nil || result.Err != nil {
-			t.Error(epoch, result.Err, err)
-		}
+		require.NoError(t, err)
+		result, err := s.store.Apply(proto.MakeZxid(epoch, 1000), b)
+		require.NoError(t, err, "%v", epoch)
+		assert.NoError(t, result.Err, "%v", epoch)
 	}
 }
 
@@ -359,16 +341,10 @@ func TestOldRevision(t *testing.T) {
 	put := &pb.PutRequest{Key: []byte("d")}
 	s.must("w", put)
 	s.must("root", &pb.AuthRoleAddRequest{Name: "new"})
-	if got := s.at("w", before, put); got != "etcdserver: revision of auth store is old" {
-		t.Error(got)
-	}
-	if got := s.at("w", before+1, put); got != "" {
-		t.Error(got)
-	}
+	assert.Equal(t, "etcdserver: revision of auth store is old", s.at("w", before, put))
+	assert.Empty(t, s.at("w", before+1, put))
 	s.must("root", &pb.AuthRoleRevokePermissionRequest{Role: "writer", Key: []byte("d"), RangeEnd: []byte("g")})
-	if got := s.as("w", put); got != "etcdserver: permission denied" {
-		t.Error(got)
-	}
+	assert.Equal(t, "etcdserver: permission denied", s.as("w", put))
 }
 
 // TestOpenedAgain checks that the records and the permissions are the same after a restart and
@@ -377,13 +353,10 @@ func TestOpenedAgain(t *testing.T) {
 	s := enabled(t, Options{})
 	image := func() {
 		var b bytes.Buffer
-		if err := mvcc.WriteImage(&b, s.memory.View()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, mvcc.WriteImage(&b, s.memory.View()))
 		s.memory = &mvcc.Memory{}
-		if _, err := mvcc.ReadImage(&b, func(b *mvcc.Batch) error { s.memory.Commit(b); return nil }); err != nil {
-			t.Fatal(err)
-		}
+		_, err := mvcc.ReadImage(&b, func(b *mvcc.Batch) error { s.memory.Commit(b); return nil })
+		require.NoError(t, err)
 	}
 	for i, again := range []func(){func() {}, image} {
 		want := fmt.Sprint(State{true, s.revision()})
@@ -397,12 +370,10 @@ func TestOpenedAgain(t *testing.T) {
 		for b := s.store.Take(); b != nil; b = s.store.Take() {
 			t.Errorf("%d: opening has changed %d records", i, len(b.Ops))
 		}
-		if got := s.as("w", &pb.PutRequest{Key: []byte("d")}); got != "" {
-			t.Errorf("%d: %s", i, got)
-		}
-		if got := s.as("r", &pb.PutRequest{Key: []byte("d")}); got != "etcdserver: permission denied" {
-			t.Errorf("%d: %s", i, got)
-		}
+		got := s.as("w", &pb.PutRequest{Key: []byte("d")})
+		assert.Empty(t, got, "%d", i)
+		got = s.as("r", &pb.PutRequest{Key: []byte("d")})
+		assert.Equal(t, "etcdserver: permission denied", got, "%d", i)
 		if _, ok := s.keeper.tokens.user("t.1"); ok {
 			t.Errorf("%d: the token is still valid", i)
 		}
@@ -423,8 +394,7 @@ func TestCorruption(t *testing.T) {
 		s := newServer(t, Options{})
 		s.store.SetAuth(c.key, append([]byte{}, c.value...))
 		s.save()
-		if _, err := mvcc.Open(s.memory, mvcc.Options{Authority: s.keeper.Authority}); !errors.Is(err, mvcc.ErrDamaged) {
-			t.Errorf("%q %x: %v", c.key, c.value, err)
-		}
+		_, err := mvcc.Open(s.memory, mvcc.Options{Authority: s.keeper.Authority})
+		assert.ErrorIs(t, err, mvcc.ErrDamaged, "%q %x", c.key, c.value)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -41,27 +42,21 @@ func FuzzApply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		if image == nil {
 			var b bytes.Buffer
-			if err := mvcc.WriteImage(&b, enabled(t, Options{}).memory.View()); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, mvcc.WriteImage(&b, enabled(t, Options{}).memory.View()))
 			image = b.Bytes()
 		}
 		s := newServer(t, Options{})
-		if _, err := mvcc.ReadImage(bytes.NewReader(image), func(b *mvcc.Batch) error { s.memory.Commit(b); return nil }); err != nil {
-			t.Fatal(err)
-		}
+		_, err := mvcc.ReadImage(bytes.NewReader(image), func(b *mvcc.Batch) error { s.memory.Commit(b); return nil })
+		require.NoError(t, err)
 		s.open()
 		for _, record := range [][]byte{first, second} {
 			if _, err := mvcc.DecodeRecord(record); err != nil {
 				return // no server proposes it
 			}
 			r, err := s.store.Apply(s.store.Applied()+1, record)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if (r.Response == nil) == (r.Err == nil) {
-				t.Fatalf("response %v and error %v", r.Response, r.Err)
-			}
+			require.NoError(t, err)
+			require.NotEqual(t, r.Err == nil, r.Response == nil,
+				"response %v and error %v", r.Response, r.Err)
 		}
 		s.save()
 		state := *s.keeper.state.Load()

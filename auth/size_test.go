@@ -3,6 +3,8 @@ package auth
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -19,9 +21,7 @@ func (n readOnlyNode) Read(f func(*mvcc.Store)) { f(n.store) }
 
 func TestFullRecordGetsNoGrant(t *testing.T) {
 	s, err := mvcc.Open(&mvcc.Memory{}, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	full := make([]byte, maxRecordBytes)
 	s.SetAuth(RoleKey("r"), full)
 	s.SetAuth(UserKey("u"), full)
@@ -32,8 +32,7 @@ func TestFullRecordGetsNoGrant(t *testing.T) {
 		&pb.AuthRoleGrantPermissionRequest{Name: "u"}:  codes.OK,
 		&pb.AuthRoleRevokePermissionRequest{Role: "r"}: codes.OK,
 	} {
-		if err := a.Prepare(request); status.Code(err) != want {
-			t.Errorf("%T %v: got %v, want %v", request, request, err, want)
-		}
+		err := a.Prepare(request)
+		assert.Equal(t, want, status.Code(err), "%T %v:  %v,", request, request, err)
 	}
 }

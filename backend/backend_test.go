@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
@@ -107,9 +109,7 @@ func advance(s *mvcc.Store, to proto.Zxid, commit func(*mvcc.Batch) error) error
 func mustOpen(t *testing.T, dir string, memTable int64) (*Backend, *mvcc.Store) {
 	t.Helper()
 	b, err := open(dir, nil, memTable)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return mustStore(t, b)
 }
 
@@ -118,16 +118,11 @@ func compare(t *testing.T, s *mvcc.Store) {
 	t.Helper()
 	mem := &mvcc.Memory{}
 	model, err := mvcc.Open(mem, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := advance(model, s.Applied(), func(b *mvcc.Batch) error { mem.Commit(b); return nil }); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t,
+		advance(model, s.Applied(), func(b *mvcc.Batch) error { mem.Commit(b); return nil }))
 	want, err := model.HashKV(0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got, err := s.HashKV(0)
 	if err != nil || got != want {
 		t.Fatalf("at %v: hash %+v, %v, want %+v", s.Applied(), got, err, want)
@@ -153,13 +148,9 @@ func TestReopen(t *testing.T) {
 		if s.Applied() != end-200 {
 			t.Fatalf("opened at %v", s.Applied())
 		}
-		if err := advance(s, end, b.Commit); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, advance(s, end, b.Commit))
 		compare(t, s)
-		if err := b.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Close())
 	}
 }
 
@@ -195,16 +186,10 @@ func childWithInput(t *testing.T, role, dir string) (*exec.Cmd, *bufio.Scanner, 
 	cmd.Env = append(os.Environ(), "BACKEND_TEST_ROLE="+role, "BACKEND_TEST_DIR="+dir)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	return cmd, bufio.NewScanner(out), in
 }
 
@@ -223,9 +208,8 @@ func TestKill(t *testing.T) {
 		var committed int64
 		for n := 50 + g.IntN(spread); n > 0 && lines.Scan(); n-- {
 			var err error
-			if committed, err = strconv.ParseInt(lines.Text(), 10, 64); err != nil {
-				t.Fatal(err)
-			}
+			committed, err = strconv.ParseInt(lines.Text(), 10, 64)
+			require.NoError(t, err)
 		}
 		cmd.Process.Kill()
 		for lines.Scan() { // what it has printed before it was killed
@@ -240,9 +224,7 @@ func TestKill(t *testing.T) {
 		}
 		end = s.Applied()
 		compare(t, s)
-		if err := b.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Close())
 	}
 }
 
@@ -253,9 +235,7 @@ func copyOpenDir(t *testing.T, dir string) string {
 	listFiles := func() string {
 		entries, err := os.ReadDir(dir)
 		manifest, err2 := os.ReadFile(filepath.Join(dir, "MANIFEST"))
-		if err := errors.Join(err, err2); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, err2))
 		return fmt.Sprint(entries, string(manifest))
 	}
 	for range 1000 {
@@ -264,9 +244,7 @@ func copyOpenDir(t *testing.T, dir string) string {
 		if listFiles() != before {
 			continue
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return to
 	}
 	t.Fatal("the directory changed during every copy")
@@ -291,28 +269,19 @@ func (n noLock) ReadDir(name string) ([]fs.DirEntry, error) {
 func zeroFrom(t *testing.T, path string, from int64) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Truncate(from); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Truncate(info.Size()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, f.Truncate(from))
+	require.NoError(t, f.Truncate(info.Size()))
 }
 
 func memFiles(t *testing.T, dir string) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.mem"))
-	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
 	return files
 }
 
@@ -325,9 +294,7 @@ func TestLostTail(t *testing.T) {
 	}
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
 	defer b.Close()
-	if err := advance(s, 300, b.Commit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, 300, b.Commit))
 	g := rand.New(rand.NewPCG(3, 4))
 	var at []proto.Zxid
 	for range rounds {
@@ -337,9 +304,7 @@ func TestLostTail(t *testing.T) {
 		b2, s2 := mustOpen(t, dir, 4<<20)
 		at = append(at, s2.Applied())
 		compare(t, s2)
-		if err := advance(s2, 310, b2.Commit); err != nil { // replays the log
-			t.Fatal(err)
-		}
+		require.NoError(t, advance(s2, 310, b2.Commit)) // replays the log
 		compare(t, s2)
 		b2.Close()
 	}
@@ -351,30 +316,24 @@ func TestLostTail(t *testing.T) {
 func TestGapBetweenLogs(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
 	const before, lost = 100, 40
-	if err := advance(s, before, b.Commit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, before, b.Commit))
 	checkpoint := func(z proto.Zxid) mvcc.Message {
 		return &pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: 100, Remaining_TTL: int64(z)}}}
 	}
 	write := func(b *Backend, s *mvcc.Store, from, to proto.Zxid) {
 		t.Helper()
 		for z := from; z <= to; z++ {
-			if err := apply(s, z, checkpoint(z)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, apply(s, z, checkpoint(z)))
 			batch := s.Take()
-			if err := b.Commit(batch); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, b.Commit(batch))
 			s.Stored(batch)
 		}
 	}
 	short := copyOpenDir(t, b.dir)
 	write(b, s, before+1, before+lost)
-	if z, err := b.Sync(); err != nil || z != before+lost {
-		t.Fatal(z, err)
-	}
+	z, err := b.Sync()
+	require.NoError(t, err)
+	require.EqualValues(t, before+lost, z)
 	whole := copyOpenDir(t, b.dir)
 	synced := copyOpenDir(t, b.dir)
 	// The log of the next memtable is written by another process, which has opened a copy of the
@@ -386,42 +345,30 @@ func TestGapBetweenLogs(t *testing.T) {
 	files := memFiles(t, later)
 	next := files[len(files)-1]
 	data, err := os.ReadFile(next)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b.Close()
 	// This is the same log, but with damage to the synced part.
 	torn := memFiles(t, synced)[0]
 	log, err := os.ReadFile(torn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	zeroFrom(t, torn, int64(len(bytes.TrimRight(log, "\x00")))-100)
 	for dir, at := range map[string]proto.Zxid{whole: before + lost + 5, short: before, synced: 0} {
-		if err := os.WriteFile(filepath.Join(dir, filepath.Base(next)), data, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(next)), data, 0o644))
 		files := memFiles(t, dir)
 		got, err := open(dir, nil, 4<<20)
 		if at == 0 {
-			if !errors.Is(err, mvcc.ErrDamaged) {
-				t.Errorf("without what was synced: %v", err)
-			}
-			if now := memFiles(t, dir); fmt.Sprint(now) != fmt.Sprint(files) {
-				t.Errorf("refused, and changed %v to %v", files, now)
-			}
+			assert.ErrorIs(t, err, mvcc.ErrDamaged, "without what was synced")
+			now := memFiles(t, dir)
+			assert.Equal(t, fmt.Sprint(files), fmt.Sprint(now),
+				"refused, and changed %v to %v", files, now)
 			continue
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s, err := mvcc.Open(got, mvcc.Options{})
 		if err != nil || s.Applied() != at {
 			t.Errorf("opened at %v, %v, want %v", s.Applied(), err, at)
 		}
-		if err := got.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, got.Close())
 	}
 }
 
@@ -429,12 +376,13 @@ func TestGapBetweenLogs(t *testing.T) {
 func TestSync(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
 	advance(s, 300, b.Commit)
-	if z, err := b.Sync(); err != nil || z != 300 {
-		t.Fatal(z, err)
-	}
-	if got, _, err := readState(b.dir); err != nil || got.seq != b.seq || got.version != b.lastVersion() {
-		t.Fatal(got, err)
-	}
+	z, err := b.Sync()
+	require.NoError(t, err)
+	require.EqualValues(t, 300, z)
+	got, _, err := readState(b.dir)
+	require.NoError(t, err)
+	require.Equal(t, b.seq, got.seq)
+	require.Equal(t, b.lastVersion(), got.version)
 	advance(s, 303, b.Commit)
 	if b.synced == 0 || b.synced != b.seq-1 {
 		t.Fatalf("synced %d of %d", b.synced, b.seq)
@@ -444,31 +392,21 @@ func TestSync(t *testing.T) {
 	b, s = mustOpen(t, dir, 4<<20)
 	compare(t, s)
 	seq := b.seq
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if got, _, err := readState(dir); err != nil || got.seq != seq {
-		t.Fatal(got, err)
-	}
+	require.NoError(t, b.Close())
+	got, _, err = readState(dir)
+	require.NoError(t, err)
+	require.Equal(t, seq, got.seq)
 	// Open must notice if anything is missing that Close has made durable.
 	tables, err := badgerfiles.List(dir, "*.sst")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, path := range tables {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(path))
 	}
-	if _, err := Open(dir, nil); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Errorf("without tables: %v", err)
-	}
-	if err := os.Remove(filepath.Join(dir, "MANIFEST")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Open(dir, nil); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Errorf("without all: %v", err)
-	}
+	_, err = Open(dir, nil)
+	assert.ErrorIs(t, err, mvcc.ErrDamaged, "without tables")
+	require.NoError(t, os.Remove(filepath.Join(dir, "MANIFEST")))
+	_, err = Open(dir, nil)
+	assert.ErrorIs(t, err, mvcc.ErrDamaged, "without all")
 }
 
 // TestLargeBatch commits more than Badger accepts in one write. Then it opens a directory with only
@@ -483,16 +421,12 @@ func TestLargeBatch(t *testing.T) {
 	do := func(m mvcc.Message) {
 		t.Helper()
 		z++
-		if err := apply(s, z, m); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, apply(s, z, m))
 	}
 	commit := func() {
 		t.Helper()
 		batch := s.Take()
-		if err := b.Commit(batch); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Commit(batch))
 		s.Stored(batch)
 	}
 	for i := range keys {
@@ -507,13 +441,9 @@ func TestLargeBatch(t *testing.T) {
 	for _, op := range batch.Ops[:5000] {
 		w.add(op, 0, true)
 	}
-	if err := w.commit(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.commit())
 	dir := copyOpenDir(t, b.dir)
-	if err := b.Commit(batch); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Commit(batch))
 	s.Stored(batch)
 	b.Close()
 	b, s2 := mustOpen(t, dir, 4<<20)
@@ -522,9 +452,8 @@ func TestLargeBatch(t *testing.T) {
 		t.Fatalf("revision %d at %v", s2.Revision(), s2.Applied())
 	}
 	got, err := s2.Range(&pb.RangeRequest{Key: []byte("large")})
-	if err != nil || len(got.Kvs[0].Value) != 1_500_000 {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.Len(t, got.Kvs[0].Value, 1_500_000)
 }
 
 // TestImage copies a state to a directory that already has one. The import of a truncated image
@@ -536,23 +465,18 @@ func TestImage(t *testing.T) {
 	view := b.View()
 	advance(s, 720, b.Commit)
 	var image bytes.Buffer
-	if err := mvcc.WriteImage(&image, view); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, mvcc.WriteImage(&image, view))
 	view.Close()
 	dir := memoryDir(t)
 	b2, s2 := mustOpen(t, dir, 4<<20)
 	advance(s2, 30, b2.Commit)
-	if _, err := b2.Import(bytes.NewReader(image.Bytes()[:image.Len()-5])); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Fatal(err)
-	}
-	if _, s2 := mustStore(t, b2); s2.Applied() != 0 {
-		t.Fatalf("after an import that failed: %v", s2.Applied())
-	}
+	_, err := b2.Import(bytes.NewReader(image.Bytes()[:image.Len()-5]))
+	require.ErrorIs(t, err, mvcc.ErrDamaged)
+	_, s2 = mustStore(t, b2)
+	require.Zero(t, s2.Applied(), "after an import that failed")
 	meta, err := b2.Import(&image)
-	if err != nil || meta.Applied != 700 {
-		t.Fatal(meta, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, 700, meta.Applied)
 	b2.Close()
 	b2, s2 = mustOpen(t, dir, 4<<20)
 	defer b2.Close()
@@ -564,9 +488,7 @@ func TestImage(t *testing.T) {
 func mustStore(t *testing.T, b *Backend) (*Backend, *mvcc.Store) {
 	t.Helper()
 	s, err := mvcc.Open(b, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b, s
 }
 
@@ -582,15 +504,11 @@ func TestCollect(t *testing.T) {
 	do := func(m mvcc.Message) {
 		t.Helper()
 		z++
-		if err := apply(s, z, m); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, apply(s, z, m))
 		for s.CompactStep(100) {
 		}
 		batch := s.Take()
-		if err := b.Commit(batch); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Commit(batch))
 		s.Stored(batch)
 	}
 	large := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 1_400_000) }
@@ -599,13 +517,9 @@ func TestCollect(t *testing.T) {
 		do(&pb.CompactionRequest{Revision: s.Revision()})
 	}
 	dir := b.dir
-	if err := b.Close(); err != nil { // this writes the deletions into tables
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Close()) // this writes the deletions into tables
 	b, s = mustOpen(t, dir, 8<<20)
-	if err := b.Collect(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Collect())
 	sum := int64(0)
 	tables, err := badgerfiles.List(dir, "*.sst", "*"+valueSuffix, "*"+segmentSuffix)
 	for _, path := range tables {
@@ -639,15 +553,9 @@ func TestRelease(t *testing.T) {
 		}
 		done <- err
 	}()
-	if err := advance(s, last, b.Commit); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, last, b.Commit))
+	require.NoError(t, <-done)
 	wait.Until(t, "tables to release", func() bool { return len(b.db.Tables()) > 0 })
-	if err := b.Release(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Release())
 	compare(t, s)
 }

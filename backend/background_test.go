@@ -5,6 +5,8 @@ import (
 	"runtime/pprof"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 )
 
@@ -21,9 +23,7 @@ func TestMergingStopsWhileIdle(t *testing.T) {
 	useNoSegments(b)
 	wait.Until(t, "the merge goroutines to be visible", mergeGoroutinesRun)
 	wait.Until(t, "the merge goroutines to stop", func() bool { return !mergeGoroutinesRun() })
-	if err := advance(s, 2000, b.Commit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, 2000, b.Commit))
 	wait.Until(t, "a merge of tables", b.hasMerged)
 	compare(t, s)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -58,25 +59,17 @@ func BenchmarkPutLarge(b *testing.B) {
 func filledStore(b *testing.B) *mvcc.Store {
 	b.Helper()
 	back, err := Open(b.TempDir(), nil)
-	if err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, err)
 	shared := &Shared{Backend: back}
 	b.Cleanup(func() { shared.Close() })
 	s, err := mvcc.Open(shared, mvcc.Options{})
-	if err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, err)
 	for n := range 100_000 {
 		put := &pb.PutRequest{Key: fmt.Appendf(nil, "key%06d", n*7919%100_000), Value: bytes.Repeat([]byte("v"), 256)}
-		if err := apply(s, proto.Zxid(n+1), put); err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, apply(s, proto.Zxid(n+1), put))
 	}
 	batch := s.Take()
-	if err := shared.Commit(batch); err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, shared.Commit(batch))
 	s.Stored(batch)
 	return s
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -107,15 +108,12 @@ func TestRangesFillTheCache(t *testing.T) {
 	if err == nil {
 		err = advance(s, 300, shared.Commit)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var answers [3]string
 	for i := range answers {
 		got, err := s.Range(&pb.RangeRequest{Key: []byte("key0"), RangeEnd: []byte("key3"), Limit: 5})
-		if err != nil || len(got.Kvs) != 5 {
-			t.Fatal(got, err)
-		}
+		require.NoError(t, err)
+		require.Len(t, got.Kvs, 5)
 		answers[i] = got.String()
 		if answers[i] != answers[0] || len(shared.cache.places) < 4 {
 			t.Errorf("answer %d differs, or only %d values are cached", i, len(shared.cache.places))

@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
@@ -36,24 +38,16 @@ func TestCollectAfterCompaction(t *testing.T) {
 			}
 			commitAll(t, b, s)
 			want := describe(t, s)
-			if err := b.Collect(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, b.Collect())
 			if sum := b.tableBytes() + segmentBytes(t, dir); sum > 2_000_000 {
 				t.Errorf("%d bytes are left of 1 MB that is in use", sum)
 			}
 			// Badger removes the logs of memtables in the background.
 			wait.Until(t, "the files to shrink", func() bool { return b.Size() <= 20_000_000 })
-			if err := b.Close(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, b.Close())
 			b, s = mustOpen(t, dir, memTableSize)
-			if got := describe(t, s); got != want {
-				t.Errorf("got %s, want %s", got, want)
-			}
-			if err := b.Close(); err != nil {
-				t.Error(err)
-			}
+			assert.Equal(t, want, describe(t, s))
+			assert.NoError(t, b.Close())
 		})
 	}
 }
@@ -65,33 +59,21 @@ func TestCollectAndLosePower(t *testing.T) {
 		do(t, s, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 50_000)})
 		commitAll(t, b, s)
 	}
-	if err := b.Collect(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Collect())
+	_, err := b.Sync()
+	require.NoError(t, err)
 	copied, opened := mustOpen(t, copyOpenDir(t, b.dir), smallMemTable)
-	if got, want := describe(t, opened), describe(t, s); got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
+	got, want := describe(t, opened), describe(t, s)
+	assert.Equal(t, want, got)
 	for _, b := range []*Backend{copied, b} {
-		if err := b.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, b.Close())
 	}
 }
 
 // TestCollectNothing calls Collect on a directory without any records.
 func TestCollectNothing(t *testing.T) {
 	b, err := Open(t.TempDir(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Collect(); err != nil {
-		t.Error(err)
-	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	require.NoError(t, err)
+	assert.NoError(t, b.Collect())
+	assert.NoError(t, b.Close())
 }

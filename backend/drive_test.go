@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
@@ -37,18 +39,13 @@ func (s *server) applyWrite(n int) {
 		m = &pb.CompactionRequest{Revision: int64(n*49/50 - 30)}
 	}
 	record, err := mvcc.NewRecord(m).Encode()
-	if err != nil {
-		s.t.Error(err)
-	}
+	assert.NoError(s.t, err)
 	s.mu.Lock()
 	result, err := s.store.Apply(s.store.Applied()+1, record)
-	if err != nil || result.Err != nil {
-		s.t.Error(result, err)
-	}
+	assert.NoError(s.t, err)
+	assert.NoError(s.t, result.Err)
 	out, err := s.hub.Publish(result.Revision, result.Events, s.store)
-	if err != nil {
-		s.t.Error(err)
-	}
+	assert.NoError(s.t, err)
 	s.receive(out)
 	s.store.CompactStep(2)
 	b := s.store.Take()
@@ -78,9 +75,7 @@ func (s *server) receive(out []mvcc.WatchResponse) {
 
 func (s *server) commit() {
 	for b := range s.batches {
-		if err := s.backend.Commit(b); err != nil {
-			s.t.Error(err)
-		}
+		assert.NoError(s.t, s.backend.Commit(b))
 		s.mu.Lock()
 		s.store.Stored(b)
 		s.mu.Unlock()
@@ -127,9 +122,8 @@ func (s *server) hash() {
 			s.t.Error(err)
 			return
 		}
-		if hashes[i], err = h.Finish(); err != nil {
-			s.t.Error(err)
-		}
+		hashes[i], err = h.Finish()
+		assert.NoError(s.t, err)
 		s.mu.RLock()
 		if hashes[i].CompactRevision != s.store.Compacted() {
 			break
@@ -137,18 +131,14 @@ func (s *server) hash() {
 	}
 	same := hashes[1] == mvcc.Hash{} || hashes[0].CompactRevision != hashes[1].CompactRevision || hashes[0].Hash == hashes[1].Hash
 	s.mu.RUnlock()
-	if !same {
-		s.t.Errorf("%+v", hashes)
-	}
+	assert.True(s.t, same, "%+v", hashes)
 }
 
 // watch starts a watch in the past and does one round of catching up.
 func (s *server) watch(g *rand.Rand, stream mvcc.StreamID) {
 	s.mu.Lock()
 	d := s.hub.Create(stream, &pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("d"), PrevKv: g.IntN(2) == 0, StartRevision: max(2, s.store.Revision()-g.Int64N(60))})
-	if d.Canceled {
-		s.t.Errorf("%+v", d)
-	}
+	assert.False(s.t, d.Canceled)
 	if g.IntN(4) == 0 {
 		for _, d := range s.hub.Cancel(stream, g.Int64N(d.Watch+1)) {
 			delete(s.received, int64(d.Stream)<<32+d.Watch)
@@ -165,20 +155,15 @@ func (s *server) catchUp() {
 	view := s.backend.View()
 	defer view.Close()
 	s.mu.Unlock()
-	if err != nil {
-		s.t.Error(err)
-	}
+	assert.NoError(s.t, err)
 	if job == nil {
 		return
 	}
-	if err := job.Read(view); err != nil {
-		s.t.Error(err)
-	}
+	assert.NoError(s.t, job.Read(view))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if out, err = s.hub.FinishCatchUp(job, s.store); err != nil {
-		s.t.Error(err)
-	}
+	out, err = s.hub.FinishCatchUp(job, s.store)
+	assert.NoError(s.t, err)
 	s.receive(out)
 }
 
@@ -230,15 +215,10 @@ func TestConcurrentUse(t *testing.T) {
 		view := b.View()
 		defer view.Close()
 		var image counter
-		if err := mvcc.WriteImage(&image, view); err != nil {
-			t.Error(err)
-		}
-		if _, err := b.Sync(); err != nil {
-			t.Error(err)
-		}
-		if err := b.Collect(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, mvcc.WriteImage(&image, view))
+		_, err := b.Sync()
+		assert.NoError(t, err)
+		assert.NoError(t, b.Collect())
 	})
 	for n := 0; n < writes || (s.activeWatches() < 10 && !t.Failed()); n++ {
 		s.applyWrite(n + 1)
@@ -250,17 +230,13 @@ func TestConcurrentUse(t *testing.T) {
 	for s.hub.Lagging() > 0 {
 		s.catchUp()
 	}
-	if len(s.received) == 0 {
-		t.Error("no watch has received an event")
-	}
+	assert.NotEmpty(t, s.received, "no watch has received an event")
 	for id, rev := range s.received {
 		if rev != s.store.Revision() {
 			t.Errorf("watch %x has received events up to %d", id, rev)
 		}
 	}
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Close())
 }
 
 // counter counts the bytes written to it.

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
@@ -23,24 +25,16 @@ func TestFailedSyncIsFinal(t *testing.T) {
 	do(t, s, &pb.PutRequest{Key: []byte("k")})
 	commitAll(t, b, s)
 	before, err := os.ReadFile(filepath.Join(dir, stateName))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// Badger reports such an error only in its log.
 	b.db.Opts().Logger.Errorf("error flushing memtable to disk: %v, retrying", &os.PathError{Op: "sync", Path: "MANIFEST", Err: syscall.EIO})
-	if _, err := b.Sync(); err == nil || !strings.Contains(err.Error(), "sync MANIFEST") {
-		t.Errorf("sync: %v", err)
-	}
-	if err := b.Commit(put(t, s, "k", nil)); err == nil {
-		t.Error("a commit succeeds")
-	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	_, err = b.Sync()
+	assert.ErrorContains(t, err, "sync MANIFEST", "sync")
+	assert.Error(t, b.Commit(put(t, s, "k", nil)), "a commit succeeds")
+	assert.NoError(t, b.Close())
 	after, err := os.ReadFile(filepath.Join(dir, stateName))
-	if err != nil || string(after) != string(before) {
-		t.Errorf("file %s has changed: %v", stateName, err)
-	}
+	require.NoError(t, err, "file %s has changed", stateName)
+	assert.Equal(t, string(before), string(after), "file %s has changed", stateName)
 }
 
 // TestOpenRewritesFiles opens a directory that another process has left. The contents of its files
@@ -53,30 +47,22 @@ func TestOpenRewritesFiles(t *testing.T) {
 	commitAll(t, b, s)
 	dir := t.TempDir()
 	readFiles(t, b.dir).write(t, dir)
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.Close())
 	left, err := badgerfiles.List(dir, "*.mem", "MANIFEST")
-	if err != nil || len(left) < 2 {
-		t.Fatal(left, err)
-	}
+	require.NoError(t, err, "%v", left)
+	require.GreaterOrEqual(t, len(left), 2, "%v", left)
 	var old []*os.File
 	for _, path := range left {
 		f, err := os.Open(path) // keeps its inode number in use
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer f.Close()
 		old = append(old, f)
 	}
-	if b.state, err = prepare(dir, b.log); err != nil {
-		t.Fatal(err)
-	}
+	b.state, err = prepare(dir, b.log)
+	require.NoError(t, err)
 	for _, f := range old {
 		was, err := f.Stat()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		now, err := os.Stat(f.Name())
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			t.Fatal(err)
@@ -89,9 +75,7 @@ func TestOpenRewritesFiles(t *testing.T) {
 	if s.Revision() != 2 {
 		t.Errorf("revision %d, want 2", s.Revision())
 	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.Close())
 }
 
 // TestFailedFillIsFinal lets Badger fail to create a memtable. It would end the process at the
@@ -99,9 +83,7 @@ func TestOpenRewritesFiles(t *testing.T) {
 func TestFailedFillIsFinal(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), smallMemTable)
 	defer mustClose(t, b)
-	if err := b.Commit(put(t, s, "k", nil)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Commit(put(t, s, "k", nil)))
 	blockMemTable(t, b, 1)
 	for err := error(nil); err == nil; {
 		_, err = b.fill(make([]byte, 40_000))

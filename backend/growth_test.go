@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -24,29 +25,21 @@ func fingerprint(t *testing.T, s mvcc.Storage) string {
 	v := s.View()
 	defer v.Close()
 	sum := crc32.NewIEEE()
-	if err := mvcc.WriteImage(sum, v); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, mvcc.WriteImage(sum, v))
 	meta, err := mvcc.ReadMeta(v)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return fmt.Sprintf("%+v with the checksum %x", meta, sum.Sum32())
 }
 
 func requireRecords(t *testing.T, when string, s mvcc.Storage, want string) {
 	t.Helper()
-	if got := fingerprint(t, s); got != want {
-		t.Fatalf("%s: got %s, want %s", when, got, want)
-	}
+	require.Equal(t, want, fingerprint(t, s), when)
 }
 
 // requireOpensWith checks the records of a closed directory.
 func requireOpensWith(t *testing.T, dir, want string) {
 	t.Helper()
-	if err := Check(dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, Check(dir))
 	b, _ := mustOpen(t, dir, smallMemTable)
 	defer mustClose(t, b)
 	requireRecords(t, "after Open", b, want)
@@ -66,13 +59,9 @@ type growth struct {
 func storeWithUsers(t *testing.T, storage mvcc.Storage) *mvcc.Store {
 	t.Helper()
 	keeper, err := auth.New(auth.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s, err := mvcc.Open(storage, mvcc.Options{Authority: keeper.Authority})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -80,9 +69,7 @@ func storeWithUsers(t *testing.T, storage mvcc.Storage) *mvcc.Store {
 func (g *growth) do(request mvcc.Message) {
 	g.t.Helper()
 	record, err := mvcc.NewRecord(request).Encode()
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	require.NoError(g.t, err)
 	result, err := g.s.Apply(g.s.Applied()+1, record)
 	if err != nil || result.Err != nil {
 		g.t.Fatalf("%T: got %v and %v, want no errors", request, err, result.Err)
@@ -92,9 +79,7 @@ func (g *growth) do(request mvcc.Message) {
 func (g *growth) commit() {
 	g.t.Helper()
 	for batch := g.s.Take(); batch != nil; batch = g.s.Take() {
-		if err := g.b.Commit(batch); err != nil {
-			g.t.Fatal(err)
-		}
+		require.NoError(g.t, g.b.Commit(batch))
 		g.model.Commit(batch)
 		g.s.Stored(batch)
 	}
@@ -218,20 +203,14 @@ func (g *growth) requireCopies(want string) {
 	other, _ := mustOpen(t, memoryDir(t), g.b.db.Opts().MemTableSize)
 	defer mustClose(t, other)
 	path := filepath.Join(memoryDir(t), "db")
-	if err := etcdfile.Create(path, v, nil); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := etcdfile.Import(path, g.s.Applied(), other.Commit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, etcdfile.Create(path, v, nil))
+	_, err := etcdfile.Import(path, g.s.Applied(), other.Commit)
+	require.NoError(t, err)
 	requireRecords(t, "from etcd's file", other, want)
 	var image bytes.Buffer
-	if err := mvcc.WriteImage(&image, v); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := other.Import(&image); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, mvcc.WriteImage(&image, v))
+	_, err = other.Import(&image)
+	require.NoError(t, err)
 	requireRecords(t, "from an image", other, want)
 	if got, want := storeWithUsers(t, other).Digest(), g.s.Digest(); got != want {
 		t.Errorf("the copy has the digest %v, want %v", got, want)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
@@ -17,13 +19,9 @@ import (
 func requireSameAsOpen(t *testing.T, dir string) Contents {
 	t.Helper()
 	got, err := Inspect(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b, s := mustOpen(t, dir, memTableSize)
-	if want := (Contents{Applied: s.Applied(), Empty: s.Empty()}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
+	assert.Equal(t, (Contents{Applied: s.Applied(), Empty: s.Empty()}), got)
 	mustClose(t, b)
 	return got
 }
@@ -39,19 +37,15 @@ func TestInspect(t *testing.T) {
 		&pb.PutRequest{Key: []byte("k")},
 	} {
 		b, s := mustOpen(t, dir, memTableSize)
-		if err := errors.Join(apply(s, proto.Zxid(i+1), request), b.Commit(s.Take())); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(apply(s, proto.Zxid(i+1), request), b.Commit(s.Take())))
 		mustSync(t, b)
 		killed := filepath.Join(memoryDir(t), "[x")
-		if err := os.Rename(copyOpenDir(t, dir), killed); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Rename(copyOpenDir(t, dir), killed))
 		mustClose(t, b)
 		for _, dir := range []string{killed, dir} {
-			if c := requireSameAsOpen(t, dir); c.Applied != proto.Zxid(i+1) || c.Empty != (i == 1) {
-				t.Errorf("after %v: %+v", request, c)
-			}
+			c := requireSameAsOpen(t, dir)
+			assert.Equal(t, proto.Zxid(i+1), c.Applied, "after %v", request)
+			assert.Equal(t, i == 1, c.Empty, "after %v", request)
 		}
 	}
 }
@@ -65,18 +59,13 @@ func TestInspectVerifiesValueFiles(t *testing.T) {
 	mustClose(t, b)
 	requireSameAsOpen(t, dir) // the file of the first value is gone
 	files, err := badgerfiles.List(dir, "*"+valueSuffix)
-	if err != nil || len(files) != 1 {
-		t.Fatal(files, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, files, 1)
 	for _, damage := range []func() error{
 		func() error { return os.WriteFile(files[0], make([]byte, 2*largeSize), 0o600) },
 		func() error { return os.Remove(files[0]) },
 	} {
-		if err := damage(); err != nil {
-			t.Fatal(err)
-		}
-		if err := Check(dir); !errors.Is(err, mvcc.ErrDamaged) {
-			t.Errorf("got %v", err)
-		}
+		require.NoError(t, damage())
+		assert.ErrorIs(t, Check(dir), mvcc.ErrDamaged)
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
@@ -51,9 +52,7 @@ func compactAll(t *testing.T, b *Backend, s *mvcc.Store) {
 func listValueFiles(t *testing.T, dir string) []string {
 	t.Helper()
 	paths, err := badgerfiles.List(dir, "*"+valueSuffix)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return paths
 }
 
@@ -68,16 +67,13 @@ func requireValueFiles(t *testing.T, b *Backend, want int) {
 
 func mustSync(t *testing.T, b *Backend) {
 	t.Helper()
-	if _, err := b.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := b.Sync()
+	require.NoError(t, err)
 }
 
 func mustClose(t *testing.T, b *Backend) {
 	t.Helper()
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Close())
 }
 
 // TestLargeValues checks that the file of a deleted value stays until the deletion is on disk and
@@ -93,9 +89,7 @@ func TestLargeValues(t *testing.T) {
 	requireValueFiles(t, b, 1)
 
 	read, err := s.StartRange(&pb.RangeRequest{Key: []byte("k")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	putLarge(t, b, s, "k", 4)
 	compactAll(t, b, s)
 	mustSync(t, b)
@@ -125,9 +119,7 @@ func TestLargeRecordIsOverwritten(t *testing.T) {
 	for i, size := range []int{largeSize, 10, largeSize, largeSize - 1, 0} {
 		value := largeValue(i)[:size]
 		batch := &mvcc.Batch{Ops: []mvcc.Op{{Key: key, Value: value, Delete: size == 0}}}
-		if err := b.Commit(batch); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Commit(batch))
 		view := b.View()
 		found, err := view.Get(key, func(got []byte) error {
 			if !bytes.Equal(got, value) {
@@ -136,9 +128,8 @@ func TestLargeRecordIsOverwritten(t *testing.T) {
 			return nil
 		})
 		view.Close()
-		if err != nil || found != (size > 0) {
-			t.Fatal(found, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, size > 0, found)
 		mustSync(t, b)
 		requireValueFiles(t, b, size/(largeSize-1))
 	}
@@ -154,9 +145,7 @@ func TestObsoleteFilesCauseSync(t *testing.T) {
 		compactAll(t, b, s)
 	}
 	b.removeObsoleteFiles()
-	if n := len(listValueFiles(t, b.dir)); n > 30 {
-		t.Errorf("%d files for one value", n)
-	}
+	assert.LessOrEqual(t, len(listValueFiles(t, b.dir)), 30, "files for one value")
 }
 
 // TestValueFileAndPowerLoss lets the power fail at each step of writing a file. Badger's own files
@@ -165,22 +154,17 @@ func TestValueFileAndPowerLoss(t *testing.T) {
 	for step, committed := 0, false; !committed; step++ {
 		for _, loss := range []func(int) int{func(int) int { return 0 }, func(n int) int { return n - 1 }} {
 			dir, disk := memoryDir(t), vfs.NewCrashing(loss)
-			if err := disk.MkdirAll(dir); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, disk.MkdirAll(dir))
 			b, err := openWithValuesOn(disk, dir, nil, smallMemTable)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			_, s := mustStore(t, b)
 			putLarge(t, b, s, "k", 1)
 			disk.CrashAfter(step)
 			committed = b.Commit(put(t, s, "k", largeValue(2))) == nil
 			mustClose(t, b)
 			disk.Crash()
-			if b, err = openWithValuesOn(disk, dir, nil, smallMemTable); err != nil {
-				t.Fatalf("step %d: %v", step, err)
-			}
+			b, err = openWithValuesOn(disk, dir, nil, smallMemTable)
+			require.NoError(t, err, "step %d", step)
 			want := 1
 			if committed {
 				want = 2
@@ -207,9 +191,7 @@ func TestValueFileErrors(t *testing.T) {
 		return nil
 	})
 	b, err := openWithValuesOn(disk, memoryDir(t), nil, smallMemTable)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer mustClose(t, b)
 	_, s := mustStore(t, b)
 	batch := put(t, s, "k", largeValue(1))
@@ -217,9 +199,7 @@ func TestValueFileErrors(t *testing.T) {
 	requireNoSpace(t, b.Commit(batch))
 	requireValueFiles(t, b, 0)
 	failing = ""
-	if err := b.Commit(batch); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Commit(batch))
 	s.Stored(batch)
 	requireLarge(t, s, "k", 1)
 
@@ -241,17 +221,14 @@ func TestDamagedValueFile(t *testing.T) {
 		b, s := mustOpen(t, memoryDir(t), smallMemTable)
 		putLarge(t, b, s, "k", 1)
 		path := listValueFiles(t, b.dir)[0]
-		if err := damage(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, damage(path))
 		_, readErr := s.Range(&pb.RangeRequest{Key: []byte("k")})
 		requireDamageReported(t, b)
 		mustClose(t, b)
 		_, openErr := open(b.dir, nil, smallMemTable)
 		for _, err := range []error{readErr, openErr} {
-			if !errors.Is(err, mvcc.ErrDamaged) || !strings.Contains(err.Error(), filepath.Base(path)) {
-				t.Errorf("%s: %v", name, err)
-			}
+			assert.ErrorIs(t, err, mvcc.ErrDamaged, name)
+			assert.Contains(t, err.Error(), filepath.Base(path), name)
 		}
 	}
 }
@@ -274,14 +251,10 @@ func countParts(b *Backend) (parts int) {
 // interrupted.
 func TestValuesInParts(t *testing.T) {
 	archive, err := zip.OpenReader("testdata/parts.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer archive.Close()
 	dir := memoryDir(t)
-	if err := os.CopyFS(dir, archive); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(dir, archive))
 	for replaced := 0; replaced <= 3; replaced++ {
 		b, s := mustOpen(t, dir, smallMemTable)
 		if replaced > 0 {
@@ -307,21 +280,14 @@ func TestClear(t *testing.T) {
 	}
 	dir := memoryDir(t)
 	b, s := mustOpen(t, dir, smallMemTable)
-	if err := advance(s, 500, b.Commit); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, 500, b.Commit))
+	_, err := b.Sync()
+	require.NoError(t, err)
 	half := copyOpenDir(t, dir)
 	cleared := b.state
 	cleared.clearPending = true
-	if err := cleared.write(half); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.clear(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, cleared.write(half))
+	require.NoError(t, b.clear())
 	requireValueFiles(t, b, 0)
 	empty := copyOpenDir(t, dir)
 	// Versions continue in the same process, and also after a kill and a new start.
@@ -329,22 +295,16 @@ func TestClear(t *testing.T) {
 	if s.Applied() != 0 {
 		t.Fatalf("opened at %v", s.Applied())
 	}
-	if err := advance(s, 50, b.Commit); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, 50, b.Commit))
 	begun := copyOpenDir(t, dir)
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Close())
 	for dir, at := range map[string]proto.Zxid{half: 0, empty: 0, begun: 50, dir: 50} {
 		for i := range proto.Zxid(3) {
 			b, s := mustOpen(t, dir, smallMemTable)
 			if s.Applied() != at+step*i {
 				t.Fatalf("opened at %v, want %v", s.Applied(), at+step*i)
 			}
-			if err := advance(s, at+step*(i+1), b.Commit); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, advance(s, at+step*(i+1), b.Commit))
 			compare(t, s)
 			if i == 1 { // as after a kill
 				next := copyOpenDir(t, dir)
@@ -352,9 +312,7 @@ func TestClear(t *testing.T) {
 				dir = next
 				continue
 			}
-			if err := b.Close(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, b.Close())
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
@@ -15,18 +16,14 @@ import (
 // do applies a request to a Store.
 func do(t *testing.T, s *mvcc.Store, m mvcc.Message) {
 	t.Helper()
-	if err := apply(s, s.Applied()+1, m); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, apply(s, s.Applied()+1, m))
 }
 
 // commitAll commits all batches of a Store.
 func commitAll(t *testing.T, b *Backend, s *mvcc.Store) {
 	t.Helper()
 	for batch := s.Take(); batch != nil; batch = s.Take() {
-		if err := b.Commit(batch); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Commit(batch))
 		s.Stored(batch)
 	}
 }
@@ -68,17 +65,12 @@ func TestManyLeases(t *testing.T) {
 	view := b.View()
 	defer view.Close()
 	var image bytes.Buffer
-	if err := mvcc.WriteImage(&image, view); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, mvcc.WriteImage(&image, view))
 	other, err := Open(t.TempDir(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer other.Close()
-	if _, err := other.Import(&image); err != nil {
-		t.Fatal(err)
-	}
+	_, err = other.Import(&image)
+	require.NoError(t, err)
 	s, err = mvcc.Open(other, mvcc.Options{})
 	if err != nil || s.NumLeases() != n || s.Applied() != proto.Zxid(n) {
 		t.Fatal(fmt.Sprint(s.NumLeases(), s.Applied()), err)

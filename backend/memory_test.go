@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 )
@@ -51,9 +53,7 @@ func TestIdleMemory(t *testing.T) {
 			t.Fatal(lines.Text())
 		}
 	}
-	if err := cmd.Wait(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, cmd.Wait())
 	t.Logf("%d KiB", kib)
 	if kib == 0 || kib > 60_000_000/1024 {
 		t.Errorf("an idle process takes %d KiB", kib)
@@ -64,9 +64,7 @@ func TestIdleMemory(t *testing.T) {
 func residentTables(t *testing.T, b *Backend) (sum int) {
 	t.Helper()
 	f, err := os.Open("/proc/self/smaps")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
 	isTable := false
 	for lines := bufio.NewScanner(f); lines.Scan(); {
@@ -76,9 +74,8 @@ func residentTables(t *testing.T, b *Backend) (sum int) {
 		}
 		if kib, ok := strings.CutPrefix(line, "Rss:"); ok && isTable {
 			n := 0
-			if _, err := fmt.Sscan(kib, &n); err != nil {
-				t.Fatal(line)
-			}
+			_, err := fmt.Sscan(kib, &n)
+			require.NoError(t, err, line)
 			sum += n
 		}
 	}
@@ -92,12 +89,8 @@ func TestReleaseMemory(t *testing.T) {
 	b, s := mustOpen(t, t.TempDir(), 1<<20)
 	useNoSegments(b)
 	dir := b.dir
-	if err := advance(s, 1500, b.Commit); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, 1500, b.Commit))
+	require.NoError(t, b.Close())
 	b, s = mustOpen(t, dir, 1<<20)
 	defer b.Close()
 	before := residentTables(t, b)
@@ -106,9 +99,7 @@ func TestReleaseMemory(t *testing.T) {
 	}
 	// Badger may still merge tables after the start, and that reads them.
 	wait.NoError(t, "the release of the tables", func() error {
-		if err := b.Release(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Release())
 		if after := residentTables(t, b); after > before/10 {
 			return fmt.Errorf("%d KiB of tables before, %d after", before, after)
 		}

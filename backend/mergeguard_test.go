@@ -8,6 +8,7 @@ import (
 	"time"
 
 	badgerpb "github.com/dgraph-io/badger/v4/pb"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
@@ -38,9 +39,7 @@ func storeBeforeMerge(t *testing.T, keys int) (b *Backend, s *mvcc.Store, allow 
 
 func mustFlush(t *testing.T, b *Backend) {
 	t.Helper()
-	if err := b.flush(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.flush())
 }
 
 // blockTable takes the name of the n-th table from now, so that Badger cannot create it.
@@ -51,9 +50,7 @@ func blockTable(t *testing.T, b *Backend, n uint64) {
 	for _, table := range b.db.Tables() {
 		last = max(last, table.ID)
 	}
-	if err := os.WriteFile(badgerfiles.TablePath(b.dir, last+n), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(badgerfiles.TablePath(b.dir, last+n), nil, 0o600))
 }
 
 // TestFailedMerge lets a merge fail to create a table. No reader may notice that, and the merge
@@ -120,9 +117,7 @@ func TestCrashBeforeMergeIsVerified(t *testing.T) {
 		merge = append(merge, change)
 	}
 	record, err := merge.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	left, dir := readFiles(t, copyOpenDir(t, b.dir)), memoryDir(t)
 	left["MANIFEST"] = append(left["MANIFEST"], record...)
 	left.write(t, dir)
@@ -135,9 +130,8 @@ func TestIncompleteWriteToManifest(t *testing.T) {
 	t.Parallel()
 	b, s, allow := storeBeforeMerge(t, 1)
 	allow()
-	if _, err := b.merges.Manifest().WriteString("\x00\x00\x00\x06\x12"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := b.merges.Manifest().WriteString("\x00\x00\x00\x06\x12")
+	require.NoError(t, err)
 	do(t, s, &pb.PutRequest{Key: []byte("later")})
 	commitAll(t, b, s)
 	want := fingerprint(t, b)
@@ -156,9 +150,7 @@ func TestDeletionsDuringFailedMerge(t *testing.T) {
 	want, dir := fingerprint(t, b), copyOpenDir(t, b.dir)
 	for _, table := range b.db.Tables() { // Badger does that only with tables of some age
 		path := badgerfiles.TablePath(dir, table.ID)
-		if err := os.Chtimes(path, time.Time{}, time.Unix(1, 0)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Chtimes(path, time.Time{}, time.Unix(1, 0)))
 	}
 	allow()
 	mustClose(t, b)

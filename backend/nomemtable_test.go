@@ -2,9 +2,11 @@ package backend
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/backend/internal/badgerfiles"
 	"zebu/mvcc"
@@ -13,17 +15,13 @@ import (
 // blockMemTable takes the name of the n-th memtable from now, so that Badger cannot create it.
 func blockMemTable(t *testing.T, b *Backend, n int) {
 	t.Helper()
-	if err := os.Symlink("missing/log", badgerfiles.LogPath(b.dir, b.logID+n)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Symlink("missing/log", badgerfiles.LogPath(b.dir, b.logID+n)))
 }
 
 func TestReadsWithoutMemTable(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), smallMemTable)
 	defer mustClose(t, b)
-	if err := b.Commit(put(t, s, "k", nil)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Commit(put(t, s, "k", nil)))
 	v := b.View()
 	defer v.Close()
 	blockMemTable(t, b, 1)
@@ -38,9 +36,7 @@ func TestReadsWithoutMemTable(t *testing.T) {
 		"scan":   v.Scan([]byte("a"), []byte("b"), nil),
 		"verify": b.verify(0, 0),
 	} {
-		if !errors.Is(err, badgerfiles.ErrNoMemTable) {
-			t.Errorf("%s: got %v, want %v", name, err, badgerfiles.ErrNoMemTable)
-		}
+		assert.ErrorIs(t, err, badgerfiles.ErrNoMemTable, name)
 	}
 }
 
@@ -54,9 +50,7 @@ func TestImportWithoutMemTable(t *testing.T) {
 			v := b.View()
 			err := mvcc.WriteImage(&image, v)
 			v.Close()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			blockMemTable(t, b, blocked)
 			if _, err := b.Import(&image); err == nil || b.failed() == nil {
 				t.Errorf("got %v and the failure %v, want two errors", err, b.failed())

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"zebu/internal/dev/wait"
@@ -18,9 +20,7 @@ import (
 func (o *overlapped) syncAround(work func()) proto.Zxid {
 	t := o.t
 	last, err := os.Create(filepath.Join(o.dir, "9999999.vlog"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer last.Close()
 	if _, err := unix.FcntlInt(last.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 		t.Skipf("the file system has no leases: %v", err)
@@ -28,22 +28,17 @@ func (o *overlapped) syncAround(work func()) proto.Zxid {
 	synced := make(chan proto.Zxid, 1)
 	go func() {
 		z, err := o.Sync()
-		if err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, err)
 		synced <- z
 	}()
 	wait.Until(t, "the sync to reach the last file", func() bool {
 		lease, err := unix.FcntlInt(last.Fd(), unix.F_GETLEASE, 0)
 		return err == nil && lease != unix.F_WRLCK
 	})
-	if err := os.Remove(last.Name()); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, os.Remove(last.Name()))
 	work()
-	if _, err := unix.FcntlInt(last.Fd(), unix.F_SETLEASE, unix.F_UNLCK); err != nil {
-		t.Error(err)
-	}
+	_, err = unix.FcntlInt(last.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
+	assert.NoError(t, err)
 	return <-synced
 }
 
@@ -62,9 +57,7 @@ func TestWritesDuringASync(t *testing.T) {
 				t.Errorf("synced up to %v, want %v", got, want)
 			}
 			o.removeObsoleteFiles()
-			if got := o.cutPower(before.files); got != before.state {
-				t.Errorf("got %s, want %s", got, before.state)
-			}
+			assert.Equal(t, before.state, o.cutPower(before.files))
 		})
 	}
 }
@@ -77,12 +70,8 @@ func TestMergeDuringASync(t *testing.T) {
 	o.syncAround(func() {
 		o.mergeMu.Lock()
 		defer o.mergeMu.Unlock()
-		if err := o.collect(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, o.collect())
 	})
 	o.removeObsoleteFiles()
-	if got := o.cutPower(before.files); got != before.state {
-		t.Errorf("got %s, want %s", got, before.state)
-	}
+	assert.Equal(t, before.state, o.cutPower(before.files))
 }

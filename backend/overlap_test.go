@@ -4,6 +4,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
@@ -26,17 +29,13 @@ func openOverlapped(t *testing.T) *overlapped {
 	t.Helper()
 	dir := memoryDir(t)
 	o := &overlapped{t: t, disk: vfs.NewCrashing(func(int) int { return 1 })}
-	if err := o.disk.MkdirAll(dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, o.disk.MkdirAll(dir))
 	b, err := openWithValuesOn(vfs.DuringSyncs(o.disk, func(string) {
 		if o.duringSync != nil {
 			o.duringSync()
 		}
 	}), dir, nil, smallMemTable)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	close(b.closing)
 	b.tasks.Wait()
 	b.closing = make(chan struct{})
@@ -90,9 +89,7 @@ func (o *overlapped) cutPower(logs files) string {
 	}
 	left.write(o.t, dir)
 	b, s, err := openStore(dir, smallMemTable)
-	if err != nil {
-		o.t.Fatal(err)
-	}
+	require.NoError(o.t, err)
 	defer mustClose(o.t, b)
 	requireStore(o.t, s, overlapKeys)
 	return describe(o.t, s)
@@ -115,9 +112,7 @@ func TestSyncWhileValuesAreWritten(t *testing.T) {
 				mustSync(t, o.Backend)
 				o.removeObsoleteFiles()
 				synced = readFiles(t, copyOpenDir(t, o.dir))
-				if got := o.cutPower(synced); got != want {
-					t.Errorf("point %d: got %s, want %s", points, got, want)
-				}
+				assert.Equal(t, want, o.cutPower(synced), "point %d", points)
 			}
 			write(o)
 			o.duringSync = nil
@@ -125,13 +120,9 @@ func TestSyncWhileValuesAreWritten(t *testing.T) {
 				t.Fatal("got no sync, want at least one")
 			}
 			o.removeObsoleteFiles()
-			if got := o.cutPower(synced); got != want {
-				t.Errorf("if the write is lost: got %s, want %s", got, want)
-			}
+			assert.Equal(t, want, o.cutPower(synced), "if the write is lost")
 			now := o.current()
-			if got := o.cutPower(now.files); got != now.state {
-				t.Errorf("if the write is kept: got %s, want %s", got, now.state)
-			}
+			assert.Equal(t, now.state, o.cutPower(now.files), "if the write is kept")
 		})
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -66,16 +68,12 @@ func TestDamageIsFoundByALaterPass(t *testing.T) {
 	})
 	b := newBackend(disk, memoryDir(t), nil, smallMemTable)
 	b.verifyInterval = time.Millisecond
-	if err := b.open(smallMemTable); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.open(smallMemTable))
 	defer mustClose(t, b)
 	_, s := mustStore(t, b)
 	putLarge(t, b, s, "k", 1)
 	wait.Until(t, "three passes", func() bool { return passes.Load() >= 3 })
-	if err := os.Truncate(listValueFiles(t, b.dir)[0], 1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Truncate(listValueFiles(t, b.dir)[0], 1))
 	wait.Until(t, "the report of damage", func() bool {
 		return errors.Is(b.failed(), mvcc.ErrDamaged)
 	})

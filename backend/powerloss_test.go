@@ -17,6 +17,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/backend/internal/badgerfiles"
 	"zebu/internal/dev/level"
 	"zebu/mvcc"
@@ -81,17 +84,14 @@ type files map[string][]byte
 func readFiles(t *testing.T, dir string) files {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	f := files{}
 	for _, e := range entries {
 		if e.Name() == "LOCK" || e.Name() == guardName {
 			continue
 		}
-		if f[e.Name()], err = os.ReadFile(filepath.Join(dir, e.Name())); err != nil {
-			t.Fatal(err)
-		}
+		f[e.Name()], err = os.ReadFile(filepath.Join(dir, e.Name()))
+		require.NoError(t, err)
 	}
 	return f
 }
@@ -101,20 +101,15 @@ func (f files) write(t *testing.T, dir string) {
 	t.Helper()
 	for name, data := range f {
 		file, err := os.Create(filepath.Join(dir, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for at := 0; at < len(data); at += page {
 			part := data[at:min(at+page, len(data))]
 			if !isZero(part) {
-				if _, err := file.WriteAt(part, int64(at)); err != nil {
-					t.Fatal(err)
-				}
+				_, err := file.WriteAt(part, int64(at))
+				require.NoError(t, err)
 			}
 		}
-		if err := errors.Join(file.Truncate(int64(len(data))), file.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(file.Truncate(int64(len(data))), file.Close()))
 	}
 }
 
@@ -199,9 +194,7 @@ func withSyncedLogs(t *testing.T, old, now files) files {
 	dir := t.TempDir()
 	files{stateName: now[stateName]}.write(t, dir)
 	s, _, err := readState(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	old = maps.Clone(old)
 	for name, data := range now {
 		if filepath.Ext(name) != ".mem" {
@@ -223,9 +216,7 @@ func manifestOf(t *testing.T, f files) badgerfiles.TableSet {
 	dir := t.TempDir()
 	files{"MANIFEST": f["MANIFEST"]}.write(t, dir)
 	tables, _, err := badgerfiles.ReadManifest(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return tables
 }
 
@@ -233,9 +224,7 @@ func manifestOf(t *testing.T, f files) badgerfiles.TableSet {
 func describe(t *testing.T, s *mvcc.Store) string {
 	t.Helper()
 	hash, err := s.HashKV(0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	all := fmt.Sprint(s.Applied(), s.Revision(), hash, s.Leases())
 	for _, l := range s.Leases() {
 		all += fmt.Sprint(s.LeaseKeys(l.ID))
@@ -288,9 +277,7 @@ func (p *process) readUntil(what string) proto.Zxid {
 	for line := range p.lines {
 		if n, ok := strings.CutPrefix(line, what+" "); ok {
 			z, err := strconv.ParseInt(n, 10, 64)
-			if err != nil {
-				p.t.Fatal(err)
-			}
+			require.NoError(p.t, err)
 			return proto.Zxid(z)
 		}
 	}
@@ -304,9 +291,7 @@ func (p *process) changes(old files) (all []files) {
 	p.t.Helper()
 	for before := ""; len(p.lines) == 0; {
 		entries, err := os.ReadDir(p.dir)
-		if err != nil {
-			p.t.Fatal(err)
-		}
+		require.NoError(p.t, err)
 		if now := fmt.Sprint(entries); now != before {
 			before = now
 			have := p.files()
@@ -343,27 +328,19 @@ func (rs *recoveredStates) open(label string, left files, synced, replay proto.Z
 	defer os.RemoveAll(dir)
 	left.write(rs.t, dir)
 	b, err := open(dir, nil, smallMemTable)
-	if err != nil {
-		rs.t.Fatalf("%s: %v", label, err)
-	}
+	require.NoError(rs.t, err, label)
 	_, s := mustStore(rs.t, b)
 	if s.Applied() < synced {
 		rs.t.Fatalf("%s: opened at %v, synced at %v", label, s.Applied(), synced)
 	}
 	rs.record(label, s)
 	if s.Applied() < replay {
-		if err := advance(s, replay, b.Commit); err != nil {
-			rs.t.Fatal(err)
-		}
-		if err := b.Close(); err != nil {
-			rs.t.Fatal(err)
-		}
+		require.NoError(rs.t, advance(s, replay, b.Commit))
+		require.NoError(rs.t, b.Close())
 		b, s = mustOpen(rs.t, dir, smallMemTable)
 		rs.record(label+" and replay", s)
 	}
-	if err := b.Close(); err != nil {
-		rs.t.Fatal(err)
-	}
+	require.NoError(rs.t, b.Close())
 }
 
 // compare compares all states with the same history in memory.
@@ -371,18 +348,13 @@ func (rs *recoveredStates) compare() {
 	rs.t.Helper()
 	mem := &mvcc.Memory{}
 	model, err := mvcc.Open(mem, mvcc.Options{})
-	if err != nil {
-		rs.t.Fatal(err)
-	}
+	require.NoError(rs.t, err)
 	for _, z := range slices.Sorted(maps.Keys(rs.found)) {
-		if err := advance(model, z, func(b *mvcc.Batch) error { mem.Commit(b); return nil }); err != nil {
-			rs.t.Fatal(err)
-		}
+		require.NoError(rs.t,
+			advance(model, z, func(b *mvcc.Batch) error { mem.Commit(b); return nil }))
 		want := describe(rs.t, model)
 		for got, label := range rs.found[z] {
-			if got != want {
-				rs.t.Errorf("%s: %s, want %s", label, got, want)
-			}
+			assert.Equal(rs.t, want, got, label)
 		}
 	}
 }
@@ -437,9 +409,8 @@ func TestPowerLoss(t *testing.T) {
 	}
 	rs.compare()
 	t.Logf("%d losses, %d different states", rs.n, len(rs.found))
-	if len(rs.found) < minStates {
-		t.Error("the power failures led to too few different states")
-	}
+	assert.GreaterOrEqual(t, len(rs.found), minStates,
+		"the power failures led to too few different states")
 }
 
 // TestCorruption flips a bit in data that is certain to be on disk. Open must refuse the directory,
@@ -452,25 +423,16 @@ func TestCorruption(t *testing.T) {
 	}
 	dir := memoryDir(t)
 	b, s := mustOpen(t, dir, smallMemTable)
-	if err := advance(s, end, b.Commit); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, end, b.Commit))
+	require.NoError(t, b.Close())
 	closed := readFiles(t, dir)
 	b, s = mustOpen(t, dir, 8*smallMemTable) // keeps the rest in its log
 	setSegments(b, 1500, 1<<30)
-	if err := advance(s, end+150, b.Commit); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, advance(s, end+150, b.Commit))
+	_, err := b.Sync()
+	require.NoError(t, err)
 	synced := readFiles(t, copyOpenDir(t, dir))
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Close())
 	rs := &recoveredStates{t: t, found: map[proto.Zxid]map[string]string{}}
 	g := rand.New(rand.NewPCG(5, 6))
 	rejected := map[string]int{}
@@ -500,13 +462,10 @@ func TestCorruption(t *testing.T) {
 		label := fmt.Sprintf("try %d: %s at %d of %d", try, name, where, len(data))
 		inspected := Check(left)
 		b, s, err := openStore(left, 8*smallMemTable)
-		if (inspected == nil) != (err == nil) {
-			t.Errorf("%s: Check says %v, and Open %v", label, inspected, err)
-		}
+		assert.Equal(t, err == nil, inspected == nil,
+			"%s: Check says %v, and Open %v", label, inspected, err)
 		if err != nil {
-			if !errors.Is(err, mvcc.ErrDamaged) {
-				t.Errorf("%s: %v", label, err)
-			}
+			assert.ErrorIs(t, err, mvcc.ErrDamaged, label)
 			rejected[filepath.Ext(name)]++
 			os.RemoveAll(left)
 			continue
@@ -515,9 +474,7 @@ func TestCorruption(t *testing.T) {
 			t.Errorf("%s: opened at %v, want %v", label, s.Applied(), at)
 		}
 		rs.record(label, s)
-		if err := b.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.Close())
 		os.RemoveAll(left)
 	}
 	rs.compare()
@@ -526,8 +483,7 @@ func TestCorruption(t *testing.T) {
 		return // too few tries to reach each type of file
 	}
 	for _, suffix := range []string{".sst", ".mem", valueSuffix, segmentSuffix, ""} {
-		if rejected[suffix] == 0 {
-			t.Errorf("no corruption was detected in files of the type %q", suffix)
-		}
+		assert.NotZero(t, rejected[suffix],
+			"no corruption was detected in files of the type %q", suffix)
 	}
 }

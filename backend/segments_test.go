@@ -11,11 +11,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
@@ -39,9 +40,7 @@ func useNoSegments(b *Backend) { setSegments(b, math.MaxInt, 1) }
 func listSegments(t *testing.T, dir string) []string {
 	t.Helper()
 	paths, err := badgerfiles.List(dir, "*"+segmentSuffix)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return paths
 }
 
@@ -157,9 +156,7 @@ func TestMovesOnNearlyFullDisk(t *testing.T) {
 		}
 		return minSpace + b.tableBytes() + b.stepBytes() + size.Load() - segmentBytes(t, dir)
 	}
-	if err := b.open(smallMemTable); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.open(smallMemTable))
 	defer mustClose(t, b)
 	_, s := mustStore(t, b)
 	setSegments(b, defaultMaxInline, full)
@@ -174,9 +171,7 @@ func TestMovesOnNearlyFullDisk(t *testing.T) {
 		t.Errorf("the segments have grown from %d to %d bytes", before, got)
 	}
 	size.Store(before + full)
-	if err := b.collectSegments(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.collectSegments())
 	if got := segmentBytes(t, b.dir); got > s.Size() {
 		t.Errorf("%d bytes in segments, for %d", got, s.Size())
 	}
@@ -191,14 +186,10 @@ func TestViewKeepsSegments(t *testing.T) {
 	putObjects(t, b, s, 0, keys-1, 1)
 	first := listSegments(t, b.dir)[0]
 	read, err := s.StartRange(allKeys)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	putObjects(t, b, s, 0, keys-1, 2)
 	compactAll(t, b, s)
-	if err := b.collectSegments(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.collectSegments())
 	got, err := read.Finish()
 	requireObjects(t, got, err, keys)
 	b.removeObsoleteFiles()
@@ -217,9 +208,7 @@ func TestIdleSharedViewKeepsNothing(t *testing.T) {
 	putObjects(t, b, s, 0, 9, 2)
 	compactAll(t, b, s)
 	shared.View().Close()
-	if err := b.collectSegments(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.collectSegments())
 	wait.Until(t, "the old segment to go", func() bool {
 		b.removeObsoleteFiles()
 		return len(listSegments(t, b.dir)) == 1
@@ -249,14 +238,10 @@ func TestSegmentsAndPowerLoss(t *testing.T) {
 	for step, done := 0, false; !done; step++ {
 		for _, loss := range []func(int) int{func(int) int { return 0 }, func(n int) int { return n - 1 }} {
 			dir, disk := memoryDir(t), vfs.NewCrashing(loss)
-			if err := disk.MkdirAll(dir); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, disk.MkdirAll(dir))
 			reopen := func() (*Backend, *mvcc.Store) {
 				b, err := openWithValuesOn(disk, dir, nil, smallMemTable)
-				if err != nil {
-					t.Fatalf("step %d: %v", step, err)
-				}
+				require.NoError(t, err, "step %d", step)
 				return mustStore(t, b)
 			}
 			b, s := reopen()
@@ -292,9 +277,7 @@ func TestSegmentErrors(t *testing.T) {
 		return nil
 	})
 	b, err := openWithValuesOn(disk, memoryDir(t), nil, smallMemTable)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer mustClose(t, b)
 	_, s := mustStore(t, b)
 	putObjects(t, b, s, 0, 0, 1)
@@ -304,9 +287,7 @@ func TestSegmentErrors(t *testing.T) {
 		requireNoSpace(t, b.Commit(batch))
 	}
 	failing = ""
-	if err := b.Commit(batch); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Commit(batch))
 	s.Stored(batch)
 	requireStore(t, s, 2)
 	if err := b.freeObsolete(0); err != nil || len(listSegments(t, b.dir)) != 2 {
@@ -331,9 +312,7 @@ func TestRetriesLeaveNoSegments(t *testing.T) {
 		return nil
 	})
 	b, err := openWithValuesOn(disk, memoryDir(t), nil, smallMemTable)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer mustClose(t, b)
 	_, s := mustStore(t, b)
 	batch := put(t, s, "0000", object(0))
@@ -356,9 +335,7 @@ func TestDamagedSegment(t *testing.T) {
 		putObjects(t, b, s, 0, 0, 1)
 		compactAll(t, b, s)
 		path := listSegments(t, b.dir)[0]
-		if err := damage(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, damage(path))
 		var errs []error
 		if name != "missing" { // the file is still open
 			_, err := s.Range(allKeys)
@@ -369,9 +346,8 @@ func TestDamagedSegment(t *testing.T) {
 		errs = append(errs, Check(dir))
 		_, _, err := openStore(dir, smallMemTable)
 		for i, err := range append(errs, err) {
-			if !errors.Is(err, mvcc.ErrDamaged) || !strings.Contains(err.Error(), filepath.Base(path)) {
-				t.Errorf("%s, error %d: %v", name, i, err)
-			}
+			assert.ErrorIs(t, err, mvcc.ErrDamaged, "%s, error %d", name, i)
+			assert.Contains(t, err.Error(), filepath.Base(path), "%s, error %d", name, i)
 		}
 	}
 }
@@ -380,14 +356,10 @@ func TestDamagedSegment(t *testing.T) {
 // have their objects, ten in a table and ten in a log. Key 0020 was deleted, and had a large value.
 func TestFormat2(t *testing.T) {
 	archive, err := zip.OpenReader("testdata/format2.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer archive.Close()
 	dir := memoryDir(t)
-	if err := os.CopyFS(dir, archive); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(dir, archive))
 	requireFormat := func(want byte) {
 		t.Helper()
 		if got := readFiles(t, dir)[stateName][len(stateMagic)]; got != want {
@@ -419,7 +391,7 @@ func TestNewerFormat(t *testing.T) {
 	newer = binary.BigEndian.AppendUint32(newer, crc32.Checksum(newer, castagnoli))
 	files{stateName: newer}.write(t, b.dir)
 	_, err := Open(b.dir, nil)
-	if err == nil || errors.Is(err, mvcc.ErrDamaged) || !strings.Contains(err.Error(), "newer version") {
-		t.Error(err)
-	}
+	require.Error(t, err)
+	assert.NotErrorIs(t, err, mvcc.ErrDamaged)
+	assert.Contains(t, err.Error(), "newer version")
 }

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/backend/internal/badgerfiles"
@@ -48,19 +50,13 @@ func TestCommitWithoutSpace(t *testing.T) {
 		t.Errorf("%q does not name the directory", err)
 	}
 	left = minSpace + 1000
-	if err := b.Commit(batch); err != nil {
-		t.Error(err)
-	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.Commit(batch))
+	assert.NoError(t, b.Close())
 	b, s = mustOpen(t, dir, memTableSize)
 	if s.Revision() != 3 {
 		t.Errorf("revision %d, want 3", s.Revision())
 	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.Close())
 }
 
 // TestSpaceForMerging creates tables that Badger may merge. For that there must be space for all of
@@ -76,23 +72,15 @@ func TestSpaceForMerging(t *testing.T) {
 		do(t, s, &pb.PutRequest{Key: []byte("k"), Value: value})
 		commitAll(t, b, s)
 	}
-	if err := b.flush(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.flush())
 	b.free = func(string) int64 { return minSpace + 8<<20 }
 	requireNoSpace(t, b.CheckSpace(0))
 	b.free = func(string) int64 { return maxSpace }
-	if err := b.CheckSpace(0); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.CheckSpace(0))
 	requireNoSpace(t, b.CheckSpace(SpareSpace))
 	b.free = func(string) int64 { return AmpleSpace }
-	if err := b.CheckSpace(SpareSpace); err != nil {
-		t.Error(err)
-	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.CheckSpace(SpareSpace))
+	assert.NoError(t, b.Close())
 }
 
 // TestCloseWithoutSpace checks that Close then leaves the directory as a crash would.
@@ -102,9 +90,7 @@ func TestCloseWithoutSpace(t *testing.T) {
 	do(t, s, &pb.PutRequest{Key: []byte("k")})
 	commitAll(t, b, s)
 	b.free = func(string) int64 { return minSpace - 1 }
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.Close())
 	// Badger still has its files open in this process.
 	left := t.TempDir()
 	readFiles(t, dir).write(t, left)
@@ -112,9 +98,7 @@ func TestCloseWithoutSpace(t *testing.T) {
 	if s.Revision() != 2 {
 		t.Errorf("revision %d, want 2", s.Revision())
 	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.Close())
 }
 
 // TestLogsAreAllocated fills many memtables, sometimes several with one batch.
@@ -140,9 +124,8 @@ func TestLogsAreAllocated(t *testing.T) {
 		do(t, s, &pb.PutRequest{Key: []byte("k")})
 		commitAll(t, b, s)
 		paths, err := badgerfiles.Logs(b.dir)
-		if err != nil || len(paths) == 0 {
-			t.Fatal(paths, err)
-		}
+		require.NoError(t, err)
+		require.NotEmpty(t, paths)
 		newest := paths[len(paths)-1]
 		if badgerfiles.LogPath(b.dir, b.logID) != newest {
 			// The last batch may have started another one.
@@ -154,7 +137,5 @@ func TestLogsAreAllocated(t *testing.T) {
 			t.Fatalf("%s has %d bytes on disk", newest, n)
 		}
 	}
-	if err := b.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.Close())
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/sys/vfs"
@@ -24,17 +25,13 @@ func TestSplitBatchIsAtomic(t *testing.T) {
 		return 0
 	}
 	allowed.Store(1)
-	if err := b.open(smallMemTable); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.open(smallMemTable))
 	_, s := mustStore(t, b)
 	var model mvcc.Memory
 	s.SetAuth("0", largeValue(0))
 	batch := put(t, s, "k", object(0))
 	model.Commit(batch)
-	if err := b.Commit(batch); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Commit(batch))
 	before := fingerprint(t, &model)
 
 	do(t, s, &pb.PutRequest{Key: []byte("k"), Value: largeValue(1)})

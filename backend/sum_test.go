@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -31,9 +33,7 @@ func writeBehind(t *testing.T, b *Backend, ops ...mvcc.Op) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // compactedStore returns a store in which no check for gaps covers the changes. Revision 2 is the
@@ -69,9 +69,8 @@ func TestLostRecords(t *testing.T) {
 			writeBehind(t, b, ops...)
 			do(t, s, &pb.PutRequest{Key: []byte("later")})
 			commitAll(t, b, s)
-			if _, err := b.fill(nil); err != nil { // repeats the mark
-				t.Fatal(err)
-			}
+			_, err := b.fill(nil) // repeats the mark
+			require.NoError(t, err)
 			crashed := copyOpenDir(t, b.dir)
 			mustClose(t, b)
 			requireRefused(t, crashed)
@@ -106,14 +105,11 @@ func TestReadOfLostRecord(t *testing.T) {
 			shared := &Shared{Backend: b}
 			defer shared.Close()
 			s, err := mvcc.Open(shared, mvcc.Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			writeBehind(t, b, mvcc.Op{Key: changeKey(5), Delete: true})
 			shared.Refresh()
-			if _, err := s.Range(r); !errors.Is(err, mvcc.ErrDamaged) {
-				t.Errorf("Range: %v", err)
-			}
+			_, err = s.Range(r)
+			assert.ErrorIs(t, err, mvcc.ErrDamaged, "Range")
 			requireDamageReported(t, b)
 		})
 	}
@@ -128,12 +124,9 @@ func requireNoCopy(t *testing.T, b *Backend) {
 	v := shared.View()
 	defer v.Close()
 	ignore := func(*mvcc.Batch) error { return nil }
-	if _, err := mvcc.ReadContents(v, mvcc.NewImporter(ignore)); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Errorf("ReadContents: %v", err)
-	}
-	if err := mvcc.WriteImage(io.Discard, v); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Fatalf("WriteImage: %v", err)
-	}
+	_, err := mvcc.ReadContents(v, mvcc.NewImporter(ignore))
+	assert.ErrorIs(t, err, mvcc.ErrDamaged, "ReadContents")
+	require.ErrorIs(t, mvcc.WriteImage(io.Discard, v), mvcc.ErrDamaged, "WriteImage")
 	requireDamageReported(t, b)
 }
 
@@ -150,16 +143,12 @@ func requireRefused(t *testing.T, dir string) {
 	values := func() []string { return append(listSegments(t, dir), listValueFiles(t, dir)...) }
 	before := values()
 	for range 2 {
-		if err := Check(dir); !errors.Is(err, mvcc.ErrDamaged) {
-			t.Errorf("Check: %v", err)
-		}
+		assert.ErrorIs(t, Check(dir), mvcc.ErrDamaged, "Check")
 		b, err := open(dir, nil, smallMemTable)
 		if err == nil {
 			mustClose(t, b)
 		}
-		if !errors.Is(err, mvcc.ErrDamaged) {
-			t.Errorf("Open: %v", err)
-		}
+		assert.ErrorIs(t, err, mvcc.ErrDamaged, "Open")
 	}
 	if after := values(); !slices.Equal(after, before) {
 		t.Errorf("the files of values are %v, and were %v", after, before)
@@ -173,16 +162,12 @@ func TestMarkWithoutSum(t *testing.T) {
 	v := b.newView()
 	meta, err := v.meta()
 	v.Close()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	writeBehind(t, b, mvcc.Op{Key: changeKey(5), Delete: true},
 		mvcc.Op{Key: this.key(), Value: append(value, meta...)})
 	mustClose(t, b)
 	for range 2 { // first without a sum, then with the one that began there
-		if err := Check(b.dir); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, Check(b.dir))
 		b, s := mustOpen(t, b.dir, smallMemTable)
 		do(t, s, &pb.PutRequest{Key: []byte("later")})
 		commitAll(t, b, s)

@@ -2,14 +2,14 @@ package backend
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
-	"reflect"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
@@ -35,17 +35,13 @@ func TestDamageAfterOpen(t *testing.T) {
 	name := filepath.Base(paths[len(paths)-1])
 	flip := func(dir string) {
 		data, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		data[len(data)-1] ^= 1
 		files{name: data}.write(t, dir)
 	}
 	flip(dir)
 	b, err := openAsLarge(vfs.OS, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	found := make(chan error, 1)
 	b.OnDamage(func(err error) { found <- err })
 	errs := []error{<-found, b.Commit(&mvcc.Batch{})}
@@ -53,18 +49,14 @@ func TestDamageAfterOpen(t *testing.T) {
 	mustClose(t, b)
 	_, err = openAsLarge(vfs.OS, dir)
 	for i, err := range append(errs, err) {
-		if !errors.Is(err, mvcc.ErrDamaged) {
-			t.Errorf("error %d: %v", i, err)
-		}
+		assert.ErrorIs(t, err, mvcc.ErrDamaged, "error %d", i)
 	}
 	flip(dir)
-	if b, err = openAsLarge(vfs.OS, dir); err != nil {
-		t.Fatal(err)
-	}
+	b, err = openAsLarge(vfs.OS, dir)
+	require.NoError(t, err)
 	defer mustClose(t, b)
-	if _, err := os.Stat(filepath.Join(dir, suspectName)); err == nil {
-		t.Error("the directory is still suspect")
-	}
+	_, err = os.Stat(filepath.Join(dir, suspectName))
+	assert.Error(t, err, "the directory is still suspect")
 }
 
 // TestOutlines compares the outlines with the whole values, before and after a move.
@@ -77,9 +69,7 @@ func TestOutlines(t *testing.T) {
 		return nil
 	})
 	b, err := openWithValuesOn(disk, memoryDir(t), nil, smallMemTable)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	shared := &Shared{Backend: b}
 	defer shared.Close()
 	_, s := mustStore(t, b)
@@ -99,14 +89,10 @@ func TestOutlines(t *testing.T) {
 		if n := reads.Load() - before; n != 1 {
 			t.Errorf("%d reads of segments, want one for the long key", n)
 		}
-		if want := outlines(t, struct{ mvcc.View }{view}); !reflect.DeepEqual(got, want) {
-			t.Errorf("got %v, want %v", got, want)
-		}
+		assert.Equal(t, outlines(t, struct{ mvcc.View }{view}), got)
 		view.Close()
 		compactAll(t, b, s)
-		if err := b.collectSegments(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.collectSegments())
 	}
 }
 
@@ -121,9 +107,8 @@ func outlines(t *testing.T, v mvcc.View) (all []mvcc.Outline) {
 		all = append(all, o)
 		return err
 	})
-	if err != nil || len(all) == 0 {
-		t.Fatal(len(all), err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, all)
 	return all
 }
 
@@ -136,18 +121,12 @@ func TestValuesAreVerifiedAgain(t *testing.T) {
 		mustClose(t, b)
 		b = newBackend(vfs.OS, b.dir, nil, smallMemTable)
 		b.verifyInterval = time.Millisecond
-		if err := b.open(smallMemTable); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, b.open(smallMemTable))
 		paths, _ := filepath.Glob(filepath.Join(b.dir, pattern))
-		if err := os.Truncate(paths[len(paths)-1], 1); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Truncate(paths[len(paths)-1], 1))
 		found := make(chan error, 1)
 		b.OnDamage(func(err error) { found <- err })
-		if err := <-found; !errors.Is(err, mvcc.ErrDamaged) {
-			t.Errorf("%s: %v", pattern, err)
-		}
+		assert.ErrorIs(t, <-found, mvcc.ErrDamaged, pattern)
 		mustClose(t, b)
 	}
 }

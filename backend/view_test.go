@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -17,26 +19,18 @@ import (
 func storeOfSizes(t *testing.T, sizes ...int) (*Shared, [][]byte) {
 	t.Helper()
 	back, err := Open(t.TempDir(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	shared := &Shared{Backend: back}
 	t.Cleanup(func() { shared.Close() })
 	s, err := mvcc.Open(shared, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var keys [][]byte
 	for i, size := range sizes {
 		put := &pb.PutRequest{Key: fmt.Append(nil, i), Value: bytes.Repeat([]byte("v"), size)}
-		if err := apply(s, proto.Zxid(i+1), put); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, apply(s, proto.Zxid(i+1), put))
 		keys = append(keys, changeID{main: uint64(i + 2)}.appendKey(nil))
 	}
-	if err := shared.Commit(s.Take()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, shared.Commit(s.Take()))
 	return shared, keys
 }
 
@@ -52,9 +46,7 @@ func TestGetManyAgreesWithGet(t *testing.T) {
 			got[i] = append(got[i], value...)
 			return nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for i, key := range keys {
 			var want []byte
 			_, err := plain.Get(key, func(value []byte) error {
@@ -71,19 +63,14 @@ func TestGetManyAgreesWithGet(t *testing.T) {
 func TestGetManyVerifiesValues(t *testing.T) {
 	shared, keys := storeOfSizes(t, 1500, 1500)
 	f, err := os.OpenFile(shared.segments.path(1), os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
-	if _, err := f.WriteAt([]byte("x"), 2000); err != nil {
-		t.Fatal(err)
-	}
+	_, err = f.WriteAt([]byte("x"), 2000)
+	require.NoError(t, err)
 	v := shared.View()
 	defer v.Close()
 	err = mvcc.GetMany(v, keys, func(i int, _ []byte) error {
-		if i == 1 {
-			t.Error("got the damaged value")
-		}
+		assert.NotEqual(t, 1, i, "got the damaged value")
 		return nil
 	})
 	if !errors.Is(err, mvcc.ErrDamaged) {

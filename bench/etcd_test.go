@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestMedian(t *testing.T) {
@@ -68,7 +70,5 @@ func TestEtcdReport(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
-	if strings.Contains(text, "watch, p99") {
-		t.Errorf("what was not measured is in\n%s", text)
-	}
+	assert.NotContains(t, text, "watch, p99", "what was not measured is in")
 }

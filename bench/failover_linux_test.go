@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/failover"
 )
 
@@ -30,9 +32,7 @@ func TestFailoverReport(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, page)
 		}
 	}
-	if strings.Contains(page, "vanish-leader") {
-		t.Errorf("a scenario without runs has a row:\n%s", page)
-	}
+	assert.NotContains(t, page, "vanish-leader", "a scenario without runs has a row")
 }
 
 func TestFailoverPlan(t *testing.T) {
@@ -53,7 +53,6 @@ func TestFailoverPlan(t *testing.T) {
 		t.Errorf("planned %q, %v; want %q", got, err, want)
 	}
 	b.scenarios = []string{"none"}
-	if _, err := b.plan(t.Context(), b.firstRuns); err == nil {
-		t.Error("an unknown scenario is accepted")
-	}
+	_, err = b.plan(t.Context(), b.firstRuns)
+	assert.Error(t, err, "an unknown scenario is accepted")
 }

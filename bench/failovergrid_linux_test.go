@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/failover"
 )
 
@@ -123,9 +126,8 @@ func TestGridReport(t *testing.T) {
 	for line := range strings.Lines(page) {
 		if strings.HasPrefix(line, "|") {
 			rows++
-			if strings.Count(line, "|") != len(failover.Columns)+2 {
-				t.Errorf("wrong number of cells in %q", line)
-			}
+			assert.Equal(t, len(failover.Columns)+2, strings.Count(line, "|"),
+				"wrong number of cells in %q", line)
 		}
 	}
 	if rows != 6 {
@@ -186,18 +188,10 @@ func TestGridContinuesWithKeptResults(t *testing.T) {
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, resultFile), text, 0o644)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	var page strings.Builder
-	if err := b.run(t.Context(), &page); err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(page.String(), "| 1.0 / 2.0 |") {
-		t.Errorf("the kept results are missing:\n%s", &page)
-	}
-	if strings.Contains(page.String(), "One fault") {
-		t.Errorf("a section without runs is written:\n%s", &page)
-	}
+	require.NoError(t, b.run(t.Context(), &page))
+	assert.Contains(t, page.String(), "| 1.0 / 2.0 |", "the kept results are missing")
+	assert.NotContains(t, page.String(), "One fault", "a section without runs is written")
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestMixParsing(t *testing.T) {
@@ -26,9 +28,7 @@ func TestInvalidMix(t *testing.T) {
 		if err := m.Set(in); err == nil {
 			t.Errorf("%q became %q", in, m.String())
 		}
-		if m != only(opExists) {
-			t.Errorf("%q was refused but changed the mix", in)
-		}
+		assert.Equal(t, only(opExists), m, "%q was refused but changed the mix", in)
 	}
 }
 

@@ -4,6 +4,9 @@ import (
 	"os"
 	"runtime"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestParseStat(t *testing.T) {
@@ -12,9 +15,8 @@ func TestParseStat(t *testing.T) {
 		t.Errorf("%d ticks, %v", ticks, err)
 	}
 	for _, bad := range []string{"", "42 (x) S 1", "42 (x) S 1 42 42 0 -1 4194304 100 0 0 0 x 5 0"} {
-		if _, err := parseStat(bad); err == nil {
-			t.Errorf("%q was accepted", bad)
-		}
+		_, err := parseStat(bad)
+		assert.Error(t, err, "%q was accepted", bad)
 	}
 }
 
@@ -23,10 +25,9 @@ func TestMemoryOf(t *testing.T) {
 		t.Skip("no /proc")
 	}
 	m, err := memoryOf(os.Getpid())
-	if err != nil || m.rss < 1<<20 || m.maxRSS < m.rss {
-		t.Errorf("%+v, %v", m, err)
-	}
-	if _, err := cpuTime(os.Getpid()); err != nil {
-		t.Error(err)
-	}
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, m.rss, int64(1<<20))
+	assert.GreaterOrEqual(t, m.maxRSS, m.rss)
+	_, err = cpuTime(os.Getpid())
+	assert.NoError(t, err)
 }

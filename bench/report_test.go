@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestNumber(t *testing.T) {
 	for v, want := range map[float64]string{0.25: "0.25", 18.84: "18.8", 345.6: "346", 1234567: "1,230,000", math.NaN(): "–", math.Inf(1): "–"} {
-		if got := number(v); got != want {
-			t.Errorf("%v: %q, want %q", v, got, want)
-		}
+		assert.Equal(t, want, number(v), "%v", v)
 	}
 }
 

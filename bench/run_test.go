@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -17,25 +20,19 @@ import (
 func startEcho(t *testing.T) string {
 	t.Helper()
 	s, err := newEchoServer("127.0.0.1:0", dataSize)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	served := make(chan error, 1)
 	go func() { served <- s.serve() }()
 	t.Cleanup(func() {
 		s.listener.Close()
-		if err := <-served; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-served)
 	})
 	return s.listener.Addr().String()
 }
 
 func TestRunCountsEveryRequestOfABoundedRun(t *testing.T) {
 	tree, err := openTree(t.Context(), []string{startEcho(t)}, 3, dataSize, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer tree.close()
 	fill, err := tree.fill(t.Context(), 2500)
 	if err != nil || fill.Ops != 2503 { // 2500 nodes and three directories
@@ -63,16 +60,13 @@ func TestRunCountsEveryRequestOfABoundedRun(t *testing.T) {
 
 func TestRunEndsWithItsContextAndItsDuration(t *testing.T) {
 	tree, err := openTree(t.Context(), []string{startEcho(t)}, 2, dataSize, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer tree.close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if res, err := tree.mixed(ctx, only(opGet), Run{Depth: 4}); err != nil {
-		t.Errorf("cancelled run: %v, %v", res, err)
-	}
-	res, err := tree.mixed(t.Context(), only(opGet), Run{Depth: 4, Duration: 20 * time.Millisecond})
+	res, err := tree.mixed(ctx, only(opGet), Run{Depth: 4})
+	assert.NoError(t, err, "cancelled run: %v", res)
+	res, err = tree.mixed(t.Context(), only(opGet), Run{Depth: 4, Duration: 20 * time.Millisecond})
 	if err != nil || res.Ops == 0 {
 		t.Errorf("run of 20 ms: %d operations, %v", res.Ops, err)
 	}
@@ -80,9 +74,7 @@ func TestRunEndsWithItsContextAndItsDuration(t *testing.T) {
 
 func TestPacedRunKeepsItsRate(t *testing.T) {
 	tree, err := openTree(t.Context(), []string{startEcho(t)}, 2, dataSize, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer tree.close()
 	res, err := tree.mixed(t.Context(), only(opGet), Run{Rate: 1000, Ops: 100})
 	if err != nil || res.Ops != 100 {
@@ -123,17 +115,13 @@ func newScript(t *testing.T) (*conn, *script) {
 func connected(t *testing.T) (client, server net.Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
-	if client, err = net.Dial("tcp", l.Addr().String()); err != nil {
-		t.Fatal(err)
-	}
+	client, err = net.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
-	if server, err = l.Accept(); err != nil {
-		t.Fatal(err)
-	}
+	server, err = l.Accept()
+	require.NoError(t, err)
 	t.Cleanup(func() { server.Close() })
 	return client, server
 }
@@ -222,9 +210,8 @@ func TestRunRejectsInvalidFrames(t *testing.T) {
 			s.send(c.b, 1<<20)
 			s.nc.Close()
 		}()
-		if _, err := runScript(t, conn); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", c.name, err, c.want)
-		}
+		_, err := runScript(t, conn)
+		assert.ErrorContains(t, err, c.want, c.name)
 	}
 }
 
@@ -237,9 +224,7 @@ func TestDialIsRefused(t *testing.T) {
 		server.Close()
 	}()
 	c := &conn{nc: client, in: make([]byte, firstBuffer)}
-	if err := c.handshake(); err == nil || err.Error() != "refused" {
-		t.Errorf("handshake: %v", err)
-	}
+	assert.EqualError(t, c.handshake(), "refused", "handshake")
 }
 
 func TestGeneratedRequestsDecode(t *testing.T) {
@@ -258,9 +243,9 @@ func TestGeneratedRequestsDecode(t *testing.T) {
 	if create.Path != "/bench/d00000/n00000000" || string(create.Data) != "data" || !slices.Equal(create.ACL, openACL) || create.Flags != 0 {
 		t.Errorf("create: %+v", create)
 	}
-	if got := string(appendNodePath(nil, 1_234_567)); got != "/bench/d01234/n01234567" || len(got) != nodePathLen {
-		t.Errorf("path of node 1234567: %s", got)
-	}
+	got := string(appendNodePath(nil, 1_234_567))
+	assert.Equal(t, "/bench/d01234/n01234567", got, "path of node 1234567")
+	assert.Equal(t, nodePathLen, len(got), "path of node 1234567")
 	c.out = c.out[:0]
 	m.mix = only(opSet)
 	m.next(c)

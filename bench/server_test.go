@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 )
 
@@ -25,30 +28,26 @@ func TestWithProfile(t *testing.T) {
 	admin := startAdmin(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL) })
 	file := filepath.Join(t.TempDir(), "p")
 	res, err := withProfile(t.Context(), admin, 2500*time.Millisecond, file, func() (*Result, error) { return &Result{Ops: 7}, nil })
-	if err != nil || res.Ops != 7 {
-		t.Fatalf("%+v, %v", res, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, 7, res.Ops)
 	if text, err := os.ReadFile(file); string(text) != "/debug/pprof/profile?seconds=2" {
 		t.Errorf("saved %q, %v", text, err)
 	}
 	admin = startAdmin(t, func(w http.ResponseWriter, _ *http.Request) { http.NotFound(w, nil) })
 	load := func() (*Result, error) { return new(Result), nil }
-	if _, err := withProfile(t.Context(), admin, time.Second, file, load); err == nil || !strings.Contains(err.Error(), "404") {
-		t.Errorf("without a profile: %v", err)
-	}
+	_, err = withProfile(t.Context(), admin, time.Second, file, load)
+	assert.ErrorContains(t, err, "404", "without a profile")
 }
 
 func TestRequireCount(t *testing.T) {
 	addr := startEcho(t)
 	s := &server{Server: &peers.Server{Addr: addr}}
 	for label, ok := range map[string]bool{"Mode: ": false, "Node count: ": true, "Total watches:": false} {
-		if err := s.requireCount("srvr", label, 0); (err == nil) != ok {
-			t.Errorf("%q: %v", label, err)
-		}
+		err := s.requireCount("srvr", label, 0)
+		assert.Equal(t, ok, err == nil, "%q: %v", label, err)
 	}
-	if err := s.requireCount("srvr", "Node count: ", 1); err == nil {
-		t.Error("a node was found on a server that keeps none")
-	}
+	assert.Error(t, s.requireCount("srvr", "Node count: ", 1),
+		"a node was found on a server that keeps none")
 	if v := reportedVersion(addr); v != "none" {
 		t.Errorf("version %q", v)
 	}

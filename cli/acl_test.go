@@ -1,9 +1,10 @@
 package cli
 
 import (
-	"reflect"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 )
@@ -38,13 +39,10 @@ func TestDistinguishedNamesInACLs(t *testing.T) {
 	} {
 		acl, err := parseACL(c.text)
 		if c.err != "" {
-			if err == nil || !strings.Contains(err.Error(), c.err) {
-				t.Errorf("%s: error %v, want %s", c.text, err, c.err)
-			}
+			assert.ErrorContains(t, err, c.err, c.text)
 			continue
 		}
-		if err != nil || !reflect.DeepEqual(acl, c.want) {
-			t.Errorf("%s: %+v, %v", c.text, acl, err)
-		}
+		require.NoError(t, err, c.text)
+		assert.Equal(t, c.want, acl, c.text)
 	}
 }

@@ -9,12 +9,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
 	"zebu/internal/dev/freeport"
@@ -49,9 +51,7 @@ create /app/a/x
 create /app/b "two words"
 create "/app/with space" 'it is'
 `)
-	if got.code != 0 {
-		t.Fatal(got.err)
-	}
+	require.Zero(t, got.code, got.err)
 	return o
 }
 
@@ -179,9 +179,8 @@ func TestCommands(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			got := run(t, startWithTree(t), c.input)
-			if text := strings.TrimSuffix(got.out, "\n"); !regexp.MustCompile("^(?:" + c.out + ")$").MatchString(text) {
-				t.Errorf("printed\n%s\nwant\n%s", text, c.out)
-			}
+			assert.Regexp(t, "^(?:"+c.out+")$", strings.TrimSuffix(got.out, "\n"),
+				"printed, c.out: %s", c.out)
 			if !strings.Contains(got.err, c.err) || (c.code == 0 && strings.Contains(got.err, "KeeperError")) {
 				t.Errorf("said\n%s\nwant\n%s", got.err, c.err)
 			}
@@ -226,9 +225,8 @@ help
 delete /app/b
 deleteall /app
 `)
-	if lines.code != 0 || lines.err != "" {
-		t.Errorf("%d %s", lines.code, lines.err)
-	}
+	assert.Zero(t, lines.code)
+	assert.Empty(t, lines.err)
 	n := 0
 	for line := range strings.Lines(lines.out) {
 		if strings.HasPrefix(line, "\n") || strings.HasPrefix(line, "WATCHER") || strings.HasPrefix(line, "WatchedEvent") {
@@ -239,54 +237,45 @@ deleteall /app
 			t.Errorf("not JSON: %s", line)
 		}
 	}
-	if n < 29 {
-		t.Errorf("%d lines", n)
-	}
+	assert.GreaterOrEqual(t, n, 29, "lines")
 	var v struct {
 		Path, Data string
 		Stat       struct{ DataLength int }
 	}
-	if err := json.Unmarshal([]byte(run(t, o, "", "get", "-s", "/zookeeper").out), &v); err != nil || v.Path != "/zookeeper" || v.Stat.DataLength != 0 {
-		t.Errorf("%+v %v", v, err)
-	}
+	err := json.Unmarshal([]byte(run(t, o, "", "get", "-s", "/zookeeper").out), &v)
+	require.NoError(t, err)
+	assert.Equal(t, "/zookeeper", v.Path)
+	assert.Zero(t, v.Stat.DataLength)
 	got := run(t, o, "", "get", "/none")
 	want := `{"error":{"code":"NONODE","path":"/none","message":"Node does not exist: /none","hint":"Use ls / to see the existing nodes."}}` + "\n"
-	if got.err != want || got.code != ExitNoNode || got.out != "" {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, want, got.err)
+	assert.Equal(t, ExitNoNode, got.code)
+	assert.Empty(t, got.out)
 }
 
 // TestBinary writes data that is not text from standard input, and reads it as JSON and as it is.
 func TestBinary(t *testing.T) {
 	o := startWithTree(t)
-	if got := run(t, o, "\x00\x01\xff", "set", "-f", "-", "/app"); got.code != 0 {
-		t.Error(got.err)
-	}
+	got := run(t, o, "\x00\x01\xff", "set", "-f", "-", "/app")
+	assert.Zero(t, got.code, got.err)
 	o.JSON = true
-	if got := run(t, o, "", "get", "/app"); got.out != `{"path":"/app","base64":"AAH/"}`+"\n" {
-		t.Error(got.out)
-	}
+	got = run(t, o, "", "get", "/app")
+	assert.Equal(t, `{"path":"/app","base64":"AAH/"}`+"\n", got.out)
 }
 
 // TestNoServer checks the messages and the exit codes if no server can be reached.
 func TestNoServer(t *testing.T) {
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	addr := fmt.Sprint("127.0.0.1:", port)
 	got := run(t, Options{Server: addr}, "", "ls", "/")
-	if got.code != ExitConnection || !strings.Contains(got.err, "connection refused") || !strings.Contains(got.err, "-server HOST:PORT") {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, ExitConnection, got.code)
+	assert.Contains(t, got.err, "connection refused")
+	assert.Contains(t, got.err, "-server HOST:PORT")
 	got = run(t, Options{Server: addr, Wait: true, Timeout: 50 * time.Millisecond}, "", "ls", "/")
-	if got.code != ExitConnection {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, ExitConnection, got.code)
 	got = run(t, Options{Server: "h:x"}, "", "ls", "/")
-	if got.code != ExitUsage {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, ExitUsage, got.code)
 }
 
 // TestCompat checks what is different in Compat mode: banners, exit codes and missing hints.
@@ -318,12 +307,10 @@ func TestChroot(t *testing.T) {
 			t.Errorf("no %q in\n%s", part, got.out)
 		}
 	}
-	if !strings.Contains(got.err, "Created /s-0000000003") || got.code != 0 {
-		t.Errorf("%d %s", got.code, got.err)
-	}
-	if got := run(t, o, "", "listquota", "/app/a"); got.code != 0 {
-		t.Error(got.err)
-	}
+	assert.Contains(t, got.err, "Created /s-0000000003")
+	assert.Zero(t, got.code)
+	got = run(t, o, "", "listquota", "/app/a")
+	assert.Zero(t, got.code, got.err)
 }
 
 // TestExpiredSession expires the session between two commands. The next command must report that
@@ -407,9 +394,8 @@ func TestWatch(t *testing.T) {
 	code := make(chan int, 1)
 	go func() { code <- Run(t.Context(), w) }()
 	out.await(t, "Watching /app")
-	if got := run(t, o, "set /app/a changed\n"); got.code != 0 {
-		t.Fatal(got.err)
-	}
+	got := run(t, o, "set /app/a changed\n")
+	require.Zero(t, got.code, got.err)
 	out.await(t, "changed  /app/a  version 1, 7 bytes: changed")
 	run(t, o, "create /app/n\nset /elsewhere x\ndelete /app/n\nset /app x\n")
 	out.await(t, "created  /app/n")
@@ -446,38 +432,35 @@ func TestTransfer(t *testing.T) {
 	other := Options{Server: servertest.Start(t)}
 	for _, format := range []string{"json", "yaml"} {
 		file := filepath.Join(t.TempDir(), "export."+format)
-		if got := run(t, o, "", "export", "-a", "/app", file); got.code != 0 || !strings.Contains(got.err, "Wrote 6 nodes") {
-			t.Fatal(got.err)
-		}
-		if text, err := os.ReadFile(file); err != nil || strings.HasPrefix(string(text), "{") != (format == "json") {
-			t.Errorf("%v\n%s", err, text)
-		}
+		got := run(t, o, "", "export", "-a", "/app", file)
+		require.Zero(t, got.code)
+		require.Contains(t, got.err, "Wrote 6 nodes")
+		text, err := os.ReadFile(file)
+		require.NoError(t, err, "text: %s", text)
+		assert.Equal(t, format == "json", strings.HasPrefix(string(text), "{"), "text: %s", text)
 		dir := "/copy/of/" + format
-		if got := run(t, other, "", "import", "-n", file, dir); got.code != 0 || !strings.Contains(got.err, "6 to create") {
-			t.Error(got.err)
-		}
-		if got := run(t, other, "", "import", file, dir); got.code != 0 || !strings.Contains(got.err, "6 created, 0 changed") {
-			t.Error(got.err)
-		}
+		got = run(t, other, "", "import", "-n", file, dir)
+		assert.Zero(t, got.code)
+		assert.Contains(t, got.err, "6 to create")
+		got = run(t, other, "", "import", file, dir)
+		assert.Zero(t, got.code)
+		assert.Contains(t, got.err, "6 created, 0 changed")
 		for _, args := range [][]string{{"diff", "-a", "/app", dir, "-server", other.Server}, {"diff", "/app", "-f", file}} {
-			if got := run(t, o, "", args...); got.code != 0 || got.out != "" {
-				t.Errorf("%v: %+v", args, got)
-			}
+			got := run(t, o, "", args...)
+			assert.Zero(t, got.code, "%v", args)
+			assert.Empty(t, got.out, "%v", args)
 		}
 		run(t, other, "set "+dir+"/a mine\ncreate "+dir+"/new\ncreate "+dir+"/new/er\nsetAcl "+dir+"/b world:anyone:cdrwa\n")
-		got := run(t, other, "", "diff", dir, "-f", file)
-		if want := "~ /a\n~ /b\n- /new\n- /new/er\n"; got.code != ExitNo || got.out != want {
-			t.Errorf("%+v", got)
-		}
-		if got := run(t, other, "", "import", file, dir); !strings.Contains(got.err, "0 created, 2 changed, 0 deleted, 4 unchanged") {
-			t.Error(got.err)
-		}
-		if got := run(t, other, "", "import", "-d", file, dir); !strings.Contains(got.err, "2 deleted") {
-			t.Error(got.err)
-		}
-		if got := run(t, other, "", "diff", dir, "-f", file); got.code != 0 {
-			t.Errorf("%+v", got)
-		}
+		got = run(t, other, "", "diff", dir, "-f", file)
+		want := "~ /a\n~ /b\n- /new\n- /new/er\n"
+		assert.Equal(t, ExitNo, got.code)
+		assert.Equal(t, want, got.out)
+		got = run(t, other, "", "import", file, dir)
+		assert.Contains(t, got.err, "0 created, 2 changed, 0 deleted, 4 unchanged")
+		got = run(t, other, "", "import", "-d", file, dir)
+		assert.Contains(t, got.err, "2 deleted")
+		got = run(t, other, "", "diff", dir, "-f", file)
+		assert.Zero(t, got.code)
 	}
 	for text, part := range map[string]string{
 		"root: /a\nnodes:\n- {path: x}":                                                "must start with /",
@@ -490,9 +473,9 @@ func TestTransfer(t *testing.T) {
 		"other: thing": "not an export",
 		"{\"root\": ":  "not an export",
 	} {
-		if got := run(t, o, text, "import", "-"); got.code != ExitUsage || !strings.Contains(got.err, part) {
-			t.Errorf("%s: %+v", text, got)
-		}
+		got := run(t, o, text, "import", "-")
+		assert.Equal(t, ExitUsage, got.code, text)
+		assert.Contains(t, got.err, part, text)
 	}
 }
 
@@ -501,26 +484,19 @@ func TestSystemNodes(t *testing.T) {
 	o := startWithTree(t)
 	run(t, o, "create -e /app/eph\n") // the node is deleted when this shell ends
 	got := run(t, o, "", "export", "/")
-	if strings.Contains(got.out, "zookeeper") || !strings.Contains(got.out, `"/app/b"`) {
-		t.Error(got.out)
-	}
+	assert.NotContains(t, got.out, "zookeeper")
+	assert.Contains(t, got.out, `"/app/b"`)
 }
 
 // TestConfigTexts checks how config -c and reconfig -file convert configurations.
 func TestConfigTexts(t *testing.T) {
 	text := "server.1=h:1:2:participant;k:3\nserver.2=h:4:5:observer;6\nserver.3=h:7:8\ngroup.1=1:2\nversion=10000000a\n"
-	if got, want := clientConfig(text), "10000000a k:3,0.0.0.0:6,"; got != want {
-		t.Errorf("%q", got)
-	}
-	if got := clientConfig(""); got != " " {
-		t.Errorf("%q", got)
-	}
-	if got, want := parseMembers(text+" tickTime=5\n"), "server.1=h:1:2:participant;k:3,server.2=h:4:5:observer;6,server.3=h:7:8,group.1=1:2"; got != want {
-		t.Errorf("%q", got)
-	}
-	if got := parseMembers("group.1=1\n"); got != "" {
-		t.Errorf("%q", got)
-	}
+	assert.Equal(t, "10000000a k:3,0.0.0.0:6,", clientConfig(text))
+	assert.Equal(t, " ", clientConfig(""))
+	assert.Equal(t,
+		"server.1=h:1:2:participant;k:3,server.2=h:4:5:observer;6,server.3=h:7:8,group.1=1:2",
+		parseMembers(text+" tickTime=5\n"))
+	assert.Empty(t, parseMembers("group.1=1\n"))
 }
 
 // FuzzLine parses arbitrary text as command lines, ACLs and quotas. It does not run commands.
@@ -552,9 +528,7 @@ func FuzzDecodeExport(f *testing.F) {
 		_, nodes, err := decode(text)
 		if err == nil {
 			for p := range nodes {
-				if client.CheckPath(p) != nil {
-					t.Errorf("path %q", p)
-				}
+				assert.NoError(t, client.CheckPath(p), "path %q", p)
 			}
 		}
 	})

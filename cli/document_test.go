@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/client"
 	"zebu/proto"
 )
@@ -54,9 +57,7 @@ func checkExported(t *testing.T, want map[string]content) {
 	t.Helper()
 	for _, format := range []string{"json", "yaml"} {
 		text, err := encode(exportFileOf(want), format)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		_, got, err := decode(text)
 		if err != nil {
 			t.Fatalf("%v in its own export:\n%s", err, text)
@@ -67,9 +68,7 @@ func checkExported(t *testing.T, want map[string]content) {
 
 func checkNodes(t *testing.T, how string, want, got map[string]content) {
 	t.Helper()
-	if len(got) != len(want) {
-		t.Errorf("%s: %d nodes, want %d", how, len(got), len(want))
-	}
+	assert.Len(t, got, len(want), "%s: nodes", how)
 	for p, n := range want {
 		if !bytes.Equal(got[p].data, n.data) || (got[p].data == nil) != (n.data == nil) {
 			t.Errorf("%s: %q: %q, want %q", how, p, got[p].data, n.data)
@@ -124,27 +123,20 @@ func FuzzExport(f *testing.F) {
 // their data in Base64. Do not replace these files; add new ones.
 func TestReleasedExports(t *testing.T) {
 	text, err := os.ReadFile("testdata/released.data.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var data map[string][]byte
-	if err := json.Unmarshal(text, &data); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(text, &data))
 	want := map[string]content{}
 	for p := range data {
 		want[p] = content{data: data[p]}
 	}
 	for _, file := range []string{"testdata/released.json", "testdata/released.yaml"} {
 		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for how, text := range savedAs(string(text)) {
 			doc, got, err := decode([]byte(text))
-			if err != nil || doc.Root != "/app" {
-				t.Fatalf("%s in %s: %q %v", file, how, doc.Root, err)
-			}
+			require.NoError(t, err, "%s in %s", file, how)
+			require.Equal(t, "/app", doc.Root, "%s in %s", file, how)
 			if how == "CRLF" && strings.HasSuffix(file, "yaml") {
 				continue
 			}
@@ -232,7 +224,6 @@ func TestRefusedExports(t *testing.T) {
 			}
 		}
 	}
-	if _, _, err := decode(fmt.Appendf(nil, "[%s", strings.Repeat("[", 1<<20))); err == nil {
-		t.Error("a million brackets are an export")
-	}
+	_, _, err := decode(fmt.Appendf(nil, "[%s", strings.Repeat("[", 1<<20)))
+	assert.Error(t, err, "a million brackets are an export")
 }

@@ -13,6 +13,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/tcpproxy"
 	"zebu/proto"
 )
@@ -74,9 +77,8 @@ func proxyConn(t *testing.T, client net.Conn, server string, pass func(op proto.
 
 // waitForIdle waits until the server has executed all earlier requests.
 func waitForIdle(t *testing.T, server string) {
-	if got := run(t, Options{Server: server}, "", "sync", "/"); got.code != 0 {
-		t.Error(got.err)
-	}
+	got := run(t, Options{Server: server}, "", "sync", "/")
+	assert.Zero(t, got.code, got.err)
 }
 
 // exportOf returns an export of n nodes with size bytes of data each.
@@ -94,9 +96,7 @@ func exportOf(n, size int) string {
 func children(t *testing.T, o Options, path string) []string {
 	t.Helper()
 	got := run(t, o, "", "ls", path)
-	if got.code != 0 {
-		t.Fatal(got.err)
-	}
+	require.Zero(t, got.code, got.err)
 	list := strings.Trim(strings.TrimSpace(got.out), "[]")
 	if list == "" {
 		return nil
@@ -155,9 +155,7 @@ func TestImportAfterConnectionLoss(t *testing.T) {
 			if got.code != 0 || !strings.Contains(got.err, "61 created, 0 changed") || strings.Count(got.out, "\n") != 61 {
 				t.Errorf("exit code %d, %d lines: %s", got.code, strings.Count(got.out, "\n"), got.err)
 			}
-			if n := len(children(t, o, "/in")); n != 60 {
-				t.Errorf("%d nodes", n)
-			}
+			assert.Len(t, children(t, o, "/in"), 60, "nodes")
 		})
 	}
 }
@@ -192,17 +190,14 @@ func TestImportWithoutServer(t *testing.T) {
 // the right to change the ACL. After an import, no user could log in with them.
 func TestHiddenHashes(t *testing.T) {
 	o := startWithTree(t)
-	if got := run(t, o, "create /app/joe x digest:joe:aGFzaA==:cdrwa,world:anyone:r\n"); got.code != 0 {
-		t.Fatal(got.err)
-	}
-	got := run(t, o, "", "export", "-a", "/app")
-	if got.code != 0 || !strings.Contains(got.err, "1 ACL has a password hash that the server does not show") {
-		t.Errorf("%+v", got)
-	}
+	got := run(t, o, "create /app/joe x digest:joe:aGFzaA==:cdrwa,world:anyone:r\n")
+	require.Zero(t, got.code, got.err)
+	got = run(t, o, "", "export", "-a", "/app")
+	assert.Zero(t, got.code)
+	assert.Contains(t, got.err, "1 ACL has a password hash that the server does not show")
 	got = run(t, o, got.out, "import", "-", "/again")
-	if got.code != 0 || !strings.Contains(got.err, "1 ACL has an x instead of a password hash") {
-		t.Errorf("%+v", got)
-	}
+	assert.Zero(t, got.code)
+	assert.Contains(t, got.err, "1 ACL has an x instead of a password hash")
 }
 
 // TestRequestThatIsTooLarge checks that the shell names the limit, and does not only advise to

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/zebutest"
 )
 
@@ -22,7 +24,6 @@ ls /
 	if got.code != 0 || !strings.HasSuffix(got.out, "[zookeeper]\n") {
 		t.Errorf("%+v", got)
 	}
-	if got := run(t, o, "", "deleteall", "/none"); got.code != ExitNoNode {
-		t.Errorf("a missing node: %+v", got)
-	}
+	got = run(t, o, "", "deleteall", "/none")
+	assert.Equal(t, ExitNoNode, got.code, "a missing node")
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestParentsDryRunsAndStrayArguments(t *testing.T) {
@@ -33,10 +35,8 @@ func TestParentsDryRunsAndStrayArguments(t *testing.T) {
 func TestIdentities(t *testing.T) {
 	o := startWithTree(t)
 	o.Identities = []Identity{{"digest", "joe:secret"}}
-	if got := run(t, o, "whoami\nconnect\nwhoami"); strings.Count(got.out, "joe") != 2 {
-		t.Errorf("%+v", got)
-	}
-	if got := run(t, o, "connect "+o.Server+"/app\nwhoami"); strings.Contains(got.out, "joe") {
-		t.Errorf("after connect to another address: %+v", got)
-	}
+	got := run(t, o, "whoami\nconnect\nwhoami")
+	assert.Equal(t, 2, strings.Count(got.out, "joe"), "%+v", got)
+	got = run(t, o, "connect "+o.Server+"/app\nwhoami")
+	assert.NotContains(t, got.out, "joe", "after connect to another address")
 }

@@ -7,15 +7,15 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestCopyWithoutColors(t *testing.T) {
 	var out strings.Builder
 	in := "\x1b[1;30mé\x1b[38;05;1m\x1b[48;05;255mx\x1b[m\x1b[31C\x1b[?25h31m"
 	copyWithoutColors(&out, iotest.OneByteReader(strings.NewReader(in)))
-	if want := "\x1b[1mé\x1b[7mx\x1b[m\x1b[31C\x1b[?25h31m"; out.String() != want {
-		t.Errorf("got %q, want %q", out.String(), want)
-	}
+	assert.Equal(t, "\x1b[1mé\x1b[7mx\x1b[m\x1b[31C\x1b[?25h31m", out.String())
 }
 
 // TestNoColor opens the search in the history, whose prompt has colours.
@@ -38,8 +38,7 @@ func TestNoColor(t *testing.T) {
 				t.Fatalf("no search in %q", raw)
 			}
 		}
-		if regexp.MustCompile(`[\[;]3[0-7]m`).MatchString(raw) != (noColor == "") {
-			t.Errorf("NO_COLOR=%s: %q", noColor, raw)
-		}
+		assert.Equal(t, noColor == "", regexp.MustCompile(`[\[;]3[0-7]m`).MatchString(raw),
+			"NO_COLOR=%s: %q", noColor, raw)
 	}
 }

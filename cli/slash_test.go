@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -36,8 +38,6 @@ func TestSameACL(t *testing.T) {
 		{[]proto.ACL{x, y}, []proto.ACL{x, x}, false},
 		{nil, []proto.ACL{x}, false},
 	} {
-		if got := sameACL(c.a, c.b); got != c.want {
-			t.Errorf("%v and %v: %t", c.a, c.b, got)
-		}
+		assert.Equal(t, c.want, sameACL(c.a, c.b), "%v and %v", c.a, c.b)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/creack/pty"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
 	"zebu/internal/dev/freeport"
@@ -49,18 +51,14 @@ type console struct {
 func openTerminal(t *testing.T, server, history string) *console {
 	t.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cmd := exec.Command(self)
 	cmd.Env = append(os.Environ(), "CLI_TEST_SERVER="+server, "CLI_TEST_HISTORY="+history, "TERM=xterm", "HOME="+t.TempDir(), "INPUTRC=/dev/null")
 	f, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 40, Cols: 120})
 	if errors.Is(err, pty.ErrUnsupported) {
 		t.Skip("LEFT OUT: the shell on a terminal, for want of pseudo-terminals")
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	x := &console{t: t, cmd: cmd, f: f, output: make(chan string)}
 	go func() {
 		defer close(x.output)
@@ -111,9 +109,8 @@ func (c *console) await(text string) {
 
 func (c *console) send(keys string) {
 	c.t.Helper()
-	if _, err := io.WriteString(c.f, keys); err != nil {
-		c.t.Fatal(err)
-	}
+	_, err := io.WriteString(c.f, keys)
+	require.NoError(c.t, err)
 }
 
 // waitExit waits for the end of the shell and returns its exit code.
@@ -197,12 +194,12 @@ func TestTerminal(t *testing.T) {
 	}
 
 	text, err := os.ReadFile(history)
-	if err != nil || !strings.Contains(string(text), "get -w /app/b\n") || strings.Contains(string(text), "secret") {
-		t.Errorf("%v\n%s", err, text)
-	}
-	if st, err := os.Stat(history); err != nil || st.Mode().Perm() != 0o600 {
-		t.Errorf("%v %v", st, err)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, string(text), "get -w /app/b\n")
+	assert.NotContains(t, string(text), "secret")
+	st, err := os.Stat(history)
+	require.NoError(t, err)
+	assert.EqualValues(t, 0o600, st.Mode().Perm())
 	x = openTerminal(t, o.Server, history)
 	x.await("(CONNECTED) 0] ")
 	x.send("\x12get -w") // Ctrl-R
@@ -220,15 +217,12 @@ func TestTerminal(t *testing.T) {
 func TestControlCharacters(t *testing.T) {
 	o := startWithTree(t)
 	const data = "\x1b[31mGröße\x9b\a"
-	if got := run(t, o, data, "set", "-f", "-", "/app"); got.code != 0 {
-		t.Fatal(got.err)
-	}
-	if got := run(t, o, "create /app/a\u202eb\n"); got.code != 0 {
-		t.Fatal(got.err)
-	}
-	if got := run(t, o, "", "get", "/app"); got.out != data+"\n" {
-		t.Errorf("in a file: %q", got.out)
-	}
+	got := run(t, o, data, "set", "-f", "-", "/app")
+	require.Zero(t, got.code, got.err)
+	got = run(t, o, "create /app/a\u202eb\n")
+	require.Zero(t, got.code, got.err)
+	got = run(t, o, "", "get", "/app")
+	assert.Equal(t, data+"\n", got.out, "in a file")
 	x := openTerminal(t, o.Server, "")
 	x.await("(CONNECTED) 0] ")
 	for command, want := range map[string]string{
@@ -248,9 +242,7 @@ func TestControlCharacters(t *testing.T) {
 // there is no response.
 func TestPromptWithoutServer(t *testing.T) {
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	x := openTerminal(t, fmt.Sprint("127.0.0.1:", port), "")
 	x.await("(CONNECTING) 0] ")
 	x.send("ls /\r")
@@ -273,30 +265,25 @@ func TestHistoryFile(t *testing.T) {
 	for range 3 * maxHistoryLines {
 		b.WriteString("old\n")
 	}
-	if err := os.WriteFile(file, []byte(b.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(b.String()), 0o600))
 	h := newHistory(file)
-	if h.Len() != maxHistoryLines {
-		t.Errorf("%d lines", h.Len())
-	}
+	assert.Equal(t, maxHistoryLines, h.Len(), "lines")
 	for _, line := range []string{"old", "new", " new ", "", "two\nlines"} {
 		h.Write(line)
 	}
-	if line, err := h.GetLine(maxHistoryLines); line != "new" || err != nil || h.Len() != maxHistoryLines+1 {
-		t.Errorf("%q %v %d", line, err, h.Len())
-	}
-	if _, err := h.GetLine(-1); err == nil {
-		t.Error("a line before the first")
-	}
-	if again := newHistory(file); again.Len() != maxHistoryLines {
-		t.Errorf("%d lines in the file", again.Len())
-	}
+	line, err := h.GetLine(maxHistoryLines)
+	assert.Equal(t, "new", line)
+	require.NoError(t, err)
+	assert.Equal(t, maxHistoryLines+1, h.Len())
+	_, err = h.GetLine(-1)
+	assert.Error(t, err, "a line before the first")
+	again := newHistory(file)
+	assert.Equal(t, maxHistoryLines, again.Len(), "lines in the file")
 	// If the history cannot be written, it lasts as long as the shell.
 	lost := newHistory(filepath.Join(file, "x"))
-	if n, err := lost.Write("ls /"); n != 1 || err != nil {
-		t.Errorf("%d %v", n, err)
-	}
+	n, err := lost.Write("ls /")
+	assert.Equal(t, 1, n)
+	assert.NoError(t, err)
 }
 
 func TestCandidates(t *testing.T) {
@@ -311,13 +298,10 @@ func TestCandidates(t *testing.T) {
 		"nope ":        "",
 		"ls /":         "",
 	} {
-		if got, _ := s.candidates(text); strings.Join(got, " ") != want {
-			t.Errorf("%q: %v", text, got)
-		}
+		got, _ := s.candidates(text)
+		assert.Equal(t, want, strings.Join(got, " "), "%q: %v", text, got)
 	}
-	if err := s.connect(servertest.Start(t)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.connect(servertest.Start(t)))
 	defer s.close()
 	for text, want := range map[string]string{
 		"ls /":           "/zookeeper/",
@@ -327,11 +311,8 @@ func TestCandidates(t *testing.T) {
 		"ls /none/":      "",
 		"whoami ":        "",
 	} {
-		if got, _ := s.candidates(text); strings.Join(got, " ") != want {
-			t.Errorf("%q: %v", text, got)
-		}
+		got, _ := s.candidates(text)
+		assert.Equal(t, want, strings.Join(got, " "), "%q: %v", text, got)
 	}
-	if s.client().State() != client.Connected {
-		t.Error(s.client().State())
-	}
+	assert.Equal(t, client.Connected, s.client().State())
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // savedAs returns text in the encodings in which editors and PowerShell save it.
@@ -30,26 +33,21 @@ func TestTextFilesAsSaved(t *testing.T) {
 	o := startWithTree(t)
 	file := filepath.Join(t.TempDir(), "file")
 	for how, text := range savedAs("get /app/b\nget /app/a\n") {
-		if got := run(t, o, text); got.out != "two words\none\n" || got.code != 0 {
-			t.Errorf("script in %s: %+v", how, got)
-		}
+		got := run(t, o, text)
+		assert.Equal(t, "two words\none\n", got.out, "script in %s", how)
+		assert.Zero(t, got.code, "script in %s", how)
 	}
 	for how, text := range savedAs("jute.maxbuffer=4096\n") {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		var o Options
-		if err := o.Configure(file); err != nil || o.MaxFrame != 4096 {
-			t.Errorf("properties in %s: %v, %d", how, err, o.MaxFrame)
-		}
+		err := o.Configure(file)
+		require.NoError(t, err, "properties in %s", how)
+		assert.Equal(t, 4096, o.MaxFrame, "properties in %s", how)
 	}
 	for how, text := range savedAs("server.1=h:1:2;3\n") {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		// It fails because the server is a standalone one.
-		if got := run(t, o, "", "reconfig", "-file", file); got.code != ExitFailed {
-			t.Errorf("members in %s: %+v", how, got)
-		}
+		got := run(t, o, "", "reconfig", "-file", file)
+		assert.Equal(t, ExitFailed, got.code, "members in %s", how)
 	}
 }

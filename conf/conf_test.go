@@ -1,31 +1,29 @@
 package conf
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // loadText writes text to a zoo.cfg in a new directory and loads it.
 func loadText(t *testing.T, text string, o Options) (*Config, error) {
 	t.Helper()
 	o.File = filepath.Join(t.TempDir(), "zoo.cfg")
-	if err := os.WriteFile(o.File, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(o.File, []byte(text), 0o644))
 	return Load(o)
 }
 
 func mustLoad(t *testing.T, text string, o Options) *Config {
 	t.Helper()
 	c, err := loadText(t, text, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -37,9 +35,10 @@ func TestDefault(t *testing.T) {
 	if got := c.Client.Addr.String(); got != "127.0.0.1:2181" {
 		t.Errorf("client address %s", got)
 	}
-	if c.DataDir != "./zebu-data" || c.DataLogDir != "./zebu-data" || c.Admin.Addr.Host != "127.0.0.1" || c.Distributed() {
-		t.Errorf("%+v", c)
-	}
+	assert.Equal(t, "./zebu-data", c.DataDir)
+	assert.Equal(t, "./zebu-data", c.DataLogDir)
+	assert.Equal(t, "127.0.0.1", c.Admin.Addr.Host)
+	assert.False(t, c.Distributed())
 	if len(c.Warnings()) != 0 {
 		t.Errorf("warnings %v", c.Warnings())
 	}
@@ -49,9 +48,7 @@ func TestDefault(t *testing.T) {
 // copies of it if there are any, and that of the official container image.
 func TestRealFiles(t *testing.T) {
 	installed, err := filepath.Glob("/etc/zookeeper/conf*/zoo.cfg")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, name := range append(installed, "testdata/sample.cfg") {
 		c, err := Load(Options{File: name})
 		if err != nil {
@@ -135,9 +132,7 @@ metricsProvider.httpPort=7070
 		"bare":       c.Limits.MaxBuffer == 4096 && c.Tree.ContainerCheck == 50*time.Millisecond,
 		"warnings":   len(c.Warnings()) == 0,
 	} {
-		if !ok {
-			t.Errorf("%s: %+v", name, c)
-		}
+		assert.True(t, ok, "%s: %+v", name, c)
 	}
 }
 
@@ -161,9 +156,7 @@ DigestAuthenticationProvider.digestAlg=ROT13
 peerType=leader
 `, Options{Define: []string{"jute.maxbuffer=big", "=1"}})
 	var errs Errors
-	if !errors.As(err, &errs) {
-		t.Fatalf("error %v", err)
-	}
+	require.ErrorAs(t, err, &errs)
 	var got []string
 	for _, f := range errs {
 		got = append(got, f.Error())
@@ -228,14 +221,11 @@ func TestRefused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := loadText(t, c.text, Options{})
-			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("error %v, want %s", err, c.want)
-			}
+			assert.ErrorContains(t, err, c.want)
 		})
 	}
-	if _, err := Load(Options{File: "/nowhere/zoo.cfg"}); err == nil {
-		t.Error("a file that is not there was loaded")
-	}
+	_, err := Load(Options{File: "/nowhere/zoo.cfg"})
+	assert.Error(t, err, "a file that is not there was loaded")
 }
 
 func TestWarnings(t *testing.T) {
@@ -266,9 +256,7 @@ X509AuthenticationProvider.superUser=cn=a, o=b
 	var got []string
 	for _, w := range c.Warnings() {
 		got = append(got, w.String())
-		if strings.Contains(w.String(), "hush") {
-			t.Errorf("a secret is shown: %s", w)
-		}
+		assert.NotContains(t, w.String(), "hush", "a secret is shown")
 	}
 	for _, want := range []string{
 		"zoo.cfg:1: dataDir: data is relative",
@@ -299,9 +287,11 @@ X509AuthenticationProvider.superUser=cn=a, o=b
 	if len(got) != 20 {
 		t.Errorf("%d warnings:\n%s", len(got), strings.Join(got, "\n"))
 	}
-	if c.Limits.MaxClientCnxns != 2 || c.Snapshot.Retain != 3 || c.Admin.Enabled || c.Snapshot.Count != 100000 || c.Limits.MaxBuffer != 0xfffff {
-		t.Errorf("%+v %+v %+v", c.Limits, c.Snapshot, c.Admin)
-	}
+	assert.Equal(t, 2, c.Limits.MaxClientCnxns)
+	assert.Equal(t, 3, c.Snapshot.Retain)
+	assert.False(t, c.Admin.Enabled)
+	assert.Equal(t, 100000, c.Snapshot.Count)
+	assert.Equal(t, 0xfffff, c.Limits.MaxBuffer)
 }
 
 // TestPrecedence sets the same property in all possible places.
@@ -347,18 +337,16 @@ func TestPrecedence(t *testing.T) {
 
 func TestArgs(t *testing.T) {
 	c, err := Load(Options{Args: []string{"2182", "/d", "1000", "7"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c.Client.Addr.String() != ":2182" || c.DataDir != "/d" || c.TickTime != 1000 || c.Limits.MaxClientCnxns != 7 || c.Session.MaxTimeout != 20000 {
-		t.Errorf("%+v", c)
-	}
-	if _, err = Load(Options{Args: []string{"port", "/d"}}); err == nil || !strings.Contains(err.Error(), "argument 1: clientPort=port: expected a port number") {
-		t.Errorf("error %v", err)
-	}
-	if _, err = Load(Options{Args: []string{"1"}}); err == nil {
-		t.Error("one argument was enough")
-	}
+	require.NoError(t, err)
+	assert.Equal(t, ":2182", c.Client.Addr.String())
+	assert.Equal(t, "/d", c.DataDir)
+	assert.EqualValues(t, 1000, c.TickTime)
+	assert.Equal(t, 7, c.Limits.MaxClientCnxns)
+	assert.EqualValues(t, 20000, c.Session.MaxTimeout)
+	_, err = Load(Options{Args: []string{"port", "/d"}})
+	assert.ErrorContains(t, err, "argument 1: clientPort=port: expected a port number")
+	_, err = Load(Options{Args: []string{"1"}})
+	assert.Error(t, err, "one argument was enough")
 }
 
 func TestSecretsAreHidden(t *testing.T) {
@@ -366,9 +354,8 @@ func TestSecretsAreHidden(t *testing.T) {
 	c := mustLoad(t, base+secrets+"tickTime=77\n", Options{
 		Define: []string{"zookeeper.SASLAuthenticationProvider.superPassword=TOPSECRET", "javax.net.ssl.keyStorePassword=TOPSECRET"},
 	})
-	if c.Auth.SuperDigest != "super:TOPSECRET" || c.Auth.SASLSuperPassword != "TOPSECRET" {
-		t.Errorf("%+v", c.Auth)
-	}
+	assert.Equal(t, "super:TOPSECRET", c.Auth.SuperDigest)
+	assert.Equal(t, "TOPSECRET", c.Auth.SASLSuperPassword)
 	var out strings.Builder
 	for _, v := range c.Values() {
 		out.WriteString(v.Key + v.Value + "\n")
@@ -377,24 +364,17 @@ func TestSecretsAreHidden(t *testing.T) {
 		out.WriteString(name + value)
 	}
 	out.WriteString(c.Text)
-	if strings.Contains(out.String(), "TOPSECRET") {
-		t.Errorf("a secret is shown:\n%s", out.String())
-	}
+	assert.NotContains(t, out.String(), "TOPSECRET", "a secret is shown")
 	want := base + "DigestAuthenticationProvider.superDigest=(hidden)\nssl.keyStore.password=(hidden)\ntickTime=77\n"
-	if got := c.Text; got != want {
-		t.Errorf("redacted text:\n%s\nwant\n%s", got, want)
-	}
+	assert.Equal(t, want, c.Text, "redacted text")
 	_, err := loadText(t, "DigestAuthenticationProvider.superDigest=\\u0TOPSECRET\nserver.password=TOPSECRET\n", Options{})
-	if err == nil || strings.Contains(err.Error(), "TOPSECRET") {
-		t.Errorf("error %v", err)
-	}
+	require.Error(t, err)
+	assert.NotContains(t, err.Error(), "TOPSECRET")
 }
 
 // TestTable checks the table of keys.
 func TestTable(t *testing.T) {
-	if len(index) != len(supported)+len(ignored) {
-		t.Error("a key is in the table twice")
-	}
+	assert.Len(t, index, len(supported)+len(ignored), "a key is in the table twice")
 	for i := range supported {
 		d := &supported[i]
 		c := javaDefaults()
@@ -422,22 +402,15 @@ func TestTable(t *testing.T) {
 
 func TestMyID(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "myid"), []byte("3\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte("3\n"), 0o644))
 	c := mustLoad(t, "dataDir="+dir+"\nserver.3=h:1:2;[::1]:2190\n", Options{})
-	if c.Quorum.ServerID != 3 || c.Client.Addr.String() != "[::1]:2190" || c.Distributed() {
-		t.Errorf("%+v %+v", c.Quorum, c.Client)
-	}
+	assert.EqualValues(t, 3, c.Quorum.ServerID)
+	assert.Equal(t, "[::1]:2190", c.Client.Addr.String())
+	assert.False(t, c.Distributed())
 	_, err := loadText(t, "dataDir="+dir+"\nclientPort=2181\nserver.3=h:1:2;2190\n", Options{})
-	if err == nil || !strings.Contains(err.Error(), "clientPort=2181: the client address :2181 differs from 0.0.0.0:2190") {
-		t.Errorf("error %v", err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "myid"), []byte("three"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	assert.ErrorContains(t, err,
+		"clientPort=2181: the client address :2181 differs from 0.0.0.0:2190")
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte("three"), 0o644))
 	_, err = loadText(t, "dataDir="+dir+"\nclientPort=2181\n", Options{})
-	if err == nil || !strings.Contains(err.Error(), "myid:1: myid=three: expected this server's number") {
-		t.Errorf("error %v", err)
-	}
+	assert.ErrorContains(t, err, "myid:1: myid=three: expected this server's number")
 }

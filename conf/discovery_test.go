@@ -1,25 +1,24 @@
 package conf
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestDiscovery(t *testing.T) {
 	c := mustLoad(t, base+"discovery.dnsPort=8600\ndiscovery.httpPort=8500\ndiscovery.from.1=curator:/services\ndiscovery.from.old=dubbo:/a/b\ndns.ttl=5s\n",
 		Options{Define: []string{"discovery.from.2=nerve:/nerve"}})
 	d := c.Discovery
-	if d.DNS.String() != "127.0.0.1:8600" || d.HTTP.String() != "127.0.0.1:8500" || d.TTL != 5*time.Second || d.Datacenter != "dc1" {
-		t.Errorf("%+v", d)
-	}
-	if want := []DiscoveryPlace{{"curator", "/services"}, {"nerve", "/nerve"}, {"dubbo", "/a/b"}}; !slices.Equal(d.From, want) {
-		t.Errorf("%v", d.From)
-	}
-	if len(c.Warnings()) != 0 {
-		t.Errorf("%v", c.Warnings())
-	}
+	assert.Equal(t, "127.0.0.1:8600", d.DNS.String())
+	assert.Equal(t, "127.0.0.1:8500", d.HTTP.String())
+	assert.Equal(t, 5*time.Second, d.TTL)
+	assert.Equal(t, "dc1", d.Datacenter)
+	want := []DiscoveryPlace{{"curator", "/services"}, {"nerve", "/nerve"}, {"dubbo", "/a/b"}}
+	assert.Equal(t, want, d.From)
+	assert.Empty(t, c.Warnings())
 	shown := 0
 	for _, v := range c.Values() {
 		if strings.HasPrefix(v.Key, "discovery.from.") {
@@ -30,9 +29,8 @@ func TestDiscovery(t *testing.T) {
 		t.Errorf("the effective configuration has %d places", shown)
 	}
 	c = mustLoad(t, base+"discovery.dnsPort=53\ndiscovery.address=::\ndiscovery.from.1=curator:/services\n", Options{})
-	if c.Discovery.DNS.String() != "[::]:53" || c.Discovery.HTTP.IsSet() {
-		t.Errorf("%+v", c.Discovery)
-	}
+	assert.Equal(t, "[::]:53", c.Discovery.DNS.String())
+	assert.False(t, c.Discovery.HTTP.IsSet())
 }
 
 func TestDiscoveryErrors(t *testing.T) {
@@ -57,8 +55,7 @@ func TestDiscoveryErrors(t *testing.T) {
 		ports + from + "discovery.dnsPort=x":        "port number",
 	} {
 		_, err := loadText(t, base+text+"\n", Options{})
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%q: %v", text, err)
-		}
+		assert.ErrorContains(t, err, want, "%q", text)
+		assert.NotContains(t, err.Error(), "\n", "%q", text)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/reference/configuration.md")
@@ -19,18 +22,13 @@ func TestDocs(t *testing.T) {
 	const path = "../docs/reference/configuration.md"
 	got := docsHead + supportedDocs(t) + ignoredDocs()
 	if *update {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
 		return
 	}
 	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got != string(want) {
-		t.Error("docs/reference/configuration.md is out of date: go test ./conf -run TestDocs -update")
-	}
+	require.NoError(t, err)
+	assert.Equal(t, string(want), got,
+		"docs/reference/configuration.md is out of date: go test ./conf -run TestDocs -update")
 }
 
 func TestNotesPointToKeysWithAnEffect(t *testing.T) {
@@ -75,9 +73,7 @@ var numberedKeys = []keyDef{
 // supportedDocs returns the sections of meanings.txt as tables.
 func supportedDocs(t *testing.T) string {
 	text, err := os.ReadFile("meanings.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	left := map[string]keyDef{}
 	for _, d := range slices.Concat(supported, numberedKeys) {
 		left[d.name] = d
@@ -131,14 +127,11 @@ func keyRow(t *testing.T, entry string, left map[string]keyDef) string {
 			v = d.value(javaDefaults())
 		}
 		unit = cmp.Or(unit, unitOf(v))
-		if unit == needsUnit {
-			t.Errorf("meanings.txt: %s is a number without a unit", name)
-		}
+		assert.NotEqual(t, needsUnit, unit, "meanings.txt: %s is a number without a unit", name)
 		defaults, places = append(defaults, v.String()), append(places, d.places())
 	}
-	if len(slices.Compact(defaults)) > 1 {
-		t.Errorf("meanings.txt: %v have different defaults", names)
-	}
+	assert.LessOrEqual(t, len(slices.Compact(defaults)), 1,
+		"meanings.txt: %v have different defaults", names)
 	if byDefault == "" && defaults[0] != "" {
 		byDefault = "`" + defaults[0] + "`"
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -30,13 +31,9 @@ type files struct {
 func newFiles(t *testing.T, zooCfg string) *files {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	f := &files{t, dir, DynamicFiles{Static: filepath.Join(dir, "zoo.cfg"), ID: 2}}
-	if err := os.Mkdir(filepath.Join(dir, "data"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "data"), 0o755))
 	f.write("data/myid", "2\n")
 	f.write("zoo.cfg", f.apache(zooCfg))
 	return f
@@ -45,25 +42,19 @@ func newFiles(t *testing.T, zooCfg string) *files {
 func (f *files) apache(name string) string {
 	f.Helper()
 	text, err := os.ReadFile(filepath.Join(apacheDir, name))
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	return strings.ReplaceAll(string(text), "@DIR@", f.dir)
 }
 
 func (f *files) write(name, text string) {
 	f.Helper()
-	if err := os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o644); err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o644))
 }
 
 func (f *files) read(name string) string {
 	f.Helper()
 	text, err := os.ReadFile(filepath.Join(f.dir, name))
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	return string(text)
 }
 
@@ -75,18 +66,14 @@ func (f *files) exists(name string) bool {
 func (f *files) load() *Config {
 	f.Helper()
 	c, err := Load(Options{File: f.d.Static})
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	return c
 }
 
 func (f *files) config(name, version string) *quorum.Config {
 	f.Helper()
 	c, err := quorum.ParseConfig(f.apache(name) + "\nversion=" + version)
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	return c
 }
 
@@ -104,9 +91,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	s := newFiles(t, "before.cfg")
 	c := s.load()
 	s.d = c.DynamicFiles()
-	if s.d != (DynamicFiles{filepath.Join(s.dir, "zoo.cfg"), 2}) || c.Quorum.Config.Version != 0 {
-		t.Fatalf("%+v", s.d)
-	}
+	require.Equal(t, DynamicFiles{filepath.Join(s.dir, "zoo.cfg"), 2}, s.d)
+	require.Zero(t, c.Quorum.Config.Version)
 	first := s.config("zoo.cfg.dynamic.100000000", "100000000")
 	if !first.SameMembers(&c.Quorum.Config) {
 		t.Errorf("%v is not %v", first, &c.Quorum.Config)
@@ -114,15 +100,13 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	require.NoError(s, s.d.SaveSeen([]byte(first.String())))
 	require.NoError(s, s.d.Activate(first))
 	const dynamic = "zoo.cfg.dynamic.100000000"
-	if got := s.read(dynamic); got != s.apache(dynamic) {
-		t.Errorf("%s:\n%s", dynamic, got)
-	}
+	got := s.read(dynamic)
+	assert.Equal(t, s.apache(dynamic), got, dynamic)
 	if got := s.read("zoo.cfg"); !maps.Equal(asMap(got), asMap(s.apache("zoo.cfg"))) || !strings.HasPrefix(got, "# a comment\ntickTime") {
 		t.Errorf("zoo.cfg:\n%s", got)
 	}
-	if got := s.read("zoo.cfg.bak"); got != s.apache("before.cfg") {
-		t.Errorf("zoo.cfg.bak:\n%s", got)
-	}
+	got = s.read("zoo.cfg.bak")
+	assert.Equal(t, s.apache("before.cfg"), got, "zoo.cfg.bak")
 	c = s.load()
 	if c.Quorum.Config.String() != first.String() || c.Quorum.LastSeen != nil || c.Client.Addr.Port != 50993 {
 		t.Errorf("%+v", c.Quorum)
@@ -131,9 +115,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	next, err := quorum.ParseConfig(s.apache("zoo.cfg.dynamic.next"))
 	require.NoError(s, err)
 	require.NoError(s, s.d.SaveSeen([]byte(next.String())))
-	if got := s.read("zoo.cfg.dynamic.next"); got != s.apache("zoo.cfg.dynamic.next") {
-		t.Errorf("zoo.cfg.dynamic.next:\n%s", got)
-	}
+	got = s.read("zoo.cfg.dynamic.next")
+	assert.Equal(t, s.apache("zoo.cfg.dynamic.next"), got, "zoo.cfg.dynamic.next")
 	c = s.load()
 	if c.Quorum.Config.Version != 0x100000000 || c.Quorum.LastSeen == nil || c.Quorum.LastSeen.String() != next.String() {
 		t.Errorf("%+v", c.Quorum)
@@ -142,9 +125,8 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	s.write("zoo.cfg.bak", "the first one")
 	groups := s.config("zoo.cfg.dynamic.10000004c", "10000004c")
 	require.NoError(s, s.d.Activate(groups))
-	if got := s.read("zoo.cfg.dynamic.10000004c"); got != s.apache("zoo.cfg.dynamic.10000004c") {
-		t.Errorf("zoo.cfg.dynamic.10000004c:\n%s", got)
-	}
+	got = s.read("zoo.cfg.dynamic.10000004c")
+	assert.Equal(t, s.apache("zoo.cfg.dynamic.10000004c"), got, "zoo.cfg.dynamic.10000004c")
 	if s.exists("zoo.cfg.dynamic.next") || !s.exists(dynamic) || s.read("zoo.cfg.bak") != "the first one" {
 		t.Error("Activate must remove only the proposed configuration")
 	}
@@ -207,9 +189,7 @@ func TestNextFile(t *testing.T) {
 					}
 				}
 			}
-			if !strings.Contains(got, c.want) {
-				t.Errorf("%s, want %s", got, c.want)
-			}
+			assert.Contains(t, got, c.want)
 		})
 	}
 	s := newFiles(t, "zoo.cfg")
@@ -229,12 +209,11 @@ func TestNoFileKeepsNothing(t *testing.T) {
 	c := Default()
 	t.Chdir(t.TempDir())
 	d := c.DynamicFiles()
-	if err := errors.Join(d.SaveSeen([]byte("server.1=a:1:2")), d.Activate(&quorum.Config{})); err != nil {
-		t.Error(err)
-	}
-	if names, err := os.ReadDir("."); err != nil || len(names) > 0 {
-		t.Error(names, err)
-	}
+	assert.NoError(t,
+		errors.Join(d.SaveSeen([]byte("server.1=a:1:2")), d.Activate(&quorum.Config{})))
+	names, err := os.ReadDir(".")
+	require.NoError(t, err)
+	assert.Empty(t, names)
 }
 
 // edits contains texts of zoo.cfg before and after a change. @ stands for the new line.
@@ -258,19 +237,16 @@ func TestEditStatic(t *testing.T) {
 	for _, e := range edits {
 		props, _ := parseProperties([]byte(e.before))
 		got := string(editStatic([]byte(e.before), props, me, `/é/w\x`))
-		if want := strings.Replace(e.after, "@", `dynamicConfigFile=/\u00e9/w\\x`+"\n", 1); got != want {
-			t.Errorf("%q:\n got %q\nwant %q", e.before, got, want)
-		}
+		want := strings.Replace(e.after, "@", `dynamicConfigFile=/\u00e9/w\\x`+"\n", 1)
+		assert.Equal(t, want, got, "%q", e.before)
 	}
 	const ports = "clientPort=1\nsecureClientPort=2\nsecureClientPortAddress=h\n"
 	props, _ := parseProperties([]byte(ports))
-	if got := string(editStatic([]byte(ports), props, nil, "p")); got != ports+"dynamicConfigFile=p\n" {
-		t.Errorf("%q", got)
-	}
+	got := string(editStatic([]byte(ports), props, nil, "p"))
+	assert.Equal(t, ports+"dynamicConfigFile=p\n", got)
 	me = &quorum.Member{SecureClient: proto.HostPort{Port: 2}}
-	if got := string(editStatic([]byte(ports), props, me, "p")); got != "clientPort=1\ndynamicConfigFile=p\n" {
-		t.Errorf("%q", got)
-	}
+	got = string(editStatic([]byte(ports), props, me, "p"))
+	assert.Equal(t, "clientPort=1\ndynamicConfigFile=p\n", got)
 }
 
 // FuzzEditStatic checks that a change of zoo.cfg affects no other keys.
@@ -314,14 +290,11 @@ func TestDynamicFileErrors(t *testing.T) {
 		{"no directory", DynamicFiles{Static: filepath.Join(s.dir, "none", "zoo.cfg")}.Activate(&c.Quorum.Config), "zoo.cfg.dynamic.0.tmp"},
 		{"no directory for a proposal", DynamicFiles{Static: filepath.Join(s.dir, "none", "zoo.cfg")}.SaveSeen([]byte(c.Quorum.Config.String())), "zoo.cfg.dynamic.next.tmp"},
 	} {
-		if e.err == nil || !strings.Contains(e.err.Error(), e.want) {
-			t.Errorf("%s: %v", e.name, e.err)
-		}
+		assert.ErrorContains(t, e.err, e.want, e.name)
 	}
 	s.write("zoo.cfg", "a=\\u00\n")
-	if err := s.d.Activate(&c.Quorum.Config); err == nil || !strings.Contains(err.Error(), "zoo.cfg:1: a: \\u00") {
-		t.Errorf("malformed zoo.cfg: %v", err)
-	}
+	assert.ErrorContains(t, s.d.Activate(&c.Quorum.Config), "zoo.cfg:1: a: \\u00",
+		"malformed zoo.cfg")
 	if got := s.read("zoo.cfg"); got != "a=\\u00\n" {
 		t.Errorf("zoo.cfg is %q", got)
 	}
@@ -334,9 +307,8 @@ func TestZooCfgStaysPrivate(t *testing.T) {
 	require.NoError(s, s.d.Activate(&s.load().Quorum.Config))
 	for _, name := range []string{"zoo.cfg", "zoo.cfg.bak"} {
 		info, err := os.Stat(filepath.Join(s.dir, name))
-		if err != nil || info.Mode().Perm() != 0o600 {
-			t.Errorf("%s: %v, %v", name, info.Mode(), err)
-		}
+		require.NoError(t, err, name)
+		assert.EqualValues(t, 0o600, info.Mode().Perm(), name)
 	}
 }
 

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -16,9 +19,7 @@ import (
 func inDir(t *testing.T, myid string) (dir, lines string) {
 	t.Helper()
 	dir = t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "myid"), []byte(myid), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte(myid), 0o644))
 	return dir, "dataDir=" + dir + "\nclientPort=2181\ninitLimit=5\nsyncLimit=2\n"
 }
 
@@ -28,9 +29,12 @@ func TestEnsemble(t *testing.T) {
 	_, lines := inDir(t, "3\n")
 	c := mustLoad(t, lines+three+"group.1=1:2\ngroup.2=4\nweight.4=2\n", Options{})
 	q := c.Quorum
-	if !c.Distributed() || q.ServerID != 3 || !q.Observer || q.Voters() != 3 || q.Config.Members[1].ID != 2 || q.Config.Member(4) == nil {
-		t.Errorf("%+v", q)
-	}
+	assert.True(t, c.Distributed())
+	assert.EqualValues(t, 3, q.ServerID)
+	assert.True(t, q.Observer)
+	assert.Equal(t, 3, q.Voters())
+	assert.EqualValues(t, 2, q.Config.Members[1].ID)
+	assert.NotNil(t, q.Config.Member(4))
 	const want = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\nserver.3=c:1:2:observer\nserver.4=d:1:2:participant\n" +
 		"group.1=1:2\ngroup.2=4\nweight.1=1\nweight.2=1\nweight.4=2\nversion=0"
 	if got := q.Config.String(); got != want {
@@ -57,9 +61,7 @@ func TestEnsembleFaults(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			_, lines := inDir(t, c.myid)
 			_, err := loadText(t, lines+c.text, Options{})
-			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("error %v, want %s", err, c.want)
-			}
+			assert.ErrorContains(t, err, c.want)
 		})
 	}
 }
@@ -68,15 +70,13 @@ func TestDynamicFile(t *testing.T) {
 	dir, lines := inDir(t, "1\n")
 	path := filepath.Join(dir, "zoo.cfg.dynamic.10000000a")
 	write := func(text string) {
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 	}
 	write(three + "server.1=a:1:2;0.0.0.0:2181\n")
 	c := mustLoad(t, lines+"dynamicConfigFile="+path+"\n", Options{})
-	if c.Quorum.Config.Version != 0x10000000a || len(c.Quorum.Config.Members) != 4 || c.Client.Addr.String() != "0.0.0.0:2181" {
-		t.Errorf("%+v %v", c.Quorum, c.Client.Addr)
-	}
+	assert.EqualValues(t, 0x10000000a, c.Quorum.Config.Version)
+	require.Len(t, c.Quorum.Config.Members, 4)
+	assert.Equal(t, "0.0.0.0:2181", c.Client.Addr.String())
 	write(three + "version=5\ntickTime=1\n")
 	_, err := loadText(t, lines+"dynamicConfigFile="+path+"\nserver.7=x:1:2\n", Options{})
 	for _, want := range []string{
@@ -84,9 +84,7 @@ func TestDynamicFile(t *testing.T) {
 		"10000000a:6: tickTime=1: expected only server.N",
 		"zoo.cfg:6: server.7=x:1:2: must be in the dynamic file",
 	} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("error %v, want %s", err, want)
-		}
+		assert.ErrorContains(t, err, want)
 	}
 }
 
@@ -94,9 +92,7 @@ func TestDynamicFileVersion(t *testing.T) {
 	dir, lines := inDir(t, "1\n")
 	t.Chdir(dir)
 	for name, want := range map[string]proto.Zxid{"zoo.cfg.dynamic": 0, "zoo.cfg.dynamic.0": 0, "face": 0, "d.face": 0xface, "d.10g": 0} {
-		if err := os.WriteFile(name, []byte(three), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(name, []byte(three), 0o644))
 		if got := mustLoad(t, lines+"dynamicConfigFile="+name+"\n", Options{}).Quorum.Config.Version; got != want {
 			t.Errorf("%s: version %v", name, got)
 		}
@@ -124,9 +120,8 @@ func TestStandaloneEnabled(t *testing.T) {
 	dir := t.TempDir()
 	// needs neither limits nor myid
 	c := mustLoad(t, "dataDir="+dir+"\nclientPort=2181\nserver.1=a:1:2\n", Options{})
-	if c.Distributed() || c.Quorum.ServerID != -1 {
-		t.Errorf("%+v", c.Quorum)
-	}
+	assert.False(t, c.Distributed())
+	assert.EqualValues(t, -1, c.Quorum.ServerID)
 }
 
 func TestMyLine(t *testing.T) {
@@ -181,10 +176,7 @@ func TestUnreadableMyID(t *testing.T) {
 	myid, file := filepath.Join(dir, "myid"), filepath.Join(dir, "zoo.cfg")
 	// Not even root can read a link to itself.
 	err := errors.Join(os.Remove(myid), os.Symlink(myid, myid), os.WriteFile(file, []byte(lines+three), 0o600))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Load(Options{File: file}); err == nil || !strings.Contains(err.Error(), "cannot be read") {
-		t.Errorf("got %v", err)
-	}
+	require.NoError(t, err)
+	_, err = Load(Options{File: file})
+	assert.ErrorContains(t, err, "cannot be read")
 }

@@ -1,9 +1,10 @@
 package conf
 
 import (
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestEtcdValues(t *testing.T) {
@@ -14,16 +15,12 @@ func TestEtcdValues(t *testing.T) {
 		"etcd.watchProgressNotifyInterval=1ms": 100 * time.Millisecond,
 		"etcd.watchProgressNotifyInterval=0":   10 * time.Minute,
 	} {
-		if got := mustLoad(t, etcd+text+"\n", Options{}).Etcd.ProgressInterval; got != want {
-			t.Errorf("%q: %v instead of %v", text, got, want)
-		}
+		assert.Equal(t, want, mustLoad(t, etcd+text+"\n", Options{}).Etcd.ProgressInterval,
+			"%q", text)
 	}
 	c := mustLoad(t, etcd+"etcd.certFile=c\netcd.keyFile=k\netcd.cors=https://a.example, *\n"+
 		"etcd.listenMetricsUrls=http://127.0.0.1:2381, https://[::1]:2382/\n", Options{})
-	if want := []MetricsURL{{"127.0.0.1:2381", false}, {"[::1]:2382", true}}; !slices.Equal(c.Etcd.MetricsURLs, want) {
-		t.Errorf("%v", c.Etcd.MetricsURLs)
-	}
-	if !slices.Equal(c.Etcd.CORS, []string{"https://a.example", "*"}) {
-		t.Errorf("%v", c.Etcd.CORS)
-	}
+	want := []MetricsURL{{"127.0.0.1:2381", false}, {"[::1]:2382", true}}
+	assert.Equal(t, want, c.Etcd.MetricsURLs)
+	assert.Equal(t, []string{"https://a.example", "*"}, c.Etcd.CORS)
 }

@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const enforceFlags = "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest"
@@ -21,18 +24,14 @@ func envDir(t *testing.T, files, env map[string]string) Options {
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700),
 			os.WriteFile(path, []byte(text), 0o600))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return Options{File: file, Env: func(name string) string { return env[name] }}
 }
 
 func loadValid(t *testing.T, o Options) *Config {
 	t.Helper()
 	c, err := Load(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -77,9 +76,7 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 	} {
 		o := envDir(t, files, nil)
 		got := fmt.Sprint(loadValid(t, o).StartErrors())
-		if !strings.Contains(got, "enforce.auth.enabled: this security") {
-			t.Errorf("%q: %s", files, got)
-		}
+		assert.Contains(t, got, "enforce.auth.enabled: this security", "%q", files)
 		withFlags := o
 		withFlags.Define = strings.Fields(strings.ReplaceAll(enforceFlags, "-D", ""))
 		removed := map[string]string{}
@@ -91,14 +88,11 @@ func TestEnvFileStopsTheStart(t *testing.T) {
 			envDir(t, files, map[string]string{"SERVER_JVMFLAGS": enforceFlags}),
 			envDir(t, removed, nil),
 		} {
-			if errs := loadValid(t, o).StartErrors(); len(errs) > 0 {
-				t.Errorf("%q after the advice: %v", files, errs)
-			}
+			assert.Empty(t, loadValid(t, o).StartErrors(), "%q after the advice", files)
 		}
 	}
-	if _, err := os.Stat(marker); err == nil {
-		t.Error("the file has been run")
-	}
+	_, err := os.Stat(marker)
+	assert.Error(t, err, "the file has been run")
 }
 
 func TestEnvFileThatHasBeenRun(t *testing.T) {
@@ -111,13 +105,12 @@ func TestEnvFileThatHasBeenRun(t *testing.T) {
 		t.Error(c.StartErrors(), c.Warnings())
 	}
 	env["_JAVA_OPTIONS"] = enforceFlags
-	if c := loadValid(t, o); !c.Auth.Enforce || len(c.StartErrors()) > 0 {
-		t.Errorf("the options that Java reads are not in effect: %v", c.StartErrors())
-	}
+	c := loadValid(t, o)
+	assert.True(t, c.Auth.Enforce, "the options that Java reads are not in effect")
+	assert.Empty(t, c.StartErrors(), "the options that Java reads are not in effect")
 	env["JAVA_OPTS"], env["_JAVA_OPTIONS"] = enforceFlags, ""
-	if len(loadValid(t, o).StartErrors()) == 0 {
-		t.Error("options that only other scripts read are ignored")
-	}
+	assert.NotEmpty(t, loadValid(t, o).StartErrors(),
+		"options that only other scripts read are ignored")
 }
 
 func TestEnvFileWithoutRestrictions(t *testing.T) {
@@ -147,9 +140,7 @@ func TestScriptOfClientIsNotTakenForAnInclude(t *testing.T) {
 		"java.env":   `. "$UNKNOWN/heap.sh"`,
 		"cli-tls.sh": "java -Dzookeeper.ssl.keyStore.location=/client ZooKeeperMain",
 	}, nil)
-	if errs := loadValid(t, o).StartErrors(); len(errs) > 0 {
-		t.Error(errs)
-	}
+	assert.Empty(t, loadValid(t, o).StartErrors())
 }
 
 func TestEnvironmentOverridesRestriction(t *testing.T) {
@@ -166,9 +157,8 @@ func TestEnvironmentOverridesRestriction(t *testing.T) {
 	} {
 		files := map[string]string{"java.env": test.file}
 		o := envDir(t, files, map[string]string{test.variable: off})
-		if errs := loadValid(t, o).StartErrors(); (len(errs) > 0) != test.stops {
-			t.Errorf("%+v: %v", test, errs)
-		}
+		errs := loadValid(t, o).StartErrors()
+		assert.Equal(t, test.stops, len(errs) > 0, "%+v: %v", test, errs)
 	}
 }
 
@@ -185,9 +175,8 @@ func TestJavaRestrictionsOfTLS(t *testing.T) {
 		only13 + " zookeeper.ssl.enabledProtocols=TLSv1.3": false,
 	} {
 		o.Define = strings.Fields(defines)
-		if errs := loadValid(t, o).StartErrors(); (len(errs) > 0) != refused {
-			t.Errorf("%s: %v", defines, errs)
-		}
+		errs := loadValid(t, o).StartErrors()
+		assert.Equal(t, refused, len(errs) > 0, "%s: %v", defines, errs)
 	}
 }
 
@@ -201,13 +190,10 @@ func TestMisspeltRestrictionStopsTheStart(t *testing.T) {
 		"zebu.admin.anonymous=deny": false,
 	} {
 		path := filepath.Join(t.TempDir(), "zoo.cfg")
-		if err := os.WriteFile(path, []byte("clientPort=2181\ndataDir=/d\n"+line), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte("clientPort=2181\ndataDir=/d\n"+line), 0o600))
 		c := loadValid(t, Options{File: path, Env: func(string) string { return "" }})
-		if errs := c.StartErrors(); (len(errs) > 0) != stops {
-			t.Errorf("%s: %v", line, errs)
-		}
+		errs := c.StartErrors()
+		assert.Equal(t, stops, len(errs) > 0, "%s: %v", line, errs)
 	}
 }
 
@@ -242,7 +228,5 @@ func TestDebianDefaultsDoNotStopTheStart(t *testing.T) {
 	}, nil)
 	o.File = filepath.Join(filepath.Dir(o.File), file)
 	got := fmt.Sprint(loadValid(t, o).Warnings())
-	if want := "is not in effect"; !strings.Contains(got, want) {
-		t.Errorf("got %s, want %q", got, want)
-	}
+	assert.Contains(t, got, "is not in effect")
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/sys/javaopt"
 )
 
@@ -33,9 +35,8 @@ func TestVariablesOfJava(t *testing.T) {
 		}
 		env[javaopt.CommandVariable] = "Main"
 		c = loadValid(t, o)
-		if !c.Auth.Enforce || len(c.Warnings()) > 0 {
-			t.Errorf("in place of Java: %s is not in effect; %v", variable, c.Warnings())
-		}
+		assert.True(t, c.Auth.Enforce, "in place of Java: %s is not in effect", variable)
+		assert.Empty(t, c.Warnings(), "in place of Java: %s is not in effect", variable)
 	}
 }
 
@@ -103,9 +104,7 @@ func TestOptionsThatCannotBeRead(t *testing.T) {
 			t.Errorf("a plain server: got %s and %v, want only a warning", got, c.StartErrors())
 		}
 		env[sourcedVariable] = "/other"
-		if got := fmt.Sprint(loadValid(t, o).StartErrors()); !strings.Contains(got, variable) {
-			t.Errorf("in place of Java: got %s, want an error about %s", got, variable)
-		}
+		assert.Contains(t, fmt.Sprint(loadValid(t, o).StartErrors()), variable, "in place of Java")
 	}
 }
 

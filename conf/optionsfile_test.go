@@ -1,8 +1,9 @@
 package conf
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestOptionsFile(t *testing.T) {
@@ -18,13 +19,9 @@ func TestOptionsFile(t *testing.T) {
 		"text":                `a "b" $c`,
 		"zookeeper.snapCount": "8",
 	} {
-		if got[name] != want {
-			t.Errorf("%s is %q, want %q", name, got[name], want)
-		}
+		assert.Equal(t, want, got[name], name)
 	}
 
 	_, err := Load(envDir(t, map[string]string{"zoo.cfg.options": "\nsnapCount=7"}, nil))
-	if want := "options:2: expected -D"; err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got %v, want %q", err, want)
-	}
+	assert.ErrorContains(t, err, "options:2: expected -D")
 }

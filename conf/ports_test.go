@@ -4,6 +4,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestPortConflicts(t *testing.T) {
@@ -40,9 +43,7 @@ func TestPortConflicts(t *testing.T) {
 				}
 				return
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			got := ""
 			for _, w := range c.Warnings() {
 				if w.Severity == Serious {
@@ -52,9 +53,8 @@ func TestPortConflicts(t *testing.T) {
 			if !strings.Contains(got, want) || (want == "") != (got == "") {
 				t.Errorf("warnings %q, want %q", got, want)
 			}
-			if off := strings.Contains(want, "AdminServer is disabled") || strings.Contains(tt.text, "enableServer=false"); off == c.Admin.Enabled {
-				t.Errorf("AdminServer: %v", c.Admin.Enabled)
-			}
+			off := strings.Contains(want, "AdminServer is disabled") || strings.Contains(tt.text, "enableServer=false")
+			assert.NotEqual(t, c.Admin.Enabled, off, "AdminServer")
 		})
 	}
 }
@@ -62,9 +62,7 @@ func TestPortConflicts(t *testing.T) {
 // TestLoneServerWithOtherID checks that a standalone server never runs without a client port.
 func TestLoneServerWithOtherID(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(dir+"/myid", []byte("2\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(dir+"/myid", []byte("2\n"), 0o600))
 	const line = "\nserver.1=localhost:2888:3888;127.0.0.1:2182\n"
 	for text, want := range map[string]string{
 		"dataDir=" + dir + line:                       "127.0.0.1:2182",

@@ -7,15 +7,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestPropertiesAgainstJava compares the parser with the results of java.util.Properties for the
 // same texts (testdata/PropertiesGolden.java).
 func TestPropertiesAgainstJava(t *testing.T) {
 	f, err := os.Open("testdata/properties.golden")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
 	cases := 0
 	for s := bufio.NewScanner(f); s.Scan(); cases++ {
@@ -51,13 +51,9 @@ func literals(t *testing.T, line string) (words []string, malformed bool) {
 			return words, true
 		}
 		quoted, err := strconv.QuotedPrefix(line)
-		if err != nil {
-			t.Fatalf("golden line %q: %v", line, err)
-		}
+		require.NoError(t, err, "golden line %q", line)
 		word, err := strconv.Unquote(quoted)
-		if err != nil {
-			t.Fatalf("golden word %s: %v", quoted, err)
-		}
+		require.NoError(t, err, "golden word %s", quoted)
 		words = append(words, word)
 		line = strings.TrimPrefix(line[len(quoted):], " ")
 	}

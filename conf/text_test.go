@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // utf16le returns s in UTF-16 with a byte order mark, the format of Notepad.
@@ -43,9 +46,7 @@ func TestSavedFiles(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c, err := loadText(t, tt.text, Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if c.TickTime != 5000 || c.DataDir != "/data" || c.Client.Addr.Port != 2181 || strings.Join(c.FourLetterWords, " ") != "srvr mntr" {
 				t.Errorf("tickTime %d, dataDir %q, port %d, words %q", c.TickTime, c.DataDir, c.Client.Addr.Port, c.FourLetterWords)
 			}
@@ -73,9 +74,8 @@ func TestNoTextFile(t *testing.T) {
 		"tickTime=5\n\x00\x00clientPort=1\n": "zoo.cfg:1: the file contains zero bytes",
 		utf16le("tickTime=5")[:13]:           "zoo.cfg:1: the file is damaged UTF-16 text",
 	} {
-		if _, err := loadText(t, text, Options{}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: error %v, want %s", text, err, want)
-		}
+		_, err := loadText(t, text, Options{})
+		assert.ErrorContains(t, err, want, "%q", text)
 	}
 }
 
@@ -135,15 +135,11 @@ func TestCausesOfFaults(t *testing.T) {
 		{"clientPort=2181\nserver.1=zk1:2888:3888 # first", "a comment must be on its own line"},
 	} {
 		_, err := loadText(t, "dataDir=/data\n"+tt.line+"\n", Options{})
-		if err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%s: error %v, want %s", tt.line, err, tt.want)
-		}
+		assert.ErrorContains(t, err, tt.want, tt.line)
 	}
 	_, err := loadText(t, "datadir=/data\nClientPort=2181\n", Options{})
 	for _, want := range []string{"dataDir: is not set; line 1 has datadir", "clientPort: is not set; line 2 has ClientPort"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("error %v, want %s", err, want)
-		}
+		assert.ErrorContains(t, err, want)
 	}
 }
 
@@ -173,9 +169,7 @@ func TestSavedMyID(t *testing.T) {
 		{"-7", 0, "expected this server's number"},
 	} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, "myid"), []byte(tt.text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte(tt.text), 0o644))
 		c, err := loadText(t, "dataDir="+dir+"\nclientPort=2181\n", Options{})
 		switch {
 		case tt.want == "" && err != nil:

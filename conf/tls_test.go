@@ -3,6 +3,9 @@ package conf
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestSecurePorts checks which ports are opened, and that a port for TLS enables the scheme x509.
@@ -25,14 +28,10 @@ func TestSecurePorts(t *testing.T) {
 			dir, _ := inDir(t, "1")
 			c, err := loadText(t, "dataDir="+dir+"\n"+tt.text, Options{})
 			if want, failure := strings.CutPrefix(tt.want, "! "); failure {
-				if err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("error %v, want %s", err, want)
-				}
+				assert.ErrorContains(t, err, want)
 				return
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			got := "plain " + c.Client.Addr.String() + ", TLS " + c.Client.SecureAddr.String()
 			if c.Auth.HasScheme("x509") {
 				got += ", x509"
@@ -42,9 +41,7 @@ func TestSecurePorts(t *testing.T) {
 					got += "; " + w.Key
 				}
 			}
-			if got != tt.want {
-				t.Errorf("%s, want %s", got, tt.want)
-			}
+			assert.Equal(t, tt.want, got)
 		})
 	}
 }
@@ -74,9 +71,8 @@ func TestSecureMetrics(t *testing.T) {
 			t.Errorf("%s: HTTP at %q, HTTPS at %q, warnings %v", tt.name, plain, secure, c.Warnings())
 		}
 	}
-	if _, err := loadText(t, base+class+"metricsProvider.httpPort=-1\n", Options{}); err == nil {
-		t.Error("metrics without a port were accepted")
-	}
+	_, err := loadText(t, base+class+"metricsProvider.httpPort=-1\n", Options{})
+	assert.Error(t, err, "metrics without a port were accepted")
 }
 
 // TestOneLineForOneCause checks that the most important warnings come first and that warnings with
@@ -99,7 +95,5 @@ client.portUnification=true
 		"zoo.cfg:7: snapcount: unknown; did you mean snapCount?",
 		"-D, zoo.cfg:3,4: nio.numSelectorThreads, nio.numWorkerThreads, commitProcessor.numWorkerThreads: " + noPipeline,
 	}
-	if strings.Join(got, "\n") != strings.Join(want, "\n") {
-		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
+	assert.Equal(t, strings.Join(want, "\n"), strings.Join(got, "\n"))
 }

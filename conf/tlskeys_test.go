@@ -1,9 +1,10 @@
 package conf
 
 import (
-	"reflect"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"zebu/internal/security/certs"
 )
@@ -42,21 +43,16 @@ metricsProvider.ssl.need.client.auth=false
 		ClientHostnameVerification: true,
 		DetectionTimeout:           200 * time.Millisecond,
 	}
-	if !reflect.DeepEqual(c.SSL, client) {
-		t.Errorf("client port: %+v, want %+v", c.SSL, client)
-	}
-	if !reflect.DeepEqual(c.QuorumSSL, members) {
-		t.Errorf("links between servers: %+v, want %+v", c.QuorumSSL, members)
-	}
+	assert.Equal(t, client, c.SSL, "client port")
+	assert.Equal(t, members, c.QuorumSSL, "links between servers")
 	if c.FIPS == nil || *c.FIPS {
 		t.Error("fips-mode=false was not read")
 	}
 	if c.Metrics.SSL.ClientAuth != certs.Want {
 		t.Errorf("metrics: clientAuth %v", c.Metrics.SSL.ClientAuth)
 	}
-	if _, err := loadText(t, base+"ssl.clientAuth=maybe\n", Options{}); err == nil {
-		t.Error("ssl.clientAuth=maybe was accepted")
-	}
+	_, err := loadText(t, base+"ssl.clientAuth=maybe\n", Options{})
+	assert.Error(t, err, "ssl.clientAuth=maybe was accepted")
 }
 
 func TestJavaRevocationProperty(t *testing.T) {

@@ -3,6 +3,9 @@ package conf
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestZooKeeperTakes contains values that ZooKeeper 3.9.5 accepts, and their meaning.
@@ -58,9 +61,7 @@ func TestZooKeeperTakes(t *testing.T) {
 	} {
 		t.Run(line, func(t *testing.T) {
 			c, err := loadText(t, base+line+"\n", Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if !means(c) {
 				t.Errorf("%+v", c)
 			}
@@ -82,13 +83,11 @@ func TestPurgeInterval(t *testing.T) {
 		"1D":    24 * time.Hour,
 		"7d":    168 * time.Hour,
 	} {
-		if got := mustLoad(t, base+"autopurge.purgeInterval="+text+"\n", Options{}).Snapshot.PurgeInterval; got != want {
-			t.Errorf("%s is %v, want %v", text, got, want)
-		}
+		got := mustLoad(t, base+"autopurge.purgeInterval="+text+"\n", Options{}).Snapshot.PurgeInterval
+		assert.Equal(t, want, got, text)
 	}
 	for _, text := range []string{"", "m", "1.5h", "30 m", "1w", "1h30m", "9223372036854775807"} {
-		if _, err := loadText(t, base+"autopurge.purgeInterval="+text+"\n", Options{}); err == nil {
-			t.Errorf("%q was accepted", text)
-		}
+		_, err := loadText(t, base+"autopurge.purgeInterval="+text+"\n", Options{})
+		assert.Error(t, err, "%q was accepted", text)
 	}
 }

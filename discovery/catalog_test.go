@@ -5,11 +5,12 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/level"
@@ -71,9 +72,7 @@ func checkRandomChanges(t *testing.T, acls bool, steps int) {
 		}
 		u.update()
 		fresh, _, err := newCatalog(unchangedTree{f}, allPlaces, zap.NewNop())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got, want := content(c, !acls), content(fresh, !acls); !maps.Equal(got, want) {
 			for key := range got {
 				if got[key] == want[key] {
@@ -90,9 +89,7 @@ func checkRandomChanges(t *testing.T, acls bool, steps int) {
 			}
 		}
 	}
-	if len(c.services) == 0 {
-		t.Error("no services")
-	}
+	assert.NotEmpty(t, c.services, "no services")
 }
 
 func instancePaths() (paths []string) {
@@ -221,9 +218,8 @@ func TestIndexIsThatOfTheService(t *testing.T) {
 }
 
 func TestUnknownLayout(t *testing.T) {
-	if _, _, err := newCatalog(newTestTree(t), []Place{{"eureka", "/x"}}, zap.NewNop()); err == nil || !strings.Contains(err.Error(), "eureka") {
-		t.Error(err)
-	}
+	_, _, err := newCatalog(newTestTree(t), []Place{{"eureka", "/x"}}, zap.NewNop())
+	assert.ErrorContains(t, err, "eureka")
 }
 
 func TestLayouts(t *testing.T) {
@@ -256,21 +252,16 @@ func TestLayouts(t *testing.T) {
 			Instance{ID: "i_1", Address: "192.0.2.1", Port: 3000, Weight: 3, Tags: []string{"az=a"}, Meta: map[string]string{"name": "i", "az": "a"}}},
 	} {
 		got, err := layouts[c.layout].decode("web", c.name, []byte(c.data))
-		if err != nil {
-			t.Fatalf("%s %s: %v", c.layout, c.data, err)
-		}
+		require.NoError(t, err, "%s %s", c.layout, c.data)
 		c.want.ip, c.want.node, c.want.source = got.ip, got.node, got.source
-		if !reflect.DeepEqual(*got, c.want) {
-			t.Errorf("%s %s: %+v\ninstead of %+v", c.layout, c.data, got, c.want)
-		}
+		assert.Equal(t, c.want, *got, "%s %s", c.layout, c.data)
 	}
 	for _, bad := range [][3]string{
 		{"curator", "x", ""}, {"curator", "x", "[]"}, {"curator", "x", `{"port":80}`}, {"curator", "x", `{"address":"h","port":99999}`}, {"curator", "x", `{"address":"h","port":"http"}`},
 		{"dubbo", "%zz", ""}, {"dubbo", "x", ""}, {"dubbo", "dubbo%3A%2F%2Fh%3Ax", ""}, {"serverset", "x", "{}"}, {"nerve", "x", "{}"}, {"nerve", "x", "1"},
 	} {
-		if got, err := layouts[bad[0]].decode("web", bad[1], []byte(bad[2])); err == nil {
-			t.Errorf("%q: %+v", bad, got)
-		}
+		got, err := layouts[bad[0]].decode("web", bad[1], []byte(bad[2]))
+		assert.Error(t, err, "%q: %+v", bad, got)
 	}
 }
 

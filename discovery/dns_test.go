@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"github.com/stretchr/testify/assert"
 )
 
 func testZone(t *testing.T, f *testTree) *zone {
@@ -22,9 +23,8 @@ func (z *zone) ask(t *testing.T, name, kind string) string {
 	t.Helper()
 	r := new(dns.Msg).SetQuestion(name, dns.StringToType[kind])
 	m := z.answer(r, dns.MaxMsgSize)
-	if _, err := m.Pack(); err != nil {
-		t.Errorf("%s %s: %v", name, kind, err)
-	}
+	_, err := m.Pack()
+	assert.NoError(t, err, "%s %s", name, kind)
 	if m.Rcode != dns.RcodeRefused && (len(m.Answer) == 0) != (len(m.Ns) == 1) {
 		t.Errorf("%s %s: %d answers, but %v", name, kind, len(m.Answer), m.Ns)
 	}
@@ -140,21 +140,19 @@ func TestDNSTruncation(t *testing.T) {
 func TestDNSHeader(t *testing.T) {
 	z := testZone(t, newTestTree(t))
 	r := new(dns.Msg).SetQuestion("consul.", dns.TypeSOA)
-	if m := z.answer(r, 512); !m.Authoritative || m.RecursionAvailable || m.Answer[0].Header().Ttl != 2 {
-		t.Errorf("%v", m)
-	}
+	m := z.answer(r, 512)
+	assert.True(t, m.Authoritative)
+	assert.False(t, m.RecursionAvailable)
+	assert.EqualValues(t, 2, m.Answer[0].Header().Ttl)
 	r.SetEdns0(1232, false)
 	r.IsEdns0().SetVersion(1)
-	if m := z.answer(r, 512); m.Rcode != dns.RcodeBadVers {
-		t.Errorf("%v", m)
-	}
+	m = z.answer(r, 512)
+	assert.Equal(t, dns.RcodeBadVers, m.Rcode)
 	r = new(dns.Msg).SetNotify("consul.")
-	if m := z.answer(r, 512); m.Rcode != dns.RcodeNotImplemented {
-		t.Errorf("%v", m)
-	}
+	m = z.answer(r, 512)
+	assert.Equal(t, dns.RcodeNotImplemented, m.Rcode)
 	r = new(dns.Msg).SetQuestion("consul.", dns.TypeSOA)
 	r.Question[0].Qclass = dns.ClassCHAOS
-	if m := z.answer(r, 512); m.Rcode != dns.RcodeRefused {
-		t.Errorf("%v", m)
-	}
+	m = z.answer(r, 512)
+	assert.Equal(t, dns.RcodeRefused, m.Rcode)
 }

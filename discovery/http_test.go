@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // testHandler answers HTTP requests from a testTree until the test ends. It uses no sockets, so
@@ -84,15 +86,13 @@ func TestHTTP(t *testing.T) {
 		}
 	}
 	_, _, one := s.get("/prometheus/targets?service=web")
-	if _, _, twice := s.get("/prometheus/targets?service=web&service=web"); twice != one {
-		t.Errorf("a service that is named twice: %s", twice)
-	}
-	if _, _, all := s.get("/prometheus/targets"); all != one {
-		t.Errorf("all targets: %s", all)
-	}
-	if _, _, all := s.get("/v1/health/service/web"); strings.Count(all, "registration:") != 2 || !strings.Contains(all, critical) {
-		t.Errorf("with the disabled instance: %s", all)
-	}
+	_, _, twice := s.get("/prometheus/targets?service=web&service=web")
+	assert.Equal(t, one, twice, "a service that is named twice")
+	_, _, all := s.get("/prometheus/targets")
+	assert.Equal(t, one, all, "all targets")
+	_, _, all = s.get("/v1/health/service/web")
+	assert.Equal(t, 2, strings.Count(all, "registration:"), "with the disabled instance")
+	assert.Contains(t, all, critical, "with the disabled instance")
 	var self struct{ Config, Member map[string]string }
 	if _, _, text := s.get("/v1/agent/self"); json.Unmarshal([]byte(text), &self) != nil || self.Config["Datacenter"] != "dc1" || self.Member["Name"] != "zk1" {
 		t.Errorf("agent/self: %s", text)
@@ -122,9 +122,8 @@ func TestHTTPErrors(t *testing.T) {
 			t.Errorf("%s: %d instead of %d, %q", path, code, want, body)
 		}
 	}
-	if w := s.do(http.MethodPost, "/v1/catalog/services"); w.Code != 501 {
-		t.Errorf("a POST: %d", w.Code)
-	}
+	w := s.do(http.MethodPost, "/v1/catalog/services")
+	assert.Equal(t, 501, w.Code, "a POST")
 }
 
 type reply struct {
@@ -165,12 +164,12 @@ func TestLongPoll(t *testing.T) {
 		f.create("/dubbo/y/providers", "")
 		f.set("/services/web/a", curator("192.0.2.10", "80"))
 		f.create("/services/new/a", curator("192.0.2.10", "81"))
-		if r := <-missing; r.index != int(f.zxid) || !strings.Contains(r.body, `"ServicePort":81`) {
-			t.Errorf("%+v", r)
-		}
-		if r := <-names; r.index != int(f.zxid) || r.body != `{"new":[],"web":[]}` {
-			t.Errorf("%+v", r)
-		}
+		r := <-missing
+		assert.Equal(t, int(f.zxid), r.index)
+		assert.Contains(t, r.body, `"ServicePort":81`)
+		r = <-names
+		assert.Equal(t, int(f.zxid), r.index)
+		assert.Equal(t, `{"new":[],"web":[]}`, r.body)
 		synctest.Wait()
 		select {
 		case r := <-answered:
@@ -178,13 +177,12 @@ func TestLongPoll(t *testing.T) {
 		default:
 		}
 		f.remove("/services/web/a")
-		if r := <-answered; r.index != int(f.zxid) || r.body != "[]" {
-			t.Errorf("%+v", r)
-		}
+		r = <-answered
+		assert.Equal(t, int(f.zxid), r.index)
+		assert.Equal(t, "[]", r.body)
 		// A client that does not have the current index gets the answer at once.
-		if code, _, _ := s.get(at); code != 200 {
-			t.Error(code)
-		}
+		code, _, _ := s.get(at)
+		assert.Equal(t, 200, code)
 		_, index, _ := s.get(web)
 		start := time.Now()
 		if _, after, _ := s.get(web + "?wait=50ms&index=" + strconv.Itoa(index)); after != index || time.Since(start) < 50*time.Millisecond {
@@ -203,9 +201,9 @@ func TestPollAheadOfThisServer(t *testing.T) {
 		f.remove("/services/web/a")
 		synctest.Wait()
 		f.create("/services/web/b", curator("192.0.2.10", "81"))
-		if r := <-answered; r.index != int(f.zxid) || !strings.Contains(r.body, `"ServicePort":81`) {
-			t.Errorf("%+v", r)
-		}
+		r := <-answered
+		assert.Equal(t, int(f.zxid), r.index)
+		assert.Contains(t, r.body, `"ServicePort":81`)
 	})
 }
 
@@ -214,12 +212,9 @@ func TestPollsEndWithTheServer(t *testing.T) {
 		s := newTestHandler(t, newTestTree(t))
 		answered := s.poll("/v1/catalog/services?index=1")
 		s.stop()
-		if r := <-answered; r.body != "{}" {
-			t.Errorf("%+v", r)
-		}
-		if n := len(s.h.c.notifiers); n != 0 {
-			t.Errorf("%d notifiers are left", n)
-		}
+		r := <-answered
+		assert.Equal(t, "{}", r.body)
+		assert.Zero(t, len(s.h.c.notifiers), "notifiers are left")
 	})
 }
 
@@ -229,7 +224,7 @@ func TestWithoutLeader(t *testing.T) {
 	s := newTestHandler(t, f)
 	w := s.do(http.MethodGet, "/v1/catalog/services")
 	h := w.Header()
-	if w.Code != 200 || h.Get("X-Consul-KnownLeader") != "false" || h.Get("X-Consul-LastContact") != "1500" {
-		t.Errorf("%d %v", w.Code, h)
-	}
+	assert.Equal(t, 200, w.Code)
+	assert.Equal(t, "false", h.Get("X-Consul-KnownLeader"))
+	assert.Equal(t, "1500", h.Get("X-Consul-LastContact"))
 }

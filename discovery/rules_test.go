@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func (tt *testTree) createURL(dir, text string) string {
@@ -20,9 +22,7 @@ func (tt *testTree) createURL(dir, text string) string {
 func (h *testHandler) healthy(name, parameters string) (string, int) {
 	_, index, body := h.get("/v1/health/service/" + name + "?passing" + parameters)
 	var entries []healthEntry
-	if err := json.Unmarshal([]byte(body), &entries); err != nil {
-		h.t.Error(err)
-	}
+	assert.NoError(h.t, json.Unmarshal([]byte(body), &entries))
 	var list []string
 	for _, e := range entries {
 		list = append(list, fmt.Sprint(e.Service.Address, e.Service.Tags))
@@ -43,13 +43,10 @@ func TestDrainedInstancesAreNotHealthy(t *testing.T) {
 	f.createURL("providers", "dubbo://b:1/org.Demo?default.weight=0")
 	h := newTestHandler(t, f)
 	for _, name := range []string{"spring", "web", "job", "org.Demo"} {
-		if got, _ := h.healthy(name, ""); got != "a" {
-			t.Errorf("%s: %q", name, got)
-		}
+		got, _ := h.healthy(name, "")
+		assert.Equal(t, "a", got, name)
 	}
-	if n := h.h.c.counts(); n != (counts{services: 4, instances: 8}) {
-		t.Errorf("%+v", n)
-	}
+	assert.Equal(t, counts{services: 4, instances: 8}, h.h.c.counts())
 }
 
 func TestSeveralRegistrationsOfOnePort(t *testing.T) {
@@ -66,9 +63,8 @@ func TestSeveralRegistrationsOfOnePort(t *testing.T) {
 		"&tag=version=2&tag=group=x": "",
 		"&tag=dubbo.tag=gray":        "b[dubbo.tag=gray version=2]",
 	} {
-		if got, _ := h.healthy("org.Demo", parameters); got != want {
-			t.Errorf("%s: %q instead of %q", parameters, got, want)
-		}
+		got, _ := h.healthy("org.Demo", parameters)
+		assert.Equal(t, want, got, parameters)
 	}
 	for tag, want := range map[string]int{"": 1, "version=1": 1, "version=2": 1, "version=3": 0, "dubbo.tag=gray": 1} {
 		if found, _ := h.h.c.withTag("org.demo", tag); len(found) != want {
@@ -139,9 +135,8 @@ func TestNamesIgnoreCase(t *testing.T) {
 	f.create("/services/web", "")
 	h := newTestHandler(t, f)
 	for name, want := range map[string]string{"Web": "a", "WEB": "b", "web": "a b", "wEb": "a b"} {
-		if got, _ := h.healthy(name, ""); got != want {
-			t.Errorf("%s: %q instead of %q", name, got, want)
-		}
+		got, _ := h.healthy(name, "")
+		assert.Equal(t, want, got, name)
 	}
 }
 
@@ -153,9 +148,8 @@ func TestRulesWithoutSubjectDisableNothing(t *testing.T) {
 	f.create("/dubbo/config/dubbo/.tag-router", "tags: [{name: gray, addresses: [0.0.0.0]}]")
 	h := newTestHandler(t, f)
 	for name, want := range map[string]string{"org.Demo": "a", "web": "a[dubbo.tag=gray]"} {
-		if got, _ := h.healthy(name, ""); got != want {
-			t.Errorf("%s: %q instead of %q", name, got, want)
-		}
+		got, _ := h.healthy(name, "")
+		assert.Equal(t, want, got, name)
 	}
 }
 

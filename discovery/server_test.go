@@ -2,7 +2,6 @@ package discovery
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
 	"strings"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -18,9 +19,7 @@ func TestServer(t *testing.T) {
 	f := newTestTree(t)
 	f.create("/services/web/a", curator("192.0.2.10", "80"))
 	s, err := Open(Options{Source: f, Places: allPlaces, Log: zap.NewNop(), DNS: "127.0.0.1:0", HTTP: "127.0.0.1:0", Datacenter: "dc1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s.catalog.syncTimeout = time.Minute
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -28,9 +27,8 @@ func TestServer(t *testing.T) {
 	for _, network := range []string{"udp", "tcp"} {
 		c := dns.Client{Net: network, Timeout: time.Minute}
 		m, _, err := c.Exchange(new(dns.Msg).SetQuestion("web.service.consul.", dns.TypeA), s.DNSAddr().String())
-		if err != nil || len(m.Answer) != 1 {
-			t.Errorf("%s: %v %v", network, m, err)
-		}
+		require.NoError(t, err, network)
+		assert.Len(t, m.Answer, 1, network)
 	}
 	// Changes that a client has seen are in the next answer.
 	for _, port := range []string{"81", "82", "83"} {
@@ -41,9 +39,9 @@ func TestServer(t *testing.T) {
 			t.Errorf("port %s: %v %v", port, m, err)
 		}
 	}
-	if r, err := http.Get("http://" + s.HTTPAddr().String() + "/v1/catalog/services"); err != nil || r.StatusCode != 200 {
-		t.Errorf("%v %v", r, err)
-	}
+	r, err := http.Get("http://" + s.HTTPAddr().String() + "/v1/catalog/services")
+	require.NoError(t, err)
+	assert.Equal(t, 200, r.StatusCode)
 	polling := make(chan error, 1)
 	go func() {
 		r, err := http.Get("http://" + s.HTTPAddr().String() + "/v1/catalog/services?index=8")
@@ -53,62 +51,46 @@ func TestServer(t *testing.T) {
 		polling <- err
 	}()
 	cancel()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-ended)
 	<-polling
-	if err := s.httpListener.Close(); !errors.Is(err, net.ErrClosed) {
-		t.Error("the port is still open")
-	}
+	assert.ErrorIs(t, s.httpListener.Close(), net.ErrClosed, "the port is still open")
 }
 
 func TestPortInUse(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	for setting, o := range map[string]Options{"discovery.dnsPort": {DNS: ln.Addr().String(), HTTP: "127.0.0.1:0"}, "discovery.httpPort": {HTTP: ln.Addr().String()}} {
 		o.Source, o.Log = newTestTree(t), zap.NewNop()
-		if _, err := Open(o); err == nil || !strings.Contains(err.Error(), setting) {
-			t.Errorf("%s: %v", setting, err)
-		}
+		_, err := Open(o)
+		assert.ErrorContains(t, err, setting)
 	}
 }
 
 // TestDNSWithoutQuestion sends a header that announces a question, and nothing else.
 func TestDNSWithoutQuestion(t *testing.T) {
 	s, err := Open(Options{Source: newTestTree(t), Log: zap.NewNop(), DNS: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
 	for _, network := range []string{"udp", "tcp"} {
 		c, err := dns.DialTimeout(network, s.DNSAddr().String(), time.Minute)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer c.Close()
-		if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Write([]byte{0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0}); err != nil {
-			t.Fatal(err)
-		}
-		if m, err := c.ReadMsg(); err != nil || m.Rcode != dns.RcodeFormatError {
-			t.Errorf("%s: %v %v", network, m, err)
-		}
+		require.NoError(t, c.SetDeadline(time.Now().Add(time.Minute)))
+		_, err = c.Write([]byte{0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0})
+		require.NoError(t, err)
+		m, err := c.ReadMsg()
+		require.NoError(t, err, network)
+		assert.Equal(t, dns.RcodeFormatError, m.Rcode, network)
 	}
 }
 
 func TestHTTPPanicIsLogged(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
 	s, err := Open(Options{Source: newTestTree(t), Log: zap.New(core), HTTP: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s.http.o = nil // makes the handler panic
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context()) }()

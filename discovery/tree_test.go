@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/proto"
@@ -43,12 +44,9 @@ func (tt *testTree) apply(op proto.OpCode, body []byte) {
 	defer tt.mu.Unlock()
 	tt.zxid++
 	var res znode.Result
-	if err := tt.tree.Apply(&proto.TxnHeader{Zxid: tt.zxid, Type: op, Time: 1}, body, &res); err != nil {
-		tt.t.Fatal(err)
-	}
-	if res.Err != proto.OK {
-		tt.t.Fatalf("%v: %v", op, res.Err)
-	}
+	require.NoError(tt.t,
+		tt.tree.Apply(&proto.TxnHeader{Zxid: tt.zxid, Type: op, Time: 1}, body, &res))
+	require.Equal(tt.t, proto.OK, res.Err, "%v", op)
 	for _, c := range res.Changes {
 		tt.changed[strings.Clone(c.Path)] = struct{}{}
 	}
@@ -134,9 +132,7 @@ func (u unchangedTree) Read(read func(*znode.Tree, map[string]struct{}, bool)) {
 func (tt *testTree) catalog(places ...Place) (*Catalog, *updater) {
 	tt.t.Helper()
 	c, u, err := newCatalog(tt, places, zap.NewNop())
-	if err != nil {
-		tt.t.Fatal(err)
-	}
+	require.NoError(tt.t, err)
 	return c, u
 }
 

@@ -2,7 +2,6 @@ package dist
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -25,9 +26,7 @@ func startEntrypoint(t *testing.T, variables ...string) {
 	t.Helper()
 	peertest.Program(t, "bash", "bash")
 	zebu, err := peers.BuildZebu(t.Context(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	args := []string{"-i", "PATH=" + os.Getenv("PATH"), "ZEBU=" + zebu.Binary, "ZOOCFGDIR=" + dir}
 	for _, variable := range variables {
@@ -35,9 +34,7 @@ func startEntrypoint(t *testing.T, variables ...string) {
 	}
 	args = append(args, "sh", "image/docker-entrypoint.sh", "./zkServer.sh", "start-foreground")
 	p, err := peers.StartProcess(dir+"/out", "env", args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		p.End(os.Interrupt)
 		if out, _ := os.ReadFile(dir + "/out"); t.Failed() {
@@ -50,13 +47,9 @@ func startEntrypoint(t *testing.T, variables ...string) {
 // they serve.
 func TestConfluentEnsemble(t *testing.T) {
 	port, err := freeport.NextRange(6)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	systemd, err := net.ListenPacket("unixgram", t.TempDir()+"/notify")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer systemd.Close()
 	for i := range 2 {
 		startEntrypoint(t, "ZOO_CONF_DIR=$", "ZOO_DATA_DIR=$/d", "ZOO_DATA_LOG_DIR=$/d", "ZOO_LOG_DIR=$",
@@ -81,9 +74,7 @@ func TestConfluentEnsemble(t *testing.T) {
 // TestBitnamiRootPassword checks that the first client of a new cluster already needs the password.
 func TestBitnamiRootPassword(t *testing.T) {
 	port, err := freeport.NextRange(4)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	url := func(i int) string { return fmt.Sprint("http://127.0.0.1:", port+i) }
 	for i, name := range []string{"a", "b"} {
 		startEntrypoint(t, "ETCD_ROOT_PASSWORD=secret", "ETCD_NAME="+name, "ETCD_DATA_DIR=$/d",
@@ -95,16 +86,12 @@ func TestBitnamiRootPassword(t *testing.T) {
 	defer cancel()
 	for i := range 2 {
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{url(i)}, Logger: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer c.Close()
-		if _, err := c.Get(ctx, "a"); !errors.Is(err, rpctypes.ErrUserEmpty) {
-			t.Errorf("without a password: %v", err)
-		}
-		if _, err := c.Authenticate(ctx, "root", "secret"); err != nil {
-			t.Error(err)
-		}
+		_, err = c.Get(ctx, "a")
+		assert.ErrorIs(t, err, rpctypes.ErrUserEmpty, "without a password")
+		_, err = c.Authenticate(ctx, "root", "secret")
+		assert.NoError(t, err)
 	}
 }
 
@@ -113,9 +100,7 @@ func TestBitnamiRootPassword(t *testing.T) {
 func TestEntrypointSyncsFiles(t *testing.T) {
 	strace := peertest.Program(t, "strace", "strace")
 	zebu, err := peers.BuildZebu(t.Context(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), strace, "-f", "-y", "-e", "trace=fsync,fdatasync",
 		zebu.Binary, "entrypoint", "true")
@@ -124,8 +109,6 @@ func TestEntrypointSyncsFiles(t *testing.T) {
 		cmd.Env = append(cmd.Env, "ZOO_"+name+"_DIR="+dir)
 	}
 	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v:\n%s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
 	want(t, string(out), "/myid.tmp>", "/zoo.cfg.tmp>")
 }

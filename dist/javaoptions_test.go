@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 const serverClass = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
@@ -62,9 +64,8 @@ func TestJavaFindsTheServerInOddCommandLines(t *testing.T) {
 		b.write(t, filepath.Join(b.bin, "zebu"), strings.Replace(checkingZebu, " --other-machine", "", 1))
 		b.env = append(b.env, "ZEBU_JAVA=/bin/false")
 		config := filepath.Join(b.dir, "conf", "zoo.cfg")
-		if out, _ := b.run(t, "java", append(c.args, serverClass, config)...); !strings.Contains(out, c.want) {
-			t.Errorf("%s: got %.2000q, want %q", name, out, c.want)
-		}
+		out, _ := b.run(t, "java", append(c.args, serverClass, config)...)
+		assert.Contains(t, out, c.want, name)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 )
@@ -26,9 +28,7 @@ func installForUser(t *testing.T) (b *installation, roots string) {
 	b.write(t, b.cfg, "# wait\ndataDir="+b.dir+"/data\ndataLogDir="+b.dir+"/data/log\n")
 	err := errors.Join(os.Mkdir(b.dir+"/logs", 0o755), os.Mkdir(roots+"/version-2", 0o755),
 		vfs.ChownAll(b.dir, 4711, 4711))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b.write(t, roots+"/myid", "root's")
 	b.write(t, roots+"/version-2/log.1", "root's")
 	t.Cleanup(func() { b.run(t, "zkServer.sh", "stop") })
@@ -39,9 +39,7 @@ func (in *installation) link(t *testing.T, target, name string, owner int) {
 	t.Helper()
 	path := filepath.Join(in.dir, name)
 	err := errors.Join(os.RemoveAll(path), os.Symlink(target, path), os.Lchown(path, owner, owner))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 func TestScriptsOfRootFollowNoForeignLink(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"zebu/internal/dev/freeport"
@@ -34,9 +35,7 @@ func queries(t *testing.T) (all []string) {
 		if err == nil {
 			err = unmarshal(text, to)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	read("dashboard.json", json.Unmarshal, &dashboard)
 	read("alerts.yml", yaml.Unmarshal, &alerts)
@@ -65,9 +64,7 @@ func TestMonitoringUsesRealMetrics(t *testing.T) {
 	common, ports := e.Lines, map[int]int{}
 	for id := 1; id <= 2; id++ {
 		port, err := freeport.NextRange(3)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		ports[id], e.Member(id).EtcdPort = port, port+1
 		e.Lines = append([]string{
 			"metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
@@ -102,13 +99,9 @@ func TestMonitoringUsesRealMetrics(t *testing.T) {
 func scrape(t *testing.T, port int) string {
 	t.Helper()
 	response, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/metrics", port))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(text)
 }

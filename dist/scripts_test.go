@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -61,25 +63,17 @@ func install(t *testing.T, cfg string) *installation {
 	t.Helper()
 	peertest.Program(t, "bash", "bash")
 	zebu, err := peers.BuildZebu(t.Context(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	b := &installation{dir: dir, bin: filepath.Join(dir, "bin"), cfg: filepath.Join(dir, "conf", "zoo.cfg")}
 	for _, d := range []string{b.bin, filepath.Join(dir, "conf"), filepath.Join(dir, "data"), filepath.Join(dir, "tmp")} {
-		if err := os.Mkdir(d, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Mkdir(d, 0o755))
 	}
 	scripts, err := filepath.Glob("*.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, name := range append(scripts, "java") {
 		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		b.write(t, filepath.Join(b.bin, name), string(text))
 	}
 	b.write(t, filepath.Join(b.bin, "zebu"), fakeZebu)
@@ -91,9 +85,7 @@ func install(t *testing.T, cfg string) *installation {
 
 func (in *installation) write(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o755))
 }
 
 // run runs a script and returns its exit code and its output, including standard error.
@@ -134,9 +126,7 @@ func TestStartForeground(t *testing.T) {
 func TestConfigDirectory(t *testing.T) {
 	b := install(t, "clientPort=2181\n")
 	other := filepath.Join(b.dir, "other dir")
-	if err := os.Mkdir(other, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(other, 0o755))
 	b.write(t, filepath.Join(other, "my.cfg"), "dataDir="+b.dir+"/data\n")
 	b.write(t, filepath.Join(other, "java.env"), "export SERVER_JVMFLAGS=\"-Dfrom=java.env $UNSET\"\n")
 	b.write(t, filepath.Join(other, "zookeeper-env.sh"), "ZOO_LOG_DIR="+b.dir+"/logs\n")
@@ -171,9 +161,7 @@ func TestStartStop(t *testing.T) {
 		t.Fatalf("exit code %d", code)
 	}
 	pid, err := os.ReadFile(pidFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out, code = b.run(t, "zkServer.sh", "start")
 	want(t, out, "already running as process "+string(pid)+".")
 	if code != 1 {
@@ -187,9 +175,7 @@ func TestStartStop(t *testing.T) {
 	out, _ = b.run(t, "zkServer.sh", "stop")
 	want(t, out, "no zookeeper to stop (could not find file "+pidFile+")")
 	log, err := os.ReadFile(filepath.Join(b.bin, "..", "logs", "zookeeper-user-server-host.out"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want(t, string(log), "arg<server>")
 }
 
@@ -204,9 +190,7 @@ func TestStartThatFails(t *testing.T) {
 
 func TestStatus(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -234,9 +218,7 @@ func TestStatus(t *testing.T) {
 func TestStatusTLS(t *testing.T) {
 	pair := certstest.Member(t, nil, "zk1.example")
 	l, err := tls.Listen("tcp", "127.0.0.1:0", certstest.ServerConfig(t, pair, pair))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -271,9 +253,7 @@ func answerSrvr(l net.Listener) {
 
 func TestStatusOfNothing(t *testing.T) {
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b := install(t, fmt.Sprintf("clientPort=%d\nclientPortAddress=127.0.0.1\n", port))
 	out, code := b.run(t, "zkServer.sh", "status")
 	want(t, out, "Error contacting service. It is probably not running.")
@@ -310,9 +290,7 @@ func TestCLI(t *testing.T) {
 	}
 	out, _ = b.run(t, "zkCli.sh")
 	want(t, out, "arg<cli>\narg<-zkcli>\nenv")
-	if err := os.Remove(filepath.Join(b.bin, "zebu")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(filepath.Join(b.bin, "zebu")))
 	out, code = b.run(t, "zkCli.sh", "ls", "/")
 	want(t, out, "cannot find zebu in", "Set ZEBU")
 	if code != 1 {
@@ -331,9 +309,7 @@ func TestJava(t *testing.T) {
 	want(t, out, "arg<server>\narg<-->\narg<2181>\narg</data>\n")
 
 	other := filepath.Join(b.dir, "real")
-	if err := os.Mkdir(other, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(other, 0o755))
 	b.write(t, filepath.Join(other, "java"), "#!/bin/sh\necho real java \"$@\"\n")
 	b.env = append(b.env, "PATH="+b.bin+":"+other+":"+os.Getenv("PATH"))
 	out, _ = b.run(t, "java", "-version")

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/wait"
 )
@@ -24,9 +26,7 @@ type service struct {
 func newService(t *testing.T, program string, args ...string) *service {
 	t.Helper()
 	zebu, err := peers.BuildZebu(t.Context(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if program == "zebu" {
 		program = zebu.Binary
 	}
@@ -34,13 +34,9 @@ func newService(t *testing.T, program string, args ...string) *service {
 	file := filepath.Join(dir, "zoo.cfg")
 	text := "dataDir=" + dir + "\nclientPortAddress=127.0.0.1\nclientPort=0\n" +
 		"admin.enableServer=false\nnoSuchKey=1\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { log.Close() })
 	cmd := exec.CommandContext(t.Context(), program, append(args, file)...)
 	cmd.Env = append(os.Environ(), "ZEBU="+zebu.Binary)
@@ -52,9 +48,7 @@ func newService(t *testing.T, program string, args ...string) *service {
 // start returns when the server serves.
 func (s *service) start(t *testing.T) {
 	t.Helper()
-	if err := s.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Start())
 	t.Cleanup(func() { _ = s.Wait() }) // the end of the test's context kills it
 	s.await(t, "--server 127.0.0.1:")
 }
@@ -84,9 +78,7 @@ func TestServiceSurvivesHangup(t *testing.T) {
 func TestJournalPriorities(t *testing.T) {
 	inJournal := func(s *service) *service {
 		var st syscall.Stat_t
-		if err := syscall.Fstat(int(s.log.Fd()), &st); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, syscall.Fstat(int(s.log.Fd()), &st))
 		s.Env = append(s.Env, fmt.Sprintf("JOURNAL_STREAM=%d:%d", st.Dev, st.Ino))
 		return s
 	}

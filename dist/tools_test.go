@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestTools checks which zebu command each replacement for a tool of ZooKeeper runs.
@@ -51,9 +54,8 @@ func TestInitialize(t *testing.T) {
 		t.Errorf("exit code %d", code)
 	}
 	for _, name := range []string{"data/version-2", "data/initialize", "log:s/version-2"} {
-		if _, err := os.Stat(filepath.Join(b.dir, name)); err != nil {
-			t.Error(err)
-		}
+		_, err := os.Stat(filepath.Join(b.dir, name))
+		assert.NoError(t, err)
 	}
 	if id, err := os.ReadFile(filepath.Join(b.dir, "data", "myid")); err != nil || string(id) != "3\n" {
 		t.Errorf("myid is %q: %v", id, err)
@@ -80,9 +82,7 @@ func TestInitializeBesideRunningServer(t *testing.T) {
 	b.write(t, b.cfg, "dataDir="+b.dir+"/new\n")
 	b.run(t, "zkServer-initialize.sh")
 	log, err := os.Create(b.dir + "/new/version-2/log.1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer log.Close()
 	out, code := b.run(t, "zkServer-initialize.sh", "--force")
 	want(t, out, "a server is running")
@@ -95,9 +95,7 @@ func TestInitializeBesideRunningServer(t *testing.T) {
 func TestUserWithoutName(t *testing.T) {
 	b := install(t, "clientPort=2181\n")
 	noName := filepath.Join(b.dir, "path")
-	if err := os.Mkdir(noName, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(noName, 0o755))
 	b.write(t, filepath.Join(noName, "id"), "#!/bin/sh\n[ \"$1\" = -u ] && echo 123456\n")
 	b.env = append(b.env, "USER=", "PATH="+noName+":"+os.Getenv("PATH"))
 	out, code := b.run(t, "zkServer.sh", "print-cmd")

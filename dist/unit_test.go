@@ -2,15 +2,15 @@ package dist
 
 import (
 	"os"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestUnit(t *testing.T) {
 	unit, err := os.ReadFile("linux/zebu.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for line, otherwise := range map[string]string{
 		"NotifyAccess=all":                "the start never ends if a script runs the server",
 		"Environment=GOTRACEBACK=crash":   "a panic ends with 2, like a wrong configuration",
@@ -20,8 +20,7 @@ func TestUnit(t *testing.T) {
 		"RequiresMountsFor=/var/lib/zebu": "a server without its disk serves an empty tree",
 		"RestartForceExitStatus=SIGHUP":   "SIGHUP can end the service for good",
 	} {
-		if !strings.Contains(string(unit), "\n"+line+"\n") {
-			t.Errorf("the unit lacks %s, so %s", line, otherwise)
-		}
+		assert.Contains(t, string(unit), "\n"+line+"\n",
+			"the unit lacks %s, so %s", line, otherwise)
 	}
 }

@@ -3,21 +3,24 @@ package election
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
 func TestNothingBeforeStart(t *testing.T) {
 	e := New(Options{ID: 1, Committed: members(t, []proto.ServerID{1, 2, 3}, nil, "")})
 	n := proto.Notification{Leader: 2, Round: 1, Version: 2}
-	if err := e.Recv(5, 2, &n); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, e.Recv(5, 2, &n))
 	e.PeerUp(5, 2)
 	e.PeerDown(5, 3)
 	e.Tick(5)
-	if r := e.Ready(); len(r.Messages) != 0 || r.Decision != nil || r.Wake != 0 || e.Round() != 0 {
-		t.Errorf("%+v", r)
-	}
+	r := e.Ready()
+	assert.Empty(t, r.Messages)
+	assert.Nil(t, r.Decision)
+	assert.Zero(t, r.Wake)
+	assert.Zero(t, e.Round())
 }
 
 // TestOneVoter runs an ensemble with a single voter.
@@ -25,9 +28,10 @@ func TestOneVoter(t *testing.T) {
 	e := New(Options{ID: 1, Committed: members(t, []proto.ServerID{1}, nil, "")})
 	e.Start(7, 0x100000003, 1)
 	r := e.Ready()
-	if r.Decision == nil || r.Decision.State != proto.Leading || r.Decision.Vote != (Vote{1, 0x100000003, 1, 1}) || r.Wake != 0 {
-		t.Errorf("%+v", r)
-	}
+	require.NotNil(t, r.Decision)
+	assert.Equal(t, proto.Leading, r.Decision.State)
+	assert.Equal(t, Vote{1, 0x100000003, 1, 1}, r.Decision.Vote)
+	assert.Zero(t, r.Wake)
 }
 
 // TestNotificationsFromSelf checks that a server ignores notifications with its own id, which a
@@ -36,9 +40,7 @@ func TestNotificationsFromSelf(t *testing.T) {
 	e := New(Options{ID: 1, Committed: members(t, []proto.ServerID{1, 2, 3}, nil, "")})
 	e.Start(0, 0, 0)
 	e.Ready()
-	if err := e.Recv(1, 1, &proto.Notification{Leader: 3, Round: 1, Version: 2}); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, e.Recv(1, 1, &proto.Notification{Leader: 3, Round: 1, Version: 2}))
 	if r := e.Ready(); len(r.Messages) != 0 || e.Vote().Leader != 1 {
 		t.Errorf("%+v, votes %v", r, e.Vote())
 	}
@@ -69,20 +71,15 @@ func TestManyUnknownServers(t *testing.T) {
 	e.Ready()
 	for id := range 10 * maxAnswers {
 		n := proto.Notification{Leader: proto.NoServer, Round: 1, Version: 2}
-		if err := e.Recv(1, proto.ServerID(100+id), &n); err != nil {
-			t.Error(err)
-		}
-		if r := e.Ready(); len(r.Messages) != 1 {
-			t.Fatalf("unknown server %d: %d messages", id, len(r.Messages))
-		}
+		assert.NoError(t, e.Recv(1, proto.ServerID(100+id), &n))
+		r := e.Ready()
+		require.Len(t, r.Messages, 1, "unknown server %d: messages", id)
 	}
 	if len(e.answers) > maxAnswers || e.resultWaiters.Len() > maxAnswers {
 		t.Errorf("keeps %d answers and %d waiting servers", len(e.answers), e.resultWaiters.Len())
 	}
 	for _, from := range []proto.ServerID{2, 3} {
-		if err := e.Recv(2, from, &proto.Notification{Leader: 3, Round: 1, Version: 2}); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, e.Recv(2, from, &proto.Notification{Leader: 3, Round: 1, Version: 2}))
 	}
 	if r := e.Ready(); r.Decision == nil || len(r.Messages) > 2*maxAnswers {
 		t.Errorf("%v, %d messages", r.Decision, len(r.Messages))

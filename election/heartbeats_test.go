@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/quorum"
@@ -51,9 +52,7 @@ func (s server) silence(peers ...proto.ServerID) {
 func (s server) notify(from proto.ServerID, state proto.PeerState, v Vote) {
 	n := proto.Notification{State: state, Version: proto.NotificationVersion}
 	n.Leader, n.Zxid, n.Round, n.PeerEpoch = v.Leader, v.Zxid, v.Round, v.Epoch
-	if err := s.Recv(s.peers.now, from, &n); err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, s.Recv(s.peers.now, from, &n))
 }
 
 // receivers returns to whom messages are due.

@@ -17,9 +17,7 @@ func TestConnectLimit(t *testing.T) {
 	const first = 3 * minSilence
 	expect := func(when string, factor proto.Millis) {
 		t.Helper()
-		if got := ps.ConnectLimit(leader); got != factor*first {
-			t.Errorf("%s: %d ms, want %d", when, got, factor*first)
-		}
+		assert.Equal(t, factor*first, ps.ConnectLimit(leader), "%s: ms", when)
 	}
 
 	ps.Failed(leader)

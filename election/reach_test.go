@@ -3,6 +3,9 @@ package election
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -11,9 +14,7 @@ import (
 func startWithHeartbeats(t *testing.T) *Election {
 	t.Helper()
 	config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	e := New(Options{ID: 1, Committed: config, Heartbeats: true})
 	e.Start(1, proto.MakeZxid(1, 1), 1)
 	return e
@@ -21,9 +22,7 @@ func startWithHeartbeats(t *testing.T) *Election {
 
 func TestNoVoteForOnlyEpochs(t *testing.T) {
 	e := startWithHeartbeats(t)
-	if err := e.Recv(1, 2, &proto.Notification{Leader: 2, Round: 1, PeerEpoch: 2}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, e.Recv(1, 2, &proto.Notification{Leader: 2, Round: 1, PeerEpoch: 2}))
 	if v := e.Vote(); v.Leader != 1 {
 		t.Errorf("the vote is %+v", v)
 	}
@@ -45,13 +44,9 @@ func TestNewerConfigForgetsEnded(t *testing.T) {
 	ended := proto.Leadership{Leader: 3, Epoch: 2}
 	e.SetEnded(ended)
 	e.SetConfigs(2, e.committed, nil)
-	if e.Ended() != ended {
-		t.Error("it is forgotten with the same configuration")
-	}
+	assert.Equal(t, ended, e.Ended(), "it is forgotten with the same configuration")
 	newer := *e.committed
 	newer.Version++
 	e.SetConfigs(3, &newer, nil)
-	if e.Ended() == ended {
-		t.Error("it is kept with a newer configuration")
-	}
+	assert.NotEqual(t, ended, e.Ended(), "it is kept with a newer configuration")
 }

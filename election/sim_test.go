@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -252,9 +254,7 @@ func members(t testing.TB, voters, observers []proto.ServerID, more string) *quo
 		text += fmt.Sprintf("server.%d=h%d:2888:3888:observer\n", id, id)
 	}
 	c, err := quorum.ParseConfig(text + more)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/story"
 	"zebu/proto"
 	"zebu/quorum"
@@ -88,9 +90,7 @@ func (a *arguments) number(key string, base int) int64 {
 		return 0
 	}
 	n, err := strconv.ParseInt(v, base, 64)
-	if err != nil {
-		a.s.Fatalf("%s: %v", key, err)
-	}
+	require.NoError(a.s, err, key)
 	return n
 }
 
@@ -101,9 +101,7 @@ func (s *scriptRunner) list(text string) []proto.ServerID {
 	var ids []proto.ServerID
 	for f := range strings.SplitSeq(text, ",") {
 		id, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			s.Fatalf("%q: %v", text, err)
-		}
+		require.NoError(s, err, "%q", text)
 		ids = append(ids, proto.ServerID(id))
 	}
 	return ids
@@ -193,9 +191,7 @@ func (s *scriptRunner) each(command string, a *arguments, h *host) {
 		s.startHost(h, o)
 	case "unreachable":
 		id, err := strconv.ParseInt(a.keys["leader"], 10, 64)
-		if err != nil {
-			s.Fatalf("%v", err)
-		}
+		require.NoError(s, err)
 		h.e.Unreachable(s.now, proto.ServerID(id))
 	case "look":
 		s.startElection(h)
@@ -264,9 +260,8 @@ func (s *scriptRunner) pass(a *arguments) {
 }
 
 func (s *scriptRunner) pair(text string) (from, to proto.ServerID) {
-	if _, err := fmt.Sscanf(text, "%d>%d", &from, &to); err != nil {
-		s.Fatalf("%q: %v", text, err)
-	}
+	_, err := fmt.Sscanf(text, "%d>%d", &from, &to)
+	require.NoError(s, err, "%q", text)
 	return from, to
 }
 

@@ -10,9 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,25 +27,19 @@ import (
 func sample(t testing.TB, changes int) (*mvcc.Store, *mvcc.Memory) {
 	t.Helper()
 	keeper, err := auth.New(auth.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	memory := &mvcc.Memory{}
 	s, err := mvcc.Open(memory, mvcc.Options{Authority: keeper.Authority})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	z := proto.Zxid(3 << 32)
 	do := func(requests ...mvcc.Message) {
 		for _, m := range requests {
 			b, err := mvcc.NewRecord(m).Encode()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			z++
-			if r, err := s.Apply(z, b); err != nil || r.Err != nil {
-				t.Fatal(m, r.Err, err)
-			}
+			r, err := s.Apply(z, b)
+			require.NoError(t, err, "%v", m)
+			require.NoError(t, r.Err, "%v", m)
 		}
 	}
 	do(&pb.LeaseGrantRequest{ID: 7, TTL: 1000}, &pb.LeaseGrantRequest{ID: -1, TTL: 2000},
@@ -86,9 +81,7 @@ var someMembers = []*pb.Member{
 func image(t testing.TB, v mvcc.View) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if err := mvcc.WriteImage(&b, v); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, mvcc.WriteImage(&b, v))
 	return b.Bytes()
 }
 
@@ -103,13 +96,9 @@ func TestRoundTrip(t *testing.T) {
 	for _, changes := range []int{0, 1, 30, 3000} {
 		s, memory := sample(t, changes)
 		path := filepath.Join(t.TempDir(), "db")
-		if err := Create(path, memory.View(), someMembers); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, Create(path, memory.View(), someMembers))
 		got, err := imported(t, path, s.Applied())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if !bytes.Equal(image(t, memory.View()), image(t, got.View())) {
 			t.Errorf("%d changes: the imported state differs", changes)
 		}
@@ -122,75 +111,56 @@ func TestRoundTrip(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
-			t.Error(left, err)
-		}
+		require.NoError(t, err)
+		left, err := os.ReadDir(dir)
+		require.NoError(t, err)
+		assert.Empty(t, left)
 		if b, err := os.ReadFile(path); err != nil || !bytes.Equal(b, sent.Bytes()) {
 			t.Errorf("%d changes: %d bytes, not %d; %v", changes, sent.Len(), len(b), err)
 		}
 		sum := sha256.Sum256(sent.Bytes())
 		whole := append(sent.Bytes(), sum[:]...)
 		summed := filepath.Join(dir, "summed")
-		if err := os.WriteFile(summed, whole, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(summed, whole, 0o600))
 		if got, err = imported(t, summed, s.Applied()); err != nil || !bytes.Equal(image(t, memory.View()), image(t, got.View())) {
 			t.Error(err)
 		}
 		if got, err := CheckSum(summed); err != nil || got != sum {
 			t.Errorf("checksum %x (%v), want %x", got, err, sum)
 		}
-		if _, err := CheckSum(path); !errors.Is(err, ErrFile) {
-			t.Errorf("without a checksum: %v", err)
-		}
+		_, err = CheckSum(path)
+		assert.ErrorIs(t, err, ErrFile, "without a checksum")
 		whole[len(whole)/2] ^= 1
-		if err := os.WriteFile(summed, whole, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := CheckSum(summed); !errors.Is(err, ErrFile) {
-			t.Error(err)
-		}
-		if _, err := imported(t, summed, 1); !errors.Is(err, ErrFile) {
-			t.Error(err)
-		}
+		require.NoError(t, os.WriteFile(summed, whole, 0o600))
+		_, err = CheckSum(summed)
+		assert.ErrorIs(t, err, ErrFile)
+		_, err = imported(t, summed, 1)
+		assert.ErrorIs(t, err, ErrFile)
 	}
 }
 
 func TestEmptyStorage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
-	if err := Create(path, (&mvcc.Memory{}).View(), nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, Create(path, (&mvcc.Memory{}).View(), nil))
 	got, err := imported(t, path, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s, err := mvcc.Open(got, mvcc.Options{}); err != nil || s.Revision() != 1 || s.Compacted() != -1 || s.Size() != 0 {
-		t.Error(s, err)
-	}
-	if err := Create(path, (&mvcc.Memory{}).View(), nil); !errors.Is(err, os.ErrExist) {
-		t.Error(err)
-	}
+	require.NoError(t, err)
+	s, err := mvcc.Open(got, mvcc.Options{})
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, s.Revision())
+	assert.EqualValues(t, -1, s.Compacted())
+	assert.Zero(t, s.Size())
+	assert.ErrorIs(t, Create(path, (&mvcc.Memory{}).View(), nil), os.ErrExist)
 }
 
 // TestBucketsOfEtcd checks the contents of the buckets other than key.
 func TestBucketsOfEtcd(t *testing.T) {
 	_, memory := sample(t, 10)
 	path := filepath.Join(t.TempDir(), "db")
-	if err := Create(path, memory.View(), someMembers); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, Create(path, memory.View(), someMembers))
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() {
-		if err := db.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, db.Close())
 	}()
 	var got []string
 	err = db.View(func(tx *bbolt.Tx) error {
@@ -234,28 +204,20 @@ func TestOtherFiles(t *testing.T) {
 	dir := t.TempDir()
 	database := func(fill func(put func(bucket, key, value string))) string {
 		path := filepath.Join(dir, "other")
-		if err := os.RemoveAll(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.RemoveAll(path))
 		db, err := bbolt.Open(path, 0o600, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		err = db.Update(func(tx *bbolt.Tx) error {
 			fill(func(bucket, key, value string) {
 				b, err := tx.CreateBucketIfNotExists([]byte(bucket))
 				if err == nil && key != "" {
 					err = b.Put([]byte(key), []byte(value))
 				}
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 			})
 			return nil
 		})
-		if err := errors.Join(err, db.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, db.Close()))
 		return path
 	}
 	for _, record := range [][3]string{
@@ -271,19 +233,14 @@ func TestOtherFiles(t *testing.T) {
 			put("meta", "", "")
 			put(record[0], record[1], record[2])
 		})
-		if _, err := imported(t, path, 1); !errors.Is(err, ErrFile) {
-			t.Errorf("%q: %v", record, err)
-		}
+		_, err := imported(t, path, 1)
+		assert.ErrorIs(t, err, ErrFile, "%q", record)
 	}
-	if _, err := imported(t, filepath.Join(dir, "none"), 1); !errors.Is(err, os.ErrNotExist) {
-		t.Error(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "text"), make([]byte, 1<<16), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := imported(t, filepath.Join(dir, "text"), 1); !errors.Is(err, ErrFile) {
-		t.Error(err)
-	}
+	_, err := imported(t, filepath.Join(dir, "none"), 1)
+	assert.ErrorIs(t, err, os.ErrNotExist)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "text"), make([]byte, 1<<16), 0o600))
+	_, err = imported(t, filepath.Join(dir, "text"), 1)
+	assert.ErrorIs(t, err, ErrFile)
 }
 
 // TestCorruptPages imports databases without a checksum that are damaged or incomplete. Import may
@@ -292,13 +249,9 @@ func TestCorruptPages(t *testing.T) {
 	s, memory := sample(t, 200)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
-	if err := Create(path, memory.View(), nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, Create(path, memory.View(), nil))
 	whole, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	random := rand.New(rand.NewPCG(2, 2))
 	refused := 0
 	for i := range 400 {
@@ -314,9 +267,7 @@ func TestCorruptPages(t *testing.T) {
 			}
 		}
 		damaged := filepath.Join(dir, "damaged")
-		if err := os.WriteFile(damaged, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(damaged, b, 0o600))
 		switch _, err := imported(t, damaged, s.Applied()); {
 		case errors.Is(err, ErrFile):
 			refused++
@@ -324,9 +275,7 @@ func TestCorruptPages(t *testing.T) {
 			t.Errorf("%d: %v", i, err)
 		}
 	}
-	if refused < 50 {
-		t.Errorf("%d files were refused", refused)
-	}
+	assert.GreaterOrEqual(t, refused, 50, "files were refused")
 }
 
 // TestCommitFails checks that Import returns the error of commit and does not report the file as
@@ -335,14 +284,11 @@ func TestCommitFails(t *testing.T) {
 	for _, changes := range []int{10, 10_000} {
 		_, memory := sample(t, changes)
 		path := filepath.Join(t.TempDir(), "db")
-		if err := Create(path, memory.View(), nil); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, Create(path, memory.View(), nil))
 		failed := errors.New("no space")
 		_, err := Import(path, 1, func(*mvcc.Batch) error { return failed })
-		if !errors.Is(err, failed) || errors.Is(err, ErrFile) {
-			t.Errorf("%d changes: %v", changes, err)
-		}
+		assert.ErrorIs(t, err, failed, "%d changes", changes)
+		assert.NotErrorIs(t, err, ErrFile, "%d changes", changes)
 	}
 }
 
@@ -365,9 +311,8 @@ func TestSlowClientsHoldNoView(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil || !sent {
-		t.Error(sent, err)
-	}
+	require.NoError(t, err)
+	assert.True(t, sent)
 }
 
 // TestImportLockedFile imports a database that is open for writing, as in a running etcd.
@@ -375,12 +320,10 @@ func TestImportLockedFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "db")
 	db, err := bbolt.Open(path, 0o600, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer db.Close()
 	_, err = imported(t, path, 1)
-	if err == nil || errors.Is(err, ErrFile) || !strings.Contains(err.Error(), "stop etcd") {
-		t.Errorf("error: %v", err)
-	}
+	require.Error(t, err)
+	assert.NotErrorIs(t, err, ErrFile)
+	assert.Contains(t, err.Error(), "stop etcd")
 }

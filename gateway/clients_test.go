@@ -2,7 +2,6 @@ package gateway_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -29,17 +29,14 @@ func TestKV(t *testing.T) {
 		t.Errorf("header %v", h)
 	}
 	txn := must.Get(c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision("k"), "=", 2)).Then(clientv3.OpPut("k", "2"), clientv3.OpGet("k")).Commit())(t)
-	if !txn.Succeeded || string(txn.Responses[1].GetResponseRange().Kvs[0].Value) != "2" {
-		t.Errorf("transaction: %v", txn)
-	}
+	assert.True(t, txn.Succeeded, "transaction")
+	assert.Equal(t, "2", string(txn.Responses[1].GetResponseRange().Kvs[0].Value), "transaction")
 	old := must.Get(c.Get(ctx, "k", clientv3.WithRev(2)))(t)
-	if string(old.Kvs[0].Value) != "1" || old.Header.Revision != 3 {
-		t.Errorf("old revision: %v", old)
-	}
+	assert.Equal(t, "1", string(old.Kvs[0].Value), "old revision")
+	assert.EqualValues(t, 3, old.Header.Revision, "old revision")
 	must.Get(c.Compact(ctx, 3, clientv3.WithCompactPhysical()))(t)
-	if _, err := c.Get(ctx, "k", clientv3.WithRev(2)); !errors.Is(err, rpctypes.ErrCompacted) {
-		t.Errorf("compacted revision: %v", err)
-	}
+	_, err := c.Get(ctx, "k", clientv3.WithRev(2))
+	assert.ErrorIs(t, err, rpctypes.ErrCompacted, "compacted revision")
 	if d := must.Get(c.Delete(ctx, "", clientv3.WithPrefix()))(t); d.Deleted != 1 {
 		t.Errorf("deleted %d", d.Deleted)
 	}
@@ -56,22 +53,18 @@ func TestQuota(t *testing.T) {
 	for i := 0; err == nil && i < 100; i++ {
 		_, err = c.Put(ctx, "k", strings.Repeat("x", 1000))
 	}
-	if !errors.Is(err, rpctypes.ErrNoSpace) {
-		t.Fatalf("too much: %v", err)
-	}
+	require.ErrorIs(t, err, rpctypes.ErrNoSpace, "too much")
 	alarms := must.Get(c.AlarmList(ctx))(t)
-	if len(alarms.Alarms) != 1 || alarms.Alarms[0].MemberID != 1 {
-		t.Fatalf("alarms: %v", alarms)
-	}
+	require.Len(t, alarms.Alarms, 1, "alarms")
+	require.EqualValues(t, 1, alarms.Alarms[0].MemberID, "alarms")
 	status := must.Get(c.Status(ctx, s.addr))(t)
 	if len(status.Errors) != 1 || status.DbSizeQuota != 10000 || status.Leader != 1 || status.Version != "3.6.16" {
 		t.Errorf("status: %v", status)
 	}
 	revision := must.Get(c.Get(ctx, "k"))(t).Header.Revision
 	must.Get(c.Compact(ctx, revision, clientv3.WithCompactPhysical()))(t)
-	if _, err := c.Put(ctx, "k", "y"); !errors.Is(err, rpctypes.ErrNoSpace) {
-		t.Errorf("with the alarm: %v", err)
-	}
+	_, err = c.Put(ctx, "k", "y")
+	assert.ErrorIs(t, err, rpctypes.ErrNoSpace, "with the alarm")
 	must.Get(c.AlarmDisarm(ctx, &clientv3.AlarmMember{}))(t)
 	must.Get(c.Put(ctx, "k", "y"))(t)
 }
@@ -90,9 +83,7 @@ func testLeases(t *testing.T) {
 	must.Get(c.Put(ctx, "short", "", clientv3.WithLease(short.ID)))(t)
 	must.Get(c.Put(ctx, "kept", "", clientv3.WithLease(kept.ID)))(t)
 	alive, err := c.KeepAlive(ctx, kept.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// The watches of etcd's client wait for a global channel, which would stop the clock.
 	watching := must.Get(pb.NewWatchClient(s.dial(t)).Watch(ctx))(t)
 	create := &pb.WatchCreateRequest{Key: []byte("short"), StartRevision: 1}
@@ -108,9 +99,8 @@ func testLeases(t *testing.T) {
 	if waited := time.Since(began); waited < time.Second {
 		t.Errorf("the lease ended after %v", waited)
 	}
-	if r := must.Get(c.Get(ctx, "kept"))(t); r.Count != 1 {
-		t.Error("the lease that is kept alive ended")
-	}
+	r := must.Get(c.Get(ctx, "kept"))(t)
+	assert.EqualValues(t, 1, r.Count, "the lease that is kept alive ended")
 	if r, ok := <-alive; !ok || r.TTL != 2 {
 		t.Errorf("keepalive: %v", r)
 	}
@@ -118,18 +108,16 @@ func testLeases(t *testing.T) {
 	if left.TTL > 2 || left.TTL < 0 || left.GrantedTTL != 2 || len(left.Keys) != 1 {
 		t.Errorf("time to live: %v", left)
 	}
-	if gone := must.Get(c.TimeToLive(ctx, short.ID))(t); gone.TTL != -1 {
-		t.Errorf("a lease that is gone: %v", gone)
-	}
+	gone := must.Get(c.TimeToLive(ctx, short.ID))(t)
+	assert.EqualValues(t, -1, gone.TTL, "a lease that is gone")
 	if r := must.Get(c.Leases(ctx))(t); len(r.Leases) != 1 {
 		t.Errorf("leases: %v", r)
 	}
 	must.Get(c.Revoke(ctx, kept.ID))(t)
 	for range alive { // the channel is closed when the lease ends
 	}
-	if _, err := c.KeepAliveOnce(ctx, short.ID); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
-		t.Errorf("keepalive of a lease that is gone: %v", err)
-	}
+	_, err = c.KeepAliveOnce(ctx, short.ID)
+	assert.ErrorIs(t, err, rpctypes.ErrLeaseNotFound, "keepalive of a lease that is gone")
 }
 
 // TestMutex makes several clients increment a counter, under a lock and in transactions.
@@ -141,18 +129,15 @@ func TestMutex(t *testing.T) {
 	for range workers {
 		c := s.client(t)
 		wg.Go(func() {
-			if err := countLocked(ctx, c, rounds); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, countLocked(ctx, c, rounds))
 		})
 	}
 	wg.Wait()
 	c := s.client(t)
 	for _, key := range []string{"locked", "stm"} {
 		r := must.Get(c.Get(ctx, key))(t)
-		if len(r.Kvs) != 1 || string(r.Kvs[0].Value) != fmt.Sprint(workers*rounds) {
-			t.Errorf("%s: %v", key, r.Kvs)
-		}
+		require.Len(t, r.Kvs, 1, key)
+		assert.Equal(t, fmt.Sprint(workers*rounds), string(r.Kvs[0].Value), key)
 	}
 }
 
@@ -201,22 +186,14 @@ func TestElection(t *testing.T) {
 	first, second := must.Get(concurrency.NewSession(c))(t), must.Get(concurrency.NewSession(c))(t)
 	defer second.Close()
 	one, two := concurrency.NewElection(first, "e"), concurrency.NewElection(second, "e")
-	if err := one.Campaign(ctx, "one"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, one.Campaign(ctx, "one"))
 	seen := two.Observe(ctx)
-	if r := <-seen; string(r.Kvs[0].Value) != "one" {
-		t.Errorf("leader %v", r.Kvs)
-	}
+	r := <-seen
+	assert.Equal(t, "one", string(r.Kvs[0].Value), "leader %v", r.Kvs)
 	won := make(chan error, 1)
 	go func() { won <- two.Campaign(ctx, "two") }()
-	if err := first.Close(); err != nil { // this revokes the lease, as if the session had failed
-		t.Fatal(err)
-	}
-	if err := <-won; err != nil {
-		t.Fatal(err)
-	}
-	if r := <-seen; string(r.Kvs[0].Value) != "two" {
-		t.Errorf("leader %v", r.Kvs)
-	}
+	require.NoError(t, first.Close()) // this revokes the lease, as if the session had failed
+	require.NoError(t, <-won)
+	r = <-seen
+	assert.Equal(t, "two", string(r.Kvs[0].Value), "leader %v", r.Kvs)
 }

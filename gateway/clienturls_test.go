@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/gateway"
@@ -19,9 +20,7 @@ func TestClientURLOfPlainListenerBesideTLS(t *testing.T) {
 	plain := *s
 	plain.addr = l.Addr().String()
 	list, err := pb.NewClusterClient(plain.dial(t)).MemberList(testContext(t), &pb.MemberListRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if urls := list.Members[0].ClientURLs; !slices.Contains(urls, "http://"+plain.addr) {
 		t.Errorf("client URLs %v lack http://%s", urls, plain.addr)
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestClientsCannotAddLabelsWithoutLimit(t *testing.T) {
@@ -13,9 +15,7 @@ func TestClientsCannotAddLabelsWithoutLimit(t *testing.T) {
 		m.unary.count(fmt.Sprint("3.", i))
 	}
 	var text strings.Builder
-	if err := m.Write(&text); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Write(&text))
 	const rest = `{client_api_version="unknown",type="unary"} 86`
 	n := strings.Count(text.String(), "client_api_version=")
 	if n != maxClientVersions || !strings.Contains(text.String(), rest) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -26,9 +27,7 @@ func TestFrame(t *testing.T) {
 		whole := head
 		whole.Events = list
 		want, err := whole.Marshal()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		f := &frame{head: &head, events: list, shared: &shared}
 		got, err := codec{}.Marshal(f)
 		if err != nil || !bytes.Equal(got.Materialize(), want) {

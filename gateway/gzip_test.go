@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding/gzip"
@@ -20,9 +21,7 @@ func TestGzip(t *testing.T) {
 	kv := pb.NewKVClient(conn)
 	watch := must.Get(pb.NewWatchClient(conn).Watch(ctx, compressed))(t)
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
-	if err := watch.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, watch.Send(&pb.WatchRequest{RequestUnion: create}))
 	must.Get(watch.Recv())(t)
 	for _, size := range []int{10, 1 << 20} {
 		value := strings.Repeat("v", size)

@@ -2,13 +2,14 @@ package gateway_test
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"strconv"
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
@@ -54,21 +55,16 @@ func TestKeepAlivesOverlap(t *testing.T) {
 	conn := (&server{addr: l.Addr().String()}).dial(t)
 	stream := must.Get(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))(t)
 	for id := range int64(leases) {
-		if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: id}))
 	}
-	if err := stream.CloseSend(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stream.CloseSend())
 	for id := range int64(leases) {
 		if r, err := stream.Recv(); err != nil || r.ID != id || r.TTL != 10+id {
 			t.Fatalf("answer %d: %v, %v", id, r, err)
 		}
 	}
-	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
-		t.Errorf("after the last answer: %v", err)
-	}
+	_, err := stream.Recv()
+	assert.ErrorIs(t, err, io.EOF, "after the last answer")
 }
 
 // renewalCounter is a node that counts renewals.
@@ -102,7 +98,5 @@ func TestOnlyClientsRenewLeases(t *testing.T) {
 	for i := range 100 {
 		round([]byte(strconv.Itoa(i)))
 	}
-	if n := node.renewals.Load(); n != 0 {
-		t.Errorf("%d renewals that no client asked for", n)
-	}
+	assert.Zero(t, node.renewals.Load(), "renewals that no client asked for")
 }

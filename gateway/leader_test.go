@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -67,9 +69,7 @@ func TestCallsAwaitLeader(t *testing.T) {
 			default:
 			}
 			s.node.SetLeader(1)
-			if err := <-answered; err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, <-answered)
 		})
 	}
 }
@@ -86,9 +86,7 @@ func TestStopWhileWaitingForLeader(t *testing.T) {
 	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || rpctypes.ErrorDesc(err) == "etcdserver: no leader" {
 		t.Errorf("watch: %v", err)
 	}
-	if ctx.Err() != nil {
-		t.Error("the server waits for the watch")
-	}
+	assert.NoError(t, ctx.Err(), "the server waits for the watch")
 }
 
 // TestEndCallWaitingForLeader cancels a waiting unary call, or stops its server.
@@ -114,12 +112,9 @@ func TestEndCallWaitingForLeader(t *testing.T) {
 			ending, done := context.WithTimeout(t.Context(), testTimeout/2)
 			defer done()
 			s.Stop(ending)
-			if ending.Err() != nil {
-				t.Error("the call still waits")
-			}
-			if err := <-failed; status.Code(err) != want {
-				t.Errorf("the call: %v", err)
-			}
+			assert.NoError(t, ending.Err(), "the call still waits")
+			err := <-failed
+			assert.Equal(t, want, status.Code(err), "the call: %v", err)
 		})
 	}
 }
@@ -135,7 +130,7 @@ func TestNotJoined(t *testing.T) {
 	}
 	// Watch returns only when the watch has been created
 	time.AfterFunc(100*time.Millisecond, func() { s.node.SetLeader(1) })
-	if r := <-s.client(t).Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify()); r.Err() != nil || !r.Created {
-		t.Errorf("the client's watch: %+v", r)
-	}
+	r := <-s.client(t).Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())
+	require.NoError(t, r.Err(), "the client's watch")
+	assert.True(t, r.Created, "the client's watch")
 }

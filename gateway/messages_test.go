@@ -1,11 +1,12 @@
 package gateway
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestMessages(t *testing.T) {
@@ -21,8 +22,7 @@ func TestMessages(t *testing.T) {
 		"brackets alone": {strings.Repeat("]", 1000), nil}, // the decoder reports the error
 	} {
 		body := io.NopCloser(iotest.OneByteReader(strings.NewReader(c.stream)))
-		if _, err := io.Copy(io.Discard, &messages{ReadCloser: body, limit: 60}); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := io.Copy(io.Discard, &messages{ReadCloser: body, limit: 60})
+		assert.ErrorIs(t, err, c.want, name)
 	}
 }

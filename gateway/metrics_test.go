@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 
@@ -24,27 +26,22 @@ import (
 func TestServeMetrics(t *testing.T) {
 	a := must.Get(gatewaytest.NewAuthority(t.TempDir(), "ca"))(t)
 	certFile, keyFile, err := a.Issue("server", "server")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := start(t, gatewaytest.Options{}, gateway.Options{TLS: &gateway.TLSOptions{CertFile: certFile, KeyFile: keyFile, TrustedCAFile: a.File, ClientCertAuth: true}})
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must.Get(os.ReadFile(a.File))(t))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: testTimeout}
-	if _, err := client.Get("https://" + s.addr + "/health"); err == nil {
-		t.Error("the clients' port answers without a client certificate")
-	}
+	_, err = client.Get("https://" + s.addr + "/health")
+	assert.Error(t, err, "the clients' port answers without a client certificate")
 	for scheme, secure := range map[string]bool{"http": false, "https": true} {
 		l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 		served := make(chan error, 1)
 		go func() { served <- s.ServeMetrics(l, secure) }()
 		t.Cleanup(func() {
 			s.Stop(t.Context())
-			if err := <-served; err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, <-served)
 		})
 		addr := l.Addr().String()
 		for path, want := range map[string]string{
@@ -58,25 +55,20 @@ func TestServeMetrics(t *testing.T) {
 			"/":                       "404",
 		} {
 			resp := must.Get(client.Get(scheme + "://" + addr + path))(t)
-			if text := resp.Status + "\n" + must.Get(readAll(resp.Body))(t); !strings.Contains(text, want) {
-				t.Errorf("%s %s: %s", scheme, path, text)
-			}
+			assert.Contains(t, resp.Status+"\n"+must.Get(readAll(resp.Body))(t), want,
+				"%s %s", scheme, path)
 		}
-		if status, _ := fromPage(t, client, http.MethodGet, scheme+"://"+addr+"/metrics", page, ""); status != http.StatusForbidden {
-			t.Errorf("a web page reads the metrics: %d", status)
-		}
+		status, _ := fromPage(t, client, http.MethodGet, scheme+"://"+addr+"/metrics", page, "")
+		assert.Equal(t, http.StatusForbidden, status, "a web page reads the metrics")
 		if !secure {
 			continue
 		}
 		conn := must.Get(net.Dial("tcp", addr))(t)
 		defer conn.Close()
-		if err := conn.SetDeadline(time.Now().Add(testTimeout)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, conn.SetDeadline(time.Now().Add(testTimeout)))
 		must.Get(io.WriteString(conn, "GET /health HTTP/1.0\r\n\r\n"))(t)
-		if answer, _ := io.ReadAll(conn); strings.Contains(string(answer), "HTTP") {
-			t.Errorf("an answer in plain text: %q", answer)
-		}
+		answer, _ := io.ReadAll(conn)
+		assert.NotContains(t, string(answer), "HTTP", "an answer in plain text")
 	}
 }
 

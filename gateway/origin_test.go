@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/gorilla/websocket"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -36,9 +38,8 @@ func fromPage(t *testing.T, c *http.Client, method, url, origin, body string) (s
 	resp := must.Get(c.Do(r))(t)
 	defer resp.Body.Close()
 	must.Get(io.Copy(io.Discard, resp.Body))(t)
-	if !strings.Contains(strings.Join(resp.Header.Values("Vary"), ","), "Origin") {
-		t.Errorf("%s %s from %q: a browser may give the answer to other pages", method, url, origin)
-	}
+	assert.Contains(t, strings.Join(resp.Header.Values("Vary"), ","), "Origin",
+		"%s %s from %q: a browser may give the answer to other pages", method, url, origin)
 	return resp.StatusCode, resp.Header.Get("Access-Control-Allow-Origin")
 }
 
@@ -83,9 +84,8 @@ func TestOrigins(t *testing.T) {
 			header.Set("Origin", tt.origin)
 		}
 		conn, resp, err := websocket.DefaultDialer.DialContext(testContext(t), "ws://"+s.addr+"/v3/watch", header)
-		if (err == nil) != (tt.status == http.StatusOK) {
-			t.Errorf("origins %q, WebSocket from %q: %v", tt.cors, tt.origin, err)
-		}
+		assert.Equal(t, tt.status == http.StatusOK, err == nil,
+			"origins %q, WebSocket from %q: %v", tt.cors, tt.origin, err)
 		if resp != nil {
 			resp.Body.Close()
 		}
@@ -99,9 +99,7 @@ func TestOrigins(t *testing.T) {
 func TestOriginsTLS(t *testing.T) {
 	a := must.Get(gatewaytest.NewAuthority(t.TempDir(), "ca"))(t)
 	certFile, keyFile, err := a.Issue("server", "server")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := start(t, gatewaytest.Options{}, gateway.Options{TLS: &gateway.TLSOptions{CertFile: certFile, KeyFile: keyFile}})
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must.Get(os.ReadFile(a.File))(t))
@@ -109,9 +107,7 @@ func TestOriginsTLS(t *testing.T) {
 	defer transport.CloseIdleConnections()
 	for origin, want := range map[string]int{"": http.StatusOK, page: http.StatusForbidden} {
 		status, _ := fromPage(t, &http.Client{Transport: transport}, http.MethodPost, "https://"+s.addr+"/v3/kv/put", origin, `{"key": "aw=="}`)
-		if status != want {
-			t.Errorf("from %q: %d", origin, status)
-		}
+		assert.Equal(t, want, status, "from %q", origin)
 	}
 }
 
@@ -121,16 +117,14 @@ func TestOriginsGRPC(t *testing.T) {
 	c := s.client(t)
 	for origin, want := range map[string]codes.Code{page: codes.OK, "https://other.example.com": codes.PermissionDenied} {
 		ctx := metadata.AppendToOutgoingContext(testContext(t), "origin", origin)
-		if _, err := c.Get(ctx, "k"); status.Code(err) != want {
-			t.Errorf("range from %q: %v", origin, err)
-		}
+		_, err := c.Get(ctx, "k")
+		assert.Equal(t, want, status.Code(err), "range from %q: %v", origin, err)
 		watch := must.Get(pb.NewWatchClient(c.ActiveConnection()).Watch(ctx))(t)
 		create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
 		if err := watch.Send(&pb.WatchRequest{RequestUnion: create}); err != nil && err != io.EOF {
 			t.Fatal(err)
 		}
-		if _, err := watch.Recv(); status.Code(err) != want {
-			t.Errorf("watch from %q: %v", origin, err)
-		}
+		_, err = watch.Recv()
+		assert.Equal(t, want, status.Code(err), "watch from %q: %v", origin, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/proto"
@@ -31,9 +32,7 @@ func startIdle(t *testing.T) (*Server, *idleNode) {
 	t.Helper()
 	node := &idleNode{}
 	s, err := New(Options{Node: node, Log: zap.NewNop(), ElectionTimeout: time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { s.Stop(context.Background()) })
 	return s, node
 }
@@ -44,9 +43,7 @@ func TestEachAbsenceOfALeaderEndsStreams(t *testing.T) {
 		for round := range 2 {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			defer cancel(nil)
-			if err := s.streams.add(&openStream{needsLeader: true, cancel: cancel}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.streams.add(&openStream{needsLeader: true, cancel: cancel}))
 			for _, leader := range []proto.ServerID{1, proto.NoServer} {
 				node.leader.Store(int64(leader))
 				time.Sleep((maxWithoutLeader + 1) * s.ElectionTimeout)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -38,9 +39,7 @@ func startWithTurns(t *testing.T) (*server, *turnsNode) {
 func isAnswered(t *testing.T, call func() error) <-chan bool {
 	answered := make(chan bool, 1)
 	go func() {
-		if err := call(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, call())
 		answered <- true
 	}()
 	synctest.Wait()
@@ -54,9 +53,7 @@ func TestConnectionIsNotReadWhileManyOfItsWritesWait(t *testing.T) {
 		key := []byte("k")
 		must.Get(kv.Put(t.Context(), &pb.PutRequest{Key: key}))(t)
 		client := <-node.writers
-		if client == nil {
-			t.Fatal("the node does not learn whose write it is")
-		}
+		require.NotNil(t, client, "the node does not learn whose write it is")
 		get := func(kv pb.KVClient) <-chan bool {
 			return isAnswered(t, func() error {
 				return errorOf(kv.Range(t.Context(), &pb.RangeRequest{Key: key}))
@@ -68,10 +65,8 @@ func TestConnectionIsNotReadWhileManyOfItsWritesWait(t *testing.T) {
 			go func() { _, _ = node.turns.AwaitWrite(ctx, client, waiting) }()
 			synctest.Wait()
 			first, second := get(kv), get(kv) // a read of the socket may have begun before
-			if got, want := len(second) == 1, waiting <= 16<<20; got != want {
-				t.Errorf("with %d waiting bytes the connection is read: %t, want %t",
-					waiting, got, want)
-			}
+			assert.Equal(t, waiting <= 16<<20, len(second) == 1,
+				"with %d waiting bytes the connection is read", waiting)
 			<-get(other)
 			cancel()
 			<-first
@@ -107,9 +102,8 @@ func TestOnlyCostlyReadsWaitForAProcessor(t *testing.T) {
 				readings[i].Pause()
 			}
 			synctest.Wait()
-			if len(large) != 1 {
-				t.Fatal("the large answer still waits when the processors are free")
-			}
+			require.Equal(t, 1, len(large),
+				"the large answer still waits when the processors are free")
 		}
 	})
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -27,9 +29,7 @@ func partsOf(ctx context.Context, t *testing.T, conn *grpc.ClientConn, r *pb.Ran
 	t.Helper()
 	stream := must.Get(conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/etcdserverpb.KV/RangeStream", grpc.ForceCodecV2(raw{})))(t)
 	b := must.Get(r.Marshal())(t)
-	if err := errors.Join(stream.SendMsg(&b), stream.CloseSend()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(stream.SendMsg(&b), stream.CloseSend()))
 	all = &pb.RangeResponse{}
 	var list []string
 	for {
@@ -42,18 +42,13 @@ func partsOf(ctx context.Context, t *testing.T, conn *grpc.ClientConn, r *pb.Ran
 			list = append(list, fmt.Sprintf("%s: %s", s.Code(), s.Message()))
 			break
 		}
-		if all.Header != nil {
-			t.Errorf("%v: more after the last part", r)
-		}
+		assert.Nil(t, all.Header, "%v: more after the last part", r)
 		// A RangeStreamResponse has a RangeResponse as field 1.
 		size, n := binary.Uvarint(b[1:])
-		if b[0] != 1<<3|2 || int(size) != len(b)-1-n {
-			t.Fatalf("%v: %x", r, b)
-		}
+		require.EqualValues(t, 1<<3|2, b[0], "%v", r)
+		require.Equal(t, len(b)-1-n, int(size), "%v", r)
 		part := &pb.RangeResponse{}
-		if err := part.Unmarshal(b[1+n:]); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, part.Unmarshal(b[1+n:]))
 		text := fmt.Sprint(len(part.Kvs))
 		if part.Header != nil {
 			text += fmt.Sprintf(" of %d", part.Count)
@@ -138,12 +133,9 @@ func TestRangeStreamPermissions(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{Authenticator: prefixAuth{}})
 	conn, ctx := s.dial(t), testContext(t)
 	summary, _ := partsOf(ctx, t, conn, &pb.RangeRequest{Key: []byte("u")})
-	if summary != "InvalidArgument: etcdserver: user name is empty" {
-		t.Errorf("without a user: %s", summary)
-	}
-	if summary, _ := partsOf(metadata.AppendToOutgoingContext(ctx, "token", "u"), t, conn, &pb.RangeRequest{Key: []byte("u")}); summary != "0 of 0" {
-		t.Errorf("the user: %s", summary)
-	}
+	assert.Equal(t, "InvalidArgument: etcdserver: user name is empty", summary, "without a user")
+	summary, _ = partsOf(metadata.AppendToOutgoingContext(ctx, "token", "u"), t, conn, &pb.RangeRequest{Key: []byte("u")})
+	assert.Equal(t, "0 of 0", summary, "the user")
 }
 
 // A message above the size of a pooled buffer is encoded in pieces.

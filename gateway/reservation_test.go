@@ -1,17 +1,18 @@
 package gateway
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
 
 func TestReservationAboveLimit(t *testing.T) {
 	u := newResponseLimit(1000, nil)
 	r := &reservation{conn: u.open(nil)}
-	if err := r.take(t.Context(), 5000); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.take(t.Context(), 5000))
 	part := r.split(3000)
 	r.done()
 	part.done()
-	if u.used != 0 {
-		t.Errorf("%d bytes are in use after the release", u.used)
-	}
+	assert.Zero(t, u.used, "bytes are in use after the release")
 }

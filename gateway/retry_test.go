@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -103,9 +104,7 @@ func TestRefusedCallTimesOut(t *testing.T) {
 	if took := time.Since(began); !errors.Is(err, rpctypes.ErrGRPCTimeout) || took < timeout {
 		t.Errorf("got %v after %v, want etcd's timeout after %v", err, took, timeout)
 	}
-	if got := node.proposals.Load(); got != 1 {
-		t.Errorf("got %d failed proposals for the metrics, want 1", got)
-	}
+	assert.EqualValues(t, 1, node.proposals.Load(), "failed proposals for the metrics")
 }
 
 func TestGoClientIsSentElsewhere(t *testing.T) {
@@ -114,12 +113,10 @@ func TestGoClientIsSentElsewhere(t *testing.T) {
 	ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataClientAPIVersionKey, "3.6")
 	bounded, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if _, err := kv.Put(bounded, &pb.PutRequest{Key: key}); !errors.Is(err, errTryElsewhere) {
-		t.Errorf("put with a deadline: got %v, want %v", err, errTryElsewhere)
-	}
-	if _, err := kv.Range(bounded, &pb.RangeRequest{Key: key}); !errors.Is(err, errTryElsewhere) {
-		t.Errorf("read with a deadline: got %v, want %v", err, errTryElsewhere)
-	}
+	_, err := kv.Put(bounded, &pb.PutRequest{Key: key})
+	assert.ErrorIs(t, err, errTryElsewhere, "put with a deadline")
+	_, err = kv.Range(bounded, &pb.RangeRequest{Key: key})
+	assert.ErrorIs(t, err, errTryElsewhere, "read with a deadline")
 	// Early refusals would use up the client's attempts.
 	node.refusals.Store(6)
 	if _, err := kv.Range(ctx, &pb.RangeRequest{Key: key}); err != nil {

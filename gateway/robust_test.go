@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
@@ -108,9 +109,7 @@ func callMethod(t *testing.T, conn *grpc.ClientConn, method, name, body string) 
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.ForceCodecV2(raw{}))
-	if err != nil {
-		t.Fatalf("%s %s: %v", method, name, err)
-	}
+	require.NoError(t, err, "%s %s", method, name)
 	b := []byte(body)
 	if err := stream.SendMsg(&b); err != nil && err != io.EOF {
 		t.Fatalf("%s %s: %v", method, name, err)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
@@ -58,9 +59,7 @@ func TestLocks(t *testing.T) {
 	case <-time.After(50 * time.Millisecond):
 	}
 	must.Get(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: first.Key}))(t)
-	if err := <-got; err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-got)
 
 	elections := v3electionpb.NewElectionClient(conn)
 	watching := must.Get(elections.Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")}))(t)
@@ -74,9 +73,8 @@ func TestLocks(t *testing.T) {
 	}
 	must.Get(elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.Leader}))(t)
 	_, err := elections.Leader(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
-	if status.Convert(err).Message() != "election: no leader" {
-		t.Errorf("leader after resigning: %v", err)
-	}
+	assert.Equal(t, "election: no leader", status.Convert(err).Message(),
+		"leader after resigning: %v", err)
 }
 
 // TestLocksOfUsers makes two users wait for locks at the same time. Neither may read the other's
@@ -115,13 +113,10 @@ func TestLocksOfUsers(t *testing.T) {
 		must.Get(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: key}))(t)
 	}
 	for range held {
-		if err := <-waiting; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-waiting)
 	}
-	if _, err := locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("u"), Lease: 1}); err == nil {
-		t.Error("a client without a user got a lock")
-	}
+	_, err := locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("u"), Lease: 1})
+	assert.Error(t, err, "a client without a user got a lock")
 }
 
 func TestHealthAndReflection(t *testing.T) {
@@ -134,9 +129,7 @@ func TestHealthAndReflection(t *testing.T) {
 	stream := must.Get(reflectionpb.NewServerReflectionClient(conn).ServerReflectionInfo(ctx))(t)
 	ask := func(r *reflectionpb.ServerReflectionRequest) *reflectionpb.ServerReflectionResponse {
 		t.Helper()
-		if err := stream.Send(r); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, stream.Send(r))
 		return must.Get(stream.Recv())(t)
 	}
 	var services []string
@@ -150,9 +143,7 @@ func TestHealthAndReflection(t *testing.T) {
 		t.Helper()
 		for _, b := range ask(r).GetFileDescriptorResponse().GetFileDescriptorProto() {
 			file := &descriptorpb.FileDescriptorProto{}
-			if err := proto.Unmarshal(b, file); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, proto.Unmarshal(b, file))
 			known[file.GetName()] = file
 		}
 	}
@@ -173,9 +164,8 @@ func TestHealthAndReflection(t *testing.T) {
 	}
 	files := must.Get(protodesc.NewFiles(set))(t)
 	for _, name := range []protoreflect.FullName{"etcdserverpb.KV.Txn", "etcdserverpb.KV.RangeStream", "mvccpb.KeyValue.lease", "v3electionpb.LeaderKey"} {
-		if _, err := files.FindDescriptorByName(name); err != nil {
-			t.Error(err)
-		}
+		_, err := files.FindDescriptorByName(name)
+		assert.NoError(t, err)
 	}
 }
 
@@ -210,9 +200,7 @@ func TestManySnapshots(t *testing.T) {
 	}
 	close(resume)
 	for range n {
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-done)
 	}
 }
 
@@ -239,18 +227,15 @@ func TestSnapshot(t *testing.T) {
 		if err == io.EOF {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		left = max(0, left-len(part.Blob))
 		if part.RemainingBytes != uint64(left) {
 			t.Errorf("RemainingBytes is %d, want %d", part.RemainingBytes, left)
 		}
 	}
 	none := start(t, gatewaytest.Options{}, gateway.Options{})
-	if _, err := readAll(must.Get(none.client(t).Snapshot(ctx))(t)); status.Code(err) != codes.Unimplemented {
-		t.Errorf("without a writer: %v", err)
-	}
+	_, err := readAll(must.Get(none.client(t).Snapshot(ctx))(t))
+	assert.Equal(t, codes.Unimplemented, status.Code(err), "without a writer: %v", err)
 }
 
 // TestMemberURLs checks the client URLs of members if ClientURLs returns only some of them, and if
@@ -269,9 +254,8 @@ func TestMemberURLs(t *testing.T) {
 		for _, m := range must.Get(c.MemberList(ctx))(t).Members {
 			got = append(got, m.ClientURLs...)
 		}
-		if want := []string{"https://one:1", "http://two:2", "http://10.0.0.3:" + port}; !slices.Equal(got, want) {
-			t.Errorf("%v: %q", failure, got)
-		}
+		assert.Equal(t, []string{"https://one:1", "http://two:2", "http://10.0.0.3:" + port}, got,
+			"%v", failure)
 	}
 }
 
@@ -280,9 +264,9 @@ func TestMemberURLs(t *testing.T) {
 func TestStandaloneMember(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	members := must.Get(s.client(t).MemberList(testContext(t)))(t).Members
-	if len(members) != 1 || !slices.Equal(members[0].PeerURLs, []string{"http://localhost:2380"}) || !slices.Equal(members[0].ClientURLs, []string{"http://" + s.addr}) {
-		t.Errorf("%v", members)
-	}
+	require.Len(t, members, 1)
+	assert.Equal(t, []string{"http://localhost:2380"}, members[0].PeerURLs)
+	assert.Equal(t, []string{"http://" + s.addr}, members[0].ClientURLs)
 }
 
 // TestMembers changes the configuration of an ensemble with etcd's member calls.
@@ -306,10 +290,10 @@ func TestMembers(t *testing.T) {
 	three := "3 server.3 [http://10.0.0.3:2888] true"
 	members := must.Get(c.MemberList(ctx))(t)
 	check("at first", members.Members, one, two, three)
-	if _, port, _ := net.SplitHostPort(s.addr); !slices.Equal(members.Members[0].ClientURLs, []string{"http://" + s.addr}) ||
-		!slices.Equal(members.Members[1].ClientURLs, []string{"http://10.0.0.2:" + port}) || members.Header.Revision != 0 {
-		t.Errorf("%v", members)
-	}
+	_, port, _ := net.SplitHostPort(s.addr)
+	assert.Equal(t, []string{"http://" + s.addr}, members.Members[0].ClientURLs)
+	assert.Equal(t, []string{"http://10.0.0.2:" + port}, members.Members[1].ClientURLs)
+	assert.Zero(t, members.Header.Revision)
 	added := must.Get(c.MemberAddAsLearner(ctx, []string{"http://10.0.0.4:2888?client=10.0.0.4:2182"}))(t)
 	check("added", added.Members, one, two, three, "4 server.4 [http://10.0.0.4:2888] true")
 	if added.Member.ID != 4 {
@@ -370,9 +354,7 @@ func TestStop(t *testing.T) {
 	conn := s.dial(t)
 	watch := must.Get(pb.NewWatchClient(conn).Watch(ctx))(t)
 	keep := must.Get(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))(t)
-	if err := keep.Send(&pb.LeaseKeepAliveRequest{ID: 1}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, keep.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
 	must.Get(keep.Recv())(t)
 	for range 2 {
 		lease := must.Get(pb.NewLeaseClient(conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60}))(t).ID
@@ -387,22 +369,16 @@ func TestStop(t *testing.T) {
 	if took := time.Since(began); took > testTimeout/2 {
 		t.Errorf("stopped after %v", took)
 	}
-	if _, err := watch.Recv(); status.Code(err) != codes.Unavailable {
-		t.Errorf("watch: %v", err)
-	}
-	if _, err := keep.Recv(); status.Code(err) != codes.Unavailable {
-		t.Errorf("keepalive: %v", err)
-	}
-	if _, err := silent.Read(make([]byte, 1)); err == nil {
-		t.Error("a silent connection is still open")
-	}
+	_, err := watch.Recv()
+	assert.Equal(t, codes.Unavailable, status.Code(err), "watch: %v", err)
+	_, err = keep.Recv()
+	assert.Equal(t, codes.Unavailable, status.Code(err), "keepalive: %v", err)
+	_, err = silent.Read(make([]byte, 1))
+	assert.Error(t, err, "a silent connection is still open")
 	late := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
-	if err := s.Serve(late); err != nil {
-		t.Errorf("Serve after Stop: %v", err)
-	}
-	if _, err := late.Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("listener after Stop: %v", err)
-	}
+	assert.NoError(t, s.Serve(late), "Serve after Stop")
+	_, err = late.Accept()
+	assert.ErrorIs(t, err, net.ErrClosed, "listener after Stop")
 }
 
 // TestLargeRequests checks etcd's size limits, for replicated requests and for gRPC messages.
@@ -412,9 +388,8 @@ func TestLargeRequests(t *testing.T) {
 	if _, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}); err == nil || err.Error() != rpctypes.ErrGRPCRequestTooLarge.Error() {
 		t.Errorf("a large request: %v", err)
 	}
-	if _, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000+512<<10)}); status.Code(err) != codes.ResourceExhausted {
-		t.Errorf("a very large request: %v", err)
-	}
+	_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000+512<<10)})
+	assert.Equal(t, codes.ResourceExhausted, status.Code(err), "a very large request: %v", err)
 	body := fmt.Sprintf(`{"key": "%s"}`, strings.Repeat("QUFB", 1<<19))
 	resp := must.Get(http.Post("http://"+s.addr+"/v3/kv/put", "application/json", strings.NewReader(body)))(t)
 	if text := must.Get(readAll(resp.Body))(t); resp.StatusCode != http.StatusBadRequest {

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -115,9 +117,8 @@ func testSlowClients(t *testing.T, s *server, reads int) {
 		})
 	}
 	for range reads {
-		if r := must.Get(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2)))(t); len(r.Kvs) != 2 {
-			t.Fatalf("%d keys", len(r.Kvs))
-		}
+		r := must.Get(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2)))(t)
+		require.Len(t, r.Kvs, 2, "keys")
 		if unread := s.Unread(); unread > s.MaxUnread {
 			t.Fatalf("%d MiB are unread", unread>>20)
 		}
@@ -143,9 +144,8 @@ func testSlowSnapshots(t *testing.T) {
 		stream := must.Get(pb.NewMaintenanceClient(s.dial(t)).Snapshot(ctx, &pb.SnapshotRequest{}))(t)
 		must.Get(stream.Recv())(t)
 	}
-	if file := must.Get(readAll(must.Get(s.client(t).Snapshot(ctx))(t)))(t); len(file) < size {
-		t.Errorf("%d bytes", len(file))
-	}
+	file := must.Get(readAll(must.Get(s.client(t).Snapshot(ctx))(t)))(t)
+	assert.GreaterOrEqual(t, len(file), size, "bytes")
 }
 
 // TestUnreadAnswers makes calls of all kinds. It checks that an answer counts as unread until the
@@ -153,9 +153,7 @@ func testSlowSnapshots(t *testing.T) {
 func TestUnreadAnswers(t *testing.T) {
 	a := must.Get(gatewaytest.NewAuthority(t.TempDir(), "ca"))(t)
 	certFile, keyFile, err := a.Issue("server", "server")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must.Get(os.ReadFile(a.File))(t))
 	snapshot := func(_ mvcc.View, send func(io.Reader, int64) error) error {
@@ -180,16 +178,14 @@ func TestUnreadAnswers(t *testing.T) {
 			}
 			watch := c.Watch(ctx, "k", clientv3.WithPrefix(), clientv3.WithFragment())
 			must.Get(c.Put(ctx, "k", strings.Repeat("v", 1<<20)))(t)
-			if r := <-watch; len(r.Events) != 1 {
-				t.Fatalf("%v", r)
-			}
+			r := <-watch
+			require.Len(t, r.Events, 1)
 			returned("put and watch")
 			must.Get(c.Get(ctx, "k"))(t)
 			must.Get(c.Txn(ctx).Then(clientv3.OpGet("k"), clientv3.OpGet("k")).Commit())(t)
 			returned("range and txn")
-			if _, err := c.Get(ctx, "k", clientv3.WithRev(100)); err == nil {
-				t.Error("a revision that is not there")
-			}
+			_, err := c.Get(ctx, "k", clientv3.WithRev(100))
+			assert.Error(t, err, "a revision that is not there")
 			returned("an error")
 			must.Get(readAll(must.Get(c.Snapshot(ctx))(t)))(t)
 			returned("snapshot")

@@ -2,13 +2,14 @@ package gateway_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/gorilla/websocket"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/metadata"
 
 	"zebu/gateway"
@@ -20,9 +21,7 @@ import (
 func (s *server) dialSocket(t testing.TB, path string, header http.Header) *websocket.Conn {
 	t.Helper()
 	conn, resp, err := websocket.DefaultDialer.DialContext(testContext(t), "ws://"+s.addr+path, header)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	resp.Body.Close()
 	t.Cleanup(func() { conn.Close() })
 	return conn
@@ -30,17 +29,13 @@ func (s *server) dialSocket(t testing.TB, path string, header http.Header) *webs
 
 func sendText(t testing.TB, conn *websocket.Conn, text string) {
 	t.Helper()
-	if err := conn.WriteMessage(websocket.TextMessage, []byte(text)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, conn.WriteMessage(websocket.TextMessage, []byte(text)))
 }
 
 func receiveText(t testing.TB, conn *websocket.Conn) string {
 	t.Helper()
 	_, b, err := conn.ReadMessage()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(b)
 }
 
@@ -50,9 +45,9 @@ func TestSocketStream(t *testing.T) {
 	c, conn := s.client(t), s.dialSocket(t, "/v3/watch", nil)
 	for i, key := range []string{"YQ==", "Yg=="} {
 		sendText(t, conn, `{"create_request": {"key": "`+key+`"}}`)
-		if got := receiveText(t, conn); !strings.Contains(got, `"created":true`) || strings.Contains(got, `"watch_id":"1"`) != (i == 1) {
-			t.Errorf("created: %s", got)
-		}
+		got := receiveText(t, conn)
+		assert.Contains(t, got, `"created":true`, "created")
+		assert.Equal(t, i == 1, strings.Contains(got, `"watch_id":"1"`), "created")
 	}
 	for _, key := range []string{"b", "a"} {
 		must.Get(c.Put(testContext(t), key, strings.Repeat("v", 1<<20)))(t)
@@ -70,9 +65,7 @@ func TestSocketStream(t *testing.T) {
 	var closed *websocket.CloseError
 	for {
 		if _, _, err := conn.ReadMessage(); err != nil {
-			if !errors.As(err, &closed) {
-				t.Error(err)
-			}
+			assert.ErrorAs(t, err, &closed)
 			break
 		}
 	}
@@ -88,9 +81,7 @@ func TestSocketIdle(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	s.Stop(ctx)
-	if ctx.Err() != nil {
-		t.Error("the server waits for idle WebSockets")
-	}
+	assert.NoError(t, ctx.Err(), "the server waits for idle WebSockets")
 }
 
 // bearerAuth is an Authenticator that gets the user from the token in the HTTP request.
@@ -114,9 +105,8 @@ func TestSocketToken(t *testing.T) {
 		}
 		conn := s.dialSocket(t, "/v3/watch", header)
 		sendText(t, conn, `{"create_request": {"key": "dQ=="}}`)
-		if got := strings.ReplaceAll(receiveText(t, conn), " ", ""); !strings.Contains(got, strings.ReplaceAll(want, " ", "")) {
-			t.Errorf("%q: %s", token, got)
-		}
+		got := strings.ReplaceAll(receiveText(t, conn), " ", "")
+		assert.Contains(t, got, strings.ReplaceAll(want, " ", ""), "%q", token)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+	"github.com/stretchr/testify/require"
 )
 
 // TestSocketUnread has a handler that returns before it has read a whole message. The server must
@@ -19,14 +20,10 @@ func TestSocketUnread(t *testing.T) {
 		_, _ = r.Body.Read(make([]byte, 1))
 	})))
 	conn, resp, err := websocket.DefaultDialer.DialContext(t.Context(), "ws"+strings.TrimPrefix(web.URL, "http"), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	resp.Body.Close()
 	defer conn.Close()
-	if err := conn.WriteMessage(websocket.TextMessage, []byte(`{}`)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, conn.WriteMessage(websocket.TextMessage, []byte(`{}`)))
 	ended := make(chan struct{})
 	go func() {
 		s.done.Wait() // as Stop does

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
@@ -58,12 +59,10 @@ func TestHealthOfStalledNode(t *testing.T) {
 			serving = healthpb.HealthCheckResponse_NOT_SERVING
 			httpCode, code = http.StatusServiceUnavailable, codes.Unavailable
 		}
-		if got, err := changes.Recv(); got.GetStatus() != serving {
-			t.Errorf("stalled %t: Watch: %v, %v", stalled, got, err)
-		}
-		if got, err := health.Check(ctx, ask); got.GetStatus() != serving {
-			t.Errorf("stalled %t: Check: %v, %v", stalled, got, err)
-		}
+		got, err := changes.Recv()
+		assert.Equal(t, serving, got.GetStatus(), "stalled %t: Watch, err: %v", stalled, err)
+		got, err = health.Check(ctx, ask)
+		assert.Equal(t, serving, got.GetStatus(), "stalled %t: Check, err: %v", stalled, err)
 		for _, path := range []string{
 			"/livez", "/readyz", "/readyz/data_corruption", "/health", "/health?serializable=true",
 		} {
@@ -73,9 +72,7 @@ func TestHealthOfStalledNode(t *testing.T) {
 			}
 		}
 		read := &pb.RangeRequest{Key: []byte("k"), Serializable: true}
-		_, err := pb.NewKVClient(conn).Range(ctx, read)
-		if status.Code(err) != code {
-			t.Errorf("stalled %t: serializable read: %v", stalled, err)
-		}
+		_, err = pb.NewKVClient(conn).Range(ctx, read)
+		assert.Equal(t, code, status.Code(err), "stalled %t: serializable read: %v", stalled, err)
 	}
 }

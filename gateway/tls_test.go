@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
@@ -47,9 +49,7 @@ func newTestCA(t testing.TB) *testCA {
 func (ca *testCA) issue(name, commonName string) (cert, key string) {
 	ca.t.Helper()
 	cert, key, err := ca.Issue(name, commonName)
-	if err != nil {
-		ca.t.Fatal(err)
-	}
+	require.NoError(ca.t, err)
 	return cert, key
 }
 
@@ -113,18 +113,14 @@ func useAll(ctx context.Context, t *testing.T, conn *grpc.ClientConn) {
 	t.Helper()
 	watching := must.Get(pb.NewWatchClient(conn).Watch(ctx))(t)
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
-	if err := watching.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, watching.Send(&pb.WatchRequest{RequestUnion: create}))
 	must.Get(watching.Recv())(t)
 	must.Get(pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: bytes.Repeat([]byte("v"), 1<<20)}))(t)
 	if r := must.Get(watching.Recv())(t); len(r.Events) != 1 || len(r.Events[0].Kv.Value) != 1<<20 {
 		t.Errorf("watch: %d events", len(r.Events))
 	}
 	_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{})
-	if got := status.Convert(err).Message(); got != "etcdserver: key is not provided" {
-		t.Errorf("error %q", got)
-	}
+	assert.Equal(t, "etcdserver: key is not provided", status.Convert(err).Message())
 	lease := must.Get(pb.NewLeaseClient(conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60}))(t)
 	locked := must.Get(v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: lease.ID}))(t)
 	must.Get(v3lockpb.NewLockClient(conn).Unlock(ctx, &v3lockpb.UnlockRequest{Key: locked.Key}))(t)
@@ -164,9 +160,7 @@ func TestTLSRejectsClients(t *testing.T) {
 			}
 			conn.Close()
 		}
-		if !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, not %s", name, err, c.want)
-		}
+		assert.Contains(t, err.Error(), c.want, name)
 	}
 	conn := must.Get(net.Dial("tcp", open.addr))(t)
 	defer conn.Close()
@@ -197,33 +191,22 @@ func TestTLSFilesChange(t *testing.T) {
 	c := v.client("c")
 	expect := func(what, want string) {
 		t.Helper()
-		if got := shown(c); got != want {
-			t.Errorf("%s: %s", what, got)
-		}
+		assert.Equal(t, want, shown(c), what)
 	}
 	expect("at first", "server")
 	cert, _ := v.issue("new", "new")
-	if err := os.Rename(cert, o.CertFile); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(cert, o.CertFile))
 	expect("the certificate has changed, and its key not yet", "server")
-	if err := os.Rename(strings.TrimSuffix(cert, ".pem")+".key", o.KeyFile); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(strings.TrimSuffix(cert, ".pem")+".key", o.KeyFile))
 	expect("both have changed", "new")
-	if err := os.Remove(o.KeyFile); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(o.KeyFile))
 	expect("the key is gone", "new")
 	v.server()
 	expect("there is another", "server")
 	renewed := next.client("d")
-	if err := os.Rename(next.File, o.TrustedCAFile); err != nil {
-		t.Fatal(err)
-	}
-	if got := shown(c); !strings.Contains(got, "unknown certificate authority") {
-		t.Errorf("the authority is trusted no more: %s", got)
-	}
+	require.NoError(t, os.Rename(next.File, o.TrustedCAFile))
+	assert.Contains(t, shown(c), "unknown certificate authority",
+		"the authority is trusted no more")
 	c.Certificates = renewed.Certificates
 	expect("the new authority", "server")
 }
@@ -275,21 +258,19 @@ func TestTLSUsers(t *testing.T) {
 				config.NextProtos = protocols
 				conn := s.dialTLS(t, config)
 				_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("k")})
-				if got := status.Convert(err).Message(); got != c.grpc {
-					t.Errorf("%v: %q", protocols, got)
-				}
+				got := status.Convert(err).Message()
+				assert.Equal(t, c.grpc, got, "%v", protocols)
 				_, err = v3electionpb.NewElectionClient(conn).Leader(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
-				if got := status.Convert(err).Message(); got != cmp.Or(c.grpc, "election: no leader") {
-					t.Errorf("%v: election: %q", protocols, got)
-				}
+				got = status.Convert(err).Message()
+				assert.Equal(t, cmp.Or(c.grpc, "election: no leader"), got,
+					"%v: election", protocols)
 			}
 			config.NextProtos = nil
 			transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}
 			defer transport.CloseIdleConnections()
 			resp := must.Get((&http.Client{Transport: transport}).Post("https://"+s.addr+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"aw=="}`)))(t)
-			if text := must.Get(readAll(resp.Body))(t); !strings.Contains(text, c.json) {
-				t.Errorf("JSON: %s", text)
-			}
+			text := must.Get(readAll(resp.Body))(t)
+			assert.Contains(t, text, c.json, "JSON")
 		})
 	}
 }
@@ -299,14 +280,10 @@ func TestTLSFiles(t *testing.T) {
 	v := newTestCA(t)
 	good := *v.server()
 	good.TrustedCAFile = v.File
-	if err := good.Check(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, good.Check())
 	nonsense := filepath.Join(t.TempDir(), "nonsense")
 	text := "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
-	if err := os.WriteFile(nonsense, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(nonsense, []byte(text), 0o600))
 	_, foreign := v.issue("other", "other")
 	for _, c := range []struct {
 		change func(o *gateway.TLSOptions)
@@ -327,8 +304,6 @@ func TestTLSFiles(t *testing.T) {
 			t.Errorf("%v, not %s", err, c.want)
 		}
 		var fault *gateway.TLSError
-		if !errors.As(err, &fault) {
-			t.Errorf("%T", err)
-		}
+		assert.ErrorAs(t, err, &fault)
 	}
 }

@@ -3,6 +3,7 @@ package gateway
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -29,8 +30,6 @@ func TestTargetOfRequest(t *testing.T) {
 		{(*pb.RangeRequest)(nil), ""},
 		{nil, ""},
 	} {
-		if got := targetOf(c.request).String(); got != c.want {
-			t.Errorf("%v: %q, want %q", c.request, got, c.want)
-		}
+		assert.Equal(t, c.want, targetOf(c.request).String(), "%v", c.request)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -16,9 +18,7 @@ func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 		s := &Server{turns: turns.New(1), unread: newResponseLimit(DefaultMaxUnread, nil)}
 		s.turns.Served(new(turns.Client))
 		other := s.turns.NewReading(new(turns.Client))
-		if err := other.Continue(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, other.Continue(t.Context()))
 		defer other.Pause()
 		r := &reservation{conn: s.unread.open(nil)}
 		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), reservationKey{}, r))
@@ -29,14 +29,11 @@ func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 			})
 			return err
 		}
-		if err := answer(100); err != nil {
-			t.Error("a small answer:", err)
-		}
-		if err := answer(2 * turns.CheapRead); status.Code(err) != codes.Canceled {
-			t.Error("a large answer:", err)
-		}
-		if err := answer(0); status.Code(err) != codes.Canceled {
-			t.Error("a pause while a large answer is filled:", err)
-		}
+		assert.NoError(t, answer(100), "a small answer")
+		err := answer(2 * turns.CheapRead)
+		assert.Equal(t, codes.Canceled, status.Code(err), "a large answer: %v", err)
+		err = answer(0)
+		assert.Equal(t, codes.Canceled, status.Code(err),
+			"a pause while a large answer is filled: %v", err)
 	})
 }

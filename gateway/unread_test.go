@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/wait"
@@ -68,9 +70,7 @@ func TestUnreadShares(t *testing.T) {
 	}
 	c[4].Close()
 	c[4].release(500) // gRPC may free the answers later
-	if c[0].unread.used != 250+125+100 {
-		t.Errorf("%d bytes are used", c[0].unread.used)
-	}
+	assert.EqualValues(t, 250+125+100, c[0].unread.used, "bytes are used")
 }
 
 func TestUnreadWaits(t *testing.T) {
@@ -80,14 +80,10 @@ func TestUnreadWaits(t *testing.T) {
 	}
 	large, small, other := startWaiting(t, c[0], 250), startWaiting(t, c[0], 1), startWaiting(t, c[1], 450)
 	c[0].release(200)
-	if err := <-other; err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-other)
 	c[0].release(400)
 	for _, done := range []chan error{large, small} {
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, <-done)
 	}
 	if u.used != 701 || len(u.waiting) != 0 {
 		t.Errorf("%d bytes are used, %d connections wait", u.used, len(u.waiting))
@@ -116,13 +112,11 @@ func TestUnreadStalled(t *testing.T) {
 	for i, size := range []int64{500, 250, 100} {
 		c[i].tryTake(size)
 	}
-	if found, _ := u.slowestClient(later); found != nil {
-		t.Error("a connection is closed although no request waits")
-	}
+	found, _ := u.slowestClient(later)
+	assert.Nil(t, found, "a connection is closed although no request waits")
 	done := startWaiting(t, c[3], 400)
-	if found, _ := u.slowestClient(start); found != nil {
-		t.Error("a connection that has just begun to read is closed")
-	}
+	found, _ = u.slowestClient(start)
+	assert.Nil(t, found, "a connection that has just begun to read is closed")
 	if found, held := u.slowestClient(later); found != c[0] || held != 500 {
 		t.Errorf("selected a connection with %d bytes, want 500", held)
 	}
@@ -131,13 +125,10 @@ func TestUnreadStalled(t *testing.T) {
 		t.Error("the largest stalled connection was not selected")
 	}
 	c[1].moved = later
-	if found, _ := u.slowestClient(later); found != nil {
-		t.Error("a connection is closed that has not enough memory for the request")
-	}
+	found, _ = u.slowestClient(later)
+	assert.Nil(t, found, "a connection is closed that has not enough memory for the request")
 	c[0].Close()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-done)
 	own := startWaiting(t, c[2], 700)
 	if found, _ := u.slowestClient(later); found != c[2] {
 		t.Error("the connection that blocks its own request was not selected")

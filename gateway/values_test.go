@@ -1,8 +1,10 @@
 package gateway
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/quorum"
 	"zebu/status"
@@ -21,21 +23,15 @@ func TestRaftIndex(t *testing.T) {
 		"empty member":   {status.Etcd{Config: c, Epoch: 2}, 0},
 		"standalone":     {status.Etcd{Epoch: 1, Applied: 5}, 5},
 	} {
-		if got := raftIndex(&test.node); got != test.want {
-			t.Errorf("%s: got %#x, want %#x", name, got, test.want)
-		}
+		assert.Equal(t, test.want, raftIndex(&test.node), name)
 	}
 }
 
 func TestServerLinesWithIPv6(t *testing.T) {
 	config, err := quorum.ParseConfig("server.1=[0:0:0:0:0:0:0:1]:2888:3888")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := []string{"http://[::1]:2888"}
-	if got := peerURLs(&config.Members[0]); !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
+	assert.Equal(t, want, peerURLs(&config.Members[0]))
 	added := quorum.Member{ID: 2}
 	if err := setPeerURLs(&added, want); err != nil || !taken(config, &added) {
 		t.Errorf("got a free address (%v), want a taken one", err)

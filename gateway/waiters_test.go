@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
@@ -59,9 +60,7 @@ func TestStopEndsWaiters(t *testing.T) {
 			s := &server{addr: l.Addr().String()}
 			conn := s.dial(t)
 			queue := s.client(t).Watch(ctx, "queue/", clientv3.WithPrefix(), clientv3.WithRev(1))
-			if err := acquire(ctx, conn); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, acquire(ctx, conn))
 			var callers sync.WaitGroup
 			for range waiters {
 				callers.Go(func() {

@@ -2,7 +2,6 @@ package gateway_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -10,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -72,9 +73,7 @@ func TestWatchFragments(t *testing.T) {
 		must.Get(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("x", 1<<19)))(t)
 	}
 	r := <-c.Watch(ctx, "k", clientv3.WithPrefix(), clientv3.WithRev(1), clientv3.WithFragment())
-	if len(r.Events) != n {
-		t.Errorf("%d events in the first response", len(r.Events))
-	}
+	assert.Len(t, r.Events, n, "events in the first response")
 }
 
 func TestWatchCompacted(t *testing.T) {
@@ -85,9 +84,8 @@ func TestWatchCompacted(t *testing.T) {
 	}
 	must.Get(c.Compact(ctx, 4))(t)
 	r := <-c.Watch(ctx, "k", clientv3.WithRev(3))
-	if !errors.Is(r.Err(), rpctypes.ErrCompacted) || r.CompactRevision != 4 {
-		t.Errorf("%+v", r)
-	}
+	assert.ErrorIs(t, r.Err(), rpctypes.ErrCompacted)
+	assert.EqualValues(t, 4, r.CompactRevision)
 }
 
 // TestWatchProgress checks the progress notifications of an idle watch, both periodic and requested
@@ -98,18 +96,15 @@ func TestWatchProgress(t *testing.T) {
 	must.Get(c.Put(ctx, "other", ""))(t)
 	watching := c.Watch(ctx, "k", clientv3.WithProgressNotify())
 	for range 2 {
-		if r := <-watching; !r.IsProgressNotify() || r.Header.Revision != 2 {
-			t.Errorf("%+v", r)
-		}
+		r := <-watching
+		assert.True(t, r.IsProgressNotify())
+		assert.EqualValues(t, 2, r.Header.Revision)
 	}
 	other := c.Watch(ctx, "x", clientv3.WithCreatedNotify())
 	<-other
-	if err := c.RequestProgress(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if r := <-other; !r.IsProgressNotify() {
-		t.Errorf("%+v", r)
-	}
+	require.NoError(t, c.RequestProgress(ctx))
+	r := <-other
+	assert.True(t, r.IsProgressNotify())
 }
 
 // TestWatchResumes closes the connections of a client several times. Its watch must still receive
@@ -134,9 +129,8 @@ func TestWatchResumes(t *testing.T) {
 	defer puts.Wait()
 	puts.Go(func() {
 		for i := range events {
-			if _, err := direct.Put(ctx, "k", fmt.Sprint(i)); err != nil {
-				t.Error(err)
-			}
+			_, err := direct.Put(ctx, "k", fmt.Sprint(i))
+			assert.NoError(t, err)
 			if i%20 == 10 {
 				p.Disconnect()
 			}
@@ -145,9 +139,7 @@ func TestWatchResumes(t *testing.T) {
 	next := 0
 	for r := range watching {
 		for _, e := range r.Events {
-			if string(e.Kv.Value) != fmt.Sprint(next) {
-				t.Fatalf("%s instead of %d", e.Kv.Value, next)
-			}
+			require.Equal(t, fmt.Sprint(next), string(e.Kv.Value), "next: %d", next)
 			next++
 		}
 		if next == events {
@@ -164,9 +156,7 @@ func TestSlowWatch(t *testing.T) {
 	ctx := testContext(t)
 	slow := must.Get(pb.NewWatchClient(s.dial(t)).Watch(ctx))(t)
 	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
-	if err := slow.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, slow.Send(&pb.WatchRequest{RequestUnion: create}))
 	must.Get(slow.Recv())(t)
 	const events = 4000
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}
@@ -193,29 +183,23 @@ func TestWithoutLeader(t *testing.T) {
 	<-needs
 	<-ordinary
 	stream := must.Get(pb.NewLeaseClient(s.dial(t)).LeaseKeepAlive(clientv3.WithRequireLeader(ctx)))(t)
-	if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
 	must.Get(stream.Recv())(t)
 	s.node.SetLeader(proto.NoServer)
-	if r := <-needs; !errors.Is(r.Err(), rpctypes.ErrNoLeader) {
-		t.Errorf("watch: %v", r.Err())
-	}
+	r := <-needs
+	assert.ErrorIs(t, r.Err(), rpctypes.ErrNoLeader, "watch")
 	if _, err := stream.Recv(); rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(rpctypes.ErrGRPCNoLeader) {
 		t.Errorf("keepalive: %v", err)
 	}
 	kv := pb.NewKVClient(s.dial(t))
-	if _, err := kv.Range(clientv3.WithRequireLeader(ctx), &pb.RangeRequest{Key: []byte("k"), Serializable: true}); rpctypes.ErrorDesc(err) != "etcdserver: no leader" {
-		t.Errorf("range: %v", err)
-	}
-	if _, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); err != nil {
-		t.Errorf("range of the local state: %v", err)
-	}
+	_, err := kv.Range(clientv3.WithRequireLeader(ctx), &pb.RangeRequest{Key: []byte("k"), Serializable: true})
+	assert.Equal(t, "etcdserver: no leader", rpctypes.ErrorDesc(err), "range: %v", err)
+	_, err = kv.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
+	assert.NoError(t, err, "range of the local state")
 	s.node.SetLeader(1)
 	must.Get(c.Put(ctx, "k", ""))(t)
-	if r := <-ordinary; len(r.Events) != 1 {
-		t.Errorf("the other watch: %+v", r)
-	}
+	r = <-ordinary
+	assert.Len(t, r.Events, 1, "the other watch")
 }
 
 // prefixAuth is an Authenticator for which the token is the user's name. Users may watch only keys
@@ -250,9 +234,7 @@ func TestWatchErrorsInOrder(t *testing.T) {
 	for round := range 20 {
 		for _, key := range keys {
 			create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}
-			if err := stream.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, stream.Send(&pb.WatchRequest{RequestUnion: create}))
 		}
 		id := int64(4 * round)
 		for _, key := range keys {

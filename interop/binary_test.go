@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -32,16 +33,12 @@ func TestBothAPIsSurviveTheLeader(t *testing.T) {
 		Endpoints: []string{fmt.Sprint("127.0.0.1:", e.Member(2).EtcdPort)},
 		Logger:    zap.NewNop(),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer etcdClient.Close()
 
 	zkClient.MustCreate("/node", "before", zk.FlagEphemeral)
 	_, _, nodeWatch, err := zkClient.GetW("/node")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var first *clientv3.PutResponse
 	wait.NoError(t, "the first put", func() (err error) {
 		first, err = etcdClient.Put(ctx, "key", "before")

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -61,13 +63,9 @@ func TestRandomAndByzantineFaults(t *testing.T) {
 	for seed := uint64(1); seed <= *randomSeeds; seed++ {
 		text := fmt.Sprintf("servers 4\nat 200ms %s server %d", byzantineFaults[seed%3], 1+seed%4)
 		sc, err := ParseScenario("random", randomScenario(seed)+text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		r, err := Execute(sc, PBFT, seed, true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		checkRun(t, r)
 		if len(r.Violations)+len(r.ByzantineViolations) > 0 || lastAnswer(r) < 15*Second {
 			t.Errorf("seed %d: last answer at %d, %v %v", seed, lastAnswer(r), r.Violations, r.ByzantineViolations)
@@ -105,9 +103,7 @@ func TestWarnings(t *testing.T) {
 		{"membership", Paxos, 5, "members are fixed"},
 	} {
 		sc, err := Lookup(c.scenario).WithServers(c.servers)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got := strings.Join(Warnings(sc, c.protocol, 1), "\n")
 		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%+v: %q", c, got)

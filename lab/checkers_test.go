@@ -3,6 +3,9 @@ package lab
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // unsafeProtocol is a protocol that does not keep its guarantees. Server 1 always leads. It answers
@@ -78,9 +81,7 @@ func TestCheckersReportViolations(t *testing.T) {
 		{"servers that apply different commands", "", "other servers command", true},
 	} {
 		sc, err := ParseScenario("unsafe", "servers 3\nduration 300ms\nwriters 2 every 10ms\n"+tc.text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		w := newWorld(sc, unsafeProtocol{tc.lossy}, 1, true)
 		w.start()
 		w.runUntil(w.startTime + sc.Duration)
@@ -93,15 +94,13 @@ func TestCheckersReportViolations(t *testing.T) {
 // TestCutOfCommitted checks that removing a committed entry from a log is reported.
 func TestCutOfCommitted(t *testing.T) {
 	sc, err := ParseScenario("s", "servers 3\nduration 200ms\nwriters 1 every 20ms")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	w := newWorld(sc, zabProtocol{}, 1, true)
 	w.start()
 	w.runUntil(w.startTime + 100*Millisecond)
 	h := w.history[len(w.history)-1]
 	w.servers[0].Removed(h.cmd, h.epoch, h.index, "a bug")
-	if r := w.finish(); len(r.Violations) != 1 || !strings.Contains(r.Violations[0], "was committed") {
-		t.Errorf("%v", r.Violations)
-	}
+	r := w.finish()
+	require.Len(t, r.Violations, 1)
+	assert.Contains(t, r.Violations[0], "was committed")
 }

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -14,13 +17,9 @@ import (
 func execute(t *testing.T, scenario, protocol string, seed uint64, record bool) *Run {
 	t.Helper()
 	sc := Lookup(scenario)
-	if sc == nil {
-		t.Fatalf("no scenario %q", scenario)
-	}
+	require.NotNil(t, sc, "no scenario %q", scenario)
 	r, err := Execute(sc, protocol, seed, record)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, v := range r.Violations {
 		t.Errorf("%s, %s, seed %d: %s", scenario, protocol, seed, v)
 	}
@@ -31,9 +30,7 @@ func execute(t *testing.T, scenario, protocol string, seed uint64, record bool) 
 func digest(t *testing.T, r *Run) [sha256.Size]byte {
 	t.Helper()
 	h := sha256.New()
-	if err := json.NewEncoder(h).Encode(r); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.NewEncoder(h).Encode(r))
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
@@ -117,16 +114,13 @@ func checkRun(t *testing.T, r *Run) {
 // runs end.
 func TestSweepIsDeterministic(t *testing.T) {
 	_, a, err := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, b, _ := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8)
 	if !slices.Equal(a.Stats, b.Stats) {
 		t.Errorf("%+v\n%+v", a.Stats, b.Stats)
 	}
-	if a.Seeds != 8 || a.Violations != 0 {
-		t.Errorf("%+v", a)
-	}
+	assert.Equal(t, 8, a.Seeds)
+	assert.Zero(t, a.Violations)
 }
 
 func TestAggregate(t *testing.T) {
@@ -136,9 +130,9 @@ func TestAggregate(t *testing.T) {
 	}
 	s := Aggregate(runs)
 	at := slices.IndexFunc(s.Stats, func(st Stat) bool { return st.Name == "timeToLeader" })
-	if at < 0 || s.Stats[at] != (Stat{"timeToLeader", "time to a leader", "us", 100, 50, 99, 1, 100}) {
-		t.Errorf("%+v", s.Stats)
-	}
+	require.GreaterOrEqual(t, at, 0)
+	assert.Equal(t, Stat{"timeToLeader", "time to a leader", "us", 100, 50, 99, 1, 100},
+		s.Stats[at])
 	if slices.ContainsFunc(s.Stats, func(st Stat) bool { return st.Name == "roundTrips" }) {
 		t.Error("the series has a measure that no run has")
 	}
@@ -148,39 +142,29 @@ func TestAggregate(t *testing.T) {
 func TestOtherSizes(t *testing.T) {
 	for _, n := range []int{1, 3, 7} {
 		sc, err := Lookup("leader-power").WithServers(n)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, p := range Protocols() {
 			r, err := Execute(sc, p, 1, true)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			checkRun(t, r)
-			if r.Measures.Acked == 0 || len(r.Violations) > 0 {
-				t.Errorf("%d servers, %s: %+v %v", n, p, r.Measures, r.Violations)
-			}
+			assert.NotZero(t, r.Measures.Acked, "%d servers, %s", n, p)
+			assert.Empty(t, r.Violations, "%d servers, %s", n, p)
 		}
 	}
-	if _, err := Lookup("one-by-one").WithServers(3); err == nil {
-		t.Error("a scenario with server 5 runs with three")
-	}
+	_, err := Lookup("one-by-one").WithServers(3)
+	assert.Error(t, err, "a scenario with server 5 runs with three")
 }
 
 func TestHealIncludesSpares(t *testing.T) {
 	sc, err := ParseScenario("s",
 		"spares 2\nat 1ms isolate server 6\nat 2ms heal\nat 3ms isolate server 6")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s, err := NewSession(sc, ZAB, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.RunUntil(2 * Millisecond); err != nil || len(s.Cuts()) > 0 {
-		t.Errorf("cuts after the step heal: %v (%v)", s.Cuts(), err)
-	}
-	if err := errors.Join(s.RunUntil(3*Millisecond), s.Heal(0, 0)); err != nil || len(s.Cuts()) > 0 {
-		t.Errorf("cuts after Heal: %v (%v)", s.Cuts(), err)
-	}
+	require.NoError(t, err)
+	err = s.RunUntil(2 * Millisecond)
+	require.NoError(t, err, "cuts after the step heal")
+	assert.Empty(t, s.Cuts(), "cuts after the step heal")
+	err = errors.Join(s.RunUntil(3*Millisecond), s.Heal(0, 0))
+	require.NoError(t, err, "cuts after Heal")
+	assert.Empty(t, s.Cuts(), "cuts after Heal")
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -58,14 +60,10 @@ func TestRandomFaults(t *testing.T) {
 	level.NeedAll(t)
 	for seed := uint64(1); seed <= *randomSeeds; seed++ {
 		sc, err := ParseScenario("random", randomScenario(seed))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, p := range Protocols() {
 			r, err := Execute(sc, p, seed, true)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			checkRun(t, r)
 			last := lastAnswer(r)
 			if len(r.Violations) > 0 || last < 15900*Millisecond {

@@ -3,6 +3,8 @@ package lab
 import (
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // forEachRun runs a scenario with several seeds and calls a check for each run.
@@ -247,9 +249,7 @@ func TestSplitVotes(t *testing.T) {
 			split++
 		}
 	})
-	if split == 0 {
-		t.Error("no vote was split in 20 runs")
-	}
+	assert.NotZero(t, split, "no vote was split in 20 runs")
 	forEachRun(t, "split-votes", onlyZAB, 10, func(t *testing.T, r *Run) { checkRange(t, r, "elections", r.Measures.Elections, 1, 1) })
 }
 

@@ -5,19 +5,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestAllScenariosParse parses every embedded file, because [Scenarios] skips files with errors.
 func TestAllScenariosParse(t *testing.T) {
 	paths, err := filepath.Glob("scenarios/*.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		sc, err := ParseScenario(filepath.Base(path), string(text))
 		if err != nil {
 			t.Error(err)
@@ -68,9 +67,8 @@ func TestScenarioErrors(t *testing.T) {
 		"at 1s disk leader x0":             "expected a server",
 		"at 1s call leader a\nat 2s cut b": "\"b\": expected a server",
 	} {
-		if _, err := ParseScenario("s", text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, expected %q", text, err, want)
-		}
+		_, err := ParseScenario("s", text)
+		assert.ErrorContains(t, err, want, "%q", text)
 	}
 }
 
@@ -78,9 +76,7 @@ func TestScenarioErrors(t *testing.T) {
 // parser.
 func TestReadmeHasEveryWord(t *testing.T) {
 	text, err := os.ReadFile("scenarios/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	words := strings.Fields("title about cold servers spares retain snapshot size duration latency fsync heartbeat timeout skip writers readers " +
 		"closed spread once every think from until home local leader quorum propose commit lead followers others all down spares")
 	for _, v := range verbs() {
@@ -107,8 +103,7 @@ func FuzzParseScenario(f *testing.F) {
 				return
 			}
 		}
-		if _, err := Execute(sc, ZAB, 1, false); err != nil {
-			t.Fatal(err)
-		}
+		_, err = Execute(sc, ZAB, 1, false)
+		require.NoError(t, err)
 	})
 }

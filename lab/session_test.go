@@ -5,19 +5,16 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func newTestSession(t *testing.T, protocol string, servers int, cold bool) *Session {
 	t.Helper()
 	sc, err := Playground(servers, cold)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s, err := NewSession(sc, protocol, 5)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -52,17 +49,18 @@ func TestSession(t *testing.T) {
 			t.Errorf("%s: the same calls lead to different runs", p)
 		}
 		checkRun(t, run)
-		if run.Measures.Acked != 4 || len(run.Violations) > 0 {
-			t.Errorf("%s: %+v %v", p, run.Measures, run.Violations)
-		}
+		assert.EqualValues(t, 4, run.Measures.Acked, p)
+		assert.Empty(t, run.Violations, p)
 		leaders := 0
 		for _, st := range states {
 			if st.Serving && st.Leader == st.ID {
 				leaders++
 			}
-			if !st.Up || len(st.Log) < 4 || st.Log[len(st.Log)-1].Epoch < st.Log[0].Epoch || !st.Log[0].Committed || len(st.Voters) != 5 {
-				t.Errorf("%s: %+v", p, st)
-			}
+			assert.True(t, st.Up, "%s: %+v", p, st)
+			require.GreaterOrEqual(t, len(st.Log), 4, "%s: %+v", p, st)
+			assert.GreaterOrEqual(t, st.Log[len(st.Log)-1].Epoch, st.Log[0].Epoch, "%s: %+v", p, st)
+			assert.True(t, st.Log[0].Committed, "%s: %+v", p, st)
+			assert.Len(t, st.Voters, 5, "%s: %+v", p, st)
 		}
 		if leaders != 1 {
 			t.Errorf("%s: %d leaders: %+v", p, leaders, states)
@@ -76,9 +74,7 @@ func TestSessionSteps(t *testing.T) {
 		t.Errorf("nothing runs, and %d events happened until %d (%v)", n, s.Now(), err)
 	}
 	for id := 1; id <= 3; id++ {
-		if err := s.Restart(id); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Restart(id))
 	}
 	_, since := s.Events(0)
 	if n, err := s.Step(10); n < 10 || err != nil {
@@ -96,16 +92,12 @@ func TestSessionRejectsBadInput(t *testing.T) {
 	for i, err := range []error{
 		s.Crash(0, false), s.Restart(4), s.Cut(1, 1), s.Cut(1, 9), s.Heal(9, 1), s.SlowDisk(1, -1), s.SlowDisk(7, 1), readErr, writeErr,
 	} {
-		if err == nil {
-			t.Errorf("%d: no error", i)
-		}
+		assert.Error(t, err, "%d: no error", i)
 	}
-	if _, err := NewSession(s.w.sc, "chain", 1); err == nil {
-		t.Error("an unknown protocol is accepted")
-	}
-	if _, err := Playground(99, false); err == nil {
-		t.Error("99 servers are accepted")
-	}
+	_, err := NewSession(s.w.sc, "chain", 1)
+	assert.Error(t, err, "an unknown protocol is accepted")
+	_, err = Playground(99, false)
+	assert.Error(t, err, "99 servers are accepted")
 	if err := s.RunUntil(600 * Second); err != nil && !errors.Is(err, ErrSessionOver) {
 		t.Error(err)
 	}
@@ -114,23 +106,17 @@ func TestSessionRejectsBadInput(t *testing.T) {
 func TestSessionReads(t *testing.T) {
 	for _, p := range Protocols() {
 		s := newTestSession(t, p, 3, false)
-		if _, err := s.ClientWrite(0); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.RunUntil(50 * Millisecond); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.ClientWrite(0)
+		require.NoError(t, err)
+		require.NoError(t, s.RunUntil(50*Millisecond))
 		for _, how := range []Strategy{ReadLocal, ReadLeader, ReadQuorum} {
-			if _, err := s.ClientRead(s.w.leaderID(), how); err != nil {
-				t.Fatal(err)
-			}
+			_, err := s.ClientRead(s.w.leaderID(), how)
+			require.NoError(t, err)
 		}
-		if err := s.RunUntil(200 * Millisecond); err != nil {
-			t.Fatal(err)
-		}
-		if m := s.Run().Measures; m.Reads != 3 || m.StaleReads != 0 {
-			t.Errorf("%s: %+v", p, m)
-		}
+		require.NoError(t, s.RunUntil(200*Millisecond))
+		m := s.Run().Measures
+		assert.EqualValues(t, 3, m.Reads, p)
+		assert.Zero(t, m.StaleReads, p)
 	}
 }
 
@@ -139,13 +125,10 @@ func TestConcurrentQuorumReads(t *testing.T) {
 	for _, p := range Protocols() {
 		s := newTestSession(t, p, 5, false)
 		for id := 1; id <= 5; id++ {
-			if _, err := s.ClientRead(id, ReadQuorum); err != nil {
-				t.Fatal(err)
-			}
+			_, err := s.ClientRead(id, ReadQuorum)
+			require.NoError(t, err)
 		}
-		if err := s.RunUntil(Second); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.RunUntil(Second))
 		if n := s.Run().Measures.Reads; n != 5 {
 			t.Errorf("%s: %d of 5 reads were answered", p, n)
 		}

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/client"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
@@ -23,9 +26,7 @@ func startServer(t *testing.T) (*client.Client, string) {
 	t.Helper()
 	addr := servertest.Start(t)
 	cl, err := client.New(client.Options{Servers: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = cl.Close(context.Background()) })
 	return cl, addr
 }
@@ -40,9 +41,8 @@ func createNodes(t *testing.T, c *client.Client, nodes ...string) {
 			mode = proto.Ephemeral
 		}
 		path, data, _ := strings.Cut(n, "=")
-		if _, _, err := c.Create(t.Context(), client.Create{Path: path, Data: []byte(data), ACL: client.OpenACL(), Mode: mode}); err != nil {
-			t.Fatal(path, err)
-		}
+		_, _, err := c.Create(t.Context(), client.Create{Path: path, Data: []byte(data), ACL: client.OpenACL(), Mode: mode})
+		require.NoError(t, err, path)
 	}
 }
 
@@ -54,9 +54,7 @@ func tree(t *testing.T, c *client.Client, path string) (found []string) {
 	if errors.Is(err, proto.ErrNoNode) {
 		return nil
 	}
-	if err != nil {
-		t.Fatal(path, err)
-	}
+	require.NoError(t, err, path)
 	for _, name := range names {
 		p := client.Join(path, name)
 		if p == "/zookeeper" {
@@ -66,9 +64,7 @@ func tree(t *testing.T, c *client.Client, path string) (found []string) {
 		if errors.Is(err, proto.ErrNoNode) {
 			continue
 		}
-		if err != nil {
-			t.Fatal(p, err)
-		}
+		require.NoError(t, err, p)
 		n := p + "=" + string(data)
 		if st.EphemeralOwner != 0 {
 			n += " ephemeral"
@@ -86,9 +82,8 @@ func run(t *testing.T, o mirror.Options, src, dst string, do pass) (mirror.Progr
 	var err, derr error
 	o.Source, err = mirror.ParseLocation(src)
 	o.Destination, derr = mirror.ParseLocation(dst)
-	if err = errors.Join(err, derr); err != nil {
-		t.Fatal(err)
-	}
+	err = errors.Join(err, derr)
+	require.NoError(t, err)
 	if o.ACL == "" {
 		o.ACL = mirror.ACLCopy
 	}
@@ -96,13 +91,9 @@ func run(t *testing.T, o mirror.Options, src, dst string, do pass) (mirror.Progr
 	o.Report = func(s mirror.Step) { reported = append(reported, s.What+" "+s.Path) }
 	o.Warn = func(path string, err error) { reported = append(reported, fmt.Sprintf("failed %s: %v", path, err)) }
 	m, err := mirror.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer m.Close()
-	if err := do(m, t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, do(m, t.Context()))
 	slices.Sort(reported)
 	return m.Progress(), reported
 }
@@ -180,21 +171,16 @@ func TestCopyRoots(t *testing.T) {
 		t.Errorf("%q, %+v, %q", got, p, reported)
 	}
 	run(t, mirror.Options{}, src, third+"/x/y", (*mirror.Mirror).Copy)
-	if got, want := tree(t, c, "/"), []string{"/x=", "/x/y=", "/x/y/a=1", "/x/y/a/b-0000000007=2", "/x/y/zoo=3"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
+	assert.Equal(t, []string{"/x=", "/x/y=", "/x/y/a=1", "/x/y/a/b-0000000007=2", "/x/y/zoo=3"},
+		tree(t, c, "/"))
 }
 
 func TestOpenErrors(t *testing.T) {
 	_, addr := startServer(t)
 	other, err := mirror.ParseLocation("localhost" + addr[strings.LastIndexByte(addr, ':'):])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	closed, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, c := range map[string]struct {
 		src, dst string
 		o        mirror.Options
@@ -212,9 +198,8 @@ func TestOpenErrors(t *testing.T) {
 		o.Destination, _ = mirror.ParseLocation(c.dst)
 		m, err := mirror.Open(t.Context(), o)
 		var option *mirror.OptionError
-		if err == nil || errors.As(err, &option) != c.option {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.Error(t, err, name)
+		assert.Equal(t, c.option, errors.As(err, &option), name)
 		if err == nil {
 			m.Close()
 		}
@@ -222,13 +207,9 @@ func TestOpenErrors(t *testing.T) {
 	o := mirror.Options{Source: other, Destination: other, ACL: mirror.ACLCopy}
 	o.Source.Root, o.Destination.Root = "/none", "/b"
 	m, err := mirror.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer m.Close()
-	if err := m.Copy(t.Context()); !errors.Is(err, mirror.ErrNoSource) {
-		t.Errorf("no source: %v", err)
-	}
+	assert.ErrorIs(t, m.Copy(t.Context()), mirror.ErrNoSource, "no source")
 }
 
 // TestFollowDeletes follows a tree with and without Options.Delete. Nodes that the source deletes
@@ -244,9 +225,7 @@ func TestFollowDeletes(t *testing.T) {
 			o.Source, _ = mirror.ParseLocation(src + "/s")
 			o.Destination, _ = mirror.ParseLocation(dst + "/d")
 			m, err := mirror.Open(t.Context(), o)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer m.Close()
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
@@ -272,9 +251,7 @@ func TestFollowDeletes(t *testing.T) {
 			}
 			createNodes(t, b, "/d/c/late=10")
 			for _, p := range []string{"/s/a/b", "/s/a", "/s/c", "/s/e"} {
-				if err := a.Delete(t.Context(), p, client.AnyVersion); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, a.Delete(t.Context(), p, client.AnyVersion))
 			}
 			createNodes(t, a, "/s/a=again", "/s/a/deep=1", "/s/a/deep/er=2")
 			if all {
@@ -284,9 +261,7 @@ func TestFollowDeletes(t *testing.T) {
 				wait.Until(t, "attempt to delete /d/c", func() bool { return m.Progress().Kept > 0 })
 			}
 			cancel()
-			if err := <-done; err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, <-done)
 			if p := m.Progress(); !p.Following || p.Failed > 0 || (!all && p.Kept != 1) {
 				t.Errorf("%+v", p)
 			}

@@ -46,9 +46,7 @@ func TestCopyAdvancesCounters(t *testing.T) {
 	}
 
 	_, steps := copyTo(mirror.Options{DryRun: true}, "/d")
-	if !strings.HasPrefix(steps, "counter /q,create /,") {
-		t.Errorf("dry run: %s", steps)
-	}
+	assert.Regexp(t, "^counter /q,create /,", steps, "dry run")
 	p, warned := copyTo(mirror.Options{CounterSteps: 1000}, "/d")
 	if p.CountersBehind != 1 || p.Failed != 0 || !strings.Contains(warned, "needs 1234 steps") {
 		t.Errorf("above the limit: %+v, %s", p, warned)
@@ -73,9 +71,7 @@ func TestSequentialCountsNamesWithTenDigits(t *testing.T) {
 	createNodes(t, c, "/s", "/s/n0000000001", "/s/at-9999999999", "/s/at-1791000000000")
 	createNodes(t, c, "/s/00000000000000000002")
 	p, _ := run(t, mirror.Options{}, addr+"/s", addr+"/d", (*mirror.Mirror).Copy)
-	if p.Sequential != 2 {
-		t.Errorf("%d nodes look sequential, want 2", p.Sequential)
-	}
+	assert.EqualValues(t, 2, p.Sequential, "nodes look sequential")
 }
 
 func TestFollowAdvancesCounters(t *testing.T) {
@@ -116,9 +112,7 @@ func TestCopyKeepsNumbersOfDeletedChildren(t *testing.T) {
 	consume(t, c, "/s/q", 200) // above the limit, unlike the name
 
 	p, _ := run(t, mirror.Options{CounterSteps: 100}, addr+"/s", addr+"/d", (*mirror.Mirror).Copy)
-	if p.CountersBehind != 1 {
-		t.Errorf("%d counters are behind, want 1", p.CountersBehind)
-	}
+	assert.EqualValues(t, 1, p.CountersBehind, "counters are behind")
 	for _, want := range []string{"/d/ids/0000000050", "/d/lock/0000000001", "/d/q/0000000006"} {
 		assert.Equal(t, want, enqueue(t, c, want[:len(want)-10]), "the next child")
 	}
@@ -131,9 +125,7 @@ func TestDeletedChildrenShareTheLimitOfACopy(t *testing.T) {
 	consume(t, c, "/s/b", 60)
 	for pass, want := range []int64{1, 0} {
 		p, _ := run(t, mirror.Options{CounterSteps: 100}, addr+"/s", addr+"/d", (*mirror.Mirror).Copy)
-		if p.CountersBehind != want {
-			t.Errorf("copy %d: %d counters are behind, want %d", pass+1, p.CountersBehind, want)
-		}
+		assert.Equal(t, want, p.CountersBehind, "copy %d: counters are behind", pass+1)
 	}
 }
 

@@ -1,6 +1,11 @@
 package mirror
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
 
 func TestFilter(t *testing.T) {
 	for _, c := range []struct {
@@ -36,16 +41,13 @@ func TestFilter(t *testing.T) {
 		{[]string{"/a/"}, nil, "/a/x", true, true},
 	} {
 		f, err := newFilter(c.include, c.exclude)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if selected, descend := f.selects(c.path); selected != c.selected || descend != c.descend {
 			t.Errorf("+%q -%q: %s: %v %v, want %v %v", c.include, c.exclude, c.path, selected, descend, c.selected, c.descend)
 		}
 	}
 	for _, bad := range []string{"", "/", "//a", "/a//b", "a[", "/a/["} {
-		if _, err := newFilter([]string{bad}, nil); err == nil {
-			t.Errorf("pattern %q is accepted", bad)
-		}
+		_, err := newFilter([]string{bad}, nil)
+		assert.Error(t, err, "pattern %q is accepted", bad)
 	}
 }

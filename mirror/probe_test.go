@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/freeport"
@@ -19,33 +21,24 @@ import (
 func TestNewCertificate(t *testing.T) {
 	dir := t.TempDir()
 	authority, err := gatewaytest.NewAuthority(dir, "ca")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	other, err := gatewaytest.NewAuthority(dir, "other")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o := &gateway.TLSOptions{TrustedCAFile: authority.File}
-	if o.CertFile, o.KeyFile, err = authority.Issue("server", "server"); err != nil {
-		t.Fatal(err)
-	}
+	o.CertFile, o.KeyFile, err = authority.Issue("server", "server")
+	require.NoError(t, err)
 	_, _, addr := gatewaytest.Serve(t, gatewaytest.Options{}, gateway.Options{TLS: o})
 	clientTLS := &TLS{CACert: authority.File}
-	if clientTLS.Cert, clientTLS.Key, err = authority.Issue("client", "client"); err != nil {
-		t.Fatal(err)
-	}
+	clientTLS.Cert, clientTLS.Key, err = authority.Issue("client", "client")
+	require.NoError(t, err)
 	dialer, err := clientTLS.load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c := dialer.StandardConfig()
 	if reached, err := probe(t.Context(), []string{addr}, c); !reached || err != nil {
 		t.Errorf("reached %v, %v", reached, err)
 	}
-	if _, _, err := other.Issue("client", "client"); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err = other.Issue("client", "client")
+	require.NoError(t, err)
 	if reached, err := probe(t.Context(), []string{addr}, c); !reached || !errors.Is(err, ErrRefused) {
 		t.Errorf("reached %v, %v", reached, err)
 	}
@@ -57,9 +50,7 @@ func TestProbe(t *testing.T) {
 	defer cancel()
 	serve := func(reply string) string {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { l.Close() })
 		go func() {
 			for {
@@ -79,9 +70,7 @@ func TestProbe(t *testing.T) {
 		return l.Addr().String()
 	}
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	closed := fmt.Sprint("127.0.0.1:", port)
 	http1, http2 := serve("HTTP/1.1 400 Bad Request\r\n"), serve("\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 	for _, c := range []struct {

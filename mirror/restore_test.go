@@ -1,7 +1,6 @@
 package mirror_test
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -95,9 +94,7 @@ func TestRestoreZnodes(t *testing.T) {
 	step(mirror.Options{DryRun: true}, "", all) // the ACL of c too
 
 	_, err = mirror.OpenRestore(t.Context(), mirror.Options{Source: mirror.Location{Root: "/x"}}, s)
-	if !errors.Is(err, mirror.ErrNoSource) {
-		t.Errorf("a path that was not saved: %v", err)
-	}
+	assert.ErrorIs(t, err, mirror.ErrNoSource, "a path that was not saved")
 }
 
 func TestRestoreKeepsTypesOfNodes(t *testing.T) {
@@ -205,7 +202,5 @@ func TestRestoreKeys(t *testing.T) {
 	}
 	s.Keys = savedKeys(t, many...)
 	assert.Equal(t, "", restore(t, mirror.Options{}, s, "user*", to+"?prefix=copy*"), "reported")
-	if n := strings.Count(keys("copy:"), "=old"); n != len(many) {
-		t.Errorf("%d keys were restored", n)
-	}
+	assert.Equal(t, len(many), strings.Count(keys("copy:"), "=old"), "keys were restored")
 }

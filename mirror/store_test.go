@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -35,9 +37,8 @@ func TestParseLocation(t *testing.T) {
 		}
 	}
 	for _, s := range []string{"", "http://h/a", "zk://", "etcd://", "etcds://", "etcd:///a", "etcd://h?x=y", "zk://h/a/", "h//a", "etcd://%zz@h"} {
-		if got, err := ParseLocation(s); err == nil {
-			t.Errorf("%q is parsed as %+v", s, got)
-		}
+		got, err := ParseLocation(s)
+		assert.Error(t, err, "%q is parsed as %+v", s, got)
 	}
 }
 
@@ -50,13 +51,9 @@ func TestOverlaps(t *testing.T) {
 		{"etcd://h:1/a", "h:1/a", false}, {"etcd://h/a", "etcd://h/a/b", true}, {"etcd://h/a", "etcd://h/b", false},
 	} {
 		a, err := ParseLocation(c.a)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		b, err := ParseLocation(c.b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if a.overlaps(b) != c.want || b.overlaps(a) != c.want {
 			t.Errorf("%s and %s: not %v", c.a, c.b, c.want)
 		}
@@ -88,9 +85,7 @@ func TestIndex(t *testing.T) {
 		}
 	}
 	for _, key := range []string{"/", "/a/", "//", "/a//b", "/./x", "/a/..", "/\x00"} {
-		if x.add(key) != nil {
-			t.Errorf("%q is accepted", key)
-		}
+		assert.Nil(t, x.add(key), "%q is accepted", key)
 	}
 	if keys, invalid := x.counts(); keys != 5 || invalid != 7 {
 		t.Errorf("%d keys, %d invalid", keys, invalid)
@@ -134,9 +129,8 @@ func TestDeleteInvalidKey(t *testing.T) {
 	if hasKey, _ := e.index.lookup("/"); !hasKey {
 		t.Error("the root has lost its key")
 	}
-	if paths, _ := queue.take(); len(paths) > 0 {
-		t.Errorf("changed paths: %q", paths)
-	}
+	paths, _ := queue.take()
+	assert.Empty(t, paths, "changed paths")
 }
 
 func TestParseLocationHidesPassword(t *testing.T) {

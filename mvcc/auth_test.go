@@ -1,14 +1,16 @@
 package mvcc
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 // Each grant writes the whole role. A batch with all these versions would grow with the square of
 // their number.
 func TestBatchHasLastVersionOfARole(t *testing.T) {
 	s, err := Open(&Memory{}, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for range 2 {
 		for size := range 101 {
 			s.SetAuth("r", make([]byte, size))

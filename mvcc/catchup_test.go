@@ -1,9 +1,10 @@
 package mvcc
 
 import (
-	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -28,12 +29,9 @@ func TestWatchFromCompactionWithoutChange(t *testing.T) {
 		h := NewHub(s.Revision())
 		h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: compacted})
 		_, round, err := h.StartCatchUp(s.Store)
-		if err != nil || round == nil {
-			t.Fatal(round, err)
-		}
-		if err := round.Read(s.mem.View()); err != nil {
-			t.Fatalf("%d later changes: %v", later, err)
-		}
+		require.NoError(t, err)
+		require.NotNil(t, round)
+		require.NoError(t, round.Read(s.mem.View()), "%d later changes", later)
 		out, err := h.FinishCatchUp(round, s.Store)
 		if err != nil || len(out) != later || h.Lagging() != 0 {
 			t.Errorf("%d later changes: sent %v, %d watches lag: %v", later, out, h.Lagging(), err)
@@ -65,12 +63,10 @@ func TestCatchUpWithLostChanges(t *testing.T) {
 			h := NewHub(s.Revision())
 			h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 2})
 			_, round, err := h.StartCatchUp(s.Store)
-			if err != nil || round == nil || round.to != last {
-				t.Fatal(round, err)
-			}
-			if err := round.Read(s.mem.View()); !errors.Is(err, ErrDamaged) {
-				t.Errorf("Read: %v", err)
-			}
+			require.NoError(t, err)
+			require.NotNil(t, round)
+			require.EqualValues(t, last, round.to)
+			assert.ErrorIs(t, round.Read(s.mem.View()), ErrDamaged, "Read")
 		})
 	}
 }
@@ -82,9 +78,8 @@ func TestCatchUpOfMoreWatchesThanARound(t *testing.T) {
 	s := newTestStore(t, Options{})
 	hub := NewHub(s.Revision())
 	res := mustApply(t, s.Store, put("k", "value", 0))
-	if _, err := hub.Publish(res.Revision, res.Events, s.Store); err != nil {
-		t.Fatal(err)
-	}
+	_, err := hub.Publish(res.Revision, res.Events, s.Store)
+	require.NoError(t, err)
 	s.store()
 	for range watches {
 		hub.Create(1, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: res.Revision})
@@ -92,19 +87,14 @@ func TestCatchUpOfMoreWatchesThanARound(t *testing.T) {
 	responses := 0
 	for {
 		out, round, err := hub.StartCatchUp(s.Store)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		responses += len(out)
 		if round == nil {
 			break
 		}
-		if err := round.Read(s.mem.View()); err != nil {
-			t.Fatal(err)
-		}
-		if out, err = hub.FinishCatchUp(round, s.Store); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, round.Read(s.mem.View()))
+		out, err = hub.FinishCatchUp(round, s.Store)
+		require.NoError(t, err)
 		responses += len(out)
 	}
 	if responses != watches || hub.Lagging() != 0 {

@@ -3,6 +3,8 @@ package mvcc
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -99,11 +101,11 @@ func TestPutAfterDeleteFromKey(t *testing.T) {
 	batch := m.store.Take()
 	m.mem.Commit(batch)
 	s, err := Open(m.mem, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("b")})
-	if err != nil || len(got.Kvs) != 1 || got.Kvs[0].CreateRevision != 3 || got.Kvs[0].Version != 1 || len(got.Kvs[0].Value) != 0 {
-		t.Errorf("%v, %v", got, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, got.Kvs, 1)
+	assert.EqualValues(t, 3, got.Kvs[0].CreateRevision)
+	assert.EqualValues(t, 1, got.Kvs[0].Version)
+	assert.Empty(t, got.Kvs[0].Value)
 }

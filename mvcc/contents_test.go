@@ -2,36 +2,32 @@ package mvcc
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestContents reads the contents of a state and fills another storage with them.
 func TestContents(t *testing.T) {
 	image, s := sampleImage(t)
 	from, to := &Memory{}, &Memory{}
-	if _, err := ReadImage(bytes.NewReader(image), func(b *Batch) error { from.Commit(b); return nil }); err != nil {
-		t.Fatal(err)
-	}
+	_, err := ReadImage(bytes.NewReader(image), func(b *Batch) error { from.Commit(b); return nil })
+	require.NoError(t, err)
 	// What is left over from an interrupted batch does not belong to the state.
 	cut := Revision{Main: s.Revision() + 1}
 	from.Commit(&Batch{Ops: []Op{{Key: appendChangeKey(nil, cut, false)}, {Key: authKey("u"), Value: []byte("v")}}})
 	filler := NewImporter(func(b *Batch) error { to.Commit(b); return nil })
 	meta, err := ReadContents(from.View(), filler)
-	if err != nil || meta != s.meta {
-		t.Fatal(meta, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, s.meta, meta)
 	if found, _ := to.View().Get(MetaKey(), func([]byte) error { return nil }); found {
 		t.Error("the meta record exists before Finish")
 	}
-	if err := filler.Finish(meta); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, filler.Finish(meta))
 	var got bytes.Buffer
-	if err := WriteImage(&got, to.View()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, WriteImage(&got, to.View()))
 	from.Commit(&Batch{Ops: []Op{{Key: appendChangeKey(nil, cut, false), Delete: true}}})
 	var want bytes.Buffer
 	if err := WriteImage(&want, from.View()); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
@@ -43,17 +39,12 @@ func TestContentsCorrupt(t *testing.T) {
 	for _, key := range []string{"k1", "l1", "a1", "z"} {
 		m := &Memory{}
 		m.Commit(&Batch{Ops: []Op{{Key: []byte(key)}}})
-		if _, err := ReadContents(m.View(), NewImporter(func(*Batch) error { return nil })); !errors.Is(err, ErrDamaged) {
-			t.Errorf("%s: %v", key, err)
-		}
+		_, err := ReadContents(m.View(), NewImporter(func(*Batch) error { return nil }))
+		assert.ErrorIs(t, err, ErrDamaged, key)
 	}
 	f := NewImporter(func(*Batch) error { return nil })
-	if err := f.Change([]byte("short"), nil); !errors.Is(err, ErrDamaged) {
-		t.Error(err)
-	}
-	if err := f.Finish(Meta{}); !errors.Is(err, ErrDamaged) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, f.Change([]byte("short"), nil), ErrDamaged)
+	assert.ErrorIs(t, f.Finish(Meta{}), ErrDamaged)
 }
 
 // TestFillerInBatches checks that batches stay small, and that errors are returned.
@@ -73,7 +64,6 @@ func TestFillerInBatches(t *testing.T) {
 			break
 		}
 	}
-	if !errors.Is(err, failed) || batches != 3 {
-		t.Error(batches, err)
-	}
+	assert.ErrorIs(t, err, failed)
+	assert.Equal(t, 3, batches)
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -47,9 +48,8 @@ func TestDigestDependsOnlyOnTheRecords(t *testing.T) {
 			record := encode(t, randomRequest(g, steady.Revision()))
 			user, password := fmt.Sprint(g.IntN(3)), g.IntN(20)
 			for _, s := range []*testStore{steady, restarted} {
-				if _, err := s.Apply(s.Applied()+1, record); err != nil {
-					t.Fatal(err)
-				}
+				_, err := s.Apply(s.Applied()+1, record)
+				require.NoError(t, err)
 				if password == 0 {
 					s.RemoveAuth(user)
 				} else if password < 3 {

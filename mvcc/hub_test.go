@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
@@ -54,9 +56,8 @@ func newWatchModel(t *testing.T, seed uint64) *watchModel {
 		seen:    map[string]int{},
 	}
 	var err error
-	if m.store, err = Open(m.mem, Options{}); err != nil {
-		t.Fatal(err)
-	}
+	m.store, err = Open(m.mem, Options{})
+	require.NoError(t, err)
 	m.hub = NewHub(m.store.Revision())
 	return m
 }
@@ -70,9 +71,7 @@ func (m *watchModel) apply(r Message) {
 	}
 	m.zxid++
 	result, err := m.store.Apply(m.zxid, encode(m.t, r))
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	for _, e := range result.Events {
 		key := string(e.Kv.Key)
 		m.history = append(m.history, &mvccpb.Event{Type: e.Type, Kv: e.Kv, PrevKv: m.before[key]})
@@ -83,9 +82,7 @@ func (m *watchModel) apply(r Message) {
 	}
 	lagging := m.hub.Lagging()
 	out, err := m.hub.Publish(result.Revision, result.Events, m.store)
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	if m.hub.Lagging() > lagging && len(m.blocked) == 0 {
 		m.seen["lag after a huge revision"]++
 	}
@@ -146,9 +143,7 @@ func (m *watchModel) create(stream StreamID) {
 	}
 	if d.Canceled {
 		m.seen["refused: "+d.Reason]++
-		if d.Watch != NoWatch {
-			m.t.Fatalf("refused: %+v", d)
-		}
+		require.EqualValues(m.t, NoWatch, d.Watch, "refused")
 		return
 	}
 	id := [2]int64{int64(stream), d.Watch}
@@ -220,9 +215,7 @@ func (m *watchModel) checkResponse(w *clientWatch, d WatchResponse) {
 		m.t.Fatalf("revision %d again, or torn: %+v", w.got[n-1].Kv.ModRevision, d)
 	}
 	for _, e := range d.Events {
-		if d.Revision < e.Kv.ModRevision {
-			m.t.Fatalf("header before its event: %+v", d)
-		}
+		require.GreaterOrEqual(m.t, d.Revision, e.Kv.ModRevision, "header before its event")
 		if w.request.PrevKv && e.PrevKv == nil && e.Kv.ModRevision-1 < m.store.Compacted() {
 			m.seen["previous value compacted"]++
 			e = m.history[m.find(e)]
@@ -268,24 +261,18 @@ func (m *watchModel) catchUp() {
 	switch {
 	case m.job == nil:
 		out, job, err := m.hub.StartCatchUp(m.store)
-		if err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, err)
 		m.receive(out)
 		m.job = job
 		if job != nil {
 			m.view = m.store.storage.View()
 		}
 	case m.view != nil:
-		if err := m.job.Read(m.view); err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, m.job.Read(m.view))
 		m.view = nil
 	default:
 		out, err := m.hub.FinishCatchUp(m.job, m.store)
-		if err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, err)
 		m.seen["round from history"]++
 		if m.hub.unfinished != nil {
 			m.seen["unfinished round"]++
@@ -376,9 +363,8 @@ func TestWatchModel(t *testing.T) {
 				m.checkProgress(w, m.store.Revision())
 			}
 		}
-		if n := m.hub.Watches(); n > len(m.watches) {
-			t.Fatalf("%d watches", n)
-		}
+		n := m.hub.Watches()
+		require.LessOrEqual(t, n, len(m.watches), "watches")
 	}
 	t.Log(seen)
 	for _, what := range []string{
@@ -386,9 +372,7 @@ func TestWatchModel(t *testing.T) {
 		"refused: " + reasonDuplicate, "refused: " + reasonEmpty,
 		"lag after a huge revision", "unfinished round",
 	} {
-		if seen[what] == 0 {
-			t.Errorf("never occurred: %s", what)
-		}
+		assert.NotZero(t, seen[what], "never occurred: %s", what)
 	}
 }
 
@@ -402,9 +386,8 @@ func TestWatchLongHistory(t *testing.T) {
 	m.mem.Commit(b)
 	m.store.Stored(b)
 	d := m.hub.Create(1, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 2})
-	if d.Watch != 0 || d.Revision != m.store.Revision() {
-		t.Fatalf("%+v", d)
-	}
+	require.Zero(t, d.Watch)
+	require.Equal(t, m.store.Revision(), d.Revision)
 	w := &clientWatch{request: &pb.WatchCreateRequest{Key: []byte("k")}, from: 2}
 	m.watches[[2]int64{1, 0}] = w
 	rounds := 0
@@ -440,9 +423,7 @@ func TestWatchStorageFails(t *testing.T) {
 	h := NewHub(1)
 	h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), PrevKv: true})
 	_, err := h.Publish(2, []*mvccpb.Event{{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{Key: []byte("a"), ModRevision: 2}}}, failingPrevious{})
-	if !errors.Is(err, errDisk) {
-		t.Fatal(err)
-	}
+	require.ErrorIs(t, err, errDisk)
 }
 
 func TestIntervals(t *testing.T) {
@@ -490,9 +471,8 @@ func TestWatchMemory(t *testing.T) {
 		if i%2 == 0 {
 			r.RangeEnd = append(bytes.Clone(r.Key), 0xff)
 		}
-		if d := h.Create(StreamID(i%1000), r); d.Canceled {
-			t.Fatalf("%+v", d)
-		}
+		d := h.Create(StreamID(i%1000), r)
+		require.False(t, d.Canceled)
 	}
 	runtime.GC()
 	runtime.ReadMemStats(&after)
@@ -502,9 +482,8 @@ func TestWatchMemory(t *testing.T) {
 		t.Errorf("%d MiB", used)
 	}
 	out, err := h.Publish(2, []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("/registry/pods/namespace/000002"), ModRevision: 2}}}, nil)
-	if err != nil || len(out) != 1 {
-		t.Error(out, err)
-	}
+	require.NoError(t, err)
+	assert.Len(t, out, 1)
 }
 
 func BenchmarkPublish(b *testing.B) {
@@ -537,18 +516,14 @@ func TestWatchLargeHistory(t *testing.T) {
 	got := int64(1)
 	for h.Lagging() > 0 {
 		out, job, err := h.StartCatchUp(s.Store)
-		if err != nil || job == nil {
-			t.Fatal(out, job, err)
-		}
-		if err := job.Read(s.mem.View()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err, "%v", out)
+		require.NotNil(t, job, "%v", out)
+		require.NoError(t, job.Read(s.mem.View()))
 		if len(job.history) > maxRoundBytes>>20+1 {
 			t.Fatalf("%d MiB at once", len(job.history))
 		}
-		if out, err = h.FinishCatchUp(job, s.Store); err != nil {
-			t.Fatal(err)
-		}
+		out, err = h.FinishCatchUp(job, s.Store)
+		require.NoError(t, err)
 		for _, d := range out {
 			for _, e := range d.Events {
 				got++
@@ -579,9 +554,8 @@ func TestGapsAreDetected(t *testing.T) {
 	s.store()
 	for rev := int64(6); rev <= s.Revision(); rev++ {
 		withGap := s.mem.Copy()
-		if _, ok := withGap.records.Delete(string(appendChangeKey(nil, Revision{Main: rev}, false))); !ok {
-			t.Fatal(rev)
-		}
+		_, ok := withGap.records.Delete(string(appendChangeKey(nil, Revision{Main: rev}, false)))
+		require.True(t, ok, "%v", rev)
 		for _, whole := range []bool{true, false} {
 			view := s.mem.View()
 			if !whole {

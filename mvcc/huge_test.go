@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -25,22 +27,17 @@ var hugeDeletions = []struct {
 func mustApply(t testing.TB, s *Store, m Message) Result {
 	t.Helper()
 	record, err := NewRecord(m).Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	res, err := s.Apply(s.Applied()+1, record)
-	if err != nil || res.Err != nil {
-		t.Fatal(err, res.Err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, res.Err)
 	return res
 }
 
 // storeWithKeys returns a Store whose n keys are stored nowhere, so their values cannot be read.
 func storeWithKeys(t testing.TB, n int, lease int64) *Store {
 	s, err := Open(&Memory{}, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	mustApply(t, s, &pb.LeaseGrantRequest{ID: 7, TTL: 60})
 	for i := range n {
 		mustApply(t, s, put(hugeKey(i), "value", lease))
@@ -96,9 +93,7 @@ func TestPreviousValuesOfHugeDeletion(t *testing.T) {
 	all := &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0"), PrevKv: true}
 	res := mustApply(t, s.Store, all)
 	out, err := hub.Publish(res.Revision, res.Events, s.Store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	answered := res.Response.(*pb.DeleteRangeResponse).PrevKvs
 	for i := range keys {
 		for _, kv := range []*mvccpb.KeyValue{answered[i], out[0].Events[i].PrevKv} {
@@ -107,9 +102,7 @@ func TestPreviousValuesOfHugeDeletion(t *testing.T) {
 			}
 		}
 	}
-	if counter.views > 2 {
-		t.Errorf("%d views were opened", counter.views)
-	}
+	assert.LessOrEqual(t, counter.views, 2, "views were opened")
 }
 
 // Only the member with the watch needs the previous values. If it read them all while writes wait,
@@ -137,9 +130,7 @@ func checkWatchReadsInSteps(t *testing.T, keys, valueSize int) {
 	var received []WatchResponse
 	afterStep := func(out []WatchResponse, err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if read := counter.gets + counter.scanned; read > limit {
 			t.Fatalf("one step has read %d values, want at most %d", read, limit)
 		}
@@ -153,9 +144,7 @@ func checkWatchReadsInSteps(t *testing.T, keys, valueSize int) {
 	for hub.Lagging() > 0 {
 		out, round, err := hub.StartCatchUp(s.Store)
 		afterStep(out, err)
-		if err := round.Read(s.mem.View()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, round.Read(s.mem.View()))
 		afterStep(hub.FinishCatchUp(round, s.Store))
 		checkRoundContinuesWithoutWork(t, hub, s.Store)
 	}
@@ -241,13 +230,9 @@ func TestManyWatchesOfHugeDeletion(t *testing.T) {
 		if err == nil {
 			out, err = hub.FinishCatchUp(round, s.Store)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
-	if len(out) != watches-2 {
-		t.Errorf("got %d responses together, want %d", len(out), watches-2)
-	}
+	assert.Len(t, out, watches-2, "responses together")
 }
 
 // Writes wait while StartCatchUp matches recent events with watches.
@@ -260,9 +245,8 @@ func TestCatchUpMatchesRecentEventsInSteps(t *testing.T) {
 	hub := NewHub(s.Revision())
 	from, to := []byte("/"), []byte("0")
 	res := mustApply(t, s.Store, &pb.DeleteRangeRequest{Key: from, RangeEnd: to})
-	if _, err := hub.Publish(res.Revision, res.Events, s.Store); err != nil {
-		t.Fatal(err)
-	}
+	_, err := hub.Publish(res.Revision, res.Events, s.Store)
+	require.NoError(t, err)
 	for i := range watches {
 		end := fmt.Append(nil, i)
 		hub.Create(1, &pb.WatchCreateRequest{Key: from, RangeEnd: end, StartRevision: res.Revision})
@@ -295,9 +279,7 @@ func TestCatchUpEndsIfStoreBecomesOlder(t *testing.T) {
 	if err == nil {
 		err = round.Read(newer.mem.View())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	hub.Reset(older.Revision())
 	if out, err := hub.FinishCatchUp(round, older.Store); err != nil || len(out) > 0 {
 		t.Errorf("got %v, %v; want no events until the Store has their previous values", out, err)

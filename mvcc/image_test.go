@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/proto"
@@ -17,25 +19,18 @@ func sampleImage(t testing.TB) ([]byte, *Store) {
 	t.Helper()
 	mem := &Memory{}
 	s, err := Open(mem, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	z := proto.Zxid(0)
 	for _, m := range append(requests[:3:3], requests[4], requests[7], &pb.PutRequest{Key: []byte("a"), Lease: -3}) {
 		b, err := NewRecord(m).Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		z++
-		if _, err := s.Apply(z, b); err != nil {
-			t.Fatal(err)
-		}
+		_, err = s.Apply(z, b)
+		require.NoError(t, err)
 	}
 	mem.Commit(s.Take())
 	var image bytes.Buffer
-	if err := WriteImage(&image, mem.View()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, WriteImage(&image, mem.View()))
 	return image.Bytes(), s
 }
 
@@ -44,13 +39,10 @@ func TestImage(t *testing.T) {
 	mem := &Memory{}
 	commit := func(b *Batch) error { mem.Commit(b); return nil }
 	meta, err := ReadImage(bytes.NewReader(image), commit)
-	if err != nil || meta != s.meta {
-		t.Fatal(meta, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, s.meta, meta)
 	got, err := Open(mem, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	h1, _ := s.HashKV(0)
 	h2, err := got.HashKV(0)
 	if err != nil || h1 != h2 || fmt.Sprint(s.Leases(), s.LeaseKeys(-3), s.Alarms(0)) != fmt.Sprint(got.Leases(), got.LeaseKeys(-3), got.Alarms(0)) {
@@ -59,34 +51,28 @@ func TestImage(t *testing.T) {
 	for i := range image {
 		damaged := bytes.Clone(image)
 		damaged[i] ^= 0x40
-		if _, err := ReadImage(bytes.NewReader(damaged), func(*Batch) error { return nil }); !errors.Is(err, ErrDamaged) {
-			t.Errorf("byte %d changed: %v", i, err)
-		}
+		_, err := ReadImage(bytes.NewReader(damaged), func(*Batch) error { return nil })
+		assert.ErrorIs(t, err, ErrDamaged, "byte %d changed", i)
 		mem := &Memory{}
-		if _, err := ReadImage(bytes.NewReader(image[:i]), func(b *Batch) error { mem.Commit(b); return nil }); !errors.Is(err, ErrDamaged) {
-			t.Errorf("cut at %d: %v", i, err)
-		}
+		_, err = ReadImage(bytes.NewReader(image[:i]), func(b *Batch) error { mem.Commit(b); return nil })
+		assert.ErrorIs(t, err, ErrDamaged, "cut at %d", i)
 		if found, _ := mem.View().Get(MetaKey(), func([]byte) error { return nil }); found {
 			t.Errorf("cut at %d: the meta record was written", i)
 		}
 	}
-	if _, err := ReadImage(bytes.NewReader(image), func(*Batch) error { return errDisk }); !errors.Is(err, errDisk) {
-		t.Error(err)
-	}
+	_, err = ReadImage(bytes.NewReader(image), func(*Batch) error { return errDisk })
+	assert.ErrorIs(t, err, errDisk)
 }
 
 func TestEmptyImage(t *testing.T) {
 	var image bytes.Buffer
-	if err := WriteImage(&image, (&Memory{}).View()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, WriteImage(&image, (&Memory{}).View()))
 	mem := &Memory{}
-	if _, err := ReadImage(&image, func(b *Batch) error { mem.Commit(b); return nil }); err != nil {
-		t.Fatal(err)
-	}
-	if s, err := Open(mem, Options{}); err != nil || s.Revision() != 1 {
-		t.Fatal(s, err)
-	}
+	_, err := ReadImage(&image, func(b *Batch) error { mem.Commit(b); return nil })
+	require.NoError(t, err)
+	s, err := Open(mem, Options{})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, s.Revision())
 }
 
 // FuzzOpen reads images and opens their contents.

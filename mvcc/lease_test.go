@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -35,8 +37,7 @@ func TestMissingLeaseIsGranted(t *testing.T) {
 		}
 		s.do(&pb.LeaseRevokeRequest{ID: 7}, nil)
 		left, err := s.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
-		if err != nil || left.Count != 1 {
-			t.Errorf("restart %v: after the lease has ended: %v, error %v", restart, left, err)
-		}
+		require.NoError(t, err, "restart %v: after the lease has ended", restart)
+		assert.EqualValues(t, 1, left.Count, "restart %v: after the lease has ended", restart)
 	}
 }

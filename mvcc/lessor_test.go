@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/proto"
@@ -52,20 +54,15 @@ func TestLessor(t *testing.T) {
 
 func TestLessorCheckpoints(t *testing.T) {
 	l := NewLessor(0, []Lease{{ID: 1, TTL: 3600}, {ID: 2, TTL: 200}}, 0)
-	if got := l.Checkpoints(CheckpointInterval-1, 10); got != nil {
-		t.Error("early:", got)
-	}
+	assert.Nil(t, l.Checkpoints(CheckpointInterval-1, 10), "early")
 	got := l.Checkpoints(CheckpointInterval, 10)
-	if fmt.Sprint(got) != fmt.Sprint([]*pb.LeaseCheckpoint{{ID: 1, Remaining_TTL: 3300}}) {
-		t.Error(got)
-	}
-	if got := l.Checkpoints(10*CheckpointInterval, 10); got != nil {
-		t.Error("before it was applied:", got)
-	}
+	assert.Equal(t, fmt.Sprint([]*pb.LeaseCheckpoint{{ID: 1, Remaining_TTL: 3300}}),
+		fmt.Sprint(got), "%v", got)
+	assert.Nil(t, l.Checkpoints(10*CheckpointInterval, 10), "before it was applied")
 	l.Checkpointed(CheckpointInterval, 1, 3300)
-	if got := l.Checkpoints(2*CheckpointInterval, 10); len(got) != 1 || got[0].Remaining_TTL != 3000 {
-		t.Error("again:", got)
-	}
+	got = l.Checkpoints(2*CheckpointInterval, 10)
+	require.Len(t, got, 1, "again")
+	assert.EqualValues(t, 3000, got[0].Remaining_TTL, "again")
 }
 
 // TestLessorLimitsExpiryRate takes over many leases with the same TTL. They must expire at a
@@ -76,9 +73,7 @@ func TestLessorLimitsExpiryRate(t *testing.T) {
 		leases = append(leases, Lease{ID: id + 1, TTL: 10})
 	}
 	l := NewLessor(0, leases, 0)
-	if got := l.Expired(9999, 1); got != nil {
-		t.Fatal("before its TTL:", got)
-	}
+	require.Nil(t, l.Expired(9999, 1), "before its TTL")
 	total := 0
 	for second := proto.Millis(10); total < len(leases); second++ {
 		got := l.Expired(second*1000+999, 1<<30)
@@ -86,12 +81,8 @@ func TestLessorLimitsExpiryRate(t *testing.T) {
 			l.Revoked(id)
 		}
 		total += len(got)
-		if len(got) > leaseRevokeRate {
-			t.Fatalf("%d in one second", len(got))
-		}
-		if len(got) == 0 {
-			t.Fatalf("none in second %d, %d in all", second, total)
-		}
+		require.LessOrEqual(t, len(got), leaseRevokeRate, "in one second")
+		require.NotEmpty(t, got, "none in second %d, %d in all", second, total)
 	}
 }
 
@@ -100,9 +91,7 @@ func TestLessorLimitsExpiryRate(t *testing.T) {
 func TestLessorClearsCheckpoint(t *testing.T) {
 	l := NewLessor(0, []Lease{{ID: 1, TTL: 3600}}, 0)
 	now := CheckpointInterval
-	if got := l.Checkpoints(now, 10); len(got) != 1 {
-		t.Fatal(got)
-	}
+	require.Len(t, l.Checkpoints(now, 10), 1)
 	renew := func(want Renewal) {
 		t.Helper()
 		if ttl, r := l.Renew(now, 1); r != want || (ttl == 3600) != (want == Renewed) {
@@ -114,15 +103,13 @@ func TestLessorClearsCheckpoint(t *testing.T) {
 	l.Checkpointed(now, 1, 3300)
 	renew(Clearing)
 	now += CheckpointInterval
-	if got := l.Checkpoints(now, 10); got != nil { // a checkpoint would follow the renewal
-		t.Error(got)
-	}
+	assert.Nil(t, l.Checkpoints(now, 10)) // a checkpoint would follow the renewal
 	l.Checkpointed(now, 1, 0)
 	renew(Renewed)
 	l.Granted(now, 1, 5) // must have no effect on a known lease
 	renew(Renewed)
 	now += CheckpointInterval
-	if got := l.Checkpoints(now, 10); len(got) != 1 || got[0].Remaining_TTL != 3300 {
-		t.Error(got)
-	}
+	got := l.Checkpoints(now, 10)
+	require.Len(t, got, 1)
+	assert.EqualValues(t, 3300, got[0].Remaining_TTL)
 }

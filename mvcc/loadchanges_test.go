@@ -3,11 +3,11 @@ package mvcc
 import (
 	"errors"
 	"math/rand/v2"
-	"reflect"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -42,9 +42,9 @@ func TestOpenInGroups(t *testing.T) {
 	for rev := int64(1); rev < s.Revision(); rev += 100 {
 		r := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: rev}
 		want, _ := before.Range(r)
-		if got, err := s.Range(r); err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("the keys at revision %d differ, error %v", rev, err)
-		}
+		got, err := s.Range(r)
+		require.NoError(t, err, "the keys at revision %d differ", rev)
+		require.Equal(t, want, got, "the keys at revision %d differ", rev)
 	}
 	// The first group has version 2 of a key twice.
 	second, _ := s.mem.records.Get(string(appendChangeKey(nil, Revision{3, 0}, false)))

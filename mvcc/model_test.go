@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -82,9 +84,7 @@ func TestAgainstModel(t *testing.T) {
 		s, model := newTestStore(t, Options{}), historyModel{}
 		apply := func(m Message) {
 			result, err := s.Apply(s.Applied()+1, encode(t, m))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			for _, e := range result.Events {
 				model[string(e.Kv.Key)] = append(model[string(e.Kv.Key)], e)
 			}
@@ -102,9 +102,7 @@ func TestAgainstModel(t *testing.T) {
 			case 4, 5:
 				s.store()
 				s.open()
-				if s.Digest() != digest {
-					t.Fatal("the digest has changed")
-				}
+				require.Equal(t, digest, s.Digest(), "the digest has changed")
 			}
 			s.CompactStep(g.IntN(2 * keys))
 			oldest := max(1, s.Compacted())
@@ -177,9 +175,9 @@ func TestKeysOnlyWhileWriting(t *testing.T) {
 	s.do(&pb.CompactionRequest{Revision: s.Revision()}, nil)
 	for s.CompactStep(1000) {
 	}
-	if got, err := read.Finish(); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("the answer has changed, error %v", err)
-	}
+	got, err := read.Finish()
+	require.NoError(t, err, "the answer has changed")
+	assert.Equal(t, want, got, "the answer has changed")
 }
 
 // TestCompactFewOfMany checks that a compaction does not look at keys that stay.

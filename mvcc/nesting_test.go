@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -13,9 +15,7 @@ func nested(t testing.TB, levels int) []byte {
 	t.Helper()
 	op := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("k"), Lease: -1}}}
 	inner, err := (&pb.TxnRequest{Failure: []*pb.RequestOp{op}}).Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// This is written from the end to the beginning, because each level starts with the length of
 	// what follows.
 	b := make([]byte, 12*levels+len(inner))
@@ -32,16 +32,14 @@ func nested(t testing.TB, levels int) []byte {
 func TestDecodable(t *testing.T) {
 	for levels, want := range map[int]bool{0: true, 1: true, maxNesting: true, maxNesting + 1: false, 100_000: false} {
 		b := nested(t, levels)
-		if got := Decodable(b); got != want {
-			t.Errorf("%d levels: %t", levels, got)
-		}
+		assert.Equal(t, want, Decodable(b), "%d levels", levels)
 		if !want {
 			continue
 		}
 		r := &pb.TxnRequest{}
-		if err := r.Unmarshal(b); err != nil || Check(r, 1<<30) != nil {
-			t.Errorf("%d levels: %v, %v", levels, err, Check(r, 1<<30))
-		}
+		err := r.Unmarshal(b)
+		require.NoError(t, err, "%d levels", levels)
+		assert.NoError(t, Check(r, 1<<30), "%d levels", levels)
 		for n := range min(len(b), 100) {
 			if Decodable(b[:n]) && r.Unmarshal(b[:n]) != nil {
 				t.Errorf("%d levels: the first %d bytes are accepted", levels, n)
@@ -81,8 +79,6 @@ func FuzzDecodable(f *testing.F) {
 			}
 			level = next
 		}
-		if depth > maxNesting+1 {
-			t.Errorf("%d levels", depth)
-		}
+		assert.LessOrEqual(t, depth, maxNesting+1, "levels")
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
@@ -56,9 +58,7 @@ func compareRange(t *testing.T, s *Store, from, to int, rev int64) {
 	var all, keysOnly []*mvccpb.KeyValue
 	for i := from; i < to; i++ {
 		one, err := s.Range(&pb.RangeRequest{Key: numberedKey(i), Revision: rev})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, kv := range one.Kvs {
 			key := *kv
 			key.Value = nil
@@ -74,9 +74,7 @@ func compareRange(t *testing.T, s *Store, from, to int, rev int64) {
 	} {
 		r.Key, r.RangeEnd, r.Revision = numberedKey(from), numberedKey(to), rev
 		got, err := s.Range(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got.Count != int64(len(all)) {
 			t.Fatalf("%v: count %d, want %d", r, got.Count, len(all))
 		}
@@ -93,17 +91,13 @@ func compareRange(t *testing.T, s *Store, from, to int, rev int64) {
 func encodedAnswer(t *testing.T, s *Store, r *pb.RangeRequest) *pb.RangeResponse {
 	t.Helper()
 	read, err := s.StartRange(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer read.Close()
 	resp, kvs, err := read.AnswerEncoded(func(int) error { return nil })
 	if err == nil {
 		err = resp.Unmarshal(kvs)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return resp
 }
 
@@ -144,9 +138,7 @@ func startLongRead(t *testing.T, keysOnly bool) (*Read, *countingStorage) {
 	s.storage = storage
 	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: keysOnly}
 	read, err := s.StartRange(all)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(read.Close)
 	return read, storage
 }
@@ -162,22 +154,18 @@ func TestLongAnswersCanBeStopped(t *testing.T) {
 	}
 	for _, keysOnly := range []bool{false, true} {
 		read, _ := startLongRead(t, keysOnly)
-		if _, _, err := read.AnswerEncoded(grow); !errors.Is(err, stop) {
-			t.Errorf("encoded, keys only %v: error %v", keysOnly, err)
-		}
+		_, _, err := read.AnswerEncoded(grow)
+		assert.ErrorIs(t, err, stop, "encoded, keys only %v", keysOnly)
 	}
 	read, _ := startLongRead(t, false)
-	if _, err := read.Answer(grow); !errors.Is(err, stop) {
-		t.Errorf("error %v", err)
-	}
+	_, err := read.Answer(grow)
+	assert.ErrorIs(t, err, stop)
 }
 
 func TestPartsReadValuesTogether(t *testing.T) {
 	read, storage := startLongRead(t, false)
 	want, err := read.Answer(func(int) error { return nil })
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var got []*mvccpb.KeyValue
 	for last := false; !last; {
 		room := 50 << 10

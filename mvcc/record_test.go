@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/proto"
@@ -27,13 +29,13 @@ func TestRecord(t *testing.T) {
 		r := NewRecord(m)
 		r.Epoch, r.AuthRevision, r.User = 3, 1<<40, "root"
 		b, err := r.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got, err := DecodeRecord(b)
-		if err != nil || got.Epoch != 3 || got.AuthRevision != 1<<40 || got.User != "root" || got.Kind != r.Kind {
-			t.Fatalf("%+v, %v", got, err)
-		}
+		require.NoError(t, err)
+		require.EqualValues(t, 3, got.Epoch)
+		require.EqualValues(t, 1<<40, got.AuthRevision)
+		require.Equal(t, "root", got.User)
+		require.Equal(t, r.Kind, got.Kind)
 		want, _ := m.Marshal()
 		if have, _ := got.Request.Marshal(); !bytes.Equal(have, want) {
 			t.Errorf("%v became %v", m, got.Request)
@@ -45,9 +47,7 @@ func TestRecord(t *testing.T) {
 			}
 		}
 	}
-	if len(kinds) != len(requests) {
-		t.Errorf("kinds: %v", kinds)
-	}
+	assert.Len(t, kinds, len(requests), "kinds")
 	for name, b := range map[string][]byte{
 		"no kind":         {0, 0, 0, 0},
 		"unknown kind":    {99, 0, 0, 0},
@@ -56,16 +56,13 @@ func TestRecord(t *testing.T) {
 		"long user":       {byte(KindPut), 0, 0, 0xff, 0xff, 0xff, 0x7f},
 		"large epoch":     {byte(KindPut), 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, 0, 0},
 	} {
-		if _, err := DecodeRecord(b); !errors.Is(err, ErrRecord) {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := DecodeRecord(b)
+		assert.ErrorIs(t, err, ErrRecord, name)
 	}
-	if _, err := (Record{Kind: KindTxn, Request: &pb.PutRequest{}}).Encode(); !errors.Is(err, ErrRecord) {
-		t.Errorf("wrong kind: %v", err)
-	}
-	if _, err := NewRecord(&pb.RangeRequest{}).Encode(); !errors.Is(err, ErrRecord) {
-		t.Errorf("no mutation: %v", err)
-	}
+	_, err := (Record{Kind: KindTxn, Request: &pb.PutRequest{}}).Encode()
+	assert.ErrorIs(t, err, ErrRecord, "wrong kind")
+	_, err = NewRecord(&pb.RangeRequest{}).Encode()
+	assert.ErrorIs(t, err, ErrRecord, "no mutation")
 }
 
 // FuzzApply applies whatever can be decoded. The result must be a response or an error, without a
@@ -73,31 +70,24 @@ func TestRecord(t *testing.T) {
 func FuzzApply(f *testing.F) {
 	for _, m := range requests {
 		b, err := NewRecord(m).Encode()
-		if err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		mem := &Memory{}
 		s, err := Open(mem, Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for z, m := range []Message{
 			&pb.PutRequest{Key: []byte("b"), Value: []byte("1")}, &pb.LeaseGrantRequest{ID: 7, TTL: 60},
 			&pb.PutRequest{Key: []byte("k"), Lease: 7}, &pb.DeleteRangeRequest{Key: []byte("b")},
 		} {
-			if _, err := s.Apply(proto.Zxid(z+1), encode(t, m)); err != nil {
-				t.Fatal(err)
-			}
+			_, err := s.Apply(proto.Zxid(z+1), encode(t, m))
+			require.NoError(t, err)
 		}
 		for z := proto.Zxid(5); z < 7; z++ {
 			result, err := s.Apply(z, b)
 			if err != nil {
-				if !errors.Is(err, ErrRecord) {
-					t.Fatal(err)
-				}
+				require.ErrorIs(t, err, ErrRecord)
 				continue
 			}
 			if (result.Err == nil && result.Response == nil) || s.Applied() != z {
@@ -117,19 +107,14 @@ func FuzzApply(f *testing.F) {
 
 func TestRecordOfOtherEpoch(t *testing.T) {
 	s, err := Open(&Memory{}, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	grant := encode(t, &pb.LeaseGrantRequest{ID: 7, TTL: 60})
-	if _, err := s.Apply(proto.MakeZxid(1, 1), grant); err != nil {
-		t.Fatal(err)
-	}
+	_, err = s.Apply(proto.MakeZxid(1, 1), grant)
+	require.NoError(t, err)
 	r := NewRecord(&pb.LeaseRevokeRequest{ID: 7})
 	r.Epoch = 1
 	b, err := r.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if got, err := s.Apply(proto.MakeZxid(2, 1), b); err != nil || got.Err != ErrFenced {
 		t.Errorf("in a later epoch: %+v, %v", got, err)
 	}
@@ -140,12 +125,11 @@ func TestRecordOfOtherEpoch(t *testing.T) {
 		t.Errorf("applied again: %+v, %v", got, err)
 	}
 	r.Epoch = 2
-	if b, err = r.Encode(); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := s.Apply(proto.MakeZxid(2, 2), b); err != nil || got.Err != nil {
-		t.Errorf("in its epoch: %+v, %v", got, err)
-	}
+	b, err = r.Encode()
+	require.NoError(t, err)
+	got, err := s.Apply(proto.MakeZxid(2, 2), b)
+	require.NoError(t, err, "in its epoch")
+	assert.NoError(t, got.Err, "in its epoch")
 }
 
 // TestEncodeErrors checks that records that cannot be applied are not encoded.
@@ -157,8 +141,7 @@ func TestEncodeErrors(t *testing.T) {
 		"two puts of a key":          &pb.TxnRequest{Success: []*pb.RequestOp{putOp("k"), putOp("k")}},
 		"a deletion without a range": &pb.DeleteRangeRequest{},
 	} {
-		if b, err := NewRecord(m).Encode(); !errors.Is(err, ErrRecord) {
-			t.Errorf("%s: %x, %v", name, b, err)
-		}
+		b, err := NewRecord(m).Encode()
+		assert.ErrorIs(t, err, ErrRecord, "%s: %x", name, b)
 	}
 }

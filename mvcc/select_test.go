@@ -2,9 +2,10 @@ package mvcc
 
 import (
 	"math/rand/v2"
-	"reflect"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -63,9 +64,7 @@ func TestRangeInSteps(t *testing.T) {
 		r.Key, r.RangeEnd = numberedKey(3), []byte{0}
 		want, _ := s.Range(r)
 		read, err := s.StartRangeInSteps(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		steps := 0
 		err = read.SelectRest(s.between(&steps, func() {
 			s.scramble(g)
@@ -76,9 +75,9 @@ func TestRangeInSteps(t *testing.T) {
 		if err != nil || steps == 0 {
 			t.Fatalf("%v: %d more steps, error %v", r, steps, err)
 		}
-		if got, err := read.Finish(); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%v: the answer has changed, error %v", r, err)
-		}
+		got, err := read.Finish()
+		require.NoError(t, err, "%v: the answer has changed", r)
+		assert.Equal(t, want, got, "%v: the answer has changed", r)
 	}
 }
 
@@ -90,13 +89,9 @@ func TestHashInSteps(t *testing.T) {
 		}
 		want, _ := s.HashKV(0)
 		h, err := s.StartHashInSteps(0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		steps := 0
-		if err := h.SelectRest(s.between(&steps, func() { s.scramble(g) })); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, h.SelectRest(s.between(&steps, func() { s.scramble(g) })))
 		if got, err := h.Finish(); got != want || steps == 0 {
 			t.Errorf("%+v after %d more steps, error %v; want %+v", got, steps, err, want)
 		}
@@ -120,9 +115,9 @@ func TestStepsStartAgain(t *testing.T) {
 			t.Fatalf("an error, or %d more steps instead of one for each", steps)
 		}
 		want, _ := s.Range(r)
-		if got, err := read.Finish(); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("the answer is not that of the new revision, error %v", err)
-		}
+		got, err := read.Finish()
+		require.NoError(t, err, "the answer is not that of the new revision")
+		assert.Equal(t, want, got, "the answer is not that of the new revision")
 		wantHash, _ := s.HashKV(0)
 		if got, err := h.Finish(); got != wantHash {
 			t.Errorf("%+v, error %v; want %+v", got, err, wantHash)

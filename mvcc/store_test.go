@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/proto"
@@ -15,9 +17,7 @@ import (
 func encode(t *testing.T, m Message) []byte {
 	t.Helper()
 	b, err := NewRecord(m).Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }
 
@@ -39,9 +39,8 @@ func newTestStore(t *testing.T, o Options) *testStore {
 func (s *testStore) open() {
 	s.t.Helper()
 	var err error
-	if s.Store, err = Open(s.mem, s.opts); err != nil {
-		s.t.Fatal(err)
-	}
+	s.Store, err = Open(s.mem, s.opts)
+	require.NoError(s.t, err)
 }
 
 // store commits all batches.
@@ -77,23 +76,17 @@ func TestReopen(t *testing.T) {
 	}
 	s.store()
 	s.Advance(100)
-	if s.Take() != nil {
-		t.Error("a batch for the zxid alone")
-	}
+	assert.Nil(t, s.Take(), "a batch for the zxid alone")
 	b := s.ForceTake()
 	s.mem.Commit(b)
 	s.Stored(b)
-	if s.ForceTake() != nil {
-		t.Error("a batch for nothing")
-	}
+	assert.Nil(t, s.ForceTake(), "a batch for nothing")
 	s.open()
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
 	if err != nil || got.String() != want.String() || s.Applied() != 100 {
 		t.Fatal(got, err, s.Applied())
 	}
-	if s.Take() != nil {
-		t.Error("something to commit although nothing happened")
-	}
+	assert.Nil(t, s.Take(), "something to commit although nothing happened")
 }
 
 // TestOpenCorrupt removes each record in turn from the storage. Open must notice that, unless a
@@ -122,9 +115,7 @@ func TestOpenCorrupt(t *testing.T) {
 		}
 		value, _ := s.mem.records.Delete(k)
 		_, err := Open(s.mem, Options{})
-		if !errors.Is(err, ErrDamaged) {
-			t.Errorf("without %q: %v", k, err)
-		}
+		assert.ErrorIs(t, err, ErrDamaged, "without %q", k)
 		s.mem.records.Set(k, value)
 		for i := range value {
 			damaged := bytes.Clone(value)
@@ -161,9 +152,7 @@ func TestParts(t *testing.T) {
 			t.Fatal(err)
 		}
 		read, err := s.StartRange(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s.do(put("020", "other", 0), nil)
 		s.store()
 		got, last := &pb.RangeResponse{}, false
@@ -196,9 +185,7 @@ func TestCompact(t *testing.T) {
 	s.do(&pb.CompactionRequest{Revision: 0}, nil) // the last compaction is at -1
 	s.do(&pb.CompactionRequest{Revision: 0}, ErrCompacted)
 	r := s.do(&pb.CompactionRequest{Revision: 5}, nil)
-	if r.(*pb.CompactionResponse).Header.Revision != 6 {
-		t.Error(r)
-	}
+	assert.EqualValues(t, 6, r.(*pb.CompactionResponse).Header.Revision)
 	for rev, want := range map[int64]error{4: ErrCompacted, 5: nil, 6: nil, 7: ErrFutureRev, -5: nil} {
 		if _, err := s.Range(&pb.RangeRequest{Key: []byte("a"), Revision: rev}); err != want {
 			t.Errorf("range at %d: %v, want %v", rev, err, want)
@@ -228,9 +215,7 @@ func TestCompact(t *testing.T) {
 		changes++
 		return nil
 	})
-	if changes != 2 {
-		t.Errorf("%d changes are left of two keys", changes)
-	}
+	assert.Equal(t, 2, changes, "changes are left of two keys")
 }
 
 // TestCompactLarge deletes more than fits into one batch, while nothing else happens.
@@ -248,9 +233,8 @@ func TestCompactLarge(t *testing.T) {
 	steps := 0
 	for s.CompactStep(1 << 20) {
 		b := s.Take()
-		if b == nil || len(b.Ops) > maxCompactDeletes+1 {
-			t.Fatalf("step %d: %v", steps, b)
-		}
+		require.NotNil(t, b, "step %d", steps)
+		require.LessOrEqual(t, len(b.Ops), maxCompactDeletes+1, "step %d", steps)
 		s.mem.Commit(b)
 		s.Stored(b)
 		steps++
@@ -264,9 +248,7 @@ func TestCompactLarge(t *testing.T) {
 		}
 	}
 	s.store()
-	if steps < 5 {
-		t.Errorf("%d steps", steps)
-	}
+	assert.GreaterOrEqual(t, steps, 5, "steps")
 	size := s.Size()
 	s.open()
 	if s.Size() != size || s.Compacting() || s.state() != before {
@@ -280,13 +262,9 @@ func (s *testStore) state() string {
 	text := ""
 	for _, rev := range []int64{0, s.Compacted()} {
 		resp, err := s.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: rev})
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		require.NoError(s.t, err)
 		h, err := s.HashKV(rev)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		require.NoError(s.t, err)
 		text += fmt.Sprintf("%v %+v ", resp, h)
 	}
 	return text
@@ -312,13 +290,11 @@ func TestBatchesAreBounded(t *testing.T) {
 		s.mem.Commit(b)
 		s.Stored(b)
 		other, err := Open(s.mem.Copy(), Options{})
-		if err != nil || other.NumLeases() != leases || other.Applied() != proto.Zxid(leases) {
-			t.Fatal(leases, other.NumLeases(), other.Applied(), err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, leases, other.NumLeases())
+		require.Equal(t, proto.Zxid(leases), other.Applied())
 	}
-	if leases != n {
-		t.Errorf("%d leases in batches", leases)
-	}
+	assert.Equal(t, n, leases, "leases in batches")
 }
 
 // TestRevisionUnchanged compacts a deletion that is the newest change. The revision must not
@@ -355,15 +331,9 @@ func TestLeases(t *testing.T) {
 	s.do(&pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: 2, Remaining_TTL: 3}, {ID: 9, Remaining_TTL: 3}}}, nil)
 	check := func(when string) {
 		t.Helper()
-		if got := s.LeaseKeys(1); !slices.Equal(got, []string{"a", "c"}) {
-			t.Errorf("%s: keys of 1: %v", when, got)
-		}
-		if got := s.LeaseKeys(2); !slices.Equal(got, []string{"b"}) {
-			t.Errorf("%s: keys of 2: %v", when, got)
-		}
-		if got := s.Leases(); !slices.Equal(got, []Lease{{1, 5, 0}, {2, 5, 3}}) {
-			t.Errorf("%s: %v", when, got)
-		}
+		assert.Equal(t, []string{"a", "c"}, s.LeaseKeys(1), "%s: keys of 1", when)
+		assert.Equal(t, []string{"b"}, s.LeaseKeys(2), "%s: keys of 2", when)
+		assert.Equal(t, []Lease{{1, 5, 0}, {2, 5, 3}}, s.Leases(), when)
 	}
 	check("applied")
 	s.store()
@@ -387,20 +357,16 @@ func TestCompleteGrant(t *testing.T) {
 	s := newTestStore(t, Options{})
 	r := &pb.LeaseGrantRequest{TTL: -3}
 	s.CompleteGrant(r, 2, 1<<63)
-	if r.ID != 1 || r.TTL != 2 {
-		t.Error(r)
-	}
+	assert.EqualValues(t, 1, r.ID)
+	assert.EqualValues(t, 2, r.TTL)
 	s.do(r, nil)
 	r = &pb.LeaseGrantRequest{TTL: 60}
 	s.CompleteGrant(r, 2, 1)
-	if r.ID != 2 || r.TTL != 60 {
-		t.Error(r)
-	}
+	assert.EqualValues(t, 2, r.ID)
+	assert.EqualValues(t, 60, r.TTL)
 	r = &pb.LeaseGrantRequest{ID: 1}
 	s.CompleteGrant(r, 2, 9)
-	if r.ID != 1 {
-		t.Error(r)
-	}
+	assert.EqualValues(t, 1, r.ID)
 }
 
 func TestAlarms(t *testing.T) {
@@ -443,35 +409,28 @@ func TestAlarms(t *testing.T) {
 	}
 	s.do(&pb.LeaseCheckpointRequest{}, nil)
 	s.do(&pb.AuthEnableRequest{}, ErrNoAuth)
-	if _, err := s.Range(&pb.RangeRequest{Key: []byte("a")}); err != nil {
-		t.Error(err)
-	}
+	_, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
+	assert.NoError(t, err)
 }
 
 func TestQuota(t *testing.T) {
 	s := newTestStore(t, Options{Quota: 1000})
-	if err := s.CheckQuota(put("a", "", 0)); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, s.CheckQuota(put("a", "", 0)))
 	large := put("a", string(make([]byte, 800)), 0)
 	if err := s.CheckQuota(large); err != ErrNoSpace {
 		t.Error(err)
 	}
 	s.do(large, ErrNoSpace) // a server with more space has admitted it, so it takes effect
-	if got, err := s.Range(&pb.RangeRequest{Key: []byte("a")}); err != nil || got.Count != 1 {
-		t.Error(got, err)
-	}
-	err := s.CheckQuota(&pb.LeaseGrantRequest{})
+	got, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, got.Count)
+	err = s.CheckQuota(&pb.LeaseGrantRequest{})
 	if (err != nil && s.Size() < 900) || (err == nil && s.Size() > 936) {
 		t.Error(s.Size(), err)
 	}
-	if err := s.CheckQuota(&pb.DeleteRangeRequest{}); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, s.CheckQuota(&pb.DeleteRangeRequest{}))
 	s = newTestStore(t, Options{Quota: -1})
-	if err := s.CheckQuota(put("a", string(make([]byte, 1<<20)), 0)); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, s.CheckQuota(put("a", string(make([]byte, 1<<20)), 0)))
 }
 
 // fakeAuthority permits everything to the user "root", and stores a record for each user.
@@ -503,12 +462,10 @@ func TestAuthority(t *testing.T) {
 		r := NewRecord(m)
 		r.User = "root"
 		b, err := r.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if result, err := s.Apply(s.Applied()+1, b); err != nil || result.Err != nil {
-			t.Fatal(result, err)
-		}
+		require.NoError(t, err)
+		result, err := s.Apply(s.Applied()+1, b)
+		require.NoError(t, err)
+		require.NoError(t, result.Err)
 	}
 	size := s.Size()
 	as(&pb.AuthUserAddRequest{Name: "u", HashedPassword: "h"})
@@ -516,13 +473,10 @@ func TestAuthority(t *testing.T) {
 	as(&pb.AuthUserAddRequest{Name: "v", HashedPassword: "234"})
 	s.store()
 	var image bytes.Buffer
-	if err := WriteImage(&image, s.mem.View()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, WriteImage(&image, s.mem.View()))
 	s.mem = &Memory{}
-	if _, err := ReadImage(&image, func(b *Batch) error { s.mem.Commit(b); return nil }); err != nil {
-		t.Fatal(err)
-	}
+	_, err := ReadImage(&image, func(b *Batch) error { s.mem.Commit(b); return nil })
+	require.NoError(t, err)
 	s.open()
 	if j, ok := s.Authority().(*fakeAuthority); !ok || j.s != s.Store {
 		t.Error("the Authority is another Store's")

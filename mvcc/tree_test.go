@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 type flag bool
@@ -132,9 +134,9 @@ func TestFindOldVersion(t *testing.T) {
 		}
 	}
 	for rev := compacted; rev <= last; rev++ {
-		if v, ok := x.find(&entries[0], rev); !ok || v.main != rev-rev%2 {
-			t.Fatalf("at %d: %+v, %v", rev, v, ok)
-		}
+		v, ok := x.find(&entries[0], rev)
+		require.True(t, ok, "at %d", rev)
+		require.Equal(t, rev-rev%2, v.main, "at %d", rev)
 	}
 }
 

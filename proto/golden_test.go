@@ -11,6 +11,9 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // testdata/golden.txt contains the encodings of all records by ZooKeeper's own library. This
@@ -94,9 +97,7 @@ func TestRecordsAreComplete(t *testing.T) {
 	}
 	for _, name := range []string{"records.go", "connect.go"} {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		ast.Inspect(file, func(n ast.Node) bool {
 			if s, ok := n.(*ast.TypeSpec); ok && !tested[s.Name.Name] {
 				t.Errorf("%s in %s is not tested", s.Name.Name, name)
@@ -109,16 +110,12 @@ func TestRecordsAreComplete(t *testing.T) {
 // golden returns the lines of testdata/golden.txt: class, variant and bytes.
 func golden(t testing.TB) [][3]string {
 	text, err := os.ReadFile("testdata/golden.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var lines [][3]string
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
 		raw, err := hex.DecodeString(f[2])
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		lines = append(lines, [3]string{f[0], f[1], string(raw)})
 	}
 	return lines
@@ -148,9 +145,7 @@ func TestGolden(t *testing.T) {
 		if d.Err() != nil || d.Remaining() != 0 {
 			t.Errorf("%s %s: %v, %d bytes left", class, variant, d.Err(), d.Remaining())
 		}
-		if !reflect.DeepEqual(got, want) {
-			t.Errorf("%s %s:\n got %+v\nwant %+v", class, variant, got, want)
-		}
+		assert.Equal(t, want, got, "%s %s", class, variant)
 		_, isReconfig := got.(*ReconfigRequest)
 		if variant == "nullStrings" && !isReconfig {
 			continue // a null string is decoded as "" and encoded as such

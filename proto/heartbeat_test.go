@@ -3,6 +3,9 @@ package proto
 import (
 	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestHeartbeat(t *testing.T) {
@@ -10,13 +13,11 @@ func TestHeartbeat(t *testing.T) {
 	want.Report = Report{Following, 3, true, false, true, 4, 5, Leadership{6, 7}}
 	b := want.Append(nil)
 	var got Heartbeat
-	if err := got.Decode(append(b, "later fields"...)); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v", got, err)
-	}
+	err := got.Decode(append(b, "later fields"...))
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
 	for n := range b {
-		if got.Decode(b[:n]) == nil {
-			t.Errorf("%d bytes are enough", n)
-		}
+		assert.Error(t, got.Decode(b[:n]), "%d bytes are enough", n)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestDecoderLengths(t *testing.T) {
@@ -27,13 +29,12 @@ func TestDecoderLengths(t *testing.T) {
 			if !bytes.Equal(got, tt.want) || (got == nil) != (tt.want == nil) || !errors.Is(d.Err(), tt.err) {
 				t.Errorf("Buf = %v, %v, want %v, %v", got, d.Err(), tt.want, tt.err)
 			}
-			if cap(got) != len(got) {
-				t.Error("appending to the buffer would overwrite what follows it")
-			}
+			assert.Equal(t, len(got), cap(got),
+				"appending to the buffer would overwrite what follows it")
 			d.Reset(tt.input)
-			if s := d.Str(); s != string(tt.want) || !errors.Is(d.Err(), tt.err) {
-				t.Errorf("Str = %q, %v", s, d.Err())
-			}
+			s := d.Str()
+			assert.Equal(t, string(tt.want), s, "Str")
+			assert.ErrorIs(t, d.Err(), tt.err, "Str")
 		})
 	}
 }
@@ -80,9 +81,7 @@ func TestDecoderPosition(t *testing.T) {
 	b := AppendInt32(nil, 0)
 	PutInt32(b, -2)
 	d.Reset(b)
-	if d.Int32() != -2 {
-		t.Error("PutInt32")
-	}
+	assert.EqualValues(t, -2, d.Int32(), "PutInt32")
 }
 
 func TestZxid(t *testing.T) {
@@ -90,9 +89,7 @@ func TestZxid(t *testing.T) {
 	if z.Epoch() != 0x7fffffff || z.Counter() != 0xfffffffe || z.String() != "0x7ffffffffffffffe" {
 		t.Errorf("epoch %d, counter %d, %v", z.Epoch(), z.Counter(), z)
 	}
-	if s := SessionID(-1).String(); s != "0xffffffffffffffff" {
-		t.Error(s)
-	}
+	assert.Equal(t, "0xffffffffffffffff", SessionID(-1).String())
 }
 
 func TestCodes(t *testing.T) {
@@ -100,9 +97,8 @@ func TestCodes(t *testing.T) {
 		ErrCode(-99).String() != "error(-99)" {
 		t.Error("error codes")
 	}
-	if OpCreate2.String() != "create2" || OpCode(99).String() != "op(99)" {
-		t.Error("operation codes")
-	}
+	assert.Equal(t, "create2", OpCreate2.String(), "operation codes")
+	assert.Equal(t, "op(99)", OpCode(99).String(), "operation codes")
 	for m, want := range map[CreateMode][4]bool{ // valid, ephemeral, sequential, TTL
 		Persistent:           {true, false, false, false},
 		Ephemeral:            {true, true, false, false},
@@ -114,8 +110,7 @@ func TestCodes(t *testing.T) {
 		7:                    {},
 		-1:                   {},
 	} {
-		if got := [4]bool{m.Valid(), m.Ephemeral(), m.Sequential(), m.TTL()}; got != want {
-			t.Errorf("mode %d: %v, want %v", m, got, want)
-		}
+		assert.Equal(t, want, [4]bool{m.Valid(), m.Ephemeral(), m.Sequential(), m.TTL()},
+			"mode %d", m)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"encoding/hex"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // oldNotification encodes n in the format of old releases: 28 bytes before 3.4, and 40 bytes before
@@ -47,9 +50,8 @@ func TestNotificationForms(t *testing.T) {
 	whole := full.Append(nil)
 	for n := range len(whole) {
 		var got Notification
-		if err := got.Decode(whole[:n]); (err == nil) != (n == 28 || n == 40) {
-			t.Errorf("first %d bytes: %v", n, err)
-		}
+		err := got.Decode(whole[:n])
+		assert.Equal(t, n == 28 || n == 40, err == nil, "first %d bytes: %v", n, err)
 	}
 	for name, change := range map[string]func(b []byte){
 		"state":                func(b []byte) { b[3] = 4 },
@@ -61,9 +63,7 @@ func TestNotificationForms(t *testing.T) {
 		b := bytes.Clone(whole)
 		change(b)
 		var got Notification
-		if err := got.Decode(b); err == nil {
-			t.Errorf("%s: decoded as %+v", name, got)
-		}
+		assert.Error(t, got.Decode(b), "%s: decoded as %+v", name, got)
 	}
 }
 
@@ -73,9 +73,7 @@ func TestNotificationGolden(t *testing.T) {
 	n := Notification{Leader: 1, Zxid: 0x100000002, Round: 1, PeerEpoch: 1, Version: 2, Config: "server.1=h:1:2:participant\nversion=0"}
 	want := "00000000" + "0000000000000001" + "0000000100000002" + "0000000000000001" + "0000000000000001" + "00000002" + "00000024" +
 		hex.EncodeToString([]byte(n.Config))
-	if got := hex.EncodeToString(n.Append(nil)); got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
+	assert.Equal(t, want, hex.EncodeToString(n.Append(nil)))
 }
 
 // TestNotificationUTF8 checks that host names can contain characters that are not ASCII
@@ -83,9 +81,9 @@ func TestNotificationGolden(t *testing.T) {
 func TestNotificationUTF8(t *testing.T) {
 	n := Notification{Version: 2, Config: "server.1=zoo-größe:1:2:participant\nversion=0"}
 	var got Notification
-	if err := got.Decode(n.Append(nil)); err != nil || got.Config != n.Config {
-		t.Errorf("%q, %v", got.Config, err)
-	}
+	err := got.Decode(n.Append(nil))
+	require.NoError(t, err)
+	assert.Equal(t, n.Config, got.Config)
 }
 
 func TestElectionHello(t *testing.T) {
@@ -109,9 +107,8 @@ func TestElectionHello(t *testing.T) {
 		}
 	}
 	b := (&ElectionHello{ID: 7, Addrs: []HostPort{{"a", 1}, {"::2", 2}}, MultiAddress: true}).Append(nil)
-	if want := "ffffffffffff0001" + "0000000000000007" + "0000000b" + hex.EncodeToString([]byte("a:1|[::2]:2")); hex.EncodeToString(b) != want {
-		t.Errorf("got %x, want %s", b, want)
-	}
+	want := "ffffffffffff0001" + "0000000000000007" + "0000000b" + hex.EncodeToString([]byte("a:1|[::2]:2"))
+	assert.Equal(t, want, hex.EncodeToString(b), "%x,", b)
 	var bare ElectionHello
 	if err := bare.Decode(AppendInt64(nil, 3)); err != nil || bare.ID != 3 || bare.Addrs != nil {
 		t.Errorf("bare id: %+v, %v", bare, err)
@@ -125,9 +122,7 @@ func sizeOf(t *testing.T, b []byte) int {
 	have := 0
 	for {
 		n, err := ElectionHelloSize(b[:have])
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if n <= have {
 			return n
 		}
@@ -152,9 +147,7 @@ func TestElectionHelloErrors(t *testing.T) {
 		"brackets":      hello(helloV2, 5, "::1:2"),
 	} {
 		var h ElectionHello
-		if err := h.Decode(b); err == nil {
-			t.Errorf("%s: decoded as %+v", name, h)
-		}
+		assert.Error(t, h.Decode(b), "%s: decoded as %+v", name, h)
 	}
 }
 

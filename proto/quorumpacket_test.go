@@ -5,6 +5,9 @@ import (
 	"encoding/hex"
 	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestPacketData compares the encodings with the bytes that Apache ZooKeeper 3.9 writes
@@ -25,9 +28,7 @@ func TestPacketData(t *testing.T) {
 		{"commit and activate", AppendActivation(nil, 3, nil), "0000000000000003"},
 		{"inform and activate", AppendActivation(nil, 3, []byte{1, 2}), "00000000000000030102"},
 	} {
-		if got := hex.EncodeToString(c.got); got != c.want {
-			t.Errorf("%s: %s, want %s", c.name, got, c.want)
-		}
+		assert.Equal(t, c.want, hex.EncodeToString(c.got), c.name)
 	}
 }
 
@@ -38,9 +39,8 @@ func TestAsk(t *testing.T) {
 		if got, err := DecodeAsk(data); err != nil || got != a {
 			t.Errorf("%v, %v, want %v", got, err, a)
 		}
-		if _, err := DecodeAsk(data[:len(data)-1]); err == nil {
-			t.Errorf("%v is read though its end is missing", a)
-		}
+		_, err := DecodeAsk(data[:len(data)-1])
+		assert.Error(t, err, "%v is read though its end is missing", a)
 	}
 }
 
@@ -53,13 +53,12 @@ func TestLearnerInfoForms(t *testing.T) {
 		12: {ServerID: 2, ProtocolVersion: QuorumProtocolVersion},
 		20: full,
 	} {
-		if got, err := DecodeLearnerInfo(b[:size]); err != nil || got != want {
-			t.Errorf("%d bytes: %+v, %v", size, got, err)
-		}
+		got, err := DecodeLearnerInfo(b[:size])
+		require.NoError(t, err, "%d bytes", size)
+		assert.Equal(t, want, got, "%d bytes", size)
 	}
-	if _, err := DecodeLearnerInfo(b[:7]); err == nil {
-		t.Error("7 bytes were decoded as a LearnerInfo")
-	}
+	_, err := DecodeLearnerInfo(b[:7])
+	assert.Error(t, err, "7 bytes were decoded as a LearnerInfo")
 }
 
 func TestPacketTypeNames(t *testing.T) {
@@ -68,9 +67,7 @@ func TestPacketTypeNames(t *testing.T) {
 			t.Errorf("type %d has no name", int32(p))
 		}
 	}
-	if got := PacketType(-5).String() + PacketType(20).String(); got != "packet(-5)packet(20)" {
-		t.Error(got)
-	}
+	assert.Equal(t, "packet(-5)packet(20)", PacketType(-5).String()+PacketType(20).String())
 }
 
 // FuzzPacketData decodes arbitrary bytes as each type of data. If it succeeds, the encoding must

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -55,9 +58,7 @@ func TestCanonicalText(t *testing.T) {
 			t.Errorf("%q: %v", c.in, err)
 			continue
 		}
-		if got := config.String(); got != c.out {
-			t.Errorf("%q:\n got %q\nwant %q", c.in, got, c.out)
-		}
+		assert.Equal(t, c.out, config.String(), "%q", c.in)
 		again, err := ParseConfig(c.out)
 		if err != nil || again.String() != c.out {
 			t.Errorf("%q does not survive parsing: %v", c.out, err)
@@ -113,21 +114,17 @@ func TestParseErrors(t *testing.T) {
 
 func TestConfigMembers(t *testing.T) {
 	c, err := ParseConfig("server.2=a:1:2:observer;7\nserver.1=b:1:2\nserver.5=c:1:2|d:3:4:participant\nversion=1f")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if c.Voters().String() != "1,5" || c.Observers().String() != "2" || c.Version != 0x1f || c.Hierarchical() {
 		t.Errorf("voters %v, observers %v, version %v", c.Voters(), c.Observers(), c.Version)
 	}
-	if m := c.Member(2); m == nil || m.Client != (proto.HostPort{Host: "0.0.0.0", Port: 7}) {
-		t.Errorf("member 2: %v", m)
-	}
+	m := c.Member(2)
+	require.NotNil(t, m, "member 2")
+	assert.Equal(t, proto.HostPort{Host: "0.0.0.0", Port: 7}, m.Client, "member 2")
 	if m := c.Member(5); m == nil || len(m.Addrs) != 2 || m.Addrs[1] != (PeerAddr{"d", 3, 4}) {
 		t.Errorf("member 5: %v", m)
 	}
-	if c.Member(3) != nil {
-		t.Error("there is no member 3")
-	}
+	assert.Nil(t, c.Member(3), "there is no member 3")
 	moved, err := ParseConfig("server.2=a:1:2:observer;8\nserver.1=b:1:2\nserver.5=c:1:2|d:3:4:participant\nversion=1f")
 	if err != nil || moved.SameMembers(c) {
 		t.Errorf("another client port is a change of members: %v", err)
@@ -146,9 +143,7 @@ func FuzzParseConfig(f *testing.F) {
 			return
 		}
 		again, err := ParseConfig(c.String())
-		if err != nil {
-			t.Fatalf("%q became %q: %v", text, c, err)
-		}
+		require.NoError(t, err, "%q became %q", text, c)
 		if again.String() != c.String() || !again.SameMembers(c) {
 			t.Fatalf("%q became %q, then %q", text, c, again)
 		}

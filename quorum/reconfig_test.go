@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -78,13 +81,12 @@ func TestNext(t *testing.T) {
 
 func TestNextOfGroups(t *testing.T) {
 	old := config(t, base+"group.1=1:2:3")
-	if _, err := old.Next(&proto.ReconfigRequest{LeavingServers: []byte("x")}, Rules{}); err == nil || errors.Is(err, ErrMalformed) {
-		t.Errorf("incremental: %v", err)
-	}
+	_, err := old.Next(&proto.ReconfigRequest{LeavingServers: []byte("x")}, Rules{})
+	assert.Error(t, err, "incremental")
+	assert.NotErrorIs(t, err, ErrMalformed, "incremental")
 	next, err := old.Next(&proto.ReconfigRequest{NewMembers: []byte(base)}, Rules{})
-	if err != nil || next.Hierarchical() {
-		t.Errorf("to majorities: %v, %v", next, err)
-	}
+	require.NoError(t, err, "to majorities")
+	assert.False(t, next.Hierarchical(), "to majorities")
 }
 
 func TestEnsemblesHaveALimit(t *testing.T) {
@@ -93,9 +95,8 @@ func TestEnsemblesHaveALimit(t *testing.T) {
 		old.Members[i] = Member{ID: proto.ServerID(i), Addrs: []PeerAddr{{"localhost", 1, 2}}}
 	}
 	r := proto.ReconfigRequest{JoiningServers: []byte("server.5000=localhost:1:2;3")}
-	if _, err := old.Next(&r, Rules{}); err == nil || !strings.Contains(err.Error(), "no more than") {
-		t.Errorf("error %v", err)
-	}
+	_, err := old.Next(&r, Rules{})
+	assert.ErrorContains(t, err, "no more than")
 }
 
 // FuzzNext checks that servers can read each configuration that a client can create.

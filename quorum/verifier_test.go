@@ -5,15 +5,16 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
 func config(t *testing.T, text string) *Config {
 	t.Helper()
 	c, err := ParseConfig(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -162,9 +163,7 @@ func TestQuorumsIntersect(t *testing.T) {
 		if r.IntN(3) == 0 {
 			c.Groups, c.Weights = nil, nil
 		}
-		if err := c.Check(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.Check())
 		v := c.Verifier()
 		for mask := range 1 << n {
 			var a, b Set
@@ -190,14 +189,10 @@ func TestSet(t *testing.T) {
 		id := proto.ServerID(r.IntN(20))
 		switch r.IntN(3) {
 		case 0, 1:
-			if s.Add(id) == model[id] {
-				t.Fatalf("Add(%d)", id)
-			}
+			require.NotEqual(t, model[id], s.Add(id), "Add(%d)", id)
 			model[id] = true
 		default:
-			if s.Remove(id) != model[id] {
-				t.Fatalf("Remove(%d)", id)
-			}
+			require.Equal(t, model[id], s.Remove(id), "Remove(%d)", id)
 			delete(model, id)
 		}
 		if s.Len() != len(model) || !slices.IsSorted(s.IDs()) || s.Has(id) != model[id] {
@@ -210,9 +205,8 @@ func TestSet(t *testing.T) {
 	}
 	c := u.Clone()
 	c.Clear()
-	if u.Len() != 3 || c.Len() != 0 {
-		t.Errorf("a clone shares memory with its original: %v %v", u, c)
-	}
+	assert.Equal(t, 3, u.Len(), "a clone shares memory with its original")
+	assert.Zero(t, c.Len(), "a clone shares memory with its original")
 }
 
 func TestHasQuorumAllocatesNothing(t *testing.T) {

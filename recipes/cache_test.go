@@ -5,12 +5,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -27,9 +27,7 @@ func (ch changes) record(c Change) {
 func (ch changes) expect(t *testing.T, want ...string) {
 	t.Helper()
 	for _, w := range want {
-		if got := receive(t, ch, w); got != w {
-			t.Fatalf("%s, expected %s", got, w)
-		}
+		require.Equal(t, w, receive(t, ch, w))
 	}
 }
 
@@ -55,9 +53,10 @@ func TestNodeCache(t *testing.T) {
 	reported.expect(t, "removed "+p+"=3")
 	must.Get(c.create(ctx, p, []byte("4"), 0))(t)
 	reported.expect(t, "added "+p+"=4")
-	if n, there := k.Node(); !there || string(n.Data) != "4" || n.Stat.Version != 0 {
-		t.Errorf("%+v", n)
-	}
+	n, there := k.Node()
+	assert.True(t, there)
+	assert.Equal(t, "4", string(n.Data))
+	assert.Zero(t, n.Stat.Version)
 	k.Close()
 }
 
@@ -78,12 +77,12 @@ func TestChildrenCache(t *testing.T) {
 	reported.expect(t, "updated "+dir+"/a=3")
 	require.NoError(t, c.remove(ctx, dir+"/a"))
 	reported.expect(t, "removed "+dir+"/a=3")
-	if all := k.Children(); len(all) != 1 || all[0].Path != dir+"/b" {
-		t.Errorf("%+v", all)
-	}
-	if b, there := k.Child("b"); !there || string(b.Data) != "2" {
-		t.Errorf("%+v", b)
-	}
+	all := k.Children()
+	require.Len(t, all, 1)
+	assert.Equal(t, dir+"/b", all[0].Path)
+	b, there := k.Child("b")
+	assert.True(t, there, "%+v", b)
+	assert.Equal(t, "2", string(b.Data), "%+v", b)
 }
 
 func TestTreeCache(t *testing.T) {
@@ -107,12 +106,10 @@ func TestTreeCache(t *testing.T) {
 	for _, n := range k.Nodes() {
 		paths = append(paths, n.Path)
 	}
-	if !slices.Equal(paths, []string{root, root + "/a"}) {
-		t.Errorf("%q", paths)
-	}
-	if n, there := k.Node(root + "/a/"); !there || string(n.Data) != "y" {
-		t.Errorf("%+v", n)
-	}
+	assert.Equal(t, []string{root, root + "/a"}, paths)
+	n, there := k.Node(root + "/a/")
+	assert.True(t, there, "%+v", n)
+	assert.Equal(t, "y", string(n.Data), "%+v", n)
 }
 
 // TestChildRecreated creates a child again after the cache has noticed its deletion, and before the
@@ -156,9 +153,7 @@ func TestTreeCacheEachStep(t *testing.T) {
 		for _, n := range k.Nodes() {
 			have = append(have, n.Path[len(root):]+"="+string(n.Data))
 		}
-		if got := strings.Join(have, " "); got != "= /a= /a/b=x /last=" {
-			t.Error(got)
-		}
+		assert.Equal(t, "= /a= /a/b=x /last=", strings.Join(have, " "))
 	})
 }
 
@@ -173,9 +168,9 @@ func TestCacheOutlivesServers(t *testing.T) {
 	s := must.Get(c.session(ctx))(t)
 	g.start()
 	receive(t, s.ctx.Done(), "the session to be given up")
-	if n, there := k.Node(); !there || string(n.Data) != "x" {
-		t.Errorf("%+v", n)
-	}
+	n, there := k.Node()
+	assert.True(t, there, "%+v", n)
+	assert.Equal(t, "x", string(n.Data), "%+v", n)
 	again := NewNodeCache(c, root, reported.record)
 	g.heal()
 	reported.expect(t, "added "+root+"=x")

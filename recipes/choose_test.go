@@ -2,7 +2,6 @@ package recipes
 
 import (
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net/url"
 	"path"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/must"
@@ -116,9 +116,7 @@ func TestChooseByRegistration(t *testing.T) {
 
 		{ServersetServices, "a:1", []string{`member_1 {"serviceEndpoint":{"host":"a","port":"1"},"status":"ALIVE"}`, `member_2 {"serviceEndpoint":{"host":"b","port":1},"status":"STOPPING"}`}},
 	} {
-		if got := chooseFrom(t, c.layout, c.nodes, nil); got != c.want {
-			t.Errorf("%q:\n%q instead of %q", c.nodes, got, c.want)
-		}
+		assert.Equal(t, c.want, chooseFrom(t, c.layout, c.nodes, nil), "%q", c.nodes)
 	}
 }
 
@@ -163,9 +161,8 @@ func TestDubboRules(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"{", "tags: 1", `tags: [{match: [{value: {regex: "("}}]}]`, `tags: [{match: [{value: {regex: {}}}]}]`} {
-		if _, err := ParseRule(DubboServices, rulePath("shop.tag-router"), []byte(bad)); err == nil {
-			t.Errorf("%s is accepted", bad)
-		}
+		_, err := ParseRule(DubboServices, rulePath("shop.tag-router"), []byte(bad))
+		assert.Error(t, err, "%s is accepted", bad)
 	}
 }
 
@@ -198,9 +195,7 @@ func TestServersetVectors(t *testing.T) {
 		`vector_1 {"vector":[{"select":"member=member_0","weight":0.0},{"select":"shard=1","weight":0.5},{"select":"shard=2"}]}`,
 		`vector_2 {"vector":[{"select":"inet=b:1","weight":3.0}]}`,
 	}
-	if got := chooseFrom(t, ServersetServices, members, vectors); got != "b:1*150 c:1" {
-		t.Error(got)
-	}
+	assert.Equal(t, "b:1*150 c:1", chooseFrom(t, ServersetServices, members, vectors))
 }
 
 func TestRegisterWritesTheState(t *testing.T) {
@@ -246,13 +241,10 @@ func TestDiscoverFollowsRules(t *testing.T) {
 		return strings.Join(slices.Compact(hosts), "")
 	}
 	for want, params := range map[string]map[string]string{"bc": nil, "b": {"version": ""}, "c": {"version": "2"}, "d": {DubboTag: "gray"}} {
-		if got := picked(params); got != want {
-			t.Errorf("%v: %q instead of %q", params, got, want)
-		}
+		assert.Equal(t, want, picked(params), "%v", params)
 	}
-	if _, _, err := s.PickMatching(&RoundRobin{}, "", map[string]string{"version": "3"}); !errors.Is(err, ErrNoInstance) {
-		t.Error(err)
-	}
+	_, _, err := s.PickMatching(&RoundRobin{}, "", map[string]string{"version": "3"})
+	assert.ErrorIs(t, err, ErrNoInstance)
 	require.NoError(t, c.remove(ctx, override))
 	create(base+"/config/dubbo/S::.condition-router", `conditions: ["=> host != b"]`)
 	wait.Until(t, "the new rules", func() bool { return picked(nil) == "ac" })
@@ -273,22 +265,19 @@ func TestCostlyRulesAreRefused(t *testing.T) {
 		"parts":        "tags: [" + strings.Repeat("{name: a},", 1000) + "]",
 		"expression":   `tags: [{match: [{value: {regex: "(.?){1000}"}}]}]`,
 	} {
-		if _, err := ParseRule(DubboServices, rulePath("shop.tag-router"), []byte(data)); err == nil || len(err.Error()) > 300 {
-			t.Errorf("%s: %.400v", what, err)
-		}
+		_, err := ParseRule(DubboServices, rulePath("shop.tag-router"), []byte(data))
+		require.Error(t, err, what)
+		assert.LessOrEqual(t, len(err.Error()), 300, what)
 	}
 	const withAlias = `shop.tag-router {a: &a [a], tags: [{name: gray, addresses: *a}]}`
-	if got := chooseFrom(t, DubboServices, []string{"dubbo://a:1/S?application=shop"}, []string{withAlias}); got != "a:1#gray" {
-		t.Error(got)
-	}
+	got := chooseFrom(t, DubboServices, []string{"dubbo://a:1/S?application=shop"}, []string{withAlias})
+	assert.Equal(t, "a:1#gray", got)
 }
 
 func TestOverrideDoesNotEnableWhatCuratorDisables(t *testing.T) {
 	const node = `i {"address":"a","enabled":false,"payload":{"@class":"org.apache.dubbo.registry.zookeeper.ZookeeperInstance"}}`
 	const rule = "S.configurators configs: [{side: provider, parameters: {weight: 5}}]"
-	if got := chooseFrom(t, CuratorServices, []string{node}, []string{rule}); got != "" {
-		t.Error(got)
-	}
+	assert.Empty(t, chooseFrom(t, CuratorServices, []string{node}, []string{rule}))
 }
 
 func TestDiscoverReadsOnlyItsRules(t *testing.T) {
@@ -306,9 +295,11 @@ func TestDiscoverReadsOnlyItsRules(t *testing.T) {
 	}
 	s := must.Get(NewRegistry(c, base, DubboServices).Discover(ctx, "S$N"))(t)
 	defer s.Close()
-	if list := s.Instances(); len(list) != 2 || !list[0].Disabled || list[1].Disabled || len(s.Unreadable()) > 0 {
-		t.Errorf("%+v, %v", list, s.Unreadable())
-	}
+	list := s.Instances()
+	require.Len(t, list, 2)
+	assert.True(t, list[0].Disabled)
+	assert.False(t, list[1].Disabled)
+	assert.Empty(t, s.Unreadable())
 	web := must.Get(NewRegistry(c, base, CuratorServices).Discover(ctx, "web"))(t)
 	web.Close()
 	if _, _, err := web.Pick(&RoundRobin{}, ""); err != nil || len(web.ruleCaches) > 0 {
@@ -323,9 +314,7 @@ func TestLargeWeightsKeepTheirProportion(t *testing.T) {
 		i, _ := b.Pick(from, "")
 		picks[i.ID]++
 	}
-	if picks["a"] != 1 {
-		t.Error(picks)
-	}
+	assert.Equal(t, 1, picks["a"])
 }
 
 // FuzzChoose reads any node as an instance and as a rule. The server does that too, so no node may

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/must"
@@ -40,17 +42,13 @@ func TestCloseUnanswered(t *testing.T) {
 		close(closed)
 	}()
 	receive(t, closed, "close")
-	if err := <-result; !errors.Is(err, ErrClosed) {
-		t.Errorf("the request: %v", err)
-	}
+	assert.ErrorIs(t, <-result, ErrClosed, "the request")
 }
 
 // TestWithoutServer checks that the error of a call without a server says why there was none.
 func TestWithoutServer(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections, but sends nothing
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer silent.Close()
 	closed := fmt.Sprint("127.0.0.1:", must.Get(freeport.Next())(t))
 	for addr, want := range map[string]string{

@@ -2,13 +2,12 @@ package recipes
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -36,28 +35,25 @@ func TestConfig(t *testing.T) {
 		Settle:   time.Millisecond,
 	}
 	k := must.Get(OpenConfig(ctx, faultyClient(t, f), root, o))(t)
-	if n, d, on := Setting(k, "db/pool", 0), Setting(k, "db/timeout", time.Second), Setting(k, "on", false); n != 5 || d != 250*time.Millisecond || !on {
-		t.Errorf("%d %v %v", n, d, on)
-	}
-	if v, there := k.Lookup("empty"); !there || v != "" {
-		t.Error("a setting that is empty is left out")
-	}
+	n, d, on := Setting(k, "db/pool", 0), Setting(k, "db/timeout", time.Second), Setting(k, "on", false)
+	assert.Equal(t, 5, n)
+	assert.Equal(t, 250*time.Millisecond, d)
+	assert.True(t, on)
+	v, there := k.Lookup("empty")
+	assert.True(t, there, "a setting that is empty is left out")
+	assert.Empty(t, v, "a setting that is empty is left out")
 	if _, there := k.Lookup("db"); there {
 		t.Error("a node with children and no data is a setting")
 	}
-	if v := Setting(k, "none", 7.5); v != 7.5 {
-		t.Errorf("%v", v)
-	}
+	assert.Equal(t, 7.5, Setting(k, "none", 7.5))
 	f.expire(t)
 	must.Get(c.set(ctx, root+"/db/pool", []byte("6"), -1))(t)
-	if keys := receive(t, changed, "a change"); !slices.Equal(keys, []string{"db/pool"}) || Setting(k, "db/pool", 0) != 6 {
-		t.Errorf("%q", keys)
-	}
+	keys := receive(t, changed, "a change")
+	assert.Equal(t, []string{"db/pool"}, keys)
+	assert.Equal(t, 6, Setting(k, "db/pool", 0))
 	must.Get(c.set(ctx, root+"/db/pool", []byte("many"), -1))(t)
 	receive(t, failures, "the refusal")
-	if Setting(k, "db/pool", 0) != 6 {
-		t.Error("a setting that was refused is in effect")
-	}
+	assert.Equal(t, 6, Setting(k, "db/pool", 0), "a setting that was refused is in effect")
 	must.Get(c.set(ctx, root+"/db/pool", []byte(`{"x":1}`), -1))(t)
 	receive(t, failures, "the refusal")
 	k.Close()
@@ -76,9 +72,8 @@ func TestConfig(t *testing.T) {
 	}
 	again.Close()
 	require.NoError(t, os.WriteFile(o.File, []byte("not JSON"), 0o600))
-	if _, err := OpenConfig(short, cutOff, root, o); !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
-	}
+	_, err := OpenConfig(short, cutOff, root, o)
+	assert.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
 func TestConfigEachStep(t *testing.T) {
@@ -91,9 +86,7 @@ func TestConfigEachStep(t *testing.T) {
 		k := must.Get(OpenConfig(ctx, c, root, ConfigOptions{Settle: time.Millisecond, OnChange: func(keys []string) { changed <- keys }}))(t)
 		must.Get(writer.set(ctx, root+"/a", []byte("1"), -1))(t)
 		receive(t, changed, "the change")
-		if v := Setting(k, "a", 0); v != 1 {
-			t.Errorf("%d", v)
-		}
+		assert.Equal(t, 1, Setting(k, "a", 0))
 		k.Close()
 	})
 }

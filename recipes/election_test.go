@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -61,9 +62,7 @@ func TestElectionRun(t *testing.T) {
 			t.Errorf("tokens %d, %d, %d", first, second.Token(), third)
 		}
 		stopA()
-		if err := receive(t, ended, "Run to end"); !errors.Is(err, context.Canceled) {
-			t.Error(err)
-		}
+		assert.ErrorIs(t, receive(t, ended, "Run to end"), context.Canceled)
 		awaitNoChildren(t, client(t), dir)
 	}
 }
@@ -74,9 +73,7 @@ func TestElectionRunReturnsWhatLeadDoes(t *testing.T) {
 	failure := errors.New("failure")
 	c := client(t)
 	err := NewElection(c, dir, ElectionOptions{}).Run(ctx, func(context.Context, int64) error { return failure })
-	if !errors.Is(err, failure) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, err, failure)
 	awaitNoChildren(t, c, dir)
 }
 
@@ -89,9 +86,7 @@ func TestElectionEachStep(t *testing.T) {
 			terms++
 			return nil
 		}))
-		if terms == 0 {
-			t.Error("never led")
-		}
+		assert.NotZero(t, terms, "never led")
 		awaitNoChildren(t, client(t), dir)
 	})
 }

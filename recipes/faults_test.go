@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // fault is an event that disturbs one request of a client.
@@ -72,9 +74,7 @@ func (f *faults) expire(t *testing.T) {
 	f.mu.Lock()
 	id, password := f.id, f.password
 	f.mu.Unlock()
-	if err := closeSession(id, password); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, closeSession(id, password))
 }
 
 // due counts a request and reports whether the fault is due at it.
@@ -234,9 +234,7 @@ func eachStep(t *testing.T, short bool, scenario func(t *testing.T, c *Client, f
 		return
 	}
 	n := noFaults.requests()
-	if n == 0 {
-		t.Fatal("the scenario sends nothing")
-	}
+	require.NotZero(t, n, "the scenario sends nothing")
 	for what := requestLost; what <= expiredAfter; what++ {
 		for at := range n {
 			if short && fault(at)%(expiredAfter+1) != what {

@@ -2,7 +2,6 @@ package recipes
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -49,14 +49,13 @@ func TestGroup(t *testing.T) {
 	expect("a=2") // it has joined again by itself
 	short, cancel := context.WithCancel(ctx)
 	cancel()
-	if _, err := NewGroup(client(t), dir).Join(short, "a", nil); !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
+	_, err := NewGroup(client(t), dir).Join(short, "a", nil)
+	assert.ErrorIs(t, err, context.Canceled)
 	require.NoError(t, a.Leave(ctx))
 	expect("")
-	if m, err := observer.Members(ctx); err != nil || len(m) != 0 {
-		t.Errorf("%v %v", m, err)
-	}
+	m, err := observer.Members(ctx)
+	require.NoError(t, err)
+	assert.Empty(t, m)
 }
 
 func TestGroupEachStep(t *testing.T) {
@@ -73,9 +72,7 @@ func TestGroupEachStep(t *testing.T) {
 				stop()
 			}
 		})
-		if ctx.Err() != nil {
-			t.Error("the update is not seen")
-		}
+		assert.NoError(t, ctx.Err(), "the update is not seen")
 		require.NoError(t, m.Leave(ctx))
 		awaitNoChildren(t, client(t), dir)
 	})

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestHosts(t *testing.T) {
@@ -15,9 +18,9 @@ func TestHosts(t *testing.T) {
 		}
 		return names[host], nil
 	}}
-	if err := h.Init([]string{"a:1", "b:2", "c:3"}); err != nil || h.Len() != 3 {
-		t.Fatal(h.Len(), err)
-	}
+	err := h.Init([]string{"a:1", "b:2", "c:3"})
+	require.NoError(t, err)
+	require.Equal(t, 3, h.Len())
 	pass := func(n int) (got []string, pauses int) {
 		for range n {
 			s, retryStart := h.Next()
@@ -45,10 +48,6 @@ func TestHosts(t *testing.T) {
 	if got, pauses := pass(1); !slices.Equal(got, []string{"10.0.0.9:1"}) || pauses != 1 {
 		t.Errorf("without a name service: %v, %d pauses", got, pauses)
 	}
-	if err := h.Init([]string{"a:1"}); err == nil {
-		t.Error("no address, and no error")
-	}
-	if err := h.Init([]string{"a"}); err == nil {
-		t.Error("no port, and no error")
-	}
+	assert.Error(t, h.Init([]string{"a:1"}), "no address, and no error")
+	assert.Error(t, h.Init([]string{"a"}), "no port, and no error")
 }

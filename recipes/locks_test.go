@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -19,9 +20,8 @@ func TestRWMutex(t *testing.T) {
 		o := LockOptions{Layout: layout}
 		lock := func() *RWMutex { return NewRWMutex(client(t), dir, o) }
 		r1, r2 := must.Get(lock().RLock(ctx))(t), must.Get(lock().RLock(ctx))(t)
-		if _, err := lock().TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
-			t.Errorf("a writer beside readers: %v", err)
-		}
+		_, err := lock().TryLock(ctx)
+		assert.ErrorIs(t, err, ErrNotAcquired, "a writer beside readers")
 		watcher := client(t)
 		awaitChildCount(t, watcher, dir, 2)
 		got := make(chan *Lease, 3)
@@ -36,15 +36,12 @@ func TestRWMutex(t *testing.T) {
 		queue(lock().Lock, 3)
 		queue(lock().RLock, 4) // behind the writer
 		queue(lock().RLock, 5)
-		if _, err := lock().TryRLock(ctx); !errors.Is(err, ErrNotAcquired) {
-			t.Errorf("a reader passes a writer that waits: %v", err)
-		}
+		_, err = lock().TryRLock(ctx)
+		assert.ErrorIs(t, err, ErrNotAcquired, "a reader passes a writer that waits")
 		require.NoError(t, r1.Release(ctx))
 		require.NoError(t, r2.Release(ctx))
 		w := receive(t, got, "the writer")
-		if w.Token() <= r2.Token() {
-			t.Error("the writer's token is not the greater")
-		}
+		assert.Greater(t, w.Token(), r2.Token(), "the writer's token is not the greater")
 		select {
 		case <-got:
 			t.Error("a reader beside the writer")
@@ -52,9 +49,9 @@ func TestRWMutex(t *testing.T) {
 		}
 		require.NoError(t, w.Release(ctx))
 		for range 2 { // both at the same time
-			if r := receive(t, got, "a reader"); r.Token() <= w.Token() {
-				t.Error("a reader's token is not greater than that of the writer before")
-			}
+			r := receive(t, got, "a reader")
+			assert.Greater(t, r.Token(), w.Token(),
+				"a reader's token is not greater than that of the writer before")
 		}
 	}
 }
@@ -68,20 +65,17 @@ func TestRWMutexReentrant(t *testing.T) {
 	r := must.Get(m.RLock(w.Context()))(t)
 	require.NoError(t, must.Get(m.Lock(r.Context()))(t).Release(ctx))
 	require.NoError(t, w.Release(ctx))
-	if _, err := m.TryRLock(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Errorf("TryRLock while the writer still has a lease: %v", err)
-	}
+	_, err := m.TryRLock(ctx)
+	assert.ErrorIs(t, err, ErrNotAcquired, "TryRLock while the writer still has a lease")
 	require.NoError(t, r.Release(ctx))
 	r = must.Get(m.RLock(ctx))(t)
-	if _, err := m.Lock(r.Context()); !errors.Is(err, ErrDeadlock) {
-		t.Errorf("a reader becomes a writer: %v", err)
-	}
+	_, err = m.Lock(r.Context())
+	assert.ErrorIs(t, err, ErrDeadlock, "a reader becomes a writer")
 	require.NoError(t, must.Get(m.RLock(r.Context()))(t).Release(ctx))
 	strict := NewRWMutex(c, uniquePath(t), LockOptions{})
 	w = must.Get(strict.Lock(ctx))(t)
-	if _, err := strict.RLock(w.Context()); !errors.Is(err, ErrDeadlock) {
-		t.Errorf("a writer reads: %v", err)
-	}
+	_, err = strict.RLock(w.Context())
+	assert.ErrorIs(t, err, ErrDeadlock, "a writer reads")
 }
 
 func TestRWMutexEachStep(t *testing.T) {
@@ -107,9 +101,8 @@ func TestSemaphore(t *testing.T) {
 			return NewSemaphore(client(t), dir, n, LockOptions{Layout: layout, ID: id})
 		}
 		a, b := must.Get(sem("a", 2).Acquire(ctx))(t), must.Get(sem("b", 2).Acquire(ctx))(t)
-		if _, err := sem("c", 2).TryAcquire(ctx); !errors.Is(err, ErrNotAcquired) {
-			t.Errorf("a third holder of two: %v", err)
-		}
+		_, err := sem("c", 2).TryAcquire(ctx)
+		assert.ErrorIs(t, err, ErrNotAcquired, "a third holder of two")
 		got := make(chan *Lease, 1)
 		c := sem("c", 2)
 		go func() {
@@ -127,13 +120,11 @@ func TestSemaphore(t *testing.T) {
 		require.NoError(t, b.Release(ctx))
 		require.NoError(t, third.Release(ctx))
 		if layout == Kazoo {
-			if _, err := sem("d", 3).Acquire(ctx); err == nil {
-				t.Error("another number of leases is accepted")
-			}
+			_, err := sem("d", 3).Acquire(ctx)
+			assert.Error(t, err, "another number of leases is accepted")
 		}
-		if _, err := sem("d", 0).Acquire(ctx); err == nil {
-			t.Error("a semaphore with 0 leases has granted one")
-		}
+		_, err = sem("d", 0).Acquire(ctx)
+		assert.Error(t, err, "a semaphore with 0 leases has granted one")
 	}
 }
 
@@ -165,24 +156,18 @@ func TestMultiLock(t *testing.T) {
 	}
 	c, other := faultyClient(t, f), client(t)
 	held := must.Get(lock(c, b, a).Lock(ctx))(t)
-	if held.Parts()[0].Path() > held.Parts()[1].Path() {
-		t.Error("taken in the order given")
-	}
-	if _, err := lock(other, b, a).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Errorf("held twice: %v", err)
-	}
+	assert.LessOrEqual(t, held.Parts()[0].Path(), held.Parts()[1].Path(),
+		"taken in the order given")
+	_, err := lock(other, b, a).TryLock(ctx)
+	assert.ErrorIs(t, err, ErrNotAcquired, "held twice")
 	awaitChildCount(t, other, a, 1) // TryLock has released the lock that it got
 	awaitChildCount(t, other, b, 1)
 	f.expire(t)
 	receive(t, held.Context().Done(), "the lease to be lost")
-	if err := held.Release(ctx); !errors.Is(err, ErrLost) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, held.Release(ctx), ErrLost)
 	again := must.Get(lock(other, b, a).Lock(ctx))(t)
 	require.NoError(t, again.Release(ctx))
-	if err := context.Cause(again.Context()); !errors.Is(err, ErrReleased) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, context.Cause(again.Context()), ErrReleased)
 }
 
 func TestMultiLockEachStep(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/must"
 	"zebu/internal/dev/peers"
@@ -91,9 +92,7 @@ func client(t *testing.T) *Client {
 func clientWith(t *testing.T, o Options) *Client {
 	t.Helper()
 	c, err := Connect(addresses(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -134,9 +133,7 @@ func awaitChildren(t *testing.T, c *Client, dir, what string, f func([]string) b
 		wake := w.watch
 		if gone {
 			e, err := c.watchExists(ctx, dir)
-			if err != nil {
-				t.Fatalf("%s: %v", what, err)
-			}
+			require.NoError(t, err, what)
 			if e.value != nil {
 				continue
 			}

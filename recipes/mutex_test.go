@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -33,15 +34,12 @@ func TestMutexInOrder(t *testing.T) {
 					return
 				}
 				order <- l.Token()
-				if err := l.Release(ctx); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, l.Release(ctx))
 			}()
 			awaitChildCount(t, watcher, dir, i+2)
 		}
-		if _, err := NewMutex(watcher, dir, o).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
-			t.Errorf("TryLock on a lock that is held: %v", err)
-		}
+		_, err := NewMutex(watcher, dir, o).TryLock(ctx)
+		assert.ErrorIs(t, err, ErrNotAcquired, "TryLock on a lock that is held")
 		require.NoError(t, first.Release(ctx))
 		last := first.Token()
 		for range waiters {
@@ -54,9 +52,7 @@ func TestMutexInOrder(t *testing.T) {
 		awaitNoChildren(t, watcher, dir)
 		l := must.Get(NewMutex(watcher, dir, o).TryLock(ctx))(t)
 		require.NoError(t, l.Release(ctx))
-		if err := context.Cause(l.Context()); !errors.Is(err, ErrReleased) {
-			t.Errorf("cause after release: %v", err)
-		}
+		assert.ErrorIs(t, context.Cause(l.Context()), ErrReleased, "cause after release")
 	}
 }
 
@@ -98,9 +94,7 @@ func TestMutexNoHerd(t *testing.T) {
 	receive(t, got, "the next holder")
 	mu.Lock()
 	defer mu.Unlock()
-	if events != 1 {
-		t.Errorf("%d events for one release", events)
-	}
+	assert.Equal(t, 1, events, "events for one release")
 }
 
 func TestMutexReentrant(t *testing.T) {
@@ -117,20 +111,16 @@ func TestMutexReentrant(t *testing.T) {
 	require.NoError(t, outer.Release(ctx))
 	require.NoError(t, must.Get(m.Lock(innermost.Context()))(t).Release(ctx))
 	require.NoError(t, innermost.Release(ctx))
-	if inner.Context().Err() != nil {
-		t.Error("the inner lease ended with others")
-	}
-	if _, err := m.TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Errorf("another locks in between: %v", err)
-	}
+	assert.NoError(t, inner.Context().Err(), "the inner lease ended with others")
+	_, err := m.TryLock(ctx)
+	assert.ErrorIs(t, err, ErrNotAcquired, "another locks in between")
 	require.NoError(t, inner.Release(ctx))
 	require.NoError(t, must.Get(m.TryLock(ctx))(t).Release(ctx))
 
 	strict := NewMutex(c, dir, LockOptions{})
 	l := must.Get(strict.Lock(ctx))(t)
-	if _, err := strict.Lock(l.Context()); !errors.Is(err, ErrDeadlock) {
-		t.Errorf("locking again: %v", err)
-	}
+	_, err = strict.Lock(l.Context())
+	assert.ErrorIs(t, err, ErrDeadlock, "locking again")
 }
 
 func TestMutexContextEnds(t *testing.T) {
@@ -146,13 +136,9 @@ func TestMutexContextEnds(t *testing.T) {
 	}()
 	awaitChildCount(t, watcher, dir, 2)
 	cancel()
-	if err := receive(t, result, "Lock to end with its context"); !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, receive(t, result, "Lock to end with its context"), context.Canceled)
 	awaitChildCount(t, watcher, dir, 1)
-	if holder.Context().Err() != nil {
-		t.Error("the holder lost the lock")
-	}
+	assert.NoError(t, holder.Context().Err(), "the holder lost the lock")
 }
 
 // TestMutexOneWatch cancels many calls that wait for the same node. They must share one watch.
@@ -175,9 +161,7 @@ func TestMutexOneWatch(t *testing.T) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if n := len(c.watches); n > 1 {
-		t.Errorf("%d watches", n)
-	}
+	assert.LessOrEqual(t, len(c.watches), 1, "watches")
 }
 
 // TestMutexEachStep locks and unlocks with each fault at each request. Then another client must get
@@ -209,33 +193,22 @@ func TestMutexLostWithSession(t *testing.T) {
 	l := must.Get(NewMutex(faultyClient(t, f), dir, LockOptions{}).Lock(ctx))(t)
 	f.disconnect() // a lost connection does not end the lease
 	c := client(t)
-	if _, err := NewMutex(c, dir, LockOptions{}).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Fatal(err)
-	}
+	_, err := NewMutex(c, dir, LockOptions{}).TryLock(ctx)
+	require.ErrorIs(t, err, ErrNotAcquired)
 	require.NoError(t, l.node.c.sync(ctx, "/"))
-	if l.Context().Err() != nil {
-		t.Fatal("lost with the connection")
-	}
+	require.NoError(t, l.Context().Err(), "lost with the connection")
 	f.expire(t)
 	next := must.Get(NewMutex(c, dir, LockOptions{}).Lock(ctx))(t)
 	receive(t, l.Context().Done(), "the lease to be lost")
-	if err := context.Cause(l.Context()); !errors.Is(err, ErrLost) {
-		t.Error(err)
-	}
-	if err := l.Release(ctx); !errors.Is(err, ErrLost) {
-		t.Errorf("release of a lost lease: %v", err)
-	}
+	assert.ErrorIs(t, context.Cause(l.Context()), ErrLost)
+	assert.ErrorIs(t, l.Release(ctx), ErrLost, "release of a lost lease")
 	var fence Fence
 	require.NoError(t, fence.Admit(next.Token()))
-	if err := fence.Admit(l.Token()); !errors.Is(err, ErrFenced) {
-		t.Errorf("the old holder is let in: %v", err)
-	}
-	if _, err := c.multi(ctx, l.Check(), &zk.CreateRequest{Path: dir + "-late", Acl: c.acl}); !errors.Is(err, zk.ErrNoNode) {
-		t.Errorf("the old holder writes: %v", err)
-	}
-	if _, err := c.multi(ctx, next.Check(), &zk.CreateRequest{Path: dir + "-intime", Acl: c.acl}); err != nil {
-		t.Errorf("the holder writes: %v", err)
-	}
+	assert.ErrorIs(t, fence.Admit(l.Token()), ErrFenced, "the old holder is let in")
+	_, err = c.multi(ctx, l.Check(), &zk.CreateRequest{Path: dir + "-late", Acl: c.acl})
+	assert.ErrorIs(t, err, zk.ErrNoNode, "the old holder writes")
+	_, err = c.multi(ctx, next.Check(), &zk.CreateRequest{Path: dir + "-intime", Acl: c.acl})
+	assert.NoError(t, err, "the holder writes")
 }
 
 // TestMutexLostWhenCutOff checks that a holder without a connection gives the lock up before its
@@ -312,12 +285,10 @@ func TestIdentity(t *testing.T) {
 	o := Options{Scheme: "digest", Auth: []byte("me:secret"), ACL: zk.DigestACL(zk.PermAll, "me", "secret")}
 	l := must.Get(NewMutex(clientWith(t, o), dir, LockOptions{}).Lock(ctx))(t)
 	again := clientWith(t, o)
-	if _, err := NewMutex(again, dir, LockOptions{}).TryLock(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Errorf("the same identity: %v", err)
-	}
-	if _, err := NewMutex(client(t), dir, LockOptions{}).TryLock(ctx); !errors.Is(err, zk.ErrNoAuth) {
-		t.Errorf("another identity: %v", err)
-	}
+	_, err := NewMutex(again, dir, LockOptions{}).TryLock(ctx)
+	assert.ErrorIs(t, err, ErrNotAcquired, "the same identity")
+	_, err = NewMutex(client(t), dir, LockOptions{}).TryLock(ctx)
+	assert.ErrorIs(t, err, zk.ErrNoAuth, "another identity")
 	require.NoError(t, l.Release(ctx))
 	require.NoError(t, must.Get(NewMutex(again, dir, LockOptions{}).TryLock(ctx))(t).Release(ctx))
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -24,9 +25,8 @@ func TestCounter(t *testing.T) {
 			n := NewCounter(client(t), p, layout)
 			all.Go(func() {
 				for range times {
-					if _, err := n.Add(ctx, 3); err != nil {
-						t.Error(err)
-					}
+					_, err := n.Add(ctx, 3)
+					assert.NoError(t, err)
 				}
 			})
 		}
@@ -42,9 +42,7 @@ func TestCounter(t *testing.T) {
 			t.Error("not swapped")
 		}
 		require.NoError(t, n.Set(ctx, -7))
-		if v := must.Get(n.Add(ctx, 1))(t); v != -6 {
-			t.Errorf("-7+1 = %d", v)
-		}
+		assert.EqualValues(t, -6, must.Get(n.Add(ctx, 1))(t), "-7+1")
 	}
 }
 
@@ -155,9 +153,8 @@ func TestSnowflake(t *testing.T) {
 		t.Errorf("millisecond %d, expected %d", ids[0]>>22, want)
 	}
 	k.move(-time.Millisecond)
-	if _, err := a.Next(ctx); !errors.Is(err, ErrClock) {
-		t.Errorf("the clock went backwards: %v", err)
-	}
+	_, err := a.Next(ctx)
+	assert.ErrorIs(t, err, ErrClock, "the clock went backwards")
 	k.move(2 * time.Millisecond)
 	ids = append(ids, must.Get(a.Next(ctx))(t))
 	// The reserved time of a's worker number is not over, so the number must not be leased again,
@@ -179,9 +176,7 @@ func TestSnowflake(t *testing.T) {
 	ids = append(ids, first, must.Get(a.Next(ctx))(t))
 	require.NoError(t, c.Close(ctx))
 	slices.Sort(ids)
-	if len(slices.Compact(ids)) != 10 {
-		t.Errorf("an id was handed out twice: %v", ids)
-	}
+	assert.Len(t, slices.Compact(ids), 10, "an id was handed out twice: %v", ids)
 }
 
 func TestSnowflakeMany(t *testing.T) {
@@ -218,15 +213,12 @@ func TestSnowflakeEachStep(t *testing.T) {
 
 func TestCounterLayouts(t *testing.T) {
 	n := NewCounter(nil, "/x", Curator)
-	if got := string(n.encode(-2)); got != "\xff\xff\xff\xff\xff\xff\xff\xfe" {
-		t.Errorf("%x", got)
-	}
-	if v, err := n.decode([]byte{0, 0, 1, 0}); v != 256 || err != nil {
-		t.Errorf("%d, %v", v, err)
-	}
-	if _, err := n.decode([]byte(strings.Repeat("1", 5))); err == nil {
-		t.Error("five bytes are accepted")
-	}
+	assert.Equal(t, "\xff\xff\xff\xff\xff\xff\xff\xfe", string(n.encode(-2)))
+	v, err := n.decode([]byte{0, 0, 1, 0})
+	assert.EqualValues(t, 256, v)
+	assert.NoError(t, err)
+	_, err = n.decode([]byte(strings.Repeat("1", 5)))
+	assert.Error(t, err, "five bytes are accepted")
 }
 
 // TestCounterKeepsFourBytes changes a node in the format of Curator's DistributedAtomicInteger.
@@ -236,9 +228,7 @@ func TestCounterKeepsFourBytes(t *testing.T) {
 	must.Get(c.create(ctx, p, []byte{0, 0, 0, 5}, 0))(t)
 	n := NewCounter(c, p, Curator)
 	must.Get(n.Add(ctx, -7))(t)
-	if err := n.Set(ctx, 1<<31); err == nil {
-		t.Error("Set accepts a number that does not fit")
-	}
+	assert.Error(t, n.Set(ctx, 1<<31), "Set accepts a number that does not fit")
 	if got := must.Get(c.get(ctx, p))(t).data; string(got) != "\xff\xff\xff\xfe" {
 		t.Errorf("the node contains %x", got)
 	}

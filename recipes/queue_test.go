@@ -11,6 +11,7 @@ import (
 	"weak"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -33,9 +34,8 @@ func TestQueue(t *testing.T) {
 		ctx, dir := testContext(t), uniquePath(t)
 		f := newFaults(-1, requestLost)
 		q, other := NewQueue(faultyClient(t, f), dir, o), NewQueue(client(t), dir, o)
-		if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
-			t.Fatal(err)
-		}
+		_, err := q.TryTake(ctx)
+		require.ErrorIs(t, err, ErrNotAcquired)
 		for i := range 3 {
 			require.NoError(t, q.Put(ctx, []byte{byte(i)}))
 		}
@@ -64,12 +64,8 @@ func TestQueue(t *testing.T) {
 		f.expire(t)
 		retaken := receive(t, got, "the item after the session of the taker is lost")
 		receive(t, first.Context().Done(), "the first taker to learn of it")
-		if err := first.Ack(ctx); !errors.Is(err, ErrLost) {
-			t.Errorf("the first taker acknowledges: %v", err)
-		}
-		if retaken.Data[0] != 0 {
-			t.Errorf("taken again: %d", retaken.Data)
-		}
+		assert.ErrorIs(t, first.Ack(ctx), ErrLost, "the first taker acknowledges")
+		assert.Zero(t, retaken.Data[0], "taken again")
 		require.NoError(t, retaken.Ack(ctx))
 		awaitNoChildren(t, client(t), q.entries)
 	})
@@ -171,9 +167,8 @@ func TestPriorityQueue(t *testing.T) {
 			}
 			require.NoError(t, item.Ack(ctx))
 		}
-		if err := q.Put(ctx, nil, 1000); (err == nil) != (o.Layout == Curator) {
-			t.Errorf("priority 1000: %v", err)
-		}
+		err := q.Put(ctx, nil, 1000)
+		assert.Equal(t, o.Layout == Curator, err == nil, "priority 1000: %v", err)
 	})
 }
 
@@ -182,9 +177,8 @@ func TestDelayQueue(t *testing.T) {
 	ctx := testContext(t)
 	q := NewDelayQueue(client(t), uniquePath(t), "")
 	require.NoError(t, q.Put(ctx, []byte("never"), time.Now().Add(time.Hour)))
-	if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Errorf("taken before it was due: %v", err)
-	}
+	_, err := q.TryTake(ctx)
+	assert.ErrorIs(t, err, ErrNotAcquired, "taken before it was due")
 	start := time.Now()
 	require.NoError(t, q.Put(ctx, []byte("later"), start.Add(700*time.Millisecond)))
 	require.NoError(t, q.Put(ctx, []byte("sooner"), start.Add(300*time.Millisecond)))
@@ -200,28 +194,25 @@ func TestDelayQueue(t *testing.T) {
 	}
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
-	if _, err := q.Take(short); !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
-	}
+	_, err = q.Take(short)
+	assert.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
 func TestItems(t *testing.T) {
 	good := encodeItems([]byte("ab"))
-	if got := fmt.Sprintf("%x", good); got != "00010001"+"01"+"00000002"+"6162"+"02" {
-		t.Error(got)
-	}
+	assert.Equal(t, "00010001"+"01"+"00000002"+"6162"+"02", fmt.Sprintf("%x", good))
 	for n := range good {
 		if _, err := decodeItems(good[:n]); err == nil {
 			t.Errorf("%x is accepted", good[:n])
 		}
 	}
-	if _, err := decodeItems([]byte{0, 1, 0, 1, 1, 255, 255, 255, 255, 2}); err == nil {
-		t.Error("a wrong length is accepted")
-	}
+	_, err := decodeItems([]byte{0, 1, 0, 1, 1, 255, 255, 255, 255, 2})
+	assert.Error(t, err, "a wrong length is accepted")
 	all, err := decodeItems([]byte{0, 1, 0, 1, 1, 0, 0, 0, 1, 'x', 1, 0, 0, 0, 0, 2})
-	if err != nil || len(all) != 2 || string(all[0]) != "x" || len(all[1]) != 0 {
-		t.Errorf("%q, %v", all, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, all, 2)
+	assert.Equal(t, "x", string(all[0]))
+	assert.Empty(t, all[1])
 }
 
 // TestQueueKeepsOtherLocks returns an item whose lock is already deleted, as after a lost response.
@@ -235,9 +226,8 @@ func TestQueueKeepsOtherLocks(t *testing.T) {
 	require.NoError(t, q.c.remove(ctx, q.locks+"/"+first.Name())) // the request whose response is lost
 	second := must.Get(other.Take(ctx))(t)
 	require.NoError(t, first.Return(ctx))
-	if _, err := q.TryTake(ctx); !errors.Is(err, ErrNotAcquired) {
-		t.Fatalf("TryTake while another client has the item: %v", err)
-	}
+	_, err := q.TryTake(ctx)
+	require.ErrorIs(t, err, ErrNotAcquired, "TryTake while another client has the item")
 	require.NoError(t, second.Ack(ctx))
 }
 
@@ -273,11 +263,7 @@ func TestLateAck(t *testing.T) {
 			c.mu.Unlock()
 		}
 		second := must.Get(other.Take(ctx))(t)
-		if err := first.Ack(ctx); !errors.Is(err, ErrLost) {
-			t.Errorf("returned %t: late Ack: %v", returned, err)
-		}
-		if err := second.Ack(ctx); err != nil {
-			t.Errorf("returned %t: Ack of the holder: %v", returned, err)
-		}
+		assert.ErrorIs(t, first.Ack(ctx), ErrLost, "returned %t: late Ack", returned)
+		assert.NoError(t, second.Ack(ctx), "returned %t: Ack of the holder", returned)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -28,16 +28,15 @@ func TestRegistry(t *testing.T) {
 			lists := make(chan []Instance, 100)
 			consumer := NewRegistry(clientWith(t, Options{Dial: g.dial}), base, layout)
 			s := must.Get(consumer.Discover(ctx, "org.example.Greeter", func(l []Instance) { lists <- l }))(t)
-			if _, _, err := s.Pick(&RoundRobin{}, ""); !errors.Is(err, ErrNoInstance) {
-				t.Error(err)
-			}
+			_, _, err := s.Pick(&RoundRobin{}, "")
+			assert.ErrorIs(t, err, ErrNoInstance)
 			provider := NewRegistry(faultyClient(t, f), base, layout)
 			i := Instance{Service: "org.example.Greeter", Address: "10.1.2.3", Port: 8080, Weight: 50}
 			r := must.Get(provider.Register(ctx, i, Health{}))(t)
 			l := receive(t, lists, "the instance")
-			if len(l) != 1 || l[0].HostPort() != "10.1.2.3:8080" || l[0].ID != r.Instance().ID {
-				t.Fatalf("%+v", l)
-			}
+			require.Len(t, l, 1)
+			require.Equal(t, "10.1.2.3:8080", l[0].HostPort())
+			require.Equal(t, r.Instance().ID, l[0].ID)
 			f.expire(t)
 			for len(receive(t, lists, "the instance to be registered again")) != 1 {
 			}
@@ -51,9 +50,7 @@ func TestRegistry(t *testing.T) {
 			require.NoError(t, r.Unregister(ctx))
 			for len(receive(t, lists, "the instance to be gone")) != 0 {
 			}
-			if names := must.Get(consumer.Services(ctx))(t); !slices.Equal(names, []string{"org.example.Greeter"}) {
-				t.Errorf("%q", names)
-			}
+			assert.Equal(t, []string{"org.example.Greeter"}, must.Get(consumer.Services(ctx))(t))
 			s.Close()
 		})
 	}
@@ -91,9 +88,7 @@ func TestRegistryHealth(t *testing.T) {
 			return nil
 		},
 	}))(t)
-	if stat := must.Get(c.exists(ctx, base+"/s/i"))(t); stat != nil {
-		t.Error("an unhealthy instance is listed")
-	}
+	assert.Nil(t, must.Get(c.exists(ctx, base+"/s/i"))(t), "an unhealthy instance is listed")
 	unhealthy.Store(false)
 	awaitChildCount(t, c, base+"/s", 1)
 	unhealthy.Store(true)
@@ -105,19 +100,18 @@ func TestCuratorInstance(t *testing.T) {
 	i := Instance{Service: "s", ID: "i", Address: "h", Port: 1, Payload: json.RawMessage(`{"weight":7}`), Registered: time.UnixMilli(1234)}
 	name, data, err := CuratorServices.encode(i)
 	want := `{"name":"s","id":"i","address":"h","port":1,"sslPort":null,"payload":{"weight":7},"registrationTimeUTC":1234,"serviceType":"DYNAMIC","uriSpec":null}`
-	if err != nil || name != "i" || string(data) != want {
-		t.Errorf("%s %s %v", name, data, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "i", name)
+	assert.Equal(t, want, string(data))
 	back, err := ParseInstance(CuratorServices, "s", name, data)
 	if err != nil || back.Port != 1 || back.Weight != 7 || !back.Registered.Equal(i.Registered) || back.Disabled {
 		t.Errorf("%+v %v", back, err)
 	}
-	if back, err := ParseInstance(CuratorServices, "s", "i", []byte(`{"id":"i","enabled":false,"payload":"text"}`)); err != nil || !back.Disabled {
-		t.Errorf("%+v %v", back, err)
-	}
-	if _, err := ParseInstance(CuratorServices, "s", "i", []byte("10.0.0.1")); err == nil {
-		t.Error("text is accepted")
-	}
+	back, err = ParseInstance(CuratorServices, "s", "i", []byte(`{"id":"i","enabled":false,"payload":"text"}`))
+	require.NoError(t, err)
+	assert.True(t, back.Disabled)
+	_, err = ParseInstance(CuratorServices, "s", "i", []byte("10.0.0.1"))
+	assert.Error(t, err, "text is accepted")
 }
 
 func TestDubboInstance(t *testing.T) {
@@ -125,23 +119,22 @@ func TestDubboInstance(t *testing.T) {
 	name := "dubbo%3A%2F%2F192.168.1.5%3A20880%2Forg.apache.dubbo.demo.DemoService%3Fanyhost%3Dtrue%26application%3Ddemo-provider%26dubbo%3D2.0.2" +
 		"%26interface%3Dorg.apache.dubbo.demo.DemoService%26methods%3DsayHello%2CsayHelloAsync%26pid%3D1%26side%3Dprovider%26timestamp%3D1234%26weight%3D20"
 	i, err := ParseInstance(DubboServices, "org.apache.dubbo.demo.DemoService", name, nil)
-	if err != nil || i.HostPort() != "192.168.1.5:20880" || i.Protocol != "dubbo" || i.Weight != 20 || i.Params["methods"] != "sayHello,sayHelloAsync" ||
-		i.Registered.UnixMilli() != 1234 {
-		t.Errorf("%+v %v", i, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "192.168.1.5:20880", i.HostPort())
+	assert.Equal(t, "dubbo", i.Protocol)
+	assert.Equal(t, 20, i.Weight)
+	assert.Equal(t, "sayHello,sayHelloAsync", i.Params["methods"])
+	assert.EqualValues(t, 1234, i.Registered.UnixMilli())
 	again, _, err := DubboServices.encode(i)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text, _ := url.QueryUnescape(again)
 	if !strings.HasPrefix(text, "dubbo://192.168.1.5:20880/org.apache.dubbo.demo.DemoService?anyhost=true&application=demo-provider&") ||
 		!strings.Contains(text, "methods=sayHello,sayHelloAsync&") || strings.Contains(again, "/") {
 		t.Error(text)
 	}
 	for _, bad := range []string{"%zz", "no url", "dubbo%3A%2F%2Fhost%3Ax"} {
-		if _, err := ParseInstance(DubboServices, "s", bad, nil); err == nil {
-			t.Errorf("%s is accepted", bad)
-		}
+		_, err := ParseInstance(DubboServices, "s", bad, nil)
+		assert.Error(t, err, "%s is accepted", bad)
 	}
 }
 
@@ -172,9 +165,7 @@ func TestBalancers(t *testing.T) {
 	doneA()
 	d, _ := least.Pick(instances(0, 0), "")
 	picked = append(picked, a.ID, b.ID, c.ID, d.ID)
-	if got := strings.Join(picked, ""); got != "0120"+"0010200"+"0110"[:3]+"0" {
-		t.Error(got)
-	}
+	assert.Equal(t, "0120"+"0010200"+"0110"[:3]+"0", strings.Join(picked, ""))
 }
 
 func TestConsistentHash(t *testing.T) {
@@ -194,9 +185,7 @@ func TestConsistentHash(t *testing.T) {
 			moved++
 		}
 	}
-	if moved > 0 {
-		t.Errorf("%d keys moved from one instance that stays to another", moved)
-	}
+	assert.LessOrEqual(t, moved, 0, "keys moved from one instance that stays to another")
 	for id, share := range map[string]int{"0": keys / 5, "1": keys / 5, "2": keys / 5, "3": keys * 2 / 5} {
 		if count[id] < share*7/10 || count[id] > share*13/10 {
 			t.Errorf("instance %s has %d keys of about %d", id, count[id], share)
@@ -226,9 +215,7 @@ func TestUnregisterWithEndedContext(t *testing.T) {
 	awaitChildCount(t, c, dir+"/web", 1)
 	receive(t, checking, "the second health check")
 	cancel()
-	if err := g.Unregister(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("Unregister: %v", err)
-	}
+	assert.ErrorIs(t, g.Unregister(ctx), context.Canceled, "Unregister")
 	close(unregistered)
 	awaitNoChildren(t, c, dir+"/web")
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/must"
@@ -53,9 +54,7 @@ func startAged(t *testing.T, nodes ...agedNode) func(Options) *Client {
 
 func wantSequenceEnd(t *testing.T, what string, err error) {
 	t.Helper()
-	if !errors.Is(err, errSequenceEnd) {
-		t.Errorf("%s: got %v, want %v", what, err, errSequenceEnd)
-	}
+	assert.ErrorIs(t, err, errSequenceEnd, what)
 }
 
 func TestLocksAtTheEndOfTheNumbers(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/freeport"
@@ -75,9 +76,9 @@ func TestTLS(t *testing.T) {
 		},
 	})
 	lease := must.Get(NewMutex(c, "/lock", LockOptions{}).Lock(testContext(t)))(t)
-	if acl, _, err := c.Conn().GetACL("/lock"); err != nil || acl[0].ID != "CN=alice" {
-		t.Errorf("ACL of the lock: %v %v", acl, err)
-	}
+	acl, _, err := c.Conn().GetACL("/lock")
+	require.NoError(t, err, "ACL of the lock")
+	assert.Equal(t, "CN=alice", acl[0].ID, "ACL of the lock")
 
 	s.Kill()
 	next := certstest.Authority(t, "Next CA")

@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/zab"
@@ -14,9 +16,7 @@ func TestOnlyMembersLearn(t *testing.T) {
 	const readmissionTime = 14_000
 	parse := func(text string) *quorum.Config {
 		c, err := quorum.ParseConfig(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return c
 	}
 	cases := []struct {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -23,9 +25,7 @@ func benchReplica(b *testing.B) (*Replica, *Conn, *batchLog) {
 	b.Helper()
 	r := New(Options{ServerID: 1, Tick: 1000, MinSessionTimeout: 2000, MaxSessionTimeout: 20000})
 	r.Advance(Clock{Mono: 1, Wall: 1_700_000_000_000})
-	if err := r.Lead(); err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, r.Lead())
 	log := &batchLog{}
 	r.LendLog(log)
 	c := &Conn{Handle: "a", IDs: []proto.ID{{Scheme: "ip", ID: "127.0.0.1"}}}
@@ -38,9 +38,7 @@ func commitBatch(b *testing.B, r *Replica, log *batchLog, out []byte) []byte {
 	r.LendBuffer(out[:0])
 	start := 0
 	for _, end := range log.ends {
-		if err := r.Apply(log.buf[start:end]); err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, r.Apply(log.buf[start:end]))
 		start = end
 	}
 	log.buf, log.ends = log.buf[:0], log.ends[:0]

@@ -20,13 +20,9 @@ func etcdFixture(t *testing.T, o mvcc.Options) *fixture {
 	f := &fixture{t: t, r: New(Options{ServerID: 1, Tick: 1000, ReapInterval: 60000, ReapPerCheck: 100, StrictDigest: true, Etcd: true})}
 	f.advance(1)
 	store, err := mvcc.Open(new(mvcc.Memory), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	f.r.AttachEtcd(store)
-	if err := f.r.Lead(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.r.Lead())
 	f.r.LendLog(&f.log)
 	return f
 }
@@ -40,9 +36,7 @@ func (f *fixture) ask(c *Call) *Call {
 func (f *fixture) propose(m mvcc.Message) *Call {
 	f.t.Helper()
 	record, err := mvcc.NewRecord(m).Encode()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	require.NoError(f.t, err)
 	return f.ask(&Call{Kind: Propose, Record: record})
 }
 
@@ -52,9 +46,7 @@ func (f *fixture) done() int {
 	f.t.Helper()
 	calls := f.r.TakeCalls()
 	for _, c := range calls {
-		if c.Err != nil {
-			f.t.Fatalf("%+v", c)
-		}
+		require.NoError(f.t, c.Err, "%+v", c)
 	}
 	return len(calls)
 }
@@ -77,26 +69,18 @@ func TestRenewalsOfLeasesWithCheckpoints(t *testing.T) {
 			f.ask(&Call{Kind: Renew, Lease: id + 1})
 		}
 	}
-	if len(f.log.txns) != n {
-		t.Errorf("%d transactions", len(f.log.txns))
-	}
+	assert.Len(t, f.log.txns, n, "transactions")
 	planned := f.log.txns
 	f.log.txns = nil
 	for i, txn := range planned {
-		if err := f.r.Apply(txn); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, f.r.Apply(txn))
 		if len(f.log.txns) > 0 {
 			t.Fatalf("%d planned while transaction %d was applied", len(f.log.txns), i)
 		}
 	}
-	if got := f.done(); got != 2*n {
-		t.Errorf("%d answers", got)
-	}
+	assert.Equal(t, 2*n, f.done(), "answers")
 	for _, l := range f.r.Etcd().Leases() {
-		if l.Remaining != 0 {
-			t.Errorf("%+v", l)
-		}
+		assert.Zero(t, l.Remaining, "%+v", l)
 	}
 }
 
@@ -115,9 +99,7 @@ func TestLeaseExpiresOverQuota(t *testing.T) {
 		f.r.Tick()
 		f.commit()
 	}
-	if f.r.Etcd().NumLeases() != 0 {
-		t.Error("the lease has not expired")
-	}
+	assert.Zero(t, f.r.Etcd().NumLeases(), "the lease has not expired")
 }
 
 // TestLeaseEndsOnlyWithItsCommit checks that a leader without a quorum reports no expiry. The lease
@@ -131,13 +113,11 @@ func TestLeaseEndsOnlyWithItsCommit(t *testing.T) {
 		f.advance(700)
 		f.r.Tick()
 	}
-	if list := f.r.TakeEndings(); len(list) != 0 {
-		t.Errorf("before the commit: %+v", list)
-	}
+	assert.Empty(t, f.r.TakeEndings(), "before the commit")
 	f.commit()
-	if list := f.r.TakeEndings(); len(list) != 1 || list[0].Lease != 7 {
-		t.Errorf("after the commit: %+v", list)
-	}
+	list := f.r.TakeEndings()
+	require.Len(t, list, 1, "after the commit")
+	assert.EqualValues(t, 7, list[0].Lease, "after the commit")
 }
 
 // TestAnswersInAnyOrder checks that the leader's answers can arrive in any order.
@@ -145,17 +125,13 @@ func TestAnswersInAnyOrder(t *testing.T) {
 	leader := etcdFixture(t, mvcc.Options{})
 	f := etcdFixture(t, mvcc.Options{})
 	f.r.locked().stop(nil)
-	if err := f.r.locked().start(forwarding, leader.r.state.Applied); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.r.locked().start(forwarding, leader.r.state.Applied))
 	for id := range mvcc.LeaseID(4) {
 		f.ask(&Call{Kind: Renew, Lease: id})
 	}
 	for n, i := range []int{2, 0, 2, 3, 1, 1} { // some arrive twice, or belong to no question
 		a, err := proto.DecodeAsk(f.r.uplink.packets[i].Data)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		a.Value = int64(i) + 10
 		f.r.kv.HandleAnswer(a)
 		want := []int{1, 1, 0, 1, 1, 0}[n]
@@ -176,9 +152,7 @@ func TestPartitionedLeaderExpiresNoLease(t *testing.T) {
 	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
 	f.commit()
 	f.r.locked().stop(nil)
-	if err := f.r.Lead(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.r.Lead())
 	for f.now < 25_000 {
 		f.advance(900)
 		f.r.Tick()
@@ -199,9 +173,8 @@ func TestSnapshotWithoutTheKeys(t *testing.T) {
 		}
 		m := NewMember(MemberOptions{ID: 1, Committed: &quorum.Config{}}, f.r, Disk{})
 		m.learner = &learnerRole{Learner: zab.NewLearner(zab.LearnerOptions{}, 0)}
-		if err := m.SnapshotLoaded(m.NewLoader(), 100); errors.Is(err, errWithoutEtcd) != used {
-			t.Errorf("with keys: %t; %v", used, err)
-		}
+		err := m.SnapshotLoaded(m.NewLoader(), 100)
+		assert.Equal(t, used, errors.Is(err, errWithoutEtcd), "with keys, err: %v", err)
 	}
 }
 
@@ -211,7 +184,6 @@ func TestRemainingOmitsExtension(t *testing.T) {
 	f.propose(&pb.LeaseGrantRequest{ID: 1, TTL: 5})
 	f.commit()
 	f.r.kv.RestartLeases()
-	if c := f.ask(&Call{Kind: Remaining, Lease: 1}); c.Value != 5 {
-		t.Errorf("%d s remain", c.Value)
-	}
+	c := f.ask(&Call{Kind: Remaining, Lease: 1})
+	assert.EqualValues(t, 5, c.Value, "s remain")
 }

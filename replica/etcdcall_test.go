@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
@@ -13,9 +15,7 @@ import (
 // from before the restart for the answer to a new one.
 func TestAnswerIsOnlyForTheLinkThatAsked(t *testing.T) {
 	config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2:observer")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	timing := zab.Timing{Tick: 1000, InitLimit: 10, SyncLimit: 5}
 	for _, restart := range []bool{false, true} {
 		log := zab.NewCommitLog(1)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/session"
 	"zebu/znode"
@@ -273,9 +275,8 @@ func (f *fuzzDriver) replay() {
 			f.t.Fatalf("replay: %v\ntxn % x", err, txn)
 		}
 	}
-	if a, b := describe(f.r), describe(again); a != b {
-		f.t.Fatalf("replayed state differs:\n%s\n%s", a, b)
-	}
+	a, b := describe(f.r), describe(again)
+	require.Equal(f.t, b, a, "replayed state differs")
 }
 
 // reload loads the state from a snapshot into a new replica, which must have the same state.
@@ -299,12 +300,9 @@ func (f *fuzzDriver) reload() {
 	if err == nil {
 		err = l.Finish(img.Zxid())
 	}
-	if err != nil {
-		f.t.Fatalf("load: %v", err)
-	}
-	if a, b := describe(f.r), describe(again); a != b {
-		f.t.Fatalf("loaded state differs:\n%s\n%s", a, b)
-	}
+	require.NoError(f.t, err, "load")
+	a, b := describe(f.r), describe(again)
+	require.Equal(f.t, b, a, "loaded state differs")
 }
 
 // describe returns the replicated state as text.
@@ -364,9 +362,7 @@ func FuzzReplicaSubmit(f *testing.F) {
 		}
 		z := &fuzzDriver{t: t, s: script{in}, opt: opt, r: New(opt), now: 1}
 		z.r.Advance(Clock{Mono: 1, Wall: 1_700_000_000_000})
-		if err := z.r.Lead(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, z.r.Lead())
 		z.r.LendLog(&z.log)
 		z.connect()
 		for len(z.s.in) > 0 {

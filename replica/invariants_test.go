@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/conns"
@@ -16,9 +18,7 @@ import (
 // Each group of invariants notices a state that breaks it.
 func TestInvariantsNoticeBrokenStates(t *testing.T) {
 	config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	newer := *config
 	newer.Version = proto.MakeZxid(1, 5)
 	propose := func(m *Member) {
@@ -43,9 +43,7 @@ func TestInvariantsNoticeBrokenStates(t *testing.T) {
 		m.r.state.Applied = proto.MakeZxid(1, 1)
 		m.Start()
 		check := func() error { return errors.Join(m.checkCheapInvariants(), m.CheckInvariants()) }
-		if err := check(); err != nil {
-			t.Fatalf("a new member: got %v, want no error", err)
-		}
+		require.NoError(t, check(), "a new member")
 		breakState(m)
 		if err := check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

@@ -47,9 +47,7 @@ func (f *fixture) put() *Call { return f.propose(&pb.PutRequest{Key: []byte("k")
 func (f *fixture) wantCalls(err error, want ...*Call) {
 	f.t.Helper()
 	got := f.r.TakeCalls()
-	if len(got) != len(want) {
-		f.t.Fatalf("got %d answers, want %d", len(got), len(want))
-	}
+	require.Len(f.t, got, len(want), "answers")
 	for i, c := range got {
 		if c != want[i] || !errors.Is(c.Err, err) {
 			f.t.Errorf("got %+v, want %+v with error %v", c, want[i], err)

@@ -17,9 +17,7 @@ func newLearner(t *testing.T, names ...string) (f *fixture, leader *fixture, con
 	leader = newFixture(t)
 	f = &fixture{t: t, r: New(leader.r.opt), now: leader.now}
 	f.advance(0)
-	if err := f.r.locked().start(forwarding, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.r.locked().start(forwarding, 0))
 	for _, name := range names {
 		c := &Conn{Handle: name}
 		f.r.LendBuffer(nil)
@@ -36,9 +34,7 @@ func (f *fixture) pass(leader *fixture, except ...int32) {
 	f.t.Helper()
 	for _, p := range f.r.uplink.packets {
 		forwarded, err := proto.DecodeForwardedRequest(p.Data)
-		if err != nil {
-			f.t.Fatal(err)
-		}
+		require.NoError(f.t, err)
 		skip := forwarded.Op == proto.OpSync
 		for _, cxid := range except {
 			skip = skip || (forwarded.Cxid == cxid && cxid != 0)
@@ -46,9 +42,7 @@ func (f *fixture) pass(leader *fixture, except ...int32) {
 		if skip {
 			continue
 		}
-		if err := leader.r.planForwarded(-1, &forwarded, p.AuthInfo); err != nil {
-			f.t.Fatal(err)
-		}
+		require.NoError(f.t, leader.r.planForwarded(-1, &forwarded, p.AuthInfo))
 	}
 	f.r.uplink.packets = f.r.uplink.packets[:0]
 }
@@ -59,9 +53,7 @@ func (f *fixture) commitFrom(leader *fixture) []string {
 	f.t.Helper()
 	f.r.LendBuffer(nil)
 	for _, txn := range leader.log.txns {
-		if err := f.r.Apply(txn); err != nil {
-			f.t.Fatal(err)
-		}
+		require.NoError(f.t, f.r.Apply(txn))
 	}
 	leader.commit()
 	return f.sent()
@@ -84,9 +76,7 @@ func TestLeaderSkipsRequest(t *testing.T) {
 	f.submit(c[1], 1, proto.OpCreate, create("/x", 0))
 	f.pass(leader, 7)
 	f.want(f.commitFrom(leader), "a: close", "b: reply 1 OK 0x3")
-	if f.r.Outstanding() != 0 {
-		t.Errorf("%d requests still wait", f.r.Outstanding())
-	}
+	assert.Zero(t, f.r.Outstanding(), "requests still wait")
 }
 
 func TestSyncSkipsRequest(t *testing.T) {
@@ -107,15 +97,11 @@ func TestForwardedNonWrite(t *testing.T) {
 	f, leader, c := newLearner(t, "a")
 	for _, op := range []proto.OpCode{proto.OpCheck, proto.OpDeleteContainer, proto.OpCode(12345)} {
 		forwarded := proto.ForwardedRequest{Session: c[0].Session, Cxid: 1, Op: op}
-		if err := leader.r.planForwarded(-1, &forwarded, nil); err != nil {
-			t.Fatalf("%v: %v", op, err)
-		}
+		require.NoError(t, leader.r.planForwarded(-1, &forwarded, nil), "%v", op)
 	}
 	before := leader.r.Counts().FailedTxns
 	f.commitFrom(leader)
-	if got := leader.r.Counts().FailedTxns - before; got != 3 {
-		t.Errorf("%d failed, want 3", got)
-	}
+	assert.EqualValues(t, 3, leader.r.Counts().FailedTxns-before, "failed")
 }
 
 // TestSnapshotIsVerifiedByLaterDigest loads a snapshot whose digest lacks the last changes, as
@@ -138,9 +124,8 @@ func TestSnapshotIsVerifiedByLaterDigest(t *testing.T) {
 		l.SetDigest(img.Zxid(), proto.DigestVersion, digest+1)
 		return r, l.Finish(img.Zxid())
 	}
-	if _, err := load(true); err == nil {
-		t.Error("a whole snapshot with a wrong digest is accepted")
-	}
+	_, err := load(true)
+	assert.Error(t, err, "a whole snapshot with a wrong digest is accepted")
 	r, err := load(false)
 	if err != nil || r.DigestError() == nil {
 		t.Fatalf("%v, digest error: %v", err, r.DigestError())
@@ -154,19 +139,13 @@ func TestSnapshotIsVerifiedByLaterDigest(t *testing.T) {
 func fill(t *testing.T, l *Loader, img *Image) {
 	t.Helper()
 	for id, timeout := range img.Sessions {
-		if err := l.AddSession(id, timeout); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.AddSession(id, timeout))
 	}
 	for id, acl := range img.ACLs {
-		if err := l.AddACL(id, acl); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.AddACL(id, acl))
 	}
 	img.Nodes(func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool {
-		if err := l.AddNode(path, data, aclID, st); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.AddNode(path, data, aclID, st))
 		return true
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // withLock are the functions whose callers must hold the state lock for writing.
@@ -21,18 +23,14 @@ var withLock = []string{
 // makes one, or calls a function that does.
 func TestOnlyEntryPointsWithTheLockAreExclusive(t *testing.T) {
 	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var got []string
 	for _, name := range files {
 		if strings.HasSuffix(name, "_test.go") || name == "deprecated.go" {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, decl := range file.Decls {
 			f, ok := decl.(*ast.FuncDecl)
 			if ok && makesExclusive(f.Body) {

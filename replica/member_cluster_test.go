@@ -97,9 +97,7 @@ func configWith(t *testing.T, kinds string) *quorum.Config {
 		fmt.Fprintf(&text, "server.%d=host%d:1:2:%s;3\n", i+1, i+1, role)
 	}
 	config, err := quorum.ParseConfig(text.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return config
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -72,7 +74,5 @@ func loadEmptyTree(t *testing.T, r *replica.Replica, z proto.Zxid) {
 		storage.EncodeSnapshot(&tree, replica.New(replica.Options{}).Image()),
 		storage.DecodeSnapshot(&tree, loader),
 		loader.Finish(z))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }

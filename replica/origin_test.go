@@ -3,6 +3,9 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -26,9 +29,7 @@ func TestStrangerIsIgnored(t *testing.T) {
 		first.sendTo(t, m)
 		vote := m.Vote()
 		adopted := proto.Notification{Leader: 3, Zxid: vote.Zxid, Round: vote.Round, PeerEpoch: vote.Epoch}
-		if err := m.HandleNotification(1, &adopted); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.HandleNotification(1, &adopted))
 		answers := m.Ready().Notifications
 		if len(answers) != 1 || answers[0].Notification.Leader != proto.NoServer ||
 			answers[0].Notification.History.Origin != testOrigin {
@@ -51,9 +52,7 @@ func TestStrangerGetsNoEpoch(t *testing.T) {
 		m := startWithHistory(t, testOrigin, testOrigin)
 		vote := m.Vote()
 		n := proto.Notification{Leader: 3, Zxid: vote.Zxid, Round: vote.Round, PeerEpoch: vote.Epoch}
-		if err := m.HandleNotification(1, &n); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.HandleNotification(1, &n))
 		m.Advance(Clock{Mono: 1000})
 		m.Ready()
 		m.LinkUp(1)
@@ -64,9 +63,8 @@ func TestStrangerGetsNoEpoch(t *testing.T) {
 			Data: info.Append(nil),
 		})
 		ready := m.Ready()
-		if (len(ready.Drop) == 1) != refused || (len(ready.Writes) == 0) != refused {
-			t.Errorf("accepted epoch %d: %+v", accepted, ready)
-		}
+		assert.Equal(t, refused, len(ready.Drop) == 1, "accepted epoch %d", accepted)
+		assert.Equal(t, refused, len(ready.Writes) == 0, "accepted epoch %d", accepted)
 	}
 }
 
@@ -76,9 +74,7 @@ func TestSupersededMemberAbstains(t *testing.T) {
 	for _, serving := range []bool{false, true} {
 		m := startWithHistory(t, 0, 0x200000005)
 		n := proto.Notification{History: proto.SenderHistory{Exists: true, Serving: serving, Origin: testOrigin}}
-		if err := m.HandleNotification(1, &n); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.HandleNotification(1, &n))
 		if abstains := m.Vote().Zxid == -1; abstains != serving ||
 			m.Exclusions().Superseded != serving {
 			t.Errorf("serving %v: the vote is %+v, with %+v", serving, m.Vote(), m.Exclusions())

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/zab"
@@ -73,12 +75,8 @@ func TestProposalSurvivesSnapshotWithResetNode(t *testing.T) {
 	load := func(snapshot, last proto.Zxid) *Replica {
 		r := New(Options{})
 		loader := r.Loader()
-		if err := loader.AddNode("", nil, -1, &proto.StatPersisted{}); err != nil {
-			t.Fatal(err)
-		}
-		if err := loader.Finish(snapshot); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, loader.AddNode("", nil, -1, &proto.StatPersisted{}))
+		require.NoError(t, loader.Finish(snapshot))
 		r.state.Tree.SetConfig(committed, 0, &r.state.Result)
 		r.state.Applied = last
 		return r
@@ -147,9 +145,7 @@ func TestOrderOfProposalAndSnapshot(t *testing.T) {
 func configAt(t *testing.T, version proto.Zxid) *quorum.Config {
 	t.Helper()
 	c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c.Version = version
 	return c
 }

@@ -299,9 +299,7 @@ func TestReadsThatChangeWatchesNeedExclusiveAccess(t *testing.T) {
 		proto.OpRemoveWatches: true,
 		proto.OpGetData:       false,
 	} {
-		if got := Exclusive(op); got != want {
-			t.Errorf("%v: got %t, want %t", op, got, want)
-		}
+		assert.Equal(t, want, Exclusive(op), "%v", op)
 	}
 }
 

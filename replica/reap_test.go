@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/znode"
 )
@@ -27,9 +30,7 @@ func reapFixture(t *testing.T, containers int, interval proto.Millis, perMinute 
 		}),
 	}
 	f.advance(1)
-	if err := f.r.Lead(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.r.Lead())
 	f.r.LendLog(&f.log)
 	c := f.connect("maker")
 	for i := range containers {
@@ -91,7 +92,5 @@ func TestReapAt(t *testing.T) {
 		f.r.Reap()
 		f.commit()
 	}
-	if n := f.r.Tree().NodeCount() - empty; n != 0 {
-		t.Errorf("%d nodes are left", n)
-	}
+	assert.Zero(t, f.r.Tree().NodeCount()-empty, "nodes are left")
 }

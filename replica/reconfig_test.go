@@ -3,6 +3,9 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/zab"
@@ -33,9 +36,7 @@ func TestConfigOfNewLeader(t *testing.T) {
 		},
 	} {
 		old, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		next := *old
 		next.Version = test.version
 		log := zab.NewCommitLog(10)
@@ -69,8 +70,6 @@ func TestConfigOfNewLeader(t *testing.T) {
 		}
 
 		m.serve(proto.NoServer)
-		if got := m.Config().Version == next.Version; got != test.committed {
-			t.Errorf("%s: in force: %t", name, got)
-		}
+		assert.Equal(t, test.committed, m.Config().Version == next.Version, "%s: in force", name)
 	}
 }

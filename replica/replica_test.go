@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/replica/internal/expiry"
@@ -42,9 +43,7 @@ func (f *fixture) commit() []string {
 	f.t.Helper()
 	f.r.LendBuffer(nil)
 	for _, txn := range f.log.txns {
-		if err := f.r.Apply(txn); err != nil {
-			f.t.Fatal(err)
-		}
+		require.NoError(f.t, f.r.Apply(txn))
 	}
 	f.log.txns = nil
 	f.r.AnswerReadyRequests()
@@ -151,9 +150,7 @@ func TestSyncWithNothingOutstanding(t *testing.T) {
 func TestSyncInEmptyEpoch(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
-	if err := f.r.locked().start(leading, proto.MakeZxid(1, 0)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.r.locked().start(leading, proto.MakeZxid(1, 0)))
 	f.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
 	if !f.r.HasReadyRequests() {
 		t.Fatal("the sync is not pending")
@@ -166,9 +163,8 @@ func TestEventBeforeWriteReply(t *testing.T) {
 	a, w := f.connect("a"), f.connect("w")
 	for _, c := range []*Conn{a, w} {
 		_, fx := f.r.Read(c, &Request{Op: proto.OpExists, Body: (&proto.PathWatchRequest{Path: "/n", Watch: true}).Append(nil)}, nil)
-		if fx.Err != proto.ErrNoNode || fx.Watch.Path != "/n" {
-			t.Fatalf("exists on a missing node: %+v", fx)
-		}
+		require.Equal(t, proto.ErrNoNode, fx.Err, "exists on a missing node")
+		require.Equal(t, "/n", fx.Watch.Path, "exists on a missing node")
 		f.r.Register(c, fx.Watch)
 	}
 	f.submit(a, 1, proto.OpCreate, create("/n", 0))
@@ -181,9 +177,8 @@ func TestEventsAreForReadersOnly(t *testing.T) {
 	f := newFixture(t)
 	a, w := f.connect("a"), f.connect("w")
 	a.IDs = append(a.IDs, proto.ID{Scheme: "digest", ID: "u:h"})
-	if _, fx := f.r.Read(w, &Request{Op: proto.OpAddWatch, Body: (&proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchRecursive}).Append(nil)}, nil); fx.Err != proto.OK {
-		t.Fatal(fx.Err)
-	}
+	_, fx := f.r.Read(w, &Request{Op: proto.OpAddWatch, Body: (&proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchRecursive}).Append(nil)}, nil)
+	require.Equal(t, proto.OK, fx.Err)
 	secret := create("/secret", 0)
 	secret.ACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: "u:h"}}}
 	f.submit(a, 1, proto.OpCreate, secret)
@@ -205,13 +200,9 @@ func TestCloseSessionRemovesEphemeralsAndRejectsWhatFollows(t *testing.T) {
 	f.submit(a, 4, proto.OpCreate, create("/g", proto.Ephemeral))
 	f.want(f.commit(), "a: reply 2 OK 0x4", "w: event 2 /e", "a: reply 3 OK 0x5", "a: close")
 	for _, p := range []string{"/e", "/f", "/g"} {
-		if f.r.Tree().Lookup(p) != nil {
-			t.Errorf("%s outlived its session", p)
-		}
+		assert.Nil(t, f.r.Tree().Lookup(p), "%s outlived its session", p)
 	}
-	if f.r.Sessions().Len() != 1 {
-		t.Errorf("%d sessions, want 1", f.r.Sessions().Len())
-	}
+	assert.Equal(t, 1, f.r.Sessions().Len(), "sessions")
 }
 
 func TestSessionExpiryClosesConnection(t *testing.T) {
@@ -227,9 +218,7 @@ func TestSessionExpiryClosesConnection(t *testing.T) {
 		f.r.Tick()
 	}
 	f.want(f.commit(), "a: close")
-	if f.r.Tree().Lookup("/e") != nil {
-		t.Error("ephemeral outlived its expired session")
-	}
+	assert.Nil(t, f.r.Tree().Lookup("/e"), "ephemeral outlived its expired session")
 	if f.r.Counts().ExpiredSessions != 1 {
 		t.Errorf("expired %d sessions, want 1", f.r.Counts().ExpiredSessions)
 	}
@@ -310,9 +299,7 @@ func TestWallClockJumpExpiresNoSession(t *testing.T) {
 		f.r.Tick()
 		f.want(f.commit())
 	}
-	if f.r.Sessions().Len() != 1 {
-		t.Error("the session expired")
-	}
+	assert.Equal(t, 1, f.r.Sessions().Len(), "the session expired")
 }
 
 func TestResume(t *testing.T) {
@@ -345,9 +332,7 @@ func TestSetWatchesSendsWhatWasMissed(t *testing.T) {
 		ChildWatches: []string{"/old", "/new"},
 	}
 	buf, fx := f.r.Read(c, &Request{Xid: proto.XidSetWatches, Op: proto.OpSetWatches, Body: body.Append(nil)}, nil)
-	if fx.Err != proto.OK {
-		t.Fatal(fx.Err)
-	}
+	require.Equal(t, proto.OK, fx.Err)
 	f.want(outputTexts([]Output{{Conn: c, End: len(buf)}}, buf), "a: event 3 /new", "a: event 2 /gone", "a: event 1 /new", "a: event 4 /old", "a: event 4 /new", "a: reply -8 OK 0x4")
 	f.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/old", Version: -1})
 	f.submit(c, 5, proto.OpCreate, create("/later", 0))
@@ -393,9 +378,8 @@ func TestReadOnClosedConnectionLeavesNoState(t *testing.T) {
 	f.r.Disconnect(next)
 	f.submit(f.connect("w"), 1, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})
 	f.want(f.commit(), "w: reply 1 OK 0x4")
-	if st := f.r.Watches().Stats(); st.Data.Watches != 0 {
-		t.Errorf("%+v", st)
-	}
+	st := f.r.Watches().Stats()
+	assert.Zero(t, st.Data.Watches)
 }
 
 // TestMovedSessionIsDisconnected lets a client use two servers at once. The server that has lost

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -25,9 +27,7 @@ func TestWatchesOfClosedConnAreSwept(t *testing.T) {
 	for f.r.MustSweep() {
 		f.r.Sweep()
 	}
-	if n := f.r.Watches().Stats().Data.Watches; n != 0 {
-		t.Errorf("%d watches are left", n)
-	}
+	assert.Zero(t, f.r.Watches().Stats().Data.Watches, "watches are left")
 	if next := f.connect("next"); next.ID != old.ID {
 		t.Errorf("got slot %d, want %d again", next.ID, old.ID)
 	}

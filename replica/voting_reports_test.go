@@ -3,6 +3,9 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/zab"
 )
@@ -46,13 +49,10 @@ func TestMemberWithADamagedHistorySpreadsItsConfiguration(t *testing.T) {
 	config, r := votersConfig(t, 3), New(Options{})
 	config.Version = proto.MakeZxid(1, 1)
 	hdr := proto.TxnHeader{Zxid: proto.MakeZxid(1, 2), Type: proto.OpError}
-	if err := r.Replay(&hdr, make([]byte, 4)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.Replay(&hdr, make([]byte, 4)))
 	disk := Disk{Lost: true, Log: zab.NewCommitLog(1)}
 	m := NewMember(MemberOptions{ID: 3, Committed: config, Reconfig: true}, r, disk)
 	m.Start()
-	if got := m.Ready().Notifications[0].Notification.Config; got != config.String() {
-		t.Errorf("got %q, want %q", got, config)
-	}
+	got := m.Ready().Notifications[0].Notification.Config
+	assert.Equal(t, config.String(), got)
 }

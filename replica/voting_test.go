@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/parttest"
@@ -19,9 +22,7 @@ func votersConfig(t *testing.T, n int) *quorum.Config {
 		lines = append(lines, fmt.Sprintf("server.%d=host%[1]d:1:2", id))
 	}
 	config, err := quorum.ParseConfig(strings.Join(lines, "\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return config
 }
 
@@ -45,9 +46,7 @@ func (v ownVote) sendTo(t *testing.T, m *Member) {
 		Config:    votersConfig(t, v.size).String(),
 		History:   proto.SenderHistory{Exists: v.writers != "", Voters: v.writers},
 	}
-	if err := m.HandleNotification(v.from, &n); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.HandleNotification(v.from, &n))
 }
 
 // startLast starts the last of size voters.
@@ -125,9 +124,8 @@ func TestMemberWithOnlyEpochsVotes(t *testing.T) {
 			for _, v := range c.heard {
 				v.sendTo(t, m)
 			}
-			if got := m.Vote().Zxid != -1; got != c.votes {
-				t.Errorf("%s, etcd's flags %t: votes: got %t, want %t", name, etcdFlags, got, c.votes)
-			}
+			assert.Equal(t, c.votes, m.Vote().Zxid != -1,
+				"%s, etcd's flags %t: votes", name, etcdFlags)
 		}
 	}
 }
@@ -272,9 +270,7 @@ func TestEmptySnapshotVotesForTheHistoryOfItsEpoch(t *testing.T) {
 	// Server 1 first adopts this server's vote, and votes for itself in the later rounds.
 	for range 3 {
 		n.Round = m.Vote().Round
-		if err := m.HandleNotification(1, &n); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.HandleNotification(1, &n))
 		// Server 1 would stand back after such a heartbeat, and never report its history.
 		parttest.Equal(t, "announces that it abstains", m.voter.AbstainsUntilSynced(), false)
 		n.Leader, n.Zxid = 1, proto.MakeZxid(1, 2)
@@ -295,9 +291,7 @@ func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {
 	ownVote{2, 0, "", 3}.sendTo(t, m)
 	second := proto.Notification{Leader: 3, Round: m.Vote().Round, Version: 2}
 	second.Config = votersConfig(t, 3).String()
-	if err := m.HandleNotification(2, &second); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.HandleNotification(2, &second))
 	m.Advance(Clock{Mono: 500})
 	if m.State() != proto.Looking {
 		t.Errorf("it is %v, with the vote %+v", m.State(), m.Vote())

@@ -4,6 +4,9 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -18,9 +21,8 @@ func TestNoEventsForUnreadableNodes(t *testing.T) {
 	owner.Must(1, proto.OpCreate, zktest.Create("/open", 0))
 	for _, r := range []*zktest.Client{otherUser, sameUser} {
 		r.Must(1, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/open", Mode: proto.AddWatchRecursive})
-		if code, _ := r.Call(2, proto.OpExists, zktest.Read("/open/secret", true)); code != proto.ErrNoNode {
-			t.Fatal(code)
-		}
+		code, _ := r.Call(2, proto.OpExists, zktest.Read("/open/secret", true))
+		require.Equal(t, proto.ErrNoNode, code)
 	}
 	owner.Must(2, proto.OpCreate, &proto.CreateRequest{Path: "/open/secret", ACL: zktest.OnlyFor(proto.PermAll)})
 	owner.Must(3, proto.OpSetData, zktest.Set("/open/secret", nil))
@@ -50,9 +52,8 @@ func TestGetACLMasksDigests(t *testing.T) {
 	for path, want := range map[string]string{"/none": "", "/read": "u:x", "/admin": digest} {
 		code, body := other.Call(1, proto.OpGetACL, &proto.PathRequest{Path: path})
 		if want == "" {
-			if code != proto.ErrNoAuth || len(body) > 0 {
-				t.Errorf("%s: %v % x", path, code, body)
-			}
+			assert.Equal(t, proto.ErrNoAuth, code, path)
+			assert.Empty(t, body, path)
 			continue
 		}
 		d := proto.NewDecoder(body)

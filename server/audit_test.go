@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -67,9 +69,7 @@ func TestAuditLog(t *testing.T) {
 	r.Reply()
 	r.Must(11, proto.OpCloseSession, nil)
 	r.Closed()
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 
 	const head = "session=S\tuser=127.0.0.1,u\tip=127.0.0.1\toperation="
 	me := "unknown"
@@ -128,9 +128,7 @@ func TestAuditLogOfLostConnections(t *testing.T) {
 	wait.Until(t, "the connection is gone", func() bool { return s.Server().Connections == 0 })
 	close(block)
 	wait.Until(t, "the writes are done", func() bool { return s.Server().Zxid == 4 })
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	if n := s.env.Metrics.StaleReplies.Count(); n != 3 {
 		t.Errorf("%d stale replies, want those of the 3 writes", n)
 	}
@@ -156,18 +154,12 @@ func TestAuditLogUnderLoad(t *testing.T) {
 	r := zktest.Dial(t, s)
 	id := r.Connect(10_000).SessionID
 	zktest.Flood(t, r, "n", 1000)
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	lines := slices.DeleteFunc(auditLines(logs, id), func(l string) bool { return !strings.HasPrefix(l, "session") })
 	for i, l := range lines {
-		if !strings.Contains(l, fmt.Sprintf("znode=/n%d\t", i)) {
-			t.Fatalf("line %d: %q", i, l)
-		}
+		require.Contains(t, l, fmt.Sprintf("znode=/n%d\t", i), "line %d", i)
 	}
-	if len(lines) != 1000 {
-		t.Errorf("%d lines", len(lines))
-	}
+	assert.Len(t, lines, 1000, "lines")
 }
 
 func TestAuditFile(t *testing.T) {
@@ -208,16 +200,11 @@ func TestAuditLogHidesPasswords(t *testing.T) {
 		acl := []proto.ACL{{Perms: proto.PermAdmin, ID: id}}
 		r.Call(2, proto.OpSetACL, &proto.SetACLRequest{Path: "/a", Version: -1, ACL: acl})
 	}
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	text := strings.Join(auditLines(logs, session), "\n")
-	if strings.Contains(text, "secret") || !strings.Contains(text, "user=127.0.0.1,<unnamed>,joe") {
-		t.Errorf("wrong users or a password in:\n%s", text)
-	}
+	assert.NotContains(t, text, "secret", "wrong users or a password in")
+	assert.Contains(t, text, "user=127.0.0.1,<unnamed>,joe", "wrong users or a password in")
 	for id, want := range acls {
-		if !strings.Contains(text, "\tacl="+want+":a\t") {
-			t.Errorf("%v is not logged as %s", id, want)
-		}
+		assert.Contains(t, text, "\tacl="+want+":a\t", "%v is not logged as %s", id, want)
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -16,9 +19,7 @@ func snapshotOf(t *testing.T, s *Server) ([]byte, proto.Zxid) {
 	t.Helper()
 	var b bytes.Buffer
 	z, err := s.WriteSnapshot(&b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b.Bytes(), z
 }
 
@@ -46,9 +47,8 @@ func TestRestoreSnapshot(t *testing.T) {
 		"garbage":   bytes.Repeat([]byte{7}, 1000),
 		"bit flip":  flipBit(older, len(older)/2),
 	} {
-		if z, err := s.RestoreSnapshot(bytes.NewReader(bad)); err == nil {
-			t.Errorf("%s: restored at %v", name, z)
-		}
+		z, err := s.RestoreSnapshot(bytes.NewReader(bad))
+		assert.Error(t, err, "%s: restored at %v", name, z)
 	}
 	// the state has not changed, and clients are still connected
 	r.Must(5, proto.OpSetData, zktest.Set("/new", nil))
@@ -63,9 +63,8 @@ func TestRestoreSnapshot(t *testing.T) {
 	if got, ok := r.Resume(resp.SessionID, resp.Passwd, at); !ok || got.SessionID != resp.SessionID {
 		t.Fatalf("the session is in the snapshot: %+v, answered %t", got, ok)
 	}
-	if code, _ := r.Call(1, proto.OpExists, zktest.Read("/new", false)); code != proto.ErrNoNode {
-		t.Errorf("/new: %v", code)
-	}
+	code, _ := r.Call(1, proto.OpExists, zktest.Read("/new", false))
+	assert.Equal(t, proto.ErrNoNode, code, "/new")
 	r.Must(2, proto.OpSetData, zktest.Set("/e", nil))
 	if zxid := lastZxid(r); zxid <= at {
 		t.Errorf("zxid %v after a restore at %v", zxid, at)
@@ -77,24 +76,18 @@ func TestRestoreSnapshot(t *testing.T) {
 	}
 	r.Closed()
 	r = zktest.Dial(t, s)
-	if got, ok := r.Resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID != 0 {
-		t.Fatalf("a session that is not in the snapshot was resumed: %+v", got)
-	}
+	got, ok := r.Resume(resp.SessionID, resp.Passwd, 0)
+	require.True(t, ok, "a session that is not in the snapshot was resumed")
+	require.Zero(t, got.SessionID, "a session that is not in the snapshot was resumed")
 	r = newClient(t, s)
 	r.Must(1, proto.OpCreate, zktest.Create("/after", 0))
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 
 	s, _ = startServer(t, cfg)
 	for path, want := range map[string]bool{"/old": false, "/e": false, "/other0": true, "/other49": true, "/after": true} {
-		if got := s.exists(path); got != want {
-			t.Errorf("%s after a restart: %t", path, got)
-		}
+		assert.Equal(t, want, s.exists(path), "%s after a restart", path)
 	}
-	if n := s.loop.replica.Counts().DigestMismatches; n != 0 {
-		t.Errorf("%d digests do not agree", n)
-	}
+	assert.Zero(t, s.loop.replica.Counts().DigestMismatches, "digests do not agree")
 }
 
 func flipBit(b []byte, at int) []byte {
@@ -134,9 +127,7 @@ func TestRestoreDropsPendingRequests(t *testing.T) {
 		r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/x", 0)))
 		wait.Until(t, "the request is in the inbox", func() bool { return s.inFlight() == 1 })
 		s.state.RUnlock()
-		if err := <-restored; err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, <-restored)
 		wait.Until(t, "the connection is gone", func() bool { return s.Server().Connections == 0 && s.inFlight() == 0 })
 		if s.exists("/x") {
 			t.Fatal("a request from before the restore was executed")
@@ -200,17 +191,11 @@ func TestRestoreUnderLoad(t *testing.T) {
 	}
 	close(quit)
 	all.Wait()
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
-	if n := s.loop.replica.Counts().DigestMismatches; n != 0 {
-		t.Errorf("%d digests do not agree", n)
-	}
+	require.NoError(t, stop())
+	assert.Zero(t, s.loop.replica.Counts().DigestMismatches, "digests do not agree")
 	want, _ := s.loop.replica.Tree().Digest()
 	again, err := New(Options{Config: cfg, Log: s.env.Log})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer again.Close()
 	if got, _ := again.loop.replica.Tree().Digest(); got != want || again.loop.replica.Counts().DigestMismatches != 0 {
 		t.Errorf("digest %#x after a restart, %#x before", got, want)
@@ -236,9 +221,8 @@ func TestSnapshotStreamIsExact(t *testing.T) {
 			t.Fatalf("snapshot at %v after one at %v", z, last)
 		}
 		last = z
-		if _, err := target.RestoreSnapshot(bytes.NewReader(b)); err != nil { // checks the digest
-			t.Fatal(err)
-		}
+		_, err := target.RestoreSnapshot(bytes.NewReader(b)) // checks the digest
+		require.NoError(t, err)
 		want := 0
 		for i := range 3 {
 			n := 0

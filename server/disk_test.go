@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
@@ -30,9 +32,7 @@ func startFaulty(t *testing.T, cfg *conf.Config, fault func(op vfs.Op, name stri
 	// After a failed sync Badger stays open, and writes a debug line each minute.
 	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel))
 	s, err := New(Options{Config: cfg, Log: log, FS: vfs.NewFaulty(vfs.OS, fault)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -75,9 +75,8 @@ func TestLogFailureStopsServerWithoutDataLoss(t *testing.T) {
 			s, _ = startServer(t, cfg)
 			r := newClient(t, s)
 			for path := range acked {
-				if code, _ := r.Call(1, proto.OpGetData, zktest.Read(path, false)); code != proto.OK {
-					t.Fatalf("%s was acknowledged: %v", path, code)
-				}
+				code, _ := r.Call(1, proto.OpGetData, zktest.Read(path, false))
+				require.Equal(t, proto.OK, code, "%s was acknowledged", path)
 			}
 			r.Must(1, proto.OpCreate, zktest.Create("/goes-on", 0))
 		})
@@ -153,12 +152,9 @@ func TestFailedSnapshotKeepsPrevious(t *testing.T) {
 	if got := s.LastSnapshot().Zxid; got != before {
 		t.Errorf("last snapshot %v, want the one before, %v", got, before)
 	}
-	if n := s.env.Metrics.SnapshotErrorCount.Count(); n == 0 {
-		t.Error("no failure counted")
-	}
-	if _, err := s.TakeSnapshot(); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("TakeSnapshot on a full disk: %v", err)
-	}
+	assert.NotZero(t, s.env.Metrics.SnapshotErrorCount.Count(), "no failure counted")
+	_, err := s.TakeSnapshot()
+	assert.ErrorIs(t, err, syscall.ENOSPC, "TakeSnapshot on a full disk")
 	full.Store(false)
 	wait.Until(t, "a snapshot is written", func() bool { create(); return s.LastSnapshot().Zxid > before })
 	full.Store(true)
@@ -178,18 +174,14 @@ func checkRestart(t *testing.T, s *Server, cfg *conf.Config, count int) {
 	copyDir(t, filepath.Join(cfg.DataDir, "version-2"), filepath.Join(copied.DataDir, "version-2"))
 	s.snapshots.mu.Unlock()
 	again, err := New(Options{Config: &copied, Log: zaptest.NewLogger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer again.Close()
 	for i := range count {
 		if path := fmt.Sprintf("/n%d", i); !again.exists(path) {
 			t.Fatalf("%s is missing", path)
 		}
 	}
-	if n := again.loop.replica.Counts().DigestMismatches; n != 0 {
-		t.Errorf("%d digests do not agree", n)
-	}
+	assert.Zero(t, again.loop.replica.Counts().DigestMismatches, "digests do not agree")
 	s.state.RLock()
 	defer s.state.RUnlock()
 	want, _ := s.loop.replica.Tree().Digest()
@@ -213,23 +205,18 @@ func TestFailedPurgeOnlyWarns(t *testing.T) {
 			return nil
 		}),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	r := newClient(t, s)
 	for i := range int32(6) {
 		r.Must(i, proto.OpCreate, zktest.Create(fmt.Sprintf("/n%d", i), 0))
-		if _, err := s.TakeSnapshot(); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.TakeSnapshot()
+		require.NoError(t, err)
 	}
 	wait.Until(t, "a warning", func() bool { return logs.FilterMessageSnippet("purge").Len() > 0 })
 	r.Must(9, proto.OpCreate, zktest.Create("/goes-on", 0))
 	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-done)
 }

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/wait"
@@ -20,9 +23,7 @@ import (
 func startOnlyMember(t *testing.T, id int) *Server {
 	t.Helper()
 	port, err := freeport.NextRange(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	text := fmt.Sprintf("dataDir=%s\ninitLimit=10\nsyncLimit=5\nstandaloneEnabled=false\n"+
 		"server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", dir, id, port, port+1, port+2)
@@ -37,26 +38,20 @@ func TestMemberWithLargeID(t *testing.T) {
 
 func TestMemberRejectsRestore(t *testing.T) {
 	_, err := startOnlyMember(t, 1).RestoreSnapshot(strings.NewReader(""))
-	if err == nil || !strings.Contains(err.Error(), "standalone") {
-		t.Errorf("got %v", err)
-	}
+	assert.ErrorContains(t, err, "standalone")
 }
 
 // The data directory has a committed configuration and a proposal that zoo.cfg lacks. The server
 // starts with the former, and must listen where that says, because the others connect there.
 func TestStartsOnPortsOfKeptConfig(t *testing.T) {
 	port, err := freeport.NextRange(8)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	members := func(first int) string {
 		return fmt.Sprintf("server.1=127.0.0.1:%d:%d;127.0.0.1:%d\nserver.2=127.0.0.1:%d:%d\n",
 			first, first+1, first+2, port+6, port+7)
 	}
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "version-2"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "version-2"), 0o700))
 	settings := "dataDir=" + dir + "\ninitLimit=10\nsyncLimit=5\nreconfigEnabled=true\n"
 	for name, text := range map[string]string{
 		"zoo.cfg":                   settings + members(port),
@@ -64,18 +59,12 @@ func TestStartsOnPortsOfKeptConfig(t *testing.T) {
 		"version-2/committedConfig": members(port+3) + "version=100000002",
 		"version-2/lastSeenConfig":  members(port+3) + "version=100000004",
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	cfg, err := conf.Load(conf.Options{File: filepath.Join(dir, "zoo.cfg")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	oldElectionPort, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port+1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer oldElectionPort.Close() // another program may have it by now
 	startServer(t, cfg)
 	newPorts := map[string]int{"the election port": port + 4, "the client port": port + 5}

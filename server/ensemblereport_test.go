@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/internal/dev/freeport"
@@ -21,9 +23,7 @@ import (
 func startMembers(t *testing.T) map[proto.ServerID]*Server {
 	t.Helper()
 	base, err := freeport.NextRange(12)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	base-- // the first id is 1
 	lines := ""
 	for id := 1; id <= 4; id++ {
@@ -50,9 +50,7 @@ func startMembers(t *testing.T) map[proto.ServerID]*Server {
 func word(t *testing.T, s *Server, name string) string {
 	t.Helper()
 	var b bytes.Buffer
-	if err := s.Report().Run(&b, name); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Report().Run(&b, name))
 	return b.String()
 }
 
@@ -62,21 +60,18 @@ func TestMembersReport(t *testing.T) {
 	byMode := map[status.Mode]*Server{}
 	for id := proto.ServerID(1); id <= 4; id++ {
 		c := dial(t, members[id])
-		if _, err := c.Create(fmt.Sprintf("/of-%d", id), nil, 0, open); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Create(fmt.Sprintf("/of-%d", id), nil, 0, open)
+		require.NoError(t, err)
 		byMode[members[id].Server().Mode] = members[id]
 	}
 	leader := byMode[status.Leader]
 	for mode, s := range byMode {
 		c := dial(t, s)
-		if _, err := c.Sync("/"); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Sync("/")
+		require.NoError(t, err)
 		srvr, mntr, config := word(t, s, "srvr"), word(t, s, "mntr"), word(t, s, "conf")
-		if !strings.Contains(srvr, "Mode: "+string(mode)+"\n") || strings.Contains(srvr, "Proposal sizes") != (mode == status.Leader) {
-			t.Errorf("srvr:\n%s", srvr)
-		}
+		assert.Contains(t, srvr, "Mode: "+string(mode)+"\n", "srvr")
+		assert.Equal(t, mode == status.Leader, strings.Contains(srvr, "Proposal sizes"), "srvr")
 		for text, of := range map[string]status.Mode{
 			"zk_synced_followers\t2\n":               status.Leader,
 			"zk_synced_observers\t1\n":               status.Leader,
@@ -124,9 +119,8 @@ func checkLinks(t *testing.T, byMode map[status.Mode]*Server) {
 	} {
 		wait.Until(t, name, func() bool { return count() > 0 })
 	}
-	if n := leader.DiffCount.Count() + leader.SnapCount.Count(); n < 3 {
-		t.Errorf("%d learners synchronised", n)
-	}
+	assert.GreaterOrEqual(t, leader.DiffCount.Count()+leader.SnapCount.Count(), int64(3),
+		"learners synchronised")
 	wait.Until(t, "all voters acknowledge", func() bool {
 		keys := ""
 		leader.AckLatency.Each(func(key string, _ *metrics.Summary) { keys += key })
@@ -139,9 +133,9 @@ func checkLinks(t *testing.T, byMode map[status.Mode]*Server) {
 	}
 	s.ResetObservers()
 	s.ResetServer()
-	if links := s.Observers(); links[0].Requests != 0 || s.Ensemble().Leading.Proposals.Last != -1 {
-		t.Errorf("after a reset: %+v %+v", links, s.Ensemble().Leading)
-	}
+	links = s.Observers()
+	assert.Zero(t, links[0].Requests, "after a reset")
+	assert.EqualValues(t, -1, s.Ensemble().Leading.Proposals.Last, "after a reset")
 }
 
 // TestStandaloneServerID checks that the conf command reports the id 0 for a standalone server, as
@@ -154,7 +148,5 @@ func TestStandaloneServerID(t *testing.T) {
 	if text := word(t, s, "conf"); !strings.Contains(text, "\nserverId=0\n") {
 		t.Errorf("conf says %s", text)
 	}
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, stop())
 }

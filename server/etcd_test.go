@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
@@ -37,9 +39,8 @@ func (s *Server) mustPut(t *testing.T, key, value string) int64 {
 	ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
 	defer cancel()
 	res, err := s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key), Value: []byte(value)}))
-	if err = errors.Join(err, res.Err); err != nil {
-		t.Fatal(err)
-	}
+	err = errors.Join(err, res.Err)
+	require.NoError(t, err)
 	return res.Revision
 }
 
@@ -48,9 +49,7 @@ func (s *Server) etcdDump(t *testing.T) (text string) {
 	t.Helper()
 	s.Read(func(store *mvcc.Store) {
 		resp, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, kv := range resp.Kvs {
 			text += fmt.Sprintf("%s=%s@%d ", kv.Key, kv.Value, kv.ModRevision)
 		}
@@ -74,13 +73,10 @@ func TestEtcdRestart(t *testing.T) {
 			c.Must(int32(i+1), proto.OpCreate, zktest.Create(fmt.Sprintf("/%d-%d", round, i), 0))
 		}
 		res, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.LeaseGrantRequest{TTL: 1000}))
-		if err != nil || res.Err != nil {
-			t.Fatal(err, res.Err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, res.Err)
 		want = s.etcdDump(t)
-		if err := stop(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, stop())
 	}
 }
 
@@ -103,38 +99,23 @@ func TestEtcdLost(t *testing.T) {
 			cfg := etcdConfig(t)
 			s, stop := startServer(t, cfg)
 			root := s.keys.Root()
-			if err := stop(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, stop())
 			older := filepath.Join(t.TempDir(), "older")
-			if err := os.CopyFS(older, os.DirFS(filepath.Join(root, "0"))); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.CopyFS(older, os.DirFS(filepath.Join(root, "0"))))
 			s, stop = startServer(t, cfg)
 			s.mustPut(t, "k", "v")
-			if err := s.keys.Sync(); err != nil {
-				t.Fatal(err)
-			}
-			if err := stop(); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.CopyFS(filepath.Join(root, "older"), os.DirFS(older)); err != nil {
-				t.Fatal(err)
-			}
-			if err := damage(root); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)}); !errors.As(err, new(*persist.KeysError)) {
-				t.Errorf("start: %v", err)
-			}
+			require.NoError(t, s.keys.Sync())
+			require.NoError(t, stop())
+			require.NoError(t, os.CopyFS(filepath.Join(root, "older"), os.DirFS(older)))
+			require.NoError(t, damage(root))
+			_, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
+			assert.ErrorAs(t, err, new(*persist.KeysError), "start")
 			if o, err := OpenOffline(cfg, zaptest.NewLogger(t)); err != nil {
 				t.Error(err)
 			} else if lost := o.Etcd.Err != nil; lost != (name != "older") || o.Etcd.Dir == "" || o.Close() != nil {
 				t.Errorf("offline: %+v", o.Etcd)
 			}
-			if err := errors.Join(os.RemoveAll(root), os.Remove(root+"Begun")); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, errors.Join(os.RemoveAll(root), os.Remove(root+"Begun")))
 			startServer(t, cfg) // as the error message suggests
 		})
 	}
@@ -147,35 +128,21 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 	cfg := etcdConfig(t)
 	s, stop := startServer(t, cfg)
 	s.mustPut(t, "seen", "v")
-	if err := s.keys.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.keys.Sync())
 	older := filepath.Join(t.TempDir(), "older")
-	if err := os.CopyFS(older, os.DirFS(s.keys.Root())); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(older, os.DirFS(s.keys.Root())))
 	s.mustPut(t, "not seen", "v")
 	s.mustPut(t, "nor this", "v")
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(s.keys.Root()); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(s.keys.Root(), os.DirFS(older)); err != nil { // as after a power failure
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
+	require.NoError(t, os.RemoveAll(s.keys.Root()))
+	require.NoError(t, os.CopyFS(s.keys.Root(), os.DirFS(older))) // as after a power failure
 	snapshots := func() []string {
 		list, err := filepath.Glob(filepath.Join(cfg.DataDir, "version-2", "snapshot.*"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return list
 	}
 	for _, path := range snapshots() {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(path))
 	}
 	cfg.Snapshot.TrustEmpty = true
 	cfg.Quorum.ServerID = 1
@@ -183,15 +150,11 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 		cfg.Quorum.Config.Members = append(cfg.Quorum.Config.Members, quorum.Member{ID: id + 1, Addrs: []quorum.PeerAddr{{Host: "127.0.0.1"}}})
 	}
 	s, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if waiting, list := s.loop.replica.EtcdWaiting(), snapshots(); waiting != 2 || len(list) > 0 {
 		t.Errorf("%d transactions wait, and there are %v", waiting, list)
 	}
-	if err := s.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, s.Close())
 }
 
 // TestEtcdStopWaitsForView stops a server while there is an open view of its key space. The server
@@ -200,16 +163,12 @@ func TestEtcdStopWaitsForView(t *testing.T) {
 	s, stop := startServer(t, etcdConfig(t))
 	s.mustPut(t, "k", "v")
 	v, err := s.Snapshot(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ended := make(chan error, 1)
 	go func() { ended <- stop() }()
 	<-s.Stopped()
 	v.Close()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-ended)
 }
 
 // TestEtcdStopWithoutDirectory stops a server whose key space has been moved away. Badger cannot
@@ -218,9 +177,7 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	t.Parallel()
 	cfg := etcdConfig(t)
 	s, err := New(Options{Config: cfg, Log: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := EtcdDir(cfg)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -228,14 +185,10 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	s.mustPut(t, "k", "v")
 	want := s.etcdDump(t)
 	v, err := s.Snapshot(t.Context()) // waits until Badger has the key
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	v.Close()
 
-	if err := os.Rename(dir, dir+".moved"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(dir, dir+".moved"))
 	cancel()
 	select {
 	case err = <-ended:
@@ -247,17 +200,13 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	}
 
 	// Badger's next attempt succeeds. The directory is locked until then.
-	if err := os.Rename(dir+".moved", dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(dir+".moved", dir))
 	wait.Until(t, "the end of the lock", func() bool {
 		b, err := backend.Open(dir, nil)
 		return err == nil && b.Close() == nil
 	})
 	s, _ = startServer(t, cfg)
-	if got := s.etcdDump(t); got != want {
-		t.Errorf("%s, expected %s", got, want)
-	}
+	assert.Equal(t, want, s.etcdDump(t))
 }
 
 // TestEtcdDataNeedsEtcdPort starts a server without the etcd API although its log contains etcd
@@ -266,13 +215,10 @@ func TestEtcdDataNeedsEtcdPort(t *testing.T) {
 	cfg := etcdConfig(t)
 	s, stop := startServer(t, cfg)
 	s.mustPut(t, "k", "v")
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	cfg.Etcd = conf.Etcd{}
-	if _, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)}); err == nil || !strings.Contains(err.Error(), "etcd.clientPort") {
-		t.Errorf("start: %v", err)
-	}
+	_, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
+	assert.ErrorContains(t, err, "etcd.clientPort", "start")
 }
 
 // TestEtcdWatch watches a key from an old revision while it changes. The watch stream falls behind
@@ -295,9 +241,7 @@ func TestEtcdWatch(t *testing.T) {
 	next := int64(2)
 	for next < n+2 {
 		out, err := w.Next(ctx)
-		if err != nil {
-			t.Fatalf("after revision %d: %v", next-1, err)
-		}
+		require.NoError(t, err, "after revision %d", next-1)
 		for _, d := range out {
 			for _, e := range d.Events {
 				if e.Kv.ModRevision != next {
@@ -322,9 +266,7 @@ func TestEtcdWatchProgress(t *testing.T) {
 	defer cancel()
 	for received := 0; received < 3; {
 		out, err := w.Next(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, d := range out {
 			if !d.Created && len(d.Events) == 0 && d.Revision == revision {
 				received++
@@ -344,40 +286,30 @@ func TestEtcdConcurrentRenew(t *testing.T) {
 	check := &pb.LeaseCheckpointRequest{}
 	for i := range int64(n) {
 		res, err := s.Propose(ctx, mvcc.NewRecord(&pb.LeaseGrantRequest{ID: i + 1, TTL: 1000}))
-		if err = errors.Join(err, res.Err); err != nil {
-			t.Fatal(err)
-		}
+		err = errors.Join(err, res.Err)
+		require.NoError(t, err)
 		check.Checkpoints = append(check.Checkpoints, &pb.LeaseCheckpoint{ID: i + 1, Remaining_TTL: 500})
 	}
-	if _, err := s.Propose(ctx, mvcc.NewRecord(check)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.Propose(ctx, mvcc.NewRecord(check))
+	require.NoError(t, err)
 	var renewals sync.WaitGroup
 	for i := range mvcc.LeaseID(n) {
 		renewals.Go(func() {
-			if ttl, err := s.Renew(ctx, i+1); ttl != 1000 || err != nil {
-				t.Errorf("lease %d: %d, %v", i+1, ttl, err)
-			}
+			ttl, err := s.Renew(ctx, i+1)
+			assert.EqualValues(t, 1000, ttl, "lease %d", i+1)
+			assert.NoError(t, err, "lease %d", i+1)
 		})
 	}
 	renewals.Wait()
 	s.Read(func(store *mvcc.Store) {
 		for _, l := range store.Leases() {
-			if l.Remaining != 0 {
-				t.Errorf("%+v", l)
-			}
+			assert.Zero(t, l.Remaining, "%+v", l)
 		}
 	})
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	s, stop = startServer(t, cfg)
-	if got := s.etcdDump(t); got != "revision 1, 50 leases" {
-		t.Error(got)
-	}
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
+	assert.Equal(t, "revision 1, 50 leases", s.etcdDump(t))
+	assert.NoError(t, stop())
 }
 
 // TestEtcdWatchLargeValues writes large values while the client does not receive any events.
@@ -394,9 +326,7 @@ func TestEtcdWatchLargeValues(t *testing.T) {
 	defer cancel()
 	for next := int64(2); next < n+2; {
 		out, err := w.Next(ctx)
-		if err != nil {
-			t.Fatalf("after revision %d: %v", next-1, err)
-		}
+		require.NoError(t, err, "after revision %d", next-1)
 		if next == 2 && len(out) > 6 {
 			t.Errorf("%d responses of a megabyte have waited", len(out))
 		}
@@ -421,24 +351,17 @@ func TestEtcdLeaseCounts(t *testing.T) {
 		return errors.Join(err, res.Err)
 	}
 	for id := range int64(3) {
-		if err := propose(&pb.LeaseGrantRequest{ID: id + 1, TTL: 1000}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, propose(&pb.LeaseGrantRequest{ID: id + 1, TTL: 1000}))
 	}
-	if err := propose(&pb.LeaseGrantRequest{ID: 1, TTL: 1000}); err == nil {
-		t.Error("a lease is granted twice")
-	}
+	assert.Error(t, propose(&pb.LeaseGrantRequest{ID: 1, TTL: 1000}), "a lease is granted twice")
 	for range 5 {
-		if _, err := s.Renew(ctx, 1); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.Renew(ctx, 1)
+		require.NoError(t, err)
 	}
-	if ttl, err := s.Renew(ctx, 7); ttl != 0 || err != nil {
-		t.Errorf("a lease that is not there: %d, %v", ttl, err)
-	}
-	if err := propose(&pb.LeaseRevokeRequest{ID: 2}); err != nil {
-		t.Fatal(err)
-	}
+	ttl, err := s.Renew(ctx, 7)
+	assert.Zero(t, ttl, "a lease that is not there")
+	assert.NoError(t, err, "a lease that is not there")
+	require.NoError(t, propose(&pb.LeaseRevokeRequest{ID: 2}))
 	if st := s.Status(); st.Leases != 2 || st.LeasesGranted != 3 || st.LeasesRevoked != 1 || st.LeasesRenewed != 5 {
 		t.Errorf("%d leases: %d granted, %d revoked, %d renewed", st.Leases, st.LeasesGranted, st.LeasesRevoked, st.LeasesRenewed)
 	}

@@ -1,10 +1,11 @@
 package server
 
 import (
-	"errors"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -18,9 +19,7 @@ func TestWriteInFlightWaitsUntilTimeout(t *testing.T) {
 	_, followers := splitKeyMembers(startKeyMembers(t, false))
 	s := followers[0].s
 	record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}).Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c := &etcdCall{
 		Call:    replica.Call{Kind: replica.Propose, Record: record},
 		done:    make(chan struct{}, 1),
@@ -31,7 +30,5 @@ func TestWriteInFlightWaitsUntilTimeout(t *testing.T) {
 		s.loop.contact.at.Store(int64(s.env.Now() - 2*leaderAbsence))
 		_, err = s.callOnce(t.Context(), c)
 	})
-	if !errors.Is(err, rpctypes.ErrGRPCTimeout) {
-		t.Errorf("got %v, want %v", err, rpctypes.ErrGRPCTimeout)
-	}
+	assert.ErrorIs(t, err, rpctypes.ErrGRPCTimeout)
 }

@@ -1,13 +1,14 @@
 package server
 
 import (
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/sys/vfs"
@@ -21,27 +22,17 @@ func TestDamagedValueStopsServer(t *testing.T) {
 	s, failed := startFaulty(t, cfg, func(vfs.Op, string) *vfs.Fault { return nil })
 	s.mustPut(t, "k", strings.Repeat("v", 1000))
 	v, err := s.Snapshot(t.Context()) // waits until the storage has the key
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	const name = "000001.segment"
-	if err := os.WriteFile(filepath.Join(EtcdDir(cfg), name), make([]byte, 2000), 0); err != nil {
-		t.Error(err)
-	}
-	if err := mvcc.WriteImage(io.Discard, v); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Errorf("image: %v", err)
-	}
+	assert.NoError(t, os.WriteFile(filepath.Join(EtcdDir(cfg), name), make([]byte, 2000), 0))
+	assert.ErrorIs(t, mvcc.WriteImage(io.Discard, v), mvcc.ErrDamaged, "image")
 	v.Close()
 	stopped := failed()
 	// This process still has the files open, so the next server needs another directory.
 	next := etcdConfig(t)
-	if err := os.CopyFS(next.DataDir, os.DirFS(cfg.DataDir)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(next.DataDir, os.DirFS(cfg.DataDir)))
 	_, refused := New(Options{Config: next, Log: zap.NewNop()})
 	for _, err := range []error{stopped, refused} {
-		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("%v, want an error about %s", err, name)
-		}
+		assert.ErrorContains(t, err, name)
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 )
 
@@ -17,29 +20,17 @@ func TestEtcdSyncFails(t *testing.T) {
 	s.mustPut(t, "k", "v")
 	want := s.etcdDump(t)
 	blockingDir := filepath.Join(s.keys.Root(), "0", "STATE.new")
-	if err := os.Mkdir(blockingDir, 0o750); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.keys.Sync(); err == nil {
-		t.Error("the sync succeeds")
-	}
+	require.NoError(t, os.Mkdir(blockingDir, 0o750))
+	assert.Error(t, s.keys.Sync(), "the sync succeeds")
 	err := failed()
 	if err == nil || !strings.Contains(err.Error(), "write etcd storage") || strings.Contains(err.Error(), "\n") {
 		t.Errorf("the server ends with %v", err)
 	}
-	if err := os.Remove(blockingDir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(blockingDir))
 	// This process still has the files open, so the next server needs another directory.
 	next := etcdConfig(t)
-	if err := os.CopyFS(next.DataDir, os.DirFS(cfg.DataDir)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(next.DataDir, os.DirFS(cfg.DataDir)))
 	s, stop := startServer(t, next)
-	if got := s.etcdDump(t); got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
+	assert.Equal(t, want, s.etcdDump(t))
+	assert.NoError(t, stop())
 }

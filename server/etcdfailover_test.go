@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/wait"
@@ -31,9 +33,8 @@ func splitKeyMembers(all ...*keyMember) (leader *keyMember, followers []*keyMemb
 // keep a lease alive. No call may fail, and each put must have been executed once.
 func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 	leader, followers := splitKeyMembers(startKeyMembers(t, false))
-	if _, err := leader.s.Propose(t.Context(), mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 1, TTL: 60})); err != nil {
-		t.Fatal(err)
-	}
+	_, err := leader.s.Propose(t.Context(), mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 1, TTL: 60}))
+	require.NoError(t, err)
 	var puts atomic.Int64
 	var clients sync.WaitGroup
 	running, stop := context.WithCancel(t.Context())
@@ -51,12 +52,10 @@ func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 				if i >= 2 {
 					continue
 				}
-				if ttl, err := s.Renew(t.Context(), 1); ttl != 60 || err != nil {
-					t.Errorf("keepalive: %d, %v", ttl, err)
-				}
-				if err := s.ReadPoint(t.Context()); err != nil {
-					t.Errorf("read: %v", err)
-				}
+				ttl, err := s.Renew(t.Context(), 1)
+				assert.EqualValues(t, 60, ttl, "keepalive")
+				assert.NoError(t, err, "keepalive")
+				assert.NoError(t, s.ReadPoint(t.Context()), "read")
 			}
 		})
 	}
@@ -69,9 +68,7 @@ func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 	awaitPuts()
 	stop()
 	clients.Wait()
-	if err := followers[0].s.ReadPoint(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, followers[0].s.ReadPoint(t.Context()))
 	followers[0].s.Read(func(store *mvcc.Store) {
 		resp, err := store.Range(&pb.RangeRequest{Key: []byte("n")})
 		if err != nil || resp.Kvs[0].Version != puts.Load() {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/wait"
@@ -27,21 +29,16 @@ func TestEtcdSize(t *testing.T) {
 		t.Errorf("%d bytes, %d in use", full.Size, full.InUse)
 	}
 	compaction := &pb.CompactionRequest{Revision: 401}
-	if res, err := s.Propose(t.Context(), mvcc.NewRecord(compaction)); err != nil || res.Err != nil {
-		t.Fatal(err, res.Err)
-	}
-	if err := s.Defragment(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if n := s.Status().InUse; n > 500_000 {
-		t.Errorf("%d bytes are in use after defragmentation", n)
-	}
+	res, err := s.Propose(t.Context(), mvcc.NewRecord(compaction))
+	require.NoError(t, err)
+	require.NoError(t, res.Err)
+	require.NoError(t, s.Defragment(t.Context()))
+	assert.LessOrEqual(t, s.Status().InUse, int64(500_000),
+		"bytes are in use after defragmentation")
 	// Badger removes files in the background.
 	wait.Until(t, "the size is that of the files, and at most 20 MB", func() bool {
 		size := s.Status().Size
 		return size <= 20_000_000 && size == vfs.DiskUsage(s.keys.Root())
 	})
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, stop())
 }

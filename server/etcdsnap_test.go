@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap/zaptest"
 
@@ -37,9 +38,7 @@ type keyMember struct {
 func startKeyMembers(t *testing.T, snapSync bool) (a, b, c *keyMember) {
 	t.Helper()
 	port, err := freeport.NextRange(12)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	lines := "tickTime=100\ninitLimit=200\nsyncLimit=200\nadmin.enableServer=false\npreAllocSize=64\n"
 	for i := range 3 {
 		lines += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", i+1, port+i, port+3+i,
@@ -66,9 +65,7 @@ func (m *keyMember) start() {
 
 func stopKeyMembers(members ...*keyMember) {
 	for _, m := range members {
-		if err := m.stop(); err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, m.stop())
 	}
 }
 
@@ -111,10 +108,10 @@ func requireSameKeys(want string, members ...*keyMember) {
 			func() bool {
 				return m.s.loop.role.Load().serving && m.keys() == want
 			})
-		if kept, err := m.s.snapshots.history.Keys.ReplacedDirs(); len(kept) > 0 || err != nil ||
-			len(m.s.env.Problems.List()) > 0 {
-			m.t.Fatalf("%v, %v, %q", kept, err, m.s.env.Problems.List())
-		}
+		kept, err := m.s.snapshots.history.Keys.ReplacedDirs()
+		require.Empty(m.t, kept)
+		require.NoError(m.t, err)
+		require.Empty(m.t, m.s.env.Problems.List())
 	}
 }
 
@@ -122,13 +119,9 @@ func requireSameKeys(want string, members ...*keyMember) {
 func (m *keyMember) backUp(name string) (restore func()) {
 	m.t.Helper()
 	dir, copied := filepath.Join(m.cfg.DataDir, name), m.t.TempDir()
-	if err := copyTree(dir, copied); err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, copyTree(dir, copied))
 	return func() {
-		if err := copyTree(copied, dir); err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, copyTree(copied, dir))
 	}
 }
 
@@ -155,9 +148,7 @@ func (m *keyMember) failAtRename(n int64) (failed bool) {
 				return nil
 			}),
 	})
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	ctx, cancel := context.WithCancel(m.t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -207,18 +198,15 @@ func TestSnapshotWithKeys(t *testing.T) {
 func (m *keyMember) keysAtStart() string {
 	m.t.Helper()
 	var err error
-	if m.s, err = New(Options{Config: m.cfg, Log: zaptest.NewLogger(m.t)}); err != nil {
-		m.t.Fatal(err)
-	}
+	m.s, err = New(Options{Config: m.cfg, Log: zaptest.NewLogger(m.t)})
+	require.NoError(m.t, err)
 	rep := m.s.loop.replica
 	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.member.Lost() ||
 		!rep.EtcdFits() {
 		m.t.Fatalf("%v, %q", err, m.s.env.Problems.List())
 	}
 	keys := m.keys()
-	if err := m.s.Close(); err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, m.s.Close())
 	return keys
 }
 
@@ -246,9 +234,7 @@ func TestKeysThatTheLeaderLacks(t *testing.T) {
 			}
 			// A quorum with old copies would use the lost epoch again.
 			file := filepath.Join(datadir.VersionDir(b.cfg.DataDir), "acceptedEpoch")
-			if err := os.WriteFile(file, fmt.Append(nil, int64(epoch)), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(file, fmt.Append(nil, int64(epoch)), 0o600))
 			a.start()
 			b.start()
 			a.put("new")
@@ -289,9 +275,7 @@ func TestKeysWithoutTheirLog(t *testing.T) {
 		}
 		stopKeyMembers(m)
 		paths := regexp.MustCompile(`move (\S+) and (\S+) away`).FindStringSubmatch(checked)
-		if err := errors.Join(os.RemoveAll(paths[1]), os.RemoveAll(paths[2])); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(os.RemoveAll(paths[1]), os.RemoveAll(paths[2])))
 	}
 	a.start()
 	b.start()

@@ -1,11 +1,11 @@
 package server
 
 import (
-	"errors"
 	"net"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -15,16 +15,13 @@ import (
 
 func TestFailedStartClosesKeySpace(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	c := zktest.Config(t)
 	c.Etcd.Addr = conf.Address("127.0.0.1", 0)
 	c.Client.Addr = conf.Address("127.0.0.1", taken.Addr().(*net.TCPAddr).Port)
-	if _, err := New(Options{Config: c, Log: zaptest.NewLogger(t)}); err == nil {
-		t.Fatal("the server starts on a port that is in use")
-	}
+	_, err = New(Options{Config: c, Log: zaptest.NewLogger(t)})
+	require.Error(t, err, "the server starts on a port that is in use")
 	c.Client.Addr = conf.Address("127.0.0.1", 0)
 	startServer(t, c)
 }
@@ -40,9 +37,7 @@ func TestTakenClientPort(t *testing.T) {
 		},
 	} {
 		taken, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		cfg := config(t)
 		cfg.Client.Addr = conf.Address("127.0.0.1", taken.Addr().(*net.TCPAddr).Port)
 		s, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
@@ -50,10 +45,11 @@ func TestTakenClientPort(t *testing.T) {
 			s.Close()
 			t.Fatal("the port is taken, and the server starts")
 		}
-		if text := err.Error(); !errors.As(err, new(*PortError)) || !strings.Contains(text, taken.Addr().String()) ||
-			!strings.Contains(text, "another program uses this port") || !strings.Contains(text, "another port with "+want) {
-			t.Error(err)
-		}
+		text := err.Error()
+		require.ErrorAs(t, err, new(*PortError))
+		assert.Contains(t, text, taken.Addr().String())
+		assert.Contains(t, text, "another program uses this port")
+		assert.Contains(t, text, "another port with "+want)
 		taken.Close()
 	}
 }

@@ -3,6 +3,8 @@ package server
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/replica"
@@ -106,7 +108,6 @@ func TestNoAnswerWithoutLease(t *testing.T) {
 		}
 		last = sent
 	}
-	if last > limit {
-		t.Errorf("a ping was answered %d ms after the lease allowed it", last-limit)
-	}
+	assert.LessOrEqual(t, last, limit,
+		"a ping was answered %d ms after the lease allowed it", last-limit)
 }

@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
 	"zebu/internal/dev/level"
@@ -186,18 +188,17 @@ func TestTransferLeadership(t *testing.T) {
 		other := all[int(leader.id())%3]
 		// Without a write, a server that was synchronised by a snapshot has the best vote.
 		newClient(t, other.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
-		if got, err := other.TransferLeadership(t.Context(), other.id()); !errors.Is(err, status.ErrNotLeader) || got != leader.id() {
-			t.Errorf("on a follower: %d, %v", got, err)
-		}
-		if _, err := leader.TransferLeadership(t.Context(), 7); err == nil {
-			t.Error("a server that is no member leads")
-		}
+		got, err := other.TransferLeadership(t.Context(), other.id())
+		assert.ErrorIs(t, err, status.ErrNotLeader, "on a follower")
+		assert.Equal(t, leader.id(), got, "on a follower")
+		_, err = leader.TransferLeadership(t.Context(), 7)
+		assert.Error(t, err, "a server that is no member leads")
 		if got, err := leader.TransferLeadership(t.Context(), other.id()); err != nil || got != other.id() {
 			t.Fatalf("to server %d: %d, %v", other.id(), got, err)
 		}
 		wait.Until(t, "two followers", func() bool { return other.loop.role.Load().learners.SyncedFollowers == 2 })
-		if got, err := other.TransferLeadership(t.Context(), proto.NoServer); err != nil || got == other.id() {
-			t.Errorf("to any server: %d, %v", got, err)
-		}
+		got, err = other.TransferLeadership(t.Context(), proto.NoServer)
+		require.NoError(t, err, "to any server")
+		assert.NotEqual(t, other.id(), got, "to any server")
 	}
 }

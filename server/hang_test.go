@@ -1,13 +1,14 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap/zaptest"
 
@@ -49,9 +50,7 @@ func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
 // times out during a test.
 func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
 	port, err := freeport.NextRange(3 * n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text := "tickTime=500\ninitLimit=200\nsyncLimit=200\nmaxSessionTimeout=120000\nforceSync=no\n" +
 		"preAllocSize=1024\nstandaloneEnabled=false\n4lw.commands.whitelist=*\n"
 	for i := range n {
@@ -115,18 +114,13 @@ func checkUnhealthy(t *testing.T, s *Server, reason string) {
 		t.Errorf("srvr: %q, want %q", got, reason)
 	}
 	for _, name := range []string{"mntr", "stat", "ruok"} {
-		if got := word(t, s, name); got != status.ErrNotServing+"\n" {
-			t.Errorf("%s: %q", name, got)
-		}
+		assert.Equal(t, status.ErrNotServing+"\n", word(t, s, name), name)
 	}
-	if got := word(t, s, "isro"); got != "null" {
-		t.Errorf("isro: %q", got)
-	}
+	assert.Equal(t, "null", word(t, s, "isro"), "isro")
 	s.Report().Gauges() // for Prometheus and the AdminServer; neither may hang
 	s.Dirs()
-	if s.Responsive() || s.Status().Serving {
-		t.Error("the etcd API is healthy")
-	}
+	assert.False(t, s.Responsive(), "the etcd API is healthy")
+	assert.False(t, s.Status().Serving, "the etcd API is healthy")
 }
 
 func awaitHealthy(t *testing.T, s *Server) {
@@ -164,12 +158,10 @@ func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 			}
 			idle.Closed()
 			checkUnhealthy(t, follower.Server, "no progress")
-			if _, err := watches.Next(t.Context()); !errors.Is(err, errStalled) {
-				t.Errorf("etcd watch: %v", err)
-			}
-			if _, err := follower.Renew(t.Context(), 1); !errors.Is(err, keyspace.ErrTryElsewhere) {
-				t.Errorf("etcd keepalive: %v", err)
-			}
+			_, err := watches.Next(t.Context())
+			assert.ErrorIs(t, err, errStalled, "etcd watch")
+			_, err = follower.Renew(t.Context(), 1)
+			assert.ErrorIs(t, err, keyspace.ErrTryElsewhere, "etcd keepalive")
 			if address, _ := tree.Leader(); address != "" {
 				t.Errorf("discovery knows the leader %s", address)
 			}
@@ -205,14 +197,11 @@ func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 	t.Parallel()
 	leader, a, _ := startHangingEnsemble(t, "syncLimit=4")
 	grant := mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 7, TTL: 60})
-	if _, err := leader.Propose(t.Context(), grant); err != nil {
-		t.Fatal(err)
-	}
+	_, err := leader.Propose(t.Context(), grant)
+	require.NoError(t, err)
 	epoch, _ := a.Term()
 	// The loop waits for its lock, so that the iteration begins afterwards.
-	if err := leader.ensemble.fromLinks.Acquire(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, leader.ensemble.fromLinks.Acquire())
 	resume := sync.OnceFunc(leader.ensemble.fromLinks.Release)
 	defer resume()
 	call := &etcdCall{done: make(chan struct{}, 1)}
@@ -244,9 +233,8 @@ func TestHungStandaloneServerKeepsSessions(t *testing.T) {
 	}
 	release()
 	for _, r := range []*zktest.Client{writer, reader} {
-		if hdr, _ := r.Reply(); hdr.Err != proto.OK {
-			t.Error(hdr.Err)
-		}
+		hdr, _ := r.Reply()
+		assert.Equal(t, proto.OK, hdr.Err)
 	}
 	awaitHealthy(t, s.Server)
 }

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -37,9 +39,9 @@ func TestLeaderWithHangingDisk(t *testing.T) {
 		r.Must(2, proto.OpSetData, zktest.Set("/n", nil))
 		return leader.hasProblem("transaction log has not finished")
 	})
-	if st := leader.Server.Server(); !st.Serving || st.Mode != status.Leader {
-		t.Errorf("the leader has given up: %+v", st)
-	}
+	st := leader.Server.Server()
+	assert.True(t, st.Serving, "the leader has given up")
+	assert.Equal(t, status.Leader, st.Mode, "the leader has given up")
 	for connected := true; connected; {
 		r.Send(zktest.Request(3, proto.OpSetData, zktest.Set("/n", make([]byte, 1_000_000))))
 		_, _, connected = r.Next()
@@ -101,9 +103,7 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	r.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
 	wait.Until(t, "a sync", func() bool { return s.syncs.Waiting.Load() > 0 })
 	put, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}).Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	fillBatch := func() { // one client would have to wait for its turn
 		for range maxBatchBytes>>20 + 1 {
 			call := &replica.Call{Kind: replica.Propose, Record: put}
@@ -126,9 +126,8 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	release()
 	r.Reply()
 	s.loop.doOrStop(func(loopState) error { return nil }) // waits for the end of the iteration
-	if s.progress.Gap(now) == before {
-		t.Error("a batch has been written, but that is no progress")
-	}
+	assert.NotEqual(t, before, s.progress.Gap(now),
+		"a batch has been written, but that is no progress")
 }
 
 // auditOutput counts the audit lines for setData.
@@ -165,9 +164,7 @@ func TestHangingAuditLog(t *testing.T) {
 	go func() { stopped <- stop() }()
 	wait.Until(t, "a stop that hangs", func() bool { return s.env.Stopping() && s.Hangs() })
 	release()
-	if err := <-stopped; err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-stopped)
 	if n := out.lines.Load(); n != writes {
 		t.Errorf("%d lines for %d writes", n, writes)
 	}

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 )
 
@@ -18,9 +20,7 @@ func TestHangingOracle(t *testing.T) {
 	oracle := filepath.Join(t.TempDir(), "oracle")
 	grant := func() {
 		err := os.WriteFile(oracle+".new", []byte("1"), 0o600)
-		if err := errors.Join(err, os.Rename(oracle+".new", oracle)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, os.Rename(oracle+".new", oracle)))
 	}
 	grant()
 	s := startHanging(t, hangingConfigs(t, 2, "oraclePath="+oracle)[0]).Server
@@ -28,9 +28,7 @@ func TestHangingOracle(t *testing.T) {
 
 	err := syscall.Mkfifo(oracle+".new", 0o600)
 	pipe, openErr := os.OpenFile(oracle+".new", os.O_RDWR, 0)
-	if err := errors.Join(err, openErr, os.Rename(oracle+".new", oracle)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, openErr, os.Rename(oracle+".new", oracle)))
 	defer pipe.Close()
 	wait.Until(t, "the end of the role", func() bool { return !s.loop.role.Load().serving })
 

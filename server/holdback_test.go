@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/conf"
@@ -196,9 +197,8 @@ func TestWhichKindsAReadOnlyMemberServes(t *testing.T) {
 		} else if k.Class == zktest.Writes || k.Class == zktest.Syncs {
 			want = proto.ErrNotReadOnly
 		}
-		if hdr, _ := c.Reply(); hdr.Err != want {
-			t.Errorf("%v: got %v, want %v", k.Op, hdr.Err, want)
-		}
+		hdr, _ := c.Reply()
+		assert.Equal(t, want, hdr.Err, "%v", k.Op)
 	}
 	if after := s.Status().Proposed; after != before {
 		t.Errorf("got the zxid %v, want %v", after, before)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/wait"
@@ -82,21 +83,15 @@ func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
 	w := s.OpenWatches()
 	defer w.Close()
 	w.Create(&pb.WatchCreateRequest{Key: from, RangeEnd: to, PrevKv: true})
-	if _, err := w.Next(ctx); err != nil {
-		t.Fatal(err)
-	}
+	_, err := w.Next(ctx)
+	require.NoError(t, err)
 
 	deletion := mvcc.NewRecord(&pb.DeleteRangeRequest{Key: from, RangeEnd: to})
-	if _, err := s.Propose(ctx, deletion); err != nil {
-		t.Fatal(err)
-	}
+	_, err = s.Propose(ctx, deletion)
+	require.NoError(t, err)
 	out, err := w.Next(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(out[0].Events) != keys {
-		t.Fatalf("got %d events, want %d", len(out[0].Events), keys)
-	}
+	require.NoError(t, err)
+	require.Len(t, out[0].Events, keys, "events")
 	for i, e := range out[0].Events {
 		if e.PrevKv == nil || string(e.PrevKv.Value) != value(i) {
 			t.Fatalf("event %d is %.200v, want it with its previous value", i, e)

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -45,9 +48,9 @@ func TestSlowWriteNamesTheDisk(t *testing.T) {
 	open()
 	c.Reply()
 	in := awaitIncident(t, h.Server, incident.SlowRequest, "create /slow from 127.0.0.1:", "(ann)")
-	if in.Facts["stage"] != "disk" || in.Millis < 250 || in.Paths[0] != "/slow" {
-		t.Errorf("%+v", in)
-	}
+	assert.Equal(t, "disk", in.Facts["stage"])
+	assert.GreaterOrEqual(t, in.Millis, proto.Millis(250))
+	assert.Equal(t, "/slow", in.Paths[0])
 	awaitIncident(t, h.Server, incident.SlowDisk, "the transaction log", "dataLogDir")
 }
 
@@ -60,9 +63,7 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 	id := c.Connect(1).SessionID.String()
 	c.Auth("digest", "ann:secret")
 	awaitIncident(t, s, incident.SessionExpired, id, "(ann)", "timeout is 400 ms", "open but silent")
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 
 	s, _ = startServer(t, cfg)
 	awaitServing(t, s)
@@ -73,25 +74,18 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 	q := incident.Query{Kinds: []incident.Kind{incident.Start, incident.Stop, incident.SessionExpired}}
 	for _, in := range s.Incidents().Latest(q) {
 		kinds = append(kinds, string(in.Kind))
-		if in.IsProblem() != (in.Kind == incident.SessionExpired) {
-			t.Errorf("%+v", in)
-		}
+		assert.Equal(t, in.Kind == incident.SessionExpired, in.IsProblem(), "%+v", in)
 	}
-	if got := strings.Join(kinds, " "); got != "start session-expired stop start" {
-		t.Error(got)
-	}
+	assert.Equal(t, "start session-expired stop start", strings.Join(kinds, " "))
 }
 
 func TestMissedTimerIsTheServersOwnFault(t *testing.T) {
 	e := &ensemble{loop: &loop{env: env.New(zktest.Config(t), nil, nil)}}
 	e.wakeAt, e.now = 0, 1000
 	e.noteMissedTimer(100)
-	if text := e.env.Delays.OwnFault(0, 1000); text != "" {
-		t.Errorf("without a timer: %q", text)
-	}
+	assert.Empty(t, e.env.Delays.OwnFault(0, 1000), "without a timer")
 	e.wakeAt, e.now = 1100, 1700
 	e.noteMissedTimer(1000)
-	if text := e.env.Delays.OwnFault(1000, 1700); !strings.Contains(text, "no progress for 600 ms") {
-		t.Errorf("after a missed timer: %q", text)
-	}
+	assert.Contains(t, e.env.Delays.OwnFault(1000, 1700), "no progress for 600 ms",
+		"after a missed timer")
 }

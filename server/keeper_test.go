@@ -2,13 +2,14 @@ package server
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -186,9 +187,9 @@ func TestKeeperIsHidden(t *testing.T) {
 		for _, op := range []proto.OpCode{13, 500, 501, 502, 503, 504, 505, 506, 507} {
 			c := plainClient(t, s)
 			c.Send(zktest.Request(1, op, zktest.Create("/a", 0)))
-			if hdr, _ := c.Reply(); hdr.Err != proto.ErrUnimplemented || hdr.Zxid != -1 {
-				t.Errorf("%v: %+v", op, hdr)
-			}
+			hdr, _ := c.Reply()
+			assert.Equal(t, proto.ErrUnimplemented, hdr.Err, "%v", op)
+			assert.EqualValues(t, -1, hdr.Zxid, "%v", op)
 			c.Closed()
 		}
 	}
@@ -198,13 +199,10 @@ func TestKeeperRefusesTakenPath(t *testing.T) {
 	cfg := zktest.Config(t)
 	s, stop := startServer(t, cfg)
 	plainClient(t, s).create("/keeper")
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	cfg.Tree.Keeper = true
-	if _, err := New(Options{Config: cfg}); !errors.Is(err, errKeeperPath) {
-		t.Fatalf("start with the key: %v", err)
-	}
+	_, err := New(Options{Config: cfg})
+	require.ErrorIs(t, err, errKeeperPath, "start with the key")
 	cfg.Tree.Keeper = false
 	startServer(t, cfg)
 }
@@ -214,15 +212,14 @@ func TestKeeperRefusesOtherHandshakes(t *testing.T) {
 	rest := (&proto.ConnectRequest{Timeout: 30_000, Passwd: make([]byte, 16), HasReadOnly: true}).Append(nil)[4:]
 	for _, start := range []fields{{45, 10}, {45, 11, true}, {45, 12, true, true}} {
 		c := zktest.Dial(t, s)
-		if _, err := c.Conn.Write(append(start.Append(nil), rest...)); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Conn.Write(append(start.Append(nil), rest...))
+		require.NoError(t, err)
 		var r proto.ConnectResponse
 		d := proto.NewDecoder(c.Recv())
 		r.Decode(&d)
-		if d.Err() != nil || r.ProtocolVersion != 0 || r.SessionID != 0 {
-			t.Errorf("%v: %+v, %v", start, r, d.Err())
-		}
+		require.NoError(t, d.Err(), "%v", start)
+		assert.Zero(t, r.ProtocolVersion, "%v", start)
+		assert.Zero(t, r.SessionID, "%v", start)
 		c.Closed()
 	}
 }
@@ -506,13 +503,9 @@ func TestKeeperAuditAndMetrics(t *testing.T) {
 		"op_count_create\t1", "op_count_delete\t1", "op_count_check\t1", "op_count_get_children\t2",
 		"op_count_create_session\t1", "op_count_close_session\t0", "cnt_a_read_per_namespace\t3",
 	} {
-		if !strings.Contains(metrics, "zk_"+want+"\n") {
-			t.Errorf("mntr has no %q", want)
-		}
+		assert.Contains(t, metrics, "zk_"+want+"\n", "mntr has no %q", want)
 	}
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	var got []string
 	for _, line := range auditLines(logs, 0) {
 		if _, rest, ok := strings.Cut(line, "\toperation="); ok && strings.Contains(rest, "znode=") {

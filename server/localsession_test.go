@@ -5,6 +5,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -35,7 +37,5 @@ func TestReportsWhileLocalSessionsAreUpgraded(t *testing.T) {
 	for _, c := range all {
 		c.Must(1, proto.OpCreate, zktest.Create("/e", proto.EphemeralSequential))
 	}
-	if got := localSessions(); got != 0 {
-		t.Errorf("got %d local sessions after all were upgraded, want 0", got)
-	}
+	assert.Zero(t, localSessions(), "local sessions after all were upgraded")
 }

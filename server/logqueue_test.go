@@ -3,6 +3,8 @@ package server
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/server/internal/env"
 )
 
@@ -22,7 +24,7 @@ func TestNoWriteAfterFailedTruncation(t *testing.T) {
 		}
 	}
 	w.queue.close()
-	if _, ok := <-w.finished; ok || w.queue.skipBatches {
-		t.Error("still skipping, or more jobs than there were")
-	}
+	_, ok := <-w.finished
+	assert.False(t, ok, "still skipping, or more jobs than there were")
+	assert.False(t, w.queue.skipBatches, "still skipping, or more jobs than there were")
 }

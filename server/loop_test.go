@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -33,17 +35,14 @@ func TestThrottledOpsKeepOrder(t *testing.T) {
 		{Xid: 1, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: 2, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: proto.XidPing, Zxid: 1},
 		{Xid: 3, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: 4, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: 5, Zxid: 2},
 	} {
-		if hdr, _ := r.Reply(); hdr != want {
-			t.Errorf("got %+v, want %+v", hdr, want)
-		}
+		hdr, _ := r.Reply()
+		assert.Equal(t, want, hdr)
 	}
 	r.Closed()
 	if s.exists("/a") {
 		t.Error("a refused write was executed")
 	}
-	if n := s.env.Metrics.ThrottledOps.Count(); n != 4 {
-		t.Errorf("%d throttled", n)
-	}
+	assert.EqualValues(t, 4, s.env.Metrics.ThrottledOps.Count(), "throttled")
 }
 
 // TestOrderUnderConcurrency reads, watches and writes nodes over many connections. Replies must

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -19,9 +21,7 @@ func removeFiles(t *testing.T, dir, pattern string) {
 	t.Helper()
 	paths, _ := filepath.Glob(filepath.Join(dir, "version-2", pattern))
 	for _, path := range paths {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(path))
 	}
 }
 
@@ -32,9 +32,7 @@ func killedWithoutLogs(t *testing.T, running *conf.Config) *conf.Config {
 	cfg := zktest.Config(t)
 	cfg.DataLogDir = t.TempDir()
 	files := os.DirFS(datadir.VersionDir(running.DataDir))
-	if err := os.CopyFS(datadir.VersionDir(cfg.DataDir), files); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(datadir.VersionDir(cfg.DataDir), files))
 	return cfg
 }
 
@@ -66,9 +64,7 @@ func TestStandaloneNoticesLostLogs(t *testing.T) {
 	startServer(t, lost)
 
 	// A directory of ZooKeeper has no mark. It gets one without a write.
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	removeFiles(t, cfg.DataDir, "*logged")
 	startServer(t, cfg)
 	requireLostLogs(t, killedWithoutLogs(t, cfg))
@@ -80,19 +76,14 @@ func TestStandaloneWarnsWithoutLogsAndMark(t *testing.T) {
 	cfg.DataLogDir = t.TempDir()
 	s, stop := startServer(t, cfg)
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	removeFiles(t, cfg.DataDir, "*logged")
 	for c, want := range map[*conf.Config]int{killedWithoutLogs(t, cfg): 1, cfg: 0} {
 		core, logs := observer.New(zap.WarnLevel)
 		s, err := New(Options{Config: c, Log: zap.New(core)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s.Close()
-		if got := logs.FilterMessageSnippet("no transaction log").Len(); got != want {
-			t.Errorf("got %d warnings about missing logs, want %d", got, want)
-		}
+		assert.Equal(t, want, logs.FilterMessageSnippet("no transaction log").Len(),
+			"warnings about missing logs")
 	}
 }

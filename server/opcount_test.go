@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -35,15 +37,9 @@ func TestOperationCounters(t *testing.T) {
 		"op_count_get_data\t1", "op_count_get_children\t2", "op_count_ping\t1", "op_count_total\t10",
 		"ttl_node_created_count\t2", "ttl_node_deleted_count\t1",
 	} {
-		if !strings.Contains(got, "zk_"+want+"\n") {
-			t.Errorf("mntr has no %q", want)
-		}
+		assert.Contains(t, got, "zk_"+want+"\n", "mntr has no %q", want)
 	}
-	if n := strings.Count(got, "zk_op_count_"); n != 24 {
-		t.Errorf("%d counters of operations, want 24", n)
-	}
+	assert.Equal(t, 24, strings.Count(got, "zk_op_count_"), "counters of operations")
 	word(t, s, "srst")
-	if !strings.Contains(word(t, s, "mntr"), "zk_op_count_total\t0\n") {
-		t.Error("srst does not reset the sum")
-	}
+	assert.Contains(t, word(t, s, "mntr"), "zk_op_count_total\t0\n", "srst does not reset the sum")
 }

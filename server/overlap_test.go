@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
@@ -53,9 +54,7 @@ func writeDuringSnapshot(t *testing.T, cutAt int) (reached bool) {
 		}
 	}
 	s, err := New(Options{Config: cfg, FS: vfs.DuringSyncs(vfs.NewFaulty(m.disk, m.before), pause)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s.snapshots.history.Keys.FS = vfs.DuringSyncs(vfs.OS, pause)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -93,9 +92,7 @@ func writeDuringSnapshot(t *testing.T, cutAt int) (reached bool) {
 	m.checkClaims(t, cfg)
 	if !reached {
 		first := filepath.Join(datadir.VersionDir(cfg.DataLogDir), "log.1")
-		if err := m.disk.Remove(first); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.disk.Remove(first))
 	}
 	m.requireIntact(t, cfg, acked)
 	return reached
@@ -129,9 +126,7 @@ func (s *Server) beginSnapshotAmid(t *testing.T, write func()) (written chan str
 func (m *machine) checkClaims(t *testing.T, cfg *conf.Config) {
 	t.Helper()
 	keys, err := persist.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop()).OpenCurrent()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer keys.Close()
 	for _, name := range []string{"keysSynced", filepath.Join("etcd", "CURRENT")} {
 		var claimed proto.Zxid

@@ -2,12 +2,13 @@ package server
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/wait"
@@ -59,9 +60,8 @@ func TestAbandonedPutStaysInFlight(t *testing.T) {
 	put := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := s.Propose(ctx, put); !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
-	}
+	_, err := s.Propose(ctx, put)
+	require.ErrorIs(t, err, context.Canceled)
 	hasRoom := func() bool {
 		w, ok := s.loop.turns.TryWrite(new(turns.Client), 1<<20)
 		s.loop.turns.EndWrite(w, false)
@@ -84,18 +84,14 @@ func TestSlowFollowerKeepsItsLink(t *testing.T) {
 	resume := slow.hangLoop(t, false)
 	value := zktest.Set("/n", make([]byte, 1_000_000))
 	for n, isBehind := 0, false; !isBehind; n++ {
-		if n > 120 {
-			t.Fatal("everything waits in memory")
-		}
+		require.LessOrEqual(t, n, 120, "everything waits in memory")
 		writer.Must(2, proto.OpSetData, value)
 		leader.loop.do(func(s loopState) { _, isBehind = s.member.NeededLog() })
 	}
 	writer.Must(3, proto.OpCreate, zktest.Create("/last", proto.Persistent))
 	resume()
 	wait.Until(t, "the last write", func() bool { return slow.exists("/last") })
-	if slow.env.Metrics.LookingCount.Count() != elections {
-		t.Error("the follower has left")
-	}
+	assert.Equal(t, elections, slow.env.Metrics.LookingCount.Count(), "the follower has left")
 }
 
 func TestRemoteWrites(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -121,9 +122,7 @@ func startBusy(t *testing.T, cfg *conf.Config) *busyServer {
 	cfg.Snapshot.PurgeInterval, cfg.Etcd.Period = 3*often, 2*often
 	core, logs := observer.New(zap.InfoLevel)
 	s, err := New(Options{Config: cfg, Log: zap.New(core)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s.verifier.interval = 5 * often
 	zktest.Run(t, s.Run)
 	return &busyServer{s, logs}
@@ -340,9 +339,7 @@ func awaitSnapshot(t *testing.T, s *busyServer) {
 func awaitPurge(t *testing.T, s *busyServer) {
 	s.store.Keep(0, s.ensemble != nil)
 	old := s.file("replaced.log.0")
-	if err := os.WriteFile(old, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(old, nil, 0o600))
 	wait.Until(t, "the purge of "+old, func() bool {
 		s.write(t) // a purge needs some snapshots
 		_, err := os.Stat(old)
@@ -379,9 +376,7 @@ func awaitSpaceCheck(t *testing.T, s *busyServer) {
 	kept := s.file(storage.DivergedPrefix + "log.1")
 	isNew := os.Remove(kept) != nil
 	if isNew {
-		if err := os.WriteFile(kept, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(kept, nil, 0o600))
 		s.snapshots.diverged.Store(true)
 	}
 	wait.Until(t, fmt.Sprintf("the report of diverged files to be %t", isNew), func() bool {
@@ -436,9 +431,7 @@ func TestWatchdogNoticesEachStall(t *testing.T) {
 	member.Etcd.Addr = conf.Address("127.0.0.1", 0)
 	for _, cfg := range []*conf.Config{etcdConfig(t), member} {
 		s, err := New(Options{Config: cfg})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s.progress.Limit = s.progress.LateLimit
 		zktest.Run(t, s.Run)
 		for stall := range 2 {
@@ -520,9 +513,7 @@ func TestIdleServerMeasuresItsSpace(t *testing.T) {
 		cfg := zktest.Config(t)
 		cfg.Client.Addr, cfg.Etcd = conf.HostPort{}, conf.Etcd{} // a socket would stop the clock
 		s, err := New(Options{Config: cfg})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		var free atomic.Int64
 		s.snapshots.freeBytes = func(string) int64 { return free.Load() }
 		zktest.Run(t, s.Run)
@@ -544,15 +535,11 @@ func TestVerifierLooksAgainSoon(t *testing.T) {
 	cfg.Etcd = conf.Etcd{}
 	s, stop := startServer(t, cfg)
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	synctest.Test(t, func(t *testing.T) {
 		cfg.Client.Addr = conf.HostPort{}
 		s, err := New(Options{Config: cfg})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer s.Close()
 		defer s.env.Wait()
 		defer s.env.Stop()
@@ -565,9 +552,7 @@ func TestVerifierLooksAgainSoon(t *testing.T) {
 			}
 		}
 		check(verifyInterval+time.Second, 0)
-		if err := os.Truncate((&busyServer{Server: s}).file("snapshot.0"), 20); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Truncate((&busyServer{Server: s}).file("snapshot.0"), 20))
 		check(verifyInterval, 0)
 		check(verifyAgain, 1)
 	})

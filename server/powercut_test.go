@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
@@ -102,9 +103,7 @@ func (m *machine) copySynced() error {
 func (m *machine) restart(t *testing.T) {
 	t.Helper()
 	m.disk.fs.Crash()
-	if err := errors.Join(os.RemoveAll(m.dir), copyTree(m.copied, m.dir)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.RemoveAll(m.dir), copyTree(m.copied, m.dir)))
 	m.off, m.cut = false, nil
 }
 
@@ -207,9 +206,7 @@ func cutPower(t *testing.T, seed uint64, cut func() func(vfs.Op, string) bool) {
 		m.mu.Unlock()
 		acked = s.writeUntilPowerLoss(t, r, acked)
 		wait.Until(t, "the end of the server", s.env.Stopping)
-		if err := failed(); err == nil {
-			t.Fatal("the server did not notice that the power was cut")
-		}
+		require.Error(t, failed(), "the server did not notice that the power was cut")
 		m.restart(t)
 	}
 	s, _ := m.start(t, cfg)
@@ -219,9 +216,7 @@ func cutPower(t *testing.T, seed uint64, cut func() func(vfs.Op, string) bool) {
 func (m *machine) start(t *testing.T, cfg *conf.Config) (s *Server, failed func() error) {
 	t.Helper()
 	s, err := New(Options{Config: cfg, Log: zap.NewNop(), FS: vfs.NewFaulty(m.disk, m.before)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -269,16 +264,14 @@ func (s *Server) requireWrites(t *testing.T, n int) {
 	r := newClient(t, s)
 	for i := range n {
 		path := fmt.Sprintf("/%d", i)
-		if code, _ := r.Call(1, proto.OpExists, zktest.Read(path, false)); code != proto.OK {
-			t.Fatalf("%s was acknowledged, of %d: %v", path, n, code)
-		}
+		code, _ := r.Call(1, proto.OpExists, zktest.Read(path, false))
+		require.Equal(t, proto.OK, code, "%s was acknowledged, of %d", path, n)
 	}
 	s.Read(func(store *mvcc.Store) {
 		for i := range n {
 			resp, err := store.Range(&pb.RangeRequest{Key: fmt.Appendf(nil, "k%d", i)})
-			if err != nil || resp.Count != 1 {
-				t.Fatalf("key k%d was acknowledged, of %d: %v, %v", i, n, resp, err)
-			}
+			require.NoError(t, err, "key k%d was acknowledged, of %d", i, n)
+			require.EqualValues(t, 1, resp.Count, "key k%d was acknowledged, of %d", i, n)
 		}
 	})
 }

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
@@ -67,9 +69,8 @@ func newGated(t *testing.T, cfg *conf.Config) *gatedServer {
 		return nil
 	}))
 	var err error
-	if g.Server, err = New(Options{Config: cfg, Log: log, FS: fsys}); err != nil {
-		t.Fatal(err)
-	}
+	g.Server, err = New(Options{Config: cfg, Log: log, FS: fsys})
+	require.NoError(t, err)
 	return g
 }
 
@@ -81,9 +82,7 @@ func patientConfigs(t *testing.T) []*conf.Config {
 // logBytes makes the loop log transactions without an effect. They need no admission.
 func (g *gatedServer) logBytes(n, size int) {
 	record, err := mvcc.NewRecord(&pb.DeleteRangeRequest{Key: make([]byte, size)}).Encode()
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	require.NoError(g.t, err)
 	items := make([]inbox.Item, n)
 	for i := range items {
 		call := &replica.Call{Kind: replica.Propose, Record: record}
@@ -186,9 +185,8 @@ func (g *gatedServer) expectBackpressure(b backlog, leader *Server) {
 		call.Call = replica.Call{Kind: replica.ReadIndex, Handle: call}
 		g.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: &call.Call}})
 		g.iterate()
-		if takes := taken.Count() > before; takes != b.takesInbox {
-			t.Errorf("round %d: the loop takes requests: %t, want %t", round, takes, b.takesInbox)
-		}
+		assert.Equal(t, b.takesInbox, taken.Count() > before,
+			"round %d: the loop takes requests", round)
 		if leader != nil {
 			g.expectUnreadLink(leader)
 		}
@@ -390,9 +388,7 @@ func TestEtcdWritesWaitForAdmissionWithinLimits(t *testing.T) {
 		}
 		for range 2 {
 			inFlight, err := a.awaitTurn(other, 16*mebibyte)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			first, second := await(flood, 128*mebibyte), await(flood, mebibyte)
 			third := await(other, mebibyte)
 			got := []time.Duration{<-first, <-second, <-third}

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -57,7 +59,6 @@ func TestLongListDuringChanges(t *testing.T) {
 	}
 	writeOnly := []proto.ACL{{Perms: proto.PermAll &^ proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
 	reader.Must(3, proto.OpSetACL, &proto.SetACLRequest{Path: "/p", ACL: writeOnly, Version: -1})
-	if code, _ := reader.Call(4, proto.OpGetChildren, zktest.Read("/p", false)); code != proto.ErrNoAuth {
-		t.Errorf("without the permission to read: %v", code)
-	}
+	code, _ := reader.Call(4, proto.OpGetChildren, zktest.Read("/p", false))
+	assert.Equal(t, proto.ErrNoAuth, code, "without the permission to read")
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
@@ -27,35 +28,22 @@ func TestOrphanRemovalIsDurable(t *testing.T) {
 	s, stop := startServer(t, cfg)
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/orphan", proto.Ephemeral))
 	img, err := s.image()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, stop())
 	store, err := storage.Open(datadir.StorageOptions(cfg, zap.NewNop()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.WriteSnapshot(sessionless{img}); err != nil {
-		t.Fatal(err)
-	}
-	if err := store.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = store.WriteSnapshot(sessionless{img})
+	require.NoError(t, err)
+	require.NoError(t, store.Close())
 
 	s, stop = startServer(t, cfg)
 	if s.exists("/orphan") {
 		t.Fatal("the orphan is there")
 	}
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 	again, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer again.Close()
 	if again.exists("/orphan") || !again.exists("/a") || again.loop.replica.Counts().DigestMismatches != 0 {
 		t.Errorf("/orphan %t, /a %t, %d digests do not agree", again.exists("/orphan"), again.exists("/a"), again.loop.replica.Counts().DigestMismatches)

@@ -39,9 +39,7 @@ type restorable struct {
 func newRestorables(t *testing.T, settings string) (all []*restorable) {
 	t.Helper()
 	base, err := freeport.NextRange(9)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for i := range 3 {
 		settings += fmt.Sprintf("\nserver.%d=127.0.0.1:%d:%d", i+1, base+i, base+3+i)
 	}

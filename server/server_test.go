@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -24,9 +26,7 @@ func startServer(t *testing.T, c *conf.Config) (s *Server, stop func() error) {
 func startWith(t *testing.T, opt Options) (s *Server, stop func() error) {
 	t.Helper()
 	s, err := New(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s, zktest.Run(t, s.Run)
 }
 
@@ -34,9 +34,7 @@ func dial(t *testing.T, s *Server) *zk.Conn {
 	t.Helper()
 	awaitServing(t, s)
 	c, events, err := zk.Connect([]string{s.Addr().String()}, 10*time.Second, zk.WithLogInfo(false), zk.WithLogger(quiet{}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	timeout := time.After(zktest.Timeout)
 	for {
@@ -62,33 +60,26 @@ func TestServesAClientAndSurvivesARestart(t *testing.T) {
 	s, stop := startServer(t, cfg)
 	c := dial(t, s)
 	for i := range 50 {
-		if _, err := c.Create(fmt.Sprintf("/n%d", i), []byte(fmt.Sprint(i)), 0, open); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Create(fmt.Sprintf("/n%d", i), []byte(fmt.Sprint(i)), 0, open)
+		require.NoError(t, err)
 	}
-	if p, err := c.Create("/n0/seq-", nil, zk.FlagSequence, open); err != nil || p != "/n0/seq-0000000000" {
-		t.Fatalf("sequential create: %q %v", p, err)
-	}
-	if _, err := c.Set("/n1", []byte("new"), 0); err != nil {
-		t.Fatal(err)
-	}
+	p, err := c.Create("/n0/seq-", nil, zk.FlagSequence, open)
+	require.NoError(t, err, "sequential create")
+	require.Equal(t, "/n0/seq-0000000000", p, "sequential create")
+	_, err = c.Set("/n1", []byte("new"), 0)
+	require.NoError(t, err)
 	if _, err := c.Set("/n1", []byte("newer"), 0); err != zk.ErrBadVersion {
 		t.Fatalf("stale set: %v", err)
 	}
-	if err := c.Delete("/n2", -1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.Delete("/n2", -1))
 	res, err := c.Multi(&zk.CreateRequest{Path: "/m", Acl: open}, &zk.SetDataRequest{Path: "/m", Data: []byte("d"), Version: 0})
 	if err != nil || len(res) != 2 || res[1].Stat.Version != 1 {
 		t.Fatalf("multi: %+v %v", res, err)
 	}
-	if _, err := c.Create("/gone", nil, zk.FlagEphemeral, open); err != nil {
-		t.Fatal(err)
-	}
+	_, err = c.Create("/gone", nil, zk.FlagEphemeral, open)
+	require.NoError(t, err)
 	c.Close()
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 
 	s, _ = startServer(t, cfg)
 	c = dial(t, s)
@@ -100,31 +91,24 @@ func TestServesAClientAndSurvivesARestart(t *testing.T) {
 	if err != nil || string(data) != "new" || st.Version != 1 {
 		t.Fatalf("get: %q %+v %v", data, st, err)
 	}
-	if ok, _, err := c.Exists("/gone"); ok || err != nil {
-		t.Fatalf("ephemeral of a closed session: %t %v", ok, err)
-	}
+	ok, _, err := c.Exists("/gone")
+	require.False(t, ok, "ephemeral of a closed session")
+	require.NoError(t, err, "ephemeral of a closed session")
 }
 
 func TestWatchesFire(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	w, c := dial(t, s), dial(t, s)
 	_, _, created, err := w.ExistsW("/a")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, _, kids, err := w.ChildrenW("/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Create("/a", nil, 0, open); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = c.Create("/a", nil, 0, open)
+	require.NoError(t, err)
 	for what, ch := range map[string]<-chan zk.Event{"created": created, "children": kids} {
 		select {
 		case e := <-ch:
-			if e.Err != nil {
-				t.Errorf("%s: %v", what, e.Err)
-			}
+			assert.NoError(t, e.Err, what)
 		case <-time.After(zktest.Timeout):
 			t.Errorf("no %s event", what)
 		}
@@ -188,9 +172,8 @@ func TestBrokenFramesEndTheConnection(t *testing.T) {
 	} {
 		r := zktest.Dial(t, s)
 		r.Connect(10_000)
-		if _, err := r.Conn.Write(bytes); err != nil {
-			t.Fatal(err)
-		}
+		_, err := r.Conn.Write(bytes)
+		require.NoError(t, err)
 		if b := r.Recv(); b != nil {
 			t.Errorf("%s: answered % x", name, b)
 		}
@@ -213,9 +196,7 @@ func TestIdleSessionExpires(t *testing.T) {
 	}
 	s.state.RLock()
 	defer s.state.RUnlock()
-	if n := s.loop.replica.Sessions().Len(); n != 0 {
-		t.Errorf("%d sessions after expiry", n)
-	}
+	assert.Zero(t, s.loop.replica.Sessions().Len(), "sessions after expiry")
 }
 
 func newClient(t testing.TB, s *Server) *zktest.Client {
@@ -230,9 +211,8 @@ func TestNewWithoutLogger(t *testing.T) {
 	s, _ := startWith(t, Options{Config: etcdConfig(t)})
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
 	s.mustPut(t, "k", "v")
-	if _, err := New(Options{}); err == nil {
-		t.Error("a server without a configuration")
-	}
+	_, err := New(Options{})
+	assert.Error(t, err, "a server without a configuration")
 }
 
 // inFlight returns the number of requests in flight. It needs no state lock.

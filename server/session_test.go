@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -65,18 +68,16 @@ func TestResumingASession(t *testing.T) {
 	}
 	first.Closed()
 	second.Must(1, proto.OpSetData, zktest.Set("/e", nil))
-	if len(second.Events) > 0 {
-		t.Errorf("the old connection's watch fired: %v", second.Events)
-	}
+	assert.Empty(t, second.Events, "the old connection's watch fired")
 	second.Must(2, proto.OpCloseSession, nil)
 	second.Closed()
 	if s.exists("/e") || s.sessionCount() != 0 {
 		t.Error("the closed session or its ephemeral node remains")
 	}
 	r := zktest.Dial(t, s)
-	if got, ok := r.Resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID != 0 {
-		t.Errorf("a closed session was resumed: %+v", got)
-	}
+	got, ok = r.Resume(resp.SessionID, resp.Passwd, 0)
+	assert.True(t, ok, "a closed session was resumed")
+	assert.Zero(t, got.SessionID, "a closed session was resumed")
 }
 
 func TestHandshakeVersions(t *testing.T) {
@@ -111,9 +112,7 @@ func TestTimeoutsAreClamped(t *testing.T) {
 	cfg.Session.MaxTimeout = 40_000
 	s, _ := startServer(t, cfg)
 	for ask, want := range map[int32]int32{-1: 400, 0: 400, 400: 400, 401: 401, 40_000: 40_000, 40_001: 40_000, 1<<31 - 1: 40_000} {
-		if got := zktest.Dial(t, s).Connect(ask).Timeout; got != want {
-			t.Errorf("asked for %d ms, got %d, want %d", ask, got, want)
-		}
+		assert.Equal(t, want, zktest.Dial(t, s).Connect(ask).Timeout, "asked for %d ms", ask)
 	}
 }
 
@@ -128,9 +127,9 @@ func TestRequestsSentWithHandshake(t *testing.T) {
 		t.Fatalf("handshake % x", b)
 	}
 	for xid := int32(1); xid <= 2; xid++ {
-		if hdr, _ := r.Reply(); hdr.Xid != xid || hdr.Err != proto.OK {
-			t.Fatalf("%+v", hdr)
-		}
+		hdr, _ := r.Reply()
+		require.Equal(t, xid, hdr.Xid)
+		require.Equal(t, proto.OK, hdr.Err)
 	}
 }
 
@@ -144,9 +143,7 @@ func TestSessionsSurviveARestart(t *testing.T) {
 	left.Connect(2000)
 	kept.Must(1, proto.OpCreate, zktest.Create("/kept", proto.Ephemeral))
 	left.Must(1, proto.OpCreate, zktest.Create("/left", proto.Ephemeral))
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 
 	s, _ = startServer(t, cfg)
 	if !s.exists("/kept") || !s.exists("/left") || s.sessionCount() != 2 {
@@ -159,9 +156,7 @@ func TestSessionsSurviveARestart(t *testing.T) {
 	}
 	again.Must(1, proto.OpExists, zktest.Read("/left", true))
 	hdr, _, _ := again.Next() // the other session expires
-	if hdr.Xid != proto.XidWatcherEvent {
-		t.Fatalf("%+v", hdr)
-	}
+	require.Equal(t, proto.XidWatcherEvent, hdr.Xid)
 	if !s.exists("/kept") || s.exists("/left") || s.sessionCount() != 1 {
 		t.Error("the wrong session expired")
 	}
@@ -231,15 +226,13 @@ func TestLostConnectionSetsNoWatches(t *testing.T) {
 			}
 		}()
 		next := zktest.Dial(t, s)
-		if got, ok := next.Resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID == 0 {
-			t.Fatal("not resumed")
-		}
+		got, ok := next.Resume(resp.SessionID, resp.Passwd, 0)
+		require.True(t, ok, "not resumed")
+		require.NotZero(t, got.SessionID, "not resumed")
 		w.Must(2, proto.OpSetData, zktest.Set("/n", nil))
 		next.Must(1, proto.OpCloseSession, nil)
 		next.Closed()
-		if len(next.Events) > 0 {
-			t.Fatalf("events for watches that it never set: %v", next.Events)
-		}
+		require.Empty(t, next.Events, "events for watches that it never set")
 		old.Conn.Close()
 		<-done
 	}

@@ -54,9 +54,7 @@ func requireWholeTree(t *testing.T, s *Server, paths ...string) {
 		data, readErr := os.ReadFile(newest)
 		err = errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, filepath.Base(newest)), data, 0o600))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	copied, _ := startServer(t, cfg)
 	c := dial(t, copied)
 	for _, path := range paths {
@@ -158,9 +156,8 @@ func TestInterruptedSnapshotLeavesNoFile(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	c := dial(t, s)
 	for i := range 3 {
-		if _, err := c.Create(fmt.Sprint("/n", i), make([]byte, 600_000), 0, open); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Create(fmt.Sprint("/n", i), make([]byte, 600_000), 0, open)
+		require.NoError(t, err)
 	}
 	interrupted := make(chan struct{})
 	close(interrupted)

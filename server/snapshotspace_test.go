@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -31,9 +33,7 @@ func TestLogBudget(t *testing.T) {
 		"a full disk":          {freeSpace{mib, mib, 0}, 1000, minLogBudget},
 		"unknown":              {freeSpace{-1, -1, 0}, 1000, math.MaxInt64},
 	} {
-		if got := c.free.logBudget(c.size, &conf.Snapshot{Retain: 3}); got != c.want {
-			t.Errorf("%s: got %d, want %d", name, got, c.want)
-		}
+		assert.Equal(t, c.want, c.free.logBudget(c.size, &conf.Snapshot{Retain: 3}), name)
 	}
 }
 
@@ -67,9 +67,7 @@ func TestLogsDoNotFillTheDisk(t *testing.T) {
 		}
 		core, logs := observer.New(zap.WarnLevel)
 		s, err := New(Options{Config: cfg, Log: zap.New(core)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		free := func(string) int64 {
 			used, _ := s.store.Sizes()
 			return max(0, disk-used)
@@ -88,9 +86,7 @@ func TestLogsDoNotFillTheDisk(t *testing.T) {
 			s.snapshots.measureSpace()
 			s.snapshots.mu.Unlock()
 		}
-		if err := stop(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, stop())
 		_, err = os.Stat(filepath.Join(datadir.VersionDir(cfg.DataDir), "log.1"))
 		warned := logs.FilterMessageSnippet("filling the disk").Len() > 0
 		if os.IsNotExist(err) != purges || warned == purges {
@@ -109,9 +105,7 @@ func TestMakesSpaceWhenASnapshotFitsAgain(t *testing.T) {
 	cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval = 0, time.Hour
 	cfg.Etcd = conf.Etcd{}
 	s, err := New(Options{Config: cfg})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var free atomic.Int64
 	s.snapshots.freeBytes = func(string) int64 { return free.Load() }
 	s.snapshots.resizeReserve(0)
@@ -119,9 +113,8 @@ func TestMakesSpaceWhenASnapshotFitsAgain(t *testing.T) {
 	zktest.Run(t, s.Run)
 	c := dial(t, s)
 	for range 20 {
-		if _, err := c.Set("/", make([]byte, 500_000), -1); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Set("/", make([]byte, 500_000), -1)
+		require.NoError(t, err)
 	}
 	free.Store(5 << 20)
 	wait.Until(t, "a snapshot that is due or written", func() bool {

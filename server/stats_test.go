@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/metrics"
@@ -19,27 +21,22 @@ func TestNamespaceMetrics(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	c := dial(t, s)
 	world := zk.WorldACL(zk.PermAll)
-	if _, err := c.Create("/app", []byte("12345"), 0, world); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Multi(&zk.CreateRequest{Path: "/app/x", Acl: world}, &zk.SetDataRequest{Path: "/app", Data: []byte("1"), Version: 0}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Create("/app", []byte("12345"), 0, world)
+	require.NoError(t, err)
+	_, err = c.Multi(&zk.CreateRequest{Path: "/app/x", Acl: world}, &zk.SetDataRequest{Path: "/app", Data: []byte("1"), Version: 0})
+	require.NoError(t, err)
 	if _, err := c.Create("/app", nil, 0, world); err != zk.ErrNodeExists {
 		t.Fatal(err)
 	}
 	if _, err := c.Create("/none/x", nil, 0, world); err != zk.ErrNoNode {
 		t.Fatal(err)
 	}
-	if _, _, err := c.Exists("/random"); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := c.Get("/app"); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := c.GetACL("/app"); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err = c.Exists("/random")
+	require.NoError(t, err)
+	_, _, err = c.Get("/app")
+	require.NoError(t, err)
+	_, _, err = c.GetACL("/app")
+	require.NoError(t, err)
 	for _, set := range []struct {
 		name string
 		of   *metrics.SummarySet
@@ -53,9 +50,7 @@ func TestNamespaceMetrics(t *testing.T) {
 	}
 	app := int64(0)
 	s.env.Metrics.WritePerNamespace.Each(func(_ string, m *metrics.Summary) { app = int64(m.Sum()) })
-	if want := int64(len("/app12345" + "/app/x" + "/app1")); app != want {
-		t.Errorf("%d bytes written under app, want %d", app, want)
-	}
+	assert.Equal(t, int64(len("/app12345"+"/app/x"+"/app1")), app, "bytes written under app")
 }
 
 // TestQuotaErrorsAreCounted checks that requests that exceed a hard quota are counted by namespace.
@@ -81,9 +76,7 @@ func TestQuotaErrorsAreCounted(t *testing.T) {
 	}
 	fails := func(code proto.ErrCode, _ []byte) {
 		t.Helper()
-		if code != proto.ErrQuotaExceeded {
-			t.Fatal(code)
-		}
+		require.Equal(t, proto.ErrQuotaExceeded, code)
 	}
 	fails(r.Call(2, proto.OpSetData, zktest.Set("/app/x", make([]byte, 101))))
 	r.Must(3, proto.OpCreate, zktest.Create("/app/x/1", 0))
@@ -120,9 +113,7 @@ func TestSlowSyncsAreCounted(t *testing.T) {
 	cfg.Log.FsyncWarn = time.Nanosecond
 	s, _ := startServer(t, cfg)
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
-	if n := s.Server().FsyncSlow; n == 0 {
-		t.Error("none is counted")
-	}
+	assert.NotZero(t, s.Server().FsyncSlow, "none is counted")
 }
 
 // rawBody is the encoded body of a request.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/wait"
@@ -18,9 +20,7 @@ import (
 
 func copyDir(t *testing.T, from, to string) {
 	t.Helper()
-	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(to, os.DirFS(from)))
 	if err := os.Remove(filepath.Join(to, "zebu.lock")); err != nil && !os.IsNotExist(err) {
 		t.Fatal(err)
 	}
@@ -35,9 +35,7 @@ func TestStopUnderLoad(t *testing.T) {
 	s, stop := startWith(t, Options{Config: cfg, Log: zap.NewNop()})
 	stopped := make(chan error, 1)
 	acked := writeUntilFailure(t, s, func() { go func() { stopped <- stop() }() })
-	if err := <-stopped; err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-stopped)
 	if len(acked) < 500 {
 		t.Fatalf("only %d creates were acknowledged", len(acked))
 	}
@@ -59,9 +57,7 @@ func TestStopUnderLoad(t *testing.T) {
 			t.Fatalf("%s was acknowledged and is missing", path)
 		}
 	}
-	if n := s.loop.replica.Counts().DigestMismatches; n != 0 {
-		t.Errorf("%d digests do not agree", n)
-	}
+	assert.Zero(t, s.loop.replica.Counts().DigestMismatches, "digests do not agree")
 }
 
 func stacks() string {
@@ -101,8 +97,7 @@ func TestConnectionsDoNotLeak(t *testing.T) {
 	s.state.RLock()
 	st := s.loop.replica.Watches().Stats()
 	s.state.RUnlock()
-	if st.Data.Watches != 0 || st.Child.Watches != 0 {
-		t.Errorf("%+v", st)
-	}
+	assert.Zero(t, st.Data.Watches)
+	assert.Zero(t, st.Child.Watches)
 	a.Must(2, proto.OpSetData, zktest.Set("/", nil))
 }

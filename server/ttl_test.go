@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
@@ -20,9 +22,7 @@ import (
 func memberConfig(t *testing.T) *conf.Config {
 	t.Helper()
 	base, err := freeport.NextRange(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\ndataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
 		"maxSessionTimeout=120000\n4lw.commands.whitelist=*\nadmin.enableServer=false\nstandaloneEnabled=false\nserver.1=127.0.0.1:%d:%d\n",
@@ -51,9 +51,7 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 			for path, ttl := range map[string]int64{"/hour": 3_600_000, "/moment": 1} {
 				r.Must(1, proto.OpCreateTTL, &proto.CreateTTLRequest{Path: path, ACL: zktest.OpenACL, Flags: proto.PersistentTTL, TTL: ttl})
 			}
-			if err := stop(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, stop())
 
 			r, logs, stop := start(false)
 			if !exists(r, "/hour") || !exists(r, "/moment") {
@@ -63,9 +61,7 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 			if len(warning) != 1 || warning[0].ContextMap()["nodes"] != int64(2) || !strings.Contains(warning[0].Message, "extendedTypesEnabled") {
 				t.Errorf("warnings: %v", logs.All())
 			}
-			if err := stop(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, stop())
 
 			cfg.Tree.ContainerCheck = 50 * time.Millisecond
 			r, logs, _ = start(true)
@@ -73,9 +69,7 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 			if !exists(r, "/hour") {
 				t.Error("the other one is removed too")
 			}
-			if n := logs.FilterFieldKey("nodes").Len(); n != 0 {
-				t.Errorf("%d warnings about nodes", n)
-			}
+			assert.Zero(t, logs.FilterFieldKey("nodes").Len(), "warnings about nodes")
 		})
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/data/datadir"
 	"zebu/internal/incident"
 	"zebu/server/internal/zktest"
@@ -18,9 +21,8 @@ func TestRunningServerRepairsItsLog(t *testing.T) {
 	c := dial(t, s)
 	create := func(path string) {
 		t.Helper()
-		if _, err := c.Create(path, nil, 0, open); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Create(path, nil, 0, open)
+		require.NoError(t, err)
 		s.loop.ask(t.Context(), func(loopState) bool { return true })
 		s.snapshots.mu.Lock() // waits for a snapshot that the write has started
 		defer s.snapshots.mu.Unlock()
@@ -38,27 +40,21 @@ func TestRunningServerRepairsItsLog(t *testing.T) {
 	pass(false, 0, 0)
 
 	log, err := os.OpenFile(filepath.Join(datadir.VersionDir(cfg.DataDir), "log.1"), os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, err = log.WriteAt([]byte("junk"), 50)
-	if err := errors.Join(err, log.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, log.Close()))
 	pass(true, 0, 0)
 	pass(true, 1, 1)
 	create("/b")
 	create("/c")
 	pass(false, 0, 2)
 	pass(false, 0, 2)
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, stop())
 
 	s, _ = startServer(t, cfg)
-	if found, _, err := dial(t, s).Exists("/a"); !found || err != nil {
-		t.Errorf("/a exists: %t, %v", found, err)
-	}
+	found, _, err := dial(t, s).Exists("/a")
+	assert.True(t, found, "/a exists")
+	assert.NoError(t, err, "/a exists")
 	events, err := incident.ReadFile(cfg.DataDir, incident.Query{Kinds: []incident.Kind{incident.Damage}})
 	if len(events) != 2 || err != nil {
 		t.Errorf("got the events %v and %v", events, err)

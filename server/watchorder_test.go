@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/level"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -59,9 +61,7 @@ func TestWatchesMissNoChange(t *testing.T) {
 			mine := slices.Clone(nodes)
 			for events := 0; events < enough && !t.Failed(); {
 				n, err := readAndWatch(r, mine)
-				if err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, err)
 				events += n
 			}
 		})

@@ -3,6 +3,8 @@ package session
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -19,14 +21,12 @@ func TestLeaseOutlivesLastAnswer(t *testing.T) {
 		}
 		tr.Touch(1, asked/2) // a report of earlier activity must not shorten the lease
 		trusted := asked + AnswerTime(timeout) + proto.Millis(timeout)*2/3
-		if due := tr.Due(trusted+proto.Millis(timeout)/100, nil); len(due) > 0 {
-			t.Errorf("timeout %d: the session expires before %d", timeout, trusted)
-		}
+		assert.Empty(t, tr.Due(trusted+proto.Millis(timeout)/100, nil),
+			"timeout %d: the session expires before %d", timeout, trusted)
 		if closed := asked + CloseTime(timeout); closed <= asked+AnswerTime(timeout) || closed >= trusted {
 			t.Errorf("timeout %d: the connection is closed at %d", timeout, closed)
 		}
-		if due := tr.Due(asked+proto.Millis(timeout)*101/100+251, nil); len(due) != 1 {
-			t.Errorf("timeout %d: the session does not expire", timeout)
-		}
+		assert.Len(t, tr.Due(asked+proto.Millis(timeout)*101/100+251, nil), 1,
+			"timeout %d: the session does not expire", timeout)
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -17,9 +20,7 @@ func TestPassword(t *testing.T) {
 		0x100000dd2090000: "1dfb8e09e62acef8c3b35bd29f04f35b",
 	} {
 		p := Password(id)
-		if got := hex.EncodeToString(p[:]); got != want {
-			t.Errorf("Password(%v) = %s, want %s", id, got, want)
-		}
+		assert.Equal(t, want, hex.EncodeToString(p[:]), "Password(%v)", id)
 		if !CheckPassword(id, p[:]) || CheckPassword(id+1, p[:]) || CheckPassword(id, p[:15]) || CheckPassword(id, nil) {
 			t.Errorf("CheckPassword(%v) takes another password than %s", id, want)
 		}
@@ -50,9 +51,8 @@ func TestIDs(t *testing.T) {
 		{-1, 0, false, 0, false},
 	} {
 		ids, err := NewIDs(tt.server, tt.now, tt.extended)
-		if (err == nil) != tt.ok {
-			t.Errorf("NewIDs(%d, extended %v): %v", tt.server, tt.extended, err)
-		}
+		assert.Equal(t, tt.ok, err == nil,
+			"NewIDs(%d, extended %v): %v", tt.server, tt.extended, err)
 		if err != nil {
 			continue
 		}
@@ -67,9 +67,7 @@ func TestIDs(t *testing.T) {
 
 func TestNegotiate(t *testing.T) {
 	for requested, want := range map[int32]int32{-1: 4000, 0: 4000, 4000: 4000, 9999: 9999, 40000: 40000, 1 << 30: 40000} {
-		if got := Negotiate(requested, 4000, 40000); got != want {
-			t.Errorf("Negotiate(%d) = %d, want %d", requested, got, want)
-		}
+		assert.Equal(t, want, Negotiate(requested, 4000, 40000), "Negotiate(%d)", requested)
 	}
 }
 
@@ -81,20 +79,16 @@ func TestTableAgainstModel(t *testing.T) {
 		id, timeout := proto.SessionID(rng.IntN(300)), rng.Int32()
 		_, known := m[id]
 		if rng.IntN(2) == 0 {
-			if tab.Add(id, timeout) == known {
-				t.Fatalf("Add(%v) of a session known: %v", id, known)
-			}
+			require.NotEqual(t, known, tab.Add(id, timeout), "Add(%v) of a session known", id)
 			m[id] = timeout
 		} else {
-			if tab.Remove(id) != known {
-				t.Fatalf("Remove(%v) of a session known: %v", id, known)
-			}
+			require.Equal(t, known, tab.Remove(id), "Remove(%v) of a session known", id)
 			delete(m, id)
 		}
 		want, known := m[id]
-		if got, ok := tab.Timeout(id); got != want || ok != known {
-			t.Fatalf("Timeout(%v) = %d, %v", id, got, ok)
-		}
+		got, ok := tab.Timeout(id)
+		require.Equal(t, want, got, "Timeout(%v)", id)
+		require.Equal(t, known, ok, "Timeout(%v)", id)
 	}
 	if tab.Len() != len(m) || !maps.Equal(maps.Collect(tab.All), m) {
 		t.Error("table differs from what was put in")

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -30,12 +32,10 @@ func TestDeadline(t *testing.T) {
 		if got := tr.Buckets(); len(got) != 1 || got[0].Deadline != tt.deadline {
 			t.Errorf("timeout %d at %d, tick %d: buckets %v, want deadline %d", tt.timeout, tt.now, tt.tick, got, tt.deadline)
 		}
-		if due := tr.Due(tt.deadline-1, nil); len(due) != 0 {
-			t.Errorf("timeout %d at %d: due 1 ms early", tt.timeout, tt.now)
-		}
-		if due := tr.Due(tt.deadline, nil); len(due) != 1 {
-			t.Errorf("timeout %d at %d: not due at %d", tt.timeout, tt.now, tt.deadline)
-		}
+		assert.Empty(t, tr.Due(tt.deadline-1, nil),
+			"timeout %d at %d: due 1 ms early", tt.timeout, tt.now)
+		assert.Len(t, tr.Due(tt.deadline, nil), 1,
+			"timeout %d at %d: not due at %d", tt.timeout, tt.now, tt.deadline)
 	}
 }
 
@@ -49,25 +49,18 @@ func TestTrackerLifecycle(t *testing.T) {
 		t.Errorf("timeout %d, %v: a resumed session must get its new timeout", timeout, ok)
 	}
 	tr.Track(2, 2000, 0)
-	if due := tr.Due(3000, nil); !slices.Equal(due, []proto.SessionID{2}) {
-		t.Errorf("due at 3000: %v", due)
-	}
-	if due := tr.Due(3500, nil); !slices.Equal(due, []proto.SessionID{2}) {
-		t.Errorf("still due at 3500: %v", due)
-	}
+	assert.Equal(t, []proto.SessionID{2}, tr.Due(3000, nil), "due at 3000")
+	assert.Equal(t, []proto.SessionID{2}, tr.Due(3500, nil), "still due at 3500")
 	if !tr.Touch(2, 3600) || len(tr.Due(3600, nil)) != 0 {
 		t.Error("a touched session must not expire")
 	}
-	if due := tr.Due(9000, nil); !slices.Equal(due, []proto.SessionID{1, 2}) {
-		t.Errorf("due at 9000: %v", due)
-	}
+	assert.Equal(t, []proto.SessionID{1, 2}, tr.Due(9000, nil), "due at 9000")
 	if !tr.SetClosing(1) || tr.Touch(1, 9000) || tr.SetOwner(1, 3) {
 		t.Error("Touch and SetOwner must fail for a closing session")
 	}
 	tr.Track(1, 8000, 9000)
-	if timeout, _ := tr.Timeout(1); timeout != 5000 {
-		t.Error("Track must not change a closing session")
-	}
+	timeout, _ := tr.Timeout(1)
+	assert.EqualValues(t, 5000, timeout, "Track must not change a closing session")
 	if due := tr.Due(20000, nil); !slices.Equal(due, []proto.SessionID{2}) {
 		t.Errorf("due at 20000: %v, want no closing session", due)
 	}
@@ -103,9 +96,7 @@ func TestCheckOwner(t *testing.T) {
 		got  proto.ErrCode
 		want proto.ErrCode
 	}{{"moved away", moved, proto.ErrSessionMoved}, {"closing", closing, proto.ErrSessionExpired}}...) {
-		if s.got != s.want {
-			t.Errorf("%s: %v, want %v", s.name, s.got, s.want)
-		}
+		assert.Equal(t, s.want, s.got, s.name)
 	}
 }
 

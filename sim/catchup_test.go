@@ -3,6 +3,9 @@ package sim
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -64,9 +67,8 @@ func catchUpOnSlowLink(observers int, masters bool) func(testing.TB) {
 			s.await("a link", func() bool { return h.leaderLink != nil })
 		}
 		for !h.m.Serving() {
-			if s.now > start+60*Second {
-				t.Fatalf("the learner has not caught up after %d snapshots", snapshots)
-			}
+			require.LessOrEqual(t, s.now, start+60*Second,
+				"the learner has not caught up after %d snapshots", snapshots)
 			c.set(0, -1)
 			s.await("a write", s.ready)
 			s.Await(10*Millisecond, h.m.Serving)
@@ -74,9 +76,7 @@ func catchUpOnSlowLink(observers int, masters bool) func(testing.TB) {
 		if behind := leader.rep.Applied() - h.rep.Applied(); behind > 15 || snapshots != 1 {
 			t.Errorf("it serves %d transactions behind, after %d snapshots", behind, snapshots)
 		}
-		if took := s.now - start; took < 3*Second {
-			t.Errorf("the link is not slow enough: %v", took)
-		}
+		assert.GreaterOrEqual(t, s.now-start, 3*Second, "the link is not slow enough")
 		s.o.Bandwidth = 0
 		s.finish()
 	}
@@ -114,9 +114,7 @@ func keysFollowTheLog(t testing.TB) {
 	}
 	h.start()
 	s.await("service", h.m.Serving)
-	if waiting != 0 {
-		t.Errorf("%d transactions wait", waiting)
-	}
+	assert.Zero(t, waiting, "transactions wait")
 	s.finishEtcd()
 }
 

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/proto"
 )
@@ -53,9 +56,8 @@ func hangingLeaderHandsOver(t testing.TB) {
 	old.HangDisk(8 * Second)
 	s.doWithin(Second/2, "a write", func() { s.write(c, 0) })
 	s.doWithin(3*Second, "the hand-over", func() { s.awaitAnotherLeader(old) })
-	if !old.m.DiskHangs() || old.m.Serving() {
-		t.Error("the old leader keeps its clients")
-	}
+	assert.True(t, old.m.DiskHangs(), "the old leader keeps its clients")
+	assert.False(t, old.m.Serving(), "the old leader keeps its clients")
 	s.await("the old leader's return", s.allServing)
 	if old.m.DiskHangs() || s.currentLeader() == old {
 		t.Error("the old leader does not follow")
@@ -75,9 +77,7 @@ func hangingFollowerLeaves(t testing.TB) {
 		s.await("the end of its role", func() bool { return h.m.DiskHangs() && !h.m.Serving() })
 	})
 	s.await("its return", s.allServing)
-	if leader.roleChanges != changes {
-		t.Error("there was an election")
-	}
+	assert.Equal(t, changes, leader.roleChanges, "there was an election")
 	s.finish()
 }
 
@@ -96,9 +96,7 @@ func pausesCauseNoElection(t testing.TB) {
 		s.write(c, 0)
 		s.RunUntil(s.now + 1600*Millisecond)
 	}
-	if s.countRoleChanges() != changes {
-		t.Fatal("a role has ended")
-	}
+	require.Equal(t, changes, s.countRoleChanges(), "a role has ended")
 
 	// A process that is suspended cannot see its disk work.
 	h := s.others(leader)[0]
@@ -195,9 +193,7 @@ func uselessHandOverDelaysNothing(t testing.TB) {
 		s.doWithin(Second/4, "a write", func() { s.write(c, 0) })
 		s.RunUntil(s.now + 100*Millisecond)
 	}
-	if leader.roleChanges != changes {
-		t.Fatal("there was an election")
-	}
+	require.Equal(t, changes, leader.roleChanges, "there was an election")
 	f[1].Resume()
 	s.awaitAnotherLeader(leader)
 	if f[0].m.State() != proto.Leading {
@@ -214,9 +210,7 @@ func TestSlowFailoverKeepsLeader(t *testing.T) {
 	leader.HangDisk(4 * Second)
 	s.write(s.clients[0], 0)
 	s.RunUntil(s.now + 5*Second)
-	if leader.roleChanges != changes {
-		t.Error("the leader has handed over")
-	}
+	assert.Equal(t, changes, leader.roleChanges, "the leader has handed over")
 	s.finish()
 }
 

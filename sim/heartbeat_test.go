@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -67,9 +69,8 @@ func noPanic(t testing.TB) {
 		for range 3 {
 			s.Isolate(follower, true, true)
 			s.RunUntil(s.now + 4*Second)
-			if follower.m.State() != proto.Following {
-				t.Fatal("a follower has left on its own finding")
-			}
+			require.Equal(t, proto.Following, follower.m.State(),
+				"a follower has left on its own finding")
 			s.HealAll()
 			s.RunUntil(s.now + Second)
 		}

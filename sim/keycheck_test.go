@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -58,9 +60,7 @@ func (s keyScript) call(h *Host, c replica.Call) *replica.Call {
 func (s keyScript) propose(h *Host, request mvcc.Message) *replica.Call {
 	s.t.Helper()
 	record, err := mvcc.NewRecord(request).Encode()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	return s.call(h, replica.Call{Kind: replica.Propose, Record: record})
 }
 
@@ -173,9 +173,8 @@ func TestNoKeysAreReplacedWithoutAQuorum(t *testing.T) {
 		absent.start()
 		s.await("the repair", func() bool { return !slices.ContainsFunc(s.hosts, spoiled) })
 		s.awaitKeys(replica.KeysEqual, s.hosts...)
-		if c := s.call(right, replica.Call{Kind: replica.Renew, Lease: lease}); c.Value != 3 {
-			t.Errorf("a lease has expired while it could not be renewed: %+v", c)
-		}
+		c := s.call(right, replica.Call{Kind: replica.Renew, Lease: lease})
+		assert.EqualValues(t, 3, c.Value, "a lease has expired while it could not be renewed")
 		s.finish()
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -192,9 +194,7 @@ func majorityIsCorrupt(t testing.TB) {
 	h := s.hosts[1]
 	h.Crash(false)
 	for _, name := range slices.Concat(h.files("log."), h.files("snapshot."), h.files("currentEpoch"), h.files("incomplete")) {
-		if err := h.disk.Remove(name); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, h.disk.Remove(name))
 	}
 	h.start()
 	s.await("service", s.allServing)

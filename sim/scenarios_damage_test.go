@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 // The scenarios in this file damage the only server that is left with an acknowledged write.
 
@@ -73,9 +77,7 @@ func logBetweenEpochsIsMissing(t testing.TB) {
 	h := s.currentLeader()
 	h.Crash(false)
 	for _, name := range h.files("snapshot.")[1:] { // a real server writes fewer
-		if err := h.disk.Remove(name); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, h.disk.Remove(name))
 	}
 	h.destroy(missingFile, h.files("log.")[1], 0)
 	h.start()

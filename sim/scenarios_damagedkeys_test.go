@@ -3,6 +3,8 @@ package sim
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/storage"
 )
 
@@ -90,9 +92,8 @@ func (s *script) putAndSnapshot(h *Host) {
 	s.t.Helper()
 	s.put()
 	h.store.Log().Roll()
-	if _, err := h.history.Snapshot(h.rep.Image()); err != nil {
-		s.t.Fatal(err)
-	}
+	_, err := h.history.Snapshot(h.rep.Image())
+	require.NoError(s.t, err)
 }
 
 // Of two servers without keys, only the one that loses the election has the logs that the third
@@ -105,9 +106,7 @@ func winnerLacksLogs(t testing.TB) {
 	for range 5 {
 		s.putAndSnapshot(winner)
 	}
-	if err := winner.store.Purge(storage.MinRetain); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, winner.store.Purge(storage.MinRetain))
 	s.o.SlowFailover = 0xff // heartbeats would also pass over the winner in the end
 	loser.damageKeys()
 	winner.damageKeys()

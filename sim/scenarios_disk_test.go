@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 // The scenarios in this file have disks that fail or that damage their data.
 
@@ -41,15 +45,12 @@ func snapshots(s *script) *Host {
 		if i == 1 {
 			h.store.Log().Roll()
 		}
-		if _, err := h.store.WriteSnapshot(h.rep.Image()); err != nil {
-			s.t.Fatal(err)
-		}
+		_, err := h.store.WriteSnapshot(h.rep.Image())
+		require.NoError(s.t, err)
 		s.write(c, 0)
 		s.RunUntil(s.now + 10*s.o.Fsync)
 	}
-	if err := h.store.Purge(3); err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, h.store.Purge(3))
 	return h
 }
 
@@ -74,9 +75,8 @@ func newestSnapshotIsCorrupt(t testing.TB) {
 		newest := files[len(files)-1]
 		h.flipBit(newest, h.disk.Length(newest)*int(i)/40)
 		h.start()
-		if s.check.counts["damage noticed"] != 0 {
-			t.Fatalf("with a bit in %s flipped the server has lost everything", newest)
-		}
+		require.Zero(t, s.check.counts["damage noticed"],
+			"with a bit in %s flipped the server has lost everything", newest)
 		s.await("service", s.allServing)
 		s.finish()
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/session"
@@ -114,9 +116,8 @@ func clientsStayConnectedWith(t testing.TB, seed uint64) {
 			c.idle = true
 		}
 		s.await("all replies", s.ready)
-		if n := s.lostConnections() - lost; n > 0 {
-			t.Fatalf("round %d: %d clients have lost their connections", round, n)
-		}
+		require.LessOrEqual(t, s.lostConnections()-lost, 0,
+			"round %d: clients have lost their connections", round)
 		leader.Resume()
 		leader.start()
 		s.awaitServers(epoch)
@@ -142,9 +143,8 @@ func handshakesSurviveElection(t testing.TB) {
 		leader.Crash(false)
 		s.awaitServers(epoch)
 		s.await("the sessions", s.ready)
-		if s.lostConnections() != lost {
-			t.Fatalf("after %v: a client has lost its connection", delay)
-		}
+		require.Equal(t, lost, s.lostConnections(),
+			"after %v: a client has lost its connection", delay)
 		leader.start()
 		s.awaitServers(epoch)
 	}
@@ -295,9 +295,8 @@ func (s *script) applyTail(h *Host) {
 	s.await("an election", h.m.HasWholeLog)
 	for h.rep.Applied() != h.rep.LastLogged() {
 		before := h.rep.Applied()
-		if _, err := h.m.ApplyTail(); err != nil {
-			s.t.Fatal(err)
-		}
+		_, err := h.m.ApplyTail()
+		require.NoError(s.t, err)
 		s.check.checkApplied(h, before)
 		h.flush()
 	}

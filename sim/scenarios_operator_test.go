@@ -3,6 +3,9 @@ package sim
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/storage"
 )
 
@@ -94,9 +97,7 @@ func putIsTruncated(t testing.TB) {
 	s.awaitAnotherLeader(h)
 	h.start()
 	s.finishKeys()
-	if s.check.counts["truncations"] == 0 {
-		t.Error("there was no truncation")
-	}
+	assert.NotZero(t, s.check.counts["truncations"], "there was no truncation")
 }
 
 // oldKeys gives a follower keys that are older than its snapshot. It must apply its logs, and needs
@@ -113,9 +114,7 @@ func oldKeys(purged bool) func(testing.TB) {
 			if err == nil && purged {
 				err = h.store.Purge(storage.MinRetain)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		}
 		h.Crash(true)
 		h.restoreKeys(keys)
@@ -159,9 +158,7 @@ func quorumForgetsPuts(onlyInKeys bool) func(testing.TB) {
 		h.keysChanged = true
 		h.start()
 		s.checkAfterDisaster(&disaster{random: newRandom(1, 1)})
-		if s.Err() != nil {
-			t.Fatal(s.Err())
-		}
+		require.NoError(t, s.Err())
 		// From other starting states, the copies may end with a snapshot, which the leader sends.
 		mustTruncate := !onlyInKeys && trialOf(t).start == 0
 		if s.check.counts["impossible truncations"] == 0 && mustTruncate {

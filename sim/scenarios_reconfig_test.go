@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/zab"
 )
@@ -42,9 +44,7 @@ func joinDuringReconfig(t testing.TB) {
 		s.await("UPTODATE", func() bool { return joined })
 		s.awaitAnotherLeader(leader)
 		s.RunUntil(s.now + 5*Second)
-		if s.Err() != nil {
-			t.Fatal(s.Err())
-		}
+		require.NoError(t, s.Err())
 		for _, h := range []*Host{leader, learner} {
 			if got := h.m.Config().Version; got != version {
 				t.Fatalf("server %d has the uncommitted configuration %s", h.id, lazyZxid(got))

@@ -3,6 +3,8 @@ package sim
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -303,8 +305,6 @@ func watchesAfterMove(t testing.TB) {
 		c.connect()
 		s.await("the next connection", s.ready)
 	}
-	if got := s.check.counts["old events"]; got != 3 {
-		t.Errorf("got %d events for changes without a connection, want 3", got)
-	}
+	assert.Equal(t, 3, s.check.counts["old events"], "events for changes without a connection")
 	s.finish()
 }

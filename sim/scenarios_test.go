@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -35,9 +38,8 @@ func lagForSnap(s *script) *Host {
 	s.t.Helper()
 	h := lagForDiff(s)
 	for _, o := range s.others(h) {
-		if _, err := o.store.WriteSnapshot(o.rep.Image()); err != nil {
-			s.t.Fatal(err)
-		}
+		_, err := o.store.WriteSnapshot(o.rep.Image())
+		require.NoError(s.t, err)
 		o.store.Log().Roll()
 	}
 	for _, o := range s.others(h) {
@@ -186,16 +188,13 @@ func truncationBelowTheSnapshot(t testing.TB) {
 	h := leaveUncommittedTail(s)
 	s.Isolate(h, true, true)
 	h.start()
-	if _, err := h.store.WriteSnapshot(h.rep.Image()); err != nil {
-		t.Fatal(err)
-	}
+	_, err := h.store.WriteSnapshot(h.rep.Image())
+	require.NoError(t, err)
 	h.Crash(true)
 	s.HealAll()
 	h.start()
 	s.await("service", s.allServing)
-	if s.check.counts["truncations"] == 0 {
-		t.Error("the log was not truncated")
-	}
+	assert.NotZero(t, s.check.counts["truncations"], "the log was not truncated")
 	s.finish()
 }
 
@@ -206,16 +205,13 @@ func truncationTargetIsGone(t testing.TB) {
 	h := leaveUncommittedTail(s)
 	s.Isolate(h, true, true)
 	h.start()
-	if _, err := h.store.WriteSnapshot(h.rep.Image()); err != nil {
-		t.Fatal(err)
-	}
+	_, err := h.store.WriteSnapshot(h.rep.Image())
+	require.NoError(t, err)
 	snapshots := h.files("snapshot.")
 	h.Crash(true)
 	logs := append(h.files("log."), h.files("logged")...) // so the removal is no damage
 	for _, name := range append(snapshots[:len(snapshots)-1], logs...) {
-		if err := h.disk.Remove(name); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, h.disk.Remove(name))
 	}
 	s.HealAll()
 	h.start()

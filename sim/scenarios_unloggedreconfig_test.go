@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/zab"
@@ -207,9 +209,7 @@ func interruptedReconfigs(t testing.TB) {
 			s.HealAll()
 		}
 		s.hooks.packet = nil
-		if s.Err() != nil {
-			t.Fatal(s.Err())
-		}
+		require.NoError(t, s.Err())
 		s.finish()
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/session"
 )
@@ -186,9 +188,7 @@ func (s *script) finish() {
 		c.scheduleRequest()
 	}
 	s.checkRecovery(false)
-	if s.Err() != nil {
-		s.t.Fatal(s.Err())
-	}
+	require.NoError(s.t, s.Err())
 }
 
 // A sync must be answered in an epoch without transactions, because there is nothing to wait for.

@@ -6,6 +6,9 @@ import (
 	"runtime/debug"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -86,9 +89,7 @@ func TestPlanFromArguments(t *testing.T) {
 	p := NewPlan(7)
 	p.Keep([]int{0, 1})
 	p.Noise, p.Options.Clients = 2, 1
-	if got, want := p.Args(), "--seed 7 --noise 2 --faults '0,1' --clients 1"; got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
+	assert.Equal(t, "--seed 7 --noise 2 --faults '0,1' --clients 1", p.Args())
 }
 
 // TestWithoutFaults checks that an ensemble without faults serves at once and handles enough
@@ -103,9 +104,7 @@ func TestWithoutFaults(t *testing.T) {
 	w.checkRecovery(true)
 	r := w.result()
 	t.Logf("%+v", r)
-	if r.Err != nil {
-		t.Fatal(r.Err)
-	}
+	require.NoError(t, r.Err)
 	if len(w.check.epochStarts) != 1 || r.Replies < 1000 {
 		t.Errorf("%d epochs, %d replies: %s", len(w.check.epochStarts), r.Replies, w.describe())
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/mutant"
 	"zebu/proto"
@@ -82,9 +84,8 @@ func (s *script) sendSnapshots() {
 
 func (s *script) restartFromSnapshot(h *Host) {
 	h.store.Log().Roll()
-	if _, err := h.history.Snapshot(h.rep.Image()); err != nil {
-		s.t.Fatal(err)
-	}
+	_, err := h.history.Snapshot(h.rep.Image())
+	require.NoError(s.t, err)
 	h.Crash(false)
 	h.start()
 	s.await("service", s.isSettled)

@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // The numbers of seeds that TestSeeds runs at the levels short, all and long. CI has the level all.
@@ -64,9 +66,7 @@ func TestSeedsHaveAllPairsOfSwitches(t *testing.T) {
 				got := slices.ContainsFunc(options, func(o *Options) bool {
 					return a.isOn(o) == on[0] && b.isOn(o) == on[1]
 				})
-				if want := !slices.Contains(excludedPairs, pair); got != want {
-					t.Errorf("a seed %s: got %t, want %t", pair, got, want)
-				}
+				assert.Equal(t, !slices.Contains(excludedPairs, pair), got, "a seed %s", pair)
 			}
 		}
 	}

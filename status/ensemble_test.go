@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/status"
 	"zebu/status/statustest"
@@ -68,13 +70,10 @@ func TestMemberValues(t *testing.T) {
 		"zk_synced_non_voting_followers\t0", "zk_synced_observers\t1", "zk_pending_syncs\t0", "zk_last_proposal_size\t73",
 		"zk_max_proposal_size\t113", "zk_min_proposal_size\t48",
 	} {
-		if !strings.Contains(leader, want+"\n") {
-			t.Errorf("no %q", want)
-		}
+		assert.Contains(t, leader, want+"\n", "no %q", want)
 	}
-	if got := run(t, statustest.NewMember(status.Observer).Report(), "mntr"); !strings.Contains(got, "zk_observer_master_id\t3\n") {
-		t.Error("no observer_master_id")
-	}
+	got := run(t, statustest.NewMember(status.Observer).Report(), "mntr")
+	assert.Contains(t, got, "zk_observer_master_id\t3\n", "no observer_master_id")
 	f := statustest.NewMember(status.Follower)
 	f.Member.Stage, f.Member.State = status.Election, proto.Looking
 	if got := f.Member.PeerState(); got != "looking" {
@@ -86,10 +85,10 @@ func TestMemberValues(t *testing.T) {
 func TestReadOnlyMember(t *testing.T) {
 	f := statustest.NewMember(status.Follower)
 	f.Now.Mode = status.ReadOnly
-	if got := run(t, f.Report(), "mntr"); strings.Contains(got, "peer_state") || strings.Contains(got, "quorum_size") {
-		t.Error("mntr reports a quorum")
-	}
-	got := run(t, f.Report(), "conf")
+	got := run(t, f.Report(), "mntr")
+	assert.NotContains(t, got, "peer_state", "mntr reports a quorum")
+	assert.NotContains(t, got, "quorum_size", "mntr reports a quorum")
+	got = run(t, f.Report(), "conf")
 	if !strings.HasSuffix(got, "quorumPort=29121\npeerType=0\n") {
 		t.Errorf("conf:\n%s", got)
 	}
@@ -105,7 +104,7 @@ func TestLocalSessions(t *testing.T) {
 	}
 	f = statustest.NewMember(status.Leader)
 	f.Member.LocalSessions = true
-	if got := run(t, f.Report(), "dump"); !strings.Contains(got, "Local Session Sets (0)/(0):\nGlobal Session Sets (1)/(3):\n3 expire at") {
-		t.Errorf("leader:\n%s", got)
-	}
+	got = run(t, f.Report(), "dump")
+	assert.Contains(t, got,
+		"Local Session Sets (0)/(0):\nGlobal Session Sets (1)/(3):\n3 expire at", "leader")
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/security/certs"
@@ -29,9 +30,7 @@ func TestOverdueCertificates(t *testing.T) {
 		request := ca.Request{Name: "zk", NotBefore: end.Add(-tt.life), NotAfter: end}
 		store := certs.Store{Location: certstest.Dir(t, certstest.Issue(t, root, request), root)}
 		source, err := certs.New(certs.Options{KeyStore: store, TrustStore: store}, zap.NewNop())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		r := statustest.New().Report()
 		r.TLS.Add(source)
 		if !strings.Contains(run(t, r, "mntr"), "zk_tls_overdue_certificates\t"+tt.want+"\n") {

@@ -3,6 +3,8 @@ package status_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/client/roster"
 	"zebu/status"
 	"zebu/status/statustest"
@@ -23,7 +25,5 @@ func TestRosterHasTheReasonNotToServe(t *testing.T) {
 	f.Now.Serving, f.Now.Problems = false, []string{"it stays outside"}
 	report := f.Report()
 	report.Source = withoutClientPort{f}
-	if got, want := report.Roster().Summary, status.ErrNotServing+"\nit stays outside\n"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	assert.Equal(t, status.ErrNotServing+"\nit stays outside\n", report.Roster().Summary)
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/status"
@@ -21,9 +23,7 @@ import (
 func run(t *testing.T, r *status.Report, word string) string {
 	t.Helper()
 	var b bytes.Buffer
-	if err := r.Run(&b, word); err != nil {
-		t.Fatalf("%s: %v", word, err)
-	}
+	require.NoError(t, r.Run(&b, word), word)
 	return b.String()
 }
 
@@ -31,9 +31,7 @@ func run(t *testing.T, r *status.Report, word string) string {
 func golden(t *testing.T, word string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", "apache-3.9.5", word+".txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(b)
 }
 
@@ -96,18 +94,15 @@ func TestWordsAsApache(t *testing.T) {
 			t.Errorf("%s:\n%s\nApache:\n%s", word, got, want)
 		}
 	}
-	if got := run(t, statustest.New().Report(), "stmk\x00\x00\x00\x00\x00\x00\x01\x32"); got != golden(t, "stmk") {
-		t.Errorf("stmk: %s", got)
-	}
+	got := run(t, statustest.New().Report(), "stmk\x00\x00\x00\x00\x00\x00\x01\x32")
+	assert.Equal(t, golden(t, "stmk"), got, "stmk")
 }
 
 // TestMntrOfEtcd checks that only a server with the etcd API reports its metrics, under etcd's
 // names.
 func TestMntrOfEtcd(t *testing.T) {
 	f := statustest.New()
-	if got := run(t, f.Report(), "mntr"); strings.Contains(got, "etcd_") {
-		t.Errorf("a server without the etcd API:\n%s", got)
-	}
+	assert.NotContains(t, run(t, f.Report(), "mntr"), "etcd_", "a server without the etcd API")
 	f.KeySpace = &status.Etcd{
 		ServerID:      1,
 		Leader:        1,
@@ -130,17 +125,13 @@ func TestMntrOfEtcd(t *testing.T) {
 		"zk_etcd_debugging_mvcc_compact_revision\t-1", "zk_etcd_debugging_mvcc_watcher_total\t7", "zk_etcd_debugging_lease_total\t3",
 		"zk_etcd_debugging_lease_granted_total\t5", "zk_etcd_debugging_lease_revoked_total\t2", "zk_etcd_debugging_lease_renewed_total\t9",
 	} {
-		if !strings.Contains(got, want+"\n") {
-			t.Errorf("no %q in\n%s", want, got)
-		}
+		assert.Contains(t, got, want+"\n", "no %q in", want)
 	}
 }
 
 func TestVersion(t *testing.T) {
 	got := statustest.New().Report().Version.String()
-	if want := "3.9.5-zebu.0.1.0-dev, built on 02/11/2026 20:18 UTC"; got != want {
-		t.Errorf("%s", got)
-	}
+	assert.Equal(t, "3.9.5-zebu.0.1.0-dev, built on 02/11/2026 20:18 UTC", got)
 	// These are the patterns of monitoring tools for the version.
 	for _, tool := range []string{
 		`^([\d\.]*).*`,                               // kazoo, on envi
@@ -159,17 +150,12 @@ func TestWhitelist(t *testing.T) {
 	refused := " is not executed because it is not in the whitelist.\n"
 	r := f.Report("ruok", " stat")
 	for word, ok := range map[string]bool{"ruok": true, "stat": true, "srvr": true, "mntr": false, "isro": false, "stmk": false} {
-		if got := run(t, r, word); (got == word+refused) == ok {
-			t.Errorf("%s: %s", word, got)
-		}
+		got := run(t, r, word)
+		assert.NotEqual(t, ok, got == word+refused, "%s: %s", word, got)
 	}
 	ro := status.NewReport(f, status.Options{Metrics: r.Metrics, ReadOnlyMode: true})
-	if got := run(t, ro, "isro"); got != "rw" {
-		t.Errorf("isro in read-only mode: %s", got)
-	}
-	if got := run(t, f.Report("ruok", "*"), "wchp"); strings.Contains(got, refused) {
-		t.Error("* does not allow wchp")
-	}
+	assert.Equal(t, "rw", run(t, ro, "isro"), "isro in read-only mode")
+	assert.NotContains(t, run(t, f.Report("ruok", "*"), "wchp"), refused, "* does not allow wchp")
 	if len(f.Calls()) != 0 {
 		t.Errorf("called %v", f.Calls())
 	}
@@ -186,25 +172,21 @@ func TestNotServing(t *testing.T) {
 		"mntr": status.ErrNotServing + "\n",
 		"srst": status.ErrNotServing + "\n",
 	} {
-		if got := run(t, f.Report(), word); got != want {
-			t.Errorf("%s: %q, want %q", word, got, want)
-		}
+		assert.Equal(t, want, run(t, f.Report(), word), word)
 	}
 }
 
 func TestProblems(t *testing.T) {
 	f := statustest.New()
 	f.Now.Problems = []string{"the disk is full", "the clock stands still"}
-	if got, want := run(t, f.Report(), "mntr"), "\nzk_problems\tthe disk is full | the clock stands still\n"; !strings.Contains(got, want) {
-		t.Errorf("mntr: %q, want %q", got, want)
-	}
+	assert.Contains(t, run(t, f.Report(), "mntr"),
+		"\nzk_problems\tthe disk is full | the clock stands still\n", "mntr")
 	if got, want := run(t, f.Report(), "srvr"), "\nProblems: the disk is full | the clock stands still\n"; !strings.HasSuffix(got, want) {
 		t.Errorf("srvr: %q, want %q", got, want)
 	}
 	f.Now.Serving = false
-	if got, want := run(t, f.Report(), "srvr"), status.ErrNotServing+"\nthe disk is full\nthe clock stands still\n"; got != want {
-		t.Errorf("srvr: %q, want %q", got, want)
-	}
+	assert.Equal(t, status.ErrNotServing+"\nthe disk is full\nthe clock stands still\n",
+		run(t, f.Report(), "srvr"), "srvr")
 }
 
 // TestOnlySrvrGivesReasons checks the one line by which Solr recognizes a server that does not
@@ -214,9 +196,7 @@ func TestOnlySrvrGivesReasons(t *testing.T) {
 	f.Now.Serving, f.Now.Stalled, f.Now.Problems = false, true, []string{"the disk is full"}
 	const words = "conf cons crst dirs dump hash mntr ruok srst stat wchc wchp wchs"
 	for word := range strings.FieldsSeq(words) {
-		if got := run(t, f.Report(), word); got != status.ErrNotServing+"\n" {
-			t.Errorf("%s: %q", word, got)
-		}
+		assert.Equal(t, status.ErrNotServing+"\n", run(t, f.Report(), word), word)
 	}
 }
 
@@ -224,12 +204,9 @@ func TestReadOnly(t *testing.T) {
 	f := statustest.New()
 	f.Now.Mode = status.ReadOnly
 	got := run(t, f.Report(), "srvr")
-	if !strings.Contains(got, "UTC\nREAD-ONLY mode; serving only read-only clients\nLatency") || !strings.Contains(got, "\nMode: read-only\n") {
-		t.Error(got)
-	}
-	if got := run(t, f.Report(), "isro"); got != "ro" {
-		t.Errorf("isro: %s", got)
-	}
+	assert.Contains(t, got, "UTC\nREAD-ONLY mode; serving only read-only clients\nLatency")
+	assert.Contains(t, got, "\nMode: read-only\n")
+	assert.Equal(t, "ro", run(t, f.Report(), "isro"), "isro")
 }
 
 func TestResets(t *testing.T) {
@@ -248,19 +225,13 @@ func TestTraceMask(t *testing.T) {
 	if got := run(t, r, "stmk\x00\x00\x00\x00\x00\x00\x00\x07"); got != "7" || run(t, r, "gtmk") != "7" {
 		t.Errorf("mask %s", got)
 	}
-	if err := r.Run(&bytes.Buffer{}, "stmk\x00"); err == nil {
-		t.Error("stmk without a mask succeeds")
-	}
-	if err := r.Run(&bytes.Buffer{}, "nope"); err == nil {
-		t.Error("an unknown word succeeds")
-	}
+	assert.Error(t, r.Run(&bytes.Buffer{}, "stmk\x00"), "stmk without a mask succeeds")
+	assert.Error(t, r.Run(&bytes.Buffer{}, "nope"), "an unknown word succeeds")
 }
 
 func TestIsWord(t *testing.T) {
 	for word, want := range map[string]bool{"ruok": true, "stmk": true, "isro": true, "RUOK": false, "\x00\x00\x00\x2c": false} {
-		if got := status.IsWord([4]byte([]byte(word))); got != want {
-			t.Errorf("IsWord(%q) = %v", word, got)
-		}
+		assert.Equal(t, want, status.IsWord([4]byte([]byte(word))), "IsWord(%q)", word)
 	}
 }
 
@@ -269,9 +240,7 @@ func TestGoClientParses(t *testing.T) {
 	f := statustest.New()
 	r := f.Report()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() { _ = ln.Close() }()
 	go func() {
 		for {
@@ -319,8 +288,6 @@ func (unsafeNames) Ephemerals() map[proto.SessionID][]string {
 func TestNamesAreEscaped(t *testing.T) {
 	r := status.NewReport(unsafeNames{statustest.New()}, status.Options{Whitelist: []string{"*"}})
 	for _, word := range []string{"wchp", "wchc", "dump"} {
-		if got, want := run(t, r, word), `/größe\u001b[2J\u009b1m\u202e\nzk_ok\t1`+"\n"; !strings.Contains(got, want) {
-			t.Errorf("%s: %q", word, got)
-		}
+		assert.Contains(t, run(t, r, word), `/größe\u001b[2J\u009b1m\u202e\nzk_ok\t1`+"\n", word)
 	}
 }

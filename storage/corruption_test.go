@@ -7,6 +7,8 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -19,13 +21,9 @@ func memDisk() vfs.FS { return vfs.NewCrashing(func(int) int { return 0 }) }
 func contents(t *testing.T, fsys vfs.FS, name string) []byte {
 	t.Helper()
 	f, err := fsys.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b, err := io.ReadAll(f)
-	if err := errors.Join(err, f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, f.Close()))
 	return b
 }
 
@@ -64,9 +62,7 @@ func writeLog(t *testing.T, batches ...[][]byte) (states []logState) {
 			z++
 			b.Add(z, setData(z, d))
 		}
-		if err := s.Log().Append(&b); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Log().Append(&b))
 		states = append(states, logState{synced, contents(t, disk, s.log.name)})
 	}
 	return states
@@ -81,9 +77,7 @@ func lastRead(t *testing.T, log []byte) (last proto.Zxid, err error) {
 	if err == nil {
 		_, err = f.Write(log)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	err = eachRecord(fsys, "/log.1", 1<<20, func(rec *bufferedRecord) error {
 		last++
 		if rec.Header.Zxid != last {

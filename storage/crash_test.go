@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -95,22 +97,17 @@ func crashOnce(t *testing.T, seed uint64, stop int) {
 	disk := vfs.NewCrashing(rand.New(rand.NewPCG(seed, uint64(stop))).IntN)
 	w := workload{rng: rand.New(rand.NewPCG(seed, 1))}
 	var err error
-	if w.s, err = Open(crashOptions(disk)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err = w.s.Restore(&memImage{}, nil); err != nil {
-		t.Fatal(err)
-	}
-	if _, err = w.s.WriteSnapshot(image(0)); err != nil {
-		t.Fatal(err)
-	}
+	w.s, err = Open(crashOptions(disk))
+	require.NoError(t, err)
+	_, err = w.s.Restore(&memImage{}, nil)
+	require.NoError(t, err)
+	_, err = w.s.WriteSnapshot(image(0))
+	require.NoError(t, err)
 	disk.CrashAfter(stop)
 	for err == nil {
 		err = w.step()
 	}
-	if !errors.Is(err, vfs.ErrCrashed) {
-		t.Fatal(err)
-	}
+	require.ErrorIs(t, err, vfs.ErrCrashed)
 	disk.Crash()
 	if stop%2 == 1 { // simulate a crash during the restart as well
 		disk.CrashAfter(w.rng.IntN(14))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -30,19 +32,14 @@ func TestCursorFollowsTheLog(t *testing.T) {
 		z, opt := proto.MakeZxid, options(t.TempDir())
 		opt.LogSizeLimit = sizeLimit
 		s, _, _, _ := restore(t, opt)
-		if _, err := s.WriteSnapshot(image(0)); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.WriteSnapshot(image(0))
+		require.NoError(t, err)
 		c := s.CursorAfter(0)
 		requireRead(t, c, 0, nil)
 		for e := proto.Epoch(1); e < 9; e += 2 {
-			if err := s.Log().Append(batchOf(z(e, 1), z(e, 3), 100_000)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Log().Append(batchOf(z(e, 1), z(e, 3), 100_000)))
 			requireRead(t, c, z(e, 2), nil, z(e, 1), z(e, 2))
-			if err := s.Log().Append(batchOf(z(e, 4), z(e, 4), 10)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Log().Append(batchOf(z(e, 4), z(e, 4), 10)))
 			requireRead(t, c, z(e, 4), nil, z(e, 3), z(e, 4))
 		}
 		requireRead(t, s.CursorAfter(z(3, 3)), z(5, 1), nil, z(3, 4), z(5, 1))
@@ -57,10 +54,9 @@ func TestCursorFindsGaps(t *testing.T) {
 
 	// After a purge, nothing shows where epoch 1 has ended.
 	_, err := s.WriteSnapshot(image(z(2, 2)))
-	if err = errors.Join(err, os.Remove(filepath.Join(s.snapDir, snapshotName(0, ""))),
+	err = errors.Join(err, os.Remove(filepath.Join(s.snapDir, snapshotName(0, ""))),
 		os.Remove(filepath.Join(s.snapDir, snapshotName(z(1, 5), ""))),
-		os.Remove(filepath.Join(s.logDir, logName(z(1, 1))))); err != nil {
-		t.Fatal(err)
-	}
+		os.Remove(filepath.Join(s.logDir, logName(z(1, 1)))))
+	require.NoError(t, err)
 	requireRead(t, s.CursorAfter(z(1, 3)), z(2, 2), ErrGap)
 }

@@ -9,6 +9,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -25,14 +28,10 @@ func TestFailedSync(t *testing.T) {
 			populate(t, opt, 5, 1)
 			s, _, _, _ := restore(t, opt)
 			for z := proto.Zxid(6); z <= 12; z += 2 {
-				if err := s.Log().Append(batchOf(z, z+1, size)); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, s.Log().Append(batchOf(z, z+1, size)))
 			}
 			disk.FailSyncs(true)
-			if err := s.Log().Append(batchOf(14, 15, size)); !errors.Is(err, syscall.EIO) {
-				t.Fatalf("the error is %v", err)
-			}
+			require.ErrorIs(t, s.Log().Append(batchOf(14, 15, size)), syscall.EIO)
 			disk.FailSyncs(false)
 			disk.Kill()
 
@@ -65,9 +64,7 @@ func TestStartCopiesOnlyWhatMayBeLost(t *testing.T) {
 	opt.FS = disk
 	populate(t, opt, 100, 10)
 	s, _, _, _ := restore(t, opt)
-	if err := s.Log().Append(batchOf(101, 200, 2000)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(101, 200, 2000)))
 	disk.Kill()
 	opt.FS = vfs.NewFaulty(disk, func(op vfs.Op, name string) *vfs.Fault {
 		if op == vfs.OpCreate && strings.Contains(name, logPrefix) {
@@ -94,9 +91,7 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 			if err == nil {
 				_, err = f.Write(log)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			removeMark(t, opt)
 			reads := 0
 			failed = false
@@ -128,30 +123,24 @@ func TestLogEndsWhereTheNextBegins(t *testing.T) {
 	opt.FS = memDisk()
 	populate(t, opt, 5, 1)
 	s, _, _, _ := restore(t, opt)
-	if err := errors.Join(s.Log().Append(batchOf(6, 9, 100)), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(s.Log().Append(batchOf(6, 9, 100)), s.Close()))
 	old := contents(t, opt.FS, "/data/version-2/log.1")
 	remains := contents(t, opt.FS, "/data/version-2/log.6")[fileHeaderSize:]
 	remains[20] ^= 1
 	f, err := opt.FS.Create("/data/version-2/log.1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	old = bytes.TrimRight(withoutTrailers(t, old), "\x00")
-	if _, err := f.Write(append(old, remains...)); err != nil {
-		t.Fatal(err)
-	}
+	_, err = f.Write(append(old, remains...))
+	require.NoError(t, err)
 	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 9)) {
 		t.Errorf("restored %v", log.zxids)
 	}
 	rep, err := VerifyLogBefore(opt.FS, "/data/version-2/log.1", "/data/version-2/log.6", opt.MaxRecord)
-	if err != nil || rep.Last != 5 || rep.Tail.Offset != int64(len(old)) {
-		t.Errorf("%+v, %v", rep, err)
-	}
-	if _, err := VerifyLog(opt.FS, "/data/version-2/log.1", opt.MaxRecord); err == nil {
-		t.Error("VerifyLog finds no damage without the next log")
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 5, rep.Last)
+	assert.Equal(t, int64(len(old)), rep.Tail.Offset)
+	_, err = VerifyLog(opt.FS, "/data/version-2/log.1", opt.MaxRecord)
+	assert.Error(t, err, "VerifyLog finds no damage without the next log")
 }
 
 // TestHeaderThatWasNeverSynced begins with a log that has only a header, which is not durable.

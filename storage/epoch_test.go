@@ -3,6 +3,8 @@ package storage
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -18,25 +20,17 @@ func TestEpochIsDurableOnceRead(t *testing.T) {
 			disk := vfs.NewCrashing(lose)
 			opt.FS = disk
 			s, err := Open(opt)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := s.SetAcceptedEpoch(4); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
+			require.NoError(t, s.SetAcceptedEpoch(4))
 			disk.CrashAfter(steps)
 			_ = s.SetAcceptedEpoch(5)
 			disk.Kill()
 			read := func() proto.Epoch {
 				t.Helper()
 				s, err := Open(opt)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				e, err := s.AcceptedEpoch()
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				return e
 			}
 			before := read()
@@ -56,14 +50,11 @@ func TestFirstEpochIsDurableOnceRead(t *testing.T) {
 	opt.FS = disk
 	for range 2 {
 		s, err := Open(opt)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if e, err := s.AcceptedEpoch(); err == nil {
 			disk.Crash()
-			if s, err = Open(opt); err != nil {
-				t.Fatal(err)
-			}
+			s, err = Open(opt)
+			require.NoError(t, err)
 			if again, err := s.AcceptedEpoch(); again != e || err != nil {
 				t.Errorf("epoch %d was read, then %d, %v", e, again, err)
 			}

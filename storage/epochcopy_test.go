@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -22,9 +24,7 @@ func memberDisk(t *testing.T) (*vfs.Crashing, Options) {
 	opt := crashOptions(disk)
 	populate(t, opt, 10, 1)
 	s, _, _, _ := restore(t, opt)
-	if err := errors.Join(s.SetAcceptedEpoch(5), s.SetCurrentEpoch(4), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(s.SetAcceptedEpoch(5), s.SetCurrentEpoch(4), s.Close()))
 	return disk, opt
 }
 
@@ -41,9 +41,7 @@ func changeFiles(t *testing.T, disk *vfs.Crashing, files map[string]string) {
 		default:
 			err = vfs.ReplaceFile(disk, path, []byte(text))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 }
 
@@ -51,9 +49,7 @@ func changeFiles(t *testing.T, disk *vfs.Crashing, files map[string]string) {
 func epochsOf(t *testing.T, opt Options) (epochs [2]proto.Epoch) {
 	t.Helper()
 	s, err := Open(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer s.Close()
 	for i, read := range []func() (proto.Epoch, error){s.AcceptedEpoch, s.CurrentEpoch} {
 		e, err := read()

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -58,17 +61,14 @@ func failOperation(t *testing.T, files *vfs.Crashing, task diskTask, n int) bool
 	})
 	p := &promises{least: 10, most: 10, epochs: [2]proto.Epoch{1, 1}}
 	p.s, _, _, _ = restore(t, overlapOptions(faulty))
-	if err := p.append(); err != nil { // so that the mark needs a sync
-		t.Fatal(err)
-	}
+	require.NoError(t, p.append()) // so that the mark needs a sync
 	left = n
 	err := task.run(p)
 	if failed != "" && err == nil && !harmless.MatchString(task.name+": "+failed) {
 		t.Errorf("operation %d, %s, has failed: got no error, want one", n, failed)
 	}
 	disk.Crash()
-	if err := p.check(t, disk); err != nil {
-		t.Errorf("after the failure of operation %d, %s: %v", n, failed, err)
-	}
+	err = p.check(t, disk)
+	assert.NoError(t, err, "after the failure of operation %d, %s", n, failed)
 	return failed != ""
 }

@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -19,9 +22,7 @@ var goldenDirs = []string{"testdata/apache-3.9.5", "testdata/apache-3.8.0"}
 func readFile(t *testing.T, name string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }
 
@@ -42,9 +43,7 @@ func TestGoldenLogRoundTrip(t *testing.T) {
 			b.Add(rec.Header.Zxid, rec.Txn)
 			return nil
 		}, &tail)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got = append(got, b.seal()...)
 		if next != 0x19 || tail.Torn != "" || int(tail.Offset) != len(got) {
 			t.Errorf("%s: ends before %v at %+v, want before 0x19 at %d", name, next, tail, len(got))
@@ -59,23 +58,17 @@ func TestGoldenSnapshotRoundTrip(t *testing.T) {
 	for _, dir := range goldenDirs {
 		for _, base := range []string{"snapshot.0", "snapshot.18"} {
 			name := filepath.Join(dir, base)
-			if err := VerifySnapshot(vfs.OS, name); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, VerifySnapshot(vfs.OS, name))
 			want := readFile(t, name)
 			var img memImage
 			tail, err := ReadSnapshotStream(bytes.NewReader(want), &img)
-			if err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
+			require.NoError(t, err, name)
 			img.zxid, img.digest = tail.DigestZxid, &tail.Digest
 			if !tail.HasDigest || tail.HasLastZxid != (dir == goldenDirs[0]) || (tail.HasLastZxid && tail.LastZxid != img.zxid) {
 				t.Errorf("%s: tail %+v", name, tail)
 			}
 			var got bytes.Buffer
-			if err := WriteSnapshotStream(&got, &img, SnapshotTails{Digest: true, LastZxid: tail.HasLastZxid}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, WriteSnapshotStream(&got, &img, SnapshotTails{Digest: true, LastZxid: tail.HasLastZxid}))
 			if !bytes.Equal(got.Bytes(), want) {
 				t.Errorf("%s: re-encoded snapshot differs", name)
 			}
@@ -85,9 +78,8 @@ func TestGoldenSnapshotRoundTrip(t *testing.T) {
 
 func TestGoldenSnapshotContents(t *testing.T) {
 	var img memImage
-	if _, err := ReadSnapshotStream(bytes.NewReader(readFile(t, "testdata/apache-3.9.5/snapshot.18")), &img); err != nil {
-		t.Fatal(err)
-	}
+	_, err := ReadSnapshotStream(bytes.NewReader(readFile(t, "testdata/apache-3.9.5/snapshot.18")), &img)
+	require.NoError(t, err)
 	nodes := map[string]memNode{}
 	for _, n := range img.nodes {
 		nodes[n.path] = n
@@ -114,27 +106,17 @@ func TestGoldenCompressedSnapshots(t *testing.T) {
 	for _, dir := range goldenDirs {
 		for _, ext := range []string{".gz", ".snappy"} {
 			name := filepath.Join(dir, "snapshot.18"+ext)
-			if err := VerifySnapshot(vfs.OS, name); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, VerifySnapshot(vfs.OS, name))
 			r, err := OpenSnapshot(vfs.OS, name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			got, err := io.ReadAll(r)
-			if err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
-			if err := r.Close(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err, name)
+			require.NoError(t, r.Close())
 			var plain, compressed memImage
-			if _, err := ReadSnapshotStream(bytes.NewReader(readFile(t, filepath.Join(dir, "snapshot.18"))), &plain); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := ReadSnapshotStream(bytes.NewReader(got), &compressed); err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
+			_, err = ReadSnapshotStream(bytes.NewReader(readFile(t, filepath.Join(dir, "snapshot.18"))), &plain)
+			require.NoError(t, err)
+			_, err = ReadSnapshotStream(bytes.NewReader(got), &compressed)
+			require.NoError(t, err, name)
 			if len(plain.nodes) != len(compressed.nodes) || len(plain.nodes) < 10 {
 				t.Errorf("%s: %d nodes, want %d", name, len(compressed.nodes), len(plain.nodes))
 			}
@@ -147,13 +129,9 @@ func TestGoldenDirectoryRestores(t *testing.T) {
 		for _, snap := range []string{"snapshot.0", "snapshot.18", "snapshot.18.gz", "snapshot.18.snappy"} {
 			dir := t.TempDir()
 			dataPath := filepath.Join(dir, versionDir)
-			if err := os.Mkdir(dataPath, 0o755); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.Mkdir(dataPath, 0o755))
 			for _, f := range []string{"log.1", snap} {
-				if err := os.WriteFile(filepath.Join(dataPath, f), readFile(t, filepath.Join(src, f)), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, os.WriteFile(filepath.Join(dataPath, f), readFile(t, filepath.Join(src, f)), 0o644))
 			}
 			s, img, log, res := restore(t, options(dir))
 			if res.LastZxid != 0x18 || !img.finished || img.zxid != res.SnapshotZxid {
@@ -162,9 +140,7 @@ func TestGoldenDirectoryRestores(t *testing.T) {
 			if want := 0x18 - int(res.SnapshotZxid); len(log.zxids) != want || res.Txns != want {
 				t.Errorf("%s %s: %d transactions, want %d", src, snap, len(log.zxids), want)
 			}
-			if err := s.Log().Append(batchOf(0x19, 0x1a, 10)); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, s.Log().Append(batchOf(0x19, 0x1a, 10)))
 		}
 	}
 }

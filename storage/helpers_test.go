@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -124,18 +126,14 @@ type replayRecord struct {
 func restore(t *testing.T, opt Options) (*Store, *memImage, *replayRecord, Restored) {
 	t.Helper()
 	s, img, log, res, err := tryRestore(t, opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s, img, log, res
 }
 
 func tryRestore(t *testing.T, opt Options) (*Store, *memImage, *replayRecord, Restored, error) {
 	t.Helper()
 	s, err := Open(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	img, log := &memImage{}, &replayRecord{}
 	res, err := s.Restore(img, func(h *proto.TxnHeader, txn, body []byte) error {
@@ -170,17 +168,12 @@ func batchOf(first, last proto.Zxid, size int) *Batch {
 func populate(t *testing.T, opt Options, last, step proto.Zxid) {
 	t.Helper()
 	s, _, _, _ := restore(t, opt)
-	if _, err := s.WriteSnapshot(image(0)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.WriteSnapshot(image(0))
+	require.NoError(t, err)
 	for z := proto.Zxid(1); z <= last; z += step {
-		if err := s.Log().Append(batchOf(z, min(z+step-1, last), 50)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Log().Append(batchOf(z, min(z+step-1, last), 50)))
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 }
 
 // removeMark leaves the files as another program writes them. A test needs that if it imitates a

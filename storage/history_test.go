@@ -7,6 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -20,40 +23,31 @@ func TestSpanAcrossGap(t *testing.T) {
 	opt.FS = vfs.NewCrashing(func(int) int { return 0 })
 	opt.PreallocBytes = 0
 	s, err := Open(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.log.reset(0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, s.log.reset(0))
 	add := func(z proto.Zxid) {
 		t.Helper()
 		var b Batch
 		h := proto.TxnHeader{Zxid: z, Type: proto.OpError}
 		b.Add(z, proto.AppendInt32(h.Append(nil), -1))
-		if err := s.log.Append(&b); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.log.Append(&b))
 	}
 	last, first, second := proto.MakeZxid(1, 1), proto.MakeZxid(2, 1), proto.MakeZxid(2, 2)
 	add(last)
-	if err := s.log.reset(first); err != nil { // as Restore does after it has loaded a snapshot
-		t.Fatal(err)
-	}
+	require.NoError(t, s.log.reset(first)) // as Restore does after it has loaded a snapshot
 	add(second)
 	span, err := s.SpanAround(first, second, 1<<20)
-	if err != nil || span.Next != 0 || span.Prev != last {
-		t.Errorf("%+v, %v", span, err)
-	}
+	require.NoError(t, err)
+	assert.Zero(t, span.Next)
+	assert.Equal(t, last, span.Prev)
 }
 
 // TestSpanAcrossGapAtEndOfEpoch checks a gap that the zxids in the logs do not show.
 func TestSpanAcrossGapAtEndOfEpoch(t *testing.T) {
 	s := storeWithoutEndOfEpoch(t)
 	span, err := s.SpanAround(proto.MakeZxid(1, 1), proto.MakeZxid(2, 2), 1<<40)
-	if err != nil || span.Through != proto.MakeZxid(1, 3) {
-		t.Errorf("%+v, %v", span, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, proto.MakeZxid(1, 3), span.Through)
 }
 
 // storeWithoutEndOfEpoch returns a store in which 1/4 and 1/5 are only in a snapshot. The logs have
@@ -65,13 +59,9 @@ func storeWithoutEndOfEpoch(t *testing.T) *Store {
 	_, first := s.WriteSnapshot(image(0))
 	logged := s.Log().Append(batchOf(z(1, 1), z(1, 3), 10))
 	_, ahead := s.WriteSnapshot(image(z(1, 5)))
-	if err := errors.Join(first, logged, ahead, s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(first, logged, ahead, s.Close()))
 	s, _, _, _ = restore(t, opt)
-	if err := s.Log().Append(batchOf(z(2, 1), z(2, 2), 10)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(z(2, 1), z(2, 2), 10)))
 	return s
 }
 
@@ -82,21 +72,19 @@ func TestSpanCountsOnlyWhatIsMissing(t *testing.T) {
 	s, _, _, _ := restore(t, options(t.TempDir()))
 	const size, n = 100 << 10, 80
 	for i := uint32(1); i < n; i += 2 {
-		if err := s.Log().Append(batchOf(z(i), z(i+1), size)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Log().Append(batchOf(z(i), z(i+1), size)))
 	}
 	before := s.Progress()
 	span, err := s.SpanAround(z(n-3), z(n), 4*size)
-	if want := (Span{z(n - 3), z(n - 2), z(n)}); err != nil || span != want {
-		t.Errorf("%+v, %v", span, err)
-	}
+	want := (Span{z(n - 3), z(n - 2), z(n)})
+	require.NoError(t, err)
+	assert.Equal(t, want, span)
 	if read := s.Progress() - before; read == 0 || read > n*size/2 {
 		t.Errorf("%d bytes were read", read)
 	}
-	if span, err := s.SpanAround(z(n-5), z(n), 4*size); err != nil || span != (Span{}) {
-		t.Errorf("more than the limit: %+v, %v", span, err)
-	}
+	span, err = s.SpanAround(z(n-5), z(n), 4*size)
+	require.NoError(t, err, "more than the limit")
+	assert.Equal(t, Span{}, span, "more than the limit")
 	for after := range uint32(n) {
 		var got []proto.Zxid
 		err := s.Logged(z(after), z(after+1), func(at proto.Zxid, _ []byte) error {
@@ -116,15 +104,12 @@ func TestPurgeKeepsNeededLogs(t *testing.T) {
 	for i := uint32(1); i <= 8; i++ {
 		logged := s.Log().Append(batchOf(z(i), z(i), 10))
 		s.Log().Roll()
-		if _, err := s.WriteSnapshot(image(z(i))); errors.Join(logged, err) != nil {
-			t.Fatal(logged, err)
-		}
+		_, err := s.WriteSnapshot(image(z(i)))
+		require.NoError(t, errors.Join(logged, err), "%v %v", logged, err)
 	}
 	for _, needed := range []bool{true, false} {
 		s.Keep(z(2), needed)
-		if err := s.Purge(MinRetain); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Purge(MinRetain))
 		span, err := s.SpanAround(z(2), z(8), 1<<20)
 		if err != nil || (span.Through == z(8)) != needed {
 			t.Errorf("needed %t: %+v, %v", needed, span, err)
@@ -139,16 +124,12 @@ func TestLoggedWithoutGap(t *testing.T) {
 	for missing := range len(all) + 1 {
 		s, _, _, _ := restore(t, options(t.TempDir()))
 		for _, at := range all {
-			if err := s.Log().Append(batchOf(at, at, 10)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Log().Append(batchOf(at, at, 10)))
 			s.Log().Roll()
 		}
 		isComplete := missing == len(all)
 		if !isComplete {
-			if err := os.Remove(filepath.Join(s.logDir, logName(all[missing]))); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.Remove(filepath.Join(s.logDir, logName(all[missing]))))
 		}
 		var got []proto.Zxid
 		err := s.LoggedWithoutGap(z(1, 0), z(2, 3), func(at proto.Zxid, _ []byte) error {

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -31,13 +34,9 @@ func corruptDisk(t *testing.T, choice func(int) int) (disk *vfs.Crashing, opt Op
 func readAll(t *testing.T, fsys vfs.FS, name string) []byte {
 	t.Helper()
 	f, err := fsys.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b, err := io.ReadAll(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }
 
@@ -80,9 +79,7 @@ func TestIncompleteHistory(t *testing.T) {
 				t.Fatalf("crashed after %d changes: started with %+v, %v, error %v", changes, res, log.zxids, err)
 			}
 			if finished {
-				if err != nil {
-					t.Fatalf("after all changes: %v", err)
-				}
+				require.NoError(t, err, "after all changes")
 				break
 			}
 		}
@@ -114,39 +111,28 @@ func TestIncompleteHistoryIsKept(t *testing.T) {
 	populate(t, opt, 10, 1)
 	s, _, _, _ := restore(t, opt)
 	for _, z := range []proto.Zxid{3, 5, 8, 10} {
-		if _, err := s.WriteSnapshot(image(z)); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.WriteSnapshot(image(z))
+		require.NoError(t, err)
 	}
-	if err := s.SetIncomplete("log.1: a sector is unreadable\nmore"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.SetIncomplete("log.1: a sector is unreadable\nmore"))
 	before, err := vfs.OS.ReadDir(s.snapDir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Purge(3); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, s.Purge(3))
 	if after, _ := vfs.OS.ReadDir(s.snapDir); len(after) != len(before) {
 		t.Errorf("purged: %v, was %v", after, before)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	for range 2 { // the second snapshot has the name of the first, which is incomplete
 		s, _, _, _, err = tryRestore(t, opt)
 		if reason, damaged := CorruptionReason(err); !damaged || reason != "log.1: a sector is unreadable" {
 			t.Fatalf("restore: %v", err)
 		}
-		if err := errors.Join(s.BeginReplace(10), writeSnapshot(s, 10), s.EndReplace(10), s.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t,
+			errors.Join(s.BeginReplace(10), writeSnapshot(s, 10), s.EndReplace(10), s.Close()))
 	}
 	for _, name := range []string{"damaged.log.1", "damaged.snapshot.0", "damaged.snapshot.a", "damaged.snapshot.a.2", "snapshot.a"} {
-		if _, err := vfs.OS.Stat(s.snapDir + "/" + name); errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s is missing", name)
-		}
+		_, err := vfs.OS.Stat(s.snapDir + "/" + name)
+		assert.NotErrorIs(t, err, fs.ErrNotExist, "%s is missing", name)
 	}
 }
 
@@ -172,20 +158,15 @@ func TestIncompleteHistoryKeepsAcceptedEpoch(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s, _, _, _ := restore(t, options(t.TempDir()))
-			if err := s.Log().Append(batchOf(0x300000001, 0x300000002, 50)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Log().Append(batchOf(0x300000001, 0x300000002, 50)))
 			for name, text := range map[string]string{acceptedEpochName: c.accepted, currentEpochName: c.current} {
 				if text == "" {
 					continue
 				}
-				if err := s.replaceFile(s.snapDir+"/"+name, []byte(text)); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, s.replaceFile(s.snapDir+"/"+name, []byte(text)))
 			}
-			if err := s.SetIncomplete("damaged"); (err != nil) != c.refused {
-				t.Fatalf("error %v", err)
-			}
+			err := s.SetIncomplete("damaged")
+			require.Equal(t, c.refused, err != nil, "error %v", err)
 			if accepted, _ := s.AcceptedEpoch(); accepted != c.want {
 				t.Errorf("accepted epoch %d, want %d", accepted, c.want)
 			}

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -24,9 +27,7 @@ func threeEpochs(t *testing.T) (*vfs.Crashing, Options, *Store) {
 		s.Log().Roll()
 		err = errors.Join(err, s.Log().Append(batchOf(proto.MakeZxid(e, 1), proto.MakeZxid(e, 10), 50)))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return disk, opt, s
 }
 
@@ -95,9 +96,7 @@ func TestSpanEndsAtSnapshotOfEpochStartWithoutLink(t *testing.T) {
 		"it has that snapshot":      {false, z(3, 0), z(3, 10)},
 	} {
 		disk, _, s := threeEpochs(t)
-		if err := writeSnapshot(s, z(3, 0)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, writeSnapshot(s, z(3, 0)))
 		for _, link := range linksOf(disk) {
 			if !c.hasLinks && strings.HasPrefix(link, "link.3") {
 				changeFiles(t, disk, map[string]string{link: missingFile})
@@ -114,13 +113,9 @@ func TestSpanAcrossSnapshotThatALogContinues(t *testing.T) {
 	z := proto.MakeZxid
 	const path = "/data/version-2/snapshot.400000000"
 	disk, opt, s := threeEpochs(t)
-	if err := errors.Join(writeSnapshot(s, z(4, 0)), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(writeSnapshot(s, z(4, 0)), s.Close()))
 	s, _, _, _ = restore(t, opt)
-	if err := s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)))
 	requireSpan := func(name string, want proto.Zxid) {
 		t.Helper()
 		if span, err := s.WholeSpan(z(3, 5), z(4, 2)); err != nil || span.Through != want {
@@ -132,15 +127,11 @@ func TestSpanAcrossSnapshotThatALogContinues(t *testing.T) {
 		img := image(last)
 		img.SetDigest(last, proto.DigestVersion, 1)
 		var file bytes.Buffer
-		if err := WriteSnapshotStream(&file, img, SnapshotTails{Digest: true}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, WriteSnapshotStream(&file, img, SnapshotTails{Digest: true}))
 		disk.SetContents(path, file.Bytes())
 		requireSpan("it ends with "+last.String(), want)
 	}
-	if err := disk.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, disk.Remove(path))
 	requireSpan("it is missing", z(3, 10))
 	disk.Kill()
 	if last, damage := restoreOnce(t, opt); !strings.Contains(damage, "does not follow") {
@@ -152,9 +143,7 @@ func TestTruncationToStartOfEpochLinksToNoSnapshot(t *testing.T) {
 	z := proto.MakeZxid
 	disk, opt, s := threeEpochs(t)
 	err := errors.Join(s.Truncate(z(3, 0)), s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	disk.Kill()
 	if last, damage := restoreOnce(t, opt); last != z(4, 2) || damage != "" {
 		t.Errorf("got %v and %q, want all transactions", last, damage)
@@ -178,9 +167,7 @@ func TestSpanFromTheFirstTransactionNeedsLinks(t *testing.T) {
 func TestSpanFromAnEmptySnapshotNeedsLinks(t *testing.T) {
 	z := proto.MakeZxid
 	disk, _, s := threeEpochs(t)
-	if err := writeSnapshot(s, z(1, 0)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, writeSnapshot(s, z(1, 0)))
 	for _, name := range append(linksOf(disk), middleLog) {
 		changeFiles(t, disk, map[string]string{name: missingFile})
 	}
@@ -195,13 +182,9 @@ func TestFirstLogIsLinkedToASnapshotOfAnEarlierEpoch(t *testing.T) {
 	z := proto.MakeZxid
 	disk := vfs.NewCrashing(func(int) int { return 1 })
 	s, _, _, _ := restore(t, crashOptions(disk))
-	if err := errors.Join(writeSnapshot(s, z(1, 0)), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(writeSnapshot(s, z(1, 0)), s.Close()))
 	s, _, _, _ = restore(t, crashOptions(disk))
-	if err := s.Log().Append(batchOf(z(2, 1), z(2, 2), 50)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(z(2, 1), z(2, 2), 50)))
 	if span, err := s.WholeSpan(0, z(2, 2)); err != nil || span.Through != z(2, 2) {
 		t.Errorf("with the link: got %+v and %v, want all transactions", span, err)
 	}
@@ -229,9 +212,7 @@ func TestSpanEndsAtALogWithoutALink(t *testing.T) {
 func TestSpanNeedsNoLinkWithinALog(t *testing.T) {
 	z := proto.MakeZxid
 	_, _, s := threeEpochs(t)
-	if err := s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(z(4, 1), z(4, 2), 50)))
 	if span, err := s.WholeSpan(0, z(4, 2)); err != nil || span.Through != z(4, 2) {
 		t.Errorf("got %+v and %v, want all transactions", span, err)
 	}
@@ -260,13 +241,9 @@ func TestCopiedEndOfLogIsLinked(t *testing.T) {
 	s, _, _, _ := restore(t, opt)
 	last, first := proto.MakeZxid(1, 1), proto.MakeZxid(2, 1)
 	size := largestPage - fileHeaderSize - frameSize - len(txn(last, 0)) - eorSize
-	if err := errors.Join(writeSnapshot(s, 0), s.Log().Append(batchOf(last, last, size))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(writeSnapshot(s, 0), s.Log().Append(batchOf(last, last, size))))
 	disk.FailSyncs(true)
-	if err := s.Log().Append(batchOf(first, first, 50)); err == nil {
-		t.Fatal("the sync has not failed")
-	}
+	require.Error(t, s.Log().Append(batchOf(first, first, 50)), "the sync has not failed")
 	disk.FailSyncs(false)
 	disk.Kill()
 	restoreOnce(t, opt)
@@ -279,9 +256,7 @@ func TestCopiedEndOfLogIsLinked(t *testing.T) {
 func TestPurgeRemovesLinks(t *testing.T) {
 	disk, _, s := threeEpochs(t)
 	for n := range uint32(MinRetain) {
-		if err := writeSnapshot(s, proto.MakeZxid(3, 5+n)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, writeSnapshot(s, proto.MakeZxid(3, 5+n)))
 	}
 	err := s.Purge(MinRetain)
 	if got := linksOf(disk); err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "link.300000001.") {
@@ -301,16 +276,11 @@ func TestPurgeRemovesRenamedFiles(t *testing.T) {
 		changeFiles(t, disk, map[string]string{name: "old"})
 	}
 	for n := range uint32(MinRetain) {
-		if err := writeSnapshot(s, proto.MakeZxid(3, 5+n)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, writeSnapshot(s, proto.MakeZxid(3, 5+n)))
 	}
-	if err := s.Purge(MinRetain); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Purge(MinRetain))
 	for name, want := range stays {
-		if got := slices.Contains(disk.Files("/data/version-2"), name); got != want {
-			t.Errorf("%s exists: got %t, want %t", name, got, want)
-		}
+		assert.Equal(t, want, slices.Contains(disk.Files("/data/version-2"), name),
+			"%s exists", name)
 	}
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -36,12 +39,9 @@ func TestAppendedTransactionsAreRestored(t *testing.T) {
 		}
 	}
 	// After a restart, the log continues in a new file, as in ZooKeeper.
-	if err := s.Log().Append(batchOf(101, 103, 5)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(opt.DataDir, versionDir, "log.65")); err != nil {
-		t.Error(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(101, 103, 5)))
+	_, err := os.Stat(filepath.Join(opt.DataDir, versionDir, "log.65"))
+	assert.NoError(t, err)
 	_ = s.Close()
 	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 103)) {
 		t.Errorf("restored %v", log.zxids)
@@ -51,14 +51,10 @@ func TestAppendedTransactionsAreRestored(t *testing.T) {
 func TestLogFileSize(t *testing.T) {
 	opt := DefaultOptions(t.TempDir())
 	s, _, _, _ := restore(t, opt)
-	if err := s.Log().Append(batchOf(1, 1, 10)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(1, 1, 10)))
 	size := func() int64 {
 		st, err := os.Stat(filepath.Join(opt.DataDir, versionDir, "log.1"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return st.Size()
 	}
 	if want := int64(16 + 64<<20); size() != want {
@@ -73,12 +69,8 @@ func TestLogFileSize(t *testing.T) {
 func TestBatchLargerThanThePreallocation(t *testing.T) {
 	opt := options(t.TempDir())
 	s, _, _, _ := restore(t, opt)
-	if err := s.Log().Append(batchOf(1, 3, 200_000)); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Log().Append(batchOf(4, 400, 1000)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(1, 3, 200_000)))
+	require.NoError(t, s.Log().Append(batchOf(4, 400, 1000)))
 	_ = s.Close()
 	opt.TrustEmpty = true
 	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 400)) {
@@ -91,9 +83,7 @@ func TestRollAndSizeLimit(t *testing.T) {
 	opt.LogSizeLimit = 1000
 	s, _, _, _ := restore(t, opt)
 	for z := proto.Zxid(1); z <= 30; z++ {
-		if err := s.Log().Append(batchOf(z, z, 50)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Log().Append(batchOf(z, z, 50)))
 	}
 	if got := s.Log().Size(); got < 30*(50+minTxnSize) {
 		t.Errorf("size %d counts too little", got)
@@ -102,9 +92,7 @@ func TestRollAndSizeLimit(t *testing.T) {
 	if s.Log().Size() != 0 || s.Log().Last() != 30 {
 		t.Errorf("after Roll: size %d, last %v", s.Log().Size(), s.Log().Last())
 	}
-	if err := s.Log().Append(batchOf(31, 31, 50)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(31, 31, 50)))
 	_ = s.Close()
 	logs, _ := list(vfs.OS, s.logDir, logPrefix)
 	if len(logs) < 4 || logs[len(logs)-1].zxid != 31 {
@@ -126,20 +114,14 @@ func TestAppendRejectsGaps(t *testing.T) {
 		{5, e1 + 1, true}, {5, e1, true}, {5, e1 + 2, false}, {e1 + 7, e2 + 1, true}, {e2, e2 + 1, true},
 		{e2 + 1, e1 + 2, false}, {e1 + 0xffffffff, e2, true},
 	} {
-		if got := Follows(c.last, c.next); got != c.ok {
-			t.Errorf("Follows(%v, %v) = %v", c.last, c.next, got)
-		}
+		assert.Equal(t, c.ok, Follows(c.last, c.next), "Follows(%v, %v)", c.last, c.next)
 	}
 	s, _, _, _ := restore(t, options(t.TempDir()))
 	var b Batch
 	b.Add(1, txn(1, 1))
 	b.Add(3, txn(3, 1))
-	if err := s.Log().Append(&b); err == nil {
-		t.Fatal("a batch with a gap was appended")
-	}
-	if err := s.Log().Append(batchOf(1, 1, 1)); err == nil {
-		t.Error("the log took a batch after an error")
-	}
+	require.Error(t, s.Log().Append(&b), "a batch with a gap was appended")
+	assert.Error(t, s.Log().Append(batchOf(1, 1, 1)), "the log took a batch after an error")
 	if logs, _ := list(vfs.OS, s.logDir, logPrefix); len(logs) != 0 {
 		t.Errorf("logs %v", logs)
 	}
@@ -218,9 +200,7 @@ func TestAppendFailures(t *testing.T) {
 				continue
 			}
 			failed = true
-			if !errors.Is(err, c.fault.Err) {
-				t.Errorf("%+v: error %v", c, err)
-			}
+			assert.ErrorIs(t, err, c.fault.Err, "%+v", c)
 		}
 		if !failed {
 			t.Fatalf("%+v: nothing failed", c)
@@ -231,9 +211,8 @@ func TestAppendFailures(t *testing.T) {
 		if res.LastZxid < acked || !slices.Equal(log.zxids, zxids(1, res.LastZxid)) {
 			t.Errorf("%+v: acknowledged %v, restored %v", c, acked, log.zxids)
 		}
-		if err := s.Log().Append(batchOf(res.LastZxid+1, res.LastZxid+1, 40)); err != nil {
-			t.Errorf("%+v: after the restart: %v", c, err)
-		}
+		err := s.Log().Append(batchOf(res.LastZxid+1, res.LastZxid+1, 40))
+		assert.NoError(t, err, "%+v: after the restart", c)
 		_ = s.Close()
 		if _, _, _, again := restore(t, opt); again.LastZxid != res.LastZxid+1 {
 			t.Errorf("%+v: second restart ends at %v, want %v", c, again.LastZxid, res.LastZxid+1)
@@ -305,29 +284,22 @@ func TestCorruptLogs(t *testing.T) {
 			populate(t, opt, 10, 10)
 			name := filepath.Join(opt.DataDir, versionDir, "log.1")
 			removeMark(t, opt)
-			if err := os.WriteFile(name, c.do(padded(t, name)), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(name, c.do(padded(t, name)), 0o644))
 			s, _, log, res, err := tryRestore(t, opt)
 			if c.last == 0 {
 				var corrupt *CorruptError
 				if !errors.As(err, &corrupt) || corrupt.File != name || !strings.Contains(err.Error(), c.want) {
 					t.Fatalf("error %v, restored up to %v", err, res.LastZxid)
 				}
-				if err := s.Log().Append(batchOf(res.LastZxid+1, res.LastZxid+1, 1)); err == nil {
-					t.Error("appended to a log that was refused")
-				}
+				assert.Error(t, s.Log().Append(batchOf(res.LastZxid+1, res.LastZxid+1, 1)),
+					"appended to a log that was refused")
 				return
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if want := max(c.last, 0); res.LastZxid != want || !slices.Equal(log.zxids, zxids(1, want)) {
 				t.Fatalf("restored %v", log.zxids)
 			}
-			if err := s.Log().Append(batchOf(res.LastZxid+1, 12, 50)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Log().Append(batchOf(res.LastZxid+1, 12, 50)))
 			_ = s.Close()
 			if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 12)) {
 				t.Errorf("second restore %v", log.zxids)

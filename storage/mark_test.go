@@ -7,6 +7,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -19,9 +22,7 @@ func twoLogs(t *testing.T) (*vfs.Crashing, Options, *Store) {
 	disk, opt := memberDisk(t)
 	s, _, _, _ := restore(t, opt)
 	for z := proto.Zxid(11); z <= 20; z++ {
-		if err := s.Log().Append(batchOf(z, z, 300)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Log().Append(batchOf(z, z, 300)))
 	}
 	return disk, opt, s
 }
@@ -34,9 +35,7 @@ func restoreOnce(t *testing.T, opt Options) (last proto.Zxid, damage string) {
 	if err != nil && !damaged {
 		t.Fatal(err)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	return res.LastZxid, damage
 }
 
@@ -73,15 +72,12 @@ func TestDamageDoesNotPassForACrash(t *testing.T) {
 		for how, end := range ends {
 			t.Run(name+" after "+how, func(t *testing.T) {
 				disk, opt, s := twoLogs(t)
-				if err := end(s, disk); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, end(s, disk))
 				damage(t, disk)
 				before := disk.Contents(secondLog)
 				for range 2 {
-					if last, damage := restoreOnce(t, opt); damage == "" {
-						t.Fatalf("restored the history up to %v", last)
-					}
+					last, damage := restoreOnce(t, opt)
+					require.NotEmpty(t, damage, "restored the history up to %v", last)
 				}
 				if !bytes.Equal(disk.Contents(secondLog), before) {
 					t.Error("the damaged log was changed")
@@ -111,9 +107,8 @@ func TestMarkThatDoesNotCount(t *testing.T) {
 				}
 			}
 			overwriteFrom(disk, "/data/version-2/log.1", 512, 0)
-			if _, damage := restoreOnce(t, opt); damage == "" {
-				t.Error("there is no new mark")
-			}
+			_, damage := restoreOnce(t, opt)
+			assert.NotEmpty(t, damage, "there is no new mark")
 		})
 	}
 }
@@ -132,9 +127,9 @@ func TestCrashWhileMarkIsOutOfDate(t *testing.T) {
 			}
 			finished = err == nil
 			end(disk)
-			if last, damage := restoreOnce(t, opt); last != 10 || damage != "" {
-				t.Fatalf("after %d changes: got %v and %q", changes, last, damage)
-			}
+			last, damage := restoreOnce(t, opt)
+			require.EqualValues(t, 10, last, "after %d changes", changes)
+			require.Empty(t, damage, "after %d changes", changes)
 		}
 	}
 }
@@ -169,19 +164,14 @@ func TestFailedSyncOfMarkCountsUntilTheNextWrite(t *testing.T) {
 		return nil
 	})
 	s, _, _, _ := restore(t, opt)
-	if err := s.Log().Append(batchOf(11, 11, 1)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(11, 11, 1)))
 	isBroken = true
 	for range 2 {
-		if err := s.SyncMark(); !errors.Is(err, syscall.EIO) {
-			t.Errorf("got %v, want %v", err, syscall.EIO)
-		}
+		assert.ErrorIs(t, s.SyncMark(), syscall.EIO)
 		isBroken = false
 	}
-	if err := errors.Join(s.Log().Append(batchOf(12, 12, 1)), s.SyncMark()); err != nil {
-		t.Errorf("after another write: got %v, want no error", err)
-	}
+	assert.NoError(t, errors.Join(s.Log().Append(batchOf(12, 12, 1)), s.SyncMark()),
+		"after another write")
 }
 
 // With forceSync=no a power cut takes away transactions, so nothing may vouch for them.
@@ -189,12 +179,8 @@ func TestNoMarkWithoutSyncs(t *testing.T) {
 	disk, opt := memberDisk(t)
 	opt.NoSync = true
 	s, _, _, _ := restore(t, opt)
-	if err := errors.Join(s.Log().Append(batchOf(11, 12, 1)), s.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if b := disk.Contents(s.log.mark.path); b != nil {
-		t.Errorf("there is a mark: %q", b)
-	}
+	require.NoError(t, errors.Join(s.Log().Append(batchOf(11, 12, 1)), s.Close()))
+	assert.Nil(t, disk.Contents(s.log.mark.path), "there is a mark")
 }
 
 func TestStartWithoutSpaceForMark(t *testing.T) {
@@ -206,9 +192,7 @@ func TestStartWithoutSpaceForMark(t *testing.T) {
 		return nil
 	})
 	s, _, _, _ := restore(t, opt)
-	if err := errors.Join(s.Truncate(5), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(s.Truncate(5), s.Close()))
 	if last, damage := restoreOnce(t, opt); last != 5 || damage != "" {
 		t.Errorf("got %v and %q, want five transactions", last, damage)
 	}
@@ -218,16 +202,14 @@ func TestStartWithoutSpaceForMark(t *testing.T) {
 func TestCrashWhileOlderSnapshotReplacesHistory(t *testing.T) {
 	for changes, finished := 0, false; !finished; changes++ {
 		disk, opt, s := twoLogs(t)
-		if err := s.SyncMark(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.SyncMark())
 		disk.CrashAfter(changes)
 		err := errors.Join(s.BeginReplace(15), writeSnapshot(s, 15), s.EndReplace(15))
 		finished = errors.Join(err, s.Log().Append(batchOf(16, 16, 1))) == nil
 		disk.Crash()
-		if last, damage := restoreOnce(t, opt); last < 15 || damage != "" {
-			t.Fatalf("after %d changes: got %v and %q", changes, last, damage)
-		}
+		last, damage := restoreOnce(t, opt)
+		require.GreaterOrEqual(t, last, proto.Zxid(15), "after %d changes", changes)
+		require.Empty(t, damage, "after %d changes", changes)
 	}
 }
 
@@ -237,9 +219,7 @@ func TestMarkLimitsTheCopyOfALog(t *testing.T) {
 	disk := vfs.NewCrashing(func(int) int { return 1 })
 	opt := crashOptions(disk)
 	s, _, _, _ := restore(t, opt)
-	if err := errors.Join(writeSnapshot(s, 0), s.Log().Append(batchOf(1, 1000, 500))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(writeSnapshot(s, 0), s.Log().Append(batchOf(1, 1000, 500))))
 	disk.Kill()
 	const path = "/data/version-2/log.1"
 	contents := disk.Contents(path)
@@ -256,9 +236,7 @@ func TestMarkLimitsTheCopyOfALog(t *testing.T) {
 func TestMarkAfterStartOnFullDisk(t *testing.T) {
 	for _, hasMark := range []bool{true, false} {
 		disk, opt, s := twoLogs(t)
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Close())
 		if !hasMark {
 			changeFiles(t, disk, map[string]string{markName: missingFile})
 		}
@@ -274,13 +252,9 @@ func TestMarkAfterStartOnFullDisk(t *testing.T) {
 		lost := "log.b"
 		if !hasMark { // the first write must make one
 			lost = "log.15"
-			if err := s.Log().Append(batchOf(21, 21, 300)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Log().Append(batchOf(21, 21, 300)))
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Close())
 		changeFiles(t, disk, map[string]string{lost: missingFile})
 		if last, damage := restoreOnce(t, opt); damage == "" {
 			t.Errorf("without %s the history ends at %v, want damage", lost, last)

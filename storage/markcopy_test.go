@@ -7,6 +7,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 )
 
@@ -14,12 +17,8 @@ func TestCopyFollowsTheDurableMark(t *testing.T) {
 	for _, before := range []string{"", string(appendMark(nil, 5)), strings.Repeat("junk", 9)} {
 		disk, _, s := twoLogs(t)
 		changeFiles(t, disk, map[string]string{"copy.logged": before})
-		if err := s.SyncMark(); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.Log().Append(batchOf(21, 21, 1)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.SyncMark())
+		require.NoError(t, s.Log().Append(batchOf(21, 21, 1)))
 		got, want := disk.Contents(s.log.mark.loggedCopy), appendMark(nil, 20)
 		if !bytes.Equal(got, want) {
 			t.Errorf("a copy with %q: got %q, want %q", before, got, want)
@@ -50,21 +49,16 @@ func TestCopyStaysAfterAFailedSyncOfTheMark(t *testing.T) {
 	s, _, _, _ := restore(t, opt)
 	want := appendMark(nil, 10)
 	changeFiles(t, disk, map[string]string{"copy.logged": string(want)})
-	if err := s.Log().Append(batchOf(11, 11, 1)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(batchOf(11, 11, 1)))
 	isBroken = true
-	if err := s.SyncMark(); !errors.Is(err, syscall.EIO) {
-		t.Errorf("got %v, want %v", err, syscall.EIO)
-	}
+	assert.ErrorIs(t, s.SyncMark(), syscall.EIO)
 	if got := disk.Contents(s.log.mark.loggedCopy); !bytes.Equal(got, want) {
 		t.Errorf("the copy has %q, want %q", got, want)
 	}
 
 	isBroken = false
-	if err := errors.Join(s.Truncate(5), s.SyncMark()); err != nil {
-		t.Errorf("after a truncation has synced the mark: got %v, want no error", err)
-	}
+	assert.NoError(t, errors.Join(s.Truncate(5), s.SyncMark()),
+		"after a truncation has synced the mark")
 }
 
 func TestFullDataDirDoesNotFailTheSyncOfTheMark(t *testing.T) {
@@ -77,9 +71,7 @@ func TestFullDataDirDoesNotFailTheSyncOfTheMark(t *testing.T) {
 	})
 	s, _, _, _ := restore(t, opt)
 	changeFiles(t, disk, map[string]string{"copy.logged": ""})
-	if err := errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.Close()); err != nil {
-		t.Errorf("got %v, want no error", err)
-	}
+	assert.NoError(t, errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.Close()))
 }
 
 // The disk may keep an unsynced copy and lose an unsynced mark.

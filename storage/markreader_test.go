@@ -3,9 +3,11 @@ package storage
 import (
 	"errors"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -25,9 +27,7 @@ func TestErrorAtOpeningAMarkIsNoDamage(t *testing.T) {
 		opt.LogDir = "/log"
 		opt.FS = vfs.NewFaulty(vfs.NewCrashing(func(int) int { return 0 }), failOnce)
 		s, _, _, _ := restore(t, opt)
-		if err := errors.Join(writeSnapshot(s, 0), s.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(writeSnapshot(s, 0), s.Close()))
 		failing = filepath.Join(dir, versionDir, markName)
 		_, _, _, _, err := tryRestore(t, opt)
 		if _, damaged := CorruptionReason(err); damaged || !errors.Is(err, syscall.EMFILE) {
@@ -49,9 +49,8 @@ func TestLostMarkIsDamage(t *testing.T) {
 			changeFiles(t, disk, files)
 			const want = "historyEnd is damaged or missing"
 			for range 2 {
-				if last, damage := restoreOnce(t, opt); !strings.Contains(damage, want) {
-					t.Fatalf("got %v and %q, want %q", last, damage, want)
-				}
+				last, damage := restoreOnce(t, opt)
+				require.Contains(t, damage, want, "%v", last)
 			}
 		})
 	}
@@ -63,17 +62,14 @@ func TestLostMarkAndLostSnapshotAreDamage(t *testing.T) {
 	disk.Kill()
 	changeFiles(t, disk, map[string]string{markName: "junk", "snapshot.0": missingFile})
 	const want = "contains no snapshot"
-	if last, damage := restoreOnce(t, opt); !strings.Contains(damage, want) {
-		t.Errorf("got %v and %q, want %q", last, damage, want)
-	}
+	last, damage := restoreOnce(t, opt)
+	assert.Contains(t, damage, want, "%v", last)
 }
 
 // A running server knows its mark, so damage to the file must not fail a truncation.
 func TestRunningStoreDoesNotReadItsMark(t *testing.T) {
 	disk, _, s := twoLogs(t)
-	if err := s.Truncate(15); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Truncate(15))
 	disk.SetContents(s.log.mark.path, []byte("junk"))
 	res, err := s.Restore(&memImage{}, func(*proto.TxnHeader, []byte, []byte) error { return nil })
 	if err != nil || res.LastZxid != 15 {
@@ -101,15 +97,13 @@ func TestDamagedEpochsDoNotVoidTheMark(t *testing.T) {
 func TestCrashWhileTruncatingBelowTheCopyOfTheMark(t *testing.T) {
 	for changes, finished := 0, false; !finished; changes++ {
 		disk, opt, s := twoLogs(t)
-		if err := s.SyncMark(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.SyncMark())
 		changeFiles(t, disk, map[string]string{"copy.logged": string(appendMark(nil, 20))})
 		disk.CrashAfter(changes)
 		finished = s.Truncate(15) == nil
 		disk.Crash()
-		if last, damage := restoreOnce(t, opt); last < 15 || damage != "" {
-			t.Fatalf("after %d changes: got %v and %q", changes, last, damage)
-		}
+		last, damage := restoreOnce(t, opt)
+		require.GreaterOrEqual(t, last, proto.Zxid(15), "after %d changes", changes)
+		require.Empty(t, damage, "after %d changes", changes)
 	}
 }

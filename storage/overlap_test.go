@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -156,9 +158,7 @@ func overlapFiles(t *testing.T) *vfs.Crashing {
 		err = errors.Join(err, p.snapshot(p.least), p.roll())
 	}
 	err = errors.Join(err, p.roll(), s.Close(), vfs.ReplaceFile(disk, copyPath, nil))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return disk
 }
 
@@ -255,9 +255,7 @@ func (o *overlap) run(t *testing.T, disk *vfs.Crashing, cut int) (p *promises, r
 		waits := runUntilBlocked(func() { innerErr <- o.inner.run(p) })
 		isOff.Store(waits || cut == cutInTheSync)
 	})))
-	if err := p.append(); err != nil { // so that the mark needs a sync
-		t.Fatal(err)
-	}
+	require.NoError(t, p.append()) // so that the mark needs a sync
 	left = o.point
 	err := o.outer.run(p)
 	if res.overlapped {

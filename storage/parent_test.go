@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 )
 
@@ -19,10 +22,6 @@ func TestUnreadableParent(t *testing.T) {
 		return nil
 	})
 	s, err := Open(opt)
-	if err != nil {
-		t.Fatalf("Open: %v, want no error", err)
-	}
-	if err := s.Close(); err != nil {
-		t.Error(err)
-	}
+	require.NoError(t, err, "Open")
+	assert.NoError(t, s.Close())
 }

@@ -3,6 +3,8 @@ package storage
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -26,9 +28,7 @@ func TestReadAhead(t *testing.T) {
 	opt := options(t.TempDir())
 	populate(t, opt, txns, txns/4)
 	s, err := Open(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer s.Close()
 	p := &prefetchRecord{seen: map[string]int{}}
 	res, err := s.Restore(p, func(h *proto.TxnHeader, txn, _ []byte) error {

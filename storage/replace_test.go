@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -18,9 +20,8 @@ func TestReadErrorDuringInterruptedReplacement(t *testing.T) {
 	opt := options(t.TempDir())
 	writeHistory(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
 	s, _, _, _ := restore(t, opt)
-	if err := errors.Join(s.BeginReplace(replacement), writeSnapshot(s, replacement), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		errors.Join(s.BeginReplace(replacement), writeSnapshot(s, replacement), s.Close()))
 	faulty := opt
 	faulty.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
 		if op == vfs.OpRead && filepath.Base(name) == snapshotName(replacement, opt.Compression) {

@@ -7,9 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -19,12 +21,8 @@ func dataPath(opt Options, name string) string { return filepath.Join(opt.DataDi
 
 func writeFile(t *testing.T, path, content string) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o644))
 }
 
 // writeHistory writes snapshots and logs that begin at the given zxids. The last transaction is
@@ -33,25 +31,18 @@ func writeHistory(t *testing.T, opt Options, snaps, logs []proto.Zxid, last prot
 	t.Helper()
 	s, _, _, _ := restore(t, opt)
 	for _, z := range snaps {
-		if _, err := s.WriteSnapshot(image(z)); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.WriteSnapshot(image(z))
+		require.NoError(t, err)
 	}
 	for i, z := range logs {
 		end := last
 		if i+1 < len(logs) {
 			end = logs[i+1] - 1
 		}
-		if err := s.log.reset(z - 1); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.Log().Append(batchOf(z, end, 20)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.log.reset(z-1))
+		require.NoError(t, s.Log().Append(batchOf(z, end, 20)))
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 }
 
 func TestRestoreSelectsValidFiles(t *testing.T) {
@@ -68,9 +59,7 @@ func TestRestoreSelectsValidFiles(t *testing.T) {
 	remove := func(names ...string) func(*testing.T, *Options) {
 		return func(t *testing.T, opt *Options) {
 			for _, n := range names {
-				if err := os.Remove(dataPath(*opt, n)); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, os.Remove(dataPath(*opt, n)))
 			}
 		}
 	}
@@ -118,14 +107,10 @@ func TestRestoreSelectsValidFiles(t *testing.T) {
 			c.do(t, &opt)
 			s, _, log, res, err := tryRestore(t, opt)
 			if c.want != "" {
-				if err == nil || !strings.Contains(err.Error(), c.want) {
-					t.Fatalf("error %v, %+v", err, res)
-				}
+				require.ErrorContains(t, err, c.want, "res: %+v", res)
 				return
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			var want []proto.Zxid
 			if c.first > 0 {
 				want = zxids(c.first, c.end)
@@ -133,9 +118,7 @@ func TestRestoreSelectsValidFiles(t *testing.T) {
 			if res.SnapshotZxid != c.snap || res.LastZxid != c.end || !slices.Equal(log.zxids, want) || res.Empty {
 				t.Errorf("%+v, replayed %v", res, log.zxids)
 			}
-			if err := s.Log().Append(batchOf(c.end+1, c.end+1, 1)); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, s.Log().Append(batchOf(c.end+1, c.end+1, 1)))
 		})
 	}
 }
@@ -165,21 +148,15 @@ func TestSnapshotWithTheOnlyCopy(t *testing.T) {
 		if err := s.Truncate(next); !errors.Is(err, ErrCannotTruncate) {
 			t.Errorf("truncate to %v: got %v, want a refusal", next, err)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Close())
 		s, _, log, _, err := tryRestore(t, opt)
 		if !errors.Is(err, syscall.EIO) {
 			t.Errorf("restore: replayed %v and got %v, want the read error", log.zxids, err)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Close())
 		// The error advises to remove the snapshot, the logs that begin after it, and the mark.
 		for _, name := range []string{file, markName, fmt.Sprintf("log.%x", int64(next))} {
-			if err := os.Remove(dataPath(opt, name)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.Remove(dataPath(opt, name)))
 		}
 		if _, _, _, res, err := tryRestore(t, opt); err != nil || res.LastZxid != z(1, 3) {
 			t.Errorf("after the advice: got %v, %v, want %v", res.LastZxid, err, z(1, 3))
@@ -199,19 +176,18 @@ func TestRestoreOfAnEmptyDirectory(t *testing.T) {
 			writeFile(t, filepath.Join(opt.LogDir, "initialize"), "")
 		}
 		_, img, _, res := restore(t, opt)
-		if !res.Empty || res.LastZxid != c.last || res.HasSnapshot || img.finished {
-			t.Errorf("%+v: %+v", c, res)
-		}
-		if _, err := os.Stat(filepath.Join(opt.LogDir, "initialize")); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("initialize: %v", err)
-		}
+		assert.True(t, res.Empty, "%+v", c)
+		assert.Equal(t, c.last, res.LastZxid, "%+v", c)
+		assert.False(t, res.HasSnapshot, "%+v", c)
+		assert.False(t, img.finished, "%+v", c)
+		_, err := os.Stat(filepath.Join(opt.LogDir, "initialize"))
+		assert.ErrorIs(t, err, fs.ErrNotExist, "initialize")
 	}
 	// The first start has crashed while it wrote the first snapshot.
 	opt := options(t.TempDir())
 	writeFile(t, dataPath(opt, "snapshot.0"), "")
-	if _, _, _, res := restore(t, opt); !res.Empty {
-		t.Errorf("%+v", res)
-	}
+	_, _, _, res := restore(t, opt)
+	assert.True(t, res.Empty)
 }
 
 func TestFuzzySnapshot(t *testing.T) {
@@ -222,9 +198,7 @@ func TestFuzzySnapshot(t *testing.T) {
 	img.digest = &digest
 	s, _, _, _ := restore(t, opt)
 	info, err := s.WriteSnapshot(img)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_ = s.Close()
 	// One snapshot began at 4 and ended at 8. The other is from a leader at <1, 0>.
 	// That one must be last, because its removal shortens the history, which is damage.
@@ -232,17 +206,13 @@ func TestFuzzySnapshot(t *testing.T) {
 	for _, name := range []string{"snapshot.4", "snapshot.100000000"} {
 		until := fuzzyUntil[name]
 		b := readFile(t, info.Name)
-		if err := os.Rename(info.Name, dataPath(opt, name)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Rename(info.Name, dataPath(opt, name)))
 		s, got, _, res := restore(t, opt)
 		if res.FuzzyUntil != until || (got.digest != nil) != (until == 8) {
 			t.Errorf("%s: %+v, digest %v", name, res, got.digest)
 		}
 		_ = s.Close()
-		if err := os.Remove(dataPath(opt, name)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(dataPath(opt, name)))
 		writeFile(t, info.Name, string(b))
 	}
 }
@@ -271,34 +241,25 @@ func TestOpenChecksDirectories(t *testing.T) {
 		"is not a directory":                            file,
 		`unknown snapshot compression "zip"`:            codec,
 	} {
-		if _, err := Open(opt); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("error %v, want %s", err, want)
-		}
+		_, err := Open(opt)
+		assert.ErrorContains(t, err, want)
 	}
 	opt := options(filepath.Join(t.TempDir(), "a", "b"))
 	opt.LogDir = t.TempDir()
 	s, err := Open(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	otherData, otherLogs := opt, opt
 	otherData.DataDir, otherLogs.LogDir = t.TempDir(), t.TempDir()
 	for _, again := range []Options{opt, otherData, otherLogs} {
-		if _, err := Open(again); !errors.Is(err, vfs.ErrLocked) {
-			t.Errorf("second Open: %v", err)
-		}
+		_, err := Open(again)
+		assert.ErrorIs(t, err, vfs.ErrLocked, "second Open")
 	}
-	if err := s.Log().Append(batchOf(1, 1, 1)); err == nil {
-		t.Error("append before Restore")
-	}
+	assert.Error(t, s.Log().Append(batchOf(1, 1, 1)), "append before Restore")
 	_ = s.Close()
-	if s, err = Open(opt); err != nil {
-		t.Fatal(err)
-	}
+	s, err = Open(opt)
+	require.NoError(t, err)
 	_ = s.Close()
-	if err := s.Log().Append(batchOf(1, 1, 1)); err == nil {
-		t.Error("append after Close")
-	}
+	assert.Error(t, s.Log().Append(batchOf(1, 1, 1)), "append after Close")
 }
 
 func TestTruncate(t *testing.T)     { testTruncate(t, (*Store).Truncate) }
@@ -316,9 +277,7 @@ func TestTruncateTailReadsOnlyTheLastLog(t *testing.T) {
 	})
 	s, _, _, _ := restore(t, opt)
 	read = nil
-	if err := s.TruncateTail(13); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.TruncateTail(13))
 	if got, want := slices.Compact(read), []string{logName(11)}; !slices.Equal(got, want) {
 		t.Errorf("got reads of %v, want %v", got, want)
 	}
@@ -358,9 +317,7 @@ func testTruncate(t *testing.T, truncate func(*Store, proto.Zxid) error) {
 			check := func(prefix string, want z) {
 				t.Helper()
 				files, err := list(vfs.OS, s.snapDir, prefix)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				got := z{}
 				for _, f := range files {
 					got = append(got, f.zxid)
@@ -376,9 +333,7 @@ func testTruncate(t *testing.T, truncate func(*Store, proto.Zxid) error) {
 			if c.missing {
 				end, next = before.LastZxid, before.LastZxid+1
 			}
-			if err := s.Log().Append(batchOf(next, next+2, 30)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Log().Append(batchOf(next, next+2, 30)))
 			_ = s.Close()
 			_, _, log, res := restore(t, opt)
 			want := append(zxids(res.SnapshotZxid+1, end), zxids(next, next+2)...)
@@ -417,14 +372,12 @@ func TestTruncateFailures(t *testing.T) {
 			}
 			return
 		}
-		if err := s.Log().Append(batchOf(9, 9, 1)); !errors.Is(err, syscall.ENOSPC) {
-			t.Errorf("step %d: append after a failed truncation: %v", nth, err)
-		}
+		assert.ErrorIs(t, s.Log().Append(batchOf(9, 9, 1)), syscall.ENOSPC,
+			"step %d: append after a failed truncation", nth)
 		_ = s.Close()
 		_, _, _, res := restore(t, opt)
-		if res.LastZxid < 8 || res.LastZxid > 15 {
-			t.Errorf("step %d: %+v", nth, res)
-		}
+		assert.GreaterOrEqual(t, res.LastZxid, proto.Zxid(8), "step %d", nth)
+		assert.LessOrEqual(t, res.LastZxid, proto.Zxid(15), "step %d", nth)
 	}
 }
 
@@ -475,9 +428,7 @@ func TestPurge(t *testing.T) {
 			for _, z := range c.corrupt {
 				writeFile(t, dataPath(opt, snapshotName(z, "")), "corrupt")
 			}
-			if err := s.Purge(c.keep); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Purge(c.keep))
 			for prefix, want := range map[string]z{snapshotPrefix: c.wantSnaps, logPrefix: c.wantLogs} {
 				files, _ := list(vfs.OS, s.snapDir, prefix)
 				var got z
@@ -491,20 +442,16 @@ func TestPurge(t *testing.T) {
 		})
 	}
 	s, _, _, _ := restore(t, options(t.TempDir()))
-	if err := s.Purge(2); err == nil {
-		t.Error("Purge(2) succeeded")
-	}
+	assert.Error(t, s.Purge(2), "Purge(2) succeeded")
 }
 
 func TestEpochs(t *testing.T) {
 	opt := options(t.TempDir())
 	s, _, _, _ := restore(t, opt)
-	if _, err := s.CurrentEpoch(); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("error %v", err)
-	}
-	if err := errors.Join(s.SetAcceptedEpoch(7), s.SetCurrentEpoch(6), s.SetAcceptedEpoch(12)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.CurrentEpoch()
+	assert.ErrorIs(t, err, fs.ErrNotExist)
+	require.NoError(t,
+		errors.Join(s.SetAcceptedEpoch(7), s.SetCurrentEpoch(6), s.SetAcceptedEpoch(12)))
 	a, errA := s.AcceptedEpoch()
 	c, errC := s.CurrentEpoch()
 	if a != 12 || c != 6 || errA != nil || errC != nil {
@@ -514,13 +461,11 @@ func TestEpochs(t *testing.T) {
 		t.Errorf("file holds %q", got)
 	}
 	writeFile(t, dataPath(opt, "currentEpoch"), "x")
-	if _, err := s.CurrentEpoch(); err == nil {
-		t.Error("no error")
-	}
+	_, err = s.CurrentEpoch()
+	assert.Error(t, err, "no error")
 	// The rename of the file was lost.
-	if err := os.Rename(dataPath(opt, "acceptedEpoch"), dataPath(opt, "acceptedEpoch.tmp")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		os.Rename(dataPath(opt, "acceptedEpoch"), dataPath(opt, "acceptedEpoch.tmp")))
 	if a, err := s.AcceptedEpoch(); a != 12 || err != nil {
 		t.Errorf("epoch %d, %v", a, err)
 	}
@@ -537,13 +482,9 @@ func TestEpochFailuresLeaveTheOldOne(t *testing.T) {
 			return nil
 		})
 		s, _, _, _ := restore(t, opt)
-		if err := s.SetCurrentEpoch(3); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.SetCurrentEpoch(3))
 		failing = true
-		if err := s.SetCurrentEpoch(4); !errors.Is(err, syscall.ENOSPC) {
-			t.Errorf("%s: error %v", bad, err)
-		}
+		assert.ErrorIs(t, s.SetCurrentEpoch(4), syscall.ENOSPC, "%s", bad)
 		failing = false
 		if e, err := s.CurrentEpoch(); e != 3 || err != nil {
 			t.Errorf("%s: epoch %d, %v", bad, e, err)
@@ -554,9 +495,7 @@ func TestEpochFailuresLeaveTheOldOne(t *testing.T) {
 func FuzzLog(f *testing.F) {
 	for _, dir := range goldenDirs {
 		b, err := os.ReadFile(filepath.Join(dir, "log.1"))
-		if err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -587,17 +526,12 @@ func TestInterruptedReplacement(t *testing.T) {
 		opt := options(t.TempDir())
 		writeHistory(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
 		s, _, _, _ := restore(t, opt)
-		if err := s.BeginReplace(replacement); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.BeginReplace(replacement))
 		if written {
-			if _, err := s.WriteSnapshot(image(replacement)); err != nil {
-				t.Fatal(err)
-			}
+			_, err := s.WriteSnapshot(image(replacement))
+			require.NoError(t, err)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Close())
 		s, _, _, res := restore(t, opt)
 		want := Span{Prev: 9, Next: 6<<32 | 1, Through: 6<<32 | 1}
 		if written {
@@ -605,22 +539,16 @@ func TestInterruptedReplacement(t *testing.T) {
 		} else if res.LastZxid != 9 {
 			t.Errorf("without the snapshot: %+v", res)
 		}
-		if err := s.Log().Append(batchOf(6<<32|1, 6<<32|1, 20)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Log().Append(batchOf(6<<32|1, 6<<32|1, 20)))
 		if got, err := s.SpanAround(9, 6<<32|1, 1<<30); err != nil || got != want {
 			t.Errorf("snapshot written: %t: the logs hold %+v (%v), want %+v", written, got, err, want)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Close())
 		s, _, _, res = restore(t, opt) // nothing is renamed a second time
 		if res.LastZxid != 6<<32|1 {
 			t.Errorf("snapshot written: %t: restored %+v", written, res)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Close())
 	}
 }
 
@@ -632,26 +560,18 @@ func TestReplacementByZooKeeper(t *testing.T) {
 	opt := options(t.TempDir())
 	writeHistory(t, opt, []proto.Zxid{0}, []proto.Zxid{1}, 9)
 	s, _, _, _ := restore(t, opt)
-	if err := s.BeginReplace(replacement); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.BeginReplace(replacement))
+	require.NoError(t, s.Close())
 	other := options(t.TempDir())
 	writeHistory(t, other, []proto.Zxid{replacement}, []proto.Zxid{replacement + 1}, replacement+5)
 	for _, name := range []string{snapshotName(replacement, other.Compression), logName(replacement + 1)} {
-		if err := os.Rename(dataPath(other, name), dataPath(opt, name)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Rename(dataPath(other, name), dataPath(opt, name)))
 	}
 	s, _, _, res := restore(t, opt)
 	if res.LastZxid != replacement+5 {
 		t.Errorf("restored %+v", res)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 }
 
 func TestEndReplace(t *testing.T) {
@@ -662,22 +582,13 @@ func TestEndReplace(t *testing.T) {
 		t.Fatalf("history ends at %v", res.LastZxid)
 	}
 	const replacement = proto.Zxid(1 << 32) // a restored state begins a new epoch
-	if _, err := s.WriteSnapshot(image(replacement)); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.EndReplace(replacement); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Log().Append(batchOf(replacement+1, replacement+3, 20)); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.WriteSnapshot(image(replacement))
+	require.NoError(t, err)
+	require.NoError(t, s.EndReplace(replacement))
+	require.NoError(t, s.Log().Append(batchOf(replacement+1, replacement+3, 20)))
+	require.NoError(t, s.Close())
 	entries, err := os.ReadDir(filepath.Join(opt.DataDir, versionDir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var names []string
 	for _, e := range entries {
 		if e.Name() != lockName {
@@ -695,19 +606,13 @@ func TestEndReplace(t *testing.T) {
 	if res.SnapshotZxid != replacement || res.LastZxid != replacement+3 {
 		t.Errorf("restored %+v", res)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	// Without the new snapshot, Restore must refuse the directory. The old history would have a
 	// gap.
-	if err := os.Remove(dataPath(opt, "snapshot.100000000")); err != nil {
-		t.Fatal(err)
-	}
-	if s, err = Open(opt); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(dataPath(opt, "snapshot.100000000")))
+	s, err = Open(opt)
+	require.NoError(t, err)
 	defer s.Close()
-	if _, err := s.Restore(NopBuilder{}, func(*proto.TxnHeader, []byte, []byte) error { return nil }); err == nil {
-		t.Error("a log whose snapshot is lost was replayed")
-	}
+	_, err = s.Restore(NopBuilder{}, func(*proto.TxnHeader, []byte, []byte) error { return nil })
+	assert.Error(t, err, "a log whose snapshot is lost was replayed")
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -15,9 +17,7 @@ func TestSnapshotUnderWrongName(t *testing.T) {
 	source := options(t.TempDir())
 	s, _, _, _ := restore(t, source)
 	info, err := s.WriteSnapshot(image(8))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b := string(readFile(t, info.Name))
 	for _, c := range []struct {
 		name string
@@ -35,9 +35,7 @@ func TestSnapshotUnderWrongName(t *testing.T) {
 		opt := options(t.TempDir())
 		if c.logs > 0 {
 			populate(t, opt, c.logs, 1)
-			if err := os.Remove(dataPath(opt, "snapshot.0")); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.Remove(dataPath(opt, "snapshot.0")))
 		} else if err := os.MkdirAll(dataPath(opt, ""), 0o750); err != nil {
 			t.Fatal(err)
 		}
@@ -55,9 +53,7 @@ func TestSnapshotUnderWrongName(t *testing.T) {
 		if c.last == 0 {
 			continue
 		}
-		if err := errors.Join(s.Log().Append(batchOf(c.last+1, c.last+1, 5)), s.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(s.Log().Append(batchOf(c.last+1, c.last+1, 5)), s.Close()))
 		if _, _, _, res := restore(t, opt); res.LastZxid != c.last+1 {
 			t.Errorf("%s with %v transactions: the next start restored %+v", c.name, c.logs, res)
 		}

@@ -13,6 +13,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -66,13 +69,9 @@ func sameImage(t *testing.T, got, want *memImage) {
 			t.Errorf("ACL %+v, want %+v", got.acls[i], a)
 		}
 	}
-	if len(got.nodes) != len(want.nodes) {
-		t.Fatalf("%d nodes, want %d", len(got.nodes), len(want.nodes))
-	}
+	require.Len(t, got.nodes, len(want.nodes), "nodes")
 	for i, n := range want.nodes {
-		if !reflect.DeepEqual(got.nodes[i], n) {
-			t.Errorf("node %.50q differs", n.path)
-		}
+		assert.Equal(t, n, got.nodes[i], "node %.50q differs", n.path)
 	}
 }
 
@@ -83,23 +82,17 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		s, _, _, _ := restore(t, opt)
 		want := fullImage()
 		info, err := s.WriteSnapshot(want)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		name := strings.TrimSuffix("snapshot.100000007."+compression, ".")
-		if filepath.Base(info.Name) != name || info.Zxid != want.zxid || info.Size < 1000 {
-			t.Errorf("%+v", info)
-		}
+		assert.Equal(t, name, filepath.Base(info.Name))
+		assert.Equal(t, want.zxid, info.Zxid)
+		assert.GreaterOrEqual(t, info.Size, int64(1000))
 		if last, ok := s.LastSnapshot(); !ok || last != info {
 			t.Errorf("LastSnapshot is %+v", last)
 		}
 		below := filepath.Join(filepath.Dir(info.Name), "etcd", "0")
-		if err := os.MkdirAll(below, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(below, "file"), []byte("ten bytes!"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(below, 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(below, "file"), []byte("ten bytes!"), 0o644))
 		if data, log := s.Sizes(); data != info.Size+markSize+10 || log != data {
 			t.Errorf("sizes %d, %d", data, log)
 		}
@@ -116,31 +109,24 @@ func TestSnapshotTails(t *testing.T) {
 	for _, tails := range []SnapshotTails{{}, {Digest: true}, {LastZxid: true}, {Digest: true, LastZxid: true}} {
 		var buf bytes.Buffer
 		want := fullImage()
-		if err := WriteSnapshotStream(&buf, want, tails); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, WriteSnapshotStream(&buf, want, tails))
 		var got memImage
 		tail, err := ReadSnapshotStream(bytes.NewReader(buf.Bytes()), &got)
-		if err != nil {
-			t.Fatalf("%+v: %v", tails, err)
-		}
+		require.NoError(t, err, "%+v", tails)
 		sameImage(t, &got, want)
 		if tail.HasDigest != tails.Digest || tail.HasLastZxid != tails.LastZxid ||
 			(tails.Digest && (tail.Digest != *want.digest || tail.DigestZxid != want.zxid)) ||
 			(tails.LastZxid && tail.LastZxid != want.zxid) {
 			t.Errorf("%+v: %+v", tails, tail)
 		}
-		if err := VerifySnapshotStream(&buf); err != nil {
-			t.Errorf("%+v: %v", tails, err)
-		}
+		assert.NoError(t, VerifySnapshotStream(&buf), "%+v", tails)
 	}
 }
 
 func TestImageWithoutDigest(t *testing.T) {
 	var buf bytes.Buffer
-	if err := WriteSnapshotStream(&buf, image(3), SnapshotTails{Digest: true, LastZxid: true}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		WriteSnapshotStream(&buf, image(3), SnapshotTails{Digest: true, LastZxid: true}))
 	tail, err := ReadSnapshotStream(&buf, &memImage{})
 	want := SnapshotTail{HasDigest: true, DigestVersion: 2, HasLastZxid: true, LastZxid: 3}
 	if err != nil || tail != want {
@@ -150,9 +136,7 @@ func TestImageWithoutDigest(t *testing.T) {
 
 func TestDigestOfOldVersion(t *testing.T) {
 	var buf bytes.Buffer
-	if err := WriteSnapshotStream(&buf, image(9), SnapshotTails{}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, WriteSnapshotStream(&buf, image(9), SnapshotTails{}))
 	w := newSnapWriter(io.Discard)
 	w.buf = append(w.buf, buf.Bytes()...)
 	at := len(w.buf)
@@ -161,24 +145,21 @@ func TestDigestOfOldVersion(t *testing.T) {
 	w.writeChecksum()
 	tail = append(tail, w.buf...)
 	got, err := ReadSnapshotStream(io.MultiReader(&buf, bytes.NewReader(tail)), &memImage{})
-	if err != nil || got.Digest != 0xabc123 || got.DigestVersion != 1 || got.HasLastZxid {
-		t.Errorf("%+v, %v", got, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 0xabc123, got.Digest)
+	assert.EqualValues(t, 1, got.DigestVersion)
+	assert.False(t, got.HasLastZxid)
 }
 
 func TestDecodeSnapshotLeavesWhatFollows(t *testing.T) {
 	for _, size := range []int{16, 4096, 2 << 20} {
 		var buf bytes.Buffer
 		want := fullImage()
-		if err := EncodeSnapshot(&buf, want); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, EncodeSnapshot(&buf, want))
 		buf.WriteString("what follows")
 		r := bufio.NewReaderSize(&buf, size)
 		var got memImage
-		if err := DecodeSnapshot(r, &got); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, DecodeSnapshot(r, &got))
 		sameImage(t, &got, want)
 		if rest, _ := io.ReadAll(r); string(rest) != "what follows" {
 			t.Errorf("buffer of %d: rest is %d bytes", size, len(rest))
@@ -187,9 +168,7 @@ func TestDecodeSnapshotLeavesWhatFollows(t *testing.T) {
 }
 
 func TestImageWithWrongCount(t *testing.T) {
-	if err := EncodeSnapshot(io.Discard, wrongCountImage{fullImage()}); err == nil {
-		t.Error("no error")
-	}
+	assert.Error(t, EncodeSnapshot(io.Discard, wrongCountImage{fullImage()}), "no error")
 }
 
 type wrongCountImage struct{ *memImage }
@@ -199,22 +178,18 @@ func (wrongCountImage) NumACLs() int { return 1 }
 // TestEveryCorruptionIsDetected changes each byte of a snapshot and truncates it at each length.
 func TestEveryCorruptionIsDetected(t *testing.T) {
 	var buf bytes.Buffer
-	if err := WriteSnapshotStream(&buf, image(3), SnapshotTails{Digest: true, LastZxid: true}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		WriteSnapshotStream(&buf, image(3), SnapshotTails{Digest: true, LastZxid: true}))
 	b := buf.Bytes()
 	// Without these parts at the end, the snapshot is still valid.
 	lastTail, digestTail := 8+checksumSize, 8+4+8+checksumSize
 	for i := range b {
 		bad := slices.Clone(b)
 		bad[i] ^= 1
-		if VerifySnapshotStream(bytes.NewReader(bad)) == nil {
-			t.Errorf("byte %d changed, and it is valid", i)
-		}
+		assert.Error(t, VerifySnapshotStream(bytes.NewReader(bad)),
+			"byte %d changed, and it is valid", i)
 		_, err := ReadSnapshotStream(bytes.NewReader(bad), &memImage{})
-		if err == nil {
-			t.Errorf("byte %d changed, and it was read", i)
-		}
+		assert.Error(t, err, "byte %d changed, and it was read", i)
 		if VerifySnapshotStream(bytes.NewReader(b[:i])) == nil && i != len(b)-lastTail && i != len(b)-lastTail-digestTail {
 			t.Errorf("cut at %d, and it is valid", i)
 		}
@@ -245,19 +220,16 @@ func TestFailedSnapshotLeavesTheOneBefore(t *testing.T) {
 		failing = true
 		img := fullImage()
 		img.zxid = 10
-		if _, err := s.WriteSnapshot(img); !errors.Is(err, syscall.ENOSPC) {
-			t.Errorf("%+v: error %v", c, err)
-		}
+		_, err := s.WriteSnapshot(img)
+		assert.ErrorIs(t, err, syscall.ENOSPC, "%+v", c)
 		failing = false
-		if err := s.Log().Append(batchOf(11, 11, 10)); err != nil {
-			t.Errorf("%+v: the log is affected: %v", c, err)
-		}
+		assert.NoError(t, s.Log().Append(batchOf(11, 11, 10)), "%+v: the log is affected", c)
 		_ = s.Close()
 		s, got, log, res := restore(t, opt)
 		sameImage(t, got, image(0))
-		if res.SnapshotZxid != 0 || res.LastZxid != 11 || len(log.zxids) != 11 {
-			t.Errorf("%+v: %+v", c, res)
-		}
+		assert.Zero(t, res.SnapshotZxid, "%+v", c)
+		assert.EqualValues(t, 11, res.LastZxid, "%+v", c)
+		assert.Len(t, log.zxids, 11, "%+v", c)
 		names, _ := vfs.OS.ReadDir(s.snapDir)
 		for _, n := range names {
 			if strings.HasPrefix(n, tmpPrefix) {
@@ -271,9 +243,7 @@ func FuzzSnapshot(f *testing.F) {
 	for _, dir := range goldenDirs {
 		for _, n := range []string{"snapshot.0", "snapshot.18"} {
 			b, err := os.ReadFile(filepath.Join(dir, n))
-			if err != nil {
-				f.Fatal(err)
-			}
+			require.NoError(f, err)
 			f.Add(b)
 		}
 	}
@@ -283,13 +253,9 @@ func FuzzSnapshot(f *testing.F) {
 		if err == nil && !tail.HasDigest && !tail.HasLastZxid {
 			// If the damaged data can be read, it must be written in the same way.
 			var again bytes.Buffer
-			if err := EncodeSnapshot(&again, &img); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, EncodeSnapshot(&again, &img))
 			var img2 memImage
-			if err := DecodeSnapshot(&again, &img2); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, DecodeSnapshot(&again, &img2))
 			sameImage(t, &img2, &img)
 		}
 		// must not panic
@@ -299,9 +265,7 @@ func FuzzSnapshot(f *testing.F) {
 
 func FuzzSnappy(f *testing.F) {
 	b, err := os.ReadFile("testdata/apache-3.9.5/snapshot.18.snappy")
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, err := newXerialReader(bytes.NewReader(b)); err == nil {
@@ -317,9 +281,8 @@ func TestEmptyACLListIsNotNull(t *testing.T) {
 	written := image(1)
 	written.acls = []memACL{{1, []proto.ACL{}}}
 	_, err := s.WriteSnapshot(written)
-	if err = errors.Join(err, s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	err = errors.Join(err, s.Close())
+	require.NoError(t, err)
 	if _, read, _, _ := restore(t, opt); !reflect.DeepEqual(read.acls, written.acls) {
 		t.Errorf("read %#v, want %#v", read.acls, written.acls)
 	}

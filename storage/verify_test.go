@@ -3,6 +3,9 @@ package storage
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -33,13 +36,11 @@ func TestVerify(t *testing.T) {
 		"the last log is empty": {change("log.300000001", ""), 1, 0},
 	} {
 		disk, _, s := threeEpochs(t)
-		if err := writeSnapshot(s, proto.MakeZxid(2, 5)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, writeSnapshot(s, proto.MakeZxid(2, 5)))
 		tt.damage(disk)
 		needed, old, err := s.Verify(disk)
-		if err != nil || len(needed) != tt.needed || len(old) != tt.old {
-			t.Errorf("%s: got %q, %q and %v", name, needed, old, err)
-		}
+		require.NoError(t, err, name)
+		assert.Len(t, needed, tt.needed, name)
+		assert.Len(t, old, tt.old, name)
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/sasl"
 	"zebu/proto"
 )
@@ -45,9 +48,8 @@ func TestAuthOnLinks(t *testing.T) {
 			if err == nil { // the learner does not know yet that it was refused
 				link.Send(samples[0])
 				defer link.Close(nil)
-				if e := await(t, events); e.Err == nil {
-					t.Errorf("%+v", e)
-				}
+				e := await(t, events)
+				assert.Error(t, e.Err)
 			} else if c.accepter != nil && !errors.Is(err, ErrDenied) {
 				t.Error(err)
 			}
@@ -100,9 +102,7 @@ func TestOptionalAuthWithSilence(t *testing.T) {
 	m.up(2)
 	v := vote(1)
 	mustWrite(t, c, frame(v))
-	if got := m.received(2); got != v {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, v, m.received(2))
 }
 
 // TestOtherAuthorizationIDIsRejected authenticates a user who requests another authorization id.
@@ -112,45 +112,34 @@ func TestOtherAuthorizationIDIsRejected(t *testing.T) {
 	l := newLeader(t, func(o *ListenOptions) { o.Auth = server })
 	for name, token := range map[string][]byte{"garbage": []byte("x"), "large": make([]byte, maxToken+1), "empty": {}} {
 		c := dialRaw(t, l.addr)
-		if err := sendAuth(c, authInProgress, []byte{}); err != nil {
-			t.Fatal(err)
-		}
-		if status, _, err := receiveAuth(c); err != nil || status != authInProgress {
-			t.Fatalf("%d, %v", status, err)
-		}
+		require.NoError(t, sendAuth(c, authInProgress, []byte{}))
+		status, _, err := receiveAuth(c)
+		require.NoError(t, err)
+		require.Equal(t, authInProgress, status)
 		_ = sendAuth(c, authInProgress, token) // the server does not wait for the end of a large one
-		if status, _, err := receiveAuth(c); err != nil || status != authError {
-			t.Errorf("%s: %d, %v", name, status, err)
-		}
+		status, _, err = receiveAuth(c)
+		require.NoError(t, err, name)
+		assert.Equal(t, authError, status, name)
 	}
 	c := dialRaw(t, l.addr)
-	if err := sendAuth(c, authInProgress, []byte{}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, sendAuth(c, authInProgress, []byte{}))
 	_, challenge, err := receiveAuth(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := sendAuth(c, authInProgress, impersonate("learner", "secret", "other", string(challenge))); err != nil {
-		t.Fatal(err)
-	}
-	if status, _, err := receiveAuth(c); err != nil || status != authError {
-		t.Errorf("%d, %v", status, err)
-	}
+	require.NoError(t, err)
+	require.NoError(t,
+		sendAuth(c, authInProgress, impersonate("learner", "secret", "other", string(challenge))))
+	status, _, err := receiveAuth(c)
+	require.NoError(t, err)
+	assert.Equal(t, authError, status)
 	// A user who requests their own id is admitted.
 	c = dialRaw(t, l.addr)
-	if err := sendAuth(c, authInProgress, []byte{}); err != nil {
-		t.Fatal(err)
-	}
-	if _, challenge, err = receiveAuth(c); err != nil {
-		t.Fatal(err)
-	}
-	if err := sendAuth(c, authInProgress, impersonate("learner", "secret", "learner", string(challenge))); err != nil {
-		t.Fatal(err)
-	}
-	if status, _, err := receiveAuth(c); err != nil || status != authSuccess {
-		t.Errorf("as itself: %d, %v", status, err)
-	}
+	require.NoError(t, sendAuth(c, authInProgress, []byte{}))
+	_, challenge, err = receiveAuth(c)
+	require.NoError(t, err)
+	require.NoError(t,
+		sendAuth(c, authInProgress, impersonate("learner", "secret", "learner", string(challenge))))
+	status, _, err = receiveAuth(c)
+	require.NoError(t, err, "as itself")
+	assert.Equal(t, authSuccess, status, "as itself")
 }
 
 // impersonate answers a challenge (RFC 2831) for a user who requests another authorization id. The

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/election"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
@@ -35,9 +37,7 @@ func startMember(t *testing.T, config *quorum.Config, id proto.ServerID, zxid pr
 		ConnectTimeout:   testTimeout,
 		Peers:            ElectionPeers(config),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m := &member{id, mesh, make(chan election.Decision, 10), make(chan proto.ServerID), make(chan struct{}), make(chan struct{})}
 	go m.loop(config, zxid)
 	t.Cleanup(m.kill)
@@ -123,9 +123,7 @@ func ensemble(t *testing.T, roles ...string) *quorum.Config {
 		fmt.Fprintf(&text, "server.%d=127.0.0.1:%d:%d:%s\n", i+1, freePort(t).Port, freePort(t).Port, role)
 	}
 	c, err := quorum.ParseConfig(text.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 

@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -15,13 +18,11 @@ import (
 func readMessage(t *testing.T, c net.Conn) []byte {
 	t.Helper()
 	var head [4]byte
-	if _, err := io.ReadFull(c, head[:]); err != nil {
-		t.Fatal(err)
-	}
+	_, err := io.ReadFull(c, head[:])
+	require.NoError(t, err)
 	body := make([]byte, binary.BigEndian.Uint32(head[:]))
-	if _, err := io.ReadFull(c, body); err != nil {
-		t.Fatal(err)
-	}
+	_, err = io.ReadFull(c, body)
+	require.NoError(t, err)
 	return body
 }
 
@@ -29,9 +30,8 @@ func readMessage(t *testing.T, c net.Conn) []byte {
 func acceptFromMesh(t *testing.T, l net.Listener) net.Conn {
 	t.Helper()
 	c := acceptRaw(t, l)
-	if _, err := readHello(c); err != nil {
-		t.Fatal(err)
-	}
+	_, err := readHello(c)
+	require.NoError(t, err)
 	return c
 }
 
@@ -46,9 +46,8 @@ func TestHeartbeatsNeedAnAnnouncement(t *testing.T) {
 	for z := range proto.Zxid(3) {
 		v := vote(z)
 		m.Send(1, &v)
-		if got := readFrame(t, c); got != v {
-			t.Fatalf("%+v", got)
-		}
+		got := readFrame(t, c)
+		require.Equal(t, v, got)
 	}
 
 	announcement := vote(2)
@@ -63,12 +62,10 @@ func TestHeartbeatsNeedAnAnnouncement(t *testing.T) {
 	}
 
 	// This side says nothing more. Its successor may be another program.
-	if _, err := io.Copy(io.Discard, c); err != nil {
-		t.Fatalf("a dead connection stays open: %v", err)
-	}
-	if got := readFrame(t, acceptFromMesh(t, l)); got != vote(2) {
-		t.Errorf("%+v", got)
-	}
+	_, err := io.Copy(io.Discard, c)
+	require.NoError(t, err, "a dead connection stays open")
+	got := readFrame(t, acceptFromMesh(t, l))
+	assert.Equal(t, vote(2), got)
 }
 
 func TestAHangingDialIsRepeated(t *testing.T) {

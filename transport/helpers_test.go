@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
@@ -25,18 +26,14 @@ const shortTimeout = time.Second
 func freePort(t *testing.T) proto.HostPort {
 	t.Helper()
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return proto.HostPort{Host: "127.0.0.1", Port: port}
 }
 
 func hostPort(t *testing.T, a net.Addr) proto.HostPort {
 	t.Helper()
 	hp, err := proto.ParseHostPort(a.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return hp
 }
 
@@ -49,13 +46,9 @@ func errorLog(t *testing.T) *zap.Logger {
 func dialRaw(t *testing.T, to proto.HostPort) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", to.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetDeadline(time.Now().Add(testTimeout)))
 	return c
 }
 
@@ -63,34 +56,25 @@ func dialRaw(t *testing.T, to proto.HostPort) net.Conn {
 func listenRaw(t *testing.T) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
 	return l
 }
 
 func acceptRaw(t *testing.T, l net.Listener) net.Conn {
 	t.Helper()
-	if err := l.(*net.TCPListener).SetDeadline(time.Now().Add(testTimeout)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.(*net.TCPListener).SetDeadline(time.Now().Add(testTimeout)))
 	c, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetDeadline(time.Now().Add(testTimeout)))
 	return c
 }
 
 func mustWrite(t *testing.T, c net.Conn, b []byte) {
 	t.Helper()
-	if _, err := c.Write(b); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Write(b)
+	require.NoError(t, err)
 }
 
 // mustEnd waits until the other side has closed a connection without sending anything more.
@@ -106,17 +90,13 @@ func mustEnd(t *testing.T, c net.Conn) {
 func readFrame(t *testing.T, c net.Conn) proto.Notification {
 	t.Helper()
 	var head [4]byte
-	if _, err := io.ReadFull(c, head[:]); err != nil {
-		t.Fatal(err)
-	}
+	_, err := io.ReadFull(c, head[:])
+	require.NoError(t, err)
 	body := make([]byte, binary.BigEndian.Uint32(head[:]))
-	if _, err := io.ReadFull(c, body); err != nil {
-		t.Fatal(err)
-	}
+	_, err = io.ReadFull(c, body)
+	require.NoError(t, err)
 	var n proto.Notification
-	if err := n.Decode(body); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Decode(body))
 	return n
 }
 

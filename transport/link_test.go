@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/sock"
@@ -36,9 +38,7 @@ func newLeader(t *testing.T, edit func(o *ListenOptions)) *testLeader {
 		edit(&o)
 	}
 	l, err := Listen(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(l.Close)
 	return &testLeader{l, o.Addrs[0], events}
 }
@@ -53,15 +53,12 @@ func (l *testLeader) join(t *testing.T, edit func(o *DialOptions)) (learner *Lin
 		edit(&o)
 	}
 	learner, err := Dial(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { learner.Close(nil) })
 	learner.Send(samples[0])
 	e := await(t, l.events)
-	if len(e.Packets) != 1 || e.Packets[0].Type != proto.PacketFollowerInfo {
-		t.Fatalf("%+v", e)
-	}
+	require.Len(t, e.Packets, 1)
+	require.Equal(t, proto.PacketFollowerInfo, e.Packets[0].Type)
 	return learner, events, e.Link
 }
 
@@ -82,9 +79,7 @@ func awaitPackets(t *testing.T, events <-chan LinkEvent, n int) []proto.QuorumPa
 	var got []proto.QuorumPacket
 	for len(got) < n {
 		e := await(t, events)
-		if e.Err != nil {
-			t.Fatal(e.Err)
-		}
+		require.NoError(t, e.Err)
 		got = append(got, e.Packets...)
 	}
 	return got
@@ -108,18 +103,15 @@ func TestLinkKeepsOrder(t *testing.T) {
 		}
 	}
 	learner.Send(proto.QuorumPacket{Type: proto.PacketAck, Zxid: n})
-	if got := awaitPackets(t, l.events, 1); got[0].Zxid != n {
-		t.Errorf("%+v", got)
-	}
+	got := awaitPackets(t, l.events, 1)
+	assert.EqualValues(t, n, got[0].Zxid)
 	wait.Until(t, "empty queues", func() bool {
 		packets, bytes := leader.Queued()
 		return packets == 0 && bytes == 0
 	})
 	why := errors.New("the end")
 	leader.Close(why)
-	if !errors.Is(leader.Err(), why) {
-		t.Error(leader.Err())
-	}
+	assert.ErrorIs(t, leader.Err(), why)
 	if e := await(t, events); !errors.Is(e.Err, io.EOF) || e.Link != learner {
 		t.Errorf("%+v", e)
 	}
@@ -142,9 +134,7 @@ func TestSlowLearner(t *testing.T) {
 			link := await(t, l.events).Link
 			p := proto.QuorumPacket{Type: proto.PacketProposal, Data: make([]byte, 32<<10)}
 			for n := 0; link.Err() == nil; n++ {
-				if n == 1_000_000 {
-					t.Fatal("no limit")
-				}
+				require.NotEqual(t, 1_000_000, n, "no limit")
 				link.Send(p)
 			}
 			if e := await(t, l.events); e.Err != ErrQueueFull || e.Link != link {
@@ -186,9 +176,7 @@ func TestSnapshotInStream(t *testing.T) {
 				types = append(types, p.Type)
 			}
 		}
-		if !slices.Equal(types, []proto.PacketType{proto.PacketProposal, proto.PacketSnap}) {
-			t.Errorf("%v", types)
-		}
+		assert.Equal(t, []proto.PacketType{proto.PacketProposal, proto.PacketSnap}, types)
 		got := make([]byte, len(want))
 		if _, err := io.ReadFull(e.Snapshot, got); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes differ, %v", len(got), err)
@@ -212,9 +200,9 @@ func TestSnapshotInStream(t *testing.T) {
 	if len(got) != 10 {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
-	if e := await(t, l.events); e.Err == nil || leader.Err() == nil {
-		t.Errorf("%+v", e)
-	}
+	e = await(t, l.events)
+	require.Error(t, e.Err)
+	assert.Error(t, leader.Err())
 	learner.Close(nil)
 }
 
@@ -228,20 +216,17 @@ func TestSilence(t *testing.T) {
 	l := newLeader(t, nil)
 	_, _, leader := l.join(t, nil)
 	leader.SetTimeout(20 * time.Millisecond)
-	if e := await(t, l.events); !errors.Is(e.Err, ErrSilent) {
-		t.Errorf("%+v", e)
-	}
+	e := await(t, l.events)
+	assert.ErrorIs(t, e.Err, ErrSilent)
 	// The leader's timeout can be removed. The learner then finds that the leader is silent.
 	learner, events, leader := l.join(t, func(o *DialOptions) { o.Link.Timeout = 0 })
 	leader.SetTimeout(time.Hour)
 	leader.SetTimeout(0)
 	learner.SetTimeout(20 * time.Millisecond)
-	if e := await(t, events); !errors.Is(e.Err, ErrSilent) {
-		t.Errorf("%+v", e)
-	}
-	if e := await(t, l.events); e.Err == nil {
-		t.Errorf("%+v", e)
-	}
+	e = await(t, events)
+	assert.ErrorIs(t, e.Err, ErrSilent)
+	e = await(t, l.events)
+	assert.Error(t, e.Err)
 }
 
 // TestLongSnapshotIsNotSilence sends a snapshot for longer than the peer may be silent.
@@ -263,17 +248,14 @@ func TestLongSnapshotIsNotSilence(t *testing.T) {
 		return parts, nil
 	}))
 	e := await(t, events)
-	if _, err := io.ReadFull(e.Snapshot, make([]byte, parts)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := io.ReadFull(e.Snapshot, make([]byte, parts))
+	require.NoError(t, err)
 	learner.Resume()
 	learner.Send(proto.QuorumPacket{Type: proto.PacketAck})
 	var sent, acked bool
 	for !sent || !acked { // in either order
 		e := await(t, l.events)
-		if e.Err != nil {
-			t.Fatal(e.Err)
-		}
+		require.NoError(t, e.Err)
 		sent = sent || e.Sent
 		acked = acked || len(e.Packets) > 0
 	}
@@ -294,9 +276,8 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 			}
 		}
 	}))
-	if e := await(t, l.events); !errors.Is(e.Err, ErrSilent) {
-		t.Errorf("%+v", e)
-	}
+	e := await(t, l.events)
+	assert.ErrorIs(t, e.Err, ErrSilent)
 }
 
 // TestBusyPeerIsNotSilent tests a peer that reads nothing for longer than the timeout, but sends.
@@ -342,15 +323,12 @@ func TestInvalidInputOnQuorumPort(t *testing.T) {
 	}
 	c := dialRaw(t, l.addr)
 	mustWrite(t, c, append(encode(samples[0]), encode(samples[2])...)) // longer than MaxPacket
-	if e := await(t, l.events); len(e.Packets) != 1 {
-		t.Errorf("%+v", e)
-	}
+	e := await(t, l.events)
+	assert.Len(t, e.Packets, 1)
 	if e := await(t, l.events); !errors.Is(e.Err, proto.ErrLength) || e.Link == leader {
 		t.Errorf("%+v", e)
 	}
-	if leader.Err() != nil {
-		t.Error(leader.Err())
-	}
+	assert.NoError(t, leader.Err())
 }
 
 // TestHandshakeCap checks that idle connections are limited, and do not keep a learner out.
@@ -406,9 +384,8 @@ func TestDialTries(t *testing.T) {
 	cancel()
 	o.Timeout = testTimeout
 	dial(0)(&o)
-	if _, err := Dial(ctx, o); !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
+	_, err := Dial(ctx, o)
+	assert.ErrorIs(t, err, context.Canceled)
 }
 
 // TestMultipleAddresses checks that the learner finds the one address of the leader that works.
@@ -455,9 +432,8 @@ func TestWrap(t *testing.T) {
 	o := DialOptions{Addrs: []proto.HostPort{l.addr}, Timeout: testTimeout}
 	o.WrapDialed = func(net.Conn) (net.Conn, error) { return nil, bad }
 	o.Delay = time.Millisecond
-	if _, err := Dial(t.Context(), o); !errors.Is(err, bad) {
-		t.Error(err)
-	}
+	_, err := Dial(t.Context(), o)
+	assert.ErrorIs(t, err, bad)
 	a := newMesh(t, 1, func(o *MeshOptions) { o.WrapAccepted, o.WrapDialed = wrap, wrap })
 	b := newMesh(t, 2, func(o *MeshOptions) { o.WrapAccepted, o.WrapDialed = wrap, wrap }, at(1, a.addr))
 	a.up(2)
@@ -481,12 +457,9 @@ func TestCloseWithLinks(t *testing.T) {
 		}
 	}
 	l.Close()
-	if _, err := net.Dial("tcp", l.addr.String()); err == nil {
-		t.Error("still listening")
-	}
-	if len(l.links) > 0 {
-		t.Error("links are left")
-	}
+	_, err := net.Dial("tcp", l.addr.String())
+	assert.Error(t, err, "still listening")
+	assert.Empty(t, l.links, "links are left")
 }
 
 func TestLinkErrorsNameThePeer(t *testing.T) {

@@ -3,7 +3,6 @@ package transport
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -44,9 +45,7 @@ func newMesh(t *testing.T, id proto.ServerID, edit func(o *MeshOptions), peers .
 		edit(&o)
 	}
 	m, err := startMesh(t.Context(), o, time.Millisecond)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(m.Close)
 	return &testMesh{Mesh: m, t: t, addr: o.Addrs[0]}
 }
@@ -106,16 +105,13 @@ func TestLargerIDDials(t *testing.T) {
 		va, vb := vote(1), vote(2)
 		a.Send(2, &va)
 		b.Send(1, &vb)
-		if got := b.received(1); got != va {
-			t.Errorf("%+v", got)
-		}
-		if got := a.received(2); got != vb {
-			t.Errorf("%+v", got)
-		}
+		got := b.received(1)
+		assert.Equal(t, va, got)
+		got = a.received(2)
+		assert.Equal(t, vb, got)
 		a.Send(1, &va)
-		if got := a.received(1); got != va {
-			t.Errorf("to itself: %+v", got)
-		}
+		got = a.received(1)
+		assert.Equal(t, va, got, "to itself")
 	}
 }
 
@@ -139,13 +135,11 @@ func TestAcceptsLarger(t *testing.T) {
 			v := vote(3)
 			mustWrite(t, c1, append(c.hello, frame(v)...))
 			m.up(c.from)
-			if got := m.received(c.from); got != v {
-				t.Errorf("%+v", got)
-			}
+			got := m.received(c.from)
+			assert.Equal(t, v, got)
 			m.Send(c.from, &v)
-			if got := readFrame(t, c1); got != v {
-				t.Errorf("back: %+v", got)
-			}
+			got = readFrame(t, c1)
+			assert.Equal(t, v, got, "back")
 		})
 	}
 }
@@ -182,17 +176,17 @@ func TestDialsBackSmallerID(t *testing.T) {
 				}
 				back := acceptRaw(t, peer)
 				h, err := readHello(back)
-				if err != nil || h.ID != 5 || len(h.Addrs) != 1 || h.Addrs[0] != m.addr {
-					t.Fatalf("%+v, %v", h, err)
-				}
+				require.NoError(t, err)
+				require.EqualValues(t, 5, h.ID)
+				require.Len(t, h.Addrs, 1)
+				require.Equal(t, m.addr, h.Addrs[0])
 				m.up(2)
 				v := vote(1)
 				if try == 1 { // later the message is sent again by itself
 					m.Send(2, &v)
 				}
-				if got := readFrame(t, back); got != v {
-					t.Errorf("%+v", got)
-				}
+				got := readFrame(t, back)
+				assert.Equal(t, v, got)
 				m.mu.Lock()
 				m.peers[2].conn.since = time.Time{} // make the connection look old
 				m.mu.Unlock()
@@ -209,9 +203,9 @@ func TestAsksToBeDialed(t *testing.T) {
 	m := newMesh(t, 1, nil, at(2, hostPort(t, peer.Addr())))
 	for range 2 {
 		c := acceptRaw(t, peer)
-		if h, err := readHello(c); err != nil || h.ID != 1 {
-			t.Fatalf("%+v, %v", h, err)
-		}
+		h, err := readHello(c)
+		require.NoError(t, err)
+		require.EqualValues(t, 1, h.ID)
 		mustEnd(t, c)
 	}
 	c := dialRaw(t, m.addr)
@@ -277,9 +271,8 @@ func TestNewConnectionReplacesOld(t *testing.T) {
 		} else {
 			mustEnd(t, old)
 		}
-		if got := readFrame(t, c); got != v { // the last message is sent again
-			t.Errorf("%+v", got)
-		}
+		got := readFrame(t, c) // the last message is sent again
+		assert.Equal(t, v, got)
 		old = c
 	}
 }
@@ -291,16 +284,14 @@ func TestReconnects(t *testing.T) {
 	v := vote(1)
 	for i := range 3 {
 		c := acceptRaw(t, peer)
-		if _, err := readHello(c); err != nil {
-			t.Fatal(err)
-		}
+		_, err := readHello(c)
+		require.NoError(t, err)
 		m.up(2)
 		if i == 0 {
 			m.Send(2, &v)
 		}
-		if got := readFrame(t, c); got != v {
-			t.Errorf("%+v", got)
-		}
+		got := readFrame(t, c)
+		assert.Equal(t, v, got)
 		c.Close()
 	}
 	peer.Close()
@@ -317,14 +308,12 @@ func TestNewestMessageOnly(t *testing.T) {
 	}
 	c := dialRaw(t, m.addr)
 	mustWrite(t, c, proto.AppendInt64(nil, 2))
-	if got := readFrame(t, c); got.Zxid != 4 {
-		t.Errorf("%+v", got)
-	}
+	got := readFrame(t, c)
+	assert.EqualValues(t, 4, got.Zxid)
 	v := vote(9)
 	m.Send(2, &v)
-	if got := readFrame(t, c); got != v {
-		t.Errorf("%+v", got)
-	}
+	got = readFrame(t, c)
+	assert.Equal(t, v, got)
 }
 
 func TestInboxDropsOldest(t *testing.T) {
@@ -344,9 +333,7 @@ func TestInboxDropsOldest(t *testing.T) {
 			t.Fatalf("event %d is %v", i, got)
 		}
 	}
-	if in.take() != nil {
-		t.Error("not empty")
-	}
+	assert.Nil(t, in.take(), "not empty")
 }
 
 // TestInvalidInputOnElectionPort checks that invalid bytes end their own connection, are logged,
@@ -385,9 +372,7 @@ func TestInvalidInputOnElectionPort(t *testing.T) {
 	}
 	v := vote(8)
 	mustWrite(t, good, frame(v))
-	if got := m.received(2); got != v {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, v, m.received(2))
 }
 
 func TestHandshakeTimeout(t *testing.T) {
@@ -400,13 +385,10 @@ func TestHandshakeTimeout(t *testing.T) {
 	c = dialRaw(t, m.addr)
 	mustWrite(t, c, proto.AppendInt64(nil, 2))
 	m.up(2)
-	if err := c.SetReadDeadline(time.Now().Add(shortTimeout * 3 / 2)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetReadDeadline(time.Now().Add(shortTimeout*3/2)))
 	var b [1]byte
-	if _, err := c.Read(b[:]); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("closed: %v", err)
-	}
+	_, err := c.Read(b[:])
+	assert.ErrorIs(t, err, os.ErrDeadlineExceeded, "closed")
 }
 
 func TestTooManyUnknownPeers(t *testing.T) {
@@ -435,14 +417,12 @@ func TestSetPeers(t *testing.T) {
 	c := acceptRaw(t, peer)
 	m.up(2)
 	m.SetPeers(nil)
-	if _, err := readHello(c); err != nil {
-		t.Fatal(err)
-	}
+	_, err := readHello(c)
+	require.NoError(t, err)
 	v := vote(1)
 	m.Send(2, &v) // a removed server still gets messages
-	if got := readFrame(t, c); got != v {
-		t.Errorf("%+v", got)
-	}
+	got := readFrame(t, c)
+	assert.Equal(t, v, got)
 	c.Close()
 	wait.Until(t, "the deletion of the removed peer", func() bool {
 		m.mu.Lock()
@@ -482,9 +462,7 @@ func TestBindRetries(t *testing.T) {
 	t.Parallel()
 	addr := freePort(t) // the kernel could give one of its own ports to another connection
 	taken, err := net.Listen("tcp", addr.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	o := MeshOptions{ID: 1, Addrs: []proto.HostPort{addr}, BindTries: 3}
 	if m, err := startMesh(t.Context(), o, time.Millisecond); err == nil {
@@ -506,22 +484,16 @@ func TestBindRetries(t *testing.T) {
 	go start()
 	wait.Until(t, "more attempts to bind", func() bool { return logs.Len() >= 5 })
 	cancel()
-	if err := <-ended; err == nil {
-		t.Error("bound twice")
-	}
+	assert.Error(t, <-ended, "bound twice")
 	ctx = t.Context()
 	go start()
 	taken.Close()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-ended)
 	// One address that can be bound is enough.
 	occupied := newMesh(t, 2, nil).addr
 	o.BindTries, o.Addrs = 1, []proto.HostPort{occupied, addr}
 	go start()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-ended)
 }
 
 // TestIPv6AndAllIPs reads from the log which addresses a mesh tries to bind. The ports are out of
@@ -570,13 +542,9 @@ func TestDialIPv6(t *testing.T) {
 
 func TestElectionPeers(t *testing.T) {
 	c, err := quorum.ParseConfig("server.1=a:1:2:participant\nserver.2=b:1:2:observer\nversion=1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	next, err := quorum.ParseConfig("server.1=a:1:3:participant\nserver.3=[::1]:1:2:participant\nversion=2")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if got := fmt.Sprint(ElectionPeers(c, next, nil)); got != "[{1 [a:2 a:3]} {2 [b:2]} {3 [[::1]:2]}]" &&
 		got != "[{1 [a:2 a:3]} {2 [b:2]} {3 [[0:0:0:0:0:0:0:1]:2]}]" {
 		t.Error(got)
@@ -593,9 +561,7 @@ func TestRedialDelays(t *testing.T) {
 	c.since = time.Now().Add(-stableAfter)
 	p := &peer{m: m.Mesh, id: 2, conn: c, backoff: maxBackoff}
 	p.dropConn(c, io.EOF)
-	if time.Until(p.dialAt) > 0 {
-		t.Error("the first attempt is delayed")
-	}
+	assert.LessOrEqual(t, time.Until(p.dialAt), time.Duration(0), "the first attempt is delayed")
 	for _, want := range []time.Duration{quickBackoff, minBackoff, 2 * minBackoff} {
 		if p.backoff != want {
 			t.Errorf("delay %v, want %v", p.backoff, want)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/wait"
@@ -49,9 +50,8 @@ func TestLinksWithoutLookups(t *testing.T) {
 	answering.Go(func() { answerProbes(electionPort, "server.2=foreign.test:1:2", n.Config) })
 	defer func() { _ = electionPort.Close() }()
 	dial := r.VerifyingDialer(&net.Dialer{})
-	if _, err := dial(t.Context(), "tcp", "peer.test:1"); !errors.Is(err, sock.ErrOtherHost) {
-		t.Fatalf("got %v, want %v", err, sock.ErrOtherHost)
-	}
+	_, err := dial(t.Context(), "tcp", "peer.test:1")
+	require.ErrorIs(t, err, sock.ErrOtherHost)
 	l.join(t, func(o *DialOptions) { o.Resolver, o.Addrs[0].Host = r, "peer.test" })
 }
 
@@ -204,9 +204,8 @@ func TestNoConfigurationForUnknownCaller(t *testing.T) {
 	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{caller}}
 	mustWrite(t, dialRaw(t, m.addr), hello.Append(nil))
 	c := acceptRaw(t, l)
-	if _, err := readHello(c); err != nil {
-		t.Fatal(err)
-	}
+	_, err := readHello(c)
+	require.NoError(t, err)
 	if got := readFrame(t, c).Config; !strings.HasSuffix(got, "version=0") {
 		t.Errorf("the caller got %q, want no version", got)
 	}
@@ -297,9 +296,8 @@ func TestVersionIsNotSentToStaleAddress(t *testing.T) {
 	n.Config = "server.2=peer.test:1:2:participant\nversion=5"
 	m.Send(2, &n)
 	c := acceptRaw(t, l)
-	if _, err := readHello(c); err != nil {
-		t.Fatal(err)
-	}
+	_, err := readHello(c)
+	require.NoError(t, err)
 	wantConfig := func(want string) {
 		t.Helper()
 		if got := readFrame(t, c).Config; got != want {
@@ -401,9 +399,8 @@ func TestReusedAddress(t *testing.T) {
 func acceptAndNotify(t *testing.T, l net.Listener, config string) net.Conn {
 	t.Helper()
 	c, n := acceptRaw(t, l), vote(1)
-	if _, err := readHello(c); err != nil {
-		t.Fatal(err)
-	}
+	_, err := readHello(c)
+	require.NoError(t, err)
 	n.Config = config
 	mustWrite(t, c, frame(n))
 	return c

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -47,9 +49,7 @@ func newTestTLS(t *testing.T, own, trusted *ca.Pair) testTLS {
 		KeyStore:   store,
 		TrustStore: store,
 	}, zap.New(core))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	members := &Members{}
 	members.Set(configWithHosts("zk1", "zk2", "zk3", "0.0.0.0"), nil)
 	return testTLS{NewTLS(TLSOptions{
@@ -127,18 +127,14 @@ func TestTLSRejectsPeers(t *testing.T) {
 				peer = newTestTLS(t, tt.cert, root).net()
 			}
 			l := newLeader(t, func(o *ListenOptions) { o.Net = server.net() })
-			if _, err := follow(t, l, peer, 2); err == nil {
-				t.Fatal("the quorum port accepts the peer")
-			}
+			_, err := follow(t, l, peer, 2)
+			require.Error(t, err, "the quorum port accepts the peer")
 			m := newMesh(t, 1, func(o *MeshOptions) { o.Net = server.net() })
 			newMesh(t, 2, func(o *MeshOptions) { o.Net = peer }, at(1, m.addr))
 			server.awaitFailures(t, tt.reason, 3, tt.text)
-			if events := m.Events(); len(events) > 0 {
-				t.Errorf("the election port accepts the peer: %+v", events)
-			}
-			if _, err := follow(t, l, newTestTLS(t, good, root).net(), 2); err != nil {
-				t.Errorf("with the right certificate: %v", err)
-			}
+			assert.Empty(t, m.Events(), "the election port accepts the peer")
+			_, err = follow(t, l, newTestTLS(t, good, root).net(), 2)
+			assert.NoError(t, err, "with the right certificate")
 		})
 	}
 }
@@ -176,13 +172,12 @@ func TestTLSNames(t *testing.T) {
 			leader.o.Members.Set(configWithHosts("zk1", "zk2", "zk3", "0.0.0.0"), configWithHosts("zk1", "moved"))
 			l := newLeader(t, func(o *ListenOptions) { o.Net = leader.net() })
 			for range 2 {
-				if _, err := follow(t, l, learner.net(), tt.id); (err == nil) != (tt.fits || !strict) {
-					t.Errorf("%s, strict %v: error %v", name, strict, err)
-				}
+				_, err := follow(t, l, learner.net(), tt.id)
+				assert.Equal(t, tt.fits || !strict, err == nil,
+					"%s, strict %v: error %v", name, strict, err)
 			}
-			if n := leader.NameMismatches() + learner.NameMismatches(); (n == 0) != tt.fits {
-				t.Errorf("%s, strict %v: %d mismatches", name, strict, n)
-			}
+			n := leader.NameMismatches() + learner.NameMismatches()
+			assert.Equal(t, tt.fits, n == 0, "%s, strict %v: %d mismatches", name, strict, n)
 			log := append(leader.log.All(), learner.log.All()...)
 			if !strict && !tt.fits && (len(log) != 1 || !strings.Contains(log[0].Message, "strictNames")) {
 				t.Errorf("%s: log %v, want one line that names the key", name, log)
@@ -219,9 +214,7 @@ func TestTLSOnPlainPort(t *testing.T) {
 	peer := newTestTLS(t, certstest.Member(t, root, "zk2"), root)
 	newMesh(t, 2, func(o *MeshOptions) { o.Net = peer.net() }, at(1, m.addr))
 	wait.Until(t, "a warning", func() bool { return log.Len() > 0 })
-	if text := fmt.Sprint(log.All()[0].ContextMap()); !strings.Contains(text, "set portUnification=true") {
-		t.Error(text)
-	}
+	assert.Contains(t, fmt.Sprint(log.All()[0].ContextMap()), "set portUnification=true")
 }
 
 // halfHello is the beginning of a ClientHello.
@@ -260,9 +253,8 @@ func TestUnfinishedHandshakes(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 		_, _ = c.Write(halfHello) // the server closes those above its limit
 	}
-	if _, err := follow(t, l, newTestTLS(t, certstest.Member(t, root, "zk2"), root).net(), 2); err != nil {
-		t.Error(err)
-	}
+	_, err := follow(t, l, newTestTLS(t, certstest.Member(t, root, "zk2"), root).net(), 2)
+	assert.NoError(t, err)
 	if all := server.log.All(); len(all) != 1 || !strings.Contains(all[0].Message, "too many handshakes") {
 		t.Errorf("log %v", all)
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestIndexCollisions adds many items with only a few different hashes.
@@ -26,9 +28,8 @@ func TestIndexCollisions(t *testing.T) {
 			found[i] = true
 		}
 		for i, h := range in {
-			if (h == hash) != found[i] {
-				t.Fatalf("member %d of hash %#x: found under %#x: %v", i, h, hash, found[i])
-			}
+			require.Equal(t, found[i], h == hash,
+				"member %d of hash %#x: found under %#x", i, h, hash)
 		}
 	}
 }

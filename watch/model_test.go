@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -200,9 +202,9 @@ func TestRegistryAgainstModel(t *testing.T) {
 						t.Fatalf("step %d: Trigger(%d, %.20q) = %v, want %v", step, ev, path, got, want)
 					}
 				case op < 98:
-					if got, want := r.Remove(c, path, kind), m.remove(c, path, kind); got != want {
-						t.Fatalf("step %d: Remove(%d, %.20q, %d) = %v", step, c, path, kind, got)
-					}
+					got, want := r.Remove(c, path, kind), m.remove(c, path, kind)
+					require.Equal(t, want, got,
+						"step %d: Remove(%d, %.20q, %d)", step, c, path, kind)
 				default:
 					r.RemoveConn(c)
 					m.removeConn(c)
@@ -210,9 +212,8 @@ func TestRegistryAgainstModel(t *testing.T) {
 				data, child := m.mode(m.data, path, c), m.mode(m.child, path, c)
 				for kind, want := range []bool{false, child&Standard != 0, data&Standard != 0, data|child != 0,
 					data&Persistent != 0, data&Recursive != 0, false} {
-					if got := r.Contains(c, path, proto.WatcherType(kind)); got != want {
-						t.Fatalf("step %d: Contains(%d, %.20q, %d) = %v", step, c, path, kind, got)
-					}
+					require.Equal(t, want, r.Contains(c, path, proto.WatcherType(kind)),
+						"step %d: Contains(%d, %.20q, %d)", step, c, path, kind)
 				}
 				if step%100 == 0 {
 					compareAll(t, r, m)
@@ -222,9 +223,7 @@ func TestRegistryAgainstModel(t *testing.T) {
 			for c := range shape.conns {
 				r.RemoveConn(ConnID(c))
 			}
-			if got := r.Stats(); got != (Stats{}) {
-				t.Fatalf("after all connections are gone: %+v", got)
-			}
+			require.Equal(t, Stats{}, r.Stats(), "after all connections are gone")
 		})
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/proto"
 )
@@ -105,9 +108,7 @@ func TestEventNumberWraps(t *testing.T) {
 	for range 3 {
 		r.lastEvent = []uint32{0, 1}
 		r.eventNumber = ^uint32(0)
-		if got := r.Trigger(nil, proto.EventNodeDataChanged, "/a"); len(got) != 1 {
-			t.Fatalf("Trigger = %v", got)
-		}
+		require.Len(t, r.Trigger(nil, proto.EventNodeDataChanged, "/a"), 1, "Trigger")
 	}
 }
 
@@ -133,9 +134,8 @@ func TestArenaIsBounded(t *testing.T) {
 		t.Errorf("stats %+v", got)
 	}
 	for i := 0; i < 200000; i += 100 {
-		if got := r.Trigger(nil, proto.EventNodeDeleted, fmt.Sprintf("/some/parent/that/is/long/%d", i)); len(got) != 1 {
-			t.Fatalf("path %d: %v", i, got)
-		}
+		got := r.Trigger(nil, proto.EventNodeDeleted, fmt.Sprintf("/some/parent/that/is/long/%d", i))
+		require.Len(t, got, 1, "path %d", i)
 	}
 }
 
@@ -184,9 +184,9 @@ func TestMemoryPerWatch(t *testing.T) {
 			for c := range ConnID(10000) {
 				r.RemoveConn(c)
 			}
-			if left := heapInUse() - before; int64(left) > 1<<20 {
-				t.Errorf("%d bytes kept after every connection has gone", left)
-			}
+			left := heapInUse() - before
+			assert.LessOrEqual(t, int64(left), int64(1<<20),
+				"%d bytes kept after every connection has gone", left)
 			runtime.KeepAlive(r)
 		})
 	}

@@ -3,6 +3,9 @@ package zab
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -15,9 +18,7 @@ func TestCommitLogOfLargeTransactions(t *testing.T) {
 	add := func(data []byte) {
 		t.Helper()
 		last++
-		if err := c.Append(Txn{last, data}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.Append(Txn{last, data}))
 		sum := 0
 		for _, txn := range c.txns {
 			sum += len(txn.Data) + txnOverhead
@@ -37,9 +38,7 @@ func TestCommitLogOfLargeTransactions(t *testing.T) {
 	for range 3 * DefaultCommitLogSize {
 		add(nil)
 	}
-	if c.Len() != DefaultCommitLogSize {
-		t.Errorf("%d small ones", c.Len())
-	}
+	assert.Equal(t, DefaultCommitLogSize, c.Len(), "small ones")
 	add(make([]byte, maxCommitLogBytes+1))
 	if c.Len() != 0 {
 		t.Errorf("%d up to %v", c.Len(), c.Max())

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -74,9 +76,7 @@ func TestLeaderInfoEpochs(t *testing.T) {
 // TestEpochFollowsTheConfiguration checks a leader whose data is older than its configuration.
 func TestEpochFollowsTheConfiguration(t *testing.T) {
 	config, err := quorum.ParseConfig("server.1=a:1:2\nversion=500000003")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l := NewLeader(LeaderOptions{ID: 1, AcceptedEpoch: 1, Committed: config, Reconfig: true}, 1)
 	if l.Epoch() != 6 {
 		t.Errorf("epoch %d", l.Epoch())

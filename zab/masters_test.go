@@ -245,9 +245,7 @@ func TestWhichRoundIsTheLast(t *testing.T) {
 	} {
 		b := backlog{bytes: c.bytes, roundBytes: c.previous, roundStart: 7}
 		h := localHistory{window: 100, timing: &playedTiming, now: 7 + c.took}
-		if got := b.isShort(&h); got != c.want {
-			t.Errorf("%+v: got %t, want %t", c, got, c.want)
-		}
+		assert.Equal(t, c.want, b.isShort(&h), "%+v", c)
 	}
 }
 

@@ -1,12 +1,12 @@
 package zab
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/quorum"
@@ -33,9 +33,7 @@ type serverIDs = []proto.ServerID
 
 func checkError(t *testing.T, what string, got, want error) {
 	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: got %v, want %v", what, got, want)
-	}
+	assert.ErrorIs(t, got, want, what)
 }
 
 func packet(kind proto.PacketType, z proto.Zxid, data ...byte) proto.QuorumPacket {
@@ -225,9 +223,7 @@ func (p *played) commit(n int, followers ...proto.ServerID) {
 // expect compares the summary of what is due.
 func (p *played) expect(when, want string) {
 	p.t.Helper()
-	if got := summary(p.Ready()); got != want {
-		p.t.Errorf("%s: got %q, want %q", when, got, want)
-	}
+	assert.Equal(p.t, want, summary(p.Ready()), when)
 }
 
 // dropped returns the learners whose links are to be closed.
@@ -250,8 +246,6 @@ func (p *played) expectNeededLog(when string, want proto.Zxid) {
 func weightless(t *testing.T, id proto.ServerID, version proto.Zxid) *quorum.Config {
 	servers := testConfig(serverIDs{1, 2, 3, 4}, nil, version).String()
 	c, err := quorum.ParseConfig(fmt.Sprintf("group.1=1:2:3:4\nweight.%d=0\n%s", id, servers))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }

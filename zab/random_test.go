@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/proto"
 )
@@ -24,9 +27,7 @@ func TestRandom(t *testing.T) {
 		var trace strings.Builder
 		failure := randomRun(uint64(*seed), bugs{}, &trace)
 		t.Log("\n" + trace.String())
-		if failure != "" {
-			t.Error(failure)
-		}
+		assert.Empty(t, failure)
 		return
 	}
 	runs := *seeds
@@ -34,9 +35,7 @@ func TestRandom(t *testing.T) {
 		runs /= 10
 	}
 	for s := range runs {
-		if failure := randomRun(uint64(s), bugs{}, nil); failure != "" {
-			t.Fatalf("seed %d: %s", s, failure)
-		}
+		require.Empty(t, randomRun(uint64(s), bugs{}, nil), "seed %d", s)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/story"
 	"zebu/proto"
 )
@@ -88,9 +90,7 @@ func (s *scriptRunner) parse(fields []string) arguments {
 
 func (s *scriptRunner) number(text string) int64 {
 	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	return n
 }
 

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -31,9 +34,7 @@ func queryingLeader(t *testing.T) (*faultInjector, *host, LogQuery) {
 func commit(t *testing.T, w *faultInjector, h *host, n int) {
 	t.Helper()
 	for range n {
-		if err := w.propose(h, "x"); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.propose(h, "x"))
 		w.runUntilIdle()
 	}
 }
@@ -48,18 +49,15 @@ func TestCommitsDuringLogQuery(t *testing.T) {
 	}
 	h.leader.LogAnswer(q, answer)
 	m := h.leader.Ready().Messages
-	if m[0].Packet.Type != proto.PacketDiff || m[1].LogThrough+1 != m[2].Packet.Zxid {
-		t.Errorf("%+v", m)
-	}
+	assert.Equal(t, proto.PacketDiff, m[0].Packet.Type)
+	assert.Equal(t, m[2].Packet.Zxid, m[1].LogThrough+1)
 }
 
 // TestSlowLogQuery checks that a learner gets a snapshot before it stops waiting.
 func TestSlowLogQuery(t *testing.T) {
 	w, h, _ := queryingLeader(t)
 	for h.leader.peer(1).phase == waitingForLog {
-		if w.now >= w.timing.initTimeout() {
-			t.Fatal("the learner still waits")
-		}
+		require.Less(t, w.now, w.timing.initTimeout(), "the learner still waits")
 		w.advanceTime(w.timing.pingInterval())
 		w.runUntilIdle()
 	}
@@ -76,15 +74,13 @@ func TestLearnerIsFull(t *testing.T) {
 		l.Recv(proto.QuorumPacket{Type: kind, Zxid: start})
 	}
 	for z := start + 1; !l.Full(); z++ {
-		if z.Counter() > 101 {
-			t.Fatal("no limit")
-		}
+		require.LessOrEqual(t, z.Counter(), uint32(101), "no limit")
 		l.Recv(proto.QuorumPacket{Type: proto.PacketProposal, Zxid: z, Data: data})
 	}
 	l.Wrote(EnterEpoch)
-	if r := l.Ready(); l.Full() || r.Ended != nil {
-		t.Errorf("full: %t, %v", l.Full(), r.Ended)
-	}
+	r := l.Ready()
+	assert.False(t, l.Full(), "full")
+	assert.NoError(t, r.Ended, "full")
 }
 
 // TestRoundsEndDespiteLatency lets each round take longer than half a tick, however small it is, as
@@ -104,9 +100,7 @@ func TestRoundsEndDespiteLatency(t *testing.T) {
 	write := func() {
 		z++
 		m.Logged(z)
-		if err := m.Committed(&Delivery{Txn: Txn{z, make([]byte, 200)}}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.Committed(&Delivery{Txn: Txn{z, make([]byte, 200)}}))
 	}
 	info := proto.LearnerInfo{ServerID: 1, ProtocolVersion: proto.QuorumProtocolVersion}
 	data := proto.ExtProgress.Append(info.Append(nil))
@@ -117,9 +111,7 @@ func TestRoundsEndDespiteLatency(t *testing.T) {
 	write()
 	m.Recv(1, proto.QuorumPacket{Type: proto.PacketAck, Zxid: proto.MakeZxid(1, 0)})
 	for round := proto.Millis(1); !m.peers.get(1).upToDate; round++ {
-		if round > 10 {
-			t.Fatal("the rounds do not end")
-		}
+		require.LessOrEqual(t, round, proto.Millis(10), "the rounds do not end")
 		sent := z
 		m.Sent(1)
 		write()
@@ -142,9 +134,7 @@ func TestSyncDuringReconfig(t *testing.T) {
 		"has missed a reconfiguration": {proto.ExtAwaitsCommit, committed - 1, true},
 	} {
 		config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2:observer\nversion=7")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		l := NewLeader(LeaderOptions{
 			ID:        1,
 			Log:       NewCommitLog(0),
@@ -154,14 +144,10 @@ func TestSyncDuringReconfig(t *testing.T) {
 		}, 0)
 		l.Wrote(AcceptEpoch)
 		l.Wrote(EnterEpoch)
-		if err := l.Propose(Proposal{Txn: Txn{Zxid: l.NextZxid()}}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Propose(Proposal{Txn: Txn{Zxid: l.NextZxid()}}))
 		next := *config
 		next.Version = l.NextZxid()
-		if err := l.Propose(Proposal{Txn: Txn{Zxid: next.Version}, Config: &next}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Propose(Proposal{Txn: Txn{Zxid: next.Version}, Config: &next}))
 
 		info := proto.LearnerInfo{
 			ServerID:        2,

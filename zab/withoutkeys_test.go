@@ -3,6 +3,8 @@ package zab
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -23,8 +25,6 @@ func TestWhichLearnerGetsTheWholeLog(t *testing.T) {
 	} {
 		h := localHistory{log: NewCommitLog(0), applied: first, lacksKeys: c.lacksKeys}
 		got := h.planFromDisk(&c.learner, LogAnswer{Next: first, Through: first})
-		if got.op != c.want {
-			t.Errorf("%s: got %v, want %v", name, got.op, c.want)
-		}
+		assert.Equal(t, c.want, got.op, name)
 	}
 }

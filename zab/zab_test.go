@@ -1,12 +1,12 @@
 package zab
 
 import (
-	"errors"
 	"math"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/quorum"
@@ -19,9 +19,7 @@ func TestCommitLog(t *testing.T) {
 	}
 	z := func(n uint32) proto.Zxid { return proto.MakeZxid(1, n) }
 	for n := uint32(1); n <= 2345; n++ {
-		if err := c.Append(Txn{Zxid: z(n)}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.Append(Txn{Zxid: z(n)}))
 		if want := min(int(n), DefaultCommitLogSize); c.Len() != want || c.Max() != z(n) || c.Min() != z(n)-proto.Zxid(want-1) {
 			t.Fatalf("after %d: %d from %v to %v", n, c.Len(), c.Min(), c.Max())
 		}
@@ -43,17 +41,14 @@ func TestCommitLog(t *testing.T) {
 	if c.Max() != z(2000) {
 		t.Errorf("truncated to %v", c.Max())
 	}
-	if err := c.Append(Txn{Zxid: proto.MakeZxid(3, 1)}); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, c.Append(Txn{Zxid: proto.MakeZxid(3, 1)}))
 	c.truncate(z(1)) // this is before all transactions in use, and must not bring back older ones
 	if c.Len() != 0 && c.Max() > z(1) {
 		t.Errorf("%d from %v to %v after z(1)", c.Len(), c.Min(), c.Max())
 	}
 	c.reset()
-	if c.Len() != 0 || c.Append(Txn{Zxid: z(77)}) != nil {
-		t.Error("an empty log must accept any zxid")
-	}
+	assert.Zero(t, c.Len(), "an empty log must accept any zxid")
+	assert.NoError(t, c.Append(Txn{Zxid: z(77)}), "an empty log must accept any zxid")
 }
 
 func TestFollows(t *testing.T) {
@@ -71,9 +66,7 @@ func TestFollows(t *testing.T) {
 		{proto.MakeZxid(1, math.MaxUint32), proto.MakeZxid(2, 0), false},
 		{0, proto.MakeZxid(1, 1), true},
 	} {
-		if got := follows(c.last, c.next); got != c.want {
-			t.Errorf("%v after %v: %t", c.next, c.last, got)
-		}
+		assert.Equal(t, c.want, follows(c.last, c.next), "%v after %v", c.next, c.last)
 	}
 }
 
@@ -111,9 +104,7 @@ func TestSyncLimits(t *testing.T) {
 	join(6, true, current)
 	var dropped []proto.ServerID
 	for _, d := range l.Ready().Drop {
-		if !errors.Is(d.Err, errTooManySyncs) {
-			t.Errorf("%d: %v", d.ID, d.Err)
-		}
+		assert.ErrorIs(t, d.Err, errTooManySyncs, "%d", d.ID)
 		dropped = append(dropped, d.ID)
 	}
 	if !slices.Equal(dropped, []proto.ServerID{5, 6}) {
@@ -126,15 +117,12 @@ func TestProposeErrors(t *testing.T) {
 	w := newWorld([]proto.ServerID{1}, nil)
 	h := w.host(1)
 	w.lead(h)
-	if err := h.leader.Propose(Proposal{Txn: Txn{Zxid: proto.MakeZxid(1, 1)}}); err == nil {
-		t.Error("proposed before the epoch is established")
-	}
+	assert.Error(t, h.leader.Propose(Proposal{Txn: Txn{Zxid: proto.MakeZxid(1, 1)}}),
+		"proposed before the epoch is established")
 	for len(h.writes) > 0 {
 		w.persist(h, 1)
 	}
-	if err := w.propose(h, "a"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.propose(h, "a"))
 	for _, z := range []proto.Zxid{proto.MakeZxid(1, 1), proto.MakeZxid(1, 3), proto.MakeZxid(2, 1)} {
 		if err := h.leader.Propose(Proposal{Txn: Txn{Zxid: z}}); err == nil {
 			t.Errorf("proposed %v after %v", z, h.leader.lastProposed)
@@ -207,9 +195,8 @@ func TestChoosePlan(t *testing.T) {
 		{z(2, 3), z(2, 1), z(3, 1), snapshot},
 		{z(2, 3), z(2, 1), 0, snapshot},
 	} {
-		if got := choosePlan(&peer{last: c.last}, c.prev, c.next, end); got != c.want {
-			t.Errorf("%v between %v and %v: %+v, want %+v", c.last, c.prev, c.next, got, c.want)
-		}
+		assert.Equal(t, c.want, choosePlan(&peer{last: c.last}, c.prev, c.next, end),
+			"%v between %v and %v", c.last, c.prev, c.next)
 	}
 }
 
@@ -288,17 +275,11 @@ func TestLogAnswer(t *testing.T) {
 			t.Fatalf("asks %+v, want %+v", got, query)
 		}
 		l.LogAnswer(LogQuery{ID: 2, Last: z(1)}, c.answer) // from an older link
-		if m := l.Ready().Messages; len(m) > 0 {
-			t.Errorf("accepted the answer to another query: %+v", m)
-		}
+		assert.Empty(t, l.Ready().Messages, "accepted the answer to another query")
 		l.LogAnswer(query, c.answer)
-		if got := l.Ready().Messages[0].Packet.Type; got != c.want {
-			t.Errorf("%+v: %v, want %v", c.answer, got, c.want)
-		}
+		assert.Equal(t, c.want, l.Ready().Messages[0].Packet.Type, "%+v", c.answer)
 		l.LogAnswer(query, c.answer)
-		if m := l.Ready().Messages; len(m) > 0 {
-			t.Errorf("answered twice: %+v", m)
-		}
+		assert.Empty(t, l.Ready().Messages, "answered twice")
 	}
 }
 
@@ -319,9 +300,9 @@ func TestLinkReplaced(t *testing.T) {
 	l.epochAcks.Add(2)
 	l.startSync()
 	join(proto.MakeZxid(7, 0)) // synchronised by a snapshot
-	if r := l.Ready(); len(r.Deliver) != 1 || r.Deliver[0].Kind != TakeImage {
-		t.Fatalf("%+v", r)
-	}
+	r := l.Ready()
+	require.Len(t, r.Deliver, 1)
+	require.Equal(t, TakeImage, r.Deliver[0].Kind)
 	join(proto.MakeZxid(7, 0))
 	l.phase, l.peer(2).synced = broadcasting, true
 	// The answer to this request could be taken for the answer to another one.
@@ -329,9 +310,9 @@ func TestLinkReplaced(t *testing.T) {
 	// This packet is not allowed now, so the link is dropped.
 	l.Recv(2, hello)
 	l.LinkUp(2)
-	if r := l.Ready(); len(r.Messages)+len(r.Deliver)+len(r.Drop)+len(r.Queries) > 0 {
-		t.Errorf("for the new link: %+v", r)
-	}
+	r = l.Ready()
+	assert.LessOrEqual(t, len(r.Messages)+len(r.Deliver)+len(r.Drop)+len(r.Queries), 0,
+		"for the new link")
 }
 
 // TestObserverCache checks that the newest transactions are kept within a number of bytes.
@@ -339,9 +320,7 @@ func TestObserverCache(t *testing.T) {
 	z := func(n uint32) proto.Zxid { return proto.MakeZxid(1, n) }
 	from := NewCommitLog(0)
 	for n := uint32(1); n <= 10; n++ {
-		if err := from.Append(Txn{z(n), make([]byte, 100-txnOverhead)}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, from.Append(Txn{z(n), make([]byte, 100-txnOverhead)}))
 	}
 	c := newCache(500, from, z(9))
 	if c.Min() != z(5) || c.Max() != z(9) {
@@ -351,9 +330,7 @@ func TestObserverCache(t *testing.T) {
 		size int
 		min  proto.Zxid
 	}{{100, z(6)}, {400, z(10)}, {500, z(12)}, {501, 0}, {100, z(14)}} {
-		if err := c.Append(Txn{z(10 + uint32(i)), make([]byte, k.size-txnOverhead)}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.Append(Txn{z(10 + uint32(i)), make([]byte, k.size-txnOverhead)}))
 		if c.Min() != k.min {
 			t.Errorf("after %d bytes: from %v, want %v", k.size, c.Min(), k.min)
 		}
@@ -390,9 +367,7 @@ func TestVoterReturnsToElection(t *testing.T) {
 		l := NewLeader(LeaderOptions{ID: 3, Log: NewCommitLog(0), Committed: w.config, Timing: w.timing, EpochWait: c.wait}, 0)
 		l.Tick(c.at)
 		l.Looking(c.who)
-		if ended := l.Ready().Ended != nil; ended != c.ends {
-			t.Errorf("%+v: %t", c, ended)
-		}
+		assert.Equal(t, c.ends, l.Ready().Ended != nil, "%+v", c)
 	}
 }
 
@@ -419,9 +394,7 @@ func TestOnlyVoterMoves(t *testing.T) {
 	l.Ready()
 	z := l.NextZxid()
 	for i, c := range []*quorum.Config{config(z, "b"), nil} {
-		if err := l.Propose(Proposal{Txn: Txn{Zxid: z + proto.Zxid(i)}, Config: c}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.Propose(Proposal{Txn: Txn{Zxid: z + proto.Zxid(i)}, Config: c}))
 		l.Synced(z + proto.Zxid(i))
 		r := l.Ready()
 		if len(r.Deliver) != 1 || (c != nil && r.Deliver[0].Leader != 1) {

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -16,9 +19,7 @@ const page = "../docs/zebutest.md"
 func read(t *testing.T, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(b)
 }
 
@@ -31,9 +32,7 @@ func codeBlocks(t *testing.T, prefix string) (blocks []string) {
 			blocks = append(blocks, match[1])
 		}
 	}
-	if len(blocks) == 0 {
-		t.Fatalf("%s has no code that begins with %q", page, prefix)
-	}
+	require.NotEmpty(t, blocks, "%s has no code that begins with %q", page, prefix)
 	return blocks
 }
 
@@ -44,27 +43,21 @@ func TestPageShowsTheExamples(t *testing.T) {
 		t.Errorf("the page has %d functions, and example_test.go has %d", n, len(examples))
 	}
 	for _, example := range examples {
-		if !strings.Contains(text, example) {
-			t.Errorf("the page lacks:\n%s", example)
-		}
+		assert.Contains(t, text, example, "the page lacks")
 	}
 	for key, value := range defaults {
-		if !strings.Contains(text, "`"+key+"="+value+"`") {
-			t.Errorf("the page lacks the default %s=%s", key, value)
-		}
+		assert.Contains(t, text, "`"+key+"="+value+"`",
+			"the page lacks the default %s=%s", key, value)
 	}
-	if regexp.MustCompile(`(?m)^replace\b`).MatchString(read(t, "../go.mod")) {
-		t.Error("go.mod has a replace line, which other modules must repeat: say so on the page")
-	}
+	assert.NotRegexp(t, `(?m)^replace\b`, read(t, "../go.mod"),
+		"go.mod has a replace line, which other modules must repeat: say so on the page")
 }
 
 // TestFromAnotherModule makes a module of the page's lines for go.mod and its first example.
 func TestFromAnotherModule(t *testing.T) {
 	level.NeedLong(t) // it compiles zebu again
 	root, err := filepath.Abs("..")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	lines := strings.Replace(codeBlocks(t, "require")[0], "../zebu", `"`+root+`"`, 1)
 	for name, text := range map[string]string{
@@ -72,15 +65,13 @@ func TestFromAnotherModule(t *testing.T) {
 		"go.sum":      read(t, "../go.sum"),
 		"app_test.go": codeBlocks(t, "package")[0],
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	// -mod=mod completes go.mod like 'go mod tidy', but needs only the modules that zebu needs.
 	test := exec.CommandContext(t.Context(), "go", "test", "-mod=mod", "-v", ".")
 	test.Dir = dir
 	test.Env = append(os.Environ(), "GOWORK=off")
-	if out, err := test.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	out, err := test.CombinedOutput()
+	require.NoError(t, err)
+	assert.Contains(t, string(out), "--- PASS")
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -26,9 +28,7 @@ func dialLimited(t *testing.T, s *zebutest.Server, user string) (context.Context
 		Password:  user,
 		Logger:    zap.NewNop(),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return ctx, c
 }
@@ -53,14 +53,11 @@ func TestConnectionsOfAnEtcdUserShareARate(t *testing.T) {
 	_, userErr := anonymous.UserAdd(ctx, "root", "root")
 	_, roleErr := anonymous.UserGrantRole(ctx, "root", "root")
 	_, authErr := anonymous.AuthEnable(ctx)
-	if err := errors.Join(putErr, userErr, roleErr, authErr); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(putErr, userErr, roleErr, authErr))
 	for _, want := range []error{nil, rpctypes.ErrTooManyRequests} {
 		_, root := dialLimited(t, s, "root")
-		if _, err := root.Get(ctx, "k"); !errors.Is(err, want) {
-			t.Errorf("got %v, expected %v", err, want)
-		}
+		_, err := root.Get(ctx, "k")
+		assert.ErrorIs(t, err, want)
 	}
 }
 
@@ -71,19 +68,14 @@ func TestRangeStreamCountsForTheRate(t *testing.T) {
 	_, userErr := anonymous.UserAdd(ctx, "root", "root")
 	_, roleErr := anonymous.UserGrantRole(ctx, "root", "root")
 	_, authErr := anonymous.AuthEnable(ctx)
-	if err := errors.Join(putErr, userErr, roleErr, authErr); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(putErr, userErr, roleErr, authErr))
 	_, root := dialLimited(t, s, "root")
 	// The stream has one message, so it looks like a unary call.
 	err := root.ActiveConnection().Invoke(ctx, "/etcdserverpb.KV/RangeStream",
 		&pb.RangeRequest{Key: []byte("k")}, &emptypb.Empty{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := root.Get(ctx, "k"); !errors.Is(err, rpctypes.ErrTooManyRequests) {
-		t.Errorf("the next range: %v", err)
-	}
+	require.NoError(t, err)
+	_, err = root.Get(ctx, "k")
+	assert.ErrorIs(t, err, rpctypes.ErrTooManyRequests, "the next range")
 }
 
 func TestBothAPIsShareTheRateOfAnAddress(t *testing.T) {
@@ -94,32 +86,23 @@ func TestBothAPIsShareTheRateOfAnAddress(t *testing.T) {
 		s := zebutest.Start(t, setting)
 		ctx, c := dialLimited(t, s, "")
 		lease, err := c.Grant(ctx, 60)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		gets := make([]clientv3.Op, operations)
 		for i := range gets {
 			gets[i] = clientv3.OpGet(string(make([]byte, 20_000/operations)))
 		}
-		if _, err := c.Txn(ctx).Then(gets...).Commit(); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Put(ctx, "k", "v"); !errors.Is(err, rpctypes.ErrTooManyRequests) {
-			t.Errorf("%s: put: %v", setting, err)
-		}
+		_, err = c.Txn(ctx).Then(gets...).Commit()
+		require.NoError(t, err)
+		_, err = c.Put(ctx, "k", "v")
+		assert.ErrorIs(t, err, rpctypes.ErrTooManyRequests, "%s: put", setting)
 		_, keepErr := c.KeepAliveOnce(ctx, lease.ID)
 		_, revokeErr := c.Revoke(ctx, lease.ID)
 		_, statusErr := c.Status(ctx, s.EtcdEndpoints()[0])
-		if err := errors.Join(keepErr, revokeErr, statusErr); err != nil {
-			t.Errorf("%s: %v", setting, err)
-		}
+		assert.NoError(t, errors.Join(keepErr, revokeErr, statusErr), setting)
 		z, _, err := zk.Connect([]string{s.ConnectString()}, time.Minute, zk.WithLogInfo(false))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer z.Close()
-		if _, _, err := z.Get("/"); !errors.Is(err, zk.ErrAPIError) {
-			t.Errorf("%s: get: %v", setting, err)
-		}
+		_, _, err = z.Get("/")
+		assert.ErrorIs(t, err, zk.ErrAPIError, "%s: get", setting)
 	}
 }

@@ -1,10 +1,11 @@
 package zebutest
 
 import (
-	"errors"
 	"net/netip"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -14,14 +15,10 @@ func TestPortOfStoppedServerStaysBound(t *testing.T) {
 	s.Stop()
 	for _, text := range append(s.EtcdEndpoints(), s.ConnectString()) {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		addr := netip.MustParseAddrPort(text)
 		err = unix.Bind(fd, &unix.SockaddrInet4{Addr: addr.Addr().As4(), Port: int(addr.Port())})
-		if !errors.Is(err, unix.EADDRINUSE) {
-			t.Errorf("bind %s: %v", addr, err)
-		}
+		assert.ErrorIs(t, err, unix.EADDRINUSE, "bind %s", addr)
 		unix.Close(fd)
 	}
 }

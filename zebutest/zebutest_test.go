@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -35,9 +37,7 @@ func connect(t *testing.T, connectString string, timeout time.Duration) *zk.Conn
 	t.Helper()
 	c, _, err := zk.Connect(strings.Split(connectString, ","), timeout,
 		zk.WithLogger(log.New(io.Discard, "", 0)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	wait.Until(t, "a session", func() bool { return c.SessionID() != 0 })
 	return c
@@ -45,9 +45,8 @@ func connect(t *testing.T, connectString string, timeout time.Duration) *zk.Conn
 
 func create(t *testing.T, c *zk.Conn, path string, flags int32) {
 	t.Helper()
-	if _, err := c.Create(path, nil, flags, openACL); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Create(path, nil, flags, openACL)
+	require.NoError(t, err)
 }
 
 // exists asks a server in a new session.
@@ -56,9 +55,7 @@ func exists(t *testing.T, s *Server, path string) bool {
 	c := connect(t, s.ConnectString(), time.Minute)
 	defer c.Close()
 	found, _, err := c.Exists(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return found
 }
 
@@ -66,16 +63,12 @@ func exists(t *testing.T, s *Server, path string) bool {
 func etcdDo(t *testing.T, s *Server, op clientv3.Op) clientv3.OpResponse {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: s.EtcdEndpoints(), Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	response, err := c.Do(ctx, op)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return response
 }
 
@@ -246,16 +239,13 @@ func TestSettings(t *testing.T) {
 	t.Run("größe ☃", func(t *testing.T) { // the name becomes a part of dataDir
 		s := Start(t, "tickTime = 50", "-Djute.maxbuffer=4194304", "-Dzookeeper.forceSync=yes")
 		cfg, err := s.loadConfig()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if cfg.TickTime != 50 || !cfg.Log.ForceSync || cfg.DataDir != filepath.ToSlash(s.dir) {
 			t.Errorf("tickTime %d, forceSync %t, in %s", cfg.TickTime, cfg.Log.ForceSync, cfg.DataDir)
 		}
 		c := connect(t, s.ConnectString(), time.Minute)
-		if _, err := c.Create("/large", make([]byte, 1200<<10), 0, openACL); err != nil {
-			t.Error(err)
-		}
+		_, err = c.Create("/large", make([]byte, 1200<<10), 0, openACL)
+		assert.NoError(t, err)
 	})
 }
 
@@ -345,12 +335,9 @@ func TestLogEndsWithTheTest(t *testing.T) {
 	r := record(t, func(t testing.TB) { s = Start(t) })
 	s.log.Info("too late")
 	text := strings.Join(r.lines, "\n")
-	if !strings.Contains(text, s.ConnectString()) || strings.Contains(text, "too late") {
-		t.Errorf("the log is:\n%s", text)
-	}
-	if err := s.restart(); err == nil {
-		t.Error("the server has started after the end of its test")
-	}
+	assert.Contains(t, text, s.ConnectString(), "the log is")
+	assert.NotContains(t, text, "too late", "the log is")
+	assert.Error(t, s.restart(), "the server has started after the end of its test")
 }
 
 // processState describes what a server could leave behind or change in its process.
@@ -372,9 +359,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // finalizers would close forgotten files
 	l, err := net.Listen("tcp", "127.0.0.1:0")       // makes Go open the files of its poller
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 	before := processState()
 	var dir string
@@ -388,9 +373,8 @@ func TestNothingIsLeft(t *testing.T) {
 		e.Leader().CutOff()
 		e.Leader().Stop()
 	})
-	if _, err := os.Stat(dir); err == nil {
-		t.Errorf("%s still exists", dir)
-	}
+	_, err = os.Stat(dir)
+	assert.Error(t, err, "%s still exists", dir)
 	wait.Within(t, 5*time.Second, before, func() error {
 		if now := processState(); now != before {
 			var stacks strings.Builder
@@ -410,9 +394,8 @@ func inOwnProcess(t *testing.T) bool {
 	t.Parallel()
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	child.Env = append(os.Environ(), variable+"=1")
-	if out, err := child.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
+	out, err := child.CombinedOutput()
+	assert.NoError(t, err, "out: %s", out)
 	return false
 }
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -49,9 +51,8 @@ func TestPermits(t *testing.T) {
 		{all, []proto.ACL{{Perms: 1, ID: id("auth", "")}}, 1, []proto.ID{id("auth", "")}, false},
 	}
 	for i, tt := range tests {
-		if got := New(tt.opts).Permits(tt.acl, tt.perm, tt.ids); got != tt.want {
-			t.Errorf("%d: %v for %v: %v", i, tt.acl, tt.ids, got)
-		}
+		assert.Equal(t, tt.want, New(tt.opts).Permits(tt.acl, tt.perm, tt.ids),
+			"%d: %v for %v", i, tt.acl, tt.ids)
 	}
 }
 
@@ -128,9 +129,8 @@ func TestFixupACL(t *testing.T) {
 		id("ip", "1:2:3:4:5:6:7::"):   true,
 	}
 	for who, want := range valid {
-		if _, err := New(full).FixupACL(nil, []proto.ACL{{Perms: 1, ID: who}}, nil); (err == proto.OK) != want {
-			t.Errorf("%v: %v", who, err)
-		}
+		_, err := New(full).FixupACL(nil, []proto.ACL{{Perms: 1, ID: who}}, nil)
+		assert.Equal(t, want, err == proto.OK, "%v: %v", who, err)
 	}
 }
 
@@ -146,18 +146,14 @@ func TestMatchIP(t *testing.T) {
 		{"10.1.2.3", "x", false}, {"", "", false},
 	}
 	for _, tt := range tests {
-		if got := matchIP(tt.who, tt.acl); got != tt.want {
-			t.Errorf("%q in %q: %v", tt.who, tt.acl, got)
-		}
+		assert.Equal(t, tt.want, matchIP(tt.who, tt.acl), "%q in %q", tt.who, tt.acl)
 	}
 }
 
 func TestMaskACL(t *testing.T) {
 	got := MaskACL(nil, []proto.ACL{{Perms: 1, ID: id("digest", "u:secret:more")}, {Perms: 2, ID: id("sasl", "a:b")}, {Perms: 4, ID: id("digest", "u")}})
 	want := []proto.ACL{{Perms: 1, ID: id("digest", "u:x")}, {Perms: 2, ID: id("sasl", "a:b")}, {Perms: 4, ID: id("digest", "u")}}
-	if !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 // The expected values are those of Java 17's X500Principal.
@@ -191,8 +187,6 @@ func TestValidDN(t *testing.T) {
 		"ou=x\\2cy":                true,
 		"CN=\\zz":                  false,
 	} {
-		if got := validDN(name); got != want {
-			t.Errorf("%q: %v", name, got)
-		}
+		assert.Equal(t, want, validDN(name), "%q", name)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -36,9 +38,7 @@ func readCapture(t testing.TB) []apacheTxn {
 	}
 	requests := map[key]Request{}
 	text, err := os.ReadFile("testdata/apache-3.9.5.requests")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for sc := bufio.NewScanner(bytes.NewReader(text)); sc.Scan(); {
 		var r Request
 		var session uint64
@@ -52,16 +52,13 @@ func readCapture(t testing.TB) []apacheTxn {
 			r.IDs = append(r.IDs, proto.ID{Scheme: scheme, ID: id})
 		}
 		if body != "-" {
-			if r.Body, err = hex.DecodeString(body); err != nil {
-				t.Fatal(err)
-			}
+			r.Body, err = hex.DecodeString(body)
+			require.NoError(t, err)
 		}
 		requests[key{r.Session, r.Cxid}] = r
 	}
 	log, err := os.ReadFile("testdata/apache-3.9.5.log")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var all []apacheTxn
 	for d := proto.NewDecoder(log[16:]); d.Remaining() > 0; {
 		d.Int64()
@@ -100,9 +97,7 @@ func TestApacheLog(t *testing.T) {
 		if !bytes.Equal(got, c.txn) {
 			t.Errorf("%v %v: request %v %q:\n got %x %q\nwant %x %q", c.hdr.Zxid, c.hdr.Type, c.req.Op, c.req.Body, got[28:], got[28:], c.txn[28:], c.txn[28:])
 		}
-		if err := tr.Apply(&c.hdr, c.body, &res); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, tr.Apply(&c.hdr, c.body, &res))
 		p.Applied(c.hdr.Zxid)
 		if d, _ := tr.Digest(); res.HasDigest && d != res.Digest.TreeDigest {
 			t.Errorf("%v %v: digest %d, want %d", c.hdr.Zxid, c.hdr.Type, d, res.Digest.TreeDigest)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -17,14 +19,10 @@ func benchTree(tb testing.TB, n int) (*Tree, []string) {
 	data := make([]byte, 100)
 	paths := make([]string, 0, n)
 	add := func(p string) {
-		if err := l.AddNode(p, data, -1, &st); err != nil {
-			tb.Fatal(err)
-		}
+		require.NoError(tb, l.AddNode(p, data, -1, &st))
 		paths = append(paths, p)
 	}
-	if err := l.AddNode("", []byte{}, -1, &st); err != nil {
-		tb.Fatal(err)
-	}
+	require.NoError(tb, l.AddNode("", []byte{}, -1, &st))
 	for i := 0; len(paths) < n; i++ {
 		p := fmt.Sprintf("/p%06d", i)
 		add(p)
@@ -33,9 +31,7 @@ func benchTree(tb testing.TB, n int) (*Tree, []string) {
 		}
 	}
 	t, err := l.Finish(1)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	require.NoError(tb, err)
 	return t, paths
 }
 

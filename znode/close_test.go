@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -63,8 +65,8 @@ func applyPlanned(t *testing.T, tree *Tree, p *Planner, txn []byte, res *Result)
 	d := proto.NewDecoder(txn)
 	var hdr proto.TxnHeader
 	hdr.Decode(&d)
-	if err := tree.Apply(&hdr, d.Rest(), res); err != nil || res.Err != proto.OK {
-		t.Fatal(hdr.Zxid, err, res.Err)
-	}
+	err := tree.Apply(&hdr, d.Rest(), res)
+	require.NoError(t, err, "%v", hdr.Zxid)
+	require.Equal(t, proto.OK, res.Err, "%v", hdr.Zxid)
 	p.Applied(hdr.Zxid)
 }

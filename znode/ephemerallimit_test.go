@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -27,9 +30,8 @@ func TestEphemeralLimitCountsOutstandingTransactions(t *testing.T) {
 			refused += len(pp.TakeOverLimit())
 			apply(t, prompt, txn, &res)
 			pp.Applied(z)
-			if n := len(prompt.Ephemerals(r.Session)); n > opts.MaxEphemerals {
-				t.Fatalf("seed %d, %v: %d ephemeral nodes", seed, z, n)
-			}
+			require.LessOrEqual(t, len(prompt.Ephemerals(r.Session)), opts.MaxEphemerals,
+				"seed %d, %v: ephemeral nodes", seed, z)
 			waiting = append(waiting, txn)
 			for ; len(waiting) > 0 && (z == 500 || len(waiting) > int(seed)); waiting = waiting[1:] {
 				apply(t, late, waiting[0], &res)
@@ -40,7 +42,5 @@ func TestEphemeralLimitCountsOutstandingTransactions(t *testing.T) {
 			t.Errorf("seed %d: left are %v", seed, o)
 		}
 	}
-	if refused == 0 {
-		t.Error("no request has reached the limit")
-	}
+	assert.NotZero(t, refused, "no request has reached the limit")
 }

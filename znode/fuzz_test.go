@@ -3,6 +3,8 @@ package znode
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -18,9 +20,7 @@ func fuzzTree(t testing.TB) *Tree {
 		d := proto.NewDecoder(txn)
 		var h proto.TxnHeader
 		h.Decode(&d)
-		if err := tr.Apply(&h, d.Rest(), &res); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, tr.Apply(&h, d.Rest(), &res))
 		p.Applied(z)
 	}
 	return tr
@@ -88,16 +88,12 @@ func FuzzLoad(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p1, p2 string, data []byte, acl, owner int64) {
 		l := NewLoader(Options{ExtendedTypes: true})
 		st := proto.StatPersisted{EphemeralOwner: proto.SessionID(owner)}
-		if err := l.AddACL(1, readOnlyACL); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.AddACL(1, readOnlyACL))
 		for _, p := range []string{"", "/zookeeper", "/zookeeper/quota", "/zookeeper/quota/a", p1, p2} {
 			_ = l.AddNode(p, data, acl, &st)
 		}
 		tr, err := l.Finish(1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		tr.KillSession(proto.SessionID(owner), 2)
 		check(t, tr)
 	})

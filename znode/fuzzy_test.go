@@ -3,6 +3,8 @@ package znode
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -27,9 +29,7 @@ func fuzzySnapshot(t *testing.T, tr *Tree, step func()) *Tree {
 		if n.acl == aclOpen {
 			acl = -1
 		}
-		if err := l.AddNode(path, n.Data(), acl, &st); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.AddNode(path, n.Data(), acl, &st))
 		var children []string
 		for i := n.firstChild; i != 0; i = tr.node(i).next {
 			children = append(children, tr.node(i).Name())
@@ -40,9 +40,7 @@ func fuzzySnapshot(t *testing.T, tr *Tree, step func()) *Tree {
 	}
 	write("")
 	loaded, err := l.Finish(z)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return loaded
 }
 
@@ -69,13 +67,9 @@ func TestFuzzySnapshot(t *testing.T) {
 			d := proto.NewDecoder(txn)
 			var h proto.TxnHeader
 			h.Decode(&d)
-			if err := loaded.Apply(&h, d.Rest(), &res); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, loaded.Apply(&h, d.Rest(), &res))
 		}
-		if err := sameDump(dump(tr.Image()), dump(loaded.Image())); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
+		require.NoError(t, sameDump(dump(tr.Image()), dump(loaded.Image())), "seed %d", seed)
 		check(t, loaded)
 		if a, b := tr.digest, loaded.digest; a != b {
 			t.Fatalf("seed %d: digest %d, want %d", seed, b, a)

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -66,9 +69,7 @@ func TestRemoveRecursiveSeesPlannedNodes(t *testing.T) {
 	}
 	apply(len(planned))
 	for path := range want {
-		if tree.Lookup(path) == nil {
-			t.Errorf("%s is missing", path)
-		}
+		assert.NotNil(t, tree.Lookup(path), "%s is missing", path)
 	}
 }
 
@@ -97,9 +98,7 @@ func TestWorkOfRemovalsIsLimited(t *testing.T) {
 			var res Result
 			d := proto.NewDecoder(txn)
 			h.Decode(&d)
-			if err := tree.Apply(&h, d.Rest(), &res); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, tree.Apply(&h, d.Rest(), &res))
 			planner.Applied(h.Zxid)
 			results[res.Err]++
 		}
@@ -145,9 +144,7 @@ func TestDialectKeepsZooKeepersRules(t *testing.T) {
 		var res Result
 		apply(t, tree, planner.Plan(nil, req, z, 0), &res)
 		planner.Applied(z)
-		if res.Err != want {
-			t.Fatalf("%s: got %v, want %v", what, res.Err, want)
-		}
+		require.Equal(t, want, res.Err, what)
 	}
 	parent := proto.CreateTTLRequest{Path: "/ttl", ACL: openACL, Flags: proto.PersistentTTL, TTL: 1000}
 	send("a TTL node", proto.OpCreateTTL, parent.Append(nil), proto.OK)

@@ -3,6 +3,9 @@ package znode
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -43,13 +46,10 @@ func TestCheckOrder(t *testing.T) {
 		create("/zookeeper/quota/q/zookeeper_limits", openACL, 0, "count=-1,bytes=-1=;byteHardLimit=3"),
 		create("/zookeeper/quota/q/zookeeper_stats", openACL, 0, ""),
 	} {
-		if err := plan(quota, Request{Session: 1, Op: proto.OpCreate, Body: body}); err != proto.OK {
-			t.Fatal(err)
-		}
+		require.Equal(t, proto.OK, plan(quota, Request{Session: 1, Op: proto.OpCreate, Body: body}))
 	}
-	if err := plan(quota, Request{Session: 1, Op: proto.OpSetACL, Body: setACL("/locked", none, -1)}); err != proto.OK {
-		t.Fatal(err)
-	}
+	err := plan(quota, Request{Session: 1, Op: proto.OpSetACL, Body: setACL("/locked", none, -1)})
+	require.Equal(t, proto.OK, err)
 	const moved = proto.ErrSessionMoved
 	reconfig := (&proto.ReconfigRequest{CurConfigID: -1}).Append(nil)
 	ext := Options{ExtendedTypes: true, EnforceQuota: true}
@@ -120,8 +120,7 @@ func TestCheckOrder(t *testing.T) {
 		{proto.OpCloseSession, quota, moved, nil, proto.OK},
 	}
 	for i, tt := range tests {
-		if got := plan(tt.opts, Request{Session: 1, Op: tt.op, Body: tt.body, SessionErr: tt.session}); got != tt.want {
-			t.Errorf("%d: %v %q: %v, want %v", i, tt.op, tt.body, got, tt.want)
-		}
+		got := plan(tt.opts, Request{Session: 1, Op: tt.op, Body: tt.body, SessionErr: tt.session})
+		assert.Equal(t, tt.want, got, "%d: %v %q", i, tt.op, tt.body)
 	}
 }

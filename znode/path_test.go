@@ -3,6 +3,8 @@ package znode
 import (
 	"math"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestValidatePath(t *testing.T) {
@@ -46,9 +48,7 @@ func TestValidatePath(t *testing.T) {
 		"/é/中":          true,
 		"/a/\xc3":       false,
 	} {
-		if got := ValidatePath(path); got != want {
-			t.Errorf("%q: %v", path, got)
-		}
+		assert.Equal(t, want, ValidatePath(path), "%q", path)
 	}
 }
 
@@ -60,8 +60,6 @@ func TestAppendSequence(t *testing.T) {
 		-5:            "-000000005",
 		math.MinInt32: "-2147483648",
 	} {
-		if got := string(appendSequence(nil, n)); got != want {
-			t.Errorf("%d: %s, want %s", n, got, want)
-		}
+		assert.Equal(t, want, string(appendSequence(nil, n)), "%d", n)
 	}
 }

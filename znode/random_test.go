@@ -11,6 +11,9 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -217,9 +220,7 @@ func apply(t *testing.T, tr *Tree, txn []byte, res *Result) {
 	d := proto.NewDecoder(txn)
 	var h proto.TxnHeader
 	h.Decode(&d)
-	if err := tr.Apply(&h, d.Rest(), res); err != nil {
-		t.Fatalf("%v: %x", err, txn)
-	}
+	require.NoError(t, tr.Apply(&h, d.Rest(), res), "txn: %x", txn)
 	if got, _ := tr.Digest(); res.HasDigest && got != res.Digest.TreeDigest {
 		t.Fatalf("%+v %q: digest %d, planned %d", h, d.Rest(), got, res.Digest.TreeDigest)
 	}
@@ -268,9 +269,7 @@ func TestPlanAhead(t *testing.T) {
 				check(t, fast)
 				before := dump(fast.Image())
 				fast = reload(t, fast, opts)
-				if err := sameDump(before, dump(fast.Image())); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, sameDump(before, dump(fast.Image())))
 				pf = NewPlanner(fast)
 			}
 		}
@@ -279,9 +278,7 @@ func TestPlanAhead(t *testing.T) {
 		}
 		check(t, fast)
 		check(t, slow)
-		if err := sameDump(dump(slow.Image()), dump(fast.Image())); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
+		require.NoError(t, sameDump(dump(slow.Image()), dump(fast.Image())), "seed %d", seed)
 		if pf.o.records.count != 0 || len(pf.o.created) != 0 || len(pf.o.changes) != 0 {
 			t.Errorf("seed %d: %d records, %d sessions, %d changes are left", seed, pf.o.records.count, len(pf.o.created), len(pf.o.changes))
 		}
@@ -295,18 +292,12 @@ func reload(t *testing.T, tr *Tree, opts Options) *Tree {
 	l := NewLoader(opts)
 	v.ACLs(func(id int64, acl []proto.ACL) bool { return l.AddACL(id, acl) == nil })
 	v.Nodes(func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool {
-		if err := l.AddNode(path, data, aclID, st); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.AddNode(path, data, aclID, st))
 		return true
 	})
 	loaded, err := l.Finish(v.Zxid())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if tr.digest != loaded.digest {
-		t.Fatal("the digest of the loaded tree differs")
-	}
+	require.NoError(t, err)
+	require.Equal(t, loaded.digest, tr.digest, "the digest of the loaded tree differs")
 	return loaded
 }
 
@@ -360,9 +351,7 @@ func TestImageDuringWrites(t *testing.T) {
 		select {
 		case err := <-done:
 			running--
-			if err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, err)
 		default:
 		}
 	}

@@ -3,6 +3,9 @@ package znode
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -43,24 +46,17 @@ func TestReapSkipsChangedNodes(t *testing.T) {
 	}
 	written, _ := plan(proto.OpSetData, 100, (&proto.SetDataRequest{Path: "/t", Version: -1}).Append(nil))
 	rejected, op := reap("/t")
-	if op != proto.OpError {
-		t.Errorf("a TTL node that is being written is removed: %v", op)
-	}
+	assert.Equal(t, proto.OpError, op, "a TTL node that is being written is removed")
 	removed, op := reap("/c")
-	if op != proto.OpDeleteContainer {
-		t.Errorf("an empty container is not removed: %v", op)
-	}
+	assert.Equal(t, proto.OpDeleteContainer, op, "an empty container is not removed")
 	again, _ := plan(proto.OpCreateContainer, 100, container.Append(nil))
-	if _, op := reap("/c"); op != proto.OpError {
-		t.Errorf("a container that has just been made is removed: %v", op)
-	}
+	_, op = reap("/c")
+	assert.Equal(t, proto.OpError, op, "a container that has just been made is removed")
 	for _, txn := range [][]byte{written, rejected, removed, again} {
 		d := proto.NewDecoder(txn)
 		var hdr proto.TxnHeader
 		hdr.Decode(&d)
-		if err := tree.Apply(&hdr, d.Rest(), &res); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, tree.Apply(&hdr, d.Rest(), &res))
 		p.Applied(hdr.Zxid)
 	}
 	if due := tree.Reapable(100, 0, 10, nil); len(due) != 0 {

@@ -7,6 +7,9 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -16,9 +19,7 @@ var super = []proto.ID{{Scheme: "super", ID: ""}}
 func parseConfig(t *testing.T, text string) *quorum.Config {
 	t.Helper()
 	c, err := quorum.ParseConfig(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -43,9 +44,7 @@ func reconfigBody(joining, leaving, members *string, from int64) []byte {
 // of another server, which ZooKeeper compares only if it can resolve the name.
 func TestReconfigMatchesApache(t *testing.T) {
 	text, err := os.ReadFile("testdata/apache-3.9.5.reconfig")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	tree := New(Options{Reconfig: true})
 	p := NewPlanner(tree)
 	e := Ensemble{Synced: quorum.NewSet(1, 2, 3), Standalone: true}
@@ -59,9 +58,7 @@ func TestReconfigMatchesApache(t *testing.T) {
 			Code                      proto.ErrCode
 			Config                    string // resulting configuration
 		}{From: -1}
-		if err := json.Unmarshal(sc.Bytes(), &c); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal(sc.Bytes(), &c))
 		if e.Config == nil {
 			e.Config = parseConfig(t, c.Config)
 			z = e.Config.Version
@@ -127,9 +124,8 @@ func TestReconfigTxn(t *testing.T) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	text, ok := ConfigOf(h.Type, got[len(h.Append(nil)):])
-	if !ok || string(text) != p.ProposedConfig().String() {
-		t.Errorf("ConfigOf: %q, %v", text, ok)
-	}
+	require.True(t, ok, "ConfigOf")
+	assert.Equal(t, p.ProposedConfig().String(), string(text), "ConfigOf")
 }
 
 func TestConfigOf(t *testing.T) {
@@ -183,9 +179,7 @@ func TestReconfigCheckOrder(t *testing.T) {
 		p.SetEnsemble(c.ensemble)
 		var res Result
 		apply(t, tree, p.Plan(nil, &Request{Op: proto.OpReconfig, Body: c.body, SessionErr: c.session, IDs: c.ids}, 9, 1), &res)
-		if res.Err != c.want {
-			t.Errorf("%d: %v, want %v", i, res.Err, c.want)
-		}
+		assert.Equal(t, c.want, res.Err, "%d", i)
 	}
 }
 
@@ -201,19 +195,17 @@ func TestOneReconfigAtATime(t *testing.T) {
 		return res.Err
 	}
 	reconfig := Request{Op: proto.OpReconfig, Body: reconfigBody(&more, nil, nil, 5), IDs: super}
-	if err := plan(reconfig, 6); err != proto.OK || p.ProposedConfig() == nil {
-		t.Fatal(err)
-	}
-	if err := plan(reconfig, 7); err != proto.ErrReconfigInProgress || p.ProposedConfig() != nil {
-		t.Errorf("while one is pending: %v, %v", err, p.ProposedConfig())
-	}
+	err := plan(reconfig, 6)
+	require.Equal(t, proto.OK, err)
+	require.NotNil(t, p.ProposedConfig())
+	err = plan(reconfig, 7)
+	assert.Equal(t, proto.ErrReconfigInProgress, err, "while one is pending")
+	assert.Nil(t, p.ProposedConfig(), "while one is pending")
 	if config.String() != threeServers {
 		t.Errorf("the old configuration became %q", config)
 	}
 	p.SetEnsemble(Ensemble{Config: parseConfig(t, threeServers+"6"), Synced: quorum.NewSet(1, 2, 3)})
-	if err := plan(reconfig, 8); err != proto.ErrBadVersion {
-		t.Errorf("of version 5 when 0x56 is in effect: %v", err)
-	}
+	assert.Equal(t, proto.ErrBadVersion, plan(reconfig, 8), "of version 5 when 0x56 is in effect")
 	// After a write by a client, the version continues from -1.
 	set := (&proto.SetDataRequest{Path: configPath, Data: []byte("x"), Version: -1}).Append(nil)
 	if err := plan(Request{Op: proto.OpSetData, Body: set, IDs: super}, 9); err != proto.OK || res.Stat.Version != 0 {

@@ -3,6 +3,8 @@ package znode
 import (
 	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // TestRecordTable makes the table grow, and removes records from all places of their chains.
@@ -27,7 +29,5 @@ func TestRecordTable(t *testing.T) {
 			t.Fatalf("%s: %p, want %p", path, got, want)
 		}
 	}
-	if table.count != 2000 {
-		t.Errorf("%d records", table.count)
-	}
+	assert.Equal(t, 2000, table.count, "records")
 }

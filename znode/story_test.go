@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/story"
 	"zebu/proto"
 )
@@ -101,9 +103,7 @@ func (s *storyRunner) run(c []string) string {
 		return s.showNode(c[0], c[1])
 	}
 	session, err := strconv.Atoi(c[0])
-	if err != nil {
-		s.Fatalf("no command %q", c)
-	}
+	require.NoError(s, err, "no command %q", c)
 	return s.plan(session, c[1:])
 }
 
@@ -160,9 +160,7 @@ func (s *storyRunner) args(words []string) map[string]string {
 
 func (s *storyRunner) int(v string) int64 {
 	n, err := strconv.ParseInt(v, 0, 64)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	return n
 }
 
@@ -245,18 +243,14 @@ func (s *storyRunner) plan(session int, c []string) string {
 // show formats a transaction's body.
 func (s *storyRunner) show(h *proto.TxnHeader, d *proto.Decoder) string {
 	var x txnDecoder
-	if err := x.decode(h, h.Type, d); err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, x.decode(h, h.Type, d))
 	if h.Type != proto.OpMulti {
 		return x.txn.show()
 	}
 	var l []string
 	for _, sub := range x.multi.Txns {
 		d := proto.NewDecoder(sub.Data)
-		if err := x.decodeSub(h, sub.Type, &d); err != nil {
-			s.Fatal(err)
-		}
+		require.NoError(s, x.decodeSub(h, sub.Type, &d))
 		l = append(l, x.txn.show())
 	}
 	return "multi " + strings.Join(l, "; ")

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -24,12 +27,8 @@ func TestNewTree(t *testing.T) {
 	if n := tr.DataSize(); n != 44 {
 		t.Errorf("DataSize %d, want 44", n)
 	}
-	if n := tr.Descendants(tr.Lookup("/")); n != 3 {
-		t.Errorf("Descendants(/) = %d, want 3", n)
-	}
-	if n := tr.Descendants(tr.Lookup("/zookeeper")); n != 2 {
-		t.Errorf("Descendants(/zookeeper) = %d, want 2", n)
-	}
+	assert.Equal(t, 3, tr.Descendants(tr.Lookup("/")), "Descendants(/)")
+	assert.Equal(t, 2, tr.Descendants(tr.Lookup("/zookeeper")), "Descendants(/zookeeper)")
 	var st proto.Stat
 	config := tr.Lookup("/zookeeper/config")
 	tr.Stat(config, &st)
@@ -43,9 +42,7 @@ func TestNewTree(t *testing.T) {
 		t.Errorf("config's data %v, want empty and not null", d)
 	}
 	for _, path := range []string{"x", "/x", "//", "/zookeeper/", "zookeeper", "/zookeeper//quota", "/zookeeper/quota/"} {
-		if tr.Lookup(path) != nil {
-			t.Errorf("Lookup(%q) finds something", path)
-		}
+		assert.Nil(t, tr.Lookup(path), "Lookup(%q) finds something", path)
 	}
 	if tr.Lookup("") == nil || tr.Lookup("") != tr.Lookup("/") {
 		t.Error(`"" and "/" are not the same node`)
@@ -58,9 +55,7 @@ func TestReplayKeepsPzxid(t *testing.T) {
 	var res Result
 	run := func(op proto.OpCode, z proto.Zxid, body []byte) {
 		t.Helper()
-		if err := tr.Apply(&proto.TxnHeader{Zxid: z, Type: op, Time: 1}, body, &res); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, tr.Apply(&proto.TxnHeader{Zxid: z, Type: op, Time: 1}, body, &res))
 	}
 	create := func(path string, pcv int32) []byte {
 		r := proto.CreateTxn{Path: path, ACL: openACL, ParentCVersion: pcv}
@@ -91,9 +86,7 @@ func TestNullData(t *testing.T) {
 	var res Result
 	for i, data := range [][]byte{nil, {}, []byte("x")} {
 		c := proto.CreateTxn{Path: "/" + string(rune('a'+i)), Data: data, ACL: openACL, ParentCVersion: -1}
-		if err := tr.Apply(&proto.TxnHeader{Zxid: proto.Zxid(i + 1), Type: proto.OpCreate}, c.Append(nil), &res); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, tr.Apply(&proto.TxnHeader{Zxid: proto.Zxid(i + 1), Type: proto.OpCreate}, c.Append(nil), &res))
 		tr = reload(t, tr, tr.opts)
 		if got := tr.Lookup(c.Path).Data(); (got == nil) != (data == nil) || string(got) != string(data) {
 			t.Errorf("%q became %q", data, got)
@@ -150,14 +143,10 @@ func TestOldTransactions(t *testing.T) {
 func TestUnknownACL(t *testing.T) {
 	l := NewLoader(Options{})
 	for _, p := range []string{"", "/a"} {
-		if err := l.AddNode(p, nil, 77, &proto.StatPersisted{}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.AddNode(p, nil, 77, &proto.StatPersisted{}))
 	}
 	tr, err := l.Finish(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for range 2 {
 		acl := tr.ACL(tr.Lookup("/a"))
 		if tr.Permits(acl, proto.PermAll, []proto.ID{{Scheme: "ip", ID: "::1"}}) {
@@ -169,27 +158,18 @@ func TestUnknownACL(t *testing.T) {
 		check(t, tr)
 		tr = reload(t, tr, tr.opts)
 	}
-	if tr.Lookup("/zookeeper/config") == nil {
-		t.Error("reserved nodes are missing")
-	}
+	assert.NotNil(t, tr.Lookup("/zookeeper/config"), "reserved nodes are missing")
 }
 
 func TestLoaderErrors(t *testing.T) {
 	var st proto.StatPersisted
-	if _, err := NewLoader(Options{}).Finish(1); err == nil {
-		t.Error("a snapshot without nodes is accepted")
-	}
+	_, err := NewLoader(Options{}).Finish(1)
+	assert.Error(t, err, "a snapshot without nodes is accepted")
 	l := NewLoader(Options{})
-	if err := l.AddACL(1, nil); err == nil {
-		t.Error("a null ACL is accepted")
-	}
-	if err := l.AddNode("", nil, -1, &st); err != nil {
-		t.Fatal(err)
-	}
+	assert.Error(t, l.AddACL(1, nil), "a null ACL is accepted")
+	require.NoError(t, l.AddNode("", nil, -1, &st))
 	for _, p := range []string{"", "/", "a", "/a/b", "/a/", "//", "//a"} {
-		if err := l.AddNode(p, nil, -1, &st); err == nil {
-			t.Errorf("%q is accepted", p)
-		}
+		assert.Error(t, l.AddNode(p, nil, -1, &st), "%q is accepted", p)
 	}
 }
 
@@ -214,9 +194,8 @@ func TestLoadDuplicate(t *testing.T) {
 			if err == nil {
 				_, err = l.Finish(1)
 			}
-			if want := `load node "/same": it already exists`; err == nil || err.Error() != want {
-				t.Errorf("%d nodes in between: %v, want %s", between, err, want)
-			}
+			assert.EqualError(t, err, `load node "/same": it already exists`,
+				"%d nodes in between", between)
 		}
 	}
 }
@@ -235,9 +214,7 @@ func TestManyNodes(t *testing.T) {
 		if z > 30_000 && g.IntN(3) > 0 {
 			h.Type, body = proto.OpDelete, (&proto.DeleteTxn{Path: path}).Append(nil)
 		}
-		if err := tr.Apply(&h, body, &res); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, tr.Apply(&h, body, &res))
 		want := proto.OK
 		switch {
 		case h.Type == proto.OpCreate && exists[path]:
@@ -245,9 +222,7 @@ func TestManyNodes(t *testing.T) {
 		case h.Type == proto.OpDelete && !exists[path]:
 			want = proto.ErrNoNode
 		}
-		if res.Err != want {
-			t.Fatalf("%v %s: %v, want %v", h.Type, path, res.Err, want)
-		}
+		require.Equal(t, want, res.Err, "%v %s", h.Type, path)
 		exists[path] = h.Type == proto.OpCreate
 	}
 	for i := range 20_000 {
@@ -268,9 +243,9 @@ func TestACLTable(t *testing.T) {
 	run := func(op proto.OpCode, body []byte) {
 		t.Helper()
 		z++
-		if err := tr.Apply(&proto.TxnHeader{Zxid: z, Type: op}, body, &res); err != nil || res.Err != proto.OK {
-			t.Fatal(err, res.Err)
-		}
+		err := tr.Apply(&proto.TxnHeader{Zxid: z, Type: op}, body, &res)
+		require.NoError(t, err)
+		require.Equal(t, proto.OK, res.Err)
 	}
 	for round := range 3 {
 		for i := range 50 {
@@ -292,13 +267,10 @@ func TestACLTable(t *testing.T) {
 		if n := v.NumACLs(); n != 11 {
 			t.Errorf("round %d: the image's lists went from 11 to %d", round, n)
 		}
-		if n := tr.Image().NumACLs(); n != 1 {
-			t.Errorf("round %d: %d lists are left", round, n)
-		}
+		assert.Equal(t, 1, tr.Image().NumACLs(), "round %d: lists are left", round)
 	}
-	if n := len(tr.acls.entries); n > fixed+60 {
-		t.Errorf("%d entries for 60 lists", n-fixed)
-	}
+	n := len(tr.acls.entries)
+	assert.LessOrEqual(t, n, fixed+60, "%d entries for 60 lists", n-fixed)
 }
 
 func TestChunkFillsItsAllocation(t *testing.T) {

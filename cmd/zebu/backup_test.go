@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/exit"
 )
 
@@ -38,17 +41,13 @@ func TestBackupAndRestoreUsage(t *testing.T) {
 func TestBackupTakesNoServerForItsDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("ZEBU_SERVER", "127.0.0.1:1")
-	if err := os.Mkdir("existing", 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir("existing", 0o700))
 	expectUsageError(t, "write ./zk1", "backup", "zk1")
 	expectUsageError(t, "write ./zk1.example.org", "backup", "zk1.example.org", "--keep", "7")
 	for _, args := range []string{
 		"./new", "new/", "existing", "new --server 127.0.0.1:1", "127.0.0.1:1 new",
 	} {
 		_, err := runCommand(t, strings.Fields("backup "+args)...)
-		if err == nil || !strings.Contains(err.Error(), "connection refused") {
-			t.Errorf("zebu backup %s: %v", args, err)
-		}
+		assert.ErrorContains(t, err, "connection refused", "zebu backup %s", args)
 	}
 }

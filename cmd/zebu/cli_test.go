@@ -3,10 +3,12 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/cli"
 	"zebu/cmd/zebu/internal/connect"
@@ -17,14 +19,10 @@ import (
 
 func TestCLIFlags(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "client.cfg")
-	if err := os.WriteFile(file, []byte("# of ZooKeeper's client\njute.maxbuffer = 0x100000\nzookeeper.request.timeout=5\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte("# of ZooKeeper's client\njute.maxbuffer = 0x100000\nzookeeper.request.timeout=5\n"), 0o644))
 	properties := map[string]string{"jute.maxbuffer": "0x100000", "zookeeper.request.timeout": "5"}
 	sasl := filepath.Join(t.TempDir(), "sasl.cfg")
-	if err := os.WriteFile(sasl, []byte("zookeeper.sasl.clientconfig=Client\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(sasl, []byte("zookeeper.sasl.clientconfig=Client\n"), 0o644))
 	for _, c := range []struct {
 		args string
 		want cli.Options
@@ -48,43 +46,35 @@ func TestCLIFlags(t *testing.T) {
 		var o cli.Options
 		_, err := parseCLIFlags(&o, new(connect.Options), strings.Fields(c.args))
 		if c.err != "" {
-			if err == nil || !strings.Contains(err.Error(), c.err) {
-				t.Errorf("%s: %v", c.args, err)
-			}
+			assert.ErrorContains(t, err, c.err, c.args)
 			continue
 		}
 		if len(o.Command) == 0 {
 			o.Command = nil
 		}
-		if err != nil || !reflect.DeepEqual(o, c.want) {
-			t.Errorf("%s: %+v, %v", c.args, o, err)
-		}
+		require.NoError(t, err, c.args)
+		assert.Equal(t, c.want, o, c.args)
 	}
 }
 
 // TestCLI checks the help and the exit codes of 'zebu cli'. The tests of package cli check the
 // rest.
 func TestCLI(t *testing.T) {
-	if out, code := run(t, "cli", "--help"); code != 0 || !strings.Contains(out, "Exit codes:") {
-		t.Errorf("%d %s", code, out)
-	}
-	if out, code := run(t, "cli", "-nonsense"); code != exit.Invalid {
-		t.Errorf("%d %s", code, out)
-	}
+	out, code := run(t, "cli", "--help")
+	assert.Zero(t, code)
+	assert.Contains(t, out, "Exit codes:")
+	out, code = run(t, "cli", "-nonsense")
+	assert.Equal(t, exit.Invalid, code, "out: %s", out)
 	t.Setenv("ZEBU_HISTORY", "")
 	if _, code := run(t, "cli", "-server", "127.0.0.1:1", "ls", "/"); code != cli.ExitConnection {
 		t.Errorf("exit code %d", code)
 	}
 	addr, files := startTLSServer(t)
-	if out, code := run(t, "cli", "-server", addr, "-cacert", filepath.Join(files, ca.TrustFile), "-cert", files, "ls", "/"); code != 0 || !strings.Contains(out, "zookeeper") {
-		t.Errorf("with TLS: %d %s", code, out)
-	}
-	if historyFile() != "" {
-		t.Error("an empty ZEBU_HISTORY is a file")
-	}
+	out, code = run(t, "cli", "-server", addr, "-cacert", filepath.Join(files, ca.TrustFile), "-cert", files, "ls", "/")
+	assert.Zero(t, code, "with TLS")
+	assert.Contains(t, out, "zookeeper", "with TLS")
+	assert.Empty(t, historyFile(), "an empty ZEBU_HISTORY is a file")
 	os.Unsetenv("ZEBU_HISTORY")
 	t.Setenv("XDG_STATE_HOME", "/state")
-	if got := historyFile(); got != "/state/zebu/cli_history" {
-		t.Error(got)
-	}
+	assert.Equal(t, "/state/zebu/cli_history", historyFile())
 }

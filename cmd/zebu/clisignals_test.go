@@ -10,6 +10,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/tooltest"
 )
 
@@ -25,9 +28,7 @@ func TestShellLeavesNoSession(t *testing.T) {
 		shell.Env, shell.Stderr = append(os.Environ(), programVariable+"=1"), errs
 		in, _ := shell.StdinPipe()
 		out, _ := shell.StdoutPipe()
-		if err := shell.Start(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, shell.Start())
 		_, _ = io.WriteString(in, "create -e /held\n")
 		errs.Await(t, "Created /held")
 		if signal == syscall.SIGPIPE {
@@ -41,7 +42,6 @@ func TestShellLeavesNoSession(t *testing.T) {
 			t.Errorf("after %v: exit code %d:\n%s", signal, code, errs.Text())
 		}
 	}
-	if sessions := queryStatus(t, addr).Servers[0].Sessions; *sessions != 0 {
-		t.Errorf("%d sessions are left", *sessions)
-	}
+	sessions := queryStatus(t, addr).Servers[0].Sessions
+	assert.Zero(t, *sessions, "sessions are left")
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/freeport"
 	"zebu/internal/sys/exit"
 )
@@ -22,12 +24,8 @@ type serverDir struct {
 func (d serverDir) write(name, text string) {
 	d.Helper()
 	path := filepath.Join(d.dir, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		d.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		d.Fatal(err)
-	}
+	require.NoError(d, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(d, os.WriteFile(path, []byte(text), 0o600))
 }
 
 // tree returns all files below the directory with their sizes, times and modes.
@@ -40,18 +38,14 @@ func (d serverDir) tree() map[string]string {
 		}
 		return err
 	})
-	if err != nil {
-		d.Fatal(err)
-	}
+	require.NoError(d, err)
 	return files
 }
 
 func (d serverDir) port() int {
 	d.Helper()
 	port, err := freeport.Next()
-	if err != nil {
-		d.Fatal(err)
-	}
+	require.NoError(d, err)
 	return port
 }
 
@@ -133,9 +127,7 @@ func TestCheckBeforeStart(t *testing.T) {
 func TestCheckWithRunningServer(t *testing.T) {
 	c := serverDir{t, t.TempDir()}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	c.write("zoo.cfg", fmt.Sprintf("dataDir=%s/data\nclientPort=%d\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n", c.dir, ln.Addr().(*net.TCPAddr).Port))
 	out, code := run(t, "config", "check", filepath.Join(c.dir, "zoo.cfg"))
@@ -149,9 +141,7 @@ func TestCheckWithRunningServer(t *testing.T) {
 func TestCheckHTTPPorts(t *testing.T) {
 	c := serverDir{t, t.TempDir()}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	c.write("zoo.cfg", fmt.Sprintf(`dataDir=%s/data
 clientPort=%d

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/discovery"
 	"zebu/internal/access/guard"
@@ -42,12 +45,11 @@ func TestConfigCheckBrokenJSON(t *testing.T) {
 		t.Errorf("exit code %d", code)
 	}
 	var r preflight.Report
-	if err := json.NewDecoder(strings.NewReader(out)).Decode(&r); err != nil {
-		t.Fatal(err)
-	}
-	if r.Valid || len(r.Errors) != 2 || r.Errors[0].Key != "tickTime" || r.Errors[1].Source != "testdata/broken.cfg:4" {
-		t.Errorf("%+v", r)
-	}
+	require.NoError(t, json.NewDecoder(strings.NewReader(out)).Decode(&r))
+	assert.False(t, r.Valid)
+	require.Len(t, r.Errors, 2)
+	assert.Equal(t, "tickTime", r.Errors[0].Key)
+	assert.Equal(t, "testdata/broken.cfg:4", r.Errors[1].Source)
 }
 
 func TestInvocations(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/client"
 	"zebu/internal/dev/zoocfg"
@@ -21,14 +24,11 @@ func standalone(t *testing.T, paths ...string) string {
 	t.Helper()
 	addr := servertest.Start(t)
 	cl, err := client.New(client.Options{Servers: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer cl.Close(context.Background())
 	for _, p := range paths {
-		if _, _, err := cl.Create(t.Context(), client.Create{Path: p, ACL: client.OpenACL()}); err != nil {
-			t.Fatal(err)
-		}
+		_, _, err := cl.Create(t.Context(), client.Create{Path: p, ACL: client.OpenACL()})
+		require.NoError(t, err)
 	}
 	return addr
 }
@@ -38,9 +38,7 @@ func standalone(t *testing.T, paths ...string) string {
 func TestCopyCommand(t *testing.T) {
 	src, dst := standalone(t, "/a", "/a/b"), standalone(t, "/x")
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("digest:joe:secret\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(secret, []byte("digest:joe:secret\n"), 0o600))
 	for _, c := range []struct {
 		args string
 		code int
@@ -76,9 +74,12 @@ func TestCopyCommand(t *testing.T) {
 	}
 	out, code := run(t, "copy", src+"/a", dst+"/x/y", "-o", "json")
 	var s copytree.Summary
-	if err := json.Unmarshal([]byte(out[strings.IndexByte(out, '{'):]), &s); err != nil || code != 0 || s.Created != 2 || s.Result != "done" || s.Mode != "copy" {
-		t.Errorf("%d %v %s", code, err, out)
-	}
+	err := json.Unmarshal([]byte(out[strings.IndexByte(out, '{'):]), &s)
+	require.NoError(t, err, "out: %s", out)
+	assert.Zero(t, code, "out: %s", out)
+	assert.EqualValues(t, 2, s.Created, "out: %s", out)
+	assert.Equal(t, "done", s.Result, "out: %s", out)
+	assert.Equal(t, "copy", s.Mode, "out: %s", out)
 }
 
 func TestCopyRefusesServersThatItWouldIgnore(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/cmd/zebu/internal/copytree"
@@ -24,25 +25,19 @@ func gateways(t *testing.T) func(args string) string {
 	names := []string{}
 	serve := func(name string, o gateway.Options) {
 		_, n, addr := gatewaytest.Serve(t, gatewaytest.Options{}, o)
-		if _, err := n.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("/" + name), Value: []byte("v")})); err != nil {
-			t.Fatal(err)
-		}
+		_, err := n.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("/" + name), Value: []byte("v")}))
+		require.NoError(t, err)
 		names = append(names, "$"+name, addr)
 	}
 	for _, name := range []string{"ONE", "TWO"} {
 		authority, err := gatewaytest.NewAuthority(dir, name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		cert, key, err := authority.Issue(name+"-client", "client")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		names = append(names, "$"+name+"CA", authority.File, "$"+name+"CERT", cert, "$"+name+"KEY", key)
 		o := &gateway.TLSOptions{}
-		if o.CertFile, o.KeyFile, err = authority.Issue(name+"-server", "server"); err != nil {
-			t.Fatal(err)
-		}
+		o.CertFile, o.KeyFile, err = authority.Issue(name+"-server", "server")
+		require.NoError(t, err)
 		if name == "TWO" {
 			o.TrustedCAFile = authority.File
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/etcdfile"
@@ -23,17 +25,13 @@ func etcdSnapshot(t *testing.T, keys int) string {
 	t.Helper()
 	memory := &mvcc.Memory{}
 	s, err := mvcc.Open(memory, mvcc.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for i := range keys {
 		b, err := mvcc.NewRecord(&pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i), Value: []byte("v")}).Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if r, err := s.Apply(s.Applied()+1, b); err != nil || r.Err != nil {
-			t.Fatal(r.Err, err)
-		}
+		require.NoError(t, err)
+		r, err := s.Apply(s.Applied()+1, b)
+		require.NoError(t, err)
+		require.NoError(t, r.Err)
 	}
 	memory.Commit(s.ForceTake())
 	var b bytes.Buffer
@@ -41,9 +39,7 @@ func etcdSnapshot(t *testing.T, keys int) string {
 		_, err := b.ReadFrom(file)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	sum := sha256.Sum256(b.Bytes())
 	return writeText(t, "snapshot", string(append(b.Bytes(), sum[:]...)))
 }
@@ -52,9 +48,7 @@ func etcdSnapshot(t *testing.T, keys int) string {
 func writeText(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -68,9 +62,9 @@ func TestFromEtcd(t *testing.T) {
 	as := regexp.MustCompile(`at zxid 0x([0-9a-f]+)`)
 	zxid := as.FindStringSubmatch(out)[1]
 	for name, want := range map[string]string{"acceptedEpoch": "1", "currentEpoch": "1", "etcd/CURRENT": zxid + " " + zxid + "\n"} {
-		if b, err := os.ReadFile(filepath.Join(dir, "version-2", name)); err != nil || string(b) != want {
-			t.Errorf("%s: %q, %v", name, b, err)
-		}
+		b, err := os.ReadFile(filepath.Join(dir, "version-2", name))
+		require.NoError(t, err, name)
+		assert.Equal(t, want, string(b), name)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
 		t.Errorf("there is %v, %v", left, err)
@@ -85,9 +79,7 @@ func TestFromEtcd(t *testing.T) {
 	// For the servers of an ensemble, the same file gives the same zxid, and another file another
 	// one.
 	data := t.TempDir()
-	if err := os.WriteFile(filepath.Join(data, "myid"), []byte("2\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(data, "myid"), []byte("2\n"), 0o600))
 	config := writeText(t, "zoo.cfg", "dataDir="+data+"\ninitLimit=5\nsyncLimit=2\nserver.1=127.0.0.1:1:2;3\nserver.2=127.0.0.1:4:5;6\nserver.3=127.0.0.1:7:8;9\n")
 	elsewhere := filepath.Join(t.TempDir(), "elsewhere")
 	for d, file := range map[string]string{data: snapshot, elsewhere: other} {
@@ -105,18 +97,15 @@ func TestFromEtcd(t *testing.T) {
 func TestFromEtcdErrors(t *testing.T) {
 	snapshot := etcdSnapshot(t, 3)
 	whole, err := os.ReadFile(snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := filepath.Join(t.TempDir(), "new")
 	refused := func(want string, args ...string) {
 		t.Helper()
 		if out, code := run(t, append([]string{"datadir", "from-etcd"}, args...)...); code == 0 || !strings.Contains(out, want) {
 			t.Errorf("%v: exit code %d:\n%s", args, code, out)
 		}
-		if _, err := os.Lstat(dir); err == nil {
-			t.Errorf("%v: there is a directory", args)
-		}
+		_, err := os.Lstat(dir)
+		assert.Error(t, err, "%v: there is a directory", args)
 	}
 	refused("expected SNAPSHOT DIR", snapshot)
 	refused("no such file", filepath.Join(t.TempDir(), "none"), dir)
@@ -127,9 +116,7 @@ func TestFromEtcdErrors(t *testing.T) {
 	sum := sha256.Sum256(garbage)
 	refused("not an etcd database", writeText(t, "garbage", string(append(garbage, sum[:]...))), dir)
 	used := t.TempDir()
-	if err := os.Mkdir(filepath.Join(used, "version-2"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(used, "version-2"), 0o755))
 	refused(used+" contains data of a server", snapshot, used)
 	refused("no such file", snapshot, dir, "-c", filepath.Join(t.TempDir(), "none.cfg"))
 
@@ -137,26 +124,16 @@ func TestFromEtcdErrors(t *testing.T) {
 	servers := "\ninitLimit=5\nsyncLimit=2\nserver.1=127.0.0.1:1:2;3\nserver.2=127.0.0.1:4:5;6\n"
 	config := writeText(t, "zoo.cfg", "dataDir="+data+"\ndataLogDir="+logs+servers)
 	refused("myid", snapshot, dir, "-c", config)
-	if err := os.WriteFile(filepath.Join(data, "myid"), []byte("2\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(used, "myid"), []byte("1\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Remove(filepath.Join(used, "version-2")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(data, "myid"), []byte("2\n"), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(used, "myid"), []byte("1\n"), 0o600))
+	require.NoError(t, os.Remove(filepath.Join(used, "version-2")))
 	refused(`contains "1", but the configuration is for server 2`, snapshot, used, "-c", config)
-	if err := os.Mkdir(filepath.Join(logs, "version-2"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(logs, "version-2", "log.1"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(logs, "version-2"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(logs, "version-2", "log.1"), nil, 0o600))
 	refused("contains logs of a server", snapshot, data, "-c", config)
 	for _, d := range []string{data, used} {
-		if left, err := filepath.Glob(filepath.Join(d, "*")); err != nil || len(left) != 1 {
-			t.Errorf("left over: %v, %v", left, err)
-		}
+		left, err := filepath.Glob(filepath.Join(d, "*"))
+		require.NoError(t, err, "left over")
+		assert.Len(t, left, 1, "left over")
 	}
 }

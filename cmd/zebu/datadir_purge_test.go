@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
@@ -15,13 +17,9 @@ import (
 func dirToPurge(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "version-2"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "version-2"), 0o755))
 	snapshot, err := os.ReadFile(filepath.Join(goldenDir, "snapshot.18"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for i := 1; i <= 5; i++ {
 		writeAt(t, filepath.Join(dir, "version-2", fmt.Sprintf("snapshot.%d0", i)), string(snapshot))
 		writeAt(t, filepath.Join(dir, "version-2", fmt.Sprintf("log.%d1", i)), "")
@@ -33,27 +31,23 @@ func TestPurge(t *testing.T) {
 	dir := dirToPurge(t)
 	cfg := zoocfg.Write(t, t.TempDir(), "dataDir="+dir+"\nclientPort=2181\n")
 	out, err := runCommand(t, "datadir", "purge", "--config", cfg, "-n", "4", "--dry-run", "-o", "json")
-	if err != nil || out != `{"dryRun":true,"removed":["`+dir+`/version-2/snapshot.10"]}`+"\n" {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, `{"dryRun":true,"removed":["`+dir+`/version-2/snapshot.10"]}`+"\n", out)
 	out, err = runCommand(t, "datadir", "purge", "--config", cfg, "-n", "4")
-	if err != nil || out != "Removed "+dir+"/version-2/snapshot.10\n" {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "Removed "+dir+"/version-2/snapshot.10\n", out)
 	out, err = runCommand(t, "datadir", "purge", dir)
-	if err != nil || out != "Removed "+dir+"/version-2/snapshot.20\nRemoved "+dir+"/version-2/log.11\n" {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "Removed "+dir+"/version-2/snapshot.20\nRemoved "+dir+"/version-2/log.11\n",
+		out)
 	out, err = runCommand(t, "datadir", "purge", dir, dir)
-	if err != nil || out != "Nothing to remove.\n" {
-		t.Errorf("%v\n%s", err, out)
-	}
-	if _, err := runCommand(t, "datadir", "purge", dir, "-n", "2"); exit.Code(err) != exit.Invalid || !strings.Contains(err.Error(), "at least 3") {
-		t.Error(err)
-	}
-	if _, err := runCommand(t, "datadir", "purge", t.TempDir()); exit.Code(err) != 1 {
-		t.Error(err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "Nothing to remove.\n", out)
+	_, err = runCommand(t, "datadir", "purge", dir, "-n", "2")
+	assert.Equal(t, exit.Invalid, exit.Code(err))
+	assert.Contains(t, err.Error(), "at least 3")
+	_, err = runCommand(t, "datadir", "purge", t.TempDir())
+	assert.Equal(t, 1, exit.Code(err), "%v", err)
 }
 
 func TestConfigGet(t *testing.T) {
@@ -66,15 +60,12 @@ func TestConfigGet(t *testing.T) {
 		t.Errorf("%q, want %q: %v", out, want, err)
 	}
 	for _, args := range [][]string{{"-c", cfg, "nokey"}, {"-c", dir + "/none", "dataDir"}, {"-c", cfg}} {
-		if _, err := runCommand(t, append([]string{"config", "get"}, args...)...); exit.Code(err) != exit.Invalid {
-			t.Errorf("%q: %v", args, err)
-		}
+		_, err := runCommand(t, append([]string{"config", "get"}, args...)...)
+		assert.Equal(t, exit.Invalid, exit.Code(err), "%q: %v", args, err)
 	}
 }
 
 func writeAt(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 }

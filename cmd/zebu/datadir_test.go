@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -21,12 +24,9 @@ func etcdDir(t *testing.T) (data, file string) {
 	data = t.TempDir()
 	opt := storage.DefaultOptions(data)
 	s, err := storage.Open(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Restore(storage.NopBuilder{}, nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = s.Restore(storage.NopBuilder{}, nil)
+	require.NoError(t, err)
 	var b storage.Batch
 	z := proto.MakeZxid(2, 0)
 	add := func(op proto.OpCode, body []byte) {
@@ -40,12 +40,8 @@ func etcdDir(t *testing.T) (data, file string) {
 		add(proto.OpCreate, txn.Append(nil))
 		add(proto.OpEtcd, proto.AppendBuf(nil, []byte("whatever it is")))
 	}
-	if err := s.Log().Append(&b); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(&b))
+	require.NoError(t, s.Close())
 	text := "dataDir=" + data + "\nclientPort=0\nclientPortAddress=127.0.0.1\nsnapshot.trust.empty=true\nsnapshot.compression.method=gz\n"
 	file = zoocfg.Write(t, t.TempDir(), text)
 	return data, file
@@ -59,18 +55,14 @@ func tree(t *testing.T, dir string) string {
 		fmt.Fprintln(&b, strings.TrimPrefix(path, dir), info.Size())
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b.String()
 }
 
 func TestForZooKeeper(t *testing.T) {
 	data, file := etcdDir(t)
 	for name, text := range map[string]string{"myid": "2\n", "version-2/acceptedEpoch": "4", "version-2/currentEpoch": "2"} {
-		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(data, name), []byte(text), 0o644))
 	}
 	before := tree(t, data)
 	dir := filepath.Join(t.TempDir(), "new")
@@ -79,13 +71,11 @@ func TestForZooKeeper(t *testing.T) {
 		!strings.Contains(out, "the state at zxid 0x200000006: 8 znodes and 0 sessions.\n") || strings.Contains(out, "dataLogDir") {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
-	if after := tree(t, data); after != before {
-		t.Errorf("the directory was\n%s\nand is\n%s", before, after)
-	}
+	assert.Equal(t, before, tree(t, data), "the directory was")
 	for name, want := range map[string]string{"myid": "2\n", "version-2/acceptedEpoch": "4", "version-2/currentEpoch": "2"} {
-		if b, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(b) != want {
-			t.Errorf("%s: %q, %v", name, b, err)
-		}
+		b, err := os.ReadFile(filepath.Join(dir, name))
+		require.NoError(t, err, name)
+		assert.Equal(t, want, string(b), name)
 	}
 	if logs, err := filepath.Glob(filepath.Join(dir, "version-2", "log.*")); err != nil || len(logs) > 0 {
 		t.Errorf("logs %v, %v", logs, err)
@@ -103,9 +93,8 @@ func TestForZooKeeperErrors(t *testing.T) {
 		if out, code := run(t, append([]string{"datadir", "for-zookeeper"}, args...)...); code == 0 || !strings.Contains(out, want) {
 			t.Errorf("%v: exit code %d:\n%s", args, code, out)
 		}
-		if _, err := os.Lstat(dir); err == nil {
-			t.Errorf("%v: there is a directory", args)
-		}
+		_, err := os.Lstat(dir)
+		assert.Error(t, err, "%v: there is a directory", args)
 	}
 	refused("already exists; choose a new directory", data, "-c", file)
 	refused("cannot be combined", dir, "-c", file, "--data", data)
@@ -113,18 +102,14 @@ func TestForZooKeeperErrors(t *testing.T) {
 	refused("no such file", dir, "-c", filepath.Join(t.TempDir(), "none.cfg"))
 	refused("does not exist", dir, "--data", filepath.Join(t.TempDir(), "none"))
 	empty := t.TempDir()
-	if err := os.Mkdir(filepath.Join(empty, "version-2"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(empty, "version-2"), 0o755))
 	refused("contains no data of a server", dir, "--data", empty)
 	refused("contains no snapshot", dir, "--data", data) // snapshot.trust.empty is not set
-	if left, err := filepath.Glob(filepath.Join(filepath.Dir(dir), ".*")); err != nil || len(left) > 0 {
-		t.Errorf("left over: %v, %v", left, err)
-	}
+	left, err := filepath.Glob(filepath.Join(filepath.Dir(dir), ".*"))
+	require.NoError(t, err, "left over")
+	assert.Empty(t, left, "left over")
 	lock, err := vfs.OS.Lock(filepath.Join(data, "version-2", "zebu.lock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer lock.Close()
 	refused("stop the server first", dir, "-c", file)
 }
@@ -139,9 +124,7 @@ func TestForZooKeeperOfServer(t *testing.T) {
 	root := newRootCommand()
 	root.SetArgs([]string{"server", file, "--log-level", "error"})
 	root.SetOut(&strings.Builder{})
-	if err := root.ExecuteContext(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, root.ExecuteContext(ctx))
 	dir := filepath.Join(t.TempDir(), "new")
 	out, code := run(t, "datadir", "for-zookeeper", dir, "--data", data)
 	if code != 0 || !strings.Contains(out, "0 keys at revision 1, 0 leases and 0 users at zxid 0x0;") || !strings.Contains(out, "0 etcd transactions") {

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/zoocfg"
@@ -47,9 +50,9 @@ func TestDoctor(t *testing.T) {
 	}
 	out, _ := run(t, "doctor", "--timeout=1m", addr, "-o", "json")
 	var report doctor.Report
-	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) != 4 {
-		t.Errorf("%v:\n%s", err, out)
-	}
+	err := json.Unmarshal([]byte(out), &report)
+	require.NoError(t, err, "out: %s", out)
+	assert.Len(t, report.Findings, 4, "out: %s", out)
 }
 
 func TestDoctorAsksServerForItsSettings(t *testing.T) {

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -54,12 +56,9 @@ func startEnsemble(t *testing.T, size int, flags ...string) *ensembleProcess {
 	p.cmd.Env = append(os.Environ(), programVariable+"=1")
 	p.cmd.Stdout, p.cmd.Stderr = p.Transcript, p.Transcript
 	var err error
-	if p.commands, err = p.cmd.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	p.commands, err = p.cmd.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, p.cmd.Start())
 	t.Cleanup(func() { _ = p.interrupt() }) // the test may have stopped it
 	return p
 }
@@ -106,9 +105,8 @@ func TestEnsemble(t *testing.T) {
 	createWithRetry(t, c, "/before")
 	for id := 1; id <= 4; id++ { // every server applies a transaction of this epoch
 		one := openSession(t, []string{r.address(id)})
-		if _, err := one.Sync("/"); err != nil {
-			t.Fatalf("sync with server %d: %v", id, err)
-		}
+		_, err := one.Sync("/")
+		require.NoError(t, err, "sync with server %d", id)
 		one.Close()
 	}
 	var rows []string
@@ -134,14 +132,11 @@ func TestEnsemble(t *testing.T) {
 	r.command("start " + leader)
 	r.Await(t, "server "+leader+"  follower\n")
 	id, err := strconv.Atoi(leader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	late := openSession(t, []string{r.address(id)})
 	for _, path := range []string{"/before", "/after"} {
-		if _, err := late.Sync(path); err != nil {
-			t.Errorf("sync: %v", err)
-		}
+		_, err := late.Sync(path)
+		assert.NoError(t, err, "sync")
 		if data, _, err := late.Get(path); err != nil || string(data) != path {
 			t.Errorf("%s on the server that was killed: %q, %v", path, data, err)
 		}
@@ -159,12 +154,8 @@ func TestEnsemble(t *testing.T) {
 	}
 	for _, p := range pids {
 		pid, err := strconv.Atoi(p[1] + p[2])
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
-			t.Errorf("process %d: %v, expected none", pid, err)
-		}
+		require.NoError(t, err)
+		assert.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH, "process %d", pid)
 	}
 	if t.Failed() {
 		t.Log(r.Text())
@@ -176,9 +167,7 @@ func TestEnsemble(t *testing.T) {
 func (p *ensembleProcess) awaitEndpoints(t *testing.T, id int) {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{p.etcdAddress(id)}, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	var want []string
 	for id := 1; id <= p.size; id++ {
@@ -209,9 +198,7 @@ func (p *ensembleProcess) awaitEndpoints(t *testing.T, id int) {
 func openSession(t *testing.T, servers []string) *zk.Conn {
 	t.Helper()
 	c, events, err := zk.Connect(servers, 20*time.Second, zk.WithLogger(nopLogger{}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	limit := time.After(30 * time.Second)
 	for {
@@ -257,9 +244,8 @@ func TestEnsembleWithTLS(t *testing.T) {
 	if out, code := run(t, append(printed, "whoami")...); code != 0 || !strings.Contains(out, "CN=client") {
 		t.Errorf("%q: exit code %d: %s", printed, code, out)
 	}
-	if out, code := run(t, "status", r.address(1)+","+r.address(2)+","+r.address(3)); code == 0 {
-		t.Errorf("the servers answer in plain text:\n%s", out)
-	}
+	out, code := run(t, "status", r.address(1)+","+r.address(2)+","+r.address(3))
+	assert.NotZero(t, code, "the servers answer in plain text:\n%s", out)
 	if out, code := run(t, "config", "check", "--given", filepath.Join(r.dir, "1", "zoo.cfg")); code != 0 || strings.Contains(out, "Warnings") {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
@@ -282,24 +268,18 @@ func TestEnsembleThatCannotStart(t *testing.T) {
 	dir, first := t.TempDir(), peertest.FreePorts(t, 12)
 	base := strconv.Itoa(first)
 	lock, err := vfs.OS.Lock(filepath.Join(dir, "ensemble.lock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if out, code := run(t, "ensemble", "--dir", dir, "--base-port", base); code != exit.DataDir || !strings.Contains(out, "another 'zebu ensemble'") {
 		t.Errorf("the directory in use: exit code %d: %s", code, out)
 	}
 	lock.Close()
 	file := filepath.Join(dir, "file")
-	if err := os.WriteFile(file, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, nil, 0o644))
 	if out, code := run(t, "ensemble", "--dir", file, "--base-port", base); code != exit.DataDir {
 		t.Errorf("no directory: exit code %d: %s", code, out)
 	}
 	taken, err := net.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(first+8)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	if out, code := run(t, "ensemble", "--dir", dir, "--base-port", base); code != exit.Port || !strings.Contains(out, "address already in use") {
 		t.Errorf("port taken: exit code %d: %s", code, out)

@@ -6,6 +6,9 @@ import (
 	"math/big"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/certstest"
 )
 
@@ -14,7 +17,7 @@ func TestNegativeSerialNumber(t *testing.T) {
 		c.SerialNumber = big.NewInt(0x7f01)
 	})
 	der := bytes.Replace(pair.Cert.Raw, []byte{2, 2, 0x7f, 1}, []byte{2, 2, 0x8f, 1}, 1)
-	if cert, err := x509.ParseCertificate(der); err != nil || cert.SerialNumber.Sign() >= 0 {
-		t.Errorf("the serial number is not negative: %v", err)
-	}
+	cert, err := x509.ParseCertificate(der)
+	require.NoError(t, err, "the serial number is not negative")
+	assert.Less(t, cert.SerialNumber.Sign(), 0, "the serial number is not negative")
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/textfile"
 )
@@ -13,12 +15,8 @@ import (
 // TestHugeFileIsRefused names a file of another kind wherever a small file belongs.
 func TestHugeFileIsRefused(t *testing.T) {
 	huge := filepath.ToSlash(filepath.Join(t.TempDir(), "huge"))
-	if err := os.WriteFile(huge, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(huge, textfile.MaxSize+1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(huge, nil, 0o600))
+	require.NoError(t, os.Truncate(huge, textfile.MaxSize+1))
 	check := func(settings string, more ...string) []string {
 		file := zoocfg.WriteSettings(t, "admin.enableServer=false "+settings)
 		return append([]string{"config", "check", file}, more...)

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
@@ -18,30 +21,24 @@ func TestJavaEnvThatNeedsAShell(t *testing.T) {
 	file := zoocfg.WriteSettings(t, "clientPort=2181 admin.enableServer=false")
 	dir := filepath.Dir(file)
 	const text = "if false; then SERVER_JVMFLAGS=-Dzookeeper.audit.enable=true; fi\n"
-	if err := os.WriteFile(filepath.Join(dir, "java.env"), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "java.env"), []byte(text), 0o600))
 	for _, args := range [][]string{{"config", "check", file}, {"server", file}} {
 		out, code := run(t, args...)
 		if code != exit.Invalid || !strings.Contains(out, "java.env:1") {
 			t.Fatalf("%v: exit code %d\n%s", args, code, out)
 		}
 	}
-	if out, code := run(t, "config", "get", "--config", file, "dataDir"); code != 0 {
-		t.Errorf("config get: %s", out)
-	}
+	out, code := run(t, "config", "get", "--config", file, "dataDir")
+	assert.Zero(t, code, "config get: %s", out)
 
 	// Go test repeats a test if a file has changed that the test itself has looked at.
-	if _, err := os.Stat("../../dist/zkEnv.sh"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := os.Stat("../../dist/zkEnv.sh")
+	require.NoError(t, err)
 	const variable = "ZEBU_SOURCED_DIR"
 	script := exec.Command("bash", "-c", ". ../../dist/zkEnv.sh; printenv "+variable)
 	script.Env = append(os.Environ(), "ZOOBINDIR=.", "ZOOCFGDIR="+dir)
 	value, err := script.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Setenv(variable, strings.TrimSpace(string(value)))
 	if out, code := run(t, "config", "check", file); code != 0 ||
 		strings.Contains(out, "java.env") {

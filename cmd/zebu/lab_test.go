@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/labrun"
 	"zebu/internal/sys/exit"
 	"zebu/lab"
@@ -21,12 +24,9 @@ func runLab(t *testing.T, args ...string) (string, error) {
 func TestLabRun(t *testing.T) {
 	args := []string{"run", "in-flight-none", "reads-quorum", "--seeds", "3", "--protocols", "zab,raft"}
 	first, err := runLab(t, args...)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, first)
-	}
-	if second, _ := runLab(t, args...); second != first {
-		t.Errorf("two runs print different tables:\n%s\n%s", first, second)
-	}
+	require.NoError(t, err, "first: %s", first)
+	second, _ := runLab(t, args...)
+	assert.Equal(t, first, second, "two runs print different tables")
 	for _, want := range []string{"in-flight-none: ", "reads-quorum: ", "3 seeds", "zab", "raft", "time to a leader", "by TRUNC", "\nThe protocols kept their guarantees in all 12 runs.\n"} {
 		if !strings.Contains(first, want) {
 			t.Errorf("%q is missing in\n%s", want, first)
@@ -40,36 +40,25 @@ func TestLabRun(t *testing.T) {
 func TestLabFiles(t *testing.T) {
 	dir := t.TempDir()
 	mine := filepath.Join(dir, "mine.txt")
-	if err := os.WriteFile(mine, []byte("title Mine\nservers 3\nduration 200ms\nwriters 1 every 20ms\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(mine, []byte("title Mine\nservers 3\nduration 200ms\nwriters 1 every 20ms\n"), 0o600))
 	var texts [2][2]string
 	for i := range texts {
 		page, data := filepath.Join(dir, "page.html"), filepath.Join(dir, "data.json")
-		if out, err := runLab(t, "run", mine, "--seeds", "2", "--report", page, "--json", data); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		out, err := runLab(t, "run", mine, "--seeds", "2", "--report", page, "--json", data)
+		require.NoError(t, err, "out: %s", out)
 		for k, path := range []string{page, data} {
 			text, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			texts[i][k] = string(text)
 		}
 	}
-	if texts[0] != texts[1] {
-		t.Error("two runs write different files")
-	}
+	assert.Equal(t, texts[1], texts[0], "two runs write different files")
 	var result labrun.Result
-	if err := json.Unmarshal([]byte(texts[0][1]), &result); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(texts[0][1]), &result))
 	if len(result.Runs) != 3 || len(result.Series) != 3 || result.Runs[0].Scenario != "mine" || len(result.Runs[0].Events) == 0 || result.Cost == "" {
 		t.Errorf("%d runs, %d series", len(result.Runs), len(result.Series))
 	}
-	if !strings.Contains(texts[0][0], "Mine") {
-		t.Error("the page does not have the scenario's title")
-	}
+	assert.Contains(t, texts[0][0], "Mine", "the page does not have the scenario's title")
 }
 
 // TestLabByzantine checks that the warning comes first and the report's name last, and that
@@ -83,9 +72,8 @@ func TestLabByzantine(t *testing.T) {
 			!strings.Contains(out, "violations by Byzantine servers") || !strings.HasSuffix(out, page+"\n") {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		if pages[i], err = os.ReadFile(page); err != nil {
-			t.Fatal(err)
-		}
+		pages[i], err = os.ReadFile(page)
+		require.NoError(t, err)
 	}
 	if !bytes.Equal(pages[0], pages[1]) {
 		t.Error("two runs write different reports")
@@ -94,9 +82,9 @@ func TestLabByzantine(t *testing.T) {
 
 func TestLabList(t *testing.T) {
 	out, err := runLab(t, "list")
-	if err != nil || strings.Count(out, "\n") != len(lab.Scenarios()) || !strings.Contains(out, "leader-crash") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, len(lab.Scenarios()), strings.Count(out, "\n"))
+	assert.Contains(t, out, "leader-crash")
 }
 
 func TestLabErrors(t *testing.T) {

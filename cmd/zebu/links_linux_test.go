@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -28,9 +30,7 @@ func TestRootFollowsNoLinkToItsDirectory(t *testing.T) {
 	err := errors.Join(os.Symlink(roots.Path, link), os.MkdirAll(data, 0o755),
 		os.Symlink(t.TempDir(), filepath.Join(data, "version-2")), vfs.ChownAll(users, user, user),
 		os.WriteFile(config, []byte("clientPort=2181\ndataDir="+link), 0o600))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, args := range [][]string{
 		{"datadir", "purge", "--config", config},
 		{"datadir", "for-zookeeper", "--config", config, filepath.Join(users, "new")},

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
@@ -65,9 +67,7 @@ func startServer(t *testing.T, id int, lines string) *tooltest.Transcript {
 	root.SetOut(output)
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := root.ExecuteContext(t.Context()); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, root.ExecuteContext(t.Context()))
 	})
 	t.Cleanup(running.Wait)
 	return output

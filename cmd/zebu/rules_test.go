@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/cli"
 	"zebu/cmd/zebu/internal/connect"
@@ -95,9 +97,7 @@ func expectUsageError(t *testing.T, want string, args ...string) {
 
 // checkArguments checks that a command refuses more arguments than its usage line has.
 func checkArguments(t *testing.T, cmd *cobra.Command) {
-	if cmd.Args == nil {
-		t.Fatal("it has no Args, so it accepts any argument")
-	}
+	require.NotNil(t, cmd.Args, "it has no Args, so it accepts any argument")
 	if strings.Contains(cmd.Use, "...") {
 		return
 	}
@@ -105,26 +105,21 @@ func checkArguments(t *testing.T, cmd *cobra.Command) {
 	if !strings.Contains(cmd.Use, " ") {
 		args = args[:1]
 	}
-	if err := cmd.ValidateArgs(args); err == nil || exit.Code(err) != exit.Invalid {
-		t.Errorf("with the arguments %q: %v", args, err)
-	}
+	err := cmd.ValidateArgs(args)
+	assert.Error(t, err, "with the arguments %q", args)
+	assert.Equal(t, exit.Invalid, exit.Code(err), "with the arguments %q", args)
 }
 
 func checkOutput(t *testing.T, cmd *cobra.Command) {
 	flag := cmd.Flags().ShorthandLookup("o")
-	if flag == nil || flag.Name != "output" {
-		t.Fatal("it has no -o, so it has no JSON")
-	}
-	if cmd.PersistentPreRunE != nil || cmd.PersistentPreRun != nil {
-		t.Error("it hides the root's check of -o")
-	}
+	require.NotNil(t, flag, "it has no -o, so it has no JSON")
+	require.Equal(t, "output", flag.Name, "it has no -o, so it has no JSON")
+	assert.Nil(t, cmd.PersistentPreRunE, "it hides the root's check of -o")
+	assert.Nil(t, cmd.PersistentPreRun, "it hides the root's check of -o")
 	for word, valid := range map[string]bool{"text": true, "table": true, "json": true, "xml": false} {
-		if err := flag.Value.Set(word); err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Root().PersistentPreRunE(cmd, nil); (err == nil) != valid {
-			t.Errorf("-o %s: %v", word, err)
-		}
+		require.NoError(t, flag.Value.Set(word))
+		err := cmd.Root().PersistentPreRunE(cmd, nil)
+		assert.Equal(t, valid, err == nil, "-o %s: %v", word, err)
 	}
 }
 
@@ -197,9 +192,7 @@ func TestMoveLeaderRefusesAnIDAsServer(t *testing.T) {
 // zkCleanup.sh adds --config to its arguments.
 func TestPurgePrefersDirectoriesToConfig(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "version-2"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "version-2"), 0o700))
 	if out, code := run(t, "datadir", "purge", "--config", "zoo.cfg", dir); code != 0 {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}

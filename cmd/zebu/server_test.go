@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 )
@@ -40,16 +42,13 @@ func TestServer(t *testing.T) {
 		t.Fatalf("no address in %q", words[:n])
 	}
 	c, err := net.Dial("tcp", string(match[1]))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	// A ConnectRequest for a new session, with a timeout of 10 s and an empty password.
 	connect := make([]byte, 4+45)
 	connect[3], connect[18], connect[19], connect[31] = 45, 0x27, 0x10, 16
-	if _, err := c.Write(connect); err != nil {
-		t.Fatal(err)
-	}
+	_, err = c.Write(connect)
+	require.NoError(t, err)
 	answer := make([]byte, 4+37)
 	if _, err := io.ReadFull(c, answer); err != nil || answer[3] != 37 || answer[10] != 0x27 || answer[11] != 0x10 {
 		t.Errorf("connect response %x, %v", answer, err)
@@ -63,14 +62,10 @@ func TestServer(t *testing.T) {
 // TestServerThatCannotStart checks the exit codes for different errors.
 func TestServerThatCannotStart(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	notADir := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(notADir, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(notADir, nil, 0o644))
 	for name, c := range map[string]struct {
 		port int
 		dir  string

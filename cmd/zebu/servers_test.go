@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/dev/freeport"
@@ -27,9 +29,7 @@ func (e sameHost) admin(id int) string  { return fmt.Sprint("http://", loopback,
 func startSameHost(t *testing.T) sameHost {
 	t.Helper()
 	base, err := freeport.NextRange(12)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	e, lines := sameHost{base}, "initLimit=20\nsyncLimit=20\nadmin.commandURL=/zk\n"
 	for id := 1; id <= 3; id++ {
 		lines += fmt.Sprintf("server.%d=%s:%d:%d\n", id, loopback, base+5+id, base+8+id)
@@ -51,9 +51,7 @@ func startSameHost(t *testing.T) sameHost {
 func queryStatus(t *testing.T, args ...string) (r statusreport.Report) {
 	t.Helper()
 	out, _ := runCommand(t, append([]string{"status", "--timeout=1m", "-o", "json"}, args...)...)
-	if err := json.Unmarshal([]byte(out), &r); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	require.NoError(t, json.Unmarshal([]byte(out), &r), "out: %s", out)
 	return r
 }
 
@@ -64,13 +62,13 @@ func TestOneMemberIsEnough(t *testing.T) {
 		follower = 2
 	}
 	for _, name := range []string{e.admin(follower), strings.TrimPrefix(e.admin(follower), "http://")} {
-		if r := queryStatus(t, name); !r.Healthy || len(r.Servers) != 3 {
-			t.Errorf("from %s: %+v", name, r)
-		}
+		r := queryStatus(t, name)
+		assert.True(t, r.Healthy, "from %s", name)
+		assert.Len(t, r.Servers, 3, "from %s", name)
 	}
-	if r := queryStatus(t, e.client(follower), "--only"); !r.Healthy || len(r.Servers) != 1 {
-		t.Errorf("--only: %+v", r)
-	}
+	r := queryStatus(t, e.client(follower), "--only")
+	assert.True(t, r.Healthy, "--only")
+	assert.Len(t, r.Servers, 1, "--only")
 	backups := filepath.Join(t.TempDir(), "backups")
 	t.Setenv("ZEBU_SERVER", e.client(follower))
 	for _, c := range [][2]string{
@@ -113,26 +111,23 @@ func TestWatchInterval(t *testing.T) {
 		watch.add(cmd)
 		err := cmd.ParseFlags(strings.Fields(line))
 		args, parseErr := watch.parse(cmd.Flags().Args())
-		if got := fmt.Sprint(watch.every, args); got != want || err != nil || parseErr != nil {
-			t.Errorf("%s: %s, %v, %v", line, got, err, parseErr)
-		}
+		got := fmt.Sprint(watch.every, args)
+		assert.Equal(t, want, got, line)
+		require.NoError(t, err, line)
+		assert.NoError(t, parseErr, line)
 	}
 }
 
 func TestStatusWithoutClientPort(t *testing.T) {
 	base, err := freeport.NextRange(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir, url := t.TempDir(), func(n int) string { return fmt.Sprint("http://", loopback, ":", base+n) }
 	writeAt(t, dir+"/zoo.cfg", fmt.Sprintf("admin.enableServer=true\nadmin.serverAddress=%s\nadmin.serverPort=%d\n", loopback, base))
 	member := exec.CommandContext(t.Context(), os.Args[0], "etcd", "--data-dir", dir+"/data", "--zookeeper-config", dir+"/zoo.cfg",
 		"--listen-client-urls", url(1), "--advertise-client-urls", url(1), "--listen-peer-urls", url(2),
 		"--initial-advertise-peer-urls", url(2), "--initial-cluster", "default="+url(2))
 	member.Env = append(os.Environ(), programVariable+"=1")
-	if err := member.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, member.Start())
 	t.Cleanup(func() { _ = member.Wait() })
 	wait.Until(t, "the leader", func() bool { return queryStatus(t, url(0)).Leader == url(0) })
 }

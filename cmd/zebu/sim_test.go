@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/exit"
 )
@@ -20,9 +23,7 @@ func TestSimSeed(t *testing.T) {
 	level.NeedAll(t)
 	hash := regexp.MustCompile(`hash [0-9a-f]{16}`)
 	a, err := runSim(t, "--seed", "7")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b, err := runSim(t, "--seed", "7")
 	if err != nil || hash.FindString(a) == "" || hash.FindString(a) != hash.FindString(b) {
 		t.Errorf("%v, %s, then %s", err, a, b)
@@ -35,16 +36,13 @@ func TestSimSeed(t *testing.T) {
 	if err != nil || !strings.Contains(out, "\n2 seeds, ") || !strings.HasSuffix(out, "\nAll 2 seeds passed: nothing was lost, and all clients were served at the end.\n") {
 		t.Errorf("%v, %s", err, out)
 	}
-	if strings.Contains(a+out, "map[") {
-		t.Errorf("Go's form of a map in\n%s\n%s", a, out)
-	}
+	assert.NotContains(t, a+out, "map[", "Go's form of a map in\n%s\n%s", a, out)
 }
 
 // TestSimInvalid checks the exit code for wrong command lines.
 func TestSimInvalid(t *testing.T) {
 	for _, args := range [][]string{{}, {"--seeds", "3"}, {"--seeds", "3..1"}, {"--seeds", "0..0"}, {"--seed", "1", "--faults", "a"}, {"--seed", "1", "--voters", "0"}, {"x"}} {
-		if out, err := runSim(t, args...); exit.Code(err) != exit.Invalid {
-			t.Errorf("%v: %v, %s", args, err, out)
-		}
+		out, err := runSim(t, args...)
+		assert.Equal(t, exit.Invalid, exit.Code(err), "%v: %v, %s", args, err, out)
 	}
 }

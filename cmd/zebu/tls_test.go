@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/dev/need"
 	"zebu/internal/dev/peertest"
@@ -67,9 +70,7 @@ func TestStatusOfThisMachine(t *testing.T) {
 	own := certstest.Member(t, nil, "zk1.example")
 	addr := certstest.Proxy(t, servertest.Start(t), certstest.ServerConfig(t, own, own))
 	_, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir, files := t.TempDir(), certstest.Dir(t, own, authority)
 	text := fmt.Sprintf("dataDir=%s\nsecureClientPort=%s\nssl.keyStore.location=%s\n"+
 		"ssl.trustStore.location=%s\n", dir, port, files, files)
@@ -81,12 +82,9 @@ func TestStatusOfThisMachine(t *testing.T) {
 			t.Errorf("%q: exit code %d: %s", args, code, out)
 		}
 	}
-	if err := os.Remove(filepath.Join(files, ca.KeyFile)); err != nil {
-		t.Fatal(err)
-	}
-	if out, _ := runStatus(t); !strings.Contains(out, "ssl.keyStore.location: open") {
-		t.Errorf("without a key: %s", out)
-	}
+	require.NoError(t, os.Remove(filepath.Join(files, ca.KeyFile)))
+	out, _ := runStatus(t)
+	assert.Contains(t, out, "ssl.keyStore.location: open", "without a key")
 	plain := servertest.Start(t)
 	if out, code := runStatus(t, plain); code != 0 {
 		t.Errorf("another port: exit code %d: %s", code, out)
@@ -97,9 +95,7 @@ func TestStatusOfThisMachine(t *testing.T) {
 func TestStatusOfFollower(t *testing.T) {
 	addr := tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr(tooltest.ZebuVersion, "follower", "0x5")))
 	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text := fmt.Sprintf("dataDir=/none\nclientPort=%s\nclientPortAddress=%s\n", port, host)
 	file := zoocfg.Write(t, t.TempDir(), text)
 	if out, code := runStatus(t, "--config", file); code != 0 {
@@ -114,10 +110,9 @@ func TestStatusOfFollower(t *testing.T) {
 func TestCopyZooKeeperTLS(t *testing.T) {
 	src, srcFiles := startTLSServer(t)
 	dst, dstFiles := startTLSServer(t)
-	if out, code := run(t, "cli", "-server", src, "-cacert", filepath.Join(srcFiles, ca.TrustFile),
-		"-cert", srcFiles, "create", "/a", "data"); code != 0 {
-		t.Fatal(out)
-	}
+	out, code := run(t, "cli", "-server", src, "-cacert", filepath.Join(srcFiles, ca.TrustFile),
+		"-cert", srcFiles, "create", "/a", "data")
+	require.Zero(t, code, out)
 	both := " --src-cacert " + filepath.Join(srcFiles, ca.TrustFile) + " --src-cert " + srcFiles +
 		" --dst-cacert " + filepath.Join(dstFiles, ca.TrustFile) + " --dst-cert "
 	for _, c := range []struct {

@@ -8,10 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/creack/pty"
+	"github.com/stretchr/testify/assert"
 
 	"zebu/internal/dev/tooltest"
 )
@@ -44,9 +44,7 @@ func (p *topProcess) press(key string) { io.WriteString(p.keyboard, key) }
 func (p *topProcess) quit(t *testing.T) {
 	t.Helper()
 	p.press("q")
-	if err := p.cmd.Wait(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, p.cmd.Wait())
 }
 
 func TestTopOnTerminal(t *testing.T) {
@@ -55,9 +53,8 @@ func TestTopOnTerminal(t *testing.T) {
 	for _, noColor := range []string{"", "1"} {
 		t.Setenv("NO_COLOR", noColor)
 		p := startTopOnTerminal(t, addr)
-		if text := p.Await(t, "(?s).*leader")[0]; color.MatchString(text) != (noColor == "") {
-			t.Errorf("NO_COLOR=%s: %q", noColor, text)
-		}
+		text := p.Await(t, "(?s).*leader")[0]
+		assert.Equal(t, noColor == "", color.MatchString(text), "NO_COLOR=%s: %q", noColor, text)
 		p.quit(t)
 	}
 }
@@ -70,12 +67,8 @@ func TestTopEscapesJSONOnTerminal(t *testing.T) {
 	}))
 	defer server.Close()
 	p := startTopOnTerminal(t, server.URL, "-o", "json")
-	if path := p.Await(t, `"path": "a.*z"`)[0]; !strings.Contains(path, `a\u009bz`) {
-		t.Errorf("got %q", path)
-	}
-	if err := p.cmd.Wait(); err != nil {
-		t.Error(err)
-	}
+	assert.Contains(t, p.Await(t, `"path": "a.*z"`)[0], `a\u009bz`)
+	assert.NoError(t, p.cmd.Wait())
 }
 
 func TestTopUsage(t *testing.T) {
@@ -92,8 +85,6 @@ func TestTopUsage(t *testing.T) {
 		root := newRootCommand()
 		root.SetArgs([]string{"top", tooltest.UnusedAddr(t), flag})
 		root.SetOut(io.Discard)
-		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", flag, err)
-		}
+		assert.ErrorContains(t, root.Execute(), want, flag)
 	}
 }

@@ -1,6 +1,10 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 func TestFlagsAcceptUnits(t *testing.T) {
 	for _, c := range []struct {
@@ -11,9 +15,7 @@ func TestFlagsAcceptUnits(t *testing.T) {
 		{[]string{"snapshot", "compare"}, "bytes", "2 KiB", "2048"},
 	} {
 		cmd, _, err := newRootCommand().Find(c.command)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		value := cmd.Flags().Lookup(c.flag).Value
 		if err := value.Set(c.text); err != nil || value.String() != c.want {
 			t.Errorf("--%s %s: got %v and the error %v, want %s", c.flag, c.text, value, err, c.want)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/gorilla/websocket"
+	"github.com/stretchr/testify/require"
 )
 
 // clusterFields matches the fields that differ between clusters.
@@ -100,18 +101,12 @@ func TestHTTP(t *testing.T) {
 func roundTrip(t *testing.T, ctx context.Context, method, url, body string) (status int, header, answer string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	h := resp.Header
 	header = fmt.Sprintf("%q %q %q", h.Get("Content-Type"), h.Get("Access-Control-Allow-Origin"), h.Get("Allow"))
 	var compact bytes.Buffer
@@ -139,17 +134,14 @@ func TestWebSocket(t *testing.T) {
 			{"/v3/nothing", []string{`{}`}, 1},
 		} {
 			conn, resp, err := websocket.DefaultDialer.DialContext(ctx, "ws://"+addr+c.path, http.Header{"Sec-Websocket-Protocol": {"Bearer, token"}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			resp.Body.Close()
 			defer conn.Close()
 			transcript = append(transcript, c.path+" "+conn.Subprotocol())
 			for i := range max(len(c.messages), c.answers) {
 				if i < len(c.messages) {
-					if err := conn.WriteMessage(websocket.TextMessage, []byte(c.messages[i])); err != nil {
-						t.Fatal(err)
-					}
+					require.NoError(t,
+						conn.WriteMessage(websocket.TextMessage, []byte(c.messages[i])))
 				}
 				if i >= c.answers {
 					continue
@@ -174,13 +166,9 @@ func TestWatchJSON(t *testing.T) {
 		defer cancel()
 		url := "http://" + addr + "/v3/watch"
 		r, err := http.NewRequestWithContext(ctx, "POST", url, strings.NewReader(`{"create_request": {"key": "Zm9v", "range_end": "Zm9w"}}`))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		resp, err := http.DefaultClient.Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer resp.Body.Close()
 		lines := bufio.NewScanner(resp.Body)
 		line := func() {
@@ -188,9 +176,7 @@ func TestWatchJSON(t *testing.T) {
 				t.Fatal(lines.Err())
 			}
 			var compact bytes.Buffer
-			if err := json.Compact(&compact, lines.Bytes()); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, json.Compact(&compact, lines.Bytes()))
 			transcript = append(transcript, clusterFields.ReplaceAllString(compact.String(), `"$1":1`))
 		}
 		line()

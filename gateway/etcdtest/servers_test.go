@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"google.golang.org/grpc"
@@ -37,9 +38,7 @@ func startEtcd(t *testing.T) string {
 	c.AdvertiseClientUrls, c.AdvertisePeerUrls = []url.URL{own}, []url.URL{any}
 	c.InitialCluster = c.InitialClusterFromName(c.Name)
 	e, err := embed.StartEtcd(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(e.Close)
 	select {
 	case <-e.Server.ReadyNotify():
@@ -66,9 +65,7 @@ func awaitVersion(t *testing.T, s *etcdserver.EtcdServer) {
 func freePort(t *testing.T) string {
 	t.Helper()
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return fmt.Sprint("127.0.0.1:", port)
 }
 
@@ -88,9 +85,7 @@ func dial(t *testing.T, addr string) *grpc.ClientConn {
 	t.Helper()
 	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20), grpc.MaxCallSendMsgSize(64<<20)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
@@ -40,9 +41,7 @@ func TestStatus(t *testing.T) {
 		status()
 		for _, linearizable := range []bool{false, true} {
 			list, err := cluster.MemberList(ctx, &pb.MemberListRequest{Linearizable: linearizable})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			m := list.Members[0]
 			transcript = append(transcript, fmt.Sprint(list.Header.Revision, len(list.Members), m.ID == list.Header.MemberId, m.Name != "", len(m.ClientURLs), m.IsLearner))
 			moved, err := maintenance.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: m.ID})
@@ -91,9 +90,7 @@ func TestLocksAndElections(t *testing.T) {
 		note(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: b("two")}))
 		note(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{}))
 		watching, err := elections.Observe(ctx, leader)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		note(watching.Recv())
 		note(elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.Leader}))
 		note(elections.Resign(ctx, &v3electionpb.ResignRequest{}))

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -220,15 +221,11 @@ const mark = "zzz-mark"
 func play(t *testing.T, addr string, script []any) []string {
 	conn := dial(t, addr)
 	w, err := watch(t.Context(), conn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	const markID = 1000
 	asked := 1
 	send := func(r *pb.WatchRequest) {
-		if err := w.stream.Send(r); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.stream.Send(r))
 	}
 	begin := func(r *create) {
 		send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
@@ -283,14 +280,10 @@ func play(t *testing.T, addr string, script []any) []string {
 		case quiet:
 			awaitCreated()
 			open = false
-			if err := w.stream.CloseSend(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, w.stream.CloseSend())
 		default:
 			awaitCreated()
-			if transcript := call(t.Context(), conn, s); strings.HasPrefix(transcript, "error") {
-				t.Fatal(transcript)
-			}
+			require.NotRegexp(t, "^error", call(t.Context(), conn, s))
 		}
 	}
 	awaitCreated()
@@ -314,17 +307,11 @@ func TestKeepAlive(t *testing.T) {
 		conn := dial(t, addr)
 		call(t.Context(), conn, &pb.LeaseGrantRequest{ID: 3, TTL: 1000})
 		stream, err := pb.NewLeaseClient(conn).LeaseKeepAlive(metadata.AppendToOutgoingContext(t.Context(), "hasleader", "true"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, id := range []int64{3, 4, 0, 3} {
-			if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: id}))
 			r, err := stream.Recv()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			transcript = append(transcript, text(r))
 		}
 		stream.CloseSend()

@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 )
 
@@ -24,12 +27,8 @@ func TestUnfit(t *testing.T) {
 		"etcd.clientPort=2379\n" + CompactionKey + "=1h": "",
 	} {
 		file := filepath.Join(t.TempDir(), "zoo.cfg")
-		if err := os.WriteFile(file, []byte(fit+lines), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(fit+lines), 0o600))
 		c, _ := conf.Inspect(conf.Options{File: file})
-		if got := Encode(Decode(Encode(Unfit(c)) + ",later")); got != want {
-			t.Errorf("%q: got %q, want %q", lines, got, want)
-		}
+		assert.Equal(t, want, Encode(Decode(Encode(Unfit(c))+",later")), "%q", lines)
 	}
 }

@@ -2,8 +2,9 @@ package client
 
 import (
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestParseServers(t *testing.T) {
@@ -31,9 +32,7 @@ func TestParseServers(t *testing.T) {
 	} {
 		servers, root, err := ParseServers(c.in)
 		if c.err != "" {
-			if err == nil || !strings.Contains(err.Error(), c.err) {
-				t.Errorf("%q: %v, want %q", c.in, err, c.err)
-			}
+			assert.ErrorContains(t, err, c.err, "%q", c.in)
 			continue
 		}
 		if err != nil || root != c.root || !slices.Equal(servers, c.servers) {
@@ -44,14 +43,10 @@ func TestParseServers(t *testing.T) {
 
 func TestCheckPath(t *testing.T) {
 	for _, p := range []string{"/", "/a", "/a/b c", "/...", "/ä/日本"} {
-		if err := CheckPath(p); err != nil {
-			t.Errorf("%q: %v", p, err)
-		}
+		assert.NoError(t, CheckPath(p), "%q", p)
 	}
 	for _, p := range []string{"", "a", "/a/", "//", "/a//b", "/.", "/a/..", "/a/./b", "/a\x00", "/a\x7f", "/\ue000", "/\ufff0"} {
-		if CheckPath(p) == nil {
-			t.Errorf("%q is accepted", p)
-		}
+		assert.Error(t, CheckPath(p), "%q is accepted", p)
 	}
 }
 
@@ -59,12 +54,9 @@ func TestChroot(t *testing.T) {
 	for _, c := range []struct{ root, path, want string }{
 		{"", "/a", "/a"}, {"/app", "/app", "/"}, {"/app", "/app/x", "/x"}, {"/app", "/apple", "/apple"}, {"/app", "/other", "/other"},
 	} {
-		if got := stripChroot(c.root, c.path); got != c.want {
-			t.Errorf("strip(%q, %q) = %q", c.root, c.path, got)
-		}
+		assert.Equal(t, c.want, stripChroot(c.root, c.path), "strip(%q, %q)", c.root, c.path)
 	}
 	c := &Client{root: "/app"}
-	if c.serverPath("/") != "/app" || c.serverPath("/x") != "/app/x" {
-		t.Error(c.serverPath("/"), c.serverPath("/x"))
-	}
+	assert.Equal(t, "/app", c.serverPath("/"))
+	assert.Equal(t, "/app/x", c.serverPath("/x"))
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/client"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/must"
@@ -42,9 +45,7 @@ func (d *dialer) disconnect() {
 func connect(t *testing.T, o client.Options) *client.Client {
 	t.Helper()
 	c, err := client.New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close(context.Background()) })
 	return c
 }
@@ -58,9 +59,7 @@ func testContext(t *testing.T) context.Context {
 func create(t *testing.T, c *client.Client, path, data string, mode proto.CreateMode) string {
 	t.Helper()
 	p, _, err := c.Create(testContext(t), client.Create{Path: path, Data: []byte(data), ACL: client.OpenACL(), Mode: mode})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return p
 }
 
@@ -114,68 +113,53 @@ func TestOperations(t *testing.T) {
 	}
 	create(t, c, "/e", "", proto.Ephemeral)
 	create(t, c, "/c", "", proto.Container)
-	if _, _, err := c.Create(ctx, client.Create{Path: "/t", ACL: client.OpenACL(), Mode: proto.PersistentTTL, TTL: 1000}); err != nil {
-		t.Error(err)
-	}
+	_, _, err := c.Create(ctx, client.Create{Path: "/t", ACL: client.OpenACL(), Mode: proto.PersistentTTL, TTL: 1000})
+	assert.NoError(t, err)
 	if data, st, err := c.Get(ctx, "/a", false); string(data) != "one" || st.Version != 0 || err != nil {
 		t.Errorf("get: %q %+v %v", data, st, err)
 	}
-	if st, err := c.Set(ctx, "/a", []byte("two"), 0); st.Version != 1 || err != nil {
-		t.Errorf("set: %+v %v", st, err)
-	}
-	if _, err := c.Set(ctx, "/a", nil, 0); err != proto.ErrBadVersion {
-		t.Errorf("set of an old version: %v", err)
-	}
+	st, err := c.Set(ctx, "/a", []byte("two"), 0)
+	assert.EqualValues(t, 1, st.Version, "set")
+	assert.NoError(t, err, "set")
+	_, err = c.Set(ctx, "/a", nil, 0)
+	assert.Equal(t, proto.ErrBadVersion, err, "set of an old version")
 	if names, st, err := c.Children(ctx, "/", false); !slices.Equal(names, []string{"a", "c", "e", "t"}) || st.NumChildren != 4 || err != nil {
 		t.Errorf("children: %v %+v %v", names, st, err)
 	}
-	if _, err := c.Exists(ctx, "/none", false); err != proto.ErrNoNode {
-		t.Errorf("exists: %v", err)
-	}
-	if paths, err := c.Ephemerals(ctx, ""); !slices.Equal(paths, []string{"/e"}) || err != nil {
-		t.Errorf("ephemerals: %v %v", paths, err)
-	}
-	if n, err := c.Descendants(ctx, "/"); n != 5 || err != nil {
-		t.Errorf("descendants: %d %v", n, err)
-	}
-	if err := c.Sync(ctx, "/"); err != nil {
-		t.Error(err)
-	}
-	if err := c.AddAuth(ctx, "digest", []byte("u:p")); err != nil {
-		t.Error(err)
-	}
-	if ids, err := c.WhoAmI(ctx); err != nil || !slices.Contains(ids, proto.ClientInfo{AuthScheme: "digest", User: "u"}) {
-		t.Errorf("whoami: %v %v", ids, err)
-	}
-	if err := c.DeleteAll(ctx, []string{"/a/0000000000", "/none"}); err != proto.ErrNoNode {
-		t.Errorf("multi that fails: %v", err)
-	}
+	_, err = c.Exists(ctx, "/none", false)
+	assert.Equal(t, proto.ErrNoNode, err, "exists")
+	paths, err := c.Ephemerals(ctx, "")
+	assert.Equal(t, []string{"/e"}, paths, "ephemerals")
+	assert.NoError(t, err, "ephemerals")
+	n, err := c.Descendants(ctx, "/")
+	assert.Equal(t, 5, n, "descendants")
+	assert.NoError(t, err, "descendants")
+	assert.NoError(t, c.Sync(ctx, "/"))
+	assert.NoError(t, c.AddAuth(ctx, "digest", []byte("u:p")))
+	ids, err := c.WhoAmI(ctx)
+	require.NoError(t, err, "whoami")
+	assert.Contains(t, ids, proto.ClientInfo{AuthScheme: "digest", User: "u"}, "whoami")
+	assert.Equal(t, proto.ErrNoNode, c.DeleteAll(ctx, []string{"/a/0000000000", "/none"}),
+		"multi that fails")
 	acl := []proto.ACL{{Perms: proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
-	if _, err := c.SetACL(ctx, "/a", acl, client.AnyVersion); err != nil {
-		t.Error(err)
-	}
+	_, err = c.SetACL(ctx, "/a", acl, client.AnyVersion)
+	assert.NoError(t, err)
 	if got, st, err := c.ACL(ctx, "/a"); !slices.Equal(got, acl) || st.Aversion != 1 || err != nil {
 		t.Errorf("acl: %v %+v %v", got, st, err)
 	}
-	if err := c.DeleteAll(ctx, []string{"/e", "/c"}); err != nil {
-		t.Error(err)
-	}
-	if err := c.Delete(ctx, "/t", 5); err != proto.ErrBadVersion {
-		t.Errorf("delete: %v", err)
-	}
-	if data, _, err := c.Config(ctx, false); err != nil || len(data) != 0 {
-		t.Errorf("config: %q %v", data, err)
-	}
-	if _, _, err := c.Reconfig(ctx, client.Reconfig{Joining: "server.5=h:1:2;3", Version: -1}); err == nil {
-		t.Error("reconfig of a standalone server succeeds")
-	}
+	assert.NoError(t, c.DeleteAll(ctx, []string{"/e", "/c"}))
+	assert.Equal(t, proto.ErrBadVersion, c.Delete(ctx, "/t", 5), "delete")
+	data, _, err := c.Config(ctx, false)
+	require.NoError(t, err, "config")
+	assert.Empty(t, data, "config")
+	_, _, err = c.Reconfig(ctx, client.Reconfig{Joining: "server.5=h:1:2;3", Version: -1})
+	assert.Error(t, err, "reconfig of a standalone server succeeds")
 	var path *client.PathError
-	if _, _, err := c.Get(ctx, "relative", false); !errors.As(err, &path) {
-		t.Errorf("relative path: %v", err)
-	}
-	if c.SessionID() == 0 || c.Server() != addr || c.Root() != "/app" {
-		t.Error(c.SessionID(), c.Server(), c.Root())
-	}
+	_, _, err = c.Get(ctx, "relative", false)
+	assert.ErrorAs(t, err, &path, "relative path")
+	assert.NotZero(t, c.SessionID())
+	assert.Equal(t, addr, c.Server())
+	assert.Equal(t, "/app", c.Root())
 }
 
 // TestReconnect closes the connection. The session must continue with its identities and watches.
@@ -185,9 +169,7 @@ func TestReconnect(t *testing.T) {
 	c := connect(t, client.Options{Servers: addr, ReconnectTimeout: 10 * time.Second, Dial: d.dial})
 	other := connect(t, client.Options{Servers: addr})
 	ctx := testContext(t)
-	if err := c.AddAuth(ctx, "digest", []byte("u:p")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.AddAuth(ctx, "digest", []byte("u:p")))
 	for _, p := range []string{"/data", "/kids", "/quiet", "/rec"} {
 		create(t, c, p, "", proto.Persistent)
 	}
@@ -221,12 +203,10 @@ func TestReconnect(t *testing.T) {
 	wait(t, c, proto.EventNodeCreated, "/soon")
 	wait(t, c, proto.EventNodeChildrenChanged, "/kids")
 
-	if c.SessionID() != id {
-		t.Error("another session")
-	}
-	if ids, err := c.WhoAmI(ctx); err != nil || !slices.Contains(ids, proto.ClientInfo{AuthScheme: "digest", User: "u"}) {
-		t.Errorf("whoami: %v %v", ids, err)
-	}
+	assert.Equal(t, id, c.SessionID(), "another session")
+	ids, err := c.WhoAmI(ctx)
+	require.NoError(t, err, "whoami")
+	assert.Contains(t, ids, proto.ClientInfo{AuthScheme: "digest", User: "u"}, "whoami")
 	must.Get(other.Exists(ctx, "/eph", false))(t)
 	// These watches must still be set: the one-shot watch that was not triggered, the persistent
 	// and the recursive one.
@@ -245,9 +225,7 @@ func TestReconnect(t *testing.T) {
 	create(t, other, "/rec/y", "", proto.Persistent)
 	for {
 		e := <-c.Events()
-		if e.Path == "/data" {
-			t.Error("a used watch fired again")
-		}
+		assert.NotEqual(t, "/data", e.Path, "a used watch fired again")
 		if e.Path == "/rec/y" {
 			break
 		}
@@ -258,61 +236,45 @@ func TestRemoveWatches(t *testing.T) {
 	c := connect(t, client.Options{Servers: servertest.Start(t)})
 	ctx := testContext(t)
 	create(t, c, "/a", "", proto.Persistent)
-	if err := c.RemoveWatches(ctx, "/a", proto.WatcherAny, false); err != proto.ErrNoWatcher {
-		t.Errorf("without a watch: %v", err)
-	}
+	assert.Equal(t, proto.ErrNoWatcher, c.RemoveWatches(ctx, "/a", proto.WatcherAny, false),
+		"without a watch")
 	must.Get(c.Exists(ctx, "/a", true))(t)
-	if _, _, err := c.Children(ctx, "/a", true); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.AddWatch(ctx, "/a", proto.AddWatchRecursive); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.RemoveWatches(ctx, "/a", proto.WatcherChildren, false); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err := c.Children(ctx, "/a", true)
+	require.NoError(t, err)
+	require.NoError(t, c.AddWatch(ctx, "/a", proto.AddWatchRecursive))
+	require.NoError(t, c.RemoveWatches(ctx, "/a", proto.WatcherChildren, false))
 	wait(t, c, client.ChildWatchRemoved, "/a")
-	if err := c.RemoveWatches(ctx, "/a", proto.WatcherAny, false); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.RemoveWatches(ctx, "/a", proto.WatcherAny, false))
 	wait(t, c, client.DataWatchRemoved, "/a")
 	wait(t, c, client.PersistentWatchRemoved, "/a")
 	must.Get(c.Set(ctx, "/a", []byte("x"), -1))(t)
 	before := c.Queued()
 	must.Get(c.Set(ctx, "/a", []byte("y"), -1))(t)
-	if c.Queued() != before {
-		t.Error("a removed watch fired")
-	}
+	assert.Equal(t, before, c.Queued(), "a removed watch fired")
 }
 
 // TestAuthRefused adds an identity that the server refuses. The session must continue.
 func TestAuthRefused(t *testing.T) {
 	c := connect(t, client.Options{Servers: servertest.Start(t), ReconnectTimeout: 10 * time.Second})
 	ctx := testContext(t)
-	if err := c.Connected(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.Connected(ctx))
 	id := c.SessionID()
-	if err := c.AddAuth(ctx, "nonsense", []byte("x")); err != proto.ErrAuthFailed {
-		t.Errorf("addauth: %v", err)
-	}
-	if _, _, err := c.Children(ctx, "/", false); err != nil || c.SessionID() != id {
-		t.Errorf("after it: %v", err)
-	}
+	assert.Equal(t, proto.ErrAuthFailed, c.AddAuth(ctx, "nonsense", []byte("x")), "addauth")
+	_, _, err := c.Children(ctx, "/", false)
+	require.NoError(t, err, "after it")
+	assert.Equal(t, id, c.SessionID(), "after it")
 }
 
 // TestServerList checks that the client tries one server after the other.
 func TestServerList(t *testing.T) {
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dead := fmt.Sprint("127.0.0.1:", port)
 	addr := servertest.Start(t)
 	c := connect(t, client.Options{Servers: dead + "," + addr + "," + dead})
-	if err := c.Connected(testContext(t)); err != nil || c.Server() != addr {
-		t.Errorf("%v %s", err, c.Server())
-	}
+	err = c.Connected(testContext(t))
+	require.NoError(t, err)
+	assert.Equal(t, addr, c.Server())
 	nobody := connect(t, client.Options{Servers: dead})
 	_, _, err = nobody.Get(testContext(t), "/", false)
 	var lost *client.ConnectionError
@@ -321,9 +283,8 @@ func TestServerList(t *testing.T) {
 	}
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := nobody.Connected(short); !errors.As(err, &lost) {
-		t.Errorf("waiting for a server: %v", err)
-	}
+	err = nobody.Connected(short)
+	assert.ErrorAs(t, err, &lost, "waiting for a server")
 }
 
 func TestClose(t *testing.T) {
@@ -331,12 +292,9 @@ func TestClose(t *testing.T) {
 	other := connect(t, client.Options{Servers: addr})
 	c := connect(t, client.Options{Servers: addr})
 	create(t, c, "/e", "", proto.Ephemeral)
-	if err := c.Close(testContext(t)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := other.Exists(testContext(t), "/e", false); err != proto.ErrNoNode {
-		t.Errorf("the ephemeral node of a closed session: %v", err)
-	}
+	require.NoError(t, c.Close(testContext(t)))
+	_, err := other.Exists(testContext(t), "/e", false)
+	assert.Equal(t, proto.ErrNoNode, err, "the ephemeral node of a closed session")
 	var last client.Event
 	for e := range c.Events() {
 		last = e
@@ -347,7 +305,5 @@ func TestClose(t *testing.T) {
 	if _, _, err := c.Get(testContext(t), "/", false); err != client.ErrClosed {
 		t.Errorf("get: %v", err)
 	}
-	if err := c.Close(testContext(t)); err != nil {
-		t.Errorf("closed again: %v", err)
-	}
+	assert.NoError(t, c.Close(testContext(t)), "closed again")
 }

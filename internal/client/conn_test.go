@@ -12,6 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -45,9 +48,8 @@ func (f *fake) frame() []byte {
 		return nil
 	}
 	body := make([]byte, binary.BigEndian.Uint32(head[:]))
-	if _, err := io.ReadFull(f.in, body); err != nil {
-		f.t.Error(err)
-	}
+	_, err := io.ReadFull(f.in, body)
+	assert.NoError(f.t, err)
 	return body
 }
 
@@ -80,9 +82,7 @@ func newPipeClient(t *testing.T, o Options) (*Client, <-chan *fake) {
 	dial, ends := pipes(t)
 	o.Servers, o.Dial, o.ReconnectTimeout = "h", dial, time.Minute
 	c, err := New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		c.stop()
 		<-c.done
@@ -108,9 +108,9 @@ func TestLostReply(t *testing.T) {
 	set := inBackground(func(ctx context.Context) error { _, err := c.Set(ctx, "/a", nil, -1); return err })
 	f := <-ends
 	f.accept(10_000)
-	if h := f.request(); h.Op != proto.OpSetData || h.Xid != 1 {
-		t.Errorf("%+v", h)
-	}
+	h := f.request()
+	assert.Equal(t, proto.OpSetData, h.Op)
+	assert.EqualValues(t, 1, h.Xid)
 	f.Close()
 	var lost *ConnectionError
 	if err := <-set; !errors.As(err, &lost) || !lost.Lost || !errors.Is(err, proto.ErrConnectionLoss) {
@@ -125,14 +125,11 @@ func TestLostReply(t *testing.T) {
 	f.Close()
 	f = <-ends
 	f.accept(10_000)
-	h := f.request()
-	if h.Op != proto.OpGetData || h.Xid != 3 {
-		t.Errorf("%+v", h)
-	}
+	h = f.request()
+	assert.Equal(t, proto.OpGetData, h.Op)
+	assert.EqualValues(t, 3, h.Xid)
 	f.reply(proto.ReplyHeader{Xid: h.Xid, Zxid: 9, Err: proto.ErrNoNode}, nil)
-	if err := <-get; err != proto.ErrNoNode {
-		t.Errorf("read: %v", err)
-	}
+	assert.Equal(t, proto.ErrNoNode, <-get, "read")
 	f.Close()
 	f = <-ends
 	if req := f.accept(10_000); req.LastZxidSeen != 9 {
@@ -152,9 +149,9 @@ func TestReplyAlwaysTooLarge(t *testing.T) {
 		f.Write([]byte{0, 0, 4, 1})
 	}
 	var lost *ConnectionError
-	if err := <-get; !errors.As(err, &lost) || !strings.Contains(err.Error(), "larger than the limit of 1024") {
-		t.Errorf("%v", err)
-	}
+	err := <-get
+	require.ErrorAs(t, err, &lost)
+	assert.Contains(t, err.Error(), "larger than the limit of 1024")
 }
 
 func TestExpiry(t *testing.T) {
@@ -166,9 +163,7 @@ func TestExpiry(t *testing.T) {
 	f.Close()
 	f = <-ends
 	f.accept(0)
-	if err := <-get; err != proto.ErrSessionExpired {
-		t.Errorf("%v", err)
-	}
+	assert.Equal(t, proto.ErrSessionExpired, <-get)
 	var last Event
 	for e := range c.Events() {
 		last = e
@@ -185,9 +180,9 @@ func TestSilence(t *testing.T) {
 		_, ends := newPipeClient(t, Options{})
 		f := <-ends
 		f.accept(150)
-		if h := f.request(); h.Op != proto.OpPing || h.Xid != proto.XidPing {
-			t.Errorf("%+v", h)
-		}
+		h := f.request()
+		assert.Equal(t, proto.OpPing, h.Op)
+		assert.Equal(t, proto.XidPing, h.Xid)
 		select {
 		case f = <-ends:
 			f.accept(10_000)
@@ -228,9 +223,7 @@ func TestBadServers(t *testing.T) {
 				f.Close()
 				select {
 				case err := <-set:
-					if err == nil || !strings.Contains(err.Error(), c.says) {
-						t.Errorf("%v", err)
-					}
+					assert.ErrorContains(t, err, c.says)
 					return
 				case <-time.After(50 * time.Millisecond):
 				}
@@ -295,24 +288,21 @@ func TestWatchBatches(t *testing.T) {
 		} else {
 			s.Decode(&d)
 		}
-		if d.Err() != nil || d.Remaining() > 0 || h.Xid != proto.XidSetWatches || s.RelativeZxid != 5 {
-			t.Fatalf("%+v %+v %v", h, s.RelativeZxid, d.Err())
-		}
+		require.NoError(t, d.Err())
+		require.LessOrEqual(t, d.Remaining(), 0)
+		require.Equal(t, proto.XidSetWatches, h.Xid)
+		require.EqualValues(t, 5, s.RelativeZxid)
 		seen += len(s.DataWatches) + len(s.ExistWatches) + len(s.ChildWatches) + len(s.PersistentWatches) + len(s.PersistentRecursiveWatches)
 		b = b[n:]
 	}
-	if seen != 400 {
-		t.Errorf("%d watches", seen)
-	}
+	assert.Equal(t, 400, seen, "watches")
 }
 
 // TestMultiResult checks that the result of a successful operation is not decoded as a header.
 func TestMultiResult(t *testing.T) {
 	header, end := proto.MultiHeader{Op: proto.OpSetData}, proto.MultiHeader{Op: -1, Done: true, Err: -1}
 	stat := proto.Stat{Czxid: 256, Mzxid: 257, Pzxid: 256, Ctime: 1 << 40, Mtime: 1 << 40, Version: 1}
-	if err := multiError(end.Append(stat.Append(header.Append(nil)))); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, multiError(end.Append(stat.Append(header.Append(nil)))))
 }
 
 func TestSessionEndsWithConnectionDuringClose(t *testing.T) {
@@ -328,8 +318,6 @@ func TestSessionEndsWithConnectionDuringClose(t *testing.T) {
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := c.Close(ctx); err != nil {
-			t.Errorf("got %v, want no error", err)
-		}
+		assert.NoError(t, c.Close(ctx))
 	})
 }

@@ -1,8 +1,10 @@
 package client_test
 
 import (
-	"errors"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
 	"zebu/proto"
@@ -20,19 +22,16 @@ func TestMulti(t *testing.T) {
 		{Op: proto.OpSetData, Path: "/a", Data: []byte("2"), Version: 0},
 		{Op: proto.OpDelete, Path: "/a/b", Version: 7},
 	}
-	if err := c.Multi(testContext(t), ops); !errors.Is(err, proto.ErrBadVersion) {
-		t.Errorf("with a wrong version: %v", err)
-	}
-	if _, err := c.Exists(testContext(t), "/a", false); !errors.Is(err, proto.ErrNoNode) {
-		t.Errorf("a transaction that failed has done something: %v", err)
-	}
+	assert.ErrorIs(t, c.Multi(testContext(t), ops), proto.ErrBadVersion, "with a wrong version")
+	_, err := c.Exists(testContext(t), "/a", false)
+	assert.ErrorIs(t, err, proto.ErrNoNode, "a transaction that failed has done something")
 	ops[3].Version = client.AnyVersion
-	if err := c.Multi(testContext(t), ops); err != nil {
-		t.Fatal(err)
-	}
-	if data, st, err := c.Get(testContext(t), "/a", false); err != nil || string(data) != "2" || st.Version != 1 || st.NumChildren != 0 {
-		t.Errorf("%q %+v %v", data, st, err)
-	}
+	require.NoError(t, c.Multi(testContext(t), ops))
+	data, st, err := c.Get(testContext(t), "/a", false)
+	require.NoError(t, err)
+	assert.Equal(t, "2", string(data))
+	assert.EqualValues(t, 1, st.Version)
+	assert.Zero(t, st.NumChildren)
 }
 
 // TestCreateChroot creates the node of the chroot itself, alone and in a transaction.
@@ -46,7 +45,5 @@ func TestCreateChroot(t *testing.T) {
 		t.Errorf("created %s", p)
 	}
 	ops := []client.Op{{Op: proto.OpCreate, Path: "/", ACL: client.OpenACL()}}
-	if err := connect(t, client.Options{Servers: addr + "/b"}).Multi(testContext(t), ops); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, connect(t, client.Options{Servers: addr + "/b"}).Multi(testContext(t), ops))
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 	"zebu/internal/client"
 	"zebu/internal/dev/tooltest"
@@ -82,9 +84,7 @@ func TestTLS(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			err := exists(t, c.addr, c.settings)
 			if c.err == "" {
-				if err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, err)
 				return
 			}
 			var handshake *certs.HandshakeError
@@ -101,22 +101,16 @@ func TestTLS(t *testing.T) {
 func TestNoCertificateTLS12(t *testing.T) {
 	s := startTLSServer(t, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 })
 	err := exists(t, s.addr, client.TLSSettings{CACert: s.cacert})
-	if err == nil || !strings.Contains(err.Error(), "a missing certificate") {
-		t.Error(err)
-	}
+	assert.ErrorContains(t, err, "a missing certificate")
 }
 
 // TestWrongPort checks the messages if only one side uses TLS.
 func TestWrongPort(t *testing.T) {
 	s := startTLSServer(t, nil)
-	if err := exists(t, s.addr, client.TLSSettings{}); err == nil || !strings.Contains(err.Error(), "may require TLS") {
-		t.Error(err)
-	}
+	assert.ErrorContains(t, exists(t, s.addr, client.TLSSettings{}), "may require TLS")
 	plain := servertest.Start(t)
 	err := exists(t, plain, client.TLSSettings{CACert: s.cacert})
-	if err == nil || !strings.Contains(err.Error(), "plain text") {
-		t.Error(err)
-	}
+	assert.ErrorContains(t, err, "plain text")
 }
 
 func TestTLSSettings(t *testing.T) {
@@ -135,21 +129,19 @@ func TestTLSSettings(t *testing.T) {
 		{client.TLSSettings{Properties: secure("ocsp", "true")}, "zookeeper.ssl.ocsp"},
 		{client.TLSSettings{Properties: secure("context.supplier.class", "X")}, "cannot load Java classes"},
 	} {
-		if _, err := c.settings.Dialer(); err == nil || !strings.Contains(err.Error(), c.err) {
-			t.Errorf("%v, want %s", err, c.err)
-		}
+		_, err := c.settings.Dialer()
+		assert.ErrorContains(t, err, c.err)
 	}
 	borrowed := client.TLSSettings{
 		Cert:       certstest.Combined(t, certstest.Authority(t, "me")),
 		Properties: map[string]string{"zookeeper.ssl.keyStore.passwordPath": "/none"},
 	}
-	if _, err := borrowed.Dialer(); err != nil {
-		t.Errorf("a file that needs no password: %v", err)
-	}
+	_, err := borrowed.Dialer()
+	assert.NoError(t, err, "a file that needs no password")
 	plain := client.TLSSettings{Properties: map[string]string{"zookeeper.ssl.keyStore.location": "/none"}}
-	if dial, err := plain.Dialer(); dial != nil || err != nil {
-		t.Errorf("TLS without zookeeper.client.secure: %v", err)
-	}
+	dial, err := plain.Dialer()
+	assert.Nil(t, dial, "TLS without zookeeper.client.secure")
+	assert.NoError(t, err, "TLS without zookeeper.client.secure")
 }
 
 // TestPasswordOfFlag checks that the file of a flag gets the password in the properties, unless
@@ -162,8 +154,6 @@ func TestPasswordOfFlag(t *testing.T) {
 	for location, opens := range map[string]bool{"": true, file.Key: true, "other.jks": false} {
 		properties["zookeeper.ssl.keyStore.location"] = location
 		_, err := client.TLSFiles{Cert: file.Key, Flags: "--"}.Load(properties)
-		if (err == nil) != opens {
-			t.Errorf("keyStore.location=%s: %v", location, err)
-		}
+		assert.Equal(t, opens, err == nil, "keyStore.location=%s: %v", location, err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -95,9 +96,7 @@ func TestConnectionProperties(t *testing.T) {
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{RawSubject: subject}}}
 		w := httptest.NewRecorder()
 		New(f.Options).ServeHTTP(w, r)
-		if !strings.Contains(w.Body.String(), tt.want) {
-			t.Errorf("%v: got %s", tt, w.Body)
-		}
+		assert.Contains(t, w.Body.String(), tt.want, "%v", tt)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -192,8 +193,6 @@ func TestClientAddress(t *testing.T) {
 			quorum.Member{ID: proto.ServerID(i), Addrs: []quorum.PeerAddr{{Host: tt.host}}, Client: tt.client})
 	}
 	for i, tt := range tests {
-		if got := clientAddress(&config, &config.Members[i], 2181); got != tt.want {
-			t.Errorf("%v: got %q", tt, got)
-		}
+		assert.Equal(t, tt.want, clientAddress(&config, &config.Members[i], 2181), "%v", tt)
 	}
 }

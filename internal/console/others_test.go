@@ -2,7 +2,6 @@ package console
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
@@ -55,13 +55,12 @@ func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
 		{"digest ops:pw", nil, "digest ops:pw|etcd"},
 		{"digest ops:pw", new(tls.ConnectionState), anonymous + "|"},
 	} {
-		if got, err := ask("/", want.authorization, want.state); got != want.sent || err != nil {
-			t.Errorf("%+v: %q, %v", want, got, err)
-		}
+		got, err := ask("/", want.authorization, want.state)
+		assert.Equal(t, want.sent, got, "%+v", want)
+		assert.NoError(t, err, "%+v", want)
 	}
-	if _, err := ask("/moved", "", nil); !errors.Is(err, errNoAnswer) {
-		t.Errorf("after a redirection: %v", err)
-	}
+	_, err := ask("/moved", "", nil)
+	assert.ErrorIs(t, err, errNoAnswer, "after a redirection")
 	_, port, _ := net.SplitHostPort(m.Admin)
 	for _, want := range []struct {
 		heard       bool
@@ -72,21 +71,19 @@ func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
 		{true, "0.0.0.0", "digest ops:pw|etcd"},
 	} {
 		m.Heard, m.Admin = want.heard, net.JoinHostPort(want.bound, port)
-		if got, err := ask("/", "digest ops:pw", nil); got != want.sent || err != nil {
-			t.Errorf("%+v: %q, %v", want, got, err)
-		}
+		got, err := ask("/", "digest ops:pw", nil)
+		assert.Equal(t, want.sent, got, "%+v", want)
+		assert.NoError(t, err, "%+v", want)
 	}
 	page = "https://proxy.example"
-	if got, err := ask("/", "digest ops:pw", nil); got != anonymous+"|" || err != nil {
-		t.Errorf("behind a proxy with HTTPS: %q, %v", got, err)
-	}
+	got, err := ask("/", "digest ops:pw", nil)
+	assert.Equal(t, anonymous+"|", got, "behind a proxy with HTTPS")
+	assert.NoError(t, err, "behind a proxy with HTTPS")
 }
 
 func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 	member, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer member.Close()
 	f := start(t)
 	trust, err := certs.New(certs.Options{Link: "AdminServer", SystemTrust: true}, zap.NewNop())
@@ -97,16 +94,13 @@ func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 	r := &request{Request: httptest.NewRequest("POST", "/", nil), ctx: t.Context()}
 	m := &roster.Member{Host: "127.0.0.1", Ports: roster.Ports{SecureAdmin: member.Addr().String()}}
 	err = c.askOther(r, m, "/", 100, nil)
-	if !errors.Is(err, errNoAnswer) {
-		t.Fatal(err)
-	}
+	require.ErrorIs(t, err, errNoAnswer)
 	conn, err := member.Accept()
 	require.NoError(t, err)
 	defer conn.Close()
 	require.NoError(t, conn.SetReadDeadline(time.Now().Add(5*othersTimeout)))
-	if _, err := io.Copy(io.Discard, conn); err != nil {
-		t.Errorf("the connection stays open: %v", err)
-	}
+	_, err = io.Copy(io.Discard, conn)
+	assert.NoError(t, err, "the connection stays open")
 }
 
 func TestExpiriesDoNotHideTheirCause(t *testing.T) {
@@ -130,9 +124,7 @@ func TestOnlyHostsOfServerLinesAreAsked(t *testing.T) {
 		"":               "",
 	} {
 		m := roster.Member{Host: "zk2", Ports: roster.Ports{Admin: bound}}
-		if got := adminURL(m); got != want {
-			t.Errorf("%q: %q, want %q", bound, got, want)
-		}
+		assert.Equal(t, want, adminURL(m), "%q", bound)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/peertest"
@@ -38,9 +39,7 @@ func TestConsoleShowsElection(t *testing.T) {
 	await(other, "follower 0", "leader 0", "unreachable -")
 
 	resp, err := http.Get(fmt.Sprint("http://127.0.0.1:", base+other))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK || resp.Request.URL.Path != "/console/" {
 		t.Errorf("/ leads to %v with status %d", resp.Request.URL, resp.StatusCode)

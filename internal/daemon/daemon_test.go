@@ -2,13 +2,14 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -20,15 +21,11 @@ import (
 func start(t *testing.T, o Options) (stop func()) {
 	t.Helper()
 	d, err := Open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := d.Run(ctx); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, d.Run(ctx))
 	})
 	t.Cleanup(running.Wait)
 	return cancel
@@ -38,9 +35,7 @@ func start(t *testing.T, o Options) (stop func()) {
 func TestTakenHTTPPorts(t *testing.T) {
 	adminPort, metricsPort := takenPort(t), takenPort(t)
 	base, err := freeport.NextRange(2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, lines := range map[string]string{
 		"standalone": "",
 		"member":     fmt.Sprintf("initLimit=10\nsyncLimit=5\nstandaloneEnabled=false\nserver.1=127.0.0.1:%d:%d\n", base, base+1),
@@ -70,9 +65,7 @@ func TestTakenHTTPPorts(t *testing.T) {
 func takenPort(t *testing.T) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
 	return l.Addr().(*net.TCPAddr).Port
 }
@@ -81,7 +74,5 @@ func TestStopDoesNotWaitForStalledServer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	hang := func() error { <-t.Context().Done(); return nil }
-	if err := awaitStop(ctx, hang, func() bool { return true }); !errors.Is(err, errStopHangs) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, awaitStop(ctx, hang, func() bool { return true }), errStopHangs)
 }

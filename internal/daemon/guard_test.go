@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -56,9 +57,7 @@ func TestHostIsCheckedWithoutJSONGateway(t *testing.T) {
 		"http://listed.example":          true,
 		"http://advertised.example:2379": true,
 	} {
-		if passes(base) != want {
-			t.Errorf("%s: want %v", base, want)
-		}
+		assert.Equal(t, want, passes(base), "%s:", base)
 	}
 	f.JSON = true
 	if !passes("http://page.example") {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -31,9 +32,7 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 		"forceSync=no\npreAllocSize=64\n", dir)
 	cfg := zoocfg.LoadMember(t, dir, 1, text)
 	d, err := Open(Options{Config: cfg, Log: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	done := make(chan error)
 	go func() { done <- d.Run(t.Context()) }()
 	t.Cleanup(func() { <-done })
@@ -52,9 +51,7 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 		r.Header.Set("Authorization", authorization)
 		r.Header.Set(guard.EtcdUserHeader, base64.StdEncoding.EncodeToString([]byte(etcdUser)))
 		resp, err := at.Client().Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer resp.Body.Close()
 		var a incident.Answer
 		err = json.NewDecoder(resp.Body).Decode(&a)
@@ -84,14 +81,12 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 		Endpoints: []string{d.etcd.clients[0].listener.Addr().String()},
 		Logger:    zap.NewNop(),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer etcd.Close()
 	must.Get(etcd.Grant(t.Context(), 60))(t)
-	if named := j.Latest(incident.Query{Kinds: []incident.Kind{incident.Lease}}); len(named) != 1 || !named[0].Etcd {
-		t.Errorf("the client of the lease: %+v", named)
-	}
+	named := j.Latest(incident.Query{Kinds: []incident.Kind{incident.Lease}})
+	require.Len(t, named, 1, "the client of the lease")
+	assert.True(t, named[0].Etcd, "the client of the lease")
 	must.Get(etcd.UserAdd(t.Context(), "root", "secret"))(t)
 	must.Get(etcd.UserGrantRole(t.Context(), "root", "root"))(t)
 	must.Get(etcd.AuthEnable(t.Context()))(t)

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -35,9 +37,7 @@ func TestIdleServerReloadsCertificates(t *testing.T) {
 		cfg.Client.Addr, cfg.Etcd = conf.HostPort{}, conf.Etcd{}
 		cfg.Admin.Enabled = false
 		d, err := Open(Options{Config: cfg, Log: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		root := certstest.Authority(t, "root")
 		issue := func(name string) string {
 			return certstest.Combined(t, certstest.Issue(t, root, ca.Request{Name: name}))
@@ -46,26 +46,20 @@ func TestIdleServerReloadsCertificates(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
 		options := certs.Options{KeyStore: certs.Store{Location: file}}
 		source, err := certs.New(options, zap.New(core))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		d.Server().Report().TLS.Add(source)
 		ctx, stop := context.WithCancel(t.Context())
 		stopped := make(chan error)
 		go func() { stopped <- d.Run(ctx) }()
 		for _, name := range []string{"second", "the third"} {
-			if err := os.Rename(issue(name), file); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, os.Rename(issue(name), file))
 			time.Sleep(time.Minute + time.Second)
 			if got := logs.FilterField(zap.String("subject", "CN="+name)).Len(); got != 1 {
 				t.Errorf("the certificate %q was loaded %d times, want once", name, got)
 			}
 		}
 		stop()
-		if err := <-stopped; err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, <-stopped)
 	})
 }
 
@@ -78,9 +72,7 @@ func TestStopEndsWhenTheServerHangsLater(t *testing.T) {
 		defer end()
 		wait := func() error { <-limit.Done(); return nil }
 		hangs := func() bool { return time.Since(start) > 5*time.Second }
-		if err := awaitStop(ctx, wait, hangs); !errors.Is(err, errStopHangs) {
-			t.Errorf("got %v, want %v", err, errStopHangs)
-		}
+		assert.ErrorIs(t, awaitStop(ctx, wait, hangs), errStopHangs)
 	})
 }
 
@@ -89,9 +81,7 @@ func TestStopEndsWhenTheServerHangsLater(t *testing.T) {
 func TestEtcdMembersFollowTheirCluster(t *testing.T) {
 	t.Parallel()
 	port, err := freeport.NextRange(6)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	url := func(n int) string { return fmt.Sprint("http://127.0.0.1:", port+n) }
 	cluster := fmt.Sprintf("m0=%s,m1=%s,m2=%s", url(0), url(1), url(2))
 	var ready atomic.Int64
@@ -114,9 +104,7 @@ func TestEtcdMembersFollowTheirCluster(t *testing.T) {
 	})
 
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url(3)}, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	wait.NoError(t, "the removal", func() error {
 		_, err := c.MemberRemove(t.Context(), uint64(last.data.Config.Quorum.ServerID))
@@ -126,24 +114,16 @@ func TestEtcdMembersFollowTheirCluster(t *testing.T) {
 		return err
 	})
 	wait.Until(t, "the end of the removed member", func() bool { return len(ended) > 0 })
-	if err := <-ended; !errors.Is(err, etcdmember.ErrRemoved) {
-		t.Errorf("got %v, want %v", err, etcdmember.ErrRemoved)
-	}
+	assert.ErrorIs(t, <-ended, etcdmember.ErrRemoved)
 }
 
 func openEtcdMember(t *testing.T, args ...string) (*EtcdMember, *Daemon) {
 	t.Helper()
 	flags, err := etcdflags.Parse(append(args, "--data-dir="+t.TempDir()), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m, err := OpenEtcdMember(t.Context(), flags, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	d, err := Open(m.Options(zap.NewNop(), nil))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return m, d
 }

@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -21,15 +23,10 @@ func TestUnreadEtcdRepliesGetAQuarterOfTheMemoryLimit(t *testing.T) {
 		"dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n", dir))
 	cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
 	d, err := Open(Options{Config: cfg, Log: zap.NewNop(), Out: io.Discard})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := d.etcd.gateway.MaxUnread; got != limit/4 {
-		t.Errorf("got %d bytes, want %d", got, int64(limit/4))
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, limit/4, d.etcd.gateway.MaxUnread,
+		"bytes, int64(limit/4): %d", int64(limit/4))
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	if err := d.Run(stopped); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, d.Run(stopped))
 }

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/freeport"
@@ -27,9 +29,7 @@ func listFiles(t *testing.T, dir string) (list string) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return list
 }
 
@@ -40,9 +40,7 @@ func requireRefusal(t *testing.T, dir string, code int, start func() error) {
 	if err := start(); exit.Code(err) != code {
 		t.Errorf("got exit code %d (%v), want %d", exit.Code(err), err, code)
 	}
-	if after := listFiles(t, dir); after != before {
-		t.Errorf("got the files\n%swant\n%s", after, before)
-	}
+	assert.Equal(t, before, listFiles(t, dir), "got the files")
 }
 
 // startAndStop returns a function that starts a server with dir and more lines of zoo.cfg.
@@ -62,9 +60,7 @@ func startAndStop(t *testing.T, dir, lines string) func() error {
 func memberLines(t *testing.T, electionPort, tries int) string {
 	t.Helper()
 	quorumPort, err := freeport.NextRange(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return fmt.Sprintf("clientPort=0\ninitLimit=10\nsyncLimit=5\nstandaloneEnabled=false\n"+
 		"electionPortBindRetry=%d\nserver.1=127.0.0.1:%d:%d\n", tries, quorumPort, electionPort)
 }
@@ -86,9 +82,7 @@ func TestTakenPortChangesNoFile(t *testing.T) {
 func TestTakenURLChangesNoFile(t *testing.T) {
 	taken := takenPort(t)
 	free, err := freeport.NextRange(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for client, peer := range map[int]int{taken: free, free: taken} {
 		dir := t.TempDir()
 		flags, err := etcdflags.Parse([]string{
@@ -98,9 +92,7 @@ func TestTakenURLChangesNoFile(t *testing.T) {
 			fmt.Sprint("--advertise-client-urls=https://127.0.0.1:", client),
 			fmt.Sprint("--listen-peer-urls=http://127.0.0.1:", peer),
 		}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		requireRefusal(t, dir, exit.Port, func() error {
 			_, err := OpenEtcdMember(t.Context(), flags, zap.NewNop())
 			return err
@@ -113,13 +105,9 @@ func TestOpenLogChangesNoFile(t *testing.T) {
 		t.Skip("only Linux shows which files are open")
 	}
 	dir := t.TempDir()
-	if err := os.MkdirAll(dir+"/logs/version-2", 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(dir+"/logs/version-2", 0o700))
 	log, err := os.Create(dir + "/logs/version-2/log.1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer log.Close()
 	start := startAndStop(t, dir, "clientPort=0\ndataLogDir="+dir+"/logs")
 	requireRefusal(t, dir, exit.DataDir, start)

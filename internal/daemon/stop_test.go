@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -33,9 +35,7 @@ type testMember struct {
 // startEnsemble starts three members, and returns when they serve.
 func startEnsemble(t *testing.T) (all []*testMember) {
 	base, err := freeport.NextRange(15)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text := "initLimit=10\nsyncLimit=5\nforceSync=no\npreAllocSize=1024\nadmin.serverAddress=127.0.0.1\n"
 	for i := range 3 {
 		p := base + 5*i
@@ -47,15 +47,11 @@ func startEnsemble(t *testing.T) (all []*testMember) {
 		core, logs := observer.New(zap.InfoLevel)
 		cfg := zoocfg.LoadMember(t, dir, i+1, text+own)
 		d, err := Open(Options{Config: cfg, Log: zap.New(core)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() {
-			if err := d.Run(ctx); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, d.Run(ctx))
 		})
 		t.Cleanup(running.Wait)
 		all = append(all, &testMember{
@@ -92,9 +88,7 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 		Endpoints: []string{all[0].etcd, all[1].etcd, all[2].etcd},
 		Logger:    zap.NewNop(),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	var puts atomic.Int64
 	var done atomic.Bool
@@ -104,9 +98,8 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 	for range 8 {
 		writers.Go(func() {
 			for kv := pb.NewKVClient(c.ActiveConnection()); !done.Load(); puts.Add(1) {
-				if _, err := kv.Put(t.Context(), &pb.PutRequest{Key: []byte("k")}); err != nil {
-					t.Error(err)
-				}
+				_, err := kv.Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
+				assert.NoError(t, err)
 			}
 		})
 	}
@@ -127,9 +120,8 @@ func TestMoveLeaderRefusesMalformedID(t *testing.T) {
 	req.Header.Set("Authorization", "ip")
 	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
-	if err != nil || resp.StatusCode != http.StatusBadRequest {
-		t.Fatalf("to=x: %v, %v", resp, err)
-	}
+	require.NoError(t, err, "to=x")
+	require.Equal(t, http.StatusBadRequest, resp.StatusCode, "to=x")
 	resp.Body.Close()
 }
 
@@ -144,8 +136,6 @@ func TestServerErrorAfterRemoval(t *testing.T) {
 			<-ctx.Done()
 			return serverErr
 		})()
-		if !errors.Is(got, want) {
-			t.Errorf("got %v, want %v", got, want)
-		}
+		assert.ErrorIs(t, got, want)
 	}
 }

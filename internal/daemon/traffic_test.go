@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/client"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -20,9 +22,7 @@ func TestTrafficOfAnotherMember(t *testing.T) {
 		startWithConsole(t, base, i)
 	}
 	zk, err := client.New(client.Options{Servers: fmt.Sprint("127.0.0.1:", base+11)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer zk.Close(t.Context())
 	wait.NoError(t, "a session", func() error { return zk.Connected(t.Context()) })
 	for i := range 200 {

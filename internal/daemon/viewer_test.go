@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/client"
@@ -35,9 +36,7 @@ func TestConsoleWithCertificatesShowsOtherMembers(t *testing.T) {
 		start(t, Options{Config: zoocfg.LoadMember(t, dir, i+1, text), Log: zap.NewNop()})
 	}
 	zk, err := client.New(client.Options{Servers: fmt.Sprint("127.0.0.1:", base+7)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer zk.Close(t.Context())
 	wait.NoError(t, "a write", func() error {
 		_, err := zk.Set(t.Context(), "/", nil, -1)
@@ -50,9 +49,7 @@ func TestConsoleWithCertificatesShowsOtherMembers(t *testing.T) {
 		r, _ := http.NewRequestWithContext(t.Context(), method,
 			fmt.Sprint("https://127.0.0.1:", port, path), strings.NewReader(`{"kind":"session"}`))
 		resp, err := transport.RoundTrip(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer resp.Body.Close()
 		body, _ := io.ReadAll(resp.Body)
 		return string(body)
@@ -63,9 +60,8 @@ func TestConsoleWithCertificatesShowsOtherMembers(t *testing.T) {
 				ask(user, "POST", base, "/console/api/events"),
 				ask(user, "GET", base+1, "/zebu/events?kind=session"),
 			} {
-				if strings.Contains(got, zk.SessionID().String()) {
-					t.Fatalf("%s gets the id of a session: %s", user, got)
-				}
+				require.NotContains(t, got, zk.SessionID().String(),
+					"%s gets the id of a session", user)
 				if strings.Contains(got, "writes from") != want {
 					return fmt.Errorf("got %s; want the client: %t", got, want)
 				}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -46,9 +48,7 @@ func TestOneIncidentIsOneEpisode(t *testing.T) {
 func TestAddToFileKeepsEarlierIncidents(t *testing.T) {
 	dir := t.TempDir()
 	for _, kind := range []Kind{Stop, Recovery} {
-		if err := AddToFile(dir, Incident{Kind: kind}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, AddToFile(dir, Incident{Kind: kind}))
 	}
 	if got, err := ReadFile(dir, Query{}); len(got) != 2 || got[1].Kind != Recovery {
 		t.Errorf("got %+v and the error %v, want a stop and a recovery", got, err)

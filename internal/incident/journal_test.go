@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -14,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -30,9 +31,7 @@ func texts(list []Incident) (all []string) {
 
 func expectTexts(t *testing.T, list []Incident, want ...string) {
 	t.Helper()
-	if got := texts(list); !reflect.DeepEqual(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	assert.Equal(t, want, texts(list))
 }
 
 // The tests with synctest sleep only on its clock.
@@ -57,9 +56,8 @@ func TestFloodHidesNothingElse(t *testing.T) {
 			time.Sleep(time.Second)
 			j.Record(Incident{Kind: SlowRequest})
 		}
-		if n := len(j.Latest(Query{Kinds: []Kind{SlowRequest}})); n != kinds[SlowRequest].keep {
-			t.Errorf("%d are kept", n)
-		}
+		assert.Len(t, j.Latest(Query{Kinds: []Kind{SlowRequest}}), kinds[SlowRequest].keep,
+			"are kept")
 		expectTexts(t, j.Latest(Query{Kinds: []Kind{Election}}), "election")
 	})
 }
@@ -87,9 +85,7 @@ func open(fs vfs.FS, dir string) *Journal {
 func expectFile(t *testing.T, dir string, want ...string) {
 	t.Helper()
 	list, err := ReadFile(dir, Query{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	expectTexts(t, list, want...)
 }
 
@@ -105,9 +101,7 @@ func TestFileOutlastsDamage(t *testing.T) {
 
 		text, _ := os.ReadFile(path)
 		damage := strings.Repeat("\x00", 3*maxLine) + "\n[]\n" + `{"kind":"start","te`
-		if err := os.WriteFile(path, append(text, damage...), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, append(text, damage...), 0o600))
 		j = open(vfs.OS, dir)
 		defer j.Close()
 		j.Record(Incident{Kind: Start, Text: "two"})
@@ -180,9 +174,7 @@ func TestDiskThatHangsHoldsUpNothing(t *testing.T) {
 			j.Record(Incident{Kind: Link})
 			time.Sleep(time.Second)
 		}
-		if n := len(j.Latest(Query{})); n != kinds[Link].keep {
-			t.Errorf("%d are kept", n)
-		}
+		assert.Len(t, j.Latest(Query{}), kinds[Link].keep, "are kept")
 		j.Close()
 	})
 }
@@ -204,16 +196,15 @@ func TestQuery(t *testing.T) {
 		values, _ := url.ParseQuery(text)
 		q, err := ParseQuery(values)
 		values, _ = url.ParseQuery(q.Encode())
-		if again, _ := ParseQuery(values); err != nil || !reflect.DeepEqual(q, again) {
-			t.Errorf("%s: %v, %v", text, again, err)
-		}
+		again, _ := ParseQuery(values)
+		require.NoError(t, err, text)
+		assert.Equal(t, again, q, text)
 		expectTexts(t, j.Latest(q), want...)
 	}
 	for _, text := range []string{"since=1h", "limit=-1", "session=x"} {
 		values, _ := url.ParseQuery(text)
-		if _, err := ParseQuery(values); err == nil {
-			t.Errorf("%s is accepted", text)
-		}
+		_, err := ParseQuery(values)
+		assert.Error(t, err, "%s is accepted", text)
 	}
 }
 
@@ -226,9 +217,7 @@ func TestRestrict(t *testing.T) {
 	expectTexts(t, j.Answer(1, Query{}, nil, no).Incidents, "election", "znode")
 	a := j.Answer(1, Query{Limit: 2}, no, nil)
 	expectTexts(t, a.Incidents, "election", "key")
-	if len(a.Withheld) != 1 {
-		t.Errorf("withheld: %q", a.Withheld)
-	}
+	assert.Len(t, a.Withheld, 1, "withheld")
 }
 
 func TestMergeKeepsTheLastContact(t *testing.T) {
@@ -242,9 +231,9 @@ func TestMergeKeepsTheLastContact(t *testing.T) {
 		{Server: 2, Incidents: expiry("last", 4100)},
 		{Server: 3, Incidents: expiry("earlier", 90_000)},
 	})
-	if len(all) != 4 || all[3].Server != 2 || all[3].Client != "last" {
-		t.Errorf("%+v", all)
-	}
+	require.Len(t, all, 4)
+	assert.EqualValues(t, 2, all[3].Server)
+	assert.Equal(t, "last", all[3].Client)
 }
 
 func TestQueryOfSessionKeepsWhatWasLeftOut(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -18,9 +19,7 @@ func TestEachFloodGetsItsSummary(t *testing.T) {
 				j.Record(Incident{Kind: SlowRequest})
 			}
 			time.Sleep(summaryDelay + time.Second)
-			if got := logs.FilterMessageSnippet("too many events").Len(); got != want {
-				t.Fatalf("got %d summaries, want %d", got, want)
-			}
+			require.Equal(t, want, logs.FilterMessageSnippet("too many events").Len(), "summaries")
 		}
 	})
 }

@@ -1,8 +1,9 @@
 package incident
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"zebu/proto"
 )
@@ -13,8 +14,7 @@ func TestCredentialWithoutColonIsHidden(t *testing.T) {
 		"secret:9aUgeocpsfcJy3EDEXUesvyKytWh+4rJkbc25ptlKaM=": "<unnamed>", // SHA3-256
 		"ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=":                    "ann",
 	} {
-		if got := Users([]proto.ID{{Scheme: "digest", ID: id}}); !slices.Equal(got, []string{want}) {
-			t.Errorf("%s: %q, want %q", id, got, want)
-		}
+		assert.Equal(t, []string{want}, Users([]proto.ID{{Scheme: "digest", ID: id}}),
+			"%s, want: %q", id, want)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 )
 
@@ -29,9 +32,7 @@ func TestLoopbackWarnings(t *testing.T) {
 		err := errors.Join(
 			os.WriteFile(dir+"/zoo.cfg", []byte(text), 0o600),
 			os.WriteFile(dir+"/myid", []byte("1"), 0o600))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		cfg, _ := conf.Inspect(conf.Options{File: dir + "/zoo.cfg"})
 		hosts := map[string]string{"zk1": c.zk1, "zk2": c.zk2}
 		lookup := func(_ context.Context, _, host string) (addrs []netip.Addr, _ error) {
@@ -41,8 +42,7 @@ func TestLoopbackWarnings(t *testing.T) {
 			return addrs, nil
 		}
 		got := loopbackWarnings(t.Context(), cfg, lookup)
-		if (len(got) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(got), c.want) {
-			t.Errorf("%+v: got %v", c, got)
-		}
+		assert.Equal(t, c.want == "", len(got) == 0, "%+v: got %v", c, got)
+		assert.Contains(t, fmt.Sprint(got), c.want, "%+v: got %v", c, got)
 	}
 }

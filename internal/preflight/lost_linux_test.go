@@ -7,6 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 )
 
@@ -27,13 +30,10 @@ func TestOptionsOfRunningZooKeeper(t *testing.T) {
 	java.Env = []string{"JAVA_TOOL_OPTIONS=-Xmx1g -Dzookeeper.extendedTypesEnabled=true"}
 	input, inputErr := java.StdinPipe()
 	output, outputErr := java.StdoutPipe()
-	if err := errors.Join(err, inputErr, outputErr, java.Start()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, inputErr, outputErr, java.Start()))
 	defer func() { _, _ = input.Close(), java.Wait() }()
-	if _, err := output.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
+	_, err = output.Read(make([]byte, 1))
+	require.NoError(t, err)
 
 	c, _ := conf.Inspect(conf.Options{
 		File:   dir + "/zoo.cfg",
@@ -49,7 +49,5 @@ func TestOptionsOfRunningZooKeeper(t *testing.T) {
 	}
 	slices.Sort(got)
 	want := []string{"extendedTypesEnabled", "jute.maxbuffer", "superUser", "zookeeper.snapCount"}
-	if !slices.Equal(got, want) {
-		t.Errorf("lost settings: got %v, want %v", got, want)
-	}
+	assert.Equal(t, want, got, "lost settings")
 }

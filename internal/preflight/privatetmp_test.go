@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestDataInPrivateTmp(t *testing.T) {
@@ -27,9 +29,7 @@ func TestDataInPrivateTmp(t *testing.T) {
 // TestUnitSharesTmp checks that dataDir=/tmp/zookeeper works with the packaged unit.
 func TestUnitSharesTmp(t *testing.T) {
 	unit, err := os.ReadFile("../../dist/linux/zebu.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	writable := false
 	for line := range strings.Lines(string(unit)) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // server is a recorder with its own clock.
@@ -160,9 +163,9 @@ func TestFloodIsRemembered(t *testing.T) {
 		t.Errorf("the flood is from %v until %v, want from 10s until 20s", from, until)
 	}
 	s.run(int((History + Period).Seconds()))
-	if rows := s.summary(time.Hour, ByLoad).Clients; len(rows) > 0 || len(s.past) > 0 {
-		t.Errorf("after the time of the history: %+v", rows)
-	}
+	rows = s.summary(time.Hour, ByLoad).Clients
+	assert.Empty(t, rows, "after the time of the history")
+	assert.Empty(t, s.past, "after the time of the history")
 }
 
 func TestServersAddUp(t *testing.T) {
@@ -172,15 +175,14 @@ func TestServersAddUp(t *testing.T) {
 		s.run(10, source{50, EtcdCalls, func() Flow { return request(1, 7, "Put", "\xff", 9) }})
 		text, _ := json.Marshal(s.Report(s.now, History))
 		r := &Report{}
-		if err := json.Unmarshal(text, r); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal(text, r))
 		r.Server, reports = id, append(reports, r)
 	}
 	sum := Summarize(reports, ByLoad, 5)
-	if r := sum.Paths[0]; r.Path != `\xff` || r.Requests != 100 || len(r.Servers) != 2 {
-		t.Errorf("%+v", r)
-	}
+	r := sum.Paths[0]
+	assert.Equal(t, `\xff`, r.Path)
+	assert.EqualValues(t, 100, r.Requests)
+	assert.Len(t, r.Servers, 2)
 }
 
 func TestNumberedMessagesWithAPattern(t *testing.T) {
@@ -199,9 +201,7 @@ func TestNumberedMessagesWithAPattern(t *testing.T) {
 func TestOneSampleIsNoRate(t *testing.T) {
 	s := newServer()
 	s.Add(Sample{ZnodeReads, 1, 1000}, request(1, 7, "getData", "/a", 10))
-	if rows := s.summary(History, ByLoad).Clients; len(rows) > 0 {
-		t.Errorf("%+v", rows)
-	}
+	assert.Empty(t, s.summary(History, ByLoad).Clients)
 }
 
 func TestMemoryIsBounded(t *testing.T) {
@@ -246,9 +246,7 @@ func TestRestrict(t *testing.T) {
 		t.Error(s)
 	}
 	text, _ = json.Marshal(s.Report(s.now, History))
-	if !strings.Contains(string(text), "secret") {
-		t.Error("Restrict has changed the recorder")
-	}
+	assert.Contains(t, string(text), "secret", "Restrict has changed the recorder")
 }
 
 func BenchmarkSample(b *testing.B) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -84,9 +85,8 @@ func TestEtcdUsers(t *testing.T) {
 	}
 	p, root := follow(t, n.admin, dir, "--etcd-user", "root:pw"), n.connectEtcd("root", "pw")
 	requireDenied := func() {
-		if _, err := n.connectEtcd("app", "pw").Put(ctx, "k", "denied"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-			t.Fatalf("put without permission: %v", err)
-		}
+		_, err := n.connectEtcd("app", "pw").Put(ctx, "k", "denied")
+		require.ErrorIs(t, err, rpctypes.ErrPermissionDenied, "put without permission")
 	}
 	require.NoError(t, errorOf(root.Put(ctx, "k", "old")))
 	require.NoError(t, errorOf(root.Put(ctx, "k", "permitted")))
@@ -101,7 +101,7 @@ func TestEtcdUsers(t *testing.T) {
 	start(n)
 	requireDenied()
 	r, err := n.connectEtcd("root", "pw").Get(ctx, "k")
-	if err != nil || r.Count != 1 || string(r.Kvs[0].Value) != "permitted" {
-		t.Errorf("%v, %v", r, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, r.Count)
+	assert.Equal(t, "permitted", string(r.Kvs[0].Value))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -45,9 +46,8 @@ var allSizes = []int{10, 1500, 500_000}
 func (n *node) stopWithSegments(want bool) {
 	require.NoError(n.t, n.Stop())
 	segments, err := filepath.Glob(n.path("data/version-2/etcd/*/*.segment"))
-	if err != nil || (len(segments) > 0) != want {
-		n.t.Fatalf("the segments are %v: %v", segments, err)
-	}
+	require.NoError(n.t, err, "the segments are %v", segments)
+	require.Equal(n.t, want, len(segments) > 0, "the segments are %v", segments)
 }
 
 // requireUpgrade writes to the previous release, and upgrades the servers again.
@@ -86,14 +86,11 @@ func TestDowngradeOneServer(t *testing.T) {
 	zebu(t, 0, "Saved", "backup", n.admin, dir)
 	n.stopWithSegments(true)
 	out, err := runPrevious("config", "check", n.path("zoo.cfg"))
-	if err == nil || !strings.Contains(out, "damaged") {
-		t.Errorf("the previous release has not refused the keys: %v\n%s", err, out)
-	}
+	assert.Error(t, err, "the previous release has not refused the keys")
+	assert.Contains(t, out, "damaged", "the previous release has not refused the keys")
 	n.removeData()
 	out, err = runPrevious("restore", dir, "--new-clients", "-c", n.path("zoo.cfg"))
-	if err != nil {
-		t.Fatalf("restore: %v\n%s", err, out)
-	}
+	require.NoError(t, err, "restore, out: %s", out)
 	n.member.Factory = previous
 	start(n)
 	peertest.RequireSameTree(t, "downgraded", want, n.dump())

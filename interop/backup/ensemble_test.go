@@ -207,9 +207,8 @@ func TestUncommittedIsNotSaved(t *testing.T) {
 		})
 	}
 	acl := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
-	if _, err := w.Create("/uncommitted", "", proto.Persistent, acl); err == nil {
-		t.Fatal("a write succeeded without a quorum")
-	}
+	_, err = w.Create("/uncommitted", "", proto.Persistent, acl)
+	require.Error(t, err, "a write succeeded without a quorum")
 	p.await("not in sync")
 	zebu(t, 1, "no server is in sync.*use --survivor", "backup", leader.admin, t.TempDir())
 	zebu(t, 0, "never acknowledged.*Saved", "backup", leader.admin, t.TempDir(), "--survivor")

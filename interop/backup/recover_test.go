@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -273,9 +274,7 @@ func TestLostMajority(t *testing.T) {
 	before := survivor.logs()
 	survivor.recover(0, "are lost.*sessions end.*margin of 1000.*stay off.*Nothing was changed",
 		"--dry-run")
-	if survivor.logs() != before {
-		t.Error("the dry run has changed the files")
-	}
+	assert.Equal(t, before, survivor.logs(), "the dry run has changed the files")
 	survivor.recover(0, "Done: server 1 is the only member")
 	survivor.recover(0, "already the only member")
 
@@ -443,9 +442,9 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	zebu(t, 0, "keys 1,.*Done", "recover", "--data-dir", survivor.DataDir)
 	run(survivor)
 	resp, err := n.connectEtcd("", "").Get(timeoutContext(t), "kept")
-	if err != nil || resp.Count != 1 || resp.Header.Revision < 1e9 {
-		t.Errorf("%v, %v", resp, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, resp.Count)
+	assert.GreaterOrEqual(t, resp.Header.Revision, int64(1e9))
 
 	for i, m := range members[1:] {
 		require.NoError(t, os.RemoveAll(m.DataDir))
@@ -460,9 +459,9 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 		return err == nil && len(list.Members) == 3 &&
 			!slices.ContainsFunc(list.Members, (*pb.Member).GetIsLearner)
 	})
-	if resp, err := last.Get(timeoutContext(t), "kept"); err != nil || resp.Count != 1 {
-		t.Errorf("the third member: %v, %v", resp, err)
-	}
+	resp, err = last.Get(timeoutContext(t), "kept")
+	require.NoError(t, err, "the third member")
+	assert.EqualValues(t, 1, resp.Count, "the third member")
 }
 
 // TestBackupOfSurvivor saves a member whose keys are only in its log, as after a power cut.
@@ -487,13 +486,10 @@ func TestBackupOfSurvivor(t *testing.T) {
 	if err == nil {
 		_, err = io.Copy(io.Discard, snapshot)
 	}
-	if err == nil || !strings.Contains(err.Error(), "could lack writes of its log") {
-		t.Errorf("etcd's snapshot: %v", err)
-	}
+	assert.ErrorContains(t, err, "could lack writes of its log", "etcd's snapshot")
 	answer, err := io.ReadAll(survivor.request(http.MethodGet, "/commands/snapshot", nil).Body)
-	if err != nil || !strings.Contains(string(answer), "not currently serving") {
-		t.Errorf("the AdminServer's snapshot: %q, %v", answer, err)
-	}
+	require.NoError(t, err, "the AdminServer's snapshot")
+	assert.Contains(t, string(answer), "not currently serving", "the AdminServer's snapshot")
 	zebu(t, 0, "may lack writes.*Saved", "backup", admins(nodes), dir)
 
 	for _, n := range nodes {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/creack/pty"
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -71,9 +72,8 @@ func TestEndSessions(t *testing.T) {
 	zebu(t, 0, "use --end-sessions", "restore", dir, "-n", "--old", n.admin)
 	n.restore(dir, "--seen-epoch", "0", "--seen-revision", "50", "--end-sessions")
 	start(n)
-	if all := n.dump(); all["/lock"]+all["etcd lock"] != "" {
-		t.Errorf("a lock is held: %v", all)
-	}
+	all := n.dump()
+	assert.Empty(t, all["/lock"]+all["etcd lock"], "a lock is held")
 	wait.Until(t, "expiry", owner.Expired)
 	r := <-n.connectEtcd("", "").Watch(timeoutContext(t), "lock", clientv3.WithRev(51))
 	if !errors.Is(r.Err(), rpctypes.ErrCompacted) {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
@@ -34,9 +36,7 @@ func startClickHouse(t *testing.T, settings string, members ...*peertest.Member)
 	file := filepath.Join(dir, "config.xml")
 	config := "<clickhouse><zookeeper>" + settings + "</zookeeper>" +
 		"<keeper_map_path_prefix>/maps</keeper_map_path_prefix></clickhouse>"
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(config), 0o600))
 	cmd := exec.Command(python, "driver.py", filepath.Join(dir, "data"), file)
 	return &clickHouse{t, peertest.StartProcess(t, cmd)}
 }
@@ -45,18 +45,14 @@ func startClickHouse(t *testing.T, settings string, members ...*peertest.Member)
 func (c *clickHouse) try(statement string) string {
 	c.t.Helper()
 	result, err := c.driver.Do(statement)
-	if err != nil {
-		c.t.Fatalf("%s: %v", statement, err)
-	}
+	require.NoError(c.t, err, statement)
 	return result
 }
 
 func (c *clickHouse) run(statement string) string {
 	c.t.Helper()
 	result := c.try(statement)
-	if strings.HasPrefix(result, "error: ") {
-		c.t.Fatalf("%s: %s", statement, result)
-	}
+	require.NotRegexp(c.t, "^error: ", result, statement)
 	return result
 }
 
@@ -64,9 +60,7 @@ func (c *clickHouse) run(statement string) string {
 func (c *clickHouse) count(event string) int {
 	c.t.Helper()
 	n, err := strconv.Atoi(c.run("SELECT sum(value) FROM system.events WHERE event = '" + event + "'"))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	return n
 }
 
@@ -88,9 +82,7 @@ func paths(t *testing.T, m *peertest.Member) string {
 		tree, err = peertest.DumpTree(c)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return uuid.ReplaceAllString(strings.Join(slices.Sorted(maps.Keys(tree)), " "), "UUID")
 }
 

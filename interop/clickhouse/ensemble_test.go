@@ -2,12 +2,14 @@ package clickhouse
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -36,9 +38,7 @@ func newEnsemble(t *testing.T, kinds ...string) *peertest.Ensemble {
 func connect(t *testing.T, m *peertest.Member, want proto.KeeperFlags) *peertest.RawClient {
 	t.Helper()
 	c, err := peertest.ConnectRaw(m.Addr(), time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	reply, err := c.Call(proto.OpGetData, &proto.PathWatchRequest{Path: proto.KeeperFlagsPath})
 	d := proto.NewDecoder(reply.Body)
@@ -96,9 +96,8 @@ func writes(top string) []exchange {
 func send(t *testing.T, c *peertest.RawClient, all []exchange) {
 	t.Helper()
 	for _, x := range all {
-		if _, err := c.Send(x.op, x.body); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Send(x.op, x.body)
+		require.NoError(t, err)
 	}
 }
 
@@ -119,9 +118,9 @@ func write(t *testing.T, c *peertest.RawClient, top string) {
 
 func requireClosed(t *testing.T, c *peertest.RawClient) {
 	t.Helper()
-	if reply, err := c.ReadReply(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("the connection is still open: %+v, %v", reply, err)
-	}
+	reply, err := c.ReadReply()
+	require.Error(t, err, "the connection is still open: %+v", reply)
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the connection is still open: %+v", reply)
 }
 
 // TestFlagsFollowTheVoters checks that Keeper's writes are offered exactly while all voters have
@@ -139,9 +138,9 @@ func TestFlagsFollowTheVoters(t *testing.T) {
 
 	// The leader must not plan Keeper's operations for a client that was not offered them.
 	multi := peertest.EncodeMulti(peertest.EncodeMultiOp(502, node("/a")))
-	if reply, err := early.Call(proto.OpMulti, multi); err != nil || reply.Err != proto.ErrMarshalling {
-		t.Errorf("multi without the flag: %+v, %v", reply, err)
-	}
+	reply, err := early.Call(proto.OpMulti, multi)
+	require.NoError(t, err, "multi without the flag")
+	assert.Equal(t, proto.ErrMarshalling, reply.Err, "multi without the flag")
 
 	e.Kill(3)
 	write(t, connect(t, e.Member(1), proto.AllKeeperFlags), "/down")
@@ -152,9 +151,8 @@ func TestFlagsFollowTheVoters(t *testing.T) {
 		connect(t, e.Member(id), readFlags)
 	}
 	connect(t, e.Member(3), 0)
-	if _, err := early.MustCall(proto.OpSync, &proto.PathRequest{Path: "/"}); err != nil {
-		t.Error(err)
-	}
+	_, err = early.MustCall(proto.OpSync, &proto.PathRequest{Path: "/"})
+	assert.NoError(t, err)
 }
 
 // TestWritesSurviveAnElection kills the leader while a follower's client has writes in flight.
@@ -189,16 +187,14 @@ func TestPathTakenUnderAnotherLeader(t *testing.T) {
 	e.Member(1).Lines = []string{key}
 	e.StartWithLeader(2)
 	c := connect(t, e.Member(1), readFlags)
-	if _, err := c.MustCall(proto.OpCreate, node("/keeper")); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.MustCall(proto.OpCreate, node("/keeper"))
+	require.NoError(t, err)
 	connect(t, e.Member(1), 0)
 	peertest.AwaitRecovery(t, "the error in the log", func() bool {
 		return strings.Contains(e.Member(1).LogSinceStart(), "zebu.keeper has no effect")
 	})
-	if _, err := c.MustCall(proto.OpDelete, &proto.PathVersion{Path: "/keeper"}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = c.MustCall(proto.OpDelete, &proto.PathVersion{Path: "/keeper"})
+	require.NoError(t, err)
 	connect(t, e.Member(1), readFlags)
 }
 

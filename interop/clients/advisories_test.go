@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -144,13 +145,10 @@ func TestMalformedQuotas(t *testing.T) {
 	s = peertest.StartServer(t, s.Factory, s.Config)
 	c = rawSession(t, s)
 	for i := range texts {
-		if got := dataOf(t, c, fmt.Sprint("/q", i)); got != "kept" {
-			t.Errorf("/q%d after a restart: %q", i, got)
-		}
+		assert.Equal(t, "kept", dataOf(t, c, fmt.Sprint("/q", i)), "/q%d after a restart", i)
 	}
-	if text, err := peers.FourLetterWord(s.Addr, "mntr"); !strings.Contains(text, "q0_quota_count") {
-		t.Errorf("mntr has no quotas: %v\n%s", err, text)
-	}
+	text, err := peers.FourLetterWord(s.Addr, "mntr")
+	assert.Contains(t, text, "q0_quota_count", "mntr has no quotas: %v", err)
 }
 
 // TestDeepTree writes a snapshot of a very deep tree, and starts a server with only that snapshot
@@ -177,9 +175,7 @@ func TestDeepTree(t *testing.T) {
 	takeSnapshot(t, admin)
 	s.Kill()
 	logs, err := filepath.Glob(filepath.Join(s.Config.Dir, "data", "version-2", "log.*"))
-	if len(logs) == 0 {
-		t.Fatalf("no logs: %v", err)
-	}
+	require.NotEmpty(t, logs, "no logs: %v", err)
 	for _, log := range logs {
 		require.NoError(t, os.Remove(log))
 	}
@@ -242,7 +238,5 @@ func TestUnmappedKerberosClient(t *testing.T) {
 	require.NoError(t, err)
 	d.expect("waitstate B expired", "state=expired")
 	d.expect("get B /admin 0", "err=")
-	if !strings.Contains(s.Log(), "SASL authentication failed") {
-		t.Error("the log does not report the refusal")
-	}
+	assert.Contains(t, s.Log(), "SASL authentication failed", "the log does not report the refusal")
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -162,9 +164,7 @@ func runCLI(t *testing.T, c cliCase, addr string) string {
 		cmd.Stdin = strings.NewReader(c.input)
 		out, err := cmd.CombinedOutput()
 		text = string(out)
-		if ctx.Err() != nil {
-			t.Fatalf("%s did not end: %v\n%s", c.name, err, out)
-		}
+		require.NoError(t, ctx.Err(), "%s did not end: %v\n%s", c.name, err, out)
 	} else {
 		text = runInteractive(t, ctx, cmd, c)
 	}
@@ -193,17 +193,11 @@ func runCLI(t *testing.T, c cliCase, addr string) string {
 func runInteractive(t *testing.T, ctx context.Context, cmd *exec.Cmd, c cliCase) string {
 	t.Helper()
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, cmd.Start())
 	var text strings.Builder
 	commands := strings.SplitAfter(c.input, "\n")
 	for lines := bufio.NewScanner(out); lines.Scan(); {

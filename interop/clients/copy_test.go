@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	ours "zebu/internal/client"
@@ -37,9 +39,7 @@ func startCopy(t *testing.T, args ...string) *copyRun {
 	t.Helper()
 	r := &copyRun{cmd: exec.Command(peertest.Zebu(t).Binary, append([]string{"copy", "-o", "json"}, args...)...), done: make(chan struct{})}
 	r.cmd.Stdout, r.cmd.Stderr = &r.out, &r.errs
-	if err := r.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.cmd.Start())
 	go func() {
 		defer close(r.done)
 		_ = r.cmd.Wait() // the exit code is checked later
@@ -92,9 +92,7 @@ func mustCopy(t *testing.T, code int, args ...string) ([]string, copySummary) {
 func session(t *testing.T, addr string) *ours.Client {
 	t.Helper()
 	c, err := ours.New(ours.Options{Servers: addr, ReconnectTimeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
@@ -118,9 +116,7 @@ func createTree(t *testing.T, c *ours.Client, root string, n int) {
 	dirs := []string{root}
 	var ops []ours.Op
 	flush := func() {
-		if err := c.Multi(t.Context(), ops); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.Multi(t.Context(), ops))
 		ops = ops[:0]
 	}
 	for i := range n {
@@ -186,9 +182,7 @@ func treeAt(t *testing.T, c *ours.Client, root string) map[string]string {
 				return err
 			})
 		}
-		if err := group.Wait(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, group.Wait())
 		level = next
 	}
 	return found
@@ -227,14 +221,11 @@ func TestCopyRoundTrip(t *testing.T) {
 	src := "zk://" + servers[0].Addr + "/tree"
 	createTree(t, sessions[0], "/tree", copyNodes)
 	for _, mode := range []proto.CreateMode{proto.Ephemeral, proto.Container} {
-		if _, _, err := sessions[0].Create(t.Context(), ours.Create{Path: fmt.Sprintf("/tree/mode%d", mode), ACL: ours.OpenACL(), Mode: mode}); err != nil {
-			t.Fatal(err)
-		}
+		_, _, err := sessions[0].Create(t.Context(), ours.Create{Path: fmt.Sprintf("/tree/mode%d", mode), ACL: ours.OpenACL(), Mode: mode})
+		require.NoError(t, err)
 	}
 	want := treeAt(t, sessions[0], "/tree")
-	if len(want) != copyNodes+1 {
-		t.Fatalf("%d nodes were created", len(want))
-	}
+	require.Len(t, want, copyNodes+1, "nodes were created")
 	p := peertest.NewProxy(t, servers[1].Addr)
 	reached := func(root string, n int) func() bool {
 		return func() bool {
@@ -253,17 +244,13 @@ func TestCopyRoundTrip(t *testing.T) {
 	r := startCopy(t, src, p.Addr()+"/far/away/copy")
 	wait.Until(t, "copied nodes", reached("/far/away/copy", 2000))
 	p.HoldResponses()
-	if err := r.cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.cmd.Process.Signal(syscall.SIGINT))
 	if code, _, s := r.wait(t); code != 130 || s.Result != "interrupted" {
 		t.Fatalf("interrupted: code %d, %+v\n%s", code, s, &r.errs)
 	}
 	p.Set(servers[1].Addr, true)
 	had := len(treeAt(t, sessions[1], "/far/away/copy"))
-	if had >= len(want) {
-		t.Fatalf("%d nodes were copied before the interruption", had)
-	}
+	require.Less(t, had, len(want), "nodes were copied before the interruption")
 	p.Set(servers[1].Addr, false)
 
 	r = startCopy(t, src, p.Addr()+"/far/away/copy")
@@ -274,19 +261,15 @@ func TestCopyRoundTrip(t *testing.T) {
 	if code != 0 || s.Created < len(want)-had-2*500 || s.Created > len(want)-had || s.Failed != 0 || s.Ephemerals != 1 {
 		t.Errorf("resumed with %d of %d nodes there: code %d, %+v\n%s", had, len(want), code, s, &r.errs)
 	}
-	if bad := diffPaths(want, treeAt(t, sessions[1], "/far/away/copy")); len(bad) > 0 {
-		t.Fatalf("these paths differ after the copy: %q", bad)
-	}
+	require.Empty(t, diffPaths(want, treeAt(t, sessions[1], "/far/away/copy")),
+		"these paths differ after the copy")
 
-	if _, s := mustCopy(t, 0, servers[1].Addr+"/far/away/copy", servers[0].Addr+"/back"); s.Created != len(want) {
-		t.Errorf("back: %+v", s)
-	}
-	if bad := diffPaths(want, treeAt(t, sessions[0], "/back")); len(bad) > 0 {
-		t.Fatalf("these paths differ after the copy back: %q", bad)
-	}
-	if _, s := mustCopy(t, 0, src, servers[0].Addr+"/back"); s.Created+s.Updated+s.ACLs+s.Deleted != 0 {
-		t.Errorf("a second copy writes: %+v", s)
-	}
+	_, s = mustCopy(t, 0, servers[1].Addr+"/far/away/copy", servers[0].Addr+"/back")
+	assert.Equal(t, len(want), s.Created, "back")
+	require.Empty(t, diffPaths(want, treeAt(t, sessions[0], "/back")),
+		"these paths differ after the copy back")
+	_, s = mustCopy(t, 0, src, servers[0].Addr+"/back")
+	assert.Zero(t, s.Created+s.Updated+s.ACLs+s.Deleted, "a second copy writes")
 	mustCopy(t, 0, "--verify", src, servers[0].Addr+"/back")
 	createDifferences(t, sessions[0], src, servers[0].Addr+"/back", want)
 }
@@ -309,9 +292,7 @@ func createDifferences(t *testing.T, c *ours.Client, src, dst string, want map[s
 	delErr := c.Delete(t.Context(), "/back"+leaves[2], -1)
 	_, _, mkErr := c.Create(t.Context(), ours.Create{Path: "/back/extra", ACL: ours.OpenACL()})
 	_, _, mkErr2 := c.Create(t.Context(), ours.Create{Path: "/back/extra/below", ACL: ours.OpenACL()})
-	if err := errors.Join(setErr, aclErr, delErr, mkErr, mkErr2); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(setErr, aclErr, delErr, mkErr, mkErr2))
 	lines, s := mustCopy(t, 1, "--verify", src, dst)
 	slices.Sort(lines)
 	expected := []string{
@@ -324,9 +305,9 @@ func createDifferences(t *testing.T, c *ours.Client, src, dst string, want map[s
 	if _, s := mustCopy(t, 0, src, dst); s.Created != 1 || s.Updated != 1 || s.ACLs != 1 || s.Deleted != 0 {
 		t.Errorf("repair: %+v", s)
 	}
-	if _, s := mustCopy(t, 0, src, dst, "--delete"); s.Created+s.Updated+s.ACLs != 0 || s.Deleted != 2 {
-		t.Errorf("repair with --delete: %+v", s)
-	}
+	_, s = mustCopy(t, 0, src, dst, "--delete")
+	assert.Zero(t, s.Created+s.Updated+s.ACLs, "repair with --delete")
+	assert.Equal(t, 2, s.Deleted, "repair with --delete")
 	mustCopy(t, 0, "--verify", src, dst)
 }
 
@@ -339,25 +320,19 @@ func TestCopyACLs(t *testing.T) {
 		t.Run("from "+factories[i].Name(), func(t *testing.T) {
 			src, dst := peertest.StartServer(t, factories[i], scenarioConfig(t.TempDir())), peertest.StartServer(t, factories[1-i], scenarioConfig(t.TempDir()))
 			a, b := session(t, src.Addr), session(t, dst.Addr)
-			if err := a.AddAuth(t.Context(), "digest", []byte("joe:secret")); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, a.AddAuth(t.Context(), "digest", []byte("joe:secret")))
 			mine := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}, {Perms: proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
 			for _, n := range []ours.Create{{Path: "/tree", ACL: ours.OpenACL()}, {Path: "/tree/mine", Data: []byte("mine"), ACL: mine}} {
-				if _, _, err := a.Create(t.Context(), n); err != nil {
-					t.Fatal(err)
-				}
+				_, _, err := a.Create(t.Context(), n)
+				require.NoError(t, err)
 			}
-			if _, s := mustCopy(t, 1, src.Addr+"/tree", dst.Addr+"/tree"); s.Created != 1 || s.Failed != 1 {
-				t.Errorf("with a masked ACL: %+v", s)
-			}
+			_, s := mustCopy(t, 1, src.Addr+"/tree", dst.Addr+"/tree")
+			assert.Equal(t, 1, s.Created, "with a masked ACL")
+			assert.Equal(t, 1, s.Failed, "with a masked ACL")
 			mustCopy(t, 0, src.Addr+"/tree", dst.Addr+"/tree", "--src-auth", "digest:joe:secret")
-			if err := b.AddAuth(t.Context(), "digest", []byte("joe:secret")); err != nil {
-				t.Fatal(err)
-			}
-			if bad := diffPaths(treeAt(t, a, "/tree"), treeAt(t, b, "/tree")); len(bad) > 0 {
-				t.Errorf("these paths differ after the copy: %q", bad)
-			}
+			require.NoError(t, b.AddAuth(t.Context(), "digest", []byte("joe:secret")))
+			assert.Empty(t, diffPaths(treeAt(t, a, "/tree"), treeAt(t, b, "/tree")),
+				"these paths differ after the copy")
 			mustCopy(t, 0, src.Addr+"/tree", dst.Addr+"/open", "--acl=open")
 			if acl, _, err := b.ACL(t.Context(), "/open/mine"); err != nil || !slices.Equal(acl, ours.OpenACL()) {
 				t.Errorf("--acl=open: %v %v", acl, err)
@@ -387,16 +362,14 @@ func TestCopySmallBuffer(t *testing.T) {
 				if i == 50 {
 					n.Data = bytes.Repeat([]byte("x"), 200_000)
 				}
-				if _, _, err := a.Create(t.Context(), n); err != nil {
-					t.Fatal(err)
-				}
+				_, _, err := a.Create(t.Context(), n)
+				require.NoError(t, err)
 			}
-			if _, s := mustCopy(t, 1, src.Addr+"/tree", dst.Addr+"/tree"); s.Created != 100 || s.Failed != 1 {
-				t.Errorf("%+v", s)
-			}
-			if bad := diffPaths(treeAt(t, a, "/tree"), treeAt(t, b, "/tree")); !slices.Equal(bad, []string{"/n50"}) {
-				t.Errorf("not copied: %q", bad)
-			}
+			_, s := mustCopy(t, 1, src.Addr+"/tree", dst.Addr+"/tree")
+			assert.Equal(t, 100, s.Created)
+			assert.Equal(t, 1, s.Failed)
+			bad := diffPaths(treeAt(t, a, "/tree"), treeAt(t, b, "/tree"))
+			assert.Equal(t, []string{"/n50"}, bad, "not copied")
 		})
 	}
 }
@@ -424,12 +397,10 @@ func follow(t *testing.T, src, dst *peers.Server) {
 	a, b := session(t, src.Addr), session(t, dst.Addr)
 	createTree(t, a, "/tree", 500)
 	toSrc, toDst := peertest.NewProxy(t, src.Addr), peertest.NewProxy(t, dst.Addr)
-	if _, _, err := b.Create(t.Context(), ours.Create{Path: "/copy", ACL: ours.OpenACL()}); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := b.Create(t.Context(), ours.Create{Path: "/copy/own", ACL: ours.OpenACL()}); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err := b.Create(t.Context(), ours.Create{Path: "/copy", ACL: ours.OpenACL()})
+	require.NoError(t, err)
+	_, _, err = b.Create(t.Context(), ours.Create{Path: "/copy/own", ACL: ours.OpenACL()})
+	require.NoError(t, err)
 	r := startCopy(t, toSrc.Addr()+"/tree", toDst.Addr()+"/copy", "--follow")
 	equal := func() error {
 		got := treeAt(t, b, "/copy")
@@ -476,16 +447,13 @@ func follow(t *testing.T, src, dst *peers.Server) {
 		t.Fatalf("it has ended: %s", &r.errs)
 	default:
 	}
-	if err := r.cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.cmd.Process.Signal(syscall.SIGINT))
 	code, _, s := r.wait(t)
 	if code != 0 || s.Result != "done" || s.Changes < 100 || s.Deleted == 0 || s.Failed != 0 || s.Passes < 3 {
 		t.Errorf("code %d, %+v\n%s", code, s, &r.errs)
 	}
-	if _, err := b.Exists(t.Context(), "/copy/own", false); err != nil {
-		t.Errorf("what only the destination had: %v", err)
-	}
+	_, err = b.Exists(t.Context(), "/copy/own", false)
+	assert.NoError(t, err, "what only the destination had")
 }
 
 // write makes n random changes to the tree: it creates, changes and deletes nodes, and creates

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	ours "zebu/internal/client"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -23,9 +25,7 @@ func TestCopiedQueue(t *testing.T) {
 				t.Context(),
 				ours.Create{Path: path, ACL: ours.OpenACL(), Mode: mode},
 			)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			return path
 		}
 		create("/old", proto.Persistent)
@@ -34,9 +34,7 @@ func TestCopiedQueue(t *testing.T) {
 			{Op: proto.OpDelete, Path: "/old/x", Version: ours.AnyVersion},
 		}, 1000)
 		for range 200 {
-			if err := c.Multi(t.Context(), consume); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, c.Multi(t.Context(), consume))
 		}
 		create("/old/item-", proto.PersistentSequential)
 		r := startCopy(t, addr+"/old", addr+"/new")

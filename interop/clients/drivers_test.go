@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -76,9 +78,7 @@ func cDriver() *driverKind {
 					cBinary.err = fmt.Errorf("gcc: %w\n%s", err, out)
 				}
 			})
-			if cBinary.err != nil {
-				t.Fatal(cBinary.err)
-			}
+			require.NoError(t, cBinary.err)
 			return peertest.StartProcess(t, exec.Command(cBinary.path))
 		},
 		unsupported: map[string]string{

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
@@ -252,14 +254,10 @@ func (run *rawRun) recordZxids(control *peertest.RawClient) {
 func runRaw(t *testing.T, c rawCase, addr string) []string {
 	t.Helper()
 	control, err := peertest.ConnectRaw(addr, 30*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer control.Close()
 	f, err := control.Call(proto.OpSync, &proto.PathRequest{Path: "/"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	x := &rawRun{addr: addr, base: f.Zxid, startTime: time.Now()}
 	defer func() {
 		for _, w := range x.conns {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -247,9 +249,7 @@ func (p *scenarioRun) await(words []string) string {
 	// The limit is shorter than a session, so that an expiry cannot pass for a close.
 	wait.Within(p.t, 20*time.Second, strings.Join(words, " "), func() error {
 		out, err := p.driver.Do(line)
-		if err != nil {
-			p.t.Fatalf("%s: %v", line, err)
-		}
+		require.NoError(p.t, err, line)
 		if !strings.HasPrefix(out, want) {
 			return errors.New(out)
 		}
@@ -277,9 +277,8 @@ func scenarioConfig(dir string) peers.Config {
 func TestScenarios(t *testing.T) {
 	factories := peertest.BothFactories(t)
 	files, err := filepath.Glob("scenarios/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scenarios: %v", err)
-	}
+	require.NoError(t, err, "no scenarios")
+	require.NotEmpty(t, files, "no scenarios")
 	all := drivers()
 	for d, kind := range all {
 		t.Run(kind.name, func(t *testing.T) {
@@ -331,9 +330,7 @@ func endServer(t *testing.T, s *peers.Server) {
 
 func compareScenario(t *testing.T, kind *driverKind, file string, factories [2]peers.Factory) {
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var got [2][]string
 	for i, m := range factories {
 		p := &scenarioRun{t: t, kind: kind, factory: m, proxies: map[string]*peertest.Proxy{}, absent: map[string]bool{}, norm: newNormaliser()}
@@ -351,9 +348,7 @@ func compareScenario(t *testing.T, kind *driverKind, file string, factories [2]p
 		if got[0][i] != got[1][i] {
 			t.Errorf("%s\n  %-13s%s\n  %-13s%s", filepath.Base(file), factories[0].Name(), got[0][i], factories[1].Name(), got[1][i])
 			differences++
-			if differences == 15 {
-				t.Fatal("too many differences")
-			}
+			require.NotEqual(t, 15, differences, "too many differences")
 		}
 	}
 }

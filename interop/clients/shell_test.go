@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -21,9 +23,7 @@ import (
 // shells returns the commands that start Apache ZooKeeper's zkCli and dist/zkCli.sh.
 func shells(t *testing.T) map[string]func(args ...string) []string {
 	script, err := filepath.Abs("../../dist/zkCli.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return map[string]func(args ...string) []string{
 		"zkCli": func(args ...string) []string {
 			return append([]string{"java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dzebu.peers.level=ERROR", "-cp", peertest.Apache39(t).ClassPath(),

@@ -154,9 +154,8 @@ func TestJavaKeyStores(t *testing.T) {
 	} {
 		cmd := tool(t, "keytool", strings.Fields(args+" -noprompt -storepass secret")...)
 		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("keytool %s: %v\n%s", args, err, out)
-		}
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "keytool %s, out: %s", args, out)
 	}
 	stores := func(key, trust string) []string {
 		return []string{

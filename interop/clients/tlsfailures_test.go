@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/need"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -153,9 +155,8 @@ func TestHandshakeTimeout(t *testing.T) {
 	t.Parallel()
 	s := startMetricsServer(t, "nio.sessionlessCnxnTimeout=1000")
 	for _, c := range s.beginHandshakes(t, 3) {
-		if _, err := io.Copy(io.Discard, c); err != nil {
-			t.Errorf("the server has not closed the connection: %v", err)
-		}
+		_, err := io.Copy(io.Discard, c)
+		assert.NoError(t, err, "the server has not closed the connection")
 	}
 	s.expectOneLine(t, "127.0.0.2", "did not finish the TLS handshake in time")
 }

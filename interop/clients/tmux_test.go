@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -35,9 +36,7 @@ func newTerminal(t *testing.T, command string) *terminal {
 func (term *terminal) tmux(args ...string) string {
 	term.t.Helper()
 	out, err := exec.Command("tmux", append(term.args, args...)...).CombinedOutput()
-	if err != nil {
-		term.t.Fatalf("tmux %v: %v\n%s", args, err, out)
-	}
+	require.NoError(term.t, err, "tmux %v, out: %s", args, out)
 	return string(out)
 }
 

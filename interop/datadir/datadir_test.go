@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -25,9 +27,7 @@ import (
 func etcdClient(t *testing.T, port int) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{fmt.Sprintf("127.0.0.1:%d", port)}, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -55,14 +55,10 @@ func forZooKeeper(t *testing.T, dir string, properties []string) (output, before
 		args = append(args, "-D"+p)
 	}
 	out, err := exec.CommandContext(t.Context(), peertest.Zebu(t).Binary, args...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
 	before = data + ".zebu"
 	for _, r := range [][2]string{{data, before}, {converted, data}} {
-		if err := os.Rename(r[0], r[1]); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Rename(r[0], r[1]))
 	}
 	return string(out), before
 }
@@ -145,9 +141,7 @@ func TestUnusedEtcdNeedsNoConversion(t *testing.T) {
 	}
 	x.start(peertest.Zebu(t))
 	x.fill()
-	if names := x.files("etcd/CURRENT"); len(names) != 1 {
-		t.Fatal("there is no key space")
-	}
+	require.Len(t, x.files("etcd/CURRENT"), 1, "there is no key space")
 	x.end("killed")
 	x.start(peertest.Apache39(t))
 	x.check()
@@ -180,9 +174,7 @@ func TestEnsembleBackToZooKeeper(t *testing.T) {
 		e.Stop(i + 1)
 		m := e.Member(i + 1)
 		output, _ := forZooKeeper(t, m.Dir, e.Properties)
-		if !strings.Contains(output, "etcd transactions in the logs, the last one 0x") {
-			t.Errorf("output:\n%s", output)
-		}
+		assert.Contains(t, output, "etcd transactions in the logs, the last one 0x")
 		for _, name := range []string{"myid", "version-2/acceptedEpoch", "version-2/currentEpoch"} {
 			was, err := os.ReadFile(filepath.Join(m.Dir, "data.zebu", name))
 			is, err2 := os.ReadFile(filepath.Join(m.Dir, "data", name))
@@ -197,9 +189,9 @@ func TestEnsembleBackToZooKeeper(t *testing.T) {
 	c = peertest.Connect(t, 10*time.Second, e.Member(2).Addr())
 	c.MustSync()
 	for path, want := range map[string]string{"/node": "before", "/later": "x"} {
-		if b, _, err := c.Get(path); err != nil || string(b) != want {
-			t.Errorf("%s: %q, %v", path, b, err)
-		}
+		b, _, err := c.Get(path)
+		require.NoError(t, err, path)
+		assert.Equal(t, want, string(b), path)
 	}
 	c.MustCreate("/after", "y", 0)
 	e.RequireSameData()

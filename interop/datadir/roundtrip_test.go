@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -81,9 +83,7 @@ func TestDataDirectory(t *testing.T) {
 
 func (rt *roundTrip) files(pattern string) []string {
 	names, err := filepath.Glob(filepath.Join(rt.config.Dir, "data", "version-2", pattern))
-	if err != nil {
-		rt.t.Fatal(err)
-	}
+	require.NoError(rt.t, err)
 	return names
 }
 
@@ -184,9 +184,7 @@ func (rt *roundTrip) write() {
 		if i%5 == 0 {
 			f, err := a.Call(proto.OpDelete, &proto.PathVersion{Path: "/", Version: -1})
 			rt.ok(err)
-			if f.Err != proto.ErrBadArguments {
-				rt.t.Fatalf("delete of the root: %v", f.Err)
-			}
+			require.Equal(rt.t, proto.ErrBadArguments, f.Err, "delete of the root")
 		}
 	}
 	rt.do(a, proto.OpMulti, peertest.EncodeMulti(

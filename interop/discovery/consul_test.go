@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -51,15 +52,13 @@ func TestConsulClient(t *testing.T) {
 	if self, err := c.Agent().Self(); err != nil || self["Config"]["Datacenter"] != "dc1" {
 		t.Errorf("self %v, %v", self, err)
 	}
-	if pair, _, err := c.KV().Get("key", nil); err == nil || !strings.Contains(err.Error(), "501") {
-		t.Errorf("a key: %v, %v", pair, err)
-	}
-	if _, _, err := c.Catalog().Service("web", "", &api.QueryOptions{Filter: `ServicePort == 81`}); err == nil {
-		t.Error("a filter has been ignored")
-	}
-	if all, _, err := c.Catalog().Service("web", "", &api.QueryOptions{RequireConsistent: true}); err != nil || len(all) != 2 {
-		t.Errorf("a consistent read: %+v, %v", all, err)
-	}
+	pair, _, err := c.KV().Get("key", nil)
+	assert.ErrorContains(t, err, "501", "a key: %v", pair)
+	_, _, err = c.Catalog().Service("web", "", &api.QueryOptions{Filter: `ServicePort == 81`})
+	assert.Error(t, err, "a filter has been ignored")
+	all, _, err = c.Catalog().Service("web", "", &api.QueryOptions{RequireConsistent: true})
+	require.NoError(t, err, "a consistent read")
+	assert.Len(t, all, 2, "a consistent read")
 
 	// A blocking query ends when the service changes, and not when another one does.
 	type result struct {
@@ -88,12 +87,8 @@ func TestCurator(t *testing.T) {
 	classPath := peertest.CompileJava(t, "../recipes/RecipesDriver.java", peers.ClassPath(jars))
 	cmd := exec.CommandContext(t.Context(), "java", "-Xmx128m", "-XX:+UseSerialGC", "-cp", classPath, "RecipesDriver", z.Addr)
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	fmt.Fprintln(in, "register /services web 1 192.0.2.7 8080")
 	c := z.consul(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*limit)
@@ -105,15 +100,14 @@ func TestCurator(t *testing.T) {
 	for err == nil && len(instances) == 0 {
 		instances, meta, err = c.Catalog().Service("web", "", after(meta))
 	}
-	if err != nil || instances[0].ServiceAddress != "192.0.2.7" || instances[0].ServicePort != 8080 || instances[0].ServiceWeights.Passing != 7 {
-		t.Errorf("%+v, %v", instances, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "192.0.2.7", instances[0].ServiceAddress)
+	assert.Equal(t, 8080, instances[0].ServicePort)
+	assert.Equal(t, 7, instances[0].ServiceWeights.Passing)
 	in.Close() // the program ends, and its session stays until it expires
 	_ = cmd.Wait()
 	for err == nil && len(instances) > 0 {
 		instances, meta, err = c.Catalog().Service("web", "", after(meta))
 	}
-	if err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, err)
 }

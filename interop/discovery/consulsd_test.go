@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/consul"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
+	"github.com/stretchr/testify/require"
 
 	"zebu/recipes"
 )
@@ -28,9 +29,7 @@ func TestConsulSD(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	metrics := conf.NewDiscovererMetrics(registry, discovery.NewRefreshMetrics(registry))
 	d, err := conf.NewDiscoverer(discovery.DiscovererOptions{Metrics: metrics})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	updates := make(chan []*targetgroup.Group)
 	var running sync.WaitGroup
@@ -64,8 +63,6 @@ func TestConsulSD(t *testing.T) {
 	register(t, r, recipes.Instance{Service: "web", ID: "b", Address: "192.0.2.2", Port: 80})
 	g := register(t, r, recipes.Instance{Service: "db", ID: "a", Address: "192.0.2.3", Port: 5432})
 	expect("map[db:192.0.2.3:5432,, web:192.0.2.1:80,blue, 192.0.2.2:80,,]")
-	if err := g.Unregister(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, g.Unregister(t.Context()))
 	expect("map[web:192.0.2.1:80,blue, 192.0.2.2:80,,]")
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -27,9 +29,7 @@ func TestObserver(t *testing.T) {
 	observer.Observer, observer.Lines = true, append(z.settings(t), "peerType=observer")
 	e.Start(1, 2)
 	client, err := recipes.Connect([]string{e.Member(1).Addr()}, recipes.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close() // before the servers stop
 	r := recipes.NewRegistry(client, "/services", recipes.CuratorServices)
 	register(t, r, recipes.Instance{Service: "web", ID: "a", Address: "192.0.2.1", Port: 80})
@@ -48,9 +48,7 @@ func TestObserver(t *testing.T) {
 	}
 	expect(1, true)
 	_, meta, err := c.Health().Service("web", "", true, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	register(t, r, recipes.Instance{Service: "web", ID: "b", Address: "192.0.2.2", Port: 80})
 	if found, _, err := c.Health().Service("web", "", true, &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: limit}); err != nil || len(found) != 2 {
 		t.Errorf("after a change: %d instances, %v", len(found), err)
@@ -61,18 +59,15 @@ func TestObserver(t *testing.T) {
 	e.Launch(observer.ID)
 	c = z.consul(t)
 	expect(3, true)
-	if err := missed.Unregister(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, missed.Unregister(t.Context()))
 	expect(2, true)
 	e.Kill(2)
 	expect(2, false)
 	t.Run("dig", func(t *testing.T) {
 		dig := peertest.Program(t, "dig", "bind9-dnsutils")
 		out, err := exec.Command(dig, "@127.0.0.1", "-p", fmt.Sprint(z.dns), "+short", "web.service.consul").CombinedOutput()
-		if err != nil || strings.Count(string(out), "192.0.2.") != 2 {
-			t.Errorf("without a leader: %s, %v", out, err)
-		}
+		require.NoError(t, err, "without a leader: %s", out)
+		assert.Equal(t, 2, strings.Count(string(out), "192.0.2."), "without a leader: %s", out)
 	})
 	e.Launch(2)
 	expect(2, true)

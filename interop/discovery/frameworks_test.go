@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
@@ -55,9 +56,8 @@ func startFramework(t *testing.T, jars func(context.Context) (string, error), cl
 	home := t.TempDir()
 	hosts := filepath.Join(home, "hosts")
 	own, _ := os.Hostname()
-	if err := os.WriteFile(hosts, []byte("127.0.0.1 localhost "+providerHost+" "+own+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		os.WriteFile(hosts, []byte("127.0.0.1 localhost "+providerHost+" "+own+"\n"), 0o644))
 	options := []string{
 		"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djdk.net.hosts.file=" + hosts, "-Duser.home=" + home,
 		"-Ddubbo.service.shutdown.wait=100", "-cp", classPath, class, f.z.Addr,
@@ -69,9 +69,8 @@ func startFramework(t *testing.T, jars func(context.Context) (string, error), cl
 		pairs = append(pairs, "{"+string(name)+"}", strconv.Itoa(peertest.FreePort(t)))
 	}
 	f.ports = strings.NewReplacer(pairs...)
-	if f.conn, _, err = zk.Connect([]string{f.z.Addr}, limit/2, zk.WithLogInfo(false)); err != nil {
-		t.Fatal(err)
-	}
+	f.conn, _, err = zk.Connect([]string{f.z.Addr}, limit/2, zk.WithLogInfo(false))
+	require.NoError(t, err)
 	t.Cleanup(f.conn.Close)
 	return f
 }
@@ -79,18 +78,14 @@ func startFramework(t *testing.T, jars func(context.Context) (string, error), cl
 func (f *framework) discover(base string, layout recipes.RegistryLayout, name string) {
 	f.t.Helper()
 	s, err := f.z.registry(f.t, base, layout).Discover(f.t.Context(), name)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	require.NoError(f.t, err)
 	f.name, f.service = name, s
 }
 
 func (f *framework) do(driver peertest.Driver, line string) string {
 	f.t.Helper()
 	answer, err := driver.Do(f.ports.Replace(line))
-	if err != nil {
-		f.t.Fatalf("%s: %v", line, err)
-	}
+	require.NoError(f.t, err, line)
 	return answer
 }
 
@@ -107,13 +102,10 @@ func (f *framework) create(dir, name, data string) (remove func()) {
 		_, _ = f.conn.Create(node, nil, 0, zk.WorldACL(zk.PermAll)) // it may exist
 	}
 	node = path.Join(node, name)
-	if _, err := f.conn.Create(node, []byte(f.ports.Replace(data)), 0, zk.WorldACL(zk.PermAll)); err != nil {
-		f.t.Fatal(err)
-	}
+	_, err := f.conn.Create(node, []byte(f.ports.Replace(data)), 0, zk.WorldACL(zk.PermAll))
+	require.NoError(f.t, err)
 	return func() {
-		if err := f.conn.Delete(node, -1); err != nil {
-			f.t.Fatal(err)
-		}
+		require.NoError(f.t, f.conn.Delete(node, -1))
 	}
 }
 
@@ -149,9 +141,7 @@ func (f *framework) expect(want, params string, tags ...string) {
 
 func (f *framework) chosenByHTTP(tags []string) (ports []string) {
 	entries, _, err := f.z.consul(f.t).Health().ServiceMultipleTags(strings.ToLower(f.name), tags, true, nil)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	require.NoError(f.t, err)
 	for _, e := range entries {
 		ports = append(ports, strconv.Itoa(e.Service.Port))
 	}
@@ -247,14 +237,11 @@ func TestDubboByApplication(t *testing.T) {
 
 	node := f.ports.Replace("/services/shop/" + providerHost + ":{A}")
 	registered, _, err := f.conn.Get(node)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	set := func(data string) {
 		t.Helper()
-		if _, err := f.conn.Set(node, []byte(data), -1); err != nil {
-			t.Fatal(err)
-		}
+		_, err := f.conn.Set(node, []byte(data), -1)
+		require.NoError(t, err)
 	}
 	for _, param := range []string{`"disabled":"true"`, `"enabled":"false"`, `"weight":"0"`, `"dubbo.tag":"gray"`} {
 		t.Log(param)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -80,9 +81,8 @@ func TestLoad(t *testing.T) {
 		t.Logf("%s: %d operations, median %v, 99%% below %v", name, n, took[i][n/2], took[i][n*99/100])
 	}
 	t.Logf("%d answers to calls that waited", answers.Load())
-	if _, err := conns[1].Set("/services/web0/0", registration(254), -1); err != nil {
-		t.Fatal(err)
-	}
+	_, err := conns[1].Set("/services/web0/0", registration(254), -1)
+	require.NoError(t, err)
 	wait.NoError(t, "the answers after a change", func() error {
 		if n := last.Load(); n != polls/services {
 			return fmt.Errorf("%d calls have seen the last change", n)
@@ -94,9 +94,7 @@ func TestLoad(t *testing.T) {
 func connect(t *testing.T, addr string) *zk.Conn {
 	t.Helper()
 	c, _, err := zk.Connect([]string{addr}, 10*time.Second, zk.WithLogInfo(false))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -109,18 +107,16 @@ func registration(n int) []byte {
 func fill(t *testing.T, c *zk.Conn) {
 	t.Helper()
 	open := zk.WorldACL(zk.PermAll)
-	if _, err := c.Create("/services", nil, 0, open); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Create("/services", nil, 0, open)
+	require.NoError(t, err)
 	for s := range services {
 		dir := fmt.Sprintf("/services/web%d", s)
 		ops := []any{&zk.CreateRequest{Path: dir, Acl: open}}
 		for i := range instances {
 			ops = append(ops, &zk.CreateRequest{Path: fmt.Sprintf("%s/%d", dir, i), Data: registration(i), Acl: open})
 		}
-		if _, err := c.Multi(ops...); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Multi(ops...)
+		require.NoError(t, err)
 	}
 }
 
@@ -136,9 +132,7 @@ func measureOperations(t *testing.T, c *zk.Conn) (took []time.Duration) {
 		} else {
 			_, _, err = c.Get(fmt.Sprintf("/services/web%d/%d", i%services, i%instances))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		took = append(took, time.Since(start))
 	}
 	return took

@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
 	"zebu/recipes"
@@ -28,9 +31,7 @@ func TestDig(t *testing.T) {
 	register(t, z.registry(t, "/dubbo", recipes.DubboServices), recipes.Instance{Service: "org.apache.Demo", Address: "192.0.2.3", Port: 20880})
 	ask := func(args string) string {
 		out, err := exec.Command(dig, append([]string{"@127.0.0.1", "-p", fmt.Sprint(z.dns), "+tries=1", "+timeout=60"}, strings.Fields(args)...)...).CombinedOutput()
-		if err != nil {
-			t.Errorf("dig %s: %v", args, err)
-		}
+		assert.NoError(t, err, "dig %s", args)
 		return strings.TrimSpace(string(out))
 	}
 	for args, want := range map[string]string{
@@ -45,9 +46,7 @@ func TestDig(t *testing.T) {
 		"+noall +comments consul AXFR":                        "Transfer failed",
 		"+noall +comments +noedns +ignore big.service.consul": "flags: qr aa tc rd",
 	} {
-		if got := ask(args); !strings.Contains(got, want) {
-			t.Errorf("dig %s: %s\ninstead of %s", args, got, want)
-		}
+		assert.Contains(t, ask(args), want, "dig %s", args)
 	}
 	// Without EDNS the answer does not fit, and dig asks again over TCP.
 	if got := strings.Count(ask("+short +noedns big.service.consul"), "192.0.2."); got != 100 {
@@ -72,7 +71,7 @@ func TestHAProxy(t *testing.T) {
 	a := register(t, r, backend(t, "a"))
 	front := peertest.FreePort(t)
 	config := filepath.Join(t.TempDir(), "haproxy.cfg")
-	if err := os.WriteFile(config, fmt.Appendf(nil, `
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `
 defaults
   mode http
   timeout connect 1s
@@ -89,9 +88,7 @@ frontend front
   default_backend web
 backend web
   server-template web 10 _web._tcp.service.consul resolvers default resolve-opts allow-dup-ip resolve-prefer ipv4 init-addr none check inter 100ms
-`, z.dns, front), 0o644); err != nil {
-		t.Fatal(err)
-	}
+`, z.dns, front), 0o644))
 	run(t, haproxy, "-db", "-f", config)
 	// answers waits until the proxy sends requests to exactly these servers.
 	answers := func(want ...string) {
@@ -120,9 +117,7 @@ backend web
 	answers("a")
 	register(t, r, backend(t, "b"))
 	answers("a", "b")
-	if err := a.Unregister(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Unregister(t.Context()))
 	answers("b")
 }
 
@@ -134,15 +129,13 @@ func TestPrometheus(t *testing.T) {
 	register(t, r, backend(t, "a"))
 	dir, web := t.TempDir(), peertest.FreePort(t)
 	config := filepath.Join(dir, "prometheus.yml")
-	if err := os.WriteFile(config, fmt.Appendf(nil, `
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `
 global: {scrape_interval: 1s}
 scrape_configs:
   - job_name: services
     http_sd_configs: [{url: "http://127.0.0.1:%d/prometheus/targets", refresh_interval: 1s}]
     relabel_configs: [{source_labels: [__meta_zebu_service], target_label: service}]
-`, z.http), 0o644); err != nil {
-		t.Fatal(err)
-	}
+`, z.http), 0o644))
 	run(t, prometheus, "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"), fmt.Sprintf("--web.listen-address=127.0.0.1:%d", web))
 	// targets waits until Prometheus has scraped n instances.
 	targets := func(n int) {

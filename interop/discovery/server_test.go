@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -48,9 +49,7 @@ func start(t *testing.T) *zebu {
 func (z *zebu) consul(t *testing.T) *api.Client {
 	t.Helper()
 	c, err := api.NewClient(&api.Config{Address: fmt.Sprintf("127.0.0.1:%d", z.http)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -58,9 +57,7 @@ func (z *zebu) consul(t *testing.T) *api.Client {
 func (z *zebu) registry(t *testing.T, base string, layout recipes.RegistryLayout) *recipes.Registry {
 	t.Helper()
 	c, err := recipes.Connect([]string{z.Addr}, recipes.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return recipes.NewRegistry(c, base, layout)
 }
@@ -68,9 +65,7 @@ func (z *zebu) registry(t *testing.T, base string, layout recipes.RegistryLayout
 func register(t *testing.T, r *recipes.Registry, i recipes.Instance) *recipes.Registration {
 	t.Helper()
 	g, err := r.Register(t.Context(), i, recipes.Health{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return g
 }
 
@@ -80,9 +75,7 @@ func run(t *testing.T, program string, args ...string) {
 	var log strings.Builder
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = &log, &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -96,8 +89,6 @@ func run(t *testing.T, program string, args ...string) {
 func hostPort(t *testing.T, addr net.Addr) (string, int) {
 	t.Helper()
 	a, ok := addr.(*net.TCPAddr)
-	if !ok {
-		t.Fatal(addr)
-	}
+	require.True(t, ok, "%v", addr)
 	return a.IP.String(), a.Port
 }

@@ -1,8 +1,9 @@
 package ensemble
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // The tests in this file follow "All members are damaged" in docs/recovery.md.
@@ -118,9 +119,7 @@ func TestRecoveryPageAdvice(t *testing.T) {
 		}
 		m.do(saveLogs)
 		for _, a := range c.steps {
-			if !strings.Contains(table, "`"+a.message+"`") {
-				t.Errorf("the page has no row for %q", a.message)
-			}
+			assert.Contains(t, table, "`"+a.message+"`", "the page has no row for %q", a.message)
 			m.expectInDryRun(a.message)
 			m.run(a.script)
 		}

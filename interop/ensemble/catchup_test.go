@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -142,9 +144,7 @@ func TestPurgedBacklog(t *testing.T) {
 				})
 				dirs := storage.DefaultOptions(leader.DataDir())
 				dirs.LogDir = dirs.DataDir
-				if err := storage.PurgeFiles(dirs, storage.MinRetain); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, storage.PurgeFiles(dirs, storage.MinRetain))
 			})
 			e.RequireSameData()
 			if log := leader.LogSinceStart(); !strings.Contains(log, "the logs no longer have") {
@@ -165,9 +165,7 @@ func TestKeySpaceCountsForDiff(t *testing.T) {
 	e.StartWithLeader(2)
 	connect := func(id int) *clientv3.Client {
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{e.Member(id).EtcdAddr()}, Logger: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { c.Close() })
 		return c
 	}
@@ -176,9 +174,8 @@ func TestKeySpaceCountsForDiff(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range n {
 			all.Go(func() {
-				if _, err := c.Put(t.Context(), fmt.Sprint(prefix, i), strings.Repeat("v", size)); err != nil {
-					t.Error(err)
-				}
+				_, err := c.Put(t.Context(), fmt.Sprint(prefix, i), strings.Repeat("v", size))
+				assert.NoError(t, err)
 			})
 		}
 		all.Wait()
@@ -190,7 +187,6 @@ func TestKeySpaceCountsForDiff(t *testing.T) {
 	newGate(t, e.Member(1), e.Member(2), 10_000).during(e, 1, func() { put("during", 10, 100_000) })
 	requireSyncMode(e, 1, "DIFF")
 	got, err := connect(1).Get(t.Context(), "", clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithSerializable())
-	if err != nil || got.Count != 540 {
-		t.Errorf("%v, %v", got, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 540, got.Count)
 }

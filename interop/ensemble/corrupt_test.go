@@ -5,9 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
@@ -43,9 +45,7 @@ func TestCorruptHistory(t *testing.T) {
 				awaitLog(e, 2, "the history of this server is damaged")
 				requireNotServing(t, e, period, 1, 2)
 				e.Kill(2)
-				if err := os.RemoveAll(filepath.Join(e.Member(2).Dir, "data", "version-2", "currentEpoch")); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, os.RemoveAll(filepath.Join(e.Member(2).Dir, "data", "version-2", "currentEpoch")))
 			}
 			e.Launch(2)
 			e.Start(3)
@@ -62,9 +62,8 @@ func TestCorruptHistory(t *testing.T) {
 			e.Kill(2)
 			e.Start(2)
 			requireNode(t, e, "/acknowledged")
-			if text, _ := peers.FourLetterWord(e.Member(2).Addr(), "srvr"); strings.Contains(text, "Problems") {
-				t.Errorf("the server still reports problems: %s", text)
-			}
+			text, _ := peers.FourLetterWord(e.Member(2).Addr(), "srvr")
+			assert.NotContains(t, text, "Problems", "the server still reports problems")
 		})
 	}
 }
@@ -97,13 +96,10 @@ func TestDiscardCorruptHistory(t *testing.T) {
 	dir := filepath.Join(e.Member(2).Dir, "data", "version-2")
 	for _, pattern := range []string{"log.*", "snapshot.*", "currentEpoch", "incomplete"} {
 		names, err := filepath.Glob(filepath.Join(dir, pattern))
-		if err != nil || len(names) == 0 {
-			t.Fatalf("%s: %v %v", pattern, names, err)
-		}
+		require.NoError(t, err, pattern)
+		require.NotEmpty(t, names, pattern)
 		for _, name := range names {
-			if err := os.Rename(name, filepath.Join(e.Member(2).Dir, filepath.Base(name))); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.Rename(name, filepath.Join(e.Member(2).Dir, filepath.Base(name))))
 		}
 	}
 	e.Start(2)
@@ -117,19 +113,13 @@ func TestDiscardCorruptHistory(t *testing.T) {
 func corruptLog(t *testing.T, m *peertest.Member, text string) []byte {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(m.Dir, "data", "version-2", "log.*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, name := range names {
 		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if at := bytes.Index(b, []byte(text)); at >= 0 {
 			b[at+1] ^= 1
-			if err := os.WriteFile(name, b, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(name, b, 0o600))
 			return b
 		}
 	}
@@ -148,9 +138,9 @@ func requireNotServing(t *testing.T, e *peertest.Ensemble, period time.Duration,
 			}
 		}
 	})
-	if text, err := peers.FourLetterWord(e.Member(2).Addr(), "srvr"); err != nil || !strings.Contains(text, "restore undamaged copies") {
-		t.Errorf("member 2 does not say how to recover: %q %v", text, err)
-	}
+	text, err := peers.FourLetterWord(e.Member(2).Addr(), "srvr")
+	assert.NoError(t, err, "member 2 does not say how to recover")
+	assert.Contains(t, text, "restore undamaged copies", "member 2 does not say how to recover")
 }
 
 // requireNode checks that every member has a node.
@@ -168,9 +158,7 @@ func requireNode(t *testing.T, e *peertest.Ensemble, path string) {
 func requireKept(t *testing.T, m *peertest.Member, content []byte) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(m.Dir, "data", "version-2", "damaged.*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if !slices.ContainsFunc(names, func(name string) bool {
 		b, err := os.ReadFile(name)
 		return err == nil && bytes.Equal(b, content)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 )
 
@@ -24,9 +26,7 @@ func joinWithoutSpace(t *testing.T, leader string, period time.Duration) {
 	t.Parallel()
 	disk := peertest.NewSmallDisk(t, "100m")
 	for name, size := range map[string]int{"myid": 1, "filler": 80 << 20} {
-		if err := os.WriteFile(disk.Path(name), []byte(strings.Repeat("3", size)), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(disk.Path(name), []byte(strings.Repeat("3", size)), 0o600))
 	}
 	e := peertest.NewEnsemble(t, "zebu", leader, "zebu")
 	e.Properties = append(e.Properties, "zookeeper.preAllocSize=1024")
@@ -47,9 +47,7 @@ func joinWithoutSpace(t *testing.T, leader string, period time.Duration) {
 			t.Fatalf("%d snapshots were sent:\n%s", n, m.LogSinceStart())
 		}
 	})
-	if err := os.Remove(disk.Path("filler")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(disk.Path("filler")))
 	e.AwaitServing(3)
 	e.RequireSameData()
 }

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/election"
@@ -84,9 +86,8 @@ func startVoter(t *testing.T, config *quorum.Config, id proto.ServerID, zxid pro
 		f(&o)
 	}
 	var err error
-	if v.mesh, err = transport.StartMesh(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
+	v.mesh, err = transport.StartMesh(t.Context(), o)
+	require.NoError(t, err)
 	t.Cleanup(v.end)
 	v.waiting.Go(func() { v.loop(zxid, epoch) })
 	return v
@@ -132,9 +133,7 @@ func (v *voter) loop(zxid proto.Zxid, epoch proto.Epoch) {
 func (v *voter) handle(e *election.Election, now proto.Millis, event transport.Event) {
 	switch event := event.(type) {
 	case transport.Received:
-		if err := e.Recv(now, event.From, &event.Notification); err != nil {
-			v.t.Error(err)
-		}
+		assert.NoError(v.t, e.Recv(now, event.From, &event.Notification))
 	case transport.PeerUp:
 		e.PeerUp(now, event.ID)
 		select {
@@ -155,9 +154,7 @@ func (v *voter) receivedMessages() (hellos, notifications [][]byte) {
 		b := r.bytes
 		if r.accepted {
 			n, err := proto.ElectionHelloSize(b)
-			if err != nil {
-				v.t.Errorf("hello %x: %v", b, err)
-			}
+			assert.NoError(v.t, err, "hello %x", b)
 			if len(b) < n {
 				continue
 			}
@@ -208,9 +205,7 @@ func (v *voter) awaitPeer(id proto.ServerID) {
 func (v *voter) check() {
 	v.t.Helper()
 	hellos, notifications := v.receivedMessages()
-	if len(notifications) == 0 {
-		v.t.Error("no notification")
-	}
+	assert.NotEmpty(v.t, notifications, "no notification")
 	for _, b := range hellos {
 		var h proto.ElectionHello
 		if err := h.Decode(b); err != nil || !bytes.Equal(h.Append(nil), b) {
@@ -226,9 +221,7 @@ func (v *voter) check() {
 		if err := n.Decode(b); err != nil || !bytes.Equal(n.Append(nil), b) {
 			v.t.Errorf("notification %x, decoded as %+v: %v", b, n, err)
 		}
-		if n.Config != v.config.String() {
-			v.t.Errorf("configuration\n%s\nwant\n%s", n.Config, v.config)
-		}
+		assert.Equal(v.t, v.config.String(), n.Config, "configuration")
 	}
 }
 
@@ -245,9 +238,7 @@ func loopbackConfig(t *testing.T, types ...string) *quorum.Config {
 		fmt.Fprintf(&text, "server.%d=127.0.0.1:%d:%d:%s\n", i+1, ports[0], ports[1], role)
 	}
 	c, err := quorum.ParseConfig(text.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -255,12 +246,9 @@ func loopbackConfig(t *testing.T, types ...string) *quorum.Config {
 func memberConfig(t *testing.T, c *quorum.Config, id proto.ServerID) peers.Config {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "data"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "data", "myid"), fmt.Appendln(nil, id), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "data"), 0o755))
+	require.NoError(t,
+		os.WriteFile(filepath.Join(dir, "data", "myid"), fmt.Appendln(nil, id), 0o644))
 	extra := []string{"initLimit=20", "syncLimit=10"}
 	for i := range c.Members {
 		extra = append(extra, fmt.Sprintf("server.%d=%v", c.Members[i].ID, &c.Members[i]))
@@ -291,20 +279,16 @@ func TestApacheElectsZebu(t *testing.T) {
 	config := loopbackConfig(t, "participant", "participant", "participant", "observer")
 	at := config.Member(3).Addrs[0]
 	quorumPort, err := net.Listen("tcp", proto.HostPort{Host: at.Host, Port: at.Quorum}.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer quorumPort.Close()
 	startWithoutQuorum(t, apache, memberConfig(t, config, 1))
 	v := startVoter(t, config, 3, 0, 0)
-	if d := v.awaitDecision(); d.State != proto.Leading || d.Vote.Leader != 3 {
-		t.Errorf("%+v", d)
-	}
+	d := v.awaitDecision()
+	assert.Equal(t, proto.Leading, d.State)
+	assert.EqualValues(t, 3, d.Vote.Leader)
 	defer time.AfterFunc(time.Minute, func() { quorumPort.Close() }).Stop()
 	follower, err := quorumPort.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer follower.Close()
 	var first [4]byte
 	if _, err := io.ReadFull(follower, first[:]); err != nil || binary.BigEndian.Uint32(first[:]) != 11 {
@@ -321,9 +305,9 @@ func TestZebuElectsApache(t *testing.T) {
 	config := loopbackConfig(t, "participant", "participant", "participant")
 	startWithoutQuorum(t, apache, memberConfig(t, config, 3))
 	v := startVoter(t, config, 1, 0, 0)
-	if d := v.awaitDecision(); d.State != proto.Following || d.Vote.Leader != 3 {
-		t.Errorf("%+v", d)
-	}
+	d := v.awaitDecision()
+	assert.Equal(t, proto.Following, d.State)
+	assert.EqualValues(t, 3, d.Vote.Leader)
 	v.check()
 	at := config.Member(3).Addrs[0]
 	wait.Until(t, "quorum port of server 3", func() bool {
@@ -359,13 +343,12 @@ func TestZebuJoinsApache(t *testing.T) {
 	// Apache's servers first send the votes that they had queued for this server while it did not
 	// run. So it may still see the election, and the epoch before it.
 	late := startVoter(t, config, 1, 0, 0)
-	if d := late.awaitDecision(); d.State != proto.Following || d.Vote.Leader != 3 {
-		t.Errorf("a late voter: %+v", d)
-	}
+	d := late.awaitDecision()
+	assert.Equal(t, proto.Following, d.State, "a late voter")
+	assert.EqualValues(t, 3, d.Vote.Leader, "a late voter")
 	late.check()
-	if hellos, _ := late.receivedMessages(); len(hellos) == 0 {
-		t.Error("no hello; servers with greater ids dial back")
-	}
+	hellos, _ := late.receivedMessages()
+	assert.NotEmpty(t, hellos, "no hello; servers with greater ids dial back")
 	observer := startVoter(t, config, 4, 0, 0)
 	if d := observer.awaitDecision(); d.State != proto.Observing || d.Vote.Leader != 3 || d.Vote.Epoch != 1 {
 		t.Errorf("an observer: %+v", d)

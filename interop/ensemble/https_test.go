@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -56,15 +58,11 @@ func (s *httpsServer) get(url, user string, code int) string {
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: time.Minute}
 	defer client.CloseIdleConnections()
 	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, url, nil)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	request.Header.Set("Authorization", "x509 CN=admin") // the name must have no effect
 	answer, err := client.Do(request)
 	if err != nil {
-		if code != 0 {
-			s.t.Errorf("as %q: %v", user, err)
-		}
+		assert.Zero(s.t, code, "as %q: %v", user, err)
 		return ""
 	}
 	defer answer.Body.Close()
@@ -86,9 +84,8 @@ func TestOnlyHTTPS(t *testing.T) {
 		s.get("https://"+target, "joe", http.StatusOK)
 	}
 	acl := []zk.ACL{{Perms: zk.PermAll, Scheme: "x509", ID: "CN=admin"}}
-	if _, err := peertest.Connect(t, 30*time.Second, s.Addr).SetACL("/", acl, -1); err != nil {
-		t.Fatal(err)
-	}
+	_, err := peertest.Connect(t, 30*time.Second, s.Addr).SetACL("/", acl, -1)
+	require.NoError(t, err)
 	for user, code := range map[string]int{"joe": http.StatusForbidden, "admin": http.StatusOK, "super": http.StatusOK} {
 		s.get("https://"+s.admin+"/commands/snapshot", user, code)
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -92,9 +94,7 @@ func (m *machine) expectRefusal(heading, setup, reason string) {
 	m.t.Helper()
 	steps := parseSteps(section(m.t, "recovery.md", heading))
 	i := slices.IndexFunc(steps, func(s step) bool { return strings.Contains(s.script, "Refused") })
-	if i < 0 {
-		m.t.Fatalf("no block in %q refuses anything", heading)
-	}
+	require.GreaterOrEqual(m.t, i, 0, "no block in %q refuses anything", heading)
 	const state = `"$(cat /etc/zebu/zoo.cfg /var/lib/zebu/myid; ls -di /var/lib/zebu/version-2*)"`
 	const script = "(systemctl() { echo systemctl was called; }; %s\n%s) 2>/dev/null"
 	m.run("before=" + state)
@@ -149,9 +149,7 @@ func prepareProduction(t *testing.T, n int) (all []*machine) {
 
 func writeText(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 }
 
 // machineSetup gives a shell its own /etc and /var/lib, and stand-ins for sudo and for the service
@@ -207,16 +205,12 @@ func newMachine(t *testing.T, network *peertest.NamespaceNetwork, id int, home s
 	}
 	peers.KillWithParent(shell)
 	input, err := shell.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	codes, err := shell.StdoutPipe()
 	if err == nil {
 		err = shell.Start()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = shell.Wait() }) // the end of the test has killed it
 	m.input, m.codes = input, bufio.NewScanner(codes)
 	m.run(machineSetup)
@@ -231,9 +225,7 @@ func (m *machine) follow(page string, headings ...string) {
 	m.t.Helper()
 	for _, heading := range headings {
 		steps := parseSteps(section(m.t, page, heading))
-		if len(steps) == 0 {
-			m.t.Fatalf("%s has no commands in %q", page, heading)
-		}
+		require.NotEmpty(m.t, steps, "%s has no commands in %q", page, heading)
 		for _, s := range steps {
 			s.script = idLine.ReplaceAllString(s.script, fmt.Sprint("id=", m.id))
 			s.script = strings.Replace(s.script, " host=zk2", fmt.Sprint(" host=zk", m.id), 1)
@@ -259,9 +251,7 @@ func (m *machine) do(s step) {
 	case s.has("retry"):
 		wait.NoError(m.t, "a step", func() error { return m.try(s) })
 	default:
-		if err := m.try(s); err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, m.try(s))
 	}
 }
 

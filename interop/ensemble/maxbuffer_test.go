@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
@@ -29,9 +32,7 @@ func TestUnequalMaxBuffers(t *testing.T) {
 			_, err := w.Create(path, strings.Repeat("x", large), proto.Persistent, peertest.OpenACL)
 			return err
 		})
-		if err != nil {
-			t.Fatalf("%s: %v", path, err)
-		}
+		require.NoError(t, err, path)
 	}
 	launch(1, 2)
 	e.AwaitServing(1, 2)
@@ -44,9 +45,9 @@ func TestUnequalMaxBuffers(t *testing.T) {
 	e.RequireSameData()
 	awaitLog(e, 2, "jute.maxbuffer is 1048576 on this server, but 8388608 on server 1, 8388608 on server 3")
 	awaitLog(e, 3, "jute.maxbuffer is 8388608 on this server, but 1048576 on server 2")
-	if text, err := peers.FourLetterWord(e.Member(3).Addr(), "srvr"); err != nil || !strings.Contains(text, "\nProblems: jute.maxbuffer is ") {
-		t.Errorf("%v: %s", err, text)
-	}
+	text, err := peers.FourLetterWord(e.Member(3).Addr(), "srvr")
+	require.NoError(t, err)
+	assert.Contains(t, text, "\nProblems: jute.maxbuffer is ")
 
 	e.Kill(2)
 	e.AwaitServing(1, 3)
@@ -55,7 +56,5 @@ func TestUnequalMaxBuffers(t *testing.T) {
 	e.AwaitServing(2)
 	write(3, "/with-all")
 	e.RequireSameData()
-	if strings.Contains(e.Member(2).LogSinceStart(), "role ended") {
-		t.Errorf("member 2 has lost its leader:\n%s", e.Member(2).LogSinceStart())
-	}
+	assert.NotContains(t, e.Member(2).LogSinceStart(), "role ended", "member 2 has lost its leader")
 }

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -34,9 +37,8 @@ func TestMigrateWithoutSystemd(t *testing.T) {
 		t.Fatalf("got %v, want a plan:\n%s", err, out)
 	}
 	beforeStart, _, _ := strings.Cut(result.ManualSteps, "# 4. Start zebu")
-	if out, err := exec.Command("sh", "-ec", beforeStart).CombinedOutput(); err != nil {
-		t.Fatalf("%s\n%v: %s", beforeStart, err, out)
-	}
+	out, err := exec.Command("sh", "-ec", beforeStart).CombinedOutput()
+	require.NoError(t, err, "%s, out: %s", beforeStart, out)
 	if found, _ := filepath.Glob(copies + "/*/dataDir/version-2/currentEpoch"); len(found) != 1 {
 		t.Fatalf("got the copies %v, want one", found)
 	}
@@ -44,11 +46,9 @@ func TestMigrateWithoutSystemd(t *testing.T) {
 	e.Kill(1)
 	m.Factory, e.Properties = zebu, nil
 	e.Start(1)
-	err := peertest.WithSession(m, func(c *peertest.RawClient) error {
+	err = peertest.WithSession(m, func(c *peertest.RawClient) error {
 		_, err := c.Create("/large", strings.Repeat("x", 2<<20), proto.Persistent, peertest.OpenACL)
 		return err
 	})
-	if err != nil {
-		t.Errorf("a node within ZooKeeper's jute.maxbuffer: got %v, want no error", err)
-	}
+	assert.NoError(t, err, "a node within ZooKeeper's jute.maxbuffer")
 }

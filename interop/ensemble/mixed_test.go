@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -58,32 +60,24 @@ func checkNodes(t *testing.T, all []*peertest.Client) {
 		other := all[(i+1)%len(all)]
 		watching := all[(i+2)%len(all)]
 		_, _, changed, err := watching.GetW(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if _, err := other.Set(path, []byte("second"), 0); err != nil {
 			t.Fatalf("set through %s: %v", other.Server(), err)
 		}
 		watching.AwaitEvent(changed, zk.EventNodeDataChanged, path)
 		peertest.RequireSameNode(t, all, path)
-		if _, err := c.SetACL(path, zk.AuthACL(zk.PermAll), -1); err == nil {
-			t.Error("an auth ACL was accepted from a client without identities")
-		}
-		if _, err := other.SetACL(path, zk.WorldACL(zk.PermAll&^zk.PermCreate), 0); err != nil {
-			t.Errorf("setACL: %v", err)
-		}
+		_, err = c.SetACL(path, zk.AuthACL(zk.PermAll), -1)
+		assert.Error(t, err, "an auth ACL was accepted from a client without identities")
+		_, err = other.SetACL(path, zk.WorldACL(zk.PermAll&^zk.PermCreate), 0)
+		assert.NoError(t, err, "setACL")
 		peertest.RequireSameNode(t, all, path)
 	}
 	all[0].MustCreate("/sequence", "", 0)
 	for i := range 3 * len(all) {
 		want := fmt.Sprintf("/sequence/n%010d", i)
-		if got := all[i%len(all)].MustCreate("/sequence/n", "", zk.FlagSequence); got != want {
-			t.Errorf("%s, want %s", got, want)
-		}
+		assert.Equal(t, want, all[i%len(all)].MustCreate("/sequence/n", "", zk.FlagSequence))
 	}
-	if err := all[1].Delete("/sequence/n0000000004", 0); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, all[1].Delete("/sequence/n0000000004", 0))
 	peertest.RequireSameNode(t, all, "/sequence")
 	peertest.RequireSameNode(t, all, "/sequence/n0000000004")
 }
@@ -94,9 +88,8 @@ func checkErrors(t *testing.T, all []*peertest.Client) {
 	all[0].MustCreate("/errors", "", 0)
 	all[0].MustCreate("/errors/child", "", 0)
 	all[0].MustCreate("/errors/locked", "", 0)
-	if _, err := all[0].SetACL("/errors/locked", zk.DigestACL(zk.PermAll, "a", "b"), -1); err != nil {
-		t.Fatal(err)
-	}
+	_, err := all[0].SetACL("/errors/locked", zk.DigestACL(zk.PermAll, "a", "b"), -1)
+	require.NoError(t, err)
 	for i, c := range all {
 		c.MustSync()
 		_, err := c.Create("/errors", nil, 0, peertest.WorldACL)
@@ -118,9 +111,7 @@ func checkErrors(t *testing.T, all []*peertest.Client) {
 		c.RequireError("delete", c.Delete(ephemeral, 0), nil)
 	}
 	// The leader must receive the client's identities together with the request.
-	if err := all[len(all)-2].AddAuth("digest", []byte("a:b")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, all[len(all)-2].AddAuth("digest", []byte("a:b")))
 	all[len(all)-2].MustCreate("/errors/locked/child", "", 0)
 	peertest.RequireSameNode(t, all[len(all)-2:len(all)-1], "/errors/locked/child")
 }
@@ -162,16 +153,12 @@ func checkEphemerals(t *testing.T, all []*peertest.Client, e *peertest.Ensemble)
 		path := fmt.Sprintf("/ephemeral%d", i)
 		watching.MustSync()
 		_, _, created, err := watching.ExistsW(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		owner.MustCreate(path, "", zk.FlagEphemeral)
 		watching.AwaitEvent(created, zk.EventNodeCreated, path)
 		peertest.RequireSameNode(t, all, path)
 		_, _, gone, err := watching.ExistsW(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		owner.Close()
 		watching.AwaitEvent(gone, zk.EventNodeDeleted, path)
 		peertest.RequireSameNode(t, all, path)
@@ -189,15 +176,12 @@ func checkSessionMove(t *testing.T, all []*peertest.Client, e *peertest.Ensemble
 	path := c.MustCreate("/moving", "0", zk.FlagEphemeral)
 	for i, id := range append(slices.Clone(ids[1:]), ids[0]) {
 		_, _, changed, err := c.GetW(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		p.Set("", true)
 		want := fmt.Sprint(i + 1)
 		// While the session is disconnected.
-		if _, err := all[i%len(all)].Set(path, []byte(want), -1); err != nil {
-			t.Fatal(err)
-		}
+		_, err = all[i%len(all)].Set(path, []byte(want), -1)
+		require.NoError(t, err)
 		p.Set(e.Member(id).Addr(), false)
 		c.AwaitEvent(changed, zk.EventNodeDataChanged, path)
 		c.MustSync()
@@ -222,9 +206,8 @@ func checkExpiry(t *testing.T, all []*peertest.Client, e *peertest.Ensemble) {
 		c.MustCreate(path(i), "", zk.FlagEphemeral)
 		all[i].MustSync()
 		there, _, w, err := all[i].ExistsW(path(i))
-		if err != nil || !there {
-			t.Fatal(there, err)
-		}
+		require.NoError(t, err)
+		require.True(t, there)
 		gone = append(gone, w)
 		p.Set("", true)
 	}

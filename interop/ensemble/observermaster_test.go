@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/need"
@@ -119,9 +120,7 @@ func checkSync(t *testing.T, all []*peertest.Client) {
 	for i := range 20 * len(all) {
 		c, other := all[i%len(all)], all[(i/len(all)+1)%len(all)]
 		st, err := other.Set("/syncs", nil, -1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		c.MustSync()
 		if _, seen, err := c.Get("/syncs"); err != nil || seen.Version < st.Version {
 			t.Fatalf("through %s after a sync: %+v %v, want version %d", c.Server(), seen, err, st.Version)

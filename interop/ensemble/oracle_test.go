@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -23,9 +26,8 @@ func TestOracle(t *testing.T) {
 			e := peertest.NewEnsemble(t, kinds...)
 			e.Lines = append(e.Lines, "oraclePath=./oracle")
 			setOracle := func(id int, word string) {
-				if err := os.WriteFile(filepath.Join(e.Member(id).Dir, "oracle"), []byte(word), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t,
+					os.WriteFile(filepath.Join(e.Member(id).Dir, "oracle"), []byte(word), 0o644))
 			}
 			setOracle(1, "0")
 			setOracle(2, "0")
@@ -51,9 +53,8 @@ func TestOracle(t *testing.T) {
 			session := c.SessionID()
 			e.Kill(2)
 			c.MustCreate("/again", "", 0)
-			if c.SessionID() != session || e.Member(1).Mode() != "leader" {
-				t.Error("the leader or the session has changed")
-			}
+			assert.Equal(t, session, c.SessionID(), "the leader or the session has changed")
+			assert.Equal(t, "leader", e.Member(1).Mode(), "the leader or the session has changed")
 			e.Start(2)
 			e.RequireSameData()
 		})

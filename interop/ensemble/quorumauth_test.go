@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/internal/dev/peertest"
@@ -49,16 +51,12 @@ func TestQuorumAuth(t *testing.T) {
 		HandshakeTimeout: 20 * time.Second,
 		Link:             transport.LinkOptions{Events: events},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 
 	m := memberConfig(t, config, 2)
 	jaas := filepath.Join(m.Dir, "jaas.conf")
-	if err := os.WriteFile(jaas, []byte(quorumJAAS), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(jaas, []byte(quorumJAAS), 0o600))
 	m.Extra = append(m.Extra, "quorum.auth.enableSasl=true", "quorum.auth.learnerRequireSasl=true", "quorum.auth.serverRequireSasl=true")
 	// By default, ZooKeeper 3.9 does not permit DIGEST-MD5, because of its FIPS mode.
 	m.Properties = append(m.Properties, "java.security.auth.login.config="+jaas, "zookeeper.fips-mode=false")
@@ -71,22 +69,18 @@ func TestQuorumAuth(t *testing.T) {
 		o.Peers = transport.ElectionPeers(config)
 	})
 	for _, v := range []*voter{dialed, dialing} {
-		if d := v.awaitDecision(); d.Vote.Leader != 3 {
-			t.Errorf("%+v", d)
-		}
+		d := v.awaitDecision()
+		assert.EqualValues(t, 3, d.Vote.Leader)
 		v.awaitPeer(2)
 	}
 	select {
 	case e := <-events:
-		if e.Err != nil || e.Packets[0].Type != proto.PacketFollowerInfo {
-			t.Errorf("%+v", e)
-		}
+		require.NoError(t, e.Err)
+		assert.Equal(t, proto.PacketFollowerInfo, e.Packets[0].Type)
 	case <-time.After(30 * time.Second):
 		t.Fatal("no follower")
 	}
-	if n := len(denied.ups); n > 0 {
-		t.Errorf("%d connections in spite of the wrong password", n)
-	}
+	assert.LessOrEqual(t, len(denied.ups), 0, "connections in spite of the wrong password")
 }
 
 // TestEnsembleAuth tests ensembles of zebu and Apache servers with SASL on both ports. A server
@@ -96,9 +90,7 @@ func TestEnsembleAuth(t *testing.T) {
 	e := peertest.NewEnsemble(t, "zebu", "3.9", "zebu")
 	jaas := filepath.Join(t.TempDir(), "jaas.conf")
 	write := func(text string) {
-		if err := os.WriteFile(jaas, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(jaas, []byte(text), 0o600))
 	}
 	write(quorumJAAS)
 	e.Lines = append(e.Lines, "quorum.auth.enableSasl=true", "quorum.auth.learnerRequireSasl=true", "quorum.auth.serverRequireSasl=true")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -98,9 +99,7 @@ func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 func connectAsSuper(t *testing.T, m *peertest.Member) *peertest.Client {
 	t.Helper()
 	c := peertest.Connect(t, 30*time.Second, m.Addr())
-	if err := c.AddAuth("digest", []byte("super:test")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.AddAuth("digest", []byte("super:test")))
 	return c
 }
 
@@ -150,9 +149,7 @@ func awaitSameConfig(e *peertest.Ensemble, ids ...int) {
 			}
 		}
 		c, err := quorum.ParseConfig(want)
-		if err != nil {
-			e.T.Fatal(err)
-		}
+		require.NoError(e.T, err)
 		for _, id := range ids {
 			if m := c.Member(proto.ServerID(id)); m == nil || m.Observer != e.Member(id).Observer {
 				return fmt.Errorf("member %d is missing or has another role in\n%s", id, want)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -65,9 +66,8 @@ func roll(t *testing.T, kinds []string, end func(*peertest.Ensemble, int)) {
 		_, err := idle.Sync("/")
 		return err == nil
 	})
-	if _, err := idle.Set("/watched", []byte("after"), 0); err != nil {
-		t.Fatal(err)
-	}
+	_, err := idle.Set("/watched", []byte("after"), 0)
+	require.NoError(t, err)
 	g.AwaitEvent(g.watch, zk.EventNodeDataChanged, "/watched")
 	p.await("the event", func() bool { return p.watched == "after" })
 	e.RequireSameData()
@@ -116,9 +116,7 @@ func (w *written) check(t *testing.T, c *peertest.Client, parent, ephemeral stri
 	t.Helper()
 	c.MustSync()
 	names, _, err := c.Children(parent)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	there := map[string]bool{}
 	for _, n := range names {
 		there[parent+"/"+n] = true
@@ -162,9 +160,8 @@ func startGoLoad(t *testing.T, addrs []string) *goLoad {
 	g.MustCreate("/go", "0", 0)
 	g.MustCreate("/go-ephemeral", "", zk.FlagEphemeral)
 	var err error
-	if _, _, g.watch, err = g.GetW("/watched"); err != nil {
-		t.Fatal(err)
-	}
+	_, _, g.watch, err = g.GetW("/watched")
+	require.NoError(t, err)
 	g.ended.Go(g.run)
 	t.Cleanup(g.ended.Wait)
 	return g
@@ -246,16 +243,11 @@ func startPythonLoad(t *testing.T, addrs []string) *pythonLoad {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	p := &pythonLoad{t: t}
-	if p.in, err = cmd.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	p.in, err = cmd.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		for s := bufio.NewScanner(out); s.Scan(); {
@@ -319,8 +311,7 @@ func (p *pythonLoad) awaitProgress(n int) {
 
 func (p *pythonLoad) stop() {
 	p.t.Helper()
-	if _, err := io.WriteString(p.in, "stop\n"); err != nil {
-		p.t.Fatal(err)
-	}
+	_, err := io.WriteString(p.in, "stop\n")
+	require.NoError(p.t, err)
 	p.await("end", func() bool { return p.done })
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
@@ -128,9 +129,7 @@ func quorumProxy(t *testing.T, m *peertest.Member) *peertest.Proxy {
 func hasLogged(m *peertest.Member, t *testing.T, text string) bool {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(m.Dir, "data", "version-2", "log.*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return slices.ContainsFunc(names, func(name string) bool {
 		return bytes.Contains(readWrittenPart(t, name), []byte(text))
 	})
@@ -141,9 +140,7 @@ func hasLogged(m *peertest.Member, t *testing.T, text string) bool {
 func readWrittenPart(t *testing.T, name string) []byte {
 	t.Helper()
 	file, err := os.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer file.Close()
 	zeros := make([]byte, 64<<10)
 	var written bytes.Buffer
@@ -152,9 +149,7 @@ func readWrittenPart(t *testing.T, name string) []byte {
 		if err == io.EOF {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	return written.Bytes()
 }
@@ -163,9 +158,7 @@ func readWrittenPart(t *testing.T, name string) []byte {
 func hasSnapshot(m *peertest.Member, t *testing.T, size int64) bool {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(m.Dir, "data", "version-2", "snapshot.*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return slices.ContainsFunc(names, func(n string) bool {
 		info, err := os.Stat(n)
 		return err == nil && info.Size() > size
@@ -275,14 +268,11 @@ func catchUpFromLogs(t *testing.T, e *peertest.Ensemble) {
 	e.RequireSameData()
 
 	e.Kill(1)
-	if err := os.RemoveAll(filepath.Join(e.Member(1).Dir, "data", "version-2")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.RemoveAll(filepath.Join(e.Member(1).Dir, "data", "version-2")))
 	e.Start(1)
 	requireSyncMode(e, 1, "SNAP")
-	if _, err := c.Set("/more", nil, -1); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Set("/more", nil, -1)
+	require.NoError(t, err)
 	c.MustCreate("/ephemeral", "", zk.FlagEphemeral)
 	e.RequireSameData()
 	if n := e.Digests.NumChecked(); n < 5 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/need"
@@ -22,12 +23,8 @@ import (
 func replaceFile(t *testing.T, m *peertest.Member, name string, data []byte) string {
 	t.Helper()
 	path := filepath.Join(m.Dir, name)
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path+".new", data, 0o600))
+	require.NoError(t, os.Rename(path+".new", path))
 	return path
 }
 
@@ -36,9 +33,7 @@ func setKeyStore(t *testing.T, m *peertest.Member, authority *ca.Pair, host stri
 	t.Helper()
 	cert := certstest.Member(t, authority, host)
 	key, err := cert.KeyPEM()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	path := replaceFile(t, m, "own.pem", append(cert.CertPEM(), key...))
 	return "zookeeper.ssl.quorum.keyStore.location=" + path
 }
@@ -261,12 +256,9 @@ func TestJoinWithStrictNames(t *testing.T) {
 	e.Launch(m.ID)
 	awaitLogLine(t, e.Member(3), "is for 127.0.0.5; expected 127.0.0.1")
 	c := peertest.Connect(t, 30*time.Second, e.Member(3).Addr())
-	if err := c.AddAuth("digest", []byte("super:test")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.IncrementalReconfig([]string{"server.4=" + m.ServerLine()}, nil, -1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.AddAuth("digest", []byte("super:test")))
+	_, err := c.IncrementalReconfig([]string{"server.4=" + m.ServerLine()}, nil, -1)
+	require.NoError(t, err)
 	e.AwaitServing(m.ID)
 	e.RequireSameData()
 }

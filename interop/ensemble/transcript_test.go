@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // step is a part of a guide: commands, and what they print.
@@ -39,9 +42,7 @@ var (
 func section(t *testing.T, page, heading string) string {
 	t.Helper()
 	data, err := os.ReadFile("../../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if heading == "" {
 		return string(data)
 	}
@@ -124,8 +125,7 @@ func TestCompareOutput(t *testing.T) {
 		"zk1 follower\n…":                          false,
 		"":                                         false,
 	} {
-		if err := compareOutput(shown, printed); (err == nil) != fits {
-			t.Errorf("%q: %v", shown, err)
-		}
+		err := compareOutput(shown, printed)
+		assert.Equal(t, fits, err == nil, "%q: %v", shown, err)
 	}
 }

@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -31,16 +34,12 @@ func launchEtcd(t *testing.T, dir, scheme string, flags ...string) string {
 	etcd := peertest.NewEtcdTool(t, "etcd")
 	client, peer := freeAddress(t), freeAddress(t)
 	log, err := os.Create(filepath.Join(t.TempDir(), "etcd.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cmd := exec.Command(etcd.Path, "--name=default", "--data-dir="+dir, "--listen-client-urls="+scheme+"://"+client, "--advertise-client-urls="+scheme+"://"+client,
 		"--listen-peer-urls=http://"+peer, "--initial-advertise-peer-urls=http://"+peer, "--initial-cluster=default=http://"+peer, "--log-level=warn")
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have ended already
 		_ = cmd.Wait()
@@ -175,9 +174,7 @@ func TestEtcdctlSnapshot(t *testing.T) {
 	must := func(s peertest.EtcdTool, args ...string) string {
 		t.Helper()
 		out, stderr, ok := s.Run(t.Context(), args...)
-		if !ok {
-			t.Fatalf("%v: %s", args, stderr)
-		}
+		require.True(t, ok, "%v: %s", args, stderr)
 		return out
 	}
 	for _, line := range []string{
@@ -201,9 +198,7 @@ func TestEtcdctlSnapshot(t *testing.T) {
 		"--user=root:secret lease list", "--user=root:secret role get r", "--user=root:secret user get u",
 	} {
 		want, got := etcdctlOutput(t.Context(), ours, strings.Fields(line)), etcdctlOutput(t.Context(), theirs, strings.Fields(line))
-		if strings.Contains(want, "fork/exec") {
-			t.Errorf("etcdctl %q has not started: %s", line, want)
-		}
+		assert.NotContains(t, want, "fork/exec", "etcdctl %q has not started", line)
 		for _, own := range []string{"MemberID", "ClusterID", "RaftTerm"} {
 			want, got = withoutField(want, own), withoutField(got, own)
 		}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -128,9 +129,8 @@ func shell(t *testing.T, dir, script string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", script, err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s, out: %s", script, out)
 }
 
 // Member 3 wins the election, because all logs are equal.
@@ -278,9 +278,8 @@ func TestDifferentKeysWithoutQuorum(t *testing.T) {
 	for _, command := range []string{"status", "doctor"} {
 		out, err := exec.CommandContext(t.Context(), peertest.Zebu(t).Binary, command,
 			all).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "keys differ") {
-			t.Errorf("zebu %s: %v\n%s", command, err, out)
-		}
+		assert.Error(t, err, "zebu %s", command)
+		assert.Contains(t, string(out), "keys differ", "zebu %s", command)
 	}
 
 	// A member still knows after a restart, before it has a leader.
@@ -341,7 +340,7 @@ func (e comparedEnsemble) requireNoKeysServed(id int) {
 			e.T.Errorf("member %d answers %s with %d: %s", id, path, code, body)
 		}
 	}
-	if _, metrics := e.get(id, "/metrics"); !strings.Contains(metrics, "\nzebu_etcd_keys_differ 1\n") {
-		e.T.Errorf("member %d has no metric zebu_etcd_keys_differ of 1", id)
-	}
+	_, metrics := e.get(id, "/metrics")
+	assert.Contains(e.T, metrics, "\nzebu_etcd_keys_differ 1\n",
+		"member %d has no metric zebu_etcd_keys_differ of 1", id)
 }

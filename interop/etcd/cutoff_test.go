@@ -2,9 +2,10 @@ package etcd
 
 import (
 	"context"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -32,9 +33,7 @@ func TestFollowerThatHearsNobody(t *testing.T) {
 		if m == follower {
 			continue
 		}
-		if err := m.Server.Signal(peers.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.Server.Signal(peers.SIGSTOP))
 		defer m.Server.Signal(peers.SIGCONT)
 	}
 	wait.Until(t, "a status without a leader", func() bool {
@@ -43,13 +42,9 @@ func TestFollowerThatHearsNobody(t *testing.T) {
 	})
 	// clientv3 would repeat the put.
 	conn, err := grpc.NewClient(follower.EtcdAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer conn.Close()
 	asGoClient := metadata.AppendToOutgoingContext(t.Context(), "client-api-version", "3.6")
 	_, err = pb.NewKVClient(conn).Put(asGoClient, &pb.PutRequest{Key: []byte("k")})
-	if err == nil || !strings.Contains(err.Error(), "there is no connection available") {
-		t.Errorf("put: %v", err)
-	}
+	assert.ErrorContains(t, err, "there is no connection available", "put")
 }

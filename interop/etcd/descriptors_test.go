@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/freeport"
@@ -33,9 +35,7 @@ func connectUntilRefused(t *testing.T, addr string) {
 	t.Helper()
 	for range 500 {
 		c, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		// The server closes a refused connection within this time. It does not close idle ones.
 		_ = c.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
@@ -50,9 +50,7 @@ func connectUntilRefused(t *testing.T, addr string) {
 // have file descriptors for new logs and snapshots.
 func TestIdleConnections(t *testing.T) {
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := peertest.StartServer(t, &limitedFactory{peertest.Zebu(t), 160}, peers.Config{
 		Dir: t.TempDir(),
 		Extra: []string{
@@ -62,29 +60,20 @@ func TestIdleConnections(t *testing.T) {
 	etcdAddr := fmt.Sprintf("127.0.0.1:%d", port)
 	zk := peertest.Connect(t, 10*time.Second, s.Addr)
 	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{etcdAddr}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer etcd.Close()
-	if _, err := etcd.Put(t.Context(), "k", ""); err != nil {
-		t.Fatal(err)
-	}
+	_, err = etcd.Put(t.Context(), "k", "")
+	require.NoError(t, err)
 	connectUntilRefused(t, etcdAddr)
 	connectUntilRefused(t, s.Addr)
 	for i := range 60 {
 		zk.MustCreate(fmt.Sprintf("/n%d", i), "", 0)
-		if _, err := etcd.Put(t.Context(), "k", ""); err != nil {
-			t.Fatal(err)
-		}
+		_, err := etcd.Put(t.Context(), "k", "")
+		require.NoError(t, err)
 	}
 	log := s.Log()
-	if n := strings.Count(log, "new transaction log"); n < 3 {
-		t.Errorf("%d logs were begun", n)
-	}
-	if n := strings.Count(log, "refusing new connections"); n != 1 {
-		t.Errorf("%d log lines say that connections are refused", n)
-	}
-	if strings.Contains(log, "too many open files") {
-		t.Error("the server has run out of descriptors")
-	}
+	assert.GreaterOrEqual(t, strings.Count(log, "new transaction log"), 3, "logs were begun")
+	assert.Equal(t, 1, strings.Count(log, "refusing new connections"),
+		"log lines say that connections are refused")
+	assert.NotContains(t, log, "too many open files", "the server has run out of descriptors")
 }

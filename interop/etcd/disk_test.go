@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -38,9 +40,7 @@ func startOnSmallDisk(t *testing.T, lines ...string) *diskServer {
 	t.Helper()
 	d := &diskServer{t: t, disk: peertest.NewSmallDisk(t, "200m")}
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	d.server = peertest.StartServer(t, d.disk.Factory(peertest.Zebu(t)), peers.Config{
 		Dir: t.TempDir(),
 		Extra: append([]string{
@@ -48,9 +48,7 @@ func startOnSmallDisk(t *testing.T, lines ...string) *diskServer {
 		}, lines...),
 	})
 	d.etcd, err = clientv3.New(clientv3.Config{Endpoints: []string{fmt.Sprintf("127.0.0.1:%d", port)}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = d.etcd.Close() })
 	return d
 }
@@ -80,9 +78,7 @@ func (d *diskServer) requireKeys() {
 	ctx, cancel := context.WithTimeout(d.t.Context(), peertest.StepTimeout)
 	defer cancel()
 	resp, err := d.etcd.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithCountOnly())
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	require.NoError(d.t, err)
 	if resp.Count < int64(d.keys) {
 		d.t.Errorf("%d keys of %d are there", resp.Count, d.keys)
 	}
@@ -111,9 +107,8 @@ func TestDiskGetsFull(t *testing.T) {
 	}
 	d.requireKeys()
 	peertest.Connect(t, 10*time.Second, d.server.Addr).MustCreate("/a", "", 0)
-	if _, err := d.etcd.Delete(t.Context(), "0"); err != nil {
-		t.Errorf("delete: %v", err)
-	}
+	_, err := d.etcd.Delete(t.Context(), "0")
+	assert.NoError(t, err, "delete")
 	d.keys--
 	d.restart()
 	d.requireKeys()
@@ -125,29 +120,21 @@ func TestDiskGetsFull(t *testing.T) {
 // keys.
 func TestOtherProgramFillsDisk(t *testing.T) {
 	d := startOnSmallDisk(t)
-	if err := d.put(30); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.put(30))
 	remove := d.disk.Fill()
-	if err := d.put(2000); err == nil {
-		t.Fatal("the server accepts keys on a full disk")
-	}
+	require.Error(t, d.put(2000), "the server accepts keys on a full disk")
 	d.requireNoStacks()
 	remove()
 	d.restart()
 	d.requireKeys()
-	if err := d.put(10); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, d.put(10))
 }
 
 // requireProbe checks the status and a part of the answer to an HTTP probe.
 func (d *diskServer) requireProbe(path string, status int, text string) {
 	d.t.Helper()
 	resp, err := http.Get("http://" + d.etcd.Endpoints()[0] + path)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	require.NoError(d.t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != status || !strings.Contains(string(body), text) {
@@ -171,21 +158,16 @@ func (d *diskServer) fillExcept(free int64) (remove func()) {
 	if err == nil {
 		err = os.Truncate(d.disk.Path("filler"), filler.Size()-free)
 	}
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	require.NoError(d.t, err)
 	return remove
 }
 
 func TestAlarmWhilePutsAreRefused(t *testing.T) {
 	d := startOnSmallDisk(t)
 	remove := d.fillExcept(40 << 20)
-	if err := d.put(100); !errors.Is(err, rpctypes.ErrNoSpace) {
-		t.Fatalf("got %v, want %v", err, rpctypes.ErrNoSpace)
-	}
-	if _, err := d.etcd.AlarmDisarm(t.Context(), &clientv3.AlarmMember{}); err != nil {
-		t.Errorf("disarm: %v", err)
-	}
+	require.ErrorIs(t, d.put(100), rpctypes.ErrNoSpace)
+	_, err := d.etcd.AlarmDisarm(t.Context(), &clientv3.AlarmMember{})
+	assert.NoError(t, err, "disarm")
 	d.requireSpaceAlarms(1)
 	d.requireProbe("/health", http.StatusServiceUnavailable, "ALARM NOSPACE")
 	for _, path := range []string{"/livez", "/readyz", "/health?exclude=NOSPACE&serializable=true"} {
@@ -194,9 +176,7 @@ func TestAlarmWhilePutsAreRefused(t *testing.T) {
 	remove()
 	d.requireSpaceAlarms(0)
 	d.requireProbe("/health", http.StatusOK, "true")
-	if err := d.put(1); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, d.put(1))
 }
 
 // rewriteZnode adds megabytes to the log, and nothing to the data.
@@ -217,27 +197,21 @@ func (d *diskServer) rewriteZnode(megabytes int) error {
 // The server must start from its reserve, and purge the logs that it had to keep until then.
 func TestGetsOutOfFullDisk(t *testing.T) {
 	d := startOnSmallDisk(t, "autopurge.purgeInterval=1")
-	if err := errors.Join(d.put(5), d.rewriteZnode(30)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.put(5), d.rewriteZnode(30)))
 	wait.Until(t, "a write that fails", func() bool {
 		d.disk.Fill()
 		return d.rewriteZnode(2) != nil
 	})
 	d.restart()
 	d.requireKeys()
-	if err := d.rewriteZnode(120); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.rewriteZnode(120))
 	d.requireNoStacks()
 }
 
 // The logs hold the space that puts need, and no client writes anything else.
 func TestPurgesWhilePutsAreRefused(t *testing.T) {
 	d := startOnSmallDisk(t, "autopurge.purgeInterval=1")
-	if err := errors.Join(d.put(5), d.rewriteZnode(30)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(d.put(5), d.rewriteZnode(30)))
 	logBytes := func() (total int64) {
 		logs, _ := filepath.Glob(d.disk.Path("version-2/log.*")) // the pattern is valid
 		for _, log := range logs {
@@ -274,8 +248,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	cfg := zoocfg.Write(t, t.TempDir(), text)
 	for _, factory := range []peers.Factory{checkFactory{zebu}, zebu} {
 		out, err := disk.Factory(factory).Command(cfg, nil).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "20.0 MiB are free, 24.0 MiB are needed") {
-			t.Errorf("%v\n%s", err, out)
-		}
+		assert.Error(t, err)
+		assert.Contains(t, string(out), "20.0 MiB are free, 24.0 MiB are needed")
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -45,9 +47,7 @@ func etcdClient(e *peertest.Ensemble, ids ...int) *clientv3.Client {
 		}
 	}
 	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 10 * time.Second, Logger: zap.NewNop()})
-	if err != nil {
-		e.T.Fatal(err)
-	}
+	require.NoError(e.T, err)
 	e.T.Cleanup(func() { c.Close() })
 	return c
 }
@@ -190,9 +190,7 @@ func (h *etcdHistory) requireComplete(t *testing.T, revision int64, acked map[st
 	})
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.wrong != "" {
-		t.Error(h.wrong)
-	}
+	assert.Empty(t, h.wrong)
 	for key, rev := range acked {
 		if h.seen[key] != rev {
 			t.Fatalf("%s was acknowledged at revision %d, and watched at %d", key, rev, h.seen[key])
@@ -219,9 +217,7 @@ func TestEtcdEnsemble(t *testing.T) {
 		follower := leader%3 + 1
 		e.Kill(follower)
 		w.awaitProgress(t, 1500) // more than the leader keeps in memory
-		if err := os.RemoveAll(filepath.Join(e.Member(follower).Dir, "data", lost)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.RemoveAll(filepath.Join(e.Member(follower).Dir, "data", lost)))
 		e.Start(follower)
 		w.awaitProgress(t, 100)
 	}
@@ -236,9 +232,7 @@ func TestEtcdEnsemble(t *testing.T) {
 	for _, id := range e.Running() {
 		c := etcdClient(e, id)
 		resp, err := c.Get(t.Context(), "w", clientv3.WithPrefix(), clientv3.WithSerializable())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		have := map[string]int64{}
 		for _, kv := range resp.Kvs {
 			have[string(kv.Key)] = kv.ModRevision
@@ -267,9 +261,7 @@ func TestEtcdConcurrency(t *testing.T) {
 	for range 3 {
 		c := etcdClient(e)
 		session, err := concurrency.NewSession(c, concurrency.WithTTL(20))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		done.Go(func() {
 			m := concurrency.NewMutex(session, "lock")
 			for {
@@ -283,9 +275,7 @@ func TestEtcdConcurrency(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 				if err := m.Lock(ctx); err == nil {
-					if n := inside.Add(1); n > 1 {
-						t.Errorf("%d clients hold the mutex", n)
-					}
+					assert.LessOrEqual(t, inside.Add(1), int64(1), "clients hold the mutex")
 					holds.Add(1)
 					_, err := concurrency.NewSTM(c, func(s concurrency.STM) error {
 						s.Put("count", s.Get("count")+"1")
@@ -322,9 +312,8 @@ func TestEtcdConcurrency(t *testing.T) {
 	done.Wait()
 	c := etcdClient(e)
 	resp, err := c.Get(t.Context(), "count")
-	if err != nil || len(resp.Kvs) != 1 {
-		t.Fatal(resp, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, resp.Kvs, 1)
 	if n := int64(len(resp.Kvs[0].Value)); n < counted.Load() || n > counted.Load()+unknown.Load() {
 		t.Errorf("counted %d, and %d more may have been: the count is %d", counted.Load(), unknown.Load(), n)
 	}
@@ -344,9 +333,8 @@ func TestEtcdMixed(t *testing.T) {
 		var status rpctypes.EtcdError
 		unavailable := grpcstatus.Code(err) == codes.Unavailable ||
 			(errors.As(err, &status) && status.Code() == codes.Unavailable)
-		if !unavailable || !strings.Contains(err.Error(), "Apache ZooKeeper") {
-			t.Errorf("member %d: %v", id, err)
-		}
+		require.True(t, unavailable, "member %d", id)
+		assert.Contains(t, err.Error(), "Apache ZooKeeper", "member %d", id)
 		if resp, err := c.Get(t.Context(), "k"); err != nil || resp.Header.Revision != 1 || len(resp.Kvs) != 0 {
 			t.Errorf("member %d: %v, %v", id, resp, err)
 		}
@@ -371,9 +359,7 @@ func TestEtcdMixed(t *testing.T) {
 	e.Member(2).Factory = apache
 	// With its old log, the ZooKeeper server would not start. A careful administrator would delete
 	// the data.
-	if err := os.RemoveAll(filepath.Join(e.Member(2).Dir, "data", "version-2")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.RemoveAll(filepath.Join(e.Member(2).Dir, "data", "version-2")))
 	e.Launch(2)
 	e.Digests.Skip("2")
 	leader := e.Member(e.Leader())
@@ -421,23 +407,20 @@ func TestEtcdMembers(t *testing.T) {
 	four.EtcdPort = peertest.FreePort(t)
 	e.Launch(4)
 	added, err := c.MemberAddAsLearner(t.Context(), []string{fmt.Sprintf("http://127.0.0.1:%d?election=%d&client=127.0.0.1:%d", four.QuorumPort, four.ElectionPort, four.ClientPort)})
-	if err != nil || added.Member.ID != 4 {
-		t.Fatal(added, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, 4, added.Member.ID)
 	e.AwaitServing(4)
 	members("a learner", "server.1 false", "server.2 false", "server.3 false", "server.4 true")
 	awaitSuccess(t, "put", func(ctx context.Context) error { _, err := c.Put(ctx, "k", "v"); return err })
 	awaitSameKeySpace(e)
 
-	if _, err := c.MemberPromote(t.Context(), 4); err != nil {
-		t.Fatal(err)
-	}
+	_, err = c.MemberPromote(t.Context(), 4)
+	require.NoError(t, err)
 	four.Observer = false
 	members("a voter", "server.1 false", "server.2 false", "server.3 false", "server.4 false")
 	e.AwaitMode(4, "follower")
-	if _, err := c.MemberRemove(t.Context(), 2); err != nil {
-		t.Fatal(err)
-	}
+	_, err = c.MemberRemove(t.Context(), 2)
+	require.NoError(t, err)
 	members("one less", "server.1 false", "server.3 false", "server.4 false")
 	e.Digests.Poll() // while the removed server still answers
 	e.Stop(2)

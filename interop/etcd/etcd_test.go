@@ -1,8 +1,9 @@
 package etcd
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"zebu/internal/dev/peertest"
 )
@@ -11,9 +12,8 @@ import (
 func TestEtcdPrograms(t *testing.T) {
 	for _, s := range []peertest.EtcdTool{peertest.Etcdctl(t, freeAddress(t)), peertest.Etcdutl(t)} {
 		out, stderr, ok := s.Run(t.Context(), "version")
-		if !ok || !strings.Contains(out, "version: 3.6.16") {
-			t.Errorf("%s: %s%s", s.Path, out, stderr)
-		}
+		assert.True(t, ok, "%s, stderr: %s", s.Path, stderr)
+		assert.Contains(t, out, "version: 3.6.16", "%s, stderr: %s", s.Path, stderr)
 	}
 	out, stderr, ok := peertest.Etcdctl(t, freeAddress(t)).Run(t.Context(), "--command-timeout=1s", "--dial-timeout=1s", "get", "a")
 	if ok || out != "" || stderr == "" {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
@@ -113,9 +114,8 @@ func TestRemovedMemberGetsNothing(t *testing.T) {
 		t.Errorf("exit code %d", code)
 	}
 	require.NoError(t, filepath.WalkDir(removed.DataDir, func(path string, _ fs.DirEntry, err error) error {
-		if data, _ := os.ReadFile(path); strings.Contains(string(data), secret) {
-			t.Errorf("%s has the new key", path)
-		}
+		data, _ := os.ReadFile(path)
+		assert.NotContains(t, string(data), secret, "%s has the new key", path)
 		return err
 	}))
 }
@@ -151,9 +151,7 @@ func TestImportsDoNotMix(t *testing.T) {
 	}
 	restore(all[1], snapshots[0])
 	requireKeys(t, c, 1)
-	if strings.Contains(all[2].Log(), peers.EtcdReady) {
-		t.Fatal("the old member has joined")
-	}
+	require.NotContains(t, all[2].Log(), peers.EtcdReady, "the old member has joined")
 	emptyMembers(t, all[2])
 	startMembers(t, zebu, nil, all[2])
 	requireKeys(t, connectTo(t, all[2].ClientURL, nil), 1)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peers"
@@ -24,9 +26,7 @@ func fromEtcd(t *testing.T, snapshot, dir string, args ...string) string {
 	t.Helper()
 	args = append([]string{"datadir", "from-etcd", snapshot, dir}, args...)
 	out, err := exec.CommandContext(t.Context(), peertest.Zebu(t).Binary, args...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
 	return string(out)
 }
 
@@ -42,9 +42,10 @@ func hashKV(s peertest.EtcdTool, t *testing.T, flags ...string) string {
 			HashRevision    int64  `json:"hash_revision"`
 		}
 	}
-	if err := json.Unmarshal([]byte(out), &answers); err != nil || !ok || len(answers) != 1 {
-		t.Fatalf("%v: %s%s", err, out, stderr)
-	}
+	err := json.Unmarshal([]byte(out), &answers)
+	require.NoError(t, err, "out: %s, stderr: %s", out, stderr)
+	require.True(t, ok, "out: %s, stderr: %s", out, stderr)
+	require.Len(t, answers, 1, "out: %s, stderr: %s", out, stderr)
 	return fmt.Sprintf("%+v", answers[0].HashKV)
 }
 
@@ -104,9 +105,7 @@ func TestFromEtcd(t *testing.T) {
 	must := func(s peertest.EtcdTool, args ...string) string {
 		t.Helper()
 		out, stderr, ok := s.Run(t.Context(), args...)
-		if !ok {
-			t.Fatalf("%v: %s", args, stderr)
-		}
+		require.True(t, ok, "%v: %s", args, stderr)
 		return out
 	}
 	etcd := peertest.Etcdctl(t, startEtcd(t, filepath.Join(t.TempDir(), "etcd")))
@@ -140,9 +139,8 @@ func TestFromEtcd(t *testing.T) {
 	requireSameResults(t, again, ours)
 
 	// The server accepts new writes, and has all imported data after a restart.
-	if out := must(ours, "--user=root:secret", "put", "a", "9", "-w", "fields"); !strings.Contains(out, `"Revision" : 12`) {
-		t.Error(out)
-	}
+	out := must(ours, "--user=root:secret", "put", "a", "9", "-w", "fields")
+	assert.Contains(t, out, `"Revision" : 12`)
 	peertest.StopServer(t, s)
 	peertest.StartServer(t, peertest.Zebu(t), config)
 	awaitEtcd(t, ours)
@@ -161,14 +159,12 @@ func TestFromEtcdEnsemble(t *testing.T) {
 	t.Parallel()
 	source := peertest.Etcdctl(t, startZebuEtcd(t))
 	for i := range 5 {
-		if _, stderr, ok := source.Run(t.Context(), "put", fmt.Sprint("k", i), "v"); !ok {
-			t.Fatal(stderr)
-		}
+		_, stderr, ok := source.Run(t.Context(), "put", fmt.Sprint("k", i), "v")
+		require.True(t, ok, stderr)
 	}
 	snapshot := filepath.Join(t.TempDir(), "snapshot")
-	if _, stderr, ok := source.Run(t.Context(), "snapshot", "save", snapshot); !ok {
-		t.Fatal(stderr)
-	}
+	_, stderr, ok := source.Run(t.Context(), "snapshot", "save", snapshot)
+	require.True(t, ok, stderr)
 	e := withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "3.9"))
 	for _, id := range []int{1, 2} {
 		fromEtcd(t, snapshot, filepath.Join(e.Member(id).Dir, "data"))
@@ -183,9 +179,7 @@ func TestFromEtcdEnsemble(t *testing.T) {
 	e.Kill(3)
 	e.Member(3).Factory = peertest.Factory(t, "zebu")
 	for _, key := range []string{"first", "second"} {
-		if err := os.RemoveAll(filepath.Join(e.Member(3).Dir, "data", "version-2")); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.RemoveAll(filepath.Join(e.Member(3).Dir, "data", "version-2")))
 		e.Start(3)
 		if log := e.Member(3).LogSinceStart(); !strings.Contains(log, `"by": "SNAP"`) {
 			t.Errorf("an empty server did not get a snapshot: %s", peertest.LogTail(log, 20))

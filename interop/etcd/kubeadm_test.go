@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -80,9 +81,8 @@ func TestKubeadmImageChange(t *testing.T) {
 	for _, path := range []string{"/livez", "/readyz", "/health?exclude=NOSPACE&serializable=true", "/metrics"} {
 		awaitSuccess(t, path, func(ctx context.Context) error { return httpGet(ctx, probes+path, nil) })
 	}
-	if httpGet(t.Context(), second+"/version", &tls.Config{RootCAs: secure.RootCAs}) == nil {
-		t.Error("a client without a certificate was served")
-	}
+	assert.Error(t, httpGet(t.Context(), second+"/version", &tls.Config{RootCAs: secure.RootCAs}),
+		"a client without a certificate was served")
 	putKey(t, c, "/registry/pods/b")
 	awaitMembers(t, c, m)
 	m.End(os.Kill)
@@ -137,9 +137,9 @@ func TestKubeadmJoin(t *testing.T) {
 		requireStartError(t, m, zebu, "run 'etcdctl member add' first", joining...)
 		added, err := c.MemberAddAsLearner(t.Context(), []string{m.PeerURL})
 		require.NoError(t, err)
-		if _, err := c.MemberPromote(t.Context(), added.Member.ID); !errors.Is(err, rpctypes.ErrMemberLearnerNotReady) {
-			t.Fatalf("promotion of a learner that has not started: %v", err)
-		}
+		_, err = c.MemberPromote(t.Context(), added.Member.ID)
+		require.ErrorIs(t, err, rpctypes.ErrMemberLearnerNotReady,
+			"promotion of a learner that has not started")
 		startMembers(t, zebu, joining, m)
 		awaitSuccess(t, "promote", func(ctx context.Context) error {
 			_, err := c.MemberPromote(ctx, added.Member.ID)

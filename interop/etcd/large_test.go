@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 )
 
@@ -30,9 +32,7 @@ func TestLargeValues(t *testing.T) {
 	for _, m := range e.Members {
 		e.Kill(m.ID)
 	}
-	if err := os.RemoveAll(filepath.Join(e.Member(1).Dir, "data", "version-2", "etcd")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.RemoveAll(filepath.Join(e.Member(1).Dir, "data", "version-2", "etcd")))
 	e.Start(1, 2, 3)
 	awaitSuccess(t, "compaction", func(ctx context.Context) error {
 		put, err := c.Put(ctx, "small", "")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -76,9 +77,8 @@ func TestMigrateOneVoter(t *testing.T) {
 	} else {
 		awaitMembers(t, c, voter, unstarted, learner)
 	}
-	if files, _ := filepath.Glob(filepath.Join(voter.DataDir, "zebu", "members.cfg.dynamic.[0-9]*")); len(files) > 2 {
-		t.Errorf("old lists of members remain: %v", files)
-	}
+	files, _ := filepath.Glob(filepath.Join(voter.DataDir, "zebu", "members.cfg.dynamic.[0-9]*"))
+	assert.LessOrEqual(t, len(files), 2, "old lists of members remain: %v", files)
 }
 
 func TestMigrateVotersWithALearner(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
@@ -34,9 +35,7 @@ func fileSums(t *testing.T, dir string) (list string) {
 func mustRun(t *testing.T, tool peertest.EtcdTool, args ...string) string {
 	t.Helper()
 	out, stderr, ok := tool.Run(t.Context(), args...)
-	if !ok {
-		t.Fatalf("%v: %s", args, stderr)
-	}
+	require.True(t, ok, "%v: %s", args, stderr)
 	return out
 }
 
@@ -78,9 +77,8 @@ func TestImportReplaysLog(t *testing.T) {
 	interrupted := filepath.Join(m.DataDir, "zebu", ".from-etcd.1")
 	require.NoError(t, os.MkdirAll(interrupted, 0o700))
 	startMembers(t, zebu, flags, m)
-	if _, err := os.Stat(interrupted); err == nil {
-		t.Error("the files of an interrupted import remain")
-	}
+	_, err = os.Stat(interrupted)
+	assert.Error(t, err, "the files of an interrupted import remain")
 	mustRun(t, peertest.Etcdctl(t, m.ClientURL), "auth", "status") // as in etcd 3.7, without a user
 	startMembers(t, etcd, flags, old)
 	requireSameResults(t, peertest.Etcdctl(t, m.ClientURL), ctl)
@@ -141,7 +139,5 @@ func TestRestoreWithEtcdutl(t *testing.T) {
 		"--bump-revision=1000", "--mark-compacted")
 	startMembers(t, zebu, nil, m)
 	requireKeys(t, connectTo(t, m.ClientURL, nil), 1)
-	if out := mustRun(t, ctl, "put", "b", "2", "-w", "fields"); !strings.Contains(out, `"Revision" : 1003`) {
-		t.Error(out)
-	}
+	assert.Contains(t, mustRun(t, ctl, "put", "b", "2", "-w", "fields"), `"Revision" : 1003`)
 }

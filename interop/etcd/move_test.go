@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -125,9 +127,8 @@ func TestEtcdMoveLeader(t *testing.T) {
 		w.done.Wait()
 		for _, err := range w.errs {
 			unknown = append(unknown, err)
-			if !errors.Is(err, rpctypes.ErrTimeoutDueToLeaderFail) || len(unknown) > 3 {
-				t.Errorf("a write failed: %v", err)
-			}
+			assert.ErrorIs(t, err, rpctypes.ErrTimeoutDueToLeaderFail, "a write failed")
+			assert.LessOrEqual(t, len(unknown), 3, "a write failed")
 		}
 		for key, revision := range w.acked {
 			acked[key] = revision
@@ -152,9 +153,7 @@ func checkInvalidTransfers(t *testing.T, e *peertest.Ensemble, endpoints []strin
 		{follower, follower, rpctypes.ErrNotLeader}, {4, leader, rpctypes.ErrNotLeader},
 	} {
 		_, err := etcdClient(e, c.at).MoveLeader(t.Context(), uint64(c.to))
-		if !errors.Is(err, c.want) {
-			t.Errorf("member %d is asked to make %d the leader: %v, expected %v", c.at, c.to, err, c.want)
-		}
+		assert.ErrorIs(t, err, c.want, "member %d is asked to make %d the leader", c.at, c.to)
 	}
 	e.Kill(follower)
 	other := 6 - leader - follower
@@ -163,9 +162,7 @@ func checkInvalidTransfers(t *testing.T, e *peertest.Ensemble, endpoints []strin
 		return err != nil && strings.Contains(err.Error(), fmt.Sprintf("server %d is not in sync with the leader", follower))
 	})
 	resp, err := http.Post("http://"+endpoints[leader-1]+"/v3/maintenance/transfer-leadership", "", strings.NewReader(fmt.Sprintf(`{"targetID":"%d"}`, other)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
 	if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusOK || string(body) != "{}" {
 		t.Errorf("with one member down: %s %s, %v", resp.Status, body, err)
@@ -195,9 +192,7 @@ func TestEtcdMoveLeaderMixed(t *testing.T) {
 	write("/a")
 	c := etcdClient(e, 3)
 	_, err := c.MoveLeader(t.Context(), 1)
-	if err == nil || !strings.Contains(err.Error(), "zebu: server 2 has been elected instead of server 1") {
-		t.Errorf("to 1: %v", err)
-	}
+	assert.ErrorContains(t, err, "zebu: server 2 has been elected instead of server 1", "to 1")
 	if got := e.Leader(); got != 2 {
 		t.Fatalf("member %d leads", got)
 	}
@@ -207,9 +202,8 @@ func TestEtcdMoveLeaderMixed(t *testing.T) {
 	}
 	e.Start(2)
 	write("/b")
-	if _, err := c.MoveLeader(t.Context(), 2); err != nil {
-		t.Errorf("to 2: %v", err)
-	}
+	_, err = c.MoveLeader(t.Context(), 2)
+	assert.NoError(t, err, "to 2")
 	if got := e.Leader(); got != 2 {
 		t.Errorf("member %d leads", got)
 	}

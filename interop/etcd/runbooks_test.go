@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -80,10 +81,8 @@ func TestSecondMemberWaitsAsALearner(t *testing.T) {
 	c := connectTo(t, first.ClientURL, nil)
 	added, err := c.MemberAddAsLearner(t.Context(), []string{learner.PeerURL})
 	require.NoError(t, err)
-	if _, err := c.MemberAddAsLearner(t.Context(), []string{second.PeerURL}); err == nil ||
-		!strings.Contains(err.Error(), "too many learner") {
-		t.Errorf("a learner beyond the limit: %v", err)
-	}
+	_, err = c.MemberAddAsLearner(t.Context(), []string{second.PeerURL})
+	assert.ErrorContains(t, err, "too many learner", "a learner beyond the limit")
 	startMembers(t, zebu, existing, learner)
 	addMember(t, c, second)
 	putKey(t, c, "while the second member has not started")

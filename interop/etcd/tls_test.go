@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/peertest"
 )
@@ -65,9 +67,7 @@ func TestEtcdctlTLS(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	authority, err := gatewaytest.NewAuthority(dir, "ca")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	files := map[string][2]string{}
 	for _, name := range []string{"server", "nobody", "u", "v", "root", "stranger"} {
 		commonName := name
@@ -75,9 +75,7 @@ func TestEtcdctlTLS(t *testing.T) {
 			commonName = ""
 		}
 		cert, key, err := authority.Issue(name, commonName)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		files[name] = [2]string{cert, key}
 	}
 	cert, key := files["server"][0], files["server"][1]
@@ -130,17 +128,13 @@ func TestEtcdctlTLS(t *testing.T) {
 func compareJSON(t *testing.T, endpoints map[string]string, authority string, files map[string][2]string) {
 	t.Helper()
 	text, err := os.ReadFile(authority)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, f := range files {
 		if name == "nobody" {
 			continue // the answers to a user without a name differ; see docs/reference/etcd.md
 		}
 		pair, err := tls.LoadX509KeyPair(f[0], f[1])
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, http2 := range []bool{false, true} {
 			config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
 			config.RootCAs.AppendCertsFromPEM(text)

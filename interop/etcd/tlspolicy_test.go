@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
@@ -70,9 +71,8 @@ func TestTLSRestrictions(t *testing.T) {
 		startMembers(t, program, flags, m)
 		for name, c := range cases {
 			for url, want := range map[string]bool{m.ClientURL + "/version": c.client, m.PeerURL + peerPath: c.peer} {
-				if err := httpGet(t.Context(), url, c.config); (err == nil) != want {
-					t.Errorf("%s, %s, %s: error %v", program, name, url, err)
-				}
+				err := httpGet(t.Context(), url, c.config)
+				assert.Equal(t, want, err == nil, "%s, %s, %s: error %v", program, name, url, err)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -80,9 +81,7 @@ func (e *ensemble) suspend(d time.Duration, members ...*peertest.Member) {
 func (e *ensemble) signal(s syscall.Signal, members ...*peertest.Member) {
 	e.T.Helper()
 	for _, m := range members {
-		if err := m.Server.Signal(s); err != nil {
-			e.T.Fatal(err)
-		}
+		require.NoError(e.T, m.Server.Signal(s))
 	}
 }
 
@@ -105,9 +104,7 @@ func (e *ensemble) moveLeader() {
 		e.AwaitServing(m.ID)
 	}
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{from.EtcdAddr()}, Logger: zap.NewNop()})
-	if err != nil {
-		e.T.Fatal(err)
-	}
+	require.NoError(e.T, err)
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(e.T.Context(), 20*time.Second)
 	defer cancel()
@@ -130,9 +127,7 @@ func (e *ensemble) removeFiles(m *peertest.Member, files string) {
 		}
 	}
 	e.numDeletions[m.ID]++
-	if err := os.Rename(filepath.Join(m.DataDir(), files), filepath.Join(m.DataDir(), fmt.Sprint("lost.", e.numDeletions[m.ID]))); err != nil {
-		e.T.Fatal(err)
-	}
+	require.NoError(e.T, os.Rename(filepath.Join(m.DataDir(), files), filepath.Join(m.DataDir(), fmt.Sprint("lost.", e.numDeletions[m.ID]))))
 	e.Launch(m.ID)
 	e.AwaitServing(m.ID)
 }
@@ -146,9 +141,7 @@ func (e *ensemble) powerLoss() {
 		e.signal(syscall.SIGSTOP, m) // so that all files are from the same time
 		err := os.CopyFS(kept[m], os.DirFS(filepath.Join(m.DataDir(), "version-2", "etcd")))
 		e.signal(syscall.SIGCONT, m)
-		if err != nil {
-			e.T.Fatal(err)
-		}
+		require.NoError(e.T, err)
 	}
 	e.wait(time.Second)
 	for _, m := range e.Members {
@@ -158,21 +151,14 @@ func (e *ensemble) powerLoss() {
 		own := filepath.Join(m.DataDir(), "version-2", "etcd")
 		before, err := os.ReadFile(filepath.Join(kept[m], "CURRENT"))
 		now, err2 := os.ReadFile(filepath.Join(own, "CURRENT"))
-		if err != nil || err2 != nil {
-			e.T.Fatal(err, err2)
-		}
-		if err := appendPartialRecord(m.DataDir()); err != nil {
-			e.T.Fatal(err)
-		}
+		require.NoError(e.T, err)
+		require.NoError(e.T, err2)
+		require.NoError(e.T, appendPartialRecord(m.DataDir()))
 		if !bytes.Equal(before, now) {
 			continue
 		}
-		if err := os.RemoveAll(own); err != nil {
-			e.T.Fatal(err)
-		}
-		if err := os.CopyFS(own, os.DirFS(kept[m])); err != nil {
-			e.T.Fatal(err)
-		}
+		require.NoError(e.T, os.RemoveAll(own))
+		require.NoError(e.T, os.CopyFS(own, os.DirFS(kept[m])))
 	}
 	e.restart(e.Members...)
 }

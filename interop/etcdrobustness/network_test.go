@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // network connects the servers through proxies. If a connection is cut, data is held back until the
@@ -57,9 +59,7 @@ func (n *network) awaitConnected(from, to int) {
 func (n *network) startProxy(t *testing.T, from, to, port int) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/tests/v3/robustness/model"
 	"go.etcd.io/etcd/tests/v3/robustness/report"
 )
@@ -271,17 +273,14 @@ func TestOutcomes(t *testing.T) {
 	} {
 		reports, _, err := outcomes([]report.ClientReport{{KeyValue: c.ops}}, c.log)
 		if c.problem != "" {
-			if err == nil || !strings.Contains(err.Error(), c.problem) {
-				t.Errorf("%s: %v", c.name, err)
-			}
+			assert.ErrorContains(t, err, c.problem, c.name)
 			continue
 		}
 		got := [][3]int64{}
 		for _, o := range reports[1].KeyValue {
 			got = append(got, [3]int64{o.Call, o.Return, o.Output.(model.MaybeEtcdResponse).PersistedRevision})
 		}
-		if err != nil || fmt.Sprint(got) != c.want {
-			t.Errorf("%s: %v, %v", c.name, got, err)
-		}
+		require.NoError(t, err, "%s: %v", c.name, got)
+		assert.Equal(t, c.want, fmt.Sprint(got), "%s: %v", c.name, got)
 	}
 }

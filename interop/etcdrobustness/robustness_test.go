@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/tests/v3/robustness/client"
 	"go.etcd.io/etcd/tests/v3/robustness/identity"
@@ -114,9 +116,8 @@ func runWithFaults(t *testing.T, z *peers.Zebu, l load, picked []fault, observer
 	defer watches.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	if err := traffic.CheckEmptyDatabaseAtStart(ctx, zap.NewNop(), e.endpoints(), requests); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		traffic.CheckEmptyDatabaseAtStart(ctx, zap.NewNop(), e.endpoints(), requests))
 	last, watched := make(chan int64, 1), make(chan error, 1)
 	go func() {
 		watched <- client.CollectClusterWatchEvents(ctx, client.CollectClusterWatchEventsParam{
@@ -139,9 +140,7 @@ func runWithFaults(t *testing.T, z *peers.Zebu, l load, picked []fault, observer
 	last <- report.OperationsMaxRevision(reports)
 	select {
 	case err := <-watched:
-		if err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, err)
 	// The collector of watch events itself does not stop when the context ends.
 	case <-ctx.Done():
 		t.Error("some servers did not send all events")
@@ -182,9 +181,7 @@ func startTraffic(ctx context.Context, e *ensemble, l load, set *client.ClientSe
 			Finish: done,
 		})
 	}
-	if err != nil {
-		e.T.Fatal(err)
-	}
+	require.NoError(e.T, err)
 	return func() { close(done); wg.Wait() }
 }
 
@@ -193,9 +190,7 @@ func startTraffic(ctx context.Context, e *ensemble, l load, set *client.ClientSe
 func writeLastKey(ctx context.Context, e *ensemble, set *client.ClientSet) {
 	e.T.Helper()
 	c, err := set.NewClient(e.endpoints())
-	if err != nil {
-		e.T.Fatal(err)
-	}
+	require.NoError(e.T, err)
 	wait.Within(e.T, 2*time.Minute, "a successful write", func() error {
 		bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
@@ -208,9 +203,7 @@ func writeLastKey(ctx context.Context, e *ensemble, set *client.ClientSet) {
 func awaitSameKeySpace(ctx context.Context, e *ensemble) {
 	e.T.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: e.endpoints(), Logger: zap.NewNop()})
-	if err != nil {
-		e.T.Fatal(err)
-	}
+	require.NoError(e.T, err)
 	defer c.Close()
 	wait.Within(e.T, 2*time.Minute, "equal key spaces", func() error {
 		var seen []string
@@ -237,9 +230,7 @@ func check(e *ensemble, l load, reports []report.ClientReport) {
 		dirs = append(dirs, m.DataDir())
 	}
 	persisted, err := committed(dirs)
-	if err != nil {
-		e.T.Fatal(err)
-	}
+	require.NoError(e.T, err)
 	operations, failed, events, written := 0, 0, 0, []int64{}
 	for _, r := range reports {
 		operations += len(r.KeyValue)
@@ -258,9 +249,8 @@ func check(e *ensemble, l load, reports []report.ClientReport) {
 	if operations-failed < 100 || len(persisted) < 50 || events == 0 {
 		e.T.Error("too few operations for a meaningful check")
 	}
-	if reports, persisted, err = outcomes(reports, persisted); err != nil {
-		e.T.Error(err)
-	}
+	reports, persisted, err = outcomes(reports, persisted)
+	assert.NoError(e.T, err)
 	config := validate.Config{ExpectRevisionUnique: l.traffic.ExpectUniqueRevision()}
 	start := time.Now()
 	result := validate.ValidateAndReturnVisualize(zap.NewNop(), config, reports, persisted, time.Minute)
@@ -351,7 +341,6 @@ func renderHistory(t *testing.T, result validate.LinearizationResult) {
 	if dir == "" || result.Status == validate.DeadlineExceeded {
 		return
 	}
-	if err := porcupine.VisualizePath(result.Model, result.Info, filepath.Join(dir, "history.html")); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t,
+		porcupine.VisualizePath(result.Model, result.Info, filepath.Join(dir, "history.html")))
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/tests/v3/robustness/model"
@@ -113,17 +114,12 @@ func simulate(t *testing.T, binary string, seed int) *history {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "history")
 	cmd := exec.CommandContext(t.Context(), binary, "sim", "--seed", strconv.Itoa(seed), "--etcd-users", "4", "--etcd-history", file)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", cmd, err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%v, out: %s", cmd, out)
 	b, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var h history
-	if err := json.Unmarshal(b, &h); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(b, &h))
 	return &h
 }
 
@@ -149,9 +145,7 @@ func checkSeed(t *testing.T, binary string, seed int, total *checkCounts) {
 	t.Helper()
 	h := simulate(t, binary, seed)
 	result, reports, err := h.validate()
-	if err != nil {
-		t.Fatalf("seed %d: %v", seed, err)
-	}
+	require.NoError(t, err, "seed %d", seed)
 	total.Operations += len(h.Operations)
 	for _, r := range reports {
 		total.Events += r.WatchEventCount()

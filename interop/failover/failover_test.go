@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -116,9 +118,7 @@ func (c *clients) do(library, command string, m *peertest.Member) (increments, t
 			err = fmt.Errorf("a client has noticed: %s", answer)
 		}
 	}
-	if err != nil {
-		c.t.Fatalf("%s, %s at member %v: %v", library, command, m, err)
-	}
+	require.NoError(c.t, err, "%s, %s at member %v", library, command, m)
 	return increments, turns
 }
 
@@ -196,9 +196,7 @@ func (c *clients) stop(m *peertest.Member) (repair func()) {
 func (c *clients) suspend(m *peertest.Member) (repair func()) {
 	signal := func(s syscall.Signal) {
 		c.t.Logf("%s %v: %v", time.Now().UTC().Format(peertest.LogTimeFormat), s, m)
-		if err := m.Server.Signal(s); err != nil {
-			c.t.Fatal(err)
-		}
+		require.NoError(c.t, m.Server.Signal(s))
 	}
 	signal(peers.SIGSTOP)
 	return func() { signal(peers.SIGCONT) }
@@ -210,9 +208,7 @@ func (c *clients) moveLeader() {
 	args := append([]string{"move-leader"}, c.admins...)
 	out, err := exec.Command(peertest.Zebu(c.t).Binary, args...).CombinedOutput()
 	c.t.Logf("%s %s", time.Now().UTC().Format(peertest.LogTimeFormat), out)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	c.awaitProgress()
 }
 
@@ -226,9 +222,7 @@ func (c *clients) verify() {
 		reader.MustSync()
 		for library, acked := range c.acked {
 			_, stat, err := reader.Get("/" + library + "-counter")
-			if err != nil {
-				c.t.Fatal(err)
-			}
+			require.NoError(c.t, err)
 			if int(stat.Version) != acked {
 				c.t.Errorf("%s: the counter at %s is %d, but %d increments were acknowledged",
 					library, reader.Server(), stat.Version, acked)

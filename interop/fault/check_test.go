@@ -12,6 +12,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client/fourletter"
 	"zebu/internal/dev/peertest"
@@ -49,9 +51,7 @@ func (l *faultLoad) verify(c *peertest.FaultCluster) {
 	l.verifyHistory()
 	verifyDigests(t, c)
 	t.Log(l.report())
-	if len(l.violations) > 0 {
-		t.Error("see above")
-	}
+	assert.Empty(t, l.violations, "see above")
 }
 
 // awaitCommitting waits until every member can open and close a session, which needs the leader.
@@ -289,9 +289,7 @@ func verifyDigests(t *testing.T, c *peertest.FaultCluster) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		monitor, err := fourletter.Ask(ctx, m.Addr(), "mntr")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if !strings.Contains(monitor, "zk_digest_mismatches_count\t0\n") {
 			t.Errorf("member %d reports digest mismatches:\n%s", m.ID, monitor)
 		}
@@ -310,9 +308,7 @@ func verifyDigests(t *testing.T, c *peertest.FaultCluster) {
 			at[zxid] = digest
 		}
 	}
-	if len(at) == 0 {
-		t.Error("no member has kept a digest")
-	}
+	assert.NotEmpty(t, at, "no member has kept a digest")
 }
 
 // TestFaultChecks tests the checks with wrong histories.
@@ -333,19 +329,13 @@ func TestFaultChecks(t *testing.T) {
 		{"unknown, seen and gone", []faultOp{w("a", 1, 2), w("b", 3, never), r("b", 5, 6), r("a", 7, 8)}, porcupine.Illegal},
 	}
 	for _, tt := range tests {
-		if got := linearizable(tt.history); got != tt.want {
-			t.Errorf("%s: %v, expected %v", tt.name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, linearizable(tt.history), tt.name)
 	}
 	l := &faultLoad{}
 	versions := [][]int64{{1, 5}, {3}}
 	l.verifySession(&faultClient{ops: []faultOp{{session: 1, key: 0, mzxid: 1}, {session: 1, key: 1, mzxid: 3}, {session: 1, key: 0, mzxid: 5}}}, versions)
 	l.verifySession(&faultClient{ops: []faultOp{{session: 1, key: 0, mzxid: 5}, {session: 2, key: 0, mzxid: 1}}}, versions)
-	if len(l.violations) != 0 {
-		t.Errorf("sessions in order: %v", l.violations)
-	}
+	assert.Empty(t, l.violations, "sessions in order")
 	l.verifySession(&faultClient{ops: []faultOp{{session: 1, key: 0, mzxid: 5}, {session: 1, key: 0, mzxid: 1}}}, versions)
-	if len(l.violations) != 1 {
-		t.Errorf("a session that reads an older version: %v", l.violations)
-	}
+	assert.Len(t, l.violations, 1, "a session that reads an older version")
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -231,9 +233,7 @@ func TestPlansOverlapAndHaveAllKinds(t *testing.T) {
 				}
 			}
 		}
-		if len(kinds) != len(faultKinds) {
-			t.Errorf("seed %d: got %d kinds of faults, want %d", seed, len(kinds), len(faultKinds))
-		}
+		assert.Len(t, kinds, len(faultKinds), "seed %d: kinds of faults", seed)
 	}
 }
 

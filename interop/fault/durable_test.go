@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/dev/level"
@@ -61,9 +62,7 @@ func TestKill(t *testing.T) {
 	}
 	for round := range rounds {
 		s, err := peers.Start(t.Context(), factory, config)
-		if err != nil {
-			t.Fatalf("round %d: %v", round, err)
-		}
+		require.NoError(t, err, "round %d", round)
 		if err := durableRound(t.Context(), s, clients, r); err != nil {
 			s.Kill()
 			t.Fatalf("round %d: %v\nits log ends:\n%s", round, err, s.LogTail(20))

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -50,9 +52,7 @@ func TestForgottenElectionConnections(t *testing.T) {
 			return m.ElectionPort == conn.Port || m.ElectionPort == conn.PeerPort
 		})
 	})
-	if forgotten == 0 {
-		t.Fatal("the members have no election connections")
-	}
+	require.NotZero(t, forgotten, "the members have no election connections")
 	c.Kill(old)
 	c.Leader(c.Others(old)...)
 	requireWrite(t, c.Others(old)...)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -41,9 +43,7 @@ func TestFaultPause(t *testing.T) {
 		l.awaitProgress(200)
 		old := c.Leader()
 		w, err := peertest.ConnectRaw(old.Addr(), sessionTimeout)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		c.Signal(old, peers.SIGSTOP)
 		stale := l.sendStaleRequests(t, w, old.ID)
 		next := c.Leader(c.Others(old)...)
@@ -80,9 +80,8 @@ func (l *faultLoad) sendStaleRequests(t *testing.T, w *peertest.RawClient, id in
 		{proto.OpSync, &proto.PathRequest{Path: path}},
 		{proto.OpGetData, &proto.PathWatchRequest{Path: path}},
 	} {
-		if _, err := w.Send(r.op, r.body); err != nil {
-			t.Fatal(err)
-		}
+		_, err := w.Send(r.op, r.body)
+		require.NoError(t, err)
 	}
 	return ops
 }

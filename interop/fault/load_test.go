@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peertest"
 )
@@ -82,25 +83,20 @@ func startFaultLoad(t *testing.T, addrs []string) *faultLoad {
 	t.Helper()
 	l := &faultLoad{t: t, startTime: time.Now(), quit: make(chan struct{})}
 	w, err := peertest.ConnectRaw(addrs[0], sessionTimeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	paths := []string{logDir, ephemeralDir}
 	for k := range faultKeys {
 		paths = append(paths, registerPath(k))
 	}
 	for _, p := range paths {
-		if _, err := w.Create(p, "", 0, peertest.OpenACL); err != nil {
-			t.Fatal(err)
-		}
+		_, err := w.Create(p, "", 0, peertest.OpenACL)
+		require.NoError(t, err)
 	}
 	w.Close()
 	seed := uint64(time.Now().UnixNano())
 	for i := range faultClients {
 		conn, events, err := zk.Connect(addrs, sessionTimeout, zk.WithLogger(peertest.QuietLogger{}), zk.WithDialer(dialWithDeadline))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		c := &faultClient{
 			load: l,
 			id:   i,

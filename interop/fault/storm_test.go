@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/dev/peers"
@@ -30,13 +32,9 @@ import (
 // logs of a storm that fails are kept in the directory CHAOS_LOGS.
 func TestStorms(t *testing.T) {
 	seeds, err := parseSeeds(os.Getenv("CHAOS_SEEDS"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	minutes, err := strconv.ParseFloat(cmp.Or(os.Getenv("CHAOS_MINUTES"), "0"), 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if len(seeds) == 0 && minutes > 0 {
 		end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
 		for seed := rand.Uint64N(1e9); time.Now().Before(end); seed++ {
@@ -409,9 +407,7 @@ func (s *storm) checkLogs() {
 	}
 	if dir := os.Getenv("CHAOS_LOGS"); dir != "" && s.T.Failed() {
 		for name, text := range logs {
-			if err := os.WriteFile(filepath.Join(dir, name), text, 0o644); err != nil {
-				s.T.Error(err)
-			}
+			assert.NoError(s.T, os.WriteFile(filepath.Join(dir, name), text, 0o644))
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
@@ -244,9 +246,7 @@ func (s *storm) slowDisk(m *peertest.Member, r *rand.Rand) func() {
 	delay := []time.Duration{30 * time.Millisecond, 400 * time.Millisecond, time.Minute}[r.IntN(3)]
 	s.logf("  each sync takes %v", delay)
 	end, err := peers.DelaySyncs(server.PID(), delay)
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	require.NoError(s.T, err)
 	s.slowed[server] = end
 	return func() {
 		// A process that has exited cannot be traced. requireRunning judges the exit.
@@ -291,9 +291,7 @@ func (s *storm) empty(m *peertest.Member) {
 		if filepath.Base(file) == "myid" {
 			continue
 		}
-		if err := os.RemoveAll(file); err != nil {
-			s.T.Fatal(err)
-		}
+		require.NoError(s.T, os.RemoveAll(file))
 	}
 }
 

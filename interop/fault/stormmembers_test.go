@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -96,9 +98,7 @@ func (s *storm) finishReplacement() {
 	// It needs a new zoo.cfg, because the configuration that it has stored may lack its own line.
 	stored, _ := filepath.Glob(filepath.Join(m.Dir, "zoo.cfg*")) // the pattern is valid
 	for _, file := range stored {
-		if err := os.Remove(file); err != nil {
-			s.T.Fatal(err)
-		}
+		require.NoError(s.T, os.Remove(file))
 	}
 	s.KeepConfig = false
 	s.Launch(m.ID)

@@ -16,6 +16,8 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -59,14 +61,10 @@ func (s *storm) verifyAudit(journal []entry) {
 	var logs []byte
 	for _, m := range s.Members {
 		text, err := os.ReadFile(filepath.Join(m.Dir, "server.log"))
-		if err != nil {
-			s.T.Fatal(err)
-		}
+		require.NoError(s.T, err)
 		logs = append(logs, text...)
 	}
-	if err := checkAudit(string(logs), journal); err != nil {
-		s.T.Errorf("the audit log: %v", err)
-	}
+	assert.NoError(s.T, checkAudit(string(logs), journal), "the audit log")
 }
 
 // auditedEntry matches the audit line of a successful write, and the value of its journal entry.
@@ -237,9 +235,7 @@ func (s *storm) verifyKeys() (journal []entry) {
 			}
 			return nil
 		})
-		if err := checkStream(e.streamed(), journal); err != nil {
-			s.T.Errorf("the watch at member %d: %v", i+1, err)
-		}
+		assert.NoError(s.T, checkStream(e.streamed(), journal), "the watch at member %d", i+1)
 	}
 	return journal
 }

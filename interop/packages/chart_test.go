@@ -2,8 +2,9 @@ package packages
 
 import (
 	"os/exec"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // render returns the manifests of the release "zebu" in the namespace "test".
@@ -38,8 +39,7 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 		"config.clientPort=1": "the chart sets clientPort itself",
 	} {
 		out, err := exec.Command("helm", "template", built(t, "*.tgz"), "--set", values).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), want) {
-			t.Errorf("%s: %v\n%s", values, err, out)
-		}
+		assert.Error(t, err, values)
+		assert.Contains(t, string(out), want, values)
 	}
 }

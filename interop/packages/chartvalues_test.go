@@ -2,8 +2,10 @@ package packages
 
 import (
 	"os/exec"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // renderValues returns the manifests of the release "r" from the chart's source, or Helm's error.
@@ -42,9 +44,7 @@ extraVolumeMounts: [{name: more, mountPath: /more}]
 func TestChartTakesUsualValues(t *testing.T) {
 	needInstalled(t, "kubernetes-validate")
 	text, err := renderValues(t, usualValues)
-	if err != nil {
-		t.Fatal(err, text)
-	}
+	require.NoError(t, err, "text: %v", text)
 	contains(t, text,
 		`image: "mirror.example.com/team/zebu:v1"`, "- name: \"a\"\n        - name: \"b\"\n      s",
 		`storageClassName: "fast"`, "name: r-keeper-members", `app.kubernetes.io/name: "keeper"`,
@@ -72,9 +72,7 @@ backup:
   extraEnv: [{name: ZEBU_ETCD_USER, value: "root:secret"}]
   upload: {image: rclone, args: [copy, /backup, "store:backups"]}
 `)
-	if err != nil {
-		t.Fatal(err, text)
-	}
+	require.NoError(t, err, "text: %v", text)
 	contains(t, text, "replicas: 0\n", `bootstrap: "false"`, "claimName: data-r-keeper-1",
 		"suspend: true", "initContainers:", `"name":"upload"`, "zebu.admin.anonymous=deny\n")
 	file := t.TempDir() + "/all.yaml"
@@ -87,9 +85,8 @@ backup:
 // The claims of a StatefulSet cannot change.
 func TestChartKeepsClaimsWithoutClass(t *testing.T) {
 	text, err := renderValues(t, "{global: {storageClass: fast}, storage: {ignoreGlobalClass: true}}")
-	if err != nil || strings.Contains(text, "storageClassName") {
-		t.Error(err, text)
-	}
+	require.NoError(t, err)
+	assert.NotContains(t, text, "storageClassName")
 }
 
 func TestChartRejectsValuesWithoutEffect(t *testing.T) {
@@ -99,8 +96,8 @@ func TestChartRejectsValuesWithoutEffect(t *testing.T) {
 		"{backup: {claimName: b}, config: {zebu.admin.anonymous: allow}}": "backups need",
 		"podLabels: {app.kubernetes.io/name: other}":                      "the chart sets app.kubernetes.io/name",
 	} {
-		if out, err := renderValues(t, values); err == nil || !strings.Contains(out, want) {
-			t.Errorf("%s: %v\n%s", values, err, out)
-		}
+		out, err := renderValues(t, values)
+		assert.Error(t, err, values)
+		assert.Contains(t, out, want, values)
 	}
 }

@@ -51,9 +51,7 @@ func codeBlock(t *testing.T, page, language string) string {
 	t.Helper()
 	text := read(t, filepath.Join(source, "docs", page))
 	match := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(text)
-	if match == nil {
-		t.Fatalf("%s has no %s block", page, language)
-	}
+	require.NotNil(t, match, "%s has no %s block", page, language)
 	return match[1]
 }
 

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/security/certs/certstest"
 )
 
@@ -35,11 +37,10 @@ func TestImageDefaults(t *testing.T) {
 	} {
 		contains(t, c.shell(healthCheck), want)
 	}
-	if missing := c.shell(`for link in /usr/bin/*; do
+	missing := c.shell(`for link in /usr/bin/*; do
 		[ "$(readlink $link)" != busybox ] || busybox --list | grep -qxF "${link##*/}" || echo $link
-	done`); missing != "" {
-		t.Errorf("BusyBox lacks\n%s", missing)
-	}
+	done`)
+	assert.Empty(t, missing, "BusyBox lacks")
 	c.shell("zkCli.sh create /kept value")
 	server.stop()
 

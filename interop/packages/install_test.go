@@ -6,6 +6,9 @@ import (
 	"os/user"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -18,13 +21,11 @@ const (
 func TestInstall(t *testing.T) {
 	needInstalled(t, "root", "dpkg", "rpm", "systemd-analyze", "setpriv")
 	for _, path := range []string{"/etc/zebu", "/var/lib/zebu", "/usr/bin/zebu"} {
-		if _, err := os.Lstat(path); err == nil {
-			t.Fatalf("%s exists, and the test would delete it", path)
-		}
+		_, err := os.Lstat(path)
+		require.Error(t, err, "%s exists, and the test would delete it", path)
 	}
-	if _, err := user.Lookup("zebu"); err == nil {
-		t.Fatal("the user zebu exists, and the test would delete it")
-	}
+	_, err := user.Lookup("zebu")
+	require.Error(t, err, "the user zebu exists, and the test would delete it")
 	old := t.TempDir()
 	output(t, makePackages(old, "FORMATS=deb rpm", "SOURCE_DATE_EPOCH=1700000000"))
 	t.Run("deb", func(t *testing.T) {
@@ -64,9 +65,7 @@ func testPackage(t *testing.T, older, newer, licenses string, install, remove []
 	if info, err := os.Stat("/usr/bin/zebu"); err != nil || info.ModTime().Unix() == 1700000000 {
 		t.Errorf("the upgrade has not replaced the program: %v", err)
 	}
-	if read(t, configFile) != config {
-		t.Fatal("the upgrade has changed zoo.cfg")
-	}
+	require.Equal(t, config, read(t, configFile), "the upgrade has changed zoo.cfg")
 	server.stop()
 	server = startUnit(t, addr)
 	contains(t, run(t, "/usr/bin/zebu", "cli", "-server", addr, "get", "/kept"), "before the upgrade")
@@ -79,9 +78,8 @@ func testPackage(t *testing.T, older, newer, licenses string, install, remove []
 		t.Errorf("the removal has changed the data from\n%sto\n%s", before, after)
 	}
 	for _, path := range []string{"/usr/bin/zebu", "/usr/share/zebu", "/usr/share/doc/zebu", unitFile} {
-		if _, err := os.Lstat(path); err == nil {
-			t.Errorf("%s exists after the removal", path)
-		}
+		_, err := os.Lstat(path)
+		assert.Error(t, err, "%s exists after the removal", path)
 	}
 }
 
@@ -97,9 +95,7 @@ func checkAnonymousSetting(t *testing.T) {
 	run(t, "sh", "../../dist/linux/preinstall.sh")
 	write(t, configFile, packaged)
 	run(t, "sh", "../../dist/linux/postinstall.sh")
-	if got := read(t, configFile); strings.Contains(got, setting) {
-		t.Errorf("an upgrade has added the setting:\n%s", got)
-	}
+	assert.NotContains(t, read(t, configFile), setting, "an upgrade has added the setting")
 }
 
 // cleanUpMachine removes the package at the end of the test, and all that a removal keeps.

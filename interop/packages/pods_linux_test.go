@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
@@ -167,9 +167,8 @@ func (cl *cluster) scale(replicas int) {
 	cl.t.Helper()
 	before := cl.objects["StatefulSet/zebu"]
 	cl.render(replicas, false)
-	if !reflect.DeepEqual(before, cl.objects["StatefulSet/zebu"]) {
-		cl.t.Error("scaling changes the pod template, and so restarts all servers")
-	}
+	assert.Equal(cl.t, cl.objects["StatefulSet/zebu"], before,
+		"scaling changes the pod template, and so restarts all servers")
 	cl.start(cl.job, "Job/zebu-shrink").wait()
 	cl.apply(replicas)
 	cl.awaitReady()
@@ -209,9 +208,8 @@ func TestChartScales(t *testing.T) {
 	k.startPod(1)
 	spec := k.spec("StatefulSet/zebu")
 	k.pods[1].await(spec.Liveness.Exec.Command...)
-	if k.pods[1].command(spec.Readiness.Exec.Command...).Run() == nil {
-		t.Error("a server without a quorum is ready")
-	}
+	assert.Error(t, k.pods[1].command(spec.Readiness.Exec.Command...).Run(),
+		"a server without a quorum is ready")
 	k.start(k.job, "Job/zebu-shrink").wait() // an upgrade can begin
 	k.startPod(2)
 	k.awaitState(3)

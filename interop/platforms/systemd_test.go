@@ -101,9 +101,7 @@ func firstScript(t *testing.T, page, heading string) string {
 	require.NoError(t, err)
 	block := regexp.MustCompile("(?s)# " + regexp.QuoteMeta(heading) + "\n.*?```sh\n(.*?)```")
 	match := block.FindSubmatch(text)
-	if match == nil {
-		t.Fatalf("%s has no commands in %q", page, heading)
-	}
+	require.NotNil(t, match, "%s has no commands in %q", page, heading)
 	return string(match[1])
 }
 

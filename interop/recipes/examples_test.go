@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
@@ -25,9 +26,8 @@ func TestGoExample(t *testing.T) {
 	const source = "../../examples/go/main.go"
 	checkExcerpt(t, "go", source)
 	program := filepath.Join(t.TempDir(), "billing.exe")
-	if out, err := exec.Command("go", "build", "-o", program, source).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	out, err := exec.Command("go", "build", "-o", program, source).CombinedOutput()
+	require.NoError(t, err, "out: %s", out)
 	runExample(t, exec.Command(program), "/locks/billing", recipes.Curator)
 }
 
@@ -97,9 +97,8 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 	require.NoError(pt, cmd.Wait())
 	awaitChildren(lock, 0)
 	awaitChildren("/services/billing", 0)
-	if !strings.Contains(output.String(), pageBlock(t, "text")) {
-		t.Errorf("the page shows other output than this:\n%s", &output)
-	}
+	assert.Contains(t, output.String(), pageBlock(t, "text"),
+		"the page shows other output than this")
 }
 
 // generated matches the parts of names and sessions that differ between runs.
@@ -110,22 +109,17 @@ func checkTreeOnPage(t *testing.T, server, path string) {
 	t.Helper()
 	cli := exec.Command(peertest.Zebu(t).Binary, "cli", "--server", server, "tree", path)
 	out, err := cli.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
 	transcript := "$ zebu cli tree " + path + "\n" + string(out) + "```"
 	page := generated.ReplaceAllString(readPage(t), "N")
-	if !strings.Contains(page, generated.ReplaceAllString(transcript, "N")) {
-		t.Errorf("the page lacks this transcript:\n%s", transcript)
-	}
+	assert.Contains(t, page, generated.ReplaceAllString(transcript, "N"),
+		"the page lacks this transcript:\n%s", transcript)
 }
 
 // checkExcerpt checks that each line that the page shows of a program is in its source.
 func checkExcerpt(t *testing.T, language, source string) {
 	text, err := os.ReadFile(source)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for line := range strings.Lines(pageBlock(t, language)) {
 		if !strings.Contains(string(text), line) {
 			t.Errorf("%s lacks the page's line %q", source, line)
@@ -137,16 +131,12 @@ func checkExcerpt(t *testing.T, language, source string) {
 func pageBlock(t *testing.T, language string) string {
 	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
 	match := block.FindStringSubmatch(readPage(t))
-	if match == nil {
-		t.Fatalf("found no %s block", language)
-	}
+	require.NotNil(t, match, "found no %s block", language)
 	return match[1]
 }
 
 func readPage(t *testing.T) string {
 	page, err := os.ReadFile("../../docs/programming.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(page)
 }

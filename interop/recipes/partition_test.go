@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
 )
@@ -35,9 +37,7 @@ func TestRecipesPartition(t *testing.T) {
 	progress := func(steps int) {
 		t.Helper()
 		for range 3 * steps {
-			if err := q.Put(ctx, fmt.Appendf(nil, "item%d", put)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, q.Put(ctx, fmt.Appendf(nil, "item%d", put)))
 			put++
 		}
 		mutex.awaitProgress(steps)

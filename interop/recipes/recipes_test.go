@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
@@ -37,16 +38,10 @@ func startPeer(t *testing.T, cmd *exec.Cmd) *peer {
 	var log syncedLog
 	cmd.Stderr = &log
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	p := &peer{t: t, in: in, lines: make(chan string, 100)}
 	go func() {
 		defer close(p.lines)
@@ -86,9 +81,8 @@ func (l *syncedLog) String() string {
 
 func (p *peer) send(format string, args ...any) {
 	p.t.Helper()
-	if _, err := fmt.Fprintf(p.in, format+"\n", args...); err != nil {
-		p.t.Fatal(err)
-	}
+	_, err := fmt.Fprintf(p.in, format+"\n", args...)
+	require.NoError(p.t, err)
 }
 
 func (p *peer) expect(want string) {
@@ -126,9 +120,7 @@ func curatorPeer(t *testing.T, addr string) *peer {
 func recipesClient(t *testing.T, addrs ...string) *recipes.Client {
 	t.Helper()
 	c, err := recipes.Connect(addrs, recipes.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -182,9 +174,8 @@ func (pt *peerTest) sharesLock(kind, path, dir string, lock, try acquire) {
 	require.NoError(pt, l.Release(pt.ctx))
 	pt.peer.expect("held x")
 	if try != nil {
-		if _, err := try(pt.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
-			pt.Errorf("%s: held by the peer and by us: %v", kind, err)
-		}
+		_, err := try(pt.ctx)
+		assert.ErrorIs(pt, err, recipes.ErrNotAcquired, "%s: held by the peer and by us", kind)
 	}
 	got := make(chan *recipes.Lease, 1)
 	go func() {
@@ -235,9 +226,9 @@ func (pt *peerTest) semaphore() {
 	require.NoError(pt, err)
 	pt.peer.send("hold semaphore s /m/semaphore")
 	pt.peer.expect("held s")
-	if _, err := s.TryAcquire(pt.ctx); !errors.Is(err, recipes.ErrNotAcquired) {
-		pt.Errorf("third acquisition of a semaphore with two leases: %v", err)
-	}
+	_, err = s.TryAcquire(pt.ctx)
+	assert.ErrorIs(pt, err, recipes.ErrNotAcquired,
+		"third acquisition of a semaphore with two leases")
 	pt.peer.ask("no", "try semaphore /m/semaphore")
 	require.NoError(pt, a.Release(pt.ctx))
 	pt.peer.ask("yes", "try semaphore /m/semaphore")

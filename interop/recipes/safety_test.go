@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/recipes"
@@ -47,9 +50,7 @@ type resource struct {
 func newResource(t *testing.T) *resource {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	r := &resource{
 		t:            t,
 		ln:           ln,
@@ -296,16 +297,12 @@ func TestFencingStopsSuspended(t *testing.T) {
 		c.r.onEnter = func(pid int) {
 			old, c.r.fenced[pid] = pid, 0
 			c.r.suspended[pid] = true
-			if err := c.workers[pid].Process.Signal(peers.SIGSTOP); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, c.workers[pid].Process.Signal(peers.SIGSTOP))
 		}
 		c.r.mu.Unlock()
 		c.r.await("a suspended worker", func() bool { return old != 0 })
 		c.r.awaitProgress(2) // now others have had the lock
-		if err := c.workers[old].Process.Signal(peers.SIGCONT); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.workers[old].Process.Signal(peers.SIGCONT))
 		c.r.await("the suspended worker to be refused", func() bool { return c.r.fenced[old] > 0 })
 		c.r.mu.Lock()
 		c.r.suspended[old] = false
@@ -326,9 +323,7 @@ func TestQueueLosesNothing(t *testing.T) {
 	put := 0
 	more := func(n int) {
 		for range n {
-			if err := q.Put(ctx, fmt.Appendf(nil, "item%d", put)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, q.Put(ctx, fmt.Appendf(nil, "item%d", put)))
 			put++
 		}
 	}

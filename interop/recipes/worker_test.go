@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/recipes"
 )
@@ -35,13 +37,9 @@ func TestRecipesWorker(t *testing.T) {
 		return // only startWorker sets the variable
 	}
 	conn, err := net.Dial("tcp", os.Getenv(workerResource))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c, err := recipes.Connect(strings.Split(os.Getenv(workerServers), ","), recipes.Options{SessionTimeout: workerTimeout})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	w := &worker{conn: conn, in: bufio.NewScanner(conn), c: c}
 	if _, err := w.request("pid %d", os.Getpid()); err != nil {
 		t.Fatal(err)
@@ -143,9 +141,7 @@ func startWorker(t *testing.T, task, resource string, servers []string) *exec.Cm
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run=^TestRecipesWorker$", "-test.timeout=10m")
 	cmd.Env = append(os.Environ(), workerTask+"="+task, workerServers+"="+strings.Join(servers, ","), workerResource+"="+resource)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(peers.SIGCONT)
 		_ = cmd.Process.Kill() // it may have ended already

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
@@ -27,15 +29,11 @@ func suiteEnv(t *testing.T, more ...string) []string {
 	env := append(os.Environ(), "ZOO_LOG_DIR="+t.TempDir(), "TMPDIR="+t.TempDir())
 	if onApache() {
 		shims, err := filepath.Abs("shims")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		env = append(env, "ZOOKEEPER_BIN_PATH="+shims, "ZOOKEEPER_CLASSPATH="+peertest.Apache39(t).ClassPath())
 	} else {
 		dist, err := filepath.Abs("../../dist")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		env = append(env, "ZOOKEEPER_BIN_PATH="+dist, "ZEBU="+peertest.Zebu(t).Binary, "ZOOKEEPER_CLASSPATH=/nowhere",
 			"PATH="+dist+string(os.PathListSeparator)+os.Getenv("PATH"))
 	}
@@ -67,29 +65,19 @@ func TestGoClientEnsembleSuite(t *testing.T) {
 func goClientSource(t *testing.T) string {
 	t.Helper()
 	module, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/go-zookeeper/zk").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := filepath.Join(t.TempDir(), "zk")
-	if err := os.CopyFS(dir, os.DirFS(strings.TrimSpace(string(module)))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(dir, os.DirFS(strings.TrimSpace(string(module)))))
 	if !onApache() {
 		return dir
 	}
 	file := filepath.Join(dir, "flw.go")
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	patched := strings.Replace(string(text), `built on (\d\d/\d\d/\d\d\d\d \d\d:\d\d [A-Za-z0-9:\+\-]+)`, `built on ([-0-9]+ [0-9:]+ UTC)`, 1)
 	patched = strings.Replace(patched, `"01/02/2006 15:04 MST"`, `"2006-01-02 15:04 MST"`, 1)
-	if err := os.Chmod(file, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(file, []byte(patched), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(file, 0o644))
+	require.NoError(t, os.WriteFile(file, []byte(patched), 0o644))
 	return dir
 }
 
@@ -122,9 +110,7 @@ func TestKazooEnsembleSuite(t *testing.T) {
 	python := peertest.PythonWith(t, "kazoo's own tests", "kazoo")
 	t.Parallel()
 	replacements, err := filepath.Abs("test_kazoo_replacements.py")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var selected []string
 	for name := range kazooLeftOut {
 		selected = append(selected, "not "+name)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -54,9 +56,7 @@ func TestEtcdSuite(t *testing.T) {
 	bin := t.TempDir()
 	programs := map[string]string{"etcd": peertest.Zebu(t).Binary, "etcdctl": peertest.Etcdctl(t).Path, "etcdutl": peertest.Etcdutl(t).Path}
 	for name, path := range programs {
-		if err := os.Symlink(path, filepath.Join(bin, name)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Symlink(path, filepath.Join(bin, name)))
 	}
 	// The first compilation uses all processors for minutes, so it must not run beside other tests.
 	etcdTests("common").compile(t)
@@ -111,9 +111,7 @@ func runEtcdTests(t *testing.T, bin, pkg string, suite []string, leftOut map[str
 		return peertest.RunSuite(t, cmd)
 	}
 	names, err := run("-test.list=^Test")
-	if err != nil {
-		t.Fatal(err, names)
-	}
+	require.NoError(t, err, "names: %v", names)
 	skip := slices.Collect(maps.Keys(leftOut))
 	var want []string
 	for name := range strings.FieldsSeq(names) {

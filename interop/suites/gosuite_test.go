@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 )
@@ -33,9 +35,7 @@ func (s goSuite) compile(t *testing.T) (program, dir string) {
 	s.goCommand(t, "mod", "download", s.module)
 	source := s.goCommand(t, "list", "-m", "-f={{.Dir}}", s.module)
 	cache, err := peers.CacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	mod := readSource(t, filepath.Join(s.versions, "go.mod"))
 	sum := sha256.Sum256(fmt.Append(nil, mod, runtime.Version(), s))
 	program, dir = filepath.Join(cache, fmt.Sprintf("%s-%x", filepath.Base(s.pkg), sum[:6])), filepath.Join(source, s.pkg)
@@ -48,22 +48,16 @@ func (s goSuite) compile(t *testing.T) (program, dir string) {
 	writeSource(t, filepath.Join(tmp, "go.sum"), readSource(t, filepath.Join(s.versions, "go.sum")))
 	s.goCommand(t, "test", "-c", "-vet=off", "-tags="+s.tags, "-ldflags=-s -w", "-modfile="+modfile,
 		"-o", built, s.module+"/"+s.pkg)
-	if err := os.Rename(built, program); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(built, program))
 	return program, dir
 }
 
 func (s goSuite) editedCopy(t *testing.T, source string) string {
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(dir, os.DirFS(source)))
 	for _, edit := range s.edits {
 		files, err := filepath.Glob(filepath.Join(dir, edit.files))
-		if len(files) == 0 {
-			t.Fatalf("no files %s: %v", edit.files, err)
-		}
+		require.NotEmpty(t, files, "no files %s: %v", edit.files, err)
 		for _, f := range files {
 			writeSource(t, f, regexp.MustCompile(edit.pattern).ReplaceAllString(readSource(t, f), edit.replacement))
 		}
@@ -86,17 +80,13 @@ func (s goSuite) goCommand(t *testing.T, args ...string) string {
 func readSource(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(text)
 }
 
 func writeSource(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 // goFailures returns the lines of a test program's output that describe failures.

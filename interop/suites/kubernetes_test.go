@@ -20,9 +20,7 @@ func kubernetesStorage(t *testing.T) string {
 		return peertest.NewEtcdTool(t, "etcd").Path
 	}
 	program, err := peertest.Zebu(t).LinkAsEtcd(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return program
 }
 

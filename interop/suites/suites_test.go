@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -19,9 +21,7 @@ func TestGoClientSuite(t *testing.T) {
 	// This test is not parallel, because the suite has short timeouts, which fail on a busy
 	// machine.
 	dist, err := filepath.Abs("../../dist")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// Tests that need an ensemble are left out; see TestGoClientEnsembleSuite.
 	const needEnsemble = "BasicCluster|RecurringReAuth|ClusterFailover|NoQuorum|Reconfig|" +
 		"DNSHostProviderReconnect"

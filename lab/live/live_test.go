@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/lab"
@@ -80,9 +81,7 @@ func TestAPI(t *testing.T) {
 		if down != 1 || len(r.Commands) != 2 || !r.Commands[1].OK {
 			t.Errorf("%s: %d servers are down, commands %+v", r.Protocol, down, r.Commands)
 		}
-		if len(r.Problems) > 0 {
-			t.Errorf("%s: %v", r.Protocol, r.Problems)
-		}
+		assert.Empty(t, r.Problems, r.Protocol)
 	}
 	before := n.Now
 	do(userAction{Do: "event"})
@@ -162,9 +161,7 @@ func TestNoLeader(t *testing.T) {
 	if sim.notes[0].Text != want || !strings.HasPrefix(sim.notes[1].Text, "There is no leader in Raft.") {
 		t.Errorf("notes: %v", sim.notes)
 	}
-	if leader(sim.sessions[0]) == 0 {
-		t.Error("only ZAB has lost a second leader")
-	}
+	assert.NotZero(t, leader(sim.sessions[0]), "only ZAB has lost a second leader")
 }
 
 func TestReplayIsChecked(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/browser"
@@ -80,12 +81,8 @@ func TestPage(t *testing.T) {
 		p.expect(status, "ZAB's S1 cannot send to S2.")
 		p.expect(`document.activeElement.getAttribute("aria-pressed")`, "true")
 		p.click(`[data-do="undo"]`)
-		if p.text(allEvents) != before {
-			t.Error("undo does not restore the run")
-		}
-		if open(t, link).text(allEvents) != before {
-			t.Errorf("%s replays another run", link)
-		}
+		assert.Equal(t, before, p.text(allEvents), "undo does not restore the run")
+		assert.Equal(t, before, open(t, link).text(allEvents), "%s replays another run", link)
 	})
 	t.Run("scenario", func(t *testing.T) {
 		p := open(t, "#scenario=byzantine-too-many&protocols=pbft&do=run:500000")

@@ -74,9 +74,7 @@ func (a article) text(t *testing.T) string {
 // report runs a scenario with a number of seeds, and returns its report.
 func (a article) report(t *testing.T, scenario string, seeds int) string {
 	sc := lab.Lookup(scenario)
-	if sc == nil {
-		t.Fatalf("%s uses the unknown scenario %s", a.name, scenario)
-	}
+	require.NotNil(t, sc, "%s uses the unknown scenario %s", a.name, scenario)
 	var runs []lab.Run
 	var series []lab.Series
 	for _, protocol := range a.protocols {

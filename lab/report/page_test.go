@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/browser"
@@ -45,9 +46,7 @@ func check[T any](t *testing.T, p *browser.Page, expression string, want T) {
 	t.Helper()
 	var got T
 	require.NoError(t, p.Eval(expression, &got))
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s is %v, expected %v", expression, got, want)
-	}
+	assert.Equal(t, want, got, expression)
 }
 
 // TestPage uses a report in a browser.

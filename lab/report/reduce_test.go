@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/lab"
 )
 
@@ -55,9 +57,9 @@ func TestReduce(t *testing.T) {
 	if before := reduced.Events[i-1]; before.Kind != lab.Commit || before.At < gaps[0].To-300 {
 		t.Errorf("before the crash's part comes %+v", before)
 	}
-	if same, none := reduce(r, nil, len(r.Events)); len(same.Events) != len(r.Events) || none != nil {
-		t.Error("a run that is short enough is reduced")
-	}
+	same, none := reduce(r, nil, len(r.Events))
+	assert.Len(t, same.Events, len(r.Events), "a run that is short enough is reduced")
+	assert.Nil(t, none, "a run that is short enough is reduced")
 }
 
 // TestReduceSkipped checks that messages with only one recorded end are removed.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/lab"
@@ -23,9 +24,7 @@ func renderSample(t *testing.T) string {
 func TestWriteIsDeterministic(t *testing.T) {
 	first := renderSample(t)
 	for range 3 {
-		if renderSample(t) != first {
-			t.Fatal("the same input gave two pages")
-		}
+		require.Equal(t, first, renderSample(t), "the same input gave two pages")
 	}
 }
 
@@ -43,9 +42,9 @@ func TestWriteEscapes(t *testing.T) {
 	}
 	var b bytes.Buffer
 	require.NoError(t, Write(&b, runs, series, unsafeHTML))
-	if strings.Contains(b.String(), "<b onmouseover") || strings.Count(b.String(), "</script>") != 1 {
-		t.Error("text from outside has become markup")
-	}
+	assert.NotContains(t, b.String(), "<b onmouseover", "text from outside has become markup")
+	assert.Equal(t, 1, strings.Count(b.String(), "</script>"),
+		"text from outside has become markup")
 }
 
 // TestWriteNeedsNoNetwork checks that the page contains no addresses.
@@ -73,9 +72,7 @@ func TestDifferences(t *testing.T) {
 		"In flight in the runs of the diagrams when the first server went down, or else when the first link was cut: with ZAB 1 write, of which 1 cut; with Raft 1 write, of which 1 cut.",
 		"How logs were synchronised in the runs of the diagrams: ZAB 1 × TRUNC; Raft 1 × TRUNC.",
 	}
-	if g, w := strings.Join(got, "\n"), strings.Join(want, "\n"); g != w {
-		t.Errorf("sentences:\n%s\nexpected:\n%s", g, w)
-	}
+	assert.Equal(t, strings.Join(want, "\n"), strings.Join(got, "\n"), "sentences")
 }
 
 // TestCompareValues checks that protocols with similar values are grouped.
@@ -90,18 +87,14 @@ func TestCompareValues(t *testing.T) {
 		{[]value{of(lab.ZAB, 300), of(lab.Raft, 105), of(lab.RaftPreVote, 100)}, "; ZAB took 3 times what Raft with pre-vote and Raft took"},
 		{[]value{of(lab.ZAB, 0), of(lab.Raft, 1)}, ""},
 	} {
-		if got := compareValues(measureWords{verb: "took"}, c.values); got != c.want {
-			t.Errorf("got %q, expected %q", got, c.want)
-		}
+		assert.Equal(t, c.want, compareValues(measureWords{verb: "took"}, c.values))
 	}
 }
 
 // TestDifferencesNeedTwo checks that there are no sentences if there is nothing to compare.
 func TestDifferencesNeedTwo(t *testing.T) {
 	_, series := sample()
-	if ds := Differences(nil, series[:1]); len(ds) != 0 {
-		t.Errorf("one protocol differs from itself: %v", ds)
-	}
+	assert.Empty(t, Differences(nil, series[:1]), "one protocol differs from itself")
 	if ds := Differences([]lab.Run{{Protocol: lab.ZAB}}, nil); len(ds) != 0 {
 		t.Errorf("a run without events has %v", ds)
 	}

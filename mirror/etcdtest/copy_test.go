@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
@@ -44,9 +46,7 @@ func serveEtcd(t *testing.T, c *embed.Config, scheme string) string {
 	c.AdvertiseClientUrls, c.AdvertisePeerUrls = []url.URL{clients}, []url.URL{peers}
 	c.InitialCluster = c.InitialClusterFromName(c.Name)
 	e, err := embed.StartEtcd(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(e.Close)
 	select {
 	case <-e.Server.ReadyNotify():
@@ -60,9 +60,7 @@ func etcdClient(t *testing.T, c clientv3.Config) *clientv3.Client {
 	t.Helper()
 	c.DialTimeout, c.Logger = 10*time.Second, zap.NewNop()
 	cl, err := clientv3.New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { cl.Close() })
 	return cl
 }
@@ -73,9 +71,7 @@ func startZebu(t *testing.T) (*client.Client, string) {
 	t.Helper()
 	addr := servertest.Start(t)
 	cl, err := client.New(client.Options{Servers: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	go func() {
 		for range cl.Events() {
 		}
@@ -88,13 +84,9 @@ func startZebu(t *testing.T) (*client.Client, string) {
 func options(t *testing.T, src, dst string) mirror.Options {
 	t.Helper()
 	s, err := mirror.ParseLocation(src)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	d, err := mirror.ParseLocation(dst)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return mirror.Options{Source: s, Destination: d, ACL: mirror.ACLCopy, Patience: time.Minute}
 }
 
@@ -105,17 +97,13 @@ func run(t *testing.T, o mirror.Options, compare bool) (mirror.Progress, []strin
 	o.Report = func(s mirror.Step) { steps = append(steps, s.What+" "+s.Path) }
 	o.Warn = func(path string, err error) { steps = append(steps, fmt.Sprintf("failed %s: %v", path, err)) }
 	m, err := mirror.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer m.Close()
 	work := m.Copy
 	if compare {
 		work = m.Compare
 	}
-	if err := work(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, work(t.Context()))
 	slices.Sort(steps)
 	return m.Progress(), steps
 }
@@ -124,9 +112,7 @@ func run(t *testing.T, o mirror.Options, compare bool) (mirror.Progress, []strin
 func keys(t *testing.T, c *clientv3.Client, prefix string) map[string]string {
 	t.Helper()
 	r, err := c.Get(t.Context(), prefix, clientv3.WithPrefix())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	found := map[string]string{}
 	for _, kv := range r.Kvs {
 		found[strings.TrimPrefix(string(kv.Key), prefix)] = string(kv.Value)
@@ -149,9 +135,8 @@ func nodes(t *testing.T, c *client.Client, path string) map[string]string {
 		if errors.Is(err, proto.ErrNoNode) || errors.Is(cerr, proto.ErrNoNode) {
 			return
 		}
-		if err = errors.Join(err, cerr); err != nil {
-			t.Fatal(err)
-		}
+		err = errors.Join(err, cerr)
+		require.NoError(t, err)
 		found[strings.TrimPrefix(p, path)] = string(data)
 		for _, name := range names {
 			walk(client.Join(p, name))
@@ -163,9 +148,8 @@ func nodes(t *testing.T, c *client.Client, path string) map[string]string {
 
 func create(t *testing.T, c *client.Client, path, data string, mode proto.CreateMode) {
 	t.Helper()
-	if _, _, err := c.Create(t.Context(), client.Create{Path: path, Data: []byte(data), ACL: client.OpenACL(), Mode: mode}); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err := c.Create(t.Context(), client.Create{Path: path, Data: []byte(data), ACL: client.OpenACL(), Mode: mode})
+	require.NoError(t, err)
 }
 
 // TestRoundTrip copies a tree to etcd, and from there to another path. The result must be equal,
@@ -184,44 +168,38 @@ func TestRoundTrip(t *testing.T) {
 		create(t, z, "/tree"+p, want[p], proto.Persistent)
 	}
 	create(t, z, "/tree/eph", "x", proto.Ephemeral)
-	if _, err := e.Put(t.Context(), "/appendix", "not below /app"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := e.Put(t.Context(), "/appendix", "not below /app")
+	require.NoError(t, err)
 	p, bad := run(t, options(t, zebu+"/tree", "etcd://"+etcd+"/app"), false)
-	if p.Created != int64(len(want)) || p.Ephemerals != 1 || len(bad) > 0 {
-		t.Errorf("%+v %q", p, bad)
-	}
+	assert.Equal(t, int64(len(want)), p.Created)
+	assert.EqualValues(t, 1, p.Ephemerals)
+	assert.Empty(t, bad)
 	got := keys(t, e, "/app")
 	delete(got, "endix")
 	if !maps.Equal(got, want) {
 		t.Fatalf("etcd has %d keys, want %d", len(got), len(want))
 	}
-	if p, bad := run(t, options(t, "etcd://"+etcd+"/app", zebu+"/back/there"), false); p.Created != int64(len(want)) || len(bad) > 0 {
-		t.Errorf("%+v %q", p, bad)
-	}
-	if got := nodes(t, z, "/back/there"); !maps.Equal(got, want) {
-		t.Fatalf("%d nodes are back, want %d", len(got), len(want))
-	}
-	if p, bad := run(t, options(t, zebu+"/tree", "etcd://"+etcd+"/app"), false); p.Created+p.Updated != 0 || len(bad) > 0 {
-		t.Errorf("again: %+v %q", p, bad)
-	}
+	p, bad = run(t, options(t, "etcd://"+etcd+"/app", zebu+"/back/there"), false)
+	assert.Equal(t, int64(len(want)), p.Created)
+	assert.Empty(t, bad)
+	require.Equal(t, want, nodes(t, z, "/back/there"), "nodes are back")
+	p, bad = run(t, options(t, zebu+"/tree", "etcd://"+etcd+"/app"), false)
+	assert.Zero(t, p.Created+p.Updated, "again")
+	assert.Empty(t, bad, "again")
 	for _, key := range []string{"/app/d1", "/app/d2/only/here"} {
-		if _, err := e.Put(t.Context(), key, "other"); err != nil {
-			t.Fatal(err)
-		}
+		_, err := e.Put(t.Context(), key, "other")
+		require.NoError(t, err)
 	}
-	if _, err := e.Delete(t.Context(), "/app/d3"); err != nil {
-		t.Fatal(err)
-	}
+	_, err = e.Delete(t.Context(), "/app/d3")
+	require.NoError(t, err)
 	o := options(t, zebu+"/tree", "etcd://"+etcd+"/app")
-	if _, found := run(t, o, true); !slices.Equal(found, []string{"data /d1", "extra /d2/only/here", "missing /d3"}) {
-		t.Errorf("differences: %q", found)
-	}
+	_, found := run(t, o, true)
+	assert.Equal(t, []string{"data /d1", "extra /d2/only/here", "missing /d3"}, found,
+		"differences")
 	o.Delete = true
 	run(t, o, false)
-	if p, found := run(t, o, true); p.Differences != 0 {
-		t.Errorf("differences after a copy: %q", found)
-	}
+	p, found = run(t, o, true)
+	assert.Zero(t, p.Differences, "differences after a copy: %q", found)
 }
 
 // TestForeignKeys copies etcd keys that do not come from a ZooKeeper tree.
@@ -229,25 +207,22 @@ func TestForeignKeys(t *testing.T) {
 	e, etcd := startEtcd(t)
 	z, zebu := startZebu(t)
 	lease, err := e.Grant(t.Context(), 3600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, key := range []string{"svc/a/b/c", "svc/a-b", "svc/a/", "svc//x", "svc", "svcs/no", "sv"} {
-		if _, err := e.Put(t.Context(), key, key); err != nil {
-			t.Fatal(err)
-		}
+		_, err := e.Put(t.Context(), key, key)
+		require.NoError(t, err)
 	}
-	if _, err := e.Put(t.Context(), "svc/leased", "l", clientv3.WithLease(lease.ID)); err != nil {
-		t.Fatal(err)
-	}
+	_, err = e.Put(t.Context(), "svc/leased", "l", clientv3.WithLease(lease.ID))
+	require.NoError(t, err)
 	p, bad := run(t, options(t, "etcd://"+etcd+"?prefix=svc", zebu+"/svc"), false)
 	want := map[string]string{"": "svc", "/a": "", "/a/b": "", "/a/b/c": "svc/a/b/c", "/a-b": "svc/a-b"}
-	if got := nodes(t, z, "/svc"); !maps.Equal(got, want) || p.Unmappable != 2 || p.Ephemerals != 1 || len(bad) > 0 {
-		t.Errorf("%q %+v %q", got, p, bad)
-	}
-	if p, found := run(t, options(t, "etcd://"+etcd+"?prefix=svc", zebu+"/svc"), true); p.Differences != 0 {
-		t.Errorf("differences: %q", found)
-	}
+	got := nodes(t, z, "/svc")
+	assert.Equal(t, want, got)
+	assert.EqualValues(t, 2, p.Unmappable)
+	assert.EqualValues(t, 1, p.Ephemerals)
+	assert.Empty(t, bad)
+	p, found := run(t, options(t, "etcd://"+etcd+"?prefix=svc", zebu+"/svc"), true)
+	assert.Zero(t, p.Differences, "differences: %q", found)
 	// A copy from etcd to etcd copies only keys. It does not create keys for parents.
 	run(t, options(t, "etcd://"+etcd+"?prefix=svc", "etcd://"+etcd+"/other"), false)
 	if got, want := keys(t, e, "/other"), (map[string]string{"": "svc", "/a/b/c": "svc/a/b/c", "/a-b": "svc/a-b"}); !maps.Equal(got, want) {
@@ -261,9 +236,8 @@ func TestFollow(t *testing.T) {
 	z, zebu := startZebu(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := e.Put(ctx, "/a", "root"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := e.Put(ctx, "/a", "root")
+	require.NoError(t, err)
 	var running sync.WaitGroup
 	first := make(chan struct{})
 	for i, ends := range [][2]string{{"etcd://" + etcd + "/a", zebu + "/b"}, {zebu + "/b", "etcd://" + etcd + "/c"}} {
@@ -272,9 +246,7 @@ func TestFollow(t *testing.T) {
 			close(first)
 		}
 		m, err := mirror.Open(ctx, options(t, ends[0], ends[1]))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		running.Go(func() {
 			defer m.Close()
 			<-first
@@ -296,9 +268,7 @@ func TestFollow(t *testing.T) {
 			} else {
 				_, err = e.Put(ctx, key, fmt.Sprint(random.Int()))
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		}
 		want := keys(t, e, "/a")
 		for key := range maps.Clone(want) { // zebu also has the parents of the keys

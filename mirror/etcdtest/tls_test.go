@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -21,15 +23,11 @@ import (
 // certificate.
 func TestTLS(t *testing.T) {
 	authority, err := gatewaytest.NewAuthority(t.TempDir(), "ca")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	issue := func(name, commonName string) (cert, key string) {
 		t.Helper()
 		cert, key, err := authority.Issue(name, commonName)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return cert, key
 	}
 	c := embed.NewConfig()
@@ -41,21 +39,17 @@ func TestTLS(t *testing.T) {
 	joe := &mirror.TLS{CACert: authority.File}
 	joe.Cert, joe.Key = issue("joe", "joe")
 	secure, err := transport.TLSInfo{TrustedCAFile: unnamed.CACert, CertFile: unnamed.Cert, KeyFile: unnamed.Key}.ClientConfig()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	e := etcdClient(t, clientv3.Config{Endpoints: []string{addr}, TLS: secure})
 	ctx := t.Context()
 	for _, user := range []string{"root", "joe"} {
 		_, err := e.UserAdd(ctx, user, "secret")
 		_, gerr := e.UserGrantRole(ctx, user, "root")
-		if err = errors.Join(err, gerr); err != nil {
-			t.Fatal(err)
-		}
+		err = errors.Join(err, gerr)
+		require.NoError(t, err)
 	}
-	if _, err := e.AuthEnable(ctx); err != nil {
-		t.Fatal(err)
-	}
+	_, err = e.AuthEnable(ctx)
+	require.NoError(t, err)
 	z, zebu := startZebu(t)
 	for _, path := range []string{"/tree", "/tree/a", "/tree/a/b"} {
 		create(t, z, path, path, proto.Persistent)
@@ -67,9 +61,9 @@ func TestTLS(t *testing.T) {
 		back := []string{"/back", "/again"}[i]
 		o := options(t, zebu+"/tree", "etcds://"+addr+back)
 		o.Destination.User, o.Destination.Password, o.Destination.TLS = login.user, login.password, login.tls
-		if p, bad := run(t, o, false); p.Created != 3 || len(bad) > 0 {
-			t.Errorf("as %q: %+v %q", login.user, p, bad)
-		}
+		p, bad := run(t, o, false)
+		assert.EqualValues(t, 3, p.Created, "as %q", login.user)
+		assert.Empty(t, bad, "as %q", login.user)
 		there := o.Destination
 		o = options(t, "etcds://"+addr+back, zebu+back)
 		o.Source = there

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -75,24 +77,17 @@ func authHistory(t *testing.T, seed uint64) (denied, allowed int) {
 	e, lg := newEtcd(t), zap.NewNop()
 	p := &authPair{t: t, Rand: rand.New(rand.NewPCG(seed, 1)), lessor: e.lessor, storage: &ours.Memory{}}
 	alarms, err := v3alarm.NewAlarmStore(lg, schema.NewAlarmBackend(lg, e.backend))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	tokens, err := auth.NewTokenProvider(lg, "simple", func(uint64) <-chan struct{} { return nil }, time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	p.users = auth.NewAuthStore(lg, schema.NewAuthBackend(lg, e.backend), tokens, bcrypt.MinCost)
 	t.Cleanup(func() {
-		if err := p.users.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, p.users.Close())
 	})
 	p.applier = apply.NewUberApplier(lg, e.backend, e.kv, alarms, p.users, e.lessor, membership.NewCluster(lg), singleMember{}, singleMember{},
 		cindex.NewFakeConsistentIndex(1), time.Hour, false, -1)
-	if p.keeper, err = ourauth.New(ourauth.Options{Cost: bcrypt.MinCost}); err != nil {
-		t.Fatal(err)
-	}
+	p.keeper, err = ourauth.New(ourauth.Options{Cost: bcrypt.MinCost})
+	require.NoError(t, err)
 	p.open()
 	p.step("", &pb.AuthUserAddRequest{Name: "root", HashedPassword: "aGFzaA=="})
 	p.step("", &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
@@ -109,9 +104,8 @@ func authHistory(t *testing.T, seed uint64) (denied, allowed int) {
 func (p *authPair) open() {
 	p.t.Helper()
 	var err error
-	if p.store, err = ours.Open(p.storage, ours.Options{Authority: p.keeper.Authority}); err != nil {
-		p.t.Fatal(err)
-	}
+	p.store, err = ours.Open(p.storage, ours.Options{Authority: p.keeper.Authority})
+	require.NoError(p.t, err)
 	p.authenticator = p.keeper.Authenticator(nil)
 }
 
@@ -217,14 +211,10 @@ func (p *authPair) step(user string, request ours.Message) {
 	record := ours.NewRecord(request)
 	record.User, record.AuthRevision = user, revision
 	encoded, err := record.Encode()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, err)
 	p.zxid++
 	result, err := p.store.Apply(p.zxid, encoded)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, err)
 	internal := &pb.InternalRaftRequest{Header: &pb.RequestHeader{Username: user, AuthRevision: revision}}
 	p.fill(internal, request)
 	want := p.applier.Apply(internal)
@@ -356,8 +346,6 @@ func authError(t *testing.T, err error) error {
 	if errors.Is(err, auth.ErrNoPasswordUser) { // has no code
 		return fmt.Errorf("rpc error: code = Unknown desc = %w", err)
 	}
-	if err != nil {
-		t.Fatalf("unknown error of etcd's: %v", err)
-	}
+	require.NoError(t, err, "unknown error of etcd's")
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	_ "unsafe" // for go:linkname
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/pkg/v3/adt"
 	_ "go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc" // has the checks
@@ -51,9 +52,7 @@ func TestCheckDifferential(t *testing.T) {
 	}
 	t.Log(seen)
 	for _, err := range []error{nil, ours.ErrEmptyKey, ours.ErrKeyNotFound, ours.ErrValueProvided, ours.ErrLeaseProvided, ours.ErrTooManyOps, ours.ErrDuplicateKey, ours.ErrInvalidSort} {
-		if seen[err] == 0 {
-			t.Errorf("never occurred: %v", err)
-		}
+		assert.NotZero(t, seen[err], "never occurred: %v", err)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/server/v3/lease"
@@ -107,18 +109,14 @@ func (p *pair) open() {
 	} else {
 		p.store, err = ours.Open(p.memory, ours.Options{})
 	}
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, err)
 }
 
 // openBadger opens a storage on disk. It is closed at the end of the test at the latest.
 func (p *pair) openBadger(dir string) {
 	p.t.Helper()
 	b, err := backend.Open(dir, zap.NewNop())
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, err)
 	p.badger, p.dir = b, dir
 	p.t.Cleanup(func() {
 		if p.badger == b {
@@ -129,9 +127,7 @@ func (p *pair) openBadger(dir string) {
 
 func (p *pair) closeBadger() {
 	p.t.Helper()
-	if err := p.badger.Close(); err != nil {
-		p.t.Error(err)
-	}
+	assert.NoError(p.t, p.badger.Close())
 }
 
 func (p *pair) commit(b *ours.Batch) {
@@ -195,9 +191,7 @@ func (p *pair) do(r ours.Message) (ours.Message, []*mvccpb.Event, error) {
 		}
 	}
 	record, err := ours.NewRecord(r).Encode()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, err)
 	p.zxid++
 	result, err := p.store.Apply(p.zxid, record)
 	if err != nil {

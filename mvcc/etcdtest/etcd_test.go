@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coreos/go-semver/semver"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -45,9 +46,8 @@ func newEtcd(t testing.TB) *etcd {
 	e := &etcd{backend: b, lessor: lease.NewLessor(zap.NewNop(), b, clusterVersion{}, lease.LessorConfig{})}
 	e.kv = mvcc.New(zap.NewNop(), b, e.lessor, mvcc.StoreConfig{CompactionBatchLimit: 1 << 20})
 	e.events = e.kv.NewWatchStream()
-	if _, err := e.events.Watch(0, []byte{0}, []byte{}, 0); err != nil {
-		t.Fatal(err)
-	}
+	_, err := e.events.Watch(0, []byte{0}, []byte{}, 0)
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		e.events.Close()
 		e.lessor.Stop()
@@ -72,9 +72,7 @@ func grpcError(t testing.TB, err error) error {
 			return to
 		}
 	}
-	if err != nil {
-		t.Fatalf("unknown error of etcd's: %v", err)
-	}
+	require.NoError(t, err, "unknown error of etcd's")
 	return nil
 }
 
@@ -138,9 +136,8 @@ func (e *etcd) history(t testing.TB, from int64) (events []*mvccpb.Event) {
 	}
 	ws := e.kv.NewWatchStream()
 	defer ws.Close()
-	if _, err := ws.Watch(0, []byte{0}, []byte{}, from); err != nil {
-		t.Fatal(err)
-	}
+	_, err := ws.Watch(0, []byte{0}, []byte{}, from)
+	require.NoError(t, err)
 	for {
 		var resp mvcc.WatchResponse
 		select {

@@ -4,6 +4,9 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // checkedVersion is the version of Badger whose source this package was compared with.
@@ -24,11 +27,8 @@ func TestBadgerVersion(t *testing.T) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-m", module)
 	list.Stderr = t.Output()
 	out, err := list.Output()
-	if err != nil {
-		t.Fatalf("%v: %v", list, err)
-	}
+	require.NoError(t, err, "%v", list)
 	got := strings.TrimSpace(string(out))
-	if want := module + " " + checkedVersion; got != want {
-		t.Errorf("module = %q, want %q\n%s", got, want, beforeAnUpgrade)
-	}
+	assert.Equal(t, module+" "+checkedVersion, got,
+		"module, beforeAnUpgrade: %s", beforeAnUpgrade)
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 )
 
@@ -148,9 +150,7 @@ func TestDecide(t *testing.T) {
 				t.Errorf("%q, need %d: %q lacks %q", tt.changes, need, r.Text, tt.text)
 			}
 		}
-		if Decide(0, &f) == nil {
-			t.Errorf("%q: a route without a need is open", tt.changes)
-		}
+		assert.NotNil(t, Decide(0, &f), "%q: a route without a need is open", tt.changes)
 	}
 }
 
@@ -158,9 +158,7 @@ func TestMachineNames(t *testing.T) {
 	const hosts = "127.0.0.1 localhost ads.example\n192.0.2.1 zk1.dc.example ZK1 # old.example\n" +
 		"192.0.2.2 zk2\n"
 	want := []string{"zk1.lan", "zk1", "zk1.dc.example", "ZK1"}
-	if got := machineNames("zk1.lan", hosts); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	assert.Equal(t, want, machineNames("zk1.lan", hosts))
 }
 
 func TestDecideLeadership(t *testing.T) {
@@ -194,8 +192,7 @@ func TestDecideLeadership(t *testing.T) {
 				changes[name](&f)
 			}
 		}
-		if refusal := Decide(Leadership, &f); (refusal == nil) != allowed {
-			t.Errorf("%q: %v", facts, refusal)
-		}
+		refusal := Decide(Leadership, &f)
+		assert.Equal(t, allowed, refusal == nil, "%q: %v", facts, refusal)
 	}
 }

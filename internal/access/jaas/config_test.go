@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 )
 
@@ -16,18 +19,14 @@ func load(t *testing.T, text, cfg, form string) *conf.Config {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"jaas.conf": text, "myid": "1\n", "zoo.cfg": "dataDir=" + dir + "\nclientPort=2181\n" + cfg} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	o := conf.Options{File: filepath.Join(dir, "zoo.cfg")}
 	if form != "" {
 		o.Define = []string{fileKey + "=" + strings.Replace(form, "FILE", filepath.Join(dir, "jaas.conf"), 1)}
 	}
 	c, err := conf.Load(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -77,9 +76,9 @@ func TestPasswords(t *testing.T) {
 		})
 	}
 	errs := Check(load(t, "", "", "/nowhere/jaas.conf"))
-	if err := errors.Join(errs...); err == nil || err.Error() != "-D: "+fileKey+"=/nowhere/jaas.conf: cannot be read: no such file or directory" {
-		t.Errorf("faults %v", errs)
-	}
+	assert.EqualError(t, errors.Join(errs...),
+		"-D: "+fileKey+"=/nowhere/jaas.conf: cannot be read: no such file or directory",
+		"faults %v", errs)
 }
 
 func TestQuorumLogin(t *testing.T) {
@@ -101,8 +100,10 @@ func TestQuorumLogin(t *testing.T) {
 			}
 			continue
 		}
-		if err != nil || len(errs) > 0 || login.User != "m" || login.Password != "1" || login.Users["m"] != "1" {
-			t.Errorf("%s: %+v, %v, %v", tt.name, login, err, errs)
-		}
+		require.NoError(t, err, tt.name)
+		assert.Empty(t, errs, tt.name)
+		assert.Equal(t, "m", login.User, tt.name)
+		assert.Equal(t, "1", login.Password, tt.name)
+		assert.Equal(t, "1", login.Users["m"], tt.name)
 	}
 }

@@ -3,8 +3,10 @@ package jaas
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
 )
@@ -30,9 +32,7 @@ func TestExpand(t *testing.T) {
 		if err != nil {
 			got = fails
 		}
-		if got != want {
-			t.Errorf("%q: %q, want %q", value, got, want)
-		}
+		assert.Equal(t, want, got, "%q", value)
 	}
 }
 
@@ -40,24 +40,18 @@ func TestPasswordFromProperty(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jaas.conf")
 	text := `Server { DigestLoginModule required user_app="${app.pw}"; };
 		KafkaClient { PlainLoginModule required password="${of.another.program}"; };`
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	with := func(defines ...string) *conf.Config {
 		c, err := conf.Load(conf.Options{Define: append(defines, fileKey+"="+path)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return c
 	}
 	_, err := ClientLoginOf(with())
-	if err == nil || !strings.Contains(err.Error(), "pass -Dapp.pw=VALUE") {
-		t.Errorf("without the property: %v", err)
-	}
+	assert.ErrorContains(t, err, "pass -Dapp.pw=VALUE", "without the property")
 	c := with("app.pw=VALUE")
-	if login, err := ClientLoginOf(c); err != nil || login.Users["app"] != "VALUE" {
-		t.Errorf("with the property: %+v, %v", login, err)
-	}
+	login, err := ClientLoginOf(c)
+	require.NoError(t, err, "with the property")
+	assert.Equal(t, "VALUE", login.Users["app"], "with the property")
 	if public := PublicProperties(c); public["app.pw"] != "" || public[fileKey] != path {
 		t.Errorf("reports show %v", public)
 	}

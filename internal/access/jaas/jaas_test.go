@@ -7,19 +7,18 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func parseFile(t *testing.T, name string) File {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	f, err := Parse(path, text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return f
 }
 
@@ -38,9 +37,8 @@ func TestDigestServer(t *testing.T) {
 	} {
 		t.Run(tt.file+" "+tt.section, func(t *testing.T) {
 			m, ok := parseFile(t, tt.file)[tt.section].Digest()
-			if !ok || m.Flag != "required" {
-				t.Fatalf("no digest module that is required: %+v", m)
-			}
+			require.True(t, ok, "no digest module that is required")
+			require.Equal(t, "required", m.Flag, "no digest module that is required")
 			if got := m.Users(); !maps.Equal(got, tt.users) {
 				t.Errorf("users %q, want %q", got, tt.users)
 			}
@@ -72,9 +70,7 @@ func TestKerberos(t *testing.T) {
 	if _, ok := f["QuorumServer"].Digest(); ok {
 		t.Error("a Kerberos module is no digest module")
 	}
-	if len(f) != 2 {
-		t.Errorf("%d sections, want 2", len(f))
-	}
+	assert.Len(t, f, 2, "sections")
 }
 
 func TestParse(t *testing.T) {
@@ -125,13 +121,12 @@ func TestSavedFiles(t *testing.T) {
 		"zero width space":             strings.ReplaceAll(text, "Server", "Server\u200b"),
 	} {
 		f, err := Parse("f", []byte(saved))
-		if err != nil || !maps.Equal(f["Server"].Users(), map[string]string{"bob": "pass word"}) {
-			t.Errorf("%s: %+v, %v", name, f, err)
-		}
+		require.NoError(t, err, name)
+		assert.Equal(t, map[string]string{"bob": "pass word"}, f["Server"].Users(), name)
 	}
-	if _, err := Parse("f", []byte("\xff\xfea")); err == nil || !strings.HasPrefix(err.Error(), "f:1: ") {
-		t.Errorf("half a character: %v", err)
-	}
+	_, err := Parse("f", []byte("\xff\xfea"))
+	require.Error(t, err, "half a character")
+	assert.Regexp(t, "^f:1: ", err.Error(), "half a character")
 }
 
 // TestOtherModules parses sections like those of Kafka.
@@ -141,9 +136,7 @@ func TestOtherModules(t *testing.T) {
 	org.apache.zookeeper.server.auth.DigestLoginModule optional user_bob="c";
 };
 Krb { com.sun.security.auth.module.Krb5LoginModule required; };`))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if got := f["Server"].Users(); !maps.Equal(got, map[string]string{"admin": "a", "bob": "c"}) {
 		t.Errorf("users %q", got)
 	}
@@ -182,8 +175,7 @@ func TestParseErrors(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("A { b.c required x=\"\\101\" /* c */ y=z; };"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if file, err := Parse("f", text); (file == nil) != (err != nil) {
-			t.Errorf("%v with error %v", file, err)
-		}
+		file, err := Parse("f", text)
+		assert.Equal(t, err != nil, file == nil, "%v with error %v", file, err)
 	})
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 	"github.com/jcmturner/gokrb5/v8/keytab"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
 )
@@ -21,20 +23,12 @@ func writeKeytab(t *testing.T, mode os.FileMode) string {
 	t.Helper()
 	k := keytab.New()
 	err := k.AddEntry("zookeeper/zk1", "A", "password", time.Unix(1, 0), 1, etypeID.AES256_CTS_HMAC_SHA1_96)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	data, err := k.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "zk.keytab")
-	if err := os.WriteFile(path, data, mode); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(path, mode); err != nil { // WriteFile applies the umask
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, data, mode))
+	require.NoError(t, os.Chmod(path, mode)) // WriteFile applies the umask
 	return path
 }
 
@@ -42,9 +36,7 @@ func writeKeytab(t *testing.T, mode os.FileMode) string {
 func krb5Conf(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "krb5.conf")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -101,9 +93,8 @@ func TestKerberosLogin(t *testing.T) {
 			if err != nil || len(errs) > 0 {
 				t.Fatalf("%v, faults %v", err, errs)
 			}
-			if login.Kerberos == nil || login.Principal != "zookeeper/zk1@A" {
-				t.Errorf("no Kerberos: %+v", login)
-			}
+			require.NotNil(t, login.Kerberos, "no Kerberos")
+			assert.Equal(t, "zookeeper/zk1@A", login.Principal, "no Kerberos")
 			var users []string
 			for name := range login.Users {
 				users = append(users, name)
@@ -123,11 +114,10 @@ func TestQuorumNeedsKDC(t *testing.T) {
 	c := load(t, "QuorumServer"+module+"QuorumLearner"+module, "", "FILE")
 	c.Quorum.SASL, c.Quorum.SASLLearnerRequired = true, true
 	c.Kerberos.File = krb5Conf(t, "[libdefaults]\ndns_lookup_kdc = false")
-	if _, err := QuorumLoginOf(c); err == nil || !strings.Contains(err.Error(), "names no kdc for the realm A") {
-		t.Errorf("without a KDC: %v", err)
-	}
+	_, err := QuorumLoginOf(c)
+	assert.ErrorContains(t, err, "names no kdc for the realm A", "without a KDC")
 	c.Kerberos.File, c.Kerberos.KDC = "/nowhere", "127.0.0.1"
-	if login, err := QuorumLoginOf(c); err != nil || login.Kerberos.noKDC != "" {
-		t.Errorf("with java.security.krb5.kdc: %v", err)
-	}
+	login, err := QuorumLoginOf(c)
+	require.NoError(t, err, "with java.security.krb5.kdc")
+	assert.Empty(t, login.Kerberos.noKDC, "with java.security.krb5.kdc")
 }

@@ -2,10 +2,11 @@ package limit
 
 import (
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -48,9 +49,8 @@ func TestConnectionsShareARate(t *testing.T) {
 		}
 	}
 	text := journal.Latest(incident.Query{})[0].Text
-	if !strings.Contains(text, "alice) exceeds "+conf.IdentityRequestsKey+"=100: a request was delayed") {
-		t.Error(text)
-	}
+	assert.Contains(t, text,
+		"alice) exceeds "+conf.IdentityRequestsKey+"=100: a request was delayed")
 }
 
 func TestLargeRequestDelaysTheNextOne(t *testing.T) {
@@ -60,9 +60,9 @@ func TestLargeRequestDelaysTheNextOne(t *testing.T) {
 		now, wait time.Duration
 		ok        bool
 	}{{0, 0, true}, {0, 4 * time.Second, false}, {3500 * time.Millisecond, 500 * time.Millisecond, true}} {
-		if wait, ok := c.admit(step.now, 1, 5000, MaxDelay); wait != step.wait || ok != step.ok {
-			t.Errorf("at %v: %v, %v", step.now, wait, ok)
-		}
+		wait, ok := c.admit(step.now, 1, 5000, MaxDelay)
+		assert.Equal(t, step.wait, wait, "at %v", step.now)
+		assert.Equal(t, step.ok, ok, "at %v", step.now)
 	}
 	if r := l.rates[0]; r.exceeded.Count() != 2 || r.refused.Count() != 1 {
 		t.Errorf("%d exceeded, %d refused", r.exceeded.Count(), r.refused.Count())
@@ -73,9 +73,9 @@ func TestWarningsEndWithTheFlood(t *testing.T) {
 	l, _ := newLimiter(t, conf.ClientLimits{AddressRequests: conf.Limit{Max: 10, Warn: true}})
 	c, r := client(l, "a"), l.rates[0]
 	for range 1000 {
-		if wait, ok := c.admit(0, 1, 0, MaxDelay); wait != 0 || !ok {
-			t.Fatalf("%v, %v", wait, ok)
-		}
+		wait, ok := c.admit(0, 1, 0, MaxDelay)
+		require.Zero(t, wait)
+		require.True(t, ok)
 	}
 	c.admit(time.Second, 1, 0, MaxDelay)
 	if r.exceeded.Count() != 989 || r.refused.Count() != 0 {

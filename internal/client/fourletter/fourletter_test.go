@@ -3,7 +3,6 @@ package fourletter
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +10,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/freeport"
 	"zebu/proto"
@@ -21,9 +23,7 @@ import (
 func startServer(t *testing.T, answer func(word string) string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	done := make(chan struct{})
 	t.Cleanup(func() {
 		l.Close()
@@ -66,16 +66,15 @@ func TestAsk(t *testing.T) {
 		}
 		return word + " is not executed because it is not in the whitelist.\n"
 	})
-	if text, err := Ask(t.Context(), addr, "ruok"); text != "imok" || err != nil {
-		t.Errorf("ruok: %q, %v", text, err)
-	}
+	text, err := Ask(t.Context(), addr, "ruok")
+	assert.Equal(t, "imok", text, "ruok")
+	assert.NoError(t, err, "ruok")
 	if text, err := Ask(t.Context(), addr, "full"); len(text) != maxAnswer || err != nil {
 		t.Errorf("full: %d bytes, %v", len(text), err)
 	}
 	for word, want := range map[string]error{"srvr": ErrNotServing, "mntr": ErrNotAllowed, "none": ErrNoAnswer} {
-		if text, err := Ask(t.Context(), addr, word); !errors.Is(err, want) {
-			t.Errorf("%s: %q, %v, want %v", word, text, err, want)
-		}
+		text, err := Ask(t.Context(), addr, word)
+		assert.ErrorIs(t, err, want, "%s: %q", word, text)
 	}
 	if text, err := Ask(t.Context(), addr, "long"); err == nil || text != "" {
 		t.Errorf("long: %d bytes, %v", len(text), err)
@@ -86,16 +85,12 @@ func TestAskTimeout(t *testing.T) {
 	addr := startServer(t, func(string) string { return "" })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	if _, err := Ask(ctx, addr, "hang"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("no answer: %v", err)
-	}
+	_, err := Ask(ctx, addr, "hang")
+	assert.ErrorIs(t, err, context.DeadlineExceeded, "no answer")
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Ask(t.Context(), fmt.Sprint("127.0.0.1:", port), "srvr"); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("nobody there: %v", err)
-	}
+	require.NoError(t, err)
+	_, err = Ask(t.Context(), fmt.Sprint("127.0.0.1:", port), "srvr")
+	assert.ErrorIs(t, err, syscall.ECONNREFUSED, "nobody there")
 }
 
 // leaderSrvr is from Apache ZooKeeper 3.9.5, like the texts below.
@@ -127,9 +122,9 @@ func TestParseSummary(t *testing.T) {
 	}
 	stat := strings.Replace(leaderSrvr, "Latency", "Clients:\n /127.0.0.1:46310[1](queued=0,recved=6,sent=6)\n\nLatency", 1)
 	for name, text := range map[string]string{"srvr": leaderSrvr, "stat": stat} {
-		if got, err := ParseSummary(text); got != want || err != nil {
-			t.Errorf("%s: %+v, %v", name, got, err)
-		}
+		got, err := ParseSummary(text)
+		assert.Equal(t, want, got, name)
+		assert.NoError(t, err, name)
 	}
 	readOnly := strings.NewReplacer("Latency", "READ-ONLY mode; serving only read-only clients\nLatency",
 		"leader", "read-only", "0x100000006", "0xffffffff00000001").Replace(leaderSrvr)
@@ -146,9 +141,8 @@ func TestParseSummary(t *testing.T) {
 		"average":     strings.Replace(leaderSrvr, "5.1667", "many", 1),
 		"connections": strings.Replace(leaderSrvr, "Connections: 2", "Connections: 2147483648000000000000", 1),
 	} {
-		if s, err := ParseSummary(text); err == nil {
-			t.Errorf("%s: accepted: %+v", name, s)
-		}
+		s, err := ParseSummary(text)
+		assert.Error(t, err, "%s: accepted: %+v", name, s)
 	}
 }
 
@@ -156,35 +150,35 @@ func TestValues(t *testing.T) {
 	v := ParseMonitor("zk_version\t3.9.5-293c895, built on 2026-02-11 20:18 UTC\nzk_peer_state\tfollowing - broadcast\n" +
 		"zk_global_sessions\t7\nzk_local_sessions\t2.0\nzk_avg_latency\t0.5\nno value\n")
 	for key, want := range map[string]int64{"global_sessions": 7, "local_sessions": 2} {
-		if n, ok := v.Int(key); n != want || !ok {
-			t.Errorf("%s: %d, %v", key, n, ok)
-		}
+		n, ok := v.Int(key)
+		assert.Equal(t, want, n, key)
+		assert.True(t, ok, key)
 	}
 	for _, key := range []string{"version", "avg_latency", "missing", "no value"} {
-		if n, ok := v.Int(key); ok {
-			t.Errorf("%s: %d", key, n)
-		}
+		n, ok := v.Int(key)
+		assert.False(t, ok, "%s: %d", key, n)
 	}
 	if v["peer_state"] != "following - broadcast" {
 		t.Errorf("peer_state %q", v["peer_state"])
 	}
 	v = ParseConfig("clientPort=44939\nserverId=1\nmembership: \nserver.1=127.0.0.1:44695:52503:participant\nversion=0")
-	if id, ok := v.Int("serverId"); id != 1 || !ok || v["server.1"] != "127.0.0.1:44695:52503:participant" {
-		t.Errorf("%v", v)
-	}
+	id, ok := v.Int("serverId")
+	assert.EqualValues(t, 1, id)
+	require.True(t, ok)
+	assert.Equal(t, "127.0.0.1:44695:52503:participant", v["server.1"])
 }
 
 // TestParseReport parses the answers of zebu.
 func TestParseReport(t *testing.T) {
 	var b bytes.Buffer
 	r := status.NewReport(fake{}, status.Options{Version: status.Version{ZooKeeper: "3.9.5", Zebu: "0.1.0"}})
-	if err := r.Run(&b, "srvr"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.Run(&b, "srvr"))
 	s, err := ParseSummary(b.String())
-	if err != nil || s.Mode != status.Follower || s.Zxid != proto.MakeZxid(3, 4) || s.LatencyAvg != 0.25 || s.Nodes != 5 {
-		t.Errorf("%+v, %v", s, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, status.Follower, s.Mode)
+	assert.Equal(t, proto.MakeZxid(3, 4), s.Zxid)
+	assert.Equal(t, 0.25, s.LatencyAvg)
+	assert.EqualValues(t, 5, s.Nodes)
 }
 
 // fake is a source for srvr, which needs only the values of the server.

@@ -3,6 +3,9 @@ package roster
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/quorum"
 )
 
@@ -22,17 +25,13 @@ func TestLocate(t *testing.T) {
 		{":0", false, ""},
 		{"", false, ""},
 	} {
-		if got := Locate(c.bound, "zk2", c.local); got != c.want {
-			t.Errorf("%+v: %q", c, got)
-		}
+		assert.Equal(t, c.want, Locate(c.bound, "zk2", c.local), "%+v", c)
 	}
 }
 
 func TestBook(t *testing.T) {
 	c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2;2182\nserver.3=c:1:2\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var b, other Book
 	other.SetOwn(Ports{Client: ":2181", Admin: ":8080"})
 	b.Hear(c, 2, other.Own())

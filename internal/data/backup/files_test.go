@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -116,17 +117,15 @@ func TestLogKeepsOnlyConfirmedTransactions(t *testing.T) {
 		"repetition":  logStream(t, 3, 2, 3),
 		"missing end": logStream(t, 4, 3),
 	} {
-		if appendLog(b, stream) == nil {
-			t.Errorf("%s: accepted", name)
-		}
-		if got, err := openAndCheck(t, d.Path); err != nil || got.Last.Zxid != 2 {
-			t.Fatalf("%s: %+v, %v", name, got, err)
-		}
+		assert.Error(t, appendLog(b, stream), "%s: accepted", name)
+		got, err := openAndCheck(t, d.Path)
+		require.NoError(t, err, name)
+		require.EqualValues(t, 2, got.Last.Zxid, name)
 	}
 	require.NoError(t, appendLog(b, logStream(t, 3, 3)))
-	if got, err := openAndCheck(t, d.Path); err != nil || got.Last.Zxid != 3 {
-		t.Fatalf("%+v, %v", got, err)
-	}
+	got, err := openAndCheck(t, d.Path)
+	require.NoError(t, err)
+	require.EqualValues(t, 3, got.Last.Zxid)
 }
 
 func TestTargets(t *testing.T) {

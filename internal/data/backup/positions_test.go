@@ -3,6 +3,8 @@ package backup
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -26,9 +28,8 @@ func TestCheckSameEnsemble(t *testing.T) {
 		"standalone":           {member(1, 9, "", Unknown), false},
 		"data lost":            {member(1, 4, threeMembers, Unknown), false},
 	} {
-		if err := (&positions{answers: []serverPosition{tt.serverPosition}}).checkSameEnsemble(b); (err == nil) != tt.own {
-			t.Errorf("%s: %v", name, err)
-		}
+		err := (&positions{answers: []serverPosition{tt.serverPosition}}).checkSameEnsemble(b)
+		assert.Equal(t, tt.own, err == nil, "%s: %v", name, err)
 	}
 }
 
@@ -39,8 +40,7 @@ func TestCurrentEpochNeedsQuorum(t *testing.T) {
 		member(2, 0, threeMembers, Unknown): false,
 		member(2, 4, threeMembers, Unknown): true,
 	} {
-		if got := (&positions{answers: []serverPosition{first, second}}).hasLatestEpoch(); got != want {
-			t.Errorf("with server %d at %v: %v", second.Server, second.Zxid, got)
-		}
+		got := (&positions{answers: []serverPosition{first, second}}).hasLatestEpoch()
+		assert.Equal(t, want, got, "with server %d at %v", second.Server, second.Zxid)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // dialSurvivor connects to a server without a leader, which reports only its position. The host
@@ -33,9 +35,7 @@ func dialSurvivor(_ context.Context, _, addr string) (net.Conn, error) {
 func TestHungMemberIsWaitedForOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewClient(ClientOptions{Servers: []string{"a", "hung"}, DialTLS: dialSurvivor})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		start, warnings := time.Now(), ""
 		var waited time.Duration
 		j := Job{Client: c, Path: t.TempDir(), Survivor: true}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
@@ -20,9 +21,7 @@ import (
 func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 	parse := func(text string) *quorum.Config {
 		c, err := quorum.ParseConfig(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return c
 	}
 	const three = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\nserver.3=c:1:2:participant\n"
@@ -36,9 +35,7 @@ func TestReconfigWithReadOnlyDirectory(t *testing.T) {
 		cfg.File = file
 		f := NewConfigFiles(cfg, zaptest.NewLogger(t))
 		_, seen, err := f.Load(&cfg.Quorum)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if seen == nil {
 			return f, 0
 		}
@@ -153,29 +150,20 @@ func TestCommittedConfigIsKeptBesideProposal(t *testing.T) {
 func TestUnchangedConfigurationIsNotWrittenAgain(t *testing.T) {
 	const text = "server.1=a:1:2:participant\nversion=100000000"
 	c, err := quorum.ParseConfig(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cfg := conf.Default()
 	cfg.DataDir = t.TempDir()
 	cfg.File = filepath.Join(cfg.DataDir, "zoo.cfg")
-	if err := os.WriteFile(cfg.File, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(cfg.File, nil, 0o600))
 	f := NewConfigFiles(cfg, zaptest.NewLogger(t))
 	activate := func(when string, want bool) {
 		t.Helper()
-		if err := f.Activate(c); err != nil {
-			t.Fatal(err)
-		}
-		if got := os.Remove(cfg.File+".dynamic.100000000") == nil; got != want {
-			t.Errorf("%s: the file was written: got %t, want %t", when, got, want)
-		}
+		require.NoError(t, f.Activate(c))
+		assert.Equal(t, want, os.Remove(cfg.File+".dynamic.100000000") == nil,
+			"%s: the file was written", when)
 	}
 	activate("at first", true)
 	activate("the second time", false)
-	if err := f.SaveSeen([]byte(text)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.SaveSeen([]byte(text)))
 	activate("after a proposal, whose file it must remove", true)
 }

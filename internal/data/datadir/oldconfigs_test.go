@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -35,9 +36,7 @@ func TestOnlyEtcdMembersRemoveOldDynamicFiles(t *testing.T) {
 		}
 		// An earlier version has left this one, and a start removes it.
 		err = errors.Join(err, secondcopy.Write(cfg.File+".dynamic.1", nil, 0o600))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if names, _ := filepath.Glob(cfg.File + ".dynamic.3"); etcdMember && names != nil {
 			t.Errorf("a change of members has left %v", names)
 		}

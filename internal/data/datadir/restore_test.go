@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -21,9 +22,7 @@ func TestNewHistoryIgnoresTheMarkOfAnOldOne(t *testing.T) {
 		os.WriteFile(filepath.Join(logs, "historyEnd"), []byte("junk"), 0o600),
 		FoundEtcdCluster(cfg, zap.NewNop()),
 	)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if problem, err := Check(cfg); problem != "" || err != nil {
 		t.Errorf("got %q and %v, want a directory with which the server starts", problem, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -27,9 +28,7 @@ func TestOpenLog(t *testing.T) {
 			}
 			self := process(fmt.Sprint(os.Getpid()))
 			found := self.findWritten(map[string]string{filepath.Base(path): path})
-			if has := found != ""; has != want {
-				t.Errorf("/proc shows a writer: %t, want %t", has, want)
-			}
+			assert.Equal(t, want, found != "", "/proc shows a writer")
 			require.NoError(t, log.Close())
 			require.NoError(t, Check(link))
 		}

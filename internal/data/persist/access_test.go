@@ -2,9 +2,9 @@ package persist
 
 import (
 	"os"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -16,9 +16,7 @@ var enableAuth = []string{"add root", "grant root", "enable auth"}
 
 func (s *server) requireAuth(want bool) {
 	s.Helper()
-	if got := s.start(); got != "" {
-		s.Fatal(got)
-	}
+	require.Empty(s, s.start())
 	defer s.stop()
 	s.commit()
 	if got, err := hasAuth(s.r.Keys.Storage); got != want || err != nil {
@@ -78,9 +76,7 @@ func TestAcceptedLossOpensNoAccess(t *testing.T) {
 			s.run("a")
 			lose(s)
 			require.NoError(s, os.WriteFile(s.path(acceptName), nil, 0o600))
-			if message := s.requireRefusal("authentication was in use"); strings.Contains(message, "touch") {
-				s.Error(message)
-			}
+			assert.NotContains(s, s.requireRefusal("authentication was in use"), "touch")
 			require.NoError(s, os.WriteFile(s.path(acceptName), []byte("access\n"), 0o600))
 			s.requireAuth(false)
 		})

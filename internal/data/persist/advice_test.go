@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/storage"
@@ -22,9 +22,7 @@ import (
 func (s *server) find(message, expression string) []string {
 	s.Helper()
 	m := regexp.MustCompile(expression).FindStringSubmatch(message)
-	if m == nil {
-		s.Fatalf("%q does not say %q", message, expression)
-	}
+	require.NotNil(s, m, "%q does not say %q", message, expression)
 	return m[1:]
 }
 
@@ -183,9 +181,7 @@ func TestMemberCannotAcceptKeysWithoutTheirLog(t *testing.T) {
 	s.run("a")
 	s.remove("log.*", "snapshot.*", markName)
 	require.NoError(s, os.WriteFile(s.path(acceptName), nil, 0o600))
-	if message := s.requireRefusal(aheadText); strings.Contains(message, "touch") {
-		t.Error(message)
-	}
+	assert.NotContains(t, s.requireRefusal(aheadText), "touch")
 }
 
 func TestAdviceForKeysThatTheLeaderLacks(t *testing.T) {

@@ -55,9 +55,7 @@ func TestWrongDigestThatIsNoDamage(t *testing.T) {
 			s.options = nil
 			for range 3 { // the first start copies a foreign log into one of zebu's
 				s.run()
-				if got := s.r.Replica.Counts().DigestMismatches; got != 1 {
-					t.Fatalf("got %d mismatches, want 1", got)
-				}
+				require.EqualValues(t, 1, s.r.Replica.Counts().DigestMismatches, "mismatches")
 			}
 		})
 	}

@@ -167,9 +167,7 @@ func (s *server) stop() {
 // transaction of ZooKeeper, "epoch" for one that begins an epoch, or one of etcdRequest.
 func (s *server) run(steps ...string) {
 	s.Helper()
-	if got := s.start(); got != "" {
-		s.Fatal(got)
-	}
+	require.Empty(s, s.start())
 	s.do(steps...)
 	s.stop()
 }
@@ -218,9 +216,7 @@ func transaction(t *testing.T, z proto.Zxid, step string) (*proto.TxnHeader, []b
 		return hdr, proto.AppendInt32(nil, 1000)
 	}
 	record, err := mvcc.NewRecord(etcdRequest(step)).Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return &proto.TxnHeader{Zxid: z, Type: proto.OpEtcd}, proto.AppendBuf(nil, record)
 }
 
@@ -263,9 +259,7 @@ func (s *server) keys() string {
 func keysOf(t *testing.T, store *mvcc.Store) string {
 	t.Helper()
 	all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var names []string
 	for _, kv := range all.Kvs {
 		names = append(names, string(kv.Key))
@@ -283,9 +277,7 @@ func (s *server) requireKeys(want string) {
 // requireOnly checks that the server starts with these keys.
 func (s *server) requireOnly(want string) {
 	s.Helper()
-	if got := s.start(); got != "" {
-		s.Fatal(got)
-	}
+	require.Empty(s, s.start())
 	defer s.stop()
 	if got := s.keys(); got != want {
 		s.Errorf("keys %q, want %q", got, want)
@@ -301,9 +293,7 @@ func (s *server) requireRefusal(want string) string {
 		if got == "" {
 			s.stop()
 		}
-		if !strings.Contains(got, want) {
-			s.Fatalf("got %q, want %q", got, want)
-		}
+		require.Contains(s, got, want)
 	}
 	return got
 }

@@ -1,10 +1,10 @@
 package persist
 
 import (
-	"errors"
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/storage"
@@ -189,12 +189,11 @@ func TestTruncationKeepsLogAndKeysTogether(t *testing.T) {
 	s.do("a", "b")
 	s.log("uncommitted")
 	keys := s.r.Replica.EtcdApplied()
-	if _, err := s.h.Truncate(keys-1, keys); !errors.Is(err, storage.ErrCannotTruncate) {
-		t.Errorf("a truncation before the end of the keys: %v", err)
-	}
-	if state, err := s.h.Truncate(keys, keys); err != nil || state.Applied() != keys {
-		t.Errorf("a truncation at the end of the keys: %v", err)
-	}
+	_, err := s.h.Truncate(keys-1, keys)
+	assert.ErrorIs(t, err, storage.ErrCannotTruncate, "a truncation before the end of the keys")
+	state, err := s.h.Truncate(keys, keys)
+	require.NoError(t, err, "a truncation at the end of the keys")
+	assert.Equal(t, keys, state.Applied(), "a truncation at the end of the keys")
 	s.stop()
 	s.requireKeys("a b")
 }

@@ -2,13 +2,13 @@ package persist
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -130,9 +130,9 @@ func TestSalvageNamesEachKeyOfLostSegment(t *testing.T) {
 	s.run(append(steps, "small", "large")...)
 	s.remove("etcd/*/*.segment")
 	var problem *KeysError
-	if err := s.recover(); !errors.As(err, &problem) || len(problem.LostKeys) != len(steps) {
-		t.Fatalf("got %v", err)
-	}
+	err := s.recover()
+	require.ErrorAs(t, err, &problem)
+	require.Len(t, problem.LostKeys, len(steps))
 	s.find(problem.Error(), `"j"\] and 2 more`)
 	s.followAccept(problem.Error())
 	s.requireKeys("large small")
@@ -233,9 +233,7 @@ func TestMemberWithPeersDoesNotSalvage(t *testing.T) {
 	s.run("fill a")
 	s.damageValue("a")
 	require.NoError(s, os.WriteFile(s.path(acceptName), nil, 0o600))
-	if message := s.requireRefusal(mvcc.ErrDamaged.Error()); strings.Contains(message, "touch") {
-		t.Error(message)
-	}
+	assert.NotContains(t, s.requireRefusal(mvcc.ErrDamaged.Error()), "touch")
 }
 
 // TestKillDuringSalvage ends the server before each change of its files in turn.

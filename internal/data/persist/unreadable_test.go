@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/sys/vfs"
@@ -118,7 +119,5 @@ func TestBrokenLinkIsNoDamage(t *testing.T) {
 		}
 	}
 	data[keys] ^= 1
-	if err := receive(data); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Errorf("with a wrong byte: %v", err)
-	}
+	assert.ErrorIs(t, receive(data), mvcc.ErrDamaged, "with a wrong byte")
 }

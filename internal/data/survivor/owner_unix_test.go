@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/incident"
@@ -94,9 +95,8 @@ func TestRootCopiesNoPrivateConfiguration(t *testing.T) {
 		require.NoError(t, errors.Join(os.Chmod(filepath.Dir(roots), 0o755), os.Chmod(roots, 0o755),
 			os.Rename(cfg.File, target), os.Chmod(target, mode), os.Symlink(target, cfg.File),
 			vfs.ChownAll(m.dir, user, user)))
-		if _, err := Recover(t.Context(), cfg, Options{}); !errors.Is(err, want) {
-			t.Errorf("mode %v: got %v, want %v", mode, err, want)
-		}
+		_, err := Recover(t.Context(), cfg, Options{})
+		assert.ErrorIs(t, err, want, "mode %v", mode)
 	}
 }
 

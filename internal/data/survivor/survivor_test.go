@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
@@ -160,9 +161,7 @@ func TestConfigEditedByHand(t *testing.T) {
 	old, file := m.files(m.dir), filepath.Join(m.dir, "zoo.cfg")
 	require.NoError(t, os.MkdirAll(file+".tmp/blocks", 0o750))
 	_, err := Recover(t.Context(), m.config(), Options{})
-	if err == nil || !strings.Contains(err.Error(), readOnlyAdvice) {
-		t.Fatal(err)
-	}
+	require.ErrorContains(t, err, readOnlyAdvice)
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	const alone = "server.1=127.0.0.1:1:2\nstandaloneEnabled=false\ndb.autocreate=false"
@@ -176,10 +175,8 @@ func TestDamagedSurvivorIsRefused(t *testing.T) {
 	m.write("data/version-2/snapshot.0", "damaged")
 	old := m.files(m.dir)
 	_, err := Recover(t.Context(), m.config(), Options{})
-	if err == nil || !strings.Contains(err.Error(), "damaged") ||
-		strings.Contains(err.Error(), workName) {
-		t.Error(err)
-	}
+	assert.ErrorContains(t, err, "damaged")
+	assert.NotContains(t, err.Error(), workName)
 	if !maps.Equal(m.files(m.dir), old) {
 		t.Error("the files have changed")
 	}
@@ -197,9 +194,8 @@ func TestOthersAnswer(t *testing.T) {
 		"the highest zxid":    {{ID: 2, Zxid: oldZxid + 1}},
 	} {
 		err := checkAnswers(m.config(), oldZxid, answers)
-		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%+v: %v", answers, err)
-		}
+		assert.Equal(t, want == "", err == nil, "%+v: %v", answers, err)
+		assert.Contains(t, fmt.Sprint(err), want, "%+v: %v", answers, err)
 	}
 }
 
@@ -212,9 +208,7 @@ func TestAdviceIsSafeForACopy(t *testing.T) {
 		cfg.Etcd.Member = isEtcdMember
 		for _, answer := range []Answer{{ID: 2, HasLeader: true}, {ID: 2}} {
 			err := checkAnswers(cfg, oldZxid, []Answer{answer, {ID: 3}})
-			if !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("%+v: got %v, want %q", answer, err, want)
-			}
+			assert.Contains(t, fmt.Sprint(err), want, "%+v:  %v,", answer, err)
 		}
 	}
 }
@@ -237,9 +231,8 @@ func TestRefusesASurvivorWithoutItsMark(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(cfg.DataLogDir, "version-2", "historyEnd")))
 
 	const want = "historyEnd is damaged or missing"
-	if _, err = Recover(t.Context(), cfg, Options{}); !strings.Contains(fmt.Sprint(err), want) {
-		t.Errorf("got %v, want %q", err, want)
-	}
+	_, err = Recover(t.Context(), cfg, Options{})
+	assert.Contains(t, fmt.Sprint(err), want, "%v,", err)
 
 	// The step in docs/recovery.md to which the message refers.
 	require.NoError(t, os.Remove(filepath.Join(cfg.DataDir, "version-2", "copy.logged")))
@@ -265,9 +258,7 @@ func TestRecoversAMemberWhoseLogEndsTooEarly(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, store.Close())
 	_, err = Recover(t.Context(), m.config(), Options{})
-	if want := "it was durable up to"; !strings.Contains(fmt.Sprint(err), want) {
-		t.Fatalf("got %v, want %q", err, want)
-	}
+	require.Contains(t, fmt.Sprint(err), "it was durable up to", "%v,", err)
 
 	for _, name := range []string{"historyEnd", "copy.logged", "incomplete"} {
 		require.NoError(t, os.Remove(filepath.Join(dir, name)))

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/data/backup"
@@ -37,9 +39,7 @@ func (r *recorder) Txn(rec *storage.Record) error { return r.add(rec.Header.Zxid
 func open(t *testing.T, dir, logDir string) timetravel.Source {
 	t.Helper()
 	s, err := timetravel.Open(dir, logDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -86,9 +86,7 @@ func TestKeysOfJoinedMemberAreUnknown(t *testing.T) {
 	d := timetraveltest.New(t)
 	dir := filepath.Join(d.Path, "version-2")
 	err := os.Rename(filepath.Join(dir, "snapshot.0"), filepath.Join(dir, "snapshot.100000000"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	d.Zxid = proto.MakeZxid(1, 0)
 	d.Etcd(1, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
 	expectCalls(t, open(t, d.Path, ""), "begin(keys false) 0x100000001")
@@ -104,17 +102,13 @@ func TestLogIsPurgedWhileItIsRead(t *testing.T) {
 func TestSeparateLogDir(t *testing.T) {
 	d, logs := threeLogs(t), t.TempDir()
 	for _, name := range []string{"log.1", "log.3", "log.100000001"} {
-		if err := os.Rename(
+		require.NoError(t, os.Rename(
 			filepath.Join(d.Path, "version-2", name),
 			filepath.Join(logs, name),
-		); err != nil {
-			t.Fatal(err)
-		}
+		))
 	}
-	if _, err := timetravel.Open(d.Path, ""); err == nil ||
-		!strings.Contains(err.Error(), "dataLogDir") {
-		t.Errorf("without the logs: %v", err)
-	}
+	_, err := timetravel.Open(d.Path, "")
+	assert.ErrorContains(t, err, "dataLogDir", "without the logs")
 	expectCalls(t, open(t, d.Path, logs), "begin(keys true) 0x1 0x2 0x3 0x100000001")
 }
 
@@ -149,9 +143,7 @@ func TestState(t *testing.T) {
 		} else if err == nil {
 			got = fmt.Sprint(s.Zxid, s.Tree.Lookup("/a") != nil, s.Tree.Lookup("/a/b") != nil)
 		}
-		if !strings.Contains(got, c.want) {
-			t.Errorf("%+v: %s", c, got)
-		}
+		assert.Contains(t, got, c.want, "%+v", c)
 	}
 }
 
@@ -169,9 +161,7 @@ func TestSelection(t *testing.T) {
 				got = append(got, name)
 			}
 		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("%+v selects %q", s, got)
-		}
+		assert.Equal(t, want, strings.Join(got, " "), "%+v selects %q", s, got)
 	}
 }
 

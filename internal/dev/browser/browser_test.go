@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 )
@@ -18,21 +21,11 @@ func TestPage(t *testing.T) {
 	const page = `<!doctype html><title>t</title><button onclick="n=1">press</button>
 		<script>let n = 0, k = ""; onkeydown = e => { k += e.key; };</script>`
 	p, err := b.Open("data:text/html,"+url.PathEscape(page), 640, 480)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Click("button"); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Key("ArrowRight"); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Await(`n === 1 && k === "ArrowRight"`, 60); err != nil {
-		t.Error(err)
-	}
-	if problems := p.Problems(); len(problems) > 0 {
-		t.Errorf("a correct page has problems: %q", problems)
-	}
+	require.NoError(t, err)
+	require.NoError(t, p.Click("button"))
+	require.NoError(t, p.Key("ArrowRight"))
+	assert.NoError(t, p.Await(`n === 1 && k === "ArrowRight"`, 60))
+	assert.Empty(t, p.Problems(), "a correct page has problems")
 	// A request with a host name counts as a request to another host.
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
@@ -42,9 +35,7 @@ func TestPage(t *testing.T) {
 		{`console.error("logged")`, "logged"},
 		{`fetch("` + named + `").catch(() => 0); 0`, "network: " + named},
 	} {
-		if err := p.Eval(c.script, nil); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, p.Eval(c.script, nil))
 		wait.Until(t, "the problem "+c.want, func() bool {
 			return strings.Contains(strings.Join(p.Problems(), " "), c.want)
 		})

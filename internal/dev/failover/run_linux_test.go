@@ -1,9 +1,10 @@
 package failover
 
 import (
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestRetryGivesUpOnARequestThatBlocks(t *testing.T) {
@@ -11,7 +12,5 @@ func TestRetryGivesUpOnARequestThatBlocks(t *testing.T) {
 		<-t.Context().Done()
 		return nil
 	})
-	if !errors.Is(err, errNoAnswer) {
-		t.Errorf("got %v, want %v", err, errNoAnswer)
-	}
+	assert.ErrorIs(t, err, errNoAnswer)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -19,15 +20,12 @@ func TestSyncsAreDelayed(t *testing.T) {
 		}
 		cmd := exec.CommandContext(t.Context(), "unshare", "-r", os.Args[0], "-test.run="+t.Name())
 		cmd.Env = append(os.Environ(), variable+"=1")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "out: %s", out)
 		return
 	}
 	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
 	interceptSyncs().set(Syncs{delay, 2 * delay})
 	for name, sync := range map[string]func() error{

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // releaseBlocks leaves the blocks to other processes, and to repetitions of the tests.
@@ -26,9 +29,7 @@ func TestNext(t *testing.T) {
 	if os.Getenv("FREEPORT_CHILD") != "" {
 		for range n {
 			port, err := Next()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			t.Log("port", port)
 		}
 		return
@@ -46,34 +47,24 @@ func TestNext(t *testing.T) {
 	}
 	for range n {
 		port, err := Next()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		record(port)
 		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		l.Close()
 	}
 	child := exec.Command(os.Args[0], "-test.run=^TestNext$", "-test.v")
 	child.Env = append(os.Environ(), "FREEPORT_CHILD=1")
 	out, err := child.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
 	for line := range strings.Lines(string(out)) {
 		if _, number, ok := strings.Cut(line, ": port "); ok {
 			port, err := strconv.Atoi(strings.TrimSpace(number))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			record(port)
 		}
 	}
-	if len(seen) != 2*n {
-		t.Errorf("%d ports", len(seen))
-	}
+	assert.Len(t, seen, 2*n, "ports")
 }
 
 // TestNextBesideNewProcesses listens on each port at once, while other goroutines start processes.
@@ -96,13 +87,9 @@ func TestNextBesideNewProcesses(t *testing.T) {
 	}
 	for range 8 * block {
 		port, err := Next()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		l, err := listen(port)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		l.Close()
 	}
 }
@@ -110,13 +97,9 @@ func TestNextBesideNewProcesses(t *testing.T) {
 func TestNextSkipsPortInUse(t *testing.T) {
 	t.Cleanup(releaseBlocks)
 	port, err := NextRange(2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l, err := listen(port)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 	pool.next = port // as if another program had been there first
 	if got, err := Next(); err != nil || got != port+1 {

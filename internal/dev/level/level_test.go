@@ -5,14 +5,15 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func setShortFlag(t *testing.T, value bool) {
 	t.Helper()
 	set := func(value bool) {
-		if err := flag.Set("test.short", strconv.FormatBool(value)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, flag.Set("test.short", strconv.FormatBool(value)))
 	}
 	before := testing.Short()
 	t.Cleanup(func() { set(before) })
@@ -54,9 +55,7 @@ func TestLevels(t *testing.T) {
 			if Short() != want.short || !slices.Equal(cases, want.cases) || Rounds(5) != want.rounds {
 				t.Errorf("short %v, cases %v, %d rounds; want %+v", Short(), cases, Rounds(5), want)
 			}
-			if got := isSkipped(t, NeedAll); got != want.short {
-				t.Errorf("NeedAll skips: got %v, want %v", got, want.short)
-			}
+			assert.Equal(t, want.short, isSkipped(t, NeedAll), "NeedAll skips")
 			if got := isSkipped(t, NeedLong); got == Long() {
 				t.Errorf("NeedLong skips: got %v, want %v", got, !got)
 			}

@@ -6,6 +6,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -19,16 +22,12 @@ func TestDocReferencesExist(t *testing.T) {
 	anchors := map[string]string{} // the anchors of each page, separated by spaces
 	for _, path := range goFiles(t) {
 		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, ref := range docReference.FindAllStringSubmatch(string(text), -1) {
 			page, anchor := ref[1], ref[2]
 			if _, read := anchors[page]; !read {
 				doc, err := os.ReadFile(filepath.Join(root, page))
-				if err != nil {
-					t.Errorf("%s names %s: %v", path, page, err)
-				}
+				assert.NoError(t, err, "%s names %s", path, page)
 				anchors[page] = " "
 				for _, h := range heading.FindAllStringSubmatch(string(doc), -1) {
 					anchors[page] += "#" + strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") + " "

@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -16,24 +19,17 @@ var (
 // ARCHITECTURE.md sends the reader.
 func TestArchitectureIsCurrent(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(root, "ARCHITECTURE.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, match := range pathInText.FindAllStringSubmatch(string(text), -1) {
-		if _, err := os.Stat(filepath.Join(root, match[1])); err != nil {
-			t.Error(err)
-		}
+		_, err := os.Stat(filepath.Join(root, match[1]))
+		assert.NoError(t, err)
 	}
 	steps := stepOfWrite.FindAllStringSubmatch(string(text), -1)
-	if len(steps) != 10 {
-		t.Fatalf("%d steps of a write found", len(steps))
-	}
+	require.Len(t, steps, 10, "steps of a write found")
 	for _, step := range steps {
 		function, file := step[1], step[2]
 		sizes := map[string]int{}
 		measure(t, filepath.Join(root, file), sizes)
-		if sizes[file+" "+function] == 0 {
-			t.Errorf("%s has no function %s", file, function)
-		}
+		assert.NotZero(t, sizes[file+" "+function], "%s has no function %s", file, function)
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestPackagesSayWhoMayUseThem checks the comments of the packages that other modules can import.
@@ -20,17 +23,14 @@ func TestPackagesSayWhoMayUseThem(t *testing.T) {
 		}
 		mode := parser.PackageClauseOnly | parser.ParseComments
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, mode)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if file.Name.Name != "main" {
 			comments[dir] += strings.Join(strings.Fields(file.Doc.Text()), " ")
 		}
 	}
 	const yes, no = "Other modules may use this package", "not meant for other modules"
 	for dir, comment := range comments {
-		if strings.Contains(comment, yes) == strings.Contains(comment, no) {
-			t.Errorf("the comment of %s must say either %q or %q", dir, yes, no)
-		}
+		assert.NotEqual(t, strings.Contains(comment, no), strings.Contains(comment, yes),
+			"the comment of %s must say either %q or %q", dir, yes, no)
 	}
 }

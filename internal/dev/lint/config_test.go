@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // readIndirectly are the fields that have an effect although no other package selects them.
@@ -31,9 +33,7 @@ func TestConfigIsHonoured(t *testing.T) {
 		}
 	}
 	conf, err := program.importer.Import("zebu/conf")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	fields := map[string]types.Object{}
 	addFields(fields, conf.Scope().Lookup("Config").Type())
 	if len(fields) < 90 {
@@ -98,8 +98,6 @@ func addFields(fields map[string]types.Object, typ types.Type) {
 func parse(t *testing.T, path string) *ast.File {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return file
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // cores are the packages without I/O, clock, goroutines, locks or randomness, with the packages of
@@ -41,9 +43,8 @@ var forbiddenInCores = []string{"net", "os", "time", "sync", "sync/atomic", "mat
 func TestCoresArePure(t *testing.T) {
 	for name, allowed := range cores {
 		files, err := filepath.Glob(filepath.Join(root, name, "*.go"))
-		if err != nil || len(files) == 0 {
-			t.Fatalf("the core %s has no files: %v", name, err)
-		}
+		require.NoError(t, err, "the core %s has no files", name)
+		require.NotEmpty(t, files, "the core %s has no files", name)
 		parts, _ := filepath.Glob(filepath.Join(root, name, "internal", "*", "*.go"))
 		for _, path := range append(files, parts...) {
 			if strings.HasSuffix(path, "_test.go") {
@@ -89,9 +90,7 @@ var layers = []string{
 func TestImportsPointDown(t *testing.T) {
 	for _, path := range goFiles(t) {
 		rel, err := filepath.Rel(root, path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		dir := filepath.ToSlash(filepath.Dir(rel))
 		own := layerOf(dir)
 		if own < 0 {

@@ -6,6 +6,8 @@ import (
 	"go/token"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestLinesAreNotDense checks that a line has one thought. Otherwise the limit on the length of
@@ -47,9 +49,7 @@ func denseLines(t *testing.T, path string, source any) (problems []string) {
 	t.Helper()
 	set := token.NewFileSet()
 	file, err := parser.ParseFile(set, path, source, parser.ParseComments|parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if ast.IsGenerated(file) {
 		return nil
 	}

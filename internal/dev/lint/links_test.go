@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -19,9 +21,7 @@ var (
 func TestLinksLeadSomewhere(t *testing.T) {
 	for _, pattern := range []string{"*.md", "*/*.md", "docs/*/*.md"} {
 		pages, err := filepath.Glob(filepath.Join(root, pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, page := range pages {
 			for _, link := range localLink.FindAllStringSubmatch(prose(t, page), -1) {
 				target, anchor := page, link[2]
@@ -45,9 +45,7 @@ func TestIndexHasAllPages(t *testing.T) {
 	index := prose(t, filepath.Join(root, "docs/README.md"))
 	for _, folder := range []string{"", "reference/"} {
 		pages, err := filepath.Glob(filepath.Join(root, "docs", folder, "*.md"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, page := range pages {
 			name := folder + filepath.Base(page)
 			hasMoved := strings.HasPrefix(prose(t, page), "# This page has moved")
@@ -77,9 +75,7 @@ func TestEachAlertIsExplained(t *testing.T) {
 	explained := sections(t, filepath.Join(root, "docs/troubleshooting.md"))
 	rules := prose(t, filepath.Join(root, "dist/monitoring/alerts.yml"))
 	alerts := alertRule.FindAllStringSubmatch(rules, -1)
-	if len(alerts) == 0 {
-		t.Fatal("found no alerts")
-	}
+	require.NotEmpty(t, alerts, "found no alerts")
 	for _, alert := range alerts {
 		anchor := "#" + strings.ToLower(alert[1])
 		if !slices.Contains(explained, anchor) {
@@ -95,9 +91,7 @@ func TestEachAlertIsExplained(t *testing.T) {
 func prose(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return codeBlock.ReplaceAllString(string(text), "")
 }
 

@@ -13,6 +13,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // program is a main package with all that it imports, for rules that need types.
@@ -37,17 +39,13 @@ func loadProgram(t *testing.T, main string) *program {
 		"-json=ImportPath,Dir,Export,GoFiles,Deps", main)
 	list.Stderr = t.Output()
 	out, err := list.Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
+	require.NoError(t, err, "go list")
 	p := &program{files: token.NewFileSet()}
 	exports := map[string]string{}
 	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
 		var listed listedPackage
 		err := d.Decode(&listed)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		p.packages = append(p.packages, listed)
 		exports[listed.ImportPath] = listed.Export
 	}
@@ -63,15 +61,12 @@ func (p *program) check(t *testing.T, listed listedPackage) ([]*ast.File, *types
 	var files []*ast.File
 	for _, name := range listed.GoFiles {
 		file, err := parser.ParseFile(p.files, filepath.Join(listed.Dir, name), nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		files = append(files, file)
 	}
 	info := &types.Info{Uses: map[*ast.Ident]types.Object{}}
 	config := types.Config{Importer: p.importer}
-	if _, err := config.Check(listed.ImportPath, p.files, files, info); err != nil {
-		t.Fatal(err)
-	}
+	_, err := config.Check(listed.ImportPath, p.files, files, info)
+	require.NoError(t, err)
 	return files, info
 }

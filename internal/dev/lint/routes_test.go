@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // routes says for each HTTP route who may use it. The keys are the package and the pattern, as it
@@ -48,9 +50,7 @@ func TestRoutesAreGuardedOrNot(t *testing.T) {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		ast.Inspect(file, func(n ast.Node) bool {
 			if pattern := routePattern(n); pattern != "" && routes[dir+" "+pattern] == "" {
 				t.Errorf("%s: the route %s is new. If it gives or changes data or settings, it "+

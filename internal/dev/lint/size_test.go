@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The limits, in lines.
@@ -54,9 +56,7 @@ func goFiles(t *testing.T) []string {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return files
 }
 
@@ -75,9 +75,7 @@ func measure(t *testing.T, path string, sizes map[string]int) {
 		return
 	}
 	rel, err := filepath.Rel(root, path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	rel = filepath.ToSlash(rel)
 	sizes[rel] = set.File(file.Pos()).LineCount()
 	if strings.HasSuffix(rel, "_test.go") {

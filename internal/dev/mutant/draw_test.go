@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // A small function has exactly the expected mutations, and each gets a switch of its own.
@@ -22,13 +25,9 @@ func f(a, b []byte, n int) []byte {
 }
 `
 	root := t.TempDir()
-	if err := os.WriteFile(filepath.Join(root, "p.go"), []byte(source), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(root, "p.go"), []byte(source), 0o600))
 	mutations, err := Draw(root, []string{"."}, 1, 100)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var got []string
 	for _, m := range mutations {
 		got = append(got, m.Change)
@@ -42,21 +41,15 @@ func f(a, b []byte, n int) []byte {
 		"`n < 3` is true",
 		"`slices.Clone(b)` does not copy",
 	}
-	if !slices.Equal(got, want) {
-		t.Fatalf("mutations = %q, want %q", got, want)
-	}
+	require.Equal(t, want, got, "mutations")
 
 	dir := t.TempDir()
-	if _, err := WriteMutations(root, dir, mutations); err != nil {
-		t.Fatal(err)
-	}
+	_, err = WriteMutations(root, dir, mutations)
+	require.NoError(t, err)
 	patched, err := os.ReadFile(filepath.Join(dir, ".-p.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(patched), "slices.Clone, b)") {
-		t.Errorf("got a file that does not pass the argument of Clone on once:\n%s", patched)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, string(patched), "slices.Clone, b)",
+		"got a file that does not pass the argument of Clone on once")
 	for _, number := range "012345" {
 		if call := "mutant.On(" + string(number) + ")"; !strings.Contains(string(patched), call) {
 			t.Errorf("got a file without %s:\n%s", call, patched)

@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const root = "../../.."
@@ -47,9 +49,8 @@ func TestTableIsComplete(t *testing.T) {
 // type errors.
 func TestBugsFitTheSource(t *testing.T) {
 	patched, err := patchFiles(root, Bugs)
-	if err != nil {
-		t.Fatalf("adapt these edits in internal/dev/mutant/bugs.go to the changed source:\n%v", err)
-	}
+	require.NoError(t, err,
+		"adapt these edits in internal/dev/mutant/bugs.go to the changed source")
 	var changed []string
 	for file := range patched {
 		changed = append(changed, "zebu/"+path.Dir(file))
@@ -74,9 +75,7 @@ func TestBugsFitTheSource(t *testing.T) {
 				source = s
 			}
 			f, err := parser.ParseFile(files, filepath.Join(root, file), source, parser.SkipObjectResolution)
-			if err != nil {
-				t.Fatalf("with the bugs: %v", err)
-			}
+			require.NoError(t, err, "with the bugs")
 			syntax = append(syntax, f)
 		}
 		_, _ = config.Check(name, files, syntax, nil) // config.Error gets the errors
@@ -95,15 +94,11 @@ func listPackages(t *testing.T, names []string) map[string]listedPackage {
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
+	require.NoError(t, err, "go list")
 	packages := map[string]listedPackage{}
 	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
 		var p listedPackage
-		if err := d.Decode(&p); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, d.Decode(&p))
 		packages[p.ImportPath] = p
 	}
 	return packages
@@ -115,9 +110,7 @@ func TestPatch(t *testing.T) {
 		head   = "package p; import \"zebu/internal/dev/mutant\"\n\nvar x = "
 	)
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "p.go"), []byte(source), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "p.go"), []byte(source), 0o600))
 	edit := func(pattern, replacement string) Edit { return Edit{"p.go", pattern, replacement} }
 	for _, c := range []struct {
 		name      string

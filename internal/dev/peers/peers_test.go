@@ -3,6 +3,8 @@ package peers
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestConfigTextExtraWins(t *testing.T) {
@@ -12,7 +14,5 @@ func TestConfigTextExtraWins(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
 	}
-	if strings.Contains(got, "tickTime=500") {
-		t.Errorf("the default tickTime is still there:\n%s", got)
-	}
+	assert.NotContains(t, got, "tickTime=500", "the default tickTime is still there")
 }

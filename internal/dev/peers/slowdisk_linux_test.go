@@ -4,6 +4,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // When strace starts, it forks children to try ptrace. One that outlives strace waits forever, and
@@ -15,9 +17,7 @@ func TestDelayCanEndWhileStraceStarts(t *testing.T) {
 	const noProcess = 1<<22 + 1 // above Linux's limit
 	for after := time.Duration(0); after < 5*time.Millisecond; after += 25 * time.Microsecond {
 		end, err := DelaySyncs(noProcess, time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		ended := make(chan error, 1)
 		time.AfterFunc(after, func() { ended <- end() })
 		select {

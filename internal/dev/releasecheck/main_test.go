@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 )
 
@@ -60,9 +62,8 @@ func newFixture(t *testing.T) fixture {
 	} {
 		cmd := exec.Command("git", strings.Fields(args)...)
 		cmd.Dir = f.root
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("git %s: %v: %s", args, err, out)
-		}
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "git %s, out: %s", args, out)
 	}
 	return f
 }
@@ -70,9 +71,7 @@ func newFixture(t *testing.T) fixture {
 func (f fixture) write(name, text string) {
 	path := filepath.Join(f.root, name)
 	os.MkdirAll(filepath.Dir(path), 0o755)
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, os.WriteFile(path, []byte(text), 0o644))
 }
 
 var row = regexp.MustCompile(`(?m)^([a-z]+) +(passed|[A-Z]+(?: RUN)?) `)

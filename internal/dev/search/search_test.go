@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/mutant"
 )
@@ -19,9 +21,7 @@ func TestSearches(t *testing.T) {
 	for _, c := range searches {
 		t.Run(c.name, func(t *testing.T) {
 			result, err := c.Run()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			t.Logf("%d states of the ensemble, %d of servers, depth %d",
 				result.States, result.Servers, result.Depth)
 		})
@@ -37,9 +37,7 @@ func TestFailureHasShortestTrace(t *testing.T) {
 		Prepare: serving,
 	}
 	_, err := c.Run()
-	if err == nil {
-		t.Fatal("no failure")
-	}
+	require.Error(t, err, "no failure")
 	for _, want := range []string{
 		"[b] is committed, but on no disk\n",
 		"  1. 3 gets [b] from a client; proposes [b] as 1:2; sends PROPOSAL 1:2 to 1",
@@ -56,9 +54,7 @@ func TestFailureHasShortestTrace(t *testing.T) {
 func TestEveryOrderIsVisited(t *testing.T) {
 	c := Search{Order: AnyLeader, Bounds: Bounds{Writes: 1}, Prepare: serving}
 	w, first, err := c.prepare()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	paths, states := 0, map[state]bool{}
 	var walk func(state)
 	walk = func(s state) {
@@ -69,9 +65,7 @@ func TestEveryOrderIsVisited(t *testing.T) {
 		}
 		for _, st := range steps {
 			next := s
-			if err := w.take(&next, st); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, w.take(&next, st))
 			walk(next)
 		}
 	}
@@ -86,9 +80,7 @@ func TestEveryOrderIsVisited(t *testing.T) {
 // search, or that sim/README.md says why not.
 func TestKnownBugsAreListed(t *testing.T) {
 	readme, err := os.ReadFile("../../../sim/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, notFound, _ := strings.Cut(string(readme), "| Not found |")
 	notFound, _, _ = strings.Cut(notFound, "\n\n")
 	var found []string

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -33,9 +36,7 @@ func TestSummary(t *testing.T) {
 	events.WriteString(`{"Action":"ou`)
 
 	s, err := read(strings.NewReader(events.String()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var got strings.Builder
 	s.print(&got)
 	const want = `
@@ -51,7 +52,5 @@ Skipped on this machine:
   zab TestC/part: openssl is missing
 === TIMEOUT: zab TestHangs (10m0s)
 `
-	if got.String() != want {
-		t.Errorf("got:\n%s\nwant:\n%s", &got, want)
-	}
+	assert.Equal(t, want, got.String())
 }

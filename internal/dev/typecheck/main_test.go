@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestCheck(t *testing.T) {
@@ -15,9 +17,7 @@ func TestCheck(t *testing.T) {
 		"m_linux.go": "package m\nfunc onlyLinux() {}\n",
 		"m_test.go":  "package m\nfunc helper() { onlyLinux() }\n",
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	c := newChecker(dir)
 	if problems, err := c.check("linux"); len(problems) > 0 || err != nil {

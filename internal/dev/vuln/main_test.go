@@ -9,18 +9,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const index = `[{"path":"example.test/module"}]`
 
 func fileDatabase(t *testing.T, index string) string {
 	dir := filepath.Join(t.TempDir(), "index")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "modules.json"), []byte(index), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(dir, 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "modules.json"), []byte(index), 0o644))
 	return "file://" + filepath.Dir(dir)
 }
 

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
@@ -27,21 +28,18 @@ func read(t *testing.T, from etcddirtest.Dir) (*Dir, []mvcc.Record) {
 	dir := t.TempDir()
 	from.Write(t, dir)
 	d, err := Open(dir, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { d.Close() })
 	writes, err := d.ReadLog()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return d, writes
 }
 
 func TestNoData(t *testing.T) {
-	if d, err := Open(t.TempDir(), ""); d != nil || err != nil || d.Close() != nil {
-		t.Errorf("%v, %v", d, err)
-	}
+	d, err := Open(t.TempDir(), "")
+	assert.Nil(t, d)
+	require.NoError(t, err)
+	assert.NoError(t, d.Close())
 }
 
 func TestWritesThatAreOnlyInTheLog(t *testing.T) {
@@ -55,9 +53,8 @@ func TestWritesThatAreOnlyInTheLog(t *testing.T) {
 		},
 		Uncommitted: 1, // etcd acknowledges a write before it syncs the commit index
 	})
-	if len(writes) != 2 || string(writes[1].Request.(*pb.PutRequest).Key) != "b" {
-		t.Errorf("%v", writes)
-	}
+	require.Len(t, writes, 2)
+	assert.Equal(t, "b", string(writes[1].Request.(*pb.PutRequest).Key))
 }
 
 func TestUncertainMembersCount(t *testing.T) {
@@ -74,9 +71,9 @@ func TestUncertainMembersCount(t *testing.T) {
 		},
 		Uncommitted: 2,
 	})
-	if len(d.Members) != 3 || d.Members[3].Name != "m3" || d.Members[4].ID != 4 {
-		t.Errorf("%v", d.Members)
-	}
+	require.Len(t, d.Members, 3)
+	assert.Equal(t, "m3", d.Members[3].Name)
+	assert.EqualValues(t, 4, d.Members[4].ID)
 }
 
 func TestRestored(t *testing.T) {
@@ -89,9 +86,10 @@ func TestRestored(t *testing.T) {
 		"not restored":       {etcddirtest.Dir{}, false},
 	} {
 		c.dir.PeerURLs, c.dir.Self = three, 2
-		if d, _ := read(t, c.dir); d.Restored != c.want || d.Self != 2 || d.ClusterID == 0 {
-			t.Errorf("%s: %+v", name, d)
-		}
+		d, _ := read(t, c.dir)
+		assert.Equal(t, c.want, d.Restored, name)
+		assert.EqualValues(t, 2, d.Self, name)
+		assert.NotZero(t, d.ClusterID, name)
 	}
 }
 
@@ -122,10 +120,9 @@ func TestHasWritesAfter(t *testing.T) {
 	} {
 		c.dir.PeerURLs = three
 		d, writes := read(t, c.dir)
-		if got, err := d.HasWritesAfter(Position{Revision: 3}, writes); got != c.want ||
-			err != nil {
-			t.Errorf("%s: %v, %v", name, got, err)
-		}
+		got, err := d.HasWritesAfter(Position{Revision: 3}, writes)
+		assert.Equal(t, c.want, got, name)
+		assert.NoError(t, err, name)
 	}
 }
 
@@ -154,8 +151,6 @@ func TestDamage(t *testing.T) {
 			_, err = d.ReadLog()
 			d.Close()
 		}
-		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, expected %q", c.file, err, c.want)
-		}
+		assert.ErrorContains(t, err, c.want, c.file)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/snap/snappb"
 	"go.etcd.io/raft/v3/raftpb"
@@ -39,12 +41,11 @@ func TestV2Keys(t *testing.T) {
 		if c.snapshot != "" {
 			data, _ := (&raftpb.Snapshot{Data: []byte(c.snapshot)}).Marshal()
 			data, _ = (&snappb.Snapshot{Data: data}).Marshal()
-			if err := os.WriteFile(filepath.Join(filepath.Dir(d.Database), "1-1.snap"), data, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t,
+				os.WriteFile(filepath.Join(filepath.Dir(d.Database), "1-1.snap"), data, 0o600))
 		}
-		if keys, err := d.V2Keys(); strings.Join(keys, " ") != c.want || err != nil {
-			t.Errorf("%s: %q, %v", name, keys, err)
-		}
+		keys, err := d.V2Keys()
+		assert.Equal(t, c.want, strings.Join(keys, " "), "%s: %q", name, keys)
+		assert.NoError(t, err, "%s: %q", name, keys)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 )
 
@@ -27,9 +30,7 @@ func load(args []string, environ ...string) (*Flags, *conf.Config, error) {
 func file(t *testing.T, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 
@@ -44,12 +45,10 @@ func requireWarnings(t *testing.T, f *Flags, want ...string) {
 
 func TestDefaults(t *testing.T) {
 	f, c, err := load(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if f.DataDir != "default.etcd" || f.InitialCluster.String() != "default=http://localhost:2380" || f.Warnings != nil {
-		t.Errorf("%+v", f)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "default.etcd", f.DataDir)
+	assert.Equal(t, "default=http://localhost:2380", f.InitialCluster.String())
+	assert.Nil(t, f.Warnings)
 	if len(c.Ports()) > 0 || len(c.Warnings()) > 0 || !c.Log.ForceSync || c.Snapshot.PurgeInterval == 0 {
 		t.Errorf("ports %v, warnings %v, %+v, %+v", c.Ports(), c.Warnings(), c.Log, c.Snapshot)
 	}
@@ -59,22 +58,22 @@ func TestFlagsAndVariables(t *testing.T) {
 	f, c, err := load(strings.Fields("-name a --experimental-watch-progress-notify-interval=5s --pre-vote "+
 		"--experimental-initial-corrupt-check=true --unsafe-no-fsync --cert-file= --election-timeout 3000"),
 		"ETCD_NAME=b", "ETCD_SNAPSHOT_COUNT=77", "ETCD_ROOT_PASSWORD=secret", "ETCD_VERSION=3.6", "ETCD_CORS=")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if f.Name != "a" || c.Etcd.ProgressInterval != 5*time.Second || c.Snapshot.Count != 77 || c.Log.ForceSync ||
-		int(c.TickTime)*c.Quorum.SyncLimit != 6000 || strings.Contains(fmt.Sprint(f.Warnings), "secret") {
-		t.Errorf("%+v\n%+v", f, c)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "a", f.Name)
+	assert.Equal(t, 5*time.Second, c.Etcd.ProgressInterval)
+	assert.Equal(t, 77, c.Snapshot.Count)
+	assert.False(t, c.Log.ForceSync)
+	assert.Equal(t, 6000, int(c.TickTime)*c.Quorum.SyncLimit)
+	assert.NotContains(t, fmt.Sprint(f.Warnings), "secret")
 	requireWarnings(t, f, "because --name is set", "ETCD_ROOT_PASSWORD",
 		"always compare their keys")
 }
 
 func TestEmptyHostWhitelist(t *testing.T) {
 	f, _, err := load([]string{"--host-whitelist="})
-	if err != nil || len(f.HostWhitelist) != 1 || f.HostWhitelist[0] != "" {
-		t.Errorf("%+v, %v", f, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, f.HostWhitelist, 1)
+	assert.Empty(t, f.HostWhitelist[0])
 }
 
 func TestConfigFile(t *testing.T) {
@@ -88,13 +87,12 @@ client-transport-security:
 peer-transport-security: {cert-file: c, key-file: k, client-cert-auth: yes, allowed-cn: [a, b]}
 kind: x
 `))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if f.Name != "file" || c.Etcd.ProgressInterval != 5*time.Second || len(f.LogOutputs) != 2 ||
-		!f.PeerTLS.ClientCertAuth || len(f.PeerTLS.Policy.AllowedCNs) != 2 {
-		t.Errorf("%+v", f)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "file", f.Name)
+	assert.Equal(t, 5*time.Second, c.Etcd.ProgressInterval)
+	require.Len(t, f.LogOutputs, 2)
+	assert.True(t, f.PeerTLS.ClientCertAuth)
+	assert.Len(t, f.PeerTLS.Policy.AllowedCNs, 2)
 	requireWarnings(t, f, "no effect with --config-file", "file:9: kind")
 }
 
@@ -120,9 +118,8 @@ func TestInvalidInput(t *testing.T) {
 		"--config-file=" + file(t, "ETCD_NAME=a"):     "line 1",
 		"--zookeeper-config=" + file(t, "dataDir=/a"): "remove the key",
 	} {
-		if _, _, err := load([]string{arg}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, expected %q", arg, err, want)
-		}
+		_, _, err := load([]string{arg})
+		assert.ErrorContains(t, err, want, arg)
 	}
 }
 
@@ -163,7 +160,7 @@ func TestDocs(t *testing.T) {
 	if *update {
 		os.WriteFile(path, []byte(want), 0o644)
 	}
-	if got, err := os.ReadFile(path); string(got) != want {
-		t.Errorf("%s is out of date (%v): go test ./internal/etcd/etcdflags -update", path, err)
-	}
+	got, err := os.ReadFile(path)
+	assert.Equal(t, want, string(got),
+		"%s is out of date (%v): go test ./internal/etcd/etcdflags -update", path, err)
 }

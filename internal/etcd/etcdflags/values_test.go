@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 )
 
@@ -89,14 +92,12 @@ func TestYAMLThatEtcdTakes(t *testing.T) {
 		"quota-backend-bytes: 8589934592\nversion: 3.5\nsnapshot: {count: 1}\n1: a\nname: ~",
 	} {
 		_, c, err := load([]string{"--config-file=" + file(t, text)})
-		if err != nil || c.Etcd.Quota != 8<<30 {
-			t.Errorf("%q: %v", text, err)
-		}
+		require.NoError(t, err, "%q", text)
+		assert.EqualValues(t, 8<<30, c.Etcd.Quota, "%q", text)
 	}
 	for _, empty := range []string{"", "# nothing", "---\n", "{}"} {
-		if _, _, err := load([]string{"--config-file=" + file(t, empty)}); err != nil {
-			t.Errorf("%q: %v", empty, err)
-		}
+		_, _, err := load([]string{"--config-file=" + file(t, empty)})
+		assert.NoError(t, err, "%q", empty)
 	}
 	f, c, err := load([]string{"--config-file=" + file(t, `
 name: 007

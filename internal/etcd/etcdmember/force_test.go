@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"go.uber.org/zap"
 
 	"zebu/internal/dev/freeport"
@@ -116,9 +117,7 @@ func TestMemberOrCopy(t *testing.T) {
 			f := must.Get(etcdflags.Parse(append([]string{"--name=m1", "--data-dir=" + s.dir}, flags...), nil))(t)
 			f.Server.DataDir = Dir(s.dir)
 			after, err := Open(t.Context(), f, nil, s.log)
-			if got := s.outcome(before, after, err); got != c.want {
-				t.Errorf("%v: got %q, want %q", flags, got, c.want)
-			}
+			assert.Equal(t, c.want, s.outcome(before, after, err), "%v", flags)
 		})
 	}
 }

@@ -35,9 +35,7 @@ func TestEachStartNamesWhatIsLeftBehind(t *testing.T) {
 	start(1)
 	m := start(1)
 	m.state.V2 = nil // as an earlier version has left it
-	if err := m.save(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.save())
 	start(1)
 	core, logs = observer.New(zap.ErrorLevel)
 	s.log = zap.New(core)
@@ -50,9 +48,7 @@ func TestStepsNameTheDirectoryOfTheLog(t *testing.T) {
 	s := newSite(t)
 	member, log := filepath.Join(s.dir, "member"), filepath.Join(s.dir, "log")
 	etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1}.Write(t, s.dir)
-	if err := os.Rename(filepath.Join(member, "wal"), log); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(filepath.Join(member, "wal"), log))
 	must.Get(s.open("--wal-dir=" + log))(t)
 	s.remove("member")
 	_, err := s.open("--wal-dir=" + log)

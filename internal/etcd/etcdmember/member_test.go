@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
@@ -67,9 +68,7 @@ func (s *site) open(flags ...string) (*Member, error) {
 }
 
 func (s *site) remove(name string) {
-	if err := os.RemoveAll(filepath.Join(s.dir, name)); err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, os.RemoveAll(filepath.Join(s.dir, name)))
 }
 
 // config returns a configuration in which the members have these ids.
@@ -145,15 +144,12 @@ func TestJoin(t *testing.T) {
 func TestRemovedMember(t *testing.T) {
 	s := newSite(t)
 	m := must.Get(s.open(s.all()))(t)
-	if err := m.Config.DynamicFiles().Activate(s.config(0, 2, 3)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.open(s.all()); !errors.Is(err, ErrRemoved) {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Config.DynamicFiles().Activate(s.config(0, 2, 3)))
+	_, err := s.open(s.all())
+	require.ErrorIs(t, err, ErrRemoved)
 	s.runSecond(m.ClusterID(), peerport.State{Members: s.config(0, 2, 3)})
 	s.remove("zebu")
-	_, err := s.open(s.all())
+	_, err = s.open(s.all())
 	require.ErrorContains(t, err, "run 'etcdctl member add' first")
 }
 
@@ -250,9 +246,7 @@ func TestImportOlderThanEtcdsData(t *testing.T) {
 			_, err := s.open()
 			require.ErrorContains(t, err, "move "+filepath.Join(s.dir, away)+" away")
 			s.remove(away)
-			if got := keys(t, must.Get(s.open())(t)).Keys; got != want {
-				t.Errorf("%d keys", got)
-			}
+			assert.Equal(t, want, keys(t, must.Get(s.open())(t)).Keys, "keys")
 		})
 	}
 }
@@ -263,19 +257,19 @@ func TestListOfMembers(t *testing.T) {
 	m.Remember(map[proto.ServerID]string{2: m.EncodeAttributes(), 3: "name=earlier&url=http://c:1"})
 	m = must.Get(s.open())(t)
 	c := &m.Config.Quorum.Config
-	if d := m.Describe(c.Member(3)); d.Name != "earlier" || d.ClientURLs[0] != "http://c:1" ||
-		d.PeerURLs[0] != s.urls[2] {
-		t.Errorf("%v", d)
-	}
+	d := m.Describe(c.Member(3))
+	assert.Equal(t, "earlier", d.Name)
+	assert.Equal(t, "http://c:1", d.ClientURLs[0])
+	assert.Equal(t, s.urls[2], d.PeerURLs[0])
 	if !m.FollowsSingleVoter(2) || m.FollowsSingleVoter(3) {
 		t.Errorf("%+v", m.state)
 	}
 	added := quorum.Member{ID: m.NewID(s.config(1, 0x102, 4))}
 	added.DeferVote()
-	if err := m.SetPeerURLs(&added, []string{"http://d:1"}); err != nil ||
-		!added.AwaitsPromotion() || added.ID != 0x30000000403 {
-		t.Errorf("%+v, %v", added, err)
-	}
+	err := m.SetPeerURLs(&added, []string{"http://d:1"})
+	require.NoError(t, err)
+	assert.True(t, added.AwaitsPromotion())
+	assert.EqualValues(t, 0x30000000403, added.ID)
 }
 
 func TestAddedMemberWithTTLNodes(t *testing.T) {
@@ -285,7 +279,6 @@ func TestAddedMemberWithTTLNodes(t *testing.T) {
 	id := new(Member).NewID(s.config(1))
 	s.runSecond(77, peerport.State{Members: s.config(id, 1)})
 	m := must.Get(s.open(s.all(), "--initial-cluster-state=existing", "--zookeeper-config="+file))(t)
-	if _, err := session.NewIDs(m.Config.Quorum.ServerID, 1, true); err != nil {
-		t.Errorf("the id %x gives no session ids: %v", id, err)
-	}
+	_, err := session.NewIDs(m.Config.Quorum.ServerID, 1, true)
+	assert.NoError(t, err, "the id %x gives no session ids", id)
 }

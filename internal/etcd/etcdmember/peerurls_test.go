@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/must"
@@ -15,9 +16,7 @@ import (
 
 func checkPeerURLs(t *testing.T, m *Member, server *quorum.Member, want string) {
 	t.Helper()
-	if got := strings.Join(m.Describe(server).PeerURLs, ","); got != want {
-		t.Errorf("server line %v: got %s, want %s", server, got, want)
-	}
+	assert.Equal(t, want, strings.Join(m.Describe(server).PeerURLs, ","), "server line %v", server)
 }
 
 func TestPeerURLsStayAsGiven(t *testing.T) {

@@ -1,7 +1,6 @@
 package peerport
 
 import (
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -12,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
@@ -51,10 +51,9 @@ func serve(t *testing.T, secure *TLS, state State) (*Port, quorum.PeerAddr) {
 func TestAddrs(t *testing.T) {
 	for _, port := range []string{"1", "2380", "64535", "64536", "65535"} {
 		a := addrOf(t, "http://a:"+port)
-		if a.Election < 1 || a.Election > maxPort ||
-			shift(a.Election, -electionOffset) != a.Quorum {
-			t.Errorf("%+v", a)
-		}
+		assert.GreaterOrEqual(t, a.Election, 1)
+		assert.LessOrEqual(t, a.Election, maxPort)
+		assert.Equal(t, a.Quorum, shift(a.Election, -electionOffset))
 	}
 	for text, want := range map[string]string{"https://a:1": "expected http", "http://a": "a host and a port"} {
 		_, err := Addrs([]url.URL{*must.Get(url.Parse(text))(t)}, "http")
@@ -70,9 +69,8 @@ func TestProtocolsShareThePort(t *testing.T) {
 		quorumAddress(addr):   {other.Quorum, p.Quorum},
 	} {
 		requireRefused := func() {
-			if _, err := protocols[0].Dial(t.Context(), "tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
-				t.Errorf("without a listener: %v", err)
-			}
+			_, err := protocols[0].Dial(t.Context(), "tcp", address)
+			assert.ErrorIs(t, err, syscall.ECONNREFUSED, "without a listener")
 		}
 		requireRefused()
 		l := protocols[1].Listen()
@@ -110,9 +108,8 @@ func TestAskCluster(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	_, addr = serve(t, nil, State{})
-	if _, err := AskCluster(t.Context(), nil, addr); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("a member without a cluster: %v", err)
-	}
+	_, err := AskCluster(t.Context(), nil, addr)
+	assert.ErrorIs(t, err, syscall.ECONNREFUSED, "a member without a cluster")
 }
 
 func TestUnexpectedCaller(t *testing.T) {
@@ -123,12 +120,9 @@ func TestUnexpectedCaller(t *testing.T) {
 	defer c.Close()
 	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: from.Host, Port: from.Election}}}
 	c.Write(hello.Append(nil))
-	if got := <-callers; got != from {
-		t.Errorf("%+v", got)
-	}
-	if _, err := p.Quorum.Dial(t.Context(), "tcp", quorumAddress(addr)); err == nil {
-		t.Error("the caller can follow")
-	}
+	assert.Equal(t, from, <-callers)
+	_, err := p.Quorum.Dial(t.Context(), "tcp", quorumAddress(addr))
+	assert.Error(t, err, "the caller can follow")
 }
 
 func TestCertificates(t *testing.T) {
@@ -168,17 +162,15 @@ func TestCertificates(t *testing.T) {
 		"names without an authority":    {local, withoutAuthority, true},
 	} {
 		_, addr := serve(t, c.to, State{Members: members(t)})
-		if _, err := AskCluster(t.Context(), c.from, addr); (err == nil) != c.want {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := AskCluster(t.Context(), c.from, addr)
+		assert.Equal(t, c.want, err == nil, "%s: %v", name, err)
 	}
 
 	// A member that has lost its directory does not know the hosts of the others.
 	callers, unknown := make(chan quorum.PeerAddr, 1), newTLS(authority, "other.example", all)
 	_, addr := serve(t, local, State{Members: members(t), Callers: callers})
-	if _, err := AskCluster(t.Context(), unknown, addr); err == nil {
-		t.Error("an unknown host gets the members")
-	}
+	_, err := AskCluster(t.Context(), unknown, addr)
+	assert.Error(t, err, "an unknown host gets the members")
 	c := must.Get(New(1, unknown, zap.NewNop()).Election.Dial(t.Context(), "tcp",
 		electionAddress(addr)))(t)
 	defer c.Close()

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
@@ -52,17 +54,13 @@ func TestLines(t *testing.T) {
 		{Event{User: "Jürgen\x1b[2J", Operation: Delete, Path: "/größe\u009b31m", Result: Failure},
 			`user=Jürgen\u001b[2J` + "\toperation=delete\t" + `znode=/größe\u009b31m` + "\tresult=failure"},
 	} {
-		if got := tt.event.String(); got != tt.want {
-			t.Errorf("got  %q\nwant %q", got, tt.want)
-		}
+		assert.Equal(t, tt.want, tt.event.String())
 	}
 }
 
 func TestNodeType(t *testing.T) {
 	for flags, want := range map[int32]string{4: "container", 6: "persistent_sequential_with_ttl", 7: "", -1: ""} {
-		if got := NodeType(flags); got != want {
-			t.Errorf("NodeType(%d) = %q, want %q", flags, got, want)
-		}
+		assert.Equal(t, want, NodeType(flags), "NodeType(%d)", flags)
 	}
 }
 
@@ -72,10 +70,10 @@ func TestLevels(t *testing.T) {
 	l.Log(Event{Operation: Create, Result: Success})
 	l.Log(Event{Operation: Create, Result: Failure})
 	all := logs.All()
-	if len(all) != 2 || all[0].Level != zapcore.InfoLevel || all[1].Level != zapcore.ErrorLevel ||
-		all[1].Message != "operation=create\tresult=failure" {
-		t.Errorf("%+v", all)
-	}
+	require.Len(t, all, 2)
+	assert.Equal(t, zapcore.InfoLevel, all[0].Level)
+	assert.Equal(t, zapcore.ErrorLevel, all[1].Level)
+	assert.Equal(t, "operation=create\tresult=failure", all[1].Message)
 }
 
 func TestNilIsFree(t *testing.T) {
@@ -102,13 +100,11 @@ func TestBlocked(t *testing.T) {
 		l.Log(Event{Path: "/a"})
 		close(done)
 	}()
-	if _, err := r.Read(make([]byte, 1)); err != nil || l.Blocked() == 0 {
-		t.Errorf("it is not blocked: %v", err)
-	}
+	_, err := r.Read(make([]byte, 1))
+	require.NoError(t, err, "it is not blocked")
+	assert.NotZero(t, l.Blocked(), "it is not blocked")
 	go io.Copy(io.Discard, r)
 	defer w.Close()
 	<-done
-	if l.Blocked() != 0 {
-		t.Error("it is still blocked")
-	}
+	assert.Zero(t, l.Blocked(), "it is still blocked")
 }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -16,9 +17,7 @@ func fileLogger(t *testing.T, path string) (*Logger, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.InfoLevel)
 	l := New(zap.New(core))
-	if err := l.UseFile(FileOptions{Path: path, MaxSize: 200, Keep: 2}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.UseFile(FileOptions{Path: path, MaxSize: 200, Keep: 2}))
 	t.Cleanup(l.Close)
 	return l, logs
 }
@@ -58,17 +57,13 @@ func TestRotation(t *testing.T) {
 
 func TestFailedRotationLosesNoLine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
-	if err := os.Mkdir(path+".2", 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(path+".2", 0o700))
 	l, logs := fileLogger(t, path)
 	logDeletes(l, 1, 6)
 	if logs.Len() != 3 || logs.FilterMessageSnippet("operation=delete").Len() != 2 {
 		t.Errorf("the server's log has %v, want the error and two events", logs.All())
 	}
-	if err := os.Remove(path + ".2"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(path+".2"))
 	logDeletes(l, 7, 7)
 	requireDeletes(t, path, map[string]string{"": "7", ".1": "34", ".2": "12"})
 }

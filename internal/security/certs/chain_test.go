@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -18,9 +20,7 @@ func TestCheckChain(t *testing.T) {
 	weak := certstest.Member(t, root)
 	weak.Cert.SignatureAlgorithm = x509.ECDSAWithSHA1
 	der, err := x509.CreateCertificate(rand.Reader, weak.Cert, root.Cert, weak.Key.Public(), root.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	weak.Cert.Raw = der
 	for _, c := range []struct {
 		pair           *ca.Pair

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -28,9 +31,7 @@ func TestCheck(t *testing.T) {
 		NotAfter:  now.AddDate(0, 0, 10),
 	})
 	open := certstest.Dir(t, member, root)
-	if err := os.Chmod(filepath.Join(open, ca.KeyFile), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(filepath.Join(open, ca.KeyFile), 0o644))
 	day := func(cert *ca.Pair) string { return formatTime(cert.Cert.NotAfter) }
 	expired := certstest.Expired(t, root, "expired", "zk1")
 	forServers := certstest.Server(t, root, "zk1")
@@ -115,9 +116,8 @@ func TestCheckExpiry(t *testing.T) {
 		for _, what := range []string{
 			"certificate CN=leaf", "authority CN=middle", "authority CN=root", "authority CN=clients",
 		} {
-			if strings.Contains(got, what+" expires in "+want) != (want != "") {
-				t.Errorf("%s with %v left: %s", what, left, got)
-			}
+			assert.Equal(t, want != "", strings.Contains(got, what+" expires in "+want),
+				"%s with %v left: %s", what, left, got)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"zebu/internal/security/certs/ca"
@@ -38,15 +39,11 @@ func TestTrustSettings(t *testing.T) {
 		{"malformed", "CN=a"},
 	} {
 		der, err := asn1.Marshal(c.settings)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		block := pem.EncodeToMemory(&pem.Block{Type: "TRUSTED CERTIFICATE", Bytes: slices.Concat(b.Cert.Raw, der)})
 		o := Options{TrustStore: Store{Location: write(t, "trust.pem", append(a.CertPEM(), block...))}}
 		trust, notes, err := o.readTrust()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got := subjects(trust.certs); got != c.want || len(notes) != 1 || !strings.Contains(notes[0], "CN=b") {
 			t.Errorf("%v: trusted %s, notes %q", c.settings, got, notes)
 		}
@@ -78,9 +75,7 @@ func TestTrustStoreWithKeys(t *testing.T) {
 		store := &keystore.Store{}
 		for _, p := range c.keys {
 			der, err := x509.MarshalPKCS8PrivateKey(p.Key)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			store.Keys = append(store.Keys, keystore.Key{PKCS8: der})
 		}
 		for _, p := range c.certs {

@@ -7,18 +7,21 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestIsTLS checks every first byte, alone and before the rest of a TLS record.
 func TestIsTLS(t *testing.T) {
 	for first := range 256 {
 		record := 0x14 <= first && first <= 0x18
-		if yes, enough := IsTLS([]byte{byte(first)}); yes || enough == record {
-			t.Errorf("%#x alone: %t, %t", first, yes, enough)
-		}
-		if yes, enough := IsTLS([]byte{byte(first), 3, 1, 2, 0, 1}); yes != record || !enough {
-			t.Errorf("%#x and a header: %t, %t", first, yes, enough)
-		}
+		yes, enough := IsTLS([]byte{byte(first)})
+		assert.False(t, yes, "%#x alone", first)
+		assert.NotEqual(t, record, enough, "%#x alone", first)
+		yes, enough = IsTLS([]byte{byte(first), 3, 1, 2, 0, 1})
+		assert.Equal(t, record, yes, "%#x and a header", first)
+		assert.True(t, enough, "%#x and a header", first)
 	}
 	for _, c := range []struct {
 		text        string
@@ -77,9 +80,8 @@ func checkDetect(t *testing.T, parts []string, want bool) {
 		}()
 		conn, isTLS, err := Detect(server, time.Second)
 		close(detected)
-		if err != nil || isTLS != want {
-			t.Fatalf("TLS: %t, %v", isTLS, err)
-		}
+		require.NoError(t, err, "TLS")
+		require.Equal(t, want, isTLS, "TLS")
 		sent := strings.Join(parts, "")
 		if got, err := io.ReadAll(conn); err != nil || string(got) != sent {
 			t.Errorf("read %q (%v), want %q", got, err, sent)
@@ -90,7 +92,6 @@ func checkDetect(t *testing.T, parts []string, want bool) {
 func TestDetectClosed(t *testing.T) {
 	client, server := net.Pipe()
 	client.Close()
-	if _, _, err := Detect(server, time.Minute); err == nil {
-		t.Error("no error")
-	}
+	_, _, err := Detect(server, time.Minute)
+	assert.Error(t, err, "no error")
 }

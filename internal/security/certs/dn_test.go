@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 )
 
@@ -37,17 +40,13 @@ func encodeName(t testing.TB, relative ...[]attr) []byte {
 			}
 			value := asn1.RawValue{Tag: a.tag, Bytes: []byte(a.value)}
 			der, err := asn1.Marshal(typeAndValue{oid, value})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			set = append(set, der...)
 		}
 		sets = append(sets, asn1.RawValue{Tag: asn1.TagSet, IsCompound: true, Bytes: set})
 	}
 	der, err := asn1.Marshal(sets)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return der
 }
 
@@ -123,9 +122,7 @@ func TestParseName(t *testing.T) {
 		if err != nil {
 			got = "error"
 		}
-		if got != want {
-			t.Errorf("%s: got %s (%v), want %s", text, got, err, want)
-		}
+		assert.Equal(t, want, got, "%s, err: %v", text, err)
 	}
 }
 
@@ -157,9 +154,7 @@ func TestNamesAsJava(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), java, "testdata/Names.java")
 	cmd.Stdin = strings.NewReader(input.String())
 	out, err := cmd.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	if len(lines) != len(ours) {
 		t.Fatalf("Java answered %d of %d names", len(lines), len(ours))

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -117,12 +120,9 @@ func TestPlainText(t *testing.T) {
 		}()
 		return tls.Server(server, s.ServerConfig()).Handshake()
 	}
-	if reason := s.HandshakeFailed("10.0.0.7:4711", accept("ruok\n")); reason != ReasonPlainText {
-		t.Errorf("plain text: %s", reason)
-	}
-	if reason := s.HandshakeFailed("10.0.0.8:4711", accept("\x16\x03")); reason != ReasonClosed {
-		t.Errorf("closed: %s", reason)
-	}
+	assert.Equal(t, ReasonPlainText, s.HandshakeFailed("10.0.0.7:4711", accept("ruok\n")),
+		"plain text")
+	assert.Equal(t, ReasonClosed, s.HandshakeFailed("10.0.0.8:4711", accept("\x16\x03")), "closed")
 	const want = "client port: 10.0.0.7: speaks plain text; that is port 2181"
 	if logs.FilterMessage(want).Len() != 1 {
 		t.Errorf("log: %v", logs.All())
@@ -138,9 +138,7 @@ func TestFailureLimit(t *testing.T) {
 	}
 	s.HandshakeFailed("10.0.0.8:1", errors.New("tls: x\n"))
 	s.HandshakeFailed("10.0.0.8:1", io.EOF)
-	if got := logs.FilterMessageSnippet("10.0.0.7").Len(); got != 1 {
-		t.Errorf("%d lines, want 1", got)
-	}
+	assert.Equal(t, 1, logs.FilterMessageSnippet("10.0.0.7").Len(), "lines")
 	if got := s.Counters().HandshakeFailures; got[ReasonOther] != 7 || got[ReasonClosed] != 1 {
 		t.Errorf("counted %v", got)
 	}
@@ -151,13 +149,9 @@ func TestStoreErrors(t *testing.T) {
 	root := certstest.Authority(t, "root")
 	pair, other := certstest.Member(t, root, "zk1"), certstest.Member(t, root, "zk1")
 	key, err := pair.KeyPEM()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	otherKey, err := other.KeyPEM()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, c := range []struct {
 		text []byte
 		want string
@@ -187,7 +181,6 @@ func TestOtherAlert(t *testing.T) {
 	s, _ := newSource(t, Options{Link: "quorum"})
 	alert := &net.OpError{Op: "remote error", Err: errors.New("tls: internal error")}
 	const want = "quorum: server 2: aborted the TLS handshake (internal error): see its log"
-	if got, _ := s.Describe("server 2", alert); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	got, _ := s.Describe("server 2", alert)
+	assert.Equal(t, want, got)
 }

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"zebu/internal/dev/level"
@@ -69,9 +71,7 @@ func TestUnreadableAuthority(t *testing.T) {
 	bad.Raw = bytes.Replace(bad.Raw, p256, append(p256[:7:7], 6), 1) // a curve that Go lacks
 	badPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: bad.Raw})
 	p12, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{&bad, good.Cert}, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, c := range []struct {
 		store []byte
 		note  string
@@ -87,9 +87,8 @@ func TestUnreadableAuthority(t *testing.T) {
 		}
 	}
 	o := Options{TrustStore: Store{Location: write(t, "trust", badPEM)}}
-	if _, _, err := o.readTrust(); err == nil || !strings.Contains(err.Error(), "CN=bad") {
-		t.Errorf("no readable authority: %v", err)
-	}
+	_, _, err = o.readTrust()
+	assert.ErrorContains(t, err, "CN=bad", "no readable authority")
 }
 
 // toBER gives all structures indefinite lengths, and cuts strings into pieces. It does the same
@@ -98,9 +97,8 @@ func toBER(t *testing.T, der []byte, depth int) (ber []byte) {
 	for len(der) > 0 {
 		var v asn1.RawValue
 		var err error
-		if der, err = asn1.Unmarshal(der, &v); err != nil {
-			t.Fatal(err)
-		}
+		der, err = asn1.Unmarshal(der, &v)
+		require.NoError(t, err)
 		isString := v.FullBytes[0] == asn1.TagOctetString || v.FullBytes[0] == 0x80
 		var content []byte
 		switch {
@@ -134,18 +132,14 @@ func TestBER(t *testing.T) {
 	if err == nil {
 		der, err = asn1.Marshal(outer)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ber := toBER(t, der, 1)
 	checkKeyStore(t, Store{Location: write(t, "s", ber), Password: "changeit"}, pair)
-	if _, err := decode(ber, "wrong"); err == nil || !strings.Contains(err.Error(), "password is wrong") {
-		t.Errorf("wrong password: %v", err)
-	}
+	_, err = decode(ber, "wrong")
+	assert.ErrorContains(t, err, "password is wrong", "wrong password")
 	for size := range len(ber) {
-		if _, err := decode(ber[:size], "changeit"); err == nil {
-			t.Fatalf("the first %d bytes are a store", size)
-		}
+		_, err := decode(ber[:size], "changeit")
+		require.Error(t, err, "the first %d bytes are a store", size)
 	}
 }
 
@@ -188,21 +182,16 @@ func TestPasswordForms(t *testing.T) {
 		checkKeyStore(t, Store{Location: store, PasswordPath: write(t, "password", []byte(text))}, pair)
 	}
 	p12, err := pkcs12.Modern.Encode(pair.Key, pair.Cert, nil, "x\r")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	checkKeyStore(t, Store{Location: write(t, "p12", p12), PasswordPath: write(t, "password", []byte("x\r\n"))}, pair)
 }
 
 func TestKeyThatTLSCannotUse(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P224(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o := Options{KeyStore: Store{Location: certstest.Combined(t, certstest.Issue(t, nil, ca.Request{Name: "x", Key: key}))}}
-	if _, _, err := o.readKeys(); err == nil || !strings.Contains(err.Error(), "cannot use the curve P-224") {
-		t.Error(err)
-	}
+	_, _, err = o.readKeys()
+	assert.ErrorContains(t, err, "cannot use the curve P-224")
 }
 
 // TestSignaturesThatGoRefuses checks that the message has the true reason.
@@ -212,13 +201,9 @@ func TestSignaturesThatGoRefuses(t *testing.T) {
 		file := filepath.Join(dir, name)
 		run(t, "openssl", append([]string{"req", "-x509", "-subj", "/CN=" + name, "-key", dir + "/key", "-out", file}, args...)...)
 		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		c, err := decode(text, "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return c.certs
 	}
 	run(t, "openssl", "genrsa", "-out", dir+"/key", "1024")
@@ -232,18 +217,14 @@ func TestSignaturesThatGoRefuses(t *testing.T) {
 	} {
 		chain := issue("leaf", append(strings.Fields(options), "-CA", dir+"/root", "-CAkey", dir+"/key")...)
 		_, err := trust.verify(chain, x509.ExtKeyUsageClientAuth, false, time.Now())
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s: %v, want %s", options, err, want)
-		}
+		assert.Contains(t, fmt.Sprint(err), want, "%s: %v,", options, err)
 	}
 }
 
 func TestOptionalPassword(t *testing.T) {
 	pair := certstest.Member(t, certstest.Authority(t, "root"), "zk1")
 	open, err := pkcs12.Modern.Encode(pair.Key, pair.Cert, nil, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	locked := write(t, "locked", encode(t, pkcs12.Modern, pair))
 	for _, store := range []Store{
 		{Location: write(t, "open", open), Password: "changeit"},
@@ -276,10 +257,6 @@ func TestPipeIsReadOnce(t *testing.T) {
 	text, written := certstest.Authority(t, "root").CertPEM(), make(chan error)
 	go func() { written <- os.WriteFile(pipe, text, 0o600) }()
 	source, _ := newSource(t, Options{TrustStore: Store{Location: pipe}})
-	if err := errors.Join(<-written, os.Chtimes(pipe, time.Unix(1, 0), time.Unix(1, 0))); err != nil {
-		t.Fatal(err)
-	}
-	if got := source.Certificates(); len(got) != 1 {
-		t.Errorf("certificates: %v", got)
-	}
+	require.NoError(t, errors.Join(<-written, os.Chtimes(pipe, time.Unix(1, 0), time.Unix(1, 0))))
+	assert.Len(t, source.Certificates(), 1, "certificates")
 }

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -20,9 +23,7 @@ func withKeys(t *testing.T, trusted *ca.Pair, pairs ...*ca.Pair) Options {
 	var text []byte
 	for _, p := range pairs {
 		key, err := p.KeyPEM()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		text = slices.Concat(text, key, p.CertPEM())
 	}
 	return Options{
@@ -35,9 +36,7 @@ func withKeys(t *testing.T, trusted *ca.Pair, pairs ...*ca.Pair) Options {
 func TestChoiceOfKey(t *testing.T) {
 	root := certstest.Authority(t, "root")
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 1024)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	withRSA := certstest.Issue(t, root, ca.Request{Name: "rsa", Hosts: []string{"a"}, Key: rsaKey})
 	a, b := certstest.Server(t, root, "a"), certstest.Server(t, root, "b")
 	user, foreign := certstest.Client(t, root, "user"), certstest.Client(t, certstest.Authority(t, "other"), "foreign")
@@ -65,9 +64,8 @@ func TestChoiceOfKey(t *testing.T) {
 			t.Errorf("%s %v: server: %v, client: %v", c.host, c.suites, serverErr, clientErr)
 		}
 	}
-	if r, _ := CheckChain(o, o); !r.Trusted {
-		t.Error(r.Text)
-	}
+	r, _ := CheckChain(o, o)
+	assert.True(t, r.Trusted, r.Text)
 }
 
 func TestKeyUsageOfClients(t *testing.T) {
@@ -83,14 +81,12 @@ func TestKeyUsageOfClients(t *testing.T) {
 		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "lacks digitalSignature")) {
 			t.Errorf("usage %d: %v", usage, err)
 		}
-		if _, err := trust.verify(pair.Chain(), x509.ExtKeyUsageClientAuth, true, time.Now()); err != nil {
-			t.Errorf("usage %d by etcd's rules: %v", usage, err)
-		}
+		_, err = trust.verify(pair.Chain(), x509.ExtKeyUsageClientAuth, true, time.Now())
+		assert.NoError(t, err, "usage %d by etcd's rules", usage)
 		o := withKeys(t, root, pair)
 		o.Role = Member
-		if r, _ := CheckChain(o, o); r.Trusted == refused {
-			t.Errorf("usage %d: %s", usage, r.Text)
-		}
+		r, _ := CheckChain(o, o)
+		assert.NotEqual(t, refused, r.Trusted, "usage %d: %s", usage, r.Text)
 	}
 }
 
@@ -126,9 +122,7 @@ func TestRevocation(t *testing.T) {
 			if err != nil {
 				_, got = checker.Describe("peer", err)
 			}
-			if got != c.want {
-				t.Errorf("%v, want %q", err, c.want)
-			}
+			assert.Equal(t, c.want, got, "%v,", err)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -57,9 +59,7 @@ func TestStrict(t *testing.T) {
 	pair := certstest.Client(t, other, "app")
 	untrusted, _ := newSource(t, dirOptions("client", certstest.Dir(t, pair, root)))
 	_, err, _ := handshake(t, config, untrusted.ClientConfig("zk1"))
-	if err == nil {
-		t.Fatal("a certificate of another authority was accepted")
-	}
+	require.Error(t, err, "a certificate of another authority was accepted")
 	if reason := server.HandshakeFailed("127.0.0.1:1234", err); reason != ReasonAuthority {
 		t.Errorf("%s: %v", reason, logs.All()[logs.Len()-1])
 	}

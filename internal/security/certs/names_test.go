@@ -3,6 +3,8 @@ package certs
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -45,9 +47,8 @@ func TestMatchesHost(t *testing.T) {
 		{"", nil, "10.0.0.1", false},
 	} {
 		cert := certstest.Issue(t, nil, ca.Request{Name: c.name, Hosts: c.entries}).Cert
-		if got := MatchesHost(cert, []string{"x.y.z", c.host}); got != c.fits {
-			t.Errorf("name %q, entries %q, host %q: %t", c.name, c.entries, c.host, got)
-		}
+		assert.Equal(t, c.fits, MatchesHost(cert, []string{"x.y.z", c.host}),
+			"name %q, entries %q, host %q", c.name, c.entries, c.host)
 	}
 }
 
@@ -55,10 +56,6 @@ func TestCheckNames(t *testing.T) {
 	cert := certstest.Member(t, nil, "zk-2.example", "10.1.0.2").Cert
 	err := CheckNames(cert, []string{"zk2", "10.1.0.3"})
 	want := describeCert(cert) + " is for zk-2.example, 10.1.0.2; expected zk2 or 10.1.0.3"
-	if err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
-	}
-	if err := CheckNames(cert, []string{"zk2", "10.1.0.2"}); err != nil {
-		t.Error(err)
-	}
+	assert.EqualError(t, err, want)
+	assert.NoError(t, CheckNames(cert, []string{"zk2", "10.1.0.2"}))
 }

@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"zebu/internal/security/certs/certstest"
 )
@@ -27,7 +28,6 @@ func TestStopEndsWaitForList(t *testing.T) {
 	var links Links
 	links.Add(source)
 	go links.Run(ctx)
-	if err := source.VerifyClient(pair.Chain()); !strings.Contains(fmt.Sprint(err), "the server is stopping") {
-		t.Error(err)
-	}
+	err := source.VerifyClient(pair.Chain())
+	assert.Contains(t, fmt.Sprint(err), "the server is stopping", "%v", err)
 }

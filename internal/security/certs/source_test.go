@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -23,9 +25,7 @@ func newSource(t *testing.T, o Options) (*Source, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.DebugLevel)
 	s, err := New(o, zap.New(core))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s, logs
 }
 
@@ -36,9 +36,7 @@ func handshake(
 ) (seen *x509.Certificate, serverErr, clientErr error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 	done := make(chan error, 1)
 	go func() {
@@ -57,9 +55,7 @@ func handshake(
 		done <- err
 	}()
 	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	secure := tls.Client(c, client)
 	clientErr = secure.HandshakeContext(t.Context())
@@ -100,19 +96,13 @@ func TestReload(t *testing.T) {
 	mount := t.TempDir()
 	for _, name := range []string{ca.CertFile, ca.KeyFile, ca.TrustFile} {
 		target := filepath.Join("..data", name)
-		if err := os.Symlink(target, filepath.Join(mount, name)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Symlink(target, filepath.Join(mount, name)))
 	}
 	swap := func(dir string) {
 		t.Helper()
 		next := filepath.Join(mount, "..data_tmp")
-		if err := os.Symlink(dir, next); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Rename(next, filepath.Join(mount, "..data")); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Symlink(dir, next))
+		require.NoError(t, os.Rename(next, filepath.Join(mount, "..data")))
 	}
 	swap(certstest.Dir(t, first, root))
 	s, logs := newSource(t, dirOptions("quorum", mount))
@@ -126,17 +116,11 @@ func TestReload(t *testing.T) {
 	expect(first)
 	mixed := certstest.Dir(t, second, root)
 	key, err := first.KeyPEM()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(mixed, ca.KeyFile), key, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(mixed, ca.KeyFile), key, 0o600))
 	swap(mixed)
 	expect(first)
-	if got := s.Counters().ReloadFailures; got != 1 {
-		t.Errorf("%d failures to reload, want 1", got)
-	}
+	assert.EqualValues(t, 1, s.Counters().ReloadFailures, "failures to reload")
 	want := "quorum: cannot use the changed certificates, the previous ones stay in use: " +
 		"ssl.keyStore.location: " + filepath.Join(mount, ca.KeyFile) +
 		" does not belong to " + filepath.Join(mount, ca.CertFile)
@@ -155,9 +139,7 @@ func TestReloadInPlace(t *testing.T) {
 	s, _ := newSource(t, dirOptions("quorum", dir))
 	for range 20 {
 		next := certstest.Member(t, root, "zk1")
-		if err := next.Write(dir, root); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, next.Write(dir, root))
 		wait.Until(t, "the source to use the new certificate", func() bool {
 			c, _, _ := s.current()
 			return c.Certificates[0].Leaf.Equal(next.Cert)

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"zebu/internal/dev/level"
@@ -32,9 +34,7 @@ func find(t *testing.T, program string) string {
 		return path
 	}
 	err = &peers.Missing{What: program, Why: err.Error()}
-	if os.Getenv("CI") != "" {
-		t.Fatal(err)
-	}
+	require.Empty(t, os.Getenv("CI"), "%v", err)
 	t.Skip(err)
 	return ""
 }
@@ -56,9 +56,7 @@ func keytool(t *testing.T, store string, args ...string) {
 func write(t *testing.T, name string, text []byte) string {
 	t.Helper()
 	name = filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(name, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, text, 0o600))
 	return name
 }
 
@@ -81,24 +79,19 @@ func TestKeytoolStores(t *testing.T) {
 			o := Options{KeyPrefix: "ssl.", KeyStore: Store{Location: store, Password: "changeit"}}
 			o.TrustStore = o.KeyStore
 			pairs, _, err := o.readKeys()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if pair := pairs[0]; !pair.Leaf.Equal(leaf.Cert) || len(pair.Certificate) != 1 {
 				t.Errorf("got %s and %d certificates", pair.Leaf.Subject, len(pair.Certificate))
 			}
 			trust, _, err := o.readTrust()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if got := subjects(trust.certs); got != "CN=other" {
 				t.Errorf("trusted: %s, want only the certificate that was imported as trusted", got)
 			}
 			o.KeyStore.Password = "wrong"
 			want := "ssl.keyStore.location: " + store + ": " + keystore.ErrPassword.Error()
-			if _, _, err := o.readKeys(); err == nil || err.Error() != want {
-				t.Errorf("with a wrong password: %v", err)
-			}
+			_, _, err = o.readKeys()
+			assert.EqualError(t, err, want, "with a wrong password")
 		})
 	}
 }
@@ -110,9 +103,7 @@ func encode(t *testing.T, e *pkcs12.Encoder, p *ca.Pair, authorities ...*ca.Pair
 		chain = append(chain, a.Cert)
 	}
 	text, err := e.Encode(p.Key, p.Cert, chain, "changeit")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return text
 }
 
@@ -125,15 +116,10 @@ func TestOpenSSLTrustStore(t *testing.T) {
 		"-in", in, "-out", store, "-passout", "pass:changeit")
 	o := Options{TrustStore: Store{Location: store, Password: "changeit"}}
 	trust, notes, err := o.readTrust()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := subjects(trust.certs); got != "CN=root; CN=second" {
-		t.Errorf("trusted: %s", got)
-	}
-	if len(notes) != 1 || !strings.Contains(notes[0], "without Java's mark") {
-		t.Errorf("notes: %q", notes)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "CN=root; CN=second", subjects(trust.certs), "trusted")
+	require.Len(t, notes, 1, "notes")
+	assert.Contains(t, notes[0], "without Java's mark", "notes")
 }
 
 func TestSeveralKeys(t *testing.T) {
@@ -153,26 +139,16 @@ func TestSeveralKeys(t *testing.T) {
 func TestKeyForms(t *testing.T) {
 	root := certstest.Authority(t, "root")
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ecKey, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, edKey, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	sec1, err := x509.MarshalECPrivateKey(ecKey)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	pkcs8 := func(p *ca.Pair) []byte {
 		text, err := p.KeyPEM()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return text
 	}
 	rsaPair := certstest.Issue(t, root, ca.Request{Name: "rsa", Key: rsaKey})
@@ -187,9 +163,7 @@ func TestKeyForms(t *testing.T) {
 		args = append([]string{"pkcs8", "-topk8", "-in", in, "-out", out, "-passout", "pass:secret"}, args...)
 		run(t, "openssl", args...)
 		text, err := os.ReadFile(out)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return text
 	}
 	for _, c := range []struct {
@@ -211,9 +185,7 @@ func TestKeyForms(t *testing.T) {
 			file := write(t, "store.p12", append(c.key, c.pair.CertPEM()...))
 			o := Options{KeyStore: Store{Location: file, Password: "secret", Type: "pem"}}
 			pairs, _, err := o.readKeys()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if pair := pairs[0]; !pair.Leaf.Equal(c.pair.Cert) {
 				t.Errorf("got %s", pair.Leaf.Subject)
 			}
@@ -225,13 +197,11 @@ func TestKeyForms(t *testing.T) {
 		"wrong": "the password is wrong",
 	} {
 		o := Options{KeyStore: Store{Location: file, Password: password}}
-		if _, _, err := o.readKeys(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("password %q: %v", password, err)
-		}
+		_, _, err := o.readKeys()
+		assert.ErrorContains(t, err, want, "password %q", password)
 		o.TrustStore = o.KeyStore
-		if _, _, err := o.readTrust(); err != nil {
-			t.Errorf("as trust store with password %q: %v", password, err)
-		}
+		_, _, err = o.readTrust()
+		assert.NoError(t, err, "as trust store with password %q", password)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -122,9 +124,8 @@ func TestExpiredAuthority(t *testing.T) {
 	o := dirOptions("quorum", dir)
 	o.Strict = true
 	strict, _ := newSource(t, o)
-	if _, err, _ := handshake(t, strict.ServerConfig(), s.ClientConfig("zk1")); err == nil {
-		t.Error("a strict server accepted it")
-	}
+	_, err, _ := handshake(t, strict.ServerConfig(), s.ClientConfig("zk1"))
+	assert.Error(t, err, "a strict server accepted it")
 }
 
 // TestNoTrustStore checks that a server without a trust store refuses all certificates.

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
@@ -41,9 +43,7 @@ type saslServer struct {
 func startServer(t *testing.T, service *kerberos.Service) *saslServer {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := &saslServer{t: t, service: service, addr: l.Addr().String(), users: make(chan string, 100)}
 	s.tasks.Go(func() {
 		for {
@@ -138,9 +138,7 @@ func (s *saslServer) expect(cmd *exec.Cmd, want string) {
 	s.t.Helper()
 	var output bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &output, &output
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, cmd.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	user := ""
@@ -169,9 +167,7 @@ func jaasFile(t *testing.T, section, keytab, principal string) string {
 	com.sun.security.auth.module.Krb5LoginModule required
 	useKeyTab=true keyTab="%s" storeKey=true useTicketCache=false principal="%s@%s";
 };`, section, keytab, principal, kdctest.Realm)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -206,9 +202,7 @@ func TestClients(t *testing.T) {
 		defer cancel()
 		s := startServer(t, newService(t, principal, keytab))
 		_, port, err := net.SplitHostPort(s.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		cmd := exec.CommandContext(ctx, peertest.DebianPython, "-c", `import sys, kazoo.client
 sasl = {"mechanism": "GSSAPI", "service": "zookeeper"}
 c = kazoo.client.KazooClient(hosts=sys.argv[1], sasl_options=sasl)
@@ -236,26 +230,19 @@ func TestApacheServer(t *testing.T) {
 			"java.security.auth.login.config=" + jaasFile(t, "Server", keytab, principal),
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer server.Kill()
 	ticket, err := newLogin(t, kdc, "alice").Ticket(principal)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	w, err := peertest.ConnectRaw(server.Addr, clientTimeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer w.Close()
 	client := kerberos.NewClient(ticket, time.Now())
 	var answer []byte
 	for done := false; !done; {
 		var token []byte
-		if token, done, err = client.Step(answer); err != nil {
-			t.Fatal(err)
-		}
+		token, done, err = client.Step(answer)
+		require.NoError(t, err)
 		body, err := w.MustCall(proto.OpSASL, &proto.TokenRecord{Token: token})
 		if err != nil {
 			t.Fatalf("%v; the server says:\n%s", err, server.LogTail(40))
@@ -269,9 +256,7 @@ func TestApacheServer(t *testing.T) {
 		t.Errorf("the last answer is %x, want a null token", answer)
 	}
 	body, err := w.MustCall(proto.OpWhoAmI, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if !bytes.Contains(body, []byte("alice@EXAMPLE.COM")) {
 		t.Errorf("whoAmI: %q; the server says:\n%s", body, server.LogTail(40))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -46,17 +47,11 @@ func writeKeytab(t testing.TB, path string, keys ...testKey) {
 	k := keytab.New()
 	for _, key := range keys {
 		err := k.AddEntry(key.principal, zk1.Realm, key.password, now, key.version, key.etype)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	data, err := k.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, data, 0o600))
 }
 
 // newTestService returns a service with the principal zk1 and the given keys.
@@ -65,17 +60,13 @@ func newTestService(t testing.TB, change func(*Config), keys ...testKey) *Servic
 	path := filepath.Join(t.TempDir(), "zk.keytab")
 	writeKeytab(t, path, keys...)
 	rules, err := ParseRules("")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c := Config{Keytab: path, Principal: zk1, Names: Names{Rules: rules, DefaultRealm: zk1.Realm}}
 	if change != nil {
 		change(&c)
 	}
 	s, err := NewService(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -87,9 +78,7 @@ func issue(
 	t.Helper()
 	name, _ := types.ParseSPNString(service.principal)
 	key, _, err := crypto.GetKeyFromPassword(service.password, name, zk1.Realm, service.etype, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	keySize := max(16, encryptionTypes[encryptionType(session)].keySize)
 	part := messages.EncTicketPart{
 		Flags:     types.NewKrbFlags(),
@@ -105,14 +94,10 @@ func issue(
 		change(&part)
 	}
 	plain, err := asn1.Marshal(part)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	plain = asn1tools.AddASNAppTag(plain, 3)
 	encrypted, err := crypto.GetEncryptedData(plain, key, 2, int(service.version))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ticket := messages.Ticket{TktVNO: 5, Realm: zk1.Realm, SName: name, EncPart: encrypted}
 	return Ticket{client: client, ticket: ticket, sessionKey: part.Key}
 }
@@ -137,12 +122,8 @@ func requestToken(
 		change(&a)
 	}
 	request, err := messages.NewAPReq(ticket.ticket, ticket.sessionKey, a)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	message, err := request.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return frame(kindRequest, message)
 }

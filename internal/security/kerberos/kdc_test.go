@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos"
 	"zebu/internal/security/kerberos/kdctest"
@@ -16,9 +19,7 @@ const principal = "zookeeper/localhost"
 func parse(t *testing.T, name string) kerberos.Principal {
 	t.Helper()
 	p, err := kerberos.ParsePrincipal(name, kdctest.Realm)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return p
 }
 
@@ -26,17 +27,13 @@ func parse(t *testing.T, name string) kerberos.Principal {
 func newService(t *testing.T, name, keytab string) *kerberos.Service {
 	t.Helper()
 	rules, err := kerberos.ParseRules("")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s, err := kerberos.NewService(kerberos.Config{
 		Keytab:    keytab,
 		Principal: parse(t, name),
 		Names:     kerberos.Names{Rules: rules, DefaultRealm: kdctest.Realm},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -44,13 +41,9 @@ func newService(t *testing.T, name, keytab string) *kerberos.Service {
 func newLogin(t *testing.T, kdc *kdctest.KDC, name string, types ...string) *kerberos.Login {
 	t.Helper()
 	profile, err := kerberos.ReadProfile(kdc.Config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l, err := kerberos.NewLogin(profile, kdc.AddPrincipal(t, name, types...), parse(t, name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(l.Close)
 	return l
 }
@@ -76,9 +69,7 @@ func TestEncryptionTypes(t *testing.T) {
 			name := "zookeeper/" + etype
 			service := newService(t, name, kdc.AddPrincipal(t, name, etype))
 			ticket, err := newLogin(t, kdc, etype, etype).Ticket(name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if id, err := exchange(service, ticket, time.Now()); id != etype+"@EXAMPLE.COM" {
 				t.Errorf("authenticated as %q, %v", id, err)
 			}
@@ -95,9 +86,7 @@ func TestKDC(t *testing.T) {
 	check := func(l *kerberos.Login, serverTime time.Time, want, wantErr string) {
 		t.Helper()
 		ticket, err := l.Ticket(principal)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		id, err := exchange(service, ticket, serverTime)
 		if id != want {
 			t.Errorf("authenticated as %q, want %q", id, want)
@@ -116,19 +105,17 @@ func TestKDC(t *testing.T) {
 	kdc.ChangeKey(t, principal, keytab)
 	bob := newLogin(t, kdc, "bob")
 	check(bob, time.Now(), "", "write the current key to the keytab")
-	if changed, err := service.Reload(); err != nil || !changed {
-		t.Errorf("the new keytab is not read: %v", err)
-	}
+	changed, err := service.Reload()
+	require.NoError(t, err, "the new keytab is not read")
+	assert.True(t, changed, "the new keytab is not read")
 	check(bob, time.Now(), "bob@EXAMPLE.COM", "")
 	check(alice, time.Now(), "alice@EXAMPLE.COM", "") // with a ticket for the old key
 
-	if err := os.Remove(keytab); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(keytab))
 	kdc.ChangeKey(t, principal, keytab)
-	if changed, err := service.Reload(); err != nil || !changed {
-		t.Errorf("the new keytab is not read: %v", err)
-	}
+	changed, err = service.Reload()
+	require.NoError(t, err, "the new keytab is not read")
+	assert.True(t, changed, "the new keytab is not read")
 	check(alice, time.Now(), "", "version 2 of the key")
 	alice.Forget()
 	check(alice, time.Now(), "alice@EXAMPLE.COM", "")

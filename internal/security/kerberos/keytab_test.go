@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestKeytab(t *testing.T) {
@@ -14,13 +16,9 @@ func TestKeytab(t *testing.T) {
 		testKey{"alice", 1, aes256SHA1, "x"}, testKey{"old/zk1", 1, rc4, "x"},
 		testKey{"a/b/c", 1, aes256SHA1, "x"})
 	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	k, err := ParseKeytab(path, data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := []string{"alice@EXAMPLE.COM", "old/zk1@EXAMPLE.COM", zk1.String()}
 	if got := k.Principals(); !slices.Equal(got, want) {
 		t.Errorf("principals %q, want %q", got, want)
@@ -36,9 +34,7 @@ func TestKeytabRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zk.keytab")
 	writeKeytab(t, path, zk1Key)
 	good, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	malformed := slices.Clone(good)
 	malformed[6] = 0xff // the number of parts
 	for name, tt := range map[string]struct {
@@ -90,9 +86,7 @@ func TestReload(t *testing.T) {
 	if !accepts(zk1Key) {
 		t.Error("the previous key is not in effect any more")
 	}
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(path))
 	reload(false, "keytab of zookeeper/zk1.example.com@EXAMPLE.COM: stat "+path)
 	writeKeytab(t, path, newer, zk1Key)
 	reload(true, "")
@@ -117,9 +111,7 @@ func FuzzKeytab(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "zk.keytab")
 	writeKeytab(f, path, zk1Key)
 	good, err := os.ReadFile(path)
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	f.Add(good)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		k, err := ParseKeytab("x", data)

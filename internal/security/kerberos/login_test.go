@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/freeport"
 )
 
@@ -17,9 +19,7 @@ func TestLoginErrors(t *testing.T) {
 	checkError(t, err, "no such file")
 
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text := fmt.Sprintf(`[libdefaults]
 udp_preference_limit = 1
 [realms]
@@ -27,26 +27,18 @@ EXAMPLE.COM = {
   kdc = 127.0.0.1:%d
 }
 `, port)
-	if err := os.WriteFile(krb5conf, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(krb5conf, []byte(text), 0o600))
 	profile, err := ReadProfile(krb5conf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, err = NewLogin(profile, keytab, zk2)
 	checkError(t, err, "has no key for zookeeper/zk2.example.com@EXAMPLE.COM")
 	l, err := NewLogin(profile, keytab, zk1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 	_, err = l.Ticket("zookeeper/zk2.example.com")
 	checkError(t, err, "kerberos: get a ticket for zookeeper/zk2.example.com as "+
 		"zookeeper/zk1.example.com@EXAMPLE.COM: check that the KDC in krb5.conf runs")
-	if err := os.Remove(keytab); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(keytab))
 	_, err = l.Ticket("zookeeper/zk2.example.com")
 	checkError(t, err, "keytab of zookeeper/zk1.example.com@EXAMPLE.COM: stat")
 }

@@ -3,6 +3,9 @@ package kerberos
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos/kdctest"
 )
@@ -16,15 +19,10 @@ func TestLoginUsesHighestVersion(t *testing.T) {
 	keytab := kdc.AddPrincipal(t, name)
 	kdc.ChangeKey(t, name, keytab)
 	profile, err := ReadProfile(kdc.Config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l, err := NewLogin(profile, keytab, Principal{"quorum", "localhost", kdctest.Realm})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
-	if _, err := l.Ticket(name); err != nil {
-		t.Error(err)
-	}
+	_, err = l.Ticket(name)
+	assert.NoError(t, err)
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/access/jaas"
 	"zebu/internal/security/kerberos"
 )
@@ -28,9 +30,7 @@ func TestReadOptions(t *testing.T) {
 		const class = "com.sun.security.auth.module.Krb5LoginModule"
 		text := "Server { " + class + " required " + tt.options + "; };"
 		f, err := jaas.Parse("jaas.conf", []byte(text))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		o, err := kerberos.ReadOptions(f["Server"][0].Options, &kerberos.Profile{DefaultRealm: "EXAMPLE.COM"})
 		checkError(t, err, tt.err)
 		if err != nil {

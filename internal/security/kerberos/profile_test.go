@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos/kdctest"
 )
@@ -16,18 +19,12 @@ import (
 func profileOf(t *testing.T, files map[string]string) *Profile {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "d", "sub"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "d", "sub"), 0o700))
 	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600))
 	}
 	p, err := ReadProfile(filepath.Join(dir, "krb5.conf"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return p
 }
 
@@ -70,9 +67,8 @@ func TestProfileForms(t *testing.T) {
 		},
 	} {
 		p := profileOf(t, files)
-		if got := fmt.Sprintf("%s %v %v", p.DefaultRealm, p.KDCs("A"), p.Warnings); got != "A [k:88] []" {
-			t.Errorf("%s: %s", name, got)
-		}
+		got := fmt.Sprintf("%s %v %v", p.DefaultRealm, p.KDCs("A"), p.Warnings)
+		assert.Equal(t, "A [k:88] []", got, name)
 	}
 }
 
@@ -94,9 +90,7 @@ Example.com = B
 	c := p.clientConfig("A")
 	got := fmt.Sprintln(p.KDCs("A"), c.LibDefaults.Clockskew, c.LibDefaults.DNSLookupKDC, len(p.Warnings),
 		c.ResolveRealm("zk.example.com"), c.ResolveRealm("zk.sub.example.com"))
-	if want := "[a:750 b:88 [::1]:89 [::1]:88 c:88] 10m0s false 2 B C\n"; got != want {
-		t.Errorf("got %swant %s", got, want)
-	}
+	assert.Equal(t, "[a:750 b:88 [::1]:89 [::1]:88 c:88] 10m0s false 2 B C\n", got)
 	for property, want := range map[string]string{
 		"":                "[old:88]",
 		"a:b":             "[a:88 b:88]",
@@ -105,18 +99,14 @@ Example.com = B
 	} {
 		p := &Profile{kdcs: map[string][]string{"A": {"old:88"}}}
 		p.Override("A", property)
-		if got := fmt.Sprint(p.KDCs("A")); got != want {
-			t.Errorf("%q: %s, want %s", property, got, want)
-		}
+		assert.Equal(t, want, fmt.Sprint(p.KDCs("A")), "%q", property)
 	}
 }
 
 func TestUDPLimit(t *testing.T) {
 	for value, want := range map[string]int{"0": 0, "1": 1, "many": 1465, "": 1465} {
 		p := profileOf(t, map[string]string{"krb5.conf": "[libdefaults]\nudp_preference_limit = " + value})
-		if got := p.clientConfig("A").LibDefaults.UDPPreferenceLimit; got != want {
-			t.Errorf("%q: %d, want %d", value, got, want)
-		}
+		assert.Equal(t, want, p.clientConfig("A").LibDefaults.UDPPreferenceLimit, "%q", value)
 	}
 }
 
@@ -130,14 +120,10 @@ func TestProfileWithKDC(t *testing.T) {
 	p := &Profile{NoDNS: true}
 	p.Override(kdctest.Realm, included.KDCs(kdctest.Realm)[0])
 	login, err := NewLogin(p, keytab, principal)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer login.Close()
 	ticket, err := login.Ticket(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, tt := range []struct {
 		skew, offset time.Duration
 		err          string
@@ -147,9 +133,7 @@ func TestProfileWithKDC(t *testing.T) {
 		{time.Minute, 2 * time.Minute, "at most 1m0s are allowed"},
 	} {
 		service, err := NewService(Config{Keytab: keytab, Principal: principal, MaxSkew: tt.skew})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		start := time.Now()
 		token, _, err := NewClient(ticket, start.Add(tt.offset)).Step(nil)
 		checkError(t, err, "")

@@ -3,6 +3,9 @@ package kerberos
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestParsePrincipal(t *testing.T) {
@@ -23,9 +26,7 @@ func TestParsePrincipal(t *testing.T) {
 		{`a\@R`, Principal{}, "not allowed"},
 	} {
 		p, err := ParsePrincipal(tt.text, "DEFAULT.ORG")
-		if p != tt.want {
-			t.Errorf("%q: %+v, want %+v", tt.text, p, tt.want)
-		}
+		assert.Equal(t, tt.want, p, "%q", tt.text)
 		checkError(t, err, tt.err)
 		if err == nil && strings.Contains(tt.text, "@") && p.String() != tt.text {
 			t.Errorf("%q becomes %q", tt.text, p)
@@ -65,9 +66,7 @@ func TestRules(t *testing.T) {
 			continue
 		}
 		p, err := ParsePrincipal(tt.principal, "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		name, ok := rules.ShortName(p, "EXAMPLE.COM")
 		if ok != (tt.want != "") || (ok && name != tt.want) {
 			t.Errorf("%q maps %v to %q (%v), want %q", tt.rules, p, name, ok, tt.want)
@@ -98,9 +97,7 @@ func TestRulesRefused(t *testing.T) {
 		"RULE:[1:$1](a)(b)DEFAULT": "rule 2",
 	} {
 		_, err := ParseRules(rules)
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", rules, err, want)
-		}
+		assert.ErrorContains(t, err, want, "%q", rules)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/crypto"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var alice = Principal{Name: "alice", Realm: "EXAMPLE.COM"}
@@ -22,20 +24,16 @@ func TestExchange(t *testing.T) {
 			server := newTestService(t, nil, key).NewServer(now)
 			client := NewClient(issue(t, key, alice, etype, nil), now)
 			request, done, err := client.Step(nil)
-			if err != nil || done {
-				t.Fatal(done, err)
-			}
+			require.NoError(t, err)
+			require.False(t, done)
 			offer, done, err := server.Step(request)
-			if err != nil || done {
-				t.Fatal(done, err)
-			}
-			if server.User() != "" || server.Principal() != (Principal{}) {
-				t.Error("an identity before the end")
-			}
+			require.NoError(t, err)
+			require.False(t, done)
+			assert.Empty(t, server.User(), "an identity before the end")
+			assert.Equal(t, Principal{}, server.Principal(), "an identity before the end")
 			choice, done, err := client.Step(offer)
-			if err != nil || !done {
-				t.Fatal(done, err)
-			}
+			require.NoError(t, err)
+			require.True(t, done)
 			last, done, err := server.Step(choice)
 			if err != nil || !done || last != nil {
 				t.Fatalf("last token %v, %v, %v, want nil", last, done, err)
@@ -55,32 +53,22 @@ func TestMutualAuthentication(t *testing.T) {
 	server := newTestService(t, nil, zk1Key).NewServer(now)
 	ticket := issue(t, zk1Key, alice, aes256SHA1, nil)
 	token, done, err := server.Step(requestToken(t, ticket, 2, nil))
-	if err != nil || done {
-		t.Fatal(done, err)
-	}
+	require.NoError(t, err)
+	require.False(t, done)
 	message, err := parseFrame(token, kindReply)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var reply messages.APRep
-	if err := reply.Unmarshal(message); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, reply.Unmarshal(message))
 	plain, err := crypto.DecryptEncPart(reply.EncPart, ticket.sessionKey, 12)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var part messages.EncAPRepPart
-	if err := part.Unmarshal(plain); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, part.Unmarshal(plain))
 	if !part.CTime.Equal(now.Truncate(time.Second)) || part.Cusec != 123456 {
 		t.Errorf("the proof repeats %v and %d µs", part.CTime, part.Cusec)
 	}
 	offer, done, err := server.Step(nil)
-	if err != nil || done {
-		t.Fatal(done, err)
-	}
+	require.NoError(t, err)
+	require.False(t, done)
 	if n := binary.BigEndian.Uint64(offer[8:16]); n != uint64(part.SequenceNumber) {
 		t.Errorf("the offer has number %d, want %d", n, part.SequenceNumber)
 	}
@@ -89,9 +77,7 @@ func TestMutualAuthentication(t *testing.T) {
 		t.Errorf("offer %x, %v", text, err)
 	}
 	choice, err := wrap(ticket.sessionKey, usageClientWrap, 77, []byte{1, 0, 0, 0})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, done, err = server.Step(choice)
 	if err != nil || !done || server.User() != "alice@EXAMPLE.COM" {
 		t.Errorf("done %v as %q, %v", done, server.User(), err)
@@ -214,12 +200,9 @@ func TestMalformedTokens(t *testing.T) {
 	} {
 		server := s.NewServer(now)
 		_, _, err := server.Step(tt.token)
-		if err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%s: %v, want %q", name, err, tt.want)
-		}
-		if _, _, err := server.Step(good); err == nil {
-			t.Errorf("%s: the exchange goes on after an error", name)
-		}
+		assert.ErrorContains(t, err, tt.want, name)
+		_, _, err = server.Step(good)
+		assert.Error(t, err, "%s: the exchange goes on after an error", name)
 	}
 }
 
@@ -252,14 +235,11 @@ func TestNames(t *testing.T) {
 		}, zk1Key)
 		ticket := issue(t, zk1Key, tt.client, aes256SHA1, nil)
 		server := s.NewServer(now)
-		if _, _, err := server.Step(requestToken(t, ticket, 0, nil)); err != nil {
-			t.Fatal(err)
-		}
+		_, _, err := server.Step(requestToken(t, ticket, 0, nil))
+		require.NoError(t, err)
 		text := append([]byte{1, 0, 0, 0}, tt.wanted...)
 		choice, err := wrap(ticket.sessionKey, usageClientWrap, 77, text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		_, done, err := server.Step(choice)
 		if server.User() != tt.id || done != (tt.id != "") || done != (err == nil) {
 			t.Errorf("%v as %q (short %v): %q, %v, %v, want %q",
@@ -274,9 +254,7 @@ func TestChoiceRefused(t *testing.T) {
 	ticket := issue(t, zk1Key, alice, aes256SHA1, nil)
 	text := []byte("\x01\x00\x00\x00alice@EXAMPLE.COM")
 	good, err := wrap(ticket.sessionKey, usageClientWrap, 77, text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	modified := func(change func(b []byte) []byte) []byte { return change(slices.Clone(good)) }
 	layer, _ := wrap(ticket.sessionKey, usageClientWrap, 77, []byte{4, 0, 0, 0})
 	short, _ := wrap(ticket.sessionKey, usageClientWrap, 77, []byte{1})
@@ -297,9 +275,8 @@ func TestChoiceRefused(t *testing.T) {
 		"long sum":    {modified(func(b []byte) []byte { b[4] = 255; return b }), "malformed"},
 	} {
 		server := s.NewServer(now)
-		if _, _, err := server.Step(requestToken(t, ticket, 0, nil)); err != nil {
-			t.Fatal(err)
-		}
+		_, _, err := server.Step(requestToken(t, ticket, 0, nil))
+		require.NoError(t, err)
 		_, done, err := server.Step(tt.token)
 		if done != (tt.want == "") {
 			t.Errorf("%s: done %v", name, done)
@@ -345,31 +322,24 @@ func TestReplayCache(t *testing.T) {
 		{3, 10 * time.Minute, false},
 		{3, 40 * time.Minute, true}, // all are too old
 	} {
-		if got := c.add(id(tt.id), now.Add(tt.after)); got != tt.isNew {
-			t.Errorf("request %d (%d) is new: %v, want %v", i, tt.id, got, tt.isNew)
-		}
+		assert.Equal(t, tt.isNew, c.add(id(tt.id), now.Add(tt.after)),
+			"request %d (%d) is new", i, tt.id)
 	}
-	if len(c.newer)+len(c.previous) > 6 {
-		t.Errorf("%d requests", len(c.newer)+len(c.previous))
-	}
+	assert.LessOrEqual(t, len(c.newer)+len(c.previous), 6, "requests")
 }
 
 // TestClientErrors checks that the client detects a server without the key of the service.
 func TestClientErrors(t *testing.T) {
 	client := NewClient(issue(t, zk1Key, alice, aes256SHA1, nil), now)
-	if _, _, err := client.Step(nil); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err := client.Step(nil)
+	require.NoError(t, err)
 	forged, err := wrap(client.ticket.sessionKey, usageServerWrap, 1, []byte{1, 1, 0, 0})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, done, err := client.Step(forged); err == nil || done {
-		t.Errorf("an offer with the key of another exchange: %v, %v", done, err)
-	}
-	if _, _, err := client.Step(forged); err == nil {
-		t.Error("the exchange goes on after an error")
-	}
+	require.NoError(t, err)
+	_, done, err := client.Step(forged)
+	assert.Error(t, err, "an offer with the key of another exchange")
+	assert.False(t, done, "an offer with the key of another exchange")
+	_, _, err = client.Step(forged)
+	assert.Error(t, err, "the exchange goes on after an error")
 }
 
 func FuzzServer(f *testing.F) {
@@ -377,9 +347,7 @@ func FuzzServer(f *testing.F) {
 	ticket := issue(f, zk1Key, alice, aes256SHA1, nil)
 	good := requestToken(f, ticket, 0, nil)
 	choice, err := wrap(ticket.sessionKey, usageClientWrap, 77, []byte{1, 0, 0, 0})
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	f.Add(good, choice)
 	f.Fuzz(func(t *testing.T, first, last []byte) {
 		server := s.NewServer(now)
@@ -387,9 +355,8 @@ func FuzzServer(f *testing.F) {
 			t.Errorf("a request of %v is accepted: %x", server.request.client, first)
 		}
 		server = s.NewServer(now)
-		if _, _, err := server.Step(requestToken(t, ticket, 0, nil)); err != nil {
-			t.Fatal(err)
-		}
+		_, _, err := server.Step(requestToken(t, ticket, 0, nil))
+		require.NoError(t, err)
 		if _, done, _ := server.Step(last); done && server.User() != "alice@EXAMPLE.COM" {
 			t.Errorf("authenticated as %q with %x", server.User(), last)
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"zebu/internal/security/certs/certstest"
@@ -15,9 +16,7 @@ func TestIterationsOfAFile(t *testing.T) {
 	pair := certstest.Authority(t, "root")
 	for _, encoder := range []*pkcs12.Encoder{pkcs12.Modern2023, pkcs12.Modern2026, pkcs12.LegacyDES} {
 		data, err := encoder.WithIterations(100).Encode(pair.Key, pair.Cert, nil, "secret")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for left, want := range map[int]string{300: "<nil>", 199: "too many iterations"} {
 			store, err := decodePKCS12(data, &Password{Text: "secret", iterations: maxIterations - left})
 			if err == nil {

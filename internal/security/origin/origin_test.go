@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"net/http"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func request(host string, origins ...string) *http.Request {
@@ -37,9 +39,8 @@ func TestAllowed(t *testing.T) {
 		{[]string{"http://localhost"}, some, false},
 		{[]string{"http://localhost:3000", "http://evil.example"}, some, false},
 	} {
-		if got := Allowed(request("127.0.0.1:2379", tt.origins...), tt.allowed); got != tt.want {
-			t.Errorf("Allowed(Origin %q, %q) = %v", tt.origins, tt.allowed, got)
-		}
+		assert.Equal(t, tt.want, Allowed(request("127.0.0.1:2379", tt.origins...), tt.allowed),
+			"Allowed(Origin %q, %q)", tt.origins, tt.allowed)
 	}
 }
 
@@ -69,9 +70,8 @@ func TestSameOrigin(t *testing.T) {
 		{"localhost.evil.example:8080", "http://localhost.evil.example:8080", false},
 		{"127.0.0.1.evil.example:8080", "http://127.0.0.1.evil.example:8080", false},
 	} {
-		if got := IsSameOrigin(request(tt.host, tt.origin), names); got != tt.want {
-			t.Errorf("IsSameOrigin(Host %s, Origin %s) = %v", tt.host, tt.origin, got)
-		}
+		assert.Equal(t, tt.want, IsSameOrigin(request(tt.host, tt.origin), names),
+			"IsSameOrigin(Host %s, Origin %s)", tt.host, tt.origin)
 	}
 	if IsSameOrigin(request("127.0.0.1:8080"), names) {
 		t.Error("a request without Origin counts as one of the server's own pages")
@@ -85,8 +85,6 @@ func TestSameOriginOverTLS(t *testing.T) {
 	for origin, want := range map[string]bool{"https://127.0.0.1:8080": true, "http://127.0.0.1:8080": false} {
 		r := request("127.0.0.1:8080", origin)
 		r.TLS = &tls.ConnectionState{}
-		if got := IsSameOrigin(r, nil); got != want {
-			t.Errorf("same origin over TLS, Origin %s: %v", origin, got)
-		}
+		assert.Equal(t, want, IsSameOrigin(r, nil), "same origin over TLS, Origin %s", origin)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -55,12 +58,10 @@ func TestSeveralAddresses(t *testing.T) {
 	hangs, works := serveList(t, time.Hour, list), serveList(t, 0, list)
 	leaf := issueWith(t, root, hangs, works)
 	expect(t, c, time.Now(), "", leaf, root)
-	if d, _ := c.source(place{name: hangs}, root.Cert).refresh(time.Now()); d == nil {
-		t.Error("the check has waited for a server that hangs")
-	}
-	if first := c.sourcesOf(leaf.Cert, root.Cert, time.Now())[0]; first.place.name != works {
-		t.Error("the address with a current list is not the first")
-	}
+	d, _ := c.source(place{name: hangs}, root.Cert).refresh(time.Now())
+	assert.NotNil(t, d, "the check has waited for a server that hangs")
+	first := c.sourcesOf(leaf.Cert, root.Cert, time.Now())[0]
+	assert.Equal(t, works, first.place.name, "the address with a current list is not the first")
 	slow := serveList(t, shortWait+100*time.Millisecond, list)
 	expect(t, c, time.Now(), "", issueWith(t, root, slow, serve(t, http.NotFound)), root)
 }
@@ -94,12 +95,8 @@ func TestFileIsParsedOnce(t *testing.T) {
 	}
 	// replace changes the content, and reads it. The size and the time stay the same.
 	replace := func(text string, modified time.Time) {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Chtimes(path, modified, modified); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		require.NoError(t, os.Chtimes(path, modified, modified))
 		_, _ = ReadFile(path)
 	}
 	f := files.get(path, nil)
@@ -108,8 +105,6 @@ func TestFileIsParsedOnce(t *testing.T) {
 		replace("a", modified)
 		sum := f.sum
 		replace("b", modified)
-		if read := f.sum != sum; read != wantRead {
-			t.Errorf("age %v: read again: %v", age, read)
-		}
+		assert.Equal(t, wantRead, f.sum != sum, "age %v: read again", age)
 	}
 }

@@ -17,6 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
@@ -24,9 +27,7 @@ import (
 func write(t *testing.T, data []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "list")
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, data, 0o600))
 	return path
 }
 
@@ -47,9 +48,7 @@ func expect(t *testing.T, c *Checker, now time.Time, want string, pairs ...*ca.P
 func version1(t *testing.T, authority, revoked *ca.Pair) []byte {
 	marshal := func(v any) asn1.RawValue {
 		der, err := asn1.Marshal(v)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return asn1.RawValue{FullBytes: der}
 	}
 	algorithm := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
@@ -59,9 +58,7 @@ func version1(t *testing.T, authority, revoked *ca.Pair) []byte {
 		[]any{[]any{revoked.Cert.SerialNumber, now}},
 	})
 	signature, err := crypto.SignMessage(authority.Key, rand.Reader, content.FullBytes, crypto.SHA256)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return marshal([]any{content, algorithm, asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)}}).FullBytes
 }
 
@@ -114,9 +111,7 @@ func TestIntermediateAndChangedFile(t *testing.T) {
 	expect(t, &Checker{}, time.Now(), `"CN=middle" cannot be checked`, leaf, middle, root)
 	c := &Checker{File: certstest.ListFile(t, root)}
 	expect(t, c, time.Now(), "", leaf, middle, root)
-	if err := os.Rename(certstest.ListFile(t, root, middle), c.File); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(certstest.ListFile(t, root, middle), c.File))
 	expect(t, c, time.Now(), `"CN=middle" is revoked`, leaf, middle, root)
 	c.File += ".missing"
 	expect(t, c, time.Now(), "no such file", leaf, middle)
@@ -160,9 +155,7 @@ func TestDownloads(t *testing.T) {
 		clients.Go(func() { expect(t, c, now, "", a, root) })
 	}
 	clients.Wait()
-	if n := requests.Load(); n != 2 {
-		t.Errorf("%d requests, want 2", n)
-	}
+	assert.EqualValues(t, 2, requests.Load(), "requests")
 	future := certstest.List(t, root, x509.RevocationList{ThisUpdate: now.Add(time.Hour)})
 	for _, list := range [][]byte{certstest.List(t, root, x509.RevocationList{}, a), old, future, nil} {
 		publish(list)
@@ -176,7 +169,6 @@ func TestDownloads(t *testing.T) {
 	answer.Store(nil)
 	now = now.Add(time.Minute)
 	expect(t, c, now, "", b, root)
-	if d, _ := c.source(place{name: web.URL}, root.Cert).refresh(now); d == nil {
-		t.Error("the check has waited for a server that hangs")
-	}
+	d, _ := c.source(place{name: web.URL}, root.Cert).refresh(now)
+	assert.NotNil(t, d, "the check has waited for a server that hangs")
 }

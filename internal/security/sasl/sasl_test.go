@@ -1,9 +1,11 @@
 package sasl
 
 import (
-	"errors"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // users returns the passwords of the server with which the exchanges below were recorded.
@@ -49,9 +51,8 @@ func TestServerAgainstRecordedClients(t *testing.T) {
 			if want := strings.Replace(recordedChallenge, "NONCE", tt.nonce, 1); err != nil || string(challenge) != want {
 				t.Errorf("challenge %s, %v, want %s", challenge, err, want)
 			}
-			if s.Done() || s.User() != "" {
-				t.Error("done before the client has proved anything")
-			}
+			assert.False(t, s.Done(), "done before the client has proved anything")
+			assert.Empty(t, s.User(), "done before the client has proved anything")
 			last, err := s.Step([]byte(tt.response))
 			if err != nil || string(last) != tt.rspauth {
 				t.Errorf("last token %s, %v, want %s", last, err, tt.rspauth)
@@ -59,9 +60,9 @@ func TestServerAgainstRecordedClients(t *testing.T) {
 			if !s.Done() || s.User() != tt.user || s.AuthorizationID() != tt.user {
 				t.Errorf("done %v as %q for %q", s.Done(), s.User(), s.AuthorizationID())
 			}
-			if _, err := s.Step(nil); !errors.Is(err, ErrProtocol) || s.Done() {
-				t.Errorf("a step too many: %v", err)
-			}
+			_, err = s.Step(nil)
+			assert.ErrorIs(t, err, ErrProtocol, "a step too many")
+			assert.False(t, s.Done(), "a step too many")
 		})
 	}
 }
@@ -120,13 +121,10 @@ func TestServerRejects(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := NewServer(ClientPort, good.nonce, users)
-			if _, err := s.Step([]byte{}); err != nil {
-				t.Fatal(err)
-			}
-			_, err := s.Step([]byte(strings.ReplaceAll(good.response, tt.old, tt.new)))
-			if !errors.Is(err, tt.want) {
-				t.Errorf("error %v, want %v", err, tt.want)
-			}
+			_, err := s.Step([]byte{})
+			require.NoError(t, err)
+			_, err = s.Step([]byte(strings.ReplaceAll(good.response, tt.old, tt.new)))
+			assert.ErrorIs(t, err, tt.want)
 			if err != nil && (s.Done() || s.User() != "" || s.AuthorizationID() != "") {
 				t.Error("a failed handshake leaves an identity")
 			}
@@ -156,21 +154,20 @@ func TestHandshakesShareNoState(t *testing.T) {
 	}
 	for _, user := range []string{"bob", "zoë", "odd", "empty", "日本"} {
 		password, _ := users(user)
-		if s, err := handshake(user, password); err != nil || s.User() != user {
-			t.Errorf("%s: %q, %v", user, s.User(), err)
-		}
+		s, err := handshake(user, password)
+		require.NoError(t, err)
+		assert.Equal(t, user, s.User())
 		for _, bad := range []string{"eve", "", user + "x"} {
-			if s, err := handshake(bad, password); err == nil || s.Done() {
-				t.Errorf("%q passes after %s", bad, user)
-			}
+			s, err := handshake(bad, password)
+			require.Error(t, err, "%q passes after %s", bad, user)
+			assert.False(t, s.Done(), "%q passes after %s", bad, user)
 		}
-		if s, err := handshake(user, password+"x"); !errors.Is(err, ErrDenied) || s.Done() {
-			t.Errorf("%s with a wrong password: %v", user, err)
-		}
+		s, err = handshake(user, password+"x")
+		assert.ErrorIs(t, err, ErrDenied, "%s with a wrong password", user)
+		assert.False(t, s.Done(), "%s with a wrong password", user)
 	}
-	if _, err := handshake("eve", ""); !errors.Is(err, ErrDenied) {
-		t.Errorf("an unknown user with the empty password: %v", err)
-	}
+	_, err := handshake("eve", "")
+	assert.ErrorIs(t, err, ErrDenied, "an unknown user with the empty password")
 }
 
 func TestClientRejects(t *testing.T) {
@@ -178,20 +175,17 @@ func TestClientRejects(t *testing.T) {
 		"", "nonce=", `realm="r",nonce="n",algorithm=md5`, `nonce="n",algorithm=md5-sess,qop="auth-int,auth-conf"`, `nonce="n`,
 	} {
 		c := NewClient(ClientPort, "bob", "bobsecret", "c")
-		if _, err := c.Step([]byte(challenge)); !errors.Is(err, ErrProtocol) {
-			t.Errorf("challenge %q: %v", challenge, err)
-		}
+		_, err := c.Step([]byte(challenge))
+		assert.ErrorIs(t, err, ErrProtocol, "challenge %q", challenge)
 	}
 	c := NewClient(ClientPort, "bob", "bobsecret", "c")
-	if _, err := c.Step([]byte(`nonce="n",algorithm=md5-sess,qop="auth-int, auth"`)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Step([]byte("rspauth=00")); !errors.Is(err, ErrDenied) || c.Done() {
-		t.Errorf("a server that does not know the password: %v", err)
-	}
-	if _, err := c.Step([]byte("rspauth=00")); !errors.Is(err, ErrProtocol) {
-		t.Errorf("a step too many: %v", err)
-	}
+	_, err := c.Step([]byte(`nonce="n",algorithm=md5-sess,qop="auth-int, auth"`))
+	require.NoError(t, err)
+	_, err = c.Step([]byte("rspauth=00"))
+	assert.ErrorIs(t, err, ErrDenied, "a server that does not know the password")
+	assert.False(t, c.Done(), "a server that does not know the password")
+	_, err = c.Step([]byte("rspauth=00"))
+	assert.ErrorIs(t, err, ErrProtocol, "a step too many")
 }
 
 func FuzzServer(f *testing.F) {
@@ -201,11 +195,9 @@ func FuzzServer(f *testing.F) {
 	f.Add([]byte(`username="\`))
 	f.Fuzz(func(t *testing.T, token []byte) {
 		s := NewServer(ClientPort, "no client knows this nonce", users)
-		if _, err := s.Step(nil); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := s.Step(token); err == nil {
-			t.Errorf("passed with %q", token)
-		}
+		_, err := s.Step(nil)
+		require.NoError(t, err)
+		_, err = s.Step(token)
+		assert.Error(t, err, "passed with %q", token)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -67,9 +68,7 @@ func run(t *testing.T, file string) (string, *os.ProcessState) {
 
 func TestExit(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "f")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	out, state := run(t, file)
 	if out != "the disk is full\n" || state.ExitCode() != 10 {
 		t.Errorf("%v, output %q", state, out)

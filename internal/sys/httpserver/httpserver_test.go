@@ -2,20 +2,20 @@ package httpserver
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func listen(t *testing.T) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return l
 }
 
@@ -52,9 +52,7 @@ func TestRunReportsFailedListener(t *testing.T) {
 	l := listen(t)
 	l.Close()
 	s := New(http.NotFoundHandler(), nil, Limits{HeaderTimeout: time.Minute})
-	if err := Run(t.Context(), s, l, time.Minute); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("got %v", err)
-	}
+	assert.ErrorIs(t, Run(t.Context(), s, l, time.Minute), net.ErrClosed)
 }
 
 func TestSilentClientIsDisconnected(t *testing.T) {
@@ -63,12 +61,9 @@ func TestSilentClientIsDisconnected(t *testing.T) {
 	go s.Serve(l)
 	defer Stop(t.Context(), s)
 	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(time.Minute))
-	if _, err := io.ReadAll(c); err != nil {
-		t.Error(err)
-	}
+	_, err = io.ReadAll(c)
+	assert.NoError(t, err)
 }

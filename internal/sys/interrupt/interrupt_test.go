@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestSignalsEndTheContext(t *testing.T) {
@@ -19,9 +21,7 @@ func TestSignalsEndTheContext(t *testing.T) {
 	} {
 		for _, sig := range signals {
 			ctx, stop := Context(t.Context(), set)
-			if err := syscall.Kill(os.Getpid(), sig); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, syscall.Kill(os.Getpid(), sig))
 			select {
 			case <-ctx.Done():
 			case <-time.After(10 * time.Second):

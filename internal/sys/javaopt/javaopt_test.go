@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 )
@@ -85,9 +88,7 @@ var launches = []launch{
 func (l *launch) enter(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range l.files {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
 	}
 }
 
@@ -102,9 +103,7 @@ func TestFromEnv(t *testing.T) {
 			if err != nil {
 				got = refused
 			}
-			if got != l.want {
-				t.Errorf("got %q (%v), want %q", got, err, l.want)
-			}
+			assert.Equal(t, l.want, got, "err: %v", err)
 		})
 	}
 }
@@ -128,9 +127,8 @@ func TestJavaAgrees(t *testing.T) {
 	javac, classes := peertest.Program(t, "javac", "default-jdk-headless"), t.TempDir()
 	java := peertest.Program(t, "java", "default-jdk-headless")
 	source := filepath.Join("testdata", "Show.java")
-	if out, err := exec.Command(javac, "-d", classes, source).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	out, err := exec.Command(javac, "-d", classes, source).CombinedOutput()
+	require.NoError(t, err, "out: %s", out)
 	for _, l := range launches {
 		t.Run(l.name, func(t *testing.T) {
 			l.enter(t)
@@ -143,9 +141,7 @@ func TestJavaAgrees(t *testing.T) {
 			if err != nil {
 				got = []byte(refused)
 			}
-			if string(got) != l.want {
-				t.Errorf("got %q (%v), want %q", got, err, l.want)
-			}
+			assert.Equal(t, l.want, string(got), "err: %v", err)
 		})
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func lines(m Metric) string {
@@ -18,17 +20,15 @@ func lines(m Metric) string {
 
 func TestSummaryLines(t *testing.T) {
 	s := newSummary("readlatency", true)
-	if got, want := lines(s), "avg_readlatency=0\nmin_readlatency=0\nmax_readlatency=0\ncnt_readlatency=0\nsum_readlatency=0\n"+
-		"p50_readlatency=0\np95_readlatency=0\np99_readlatency=0\np999_readlatency=0\n"; got != want {
-		t.Errorf("empty:\n%s", got)
-	}
+	got, want := lines(s), "avg_readlatency=0\nmin_readlatency=0\nmax_readlatency=0\ncnt_readlatency=0\nsum_readlatency=0\n"+
+		"p50_readlatency=0\np95_readlatency=0\np99_readlatency=0\np999_readlatency=0\n"
+	assert.Equal(t, want, got, "empty")
 	for v := range int64(3) {
 		s.Observe(v*v + 1) // 1, 2, 5
 	}
-	if got, want := lines(s), "avg_readlatency=2.6667\nmin_readlatency=1\nmax_readlatency=5\ncnt_readlatency=3\nsum_readlatency=8\n"+
-		"p50_readlatency=2\np95_readlatency=5\np99_readlatency=5\np999_readlatency=5\n"; got != want {
-		t.Errorf("three values:\n%s", got)
-	}
+	got, want = lines(s), "avg_readlatency=2.6667\nmin_readlatency=1\nmax_readlatency=5\ncnt_readlatency=3\nsum_readlatency=8\n"+
+		"p50_readlatency=2\np95_readlatency=5\np99_readlatency=5\np999_readlatency=5\n"
+	assert.Equal(t, want, got, "three values")
 }
 
 func TestQuantilesWithinAnEighth(t *testing.T) {
@@ -98,13 +98,10 @@ func TestSetsPutTheKeyFirst(t *testing.T) {
 	got := lines(s.ReadPerNamespace)
 	want := "avg_a_read_per_namespace=1\nmin_a_read_per_namespace=1\nmax_a_read_per_namespace=1\ncnt_a_read_per_namespace=1\nsum_a_read_per_namespace=1\n" +
 		"avg_b_read_per_namespace=3\nmin_b_read_per_namespace=3\nmax_b_read_per_namespace=3\ncnt_b_read_per_namespace=1\nsum_b_read_per_namespace=3\n"
-	if got != want {
-		t.Errorf("got\n%s", got)
-	}
+	assert.Equal(t, want, got)
 	s.QuotaExceededErrorPerNamespace.Add("q", 2)
-	if got := lines(s.QuotaExceededErrorPerNamespace); got != "q_quota_exceeded_error_per_namespace=2\n" {
-		t.Errorf("got %s", got)
-	}
+	got = lines(s.QuotaExceededErrorPerNamespace)
+	assert.Equal(t, "q_quota_exceeded_error_per_namespace=2\n", got)
 }
 
 func TestSetIsBounded(t *testing.T) {

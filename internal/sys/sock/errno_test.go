@@ -4,13 +4,13 @@ import (
 	"net"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestIs(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 	_, err = net.Listen("tcp", l.Addr().String())
 	if !Is(err, syscall.EADDRINUSE) || Is(err, syscall.ECONNREFUSED) {
@@ -18,9 +18,7 @@ func TestIs(t *testing.T) {
 	}
 	// The port of a client's connection is taken, but nothing listens on it.
 	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
 	if _, err := net.Dial("tcp", c.LocalAddr().String()); !Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a port without a listener: %v, want ECONNREFUSED", err)

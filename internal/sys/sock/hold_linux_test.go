@@ -7,20 +7,18 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/freeport"
 	"zebu/internal/sys/sock"
 )
 
 func TestHold(t *testing.T) {
 	port, err := freeport.NextRange(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	address := fmt.Sprint("127.0.0.1:", port)
 	release, err := sock.Hold(address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := net.Listen("tcp", address); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("listen: got %v, want EADDRINUSE", err)
 	}
@@ -29,9 +27,7 @@ func TestHold(t *testing.T) {
 	}
 	release()
 	ln, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	for _, taken := range []string{address, fmt.Sprint(":", port)} {
 		if _, err := sock.Hold(taken); !errors.Is(err, syscall.EADDRINUSE) {

@@ -1,18 +1,17 @@
 package sock
 
 import (
-	"errors"
 	"net"
-	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestListenError(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	for address, want := range map[string]string{
 		taken.Addr().String(): "another program uses this port",
@@ -20,15 +19,11 @@ func TestListenError(t *testing.T) {
 		"192.0.2.1:0": "this machine does not have that address",
 	} {
 		_, err := net.Listen("tcp", address)
-		if err == nil {
-			t.Fatalf("%s can be opened", address)
-		}
+		require.Error(t, err, "%s can be opened", address)
 		got := ListenError(err, "clientPort")
-		if !errors.Is(got, err) || !strings.Contains(got.Error(), want) || !strings.Contains(got.Error(), "clientPort") {
-			t.Errorf("%s: %v", address, got)
-		}
+		assert.ErrorIs(t, got, err, address)
+		assert.Contains(t, got.Error(), want, address)
+		assert.Contains(t, got.Error(), "clientPort", address)
 	}
-	if got := ListenError(syscall.EACCES, "clientPort").Error(); !strings.Contains(got, "below 1024") {
-		t.Error(got)
-	}
+	assert.Contains(t, ListenError(syscall.EACCES, "clientPort").Error(), "below 1024")
 }

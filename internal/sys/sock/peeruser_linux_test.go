@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"os"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestPeerUser(t *testing.T) {
@@ -16,9 +18,7 @@ func TestPeerUser(t *testing.T) {
 			}
 			defer listener.Close()
 			client, err := net.Dial("tcp", listener.Addr().String())
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			local := netip.MustParseAddrPort(listener.Addr().String())
 			remote := netip.MustParseAddrPort(client.LocalAddr().String())
 			if uid, known := PeerUser(local, remote); !known || uid != os.Geteuid() {

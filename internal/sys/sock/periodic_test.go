@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 )
 
@@ -22,9 +23,7 @@ func TestUnusedNameIsLookedUpAtIntervals(t *testing.T) {
 		r.SetHosts([]string{"a"})
 		for want := int64(1); want <= 4; want++ {
 			synctest.Wait()
-			if got := lookups.Load(); got != want {
-				t.Fatalf("got %d lookups, want %d", got, want)
-			}
+			require.Equal(t, want, lookups.Load(), "lookups")
 			time.Sleep(refreshInterval)
 		}
 	})

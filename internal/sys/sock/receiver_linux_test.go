@@ -3,6 +3,7 @@ package sock
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -20,15 +21,14 @@ func TestReceiveReportsWhetherSomethingIsLeft(t *testing.T) {
 			near, far := connectedPair(t)
 			raw := NewWriter(near).Raw()
 			r := NewReceiver(raw)
-			if _, err := far.Write([]byte("ruok")); err != nil {
-				t.Fatal(err)
-			}
+			_, err := far.Write([]byte("ruok"))
+			require.NoError(t, err)
 			event := int16(unix.POLLIN)
 			if c.closes {
 				far.Close()
 				event = unix.POLLRDHUP
 			}
-			if err := raw.Control(func(fd uintptr) {
+			require.NoError(t, raw.Control(func(fd uintptr) {
 				for ready := 0; ready < 1; { // a signal can interrupt Poll
 					ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: event}}, -1)
 				}
@@ -36,9 +36,7 @@ func TestReceiveReportsWhetherSomethingIsLeft(t *testing.T) {
 				if n != min(4, c.buffer) || empty != c.want || err != nil {
 					t.Errorf("%d bytes, empty: %t, error: %v", n, empty, err)
 				}
-			}); err != nil {
-				t.Fatal(err)
-			}
+			}))
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 )
 
@@ -67,27 +68,17 @@ func TestReserveDescriptors(t *testing.T) {
 	cmd := exec.Command("sh", "-c", `ulimit -n 128 && exec "$0"`, os.Args[0])
 	cmd.Env = append(os.Environ(), reserveTest+"=1")
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	lines := bufio.NewReader(out)
 	addr, err := lines.ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	accepted, refused := 0, 0
 	for refused < 10 && accepted < 200 {
 		c, err := net.Dial("tcp", strings.TrimSpace(addr))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(10 * time.Second))
 		switch n, err := c.Read(make([]byte, 1)); {
@@ -102,9 +93,8 @@ func TestReserveDescriptors(t *testing.T) {
 	if accepted < 50 || accepted > 128-minReserve {
 		t.Errorf("%d connections were accepted", accepted)
 	}
-	if _, err := io.WriteString(in, "\n"); err != nil {
-		t.Fatal(err)
-	}
+	_, err = io.WriteString(in, "\n")
+	require.NoError(t, err)
 	said, err := io.ReadAll(lines)
 	err = errors.Join(err, cmd.Wait())
 	if err != nil || !strings.HasSuffix(string(said), "opened\n") {

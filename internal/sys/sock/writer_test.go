@@ -7,6 +7,9 @@ import (
 	"io"
 	"net"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestWriter(t *testing.T) {
@@ -16,42 +19,30 @@ func TestWriter(t *testing.T) {
 	sent := 0
 	for { // until the socket's buffer is full
 		n, err := w.Try(part)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		sent += n
 		if n == 0 {
 			break
 		}
 	}
-	if sent == 0 {
-		t.Fatal("nothing was written")
-	}
-	if _, err := io.ReadFull(far, make([]byte, sent)); err != nil {
-		t.Fatalf("%d bytes were said to be written: %v", sent, err)
-	}
+	require.NotZero(t, sent, "nothing was written")
+	_, err := io.ReadFull(far, make([]byte, sent))
+	require.NoError(t, err, "%d bytes were said to be written", sent)
 	near.Close()
-	if _, err := w.Try(part); err == nil {
-		t.Error("no error of a connection that is closed")
-	}
-	if NewWriter(struct{ net.Conn }{far}) != nil {
-		t.Error("a writer for what is not plain TCP")
-	}
+	_, err = w.Try(part)
+	assert.Error(t, err, "no error of a connection that is closed")
+	assert.Nil(t, NewWriter(struct{ net.Conn }{far}), "a writer for what is not plain TCP")
 }
 
 func connectedPair(t *testing.T) (near, far net.Conn) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
-	if far, err = net.Dial("tcp", l.Addr().String()); err != nil {
-		t.Fatal(err)
-	}
+	far, err = net.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
 	t.Cleanup(func() { far.Close() })
-	if near, err = l.Accept(); err != nil {
-		t.Fatal(err)
-	}
+	near, err = l.Accept()
+	require.NoError(t, err)
 	t.Cleanup(func() { near.Close() })
 	return near, far
 }

@@ -7,6 +7,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // TestPipeThatIsNotRead writes more than fits into memory, and only then reads.
@@ -41,7 +43,5 @@ func TestLosslessReturnsAfterTheWrite(t *testing.T) {
 	w := New(&out)
 	fmt.Fprintln(w, "first")
 	fmt.Fprintln(w.Lossless(), "second")
-	if got := out.String(); got != "first\nsecond\n" {
-		t.Errorf("got %q", got)
-	}
+	assert.Equal(t, "first\nsecond\n", out.String())
 }

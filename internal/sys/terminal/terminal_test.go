@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/creack/pty"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestPrintable(t *testing.T) {
@@ -22,15 +24,13 @@ func TestPrintable(t *testing.T) {
 		"a\bb\x7f\x00":            `a\u0008b\u007f\u0000`,
 		"user\u202egpj.exe\u2066": `user\u202egpj.exe\u2066`,
 	} {
-		if got := string(Printable([]byte(text))); got != want {
-			t.Errorf("%q: %q, want %q", text, got, want)
-		}
+		assert.Equal(t, want, string(Printable([]byte(text))), "%q", text)
 	}
 	text, _ := json.Marshal("\x1b\u009b\x7f\u202e")
 	var back string
-	if err := json.Unmarshal(Printable(text), &back); err != nil || back != "\x1b\u009b\x7f\u202e" {
-		t.Errorf("JSON: %q %v", back, err)
-	}
+	err := json.Unmarshal(Printable(text), &back)
+	require.NoError(t, err, "JSON")
+	assert.Equal(t, "\x1b\u009b\x7f\u202e", back, "JSON")
 }
 
 func TestLine(t *testing.T) {
@@ -41,32 +41,25 @@ func TestLine(t *testing.T) {
 		"u\x1b[2J\u009b1m\x7f":      `u\u001b[2J\u009b1m\u007f`,
 		"\u2028\xff":                `\u2028` + "\ufffd",
 	} {
-		if got := Line(text); got != want {
-			t.Errorf("%q: %q, want %q", text, got, want)
-		}
+		assert.Equal(t, want, Line(text), "%q", text)
 	}
 }
 
 // TestWriter checks that only a terminal gets the escapes.
 func TestWriter(t *testing.T) {
 	screen, tty, err := pty.Open()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer screen.Close()
 	defer tty.Close()
-	if _, err := io.WriteString(Writer(tty), "\x1b[31mred\n"); err != nil {
-		t.Fatal(err)
-	}
+	_, err = io.WriteString(Writer(tty), "\x1b[31mred\n")
+	require.NoError(t, err)
 	buf := make([]byte, 100)
 	n, err := screen.Read(buf)
 	if got := string(buf[:n]); err != nil || !strings.HasPrefix(got, `\u001b[31mred`) {
 		t.Errorf("on a terminal: %q %v", got, err)
 	}
 	file, err := os.Create(t.TempDir() + "/out")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer file.Close()
 	if Writer(file) != io.Writer(file) {
 		t.Error("a file does not get the text as it is")

@@ -5,17 +5,18 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestReadFile(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "text")
-	if err := os.WriteFile(name, []byte("\ufeffa\r\nb\rc\nd"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, []byte("\ufeffa\r\nb\rc\nd"), 0o600))
 	text, err := ReadFile(name)
-	if got := Lines(text); err != nil || !slices.Equal(got, []string{"a", "b", "c", "d"}) {
-		t.Errorf("%q: %v", got, err)
-	}
+	got := Lines(text)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"a", "b", "c", "d"}, got)
 }
 
 func TestPasswords(t *testing.T) {

@@ -1,10 +1,12 @@
 package textfile
 
 import (
-	"bytes"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestDecode(t *testing.T) {
@@ -17,17 +19,17 @@ func TestDecode(t *testing.T) {
 		"little, with no mark": "a\x00=\x00\xe9\x00\x3d\xd8\x00\xde\r\x00\n\x00",
 		"big, with no mark":    "\x00a\x00=\x00\xe9\xd8\x3d\xde\x00\x00\r\x00\n",
 	} {
-		if got, err := Decode([]byte(text)); string(got) != want || err != nil {
-			t.Errorf("%s: %q %v", name, got, err)
-		}
+		got, err := Decode([]byte(text))
+		assert.Equal(t, want, string(got), name)
+		assert.NoError(t, err, name)
 		r, err := NewReader(strings.NewReader(text))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if got, err := io.ReadAll(r); string(got) != want || err != nil {
-			t.Errorf("%s, from a reader: %q %v", name, got, err)
-		}
+		got, err = io.ReadAll(r)
+		assert.Equal(t, want, string(got), "%s, from a reader", name)
+		assert.NoError(t, err, "%s, from a reader", name)
 	}
 	for _, text := range []string{"", "a", "\xef", "\xef\xbb", "\xe9t\xe9\n", "\x00\x00"} {
 		if got, err := Decode([]byte(text)); string(got) != text || err != nil {
@@ -43,9 +45,8 @@ func TestDecode(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"\xff\xfea", "\xff\xfe\x3d\xd8a\x00"} {
-		if got, err := Decode([]byte(text)); err == nil {
-			t.Errorf("%q became %q", text, got)
-		}
+		got, err := Decode([]byte(text))
+		assert.Error(t, err, "%q became %q", text, got)
 	}
 }
 
@@ -54,10 +55,8 @@ func TestReaderDoesNotWait(t *testing.T) {
 	in, out := io.Pipe()
 	go func() { _, _ = out.Write([]byte("ls\n")) }()
 	r, err := NewReader(in)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if line, err := r.ReadBytes('\n'); !bytes.Equal(line, []byte("ls\n")) || err != nil {
-		t.Errorf("%q %v", line, err)
-	}
+	require.NoError(t, err)
+	line, err := r.ReadBytes('\n')
+	assert.Equal(t, []byte("ls\n"), line)
+	assert.NoError(t, err)
 }

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // The tests in this file spell out the limits of the table "Queues" in ARCHITECTURE.md.
@@ -28,9 +31,7 @@ func TestBytesInFlightAreLimited(t *testing.T) {
 		one, many := func() *Client { return own }, func() *Client { return new(Client) }
 		expect := func(what string, clientOf func() *Client, want int64) {
 			for range 2 {
-				if got := admitted(s, clientOf); got != want {
-					t.Errorf("%s: got %d bytes in flight, want %d", what, got, want)
-				}
+				assert.Equal(t, want, admitted(s, clientOf), "%s: bytes in flight", what)
 			}
 		}
 		expect("one client", one, 1<<20+16<<10)
@@ -73,9 +74,7 @@ func TestCostlyReadsThatRunAreLimited(t *testing.T) {
 			}
 			for round := range 3 {
 				synctest.Wait()
-				if got := len(running); got != want {
-					t.Fatalf("round %d: got %d reads that run, want %d", round, got, want)
-				}
+				require.Equal(t, want, len(running), "round %d: reads that run", round)
 				for range want {
 					(<-running).Pause()
 				}

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const large = 1 << 20
@@ -34,9 +37,7 @@ func TestWritesTakeTurnsByCost(t *testing.T) {
 		for range 40 {
 			start(t.Context(), s, &small, large/4, started)
 		}
-		if len(started) != 1 {
-			t.Fatalf("%d writes are in flight", len(started))
-		}
+		require.Equal(t, 1, len(started), "writes are in flight")
 		if _, ok := s.TryWrite(&quiet, RequestCost); !ok {
 			t.Error("a quiet client must wait")
 		}
@@ -65,18 +66,15 @@ func TestWaitingWritesAreLimited(t *testing.T) {
 		for range 1 + maxWaiting/2/large {
 			start(ctx, s, &flood, large, started)
 		}
-		if _, err := s.AwaitWrite(ctx, &flood, large); !errors.Is(err, ErrTooMany) {
-			t.Errorf("one more write of the flood: %v", err)
-		}
+		_, err := s.AwaitWrite(ctx, &flood, large)
+		assert.ErrorIs(t, err, ErrTooMany, "one more write of the flood")
 		reads := make(chan struct{}, 1)
 		go func() {
 			flood.AwaitFewWaiting()
 			reads <- struct{}{}
 		}()
 		start(t.Context(), s, &other, large, started)
-		if len(reads) > 0 {
-			t.Error("the flood's connection is still read")
-		}
+		assert.LessOrEqual(t, len(reads), 0, "the flood's connection is still read")
 		cancel()
 		<-reads
 		synctest.Wait()
@@ -165,16 +163,12 @@ func TestHangingReadHoldsUpNoOther(t *testing.T) {
 		s.Served(new(Client))
 		hanging, next := s.NewReading(new(Client)), s.NewReading(new(Client))
 		begin := time.Now()
-		if err := errors.Join(hanging.Continue(t.Context()), next.Continue(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(hanging.Continue(t.Context()), next.Continue(t.Context())))
 		if waited := time.Since(begin); waited != patience {
 			t.Errorf("waited for %v", waited)
 		}
 		hanging.Pause()
 		next.Pause()
-		if s.reads.running != 0 {
-			t.Errorf("%d turns are left", s.reads.running)
-		}
+		assert.Zero(t, s.reads.running, "turns are left")
 	})
 }

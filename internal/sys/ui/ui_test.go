@@ -5,17 +5,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/sys/exit"
 )
 
 func TestCheckOutput(t *testing.T) {
-	if err := CheckOutput("--output", "json"); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, CheckOutput("--output", "json"))
 	err := CheckOutput("--output", "xml")
-	if exit.Code(err) != exit.Invalid || err.Error() != "--output xml: expected text or json" {
-		t.Error(err)
-	}
+	assert.Equal(t, exit.Invalid, exit.Code(err))
+	assert.Equal(t, "--output xml: expected text or json", err.Error())
 }
 
 func TestTable(t *testing.T) {
@@ -26,9 +25,7 @@ func TestTable(t *testing.T) {
 	if got := table.String(); got != want || table.Len() != 2 {
 		t.Errorf("%d rows:\n%s", table.Len(), got)
 	}
-	if got := NewTable().String(); got != "" {
-		t.Errorf("without titles and rows: %q", got)
-	}
+	assert.Empty(t, NewTable().String(), "without titles and rows")
 }
 
 // TestProgress checks that a log gets a new line every ten seconds, and a terminal one line that
@@ -41,9 +38,7 @@ func TestProgress(t *testing.T) {
 	p.last = p.last.Add(-logInterval)
 	p.Show(text)
 	p.Clear()
-	if log.String() != "1 of 2\n" {
-		t.Errorf("in a log: %q", log.String())
-	}
+	assert.Equal(t, "1 of 2\n", log.String(), "in a log")
 	log.Reset()
 	p.terminal = true
 	p.last = p.last.Add(-terminalInterval)
@@ -52,9 +47,8 @@ func TestProgress(t *testing.T) {
 	p.ShowNow("2 of 2")
 	p.Clear()
 	p.Clear()
-	if log.String() != "\r\x1b[K1 of 2\r\x1b[Kmessage\n\r\x1b[K2 of 2\r\x1b[K" {
-		t.Errorf("on a terminal: %q", log.String())
-	}
+	assert.Equal(t, "\r\x1b[K1 of 2\r\x1b[Kmessage\n\r\x1b[K2 of 2\r\x1b[K", log.String(),
+		"on a terminal")
 	log.Reset()
 	NewTerminalProgress(&log).ShowNow("1 of 2")
 	if log.Len() > 0 {

@@ -7,6 +7,9 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func content(t *testing.T, f FS, name string) string {
@@ -15,13 +18,9 @@ func content(t *testing.T, f FS, name string) string {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "none"
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b, err := io.ReadAll(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(b)
 }
 
@@ -32,29 +31,22 @@ func TestCrashingLosesOnlyWhatIsNotSynced(t *testing.T) {
 	for seed := range uint64(400) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		c := NewCrashing(rng.IntN)
-		if err := c.MkdirAll("/d"); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.MkdirAll("/d"))
 		f, err := c.Create("/d/a")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		f.Write(bytes.Repeat([]byte("s"), 600))
 		f.Sync()
 		c.SyncDir("/d")
 		f.WriteAt(bytes.Repeat([]byte("n"), 600), 300)
 		f.Truncate(800)
-		if _, err := c.Create("/d/b"); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.Rename("/d/b", "/d/c"); err != nil {
-			t.Fatal(err)
-		}
+		_, err = c.Create("/d/b")
+		require.NoError(t, err)
+		require.NoError(t, c.Rename("/d/b", "/d/c"))
 		c.Crash()
 		a := content(t, c, "/d/a")
-		if len(a) < 600 || a[:300] != string(bytes.Repeat([]byte("s"), 300)) {
-			t.Fatalf("seed %d: synced data is lost: %q", seed, a)
-		}
+		require.GreaterOrEqual(t, len(a), 600, "seed %d: synced data is lost", seed)
+		require.Equal(t, string(bytes.Repeat([]byte("s"), 300)), a[:300],
+			"seed %d: synced data is lost", seed)
 		b, cc := content(t, c, "/d/b"), content(t, c, "/d/c")
 		if b != "none" && cc != "none" {
 			t.Fatalf("seed %d: a rename left both names", seed)
@@ -71,9 +63,8 @@ func TestCrashingLosesOnlyWhatIsNotSynced(t *testing.T) {
 			seen["torn"] = true
 		}
 		seen[names] = true
-		if _, err := f.Write([]byte("x")); !errors.Is(err, ErrCrashed) {
-			t.Fatalf("a file outlived the crash: %v", err)
-		}
+		_, err = f.Write([]byte("x"))
+		require.ErrorIs(t, err, ErrCrashed, "a file outlived the crash")
 	}
 	for _, want := range []string{"nothing written", "all written", "later sector only", "torn", "b none c none", "b  c none", "b none c "} {
 		if !seen[want] {
@@ -84,25 +75,16 @@ func TestCrashingLosesOnlyWhatIsNotSynced(t *testing.T) {
 
 func TestCrashAfter(t *testing.T) {
 	c := NewCrashing(func(int) int { return 0 })
-	if err := c.MkdirAll("/d"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.MkdirAll("/d"))
 	f, err := c.Create("/d/a")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c.CrashAfter(1)
-	if _, err := f.Write([]byte("1")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := f.Write([]byte("2")); !errors.Is(err, ErrCrashed) {
-		t.Fatalf("got %v", err)
-	}
-	if _, err := c.Open("/d/a"); !errors.Is(err, ErrCrashed) {
-		t.Fatalf("got %v", err)
-	}
+	_, err = f.Write([]byte("1"))
+	require.NoError(t, err)
+	_, err = f.Write([]byte("2"))
+	require.ErrorIs(t, err, ErrCrashed)
+	_, err = c.Open("/d/a")
+	require.ErrorIs(t, err, ErrCrashed)
 	c.Kill()
-	if got := content(t, c, "/d/a"); got != "1" {
-		t.Errorf("after a kill: %q", got)
-	}
+	assert.Equal(t, "1", content(t, c, "/d/a"), "after a kill")
 }

@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestFreeBytes(t *testing.T) {
@@ -12,29 +15,21 @@ func TestFreeBytes(t *testing.T) {
 	if n := FreeBytes(dir); n <= 0 {
 		t.Errorf("%d bytes are free in %s, where other tests write", n, dir)
 	}
-	if n := FreeBytes(filepath.Join(dir, "missing")); n != -1 {
-		t.Errorf("%d bytes are free in a directory that does not exist", n)
-	}
+	assert.EqualValues(t, -1, FreeBytes(filepath.Join(dir, "missing")),
+		"bytes are free in a directory that does not exist")
 }
 
 func TestAllocate(t *testing.T) {
 	const size = 4 << 20
 	dir := t.TempDir()
 	f, err := os.Create(filepath.Join(dir, "f"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
-	if _, err := f.WriteString("kept"); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Truncate(size); err != nil {
-		t.Fatal(err)
-	}
+	_, err = f.WriteString("kept")
+	require.NoError(t, err)
+	require.NoError(t, f.Truncate(size))
 	before := DiskUsage(dir)
-	if err := Allocate(f, size/2); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, Allocate(f, size/2))
 	st, err := f.Stat()
 	if err != nil || st.Size() != size {
 		t.Errorf("the file has %d bytes, want %d: %v", st.Size(), size, err)

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestIsDiskFull(t *testing.T) {
@@ -14,8 +16,7 @@ func TestIsDiskFull(t *testing.T) {
 		cases[code] = isWindows
 	}
 	for code, want := range cases {
-		if got := IsDiskFull(&fs.PathError{Op: "write", Err: code}); got != want {
-			t.Errorf("error %d: got %t, want %t", code, got, want)
-		}
+		got := IsDiskFull(&fs.PathError{Op: "write", Err: code})
+		assert.Equal(t, want, got, "error %d", code)
 	}
 }

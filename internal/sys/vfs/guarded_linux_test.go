@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -188,17 +189,13 @@ func TestServerChecksOnlyFiles(t *testing.T) {
 		"CheckFiles":    CheckFiles(OS, s.users),
 		"OpenForServer": closeAfter(OpenForServer(link, os.O_WRONLY|os.O_APPEND, 0)),
 	} {
-		if !errors.Is(err, ErrForeignLink) {
-			t.Errorf("%s: got %v, want %v", name, err, ErrForeignLink)
-		}
+		assert.ErrorIs(t, err, ErrForeignLink, name)
 	}
 	dataDir := s.link(s.roots, s.users+"/data")
 	require.NoError(s, overwrite(OS.OpenWrite(dataDir+"/file")))
 	require.NoError(s, closeAfter(OpenForServer(dataDir+"/file", os.O_WRONLY, 0)))
 	require.NoError(s, CheckFiles(OS, dataDir))
-	if err := CheckDir(dataDir + "/missing"); !errors.Is(err, ErrForeignLink) {
-		t.Errorf("CheckDir: got %v, want %v", err, ErrForeignLink)
-	}
+	assert.ErrorIs(t, CheckDir(dataDir+"/missing"), ErrForeignLink, "CheckDir")
 }
 
 func TestChownLeavesHardLinks(t *testing.T) {
@@ -209,9 +206,7 @@ func TestChownLeavesHardLinks(t *testing.T) {
 
 func TestWriteFileToDescriptor(t *testing.T) {
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer r.Close()
 	err = errors.Join(WriteFile(fmt.Sprint("/dev/fd/", w.Fd()), []byte("new"), 0o600), w.Close())
 	if got, _ := io.ReadAll(r); err != nil || string(got) != "new" {
@@ -221,9 +216,7 @@ func TestWriteFileToDescriptor(t *testing.T) {
 
 func TestLoopOfLinks(t *testing.T) {
 	s := newScene(t)
-	if err := WriteFile(s.link("loop", s.users+"/loop"), nil, 0o600); !errors.Is(err, syscall.ELOOP) {
-		t.Errorf("got %v, want %v", err, syscall.ELOOP)
-	}
+	assert.ErrorIs(t, WriteFile(s.link("loop", s.users+"/loop"), nil, 0o600), syscall.ELOOP)
 }
 
 func TestCheckRead(t *testing.T) {
@@ -243,16 +236,12 @@ func TestCheckRead(t *testing.T) {
 			os.Chmod(file, c.file), os.Chown(file, 0, c.gid), CheckRead(file)))
 		toFile, toDir := s.link(file, s.users+"/link"), s.link(s.roots, s.users+"/dir")
 		for _, path := range []string{toFile, toDir + "/file"} {
-			if err := CheckRead(path); !errors.Is(err, c.want) {
-				t.Errorf("%s with %+v: got %v", path, c, err)
-			}
+			assert.ErrorIs(t, CheckRead(path), c.want, "%s with %+v", path, c)
 		}
 	}
 	s := newScene(t)
 	require.NoError(s, os.WriteFile(s.users+"/of root", nil, 0o600))
 	require.NoError(s, CheckRead(s.link(s.users, s.users+"/own")+"/of root"))
 	require.NoError(s, os.Link(s.roots+"/file", s.users+"/hard"))
-	if err := CheckRead(s.users + "/hard"); !errors.Is(err, ErrForeignLink) {
-		t.Errorf("hard link: got %v, want %v", err, ErrForeignLink)
-	}
+	assert.ErrorIs(t, CheckRead(s.users+"/hard"), ErrForeignLink, "hard link")
 }

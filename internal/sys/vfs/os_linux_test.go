@@ -1,10 +1,11 @@
 package vfs
 
 import (
-	"errors"
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -19,18 +20,12 @@ func TestSyncReportsWritebackError(t *testing.T) {
 		unix.EPERM:  nil,
 	} {
 		f, err := OS.Create(filepath.Join(t.TempDir(), "snapshot"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, result := range []error{nil, reported, nil} {
 			syncFileRange = func(int, int64, int64, int) error { return result }
 			f.AwaitWriteback(0, 1)
 		}
-		if err := f.Sync(); !errors.Is(err, want) {
-			t.Errorf("Sync after %q: %v, want %v", reported, err, want)
-		}
-		if err := f.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.ErrorIs(t, f.Sync(), want, "Sync after %q", reported)
+		assert.NoError(t, f.Close())
 	}
 }

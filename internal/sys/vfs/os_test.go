@@ -8,6 +8,9 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestModes checks that other users of the machine can neither read new files nor enter new
@@ -17,35 +20,21 @@ func TestModes(t *testing.T) {
 		t.Skip("files inherit the ACL of their directory")
 	}
 	dir := filepath.Join(t.TempDir(), "data", "version-2")
-	if err := OS.MkdirAll(dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, OS.MkdirAll(dir))
 	old := filepath.Join(dir, "old")
-	if err := os.WriteFile(old, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(old, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(old, nil, 0o600))
+	require.NoError(t, os.Chmod(old, 0o644))
 	for _, name := range []string{"old", "new"} {
 		f, err := OS.Create(filepath.Join(dir, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := f.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, f.Close())
 	}
 	lock, err := OS.Lock(filepath.Join(dir, "lock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer lock.Close()
 	for name, others := range map[string]os.FileMode{"..": 0, ".": 0, "new": 0, "lock": 0, "old": 0} {
 		st, err := os.Stat(filepath.Join(dir, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got := st.Mode() & 0o007; got != others {
 			t.Errorf("%s has the mode %v", name, st.Mode())
 		}
@@ -56,17 +45,11 @@ func TestModes(t *testing.T) {
 // reader has agreed.
 func TestOpenFileCanGo(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
-	if err := ReplaceFile(OS, path, []byte("data")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, ReplaceFile(OS, path, []byte("data")))
 	f, err := OS.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
-	if err := errors.Join(OS.Rename(path, path+".old"), OS.Remove(path+".old")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(OS.Rename(path, path+".old"), OS.Remove(path+".old")))
 	if got, err := io.ReadAll(f); string(got) != "data" {
 		t.Errorf("read %q (%v), want the data", got, err)
 	}
@@ -82,9 +65,8 @@ func TestIsUnsupported(t *testing.T) {
 		syscall.ENOSPC:     false,
 		syscall.EACCES:     false,
 	} {
-		if got := isUnsupported(&os.PathError{Op: "sync", Err: err}); got != want {
-			t.Errorf("%v: %t", err, got)
-		}
+		got := isUnsupported(&os.PathError{Op: "sync", Err: err})
+		assert.Equal(t, want, got, "%v", err)
 	}
 	if isUnsupported(nil) || isUnsupported(ErrLocked) {
 		t.Error("nil or ErrLocked counts as unsupported")

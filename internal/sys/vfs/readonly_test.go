@@ -1,23 +1,21 @@
 package vfs
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestReadOnly(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "file")
-	if err := os.WriteFile(name, []byte("content"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, []byte("content"), 0o644))
 	ro := ReadOnly(OS)
 	f, err := ro.OpenWrite(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
 	for what, err := range map[string]error{
 		"truncate":              f.Truncate(1),
@@ -25,9 +23,7 @@ func TestReadOnly(t *testing.T) {
 		"remove":                ro.Remove(name),
 		"sync of the directory": ro.SyncDir(dir),
 	} {
-		if err != nil {
-			t.Errorf("%s: %v", what, err)
-		}
+		assert.NoError(t, err, what)
 	}
 	_, written := f.Write([]byte("x"))
 	_, writtenAt := f.WriteAt([]byte("x"), 0)
@@ -40,11 +36,9 @@ func TestReadOnly(t *testing.T) {
 		"rename":      ro.Rename(name, name+"2"),
 		"mkdir":       ro.MkdirAll(filepath.Join(dir, "new")),
 	} {
-		if !errors.Is(err, ErrReadOnly) {
-			t.Errorf("%s: %v", what, err)
-		}
+		assert.ErrorIs(t, err, ErrReadOnly, what)
 	}
-	if b, err := os.ReadFile(name); err != nil || string(b) != "content" {
-		t.Errorf("%q, %v", b, err)
-	}
+	b, err := os.ReadFile(name)
+	require.NoError(t, err)
+	assert.Equal(t, "content", string(b))
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -16,19 +17,14 @@ func TestReserveNeverHasName(t *testing.T) {
 	}
 	unix.Close(probe)
 	events, err := unix.InotifyInit1(unix.IN_NONBLOCK)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer unix.Close(events)
-	if _, err := unix.InotifyAddWatch(events, dir, unix.IN_CREATE); err != nil {
-		t.Fatal(err)
-	}
+	_, err = unix.InotifyAddWatch(events, dir, unix.IN_CREATE)
+	require.NoError(t, err)
 
 	var r Reserve
 	defer r.Release()
-	if err := r.Resize(dir, 1<<20); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.Resize(dir, 1<<20))
 	if n, err := unix.Read(events, make([]byte, 1024)); !errors.Is(err, unix.EAGAIN) {
 		t.Errorf("got %d bytes of events about new names and error %v, want no event", n, err)
 	}

@@ -5,6 +5,9 @@ import (
 	"io/fs"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestIsUnreadable(t *testing.T) {
@@ -20,17 +23,13 @@ func TestIsUnreadable(t *testing.T) {
 		{OpSync, syscall.EIO, false},
 	} {
 		err := fmt.Errorf("restore: %w", &fs.PathError{Op: string(c.op), Path: "log.1", Err: c.err})
-		if got := IsUnreadable(err); got != c.want {
-			t.Errorf("%v: got %t, want %t", err, got, c.want)
-		}
+		assert.Equal(t, c.want, IsUnreadable(err), "%v", err)
 	}
 }
 
 func TestRereading(t *testing.T) {
 	disk := NewCrashing(func(int) int { return 0 })
-	if err := ReplaceFile(disk, "/a", []byte("a")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, ReplaceFile(disk, "/a", []byte("a")))
 	failures := 0
 	f, err := Rereading(NewFaulty(disk, func(op Op, _ string) *Fault {
 		if op != OpRead || failures == 0 {
@@ -39,9 +38,7 @@ func TestRereading(t *testing.T) {
 		failures--
 		return &Fault{Err: syscall.EIO}
 	})).Open("/a")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	readAt := func(b []byte) (int, error) { return f.ReadAt(b, 0) }
 	for _, read := range []func([]byte) (int, error){f.Read, readAt} {
 		failures = 2

@@ -5,83 +5,60 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestOS(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
-	if err := OS.MkdirAll(dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, OS.MkdirAll(dir))
 	name, other := filepath.Join(dir, "x"), filepath.Join(dir, "y")
 	f, err := OS.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := f.Write([]byte("hello")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := f.WriteAt([]byte("J"), 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Preallocate(10_000); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Preallocate(5_000); err != nil { // does not shrink
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = f.Write([]byte("hello"))
+	require.NoError(t, err)
+	_, err = f.WriteAt([]byte("J"), 0)
+	require.NoError(t, err)
+	require.NoError(t, f.Preallocate(10_000))
+	require.NoError(t, f.Preallocate(5_000)) // does not shrink
 	f.StartWriteback(0, 10_000)
 	f.AwaitWriteback(0, 10_000)
 	if n, err := f.Size(); n != 10_000 || err != nil || f.Name() != name {
 		t.Errorf("size %d, %v, name %s", n, err, f.Name())
 	}
-	if err := errors.Join(f.Sync(), f.Close(), OS.Rename(name, other), OS.SyncDir(dir)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := OS.OpenWrite(name); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("error %v", err)
-	}
-	if f, err = OS.OpenWrite(other); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(f.Truncate(6), f.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if f, err = OS.Open(other); err != nil {
-		t.Fatal(err)
-	}
-	if b, err := io.ReadAll(f); string(b) != "Jello\x00" || err != nil {
-		t.Errorf("%q, %v", b, err)
-	}
+	require.NoError(t, errors.Join(f.Sync(), f.Close(), OS.Rename(name, other), OS.SyncDir(dir)))
+	_, err = OS.OpenWrite(name)
+	assert.ErrorIs(t, err, fs.ErrNotExist)
+	f, err = OS.OpenWrite(other)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(f.Truncate(6), f.Close()))
+	f, err = OS.Open(other)
+	require.NoError(t, err)
+	b, err := io.ReadAll(f)
+	assert.Equal(t, "Jello\x00", string(b))
+	assert.NoError(t, err)
 	_ = f.Close()
-	if names, err := OS.ReadDir(dir); !slices.Equal(names, []string{"y"}) || err != nil {
-		t.Errorf("%v, %v", names, err)
-	}
-	if st, err := OS.Stat(other); err != nil || st.Size() != 6 {
-		t.Errorf("%v, %v", st, err)
-	}
-	if err := OS.Remove(other); err != nil {
-		t.Error(err)
-	}
+	names, err := OS.ReadDir(dir)
+	assert.Equal(t, []string{"y"}, names)
+	assert.NoError(t, err)
+	st, err := OS.Stat(other)
+	require.NoError(t, err)
+	assert.EqualValues(t, 6, st.Size())
+	assert.NoError(t, OS.Remove(other))
 }
 
 func TestLock(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "lock")
 	l, err := OS.Lock(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := OS.Lock(name); !errors.Is(err, ErrLocked) {
-		t.Errorf("error %v", err)
-	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if l, err = OS.Lock(name); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = OS.Lock(name)
+	assert.ErrorIs(t, err, ErrLocked)
+	require.NoError(t, l.Close())
+	l, err = OS.Lock(name)
+	require.NoError(t, err)
 	_ = l.Close()
 }
 

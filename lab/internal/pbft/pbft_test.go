@@ -3,8 +3,10 @@ package pbft
 import (
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func start(id int, disk []Record) *Replica {
@@ -68,18 +70,16 @@ func TestLimits(t *testing.T) {
 		t.Errorf("%d requests are assigned, %d wait", primary.assigned, len(primary.waiting))
 	}
 	backup.Recv(signed(1, Message{Type: PrePrepare, View: 1, Seq: 9, Digest: 1, ClientSigned: true}))
-	if len(backup.log) > 0 {
-		t.Error("the backup has accepted a sequence number above the high water mark")
-	}
+	assert.Empty(t, backup.log,
+		"the backup has accepted a sequence number above the high water mark")
 }
 
 // TestNewView checks that the highest view wins and that gaps get the null request.
 func TestNewView(t *testing.T) {
 	r := start(3, nil)
 	r.Recv(viewChange(1, certificate(1, 1, 10, 2, 3), certificate(1, 3, 30, 2, 3)))
-	if v, _ := r.View(); v != 1 {
-		t.Fatal("one replica has caused a view change")
-	}
+	v, _ := r.View()
+	require.EqualValues(t, 1, v, "one replica has caused a view change")
 	r.Recv(viewChange(2, certificate(2, 1, 11, 3, 4)))
 	r.Recv(viewChange(4, certificate(1, 1, 10, 2, 3)))
 	var got []Digest
@@ -110,9 +110,9 @@ func TestRejections(t *testing.T) {
 		r := start(4, nil)
 		r.Recv(m)
 		got := r.Ready()
-		if len(got.Records) > 0 || len(got.Rejected) != 1 || !strings.Contains(got.Rejected[0].Reason, reason) {
-			t.Errorf("%s: %+v", reason, got)
-		}
+		assert.Empty(t, got.Records)
+		require.Len(t, got.Rejected, 1)
+		assert.Contains(t, got.Rejected[0].Reason, reason)
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -46,9 +48,7 @@ type keySpace struct {
 func newKeySpace(t *testing.T) *keySpace {
 	t.Helper()
 	keeper, err := auth.New(auth.Options{Cost: bcrypt.MinCost})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := &keySpace{T: t, memory: &mvcc.Memory{}, keeper: keeper}
 	s.open()
 	return s
@@ -57,9 +57,8 @@ func newKeySpace(t *testing.T) *keySpace {
 func (s *keySpace) open() {
 	s.Helper()
 	var err error
-	if s.store, err = mvcc.Open(s.memory, mvcc.Options{Authority: s.keeper.Authority}); err != nil {
-		s.Fatal(err)
-	}
+	s.store, err = mvcc.Open(s.memory, mvcc.Options{Authority: s.keeper.Authority})
+	require.NoError(s, err)
 }
 
 func (s *keySpace) commit(b *mvcc.Batch) error {
@@ -70,17 +69,12 @@ func (s *keySpace) commit(b *mvcc.Batch) error {
 // do applies a request and returns the answer.
 func (s *keySpace) do(m mvcc.Message) mvcc.Message {
 	s.Helper()
-	if err := s.keeper.Authenticator(nil).Prepare(m); err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, s.keeper.Authenticator(nil).Prepare(m))
 	b, err := mvcc.NewRecord(m).Encode()
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	r, err := s.store.Apply(max(s.store.Applied(), proto.Zxid(5<<32))+1, b)
-	if err != nil || r.Err != nil {
-		s.Fatal(m, r.Err, err)
-	}
+	require.NoError(s, err, "%v", m)
+	require.NoError(s, r.Err, "%v", m)
 	return r.Response
 }
 
@@ -96,33 +90,25 @@ func (s *keySpace) write(path string) {
 	s.Helper()
 	s.save()
 	f, err := os.Create(path)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	members := []*pb.Member{{ID: 77, Name: "ours", PeerURLs: []string{"http://127.0.0.1:1"}, ClientURLs: []string{"http://127.0.0.1:2"}}}
 	sum := sha256.New()
 	err = etcdfile.Send(s.memory.View(), s.TempDir(), members, func(file io.Reader, _ int64) error {
 		_, err := io.Copy(io.MultiWriter(f, sum), file)
 		return err
 	})
-	if err != nil {
-		s.Fatal(err)
-	}
-	if _, err := f.Write(sum.Sum(nil)); err != nil {
-		s.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
+	_, err = f.Write(sum.Sum(nil))
+	require.NoError(s, err)
+	require.NoError(s, f.Close())
 }
 
 // read imports a database file of etcd.
 func read(t *testing.T, path string) *keySpace {
 	t.Helper()
 	s := newKeySpace(t)
-	if _, err := etcdfile.Import(path, 1, s.commit); err != nil {
-		t.Fatal(err)
-	}
+	_, err := etcdfile.Import(path, 1, s.commit)
+	require.NoError(t, err)
 	s.open()
 	return s
 }
@@ -143,16 +129,12 @@ func start(t *testing.T, dir string) *server {
 	cfg.BcryptCost = uint(bcrypt.MinCost)
 	cfg.UnsafeNoFsync = true
 	u, err := url.Parse(peerURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{*u}, []url.URL{*u}
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{*u}, []url.URL{*u}
 	cfg.InitialCluster = name + "=" + peerURL
 	e, err := embed.StartEtcd(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := &server{T: t, etcd: e}
 	t.Cleanup(s.stop)
 	select {
@@ -167,9 +149,7 @@ func start(t *testing.T, dir string) *server {
 func (s *server) login(user, password string) {
 	s.Helper()
 	if s.client != nil {
-		if err := s.client.Close(); err != nil {
-			s.Error(err)
-		}
+		assert.NoError(s, s.client.Close())
 	}
 	var err error
 	s.client, err = clientv3.New(clientv3.Config{
@@ -179,18 +159,14 @@ func (s *server) login(user, password string) {
 		Password:    password,
 		Logger:      zap.NewNop(),
 	})
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 }
 
 func (s *server) stop() {
 	if s.etcd == nil {
 		return
 	}
-	if err := s.client.Close(); err != nil {
-		s.Error(err)
-	}
+	assert.NoError(s, s.client.Close())
 	s.etcd.Close()
 	s.etcd = nil
 }
@@ -199,27 +175,18 @@ func (s *server) stop() {
 func (s *server) save(path string) {
 	s.Helper()
 	r, err := s.client.Snapshot(s.Context())
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	f, err := os.Create(path)
-	if err != nil {
-		s.Fatal(err)
-	}
-	if _, err := io.Copy(f, r); err != nil {
-		s.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
+	_, err = io.Copy(f, r)
+	require.NoError(s, err)
+	require.NoError(s, f.Close())
 }
 
 func status(t *testing.T, path string) snapshot.Status {
 	t.Helper()
 	st, err := snapshot.NewV3(zap.NewNop()).Status(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return st
 }
 
@@ -236,9 +203,7 @@ func restore(t *testing.T, path string, bump uint64) (dir string) {
 		RevisionBump:        bump,
 		MarkCompacted:       bump > 0,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return dir
 }
 
@@ -248,13 +213,9 @@ func compareStores(s *server, ours *keySpace) {
 	ctx := s.Context()
 	endpoint := s.etcd.Clients[0].Addr().String()
 	hash, err := ours.store.HashKV(0)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	theirs, err := s.client.HashKV(ctx, endpoint, 0)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	if got := (mvcc.Hash{Hash: theirs.Hash, Revision: theirs.Header.Revision, CompactRevision: theirs.CompactRevision, HashRevision: theirs.HashRevision}); got != hash {
 		s.Errorf("etcd has hash %+v, zebu %+v", got, hash)
 	}
@@ -262,17 +223,13 @@ func compareStores(s *server, ours *keySpace) {
 		compareRange(s, ours, rev)
 	}
 	leases, err := s.client.Leases(ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	if len(leases.Leases) != len(ours.store.Leases()) {
 		s.Errorf("etcd has %d leases, zebu %d", len(leases.Leases), len(ours.store.Leases()))
 	}
 	for _, l := range ours.store.Leases() {
 		r, err := s.client.TimeToLive(ctx, clientv3.LeaseID(l.ID), clientv3.WithAttachedKeys())
-		if err != nil {
-			s.Fatal(err)
-		}
+		require.NoError(s, err)
 		var keys []string
 		for _, k := range r.Keys {
 			keys = append(keys, string(k))
@@ -289,13 +246,9 @@ func compareRange(s *server, ours *keySpace, rev int64) {
 	s.Helper()
 	all := []byte{0}
 	want, err := ours.store.Range(&pb.RangeRequest{Key: all, RangeEnd: all, Revision: rev})
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	got, err := s.client.Get(s.Context(), string(all), clientv3.WithRange(string(all)), clientv3.WithRev(rev))
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	if !slices.EqualFunc(got.Kvs, want.Kvs, func(a, b *mvccpb.KeyValue) bool { return a.String() == b.String() }) || got.Header.Revision != want.Header.Revision {
 		s.Errorf("at revision %d etcd has %d keys of revision %d, zebu %d of %d, or others", rev, got.Count, got.Header.Revision, want.Count, want.Header.Revision)
 	}
@@ -306,46 +259,34 @@ func compareUsers(s *server, ours *keySpace) {
 	ctx, authenticator := s.Context(), ours.keeper.Authenticator(nil)
 	query := func(r mvcc.Message) mvcc.Message {
 		m, err := authenticator.Query(ours.store, r)
-		if err != nil {
-			s.Fatal(err)
-		}
+		require.NoError(s, err)
 		return m
 	}
 	status, err := s.client.AuthStatus(ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	if want := query(&pb.AuthStatusRequest{}).(*pb.AuthStatusResponse); status.Enabled != want.Enabled || status.AuthRevision != want.AuthRevision {
 		s.Errorf("authentication: etcd has %v, zebu %v", status, want)
 	}
 	users, err := s.client.UserList(ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	if want := query(&pb.AuthUserListRequest{}).(*pb.AuthUserListResponse); !slices.Equal(users.Users, want.Users) {
 		s.Errorf("users: etcd has %q, zebu %q", users.Users, want.Users)
 	}
 	for _, u := range users.Users {
 		got, err := s.client.UserGet(ctx, u)
-		if err != nil {
-			s.Fatal(err)
-		}
+		require.NoError(s, err)
 		if want := query(&pb.AuthUserGetRequest{Name: u}).(*pb.AuthUserGetResponse); !slices.Equal(got.Roles, want.Roles) {
 			s.Errorf("roles of %s: etcd has %q, zebu %q", u, got.Roles, want.Roles)
 		}
 	}
 	roles, err := s.client.RoleList(ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	require.NoError(s, err)
 	if want := query(&pb.AuthRoleListRequest{}).(*pb.AuthRoleListResponse); !slices.Equal(roles.Roles, want.Roles) {
 		s.Errorf("roles: etcd has %q, zebu %q", roles.Roles, want.Roles)
 	}
 	for _, r := range roles.Roles {
 		got, err := s.client.RoleGet(ctx, r)
-		if err != nil {
-			s.Fatal(err)
-		}
+		require.NoError(s, err)
 		if want := query(&pb.AuthRoleGetRequest{Role: r}).(*pb.AuthRoleGetResponse); fmt.Sprint(got.Perm) != fmt.Sprint(want.Perm) {
 			s.Errorf("role %s: etcd has %v, zebu %v", r, got.Perm, want.Perm)
 		}
@@ -411,9 +352,7 @@ func TestEtcdStartsFromZebu(t *testing.T) {
 		ours.write(path)
 
 		all, err := ours.store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, CountOnly: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		st := status(t, path)
 		if st.Revision != ours.store.Revision() || int64(st.TotalKey) != all.Count || st.Version != "3.6.0" {
 			t.Errorf("etcdutl reports %+v, not revision %d and %d keys", st, ours.store.Revision(), all.Count)
@@ -421,13 +360,11 @@ func TestEtcdStartsFromZebu(t *testing.T) {
 		s := start(t, restore(t, path, 0))
 		s.login("root", secret)
 		compareStores(s, ours)
-		if _, err := s.client.Put(t.Context(), "new", "value"); err != nil {
-			t.Error(err)
-		}
+		_, err = s.client.Put(t.Context(), "new", "value")
+		assert.NoError(t, err)
 		s.login("u", "p")
-		if _, err := s.client.Put(t.Context(), "new", "value"); err == nil {
-			t.Error("u has written a key without permission")
-		}
+		_, err = s.client.Put(t.Context(), "new", "value")
+		assert.Error(t, err, "u has written a key without permission")
 		s.stop()
 		if seed == 2 && !compacted {
 			t.Error("nothing was compacted")
@@ -440,9 +377,8 @@ func TestEtcdStartsFromZebu(t *testing.T) {
 func TestZebuStartsFromEtcd(t *testing.T) {
 	s := start(t, filepath.Join(t.TempDir(), "etcd"))
 	history(7, func(m mvcc.Message) { s.do(m) })
-	if _, err := s.client.AuthEnable(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.client.AuthEnable(t.Context())
+	require.NoError(t, err)
 	s.login("root", secret)
 	dir := t.TempDir()
 	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
@@ -486,9 +422,8 @@ func TestRevisionBump(t *testing.T) {
 	}
 	s := start(t, dir)
 	compareRange(s, bumped, 0)
-	if _, err := s.client.Put(t.Context(), "a", "b"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.client.Put(t.Context(), "a", "b")
+	require.NoError(t, err)
 	bumped.do(&pb.PutRequest{Key: []byte("a"), Value: []byte("b")})
 	compareStores(s, bumped)
 }
@@ -498,21 +433,15 @@ func TestRunningEtcd(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "etcd")
 	start(t, dir)
 	_, err := etcdfile.Import(filepath.Join(dir, "member", "snap", "db"), 1, func(*mvcc.Batch) error { return nil })
-	if err == nil {
-		t.Error("it was read")
-	}
+	assert.Error(t, err, "it was read")
 }
 
 func dump(t *testing.T, path, bucket string) (records []string) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() {
-		if err := db.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, db.Close())
 	}()
 	err = db.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte(bucket)).ForEach(func(k, v []byte) error {
@@ -520,18 +449,14 @@ func dump(t *testing.T, path, bucket string) (records []string) {
 			return nil
 		})
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return records
 }
 
 // do sends a request to etcd.
 func (s *server) do(m mvcc.Message) {
 	s.Helper()
-	if err := s.send(s.Context(), m); err != nil {
-		s.Fatalf("%T: %v", m, err)
-	}
+	require.NoError(s, s.send(s.Context(), m), "%T", m)
 }
 
 func (s *server) send(ctx context.Context, m mvcc.Message) (err error) {

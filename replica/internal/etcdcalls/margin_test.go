@@ -3,6 +3,9 @@ package etcdcalls
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 )
 
@@ -27,15 +30,11 @@ func TestMarginIsShortOnlyAfterLeadersThatAskAQuorum(t *testing.T) {
 		"only a link was lost":  {[]service{{0, 4, true}, {now - 1, 4, true}}, 5, minMargin},
 	} {
 		m := newLeaseMargin(Options{Tick: 2000, SyncLimit: 5})
-		if got := m.at(now); got != long {
-			t.Fatalf("a standalone server: got %d, want %d", got, long)
-		}
+		require.EqualValues(t, long, m.at(now), "a standalone server")
 		for _, s := range tt.before {
 			m.enter(s.at, s.epoch, s.asksQuorum)
 		}
 		m.enter(now, tt.epoch, true)
-		if got := m.at(now); got != tt.want {
-			t.Errorf("%s: got %d, want %d", name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, m.at(now), name)
 	}
 }

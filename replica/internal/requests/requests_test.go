@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/replica/internal/parttest"
 	"zebu/znode"
@@ -25,9 +27,8 @@ func TestTransactionsThatAnswerARequest(t *testing.T) {
 		proto.OpSetData:   {proto.OpSetData, proto.OpError},
 	} {
 		for _, txn := range all {
-			if got, want := CanProduce(op, txn), slices.Contains(txns, txn); got != want {
-				t.Errorf("%v produces %v: got %t, want %t", op, txn, got, want)
-			}
+			got, want := CanProduce(op, txn), slices.Contains(txns, txn)
+			assert.Equal(t, want, got, "%v produces %v", op, txn)
 		}
 	}
 }

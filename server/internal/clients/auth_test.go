@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/security/sasl"
 	"zebu/proto"
@@ -19,9 +22,7 @@ func whoAmI(r *zktest.Client) []proto.ClientInfo {
 	d := proto.NewDecoder(r.Must(90, proto.OpWhoAmI, nil))
 	var resp proto.WhoAmIResponse
 	resp.Decode(&d)
-	if d.Err() != nil {
-		r.T.Fatal(d.Err())
-	}
+	require.NoError(r.T, d.Err())
 	return resp.ClientInfo
 }
 
@@ -46,9 +47,7 @@ func TestDigestIdentitiesDecidePerConnection(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	a, b := newClient(t, s), newClient(t, s)
 	wantIdentities(a, proto.ClientInfo{AuthScheme: "ip", User: "127.0.0.1"})
-	if code := a.Auth("digest", "u:p"); code != proto.OK {
-		t.Fatal(code)
-	}
+	require.Equal(t, proto.OK, a.Auth("digest", "u:p"))
 	wantIdentities(a, proto.ClientInfo{AuthScheme: "ip", User: "127.0.0.1"}, proto.ClientInfo{AuthScheme: "digest", User: "u"})
 	mine := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}}
 	a.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/mine", ACL: mine})
@@ -64,14 +63,12 @@ func TestDigestIdentitiesDecidePerConnection(t *testing.T) {
 		{proto.OpCreate, zktest.Create("/mine/kid", 0)},
 		{proto.OpSetACL, &proto.SetACLRequest{Path: "/mine", ACL: zktest.OpenACL, Version: -1}},
 	} {
-		if code, _ := b.Call(2, tt.op, tt.body); code != proto.ErrNoAuth {
-			t.Errorf("op %d of another user: %v", tt.op, code)
-		}
+		code, _ := b.Call(2, tt.op, tt.body)
+		assert.Equal(t, proto.ErrNoAuth, code, "op %d of another user", tt.op)
 	}
 	b.Auth("digest", "u:wrong")
-	if code, _ := b.Call(3, proto.OpGetData, zktest.Read("/mine", false)); code != proto.ErrNoAuth {
-		t.Errorf("wrong password: %v", code)
-	}
+	code, _ := b.Call(3, proto.OpGetData, zktest.Read("/mine", false))
+	assert.Equal(t, proto.ErrNoAuth, code, "wrong password")
 	b.Auth("digest", "u:p")
 	b.Must(4, proto.OpGetData, zktest.Read("/mine", false))
 	b.Auth("digest", "u:p") // adds no second identity
@@ -93,9 +90,9 @@ func TestAuthKeepsRequestOrder(t *testing.T) {
 		hdr, _ := a.Reply()
 		codes[hdr.Xid] = hdr.Err
 	}
-	if codes[1] != proto.ErrInvalidACL || codes[2] != proto.OK || codes[proto.XidAuth] != proto.OK {
-		t.Errorf("%v", codes)
-	}
+	assert.Equal(t, proto.ErrInvalidACL, codes[1])
+	assert.Equal(t, proto.OK, codes[2])
+	assert.Equal(t, proto.OK, codes[proto.XidAuth])
 }
 
 func TestSuperDigestPassesEveryACL(t *testing.T) {
@@ -105,12 +102,9 @@ func TestSuperDigestPassesEveryACL(t *testing.T) {
 	a, b := newClient(t, s), newClient(t, s)
 	a.Auth("digest", "u:p")
 	a.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/mine", ACL: []proto.ACL{{Perms: proto.PermRead, ID: proto.ID{Scheme: "auth"}}}})
-	if code := b.Auth("digest", "super:wrong"); code != proto.OK {
-		t.Fatal(code)
-	}
-	if code, _ := b.Call(1, proto.OpSetData, zktest.Set("/mine", nil)); code != proto.ErrNoAuth {
-		t.Fatalf("wrong password of super: %v", code)
-	}
+	require.Equal(t, proto.OK, b.Auth("digest", "super:wrong"))
+	code, _ := b.Call(1, proto.OpSetData, zktest.Set("/mine", nil))
+	require.Equal(t, proto.ErrNoAuth, code, "wrong password of super")
 	b.Auth("digest", "super:test")
 	b.Must(2, proto.OpSetData, zktest.Set("/mine", nil))
 	b.Must(3, proto.OpSetACL, &proto.SetACLRequest{Path: "/mine", ACL: zktest.OpenACL, Version: -1})
@@ -123,9 +117,7 @@ func TestWrongSchemesEndTheConnection(t *testing.T) {
 	s, _ := startServer(t, cfg)
 	for _, scheme := range []string{"nonsense", "", "world", "super", "sasl", "x509", "ensemble", "digest"} {
 		r := newClient(t, s)
-		if code := r.Auth(scheme, "super:test"); code != proto.ErrAuthFailed {
-			t.Errorf("%q: %v", scheme, code)
-		}
+		assert.Equal(t, proto.ErrAuthFailed, r.Auth(scheme, "super:test"), "%q", scheme)
 		r.Closed()
 	}
 	r := newClient(t, s)
@@ -137,13 +129,9 @@ func TestIdentitiesAreLimited(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	r := newClient(t, s)
 	for i := range clients.MaxIdentities - 1 {
-		if code := r.Auth("digest", fmt.Sprintf("u:%d", i)); code != proto.OK {
-			t.Fatal(code)
-		}
+		require.Equal(t, proto.OK, r.Auth("digest", fmt.Sprintf("u:%d", i)))
 	}
-	if code := r.Auth("digest", "u:p"); code != proto.ErrAuthFailed {
-		t.Errorf("one too many: %v", code)
-	}
+	assert.Equal(t, proto.ErrAuthFailed, r.Auth("digest", "u:p"), "one too many")
 	r.Closed()
 }
 
@@ -154,9 +142,7 @@ func TestIPAndEnsembleSchemes(t *testing.T) {
 	s, _ := startServer(t, cfg)
 	r := newClient(t, s)
 	for _, a := range [][2]string{{"ip", ""}, {"ip", "1.2.3.4"}, {"ensemble", "west"}, {"ensemble", ""}} {
-		if code := r.Auth(a[0], a[1]); code != proto.OK {
-			t.Errorf("%v: %v", a, code)
-		}
+		assert.Equal(t, proto.OK, r.Auth(a[0], a[1]), "%v", a)
 	}
 	wantIdentities(r, proto.ClientInfo{AuthScheme: "ip", User: "127.0.0.1"})
 	r.Must(1, proto.OpCreate, &proto.CreateRequest{
@@ -169,9 +155,8 @@ func TestIPAndEnsembleSchemes(t *testing.T) {
 		ACL:     []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "10.0.0.0/8"}}},
 		Version: -1,
 	})
-	if code, _ := r.Call(4, proto.OpSetData, zktest.Set("/net", nil)); code != proto.ErrNoAuth {
-		t.Errorf("another network: %v", code)
-	}
+	code, _ := r.Call(4, proto.OpSetData, zktest.Set("/net", nil))
+	assert.Equal(t, proto.ErrNoAuth, code, "another network")
 	r.Send(zktest.Request(proto.XidAuth, proto.OpAuth, &proto.AuthPacket{Scheme: "ensemble", Auth: []byte("north")}))
 	r.Closed()
 }
@@ -182,9 +167,7 @@ func saslConfig(t *testing.T) *conf.Config {
 	cfg := zktest.Config(t)
 	file := filepath.Join(t.TempDir(), "jaas.conf")
 	text := `Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob="builder" user_boss="chief"; };`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	cfg.Auth.JAASFile = file
 	cfg.Auth.Schemes = []string{"sasl"}
 	return cfg
@@ -197,9 +180,7 @@ func saslStep(r *zktest.Client, token []byte) (proto.ErrCode, []byte) {
 	d := proto.NewDecoder(body)
 	var out proto.TokenRecord
 	out.Decode(&d)
-	if d.Err() != nil {
-		r.T.Fatalf("SASL reply %v: % x: %v", code, body, d.Err())
-	}
+	require.NoError(r.T, d.Err(), "SASL reply %v: % x", code, body)
 	return code, out.Token
 }
 
@@ -209,9 +190,7 @@ func loginWithPassword(r *zktest.Client, user, password string) proto.ErrCode {
 	code, token := saslStep(r, []byte{})
 	for code == proto.OK && len(token) > 0 {
 		answer, err := c.Step(token)
-		if err != nil {
-			r.T.Fatal(err)
-		}
+		require.NoError(r.T, err)
 		if c.Done() {
 			return proto.OK
 		}
@@ -228,22 +207,17 @@ func TestSASLDigestMD5(t *testing.T) {
 	cfg.Auth.SuperUsers = []string{"boss"}
 	s, _ := startServer(t, cfg)
 	bob, boss, other := newClient(t, s), newClient(t, s), newClient(t, s)
-	if code := loginWithPassword(bob, "bob", "builder"); code != proto.OK {
-		t.Fatal(code)
-	}
+	require.Equal(t, proto.OK, loginWithPassword(bob, "bob", "builder"))
 	wantIdentities(bob, proto.ClientInfo{AuthScheme: "ip", User: "127.0.0.1"}, proto.ClientInfo{AuthScheme: "sasl", User: "bob"})
 	acl := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "sasl", ID: "bob"}}}
 	bob.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/bobs", ACL: acl})
-	if code, _ := other.Call(1, proto.OpGetData, zktest.Read("/bobs", false)); code != proto.ErrNoAuth {
-		t.Errorf("without SASL: %v", code)
-	}
-	if code := loginWithPassword(boss, "boss", "chief"); code != proto.OK {
-		t.Fatal(code)
-	}
+	code, _ := other.Call(1, proto.OpGetData, zktest.Read("/bobs", false))
+	assert.Equal(t, proto.ErrNoAuth, code, "without SASL")
+	require.Equal(t, proto.OK, loginWithPassword(boss, "boss", "chief"))
 	boss.Must(1, proto.OpSetData, zktest.Set("/bobs", nil))
-	if code, token := saslStep(bob, []byte{}); code != proto.ErrAuthFailed || token != nil {
-		t.Errorf("second exchange: %v % x", code, token)
-	}
+	code, token := saslStep(bob, []byte{})
+	assert.Equal(t, proto.ErrAuthFailed, code, "second exchange")
+	assert.Nil(t, token, "second exchange")
 	bob.Closed()
 }
 
@@ -251,16 +225,13 @@ func TestFailedSASLClosesConnection(t *testing.T) {
 	s, _ := startServer(t, saslConfig(t))
 	for user, password := range map[string]string{"bob": "wrong", "nobody": "builder", "": ""} {
 		r := newClient(t, s)
-		if code := loginWithPassword(r, user, password); code != proto.ErrAuthFailed {
-			t.Errorf("%s: %v", user, code)
-		}
+		assert.Equal(t, proto.ErrAuthFailed, loginWithPassword(r, user, password), user)
 		r.Closed()
 	}
 	r := newClient(t, s)
 	saslStep(r, nil)
-	if code, _ := saslStep(r, []byte("not a digest response")); code != proto.ErrAuthFailed {
-		t.Errorf("nonsense: %v", code)
-	}
+	code, _ := saslStep(r, []byte("not a digest response"))
+	assert.Equal(t, proto.ErrAuthFailed, code, "nonsense")
 	r.Closed()
 }
 
@@ -269,9 +240,7 @@ func TestFailedSASLMayBeAllowed(t *testing.T) {
 	cfg.Auth.AllowFailedSASL = true
 	s, _ := startServer(t, cfg)
 	r := newClient(t, s)
-	if code := loginWithPassword(r, "bob", "wrong"); code != proto.ErrAuthFailed {
-		t.Fatal(code)
-	}
+	require.Equal(t, proto.ErrAuthFailed, loginWithPassword(r, "bob", "wrong"))
 	wantIdentities(r, proto.ClientInfo{AuthScheme: "ip", User: "127.0.0.1"})
 	r.Must(1, proto.OpCreate, zktest.Create("/a", 0))
 }
@@ -329,9 +298,8 @@ func TestNoDigestACLWithoutDigest(t *testing.T) {
 		proto.OpCreateContainer: &proto.CreateRequest{Path: "/b", ACL: append(locked, zktest.OpenACL...), Flags: proto.Container},
 		proto.OpSetACL:          &proto.SetACLRequest{Path: "/a", ACL: locked, Version: -1},
 	} {
-		if code, _ := r.Call(2, op, body); code != proto.ErrInvalidACL {
-			t.Errorf("op %d: %v", op, code)
-		}
+		code, _ := r.Call(2, op, body)
+		assert.Equal(t, proto.ErrInvalidACL, code, "op %d", op)
 	}
 }
 
@@ -341,9 +309,9 @@ func TestEnforcedAuthIsCheckedFirst(t *testing.T) {
 	s, _ := startServer(t, cfg)
 	for op, body := range everyOp {
 		r := newClient(t, s)
-		if code, rest := r.Call(7, op, body); code != proto.ErrSessionClosedRequireSASL || len(rest) > 0 {
-			t.Errorf("op %d: %v % x", op, code, rest)
-		}
+		code, rest := r.Call(7, op, body)
+		assert.Equal(t, proto.ErrSessionClosedRequireSASL, code, "op %d", op)
+		assert.Empty(t, rest, "op %d", op)
 		r.Closed()
 	}
 	r := newClient(t, s)
@@ -352,23 +320,19 @@ func TestEnforcedAuthIsCheckedFirst(t *testing.T) {
 
 	r = newClient(t, s)
 	r.Auth("ip", "")
-	if code, _ := r.Call(1, proto.OpGetData, zktest.Read("/", false)); code != proto.ErrSessionClosedRequireSASL {
-		t.Errorf("a scheme that is not asked for: %v", code)
-	}
+	code, _ := r.Call(1, proto.OpGetData, zktest.Read("/", false))
+	assert.Equal(t, proto.ErrSessionClosedRequireSASL, code, "a scheme that is not asked for")
 	for _, prove := range []func(*zktest.Client) proto.ErrCode{
 		func(r *zktest.Client) proto.ErrCode { return r.Auth("digest", "u:p") },
 		func(r *zktest.Client) proto.ErrCode { return loginWithPassword(r, "bob", "builder") },
 	} {
 		r := newClient(t, s)
-		if code := prove(r); code != proto.OK {
-			t.Fatal(code)
-		}
+		require.Equal(t, proto.OK, prove(r))
 		r.Must(1, proto.OpGetData, zktest.Read("/", false))
 	}
 	r = newClient(t, s)
-	if code := loginWithPassword(r, "bob", "wrong"); code != proto.ErrSessionClosedRequireSASL {
-		t.Errorf("wrong password: %v", code)
-	}
+	assert.Equal(t, proto.ErrSessionClosedRequireSASL, loginWithPassword(r, "bob", "wrong"),
+		"wrong password")
 	r.Closed()
 	if s.exists("/x") {
 		t.Error("a refused write was executed")
@@ -382,11 +346,7 @@ func TestFailedAuthenticationsAreCounted(t *testing.T) {
 		func(r *zktest.Client) proto.ErrCode { return r.Auth("nope", "u:p") },
 		func(r *zktest.Client) proto.ErrCode { return loginWithPassword(r, "bob", "wrong") },
 	} {
-		if code := fail(newClient(t, s)); code != proto.ErrAuthFailed {
-			t.Fatal(code)
-		}
+		require.Equal(t, proto.ErrAuthFailed, fail(newClient(t, s)))
 	}
-	if n := s.Server().AuthFailed; n != 2 {
-		t.Errorf("%d are counted", n)
-	}
+	assert.EqualValues(t, 2, s.Server().AuthFailed, "are counted")
 }

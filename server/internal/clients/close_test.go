@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/clients"
@@ -34,13 +36,9 @@ func dialSlow(t *testing.T, s *testServer) net.Conn {
 		return err
 	}}
 	c, err := d.DialContext(t.Context(), "tcp", s.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(zktest.Timeout)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetDeadline(time.Now().Add(zktest.Timeout)))
 	return c
 }
 
@@ -73,9 +71,8 @@ func TestReplyIsCompleteWithUnreadInput(t *testing.T) {
 		"a request after closeSession": {string(session), 200_000, string(make([]byte, 4))},
 	} {
 		c := dialSlow(t, s)
-		if _, err := c.Write([]byte(tt.send)); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Write([]byte(tt.send))
+		require.NoError(t, err)
 		wait.Until(t, "the server ends the connection", func() bool { return set.All((*clients.Conn).Gone) })
 		got, err := io.ReadAll(c)
 		if err != nil || len(got) < tt.want || !strings.HasSuffix(string(got), tt.end) {
@@ -94,12 +91,11 @@ func TestServerClosesAfterFourLetterWord(t *testing.T) {
 	cfg.Client.HandshakeTimeout = time.Hour // only drainTime can end the connection
 	s, _ := startServer(t, cfg)
 	c := dialSlow(t, s)
-	if _, err := c.Write([]byte("ruok")); err != nil {
-		t.Fatal(err)
-	}
-	if answer, err := io.ReadAll(c); string(answer) != "imok" || err != nil {
-		t.Fatalf("got %q, %v", answer, err)
-	}
+	_, err := c.Write([]byte("ruok"))
+	require.NoError(t, err)
+	answer, err := io.ReadAll(c)
+	require.Equal(t, "imok", string(answer))
+	require.NoError(t, err)
 	wait.Until(t, "the connection is removed", func() bool { return s.Server().Connections == 0 })
 }
 
@@ -116,9 +112,7 @@ func TestCloseDirectlyAfterRequest(t *testing.T) {
 	r.Send(zktest.Request(2, proto.OpExists, zktest.Read("/", false)))
 	err := r.Conn.(*net.TCPConn).CloseWrite()
 	st.Unlock()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for xid := int32(1); xid <= 2; xid++ {
 		if hdr, _ := r.Reply(); hdr.Xid != xid || hdr.Err != proto.OK {
 			t.Fatalf("reply %+v, want one to request %d", hdr, xid)

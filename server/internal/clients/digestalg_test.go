@@ -3,6 +3,8 @@ package clients
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 )
 
@@ -22,8 +24,7 @@ func TestDigestAlgorithms(t *testing.T) {
 		"SHA3-384":    "u:d4zgobLcJSLRER2rxMYl64bQqLziPCVxzKEWJoX+pEfq/zm0wPI8ZyXDgZrO/jZl",
 		"SHA3-512":    "u:CxK7PYZe5JmbxbczQTl9zOaNZXrjA0kC+0x9tzWMsGKrpYRMUAdSUKhye+ylfkRhhXm3ReL68pT1mUct81OUyQ==",
 	} {
-		if got := newAuthenticator(&conf.Auth{DigestAlg: name}).digestOf("u:p"); got != want {
-			t.Errorf("%s: %s, want %s", name, got, want)
-		}
+		got := newAuthenticator(&conf.Auth{DigestAlg: name}).digestOf("u:p")
+		assert.Equal(t, want, got, name)
 	}
 }

@@ -11,6 +11,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
@@ -46,9 +49,7 @@ func subscribe(r *zktest.Client) *subscriber {
 // dialPipe returns a connection whose writes block, as with TLS. So goroutines flush it.
 func dialPipe(t *testing.T, s *testServer) *zktest.Client {
 	nc, err := s.DialLocal(netip.MustParseAddrPort("127.0.0.1:1"), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { nc.Close() })
 	return &zktest.Client{T: t, Conn: nc}
 }
@@ -125,9 +126,7 @@ func TestEventsRaceWithFlushes(t *testing.T) {
 				for i, client := range subscribers {
 					reading.Go(func() {
 						asks := i%4 == 0 && i < 16
-						if err := client.receive(nodes, c.padding, asks); err != nil {
-							t.Errorf("client %d: %v", i, err)
-						}
+						assert.NoError(t, client.receive(nodes, c.padding, asks), "client %d", i)
 					})
 				}
 				for n := nodes - c.writes; n < nodes; n++ {
@@ -138,9 +137,7 @@ func TestEventsRaceWithFlushes(t *testing.T) {
 			}
 			for _, client := range subscribers {
 				client.Must(3, proto.OpExists, zktest.Read("/e", false))
-				if len(client.Events) > 0 {
-					t.Fatalf("further events: %.100v", client.Events)
-				}
+				require.Empty(t, client.Events, "further events")
 			}
 			awaitEmptyOutboxes(t, connOf(t, s, writer).Set())
 		})
@@ -153,9 +150,7 @@ func newSubscriber(t *testing.T, s *testServer, pipe bool) *subscriber {
 		return subscribe(dialPipe(t, s))
 	}
 	c := subscribe(zktest.Dial(t, s))
-	if err := connOf(t, s, c.Client).Socket().SetWriteBuffer(64 << 10); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, connOf(t, s, c.Client).Socket().SetWriteBuffer(64<<10))
 	return c
 }
 
@@ -174,9 +169,7 @@ func TestEventDuringFlush(t *testing.T) {
 	awaitEmptyOutboxes(t, connOf(t, s, writer).Set())
 	for _, c := range conns {
 		socket, err := c.Socket().SyscallConn()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		// Other writers wait meanwhile.
 		go func() { _ = socket.Write(func(uintptr) bool { sockets.Pass(); return true }) }()
 	}
@@ -206,9 +199,7 @@ func TestEventDuringFlush(t *testing.T) {
 	})
 	release()
 	for i, c := range subscribers {
-		if err := c.receive(2, 0, false); err != nil {
-			t.Fatalf("client %d: %v", i, err)
-		}
+		require.NoError(t, c.receive(2, 0, false), "client %d", i)
 	}
 	awaitEmptyOutboxes(t, connOf(t, s, writer).Set())
 }

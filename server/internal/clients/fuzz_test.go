@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
@@ -44,9 +46,8 @@ func FuzzConnection(f *testing.F) {
 	c.Tree.ExtendedTypes = true
 	s, _ := startWith(f, server.Options{Config: c})
 	var empty bytes.Buffer
-	if _, err := s.WriteSnapshot(&empty); err != nil {
-		f.Fatal(err)
-	}
+	_, err := s.WriteSnapshot(&empty)
+	require.NoError(f, err)
 	f.Fuzz(func(t *testing.T, lens, in []byte) {
 		if len(in) > 1<<16 {
 			return
@@ -58,9 +59,8 @@ func FuzzConnection(f *testing.F) {
 		default:
 		}
 		if s.Server().NodeCount > 1000 {
-			if _, err := s.RestoreSnapshot(bytes.NewReader(empty.Bytes())); err != nil {
-				t.Fatal(err)
-			}
+			_, err := s.RestoreSnapshot(bytes.NewReader(empty.Bytes()))
+			require.NoError(t, err)
 		}
 	})
 }
@@ -78,12 +78,8 @@ func sendInput(t *testing.T, s *testServer, lens, in []byte) {
 	stream = append(stream, in...)
 
 	ours, err := s.DialLocal(netip.AddrPort{}, []proto.ID{{Scheme: "ip", ID: "127.0.0.1"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := ours.SetDeadline(time.Now().Add(zktest.Timeout)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, ours.SetDeadline(time.Now().Add(zktest.Timeout)))
 	drained := make(chan error, 1)
 	go func() {
 		_, err := io.Copy(io.Discard, ours)

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos"
@@ -27,9 +30,7 @@ func kerberosConfig(t *testing.T, kdc *kdctest.KDC, keytab string) *conf.Config 
 	useKeyTab=true storeKey=true keyTab="%s" principal="%s@%s";
 	org.apache.zookeeper.server.auth.DigestLoginModule optional user_bob="builder";
 };`, keytab, zookeeperService, kdctest.Realm)
-	if err := os.WriteFile(cfg.Auth.JAASFile, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(cfg.Auth.JAASFile, []byte(text), 0o600))
 	cfg.Auth.Schemes = []string{"sasl"}
 	cfg.Kerberos.File = kdc.Config
 	return cfg
@@ -39,29 +40,20 @@ func kerberosConfig(t *testing.T, kdc *kdctest.KDC, keytab string) *conf.Config 
 func loginWithKerberos(r *zktest.Client, kdc *kdctest.KDC, user, keytab string) proto.ErrCode {
 	r.T.Helper()
 	principal, err := kerberos.ParsePrincipal(user, kdctest.Realm)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	profile, err := kerberos.ReadProfile(kdc.Config)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	login, err := kerberos.NewLogin(profile, keytab, principal)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	defer login.Close()
 	ticket, err := login.Ticket(zookeeperService)
-	if err != nil {
-		r.T.Fatal(err)
-	}
+	require.NoError(r.T, err)
 	client := kerberos.NewClient(ticket, time.Now())
 	var offer []byte
 	for done := false; !done; {
 		var token []byte
-		if token, done, err = client.Step(offer); err != nil {
-			r.T.Fatal(err)
-		}
+		token, done, err = client.Step(offer)
+		require.NoError(r.T, err)
 		code, answer := saslStep(r, token)
 		if code != proto.OK {
 			return code
@@ -86,40 +78,31 @@ func TestKerberos(t *testing.T) {
 	ip := proto.ClientInfo{AuthScheme: "ip", User: "127.0.0.1"}
 
 	a := newClient(t, s)
-	if code := loginWithKerberos(a, kdc, "alice", alice); code != proto.OK {
-		t.Fatal(code)
-	}
+	require.Equal(t, proto.OK, loginWithKerberos(a, kdc, "alice", alice))
 	wantIdentities(a, ip, proto.ClientInfo{AuthScheme: "sasl", User: "alice@EXAMPLE.COM"})
 	mine := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}}
 	a.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/mine", ACL: mine})
 
 	bob := newClient(t, s)
-	if code := loginWithPassword(bob, "bob", "builder"); code != proto.OK {
-		t.Fatalf("DIGEST-MD5 beside Kerberos: %v", code)
-	}
-	if code, _ := bob.Call(1, proto.OpGetData, zktest.Read("/mine", false)); code != proto.ErrNoAuth {
-		t.Errorf("another user: %v", code)
-	}
+	require.Equal(t, proto.OK, loginWithPassword(bob, "bob", "builder"),
+		"DIGEST-MD5 beside Kerberos")
+	code, _ := bob.Call(1, proto.OpGetData, zktest.Read("/mine", false))
+	assert.Equal(t, proto.ErrNoAuth, code, "another user")
 	super := newClient(t, s)
-	if code := loginWithKerberos(super, kdc, "root/admin", root); code != proto.OK {
-		t.Fatal(code)
-	}
+	require.Equal(t, proto.OK, loginWithKerberos(super, kdc, "root/admin", root))
 	super.Must(1, proto.OpGetData, zktest.Read("/mine", false))
 
 	refused := newClient(t, s)
-	if code, _ := saslStep(refused, []byte("no token")); code != proto.ErrSessionClosedRequireSASL {
-		t.Errorf("nonsense: %v", code)
-	}
+	code, _ = saslStep(refused, []byte("no token"))
+	assert.Equal(t, proto.ErrSessionClosedRequireSASL, code, "nonsense")
 	refused.Closed()
-	if code, _ := saslStep(a, []byte{}); code != proto.ErrSessionClosedRequireSASL {
-		t.Errorf("second exchange: %v", code)
-	}
+	code, _ = saslStep(a, []byte{})
+	assert.Equal(t, proto.ErrSessionClosedRequireSASL, code, "second exchange")
 	a.Closed()
 
 	kdc.ChangeKey(t, zookeeperService, keytab)
-	if code := loginWithKerberos(newClient(t, s), kdc, "alice", alice); code != proto.OK {
-		t.Errorf("after a change of the keytab: %v", code)
-	}
+	assert.Equal(t, proto.OK, loginWithKerberos(newClient(t, s), kdc, "alice", alice),
+		"after a change of the keytab")
 }
 
 // TestKerberosNames checks the names that the rules and the kerberos.remove… properties make.
@@ -142,9 +125,7 @@ func TestKerberosNames(t *testing.T) {
 		cfg.Kerberos.AuthToLocal, cfg.Auth.RemoveHost, cfg.Auth.RemoveRealm = tt.rules, tt.remove, tt.remove
 		s, _ := startServer(t, cfg)
 		r := newClient(t, s)
-		if code := loginWithKerberos(r, kdc, "hbase/h1", hbase); code != proto.OK {
-			t.Fatal(code)
-		}
+		require.Equal(t, proto.OK, loginWithKerberos(r, kdc, "hbase/h1", hbase))
 		wantIdentities(r, proto.ClientInfo{AuthScheme: "ip", User: "127.0.0.1"}, proto.ClientInfo{AuthScheme: "sasl", User: tt.want})
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
@@ -33,18 +36,16 @@ func TestFramesUpToMaxBuffer(t *testing.T) {
 		r.Must(1, proto.OpCreate, zktest.Create("/n", 0))
 		for _, n := range []int{most - 1, most} {
 			r.Send(frameOf(n))
-			if hdr, _ := r.Reply(); hdr.Err != proto.OK {
-				t.Fatalf("%d of %d bytes: %v", n, most, hdr.Err)
-			}
+			hdr, _ := r.Reply()
+			require.Equal(t, proto.OK, hdr.Err, "%d of %d bytes", n, most)
 		}
 		d := proto.NewDecoder(r.Must(2, proto.OpGetData, zktest.Read("/n", false)))
 		if data := d.Buf(); len(data) < most-100 || len(bytes.Trim(data, "x")) > 0 {
 			t.Fatalf("%d bytes came back of %d", len(data), most)
 		}
 		// A request that is one byte longer ends the connection as soon as its length has arrived.
-		if _, err := r.Conn.Write(proto.AppendInt32(nil, int32(most+1))); err != nil {
-			t.Fatal(err)
-		}
+		_, err := r.Conn.Write(proto.AppendInt32(nil, int32(most+1)))
+		require.NoError(t, err)
 		r.Closed()
 	}
 }
@@ -70,9 +71,8 @@ func TestOversizedRequestsAreLogged(t *testing.T) {
 		"a negative one":   {newClient(t, s), proto.AppendInt32(nil, -5), map[string]any{"begins": "\xff\xff\xff\xfb"}},
 		"another protocol": {zktest.Dial(t, s), []byte("GET / HTTP/1.1\r\n\r\n"), map[string]any{"begins": "GET / HTTP/1.1\r\n"}},
 	} {
-		if _, err := tt.client.Conn.Write(tt.send); err != nil {
-			t.Fatal(err)
-		}
+		_, err := tt.client.Conn.Write(tt.send)
+		require.NoError(t, err)
 		tt.client.Closed()
 		lines := logs.TakeAll()
 		if len(lines) != 1 {
@@ -97,18 +97,14 @@ func TestFrameLengthAllocatesNoMemory(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	r := newClient(t, s)
 	c := connOf(t, s, r)
-	if _, err := r.Conn.Write(proto.AppendInt32(nil, 0xfffff)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := r.Conn.Write(proto.AppendInt32(nil, 0xfffff))
+	require.NoError(t, err)
 	received := func() int64 { return s.metrics.BytesReceivedCount.Count() }
 	start := received()
-	if _, err := r.Conn.Write(make([]byte, 100)); err != nil {
-		t.Fatal(err)
-	}
+	_, err = r.Conn.Write(make([]byte, 100))
+	require.NoError(t, err)
 	wait.Until(t, "the server has read the bytes", func() bool { return received() >= start+100 })
-	if err := r.Conn.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.Conn.Close())
 	wait.Until(t, "the connection ends", func() bool { return s.Server().Connections == 0 })
 	if c.ReadBufferSize() > clients.BusyReadBuffer {
 		t.Errorf("%d bytes allocated for a frame of which 100 have arrived", c.ReadBufferSize())
@@ -126,9 +122,8 @@ func TestConnectionLimits(t *testing.T) {
 		s, _ := startServer(t, cfg)
 		a, _ := newClient(t, s), newClient(t, s)
 		zktest.Dial(t, s).Closed()
-		if n := s.metrics.ConnectionRejected.Count(); n != 1 {
-			t.Errorf("%s: %d connections rejected", name, n)
-		}
+		assert.EqualValues(t, 1, s.metrics.ConnectionRejected.Count(),
+			"%s: connections rejected", name)
 		a.Must(1, proto.OpCloseSession, nil)
 		a.Closed()
 		if level.Short() { // otherwise the server waits a second for that
@@ -203,9 +198,9 @@ func TestThrottledSessionDoesNotExpire(t *testing.T) {
 	wait.Until(t, "the session would expire", func() bool { return time.Since(start) > 1500*time.Millisecond })
 	set.AddInFlight(-1)
 	for _, xid := range []int32{1, proto.XidPing} {
-		if hdr, _ := r.Reply(); hdr.Xid != xid || hdr.Err != proto.OK {
-			t.Fatalf("%+v", hdr)
-		}
+		hdr, _ := r.Reply()
+		require.Equal(t, xid, hdr.Xid)
+		require.Equal(t, proto.OK, hdr.Err)
 	}
 }
 
@@ -235,9 +230,9 @@ func TestClosedConnectionsReleaseRequests(t *testing.T) {
 			}
 		case 2: // the session continues on another connection
 			r.Send(frames...)
-			if got, ok := zktest.Dial(t, s).Resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID == 0 {
-				t.Fatal("not resumed")
-			}
+			got, ok := zktest.Dial(t, s).Resume(resp.SessionID, resp.Passwd, 0)
+			require.True(t, ok, "not resumed")
+			require.NotZero(t, got.SessionID, "not resumed")
 		}
 	}
 	wait.Until(t, "no request is in flight", func() bool { return s.Server().Outstanding == 0 && set.LargeBytes() == 0 })
@@ -255,18 +250,12 @@ func TestLargeRequests(t *testing.T) {
 		r.Must(1, proto.OpSetData, zktest.Set("/n", make([]byte, 2000)))
 	}
 	r.Must(1, proto.OpSetData, zktest.Set("/n", make([]byte, 100)))
-	if n := set.LargeBytes(); n != 0 {
-		t.Errorf("%d bytes are still counted", n)
-	}
+	assert.Zero(t, set.LargeBytes(), "bytes are still counted")
 	big := zktest.Request(2, proto.OpSetData, zktest.Set("/n", make([]byte, 3000)))
 	r.Send(big)
 	r.Closed()
-	if n := s.metrics.LargeRequestsRejected.Count(); n != 1 {
-		t.Errorf("%d rejected", n)
-	}
-	if n := set.LargeBytes(); n != 0 {
-		t.Errorf("%d bytes are still counted", n)
-	}
+	assert.EqualValues(t, 1, s.metrics.LargeRequestsRejected.Count(), "rejected")
+	assert.Zero(t, set.LargeBytes(), "bytes are still counted")
 }
 
 func TestConnectionsWithoutASessionAreClosed(t *testing.T) {
@@ -276,9 +265,8 @@ func TestConnectionsWithoutASessionAreClosed(t *testing.T) {
 	s, _ := startServer(t, cfg)
 	silent, half := zktest.Dial(t, s), zktest.Dial(t, s)
 	frame := (&proto.ConnectRequest{Timeout: 5000}).Append(proto.AppendInt32(nil, 44))
-	if _, err := half.Conn.Write(frame[:20]); err != nil {
-		t.Fatal(err)
-	}
+	_, err := half.Conn.Write(frame[:20])
+	require.NoError(t, err)
 	silent.Closed()
 	half.Closed()
 	if level.Short() { // otherwise the server waits a second for that
@@ -299,34 +287,25 @@ func TestFragmentedFourLetterWords(t *testing.T) {
 		}
 		for _, p := range pieces {
 			before := s.metrics.BytesReceivedCount.Count()
-			if _, err := r.Conn.Write([]byte(p)); err != nil {
-				t.Fatal(err)
-			}
+			_, err := r.Conn.Write([]byte(p))
+			require.NoError(t, err)
 			wait.Until(t, "the piece has arrived", func() bool { return s.metrics.BytesReceivedCount.Count() >= before+int64(len(p)) })
 		}
 		var all bytes.Buffer
-		if _, err := all.ReadFrom(r.Conn); err != nil {
-			t.Fatal(err)
-		}
+		_, err := all.ReadFrom(r.Conn)
+		require.NoError(t, err)
 		return all.String()
 	}
-	if got := ask("ru", "ok"); got != "imok" {
-		t.Errorf("ruok: %q", got)
-	}
-	if got := ask("stmk", "\x00\x00\x00\x00", "\x00\x00\x01\x02"); got != "258" {
-		t.Errorf("stmk: %q", got)
-	}
-	if got := ask("gtm", "k"); got != "258" {
-		t.Errorf("gtmk: %q", got)
-	}
+	assert.Equal(t, "imok", ask("ru", "ok"), "ruok")
+	assert.Equal(t, "258", ask("stmk", "\x00\x00\x00\x00", "\x00\x00\x01\x02"), "stmk")
+	assert.Equal(t, "258", ask("gtm", "k"), "gtmk")
 	wait.Until(t, "the connections are removed", func() bool { return s.Server().Connections == 0 })
 
 	cfg := zktest.Config(t)
 	cfg.FourLetterWords = []string{"ruok"}
 	s, _ = startServer(t, cfg)
-	if got, want := ask("stmk"), "stmk is not executed because it is not in the whitelist.\n"; got != want {
-		t.Errorf("stmk, which is not allowed: %q", got)
-	}
+	assert.Equal(t, "stmk is not executed because it is not in the whitelist.\n", ask("stmk"),
+		"stmk, which is not allowed")
 }
 
 func TestConnectionThrottleClosesConnection(t *testing.T) {
@@ -337,7 +316,5 @@ func TestConnectionThrottleClosesConnection(t *testing.T) {
 	r := zktest.Dial(t, s)
 	r.Send((&proto.ConnectRequest{Timeout: 5000}).Append(nil))
 	r.Closed()
-	if n := s.metrics.ConnectionRejected.Count(); n != 1 {
-		t.Errorf("%d rejected", n)
-	}
+	assert.EqualValues(t, 1, s.metrics.ConnectionRejected.Count(), "rejected")
 }

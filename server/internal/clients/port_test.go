@@ -4,6 +4,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -21,9 +22,7 @@ import (
 func fixedPortConfig(t *testing.T) *conf.Config {
 	t.Helper()
 	port, err := freeport.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cfg := zktest.Config(t)
 	cfg.Client.Addr = conf.Address("127.0.0.1", port)
 	return cfg
@@ -38,9 +37,7 @@ func TestMove(t *testing.T) {
 	c := newClient(t, s)
 	set := connOf(t, s, c).Set()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	at := func(a net.Addr, host string) proto.HostPort {
 		return proto.HostPort{Host: host, Port: a.(*net.TCPAddr).Port}
@@ -55,9 +52,7 @@ func TestMove(t *testing.T) {
 	// The port stays the same, so the server closes its listener first and must open it again.
 	need.Loopbacks(t)
 	samePort, err := net.Listen("tcp", at(s.Addr(), "127.0.0.3").String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer samePort.Close()
 	set.MoveAndWait(at(s.Addr(), "127.0.0.3"))
 	if s.Addr().String() != before {

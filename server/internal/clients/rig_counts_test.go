@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
@@ -233,9 +234,7 @@ func TestNamesOfUsersAreShortened(t *testing.T) {
 		{"u/h@R", false, true, "u/h"},
 		{"u", false, false, "u"},
 	} {
-		if got := localName(c.name, c.host, c.realm); got != c.want {
-			t.Errorf("%+v: got %s", c, got)
-		}
+		assert.Equal(t, c.want, localName(c.name, c.host, c.realm), "%+v", c)
 	}
 }
 
@@ -411,9 +410,7 @@ func TestTrafficNamesTheFirstLoginOfAClient(t *testing.T) {
 	} {
 		c := &conn{}
 		c.rc.IDs = ids
-		if got := c.trafficClient().Identity; got != want {
-			t.Errorf("%v: got %q, want %q", ids, got, want)
-		}
+		assert.Equal(t, want, c.trafficClient().Identity, "%v", ids)
 	}
 }
 
@@ -563,8 +560,6 @@ func TestErrorOfAPortNamesItsSetting(t *testing.T) {
 
 func mustParseConfig(t *testing.T, text string) quorum.Config {
 	c, err := quorum.ParseConfig(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return *c
 }

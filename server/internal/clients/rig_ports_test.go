@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/proto"
 	"zebu/quorum"
@@ -12,9 +14,7 @@ import (
 
 func TestPortThatIsTakenLeavesNoneOpen(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	free := conf.Address("127.0.0.1", 0)
 	used := conf.Address("127.0.0.1", taken.Addr().(*net.TCPAddr).Port)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -31,12 +33,8 @@ func TestWhoLacksAnEnforcedScheme(t *testing.T) {
 		cfg := conf.Default()
 		cfg.Auth.Enforce, cfg.Auth.EnforceSchemes = c.enforce, c.schemes
 		s, err := LoadSecurity(cfg, zap.NewNop())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := s.LacksScheme(c.ids); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, c.want, s.LacksScheme(c.ids), "%+v", c)
 	}
 }
 
@@ -53,9 +51,8 @@ func TestWhichEnsembleNamesAreAccepted(t *testing.T) {
 	} {
 		cfg := &conf.Auth{Schemes: []string{"ensemble"}, EnsembleNames: c.names}
 		s := Security{auth: newAuthenticator(cfg)}
-		if _, got := s.Authenticate("ensemble", []byte(c.given), netip.Addr{}); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
-		}
+		_, got := s.Authenticate("ensemble", []byte(c.given), netip.Addr{})
+		assert.Equal(t, c.want, got, "%+v", c)
 	}
 }
 

@@ -3,6 +3,7 @@ package clients_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -32,9 +33,7 @@ func startWith(t testing.TB, opt server.Options) (s *testServer, stop func() err
 	t.Helper()
 	opt.Metrics = metrics.New()
 	whole, err := server.New(opt)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return &testServer{whole, opt.Metrics}, zktest.Run(t, whole.Run)
 }
 
@@ -60,8 +59,6 @@ func connOf(t testing.TB, s *testServer, client *zktest.Client) (found *clients.
 			}
 		}
 	})
-	if found == nil {
-		t.Fatal("the server does not know the connection")
-	}
+	require.NotNil(t, found, "the server does not know the connection")
 	return found
 }

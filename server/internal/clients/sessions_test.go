@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -18,9 +20,7 @@ func TestExpiryOfSessionThatHasMovedAway(t *testing.T) {
 		left := s.env.Now() - ago
 		client := &sessionClient{timeout: 4000, lastSeen: left, endedAt: left}
 		text := s.describeExpiry(&replica.Ending{Session: 1}, client).Text
-		if strings.Contains(text, "another server") != hasMoved {
-			t.Error(text)
-		}
+		assert.Equal(t, hasMoved, strings.Contains(text, "another server"), text)
 	}
 }
 

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
@@ -71,9 +74,7 @@ func TestAWatcherThatDoesNotReadIsDisconnected(t *testing.T) {
 	cfg.Log.ForceSync = false
 	s, _ := startServer(t, cfg)
 	w, a := newClient(t, s), newClient(t, s)
-	if err := w.Conn.(*net.TCPConn).SetReadBuffer(4096); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.Conn.(*net.TCPConn).SetReadBuffer(4096))
 	w.Must(1, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchRecursive})
 	path := "/" + strings.Repeat("n", 1000)
 	a.Must(1, proto.OpCreate, zktest.Create(path, 0))
@@ -81,9 +82,8 @@ func TestAWatcherThatDoesNotReadIsDisconnected(t *testing.T) {
 	most := 0
 	for range 200 { // 80 MB of events
 		a.Send(fullMulti(path, 400))
-		if hdr, _ := a.Reply(); hdr.Err != proto.OK {
-			t.Fatal(hdr.Err)
-		}
+		hdr, _ := a.Reply()
+		require.Equal(t, proto.OK, hdr.Err)
 		most = max(most, c.UnsentBytes())
 		if c.Gone() {
 			break
@@ -93,9 +93,7 @@ func TestAWatcherThatDoesNotReadIsDisconnected(t *testing.T) {
 		t.Fatalf("disconnected: %t, %d bytes waited", c.Gone(), most)
 	}
 	wait.Until(t, "its watches are freed", func() bool { return s.WatchSummary().Watches == 0 && s.Server().Connections == 1 })
-	if n := c.UnsentBytes(); n != 0 {
-		t.Errorf("%d bytes are still kept", n)
-	}
+	assert.Zero(t, c.UnsentBytes(), "bytes are still kept")
 	a.Must(1, proto.OpSetData, zktest.Set(path, nil))
 }
 
@@ -106,9 +104,7 @@ func TestSlowReaderIsThrottledOnAuth(t *testing.T) {
 	cfg.Log.ForceSync = false
 	s, _ := startServer(t, cfg)
 	w, a := newClient(t, s), newClient(t, s)
-	if err := w.Conn.(*net.TCPConn).SetReadBuffer(4096); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.Conn.(*net.TCPConn).SetReadBuffer(4096))
 	w.Must(1, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/", Mode: proto.AddWatchRecursive})
 	path := "/" + strings.Repeat("n", 1000)
 	a.Must(1, proto.OpCreate, zktest.Create(path, 0))
@@ -161,9 +157,9 @@ func TestCloseWithUnreadOutput(t *testing.T) {
 		"expiry": func() *clients.Conn { _, c, _ := stalled(1000); return c },
 		"moved": func() *clients.Conn {
 			_, c, resp := stalled(20_000)
-			if got, ok := zktest.Dial(t, s).Resume(resp.SessionID, resp.Passwd, 0); !ok || got.SessionID == 0 {
-				t.Fatal("not resumed")
-			}
+			got, ok := zktest.Dial(t, s).Resume(resp.SessionID, resp.Passwd, 0)
+			require.True(t, ok, "not resumed")
+			require.NotZero(t, got.SessionID, "not resumed")
 			return c
 		},
 		"closeSession": func() *clients.Conn {
@@ -194,9 +190,8 @@ func TestSlowReaderDoesNotBlockItsTurn(t *testing.T) {
 	r := newClient(t, s)
 	r.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/big", ACL: zktest.OpenACL, Data: make([]byte, 250_000)})
 	c := connOf(t, s, r)
-	if err := errors.Join(c.Socket().SetWriteBuffer(1), r.Conn.(*net.TCPConn).SetReadBuffer(1)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		errors.Join(c.Socket().SetWriteBuffer(1), r.Conn.(*net.TCPConn).SetReadBuffer(1)))
 	c.Set().AddInFlight(1) // a slow request of another client
 	r.Send(zktest.Request(2, proto.OpGetData, zktest.Read("/big", false)),
 		zktest.Request(3, proto.OpCreate, zktest.Create("/n", 0)))
@@ -218,9 +213,9 @@ func TestCountingNodesTakesTurns(t *testing.T) {
 		}
 		r.Send(frames...)
 		for i := range frames {
-			if hdr, _ := r.Reply(); int(hdr.Xid) != 1+i || hdr.Err != proto.OK {
-				t.Fatalf("%v: reply %d: %+v", op, i, hdr)
-			}
+			hdr, _ := r.Reply()
+			require.Equal(t, 1+i, int(hdr.Xid), "%v: reply %d", op, i)
+			require.Equal(t, proto.OK, hdr.Err, "%v: reply %d", op, i)
 		}
 		if !connOf(t, s, r).IsBusy() {
 			t.Errorf("%v takes no turns", op)

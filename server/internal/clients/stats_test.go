@@ -1,8 +1,9 @@
 package clients_test
 
 import (
-	"maps"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/metrics"
@@ -53,13 +54,9 @@ func TestMetricsOfRequests(t *testing.T) {
 	if got := m.ReadLatency.Count(); got < 6 {
 		t.Errorf("%d read latencies, want at least 6", got)
 	}
-	if got, want := countsOf(m.ReadPerNamespace), map[string]int64{"a": 3}; !maps.Equal(got, want) {
-		t.Errorf("reads by namespace: %v, want %v", got, want)
-	}
+	assert.Equal(t, map[string]int64{"a": 3}, countsOf(m.ReadPerNamespace), "reads by namespace")
 	got, want := countsOf(m.WritePerNamespace), map[string]int64{"a": 5}
-	if !maps.Equal(got, want) {
-		t.Errorf("writes by namespace: %v, want %v", got, want)
-	}
+	assert.Equal(t, want, got, "writes by namespace")
 	counters := []*metrics.Counter{m.BytesReceivedCount, m.ResponseBytes, m.WatchBytes}
 	for _, counter := range counters {
 		if counter.Count() == 0 {

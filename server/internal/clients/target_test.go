@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/replica"
@@ -78,9 +80,7 @@ func TestPathQueue(t *testing.T) {
 		q.push(long)
 		q.push("/first")
 		for _, want := range []string{"/first", long[:maxQueuedPath]} {
-			if got := string(q.pop()); got != want {
-				t.Fatalf("got %q, want %q", got, want)
-			}
+			require.Equal(t, want, string(q.pop()))
 		}
 	}
 	if most := 4 * maxQueuedPath; len(q.buf) > most {

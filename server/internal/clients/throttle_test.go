@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
@@ -75,12 +77,10 @@ func TestConnectionThrottle(t *testing.T) {
 		}
 		start := time.Now()
 		th := newConnThrottle(cfg, tt.local, metrics.New(), start)
-		if n := countAccepted(th, tt.request, start); n != tt.first {
-			t.Errorf("%s: %d admitted at first, want %d", name, n, tt.first)
-		}
-		if n := countAccepted(th, tt.request, start.Add(2*time.Second)); n != tt.later {
-			t.Errorf("%s: %d admitted two seconds later, want %d", name, n, tt.later)
-		}
+		assert.Equal(t, tt.first, countAccepted(th, tt.request, start),
+			"%s: admitted at first", name)
+		assert.Equal(t, tt.later, countAccepted(th, tt.request, start.Add(2*time.Second)),
+			"%s: admitted two seconds later", name)
 	}
 }
 
@@ -113,9 +113,7 @@ func TestConnectionThrottleDropsAtRandom(t *testing.T) {
 		}
 		th.tokens = tt.tokens
 		th.accept(newSession, start.Add(1001*time.Millisecond))
-		if got := th.chance(); got != tt.want {
-			t.Errorf("%+v: %v", tt, got)
-		}
+		assert.Equal(t, tt.want, th.chance(), "%+v", tt)
 		th.tokens = tt.tokens
 		th.accept(newSession, start.Add(2*time.Second))
 		if got := th.chance(); got != tt.want {

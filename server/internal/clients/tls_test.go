@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -72,13 +74,9 @@ func (ts *tlsServer) dialTLS(addr net.Addr, c *tls.Config) *zktest.Client {
 	ts.t.Helper()
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: ts.from}}
 	nc, err := d.DialContext(ts.t.Context(), "tcp", addr.String())
-	if err != nil {
-		ts.t.Fatal(err)
-	}
+	require.NoError(ts.t, err)
 	ts.t.Cleanup(func() { nc.Close() })
-	if err := nc.SetDeadline(time.Now().Add(zktest.Timeout)); err != nil {
-		ts.t.Fatal(err)
-	}
+	require.NoError(ts.t, nc.SetDeadline(time.Now().Add(zktest.Timeout)))
 	if c != nil {
 		nc = tls.Client(nc, c)
 	}
@@ -137,19 +135,14 @@ func TestCertificatesAreIdentities(t *testing.T) {
 	alice.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/alice", ACL: mine})
 	forBob := []proto.ACL{{Perms: proto.PermRead, ID: proto.ID{Scheme: "x509", ID: "CN=bob"}}}
 	alice.Must(2, proto.OpCreate, &proto.CreateRequest{Path: "/bob", ACL: forBob})
-	if code, _ := bob.Call(1, proto.OpGetData, zktest.Read("/alice", false)); code != proto.ErrNoAuth {
-		t.Errorf("bob reads what is for alice: %v", code)
-	}
+	code, _ := bob.Call(1, proto.OpGetData, zktest.Read("/alice", false))
+	assert.Equal(t, proto.ErrNoAuth, code, "bob reads what is for alice")
 	bob.Must(2, proto.OpGetData, zktest.Read("/bob", false))
 	root.Must(1, proto.OpGetData, zktest.Read("/alice", false))
 
-	if code := alice.Auth("x509", ""); code != proto.OK {
-		t.Errorf("addauth with a certificate: %v", code)
-	}
+	assert.Equal(t, proto.OK, alice.Auth("x509", ""), "addauth with a certificate")
 	plain := newClient(t, s.testServer)
-	if code := plain.Auth("x509", ""); code != proto.ErrAuthFailed {
-		t.Errorf("addauth without a certificate: %v", code)
-	}
+	assert.Equal(t, proto.ErrAuthFailed, plain.Auth("x509", ""), "addauth without a certificate")
 	plain.Closed()
 	secure := 0
 	for _, c := range s.Conns() {
@@ -157,9 +150,7 @@ func TestCertificatesAreIdentities(t *testing.T) {
 			secure++
 		}
 	}
-	if secure != 3 {
-		t.Errorf("%d secure connections, want 3", secure)
-	}
+	assert.Equal(t, 3, secure, "secure connections")
 }
 
 // TestEmptySubject checks that a certificate without a subject is not that of the super user if no
@@ -171,9 +162,8 @@ func TestEmptySubject(t *testing.T) {
 	own := certstest.Issue(t, s.authority, ca.Request{Hosts: []string{"app.example"}})
 	r := s.dialTLS(s.SecureAddr(), s.config(own))
 	r.Connect(zktest.LongSession)
-	if code, _ := r.Call(1, proto.OpGetData, zktest.Read("/alice", false)); code != proto.ErrNoAuth {
-		t.Errorf("read a node of alice: %v", code)
-	}
+	code, _ := r.Call(1, proto.OpGetData, zktest.Read("/alice", false))
+	assert.Equal(t, proto.ErrNoAuth, code, "read a node of alice")
 }
 
 // TestEnforcedCertificates refuses requests from clients without a certificate.
@@ -183,9 +173,8 @@ func TestEnforcedCertificates(t *testing.T) {
 	})
 	s.user("alice").Must(1, proto.OpGetData, zktest.Read("/", false))
 	plain := newClient(t, s.testServer)
-	if code, _ := plain.Call(1, proto.OpGetData, zktest.Read("/", false)); code != proto.ErrSessionClosedRequireSASL {
-		t.Errorf("a client without a certificate: %v", code)
-	}
+	code, _ := plain.Call(1, proto.OpGetData, zktest.Read("/", false))
+	assert.Equal(t, proto.ErrSessionClosedRequireSASL, code, "a client without a certificate")
 }
 
 // TestLargeMessagesOverTLS sends and receives more than fits into one record, in both versions of
@@ -237,12 +226,11 @@ func TestOneFrameInEachRecord(t *testing.T) {
 func TestFourLetterWordsOverTLS(t *testing.T) {
 	s := startTLSServer(t, nil)
 	r := s.dialTLS(s.SecureAddr(), s.config(certstest.Client(t, s.authority, "probe")))
-	if _, err := r.Conn.Write([]byte("ruok")); err != nil {
-		t.Fatal(err)
-	}
-	if answer, err := io.ReadAll(r.Conn); string(answer) != "imok" || err != nil {
-		t.Errorf("ruok: %q %v", answer, err)
-	}
+	_, err := r.Conn.Write([]byte("ruok"))
+	require.NoError(t, err)
+	answer, err := io.ReadAll(r.Conn)
+	assert.Equal(t, "imok", string(answer), "ruok")
+	assert.NoError(t, err, "ruok")
 }
 
 // TestPortUnification connects to clientPort in plain text and with TLS.
@@ -319,24 +307,16 @@ func TestWaitingHandshakes(t *testing.T) {
 	// On a busy machine, the server may miss that a client has gone.
 	wait.Until(t, "no handshake for a client that has gone", func() bool {
 		c, result := s.queueHandshake(places)
-		if err := c.NetConn().(*net.TCPConn).CloseWrite(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.NetConn().(*net.TCPConn).CloseWrite())
 		<-places
 		return <-result != nil && c.ConnectionState().Version == 0
 	})
 
 	_, result := s.queueHandshake(places)
 	<-places
-	if err := <-result; err != nil {
-		t.Errorf("a client that has waited: %v", err)
-	}
+	assert.NoError(t, <-result, "a client that has waited")
 
 	_, result = s.queueHandshake(places)
-	if err := s.stop(); err != nil {
-		t.Error(err)
-	}
-	if <-result == nil {
-		t.Error("a handshake with a server that has stopped")
-	}
+	assert.NoError(t, s.stop())
+	assert.Error(t, <-result, "a handshake with a server that has stopped")
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 	"zebu/proto"
 	"zebu/replica"
@@ -27,7 +29,5 @@ func TestTraceOfEndlessPipeline(t *testing.T) {
 		}
 		c.traceReply(&replica.Output{Xid: xid - inFlight, Op: proto.OpDelete}, 0)
 	}
-	if n := len(c.trace.taken); n > 3*inFlight {
-		t.Errorf("%d requests are kept", n)
-	}
+	assert.LessOrEqual(t, len(c.trace.taken), 3*inFlight, "requests are kept")
 }

@@ -1,10 +1,11 @@
 package delay
 
 import (
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -30,9 +31,8 @@ func TestEachMomentCountsOnce(t *testing.T) {
 	const want = "slow request: x took 5.5 s: 2.0 s waiting for a leader; 1.5 s waiting for the " +
 		"disk of this server's transaction log; 1.0 s being logged and applied with other " +
 		"writes; 800 ms waiting for its turn behind other requests"
-	if in.Text != want || in.Facts["stage"] != "election" {
-		t.Errorf("%+v", in)
-	}
+	assert.Equal(t, want, in.Text)
+	assert.Equal(t, "election", in.Facts["stage"])
 }
 
 func TestPauseIsNoSlowDisk(t *testing.T) {
@@ -40,19 +40,17 @@ func TestPauseIsNoSlowDisk(t *testing.T) {
 	tr.WatchForPauses(750, 0)
 	tr.Begin(LogDisk, 100)
 	tr.EndWrite(LogDisk, 5000, "the log", "dataLogDir")
-	if text := tr.OwnFault(0, 5000); !strings.Contains(text, "did not run for about 5.0 s") {
-		t.Errorf("own fault: %q", text)
-	}
+	assert.Contains(t, tr.OwnFault(0, 5000), "did not run for about 5.0 s", "own fault")
 
 	tr.Begin(LogDisk, 5000)
 	tr.Running(5800)
 	tr.Running(6600)
 	tr.EndWrite(LogDisk, 7000, "the log", "dataLogDir")
 	all := j.Latest(incident.Query{})
-	if len(all) != 2 || all[0].Kind != incident.Stall || all[1].Kind != incident.SlowDisk ||
-		all[1].Millis != 2000 {
-		t.Errorf("%+v", all)
-	}
+	require.Len(t, all, 2)
+	assert.Equal(t, incident.Stall, all[0].Kind)
+	assert.Equal(t, incident.SlowDisk, all[1].Kind)
+	assert.EqualValues(t, 2000, all[1].Millis)
 }
 
 func TestMemberNamesDiskThatMakesRequestsSlow(t *testing.T) {

@@ -3,6 +3,9 @@ package health
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/wait"
 	"zebu/server/internal/zktest"
 )
@@ -14,11 +17,7 @@ func TestDiskQueryReturnsPreviousValue(t *testing.T) {
 	var disk zktest.Gate
 	disk.Close(t)
 	for range 100 {
-		if got := q.Get(func() int { disk.Pass(); return 2 }); got != 1 {
-			t.Fatal(got)
-		}
+		require.Equal(t, 1, q.Get(func() int { disk.Pass(); return 2 }))
 	}
-	if n := disk.Waiting.Load(); n > 1 {
-		t.Errorf("%d goroutines wait for the disk", n)
-	}
+	assert.LessOrEqual(t, disk.Waiting.Load(), int64(1), "goroutines wait for the disk")
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 	"zebu/proto"
 	"zebu/server/internal/env"
@@ -22,8 +24,7 @@ func TestSessionLimit(t *testing.T) {
 		{40_000, 10_000, proto.Observing},
 		{100, 750, proto.Following}, // an idle loop must not close connections
 	} {
-		if got := p.SessionLimit(c.timeout, c.role, false); got != c.want {
-			t.Errorf("%v with timeout %d: %d, want %d", c.role, c.timeout, got, c.want)
-		}
+		assert.Equal(t, c.want, p.SessionLimit(c.timeout, c.role, false),
+			"%v with timeout %d", c.role, c.timeout)
 	}
 }

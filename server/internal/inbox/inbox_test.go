@@ -4,6 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/replica"
 )
 
@@ -28,16 +31,12 @@ func TestReadersWaitWhileTheInboxIsFull(t *testing.T) {
 					t.Fatalf("%s, round %d: a reader waits below the limit", name, round)
 				}
 				first, second := push(in, one), push(in, one)
-				if len(first)+len(second) > 0 {
-					t.Fatalf("%s, round %d: a reader does not wait above the limit", name, round)
-				}
-				if got := len(in.Take()); got != len(limit)+1 {
-					t.Errorf("%s: got %d items, want %d", name, got, len(limit)+1)
-				}
+				require.LessOrEqual(t, len(first)+len(second), 0,
+					"%s, round %d: a reader does not wait above the limit", name, round)
+				got := len(in.Take())
+				assert.Equal(t, len(limit)+1, got, "%s: items", name)
 				synctest.Wait()
-				if got := len(in.Take()); got != 2 {
-					t.Fatalf("%s, round %d: %d readers have continued, want 2", name, round, got)
-				}
+				require.Len(t, in.Take(), 2, "%s, round %d: readers have continued", name, round)
 			}
 		})
 	}

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -64,19 +66,14 @@ func (kv *refusingKV) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, err
 // TestClientRepeatsWrite checks that etcd's client still knows the text of ErrTryElsewhere.
 func TestClientRepeatsWrite(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := grpc.NewServer()
 	pb.RegisterKVServer(s, &refusingKV{})
 	go s.Serve(l)
 	defer s.Stop()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{l.Addr().String()}, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
-	if _, err := c.Put(t.Context(), "k", "v"); err != nil {
-		t.Error(err)
-	}
+	_, err = c.Put(t.Context(), "k", "v")
+	assert.NoError(t, err)
 }

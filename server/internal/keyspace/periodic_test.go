@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -27,20 +29,14 @@ func startWithoutKeys(t *testing.T) *Service {
 	e := env.New(conf.Default(), nil, nil)
 	keys := persist.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop())
 	first, err := keys.Create(0, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(keys.Use(first), first.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(keys.Use(first), first.Close()))
 	s := New(e, state.New(replica.New(replica.Options{})), keys, &persist.Recovered{})
 	s.Start()
 	t.Cleanup(func() {
 		e.Stop()
 		e.Wait()
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, s.Close())
 	})
 	synctest.Wait()
 	return s
@@ -59,14 +55,10 @@ func TestKeptKeysAreReportedUntilTheyAreRemoved(t *testing.T) {
 		for _, name := range []string{"1", "2"} {
 			kept := &persist.KeySpace{Dir: filepath.Join(s.Root(), name)}
 			err := errors.Join(os.Mkdir(kept.Dir, 0o750), s.keys.SetDiffers(kept, true))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			env.Signal(s.findKept)
 			check(1)
-			if err := os.RemoveAll(kept.Dir); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.RemoveAll(kept.Dir))
 			check(0)
 		}
 	})
@@ -84,9 +76,7 @@ func TestFreedSpaceIsNoticedWithoutABatch(t *testing.T) {
 			s.committer.spaceWanted.Store(wanted)
 			time.Sleep(5 * spaceInterval)
 			synctest.Wait()
-			if got := s.LowOnSpace(); got != wantLow {
-				t.Fatalf("low on space with %d bytes wanted: got %t, want %t", wanted, got, wantLow)
-			}
+			require.Equal(t, wantLow, s.LowOnSpace(), "low on space with %d bytes wanted", wanted)
 		}
 		for range 2 {
 			s.committer.spaceWanted.Store(math.MaxInt64)

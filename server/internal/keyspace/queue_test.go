@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap/zaptest"
 
@@ -27,25 +29,17 @@ func startService(t *testing.T) *Service {
 	cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
 	e := env.New(cfg, zaptest.NewLogger(t), nil)
 	store, err := storage.Open(datadir.StorageOptions(cfg, e.Log))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	h, err := datadir.HistoryWithKeys(cfg, store, e.Log)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	recovered, err := h.Recover(e.Clock())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := New(e, state.New(recovered.Replica), h.Keys, recovered)
 	s.Start()
 	t.Cleanup(func() {
 		e.Stop()
 		e.Wait()
-		if err := errors.Join(s.Close(), store.Close()); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, errors.Join(s.Close(), store.Close()))
 	})
 	return s
 }
@@ -73,12 +67,9 @@ func TestCommitterBacklog(t *testing.T) {
 		r := s.state.Lock()
 		store := r.Etcd()
 		record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Value: []byte(value)}).Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := store.Apply(store.Applied()+1, record); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		_, err = store.Apply(store.Applied()+1, record)
+		require.NoError(t, err)
 		s.QueueChanges(r)
 		s.state.Unlock()
 	}
@@ -87,9 +78,8 @@ func TestCommitterBacklog(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := s.Admit(ctx, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Error("a client's mutation:", err)
-	}
+	assert.ErrorIs(t, s.Admit(ctx, &pb.PutRequest{Key: []byte("k")}), context.DeadlineExceeded,
+		"a client's mutation")
 	release()
 	<-s.queue.drained
 	if err := s.Sync(); err != nil || s.IsBacklogFull() || s.queue.backlog.Load() != 0 {
@@ -115,7 +105,5 @@ func TestHugeBatchIsNoSlowDisk(t *testing.T) {
 	}
 	s.queue.written(huge)
 	s.queue.written(huge)
-	if n := s.queue.backlog.Load(); n != 0 {
-		t.Errorf("%d bytes are left", n)
-	}
+	assert.Zero(t, s.queue.backlog.Load(), "bytes are left")
 }

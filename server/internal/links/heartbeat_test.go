@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/election"
 	"zebu/quorum"
 )
@@ -11,9 +13,7 @@ import (
 func TestObstacleNamesItsCause(t *testing.T) {
 	config, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n" +
 		"group.1=1:2:3\nweight.1=0\nweight.2=1\nweight.3=1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, tt := range []struct {
 		ahead          quorum.Set
 		want, unwanted string

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/transport"
 )
@@ -26,9 +29,7 @@ func TestInboxKeepsOrder(t *testing.T) {
 	in.Release()
 	first := <-in.events
 	in.HandleEvent(packetEvent(2), nil) // the channel is empty and the lock is free
-	if err := in.Acquire(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, in.Acquire())
 	in.Drain(&first, record)
 	in.Release()
 	in.HandleEvent(packetEvent(3), nil) // the loop is idle
@@ -46,9 +47,7 @@ func TestInboxIsLimitedInBytes(t *testing.T) {
 			synctest.Wait()
 		}
 		for range 2 {
-			if n := len(in.events); n != 2 {
-				t.Fatalf("%d events wait for the loop", n)
-			}
+			require.Equal(t, 2, len(in.events), "events wait for the loop")
 			first := <-in.events
 			in.Drain(&first, func(*transport.LinkEvent) {})
 			synctest.Wait()
@@ -109,9 +108,7 @@ func TestInboxHasOneOwner(t *testing.T) {
 		case <-done:
 			return
 		case ev := <-in.events:
-			if err := in.Acquire(); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, in.Acquire())
 			in.Drain(&ev, record)
 		}
 	}

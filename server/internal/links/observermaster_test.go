@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -27,7 +29,7 @@ func TestMasterSelector(t *testing.T) {
 	if slices.Contains(got, 2) || got[0] == got[1] || got[1] == got[2] {
 		t.Errorf("after successful connections: %v", got)
 	}
-	if id := p.pick([]proto.ServerID{2}, 2); id != 2 || p.id != 2 {
-		t.Errorf("without other voters: %d", id)
-	}
+	id := p.pick([]proto.ServerID{2}, 2)
+	assert.EqualValues(t, 2, id, "without other voters")
+	assert.EqualValues(t, 2, p.id, "without other voters")
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/status"
@@ -17,9 +19,7 @@ func TestBatchTimings(t *testing.T) {
 		m.pass(&cursor, z, func(*batchTiming) { n++ })
 		return n
 	}
-	if seen(9) != 0 {
-		t.Error("a batch before the first")
-	}
+	assert.Zero(t, seen(9), "a batch before the first")
 	m.add(batchTiming{zxid: 3})
 	m.add(batchTiming{zxid: 5})
 	if got := seen(4); got != 1 {
@@ -43,12 +43,8 @@ func proposalOf(z proto.Zxid, at proto.Millis) zab.Write {
 
 func TestTxnTime(t *testing.T) {
 	w := proposalOf(7, 1795242244238)
-	if got := txnTime(w.Txn.Data); got != 1795242244238 {
-		t.Errorf("%d", got)
-	}
-	if got := txnTime(w.Txn.Data[:20]); got != 0 {
-		t.Errorf("cut off: %d", got)
-	}
+	assert.EqualValues(t, 1795242244238, txnTime(w.Txn.Data))
+	assert.Zero(t, txnTime(w.Txn.Data[:20]), "cut off")
 }
 
 // TestLeaderStats simulates a proposal of a leader, its acknowledgements and its commit.
@@ -89,9 +85,7 @@ func TestLeaderStats(t *testing.T) {
 		"packets":            {st.links[1].received, 3},
 		"last proposal size": {st.proposals.load().Last, 32},
 	} {
-		if got[0] != got[1] {
-			t.Errorf("%s: %d, want %d", name, got[0], got[1])
-		}
+		assert.Equal(t, got[0], got[1], name)
 	}
 	met.AckLatency.Each(func(key string, s *metrics.Summary) {
 		if key != "1" || s.Count() != 1 {
@@ -99,7 +93,6 @@ func TestLeaderStats(t *testing.T) {
 		}
 	})
 	st.removeLink(1)
-	if met.InflightDiffCount.Count() != 2 {
-		t.Error("a synchronised learner that leaves is counted again")
-	}
+	assert.EqualValues(t, 2, met.InflightDiffCount.Count(),
+		"a synchronised learner that leaves is counted again")
 }

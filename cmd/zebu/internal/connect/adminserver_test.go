@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestDialEndsWithItsRequest(t *testing.T) {
@@ -19,9 +21,7 @@ func TestDialEndsWithItsRequest(t *testing.T) {
 		close(ended)
 		return nil, ctx.Err()
 	}
-	if err := target.getJSON(ctx, "https://127.0.0.1/", nil); err == nil {
-		t.Fatal("the request has succeeded")
-	}
+	require.Error(t, target.getJSON(ctx, "https://127.0.0.1/", nil), "the request has succeeded")
 	select {
 	case <-ended:
 	case <-time.After(10 * time.Second):

@@ -12,6 +12,9 @@ import (
 	"testing/fstest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/client/roster"
 	"zebu/internal/dev/tooltest"
 	"zebu/proto"
@@ -58,9 +61,7 @@ func TestBalancerIsKeptIfNoMemberAnswers(t *testing.T) {
 // The client port is silent until the AdminServer has been asked.
 func TestPortsOfSilentMemberAreAskedTogether(t *testing.T) {
 	client, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	admin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		client.Close()
@@ -85,9 +86,7 @@ func TestSpellingsOfServers(t *testing.T) {
 		"http://a:8080/console/#events": "http://a:8080",
 		"a/console":                     "a/console",
 	} {
-		if got := respell(text); got != want {
-			t.Errorf("%s: got %s, want %s", text, got, want)
-		}
+		assert.Equal(t, want, respell(text), text)
 	}
 }
 
@@ -99,8 +98,7 @@ func TestFileOfRunningServerComesFirst(t *testing.T) {
 		"zebu\x00server\x00" + t.TempDir(): leftover,
 	} {
 		proc := fstest.MapFS{"7/cmdline": {Data: []byte(command)}}
-		if got := chooseFile([]string{leftover, used}, proc); got != want {
-			t.Errorf("with the process %q: got %s, want %s", command, got, want)
-		}
+		assert.Equal(t, want, chooseFile([]string{leftover, used}, proc),
+			"with the process %q", command)
 	}
 }

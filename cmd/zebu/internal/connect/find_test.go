@@ -2,7 +2,6 @@ package connect
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -10,6 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client/roster"
 	"zebu/internal/dev/tooltest"
@@ -23,9 +25,7 @@ func newTarget(t *testing.T, o Options) *Target {
 	t.Setenv("JVMFLAGS", "")
 	o.Timeout = time.Minute
 	target, err := o.Target()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return target
 }
 
@@ -56,20 +56,16 @@ func TestCredentialsGoOnlyToMembers(t *testing.T) {
 
 	target := newTarget(t, Options{Servers: []string{"http://" + first}, Auth: []string{"digest:a:b"}})
 	members := target.Find(t.Context())
-	if len(members) != 3 || members[1].Admin != "http://"+second || !strings.Contains(members[2].NoAdmin, "another server") {
-		t.Fatalf("%+v", members)
-	}
+	require.Len(t, members, 3)
+	require.Equal(t, "http://"+second, members[1].Admin)
+	require.Contains(t, members[2].NoAdmin, "another server")
 	resp, err := target.Get(t.Context(), members[1].Admin+"/x")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	resp.Body.Close()
-	if _, err := target.Get(t.Context(), "http://"+stranger+"/x"); !errors.Is(err, errNotMember) {
-		t.Error(err)
-	}
-	if _, err := target.Connect(t.Context(), stranger); !errors.Is(err, errNotMember) {
-		t.Error(err)
-	}
+	_, err = target.Get(t.Context(), "http://"+stranger+"/x")
+	assert.ErrorIs(t, err, errNotMember)
+	_, err = target.Connect(t.Context(), stranger)
+	assert.ErrorIs(t, err, errNotMember)
 	if secrets.Load() != 1 || leaked.Load() != 0 {
 		t.Errorf("members got the credentials %d times, the stranger %d times", secrets.Load(), leaked.Load())
 	}
@@ -84,9 +80,8 @@ func TestCertificateCountsOnlyIfAsked(t *testing.T) {
 		target := newTarget(t, Options{Servers: []string{"http://" + addr}})
 		target.TLS.Cert = "me.pem"
 		target.Find(t.Context())
-		if got, err := target.Authorization(); got != want {
-			t.Errorf("%q, %v; want %s", got, err, want)
-		}
+		got, err := target.Authorization()
+		assert.Equal(t, want, got, "err: %v", err)
 	}
 }
 
@@ -94,9 +89,9 @@ func TestTLSIsNeverDropped(t *testing.T) {
 	s := &search{Target: newTarget(t, Options{Servers: []string{"https://zk1"}})}
 	s.contacts = []*contact{{Member: Member{Admin: "https://zk1:8080"}}}
 	c := &contact{line: member(2, 2, ":8080"), host: "zk2"}
-	if url, _ := s.chooseAdminServer(c, s.entryPorts()); url != "" || !strings.Contains(s.whyNoAdminServer(c), "no TLS") {
-		t.Errorf("%q: %s", url, s.whyNoAdminServer(c))
-	}
+	url, _ := s.chooseAdminServer(c, s.entryPorts())
+	assert.Empty(t, url)
+	assert.Contains(t, s.whyNoAdminServer(c), "no TLS")
 	if !s.usesTLS("zk2:2181") {
 		t.Error("a client port gets plain text")
 	}
@@ -110,10 +105,12 @@ func TestFindZooKeeper(t *testing.T) {
 		"server.3=127.0.0.1:5:6;%s\nserver.4=127.0.0.1:7:8\nversion=0", leader, down)
 	follower := tooltest.FakeServer(t, tooltest.Words{"srvr": srvr("follower"), "conf": conf})
 	m := newTarget(t, Options{Servers: []string{follower}}).FindClientPorts(t.Context())
-	if len(m) != 4 || m[0].ID != 1 || m[1].Client != leader || m[2].Unconfirmed != down || m[2].MayBeUp ||
-		!strings.Contains(m[3].NoClient, "unknown") {
-		t.Errorf("%+v", m)
-	}
+	require.Len(t, m, 4)
+	assert.EqualValues(t, 1, m[0].ID)
+	assert.Equal(t, leader, m[1].Client)
+	assert.Equal(t, down, m[2].Unconfirmed)
+	assert.False(t, m[2].MayBeUp)
+	assert.Contains(t, m[3].NoClient, "unknown")
 }
 
 func TestFlagsComeBeforeVariables(t *testing.T) {
@@ -123,7 +120,5 @@ func TestFlagsComeBeforeVariables(t *testing.T) {
 	o := Options{Auth: []string{"flag"}}
 	o.TLS.Cert, o.Local.File = "flag", "zoo.cfg"
 	o.ReadVariables()
-	if got := fmt.Sprint(o.Servers, o.Auth, o.Files()); got != "[] [flag] {CACERT flag  --}" {
-		t.Error(got)
-	}
+	assert.Equal(t, "[] [flag] {CACERT flag  --}", fmt.Sprint(o.Servers, o.Auth, o.Files()))
 }

@@ -4,8 +4,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
 	"zebu/internal/security/certs/certstest"
@@ -18,9 +20,7 @@ func waysToAskForTLS(t *testing.T) map[string]Options {
 	root := certstest.Authority(t, "root")
 	certs := certstest.Dir(t, certstest.Client(t, root, "joe"), root)
 	properties := filepath.Join(t.TempDir(), "client.properties")
-	if err := os.WriteFile(properties, []byte(secureProperty), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(properties, []byte(secureProperty), 0o600))
 	return map[string]Options{
 		"--cacert":               {TLS: client.TLSSettings{CACert: certs}},
 		"--cert":                 {TLS: client.TLSSettings{Cert: certs}},
@@ -35,9 +35,7 @@ func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 			t.Errorf("%s: an argument without a scheme means HTTP", flag)
 		}
 		o.AdminServers = []string{"https://127.0.0.1:2,http://127.0.0.1:1"}
-		if warnings := newTarget(t, o).Warnings; warnings != nil {
-			t.Errorf("%s without a secret: %q", flag, warnings)
-		}
+		assert.Nil(t, newTarget(t, o).Warnings, "%s without a secret", flag)
 
 		withAuth, withUser := o, o
 		withAuth.Auth, withUser.EtcdUser = []string{"digest:a:b"}, "a:b"
@@ -48,9 +46,8 @@ func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 			}
 			o.Servers, o.AdminServers = o.AdminServers, nil
 			_, err := o.Target()
-			if err == nil || !strings.Contains(err.Error(), "http://127.0.0.1:1 would get") {
-				t.Errorf("%s with %q %q: %v", flag, o.Auth, o.EtcdUser, err)
-			}
+			assert.ErrorContains(t, err, "http://127.0.0.1:1 would get",
+				"%s with %q %q", flag, o.Auth, o.EtcdUser)
 		}
 	}
 }
@@ -61,8 +58,8 @@ func TestArgumentsChooseHTTPWithoutFlagsForTLS(t *testing.T) {
 	t.Setenv("CLIENT_JVMFLAGS", "-D"+secureProperty)
 	for _, arg := range []string{"127.0.0.1:1", "http://127.0.0.1:1,https://127.0.0.1:2"} {
 		o := Options{AdminServers: []string{arg}, Auth: []string{"digest:a:b"}}
-		if target, err := o.Target(); err != nil || !target.names[0].plainAdmin {
-			t.Errorf("%s does not mean HTTP: %v", arg, err)
-		}
+		target, err := o.Target()
+		require.NoError(t, err, "%s does not mean HTTP", arg)
+		assert.True(t, target.names[0].plainAdmin, "%s does not mean HTTP", arg)
 	}
 }

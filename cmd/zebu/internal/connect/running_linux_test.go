@@ -9,6 +9,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/zoocfg"
 )
 
@@ -23,9 +26,7 @@ func fakeProc(t *testing.T, uid int, root, workDir string, commands ...string) s
 			os.WriteFile(dir+"/status", fmt.Appendf(nil, "Uid:\t%d\t0\t0\t0\n", uid), 0o600),
 			os.Symlink(root, dir+"/root"),
 			os.Symlink(workDir, dir+"/cwd"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	return proc
 }
@@ -34,9 +35,7 @@ func TestRunningServerOutranksLeftoverFile(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022))
 	newFile := func() string { return zoocfg.Write(t, t.TempDir(), "") }
 	leftover, used, second, exposed := newFile(), newFile(), newFile(), newFile()
-	if err := os.Chmod(filepath.Dir(exposed), 0o777|os.ModeSticky); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(filepath.Dir(exposed), 0o777|os.ModeSticky))
 	own := func(commands ...string) string {
 		return fakeProc(t, os.Geteuid(), "/", filepath.Dir(used), commands...)
 	}
@@ -56,9 +55,7 @@ func TestRunningServerOutranksLeftoverFile(t *testing.T) {
 		"another user":    {fakeProc(t, 54321, "/", "/", zebu+used), ""},
 		"in a container":  {fakeProc(t, 0, t.TempDir(), "/", zebu+used), ""},
 	} {
-		if got := runningFile(c.proc, leftover); got != c.want {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
+		assert.Equal(t, c.want, runningFile(c.proc, leftover), name)
 	}
 }
 
@@ -68,9 +65,7 @@ func TestUntrustedProcessCannotBringBackLeftover(t *testing.T) {
 	proc := fakeProc(t, 0, "/", "/", "zebu server "+leftover, "zebu server "+used)
 	for uid, want := range map[int]string{0: leftover, 54321: used} {
 		status := fmt.Appendf(nil, "Uid:\t%d\t0\t0\t0\n", uid)
-		if err := os.WriteFile(proc+"/0/status", status, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(proc+"/0/status", status, 0o600))
 		if got := runningFile(proc, leftover); (got == used) != (want == used) {
 			t.Errorf("user %d: runningFile returns %q, want the choice of %q", uid, got, want)
 		}
@@ -89,9 +84,7 @@ func TestGroupWritableSettingsAreNotProtected(t *testing.T) {
 	for _, name := range []string{"zoo.cfg", "zoo.cfg.options", "java.env", "zookeeper-env.sh"} {
 		file := zoocfg.Write(t, t.TempDir(), "")
 		path := filepath.Join(filepath.Dir(file), name)
-		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Chmod(path, 0o660)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(os.WriteFile(path, nil, 0o600), os.Chmod(path, 0o660)))
 		if os.Getegid() == 0 {
 			if !isProtected(file) {
 				t.Errorf("%s is refused with root's group, want it accepted", name)

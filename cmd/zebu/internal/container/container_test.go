@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/access/jaas"
 	"zebu/storage"
@@ -17,12 +20,8 @@ func newContainer(t *testing.T, root, environ string, files ...string) (*contain
 	t.Helper()
 	for _, file := range append([]string{"/conf/.keep"}, files...) {
 		name, text, _ := strings.Cut(strings.ReplaceAll(file, "$", root), "=")
-		if err := os.MkdirAll(filepath.Dir(root+name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(root+name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(filepath.Dir(root+name), 0o755))
+		require.NoError(t, os.WriteFile(root+name, []byte(text), 0o600))
 	}
 	var lines []string
 	for name, value := range imageDefaults {
@@ -45,9 +44,7 @@ func prepare(t *testing.T, environ string, files ...string) (string, error) {
 		}
 		env := func(name string) string { return c.values[name] }
 		cfg, err := conf.Load(conf.Options{File: root + "/conf/zoo.cfg", Env: env})
-		if err != nil {
-			t.Fatalf("%s: %v", environ, err)
-		}
+		require.NoError(t, err, environ)
 		text, _ := os.ReadFile(cfg.File)
 		id, _ := os.ReadFile(cfg.DataDir + "/myid")
 		all := string(text) + "myid=" + string(id) + env("SERVER_JVMFLAGS") + "\n" + out.String()
@@ -169,9 +166,8 @@ func TestRefusals(t *testing.T) {
 		{"", []string{"/data/version-2/log.1", "/bitnami/zookeeper/data/version-2/log.1"}, "both"},
 		{"", []string{"/var/lib/zookeeper/data/version-2/snapshot.0"}, "/var/lib/zookeeper/log with"},
 	} {
-		if _, err := prepare(t, tt.environ, tt.files...); err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%s %q: %v, want %q", tt.environ, tt.files, err, tt.want)
-		}
+		_, err := prepare(t, tt.environ, tt.files...)
+		assert.ErrorContains(t, err, tt.want, "%s %q", tt.environ, tt.files)
 	}
 }
 
@@ -183,9 +179,7 @@ func TestVariablesOfScripts(t *testing.T) {
 		"/conf/java.env": "SERVER_JVMFLAGS=-Dpassword=${ZOO_STORE_PASSWORD}",
 	} {
 		newContainer(t, root, "", file)
-		if err := os.WriteFile(root+file, []byte(script), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(root+file, []byte(script), 0o600))
 	}
 	c, _ := newContainer(t, root, "ZK_REPLICAS=3|ZOO_STORE_PASSWORD=x|ZOO_USERS=a|ZOO_USER=b")
 	c.readScripts("bash", "-c", "echo $ZOO_USERS; "+root+"/start.sh")
@@ -213,14 +207,13 @@ func TestUsers(t *testing.T) {
 		"ZOO_SERVER_PASSWORDS=x;"+password+"|ZOO_ENABLE_QUORUM_AUTH=yes|ZOO_QUORUM_SERVER_USERS=q|"+
 		"ZOO_QUORUM_SERVER_PASSWORDS=r|ZOO_QUORUM_LEARNER_USER=q|ZOO_QUORUM_LEARNER_PASSWORD=r")
 	file, err := jaas.Parse("users", []byte(c.describeZooKeeper(c.findVolumes()).jaas))
-	if err != nil || c.err() != nil {
-		t.Fatal(err, c.err())
-	}
+	require.NoError(t, err)
+	require.NoError(t, c.err())
 	users := file["Server"].Users()
 	user, secret, _ := file["QuorumLearner"].Login()
-	if users["a@x"] != "x" || users["b"] != password || file["QuorumServer"].Users()[user] != secret {
-		t.Errorf("%+v", file)
-	}
+	assert.Equal(t, "x", users["a@x"])
+	assert.Equal(t, password, users["b"])
+	assert.Equal(t, secret, file["QuorumServer"].Users()[user])
 }
 
 func TestEtcd(t *testing.T) {
@@ -254,9 +247,9 @@ func TestEtcd(t *testing.T) {
 			got = strings.ReplaceAll(got+strings.Join(append(c.environ(), c.problems...), "\n"), c.root, "")
 		}
 		for part := range strings.SplitSeq(tt.want, "|") {
-			if part, absent := strings.CutPrefix(part, "!"); strings.Contains(got, part) == absent {
-				t.Errorf("%s: wrong about %q:\n%s", tt.environ, part, got)
-			}
+			part, absent := strings.CutPrefix(part, "!")
+			assert.NotEqual(t, absent, strings.Contains(got, part),
+				"%s: wrong about %q:\n%s", tt.environ, part, got)
 		}
 	}
 }
@@ -264,9 +257,7 @@ func TestEtcd(t *testing.T) {
 func TestVolumesOfRunningServer(t *testing.T) {
 	root := t.TempDir()
 	store, err := storage.Open(storage.DefaultOptions(root + "/data"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer store.Close()
 	for _, starts := range []bool{true, false} {
 		c, _ := newContainer(t, root, "")

@@ -5,6 +5,9 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/sys/vfs"
 )
 
@@ -14,10 +17,6 @@ func TestRootGivesNothingAwayThroughALink(t *testing.T) {
 	}
 	u, volume := officialUser, t.TempDir()
 	err := errors.Join(os.Symlink(t.TempDir(), volume+"/data"), giveTo(u, []string{volume}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := giveTo(u, []string{volume + "/data"}); !errors.Is(err, vfs.ErrForeignLink) {
-		t.Errorf("got %v, want %v", err, vfs.ErrForeignLink)
-	}
+	require.NoError(t, err)
+	assert.ErrorIs(t, giveTo(u, []string{volume + "/data"}), vfs.ErrForeignLink)
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/cmd/zebu/internal/connect"
@@ -35,9 +37,7 @@ func TestCopyError(t *testing.T) {
 		{t.Context(), proto.ErrNoAuth, exit.Unexpected},
 		{cancelled, mirror.ErrNoSource, ExitInterrupted},
 	} {
-		if got := exit.Code(new(Job).exitError(c.ctx, c.err)); got != c.code {
-			t.Errorf("%v: %d, want %d", c.err, got, c.code)
-		}
+		assert.Equal(t, c.code, exit.Code(new(Job).exitError(c.ctx, c.err)), "%v", c.err)
 	}
 }
 
@@ -51,18 +51,14 @@ func TestCopyProgress(t *testing.T) {
 		{mirror.Progress{Visited: 500, Total: 499, Bytes: 7}, mirror.Progress{Visited: 500}, "copy: 500 of 500 nodes, 7 B, 0 nodes/s"},
 		{mirror.Progress{Following: true, Changes: 7, Pending: 3, LagMillis: 1250, Created: 1}, mirror.Progress{}, "following: 7 changes, 3 pending, lag 1.2s, 1 created, 0 updated, 0 deleted, 0 failed"},
 	} {
-		if got := progressText("copy", c.now, c.before, 2*time.Second); got != c.want {
-			t.Errorf("%s\nwant %s", got, c.want)
-		}
+		assert.Equal(t, c.want, progressText("copy", c.now, c.before, 2*time.Second))
 	}
 }
 
 // TestCopyIdentity checks how --src-auth is parsed.
 func TestCopyIdentity(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("joe:a:b\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(secret, []byte("joe:a:b\n"), 0o600))
 	for _, c := range []struct {
 		end, auth string
 		// The user and password for etcd, the credentials for ZooKeeper, or a part of the error.
@@ -81,17 +77,13 @@ func TestCopyIdentity(t *testing.T) {
 		{"h", "@" + secret + " ip:1", ":[{joe a:b} {ip 1}]"},
 	} {
 		l, err := mirror.ParseLocation(c.end)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		auths, err := ParseCredentials("src", &l, strings.Fields(c.auth), mirror.TLS{}, &connect.Target{})
 		got := fmt.Sprint(l.User, ":", l.Password, auths)
 		if err != nil {
 			got = err.Error()
 		}
-		if !strings.Contains(got, c.want) {
-			t.Errorf("%s %s: %s, want %s", c.end, c.auth, got, c.want)
-		}
+		assert.Contains(t, got, c.want, "%s %s", c.end, c.auth)
 	}
 }
 
@@ -102,9 +94,9 @@ func TestEndHint(t *testing.T) {
 		"--src-auth":                  {Err: fmt.Errorf("x: %w", rpctypes.ErrAuthFailed)},
 		"in the server's certificate": {Err: x509.HostnameError{Certificate: &x509.Certificate{}, Host: "h"}},
 	} {
-		if got := endHint(err); !strings.Contains(got, want) || (want == "") != (got == "") {
-			t.Errorf("%v: %s", err, got)
-		}
+		got := endHint(err)
+		assert.Contains(t, got, want, "%v", err)
+		assert.Equal(t, want == "", got == "", "%v", err)
 	}
 }
 

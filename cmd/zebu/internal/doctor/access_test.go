@@ -3,6 +3,8 @@ package doctor
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/client/fourletter"
 )
 
@@ -21,8 +23,6 @@ func TestOpenAdminServer(t *testing.T) {
 		var all findings
 		server := &Server{metrics: fourletter.ParseMonitor(tt.mntr)}
 		all.checkAdminServers(&State{Servers: []*Server{server}, ConfigAdminOpen: tt.config})
-		if (len(all) == 1) != tt.want {
-			t.Errorf("%+v: %v", tt, all)
-		}
+		assert.Equal(t, tt.want, len(all) == 1, "%+v: %v", tt, all)
 	}
 }

@@ -3,6 +3,8 @@ package doctor
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -14,17 +16,13 @@ func TestClickHouse(t *testing.T) {
 	} {
 		state := healthy(t)
 		state.tree.add(node{path: "/other", children: []string{"log", "metadata"}})
-		if all := Check(state); len(all) > 0 {
-			t.Errorf("without ClickHouse: %+v", all)
-		}
+		assert.Empty(t, Check(state), "without ClickHouse")
 		state.tree.add(n)
 		requireFinding(t, state, clickHouseFound, n.path+" is a node of ClickHouse")
 		for _, s := range state.Servers {
 			s.keeperFlags = proto.AllKeeperFlags
 		}
-		if all := Check(state); len(all) > 0 {
-			t.Errorf("with the key: %+v", all)
-		}
+		assert.Empty(t, Check(state), "with the key")
 		state.Servers[1].keeperFlags &^= proto.KeeperWriteFlags
 		requireFinding(t, state, clickHouseFound, "b offers only")
 		state.Servers[0].keeperFlags = 0

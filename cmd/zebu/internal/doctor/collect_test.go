@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/dev/level"
@@ -30,9 +32,7 @@ func TestCollect(t *testing.T) {
 		Auth:     []connect.Auth{{Scheme: "digest", Credentials: "owner:secret"}},
 	}
 	session, err := owner.connect(t.Context(), e.Member(1).Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer owner.close(t.Context(), session)
 	for _, path := range []string{
 		"/k", "/k/migration", "/k/brokers", "/k/brokers/ids", "/k/brokers/topics", "/private",
@@ -41,9 +41,8 @@ func TestCollect(t *testing.T) {
 		if path == "/private" {
 			n.Data, n.ACL = make([]byte, 600<<10), []proto.ACL{{Perms: 31, ID: proto.ID{Scheme: "auth"}}}
 		}
-		if _, _, err := session.Create(t.Context(), n); err != nil {
-			t.Fatal(err)
-		}
+		_, _, err := session.Create(t.Context(), n)
+		require.NoError(t, err)
 	}
 	anonymous, limited, wrong := owner, owner, owner
 	anonymous.Auth, limited.MaxNodes, wrong.Auth = nil, 3, []connect.Auth{{Scheme: "none", Credentials: "x"}}

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/client/fourletter"
 	"zebu/proto"
@@ -21,9 +24,7 @@ import (
 func recorded(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile("../../../../status/testdata/apache-3.9.5/" + name + ".txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(text)
 }
 
@@ -71,9 +72,7 @@ func TestHealthyEnsembleHasNoFindings(t *testing.T) {
 	state.Warnings = []string{"a: a certificate expires within 14 days"}
 	state.tree.add(node{path: "/zookeeper/config", stat: proto.Stat{Version: -1}})
 	state.tree.add(node{path: "/half", stat: proto.Stat{Cversion: math.MinInt32, Aversion: -1}})
-	if all := Check(state); len(all) > 0 {
-		t.Errorf("%+v", all)
-	}
+	assert.Empty(t, Check(state))
 }
 
 func TestMetricsAndSettings(t *testing.T) {
@@ -167,16 +166,15 @@ func TestOrderAndLimit(t *testing.T) {
 		state.ConfigErrors = append(state.ConfigErrors, fmt.Sprint(i))
 	}
 	all := Check(state)
-	if len(all) != 2 || all[0].Severity != Problem || len(all[0].Details) != maxDetails || all[0].Omitted != 2 {
-		t.Errorf("%+v", all)
-	}
+	require.Len(t, all, 2)
+	assert.Equal(t, Problem, all[0].Severity)
+	require.Len(t, all[0].Details, maxDetails)
+	assert.Equal(t, 2, all[0].Omitted)
 }
 
 func TestReportEscapesNames(t *testing.T) {
 	report := Report{Findings: []Finding{{Details: []string{"/a\x1b[2J\nb"}}}}
-	if text := report.text(); !strings.Contains(text, `/a\u001b[2J\nb`) {
-		t.Errorf("%q", text)
-	}
+	assert.Contains(t, report.text(), `/a\u001b[2J\nb`)
 }
 
 func TestMigrationThatLosesSettings(t *testing.T) {
@@ -195,9 +193,7 @@ func TestMigrationThatLosesSettings(t *testing.T) {
 		err := errors.Join(
 			os.WriteFile(dir+"/zoo.cfg", []byte("dataDir=/d\nclientPort=1"), 0o600),
 			os.WriteFile(dir+"/environment", []byte(c.environment), 0o600))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		state := healthy(t)
 		state.tree.add(node{path: "/big", stat: proto.Stat{DataLength: c.nodeSize}})
 		state.addConfig(conf.Options{File: dir + "/zoo.cfg", Define: c.define, Env: os.Getenv})

@@ -3,6 +3,8 @@ package doctor
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/cmd/zebu/internal/timeline"
 )
 
@@ -17,8 +19,6 @@ func TestUnseenEventsAreReported(t *testing.T) {
 		for _, f := range all {
 			got += len(f.Details)
 		}
-		if got != want {
-			t.Errorf("%s: %+v", version, all)
-		}
+		assert.Equal(t, want, got, "%s: %+v", version, all)
 	}
 }

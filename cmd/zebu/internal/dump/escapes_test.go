@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -17,26 +19,18 @@ func TestFilesCannotControlTheTerminal(t *testing.T) {
 	acl := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: evil}}}
 	dir := t.TempDir()
 	s, err := storage.Open(storage.DefaultOptions(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Restore(storage.NopBuilder{}, nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = s.Restore(storage.NopBuilder{}, nil)
+	require.NoError(t, err)
 	var batch storage.Batch
 	h := proto.TxnHeader{Zxid: 1, Type: proto.OpCreate}
 	txn := proto.CreateTxn{Path: evil, Data: []byte(evil), ACL: acl}
 	batch.Add(1, txn.Append(h.Append(nil)))
-	if err := s.Log().Append(&batch); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(&batch))
+	require.NoError(t, s.Close())
 	dump, err := dumpLogs(filepath.Join(dir, "version-2", "log.1"), Format{Data: true})
-	if err != nil || !strings.Contains(dump, "title") {
-		t.Fatalf("%v\n%s", err, dump)
-	}
+	require.NoError(t, err)
+	require.Contains(t, dump, "title")
 
 	var snapshot bytes.Buffer
 	d := &snapshotDumper{w: &snapshot, data: true}
@@ -45,9 +39,7 @@ func TestFilesCannotControlTheTerminal(t *testing.T) {
 	for _, err := range []error{
 		d.AddACL(1, acl), d.AddNode(evil, []byte(evil), 1, &node), stats.AddNode(evil, nil, 1, &node), stats.print(&snapshot, true),
 	} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	for _, out := range []string{dump, snapshot.String()} {
 		if strings.ContainsAny(out, "\x1b\x07\u009b\u202e") {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/data/timetravel"
@@ -33,9 +34,7 @@ var lineStart = regexp.MustCompile(`(?m)^1970\S+ `)
 func expectHistory(t *testing.T, h History, want ...string) {
 	t.Helper()
 	out, err := printed(func(w io.Writer) error { return h.Run(t.Context(), w) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got := strings.Split(strings.TrimSpace(lineStart.ReplaceAllString(out, "")), "\n")
 	for i, line := range want {
 		prefix, open := strings.CutSuffix(line, "...")

@@ -6,14 +6,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSnapshotDump(t *testing.T) {
 	for _, name := range []string{"snapshot.18", "snapshot.18.gz", "snapshot.18.snappy"} {
 		out, err := dumpSnapshot(filepath.Join(goldenDir, name), Format{Data: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, want := range []string{
 			"session 0x100001b10a40000 timeout 10s\n",
 			"acl 3 digest:u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:cdrwa,world:anyone:r\n",
@@ -28,25 +29,22 @@ func TestSnapshotDump(t *testing.T) {
 		}
 	}
 	out, err := dumpSnapshot(filepath.Join(goldenDir, "snapshot.18"), Format{JSON: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	var tail tailEntry
-	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &tail); err != nil || tail.Digest != "0x6c29cfd1e" || tail.LastZxid != "0x18" {
-		t.Errorf("%+v, %v", tail, err)
-	}
+	err = json.Unmarshal([]byte(lines[len(lines)-1]), &tail)
+	require.NoError(t, err)
+	assert.Equal(t, "0x6c29cfd1e", tail.Digest)
+	assert.Equal(t, "0x18", tail.LastZxid)
 }
 
 func TestSnapshotVerify(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(goldenDir, "snapshot.*"))
-	if err != nil || len(files) != 4 {
-		t.Fatal(files, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, files, 4)
 	out, err := verifySnapshots(files...)
-	if err != nil || strings.Count(out, ": ok\n") != 4 {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
+	assert.Equal(t, 4, strings.Count(out, ": ok\n"), "out: %s", out)
 	for _, name := range []string{"snapshot.18", "snapshot.18.gz", "snapshot.18.snappy"} {
 		bad := corruptCopy(t, name, 300)
 		out, err := verifySnapshots(bad)
@@ -58,56 +56,47 @@ func TestSnapshotVerify(t *testing.T) {
 
 func TestSnapshotVerifyNames(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(goldenDir, "snapshot.18"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, name := range []string{"snapshot.1", "snapshot.17", "snapshot.19"} {
 		wrong := filepath.Join(t.TempDir(), name)
-		if err := os.WriteFile(wrong, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(wrong, b, 0o600))
 		out, err := verifySnapshots(wrong)
-		if err == nil || !strings.Contains(out, "the name is wrong: the snapshot contains the state at 0x18, so it should be snapshot.18") {
-			t.Errorf("%v\n%s", err, out)
-		}
+		assert.Error(t, err)
+		assert.Contains(t, out,
+			"the name is wrong: the snapshot contains the state at 0x18, so it should be snapshot.18")
 	}
 }
 
 func TestSnapshotStatsOfSeveral(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(goldenDir, "snapshot.*"))
-	if err != nil || len(files) != 4 {
-		t.Fatal(files, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, files, 4)
 	out, err := stats(false, files...)
-	if err != nil || strings.Count(out, "at most ") != 4 {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
+	assert.Equal(t, 4, strings.Count(out, "at most "), "out: %s", out)
 	for _, f := range files {
-		if !strings.Contains(out, f+"\nnodes ") {
-			t.Errorf("no %s in\n%s", f, out)
-		}
+		assert.Contains(t, out, f+"\nnodes ", "no %s in", f)
 	}
 	out, err = stats(true, files...)
-	if err != nil || strings.Count(out, `{"file":"`) != 4 {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err, "out: %s", out)
+	assert.Equal(t, 4, strings.Count(out, `{"file":"`), "out: %s", out)
 }
 
 func TestSnapshotStats(t *testing.T) {
 	out, err := stats(true, filepath.Join(goldenDir, "snapshot.18"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var s snapshotStats
-	if err := json.Unmarshal([]byte(out), &s); err != nil {
-		t.Fatal(err)
-	}
-	if s.Nodes != 14 || s.DataBytes != 315 || s.Sessions != 1 || s.ACLs != 3 || s.Ephemerals != 1 || s.Largest != "/app/a" ||
-		s.Top["/app"].Nodes != 4 || s.Top["/zookeeper"].Nodes != 3 {
-		t.Errorf("%s", out)
-	}
+	require.NoError(t, json.Unmarshal([]byte(out), &s))
+	assert.Equal(t, 14, s.Nodes, out)
+	assert.EqualValues(t, 315, s.DataBytes, out)
+	assert.Equal(t, 1, s.Sessions, out)
+	assert.Equal(t, 3, s.ACLs, out)
+	assert.Equal(t, 1, s.Ephemerals, out)
+	assert.Equal(t, "/app/a", s.Largest, out)
+	assert.Equal(t, 4, s.Top["/app"].Nodes, out)
+	assert.Equal(t, 3, s.Top["/zookeeper"].Nodes, out)
 	out, err = stats(false, filepath.Join(goldenDir, "snapshot.0"))
-	if err != nil || !strings.Contains(out, "nodes       4, at most 2 deep\n") || !strings.Contains(out, "  /zookeeper\n") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, out, "nodes       4, at most 2 deep\n")
+	assert.Contains(t, out, "  /zookeeper\n")
 }

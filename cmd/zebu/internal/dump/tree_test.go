@@ -4,6 +4,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSnapshotSummary(t *testing.T) {
@@ -12,9 +15,8 @@ func TestSnapshotSummary(t *testing.T) {
 	if err != nil || !strings.HasPrefix(out, " /\n   children: 13\n   data: 315\n-- /app\n--   children: 3\n--   data: ") {
 		t.Errorf("%v\n%s", err, out)
 	}
-	if _, err := summary(file, "/none", 0); err == nil || !strings.Contains(err.Error(), "node /none does not exist") {
-		t.Error(err)
-	}
+	_, err = summary(file, "/none", 0)
+	assert.ErrorContains(t, err, "node /none does not exist")
 }
 
 func TestSnapshotCompare(t *testing.T) {
@@ -25,15 +27,15 @@ func TestSnapshotCompare(t *testing.T) {
 		{now, old, "\n/app: only in the left one, nodes 4, bytes ", "/zookeeper/quota:"},
 	} {
 		out, err := compare(tt.left, tt.right, 0, 0)
-		if err != nil || !strings.Contains(out, tt.want) || strings.Contains(out, tt.not) {
-			t.Errorf("%v\n%s", err, out)
-		}
+		require.NoError(t, err)
+		assert.Contains(t, out, tt.want)
+		assert.NotContains(t, out, tt.not)
 	}
 	out, err := compare(old, now, 1000, 5)
-	if err != nil || strings.Count(out, "\n") != 1 || !strings.HasPrefix(out, "/: ") {
-		t.Errorf("%v\n%s", err, out)
-	}
-	if out, err := compare(now, now, 0, 0); err != nil || out != "" {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 1, strings.Count(out, "\n"))
+	assert.Regexp(t, "^/: ", out)
+	out, err = compare(now, now, 0, 0)
+	require.NoError(t, err)
+	assert.Empty(t, out)
 }

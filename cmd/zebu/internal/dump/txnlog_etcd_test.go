@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -28,9 +30,7 @@ func etcdLog(t *testing.T, requests ...any) string {
 	t.Helper()
 	dir := t.TempDir()
 	s, err := storage.Open(storage.DefaultOptions(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := s.Restore(storage.NopBuilder{}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -42,20 +42,15 @@ func etcdLog(t *testing.T, requests ...any) string {
 			if !isRecord {
 				rec = mvcc.NewRecord(r.(mvcc.Message))
 			}
-			if body, err = rec.Encode(); err != nil {
-				t.Fatal(err)
-			}
+			body, err = rec.Encode()
+			require.NoError(t, err)
 		}
 		z := proto.Zxid(i + 1)
 		h := proto.TxnHeader{ClientID: 7, Cxid: int32(i), Zxid: z, Type: proto.OpEtcd}
 		b.End(proto.AppendBuf(h.Append(b.Begin()), body), z)
 	}
-	if err := s.Log().Append(&b); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Log().Append(&b))
+	require.NoError(t, s.Close())
 	return filepath.Join(dir, "version-2", "log.1")
 }
 
@@ -84,9 +79,7 @@ func TestTxnlogDumpEtcd(t *testing.T) {
 		&pb.AuthEnableRequest{}, []byte("?"),
 	)
 	out, err := dumpLogs(name, Format{Data: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	const head = " 1970-01-01T00:00:00.000Z session 0x7 cxid "
 	want := []string{
 		"0x1" + head + `0 etcd put /a/b 5 bytes "hello"`,
@@ -114,23 +107,21 @@ func TestTxnlogDumpEtcd(t *testing.T) {
 		t.Errorf("%d lines:\n%s", len(got), out)
 	} else {
 		for i := range want {
-			if got[i] != want[i] {
-				t.Errorf("%s\nwant\n%s", got[i], want[i])
-			}
+			assert.Equal(t, want[i], got[i])
 		}
 	}
 	out, err = dumpLogs(name, Format{JSON: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var v txnEntry
-	if err := json.Unmarshal([]byte(strings.Split(out, "\n")[5]), &v); err != nil {
-		t.Fatal(err)
-	}
-	if v.Type != "etcd" || v.Etcd == nil || v.Etcd.Request != "txn" || len(v.Ops) != 3 || v.Ops[0].Etcd.Key != "k" || *v.Ops[0].Size != 3 || v.Ops[0].Data != nil {
-		t.Errorf("%+v", v)
-	}
-	if out, err = verifyLogs(name); err != nil || !strings.Contains(out, "ok, 16 transactions") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, json.Unmarshal([]byte(strings.Split(out, "\n")[5]), &v))
+	assert.Equal(t, "etcd", v.Type)
+	require.NotNil(t, v.Etcd)
+	assert.Equal(t, "txn", v.Etcd.Request)
+	require.Len(t, v.Ops, 3)
+	assert.Equal(t, "k", v.Ops[0].Etcd.Key)
+	assert.Equal(t, 3, *v.Ops[0].Size)
+	assert.Nil(t, v.Ops[0].Data)
+	out, err = verifyLogs(name)
+	require.NoError(t, err)
+	assert.Contains(t, out, "ok, 16 transactions")
 }

@@ -6,13 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestTxnlogDump(t *testing.T) {
 	out, err := dumpLogs(filepath.Join(goldenDir, "log.1"), Format{Data: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, want := range []string{
 		"0x1 2026-11-21T03:03:29.207Z session 0x100001b10a40000 cxid 0 createSession timeout 10s digest 0x51c6d660\n",
 		`cxid 3 create /app/b 9 bytes "\x00\x01binary\xff" acl world:anyone:cdrwa digest`,
@@ -25,85 +26,67 @@ func TestTxnlogDump(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, out)
 		}
 	}
-	if n := strings.Count(out, "\n"); n != 24+4+3 {
-		t.Errorf("%d lines", n)
-	}
+	assert.Equal(t, 24+4+3, strings.Count(out, "\n"), "lines")
 }
 
 func TestTxnlogDumpJSON(t *testing.T) {
 	out, err := dumpLogs(filepath.Join(goldenDir, "log.1"), Format{JSON: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
-	if len(lines) != 24 {
-		t.Fatalf("%d lines", len(lines))
-	}
+	require.Len(t, lines, 24, "lines")
 	var v txnEntry
-	if err := json.Unmarshal([]byte(lines[15]), &v); err != nil {
-		t.Fatal(err)
-	}
-	if v.Zxid != "0x10" || v.Type != "multi" || len(v.Ops) != 4 || v.Ops[1].Path != "/app" || *v.Ops[1].Size != 5 || v.Ops[1].Data != nil {
-		t.Errorf("%+v", v)
-	}
+	require.NoError(t, json.Unmarshal([]byte(lines[15]), &v))
+	assert.Equal(t, "0x10", v.Zxid)
+	assert.Equal(t, "multi", v.Type)
+	require.Len(t, v.Ops, 4)
+	assert.Equal(t, "/app", v.Ops[1].Path)
+	assert.Equal(t, 5, *v.Ops[1].Size)
+	assert.Nil(t, v.Ops[1].Data)
 }
 
 // corruptCopy returns a copy of a golden file with one changed byte.
 func corruptCopy(t *testing.T, name string, at int) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(goldenDir, name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b[at] ^= 1
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, b, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, b, 0o644))
 	return path
 }
 
 func TestTxnlogVerify(t *testing.T) {
 	whole := filepath.Join(goldenDir, "log.1")
 	out, err := verifyLogs(whole)
-	if want := whole + ": ok, 24 transactions, 0x1 to 0x18, 2676 bytes and 100 preallocated\n"; err != nil || out != want {
-		t.Errorf("%v\n%s", err, out)
-	}
+	want := whole + ": ok, 24 transactions, 0x1 to 0x18, 2676 bytes and 100 preallocated\n"
+	require.NoError(t, err)
+	assert.Equal(t, want, out)
 	bad := corruptCopy(t, "log.1", 500)
 	out, err = verifyLogs(bad)
-	if err == nil || !strings.Contains(out, bad+": CORRUPT at offset ") || !strings.Contains(out, "before it 5 transactions, 0x1 to 0x5") {
-		t.Errorf("%v\n%s", err, out)
-	}
-	if _, err := dumpLogs(bad, Format{}); err == nil || !strings.Contains(err.Error(), "corrupt at offset") {
-		t.Errorf("dump: %v", err)
-	}
+	assert.Error(t, err)
+	assert.Contains(t, out, bad+": CORRUPT at offset ")
+	assert.Contains(t, out, "before it 5 transactions, 0x1 to 0x5")
+	_, err = dumpLogs(bad, Format{})
+	assert.ErrorContains(t, err, "corrupt at offset", "dump")
 	bad = corruptCopy(t, "log.1", 2675) // the end mark of the last record
 	out, err = verifyLogs(bad)
-	if err == nil || !strings.Contains(out, "CORRUPT at offset 2602: the record ends with 0x43; before it 23 transactions") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	assert.Error(t, err)
+	assert.Contains(t, out,
+		"CORRUPT at offset 2602: the record ends with 0x43; before it 23 transactions")
 	b, err := os.ReadFile(whole)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	clear(b[2640:])
 	torn := filepath.Join(t.TempDir(), "log.1")
-	if err := os.WriteFile(torn, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(torn, b, 0o600))
 	out, err = verifyLogs(torn)
-	if err != nil || !strings.Contains(out, "0x1 to 0x17; the end from offset 2602 on is torn: the record ends with 0x0") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, out,
+		"0x1 to 0x17; the end from offset 2602 on is torn: the record ends with 0x0")
 	out, err = verifyLogs(whole, whole)
-	if err == nil || !strings.Contains(out, "GAP: begins with 0x1, the file before ends with 0x18") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	assert.Error(t, err)
+	assert.Contains(t, out, "GAP: begins with 0x1, the file before ends with 0x18")
 	_, err = verifyLogs(bad, bad)
-	if want := "2 of 2 log files"; err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("a corrupt log after a gap: got %v, want %q", err, want)
-	}
-	if _, err := verifyLogs("no-such-file"); err == nil {
-		t.Errorf("missing file: %v", err)
-	}
+	assert.ErrorContains(t, err, "2 of 2 log files", "a corrupt log after a gap")
+	_, err = verifyLogs("no-such-file")
+	assert.Error(t, err, "missing file")
 }

@@ -8,6 +8,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // TestLabServe requests the page at the printed address, and then stops the command.
@@ -21,24 +24,17 @@ func TestLabServe(t *testing.T) {
 		w.Close()
 	}()
 	line, err := bufio.NewReader(r).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	url := regexp.MustCompile(`http://127\.0\.0\.1:\d+/`).FindString(line)
 	answer, err := http.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer answer.Body.Close()
 	page, err := io.ReadAll(answer.Body)
 	if err != nil || !strings.Contains(string(page), "ZAB and Raft by hand") {
 		t.Errorf("%s has %.200q, %v", url, page, err)
 	}
 	stop()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	if err := Serve(t.Context(), "nowhere.invalid:x", io.Discard); err == nil {
-		t.Error("an invalid address was accepted")
-	}
+	assert.NoError(t, <-done)
+	assert.Error(t, Serve(t.Context(), "nowhere.invalid:x", io.Discard),
+		"an invalid address was accepted")
 }

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/sys/exit"
@@ -21,9 +24,7 @@ func newLayout(t *testing.T, voters, observers int) *layout {
 	if err == nil {
 		err = l.choosePorts(base, 0)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return l
 }
 
@@ -32,15 +33,11 @@ func TestLayout(t *testing.T) {
 	for _, c := range []struct{ voters, observers int }{{1, 0}, {1, 1}, {2, 0}, {3, 0}, {3, 2}} {
 		l := newLayout(t, c.voters, c.observers)
 		l.dir = filepath.Join(l.dir, "odd \\ name: # ü=€ 🦓")
-		if err := l.write(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, l.write())
 		ports := map[int]bool{}
 		for id := 1; id <= l.size(); id++ {
 			got, err := conf.Load(conf.Options{File: l.config(id)})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			// An ensemble with one or two voters causes a warning.
 			if warnings := got.Warnings(); len(warnings) > 0 && (l.standalone() || c.voters > 2) {
 				t.Errorf("%+v, server %d: %v", c, id, warnings)
@@ -76,33 +73,27 @@ func TestLayoutOfAnEarlierRun(t *testing.T) {
 	if err != nil || got.voters != 3 || got.observers != 0 || got.base != l.base {
 		t.Errorf("the first: %+v, %v", got, err)
 	}
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.write())
 	o.BasePort = 0
-	if got, err = o.createLayout(l.dir); err != nil || *got != *l {
-		t.Errorf("the next: %+v, %v", got, err)
-	}
+	got, err = o.createLayout(l.dir)
+	require.NoError(t, err, "the next")
+	assert.Equal(t, *l, *got, "the next")
 	given = "observers"
 	if got, err = o.createLayout(l.dir); err != nil || got.size() != 3 || got.base != l.base {
 		t.Errorf("without observers: %+v, %v", got, err)
 	}
 	o.Servers, given = 5, "servers"
-	if got, err = o.createLayout(l.dir); err == nil || exit.Code(err) != exit.Invalid {
-		t.Errorf("5 servers for 3: %+v, %v", got, err)
-	}
+	got, err = o.createLayout(l.dir)
+	assert.Error(t, err, "5 servers for 3: %+v", got)
+	assert.Equal(t, exit.Invalid, exit.Code(err), "5 servers for 3: %+v", got)
 	given = ""
 	taken, err := net.Listen("tcp", l.address(2))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	if got, err = o.createLayout(l.dir); err != nil || got.base == l.base || got.voters != 3 {
 		t.Errorf("with a port taken: %+v, %v", got, err)
 	}
-	if err := os.WriteFile(l.config(1), []byte("tickTime=often\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(l.config(1), []byte("tickTime=often\n"), 0o644))
 	if got, err = o.createLayout(l.dir); err == nil || exit.Code(err) != exit.DataDir || !strings.Contains(err.Error(), "tickTime") {
 		t.Errorf("unreadable: %+v, %v", got, err)
 	}
@@ -114,9 +105,7 @@ func TestDescribe(t *testing.T) {
 		"An ensemble of 3 servers (of which 1 may be lost)":                 {voters: 3},
 		"An ensemble of 4 servers and 2 observers (of which 1 may be lost)": {voters: 4, observers: 2},
 	} {
-		if got := l.describe(); got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
+		assert.Equal(t, want, l.describe())
 	}
 }
 
@@ -124,17 +113,15 @@ func TestLayoutWithAdminServers(t *testing.T) {
 	for _, voters := range []int{1, 3} {
 		for _, tls := range []bool{false, true} {
 			l := &layout{dir: t.TempDir(), voters: voters, base: 20000, admin: true, tls: tls}
-			if err := l.write(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, l.write())
 			c, err := conf.Load(conf.Options{File: l.config(voters)})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			last := l.base + l.portCount() - 1
-			if a := c.Admin; !a.Enabled || a.Addr.Host != loopback || a.Addr.Port != last || a.ForceHTTPS != tls {
-				t.Errorf("%+v: %+v", l, a)
-			}
+			a := c.Admin
+			assert.True(t, a.Enabled, "%+v", l)
+			assert.Equal(t, loopback, a.Addr.Host, "%+v", l)
+			assert.Equal(t, last, a.Addr.Port, "%+v", l)
+			assert.Equal(t, tls, a.ForceHTTPS, "%+v", l)
 			if c.Etcd.Addr.Port != last-voters {
 				t.Errorf("%+v: etcd API on %v", l, c.Etcd.Addr)
 			}
@@ -144,9 +131,7 @@ func TestLayoutWithAdminServers(t *testing.T) {
 
 func TestLayoutKeepsCertificates(t *testing.T) {
 	l := &layout{dir: t.TempDir(), voters: 3, base: 20000, tls: true}
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.write())
 	next, err := previousLayout(l.dir)
 	if err != nil || !next.tls || next.base != l.base || !next.hasCerts() {
 		t.Fatalf("the next run would not keep TLS, ports and certificates: %+v, %v", next, err)

@@ -19,6 +19,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/wait"
@@ -54,18 +57,12 @@ func TestFakeServer(t *testing.T) {
 		signal.Ignore(syscall.SIGTERM)
 	}
 	c, err := conf.Load(conf.Options{File: config})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l, err := net.Listen("tcp", c.Client.Addr.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for held := []net.Conn{}; ; {
 		conn, err := l.Accept()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		word := make([]byte, 4)
 		_, _ = io.ReadFull(conn, word)
 		switch string(word) {
@@ -102,9 +99,7 @@ type testEnsemble struct {
 // startEnsemble runs an ensemble until it is stopped or the test ends.
 func startEnsemble(t *testing.T, l *layout, adjust func(*ensemble)) *testEnsemble {
 	t.Helper()
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.write())
 	in, commands := io.Pipe()
 	ctx, cancel := context.WithCancel(t.Context())
 	r := &testEnsemble{tooltest.NewTranscript(), l, commands, cancel, make(chan error, 1)}
@@ -148,17 +143,11 @@ func (e *testEnsemble) setLeader(t *testing.T, id int) {
 	t.Helper()
 	file := filepath.Join(e.layout.dir, "leader")
 	if id == 0 {
-		if err := os.Remove(file); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(file))
 		return
 	}
-	if err := os.WriteFile(file+".new", []byte(strconv.Itoa(id)), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(file+".new", file); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file+".new", []byte(strconv.Itoa(id)), 0o644))
+	require.NoError(t, os.Rename(file+".new", file))
 }
 
 // awaitAll waits until the output contains these messages about servers, in any order.
@@ -199,12 +188,8 @@ func TestEnsembleCommands(t *testing.T) {
 	r.Await(t, regexp.QuoteMeta(r.layout.address(3))+` +- +leader +2 +0x200000001 +0 +2 `)
 
 	n, err := strconv.Atoi(pid)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Kill(n, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, syscall.Kill(n, syscall.SIGKILL))
 	r.Await(t, `server 3  down: signal: killed. Enter 'start 3' to start it again\n`)
 	r.setLeader(t, 0)
 	r.awaitAll(t, map[int]string{1: "looking for a leader", 2: "looking for a leader", 4: "looking for a leader"})
@@ -265,13 +250,9 @@ func TestEnsembleSuspended(t *testing.T) {
 	r := startEnsemble(t, newLayout(t, 2, 0), nil)
 	pid := r.Await(t, `(?m)^1 +127.0.0.1:[0-9]+ +([0-9]+) +1/zebu.log$`)[1]
 	n, err := strconv.Atoi(pid)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	r.Await(t, `server 1  looking`)
-	if err := syscall.Kill(n, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Kill(n, syscall.SIGSTOP))
 	r.Await(t, `server 1  does not answer: no answer within 1s\n`)
 	r.stop()
 	r.Await(t, "All servers have stopped")
@@ -284,12 +265,8 @@ func TestEnsembleSuspended(t *testing.T) {
 // TestEnsembleKillsAfterTimeout checks that a server that does not stop is killed.
 func TestEnsembleKillsAfterTimeout(t *testing.T) {
 	l := newLayout(t, 2, 0)
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(l.serverDir(2), "no-sigterm"), nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.write())
+	require.NoError(t, os.WriteFile(filepath.Join(l.serverDir(2), "no-sigterm"), nil, 0o644))
 	r := startEnsemble(t, l, func(e *ensemble) { e.stopTimeout = 200 * time.Millisecond })
 	r.awaitAll(t, map[int]string{1: "looking for a leader", 2: "looking for a leader"})
 	r.stop()
@@ -304,13 +281,9 @@ func TestEnsembleKillsAfterTimeout(t *testing.T) {
 // have ended and no command can start one.
 func TestEnsembleFails(t *testing.T) {
 	l := newLayout(t, 2, 0)
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.write())
 	for id := 1; id <= 2; id++ {
-		if err := os.WriteFile(filepath.Join(l.serverDir(id), "broken"), nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(l.serverDir(id), "broken"), nil, 0o644))
 	}
 	r := startEnsemble(t, l, nil)
 	if err := <-r.done; err != errAllEnded {
@@ -342,9 +315,8 @@ func TestParentProcess(t *testing.T) {
 		return // this process runs the tests
 	}
 	before, err := previousLayout(dir)
-	if err != nil || before == nil {
-		t.Fatal(before, err)
-	}
+	require.NoError(t, err)
+	require.NotNil(t, before)
 	_ = newEnsemble(before, fakeCommand, os.Stdout).run(t.Context(), make(chan string))
 }
 
@@ -354,18 +326,12 @@ func TestEnsembleEndsWithParent(t *testing.T) {
 		t.Skip("only Linux ends children with their parent")
 	}
 	l := newLayout(t, 3, 0)
-	if err := l.write(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.write())
 	parent := exec.Command(os.Args[0], "-test.run=^TestParentProcess$")
 	parent.Env = append(os.Environ(), fakeServerVariable+"_PARENT="+l.dir)
 	out, err := parent.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := parent.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, parent.Start())
 	serving := 0
 	for s := bufio.NewScanner(out); serving < 3 && s.Scan(); {
 		if strings.Contains(s.Text(), "looking for a leader") {
@@ -380,18 +346,13 @@ func TestEnsembleEndsWithParent(t *testing.T) {
 			continue
 		}
 		defer c.Close()
-		if _, err := io.WriteString(c, "hold"); err != nil {
-			t.Error(err)
-		}
+		_, err = io.WriteString(c, "hold")
+		assert.NoError(t, err)
 		conns = append(conns, c)
 	}
-	if err := parent.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, parent.Process.Kill())
 	for _, c := range conns {
-		if err := c.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.SetReadDeadline(time.Now().Add(30*time.Second)))
 		if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
 			t.Errorf("%v outlives its parent: %v", c.RemoteAddr(), err)
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/client"
@@ -97,9 +99,7 @@ func TestOnlyVoterNeedsNoLock(t *testing.T) {
 func lockTarget(t *testing.T, servers string) (*connect.Target, []string) {
 	o := connect.Options{Servers: []string{servers}, Timeout: time.Minute}
 	target, err := o.Target()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return target, o.Servers
 }
 
@@ -130,15 +130,12 @@ func TestWaysToForbidLock(t *testing.T) {
 	protected := zebutest.Start(t).ConnectString()
 	target, addrs := lockTarget(t, protected)
 	session, err := target.Connect(t.Context(), addrs...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer session.Close(t.Context())
 	acl := client.OpenACL()
 	acl[0].Perms = client.PermOf('r')
-	if _, err := session.SetACL(t.Context(), lockParent, acl, client.AnyVersion); err != nil {
-		t.Fatal(err)
-	}
+	_, err = session.SetACL(t.Context(), lockParent, acl, client.AnyVersion)
+	require.NoError(t, err)
 	enforcing := zebutest.Start(t, "enforce.auth.enabled=true", "enforce.auth.schemes=digest")
 	local := zebutest.StartEnsemble(t, 2, "localSessionsEnabled=true")
 	for name, servers := range map[string]string{
@@ -182,14 +179,11 @@ func TestLostLockStopsNoServer(t *testing.T) {
 func TestOnlyEphemeralNodeHoldsLock(t *testing.T) {
 	target, addrs := lockTarget(t, zebutest.Start(t).ConnectString())
 	session, err := target.Connect(t.Context(), addrs...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer session.Close(t.Context())
 	node := client.Create{Path: "/zookeeper/migrating-9-0000000000", ACL: client.OpenACL()}
-	if _, _, err := session.Create(t.Context(), node); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err = session.Create(t.Context(), node)
+	require.NoError(t, err)
 	l, err := takeLock(t.Context(), target, addrs, 1)
 	defer l.unlock()
 	if err := errors.Join(err, l.check(t.Context())); err != nil {

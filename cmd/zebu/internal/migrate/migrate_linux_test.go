@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
@@ -213,9 +216,7 @@ func TestOnlyOneRunOfRootChangesSomething(t *testing.T) {
 	m := newSimulated(t)
 	j := job{Options{Out: ui.Results{W: io.Discard}, CopyTo: m.root}, m, m.root}
 	held, err := j.lockMachine()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer held.Close()
 	for uid, want := range map[int]string{0: "is running on this machine", 1000: "only root can"} {
 		if err := j.executeAs(t.Context(), uid); !strings.Contains(fmt.Sprint(err), want) {
@@ -289,9 +290,7 @@ func TestNamesOfThisMachine(t *testing.T) {
 		{"127.0.0.2", "127.0.0.3", false},
 		{"203.0.113.9", "0.0.0.0", false},
 	} {
-		if got := isLocalName(c.host, c.bound); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
-		}
+		assert.Equal(t, c.want, isLocalName(c.host, c.bound), "%+v", c)
 	}
 }
 
@@ -302,9 +301,7 @@ func TestInSyncWithBusyLeader(t *testing.T) {
 			{Role: status.Leader, LastZxid: leader},
 		}
 	}
-	if err := at(20, 30).checkSync(at(10, 20), false); err != nil {
-		t.Errorf("a follower that keeps up: got %v, want no error", err)
-	}
+	assert.NoError(t, at(20, 30).checkSync(at(10, 20), false), "a follower that keeps up")
 	if at(15, 30).checkSync(at(10, 20), false) == nil {
 		t.Error("a follower that falls behind is in sync, want an error")
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
@@ -56,9 +58,7 @@ func TestMain(m *testing.M) {
 
 func newSimulated(t *testing.T) *simulated {
 	port, err := freeport.NextRange(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m := &simulated{
 		T:        t,
 		root:     t.TempDir(),
@@ -96,15 +96,11 @@ server.3=127.0.0.3:1:2
 func (m *simulated) append(path, text string) {
 	err := errors.Join(os.MkdirAll(filepath.Dir(m.root+path), 0o700),
 		os.WriteFile(m.root+path, []byte(m.read(path)+text), 0o600))
-	if err != nil {
-		m.Fatal(err)
-	}
+	require.NoError(m, err)
 }
 
 func (m *simulated) setConfig(text string) {
-	if err := os.WriteFile(m.process.config, []byte(text), 0o600); err != nil {
-		m.Fatal(err)
-	}
+	require.NoError(m, os.WriteFile(m.process.config, []byte(text), 0o600))
 }
 
 func (m *simulated) read(path string) string {

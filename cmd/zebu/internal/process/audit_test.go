@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -29,13 +31,9 @@ func TestAuditCoversEveryPort(t *testing.T) {
 		clientPort=%d clientPortAddress=127.0.0.1 admin.serverPort=%d admin.serverAddress=127.0.0.1
 		etcd.clientPort=%d preAllocSize=64 forceSync=no zebu.pprof=true
 		admin.rateLimiterIntervalInMS=0`, base, base+1, base+2))})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	logFile, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer logFile.Close()
 	encoder, _ := logEncoder("console")
 	level := zap.NewAtomicLevelAt(zap.WarnLevel)
@@ -45,13 +43,9 @@ func TestAuditCoversEveryPort(t *testing.T) {
 	defer cancel()
 	logger := newLog(encoder, logFile, level)
 	d, err := daemon.Open(daemon.Options{Config: cfg, Log: logger, Level: &level})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	running.Go(func() {
-		if err := d.Run(ctx); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, d.Run(ctx))
 	})
 	send := func(port int, route, body string, header ...string) string {
 		method, path, _ := strings.Cut(route, " ")
@@ -131,9 +125,7 @@ func useEtcd(ctx context.Context, t *testing.T, addr string) {
 			Password:  password,
 			Logger:    zap.NewNop(),
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return c
 	}
 	c := connect("", "")

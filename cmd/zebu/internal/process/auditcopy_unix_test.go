@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -30,24 +32,19 @@ func TestAuditLinesSurviveAnEmptiedOutput(t *testing.T) {
 		cfg, err := conf.Load(conf.Options{
 			Define: []string{"zookeeper.audit.enable=true", c.property + "=" + dir},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		path := filepath.Join(dir, "out")
 		for range 2 {
 			out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|c.mode, 0o600)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			encoder, _ := logEncoder("console")
 			log := keepAuditLines(newLog(encoder, out, zap.NewAtomicLevelAt(zap.WarnLevel)), cfg, out)
 			audit.New(log.Named("audit")).Log(audit.Event{Path: "/payroll"})
 			out.Close()
 		}
 		copied, _ := os.ReadFile(filepath.Join(dir, auditCopyName))
-		if n := strings.Count(string(copied), "znode=/payroll"); n != c.copies {
-			t.Errorf("%+v: got %d lines in the copy", c, n)
-		}
+		assert.Equal(t, c.copies, strings.Count(string(copied), "znode=/payroll"),
+			"%+v: lines in the copy", c)
 		text, _ := os.ReadFile(path)
 		if got := string(text); !strings.Contains(got, "/payroll") || strings.Contains(got, "WARN") != c.warns {
 			t.Errorf("%+v: got the output %q", c, got)

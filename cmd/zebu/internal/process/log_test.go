@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 )
@@ -14,9 +15,7 @@ func TestLogDoesNotControlTerminals(t *testing.T) {
 	for _, format := range []string{"console", "json"} {
 		var out bytes.Buffer
 		encoder, err := logEncoder(format)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		log := zap.New(zapcore.NewCore(encoder, logWriter{zapcore.AddSync(&out)}, zap.InfoLevel))
 		log.Info("größe\x1b[2J", zap.String("node", "/größe\x1b[31m\u009b1m\u202e"))
 		if got := out.String(); strings.Count(got, "größe") != 2 || strings.ContainsAny(got, "\x1b\u009b\u202e") {

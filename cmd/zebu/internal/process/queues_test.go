@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -31,9 +32,7 @@ func TestLogThatIsNotReadDropsAllButAuditLines(t *testing.T) {
 				audited <- true
 			}()
 			synctest.Wait()
-			if len(audited) > 0 {
-				t.Fatalf("round %d: the audit line does not wait", round)
-			}
+			require.LessOrEqual(t, len(audited), 0, "round %d: the audit line does not wait", round)
 			kept := 0
 			for lines.Scan() && lines.Text() == line {
 				kept++

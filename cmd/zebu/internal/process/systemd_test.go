@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/status"
 )
@@ -73,9 +75,7 @@ func TestFailingMemberEndsItsStart(t *testing.T) {
 		var got []string
 		member := failingMember{startingMember{serves: time.Now().Add(time.Hour)}}
 		reportStart(ctx, member, func(message string) { got = append(got, message) })
-		if !slices.Equal(got, []string{"READY=1\nSTATUS=waiting for a quorum"}) {
-			t.Errorf("%q", got)
-		}
+		assert.Equal(t, []string{"READY=1\nSTATUS=waiting for a quorum"}, got)
 	})
 }
 
@@ -93,9 +93,7 @@ func TestExplainSandbox(t *testing.T) {
 	} {
 		t.Setenv("INVOCATION_ID", tt.invocation)
 		text := explainSandbox(tt.err)
-		if got := strings.Contains(text, "ReadWritePaths"); got != tt.want {
-			t.Errorf("INVOCATION_ID=%s: %q names ReadWritePaths: %v, want %v",
-				tt.invocation, text, got, tt.want)
-		}
+		assert.Equal(t, tt.want, strings.Contains(text, "ReadWritePaths"),
+			"INVOCATION_ID=%s: %q names ReadWritePaths", tt.invocation, text)
 	}
 }

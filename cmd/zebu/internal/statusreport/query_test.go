@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/timeline"
 	"zebu/internal/incident"
@@ -29,9 +31,7 @@ func TestEtcdPortThatWithholdsItsMembers(t *testing.T) {
 	defer server.Close()
 	o := connect.Options{Servers: []string{server.URL}, Timeout: time.Minute}
 	target, err := o.Target()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	q := NewClientPortQuery(t.Context(), target).AlsoByHTTP(target)
 	r := q.Run(t.Context())
 	if len(r.Servers) != 1 || r.Servers[0].Role != Unknown || r.Healthy ||

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"zebu/internal/incident"
@@ -44,9 +46,7 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 	line := Collect(t.Context(), sources, incident.Query{})
 	line.KeepLatest(1)
 	var out strings.Builder
-	if err := errors.Join(line.WriteText(&out), line.Err()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(line.WriteText(&out), line.Err()))
 	const want = `TIME                      SERVER  KIND             EVENT
 1970-01-01T00:00:02.000Z  1       session-expired  gone; its client was c:1
 1970-01-01T00:00:05.000Z  1       slow-request     a\nb
@@ -55,12 +55,9 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 # the clock of two is 1h0m0s behind this machine's, and so are its times
 # not shown: 1 earlier event of the kind slow-request; --limit 0 shows all
 `
-	if out.String() != want {
-		t.Errorf("got:\n%s", &out)
-	}
-	if Collect(t.Context(), sources[3:], incident.Query{}).Err() == nil {
-		t.Error("no error without an answer")
-	}
+	assert.Equal(t, want, out.String())
+	assert.Error(t, Collect(t.Context(), sources[3:], incident.Query{}).Err(),
+		"no error without an answer")
 }
 
 func TestLeaseWithTheSameIDHasItsOwnClient(t *testing.T) {
@@ -70,9 +67,8 @@ func TestLeaseWithTheSameIDHasItsOwnClient(t *testing.T) {
 	source := member("one", 1, 0, record(1, incident.Lease, "first:1"),
 		record(9, incident.LeaseExpired, ""), record(10, incident.Lease, "second:1"))
 	all := Collect(t.Context(), []Source{source}, incident.Query{}).Entries
-	if len(all) != 1 || all[0].Client != "first:1" {
-		t.Errorf("%+v", all)
-	}
+	require.Len(t, all, 1)
+	assert.Equal(t, "first:1", all[0].Client)
 }
 
 func TestSummaryHasTheIncidentsThatMentionAText(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -22,34 +24,22 @@ import (
 // at the lowest cost. With the default, a login can time out on a busy machine.
 func startForKeys(t *testing.T) *clientv3.Client {
 	members, err := peers.NewEtcdCluster(t.TempDir(), "http", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m := members[0]
 	program, err := peertest.Zebu(t).LinkAsEtcd(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Start(program, "--bcrypt-cost=4"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, m.Start(program, "--bcrypt-cost=4"))
 	t.Cleanup(func() { m.End(os.Kill) })
-	if err := m.AwaitLog(t.Context(), peers.EtcdReady); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.AwaitLog(t.Context(), peers.EtcdReady))
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
 
 func startTopForKeys(t *testing.T, endpoint, user string) recordedScreen {
 	etcd, err := (&top.EtcdFlags{Endpoint: endpoint, User: user}).Resolve(time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return startTopWith(t, etcd, tooltest.FakeServer(t, tooltest.NotServing))
 }
 
@@ -106,8 +96,7 @@ func TestTopEtcdFlags(t *testing.T) {
 		{Endpoint: "https://" + addr, Key: "a"}:           "needs --etcd-cert",
 		{Endpoint: "https://" + addr, CACert: "none.pem"}: "none.pem",
 	} {
-		if _, err := f.Resolve(time.Second); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v", f, err)
-		}
+		_, err := f.Resolve(time.Second)
+		assert.ErrorContains(t, err, want, "%+v", f)
 	}
 }

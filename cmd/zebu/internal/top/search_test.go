@@ -4,15 +4,15 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestSearchLimits(t *testing.T) {
 	for matches, limit := range map[bool]int{true: maxFound, false: maxScanned} {
 		sc := &scan{publish: func(searchResults) {}}
 		for range limit {
-			if err := sc.add("within", matches); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, sc.add("within", matches))
 		}
 		if err := sc.add("beyond", matches); !errors.Is(err, errLimit) || sc.last != "within" {
 			t.Errorf("after %d names: %v, and the last is %q", limit, err, sc.last)

@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/traffic"
 )
@@ -44,19 +47,15 @@ func TestTrafficNamesARestart(t *testing.T) {
 	defer server.Close()
 	o := connect.Options{Servers: []string{server.URL}, Timeout: time.Minute}
 	target, err := o.Target()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	target.Find(t.Context()) // only then does the target send requests to the server
 	members := []connect.Member{{ID: 2, Admin: server.URL}}
 	for since, want := range map[time.Duration]bool{0: false, time.Second: false, time.Hour: true} {
 		q := TrafficQuery{Since: since, Order: traffic.ByLoad}
 		result, err := QueryTraffic(t.Context(), target, members, q)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if text := result.Text(q); strings.Contains(text, "server 2: its traffic before") != want {
-			t.Errorf("since %v: %s", since, text)
-		}
+		require.NoError(t, err)
+		text := result.Text(q)
+		assert.Equal(t, want, strings.Contains(text, "server 2: its traffic before"),
+			"since %v: %s", since, text)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/gdamore/tcell/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client/fourletter"
 	"zebu/internal/traffic"
@@ -39,18 +41,14 @@ func TestSeries(t *testing.T) {
 		"fsync":      "[3 NaN NaN]",
 		"stage log":  "[]",
 	} {
-		if got := fmt.Sprint(v.history[seriesKey{name: name}]); got != want {
-			t.Errorf("%s: %s, want %s", name, got, want)
-		}
+		assert.Equal(t, want, fmt.Sprint(v.history[seriesKey{name: name}]), name)
 	}
 }
 
 // TestSmallScreens checks that all views leave the last line for the help.
 func TestSmallScreens(t *testing.T) {
 	screen := tcell.NewSimulationScreen("")
-	if err := screen.Init(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, screen.Init())
 	defer screen.Fini()
 	ensemble, names := restarted(), []string{"a", "b", "c"}
 	a := &app{views: []view{
@@ -84,9 +82,7 @@ func TestDataLines(t *testing.T) {
 		"ab\x1bc": `ab\u00|1bc`,
 		"a\n\nb":  "a||b",
 	} {
-		if got := strings.Join(dataLines([]byte(data), automatic, 6), "|"); got != want {
-			t.Errorf("%q: %s, want %s", data, got, want)
-		}
+		assert.Equal(t, want, strings.Join(dataLines([]byte(data), automatic, 6), "|"), "%q", data)
 	}
 }
 

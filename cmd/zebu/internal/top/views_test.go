@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gdamore/tcell/v2"
+	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/top"
@@ -66,18 +67,14 @@ func startTop(t *testing.T, addrs ...string) recordedScreen {
 
 func startTopWith(t *testing.T, etcd *top.Etcd, addrs ...string) recordedScreen {
 	s := recordedScreen{tcell.NewSimulationScreen(""), tooltest.NewTranscript()}
-	if err := s.Init(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Init())
 	target, err := (&connect.Options{
 		Servers: addrs,
 		Only:    true,
 		Timeout: 20 * time.Second,
 		Auth:    []string{"digest:user:password"},
 	}).Target()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o := top.NewOptions(t.Context(), target, 200*time.Millisecond, etcd)
 	var running sync.WaitGroup
 	running.Go(func() { top.Run(t.Context(), s, o) })
@@ -112,14 +109,10 @@ func TestTopSaysThatOtherMembersAreUnknown(t *testing.T) {
 	t.Cleanup(server.Close)
 	const want = "the other members are unknown"
 	target, err := (&connect.Options{Servers: []string{server.URL}, Timeout: time.Minute}).Target()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	q := top.TrafficQuery{Order: traffic.ByLoad}
 	result, err := top.QueryTraffic(t.Context(), target, target.Find(t.Context()), q)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if text := result.Text(q); strings.Count(text, want) != 1 {
 		t.Fatalf("want %q in:\n%s", want, text)
 	}
@@ -151,19 +144,15 @@ func useTop(t *testing.T, addr string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c, err := client.New(client.Options{Servers: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close(ctx)
-	if err := errors.Join(c.Connected(ctx), c.AddAuth(ctx, "digest", []byte("user:password"))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t,
+		errors.Join(c.Connected(ctx), c.AddAuth(ctx, "digest", []byte("user:password"))))
 	create := func(path, data string) {
 		own := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}}
 		node := client.Create{Path: path, Data: []byte(data), ACL: own, Mode: proto.Ephemeral}
-		if _, _, err := c.Create(ctx, node); err != nil {
-			t.Fatal(err)
-		}
+		_, _, err := c.Create(ctx, node)
+		require.NoError(t, err)
 	}
 	s := startTop(t, addr)
 	s.Await(t, `requests +\d`)
@@ -174,9 +163,8 @@ func useTop(t *testing.T, addr string) {
 	s.sendKeys(t, "3", "CHILDREN: 3")
 	secret := client.Create{Path: "/secret", Data: []byte("[2J"), ACL: client.OpenACL()}
 	secret.ACL[0].Perms = proto.PermWrite
-	if _, _, err := c.Create(ctx, secret); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err = c.Create(ctx, secret)
+	require.NoError(t, err)
 	s.sendKeys(t, "s[2J\n", `1 found, \d+ examined, 1 not readable: complete\s+PATH\s+> /queue`)
 	s.sendKeys(t, "squot\n", `complete\s+PATH\s+> /zookeeper/quota`)
 	s.sendKeys(t, "\n", "CHILDREN: 0")
@@ -186,9 +174,8 @@ func useTop(t *testing.T, addr string) {
 	s.sendKeys(t, "/q\n\n", `(?s)owned by session.*digest:user:.*\\u001b\[2J`)
 	s.sendKeys(t, "x", "1b 5b 32 4a")
 	s.sendKeys(t, "5", "Data watches on .*: 0")
-	if _, _, err := c.Get(ctx, "/a", true); err != nil {
-		t.Fatal(err)
-	}
+	_, _, err = c.Get(ctx, "/a", true)
+	require.NoError(t, err)
 	s.sendKeys(t, "r", `> 1 +/a\s+SESSIONS: 1\s+`+c.SessionID().String())
 	s.sendKeys(t, "4", "Watching")
 	create("/new", "")
