@@ -133,6 +133,9 @@ func (x exclusive) handleRevalidation(v proto.Revalidation) {
 		x.conns.Replace(h.Conn)
 		x.conns.MarkActive(h.Conn)
 		x.conns.Accept(h)
+		if !x.conns.KeepsClients() {
+			x.uplink.send(x.conns.Barrier(v.Session))
+		}
 	}
 }
 

@@ -79,6 +79,24 @@ func TestLeaderSkipsRequest(t *testing.T) {
 	assert.Zero(t, f.r.Outstanding(), "requests still wait")
 }
 
+// TestRefusalOfEarlierConnection lets another server forward a late write of a session that has
+// moved here. Its refusal has the cxid of a waiting request, but says nothing about other requests.
+func TestRefusalOfEarlierConnection(t *testing.T) {
+	const otherLink = -2
+	f, leader, c := newLearner(t, "a", "b")
+	late := proto.ForwardedRequest{
+		Session: c[1].Session,
+		Cxid:    1,
+		Op:      proto.OpCreate,
+		Body:    create("/late", 0).Append(nil),
+	}
+	require.NoError(t, leader.r.planForwarded(otherLink, &late, nil))
+	f.submit(c[0], 7, proto.OpCreate, create("/a", 0))
+	f.submit(c[1], 1, proto.OpCreate, create("/b", 0))
+	f.pass(leader)
+	f.want(f.commitFrom(leader), "a: reply 7 OK 0x4", "b: reply 1 OK 0x5")
+}
+
 func TestSyncSkipsRequest(t *testing.T) {
 	f, _, c := newLearner(t, "a", "b")
 	f.submit(c[0], 7, proto.OpCreate, create("/lost", 0))

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/session"
 )
 
 // sync submits a sync of the root.
@@ -36,6 +38,38 @@ func TestMemberKeepsOnlyActiveSessionsOfLearnersAlive(t *testing.T) {
 			}
 			assert.False(t, n.hasClosed(active), "the active client is closed")
 			assert.True(t, n.hasClosed(idle), "the idle client is closed")
+		})
+	}
+}
+
+// TestRepeatedCxidAfterMove moves a session whose write is not committed yet. The first write of
+// the new connection has the same cxid, and must get its own result.
+func TestRepeatedCxidAfterMove(t *testing.T) {
+	anyone := proto.ID{Scheme: "world", ID: "anyone"}
+	create := &proto.CreateRequest{Path: "/a", ACL: []proto.ACL{{Perms: proto.PermAll, ID: anyone}}}
+	request := replica.Request{Xid: 1, Op: proto.OpCreate, Body: create.Append(nil)}
+	for name, id := range map[string]proto.ServerID{"follower": 2, "observer of a follower": 4} {
+		t.Run(name, func(t *testing.T) {
+			e := trioWithMaster(t, withoutHeartbeats(1, 2, 3, 4))
+			leader, next := e.nodes[3], e.nodes[id]
+			old := leader.connect()
+			e.nodes[1].diskHangs, e.nodes[2].diskHangs = true, true
+			leader.do(func() { leader.Submit(old, &request) })
+
+			c, password := &replica.Conn{}, session.Password(old.Session)
+			resume := proto.ConnectRequest{Timeout: 30000, SessionID: old.Session, Passwd: password[:]}
+			next.do(func() { next.r.Connect(c, &resume, e.now) })
+			require.True(t, next.hasAnswered(c, 0), "the handshake is answered")
+			next.do(func() { next.Submit(c, &request) })
+			e.nodes[1].repairDisk()
+
+			var codes []proto.ErrCode
+			for _, o := range next.outputs {
+				if o.Conn == c && o.Op == proto.OpCreate {
+					codes = append(codes, o.Err)
+				}
+			}
+			assert.Equal(t, []proto.ErrCode{proto.ErrNodeExists}, codes, "the answers")
 		})
 	}
 }

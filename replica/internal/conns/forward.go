@@ -27,10 +27,26 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 	return packet
 }
 
+// Barrier returns a sync of the server itself, which a learner that makes no claims must forward
+// before the first request of a resumed session.
+//
+// Some clients, such as kazoo, count from 1 on each connection. Writes of the session's earlier
+// connections may still be in flight, with the cxids that the new one will use. The leader commits
+// them before it answers the sync, so [Exclusive.MatchForwarded] can tell them apart.
+func (t *Table) Barrier(s proto.SessionID) proto.QuorumPacket {
+	t.pending.push(pendingWrite{zxid: unknownZxid, session: s, op: proto.OpSync})
+	f := proto.ForwardedRequest{Session: s, Op: proto.OpSync, Body: proto.AppendStr(nil, "/")}
+	return proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: f.Append(nil)}
+}
+
+func (p *pendingWrite) isBarrierOf(s proto.SessionID) bool {
+	return p.conn == nil && p.session == s
+}
+
 // Withdraw drops a forwarded request that will not reach the leader. It must not stay pending, or
 // it would take the leader's answer to a later one. [Exclusive.CloseMarked] closes its connection.
 func (t *Table) Withdraw(s proto.SessionID, xid int32) {
-	if p, found := t.pending.remove(s, xid); found {
+	if p, found := t.pending.remove(s, xid); found && p.conn != nil {
 		t.withdrawn = append(t.withdrawn, p.conn)
 	}
 }
@@ -44,16 +60,26 @@ func (t *Table) Withdraw(s proto.SessionID, xid int32) {
 func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 	for i := range x.pending.len() {
 		p := x.pending.at(i)
+		if p.isBarrierOf(hdr.ClientID) {
+			return // the transaction is from an earlier connection
+		}
 		sameRequest := p.session == hdr.ClientID && p.xid == hdr.Cxid
 		if p.zxid == unknownZxid && sameRequest && requests.CanProduce(p.op, hdr.Type) {
 			p.zxid = hdr.Zxid
 			x.dropOldest(i)
 			return
 		}
-		if i == 0 && x.bySession[hdr.ClientID] == nil {
+		if i == 0 && !x.mayOvertake(hdr) {
 			return
 		}
 	}
+}
+
+// mayOvertake reports whether the transaction just applied may belong to another request than
+// the oldest one. A late request of a session's earlier connection can have the same cxid as a
+// waiting one. The leader refuses it because of its session, so such a refusal proves nothing.
+func (t *Table) mayOvertake(hdr *proto.TxnHeader) bool {
+	return t.bySession[hdr.ClientID] != nil && !requests.HasSessionError(&t.state.Result)
 }
 
 // dropOldest drops the oldest n requests, which will never be answered. Their result is unknown, so

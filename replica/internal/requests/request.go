@@ -53,9 +53,17 @@ func CanProduce(op, txn proto.OpCode) bool {
 }
 
 // IsRefusedAsMoved reports whether a request came from a server that does not own its session.
-func IsRefusedAsMoved(res *znode.Result) bool {
-	hasMoved := func(op znode.OpResult) bool { return op.Err == proto.ErrSessionMoved }
-	return res.Err == proto.ErrSessionMoved || slices.ContainsFunc(res.Ops, hasMoved)
+func IsRefusedAsMoved(res *znode.Result) bool { return hasError(res, proto.ErrSessionMoved) }
+
+// HasSessionError reports whether a request was refused because its session has moved or ended.
+func HasSessionError(res *znode.Result) bool {
+	return IsRefusedAsMoved(res) || hasError(res, proto.ErrSessionExpired)
+}
+
+// hasError reports whether a transaction, or an operation of a multi, has failed with code.
+func hasError(res *znode.Result, code proto.ErrCode) bool {
+	hasFailed := func(op znode.OpResult) bool { return op.Err == code }
+	return res.Err == code || slices.ContainsFunc(res.Ops, hasFailed)
 }
 
 // MakesEphemeral reports whether a request creates an ephemeral node. It ignores what it cannot
