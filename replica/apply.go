@@ -20,7 +20,7 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 	}
 	x.conns.BeforeTxn(&hdr)
 	if hdr.Type == proto.OpCloseSession {
-		x.reports.SessionEnds(&hdr, &x.state, x.mode == leading)
+		x.reports.SessionEnds(&hdr, x.state.Machine, x.mode == leading)
 	}
 	if err := x.changeState(&hdr, body, committed); err != nil {
 		return err
@@ -44,14 +44,14 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 
 // changeState is the part of apply that changes the replicated state. It is all that a replica
 // needs that has not started yet.
-func (r *Replica) changeState(hdr *proto.TxnHeader, body []byte, committed bool) error {
-	previous := r.state.Applied
-	if err := r.state.Apply(hdr, body); err != nil {
+func (x exclusive) changeState(hdr *proto.TxnHeader, body []byte, committed bool) error {
+	previous := x.state.Applied
+	if err := x.state.Apply(hdr, body); err != nil {
 		return err
 	}
-	err := r.kv.Apply(hdr, previous, committed)
+	err := x.kv.Apply(hdr, previous, committed)
 	if err != nil {
-		r.state.Applied = previous // the server stops, and must not report what the keys lack
+		x.state.Applied = previous // the server stops, and must not report what the keys lack
 	}
 	return err
 }

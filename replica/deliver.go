@@ -95,7 +95,7 @@ func (m *Member) startService(x exclusive) error {
 	// The epoch is the same as before if only the link to the leader was lost.
 	x.conns.CloseUnlessAfter(epochStart.Epoch())
 	// There is no transaction for the node of the configuration, so kept clients need an event.
-	changed := m.members.Publish(&x.state, x.now.Wall, mode == readOnly)
+	changed := m.members.Publish(x.state, x.now.Wall, mode == readOnly)
 	if changed && x.conns.Suspended() {
 		x.sendEvents()
 	}

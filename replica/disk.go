@@ -89,8 +89,9 @@ func (m *Member) Wrote(reread *Replica) {
 			m.r.locked().truncateTail(w.Zxid)
 			break
 		}
-		m.r.locked().replaceState(reread, reread.Applied())
-		m.members.RepairNode(&m.r.state, m.r.now.Wall)
+		x := m.r.locked()
+		x.replaceState(reread, reread.Applied())
+		m.members.RepairNode(x.state, x.now.Wall)
 	case zab.InstallSnapshot:
 		incoming := m.learner.incoming
 		m.learner.incoming = nil

@@ -21,7 +21,7 @@
 //	reads        replies to reads, in ZooKeeper's protocol and in Keeper's dialect
 //	conns        connections: order of requests, held output, session leases, suspension
 //	expiry       a leader's sessions, and the removal of containers and TTL nodes
-//	etcdcalls    the etcd key space, and the open calls of its API
+//	etcdcalls    when the etcd keys get a transaction, and the open calls of the etcd API
 //	reports      what transactions have done, for metrics, audit and discovery
 //	phase        a member's state of service
 //	membership   the committed and the proposed configuration
@@ -35,20 +35,22 @@
 // # Locks
 //
 // Only one goroutine, the loop, may call the methods of a Member, or plan and apply. The caller has
-// a state lock, which readers share. There are three groups of methods:
+// a state lock, which readers share. There are four groups of methods:
 //
 //   - Those that only read the state, such as [Replica.Read] and the getters, need the lock for
 //     reading unless the loop calls them.
 //   - Those that change what readers see need it for writing. They are [Replica.Connect],
 //     [Replica.Disconnect], [Replica.Apply], [Replica.AnswerReadyRequests], [Replica.Sweep],
 //     [Replica.Lead], [Member.Tick], [Member.Deliver] and [Member.ApplyTail]. So does
-//     [Replica.Tick] if there are local sessions, and [Member.Wrote] for a truncation or a
-//     snapshot.
+//     [Replica.Tick] if there are local sessions, [Member.Wrote] for a truncation or a snapshot,
+//     and [Loader.Finish] if the replica has started.
+//   - Those that load a state need no lock, because there are no readers yet. They are
+//     [Replica.Replay], [Replica.AttachEtcd], [Replica.ConfirmEtcd] and [NewMember].
 //   - All others, such as [Replica.Submit] and [Member.Ready], need no lock.
 //
-// In the code, the lock is the type exclusive. Only the second group makes such a value, and
-// without one no function can answer a client, send an event, close a connection or begin or end
-// service.
+// In the code, the lock is the type exclusive. Only the second and the third group make such a
+// value. Without one, no function can change the tree, the sessions or the keys, answer a client,
+// send an event, close a connection, or begin or end service.
 //
 // # Roles
 //

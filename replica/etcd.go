@@ -15,7 +15,7 @@ import (
 // snapshot that the replica was loaded from. On a member it may even be ahead of the log. A
 // transaction is committed when others have logged it, and may be applied here before it is durable
 // here. The others still have it. [Member.Wrote] checks that.
-func (r *Replica) AttachEtcd(store *mvcc.Store) { r.kv.Attach(store) }
+func (r *Replica) AttachEtcd(store *mvcc.Store) { r.loading().kv.Attach(store) }
 
 // EtcdSeen sets the zxid up to which the key space has applied the log, before anything is replayed
 // and before the key space is attached. Transactions up to there need not be kept in memory.
@@ -50,9 +50,9 @@ func (r *Replica) EtcdTail() []EtcdTxn {
 // not be read meanwhile.
 func (r *Replica) EtcdBehind() bool { return r.kv.Behind() }
 
-// ConfirmEtcd applies up to n of the waiting etcd transactions. The history must be known to be
-// committed.
-func (r *Replica) ConfirmEtcd(n int) error { return r.kv.Confirm(n) }
+// ConfirmEtcd applies up to n of the waiting etcd transactions to a replica that has not started
+// yet. The history must be known to be committed.
+func (r *Replica) ConfirmEtcd(n int) error { return r.loading().kv.Confirm(n) }
 
 // LeaseCounts returns the counts of etcd's leases.
 func (r *Replica) LeaseCounts() LeaseCounts { return LeaseCounts(r.kv.LeaseCounts()) }

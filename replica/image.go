@@ -43,18 +43,20 @@ func (l *Loader) SetDigest(z proto.Zxid, version int32, digest uint64) {
 	l.snapshot.DigestVersion = version
 }
 
-// Finish installs the loaded state in the replica. z is its last transaction.
+// Finish installs the loaded state in the replica. z is its last transaction. If the replica has
+// started, as at a restore on a standalone server, it needs the state lock for writing.
 func (l *Loader) Finish(z proto.Zxid) (err error) {
 	s := &l.snapshot
 	s.Zxid, s.Whole = z, l.Whole
 	if s.Tree, err = l.Loader.Finish(z); err != nil {
 		return err
 	}
-	if err := l.r.state.Load(s); err != nil {
+	x := l.r.locked()
+	if err := x.state.Load(s); err != nil {
 		return err
 	}
 	if l.Etcd != nil {
-		l.r.kv.Load(l.Etcd)
+		x.kv.Load(l.Etcd)
 	}
 	return nil
 }
@@ -67,7 +69,7 @@ func (l *Loader) PrefetchTxns(n int, txn func(i int) []byte) { l.r.Tree().Prefet
 // may already contain effects of the transactions that are replayed on it. So digests are compared
 // only after the fuzzy range.
 func (r *Replica) Replay(hdr *proto.TxnHeader, body []byte) error {
-	return r.changeState(hdr, body, false)
+	return r.loading().changeState(hdr, body, false)
 }
 
 // replay calls Replay for an encoded transaction.

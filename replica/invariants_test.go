@@ -36,7 +36,7 @@ func TestInvariantsNoticeBrokenStates(t *testing.T) {
 		"having a planner":               func(m *Member) { m.r.planning = &planning{} },
 		"requests wait for a leader":     func(m *Member) { m.r.uplink.send(proto.QuorumPacket{}) },
 		"that does not serve":            func(m *Member) { m.r.locked().conns.Attach(&conns.Conn{Session: 7}) },
-		"an etcd call may wait":          func(m *Member) { _ = m.r.kv.Serve(etcdcalls.Learner, 1, nil) },
+		"an etcd call may wait":          func(m *Member) { _ = m.r.locked().kv.Serve(etcdcalls.Learner, 1, nil) },
 	} {
 		o := MemberOptions{ID: 1, Committed: config, Reconfig: true, FastFailover: true}
 		m := NewMember(o, New(Options{}), Disk{Log: zab.NewCommitLog(10)})

@@ -82,7 +82,7 @@ func (m *Member) sendAsLeader() {
 
 // confirmLeaseAnswers asks a quorum to confirm the new answers about etcd's leases, once for all of
 // them.
-func (l *leaderRole) confirmLeaseAnswers(kv *etcdcalls.KeySpace) {
+func (l *leaderRole) confirmLeaseAnswers(kv *etcdcalls.Dispatcher) {
 	var ticket uint64
 	for _, c := range kv.TakeLeaseAnswers() {
 		if asker := etcdcalls.Asker(c); asker != nil && l.ConfirmedBy(asker.ID) {
@@ -97,7 +97,7 @@ func (l *leaderRole) confirmLeaseAnswers(kv *etcdcalls.KeySpace) {
 }
 
 // confirm records that a quorum has confirmed the tickets up to this one, and answers the calls.
-func (l *leaderRole) confirm(ticket uint64, kv *etcdcalls.KeySpace, readIndex proto.Zxid) {
+func (l *leaderRole) confirm(ticket uint64, kv *etcdcalls.Dispatcher, readIndex proto.Zxid) {
 	l.confirmed = ticket
 	l.calls.Pop(ticket, func(_ *learners.Link, c *etcdcalls.Call) { kv.Confirmed(c, readIndex) })
 }

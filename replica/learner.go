@@ -139,7 +139,7 @@ func (l *learnerRole) answerLeader(p proto.QuorumPacket, clients *conns.Table) {
 // Transaction z has just been applied. A leader proposes only after its epoch is established, and
 // sends the COMMIT of such a proposal only when a quorum has it. So if z is of the leader's epoch,
 // it is committed, and so is the history before it.
-func (l *learnerRole) confirmBacklog(kv *etcdcalls.KeySpace, z proto.Zxid) error {
+func (l *learnerRole) confirmBacklog(kv etcdcalls.Exclusive, z proto.Zxid) error {
 	n := kv.Waiting()
 	if n == 0 || z.Epoch() != l.Epoch() || !kv.Fits() {
 		return nil

@@ -120,7 +120,7 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 		ProposedIsCommitted: o.LastSeenCommitted,
 		Reconfig:            o.Reconfig,
 	})
-	m.members.RepairNode(&r.state, r.now.Wall)
+	m.members.RepairNode(r.loading().state, r.now.Wall)
 	m.admission = membership.Admission{Members: m.members, EtcdFlags: r.opt.AllEtcd}
 	syncTimeout := o.Timing.Tick * proto.Millis(o.Timing.SyncLimit)
 	m.el = election.New(election.Options{

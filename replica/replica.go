@@ -79,7 +79,7 @@ type Replica struct {
 
 	// The replicated state. It is the same on all servers that have applied the same zxid.
 	state state.Machine
-	kv    *etcdcalls.KeySpace
+	kv    *etcdcalls.Dispatcher
 	// tail follows the state in the log of a member that does not serve; see tail.go.
 	tail []zab.Txn
 	// snapshotMayHideKeys is as in [Disk]. It matters only while a member lacks its keys.
@@ -108,14 +108,29 @@ type Replica struct {
 	changes []TriggeredWatch
 }
 
-// exclusive is a replica whose caller holds the state lock for writing.
+// exclusive is a replica that no other goroutine reads. Its fields hide those of the replica, and
+// add the methods that change what readers see.
 type exclusive struct {
 	*Replica
+	state state.Exclusive
+	kv    etcdcalls.Exclusive
 	conns conns.Exclusive
 }
 
-// locked may be called only by the entry points that the package comment names. A test checks that.
-func (r *Replica) locked() exclusive { return exclusive{r, conns.Exclusive{Table: r.conns}} }
+// locked says that the caller holds the state lock for writing. Only the entry points that the
+// package comment names may call it. A test checks that.
+func (r *Replica) locked() exclusive {
+	return exclusive{
+		Replica: r,
+		state:   state.Exclusive{Machine: &r.state},
+		kv:      etcdcalls.Exclusive{Dispatcher: r.kv},
+		conns:   conns.Exclusive{Table: r.conns},
+	}
+}
+
+// loading says that the replica has not started, and so has no readers yet. The same test checks
+// its callers.
+func (r *Replica) loading() exclusive { return r.locked() }
 
 // Counts are totals since the start, for metrics.
 type Counts struct {

@@ -40,16 +40,17 @@ func (u *uplink) send(p proto.QuorumPacket) { u.packets = append(u.packets, p) }
 // with their full timeouts. Ephemeral nodes whose session does not exist are deleted
 // (docs/protocol/files.md#snapshots).
 func (r *Replica) Lead() error {
+	x := r.locked()
 	for _, s := range r.orphans() {
 		// As in ZooKeeper, there is no transaction for this. So if there were any such nodes
 		// ([Counts].Orphans), the caller must write a snapshot: later transactions in the log do
 		// not fit the state on disk.
-		r.state.Tree.KillSession(s, r.state.Applied)
+		x.state.RemoveEphemerals(s)
 	}
 	r.kv.Stop() // after a restore, the server has led before
 	r.standalone = true
 	r.reader.KeeperWrites = true
-	return r.locked().start(leading, r.state.Applied)
+	return x.start(leading, r.state.Applied)
 }
 
 // orphans returns and counts the sessions that own ephemeral nodes but do not exist.

@@ -44,7 +44,7 @@ func (m *Member) transferLeadership(c *etcdcalls.Call) {
 
 // finishTransfer answers the call when the transfer is complete or aborted. Once the role has
 // ended, the election decides which server leads next.
-func (l *leaderRole) finishTransfer(kv *etcdcalls.KeySpace, p phase.Phase) {
+func (l *leaderRole) finishTransfer(kv *etcdcalls.Dispatcher, p phase.Phase) {
 	switch {
 	case l.transfer == nil, p.InRole() && l.TransferBegun():
 		return

@@ -147,14 +147,14 @@ func TestMemberWithoutItsRecordWaitsForAllVoters(t *testing.T) {
 			r.state.Applied = c.own
 			m := startLast(t, 3, r, Disk{AcceptedEpoch: 2, CurrentEpoch: 2, Voting: c.saved})
 			ownVote{1, c.ofPeers, "", 3}.sendTo(t, m)
-			parttest.Equal(t, "abstains beside ZooKeeper", m.Exclusions().Empty, false)
+			assert.False(t, m.Exclusions().Empty, "abstains beside ZooKeeper")
 			ownVote{1, c.ofPeers, "1 2 3", 3}.sendTo(t, m)
-			parttest.Equal(t, "abstains beside one voter", m.Exclusions().Empty, true)
-			parttest.Equal(t, "record for a restart", m.Voting(), c.saved)
+			assert.True(t, m.Exclusions().Empty, "abstains beside one voter")
+			assert.Equal(t, c.saved, m.Voting(), "record for a restart")
 			ownVote{2, c.ofPeers, "1 2 3", 3}.sendTo(t, m)
-			parttest.Equal(t, "abstains beside all voters", m.Exclusions().Empty, false)
+			assert.False(t, m.Exclusions().Empty, "abstains beside all voters")
 			m.voter.EnterEpoch()
-			parttest.Equal(t, "record is missing in the next epoch", m.Voting().Missing, false)
+			assert.False(t, m.Voting().Missing, "record is missing in the next epoch")
 		})
 	}
 }
@@ -166,7 +166,7 @@ func TestMemberThatTakesOverVotesAfterARestart(t *testing.T) {
 	r.state.Applied = proto.MakeZxid(2, 0)
 	m := startLast(t, 3, r, Disk{AcceptedEpoch: 3, CurrentEpoch: 3, Voting: first.Voting()})
 	ownVote{1, 0x100000002, "1 2 3", 3}.sendTo(t, m)
-	parttest.Equal(t, "zxid of its vote", m.Vote().Zxid, r.state.Applied)
+	assert.Equal(t, r.state.Applied, m.Vote().Zxid, "zxid of its vote")
 }
 
 func TestMemberWithOnlyEpochsRefusesTheVoteOfAServerWithData(t *testing.T) {
@@ -184,10 +184,10 @@ func TestMemberWithOnlyEpochsRefusesTheVoteOfAServerWithData(t *testing.T) {
 		n.Round, n.PeerEpoch, n.Version = 1, 3, proto.NotificationVersion
 		n.Config = votersConfig(t, 3).String()
 		n.History = proto.SenderHistory{Exists: true, Voters: "1 2 3"}
-		parttest.OK(t, m.HandleNotification(4, &n))
-		parttest.Equal(t, "an observer's vote "+name, m.Exclusions().Empty, false)
-		parttest.OK(t, m.HandleNotification(1, &n))
-		parttest.Equal(t, "a vote "+name, m.Exclusions().Empty, c.abstains)
+		require.NoError(t, m.HandleNotification(4, &n))
+		assert.False(t, m.Exclusions().Empty, "an observer's vote "+name)
+		require.NoError(t, m.HandleNotification(1, &n))
+		assert.Equal(t, c.abstains, m.Exclusions().Empty, "a vote "+name)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestMemberWithOnlyEpochsWaitsForTheDataOfAnAbstainer(t *testing.T) {
 		m := startLast(t, 3, New(Options{}), Disk{AcceptedEpoch: 2, CurrentEpoch: 2})
 		ownVote{1, -1, c.writers, 3}.sendTo(t, m)
 		c.other.sendTo(t, m)
-		parttest.Equal(t, name+": abstains", m.Exclusions().Empty, c.abstains)
+		assert.Equal(t, c.abstains, m.Exclusions().Empty, name+": abstains")
 	}
 }
 
@@ -220,12 +220,12 @@ func TestEmptyMemberDoesNotWaitForTheSessionsOfAnAbstainer(t *testing.T) {
 	abstainer.electionTimer.abstainUntil = 1000
 	abstainer.elect()
 	n := abstainer.Ready().Notifications[0].Notification
-	parttest.Equal(t, "zxid of the abstainer", n.Zxid, -1)
+	assert.EqualValues(t, -1, n.Zxid, "zxid of the abstainer")
 
 	n.Leader = 1 // the receiver is server 3 too
 	m := startLast(t, 3, New(Options{}), Disk{AcceptedEpoch: 2, CurrentEpoch: 2})
-	parttest.OK(t, m.HandleNotification(1, &n))
-	parttest.Equal(t, "abstains", m.Exclusions().Empty, false)
+	require.NoError(t, m.HandleNotification(1, &n))
+	assert.False(t, m.Exclusions().Empty, "abstains")
 }
 
 // It has got the leader's snapshot, but the link broke before it entered the epoch.
@@ -234,7 +234,7 @@ func TestEmptyOneOfTwoVotesAfterAnIncompleteSynchronisation(t *testing.T) {
 	r.state.Applied = proto.MakeZxid(2, 0)
 	m := startLast(t, 2, r, Disk{AcceptedEpoch: 2, Voting: Voting{AwaitsHistory: true}})
 	ownVote{1, 0x200000001, "1 2", 2}.sendTo(t, m)
-	parttest.Equal(t, "abstains", m.Exclusions().Empty, false)
+	assert.False(t, m.Exclusions().Empty, "abstains")
 }
 
 func TestEmptySnapshotIsNoHistory(t *testing.T) {
@@ -248,9 +248,9 @@ func TestEmptySnapshotIsNoHistory(t *testing.T) {
 		r.state.Tree, r.state.Applied = h.Tree, proto.MakeZxid(2, 0)
 		m := startLast(t, 3, r, Disk{})
 		history := m.Ready().Notifications[0].Notification.History
-		parttest.Equal(t, "reports a history", history.Exists, hasData)
+		assert.Equal(t, hasData, history.Exists, "reports a history")
 		ownVote{1, 0x100000002, "1 2 3", 3}.sendTo(t, m)
-		parttest.Equal(t, "votes against older data", m.Vote().Zxid != -1, hasData)
+		assert.Equal(t, hasData, m.Vote().Zxid != -1, "votes against older data")
 	}
 }
 
@@ -272,16 +272,16 @@ func TestEmptySnapshotVotesForTheHistoryOfItsEpoch(t *testing.T) {
 		n.Round = m.Vote().Round
 		require.NoError(t, m.HandleNotification(1, &n))
 		// Server 1 would stand back after such a heartbeat, and never report its history.
-		parttest.Equal(t, "announces that it abstains", m.voter.AbstainsUntilSynced(), false)
+		assert.False(t, m.voter.AbstainsUntilSynced(), "announces that it abstains")
 		n.Leader, n.Zxid = 1, proto.MakeZxid(1, 2)
 	}
-	parttest.Equal(t, "candidate", m.Vote().Leader, proto.ServerID(1))
+	assert.Equal(t, proto.ServerID(1), m.Vote().Leader, "candidate")
 
 	// The link breaks before this member has entered the epoch.
 	m.prepareElection()
 	m.elect()
-	parttest.OK(t, m.HandleNotification(1, &n))
-	parttest.Equal(t, "abstains in the next election", m.Exclusions().Empty, false)
+	require.NoError(t, m.HandleNotification(1, &n))
+	assert.False(t, m.Exclusions().Empty, "abstains in the next election")
 }
 
 func TestEmptyMemberVotesForNoOlderHistory(t *testing.T) {

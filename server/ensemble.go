@@ -256,12 +256,11 @@ func (e *ensemble) deliver() error {
 	start := time.Now()
 	for more := true; more; {
 		var err error
-		e.state.Lock()
-		e.progress.BeginWork(e.now)
-		more, err = e.member.Deliver(applyChunk)
-		e.links.PrepareSnapshots()
-		e.queueOutputs()
-		e.state.Unlock()
+		e.change(func() {
+			e.progress.BeginWork(e.now)
+			more, err = e.member.Deliver(applyChunk)
+			e.links.PrepareSnapshots()
+		})
 		if err != nil {
 			return err
 		}
@@ -311,12 +310,7 @@ func (e *ensemble) setTimer(at proto.Millis) {
 }
 
 // expireSessions holds the state lock, because local sessions end without a transaction.
-func (e *ensemble) expireSessions() {
-	e.state.Lock()
-	defer e.state.Unlock()
-	e.member.Tick()
-	e.queueOutputs()
-}
+func (e *ensemble) expireSessions() { e.change(e.member.Tick) }
 
 // diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
 func (e *ensemble) diskIsBehind() bool {

@@ -9,7 +9,6 @@ import (
 	"zebu/internal/data/persist"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/keyspace"
 	"zebu/storage"
 	"zebu/zab"
 )
@@ -83,12 +82,8 @@ func (e *ensemble) markLogged() {
 // install replaces the history on disk with the leader's snapshot. diverged says that the old tree
 // differs from that of other members.
 func (e *ensemble) install(
-	img *replica.Image, staged *keyspace.KeySpace, tail []replica.EtcdTxn, diverged bool,
+	img *replica.Image, staged *persist.OpenKeys, tail []replica.EtcdTxn, diverged bool,
 ) error {
-	var received *persist.KeySpace
-	if staged != nil {
-		received = staged.KeySpace
-	}
 	e.log.calling.Stop() // this may take long on a healthy disk
 	// A snapshot of the previous state must not be finished later.
 	e.snapshots.mu.Lock()
@@ -96,7 +91,7 @@ func (e *ensemble) install(
 	if diverged {
 		e.history.SetDiverged()
 	}
-	if err := e.snapshots.install(img, received, tail); err != nil {
+	if err := e.snapshots.install(img, staged, tail); err != nil {
 		return fmt.Errorf("write the leader's snapshot: %w", err)
 	}
 	if diverged {
@@ -108,7 +103,7 @@ func (e *ensemble) install(
 
 // replaced reports to the member that its new state is durable. reread is what a truncation has
 // read back from the disk, or nil.
-func (e *ensemble) replaced(reread *replica.Replica, staged *keyspace.KeySpace) error {
+func (e *ensemble) replaced(reread *replica.Replica, staged *persist.OpenKeys) error {
 	e.state.Lock()
 	defer e.state.Unlock()
 	e.member.Wrote(reread)

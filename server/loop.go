@@ -104,10 +104,7 @@ func (l *loop) plan(items []inbox.Item, handler requestHandler) {
 		case inbox.Connect:
 			l.connect(it)
 		case inbox.Closed:
-			l.state.Lock()
-			l.replica.Disconnect(it.Conn)
-			l.queueOutputs()
-			l.state.Unlock()
+			l.change(func() { l.replica.Disconnect(it.Conn) })
 			clients.Forget(it.Conn)
 		case inbox.Call:
 			handler.Call(it.Call)
@@ -139,21 +136,14 @@ func (l *loop) connect(it *inbox.Item) {
 	if req.SessionID != 0 {
 		l.env.Metrics.ConnectionRevalidateCount.Inc()
 	}
-	l.state.Lock()
-	l.replica.Connect(it.Conn, &req, it.Request.At)
-	l.queueOutputs()
-	l.state.Unlock()
+	l.change(func() { l.replica.Connect(it.Conn, &req, it.Request.At) })
 }
 
 // answerReady answers requests that need no transaction.
 func (l *loop) answerReady() {
-	if !l.replica.HasReadyRequests() {
-		return
+	if l.replica.HasReadyRequests() {
+		l.change(l.replica.AnswerReadyRequests)
 	}
-	l.state.Lock()
-	l.replica.AnswerReadyRequests()
-	l.queueOutputs()
-	l.state.Unlock()
 }
 
 // sweep removes some watches of closed connections, and lets another iteration follow if there are
@@ -168,9 +158,18 @@ func (l *loop) sweep() {
 	l.in.Wake()
 }
 
+// change runs f, which changes what readers see, under the state lock. It queues the outputs before
+// it unlocks, so nobody can read a change before its events are queued.
+func (l *loop) change(f func()) {
+	l.state.Lock()
+	defer l.state.Unlock()
+	f()
+	l.queueOutputs()
+}
+
 // queueOutputs passes on what the replica has produced: replies and events to the outboxes of the
 // clients, and changes to the etcd key space, discovery and the audit log. The caller holds the
-// state lock, so nobody can read a change before its events are queued.
+// state lock for writing.
 func (l *loop) queueOutputs() {
 	outs, buf := l.replica.Outputs()
 	l.audit.AddEndedEphemerals(l.replica)

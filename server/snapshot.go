@@ -132,7 +132,7 @@ func (s *snapshotter) write(img storage.Image) (storage.SnapshotInfo, error) {
 
 // install replaces the history with img; see [persist.History.Install]. The caller holds mu.
 func (s *snapshotter) install(
-	img *replica.Image, keys *persist.KeySpace, tail []replica.EtcdTxn,
+	img *replica.Image, keys *persist.OpenKeys, tail []replica.EtcdTxn,
 ) error {
 	start := time.Now()
 	s.newestExtra = ""

@@ -110,27 +110,30 @@ func (l *standalone) handle(done *logJob) error {
 	return nil
 }
 
-// apply applies a durable batch and answers its requests.
-func (l *standalone) apply(b *storage.Batch) error {
-	var err error
-	start := time.Now()
-	l.state.Lock()
-	l.progress.BeginWork(l.env.Now())
-	for n := range b.Len() {
+// applyChunk applies the transactions of one chunk of b. The caller holds the state lock.
+func (l *standalone) applyChunk(b *storage.Batch, from int) error {
+	if from == 0 {
+		l.progress.BeginWork(l.env.Now())
+	}
+	for n := from; n < min(from+applyChunk, b.Len()); n++ {
 		if n%znode.PrefetchSize == 0 {
 			l.replica.Tree().PrefetchTxns(b.Len()-n, func(i int) []byte { return b.Txn(n + i) })
 		}
-		if n > 0 && n%applyChunk == 0 {
-			l.queueOutputs()
-			l.state.Unlock()
-			l.state.Lock()
-		}
-		if err = l.replica.Apply(b.Txn(n)); err != nil {
-			break
+		if err := l.replica.Apply(b.Txn(n)); err != nil {
+			return err
 		}
 	}
-	l.queueOutputs()
-	l.state.Unlock()
+	return nil
+}
+
+// apply applies a durable batch and answers its requests. Between chunks it releases the state
+// lock, so that readers can proceed.
+func (l *standalone) apply(b *storage.Batch) error {
+	var err error
+	start := time.Now()
+	for from := 0; from < b.Len() && err == nil; from += applyChunk {
+		l.change(func() { err = l.applyChunk(b, from) })
+	}
 	l.env.Metrics.ApplyTime.Observe(time.Since(start).Microseconds())
 	txns, bytes := b.Len(), int64(b.Bytes())
 	l.log.finishBatch(b)

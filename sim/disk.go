@@ -58,7 +58,7 @@ type job struct {
 	batch          storage.Batch // transactions, or empty
 	write          zab.Write
 	img            *replica.Image    // the leader's snapshot
-	received       *persist.KeySpace // its keys, or nil
+	received       *persist.OpenKeys // its keys, or nil
 	tail           []replica.EtcdTxn // what they lack
 	state          *replica.Replica  // the state after a truncation, read back from the disk
 	diverged       bool              // the snapshot replaces a tree that differs

@@ -67,7 +67,7 @@ func (h *Host) syncEtcd() error {
 }
 
 // discardEtcd removes a key space that is not in use. A server may not get to that before it ends.
-func (h *Host) discardEtcd(p *persist.KeySpace) {
+func (h *Host) discardEtcd(p *persist.OpenKeys) {
 	if p != nil && h.w.chance(2) {
 		_ = h.history.Keys.Discard(p) // the next start removes what is left
 	}

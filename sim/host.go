@@ -75,8 +75,8 @@ type Host struct {
 	lastSeenConfig *quorum.Config // in the file for the next configuration, or nil
 
 	keys   keyEngine
-	etcd   *persist.KeySpace // the key space in use, or nil
-	staged *persist.KeySpace // received with a snapshot
+	etcd   *persist.OpenKeys // the key space in use, or nil
+	staged *persist.OpenKeys // received with a snapshot
 	// keysChanged says that an operator has changed the keys or their log, and that the server has
 	// not served since.
 	keysChanged bool

@@ -231,7 +231,7 @@ func (c *checker) orphans(h *Host) (ids []proto.SessionID) {
 // beginAfterRecovery checks the first key space of a recovered server: it has the keys of the
 // transaction last, except those with leases, at a revision that no user has seen. Later checks
 // start from it.
-func (c *etcdChecker) beginAfterRecovery(p *persist.KeySpace, last proto.Zxid) {
+func (c *etcdChecker) beginAfterRecovery(p *persist.OpenKeys, last proto.Zxid) {
 	reference, _ := c.w.referenceEtcd(last, nil)
 	if reference == nil {
 		return

@@ -18,7 +18,7 @@ import (
 const acceptedKey = "xaccepted"
 
 // recordLoss records that these keys were accepted in place of the true ones at z.
-func (s *KeySpace) recordLoss(z proto.Zxid) error {
+func (s *OpenKeys) recordLoss(z proto.Zxid) error {
 	view := s.Storage.View()
 	meta, err := mvcc.ReadMeta(view)
 	view.Close()
@@ -37,7 +37,7 @@ func (s *KeySpace) recordLoss(z proto.Zxid) error {
 }
 
 // lastLoss returns the zxid of the last accepted loss, or 0.
-func (s *KeySpace) lastLoss() (z proto.Zxid, err error) {
+func (s *OpenKeys) lastLoss() (z proto.Zxid, err error) {
 	view := s.Storage.View()
 	defer view.Close()
 	_, err = view.Get([]byte(acceptedKey), func(value []byte) error {
@@ -49,7 +49,7 @@ func (s *KeySpace) lastLoss() (z proto.Zxid, err error) {
 
 // keepKeysFromBeforeLoss marks the keys in use as differing if they are from before a loss that was
 // accepted for the received ones.
-func (k *Keys) keepKeysFromBeforeLoss(received *KeySpace) error {
+func (k *Keys) keepKeysFromBeforeLoss(received *OpenKeys) error {
 	loss, err := received.lastLoss()
 	if err != nil || loss == 0 || k.inUse == nil {
 		return err
@@ -62,7 +62,7 @@ func (k *Keys) keepKeysFromBeforeLoss(received *KeySpace) error {
 }
 
 // isEmpty reports whether the storage is known to have no keys, leases, users or roles.
-func (s *KeySpace) isEmpty() bool {
+func (s *OpenKeys) isEmpty() bool {
 	view := s.Storage.View()
 	defer view.Close()
 	stop := func(_, _ []byte) error { return errFound }

@@ -11,7 +11,7 @@ import (
 const differsName = "DIFFERS"
 
 // SetDiffers records whether s is known to differ; see [replica.KeyState.Differs].
-func (k *Keys) SetDiffers(s *KeySpace, differs bool) error {
+func (k *Keys) SetDiffers(s *OpenKeys, differs bool) error {
 	path := filepath.Join(s.Dir, differsName)
 	if differs {
 		return vfs.ReplaceFile(k.FS, path, nil)

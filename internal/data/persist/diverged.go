@@ -35,7 +35,7 @@ func (h *History) hasLogged(z proto.Zxid) bool {
 }
 
 // keepDiverged prepares the files for an Install. received is nil if the keys stay.
-func (h *History) keepDiverged(received *KeySpace) error {
+func (h *History) keepDiverged(received *OpenKeys) error {
 	d := h.diverged
 	h.diverged = divergence{}
 	if !d.tree && !d.keys {

@@ -64,7 +64,7 @@ func (h *History) syncKeys() error {
 // After a crash at any step, Recover finds the old history with the old keys, or the new one with
 // the new keys.
 func (h *History) Install(
-	img *replica.Image, received *KeySpace, tail []replica.EtcdTxn,
+	img *replica.Image, received *OpenKeys, tail []replica.EtcdTxn,
 ) (info storage.SnapshotInfo, err error) {
 	z := img.Zxid()
 	if err := h.keepDiverged(received); err != nil {

@@ -41,7 +41,7 @@ type pointer struct {
 	hasAuth bool // authentication is enabled; only in keysSynced
 }
 
-func (s *KeySpace) pointer(z proto.Zxid) pointer {
+func (s *OpenKeys) pointer(z proto.Zxid) pointer {
 	return pointer{name: filepath.Base(s.Dir), zxid: z}
 }
 
@@ -109,7 +109,7 @@ func (k *Keys) synced() (pointer, error) {
 
 // record records that s is in use and has been synced at z. CURRENT comes first: etcdBegun without
 // it means that the keys are lost.
-func (k *Keys) record(s *KeySpace, z proto.Zxid) error {
+func (k *Keys) record(s *OpenKeys, z proto.Zxid) error {
 	if err := k.writePointer(k.path(currentName), s.pointer(z)); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (k *Keys) readID(dir string) (string, error) {
 	return strings.TrimSpace(text), err
 }
 
-func (k *Keys) setID(s *KeySpace, id string) error {
+func (k *Keys) setID(s *OpenKeys, id string) error {
 	s.id = id
 	return vfs.ReplaceFile(k.FS, filepath.Join(s.Dir, idName), []byte(id+"\n"))
 }
@@ -184,7 +184,7 @@ func (k *Keys) dirs() (dirs []string, err error) {
 }
 
 // cleanUp removes what a server that starts with s no longer needs.
-func (k *Keys) cleanUp(s *KeySpace) error {
+func (k *Keys) cleanUp(s *OpenKeys) error {
 	names, err := k.dirs()
 	if err != nil {
 		return err

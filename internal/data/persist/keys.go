@@ -48,11 +48,11 @@ type Keys struct {
 	Options mvcc.Options
 
 	naming sync.Mutex // held while a directory is made, because two snapshots may arrive at once
-	inUse  *KeySpace  // the keys that the replica has, or nil
+	inUse  *OpenKeys  // the keys that the replica has, or nil
 }
 
-// KeySpace is an open key space.
-type KeySpace struct {
+// OpenKeys is an open key space.
+type OpenKeys struct {
 	Dir     string
 	Storage Storage
 	Store   *mvcc.Store
@@ -67,7 +67,7 @@ var ErrSyncFailed = errors.New("sync failed")
 
 // OpenCurrent opens the key space in use, without comparing it with the logs. The error is
 // [ErrNoKeys] if there has never been one.
-func (k *Keys) OpenCurrent() (*KeySpace, error) {
+func (k *Keys) OpenCurrent() (*OpenKeys, error) {
 	dir, err := k.CurrentDir()
 	if err != nil {
 		return nil, err
@@ -76,17 +76,17 @@ func (k *Keys) OpenCurrent() (*KeySpace, error) {
 }
 
 // open opens a directory that exists.
-func (k *Keys) open(dir string) (*KeySpace, error) {
+func (k *Keys) open(dir string) (*OpenKeys, error) {
 	id, err := k.readID(dir)
 	if err != nil {
 		return nil, err
 	}
-	return k.load(&KeySpace{Dir: dir, id: id}, nil, nil)
+	return k.load(&OpenKeys{Dir: dir, id: id}, nil, nil)
 }
 
 func (k *Keys) load(
-	s *KeySpace, fill func(Storage) error, progress func(),
-) (_ *KeySpace, err error) {
+	s *OpenKeys, fill func(Storage) error, progress func(),
+) (_ *OpenKeys, err error) {
 	if s.Storage, err = k.Engine.Open(s.Dir); err != nil {
 		return nil, err
 	}
@@ -104,16 +104,16 @@ func (k *Keys) load(
 
 // Create makes a key space in a new directory that is named after z. fill, which may be nil, writes
 // its first records. The key space has no effect before [Keys.Use].
-func (k *Keys) Create(z proto.Zxid, fill func(Storage) error) (*KeySpace, error) {
+func (k *Keys) Create(z proto.Zxid, fill func(Storage) error) (*OpenKeys, error) {
 	return k.create(z, fill, nil)
 }
 
-func (k *Keys) create(z proto.Zxid, fill func(Storage) error, progress func()) (*KeySpace, error) {
+func (k *Keys) create(z proto.Zxid, fill func(Storage) error, progress func()) (*OpenKeys, error) {
 	dir, err := k.makeDir(z)
 	if err != nil {
 		return nil, err
 	}
-	s := &KeySpace{Dir: dir}
+	s := &OpenKeys{Dir: dir}
 	if err = k.setID(s, k.Engine.NewID()); err == nil {
 		s, err = k.load(s, fill, progress)
 	}
@@ -124,7 +124,7 @@ func (k *Keys) create(z proto.Zxid, fill func(Storage) error, progress func()) (
 }
 
 // Use makes s durable, and the key space in use. The caller must be its only user.
-func (k *Keys) Use(s *KeySpace) error {
+func (k *Keys) Use(s *OpenKeys) error {
 	if err := s.commitAll(); err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (k *Keys) Use(s *KeySpace) error {
 }
 
 // Sync makes the committed batches of the key space in use durable, and records their zxid.
-func (k *Keys) Sync(s *KeySpace) error {
+func (k *Keys) Sync(s *OpenKeys) error {
 	synced, err := s.Storage.Sync()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrSyncFailed, err)
@@ -146,7 +146,7 @@ func (k *Keys) Sync(s *KeySpace) error {
 
 // prepare brings a received key space to the zxid of its snapshot and makes it durable. From then
 // on, Recover uses it if it finds that snapshot.
-func (k *Keys) prepare(s *KeySpace, tail []replica.EtcdTxn, z proto.Zxid) error {
+func (k *Keys) prepare(s *OpenKeys, tail []replica.EtcdTxn, z proto.Zxid) error {
 	for _, t := range tail {
 		if err := s.apply(t); err != nil {
 			return err
@@ -181,18 +181,18 @@ func (k *Keys) requireKeysAt(z proto.Zxid) error {
 
 // Discard closes a key space that is not in use. It removes its directory, unless
 // [Keys.SetDiffers] has marked it.
-func (k *Keys) Discard(s *KeySpace) error { return errors.Join(s.Close(), k.removeDir(s.Dir)) }
+func (k *Keys) Discard(s *OpenKeys) error { return errors.Join(s.Close(), k.removeDir(s.Dir)) }
 
 // Close closes the storage.
-func (s *KeySpace) Close() error { return s.Storage.Close() }
+func (s *OpenKeys) Close() error { return s.Storage.Close() }
 
 // Commit writes the collected changes. The caller must be the only user of the key space.
-func (s *KeySpace) Commit() error { return s.commit(s.Store.Take) }
+func (s *OpenKeys) Commit() error { return s.commit(s.Store.Take) }
 
 // commitAll is like Commit, but also writes the zxid if nothing else has changed.
-func (s *KeySpace) commitAll() error { return s.commit(s.Store.ForceTake) }
+func (s *OpenKeys) commitAll() error { return s.commit(s.Store.ForceTake) }
 
-func (s *KeySpace) commit(take func() *mvcc.Batch) error {
+func (s *OpenKeys) commit(take func() *mvcc.Batch) error {
 	for b := take(); b != nil; b = take() {
 		if err := s.Storage.Commit(b); err != nil {
 			return err
@@ -204,13 +204,13 @@ func (s *KeySpace) commit(take func() *mvcc.Batch) error {
 
 // apply applies a transaction. It writes the changes only when there are many, because each batch
 // may cost a sync. The caller commits the rest.
-func (s *KeySpace) apply(t replica.EtcdTxn) error {
+func (s *OpenKeys) apply(t replica.EtcdTxn) error {
 	_, err := s.evaluate(t)
 	return err
 }
 
 // evaluate is like apply, and also returns the result.
-func (s *KeySpace) evaluate(t replica.EtcdTxn) (mvcc.Result, error) {
+func (s *OpenKeys) evaluate(t replica.EtcdTxn) (mvcc.Result, error) {
 	const batchChanges, batchBytes = 4096, 4 << 20
 	result, err := s.Store.Apply(t.Zxid, t.Record)
 	if err != nil {

@@ -17,7 +17,7 @@ type candidate struct {
 	Summary
 	dir   string
 	id    string    // "" if an older version has made the directory
-	space *KeySpace // nil in a dry run
+	space *OpenKeys // nil in a dry run
 }
 
 // plan says with which keys a server starts.

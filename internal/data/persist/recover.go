@@ -19,7 +19,7 @@ import (
 type Recovered struct {
 	Replica *replica.Replica
 	Disk    replica.Disk // only for a member
-	Keys    *KeySpace    // nil if the etcd API is off, or if a member needs the leader's keys
+	Keys    *OpenKeys    // nil if the etcd API is off, or if a member needs the leader's keys
 	Info    storage.Restored
 	Bytes   int64 // size of the transactions after the snapshot
 	OldKeys bool  // the keys ended before the snapshot
@@ -349,7 +349,7 @@ func (r *recoverer) checkSpace(p plan) error {
 }
 
 // openPlanned returns the key space of a plan, which has an id.
-func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
+func (r *recoverer) openPlanned(p plan) (*OpenKeys, error) {
 	k := r.h.Keys
 	if p.salvage != nil {
 		return r.salvage(p.salvage)
@@ -379,7 +379,7 @@ func (r *recoverer) openPlanned(p plan) (*KeySpace, error) {
 
 // skipLog keeps the logged transactions away from keys on which they were never evaluated.
 // A server without peers also leaves out a zxid, so that its logs do not lead across this point.
-func (r *recoverer) skipLog(space *KeySpace) {
+func (r *recoverer) skipLog(space *OpenKeys) {
 	last := r.Replica.Applied()
 	if !r.h.hasPeers() {
 		last++
@@ -388,7 +388,7 @@ func (r *recoverer) skipLog(space *KeySpace) {
 }
 
 // align makes the key space and the replica agree, and attaches the one to the other.
-func (r *recoverer) align(space *KeySpace) error {
+func (r *recoverer) align(space *OpenKeys) error {
 	if !r.h.hasPeers() && space.Store.Applied() > r.Replica.Applied() {
 		if err := r.skipTo(space.Store.Applied()); err != nil {
 			return err
@@ -420,7 +420,7 @@ func (r *recoverer) align(space *KeySpace) error {
 
 // catchUp brings the keys to the zxid of the snapshot. It applies the etcd transactions that the
 // logs have up to there.
-func (r *recoverer) catchUp(space *KeySpace) error {
+func (r *recoverer) catchUp(space *OpenKeys) error {
 	from, to := space.Store.Applied(), r.Info.SnapshotZxid
 	if from >= to {
 		return nil

@@ -182,11 +182,11 @@ func readRemains(engine salvager, dir string, to *mvcc.Importer) (*lostValues, m
 }
 
 // salvage makes a new key space from the current one and the log, and puts it into use.
-func (r *recoverer) salvage(engine salvager) (*KeySpace, error) {
+func (r *recoverer) salvage(engine salvager) (*OpenKeys, error) {
 	if err := r.closeUnused(); err != nil { // it is open if only CURRENT is damaged
 		return nil, err
 	}
-	k, old := r.h.Keys, &KeySpace{Dir: r.h.Keys.path(r.currentName)}
+	k, old := r.h.Keys, &OpenKeys{Dir: r.h.Keys.path(r.currentName)}
 	id, err := k.readID(old.Dir)
 	if err != nil {
 		return nil, err
@@ -221,7 +221,7 @@ func (r *recoverer) salvage(engine salvager) (*KeySpace, error) {
 }
 
 // applyTail applies the rest of the log, up to the first request that needs a lost value.
-func (r *recoverer) applyTail(space *KeySpace, loss *lostValues) error {
+func (r *recoverer) applyTail(space *OpenKeys, loss *lostValues) error {
 	err := r.eachAfter(space.Store.Applied(), func(t replica.EtcdTxn) error {
 		record, err := mvcc.DecodeRecord(t.Record)
 		if err != nil {
@@ -248,7 +248,7 @@ func (r *recoverer) applyTail(space *KeySpace, loss *lostValues) error {
 }
 
 // dropLostValues deletes the keys whose values are lost, and compacts all revisions that have one.
-func (r *recoverer) dropLostValues(space *KeySpace, loss *lostValues) error {
+func (r *recoverer) dropLostValues(space *OpenKeys, loss *lostValues) error {
 	store := space.Store
 	do := func(request mvcc.Message) error {
 		z := store.Applied() + 1
@@ -276,7 +276,7 @@ func (r *recoverer) dropLostValues(space *KeySpace, loss *lostValues) error {
 }
 
 // keepDamaged gives the old key space a name that no start looks at.
-func (r *recoverer) keepDamaged(old, salvaged *KeySpace) error {
+func (r *recoverer) keepDamaged(old, salvaged *OpenKeys) error {
 	k := r.h.Keys
 	kept := k.path(fmt.Sprintf("damaged.%x", int64(salvaged.Store.Applied())))
 	if err := k.FS.Rename(old.Dir, kept); err != nil {

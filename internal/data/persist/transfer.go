@@ -68,7 +68,7 @@ func SendKeys(w io.Writer, keys mvcc.View, tail []replica.EtcdTxn) error {
 // be nil, for each record.
 func (h *History) Receive(
 	r *bufio.Reader, l *replica.Loader, z proto.Zxid, withKeys bool, progress func(),
-) (*KeySpace, error) {
+) (*OpenKeys, error) {
 	if err := storage.DecodeSnapshot(r, l); err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (h *History) Receive(
 }
 
 // receive writes what [SendKeys] has sent to a new directory.
-func (k *Keys) receive(r *bufio.Reader, z proto.Zxid, progress func()) (*KeySpace, error) {
+func (k *Keys) receive(r *bufio.Reader, z proto.Zxid, progress func()) (*OpenKeys, error) {
 	space, err := k.create(z, func(s Storage) error {
 		_, err := s.Import(r)
 		return err
@@ -119,7 +119,7 @@ func readSignature(r io.Reader) error {
 // receiveTail applies the transactions after the image. They may not be committed yet. That is
 // safe: if the ensemble continues without them, [History.Truncate] refuses, and this server gets a
 // new snapshot.
-func (s *KeySpace) receiveTail(r io.Reader) error {
+func (s *OpenKeys) receiveTail(r io.Reader) error {
 	var head [16]byte
 	if _, err := io.ReadFull(r, head[:8]); err != nil {
 		return err

@@ -282,7 +282,7 @@ var Bugs = []Bug{
 		skip("replica/sessions.go", `r.planning.sessions.Touch(t.Session, r.now.Mono)`)),
 	bug("ReplayKeepsEphemerals",
 		"a closeSession that is replayed from the log leaves ephemeral nodes",
-		before("replica/image.go", `return r.changeState(hdr, body, false)`,
+		before("replica/image.go", `return r.loading().changeState(hdr, body, false)`,
 			`if hdr.Type == proto.OpCloseSession {
 				r.state.Sessions.Remove(hdr.ClientID); r.state.Applied = hdr.Zxid; return nil }`)),
 	bug("EphemeralsLeft", "every closeSession leaves ephemeral nodes",

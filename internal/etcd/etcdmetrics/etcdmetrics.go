@@ -82,7 +82,7 @@ type Server struct {
 	ProposalsFailed        prometheus.Counter
 	LogBytes               atomic.Int64
 	SnapshotSave           prometheus.Observer
-	Keys                   KeySpace
+	Keys                   KeyMetrics
 
 	ReadIndexesFailed, ReadIndexesSlow prometheus.Counter
 

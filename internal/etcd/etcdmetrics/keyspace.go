@@ -15,8 +15,8 @@ type State struct {
 	WatchStreams, SlowWatches, PendingEvents int64
 }
 
-// KeySpace has the metrics of keys, watches and compactions.
-type KeySpace struct {
+// KeyMetrics has the metrics of keys, watches and compactions.
+type KeyMetrics struct {
 	// Ranges and Txns count the reads that do not pass through the log.
 	Ranges, Txns   atomic.Int64
 	Events         prometheus.Counter
@@ -28,9 +28,9 @@ type KeySpace struct {
 }
 
 // SetState replaces the values that the next scrape reports.
-func (k *KeySpace) SetState(s *State) { k.state.Store(s) }
+func (k *KeyMetrics) SetState(s *State) { k.state.Store(s) }
 
-func (k *KeySpace) register(r Registry) {
+func (k *KeyMetrics) register(r Registry) {
 	k.SetState(&State{})
 	k.registerState(r)
 	k.Events = r.Counter("etcd_debugging_mvcc_events_total", "Events that were sent to watches.")
@@ -47,7 +47,7 @@ func (k *KeySpace) register(r Registry) {
 		prometheus.ExponentialBuckets(1, 2, 13)).WithLabelValues()
 }
 
-func (k *KeySpace) registerState(r Registry) {
+func (k *KeyMetrics) registerState(r Registry) {
 	now := k.state.Load
 	r.counterFunc("etcd_mvcc_put_total", "Puts that this server has applied.",
 		func() int64 { return now().Puts })

@@ -3,6 +3,9 @@ package compare
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
@@ -44,13 +47,13 @@ func TestOnlyAQuorumDecidesWhoseKeysAreRight(t *testing.T) {
 		for _, m := range rounds.SendVerdicts(&tally, got[0]) {
 			got[m.To-1] = State(askIn(t, m).Value)
 		}
-		parttest.Equal(t, name, got, tt.want)
+		assert.Equal(t, tt.want, got, name)
 	}
 }
 
 func askIn(t *testing.T, m zab.Message) proto.Ask {
 	a, err := proto.DecodeAsk(m.Packet.Data)
-	parttest.OK(t, err)
+	require.NoError(t, err)
 	return a
 }
 
@@ -62,32 +65,32 @@ func TestCallsWaitForTheComparison(t *testing.T) {
 		return []any{held, err}
 	}
 	remoteRead := etcdcalls.RemoteCall(&learners.Link{}, proto.Ask{Kind: extension.AskReadIndex})
-	parttest.Equal(t, "write", admit(write), []any{true, nil})
-	parttest.Equal(t, "read of a learner", admit(remoteRead), []any{false, nil})
-	parttest.Equal(t, "held", k.TakeHeld(), []*etcdcalls.Call{write})
-	parttest.Equal(t, "must leave", k.HandleVerdict(proto.Ask{Value: int64(Wrong)}), true)
+	assert.Equal(t, []any{true, nil}, admit(write), "write")
+	assert.Equal(t, []any{false, nil}, admit(remoteRead), "read of a learner")
+	assert.Equal(t, []*etcdcalls.Call{write}, k.TakeHeld(), "held")
+	assert.True(t, k.HandleVerdict(proto.Ask{Value: int64(Wrong)}), "must leave")
 	k.Begin(false)
-	parttest.Equal(t, "write under the next leader", admit(write), []any{false, mvcc.ErrKeysDiffer})
+	assert.Equal(t, []any{false, mvcc.ErrKeysDiffer}, admit(write), "write under the next leader")
 }
 
 func TestKeysInDoubtAreReplacedOnlyByThoseOfAQuorum(t *testing.T) {
 	k := Check{State: Disputed}
-	parttest.Equal(t, "unknown keys", k.AdmitSnapshot(0, false), ErrUncheckedKeys)
-	parttest.Equal(t, "refused", k.Refused, true)
-	parttest.Equal(t, "shared keys", k.AdmitSnapshot(proto.ExtKeysShared, false), nil)
-	parttest.Equal(t, "refused afterwards", k.Refused, false)
+	assert.Equal(t, ErrUncheckedKeys, k.AdmitSnapshot(0, false), "unknown keys")
+	assert.True(t, k.Refused, "refused")
+	assert.NoError(t, k.AdmitSnapshot(proto.ExtKeysShared, false), "shared keys")
+	assert.False(t, k.Refused, "refused afterwards")
 }
 
 func TestJoiningLearnerLeavesAtOnceOnlyIfAQuorumSharesTheTree(t *testing.T) {
 	other := proto.Ask{Kind: extension.AskOtherDigest}
 	k := Check{Subject: Tree}
 	k.Begin(true)
-	parttest.Equal(t, "no quorum is known", k.Reported(other, 0), false)
-	parttest.Equal(t, "the leader may have gone wrong", k.Reported(other, extension.TreeShared), false)
+	assert.False(t, k.Reported(other, 0), "no quorum is known")
+	assert.False(t, k.Reported(other, extension.TreeShared), "the leader may have gone wrong")
 	k.Begin(true)
-	parttest.Equal(t, "first comparison", k.Reported(other, extension.TreeShared), true)
-	parttest.Equal(t, "wants a snapshot", k.WantsSnapshot(extension.TreeShared), true)
-	parttest.Equal(t, "wants that of any leader", k.WantsSnapshot(proto.ExtKeysShared), false)
+	assert.True(t, k.Reported(other, extension.TreeShared), "first comparison")
+	assert.True(t, k.WantsSnapshot(extension.TreeShared), "wants a snapshot")
+	assert.False(t, k.WantsSnapshot(proto.ExtKeysShared), "wants that of any leader")
 }
 
 func TestSnapshotThatHasNotHelpedIsNotRepeated(t *testing.T) {
@@ -95,11 +98,11 @@ func TestSnapshotThatHasNotHelpedIsNotRepeated(t *testing.T) {
 	verdict := func(s State) []any {
 		return []any{k.HandleVerdict(proto.Ask{Value: int64(s)}), k.State}
 	}
-	parttest.Equal(t, "first", verdict(Wrong), []any{true, Wrong})
+	assert.Equal(t, []any{true, Wrong}, verdict(Wrong), "first")
 	k.Installed()
-	parttest.Equal(t, "after the snapshot", verdict(Wrong), []any{false, Disputed})
-	parttest.Equal(t, "confirmed", verdict(Equal), []any{false, Equal})
-	parttest.Equal(t, "a later fault", verdict(Wrong), []any{true, Wrong})
+	assert.Equal(t, []any{false, Disputed}, verdict(Wrong), "after the snapshot")
+	assert.Equal(t, []any{false, Equal}, verdict(Equal), "confirmed")
+	assert.Equal(t, []any{true, Wrong}, verdict(Wrong), "a later fault")
 }
 
 func TestSubjectsHaveTheirOwnPackets(t *testing.T) {
@@ -107,9 +110,9 @@ func TestSubjectsHaveTheirOwnPackets(t *testing.T) {
 		for kind := extension.AskForDigest; kind <= extension.AskVerdict; kind++ {
 			sent := proto.Ask{Kind: kind, ID: 5, Value: 7}
 			subject, got, ok := Decode(askIn(t, zab.Message{Packet: s.Packet(sent)}))
-			parttest.Equal(t, "decoded", []any{subject, got, ok}, []any{s, sent, true})
+			assert.Equal(t, []any{s, sent, true}, []any{subject, got, ok}, "decoded")
 		}
 	}
 	_, _, ok := Decode(proto.Ask{Kind: extension.AskOwnSpace})
-	parttest.Equal(t, "another question", ok, false)
+	assert.False(t, ok, "another question")
 }

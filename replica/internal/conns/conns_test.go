@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica/internal/parttest"
 	"zebu/replica/internal/reads"
@@ -21,7 +24,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, opt Options) *fixture {
 	h := parttest.NewHistory(t)
-	reader := &reads.Reader{State: &h.Machine, Watches: watch.New()}
+	reader := &reads.Reader{State: h.Machine, Watches: watch.New()}
 	return &fixture{Exclusive{New(opt, reader)}, t, h}
 }
 
@@ -54,7 +57,7 @@ func (f *fixture) emitBytes(o Output, n int) {
 func (f *fixture) commit(req znode.Request) {
 	hdr, body := f.h.Plan(req)
 	f.BeforeTxn(hdr)
-	parttest.OK(f.t, f.h.Apply(hdr, body))
+	require.NoError(f.t, f.h.Apply(hdr, body))
 	f.AfterTxn(hdr)
 }
 
@@ -77,14 +80,14 @@ func TestWriteIsFoundOrSentAgainAfterAnElection(t *testing.T) {
 	f.Interrupt(1)
 	f.commit(parttest.Create(1, "/first", proto.Persistent))
 	f.Stop(nil)
-	parttest.Equal(t, "sent without a leader", f.sent(), nil)
+	assert.Nil(t, f.sent(), "sent without a leader")
 	f.CloseUnlessAfter(2)
 	f.EndSuspension()
-	parttest.Equal(t, "sent under the next leader", f.sent(), []int32{1})
+	assert.Equal(t, []int32{1}, f.sent(), "sent under the next leader")
 	var resent []int32
 	f.Resend(func(_ *Conn, req *requests.Request) { resent = append(resent, req.Xid) })
-	parttest.Equal(t, "sent to the next leader", resent, []int32{2})
-	parttest.OK(t, f.CheckInvariants(true))
+	assert.Equal(t, []int32{2}, resent, "sent to the next leader")
+	require.NoError(t, f.CheckInvariants(true))
 }
 
 // The audit log gets a committed write whose client leaves while the reply is held.
@@ -92,11 +95,11 @@ func TestHeldWriteIsAudited(t *testing.T) {
 	f, c := newHolder(t, Options{Audit: true})
 	f.emitBytes(Output{Conn: c, Reply: true, Xid: 1, Op: proto.OpGetData}, 20)
 	f.emitBytes(Output{Conn: c, Reply: true, Xid: 2, Op: proto.OpSetData}, 30)
-	parttest.Equal(t, "sent without a lease", f.sent(), nil)
+	assert.Nil(t, f.sent(), "sent without a lease")
 	f.Disconnect(c)
 	want := Output{Conn: c, Reply: true, Lost: true, Xid: 2, Op: proto.OpSetData}
 	want.Start, want.End = 20, 50
-	parttest.Equal(t, "outputs", f.out, []Output{want})
+	assert.Equal(t, []Output{want}, f.out, "outputs")
 }
 
 func TestOnlyHeldEventsAreLimited(t *testing.T) {
@@ -105,8 +108,8 @@ func TestOnlyHeldEventsAreLimited(t *testing.T) {
 		for range 3 {
 			f.emitBytes(Output{Conn: c, Reply: isReply}, maxHeldBytes/2+1)
 		}
-		parttest.Equal(t, "open", c.open, isReply)
-		parttest.Equal(t, "holds output", c.heldOutput != nil, isReply)
+		assert.Equal(t, isReply, c.open, "open")
+		assert.Equal(t, isReply, c.heldOutput != nil, "holds output")
 	}
 }
 
@@ -122,9 +125,9 @@ func TestSharedEventHasNoHeldOutput(t *testing.T) {
 	f.h.Write(parttest.Create(3, "/a", proto.Persistent))
 	f.Notify(&f.h.Result.Changes[0])
 	last := f.out[len(f.out)-1]
-	parttest.Equal(t, "open", []bool{full.open, last.Conn == other}, []bool{false, true})
+	assert.Equal(t, []bool{false, true}, []bool{full.open, last.Conn == other}, "open")
 	want := requests.AppendEvent(nil, proto.EventNodeCreated, "/a", 1)
-	parttest.Equal(t, "event", f.buf[last.Start:last.End], want)
+	assert.Equal(t, want, f.buf[last.Start:last.End], "event")
 }
 
 // The time under a leader that grants no leases does not count as waiting for one.
@@ -136,7 +139,7 @@ func TestLeasesAfterLeaderWithout(t *testing.T) {
 	f.StartLeases(true)
 	f.Touch(c, 60_000)
 	f.CloseOverdue(0)
-	parttest.Equal(t, "open before its first lease can arrive", c.open, true)
+	assert.True(t, c.open, "open before its first lease can arrive")
 }
 
 // One write is always in progress, with a read waiting for it.
@@ -148,9 +151,9 @@ func TestQueuedReadsAreReleased(t *testing.T) {
 		f.Await(c, &requests.Request{Op: proto.OpSync}, z)
 		f.Admit(c, &requests.Request{Op: proto.OpExists, Body: body}, false)
 		f.answerUpTo(z-1, nil)
-		parttest.Equal(t, "reads in the queue", len(c.queue), 1)
+		assert.Len(t, c.queue, 1, "reads in the queue")
 	}
-	parttest.Equal(t, "bytes that the queue holds", cap(c.queueBuf), queueChunk)
+	assert.Equal(t, queueChunk, cap(c.queueBuf), "bytes that the queue holds")
 }
 
 func TestPendingWriteIsRemovedBySessionAndXid(t *testing.T) {
@@ -168,7 +171,7 @@ func TestPendingWriteIsRemovedBySessionAndXid(t *testing.T) {
 		order = append(order, q.at(0).zxid)
 		q.drop()
 	}
-	parttest.Equal(t, "removed, then remaining", order, []proto.Zxid{2, 0, 1, 3, 4})
+	assert.Equal(t, []proto.Zxid{2, 0, 1, 3, 4}, order, "removed, then remaining")
 }
 
 func TestEphemeralPauseCountsOnlyNewNodesWhileThePaceLasts(t *testing.T) {
@@ -181,24 +184,24 @@ func TestEphemeralPauseCountsOnlyNewNodesWhileThePaceLasts(t *testing.T) {
 		return f.EphemeralPause(c, f.now)
 	}
 	f.notePace(manyEphemerals)
-	parttest.Equal(t, "pause after a small session", pauseAfter(manyEphemerals+1)+pauseAfter(10), 0)
+	assert.Zero(t, pauseAfter(manyEphemerals+1)+pauseAfter(10), "pause after a small session")
 	f.notePace(2 * manyEphemerals)
 	f.notePace(manyEphemerals + 1) // does not shorten the pace
-	parttest.Equal(t, "pause for earlier nodes", pauseAfter(10), 0)
-	parttest.Equal(t, "pause for 3 nodes", pauseAfter(3), 1)
-	parttest.Equal(t, "pause for the rest and 1 node", pauseAfter(1), 1)
+	assert.Zero(t, pauseAfter(10), "pause for earlier nodes")
+	assert.EqualValues(t, 1, pauseAfter(3), "pause for 3 nodes")
+	assert.EqualValues(t, 1, pauseAfter(1), "pause for the rest and 1 node")
 	for _, path := range []string{"/n0000000000", "/n0000000001"} {
 		body := proto.PathVersion{Path: path, Version: -1}
 		f.h.Write(znode.Request{Session: 1, Op: proto.OpDelete, Body: body.Append(nil)})
 	}
-	parttest.Equal(t, "pause after deletions", pauseAfter(0), 0)
-	parttest.Equal(t, "pause for 4 nodes", pauseAfter(4), 2)
+	assert.Zero(t, pauseAfter(0), "pause after deletions")
+	assert.EqualValues(t, 2, pauseAfter(4), "pause for 4 nodes")
 	f.Advance(2*manyEphemerals/ephemeralsPerMilli - 3)
-	parttest.Equal(t, "pause near the end", pauseAfter(20), 3)
+	assert.EqualValues(t, 3, pauseAfter(20), "pause near the end")
 	f.Advance(f.now + 3)
-	parttest.Equal(t, "pause at the end", pauseAfter(20), 0)
+	assert.Zero(t, pauseAfter(20), "pause at the end")
 	f.notePace(2 * manyEphemerals)
-	parttest.Equal(t, "pause for nodes from between two paces", pauseAfter(20), 0)
+	assert.Zero(t, pauseAfter(20), "pause for nodes from between two paces")
 }
 
 func TestInvariantsNoticeBrokenStates(t *testing.T) {
@@ -225,7 +228,7 @@ func TestCopiesOfWritesReuseTheirMemory(t *testing.T) {
 		f.Await(c, req, 1)
 		f.pending.drop()
 	})
-	parttest.Equal(t, "allocations for each write", allocations, 0)
+	assert.Zero(t, allocations, "allocations for each write")
 }
 
 // resent returns the bodies of the writes that are sent to the next leader.
@@ -245,9 +248,9 @@ func TestUnsettledWriteKeepsItsBodyAndWaitsForService(t *testing.T) {
 	f.EndSuspension()
 	write(f.connect(2), "other") // the queue is empty, but the first body is still needed
 	f.Interrupt(2)
-	parttest.Equal(t, "sent during a suspension", f.resent(), nil)
+	assert.Nil(t, f.resent(), "sent during a suspension")
 	f.EndSuspension()
-	parttest.Equal(t, "sent after it", f.resent(), []string{"first", "other"})
+	assert.Equal(t, []string{"first", "other"}, f.resent(), "sent after it")
 }
 
 // The leader skips a request that it cannot decode. Its client must not get the next one's result.
@@ -258,7 +261,7 @@ func TestTransactionMatchesOnlyTheRequestWithItsXid(t *testing.T) {
 		f.Forward(c, &requests.Request{Xid: xid + 1, Op: proto.OpSetData})
 	}
 	f.MatchForwarded(&proto.TxnHeader{ClientID: 1, Cxid: 2, Zxid: 7, Type: proto.OpSetData})
-	parttest.Equal(t, "the connection of the skipped request is open", c.open, false)
+	assert.False(t, c.open, "the connection of the skipped request is open")
 }
 
 func TestQueuedReadsLeaveNoMemoryBehind(t *testing.T) {
@@ -267,5 +270,5 @@ func TestQueuedReadsLeaveNoMemoryBehind(t *testing.T) {
 	read := proto.PathWatchRequest{Path: "/" + strings.Repeat("n", 2*queueChunk)}
 	f.Admit(c, &requests.Request{Op: proto.OpExists, Body: read.Append(nil)}, false)
 	f.AnswerReadyRequests()
-	parttest.Equal(t, "bytes kept", cap(c.queueBuf), 0)
+	assert.Equal(t, 0, cap(c.queueBuf), "bytes kept")
 }

@@ -3,6 +3,8 @@ package eligibility
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/parttest"
@@ -17,12 +19,12 @@ func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 		n := proto.Notification{Leader: 1, Zxid: proto.MakeZxid(2, 5), PeerEpoch: 2}
 		n.History = proto.SenderHistory{Exists: true, Voters: writers}
 		limit, _ := v.BeforeCount(1, &n, f, neverSilent)
-		parttest.Equal(t, writers, limit, Limit{Epoch: 2, Zxid: n.Zxid, Abstain: abstains})
-		parttest.Equal(t, writers+": saved", v.Saved(), Voting{AwaitsHistory: true})
+		assert.Equal(t, Limit{Epoch: 2, Zxid: n.Zxid, Abstain: abstains}, limit, writers)
+		assert.Equal(t, Voting{AwaitsHistory: true}, v.Saved(), writers+": saved")
 		v.BeforeElection()
-		parttest.Equal(t, writers+": abstains without reports", v.Abstains(), true)
+		assert.True(t, v.Abstains(), writers+": abstains without reports")
 		v.EnterEpoch()
-		parttest.Equal(t, writers+": abstains with a leader's state", v.Abstains(), false)
+		assert.False(t, v.Abstains(), writers+": abstains with a leader's state")
 	}
 }
 
@@ -31,24 +33,24 @@ func TestForeignServerIsIgnoredUntilItIsForgotten(t *testing.T) {
 	v := New(Options{ID: 3})
 	f := Facts{Applied: origin, Origin: origin, Committed: parttest.Config(t, 5, 1, 2, 3)}
 	foreign := proto.Notification{History: proto.SenderHistory{Exists: true}}
-	parttest.Equal(t, "vote with another origin", v.AdmitVote(1, &foreign, f), false)
-	parttest.Equal(t, "its next vote", v.AdmitVote(1, &proto.Notification{}, f), false)
+	assert.False(t, v.AdmitVote(1, &foreign, f), "vote with another origin")
+	assert.False(t, v.AdmitVote(1, &proto.Notification{}, f), "its next vote")
 	answers, _ := v.AddAnswers(nil)
 	v.Describe(answers, f)
-	parttest.Equal(t, "answers", len(answers), 1)
-	parttest.Equal(t, "answer", answers[0].Notification.Config,
-		parttest.Config(t, 0, 1, 2, 3).String())
+	assert.Len(t, answers, 1, "answers")
+	assert.Equal(t, parttest.Config(t, 0, 1, 2, 3).String(), answers[0].Notification.Config,
+		"answer")
 	v.Tick(foreignTimeout)
-	parttest.Equal(t, "a vote much later", v.AdmitVote(1, &proto.Notification{}, f), true)
+	assert.True(t, v.AdmitVote(1, &proto.Notification{}, f), "a vote much later")
 }
 
 func TestMajorityIsAbsent(t *testing.T) {
 	v, config := New(Options{ID: 3}), parttest.Config(t, 1, 1, 2, 3)
 	v.SetAbsent(1, true)
 	v.BeforeCount(2, &proto.Notification{Zxid: -1}, Facts{Committed: config}, neverSilent)
-	parttest.Equal(t, "one is down and one abstains", v.MajorityIsAbsent(config), true)
+	assert.True(t, v.MajorityIsAbsent(config), "one is down and one abstains")
 	v.PeerUp(1)
-	parttest.Equal(t, "one is back", v.MajorityIsAbsent(config), false)
+	assert.False(t, v.MajorityIsAbsent(config), "one is back")
 }
 
 func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
@@ -66,7 +68,7 @@ func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
 	} {
 		v := New(Options{ID: 1, Saved: Voting{LastVoters: tt.saved}})
 		f := Facts{Applied: proto.MakeZxid(2, 1), Committed: committed, Proposed: tt.proposed}
-		parttest.Equal(t, name, v.senderHistory(f).Voters, tt.want)
+		assert.Equal(t, tt.want, v.senderHistory(f).Voters, name)
 	}
 }
 
@@ -74,6 +76,6 @@ func TestMemberThatHasSeenACommitDoesNotTakeOverEmpty(t *testing.T) {
 	for record, want := range map[string]string{noCommitIn(2): takesOver, "1 2 3": "1 2 3"} {
 		v := New(Options{ID: 3, Saved: Voting{LastVoters: record}})
 		v.RecordTakeOver()
-		parttest.Equal(t, record, v.Saved().LastVoters, want)
+		assert.Equal(t, want, v.Saved().LastVoters, record)
 	}
 }

@@ -69,64 +69,64 @@ func Asker(c *Call) *learners.Link {
 }
 
 // Call handles a call. On a member, a leader answers calls for a read index itself.
-func (k *KeySpace) Call(c *Call) {
-	s := k.service
+func (d *Dispatcher) Call(c *Call) {
+	s := d.service
 	switch {
-	case s == nil || k.store == nil:
-		k.Finish(c, mvcc.ErrNoLeader)
+	case s == nil || d.store == nil:
+		d.Finish(c, mvcc.ErrNoLeader)
 	case c.Kind == Propose:
-		k.propose(c, proto.OpEtcd, c.Record)
+		d.propose(c, proto.OpEtcd, c.Record)
 	case c.Kind == Reconfigure:
 		req := proto.ReconfigRequest{
 			JoiningServers: []byte(c.Joining),
 			LeavingServers: []byte(c.Leaving),
 			CurConfigID:    -1,
 		}
-		k.propose(c, proto.OpReconfig, req.Append(nil))
+		d.propose(c, proto.OpReconfig, req.Append(nil))
 	case s.role == Learner && c.Kind == ReadIndex:
 		s.readers = append(s.readers, c)
 	case s.role == Learner:
-		k.askLeader(c.Kind, int64(c.Lease), []*Call{c})
+		d.askLeader(c.Kind, int64(c.Lease), []*Call{c})
 	case c.Kind == ReadIndex: // on a standalone server, everything acknowledged is applied
-		k.Finish(c, nil)
+		d.Finish(c, nil)
 	case c.Kind == Renew:
-		k.keepAlive(c)
+		d.keepAlive(c)
 	default:
-		k.answerRemaining(c)
+		d.answerRemaining(c)
 	}
 }
 
 // Finish answers a call, or ends it with an error.
-func (k *KeySpace) Finish(c *Call, err error) {
+func (d *Dispatcher) Finish(c *Call, err error) {
 	c.Err = err
 	if Asker(c) != nil {
-		k.remoteResults = append(k.remoteResults, c)
+		d.remoteResults = append(d.remoteResults, c)
 		return
 	}
-	k.done = append(k.done, c)
+	d.done = append(d.done, c)
 }
 
 // FinishAll ends calls with an error.
-func (k *KeySpace) FinishAll(calls []*Call, err error) {
+func (d *Dispatcher) FinishAll(calls []*Call, err error) {
 	for _, c := range calls {
-		k.Finish(c, err)
+		d.Finish(c, err)
 	}
 }
 
 // TakeCalls returns the calls that have been answered since the last time.
-func (k *KeySpace) TakeCalls() []*Call {
-	done := k.done
-	k.done = nil
+func (d *Dispatcher) TakeCalls() []*Call {
+	done := d.done
+	d.done = nil
 	return done
 }
 
 // HasRemoteAnswers reports whether a call of another server has finished.
-func (k *KeySpace) HasRemoteAnswers() bool { return len(k.remoteResults) > 0 }
+func (d *Dispatcher) HasRemoteAnswers() bool { return len(d.remoteResults) > 0 }
 
 // TakeRemoteAnswers returns the answers to the questions of other servers. It drops those whose
 // link has been closed or replaced, because a restarted server uses the same ids again.
-func (k *KeySpace) TakeRemoteAnswers() (answers []zab.Message) {
-	for _, c := range k.remoteResults {
+func (d *Dispatcher) TakeRemoteAnswers() (answers []zab.Message) {
+	for _, c := range d.remoteResults {
 		q, _ := c.Handle.(remoteCaller)
 		if q.link.Open() && c.Err == nil {
 			q.ask.Value, q.ask.Text = c.Value, c.URLs
@@ -134,6 +134,6 @@ func (k *KeySpace) TakeRemoteAnswers() (answers []zab.Message) {
 				zab.Message{To: q.link.ID, Packet: extension.AskPacket(q.ask)})
 		}
 	}
-	k.remoteResults = nil
+	d.remoteResults = nil
 	return answers
 }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
@@ -15,7 +17,7 @@ import (
 )
 
 type fixture struct {
-	*KeySpace
+	Exclusive
 	t *testing.T
 	h *parttest.History
 }
@@ -23,12 +25,12 @@ type fixture struct {
 func newFixture(t *testing.T, opt Options) *fixture {
 	opt.Enabled = true
 	h := parttest.NewHistory(t)
-	return &fixture{New(opt, &h.Machine, new(reports.Collector)), t, h}
+	return &fixture{Exclusive{New(opt, h.Machine, new(reports.Collector))}, t, h}
 }
 
 func newStore(t *testing.T) *mvcc.Store {
 	store, err := mvcc.Open(new(mvcc.Memory), mvcc.Options{})
-	parttest.OK(t, err)
+	require.NoError(t, err)
 	return store
 }
 
@@ -42,13 +44,13 @@ func newLeader(t *testing.T) *fixture {
 
 func (f *fixture) serve(epoch proto.Epoch) {
 	ids, err := session.NewIDs(1, 1, false)
-	parttest.OK(f.t, err)
-	parttest.OK(f.t, f.Serve(Leader, epoch, ids))
+	require.NoError(f.t, err)
+	require.NoError(f.t, f.Serve(Leader, epoch, ids))
 }
 
 func (f *fixture) put() *Call {
 	record, err := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}).Encode()
-	parttest.OK(f.t, err)
+	require.NoError(f.t, err)
 	c := &Call{Kind: Propose, Record: record}
 	f.Call(c)
 	return c
@@ -60,7 +62,7 @@ func (f *fixture) apply(committed bool) {
 		previous, req := f.h.Applied, p.Request
 		write := znode.Request{Session: p.Session, Cxid: req.Xid, Op: req.Op, Body: req.Body}
 		hdr := f.h.Write(write)
-		parttest.OK(f.t, f.Apply(hdr, previous, committed))
+		require.NoError(f.t, f.Apply(hdr, previous, committed))
 	}
 }
 
@@ -79,7 +81,7 @@ func TestCxidsWrapAround(t *testing.T) {
 		f.put()
 	}
 	f.apply(true)
-	parttest.Equal(t, "results", f.results(), []error{nil, nil, nil})
+	assert.Equal(t, []error{nil, nil, nil}, f.results(), "results")
 }
 
 func TestWritesAreSettledUnderTheNextLeader(t *testing.T) {
@@ -89,16 +91,16 @@ func TestWritesAreSettledUnderTheNextLeader(t *testing.T) {
 	f.apply(false)
 	f.put()
 	f.Stop()
-	parttest.Equal(t, "results without a leader", f.results(), nil)
-	parttest.Equal(t, "revision without a leader", f.Store().Revision(), 1)
+	assert.Nil(t, f.results(), "results without a leader")
+	assert.EqualValues(t, 1, f.Store().Revision(), "revision without a leader")
 	f.serve(2)
-	parttest.Equal(t, "results", f.results(), []error{nil, mvcc.ErrNoLeader})
+	assert.Equal(t, []error{nil, mvcc.ErrNoLeader}, f.results(), "results")
 }
 
 func TestReceivedKeySpaceIsCompacted(t *testing.T) {
 	f := newFixture(t, Options{Compaction: Compaction{Keep: 10}})
-	f.Replace(newLeader(t).KeySpace)
-	parttest.Equal(t, "compacts", f.compact != nil, true)
+	f.Replace(newLeader(t).Dispatcher)
+	assert.True(t, f.compact != nil, "compacts")
 }
 
 // A new leader's snapshot has a committed put only in its tail. The keys must not be read until the
@@ -110,11 +112,11 @@ func TestKeysBehindAfterSnapshot(t *testing.T) {
 	f.Stop()
 	leader.put()
 	leader.apply(false)
-	f.Replace(leader.KeySpace)
-	parttest.Equal(t, "behind", f.Behind(), true)
+	f.Replace(leader.Dispatcher)
+	assert.True(t, f.Behind(), "behind")
 	f.serve(2)
-	parttest.Equal(t, "behind in service", f.Behind(), false)
-	parttest.Equal(t, "revision", f.Store().Revision(), 2)
+	assert.False(t, f.Behind(), "behind in service")
+	assert.EqualValues(t, 2, f.Store().Revision(), "revision")
 }
 
 func TestReadIndexIsAnsweredWhenItIsApplied(t *testing.T) {
@@ -122,7 +124,7 @@ func TestReadIndexIsAnsweredWhenItIsApplied(t *testing.T) {
 	f.put()
 	read := &Call{Kind: ReadIndex}
 	f.Confirmed(read, f.h.Applied+1)
-	parttest.Equal(t, "results before", f.results(), nil)
+	assert.Nil(t, f.results(), "results before")
 	f.apply(true)
-	parttest.Equal(t, "results", f.results(), []error{nil, nil})
+	assert.Equal(t, []error{nil, nil}, f.results(), "results")
 }

@@ -33,75 +33,75 @@ import (
 type LeaseCounts struct{ Granted, Revoked, Renewed, Expired int64 }
 
 // LeaseCounts returns the counts of leases.
-func (k *KeySpace) LeaseCounts() LeaseCounts { return k.leaseCounts }
+func (d *Dispatcher) LeaseCounts() LeaseCounts { return d.leaseCounts }
 
 // RestartLeases gives all leases the times that they get from a new leader.
-func (k *KeySpace) RestartLeases() {
-	k.failKeepAlives()
-	k.service.lessor = mvcc.NewLessor(k.leaseTime(), k.store.Leases(), k.margin.at(k.now))
+func (d *Dispatcher) RestartLeases() {
+	d.failKeepAlives()
+	d.service.lessor = mvcc.NewLessor(d.leaseTime(), d.store.Leases(), d.margin.at(d.now))
 }
 
 // ProcessPaused reports that this server has not run for a time. That time does not count against
 // leases, because their keepalives have had to wait. A clock that stands still ends no lease early.
-func (k *KeySpace) ProcessPaused(d proto.Millis) {
-	if k.service != nil {
-		k.service.stoppedFor += d
+func (d *Dispatcher) ProcessPaused(pause proto.Millis) {
+	if d.service != nil {
+		d.service.stoppedFor += pause
 	}
 }
 
 // leaseTime returns the clock of the lessor.
-func (k *KeySpace) leaseTime() proto.Millis { return k.now - k.service.stoppedFor }
+func (d *Dispatcher) leaseTime() proto.Millis { return d.now - d.service.stoppedFor }
 
 // PauseLeases says whether the leader's keys may be wrong. It then proposes nothing on its own.
-func (k *KeySpace) PauseLeases(paused bool) { k.service.leasesPaused = paused }
+func (d *Dispatcher) PauseLeases(paused bool) { d.service.leasesPaused = paused }
 
 // LeasesPaused returns the argument of the last PauseLeases in this role.
-func (k *KeySpace) LeasesPaused() bool { return k.service.leasesPaused }
+func (d *Dispatcher) LeasesPaused() bool { return d.service.leasesPaused }
 
 // keepAlive handles a keepalive on the leader. If the lease has a checkpoint, it proposes to clear
 // that first, so that no later leader starts from the old remaining time.
-func (k *KeySpace) keepAlive(c *Call) {
-	if k.renewLease(c) == mvcc.HasCheckpoint {
-		k.awaitLeaseTxn(c)
+func (d *Dispatcher) keepAlive(c *Call) {
+	if d.renewLease(c) == mvcc.HasCheckpoint {
+		d.awaitLeaseTxn(c)
 		checkpoints := []*pb.LeaseCheckpoint{{ID: int64(c.Lease)}}
-		k.proposeOwn(&pb.LeaseCheckpointRequest{Checkpoints: checkpoints})
+		d.proposeOwn(&pb.LeaseCheckpointRequest{Checkpoints: checkpoints})
 	}
 }
 
 // renewLease answers a keepalive, or makes it wait for a transaction that has already been
 // proposed. It does neither if a checkpoint must be cleared first.
-func (k *KeySpace) renewLease(c *Call) mvcc.Renewal {
-	ttl, outcome := k.service.lessor.Renew(k.leaseTime(), c.Lease)
+func (d *Dispatcher) renewLease(c *Call) mvcc.Renewal {
+	ttl, outcome := d.service.lessor.Renew(d.leaseTime(), c.Lease)
 	if outcome == mvcc.Renewed {
-		k.leaseCounts.Renewed++
+		d.leaseCounts.Renewed++
 	}
 	switch outcome {
 	case mvcc.Renewed, mvcc.Missing:
-		k.answerLease(c, ttl)
+		d.answerLease(c, ttl)
 	case mvcc.Expired, mvcc.Clearing:
-		k.awaitLeaseTxn(c)
+		d.awaitLeaseTxn(c)
 	}
 	return outcome
 }
 
-func (k *KeySpace) awaitLeaseTxn(c *Call) {
-	pending := k.service.pendingKeepAlives
+func (d *Dispatcher) awaitLeaseTxn(c *Call) {
+	pending := d.service.pendingKeepAlives
 	pending[c.Lease] = append(pending[c.Lease], c)
 }
 
 // failKeepAlives ends the keepalives that wait for a transaction.
-func (k *KeySpace) failKeepAlives() {
-	s := k.service
+func (d *Dispatcher) failKeepAlives() {
+	s := d.service
 	for _, id := range slices.Sorted(maps.Keys(s.pendingKeepAlives)) {
-		k.FinishAll(s.pendingKeepAlives[id], mvcc.ErrFenced)
+		d.FinishAll(s.pendingKeepAlives[id], mvcc.ErrFenced)
 	}
 	s.pendingKeepAlives = map[mvcc.LeaseID][]*Call{}
 }
 
 // updateLessor updates the leader's lease timers after a transaction that concerns leases.
 // failure is the error in its result.
-func (k *KeySpace) updateLessor(record []byte, failure error) error {
-	lessor := k.service.lessor
+func (d *Dispatcher) updateLessor(record []byte, failure error) error {
+	lessor := d.service.lessor
 	if lessor == nil {
 		return nil
 	}
@@ -117,22 +117,22 @@ func (k *KeySpace) updateLessor(record []byte, failure error) error {
 	switch q := rec.Request.(type) {
 	case *pb.LeaseGrantRequest:
 		// The lease may exist even if the answer is that there is no more space.
-		if _, granted := k.store.Lease(mvcc.LeaseID(q.ID)); granted {
-			lessor.Granted(k.leaseTime(), mvcc.LeaseID(q.ID), q.TTL)
+		if _, granted := d.store.Lease(mvcc.LeaseID(q.ID)); granted {
+			lessor.Granted(d.leaseTime(), mvcc.LeaseID(q.ID), q.TTL)
 		}
 	case *pb.LeaseRevokeRequest:
 		if failure == nil {
 			lessor.Revoked(mvcc.LeaseID(q.ID))
-			k.reports.LeaseRevoked(mvcc.LeaseID(q.ID))
-			k.renewAgain(mvcc.LeaseID(q.ID))
+			d.reports.LeaseRevoked(mvcc.LeaseID(q.ID))
+			d.renewAgain(mvcc.LeaseID(q.ID))
 		}
 	case *pb.LeaseCheckpointRequest:
 		if failure != nil {
 			break
 		}
 		for _, c := range q.Checkpoints {
-			lessor.Checkpointed(k.leaseTime(), mvcc.LeaseID(c.ID), c.Remaining_TTL)
-			k.renewAgain(mvcc.LeaseID(c.ID))
+			lessor.Checkpointed(d.leaseTime(), mvcc.LeaseID(c.ID), c.Remaining_TTL)
+			d.renewAgain(mvcc.LeaseID(c.ID))
 		}
 	}
 	return nil
@@ -141,40 +141,40 @@ func (k *KeySpace) updateLessor(record []byte, failure error) error {
 // renewAgain continues the keepalives that have waited for a transaction on their lease. It must
 // not propose anything, because it runs while transactions are applied. There is no need to: what
 // the keepalives wait for has already been proposed.
-func (k *KeySpace) renewAgain(id mvcc.LeaseID) {
-	waiting := k.service.pendingKeepAlives[id]
-	delete(k.service.pendingKeepAlives, id)
+func (d *Dispatcher) renewAgain(id mvcc.LeaseID) {
+	waiting := d.service.pendingKeepAlives[id]
+	delete(d.service.pendingKeepAlives, id)
 	for _, c := range waiting {
-		if k.renewLease(c) == mvcc.HasCheckpoint {
-			k.Finish(c, mvcc.ErrFenced)
+		if d.renewLease(c) == mvcc.HasCheckpoint {
+			d.Finish(c, mvcc.ErrFenced)
 		}
 	}
 }
 
 // answerRemaining answers with the remaining time of a lease. It leaves out what exceeds the TTL,
 // because the next leader may extend leases by less than this one has.
-func (k *KeySpace) answerRemaining(c *Call) {
-	left := k.service.lessor.Remaining(k.leaseTime(), c.Lease)
-	if lease, ok := k.store.Lease(c.Lease); ok {
+func (d *Dispatcher) answerRemaining(c *Call) {
+	left := d.service.lessor.Remaining(d.leaseTime(), c.Lease)
+	if lease, ok := d.store.Lease(c.Lease); ok {
 		left = min(left, lease.TTL)
 	}
-	k.answerLease(c, left)
+	d.answerLease(c, left)
 }
 
 // answerLease answers a call for a lease. A member must first confirm that it still leads.
-func (k *KeySpace) answerLease(c *Call, seconds int64) {
+func (d *Dispatcher) answerLease(c *Call, seconds int64) {
 	c.Value = seconds
-	if k.service.role == Standalone {
-		k.Finish(c, nil)
+	if d.service.role == Standalone {
+		d.Finish(c, nil)
 		return
 	}
-	k.service.leaseAnswers = append(k.service.leaseAnswers, c)
+	d.service.leaseAnswers = append(d.service.leaseAnswers, c)
 }
 
 // TakeLeaseAnswers returns the new answers about leases. The caller passes each to
-// [KeySpace.Confirmed] when a quorum has confirmed that this server leads.
-func (k *KeySpace) TakeLeaseAnswers() []*Call {
-	s := k.service
+// [Dispatcher.Confirmed] when a quorum has confirmed that this server leads.
+func (d *Dispatcher) TakeLeaseAnswers() []*Call {
+	s := d.service
 	if s == nil {
 		return nil
 	}

@@ -52,6 +52,6 @@ func (m *leaseMargin) at(now proto.Millis) proto.Millis {
 
 // EnterEpoch is called before a member begins to serve under a leader, which may be itself.
 // leaderAsksQuorum says that this leader is known to confirm keepalives with a quorum.
-func (k *KeySpace) EnterEpoch(epoch proto.Epoch, leaderAsksQuorum bool) {
-	k.margin.enter(k.now, epoch, leaderAsksQuorum)
+func (d *Dispatcher) EnterEpoch(epoch proto.Epoch, leaderAsksQuorum bool) {
+	d.margin.enter(d.now, epoch, leaderAsksQuorum)
 }

@@ -33,8 +33,8 @@ type service struct {
 
 	// Only a leader or a standalone server has these.
 	lessor            *mvcc.Lessor
-	stoppedFor        proto.Millis             // see [KeySpace.ProcessPaused]
-	leasesPaused      bool                     // see [KeySpace.PauseLeases]
+	stoppedFor        proto.Millis             // see [Dispatcher.ProcessPaused]
+	leasesPaused      bool                     // see [Dispatcher.PauseLeases]
 	pendingKeepAlives map[mvcc.LeaseID][]*Call // wait for a transaction on their lease
 	leaseAnswers      []*Call                  // have their answer, which must be confirmed
 }
@@ -55,46 +55,46 @@ type Proposal struct {
 }
 
 // TakeOutput returns the output since the last call. It is valid until the next input.
-func (k *KeySpace) TakeOutput() Output {
-	out := k.out
-	k.out = Output{out.Proposals[:0], out.Packets[:0]}
+func (d *Dispatcher) TakeOutput() Output {
+	out := d.out
+	d.out = Output{out.Proposals[:0], out.Packets[:0]}
 	return out
 }
 
 // Serve starts service in an epoch. By now, everything in the history is committed. The first call
 // with a store takes an id from ids, which identifies this process in transactions.
-func (k *KeySpace) Serve(role Role, epoch proto.Epoch, ids *session.IDs) error {
-	k.service = &service{role: role}
-	if k.store == nil {
+func (x Exclusive) Serve(role Role, epoch proto.Epoch, ids *session.IDs) error {
+	x.service = &service{role: role}
+	if x.store == nil {
 		return nil
 	}
-	if err := k.Confirm(len(k.waiting)); err != nil {
+	if err := x.Confirm(len(x.waiting)); err != nil {
 		return err
 	}
-	if k.writes.session == 0 {
-		k.writes.session = ids.Next()
+	if x.writes.session == 0 {
+		x.writes.session = ids.Next()
 	}
-	k.resumeWrites(epoch)
+	x.resumeWrites(epoch)
 	if role != Learner {
-		k.RestartLeases()
+		x.RestartLeases()
 	}
 	return nil
 }
 
 // Stop ends service, and all unfinished calls but the writes that can be resumed.
-func (k *KeySpace) Stop() {
-	k.interruptWrites()
-	s := k.service
+func (d *Dispatcher) Stop() {
+	d.interruptWrites()
+	s := d.service
 	if s == nil {
 		return
 	}
 	for _, a := range s.asks {
-		k.FinishAll(a.calls, mvcc.ErrFenced)
+		d.FinishAll(a.calls, mvcc.ErrFenced)
 	}
-	k.FinishAll(slices.Concat(s.readers, s.waitingForZxid, s.leaseAnswers), mvcc.ErrFenced)
-	k.failKeepAlives()
-	k.service = nil
-	k.reports.StopLeading()
+	d.FinishAll(slices.Concat(s.readers, s.waitingForZxid, s.leaseAnswers), mvcc.ErrFenced)
+	d.failKeepAlives()
+	d.service = nil
+	d.reports.StopLeading()
 }
 
 // Limits on what one tick proposes.
@@ -105,28 +105,28 @@ const (
 
 // Tick proposes what has become due: revocations of expired leases, checkpoints of the remaining
 // times, and compaction.
-func (k *KeySpace) Tick() {
+func (d *Dispatcher) Tick() {
 	compactAt := int64(0)
-	if k.compact != nil {
-		compactAt = k.compact.Tick(k.now, k.store.Revision(), k.store.Compacted())
+	if d.compact != nil {
+		compactAt = d.compact.Tick(d.now, d.store.Revision(), d.store.Compacted())
 	}
-	s := k.service
+	s := d.service
 	if s == nil || s.lessor == nil || s.leasesPaused {
 		return
 	}
-	for _, id := range s.lessor.Expired(k.leaseTime(), maxRevokes) {
-		k.leaseCounts.Expired++
-		k.reports.LeaseExpiring(id, k.store)
-		k.proposeOwn(&pb.LeaseRevokeRequest{ID: int64(id)})
+	for _, id := range s.lessor.Expired(d.leaseTime(), maxRevokes) {
+		d.leaseCounts.Expired++
+		d.reports.LeaseExpiring(id, d.store)
+		d.proposeOwn(&pb.LeaseRevokeRequest{ID: int64(id)})
 	}
-	if list := s.lessor.Checkpoints(k.leaseTime(), maxCheckpoints); len(list) > 0 {
-		k.proposeOwn(&pb.LeaseCheckpointRequest{Checkpoints: list})
+	if list := s.lessor.Checkpoints(d.leaseTime(), maxCheckpoints); len(list) > 0 {
+		d.proposeOwn(&pb.LeaseCheckpointRequest{Checkpoints: list})
 	}
 	if compactAt > 0 {
-		k.proposeOwn(&pb.CompactionRequest{Revision: compactAt})
+		d.proposeOwn(&pb.CompactionRequest{Revision: compactAt})
 	}
 }
 
-func (k *KeySpace) proposeOwn(m mvcc.Message) {
-	k.out.Proposals = append(k.out.Proposals, Proposal{Own: m})
+func (d *Dispatcher) proposeOwn(m mvcc.Message) {
+	d.out.Proposals = append(d.out.Proposals, Proposal{Own: m})
 }

@@ -35,19 +35,19 @@ type openWrites struct {
 	cxid    int32           // of the last write
 	epoch   proto.Epoch     // of the last service, in which the open writes were sent
 
-	outliveRole      bool // see [KeySpace.KeepWrites]
+	outliveRole      bool // see [Dispatcher.KeepWrites]
 	transferComplete bool // the last role has ended with a leadership transfer
 }
 
 // KeepWrites makes writes stay open at the end of each role.
-func (k *KeySpace) KeepWrites() { k.writes.outliveRole = true }
+func (d *Dispatcher) KeepWrites() { d.writes.outliveRole = true }
 
 // TransferComplete reports that the role ends with a leadership transfer, and that everything that
 // the leader has proposed is committed.
-func (k *KeySpace) TransferComplete() { k.writes.transferComplete = true }
+func (d *Dispatcher) TransferComplete() { d.writes.transferComplete = true }
 
 // Session returns the session of this server's etcd writes, or 0 before it first serves.
-func (k *KeySpace) Session() proto.SessionID { return k.writes.session }
+func (d *Dispatcher) Session() proto.SessionID { return d.writes.session }
 
 // gatewayIDs are the identities of requests from an etcd gateway, which has already checked the
 // client's permissions. The first one marks such requests for the leader. No client can have it,
@@ -58,18 +58,18 @@ var gatewayIDs = []proto.ID{{Scheme: "zebu", ID: "etcd"}, {Scheme: "super"}}
 func IsFromGateway(ids []proto.ID) bool { return slices.Contains(ids, gatewayIDs[0]) }
 
 // propose proposes an operation, through the leader if that is another server.
-func (k *KeySpace) propose(c *Call, op proto.OpCode, body []byte) {
-	w := &k.writes
+func (d *Dispatcher) propose(c *Call, op proto.OpCode, body []byte) {
+	w := &d.writes
 	w.cxid++
 	c.cxid = w.cxid
 	w.calls = append(w.calls, c)
-	if k.service.role != Learner {
+	if d.service.role != Learner {
 		req := requests.Request{Xid: c.cxid, Op: op, Body: body, IDs: gatewayIDs}
-		k.out.Proposals = append(k.out.Proposals, Proposal{Session: w.session, Request: req})
+		d.out.Proposals = append(d.out.Proposals, Proposal{Session: w.session, Request: req})
 		return
 	}
 	f := proto.ForwardedRequest{Session: w.session, Cxid: c.cxid, Op: op, Body: body}
-	k.out.Packets = append(k.out.Packets, proto.QuorumPacket{
+	d.out.Packets = append(d.out.Packets, proto.QuorumPacket{
 		Type:     proto.PacketRequest,
 		Zxid:     -1,
 		Data:     f.Append(nil),
@@ -78,43 +78,43 @@ func (k *KeySpace) propose(c *Call, op proto.OpCode, body []byte) {
 }
 
 // answerWrite answers the call that the transaction just applied comes from, if there is one.
-func (k *KeySpace) answerWrite(hdr *proto.TxnHeader, res *mvcc.Result) {
-	switch c := k.takeWrite(hdr.ClientID, hdr.Cxid); {
+func (d *Dispatcher) answerWrite(hdr *proto.TxnHeader, res *mvcc.Result) {
+	switch c := d.takeWrite(hdr.ClientID, hdr.Cxid); {
 	case c == nil:
 		return
 	case c.Kind == Reconfigure:
-		c.Config, c.Code = string(k.state.Result.Config), k.state.Result.Err
-		k.Finish(c, nil)
+		c.Config, c.Code = string(d.state.Result.Config), d.state.Result.Err
+		d.Finish(c, nil)
 	case hdr.Type != proto.OpEtcd:
-		k.Finish(c, mvcc.ErrMixedEnsemble)
+		d.Finish(c, mvcc.ErrMixedEnsemble)
 	default:
 		c.Result = *res
-		k.Finish(c, nil)
+		d.Finish(c, nil)
 	}
 }
 
 // interruptWrites handles the open writes at the end of a role. A leadership transfer is followed
-// by a leader at once, so they stay open then even without [KeySpace.KeepWrites]. The result
+// by a leader at once, so they stay open then even without [Dispatcher.KeepWrites]. The result
 // of a reconfiguration cannot be found later, because it is not evaluated in the key space.
-func (k *KeySpace) interruptWrites() {
+func (d *Dispatcher) interruptWrites() {
 	var open []*Call
-	for _, c := range k.writes.calls {
+	for _, c := range d.writes.calls {
 		switch {
-		case c.Kind == Propose && (k.writes.outliveRole || k.writes.transferComplete):
+		case c.Kind == Propose && (d.writes.outliveRole || d.writes.transferComplete):
 			open = append(open, c)
-		case k.writes.transferComplete: // all that the leader has proposed is applied here
-			k.Finish(c, mvcc.ErrNoLeader)
+		case d.writes.transferComplete: // all that the leader has proposed is applied here
+			d.Finish(c, mvcc.ErrNoLeader)
 		default:
-			k.Finish(c, mvcc.ErrUnknown)
+			d.Finish(c, mvcc.ErrUnknown)
 		}
 	}
-	k.writes.calls = open
+	d.writes.calls = open
 }
 
 // resumeWrites handles the writes that are still open when service begins in an epoch, and the
 // whole history has been applied.
-func (k *KeySpace) resumeWrites(epoch proto.Epoch) {
-	w := &k.writes
+func (d *Dispatcher) resumeWrites(epoch proto.Epoch) {
+	w := &d.writes
 	before := w.epoch
 	w.epoch = epoch
 	w.transferComplete = false
@@ -122,23 +122,23 @@ func (k *KeySpace) resumeWrites(epoch proto.Epoch) {
 	case len(w.calls) == 0:
 		return
 	case epoch > before:
-		k.failWrites(mvcc.ErrNoLeader)
+		d.failWrites(mvcc.ErrNoLeader)
 	default:
 		// An empty transaction ends the wait for writes that the leader has never received.
-		k.propose(&Call{Kind: Propose}, proto.OpError, nil)
+		d.propose(&Call{Kind: Propose}, proto.OpError, nil)
 	}
 }
 
 // failWrites ends all open writes.
-func (k *KeySpace) failWrites(err error) {
-	k.FinishAll(k.writes.calls, err)
-	k.writes.calls = nil
+func (d *Dispatcher) failWrites(err error) {
+	d.FinishAll(d.writes.calls, err)
+	d.writes.calls = nil
 }
 
 // takeWrite returns the open call that a committed transaction comes from, or nil. If older calls
 // are still open, the leader has skipped them, and their result is unknown.
-func (k *KeySpace) takeWrite(s proto.SessionID, cxid int32) *Call {
-	w := &k.writes
+func (d *Dispatcher) takeWrite(s proto.SessionID, cxid int32) *Call {
+	w := &d.writes
 	if s != w.session {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (k *KeySpace) takeWrite(s proto.SessionID, cxid int32) *Call {
 		if c.cxid == cxid {
 			return c
 		}
-		k.Finish(c, mvcc.ErrUnknown)
+		d.Finish(c, mvcc.ErrUnknown)
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package expiry
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/replica/internal/parttest"
 	"zebu/replica/internal/requests"
@@ -26,7 +28,7 @@ func TestRequestsOfUnknownSessions(t *testing.T) {
 		"is local here":   {Origin{Session: own, IsLocal: true}, proto.Persistent, proto.OK},
 	} {
 		req := requests.Request{Op: proto.OpCreate, Body: parttest.Create(0, "/n", tt.flags).Body}
-		parttest.Equal(t, name, s.CheckRequest(tt.from, &req), tt.want)
+		assert.Equal(t, tt.want, s.CheckRequest(tt.from, &req), name)
 	}
 }
 
@@ -35,8 +37,8 @@ func TestOnlyTheNewestEndedSessionsAreKept(t *testing.T) {
 	for s := range proto.SessionID(2 * maxEnded) {
 		e.add(s)
 	}
-	parttest.Equal(t, "sizes", []int{len(e.ids), len(e.order)}, []int{maxEnded, maxEnded})
-	parttest.Equal(t, "kept", []bool{e.has(maxEnded - 1), e.has(maxEnded)}, []bool{false, true})
+	assert.Equal(t, []int{maxEnded, maxEnded}, []int{len(e.ids), len(e.order)}, "sizes")
+	assert.Equal(t, []bool{false, true}, []bool{e.has(maxEnded - 1), e.has(maxEnded)}, "kept")
 }
 
 func TestRemovalsAreSpreadOverTime(t *testing.T) {
@@ -44,11 +46,11 @@ func TestRemovalsAreSpreadOverTime(t *testing.T) {
 	h.Write(parttest.Create(1, "/a", proto.Container))
 	h.Write(parttest.Create(1, "/b", proto.Container))
 	r := NewReaper(ReapOptions{Interval: 100, MaxNeverUsed: 1, PerCheck: 9, PerMinute: 60}, 0)
-	due := func(now proto.Millis) int { return len(r.Due(&h.Machine, h.Applied, now, 9)) }
-	parttest.Equal(t, "removals", []int{due(99), due(100), due(1099)}, []int{0, 1, 0})
-	parttest.Equal(t, "wake", r.Wake(), 1100)
-	parttest.Equal(t, "second removal", due(1100), 1)
-	parttest.Equal(t, "before the removals are applied", due(9000), 0)
+	due := func(now proto.Millis) int { return len(r.Due(h.Machine, h.Applied, now, 9)) }
+	assert.Equal(t, []int{0, 1, 0}, []int{due(99), due(100), due(1099)}, "removals")
+	assert.EqualValues(t, 1100, r.Wake(), "wake")
+	assert.Equal(t, 1, due(1100), "second removal")
+	assert.Equal(t, 0, due(9000), "before the removals are applied")
 }
 
 func TestNothingExpiresForATickAfterAPause(t *testing.T) {
@@ -58,5 +60,5 @@ func TestNothingExpiresForATickAfterAPause(t *testing.T) {
 		p.Tick(now, 1000)
 		got = append(got, p.MayExpire(now))
 	}
-	parttest.Equal(t, "may expire", got, []bool{true, true, false, false, true})
+	assert.Equal(t, []bool{true, true, false, false, true}, got, "may expire")
 }

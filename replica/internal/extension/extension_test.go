@@ -3,13 +3,15 @@ package extension
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/parttest"
 )
 
 func TestKindOfKeepersAskIsItsExtension(t *testing.T) {
-	parttest.Equal(t, "kind", AskKeeper, int32(proto.ExtKeeper))
+	assert.Equal(t, int32(proto.ExtKeeper), AskKeeper, "kind")
 }
 
 func TestURLsSurviveTheirFormat(t *testing.T) {
@@ -19,25 +21,25 @@ func TestURLsSurviveTheirFormat(t *testing.T) {
 		ps.SetURL(id, url)
 	}
 	ps.SetURL(2, "")
-	parttest.Equal(t, "URLs", ParseURLs(ps.FormatURLs()), want)
+	assert.Equal(t, want, ParseURLs(ps.FormatURLs()), "URLs")
 }
 
 func TestKeeperWritesNeedEveryServerThatCouldLead(t *testing.T) {
 	committed, proposed := parttest.Config(t, 1, 1, 2), parttest.Config(t, 2, 1, 2, 3)
 	var k KeeperServers
 	decide := func(newest *quorum.Config, leader proto.ServerID) []bool {
-		parttest.Equal(t, "due before", k.MustDecide(committed, newest), true)
+		assert.True(t, k.MustDecide(committed, newest), "due before")
 		all, lacking := k.Decide(committed, newest, 1, leader)
-		parttest.Equal(t, "due afterwards", k.MustDecide(committed, newest), false)
+		assert.False(t, k.MustDecide(committed, newest), "due afterwards")
 		return []bool{all, lacking}
 	}
-	parttest.Equal(t, "unknown voter", decide(committed, proto.NoServer), []bool{false, false})
+	assert.Equal(t, []bool{false, false}, decide(committed, proto.NoServer), "unknown voter")
 	k.Record(2, true)
-	parttest.Equal(t, "all voters", decide(committed, 2), []bool{true, false})
-	parttest.Equal(t, "unknown proposed voter", decide(proposed, 2), []bool{false, false})
+	assert.Equal(t, []bool{true, false}, decide(committed, 2), "all voters")
+	assert.Equal(t, []bool{false, false}, decide(proposed, 2), "unknown proposed voter")
 	k.Record(9, false)
-	parttest.Equal(t, "leader without it", decide(committed, 9), []bool{false, true})
+	assert.Equal(t, []bool{false, true}, decide(committed, 9), "leader without it")
 	want := []proto.Ask{{Kind: AskKeeper, ID: 2, Value: 1}, {Kind: AskKeeper, ID: 9}}
-	parttest.Equal(t, "reports", k.TakeReports(1), want)
-	parttest.Equal(t, "reports without news", k.TakeReports(1), nil)
+	assert.Equal(t, want, k.TakeReports(1), "reports")
+	assert.Nil(t, k.TakeReports(1), "reports without news")
 }

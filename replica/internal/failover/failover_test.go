@@ -3,6 +3,8 @@ package failover
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/election"
 	"zebu/proto"
 	"zebu/replica/internal/parttest"
@@ -35,10 +37,10 @@ func TestActionsForADiskThatHangs(t *testing.T) {
 		w := DiskWatch{SyncTimeout: 2000, LogFull: tt.logFull}
 		tt.facts.Now, tt.facts.Behind = 100, true
 		action, at := checkUntil(&w, tt.facts, 9000)
-		parttest.Equal(t, name, []any{action, at}, []any{tt.want, tt.at})
+		assert.Equal(t, []any{tt.want, tt.at}, []any{action, at}, name)
 		tt.facts.Durable++
-		parttest.Equal(t, name+", after a write", []any{w.Check(tt.facts), w.Hangs()},
-			[]any{Stay, false})
+		assert.Equal(t, []any{Stay, false}, []any{w.Check(tt.facts), w.Hangs()},
+			name+", after a write")
 	}
 }
 
@@ -69,7 +71,7 @@ func TestLimitsFollowTheSpeedOfTheDisk(t *testing.T) {
 		}
 		tt.facts.Now, tt.facts.Behind = 100, true
 		_, at := checkUntil(&w, tt.facts, 9000)
-		parttest.Equal(t, name, at, tt.actsAt)
+		assert.Equal(t, tt.actsAt, at, name)
 	}
 }
 
@@ -78,9 +80,9 @@ func TestOnlyANewReasonEndsThePause(t *testing.T) {
 	a.Set(DiskFull, true)
 	a.Attempted(10, true)
 	a.Set(DiskFull, true)
-	parttest.Equal(t, "same reason", a.NextAttempt(), 10+abortPause)
+	assert.Equal(t, 10+abortPause, a.NextAttempt(), "same reason")
 	a.Set(Stopping, true)
-	parttest.Equal(t, "new reason", a.NextAttempt(), 0)
+	assert.Zero(t, a.NextAttempt(), "new reason")
 }
 
 func TestFollowerLeavesALeadershipThatAVoterHasEnded(t *testing.T) {
@@ -95,7 +97,7 @@ func TestFollowerLeavesALeadershipThatAVoterHasEnded(t *testing.T) {
 		m.HandleHeartbeat(from, &h, s)
 		return m.CheckLeader(s)
 	}
-	parttest.Equal(t, "an earlier leadership", hear(2, 4), nil)
-	parttest.Equal(t, "from a server that is no voter", hear(9, 5), nil)
-	parttest.Equal(t, "from a voter", hear(2, 5), errLeaderGone)
+	assert.NoError(t, hear(2, 4), "an earlier leadership")
+	assert.NoError(t, hear(9, 5), "from a server that is no voter")
+	assert.Equal(t, errLeaderGone, hear(2, 5), "from a voter")
 }

@@ -3,8 +3,9 @@ package learners
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
-	"zebu/replica/internal/parttest"
 	"zebu/session"
 )
 
@@ -23,12 +24,11 @@ func TestAnswersWaitForTheirTicketsAndLinks(t *testing.T) {
 		q.Pop(confirmed, func(_ *Link, s string) { got = append(got, s) })
 		return got
 	}
-	parttest.Equal(t, "no ticket", pop(0), []string{"needs no quorum"})
-	parttest.Equal(t, "confirmed", []bool{q.HasConfirmed(0), q.HasConfirmed(1)},
-		[]bool{false, true})
-	parttest.Equal(t, "ticket 1", pop(1), []string{"first"})
-	parttest.Equal(t, "rest", q.Drain(), []string{"second"})
-	parttest.Equal(t, "length", q.Len(), 0)
+	assert.Equal(t, []string{"needs no quorum"}, pop(0), "no ticket")
+	assert.Equal(t, []bool{false, true}, []bool{q.HasConfirmed(0), q.HasConfirmed(1)}, "confirmed")
+	assert.Equal(t, []string{"first"}, pop(1), "ticket 1")
+	assert.Equal(t, []string{"second"}, q.Drain(), "rest")
+	assert.Equal(t, 0, q.Len(), "length")
 }
 
 // A session stays with the link that it has moved to, and not with the server.
@@ -37,11 +37,10 @@ func TestEachLinkIsAnotherOwner(t *testing.T) {
 	links.Up(2)
 	first := links.Of(2)
 	links.Up(2)
-	parttest.Equal(t, "owners", []session.Owner{first.Owner, links.Of(2).Owner},
-		[]session.Owner{-1, -2})
+	assert.Equal(t, []session.Owner{-1, -2}, []session.Owner{first.Owner, links.Of(2).Owner},
+		"owners")
 	links.Up(1)
-	parttest.Equal(t, "servers", links.IDs(), []proto.ServerID{1, 2})
+	assert.Equal(t, []proto.ServerID{1, 2}, links.IDs(), "servers")
 	links.Down(2)
-	parttest.Equal(t, "only server 1", links.All(func(id proto.ServerID) bool { return id == 1 }),
-		true)
+	assert.True(t, links.All(func(id proto.ServerID) bool { return id == 1 }), "only server 1")
 }

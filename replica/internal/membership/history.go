@@ -62,27 +62,27 @@ func (m *Membership) historyDecides(history History, damaged bool) bool {
 // transaction. ZooKeeper overwrites the node with the committed configuration when it synchronises,
 // so its snapshots can be behind. Once the history has grown into a later epoch, only the node
 // shows that it contains the proposal.
-func (m *Membership) RepairNode(history *state.Machine, wall proto.Millis) {
+func (m *Membership) RepairNode(history state.Exclusive, wall proto.Millis) {
 	c := m.proposed
 	if c == nil || isFirstConfig(c) || !precedesInEpoch(c.Version, history.LoadedAt) {
 		return
 	}
-	logged := History{State: history}.lastReconfig()
+	logged := History{State: history.Machine}.lastReconfig()
 	if logged == nil || logged.Version < c.Version {
-		history.Tree.SetConfig(c, wall, &history.Result)
+		history.SetConfig(c, wall)
 	}
 }
 
 // Publish writes the committed configuration into its node when service begins, and reports whether
 // that has changed the node's data. A read-only server leaves a proposal there, because the node
 // shows whether the history contains it.
-func (m *Membership) Publish(s *state.Machine, wall proto.Millis, readOnly bool) (changed bool) {
+func (m *Membership) Publish(s state.Exclusive, wall proto.Millis, readOnly bool) (changed bool) {
 	if readOnly && m.proposed != nil {
 		return false
 	}
 	node := s.Tree.Lookup(configPath)
 	changed = node != nil && string(node.Data()) != m.committed.String()
-	s.Tree.SetConfig(m.committed, wall, &s.Result)
+	s.SetConfig(m.committed, wall)
 	return changed
 }
 

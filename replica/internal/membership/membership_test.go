@@ -3,6 +3,9 @@ package membership
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/parttest"
@@ -27,11 +30,11 @@ func TestProposalIsSavedBeforeItsTransaction(t *testing.T) {
 	m := New(Options{Committed: parttest.Config(t, z(1, 0), 1, 2), Reconfig: true})
 	next := parttest.Config(t, z(1, 5), 1, 2, 3)
 	got := m.Order(nil, []zab.Write{reconfig(next)}, 1)
-	parttest.Equal(t, "writes", got, []zab.Write{newLeader(next), reconfig(next)})
-	parttest.Equal(t, "voters", m.Voters().IDs(), []proto.ServerID{1, 2, 3})
-	parttest.Equal(t, "told to the election", []bool{m.TakeChanged(), m.TakeChanged()},
-		[]bool{true, false})
-	parttest.OK(t, m.CheckInvariants())
+	assert.Equal(t, []zab.Write{newLeader(next), reconfig(next)}, got, "writes")
+	assert.Equal(t, []proto.ServerID{1, 2, 3}, m.Voters().IDs(), "voters")
+	assert.Equal(t, []bool{true, false}, []bool{m.TakeChanged(), m.TakeChanged()},
+		"told to the election")
+	require.NoError(t, m.CheckInvariants())
 }
 
 // A proposal of the current leader shows that its previous one is committed. Those of earlier
@@ -41,9 +44,9 @@ func TestSecondProposalCommitsTheFirst(t *testing.T) {
 		m := New(Options{Committed: parttest.Config(t, 0, 1), Reconfig: true})
 		first, second := parttest.Config(t, z(1, 5), 2), parttest.Config(t, z(1, 6), 3)
 		m.Order(nil, []zab.Write{reconfig(first), reconfig(second)}, epoch)
-		parttest.Equal(t, "committed", m.Committed().Version, want)
-		parttest.Equal(t, "must be saved", m.TakeCommitted() != nil, want != 0)
-		parttest.Equal(t, "proposed", m.Proposed().Version, second.Version)
+		assert.Equal(t, want, m.Committed().Version, "committed")
+		assert.Equal(t, want != 0, m.TakeCommitted() != nil, "must be saved")
+		assert.Equal(t, second.Version, m.Proposed().Version, "proposed")
 	}
 }
 
@@ -53,8 +56,8 @@ func TestProposalCommitsTheOneOfNewLeader(t *testing.T) {
 	m := New(Options{Committed: parttest.Config(t, z(1, 0), 1), Reconfig: true})
 	inherited, next := parttest.Config(t, z(1, 5), 2), parttest.Config(t, z(2, 1), 3)
 	m.Order(nil, []zab.Write{newLeader(inherited), {Kind: zab.EnterEpoch}, reconfig(next)}, 2)
-	parttest.Equal(t, "committed", m.Committed().Version, inherited.Version)
-	parttest.Equal(t, "proposed", m.Proposed().Version, next.Version)
+	assert.Equal(t, inherited.Version, m.Committed().Version, "committed")
+	assert.Equal(t, next.Version, m.Proposed().Version, "proposed")
 }
 
 func TestFailedProposalIsErasedAfterTheTruncation(t *testing.T) {
@@ -63,8 +66,8 @@ func TestFailedProposalIsErasedAfterTheTruncation(t *testing.T) {
 	m := New(Options{Committed: committed, Proposed: proposed, Reconfig: true})
 	truncate, enter := zab.Write{Kind: zab.Truncate}, zab.Write{Kind: zab.EnterEpoch}
 	got := m.Order(nil, []zab.Write{newLeader(committed), truncate, enter}, 2)
-	parttest.Equal(t, "writes", got, []zab.Write{truncate, newLeader(committed), enter})
-	parttest.Equal(t, "proposed", m.Proposed(), nil)
+	assert.Equal(t, []zab.Write{truncate, newLeader(committed), enter}, got, "writes")
+	assert.Nil(t, m.Proposed(), "proposed")
 }
 
 func TestHistoryDecidesBeforeAnElection(t *testing.T) {
@@ -84,16 +87,16 @@ func TestHistoryDecidesBeforeAnElection(t *testing.T) {
 		h.Tree.SetConfig(tt.node, 0, &h.Result)
 		h.Applied = tt.last
 		m := New(Options{Committed: committed, Proposed: proposed, Reconfig: true})
-		m.BeforeElection(History{State: &h.Machine}, tt.damaged)
-		parttest.Equal(t, name, m.Newest(), tt.want)
-		parttest.Equal(t, name+": is saved", len(m.Order(nil, nil, 2)) == 1, tt.want != proposed)
+		m.BeforeElection(History{State: h.Machine}, tt.damaged)
+		assert.Equal(t, tt.want, m.Newest(), name)
+		assert.Equal(t, tt.want != proposed, len(m.Order(nil, nil, 2)) == 1, name+": is saved")
 	}
 }
 
 func TestCommittedConfigurationNeverGoesBack(t *testing.T) {
 	committed, proposed := parttest.Config(t, z(1, 5), 1), parttest.Config(t, z(1, 7), 2)
 	m := New(Options{Committed: committed, Proposed: proposed})
-	parttest.Equal(t, "older", m.Commit(parttest.Config(t, z(1, 4), 3)), false)
-	parttest.Equal(t, "newer", m.Commit(parttest.Config(t, z(1, 7), 2)), true)
-	parttest.Equal(t, "proposed", m.Proposed(), nil)
+	assert.False(t, m.Commit(parttest.Config(t, z(1, 4), 3)), "older")
+	assert.True(t, m.Commit(parttest.Config(t, z(1, 7), 2)), "newer")
+	assert.Nil(t, m.Proposed(), "proposed")
 }

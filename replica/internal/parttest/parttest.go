@@ -3,7 +3,6 @@ package parttest
 
 import (
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
 
@@ -13,22 +12,6 @@ import (
 	"zebu/znode"
 )
 
-// Equal reports an error unless two values are deeply equal.
-func Equal[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
-
-// OK ends the test after an error.
-func OK(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Config returns a configuration with these voters.
 func Config(t *testing.T, version proto.Zxid, voters ...proto.ServerID) *quorum.Config {
 	t.Helper()
@@ -37,20 +20,23 @@ func Config(t *testing.T, version proto.Zxid, voters ...proto.ServerID) *quorum.
 		fmt.Fprintf(&text, "server.%d=host%[1]d:1:2\n", id)
 	}
 	c, err := quorum.ParseConfig(text.String())
-	OK(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	c.Version = version
 	return c
 }
 
 // History is a state whose transactions are planned and applied at once.
 type History struct {
-	state.Machine
+	state.Exclusive
 	t *testing.T
 }
 
 // NewHistory returns an empty state.
 func NewHistory(t *testing.T) *History {
-	return &History{Machine: state.Machine{Tree: znode.New(znode.Options{})}, t: t}
+	machine := &state.Machine{Tree: znode.New(znode.Options{})}
+	return &History{Exclusive: state.Exclusive{Machine: machine}, t: t}
 }
 
 // Plan returns the next transaction, and its header.
@@ -59,7 +45,9 @@ func (h *History) Plan(req znode.Request) (*proto.TxnHeader, []byte) {
 	txn := znode.NewPlanner(h.Tree).Plan(nil, &req, h.Applied+1, 1)
 	var hdr proto.TxnHeader
 	body, err := h.Decode(txn, &hdr)
-	OK(h.t, err)
+	if err != nil {
+		h.t.Fatal(err)
+	}
 	return &hdr, body
 }
 
@@ -67,7 +55,9 @@ func (h *History) Plan(req znode.Request) (*proto.TxnHeader, []byte) {
 func (h *History) Write(req znode.Request) *proto.TxnHeader {
 	h.t.Helper()
 	hdr, body := h.Plan(req)
-	OK(h.t, h.Apply(hdr, body))
+	if err := h.Apply(hdr, body); err != nil {
+		h.t.Fatal(err)
+	}
 	return hdr
 }
 

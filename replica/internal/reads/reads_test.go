@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/replica/internal/parttest"
 	"zebu/replica/internal/requests"
@@ -17,7 +19,7 @@ func newReader(t *testing.T, paths ...string) *Reader {
 	for _, path := range paths {
 		h.Write(parttest.Create(1, path, proto.Persistent))
 	}
-	return &Reader{State: &h.Machine, Watches: watch.New(), Options: znode.Options{Keeper: true}}
+	return &Reader{State: h.Machine, Watches: watch.New(), Options: znode.Options{Keeper: true}}
 }
 
 func TestMissingNodeIsWatchedOnlyByExists(t *testing.T) {
@@ -25,8 +27,7 @@ func TestMissingNodeIsWatchedOnlyByExists(t *testing.T) {
 	body := proto.PathWatchRequest{Path: "/n", Watch: true}
 	for op, path := range map[proto.OpCode]string{proto.OpExists: "/n", proto.OpGetData: ""} {
 		_, effect := r.Read(c, &requests.Request{Op: op, Body: body.Append(nil)}, nil)
-		parttest.Equal(t, op.String(), effect,
-			Effect{Err: proto.ErrNoNode, Watch: Watch{Path: path}})
+		assert.Equal(t, Effect{Err: proto.ErrNoNode, Watch: Watch{Path: path}}, effect, op.String())
 	}
 }
 
@@ -35,7 +36,7 @@ func TestReadingTheFlagsTurnsTheDialectOn(t *testing.T) {
 	body := proto.PathWatchRequest{Path: proto.KeeperFlagsPath}
 	r.Read(c, &requests.Request{Op: proto.OpGetData, Body: body.Append(nil)}, nil)
 	want := proto.AllKeeperFlags &^ proto.KeeperWriteFlags &^ proto.FlagCreateTTL
-	parttest.Equal(t, "flags", *c.Keeper, want)
+	assert.Equal(t, want, *c.Keeper, "flags")
 }
 
 // Each visited child counts towards the limit, even if the reply omits it.
@@ -59,7 +60,7 @@ func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
 		} {
 			d := proto.NewDecoder(tt.body)
 			k := keeperRead{r: r, tree: r.State.Tree, d: &d, end: room}
-			parttest.Equal(t, fmt.Sprint(tt.op, " in ", room), k.single(tt.op).Err, want)
+			assert.Equal(t, want, k.single(tt.op).Err, fmt.Sprint(tt.op, " in ", room))
 		}
 	}
 }

@@ -3,6 +3,9 @@ package reports
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/proto"
 	"zebu/replica/internal/parttest"
 	"zebu/znode"
@@ -14,8 +17,8 @@ func endSession(t *testing.T, c *Collector, h *parttest.History, s proto.Session
 	h.Write(parttest.Create(s, "/e", proto.Ephemeral))
 	hdr, body := h.Plan(znode.Request{Session: s, Op: proto.OpCloseSession})
 	mark := c.Mark()
-	c.SessionEnds(hdr, &h.Machine, false)
-	parttest.OK(t, h.Apply(hdr, body))
+	c.SessionEnds(hdr, h.Machine, false)
+	require.NoError(t, h.Apply(hdr, body))
 	c.AddChange(&h.Result.Changes[0], 0)
 	c.AddEphemerals(s, &h.Result)
 	c.Postpone(mark, hdr.Zxid)
@@ -32,14 +35,14 @@ func TestPostponedReportsFollowTheHistory(t *testing.T) {
 	endSession(t, &c, h, 1)
 	kept := h.Applied
 	endSession(t, &c, h, 2)
-	parttest.Equal(t, "at the end of the role", taken(), []int{0, 0, 1})
+	assert.Equal(t, []int{0, 0, 1}, taken(), "at the end of the role")
 	c.ReleaseChanges()
-	parttest.Equal(t, "on a read-only server", taken(), []int{2, 0, 0})
+	assert.Equal(t, []int{2, 0, 0}, taken(), "on a read-only server")
 	c.Revoke(kept)
 	c.Release()
-	parttest.Equal(t, "ephemeral nodes", c.TakeEphemerals(), []Ended{{1, "/e"}})
+	assert.Equal(t, []Ended{{1, "/e"}}, c.TakeEphemerals(), "ephemeral nodes")
 	want := Ending{Session: 1, Expired: true, Timeout: 4000, Names: []string{"/e"}, Total: 1}
-	parttest.Equal(t, "endings", c.TakeEndings(), []Ending{want})
+	assert.Equal(t, []Ending{want}, c.TakeEndings(), "endings")
 	c.Release()
-	parttest.Equal(t, "the second time", taken(), []int{0, 0, 0})
+	assert.Equal(t, []int{0, 0, 0}, taken(), "the second time")
 }

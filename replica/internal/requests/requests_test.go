@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/proto"
-	"zebu/replica/internal/parttest"
 	"zebu/znode"
 )
 
@@ -40,7 +39,7 @@ func TestEphemeralCreateTTLInMulti(t *testing.T) {
 		body := (&proto.MultiHeader{Op: proto.OpCreateTTL}).Append(nil)
 		body = (&proto.CreateTTLRequest{Path: "/a", Flags: flags}).Append(body)
 		body = AppendMultiEnd(body)
-		parttest.Equal(t, fmt.Sprint("flags ", flags), MakesEphemeral(proto.OpMulti, body), want)
+		assert.Equal(t, want, MakesEphemeral(proto.OpMulti, body), fmt.Sprint("flags ", flags))
 	}
 }
 
@@ -50,10 +49,9 @@ func TestErrorOfAWrite(t *testing.T) {
 	}
 	failed := &znode.Result{Type: proto.OpError, Err: proto.ErrNoAuth}
 	moved := proto.ErrSessionMoved
-	parttest.Equal(t, "sync", WriteError(proto.OpSync, nil), proto.OK)
-	parttest.Equal(t, "delete", WriteError(proto.OpDelete, failed), proto.ErrNoAuth)
-	parttest.Equal(t, "whole multi", WriteError(proto.OpMulti, failed), proto.ErrNoAuth)
-	parttest.Equal(t, "operation", WriteError(proto.OpMulti, failedMulti(proto.ErrNoNode)),
-		proto.OK)
-	parttest.Equal(t, "moved session", WriteError(proto.OpMulti, failedMulti(moved)), moved)
+	assert.Equal(t, proto.OK, WriteError(proto.OpSync, nil), "sync")
+	assert.Equal(t, proto.ErrNoAuth, WriteError(proto.OpDelete, failed), "delete")
+	assert.Equal(t, proto.ErrNoAuth, WriteError(proto.OpMulti, failed), "whole multi")
+	assert.Equal(t, proto.OK, WriteError(proto.OpMulti, failedMulti(proto.ErrNoNode)), "operation")
+	assert.Equal(t, moved, WriteError(proto.OpMulti, failedMulti(moved)), "moved session")
 }

@@ -3,6 +3,8 @@ package space
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/extension"
@@ -16,16 +18,16 @@ func TestSpaceIsExhaustedWithoutAQuorumThatHasSome(t *testing.T) {
 	links.Up(2)
 	d := NewDecider(1, 0)
 	decide := func(now proto.Millis, low bool, inSync ...proto.ServerID) []bool {
-		parttest.Equal(t, "due", d.Due(now, low), true)
+		assert.True(t, d.Due(now, low), "due")
 		mustTell := d.Decide(now, low, config, quorum.NewSet(inSync...))
 		return []bool{d.Exhausted(), mustTell}
 	}
-	parttest.Equal(t, "due while all have space", d.Due(0, false), false)
+	assert.False(t, d.Due(0, false), "due while all have space")
 	d.HandleReport(links.Of(2), Report(extension.AskOwnSpace, true))
-	parttest.Equal(t, "3 may still join", decide(0, false, 1, 2), []bool{false, false})
-	parttest.Equal(t, "due at once", d.Due(1, false), false)
-	parttest.Equal(t, "3 is absent", decide(1000, false, 1, 2), []bool{true, true})
-	parttest.Equal(t, "the leader is low", decide(2000, true, 1, 2, 3), []bool{true, true})
+	assert.Equal(t, []bool{false, false}, decide(0, false, 1, 2), "3 may still join")
+	assert.False(t, d.Due(1, false), "due at once")
+	assert.Equal(t, []bool{true, true}, decide(1000, false, 1, 2), "3 is absent")
+	assert.Equal(t, []bool{true, true}, decide(2000, true, 1, 2, 3), "the leader is low")
 	links.Up(2)
-	parttest.Equal(t, "2 has restarted", decide(3000, false, 1, 2), []bool{false, true})
+	assert.Equal(t, []bool{false, true}, decide(3000, false, 1, 2), "2 has restarted")
 }

@@ -49,28 +49,28 @@ func (m *Machine) WholeDigest() (digest uint64, ok bool) {
 }
 
 // checkDigest compares the digest of the tree with the one in the last transaction.
-func (m *Machine) checkDigest() error {
-	z := m.Applied
-	digest, on := m.Tree.Digest()
+func (x Exclusive) checkDigest() error {
+	z := x.Applied
+	digest, on := x.Tree.Digest()
 	if !on {
 		return nil
 	}
 	if z%128 == 0 {
-		m.digests.add(z, digest)
+		x.digests.add(z, digest)
 	}
-	want := &m.Result.Digest
-	if !m.Result.HasDigest || want.Version != proto.DigestVersion {
+	want := &x.Result.Digest
+	if !x.Result.HasDigest || want.Version != proto.DigestVersion {
 		return nil
 	}
 	if want.TreeDigest == digest {
-		m.DigestError = nil
+		x.DigestError = nil
 		return nil
 	}
-	if z <= m.FuzzyUntil {
+	if z <= x.FuzzyUntil {
 		return nil
 	}
-	m.DigestMismatches++
-	if m.StrictDigest {
+	x.DigestMismatches++
+	if x.StrictDigest {
 		return fmt.Errorf("apply %v: the tree has digest %#x instead of %#x", z, digest,
 			want.TreeDigest)
 	}

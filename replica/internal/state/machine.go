@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/session"
 	"zebu/znode"
 )
@@ -35,6 +36,10 @@ type Machine struct {
 	digests digestRing
 }
 
+// Exclusive is a machine whose user holds the state lock for writing, or that has no readers yet.
+// It has all methods that change the machine.
+type Exclusive struct{ *Machine }
+
 // IsEmptySnapshot reports whether the state is from the start of an epoch, and has no data.
 func (m *Machine) IsEmptySnapshot() bool {
 	return m.Applied != 0 && m.Applied.Counter() == 0 && m.HasNoData()
@@ -62,11 +67,11 @@ func (m *Machine) Decode(txn []byte, hdr *proto.TxnHeader) (body []byte, err err
 }
 
 // Apply applies one transaction. After an error the state is corrupt.
-func (m *Machine) Apply(hdr *proto.TxnHeader, body []byte) error {
-	if err := checkZxidOrder(m.Applied, hdr.Zxid); err != nil {
+func (x Exclusive) Apply(hdr *proto.TxnHeader, body []byte) error {
+	if err := checkZxidOrder(x.Applied, hdr.Zxid); err != nil {
 		return err
 	}
-	if err := m.Tree.Apply(hdr, body, &m.Result); err != nil {
+	if err := x.Tree.Apply(hdr, body, &x.Result); err != nil {
 		return fmt.Errorf("apply %v: %w", hdr.Zxid, err)
 	}
 	switch hdr.Type {
@@ -77,15 +82,15 @@ func (m *Machine) Apply(hdr *proto.TxnHeader, body []byte) error {
 		if d.Err() != nil {
 			return fmt.Errorf("apply %v: createSession: %w", hdr.Zxid, d.Err())
 		}
-		m.Sessions.Add(hdr.ClientID, txn.Timeout)
+		x.Sessions.Add(hdr.ClientID, txn.Timeout)
 	case proto.OpCloseSession:
-		m.Sessions.Remove(hdr.ClientID)
+		x.Sessions.Remove(hdr.ClientID)
 	case proto.OpError:
-		m.FailedTxns++
+		x.FailedTxns++
 	}
-	m.Transactions++
-	m.Applied = hdr.Zxid
-	return m.checkDigest()
+	x.Transactions++
+	x.Applied = hdr.Zxid
+	return x.checkDigest()
 }
 
 // checkZxidOrder checks the order of zxids (docs/protocol/client.md#writes): no gaps within an
@@ -99,16 +104,24 @@ func checkZxidOrder(last, next proto.Zxid) error {
 
 // Replace takes over the state of another machine, which must not be used afterwards. The totals
 // go on.
-func (m *Machine) Replace(o *Machine) {
-	m.Tree = o.Tree
-	m.Sessions = o.Sessions
-	m.Applied = o.Applied
-	m.LoadedAt = o.LoadedAt
-	m.FuzzyUntil = o.FuzzyUntil
-	m.DigestError = o.DigestError
-	m.DigestMismatches += o.DigestMismatches
-	m.digests = o.digests
+func (x Exclusive) Replace(o *Machine) {
+	x.Tree = o.Tree
+	x.Sessions = o.Sessions
+	x.Applied = o.Applied
+	x.LoadedAt = o.LoadedAt
+	x.FuzzyUntil = o.FuzzyUntil
+	x.DigestError = o.DigestError
+	x.DigestMismatches += o.DigestMismatches
+	x.digests = o.digests
 }
+
+// SetConfig writes a configuration into its node, without a transaction.
+func (x Exclusive) SetConfig(c *quorum.Config, wall proto.Millis) {
+	x.Tree.SetConfig(c, wall, &x.Result)
+}
+
+// RemoveEphemerals deletes the ephemeral nodes of a session, without a transaction.
+func (x Exclusive) RemoveEphemerals(s proto.SessionID) { x.Tree.KillSession(s, x.Applied) }
 
 // Orphans returns the sessions that own ephemeral nodes but do not exist, in order. An owner that
 // encodes a time to live is not a session: the node was created with extendedTypesEnabled, and

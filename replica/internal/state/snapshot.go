@@ -46,7 +46,7 @@ type Snapshot struct {
 
 // Load installs a snapshot. A wrong digest is an error if later transactions cannot correct it, or
 // with StrictDigest. Otherwise it sets DigestError.
-func (m *Machine) Load(s *Snapshot) error {
+func (x Exclusive) Load(s *Snapshot) error {
 	var digestErr error
 	got, on := s.Tree.Digest()
 	hasDigest := on && s.Digest.Zxid == s.Zxid && s.DigestVersion == proto.DigestVersion
@@ -54,15 +54,15 @@ func (m *Machine) Load(s *Snapshot) error {
 		digestErr = fmt.Errorf("snapshot at %v: the tree has digest %#x instead of %#x", s.Zxid,
 			got,
 			s.Digest.Digest)
-		if m.StrictDigest || s.Whole {
+		if x.StrictDigest || s.Whole {
 			return digestErr
 		}
 	}
-	m.Tree = s.Tree
-	m.Sessions = s.Sessions
-	m.Applied = s.Zxid
-	m.LoadedAt = s.Zxid
-	m.FuzzyUntil = max(s.Digest.Zxid, s.Zxid)
-	m.DigestError = digestErr
+	x.Tree = s.Tree
+	x.Sessions = s.Sessions
+	x.Applied = s.Zxid
+	x.LoadedAt = s.Zxid
+	x.FuzzyUntil = max(s.Digest.Zxid, s.Zxid)
+	x.DigestError = digestErr
 	return nil
 }

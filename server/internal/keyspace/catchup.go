@@ -38,7 +38,7 @@ func (s *Service) catchUpAll() error {
 		s.withHub(func(h *mvcc.Hub, store *mvcc.Store) (out []mvcc.WatchResponse) {
 			out, round, failure = h.StartCatchUp(store)
 			if round != nil {
-				view = s.current.backend.View()
+				view = backendOf(s.current).View()
 			}
 			return out
 		})

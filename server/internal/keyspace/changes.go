@@ -29,11 +29,11 @@ func (s *Service) queueBatches() {
 	if p == nil {
 		return
 	}
-	if p.store.Compacting() {
+	if p.Store.Compacting() {
 		env.Signal(s.compact)
 	}
-	if n, bytes := p.store.BatchSize(); s.queue.idle() || n > 4096 || bytes > batchBytes {
-		for b := p.store.Take(); b != nil; b = p.store.Take() {
+	if n, bytes := p.Store.BatchSize(); s.queue.idle() || n > 4096 || bytes > batchBytes {
+		for b := p.Store.Take(); b != nil; b = p.Store.Take() {
 			s.queue.push(commitJob{keys: p, batch: b})
 		}
 	}
@@ -92,13 +92,13 @@ func (s *Service) Sync() error {
 		s.state.Unlock()
 		return nil
 	}
-	for _, b := range takeAll(p.store.ForceTake) {
+	for _, b := range takeAll(p.Store.ForceTake) {
 		s.queue.push(commitJob{keys: p, batch: b})
 	}
 	s.queue.push(commitJob{
 		noSpace: func(err error) { done <- err },
 		then: func() {
-			err := s.keys.Sync(p.KeySpace)
+			err := s.keys.Sync(p)
 			if errors.Is(err, persist.ErrSyncFailed) {
 				s.committer.fail(err)
 			}
@@ -129,7 +129,7 @@ func (s *Service) collectChanges() {
 func (s *Service) stored(j commitJob) {
 	hub := s.state.Lock().EtcdHub()
 	defer s.state.Unlock()
-	j.keys.store.Stored(j.batch)
+	j.keys.Store.Stored(j.batch)
 	if hub != nil && hub.Lagging() > 0 {
 		env.Signal(s.catchUp)
 	}

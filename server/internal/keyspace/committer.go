@@ -79,7 +79,7 @@ func (c *committer) commit(j commitJob) error {
 	c.startWriting(c.env.Now(), j.parts())
 	c.env.Delays.Begin(delay.KeysDisk, c.env.Now())
 	start := time.Now()
-	err := j.keys.backend.Commit(j.batch)
+	err := backendOf(j.keys).Commit(j.batch)
 	c.env.Etcd.BackendCommit.Observe(time.Since(start).Seconds())
 	c.writing.Stop()
 	if j.parts() == 1 {

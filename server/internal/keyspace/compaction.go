@@ -47,10 +47,10 @@ func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) err
 	for more := true; more; {
 		s.state.Lock()
 		steps := 1
-		if store == s.current.store {
+		if store == s.current.Store {
 			steps = roundSteps(store.Replaced() - replaced)
 		}
-		store, replaced = s.current.store, s.current.store.Replaced()
+		store, replaced = s.current.Store, s.current.Store.Replaced()
 		s.state.Unlock()
 		for ; steps > 0 && more; steps-- {
 			var worked bool
@@ -59,7 +59,7 @@ func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) err
 		}
 		done, queued := make(chan struct{}), time.Now()
 		s.state.Lock()
-		s.CommitThen(takeAll(s.current.store.Take), func() { close(done) })
+		s.CommitThen(takeAll(s.current.Store.Take), func() { close(done) })
 		s.state.Unlock()
 		select {
 		case <-done:
@@ -86,11 +86,11 @@ func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) err
 func (s *Service) compactStep() (worked, more bool) {
 	s.state.Lock()
 	defer s.state.Unlock()
-	if !s.current.store.Compacting() {
+	if !s.current.Store.Compacting() {
 		return false, false
 	}
 	start := time.Now()
-	more = s.current.store.CompactStep(compactionStep)
+	more = s.current.Store.CompactStep(compactionStep)
 	s.env.Etcd.Keys.IndexPause.Observe(millisSince(start))
 	return true, more
 }
@@ -105,16 +105,16 @@ func (s *Service) Defragment(ctx context.Context) error {
 		s.state.RUnlock()
 		return mvcc.ErrNoLeader
 	}
-	release := p.backend.Retain()
+	release := backendOf(p).Retain()
 	s.state.RUnlock()
 	defer release()
-	if err := p.backend.CheckSpace(0); err != nil {
+	if err := backendOf(p).CheckSpace(0); err != nil {
 		return err // there is no space to write the compaction either
 	}
 	if err := s.finishCompaction(ctx, 0); err != nil {
 		return err
 	}
 	// The latest view keeps everything that has been deleted since it was opened.
-	p.backend.Refresh()
-	return p.backend.Collect()
+	backendOf(p).Refresh()
+	return backendOf(p).Collect()
 }

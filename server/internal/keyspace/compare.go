@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
@@ -31,7 +32,7 @@ var ErrNoBackup = errors.New(status.KeysDiffer + " between the members, so this 
 // comparison is what the member last said about its keys. Only the loop uses it.
 type comparison struct {
 	state   replica.KeyState
-	of      *KeySpace
+	of      *persist.OpenKeys
 	refuses bool // the member refuses its leader's snapshot
 }
 
@@ -57,12 +58,12 @@ func (s *Service) SetKeyState(state replica.KeyState, refuses bool) (save func()
 	differs := state.Differs()
 	differed := s.differs.Swap(differs)
 	if differs != differed && !replaced {
-		save = func() error { return s.keys.SetDiffers(current.KeySpace, differs) }
+		save = func() error { return s.keys.SetDiffers(current, differs) }
 	}
 	switch {
 	case differs:
 		s.EndStreams(mvcc.ErrKeysDiffer)
-		problem := s.differProblem(state, current.store)
+		problem := s.differProblem(state, current.Store)
 		s.env.Problems.Set(keysDiffer, problem)
 		s.env.Log.Error("this server does not serve etcd keys", zap.String("problem", problem))
 	case differed:

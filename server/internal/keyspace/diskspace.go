@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/backend"
+	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/replica"
@@ -29,9 +30,9 @@ const (
 )
 
 // checkSpace checks after each batch whether the disk has space for more requests.
-func (c *committer) checkSpace(p *KeySpace) {
+func (c *committer) checkSpace(p *persist.OpenKeys) {
 	var noSpace *backend.SpaceError
-	if err := p.backend.CheckSpace(backend.SpareSpace); errors.As(err, &noSpace) {
+	if err := backendOf(p).CheckSpace(backend.SpareSpace); errors.As(err, &noSpace) {
 		before := c.spaceWanted.Swap(noSpace.Needed)
 		if before == 0 {
 			c.env.Log.Warn("the disk is nearly full: refusing requests that add etcd keys, "+

@@ -5,30 +5,17 @@ import (
 
 	"zebu/backend"
 	"zebu/internal/data/persist"
-	"zebu/mvcc"
 )
 
-// KeySpace is an open key space in Badger.
-type KeySpace struct {
-	*persist.KeySpace
-	backend *backend.Shared // its Storage
-	store   *mvcc.Store     // its Store
-}
+// backendOf returns the storage of open keys. In a server, that is always Badger.
+func backendOf(p *persist.OpenKeys) *backend.Shared { return p.Storage.(*backend.Shared) }
 
-// newKeySpace returns nil if p is nil.
-func newKeySpace(p *persist.KeySpace) *KeySpace {
-	if p == nil {
-		return nil
-	}
-	return &KeySpace{KeySpace: p, backend: p.Storage.(*backend.Shared), store: p.Store}
-}
-
-// closeAtStop is like Close, but returns an error if Badger cannot write its last table. The next
+// closeAtStop is like p.Close, but returns an error if Badger cannot write its last table. The next
 // start then recovers the key space as after a crash. Badger keeps trying until the process ends.
 // So a running server must use Close, or Badger could write into a new directory of the same name.
-func (p *KeySpace) closeAtStop() error {
+func closeAtStop(p *persist.OpenKeys) error {
 	select {
-	case <-p.backend.FlushErrors(): //nolint:errcheck // Badger may have recovered since
+	case <-backendOf(p).FlushErrors(): //nolint:errcheck // Badger may have recovered since
 	default:
 	}
 	closed := make(chan error, 1)
@@ -36,7 +23,7 @@ func (p *KeySpace) closeAtStop() error {
 	select {
 	case err := <-closed:
 		return err
-	case err := <-p.backend.FlushErrors():
+	case err := <-backendOf(p).FlushErrors():
 		return fmt.Errorf("close etcd storage: %w", err)
 	}
 }

@@ -53,7 +53,7 @@ func TestKeptKeysAreReportedUntilTheyAreRemoved(t *testing.T) {
 			}
 		}
 		for _, name := range []string{"1", "2"} {
-			kept := &persist.KeySpace{Dir: filepath.Join(s.Root(), name)}
+			kept := &persist.OpenKeys{Dir: filepath.Join(s.Root(), name)}
 			err := errors.Join(os.Mkdir(kept.Dir, 0o750), s.keys.SetDiffers(kept, true))
 			require.NoError(t, err)
 			env.Signal(s.findKept)

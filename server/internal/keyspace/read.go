@@ -43,8 +43,8 @@ func (s *Service) View(ctx context.Context, check func(*replica.Replica) error) 
 		s.state.Unlock()
 		return nil, err
 	}
-	s.CommitThen(takeAll(p.store.ForceTake), func() {
-		v := p.backend.View()
+	s.CommitThen(takeAll(p.Store.ForceTake), func() {
+		v := backendOf(p).View()
 		select {
 		case views <- v:
 		case <-ctx.Done():

@@ -22,8 +22,8 @@ type Service struct {
 	keys  *persist.Keys
 
 	// The state lock guards these fields. The loop reads them without it.
-	current *KeySpace // nil while a member waits for the leader's
-	closing bool      // current is being closed and must not be used any more
+	current *persist.OpenKeys // nil while a member waits for the leader's
+	closing bool              // current is being closed and must not be used any more
 	// earlierCounts are those of the key spaces that current has replaced.
 	earlierCounts mvcc.Counts
 
@@ -35,7 +35,7 @@ type Service struct {
 	streams map[mvcc.StreamID]*WatchStream
 	lastID  mvcc.StreamID
 	// received are the open key spaces of leaders' snapshots that are not in use yet.
-	received []*KeySpace
+	received []*persist.OpenKeys
 
 	tasks sync.WaitGroup // the committer, and goroutines that close old key spaces
 	// catchUp and compact contain a token while there is something to do.
@@ -61,7 +61,7 @@ func New(e *env.Env, st *state.State, keys *persist.Keys, r *persist.Recovered) 
 		env:      e,
 		state:    st,
 		keys:     keys,
-		current:  newKeySpace(r.Keys),
+		current:  r.Keys,
 		streams:  map[mvcc.StreamID]*WatchStream{},
 		queue:    newCommitQueue(),
 		catchUp:  make(chan struct{}, 1),
@@ -104,11 +104,11 @@ func (s *Service) Start() {
 }
 
 // stopOnDamage makes the server stop when p turns out to be damaged. p may be nil.
-func (s *Service) stopOnDamage(p *KeySpace) {
+func (s *Service) stopOnDamage(p *persist.OpenKeys) {
 	if p == nil {
 		return
 	}
-	p.backend.OnDamage(func(err error) {
+	backendOf(p).OnDamage(func(err error) {
 		s.state.RLock()
 		defer s.state.RUnlock()
 		if s.current == p {
@@ -141,5 +141,5 @@ func (s *Service) Close() error {
 			err = p.Commit()
 		}
 	}
-	return errors.Join(err, unused, p.closeAtStop())
+	return errors.Join(err, unused, closeAtStop(p))
 }

@@ -30,7 +30,7 @@ type Transfer struct {
 func (s *Service) NewTransfer(batches []*mvcc.Batch, tail []replica.EtcdTxn) *Transfer {
 	t := &Transfer{ready: make(chan mvcc.View, 1), committerEnded: s.committer.ended, tail: tail}
 	p := s.current
-	s.CommitThen(batches, func() { t.ready <- p.backend.View() })
+	s.CommitThen(batches, func() { t.ready <- backendOf(p).View() })
 	return t
 }
 
@@ -40,7 +40,7 @@ func (s *Service) TransferAll() *Transfer {
 	if s == nil || s.current == nil {
 		return nil
 	}
-	return s.NewTransfer(takeAll(s.current.store.ForceTake), nil)
+	return s.NewTransfer(takeAll(s.current.Store.ForceTake), nil)
 }
 
 // Size returns about how many bytes a transfer would have. s may be nil. The caller does not hold
@@ -54,7 +54,7 @@ func (s *Service) Size() int64 {
 	if s.current == nil {
 		return 0
 	}
-	return s.current.store.Size()
+	return s.current.Store.Size()
 }
 
 // IsDone reports whether the view has been sent or closed.
@@ -107,25 +107,23 @@ func (t *Transfer) Send(w io.Writer) error {
 	return persist.SendKeys(w, v, t.tail)
 }
 
-// Receive registers a key space that came with a leader's snapshot. The caller must pass the result
-// to Replace or to Discard.
-func (s *Service) Receive(p *persist.KeySpace) *KeySpace {
-	received := newKeySpace(p)
+// Receive registers a key space that came with a leader's snapshot. The caller must pass it to
+// Replace or to Discard.
+func (s *Service) Receive(p *persist.OpenKeys) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.received = append(s.received, received)
-	return received
+	s.received = append(s.received, p)
 }
 
 // Replace makes p, which was received with a leader's snapshot, the key space in use. The caller
 // holds the state lock.
-func (s *Service) Replace(p *KeySpace) {
+func (s *Service) Replace(p *persist.OpenKeys) {
 	s.forgetReceived(p)
 	old := s.current
 	s.current = p
 	s.stopOnDamage(p)
 	if old != nil {
-		s.earlierCounts = addCounts(s.earlierCounts, old.store.Counts())
+		s.earlierCounts = addCounts(s.earlierCounts, old.Store.Counts())
 		// The job comes after the batches that are still being written.
 		s.queue.push(commitJob{then: func() { s.Discard(old) }})
 		env.Signal(s.findKept)
@@ -134,20 +132,20 @@ func (s *Service) Replace(p *KeySpace) {
 }
 
 // Discard closes a key space and removes its directory, in a goroutine of its own.
-func (s *Service) Discard(p *KeySpace) {
+func (s *Service) Discard(p *persist.OpenKeys) {
 	s.forgetReceived(p)
 	s.tasks.Go(func() {
-		if err := s.keys.Discard(p.KeySpace); err != nil {
+		if err := s.keys.Discard(p); err != nil {
 			s.env.Log.Warn("cannot remove an old etcd key space", zap.String("dir", p.Dir),
 				zap.Error(err))
 		}
 	})
 }
 
-func (s *Service) forgetReceived(p *KeySpace) {
+func (s *Service) forgetReceived(p *persist.OpenKeys) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.received = slices.DeleteFunc(s.received, func(o *KeySpace) bool { return o == p })
+	s.received = slices.DeleteFunc(s.received, func(o *persist.OpenKeys) bool { return o == p })
 }
 
 // closeReceived closes the received key spaces at a stop. It keeps their directories, because one
@@ -156,7 +154,7 @@ func (s *Service) closeReceived() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.received {
-		err = errors.Join(err, p.closeAtStop())
+		err = errors.Join(err, closeAtStop(p))
 	}
 	s.received = nil
 	return err

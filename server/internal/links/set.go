@@ -70,7 +70,7 @@ type Set struct {
 	transfers []*keyspace.Transfer // opened in the current role
 	// staged is the etcd key space that was received with a leader's snapshot. It is installed
 	// together with the snapshot.
-	staged *keyspace.KeySpace
+	staged *persist.OpenKeys
 	space  spaceWait
 
 	progress progressState

@@ -85,7 +85,7 @@ type receivedSnapshot struct {
 	link   *transport.Link
 	zxid   proto.Zxid
 	loader *replica.Loader
-	keys   *keyspace.KeySpace // nil if no key space came with it
+	keys   *persist.OpenKeys // nil if no key space came with it
 	err    error
 }
 
@@ -122,7 +122,8 @@ func (s *Set) readSnapshot(
 	}
 	keys, err := s.history.Receive(r, snap.loader, snap.zxid, withEtcd, indexed)
 	if keys != nil {
-		snap.keys = s.keys.Receive(keys)
+		s.keys.Receive(keys)
+		snap.keys = keys
 	} else if err != nil {
 		return err
 	}
@@ -154,14 +155,14 @@ func (s *Set) stage(snap *receivedSnapshot) {
 
 // TakeStaged returns the key space that came with the leader's snapshot, or nil. The caller
 // installs it.
-func (s *Set) TakeStaged() *keyspace.KeySpace {
+func (s *Set) TakeStaged() *persist.OpenKeys {
 	staged := s.staged
 	s.staged = nil
 	return staged
 }
 
 // discard removes a received key space. It may be nil.
-func (s *Set) discard(received *keyspace.KeySpace) {
+func (s *Set) discard(received *persist.OpenKeys) {
 	if received != nil {
 		s.keys.Discard(received)
 	}

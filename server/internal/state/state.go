@@ -1,8 +1,16 @@
 // Package state lets goroutines share the replica of a server.
 //
-// Only the loop changes the tree, the sessions and the etcd keys. It holds the state lock for
-// writing meanwhile, and it reads and plans without a lock. All other goroutines get the replica
-// only from a call that locks it, and must not use it after they have unlocked it.
+// Only the loop changes the tree, the sessions and the connections, and applies transactions to the
+// etcd keys. It holds the state lock for writing meanwhile. So it may read the tree, the sessions,
+// the connections and the zxids without a lock, and plan transactions.
+//
+// That does not hold for the whole etcd store. The goroutines of package keyspace change it too,
+// with the state lock for writing: they compact its history, and take and release its batches.
+// Without the lock, the loop may read only what transactions alone change: the store's revision,
+// its compacted revision, its last zxid, its leases, and whether it is empty.
+//
+// All other goroutines get the replica only from a call that locks it, and must not use it after
+// they have unlocked it.
 //
 // There are three locks, which are taken in this order:
 //

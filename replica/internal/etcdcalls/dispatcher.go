@@ -36,7 +36,7 @@ type Compaction struct {
 	Keep   int64
 }
 
-// Options configure a key space.
+// Options configure a dispatcher.
 type Options struct {
 	Enabled    bool // there is a store, or there will be one
 	Compaction Compaction
@@ -44,10 +44,12 @@ type Options struct {
 	SyncLimit  int // in ticks
 }
 
-// KeySpace contains only committed transactions, because it is stored on disk and cannot be rolled
-// back. Transactions that are replayed from the log, or received at a synchronisation, wait until
-// service begins. By then everything in the history is committed.
-type KeySpace struct {
+// Dispatcher passes committed etcd transactions to the store, and their results to the open calls.
+//
+// The store gets only committed transactions, because it is on disk and cannot be rolled back.
+// Transactions that are replayed from the log, or received at a synchronisation, wait until service
+// begins. By then everything in the history is committed.
+type Dispatcher struct {
 	opt     Options
 	state   *state.Machine
 	reports *reports.Collector
@@ -61,7 +63,7 @@ type KeySpace struct {
 	seen        proto.Zxid // the store has all transactions up to here, so they need not wait
 	skipped     bool       // the history has passed seen without a transaction of that zxid
 	used        bool       // there has been an etcd transaction, or the store is not empty
-	behind      bool       // see [KeySpace.Behind]
+	behind      bool       // see [Dispatcher.Behind]
 	leaseCounts LeaseCounts
 	margin      leaseMargin
 
@@ -76,77 +78,81 @@ type KeySpace struct {
 	watchResponses []mvcc.WatchResponse
 }
 
-// New returns a key space without a store.
-func New(opt Options, s *state.Machine, r *reports.Collector) *KeySpace {
-	return &KeySpace{opt: opt, state: s, reports: r, margin: newLeaseMargin(opt)}
+// Exclusive is a dispatcher whose user holds the state lock for writing, or whose store has no
+// readers yet. It has all methods that change the keys.
+type Exclusive struct{ *Dispatcher }
+
+// New returns a dispatcher without a store.
+func New(opt Options, s *state.Machine, r *reports.Collector) *Dispatcher {
+	return &Dispatcher{opt: opt, state: s, reports: r, margin: newLeaseMargin(opt)}
 }
 
 // Advance passes in the monotonic time.
-func (k *KeySpace) Advance(now proto.Millis) { k.now = now }
+func (d *Dispatcher) Advance(now proto.Millis) { d.now = now }
 
 // Attach gives the key space its store, which must contain at least what is in the snapshot.
-func (k *KeySpace) Attach(store *mvcc.Store) {
-	k.store, k.hub = store, mvcc.NewHub(store.Revision())
-	k.used = k.used || !store.Empty()
-	k.startAutoCompact()
+func (x Exclusive) Attach(store *mvcc.Store) {
+	x.store, x.hub = store, mvcc.NewHub(store.Revision())
+	x.used = x.used || !store.Empty()
+	x.startAutoCompact()
 }
 
 // Load gives the key space of a state that is being loaded the store that came with its snapshot.
-func (k *KeySpace) Load(store *mvcc.Store) {
-	store.Advance(k.state.Applied)
-	k.store = store
-	k.used = !store.Empty()
+func (x Exclusive) Load(store *mvcc.Store) {
+	store.Advance(x.state.Applied)
+	x.store = store
+	x.used = !store.Empty()
 }
 
 // startAutoCompact starts automatic compaction if it is configured and not running yet.
-func (k *KeySpace) startAutoCompact() {
-	o := k.opt.Compaction
+func (d *Dispatcher) startAutoCompact() {
+	o := d.opt.Compaction
 	switch {
-	case k.compact != nil || k.store == nil:
+	case d.compact != nil || d.store == nil:
 		return
 	case o.Period > 0:
-		k.compact = mvcc.CompactByTime(k.now, o.Period)
+		d.compact = mvcc.CompactByTime(d.now, o.Period)
 	case o.Keep > 0:
-		k.compact = mvcc.CompactByRevision(k.now, o.Keep)
+		d.compact = mvcc.CompactByRevision(d.now, o.Keep)
 	}
 }
 
 // Store returns the store, or nil.
-func (k *KeySpace) Store() *mvcc.Store { return k.store }
+func (d *Dispatcher) Store() *mvcc.Store { return d.store }
 
 // Hub returns the watches, or nil if there is no store.
-func (k *KeySpace) Hub() *mvcc.Hub { return k.hub }
+func (d *Dispatcher) Hub() *mvcc.Hub { return d.hub }
 
 // Used reports whether the history has an etcd transaction, or the store is not empty.
-func (k *KeySpace) Used() bool { return k.used }
+func (d *Dispatcher) Used() bool { return d.used }
 
 // MarkUsed records that an etcd transaction has been planned.
-func (k *KeySpace) MarkUsed() { k.used = true }
+func (d *Dispatcher) MarkUsed() { d.used = true }
 
 // SetSeen sets the zxid up to which the store has applied the log, before anything is replayed.
-func (k *KeySpace) SetSeen(z proto.Zxid) { k.seen, k.skipped = z, false }
+func (d *Dispatcher) SetSeen(z proto.Zxid) { d.seen, d.skipped = z, false }
 
-// Fits reports whether the history contains the zxid that was passed to [KeySpace.SetSeen].
+// Fits reports whether the history contains the zxid that was passed to [Dispatcher.SetSeen].
 // Otherwise the key space has transactions that this history lacks.
-func (k *KeySpace) Fits() bool { return k.seen <= k.state.Applied && !k.skipped }
+func (d *Dispatcher) Fits() bool { return d.seen <= d.state.Applied && !d.skipped }
 
 // Applied returns the last zxid that the key space contains, or 0 if there is none.
-func (k *KeySpace) Applied() proto.Zxid {
-	if k.store == nil {
+func (d *Dispatcher) Applied() proto.Zxid {
+	if d.store == nil {
 		return 0
 	}
-	return k.store.Applied()
+	return d.store.Applied()
 }
 
 // Waiting returns the number of etcd transactions in the history that are not known to be
 // committed.
-func (k *KeySpace) Waiting() int { return len(k.waiting) }
+func (d *Dispatcher) Waiting() int { return len(d.waiting) }
 
-// Tail returns the transactions that [KeySpace.Waiting] counts. A snapshot needs them,
+// Tail returns the transactions that [Dispatcher.Waiting] counts. A snapshot needs them,
 // because they are not in the store.
-func (k *KeySpace) Tail() (tail []EtcdTxn) {
-	for i := range k.waiting {
-		tail = append(tail, k.waiting[i].EtcdTxn)
+func (d *Dispatcher) Tail() (tail []EtcdTxn) {
+	for i := range d.waiting {
+		tail = append(tail, d.waiting[i].EtcdTxn)
 	}
 	return tail
 }
@@ -154,143 +160,143 @@ func (k *KeySpace) Tail() (tail []EtcdTxn) {
 // Behind reports whether the key space lacks transactions that it has had before. That happens
 // if a snapshot from a new leader has them only in its tail, and lasts until service begins. The
 // keys must not be read meanwhile: a read may have got its read index before.
-func (k *KeySpace) Behind() bool { return k.behind }
+func (d *Dispatcher) Behind() bool { return d.behind }
 
 // Confirm applies up to n of the waiting etcd transactions. The history must be known to be
 // committed.
-func (k *KeySpace) Confirm(n int) error {
-	if k.store == nil {
+func (x Exclusive) Confirm(n int) error {
+	if x.store == nil {
 		return nil
 	}
-	n = min(n, len(k.waiting))
-	for i := range k.waiting[:n] {
-		w := &k.waiting[i]
-		res, err := k.evaluate(w.Zxid, w.Record)
+	n = min(n, len(x.waiting))
+	for i := range x.waiting[:n] {
+		w := &x.waiting[i]
+		res, err := x.evaluate(w.Zxid, w.Record)
 		if err != nil {
 			return err
 		}
-		if c := k.takeWrite(w.session, w.cxid); c != nil {
+		if c := x.takeWrite(w.session, w.cxid); c != nil {
 			c.Result = res
-			k.Finish(c, nil)
+			x.Finish(c, nil)
 		}
 		w.Record = nil
 	}
-	k.waiting = k.waiting[n:]
-	if len(k.waiting) == 0 {
-		k.waiting, k.behind = nil, false
-		k.store.Advance(k.state.Applied)
+	x.waiting = x.waiting[n:]
+	if len(x.waiting) == 0 {
+		x.waiting, x.behind = nil, false
+		x.store.Advance(x.state.Applied)
 	}
 	return nil
 }
 
 // evaluate applies a committed transaction to the store, and sends its events to the watches.
-func (k *KeySpace) evaluate(zxid proto.Zxid, record []byte) (mvcc.Result, error) {
-	before := k.store.NumLeases()
-	res, err := k.store.Apply(zxid, record)
+func (x Exclusive) evaluate(zxid proto.Zxid, record []byte) (mvcc.Result, error) {
+	before := x.store.NumLeases()
+	res, err := x.store.Apply(zxid, record)
 	if err != nil {
 		return res, err
 	}
-	if more := int64(k.store.NumLeases() - before); more > 0 {
-		k.leaseCounts.Granted += more
+	if more := int64(x.store.NumLeases() - before); more > 0 {
+		x.leaseCounts.Granted += more
 	} else {
-		k.leaseCounts.Revoked -= more
+		x.leaseCounts.Revoked -= more
 	}
-	responses, err := k.hub.Publish(res.Revision, res.Events, k.store)
+	responses, err := x.hub.Publish(res.Revision, res.Events, x.store)
 	if err != nil {
 		return res, fmt.Errorf("apply %v: %w", zxid, err)
 	}
-	k.watchResponses = append(k.watchResponses, responses...)
+	x.watchResponses = append(x.watchResponses, responses...)
 	return res, nil
 }
 
 // Apply handles the transaction that the tree has just got, and answers the calls that have waited
 // for it. previous is the zxid before it. An etcd transaction waits in memory unless the server
 // serves, and the transaction is known to be committed.
-func (k *KeySpace) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bool) error {
+func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bool) error {
 	// No transaction has the zxid at which an epoch begins.
-	if previous < k.seen && k.seen < hdr.Zxid && k.seen.Counter() != 0 {
-		k.skipped = true
+	if previous < x.seen && x.seen < hdr.Zxid && x.seen.Counter() != 0 {
+		x.skipped = true
 	}
 	isEtcd := hdr.Type == proto.OpEtcd
-	if isEtcd && !k.opt.Enabled {
+	if isEtcd && !x.opt.Enabled {
 		return fmt.Errorf("apply %v: it is an etcd transaction: set etcd.clientPort, as on the "+
 			"other servers", hdr.Zxid)
 	}
-	k.used = k.used || isEtcd
-	if !committed || k.service == nil {
-		k.postpone(hdr)
+	x.used = x.used || isEtcd
+	if !committed || x.service == nil {
+		x.postpone(hdr)
 		return nil
 	}
 	var res mvcc.Result
-	switch record := k.state.Result.Record; {
-	case k.store == nil:
-		k.postpone(hdr)
+	switch record := x.state.Result.Record; {
+	case x.store == nil:
+		x.postpone(hdr)
 	case !isEtcd:
-		k.store.Advance(hdr.Zxid)
+		x.store.Advance(hdr.Zxid)
 	default:
 		var err error
-		if res, err = k.evaluate(hdr.Zxid, record); err != nil {
+		if res, err = x.evaluate(hdr.Zxid, record); err != nil {
 			return err
 		}
-		if err := k.updateLessor(record, res.Err); err != nil {
+		if err := x.updateLessor(record, res.Err); err != nil {
 			return err
 		}
 	}
-	k.answerWrite(hdr, &res)
-	k.finishAppliedReads()
+	x.answerWrite(hdr, &res)
+	x.finishAppliedReads()
 	return nil
 }
 
-// postpone keeps an etcd transaction for [KeySpace.Confirm], unless the store has it already.
-func (k *KeySpace) postpone(hdr *proto.TxnHeader) {
-	if hdr.Type == proto.OpEtcd && hdr.Zxid > k.seen {
-		txn := EtcdTxn{hdr.Zxid, slices.Clone(k.state.Result.Record)}
-		k.waiting = append(k.waiting, waitingTxn{txn, hdr.ClientID, hdr.Cxid})
+// postpone keeps an etcd transaction for [Exclusive.Confirm], unless the store has it already.
+func (x Exclusive) postpone(hdr *proto.TxnHeader) {
+	if hdr.Type == proto.OpEtcd && hdr.Zxid > x.seen {
+		txn := EtcdTxn{hdr.Zxid, slices.Clone(x.state.Result.Record)}
+		x.waiting = append(x.waiting, waitingTxn{txn, hdr.ClientID, hdr.Cxid})
 	}
 }
 
 // Replace takes over the key space of another state, after the tree has been replaced by that
 // state's. A state from a leader's snapshot has its own store. A state that was read again from
 // disk has none: it is an earlier state of this server, so only the later transactions are dropped.
-func (k *KeySpace) Replace(o *KeySpace) {
-	k.used = k.used || o.used
-	k.SetSeen(0)
+func (x Exclusive) Replace(o *Dispatcher) {
+	x.used = x.used || o.used
+	x.SetSeen(0)
 	if o.store == nil {
-		truncated := func(t waitingTxn) bool { return t.Zxid > k.state.Applied }
-		k.waiting = slices.DeleteFunc(k.waiting, truncated)
+		truncated := func(t waitingTxn) bool { return t.Zxid > x.state.Applied }
+		x.waiting = slices.DeleteFunc(x.waiting, truncated)
 		return
 	}
-	k.failWrites(mvcc.ErrUnknown)
-	if k.store != nil && len(o.waiting) > 0 && o.waiting[0].Zxid <= k.store.Applied() {
-		k.behind = true
+	x.failWrites(mvcc.ErrUnknown)
+	if x.store != nil && len(o.waiting) > 0 && o.waiting[0].Zxid <= x.store.Applied() {
+		x.behind = true
 	}
-	k.store, k.waiting = o.store, o.waiting
-	if k.hub == nil {
-		k.hub = mvcc.NewHub(o.store.Revision())
+	x.store, x.waiting = o.store, o.waiting
+	if x.hub == nil {
+		x.hub = mvcc.NewHub(o.store.Revision())
 	}
-	k.hub.Reset(o.store.Revision())
-	k.startAutoCompact()
+	x.hub.Reset(o.store.Revision())
+	x.startAutoCompact()
 }
 
 // TakeWatchResponses returns the messages to watch streams since the last call, in order.
-func (k *KeySpace) TakeWatchResponses() []mvcc.WatchResponse {
-	d := k.watchResponses
-	k.watchResponses = nil
-	return d
+func (d *Dispatcher) TakeWatchResponses() []mvcc.WatchResponse {
+	taken := d.watchResponses
+	d.watchResponses = nil
+	return taken
 }
 
 // CheckInvariants checks the key space between two inputs. reached is the last zxid of the tree, or
 // the beginning of the epoch.
-func (k *KeySpace) CheckInvariants(hasLeader bool, reached proto.Zxid) error {
+func (d *Dispatcher) CheckInvariants(hasLeader bool, reached proto.Zxid) error {
 	switch {
-	case k.service == nil:
+	case d.service == nil:
 		return nil
 	case !hasLeader:
 		return errors.New("an etcd call may wait for a role that has ended")
-	case k.store != nil && len(k.waiting) > 0:
+	case d.store != nil && len(d.waiting) > 0:
 		return errors.New("the replica serves, but its key space lacks transactions")
-	case k.Applied() > reached:
-		return fmt.Errorf("the key space has %v, the tree only %v", k.Applied(), k.state.Applied)
+	case d.Applied() > reached:
+		return fmt.Errorf("the key space has %v, the tree only %v", d.Applied(), d.state.Applied)
 	}
 	return nil
 }
