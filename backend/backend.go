@@ -39,7 +39,7 @@ const (
 
 // opSize is what an operation needs in a write of Badger besides its key and value, in bytes.
 // Badger limits a write to 15 % of a memtable, and its operations to that size divided by about
-// 100. This package uses two thirds of that, and a little more for marks.
+// 100. This package uses two thirds of that, and a little more for commit records.
 const opSize = 120
 
 // A write may use a tenth of a memtable, and a value half of that. Larger values get files of
@@ -90,14 +90,14 @@ type Backend struct {
 	state      state      // contents of STATE; guarded by disk
 	started    bool       // start has succeeded
 
-	mu            sync.Mutex // guards the rest
-	seq           uint64     // number of the last batch
-	version       uint64     // version of Badger's last write
-	marks         []mark     // one for each batch that is in the directory, oldest first
-	synced        uint64     // number of the last batch known to be on disk
-	syncedVersion uint64     // version of Badger's last write known to be on disk
-	applied       proto.Zxid // zxid of the last batch that has a meta record
-	failure       error      // why the files cannot be relied on any more
+	mu            sync.Mutex     // guards the rest
+	seq           uint64         // number of the last batch
+	version       uint64         // version of Badger's last write
+	commitRecords []commitRecord // one for each batch that is in the directory, oldest first
+	synced        uint64         // number of the last batch known to be on disk
+	syncedVersion uint64         // version of Badger's last write known to be on disk
+	applied       proto.Zxid     // zxid of the last batch that has a meta record
+	failure       error          // why the files cannot be relied on any more
 }
 
 // Open opens a directory, and creates it if necessary. After a crash of the process or the machine,
@@ -254,7 +254,7 @@ func (b *Backend) start() error {
 	if err := errors.Join(b.loadLarge(v.txn), b.segments.openAll()); err != nil {
 		return err
 	}
-	last, value, found, err := lastMark(v.txn)
+	last, value, found, err := lastCommitRecord(v.txn)
 	if err != nil {
 		return err
 	}
@@ -265,7 +265,7 @@ func (b *Backend) start() error {
 	whole := false
 	var meta mvcc.Meta
 	if found {
-		if err := b.checkMarks(v, last, value); err != nil {
+		if err := b.checkCommitRecords(v, last, value); err != nil {
 			return err
 		}
 		if meta, err = mvcc.ReadMeta(v); err != nil {
@@ -325,7 +325,7 @@ func (b *Backend) clear() error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.seq, b.synced, b.applied, b.marks = 0, 0, 0, nil
+	b.seq, b.synced, b.applied, b.commitRecords = 0, 0, 0, nil
 	b.version, b.syncedVersion = b.lastVersion(), 0
 	b.large, b.sum = map[string]large{}, 0
 	b.state = state{base: b.version}
@@ -344,7 +344,7 @@ func (b *Backend) lastVersion() uint64 {
 
 // removePartialBatch removes what is left of a batch that was interrupted: changes above the
 // revision of the state, and in format 1 parts of large values.
-func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta) error {
+func (b *Backend) removePartialBatch(txn *badger.Txn, last commitRecord, meta mvcc.Meta) error {
 	item, err := txn.Get(last.key())
 	if err != nil {
 		return err
@@ -356,12 +356,12 @@ func (b *Backend) removePartialBatch(txn *badger.Txn, last mark, meta mvcc.Meta)
 	w := b.writes()
 	defer w.discard()
 	// Badger may drop deletions when it merges tables, and with them the version of the write. So
-	// each write also contains the last mark, which keeps that version.
+	// each write also contains the last commit record, which keeps that version.
 	w.first = last.entry(value, b.sum)
 	from, to := mvcc.PartialBatchKeys(meta)
 	it := txn.NewIterator(badger.IteratorOptions{PrefetchValues: false})
 	defer it.Close()
-	start := mark{main: min(last.main, meta.Revision)}.key()[:9]
+	start := commitRecord{main: min(last.main, meta.Revision)}.key()[:9]
 	for it.Seek(start); it.Valid() && w.err == nil; it.Next() {
 		key := it.Item().Key()
 		if bytes.Compare(key, to) >= 0 {
@@ -410,7 +410,7 @@ func (b *Backend) commit(batch *mvcc.Batch) error {
 	}
 	w := b.writes()
 	defer w.discard()
-	this, value, old := b.mark(seq, batch)
+	this, value, old := b.nextCommitRecord(seq, batch)
 	s := b.newBatchWriter(w)
 	if err := s.write(seq, batch.Ops); vfs.IsDiskFull(err) && w.err == nil {
 		return &SpaceError{Dir: b.dir, Free: b.free(b.dir), Needed: minSpace + int64(batch.Bytes)}
@@ -418,13 +418,13 @@ func (b *Backend) commit(batch *mvcc.Batch) error {
 		b.fail(err)
 		return b.failed()
 	}
-	// Delete as many old marks as fit into this write. Each table with such a deletion overlaps the
-	// tables written after that mark, and makes Badger rewrite them.
+	// Delete as many old commit records as fit into this write. Each table with such a deletion
+	// overlaps the tables written after that commit record, and makes Badger rewrite them.
 	old = old[:min(len(old), max(2, (w.limit-w.bytes)/(2*opSize)))]
 	for _, m := range old {
 		w.add(mvcc.Op{Key: m.key(), Delete: true}, 0, false)
 	}
-	w.addMark(this.entry(value, s.sum))
+	w.addCommitRecord(this.entry(value, s.sum))
 	if err := w.commit(); err != nil {
 		b.fail(fmt.Errorf("commit batch %d up to %v: %w", seq, batch.Meta.Applied, err))
 		return b.failed()
@@ -434,7 +434,7 @@ func (b *Backend) commit(batch *mvcc.Batch) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.seq = seq
-	b.marks = append(b.marks[len(old):], this)
+	b.commitRecords = append(b.commitRecords[len(old):], this)
 	if batch.Meta != (mvcc.Meta{}) {
 		b.applied = batch.Meta.Applied
 	}
@@ -512,8 +512,8 @@ func (w *txnWriter) makeRoom(bytes int) {
 	}
 }
 
-// addMark adds a mark to the current write.
-func (w *txnWriter) addMark(e *badger.Entry) {
+// addCommitRecord adds a commit record to the current write.
+func (w *txnWriter) addCommitRecord(e *badger.Entry) {
 	if w.err != nil {
 		return
 	}

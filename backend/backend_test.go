@@ -372,7 +372,7 @@ func TestGapBetweenLogs(t *testing.T) {
 	}
 }
 
-// TestSync checks that after a Sync, the marks no longer refer to earlier batches.
+// TestSync checks that after a Sync, the commit records no longer refer to earlier batches.
 func TestSync(t *testing.T) {
 	b, s := mustOpen(t, memoryDir(t), 4<<20)
 	advance(s, 300, b.Commit)

@@ -60,7 +60,7 @@ func (bw *batchWriter) write(seq uint64, ops []mvcc.Op) error {
 	return nil
 }
 
-// isAtomic reports whether an operation belongs into the last write, with the mark.
+// isAtomic reports whether op must be in the Badger transaction that commits the batch.
 func (bw *batchWriter) isAtomic(op mvcc.Op) bool {
 	return !bw.isEarly(op) && !bytes.Equal(op.Key, mvcc.MetaKey())
 }

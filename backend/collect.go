@@ -98,8 +98,8 @@ func (b *Backend) flush() error {
 	})
 }
 
-// fillKey sorts after all marks, and is one of this package's own keys.
-var fillKey = append(mark{main: -1}.key(), "fill"...)
+// fillKey sorts after all commit records, and is one of this package's own keys.
+var fillKey = append(commitRecord{main: -1}.key(), "fill"...)
 
 // fill writes a filler value, or deletes it if value is nil. isNew reports whether this write has
 // made Badger start a new memtable.
@@ -112,8 +112,9 @@ func (b *Backend) fill(value []byte) (isNew bool, err error) {
 	w := b.writes()
 	defer w.discard()
 	w.add(mvcc.Op{Key: fillKey, Value: value, Delete: value == nil}, 0, false)
-	// Badger may drop the filler when it merges tables. The mark keeps the version of this write.
-	if err := b.repeatMark(w); err != nil {
+	// Badger may drop the filler when it merges tables. The commit record keeps the version of this
+	// write.
+	if err := b.repeatCommitRecord(w); err != nil {
 		return false, err
 	}
 	if err := w.commit(); err != nil {
@@ -125,11 +126,11 @@ func (b *Backend) fill(value []byte) (isNew bool, err error) {
 	return newest != b.logID, err
 }
 
-// repeatMark writes the mark of the last batch again.
-func (b *Backend) repeatMark(w *txnWriter) error {
+// repeatCommitRecord writes the commit record of the last batch again.
+func (b *Backend) repeatCommitRecord(w *txnWriter) error {
 	txn := b.db.NewTransaction(false)
 	defer txn.Discard()
-	last, _, found, err := lastMark(txn)
+	last, _, found, err := lastCommitRecord(txn)
 	if err != nil || !found {
 		return err
 	}
@@ -138,7 +139,7 @@ func (b *Backend) repeatMark(w *txnWriter) error {
 		return err
 	}
 	value, err := item.ValueCopy(nil)
-	w.addMark(last.entry(value, b.sum))
+	w.addCommitRecord(last.entry(value, b.sum))
 	return err
 }
 

@@ -55,15 +55,15 @@
 // CRC-32C of all that (4). Sync and Close replace it. The file GUARD is locked while the directory
 // is open.
 //
-// Batches are numbered, and each leaves a mark that leads to the previous one. Open refuses a
-// directory if the mark of a batch since the last Sync is missing.
+// Batches are numbered, and each leaves a commit record that leads to the previous one. Open
+// refuses a directory if the commit record of a batch since the last Sync is missing.
 //
 // # Records besides those of mvcc
 //
 //	k main(8) '~' number(8)
-//	    The mark of a batch that reached a revision: the number of the last batch known to be
-//	    synced (8), the main(8) of the mark before, mvcc's record z. Its expiry time in Badger
-//	    is 2^63 plus the sum of all records; see "Lost records".
+//	    The commit record of a batch that reached a revision: the number of the last batch known to
+//	    be synced (8), the main(8) of the commit record before, mvcc's record z. Its expiry time in
+//	    Badger is 2^63 plus the sum of all records; see "Lost records".
 //	k ff…ff(8) '^' key
 //	    The value of key is large. This record has the same value as key itself, whose user meta
 //	    in Badger is 1: number(8) no(4) size(8) CRC-32C(4).
@@ -104,19 +104,20 @@
 // in the changes after the last compaction. A start would lack keys, and would remove the files
 // that have their values.
 //
-// So each mark has the sum of the hashes of all records after its batch, modulo 2^63. The hash of a
-// change covers only its key, so a put needs no read and a move changes nothing. Other hashes cover
-// key and value. Marks, filler, parts, and changes of an interrupted batch do not count. Open and
-// [Inspect] compute the sum from the records. If it differs, they refuse the directory, before any
-// record or file of values is removed.
+// So each commit record has the sum of the hashes of all records after its batch, modulo 2^63. The
+// hash of a change covers only its key, so a put needs no read and a move changes nothing. Other
+// hashes cover key and value. Commit records, filler, parts, and changes of an interrupted batch do
+// not count. Open and [Inspect] compute the sum from the records. If it differs, they refuse the
+// directory, before any record or file of values is removed.
 //
 // A copy of all records, for a backup or another server, adds up the hashes of those that it reads
 // ([mvcc.ScanAll]). If the sum differs, the copy fails before its end, and the server stops
 // ([Backend.OnDamage]). A read of a lost key stops it too, because mvcc's index has its revision.
 //
-// The sum is in the mark's expiry time for two reasons. Older versions of zebu ignore it there, but
-// would refuse a longer value. And it cannot get lost without the mark, as a record of its own
-// could. Marks that older versions write have no sum. Open then begins with that of the records.
+// The sum is in the commit record's expiry time for two reasons. Older versions of zebu ignore it
+// there, but would refuse a longer value. And it cannot get lost without the commit record, as a
+// record of its own could. Commit records that older versions write have no sum. Open then begins
+// with that of the records.
 //
 // # Segments
 //

@@ -70,7 +70,7 @@ func readContents(dir string) (Contents, error) {
 type records struct {
 	others  map[string]record // the newest version of each record that is not in changes
 	changes []changeEntry     // of puts; at first in any order, with old versions
-	last    mark              // of the last batch; set by contents
+	last    commitRecord      // of the last batch; set by contents
 }
 
 // changeEntry writes or deletes the record of a put.
@@ -121,14 +121,15 @@ func (rs *records) checkLarge(files *valueFiles) error {
 	return nil
 }
 
-// contents finds the state in the mark of the last batch. meta is zero if there is no state.
+// contents finds the state in the commit record of the last batch. meta is zero if there is no
+// state.
 func (rs *records) contents() (c Contents, meta mvcc.Meta, err error) {
 	onlyKeys := true // there are no leases, alarms, users or roles
 	for key, r := range rs.others {
-		m, isMark := parseMark([]byte(key))
+		m, isCommitRecord := parseCommitRecord([]byte(key))
 		switch {
 		case r.deleted, bytes.HasPrefix([]byte(key), indexPrefix):
-		case isMark && m.seq > rs.last.seq:
+		case isCommitRecord && m.seq > rs.last.seq:
 			rs.last = m
 		case !mvcc.IsChange([]byte(key)):
 			onlyKeys = false
@@ -137,7 +138,7 @@ func (rs *records) contents() (c Contents, meta mvcc.Meta, err error) {
 	if rs.last.seq == 0 {
 		return Contents{Empty: true}, meta, nil
 	}
-	value, err := parseMarkValue(rs.others[string(rs.last.key())].value)
+	value, err := parseCommitValue(rs.others[string(rs.last.key())].value)
 	if err != nil || len(value.meta) == 0 { // Open deletes an incomplete import
 		return Contents{Empty: true}, meta, err
 	}
@@ -160,7 +161,7 @@ func (rs *records) keepLiveChanges(revision int64) {
 	})
 }
 
-// checkSum compares the sum of the records with that in the last mark.
+// checkSum compares the sum of the records with that in the last commit record.
 func (rs *records) checkSum(meta mvcc.Meta) error {
 	var sum recordSum
 	var buf [changeKeyLen]byte

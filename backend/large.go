@@ -17,7 +17,7 @@ type large struct {
 	sum  uint32 // CRC-32C of a value in a file
 
 	// Only for a value in parts:
-	main int64  // revision in the mark of its batch
+	main int64  // revision in the commit record of its batch
 	part uint64 // size of each part but the last
 }
 
@@ -58,7 +58,7 @@ func decodeLarge(b []byte) (l large, err error) {
 }
 
 // indexKey returns the key of the record that says that the value of key is large. It sorts after
-// all marks.
+// all commit records.
 func indexKey(key []byte) []byte {
 	b := binary.BigEndian.AppendUint64([]byte{'k'}, 1<<64-1)
 	return append(append(b, largeSeparator), key...)
@@ -67,7 +67,7 @@ func indexKey(key []byte) []byte {
 // isInternalKey reports whether a key belongs to this package and not to mvcc.
 func isInternalKey(key []byte) bool {
 	return len(key) >= indexLen && key[0] == 'k' &&
-		(key[9] == largeSeparator || key[9] == markSeparator)
+		(key[9] == largeSeparator || key[9] == commitSeparator)
 }
 
 // readLarge returns the value that an encoded large describes.

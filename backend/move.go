@@ -230,8 +230,8 @@ func (b *Backend) writeMove(m move) error {
 
 var errNoSpaceForValues = errors.New("no space to move values")
 
-// eachRecord calls visit with the changes and marks from the key start on, while it returns true
-// and no error.
+// eachRecord calls visit with the changes and commit records from the key start on, while it
+// returns true and no error.
 func eachRecord(txn *badger.Txn, start []byte, visit func(*badger.Item) (bool, error)) error {
 	it, err := badgerfiles.NewIterator(txn, badger.IteratorOptions{})
 	if err != nil {

@@ -106,8 +106,8 @@ func readableFiles(dir string) (files *badgerfiles.Dir, isIntact bool, err error
 
 var errNoWholeState = fmt.Errorf("%w: there is no whole state", mvcc.ErrDamaged)
 
-// readRecords reads Badger's files. The sum in the last mark proves that the records are exactly
-// those of its state, whichever files they come from.
+// readRecords reads Badger's files. The sum in the last commit record proves that the records are
+// exactly those of its state, whichever files they come from.
 func (v *remains) readRecords(dir string) (meta mvcc.Meta, err error) {
 	files, isIntact, err := readableFiles(dir)
 	if err != nil {
@@ -128,12 +128,12 @@ func (v *remains) readRecords(dir string) (meta mvcc.Meta, err error) {
 	if _, meta, err = rs.contents(); err != nil {
 		return meta, err
 	}
-	mark := rs.others[string(rs.last.key())]
-	canProve := isIntact || mark.expiry&hasSum != 0
+	stored := rs.others[string(rs.last.key())]
+	canProve := isIntact || stored.expiry&hasSum != 0
 	if meta == (mvcc.Meta{}) || !canProve {
 		return meta, errNoWholeState
 	}
-	last, err := parseMarkValue(mark.value)
+	last, err := parseCommitValue(stored.value)
 	if err != nil {
 		return meta, err
 	}

@@ -12,11 +12,11 @@ import (
 )
 
 // recordSum is the sum of the hashes of all records in a state; see "Lost records" in the
-// documentation of the package. Marks store it, so its definition must not change.
+// documentation of the package. Commit records store it, so its definition must not change.
 type recordSum uint64
 
-// hasSum is set in the expiry time of a mark whose other 63 bits are a recordSum. Badger takes that
-// for a time which never comes.
+// hasSum is set in the expiry time of a commit record whose other 63 bits are a recordSum. Badger
+// takes that for a time which never comes.
 const hasSum = 1 << 63
 
 // hashRecord returns what a record of Badger adds to the sum.
@@ -46,7 +46,8 @@ func hashItem(item *badger.Item) (hash recordSum, err error) {
 
 var indexPrefix = indexKey(nil)
 
-// isSummed reports whether a key is not that of a mark, the filler, or a part of a large value.
+// isSummed reports whether a key is not that of a commit record, the filler, or a part of a large
+// value.
 func isSummed(key []byte) bool { return !isInternalKey(key) || bytes.HasPrefix(key, indexPrefix) }
 
 // isChangeRecord reports whether a key is that of one of mvcc's changes.
@@ -58,11 +59,11 @@ func isLeftOver(key, from []byte) bool {
 	return isChangeRecord(key) && bytes.Compare(key, from) >= 0
 }
 
-// expiry returns the expiry time of a mark that has this sum.
+// expiry returns the expiry time of a commit record that has this sum.
 func (s recordSum) expiry() uint64 { return uint64(s) | hasSum }
 
-// check compares the sum of the records that exist with the expiry time of the last mark.
-func (s recordSum) check(last mark, expiry uint64) error {
+// check compares the sum of the records that exist with the expiry time of the last commit record.
+func (s recordSum) check(last commitRecord, expiry uint64) error {
 	if expiry&hasSum == 0 || expiry == s.expiry() {
 		return nil
 	}
@@ -70,10 +71,10 @@ func (s recordSum) check(last mark, expiry uint64) error {
 		"instead of %x", mvcc.ErrDamaged, last.seq, s.expiry(), expiry)
 }
 
-// checkRecords calls visit with all records of the state that ends with the given mark. It checks
-// their sum, and returns it.
+// checkRecords calls visit with all records of the state that ends with the given commit record. It
+// checks their sum, and returns it.
 func checkRecords(
-	txn *badger.Txn, last mark, meta mvcc.Meta, visit func(*badger.Item) error,
+	txn *badger.Txn, last commitRecord, meta mvcc.Meta, visit func(*badger.Item) error,
 ) (sum recordSum, err error) {
 	lastItem, err := txn.Get(last.key())
 	if err != nil {
@@ -99,9 +100,9 @@ func checkRecords(
 	return sum, sum.check(last, lastItem.ExpiresAt())
 }
 
-// loadRecords checks the records of the state that ends with the given mark, and counts the live
-// bytes of each segment.
-func (b *Backend) loadRecords(txn *badger.Txn, last mark, meta mvcc.Meta) (err error) {
+// loadRecords checks the records of the state that ends with the given commit record, and counts
+// the live bytes of each segment.
+func (b *Backend) loadRecords(txn *badger.Txn, last commitRecord, meta mvcc.Meta) (err error) {
 	b.sum, err = checkRecords(txn, last, meta, func(item *badger.Item) error {
 		e, ok, err := extentOf(item)
 		if !ok {
@@ -126,11 +127,11 @@ func (v *view) ScanAll(visit func(key, value []byte) error) error {
 func (v *view) ReportLoss(err error) { v.backend.reportDamage(err) }
 
 func (v *view) scanAll(visit func(key, value []byte) error) error {
-	last, value, _, err := lastMark(v.txn)
+	last, value, _, err := lastCommitRecord(v.txn)
 	switch {
 	case err != nil:
 		return err
-	case last.seq < v.seq: // the sum of an earlier mark may fit the records that are left
+	case last.seq < v.seq: // the sum of an earlier commit record may fit the records that are left
 		return fmt.Errorf("%w: batch %d is missing", mvcc.ErrDamaged, v.seq)
 	case len(value.meta) == 0:
 		return nil // there is no state yet

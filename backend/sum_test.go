@@ -69,7 +69,7 @@ func TestLostRecords(t *testing.T) {
 			writeBehind(t, b, ops...)
 			do(t, s, &pb.PutRequest{Key: []byte("later")})
 			commitAll(t, b, s)
-			_, err := b.fill(nil) // repeats the mark
+			_, err := b.fill(nil) // repeats the commit record
 			require.NoError(t, err)
 			crashed := copyOpenDir(t, b.dir)
 			mustClose(t, b)
@@ -84,13 +84,14 @@ func TestLostRecords(t *testing.T) {
 	}
 }
 
-// TestLostBatch loses a batch together with its mark. The records then fit the mark before.
+// TestLostBatch loses a batch together with its commit record. The records then fit the commit
+// record before.
 func TestLostBatch(t *testing.T) {
 	b, s := compactedStore(t)
 	do(t, s, &pb.PutRequest{Key: []byte("later")})
 	commitAll(t, b, s)
 	writeBehind(t, b, mvcc.Op{Key: changeKey(uint64(s.Revision())), Delete: true},
-		mvcc.Op{Key: b.marks[len(b.marks)-1].key(), Delete: true})
+		mvcc.Op{Key: b.commitRecords[len(b.commitRecords)-1].key(), Delete: true})
 	requireNoCopy(t, b)
 }
 
@@ -158,7 +159,7 @@ func requireRefused(t *testing.T, dir string) {
 // TestMarkWithoutSum opens a directory to which an older version has written last.
 func TestMarkWithoutSum(t *testing.T) {
 	b, _ := compactedStore(t)
-	this, value, _ := b.mark(b.seq+1, &mvcc.Batch{})
+	this, value, _ := b.nextCommitRecord(b.seq+1, &mvcc.Batch{})
 	v := b.newView()
 	meta, err := v.meta()
 	v.Close()

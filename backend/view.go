@@ -164,9 +164,10 @@ func (v *view) valueOf(item *badger.Item, record []byte, r *segmentReader) ([]by
 	return record, nil
 }
 
-// meta returns mvcc's meta record, which is in the mark of the last batch, or nil if there is none.
+// meta returns mvcc's meta record, which is in the commit record of the last batch, or nil if there
+// is none.
 func (v *view) meta() ([]byte, error) {
-	_, value, found, err := lastMark(v.txn)
+	_, value, found, err := lastCommitRecord(v.txn)
 	if err != nil || !found || len(value.meta) == 0 {
 		return nil, err
 	}

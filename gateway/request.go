@@ -164,11 +164,11 @@ func (s *Server) propose(ctx context.Context, request mvcc.Message) (mvcc.Result
 	}
 	record := mvcc.NewRecord(request)
 	record.User, record.AuthRevision = c.user, c.revision
-	return s.put(ctx, record)
+	return s.submit(ctx, record)
 }
 
-// put proposes a record. If applying it failed, it returns that error too.
-func (s *Server) put(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+// submit proposes a record. If applying it failed, it returns that error too.
+func (s *Server) submit(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
 	if c := s.clientOf(ctx); c != nil {
 		ctx = turns.NewContext(ctx, c)
 	}
@@ -205,7 +205,7 @@ func (s *Server) checkQuota(ctx context.Context, request mvcc.Message) error {
 		Alarm:    pb.AlarmType_NOSPACE,
 		MemberID: s.member,
 	}
-	if _, failed := s.put(ctx, mvcc.NewRecord(alarm)); failed != nil {
+	if _, failed := s.submit(ctx, mvcc.NewRecord(alarm)); failed != nil {
 		s.Log.Warn("cannot raise the etcd alarm NOSPACE", zap.Error(failed))
 	}
 	return err

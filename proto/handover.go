@@ -1,8 +1,5 @@
 package proto
 
-// ExtAvoidLeading means that a server supports [PacketAvoidLeading].
-const ExtAvoidLeading Extensions = 1 << 9
-
 // PacketAvoidLeading tells the leader whether a follower should be passed over as its successor.
 // zxid is 1 if so, and 0 if that has ended. It is sent only to leaders that have announced
 // [ExtAvoidLeading].

@@ -93,6 +93,3 @@ func DecodeKeeperFlags(data []byte) KeeperFlags {
 	copy(b[:], data)
 	return KeeperFlags(b[0])<<8 | KeeperFlags(b[1])
 }
-
-// ExtKeeper means that a server plans Keeper's writes when it leads.
-const ExtKeeper Extensions = 1 << 11

@@ -4,6 +4,3 @@ package proto
 // nothing else to send. zxid is the last transaction in the learner's log. It is sent only between
 // servers that have announced [ExtProgress].
 const PacketProgress PacketType = 0x7a6a
-
-// ExtProgress means that a server supports [PacketProgress].
-const ExtProgress Extensions = 1 << 10

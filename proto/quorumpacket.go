@@ -43,55 +43,6 @@ const (
 	PacketTransfer PacketType = 0x7a66
 )
 
-// Extensions is the set of features that a zebu server has in addition to those of ZooKeeper.
-// Servers announce them at the end of the data in FOLLOWERINFO, OBSERVERINFO and LEADERINFO
-// packets. ZooKeeper ignores that part of the data.
-type Extensions uint32
-
-const (
-	// ExtEtcd means that a server can apply transactions of the etcd API.
-	ExtEtcd Extensions = 1 << iota
-	// ExtDurable means that a server's history is durable when it acknowledges NEWLEADER, even on
-	// an observer. ZooKeeper's observers write a log only if they are configured to.
-	ExtDurable
-	// ExtTransfer means that a server supports [PacketTransfer].
-	ExtTransfer
-	// ExtCompare means that a server compares its etcd key space with those of the others.
-	ExtCompare
-	// ExtKeysShared means that a quorum of voters is known to share a leader's etcd key space.
-	ExtKeysShared
-	// ExtKeysDiffer means that a leader's etcd key space is known to differ from another voter's.
-	ExtKeysDiffer
-	// ExtHeartbeats means that a server sends heartbeats on its election connections, and that it
-	// pings its learners several times a second when it leads.
-	ExtHeartbeats
-)
-
-// ExtAwaitsCommit means that a learner does not activate a configuration in NEWLEADER that is only
-// proposed.
-const ExtAwaitsCommit Extensions = 1 << 12
-
-// ExtTruncate means that a learner accepts a TRUNC to a zxid of an earlier epoch than its last one.
-// It checks that its history contains that zxid, and otherwise asks for a snapshot.
-//
-// Deprecated: a zxid is no proof of a history, so only [ExtCompareTree] allows such a TRUNC.
-const ExtTruncate Extensions = 1 << 13
-
-// ExtLacksKeys means that a server has the etcd API, but no usable keys.
-const ExtLacksKeys Extensions = 1 << 14
-
-// ExtRepairsKeys means that a leader sends a learner with [ExtLacksKeys] nothing but a snapshot.
-const ExtRepairsKeys Extensions = 1 << 15
-
-// ExtOnlySessions means that a server with [ExtLacksKeys] has transactions, but none that has
-// written a znode or a key. So an empty snapshot can stand for its history.
-const ExtOnlySessions Extensions = 1 << 16
-
-// ExtCompareTree means that a server compares its tree with those of the others. If the leader does
-// so too, a learner accepts a TRUNC to a zxid of an earlier epoch than its last one. It checks that
-// its history contains that zxid, and otherwise asks for a snapshot.
-const ExtCompareTree Extensions = 1 << 17
-
 // HasServerInfo reports whether a packet of this type describes its sender. Only such packets
 // contain extensions.
 func (t PacketType) HasServerInfo() bool {

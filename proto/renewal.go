@@ -1,9 +1,5 @@
 package proto
 
-// ExtRenew means that a server answers [PacketRenew], and that it keeps a renewed session for as
-// long as package session promises.
-const ExtRenew Extensions = 1 << 7
-
 // PacketRenew is a learner's request to renew sessions, or the answer to it. data is a [Renewal].
 // It is sent only between servers that have announced [ExtRenew].
 const PacketRenew PacketType = 0x7a67

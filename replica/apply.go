@@ -16,7 +16,7 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 		return err
 	}
 	if !committed {
-		defer x.reports.Postpone(x.reports.Mark(), hdr.Zxid)
+		defer x.reports.Postpone(x.reports.Position(), hdr.Zxid)
 	}
 	x.conns.BeforeTxn(&hdr)
 	if hdr.Type == proto.OpCloseSession {

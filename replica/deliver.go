@@ -17,10 +17,13 @@ type Snapshot struct {
 	To    proto.ServerID
 	Image *Image
 	// Etcd says that the learner gets the etcd key space too. This is the content of the storage
-	// once Marks are committed, followed by the transactions in Tail.
-	Etcd  bool
+	// once Batches are committed, followed by the transactions in Tail.
+	Etcd    bool
+	Batches []*mvcc.Batch
+	Tail    []EtcdTxn
+
+	// Deprecated: use Batches, which has the same value.
 	Marks []*mvcc.Batch
-	Tail  []EtcdTxn
 }
 
 // Deliver handles at most n of the deliveries of the last Ready, and starts or ends service for
@@ -181,8 +184,9 @@ func (m *Member) snapshotFor(to proto.ServerID) Snapshot {
 	if store := m.r.Etcd(); store != nil && m.SharesEtcd(to) {
 		s.Etcd, s.Tail = true, m.r.EtcdTail()
 		for b := store.ForceTake(); b != nil; b = store.ForceTake() {
-			s.Marks = append(s.Marks, b)
+			s.Batches = append(s.Batches, b)
 		}
+		s.Marks = s.Batches
 	}
 	return s
 }

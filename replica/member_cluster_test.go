@@ -493,7 +493,7 @@ func (n *node) sendSnapshot(to *node, z proto.Zxid) func() {
 	require.NoError(e.t, storage.DecodeSnapshot(&tree, loader))
 	if s.Etcd {
 		memory := e.stores[n.r.Etcd()]
-		for _, b := range s.Marks {
+		for _, b := range s.Batches {
 			memory.Commit(b)
 			n.r.Etcd().Stored(b)
 		}

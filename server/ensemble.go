@@ -312,7 +312,8 @@ func (e *ensemble) setTimer(at proto.Millis) {
 // expireSessions holds the state lock, because local sessions end without a transaction.
 func (e *ensemble) expireSessions() { e.change(e.member.Tick) }
 
-// diskIsBehind reports whether packets must wait, because they arrive faster than the disk writes.
+// diskIsBehind reports whether the quorum links need backpressure, because their packets arrive
+// faster than the disk writes.
 func (e *ensemble) diskIsBehind() bool {
 	logIsBehind := e.log.full() && !e.leadsPastLog()
 	return logIsBehind || e.otherFilesAreBehind() || e.keys.IsBacklogFull() || e.member.Full()

@@ -14,7 +14,7 @@ import (
 const numBatches = 4
 
 // maxBatchBytes limits the size of the batch that is planned while the log writer is busy. Above
-// it, requests stay in the inbox, and readers wait when that is full.
+// it, backpressure begins: requests stay in the inbox, and readers wait when the inbox is full.
 const maxBatchBytes = 8 << 20
 
 // logJob is a batch to append to the log, or a function to run between two appends. The log writer

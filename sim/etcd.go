@@ -22,7 +22,7 @@ func (h *Host) storeEtcd() {
 	for _, v := range h.m.TakeSnapshots() {
 		snapshot := hostSnapshot{Snapshot: v}
 		if v.Etcd {
-			for _, b := range v.Marks {
+			for _, b := range v.Batches {
 				h.commitEtcd(b)
 			}
 			if len(v.Tail) > 0 {

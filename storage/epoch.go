@@ -31,7 +31,7 @@ func (s *Store) CurrentEpoch() (proto.Epoch, error) { return s.readEpoch(current
 
 // SetCurrentEpoch writes the file currentEpoch. If it returns nil, the file is durable. The caller
 // must have made the history of that epoch's leader durable. Therefore SetCurrentEpoch also removes
-// the mark of an incomplete history; see [Store.SetIncomplete].
+// the marker file of an incomplete history; see [Store.SetIncomplete].
 func (s *Store) SetCurrentEpoch(e proto.Epoch) error {
 	if err := s.writeEpoch(currentEpochName, e); err != nil {
 		return err

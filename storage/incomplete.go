@@ -48,7 +48,7 @@ const divergedReason = "it differed from that of other members, and was being re
 // Only the goroutine that appends to the log may call SetDiverged.
 func (s *Store) SetDiverged() error {
 	if s.checkComplete() != nil {
-		return nil // the earlier mark must stay until the member enters an epoch
+		return nil // the earlier marker file must stay until the member enters an epoch
 	}
 	s.diverged = true
 	return s.SetIncomplete(divergedReason)
@@ -109,8 +109,8 @@ func CorruptionReason(err error) (reason string, damaged bool) {
 	return "", false
 }
 
-// SetIncomplete marks the history as incomplete. If it returns nil, the mark is durable. The file
-// acceptedEpoch then exists and is not less than any epoch that this server has accepted.
+// SetIncomplete marks the history as incomplete. If it returns nil, the marker file is durable. The
+// file acceptedEpoch then exists and is not less than any epoch that this server has accepted.
 // SetIncomplete fails if that file cannot be read.
 func (s *Store) SetIncomplete(reason string) error {
 	if err := s.ensureAcceptedEpoch(); err != nil {
@@ -172,7 +172,7 @@ func (s *Store) checkComplete() error {
 	return &IncompleteError{s.incompleteFile(), reason}
 }
 
-// markComplete removes the mark of an incomplete history.
+// markComplete removes the marker file of an incomplete history.
 func (s *Store) markComplete() error {
 	err := s.opt.FS.Remove(s.incompleteFile())
 	if errors.Is(err, fs.ErrNotExist) {

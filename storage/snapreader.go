@@ -208,9 +208,9 @@ func (s *snapReader) string() (string, error) {
 	return string(b), err
 }
 
-// node reads a node. It returns false at the mark after the last node. It peeks at the path and the
-// length of the data first, and then at the whole node. So path and data can both refer to the
-// buffer.
+// node reads a node. It returns false at the end marker after the last node. It peeks at the path
+// and the length of the data first, and then at the whole node. So path and data can both refer to
+// the buffer.
 func (s *snapReader) node(b Builder) (more bool, err error) {
 	s.done()
 	pathLen, err := s.lengthAt(0)
@@ -362,8 +362,8 @@ func (s *snapReader) readChecksum() error {
 		return err
 	}
 	d := proto.NewDecoder(raw)
-	got, mark := d.Int64(), d.Str()
-	if mark != endOfNodes || (s.check && got != int64(want)) {
+	got, marker := d.Int64(), d.Str()
+	if marker != endOfNodes || (s.check && got != int64(want)) {
 		return errChecksum
 	}
 	s.done()

@@ -91,9 +91,9 @@ func (s *snapWriter) writeChecksum() {
 	s.buf = proto.AppendStr(s.buf, endOfNodes)
 }
 
-// EncodeSnapshot writes the body of a snapshot: sessions, ACLs and nodes, up to the mark after the
-// last node (docs/protocol/files.md#snapshots). A quorum link transfers only the body after a SNAP.
-// A file also has a header and checksums.
+// EncodeSnapshot writes the body of a snapshot: sessions, ACLs and nodes, up to the end marker
+// after the last node (docs/protocol/files.md#snapshots). A quorum link transfers only the body
+// after a SNAP. A file also has a header and checksums.
 func EncodeSnapshot(w io.Writer, img Image) error {
 	s := newSnapWriter(w)
 	defer s.release()

@@ -21,7 +21,7 @@
 //   - To each peer of a mesh, only the newest notification and the newest heartbeat wait.
 //   - At most 100 received notifications wait. More of them push out the oldest.
 //   - A link whose send queue is full is closed. The learner then synchronises again.
-//   - If the inbox of a link is full, its reader waits, and TCP slows the peer down.
+//   - A full inbox applies backpressure: the link's reader waits, and TCP slows the peer down.
 //
 // Locks guard only state in memory and are never held during I/O. Invalid data from a peer can end
 // only that peer's connection.

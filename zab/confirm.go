@@ -55,6 +55,14 @@ func (l *Leader) startRound() {
 	l.checkRound()
 }
 
+// Ping sends one more ping to a follower that serves, so that it soon notices a dead link.
+func (l *Leader) Ping(id proto.ServerID) {
+	p := l.peer(id)
+	if l.phase == broadcasting && p != nil && p.upToDate && !p.observer {
+		l.ping(p)
+	}
+}
+
 // ping sends a ping to a learner. A learner answers each ping that it gets after UPTODATE, in
 // order, and none before. A learner that was not ready when the current round started takes part in
 // it with its next ping.

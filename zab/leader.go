@@ -240,6 +240,9 @@ func (l *Leader) drop(p *peer, err error) {
 	l.ready.Drop = append(l.ready.Drop, Drop{p.id, err})
 }
 
+// Leave ends the role for a reason of the caller.
+func (l *Leader) Leave(reason error) { l.end(reason) }
+
 func (l *Leader) end(err error) {
 	if l.phase != leaderEnded {
 		l.phase = leaderEnded

@@ -103,6 +103,9 @@ func appendExtensions(data []byte, e proto.Extensions, maxBuffer int32) []byte {
 // Epoch returns the leader's epoch, or 0 before it is known.
 func (l *Learner) Epoch() proto.Epoch { return l.epoch }
 
+// LastHeard returns when something from the leader has last arrived.
+func (l *Learner) LastHeard() proto.Millis { return l.lastReceived }
+
 // Observer reports whether the learner has connected as an observer.
 func (l *Learner) Observer() bool { return l.o.Observer }
 

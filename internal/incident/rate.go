@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// rate allows a burst at once, and then so many a second. The zero value allows everything.
+// rate configures a token bucket. The zero value allows everything.
 type rate struct{ burst, perSecond float64 }
 
-// bucket is the state of a rate. The zero value has the whole burst left.
+// bucket is a token bucket. It counts the tokens that are used, so the zero value is full.
 type bucket struct {
 	used float64
 	at   time.Time

@@ -20,7 +20,7 @@ const (
 	// NeverRefuse is the patience of a request that must not be refused.
 	NeverRefuse = time.Duration(math.MaxInt64)
 
-	// burst is how far a client may be ahead of its rate without waiting.
+	// burst is the size of a token bucket, as the time that its rate needs to fill it.
 	burst = time.Second
 	// maxAccounts limits the entries of [Limiter.paidUntil], which then take about 2 MB.
 	maxAccounts = 1 << 16
@@ -32,7 +32,7 @@ type rate struct {
 	ofAddress, ofBytes bool
 }
 
-// account is a rate of one address or identity.
+// account names the token bucket of one address or identity.
 type account struct {
 	rate
 	hash uint64

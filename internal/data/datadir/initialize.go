@@ -14,7 +14,7 @@ func Initialize(dataDir, logDir, id string) error {
 	if dataDir == "" || logDir == "" {
 		return errors.New("the name of a directory is empty")
 	}
-	myid, mark := filepath.Join(dataDir, "myid"), filepath.Join(dataDir, "initialize")
+	myid, marker := filepath.Join(dataDir, "myid"), filepath.Join(dataDir, "initialize")
 	for _, dir := range []string{dataDir, logDir} {
 		if err := vfs.CheckDir(dir); err != nil {
 			return err
@@ -34,8 +34,8 @@ func Initialize(dataDir, logDir, id string) error {
 			return err
 		}
 	}
-	if err := vfs.Guarded.Remove(mark); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := vfs.Guarded.Remove(marker); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return vfs.WriteFile(mark, nil, 0o666)
+	return vfs.WriteFile(marker, nil, 0o666)
 }

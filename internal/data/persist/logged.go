@@ -37,7 +37,7 @@ func (h *History) MarkLogged() error {
 	if len(logs) == 0 || err != nil {
 		return err
 	}
-	// With forceSync=no, a power cut could otherwise leave the mark without the log.
+	// With forceSync=no, a power cut could otherwise leave the marker file without the log.
 	_, dir := h.Store.Dirs()
 	if err := h.Store.FS().SyncDir(dir); err != nil {
 		return err
@@ -72,7 +72,8 @@ func (h *History) CheckLogs() error {
 }
 
 // MayHaveLostLogs reports whether a standalone server has started from a snapshot alone. That is
-// right after a restore, but ZooKeeper and older versions leave no mark that would show a loss.
+// right after a restore, but ZooKeeper and older versions leave no marker file that would show a
+// loss.
 func (h *History) MayHaveLostLogs(r *Recovered) bool {
 	snapshots, dir := h.Store.Dirs()
 	looksUnused := r.Info.SnapshotZxid == 0 && dir == snapshots

@@ -66,7 +66,7 @@ type sourceKey struct {
 	issuer string // its certificate
 }
 
-// source has the lists that one authority has signed in one place.
+// source caches the CRLs of one CA from one file or distribution point.
 type source struct {
 	place   place
 	issuer  *x509.Certificate

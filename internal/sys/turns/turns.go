@@ -1,10 +1,10 @@
-// Package turns makes the clients of a server take turns, so that overload slows the client that
-// causes it.
+// Package turns is a server's admission control. It makes the clients take turns, so that overload
+// slows the client that causes it.
 //
-// All queues behind the server's door keep their order: the inbox, the requests that a learner
+// All queues after admission are first in, first out: the inbox, the requests that a learner
 // forwards, the log and the links. A request waits there for everything that came before it. So the
-// scheduler keeps these queues short. What does not fit waits at the door, where a request can pass
-// those of other clients. The caller keeps the order of one client's requests.
+// scheduler keeps these queues short. Other requests wait for admission, in a fair queue, where a
+// request can pass those of other clients. The caller keeps the order of one client's requests.
 //
 //   - Writes share a window of bytes in flight (writes.go), whose size follows their latency
 //     (window.go).

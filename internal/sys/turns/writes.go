@@ -147,7 +147,7 @@ func (g *writeGate) addWaiting(c *Client, cost int64) {
 }
 
 // AwaitFewWaiting returns when few writes of the client wait for their turns. A connection that
-// serves several requests at once calls it before it reads more, so that TCP slows the client down.
+// serves several requests at once calls it before it reads more, which applies backpressure.
 func (c *Client) AwaitFewWaiting() {
 	if fewer := c.fewer.Load(); fewer != nil {
 		<-*fewer

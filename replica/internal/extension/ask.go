@@ -32,7 +32,8 @@ const (
 	AskKeeper int32 = 2048
 )
 
-// Further bits of [proto.Extensions], which only the replica reads.
+// Further bits of [proto.Extensions], which only the replica reads. The table in package proto
+// reserves them.
 const (
 	// TreeShared means that a quorum of voters is known to share a leader's tree.
 	TreeShared proto.Extensions = 1 << 18

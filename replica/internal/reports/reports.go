@@ -88,16 +88,17 @@ func (c *Collector) TakeTTLCounts() znode.TTLCounts {
 	return counts
 }
 
-// Mark is a position in the reports. It is valid until some are taken.
-type Mark struct{ changes, ephemerals, endings int }
+// Position is a position in the reports. It is valid until some are taken.
+type Position struct{ changes, ephemerals, endings int }
 
-// Mark returns the position before the next report.
-func (c *Collector) Mark() Mark {
-	return Mark{len(c.ready.changes), len(c.ready.ephemerals), len(c.ready.endings)}
+// Position returns the position before the next report.
+func (c *Collector) Position() Position {
+	return Position{len(c.ready.changes), len(c.ready.ephemerals), len(c.ready.endings)}
 }
 
-// Postpone holds back the reports since a mark, because their transaction z may not be committed.
-func (c *Collector) Postpone(since Mark, z proto.Zxid) {
+// Postpone holds back the reports since a position, because their transaction z may not be
+// committed.
+func (c *Collector) Postpone(since Position, z proto.Zxid) {
 	p := postponed{zxid: z}
 	p.changes = cut(&c.ready.changes, since.changes)
 	p.ephemerals = cut(&c.ready.ephemerals, since.ephemerals)

@@ -16,7 +16,7 @@ func endSession(t *testing.T, c *Collector, h *parttest.History, s proto.Session
 	h.Write(parttest.OpenSession(s))
 	h.Write(parttest.Create(s, "/e", proto.Ephemeral))
 	hdr, body := h.Plan(znode.Request{Session: s, Op: proto.OpCloseSession})
-	mark := c.Mark()
+	mark := c.Position()
 	c.SessionEnds(hdr, h.Machine, false)
 	require.NoError(t, h.Apply(hdr, body))
 	c.AddChange(&h.Result.Changes[0], 0)

@@ -124,8 +124,7 @@ func namespace(path string) string {
 func (c *conn) countRead(req *replica.Request, size int) {
 	switch req.Op.Plain() {
 	case proto.OpExists, proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2:
-		d := proto.NewDecoder(req.Body)
-		if ns := namespace(d.Str()); ns != "" {
+		if ns := namespace(firstPath(req)); ns != "" {
 			c.env.Metrics.ReadPerNamespace.Observe(ns, int64(size))
 		}
 	}

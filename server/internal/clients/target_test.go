@@ -66,7 +66,7 @@ func TestPathsOfRequests(t *testing.T) {
 		if got := targetOf(req); got != test.inTraffic {
 			t.Errorf("%s: the traffic shows %+v, want %+v", name, got, test.inTraffic)
 		}
-		if got := pathOf(req); got != test.inTrace {
+		if got := tracedPath(req); got != test.inTrace {
 			t.Errorf("%s: an incident shows %q, want %q", name, got, test.inTrace)
 		}
 	}

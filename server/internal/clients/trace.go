@@ -61,7 +61,7 @@ func Taken(rc *replica.Conn, req *replica.Request, now proto.Millis) {
 	if t.inFlight == nil {
 		t.inFlight = inFlights.Get().(*inFlight)
 	}
-	t.paths = append(t.paths, pathOf(req)...)
+	t.paths = append(t.paths, tracedPath(req)...)
 	t.taken = append(t.taken, takenRequest{
 		xid:     req.Xid,
 		op:      req.Op,
@@ -73,21 +73,9 @@ func Taken(rc *replica.Conn, req *replica.Request, now proto.Millis) {
 	})
 }
 
-// pathOf returns the beginning of a request's path, or of the first one in a multi. The result
-// shares the memory of the body.
-func pathOf(req *replica.Request) string {
-	d := proto.NewDecoder(req.Body)
-	if req.Op == proto.OpMulti || req.Op == proto.OpMultiRead {
-		var first proto.MultiHeader
-		first.Decode(&d)
-	}
-	if req.Op == proto.OpPing || req.Op == proto.OpCloseSession {
-		return ""
-	}
-	path := d.Str()
-	if d.Err() != nil || path == "" || path[0] != '/' {
-		return ""
-	}
+// tracedPath returns as much of a request's first path as the trace keeps.
+func tracedPath(req *replica.Request) string {
+	path := firstPath(req)
 	return path[:min(len(path), maxTracedPath)]
 }
 
@@ -202,7 +190,7 @@ func (c *conn) traceRead(req *replica.Request, code proto.ErrCode, now proto.Mil
 	}
 	c.env.Incidents.RecordFunc(incident.SlowRequest, c.trace.client, func() incident.Incident {
 		stages := c.env.Delays.Explain(nil, req.At, now, readerStage, readCauses...)
-		return c.describeSlow(&takenRequest{op: req.Op, ids: req.IDs}, pathOf(req), code, stages)
+		return c.describeSlow(&takenRequest{op: req.Op, ids: req.IDs}, tracedPath(req), code, stages)
 	})
 }
 

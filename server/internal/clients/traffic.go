@@ -1,9 +1,6 @@
 package clients
 
 import (
-	"math/rand/v2"
-	"strings"
-
 	"zebu/internal/incident"
 	"zebu/internal/traffic"
 	"zebu/proto"
@@ -125,83 +122,6 @@ func (c *conn) trafficClient() traffic.Client {
 		}
 	}
 	return client
-}
-
-// targetOf returns the path of a request. The result shares the memory of the request.
-func targetOf(req *replica.Request) traffic.Target {
-	d := proto.NewDecoder(req.Body)
-	var target traffic.Target
-	switch req.Op {
-	case proto.OpMulti, proto.OpMultiRead:
-		target = targetInMulti(&d)
-	case proto.OpSetWatches, proto.OpSetWatches2:
-		d.Int64() // relativeZxid
-		for d.Err() == nil && target.Name == "" {
-			if d.Int32() > 0 { // the first path of the first list that has one
-				target.Name = d.Str()
-			}
-		}
-	case proto.OpPing, proto.OpCloseSession, proto.OpReconfig, proto.OpWhoAmI:
-	default:
-		target = decodeTarget(req.Op, &d)
-	}
-	if !strings.HasPrefix(target.Name, "/") {
-		return traffic.Target{} // the request is not valid
-	}
-	return target
-}
-
-// decodeTarget decodes an operation that begins with a path. If the operation can be a part of a
-// multi, it decodes all of it.
-func decodeTarget(op proto.OpCode, d *proto.Decoder) traffic.Target {
-	target := traffic.Target{Name: d.Str()}
-	switch op.Plain() {
-	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
-		d.Buf()
-		for n := d.Int32(); n > 0 && d.Err() == nil; n-- {
-			var acl proto.ACL
-			acl.Decode(d)
-		}
-		target.IsPrefix = proto.CreateMode(d.Int32()).Sequential()
-		if op == proto.OpCreateTTL {
-			d.Int64()
-		}
-	case proto.OpSetData:
-		d.Buf()
-		d.Int32()
-	case proto.OpDelete, proto.OpCheck:
-		d.Int32()
-		op.SkipKeeperFields(d)
-	case proto.OpGetData, proto.OpGetChildren:
-		d.Bool()
-	}
-	return target
-}
-
-// targetInMulti returns the path of a random operation, with a probability that is proportional to
-// its size. A check counts only if there is nothing else.
-func targetInMulti(d *proto.Decoder) (chosen traffic.Target) {
-	total := 0
-	for {
-		start := d.Offset()
-		var h proto.MultiHeader
-		h.Decode(d)
-		if d.Err() != nil || h.Done {
-			return chosen
-		}
-		target := decodeTarget(h.Op, d)
-		if d.Err() != nil {
-			return chosen
-		}
-		size := d.Offset() - start
-		if h.Op.Plain() == proto.OpCheck {
-			size = 0
-		}
-		total += size
-		if total == 0 || rand.IntN(total) < size {
-			chosen = target
-		}
-	}
 }
 
 // maxQueuedPath is more than the recorder keeps of a name.

@@ -29,8 +29,8 @@ type Item struct {
 }
 
 // Inbox passes requests from the readers of connections to the loop, in batches. Its size is
-// limited. While it is full, readers wait and do not read from their sockets, so that TCP slows
-// down the clients.
+// limited. A full inbox applies backpressure: the readers wait and do not read their sockets, so
+// that TCP slows the clients down.
 type Inbox struct {
 	mu     sync.Mutex
 	room   sync.Cond

@@ -59,7 +59,7 @@ func takeAll(take func() *mvcc.Batch) (list []*mvcc.Batch) {
 }
 
 // IsBacklogFull reports whether the committer has too many bytes to write, so that the caller must
-// not produce more changes. s may be nil.
+// apply backpressure and produce no more changes. s may be nil.
 func (s *Service) IsBacklogFull() bool { return s != nil && s.queue.backlog.Load() > maxBacklog }
 
 // Drained returns a channel that receives when the backlog is small enough again. s may be nil.

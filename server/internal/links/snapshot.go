@@ -41,7 +41,7 @@ func (s *Set) PrepareSnapshots() {
 	for _, v := range s.member.TakeSnapshots() {
 		next := snapshot{to: v.To, image: v.Image}
 		if v.Etcd {
-			next.keys = s.keys.NewTransfer(v.Marks, v.Tail)
+			next.keys = s.keys.NewTransfer(v.Batches, v.Tail)
 			s.transfers = slices.DeleteFunc(s.transfers, (*keyspace.Transfer).IsDone)
 			s.transfers = append(s.transfers, next.keys)
 		}

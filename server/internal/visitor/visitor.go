@@ -217,7 +217,7 @@ func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) guard.AuthLevel 
 	if !tree.PermitsAll(acl, proto.PermAll, ids) {
 		return guard.NoPermission
 	}
-	// A name counts if it is sufficient, or if world:anyone is not.
+	// The caller is anonymous if it has full access only thanks to world:anyone.
 	named := true
 	for bit := int32(1); bit <= proto.PermAdmin; bit <<= 1 {
 		named = named && tree.PermitsExplicitly(acl, bit, ids)
