@@ -92,6 +92,11 @@ func TestHistoryCheckerFails(t *testing.T) {
 		}},
 		{"failed write at a read-only server", "nobody", func(h *history) { readDirty(h, 0, "d") }},
 		{"value of another register", "nobody", func(h *history) { readDirty(h, 1, "a") }},
+		{"rising zxids", "", func(h *history) { h.calls[0].zxid, h.calls[4].zxid = 7, 8 }},
+		{"repeated zxid", "want more", func(h *history) { h.calls[0].zxid, h.calls[1].zxid = 7, 7 }},
+		{"two zxids of a write", "another reply", func(h *history) {
+			h.calls[0].zxid, h.calls[5].zxid = 7, 8
+		}},
 		{"gap in a pipeline", "without the earlier", func(h *history) {
 			h.calls, h.journal = h.calls[:3], []entry{{"a", 1}, {"c", 2}}
 			h.calls[1].answered = never
@@ -100,6 +105,32 @@ func TestHistoryCheckerFails(t *testing.T) {
 		h := correctHistory()
 		tt.damage(h)
 		expectProblem(t, tt.name, h.check(), tt.want)
+	}
+}
+
+func TestPorcupineFails(t *testing.T) {
+	at := func(kind callKind, value string, sent int64) call {
+		return call{kind: kind, value: value, sent: sent, answered: sent + 1}
+	}
+	a, b := at(write, "a", 1), at(write, "b", 3)
+	unknownB := call{kind: write, value: "b", sent: 3, answered: never}
+	readA, lateReadA := at(freshRead, "a", 5), at(freshRead, "a", 7)
+	for _, tt := range []struct {
+		name  string
+		calls []call
+		want  string
+	}{
+		{"lost write", []call{a, at(freshRead, "", 3)}, "Illegal"},
+		{"old read after a sync", []call{a, b, readA}, "Illegal"},
+		{"old read without a sync", []call{a, b, at(staleRead, "a", 5)}, ""},
+		{"value of another register", []call{a, {kind: freshRead, register: 2, value: "a"}}, "2"},
+		{"failed write", []call{a, at(failingWrite, "b", 3), readA}, ""},
+		{"unknown, never seen", []call{a, unknownB, readA}, ""},
+		{"unknown, seen", []call{a, unknownB, readA, at(freshRead, "b", 7)}, ""},
+		{"unknown, seen, gone", []call{a, unknownB, at(staleRead, "b", 5), lateReadA}, "Illegal"},
+		{"unknown, read-only server", []call{a, unknownB, at(dirtyRead, "b", 5), lateReadA}, ""},
+	} {
+		expectProblem(t, tt.name, checkLinearizable(tt.calls), tt.want)
 	}
 }
 
@@ -163,6 +194,9 @@ func TestOtherCheckersFail(t *testing.T) {
 		{"a watch", checkUsage(usage{"watch_count": 1}, atRest), "watch_count"},
 		{"equal digests", checkZero("mismatches\t0\n", "mismatches"), ""},
 		{"other digest", checkZero("mismatches\t1\n", "mismatches"), `got "1"`},
+		{"equal recorded digests", checkDigests("80: 1\n100: 2\n", "", "100: 2\n"), ""},
+		{"other recorded digest", checkDigests("80: 1\n100: 2\n", "100: 3\n"), "digest 3 at 100"},
+		{"no recorded digest", checkDigests("", "not serving\n"), "no digest"},
 		{"missing metric", checkZero("other\t0\n", "mismatches"), `got ""`},
 		{"plain log", checkLog("role\n"), ""},
 		{"panic", checkLog("role\npanic: assertion\nrole\n"), "assertion"},
@@ -198,6 +232,8 @@ func TestSessionCheckersFail(t *testing.T) {
 	}{
 		{"answer within the lease", checkCutOff(1250*time.Millisecond, timeout), ""},
 		{"answer after the lease", checkCutOff(1251*time.Millisecond, timeout), "want none"},
+		{"own ephemeral node", checkOwner(proto.Stat{EphemeralOwner: 1}, 1), ""},
+		{"other owner", checkOwner(proto.Stat{EphemeralOwner: 2}, 1), "want one of"},
 		{"global session moves", checkHandshake(&stormSession{}, "b", accepted), ""},
 		{"local session returns", checkHandshake(local, "a", accepted), ""},
 		{"local session is refused", checkHandshake(local, "b", refused), ""},

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"zebu/proto"
 )
 
 // Each write of a storm also creates a node or key of its own, in the same transaction. These are
@@ -40,6 +42,8 @@ type call struct {
 	value    string // unique for each write; "" before the first one
 	version  int64  // of a read: the number of writes that the register has had
 	position int64  // of an acknowledged write, as the reply says
+	// zxid is the register's mzxid in the reply, or 0 if the reply has none.
+	zxid proto.Zxid
 	// session and connection are unique numbers, or 0 if the API promises no order.
 	session, connection int64
 	local               bool // its session is local, and so keeps its order on one connection only
@@ -72,6 +76,7 @@ func (h *history) check() []string {
 		h.checkRealTime()
 		h.checkSessions()
 		h.checkGaps()
+		h.checkZxids()
 	}
 	return h.problems
 }
@@ -207,6 +212,28 @@ func (h *history) checkGaps() {
 		} else if earlier := missing[c.connection]; earlier != "" {
 			h.report("write %s took effect without the earlier write %s", c.value, earlier)
 		}
+	}
+}
+
+// checkZxids checks that all replies give a write the same zxid, and a later write a greater one.
+func (h *history) checkZxids() {
+	zxids := map[string]proto.Zxid{} // by value
+	for _, c := range h.calls {
+		if c.zxid == 0 || c.value == "" {
+			continue
+		}
+		if want, ok := zxids[c.value]; ok && c.zxid != want {
+			h.report("write %s: got zxid %v, want %v as in another reply", c.value, c.zxid, want)
+		}
+		zxids[c.value] = c.zxid
+	}
+	var last proto.Zxid
+	for _, e := range h.journal {
+		zxid, ok := zxids[e.value]
+		if ok && zxid <= last {
+			h.report("write %s: got zxid %v, want more than %v", e.value, zxid, last)
+		}
+		last = max(last, zxid)
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
+	"zebu/proto"
 )
 
 // TestStorms runs waves of overlapping faults under load. A seed fixes the settings and the plan of
@@ -153,7 +154,8 @@ type storm struct {
 
 	zk, etcd              *record
 	pipeliners            []*pipeliner
-	callers               []*etcdCaller // one for each member
+	callers               []*etcdCaller        // one for each member
+	survivor              proto.ConnectRequest // resumes the session that outlasts all faults
 	stopLoad, stopWatches func()
 }
 
@@ -180,7 +182,8 @@ func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
 	}
 	t.Cleanup(s.checkLogs)
 	s.Lines = append(s.Lines, "tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
-		"maxSessionTimeout=60000", fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
+		fmt.Sprint("maxSessionTimeout=", survivorTimeout.Milliseconds()),
+		fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
 		"metricsProvider.className="+prometheus,
 		fmt.Sprint("metricsProvider.httpPort=", metricsPort))
 	s.Properties = []string{peertest.SuperDigest, fmt.Sprint("readonlymode.enabled=", set.readOnly)}
@@ -306,7 +309,8 @@ func (s *storm) awaitAllServe() {
 // awaitProgress waits for writes through both APIs. Some members may still be catching up.
 func (s *storm) awaitProgress() {
 	s.T.Helper()
-	wantZK, wantEtcd := s.zk.acked.Load()+100, s.etcd.acked.Load()+20
+	// Members record the digest of every 128th zxid, and verifyDigests needs one.
+	wantZK, wantEtcd := s.zk.acked.Load()+200, s.etcd.acked.Load()+20
 	s.await("progress", func(context.Context) error {
 		if zk, etcd := s.zk.acked.Load(), s.etcd.acked.Load(); zk < wantZK || etcd < wantEtcd {
 			return fmt.Errorf("got %d and %d writes, want %d and %d", zk, etcd, wantZK, wantEtcd)
@@ -340,18 +344,15 @@ func (s *storm) createNodes() {
 
 func (s *storm) startLoad(seed uint64) {
 	s.createNodes()
+	s.openSurvivor()
 	start := time.Now()
 	s.zk, s.etcd = newRecord(start), newRecord(start)
 	load, stopLoad := s.newGroup()
 	watches, stopWatches := s.newGroup()
 	s.stopLoad, s.stopWatches = stopLoad, stopWatches
-	var addrs []string
-	for _, m := range s.Members {
-		addrs = append(addrs, m.Addr())
-	}
 	for _, m := range s.Members {
 		r := rand.New(rand.NewPCG(seed, uint64(m.ID)))
-		p := &pipeliner{record: s.zk, settings: s.settings, addrs: addrs, rand: r}
+		p := s.newPipeliner(r, s.Addrs()...)
 		s.pipeliners = append(s.pipeliners, p)
 		r = rand.New(rand.NewPCG(r.Uint64(), 0))
 		e := &etcdCaller{record: s.etcd, client: dialEtcd(s.T, m.EtcdAddr()), rand: r}
@@ -369,6 +370,16 @@ func (s *storm) startLoad(seed uint64) {
 		c := &resident{record: s.zk, addr: m.Addr(), leases: s.leases}
 		load(func(ctx context.Context) { repeat(ctx, 5*pace, func() { c.visit(ctx) }) })
 		watches(e.watch)
+	}
+}
+
+func (s *storm) newPipeliner(r *rand.Rand, addrs ...string) *pipeliner {
+	return &pipeliner{
+		record:   s.zk,
+		settings: s.settings,
+		addrs:    addrs,
+		rand:     r,
+		number:   s.zk.numbers.Add(1),
 	}
 }
 

@@ -73,6 +73,9 @@ func (r *record) sawEnd(name string) {
 func (r *record) check(journal []entry, claims bool) (problems []string, summary string) {
 	h := history{calls: r.calls, journal: journal, claims: claims}
 	problems = append(h.check(), r.problems...)
+	if err := checkLinearizable(r.calls); err != nil {
+		problems = append(problems, err.Error())
+	}
 	unknown, expired, local, readOnly := 0, 0, 0, 0
 	for name, l := range r.lifetimes {
 		if err := l.check(); err != nil {

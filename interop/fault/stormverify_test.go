@@ -45,9 +45,12 @@ func (s *storm) verify() {
 	s.awaitProgress()
 	s.stopLoad()
 	s.logf("the load has ended")
+	s.verifySurvivor()
+	s.closeSurvivor()
 	s.awaitExpiries()
 	s.logf("the sessions and leases have expired")
 	nodes := s.verifyTrees()
+	s.verifyDigests()
 	keys := s.verifyKeys()
 	s.stopWatches()
 	s.verifyRecord("ZooKeeper", s.zk, nodes)
@@ -103,8 +106,8 @@ func (s *storm) verifyRecord(api string, r *record, journal []entry) {
 	}
 }
 
-// awaitExpiries waits until all sessions and leases have expired, since no client closes its own.
-// Then no session can be resumed.
+// awaitExpiries waits until all sessions and leases have expired, since no client of the load
+// closes its own. Then no session can be resumed.
 func (s *storm) awaitExpiries() {
 	s.await("the expiry of all sessions and leases", func(ctx context.Context) error {
 		for _, m := range s.Members {
@@ -154,7 +157,6 @@ func (s *storm) verifyTrees() (journal []entry) {
 		// Each server writes this node itself when it starts.
 		delete(trees[i], "/zookeeper/config")
 		s.requireEqual(m, trees[i], trees[0])
-		s.verifyDigests(m)
 	}
 	for path := range trees[0] {
 		if name, ok := strings.CutPrefix(path, journalPrefix); ok {
@@ -164,18 +166,47 @@ func (s *storm) verifyTrees() (journal []entry) {
 	return sortJournal(journal)
 }
 
-func (s *storm) verifyDigests(m *peertest.Member) {
-	var report string
-	s.await("a member's answer to mntr", func(context.Context) (err error) {
-		report, err = peers.FourLetterWord(m.Addr(), "mntr")
-		if err == nil && peertest.Field(report, "zk_server_state") == "" {
-			return fmt.Errorf("got %q, want the report of a member that serves", report)
-		}
-		return err
-	})
-	if err := checkZero(report, "zk_digest_mismatches_count"); err != nil {
-		s.T.Errorf("member %d: %v", m.ID, err)
+// verifyDigests compares the digests that the members have recorded. No member may have found a
+// difference between its own digest and the leader's.
+func (s *storm) verifyDigests() {
+	hashes := make([]string, len(s.Members))
+	for i, m := range s.Members {
+		var report string
+		s.await("a member's answers to hash and mntr", func(context.Context) (err error) {
+			if hashes[i], err = peers.FourLetterWord(m.Addr(), "hash"); err != nil {
+				return err
+			}
+			report, err = peers.FourLetterWord(m.Addr(), "mntr")
+			if err == nil && peertest.Field(report, "zk_server_state") == "" {
+				return fmt.Errorf("got %q, want the report of a member that serves", report)
+			}
+			return err
+		})
+		assert.NoError(s.T, checkZero(report, "zk_digest_mismatches_count"), "member %d", m.ID)
 	}
+	assert.NoError(s.T, checkDigests(hashes...))
+}
+
+// checkDigests compares the members' answers to hash. The answer of a member is empty if it has
+// applied only a few transactions since it got a snapshot.
+func checkDigests(hashes ...string) error {
+	digests := map[string]string{} // by zxid
+	for i, hash := range hashes {
+		for line := range strings.Lines(hash) {
+			zxid, got, isDigest := strings.Cut(strings.TrimSpace(line), ": ")
+			if !isDigest {
+				continue
+			}
+			if want, ok := digests[zxid]; ok && got != want {
+				return fmt.Errorf("member %d: got digest %s at %s, want %s", i+1, got, zxid, want)
+			}
+			digests[zxid] = got
+		}
+	}
+	if len(digests) == 0 {
+		return errors.New("got no digest from any member, want some")
+	}
+	return nil
 }
 
 // checkZero checks that an answer to mntr has the metrics, and that they are 0.

@@ -24,6 +24,9 @@ type pipeliner struct {
 	settings
 	addrs []string
 	rand  *rand.Rand
+	// number stands for all its sessions in the history. Each global session begins with a write,
+	// and after the end of the previous one, so together they must keep the order of one session.
+	number int64
 
 	session    *stormSession       // nil if it needs a new one
 	conn       *peertest.RawClient // nil if it needs a new one
@@ -35,7 +38,6 @@ type pipeliner struct {
 
 type stormSession struct {
 	resume    proto.ConnectRequest
-	number    int64
 	localAt   string // the address of the only member that has it; "" if it is global
 	ephemeral string // only a global session has one
 	abandonAt int64
@@ -194,7 +196,6 @@ func (r *record) createEphemeral(c *peertest.RawClient) (string, error) {
 func (p *pipeliner) beginSession(opened int64) error {
 	session := &stormSession{
 		resume:    resumeRequest(p.conn),
-		number:    p.connection,
 		abandonAt: opened + p.rand.Int64N(int64(3*sessionTimeout)),
 	}
 	if p.local && p.rand.IntN(2) == 0 {
@@ -216,7 +217,7 @@ func (p *pipeliner) draw() (calls []*call, requests []request) {
 	for range 1 + p.rand.IntN(maxPipeline) {
 		c := &call{
 			register:   p.rand.IntN(registers),
-			session:    p.session.number,
+			session:    p.number,
 			connection: p.connection,
 			local:      p.session.localAt != "",
 			answered:   never,
@@ -241,6 +242,9 @@ func (p *pipeliner) draw() (calls []*call, requests []request) {
 			c.kind = staleRead
 			requests = append(requests, p.readRegister(c))
 		}
+	}
+	if p.leases && p.session.localAt == "" {
+		requests = append(requests, p.findOwnEphemeral())
 	}
 	return calls, append(requests, p.listEphemerals())
 }
@@ -292,6 +296,10 @@ func (p *pipeliner) setRegister(c *call) request {
 			p.report("write %s: got failure %t, want %t", c.value, failed, want)
 		} else if !failed {
 			p.acknowledge(c, d.Str())
+			var stat proto.Stat
+			h.Decode(d)
+			stat.Decode(d)
+			c.zxid = stat.Mzxid
 		}
 	}}
 }
@@ -305,8 +313,22 @@ func (p *pipeliner) readRegister(c *call) request {
 		var node proto.GetDataResponse
 		node.Decode(d)
 		c.answered, c.value, c.version = p.now(), string(node.Data), int64(node.Stat.Version)
+		c.zxid = node.Stat.Mzxid
 		if err := p.session.watches.read(c.register, c.version); err != nil {
 			p.report("%v at %v: %v", p.session.resume.SessionID, p.conn.RemoteAddr(), err)
+		}
+	}}
+}
+
+// findOwnEphemeral must succeed, because a member with leases closes a connection before it deletes
+// the session's ephemeral nodes.
+func (p *pipeliner) findOwnEphemeral() request {
+	exists := &proto.PathWatchRequest{Path: ephemeralDir + "/" + p.session.ephemeral}
+	return request{proto.OpExists, exists, func(d *proto.Decoder) {
+		var stat proto.Stat
+		stat.Decode(d)
+		if err := checkOwner(stat, p.session.resume.SessionID); err != nil {
+			p.report("%s at %v: %v", exists.Path, p.conn.RemoteAddr(), err)
 		}
 	}}
 }
