@@ -3,6 +3,7 @@ package fault
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 	"time"
@@ -34,6 +35,9 @@ const (
 	registers  = 3
 	noRegister = -1 // of a write that only adds to the journal
 )
+
+// never is later than each time and position.
+const never = math.MaxInt64
 
 // call is a request of either API, and its result.
 type call struct {

@@ -112,7 +112,10 @@ type settings struct {
 	local      bool // a new session is local, until it creates an ephemeral node
 	readOnly   bool // a member without a leader serves reads
 	audit      bool // the members' logs have a line for each write
-	lines      []string
+	loopback   bool // the members have no network namespaces, and serve no metrics
+	// recoveryLimit limits each wait for the members. The default is healLimit.
+	recoveryLimit time.Duration
+	lines         []string // for zoo.cfg; they replace those with the same key
 }
 
 func drawSettings(seed uint64, r *rand.Rand) settings {
@@ -139,12 +142,12 @@ func drawSettings(seed uint64, r *rand.Rand) settings {
 	return s
 }
 
-// storm is an ensemble in network namespaces, its clients, and the state of its faults.
+// storm is an ensemble, its clients, and the state of its faults.
 type storm struct {
 	*peertest.Ensemble
 	settings
-	network  *peertest.NamespaceNetwork
-	operator *clientv3.Client // changes the members of "zebu etcd"
+	network  *peertest.NamespaceNetwork // nil with loopback
+	operator *clientv3.Client           // changes the members of "zebu etcd"
 
 	hurry            atomic.Bool // a fault is about to begin, and should meet requests in flight
 	paused, stopping map[*peers.Server]bool
@@ -167,13 +170,24 @@ const (
 // newStorm starts the members, which get the programs in turn. It returns nil if the test has run
 // in another process.
 func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
-	network := peertest.NewNamespaceNetwork(t, set.members)
-	if network == nil {
-		return nil
+	lines := []string{
+		"tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
+		fmt.Sprint("maxSessionTimeout=", survivorTimeout.Milliseconds()),
+		fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
 	}
+	var network *peertest.NamespaceNetwork
+	if !set.loopback {
+		network = peertest.NewNamespaceNetwork(t, set.members)
+		if network == nil {
+			return nil
+		}
+		lines = append(lines, "metricsProvider.className="+prometheus,
+			fmt.Sprint("metricsProvider.httpPort=", metricsPort))
+	}
+	set.recoveryLimit = cmp.Or(set.recoveryLimit, healLimit)
 	t.Logf("%+v", set)
 	s := &storm{
-		Ensemble: peertest.NewEmptyEnsemble(t, set.lines...),
+		Ensemble: peertest.NewEmptyEnsemble(t, append(lines, set.lines...)...),
 		settings: set,
 		network:  network,
 		paused:   map[*peers.Server]bool{},
@@ -181,11 +195,6 @@ func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
 		slowed:   map[*peers.Server]func() error{},
 	}
 	t.Cleanup(s.checkLogs)
-	s.Lines = append(s.Lines, "tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
-		fmt.Sprint("maxSessionTimeout=", survivorTimeout.Milliseconds()),
-		fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
-		"metricsProvider.className="+prometheus,
-		fmt.Sprint("metricsProvider.httpPort=", metricsPort))
 	s.Properties = []string{peertest.SuperDigest, fmt.Sprint("readonlymode.enabled=", set.readOnly)}
 	s.Standalone, s.KeepConfig = set.etcdFlags, true
 	var etcdAddrs []string
@@ -210,7 +219,9 @@ func (s *storm) install(m *peertest.Member, program *peers.Zebu) {
 	if s.etcdFlags {
 		m.Factory = etcdFactory{program.Binary, s.Ensemble, m, s.hasFormed}
 	}
-	s.network.Attach(m)
+	if !s.loopback {
+		s.network.Attach(m)
+	}
 	m.Lines = []string{peers.NoDataDir}
 	if !s.etcdFlags {
 		m.Lines = []string{"etcd.clientPortAddress=" + m.ClientHost}
@@ -256,10 +267,10 @@ func (s *storm) logf(format string, args ...any) {
 // healLimit is generous, because a loaded machine must pass, and only a failure reaches it.
 const healLimit = 2 * time.Minute
 
-// await repeats an attempt until it succeeds. It may be called only while no fault lasts.
+// await repeats an attempt until it succeeds. No fault that still lasts may prevent that.
 func (s *storm) await(what string, attempt func(ctx context.Context) error) {
 	s.T.Helper()
-	wait.Within(s.T, healLimit, what, func() error {
+	wait.Within(s.T, s.recoveryLimit, what, func() error {
 		s.requireRunning()
 		ctx, cancel := context.WithTimeout(s.T.Context(), healLimit/8)
 		defer cancel()
@@ -292,6 +303,12 @@ func hasEnded(server *peers.Server) bool {
 	default:
 		return false
 	}
+}
+
+// awaitLeader waits for a leader among the given members, or among all.
+func (s *storm) awaitLeader(among ...*peertest.Member) *peertest.Member {
+	s.T.Helper()
+	return s.AwaitLeader(s.recoveryLimit, among...)
 }
 
 func (s *storm) awaitAllServe() {

@@ -234,8 +234,10 @@ func (s *storm) cutOneWay(m *peertest.Member, r *rand.Rand) func() {
 	})
 }
 
-func (s *storm) others(m *peertest.Member) []*peertest.Member {
-	return slices.Delete(slices.Clone(s.Members), m.ID-1, m.ID)
+// others returns all members except the given ones.
+func (s *storm) others(except ...*peertest.Member) []*peertest.Member {
+	isExcepted := func(m *peertest.Member) bool { return slices.Contains(except, m) }
+	return slices.DeleteFunc(slices.Clone(s.Members), isExcepted)
 }
 
 func (s *storm) slowDisk(m *peertest.Member, r *rand.Rand) func() {

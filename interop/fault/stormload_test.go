@@ -11,6 +11,14 @@ import (
 // pace is the shortest time between two rounds of a client. It keeps the load modest.
 const pace = 20 * time.Millisecond
 
+// The clients of both APIs use the same paths.
+const (
+	logDir       = "/log" // has the journal
+	ephemeralDir = "/ephemeral"
+)
+
+func registerPath(register int) string { return fmt.Sprint("/register", register) }
+
 // record collects what the clients of one API see during a storm.
 type record struct {
 	start   time.Time

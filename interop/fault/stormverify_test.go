@@ -238,6 +238,7 @@ func (s *storm) readRegisters(c *peertest.RawClient) error {
 			register: r,
 			value:    string(node.Data),
 			version:  int64(node.Stat.Version),
+			zxid:     node.Stat.Mzxid,
 			sent:     sent,
 			answered: s.zk.now(),
 		})

@@ -13,8 +13,11 @@ import (
 	"zebu/proto"
 )
 
-// maxPipeline is the largest number of calls that a client sends at once.
-const maxPipeline = 24
+const (
+	sessionTimeout = 3 * time.Second
+	// maxPipeline is the largest number of calls that a client sends at once.
+	maxPipeline = 24
+)
 
 // pipeliner is a ZooKeeper client of a storm. It sends many requests at once, moves its session
 // with writes in flight, and sometimes leaves the session to expire. If the members have local
@@ -53,6 +56,8 @@ type request struct {
 	handle func(d *proto.Decoder) // may be nil
 }
 
+var syncRequest = request{op: proto.OpSync, body: &proto.PathRequest{Path: "/"}}
+
 // round sends requests and reads their replies. It reports whether all have come.
 func (p *pipeliner) round() bool {
 	if p.conn == nil && p.connect() != nil {
@@ -68,7 +73,6 @@ func (p *pipeliner) round() bool {
 		err = p.receive(first, requests)
 	}
 	for _, c := range calls {
-		c.sent = sent
 		p.add(*c)
 	}
 	if err != nil || moves {
@@ -212,16 +216,23 @@ func (p *pipeliner) beginSession(opened int64) error {
 	return nil
 }
 
+// newCall returns a call for a random register on the current connection.
+func (p *pipeliner) newCall(kind callKind) *call {
+	return &call{
+		kind:       kind,
+		register:   p.rand.IntN(registers),
+		session:    p.number,
+		connection: p.connection,
+		local:      p.session.localAt != "",
+		sent:       p.now(),
+		answered:   never,
+	}
+}
+
 // draw returns the calls of a round, and the requests that fill in their results.
 func (p *pipeliner) draw() (calls []*call, requests []request) {
 	for range 1 + p.rand.IntN(maxPipeline) {
-		c := &call{
-			register:   p.rand.IntN(registers),
-			session:    p.number,
-			connection: p.connection,
-			local:      p.session.localAt != "",
-			answered:   never,
-		}
+		c := p.newCall(write)
 		calls = append(calls, c)
 		switch p.rand.IntN(10) {
 		case 0, 1:
@@ -236,8 +247,7 @@ func (p *pipeliner) draw() (calls []*call, requests []request) {
 			if p.quorumSync {
 				c.kind = freshRead
 			}
-			sync := request{op: proto.OpSync, body: &proto.PathRequest{Path: "/"}}
-			requests = append(requests, sync, p.readRegister(c))
+			requests = append(requests, syncRequest, p.readRegister(c))
 		default:
 			c.kind = staleRead
 			requests = append(requests, p.readRegister(c))

@@ -48,7 +48,7 @@ func upgradeAndReturn(t *testing.T, etcdFlags bool, releases ...peers.Release) {
 // roll gives the members the programs in turn, the leader last.
 func (s *storm) roll(programs ...*peers.Zebu) {
 	s.awaitProgress()
-	leader := s.AwaitLeader(healLimit)
+	leader := s.awaitLeader()
 	kill := slices.IndexFunc(faultKinds, func(k faultKind) bool { return k.name == "kill" })
 	for _, m := range append(s.others(leader), leader) {
 		s.Stop(m.ID)
