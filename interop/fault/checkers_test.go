@@ -115,6 +115,10 @@ func TestPorcupineFails(t *testing.T) {
 	a, b := at(write, "a", 1), at(write, "b", 3)
 	unknownB := call{kind: write, value: "b", sent: 3, answered: never}
 	readA, lateReadA := at(freshRead, "a", 5), at(freshRead, "a", 7)
+	var concurrent []call // they overlap a, which must be the last write
+	for i := range 100 {
+		concurrent = append(concurrent, at(write, fmt.Sprint(i), 2))
+	}
 	for _, tt := range []struct {
 		name  string
 		calls []call
@@ -123,7 +127,9 @@ func TestPorcupineFails(t *testing.T) {
 		{"lost write", []call{a, at(freshRead, "", 3)}, "Illegal"},
 		{"old read after a sync", []call{a, b, readA}, "Illegal"},
 		{"old read without a sync", []call{a, b, at(staleRead, "a", 5)}, ""},
-		{"value of another register", []call{a, {kind: freshRead, register: 2, value: "a"}}, "2"},
+		{"value of another register", []call{a, {kind: freshRead, register: 2, value: "a"}},
+			"Illegal for register 2"},
+		{"many concurrent writes", append(concurrent, a, readA), ""},
 		{"failed write", []call{a, at(failingWrite, "b", 3), readA}, ""},
 		{"unknown, never seen", []call{a, unknownB, readA}, ""},
 		{"unknown, seen", []call{a, unknownB, readA, at(freshRead, "b", 7)}, ""},
