@@ -326,8 +326,12 @@ func (s *storm) awaitAllServe() {
 // awaitProgress waits for writes through both APIs. Some members may still be catching up.
 func (s *storm) awaitProgress() {
 	s.T.Helper()
-	// Members record the digest of every 128th zxid, and verifyDigests needs one.
-	wantZK, wantEtcd := s.zk.acked.Load()+200, s.etcd.acked.Load()+20
+	s.awaitWrites(100, 20)
+}
+
+func (s *storm) awaitWrites(moreZK, moreEtcd int64) {
+	s.T.Helper()
+	wantZK, wantEtcd := s.zk.acked.Load()+moreZK, s.etcd.acked.Load()+moreEtcd
 	s.await("progress", func(context.Context) error {
 		if zk, etcd := s.zk.acked.Load(), s.etcd.acked.Load(); zk < wantZK || etcd < wantEtcd {
 			return fmt.Errorf("got %d and %d writes, want %d and %d", zk, etcd, wantZK, wantEtcd)

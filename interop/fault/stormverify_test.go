@@ -42,7 +42,7 @@ func sortJournal(journal []entry) []entry {
 // verify stops the load, and checks the members' data and all that the clients have seen.
 func (s *storm) verify() {
 	s.awaitAllServe()
-	s.awaitProgress()
+	s.awaitWrites(200, 20) // verifyDigests needs a digest, and only every 128th zxid has one
 	s.stopLoad()
 	s.logf("the load has ended")
 	s.verifySurvivor()
