@@ -93,7 +93,9 @@ func TestHistoryCheckerFails(t *testing.T) {
 		{"failed write at a read-only server", "nobody", func(h *history) { readDirty(h, 0, "d") }},
 		{"value of another register", "nobody", func(h *history) { readDirty(h, 1, "a") }},
 		{"rising zxids", "", func(h *history) { h.calls[0].zxid, h.calls[4].zxid = 7, 8 }},
-		{"repeated zxid", "want more", func(h *history) { h.calls[0].zxid, h.calls[1].zxid = 7, 7 }},
+		{"repeated zxid", "want more", func(h *history) {
+			h.calls[0].zxid, h.calls[1].zxid = 7, 7
+		}},
 		{"two zxids of a write", "another reply", func(h *history) {
 			h.calls[0].zxid, h.calls[5].zxid = 7, 8
 		}},
