@@ -155,7 +155,7 @@ func TestCommandsAsApache(t *testing.T) {
 			t.Errorf("%s:\n%s\nApache:\n%s", tt.golden, got, want)
 		}
 		if kind := header.Get("Content-Type"); tt.golden != "index" && kind != "application/json" {
-			t.Errorf("%s: content type %s", tt.golden, kind)
+			t.Errorf("%s: content type %s, want application/json", tt.golden, kind)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestEveryAliasIsJSON(t *testing.T) {
 		for _, name := range cmd.names {
 			var v map[string]any
 			if err := json.Unmarshal([]byte(get(t, h, "/commands/"+name)), &v); err != nil {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: the answer is not JSON: %v", name, err)
 			} else if got := v["command"]; got != cmd.names[0] && cmd.need == open {
 				t.Errorf("%s calls itself %v", name, got)
 			}
@@ -301,9 +301,7 @@ func TestForwardedForIsIgnored(t *testing.T) {
 	r.Header.Set("X-Forwarded-For", "10.0.0.1")
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
-	if w.Code != http.StatusForbidden {
-		t.Errorf("status %d", w.Code)
-	}
+	assert.Equal(t, http.StatusForbidden, w.Code)
 }
 
 func TestLogLevel(t *testing.T) {
@@ -311,27 +309,26 @@ func TestLogLevel(t *testing.T) {
 	h := Handler(Options{Report: statustest.New().Report(), Level: &level})
 	const path = "/commands/log_level"
 	assert.Contains(t, get(t, h, path), `"level" : "info"`)
-	if code, _, _ := ask(t, h, http.MethodPut, path+"?level=debug", "", ""); code != 401 || level.String() != "info" {
-		t.Errorf("without authentication: %d, level %s", code, level)
-	}
-	if code, _, body := ask(t, h, http.MethodPost, path+"?level=debug", "digest super:test", ""); code != 200 || level.String() != "debug" {
-		t.Errorf("%d, level %s: %s", code, level, body)
-	}
+	code, _, _ := ask(t, h, http.MethodPut, path+"?level=debug", "", "")
+	assert.Equal(t, 401, code, "without authentication")
+	assert.Equal(t, "info", level.String(), "without authentication")
+	code, _, body := ask(t, h, http.MethodPost, path+"?level=debug", "digest super:test", "")
+	assert.Equal(t, 200, code, body)
+	assert.Equal(t, "debug", level.String())
 	for _, bad := range []string{"loud", "fatal", ""} {
-		if code, _, _ := ask(t, h, http.MethodPost, path+"?level="+bad, "digest super:test", ""); code != 400 || level.String() != "debug" {
-			t.Errorf("level %q: %d, level %s", bad, code, level)
-		}
+		code, _, _ := ask(t, h, http.MethodPost, path+"?level="+bad, "digest super:test", "")
+		assert.Equal(t, 400, code, "level %q", bad)
+		assert.Equal(t, "debug", level.String(), "level %q", bad)
 	}
-	body := get(t, h, "/commands")
+	body = get(t, h, "/commands")
 	assert.Contains(t, body, `/log_level">`, "log_level is not listed once")
 	assert.Equal(t, 2, strings.Count(body, "log_level"), "log_level is not listed once")
 }
 
 func TestSystemProperties(t *testing.T) {
 	body := get(t, Handler(Options{Report: statustest.New().Report()}), "/commands/sysp")
-	if !strings.HasPrefix(body, "{\n  \"zookeeper.preAllocSize\" : \"64\",\n  \"zookeeper.snapCount\" : \"100\",\n") {
-		t.Error(body)
-	}
+	assert.Regexp(t,
+		`^\{\n  "zookeeper\.preAllocSize" : "64",\n  "zookeeper\.snapCount" : "100",\n`, body)
 }
 
 func TestCommandURLAndPprof(t *testing.T) {
@@ -377,7 +374,7 @@ func TestHandlerPanicIsLogged(t *testing.T) {
 		t.Fatalf("status %d, want a closed connection", res.StatusCode)
 	}
 	if logs.FilterMessageSnippet("a bug").Len() != 1 {
-		t.Errorf("the log has %v", logs.All())
+		t.Errorf("the log has %v, want one line about a bug", logs.All())
 	}
 }
 
@@ -399,9 +396,8 @@ func TestTextIsEscaped(t *testing.T) {
 	err := json.Unmarshal([]byte(body), &answer)
 	require.NoError(t, err)
 	assert.Equal(t, name, answer.Command)
-	if !strings.Contains(body, "größe") || strings.ContainsAny(body, "\x1b\u009b\u202e") {
-		t.Errorf("%q", body)
-	}
+	assert.Contains(t, body, "größe")
+	assert.NotRegexp(t, "[\x1b\u009b\u202e]", body)
 }
 
 // TestCommandURLIsLiteral uses paths that have a meaning for ServeMux, or that other handlers have.

@@ -87,9 +87,7 @@ func unorderedIDs(s string) string {
 func TestObserverStatReset(t *testing.T) {
 	f := statustest.NewMember(status.Leader)
 	get(t, Handler(Options{Report: f.Report()}), "/commands/orst")
-	if !slices.Equal(f.Calls(), []string{"ResetObservers"}) {
-		t.Errorf("called %v", f.Calls())
-	}
+	assert.Equal(t, []string{"ResetObservers"}, f.Calls())
 }
 
 // TestReadOnlyMember checks that a server without a quorum answers like a standalone server.

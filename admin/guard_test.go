@@ -162,7 +162,7 @@ func (g *guarded) want(v visitor, refused, text string) {
 		w := g.ask(v, route, body)
 		if !slices.Contains(strings.Fields(refused), name) {
 			if w.Code != http.StatusOK {
-				g.t.Errorf("%s for %+v: %d %s", name, v, w.Code, w.Body)
+				g.t.Errorf("%s for %+v: %d %s, want 200", name, v, w.Code, w.Body)
 			}
 		} else if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), text) {
 			g.t.Errorf("%s for %+v: %d %.300q, want 403 with %q", name, v, w.Code, w.Body, text)
@@ -254,9 +254,8 @@ func TestClientPortWithAuthentication(t *testing.T) {
 		c.Admin.Anonymous = conf.AnonymousAllow
 	})
 	g.want(visitor{}, "", "")
-	if w := g.ask(visitor{}, "POST /console/api/znode/create", []byte(`{"Path":"/a"}`)); w.Code != 200 {
-		t.Errorf("create: %d %s", w.Code, w.Body)
-	}
+	w := g.ask(visitor{}, "POST /console/api/znode/create", []byte(`{"Path":"/a"}`))
+	assert.Equal(t, 200, w.Code, "%s", w.Body)
 }
 
 func TestClientPortOnLoopback(t *testing.T) {
@@ -323,9 +322,8 @@ func TestRestoreThatLosesItsPermission(t *testing.T) {
 	require.NoError(t, err)
 	restrict := readerFunc(func() { g.setACL("/locked", ownerAll) })
 	body := io.MultiReader(io.LimitReader(&snapshot, 20), restrict, &snapshot)
-	if w := g.send(visitor{from: otherHost}, guardedRoutes["restore"], body); w.Code != http.StatusForbidden {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	w := g.send(visitor{from: otherHost}, guardedRoutes["restore"], body)
+	assert.Equal(t, http.StatusForbidden, w.Code, "%s", w.Body)
 }
 
 func TestDenyAnonymous(t *testing.T) {

@@ -29,7 +29,8 @@ func TestWebPagesChangeNothing(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		if refused := strings.Contains(w.Body.String(), "Origin"); refused != (w.Code == http.StatusForbidden) {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want Origin named if and only if it is 403",
+				path, w.Code, w.Body)
 		}
 		return w.Code
 	}

@@ -32,9 +32,8 @@ jvm_threads_current process_cpu_seconds_total process_open_fds process_resident_
 func TestPrometheusNames(t *testing.T) {
 	h := MetricsHandler(MetricsOptions{Report: statustest.New().Report(), ExportJVM: true})
 	code, header, body := ask(t, h, http.MethodGet, "/metrics", "", "")
-	if code != 200 || !strings.HasPrefix(header.Get("Content-Type"), "text/plain; version=0.0.4") {
-		t.Fatalf("%d %v %s", code, header, body)
-	}
+	require.Equal(t, 200, code, body)
+	require.Regexp(t, `^text/plain; version=0\.0\.4`, header.Get("Content-Type"))
 	for name := range strings.FieldsSeq(dashboardNames) {
 		assert.Contains(t, body, "\n"+name+" ", "no %s", name)
 	}

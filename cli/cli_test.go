@@ -325,7 +325,7 @@ func TestExpiredSession(t *testing.T) {
 			return
 		}
 		if err := tcpproxy.Forward(ctx, c, o.Server); err != nil && ctx.Err() == nil {
-			t.Error(err)
+			t.Errorf("forwarding ended before the test: %v", err)
 		}
 	})
 	in, say := io.Pipe()
@@ -343,9 +343,8 @@ func TestExpiredSession(t *testing.T) {
 	out.await(t, "This is a new session.")
 	out.await(t, "two words")
 	say.Close()
-	if got := <-code; got != 0 {
-		t.Errorf("exit code %d", got)
-	}
+	got := <-code
+	assert.Zero(t, got)
 }
 
 // lockedBuffer is a buffer that can be read while a shell writes to it.
@@ -402,7 +401,7 @@ func TestWatch(t *testing.T) {
 	out.await(t, "deleted  /app/n")
 	out.await(t, "changed  /app  version 1, 1 bytes: x")
 	if got := <-code; got != 0 {
-		t.Errorf("exit code %d", got)
+		t.Errorf("exit code %d, want 0", got)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	out = &lockedBuffer{more: make(chan struct{}, 1)}
@@ -419,7 +418,7 @@ func TestWatch(t *testing.T) {
 	out.await(t, `"event":"changed","path":"/app"`)
 	cancel()
 	if got := <-code; got != 0 {
-		t.Errorf("interrupted: exit code %d", got)
+		t.Errorf("interrupted: exit code %d, want 0", got)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -110,19 +109,18 @@ func TestImportStops(t *testing.T) {
 	o := startWithTree(t)
 	text := strings.Replace(exportOf(1200, 5), `{"path":"/n0700"`, `{"path":"/n0700","acl":[{"scheme":"none","id":"x","perms":"r"}]`, 1)
 	got := run(t, o, text, "import", "-")
-	if got.code != ExitPermission || !strings.Contains(got.err, "Acl is not valid : /in/n0700") ||
-		!strings.Contains(got.err, "The import stopped after 701 of 1201 changes. Run it again") {
-		t.Errorf("exit code %d: %s", got.code, got.err)
-	}
+	assert.Equal(t, ExitPermission, got.code, got.err)
+	assert.Contains(t, got.err, "Acl is not valid : /in/n0700")
+	assert.Contains(t, got.err, "The import stopped after 701 of 1201 changes. Run it again")
 	var printed []string
 	for line := range strings.Lines(got.out) {
 		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "+ /in/"); ok {
 			printed = append(printed, name)
 		}
 	}
-	if there := children(t, o, "/in"); !slices.Equal(printed, there) || len(there) != 700 {
-		t.Errorf("%d nodes printed, %d there", len(printed), len(there))
-	}
+	there := children(t, o, "/in")
+	assert.Equal(t, there, printed)
+	assert.Len(t, there, 700)
 }
 
 // TestImportAfterConnectionLoss checks that an import continues if the server accepts only
@@ -152,9 +150,9 @@ func TestImportAfterConnectionLoss(t *testing.T) {
 				return fault(size)
 			})
 			got := run(t, through, exportOf(60, 1000), "import", "-")
-			if got.code != 0 || !strings.Contains(got.err, "61 created, 0 changed") || strings.Count(got.out, "\n") != 61 {
-				t.Errorf("exit code %d, %d lines: %s", got.code, strings.Count(got.out, "\n"), got.err)
-			}
+			assert.Zero(t, got.code, got.err)
+			assert.Contains(t, got.err, "61 created, 0 changed")
+			assert.Equal(t, 61, strings.Count(got.out, "\n"))
 			assert.Len(t, children(t, o, "/in"), 60, "nodes")
 		})
 	}
@@ -181,9 +179,9 @@ func TestImportWithoutServer(t *testing.T) {
 		return nil
 	})
 	got := run(t, through, exportOf(1200, 5), "import", "-")
-	if got.code != ExitConnection || !strings.Contains(got.err, "The import stopped after 500 of 1201 changes. 500 more changes may have been made") {
-		t.Errorf("exit code %d: %s", got.code, got.err)
-	}
+	assert.Equal(t, ExitConnection, got.code, got.err)
+	assert.Contains(t, got.err,
+		"The import stopped after 500 of 1201 changes. 500 more changes may have been made")
 }
 
 // TestHiddenHashes checks the messages about password hashes that a server hides from users without

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -21,9 +20,8 @@ deleteall /unreadable
 deleteall /readonly
 ls /
 `)
-	if got.code != 0 || !strings.HasSuffix(got.out, "[zookeeper]\n") {
-		t.Errorf("%+v", got)
-	}
+	assert.Zero(t, got.code, got.err)
+	assert.Regexp(t, `\[zookeeper\]\n$`, got.out)
 	got = run(t, o, "", "deleteall", "/none")
 	assert.Equal(t, ExitNoNode, got.code, "a missing node")
 }

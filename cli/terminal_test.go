@@ -189,9 +189,8 @@ func TestTerminal(t *testing.T) {
 	x.send("connect\r")
 	x.await("(CONNECTED) 10] ")
 	x.send("\x04")
-	if code := x.waitExit(); code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	code := x.waitExit()
+	assert.Zero(t, code)
 
 	text, err := os.ReadFile(history)
 	require.NoError(t, err)
@@ -207,9 +206,8 @@ func TestTerminal(t *testing.T) {
 	x.send("\r")
 	x.await("new\n")
 	x.send("quit\r")
-	if code := x.waitExit(); code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	code = x.waitExit()
+	assert.Zero(t, code)
 }
 
 // TestControlCharacters checks that data, names and messages cannot control the terminal, and that
@@ -254,9 +252,8 @@ func TestPromptWithoutServer(t *testing.T) {
 	x.send("\x03")
 	x.await("(CONNECTING) 1] ")
 	x.send("quit\r")
-	if code := x.waitExit(); code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	code := x.waitExit()
+	assert.Zero(t, code)
 }
 
 func TestHistoryFile(t *testing.T) {

@@ -32,16 +32,13 @@ const base = "dataDir=/data\nclientPort=2181\n"
 
 func TestDefault(t *testing.T) {
 	c := Default()
-	if got := c.Client.Addr.String(); got != "127.0.0.1:2181" {
-		t.Errorf("client address %s", got)
-	}
+	got := c.Client.Addr.String()
+	assert.Equal(t, "127.0.0.1:2181", got)
 	assert.Equal(t, "./zebu-data", c.DataDir)
 	assert.Equal(t, "./zebu-data", c.DataLogDir)
 	assert.Equal(t, "127.0.0.1", c.Admin.Addr.Host)
 	assert.False(t, c.Distributed())
-	if len(c.Warnings()) != 0 {
-		t.Errorf("warnings %v", c.Warnings())
-	}
+	assert.Empty(t, c.Warnings())
 }
 
 // TestRealFiles loads configurations that are distributed with ZooKeeper: the sample, installed
@@ -52,12 +49,13 @@ func TestRealFiles(t *testing.T) {
 	for _, name := range append(installed, "testdata/sample.cfg") {
 		c, err := Load(Options{File: name})
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s does not load: %v", name, err)
 			continue
 		}
-		if c.TickTime != 2000 || c.Client.Addr.Port != 2181 || c.Distributed() || len(c.Warnings()) > 0 {
-			t.Errorf("%s: tickTime %d, port %d, warnings %v", name, c.TickTime, c.Client.Addr.Port, c.Warnings())
-		}
+		assert.EqualValues(t, 2000, c.TickTime, name)
+		assert.Equal(t, 2181, c.Client.Addr.Port, name)
+		assert.False(t, c.Distributed(), name)
+		assert.Empty(t, c.Warnings(), name)
 	}
 	dir, _ := inDir(t, "1\n")
 	c := mustLoad(t, "dataDir="+dir+`
@@ -72,9 +70,9 @@ standaloneEnabled=true
 admin.enableServer=true
 server.1=localhost:2888:3888;2181
 `, Options{})
-	if c.Client.Addr.String() != "0.0.0.0:2181" || c.Distributed() || len(c.Warnings()) > 0 {
-		t.Errorf("container image: port %v, warnings %v", c.Client.Addr, c.Warnings())
-	}
+	assert.Equal(t, "0.0.0.0:2181", c.Client.Addr.String())
+	assert.False(t, c.Distributed())
+	assert.Empty(t, c.Warnings())
 }
 
 func TestJavaDefaults(t *testing.T) {
@@ -82,12 +80,11 @@ func TestJavaDefaults(t *testing.T) {
 	if got := c.Client.Addr.String(); got != ":2181" {
 		t.Errorf("client address %q: a zoo.cfg without clientPortAddress means all addresses", got)
 	}
-	if c.TickTime != 3000 || c.Session.MinTimeout != 6000 || c.Session.MaxTimeout != 60000 || c.DataLogDir != "/data" {
-		t.Errorf("tickTime %d, session timeouts %d to %d, dataLogDir %s", c.TickTime, c.Session.MinTimeout, c.Session.MaxTimeout, c.DataLogDir)
-	}
-	if c.Admin.Addr.String() != ":8080" {
-		t.Errorf("%+v %+v %+v", c.Limits, c.Log, c.Admin)
-	}
+	assert.EqualValues(t, 3000, c.TickTime)
+	assert.EqualValues(t, 6000, c.Session.MinTimeout)
+	assert.EqualValues(t, 60000, c.Session.MaxTimeout)
+	assert.Equal(t, "/data", c.DataLogDir)
+	assert.Equal(t, ":8080", c.Admin.Addr.String())
 }
 
 // TestValues sets a key of each type of value and checks the field.
@@ -185,7 +182,7 @@ peerType=leader
 		}
 	}
 	if len(got) != 17 {
-		t.Errorf("%d faults:\n%s", len(got), strings.Join(got, "\n"))
+		t.Errorf("%d faults, want 17:\n%s", len(got), strings.Join(got, "\n"))
 	}
 }
 
@@ -285,7 +282,7 @@ X509AuthenticationProvider.superUser=cn=a, o=b
 		}
 	}
 	if len(got) != 20 {
-		t.Errorf("%d warnings:\n%s", len(got), strings.Join(got, "\n"))
+		t.Errorf("%d warnings, want 20:\n%s", len(got), strings.Join(got, "\n"))
 	}
 	assert.Equal(t, 2, c.Limits.MaxClientCnxns)
 	assert.Equal(t, 3, c.Snapshot.Retain)
@@ -330,9 +327,8 @@ func TestPrecedence(t *testing.T) {
 	c := mustLoad(t, base+"multiAddress.enabled=true\n", Options{
 		Define: []string{"zookeeper.multiAddress.enabled=false", "fsync.warningthresholdms=5"},
 	})
-	if !c.Quorum.MultiAddress || c.Log.FsyncWarn != 5*time.Millisecond {
-		t.Errorf("multiAddress %v, fsync warning %v", c.Quorum.MultiAddress, c.Log.FsyncWarn)
-	}
+	assert.True(t, c.Quorum.MultiAddress)
+	assert.Equal(t, 5*time.Millisecond, c.Log.FsyncWarn)
 }
 
 func TestArgs(t *testing.T) {

@@ -102,15 +102,15 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	const dynamic = "zoo.cfg.dynamic.100000000"
 	got := s.read(dynamic)
 	assert.Equal(t, s.apache(dynamic), got, dynamic)
-	if got := s.read("zoo.cfg"); !maps.Equal(asMap(got), asMap(s.apache("zoo.cfg"))) || !strings.HasPrefix(got, "# a comment\ntickTime") {
-		t.Errorf("zoo.cfg:\n%s", got)
-	}
+	got = s.read("zoo.cfg")
+	assert.Equal(t, asMap(s.apache("zoo.cfg")), asMap(got))
+	assert.Regexp(t, `^# a comment\ntickTime`, got)
 	got = s.read("zoo.cfg.bak")
 	assert.Equal(t, s.apache("before.cfg"), got, "zoo.cfg.bak")
 	c = s.load()
-	if c.Quorum.Config.String() != first.String() || c.Quorum.LastSeen != nil || c.Client.Addr.Port != 50993 {
-		t.Errorf("%+v", c.Quorum)
-	}
+	assert.Equal(t, first.String(), c.Quorum.Config.String())
+	assert.Nil(t, c.Quorum.LastSeen)
+	assert.Equal(t, 50993, c.Client.Addr.Port)
 
 	next, err := quorum.ParseConfig(s.apache("zoo.cfg.dynamic.next"))
 	require.NoError(s, err)
@@ -118,9 +118,9 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	got = s.read("zoo.cfg.dynamic.next")
 	assert.Equal(t, s.apache("zoo.cfg.dynamic.next"), got, "zoo.cfg.dynamic.next")
 	c = s.load()
-	if c.Quorum.Config.Version != 0x100000000 || c.Quorum.LastSeen == nil || c.Quorum.LastSeen.String() != next.String() {
-		t.Errorf("%+v", c.Quorum)
-	}
+	assert.EqualValues(t, 0x100000000, c.Quorum.Config.Version)
+	require.NotNil(t, c.Quorum.LastSeen)
+	assert.Equal(t, next.String(), c.Quorum.LastSeen.String())
 
 	s.write("zoo.cfg.bak", "the first one")
 	groups := s.config("zoo.cfg.dynamic.10000004c", "10000004c")
@@ -133,13 +133,11 @@ func TestDynamicFilesAsApache(t *testing.T) {
 	want := asMap(s.apache("zoo.cfg"))
 	want["dynamicConfigFile"] = filepath.Join(s.dir, "zoo.cfg.dynamic.10000004c")
 	delete(want, "clientPort") // now in the server's line
-	if got := s.read("zoo.cfg"); !maps.Equal(asMap(got), want) {
-		t.Errorf("zoo.cfg:\n%s", got)
-	}
+	got = s.read("zoo.cfg")
+	assert.Equal(t, want, asMap(got))
 	c = s.load()
-	if c.Quorum.Config.String() != groups.String() || c.Client.Addr.String() != "0.0.0.0:50993" {
-		t.Errorf("%+v, %v", c.Quorum, c.Client.Addr)
-	}
+	assert.Equal(t, groups.String(), c.Quorum.Config.String())
+	assert.Equal(t, "0.0.0.0:50993", c.Client.Addr.String())
 }
 
 func TestReadsApachesDynamicFiles(t *testing.T) {
@@ -149,10 +147,14 @@ func TestReadsApachesDynamicFiles(t *testing.T) {
 	}
 	c := s.load()
 	q := c.Quorum
-	if q.Config.Version != 0x100000000 || q.Voters() != 3 || q.LastSeen == nil || q.LastSeen.Version != 0x100000002 ||
-		!q.LastSeen.Observers().Has(4) || !q.Reconfig || c.Client.Addr.Port != 50993 || len(c.Warnings()) != 1 {
-		t.Errorf("%+v, %v", q, c.Warnings()) // the warning is about foo.bar
-	}
+	assert.EqualValues(t, 0x100000000, q.Config.Version)
+	assert.Equal(t, 3, q.Voters())
+	require.NotNil(t, q.LastSeen)
+	assert.EqualValues(t, 0x100000002, q.LastSeen.Version)
+	assert.True(t, q.LastSeen.Observers().Has(4))
+	assert.True(t, q.Reconfig)
+	assert.Equal(t, 50993, c.Client.Addr.Port)
+	assert.Len(t, c.Warnings(), 1, "want only the warning about foo.bar")
 }
 
 func TestNextFile(t *testing.T) {
@@ -295,9 +297,8 @@ func TestDynamicFileErrors(t *testing.T) {
 	s.write("zoo.cfg", "a=\\u00\n")
 	assert.ErrorContains(t, s.d.Activate(&c.Quorum.Config), "zoo.cfg:1: a: \\u00",
 		"malformed zoo.cfg")
-	if got := s.read("zoo.cfg"); got != "a=\\u00\n" {
-		t.Errorf("zoo.cfg is %q", got)
-	}
+	got := s.read("zoo.cfg")
+	assert.Equal(t, "a=\\u00\n", got)
 }
 
 // TestZooCfgStaysPrivate checks the file mode, because the file can contain passwords.
@@ -322,7 +323,6 @@ func TestNonASCIINames(t *testing.T) {
 		},
 	}
 	require.NoError(s, s.d.Activate(c))
-	if got := s.load().Quorum.Config; got.String() != c.String() {
-		t.Errorf("%v", &got)
-	}
+	got := s.load().Quorum.Config
+	assert.Equal(t, c.String(), got.String())
 }

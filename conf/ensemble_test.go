@@ -37,9 +37,8 @@ func TestEnsemble(t *testing.T) {
 	assert.NotNil(t, q.Config.Member(4))
 	const want = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\nserver.3=c:1:2:observer\nserver.4=d:1:2:participant\n" +
 		"group.1=1:2\ngroup.2=4\nweight.1=1\nweight.2=1\nweight.4=2\nversion=0"
-	if got := q.Config.String(); got != want {
-		t.Errorf("ensemble %q", got)
-	}
+	got := q.Config.String()
+	assert.Equal(t, want, got)
 }
 
 func TestEnsembleFaults(t *testing.T) {
@@ -93,9 +92,8 @@ func TestDynamicFileVersion(t *testing.T) {
 	t.Chdir(dir)
 	for name, want := range map[string]proto.Zxid{"zoo.cfg.dynamic": 0, "zoo.cfg.dynamic.0": 0, "face": 0, "d.face": 0xface, "d.10g": 0} {
 		require.NoError(t, os.WriteFile(name, []byte(three), 0o644))
-		if got := mustLoad(t, lines+"dynamicConfigFile="+name+"\n", Options{}).Quorum.Config.Version; got != want {
-			t.Errorf("%s: version %v", name, got)
-		}
+		got := mustLoad(t, lines+"dynamicConfigFile="+name+"\n", Options{}).Quorum.Config.Version
+		assert.Equal(t, want, got, name)
 	}
 }
 
@@ -113,9 +111,8 @@ func TestStandaloneEnabled(t *testing.T) {
 		{"server.1=a:1:2\nserver.2=b:1:2\n", true},
 	} {
 		_, lines := inDir(t, "1\n")
-		if got := mustLoad(t, lines+c.text, Options{}).Distributed(); got != c.distributed {
-			t.Errorf("%q: distributed is %v", c.text, got)
-		}
+		got := mustLoad(t, lines+c.text, Options{}).Distributed()
+		assert.Equal(t, c.distributed, got, "%q", c.text)
 	}
 	dir := t.TempDir()
 	// needs neither limits nor myid
@@ -166,9 +163,8 @@ func TestLargeServerID(t *testing.T) {
 	_, lines := inDir(t, "257")
 	c := mustLoad(t, lines+"server.1=a:1:2\nserver.2=b:1:2\nserver.257=c:1:2\n", Options{})
 	warnings := fmt.Sprint(c.Warnings())
-	if c.Quorum.ServerID != 257 || !strings.Contains(warnings, "same lowest 8 bits as server.1") {
-		t.Errorf("id %d, warnings %s", c.Quorum.ServerID, warnings)
-	}
+	assert.EqualValues(t, 257, c.Quorum.ServerID)
+	assert.Contains(t, warnings, "same lowest 8 bits as server.1")
 }
 
 func TestUnreadableMyID(t *testing.T) {

@@ -46,9 +46,9 @@ func TestEnvFileIsObeyed(t *testing.T) {
 			files := map[string]string{name: strings.Replace(text, "%", enforceFlags, 1)}
 			c := loadValid(t, envDir(t, files, nil))
 			src := c.SourceOf("enforce.auth.enabled")
-			if !c.Auth.Enforce || filepath.Base(src.File) != name || len(c.StartErrors()) > 0 {
-				t.Errorf("%q: %t from %v, %v", files[name], c.Auth.Enforce, src, c.StartErrors())
-			}
+			assert.True(t, c.Auth.Enforce, "%q", files[name])
+			assert.Equal(t, name, filepath.Base(src.File), "%q", files[name])
+			assert.Empty(t, c.StartErrors(), "%q", files[name])
 		}
 	}
 }
@@ -101,11 +101,11 @@ func TestEnvFileThatHasBeenRun(t *testing.T) {
 	env := map[string]string{}
 	o := envDir(t, files, env)
 	env[sourcedVariable] = filepath.Dir(o.File)
-	if c := loadValid(t, o); len(c.StartErrors())+len(c.Warnings()) > 0 {
-		t.Error(c.StartErrors(), c.Warnings())
-	}
-	env["_JAVA_OPTIONS"] = enforceFlags
 	c := loadValid(t, o)
+	assert.Empty(t, c.StartErrors())
+	assert.Empty(t, c.Warnings())
+	env["_JAVA_OPTIONS"] = enforceFlags
+	c = loadValid(t, o)
 	assert.True(t, c.Auth.Enforce, "the options that Java reads are not in effect")
 	assert.Empty(t, c.StartErrors(), "the options that Java reads are not in effect")
 	env["JAVA_OPTS"], env["_JAVA_OPTIONS"] = enforceFlags, ""
@@ -125,9 +125,10 @@ func TestEnvFileWithoutRestrictions(t *testing.T) {
 	} {
 		env := map[string]string{"SERVER_JVMFLAGS": "-Dzookeeper.snapCount=700"}
 		c := loadValid(t, envDir(t, map[string]string{"java.env": text}, env))
-		if c.Auth.Enforce || c.Tree.SkipACL || c.Snapshot.Count != 700 || len(c.StartErrors()) > 0 {
-			t.Errorf("%q has an effect; %v", text, c.StartErrors())
-		}
+		assert.False(t, c.Auth.Enforce, "%q", text)
+		assert.False(t, c.Tree.SkipACL, "%q", text)
+		assert.Equal(t, 700, c.Snapshot.Count, "%q", text)
+		assert.Empty(t, c.StartErrors(), "%q", text)
 		got := fmt.Sprint(c.Warnings())
 		if !strings.Contains(got, warning) || (warning == "" && len(c.Warnings()) > 0) {
 			t.Errorf("%q: warnings %s, want %q", text, got, warning)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -37,9 +38,7 @@ func TestPropertiesAgainstJava(t *testing.T) {
 			t.Errorf("%q:\n got %q\nwant %q", words[0], got, want)
 		}
 	}
-	if cases < 1000 {
-		t.Errorf("only %d cases", cases)
-	}
+	assert.GreaterOrEqual(t, cases, 1000)
 }
 
 // literals returns the Go string literals in a line of the golden file. It also reports whether the
@@ -70,12 +69,11 @@ func latin1(s string) []byte {
 
 func TestPropertyLines(t *testing.T) {
 	props, errs := parseProperties([]byte("# c\n\na=1\\\n  2\r\nb=\\u12\nc=3\n"))
-	if len(props) != 2 || props[0].line != 3 || props[1].line != 6 {
-		t.Errorf("properties %+v", props)
-	}
-	if len(errs) != 1 || errs[0].line != 5 {
-		t.Errorf("faults %+v", errs)
-	}
+	require.Len(t, props, 2)
+	assert.Equal(t, 3, props[0].line)
+	assert.Equal(t, 6, props[1].line)
+	require.Len(t, errs, 1)
+	assert.Equal(t, 5, errs[0].line)
 }
 
 func FuzzDecodeProperties(f *testing.F) {
@@ -84,7 +82,7 @@ func FuzzDecodeProperties(f *testing.F) {
 		props, _ := parseProperties(text)
 		for _, p := range props {
 			if p.line < 1 || p.from < 0 || p.from > p.to || p.to > len(text) {
-				t.Fatalf("%+v of %d bytes", p, len(text))
+				t.Fatalf("%+v of %d bytes, want a line and a span within the text", p, len(text))
 			}
 		}
 	})

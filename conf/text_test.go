@@ -47,9 +47,10 @@ func TestSavedFiles(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c, err := loadText(t, tt.text, Options{})
 			require.NoError(t, err)
-			if c.TickTime != 5000 || c.DataDir != "/data" || c.Client.Addr.Port != 2181 || strings.Join(c.FourLetterWords, " ") != "srvr mntr" {
-				t.Errorf("tickTime %d, dataDir %q, port %d, words %q", c.TickTime, c.DataDir, c.Client.Addr.Port, c.FourLetterWords)
-			}
+			assert.EqualValues(t, 5000, c.TickTime)
+			assert.Equal(t, "/data", c.DataDir)
+			assert.Equal(t, 2181, c.Client.Addr.Port)
+			assert.Equal(t, "srvr mntr", strings.Join(c.FourLetterWords, " "))
 			warnings := c.Warnings()
 			unexpected := tt.warning == "" && len(warnings) > 0
 			missing := tt.warning != "" && (len(warnings) != 1 || !strings.Contains(warnings[0].Message, tt.warning))
@@ -64,9 +65,8 @@ func TestSavedFiles(t *testing.T) {
 // a file.
 func TestUTF16Characters(t *testing.T) {
 	c := mustLoad(t, utf16le("dataDir=/srv/zoü/\\ü/🔬\nclientPort=2181\n"), Options{})
-	if c.DataDir != "/srv/zoü/ü/🔬" || len(c.Warnings()) > 0 {
-		t.Errorf("dataDir %q, warnings %v", c.DataDir, c.Warnings())
-	}
+	assert.Equal(t, "/srv/zoü/ü/🔬", c.DataDir)
+	assert.Empty(t, c.Warnings())
 }
 
 func TestNoTextFile(t *testing.T) {
@@ -173,9 +173,9 @@ func TestSavedMyID(t *testing.T) {
 		c, err := loadText(t, "dataDir="+dir+"\nclientPort=2181\n", Options{})
 		switch {
 		case tt.want == "" && err != nil:
-			t.Errorf("%q: %v", tt.text, err)
+			t.Errorf("%q: got %v, want no error", tt.text, err)
 		case tt.want == "" && int64(c.Quorum.ServerID) != tt.id:
-			t.Errorf("%q: %d", tt.text, c.Quorum.ServerID)
+			t.Errorf("%q: got the id %d, want %d", tt.text, c.Quorum.ServerID, tt.id)
 		case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
 			t.Errorf("%q: error %v, want %s", tt.text, err, tt.want)
 		}

@@ -67,9 +67,9 @@ func TestSecureMetrics(t *testing.T) {
 		}
 		c := mustLoad(t, text, Options{})
 		plain, secure := c.Metrics.Addr.String(), c.Metrics.SecureAddr.String()
-		if plain != tt.plain || secure != tt.secure || len(c.Warnings()) != tt.warnings {
-			t.Errorf("%s: HTTP at %q, HTTPS at %q, warnings %v", tt.name, plain, secure, c.Warnings())
-		}
+		assert.Equal(t, tt.plain, plain, tt.name)
+		assert.Equal(t, tt.secure, secure, tt.name)
+		assert.Len(t, c.Warnings(), tt.warnings, tt.name)
 	}
 	_, err := loadText(t, base+class+"metricsProvider.httpPort=-1\n", Options{})
 	assert.Error(t, err, "metrics without a port were accepted")

@@ -48,9 +48,7 @@ metricsProvider.ssl.need.client.auth=false
 	if c.FIPS == nil || *c.FIPS {
 		t.Error("fips-mode=false was not read")
 	}
-	if c.Metrics.SSL.ClientAuth != certs.Want {
-		t.Errorf("metrics: clientAuth %v", c.Metrics.SSL.ClientAuth)
-	}
+	assert.Equal(t, certs.Want, c.Metrics.SSL.ClientAuth)
 	_, err := loadText(t, base+"ssl.clientAuth=maybe\n", Options{})
 	assert.Error(t, err, "ssl.clientAuth=maybe was accepted")
 }
@@ -58,7 +56,7 @@ metricsProvider.ssl.need.client.auth=false
 func TestJavaRevocationProperty(t *testing.T) {
 	o := envDir(t, map[string]string{"zoo.cfg": "dataDir=/data\nclientPort=2181\nssl.quorum.crl=false"}, nil)
 	o.Define = []string{revocationProperty + "=true"}
-	if c := loadValid(t, o); !c.SSL.CRL || c.QuorumSSL.CRL {
-		t.Errorf("ssl.crl=%v, ssl.quorum.crl=%v", c.SSL.CRL, c.QuorumSSL.CRL)
-	}
+	c := loadValid(t, o)
+	assert.True(t, c.SSL.CRL)
+	assert.False(t, c.QuorumSSL.CRL)
 }

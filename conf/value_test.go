@@ -62,9 +62,7 @@ func TestZooKeeperTakes(t *testing.T) {
 		t.Run(line, func(t *testing.T) {
 			c, err := loadText(t, base+line+"\n", Options{})
 			require.NoError(t, err)
-			if !means(c) {
-				t.Errorf("%+v", c)
-			}
+			assert.True(t, means(c), "the line does not have its meaning in %+v", c)
 		})
 	}
 }

@@ -62,7 +62,7 @@ func TestConfluentEnsemble(t *testing.T) {
 	for range 2 {
 		message := make([]byte, 100)
 		if n, _, err := systemd.ReadFrom(message); string(message[:n]) != "READY=1" {
-			t.Fatalf("systemd got %q, %v", message[:n], err)
+			t.Fatalf("systemd got %q, %v; want READY=1", message[:n], err)
 		}
 	}
 	first := peertest.Connect(t, time.Minute, fmt.Sprint("127.0.0.1:", port))

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
@@ -87,9 +88,8 @@ func TestMonitoringUsesRealMetrics(t *testing.T) {
 			}
 		}
 	}
-	if checked < 50 || !strings.Contains(metrics, "\nzebu_serving 1\n") {
-		t.Errorf("checked %d selectors against\n%s", checked, metrics)
-	}
+	assert.GreaterOrEqual(t, checked, 50)
+	assert.Contains(t, metrics, "\nzebu_serving 1\n")
 	e.Kill(3 - leader)
 	wait.Until(t, "zebu_serving 0", func() bool {
 		return strings.Contains(scrape(t, ports[leader]), "\nzebu_serving 0\n")

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/freeport"
@@ -97,7 +98,7 @@ func (in *installation) run(t *testing.T, script string, args ...string) (string
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want nil or an exit code", err)
 	}
 	return string(out), cmd.ProcessState.ExitCode()
 }
@@ -115,9 +116,7 @@ func TestStartForeground(t *testing.T) {
 	b := install(t, "clientPort=2181\n")
 	out, code := b.run(t, "zkServer.sh", "start-foreground")
 	want(t, out, "arg<server>\narg<--config>\narg<"+b.bin+"/../conf/zoo.cfg>\nenv<><>")
-	if code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Zero(t, code)
 	b.env = append(b.env, "SERVER_JVMFLAGS=-Dzookeeper.snapCount=7 -Xmx1g", "JVMFLAGS=-Dx=1")
 	out, _ = b.run(t, "zkServer.sh", "start-foreground", b.cfg)
 	want(t, out, "Using config: "+b.cfg, "arg<"+b.cfg+">", "env<-Dzookeeper.snapCount=7 -Xmx1g><-Dx=1>")
@@ -141,9 +140,7 @@ func TestConfigDirectory(t *testing.T) {
 			}
 			out, code := c.run(t, "zkServer.sh", args...)
 			want(t, out, "zebu server --config ", "other\\ dir/my.cfg", "> "+b.dir+"/logs/zookeeper-user-server-host.out")
-			if code != 0 {
-				t.Errorf("exit code %d", code)
-			}
+			assert.Zero(t, code)
 			args[len(args)-2] = "start-foreground"
 			out, _ = c.run(t, "zkServer.sh", args...)
 			want(t, out, "env<-Dfrom=java.env ><>")
@@ -157,9 +154,7 @@ func TestStartStop(t *testing.T) {
 	t.Cleanup(func() { b.run(t, "zkServer.sh", "stop") })
 	out, code := b.run(t, "zkServer.sh", "start")
 	want(t, out, "Starting zookeeper ... STARTED")
-	if code != 0 {
-		t.Fatalf("exit code %d", code)
-	}
+	require.Zero(t, code)
 	pid, err := os.ReadFile(pidFile)
 	require.NoError(t, err)
 	out, code = b.run(t, "zkServer.sh", "start")
@@ -169,9 +164,9 @@ func TestStartStop(t *testing.T) {
 	}
 	out, code = b.run(t, "zkServer.sh", "stop")
 	want(t, out, "Stopping zookeeper ... STOPPED")
-	if _, err := os.Stat(pidFile); code != 0 || !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("stop: exit code %d, process id file: %v", code, err)
-	}
+	_, err = os.Stat(pidFile)
+	assert.Zero(t, code)
+	assert.ErrorIs(t, err, os.ErrNotExist)
 	out, _ = b.run(t, "zkServer.sh", "stop")
 	want(t, out, "no zookeeper to stop (could not find file "+pidFile+")")
 	log, err := os.ReadFile(filepath.Join(b.bin, "..", "logs", "zookeeper-user-server-host.out"))
@@ -183,9 +178,7 @@ func TestStartThatFails(t *testing.T) {
 	b := install(t, "")
 	out, code := b.run(t, "zkServer.sh", "start")
 	want(t, out, "FAILED TO START", "arg<server>")
-	if code != 1 {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Equal(t, 1, code)
 }
 
 func TestStatus(t *testing.T) {
@@ -207,9 +200,7 @@ func TestStatus(t *testing.T) {
 			b.write(t, filepath.Join(b.dir, "data", "myid"), "3\n")
 			out, code := b.run(t, "zkServer.sh", "status")
 			want(t, out, fmt.Sprintf("Client port found: %d. Client address: 127.0.0.1. Client SSL: false.\nMode: standalone\n", port))
-			if code != 0 {
-				t.Errorf("exit code %d", code)
-			}
+			assert.Zero(t, code)
 		})
 	}
 }
@@ -231,9 +222,7 @@ func TestStatusTLS(t *testing.T) {
 	out, code := b.run(t, "zkServer.sh", "status")
 	want(t, out, fmt.Sprintf("Client port found: %d. Client address: 127.0.0.1. Client SSL: true.\n"+
 		"Mode: standalone\n", port))
-	if code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Zero(t, code)
 }
 
 // answerSrvr answers srvr on every connection until l is closed.
@@ -257,23 +246,17 @@ func TestStatusOfNothing(t *testing.T) {
 	b := install(t, fmt.Sprintf("clientPort=%d\nclientPortAddress=127.0.0.1\n", port))
 	out, code := b.run(t, "zkServer.sh", "status")
 	want(t, out, "Error contacting service. It is probably not running.")
-	if code != 1 {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Equal(t, 1, code)
 }
 
 func TestOtherVerbs(t *testing.T) {
 	b := install(t, "")
 	out, code := b.run(t, "zkServer.sh", "version")
 	want(t, out, "arg<version>")
-	if code != 0 {
-		t.Errorf("version: exit code %d", code)
-	}
+	assert.Zero(t, code, "version")
 	out, code = b.run(t, "zkServer.sh", "dance")
 	want(t, out, "Usage: ")
-	if code != 2 {
-		t.Errorf("dance: exit code %d", code)
-	}
+	assert.Equal(t, 2, code, "dance")
 	out, code = b.run(t, "zkServer.sh", "start", "none.cfg")
 	want(t, out, "none.cfg does not exist")
 	if code != 1 {
@@ -285,9 +268,7 @@ func TestCLI(t *testing.T) {
 	b := install(t, "")
 	out, code := b.run(t, "zkCli.sh", "-server", "h:1", "set", "/a", "two words")
 	want(t, out, "arg<cli>\narg<-zkcli>\narg<-server>\narg<h:1>\narg<set>\narg</a>\narg<two words>\n")
-	if code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Zero(t, code)
 	out, _ = b.run(t, "zkCli.sh")
 	want(t, out, "arg<cli>\narg<-zkcli>\nenv")
 	require.NoError(t, os.Remove(filepath.Join(b.bin, "zebu")))

@@ -50,23 +50,21 @@ func TestInitialize(t *testing.T) {
 	b.write(t, b.cfg, "dataDir="+b.dir+"/data\ndataLogDir="+b.dir+"/log\\:s\n")
 	out, code := b.run(t, "zkServer-initialize.sh", "--configfile="+b.cfg, "--myid", "3")
 	want(t, out, "myid is 3.")
-	if code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Zero(t, code)
 	for _, name := range []string{"data/version-2", "data/initialize", "log:s/version-2"} {
 		_, err := os.Stat(filepath.Join(b.dir, name))
 		assert.NoError(t, err)
 	}
-	if id, err := os.ReadFile(filepath.Join(b.dir, "data", "myid")); err != nil || string(id) != "3\n" {
-		t.Errorf("myid is %q: %v", id, err)
-	}
+	id, err := os.ReadFile(filepath.Join(b.dir, "data", "myid"))
+	assert.NoError(t, err)
+	assert.Equal(t, "3\n", string(id))
 	snapshot := filepath.Join(b.dir, "data", "version-2", "snapshot.1")
 	b.write(t, snapshot, "")
 	out, code = b.run(t, "zkServer-initialize.sh")
 	want(t, out, b.dir+"/data/version-2 already exists.")
-	if _, err := os.Stat(snapshot); err != nil || code != 1 {
-		t.Errorf("exit code %d: %v", code, err)
-	}
+	_, err = os.Stat(snapshot)
+	assert.NoError(t, err)
+	assert.Equal(t, 1, code)
 	out, code = b.run(t, "zkServer-initialize.sh", "--force")
 	want(t, out, "No myid was written.")
 	if _, err := os.Stat(snapshot); err == nil || code != 0 {
@@ -100,7 +98,5 @@ func TestUserWithoutName(t *testing.T) {
 	b.env = append(b.env, "USER=", "PATH="+noName+":"+os.Getenv("PATH"))
 	out, code := b.run(t, "zkServer.sh", "print-cmd")
 	want(t, out, "zookeeper-123456-server-host.out")
-	if code != 0 {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Zero(t, code)
 }

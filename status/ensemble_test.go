@@ -76,9 +76,8 @@ func TestMemberValues(t *testing.T) {
 	assert.Contains(t, got, "zk_observer_master_id\t3\n", "no observer_master_id")
 	f := statustest.NewMember(status.Follower)
 	f.Member.Stage, f.Member.State = status.Election, proto.Looking
-	if got := f.Member.PeerState(); got != "looking" {
-		t.Errorf("peer state %q", got)
-	}
+	got = f.Member.PeerState()
+	assert.Equal(t, "looking", got)
 }
 
 // TestReadOnlyMember checks that a server without a quorum reports nothing about the ensemble.
@@ -89,9 +88,7 @@ func TestReadOnlyMember(t *testing.T) {
 	assert.NotContains(t, got, "peer_state", "mntr reports a quorum")
 	assert.NotContains(t, got, "quorum_size", "mntr reports a quorum")
 	got = run(t, f.Report(), "conf")
-	if !strings.HasSuffix(got, "quorumPort=29121\npeerType=0\n") {
-		t.Errorf("conf:\n%s", got)
-	}
+	assert.Regexp(t, `quorumPort=29121\npeerType=0\n$`, got)
 }
 
 // TestLocalSessions checks that dump lists local and global sessions separately.
@@ -100,7 +97,7 @@ func TestLocalSessions(t *testing.T) {
 	f.Member.LocalSessions = true
 	got := run(t, f.Report(), "dump")
 	if want := "SessionTracker dump:\nLocal Session Sets (0)/(0):\nGlobal Sessions(3):\n0x10000d297fd0000\t30000ms\n"; !strings.HasPrefix(got, want) {
-		t.Errorf("follower:\n%s", got)
+		t.Errorf("follower: want the prefix %q in\n%s", want, got)
 	}
 	f = statustest.NewMember(status.Leader)
 	f.Member.LocalSessions = true

@@ -156,9 +156,7 @@ func TestWhitelist(t *testing.T) {
 	ro := status.NewReport(f, status.Options{Metrics: r.Metrics, ReadOnlyMode: true})
 	assert.Equal(t, "rw", run(t, ro, "isro"), "isro in read-only mode")
 	assert.NotContains(t, run(t, f.Report("ruok", "*"), "wchp"), refused, "* does not allow wchp")
-	if len(f.Calls()) != 0 {
-		t.Errorf("called %v", f.Calls())
-	}
+	assert.Empty(t, f.Calls())
 }
 
 func TestNotServing(t *testing.T) {
@@ -215,16 +213,15 @@ func TestResets(t *testing.T) {
 	r.Metrics.CommitCount.Inc()
 	run(t, r, "srst")
 	run(t, r, "crst")
-	if !slices.Equal(f.Calls(), []string{"ResetServer", "ResetConns"}) || r.Metrics.CommitCount.Count() != 0 {
-		t.Errorf("called %v, metric %d", f.Calls(), r.Metrics.CommitCount.Count())
-	}
+	assert.Equal(t, []string{"ResetServer", "ResetConns"}, f.Calls())
+	assert.Zero(t, r.Metrics.CommitCount.Count())
 }
 
 func TestTraceMask(t *testing.T) {
 	r := statustest.New().Report()
-	if got := run(t, r, "stmk\x00\x00\x00\x00\x00\x00\x00\x07"); got != "7" || run(t, r, "gtmk") != "7" {
-		t.Errorf("mask %s", got)
-	}
+	got := run(t, r, "stmk\x00\x00\x00\x00\x00\x00\x00\x07")
+	assert.Equal(t, "7", got)
+	assert.Equal(t, "7", run(t, r, "gtmk"))
 	assert.Error(t, r.Run(&bytes.Buffer{}, "stmk\x00"), "stmk without a mask succeeds")
 	assert.Error(t, r.Run(&bytes.Buffer{}, "nope"), "an unknown word succeeds")
 }
@@ -257,18 +254,21 @@ func TestGoClientParses(t *testing.T) {
 	}()
 	servers := []string{ln.Addr().String()}
 	stats, ok := zk.FLWSrvr(servers, time.Minute)
-	if !ok || stats[0].Version != "3.9.5-zebu.0.1.0-dev" || stats[0].NodeCount != 9 || stats[0].Mode != zk.ModeStandalone ||
-		stats[0].Counter != 0x92 || stats[0].AvgLatency != 0.8808 || !stats[0].BuildTime.Equal(r.Version.Built) {
-		t.Errorf("srvr: %+v, %v", stats[0], ok)
-	}
+	require.True(t, ok)
+	assert.Equal(t, "3.9.5-zebu.0.1.0-dev", stats[0].Version)
+	assert.EqualValues(t, 9, stats[0].NodeCount)
+	assert.Equal(t, zk.ModeStandalone, stats[0].Mode)
+	assert.EqualValues(t, 0x92, stats[0].Counter)
+	assert.Equal(t, 0.8808, stats[0].AvgLatency)
+	assert.True(t, stats[0].BuildTime.Equal(r.Version.Built))
 	if ok := zk.FLWRuok(servers, time.Minute); !ok[0] {
 		t.Error("ruok fails")
 	}
 	conns, ok := zk.FLWCons(servers, time.Minute)
-	if !ok || len(conns[0].Clients) != 2 || conns[0].Clients[0].SessionID != int64(statustest.SessionA) ||
-		conns[0].Clients[1].Addr != "127.0.0.1:36268" {
-		t.Errorf("cons: %+v, %v", conns[0], ok)
-	}
+	require.True(t, ok)
+	require.Len(t, conns[0].Clients, 2)
+	assert.Equal(t, int64(statustest.SessionA), conns[0].Clients[0].SessionID)
+	assert.Equal(t, "127.0.0.1:36268", conns[0].Clients[1].Addr)
 }
 
 // unsafeNames has a watch and an ephemeral node whose names contain control characters of a

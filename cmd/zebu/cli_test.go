@@ -66,9 +66,8 @@ func TestCLI(t *testing.T) {
 	out, code = run(t, "cli", "-nonsense")
 	assert.Equal(t, exit.Invalid, code, "out: %s", out)
 	t.Setenv("ZEBU_HISTORY", "")
-	if _, code := run(t, "cli", "-server", "127.0.0.1:1", "ls", "/"); code != cli.ExitConnection {
-		t.Errorf("exit code %d", code)
-	}
+	_, code = run(t, "cli", "-server", "127.0.0.1:1", "ls", "/")
+	assert.Equal(t, cli.ExitConnection, code)
 	addr, files := startTLSServer(t)
 	out, code = run(t, "cli", "-server", addr, "-cacert", filepath.Join(files, ca.TrustFile), "-cert", files, "ls", "/")
 	assert.Zero(t, code, "with TLS")

@@ -39,7 +39,8 @@ func TestShellLeavesNoSession(t *testing.T) {
 		}
 		_ = shell.Wait()
 		if code := shell.ProcessState.ExitCode(); code != 128+int(signal) || strings.Count(errs.Text(), "\n") != 1 {
-			t.Errorf("after %v: exit code %d:\n%s", signal, code, errs.Text())
+			t.Errorf("after %v: exit code %d, want %d and one line:\n%s",
+				signal, code, 128+int(signal), errs.Text())
 		}
 	}
 	sessions := queryStatus(t, addr).Servers[0].Sessions

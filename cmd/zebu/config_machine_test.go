@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/freeport"
@@ -131,9 +132,9 @@ func TestCheckWithRunningServer(t *testing.T) {
 	defer ln.Close()
 	c.write("zoo.cfg", fmt.Sprintf("dataDir=%s/data\nclientPort=%d\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n", c.dir, ln.Addr().(*net.TCPAddr).Port))
 	out, code := run(t, "config", "check", filepath.Join(c.dir, "zoo.cfg"))
-	if code != 0 || !strings.Contains(out, "clientPort: the port is in use") || !strings.Contains(out, "which can start when its ports are free.") {
-		t.Errorf("exit code %d:\n%s", code, out)
-	}
+	assert.Zero(t, code, out)
+	assert.Contains(t, out, "clientPort: the port is in use")
+	assert.Contains(t, out, "which can start when its ports are free.")
 }
 
 // TestCheckHTTPPorts checks that HTTP ports that cannot be opened are not errors, because a server
@@ -167,7 +168,7 @@ func TestCheckReportsCauseOnce(t *testing.T) {
 	c.write("data/myid", "1")
 	c.write("zoo.cfg", "dataDir="+c.dir+"/data\nclientPort=1\ninitLimit=5\nsyncLimit=5\nsslQuorum=true\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.2:1:2\n")
 	out, code := run(t, "config", "check", filepath.Join(c.dir, "zoo.cfg"))
-	if n := strings.Count(out, "sslQuorum"); code != exit.Invalid || n != 1 {
-		t.Errorf("exit code %d, and sslQuorum is named %d times:\n%s", code, n, out)
-	}
+	n := strings.Count(out, "sslQuorum")
+	assert.Equal(t, exit.Invalid, code, out)
+	assert.Equal(t, 1, n)
 }

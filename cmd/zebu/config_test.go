@@ -41,9 +41,7 @@ func TestConfigCheck(t *testing.T) {
 
 func TestConfigCheckBrokenJSON(t *testing.T) {
 	out, code := run(t, "config", "check", "--other-machine", "testdata/broken.cfg", "-o", "json")
-	if code != exit.Invalid {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Equal(t, exit.Invalid, code)
 	var r preflight.Report
 	require.NoError(t, json.NewDecoder(strings.NewReader(out)).Decode(&r))
 	assert.False(t, r.Valid)

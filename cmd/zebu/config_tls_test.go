@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/preflight"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
@@ -124,9 +126,11 @@ etcd.trustedCAFile=DIR/ca.crt
 		out, code := run(t, "config", "check", "--given", file, "-o", "json")
 		var r preflight.Report
 		err := json.Unmarshal([]byte(out), &r)
-		if err != nil || code != 0 || tableCode != 0 || len(r.Warnings) > 0 || len(r.Chains) != 4 {
-			t.Fatalf("exit codes %d and %d, %v:\n%s", tableCode, code, err, out)
-		}
+		require.Zero(t, code, out)
+		require.Zero(t, tableCode)
+		require.NoError(t, err, out)
+		require.Empty(t, r.Warnings)
+		require.Len(t, r.Chains, 4)
 		for i, link := range []string{"client port", "AdminServer", "metrics", "etcd API"} {
 			c := r.Chains[i]
 			if c.Link != link || c.Trusted != (trusted == root) || !strings.Contains(c.Message, want) ||

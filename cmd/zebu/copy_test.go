@@ -94,8 +94,8 @@ func TestCopyRefusesServersThatItWouldIgnore(t *testing.T) {
 		{"copy", addr + "/a", addr + "/b"},
 		{"copy", addr + "/a", "/c", "--server", addr},
 	} {
-		if out, code := run(t, args...); code != 0 || !strings.Contains(out, "1 created") {
-			t.Errorf("zebu %s: exit code %d: %s", args, code, out)
-		}
+		out, code := run(t, args...)
+		assert.Zero(t, code, "%q: %s", args, out)
+		assert.Contains(t, out, "1 created", "%q", args)
 	}
 }

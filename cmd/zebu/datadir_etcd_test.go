@@ -56,9 +56,9 @@ func TestFromEtcd(t *testing.T) {
 	snapshot, other := etcdSnapshot(t, 3), etcdSnapshot(t, 4)
 	dir := filepath.Join(t.TempDir(), "a", "new")
 	out, code := run(t, "datadir", "from-etcd", snapshot, dir)
-	if code != 0 || !strings.Contains(out, "3 keys at revision 4, 0 leases and 0 users at zxid 0x1") || strings.Contains(out, "other servers") {
-		t.Fatalf("exit code %d:\n%s", code, out)
-	}
+	require.Zero(t, code, out)
+	require.Contains(t, out, "3 keys at revision 4, 0 leases and 0 users at zxid 0x1")
+	require.NotContains(t, out, "other servers")
 	as := regexp.MustCompile(`at zxid 0x([0-9a-f]+)`)
 	zxid := as.FindStringSubmatch(out)[1]
 	for name, want := range map[string]string{"acceptedEpoch": "1", "currentEpoch": "1", "etcd/CURRENT": zxid + " " + zxid + "\n"} {
@@ -66,15 +66,15 @@ func TestFromEtcd(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Equal(t, want, string(b), name)
 	}
-	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
-		t.Errorf("there is %v, %v", left, err)
-	}
+	left, err := os.ReadDir(dir)
+	assert.NoError(t, err)
+	assert.Len(t, left, 1)
 	// The result is a normal data directory.
 	back := filepath.Join(t.TempDir(), "back")
-	if out, code := run(t, "datadir", "for-zookeeper", back, "--data", dir); code != 0 || !strings.Contains(out, "3 keys at revision 4") ||
-		!strings.Contains(out, "the state at zxid 0x"+zxid+": 5 znodes") {
-		t.Errorf("exit code %d:\n%s", code, out)
-	}
+	out, code = run(t, "datadir", "for-zookeeper", back, "--data", dir)
+	assert.Zero(t, code, out)
+	assert.Contains(t, out, "3 keys at revision 4")
+	assert.Contains(t, out, "the state at zxid 0x"+zxid+": 5 znodes")
 
 	// For the servers of an ensemble, the same file gives the same zxid, and another file another
 	// one.
@@ -84,13 +84,14 @@ func TestFromEtcd(t *testing.T) {
 	elsewhere := filepath.Join(t.TempDir(), "elsewhere")
 	for d, file := range map[string]string{data: snapshot, elsewhere: other} {
 		out, code := run(t, "datadir", "from-etcd", file, d, "-c", config)
-		if code != 0 || !strings.Contains(out, "other servers") || !strings.Contains(out, "set etcd.clientPort") ||
-			strings.Contains(out, "set dataDir") != (d != data) || (as.FindStringSubmatch(out)[1] == zxid) != (file == snapshot) {
-			t.Errorf("exit code %d:\n%s", code, out)
-		}
-		if b, err := os.ReadFile(filepath.Join(d, "myid")); err != nil || string(b) != "2\n" {
-			t.Errorf("myid %q, %v", b, err)
-		}
+		require.Zero(t, code, out)
+		assert.Contains(t, out, "other servers")
+		assert.Contains(t, out, "set etcd.clientPort")
+		assert.Equal(t, d != data, strings.Contains(out, "set dataDir"), out)
+		assert.Equal(t, file == snapshot, as.FindStringSubmatch(out)[1] == zxid, out)
+		b, err := os.ReadFile(filepath.Join(d, "myid"))
+		assert.NoError(t, err)
+		assert.Equal(t, "2\n", string(b))
 	}
 }
 
@@ -101,9 +102,9 @@ func TestFromEtcdErrors(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	refused := func(want string, args ...string) {
 		t.Helper()
-		if out, code := run(t, append([]string{"datadir", "from-etcd"}, args...)...); code == 0 || !strings.Contains(out, want) {
-			t.Errorf("%v: exit code %d:\n%s", args, code, out)
-		}
+		out, code := run(t, append([]string{"datadir", "from-etcd"}, args...)...)
+		assert.NotZero(t, code, "%q: %s", args, out)
+		assert.Contains(t, out, want, "%q", args)
 		_, err := os.Lstat(dir)
 		assert.Error(t, err, "%v: there is a directory", args)
 	}

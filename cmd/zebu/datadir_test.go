@@ -67,22 +67,22 @@ func TestForZooKeeper(t *testing.T) {
 	before := tree(t, data)
 	dir := filepath.Join(t.TempDir(), "new")
 	out, code := run(t, "datadir", "for-zookeeper", dir, "-c", file)
-	if code != 0 || !strings.Contains(out, "3 etcd transactions in the logs, the last one 0x200000006\n") ||
-		!strings.Contains(out, "the state at zxid 0x200000006: 8 znodes and 0 sessions.\n") || strings.Contains(out, "dataLogDir") {
-		t.Fatalf("exit code %d:\n%s", code, out)
-	}
+	require.Zero(t, code, out)
+	require.Contains(t, out, "3 etcd transactions in the logs, the last one 0x200000006\n")
+	require.Contains(t, out, "the state at zxid 0x200000006: 8 znodes and 0 sessions.\n")
+	require.NotContains(t, out, "dataLogDir")
 	assert.Equal(t, before, tree(t, data), "the directory was")
 	for name, want := range map[string]string{"myid": "2\n", "version-2/acceptedEpoch": "4", "version-2/currentEpoch": "2"} {
 		b, err := os.ReadFile(filepath.Join(dir, name))
 		require.NoError(t, err, name)
 		assert.Equal(t, want, string(b), name)
 	}
-	if logs, err := filepath.Glob(filepath.Join(dir, "version-2", "log.*")); err != nil || len(logs) > 0 {
-		t.Errorf("logs %v, %v", logs, err)
-	}
-	if out, code := run(t, "snapshot", "dump", filepath.Join(dir, "version-2", "snapshot.200000006.gz")); code != 0 || !strings.Contains(out, "node /n2 ") {
-		t.Errorf("exit code %d:\n%s", code, out)
-	}
+	logs, err := filepath.Glob(filepath.Join(dir, "version-2", "log.*"))
+	assert.NoError(t, err)
+	assert.Empty(t, logs)
+	out, code = run(t, "snapshot", "dump", filepath.Join(dir, "version-2", "snapshot.200000006.gz"))
+	assert.Zero(t, code, out)
+	assert.Contains(t, out, "node /n2 ")
 }
 
 func TestForZooKeeperErrors(t *testing.T) {
@@ -90,9 +90,9 @@ func TestForZooKeeperErrors(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	refused := func(want string, args ...string) {
 		t.Helper()
-		if out, code := run(t, append([]string{"datadir", "for-zookeeper"}, args...)...); code == 0 || !strings.Contains(out, want) {
-			t.Errorf("%v: exit code %d:\n%s", args, code, out)
-		}
+		out, code := run(t, append([]string{"datadir", "for-zookeeper"}, args...)...)
+		assert.NotZero(t, code, "%q: %s", args, out)
+		assert.Contains(t, out, want, "%q", args)
 		_, err := os.Lstat(dir)
 		assert.Error(t, err, "%v: there is a directory", args)
 	}
@@ -127,7 +127,7 @@ func TestForZooKeeperOfServer(t *testing.T) {
 	require.NoError(t, root.ExecuteContext(ctx))
 	dir := filepath.Join(t.TempDir(), "new")
 	out, code := run(t, "datadir", "for-zookeeper", dir, "--data", data)
-	if code != 0 || !strings.Contains(out, "0 keys at revision 1, 0 leases and 0 users at zxid 0x0;") || !strings.Contains(out, "0 etcd transactions") {
-		t.Errorf("exit code %d:\n%s", code, out)
-	}
+	assert.Zero(t, code, out)
+	assert.Contains(t, out, "0 keys at revision 1, 0 leases and 0 users at zxid 0x0;")
+	assert.Contains(t, out, "0 etcd transactions")
 }

@@ -137,9 +137,9 @@ func TestEnsemble(t *testing.T) {
 	for _, path := range []string{"/before", "/after"} {
 		_, err := late.Sync(path)
 		assert.NoError(t, err, "sync")
-		if data, _, err := late.Get(path); err != nil || string(data) != path {
-			t.Errorf("%s on the server that was killed: %q, %v", path, data, err)
-		}
+		data, _, err := late.Get(path)
+		assert.NoError(t, err, path)
+		assert.Equal(t, path, string(data), path)
 	}
 	late.Close()
 	c.Close()
@@ -241,14 +241,14 @@ func TestEnsembleWithTLS(t *testing.T) {
 		}
 		return nil
 	})
-	if out, code := run(t, append(printed, "whoami")...); code != 0 || !strings.Contains(out, "CN=client") {
-		t.Errorf("%q: exit code %d: %s", printed, code, out)
-	}
-	out, code := run(t, "status", r.address(1)+","+r.address(2)+","+r.address(3))
+	out, code := run(t, append(printed, "whoami")...)
+	assert.Zero(t, code, "%q: %s", printed, out)
+	assert.Contains(t, out, "CN=client")
+	out, code = run(t, "status", r.address(1)+","+r.address(2)+","+r.address(3))
 	assert.NotZero(t, code, "the servers answer in plain text:\n%s", out)
-	if out, code := run(t, "config", "check", "--given", filepath.Join(r.dir, "1", "zoo.cfg")); code != 0 || strings.Contains(out, "Warnings") {
-		t.Errorf("exit code %d:\n%s", code, out)
-	}
+	out, code = run(t, "config", "check", "--given", filepath.Join(r.dir, "1", "zoo.cfg"))
+	assert.Zero(t, code, out)
+	assert.NotContains(t, out, "Warnings")
 }
 
 func TestEnsembleUsage(t *testing.T) {
@@ -259,7 +259,8 @@ func TestEnsembleUsage(t *testing.T) {
 		args = append([]string{"ensemble", "--dir", filepath.Join(t.TempDir(), "d")}, args...)
 		out, code := run(t, args...)
 		if _, err := os.Stat(args[2]); code != exit.Invalid || err == nil {
-			t.Errorf("%q: exit code %d, directory made: %v\n%s", args, code, err == nil, out)
+			t.Errorf("%q: exit code %d, directory made: %v; want %d and none\n%s",
+				args, code, err == nil, exit.Invalid, out)
 		}
 	}
 }
@@ -269,19 +270,18 @@ func TestEnsembleThatCannotStart(t *testing.T) {
 	base := strconv.Itoa(first)
 	lock, err := vfs.OS.Lock(filepath.Join(dir, "ensemble.lock"))
 	require.NoError(t, err)
-	if out, code := run(t, "ensemble", "--dir", dir, "--base-port", base); code != exit.DataDir || !strings.Contains(out, "another 'zebu ensemble'") {
-		t.Errorf("the directory in use: exit code %d: %s", code, out)
-	}
+	out, code := run(t, "ensemble", "--dir", dir, "--base-port", base)
+	assert.Equal(t, exit.DataDir, code, out)
+	assert.Contains(t, out, "another 'zebu ensemble'")
 	lock.Close()
 	file := filepath.Join(dir, "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o644))
-	if out, code := run(t, "ensemble", "--dir", file, "--base-port", base); code != exit.DataDir {
-		t.Errorf("no directory: exit code %d: %s", code, out)
-	}
+	out, code = run(t, "ensemble", "--dir", file, "--base-port", base)
+	assert.Equal(t, exit.DataDir, code, out)
 	taken, err := net.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(first+8)))
 	require.NoError(t, err)
 	defer taken.Close()
-	if out, code := run(t, "ensemble", "--dir", dir, "--base-port", base); code != exit.Port || !strings.Contains(out, "address already in use") {
-		t.Errorf("port taken: exit code %d: %s", code, out)
-	}
+	out, code = run(t, "ensemble", "--dir", dir, "--base-port", base)
+	assert.Equal(t, exit.Port, code, out)
+	assert.Contains(t, out, "address already in use")
 }

@@ -24,9 +24,8 @@ func TestJavaEnvThatNeedsAShell(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "java.env"), []byte(text), 0o600))
 	for _, args := range [][]string{{"config", "check", file}, {"server", file}} {
 		out, code := run(t, args...)
-		if code != exit.Invalid || !strings.Contains(out, "java.env:1") {
-			t.Fatalf("%v: exit code %d\n%s", args, code, out)
-		}
+		require.Equal(t, exit.Invalid, code, "%q: %s", args, out)
+		require.Contains(t, out, "java.env:1", "%q", args)
 	}
 	out, code := run(t, "config", "get", "--config", file, "dataDir")
 	assert.Zero(t, code, "config get: %s", out)
@@ -40,8 +39,7 @@ func TestJavaEnvThatNeedsAShell(t *testing.T) {
 	value, err := script.Output()
 	require.NoError(t, err)
 	t.Setenv(variable, strings.TrimSpace(string(value)))
-	if out, code := run(t, "config", "check", file); code != 0 ||
-		strings.Contains(out, "java.env") {
-		t.Errorf("after zkEnv.sh: exit code %d\n%s", code, out)
-	}
+	out, code = run(t, "config", "check", file)
+	assert.Zero(t, code, out)
+	assert.NotContains(t, out, "java.env")
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -55,9 +56,11 @@ func TestLabFiles(t *testing.T) {
 	assert.Equal(t, texts[1], texts[0], "two runs write different files")
 	var result labrun.Result
 	require.NoError(t, json.Unmarshal([]byte(texts[0][1]), &result))
-	if len(result.Runs) != 3 || len(result.Series) != 3 || result.Runs[0].Scenario != "mine" || len(result.Runs[0].Events) == 0 || result.Cost == "" {
-		t.Errorf("%d runs, %d series", len(result.Runs), len(result.Series))
-	}
+	require.Len(t, result.Runs, 3)
+	require.Len(t, result.Series, 3)
+	assert.Equal(t, "mine", result.Runs[0].Scenario)
+	assert.NotEmpty(t, result.Runs[0].Events)
+	assert.NotEmpty(t, result.Cost)
 	assert.Contains(t, texts[0][0], "Mine", "the page does not have the scenario's title")
 }
 
@@ -68,10 +71,10 @@ func TestLabByzantine(t *testing.T) {
 	var pages [2][]byte
 	for i := range pages {
 		out, err := runLab(t, "run", "byzantine-too-many", "--seeds", "2", "--protocols", "zab,raft,paxos,pbft", "--report", page)
-		if err != nil || !strings.HasPrefix(out, "zebu: byzantine-too-many, pbft: too few servers") ||
-			!strings.Contains(out, "violations by Byzantine servers") || !strings.HasSuffix(out, page+"\n") {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		require.NoError(t, err, out)
+		require.Regexp(t, "^zebu: byzantine-too-many, pbft: too few servers", out)
+		require.Contains(t, out, "violations by Byzantine servers")
+		require.Regexp(t, regexp.QuoteMeta(page)+"\n$", out)
 		pages[i], err = os.ReadFile(page)
 		require.NoError(t, err)
 	}
@@ -98,8 +101,7 @@ func TestLabErrors(t *testing.T) {
 		{"list all", "at most 0"},
 	} {
 		out, err := runLab(t, strings.Fields(tc.args)...)
-		if exit.Code(err) != exit.Invalid || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("lab %s: %v (%d)\n%s", tc.args, err, exit.Code(err), out)
-		}
+		assert.Equal(t, exit.Invalid, exit.Code(err), "%s: %s", tc.args, out)
+		assert.ErrorContains(t, err, tc.want, tc.args)
 	}
 }

@@ -138,9 +138,10 @@ func TestHelpHasGroups(t *testing.T) {
 	out, code := run(t, "--help")
 	_, list, _ := strings.Cut(out, "\nAvailable Commands:\n\nRun a server:\n")
 	names := regexp.MustCompile(`(?m)^  ([a-z-]+) `).FindAllStringSubmatch(strings.Split(list, "Flags:")[0], -1)
-	if code != 0 || len(names) == 0 || names[0][1] != "server" || names[len(names)-1][1] != "sim" {
-		t.Errorf("exit code %d:\n%s", code, out)
-	}
+	assert.Zero(t, code, out)
+	require.NotEmpty(t, names)
+	assert.Equal(t, "server", names[0][1])
+	assert.Equal(t, "sim", names[len(names)-1][1])
 	expectUsageError(t, "'zebu backup DIR'", "snapshot", "save", "backup.db")
 	expectUsageError(t, "Did you mean status?", "staus")
 	expectUsageError(t, "--noise needs --seed", "sim", "--seeds", "1..2", "--noise", "1")
@@ -193,9 +194,8 @@ func TestMoveLeaderRefusesAnIDAsServer(t *testing.T) {
 func TestPurgePrefersDirectoriesToConfig(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "version-2"), 0o700))
-	if out, code := run(t, "datadir", "purge", "--config", "zoo.cfg", dir); code != 0 {
-		t.Errorf("exit code %d:\n%s", code, out)
-	}
+	out, code := run(t, "datadir", "purge", "--config", "zoo.cfg", dir)
+	assert.Zero(t, code, out)
 }
 
 func TestVariablesThatNameNoFile(t *testing.T) {
@@ -226,7 +226,7 @@ func TestVariablesThatNameNoFile(t *testing.T) {
 		shell := &cli.Options{Server: server, Err: &out}
 		err := nameShellServer(t.Context(), shell, connect.Options{})
 		if err != nil || strings.Contains(out.String(), missing) != warns {
-			t.Errorf("the shell for %q: %v, %q", server, err, &out)
+			t.Errorf("the shell for %q: %v, %q; want the warning: %t", server, err, &out, warns)
 		}
 	}
 }

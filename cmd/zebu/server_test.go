@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/zoocfg"
@@ -35,7 +36,7 @@ func TestServer(t *testing.T) {
 	words := make([]byte, 1000)
 	n, err := output.Read(words)
 	if err != nil {
-		t.Fatal(err, <-done)
+		t.Fatalf("the server printed nothing: %v; it ended with %v", err, <-done)
 	}
 	match := regexp.MustCompile(`zebu cli --server (127\.0\.0\.1:[0-9]+)\n`).FindSubmatch(words[:n])
 	if match == nil {
@@ -50,9 +51,11 @@ func TestServer(t *testing.T) {
 	_, err = c.Write(connect)
 	require.NoError(t, err)
 	answer := make([]byte, 4+37)
-	if _, err := io.ReadFull(c, answer); err != nil || answer[3] != 37 || answer[10] != 0x27 || answer[11] != 0x10 {
-		t.Errorf("connect response %x, %v", answer, err)
-	}
+	_, err = io.ReadFull(c, answer)
+	require.NoError(t, err)
+	assert.EqualValues(t, 37, answer[3])
+	assert.EqualValues(t, 0x27, answer[10])
+	assert.EqualValues(t, 0x10, answer[11])
 	cancel()
 	if err := <-done; err != nil {
 		t.Errorf("stopped with %v", err)

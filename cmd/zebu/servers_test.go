@@ -88,9 +88,8 @@ func TestOneMemberIsEnough(t *testing.T) {
 	}
 	out, code := run(t, "move-leader", "--cacert", certificateDir(t), "--auth=digest:a:b",
 		"--server", e.admin(1))
-	if code != 2 || !strings.Contains(out, "without TLS") {
-		t.Errorf("exit code %d: %s", code, out)
-	}
+	assert.Equal(t, 2, code, out)
+	assert.Contains(t, out, "without TLS")
 }
 
 func certificateDir(t *testing.T) string {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -25,17 +24,17 @@ func TestSimSeed(t *testing.T) {
 	a, err := runSim(t, "--seed", "7")
 	require.NoError(t, err)
 	b, err := runSim(t, "--seed", "7")
-	if err != nil || hash.FindString(a) == "" || hash.FindString(a) != hash.FindString(b) {
-		t.Errorf("%v, %s, then %s", err, a, b)
-	}
+	assert.NoError(t, err)
+	assert.Regexp(t, hash, a)
+	assert.Equal(t, hash.FindString(a), hash.FindString(b), "the hash of the same seed")
 	c, err := runSim(t, "--seed", "7", "--noise", "1", "--faults", "0,1", "--clients", "1")
-	if err != nil || hash.FindString(c) == hash.FindString(a) {
-		t.Errorf("%v, %s", err, c)
-	}
+	assert.NoError(t, err, c)
+	assert.NotEqual(t, hash.FindString(a), hash.FindString(c), "the hash with other options")
 	out, err := runSim(t, "--seeds", "1..2")
-	if err != nil || !strings.Contains(out, "\n2 seeds, ") || !strings.HasSuffix(out, "\nAll 2 seeds passed: nothing was lost, and all clients were served at the end.\n") {
-		t.Errorf("%v, %s", err, out)
-	}
+	assert.NoError(t, err, out)
+	assert.Contains(t, out, "\n2 seeds, ")
+	assert.Regexp(t,
+		`\nAll 2 seeds passed: nothing was lost, and all clients were served at the end\.\n$`, out)
 	assert.NotContains(t, a+out, "map[", "Go's form of a map in\n%s\n%s", a, out)
 }
 

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/dev/tooltest"
 	"zebu/internal/security/certs/ca"
@@ -21,15 +24,13 @@ import (
 func TestStatusDown(t *testing.T) {
 	addrs := []string{tooltest.FakeServer(t, tooltest.Full(tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x100000009"))), tooltest.UnusedAddr(t)}
 	out, code := runStatus(t, strings.Join(addrs, ",")+"/chroot", addrs[0])
-	if code != exit.Unexpected || strings.Count(out, addrs[0]) != 1 ||
-		!strings.HasSuffix(out, "connection refused\nzebu: the ensemble is not healthy\n") {
-		t.Errorf("exit code %d: %s", code, out)
-	}
+	assert.Equal(t, exit.Unexpected, code, out)
+	assert.Equal(t, 1, strings.Count(out, addrs[0]))
+	assert.Regexp(t, `connection refused\nzebu: the ensemble is not healthy\n$`, out)
 
 	out, code = run(t, "status", tooltest.FakeServer(t, nil), "--timeout", "100ms")
-	if code != exit.Unexpected || !strings.Contains(out, "is down: no answer within 100ms\n") {
-		t.Errorf("exit code %d: %s", code, out)
-	}
+	assert.Equal(t, exit.Unexpected, code, out)
+	assert.Contains(t, out, "is down: no answer within 100ms\n")
 }
 
 func TestStatusUsage(t *testing.T) {
@@ -37,9 +38,9 @@ func TestStatusUsage(t *testing.T) {
 		{"zk1:port:2181"}, {"zk1:0"}, {":2181"}, {"zk1,,zk2"}, {"zk1:99999"},
 		{"-o", "xml"}, {"--timeout", "0s"}, {"--watch=-1s"}, {"--watch=often"}, {"--nonsense"},
 	} {
-		if out, code := run(t, append([]string{"status"}, args...)...); code != exit.Invalid || !strings.Contains(out, "zebu status --help") {
-			t.Errorf("%q: exit code %d: %s", args, code, out)
-		}
+		out, code := run(t, append([]string{"status"}, args...)...)
+		assert.Equal(t, exit.Invalid, code, "%q: %s", args, out)
+		assert.Contains(t, out, "zebu status --help", "%q", args)
 	}
 }
 
@@ -64,9 +65,11 @@ func TestStatusWatch(t *testing.T) {
 	go func() { done <- root.ExecuteContext(ctx) }()
 	for range 3 {
 		var e statusreport.Report
-		if text := <-seen; json.Unmarshal([]byte(text), &e) != nil || !e.Healthy || e.Servers[0].Role != status.Standalone || strings.Count(text, "\n") != 1 {
-			t.Errorf("report %q", text)
-		}
+		text := <-seen
+		require.NoError(t, json.Unmarshal([]byte(text), &e), text)
+		assert.True(t, e.Healthy, text)
+		assert.Equal(t, status.Standalone, e.Servers[0].Role)
+		assert.Equal(t, 1, strings.Count(text, "\n"), text)
 	}
 	cancel()
 	for ended := false; !ended; {

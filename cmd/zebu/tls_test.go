@@ -44,23 +44,18 @@ func TestStatusTLS(t *testing.T) {
 	addr, files := startTLSServer(t)
 	cacert := filepath.Join(files, ca.TrustFile)
 	out, code := runStatus(t, addr, "--cacert", cacert, "--cert", files)
-	if code != 0 || !strings.Contains(out, "standalone") {
-		t.Errorf("flags: exit code %d: %s", code, out)
-	}
+	assert.Zero(t, code, out)
+	assert.Contains(t, out, "standalone")
 	out, code = runStatus(t, addr, "--cacert", cacert)
-	if code != exit.Unexpected || !strings.Contains(out, "set --cert") {
-		t.Errorf("no certificate: exit code %d: %s", code, out)
-	}
+	assert.Equal(t, exit.Unexpected, code, out)
+	assert.Contains(t, out, "set --cert")
 	out, code = runStatus(t, addr, "--key", cacert)
-	if code != exit.Invalid {
-		t.Errorf("a key alone: exit code %d: %s", code, out)
-	}
+	assert.Equal(t, exit.Invalid, code, out)
 	t.Setenv("CLIENT_JVMFLAGS", "-Dzookeeper.client.secure=true "+
 		"-Dzookeeper.ssl.keyStore.location="+files+" -Dzookeeper.ssl.trustStore.location="+files)
 	out, code = runStatus(t, addr)
-	if code != 0 || !strings.Contains(out, "standalone") {
-		t.Errorf("properties: exit code %d: %s", code, out)
-	}
+	assert.Zero(t, code, out)
+	assert.Contains(t, out, "standalone")
 }
 
 // TestStatusOfThisMachine queries the server whose zoo.cfg is in ZOOCFGDIR. The certificate of the
@@ -78,17 +73,16 @@ func TestStatusOfThisMachine(t *testing.T) {
 	t.Setenv("ZOOCFGDIR", dir)
 	for _, args := range [][]string{nil, {addr}} {
 		out, code := runStatus(t, args...)
-		if code != 0 || !strings.Contains(out, addr) || !strings.Contains(out, "standalone") {
-			t.Errorf("%q: exit code %d: %s", args, code, out)
-		}
+		assert.Zero(t, code, "%q: %s", args, out)
+		assert.Contains(t, out, addr, "%q", args)
+		assert.Contains(t, out, "standalone", "%q", args)
 	}
 	require.NoError(t, os.Remove(filepath.Join(files, ca.KeyFile)))
 	out, _ := runStatus(t)
 	assert.Contains(t, out, "ssl.keyStore.location: open", "without a key")
 	plain := servertest.Start(t)
-	if out, code := runStatus(t, plain); code != 0 {
-		t.Errorf("another port: exit code %d: %s", code, out)
-	}
+	out, code := runStatus(t, plain)
+	assert.Zero(t, code, out)
 }
 
 // TestStatusOfFollower checks that a follower that is queried alone, as by a probe, is healthy.
@@ -98,12 +92,11 @@ func TestStatusOfFollower(t *testing.T) {
 	require.NoError(t, err)
 	text := fmt.Sprintf("dataDir=/none\nclientPort=%s\nclientPortAddress=%s\n", port, host)
 	file := zoocfg.Write(t, t.TempDir(), text)
-	if out, code := runStatus(t, "--config", file); code != 0 {
-		t.Errorf("exit code %d: %s", code, out)
-	}
-	if out, code := runStatus(t, addr); code != 0 || !strings.Contains(out, "no other member was asked") {
-		t.Errorf("with an address: exit code %d: %s", code, out)
-	}
+	out, code := runStatus(t, "--config", file)
+	assert.Zero(t, code, out)
+	out, code = runStatus(t, addr)
+	assert.Zero(t, code, out)
+	assert.Contains(t, out, "no other member was asked")
 }
 
 // TestCopyZooKeeperTLS copies between ZooKeeper's ports with TLS.
@@ -132,9 +125,9 @@ func TestCopyZooKeeperTLS(t *testing.T) {
 			t.Errorf("copy %s: exit code %d, want %d: %s", c.args, code, c.code, out)
 		}
 	}
-	if out, code := run(t, "copy", "-q", src+"/a", dst+"/b"); code != copytree.ExitUnreachable || !strings.Contains(out, "require TLS") {
-		t.Errorf("zk://: exit code %d: %s", code, out)
-	}
+	out, code = run(t, "copy", "-q", src+"/a", dst+"/b")
+	assert.Equal(t, copytree.ExitUnreachable, code, out)
+	assert.Contains(t, out, "require TLS")
 }
 
 // TestTLSWithoutFlags runs cli and copy with the server's zoo.cfg, and with the properties of
@@ -191,9 +184,8 @@ func TestServerWithOnlyTLS(t *testing.T) {
 	}
 	missing := filepath.Join(t.TempDir(), "missing.cfg")
 	out, code := run(t, "cli", "--config", missing, "--server", tooltest.UnusedAddr(t), "whoami")
-	if code != exit.Invalid || !strings.Contains(out, missing) {
-		t.Errorf("missing file: exit code %d: %s", code, out)
-	}
+	assert.Equal(t, exit.Invalid, code, out)
+	assert.Contains(t, out, missing)
 }
 
 // TestAllCommandsReadAllStores runs every command that connects to a server with stores of each

@@ -67,7 +67,8 @@ func TestCredentialsGoOnlyToMembers(t *testing.T) {
 	_, err = target.Connect(t.Context(), stranger)
 	assert.ErrorIs(t, err, errNotMember)
 	if secrets.Load() != 1 || leaked.Load() != 0 {
-		t.Errorf("members got the credentials %d times, the stranger %d times", secrets.Load(), leaked.Load())
+		t.Errorf("members got the credentials %d times, the stranger %d times; want 1 and 0",
+			secrets.Load(), leaked.Load())
 	}
 }
 

@@ -42,7 +42,7 @@ func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 		for _, o := range []Options{withAuth, withUser} {
 			want := []string{"http://127.0.0.1:1 gets the credentials without TLS"}
 			if got := newTarget(t, o).Warnings; !slices.Equal(got, want) {
-				t.Errorf("%s with %q %q: warnings %q", flag, o.Auth, o.EtcdUser, got)
+				t.Errorf("%s with %q %q: warnings %q, want %q", flag, o.Auth, o.EtcdUser, got, want)
 			}
 			o.Servers, o.AdminServers = o.AdminServers, nil
 			_, err := o.Target()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
@@ -54,10 +55,12 @@ func TestCollect(t *testing.T) {
 		}
 		state := collect(owner)
 		s := state.Servers[0]
-		if len(s.failures) > 0 || s.voterIDs() != "1,2" || s.settings["tickTime"] != "200" ||
-			s.metric("cnt_fsynctime") == 0 || s.connections["127.0.0.1"] == 0 || state.Nodes() != 10 {
-			t.Errorf("server %d: %d nodes, %+v", id, state.Nodes(), s)
-		}
+		assert.Empty(t, s.failures, "server %d", id)
+		assert.Equal(t, "1,2", s.voterIDs(), "server %d", id)
+		assert.Equal(t, "200", s.settings["tickTime"], "server %d", id)
+		assert.NotZero(t, s.metric("cnt_fsynctime"), "server %d", id)
+		assert.NotZero(t, s.connections["127.0.0.1"], "server %d", id)
+		assert.Equal(t, 10, state.Nodes(), "server %d", id)
 		if s.clock == nil || s.clock.min > maxClockDifference || s.clock.max < -maxClockDifference {
 			t.Errorf("server %d has this machine's clock, but the offset is %+v", id, s.clock)
 		}

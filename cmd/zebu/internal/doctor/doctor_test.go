@@ -198,7 +198,7 @@ func TestMigrationThatLosesSettings(t *testing.T) {
 		state.tree.add(node{path: "/big", stat: proto.Stat{DataLength: c.nodeSize}})
 		state.addConfig(conf.Options{File: dir + "/zoo.cfg", Define: c.define, Env: os.Getenv})
 		if got := judgeMigration(state, Check(state)); got.Ready != c.ready {
-			t.Errorf("%+v: got %q", c, got.Text)
+			t.Errorf("%+v: got ready %t, want %t: %q", c, got.Ready, c.ready, got.Text)
 		}
 	}
 }

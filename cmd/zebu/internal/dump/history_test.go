@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -103,9 +104,10 @@ func TestHistoryWarnsAboutEndOfLog(t *testing.T) {
 		var c change
 		var s historySummary
 		err = errors.Join(err, json.Unmarshal([]byte(first), &c), json.Unmarshal([]byte(last), &s))
-		if err != nil || c.Type != "create" || *c.Server != 2 || s.MayBeUncommitted != want {
-			t.Errorf("in epoch %s: %v\n%s", epoch, err, out)
-		}
+		require.NoError(t, err, "epoch %s:\n%s", epoch, out)
+		assert.Equal(t, "create", c.Type, "epoch %s", epoch)
+		assert.EqualValues(t, 2, *c.Server, "epoch %s", epoch)
+		assert.Equal(t, want, s.MayBeUncommitted, "epoch %s", epoch)
 	}
 }
 
@@ -188,10 +190,9 @@ func TestDumpOfDirectory(t *testing.T) {
 	}
 	timetraveltest.Write(t, filepath.Join(d.Path, "version-2", "log.1"), "not a log of a server")
 	out, err := dumpLogs(d.Path, Format{})
-	if err == nil || !strings.Contains(out, "corrupt at offset 0") ||
-		!strings.Contains(out, "\n0xb ") {
-		t.Errorf("with a damaged log: %v\n%s", err, out)
-	}
+	assert.Error(t, err, out)
+	assert.Contains(t, out, "corrupt at offset 0")
+	assert.Contains(t, out, "\n0xb ")
 }
 
 func TestTimesAfterClockStep(t *testing.T) {

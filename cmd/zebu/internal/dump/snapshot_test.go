@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -48,9 +49,8 @@ func TestSnapshotVerify(t *testing.T) {
 	for _, name := range []string{"snapshot.18", "snapshot.18.gz", "snapshot.18.snappy"} {
 		bad := corruptCopy(t, name, 300)
 		out, err := verifySnapshots(bad)
-		if err == nil || !strings.HasPrefix(out, "DAMAGED: "+bad) {
-			t.Errorf("%v\n%s", err, out)
-		}
+		assert.Error(t, err, out)
+		assert.Regexp(t, "^DAMAGED: "+regexp.QuoteMeta(bad), out)
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 func TestSnapshotSummary(t *testing.T) {
 	file := filepath.Join(goldenDir, "snapshot.18")
 	out, err := summary(file, "/", 1)
-	if err != nil || !strings.HasPrefix(out, " /\n   children: 13\n   data: 315\n-- /app\n--   children: 3\n--   data: ") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	assert.NoError(t, err, out)
+	assert.Regexp(t, `^ /\n   children: 13\n   data: 315\n-- /app\n--   children: 3\n--   data: `,
+		out)
 	_, err = summary(file, "/none", 0)
 	assert.ErrorContains(t, err, "node /none does not exist")
 }

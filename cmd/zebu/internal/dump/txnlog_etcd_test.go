@@ -104,7 +104,7 @@ func TestTxnlogDumpEtcd(t *testing.T) {
 		"0x10" + head + "15 etcd (not an etcd record: unknown kind 63)",
 	}
 	if got := strings.Split(strings.TrimSpace(out), "\n"); len(got) != len(want) {
-		t.Errorf("%d lines:\n%s", len(got), out)
+		t.Errorf("%d lines, want %d:\n%s", len(got), len(want), out)
 	} else {
 		for i := range want {
 			assert.Equal(t, want[i], got[i])

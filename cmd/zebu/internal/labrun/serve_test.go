@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -30,9 +29,8 @@ func TestLabServe(t *testing.T) {
 	require.NoError(t, err)
 	defer answer.Body.Close()
 	page, err := io.ReadAll(answer.Body)
-	if err != nil || !strings.Contains(string(page), "ZAB and Raft by hand") {
-		t.Errorf("%s has %.200q, %v", url, page, err)
-	}
+	assert.NoError(t, err, url)
+	assert.Contains(t, string(page), "ZAB and Raft by hand", url)
 	stop()
 	assert.NoError(t, <-done)
 	assert.Error(t, Serve(t.Context(), "nowhere.invalid:x", io.Discard),

@@ -4,7 +4,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -40,13 +39,14 @@ func TestLayout(t *testing.T) {
 			require.NoError(t, err)
 			// An ensemble with one or two voters causes a warning.
 			if warnings := got.Warnings(); len(warnings) > 0 && (l.standalone() || c.voters > 2) {
-				t.Errorf("%+v, server %d: %v", c, id, warnings)
+				t.Errorf("%+v, server %d: %v; want no warnings", c, id, warnings)
 			}
-			if got.DataDir != l.data(id) || got.Quorum.ServerID != proto.ServerID(id) || got.Client.Addr.String() != l.address(id) {
-				t.Errorf("%+v, server %d: dataDir %q, id %d, port %v", c, id, got.DataDir, got.Quorum.ServerID, got.Client.Addr)
-			}
+			assert.Equal(t, l.data(id), got.DataDir, "%+v, server %d", c, id)
+			assert.Equal(t, proto.ServerID(id), got.Quorum.ServerID, "%+v, server %d", c, id)
+			assert.Equal(t, l.address(id), got.Client.Addr.String(), "%+v, server %d", c, id)
 			if got.Distributed() == l.standalone() || got.Quorum.Observer != (id > c.voters) {
-				t.Errorf("%+v, server %d: distributed %v, observer %v", c, id, got.Distributed(), got.Quorum.Observer)
+				t.Errorf("%+v, server %d: distributed %v, observer %v; want %v, %v",
+					c, id, got.Distributed(), got.Quorum.Observer, !l.standalone(), id > c.voters)
 			}
 			ports[got.Client.Addr.Port], ports[got.Etcd.Addr.Port] = true, true
 			for _, m := range got.Quorum.Config.Members {
@@ -59,9 +59,8 @@ func TestLayout(t *testing.T) {
 			t.Errorf("%+v: ports %v, %d from %d on expected", c, ports, l.portCount(), l.base)
 		}
 		before, err := previousLayout(l.dir)
-		if err != nil || *before != *l {
-			t.Errorf("%+v: found again as %+v, %v", *l, before, err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, *l, *before)
 	}
 }
 
@@ -70,18 +69,20 @@ func TestLayoutOfAnEarlierRun(t *testing.T) {
 	given := ""
 	o := Options{Servers: 3, BasePort: l.base, Given: func(flag string) bool { return flag == given }}
 	got, err := o.createLayout(l.dir)
-	if err != nil || got.voters != 3 || got.observers != 0 || got.base != l.base {
-		t.Errorf("the first: %+v, %v", got, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 3, got.voters)
+	assert.Zero(t, got.observers)
+	assert.Equal(t, l.base, got.base)
 	require.NoError(t, l.write())
 	o.BasePort = 0
 	got, err = o.createLayout(l.dir)
 	require.NoError(t, err, "the next")
 	assert.Equal(t, *l, *got, "the next")
 	given = "observers"
-	if got, err = o.createLayout(l.dir); err != nil || got.size() != 3 || got.base != l.base {
-		t.Errorf("without observers: %+v, %v", got, err)
-	}
+	got, err = o.createLayout(l.dir)
+	require.NoError(t, err, "without observers")
+	assert.Equal(t, 3, got.size(), "without observers")
+	assert.Equal(t, l.base, got.base, "without observers")
 	o.Servers, given = 5, "servers"
 	got, err = o.createLayout(l.dir)
 	assert.Error(t, err, "5 servers for 3: %+v", got)
@@ -90,13 +91,15 @@ func TestLayoutOfAnEarlierRun(t *testing.T) {
 	taken, err := net.Listen("tcp", l.address(2))
 	require.NoError(t, err)
 	defer taken.Close()
-	if got, err = o.createLayout(l.dir); err != nil || got.base == l.base || got.voters != 3 {
-		t.Errorf("with a port taken: %+v, %v", got, err)
-	}
+	got, err = o.createLayout(l.dir)
+	require.NoError(t, err, "with a port taken")
+	assert.NotEqual(t, l.base, got.base, "with a port taken")
+	assert.Equal(t, 3, got.voters, "with a port taken")
 	require.NoError(t, os.WriteFile(l.config(1), []byte("tickTime=often\n"), 0o644))
-	if got, err = o.createLayout(l.dir); err == nil || exit.Code(err) != exit.DataDir || !strings.Contains(err.Error(), "tickTime") {
-		t.Errorf("unreadable: %+v, %v", got, err)
-	}
+	got, err = o.createLayout(l.dir)
+	require.Error(t, err)
+	assert.Equal(t, exit.DataDir, exit.Code(err))
+	assert.ErrorContains(t, err, "tickTime")
 }
 
 func TestDescribe(t *testing.T) {
@@ -123,7 +126,7 @@ func TestLayoutWithAdminServers(t *testing.T) {
 			assert.Equal(t, last, a.Addr.Port, "%+v", l)
 			assert.Equal(t, tls, a.ForceHTTPS, "%+v", l)
 			if c.Etcd.Addr.Port != last-voters {
-				t.Errorf("%+v: etcd API on %v", l, c.Etcd.Addr)
+				t.Errorf("%+v: etcd API on %v, want the port %d", l, c.Etcd.Addr, last-voters)
 			}
 		}
 	}

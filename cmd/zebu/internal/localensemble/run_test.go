@@ -256,9 +256,9 @@ func TestEnsembleSuspended(t *testing.T) {
 	r.Await(t, `server 1  does not answer: no answer within 1s\n`)
 	r.stop()
 	r.Await(t, "All servers have stopped")
-	if err := <-r.done; err != nil || strings.Contains(r.Text(), "still running; killing it") {
-		t.Errorf("ended with %v:\n%s", err, r.Text())
-	}
+	err = <-r.done
+	require.NoError(t, err, r.Text())
+	assert.NotContains(t, r.Text(), "still running; killing it")
 	r.checkPortsClosed(t)
 }
 
@@ -287,7 +287,7 @@ func TestEnsembleFails(t *testing.T) {
 	}
 	r := startEnsemble(t, l, nil)
 	if err := <-r.done; err != errAllEnded {
-		t.Errorf("ended with %v", err)
+		t.Errorf("ended with %v, want errAllEnded", err)
 	}
 	r.Await(t, `server [12]  down: exit status 2; last line of .*/[12]/zebu.log: zebu: broken on purpose. Enter 'start [12]' `)
 
@@ -303,9 +303,8 @@ func TestEnsembleFails(t *testing.T) {
 	r = startEnsemble(t, newLayout(t, 1, 0), func(e *ensemble) {
 		e.command = func(string) *exec.Cmd { return exec.Command(filepath.Join(t.TempDir(), "missing")) }
 	})
-	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "start server 1: ") {
-		t.Errorf("without a binary: ended with %v", err)
-	}
+	err := <-r.done
+	assert.ErrorContains(t, err, "start server 1: ")
 }
 
 // TestParentProcess is not a test. It runs an ensemble in its own process for the next test.

@@ -108,7 +108,7 @@ func TestAuditCoversEveryPort(t *testing.T) {
 		root + "operation=etcdSnapshot result=success",
 	} {
 		if n := strings.Count(text, line); n != 1 {
-			t.Errorf("%d lines with %q", n, line)
+			t.Errorf("%d lines with %q, want 1", n, line)
 		}
 	}
 	if strings.Contains(text, "SECRET") || strings.Contains(text, "unused") || t.Failed() {

@@ -47,7 +47,7 @@ func TestAuditLinesSurviveAnEmptiedOutput(t *testing.T) {
 			"%+v: lines in the copy", c)
 		text, _ := os.ReadFile(path)
 		if got := string(text); !strings.Contains(got, "/payroll") || strings.Contains(got, "WARN") != c.warns {
-			t.Errorf("%+v: got the output %q", c, got)
+			t.Errorf("%+v: got the output %q, want /payroll, and a warning: %t", c, got, c.warns)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -18,9 +19,9 @@ func TestLogDoesNotControlTerminals(t *testing.T) {
 		require.NoError(t, err)
 		log := zap.New(zapcore.NewCore(encoder, logWriter{zapcore.AddSync(&out)}, zap.InfoLevel))
 		log.Info("größe\x1b[2J", zap.String("node", "/größe\x1b[31m\u009b1m\u202e"))
-		if got := out.String(); strings.Count(got, "größe") != 2 || strings.ContainsAny(got, "\x1b\u009b\u202e") {
-			t.Errorf("%s: %q", format, got)
-		}
+		got := out.String()
+		assert.Equal(t, 2, strings.Count(got, "größe"), "%s: %q", format, got)
+		assert.NotRegexp(t, "[\x1b\u009b\u202e]", got, format)
 	}
 }
 

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
@@ -34,13 +34,12 @@ func TestEtcdPortThatWithholdsItsMembers(t *testing.T) {
 	require.NoError(t, err)
 	q := NewClientPortQuery(t.Context(), target).AlsoByHTTP(target)
 	r := q.Run(t.Context())
-	if len(r.Servers) != 1 || r.Servers[0].Role != Unknown || r.Healthy ||
-		!strings.Contains(r.Problems[0], "--etcd-user") {
-		t.Errorf("status: %+v", r)
-	}
+	require.Len(t, r.Servers, 1)
+	assert.Equal(t, Unknown, r.Servers[0].Role)
+	assert.False(t, r.Healthy)
+	assert.Contains(t, r.Problems[0], "--etcd-user")
 	events := timeline.Collect(t.Context(), timeline.Members(target, q.Members), incident.Query{})
-	if len(events.Asked) != 1 || len(events.Missing) != 1 ||
-		!strings.Contains(events.Missing[0].Reason, "--etcd-user") {
-		t.Errorf("events: %+v", events)
-	}
+	require.Len(t, events.Asked, 1)
+	require.Len(t, events.Missing, 1)
+	assert.Contains(t, events.Missing[0].Reason, "--etcd-user")
 }

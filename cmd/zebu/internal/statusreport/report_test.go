@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/data/datadir"
@@ -20,7 +22,7 @@ func report(t *testing.T, addrs []string, asJSON bool) (text string, healthy boo
 	q := &Query{Servers: connect.Servers{Addrs: addrs, Dial: client.DialPlain}, Timeout: time.Minute}
 	err := (&Printer{Out: &out, JSON: asJSON}).Run(t.Context(), q)
 	if err != nil && !errors.Is(err, errUnhealthy) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want nil or errUnhealthy", err)
 	}
 	return withFixedPorts(out.String(), addrs), err == nil
 }
@@ -64,9 +66,7 @@ func TestReport(t *testing.T) {
 				addrs = append(addrs, tooltest.FakeServer(t, w))
 			}
 			out, healthy := report(t, addrs, c.json)
-			if healthy != c.healthy {
-				t.Errorf("healthy is %t", healthy)
-			}
+			assert.Equal(t, c.healthy, healthy)
 			tooltest.Golden(t, c.name+".golden", out)
 		})
 	}

@@ -2,9 +2,9 @@ package top
 
 import (
 	"errors"
-	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -15,7 +15,8 @@ func TestSearchLimits(t *testing.T) {
 			require.NoError(t, sc.add("within", matches))
 		}
 		if err := sc.add("beyond", matches); !errors.Is(err, errLimit) || sc.last != "within" {
-			t.Errorf("after %d names: %v, and the last is %q", limit, err, sc.last)
+			t.Errorf("after %d names: %v, and the last is %q; want errLimit and \"within\"",
+				limit, err, sc.last)
 		}
 	}
 }
@@ -35,7 +36,6 @@ func TestStoppedSearchKeepsResults(t *testing.T) {
 	for f := range a.updates {
 		f()
 	}
-	if !s.stopped() || !slices.Equal(s.names, []string{"early"}) {
-		t.Errorf("found %q: %v", s.names, s.err)
-	}
+	assert.True(t, s.stopped(), "%v", s.err)
+	assert.Equal(t, []string{"early"}, s.names, "%v", s.err)
 }

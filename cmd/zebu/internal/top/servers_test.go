@@ -32,7 +32,8 @@ func TestTrafficDoesNotWaitForTheSearch(t *testing.T) {
 		synctest.Wait()
 		_, err := s.traffic(t.Context(), q)
 		if searches != 1 || err == nil || !strings.Contains(err.Error(), "server 2: down") {
-			t.Errorf("after %d searches: %v", searches, err)
+			t.Errorf("after %d searches: %v, want one search and the error of server 2",
+				searches, err)
 		}
 	})
 }
