@@ -82,9 +82,9 @@ func TestLoginWithConcurrentChange(t *testing.T) {
 	s.before = func() { s.must("root", &pb.AuthRoleAddRequest{Name: "new"}) }
 	reads := s.reads
 	token := s.login("r", "other")
-	if got := s.identify(s.with("token", token)); got != "r" || s.reads != reads+2 {
-		t.Errorf("%s after %d read points", got, s.reads-reads)
-	}
+	got = s.identify(s.with("token", token))
+	assert.Equal(t, "r", got)
+	assert.Equal(t, reads+2, s.reads)
 }
 
 func TestIdentify(t *testing.T) {
@@ -361,7 +361,7 @@ func TestQuery(t *testing.T) {
 		assert.Equal(t, c.text, status.Convert(err).Message(), "%T", c.request)
 		if c.want == nil {
 			if got != nil {
-				t.Errorf("%T: %v", c.request, got)
+				t.Errorf("%T: got the response %v, want none", c.request, got)
 			}
 			continue
 		}

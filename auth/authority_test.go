@@ -223,7 +223,8 @@ func TestApplyResults(t *testing.T) {
 		assert.Equal(t, step.want, s.as(step.user, step.request), "%d: %T", i, step.request)
 		moved := s.revision() != before
 		if moved != step.moves || (moved && s.revision() != before+1) {
-			t.Errorf("%d: %T: revision from %d to %d", i, step.request, before, s.revision())
+			t.Errorf("%d: %T: revision from %d to %d, want a step of one: %t",
+				i, step.request, before, s.revision(), step.moves)
 		}
 		if step.want != "" && s.store.Size() != size {
 			t.Errorf("%d: %T failed and changed the size", i, step.request)

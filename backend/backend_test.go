@@ -145,9 +145,7 @@ func TestReopen(t *testing.T) {
 	dir := memoryDir(t)
 	for end := proto.Zxid(200); end <= last; end += 200 {
 		b, s := mustOpen(t, dir, 4<<20)
-		if s.Applied() != end-200 {
-			t.Fatalf("opened at %v", s.Applied())
-		}
+		require.Equal(t, end-200, s.Applied())
 		require.NoError(t, advance(s, end, b.Commit))
 		compare(t, s)
 		require.NoError(t, b.Close())
@@ -220,7 +218,8 @@ func TestKill(t *testing.T) {
 		cmd.Wait()
 		b, s := mustOpen(t, dir, 1<<20)
 		if s.Applied() < proto.Zxid(committed) || s.Applied() <= end {
-			t.Fatalf("opened at %v, %d was committed, %v before", s.Applied(), committed, end)
+			t.Fatalf("opened at %v, want at least the committed %d and more than %v",
+				s.Applied(), committed, end)
 		}
 		end = s.Applied()
 		compare(t, s)
@@ -384,9 +383,8 @@ func TestSync(t *testing.T) {
 	require.Equal(t, b.seq, got.seq)
 	require.Equal(t, b.lastVersion(), got.version)
 	advance(s, 303, b.Commit)
-	if b.synced == 0 || b.synced != b.seq-1 {
-		t.Fatalf("synced %d of %d", b.synced, b.seq)
-	}
+	require.NotZero(t, b.synced)
+	require.Equal(t, b.seq-1, b.synced)
 	dir := copyOpenDir(t, b.dir)
 	b.Close()
 	b, s = mustOpen(t, dir, 4<<20)
@@ -448,9 +446,8 @@ func TestLargeBatch(t *testing.T) {
 	b.Close()
 	b, s2 := mustOpen(t, dir, 4<<20)
 	defer b.Close()
-	if s2.Revision() != keys+2 || s2.Applied() != z-1 {
-		t.Fatalf("revision %d at %v", s2.Revision(), s2.Applied())
-	}
+	require.Equal(t, keys+2, s2.Revision())
+	require.Equal(t, z-1, s2.Applied())
 	got, err := s2.Range(&pb.RangeRequest{Key: []byte("large")})
 	require.NoError(t, err)
 	require.Len(t, got.Kvs[0].Value, 1_500_000)
@@ -527,13 +524,11 @@ func TestCollect(t *testing.T) {
 			sum += info.Size()
 		}
 	}
-	if err != nil || sum > 10*1_400_000 {
-		t.Errorf("files of %d bytes, %v", sum, err)
-	}
+	assert.NoError(t, err)
+	assert.LessOrEqual(t, sum, int64(10*1_400_000))
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("large")})
-	if err != nil || !bytes.Equal(got.Kvs[0].Value, large(versions-1)) {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(got.Kvs[0].Value, large(versions-1)), "want the last value")
 }
 
 // TestRelease releases the memory of tables while they are read and written.

@@ -101,7 +101,7 @@ func BenchmarkGet(b *testing.B) {
 	for n := 0; b.Loop(); n++ {
 		got, err := s.Range(&pb.RangeRequest{Key: fmt.Appendf(nil, "key%06d", n%100_000)})
 		if err != nil || got.Count != 1 {
-			b.Fatal(got, err)
+			b.Fatalf("got %v, %v; want one key", got, err)
 		}
 	}
 }

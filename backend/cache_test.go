@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -43,9 +44,8 @@ func TestCacheAdmission(t *testing.T) {
 		{changeID{8, 0}, maxCachedValue, false, false},
 	} {
 		c.offer(step.id, valueOf(step.id, step.size), step.alone)
-		if got := isCached(t, &c, step.id, step.size); got != step.want {
-			t.Errorf("step %d: cached is %v", i, got)
-		}
+		got := isCached(t, &c, step.id, step.size)
+		assert.Equal(t, step.want, got, "step %d", i)
 	}
 }
 

@@ -66,7 +66,8 @@ func (s *server) receive(out []mvcc.WatchResponse) {
 		}
 		for i, e := range d.Events {
 			if last := s.received[id]; last != 0 && e.Kv.ModRevision != last+int64((3-i%3)/3) {
-				s.t.Errorf("watch %x: revision %d after %d", id, e.Kv.ModRevision, last)
+				s.t.Errorf("watch %x: revision %d after %d, want %d",
+					id, e.Kv.ModRevision, last, last+int64((3-i%3)/3))
 			}
 			s.received[id] = e.Kv.ModRevision
 		}
@@ -105,7 +106,7 @@ func (s *server) read(g *rand.Rand) {
 	for _, kv := range got.Kvs {
 		wrongRevision := r.Revision != 0 && kv.ModRevision != r.Revision
 		if kv.ModRevision != got.Kvs[0].ModRevision || string(kv.Value) != string(got.Kvs[0].Value) || wrongRevision {
-			s.t.Errorf("at %d: %v", r.Revision, got)
+			s.t.Errorf("at %d: %v, want the value and revision of %v", r.Revision, got, kv)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestOpenRewritesFiles(t *testing.T) {
 		require.NoError(t, err)
 		now, err := os.Stat(f.Name())
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want nil or os.ErrNotExist", err)
 		}
 		if err == nil && os.SameFile(was, now) {
 			t.Errorf("%s is still the same file", f.Name())

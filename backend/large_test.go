@@ -292,9 +292,7 @@ func TestClear(t *testing.T) {
 	empty := copyOpenDir(t, dir)
 	// Versions continue in the same process, and also after a kill and a new start.
 	_, s = mustStore(t, b)
-	if s.Applied() != 0 {
-		t.Fatalf("opened at %v", s.Applied())
-	}
+	require.Zero(t, s.Applied())
 	require.NoError(t, advance(s, 50, b.Commit))
 	begun := copyOpenDir(t, dir)
 	require.NoError(t, b.Close())

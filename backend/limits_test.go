@@ -2,7 +2,6 @@ package backend
 
 import (
 	"bytes"
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -72,7 +71,7 @@ func TestManyLeases(t *testing.T) {
 	_, err = other.Import(&image)
 	require.NoError(t, err)
 	s, err = mvcc.Open(other, mvcc.Options{})
-	if err != nil || s.NumLeases() != n || s.Applied() != proto.Zxid(n) {
-		t.Fatal(fmt.Sprint(s.NumLeases(), s.Applied()), err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, n, s.NumLeases())
+	require.Equal(t, proto.Zxid(n), s.Applied())
 }

@@ -50,13 +50,13 @@ func TestIdleMemory(t *testing.T) {
 	var kib int
 	if lines.Scan() {
 		if _, err := fmt.Sscan(lines.Text(), &kib); err != nil {
-			t.Fatal(lines.Text())
+			t.Fatalf("got %q, want a number: %v", lines.Text(), err)
 		}
 	}
 	require.NoError(t, cmd.Wait())
 	t.Logf("%d KiB", kib)
 	if kib == 0 || kib > 60_000_000/1024 {
-		t.Errorf("an idle process takes %d KiB", kib)
+		t.Errorf("an idle process takes %d KiB, want some, and at most 60 MB", kib)
 	}
 }
 

@@ -113,7 +113,8 @@ func TestBadgerGetsNoValues(t *testing.T) {
 	requireStore(t, s, keys)
 	const data = keys * objectSize
 	if tables, values := b.tableBytes(), segmentBytes(t, b.dir); tables > data/8 || values > data*11/10 {
-		t.Errorf("%d bytes in tables and %d in segments, for %d", tables, values, data)
+		t.Errorf("%d bytes in tables and %d in segments, for %d; "+
+			"want at most 1/8 and 11/10 of that", tables, values, data)
 	}
 }
 
@@ -193,9 +194,9 @@ func TestViewKeepsSegments(t *testing.T) {
 	got, err := read.Finish()
 	requireObjects(t, got, err, keys)
 	b.removeObsoleteFiles()
-	if left := listSegments(t, b.dir); len(left) != 1 || left[0] == first {
-		t.Errorf("segments %v", left)
-	}
+	left := listSegments(t, b.dir)
+	require.Len(t, left, 1)
+	assert.NotEqual(t, first, left[0])
 	requireStore(t, s, keys)
 }
 
@@ -319,9 +320,9 @@ func TestRetriesLeaveNoSegments(t *testing.T) {
 	for range 3 {
 		requireNoSpace(t, b.Commit(batch))
 	}
-	if left := listSegments(t, b.dir); len(left) > 0 || len(b.segments.all()) > 0 {
-		t.Errorf("segments %v, and %d open ones", left, len(b.segments.all()))
-	}
+	left := listSegments(t, b.dir)
+	assert.Empty(t, left)
+	assert.Empty(t, b.segments.all())
 }
 
 func TestDamagedSegment(t *testing.T) {

@@ -133,9 +133,8 @@ func requireNoCopy(t *testing.T, b *Backend) {
 
 func requireDamageReported(t *testing.T, b *Backend) {
 	t.Helper()
-	if err := context.Cause(b.intact); !errors.Is(err, mvcc.ErrDamaged) {
-		t.Errorf("OnDamage would report %v", err)
-	}
+	err := context.Cause(b.intact)
+	assert.ErrorIs(t, err, mvcc.ErrDamaged, "what OnDamage would report")
 }
 
 // requireRefused checks that a directory counts as damaged, and keeps its values.

@@ -27,7 +27,8 @@ func TestUnreadableValue(t *testing.T) {
 			})
 			_, err := openWithValuesOn(disk, b.dir, nil, smallMemTable)
 			if !errors.Is(err, cause) || errors.Is(err, mvcc.ErrDamaged) != isDamage {
-				t.Errorf("after %v in a file %s: %v", cause, suffix, err)
+				t.Errorf("after %v in a file %s: %v, want that cause, and damage: %t",
+					cause, suffix, err, isDamage)
 			}
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -122,9 +121,10 @@ func TestRoundTrip(t *testing.T) {
 		whole := append(sent.Bytes(), sum[:]...)
 		summed := filepath.Join(dir, "summed")
 		require.NoError(t, os.WriteFile(summed, whole, 0o600))
-		if got, err = imported(t, summed, s.Applied()); err != nil || !bytes.Equal(image(t, memory.View()), image(t, got.View())) {
-			t.Error(err)
-		}
+		got, err = imported(t, summed, s.Applied())
+		require.NoError(t, err)
+		assert.True(t, bytes.Equal(image(t, memory.View()), image(t, got.View())),
+			"the images differ")
 		if got, err := CheckSum(summed); err != nil || got != sum {
 			t.Errorf("checksum %x (%v), want %x", got, err, sum)
 		}
@@ -191,12 +191,8 @@ func TestBucketsOfEtcd(t *testing.T) {
 		`lease "\x00\x00\x00\x00\x00\x00\x00\a"="\b\a\x10\xe8\a\x18\xf4\x03"`,
 		`lease "\xff\xff\xff\xff\xff\xff\xff\xff"="\b\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x10\xd0\x0f"`,
 	}
-	if err != nil || !slices.Equal(got, want) {
-		t.Errorf("%v", err)
-		for _, line := range got {
-			t.Log(line)
-		}
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, want, got)
 }
 
 // TestOtherFiles imports files that are not etcd databases.

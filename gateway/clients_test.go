@@ -25,9 +25,11 @@ func TestKV(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	c, ctx := s.client(t), testContext(t)
 	first := must.Get(c.Put(ctx, "k", "1"))(t)
-	if h := first.Header; h.ClusterId != gateway.ClusterID || h.MemberId != 1 || h.RaftTerm != 1 || h.Revision != 2 {
-		t.Errorf("header %v", h)
-	}
+	h := first.Header
+	assert.EqualValues(t, gateway.ClusterID, h.ClusterId)
+	assert.EqualValues(t, 1, h.MemberId)
+	assert.EqualValues(t, 1, h.RaftTerm)
+	assert.EqualValues(t, 2, h.Revision)
 	txn := must.Get(c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision("k"), "=", 2)).Then(clientv3.OpPut("k", "2"), clientv3.OpGet("k")).Commit())(t)
 	assert.True(t, txn.Succeeded, "transaction")
 	assert.Equal(t, "2", string(txn.Responses[1].GetResponseRange().Kvs[0].Value), "transaction")
@@ -37,9 +39,8 @@ func TestKV(t *testing.T) {
 	must.Get(c.Compact(ctx, 3, clientv3.WithCompactPhysical()))(t)
 	_, err := c.Get(ctx, "k", clientv3.WithRev(2))
 	assert.ErrorIs(t, err, rpctypes.ErrCompacted, "compacted revision")
-	if d := must.Get(c.Delete(ctx, "", clientv3.WithPrefix()))(t); d.Deleted != 1 {
-		t.Errorf("deleted %d", d.Deleted)
-	}
+	d := must.Get(c.Delete(ctx, "", clientv3.WithPrefix()))(t)
+	assert.EqualValues(t, 1, d.Deleted)
 }
 
 // TestQuota exceeds the quota. The server must raise an alarm, and refuse writes until the alarm is
@@ -58,9 +59,10 @@ func TestQuota(t *testing.T) {
 	require.Len(t, alarms.Alarms, 1, "alarms")
 	require.EqualValues(t, 1, alarms.Alarms[0].MemberID, "alarms")
 	status := must.Get(c.Status(ctx, s.addr))(t)
-	if len(status.Errors) != 1 || status.DbSizeQuota != 10000 || status.Leader != 1 || status.Version != "3.6.16" {
-		t.Errorf("status: %v", status)
-	}
+	require.Len(t, status.Errors, 1)
+	assert.EqualValues(t, 10000, status.DbSizeQuota)
+	assert.EqualValues(t, 1, status.Leader)
+	assert.Equal(t, "3.6.16", status.Version)
 	revision := must.Get(c.Get(ctx, "k"))(t).Header.Revision
 	must.Get(c.Compact(ctx, revision, clientv3.WithCompactPhysical()))(t)
 	_, err = c.Put(ctx, "k", "y")
@@ -77,9 +79,8 @@ func testLeases(t *testing.T) {
 	began := time.Now()
 	short := must.Get(c.Grant(ctx, 1))(t)
 	kept := must.Get(c.Grant(ctx, 2))(t)
-	if short.TTL != 2 || short.ID == kept.ID {
-		t.Errorf("granted %v and %v", short, kept)
-	}
+	assert.EqualValues(t, 2, short.TTL)
+	assert.NotEqual(t, kept.ID, short.ID)
 	must.Get(c.Put(ctx, "short", "", clientv3.WithLease(short.ID)))(t)
 	must.Get(c.Put(ctx, "kept", "", clientv3.WithLease(kept.ID)))(t)
 	alive, err := c.KeepAlive(ctx, kept.ID)
@@ -102,16 +103,17 @@ func testLeases(t *testing.T) {
 	r := must.Get(c.Get(ctx, "kept"))(t)
 	assert.EqualValues(t, 1, r.Count, "the lease that is kept alive ended")
 	if r, ok := <-alive; !ok || r.TTL != 2 {
-		t.Errorf("keepalive: %v", r)
+		t.Errorf("keepalive: %v, want the TTL 2", r)
 	}
 	left := must.Get(c.TimeToLive(ctx, kept.ID, clientv3.WithAttachedKeys()))(t)
-	if left.TTL > 2 || left.TTL < 0 || left.GrantedTTL != 2 || len(left.Keys) != 1 {
-		t.Errorf("time to live: %v", left)
-	}
+	assert.LessOrEqual(t, left.TTL, int64(2))
+	assert.GreaterOrEqual(t, left.TTL, int64(0))
+	assert.EqualValues(t, 2, left.GrantedTTL)
+	assert.Len(t, left.Keys, 1)
 	gone := must.Get(c.TimeToLive(ctx, short.ID))(t)
 	assert.EqualValues(t, -1, gone.TTL, "a lease that is gone")
 	if r := must.Get(c.Leases(ctx))(t); len(r.Leases) != 1 {
-		t.Errorf("leases: %v", r)
+		t.Errorf("leases: %v, want one", r)
 	}
 	must.Get(c.Revoke(ctx, kept.ID))(t)
 	for range alive { // the channel is closed when the lease ends

@@ -56,7 +56,7 @@ func TestEncodings(t *testing.T) {
 		t.Error("two events have the encoding of all three")
 	}
 	if allocs := testing.AllocsPerRun(100, func() { _, _ = shared.encode(list[:2]) }); allocs != 0 {
-		t.Errorf("%v allocations", allocs)
+		t.Errorf("%v allocations, want none", allocs)
 	}
 	other := events(3, 10)
 	if b := encode(other); !bytes.Equal(b, first) || &b[0] == &first[0] {

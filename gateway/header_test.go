@@ -36,7 +36,7 @@ func TestEveryResponseNamesItsServer(t *testing.T) {
 			}
 			var response pb.DefragmentResponse // it has only the header, which is field 1 of all
 			if err := response.Unmarshal(g.response); err != nil {
-				g.t.Fatalf("%s: %v", k.method, err)
+				g.t.Fatalf("%s: the response does not decode: %v", k.method, err)
 			}
 			if h := response.Header; h.GetClusterId() == 0 || h.GetMemberId() != 1 {
 				g.t.Errorf("%s: got the header {%v}, want one with the cluster and member 1", k.method, h)

@@ -60,7 +60,7 @@ func TestKeepAlivesOverlap(t *testing.T) {
 	require.NoError(t, stream.CloseSend())
 	for id := range int64(leases) {
 		if r, err := stream.Recv(); err != nil || r.ID != id || r.TTL != 10+id {
-			t.Fatalf("answer %d: %v, %v", id, r, err)
+			t.Fatalf("answer %d: %v, %v; want the lease %d with the TTL %d", id, r, err, id, 10+id)
 		}
 	}
 	_, err := stream.Recv()

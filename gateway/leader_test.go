@@ -83,9 +83,9 @@ func TestStopWhileWaitingForLeader(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	s.Stop(ctx)
-	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || rpctypes.ErrorDesc(err) == "etcdserver: no leader" {
-		t.Errorf("watch: %v", err)
-	}
+	_, err := stream.Recv()
+	assert.Equal(t, codes.Unavailable, status.Code(err))
+	assert.NotEqual(t, "etcdserver: no leader", rpctypes.ErrorDesc(err))
 	assert.NoError(t, ctx.Err(), "the server waits for the watch")
 }
 
@@ -125,9 +125,9 @@ func TestNotJoined(t *testing.T) {
 	s := start(t, gatewaytest.Options{Leaderless: true}, gateway.Options{ElectionTimeout: 10 * time.Millisecond})
 	ctx := testContext(t)
 	stream := must.Get(pb.NewWatchClient(s.dial(t)).Watch(clientv3.WithRequireLeader(ctx)))(t)
-	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || rpctypes.ErrorDesc(err) == "etcdserver: no leader" {
-		t.Errorf("watch: %v", err)
-	}
+	_, err := stream.Recv()
+	assert.Equal(t, codes.Unavailable, status.Code(err))
+	assert.NotEqual(t, "etcdserver: no leader", rpctypes.ErrorDesc(err))
 	// Watch returns only when the watch has been created
 	time.AfterFunc(100*time.Millisecond, func() { s.node.SetLeader(1) })
 	r := <-s.client(t).Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())

@@ -73,7 +73,8 @@ func TestOrigins(t *testing.T) {
 		for path, method := range requests {
 			status, header := fromPage(t, http.DefaultClient, method, "http://"+s.addr+path, tt.origin, `{"key": "aw=="}`)
 			if status != tt.status || header != tt.header {
-				t.Errorf("origins %q, %s %s from %q: %d, %q", tt.cors, method, path, tt.origin, status, header)
+				t.Errorf("origins %q, %s %s from %q: %d, %q; want %d, %q",
+					tt.cors, method, path, tt.origin, status, header, tt.status, tt.header)
 			}
 		}
 		if got := must.Get(s.client(t).Get(testContext(t), "k"))(t); (got.Count == 1) != (tt.status == http.StatusOK) {
@@ -122,7 +123,7 @@ func TestOriginsGRPC(t *testing.T) {
 		watch := must.Get(pb.NewWatchClient(c.ActiveConnection()).Watch(ctx))(t)
 		create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}
 		if err := watch.Send(&pb.WatchRequest{RequestUnion: create}); err != nil && err != io.EOF {
-			t.Fatal(err)
+			t.Fatalf("got %v, want nil or io.EOF", err)
 		}
 		_, err = watch.Recv()
 		assert.Equal(t, want, status.Code(err), "watch from %q: %v", origin, err)

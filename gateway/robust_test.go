@@ -112,7 +112,7 @@ func callMethod(t *testing.T, conn *grpc.ClientConn, method, name, body string) 
 	require.NoError(t, err, "%s %s", method, name)
 	b := []byte(body)
 	if err := stream.SendMsg(&b); err != nil && err != io.EOF {
-		t.Fatalf("%s %s: %v", method, name, err)
+		t.Fatalf("%s %s: got %v, want nil or io.EOF", method, name, err)
 	}
 	stream.CloseSend()
 	endless := method == "/etcdserverpb.Watch/Watch" || method == "/v3electionpb.Election/Observe"
@@ -125,7 +125,7 @@ func callMethod(t *testing.T, conn *grpc.ClientConn, method, name, body string) 
 	code := status.Code(err)
 	isClosed := code == codes.Unavailable && fmt.Sprint(err) == "EOF"
 	if err != io.EOF && (code == codes.DeadlineExceeded || isClosed) {
-		t.Errorf("%s %s: %v", method, name, err)
+		t.Errorf("%s %s: got %v, want an answer in time on an open connection", method, name, err)
 	}
 }
 

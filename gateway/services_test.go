@@ -64,13 +64,11 @@ func TestLocks(t *testing.T) {
 	elections := v3electionpb.NewElectionClient(conn)
 	watching := must.Get(elections.Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")}))(t)
 	won := must.Get(elections.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte("e"), Lease: lease(), Value: []byte("one")}))(t)
-	if r := must.Get(watching.Recv())(t); string(r.Kv.Value) != "one" {
-		t.Errorf("leader %v", r.Kv)
-	}
+	r := must.Get(watching.Recv())(t)
+	assert.Equal(t, "one", string(r.Kv.Value))
 	must.Get(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: []byte("two")}))(t)
-	if r := must.Get(watching.Recv())(t); string(r.Kv.Value) != "two" {
-		t.Errorf("leader %v", r.Kv)
-	}
+	r = must.Get(watching.Recv())(t)
+	assert.Equal(t, "two", string(r.Kv.Value))
 	must.Get(elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.Leader}))(t)
 	_, err := elections.Leader(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
 	assert.Equal(t, "election: no leader", status.Convert(err).Message(),
@@ -123,9 +121,7 @@ func TestHealthAndReflection(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	conn, ctx := s.dial(t), testContext(t)
 	h := must.Get(healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{}))(t)
-	if h.Status != healthpb.HealthCheckResponse_SERVING {
-		t.Errorf("health %v", h)
-	}
+	assert.Equal(t, healthpb.HealthCheckResponse_SERVING, h.Status)
 	stream := must.Get(reflectionpb.NewServerReflectionClient(conn).ServerReflectionInfo(ctx))(t)
 	ask := func(r *reflectionpb.ServerReflectionRequest) *reflectionpb.ServerReflectionResponse {
 		t.Helper()
@@ -209,7 +205,7 @@ func TestSnapshot(t *testing.T) {
 	write := func(view mvcc.View, send func(io.Reader, int64) error) error {
 		meta, err := mvcc.ReadMeta(view)
 		if err != nil || meta.Revision != 2 {
-			t.Errorf("meta %+v, %v", meta, err)
+			t.Errorf("meta %+v, %v; want revision 2", meta, err)
 		}
 		return send(bytes.NewReader(data), int64(len(data)))
 	}
@@ -296,9 +292,7 @@ func TestMembers(t *testing.T) {
 	assert.Zero(t, members.Header.Revision)
 	added := must.Get(c.MemberAddAsLearner(ctx, []string{"http://10.0.0.4:2888?client=10.0.0.4:2182"}))(t)
 	check("added", added.Members, one, two, three, "4 server.4 [http://10.0.0.4:2888] true")
-	if added.Member.ID != 4 {
-		t.Errorf("added %v", added.Member)
-	}
+	assert.EqualValues(t, 4, added.Member.ID)
 	promoted := must.Get(c.MemberPromote(ctx, 4))(t)
 	check("promoted", promoted.Members, one, two, three, "4 server.4 [http://10.0.0.4:2888] false")
 	updated := must.Get(c.MemberUpdate(ctx, 4, []string{"http://10.0.0.5:2888"}))(t)
@@ -320,9 +314,8 @@ func TestMembers(t *testing.T) {
 		}
 	}
 	must.Get(c.MoveLeader(ctx, 2))(t)
-	if _, err := c.MoveLeader(ctx, 1); err == nil || err.Error() != rpctypes.ErrNotLeader.Error() {
-		t.Errorf("MoveLeader at a follower: %v", err)
-	}
+	_, err := c.MoveLeader(ctx, 1)
+	assert.EqualError(t, err, rpctypes.ErrNotLeader.Error())
 }
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -366,9 +359,8 @@ func TestStop(t *testing.T) {
 	defer cancel()
 	began := time.Now()
 	s.Stop(bounded)
-	if took := time.Since(began); took > testTimeout/2 {
-		t.Errorf("stopped after %v", took)
-	}
+	took := time.Since(began)
+	assert.LessOrEqual(t, took, testTimeout/2)
 	_, err := watch.Recv()
 	assert.Equal(t, codes.Unavailable, status.Code(err), "watch: %v", err)
 	_, err = keep.Recv()
@@ -385,18 +377,16 @@ func TestStop(t *testing.T) {
 func TestLargeRequests(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{MaxRequestBytes: 1000, MaxTxnOps: 2})
 	kv, ctx := pb.NewKVClient(s.dial(t)), testContext(t)
-	if _, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}); err == nil || err.Error() != rpctypes.ErrGRPCRequestTooLarge.Error() {
-		t.Errorf("a large request: %v", err)
-	}
-	_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000+512<<10)})
+	_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)})
+	assert.EqualError(t, err, rpctypes.ErrGRPCRequestTooLarge.Error())
+	_, err = kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000+512<<10)})
 	assert.Equal(t, codes.ResourceExhausted, status.Code(err), "a very large request: %v", err)
 	body := fmt.Sprintf(`{"key": "%s"}`, strings.Repeat("QUFB", 1<<19))
 	resp := must.Get(http.Post("http://"+s.addr+"/v3/kv/put", "application/json", strings.NewReader(body)))(t)
 	if text := must.Get(readAll(resp.Body))(t); resp.StatusCode != http.StatusBadRequest {
-		t.Errorf("a very large body: %s %s", resp.Status, text)
+		t.Errorf("a very large body: %s %s, want 400", resp.Status, text)
 	}
 	op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("k")}}}
-	if _, err := kv.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{op, op, op}}); err == nil || err.Error() != rpctypes.ErrGRPCTooManyOps.Error() {
-		t.Errorf("too many operations: %v", err)
-	}
+	_, err = kv.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{op, op, op}})
+	assert.EqualError(t, err, rpctypes.ErrGRPCTooManyOps.Error())
 }

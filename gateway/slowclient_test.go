@@ -120,7 +120,7 @@ func testSlowClients(t *testing.T, s *server, reads int) {
 		r := must.Get(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2)))(t)
 		require.Len(t, r.Kvs, 2, "keys")
 		if unread := s.Unread(); unread > s.MaxUnread {
-			t.Fatalf("%d MiB are unread", unread>>20)
+			t.Fatalf("%d MiB are unread, want at most %d", unread>>20, s.MaxUnread>>20)
 		}
 		// most of this is garbage if the machine is busy
 		if grown := liveHeap() - before; grown > 512<<20 {

@@ -52,7 +52,8 @@ func TestSocketStream(t *testing.T) {
 	for _, key := range []string{"b", "a"} {
 		must.Get(c.Put(testContext(t), key, strings.Repeat("v", 1<<20)))(t)
 		if got := receiveText(t, conn); len(got) < 1<<20 || strings.Contains(got, `"watch_id":"1"`) != (key == "b") {
-			t.Errorf("%d bytes: %.100s", len(got), got)
+			t.Errorf("%d bytes: %.100s, want at least 1 MiB, with watch_id 1 only for b",
+				len(got), got)
 		}
 	}
 	ended := make(chan struct{})
@@ -119,6 +120,7 @@ func TestSocketMessageTooLarge(t *testing.T) {
 		_, _, err = conn.ReadMessage()
 	}
 	if got := must.Get(s.client(t).Status(testContext(t), s.addr))(t); len(got.Errors) > 0 || s.node.Status().Watches != 0 {
-		t.Errorf("a message of 4 MiB has made %d watches, %v", s.node.Status().Watches, got.Errors)
+		t.Errorf("a message of 4 MiB has made %d watches, %v; want none",
+			s.node.Status().Watches, got.Errors)
 	}
 }

@@ -68,7 +68,8 @@ func TestHealthOfStalledNode(t *testing.T) {
 		} {
 			resp := must.Get(http.Get("http://" + l.Addr().String() + path))(t)
 			if text, _ := readAll(resp.Body); resp.StatusCode != httpCode {
-				t.Errorf("stalled %t: %s: %s %s", stalled, path, resp.Status, text)
+				t.Errorf("stalled %t: %s: %s %s, want %d",
+					stalled, path, resp.Status, text, httpCode)
 			}
 		}
 		read := &pb.RangeRequest{Key: []byte("k"), Serializable: true}

@@ -51,7 +51,7 @@ func TestLargeSelectionsReleaseTheLock(t *testing.T) {
 	node.reads.Store(0)
 	all := must.Get(c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
 	if steps := node.reads.Swap(0); len(all.Kvs) != keys || steps < 3 {
-		t.Errorf("%d keys in %d steps", len(all.Kvs), steps)
+		t.Errorf("%d keys in %d steps, want %d in at least 3", len(all.Kvs), steps, keys)
 	}
 	maintenance := pb.NewMaintenanceClient(s.dial(t))
 	got := must.Get(maintenance.HashKV(ctx, &pb.HashKVRequest{}))(t)

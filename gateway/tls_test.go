@@ -86,9 +86,8 @@ func TestTLS(t *testing.T) {
 	ctx := testContext(t)
 	c := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{s.addr}, TLS: v.client(""), Logger: zap.NewNop()}))(t)
 	defer c.Close()
-	if list := must.Get(c.MemberList(ctx))(t); list.Members[0].ClientURLs[0] != "https://"+s.addr {
-		t.Errorf("members %v", list.Members)
-	}
+	list := must.Get(c.MemberList(ctx))(t)
+	assert.Equal(t, "https://"+s.addr, list.Members[0].ClientURLs[0])
 	for _, protocols := range [][]string{{"h2"}, {"http/1.1", "h2"}} {
 		t.Run(strings.Join(protocols, " "), func(t *testing.T) { useAll(ctx, t, s.dialTLS(t, v.client("", protocols...))) })
 	}
@@ -102,7 +101,8 @@ func TestTLS(t *testing.T) {
 			}
 			resp := must.Get((&http.Client{Transport: transport}).Do(r))(t)
 			if text := must.Get(readAll(resp.Body))(t); !strings.Contains(text, want) || (resp.ProtoMajor == 2) != http2 {
-				t.Errorf("%s over %s: %s", path, resp.Proto, text)
+				t.Errorf("%s over %s: %s, want %q and HTTP/2: %t",
+					path, resp.Proto, text, want, http2)
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func useAll(ctx context.Context, t *testing.T, conn *grpc.ClientConn) {
 	must.Get(watching.Recv())(t)
 	must.Get(pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: bytes.Repeat([]byte("v"), 1<<20)}))(t)
 	if r := must.Get(watching.Recv())(t); len(r.Events) != 1 || len(r.Events[0].Kv.Value) != 1<<20 {
-		t.Errorf("watch: %d events", len(r.Events))
+		t.Errorf("watch: %d events, want one of 1 MiB", len(r.Events))
 	}
 	_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{})
 	assert.Equal(t, "etcdserver: key is not provided", status.Convert(err).Message())

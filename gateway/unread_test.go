@@ -85,22 +85,22 @@ func TestUnreadWaits(t *testing.T) {
 	for _, done := range []chan error{large, small} {
 		require.NoError(t, <-done)
 	}
-	if u.used != 701 || len(u.waiting) != 0 {
-		t.Errorf("%d bytes are used, %d connections wait", u.used, len(u.waiting))
-	}
+	assert.EqualValues(t, 701, u.used)
+	assert.Empty(t, u.waiting)
 	stopped := startWaiting(t, c[1], 900)
 	u.stop()
 	if err := <-stopped; err != errStopped {
-		t.Errorf("a request at a server that stops: %v", err)
+		t.Errorf("a request at a server that stops: %v, want errStopped", err)
 	}
 	if err := c[1].take(t.Context(), 900); err != errStopped {
-		t.Errorf("a request at a stopped server: %v", err)
+		t.Errorf("a request at a stopped server: %v, want errStopped", err)
 	}
 	u.stopped = false
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c[0].take(ctx, 900); err != context.Canceled || len(c[0].waiting) != 0 {
-		t.Errorf("a request that is canceled: %v, %d wait", err, len(c[0].waiting))
+		t.Errorf("a request that is canceled: %v, %d wait; want context.Canceled and none",
+			err, len(c[0].waiting))
 	}
 }
 
@@ -135,7 +135,7 @@ func TestUnreadStalled(t *testing.T) {
 	}
 	c[2].Close()
 	if err := <-own; err != errClosed {
-		t.Errorf("a request whose connection is closed: %v", err)
+		t.Errorf("a request whose connection is closed: %v, want errClosed", err)
 	}
 }
 

@@ -188,11 +188,11 @@ func TestWithoutLeader(t *testing.T) {
 	s.node.SetLeader(proto.NoServer)
 	r := <-needs
 	assert.ErrorIs(t, r.Err(), rpctypes.ErrNoLeader, "watch")
-	if _, err := stream.Recv(); rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(rpctypes.ErrGRPCNoLeader) {
-		t.Errorf("keepalive: %v", err)
-	}
+	_, err := stream.Recv()
+	assert.Equal(t, rpctypes.ErrorDesc(rpctypes.ErrGRPCNoLeader), rpctypes.ErrorDesc(err),
+		"keepalive")
 	kv := pb.NewKVClient(s.dial(t))
-	_, err := kv.Range(clientv3.WithRequireLeader(ctx), &pb.RangeRequest{Key: []byte("k"), Serializable: true})
+	_, err = kv.Range(clientv3.WithRequireLeader(ctx), &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 	assert.Equal(t, "etcdserver: no leader", rpctypes.ErrorDesc(err), "range: %v", err)
 	_, err = kv.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
 	assert.NoError(t, err, "range of the local state")

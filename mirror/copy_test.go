@@ -167,9 +167,12 @@ func TestCopyRoots(t *testing.T) {
 	c, third := startServer(t)
 	createNodes(t, a, "/a=1", "/a/b-0000000007=2", "/zoo=3")
 	p, reported := run(t, mirror.Options{Delete: true}, src, dst, (*mirror.Mirror).Copy)
-	if got := tree(t, b, "/"); !slices.Equal(got, tree(t, a, "/")) || len(got) != 3 || p.Created != 3 || p.Sequential != 1 || len(reported) > 0 {
-		t.Errorf("%q, %+v, %q", got, p, reported)
-	}
+	got := tree(t, b, "/")
+	assert.Equal(t, tree(t, a, "/"), got)
+	assert.Len(t, got, 3)
+	assert.EqualValues(t, 3, p.Created)
+	assert.EqualValues(t, 1, p.Sequential)
+	assert.Empty(t, reported)
 	run(t, mirror.Options{}, src, third+"/x/y", (*mirror.Mirror).Copy)
 	assert.Equal(t, []string{"/x=", "/x/y=", "/x/y/a=1", "/x/y/a/b-0000000007=2", "/x/y/zoo=3"},
 		tree(t, c, "/"))
@@ -263,7 +266,8 @@ func TestFollowDeletes(t *testing.T) {
 			cancel()
 			assert.NoError(t, <-done)
 			if p := m.Progress(); !p.Following || p.Failed > 0 || (!all && p.Kept != 1) {
-				t.Errorf("%+v", p)
+				t.Errorf("got %+v, "+
+					"want it following without failures, and 1 kept unless all are deleted", p)
 			}
 		})
 	}
@@ -284,7 +288,7 @@ func TestFollowDryRun(t *testing.T) {
 		return <-done
 	}
 	_, steps := run(t, mirror.Options{DryRun: true, Patience: time.Minute}, addr+"/s", addr+"/d", follow)
-	if got := tree(t, c, "/d"); len(got) > 0 || !slices.Contains(steps, "create /a") {
-		t.Errorf("destination %q, steps %q", got, steps)
-	}
+	got := tree(t, c, "/d")
+	assert.Empty(t, got)
+	assert.Contains(t, steps, "create /a")
 }

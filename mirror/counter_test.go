@@ -48,17 +48,16 @@ func TestCopyAdvancesCounters(t *testing.T) {
 	_, steps := copyTo(mirror.Options{DryRun: true}, "/d")
 	assert.Regexp(t, "^counter /q,create /,", steps, "dry run")
 	p, warned := copyTo(mirror.Options{CounterSteps: 1000}, "/d")
-	if p.CountersBehind != 1 || p.Failed != 0 || !strings.Contains(warned, "needs 1234 steps") {
-		t.Errorf("above the limit: %+v, %s", p, warned)
-	}
+	assert.EqualValues(t, 1, p.CountersBehind)
+	assert.Zero(t, p.Failed)
+	assert.Contains(t, warned, "needs 1234 steps")
 	for _, want := range []int64{1, 0} { // the first run repairs the copy above
 		if p, warned := copyTo(mirror.Options{}, "/d"); p.CountersAdvanced != want || warned != "" {
 			t.Errorf("%+v, %s; want %d counters", p, warned, want)
 		}
 	}
-	if got := tree(t, c, "/d/q"); len(got) != 1 {
-		t.Errorf("the queue has %q", got)
-	}
+	got := tree(t, c, "/d/q")
+	assert.Len(t, got, 1)
 	for _, want := range []string{"/d/q/0000001235", "/d/dense/0000000001", "/d/times/0000000001"} {
 		if got := enqueue(t, c, want[:len(want)-10]); got != want {
 			t.Errorf("created %s, want %s", got, want)
@@ -95,9 +94,8 @@ func TestFollowAdvancesCounters(t *testing.T) {
 			return <-done
 		},
 	)
-	if got := enqueue(t, c, "/d/n"); got != "/d/n0000000021" {
-		t.Errorf("created %s", got)
-	}
+	got := enqueue(t, c, "/d/n")
+	assert.Equal(t, "/d/n0000000021", got)
 }
 
 func TestCopyKeepsNumbersOfDeletedChildren(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/gateway"
@@ -34,14 +35,14 @@ func TestNewCertificate(t *testing.T) {
 	dialer, err := clientTLS.load()
 	require.NoError(t, err)
 	c := dialer.StandardConfig()
-	if reached, err := probe(t.Context(), []string{addr}, c); !reached || err != nil {
-		t.Errorf("reached %v, %v", reached, err)
-	}
+	reached, err := probe(t.Context(), []string{addr}, c)
+	assert.True(t, reached)
+	assert.NoError(t, err)
 	_, _, err = other.Issue("client", "client")
 	require.NoError(t, err)
-	if reached, err := probe(t.Context(), []string{addr}, c); !reached || !errors.Is(err, ErrRefused) {
-		t.Errorf("reached %v, %v", reached, err)
-	}
+	reached, err = probe(t.Context(), []string{addr}, c)
+	assert.True(t, reached)
+	assert.ErrorIs(t, err, ErrRefused)
 }
 
 // TestProbe checks the errors for servers that are not etcd.

@@ -33,7 +33,7 @@ func TestParseLocation(t *testing.T) {
 		scheme, _, given := strings.Cut(s, "://")
 		otherScheme := given && !strings.HasPrefix(got.String(), scheme+"://")
 		if otherScheme || strings.Contains(got.String(), "joe") {
-			t.Errorf("%s is shown as %v", s, got)
+			t.Errorf("%s is shown as %v, want its own scheme and no user", s, got)
 		}
 	}
 	for _, s := range []string{"", "http://h/a", "zk://", "etcd://", "etcds://", "etcd:///a", "etcd://h?x=y", "zk://h/a/", "h//a", "etcd://%zz@h"} {
@@ -66,7 +66,7 @@ func TestRelative(t *testing.T) {
 	} {
 		got, ok := relative(c.root, c.path)
 		if ok != (c.want != "") || (ok && (got != c.want || join(c.root, got) != c.path)) {
-			t.Errorf("%s below %s: %q %v", c.path, c.root, got, ok)
+			t.Errorf("%s below %s: %q %v, want %q", c.path, c.root, got, ok, c.want)
 		}
 	}
 }
@@ -87,9 +87,9 @@ func TestIndex(t *testing.T) {
 	for _, key := range []string{"/", "/a/", "//", "/a//b", "/./x", "/a/..", "/\x00"} {
 		assert.Nil(t, x.add(key), "%q is accepted", key)
 	}
-	if keys, invalid := x.counts(); keys != 5 || invalid != 7 {
-		t.Errorf("%d keys, %d invalid", keys, invalid)
-	}
+	keys, invalid := x.counts()
+	assert.Equal(t, 5, keys)
+	assert.Equal(t, 7, invalid)
 	look := func(path string, key bool, children ...string) {
 		t.Helper()
 		k, c := x.lookup(path)

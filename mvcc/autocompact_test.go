@@ -3,6 +3,8 @@ package mvcc
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/proto"
 )
 
@@ -62,7 +64,6 @@ func TestAutoCompactIdle(t *testing.T) {
 			n++
 		}
 	}
-	if n != 1 || compacted != 5 {
-		t.Errorf("%d compactions, at %d", n, compacted)
-	}
+	assert.Equal(t, 1, n)
+	assert.EqualValues(t, 5, compacted)
 }

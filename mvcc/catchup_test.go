@@ -33,9 +33,9 @@ func TestWatchFromCompactionWithoutChange(t *testing.T) {
 		require.NotNil(t, round)
 		require.NoError(t, round.Read(s.mem.View()), "%d later changes", later)
 		out, err := h.FinishCatchUp(round, s.Store)
-		if err != nil || len(out) != later || h.Lagging() != 0 {
-			t.Errorf("%d later changes: sent %v, %d watches lag: %v", later, out, h.Lagging(), err)
-		}
+		require.NoError(t, err, "%d later changes", later)
+		require.Len(t, out, later, "%d later changes", later)
+		assert.Zero(t, h.Lagging(), "%d later changes", later)
 	}
 }
 

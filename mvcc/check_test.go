@@ -83,7 +83,7 @@ func TestCheckDepth(t *testing.T) {
 		op = txnOp([]*pb.RequestOp{op}, nil)
 	}
 	if got := Check(&pb.TxnRequest{Success: []*pb.RequestOp{op}}, 1<<30); got != ErrTooManyOps {
-		t.Error(got)
+		t.Errorf("got %v, want ErrTooManyOps", got)
 	}
 }
 

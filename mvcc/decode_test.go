@@ -76,10 +76,10 @@ func TestApplyCopiesOnce(t *testing.T) {
 	var result Result
 	n := testing.AllocsPerRun(10, func() { result, _ = s.Apply(s.Applied()+1, record) })
 	if n > 700 {
-		t.Errorf("%v allocations for 100 puts", n)
+		t.Errorf("%v allocations for 100 puts, want at most 700", n)
 	}
 	clear(record)
 	if kv := result.Events[1].Kv; string(kv.Key) != "000001" || string(kv.Value) != value {
-		t.Errorf("the event has %v", kv)
+		t.Errorf("the event has %v, want the key 000001 and its value", kv)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
@@ -113,7 +114,6 @@ func TestDigestDoesNotChange(t *testing.T) {
 	s.do(&pb.DeleteRangeRequest{Key: []byte("b")}, nil)
 	s.do(&pb.CompactionRequest{Revision: 2}, nil)
 	s.SetAuth("user", []byte("x"))
-	if got := s.Digest(); got != 0x2c9853373db601b5 {
-		t.Errorf("the digest is %#x", got)
-	}
+	got := s.Digest()
+	assert.EqualValues(t, 0x2c9853373db601b5, got)
 }

@@ -138,9 +138,7 @@ func (m *watchModel) create(stream StreamID) {
 		r.Filters = []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_FilterType(m.g.IntN(2))}
 	}
 	d := m.hub.Create(stream, r)
-	if !d.Created {
-		m.t.Fatalf("created: %+v", d)
-	}
+	require.True(m.t, d.Created, "%+v", d)
 	if d.Canceled {
 		m.seen["refused: "+d.Reason]++
 		require.EqualValues(m.t, NoWatch, d.Watch, "refused")
@@ -197,7 +195,7 @@ func (m *watchModel) receive(out []WatchResponse) {
 		case d.Canceled:
 			m.seen["canceled by compaction"]++
 			if d.CompactRevision != m.store.Compacted() || d.Revision != 0 || d.Reason != "" {
-				m.t.Fatalf("canceled: %+v", d)
+				m.t.Fatalf("canceled: %+v, want only the compaction at %d", d, m.store.Compacted())
 			}
 			w.ended = true
 		case len(d.Events) == 0:
@@ -296,7 +294,7 @@ func (m *watchModel) step() {
 		for _, d := range m.hub.Cancel(stream, id) {
 			w := m.watches[[2]int64{int64(d.Stream), d.Watch}]
 			if w == nil || w.ended || !d.Canceled || d.CompactRevision != 0 {
-				m.t.Fatalf("canceled: %+v", d)
+				m.t.Fatalf("canceled: %+v, want an open watch, canceled without a compaction", d)
 			}
 			w.ended = true
 		}
@@ -395,9 +393,8 @@ func TestWatchLongHistory(t *testing.T) {
 		m.catchUp()
 	}
 	m.checkProgress(w, m.store.Revision())
-	if rounds < 6 || len(w.got) != 3*maxRoundRevisions+10 {
-		t.Errorf("%d rounds, %d events", rounds, len(w.got))
-	}
+	assert.GreaterOrEqual(t, rounds, 6)
+	assert.Len(t, w.got, 3*maxRoundRevisions+10)
 }
 
 // TestWatchesShareEvents checks that watches of the same keys share one slice of events, which is
@@ -408,9 +405,10 @@ func TestWatchesShareEvents(t *testing.T) {
 		h.Create(s, &pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("b")})
 	}
 	out, err := h.Publish(2, []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("a1"), ModRevision: 2}}}, nil)
-	if err != nil || len(out) != 3 || &out[0].Events[0] != &out[1].Events[0] || &out[0].Events[0] != &out[2].Events[0] {
-		t.Fatal(out, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, out, 3)
+	require.Same(t, &out[0].Events[0], &out[1].Events[0])
+	require.Same(t, &out[0].Events[0], &out[2].Events[0])
 }
 
 type failingPrevious struct{}
@@ -440,7 +438,7 @@ func TestIntervals(t *testing.T) {
 	for range 20000 {
 		r := random()
 		if got := tree.find(r); got != want[r] {
-			t.Fatalf("find %v", r)
+			t.Fatalf("find %v: got %v, want %v", r, got, want[r])
 		}
 		if want[r] != nil {
 			tree.remove(r)
@@ -454,7 +452,7 @@ func TestIntervals(t *testing.T) {
 		tree.stab(key, func(group *watcherGroup) { hit[group] = true })
 		for r, group := range want {
 			if r.contains(key) != hit[group] {
-				t.Fatalf("%q in %v: %v", key, r, hit[group])
+				t.Fatalf("%q in %v: %v, want %v", key, r, hit[group], !hit[group])
 			}
 		}
 	}
@@ -479,7 +477,7 @@ func TestWatchMemory(t *testing.T) {
 	used := (after.HeapAlloc - before.HeapAlloc) >> 20
 	t.Logf("%d MiB", used)
 	if used > 100 {
-		t.Errorf("%d MiB", used)
+		t.Errorf("%d MiB, want at most 100", used)
 	}
 	out, err := h.Publish(2, []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("/registry/pods/namespace/000002"), ModRevision: 2}}}, nil)
 	require.NoError(t, err)
@@ -496,7 +494,7 @@ func BenchmarkPublish(b *testing.B) {
 		rev++
 		key := fmt.Appendf(nil, "/registry/pods/%06d", rev%100_000)
 		if out, err := h.Publish(rev, []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: key, ModRevision: rev}}}, nil); err != nil || len(out) != 1 {
-			b.Fatal(out, err)
+			b.Fatalf("got %v, %v; want one delivery", out, err)
 		}
 	}
 }
@@ -520,7 +518,7 @@ func TestWatchLargeHistory(t *testing.T) {
 		require.NotNil(t, job, "%v", out)
 		require.NoError(t, job.Read(s.mem.View()))
 		if len(job.history) > maxRoundBytes>>20+1 {
-			t.Fatalf("%d MiB at once", len(job.history))
+			t.Fatalf("%d MiB at once, want at most %d", len(job.history), maxRoundBytes>>20+1)
 		}
 		out, err = h.FinishCatchUp(job, s.Store)
 		require.NoError(t, err)
@@ -528,7 +526,7 @@ func TestWatchLargeHistory(t *testing.T) {
 			for _, e := range d.Events {
 				got++
 				if e.Kv.ModRevision != got {
-					t.Fatalf("revision %d after %d", e.Kv.ModRevision, got-1)
+					t.Fatalf("revision %d after %d, want no gap", e.Kv.ModRevision, got-1)
 				}
 			}
 			if d.Bytes < len(d.Events)<<20 {
@@ -565,7 +563,8 @@ func TestGapsAreDetected(t *testing.T) {
 			_, contents := ReadContents(view, nopContents{})
 			for what, err := range map[string]error{"history": job.Read(view), "image": WriteImage(io.Discard, view), "contents": contents} {
 				if whole != (err == nil) || (err != nil && !errors.Is(err, ErrDamaged)) {
-					t.Errorf("%s without revision %d (%t): %v", what, rev, !whole, err)
+					t.Errorf("%s without revision %d (%t): %v, "+
+						"want ErrDamaged if it is missing, and else nil", what, rev, !whole, err)
 				}
 			}
 		}

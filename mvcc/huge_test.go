@@ -53,12 +53,13 @@ func TestHugeDeletionAllocatesInBulk(t *testing.T) {
 		stores := []*Store{storeWithKeys(t, keys, d.lease), storeWithKeys(t, keys, d.lease)}
 		allocations := testing.AllocsPerRun(1, func() {
 			if n := len(mustApply(t, stores[0], d.request).Events); n != keys {
-				t.Errorf("%s: %d events", d.name, n)
+				t.Errorf("%s: %d events, want %d", d.name, n, keys)
 			}
 			stores = stores[1:]
 		})
 		if allocations > keys/4 {
-			t.Errorf("%s: %v allocations for %d keys", d.name, allocations, keys)
+			t.Errorf("%s: %v allocations for %d keys, want at most one for 4 keys",
+				d.name, allocations, keys)
 		}
 	}
 }

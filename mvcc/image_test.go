@@ -45,9 +45,10 @@ func TestImage(t *testing.T) {
 	require.NoError(t, err)
 	h1, _ := s.HashKV(0)
 	h2, err := got.HashKV(0)
-	if err != nil || h1 != h2 || fmt.Sprint(s.Leases(), s.LeaseKeys(-3), s.Alarms(0)) != fmt.Sprint(got.Leases(), got.LeaseKeys(-3), got.Alarms(0)) {
-		t.Errorf("%+v, %v", h2, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, h1, h2)
+	assert.Equal(t, fmt.Sprint(s.Leases(), s.LeaseKeys(-3), s.Alarms(0)),
+		fmt.Sprint(got.Leases(), got.LeaseKeys(-3), got.Alarms(0)))
 	for i := range image {
 		damaged := bytes.Clone(image)
 		damaged[i] ^= 0x40
@@ -86,7 +87,7 @@ func FuzzOpen(f *testing.F) {
 			_, err = Open(mem, Options{})
 		}
 		if err != nil && !errors.Is(err, ErrDamaged) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want nil or ErrDamaged", err)
 		}
 	})
 }

@@ -28,9 +28,9 @@ func TestLessor(t *testing.T) {
 	}
 	l.Granted(0, 3, 5)
 	expired(4999)
-	if at, ok := l.Next(); !ok || at != 5000 {
-		t.Error("next", at, ok)
-	}
+	at, ok := l.Next()
+	assert.True(t, ok)
+	assert.EqualValues(t, 5000, at)
 	renew(4999, 3, 5, Renewed)
 	expired(5000)
 	expired(9999, 3)
@@ -39,12 +39,10 @@ func TestLessor(t *testing.T) {
 	expired(9999+RevokeRetry, 1, 3) // 3 has not been revoked yet
 	l.Revoked(3)
 	renew(13000, 3, 0, Missing)
-	if got := l.Remaining(13000, 3); got != -1 {
-		t.Error("remaining of none", got)
-	}
-	if got := l.Remaining(13000, 2); got != 7 {
-		t.Error("remaining after a checkpoint", got)
-	}
+	got := l.Remaining(13000, 3)
+	assert.EqualValues(t, -1, got, "remaining of none")
+	got = l.Remaining(13000, 2)
+	assert.EqualValues(t, 7, got, "remaining after a checkpoint")
 	renew(13000, 2, 0, HasCheckpoint)
 	l.Checkpointed(13000, 2, 0)
 	renew(13000, 2, 100, Renewed)

@@ -165,7 +165,7 @@ func TestKeysOnlyWhileWriting(t *testing.T) {
 	want, _ := s.Range(r)
 	read, err := s.StartRange(r)
 	if err != nil || read.view != nil {
-		t.Fatalf("error %v, view of the storage %v", err, read.view)
+		t.Fatalf("error %v, view of the storage %v; want neither", err, read.view)
 	}
 	for i := range 6 * maxNodeKeys {
 		s.do(put(string(numberedKey(i)), "w", 0), nil)

@@ -48,9 +48,8 @@ func TestLargeRanges(t *testing.T) {
 			compareRange(t, s.Store, first, first+g.IntN(keys), rev)
 		}
 	}
-	if n := len(s.index.keys.root.children); n < 4 {
-		t.Errorf("only %d leaves", n)
-	}
+	n := len(s.index.keys.root.children)
+	assert.GreaterOrEqual(t, n, 4, "leaves")
 }
 
 func compareRange(t *testing.T, s *Store, from, to int, rev int64) {
@@ -175,11 +174,12 @@ func TestPartsReadValuesTogether(t *testing.T) {
 			return room >= 0
 		})
 		if err != nil || len(part.Kvs) == 0 || part.Size() > 50<<10 {
-			t.Fatalf("a part of %d bytes, error %v", part.Size(), err)
+			t.Fatalf("a part of %d bytes, error %v; want keys in at most 50 KiB", part.Size(), err)
 		}
 		got = append(got, part.Kvs...)
 	}
 	if !reflect.DeepEqual(got, want.Kvs) || storage.gets >= minScan {
-		t.Errorf("%d of %d keys, with %d single lookups", len(got), len(want.Kvs), storage.gets)
+		t.Errorf("%d of %d keys, with %d single lookups; want all, with fewer than %d",
+			len(got), len(want.Kvs), storage.gets, minScan)
 	}
 }

@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"bytes"
-	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -42,9 +41,8 @@ func TestRecord(t *testing.T) {
 		}
 		kinds[got.Kind] = true
 		for n := range len(b) - len(want) {
-			if _, err := DecodeRecord(b[:n]); !errors.Is(err, ErrRecord) {
-				t.Errorf("%x: %v", b[:n], err)
-			}
+			_, err := DecodeRecord(b[:n])
+			assert.ErrorIs(t, err, ErrRecord, "%x", b[:n])
 		}
 	}
 	assert.Len(t, kinds, len(requests), "kinds")
@@ -91,7 +89,7 @@ func FuzzApply(f *testing.F) {
 				continue
 			}
 			if (result.Err == nil && result.Response == nil) || s.Applied() != z {
-				t.Fatalf("%+v at %v", result, s.Applied())
+				t.Fatalf("%+v at %v, want a response or an error at %v", result, s.Applied(), z)
 			}
 		}
 		size := s.Size()
@@ -99,9 +97,9 @@ func FuzzApply(f *testing.F) {
 			mem.Commit(batch)
 		}
 		again, err := Open(mem, Options{})
-		if err != nil || again.Size() != size || again.Revision() != s.Revision() {
-			t.Fatal(err, again)
-		}
+		require.NoError(t, err)
+		require.Equal(t, size, again.Size())
+		require.Equal(t, s.Revision(), again.Revision())
 	})
 }
 
@@ -116,13 +114,13 @@ func TestRecordOfOtherEpoch(t *testing.T) {
 	b, err := r.Encode()
 	require.NoError(t, err)
 	if got, err := s.Apply(proto.MakeZxid(2, 1), b); err != nil || got.Err != ErrFenced {
-		t.Errorf("in a later epoch: %+v, %v", got, err)
+		t.Errorf("in a later epoch: %+v, %v; want ErrFenced", got, err)
 	}
 	if _, ok := s.Lease(7); !ok {
 		t.Error("the lease is gone")
 	}
 	if got, err := s.Apply(proto.MakeZxid(2, 1), grant); err != nil || got.Err != nil || got.Response != nil {
-		t.Errorf("applied again: %+v, %v", got, err)
+		t.Errorf("applied again: %+v, %v; want no error and no response", got, err)
 	}
 	r.Epoch = 2
 	b, err = r.Encode()

@@ -72,9 +72,8 @@ func TestRangeInSteps(t *testing.T) {
 				s.compactAll(rev)
 			}
 		}))
-		if err != nil || steps == 0 {
-			t.Fatalf("%v: %d more steps, error %v", r, steps, err)
-		}
+		require.NoError(t, err, "%v", r)
+		require.NotZero(t, steps, "%v", r)
 		got, err := read.Finish()
 		require.NoError(t, err, "%v: the answer has changed", r)
 		assert.Equal(t, want, got, "%v: the answer has changed", r)

@@ -71,9 +71,9 @@ func TestReopen(t *testing.T) {
 		s.do(put("a", fmt.Sprint(i), 0), nil)
 	}
 	want, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
-	if err != nil || want.Kvs[0].Version != 3 || string(want.Kvs[0].Value) != "2" {
-		t.Fatal(want, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, 3, want.Kvs[0].Version)
+	require.Equal(t, "2", string(want.Kvs[0].Value))
 	s.store()
 	s.Advance(100)
 	assert.Nil(t, s.Take(), "a batch for the zxid alone")
@@ -83,9 +83,9 @@ func TestReopen(t *testing.T) {
 	assert.Nil(t, s.ForceTake(), "a batch for nothing")
 	s.open()
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
-	if err != nil || got.String() != want.String() || s.Applied() != 100 {
-		t.Fatal(got, err, s.Applied())
-	}
+	require.NoError(t, err)
+	require.Equal(t, want.String(), got.String())
+	require.EqualValues(t, 100, s.Applied())
 	assert.Nil(t, s.Take(), "something to commit although nothing happened")
 }
 
@@ -122,7 +122,7 @@ func TestOpenCorrupt(t *testing.T) {
 			damaged[i] ^= 0x55
 			s.mem.records.Set(k, damaged)
 			if _, err := Open(s.mem, Options{}); err != nil && !errors.Is(err, ErrDamaged) {
-				t.Errorf("with %q: %v", k, err)
+				t.Errorf("with %q: %v, want nil or ErrDamaged", k, err)
 			}
 		}
 		s.mem.records.Set(k, value)
@@ -148,9 +148,8 @@ func TestParts(t *testing.T) {
 		{Key: []byte("none")},
 	} {
 		want, err := s.Range(r)
-		if err != nil || !InParts(r) {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.True(t, InParts(r), "want %v to be read in parts", r)
 		read, err := s.StartRange(r)
 		require.NoError(t, err)
 		s.do(put("020", "other", 0), nil)
@@ -160,7 +159,8 @@ func TestParts(t *testing.T) {
 			var part *pb.RangeResponse
 			part, last, err = read.Part(7)
 			if err != nil || len(part.Kvs) > 7 || (!last && part.Header != nil) {
-				t.Fatal(part, err)
+				t.Fatalf("got %v, %v; want at most 7 keys, and a header only in the last part",
+					part, err)
 			}
 			part.Kvs = append(got.Kvs, part.Kvs...)
 			got = part
@@ -198,15 +198,14 @@ func TestCompact(t *testing.T) {
 		t.Errorf("size was %d and is %d", size, s.Size())
 	}
 	history, err := s.History(5, 6)
-	if err != nil || len(history) != 2 || history[0].Revision != 5 {
-		t.Errorf("the deletion at the compaction is gone: %v, %v", history, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, history, 2)
+	assert.EqualValues(t, 5, history[0].Revision)
 	s.do(&pb.CompactionRequest{Revision: 6}, nil)
 	s.store()
 	s.open() // the compaction has not been executed yet
-	if !s.Compacting() || s.Revision() != 6 {
-		t.Errorf("revision %d, compacting %v", s.Revision(), s.Compacting())
-	}
+	assert.True(t, s.Compacting())
+	assert.EqualValues(t, 6, s.Revision())
 	for s.CompactStep(1) {
 	}
 	s.store()
@@ -251,9 +250,9 @@ func TestCompactLarge(t *testing.T) {
 	assert.GreaterOrEqual(t, steps, 5, "steps")
 	size := s.Size()
 	s.open()
-	if s.Size() != size || s.Compacting() || s.state() != before {
-		t.Errorf("size %d, was %d", s.Size(), size)
-	}
+	assert.Equal(t, size, s.Size())
+	assert.False(t, s.Compacting())
+	assert.Equal(t, before, s.state())
 }
 
 // state returns as text what can be read at the current revision and just after the compaction.
@@ -279,13 +278,12 @@ func TestBatchesAreBounded(t *testing.T) {
 		s.do(&pb.LeaseGrantRequest{ID: i + 1, TTL: 10}, nil)
 	}
 	if got, bytes := s.BatchSize(); got < n || bytes < n*leaseRecordLen {
-		t.Errorf("the batch has %d writes of %d bytes", got, bytes)
+		t.Errorf("the batch has %d writes of %d bytes, want at least %d of %d",
+			got, bytes, n, n*leaseRecordLen)
 	}
 	leases := 0
 	for b := s.Take(); b != nil; b = s.Take() {
-		if len(b.Ops) > maxAtomicOps+1 {
-			t.Errorf("a batch of %d", len(b.Ops))
-		}
+		assert.LessOrEqual(t, len(b.Ops), maxAtomicOps+1)
 		leases += len(b.Ops) - 1
 		s.mem.Commit(b)
 		s.Stored(b)
@@ -310,9 +308,7 @@ func TestRevisionUnchanged(t *testing.T) {
 	}
 	s.store()
 	s.open()
-	if s.Revision() != 5 {
-		t.Errorf("revision %d", s.Revision())
-	}
+	assert.EqualValues(t, 5, s.Revision())
 }
 
 func TestLeases(t *testing.T) {
@@ -341,16 +337,16 @@ func TestLeases(t *testing.T) {
 	check("opened")
 	before := s.Revision()
 	result, err := s.Apply(s.Applied()+1, encode(t, &pb.LeaseRevokeRequest{ID: 1}))
-	if err != nil || result.Revision != before+1 || len(result.Events) != 2 || string(result.Events[0].Kv.Key) != "a" {
-		t.Errorf("revoke: %+v, %v", result, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, before+1, result.Revision)
+	require.Len(t, result.Events, 2)
+	assert.Equal(t, "a", string(result.Events[0].Kv.Key))
 	s.do(&pb.LeaseRevokeRequest{ID: 1}, ErrLeaseNotFound)
 	s.do(&pb.DeleteRangeRequest{Key: []byte("b")}, nil)
 	before = s.Revision()
 	s.do(&pb.LeaseRevokeRequest{ID: 2}, nil)
-	if s.Revision() != before || len(s.Leases()) != 0 {
-		t.Errorf("revision %d, was %d; %v", s.Revision(), before, s.Leases())
-	}
+	assert.Equal(t, before, s.Revision())
+	assert.Empty(t, s.Leases())
 }
 
 func TestCompleteGrant(t *testing.T) {
@@ -418,7 +414,7 @@ func TestQuota(t *testing.T) {
 	assert.NoError(t, s.CheckQuota(put("a", "", 0)))
 	large := put("a", string(make([]byte, 800)), 0)
 	if err := s.CheckQuota(large); err != ErrNoSpace {
-		t.Error(err)
+		t.Errorf("got %v, want ErrNoSpace", err)
 	}
 	s.do(large, ErrNoSpace) // a server with more space has admitted it, so it takes effect
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
@@ -426,7 +422,7 @@ func TestQuota(t *testing.T) {
 	assert.EqualValues(t, 1, got.Count)
 	err = s.CheckQuota(&pb.LeaseGrantRequest{})
 	if (err != nil && s.Size() < 900) || (err == nil && s.Size() > 936) {
-		t.Error(s.Size(), err)
+		t.Errorf("got %v at %d bytes, want nil below 900 and an error above 936", err, s.Size())
 	}
 	assert.NoError(t, s.CheckQuota(&pb.DeleteRangeRequest{}))
 	s = newTestStore(t, Options{Quota: -1})
@@ -488,7 +484,9 @@ func TestAuthority(t *testing.T) {
 		users = append(users, key)
 		return true
 	})
-	if h, ok := s.Auth("user/v"); !ok || string(h) != "234" || !slices.Equal(users, []string{"user/v"}) || s.Size() != size+10 {
-		t.Errorf("%q, %v, %v, size %d", h, ok, users, s.Size()-size)
-	}
+	h, ok := s.Auth("user/v")
+	require.True(t, ok)
+	assert.Equal(t, "234", string(h))
+	assert.Equal(t, []string{"user/v"}, users)
+	assert.Equal(t, size+10, s.Size())
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -55,9 +56,8 @@ func TestTree(t *testing.T) {
 			tr.remove([]byte(key))
 		}
 		compareSpan(t, &tr, nil, span{})
-		if deepest < c.depth || depthOf(&tr.root) != 1 {
-			t.Errorf("depth %d at most, and %d at the end", deepest, depthOf(&tr.root))
-		}
+		assert.GreaterOrEqual(t, deepest, c.depth)
+		assert.Equal(t, 1, depthOf(&tr.root))
 	}
 }
 
@@ -164,7 +164,8 @@ func TestIndexMemory(t *testing.T) {
 	live, scanned := heapBytes()
 	live, scanned = live-liveBefore, scanned-scannedBefore
 	if live > 150*keys || scanned > 8*keys {
-		t.Errorf("%d bytes for a key, of which %d are scanned", live/keys, scanned/keys)
+		t.Errorf("%d bytes for a key, of which %d are scanned; want at most 150 and 8",
+			live/keys, scanned/keys)
 	}
 	for i := range keys {
 		if key := podKey(i); !bytes.HasSuffix(key, []byte("00")) {

@@ -173,7 +173,7 @@ func TestWatchJSON(t *testing.T) {
 		lines := bufio.NewScanner(resp.Body)
 		line := func() {
 			if !lines.Scan() {
-				t.Fatal(lines.Err())
+				t.Fatalf("the stream ended, want another line: %v", lines.Err())
 			}
 			var compact bytes.Buffer
 			require.NoError(t, json.Compact(&compact, lines.Bytes()))

@@ -150,7 +150,7 @@ func (w *watching) until(t *testing.T, fits func(*pb.WatchResponse) bool) {
 				return
 			}
 		case err := <-w.failed:
-			t.Fatal(err)
+			t.Fatalf("the stream failed before the awaited response: %v", err)
 		case <-time.After(testTimeout):
 			t.Fatal("waited too long")
 		}
@@ -207,7 +207,7 @@ func (w *watching) sync(t *testing.T, send func(*pb.WatchRequest)) {
 				return
 			}
 		case err := <-w.failed:
-			t.Fatal(err)
+			t.Fatalf("the stream failed before the answer to the progress request: %v", err)
 		case <-late:
 			t.Fatal("waited too long")
 		case <-again.C:

@@ -226,7 +226,7 @@ func TestForeignKeys(t *testing.T) {
 	// A copy from etcd to etcd copies only keys. It does not create keys for parents.
 	run(t, options(t, "etcd://"+etcd+"?prefix=svc", "etcd://"+etcd+"/other"), false)
 	if got, want := keys(t, e, "/other"), (map[string]string{"": "svc", "/a/b/c": "svc/a/b/c", "/a-b": "svc/a-b"}); !maps.Equal(got, want) {
-		t.Errorf("etcd to etcd: %q", got)
+		t.Errorf("etcd to etcd: %q, want %q", got, want)
 	}
 }
 
@@ -251,7 +251,7 @@ func TestFollow(t *testing.T) {
 			defer m.Close()
 			<-first
 			if err := m.Follow(ctx, 0); err != nil && ctx.Err() == nil {
-				t.Errorf("%v: %v", ends, err)
+				t.Errorf("%v: Follow ended before it was canceled: %v", ends, err)
 			}
 		})
 	}

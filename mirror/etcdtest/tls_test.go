@@ -69,7 +69,7 @@ func TestTLS(t *testing.T) {
 		o.Source = there
 		run(t, o, false)
 		if got, want := nodes(t, z, back), nodes(t, z, "/tree"); !maps.Equal(got, want) {
-			t.Errorf("as %q: %q is back", login.user, got)
+			t.Errorf("as %q: %q is back, want %q", login.user, got, want)
 		}
 	}
 	o := options(t, zebu+"/tree", "etcds://"+addr)

@@ -392,7 +392,7 @@ func TestZebuStartsFromEtcd(t *testing.T) {
 	ours.write(second)
 	a, b := status(t, first), status(t, second)
 	if a.Revision != b.Revision || a.TotalKey != b.TotalKey || b.Version != "3.6.0" {
-		t.Errorf("etcdutl reports %+v and %+v", a, b)
+		t.Errorf("etcdutl reports %+v and %+v, want the same revision and keys, and 3.6.0", a, b)
 	}
 	for _, bucket := range []string{"key", "lease", "alarm", "auth", "authUsers", "authRoles"} {
 		if want, got := dump(t, first, bucket), dump(t, second, bucket); !slices.Equal(got, want) {
@@ -414,9 +414,8 @@ func TestRevisionBump(t *testing.T) {
 	ours.write(path)
 	dir := restore(t, path, 1000)
 	bumped := read(t, filepath.Join(dir, "member", "snap", "db"))
-	if bumped.store.Revision() != 1006 || bumped.store.Compacted() != 1006 {
-		t.Errorf("revision %d, compacted at %d", bumped.store.Revision(), bumped.store.Compacted())
-	}
+	assert.EqualValues(t, 1006, bumped.store.Revision())
+	assert.EqualValues(t, 1006, bumped.store.Compacted())
 	for bumped.store.Compacting() {
 		bumped.store.CompactStep(1000)
 	}
