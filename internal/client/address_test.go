@@ -36,7 +36,7 @@ func TestParseServers(t *testing.T) {
 			continue
 		}
 		if err != nil || root != c.root || !slices.Equal(servers, c.servers) {
-			t.Errorf("%q: %v %q %v", c.in, servers, root, err)
+			t.Errorf("%q: %v %q %v, want %v %q", c.in, servers, root, err, c.servers, c.root)
 		}
 	}
 }

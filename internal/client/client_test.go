@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -105,27 +103,27 @@ func TestOperations(t *testing.T) {
 	c := connect(t, client.Options{Servers: addr + "/app"})
 	ctx := testContext(t)
 
-	if p := create(t, c, "/a", "one", proto.Persistent); p != "/a" {
-		t.Errorf("created %s", p)
-	}
-	if p := create(t, c, "/a/", "x", proto.PersistentSequential); p != "/a/0000000000" {
-		t.Errorf("created %s", p)
-	}
+	p := create(t, c, "/a", "one", proto.Persistent)
+	assert.Equal(t, "/a", p)
+	p = create(t, c, "/a/", "x", proto.PersistentSequential)
+	assert.Equal(t, "/a/0000000000", p)
 	create(t, c, "/e", "", proto.Ephemeral)
 	create(t, c, "/c", "", proto.Container)
 	_, _, err := c.Create(ctx, client.Create{Path: "/t", ACL: client.OpenACL(), Mode: proto.PersistentTTL, TTL: 1000})
 	assert.NoError(t, err)
-	if data, st, err := c.Get(ctx, "/a", false); string(data) != "one" || st.Version != 0 || err != nil {
-		t.Errorf("get: %q %+v %v", data, st, err)
-	}
-	st, err := c.Set(ctx, "/a", []byte("two"), 0)
+	data, st, err := c.Get(ctx, "/a", false)
+	assert.Equal(t, "one", string(data))
+	assert.Zero(t, st.Version)
+	assert.NoError(t, err)
+	st, err = c.Set(ctx, "/a", []byte("two"), 0)
 	assert.EqualValues(t, 1, st.Version, "set")
 	assert.NoError(t, err, "set")
 	_, err = c.Set(ctx, "/a", nil, 0)
 	assert.Equal(t, proto.ErrBadVersion, err, "set of an old version")
-	if names, st, err := c.Children(ctx, "/", false); !slices.Equal(names, []string{"a", "c", "e", "t"}) || st.NumChildren != 4 || err != nil {
-		t.Errorf("children: %v %+v %v", names, st, err)
-	}
+	names, st, err := c.Children(ctx, "/", false)
+	assert.Equal(t, []string{"a", "c", "e", "t"}, names)
+	assert.EqualValues(t, 4, st.NumChildren)
+	assert.NoError(t, err)
 	_, err = c.Exists(ctx, "/none", false)
 	assert.Equal(t, proto.ErrNoNode, err, "exists")
 	paths, err := c.Ephemerals(ctx, "")
@@ -144,12 +142,13 @@ func TestOperations(t *testing.T) {
 	acl := []proto.ACL{{Perms: proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
 	_, err = c.SetACL(ctx, "/a", acl, client.AnyVersion)
 	assert.NoError(t, err)
-	if got, st, err := c.ACL(ctx, "/a"); !slices.Equal(got, acl) || st.Aversion != 1 || err != nil {
-		t.Errorf("acl: %v %+v %v", got, st, err)
-	}
+	got, st, err := c.ACL(ctx, "/a")
+	assert.Equal(t, acl, got)
+	assert.EqualValues(t, 1, st.Aversion)
+	assert.NoError(t, err)
 	assert.NoError(t, c.DeleteAll(ctx, []string{"/e", "/c"}))
 	assert.Equal(t, proto.ErrBadVersion, c.Delete(ctx, "/t", 5), "delete")
-	data, _, err := c.Config(ctx, false)
+	data, _, err = c.Config(ctx, false)
 	require.NoError(t, err, "config")
 	assert.Empty(t, data, "config")
 	_, _, err = c.Reconfig(ctx, client.Reconfig{Joining: "server.5=h:1:2;3", Version: -1})
@@ -278,9 +277,10 @@ func TestServerList(t *testing.T) {
 	nobody := connect(t, client.Options{Servers: dead})
 	_, _, err = nobody.Get(testContext(t), "/", false)
 	var lost *client.ConnectionError
-	if !errors.As(err, &lost) || lost.Lost || !errors.Is(err, proto.ErrConnectionLoss) || !strings.Contains(err.Error(), "refused") {
-		t.Errorf("without a server: %v", err)
-	}
+	require.ErrorAs(t, err, &lost)
+	assert.False(t, lost.Lost)
+	assert.ErrorIs(t, err, proto.ErrConnectionLoss)
+	assert.ErrorContains(t, err, "refused")
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	err = nobody.Connected(short)
@@ -299,11 +299,10 @@ func TestClose(t *testing.T) {
 	for e := range c.Events() {
 		last = e
 	}
-	if last.State != client.Closed || c.State() != client.Closed {
-		t.Errorf("last event %+v, state %v", last, c.State())
-	}
+	assert.Equal(t, client.Closed, last.State)
+	assert.Equal(t, client.Closed, c.State())
 	if _, _, err := c.Get(testContext(t), "/", false); err != client.ErrClosed {
-		t.Errorf("get: %v", err)
+		t.Errorf("get: %v, want client.ErrClosed", err)
 	}
 	assert.NoError(t, c.Close(testContext(t)), "closed again")
 }

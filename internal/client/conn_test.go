@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
 	"strings"
@@ -113,14 +112,15 @@ func TestLostReply(t *testing.T) {
 	assert.EqualValues(t, 1, h.Xid)
 	f.Close()
 	var lost *ConnectionError
-	if err := <-set; !errors.As(err, &lost) || !lost.Lost || !errors.Is(err, proto.ErrConnectionLoss) {
-		t.Errorf("write: %v", err)
-	}
+	err := <-set
+	require.ErrorAs(t, err, &lost)
+	assert.True(t, lost.Lost)
+	assert.ErrorIs(t, err, proto.ErrConnectionLoss)
 	get := inBackground(func(ctx context.Context) error { _, _, err := c.Get(ctx, "/a", false); return err })
 	f = <-ends
-	if req := f.accept(10_000); req.SessionID != 7 || string(req.Passwd) != "0123456789abcdef" {
-		t.Errorf("resumed with %+v", req)
-	}
+	req := f.accept(10_000)
+	assert.EqualValues(t, 7, req.SessionID)
+	assert.Equal(t, "0123456789abcdef", string(req.Passwd))
 	f.request()
 	f.Close()
 	f = <-ends
@@ -132,9 +132,8 @@ func TestLostReply(t *testing.T) {
 	assert.Equal(t, proto.ErrNoNode, <-get, "read")
 	f.Close()
 	f = <-ends
-	if req := f.accept(10_000); req.LastZxidSeen != 9 {
-		t.Errorf("last zxid seen %v", req.LastZxidSeen)
-	}
+	req = f.accept(10_000)
+	assert.EqualValues(t, 9, req.LastZxidSeen)
 }
 
 // TestReplyAlwaysTooLarge answers every attempt of a read with a frame that is too large. The read
@@ -168,9 +167,9 @@ func TestExpiry(t *testing.T) {
 	for e := range c.Events() {
 		last = e
 	}
-	if last.State != Expired || c.State() != Expired || c.State().Alive() {
-		t.Errorf("last event %+v, state %v", last, c.State())
-	}
+	assert.Equal(t, Expired, last.State)
+	assert.Equal(t, Expired, c.State())
+	assert.False(t, c.State().Alive())
 }
 
 // TestSilence checks that the client sends pings, and closes the connection if the server does not
@@ -274,9 +273,7 @@ func TestWatchBatches(t *testing.T) {
 	seen := 0
 	for b := w.setWatchesRequests(5); len(b) > 0; {
 		n := int(binary.BigEndian.Uint32(b)) + 4
-		if n > maxSetWatchesBytes+1100+100 {
-			t.Errorf("a frame of %d bytes", n)
-		}
+		assert.LessOrEqual(t, n, maxSetWatchesBytes+1100+100)
 		d := proto.NewDecoder(b[4:n])
 		var h proto.RequestHeader
 		h.Decode(&d)

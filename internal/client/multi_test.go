@@ -38,12 +38,10 @@ func TestMulti(t *testing.T) {
 func TestCreateChroot(t *testing.T) {
 	addr := servertest.Start(t)
 	c := connect(t, client.Options{Servers: addr + "/a"})
-	if p := create(t, c, "/", "", proto.Persistent); p != "/" {
-		t.Errorf("created %s", p)
-	}
-	if p := create(t, c, "/", "", proto.PersistentSequential); p != "/0000000000" {
-		t.Errorf("created %s", p)
-	}
+	p := create(t, c, "/", "", proto.Persistent)
+	assert.Equal(t, "/", p)
+	p = create(t, c, "/", "", proto.PersistentSequential)
+	assert.Equal(t, "/0000000000", p)
 	ops := []client.Op{{Op: proto.OpCreate, Path: "/", ACL: client.OpenACL()}}
 	assert.NoError(t, connect(t, client.Options{Servers: addr + "/b"}).Multi(testContext(t), ops))
 }

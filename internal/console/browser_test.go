@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/browser"
@@ -116,9 +117,7 @@ func TestBrowser(t *testing.T) {
 	b.press("Sign out")
 	b.awaitText("main", "Sign in")
 	for _, p := range page.Problems() {
-		if !strings.Contains(p, "status of 401") && !strings.Contains(p, "status of 409") {
-			t.Error(p)
-		}
+		assert.Regexp(t, "status of 40[19]", p, "the page has a problem")
 	}
 	f.web.Close()
 	b.await(`!document.getElementById("offline").hidden`)

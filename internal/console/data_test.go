@@ -43,7 +43,7 @@ func TestLongLists(t *testing.T) {
 			more = p.More && len(p.Items) == pageSize
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s returns %v", name, got)
+			t.Errorf("%s returns %v, want %v", name, got, want)
 		}
 	}
 	for _, in := range []object{{"prefix": []byte("/list")}, {"text": []byte("st/")}} {
@@ -56,7 +56,7 @@ func TestLongLists(t *testing.T) {
 			more, in["after"] = p.More && len(p.Items) == pageSize, p.Last
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s returns %v", in, got)
+			t.Errorf("%s returns %v, want %v", in, got, want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
@@ -41,9 +42,8 @@ func TestConsoleShowsElection(t *testing.T) {
 	resp, err := http.Get(fmt.Sprint("http://127.0.0.1:", base+other))
 	require.NoError(t, err)
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK || resp.Request.URL.Path != "/console/" {
-		t.Errorf("/ leads to %v with status %d", resp.Request.URL, resp.StatusCode)
-	}
+	assert.Equal(t, http.StatusOK, resp.StatusCode)
+	assert.Equal(t, "/console/", resp.Request.URL.Path)
 }
 
 // startWithConsole starts member i of three, with its AdminServer on port base+i.

@@ -49,9 +49,7 @@ func TestTakenHTTPPorts(t *testing.T) {
 			var out strings.Builder
 			cfg := zoocfg.LoadMember(t, dir, 1, text)
 			start(t, Options{Config: cfg, Log: zap.New(core), Out: &out})
-			if !strings.Contains(out.String(), "Serving ZooKeeper clients") {
-				t.Fatalf("output %q", &out)
-			}
+			require.Contains(t, out.String(), "Serving ZooKeeper clients")
 			for _, setting := range []string{"admin.serverPort", "metricsProvider.httpPort"} {
 				if logs.Filter(func(e observer.LoggedEntry) bool { return strings.Contains(fmt.Sprint(e.ContextMap()), setting) }).Len() != 1 {
 					t.Errorf("no warning names %s: %v", setting, logs.All())

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -32,9 +31,8 @@ func TestStartWarnsAboutAccess(t *testing.T) {
 		d, report := Daemon{cfg: conf.Default(), log: zap.New(core)}, statustest.New().Report()
 		d.reportOpenAdmin(report, open, &net.TCPAddr{IP: net.ParseIP(ip), Port: 8080})
 		gauge := status.Gauge{Name: "zebu_admin_open", Value: want}
-		if int64(logged.Len()) != want || !slices.Contains(report.Gauges(), gauge) {
-			t.Errorf("%s: %v, %v", ip, logged.All(), report.Gauges())
-		}
+		assert.Len(t, logged.All(), int(want), ip)
+		assert.Contains(t, report.Gauges(), gauge, ip)
 	}
 }
 

@@ -49,7 +49,7 @@ func TestFloodHidesNothingElse(t *testing.T) {
 		expectTexts(t, j.Latest(Query{Limit: 2}), "quiet", summary+"0 ms")
 		time.Sleep(summaryDelay + time.Second)
 		if n := logs.FilterMessage(summary + "5.0 s").Len(); n != 1 || logs.Len() != 33 {
-			t.Errorf("%d summaries in %d lines", n, logs.Len())
+			t.Errorf("%d summaries in %d lines, want 1 in 33", n, logs.Len())
 		}
 
 		for range 2000 {
@@ -68,12 +68,10 @@ func TestTextsOfClientsStayOneShortLine(t *testing.T) {
 	users := Users([]proto.ID{{Scheme: "ip", ID: "::1"}, {Scheme: "digest", ID: "ann:HASH"}})
 	j.Record(Incident{Kind: Limit, Text: Who("c", users) + Quote(name) + name, Paths: []string{name}})
 	in := j.Latest(Query{})[0]
-	if strings.ContainsAny(in.Text, "\n\x1b") || len(in.Text) > maxText || len(in.Paths[0]) > maxName {
-		t.Errorf("%q", in.Text)
-	}
-	if !strings.HasPrefix(in.Text, `c (ann)"/a\nb\x1b`) {
-		t.Errorf("%.40q", in.Text)
-	}
+	assert.NotRegexp(t, "[\n\x1b]", in.Text)
+	require.LessOrEqual(t, len(in.Text), maxText)
+	assert.LessOrEqual(t, len(in.Paths[0]), maxName)
+	assert.Regexp(t, `^c \(ann\)"/a\\nb\\x1b`, in.Text)
 }
 
 func open(fs vfs.FS, dir string) *Journal {
@@ -129,7 +127,8 @@ func TestFileStaysSmall(t *testing.T) {
 		j.Close()
 		all, _ := ReadFile(dir, Query{})
 		if len(all) > 1300 || all[0].Text != "election" {
-			t.Errorf("%d lines, the first is %q", len(all), all[0].Text)
+			t.Errorf("%d lines, the first is %q; want at most 1300 and \"election\"",
+				len(all), all[0].Text)
 		}
 	})
 }

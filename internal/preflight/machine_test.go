@@ -17,7 +17,9 @@ func TestCheckNames(t *testing.T) {
 			m.reportPort(port, &net.OpError{Op: "listen", Err: &net.DNSError{Err: "no answer", Name: "zk1", IsNotFound: unknown}})
 		}
 		if len(m.errs) == 1 != unknown || len(m.c.Warnings()) > 0 == unknown {
-			t.Errorf("unknown %v: faults %v, warnings %v", unknown, m.errs, m.c.Warnings())
+			t.Errorf("unknown %v: faults %v, warnings %v; "+
+				"want one fault if it is unknown, and else a warning",
+				unknown, m.errs, m.c.Warnings())
 		}
 	}
 }

@@ -213,16 +213,18 @@ func TestMemoryIsBounded(t *testing.T) {
 	}})
 	for _, second := range s.period {
 		if len(second.flows) > 2*samplesPerSecond {
-			t.Errorf("%d samples in a second", len(second.flows))
+			t.Errorf("%d samples in a second, want at most %d",
+				len(second.flows), 2*samplesPerSecond)
 		}
 	}
 	flows := s.past[0].Flows
 	f := flows[0]
 	if len(flows) > flowsPerPeriod+1 || len(f.Name) > maxName || len(f.Identity) > maxIdentity {
-		t.Errorf("%d flows such as %+v", len(flows), f)
+		t.Errorf("%d flows such as %+v, want at most %d, with short names",
+			len(flows), f, flowsPerPeriod+1)
 	}
 	if n := testing.AllocsPerRun(100, func() { s.Sample(ZnodeReads, 9) }); n > 0 {
-		t.Errorf("Sample allocates %v times", n)
+		t.Errorf("Sample allocates %v times, want none", n)
 	}
 	sudden := newServer()
 	sudden.run(1, source{1_000_000, ZnodeReads, crowd.next})
@@ -241,10 +243,10 @@ func TestRestrict(t *testing.T) {
 	r := s.Report(s.now, History)
 	r.Restrict(nil, errors.New("no root"))
 	text, _ := json.Marshal(r)
-	if s := string(text); strings.Contains(s, "secret") || strings.Contains(s, `"10.0.0.1"`) ||
-		!strings.Contains(s, "no root") || !strings.Contains(s, "/config") {
-		t.Error(s)
-	}
+	assert.NotContains(t, string(text), "secret")
+	assert.NotContains(t, string(text), `"10.0.0.1"`)
+	assert.Contains(t, string(text), "no root")
+	assert.Contains(t, string(text), "/config")
 	text, _ = json.Marshal(s.Report(s.now, History))
 	assert.Contains(t, string(text), "secret", "Restrict has changed the recorder")
 }

@@ -145,7 +145,7 @@ func TestDecide(t *testing.T) {
 		for need := Nothing; need <= Backup; need++ {
 			r := Decide(need, &f)
 			if (r != nil) != slices.Contains(tt.refused, need) {
-				t.Errorf("%q, need %d: refusal %v", tt.changes, need, r)
+				t.Errorf("%q, need %d: refusal %v; want one: %t", tt.changes, need, r, r == nil)
 			} else if r != nil && !strings.Contains(r.Text, tt.text) {
 				t.Errorf("%q, need %d: %q lacks %q", tt.changes, need, r.Text, tt.text)
 			}

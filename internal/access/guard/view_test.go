@@ -17,7 +17,8 @@ func TestPasswordIsCheckedOnlyForVisitorsOfTheEtcdAPI(t *testing.T) {
 		v := &Visit{Remote: localhost, Local: localhost, EtcdUser: "root", EtcdPassword: "secret"}
 		view := g.View(t.Context(), v)
 		if checked == needsCertificate || (view.Keys != nil) != needsCertificate {
-			t.Errorf("certificate needed: %v; checked: %v; keys: %v", needsCertificate, checked, view.Keys)
+			t.Errorf("certificate needed: %v; checked: %v; keys: %v; "+
+				"want keys if it is needed, and else a check", needsCertificate, checked, view.Keys)
 		}
 	}
 }

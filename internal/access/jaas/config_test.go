@@ -2,7 +2,6 @@ package jaas
 
 import (
 	"errors"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -56,9 +55,8 @@ func TestPasswords(t *testing.T) {
 					if len(errs) != 1 || !strings.Contains(errs[0].Error(), want) {
 						t.Errorf("%s: faults %v, want %s", form, errs, want)
 					}
-					if _, err := ClientLoginOf(c); err == nil || err.Error() != errs[0].Error() {
-						t.Errorf("%s: the start says %v, the check %v", form, err, errs[0])
-					}
+					_, err := ClientLoginOf(c)
+					assert.EqualError(t, err, errs[0].Error(), form)
 					continue
 				}
 				login, err := ClientLoginOf(c)
@@ -66,9 +64,9 @@ func TestPasswords(t *testing.T) {
 				if login != nil {
 					users = login.Users
 				}
-				if err != nil || len(errs) > 0 || !maps.Equal(users, tt.users) || (users == nil) != (tt.users == nil) {
-					t.Errorf("%s: users %q, %v, faults %v", form, users, err, errs)
-				}
+				assert.NoError(t, err, form)
+				assert.Empty(t, errs, form)
+				assert.Equal(t, tt.users, users, form)
 				if warned != (len(c.Warnings()) == 1) || (warned && !strings.Contains(c.Warnings()[0].String(), want)) {
 					t.Errorf("%s: warnings %v, want %s", form, c.Warnings(), want)
 				}

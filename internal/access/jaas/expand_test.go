@@ -52,7 +52,7 @@ func TestPasswordFromProperty(t *testing.T) {
 	login, err := ClientLoginOf(c)
 	require.NoError(t, err, "with the property")
 	assert.Equal(t, "VALUE", login.Users["app"], "with the property")
-	if public := PublicProperties(c); public["app.pw"] != "" || public[fileKey] != path {
-		t.Errorf("reports show %v", public)
-	}
+	public := PublicProperties(c)
+	assert.Empty(t, public["app.pw"])
+	assert.Equal(t, path, public[fileKey])
 }

@@ -64,9 +64,7 @@ func TestKerberos(t *testing.T) {
 		},
 	}}
 	f := parseFile(t, "kerberos.conf")
-	if !reflect.DeepEqual(f["QuorumServer"], want) {
-		t.Errorf("QuorumServer is %+v", f["QuorumServer"])
-	}
+	assert.Equal(t, want, f["QuorumServer"])
 	if _, ok := f["QuorumServer"].Digest(); ok {
 		t.Error("a Kerberos module is no digest module")
 	}
@@ -137,16 +135,17 @@ func TestOtherModules(t *testing.T) {
 };
 Krb { com.sun.security.auth.module.Krb5LoginModule required; };`))
 	require.NoError(t, err)
-	if got := f["Server"].Users(); !maps.Equal(got, map[string]string{"admin": "a", "bob": "c"}) {
-		t.Errorf("users %q", got)
-	}
-	if user, password, ok := f["Server"].Login(); user != "admin" || password != "a" || !ok {
-		t.Errorf("login %s %s %v", user, password, ok)
-	}
+	got := f["Server"].Users()
+	assert.Equal(t, map[string]string{"admin": "a", "bob": "c"}, got)
+	user, password, ok := f["Server"].Login()
+	assert.Equal(t, "admin", user)
+	assert.Equal(t, "a", password)
+	assert.True(t, ok)
 	_, passwords := f["Server"].Krb5()
-	if m, ok := f["Krb"].Krb5(); passwords || !ok || m.Line != 5 {
-		t.Errorf("wrong kind of module: %t, %t, line %d", passwords, ok, m.Line)
-	}
+	m, ok := f["Krb"].Krb5()
+	assert.False(t, passwords)
+	assert.True(t, ok)
+	assert.Equal(t, 5, m.Line)
 }
 
 func TestParseErrors(t *testing.T) {

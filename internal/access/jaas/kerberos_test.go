@@ -90,9 +90,8 @@ func TestKerberosLogin(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || len(errs) > 0 {
-				t.Fatalf("%v, faults %v", err, errs)
-			}
+			require.NoError(t, err)
+			require.Empty(t, errs)
 			require.NotNil(t, login.Kerberos, "no Kerberos")
 			assert.Equal(t, "zookeeper/zk1@A", login.Principal, "no Kerberos")
 			var users []string

@@ -41,11 +41,11 @@ func TestConnectionsShareARate(t *testing.T) {
 		}
 	}
 	if admitted != 1200 { // with one second of burst, and one of waiting
-		t.Errorf("%d requests were admitted", admitted)
+		t.Errorf("%d requests were admitted, want 1200", admitted)
 	}
 	for _, c := range []*Client{client(l, "a"), client(l, "a", "alice:wrong")} {
 		if wait, _ := c.admit(10*time.Second, 1, 0, MaxDelay); wait != 0 {
-			t.Errorf("%v waits for %v", c.who.IDs, wait)
+			t.Errorf("%v waits for %v, want no wait", c.who.IDs, wait)
 		}
 	}
 	text := journal.Latest(incident.Query{})[0].Text
@@ -64,9 +64,9 @@ func TestLargeRequestDelaysTheNextOne(t *testing.T) {
 		assert.Equal(t, step.wait, wait, "at %v", step.now)
 		assert.Equal(t, step.ok, ok, "at %v", step.now)
 	}
-	if r := l.rates[0]; r.exceeded.Count() != 2 || r.refused.Count() != 1 {
-		t.Errorf("%d exceeded, %d refused", r.exceeded.Count(), r.refused.Count())
-	}
+	r := l.rates[0]
+	assert.EqualValues(t, 2, r.exceeded.Count())
+	assert.EqualValues(t, 1, r.refused.Count())
 }
 
 func TestWarningsEndWithTheFlood(t *testing.T) {
@@ -78,9 +78,8 @@ func TestWarningsEndWithTheFlood(t *testing.T) {
 		require.True(t, ok)
 	}
 	c.admit(time.Second, 1, 0, MaxDelay)
-	if r.exceeded.Count() != 989 || r.refused.Count() != 0 {
-		t.Errorf("%d exceeded, %d refused", r.exceeded.Count(), r.refused.Count())
-	}
+	assert.EqualValues(t, 989, r.exceeded.Count())
+	assert.Zero(t, r.refused.Count())
 }
 
 func TestManyNamesDoNotFreeAFlooder(t *testing.T) {
@@ -91,6 +90,7 @@ func TestManyNamesDoNotFreeAFlooder(t *testing.T) {
 		client(l, strconv.Itoa(i)).admit(0, 1, 0, MaxDelay)
 	}
 	if _, ok := flooder.admit(0, 1, 0, MaxDelay); ok || len(l.paidUntil) > maxAccounts {
-		t.Errorf("admitted: %v; %d accounts", ok, len(l.paidUntil))
+		t.Errorf("admitted: %v; %d accounts; want a refusal and at most %d",
+			ok, len(l.paidUntil), maxAccounts)
 	}
 }

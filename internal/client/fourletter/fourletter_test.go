@@ -70,15 +70,15 @@ func TestAsk(t *testing.T) {
 	assert.Equal(t, "imok", text, "ruok")
 	assert.NoError(t, err, "ruok")
 	if text, err := Ask(t.Context(), addr, "full"); len(text) != maxAnswer || err != nil {
-		t.Errorf("full: %d bytes, %v", len(text), err)
+		t.Errorf("full: %d bytes, %v; want %d", len(text), err, maxAnswer)
 	}
 	for word, want := range map[string]error{"srvr": ErrNotServing, "mntr": ErrNotAllowed, "none": ErrNoAnswer} {
 		text, err := Ask(t.Context(), addr, word)
 		assert.ErrorIs(t, err, want, "%s: %q", word, text)
 	}
-	if text, err := Ask(t.Context(), addr, "long"); err == nil || text != "" {
-		t.Errorf("long: %d bytes, %v", len(text), err)
-	}
+	text, err = Ask(t.Context(), addr, "long")
+	assert.Error(t, err)
+	assert.Empty(t, text)
 }
 
 func TestAskTimeout(t *testing.T) {
@@ -129,9 +129,9 @@ func TestParseSummary(t *testing.T) {
 	readOnly := strings.NewReplacer("Latency", "READ-ONLY mode; serving only read-only clients\nLatency",
 		"leader", "read-only", "0x100000006", "0xffffffff00000001").Replace(leaderSrvr)
 	got, err := ParseSummary(readOnly)
-	if got.Mode != status.ReadOnly || got.Zxid.Counter() != 1 || err != nil {
-		t.Errorf("read-only: %+v, %v", got, err)
-	}
+	assert.Equal(t, status.ReadOnly, got.Mode)
+	assert.EqualValues(t, 1, got.Zxid.Counter())
+	assert.NoError(t, err)
 	for name, text := range map[string]string{
 		"HTTP":        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n\r\n",
 		"no mode":     strings.Replace(leaderSrvr, "Mode: leader\n", "", 1),
@@ -158,9 +158,7 @@ func TestValues(t *testing.T) {
 		n, ok := v.Int(key)
 		assert.False(t, ok, "%s: %d", key, n)
 	}
-	if v["peer_state"] != "following - broadcast" {
-		t.Errorf("peer_state %q", v["peer_state"])
-	}
+	assert.Equal(t, "following - broadcast", v["peer_state"])
 	v = ParseConfig("clientPort=44939\nserverId=1\nmembership: \nserver.1=127.0.0.1:44695:52503:participant\nversion=0")
 	id, ok := v.Int("serverId")
 	assert.EqualValues(t, 1, id)

@@ -39,10 +39,11 @@ func TestBook(t *testing.T) {
 	b.Hear(c, 4, other.Own())
 	b.Lose(2)
 	r := b.Roster(1, c)
-	if m := r.Member(2); m.Heard || m.Client != "0.0.0.0:2182" || m.AdminURL() != "http://b:8080" {
-		t.Errorf("a member that is down: %+v", m)
-	}
-	if m := r.Member(3); m.Announced || len(b.others) != 2 {
-		t.Errorf("an earlier version: %+v; %d members are kept", m, len(b.others))
-	}
+	m := r.Member(2)
+	assert.False(t, m.Heard)
+	assert.Equal(t, "0.0.0.0:2182", m.Client)
+	assert.Equal(t, "http://b:8080", m.AdminURL())
+	m = r.Member(3)
+	assert.False(t, m.Announced)
+	assert.Len(t, b.others, 2)
 }

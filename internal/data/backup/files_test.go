@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"os"
 	"slices"
@@ -97,9 +96,9 @@ func TestInterruptedSnapshotLeavesNothing(t *testing.T) {
 	d, stream := &Dir{Path: t.TempDir()}, snapshotStream(t, 1)
 	for _, n := range []int{0, len(stream) / 2, len(stream) - 1} {
 		err := d.receive(newFrameReader(bytes.NewReader(stream[:n])), noProgress)
-		if left, _ := os.ReadDir(d.Path); !errors.Is(err, io.ErrUnexpectedEOF) || len(left) > 0 {
-			t.Errorf("after %d bytes: %v, files %v", n, err, left)
-		}
+		left, _ := os.ReadDir(d.Path)
+		assert.ErrorIs(t, err, io.ErrUnexpectedEOF, "after %d bytes", n)
+		assert.Empty(t, left, "after %d bytes", n)
 	}
 }
 

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -91,7 +91,8 @@ func TestKillDuringInstall(t *testing.T) {
 				}
 			}
 			if len(outcomes) != 2 || outcomes[old] == 0 || outcomes["a b c 1"] == 0 {
-				t.Errorf("keys and number of sessions: %v", outcomes)
+				t.Errorf("keys and number of sessions: %v, "+
+					"want both %q and \"a b c 1\", and no other", outcomes, old)
 			}
 		})
 	}
@@ -137,7 +138,8 @@ func TestReceiveReportsProgress(t *testing.T) {
 	before := calls
 	_, err = received.Store.HashKV(0)
 	if err != nil || before == 0 || calls != before {
-		t.Errorf("%d calls while it was received, %d afterwards: %v", before, calls-before, err)
+		t.Errorf("%d calls while it was received, %d afterwards: %v; "+
+			"want some, and none afterwards", before, calls-before, err)
 	}
 }
 
@@ -153,9 +155,9 @@ func TestIncompleteSnapshotLeavesNothing(t *testing.T) {
 		}
 	}
 	s.stop()
-	if dirs := s.files("etcd/[0-9]*"); len(dirs) != 1 || !strings.HasSuffix(dirs[0], "0") {
-		t.Errorf("there are %v", dirs)
-	}
+	dirs := s.files("etcd/[0-9]*")
+	require.Len(t, dirs, 1)
+	assert.Regexp(t, "0$", dirs[0])
 	s.requireKeys("old")
 }
 

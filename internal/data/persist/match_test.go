@@ -167,9 +167,10 @@ func TestMemberWithKeysAheadOfItsLog(t *testing.T) {
 		s.run("a")
 		s.run("b")
 		s.remove("log.2", "historyEnd") // as if it had never been logged
-		if got := s.start(); got != "" || s.r.Disk.Lost || s.r.Replica.EtcdFits() {
-			t.Fatalf("%q, lost: %t", got, s.r.Disk.Lost)
-		}
+		got := s.start()
+		require.Empty(t, got)
+		require.False(t, s.r.Disk.Lost)
+		require.False(t, s.r.Replica.EtcdFits())
 		s.log(step)
 		if s.r.Replica.EtcdFits() != fits {
 			t.Errorf("after %q the keys fit: %t", step, !fits)

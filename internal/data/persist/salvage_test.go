@@ -114,7 +114,8 @@ func TestSalvage(t *testing.T) {
 				s.requireIntact(tt.compacted)
 				kept, err := os.ReadFile(s.files("etcd/damaged.*/*.segment")[0])
 				if err != nil || !bytes.Equal(kept, damaged) || s.files(acceptName) != nil {
-					t.Errorf("%v; the files are\n%s", err, s.listing())
+					t.Errorf("want the damaged file kept, and no %s: %v; the files are\n%s",
+						acceptName, err, s.listing())
 				}
 			})
 		}

@@ -115,7 +115,8 @@ func TestBrokenLinkIsNoDamage(t *testing.T) {
 		err := receive(data[:end])
 		hasEnded := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
 		if !hasEnded || errors.Is(err, mvcc.ErrDamaged) {
-			t.Errorf("after %d of %d bytes: %v", end, len(data), err)
+			t.Errorf("after %d of %d bytes: %v, want an end that is not damage",
+				end, len(data), err)
 		}
 	}
 	data[keys] ^= 1

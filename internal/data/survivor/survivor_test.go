@@ -116,18 +116,19 @@ func TestInterrupted(t *testing.T) {
 			}})
 			done = err == nil
 			if !done && !errors.Is(err, killed) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or %v", err, killed)
 			}
 			store, _, err := m.start()
 			if err == nil {
 				m.requireRecovered(store.Close(), old)
 			} else if !errors.Is(err, storage.ErrRecovering) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or storage.ErrRecovering", err)
 			}
 			r, again := Recover(t.Context(), m.config(), Options{})
 			m.requireRecovered(again, old)
 			if r.Unchanged != (err == nil) || r.Resumed == r.Unchanged {
-				t.Errorf("after %d steps, the second run reports %+v", steps, r)
+				t.Errorf("after %d steps, the second run reports %+v; "+
+					"want Unchanged: %t, or else Resumed", steps, r, err == nil)
 			}
 		}
 	}
@@ -141,12 +142,13 @@ func (m testMember) requireRecovered(err error, old map[string]string) {
 	require.NoError(t, err)
 	defer store.Close()
 	cfg, z := m.config(), rep.Applied()
-	if z.Epoch() != 1007 || rep.Tree().Origin() != z || rep.Sessions().Len() != 0 {
-		t.Errorf("zxid %v, origin %v, %d sessions", z, rep.Tree().Origin(), rep.Sessions().Len())
-	}
+	assert.EqualValues(t, 1007, z.Epoch())
+	assert.Equal(t, z, rep.Tree().Origin())
+	assert.Zero(t, rep.Sessions().Len())
 	if !cfg.IsAlone() || !cfg.Distributed() ||
 		(cfg.Quorum.Reconfig && cfg.Quorum.Config.Version != z) {
-		t.Errorf("the configuration is %v", &cfg.Quorum.Config)
+		t.Errorf("the configuration is %v, "+
+			"want an ensemble of one, with the version %v under reconfig", &cfg.Quorum.Config, z)
 	}
 	kept, err := filepath.Glob(filepath.Join(m.dir, "*/version-2/before-recovery.1007"))
 	require.NoError(t, err)

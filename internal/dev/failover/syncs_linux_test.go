@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
@@ -34,8 +35,8 @@ func TestSyncsAreDelayed(t *testing.T) {
 		"other process": exec.Command("sync", f.Name()).Run,
 	} {
 		begin := time.Now()
-		if err := sync(); err != nil || time.Since(begin) < delay {
-			t.Errorf("%s: %v after %v", name, err, time.Since(begin))
-		}
+		err := sync()
+		assert.NoError(t, err, name)
+		assert.GreaterOrEqual(t, time.Since(begin), delay, name)
 	}
 }

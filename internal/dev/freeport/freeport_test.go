@@ -42,7 +42,7 @@ func TestNext(t *testing.T) {
 		}
 		seen[port] = true
 		if port < first || port >= end {
-			t.Errorf("port %d", port)
+			t.Errorf("port %d, want %d to %d", port, first, end-1)
 		}
 	}
 	for range n {

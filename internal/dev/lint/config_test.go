@@ -36,9 +36,7 @@ func TestConfigIsHonoured(t *testing.T) {
 	require.NoError(t, err)
 	fields := map[string]types.Object{}
 	addFields(fields, conf.Scope().Lookup("Config").Type())
-	if len(fields) < 90 {
-		t.Fatalf("only %d fields found", len(fields))
-	}
+	require.GreaterOrEqual(t, len(fields), 90)
 	for field, object := range fields {
 		isListed := slices.Contains(readIndirectly, field)
 		if !read[object] && !isListed {

@@ -124,14 +124,14 @@ func importsOf(t *testing.T, path string) []string {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
 	if err != nil {
-		t.Errorf("%v", err)
+		t.Errorf("cannot parse the file: %v", err)
 		return nil
 	}
 	var paths []string
 	for _, spec := range file.Imports {
 		p, err := strconv.Unquote(spec.Path.Value)
 		if err != nil {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("%s: cannot read an import: %v", path, err)
 			continue
 		}
 		paths = append(paths, p)

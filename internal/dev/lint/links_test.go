@@ -29,7 +29,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 					target = filepath.Join(filepath.Dir(page), link[1])
 				}
 				if _, err := os.Stat(target); err != nil {
-					t.Errorf("%s: %v", page, err)
+					t.Errorf("%s has a broken link: %v", page, err)
 					continue
 				}
 				hasSections := filepath.Ext(target) == ".md"

@@ -68,7 +68,7 @@ func measure(t *testing.T, path string, sizes map[string]int) {
 	set := token.NewFileSet()
 	file, err := parser.ParseFile(set, path, nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
-		t.Errorf("%v", err)
+		t.Errorf("cannot parse the file: %v", err)
 		return
 	}
 	if ast.IsGenerated(file) {

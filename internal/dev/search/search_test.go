@@ -72,7 +72,8 @@ func TestEveryOrderIsVisited(t *testing.T) {
 	walk(first)
 	result, err := c.Run()
 	if err != nil || result.States != len(states) || paths < 100 {
-		t.Errorf("%+v, %v; but %d paths have %d states", result, err, paths, len(states))
+		t.Errorf("%+v, %v; but %d paths have %d states; "+
+			"want as many states, and at least 100 paths", result, err, paths, len(states))
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // recorder is a test that keeps the message of its failure.
@@ -41,7 +43,8 @@ func TestUntilReturnsSoon(t *testing.T) {
 			Until(t, "the time", func() bool { return time.Since(start) >= after })
 		})
 		if failure != "" || took < after || took > after+min(after, longestPause) {
-			t.Errorf("true after %v: returned after %v with %q", after, took, failure)
+			t.Errorf("true after %v: returned after %v with %q, want no failure, within one pause",
+				after, took, failure)
 		}
 	}
 }
@@ -50,9 +53,8 @@ func TestUntilFails(t *testing.T) {
 	failure, took := run(t, func(t testing.TB) {
 		Until(t, "a leader", func() bool { return false })
 	})
-	if failure != "waited 1m0s for a leader: it did not happen" || took < Limit {
-		t.Errorf("failed after %v with %q", took, failure)
-	}
+	assert.Equal(t, "waited 1m0s for a leader: it did not happen", failure)
+	assert.GreaterOrEqual(t, took, Limit)
 }
 
 func TestWithinReportsTheLastError(t *testing.T) {
@@ -63,7 +65,6 @@ func TestWithinReportsTheLastError(t *testing.T) {
 			return err
 		})
 	})
-	if failure != "waited 1s for an answer: later" || took > time.Second+longestPause {
-		t.Errorf("failed after %v with %q", took, failure)
-	}
+	assert.Equal(t, "waited 1s for an answer: later", failure)
+	assert.LessOrEqual(t, took, time.Second+longestPause)
 }

@@ -49,9 +49,10 @@ func TestDefaults(t *testing.T) {
 	assert.Equal(t, "default.etcd", f.DataDir)
 	assert.Equal(t, "default=http://localhost:2380", f.InitialCluster.String())
 	assert.Nil(t, f.Warnings)
-	if len(c.Ports()) > 0 || len(c.Warnings()) > 0 || !c.Log.ForceSync || c.Snapshot.PurgeInterval == 0 {
-		t.Errorf("ports %v, warnings %v, %+v, %+v", c.Ports(), c.Warnings(), c.Log, c.Snapshot)
-	}
+	assert.Empty(t, c.Ports())
+	assert.Empty(t, c.Warnings())
+	assert.True(t, c.Log.ForceSync)
+	assert.NotZero(t, c.Snapshot.PurgeInterval)
 }
 
 func TestFlagsAndVariables(t *testing.T) {

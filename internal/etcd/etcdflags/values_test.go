@@ -61,7 +61,7 @@ func TestValuesThatEtcdTakes(t *testing.T) {
 	} {
 		f, cfg, err := load(strings.Fields(c.args))
 		if err != nil {
-			t.Errorf("%s: %v", c.args, err)
+			t.Errorf("%s is refused: %v", c.args, err)
 			continue
 		}
 		warnings := append(f.Warnings, cfg.Warnings()...)
@@ -70,7 +70,7 @@ func TestValuesThatEtcdTakes(t *testing.T) {
 			t.Errorf("%s: the warnings are %s, expected %q", c.args, text, c.warning)
 		}
 		if c.ok != nil && !c.ok(f, cfg) {
-			t.Errorf("%s:\n%+v\n%+v", c.args, f, cfg.Etcd)
+			t.Errorf("%s: the flags do not have their effect:\n%+v\n%+v", c.args, f, cfg.Etcd)
 		}
 	}
 }
@@ -107,10 +107,12 @@ auto-compaction-retention: 1e+06
 enable-grpc-gateway: off
 discovery-config: {client: {endpoints: [a]}}
 `)})
-	if err != nil || f.Name != "007" || c.Etcd.ProgressInterval != 5*time.Second ||
-		c.Etcd.Keep != 1e6 || f.JSON || !f.Discovery {
-		t.Errorf("%+v, %v", f, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "007", f.Name)
+	assert.Equal(t, 5*time.Second, c.Etcd.ProgressInterval)
+	assert.EqualValues(t, 1_000_000, c.Etcd.Keep)
+	assert.False(t, f.JSON)
+	assert.True(t, f.Discovery)
 }
 
 func TestMessagesNameWhatTheUserWrote(t *testing.T) {

@@ -1,7 +1,6 @@
 package etcdmember
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -112,10 +111,9 @@ func keys(t *testing.T, m *Member) datadir.OfflineEtcd {
 func TestOnlyTheFirstStartReadsTheInitialFlags(t *testing.T) {
 	s := newSite(t)
 	first, later := must.Get(s.open(s.all()))(t), must.Get(s.open("--initial-cluster-token=other"))(t)
-	if later.ClusterID() != first.ClusterID() || members(later) != 3 ||
-		!later.Config.Log.AutoCreateDB {
-		t.Errorf("%+v", later.state)
-	}
+	assert.Equal(t, first.ClusterID(), later.ClusterID())
+	assert.Equal(t, 3, members(later))
+	assert.True(t, later.Config.Log.AutoCreateDB)
 	os.WriteFile(later.path(stateFile), []byte("{"), 0o600)
 	_, err := s.open()
 	require.ErrorContains(t, err, "is damaged")
@@ -132,9 +130,9 @@ func TestJoin(t *testing.T) {
 	require.ErrorContains(t, err, "no other member")
 	s.runSecond(77, peerport.State{Members: s.config(9, 12)})
 	m := must.Get(s.open(s.all(), existing))(t)
-	if m.ClusterID() != 77 || m.Config.Quorum.ServerID != 9 || m.Config.Log.AutoCreateDB {
-		t.Errorf("%+v", m.state)
-	}
+	assert.EqualValues(t, 77, m.ClusterID())
+	assert.EqualValues(t, 9, m.Config.Quorum.ServerID)
+	assert.False(t, m.Config.Log.AutoCreateDB)
 	s.remove("zebu")
 	if m := must.Get(s.open(s.all()))(t); m.state.Joined {
 		t.Error("a new member has joined a cluster with another id")
@@ -165,9 +163,9 @@ func TestFirstMemberWithoutItsDirectory(t *testing.T) {
 	_, err := s.open()
 	require.ErrorContains(t, err, "To join it, move "+filepath.Join(s.dir, "member")+" away")
 	s.remove("member")
-	if m := must.Get(s.open())(t); members(m) != 3 || m.Config.Log.AutoCreateDB {
-		t.Errorf("%+v", m.state)
-	}
+	m := must.Get(s.open())(t)
+	assert.Equal(t, 3, members(m))
+	assert.False(t, m.Config.Log.AutoCreateDB)
 }
 
 func TestDuplicateCluster(t *testing.T) {
@@ -181,9 +179,9 @@ func TestDuplicateCluster(t *testing.T) {
 			s.runSecond(m.ClusterID(), peerport.State{Members: grown, HasLeader: hasLeader})
 			callers <- grown.Members[1].Addrs[0]
 			stopped := m.WatchCallers(t.Context(), callers, func() bool { return hasLeader })
-			if _, err := s.open(); !errors.Is(err, ErrDuplicate) || err.Error() != stopped.Error() {
-				t.Fatalf("%v, and then %v", stopped, err)
-			}
+			_, err := s.open()
+			require.ErrorIs(t, err, ErrDuplicate)
+			require.EqualError(t, err, stopped.Error())
 			require.ErrorContains(t, stopped, "delete "+m.path(duplicateFile))
 			s.remove("zebu/" + duplicateFile)
 			must.Get(s.open())(t)
@@ -202,9 +200,9 @@ func TestDirectoryOfOneOfThree(t *testing.T) {
 	old.Write(t, s.dir)
 	_, err := s.open(s.all())
 	require.ErrorContains(t, err, "start this one with --force-new-cluster")
-	if m := must.Get(s.open(s.all(), "--force-new-cluster"))(t); members(m) != 1 || keys(t, m).Keys != 2 {
-		t.Errorf("%d members, %+v", members(m), keys(t, m))
-	}
+	m := must.Get(s.open(s.all(), "--force-new-cluster"))(t)
+	assert.Equal(t, 1, members(m))
+	assert.EqualValues(t, 2, keys(t, m).Keys)
 	old.Changes = nil
 	old.Write(t, s.dir)
 	_, err = s.open()
@@ -261,9 +259,8 @@ func TestListOfMembers(t *testing.T) {
 	assert.Equal(t, "earlier", d.Name)
 	assert.Equal(t, "http://c:1", d.ClientURLs[0])
 	assert.Equal(t, s.urls[2], d.PeerURLs[0])
-	if !m.FollowsSingleVoter(2) || m.FollowsSingleVoter(3) {
-		t.Errorf("%+v", m.state)
-	}
+	assert.True(t, m.FollowsSingleVoter(2))
+	assert.False(t, m.FollowsSingleVoter(3))
 	added := quorum.Member{ID: m.NewID(s.config(1, 0x102, 4))}
 	added.DeferVote()
 	err := m.SetPeerURLs(&added, []string{"http://d:1"})

@@ -78,9 +78,8 @@ func TestProtocolsShareThePort(t *testing.T) {
 		io.WriteString(dialed, address)
 		dialed.Close()
 		accepted := must.Get(l.Accept())(t)
-		if got := must.Get(io.ReadAll(accepted))(t); string(got) != address {
-			t.Errorf("%s has received %q", address, got)
-		}
+		got := must.Get(io.ReadAll(accepted))(t)
+		assert.Equal(t, address, string(got))
 		accepted.Close()
 		l.Close()
 		requireRefused()
@@ -103,10 +102,10 @@ func TestOtherClustersAreRefused(t *testing.T) {
 
 func TestAskCluster(t *testing.T) {
 	_, addr := serve(t, nil, State{Members: members(t), HasLeader: true})
-	if c := must.Get(AskCluster(t.Context(), nil, addr))(t); c.ID != 1 || c.Config != members(t).String() ||
-		!*c.HasLeader {
-		t.Errorf("%+v", c)
-	}
+	c := must.Get(AskCluster(t.Context(), nil, addr))(t)
+	assert.EqualValues(t, 1, c.ID)
+	assert.Equal(t, members(t).String(), c.Config)
+	assert.True(t, *c.HasLeader)
 	_, addr = serve(t, nil, State{})
 	_, err := AskCluster(t.Context(), nil, addr)
 	assert.ErrorIs(t, err, syscall.ECONNREFUSED, "a member without a cluster")
@@ -176,7 +175,6 @@ func TestCertificates(t *testing.T) {
 	defer c.Close()
 	hello := proto.ElectionHello{ID: 2, Addrs: []proto.HostPort{{Host: "other.example", Port: 3}}}
 	c.Write(hello.Append(nil))
-	if got := <-callers; got.Host != "other.example" {
-		t.Errorf("the caller is %+v", got)
-	}
+	got := <-callers
+	assert.Equal(t, "other.example", got.Host)
 }

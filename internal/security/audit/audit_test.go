@@ -79,7 +79,7 @@ func TestLevels(t *testing.T) {
 func TestNilIsFree(t *testing.T) {
 	var l *Logger
 	if n := testing.AllocsPerRun(100, func() { l.Log(Event{User: "u", Operation: Create}) }); n != 0 || l.Enabled() {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want none, and a disabled log", n)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestLongValuesAreCut(t *testing.T) {
 	long := strings.Repeat("\x01", 1<<20)
 	line := Event{User: long, Key: long, RangeEnd: long, Target: long}.String()
 	if len(line) > 16<<10 || strings.Count(line, "(1048576 bytes)") != 4 {
-		t.Errorf("%d bytes: %.100q", len(line), line)
+		t.Errorf("%d bytes: %.100q, want at most 16 KiB, with 4 values cut", len(line), line)
 	}
 }
 

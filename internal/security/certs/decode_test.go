@@ -6,9 +6,9 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"slices"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
@@ -44,9 +44,10 @@ func TestTrustSettings(t *testing.T) {
 		o := Options{TrustStore: Store{Location: write(t, "trust.pem", append(a.CertPEM(), block...))}}
 		trust, notes, err := o.readTrust()
 		require.NoError(t, err)
-		if got := subjects(trust.certs); got != c.want || len(notes) != 1 || !strings.Contains(notes[0], "CN=b") {
-			t.Errorf("%v: trusted %s, notes %q", c.settings, got, notes)
-		}
+		got := subjects(trust.certs)
+		assert.Equal(t, c.want, got, "%v", c.settings)
+		require.Len(t, notes, 1, "%v", c.settings)
+		assert.Contains(t, notes[0], "CN=b", "%v", c.settings)
 	}
 }
 
@@ -87,7 +88,7 @@ func TestTrustStoreWithKeys(t *testing.T) {
 	}
 	file := write(t, "trust.p12", encode(t, pkcs12.Modern, a, other, unreadable(middle)))
 	o := Options{TrustStore: Store{Location: file, Password: "changeit"}}
-	if _, notes, err := o.readTrust(); err != nil || len(notes) != 2 {
-		t.Errorf("notes %q: %v", notes, err)
-	}
+	_, notes, err := o.readTrust()
+	assert.NoError(t, err)
+	assert.Len(t, notes, 2)
 }

@@ -90,9 +90,9 @@ func TestSubjectName(t *testing.T) {
 		if err != nil || got != c.want {
 			t.Errorf("got %s (%v), want %s", got, err, c.want)
 		}
-		if canonical, err := ParseName(got); err != nil || canonical != got {
-			t.Errorf("%s is read as %s (%v)", got, canonical, err)
-		}
+		canonical, err := ParseName(got)
+		assert.NoError(t, err)
+		assert.Equal(t, got, canonical)
 	}
 }
 
@@ -258,7 +258,7 @@ func FuzzNames(f *testing.F) {
 		}
 		if name, err := ParseName(string(text)); err == nil {
 			if again, err := ParseName(name); err != nil || again != name {
-				t.Errorf("%q: %q is read as %q (%v)", text, name, again, err)
+				t.Errorf("%q: %q is read as %q (%v), want the same", text, name, again, err)
 			}
 		}
 	})

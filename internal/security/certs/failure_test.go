@@ -125,7 +125,7 @@ func TestPlainText(t *testing.T) {
 	assert.Equal(t, ReasonClosed, s.HandshakeFailed("10.0.0.8:4711", accept("\x16\x03")), "closed")
 	const want = "client port: 10.0.0.7: speaks plain text; that is port 2181"
 	if logs.FilterMessage(want).Len() != 1 {
-		t.Errorf("log: %v", logs.All())
+		t.Errorf("log: %v, want one line %q", logs.All(), want)
 	}
 }
 
@@ -139,9 +139,9 @@ func TestFailureLimit(t *testing.T) {
 	s.HandshakeFailed("10.0.0.8:1", errors.New("tls: x\n"))
 	s.HandshakeFailed("10.0.0.8:1", io.EOF)
 	assert.Equal(t, 1, logs.FilterMessageSnippet("10.0.0.7").Len(), "lines")
-	if got := s.Counters().HandshakeFailures; got[ReasonOther] != 7 || got[ReasonClosed] != 1 {
-		t.Errorf("counted %v", got)
-	}
+	got := s.Counters().HandshakeFailures
+	assert.EqualValues(t, 7, got[ReasonOther])
+	assert.EqualValues(t, 1, got[ReasonClosed])
 }
 
 // TestStoreErrors checks the errors for files that cannot be used as a store.

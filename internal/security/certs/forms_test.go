@@ -36,7 +36,8 @@ func checkKeyStore(t *testing.T, store Store, want *ca.Pair) {
 	o := Options{KeyStore: store}
 	pairs, notes, err := o.readKeys()
 	if err != nil || notes != nil || len(pairs) != 1 || !pairs[0].Leaf.Equal(want.Cert) {
-		t.Errorf("%+v: %d keys, notes %q: %v", store, len(pairs), notes, err)
+		t.Errorf("%+v: %d keys, notes %q: %v; want only the key of %s",
+			store, len(pairs), notes, err, want.Cert.Subject)
 	}
 }
 
@@ -58,9 +59,9 @@ func TestPEMForms(t *testing.T) {
 	} {
 		o := Options{TrustStore: Store{Location: write(t, "trust.pem", []byte(text))}}
 		trust, notes, err := o.readTrust()
-		if err != nil || notes != nil || subjects(trust.certs) != "CN=a; CN=b" {
-			t.Errorf("%s: notes %q: %v", name, notes, err)
-		}
+		require.NoError(t, err, name)
+		assert.Nil(t, notes, name)
+		assert.Equal(t, "CN=a; CN=b", subjects(trust.certs), name)
 	}
 }
 
@@ -235,9 +236,9 @@ func TestOptionalPassword(t *testing.T) {
 		checkKeyStore(t, store, pair)
 	}
 	o := Options{KeyStore: Store{Location: locked, PasswordPath: "/missing", OptionalPassword: true}}
-	if _, _, err := o.readKeys(); err == nil || !strings.HasPrefix(err.Error(), "keyStore.passwordPath: open /missing") {
-		t.Error(err)
-	}
+	_, _, err = o.readKeys()
+	require.Error(t, err)
+	assert.Regexp(t, `^keyStore\.passwordPath: open /missing`, err.Error())
 }
 
 func TestKeyFileWithTwoKeys(t *testing.T) {
@@ -246,9 +247,10 @@ func TestKeyFileWithTwoKeys(t *testing.T) {
 	keys := withKeys(t, root, certstest.Member(t, root), pair).KeyStore.Location
 	o := Options{KeyStore: Store{Location: write(t, "crt", pair.CertPEM()), KeyLocation: keys}}
 	pairs, notes, err := o.readKeys()
-	if err != nil || len(pairs) != 1 || !pairs.has(pair.Cert) || len(notes) != 1 {
-		t.Errorf("%d keys, notes %q: %v", len(pairs), notes, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, pairs, 1)
+	assert.True(t, pairs.has(pair.Cert))
+	assert.Len(t, notes, 1)
 }
 
 func TestPipeIsReadOnce(t *testing.T) {

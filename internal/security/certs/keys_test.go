@@ -61,7 +61,8 @@ func TestChoiceOfKey(t *testing.T) {
 
 		seen, serverErr, clientErr := handshake(t, source.ServerConfig(), client)
 		if serverErr != nil || clientErr != nil || !seen.Equal(c.want.Cert) {
-			t.Errorf("%s %v: server: %v, client: %v", c.host, c.suites, serverErr, clientErr)
+			t.Errorf("%s %v: server: %v, client: %v; want the certificate of %s",
+				c.host, c.suites, serverErr, clientErr, c.want.Cert.Subject)
 		}
 	}
 	r, _ := CheckChain(o, o)
@@ -79,7 +80,7 @@ func TestKeyUsageOfClients(t *testing.T) {
 		pair := certstest.Changed(t, root, func(c *x509.Certificate) { c.KeyUsage = usage })
 		_, err := trust.verify(pair.Chain(), x509.ExtKeyUsageClientAuth, false, time.Now())
 		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "lacks digitalSignature")) {
-			t.Errorf("usage %d: %v", usage, err)
+			t.Errorf("usage %d: %v, want a lack of digitalSignature: %t", usage, err, refused)
 		}
 		_, err = trust.verify(pair.Chain(), x509.ExtKeyUsageClientAuth, true, time.Now())
 		assert.NoError(t, err, "usage %d by etcd's rules", usage)

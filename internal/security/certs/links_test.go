@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
@@ -26,9 +27,9 @@ func TestLinks(t *testing.T) {
 	if got := links.End(); !got.Equal(end) {
 		t.Errorf("%v, want %v", got, end)
 	}
-	if all := links.All(); len(all) != 2 || all[1].Link() != "short" {
-		t.Errorf("%d links", len(all))
-	}
+	all := links.All()
+	require.Len(t, all, 2)
+	assert.Equal(t, "short", all[1].Link())
 }
 
 // TestStrict checks that a strict source fills VerifiedChains, from which the etcd API gets the
@@ -52,15 +53,15 @@ func TestStrict(t *testing.T) {
 		return c, err
 	}
 	known, _ := newSource(t, dirOptions("client", certstest.Dir(t, certstest.Client(t, root, "app"), root)))
-	if _, err, _ := handshake(t, config, known.ClientConfig("zk1")); err != nil || chains == 0 {
-		t.Errorf("%v, %d verified chains", err, chains)
-	}
+	_, err, _ := handshake(t, config, known.ClientConfig("zk1"))
+	assert.NoError(t, err)
+	assert.NotZero(t, chains)
 	other := certstest.Authority(t, "other")
 	pair := certstest.Client(t, other, "app")
 	untrusted, _ := newSource(t, dirOptions("client", certstest.Dir(t, pair, root)))
-	_, err, _ := handshake(t, config, untrusted.ClientConfig("zk1"))
+	_, err, _ = handshake(t, config, untrusted.ClientConfig("zk1"))
 	require.Error(t, err, "a certificate of another authority was accepted")
 	if reason := server.HandshakeFailed("127.0.0.1:1234", err); reason != ReasonAuthority {
-		t.Errorf("%s: %v", reason, logs.All()[logs.Len()-1])
+		t.Errorf("got %s, want %s: %v", reason, ReasonAuthority, logs.All()[logs.Len()-1])
 	}
 }

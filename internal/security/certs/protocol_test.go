@@ -42,7 +42,8 @@ func TestProtocol(t *testing.T) {
 			continue
 		}
 		if err != nil || p.min != c.min || p.max != c.max || len(notes) != c.notes {
-			t.Errorf("%s, %s: %x to %x, %q, %v", c.protocols, c.suites, p.min, p.max, notes, err)
+			t.Errorf("%s, %s: %x to %x, %q, %v; want %x to %x and %d notes",
+				c.protocols, c.suites, p.min, p.max, notes, err, c.min, c.max, c.notes)
 		}
 	}
 }

@@ -83,9 +83,8 @@ func TestHandshake(t *testing.T) {
 		config := client.ClientConfig("127.0.0.1", "unknown")
 		config.MaxVersion = version
 		_, serverErr, clientErr := handshake(t, server.ServerConfig(), config)
-		if serverErr != nil || clientErr != nil {
-			t.Errorf("%s: server: %v, client: %v", tls.VersionName(version), serverErr, clientErr)
-		}
+		assert.NoError(t, serverErr, tls.VersionName(version))
+		assert.NoError(t, clientErr, tls.VersionName(version))
 	}
 }
 
@@ -110,7 +109,8 @@ func TestReload(t *testing.T) {
 		t.Helper()
 		seen, serverErr, clientErr := handshake(t, s.ServerConfig(), s.ClientConfig("zk1"))
 		if serverErr != nil || clientErr != nil || !seen.Equal(want.Cert) {
-			t.Fatalf("server: %v, client: %v, certificate: %v", serverErr, clientErr, seen)
+			t.Fatalf("server: %v, client: %v, certificate: %v; want that of %s",
+				serverErr, clientErr, seen, want.Cert.Subject)
 		}
 	}
 	expect(first)

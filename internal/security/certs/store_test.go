@@ -44,7 +44,7 @@ func run(t *testing.T, program string, args ...string) {
 	t.Helper()
 	path := find(t, program)
 	if out, err := exec.Command(path, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s %s: %v\n%s", program, strings.Join(args, " "), err, out)
+		t.Fatalf("%s %s failed: %v\n%s", program, strings.Join(args, " "), err, out)
 	}
 }
 
@@ -80,9 +80,9 @@ func TestKeytoolStores(t *testing.T) {
 			o.TrustStore = o.KeyStore
 			pairs, _, err := o.readKeys()
 			require.NoError(t, err)
-			if pair := pairs[0]; !pair.Leaf.Equal(leaf.Cert) || len(pair.Certificate) != 1 {
-				t.Errorf("got %s and %d certificates", pair.Leaf.Subject, len(pair.Certificate))
-			}
+			pair := pairs[0]
+			assert.True(t, pair.Leaf.Equal(leaf.Cert))
+			assert.Len(t, pair.Certificate, 1)
 			trust, _, err := o.readTrust()
 			require.NoError(t, err)
 			if got := subjects(trust.certs); got != "CN=other" {
@@ -130,9 +130,10 @@ func TestSeveralKeys(t *testing.T) {
 	}
 	o := Options{KeyPrefix: "ssl.", KeyStore: Store{Location: store, Password: "changeit"}}
 	pairs, notes, err := o.readKeys()
-	if err != nil || notes != nil || len(pairs) != 2 || subject(pairs[0].Leaf) != "CN=first" {
-		t.Errorf("%d keys, notes %q: %v", len(pairs), notes, err)
-	}
+	require.NoError(t, err)
+	assert.Nil(t, notes)
+	require.Len(t, pairs, 2)
+	assert.Equal(t, "CN=first", subject(pairs[0].Leaf))
 }
 
 // TestKeyForms reads private keys in all forms that other programs write.
@@ -187,7 +188,8 @@ func TestKeyForms(t *testing.T) {
 			pairs, _, err := o.readKeys()
 			require.NoError(t, err)
 			if pair := pairs[0]; !pair.Leaf.Equal(c.pair.Cert) {
-				t.Errorf("got %s", pair.Leaf.Subject)
+				t.Errorf("got the certificate of %s, want %s",
+					pair.Leaf.Subject, c.pair.Cert.Subject)
 			}
 		})
 	}
@@ -219,7 +221,7 @@ func TestKeyPassword(t *testing.T) {
 	}
 	o.TrustStore = o.KeyStore
 	trust, notes, err := o.readTrust()
-	if err != nil || subjects(trust.certs) != "CN=me" || len(notes) != 1 {
-		t.Errorf("as trust store: %v, notes: %q", err, notes)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "CN=me", subjects(trust.certs))
+	assert.Len(t, notes, 1)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
@@ -113,9 +114,8 @@ func TestExpiredAuthority(t *testing.T) {
 	s, logs := newSource(t, dirOptions("quorum", dir))
 	for range 2 {
 		_, serverErr, clientErr := handshake(t, s.ServerConfig(), s.ClientConfig("zk1"))
-		if serverErr != nil || clientErr != nil {
-			t.Fatalf("server: %v, client: %v", serverErr, clientErr)
-		}
+		require.NoError(t, serverErr)
+		require.NoError(t, clientErr)
 	}
 	warnings := logs.FilterMessageSnippet("although its authority CN=root expired on")
 	if warnings.Len() != 1 {
@@ -136,14 +136,12 @@ func TestNoTrustStore(t *testing.T) {
 	o.TrustStore, o.ClientAuth = Store{}, Want
 	server, _ := newSource(t, o)
 	_, err, _ := handshake(t, server.ServerConfig(), client.ClientConfig())
-	if err == nil || !strings.HasSuffix(err.Error(), "because ssl.trustStore.location is not set") {
-		t.Errorf("got %v", err)
-	}
+	require.Error(t, err)
+	assert.Regexp(t, `because ssl\.trustStore\.location is not set$`, err.Error())
 	o = client.options
 	o.KeyStore = Store{}
 	anonymous, _ := newSource(t, o)
 	_, serverErr, clientErr := handshake(t, server.ServerConfig(), anonymous.ClientConfig())
-	if serverErr != nil || clientErr != nil {
-		t.Errorf("without a certificate: server: %v, client: %v", serverErr, clientErr)
-	}
+	assert.NoError(t, serverErr, "without a certificate")
+	assert.NoError(t, clientErr, "without a certificate")
 }

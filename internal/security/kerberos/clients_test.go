@@ -258,6 +258,7 @@ func TestApacheServer(t *testing.T) {
 	body, err := w.MustCall(proto.OpWhoAmI, nil)
 	require.NoError(t, err)
 	if !bytes.Contains(body, []byte("alice@EXAMPLE.COM")) {
-		t.Errorf("whoAmI: %q; the server says:\n%s", body, server.LogTail(40))
+		t.Errorf("whoAmI: got %q, want alice@EXAMPLE.COM; the server says:\n%s",
+			body, server.LogTail(40))
 	}
 }

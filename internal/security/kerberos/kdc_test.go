@@ -71,7 +71,7 @@ func TestEncryptionTypes(t *testing.T) {
 			ticket, err := newLogin(t, kdc, etype, etype).Ticket(name)
 			require.NoError(t, err)
 			if id, err := exchange(service, ticket, time.Now()); id != etype+"@EXAMPLE.COM" {
-				t.Errorf("authenticated as %q, %v", id, err)
+				t.Errorf("authenticated as %q, %v; want %s@EXAMPLE.COM", id, err, etype)
 			}
 		})
 	}

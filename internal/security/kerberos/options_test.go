@@ -37,7 +37,8 @@ func TestReadOptions(t *testing.T) {
 			continue
 		}
 		if o.Keytab != "/etc/zk.keytab" || o.Principal != zk1 || !slices.Equal(o.Unknown, tt.unknown) {
-			t.Errorf("%s: %+v", tt.name, o)
+			t.Errorf("%s: got %+v, want the keytab /etc/zk.keytab, the principal %v and unknown %q",
+				tt.name, o, zk1, tt.unknown)
 		}
 	}
 }

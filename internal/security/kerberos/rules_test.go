@@ -62,7 +62,7 @@ func TestRules(t *testing.T) {
 	} {
 		rules, err := ParseRules(tt.rules)
 		if err != nil {
-			t.Errorf("%q: %v", tt.rules, err)
+			t.Errorf("%q does not parse: %v", tt.rules, err)
 			continue
 		}
 		p, err := ParsePrincipal(tt.principal, "")
@@ -115,7 +115,7 @@ func FuzzRules(f *testing.F) {
 		}
 		short, ok := rules.ShortName(p, "EXAMPLE.COM")
 		if ok && (short == "" || strings.ContainsAny(short, "/@")) {
-			t.Errorf("%q maps %v to %q", text, p, short)
+			t.Errorf("%q maps %v to %q, want a name without / or @", text, p, short)
 		}
 	})
 }

@@ -38,9 +38,8 @@ func TestExchange(t *testing.T) {
 			if err != nil || !done || last != nil {
 				t.Fatalf("last token %v, %v, %v, want nil", last, done, err)
 			}
-			if server.User() != "alice@EXAMPLE.COM" || server.Principal() != alice {
-				t.Errorf("user %q, principal %v", server.User(), server.Principal())
-			}
+			assert.Equal(t, "alice@EXAMPLE.COM", server.User())
+			assert.Equal(t, alice, server.Principal())
 			if _, done, err := server.Step(nil); err == nil || done || server.User() != "" {
 				t.Error("a step after the end does not fail")
 			}
@@ -63,9 +62,8 @@ func TestMutualAuthentication(t *testing.T) {
 	require.NoError(t, err)
 	var part messages.EncAPRepPart
 	require.NoError(t, part.Unmarshal(plain))
-	if !part.CTime.Equal(now.Truncate(time.Second)) || part.Cusec != 123456 {
-		t.Errorf("the proof repeats %v and %d µs", part.CTime, part.Cusec)
-	}
+	assert.True(t, part.CTime.Equal(now.Truncate(time.Second)))
+	assert.Equal(t, 123456, part.Cusec)
 	offer, done, err := server.Step(nil)
 	require.NoError(t, err)
 	require.False(t, done)
@@ -73,15 +71,14 @@ func TestMutualAuthentication(t *testing.T) {
 		t.Errorf("the offer has number %d, want %d", n, part.SequenceNumber)
 	}
 	text, err := unwrap(ticket.sessionKey, usageServerWrap, offer)
-	if err != nil || string(text) != "\x01\x01\x00\x00" {
-		t.Errorf("offer %x, %v", text, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, "\x01\x01\x00\x00", string(text))
 	choice, err := wrap(ticket.sessionKey, usageClientWrap, 77, []byte{1, 0, 0, 0})
 	require.NoError(t, err)
 	_, done, err = server.Step(choice)
-	if err != nil || !done || server.User() != "alice@EXAMPLE.COM" {
-		t.Errorf("done %v as %q, %v", done, server.User(), err)
-	}
+	require.NoError(t, err)
+	require.True(t, done)
+	assert.Equal(t, "alice@EXAMPLE.COM", server.User())
 }
 
 // TestRequestRefused modifies a request in one place each time.
@@ -279,7 +276,7 @@ func TestChoiceRefused(t *testing.T) {
 		require.NoError(t, err)
 		_, done, err := server.Step(tt.token)
 		if done != (tt.want == "") {
-			t.Errorf("%s: done %v", name, done)
+			t.Errorf("%s: done %v, want %t", name, done, !done)
 		}
 		checkError(t, err, tt.want)
 	}

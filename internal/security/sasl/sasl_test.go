@@ -57,9 +57,9 @@ func TestServerAgainstRecordedClients(t *testing.T) {
 			if err != nil || string(last) != tt.rspauth {
 				t.Errorf("last token %s, %v, want %s", last, err, tt.rspauth)
 			}
-			if !s.Done() || s.User() != tt.user || s.AuthorizationID() != tt.user {
-				t.Errorf("done %v as %q for %q", s.Done(), s.User(), s.AuthorizationID())
-			}
+			assert.True(t, s.Done())
+			assert.Equal(t, tt.user, s.User())
+			assert.Equal(t, tt.user, s.AuthorizationID())
 			_, err = s.Step(nil)
 			assert.ErrorIs(t, err, ErrProtocol, "a step too many")
 			assert.False(t, s.Done(), "a step too many")
@@ -82,9 +82,10 @@ func TestClientAgainstRecordedServers(t *testing.T) {
 			if c.Done() {
 				t.Error("done before the server has proved anything")
 			}
-			if last, err := c.Step([]byte(tt.rspauth)); err != nil || last != nil || !c.Done() {
-				t.Errorf("after rspauth: %q, %v, done %v", last, err, c.Done())
-			}
+			last, err := c.Step([]byte(tt.rspauth))
+			require.NoError(t, err)
+			assert.Nil(t, last)
+			assert.True(t, c.Done())
 		})
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
@@ -70,18 +70,16 @@ func TestExit(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "f")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	out, state := run(t, file)
-	if out != "the disk is full\n" || state.ExitCode() != 10 {
-		t.Errorf("%v, output %q", state, out)
-	}
+	assert.Equal(t, "the disk is full\n", out)
+	assert.Equal(t, 10, state.ExitCode())
 }
 
 // TestSignalFromAnotherProcess checks that Exit does not apply to a SIGBUS from another process.
 func TestSignalFromAnotherProcess(t *testing.T) {
 	out, state := run(t, "signal")
-	if strings.Contains(out, "not this") || state.ExitCode() == 10 {
-		t.Errorf("%v, output %q", state, out)
-	}
+	assert.NotContains(t, out, "not this")
+	assert.NotEqual(t, 10, state.ExitCode())
 	if ws, ok := state.Sys().(syscall.WaitStatus); !ok || (!ws.Signaled() && state.ExitCode() != 2) {
-		t.Errorf("%v, output %q", state, out)
+		t.Errorf("%v, output %q; want an end by a signal or with code 2", state, out)
 	}
 }

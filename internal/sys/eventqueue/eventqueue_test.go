@@ -3,6 +3,8 @@ package eventqueue
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // TestOrder schedules many events at a few times. They must run in order of time, and events of the
@@ -19,7 +21,8 @@ func TestOrder(t *testing.T) {
 			at, _ := a.Next()
 			e := a.Pop()
 			if e.At != at || e.before(&kept) {
-				t.Fatalf("%d, %d after %d, %d; Next returned %d", e.At, e.Seq, kept.At, kept.Seq, at)
+				t.Fatalf("%d, %d after %d, %d; Next returned %d; want the events in order",
+					e.At, e.Seq, kept.At, kept.Seq, at)
 			}
 			e.Do()
 			kept = e
@@ -28,7 +31,7 @@ func TestOrder(t *testing.T) {
 	for a.Due(50) {
 		a.Pop().Do()
 	}
-	if _, ok := a.Next(); ok || uint64(done) != a.scheduled {
-		t.Errorf("%d of %d events ran", done, a.scheduled)
-	}
+	_, ok := a.Next()
+	assert.False(t, ok)
+	assert.Equal(t, a.scheduled, uint64(done))
 }

@@ -43,7 +43,7 @@ func TestRunStops(t *testing.T) {
 			response.Body.Close()
 		}
 		if err := <-ended; err != nil || string(body) != want {
-			t.Errorf("with a grace period of %v: answer %q, %v", grace, body, err)
+			t.Errorf("with a grace period of %v: answer %q, %v; want %q", grace, body, err, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -49,9 +50,8 @@ func TestOnceLetsALaterSignalEndTheProcess(t *testing.T) {
 	if took := time.Since(began); took < echoTime {
 		t.Errorf("a copy of the signal ended the child after %v", took)
 	}
-	if string(out) != "caught" || err == nil || err.Error() != "signal: terminated" {
-		t.Errorf("the child printed %q and ended with %v", out, err)
-	}
+	assert.Equal(t, "caught", string(out))
+	assert.EqualError(t, err, "signal: terminated")
 }
 
 // This test has a child process too, so that no signal that is on its way meets another test.

@@ -81,11 +81,12 @@ func TestBucketsCoverEveryValue(t *testing.T) {
 	for _, v := range []int64{math.MinInt64, -1, 0, 1, 7, 8, 15, 16, 17, 18, 31, 32, 1000, 1 << 40, 1<<maxBits - 1} {
 		b := bucket(v)
 		if b < last || b >= buckets {
-			t.Fatalf("bucket(%d) = %d after %d of %d", v, b, last, buckets)
+			t.Fatalf("bucket(%d) = %d after %d of %d, want rising buckets in range",
+				v, b, last, buckets)
 		}
 		last = b
 		if m := middle(b); v >= 0 && math.Abs(float64(m)-float64(v)) > float64(v)/8 {
-			t.Errorf("middle(bucket(%d)) = %d", v, m)
+			t.Errorf("middle(bucket(%d)) = %d, want it within an eighth", v, m)
 		}
 	}
 }
@@ -111,9 +112,8 @@ func TestSetIsBounded(t *testing.T) {
 	}
 	keys, sum := 0, int64(0)
 	s.Each(func(_ string, c *Counter) { keys++; sum += c.Count() })
-	if keys != MaxKeys+1 || sum != 2*MaxKeys {
-		t.Errorf("%d keys, sum %d", keys, sum)
-	}
+	assert.Equal(t, MaxKeys+1, keys)
+	assert.EqualValues(t, 2*MaxKeys, sum)
 }
 
 func TestFullSetTakesNoLock(t *testing.T) {
@@ -149,16 +149,14 @@ func TestServerRegistersEveryField(t *testing.T) {
 			found = v
 		}
 	})
-	if found != int64(7) {
-		t.Errorf("gauge %v", found)
-	}
+	assert.Equal(t, int64(7), found)
 	s.CommitCount.Inc()
 	s.ReadLatency.Observe(5)
 	s.ReadPerNamespace.Observe("a", 5)
 	s.Registry.Reset()
 	s.Registry.Values(func(name string, v any) {
 		if name != "g" && v != int64(0) && v != float64(0) {
-			t.Errorf("%s is %v after Reset", name, v)
+			t.Errorf("%s is %v after Reset, want 0", name, v)
 		}
 	})
 }
@@ -175,14 +173,13 @@ func TestConcurrentObservationsAddUp(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if s.ReadLatency.Count() != 8000 || s.ReadLatency.Sum() != 8*999*500 || s.ReadLatency.Min() != 0 || s.ReadLatency.Max() != 999 {
-		t.Errorf("%s", lines(s.ReadLatency))
-	}
+	assert.EqualValues(t, 8000, s.ReadLatency.Count())
+	assert.EqualValues(t, 8*999*500, s.ReadLatency.Sum())
+	assert.Zero(t, s.ReadLatency.Min())
+	assert.EqualValues(t, 999, s.ReadLatency.Max())
 	total := int64(0)
 	s.ReadPerNamespace.Each(func(_ string, m *Summary) { total += m.Count() })
-	if total != 8000 {
-		t.Errorf("set counted %d", total)
-	}
+	assert.EqualValues(t, 8000, total)
 }
 
 func BenchmarkObserve(b *testing.B) {

@@ -34,7 +34,8 @@ func TestReceiveReportsWhetherSomethingIsLeft(t *testing.T) {
 				}
 				n, empty, err := r.Receive(fd, make([]byte, c.buffer))
 				if n != min(4, c.buffer) || empty != c.want || err != nil {
-					t.Errorf("%d bytes, empty: %t, error: %v", n, empty, err)
+					t.Errorf("%d bytes, empty: %t, error: %v; want %d, %t, nil",
+						n, empty, err, min(4, c.buffer), c.want)
 				}
 			}))
 		})

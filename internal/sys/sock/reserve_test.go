@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 )
@@ -85,22 +86,20 @@ func TestReserveDescriptors(t *testing.T) {
 		case n == 1:
 			accepted++
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			t.Fatal(err)
+			t.Fatalf("the connection was neither served nor closed: %v", err)
 		default:
 			refused++
 		}
 	}
-	if accepted < 50 || accepted > 128-minReserve {
-		t.Errorf("%d connections were accepted", accepted)
-	}
+	assert.GreaterOrEqual(t, accepted, 50)
+	assert.LessOrEqual(t, accepted, 128-minReserve)
 	_, err = io.WriteString(in, "\n")
 	require.NoError(t, err)
 	said, err := io.ReadAll(lines)
 	err = errors.Join(err, cmd.Wait())
-	if err != nil || !strings.HasSuffix(string(said), "opened\n") {
-		t.Errorf("%v, and it says %s", err, said)
-	}
+	assert.NoError(t, err, string(said))
+	assert.Regexp(t, `opened\n$`, string(said))
 	if n := strings.Count(string(said), "refusing new connections"); n != 1 {
-		t.Errorf("%d log lines tell of refused connections:\n%s", n, said)
+		t.Errorf("%d log lines tell of refused connections, want 1:\n%s", n, said)
 	}
 }

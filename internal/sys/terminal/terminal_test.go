@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"io"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/creack/pty"
@@ -55,9 +54,9 @@ func TestWriter(t *testing.T) {
 	require.NoError(t, err)
 	buf := make([]byte, 100)
 	n, err := screen.Read(buf)
-	if got := string(buf[:n]); err != nil || !strings.HasPrefix(got, `\u001b[31mred`) {
-		t.Errorf("on a terminal: %q %v", got, err)
-	}
+	got := string(buf[:n])
+	assert.NoError(t, err)
+	assert.Regexp(t, `^\\u001b\[31mred`, got)
 	file, err := os.Create(t.TempDir() + "/out")
 	require.NoError(t, err)
 	defer file.Close()

@@ -24,7 +24,7 @@ func TestDecode(t *testing.T) {
 		assert.NoError(t, err, name)
 		r, err := NewReader(strings.NewReader(text))
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: cannot make a reader: %v", name, err)
 			continue
 		}
 		got, err = io.ReadAll(r)
@@ -32,17 +32,17 @@ func TestDecode(t *testing.T) {
 		assert.NoError(t, err, "%s, from a reader", name)
 	}
 	for _, text := range []string{"", "a", "\xef", "\xef\xbb", "\xe9t\xe9\n", "\x00\x00"} {
-		if got, err := Decode([]byte(text)); string(got) != text || err != nil {
-			t.Errorf("%q became %q, %v", text, got, err)
-		}
+		got, err := Decode([]byte(text))
+		assert.Equal(t, text, string(got))
+		assert.NoError(t, err)
 		r, err := NewReader(strings.NewReader(text))
 		if err != nil {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("%q: cannot make a reader: %v", text, err)
 			continue
 		}
-		if got, err := io.ReadAll(r); string(got) != text || err != nil {
-			t.Errorf("%q became %q from a reader, %v", text, got, err)
-		}
+		got, err = io.ReadAll(r)
+		assert.Equal(t, text, string(got))
+		assert.NoError(t, err)
 	}
 	for _, text := range []string{"\xff\xfea", "\xff\xfe\x3d\xd8a\x00"} {
 		got, err := Decode([]byte(text))

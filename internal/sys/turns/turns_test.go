@@ -81,7 +81,7 @@ func TestWaitingWritesAreLimited(t *testing.T) {
 		s.EndWrite(<-started, false)
 		s.EndWrite(<-started, false)
 		if g := &s.writes; g.waiting != 0 || g.inFlight != 0 {
-			t.Errorf("%d are waiting and %d in flight", g.waiting, g.inFlight)
+			t.Errorf("%d are waiting and %d in flight, want none", g.waiting, g.inFlight)
 		}
 	})
 }
@@ -152,7 +152,8 @@ func TestReadsShareTimeByClient(t *testing.T) {
 			all += <-others
 		}
 		if share < 450*time.Millisecond || all > 1100*time.Millisecond {
-			t.Errorf("the modest client got %v of %v in a second", share, all)
+			t.Errorf("the modest client got %v of %v in a second, "+
+				"want at least 450 ms of at most 1100", share, all)
 		}
 	})
 }
@@ -164,9 +165,8 @@ func TestHangingReadHoldsUpNoOther(t *testing.T) {
 		hanging, next := s.NewReading(new(Client)), s.NewReading(new(Client))
 		begin := time.Now()
 		require.NoError(t, errors.Join(hanging.Continue(t.Context()), next.Continue(t.Context())))
-		if waited := time.Since(begin); waited != patience {
-			t.Errorf("waited for %v", waited)
-		}
+		waited := time.Since(begin)
+		assert.Equal(t, patience, waited)
 		hanging.Pause()
 		next.Pause()
 		assert.Zero(t, s.reads.running, "turns are left")

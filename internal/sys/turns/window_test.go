@@ -52,7 +52,8 @@ func TestWindowFillsThePipeWithShortQueues(t *testing.T) {
 	} {
 		used, wait := c.flood(boundsFor(true, 0), c.cost)
 		if used < 0.9 || wait > c.maxWait {
-			t.Errorf("%s: %.2f of the bandwidth, and a wait of %v", name, used, wait)
+			t.Errorf("%s: %.2f of the bandwidth, and a wait of %v; "+
+				"want at least 0.9 and at most %v", name, used, wait, c.maxWait)
 		}
 	}
 }

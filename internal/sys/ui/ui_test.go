@@ -22,9 +22,9 @@ func TestTable(t *testing.T) {
 	table.Add("a", 1000, time.Second)
 	table.Add("longer", 1, "-")
 	const want = "NAME    N     NOTE\na       1000  1s\nlonger  1     -\n"
-	if got := table.String(); got != want || table.Len() != 2 {
-		t.Errorf("%d rows:\n%s", table.Len(), got)
-	}
+	got := table.String()
+	assert.Equal(t, want, got)
+	assert.Equal(t, 2, table.Len())
 	assert.Empty(t, NewTable().String(), "without titles and rows")
 }
 

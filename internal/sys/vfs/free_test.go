@@ -38,7 +38,7 @@ func TestAllocate(t *testing.T) {
 		t.Errorf("%d bytes are allocated, want %d; %d were before", n, size/2, before)
 	}
 	b := make([]byte, 5)
-	if _, err := f.ReadAt(b, 0); err != nil || string(b) != "kept\x00" {
-		t.Errorf("the file begins with %q: %v", b, err)
-	}
+	_, err = f.ReadAt(b, 0)
+	assert.NoError(t, err)
+	assert.Equal(t, "kept\x00", string(b))
 }

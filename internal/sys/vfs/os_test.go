@@ -36,7 +36,7 @@ func TestModes(t *testing.T) {
 		st, err := os.Stat(filepath.Join(dir, name))
 		require.NoError(t, err)
 		if got := st.Mode() & 0o007; got != others {
-			t.Errorf("%s has the mode %v", name, st.Mode())
+			t.Errorf("%s has the mode %v, want %v for others", name, st.Mode(), others)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -38,9 +37,9 @@ func TestFailedReplaceChangesNothing(t *testing.T) {
 	err := Replace(OS, Replacement{Path: path, Write: func(File) error { return io.ErrShortWrite }})
 	got, _ := os.ReadFile(path)
 	names, _ := OS.ReadDir(dir)
-	if !errors.Is(err, io.ErrShortWrite) || string(got) != "old" || len(names) != 1 {
-		t.Fatalf("error %v, content %q, files %v", err, got, names)
-	}
+	require.ErrorIs(t, err, io.ErrShortWrite)
+	require.Equal(t, "old", string(got))
+	require.Len(t, names, 1)
 }
 
 func TestReplaceSetsPermissions(t *testing.T) {

@@ -46,8 +46,8 @@ func TestRereading(t *testing.T) {
 			t.Errorf("after two failures: got %v, want the read error", err)
 		}
 		failures = 1
-		if n, err := read(make([]byte, 1)); n != 1 || err != nil {
-			t.Errorf("after one failure: got %d bytes and %v", n, err)
-		}
+		n, err := read(make([]byte, 1))
+		assert.Equal(t, 1, n)
+		assert.NoError(t, err)
 	}
 }

@@ -26,9 +26,10 @@ func TestOS(t *testing.T) {
 	require.NoError(t, f.Preallocate(5_000)) // does not shrink
 	f.StartWriteback(0, 10_000)
 	f.AwaitWriteback(0, 10_000)
-	if n, err := f.Size(); n != 10_000 || err != nil || f.Name() != name {
-		t.Errorf("size %d, %v, name %s", n, err, f.Name())
-	}
+	n, err := f.Size()
+	assert.EqualValues(t, 10_000, n)
+	require.NoError(t, err)
+	assert.Equal(t, name, f.Name())
 	require.NoError(t, errors.Join(f.Sync(), f.Close(), OS.Rename(name, other), OS.SyncDir(dir)))
 	_, err = OS.OpenWrite(name)
 	assert.ErrorIs(t, err, fs.ErrNotExist)
@@ -89,7 +90,7 @@ func TestFaultyFailsSelectedOperation(t *testing.T) {
 			n, err := f.Write([]byte("abcd"))
 			note(OpWrite, err)
 			if bad == OpWrite && n != 2 {
-				t.Errorf("short write of %d", n)
+				t.Errorf("short write of %d, want 2", n)
 			}
 			_, err = f.WriteAt([]byte("a"), 0)
 			note(OpWrite, err)
@@ -124,7 +125,8 @@ func TestFaultyFailsSelectedOperation(t *testing.T) {
 		}
 		for op, err := range seen {
 			if (op == bad) != errors.Is(err, syscall.ENOSPC) || (op != bad && err != nil) {
-				t.Errorf("with a faulty %s: %s returned %v", bad, op, err)
+				t.Errorf("with a faulty %s: %s returned %v, want ENOSPC from that call alone",
+					bad, op, err)
 			}
 		}
 		if _, ok := seen[bad]; !ok {
