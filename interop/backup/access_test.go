@@ -24,7 +24,7 @@ func TestZnodePermissions(t *testing.T) {
 	for _, route := range []string{"position", "snapshot", "log"} {
 		for _, header := range [][]string{nil, {"Authorization", "ip", "Origin", "http://example.com"}} {
 			if r := n.request("GET", backup.Path+route, nil, header...); r.StatusCode != http.StatusForbidden {
-				t.Errorf("%s with %q: %s", route, header, r.Status)
+				t.Errorf("%s with %q: %s, want 403", route, header, r.Status)
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -113,12 +114,13 @@ func TestRestoreInPlace(t *testing.T) {
 	if r := <-watch; !errors.Is(r.Err(), rpctypes.ErrCompacted) {
 		t.Errorf("the old watch got %+v", r)
 	}
-	if r, err := e.Put(ctx, "k", ""); err != nil || r.Header.Revision <= revision {
-		t.Errorf("put after revision %d: %v, %v", revision, r, err)
-	}
+	r, err := e.Put(ctx, "k", "")
+	require.NoError(t, err)
+	assert.Greater(t, r.Header.Revision, revision)
 	wait.Until(t, "old session", func() bool { return errorOf(c.Sync("/")) == nil })
 	if stat, err := c.Set("/held", nil, -1); err != nil || c.Expired() || stat.Mzxid <= int64(seen) {
-		t.Errorf("set after zxid %v: %+v, %v; expired: %v", seen, stat, err, c.Expired())
+		t.Errorf("set after zxid %v: %+v, %v; expired: %v; want a later zxid in the same session",
+			seen, stat, err, c.Expired())
 	}
 	p = follow(t, admins(nodes), dir)
 	p.await("taking a new snapshot")
@@ -148,15 +150,15 @@ func TestFollowAcrossLeaders(t *testing.T) {
 // requireRestores checks that dir has one backup, which gives a standalone server the data of n.
 func requireRestores(t *testing.T, dir string, n *node) {
 	t.Helper()
-	if list := backups(t, dir); len(list) != 1 || list[0].Last.Epoch == list[0].First.Epoch {
-		t.Fatalf("%d backups; the first is %+v", len(list), list[0])
-	}
+	list := backups(t, dir)
+	require.Len(t, list, 1)
+	require.NotEqual(t, list[0].First.Epoch, list[0].Last.Epoch)
 	single := startNode(t)
 	single.restore(dir, "--new-clients")
 	start(single)
 	peertest.RequireSameTree(t, "restored", n.dump(), single.dump())
 	if config, _, err := single.connect().Get("/zookeeper/config"); err != nil || len(config) > 0 {
-		t.Errorf("the restored server names the members %q, %v", config, err)
+		t.Errorf("the restored server names the members %q, %v; want none", config, err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -89,9 +90,9 @@ func TestDeletedSubtree(t *testing.T) {
 			slices.Concat([]string{"history", "/app", source, "-r"}, audit)...)
 		zebu(t, 0, "done: 1 created", strings.Fields(command[1]+nodes[0].etcd)...)
 		colour, err := keys.Get(timeoutContext(t), "/app/colour")
-		if err != nil || len(colour.Kvs) != 1 || string(colour.Kvs[0].Value) != "blue" {
-			t.Errorf("the restored key: %v, %v", colour, err)
-		}
+		require.NoError(t, err)
+		require.Len(t, colour.Kvs, 1)
+		assert.Equal(t, "blue", string(colour.Kvs[0].Value))
 		require.NoError(t, errorOf(culprit.Sync("/")))
 		deleteAll()
 	}
@@ -122,6 +123,6 @@ func checkQueue(t *testing.T, c *peertest.Client, want []zk.ACL) {
 	require.NoError(t, err)
 	const items = "item-0000000002 item-0000000003 item-0000000004 item-0000000006"
 	if strings.Join(children, " ") != items || !slices.Equal(acl, want) {
-		t.Errorf("the queue has %q, with the ACL %v", children, acl)
+		t.Errorf("the queue has %q, with the ACL %v; want %q and %v", children, acl, items, want)
 	}
 }

@@ -81,7 +81,7 @@ func (n *node) require(want map[string]bool) {
 	all := n.dump()
 	for name, exists := range want {
 		if _, found := all[name]; found != exists {
-			n.t.Errorf("server %d has %s: %v", n.member.ID, name, found)
+			n.t.Errorf("server %d has %s: %v, want %v", n.member.ID, name, found, exists)
 		}
 	}
 }
@@ -285,7 +285,8 @@ func TestLostMajority(t *testing.T) {
 	_, err = survivor.connectEtcd("", "").Get(timeoutContext(t), "kept", clientv3.WithRev(revision))
 	if next := survivor.put("later"); next < revision+1e9 ||
 		!errors.Is(err, rpctypes.ErrCompacted) {
-		t.Errorf("revision %d follows %d, which gives %v", next, revision, err)
+		t.Errorf("revision %d follows %d, which gives %v; want a jump of 1e9 and ErrCompacted",
+			next, revision, err)
 	}
 
 	e.KeepConfig = false // all servers get all lines

@@ -162,7 +162,7 @@ func TestInvalidRequests(t *testing.T) {
 func requirePrivate(t *testing.T, dir string) {
 	require.NoError(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && info.Mode() != 0o600 && !(info.IsDir() && info.Mode().Perm() == 0o700) {
-			t.Errorf("%s has mode %v", path, info.Mode())
+			t.Errorf("%s has mode %v, want 0600, or 0700 for a directory", path, info.Mode())
 		}
 		return err
 	}))
@@ -180,9 +180,8 @@ func TestPeriodicSnapshotsLeaveNoGap(t *testing.T) {
 	})
 	p.stop()
 	list := backups(t, dir)
-	if len(list) != 2 || list[0].Last.Zxid < list[1].First.Zxid {
-		t.Fatalf("%d backups; the first is %+v", len(list), list[0])
-	}
+	require.Len(t, list, 2)
+	require.GreaterOrEqual(t, list[0].Last.Zxid, list[1].First.Zxid)
 	zebu(t, 0, "LAST ZXID.*"+list[1].Last.Zxid.String(), "restore", dir, "--list")
 	zebu(t, 0, "same data", "restore", dir, "-n", "--old", n.admin, "--time", backup.FormatTime(list[1].Last.Time))
 }
@@ -207,9 +206,8 @@ func TestReplacedState(t *testing.T) {
 	require.NoError(t, err)
 	n.create("/replaced")
 	p := follow(t, n.admin, dir)
-	if r := n.request("POST", "/commands/restore", snapshot, "Authorization", "ip"); r.StatusCode != 200 {
-		t.Fatal(r.Status)
-	}
+	r := n.request("POST", "/commands/restore", snapshot, "Authorization", "ip")
+	require.Equal(t, 200, r.StatusCode)
 	n.connect().MustCreate("/new", "", 0)
 	p.await("000002-")
 	p.stop()

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -139,7 +140,8 @@ func TestSameResultsAsZooKeeper(t *testing.T) {
 		mustFail := strings.Contains(statements[i], "strict_mode")
 		got := results["zebu"][i]
 		if got != want || strings.HasPrefix(want, "error: ") != mustFail {
-			t.Errorf("%s\nZooKeeper: %.500s\nzebu:      %.500s", statements[i], want, got)
+			t.Errorf("%s: want the same answer, and an error: %t\n"+
+				"ZooKeeper: %.500s\nzebu:      %.500s", statements[i], mustFail, want, got)
 		}
 	}
 }
@@ -157,9 +159,8 @@ func TestSessionSurvivesTheLeader(t *testing.T) {
 	if n := c.count("ZooKeeperInit"); n != 1 {
 		t.Errorf("ClickHouse has connected %d times", n)
 	}
-	if rows := c.run("SELECT count() FROM m"); rows != "1000" {
-		t.Errorf("%s rows", rows)
-	}
+	rows := c.run("SELECT count() FROM m")
+	assert.Equal(t, "1000", rows)
 }
 
 // TestMigration follows the steps of docs/clickhouse.md under a running ClickHouse.
@@ -185,9 +186,8 @@ func TestMigration(t *testing.T) {
 	e.Lines = append(e.Lines, key)
 	restartAll()
 	c.run("SYSTEM RECONNECT ZOOKEEPER")
-	if got := c.run("SELECT count() FROM m"); got != strconv.Itoa(rows) {
-		t.Errorf("%s of %d rows", got, rows)
-	}
+	got := c.run("SELECT count() FROM m")
+	assert.Equal(t, strconv.Itoa(rows), got)
 	if n := c.requests(insertRows(rows, 1000)); n > 5 {
 		t.Errorf("the insert needs %d requests", n)
 	}
@@ -207,7 +207,7 @@ func TestRefusedSettings(t *testing.T) {
 		t.Run(setting, func(t *testing.T) {
 			c := startClickHouse(t, fmt.Sprintf("<%s>true</%[1]s>", setting), e.Member(1))
 			if got := c.try(createReplicated); !strings.Contains(got, want) || (want == "" && got != "") {
-				t.Error(got)
+				t.Errorf("got %q, want %q", got, want)
 			}
 		})
 	}

@@ -105,9 +105,8 @@ func TestWritesAfterSetACL(t *testing.T) {
 		setACL(peertest.OpenACL, proto.ErrNoAuth),
 		exchange{proto.OpMulti, multi, proto.OK}, // its error is in the body
 	)
-	if got := dataOf(t, c, "/a"); got != "before" {
-		t.Errorf("the data is %q", got)
-	}
+	got := dataOf(t, c, "/a")
+	assert.Equal(t, "before", got)
 }
 
 // TestMalformedQuotas writes to nodes whose quotas cannot be parsed. The server must continue to
@@ -201,9 +200,7 @@ func takeSnapshot(t *testing.T, port int) {
 	response, err := http.DefaultClient.Do(request)
 	require.NoError(t, err)
 	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		t.Fatalf("snapshot: %s", response.Status)
-	}
+	require.Equal(t, http.StatusOK, response.StatusCode)
 }
 
 // TestLargeMultiRead asks for an answer of 500 MB with one request. The server must refuse it and

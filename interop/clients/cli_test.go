@@ -145,7 +145,8 @@ func TestCommandLineClients(t *testing.T) {
 			}
 			for i := range max(len(a), len(b)) {
 				if i >= len(a) || i >= len(b) || a[i] != b[i] {
-					t.Fatalf("from line %d on:\n%s:\n%s\n%s:\n%s", i+1, factories[0].Name(), strings.Join(a[min(i, len(a)):], "\n"),
+					t.Fatalf("the shells differ from line %d on:\n%s:\n%s\n%s:\n%s", i+1,
+						factories[0].Name(), strings.Join(a[min(i, len(a)):], "\n"),
 						factories[1].Name(), strings.Join(b[min(i, len(b)):], "\n"))
 				}
 			}
@@ -204,7 +205,7 @@ func runInteractive(t *testing.T, ctx context.Context, cmd *exec.Cmd, c cliCase)
 		fmt.Fprintln(&text, lines.Text())
 		if c.readyLine.MatchString(lines.Text()) && len(commands) > 0 {
 			if _, err := io.WriteString(in, commands[0]); err != nil {
-				t.Fatalf("%s: %v\n%s", c.name, err, &text)
+				t.Fatalf("%s does not take its input: %v\n%s", c.name, err, &text)
 			}
 			commands = commands[1:]
 		}

@@ -72,7 +72,7 @@ func (r *copyRun) wait(t *testing.T) (int, []string, copySummary) {
 	lines := strings.Split(strings.TrimSpace(r.out.String()), "\n")
 	var s copySummary
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &s); err != nil {
-		t.Fatalf("%v: %s\n%s", err, &r.out, &r.errs)
+		t.Fatalf("the last line is not a summary in JSON: %v: %s\n%s", err, &r.out, &r.errs)
 	}
 	return r.cmd.ProcessState.ExitCode(), lines[:len(lines)-1], s
 }
@@ -234,9 +234,9 @@ func TestCopyRoundTrip(t *testing.T) {
 		}
 	}
 
-	if lines, s := mustCopy(t, 0, src, servers[1].Addr+"/far/away/copy", "--dry-run"); s.Created != copyNodes+1 || len(lines) != s.Created {
-		t.Errorf("dry run: %+v, %d lines", s, len(lines))
-	}
+	lines, s := mustCopy(t, 0, src, servers[1].Addr+"/far/away/copy", "--dry-run")
+	assert.Equal(t, copyNodes+1, s.Created)
+	assert.Len(t, lines, s.Created)
 	if reached("/far", 0)() {
 		t.Fatal("a dry run has created something")
 	}
@@ -245,9 +245,9 @@ func TestCopyRoundTrip(t *testing.T) {
 	wait.Until(t, "copied nodes", reached("/far/away/copy", 2000))
 	p.HoldResponses()
 	require.NoError(t, r.cmd.Process.Signal(syscall.SIGINT))
-	if code, _, s := r.wait(t); code != 130 || s.Result != "interrupted" {
-		t.Fatalf("interrupted: code %d, %+v\n%s", code, s, &r.errs)
-	}
+	code, _, s := r.wait(t)
+	require.Equal(t, 130, code, "%s", &r.errs)
+	require.Equal(t, "interrupted", s.Result)
 	p.Set(servers[1].Addr, true)
 	had := len(treeAt(t, sessions[1], "/far/away/copy"))
 	require.Less(t, had, len(want), "nodes were copied before the interruption")
@@ -257,9 +257,11 @@ func TestCopyRoundTrip(t *testing.T) {
 	wait.Until(t, "nodes of the second run", reached("/far/away/copy", (had+copyNodes)/2))
 	p.Set(servers[1].Addr, true)
 	p.Set(servers[1].Addr, false)
-	code, _, s := r.wait(t)
+	code, _, s = r.wait(t)
 	if code != 0 || s.Created < len(want)-had-2*500 || s.Created > len(want)-had || s.Failed != 0 || s.Ephemerals != 1 {
-		t.Errorf("resumed with %d of %d nodes there: code %d, %+v\n%s", had, len(want), code, s, &r.errs)
+		t.Errorf("resumed with %d of %d nodes there: code %d, %+v; "+
+			"want code 0, about the rest created, no failure and 1 ephemeral\n%s",
+			had, len(want), code, s, &r.errs)
 	}
 	require.Empty(t, diffPaths(want, treeAt(t, sessions[1], "/far/away/copy")),
 		"these paths differ after the copy")
@@ -302,9 +304,11 @@ func createDifferences(t *testing.T, c *ours.Client, src, dst string, want map[s
 	if !slices.Equal(lines, expected) || s.Result != "different" || s.Differences != 5 {
 		t.Errorf("verify found\n%s\nwant\n%s", strings.Join(lines, "\n"), strings.Join(expected, "\n"))
 	}
-	if _, s := mustCopy(t, 0, src, dst); s.Created != 1 || s.Updated != 1 || s.ACLs != 1 || s.Deleted != 0 {
-		t.Errorf("repair: %+v", s)
-	}
+	_, s = mustCopy(t, 0, src, dst)
+	assert.Equal(t, 1, s.Created)
+	assert.Equal(t, 1, s.Updated)
+	assert.Equal(t, 1, s.ACLs)
+	assert.Zero(t, s.Deleted)
 	_, s = mustCopy(t, 0, src, dst, "--delete")
 	assert.Zero(t, s.Created+s.Updated+s.ACLs, "repair with --delete")
 	assert.Equal(t, 2, s.Deleted, "repair with --delete")
@@ -334,9 +338,9 @@ func TestCopyACLs(t *testing.T) {
 			assert.Empty(t, diffPaths(treeAt(t, a, "/tree"), treeAt(t, b, "/tree")),
 				"these paths differ after the copy")
 			mustCopy(t, 0, src.Addr+"/tree", dst.Addr+"/open", "--acl=open")
-			if acl, _, err := b.ACL(t.Context(), "/open/mine"); err != nil || !slices.Equal(acl, ours.OpenACL()) {
-				t.Errorf("--acl=open: %v %v", acl, err)
-			}
+			acl, _, err := b.ACL(t.Context(), "/open/mine")
+			assert.NoError(t, err)
+			assert.Equal(t, ours.OpenACL(), acl)
 		})
 	}
 }
@@ -449,9 +453,12 @@ func follow(t *testing.T, src, dst *peers.Server) {
 	}
 	require.NoError(t, r.cmd.Process.Signal(syscall.SIGINT))
 	code, _, s := r.wait(t)
-	if code != 0 || s.Result != "done" || s.Changes < 100 || s.Deleted == 0 || s.Failed != 0 || s.Passes < 3 {
-		t.Errorf("code %d, %+v\n%s", code, s, &r.errs)
-	}
+	assert.Zero(t, code, "%s", &r.errs)
+	assert.Equal(t, "done", s.Result)
+	assert.GreaterOrEqual(t, s.Changes, 100)
+	assert.NotZero(t, s.Deleted)
+	assert.Zero(t, s.Failed)
+	assert.GreaterOrEqual(t, s.Passes, 3)
 	_, err = b.Exists(t.Context(), "/copy/own", false)
 	assert.NoError(t, err, "what only the destination had")
 }
@@ -477,7 +484,7 @@ func write(t *testing.T, c *ours.Client, random *rand.Rand, n int) {
 		}
 		var code proto.ErrCode
 		if err != nil && !errors.As(err, &code) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want nil or an exit code", err)
 		}
 	}
 }

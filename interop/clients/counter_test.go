@@ -45,7 +45,8 @@ func TestCopiedQueue(t *testing.T) {
 			proto.PersistentSequential,
 		); code != 0 ||
 			got != "/new/item-0000200001" {
-			t.Errorf("exit code %d, and the next item is %s", code, got)
+			t.Errorf("exit code %d, and the next item is %s; want 0 and /new/item-0000200001",
+				code, got)
 		}
 	}
 }

@@ -346,7 +346,8 @@ func compareScenario(t *testing.T, kind *driverKind, file string, factories [2]p
 	differences := 0
 	for i := range min(len(got[0]), len(got[1])) {
 		if got[0][i] != got[1][i] {
-			t.Errorf("%s\n  %-13s%s\n  %-13s%s", filepath.Base(file), factories[0].Name(), got[0][i], factories[1].Name(), got[1][i])
+			t.Errorf("%s: the servers differ\n  %-13s%s\n  %-13s%s",
+				filepath.Base(file), factories[0].Name(), got[0][i], factories[1].Name(), got[1][i])
 			differences++
 			require.NotEqual(t, 15, differences, "too many differences")
 		}

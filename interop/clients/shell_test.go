@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -185,7 +186,7 @@ func runShell(t *testing.T, command []string, input string) (string, int) {
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if ctx.Err() != nil || (err != nil && !errors.As(err, &exit)) {
-		t.Fatalf("%v: %v\n%s", command, err, &errs)
+		t.Fatalf("%v: got %v, want an exit in time\n%s", command, err, &errs)
 	}
 	text := out.String()
 	for _, n := range shellReplacements {
@@ -226,13 +227,11 @@ func TestShells(t *testing.T) {
 				s := peertest.StartServer(t, m, scenarioConfig(fmt.Sprintf("%s/%d%d", t.TempDir(), i, j)))
 				text, code := runShell(t, shells(t)[name]("-server", s.Addr), shellScript)
 				endServer(t, s)
-				if code != 0 {
-					t.Errorf("%s: exit code %d", name, code)
-				}
+				assert.Zero(t, code, name)
 				rest[j], watched[j] = splitEvents(text)
 			}
 			if len(rest[0]) < 3000 || strings.Count(watched[0], "\n") < 18 {
-				t.Fatalf("too little:\n%s\n%s", rest[0], watched[0])
+				t.Fatalf("want 3000 bytes and 18 lines:\n%s\n%s", rest[0], watched[0])
 			}
 			sameLines(t, rest)
 			if strings.Contains(watched[1], hiddenEvent) {
@@ -295,7 +294,7 @@ func TestShellCommands(t *testing.T) {
 				}
 			}
 			if codes[0] != codes[1] {
-				t.Errorf("exit codes %d and %d", codes[0], codes[1])
+				t.Errorf("the exit codes differ: %d and %d", codes[0], codes[1])
 			}
 			sameLines(t, rest)
 		})

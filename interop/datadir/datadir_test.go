@@ -100,7 +100,8 @@ func TestBackToZooKeeper(t *testing.T) {
 			whole := strings.Contains(output, "2 keys at revision 3, 0 leases and 0 users") && !strings.Contains(output, "the keys do not include")
 			lacks := strings.Contains(output, "1 keys at revision 2,") && strings.Contains(output, "; the keys do not include 1 of them")
 			if (!whole && !lacks) || !strings.Contains(output, "2 etcd transactions in the logs") {
-				t.Errorf("output:\n%s", output)
+				t.Errorf("want 2 etcd transactions in the logs, "+
+					"and keys that lack at most one:\n%s", output)
 			}
 			apache := c.back(t)
 			x.start(apache)
@@ -118,9 +119,9 @@ func TestBackToZooKeeper(t *testing.T) {
 			}
 			s := peertest.StartServer(t, peertest.Zebu(t), config)
 			kv, err := etcdClient(t, port).Get(t.Context(), "last")
-			if err != nil || len(kv.Kvs) != 1 || kv.Header.Revision != 3 {
-				t.Errorf("zebu on its own directory: %v, %v", kv, err)
-			}
+			require.NoError(t, err)
+			require.Len(t, kv.Kvs, 1)
+			assert.EqualValues(t, 3, kv.Header.Revision)
 			peertest.StopServer(t, s)
 		})
 	}
@@ -178,9 +179,9 @@ func TestEnsembleBackToZooKeeper(t *testing.T) {
 		for _, name := range []string{"myid", "version-2/acceptedEpoch", "version-2/currentEpoch"} {
 			was, err := os.ReadFile(filepath.Join(m.Dir, "data.zebu", name))
 			is, err2 := os.ReadFile(filepath.Join(m.Dir, "data", name))
-			if err != nil || err2 != nil || string(was) != string(is) {
-				t.Errorf("%s: %q, %v; was %q, %v", name, is, err2, was, err)
-			}
+			assert.NoError(t, err, name)
+			assert.NoError(t, err2, name)
+			assert.Equal(t, string(was), string(is), name)
 		}
 		m.Factory = peertest.Factory(t, kind)
 	}

@@ -26,31 +26,35 @@ func TestConsulClient(t *testing.T) {
 	register(t, z.registry(t, "/dubbo", recipes.DubboServices), recipes.Instance{Service: "org.apache.Demo", Address: "192.0.2.3", Port: 20880, Params: map[string]string{"group": "g"}})
 
 	names, meta, err := c.Catalog().Services(nil)
-	if err != nil || len(names) != 2 || !slices.Equal(names["web"], []string{"blue", "version=2"}) || !slices.Equal(names["org.apache.Demo"], []string{"group=g"}) || !meta.KnownLeader {
-		t.Errorf("services %v, %+v, %v", names, meta, err)
-	}
+	require.NoError(t, err)
+	assert.Len(t, names, 2)
+	assert.Equal(t, []string{"blue", "version=2"}, names["web"])
+	assert.Equal(t, []string{"group=g"}, names["org.apache.Demo"])
+	assert.True(t, meta.KnownLeader)
 	all, _, err := c.Catalog().Service("web", "", nil)
-	if err != nil || len(all) != 2 || all[0].ServiceAddress != "192.0.2.1" || all[0].ServicePort != 80 || all[0].ServiceMeta["version"] != "2" {
-		t.Errorf("instances %+v, %v", all, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, all, 2)
+	assert.Equal(t, "192.0.2.1", all[0].ServiceAddress)
+	assert.Equal(t, 80, all[0].ServicePort)
+	assert.Equal(t, "2", all[0].ServiceMeta["version"])
 	healthy, meta, err := c.Health().ServiceMultipleTags("web", []string{"blue", "version=2"}, true, nil)
 	if err != nil || len(healthy) != 1 || healthy[0].Service.ID != "a" || healthy[0].Checks.AggregatedStatus() != api.HealthPassing {
-		t.Fatalf("healthy instances %+v, %v", healthy, err)
+		t.Fatalf("healthy instances %+v, %v; want only a, passing", healthy, err)
 	}
 	if checks, _, err := c.Health().State(api.HealthCritical, nil); err != nil || len(checks) != 1 || checks[0].ServiceID != "b" {
-		t.Errorf("critical checks %+v, %v", checks, err)
+		t.Errorf("critical checks %+v, %v; want only that of b", checks, err)
 	}
 	if checks, _, err := c.Health().Checks("web", nil); err != nil || len(checks) != 2 {
-		t.Errorf("checks %+v, %v", checks, err)
+		t.Errorf("checks %+v, %v; want 2", checks, err)
 	}
 	if dcs, err := c.Catalog().Datacenters(); err != nil || !slices.Equal(dcs, []string{"dc1"}) {
-		t.Errorf("datacenters %v, %v", dcs, err)
+		t.Errorf("datacenters %v, %v; want dc1", dcs, err)
 	}
 	if leader, err := c.Status().Leader(); err != nil || leader != z.Addr {
-		t.Errorf("leader %q, %v", leader, err)
+		t.Errorf("leader %q, %v; want %q", leader, err, z.Addr)
 	}
 	if self, err := c.Agent().Self(); err != nil || self["Config"]["Datacenter"] != "dc1" {
-		t.Errorf("self %v, %v", self, err)
+		t.Errorf("self %v, %v; want the datacenter dc1", self, err)
 	}
 	pair, _, err := c.KV().Get("key", nil)
 	assert.ErrorContains(t, err, "501", "a key: %v", pair)
@@ -74,7 +78,7 @@ func TestConsulClient(t *testing.T) {
 	register(t, curator, recipes.Instance{Service: "other", ID: "a", Address: "192.0.2.1", Port: 81})
 	register(t, curator, recipes.Instance{Service: "web", ID: "c", Address: "192.0.2.4", Port: 80})
 	if r := <-changed; r.err != nil || len(r.entries) != 2 || r.meta.LastIndex <= meta.LastIndex {
-		t.Errorf("after a change: %+v", r)
+		t.Errorf("after a change: %+v, want 2 entries at an index above %d", r, meta.LastIndex)
 	}
 }
 

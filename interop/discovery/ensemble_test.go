@@ -51,7 +51,7 @@ func TestObserver(t *testing.T) {
 	require.NoError(t, err)
 	register(t, r, recipes.Instance{Service: "web", ID: "b", Address: "192.0.2.2", Port: 80})
 	if found, _, err := c.Health().Service("web", "", true, &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: limit}); err != nil || len(found) != 2 {
-		t.Errorf("after a change: %d instances, %v", len(found), err)
+		t.Errorf("after a change: %d instances, %v; want 2", len(found), err)
 	}
 	// The observer gets this change during its synchronisation with the leader.
 	e.Kill(observer.ID)

@@ -112,7 +112,8 @@ func TestBacklog(t *testing.T) {
 			e.RequireSameData()
 			log := leader.LogSinceStart()
 			if !strings.Contains(log, fromTheLog) || strings.Contains(log, "link closed") {
-				t.Errorf("the leader's log:\n%s", peertest.LogTail(log, 20))
+				t.Errorf("want %q and no closed link in the leader's log:\n%s",
+					fromTheLog, peertest.LogTail(log, 20))
 			}
 		})
 	}
@@ -148,7 +149,8 @@ func TestPurgedBacklog(t *testing.T) {
 			})
 			e.RequireSameData()
 			if log := leader.LogSinceStart(); !strings.Contains(log, "the logs no longer have") {
-				t.Errorf("the leader's log:\n%s", peertest.LogTail(log, 20))
+				t.Errorf("want \"the logs no longer have\" in the leader's log:\n%s",
+					peertest.LogTail(log, 20))
 			}
 		})
 	}

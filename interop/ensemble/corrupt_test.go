@@ -134,7 +134,7 @@ func requireNotServing(t *testing.T, e *peertest.Ensemble, period time.Duration,
 	repeatFor(t, period, func() {
 		for _, id := range ids {
 			if mode := e.Member(id).Mode(); mode != "" {
-				t.Fatalf("member %v is a %s", e.Member(id), mode)
+				t.Fatalf("member %v is a %s, want it not to serve", e.Member(id), mode)
 			}
 		}
 	})
@@ -149,7 +149,7 @@ func requireNode(t *testing.T, e *peertest.Ensemble, path string) {
 	for _, c := range e.Connect(30 * time.Second) {
 		c.MustSync()
 		if there, _, err := c.Exists(path); !there || err != nil {
-			t.Errorf("%s through %s: %v %v", path, c.Server(), there, err)
+			t.Errorf("%s through %s: %v %v, want it to exist", path, c.Server(), there, err)
 		}
 	}
 }

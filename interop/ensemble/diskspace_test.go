@@ -44,7 +44,7 @@ func joinWithoutSpace(t *testing.T, leader string, period time.Duration) {
 	awaitLog(e, 3, "not enough disk space for the leader's snapshot")
 	repeatFor(t, period, func() {
 		if n := strings.Count(m.LogSinceStart(), `"by": "SNAP"`); n != 1 {
-			t.Fatalf("%d snapshots were sent:\n%s", n, m.LogSinceStart())
+			t.Fatalf("%d snapshots were sent, want 1:\n%s", n, m.LogSinceStart())
 		}
 	})
 	require.NoError(t, os.Remove(disk.Path("filler")))

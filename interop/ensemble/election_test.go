@@ -209,7 +209,7 @@ func (v *voter) check() {
 	for _, b := range hellos {
 		var h proto.ElectionHello
 		if err := h.Decode(b); err != nil || !bytes.Equal(h.Append(nil), b) {
-			v.t.Errorf("hello %x, decoded as %+v: %v", b, h, err)
+			v.t.Errorf("hello %x, decoded as %+v: %v; want the same bytes again", b, h, err)
 		}
 		want := proto.ElectionHello{ID: h.ID, Addrs: []proto.HostPort{{Host: "127.0.0.1", Port: v.config.Member(h.ID).Addrs[0].Election}}}
 		if !bytes.Equal(want.Append(nil), b) {
@@ -219,7 +219,7 @@ func (v *voter) check() {
 	for _, b := range notifications {
 		var n proto.Notification
 		if err := n.Decode(b); err != nil || !bytes.Equal(n.Append(nil), b) {
-			v.t.Errorf("notification %x, decoded as %+v: %v", b, n, err)
+			v.t.Errorf("notification %x, decoded as %+v: %v; want the same bytes again", b, n, err)
 		}
 		assert.Equal(v.t, v.config.String(), n.Config, "configuration")
 	}
@@ -350,7 +350,8 @@ func TestZebuJoinsApache(t *testing.T) {
 	hellos, _ := late.receivedMessages()
 	assert.NotEmpty(t, hellos, "no hello; servers with greater ids dial back")
 	observer := startVoter(t, config, 4, 0, 0)
-	if d := observer.awaitDecision(); d.State != proto.Observing || d.Vote.Leader != 3 || d.Vote.Epoch != 1 {
-		t.Errorf("an observer: %+v", d)
-	}
+	d = observer.awaitDecision()
+	assert.Equal(t, proto.Observing, d.State)
+	assert.EqualValues(t, 3, d.Vote.Leader)
+	assert.EqualValues(t, 1, d.Vote.Epoch)
 }

@@ -187,7 +187,9 @@ func checkSessionMove(t *testing.T, all []*peertest.Client, e *peertest.Ensemble
 		c.MustSync()
 		b, st, err := c.Get(path)
 		if err != nil || string(b) != want || st.EphemeralOwner != session || c.SessionID() != session {
-			t.Errorf("after the move to %v: %q %+v %v of session %x, was %x", e.Member(id), b, st, err, c.SessionID(), session)
+			t.Errorf("after the move to %v: %q %+v %v of session %x, was %x; "+
+				"want %q and the same session",
+				e.Member(id), b, st, err, c.SessionID(), session, want)
 		}
 		c.MustCreate(fmt.Sprintf("/moved%d", i), "", 0) // the new server must also accept writes
 	}

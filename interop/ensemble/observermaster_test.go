@@ -58,7 +58,8 @@ func TestObserverMasters(t *testing.T) {
 			wait.Until(t, "client", func() bool { _, err := c.Sync("/"); return err == nil })
 			c.MustCreate("/after", "", 0)
 			if _, st, err := c.Get("/stays"); err != nil || st.EphemeralOwner != session || c.SessionID() != session || c.Expired() {
-				t.Errorf("of session %x, now %x: %+v %v", session, c.SessionID(), st, err)
+				t.Errorf("of session %x, now %x: %+v %v; want the same live session as the owner",
+					session, c.SessionID(), st, err)
 			}
 			e.Start(before)
 			e.RequireSameData()

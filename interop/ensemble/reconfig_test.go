@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -57,9 +58,8 @@ func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 	e.Start(4)
 	reconfig(atFollower, []string{"server.4=" + four.ServerLine()}, nil)
 	awaitSameConfig(e, 1, 2, 3, 4)
-	if mode := four.Mode(); mode != "observer" {
-		t.Errorf("member 4 is a %s", mode)
-	}
+	mode := four.Mode()
+	assert.Equal(t, "observer", mode)
 	peertest.CreateNodes(t, []*peertest.Client{atLeader, connectAsSuper(t, four)}, "/observed", 150)
 
 	four.Observer = false
@@ -109,7 +109,7 @@ func reconfig(c *peertest.Client, joining, leaving []string) {
 	c.T.Helper()
 	c.T.Logf("%s reconfig +%v -%v", time.Now().UTC().Format(peertest.LogTimeFormat), joining, leaving)
 	if _, err := c.IncrementalReconfig(joining, leaving, -1); err != nil && !errors.Is(err, zk.ErrConnectionClosed) {
-		c.T.Fatalf("reconfig +%v -%v: %v", joining, leaving, err)
+		c.T.Fatalf("reconfig +%v -%v: %v, want nil or a closed connection", joining, leaving, err)
 	}
 }
 
@@ -122,7 +122,7 @@ func replaceMembers(c *peertest.Client, members ...*peertest.Member) {
 	}
 	c.T.Logf("%s reconfig %v", time.Now().UTC().Format(peertest.LogTimeFormat), all)
 	if _, err := c.Reconfig(all, -1); err != nil && !errors.Is(err, zk.ErrConnectionClosed) {
-		c.T.Fatalf("reconfig %v: %v", all, err)
+		c.T.Fatalf("reconfig %v: %v, want nil or a closed connection", all, err)
 	}
 }
 

@@ -201,7 +201,7 @@ func (g *goLoad) checkAck(err error) bool {
 	disconnected := errors.As(err, &send) ||
 		errors.Is(err, zk.ErrConnectionClosed) || errors.Is(err, zk.ErrNoServer)
 	if err != nil && !disconnected {
-		g.T.Errorf("go-zookeeper's write: %v", err)
+		g.T.Errorf("go-zookeeper's write: %v, want nil or a disconnection", err)
 	}
 	return err == nil
 }

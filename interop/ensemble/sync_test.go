@@ -34,9 +34,8 @@ func TestObservers(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, kinds...)
 			e.StartWithLeader(2)
-			if mode := e.Member(3).Mode(); mode != "observer" {
-				t.Fatalf("member 3 is a %s", mode)
-			}
+			mode := e.Member(3).Mode()
+			require.Equal(t, "observer", mode)
 			all := e.Connect(10 * time.Second)
 			checkNodes(t, all)
 			checkErrors(t, all)
@@ -222,7 +221,7 @@ func requireNoNode(t *testing.T, e *peertest.Ensemble, path string) {
 	for _, c := range e.Connect(30 * time.Second) {
 		c.MustSync()
 		if there, _, err := c.Exists(path); there || err != nil {
-			t.Errorf("%s through %s: %v %v", path, c.Server(), there, err)
+			t.Errorf("%s through %s: %v %v, want it to be gone", path, c.Server(), there, err)
 		}
 	}
 }

@@ -186,9 +186,9 @@ func TestEtcdctlSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	saved, restored := filepath.Join(dir, "snapshot"), filepath.Join(dir, "etcd")
 	must(ours, "--user=root:secret", "snapshot", "save", saved)
-	if out := must(peertest.Etcdutl(t), "snapshot", "status", saved, "-w", "fields"); !strings.Contains(out, `"Revision" : 6`) || !strings.Contains(out, `"Keys" : 2`) {
-		t.Errorf("etcdutl reports %s", out)
-	}
+	out := must(peertest.Etcdutl(t), "snapshot", "status", saved, "-w", "fields")
+	assert.Contains(t, out, `"Revision" : 6`)
+	assert.Contains(t, out, `"Keys" : 2`)
 	endpoint := freeAddress(t)
 	must(peertest.Etcdutl(t), "snapshot", "restore", saved, "--data-dir="+restored, "--initial-cluster=default=http://"+endpoint, "--initial-advertise-peer-urls=http://"+endpoint)
 	theirs := peertest.Etcdctl(t, startEtcd(t, restored))

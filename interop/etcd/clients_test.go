@@ -68,7 +68,8 @@ func compareClientOutput(t *testing.T, e *peertest.Ensemble, program func(endpoi
 		got, err := zebu.Do(part)
 		wg.Wait()
 		if err = errors.Join(etcdErr, err); err != nil || got != want || strings.HasPrefix(want, "FAIL") {
-			t.Fatalf("%s: %v\n-- etcd:\n%s\n-- zebu:\n%s", part, err, want, got)
+			t.Fatalf("%s: want the same output, and no FAIL: %v\n-- etcd:\n%s\n-- zebu:\n%s",
+				part, err, want, got)
 		}
 		t.Log(got)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -129,7 +130,7 @@ func TestSystemdUnit(t *testing.T) {
 		notify.SetDeadline(time.Now().Add(time.Minute))
 		message := make([]byte, 100)
 		if n, _, err := notify.ReadFrom(message); string(message[:n]) != "READY=1" {
-			t.Fatalf("systemd got %q, %v", message[:n], err)
+			t.Fatalf("systemd got %q, %v; want READY=1", message[:n], err)
 		}
 		c := connectTo(t, socket, nil)
 		requireKeys(t, c, int64(i))
@@ -138,9 +139,7 @@ func TestSystemdUnit(t *testing.T) {
 	require.NoError(t, m.AwaitLog(t.Context(), "ETCD_MAX_WALS"))
 	peertest.Connect(t, 30*time.Second, fmt.Sprint("127.0.0.1:", zooKeeper)).MustCreate("/a", "", 0)
 	m.End(syscall.SIGTERM)
-	if m.Wait() != 0 {
-		t.Errorf("exit code %d", m.Wait())
-	}
+	assert.Zero(t, m.Wait())
 }
 
 func TestStaticCluster(t *testing.T) {

@@ -92,7 +92,7 @@ func requireValue(t *testing.T, c *clientv3.Client, want string) {
 	awaitSuccess(t, "a read", func(ctx context.Context) error {
 		resp, err := c.Get(ctx, "k")
 		if err == nil && string(resp.Kvs[0].Value) != want {
-			t.Fatalf("%v serves %q", c.Endpoints(), resp.Kvs[0].Value)
+			t.Fatalf("%v serves %q, want %q", c.Endpoints(), resp.Kvs[0].Value, want)
 		}
 		return err
 	})
@@ -329,7 +329,7 @@ func (e comparedEnsemble) requireNoKeysServed(id int) {
 		{"/v3/lease/timetolive", `{"ID":1}`},
 	} {
 		if answer := post(request[0], request[1]); !strings.Contains(answer, "members differ") {
-			e.T.Errorf("member %d answers %v with %s", id, request, answer)
+			e.T.Errorf("member %d answers %v with %s, want \"members differ\"", id, request, answer)
 		}
 	}
 	if status := post("/v3/maintenance/status", `{}`); !regexp.MustCompile(`"errors":.*members differ`).MatchString(status) {
@@ -337,7 +337,7 @@ func (e comparedEnsemble) requireNoKeysServed(id int) {
 	}
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/health": 503} {
 		if code, body := e.get(id, path); code != want {
-			e.T.Errorf("member %d answers %s with %d: %s", id, path, code, body)
+			e.T.Errorf("member %d answers %s with %d: %s, want %d", id, path, code, body, want)
 		}
 	}
 	_, metrics := e.get(id, "/metrics")

@@ -336,7 +336,7 @@ func TestEtcdMixed(t *testing.T) {
 		require.True(t, unavailable, "member %d", id)
 		assert.Contains(t, err.Error(), "Apache ZooKeeper", "member %d", id)
 		if resp, err := c.Get(t.Context(), "k"); err != nil || resp.Header.Revision != 1 || len(resp.Kvs) != 0 {
-			t.Errorf("member %d: %v, %v", id, resp, err)
+			t.Errorf("member %d: %v, %v; want no key, at revision 1", id, resp, err)
 		}
 	}
 	zk := peertest.Connect(t, 30*time.Second, e.Member(1).Addr())

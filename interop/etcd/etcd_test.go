@@ -16,7 +16,7 @@ func TestEtcdPrograms(t *testing.T) {
 		assert.Contains(t, out, "version: 3.6.16", "%s, stderr: %s", s.Path, stderr)
 	}
 	out, stderr, ok := peertest.Etcdctl(t, freeAddress(t)).Run(t.Context(), "--command-timeout=1s", "--dial-timeout=1s", "get", "a")
-	if ok || out != "" || stderr == "" {
-		t.Errorf("without a server etcdctl prints %q and %q", out, stderr)
-	}
+	assert.False(t, ok)
+	assert.Empty(t, out)
+	assert.NotEmpty(t, stderr)
 }

@@ -45,9 +45,8 @@ func TestFirstMemberLosesItsDirectory(t *testing.T) {
 	putKey(t, c, "stray")
 	putKey(t, c, "another stray")
 	startMembers(t, zebu, nil, others...)
-	if code := first.Wait(); code <= 0 {
-		t.Fatalf("exit code %d", code)
-	}
+	code := first.Wait()
+	require.Greater(t, code, 0)
 	requireStartError(t, first, zebu, "move "+filepath.Join(first.DataDir, "zebu")+" away")
 	advised := regexp.MustCompile(`start with (\S+) (\S+);`).FindStringSubmatch(first.Log())[1:]
 	require.NoError(t, os.Rename(filepath.Join(first.DataDir, "zebu"), filepath.Join(t.TempDir(), "zebu")))
@@ -109,10 +108,9 @@ func TestRemovedMemberGetsNothing(t *testing.T) {
 	const secret = "written after the removal"
 	putKey(t, c, secret)
 	require.NoError(t, removed.Start(zebu))
-	if code := removed.Wait(); code != 0 ||
-		!strings.Contains(removed.Log(), "permanently removed") {
-		t.Errorf("exit code %d", code)
-	}
+	code := removed.Wait()
+	assert.Zero(t, code)
+	assert.Contains(t, removed.Log(), "permanently removed")
 	require.NoError(t, filepath.WalkDir(removed.DataDir, func(path string, _ fs.DirEntry, err error) error {
 		data, _ := os.ReadFile(path)
 		assert.NotContains(t, string(data), secret, "%s has the new key", path)

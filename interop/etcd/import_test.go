@@ -144,12 +144,10 @@ func TestFromEtcd(t *testing.T) {
 	peertest.StopServer(t, s)
 	peertest.StartServer(t, peertest.Zebu(t), config)
 	awaitEtcd(t, ours)
-	if out := must(ours, "--user=root:secret", "get", "a", "--print-value-only"); out != "9\n" {
-		t.Errorf("a is %q", out)
-	}
-	if out := must(ours, "--user=root:secret", "get", "a", "--rev=11", "--print-value-only"); out != "5\n" {
-		t.Errorf("a at revision 11 is %q", out)
-	}
+	out = must(ours, "--user=root:secret", "get", "a", "--print-value-only")
+	assert.Equal(t, "9\n", out)
+	out = must(ours, "--user=root:secret", "get", "a", "--rev=11", "--print-value-only")
+	assert.Equal(t, "5\n", out)
 }
 
 // TestFromEtcdEnsemble creates the data of two members from a snapshot. The third member begins
@@ -187,9 +185,9 @@ func TestFromEtcdEnsemble(t *testing.T) {
 		awaitSuccess(t, "put", func(ctx context.Context) error { _, err := etcdClient(e, 3).Put(ctx, key, "v"); return err })
 		awaitSameKeySpace(e)
 		resp, err := etcdClient(e, 3).Get(t.Context(), "k", clientv3.WithPrefix(), clientv3.WithSerializable())
-		if err != nil || len(resp.Kvs) != 5 || resp.Kvs[4].ModRevision != 6 {
-			t.Fatalf("the server that was empty has %v, %v", resp, err)
-		}
+		require.NoError(t, err)
+		require.Len(t, resp.Kvs, 5)
+		require.EqualValues(t, 6, resp.Kvs[4].ModRevision)
 		e.Kill(3)
 	}
 	e.Start(3)

@@ -89,7 +89,8 @@ func TestMetricsOfEtcdsAlerts(t *testing.T) {
 	if now["etcd_server_proposals_pending"] != 0 || now["etcd_server_proposals_failed_total"] != 0 ||
 		now["etcd_server_proposals_applied_total"] != before["etcd_server_proposals_applied_total"]+puts ||
 		now["etcd_server_leader_changes_seen_total"] != before["etcd_server_leader_changes_seen_total"] {
-		t.Errorf("the metrics were\n%v\nand are\n%v", before, now)
+		t.Errorf("want %d more proposals applied, none pending or failed, "+
+			"and the same leader:\n%v\nthen\n%v", puts, before, now)
 	}
 
 	leader.End(os.Kill)

@@ -165,7 +165,7 @@ func checkInvalidTransfers(t *testing.T, e *peertest.Ensemble, endpoints []strin
 	require.NoError(t, err)
 	defer resp.Body.Close()
 	if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusOK || string(body) != "{}" {
-		t.Errorf("with one member down: %s %s, %v", resp.Status, body, err)
+		t.Errorf("with one member down: %s %s, %v; want 200 {}", resp.Status, body, err)
 	}
 	if got := e.Leader(); got != other {
 		t.Errorf("member %d leads, not %d", got, other)
@@ -193,20 +193,17 @@ func TestEtcdMoveLeaderMixed(t *testing.T) {
 	c := etcdClient(e, 3)
 	_, err := c.MoveLeader(t.Context(), 1)
 	assert.ErrorContains(t, err, "zebu: server 2 has been elected instead of server 1", "to 1")
-	if got := e.Leader(); got != 2 {
-		t.Fatalf("member %d leads", got)
-	}
+	got := e.Leader()
+	require.Equal(t, 2, got)
 	e.Kill(2)
-	if got := e.Leader(); got != 3 {
-		t.Fatalf("member %d leads", got)
-	}
+	got = e.Leader()
+	require.Equal(t, 3, got)
 	e.Start(2)
 	write("/b")
 	_, err = c.MoveLeader(t.Context(), 2)
 	assert.NoError(t, err, "to 2")
-	if got := e.Leader(); got != 2 {
-		t.Errorf("member %d leads", got)
-	}
+	got = e.Leader()
+	assert.Equal(t, 2, got)
 	write("/c")
 	e.RequireSameData()
 }

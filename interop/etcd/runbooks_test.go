@@ -144,9 +144,7 @@ func TestPeersChangeToHTTPS(t *testing.T) {
 	_, updateErr := c.MemberUpdate(t.Context(), id, []string{all[2].PeerURL})
 	_, addErr := c.MemberAdd(t.Context(), []string{"https://127.0.0.1:1"})
 	for _, err := range []error{updateErr, addErr} {
-		if err == nil || !strings.Contains(err.Error(), "restart all members together") {
-			t.Errorf("the answer is %v", err)
-		}
+		assert.ErrorContains(t, err, "restart all members together")
 	}
 	withTLS := []string{"--peer-auto-tls"}
 	killMembers(all[2])
@@ -169,9 +167,9 @@ func TestUpdatedLearnerStaysALearner(t *testing.T) {
 	require.NoError(t, err)
 	updated, err := c.MemberUpdate(t.Context(), added.Member.ID, []string{all[2].PeerURL})
 	require.NoError(t, err)
-	if m := updated.Members[1]; !m.IsLearner || m.PeerURLs[0] != all[2].PeerURL {
-		t.Errorf("the member is %v", m)
-	}
+	m := updated.Members[1]
+	assert.True(t, m.IsLearner)
+	assert.Equal(t, all[2].PeerURL, m.PeerURLs[0])
 }
 
 func TestForceNewCluster(t *testing.T) {

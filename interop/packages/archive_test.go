@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -54,8 +55,8 @@ func TestWrongArgumentsWriteNothing(t *testing.T) {
 	} {
 		out, err := makePackages(dir, variable).CombinedOutput()
 		contains(t, string(out), want)
-		if files, _ := os.ReadDir(dir); err == nil || len(files) > 0 {
-			t.Errorf("%s: error %v, files %v", variable, err, files)
-		}
+		files, _ := os.ReadDir(dir)
+		assert.Error(t, err, variable)
+		assert.Empty(t, files, variable)
 	}
 }

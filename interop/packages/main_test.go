@@ -53,7 +53,7 @@ func output(t *testing.T, cmd *exec.Cmd) string {
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%v: %v\n%s%s", cmd, err, out, &stderr)
+		t.Fatalf("%v failed: %v\n%s%s", cmd, err, out, &stderr)
 	}
 	return string(out)
 }
@@ -177,8 +177,7 @@ func version(t *testing.T) string {
 func only(t *testing.T, pattern string) string {
 	t.Helper()
 	names, err := filepath.Glob(pattern)
-	if err != nil || len(names) != 1 {
-		t.Fatalf("%s matches %v: %v", pattern, names, err)
-	}
+	require.NoError(t, err, pattern)
+	require.Len(t, names, 1, pattern)
 	return names[0]
 }

@@ -89,7 +89,7 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 	require.NoError(pt, err)
 	defer service.Close()
 	if all := service.Instances(); len(all) != 1 || all[0].HostPort() != "127.0.0.1:9000" {
-		t.Errorf("the instances are %+v", all)
+		t.Errorf("the instances are %+v, want only 127.0.0.1:9000", all)
 	}
 
 	_, err = keyboard.Write([]byte("\n"))

@@ -193,7 +193,7 @@ func (pt *peerTest) sharesLock(kind, path, dir string, lock, try acquire) {
 	select {
 	case next := <-got:
 		if next.Token() <= l.Token() {
-			pt.Errorf("%s: token %d after %d", kind, next.Token(), l.Token())
+			pt.Errorf("%s: token %d after %d, want a higher one", kind, next.Token(), l.Token())
 		}
 		require.NoError(pt, next.Release(pt.ctx))
 	case <-pt.ctx.Done():
@@ -285,9 +285,9 @@ func TestRecipesWithKazoo(t *testing.T) {
 			m.sharesLock("curator-lock", "/m/lock3", "/m/lock3", mutex.Lock, mutex.TryLock)
 			counter := recipes.NewCounter(m.c, "/m/counter", recipes.Kazoo)
 			m.peer.ask("5", "count /m/counter 5")
-			if v, err := counter.Add(ctx, 2); err != nil || v != 7 {
-				t.Errorf("counted to %d, %v", v, err)
-			}
+			v, err := counter.Add(ctx, 2)
+			assert.NoError(t, err)
+			assert.EqualValues(t, 7, v)
 			m.peer.ask("6", "count /m/counter -1")
 			m.kazooQueue()
 		})
@@ -302,21 +302,17 @@ func (pt *peerTest) kazooQueue() {
 	pt.peer.ask("urgent True", "take /m/queue")
 	item, err := q.Take(pt.ctx)
 	require.NoError(pt, err)
-	if string(item.Data) != "usual" {
-		pt.Errorf("took %s", item.Data)
-	}
+	assert.Equal(pt, "usual", string(item.Data))
 	last, err := q.Take(pt.ctx)
 	require.NoError(pt, err)
-	if string(last.Data) != "late" {
-		pt.Errorf("took %s", last.Data)
-	}
+	assert.Equal(pt, "late", string(last.Data))
 	pt.peer.ask("None", "taken /m/queue") // the queue has no free items
 	require.NoError(pt, item.Return(pt.ctx))
 	pt.peer.ask("usual True", "take /m/queue")
 	require.NoError(pt, last.Ack(pt.ctx))
-	if n, err := q.Len(pt.ctx); err != nil || n != 0 {
-		pt.Errorf("%d items are left, %v", n, err)
-	}
+	n, err := q.Len(pt.ctx)
+	assert.NoError(pt, err)
+	assert.Zero(pt, n)
 }
 
 // TestRecipesWithCurator uses the recipes of zebu and Apache Curator on the same znodes, on both
@@ -337,9 +333,9 @@ func TestRecipesWithCurator(t *testing.T) {
 			m.peer.ask("go", "leader /m/election2")
 			require.NoError(m, leads.Release(ctx))
 			m.peer.ask("5", "count /m/counter 5")
-			if v, err := recipes.NewCounter(m.c, "/m/counter", recipes.Curator).Add(ctx, -7); err != nil || v != -2 {
-				t.Errorf("counted to %d, %v", v, err)
-			}
+			v, err := recipes.NewCounter(m.c, "/m/counter", recipes.Curator).Add(ctx, -7)
+			assert.NoError(t, err)
+			assert.EqualValues(t, -2, v)
 			m.peer.ask("-1", "count /m/counter 1")
 			m.curatorQueues()
 			m.curatorServices()
@@ -397,7 +393,8 @@ func (pt *peerTest) curatorServices() {
 	defer s.Close()
 	l := s.Instances()
 	if len(l) != 2 || l[0].ID != "go" || l[1].ID != "java" || l[1].HostPort() != "10.0.0.2:2" || l[1].Weight != 7 || l[1].Registered.IsZero() {
-		pt.Errorf("%+v, %v", l, s.Unreadable())
+		pt.Errorf("got %+v, %v; want go, then java, registered at 10.0.0.2:2 with weight 7",
+			l, s.Unreadable())
 	}
 	require.NoError(pt, ours.Unregister(pt.ctx))
 	pt.peer.ask("{java=10.0.0.2:2 {weight=7} true}", "instances /m/services s")
@@ -409,7 +406,6 @@ func (pt *peerTest) curatorServices() {
 	pt.peer.ask("[asks, go, java]", "members /m/group")
 	members, err := g.Members(pt.ctx)
 	require.NoError(pt, err)
-	if string(members["java"]) != "2" || string(members["go"]) != "1" {
-		pt.Errorf("members %q", members)
-	}
+	assert.Equal(pt, "2", string(members["java"]))
+	assert.Equal(pt, "1", string(members["go"]))
 }

@@ -55,7 +55,8 @@ func TestGoClientEnsembleSuite(t *testing.T) {
 	passed := strings.Count(out, "\n--- PASS: TestIntegration")
 	if err != nil || passed != len(want) {
 		failures := regexp.MustCompile(`(?m)^\s*--- (FAIL|SKIP).*|^panic.*|\S+_test\.go:\d+: .*`).FindAllString(out, -1)
-		t.Fatalf("%v, %d passed:\n%s", err, passed, strings.Join(failures[max(0, len(failures)-60):], "\n"))
+		t.Fatalf("%v, %d passed, want %d:\n%s",
+			err, passed, len(want), strings.Join(failures[max(0, len(failures)-60):], "\n"))
 	}
 }
 
@@ -131,7 +132,8 @@ func TestKazooEnsembleSuite(t *testing.T) {
 			out, err := peertest.RunSuite(t, cmd)
 			summary := regexp.MustCompile(`(?m)^(FAILED|ERROR) .*|^.*\d+ passed.*`).FindAllString(out, -1)
 			if err != nil {
-				t.Errorf("%v\n%s\n%s", err, strings.Join(summary, "\n"), out[max(0, len(out)-4000):])
+				t.Errorf("the suite failed: %v\n%s\n%s",
+					err, strings.Join(summary, "\n"), out[max(0, len(out)-4000):])
 			}
 			t.Log(strings.Join(summary, "\n"))
 		})

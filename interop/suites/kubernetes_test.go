@@ -45,7 +45,7 @@ func TestKubernetesStorage(t *testing.T) {
 	suite.Wait()
 	passed := strings.Count(out, "--- PASS")
 	if err != nil || passed < 500 {
-		t.Fatalf("%v, %d passed:\n%s", err, passed, goFailures(out))
+		t.Fatalf("%v, %d passed; want at least 500:\n%s", err, passed, goFailures(out))
 	}
 	t.Logf("%d tests passed, %d skipped themselves", passed, strings.Count(out, "--- SKIP"))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -35,7 +36,7 @@ func TestGoClientSuite(t *testing.T) {
 	passed := strings.Count(string(out), "\n--- PASS: TestIntegration")
 	if err != nil || passed < 20 {
 		failures := regexp.MustCompile(`(?m)^\s*--- FAIL.*|^panic.*|\S+_test\.go:\d+: [^\[].*`).FindAllString(string(out), 40)
-		t.Fatalf("%v, %d passed:\n%s", err, passed, strings.Join(failures, "\n"))
+		t.Fatalf("%v, %d passed; want at least 20:\n%s", err, passed, strings.Join(failures, "\n"))
 	}
 	t.Logf("%d integration tests passed", passed)
 }
@@ -56,12 +57,10 @@ func TestCuratorRecipes(t *testing.T) {
 		cmd.Stderr = &log
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s%s", m.Name(), err, out, log.String())
+			t.Fatalf("%s: the recipes failed: %v\n%s%s", m.Name(), err, out, log.String())
 		}
 		printed[i] = string(out)
 	}
-	if printed[0] != printed[1] {
-		t.Errorf("ZooKeeper:\n%szebu:\n%s", printed[0], printed[1])
-	}
+	assert.Equal(t, printed[0], printed[1], "want zebu to print what ZooKeeper does")
 	t.Log(printed[1])
 }
