@@ -41,9 +41,9 @@ func TestNotificationsFromSelf(t *testing.T) {
 	e.Start(0, 0, 0)
 	e.Ready()
 	assert.NoError(t, e.Recv(1, 1, &proto.Notification{Leader: 3, Round: 1, Version: 2}))
-	if r := e.Ready(); len(r.Messages) != 0 || e.Vote().Leader != 1 {
-		t.Errorf("%+v, votes %v", r, e.Vote())
-	}
+	r := e.Ready()
+	assert.Empty(t, r.Messages)
+	assert.EqualValues(t, 1, e.Vote().Leader)
 }
 
 // TestIntervals checks the settings for intervals.
@@ -58,7 +58,7 @@ func TestIntervals(t *testing.T) {
 	}
 	for i, want := range []proto.Millis{50, 150, 270, 390} {
 		if wakes[i] != want {
-			t.Errorf("wakes at %v", wakes)
+			t.Errorf("wakes at %v, want %v at %d", wakes, want, i)
 		}
 	}
 }
@@ -75,15 +75,14 @@ func TestManyUnknownServers(t *testing.T) {
 		r := e.Ready()
 		require.Len(t, r.Messages, 1, "unknown server %d: messages", id)
 	}
-	if len(e.answers) > maxAnswers || e.resultWaiters.Len() > maxAnswers {
-		t.Errorf("keeps %d answers and %d waiting servers", len(e.answers), e.resultWaiters.Len())
-	}
+	require.LessOrEqual(t, len(e.answers), maxAnswers)
+	assert.LessOrEqual(t, e.resultWaiters.Len(), maxAnswers)
 	for _, from := range []proto.ServerID{2, 3} {
 		assert.NoError(t, e.Recv(2, from, &proto.Notification{Leader: 3, Round: 1, Version: 2}))
 	}
-	if r := e.Ready(); r.Decision == nil || len(r.Messages) > 2*maxAnswers {
-		t.Errorf("%v, %d messages", r.Decision, len(r.Messages))
-	}
+	r := e.Ready()
+	assert.NotNil(t, r.Decision)
+	assert.LessOrEqual(t, len(r.Messages), 2*maxAnswers)
 }
 
 // FuzzRecv receives any notifications. They must not cause a panic, and each decision must be for a

@@ -88,7 +88,7 @@ func TestBestCandidateLeads(t *testing.T) {
 				t.Errorf("%d is %v %v, want %v\n%v", h.id, h.e.State(), h.e.Vote(), want, c)
 			}
 			if decided[h.id] != 1 {
-				t.Errorf("%d decided %d times", h.id, decided[h.id])
+				t.Errorf("%d decided %d times, want once", h.id, decided[h.id])
 			}
 		}
 	})

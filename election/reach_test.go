@@ -23,9 +23,8 @@ func startWithHeartbeats(t *testing.T) *Election {
 func TestNoVoteForOnlyEpochs(t *testing.T) {
 	e := startWithHeartbeats(t)
 	require.NoError(t, e.Recv(1, 2, &proto.Notification{Leader: 2, Round: 1, PeerEpoch: 2}))
-	if v := e.Vote(); v.Leader != 1 {
-		t.Errorf("the vote is %+v", v)
-	}
+	v := e.Vote()
+	assert.EqualValues(t, 1, v.Leader)
 }
 
 func TestNonMemberStaysPlain(t *testing.T) {

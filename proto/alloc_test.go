@@ -31,10 +31,10 @@ func TestCommonRecordsDoNotAllocate(t *testing.T) {
 			d.Reset(buf)
 			r.Decode(&d)
 		}); n != 0 {
-			t.Errorf("%T: %v allocations", r, n)
+			t.Errorf("%T: %v allocations, want none", r, n)
 		}
 		if d.Err() != nil || d.Remaining() != 0 {
-			t.Errorf("%T: %v, %d bytes left", r, d.Err(), d.Remaining())
+			t.Errorf("%T: %v, %d bytes left; want none", r, d.Err(), d.Remaining())
 		}
 	}
 }

@@ -41,7 +41,7 @@ func FuzzDecode(f *testing.F) {
 		r2, d2 := newRecord(r), NewDecoder(encoded)
 		r2.Decode(&d2)
 		if d2.Err() != nil || d2.Remaining() != 0 || !reflect.DeepEqual(r, r2) {
-			t.Errorf("%T: %+v became %+v, %v", r, r, r2, d2.Err())
+			t.Errorf("%T: %+v became %+v, %v; want the same", r, r, r2, d2.Err())
 		}
 	})
 }

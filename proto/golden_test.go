@@ -143,7 +143,7 @@ func TestGolden(t *testing.T) {
 		d := NewDecoder(raw)
 		got.Decode(&d)
 		if d.Err() != nil || d.Remaining() != 0 {
-			t.Errorf("%s %s: %v, %d bytes left", class, variant, d.Err(), d.Remaining())
+			t.Errorf("%s %s: %v, %d bytes left; want none", class, variant, d.Err(), d.Remaining())
 		}
 		assert.Equal(t, want, got, "%s %s", class, variant)
 		_, isReconfig := got.(*ReconfigRequest)
@@ -228,7 +228,8 @@ func TestTruncated(t *testing.T) {
 			// the readOnly byte
 			optional := n == len(line[2])-1 && strings.HasPrefix(line[0], "proto.Connect")
 			if (d.Err() == nil) != optional {
-				t.Errorf("%s %s cut to %d of %d bytes: %v", line[0], line[1], n, len(line[2]), d.Err())
+				t.Errorf("%s %s cut to %d of %d bytes: %v, want success: %t",
+					line[0], line[1], n, len(line[2]), d.Err(), optional)
 			}
 			if d.Err() != nil && d.Remaining() != 0 {
 				t.Errorf("%s %s: %d bytes remain after a failure", line[0], line[1], d.Remaining())

@@ -38,9 +38,10 @@ func TestAnnouncementOfHeartbeats(t *testing.T) {
 			want := Notification{Version: 2, Config: "c", History: history, Heartbeats: heartbeats}
 			b := want.Append(nil)
 			var got Notification
-			if err := got.Decode(b); err != nil || got != want || IsHeartbeat(b) {
-				t.Errorf("%+v, %v", got, err)
-			}
+			err := got.Decode(b)
+			assert.NoError(t, err)
+			assert.Equal(t, want, got)
+			assert.False(t, IsHeartbeat(b))
 		}
 	}
 }

@@ -75,9 +75,13 @@ func TestFirstErrorIsKept(t *testing.T) {
 
 func TestDecoderPosition(t *testing.T) {
 	d := NewDecoder(AppendBool(AppendInt32(AppendBool(nil, true), 7), false))
-	if !d.Bool() || d.Offset() != 1 || d.Remaining() != 5 || len(d.Rest()) != 5 || d.Int32() != 7 || d.Byte() != 0 || d.Remaining() != 0 {
-		t.Errorf("offset %d, %v", d.Offset(), d.Err())
-	}
+	assert.True(t, d.Bool())
+	assert.Equal(t, 1, d.Offset())
+	assert.Equal(t, 5, d.Remaining())
+	assert.Len(t, d.Rest(), 5)
+	assert.EqualValues(t, 7, d.Int32())
+	assert.Zero(t, d.Byte())
+	assert.Zero(t, d.Remaining())
 	b := AppendInt32(nil, 0)
 	PutInt32(b, -2)
 	d.Reset(b)
@@ -86,9 +90,9 @@ func TestDecoderPosition(t *testing.T) {
 
 func TestZxid(t *testing.T) {
 	z := MakeZxid(0x7fffffff, 0xfffffffe)
-	if z.Epoch() != 0x7fffffff || z.Counter() != 0xfffffffe || z.String() != "0x7ffffffffffffffe" {
-		t.Errorf("epoch %d, counter %d, %v", z.Epoch(), z.Counter(), z)
-	}
+	assert.EqualValues(t, 0x7fffffff, z.Epoch())
+	assert.EqualValues(t, 0xfffffffe, z.Counter())
+	assert.Equal(t, "0x7ffffffffffffffe", z.String())
 	assert.Equal(t, "0xffffffffffffffff", SessionID(-1).String())
 }
 

@@ -94,11 +94,12 @@ func TestElectionHello(t *testing.T) {
 	} {
 		b := h.Append(nil)
 		if got := sizeOf(t, b); got != len(b) {
-			t.Errorf("%+v: size %d of %d", h, got, len(b))
+			t.Errorf("%+v: got the size %d, want %d", h, got, len(b))
 		}
 		var got ElectionHello
 		if err := got.Decode(b); err != nil || got.ID != h.ID || got.MultiAddress != h.MultiAddress || len(got.Addrs) != len(h.Addrs) {
-			t.Errorf("%+v became %+v: %v", h, got, err)
+			t.Errorf("%+v became %+v: %v, want the same id, flag and number of addresses",
+				h, got, err)
 		}
 		for i := range got.Addrs {
 			if got.Addrs[i] != h.Addrs[i] {
@@ -110,9 +111,10 @@ func TestElectionHello(t *testing.T) {
 	want := "ffffffffffff0001" + "0000000000000007" + "0000000b" + hex.EncodeToString([]byte("a:1|[::2]:2"))
 	assert.Equal(t, want, hex.EncodeToString(b), "%x,", b)
 	var bare ElectionHello
-	if err := bare.Decode(AppendInt64(nil, 3)); err != nil || bare.ID != 3 || bare.Addrs != nil {
-		t.Errorf("bare id: %+v, %v", bare, err)
-	}
+	err := bare.Decode(AppendInt64(nil, 3))
+	assert.NoError(t, err)
+	assert.EqualValues(t, 3, bare.ID)
+	assert.Nil(t, bare.Addrs)
 }
 
 // sizeOf returns the size of a message. It calls ElectionHelloSize as the reader of a connection
@@ -164,7 +166,7 @@ func FuzzDecodeNotification(f *testing.F) {
 		}
 		var again Notification
 		if err := again.Decode(n.Append(nil)); err != nil || again != n {
-			t.Fatalf("%+v became %+v: %v", n, again, err)
+			t.Fatalf("%+v became %+v: %v, want the same", n, again, err)
 		}
 	})
 }
@@ -180,7 +182,7 @@ func FuzzDecodeElectionHello(f *testing.F) {
 		}
 		var again ElectionHello
 		if err := again.Decode(h.Append(nil)); err != nil || again.ID != h.ID || len(again.Addrs) != len(h.Addrs) {
-			t.Fatalf("%+v became %+v: %v", h, again, err)
+			t.Fatalf("%+v became %+v: %v, want the same", h, again, err)
 		}
 	})
 }

@@ -100,7 +100,7 @@ func FuzzPacketData(f *testing.F) {
 		if rev, err := DecodeRevalidation(b); err == nil {
 			again, err := DecodeRevalidation(rev.Append(nil))
 			if err != nil || !reflect.DeepEqual(rev, again) {
-				t.Errorf("revalidation: %+v became %+v, %v", rev, again, err)
+				t.Errorf("revalidation: %+v became %+v, %v; want the same", rev, again, err)
 			}
 		}
 		if n, err := DecodeInt32(b); err == nil {
@@ -123,7 +123,8 @@ func TestExtensions(t *testing.T) {
 			want = 0
 		}
 		if e, n := PacketExtensions(&p), PacketMaxBuffer(&p); len(p.Data) != c.size || e != c.extensions || n != want {
-			t.Errorf("%+v: %d bytes, extensions %x, jute.maxbuffer %d", c, len(p.Data), e, n)
+			t.Errorf("%+v: %d bytes, extensions %x, jute.maxbuffer %d; want %d, %x, %d",
+				c, len(p.Data), e, n, c.size, c.extensions, want)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestCanonicalText(t *testing.T) {
 	for _, c := range slices.Concat(canonical, secure) {
 		config, err := ParseConfig(c.in)
 		if err != nil {
-			t.Errorf("%q: %v", c.in, err)
+			t.Errorf("%q does not parse: %v", c.in, err)
 			continue
 		}
 		assert.Equal(t, c.out, config.String(), "%q", c.in)
@@ -115,20 +115,21 @@ func TestParseErrors(t *testing.T) {
 func TestConfigMembers(t *testing.T) {
 	c, err := ParseConfig("server.2=a:1:2:observer;7\nserver.1=b:1:2\nserver.5=c:1:2|d:3:4:participant\nversion=1f")
 	require.NoError(t, err)
-	if c.Voters().String() != "1,5" || c.Observers().String() != "2" || c.Version != 0x1f || c.Hierarchical() {
-		t.Errorf("voters %v, observers %v, version %v", c.Voters(), c.Observers(), c.Version)
-	}
+	assert.Equal(t, "1,5", c.Voters().String())
+	assert.Equal(t, "2", c.Observers().String())
+	assert.EqualValues(t, 0x1f, c.Version)
+	assert.False(t, c.Hierarchical())
 	m := c.Member(2)
 	require.NotNil(t, m, "member 2")
 	assert.Equal(t, proto.HostPort{Host: "0.0.0.0", Port: 7}, m.Client, "member 2")
-	if m := c.Member(5); m == nil || len(m.Addrs) != 2 || m.Addrs[1] != (PeerAddr{"d", 3, 4}) {
-		t.Errorf("member 5: %v", m)
-	}
+	m = c.Member(5)
+	require.NotNil(t, m)
+	require.Len(t, m.Addrs, 2)
+	assert.Equal(t, PeerAddr{"d", 3, 4}, m.Addrs[1])
 	assert.Nil(t, c.Member(3), "there is no member 3")
 	moved, err := ParseConfig("server.2=a:1:2:observer;8\nserver.1=b:1:2\nserver.5=c:1:2|d:3:4:participant\nversion=1f")
-	if err != nil || moved.SameMembers(c) {
-		t.Errorf("another client port is a change of members: %v", err)
-	}
+	require.NoError(t, err)
+	assert.False(t, moved.SameMembers(c))
 }
 
 func FuzzParseConfig(f *testing.F) {
@@ -145,7 +146,7 @@ func FuzzParseConfig(f *testing.F) {
 		again, err := ParseConfig(c.String())
 		require.NoError(t, err, "%q became %q", text, c)
 		if again.String() != c.String() || !again.SameMembers(c) {
-			t.Fatalf("%q became %q, then %q", text, c, again)
+			t.Fatalf("%q became %q, then %q; want the same twice", text, c, again)
 		}
 		v := c.Verifier()
 		if v.HasQuorum(Set{}) {

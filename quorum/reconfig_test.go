@@ -61,13 +61,11 @@ func TestNext(t *testing.T) {
 			old := config(t, base)
 			before := old.String()
 			next, err := old.Next(&r, c.rules)
-			if old.String() != before {
-				t.Errorf("the configuration became %q", old)
-			}
+			assert.Equal(t, before, old.String())
 			fault, failed := strings.CutPrefix(c.want, "!")
 			switch {
 			case !failed && err != nil:
-				t.Error(err)
+				t.Errorf("got %v, want %q", err, c.want)
 			case !failed && next.lines() != c.want:
 				t.Errorf("%q, want %q", next.lines(), c.want)
 			case fault == "malformed" && !errors.Is(err, ErrMalformed):
@@ -115,7 +113,7 @@ func FuzzNext(f *testing.F) {
 		next.Version = 9
 		again, err := ParseConfig(next.String())
 		if err != nil || again.String() != next.String() || again.Version != 9 {
-			t.Fatalf("%q is read as %v, %v", next, again, err)
+			t.Fatalf("%q is read as %v, %v; want the same, with version 9", next, again, err)
 		}
 	})
 }

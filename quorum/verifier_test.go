@@ -88,9 +88,8 @@ func TestQuorums(t *testing.T) {
 func TestJoint(t *testing.T) {
 	old, next := config(t, three).Verifier(), config(t, "server.3=a:1:2\nserver.5=a:1:2\nserver.6=a:1:2").Verifier()
 	j := NewJoint(old, next)
-	if got := j.Voters().String(); got != "1,2,3,5,6" {
-		t.Errorf("voters %s", got)
-	}
+	got := j.Voters().String()
+	assert.Equal(t, "1,2,3,5,6", got)
 	for ids, want := range map[string]bool{"1,2": false, "5,6": false, "1,3,5": true, "1,2,5,6": true, "2,3,4": false} {
 		if j.HasQuorum(parseSet(t, ids)) != want {
 			t.Errorf("%s: a quorum of both: not %v", ids, want)
@@ -136,7 +135,7 @@ func TestOracle(t *testing.T) {
 		{Oracle{Needed: true, Grants: true}, config(t, three).Verifier(), NewSet(1), false},
 	} {
 		if got := c.o.HasQuorum(c.v, c.acks); got != c.want {
-			t.Errorf("%+v with %v of %v: %v", c.o, c.acks, c.v.Voters(), got)
+			t.Errorf("%+v with %v of %v: %v, want %v", c.o, c.acks, c.v.Voters(), got, c.want)
 		}
 	}
 }
@@ -196,13 +195,13 @@ func TestSet(t *testing.T) {
 			delete(model, id)
 		}
 		if s.Len() != len(model) || !slices.IsSorted(s.IDs()) || s.Has(id) != model[id] {
-			t.Fatalf("%v, %v", s, model)
+			t.Fatalf("got %v, want the sorted ids of %v", s, model)
 		}
 	}
 	u := NewSet(3, 1, 3).Union(NewSet(2))
-	if u.String() != "1,2,3" || !u.Equal(NewSet(1, 2, 3)) || u.Equal(NewSet(1, 2)) {
-		t.Errorf("union %v", u)
-	}
+	assert.Equal(t, "1,2,3", u.String())
+	assert.True(t, u.Equal(NewSet(1, 2, 3)))
+	assert.False(t, u.Equal(NewSet(1, 2)))
 	c := u.Clone()
 	c.Clear()
 	assert.Equal(t, 3, u.Len(), "a clone shares memory with its original")
@@ -214,7 +213,7 @@ func TestHasQuorumAllocatesNothing(t *testing.T) {
 	for _, text := range []string{three, nine} {
 		v := config(t, text).Verifier()
 		if n := testing.AllocsPerRun(100, func() { v.HasQuorum(acks) }); n != 0 {
-			t.Errorf("%v: %v allocations", v.Voters(), n)
+			t.Errorf("%v: %v allocations, want none", v.Voters(), n)
 		}
 	}
 }

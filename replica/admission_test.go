@@ -52,7 +52,8 @@ func TestOnlyMembersLearn(t *testing.T) {
 		m.activate(activation{config: parse(voter + "version=1"), leader: 1})
 		if linked := m.leader.links.Has(2); linked != readmitted ||
 			joins(2, proto.PacketFollowerInfo) != readmitted {
-			t.Errorf("%v: after the removal, linked is %v", c.name, linked)
+			t.Errorf("%v: after the removal, linked is %v; want linked and able to join: %t",
+				c.name, linked, readmitted)
 		}
 		m.Advance(Clock{Mono: readmissionTime})
 		if joins(2, proto.PacketFollowerInfo) {

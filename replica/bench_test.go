@@ -96,7 +96,7 @@ func BenchmarkGetData(b *testing.B) {
 		var fx Effect
 		out, fx = r.Read(c, &get, out[:0])
 		if fx.Err != proto.OK {
-			b.Fatal(fx.Err)
+			b.Fatalf("got %v, want OK", fx.Err)
 		}
 	}
 }

@@ -92,7 +92,8 @@ func TestLeaseExpiresOverQuota(t *testing.T) {
 	f.commit()
 	calls := f.r.TakeCalls()
 	if len(calls) != 1 || calls[0].Result.Err != mvcc.ErrNoSpace || f.r.Etcd().NumLeases() != 1 {
-		t.Fatalf("%+v, %d leases", calls[0], f.r.Etcd().NumLeases())
+		t.Fatalf("got %+v and %d leases, want one call with ErrNoSpace and 1",
+			calls, f.r.Etcd().NumLeases())
 	}
 	for range 10 {
 		f.advance(700)
@@ -137,7 +138,8 @@ func TestAnswersInAnyOrder(t *testing.T) {
 		want := []int{1, 1, 0, 1, 1, 0}[n]
 		calls := f.r.TakeCalls()
 		if len(calls) != want || (want > 0 && calls[0].Value != int64(calls[0].Lease)+10) {
-			t.Errorf("answer %d: %d calls", n, len(calls))
+			t.Errorf("answer %d: %d calls, want %d, each with the value of its lease plus 10",
+				n, len(calls), want)
 		}
 	}
 	f.r.locked().stop(nil)

@@ -258,7 +258,8 @@ func (f *fuzzDriver) apply(n int) {
 	outs, buf := f.r.Outputs()
 	for _, o := range outs {
 		if o.Start > o.End || o.End > len(buf) {
-			f.t.Fatalf("output [%d, %d) of %d bytes", o.Start, o.End, len(buf))
+			f.t.Fatalf("output [%d, %d) of %d bytes; want a range within them",
+				o.Start, o.End, len(buf))
 		}
 	}
 	f.r.LendBuffer(nil)

@@ -145,12 +145,11 @@ func TestSnapshotIsVerifiedByLaterDigest(t *testing.T) {
 	_, err := load(true)
 	assert.Error(t, err, "a whole snapshot with a wrong digest is accepted")
 	r, err := load(false)
-	if err != nil || r.DigestError() == nil {
-		t.Fatalf("%v, digest error: %v", err, r.DigestError())
-	}
-	if err := r.replay(next); err != nil || r.DigestError() != nil {
-		t.Errorf("%v, digest error: %v", err, r.DigestError())
-	}
+	require.NoError(t, err)
+	require.Error(t, r.DigestError())
+	err = r.replay(next)
+	require.NoError(t, err)
+	assert.NoError(t, r.DigestError())
 }
 
 // fill loads an image.

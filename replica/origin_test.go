@@ -31,14 +31,13 @@ func TestStrangerIsIgnored(t *testing.T) {
 		adopted := proto.Notification{Leader: 3, Zxid: vote.Zxid, Round: vote.Round, PeerEpoch: vote.Epoch}
 		require.NoError(t, m.HandleNotification(1, &adopted))
 		answers := m.Ready().Notifications
-		if len(answers) != 1 || answers[0].Notification.Leader != proto.NoServer ||
-			answers[0].Notification.History.Origin != testOrigin {
-			t.Errorf("%s: it gets %+v", name, answers)
-		}
+		require.Len(t, answers, 1, name)
+		assert.Equal(t, proto.NoServer, answers[0].Notification.Leader, name)
+		assert.Equal(t, testOrigin, answers[0].Notification.History.Origin, name)
 		m.Advance(Clock{Mono: 5000})
-		if m.State() != proto.Looking || m.Vote().Leader != 3 || m.Exclusions().Strangers != "1" {
-			t.Errorf("%s: %v with %+v and %+v", name, m.State(), m.Vote(), m.Exclusions())
-		}
+		assert.Equal(t, proto.Looking, m.State(), name)
+		assert.EqualValues(t, 3, m.Vote().Leader, name)
+		assert.Equal(t, "1", m.Exclusions().Strangers, name)
 		m.PeerUp(1)
 		if got := m.Exclusions().Strangers; got != "" {
 			t.Errorf("%s: after its restart, the strangers are %q", name, got)
@@ -77,7 +76,9 @@ func TestSupersededMemberAbstains(t *testing.T) {
 		require.NoError(t, m.HandleNotification(1, &n))
 		if abstains := m.Vote().Zxid == -1; abstains != serving ||
 			m.Exclusions().Superseded != serving {
-			t.Errorf("serving %v: the vote is %+v, with %+v", serving, m.Vote(), m.Exclusions())
+			t.Errorf("serving %v: the vote is %+v, with %+v; "+
+				"want it to abstain as superseded only if serving",
+				serving, m.Vote(), m.Exclusions())
 		}
 	}
 }

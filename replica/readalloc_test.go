@@ -14,10 +14,10 @@ func TestReadDoesNotAllocate(t *testing.T) {
 	reply := make([]byte, 0, 1<<10)
 	allocs := testing.AllocsPerRun(100, func() {
 		if _, effect := f.r.Read(c, &req, reply); effect.Err != proto.OK {
-			t.Fatal(effect.Err)
+			t.Fatalf("got %v, want OK", effect.Err)
 		}
 	})
 	if allocs != 0 {
-		t.Errorf("a read allocates %v times", allocs)
+		t.Errorf("a read allocates %v times, want none", allocs)
 	}
 }

@@ -63,7 +63,7 @@ func TestConfigOfNewLeader(t *testing.T) {
 		}
 		m.learner.Wrote(zab.EnterEpoch)
 		if !m.learner.Serving() {
-			t.Fatalf("%s: %v", name, m.learner.Ready().Ended)
+			t.Fatalf("%s: the learner does not serve: %v", name, m.learner.Ready().Ended)
 		}
 		if test.then != nil {
 			test.then(m.learner.Learner)

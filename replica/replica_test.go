@@ -283,7 +283,8 @@ func TestMultiReadIsBounded(t *testing.T) {
 		body = (&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(body)
 		buf, fx := f.r.Read(c, &Request{Op: proto.OpMultiRead, Body: body}, nil)
 		if fx.Err != want || (want != proto.OK && len(buf) != 20) {
-			t.Errorf("%d times a megabyte: %v, %d bytes", n, fx.Err, len(buf))
+			t.Errorf("%d times a megabyte: %v, %d bytes; want %v, and 20 bytes with an error",
+				n, fx.Err, len(buf), want)
 		}
 	}
 }
@@ -348,9 +349,9 @@ func TestUnknownOperationClosesConnection(t *testing.T) {
 		d := proto.NewDecoder(buf[4:])
 		var hdr proto.ReplyHeader
 		hdr.Decode(&d)
-		if !fx.Close || hdr.Err != proto.ErrUnimplemented || hdr.Zxid != -1 {
-			t.Errorf("op %d: %+v %+v", op, hdr, fx)
-		}
+		assert.True(t, fx.Close, "op %d", op)
+		assert.Equal(t, proto.ErrUnimplemented, hdr.Err, "op %d", op)
+		assert.EqualValues(t, -1, hdr.Zxid, "op %d", op)
 	}
 }
 
@@ -371,9 +372,10 @@ func TestReadOnClosedConnectionLeavesNoState(t *testing.T) {
 		{Op: proto.OpAddWatch, Body: (&proto.AddWatchRequest{Path: "/n", Mode: proto.AddWatchRecursive}).Append(nil)},
 		{Op: proto.OpSetWatches, Body: (&proto.SetWatches{DataWatches: []string{"/n"}}).Append(nil)},
 	} {
-		if buf, fx := f.r.Read(old, req, nil); len(buf) > 0 || !fx.Close || fx.Watch.Path != "" {
-			t.Errorf("op %d: % x %+v", req.Op, buf, fx)
-		}
+		buf, fx := f.r.Read(old, req, nil)
+		assert.Empty(t, buf, "op %d", req.Op)
+		assert.True(t, fx.Close, "op %d", req.Op)
+		assert.Empty(t, fx.Watch.Path, "op %d", req.Op)
 	}
 	f.r.Disconnect(next)
 	f.submit(f.connect("w"), 1, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: -1})

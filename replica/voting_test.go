@@ -91,7 +91,8 @@ func TestEmptyMemberVotes(t *testing.T) {
 			v.sendTo(t, m)
 		}
 		if votes := m.Vote().Zxid != -1; votes != c.votes || m.Exclusions().Empty == c.votes {
-			t.Errorf("%s: the vote is %+v, with %+v", name, m.Vote(), m.Exclusions())
+			t.Errorf("%s: the vote is %+v, with %+v; want a vote: %t, or else Empty",
+				name, m.Vote(), m.Exclusions(), c.votes)
 		}
 		if !c.votes && !m.Voting().AwaitsHistory {
 			t.Errorf("%s: it would vote after a restart", name)
@@ -319,9 +320,9 @@ func TestEmptyMemberWithdrawsItsVoteForAnOlderHistory(t *testing.T) {
 func TestEmptyMemberVotesForZooKeeper(t *testing.T) {
 	m := startLast(t, 3, New(Options{}), Disk{})
 	ownVote{1, 5, "", 3}.sendTo(t, m)
-	if v := m.Vote(); v.Leader != 1 || v.Round != 1 {
-		t.Errorf("the vote is %+v", v)
-	}
+	v := m.Vote()
+	assert.EqualValues(t, 1, v.Leader)
+	assert.EqualValues(t, 1, v.Round)
 }
 
 func TestEmptyMemberSpreadsNoConfiguration(t *testing.T) {
@@ -331,7 +332,6 @@ func TestEmptyMemberSpreadsNoConfiguration(t *testing.T) {
 	m := NewMember(MemberOptions{ID: 3, Committed: config, Reconfig: true}, New(Options{}), disk)
 	m.Start()
 	sent, err := quorum.ParseConfig(m.Ready().Notifications[0].Notification.Config)
-	if err != nil || sent.Version != 0 {
-		t.Errorf("it sends %v, %v", sent, err)
-	}
+	require.NoError(t, err)
+	assert.Zero(t, sent.Version)
 }

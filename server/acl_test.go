@@ -93,7 +93,8 @@ func TestAllowedNeedsEveryPermission(t *testing.T) {
 		} {
 			authenticated, permitted := s.Allowed(tt.scheme, []byte(tt.auth), tt.from, proto.PermAll)
 			if authenticated != tt.authenticated || permitted != tt.permitted {
-				t.Errorf("perms %d, %s %q from %v: %t %t", perms, tt.scheme, tt.auth, tt.from, authenticated, permitted)
+				t.Errorf("perms %d, %s %q from %v: %t %t; want %t %t", perms, tt.scheme, tt.auth,
+					tt.from, authenticated, permitted, tt.authenticated, tt.permitted)
 			}
 		}
 	}

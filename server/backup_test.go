@@ -54,15 +54,14 @@ func TestRestoreSnapshot(t *testing.T) {
 	r.Must(5, proto.OpSetData, zktest.Set("/new", nil))
 
 	at, err := s.RestoreSnapshot(bytes.NewReader(older))
-	if err != nil || at <= olderZxid {
-		t.Fatalf("restored at %v: %v", at, err)
-	}
+	require.NoError(t, err)
+	require.Greater(t, at, olderZxid)
 	for _, _, ok := r.Next(); ok; _, _, ok = r.Next() {
 	}
 	r = zktest.Dial(t, s)
-	if got, ok := r.Resume(resp.SessionID, resp.Passwd, at); !ok || got.SessionID != resp.SessionID {
-		t.Fatalf("the session is in the snapshot: %+v, answered %t", got, ok)
-	}
+	got, ok := r.Resume(resp.SessionID, resp.Passwd, at)
+	require.True(t, ok)
+	require.Equal(t, resp.SessionID, got.SessionID)
 	code, _ := r.Call(1, proto.OpExists, zktest.Read("/new", false))
 	assert.Equal(t, proto.ErrNoNode, code, "/new")
 	r.Must(2, proto.OpSetData, zktest.Set("/e", nil))
@@ -71,12 +70,12 @@ func TestRestoreSnapshot(t *testing.T) {
 	}
 
 	at, err = s.RestoreSnapshot(bytes.NewReader(newer))
-	if err != nil || at <= newerZxid || at.Epoch() != newerZxid.Epoch()+1 {
-		t.Fatalf("restored at %v: %v", at, err)
-	}
+	require.NoError(t, err)
+	require.Greater(t, at, newerZxid)
+	require.Equal(t, newerZxid.Epoch()+1, at.Epoch())
 	r.Closed()
 	r = zktest.Dial(t, s)
-	got, ok := r.Resume(resp.SessionID, resp.Passwd, 0)
+	got, ok = r.Resume(resp.SessionID, resp.Passwd, 0)
 	require.True(t, ok, "a session that is not in the snapshot was resumed")
 	require.Zero(t, got.SessionID, "a session that is not in the snapshot was resumed")
 	r = newClient(t, s)

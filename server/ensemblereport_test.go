@@ -82,14 +82,14 @@ func TestMembersReport(t *testing.T) {
 			"zk_peer_state\tobserving - broadcast\n": status.Observer,
 		} {
 			if strings.Contains(mntr, text) != (mode == of) {
-				t.Errorf("mntr of the %s, %q: %v", mode, text, mode != of)
+				t.Errorf("mntr of the %s, %q: %v; want %v", mode, text, mode != of, mode == of)
 			}
 		}
-		if !strings.Contains(mntr, "zk_quorum_size\t3\n") || !strings.HasSuffix(config, ":observer\nversion=0") {
-			t.Errorf("conf:\n%s", config)
-		}
+		assert.Contains(t, mntr, "zk_quorum_size\t3\n")
+		assert.Regexp(t, `:observer\nversion=0$`, config)
 		if e := s.Ensemble(); members[e.Leader] != leader || e.Voting() != (mode != status.Observer) {
-			t.Errorf("the %s reports %d as leader", mode, e.Leader)
+			t.Errorf("the %s reports %d as leader, "+
+				"want the real one, and only an observer not to vote", mode, e.Leader)
 		}
 		if got, want := s.clients.RequestLimit(), map[bool]int64{false: 500, true: 1000}[mode == status.Observer]; got != want {
 			t.Errorf("the %s's part of globalOutstandingLimit is %d, want %d", mode, got, want)
@@ -129,7 +129,7 @@ func checkLinks(t *testing.T, byMode map[status.Mode]*Server) {
 	s := byMode[status.Leader]
 	links := s.Observers()
 	if len(links) != 1 || links[0].ID != 4 || links[0].Sent == 0 || links[0].Requests == 0 || links[0].LastZxid == -1 {
-		t.Errorf("observers: %+v", links)
+		t.Errorf("observers: %+v, want observer 4 with traffic and a zxid", links)
 	}
 	s.ResetObservers()
 	s.ResetServer()
@@ -145,8 +145,7 @@ func TestStandaloneServerID(t *testing.T) {
 	cfg.FourLetterWords = []string{"*"}
 	cfg.Quorum.ServerID = 7
 	s, stop := startServer(t, cfg)
-	if text := word(t, s, "conf"); !strings.Contains(text, "\nserverId=0\n") {
-		t.Errorf("conf says %s", text)
-	}
+	text := word(t, s, "conf")
+	assert.Contains(t, text, "\nserverId=0\n")
 	assert.NoError(t, stop())
 }

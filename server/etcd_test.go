@@ -113,7 +113,8 @@ func TestEtcdLost(t *testing.T) {
 			if o, err := OpenOffline(cfg, zaptest.NewLogger(t)); err != nil {
 				t.Error(err)
 			} else if lost := o.Etcd.Err != nil; lost != (name != "older") || o.Etcd.Dir == "" || o.Close() != nil {
-				t.Errorf("offline: %+v", o.Etcd)
+				t.Errorf("offline: %+v, "+
+					"want a directory that closes, and an error unless it is older", o.Etcd)
 			}
 			require.NoError(t, errors.Join(os.RemoveAll(root), os.Remove(root+"Begun")))
 			startServer(t, cfg) // as the error message suggests
@@ -151,9 +152,9 @@ func TestEtcdWaitsInTheLog(t *testing.T) {
 	}
 	s, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
 	require.NoError(t, err)
-	if waiting, list := s.loop.replica.EtcdWaiting(), snapshots(); waiting != 2 || len(list) > 0 {
-		t.Errorf("%d transactions wait, and there are %v", waiting, list)
-	}
+	waiting, list := s.loop.replica.EtcdWaiting(), snapshots()
+	assert.Equal(t, 2, waiting)
+	assert.Empty(t, list)
 	assert.NoError(t, s.Close())
 }
 
@@ -195,9 +196,7 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	case <-time.After(zktest.Timeout):
 		t.Fatal("the server does not stop")
 	}
-	if err == nil || !strings.Contains(err.Error(), syscall.ENOENT.Error()) {
-		t.Errorf("the server stopped with %v", err)
-	}
+	assert.ErrorContains(t, err, syscall.ENOENT.Error())
 
 	// Badger's next attempt succeeds. The directory is locked until then.
 	require.NoError(t, os.Rename(dir+".moved", dir))
@@ -362,9 +361,11 @@ func TestEtcdLeaseCounts(t *testing.T) {
 	assert.Zero(t, ttl, "a lease that is not there")
 	assert.NoError(t, err, "a lease that is not there")
 	require.NoError(t, propose(&pb.LeaseRevokeRequest{ID: 2}))
-	if st := s.Status(); st.Leases != 2 || st.LeasesGranted != 3 || st.LeasesRevoked != 1 || st.LeasesRenewed != 5 {
-		t.Errorf("%d leases: %d granted, %d revoked, %d renewed", st.Leases, st.LeasesGranted, st.LeasesRevoked, st.LeasesRenewed)
-	}
+	st := s.Status()
+	assert.Equal(t, 2, st.Leases)
+	assert.EqualValues(t, 3, st.LeasesGranted)
+	assert.EqualValues(t, 1, st.LeasesRevoked)
+	assert.EqualValues(t, 5, st.LeasesRenewed)
 }
 
 func TestLeaseOutlastsAnElection(t *testing.T) {

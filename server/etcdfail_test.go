@@ -3,7 +3,6 @@ package server
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -23,9 +22,8 @@ func TestEtcdSyncFails(t *testing.T) {
 	require.NoError(t, os.Mkdir(blockingDir, 0o750))
 	assert.Error(t, s.keys.Sync(), "the sync succeeds")
 	err := failed()
-	if err == nil || !strings.Contains(err.Error(), "write etcd storage") || strings.Contains(err.Error(), "\n") {
-		t.Errorf("the server ends with %v", err)
-	}
+	require.ErrorContains(t, err, "write etcd storage")
+	assert.NotContains(t, err.Error(), "\n")
 	require.NoError(t, os.Remove(blockingDir))
 	// This process still has the files open, so the next server needs another directory.
 	next := etcdConfig(t)

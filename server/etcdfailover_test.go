@@ -46,7 +46,7 @@ func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 			for running.Err() == nil {
 				res, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("n")}))
 				if err != nil || res.Response == nil {
-					t.Errorf("put: %+v, %v", res, err)
+					t.Errorf("put: %+v, %v; want a response", res, err)
 				}
 				puts.Add(1)
 				if i >= 2 {
@@ -72,7 +72,7 @@ func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 	followers[0].s.Read(func(store *mvcc.Store) {
 		resp, err := store.Range(&pb.RangeRequest{Key: []byte("n")})
 		if err != nil || resp.Kvs[0].Version != puts.Load() {
-			t.Errorf("after %d puts: %v, %v", puts.Load(), resp, err)
+			t.Errorf("after %d puts: %v, %v; want as many versions", puts.Load(), resp, err)
 		}
 	})
 }
@@ -86,10 +86,10 @@ func TestEtcdCallsOfLonelyMember(t *testing.T) {
 	wait.Until(t, "the end of service", func() bool { return !s.loop.role.Load().serving })
 	s.loop.do(func(loopState) { s.loop.contact.at.Add(-int64(leaderAbsence)) })
 	if _, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})); err != keyspace.ErrTryElsewhere {
-		t.Errorf("put: %v", err)
+		t.Errorf("put: %v, want ErrTryElsewhere", err)
 	}
 	if err := s.ReadPoint(t.Context()); err != keyspace.ErrTryElsewhere {
-		t.Errorf("read: %v", err)
+		t.Errorf("read: %v, want ErrTryElsewhere", err)
 	}
 }
 

@@ -25,9 +25,8 @@ func TestEtcdSize(t *testing.T) {
 		s.mustPut(t, fmt.Sprint(i%4), string(value))
 	}
 	full := s.Status()
-	if full.InUse < 40_000_000 || full.Size < full.InUse {
-		t.Errorf("%d bytes, %d in use", full.Size, full.InUse)
-	}
+	assert.GreaterOrEqual(t, full.InUse, int64(40_000_000))
+	assert.GreaterOrEqual(t, full.Size, full.InUse)
 	compaction := &pb.CompactionRequest{Revision: 401}
 	res, err := s.Propose(t.Context(), mvcc.NewRecord(compaction))
 	require.NoError(t, err)

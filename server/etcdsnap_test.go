@@ -189,7 +189,8 @@ func TestSnapshotWithKeys(t *testing.T) {
 		}
 	}
 	if installed != "first second" || follower.keysAtStart() != installed {
-		t.Errorf("the follower has %q on its disk, and then %q", installed, follower.keysAtStart())
+		t.Errorf("the follower has %q on its disk, and then %q; want \"first second\" both times",
+			installed, follower.keysAtStart())
 	}
 }
 
@@ -203,7 +204,7 @@ func (m *keyMember) keysAtStart() string {
 	rep := m.s.loop.replica
 	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.member.Lost() ||
 		!rep.EtcdFits() {
-		m.t.Fatalf("%v, %q", err, m.s.env.Problems.List())
+		m.t.Fatalf("got %v, %q; want keys that fit and nothing lost", err, m.s.env.Problems.List())
 	}
 	keys := m.keys()
 	require.NoError(m.t, m.s.Close())
@@ -269,10 +270,9 @@ func TestKeysWithoutTheirLog(t *testing.T) {
 		checked, checkErr := datadir.Check(m.cfg)
 		m.start()
 		problems := m.s.env.Problems.List()
-		if err != nil || checkErr != nil || len(problems) != 1 || problems[0] != checked {
-			t.Fatalf("the member says %q, and the check %q: %v, %v", problems, checked, err,
-				checkErr)
-		}
+		require.NoError(t, err)
+		require.NoError(t, checkErr)
+		require.Equal(t, []string{checked}, problems, "want the member to say what the check says")
 		stopKeyMembers(m)
 		paths := regexp.MustCompile(`move (\S+) and (\S+) away`).FindStringSubmatch(checked)
 		require.NoError(t, errors.Join(os.RemoveAll(paths[1]), os.RemoveAll(paths[2])))

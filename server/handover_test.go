@@ -193,9 +193,9 @@ func TestTransferLeadership(t *testing.T) {
 		assert.Equal(t, leader.id(), got, "on a follower")
 		_, err = leader.TransferLeadership(t.Context(), 7)
 		assert.Error(t, err, "a server that is no member leads")
-		if got, err := leader.TransferLeadership(t.Context(), other.id()); err != nil || got != other.id() {
-			t.Fatalf("to server %d: %d, %v", other.id(), got, err)
-		}
+		got, err = leader.TransferLeadership(t.Context(), other.id())
+		require.NoError(t, err)
+		require.Equal(t, other.id(), got)
 		wait.Until(t, "two followers", func() bool { return other.loop.role.Load().learners.SyncedFollowers == 2 })
 		got, err = other.TransferLeadership(t.Context(), proto.NoServer)
 		require.NoError(t, err, "to any server")

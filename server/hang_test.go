@@ -251,9 +251,8 @@ func TestHungKeySpaceIsUnhealthy(t *testing.T) {
 	}
 	s.state.Unlock()
 	wait.Until(t, "the etcd API is unhealthy", func() bool { return !s.Responsive() })
-	if problems := fmt.Sprint(s.Server().Problems); !strings.Contains(problems, "its etcd keys") {
-		t.Errorf("the problems are %s", problems)
-	}
+	problems := fmt.Sprint(s.Server().Problems)
+	assert.Contains(t, problems, "its etcd keys")
 	release()
 	awaitHealthy(t, s)
 }

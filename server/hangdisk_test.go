@@ -165,7 +165,6 @@ func TestHangingAuditLog(t *testing.T) {
 	wait.Until(t, "a stop that hangs", func() bool { return s.env.Stopping() && s.Hangs() })
 	release()
 	require.NoError(t, <-stopped)
-	if n := out.lines.Load(); n != writes {
-		t.Errorf("%d lines for %d writes", n, writes)
-	}
+	n := out.lines.Load()
+	assert.EqualValues(t, writes, n, "lines for the writes")
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -53,9 +54,8 @@ func TestHugeRequestIsNoFailure(t *testing.T) {
 			}
 			finish()
 			client.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
-			if now, _ := other.Term(); now != epoch {
-				t.Errorf("epoch %d after %d", now, epoch)
-			}
+			now, _ := other.Term()
+			assert.Equal(t, epoch, now, "epoch")
 		})
 	}
 }

@@ -114,7 +114,7 @@ func (c keeperClient) descendants(path string, limit int) []string {
 	d := proto.NewDecoder(c.Must(1, 507, fields{path, limit}))
 	r.Decode(&d)
 	if d.Err() != nil || d.Remaining() > 0 {
-		c.T.Fatalf("507 %s: %v, %d more bytes", path, d.Err(), d.Remaining())
+		c.T.Fatalf("507 %s: %v, %d more bytes; want none", path, d.Err(), d.Remaining())
 	}
 	return r.Strings
 }
@@ -278,7 +278,7 @@ func TestKeeperListRecursive(t *testing.T) {
 	all := []string{"/d/b", "/d/a", "/d/b/z", "/d/a/x", "/d/a/x/y"}
 	for limit := range 7 {
 		if got := c.descendants("/d", limit); !slices.Equal(got, all[:min(limit, 5)]) {
-			t.Errorf("limit %d: %v", limit, got)
+			t.Errorf("limit %d: %v, want %v", limit, got, all[:min(limit, 5)])
 		}
 	}
 	c.expect(507, fields{"/", 2}, proto.OK, 2, "/d", "/zookeeper")
@@ -377,9 +377,8 @@ func TestKeeperCreateIfNotExists(t *testing.T) {
 	c.Must(1, proto.OpExists, zktest.Read("/a", true))
 	c.expect(502, &proto.CreateRequest{Path: "/a", ACL: zktest.OpenACL}, proto.OK, "/a")
 	c.expectEvents()
-	if *c.stat("/a") != *before || before.EphemeralOwner == 0 {
-		t.Errorf("%+v has become %+v", before, c.stat("/a"))
-	}
+	assert.Equal(t, *before, *c.stat("/a"))
+	assert.NotZero(t, before.EphemeralOwner)
 	c.expect(502, zktest.Create("/none/a", 0), proto.ErrNoNode)
 	c.expect(502, zktest.Create("/locked/a", 0), proto.ErrNoAuth)
 	c.expect(502, zktest.Create("/a/b", 0), proto.ErrNoChildrenForEphemerals)
@@ -439,9 +438,8 @@ func TestKeeperRemoveRecursive(t *testing.T) {
 	cversion := c.stat("/d").Cversion
 	c.expect(503, fields{"/d/t", 4}, proto.OK)
 	other.expectEvents("2 /d/t/e", "2 /d/t/a/x", "2 /d/t/a", "2 /d/t")
-	if got := c.stat("/d").Cversion; got != cversion+1 {
-		t.Errorf("cversion %d after %d", got, cversion)
-	}
+	got := c.stat("/d").Cversion
+	assert.Equal(t, cversion+1, got)
 	c.expect(503, fields{"/d/leaf", 0}, proto.OK)
 	c.expectTree("/d")
 	other.Must(1, proto.OpCloseSession, nil)
@@ -460,7 +458,7 @@ func TestKeeperTransactionLimit(t *testing.T) {
 	c.expect(503, fields{"/d", -1}, proto.OK)
 	reply := c.Must(1, 14, multiOf(slices.Repeat([]any{sub(505, "/x", -1)}, 100)...))
 	if !bytes.Contains(reply, subError(proto.ErrBadArguments).Append(nil)) {
-		t.Errorf("a multi with 100 markers: %q", reply)
+		t.Errorf("a multi with 100 markers: %q, want ErrBadArguments in it", reply)
 	}
 }
 

@@ -87,7 +87,7 @@ func TestRateRefusesInOrder(t *testing.T) {
 	// The C client needs a result for each operation.
 	want := multiOf(subError(proto.ErrAPIError), subError(proto.ErrRuntimeInconsistency)).Append(nil)
 	if got := a.Must(5, proto.OpMulti, multiOf(sets[:2]...)); !bytes.Equal(got, want) {
-		t.Errorf("refused multi: % x", got)
+		t.Errorf("refused multi: % x, want % x", got, want)
 	}
 	requireCodes(t, b, [][]byte{existsWatch(1, "/"), zktest.Request(2, proto.OpCloseSession, nil)},
 		proto.ErrAPIError, proto.OK)

@@ -20,7 +20,7 @@ func TestNoWriteAfterFailedTruncation(t *testing.T) {
 	for i, batch := range []bool{false, true, false} {
 		job := <-w.finished
 		if job.err != nil || (job.batch != nil) != batch || job.skipped != batch {
-			t.Fatalf("job %d: %+v", i, job)
+			t.Fatalf("job %d: %+v, want no error, with batch and skipped both %t", i, job, batch)
 		}
 	}
 	w.queue.close()

@@ -162,7 +162,7 @@ func (m *machine) cutNow(t *testing.T) {
 	m.cut = func(vfs.Op, string) bool { return true }
 	m.mu.Unlock()
 	if fault := m.before(vfs.OpSync, ""); fault != nil {
-		t.Fatal(fault.Err)
+		t.Fatalf("the power cut failed: %v", fault.Err)
 	}
 }
 

@@ -46,7 +46,8 @@ func TestQuietClientPassesAFlood(t *testing.T) {
 	for xid := range int32(writes + 1) {
 		hdr, _ := flood.Reply()
 		if hdr.Xid != xid || hdr.Err != proto.OK || (xid > 0 && hdr.Zxid < passed.Zxid) {
-			t.Errorf("reply %d is %+v; the quiet client has got %+v", xid, hdr, passed)
+			t.Errorf("reply %d is %+v; the quiet client has got %+v; "+
+				"want that xid, OK and no earlier zxid", xid, hdr, passed)
 		}
 	}
 }
@@ -128,7 +129,6 @@ func TestEphemeralFloodIsSlowed(t *testing.T) {
 	for range 10 {
 		create(second, 50)
 	}
-	if took := time.Since(start); took < 200*time.Millisecond {
-		t.Errorf("500 nodes took only %v", took)
-	}
+	took := time.Since(start)
+	assert.GreaterOrEqual(t, took, 200*time.Millisecond)
 }

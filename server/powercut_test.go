@@ -237,7 +237,7 @@ func (s *Server) writeUntilPowerLoss(t *testing.T, r *zktest.Client, n int) int 
 		if hdr, _, ok := r.Next(); !ok {
 			return n
 		} else if hdr.Err != proto.OK && hdr.Err != proto.ErrNodeExists {
-			t.Fatalf("create /%d: %v", n, hdr.Err)
+			t.Fatalf("create /%d: %v, want OK or ErrNodeExists", n, hdr.Err)
 		}
 		// The simulated disk stands still while it copies the keys. On a busy machine, a put can fail
 		// for that alone.

@@ -53,7 +53,9 @@ func TestLongListDuringChanges(t *testing.T) {
 			d := proto.NewDecoder(body)
 			list.Decode(&d)
 			if d.Err() != nil || len(list.Children) != int(list.Stat.NumChildren) || list.Stat.Pzxid > hdr.Zxid {
-				t.Fatalf("%d children with %+v at %v: %v", len(list.Children), list.Stat, hdr.Zxid, d.Err())
+				t.Fatalf("%d children with %+v at %v: %v, "+
+					"want NumChildren of them, and no later pzxid",
+					len(list.Children), list.Stat, hdr.Zxid, d.Err())
 			}
 		}
 	}

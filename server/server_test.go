@@ -69,13 +69,13 @@ func TestServesAClientAndSurvivesARestart(t *testing.T) {
 	_, err = c.Set("/n1", []byte("new"), 0)
 	require.NoError(t, err)
 	if _, err := c.Set("/n1", []byte("newer"), 0); err != zk.ErrBadVersion {
-		t.Fatalf("stale set: %v", err)
+		t.Fatalf("stale set: %v, want zk.ErrBadVersion", err)
 	}
 	require.NoError(t, c.Delete("/n2", -1))
 	res, err := c.Multi(&zk.CreateRequest{Path: "/m", Acl: open}, &zk.SetDataRequest{Path: "/m", Data: []byte("d"), Version: 0})
-	if err != nil || len(res) != 2 || res[1].Stat.Version != 1 {
-		t.Fatalf("multi: %+v %v", res, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, res, 2)
+	require.EqualValues(t, 1, res[1].Stat.Version)
 	_, err = c.Create("/gone", nil, zk.FlagEphemeral, open)
 	require.NoError(t, err)
 	c.Close()
@@ -84,13 +84,13 @@ func TestServesAClientAndSurvivesARestart(t *testing.T) {
 	s, _ = startServer(t, cfg)
 	c = dial(t, s)
 	kids, st, err := c.Children("/")
-	if err != nil || len(kids) != 51 || st.NumChildren != 51 {
-		t.Fatalf("%d children, %v: %v", len(kids), err, kids)
-	}
+	require.NoError(t, err)
+	require.Len(t, kids, 51)
+	require.EqualValues(t, 51, st.NumChildren)
 	data, st, err := c.Get("/n1")
-	if err != nil || string(data) != "new" || st.Version != 1 {
-		t.Fatalf("get: %q %+v %v", data, st, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, "new", string(data))
+	require.EqualValues(t, 1, st.Version)
 	ok, _, err := c.Exists("/gone")
 	require.False(t, ok, "ephemeral of a closed session")
 	require.NoError(t, err, "ephemeral of a closed session")
@@ -157,7 +157,7 @@ func TestPipelineKeepsOrder(t *testing.T) {
 			want = proto.XidPing
 		}
 		if d.Err() != nil || hdr.Xid != want || hdr.Err != proto.OK {
-			t.Fatalf("reply %d: %+v %v", i, hdr, d.Err())
+			t.Fatalf("reply %d: %+v %v, want xid %d and OK", i, hdr, d.Err(), want)
 		}
 	}
 }
@@ -175,13 +175,13 @@ func TestBrokenFramesEndTheConnection(t *testing.T) {
 		_, err := r.Conn.Write(bytes)
 		require.NoError(t, err)
 		if b := r.Recv(); b != nil {
-			t.Errorf("%s: answered % x", name, b)
+			t.Errorf("%s: answered % x, want no answer", name, b)
 		}
 	}
 	r := zktest.Dial(t, s)
 	r.Send([]byte{1, 2, 3}) // not a ConnectRequest
 	if b := r.Recv(); b != nil {
-		t.Errorf("broken handshake answered % x", b)
+		t.Errorf("broken handshake answered % x, want no answer", b)
 	}
 }
 

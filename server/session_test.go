@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -31,9 +30,10 @@ func TestResumingASession(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	first := zktest.Dial(t, s)
 	resp := first.Connect(10_000)
-	if pw := session.Password(resp.SessionID); !slices.Equal(pw[:], resp.Passwd) || resp.Timeout != 10_000 || resp.ReadOnly {
-		t.Fatalf("%+v", resp)
-	}
+	pw := session.Password(resp.SessionID)
+	require.Equal(t, pw[:], resp.Passwd)
+	require.EqualValues(t, 10_000, resp.Timeout)
+	require.False(t, resp.ReadOnly)
 	first.Must(1, proto.OpCreate, zktest.Create("/e", proto.Ephemeral))
 	first.Must(2, proto.OpExists, zktest.Read("/e", true))
 
@@ -50,9 +50,11 @@ func TestResumingASession(t *testing.T) {
 	} {
 		r := zktest.Dial(t, s)
 		got, ok := r.Resume(try.id, try.passwd, 0)
-		if !ok || got.Timeout != 0 || got.SessionID != 0 || !slices.Equal(got.Passwd, none) || !got.HasReadOnly {
-			t.Errorf("%s: %+v, answered %t", name, got, ok)
-		}
+		assert.True(t, ok, name)
+		assert.Zero(t, got.Timeout, name)
+		assert.Zero(t, got.SessionID, name)
+		assert.Equal(t, none, got.Passwd, name)
+		assert.True(t, got.HasReadOnly, name)
 		r.Closed()
 	}
 	if _, ok := zktest.Dial(t, s).Resume(resp.SessionID, resp.Passwd, 1<<40); ok {
@@ -63,9 +65,10 @@ func TestResumingASession(t *testing.T) {
 
 	second := zktest.Dial(t, s)
 	got, ok := second.Resume(resp.SessionID, resp.Passwd, 2)
-	if !ok || got.SessionID != resp.SessionID || got.Timeout != 10_000 || !slices.Equal(got.Passwd, resp.Passwd) {
-		t.Fatalf("%+v, answered %t", got, ok)
-	}
+	require.True(t, ok)
+	require.Equal(t, resp.SessionID, got.SessionID)
+	require.EqualValues(t, 10_000, got.Timeout)
+	require.Equal(t, resp.Passwd, got.Passwd)
 	first.Closed()
 	second.Must(1, proto.OpSetData, zktest.Set("/e", nil))
 	assert.Empty(t, second.Events, "the old connection's watch fired")
@@ -123,9 +126,8 @@ func TestRequestsSentWithHandshake(t *testing.T) {
 	r := zktest.Dial(t, s)
 	r.Send((&proto.ConnectRequest{Timeout: 5000}).Append(nil), zktest.Request(1, proto.OpCreate, zktest.Create("/a", proto.Ephemeral)),
 		zktest.Request(2, proto.OpGetData, zktest.Read("/a", false)))
-	if b := r.Recv(); len(b) != 36 {
-		t.Fatalf("handshake % x", b)
-	}
+	b := r.Recv()
+	require.Len(t, b, 36)
 	for xid := int32(1); xid <= 2; xid++ {
 		hdr, _ := r.Reply()
 		require.Equal(t, xid, hdr.Xid)
@@ -151,9 +153,8 @@ func TestSessionsSurviveARestart(t *testing.T) {
 	}
 	again := zktest.Dial(t, s)
 	resp, ok := again.Resume(keptResp.SessionID, keptResp.Passwd, 4)
-	if !ok || resp.SessionID != keptResp.SessionID {
-		t.Fatalf("%+v, answered %t", resp, ok)
-	}
+	require.True(t, ok)
+	require.Equal(t, keptResp.SessionID, resp.SessionID)
 	again.Must(1, proto.OpExists, zktest.Read("/left", true))
 	hdr, _, _ := again.Next() // the other session expires
 	require.Equal(t, proto.XidWatcherEvent, hdr.Xid)
@@ -192,16 +193,15 @@ func TestExpiryRemovesEphemeralsOfManySessionsAtOnce(t *testing.T) {
 		ev.Decode(&d)
 		switch {
 		case hdr.Xid != proto.XidWatcherEvent:
-			t.Fatalf("%+v", hdr)
+			t.Fatalf("got %+v, want the header of a watch event", hdr)
 		case ev.Type == proto.EventNodeCreated:
 			created++
 		case ev.Type == proto.EventNodeDeleted:
 			deleted++
 		}
 	}
-	if created != n || s.sessionCount() != 1 {
-		t.Errorf("%d created, %d sessions left", created, s.sessionCount())
-	}
+	assert.Equal(t, n, created)
+	assert.Equal(t, 1, s.sessionCount())
 	wait.Until(t, "connections of expired sessions are closed", func() bool { return s.Server().Connections == 1 })
 }
 
@@ -246,9 +246,7 @@ func TestAPingKeepsASessionAlive(t *testing.T) {
 	r.Connect(10_000)
 	expiry := func() time.Time {
 		all := s.Sessions()
-		if len(all) != 1 {
-			t.Fatalf("sessions %v", all)
-		}
+		require.Len(t, all, 1)
 		return all[0].Expiry
 	}
 	before := expiry()

@@ -24,7 +24,7 @@ func TestSessionSurvivesWaitForSetWatches(t *testing.T) {
 	s.state.RUnlock()
 	for _, xid := range []int32{1, proto.XidPing} {
 		if hdr, _ := r.Reply(); hdr.Xid != xid || hdr.Err != proto.OK {
-			t.Fatalf("reply to request %d: %+v", xid, hdr)
+			t.Fatalf("reply to request %d: %+v, want that xid and OK", xid, hdr)
 		}
 	}
 	r.Must(2, proto.OpCreate, zktest.Create("/e", proto.Ephemeral))

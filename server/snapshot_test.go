@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/conf"
 	"zebu/server/internal/zktest"
 )
@@ -12,9 +15,9 @@ func TestLargeTreeNeedsOneToTwoTimesItsSizeInLog(t *testing.T) {
 	const size = smallTree + 200<<20
 	cfg := conf.Default()
 	for range 100 {
-		if trigger := newSnapTrigger(cfg); trigger.due(1e6, 199<<20, size) || !trigger.due(1e6, 400<<20, size) {
-			t.Fatalf("%+v", trigger)
-		}
+		trigger := newSnapTrigger(cfg)
+		require.False(t, trigger.due(1e6, 199<<20, size), "%+v", trigger)
+		require.True(t, trigger.due(1e6, 400<<20, size), "%+v", trigger)
 	}
 }
 
@@ -31,9 +34,8 @@ func TestSnapshotIsDue(t *testing.T) {
 		"large tree, long log":          {101, 100 << 20, smallTree + 200<<20, true},
 		"log above its limit":           {1, 1<<30 + 1, 1 << 40, true},
 	} {
-		if got := trigger.due(c.txns, c.logged, c.size); got != c.due {
-			t.Errorf("%s: due is %t", name, got)
-		}
+		got := trigger.due(c.txns, c.logged, c.size)
+		assert.Equal(t, c.due, got, name)
 	}
 }
 

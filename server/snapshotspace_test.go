@@ -78,7 +78,7 @@ func TestLogsDoNotFillTheDisk(t *testing.T) {
 		c := dial(t, s)
 		for range writes {
 			if _, err := c.Set("/", make([]byte, value), -1); err != nil || free("") == 0 {
-				t.Fatalf("purges %t: %d bytes are free: %v", purges, free(""), err)
+				t.Fatalf("purges %t: %d bytes are free: %v, want some", purges, free(""), err)
 			}
 			// Wait for a snapshot that this write has started, however slow the machine is.
 			s.loop.ask(t.Context(), func(loopState) bool { return true })
@@ -90,12 +90,12 @@ func TestLogsDoNotFillTheDisk(t *testing.T) {
 		_, err = os.Stat(filepath.Join(datadir.VersionDir(cfg.DataDir), "log.1"))
 		warned := logs.FilterMessageSnippet("filling the disk").Len() > 0
 		if os.IsNotExist(err) != purges || warned == purges {
-			t.Errorf("purges %t: warned: %t; the first log: %v", purges, warned, err)
+			t.Errorf("purges %t: warned: %t; the first log: %v; want a purge or else a warning",
+				purges, warned, err)
 		}
 		err = storage.PurgeFiles(datadir.StorageOptions(cfg, nil), storage.MinRetain)
-		if err != nil || free("") < disk/2 {
-			t.Errorf("purges %t: %d bytes are free after a purge: %v", purges, free(""), err)
-		}
+		assert.NoError(t, err, "purges %t", purges)
+		assert.GreaterOrEqual(t, free(""), int64(disk/2), "purges %t", purges)
 	}
 }
 

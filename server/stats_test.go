@@ -26,10 +26,10 @@ func TestNamespaceMetrics(t *testing.T) {
 	_, err = c.Multi(&zk.CreateRequest{Path: "/app/x", Acl: world}, &zk.SetDataRequest{Path: "/app", Data: []byte("1"), Version: 0})
 	require.NoError(t, err)
 	if _, err := c.Create("/app", nil, 0, world); err != zk.ErrNodeExists {
-		t.Fatal(err)
+		t.Fatalf("got %v, want zk.ErrNodeExists", err)
 	}
 	if _, err := c.Create("/none/x", nil, 0, world); err != zk.ErrNoNode {
-		t.Fatal(err)
+		t.Fatalf("got %v, want zk.ErrNoNode", err)
 	}
 	_, _, err = c.Exists("/random")
 	require.NoError(t, err)

@@ -22,7 +22,7 @@ func copyDir(t *testing.T, from, to string) {
 	t.Helper()
 	require.NoError(t, os.CopyFS(to, os.DirFS(from)))
 	if err := os.Remove(filepath.Join(to, "zebu.lock")); err != nil && !os.IsNotExist(err) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want nil or a missing file", err)
 	}
 }
 
@@ -91,9 +91,9 @@ func TestConnectionsDoNotLeak(t *testing.T) {
 		}
 	}
 	wait.Until(t, "all connections are removed", func() bool { return s.Server().Connections == 1 && runtime.NumGoroutine() <= before })
-	if w := s.WatchSummary(); w.Watches != 0 || s.inFlight() != 0 {
-		t.Errorf("%+v, %d in flight", w, s.inFlight())
-	}
+	w := s.WatchSummary()
+	assert.Zero(t, w.Watches)
+	assert.Zero(t, s.inFlight())
 	s.state.RLock()
 	st := s.loop.replica.Watches().Stats()
 	s.state.RUnlock()

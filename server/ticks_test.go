@@ -9,7 +9,8 @@ func TestTicksWhileManySessionsExpire(t *testing.T) {
 		ticks.moreExpired = more
 		ticks.schedule(0, 0, false)
 		if due := ticks.expiryDue(10); due != more || (ticks.every == minTick) != more {
-			t.Errorf("more sessions %t: due %t, next tick after %v", more, due, ticks.every)
+			t.Errorf("more sessions %t: due %t, next tick after %v; "+
+				"want due and the shortest tick only with more", more, due, ticks.every)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -58,9 +57,9 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 				t.Fatal("TTL nodes are gone")
 			}
 			warning := logs.FilterFieldKey("nodes").All()
-			if len(warning) != 1 || warning[0].ContextMap()["nodes"] != int64(2) || !strings.Contains(warning[0].Message, "extendedTypesEnabled") {
-				t.Errorf("warnings: %v", logs.All())
-			}
+			require.Len(t, warning, 1)
+			assert.Equal(t, int64(2), warning[0].ContextMap()["nodes"])
+			assert.Contains(t, warning[0].Message, "extendedTypesEnabled")
 			require.NoError(t, stop())
 
 			cfg.Tree.ContainerCheck = 50 * time.Millisecond

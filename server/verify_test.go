@@ -33,7 +33,8 @@ func TestRunningServerRepairsItsLog(t *testing.T) {
 		pending, list := v.pass(), s.env.Problems.List()
 		recorded := s.env.Metrics.DamageFound.Count() + s.env.Metrics.DamageRepaired.Count()
 		if pending != wantPending || len(list) != problems || recorded != int64(events) {
-			t.Fatalf("pending: %t, %d events, and the problems %q", pending, recorded, list)
+			t.Fatalf("pending: %t, %d events, and the problems %q; want %t, %d and %d",
+				pending, recorded, list, wantPending, events, problems)
 		}
 	}
 	create("/a")
@@ -56,7 +57,6 @@ func TestRunningServerRepairsItsLog(t *testing.T) {
 	assert.True(t, found, "/a exists")
 	assert.NoError(t, err, "/a exists")
 	events, err := incident.ReadFile(cfg.DataDir, incident.Query{Kinds: []incident.Kind{incident.Damage}})
-	if len(events) != 2 || err != nil {
-		t.Errorf("got the events %v and %v", events, err)
-	}
+	assert.Len(t, events, 2)
+	assert.NoError(t, err)
 }

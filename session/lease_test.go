@@ -24,7 +24,8 @@ func TestLeaseOutlivesLastAnswer(t *testing.T) {
 		assert.Empty(t, tr.Due(trusted+proto.Millis(timeout)/100, nil),
 			"timeout %d: the session expires before %d", timeout, trusted)
 		if closed := asked + CloseTime(timeout); closed <= asked+AnswerTime(timeout) || closed >= trusted {
-			t.Errorf("timeout %d: the connection is closed at %d", timeout, closed)
+			t.Errorf("timeout %d: the connection is closed at %d, want after %d and before %d",
+				timeout, closed, asked+AnswerTime(timeout), trusted)
 		}
 		assert.Len(t, tr.Due(asked+proto.Millis(timeout)*101/100+251, nil), 1,
 			"timeout %d: the session does not expire", timeout)

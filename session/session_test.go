@@ -59,9 +59,8 @@ func TestIDs(t *testing.T) {
 		if got := ids.Next(); got != tt.first {
 			t.Errorf("server %d at %#x: first id %v, want %v", tt.server, tt.now, got, tt.first)
 		}
-		if got := ids.Next(); got != tt.first+1 {
-			t.Errorf("server %d: second id %v", tt.server, got)
-		}
+		got := ids.Next()
+		assert.Equal(t, tt.first+1, got, "server %d", tt.server)
 	}
 }
 

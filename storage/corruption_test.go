@@ -114,9 +114,9 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 		"zebu, after a power cut": last.synced,
 		"ZooKeeper":               withoutTrailers(t, last.after),
 	} {
-		if last, err := lastRead(t, log); last != 7 || err != nil {
-			t.Fatalf("%s: the whole log is read up to %v: %v", name, last, err)
-		}
+		last, err := lastRead(t, log)
+		require.EqualValues(t, 7, last, name)
+		require.NoError(t, err, name)
 		for at := range end + 2*sectorSize {
 			flips := []byte{1, 0x10, 0x80, 0xff}
 			if level.Short() {
@@ -132,7 +132,9 @@ func TestEveryCorruptByteIsDetected(t *testing.T) {
 				complete := err == nil && last == 7
 				reported := errors.As(err, &corrupt) && corrupt.Offset <= int64(at)
 				if (harmless && !complete) || (!harmless && !reported) {
-					t.Fatalf("%s: with byte %d of %d as %#x the log ends with %v: %v", name, at, end, log[at]^flip, last, err)
+					t.Fatalf("%s: with byte %d of %d as %#x the log ends with %v: %v, "+
+						"want all of it if that is harmless, and else a report",
+						name, at, end, log[at]^flip, last, err)
 				}
 			}
 		}
@@ -172,7 +174,9 @@ func TestRecoveryAfterEveryPowerLoss(t *testing.T) {
 						}
 					}
 					if z, err := lastRead(t, log); err != nil || z < 3 || (lost == 0 && int(z) != 3+len(last)) {
-						t.Fatalf("%s, shifted by %d: without %b of %d sectors the log ends with %v: %v", name, shift, lost, len(changed), z, err)
+						t.Fatalf("%s, shifted by %d: without %b of %d sectors the log ends "+
+							"with %v: %v; want at least 3, and all if nothing is lost",
+							name, shift, lost, len(changed), z, err)
 					}
 				}
 			}

@@ -116,20 +116,20 @@ func crashOnce(t *testing.T, seed uint64, stop int) {
 			if err == nil {
 				w.least = max(w.least, info.LastZxid)
 			} else if !errors.Is(err, vfs.ErrCrashed) {
-				t.Error(err)
+				t.Errorf("got %v, want nil or vfs.ErrCrashed", err)
 			}
 		}
 		disk.Crash()
 	}
 	s, img, log, res, err := tryRestore(t, crashOptions(disk))
 	if err != nil {
-		t.Errorf("%v", err)
+		t.Errorf("cannot restore after the crash: %v", err)
 		return
 	}
 	last := img.zxid
 	for _, z := range log.zxids {
 		if z != last+1 {
-			t.Errorf("%v is replayed after %v", z, last)
+			t.Errorf("%v is replayed after %v, want no gap", z, last)
 		}
 		last = z
 	}
@@ -138,7 +138,7 @@ func crashOnce(t *testing.T, seed uint64, stop int) {
 	}
 	e, err := s.AcceptedEpoch()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		t.Error(err)
+		t.Errorf("got %v, want nil or fs.ErrNotExist", err)
 	}
 	if e != w.epochs[0] && e != w.epochs[1] {
 		t.Errorf("the epoch is %d; %d was durable, and %d written", e, w.epochs[0], w.epochs[1])

@@ -45,7 +45,8 @@ func TestFailedSync(t *testing.T) {
 				}
 			}
 			if crashAt < 0 && (err != nil || least != 15) {
-				t.Errorf("size %d: the next process has read up to %v: %v", size, least, err)
+				t.Errorf("size %d: the next process has read up to %v: %v, want 15",
+					size, least, err)
 			}
 			disk.Crash()
 			_, _, log, info := restore(t, opt)
@@ -72,9 +73,8 @@ func TestStartCopiesOnlyWhatMayBeLost(t *testing.T) {
 		}
 		return nil
 	})
-	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 200)) {
-		t.Errorf("restored %v", log.zxids)
-	}
+	_, _, log, _ := restore(t, opt)
+	assert.Equal(t, zxids(1, 200), log.zxids)
 }
 
 // TestReadErrorIsNotTheEnd makes each read of a log fail in turn. Restore must return the error.
@@ -107,10 +107,11 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 			})
 			s, _, _, info, err := tryRestore(t, opt)
 			if (failed && !errors.Is(err, syscall.EIO)) || (!failed && err != nil) {
-				t.Errorf("read %d fails: %t: restored up to %v: %v", nth, failed, info.LastZxid, err)
+				t.Errorf("read %d fails: %t: restored up to %v: %v, "+
+					"want EIO if it fails, and else nil", nth, failed, info.LastZxid, err)
 			}
 			if err := s.Close(); err != nil && !errors.Is(err, ErrClosed) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or ErrClosed", err)
 			}
 		}
 	}
@@ -132,9 +133,8 @@ func TestLogEndsWhereTheNextBegins(t *testing.T) {
 	old = bytes.TrimRight(withoutTrailers(t, old), "\x00")
 	_, err = f.Write(append(old, remains...))
 	require.NoError(t, err)
-	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 9)) {
-		t.Errorf("restored %v", log.zxids)
-	}
+	_, _, log, _ := restore(t, opt)
+	assert.Equal(t, zxids(1, 9), log.zxids)
 	rep, err := VerifyLogBefore(opt.FS, "/data/version-2/log.1", "/data/version-2/log.6", opt.MaxRecord)
 	require.NoError(t, err)
 	assert.EqualValues(t, 5, rep.Last)

@@ -3,6 +3,7 @@ package storage
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/sys/vfs"
@@ -55,9 +56,9 @@ func TestFirstEpochIsDurableOnceRead(t *testing.T) {
 			disk.Crash()
 			s, err = Open(opt)
 			require.NoError(t, err)
-			if again, err := s.AcceptedEpoch(); again != e || err != nil {
-				t.Errorf("epoch %d was read, then %d, %v", e, again, err)
-			}
+			again, err := s.AcceptedEpoch()
+			assert.Equal(t, e, again)
+			assert.NoError(t, err)
 			return
 		}
 		disk.CrashAfter(3) // after the copy and the file have been created, and the file written

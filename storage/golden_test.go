@@ -65,7 +65,8 @@ func TestGoldenSnapshotRoundTrip(t *testing.T) {
 			require.NoError(t, err, name)
 			img.zxid, img.digest = tail.DigestZxid, &tail.Digest
 			if !tail.HasDigest || tail.HasLastZxid != (dir == goldenDirs[0]) || (tail.HasLastZxid && tail.LastZxid != img.zxid) {
-				t.Errorf("%s: tail %+v", name, tail)
+				t.Errorf("%s: tail %+v, want a digest, and the last zxid %v only in %s",
+					name, tail, img.zxid, goldenDirs[0])
 			}
 			var got bytes.Buffer
 			require.NoError(t, WriteSnapshotStream(&got, &img, SnapshotTails{Digest: true, LastZxid: tail.HasLastZxid}))
@@ -84,9 +85,10 @@ func TestGoldenSnapshotContents(t *testing.T) {
 	for _, n := range img.nodes {
 		nodes[n.path] = n
 	}
-	if img.nodes[0].path != "" || len(img.sessions) != 1 || img.sessions[0].timeout != 10000 || len(img.acls) != 3 {
-		t.Errorf("first node %q, sessions %+v, %d ACLs", img.nodes[0].path, img.sessions, len(img.acls))
-	}
+	assert.Empty(t, img.nodes[0].path)
+	require.Len(t, img.sessions, 1)
+	assert.EqualValues(t, 10000, img.sessions[0].timeout)
+	assert.Len(t, img.acls, 3)
 	for path, data := range map[string]string{"/app": "multi", "/umläut": "ü€", "/deep/er/node": "d", "/zookeeper/quota": ""} {
 		if n, ok := nodes[path]; !ok || string(n.data) != data {
 			t.Errorf("%s: %+v, want data %q", path, n, data)
@@ -134,9 +136,9 @@ func TestGoldenDirectoryRestores(t *testing.T) {
 				require.NoError(t, os.WriteFile(filepath.Join(dataPath, f), readFile(t, filepath.Join(src, f)), 0o644))
 			}
 			s, img, log, res := restore(t, options(dir))
-			if res.LastZxid != 0x18 || !img.finished || img.zxid != res.SnapshotZxid {
-				t.Errorf("%s %s: %+v, image at %v", src, snap, res, img.zxid)
-			}
+			assert.EqualValues(t, 0x18, res.LastZxid, "%s %s", src, snap)
+			assert.True(t, img.finished, "%s %s", src, snap)
+			assert.Equal(t, res.SnapshotZxid, img.zxid, "%s %s", src, snap)
 			if want := 0x18 - int(res.SnapshotZxid); len(log.zxids) != want || res.Txns != want {
 				t.Errorf("%s %s: %d transactions, want %d", src, snap, len(log.zxids), want)
 			}

@@ -182,6 +182,6 @@ func removeMark(t *testing.T, opt Options) {
 	t.Helper()
 	err := opt.FS.Remove(dataPath(opt, markName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want nil or fs.ErrNotExist", err)
 	}
 }

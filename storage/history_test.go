@@ -79,9 +79,9 @@ func TestSpanCountsOnlyWhatIsMissing(t *testing.T) {
 	want := (Span{z(n - 3), z(n - 2), z(n)})
 	require.NoError(t, err)
 	assert.Equal(t, want, span)
-	if read := s.Progress() - before; read == 0 || read > n*size/2 {
-		t.Errorf("%d bytes were read", read)
-	}
+	read := s.Progress() - before
+	assert.NotZero(t, read)
+	assert.LessOrEqual(t, read, int64(n*size/2))
 	span, err = s.SpanAround(z(n-5), z(n), 4*size)
 	require.NoError(t, err, "more than the limit")
 	assert.Equal(t, Span{}, span, "more than the limit")
@@ -92,7 +92,7 @@ func TestSpanCountsOnlyWhatIsMissing(t *testing.T) {
 			return nil
 		})
 		if err != nil || len(got) != 1 || got[0] != z(after+1) {
-			t.Fatalf("after %d: %v, %v", after, got, err)
+			t.Fatalf("after %d: %v, %v; want only %v", after, got, err, z(after+1))
 		}
 	}
 }
@@ -112,7 +112,8 @@ func TestPurgeKeepsNeededLogs(t *testing.T) {
 		require.NoError(t, s.Purge(MinRetain))
 		span, err := s.SpanAround(z(2), z(8), 1<<20)
 		if err != nil || (span.Through == z(8)) != needed {
-			t.Errorf("needed %t: %+v, %v", needed, span, err)
+			t.Errorf("needed %t: %+v, %v; want a span through 8 only if it is needed",
+				needed, span, err)
 		}
 	}
 }
@@ -137,7 +138,8 @@ func TestLoggedWithoutGap(t *testing.T) {
 			return nil
 		})
 		if (err == nil) != isComplete || !slices.Equal(got, all[:missing]) {
-			t.Errorf("without log %d: %v, %v", missing, got, err)
+			t.Errorf("without log %d: %v, %v; want %v, complete: %t",
+				missing, got, err, all[:missing], isComplete)
 		}
 	}
 }

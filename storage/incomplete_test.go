@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -61,13 +60,12 @@ func TestIncompleteHistory(t *testing.T) {
 			disk, opt, _, content := corruptDisk(t, func(int) int { return lose })
 			s, _, _, _, err := tryRestore(t, opt)
 			reason, damaged := CorruptionReason(err)
-			if !damaged || !strings.Contains(reason, "log.1") {
-				t.Fatalf("restore: %v", err)
-			}
+			require.True(t, damaged, "%v", err)
+			require.Contains(t, reason, "log.1", "%v", err)
 			disk.CrashAfter(changes)
 			err = replaceCorrupt(s, reason, leaderZxid)
 			if err != nil && !errors.Is(err, vfs.ErrCrashed) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or vfs.ErrCrashed", err)
 			}
 			finished := err == nil
 			disk.Crash()
@@ -124,9 +122,9 @@ func TestIncompleteHistoryIsKept(t *testing.T) {
 	require.NoError(t, s.Close())
 	for range 2 { // the second snapshot has the name of the first, which is incomplete
 		s, _, _, _, err = tryRestore(t, opt)
-		if reason, damaged := CorruptionReason(err); !damaged || reason != "log.1: a sector is unreadable" {
-			t.Fatalf("restore: %v", err)
-		}
+		reason, damaged := CorruptionReason(err)
+		require.True(t, damaged, "%v", err)
+		require.Equal(t, "log.1: a sector is unreadable", reason, "%v", err)
 		require.NoError(t,
 			errors.Join(s.BeginReplace(10), writeSnapshot(s, 10), s.EndReplace(10), s.Close()))
 	}

@@ -63,22 +63,23 @@ func TestReadersFindHoleBetweenEpochs(t *testing.T) {
 		}
 		span, err := s.SpanAround(from, to, 1<<30)
 		if err != nil || (span.Through == end) != hole {
-			t.Errorf("hole %t: got the span %+v and %v", hole, span, err)
+			t.Errorf("hole %t: got the span %+v and %v, want a span through %v only with a hole",
+				hole, span, err, end)
 		}
 		complete, err := s.Scan(from, to, func(*proto.TxnHeader, []byte) error { return nil })
-		if err != nil || complete == hole {
-			t.Errorf("hole %t: the scan is complete: %t, %v", hole, complete, err)
-		}
+		assert.NoError(t, err, "hole %t", hole)
+		assert.NotEqual(t, hole, complete, "hole %t", hole)
 		err = s.LoggedWithoutGap(from, to, func(proto.Zxid, []byte) error { return nil })
 		if (err != nil) != hole {
-			t.Errorf("hole %t: the logged transactions: %v", hole, err)
+			t.Errorf("hole %t: the logged transactions: %v, want an error only with a hole",
+				hole, err)
 		}
 		err = s.CursorAfter(from).Read(to, func([]byte) error { return nil })
 		if errors.Is(err, ErrGap) != hole {
-			t.Errorf("hole %t: the cursor: %v", hole, err)
+			t.Errorf("hole %t: the cursor: %v, want an error only with a hole", hole, err)
 		}
 		if err := s.Truncate(to - 1); errors.Is(err, ErrCannotTruncate) != hole {
-			t.Errorf("hole %t: the truncation: %v", hole, err)
+			t.Errorf("hole %t: the truncation: %v, want an error only with a hole", hole, err)
 		}
 	}
 }

@@ -30,9 +30,11 @@ func TestAppendedTransactionsAreRestored(t *testing.T) {
 	opt := options(t.TempDir())
 	populate(t, opt, 100, 7)
 	s, _, log, res := restore(t, opt)
-	if !slices.Equal(log.zxids, zxids(1, 100)) || res.LastZxid != 100 || res.Txns != 100 || !res.HasSnapshot || res.Empty {
-		t.Fatalf("restored %v, %+v", log.zxids, res)
-	}
+	require.Equal(t, zxids(1, 100), log.zxids)
+	require.EqualValues(t, 100, res.LastZxid)
+	require.Equal(t, 100, res.Txns)
+	require.True(t, res.HasSnapshot)
+	require.False(t, res.Empty)
 	for i, got := range log.txns {
 		if !bytes.Equal(got, txn(proto.Zxid(i+1), 50)) {
 			t.Fatalf("transaction %d differs", i+1)
@@ -43,9 +45,8 @@ func TestAppendedTransactionsAreRestored(t *testing.T) {
 	_, err := os.Stat(filepath.Join(opt.DataDir, versionDir, "log.65"))
 	assert.NoError(t, err)
 	_ = s.Close()
-	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 103)) {
-		t.Errorf("restored %v", log.zxids)
-	}
+	_, _, log, _ = restore(t, opt)
+	assert.Equal(t, zxids(1, 103), log.zxids)
 }
 
 func TestLogFileSize(t *testing.T) {
@@ -73,9 +74,8 @@ func TestBatchLargerThanThePreallocation(t *testing.T) {
 	require.NoError(t, s.Log().Append(batchOf(4, 400, 1000)))
 	_ = s.Close()
 	opt.TrustEmpty = true
-	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 400)) {
-		t.Errorf("restored %v", log.zxids)
-	}
+	_, _, log, _ := restore(t, opt)
+	assert.Equal(t, zxids(1, 400), log.zxids)
 }
 
 func TestRollAndSizeLimit(t *testing.T) {
@@ -89,19 +89,16 @@ func TestRollAndSizeLimit(t *testing.T) {
 		t.Errorf("size %d counts too little", got)
 	}
 	s.Log().Roll()
-	if s.Log().Size() != 0 || s.Log().Last() != 30 {
-		t.Errorf("after Roll: size %d, last %v", s.Log().Size(), s.Log().Last())
-	}
+	assert.Zero(t, s.Log().Size())
+	assert.EqualValues(t, 30, s.Log().Last())
 	require.NoError(t, s.Log().Append(batchOf(31, 31, 50)))
 	_ = s.Close()
 	logs, _ := list(vfs.OS, s.logDir, logPrefix)
-	if len(logs) < 4 || logs[len(logs)-1].zxid != 31 {
-		t.Errorf("logs %v", logs)
-	}
+	require.GreaterOrEqual(t, len(logs), 4)
+	assert.EqualValues(t, 31, logs[len(logs)-1].zxid)
 	opt.TrustEmpty = true
-	if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 31)) {
-		t.Errorf("restored %v", log.zxids)
-	}
+	_, _, log, _ := restore(t, opt)
+	assert.Equal(t, zxids(1, 31), log.zxids)
 }
 
 func TestAppendRejectsGaps(t *testing.T) {
@@ -122,9 +119,8 @@ func TestAppendRejectsGaps(t *testing.T) {
 	b.Add(3, txn(3, 1))
 	require.Error(t, s.Log().Append(&b), "a batch with a gap was appended")
 	assert.Error(t, s.Log().Append(batchOf(1, 1, 1)), "the log took a batch after an error")
-	if logs, _ := list(vfs.OS, s.logDir, logPrefix); len(logs) != 0 {
-		t.Errorf("logs %v", logs)
-	}
+	logs, _ := list(vfs.OS, s.logDir, logPrefix)
+	assert.Empty(t, logs)
 }
 
 func TestBatch(t *testing.T) {
@@ -139,12 +135,13 @@ func TestBatch(t *testing.T) {
 	for z, x := range b.Txns {
 		got = append(got, z)
 		if !bytes.Equal(x, txn(z, int(z)+2)) {
-			t.Errorf("transaction %v is %x", z, x)
+			t.Errorf("transaction %v is %x, want %x", z, x, txn(z, int(z)+2))
 		}
 	}
-	if !slices.Equal(got, zxids(1, 2)) || b.Len() != 2 || b.Last() != 2 || b.Bytes() != len(b.seal()) {
-		t.Errorf("batch of %v, %d bytes", got, b.Bytes())
-	}
+	assert.Equal(t, zxids(1, 2), got)
+	assert.Equal(t, 2, b.Len())
+	assert.EqualValues(t, 2, b.Last())
+	assert.Equal(t, len(b.seal()), b.Bytes())
 	b.Reset()
 	if b.Len() != 0 || b.Bytes() != 0 || len(b.seal()) != 0 {
 		t.Error("Reset left something")
@@ -209,7 +206,8 @@ func TestAppendFailures(t *testing.T) {
 		_ = s.Close()
 		s, _, log, res := restore(t, opt)
 		if res.LastZxid < acked || !slices.Equal(log.zxids, zxids(1, res.LastZxid)) {
-			t.Errorf("%+v: acknowledged %v, restored %v", c, acked, log.zxids)
+			t.Errorf("%+v: acknowledged %v, restored %v; "+
+				"want all that was acknowledged, without gaps", c, acked, log.zxids)
 		}
 		err := s.Log().Append(batchOf(res.LastZxid+1, res.LastZxid+1, 40))
 		assert.NoError(t, err, "%+v: after the restart", c)
@@ -230,9 +228,8 @@ func TestNoSpaceToPreallocateIsNoFailure(t *testing.T) {
 			return nil
 		})
 		populate(t, opt, 10, 3)
-		if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 10)) {
-			t.Errorf("%v: restored %v", answer, log.zxids)
-		}
+		_, _, log, _ := restore(t, opt)
+		assert.Equal(t, zxids(1, 10), log.zxids, "%v", answer)
 	}
 }
 
@@ -289,7 +286,8 @@ func TestCorruptLogs(t *testing.T) {
 			if c.last == 0 {
 				var corrupt *CorruptError
 				if !errors.As(err, &corrupt) || corrupt.File != name || !strings.Contains(err.Error(), c.want) {
-					t.Fatalf("error %v, restored up to %v", err, res.LastZxid)
+					t.Fatalf("error %v, restored up to %v; want a corruption of %s with %q",
+						err, res.LastZxid, name, c.want)
 				}
 				assert.Error(t, s.Log().Append(batchOf(res.LastZxid+1, res.LastZxid+1, 1)),
 					"appended to a log that was refused")
@@ -297,13 +295,12 @@ func TestCorruptLogs(t *testing.T) {
 			}
 			require.NoError(t, err)
 			if want := max(c.last, 0); res.LastZxid != want || !slices.Equal(log.zxids, zxids(1, want)) {
-				t.Fatalf("restored %v", log.zxids)
+				t.Fatalf("restored %v, want 1 to %v", log.zxids, want)
 			}
 			require.NoError(t, s.Log().Append(batchOf(res.LastZxid+1, 12, 50)))
 			_ = s.Close()
-			if _, _, log, _ := restore(t, opt); !slices.Equal(log.zxids, zxids(1, 12)) {
-				t.Errorf("second restore %v", log.zxids)
-			}
+			_, _, log, _ = restore(t, opt)
+			assert.Equal(t, zxids(1, 12), log.zxids)
 		})
 	}
 }
@@ -320,7 +317,7 @@ func TestFsyncIsReported(t *testing.T) {
 	opt.NoSync = true
 	opt.FS = vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
 		if op == vfs.OpSync || (op == vfs.OpSyncDir && strings.HasSuffix(name, versionDir)) {
-			t.Errorf("%s of %s", op, name)
+			t.Errorf("got %s of %s, want none with NoSync", op, name)
 		}
 		return nil
 	})

@@ -33,7 +33,7 @@ func restoreOnce(t *testing.T, opt Options) (last proto.Zxid, damage string) {
 	s, _, _, res, err := tryRestore(t, opt)
 	damage, damaged := CorruptionReason(err)
 	if err != nil && !damaged {
-		t.Fatal(err)
+		t.Fatalf("got %v, want nil or a corruption", err)
 	}
 	require.NoError(t, s.Close())
 	return res.LastZxid, damage

@@ -92,7 +92,8 @@ func TestCrashWhileTheCopyFollowsTheMark(t *testing.T) {
 		disk.Crash()
 		changeFiles(t, disk, map[string]string{"copy.logged": string(copied)})
 		if last, damage := restoreOnce(t, opt); last < 15 || damage != "" {
-			t.Fatalf("after %d changes: got %v and %q", changes, last, damage)
+			t.Fatalf("after %d changes: got %v and %q, want at least 15 and no damage",
+				changes, last, damage)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package storage
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -33,11 +34,11 @@ func TestReadAhead(t *testing.T) {
 	p := &prefetchRecord{seen: map[string]int{}}
 	res, err := s.Restore(p, func(h *proto.TxnHeader, txn, _ []byte) error {
 		if n := p.seen[string(txn)]; n != 1 {
-			t.Fatalf("%v was prefetched %d times", h.Zxid, n)
+			t.Fatalf("%v was prefetched %d times, want once", h.Zxid, n)
 		}
 		return nil
 	})
-	if err != nil || res.Txns != txns || p.calls > txns/readAheadTxns+10 {
-		t.Errorf("%d transactions in %d calls: %v", res.Txns, p.calls, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, txns, res.Txns)
+	assert.LessOrEqual(t, p.calls, txns/readAheadTxns+10)
 }

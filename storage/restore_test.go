@@ -116,7 +116,8 @@ func TestRestoreSelectsValidFiles(t *testing.T) {
 				want = zxids(c.first, c.end)
 			}
 			if res.SnapshotZxid != c.snap || res.LastZxid != c.end || !slices.Equal(log.zxids, want) || res.Empty {
-				t.Errorf("%+v, replayed %v", res, log.zxids)
+				t.Errorf("%+v, replayed %v; want the snapshot %v, the end %v and %v",
+					res, log.zxids, c.snap, c.end, want)
 			}
 			assert.NoError(t, s.Log().Append(batchOf(c.end+1, c.end+1, 1)))
 		})
@@ -209,7 +210,8 @@ func TestFuzzySnapshot(t *testing.T) {
 		require.NoError(t, os.Rename(info.Name, dataPath(opt, name)))
 		s, got, _, res := restore(t, opt)
 		if res.FuzzyUntil != until || (got.digest != nil) != (until == 8) {
-			t.Errorf("%s: %+v, digest %v", name, res, got.digest)
+			t.Errorf("%s: %+v, digest %v; want fuzzy until %v, and a digest only at 8",
+				name, res, got.digest, until)
 		}
 		_ = s.Close()
 		require.NoError(t, os.Remove(dataPath(opt, name)))
@@ -312,7 +314,7 @@ func testTruncate(t *testing.T, truncate func(*Store, proto.Zxid) error) {
 			s, _, _, before := restore(t, opt)
 			err := truncate(s, c.to)
 			if errors.Is(err, ErrCannotTruncate) != c.missing || (err != nil && !c.missing) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want ErrCannotTruncate: %t, and no other error", err, c.missing)
 			}
 			check := func(prefix string, want z) {
 				t.Helper()
@@ -367,9 +369,7 @@ func TestTruncateFailures(t *testing.T) {
 		err := s.Truncate(8)
 		failing = false
 		if err == nil {
-			if nth < 6 {
-				t.Fatalf("only %d steps", nth)
-			}
+			require.GreaterOrEqual(t, nth, 6)
 			return
 		}
 		assert.ErrorIs(t, s.Log().Append(batchOf(9, 9, 1)), syscall.ENOSPC,
@@ -455,20 +455,19 @@ func TestEpochs(t *testing.T) {
 	a, errA := s.AcceptedEpoch()
 	c, errC := s.CurrentEpoch()
 	if a != 12 || c != 6 || errA != nil || errC != nil {
-		t.Errorf("epochs %d %v, %d %v", a, errA, c, errC)
+		t.Errorf("epochs %d %v, %d %v; want 12 and 6", a, errA, c, errC)
 	}
-	if got := string(readFile(t, dataPath(opt, "acceptedEpoch"))); got != "12" {
-		t.Errorf("file holds %q", got)
-	}
+	got := string(readFile(t, dataPath(opt, "acceptedEpoch")))
+	assert.Equal(t, "12", got)
 	writeFile(t, dataPath(opt, "currentEpoch"), "x")
 	_, err = s.CurrentEpoch()
 	assert.Error(t, err, "no error")
 	// The rename of the file was lost.
 	require.NoError(t,
 		os.Rename(dataPath(opt, "acceptedEpoch"), dataPath(opt, "acceptedEpoch.tmp")))
-	if a, err := s.AcceptedEpoch(); a != 12 || err != nil {
-		t.Errorf("epoch %d, %v", a, err)
-	}
+	a, err = s.AcceptedEpoch()
+	assert.EqualValues(t, 12, a)
+	assert.NoError(t, err)
 }
 
 func TestEpochFailuresLeaveTheOldOne(t *testing.T) {
@@ -486,9 +485,9 @@ func TestEpochFailuresLeaveTheOldOne(t *testing.T) {
 		failing = true
 		assert.ErrorIs(t, s.SetCurrentEpoch(4), syscall.ENOSPC, "%s", bad)
 		failing = false
-		if e, err := s.CurrentEpoch(); e != 3 || err != nil {
-			t.Errorf("%s: epoch %d, %v", bad, e, err)
-		}
+		e, err := s.CurrentEpoch()
+		assert.EqualValues(t, 3, e, bad)
+		assert.NoError(t, err, bad)
 	}
 }
 
@@ -512,7 +511,8 @@ func FuzzLog(f *testing.F) {
 		}
 		// Everything up to the tail must have been read without a change.
 		if want := fileHeaderSize + int64(out.Bytes()); out.Len() > 0 && (tail.Offset != want || string(out.seal()) != string(b[fileHeaderSize:want])) {
-			t.Errorf("%d transactions, tail %+v", out.Len(), tail)
+			t.Errorf("%d transactions, tail %+v; want the offset %d and the same bytes",
+				out.Len(), tail, want)
 		}
 	})
 }
@@ -537,7 +537,7 @@ func TestInterruptedReplacement(t *testing.T) {
 		if written {
 			want = Span{}
 		} else if res.LastZxid != 9 {
-			t.Errorf("without the snapshot: %+v", res)
+			t.Errorf("without the snapshot: %+v, want the last zxid 9", res)
 		}
 		require.NoError(t, s.Log().Append(batchOf(6<<32|1, 6<<32|1, 20)))
 		if got, err := s.SpanAround(9, 6<<32|1, 1<<30); err != nil || got != want {
@@ -545,9 +545,7 @@ func TestInterruptedReplacement(t *testing.T) {
 		}
 		require.NoError(t, s.Close())
 		s, _, _, res = restore(t, opt) // nothing is renamed a second time
-		if res.LastZxid != 6<<32|1 {
-			t.Errorf("snapshot written: %t: restored %+v", written, res)
-		}
+		assert.EqualValues(t, 6<<32|1, res.LastZxid, "snapshot written: %t", written)
 		require.NoError(t, s.Close())
 	}
 }
@@ -568,9 +566,7 @@ func TestReplacementByZooKeeper(t *testing.T) {
 		require.NoError(t, os.Rename(dataPath(other, name), dataPath(opt, name)))
 	}
 	s, _, _, res := restore(t, opt)
-	if res.LastZxid != replacement+5 {
-		t.Errorf("restored %+v", res)
-	}
+	assert.Equal(t, replacement+5, res.LastZxid)
 	require.NoError(t, s.Close())
 }
 
@@ -578,9 +574,7 @@ func TestEndReplace(t *testing.T) {
 	opt := options(t.TempDir())
 	writeHistory(t, opt, []proto.Zxid{0, 5}, []proto.Zxid{1, 6}, 9)
 	s, _, _, res := restore(t, opt)
-	if res.LastZxid != 9 {
-		t.Fatalf("history ends at %v", res.LastZxid)
-	}
+	require.EqualValues(t, 9, res.LastZxid)
 	const replacement = proto.Zxid(1 << 32) // a restored state begins a new epoch
 	_, err := s.WriteSnapshot(image(replacement))
 	require.NoError(t, err)
@@ -603,9 +597,8 @@ func TestEndReplace(t *testing.T) {
 		t.Errorf("files %q, want %q", names, want)
 	}
 	s, _, _, res = restore(t, opt)
-	if res.SnapshotZxid != replacement || res.LastZxid != replacement+3 {
-		t.Errorf("restored %+v", res)
-	}
+	assert.Equal(t, replacement, res.SnapshotZxid)
+	assert.Equal(t, replacement+3, res.LastZxid)
 	require.NoError(t, s.Close())
 	// Without the new snapshot, Restore must refuse the directory. The old history would have a
 	// gap.

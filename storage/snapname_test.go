@@ -43,12 +43,15 @@ func TestSnapshotUnderWrongName(t *testing.T) {
 		writeFile(t, path, b)
 		err := CheckSnapshotName(vfs.OS, path, SnapshotTail{HasLastZxid: true, LastZxid: 8}, 8)
 		if c.ok != (err == nil) || (err != nil && !strings.Contains(err.Error(), "snapshot.8")) {
-			t.Errorf("%s with %v transactions: %v", c.name, c.logs, err)
+			t.Errorf("%s with %v transactions: %v, "+
+				"want success: %t, or an error that names snapshot.8", c.name, c.logs, err, c.ok)
 		}
 		s, _, _, res, err := tryRestore(t, opt)
 		var corrupt *CorruptError
 		if (c.last == 0 && !errors.As(err, &corrupt)) || (c.last != 0 && (err != nil || res.LastZxid != c.last)) {
-			t.Errorf("%s with %v transactions: restored %+v: %v", c.name, c.logs, res, err)
+			t.Errorf("%s with %v transactions: restored %+v: %v, "+
+				"want the last zxid %v, or a corruption if that is 0",
+				c.name, c.logs, res, err, c.last)
 		}
 		if c.last == 0 {
 			continue

@@ -88,20 +88,22 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		assert.Equal(t, want.zxid, info.Zxid)
 		assert.GreaterOrEqual(t, info.Size, int64(1000))
 		if last, ok := s.LastSnapshot(); !ok || last != info {
-			t.Errorf("LastSnapshot is %+v", last)
+			t.Errorf("LastSnapshot is %+v, want %+v", last, info)
 		}
 		below := filepath.Join(filepath.Dir(info.Name), "etcd", "0")
 		require.NoError(t, os.MkdirAll(below, 0o755))
 		require.NoError(t, os.WriteFile(filepath.Join(below, "file"), []byte("ten bytes!"), 0o644))
-		if data, log := s.Sizes(); data != info.Size+markSize+10 || log != data {
-			t.Errorf("sizes %d, %d", data, log)
-		}
+		data, log := s.Sizes()
+		assert.Equal(t, info.Size+markSize+10, data)
+		assert.Equal(t, data, log)
 		_ = s.Close()
 		_, got, _, res := restore(t, opt)
 		sameImage(t, got, want)
-		if res.LastZxid != want.zxid || res.FuzzyUntil != want.zxid || got.zxid != want.zxid || got.digest == nil || *got.digest != *want.digest {
-			t.Errorf("%+v, digest %v", res, got.digest)
-		}
+		assert.Equal(t, want.zxid, res.LastZxid)
+		assert.Equal(t, want.zxid, res.FuzzyUntil)
+		assert.Equal(t, want.zxid, got.zxid)
+		require.NotNil(t, got.digest)
+		assert.Equal(t, *want.digest, *got.digest)
 	}
 }
 
@@ -117,7 +119,8 @@ func TestSnapshotTails(t *testing.T) {
 		if tail.HasDigest != tails.Digest || tail.HasLastZxid != tails.LastZxid ||
 			(tails.Digest && (tail.Digest != *want.digest || tail.DigestZxid != want.zxid)) ||
 			(tails.LastZxid && tail.LastZxid != want.zxid) {
-			t.Errorf("%+v: %+v", tails, tail)
+			t.Errorf("%+v: got %+v, want the zxid %v and the digest of the image where set",
+				tails, tail, want.zxid)
 		}
 		assert.NoError(t, VerifySnapshotStream(&buf), "%+v", tails)
 	}

@@ -51,7 +51,7 @@ func TestAuthOnLinks(t *testing.T) {
 				e := await(t, events)
 				assert.Error(t, e.Err)
 			} else if c.accepter != nil && !errors.Is(err, ErrDenied) {
-				t.Error(err)
+				t.Errorf("got %v, want nil or ErrDenied", err)
 			}
 		})
 	}
@@ -80,15 +80,14 @@ func TestAuthInMesh(t *testing.T) {
 	withoutAuth := dialRaw(t, one)
 	mustWrite(t, withoutAuth, append(proto.AppendInt64(nil, 4), frame(v)...))
 	status, _, err := receiveAuth(withoutAuth)
-	if err != nil || status != authError {
-		t.Errorf("status %d, %v", status, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, authError, status)
 	mustEnd(t, withoutAuth)
 	a.Send(3, &v)
 	for _, e := range append(a.Events(), c.Events()...) {
 		switch e {
 		case PeerUp{1}, PeerUp{3}, PeerUp{4}:
-			t.Errorf("%+v", e)
+			t.Errorf("got %+v, want no link to this peer", e)
 		}
 	}
 }

@@ -56,9 +56,10 @@ func TestHeartbeatsNeedAnAnnouncement(t *testing.T) {
 	for range 2 { // the owner makes no new one, so the mesh repeats it
 		var h proto.Heartbeat
 		message := readMessage(t, c)
-		if err := h.Decode(message); err != nil || !proto.IsHeartbeat(message) || h.SentAt != 7 {
-			t.Fatalf("%+v, %v", h, err)
-		}
+		err := h.Decode(message)
+		require.NoError(t, err)
+		require.True(t, proto.IsHeartbeat(message))
+		require.EqualValues(t, 7, h.SentAt)
 	}
 
 	// This side says nothing more. Its successor may be another program.
@@ -80,7 +81,6 @@ func TestAHangingDialIsRepeated(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}, "")
-	if c != second || err != nil {
-		t.Errorf("%v, %v", c, err)
-	}
+	assert.NoError(t, err)
+	assert.Same(t, second, c)
 }

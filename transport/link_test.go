@@ -99,7 +99,7 @@ func TestLinkKeepsOrder(t *testing.T) {
 	}
 	for i, p := range awaitPackets(t, events, n) {
 		if want := proposal(i); p.Zxid != want.Zxid || !bytes.Equal(p.Data, want.Data) {
-			t.Fatalf("packet %d is %v %v", i, p.Type, p.Zxid)
+			t.Fatalf("packet %d is %v %v, want %v and its data", i, p.Type, p.Zxid, want.Zxid)
 		}
 	}
 	learner.Send(proto.QuorumPacket{Type: proto.PacketAck, Zxid: n})
@@ -112,9 +112,9 @@ func TestLinkKeepsOrder(t *testing.T) {
 	why := errors.New("the end")
 	leader.Close(why)
 	assert.ErrorIs(t, leader.Err(), why)
-	if e := await(t, events); !errors.Is(e.Err, io.EOF) || e.Link != learner {
-		t.Errorf("%+v", e)
-	}
+	e := await(t, events)
+	assert.ErrorIs(t, e.Err, io.EOF)
+	assert.Same(t, learner, e.Link)
 	leader.Send(proposal(1)) // this has no effect
 	leader.Stream(bytes.NewReader(nil))
 }
@@ -138,7 +138,7 @@ func TestSlowLearner(t *testing.T) {
 				link.Send(p)
 			}
 			if e := await(t, l.events); e.Err != ErrQueueFull || e.Link != link {
-				t.Errorf("%+v", e)
+				t.Errorf("got %+v, want ErrQueueFull on the slow learner's link", e)
 			}
 			if _, err := io.Copy(io.Discard, c); err != nil && isTimeout(err) {
 				t.Error("still open")
@@ -182,11 +182,11 @@ func TestSnapshotInStream(t *testing.T) {
 			t.Fatalf("%d bytes differ, %v", len(got), err)
 		}
 		learner.Resume()
-		if e := await(t, l.events); !e.Sent || e.Link != leader {
-			t.Errorf("%+v", e)
-		}
+		e = await(t, l.events)
+		assert.True(t, e.Sent)
+		assert.Same(t, leader, e.Link)
 		if got := awaitPackets(t, events, 2); len(got) != 2 || got[0].Zxid != 2 || got[1].Zxid != 3 {
-			t.Errorf("%+v", got)
+			t.Errorf("got %+v, want the packets with the zxids 2 and 3", got)
 		}
 	}
 	// A link may end in the middle of a snapshot, or before Resume is called.
@@ -198,7 +198,7 @@ func TestSnapshotInStream(t *testing.T) {
 	e := await(t, events)
 	got, err := io.ReadAll(e.Snapshot)
 	if len(got) != 10 {
-		t.Errorf("%d bytes, %v", len(got), err)
+		t.Errorf("%d bytes, %v; want 10", len(got), err)
 	}
 	e = await(t, l.events)
 	require.Error(t, e.Err)
@@ -300,7 +300,7 @@ func TestBusyPeerIsNotSilent(t *testing.T) {
 		awaitPackets(t, l.events, 1)
 	}
 	if _, err := io.CopyN(io.Discard, c, size); err != nil {
-		t.Fatal(err, link.Err())
+		t.Fatalf("the bytes did not arrive: %v; the link has %v", err, link.Err())
 	}
 }
 
@@ -325,9 +325,9 @@ func TestInvalidInputOnQuorumPort(t *testing.T) {
 	mustWrite(t, c, append(encode(samples[0]), encode(samples[2])...)) // longer than MaxPacket
 	e := await(t, l.events)
 	assert.Len(t, e.Packets, 1)
-	if e := await(t, l.events); !errors.Is(e.Err, proto.ErrLength) || e.Link == leader {
-		t.Errorf("%+v", e)
-	}
+	e = await(t, l.events)
+	assert.ErrorIs(t, e.Err, proto.ErrLength)
+	assert.NotSame(t, leader, e.Link)
 	assert.NoError(t, leader.Err())
 }
 
@@ -372,19 +372,19 @@ func TestDialTries(t *testing.T) {
 	l.join(t, dial(4))
 	o := DialOptions{Addrs: []proto.HostPort{l.addr}, Timeout: testTimeout, Link: LinkOptions{Events: make(chan LinkEvent)}}
 	dial(5)(&o)
-	if _, err := Dial(t.Context(), o); err == nil || tries != 5 {
-		t.Errorf("%d tries, %v", tries, err)
-	}
+	_, err := Dial(t.Context(), o)
+	assert.Error(t, err)
+	assert.Equal(t, 5, tries)
 	o.Timeout = time.Nanosecond
 	dial(5)(&o)
-	if _, err := Dial(t.Context(), o); err == nil || tries != 1 {
-		t.Errorf("%d tries, %v", tries, err)
-	}
+	_, err = Dial(t.Context(), o)
+	assert.Error(t, err)
+	assert.Equal(t, 1, tries)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	o.Timeout = testTimeout
 	dial(0)(&o)
-	_, err := Dial(ctx, o)
+	_, err = Dial(ctx, o)
 	assert.ErrorIs(t, err, context.Canceled)
 }
 

@@ -228,7 +228,7 @@ func requireSameID(t *testing.T, logs *observer.ObservedLogs, id proto.ServerID,
 	t.Helper()
 	all := logs.FilterMessageSnippet("myid").All()
 	if len(all) != 1 {
-		t.Fatalf("%d messages about myid: %v", len(all), logs.All())
+		t.Fatalf("%d messages about myid: %v, want 1", len(all), logs.All())
 	}
 	f := all[0].ContextMap()
 	got := []string{fmt.Sprint(f["server"]), fmt.Sprint(f["other server"])}
@@ -326,11 +326,12 @@ func TestInboxDropsOldest(t *testing.T) {
 	}
 	events := in.take()
 	if len(events) != maxReceived+1 || events[len(events)-1] != Event(PeerUp{7}) {
-		t.Fatalf("%d events, the last %+v", len(events), events[len(events)-1])
+		t.Fatalf("%d events, the last %+v; want %d and PeerUp{7}",
+			len(events), events[len(events)-1], maxReceived+1)
 	}
 	for i, e := range events[:maxReceived] {
 		if got := e.(Received).Notification.Zxid; got != proto.Zxid(2*maxReceived+i) {
-			t.Fatalf("event %d is %v", i, got)
+			t.Fatalf("event %d is %v, want %v", i, got, proto.Zxid(2*maxReceived+i))
 		}
 	}
 	assert.Nil(t, in.take(), "not empty")
@@ -531,7 +532,7 @@ func TestDialIPv6(t *testing.T) {
 	b := newMesh(t, 2, func(o *MeshOptions) {
 		o.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			if network != "tcp" || address != "[::1]:3888" {
-				t.Errorf("dialed %s %s", network, address)
+				t.Errorf("dialed %s %s, want tcp [::1]:3888", network, address)
 			}
 			return new(net.Dialer).DialContext(ctx, "tcp", a.addr.String())
 		}
@@ -545,10 +546,10 @@ func TestElectionPeers(t *testing.T) {
 	require.NoError(t, err)
 	next, err := quorum.ParseConfig("server.1=a:1:3:participant\nserver.3=[::1]:1:2:participant\nversion=2")
 	require.NoError(t, err)
-	if got := fmt.Sprint(ElectionPeers(c, next, nil)); got != "[{1 [a:2 a:3]} {2 [b:2]} {3 [[::1]:2]}]" &&
-		got != "[{1 [a:2 a:3]} {2 [b:2]} {3 [[0:0:0:0:0:0:0:1]:2]}]" {
-		t.Error(got)
-	}
+	assert.Contains(t, []string{
+		"[{1 [a:2 a:3]} {2 [b:2]} {3 [[::1]:2]}]",
+		"[{1 [a:2 a:3]} {2 [b:2]} {3 [[0:0:0:0:0:0:0:1]:2]}]",
+	}, fmt.Sprint(ElectionPeers(c, next, nil)))
 }
 
 // TestRedialDelays follows the delays after a stable connection has broken, for a peer that accepts

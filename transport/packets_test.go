@@ -51,12 +51,13 @@ func TestFragmentedPackets(t *testing.T) {
 	} {
 		got, err := readAllPackets(r, DefaultMaxPacket)
 		if err != io.EOF || !reflect.DeepEqual(got, samples) {
-			t.Errorf("%s: %d packets, %v", name, len(got), err)
+			t.Errorf("%s: %d packets, %v; want the %d samples and EOF",
+				name, len(got), err, len(samples))
 		}
 	}
 	for cut := 1; cut < packetHead+30; cut++ {
 		if _, err := readAllPackets(bytes.NewReader(b[:len(b)-cut]), DefaultMaxPacket); err != io.EOF && err != io.ErrUnexpectedEOF {
-			t.Errorf("cut by %d: %v", cut, err)
+			t.Errorf("cut by %d: %v, want io.EOF or io.ErrUnexpectedEOF", cut, err)
 		}
 	}
 }
@@ -69,7 +70,7 @@ func TestPacketsDoNotChange(t *testing.T) {
 	}
 	got, err := readAllPackets(iotest.HalfReader(bytes.NewReader(encode(want...))), DefaultMaxPacket)
 	if err != io.EOF || !reflect.DeepEqual(got, want) {
-		t.Errorf("%d packets, %v", len(got), err)
+		t.Errorf("%d packets, %v; want the %d that were written, and EOF", len(got), err, len(want))
 	}
 }
 
@@ -96,12 +97,13 @@ func TestInvalidPackets(t *testing.T) {
 	} {
 		got, err := readAllPackets(iotest.OneByteReader(bytes.NewReader(b)), 256)
 		if err == nil || err == io.EOF || err == io.ErrUnexpectedEOF || len(got) > 0 {
-			t.Errorf("%s: %d packets, %v", name, len(got), err)
+			t.Errorf("%s: %d packets, %v; want none, and an error other than EOF",
+				name, len(got), err)
 		}
 	}
 	// Packets before the error are returned.
 	if got, err := readAllPackets(bytes.NewReader(append(good, "GET /index.html HTTP/1.1"...)), 256); len(got) != 1 || err == io.EOF {
-		t.Errorf("%d packets, %v", len(got), err)
+		t.Errorf("%d packets, %v; want 1 and an error other than EOF", len(got), err)
 	}
 }
 
@@ -116,11 +118,12 @@ func FuzzPackets(f *testing.F) {
 		whole, err := readAllPackets(bytes.NewReader(b), limit)
 		pieces, err2 := readAllPackets(iotest.OneByteReader(bytes.NewReader(b)), limit)
 		if !reflect.DeepEqual(whole, pieces) || err.Error() != err2.Error() {
-			t.Errorf("%d packets, %v; in pieces %d, %v", len(whole), err, len(pieces), err2)
+			t.Errorf("%d packets, %v; in pieces %d, %v; want the same",
+				len(whole), err, len(pieces), err2)
 		}
 		again, err := readAllPackets(bytes.NewReader(encode(whole...)), limit)
 		if len(whole) != len(again) || !errors.Is(err, io.EOF) {
-			t.Errorf("%d packets became %d, %v", len(whole), len(again), err)
+			t.Errorf("%d packets became %d, %v; want as many, and EOF", len(whole), len(again), err)
 		}
 	})
 }

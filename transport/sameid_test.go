@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -30,9 +31,7 @@ func TestDialedAddressDiffersFromHello(t *testing.T) {
 		mustWrite(t, c, (&proto.ElectionHello{ID: 1, Addrs: []proto.HostPort{named}}).Append(nil))
 		mustEnd(t, c)
 	}
-	if logs.Len() > 0 {
-		t.Error(logs.All())
-	}
+	assert.Empty(t, logs.All())
 }
 
 // connFrom is a connection of which only the source is known.

@@ -255,7 +255,7 @@ func TestUnfinishedHandshakes(t *testing.T) {
 	}
 	_, err := follow(t, l, newTestTLS(t, certstest.Member(t, root, "zk2"), root).net(), 2)
 	assert.NoError(t, err)
-	if all := server.log.All(); len(all) != 1 || !strings.Contains(all[0].Message, "too many handshakes") {
-		t.Errorf("log %v", all)
-	}
+	all := server.log.All()
+	require.Len(t, all, 1)
+	assert.Contains(t, all[0].Message, "too many handshakes")
 }

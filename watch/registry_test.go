@@ -130,9 +130,9 @@ func TestArenaIsBounded(t *testing.T) {
 	if limit := 3*live + 2*arenaChunk; total > limit {
 		t.Errorf("%d bytes of arena for %d bytes of paths, want at most %d", total, live, limit)
 	}
-	if got := r.Stats().Data; got.Watches != 2000 || got.Paths != 2000 {
-		t.Errorf("stats %+v", got)
-	}
+	got := r.Stats().Data
+	assert.Equal(t, 2000, got.Watches)
+	assert.Equal(t, 2000, got.Paths)
 	for i := 0; i < 200000; i += 100 {
 		got := r.Trigger(nil, proto.EventNodeDeleted, fmt.Sprintf("/some/parent/that/is/long/%d", i))
 		require.Len(t, got, 1, "path %d", i)
@@ -199,7 +199,7 @@ func TestTriggerWithoutWatchersAllocatesNothing(t *testing.T) {
 	}
 	dst := make([]ConnID, 0, 4)
 	if n := testing.AllocsPerRun(100, func() { dst = r.Trigger(dst[:0], proto.EventNodeDataChanged, "/services/none") }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want none", n)
 	}
 }
 

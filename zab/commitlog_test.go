@@ -24,15 +24,15 @@ func TestCommitLogOfLargeTransactions(t *testing.T) {
 			sum += len(txn.Data) + txnOverhead
 		}
 		if sum != c.bytes || sum > c.limit {
-			t.Fatalf("%d bytes, and %d are counted", sum, c.bytes)
+			t.Fatalf("%d bytes, and %d are counted; want the same, and at most %d",
+				sum, c.bytes, c.limit)
 		}
 	}
 	for range 30 {
 		add(large)
 	}
-	if c.Len() != 9 || c.Max() != last {
-		t.Errorf("%d up to %v", c.Len(), c.Max())
-	}
+	assert.Equal(t, 9, c.Len())
+	assert.Equal(t, last, c.Max())
 	c.truncate(last - 4)
 	last -= 4
 	for range 3 * DefaultCommitLogSize {
@@ -40,9 +40,7 @@ func TestCommitLogOfLargeTransactions(t *testing.T) {
 	}
 	assert.Equal(t, DefaultCommitLogSize, c.Len(), "small ones")
 	add(make([]byte, maxCommitLogBytes+1))
-	if c.Len() != 0 {
-		t.Errorf("%d up to %v", c.Len(), c.Max())
-	}
+	assert.Zero(t, c.Len())
 	add(large)
 	c.reset()
 	add(large)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -78,9 +79,7 @@ func TestEpochFollowsTheConfiguration(t *testing.T) {
 	config, err := quorum.ParseConfig("server.1=a:1:2\nversion=500000003")
 	require.NoError(t, err)
 	l := NewLeader(LeaderOptions{ID: 1, AcceptedEpoch: 1, Committed: config, Reconfig: true}, 1)
-	if l.Epoch() != 6 {
-		t.Errorf("epoch %d", l.Epoch())
-	}
+	assert.EqualValues(t, 6, l.Epoch())
 }
 
 // A server that is no member, such as a removed one, must not be able to end every leadership.

@@ -56,7 +56,8 @@ func TestStories(t *testing.T) {
 			s.out.Reset()
 			s.run(words)
 			if s.world.failure != "" {
-				t.Fatalf("%s: %s\n%s", strings.Join(words, " "), s.world.failure, s.out.String())
+				t.Fatalf("%s: a check failed: %s\n%s",
+					strings.Join(words, " "), s.world.failure, s.out.String())
 			}
 			return s.out.String()
 		}

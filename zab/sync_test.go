@@ -44,9 +44,9 @@ func TestCommitsDuringLogQuery(t *testing.T) {
 	w, h, q := queryingLeader(t)
 	answer := queryLog(&h.disk, q)
 	commit(t, w, h, 5)
-	if after, ok := h.leader.NeededLog(); !ok || after != q.Last {
-		t.Errorf("needs the log after %v: %t", after, ok)
-	}
+	after, ok := h.leader.NeededLog()
+	assert.True(t, ok)
+	assert.Equal(t, q.Last, after)
 	h.leader.LogAnswer(q, answer)
 	m := h.leader.Ready().Messages
 	assert.Equal(t, proto.PacketDiff, m[0].Packet.Type)
@@ -164,7 +164,8 @@ func TestSyncDuringReconfig(t *testing.T) {
 			return m.Packet.Type == proto.PacketNewLeader
 		})
 		if refused != test.refused || synced == test.refused {
-			t.Errorf("%s: sends %+v and drops %+v", name, r.Messages, r.Drop)
+			t.Errorf("%s: sends %+v and drops %+v, want refused: %t, or else synced",
+				name, r.Messages, r.Drop, test.refused)
 		}
 	}
 }

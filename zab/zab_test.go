@@ -21,12 +21,13 @@ func TestCommitLog(t *testing.T) {
 	for n := uint32(1); n <= 2345; n++ {
 		require.NoError(t, c.Append(Txn{Zxid: z(n)}))
 		if want := min(int(n), DefaultCommitLogSize); c.Len() != want || c.Max() != z(n) || c.Min() != z(n)-proto.Zxid(want-1) {
-			t.Fatalf("after %d: %d from %v to %v", n, c.Len(), c.Min(), c.Max())
+			t.Fatalf("after %d: %d from %v to %v, want the last %d",
+				n, c.Len(), c.Min(), c.Max(), want)
 		}
 	}
 	for _, next := range []proto.Zxid{z(2345), z(2347), z(1), proto.MakeZxid(2, 0)} {
 		if err := c.Append(Txn{Zxid: next}); err == nil {
-			t.Errorf("%v after %v", next, c.Max())
+			t.Errorf("%v is accepted after %v", next, c.Max())
 		}
 	}
 	for _, k := range []struct {
@@ -38,13 +39,11 @@ func TestCommitLog(t *testing.T) {
 		}
 	}
 	c.truncate(z(2000))
-	if c.Max() != z(2000) {
-		t.Errorf("truncated to %v", c.Max())
-	}
+	assert.Equal(t, z(2000), c.Max())
 	assert.NoError(t, c.Append(Txn{Zxid: proto.MakeZxid(3, 1)}))
 	c.truncate(z(1)) // this is before all transactions in use, and must not bring back older ones
 	if c.Len() != 0 && c.Max() > z(1) {
-		t.Errorf("%d from %v to %v after z(1)", c.Len(), c.Min(), c.Max())
+		t.Errorf("%d from %v to %v after z(1), want nothing later", c.Len(), c.Min(), c.Max())
 	}
 	c.reset()
 	assert.Zero(t, c.Len(), "an empty log must accept any zxid")
@@ -107,9 +106,7 @@ func TestSyncLimits(t *testing.T) {
 		assert.ErrorIs(t, d.Err, errTooManySyncs, "%d", d.ID)
 		dropped = append(dropped, d.ID)
 	}
-	if !slices.Equal(dropped, []proto.ServerID{5, 6}) {
-		t.Errorf("dropped %v", dropped)
-	}
+	assert.Equal(t, []proto.ServerID{5, 6}, dropped)
 }
 
 // TestProposeErrors checks that proposals that would leave a gap are refused.
@@ -129,9 +126,8 @@ func TestProposeErrors(t *testing.T) {
 		}
 	}
 	w.persist(h, 1)
-	if len(h.memory) != 1 || w.failure != "" {
-		t.Errorf("%s %s", hist(h.memory), w.failure)
-	}
+	require.Len(t, h.memory, 1)
+	assert.Empty(t, w.failure)
 }
 
 // FuzzRecv sends invalid packets to roles in every phase. They may only end the role or close the
@@ -323,9 +319,8 @@ func TestObserverCache(t *testing.T) {
 		require.NoError(t, from.Append(Txn{z(n), make([]byte, 100-txnOverhead)}))
 	}
 	c := newCache(500, from, z(9))
-	if c.Min() != z(5) || c.Max() != z(9) {
-		t.Errorf("from %v to %v", c.Min(), c.Max())
-	}
+	assert.Equal(t, z(5), c.Min())
+	assert.Equal(t, z(9), c.Max())
 	for i, k := range []struct {
 		size int
 		min  proto.Zxid
@@ -349,9 +344,9 @@ func TestLearnerThatChecksIsTruncatedAcrossEpochs(t *testing.T) {
 
 func TestSnapshotsOnly(t *testing.T) {
 	o := localHistory{log: NewCommitLog(0), applied: 7, snap: true}
-	if plan, _, queryMax := o.plan(&peer{last: 7}); plan != snapshot || queryMax != 0 {
-		t.Errorf("%v, queryMax %v", plan, queryMax)
-	}
+	plan, _, queryMax := o.plan(&peer{last: 7})
+	assert.Equal(t, snapshot, plan)
+	assert.Zero(t, queryMax)
 }
 
 // TestVoterReturnsToElection checks that a leader gives up before initLimit if a voter starts
@@ -398,7 +393,8 @@ func TestOnlyVoterMoves(t *testing.T) {
 		l.Synced(z + proto.Zxid(i))
 		r := l.Ready()
 		if len(r.Deliver) != 1 || (c != nil && r.Deliver[0].Leader != 1) {
-			t.Errorf("transaction %d: %+v is delivered", i, r.Deliver)
+			t.Errorf("transaction %d: %+v is delivered, want one, with the leader 1 in the first",
+				i, r.Deliver)
 		}
 	}
 }

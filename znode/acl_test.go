@@ -69,14 +69,14 @@ func TestFixupACL(t *testing.T) {
 		t.Errorf("without SASL and x509: got %v, want %v", got, want)
 	}
 	if got, err := New(Options{NoDigestACL: true}).FixupACL(nil, []proto.ACL{{Perms: 3, ID: id("auth", "")}}, who); err != proto.ErrInvalidACL {
-		t.Errorf("without digest: got %v %v", got, err)
+		t.Errorf("without digest: got %v %v, want ErrInvalidACL", got, err)
 	}
 	long := make([]proto.ACL, 100)
 	for i := range long {
 		long[i] = proto.ACL{Perms: int32(i % 40), ID: worldAnyone}
 	}
 	if got, err := New(full).FixupACL(nil, long, who); err != proto.OK || !slices.Equal(got, long[:40]) {
-		t.Errorf("of 100 entries, 40 of them distinct, %d are left", len(got))
+		t.Errorf("of 100 entries, 40 of them distinct, %d are left; want those 40", len(got))
 	}
 
 	valid := map[proto.ID]bool{

@@ -42,7 +42,7 @@ func BenchmarkLookup(b *testing.B) {
 	for b.Loop() {
 		i = (i + 7919) % len(paths)
 		if t.Lookup(paths[i]) == nil {
-			b.Fatal(paths[i])
+			b.Fatalf("%s is missing", paths[i])
 		}
 	}
 }
@@ -65,7 +65,7 @@ func BenchmarkApplySetData(b *testing.B) {
 	for b.Loop() {
 		h.Zxid++
 		if err := t.Apply(h, bodies[i%len(bodies)], &res); err != nil || res.Err != proto.OK {
-			b.Fatal(err, res.Err)
+			b.Fatalf("got %v, %v; want nil, OK", err, res.Err)
 		}
 		i++
 	}
@@ -83,11 +83,11 @@ func BenchmarkApplyCreateDelete(b *testing.B) {
 		h.Zxid++
 		h.Type = proto.OpCreate
 		if err := t.Apply(h, create, &res); err != nil || res.Err != proto.OK {
-			b.Fatal(err, res.Err)
+			b.Fatalf("got %v, %v; want nil, OK", err, res.Err)
 		}
 		h.Type = proto.OpDelete
 		if err := t.Apply(h, del, &res); err != nil || res.Err != proto.OK {
-			b.Fatal(err, res.Err)
+			b.Fatalf("got %v, %v; want nil, OK", err, res.Err)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func BenchmarkSetDataWithImage(b *testing.B) {
 		txn := proto.SetDataTxn{Path: paths[i*331%len(paths)], Data: data, Version: int32(i)}
 		body = txn.Append(body[:0])
 		if err := t.Apply(hdr, body, &res); err != nil || res.Err != proto.OK {
-			b.Fatal(err, res.Err)
+			b.Fatalf("got %v, %v; want nil, OK", err, res.Err)
 		}
 	}
 	if image.NumNodes() == 0 {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -51,9 +52,8 @@ func TestCloseOfASessionWithTooManyPathsToList(t *testing.T) {
 	if got := len(res.Changes); got != 2*6001 {
 		t.Errorf("%d changes, want two for each of 6001 nodes", got)
 	}
-	if tree.EphemeralCount() != 0 || tree.NodeCount() != 5 {
-		t.Errorf("%d ephemerals and %d nodes are left", tree.EphemeralCount(), tree.NodeCount())
-	}
+	assert.Zero(t, tree.EphemeralCount())
+	assert.Equal(t, 5, tree.NodeCount())
 	applyPlanned(t, tree, p, after, &res)
 	if got, _ := tree.Digest(); !res.HasDigest || got != res.Digest.TreeDigest {
 		t.Errorf("digest %#x after the next transaction, planned %#x", got, res.Digest.TreeDigest)

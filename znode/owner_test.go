@@ -19,7 +19,7 @@ func TestEncodesTTL(t *testing.T) {
 		id(0x80000000000003e8): true, // one second, in the format of ZooKeeper 3.5.3
 	} {
 		if got := EncodesTTL(owner); got != want {
-			t.Errorf("EncodesTTL(%x) = %v", uint64(owner), got)
+			t.Errorf("EncodesTTL(%x) = %v, want %v", uint64(owner), got, want)
 		}
 	}
 }

@@ -323,7 +323,7 @@ func TestImageIsImmutable(t *testing.T) {
 	}
 	for _, i := range images {
 		if err := sameDump(i.dump, dump(i.v)); err != nil {
-			t.Errorf("%v: %v", i.v.Zxid(), err)
+			t.Errorf("the view at %v has changed: %v", i.v.Zxid(), err)
 		}
 		if len(i.dump) != i.v.NumNodes() {
 			t.Errorf("%v: NumNodes %d of %d", i.v.Zxid(), i.v.NumNodes(), len(i.dump))
@@ -371,7 +371,7 @@ func TestNoDigest(t *testing.T) {
 			t.Fatalf("%v of %v carries a digest", r.Op, z)
 		}
 	}
-	if d, ok := tr.Digest(); ok || d != 0 {
-		t.Errorf("digest %d %v", d, ok)
-	}
+	d, ok := tr.Digest()
+	assert.False(t, ok)
+	assert.Zero(t, d)
 }

@@ -38,9 +38,7 @@ func TestReapSkipsChangedNodes(t *testing.T) {
 		applyPlanned(t, tree, p, txn, &res)
 	}
 	due := tree.Reapable(100, 0, 10, nil)
-	if len(due) != 2 {
-		t.Fatalf("%v are due", due)
-	}
+	require.Len(t, due, 2)
 	reap := func(path string) ([]byte, proto.OpCode) {
 		return plan(proto.OpDeleteContainer, 100, (&proto.PathRequest{Path: path}).Append(nil))
 	}
@@ -59,7 +57,6 @@ func TestReapSkipsChangedNodes(t *testing.T) {
 		require.NoError(t, tree.Apply(&hdr, d.Rest(), &res))
 		p.Applied(hdr.Zxid)
 	}
-	if due := tree.Reapable(100, 0, 10, nil); len(due) != 0 {
-		t.Errorf("%v are due", due)
-	}
+	due = tree.Reapable(100, 0, 10, nil)
+	assert.Empty(t, due)
 }

@@ -78,20 +78,22 @@ func TestReconfigMatchesApache(t *testing.T) {
 		p.Applied(z)
 		next := p.ProposedConfig()
 		if res.Err != c.Code || (next == nil) != (c.Code != proto.OK) {
-			t.Fatalf("%s: %v, configuration %v", sc.Text(), res.Err, next)
+			t.Fatalf("%s: %v, configuration %v; want %v, and a configuration only with OK",
+				sc.Text(), res.Err, next, c.Code)
 		}
 		if next == nil {
 			continue
 		}
-		if next.String() != c.Config || next.Version != z || string(res.Config) != c.Config {
-			t.Errorf("%s: configuration %q", sc.Text(), next)
-		}
+		assert.Equal(t, c.Config, next.String(), sc.Text())
+		assert.Equal(t, z, next.Version, sc.Text())
+		assert.Equal(t, c.Config, string(res.Config), sc.Text())
 		e.Config = next
 		p.SetEnsemble(e)
 		checkConfigNode(t, tree, c.Config, z, 7)
-		if got := res.Changes[0]; len(res.Changes) != 1 || got.Type != proto.EventNodeDataChanged || got.Path != configPath {
-			t.Errorf("changes %v", res.Changes)
-		}
+		got := res.Changes[0]
+		assert.Len(t, res.Changes, 1)
+		assert.Equal(t, proto.EventNodeDataChanged, got.Type)
+		assert.Equal(t, configPath, got.Path)
 	}
 }
 
@@ -102,9 +104,8 @@ func checkConfigNode(t *testing.T, tree *Tree, text string, z proto.Zxid, mtime 
 	var st proto.Stat
 	tree.Stat(n, &st)
 	want := proto.Stat{Mzxid: z, Mtime: mtime, Version: -1, Aversion: -1, DataLength: int32(len(text))}
-	if string(n.Data()) != text || st != want {
-		t.Errorf("config node %q, %+v", n.Data(), st)
-	}
+	assert.Equal(t, text, string(n.Data()))
+	assert.Equal(t, want, st)
 }
 
 // TestReconfigTxn compares a transaction with one from the log of an Apache ZooKeeper 3.9.5 leader.
@@ -136,7 +137,8 @@ func TestConfigOf(t *testing.T) {
 		want bool
 	}{{proto.OpReconfig, set, true}, {proto.OpReconfig, set[:len(set)-5], false}, {proto.OpReconfig, nil, false}, {proto.OpSetData, set, false}} {
 		if text, ok := ConfigOf(c.op, c.body); ok != c.want || (ok && string(text) != "x") {
-			t.Errorf("%v %q: %q, %v", c.op, c.body, text, ok)
+			t.Errorf("%v %q: got %q, %t; want x if found, and found %t",
+				c.op, c.body, text, ok, c.want)
 		}
 	}
 }
@@ -208,9 +210,9 @@ func TestOneReconfigAtATime(t *testing.T) {
 	assert.Equal(t, proto.ErrBadVersion, plan(reconfig, 8), "of version 5 when 0x56 is in effect")
 	// After a write by a client, the version continues from -1.
 	set := (&proto.SetDataRequest{Path: configPath, Data: []byte("x"), Version: -1}).Append(nil)
-	if err := plan(Request{Op: proto.OpSetData, Body: set, IDs: super}, 9); err != proto.OK || res.Stat.Version != 0 {
-		t.Errorf("setData: %v, version %d", err, res.Stat.Version)
-	}
+	err = plan(Request{Op: proto.OpSetData, Body: set, IDs: super}, 9)
+	assert.Equal(t, proto.OK, err)
+	assert.Zero(t, res.Stat.Version)
 }
 
 func TestSetConfig(t *testing.T) {
@@ -221,10 +223,12 @@ func TestSetConfig(t *testing.T) {
 	var res Result
 	tree.SetConfig(c, 77, &res)
 	checkConfigNode(t, tree, threeServers, 5, 77)
-	if res.Err != proto.OK || len(res.Changes) != 1 || res.Changes[0].Path != configPath || res.Changes[0].Type != proto.EventNodeDataChanged {
-		t.Errorf("result %+v", res)
-	}
-	if d, _ := tree.Digest(); d != digest || tree.LastZxid() != 0 || tree.DataSize() != size+int64(len(threeServers)) {
-		t.Errorf("digest %x, was %x; last zxid %v; size %d", d, digest, tree.LastZxid(), tree.DataSize())
-	}
+	assert.Equal(t, proto.OK, res.Err)
+	require.Len(t, res.Changes, 1)
+	assert.Equal(t, configPath, res.Changes[0].Path)
+	assert.Equal(t, proto.EventNodeDataChanged, res.Changes[0].Type)
+	d, _ := tree.Digest()
+	assert.Equal(t, digest, d)
+	assert.Zero(t, tree.LastZxid())
+	assert.Equal(t, size+int64(len(threeServers)), tree.DataSize())
 }

@@ -35,9 +35,9 @@ func TestNewTree(t *testing.T) {
 	if want := (proto.Stat{Aversion: -1}); st != want {
 		t.Errorf("config's stat %+v, want %+v", st, want)
 	}
-	if acl := tr.ACL(config); len(acl) != 1 || acl[0].Perms != proto.PermRead {
-		t.Errorf("config's ACL %v", acl)
-	}
+	acl := tr.ACL(config)
+	require.Len(t, acl, 1)
+	assert.Equal(t, proto.PermRead, acl[0].Perms)
 	if d := config.Data(); d == nil || len(d) != 0 {
 		t.Errorf("config's data %v, want empty and not null", d)
 	}
@@ -89,7 +89,7 @@ func TestNullData(t *testing.T) {
 		require.NoError(t, tr.Apply(&proto.TxnHeader{Zxid: proto.Zxid(i + 1), Type: proto.OpCreate}, c.Append(nil), &res))
 		tr = reload(t, tr, tr.opts)
 		if got := tr.Lookup(c.Path).Data(); (got == nil) != (data == nil) || string(got) != string(data) {
-			t.Errorf("%q became %q", data, got)
+			t.Errorf("%q became %q, want the same, nil or not", data, got)
 		}
 	}
 }
@@ -124,16 +124,17 @@ func TestOldTransactions(t *testing.T) {
 			var res Result
 			err := tr.Apply(&proto.TxnHeader{Zxid: 5, Type: tt.op}, tt.body, &res)
 			if (err != nil) != tt.wantErr || res.HasDigest != tt.digest {
-				t.Errorf("error %v, digest %v", err, res.HasDigest)
+				t.Errorf("error %v, digest %v; want an error: %t, a digest: %t",
+					err, res.HasDigest, tt.wantErr, tt.digest)
 			}
 			if tt.op == proto.OpCreateSession && res.Timeout != 30000 {
-				t.Errorf("timeout %d", res.Timeout)
+				t.Errorf("timeout %d, want 30000", res.Timeout)
 			}
 			if tt.op == proto.OpError && res.Err != proto.ErrNoNode {
-				t.Errorf("Err %v", res.Err)
+				t.Errorf("Err %v, want ErrNoNode", res.Err)
 			}
 			if want := proto.Zxid(5); !tt.wantErr && tr.LastZxid() != want {
-				t.Errorf("LastZxid %v", tr.LastZxid())
+				t.Errorf("LastZxid %v, want %v", tr.LastZxid(), want)
 			}
 		})
 	}

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/conf"
 	"zebu/proto"
 	"zebu/replica"
@@ -34,7 +36,7 @@ func TestOutstandingLimitIsShared(t *testing.T) {
 		a := newAdmission(env.New(cfg, nil, nil))
 		a.limitRequests(tt.state, tt.voters)
 		if got, batch := a.outstanding.Load(), a.batchLimit.Load(); got != tt.want || batch != tt.batch {
-			t.Errorf("%+v: %d, %d at once", tt, got, batch)
+			t.Errorf("%+v: %d, %d at once; want %d, %d", tt, got, batch, tt.want, tt.batch)
 		}
 	}
 }
@@ -55,8 +57,7 @@ func TestOnlyOrdinaryRequestsBecomeStale(t *testing.T) {
 		s := &Set{}
 		s.env = env.New(&conf.Config{Throttle: conf.Throttle{OpWaitTime: test.limit}}, nil, nil)
 		req := replica.Request{Op: test.op, At: s.env.Now() - test.age}
-		if got := s.IsStale(&req); got != test.want {
-			t.Errorf("%+v: stale is %t", test, got)
-		}
+		got := s.IsStale(&req)
+		assert.Equal(t, test.want, got, "%+v", test)
 	}
 }

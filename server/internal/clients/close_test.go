@@ -76,7 +76,8 @@ func TestReplyIsCompleteWithUnreadInput(t *testing.T) {
 		wait.Until(t, "the server ends the connection", func() bool { return set.All((*clients.Conn).Gone) })
 		got, err := io.ReadAll(c)
 		if err != nil || len(got) < tt.want || !strings.HasSuffix(string(got), tt.end) {
-			t.Errorf("%s: %d bytes, %v", name, len(got), err)
+			t.Errorf("%s: %d bytes, %v; want at least %d that end with %q",
+				name, len(got), err, tt.want, tt.end)
 		}
 		c.Close()
 	}

@@ -76,17 +76,16 @@ func TestOversizedRequestsAreLogged(t *testing.T) {
 		tt.client.Closed()
 		lines := logs.TakeAll()
 		if len(lines) != 1 {
-			t.Errorf("%s: %d lines: %v", name, len(lines), lines)
+			t.Errorf("%s: %d lines: %v, want 1", name, len(lines), lines)
 			continue
 		}
 		got := lines[0].ContextMap()
-		if got["client"] != tt.client.Conn.LocalAddr().String() {
-			t.Errorf("%s: client %v", name, got["client"])
-		}
+		assert.Equal(t, tt.client.Conn.LocalAddr().String(), got["client"], name)
 		delete(got, "client")
 		delete(got, "session")
 		if !maps.Equal(got, tt.want) || strings.Contains(lines[0].Message, "jute.maxbuffer") != (tt.want["limit"] != nil) {
-			t.Errorf("%s: %s %v", name, lines[0].Message, got)
+			t.Errorf("%s: got %q %v, want %v, and jute.maxbuffer named only with a limit",
+				name, lines[0].Message, got, tt.want)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestSlowReaderIsThrottled(t *testing.T) {
 			}
 			for i := range int32(n) {
 				if hdr, _ := r.Reply(); hdr.Xid != i || hdr.Err != proto.OK {
-					t.Fatalf("reply %d: %+v", i, hdr)
+					t.Fatalf("reply %d: %+v, want that xid and OK", i, hdr)
 				}
 			}
 		})
@@ -89,9 +89,8 @@ func TestAWatcherThatDoesNotReadIsDisconnected(t *testing.T) {
 			break
 		}
 	}
-	if !c.Gone() || most > clients.EventHighWater {
-		t.Fatalf("disconnected: %t, %d bytes waited", c.Gone(), most)
-	}
+	require.True(t, c.Gone())
+	require.LessOrEqual(t, most, clients.EventHighWater)
 	wait.Until(t, "its watches are freed", func() bool { return s.WatchSummary().Watches == 0 && s.Server().Connections == 1 })
 	assert.Zero(t, c.UnsentBytes(), "bytes are still kept")
 	a.Must(1, proto.OpSetData, zktest.Set(path, nil))

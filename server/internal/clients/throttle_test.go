@@ -125,7 +125,7 @@ func TestConnectionThrottleDropsAtRandom(t *testing.T) {
 	cfg.ConnFreezeTime = time.Hour
 	th := newConnThrottle(cfg, false, metrics.New(), time.Now())
 	th.dropChance = 1
-	if n := countAccepted(th, newSession, time.Now()); n != 0 || th.tokens != 10 {
-		t.Errorf("%d admitted, %d tokens left, with a drop chance of 1", n, th.tokens)
-	}
+	n := countAccepted(th, newSession, time.Now())
+	assert.Zero(t, n)
+	assert.Equal(t, 10, th.tokens)
 }

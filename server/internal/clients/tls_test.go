@@ -217,7 +217,8 @@ func TestOneFrameInEachRecord(t *testing.T) {
 		size, err := r.Conn.Read(record)
 		d := proto.NewDecoder(record)
 		if frame := 4 + int(d.Int32()); err != nil || size != frame {
-			t.Fatalf("record %d has %d bytes, and its first frame %d: %v", i, size, frame, err)
+			t.Fatalf("record %d has %d bytes, and its first frame %d: %v; want the same",
+				i, size, frame, err)
 		}
 	}
 }
@@ -275,7 +276,8 @@ func TestRefusedHandshakes(t *testing.T) {
 		answer, rerr := io.ReadAll(r.Conn)
 		accepted := tt.config != nil && err == nil && rerr == nil
 		if len(answer) > 0 || accepted {
-			t.Errorf("%s: answer %q, errors %v and %v", tt.want, answer, err, rerr)
+			t.Errorf("%s: answer %q, errors %v and %v; want a refusal without an answer",
+				tt.want, answer, err, rerr)
 		}
 		wait.Until(t, tt.want, func() bool { return s.metrics.UnsuccessfulHandshake.Count() == int64(i+1) })
 		lines := slices.DeleteFunc(s.logs.TakeAll(), func(e observer.LoggedEntry) bool { return e.Level < zap.WarnLevel })

@@ -45,7 +45,7 @@ func TestRequireSpace(t *testing.T) {
 		}
 		put, del := s.requireSpace(&pb.PutRequest{}), s.requireSpace(&pb.DeleteRangeRequest{})
 		if put != c.put || del != c.delete {
-			t.Errorf("%+v: put: %v; delete: %v", c, put, del)
+			t.Errorf("%+v: put: %v; delete: %v; want %v, %v", c, put, del, c.put, c.delete)
 		}
 	}
 }

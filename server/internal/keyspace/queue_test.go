@@ -74,7 +74,7 @@ func TestCommitterBacklog(t *testing.T) {
 		s.state.Unlock()
 	}
 	if n > 2*maxBacklog>>20 {
-		t.Errorf("only after %d MiB", n)
+		t.Errorf("only after %d MiB, want at most %d", n, 2*maxBacklog>>20)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
@@ -82,9 +82,10 @@ func TestCommitterBacklog(t *testing.T) {
 		"a client's mutation")
 	release()
 	<-s.queue.drained
-	if err := s.Sync(); err != nil || s.IsBacklogFull() || s.queue.backlog.Load() != 0 {
-		t.Errorf("%v; %d bytes are left", err, s.queue.backlog.Load())
-	}
+	err := s.Sync()
+	require.NoError(t, err)
+	assert.False(t, s.IsBacklogFull())
+	assert.Zero(t, s.queue.backlog.Load())
 }
 
 // A million deletions are one batch. Its size and its time say nothing about the disk.

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -41,9 +42,8 @@ func TestLoopIsWokenEachTimeTheBacklogHasRoom(t *testing.T) {
 		last := commitJob{batch: &mvcc.Batch{Bytes: 1}}
 		wasFull := s.IsBacklogFull()
 		s.queue.push(last)
-		if wasFull || !s.IsBacklogFull() {
-			t.Fatalf("round %d: full at 64 MiB: %t, above: %t", round, wasFull, s.IsBacklogFull())
-		}
+		require.False(t, wasFull, "round %d", round)
+		require.True(t, s.IsBacklogFull(), "round %d", round)
 		s.queue.written(last)
 		select {
 		case <-s.Drained():

@@ -65,9 +65,10 @@ func TestInboxStopsAfterError(t *testing.T) {
 	in.Release()
 	in.HandleEvent(packetEvent(1), nil)
 	in.HandleEvent(packetEvent(2), nil)
-	if err := in.Acquire(); !errors.Is(err, failure) || calls != 1 || wakeUps != 1 {
-		t.Errorf("%v after %d iterations and %d wake-ups", err, calls, wakeUps)
-	}
+	err := in.Acquire()
+	assert.ErrorIs(t, err, failure)
+	assert.Equal(t, 1, calls)
+	assert.Equal(t, 1, wakeUps)
 }
 
 // TestInboxHasOneOwner changes state without a lock of its own, for the race detector.

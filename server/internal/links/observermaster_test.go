@@ -19,7 +19,8 @@ func TestMasterSelector(t *testing.T) {
 		got = append(got, p.pick(voters, 2))
 	}
 	if got[2] != 2 || got[5] != 2 || !slices.Equal(slices.Sorted(slices.Values(got[:2])), []proto.ServerID{1, 3}) || got[0] != got[3] || got[1] != got[4] {
-		t.Errorf("after failed connections: %v", got)
+		t.Errorf("after failed connections: %v, want 1 and 3 in any order and then 2, twice alike",
+			got)
 	}
 	got = nil
 	for range 6 {
@@ -27,7 +28,7 @@ func TestMasterSelector(t *testing.T) {
 		p.reached()
 	}
 	if slices.Contains(got, 2) || got[0] == got[1] || got[1] == got[2] {
-		t.Errorf("after successful connections: %v", got)
+		t.Errorf("after successful connections: %v, want 1 and 3 in turn", got)
 	}
 	id := p.pick([]proto.ServerID{2}, 2)
 	assert.EqualValues(t, 2, id, "without other voters")

@@ -89,7 +89,7 @@ func TestLeaderStats(t *testing.T) {
 	}
 	met.AckLatency.Each(func(key string, s *metrics.Summary) {
 		if key != "1" || s.Count() != 1 {
-			t.Errorf("%d acknowledgements of %s", s.Count(), key)
+			t.Errorf("%d acknowledgements of %s, want 1 of 1", s.Count(), key)
 		}
 	})
 	st.removeLink(1)
