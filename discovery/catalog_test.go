@@ -164,15 +164,15 @@ func TestManyInstances(t *testing.T) {
 		f.create(fmt.Sprintf("/services/web/%d", i), curator(fmt.Sprintf("192.0.%d.%d", i/256, i%256), "80"))
 	}
 	c, u := f.catalog(allPlaces[0])
-	if s, index := c.service("web"); len(s.Instances) != n || index != f.zxid {
-		t.Fatalf("%d instances, index %v", len(s.Instances), index)
-	}
+	s, index := c.service("web")
+	require.Len(t, s.Instances, n)
+	require.Equal(t, f.zxid, index)
 	f.remove("/services/web/7")
 	f.create("/services/web/new", curator("192.0.2.1", "81"))
 	u.update()
-	s, _ := c.service("web")
+	s, _ = c.service("web")
 	if len(s.Instances) != n || !slices.IsSortedFunc(s.Instances, (*Instance).compare) {
-		t.Errorf("%d instances after a change", len(s.Instances))
+		t.Errorf("%d instances after a change, want %d in order", len(s.Instances), n)
 	}
 }
 
@@ -184,15 +184,13 @@ func TestSameNameInTwoPlaces(t *testing.T) {
 	f.create("/old/web/c", curator("192.0.2.1", "80", `,"enabled":false`))
 	c, u := f.catalog(allPlaces[0], Place{"curator", "/old"})
 	s, _ := c.service("web")
-	if len(s.Instances) != 2 || s.Instances[0].Disabled {
-		t.Errorf("%+v", slices.Collect(deref(s.Instances)))
-	}
+	require.Len(t, s.Instances, 2)
+	assert.False(t, s.Instances[0].Disabled)
 	f.remove("/services/web/a")
 	u.update()
 	s, _ = c.service("web")
-	if len(s.Instances) != 2 || !s.Instances[0].Disabled {
-		t.Errorf("%+v", slices.Collect(deref(s.Instances)))
-	}
+	require.Len(t, s.Instances, 2)
+	assert.True(t, s.Instances[0].Disabled)
 }
 
 // The registration of another service must not move the index of a service in the same place.
@@ -212,9 +210,9 @@ func TestIndexIsThatOfTheService(t *testing.T) {
 	if _, after := c.service("web"); after != f.zxid {
 		t.Errorf("the index is %d after a change at %d", after, f.zxid)
 	}
-	if _, missing := c.service("missing"); missing < 1 || missing >= f.zxid {
-		t.Errorf("a missing service has the index %d", missing)
-	}
+	_, missing := c.service("missing")
+	assert.GreaterOrEqual(t, missing, proto.Zxid(1))
+	assert.Less(t, missing, f.zxid)
 }
 
 func TestUnknownLayout(t *testing.T) {

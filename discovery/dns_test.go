@@ -9,6 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func testZone(t *testing.T, f *testTree) *zone {
@@ -131,9 +132,12 @@ func TestDNSTruncation(t *testing.T) {
 		}
 		m := z.answer(r, c.size)
 		b, err := m.Pack()
-		if err != nil || len(b) > c.size || len(m.Answer) < c.least || len(m.Answer) > c.most || m.Truncated != c.truncated || (m.IsEdns0() != nil) != (c.edns > 0) {
-			t.Errorf("%+v: %d bytes, %d answers, truncated: %v, %v", c, len(b), len(m.Answer), m.Truncated, err)
-		}
+		require.NoError(t, err, "%+v", c)
+		assert.LessOrEqual(t, len(b), c.size, "%+v", c)
+		assert.GreaterOrEqual(t, len(m.Answer), c.least, "%+v", c)
+		assert.LessOrEqual(t, len(m.Answer), c.most, "%+v", c)
+		assert.Equal(t, c.truncated, m.Truncated, "%+v", c)
+		assert.Equal(t, c.edns > 0, m.IsEdns0() != nil, "%+v", c)
 	}
 }
 

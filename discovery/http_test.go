@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // testHandler answers HTTP requests from a testTree until the test ends. It uses no sockets, so
@@ -94,9 +95,10 @@ func TestHTTP(t *testing.T) {
 	assert.Equal(t, 2, strings.Count(all, "registration:"), "with the disabled instance")
 	assert.Contains(t, all, critical, "with the disabled instance")
 	var self struct{ Config, Member map[string]string }
-	if _, _, text := s.get("/v1/agent/self"); json.Unmarshal([]byte(text), &self) != nil || self.Config["Datacenter"] != "dc1" || self.Member["Name"] != "zk1" {
-		t.Errorf("agent/self: %s", text)
-	}
+	_, _, text := s.get("/v1/agent/self")
+	require.NoError(t, json.Unmarshal([]byte(text), &self))
+	assert.Equal(t, "dc1", self.Config["Datacenter"])
+	assert.Equal(t, "zk1", self.Member["Name"])
 }
 
 func TestHTTPErrors(t *testing.T) {

@@ -116,9 +116,9 @@ func TestRulesForDubboApplications(t *testing.T) {
 	h := newTestHandler(t, f)
 	_, before := h.healthy("web", "")
 	f.create("/dubbo/config/dubbo/shop.configurators", `configs: [{side: provider, addresses: ["a:1"], parameters: {disabled: true}}]`)
-	if got, index := h.healthy("shop", ""); got != "b" || index != int(f.zxid) {
-		t.Errorf("%q with the index %d", got, index)
-	}
+	got, index := h.healthy("shop", "")
+	assert.Equal(t, "b", got)
+	assert.Equal(t, int(f.zxid), index)
 	if _, after := h.healthy("web", ""); after != before {
 		t.Errorf("the index of another service went from %d to %d", before, after)
 	}
@@ -161,6 +161,7 @@ func TestRegistrationsOfOnePortAreMergedOnce(t *testing.T) {
 	var list []*Instance
 	allocations := testing.AllocsPerRun(1, func() { list = selectInstances(all, nil) })
 	if len(list) != 1 || len(list[0].Tags) != len(all) || allocations >= float64(len(all)) {
-		t.Errorf("%d instances with %v allocations", len(list), allocations)
+		t.Errorf("%d instances with %v allocations, "+
+			"want one with all %d tags, and fewer allocations", len(list), allocations, len(all))
 	}
 }

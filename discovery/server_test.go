@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -35,9 +34,9 @@ func TestServer(t *testing.T) {
 		f.set("/services/web/a", curator("192.0.2.10", port))
 		c := dns.Client{Timeout: time.Minute}
 		m, _, err := c.Exchange(new(dns.Msg).SetQuestion("web.service.consul.", dns.TypeSRV), s.DNSAddr().String())
-		if err != nil || len(m.Answer) != 1 || !strings.Contains(m.Answer[0].String(), " "+port+" ") {
-			t.Errorf("port %s: %v %v", port, m, err)
-		}
+		require.NoError(t, err, "port %s", port)
+		require.Len(t, m.Answer, 1, "port %s", port)
+		assert.Contains(t, m.Answer[0].String(), " "+port+" ", "port %s", port)
 	}
 	r, err := http.Get("http://" + s.HTTPAddr().String() + "/v1/catalog/services")
 	require.NoError(t, err)
@@ -101,6 +100,6 @@ func TestHTTPPanicIsLogged(t *testing.T) {
 	}
 	// Package http logs a panic before it closes the connection.
 	if logs.FilterMessageSnippet("panic").Len() == 0 {
-		t.Errorf("log: %v", logs.All())
+		t.Errorf("log: %v, want a line about the panic", logs.All())
 	}
 }

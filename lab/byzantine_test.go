@@ -68,7 +68,8 @@ func TestRandomAndByzantineFaults(t *testing.T) {
 		require.NoError(t, err)
 		checkRun(t, r)
 		if len(r.Violations)+len(r.ByzantineViolations) > 0 || lastAnswer(r) < 15*Second {
-			t.Errorf("seed %d: last answer at %d, %v %v", seed, lastAnswer(r), r.Violations, r.ByzantineViolations)
+			t.Errorf("seed %d: last answer at %d, %v %v; want one after 15 s, and no violation",
+				seed, lastAnswer(r), r.Violations, r.ByzantineViolations)
 		}
 	}
 }
@@ -106,7 +107,7 @@ func TestWarnings(t *testing.T) {
 		require.NoError(t, err)
 		got := strings.Join(Warnings(sc, c.protocol, 1), "\n")
 		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
-			t.Errorf("%+v: %q", c, got)
+			t.Errorf("%+v: got the warnings %q, want %q", c, got, c.want)
 		}
 	}
 }

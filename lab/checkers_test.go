@@ -85,9 +85,8 @@ func TestCheckersReportViolations(t *testing.T) {
 		w := newWorld(sc, unsafeProtocol{tc.lossy}, 1, true)
 		w.start()
 		w.runUntil(w.startTime + sc.Duration)
-		if r := w.finish(); !strings.Contains(strings.Join(r.Violations, "\n"), tc.want) {
-			t.Errorf("%s: %v", tc.name, r.Violations)
-		}
+		r := w.finish()
+		assert.Contains(t, strings.Join(r.Violations, "\n"), tc.want, tc.name)
 	}
 }
 

@@ -117,7 +117,7 @@ func TestSweepIsDeterministic(t *testing.T) {
 	require.NoError(t, err)
 	_, b, _ := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8)
 	if !slices.Equal(a.Stats, b.Stats) {
-		t.Errorf("%+v\n%+v", a.Stats, b.Stats)
+		t.Errorf("the statistics differ:\n%+v\n%+v", a.Stats, b.Stats)
 	}
 	assert.Equal(t, 8, a.Seeds)
 	assert.Zero(t, a.Violations)

@@ -67,7 +67,9 @@ func TestRandomFaults(t *testing.T) {
 			checkRun(t, r)
 			last := lastAnswer(r)
 			if len(r.Violations) > 0 || last < 15900*Millisecond {
-				t.Errorf("seed %d, %s: last answer at %d, %v\n%s", seed, p, last, r.Violations, sc.Text)
+				t.Errorf("seed %d, %s: last answer at %d, %v; "+
+					"want one after 15.9 s, and no violation\n%s",
+					seed, p, last, r.Violations, sc.Text)
 			}
 		}
 	}

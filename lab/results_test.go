@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -65,9 +64,7 @@ func TestOneByOne(t *testing.T) {
 				leaders = append(leaders, e.Server)
 			}
 		}
-		if !slices.Equal(leaders, []int{3}) {
-			t.Errorf("seed %d: leaders %v", r.Seed, leaders)
-		}
+		assert.Equal(t, []int{3}, leaders, "seed %d", r.Seed)
 	})
 	forEachRun(t, "one-by-one", raftVariants, 5, func(t *testing.T, r *Run) { checkRange(t, r, "leaders", r.Measures.Leaders, 1, 1) })
 }
@@ -105,7 +102,7 @@ func burstOutcomes(r *Run) map[Fate]int {
 func TestInFlight(t *testing.T) {
 	forEachRun(t, "in-flight-one", onlyZAB, 10, func(t *testing.T, r *Run) {
 		if f := burstOutcomes(r); f[Committed] != 3 {
-			t.Errorf("seed %d: %v", r.Seed, f)
+			t.Errorf("seed %d: %v, want 3 committed", r.Seed, f)
 		}
 	})
 	for _, p := range raftVariants {
@@ -126,7 +123,7 @@ func TestInFlight(t *testing.T) {
 	}
 	forEachRun(t, "in-flight-none", zabAndRaft, 5, func(t *testing.T, r *Run) {
 		if f := burstOutcomes(r); f[CutOff] != 5 {
-			t.Errorf("%s, seed %d: %v", r.Protocol, r.Seed, f)
+			t.Errorf("%s, seed %d: %v; want 5 cut off", r.Protocol, r.Seed, f)
 		}
 		checkRange(t, r, "entries cut", r.Measures.Cut, 5, 5)
 		if r.Protocol == ZAB {
@@ -146,7 +143,7 @@ func TestKnownToOne(t *testing.T) {
 			}
 		}
 		if last == nil || last.Done < 500*Millisecond || last.Fate != Committed {
-			t.Fatalf("%s, seed %d: %+v", r.Protocol, r.Seed, last)
+			t.Fatalf("%s, seed %d: %+v; want a commit after 500 ms", r.Protocol, r.Seed, last)
 		}
 		// Only the old leader knew it before the next one was elected.
 		for _, e := range r.Events {

@@ -26,9 +26,8 @@ func TestAllScenariosParse(t *testing.T) {
 			t.Errorf("%s needs a title and a longer description", path)
 		}
 	}
-	if len(paths) < 20 || len(Scenarios()) != len(paths) {
-		t.Errorf("%d files, %d scenarios", len(paths), len(Scenarios()))
-	}
+	assert.GreaterOrEqual(t, len(paths), 20)
+	assert.Len(t, Scenarios(), len(paths))
 }
 
 func TestScenarioErrors(t *testing.T) {

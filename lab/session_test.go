@@ -63,26 +63,27 @@ func TestSession(t *testing.T) {
 			assert.Len(t, st.Voters, 5, "%s: %+v", p, st)
 		}
 		if leaders != 1 {
-			t.Errorf("%s: %d leaders: %+v", p, leaders, states)
+			t.Errorf("%s: %d leaders: %+v, want 1", p, leaders, states)
 		}
 	}
 }
 
 func TestSessionSteps(t *testing.T) {
 	s := newTestSession(t, ZAB, 3, true)
-	if n, err := s.Step(5); n != 0 || err != nil || s.Now() != Second {
-		t.Errorf("nothing runs, and %d events happened until %d (%v)", n, s.Now(), err)
-	}
+	n, err := s.Step(5)
+	assert.Zero(t, n)
+	require.NoError(t, err)
+	assert.Equal(t, Second, s.Now())
 	for id := 1; id <= 3; id++ {
 		require.NoError(t, s.Restart(id))
 	}
 	_, since := s.Events(0)
-	if n, err := s.Step(10); n < 10 || err != nil {
-		t.Errorf("%d events (%v)", n, err)
-	}
-	if events, next := s.Events(since); len(events) < 10 || next != since+len(events) {
-		t.Errorf("%d events after %d, then %d", len(events), since, next)
-	}
+	n, err = s.Step(10)
+	assert.GreaterOrEqual(t, n, 10)
+	assert.NoError(t, err)
+	events, next := s.Events(since)
+	assert.GreaterOrEqual(t, len(events), 10)
+	assert.Equal(t, since+len(events), next)
 }
 
 func TestSessionRejectsBadInput(t *testing.T) {
@@ -99,7 +100,7 @@ func TestSessionRejectsBadInput(t *testing.T) {
 	_, err = Playground(99, false)
 	assert.Error(t, err, "99 servers are accepted")
 	if err := s.RunUntil(600 * Second); err != nil && !errors.Is(err, ErrSessionOver) {
-		t.Error(err)
+		t.Errorf("got %v, want nil or ErrSessionOver", err)
 	}
 }
 

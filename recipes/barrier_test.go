@@ -68,10 +68,10 @@ func TestDoubleBarrierEachStep(t *testing.T) {
 		ctx, dir := testContext(t), uniquePath(t)
 		b := NewDoubleBarrier(c, dir, 1)
 		if err := b.Enter(ctx); err != nil && !errors.Is(err, ErrLost) {
-			t.Error(err)
+			t.Errorf("got %v, want nil or ErrLost", err)
 		}
 		if err := b.Leave(ctx); err != nil && !errors.Is(err, ErrLost) {
-			t.Error(err)
+			t.Errorf("got %v, want nil or ErrLost", err)
 		}
 		awaitNoChildren(t, client(t), dir)
 	})

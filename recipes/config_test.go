@@ -67,9 +67,7 @@ func TestConfig(t *testing.T) {
 	cutOff := clientWith(t, Options{Dial: g.dial})
 	again := must.Get(OpenConfig(short, cutOff, root, o))(t)
 	receive(t, failures, "the note that settings are old")
-	if Setting(again, "db/pool", 0) != 6 {
-		t.Errorf("%v", again.All())
-	}
+	assert.Equal(t, 6, Setting(again, "db/pool", 0), "%v", again.All())
 	again.Close()
 	require.NoError(t, os.WriteFile(o.File, []byte("not JSON"), 0o600))
 	_, err := OpenConfig(short, cutOff, root, o)

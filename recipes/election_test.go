@@ -21,9 +21,9 @@ func TestElectionRun(t *testing.T) {
 			// Ends with the test.
 			_ = observer.Observe(ctx, func(l Leader) error { leaders <- l; return nil })
 		}()
-		if l := receive(t, leaders, "the state before"); l.ID != "" || l.Token != 0 {
-			t.Errorf("%+v leads before there is a candidate", l)
-		}
+		l := receive(t, leaders, "the state before")
+		assert.Empty(t, l.ID)
+		assert.Zero(t, l.Token)
 		fa := newFaults(-1, requestLost)
 		a, b := NewElection(faultyClient(t, fa), dir, ElectionOptions{layout, "a"}), NewElection(client(t), dir, ElectionOptions{layout, "b"})
 		terms, ended := make(chan int64, 10), make(chan error, 1)
@@ -54,13 +54,13 @@ func TestElectionRun(t *testing.T) {
 		awaitChildCount(t, client(t), dir, 2)
 		all, err := observer.Candidates(ctx)
 		require.NoError(t, err)
-		if len(all) != 2 || all[0].ID != "b" || all[1].ID != "a" {
-			t.Errorf("candidates %+v", all)
-		}
+		require.Len(t, all, 2)
+		assert.Equal(t, "b", all[0].ID)
+		assert.Equal(t, "a", all[1].ID)
 		require.NoError(t, second.Release(ctx))
-		if third := receive(t, terms, "a to lead again"); third <= second.Token() || second.Token() <= first {
-			t.Errorf("tokens %d, %d, %d", first, second.Token(), third)
-		}
+		third := receive(t, terms, "a to lead again")
+		assert.Greater(t, third, second.Token())
+		assert.Greater(t, second.Token(), first)
 		stopA()
 		assert.ErrorIs(t, receive(t, ended, "Run to end"), context.Canceled)
 		awaitNoChildren(t, client(t), dir)

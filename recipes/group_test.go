@@ -102,7 +102,7 @@ func TestGroupLeaveWhileJoining(t *testing.T) {
 	for range all {
 		require.NoError(t, <-left)
 	}
-	if names, err := c.children(ctx, dir); err != nil || len(names) > 0 {
-		t.Errorf("%d nodes are left, error %v", len(names), err)
-	}
+	names, err := c.children(ctx, dir)
+	assert.NoError(t, err)
+	assert.Empty(t, names)
 }

@@ -33,21 +33,21 @@ func TestHosts(t *testing.T) {
 		return got, pauses
 	}
 	all := []string{"10.0.0.1:1", "10.0.0.2:2", "10.0.0.3:2"}
-	if got, pauses := pass(3); !slices.Equal(got, all) || pauses != 0 {
-		t.Errorf("%v, %d pauses", got, pauses)
-	}
+	got, pauses := pass(3)
+	assert.Equal(t, all, got)
+	assert.Zero(t, pauses)
 	h.Connected()
-	if got, pauses := pass(3); !slices.Equal(got, all) || pauses != 0 {
-		t.Errorf("after a connection: %v, %d pauses", got, pauses)
-	}
+	got, pauses = pass(3)
+	assert.Equal(t, all, got, "after a connection")
+	assert.Zero(t, pauses, "after a connection")
 	names["a"], names["b"] = []string{"10.0.0.9"}, nil
-	if got, pauses := pass(1); !slices.Equal(got, []string{"10.0.0.9:1"}) || pauses != 1 {
-		t.Errorf("after the servers have moved: %v, %d pauses", got, pauses)
-	}
+	got, pauses = pass(1)
+	assert.Equal(t, []string{"10.0.0.9:1"}, got, "after the servers have moved")
+	assert.Equal(t, 1, pauses, "after the servers have moved")
 	names["a"] = nil
-	if got, pauses := pass(1); !slices.Equal(got, []string{"10.0.0.9:1"}) || pauses != 1 {
-		t.Errorf("without a name service: %v, %d pauses", got, pauses)
-	}
+	got, pauses = pass(1)
+	assert.Equal(t, []string{"10.0.0.9:1"}, got, "without a name service")
+	assert.Equal(t, 1, pauses, "without a name service")
 	assert.Error(t, h.Init([]string{"a:1"}), "no address, and no error")
 	assert.Error(t, h.Init([]string{"a"}), "no port, and no error")
 }

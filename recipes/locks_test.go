@@ -86,7 +86,7 @@ func TestRWMutexEachStep(t *testing.T) {
 		for _, take := range []func(context.Context) (*Lease, error){m.RLock, m.Lock} {
 			l := must.Get(take(ctx))(t)
 			if err := l.Release(ctx); err != nil && !errors.Is(err, ErrLost) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or ErrLost", err)
 			}
 		}
 		awaitNoChildren(t, client(t), dir)
@@ -114,9 +114,7 @@ func TestSemaphore(t *testing.T) {
 		third := receive(t, got, "the third holder")
 		ids, err := sem("", 2).Holders(ctx)
 		require.NoError(t, err)
-		if len(ids) != 2 {
-			t.Errorf("holders %q", ids)
-		}
+		assert.Len(t, ids, 2)
 		require.NoError(t, b.Release(ctx))
 		require.NoError(t, third.Release(ctx))
 		if layout == Kazoo {
@@ -136,7 +134,7 @@ func TestSemaphoreEachStep(t *testing.T) {
 			o := LockOptions{Layout: layout}
 			l := must.Get(NewSemaphore(c, dir, 1, o).Acquire(ctx))(t)
 			if err := l.Release(ctx); err != nil && !errors.Is(err, ErrLost) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or ErrLost", err)
 			}
 			other := client(t)
 			s := NewSemaphore(other, dir, 1, o)
@@ -182,7 +180,7 @@ func TestMultiLockEachStep(t *testing.T) {
 			err = l.Release(ctx)
 		}
 		if err != nil && !errors.Is(err, ErrLost) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want nil or ErrLost", err)
 		}
 		require.NoError(t, must.Get(lock(client(t)).Lock(ctx))(t).Release(ctx)) // no old node blocks the lock
 	})

@@ -125,7 +125,7 @@ func awaitChildren(t *testing.T, c *Client, dir, what string, f func([]string) b
 		w, err := c.watchChildren(ctx, dir)
 		gone := errors.Is(err, zk.ErrNoNode)
 		if err != nil && !gone {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: got %v, want nil or zk.ErrNoNode", what, err)
 		}
 		if f(w.value) {
 			return w.value

@@ -45,7 +45,7 @@ func TestMutexInOrder(t *testing.T) {
 		for range waiters {
 			token := receive(t, order, "the next holder")
 			if token <= last {
-				t.Errorf("token %d after %d", token, last)
+				t.Errorf("token %d after %d, want a higher one", token, last)
 			}
 			last = token
 		}
@@ -174,13 +174,13 @@ func TestMutexEachStep(t *testing.T) {
 			l := must.Get(NewMutex(c, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
 			err := l.Release(ctx)
 			if err != nil && !errors.Is(err, ErrLost) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or ErrLost", err)
 			}
 			watcher := client(t)
 			awaitNoChildren(t, watcher, dir) // there is no old node for which others would wait
 			other := must.Get(NewMutex(watcher, dir, LockOptions{Layout: layout}).Lock(ctx))(t)
 			if other.Token() <= l.Token() {
-				t.Errorf("token %d after %d", other.Token(), l.Token())
+				t.Errorf("token %d after %d, want a higher one", other.Token(), l.Token())
 			}
 		})
 	}

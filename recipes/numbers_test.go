@@ -32,9 +32,8 @@ func TestCounter(t *testing.T) {
 		}
 		all.Wait()
 		n := NewCounter(client(t), p, layout)
-		if v := must.Get(n.Value(ctx))(t); v != adders*times*3 {
-			t.Errorf("counted to %d", v)
-		}
+		v := must.Get(n.Value(ctx))(t)
+		assert.EqualValues(t, adders*times*3, v)
 		if swapped := must.Get(n.CompareAndSet(ctx, 1, 2))(t); swapped {
 			t.Error("swapped another value")
 		}
@@ -65,7 +64,8 @@ func TestCounterEachStep(t *testing.T) {
 		}
 		got := must.Get(NewCounter(client(t), p, Curator).Value(ctx))(t)
 		if (unknown == 0 && got != 2) || got < want || got > 2 {
-			t.Errorf("counted to %d, %d unknown", got, unknown)
+			t.Errorf("counted to %d, %d unknown; want %d to 2, and 2 if none is unknown",
+				got, unknown, want)
 		}
 	})
 }
@@ -78,7 +78,7 @@ func TestSequenceEachStep(t *testing.T) {
 		for range 3 {
 			n := must.Get(s.Next(ctx))(t)
 			if n <= last {
-				t.Errorf("%d after %d", n, last)
+				t.Errorf("%d after %d, want a higher one", n, last)
 			}
 			last = n
 		}
@@ -187,7 +187,7 @@ func TestSnowflakeMany(t *testing.T) {
 	for range 3 << sequenceBits {
 		id := must.Get(s.Next(ctx))(t)
 		if id <= last {
-			t.Fatalf("%d after %d", id, last)
+			t.Fatalf("%d after %d, want a higher one", id, last)
 		}
 		last = id
 	}
@@ -229,7 +229,6 @@ func TestCounterKeepsFourBytes(t *testing.T) {
 	n := NewCounter(c, p, Curator)
 	must.Get(n.Add(ctx, -7))(t)
 	assert.Error(t, n.Set(ctx, 1<<31), "Set accepts a number that does not fit")
-	if got := must.Get(c.get(ctx, p))(t).data; string(got) != "\xff\xff\xff\xfe" {
-		t.Errorf("the node contains %x", got)
-	}
+	got := must.Get(c.get(ctx, p))(t).data
+	assert.Equal(t, "\xff\xff\xff\xfe", string(got))
 }

@@ -41,7 +41,7 @@ func TestQueue(t *testing.T) {
 		}
 		first, second := must.Get(q.Take(ctx))(t), must.Get(other.Take(ctx))(t)
 		if first.Data[0] != 0 || second.Data[0] != 1 {
-			t.Errorf("took %d and %d", first.Data, second.Data)
+			t.Errorf("took %d and %d, want 0 and 1", first.Data, second.Data)
 		}
 		require.NoError(t, second.Return(ctx))
 		again := must.Get(other.Take(ctx))(t)
@@ -52,7 +52,7 @@ func TestQueue(t *testing.T) {
 		third := must.Get(other.Take(ctx))(t)
 		require.NoError(t, third.Ack(ctx))
 		if n, err := q.Len(ctx); err != nil || n != 1 {
-			t.Errorf("%d items are left, %v", n, err)
+			t.Errorf("%d items are left, %v; want 1", n, err)
 		}
 		got := make(chan *Item, 1)
 		go func() {
@@ -105,7 +105,7 @@ func TestQueueNoHerd(t *testing.T) {
 	defer mu.Unlock()
 	for i := 2; i < 6; i++ {
 		if events[i] > 0 {
-			t.Errorf("waiter %d got %d events", i, events[i])
+			t.Errorf("waiter %d got %d events, want none", i, events[i])
 		}
 	}
 }
@@ -124,7 +124,7 @@ func TestQueueEachStep(t *testing.T) {
 			item := must.Get(q.Take(ctx))(t)
 			err := item.Ack(ctx)
 			if err != nil && !errors.Is(err, ErrLost) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want nil or ErrLost", err)
 			}
 			checker := NewQueue(client(t), dir, o)
 			seen := map[string]bool{}
@@ -142,7 +142,7 @@ func TestQueueEachStep(t *testing.T) {
 				require.NoError(t, left.Ack(ctx))
 			}
 			if !seen["a"] || !seen["b"] {
-				t.Errorf("taken %v", seen)
+				t.Errorf("taken %v, want a and b", seen)
 			}
 		})
 	}
@@ -188,7 +188,7 @@ func TestDelayQueue(t *testing.T) {
 			t.Errorf("took %s, expected %s", item.Data, want)
 		}
 		if due := []time.Duration{300, 700}[i] * time.Millisecond; time.Since(start) < due-time.Millisecond {
-			t.Errorf("%s was taken after %v", want, time.Since(start))
+			t.Errorf("%s was taken after %v, want at least %v", want, time.Since(start), due)
 		}
 		require.NoError(t, item.Ack(ctx))
 	}

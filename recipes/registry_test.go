@@ -42,7 +42,7 @@ func TestRegistry(t *testing.T) {
 			}
 			g.start()
 			if i, done, err := s.Pick(&LeastConnections{}, ""); err != nil || i.Port != 8080 {
-				t.Errorf("%+v, %v", i, err)
+				t.Errorf("got %+v, %v; want the instance with port 8080", i, err)
 			} else {
 				done()
 			}
@@ -66,7 +66,7 @@ func TestRegistryEachStep(t *testing.T) {
 		watcher := client(t)
 		awaitChildCount(t, watcher, base+"/s", 1)
 		if l := s.Instances(); len(l) > 1 || (len(l) == 1 && l[0].Port != 7) {
-			t.Errorf("%+v", l)
+			t.Errorf("got %+v, want at most the instance with port 7", l)
 		}
 		require.NoError(t, g.Unregister(ctx))
 		awaitNoChildren(t, watcher, base+"/s")
@@ -104,9 +104,11 @@ func TestCuratorInstance(t *testing.T) {
 	assert.Equal(t, "i", name)
 	assert.Equal(t, want, string(data))
 	back, err := ParseInstance(CuratorServices, "s", name, data)
-	if err != nil || back.Port != 1 || back.Weight != 7 || !back.Registered.Equal(i.Registered) || back.Disabled {
-		t.Errorf("%+v %v", back, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, 1, back.Port)
+	assert.Equal(t, 7, back.Weight)
+	assert.WithinDuration(t, i.Registered, back.Registered, 0)
+	assert.False(t, back.Disabled)
 	back, err = ParseInstance(CuratorServices, "s", "i", []byte(`{"id":"i","enabled":false,"payload":"text"}`))
 	require.NoError(t, err)
 	assert.True(t, back.Disabled)
@@ -128,10 +130,10 @@ func TestDubboInstance(t *testing.T) {
 	again, _, err := DubboServices.encode(i)
 	require.NoError(t, err)
 	text, _ := url.QueryUnescape(again)
-	if !strings.HasPrefix(text, "dubbo://192.168.1.5:20880/org.apache.dubbo.demo.DemoService?anyhost=true&application=demo-provider&") ||
-		!strings.Contains(text, "methods=sayHello,sayHelloAsync&") || strings.Contains(again, "/") {
-		t.Error(text)
-	}
+	assert.Regexp(t, `^dubbo://192\.168\.1\.5:20880/org\.apache\.dubbo\.demo\.DemoService`+
+		`\?anyhost=true&application=demo-provider&`, text)
+	assert.Contains(t, text, "methods=sayHello,sayHelloAsync&")
+	assert.NotContains(t, again, "/")
 	for _, bad := range []string{"%zz", "no url", "dubbo%3A%2F%2Fhost%3Ax"} {
 		_, err := ParseInstance(DubboServices, "s", bad, nil)
 		assert.Error(t, err, "%s is accepted", bad)

@@ -74,7 +74,8 @@ func catchUpOnSlowLink(observers int, masters bool) func(testing.TB) {
 			s.Await(10*Millisecond, h.m.Serving)
 		}
 		if behind := leader.rep.Applied() - h.rep.Applied(); behind > 15 || snapshots != 1 {
-			t.Errorf("it serves %d transactions behind, after %d snapshots", behind, snapshots)
+			t.Errorf("it serves %d transactions behind, after %d snapshots; "+
+				"want at most 15, after 1", behind, snapshots)
 		}
 		assert.GreaterOrEqual(t, s.now-start, 3*Second, "the link is not slow enough")
 		s.o.Bandwidth = 0

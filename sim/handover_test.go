@@ -37,7 +37,7 @@ func (s *script) doWithin(limit Time, what string, do func()) {
 	start := s.now
 	do()
 	if took := s.now - start; took > limit {
-		s.t.Fatalf("%s takes %v", what, took)
+		s.t.Fatalf("%s takes %v, want at most %v", what, took, limit)
 	}
 }
 

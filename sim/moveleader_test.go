@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
@@ -132,9 +133,8 @@ func TestMoveLeader(t *testing.T) {
 		m.ended = true
 		s.finish()
 		done, refused, unknown := m.verify(t)
-		if done == 0 || unknown > 0 {
-			t.Errorf("%d puts were done, %d have an unknown result", done, unknown)
-		}
+		assert.NotZero(t, done)
+		assert.LessOrEqual(t, unknown, 0)
 		t.Logf("%d voters: longest %v, %d puts done, %d refused", voters, longest, done, refused)
 	}
 }

@@ -139,7 +139,7 @@ func (s *script) checkEveryServerWorks(m *mover) {
 		s.await("a put", func() bool { return put.Result.Revision > 0 || put.Err != nil })
 		read := k.call(h, replica.Call{Kind: replica.ReadIndex})
 		if put.Err != nil || read.Err != nil {
-			s.t.Fatalf("server %d: put: %v, read: %v", h.id, put.Err, read.Err)
+			s.t.Fatalf("server %d: put: %v, read: %v; want no errors", h.id, put.Err, read.Err)
 		}
 	}
 }

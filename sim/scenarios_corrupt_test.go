@@ -2,9 +2,9 @@ package sim
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -81,7 +81,8 @@ func corruptLogDoesNotVote(t testing.TB) {
 		damaged.start()
 		s.RunUntil(s.now + 20*Second)
 		if s.Err() != nil || behind.m.Serving() || damaged.m.Serving() || votes(damaged) {
-			t.Fatalf("%v: %s", s.Err(), s.describe())
+			t.Fatalf("want no service, and no vote of the damaged server: %v: %s",
+				s.Err(), s.describe())
 		}
 		damaged.Crash(true)
 	}
@@ -162,7 +163,7 @@ func minorityIsCorrupt(t testing.TB) {
 		}
 		s.await("service", s.allServing)
 		if !votes(damaged[0]) || !votes(damaged[1]) {
-			t.Errorf("seed %d: %s", seed+1, s.describe())
+			t.Errorf("seed %d: want both damaged servers to vote: %s", seed+1, s.describe())
 		}
 		s.finish()
 	}
@@ -189,7 +190,7 @@ func majorityIsCorrupt(t testing.TB) {
 	}
 	s.RunUntil(s.now + 60*Second)
 	if s.Err() != nil || slices.ContainsFunc(s.hosts, func(h *Host) bool { return h.m.Serving() }) {
-		t.Fatalf("%v: %s", s.Err(), s.describe())
+		t.Fatalf("want no service: %v: %s", s.Err(), s.describe())
 	}
 	h := s.hosts[1]
 	h.Crash(false)
@@ -225,8 +226,8 @@ func TestCorruptFilesAreKept(t *testing.T) {
 	h := corruptFollower(s)
 	h.start()
 	s.await("service", s.allServing)
-	if h.m.State() != proto.Following || len(h.files("damaged.log.")) == 0 || len(h.files("incomplete")) != 0 {
-		t.Errorf("%v with %s", h.m.State(), strings.Join(h.files(""), " "))
-	}
+	assert.Equal(t, proto.Following, h.m.State())
+	require.NotEmpty(t, h.files("damaged.log."))
+	assert.Empty(t, h.files("incomplete"))
 	s.finish()
 }

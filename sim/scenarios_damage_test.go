@@ -49,7 +49,8 @@ func lastCopyIsDamaged(damage func(*Host)) func(testing.TB) {
 			damaged.start()
 			s.RunUntil(s.now + 20*Second)
 			if s.Err() != nil || behind.m.Serving() || votes(damaged) || damaged.diskReplaced {
-				t.Fatalf("%v: %s", s.Err(), s.describe())
+				t.Fatalf("want no service, and the damaged server to keep its disk and not vote: "+
+					"%v: %s", s.Err(), s.describe())
 			}
 			damaged.Crash(true)
 		}
@@ -82,7 +83,7 @@ func logBetweenEpochsIsMissing(t testing.TB) {
 	h.destroy(missingFile, h.files("log.")[1], 0)
 	h.start()
 	if !h.up || votes(h) || h.diskReplaced {
-		t.Fatalf("%v: %s", s.Err(), s.describe())
+		t.Fatalf("want it to run, keep its disk and not vote: %v: %s", s.Err(), s.describe())
 	}
 	s.await("service", s.allServing)
 	s.finish()

@@ -178,7 +178,8 @@ func upgradeDuringElection(t testing.TB, server int) {
 	s.awaitServers(s.check.epoch)
 	s.await("the node", s.ready)
 	if s.lostConnections() != lost || h.rep.LocalSessions() != locals-1 || h.rep.Tree().Lookup(s.path(s.o.Keys)) == nil {
-		t.Fatalf("lost connections: %d, local sessions: %d", s.lostConnections()-lost, h.rep.LocalSessions())
+		t.Fatalf("lost connections: %d, local sessions: %d; want 0 and %d, and the node",
+			s.lostConnections()-lost, h.rep.LocalSessions(), locals-1)
 	}
 	s.finish()
 }
@@ -449,7 +450,9 @@ func silentClientGetsEvents(t testing.TB) {
 		s.RunUntil(s.now + 100*Millisecond)
 	}
 	if !s.check.sessionRecord(id).ended || silent.e != nil || silent.lastReply < from+2*Second {
-		t.Fatalf("after %v, the last event came at %v; connected: %t; %v", from, silent.lastReply, silent.e != nil, s.Err())
+		t.Fatalf("want the session ended and disconnected, after events for 2 s from %v; "+
+			"the last came at %v; connected: %t; %v",
+			from, silent.lastReply, silent.e != nil, s.Err())
 	}
 	silent.stopped = false
 	silent.connect()

@@ -16,7 +16,7 @@ func TestRequestAfterEndOfLocalSession(t *testing.T) {
 	c.send(request{op: proto.OpCloseSession}, nil)
 	c.create(own, proto.Ephemeral)
 	if !s.RunUntil(s.now + Second) {
-		t.Fatal(s.Err())
+		t.Fatalf("the simulation stopped early: %v", s.Err())
 	}
 	if s.currentLeader().rep.Tree().Lookup(s.path(own)) != nil {
 		t.Error("got an ephemeral node of the closed session, want none")

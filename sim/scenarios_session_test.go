@@ -128,7 +128,7 @@ func oneClient(t testing.TB) {
 			c.set(0, -1)
 			s.await("an answer", s.ready)
 			if took := s.now - from; took > 200*Millisecond {
-				t.Fatalf("a write took %v", took)
+				t.Fatalf("a write took %v, want at most 200 ms", took)
 			}
 		}
 	}

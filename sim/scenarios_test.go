@@ -500,7 +500,7 @@ func emptyDiskDoesNotVote(t testing.TB) {
 	behind.start()
 	s.RunUntil(s.now + 30*Second)
 	if s.Err() != nil || behind.m.Serving() || empty.m.Serving() {
-		t.Fatalf("%v: %s", s.Err(), s.describe())
+		t.Fatalf("want no service: %v: %s", s.Err(), s.describe())
 	}
 	leader.start()
 	s.await("service", s.allServing)

@@ -99,14 +99,15 @@ func TestWithoutFaults(t *testing.T) {
 	w := NewWorld(1, o)
 	w.Start()
 	if !w.RunUntil(20*Second) || w.Err() != nil {
-		t.Fatal(w.Err())
+		t.Fatalf("the simulation stopped early or failed: %v", w.Err())
 	}
 	w.checkRecovery(true)
 	r := w.result()
 	t.Logf("%+v", r)
 	require.NoError(t, r.Err)
 	if len(w.check.epochStarts) != 1 || r.Replies < 1000 {
-		t.Errorf("%d epochs, %d replies: %s", len(w.check.epochStarts), r.Replies, w.describe())
+		t.Errorf("got %d epochs and %d replies, want 1 and at least 1000: %s",
+			len(w.check.epochStarts), r.Replies, w.describe())
 	}
 }
 
@@ -124,7 +125,7 @@ func BenchmarkWorld(b *testing.B) {
 			b.ResetTimer()
 			for range b.N {
 				if !w.RunUntil(w.now + Second) {
-					b.Fatal(w.Err())
+					b.Fatalf("the simulation stopped early: %v", w.Err())
 				}
 			}
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "virtual-s/s")

@@ -38,7 +38,7 @@ func TestNewEtcdWatchesWait(t *testing.T) {
 	begin := time.Now()
 	for range 61 {
 		if r := <-c.Watch(ctx, "k", clientv3.WithCreatedNotify()); !r.Created {
-			t.Fatal(r.Err())
+			t.Fatalf("got %v, want the notice that the watch was created", r.Err())
 		}
 	}
 	if took := time.Since(begin); took < 190*time.Millisecond {

@@ -101,7 +101,7 @@ func TestRestartKeepsPortsDataAndSessions(t *testing.T) {
 	s.Stop()
 	for _, addr := range append(s.EtcdEndpoints(), s.ConnectString()) {
 		if _, err := net.Dial("tcp", addr); !sock.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("a connection to the stopped server: %v", err)
+			t.Errorf("a connection to the stopped server: %v, want a refusal", err)
 		}
 	}
 	for range 2 { // the second time it is running
@@ -169,9 +169,8 @@ func TestWholeEnsembleRestarts(t *testing.T) {
 			m.Restart()
 		}
 		checkWritten(t, e.Member(1).Server, "a")
-		if len(e.EtcdEndpoints()) != n || strings.Count(e.ConnectString(), ",") != n-1 {
-			t.Errorf("addresses of %d members: %s, %s", n, e.ConnectString(), e.EtcdEndpoints())
-		}
+		require.Len(t, e.EtcdEndpoints(), n)
+		assert.Equal(t, n-1, strings.Count(e.ConnectString(), ","))
 	}
 }
 
@@ -198,9 +197,8 @@ func TestExpireSession(t *testing.T) {
 			s := Start(tb, "maxCnxns=1")
 			s.ExpireSession(connect(t, s.ConnectString(), time.Minute).SessionID())
 		}
-		if got := record(t, full).failure; !strings.Contains(got, "a free connection") {
-			t.Errorf("the failure is %q", got)
-		}
+		got := record(t, full).failure
+		assert.Contains(t, got, "a free connection")
 	})
 	t.Run("each member", func(t *testing.T) {
 		e := StartEnsemble(t, 3)
@@ -240,9 +238,9 @@ func TestSettings(t *testing.T) {
 		s := Start(t, "tickTime = 50", "-Djute.maxbuffer=4194304", "-Dzookeeper.forceSync=yes")
 		cfg, err := s.loadConfig()
 		require.NoError(t, err)
-		if cfg.TickTime != 50 || !cfg.Log.ForceSync || cfg.DataDir != filepath.ToSlash(s.dir) {
-			t.Errorf("tickTime %d, forceSync %t, in %s", cfg.TickTime, cfg.Log.ForceSync, cfg.DataDir)
-		}
+		assert.EqualValues(t, 50, cfg.TickTime)
+		assert.True(t, cfg.Log.ForceSync)
+		assert.Equal(t, filepath.ToSlash(s.dir), cfg.DataDir)
 		c := connect(t, s.ConnectString(), time.Minute)
 		_, err = c.Create("/large", make([]byte, 1200<<10), 0, openACL)
 		assert.NoError(t, err)

@@ -46,14 +46,14 @@ func TestAPI(t *testing.T) {
 	s := serve(t)
 	var n update
 	if code := post(t, s.URL+"/api/begin", options{Servers: 5, Seed: 3, Protocols: []string{lab.ZAB, lab.Raft}}, &n); code != http.StatusOK {
-		t.Fatalf("begin: status %d", code)
+		t.Fatalf("begin: status %d, want 200", code)
 	}
 	id, since, events := n.ID, []int{0, 0}, [2]int{}
 	do := func(o userAction) {
 		t.Helper()
 		n = update{}
 		if code := post(t, s.URL+"/api/do", request{ID: id, Since: since, userAction: o}, &n); code != http.StatusOK {
-			t.Fatalf("%+v: status %d", o, code)
+			t.Fatalf("%+v: status %d, want 200", o, code)
 		}
 		for i, r := range n.Runs {
 			since[i] = r.Next
@@ -64,7 +64,8 @@ func TestAPI(t *testing.T) {
 	do(userAction{Do: "run", For: 20 * lab.Millisecond})
 	for _, r := range n.Runs {
 		if len(r.Commands) != 1 || !r.Commands[0].OK {
-			t.Errorf("%s: a write to a healthy ensemble is %+v", r.Protocol, r.Commands)
+			t.Errorf("%s: a write to a healthy ensemble is %+v, want one that succeeds",
+				r.Protocol, r.Commands)
 		}
 	}
 	do(userAction{Do: "crash"})
@@ -79,7 +80,8 @@ func TestAPI(t *testing.T) {
 			}
 		}
 		if down != 1 || len(r.Commands) != 2 || !r.Commands[1].OK {
-			t.Errorf("%s: %d servers are down, commands %+v", r.Protocol, down, r.Commands)
+			t.Errorf("%s: %d servers are down, commands %+v; "+
+				"want 1, and the second of 2 to succeed", r.Protocol, down, r.Commands)
 		}
 		assert.Empty(t, r.Problems, r.Protocol)
 	}
@@ -100,16 +102,16 @@ func TestBadRequests(t *testing.T) {
 	s := serve(t)
 	var e struct{ Error string }
 	for _, o := range []options{{}, {Servers: 99, Protocols: []string{lab.ZAB}}, {Servers: 3, Protocols: []string{"chain"}}, {Scenario: "none", Protocols: []string{lab.ZAB}}} {
-		if code := post(t, s.URL+"/api/begin", o, &e); code != http.StatusBadRequest || e.Error == "" {
-			t.Errorf("%+v: status %d, %q", o, code, e.Error)
-		}
+		code := post(t, s.URL+"/api/begin", o, &e)
+		assert.Equal(t, http.StatusBadRequest, code, "%+v", o)
+		assert.NotEmpty(t, e.Error, "%+v", o)
 	}
 	var n update
 	post(t, s.URL+"/api/begin", options{Servers: 3, Protocols: []string{lab.ZAB}}, &n)
 	for _, o := range []userAction{{Do: "dance"}, {Do: "crash", Server: 7}, {Do: "cut", Server: 1, To: 1}, {Do: "run", For: -1}, {Do: "run", For: 1 << 60}, {Do: "disk", Server: 1, Factor: -2}} {
-		if code := post(t, s.URL+"/api/do", request{ID: n.ID, Since: []int{0}, userAction: o}, &e); code != http.StatusBadRequest || e.Error == "" {
-			t.Errorf("%+v: status %d, %q", o, code, e.Error)
-		}
+		code := post(t, s.URL+"/api/do", request{ID: n.ID, Since: []int{0}, userAction: o}, &e)
+		assert.Equal(t, http.StatusBadRequest, code, "%+v", o)
+		assert.NotEmpty(t, e.Error, "%+v", o)
 	}
 	if code := post(t, s.URL+"/api/do", request{ID: n.ID, Since: []int{-5, 1}}, &e); code != http.StatusBadRequest {
 		t.Errorf("counts for another number of protocols: status %d", code)
@@ -118,7 +120,7 @@ func TestBadRequests(t *testing.T) {
 		t.Errorf("an unknown simulation: status %d", code)
 	}
 	if code := post(t, s.URL+"/api/begin", strings.Repeat("x", 2*maxBody), &e); code != http.StatusBadRequest {
-		t.Errorf("a long request: status %d", code)
+		t.Errorf("a long request: status %d, want 400", code)
 	}
 	r, err := http.NewRequest(http.MethodPost, s.URL+"/api/begin", strings.NewReader("{}"))
 	require.NoError(t, err)
@@ -158,9 +160,8 @@ func TestNoLeader(t *testing.T) {
 	})
 	require.NoError(t, err)
 	want := fmt.Sprintf("ZAB's leader S%d crashed; Raft's leader S%d crashed.", sim.oldLeaders[0], sim.oldLeaders[1])
-	if sim.notes[0].Text != want || !strings.HasPrefix(sim.notes[1].Text, "There is no leader in Raft.") {
-		t.Errorf("notes: %v", sim.notes)
-	}
+	assert.Equal(t, want, sim.notes[0].Text)
+	assert.Regexp(t, `^There is no leader in Raft\.`, sim.notes[1].Text)
 	assert.NotZero(t, leader(sim.sessions[0]), "only ZAB has lost a second leader")
 }
 
@@ -186,8 +187,7 @@ func TestEndIsReported(t *testing.T) {
 	post(t, s.URL+"/api/do", request{ID: before.ID, Since: []int{0}, userAction: write}, &after)
 	o.Actions = append(o.Actions, write)
 	post(t, s.URL+"/api/begin", o, &replayed)
-	if before.Over || !after.Over || !replayed.Over {
-		t.Errorf("over is %v before the write, %v after it, and %v after a replay",
-			before.Over, after.Over, replayed.Over)
-	}
+	assert.False(t, before.Over)
+	assert.True(t, after.Over)
+	assert.True(t, replayed.Over)
 }

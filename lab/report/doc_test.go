@@ -126,7 +126,7 @@ func checkNumbers(t *testing.T, a article) {
 		section := sectionOf.FindString(a.report(t, m[1], a.seeds))
 		table, err := measuredTable(section, strings.Split(m[2], "; "))
 		if err != nil {
-			t.Errorf("%s: %v", m[1], err)
+			t.Errorf("%s: cannot make the table: %v", m[1], err)
 			return block
 		}
 		return fmt.Sprintf("<!-- measured %s: %s -->\n%s<!-- end -->", m[1], m[2], table)

@@ -43,7 +43,7 @@ func checkImages(t *testing.T, a article) {
 		info, err := os.Stat(docs + m[0])
 		require.NoError(t, err)
 		if info.Size() > 100_000 {
-			t.Errorf("%s has %d bytes", m[0], info.Size())
+			t.Errorf("%s has %d bytes, want at most 100,000", m[0], info.Size())
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/lab"
 )
@@ -25,9 +26,9 @@ func busyRun() lab.Run {
 func TestReduce(t *testing.T) {
 	r := busyRun()
 	reduced, gaps := reduce(r, nil, 3000)
-	if n := len(reduced.Events); n > 3200 || n < 1500 {
-		t.Errorf("%d of %d events are left", n, len(r.Events))
-	}
+	n := len(reduced.Events)
+	assert.LessOrEqual(t, n, 3200)
+	assert.GreaterOrEqual(t, n, 1500)
 	var crashed bool
 	ends := map[int64]int{}
 	last := lab.Event{}
@@ -46,17 +47,18 @@ func TestReduce(t *testing.T) {
 	}
 	for msg, n := range ends {
 		if n != 2 {
-			t.Fatalf("message %d has %d ends", msg, n)
+			t.Fatalf("message %d has %d ends, want 2", msg, n)
 		}
 	}
-	if len(gaps) != 2 || gaps[0].To > 500*lab.Millisecond || gaps[1].From < 500*lab.Millisecond || gaps[1].To != r.Duration {
-		t.Errorf("gaps %v", gaps)
-	}
+	require.Len(t, gaps, 2)
+	assert.LessOrEqual(t, gaps[0].To, 500*lab.Millisecond)
+	assert.GreaterOrEqual(t, gaps[1].From, 500*lab.Millisecond)
+	assert.Equal(t, r.Duration, gaps[1].To)
 	// The last commit before the second part is kept.
 	i := slices.IndexFunc(reduced.Events, func(e lab.Event) bool { return e.At >= gaps[0].To })
-	if before := reduced.Events[i-1]; before.Kind != lab.Commit || before.At < gaps[0].To-300 {
-		t.Errorf("before the crash's part comes %+v", before)
-	}
+	before := reduced.Events[i-1]
+	assert.Equal(t, lab.Commit, before.Kind)
+	assert.GreaterOrEqual(t, before.At, gaps[0].To-300)
 	same, none := reduce(r, nil, len(r.Events))
 	assert.Len(t, same.Events, len(r.Events), "a run that is short enough is reduced")
 	assert.Nil(t, none, "a run that is short enough is reduced")
@@ -68,9 +70,7 @@ func TestReduceSkipped(t *testing.T) {
 	r.SkipFrom, r.SkipUntil = 300*lab.Millisecond, 400*lab.Millisecond
 	r.Events = slices.DeleteFunc(r.Events, func(e lab.Event) bool { return e.At >= r.SkipFrom && e.At < r.SkipUntil })
 	reduced, gaps := reduce(r, nil, 1<<20)
-	if !slices.Equal(gaps, []Window{{r.SkipFrom, r.SkipUntil}}) {
-		t.Errorf("gaps %v", gaps)
-	}
+	assert.Equal(t, []Window{{r.SkipFrom, r.SkipUntil}}, gaps)
 	ends := map[int64]int{}
 	for _, e := range reduced.Events {
 		if e.Msg != 0 {
@@ -79,7 +79,7 @@ func TestReduceSkipped(t *testing.T) {
 	}
 	for msg, n := range ends {
 		if n != 2 {
-			t.Errorf("message %d has %d ends", msg, n)
+			t.Errorf("message %d has %d ends, want 2", msg, n)
 		}
 	}
 }

@@ -144,9 +144,12 @@ func TestPhasesBeginWithAQuorum(t *testing.T) {
 		},
 	}
 	got := Phases(r)
-	if len(got) != 2 || got[0].Kind != elect || got[0].From != 1000 || got[0].To != 3000 || got[1].Kind != establish || got[1].To != 4000 {
-		t.Errorf("phases %+v", got)
-	}
+	require.Len(t, got, 2)
+	assert.Equal(t, elect, got[0].Kind)
+	assert.EqualValues(t, 1000, got[0].From)
+	assert.EqualValues(t, 3000, got[0].To)
+	assert.Equal(t, establish, got[1].Kind)
+	assert.EqualValues(t, 4000, got[1].To)
 }
 
 // TestPhasesAfterTotalLoss stops all servers and starts them again. The time without a majority
@@ -172,9 +175,11 @@ func TestPhasesAfterTotalLoss(t *testing.T) {
 	add(9500, lab.Role, 2, "leader")
 	add(9900, lab.Serve, 2, "leads")
 	got := Phases(r)
-	if len(got) != 3 || got[0].Name != waiting || got[0].From != 5000 || got[0].To != 9000 || got[2].To != 9900 {
-		t.Errorf("phases %+v", got)
-	}
+	require.Len(t, got, 3)
+	assert.Equal(t, waiting, got[0].Name)
+	assert.EqualValues(t, 5000, got[0].From)
+	assert.EqualValues(t, 9000, got[0].To)
+	assert.EqualValues(t, 9900, got[2].To)
 }
 
 func TestUnits(t *testing.T) {

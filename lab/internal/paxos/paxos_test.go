@@ -4,15 +4,18 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestNewLeader checks that a leader proposes the values with the highest ballots and fills gaps.
 func TestNewLeader(t *testing.T) {
 	s := New(3, 3, []Record{{Promised: 4, Decided: []PValue{{1, 1, 10}}}})
 	s.Campaign()
-	if r := s.Ready(); r.Record.Promised != 6 || len(r.Messages) > 0 || r.AfterSync[0].Slot != 2 {
-		t.Fatalf("phase 1 begins with %+v", r)
-	}
+	r := s.Ready()
+	require.EqualValues(t, 6, r.Record.Promised)
+	require.Empty(t, r.Messages)
+	require.EqualValues(t, 2, r.AfterSync[0].Slot)
 	s.Recv(Message{Type: P1b, From: 1, Ballot: 6, Values: []PValue{{4, 2, 21}, {1, 5, 50}}})
 	if s.Propose(60) {
 		t.Fatal("the server proposes with one promise of three")

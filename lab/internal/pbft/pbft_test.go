@@ -35,7 +35,8 @@ func viewChange(id int, p ...*Certificate) *Message {
 func TestQuorum(t *testing.T) {
 	for n := 1; n <= 15; n++ {
 		if f, q := MaxFaulty(n), Quorum(n); 2*q-n <= f || q > n-f || (n == 3*f+1 && q != 2*f+1) {
-			t.Errorf("%d replicas: f is %d, a quorum %d", n, f, q)
+			t.Errorf("%d replicas: f is %d, a quorum %d; "+
+				"want quorums that share f+1 and are within n-f", n, f, q)
 		}
 	}
 }
@@ -56,7 +57,8 @@ func TestNormalCase(t *testing.T) {
 	} {
 		r.Recv(signed(step.from, Message{Type: step.t, View: 1, Seq: 1, Digest: step.d, ClientSigned: true}))
 		if sent := len(r.Ready().Messages); sent != step.sent || len(r.Executed()) != step.executed {
-			t.Fatalf("step %d: sent %d messages, executed %v", i, sent, r.Executed())
+			t.Fatalf("step %d: sent %d messages, executed %v; want %d and %d",
+				i, sent, r.Executed(), step.sent, step.executed)
 		}
 	}
 }
@@ -66,9 +68,8 @@ func TestLimits(t *testing.T) {
 	for d := range Digest(maxWaiting + 5) {
 		primary.Submit(d + 1)
 	}
-	if primary.assigned != 8 || len(primary.waiting) != maxWaiting {
-		t.Errorf("%d requests are assigned, %d wait", primary.assigned, len(primary.waiting))
-	}
+	assert.EqualValues(t, 8, primary.assigned)
+	assert.Len(t, primary.waiting, maxWaiting)
 	backup.Recv(signed(1, Message{Type: PrePrepare, View: 1, Seq: 9, Digest: 1, ClientSigned: true}))
 	assert.Empty(t, backup.log,
 		"the backup has accepted a sequence number above the high water mark")
@@ -164,7 +165,6 @@ func TestAgreement(t *testing.T) {
 		}
 		executed, views = executed+len(history), views+replicas[2].view-1
 	}
-	if executed < 400 || views < 40 {
-		t.Errorf("only %d requests and %d view changes were checked", executed, views)
-	}
+	assert.GreaterOrEqual(t, executed, 400)
+	assert.GreaterOrEqual(t, views, View(40))
 }
