@@ -45,6 +45,10 @@ func awaitExtraSnapshot(t *testing.T, s *Server) {
 func requireWholeTree(t *testing.T, s *Server, paths ...string) {
 	t.Helper()
 	awaitExtraSnapshot(t, s)
+	// A member applies what a quorum has logged, even before its own log has it.
+	applied := s.state.RLock().Applied()
+	s.state.RUnlock()
+	wait.Until(t, "the log", func() bool { return s.store.Log().Last() >= applied })
 	cfg := zktest.Config(t)
 	dir := datadir.VersionDir(cfg.DataDir)
 	err := os.MkdirAll(dir, 0o750)
