@@ -109,6 +109,8 @@ func (c *clientConn) reasonToClose(cl *client) string {
 		return "read-only"
 	case isInterrupted && h.m.Serving() && epoch == h.service.epoch:
 		return "the same leader"
+	case isInterrupted && h.w.o.LocalSessions && cl.leftRequests:
+		return "requests of a local session's earlier connection"
 	case h.memberOptions().FastFailover && h.mono() >= leaseEnd:
 		return "no lease"
 	case !isGlobal && (isSilent || h.w.check.closed[c.rc.Session]):

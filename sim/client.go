@@ -35,7 +35,9 @@ type client struct {
 	oldEvents          []proto.WatcherEvent // have come before the reply to setWatches
 	// The client has left a server that may still take over its session.
 	mayBeTakenOver bool
-	hasLock        bool // the client has the lock
+	// The client has left requests on an earlier connection, and no write has succeeded since.
+	leftRequests bool
+	hasLock      bool // the client has the lock
 	// The client has asked to end the session. The server may know that before it is logged.
 	closing           bool
 	token             proto.Zxid // the czxid of the lock's node
@@ -194,6 +196,7 @@ func (c *client) disconnect(why string) {
 	c.w.tracef("client %d leaves server %d: %s", c.index, c.e.peer.node+1, why)
 	c.e.close(true)
 	c.mayBeTakenOver = c.mayBeTakenOver || (!c.ready && c.session != 0 && !c.sentWrongPassword)
+	c.leftRequests = c.leftRequests || len(c.pending) > 0
 	c.e, c.ready, c.sentWrongPassword = nil, false, false
 	c.registerPersistentWatches(false)
 	c.compared, c.owed, c.oldEvents = -1, nil, nil
@@ -209,7 +212,7 @@ func (c *client) resetSession() {
 	c.session, c.passwd, c.last, c.lastWrite = 0, nil, 0, 0
 	clear(c.watches)
 	clear(c.persistentWatches)
-	c.recursiveWatch, c.mayBeTakenOver = persistentWatch{}, false
+	c.recursiveWatch, c.mayBeTakenOver, c.leftRequests = persistentWatch{}, false, false
 	c.hasLock, c.closing, c.sequentialNodes = false, false, nil
 }
 
@@ -515,6 +518,9 @@ func (c *client) handleMessage(frame []byte) {
 		return
 	}
 	c.done++
+	if replica.IsWrite(r.op) && hdr.Err == proto.OK {
+		c.leftRequests = false
+	}
 	c.w.check.recordAnswered(c, r.xid)
 	c.w.check.checkReply(c, &r, &hdr, d.Rest())
 	if r.op == proto.OpCloseSession && hdr.Err == proto.OK {

@@ -29,6 +29,7 @@ func init() {
 		{"a client that vanishes", leaseIsKept, []string{"LeaseNotKept"}},
 		{"a client that does not ping", silentClientGetsEvents, []string{"EventsRenewLease"}},
 		{"clients do not wait for leases", leasesComeInTime, nil},
+		{"a local session resumes before an election", resumedLocalSessionIsClosed, nil},
 	}...)
 }
 
@@ -160,6 +161,26 @@ func localSessionSurvivesElection(t testing.TB) {
 	for server := range 2 {
 		upgradeDuringElection(t, server)
 	}
+}
+
+// A client resumes its local session while the write of its last connection waits for a leader that
+// no longer answers. The server cannot tell that write from later ones after the election.
+func resumedLocalSessionIsClosed(t testing.TB) {
+	s := newScript(t, 1, func(o *Options) { o.LocalSessions, o.SessionTimeout = true, 30_000 })
+	c, leader := s.clients[0], s.currentLeader()
+	h := s.others(leader)[0]
+	s.newSession(c, h)
+	s.write(c, 0)
+	s.RunUntil(s.now + 100*Millisecond)
+	s.Isolate(leader, true, true)
+	c.set(0, -1)
+	s.RunUntil(s.now + 10*Millisecond)
+	s.moveTo(c, h)
+	s.await("the new connection", s.ready)
+	lost := s.lostConnections()
+	s.awaitAnotherLeader(leader)
+	s.await("the end of the connection", func() bool { return s.lostConnections() > lost })
+	s.finish()
 }
 
 func upgradeDuringElection(t testing.TB, server int) {
