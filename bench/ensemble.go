@@ -203,13 +203,13 @@ func (c *comparison) measureEnsemble(ctx context.Context, t *ensemble, p phase) 
 var ensembleRows = append(loadRows("get", "set"),
 	rateRow("90 % get, 10 % set"),
 	rateRow("one set at a time"),
-	row{"one set at a time, CPU for each", "µs", ofLoad("one set at a time", serverCPU)},
-	row{"set, if one follower of zebu's ensemble is Apache", perSecond, mixedSetRate},
+	comparisonRow{"one set at a time, CPU for each", "µs", ofPhase("one set at a time", serverCPU)},
+	comparisonRow{"set, if one follower of zebu's ensemble is Apache", perSecond, mixedSetRate},
 )
 
 // mixedSetRate returns the rate of the mixed ensemble in the place of zebu's.
 func mixedSetRate(c *comparison, name string) float64 {
-	return ofLoad("set", (*Result).Rate)(c, strings.Replace(name, "zebu", "mixed", 1))
+	return ofPhase("set", (*Result).Rate)(c, strings.Replace(name, "zebu", "mixed", 1))
 }
 
 const ensembleMethod = `Servers and loads are those of one server, but Apache's heap is -Xms256m -Xmx1g, and the

@@ -19,7 +19,7 @@ import (
 
 const rangeKeys = 100_000
 
-var largeEtcdRows = []row{
+var largeEtcdRows = []comparisonRow{
 	{"puts of 100,000 keys of 1 kB in random order, 200 clients",
 		perSecond, ofValue(putsStep)},
 	{"range of all these keys", "ms", ofValue("etcd.all")},

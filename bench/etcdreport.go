@@ -4,18 +4,8 @@ import (
 	"fmt"
 	"math"
 	"runtime"
-	"slices"
 	"strings"
 )
-
-// median returns the median, or NaN if there are no values.
-func median(v []float64) float64 {
-	if len(v) == 0 {
-		return math.NaN()
-	}
-	v = slices.Sorted(slices.Values(v))
-	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
-}
 
 // ofRounds returns a value for all rounds of a load together. A median would leave out the rounds
 // in which a server collects garbage or merges tables.
@@ -34,8 +24,6 @@ func mergeResults(rounds []*Result) *Result {
 	}
 	return sum
 }
-
-func p50(r *Result) float64 { return millis(r.Latency.Quantile(.5)) }
 
 const etcdMethod = `etcd's Go client, on %d of the processors. Each client has one request in flight. %d clients share
 %d connections, spread over the members; a single client uses the leader. Keys have %d bytes and are

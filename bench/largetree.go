@@ -10,7 +10,7 @@ import (
 	"zebu/proto"
 )
 
-var largeRows = []row{
+var largeRows = []comparisonRow{
 	{"sets on 10,000 nodes", perSecond, ofValue("sets.10000")},
 	{"sets on 1,000,000 nodes", perSecond, ofValue("sets.1000000")},
 	{"sets on 5,000,000 nodes", perSecond, ofValue("sets.5000000")},

@@ -6,18 +6,15 @@ import (
 	"strings"
 )
 
-// row is a row of a table that compares zebu with a peer.
-type row struct {
+// comparisonRow is a row of a table that compares zebu with a peer.
+type comparisonRow struct {
 	title string
 	unit  string
 	value func(c *comparison, server string) float64 // NaN if not measured
 }
 
-// perSecond is the only unit in which more is better.
-const perSecond = "/s"
-
-// ofLoad returns a function that reads a value from the result of a load.
-func ofLoad(phase string, of func(*Result) float64) func(*comparison, string) float64 {
+// ofPhase returns a function that reads a value from the result of a load.
+func ofPhase(phase string, of func(*Result) float64) func(*comparison, string) float64 {
 	return func(c *comparison, server string) float64 {
 		if r := c.loads[server][phase]; r != nil {
 			return of(r)
@@ -35,24 +32,23 @@ func ofValue(key string) func(*comparison, string) float64 {
 	}
 }
 
-func serverCPU(r *Result) float64 { return r.perOp(r.ServerCPU) }
-func p99(r *Result) float64       { return millis(r.Latency.Quantile(.99)) }
-
 // loadRows returns the throughput, the CPU time and the latency of loads.
-func loadRows(names ...string) []row {
-	var rows []row
+func loadRows(names ...string) []comparisonRow {
+	var rows []comparisonRow
 	for _, name := range names {
 		rows = append(rows,
-			row{name, perSecond, ofLoad(name, (*Result).Rate)},
-			row{name + ", CPU for each", "µs", ofLoad(name, serverCPU)},
-			row{name + ", p99", "ms", ofLoad(name, p99)},
+			comparisonRow{name, perSecond, ofPhase(name, (*Result).Rate)},
+			comparisonRow{name + ", CPU for each", "µs", ofPhase(name, serverCPU)},
+			comparisonRow{name + ", p99", "ms", ofPhase(name, p99)},
 		)
 	}
 	return rows
 }
 
 // rateRow returns only the throughput of a load.
-func rateRow(name string) row { return row{name, perSecond, ofLoad(name, (*Result).Rate)} }
+func rateRow(name string) comparisonRow {
+	return comparisonRow{name, perSecond, ofPhase(name, (*Result).Rate)}
+}
 
 var oneServerRows = append(loadRows("get", "set", "create"),
 	rateRow("delete"),
@@ -61,11 +57,11 @@ var oneServerRows = append(loadRows("get", "set", "create"),
 	rateRow("one set at a time"),
 )
 
-func (c *comparison) memoryRows() []row {
+func (c *comparison) memoryRows() []comparisonRow {
 	tree := fmt.Sprintf("%s nodes", formatCount(c.size.tree))
 	sessions := fmt.Sprintf("%s idle sessions", formatCount(c.size.sessions))
 	watches := fmt.Sprintf("these with %s watches", formatCount(c.size.watches*c.size.sessions))
-	return []row{
+	return []comparisonRow{
 		{tree + ", resident after they were created", "MB", ofValue("tree.memory")},
 		{tree + ", resident after a restart", "MB", ofValue("tree.restarted")},
 		{tree + ", start on files that zebu wrote", "s", ofValue("tree.start.zebu")},
@@ -119,7 +115,7 @@ func (c *comparison) serverList() string {
 }
 
 // reportRows writes a table that compares zebu with a peer.
-func (c *comparison) reportRows(b *strings.Builder, peer string, rows []row) {
+func (c *comparison) reportRows(b *strings.Builder, peer string, rows []comparisonRow) {
 	t := newTable(b, "zebu", peer)
 	for _, r := range rows {
 		other := r.value(c, strings.ToLower(peer))
@@ -129,7 +125,7 @@ func (c *comparison) reportRows(b *strings.Builder, peer string, rows []row) {
 
 // better returns the better of the figures of Apache's two set-ups. Netty's is NaN where it was not
 // measured.
-func (r *row) better(usual, netty float64) float64 {
+func (r *comparisonRow) better(usual, netty float64) float64 {
 	switch {
 	case math.IsNaN(netty):
 		return usual

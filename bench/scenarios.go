@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -246,10 +245,6 @@ func copyAndSync(to, from string) error {
 	}
 	return syncDisk(to)
 }
-
-// syncDisk waits until the file system of a directory has written everything. Otherwise the next
-// measurement would wait for the writes of the previous one.
-func syncDisk(dir string) error { return exec.Command("sync", "-f", dir).Run() }
 
 func (c *comparison) restartTree(ctx context.Context, m *serverKind, dir string) error {
 	s, err := m.start(ctx, dir, options{})

@@ -29,6 +29,7 @@ const nettyLine = "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxn
 type serverKind struct {
 	name string
 	peers.Factory
+	program string   // a program that takes etcd's flags; "" if Factory starts the server
 	lines   []string // added to its configuration
 	version string   // what srvr reports after the first start
 }
@@ -67,6 +68,24 @@ func (c *comparison) withNetty(ctx context.Context) ([]*serverKind, error) {
 	}
 	netty, err := serverKinds(ctx, []string{"netty"}, "")
 	return slices.Concat(c.kinds, netty), err
+}
+
+// etcdKind returns etcd 3.7.
+func etcdKind(ctx context.Context) (*serverKind, error) {
+	program, err := peers.Etcd37(ctx)
+	return &serverKind{name: "etcd", program: program}, err
+}
+
+// zebuAsEtcd returns zebu under the name etcd, so that it takes etcd's flags. It also sets r.zebu,
+// if it has to build the binary.
+func (r *runner) zebuAsEtcd(ctx context.Context) (*serverKind, error) {
+	zebu, err := zebuFactory(ctx, r.zebu)
+	if err != nil {
+		return nil, err
+	}
+	r.zebu = zebu.Binary
+	program, err := zebu.LinkAsEtcd(r.tempDir)
+	return &serverKind{name: "zebu", program: program}, err
 }
 
 func zebuFactory(ctx context.Context, binary string) (*peers.Zebu, error) {

@@ -1,12 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -17,96 +16,64 @@ import (
 	"zebu/internal/dev/peers"
 )
 
-// storeFlags are the flags of the commands that measure a large store.
-type storeFlags struct {
-	sharedFlags
-	objects  int
-	progress io.Writer
+// storeBench is a command that measures a large store.
+type storeBench struct {
+	runner
+	objects int
 }
 
-// newStoreCommand returns a command whose function measure gets zebu under the name etcd. It
-// returns the section for the page.
-func newStoreCommand(
-	use, short string, objects int,
-	measure func(ctx context.Context, f *storeFlags, zebu string) (string, error),
+// newStoreCommand returns a command whose function measure gets zebu under the name etcd.
+func (b *storeBench) newStoreCommand(
+	name, short string, objects int, measure func(ctx context.Context, zebu *serverKind) error,
 ) *cobra.Command {
-	f := new(storeFlags)
-	run := func(cmd *cobra.Command, _ []string) (err error) {
-		if f.objects < namespaces || f.objects%namespaces != 0 {
+	cmd := b.newCommand(name, short, func(ctx context.Context) error {
+		if b.objects < namespaces || b.objects%namespaces != 0 {
 			return fmt.Errorf("--objects must be a multiple of %d", namespaces)
 		}
-		f.progress = cmd.ErrOrStderr()
-		zebu, err := zebuFactory(cmd.Context(), f.zebu)
+		zebu, err := b.zebuAsEtcd(ctx)
 		if err != nil {
 			return err
 		}
-		f.zebu = zebu.Binary
-		if f.dir, err = f.newDir(); err != nil {
-			return err
-		}
-		defer os.RemoveAll(f.dir)
-		program, err := zebu.LinkAsEtcd(f.dir)
-		if err != nil {
-			return err
-		}
-		section, err := measure(cmd.Context(), f, program)
-		if err != nil {
-			return err
-		}
-		return publishText(cmd.OutOrStdout(), section, f.out)
-	}
-	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: run}
-	f.addTo(cmd)
-	fl := cmd.Flags()
-	fl.IntVar(&f.objects, "objects", objects, "number of objects")
+		return measure(ctx, zebu)
+	})
+	b.addTo(cmd)
+	cmd.Flags().IntVar(&b.objects, "objects", objects, "number of objects")
 	return cmd
 }
 
-// store is one server with Kubernetes' objects, and what has been measured on it.
+// store is one server with Kubernetes' objects.
 type store struct {
+	*instance
 	*peers.EtcdMember
-	program  string
-	flags    []string
-	dir      string // has the data directory and the log
-	objects  int
-	conns    []*clientv3.Client
-	progress io.Writer
-	figures  map[string]float64
+	flags   []string
+	admin   string // the address of the AdminServer; "" for none
+	objects int
+	conns   []*clientv3.Client
 }
 
 var storeServerFlags = []string{"--quota-backend-bytes=60000000000", "--log-level=warn"}
 
-// newStore starts an empty server.
-func (f *storeFlags) newStore(
-	ctx context.Context, program string, objects int, flags ...string,
-) (s *store, err error) {
-	s = &store{
-		program:  program,
-		flags:    append(flags, storeServerFlags...),
-		objects:  objects,
-		progress: f.progress,
-		figures:  map[string]float64{},
-	}
-	if s.dir, err = os.MkdirTemp(f.dir, ""); err != nil {
-		return nil, err
-	}
-	members, err := peers.NewEtcdCluster(s.dir, "http", 1)
+// startStore starts an empty server.
+func startStore(ctx context.Context, in *instance, objects int, flags ...string) (*store, error) {
+	members, err := peers.NewEtcdCluster(in.dir, "http", 1)
 	if err != nil {
 		return nil, err
 	}
-	s.EtcdMember = members[0]
-	if err := s.start(ctx); err != nil {
-		s.remove()
-		return nil, err
+	s := &store{
+		instance:   in,
+		EtcdMember: members[0],
+		flags:      append(flags, storeServerFlags...),
+		objects:    objects,
 	}
-	return s, nil
+	in.onStop(s.kill)
+	return s, s.start(ctx)
 }
 
 // memoryInterval is the time between two samples of a server's memory.
 const memoryInterval = 100 * time.Millisecond
 
-// sampleMemory samples the anonymous memory of a process until stop is called. That sets the figure
-// key to the highest sample, in MB.
+// sampleMemory samples the anonymous memory of a process until stop is called. That records the
+// highest sample under key, in MB.
 func (s *store) sampleMemory(key string, pid int) (stop func()) {
 	var most int64
 	sample := func() {
@@ -129,13 +96,13 @@ func (s *store) sampleMemory(key string, pid int) (stop func()) {
 		close(stopped)
 		sampler.Wait()
 		sample()
-		s.set(key, float64(most)/1e6)
+		s.record(key, float64(most)/1e6)
 	}
 }
 
 // start starts the server, waits until it answers a linearizable read, and connects to it.
 func (s *store) start(ctx context.Context) error {
-	if err := s.Start(s.program, s.flags...); err != nil {
+	if err := s.Start(s.kinds[0].program, s.flags...); err != nil {
 		return err
 	}
 	defer s.sampleMemory("start.memory", s.PID())()
@@ -166,17 +133,6 @@ func (s *store) kill() {
 	s.End(os.Kill)
 }
 
-func (s *store) remove() {
-	s.kill()
-	_ = os.RemoveAll(s.dir) // only a temporary directory
-}
-
-// set stores and prints a figure.
-func (s *store) set(key string, value float64) {
-	s.figures[key] = value
-	fmt.Fprintf(s.progress, "%s %-16s %.4g\n", filepath.Base(s.dir), key, value)
-}
-
 // storeLoad is a load whose figure is the server's CPU time.
 type storeLoad struct {
 	key, title string
@@ -202,28 +158,32 @@ func (s *store) runLoads(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", l.title, err)
 		}
-		s.set(l.key, res.ServerCPU.Seconds())
+		s.record(l.key, res.ServerCPU.Seconds())
+		s.record(l.key+".each", res.ServerCPU.Seconds()*1e6/float64(cmp.Or(l.requests, s.objects)))
 		m, err := memoryOf(s.PID())
 		if err != nil {
 			return err
 		}
-		s.set("memory", max(s.figures["memory"], float64(m.anonymous)/1e6))
+		s.record("memory", float64(m.anonymous)/1e6)
 	}
 	return nil
 }
 
-// runTask measures how long a task takes, and the most memory and the slowest update of another
-// client meanwhile.
-func (s *store) runTask(ctx context.Context, key string, task func(context.Context) error) error {
-	defer s.sampleMemory(key+".memory", s.PID())()
-	begin := time.Now()
-	slowest, err := s.writeDuring(ctx, func() error { return task(ctx) })
-	if err != nil {
-		return fmt.Errorf("%s: %w", key, err)
+// taskStep returns a step that measures how long a task takes, and the most memory and the slowest
+// update of another client meanwhile.
+func taskStep(key string, task func(*store, context.Context) error) step[*store] {
+	run := func(s *store, ctx context.Context) error {
+		defer s.sampleMemory(key+".memory", s.PID())()
+		begin := time.Now()
+		slowest, err := s.writeDuring(ctx, func() error { return task(s, ctx) })
+		if err != nil {
+			return fmt.Errorf("%w\n%s", err, s.Log())
+		}
+		s.record(key, time.Since(begin).Seconds())
+		s.record(key+".put", millis(slowest))
+		return nil
 	}
-	s.set(key, time.Since(begin).Seconds())
-	s.set(key+".put", millis(slowest))
-	return nil
+	return step[*store]{name: key, run: run}
 }
 
 // restart measures what the server has written, kills it, and measures its start.
@@ -233,20 +193,26 @@ func (s *store) restart(ctx context.Context) error {
 	if err := errors.Join(err, sizeErr); err != nil {
 		return err
 	}
-	s.set("written", float64(written)/1e9)
-	s.set("disk", float64(size)/1e9)
+	s.record("written", float64(written)/1e9)
+	s.record("disk", float64(size)/1e9)
 	s.kill()
 	begin := time.Now()
 	if err := s.start(ctx); err != nil {
 		return err
 	}
-	s.set("start", time.Since(begin).Seconds())
+	s.record("start", time.Since(begin).Seconds())
 	return s.get(ctx)
 }
 
+var (
+	loadsStep   = step[*store]{name: "loads", run: (*store).runLoads}
+	restartStep = step[*store]{name: "restart", run: (*store).restart}
+)
+
 func storeCommand() *cobra.Command {
-	return newStoreCommand("store", "Compare a large Kubernetes store with etcd",
-		2_000_000, compareStores)
+	b := new(storeBench)
+	return b.newStoreCommand("store", "Compare a large Kubernetes store with etcd",
+		2_000_000, b.compareStores)
 }
 
 const storeMethod = `One server with etcd's flags has %s objects of %s bytes under Kubernetes' names, each
@@ -255,49 +221,41 @@ cache, and a value that it lacks costs a request to the disk. zebu's disk use in
 not purged yet.
 `
 
-func compareStores(ctx context.Context, f *storeFlags, zebu string) (string, error) {
-	etcd, err := peers.Etcd37(ctx)
+func (b *storeBench) compareStores(ctx context.Context, zebu *serverKind) error {
+	etcd, err := etcdKind(ctx)
 	if err != nil {
-		return "", err
+		return err
 	}
-	ours, err := f.measureStore(ctx, zebu)
-	if err != nil {
-		return "", fmt.Errorf("zebu: %w", err)
+	stores := &trial[*store]{
+		systems: systemsOf(1, zebu, etcd),
+		start: func(ctx context.Context, in *instance) (*store, error) {
+			return startStore(ctx, in, b.objects)
+		},
+		steps: []step[*store]{loadsStep, taskStep("compaction", (*store).compact), restartStep},
 	}
-	theirs, err := f.measureStore(ctx, etcd)
-	if err != nil {
-		return "", fmt.Errorf("etcd: %w", err)
-	}
-	b := newSection("etcd API, a large store", "store", f.dir)
-	fmt.Fprintf(b, storeMethod, formatCount(f.objects), formatCount(objectSize))
-	t := newTable(b, "zebu", "etcd")
-	add := func(title, unit, key string) { t.add(title, unit, ours[key], theirs[key]) }
+	return b.run(ctx, benchmark{
+		title:  "etcd API, a large store",
+		trials: []runnable{stores},
+		body: []block{
+			prose(storeMethod, formatCount(b.objects), formatCount(objectSize)),
+			ratioTable(columnOf("zebu"), columnOf("etcd"), storeRows()),
+		},
+	})
+}
+
+func storeRows() (rows []row) {
 	for _, l := range storeLoads {
 		title := l.title
 		if l.requests > 0 {
 			title = formatCount(l.requests) + " " + title
 		}
-		add(title, "s of CPU", l.key)
+		rows = append(rows, row{title, "s of CPU", lastOf(l.key)})
 	}
-	add("most anonymous memory after a load", "MB", "memory")
-	add("slowest put during a compaction", "ms", "compaction.put")
-	add("written to the disk in all", "GB", "written")
-	add("on the disk at the end", "GB", "disk")
-	add("start after `kill -9`", "s", "start")
-	return b.String(), nil
-}
-
-func (f *storeFlags) measureStore(ctx context.Context, program string) (map[string]float64, error) {
-	s, err := f.newStore(ctx, program, f.objects)
-	if err != nil {
-		return nil, err
-	}
-	defer s.remove()
-	if err := s.runLoads(ctx); err != nil {
-		return nil, err
-	}
-	if err := s.runTask(ctx, "compaction", s.compact); err != nil {
-		return nil, err
-	}
-	return s.figures, s.restart(ctx)
+	return append(rows,
+		row{"most anonymous memory after a load", "MB", maxOf("memory")},
+		row{"slowest put during a compaction", "ms", lastOf("compaction.put")},
+		row{"written to the disk in all", "GB", lastOf("written")},
+		row{"on the disk at the end", "GB", lastOf("disk")},
+		row{"start after `kill -9`", "s", lastOf("start")},
+	)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
 )
 
@@ -23,74 +21,76 @@ import (
 const smallerBy = 50
 
 func hugeStoreCommand() *cobra.Command {
-	return newStoreCommand("hugestore",
+	b := new(storeBench)
+	return b.newStoreCommand("hugestore",
 		"Measure zebu with more objects than etcd is made for; needs 50 GB of disk",
-		10_000_000, measureHugeStore)
+		10_000_000, b.measureHugeStore)
 }
 
 // hugeTasks are what an operator does with a store while clients write.
 var hugeTasks = []struct {
 	key, title string
-	run        func(*hugeStore, context.Context) error
+	run        func(*store, context.Context) error
 }{
-	{"compaction", "compaction", (*hugeStore).compact},
-	{"snapshot", "snapshot, as for `etcdctl snapshot save`", (*hugeStore).snapshot},
-	{"backup", "`zebu backup`", (*hugeStore).backup},
-	{"member", "a new member catches up", (*hugeStore).addMember},
+	{"compaction", "compaction", (*store).compact},
+	{"snapshot", "snapshot, as for `etcdctl snapshot save`", (*store).snapshot},
+	{"backup", "`zebu backup`", (*store).backup},
+	{"member", "a new member catches up", (*store).addMember},
 }
 
-// hugeStore is a store of zebu that has an AdminServer.
-type hugeStore struct {
-	*store
-	zebu, admin string
-}
-
-func measureHugeStore(ctx context.Context, f *storeFlags, program string) (string, error) {
-	smallObjects := max(1, f.objects/smallerBy/namespaces) * namespaces
-	small, err := f.newStore(ctx, program, smallObjects)
-	if err != nil {
-		return "", err
+func (b *storeBench) measureHugeStore(ctx context.Context, zebu *serverKind) error {
+	smallObjects := max(1, b.objects/smallerBy/namespaces) * namespaces
+	small := &trial[*store]{
+		systems: []system{{"small", []*serverKind{zebu}}},
+		start: func(ctx context.Context, in *instance) (*store, error) {
+			return startStore(ctx, in, smallObjects)
+		},
+		steps: []step[*store]{loadsStep},
 	}
-	err = small.runLoads(ctx)
-	small.remove()
-	if err != nil {
-		return "", err
-	}
-	s, err := f.newHugeStore(ctx, program)
-	if err != nil {
-		return "", err
-	}
-	defer s.remove()
-	if err := s.runLoads(ctx); err != nil {
-		return "", err
+	huge := &trial[*store]{
+		systems: []system{{"huge", []*serverKind{zebu}}},
+		start:   b.startWithAdminServer,
+		steps:   []step[*store]{loadsStep},
 	}
 	for _, task := range hugeTasks {
-		run := func(ctx context.Context) error { return task.run(s, ctx) }
-		if err := s.runTask(ctx, task.key, run); err != nil {
-			return "", fmt.Errorf("%w\n%s", err, s.Log())
-		}
+		huge.steps = append(huge.steps, taskStep(task.key, task.run))
 	}
-	if err := s.restart(ctx); err != nil {
-		return "", err
+	huge.steps = append(huge.steps, restartStep)
+	var rows []row
+	for _, l := range storeLoads {
+		rows = append(rows, row{l.title, "µs", lastOf(l.key + ".each")})
 	}
-	return s.report(small), nil
+	rows = append(rows, row{"memory during the loads", "MB", lastOf("loads.memory")})
+	return b.run(ctx, benchmark{
+		title:  "etcd API, a huge store",
+		trials: []runnable{small, huge},
+		body: []block{
+			prose(hugeMethod,
+				formatCount(b.objects), formatCount(smallObjects), memoryInterval.Milliseconds()),
+			ratioTable(columnOf("huge"), columnOf("small"), rows),
+			writeHugeTasks,
+		},
+	})
 }
 
-func (f *storeFlags) newHugeStore(ctx context.Context, program string) (*hugeStore, error) {
-	port, err := freeport.Next()
+func (b *storeBench) startWithAdminServer(ctx context.Context, in *instance) (*store, error) {
+	admin, lines, err := adminPort()
 	if err != nil {
 		return nil, err
 	}
-	config := filepath.Join(f.dir, "zoo.cfg")
-	lines := "admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort=%d\n"
-	if err := os.WriteFile(config, fmt.Appendf(nil, lines, port), 0o644); err != nil {
+	config := filepath.Join(in.dir, "zoo.cfg")
+	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 		return nil, err
 	}
-	s, err := f.newStore(ctx, program, f.objects, "--zookeeper-config="+config)
-	return &hugeStore{s, f.zebu, fmt.Sprint("127.0.0.1:", port)}, err
+	s, err := startStore(ctx, in, b.objects, "--zookeeper-config="+config)
+	if err != nil {
+		return nil, err
+	}
+	s.admin = admin
+	return s, nil
 }
 
-func (s *hugeStore) snapshot(ctx context.Context) error {
+func (s *store) snapshot(ctx context.Context) error {
 	stream, err := s.conns[0].Snapshot(ctx)
 	if err != nil {
 		return err
@@ -103,10 +103,10 @@ func (s *hugeStore) snapshot(ctx context.Context) error {
 	return err
 }
 
-func (s *hugeStore) backup(ctx context.Context) error {
+func (s *store) backup(ctx context.Context) error {
 	dir := filepath.Join(s.dir, "backup")
 	defer os.RemoveAll(dir)
-	out, err := exec.CommandContext(ctx, s.zebu, "backup", s.admin, dir).CombinedOutput()
+	out, err := exec.CommandContext(ctx, s.runner.zebu, "backup", s.admin, dir).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
@@ -114,7 +114,7 @@ func (s *hugeStore) backup(ctx context.Context) error {
 }
 
 // addMember adds a learner, waits until it has caught up, and removes it again.
-func (s *hugeStore) addMember(ctx context.Context) error {
+func (s *store) addMember(ctx context.Context) error {
 	members, err := peers.NewEtcdCluster(s.dir, "http", 2)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (s *hugeStore) addMember(ctx context.Context) error {
 		return err
 	}
 	flags := append([]string{"--initial-cluster-state=existing"}, storeServerFlags...)
-	if err := m.Start(s.program, flags...); err != nil {
+	if err := m.Start(s.kinds[0].program, flags...); err != nil {
 		return err
 	}
 	defer os.RemoveAll(m.DataDir)
@@ -141,7 +141,7 @@ func (s *hugeStore) addMember(ctx context.Context) error {
 
 // awaitCatchUp waits until a member has all objects, and the updates up to the moment of asking.
 // The snapshot alone has all objects, but not the updates that were made during its transfer.
-func (s *hugeStore) awaitCatchUp(ctx context.Context, m *peers.EtcdMember) error {
+func (s *store) awaitCatchUp(ctx context.Context, m *peers.EtcdMember) error {
 	c, err := dialEtcd(strings.TrimPrefix(m.ClientURL, "http://"))
 	if err != nil {
 		return err
@@ -179,26 +179,14 @@ The new member itself needs %s MB. The store has %s GB on the disk. After ` + "`
 it starts in %s s, with %s MB.
 `
 
-func (s *hugeStore) report(small *store) string {
-	b := newSection("etcd API, a huge store", "hugestore", s.dir)
-	fmt.Fprintf(b, hugeMethod, formatCount(s.objects), formatCount(small.objects),
-		memoryInterval.Milliseconds())
-	t := newTable(b, "huge", "small")
-	for _, l := range storeLoads {
-		cost := func(of *store) float64 {
-			return of.figures[l.key] * 1e6 / float64(cmp.Or(l.requests, of.objects))
-		}
-		t.add(l.title, "µs", cost(s.store), cost(small))
-	}
-	t.add("memory during the loads", "MB", s.figures["loads.memory"], small.figures["loads.memory"])
-	b.WriteString("\nOn the huge store, while a client updates objects:\n\n" +
+func writeHugeTasks(out *strings.Builder, r *results) {
+	out.WriteString("\nOn the huge store, while a client updates objects:\n\n" +
 		"| | time (s) | slowest update (ms) | memory (MB) |\n|---|---:|---:|---:|\n")
-	figure := func(key string) string { return number(s.figures[key]) }
+	cell := func(key string) string { return number(lastOf(key)(r, "huge")) }
 	for _, task := range hugeTasks {
-		fmt.Fprintf(b, "| %s | %s | %s | %s |\n",
-			task.title, figure(task.key), figure(task.key+".put"), figure(task.key+".memory"))
+		fmt.Fprintf(out, "| %s | %s | %s | %s |\n",
+			task.title, cell(task.key), cell(task.key+".put"), cell(task.key+".memory"))
 	}
-	fmt.Fprintf(b, hugeNotes,
-		figure("learner.memory"), figure("disk"), figure("start"), figure("start.memory"))
-	return b.String()
+	fmt.Fprintf(out, hugeNotes,
+		cell("learner.memory"), cell("disk"), cell("start"), cell("start.memory"))
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,13 +23,16 @@ const (
 	sampleEvery   = 5 * time.Second
 )
 
+type steadyBench struct {
+	storeBench
+	length time.Duration
+}
+
 func steadyCommand() *cobra.Command {
-	var length time.Duration
-	cmd := newStoreCommand("steady", "Measure zebu's disk use and memory under steady updates",
-		100_000, func(ctx context.Context, f *storeFlags, program string) (string, error) {
-			return measureSteady(ctx, f, program, length)
-		})
-	cmd.Flags().DurationVar(&length, "for", time.Hour, "length of the run")
+	b := new(steadyBench)
+	cmd := b.newStoreCommand("steady", "Measure zebu's disk use and memory under steady updates",
+		100_000, b.measure)
+	cmd.Flags().DurationVar(&b.length, "for", time.Hour, "length of the run")
 	return cmd
 }
 
@@ -39,37 +44,45 @@ before. The figures are the highest of samples every %.0f s.
 |---|---:|---:|---:|
 `
 
-func measureSteady(
-	ctx context.Context, f *storeFlags, program string, length time.Duration,
-) (string, error) {
-	s, err := f.newStore(ctx, program, f.objects)
+func (b *steadyBench) measure(ctx context.Context, zebu *serverKind) error {
+	var table strings.Builder
+	run := func(ctx context.Context, in *instance) error { return b.update(ctx, in, &table) }
+	return b.run(ctx, benchmark{
+		title:  "etcd API, steady updates",
+		trials: []runnable{eachAlone("updates", systemsOf(1, zebu), run)},
+		body: []block{
+			prose(steadyMethod, formatCount(b.objects), formatCount(objectSize),
+				formatCount(steadyRate), steadyTxnSize, sampleEvery.Seconds()),
+			written(&table),
+		},
+	})
+}
+
+// update runs the load on a new store, and writes a row for each part of the time.
+func (b *steadyBench) update(ctx context.Context, in *instance, table io.Writer) error {
+	s, err := startStore(ctx, in, b.objects)
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer s.remove()
 	if err := s.fill(ctx); err != nil {
-		return "", err
+		return err
 	}
-	b := newSection("etcd API, steady updates", "steady", f.dir)
-	fmt.Fprintf(b, steadyMethod, formatCount(f.objects), formatCount(objectSize),
-		formatCount(steadyRate), steadyTxnSize, sampleEvery.Seconds())
 	run := &steadyRun{store: s, begin: time.Now(), compacted: time.Now()}
-	part := length / steadyParts
-	for from := time.Duration(0); from+part <= length; from += part {
-		disk, memory, err := run.until(ctx, run.begin.Add(from+part))
+	part := b.length / steadyParts
+	for i := range time.Duration(steadyParts) {
+		from, to := i*part, (i+1)*part
+		disk, memory, err := run.until(ctx, run.begin.Add(to))
 		if err != nil {
-			return "", fmt.Errorf("%w\n%s", err, s.Log())
+			return fmt.Errorf("%w\n%s", err, s.Log())
 		}
-		row := fmt.Sprintf("| %.0f to %.0f | %s | %s | %s |\n",
-			from.Minutes(), (from + part).Minutes(), number(float64(run.updates)/float64(s.objects)),
+		fmt.Fprintf(io.MultiWriter(table, b.progress), "| %.0f to %.0f | %s | %s | %s |\n",
+			from.Minutes(), to.Minutes(), number(float64(run.updates)/float64(s.objects)),
 			number(float64(disk)/1e6), number(float64(memory)/1e6))
-		fmt.Fprint(f.progress, row)
-		b.WriteString(row)
 	}
 	if run.timeouts > 0 {
-		fmt.Fprintf(b, "\nTransactions that timed out: %d.\n", run.timeouts)
+		fmt.Fprintf(table, "\nTransactions that timed out: %d.\n", run.timeouts)
 	}
-	return b.String(), s.listKeys(ctx)
+	return s.listKeys(ctx)
 }
 
 // steadyRun is the state of the steady load.

@@ -118,9 +118,9 @@ func (c *comparison) prepareTLSLoads(ctx context.Context, t *tree) error {
 }
 
 var tlsRows = append(loadRows("get", "set"),
-	row{"handshakes with a new session", perSecond, ofValue("sessions per second")},
-	row{"CPU of the three servers for each", "µs", ofValue("CPU per session")},
-	row{"all clients served after the leader is killed", "s",
+	comparisonRow{"handshakes with a new session", perSecond, ofValue("sessions per second")},
+	comparisonRow{"CPU of the three servers for each", "µs", ofValue("CPU per session")},
+	comparisonRow{"all clients served after the leader is killed", "s",
 		ofValue("seconds until all are served")},
 )
 
