@@ -1,18 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"zebu/internal/dev/peers"
 )
 
 const (
@@ -20,11 +16,9 @@ const (
 	abuseDuration = 8 * time.Second // of one flood, after its warm-up
 )
 
-// abuseOptions are the settings of a measurement of a quiet client beside floods. The zero value
-// selects the whole measurement.
-type abuseOptions struct {
-	sharedFlags
-	only        []string // names of floods; if empty, all that are not extra
+// abuseBench measures a quiet client beside floods.
+type abuseBench struct {
+	runner
 	duration    time.Duration
 	connections int  // of the flood
 	onLeader    bool // both clients use the leader, not a follower
@@ -42,107 +36,114 @@ type abuseRow struct {
 }
 
 func abuseCommand() *cobra.Command {
-	var o abuseOptions
-	cmd := &cobra.Command{
-		Use:   "abuse",
-		Short: "Measure a quiet client beside a client that floods its server",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			text, err := abuseSection(cmd.Context(), o, cmd.ErrOrStderr())
-			if err != nil {
-				return err
-			}
-			b := newSection("A quiet client beside a flood", "abuse", cmp.Or(o.dir, os.TempDir()))
-			return publishText(cmd.OutOrStdout(), b.String()+text, o.out)
-		},
-	}
-	o.addTo(cmd)
+	b := new(abuseBench)
+	cmd := b.newCommand("abuse", "Measure a quiet client beside a client that floods its server",
+		b.measure)
+	b.addTo(cmd)
 	fl := cmd.Flags()
-	fl.StringSliceVar(&o.only, "only", nil,
+	fl.StringSliceVar(&b.only, "only", nil,
 		"floods to run: "+floodNames()+" (default: the first six)")
-	fl.DurationVar(&o.duration, "duration", abuseDuration, "duration of each measurement")
-	fl.IntVar(&o.connections, "connections", 1, "number of connections of the flood")
-	fl.BoolVar(&o.onLeader, "leader", false, "connect both clients to the leader")
-	fl.BoolVar(&o.withoutPeer, "without-peer", false, "measure only zebu")
-	fl.BoolVar(&o.logs, "logs", false, "print the end of each server's log")
+	fl.DurationVar(&b.duration, "duration", abuseDuration, "duration of each measurement")
+	fl.IntVar(&b.connections, "connections", 1, "number of connections of the flood")
+	fl.BoolVar(&b.onLeader, "leader", false, "connect both clients to the leader")
+	fl.BoolVar(&b.withoutPeer, "without-peer", false, "measure only zebu")
+	fl.BoolVar(&b.logs, "logs", false, "print the end of each server's log")
 	cmd.AddCommand(floodCommand())
 	return cmd
 }
 
-// abuseSection runs the floods on zebu and its peers. It returns the method and the results as
-// Markdown, without a heading.
-func abuseSection(ctx context.Context, o abuseOptions, progress io.Writer) (string, error) {
-	selected, err := selectFloods(o.only)
+const abuseMethod = `Each row is a new ensemble of three servers with default settings.
+Apache ZooKeeper has a heap of 2 GB. One process floods the %s, and connects again if it must.
+A quiet client in another process uses the same server, with a session or lease of %v. It starts
+a read or a write of %d bytes every %v, also if earlier ones are not answered yet. Times are those
+of %v, after %v of the same load. A request without an answer %v after the end counts as failed,
+with the time that it has waited. A member has left if it began an election, or its process ended.
+
+| Flood | Servers | Quiet p50 (ms) | Quiet p99 (ms) | Failed | Connection | Session | A member left | Flood (requests/s) |
+|---|---|---:|---:|---:|---|---|---|---:|
+`
+
+func (b *abuseBench) measure(ctx context.Context) error {
+	selected, err := selectFloods(b.only)
 	if err != nil {
-		return "", err
+		return err
 	}
-	if o.duration <= 0 {
-		o.duration = abuseDuration
+	if b.duration <= 0 {
+		b.duration = abuseDuration
 	}
-	o.connections = max(o.connections, 1)
-	zebu, err := zebuFactory(ctx, o.zebu)
-	if err != nil {
-		return "", err
+	b.connections = max(b.connections, 1)
+	server := "follower"
+	if b.onLeader {
+		server = "leader"
 	}
-	ctx, cancel := context.WithTimeout(ctx, abuseLimit)
-	defer cancel()
-	var rows []abuseRow
+	var table strings.Builder
+	bench := benchmark{title: "A quiet client beside a flood", limit: abuseLimit}
+	bench.body = []block{
+		prose(abuseMethod,
+			server, quietSession, dataSize, quietInterval, b.duration, b.duration/4, quietSession),
+		written(&table),
+		prose("\nConnections of each flood: %d. On each of them:\n\n", b.connections),
+	}
 	for _, f := range selected {
-		systems := []string{"zebu", f.peer()}
-		if o.withoutPeer {
-			systems = systems[:1]
+		systems, err := b.systemsFor(ctx, f)
+		if err != nil {
+			return err
 		}
-		for _, system := range systems {
-			row := abuseRow{flood: f, system: system}
-			if err := row.measure(ctx, &o, zebu, progress); err != nil {
-				return "", fmt.Errorf("%s on %s: %w", f.name, system, err)
-			}
-			fmt.Fprint(progress, row.String())
-			rows = append(rows, row)
-		}
+		run := func(ctx context.Context, in *instance) error { return b.flood(ctx, in, f, &table) }
+		bench.trials = append(bench.trials, eachAlone(f.name, systems, run))
+		bench.body = append(bench.body,
+			prose("- %s: %s, %s in flight.\n", f.title, f.method, formatCount(f.depth)))
 	}
-	return abuseReport(&o, rows), nil
+	return b.run(ctx, bench)
 }
 
-// measure runs the row's flood on a new ensemble, so that no flood affects the next one.
-func (r *abuseRow) measure(
-	ctx context.Context, o *abuseOptions, zebu peers.Factory, progress io.Writer,
-) error {
-	dir, err := o.newDir()
+// systemsFor returns zebu, and the peer that has the API of a flood.
+func (b *abuseBench) systemsFor(ctx context.Context, f *flood) ([]system, error) {
+	zebu, err := newKind(ctx, "zebu", b.zebu)
+	if err != nil || b.withoutPeer {
+		return systemsOf(ensembleSize, zebu), err
+	}
+	if f.call != nil {
+		etcd, err := etcdKind(ctx)
+		return systemsOf(ensembleSize, zebu, etcd), err
+	}
+	apache, err := apacheFactory(ctx)
+	return systemsOf(ensembleSize, zebu, &serverKind{name: "Apache", Factory: apache}), err
+}
+
+// flood writes the row of a flood. It starts a new ensemble, so that no flood affects the next one.
+func (b *abuseBench) flood(ctx context.Context, in *instance, f *flood, table io.Writer) error {
+	c, err := in.startCluster(ctx, clusterOptions{etcdAPI: f.call != nil})
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	e := &floodedEnsemble{Cluster: newCluster(dir), system: r.system, etcdAPI: r.flood.call != nil}
-	defer e.KillAll()
-	if err := e.start(ctx, zebu); err != nil {
-		return err
+	if b.logs {
+		defer c.printLogs()
 	}
-	if o.logs {
-		defer e.printLogs(progress)
-	}
-	addr, err := e.clientAddr(ctx, o.onLeader)
+	addr, err := c.clientAddr(ctx, b.onLeader)
 	if err != nil {
 		return err
 	}
-	if r.flood.prepare != nil {
-		if err := r.flood.prepare(ctx, addr); err != nil {
+	if f.prepare != nil {
+		if err := f.prepare(ctx, addr); err != nil {
 			return fmt.Errorf("prepare: %w", err)
 		}
 	}
-	before, err := e.elections(ctx)
+	before, err := c.elections(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.runClients(ctx, o, addr); err != nil {
+	r := &abuseRow{flood: f, system: in.name}
+	if err := b.runClients(ctx, r, addr); err != nil {
 		return err
 	}
-	r.left = e.departuresSince(ctx, before)
+	r.left = c.departuresSince(ctx, before)
+	fmt.Fprint(io.MultiWriter(table, b.progress), r)
 	return ctx.Err()
 }
 
 // runClients runs the flood and the quiet client on the server at addr.
-func (r *abuseRow) runClients(ctx context.Context, o *abuseOptions, addr string) error {
+func (b *abuseBench) runClients(ctx context.Context, r *abuseRow, addr string) error {
 	dialQuiet := dialQuietZooKeeper
 	if r.flood.call != nil {
 		dialQuiet = dialQuietEtcd
@@ -152,18 +153,18 @@ func (r *abuseRow) runClients(ctx context.Context, o *abuseOptions, addr string)
 		return fmt.Errorf("quiet client: %w", err)
 	}
 	defer quiet.close()
-	flooder, err := startFlooder(ctx, r.flood, addr, o.connections)
+	flooder, err := startFlooder(ctx, r.flood, addr, b.connections)
 	if err != nil {
 		return err
 	}
 	defer flooder.stop()
-	measureQuiet(ctx, quiet, o.duration/4, 0) // the warm-up
+	measureQuiet(ctx, quiet, b.duration/4, 0) // the warm-up
 	first, err := flooder.answered()
 	if err != nil {
 		return err
 	}
 	begin := time.Now()
-	r.quiet = measureQuiet(ctx, quiet, o.duration, quietSession)
+	r.quiet = measureQuiet(ctx, quiet, b.duration, quietSession)
 	last, err := flooder.answered()
 	if err != nil {
 		return err
@@ -209,33 +210,4 @@ func (r *abuseRow) String() string {
 		number(millis(r.quiet.latency.Quantile(.5))), number(millis(r.quiet.latency.Quantile(.99))),
 		r.quiet.failed, kept[r.quiet.keptConnection], kept[r.quiet.keptSession], left,
 		number(r.rate))
-}
-
-func abuseReport(o *abuseOptions, rows []abuseRow) string {
-	server := "follower"
-	if o.onLeader {
-		server = "leader"
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, `Each row is a new ensemble of three servers with default settings.
-Apache ZooKeeper has a heap of 2 GB. One process floods the %s, and connects again if it must.
-A quiet client in another process uses the same server, with a session or lease of %v. It starts
-a read or a write of %d bytes every %v, also if earlier ones are not answered yet. Times are those
-of %v, after %v of the same load. A request without an answer %v after the end counts as failed,
-with the time that it has waited. A member has left if it began an election, or its process ended.
-
-`, server, quietSession, dataSize, quietInterval, o.duration, o.duration/4, quietSession)
-	b.WriteString("| Flood | Servers | Quiet p50 (ms) | Quiet p99 (ms) | Failed | Connection | " +
-		"Session | A member left | Flood (requests/s) |\n" +
-		"|---|---|---:|---:|---:|---|---|---|---:|\n")
-	for i := range rows {
-		b.WriteString(rows[i].String())
-	}
-	fmt.Fprintf(&b, "\nConnections of each flood: %d. On each of them:\n\n", o.connections)
-	for i := range rows {
-		if f := rows[i].flood; rows[i].system == "zebu" {
-			fmt.Fprintf(&b, "- %s: %s, %s in flight.\n", f.title, f.method, formatCount(f.depth))
-		}
-	}
-	return b.String()
 }

@@ -2,10 +2,11 @@ package main
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	poll "zebu/internal/dev/wait"
 )
@@ -37,17 +38,10 @@ func TestFloodGoesOnWithNewSessions(t *testing.T) {
 	<-done
 }
 
-func TestAbuseReport(t *testing.T) {
+func TestAbuseRow(t *testing.T) {
 	row := abuseRow{flood: floods[1], system: "zebu", rate: 1234, left: 2}
 	row.quiet.keptSession = true
 	row.quiet.latency.Record(12 * time.Millisecond)
-	text := abuseReport(&abuseOptions{duration: abuseDuration, connections: 1}, []abuseRow{row})
-	for _, want := range []string{
-		"| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,230 |\n",
-		"- Large values: sets of 1 MB, 200 in flight.\n",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
-		}
-	}
+	const want = "| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,230 |\n"
+	assert.Equal(t, want, row.String())
 }

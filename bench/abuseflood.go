@@ -122,14 +122,6 @@ var floods = []*flood{
 	},
 }
 
-// peer returns the system with which zebu is compared.
-func (f *flood) peer() string {
-	if f.call != nil {
-		return "etcd"
-	}
-	return "Apache"
-}
-
 // floodData returns data that cannot be compressed.
 var floodData = sync.OnceValue(func() []byte {
 	b := make([]byte, floodValue)

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/peers"
@@ -22,6 +26,142 @@ func newCluster(dir string, lines ...string) *peers.Cluster {
 		Dir:             dir,
 		Lines:           slices.Concat(ensembleSettings, lines),
 		OmitClientAddrs: true,
+	}
+}
+
+// cluster has the running servers of a system. A single server is standalone.
+type cluster struct {
+	*instance
+	*peers.Cluster
+	options     clusterOptions
+	admins      []string // the addresses of the AdminServers, if there are any
+	secureAddrs []string // the addresses for TLS, if there are any
+}
+
+// clusterOptions are what a cluster has beyond the default settings.
+type clusterOptions struct {
+	lines    []string // added to every zoo.cfg
+	etcdAPI  bool
+	admin    bool      // each member has an AdminServer
+	profiled bool      // with --profile, each member that runs zebu has the profiling endpoints
+	tls      *tlsSetup // nil for no secure ports
+}
+
+// startCluster starts the servers of a system and waits until they serve.
+func (in *instance) startCluster(ctx context.Context, opt clusterOptions) (*cluster, error) {
+	c := &cluster{instance: in, Cluster: newCluster(in.dir, opt.lines...), options: opt}
+	in.onStop(c.KillAll)
+	if err := c.addMembers(); err != nil {
+		return nil, err
+	}
+	if err := c.LaunchAll(); err != nil {
+		return nil, err
+	}
+	if opt.etcdAPI {
+		return c, awaitEtcd(ctx, c.Members)
+	}
+	return c, c.AwaitAll(ctx)
+}
+
+// runsEtcd reports whether the members run etcd itself.
+func (c *cluster) runsEtcd() bool { return c.kinds[0].program != "" }
+
+func (c *cluster) addMembers() error {
+	if c.runsEtcd() {
+		return addEtcdMembers(c.Cluster, c.kinds[0].program, len(c.kinds))
+	}
+	c.Standalone = len(c.kinds) == 1
+	for _, k := range c.kinds {
+		if err := c.addMember(k); err != nil {
+			return err
+		}
+	}
+	if c.options.etcdAPI {
+		return addEtcdPorts(c.Cluster)
+	}
+	return nil
+}
+
+func (c *cluster) addMember(k *serverKind) error {
+	m, err := c.AddMember(k.Factory)
+	if err != nil {
+		return err
+	}
+	m.Lines = slices.Clone(k.lines)
+	profiled := c.options.profiled && c.runner.profiles != "" && k.name == "zebu"
+	if profiled {
+		m.Properties = []string{pprofProperty}
+	}
+	if profiled || c.options.admin {
+		addr, lines, err := adminPort()
+		if err != nil {
+			return err
+		}
+		c.admins, m.Lines = append(c.admins, addr), append(m.Lines, lines...)
+	}
+	if c.options.tls != nil {
+		addr, lines, err := c.options.tls.securePort()
+		if err != nil {
+			return err
+		}
+		c.secureAddrs, m.Lines = append(c.secureAddrs, addr), append(m.Lines, lines...)
+	}
+	return nil
+}
+
+// openTree opens n connections, spread over addrs. They are closed at the stop.
+func (in *instance) openTree(
+	ctx context.Context, addrs []string, n int, seed uint64,
+) (*tree, error) {
+	t, err := openTree(ctx, addrs, n, dataSize, seed)
+	if err == nil {
+		in.onStop(t.close)
+	}
+	return t, err
+}
+
+// profile names a CPU profile of a cluster's first member. The zero value means none.
+type profile struct {
+	name   string
+	number int
+	length time.Duration
+}
+
+// withProfile runs load. If the cluster has profiling endpoints, it also saves a profile.
+func (c *cluster) withProfile(
+	ctx context.Context, p profile, load func() (*Result, error),
+) (*Result, error) {
+	if p.name == "" || len(c.admins) == 0 {
+		return load()
+	}
+	name := strings.NewReplacer(" % ", "-", " ", "-", ",", "").Replace(p.name)
+	file := filepath.Join(c.runner.profiles, fmt.Sprintf("%s-%d.pprof", name, p.number))
+	return withProfile(ctx, c.admins[0], p.length, file, load)
+}
+
+// measureLoad runs one round of a load, with the CPU time of all members. It adds the result to
+// that of the earlier rounds, and prints it.
+func (c *cluster) measureLoad(
+	ctx context.Context, key string, p profile, load func() (*Result, error),
+) error {
+	res, err := measure(c.PIDs(), func() (*Result, error) { return c.withProfile(ctx, p, load) })
+	if err == nil {
+		err = complete(ctx, res)
+	}
+	if err != nil {
+		return err
+	}
+	c.runner.results.addLoad(c.name, key, res)
+	fmt.Fprintf(c.runner.progress,
+		"%-7s %-28s %8.0f/s  CPU %6.2f us, client %6.2f us  p50 %v p99 %v\n",
+		c.name, key, res.Rate(), serverCPU(res), res.perOp(res.ClientCPU),
+		res.Latency.Quantile(.5), res.Latency.Quantile(.99))
+	return nil
+}
+
+func (c *cluster) printLogs() {
+	for _, m := range c.Members {
+		fmt.Fprintf(c.runner.progress, "server %d:\n%s\n", m.ID, m.Server.LogTail(20))
 	}
 }
 

@@ -2,18 +2,12 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"zebu/internal/dev/peers"
 )
 
 // etcdLimit is the time limit for a comparison with etcd.
@@ -63,44 +57,18 @@ var (
 	}
 )
 
-// etcdSystems are the systems to compare.
-var etcdSystems = []string{"zebu", "etcd"}
-
 // partIdle is a part of the comparison. The other parts are those of etcdLoads.
 const partIdle = "idle"
 
 // etcdBench compares zebu's etcd API with etcd.
 type etcdBench struct {
-	size     etcdSizes
-	only     []string // parts to run; all if empty
-	dir      string   // holds the servers' data
-	profiles string   // the folder for CPU profiles of zebu; "" for none
-	progress io.Writer
-	zebu     *peers.Zebu
-	etcd     string // path of the program
-
-	loads  map[clusterSpec]map[string][]*Result // one result for each round, by load
-	values map[clusterSpec]map[string][]float64 // all other values, by key
-}
-
-// clusterSpec is a system and its number of servers.
-type clusterSpec struct {
-	system  string
-	members int
-}
-
-func (s clusterSpec) String() string { return fmt.Sprintf("%s/%d", s.system, s.members) }
-
-// etcdFlags are the flags of the command etcd.
-type etcdFlags struct {
-	sharedFlags
-	only    []string
+	runner
 	members []int
 	short   bool
 	rounds  int
 	phase   time.Duration
 	procs   int
-	profile string
+	size    etcdSizes
 }
 
 func etcdPartNames() []string {
@@ -114,190 +82,141 @@ func etcdPartNames() []string {
 }
 
 func etcdCommand() *cobra.Command {
-	var f etcdFlags
-	cmd := &cobra.Command{
-		Use:   "etcd",
-		Short: "Compare zebu's etcd API with etcd",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
-	}
-	f.addTo(cmd)
+	b := new(etcdBench)
+	cmd := b.newCommand("etcd", "Compare zebu's etcd API with etcd", b.measure)
+	b.addTo(cmd)
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.only, "only", nil,
+	fl.StringSliceVar(&b.only, "only", nil,
 		"parts to run: "+strings.Join(etcdPartNames(), " ")+" (default all)")
-	fl.IntSliceVar(&f.members, "members", []int{1, 3}, "sizes of the ensembles to measure")
-	fl.BoolVar(&f.short, "short", false, quickUsage)
-	fl.IntVar(&f.rounds, "rounds", 0, "number of rounds of each load (default 50)")
-	fl.DurationVar(&f.phase, "phase", 0,
+	fl.IntSliceVar(&b.members, "members", []int{1, 3}, "sizes of the ensembles to measure")
+	fl.BoolVar(&b.short, "short", false, quickUsage)
+	fl.IntVar(&b.rounds, "rounds", 0, "number of rounds of each load (default 50)")
+	fl.DurationVar(&b.phase, "phase", 0,
 		"duration of a load in one round (default 250ms, with --profile 1s)")
-	fl.IntVar(&f.procs, "procs", 1, "number of processors for the clients")
-	fl.StringVar(&f.profile, "profile", "",
+	fl.IntVar(&b.procs, "procs", 1, "number of processors for the clients")
+	fl.StringVar(&b.profiles, "profile", "",
 		"directory for CPU profiles of zebu's first server, under each load of at least a second")
 	return cmd
 }
 
-func (f *etcdFlags) execute(cmd *cobra.Command) error {
-	for _, name := range f.only {
-		if !slices.Contains(etcdPartNames(), name) {
-			return fmt.Errorf("--only: unknown part %q, expected one of %s",
-				name, strings.Join(etcdPartNames(), " "))
-		}
+const etcdMethod = `etcd's Go client, on %d of the processors. Each client has one request in flight. %d clients share
+%d connections, spread over the members; a single client uses the leader. Keys have %d bytes and are
+in sequence, values have %d. For watches, %d of them are on one key that gets %d puts a second, and
+the time is from the sending of the put to the event. CPU is that of all servers. The client needs
+about as much, so half the CPU time does not give twice the throughput.
+`
+
+func (b *etcdBench) measure(ctx context.Context) error {
+	if err := b.checkOnly(etcdPartNames()); err != nil {
+		return err
 	}
-	runtime.GOMAXPROCS(f.procs)
-	ctx, cancel := context.WithTimeout(cmd.Context(), etcdLimit)
-	defer cancel()
-	b, err := f.prepare(ctx)
+	runtime.GOMAXPROCS(b.procs)
+	b.chooseSizes()
+	etcd, err := etcdKind(ctx)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(b.dir)
-	b.progress = cmd.ErrOrStderr()
-	begin := time.Now()
-	for _, members := range f.members {
-		if err := b.measureLoads(ctx, members); err != nil {
-			return fmt.Errorf("%d servers: %w", members, err)
-		}
+	zebu, err := newKind(ctx, "zebu", b.zebu)
+	if err != nil {
+		return err
+	}
+	bench := benchmark{title: "etcd API, small stores", limit: etcdLimit}
+	bench.body = []block{prose(etcdMethod, runtime.GOMAXPROCS(0), etcdClients, etcdConnections,
+		keySize, valueSize, etcdWatchers, watchRate)}
+	for _, members := range b.members {
+		b.addLoads(&bench, systemsOf(members, zebu, etcd))
 	}
 	if b.wants(partIdle) {
-		if err := b.measureIdle(ctx); err != nil {
-			return fmt.Errorf("idle gateway: %w", err)
-		}
+		b.addIdle(&bench, zebu)
 	}
-	fmt.Fprintf(b.progress, "took %v\n", time.Since(begin).Round(time.Second))
-	return publishText(cmd.OutOrStdout(), b.report(f.members), f.out)
+	return b.run(ctx, bench)
 }
 
-func (f *etcdFlags) prepare(ctx context.Context) (*etcdBench, error) {
-	b := &etcdBench{
-		size:     etcdFull,
-		only:     f.only,
-		profiles: f.profile,
-		loads:    map[clusterSpec]map[string][]*Result{},
-		values:   map[clusterSpec]map[string][]float64{},
-	}
-	if f.short {
+func (b *etcdBench) chooseSizes() {
+	b.size = etcdFull
+	if b.short {
 		b.size = etcdShort
 	}
-	if f.profile != "" {
-		b.size.phase = turnLength(f.profile)
+	if b.profiles != "" {
+		b.size.phase = turnLength(b.profiles)
 	}
-	if f.phase > 0 {
-		b.size.phase = f.phase
+	if b.phase > 0 {
+		b.size.phase = b.phase
 	}
-	if f.rounds > 0 {
-		b.size.rounds = f.rounds
+	if b.rounds > 0 {
+		b.size.rounds = b.rounds
 	}
-	var err error
-	if b.etcd, err = peers.Etcd37(ctx); err != nil {
-		return nil, err
-	}
-	if b.zebu, err = zebuFactory(ctx, f.zebu); err != nil {
-		return nil, err
-	}
-	if f.profile != "" {
-		if err := os.MkdirAll(f.profile, 0o755); err != nil {
-			return nil, err
-		}
-	}
-	b.dir, err = f.newDir()
-	return b, err
 }
 
-func (b *etcdBench) wants(part string) bool {
-	return len(b.only) == 0 || slices.Contains(b.only, part)
+// addLoads adds the trial and the table for systems of one size.
+func (b *etcdBench) addLoads(bench *benchmark, systems []system) {
+	members := len(systems[0].kinds)
+	loads := &trial[*etcdCluster]{
+		systems:   systems,
+		start:     b.startForLoads,
+		schedule:  roundByRound,
+		rounds:    b.size.rounds,
+		alternate: true,
+	}
+	var rows []row
+	for _, l := range etcdLoads {
+		if !b.wants(l.part) {
+			continue
+		}
+		key := serverCount(members) + ", " + l.name
+		if l.run == nil {
+			loads.steps = append(loads.steps, b.watchStep(key))
+			rows = append(rows,
+				row{"watch, median", "ms", ofLoad(key, p50)},
+				row{"watch, p99", "ms", ofLoad(key, p99)})
+		} else {
+			loads.steps = append(loads.steps, b.loadStep(key, &l))
+			rows = append(rows,
+				row{l.name, perSecond, ofLoad(key, (*Result).Rate)},
+				row{l.name + ", CPU for each", "µs", ofLoad(key, serverCPU)})
+		}
+	}
+	if len(loads.steps) > 0 {
+		bench.trials = append(bench.trials, loads)
+	}
+	servers := "One server"
+	if members > 1 {
+		servers = serverCount(members)
+	}
+	bench.body = append(bench.body,
+		prose("\n%s:\n", servers), ratioTable(columnOf("zebu"), columnOf("etcd"), rows))
 }
 
-// set stores and prints a measured value.
-func (b *etcdBench) set(id clusterSpec, key string, value float64) {
-	if b.values[id] == nil {
-		b.values[id] = map[string][]float64{}
-	}
-	b.values[id][key] = append(b.values[id][key], value)
-	fmt.Fprintf(b.progress, "%-7v %-28s %.4g\n", id, key, value)
-}
-
-// orderForRound returns the systems in the order for a round. The order changes with each round,
-// so that each system is first equally often.
-func orderForRound[T any](systems []T, round int) []T {
-	if round%2 == 0 {
-		return systems
-	}
-	other := slices.Clone(systems)
-	slices.Reverse(other)
-	return other
-}
-
-// measureLoads runs the loads on both systems in turns. All servers run at the same time.
-func (b *etcdBench) measureLoads(ctx context.Context, members int) error {
-	if !slices.ContainsFunc(etcdLoads, func(l etcdLoad) bool { return b.wants(l.part) }) {
-		return nil
-	}
-	var ensembles []*etcdCluster
-	defer func() {
-		for _, t := range ensembles {
-			t.close()
-			_ = os.RemoveAll(t.Dir) // only a temporary directory
-		}
-	}()
-	for _, system := range etcdSystems {
-		profiled := b.profiles != "" && system == "zebu"
-		t, err := b.startCluster(ctx, clusterSpec{system, members}, profiled)
-		if err != nil {
-			return fmt.Errorf("%s: %w", system, err)
-		}
-		ensembles = append(ensembles, t)
-		if err := t.connect(ctx); err != nil {
-			return fmt.Errorf("%s: %w", system, err)
-		}
-		if err := t.prepareLoads(ctx, b.size.warmUp); err != nil {
-			return fmt.Errorf("%s: %w", system, err)
-		}
-	}
-	for round := range b.size.rounds {
-		for i := range etcdLoads {
-			due := etcdLoads[i].run != nil || round%watchEvery == 0
-			if !b.wants(etcdLoads[i].part) || !due {
-				continue
-			}
-			for _, t := range orderForRound(ensembles, round) {
-				if err := b.measureLoad(ctx, t, &etcdLoads[i]); err != nil {
-					return fmt.Errorf("%s, %s: %w", t.id.system, etcdLoads[i].name, err)
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// measureLoad runs one load on one system.
-func (b *etcdBench) measureLoad(ctx context.Context, t *etcdCluster, l *etcdLoad) error {
-	d := b.size.phase
-	if l.run == nil {
-		d = b.size.watch
-	}
-	admin := ""
-	if d >= time.Second {
-		admin = t.servers[0].admin
-	}
-	name := strings.NewReplacer(" ", "-", ",", "").Replace(l.name)
-	file := filepath.Join(b.profiles, fmt.Sprintf("%s-%d.pprof", name, t.id.members))
-	res, err := measure(t.PIDs(), func() (*Result, error) {
-		return withProfile(ctx, admin, d, file, func() (*Result, error) {
-			if l.run == nil {
-				return t.watchLoad(ctx, d)
-			}
-			return t.runLoad(ctx, l, d)
-		})
-	})
+func (b *etcdBench) startForLoads(ctx context.Context, in *instance) (*etcdCluster, error) {
+	ec, err := startEtcdCluster(ctx, in)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if b.loads[t.id] == nil {
-		b.loads[t.id] = map[string][]*Result{}
+	return ec, ec.prepareLoads(ctx, b.size.warmUp)
+}
+
+func (b *etcdBench) loadStep(key string, l *etcdLoad) step[*etcdCluster] {
+	run := func(ec *etcdCluster, ctx context.Context) error {
+		var p profile
+		if b.size.phase >= time.Second {
+			p = profile{l.name, len(ec.Members), b.size.phase}
+		}
+		return ec.measureLoad(ctx, key, p, func() (*Result, error) {
+			return ec.runLoad(ctx, l, b.size.phase)
+		})
 	}
-	b.loads[t.id][l.name] = append(b.loads[t.id][l.name], res)
-	fmt.Fprintf(b.progress, "%-7v %-28s %8.0f/s  CPU %6.1f us, client %6.1f us  p50 %v p99 %v\n",
-		t.id, l.name, res.Rate(), res.perOp(res.ServerCPU), res.perOp(res.ClientCPU),
-		res.Latency.Quantile(.5), res.Latency.Quantile(.99))
-	return nil
+	return step[*etcdCluster]{name: key, run: run}
+}
+
+func (b *etcdBench) watchStep(key string) step[*etcdCluster] {
+	run := func(ec *etcdCluster, ctx context.Context) error {
+		if ec.round%watchEvery != 0 {
+			return nil
+		}
+		p := profile{"watch", len(ec.Members), b.size.watch}
+		return ec.measureLoad(ctx, key, p, func() (*Result, error) {
+			return ec.watchLoad(ctx, b.size.watch)
+		})
+	}
+	return step[*etcdCluster]{name: key, run: run}
 }

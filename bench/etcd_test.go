@@ -32,12 +32,6 @@ func TestOverallRate(t *testing.T) {
 	}
 }
 
-func TestOrderForRound(t *testing.T) {
-	if a, b := orderForRound(etcdSystems, 2), orderForRound(etcdSystems, 3); a[0] != "zebu" || b[0] != "etcd" || etcdSystems[0] != "zebu" {
-		t.Errorf("turns begin with %s and %s, then the systems with %s", a[0], b[0], etcdSystems[0])
-	}
-}
-
 func TestSequentialKeysAreInOrder(t *testing.T) {
 	for n := range int64(1000) {
 		if a, b := sequentialKey(n), sequentialKey(n+1); len(a) != keySize || a >= b {
@@ -46,29 +40,24 @@ func TestSequentialKeysAreInOrder(t *testing.T) {
 	}
 }
 
-// TestEtcdReport writes a report with two rounds of a load and one value.
-func TestEtcdReport(t *testing.T) {
-	b := &etcdBench{size: etcdFull, loads: map[clusterSpec]map[string][]*Result{}, values: map[clusterSpec]map[string][]float64{}, progress: new(strings.Builder), dir: "/"}
-	result := func(ops int64) *Result {
-		r := &Result{Ops: ops, Elapsed: time.Second}
-		r.Latency.Record(time.Millisecond)
-		return r
-	}
-	zebu, etcd := clusterSpec{"zebu", 1}, clusterSpec{"etcd", 1}
-	b.loads[zebu] = map[string][]*Result{"put, 100 clients": {result(20), result(40)}}
-	b.loads[etcd] = map[string][]*Result{"put, 100 clients": {result(10), result(14)}}
-	for i := range 3 {
-		b.set(idleOn, "idle.rate", 98+float64(i))
-		b.set(idleOff, "idle.rate", 100)
-	}
-	text := b.report([]int{1})
-	for _, want := range []string{
-		"| put, 100 clients (/s) | 30 | 12 | 2.5 |\n",
-		"| set (/s) | 99 | 100 | 0.99 |\n",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
+func TestEtcdTablesSumLoadsAndTakeMediansOfIdleSets(t *testing.T) {
+	b, zebu := &etcdBench{size: etcdFull}, &serverKind{name: "zebu"}
+	var bench benchmark
+	b.addLoads(&bench, systemsOf(1, zebu))
+	b.addLoads(&bench, systemsOf(3, zebu))
+	b.addIdle(&bench, zebu)
+	b.results = newResults()
+	for system, rounds := range map[string][]int64{"zebu": {10, 20, 60}, "etcd": {10, 12, 14}} {
+		for _, ops := range rounds {
+			b.results.addLoad(system, "1 server, put, 100 clients", &Result{Ops: ops, Elapsed: time.Second})
 		}
 	}
-	assert.NotContains(t, text, "watch, p99", "what was not measured is in")
+	for _, rate := range []float64{10, 100, 99} {
+		b.results.addSample("with", "idle.rate", rate)
+		b.results.addSample("without", "idle.rate", 100)
+	}
+	one, three, _ := strings.Cut(b.section(bench), "3 servers:")
+	assert.Contains(t, one, "| put, 100 clients (/s) | 30 | 12 | 2.5 |\n")
+	assert.NotContains(t, three, "put, 100 clients", "what was not measured has a row")
+	assert.Contains(t, three, "| set (/s) | 99 | 100 | 0.99 |\n")
 }

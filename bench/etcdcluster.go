@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -25,68 +24,24 @@ const (
 	startTimeout = 60 * time.Second
 )
 
-// etcdServer is a running server with the etcd API.
-type etcdServer struct {
-	*peers.Server
-	addr  string // the host and port of the etcd API
-	admin string // the address of the profiling endpoints; "" for none
-}
-
-// etcdCluster is a running server or ensemble, with the clients' connections to it.
+// etcdCluster is a cluster with the etcd API, and the clients' connections to it.
 type etcdCluster struct {
-	*peers.Cluster
-	id      clusterSpec
-	servers []*etcdServer
+	*cluster
 	conns   []*clientv3.Client // spread over the members
 	leader  *clientv3.Client
-	next    *counter // numbers of the keys to put
+	next    counter // numbers of the keys to put
 	lease   clientv3.LeaseID
 	watched int // number of keys that have been watched
 }
 
-// startCluster starts the servers and waits until they answer.
-func (b *etcdBench) startCluster(
-	ctx context.Context, id clusterSpec, pprof bool,
-) (t *etcdCluster, err error) {
-	dir, err := os.MkdirTemp(b.dir, fmt.Sprintf("%s-%d-", id.system, id.members))
-	t = &etcdCluster{Cluster: newCluster(dir, settings...), id: id, next: new(counter)}
+// startEtcdCluster starts the servers and connects to them.
+func startEtcdCluster(ctx context.Context, in *instance) (*etcdCluster, error) {
+	c, err := in.startCluster(ctx, clusterOptions{lines: settings, etcdAPI: true, profiled: true})
 	if err != nil {
-		return t, err
+		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			t.close()
-		}
-	}()
-	if err := b.addMembers(t.Cluster, id); err != nil {
-		return t, err
-	}
-	for _, m := range t.Members {
-		s := &etcdServer{addr: m.EtcdAddr()}
-		if pprof && id.system == "zebu" {
-			if s.admin, m.Lines, err = adminPort(); err != nil {
-				return t, err
-			}
-			m.Properties = []string{pprofProperty}
-		}
-		if err := t.LaunchMember(m); err != nil {
-			return t, err
-		}
-		s.Server = m.Server
-		t.servers = append(t.servers, s)
-	}
-	return t, awaitEtcd(ctx, t.servers)
-}
-
-func (b *etcdBench) addMembers(c *peers.Cluster, id clusterSpec) error {
-	if id.system != "zebu" {
-		return addEtcdMembers(c, b.etcd, id.members)
-	}
-	c.Standalone = id.members == 1
-	if err := c.AddMembers(b.zebu, id.members); err != nil {
-		return err
-	}
-	return addEtcdPorts(c)
+	ec := &etcdCluster{cluster: c}
+	return ec, ec.connect(ctx)
 }
 
 // dialEtcd connects to one server.
@@ -98,29 +53,28 @@ func dialEtcd(addr string) (*clientv3.Client, error) {
 	})
 }
 
-// awaitEtcd waits until all servers answer a linearizable read.
-func awaitEtcd(ctx context.Context, servers []*etcdServer) error {
-	for _, s := range servers {
-		if err := s.await(ctx); err != nil {
-			return fmt.Errorf("%w; end of its log:\n%s", err, s.LogTail(20))
+// awaitEtcd waits until all members answer a linearizable read.
+func awaitEtcd(ctx context.Context, members []*peers.Member) error {
+	for _, m := range members {
+		if err := awaitEtcdMember(ctx, m); err != nil {
+			return fmt.Errorf("%w; end of its log:\n%s", err, m.Server.LogTail(20))
 		}
 	}
 	return nil
 }
 
-// await waits until the server answers a linearizable read.
-func (s *etcdServer) await(ctx context.Context) error {
+func awaitEtcdMember(ctx context.Context, m *peers.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	poll := time.NewTicker(2 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		err := askEtcd(ctx, s.addr)
+		err := askEtcd(ctx, m.EtcdAddr())
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-s.Done():
+		case <-m.Server.Done():
 			return errors.New("the server exited before it served clients")
 		case <-ctx.Done():
 			return errors.Join(ctx.Err(), err)
@@ -151,14 +105,15 @@ func askEtcd(ctx context.Context, addr string) error {
 // connect opens the connections for the loads.
 func (ec *etcdCluster) connect(ctx context.Context) error {
 	for i := range etcdConnections {
-		c, err := dialEtcd(ec.servers[i%len(ec.servers)].addr)
+		c, err := dialEtcd(ec.Members[i%len(ec.Members)].EtcdAddr())
 		if err != nil {
 			return err
 		}
+		ec.onStop(func() { c.Close() })
 		ec.conns = append(ec.conns, c)
 	}
-	for i, s := range ec.servers {
-		status, err := ec.conns[i].Status(ctx, s.addr)
+	for i, m := range ec.Members {
+		status, err := ec.conns[i].Status(ctx, m.EtcdAddr())
 		if err != nil {
 			return err
 		}
@@ -170,16 +125,4 @@ func (ec *etcdCluster) connect(ctx context.Context) error {
 		return errors.New("there is no leader")
 	}
 	return nil
-}
-
-func (ec *etcdCluster) disconnect() {
-	for _, c := range ec.conns {
-		c.Close()
-	}
-	ec.conns = nil
-}
-
-func (ec *etcdCluster) close() {
-	ec.disconnect()
-	ec.KillAll()
 }

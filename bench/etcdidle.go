@@ -3,77 +3,73 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
+	"slices"
 
 	"zebu/internal/dev/freeport"
 )
 
-// idleOn is a zebu server with an unused gateway, and idleOff one without a gateway.
-var (
-	idleOn  = clusterSpec{"gateway idle", 1}
-	idleOff = clusterSpec{"gateway off", 1}
-)
+// idleServer is a zebu server with an unused etcd API, or without one.
+type idleServer struct {
+	*cluster
+	tree *tree
+	size etcdSizes
+}
 
-// measureIdle runs ZooKeeper sets on both servers in short turns. The turns must be short, because
-// the speed of the machine changes within seconds by more than the difference to be measured.
-func (b *etcdBench) measureIdle(ctx context.Context) error {
-	var trees []*tree
-	var servers []*server
-	ids := []clusterSpec{idleOn, idleOff}
-	for _, id := range ids {
-		var opt options
-		if id == idleOn {
-			port, err := freeport.Next()
-			if err != nil {
-				return err
-			}
-			opt.lines = []string{
-				fmt.Sprintf("etcd.clientPort=%d", port), "etcd.clientPortAddress=127.0.0.1",
-			}
-		}
-		dir, err := os.MkdirTemp(b.dir, "idle-")
+// addIdle adds ZooKeeper's sets on both servers. The turns must be short, because the speed of the
+// machine changes within seconds by more than the difference to be measured.
+func (b *etcdBench) addIdle(bench *benchmark, zebu *serverKind) {
+	bench.trials = append(bench.trials, &trial[*idleServer]{
+		systems:   []system{{"with", []*serverKind{zebu}}, {"without", []*serverKind{zebu}}},
+		start:     b.startIdle,
+		steps:     []step[*idleServer]{{name: "sets", run: (*idleServer).sets}},
+		schedule:  roundByRound,
+		rounds:    b.size.idleRounds,
+		alternate: true,
+	})
+	bench.body = append(bench.body,
+		prose("\nZooKeeper's sets on one zebu server, with and without an unused etcd API:\n"),
+		ratioTable(columnOf("with"), columnOf("without"), []row{
+			{"set", perSecond, medianOf("idle.rate")},
+			{"resident before any load", "MB", medianOf("idle.memory")},
+		}))
+}
+
+func (b *etcdBench) startIdle(ctx context.Context, in *instance) (s *idleServer, err error) {
+	lines := slices.Clone(settings)
+	if in.name == "with" { // not the option etcdAPI, which uses the API to wait for the server
+		port, err := freeport.Next()
 		if err != nil {
-			return err
+			return nil, err
 		}
-		s, err := (&serverKind{name: "zebu", Factory: b.zebu}).start(ctx, dir, opt)
-		if err != nil {
-			return err
-		}
-		defer s.Kill()
-		m, err := stableMemory(s.PID())
-		if err != nil {
-			return err
-		}
-		b.set(id, "idle.memory", float64(m.rss)/1e6)
-		t, err := openTree(ctx, []string{s.Addr}, connections, dataSize, 1)
-		if err != nil {
-			return err
-		}
-		defer t.close()
-		if _, err := t.fill(ctx, 1000); err != nil {
-			return err
-		}
-		warmUp := Run{Depth: depth, Duration: b.size.warmUp}
-		if _, err := t.mixed(ctx, mustMix("set"), warmUp); err != nil {
-			return err
-		}
-		trees, servers = append(trees, t), append(servers, s)
+		lines = append(lines, fmt.Sprint("etcd.clientPort=", port), "etcd.clientPortAddress=127.0.0.1")
 	}
-	for round := range b.size.idleRounds {
-		for _, i := range orderForRound([]int{0, 1}, round) {
-			res, err := servers[i].measure(func() (*Result, error) {
-				run := Run{Depth: depth, Duration: b.size.idlePhase}
-				return trees[i].mixed(ctx, mustMix("set"), run)
-			})
-			if err == nil {
-				err = complete(ctx, res)
-			}
-			if err != nil {
-				return err
-			}
-			b.set(ids[i], "idle.rate", res.Rate())
-			b.set(ids[i], "idle.cpu", res.perOp(res.ServerCPU))
-		}
+	s = &idleServer{size: b.size}
+	if s.cluster, err = in.startCluster(ctx, clusterOptions{lines: lines}); err != nil {
+		return nil, err
 	}
-	return nil
+	m, err := stableMemory(s.PIDs()[0])
+	if err != nil {
+		return nil, err
+	}
+	in.record("idle.memory", float64(m.rss)/1e6)
+	if s.tree, err = in.openTree(ctx, s.Addrs(), connections, 1); err != nil {
+		return nil, err
+	}
+	if _, err := s.tree.fill(ctx, 1000); err != nil {
+		return nil, err
+	}
+	_, err = s.tree.mixed(ctx, only(opSet), Run{Depth: depth, Duration: b.size.warmUp})
+	return s, err
+}
+
+func (s *idleServer) sets(ctx context.Context) error {
+	res, err := measure(s.PIDs(), func() (*Result, error) {
+		return s.tree.mixed(ctx, only(opSet), Run{Depth: depth, Duration: s.size.idlePhase})
+	})
+	if err != nil {
+		return err
+	}
+	s.record("idle.rate", res.Rate())
+	s.record("idle.cpu", serverCPU(res))
+	return complete(ctx, res)
 }

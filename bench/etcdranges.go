@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -19,22 +17,22 @@ import (
 
 const rangeKeys = 100_000
 
-var largeEtcdRows = []comparisonRow{
+var largeEtcdRows = []row{
 	{"puts of 100,000 keys of 1 kB in random order, 200 clients",
-		perSecond, ofValue(putsStep)},
-	{"range of all these keys", "ms", ofValue("etcd.all")},
-	{"the same, the server's CPU time", "ms", ofValue("etcd.all.cpu")},
-	{"the same with RangeStream", "ms", ofValue(streamStep)},
-	{"the same, the server's CPU time", "ms", ofValue(streamStep + ".cpu")},
-	{"range of all these keys, keys only", "ms", ofValue("etcd.keys")},
-	{"the same, count only", "ms", ofValue("etcd.count")},
-	{"first range of 100 of them, without cached values", "ms", ofValue("etcd.uncached")},
-	{"a page of 500 of them", "ms", ofValue("etcd.page")},
-	{"range of 100 of them", "ms", ofValue("etcd.hundred")},
-	{"50 puts of 1 MB", "ms", ofValue("etcd.large")},
+		perSecond, ofSamples(putsStep, overallRate)},
+	{"range of all these keys", "ms", medianOf("etcd.all")},
+	{"the same, the server's CPU time", "ms", medianOf("etcd.all.cpu")},
+	{"the same with RangeStream", "ms", medianOf(streamStep)},
+	{"the same, the server's CPU time", "ms", medianOf(streamStep + ".cpu")},
+	{"range of all these keys, keys only", "ms", medianOf("etcd.keys")},
+	{"the same, count only", "ms", medianOf("etcd.count")},
+	{"first range of 100 of them, without cached values", "ms", medianOf("etcd.uncached")},
+	{"a page of 500 of them", "ms", medianOf("etcd.page")},
+	{"range of 100 of them", "ms", medianOf("etcd.hundred")},
+	{"50 puts of 1 MB", "ms", medianOf("etcd.large")},
 	{"other client's p99 while 1,000,000 revisions are compacted",
-		"ms", ofValue("etcd.compact")},
-	{"CPU time of a new server in 10 idle seconds", "ms", ofValue("etcd.idle")},
+		"ms", medianOf("etcd.compact")},
+	{"CPU time of a new server in 10 idle seconds", "ms", medianOf("etcd.idle")},
 }
 
 // The number of turns that each server has for the puts, and for each other step.
@@ -51,12 +49,10 @@ const (
 // etcdStep measures one round of a load.
 type etcdStep func(*etcdCluster, context.Context) (float64, error)
 
-type namedEtcdStep struct {
+var largeEtcdSteps = []struct {
 	key string
 	run etcdStep
-}
-
-var largeEtcdSteps = []namedEtcdStep{
+}{
 	{"etcd.idle", (*etcdCluster).idleCPU},
 	{putsStep, (*etcdCluster).putInRandomOrder},
 	{"etcd.all", ranges(3, 1, rangeKeys)},
@@ -72,26 +68,21 @@ var largeEtcdSteps = []namedEtcdStep{
 	{"etcd.compact", (*etcdCluster).putDuringCompaction},
 }
 
-type rangesFlags struct {
-	compareFlags
+type rangesBench struct {
+	runner
 	etcd36 bool
 }
 
 func rangesCommand() *cobra.Command {
-	var f rangesFlags
-	cmd := &cobra.Command{
-		Use:   "ranges",
-		Short: "Compare ranges and large values with etcd",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeRanges(cmd) },
-	}
-	f.addTo(cmd)
+	b := new(rangesBench)
+	cmd := b.newCommand("ranges", "Compare ranges and large values with etcd", b.measure)
+	b.addTo(cmd)
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.only, "only", nil,
+	fl.StringSliceVar(&b.only, "only", nil,
 		"steps to run, such as etcd.large; without etcd.puts, transactions put the keys "+
 			"(default all)")
-	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
-	fl.BoolVar(&f.etcd36, "etcd36", false, "compare with etcd 3.6, which has no RangeStream")
+	fl.StringVar(&b.profiles, "profile", "", "directory for CPU profiles of zebu")
+	fl.BoolVar(&b.etcd36, "etcd36", false, "compare with etcd 3.6, which has no RangeStream")
 	cmd.MarkFlagsMutuallyExclusive("etcd36", "out")
 	return cmd
 }
@@ -100,87 +91,60 @@ const rangesMethod = `One server each. Times are medians. The other client write
 write that was due meanwhile.
 `
 
-func (f *rangesFlags) executeRanges(cmd *cobra.Command) error {
-	c, err := f.prepare(cmd.Context())
+func (b *rangesBench) measure(ctx context.Context) error {
+	zebu, err := newKind(ctx, "zebu", b.zebu)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.dir)
-	c.progress = cmd.ErrOrStderr()
-	steps := slices.DeleteFunc(slices.Clone(largeEtcdSteps), func(step namedEtcdStep) bool {
-		name := strings.TrimSuffix(step.key, ".cpu")
-		isUnwanted := len(f.only) > 0 && !slices.Contains(f.only, name)
-		return isUnwanted || (f.etcd36 && name == streamStep)
+	etcd, err := etcdKind(ctx)
+	if err == nil && b.etcd36 {
+		etcd.program, err = peers.Etcd(ctx, "etcd")
+	}
+	if err != nil {
+		return err
+	}
+	servers := &trial[*etcdCluster]{
+		systems:   systemsOf(1, zebu, etcd),
+		start:     b.start,
+		steps:     b.steps(),
+		schedule:  stepByStep,
+		rounds:    largeEtcdRounds,
+		alternate: true,
+		syncDisk:  true,
+	}
+	return b.run(ctx, benchmark{
+		title:  "etcd API, ranges and large values",
+		trials: []runnable{servers},
+		body: []block{
+			prose(rangesMethod),
+			ratioTable(columnOf("zebu"), columnOf("etcd"), largeEtcdRows),
+		},
 	})
-	if err := c.largeEtcd(cmd.Context(), f, steps); err != nil {
-		return err
-	}
-	b := newSection("etcd API, ranges and large values", "ranges", c.dir)
-	b.WriteString(rangesMethod)
-	c.reportRows(b, "etcd", largeEtcdRows)
-	return publishText(cmd.OutOrStdout(), b.String(), f.out)
 }
 
-func (c *comparison) largeEtcd(ctx context.Context, f *rangesFlags, steps []namedEtcdStep) error {
-	flags := etcdFlags{sharedFlags: sharedFlags{zebu: f.zebu, dir: c.dir}}
-	b, err := flags.prepare(ctx)
-	if err == nil && f.etcd36 {
-		b.etcd, err = peers.Etcd(ctx, "etcd")
+func (b *rangesBench) start(ctx context.Context, in *instance) (*etcdCluster, error) {
+	ec, err := startEtcdCluster(ctx, in)
+	if err == nil && !b.wants(putsStep) {
+		err = ec.putInTransactions(ctx)
 	}
-	if err != nil {
-		return err
-	}
-	var clusters []*etcdCluster
-	for _, system := range etcdSystems {
-		t, err := b.startCluster(ctx, clusterSpec{system: system, members: 1}, c.profiles != "")
-		if err != nil {
-			return err
-		}
-		defer t.close()
-		if err := t.connect(ctx); err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(steps, func(s namedEtcdStep) bool { return s.key == putsStep }) {
-			if err := t.putInTransactions(ctx); err != nil {
-				return err
-			}
-		}
-		clusters = append(clusters, t)
-	}
-	for _, step := range steps {
-		if err := syncDisk(c.dir); err != nil {
-			return err
-		}
-		if err := c.etcdStepInTurns(ctx, clusters, step); err != nil {
-			return err
-		}
-	}
-	return nil
+	return ec, err
 }
 
-// etcdStepInTurns measures one step.
-func (c *comparison) etcdStepInTurns(
-	ctx context.Context, clusters []*etcdCluster, step namedEtcdStep,
-) error {
-	rounds, summary := putRounds, overallRate
-	if step.key != putsStep {
-		rounds, summary = largeEtcdRounds, median
-	}
-	values := map[string][]float64{}
-	for round := range rounds {
-		file := filepath.Join(c.profiles, fmt.Sprintf("%s-%d.pprof", step.key, round))
-		for _, t := range orderForRound(clusters, round) {
-			value, err := t.runStep(ctx, step.run, file)
-			if err != nil {
-				return fmt.Errorf("%v, %s: %w", t.id, step.key, err)
-			}
-			values[t.id.system] = append(values[t.id.system], value)
+// steps returns the steps that the flags select.
+func (b *rangesBench) steps() (steps []step[*etcdCluster]) {
+	for _, s := range largeEtcdSteps {
+		part := strings.TrimSuffix(s.key, ".cpu")
+		if !b.wants(part) || (b.etcd36 && part == streamStep) {
+			continue
 		}
+		run := func(ec *etcdCluster, ctx context.Context) error { return ec.runStep(ctx, s.key, s.run) }
+		selected := step[*etcdCluster]{name: s.key, run: run}
+		if s.key == putsStep {
+			selected.rounds = putRounds
+		}
+		steps = append(steps, selected)
 	}
-	for _, t := range clusters {
-		c.set(&serverKind{name: t.id.system}, step.key, summary(values[t.id.system]))
-	}
-	return nil
+	return steps
 }
 
 // overallRate returns the rate of rounds that had the given rates and the same number of requests.
@@ -192,18 +156,19 @@ func overallRate(rates []float64) float64 {
 	return float64(len(rates)) / sum
 }
 
-func (ec *etcdCluster) runStep(
-	ctx context.Context, step etcdStep, profile string,
-) (value float64, err error) {
-	s := ec.servers[0]
-	err = runAndPause(s.Server, func() error {
-		_, err := withProfile(ctx, s.admin, time.Second, profile, func() (_ *Result, err error) {
-			value, err = step(ec, ctx)
-			return new(Result), err
-		})
+// runStep records the value of one round, and pauses the server until its next turn.
+func (ec *etcdCluster) runStep(ctx context.Context, key string, step etcdStep) error {
+	load := func() (*Result, error) {
+		value, err := step(ec, ctx)
+		if err == nil {
+			ec.record(key, value)
+		}
+		return new(Result), err
+	}
+	return runAndPause(ec.Members[0].Server, func() error {
+		_, err := ec.withProfile(ctx, profile{key, ec.round, time.Second}, load)
 		return err
 	})
-	return value, err
 }
 
 func (ec *etcdCluster) idleCPU(ctx context.Context) (float64, error) {

@@ -1,13 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,7 +13,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/dev/peers"
 	"zebu/proto"
 )
 
@@ -40,32 +36,27 @@ const hugePrefix = "/registry/events/default/"
 
 // hugeRun is an ensemble for one huge request.
 type hugeRun struct {
-	floodedEnsemble
+	*cluster
 	n       int
 	session time.Duration // of the quiet clients
 	etcd    *clientv3.Client
 }
 
-type hugeRequestFlags struct {
-	sharedFlags
-	only    []string
+type hugeRequestBench struct {
+	runner
 	n       int
 	session time.Duration
 }
 
 func hugeRequestCommand() *cobra.Command {
-	var f hugeRequestFlags
-	cmd := &cobra.Command{
-		Use:   "hugerequest",
-		Short: "Measure what other clients see of a request that deletes a million keys",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
-	}
-	f.addTo(cmd)
-	cmd.Flags().StringSliceVar(&f.only, "only", nil,
+	b := new(hugeRequestBench)
+	cmd := b.newCommand("hugerequest",
+		"Measure what other clients see of a request that deletes a million keys", b.measure)
+	b.addTo(cmd)
+	cmd.Flags().StringSliceVar(&b.only, "only", nil,
 		"requests to send: delete previous watched revoke close (default all)")
-	cmd.Flags().IntVar(&f.n, "keys", 1_000_000, "number of keys or nodes that a request deletes")
-	cmd.Flags().DurationVar(&f.session, "session", 20*time.Second,
+	cmd.Flags().IntVar(&b.n, "keys", 1_000_000, "number of keys or nodes that a request deletes")
+	cmd.Flags().DurationVar(&b.session, "session", 20*time.Second,
 		"session timeout of the other clients; a follower keeps them for a quarter of it")
 	return cmd
 }
@@ -81,58 +72,57 @@ every %v, until %v after the answer.
 // hugeAftermath covers the time in which the servers store the deletions.
 const hugeAftermath = 10 * time.Second
 
-func (f *hugeRequestFlags) execute(cmd *cobra.Command) error {
-	ctx := cmd.Context()
-	zebu, err := zebuFactory(ctx, f.zebu)
+func (b *hugeRequestBench) measure(ctx context.Context) error {
+	zebu, err := newKind(ctx, "zebu", b.zebu)
 	if err != nil {
 		return err
 	}
-	b := newSection("One huge request", "hugerequest", cmp.Or(f.dir, os.TempDir()))
-	fmt.Fprintf(b, hugeRequestMethod, formatCount(f.n), f.session, quietInterval, hugeAftermath)
+	var table strings.Builder
+	var trials []runnable
 	for _, r := range hugeRequests {
-		if len(f.only) > 0 && !slices.Contains(f.only, r.name) {
-			continue
+		if b.wants(r.name) {
+			run := func(ctx context.Context, in *instance) error { return b.send(ctx, in, r, &table) }
+			trials = append(trials, eachAlone(r.name, systemsOf(ensembleSize, zebu), run))
 		}
-		row, err := f.measure(ctx, zebu, r, cmd.ErrOrStderr())
-		if err != nil {
-			return fmt.Errorf("%s: %w", r.name, err)
-		}
-		fmt.Fprint(io.MultiWriter(b, cmd.ErrOrStderr()), row)
 	}
-	return publishText(cmd.OutOrStdout(), b.String(), f.out)
+	return b.run(ctx, benchmark{
+		title:  "One huge request",
+		trials: trials,
+		body: []block{
+			prose(hugeRequestMethod, formatCount(b.n), b.session, quietInterval, hugeAftermath),
+			written(&table),
+		},
+	})
 }
 
-// measure returns the row of a request.
-func (f *hugeRequestFlags) measure(
-	ctx context.Context, zebu peers.Factory, r hugeRequest, log io.Writer,
-) (row string, err error) {
-	dir, err := f.newDir()
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(dir)
+// send sends a request to a new ensemble, and writes its row.
+func (b *hugeRequestBench) send(
+	ctx context.Context, in *instance, r hugeRequest, table io.Writer,
+) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	h := &hugeRun{n: f.n, session: f.session}
-	h.floodedEnsemble = floodedEnsemble{Cluster: newCluster(dir), system: "zebu", etcdAPI: true}
-	defer h.KillAll()
-	if err := h.start(ctx, zebu); err != nil {
-		return "", err
+	h := &hugeRun{n: b.n, session: b.session}
+	if h.cluster, err = in.startCluster(ctx, clusterOptions{etcdAPI: true}); err != nil {
+		return err
 	}
-	if h.etcd, err = dialEtcd(h.servers[0].addr); err != nil {
-		return "", err
+	if h.etcd, err = dialEtcd(h.Members[0].EtcdAddr()); err != nil {
+		return err
 	}
 	defer h.etcd.Close()
 	send, err := r.prepare(ctx, h)
 	if err != nil {
-		return "", err
+		return err
 	}
 	o, err := h.observe(ctx, send)
 	if err != nil || o.failed+o.lost+o.elections > 0 {
-		h.printLogs(log)
+		h.printLogs()
 	}
-	return fmt.Sprintf("| %s | %s | %s | %d | %d | %d |\n", r.title, o.answer,
-		number(o.longest.Seconds()), o.failed, o.lost, o.elections), err
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(io.MultiWriter(table, b.progress), "| %s | %s | %s | %d | %d | %d |\n",
+		r.title, o.answer, number(o.longest.Seconds()), o.failed, o.lost, o.elections)
+	return nil
 }
 
 // hugeOutcome is what a huge request has caused.
@@ -145,8 +135,8 @@ type hugeOutcome struct {
 // observe sends the request while each member has a quiet client.
 func (h *hugeRun) observe(ctx context.Context, send func() error) (o hugeOutcome, err error) {
 	var clients []*quietClient
-	for i, s := range h.servers {
-		c, err := dialQuietZooKeeperAt(s.Addr, fmt.Sprint(quietPath, i), h.session)
+	for i, addr := range h.Addrs() {
+		c, err := dialQuietZooKeeperAt(addr, fmt.Sprint(quietPath, i), h.session)
 		if err != nil {
 			return o, err
 		}

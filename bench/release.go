@@ -142,3 +142,14 @@ func (c *comparison) inTurnsWithRelease(ctx context.Context, members int, loads 
 	}
 	return nil
 }
+
+// orderForRound returns the systems in the order for a round. The order changes with each round,
+// so that each system is first equally often.
+func orderForRound[T any](systems []T, round int) []T {
+	if round%2 == 0 {
+		return systems
+	}
+	other := slices.Clone(systems)
+	slices.Reverse(other)
+	return other
+}

@@ -34,29 +34,33 @@ type serverKind struct {
 	version string   // what srvr reports after the first start
 }
 
-// serverKinds returns the kinds of servers with the given names.
+// newKind returns the kind of ZooKeeper server with a name.
+func newKind(ctx context.Context, name, zebuBinary string) (k *serverKind, err error) {
+	k = &serverKind{name: name}
+	switch name {
+	case "zebu":
+		k.Factory, err = zebuFactory(ctx, zebuBinary)
+	case "apache":
+		k.Factory, err = apacheFactory(ctx)
+	case "netty":
+		k.Factory, err = apacheFactory(ctx)
+		k.lines = []string{nettyLine}
+	case "echo": // shows what the generator and the network cost
+		k.Factory, err = newEchoFactory()
+	default:
+		err = fmt.Errorf("unknown server %q, expected zebu, apache, netty or echo", name)
+	}
+	return k, err
+}
+
 func serverKinds(ctx context.Context, names []string, zebuBinary string) ([]*serverKind, error) {
 	var all []*serverKind
 	for _, name := range names {
-		c := &serverKind{name: name}
-		var err error
-		switch name {
-		case "zebu":
-			c.Factory, err = zebuFactory(ctx, zebuBinary)
-		case "apache":
-			c.Factory, err = apacheFactory(ctx)
-		case "netty":
-			c.Factory, err = apacheFactory(ctx)
-			c.lines = []string{nettyLine}
-		case "echo": // shows what the generator and the network cost
-			c.Factory, err = newEchoFactory()
-		default:
-			err = fmt.Errorf("unknown server %q, expected zebu, apache, netty or echo", name)
-		}
+		k, err := newKind(ctx, name, zebuBinary)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, c)
+		all = append(all, k)
 	}
 	return all, nil
 }
