@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/internal/data/backup"
-	"zebu/internal/dev/peers"
 )
 
 const (
@@ -27,11 +26,11 @@ const (
 
 // backupBench measures zebu backup and zebu restore with an ensemble of three.
 type backupBench struct {
+	runner
 	nodes    int
 	duration time.Duration // how long the loads without a snapshot run
-	dir      string
-	zebu     *peers.Zebu
-	admins   []string
+	binary   string
+	cluster  *cluster
 	tree     *tree
 
 	idle, withBackup, following Result
@@ -41,32 +40,10 @@ type backupBench struct {
 }
 
 func backupCommand() *cobra.Command {
-	var b backupBench
-	var f sharedFlags
-	cmd := &cobra.Command{
-		Use:   "backup",
-		Short: "Measure a backup, its effect on clients, and a restore",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if b.nodes < 1 || b.duration < time.Second {
-				return errors.New("expected --nodes of 1 or more, and --duration of 1s or more")
-			}
-			factory, err := zebuFactory(cmd.Context(), f.zebu)
-			if err != nil {
-				return err
-			}
-			b.zebu = factory
-			if b.dir, err = f.newDir(); err != nil {
-				return err
-			}
-			defer os.RemoveAll(b.dir)
-			if err := b.run(cmd.Context()); err != nil {
-				return err
-			}
-			return publishText(cmd.OutOrStdout(), b.report(), f.out)
-		},
-	}
-	f.addTo(cmd)
+	b := new(backupBench)
+	cmd := b.newCommand("backup", "Measure a backup, its effect on clients, and a restore",
+		b.measure)
+	b.addTo(cmd)
 	fl := cmd.Flags()
 	fl.IntVar(&b.nodes, "nodes", 1_000_000, "number of znodes")
 	fl.DurationVar(&b.duration, "duration", 10*time.Second,
@@ -74,40 +51,43 @@ func backupCommand() *cobra.Command {
 	return cmd
 }
 
-func (b *backupBench) run(ctx context.Context) (err error) {
-	c := newCluster(b.dir, settings...)
-	defer c.KillAll()
-	if err := b.start(ctx, c); err != nil {
+func (b *backupBench) measure(ctx context.Context) error {
+	if b.nodes < 1 || b.duration < time.Second {
+		return errors.New("expected --nodes of 1 or more, and --duration of 1s or more")
+	}
+	zebu, err := zebuFactory(ctx, b.zebu)
+	if err != nil {
 		return err
 	}
-	if b.tree, err = openTree(ctx, c.Addrs(), 12, dataSize, 1); err != nil {
-		return err
+	b.binary = zebu.Binary
+	backups := &trial[*backupBench]{
+		systems: systemsOf(ensembleSize, &serverKind{name: "zebu", Factory: zebu}),
+		start:   b.start,
+		steps: []step[*backupBench]{
+			{name: "fill", run: (*backupBench).fill},
+			{name: "snapshots", run: (*backupBench).snapshots},
+			{name: "follow", run: (*backupBench).follow},
+			{name: "restore", run: (*backupBench).restore},
+		},
 	}
-	defer b.tree.close()
-	for _, step := range []func(context.Context) error{b.fill, b.snapshots, b.follow, b.restore} {
-		if err := step(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return b.run(ctx, benchmark{
+		title:  "Backup and restore",
+		trials: []runnable{backups},
+		body: []block{
+			prose(backupMethod, formatCount(b.nodes), dataSize, formatCount(backupRate)),
+			b.writeRows,
+		},
+	})
 }
 
-// start starts an ensemble whose members have an AdminServer.
-func (b *backupBench) start(ctx context.Context, c *peers.Cluster) error {
+func (b *backupBench) start(ctx context.Context, in *instance) (_ *backupBench, err error) {
 	// The servers' own snapshots would disturb only some of the loads.
-	c.Lines = append(c.Lines, "snapCount=1000000000")
-	if err := c.AddMembers(b.zebu, ensembleSize); err != nil {
-		return err
+	lines := append(slices.Clone(settings), "snapCount=1000000000")
+	if b.cluster, err = in.startCluster(ctx, clusterOptions{lines: lines, admin: true}); err != nil {
+		return nil, err
 	}
-	for _, m := range c.Members {
-		addr, lines, err := adminPort()
-		if err != nil {
-			return err
-		}
-		m.Lines = lines
-		b.admins = append(b.admins, addr)
-	}
-	return c.StartAll(ctx)
+	b.tree, err = in.openTree(ctx, b.cluster.Addrs(), 12, 1)
+	return b, err
 }
 
 // randomNodes gives each node other data, so that compression does not distort the size.
@@ -148,9 +128,9 @@ func (b *backupBench) load(ctx context.Context, d time.Duration, sum *Result) er
 	return complete(context.WithoutCancel(ctx), res)
 }
 
-func (b *backupBench) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, b.zebu.Binary, args...)
-	cmd.Dir, cmd.Stderr = b.dir, os.Stderr
+func (b *backupBench) zebuCommand(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, b.binary, args...)
+	cmd.Dir, cmd.Stderr = b.cluster.dir, os.Stderr
 	return cmd
 }
 
@@ -164,7 +144,7 @@ func (b *backupBench) snapshots(ctx context.Context) error {
 		loaded := make(chan error, 1)
 		go func() { loaded <- b.load(running, 0, &b.withBackup) }()
 		begin := time.Now()
-		err := b.command(ctx, "backup", strings.Join(b.admins, ","), backupDir(i)).Run()
+		err := b.zebuCommand(ctx, "backup", strings.Join(b.cluster.admins, ","), backupDir(i)).Run()
 		b.times = append(b.times, time.Since(begin))
 		stop()
 		if err := errors.Join(err, <-loaded); err != nil {
@@ -177,7 +157,7 @@ func (b *backupBench) snapshots(ctx context.Context) error {
 func backupDir(round int) string { return fmt.Sprint("backup", round) }
 
 func (b *backupBench) follow(ctx context.Context) error {
-	cmd := b.command(ctx, "backup", "--follow", strings.Join(b.admins, ","), backupDir(0))
+	cmd := b.zebuCommand(ctx, "backup", "--follow", strings.Join(b.cluster.admins, ","), backupDir(0))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
@@ -194,14 +174,14 @@ func (b *backupBench) follow(ctx context.Context) error {
 }
 
 func (b *backupBench) restore(ctx context.Context) error {
-	dir, err := backup.Open(filepath.Join(b.dir, backupDir(0)))
+	dir, err := backup.Open(filepath.Join(b.cluster.dir, backupDir(0)))
 	if err != nil {
 		return err
 	}
 	m := dir.Backups[0]
 	b.size, b.logSize, b.txns = m.Znodes.Size, m.Log.Size, m.Txns
 	begin := time.Now()
-	err = b.command(ctx, "restore", backupDir(0), "--new-clients").Run()
+	err = b.zebuCommand(ctx, "restore", backupDir(0), "--new-clients").Run()
 	b.restoreTime = time.Since(begin)
 	return err
 }
@@ -213,12 +193,10 @@ them. The servers write no snapshots of their own meanwhile.
 |---|---:|
 `
 
-func (b *backupBench) report() string {
+func (b *backupBench) writeRows(out *strings.Builder, _ *results) {
 	slices.Sort(b.times)
-	w := newSection("Backup and restore", "backup", b.dir)
-	fmt.Fprintf(w, backupMethod, formatCount(b.nodes), dataSize, formatCount(backupRate))
 	add := func(title string, value float64, unit string) {
-		fmt.Fprintf(w, "| %s | %s %s |\n", title, number(value), unit)
+		fmt.Fprintf(out, "| %s | %s %s |\n", title, number(value), unit)
 	}
 	add("`zebu backup`, median", b.times[backupRounds/2].Seconds(), "s")
 	add("size of the snapshot", float64(b.size)/1e6, "MB")
@@ -228,5 +206,4 @@ func (b *backupBench) report() string {
 	add("p99 of sets without a backup", p99(&b.idle), "ms")
 	add("p99 of sets during the snapshot", p99(&b.withBackup), "ms")
 	add("p99 of sets with `--follow`", p99(&b.following), "ms")
-	return w.String()
 }
