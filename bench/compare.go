@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -62,166 +60,166 @@ var (
 	}
 )
 
-// scenario is a part of the comparison. The flag --only selects scenarios.
-type scenario struct {
-	name  string
-	limit time.Duration // time limit for all servers together
-	run   func(ctx context.Context, c *comparison) error
-}
-
-var scenarios = []scenario{
-	{"load", 6 * time.Minute, loadScenario},
-	{"tree", 15 * time.Minute, treeScenario},
-	{"sessions", time.Minute, sessionsScenario},
-	{"watches", 2 * time.Minute, watchesScenario},
-}
-
-func scenarioNames() []string {
-	var names []string
-	for _, s := range scenarios {
-		names = append(names, s.name)
-	}
-	return names
-}
-
-// comparison is one run of the scenarios for all servers.
+// comparison is a command that measures the ZooKeeper API.
 type comparison struct {
-	size     sizes
-	kinds    []*serverKind
-	dir      string // holds the servers' data
-	profiles string // the folder for CPU profiles of zebu; "" for none
-	seed     uint64
-	progress io.Writer
-	control  *server // if not nil, probes use it instead of the server under load
-
-	loads  map[string]map[string]*Result // by server and phase
-	values map[string]map[string]float64 // all other values, by server and key
-	notes  []string                      // measurements that failed
-}
-
-// set stores and prints a measured value.
-func (c *comparison) set(m *serverKind, key string, value float64) {
-	if c.values[m.name] == nil {
-		c.values[m.name] = make(map[string]float64)
-	}
-	c.values[m.name][key] = value
-	fmt.Fprintf(c.progress, "%-7s %-28s %.4g\n", m.name, key, value)
-}
-
-// each calls f for each server in turn, with a new directory. If f fails, it adds a note and
-// continues with the next server.
-func (c *comparison) each(
-	ctx context.Context, what string, f func(m *serverKind, dir string) error,
-) error {
-	for _, m := range c.kinds {
-		dir, err := os.MkdirTemp(c.dir, m.name+"-")
-		if err != nil {
-			return err
-		}
-		if err := f(m, dir); err != nil {
-			c.note(m, what, err)
-		}
-		if err := errors.Join(ctx.Err(), os.RemoveAll(dir), syncDisk(c.dir)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *comparison) note(m *serverKind, what string, err error) {
-	text, _, _ := strings.Cut(err.Error(), "\n")
-	c.notes = append(c.notes, fmt.Sprintf("%s, %s: %s", m.name, what, text))
-	fmt.Fprintf(c.progress, "%s, %s: %v\n", m.name, what, err)
-}
-
-// compareFlags are the flags of the commands that compare zebu with Apache ZooKeeper.
-type compareFlags struct {
-	sharedFlags
-	servers []string
-	only    []string
+	runner
+	servers []string // the names of the kinds
 	quick   bool
-	control bool
-	profile string
 	seed    uint64
+
+	size    sizes
+	kinds   []*serverKind
+	control *server // if not nil, probes use it instead of the server under load
 }
+
+// prepare checks --only against the command's parts, and sets the sizes and the kinds.
+func (c *comparison) prepare(ctx context.Context, parts []string) (err error) {
+	if err := c.checkOnly(parts); err != nil {
+		return err
+	}
+	c.size = fullSize
+	if c.quick {
+		c.size = quickSize
+	}
+	c.kinds, err = serverKinds(ctx, c.servers, c.zebu)
+	return err
+}
+
+// scenario returns a trial that measures each kind alone, on a disk that has nothing left to write.
+// It goes on if a kind fails.
+func (c *comparison) scenario(
+	name string, members int, limit time.Duration, measure func(context.Context, *instance) error,
+) runnable {
+	t := eachAlone(name, systemsOf(members, c.kinds...), measure)
+	t.limit, t.keepGoing, t.syncDisk = limit, true, true
+	return t
+}
+
+var compareParts = []string{"load", "tree", "sessions", "watches"}
 
 func compareCommand() *cobra.Command {
-	var f compareFlags
-	cmd := &cobra.Command{
-		Use:   "compare",
-		Short: "Compare zebu with Apache ZooKeeper",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
-	}
-	f.addTo(cmd)
+	c := new(comparison)
+	cmd := c.newCommand("compare", "Compare zebu with Apache ZooKeeper", c.compare)
+	c.addTo(cmd)
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"}, "servers to measure")
-	fl.StringSliceVar(&f.only, "only", nil,
-		"scenarios to run: "+strings.Join(scenarioNames(), " ")+" (default all)")
-	fl.BoolVar(&f.quick, "quick", false, quickUsage)
-	fl.StringVar(&f.profile, "profile", "", "directory for a CPU profile of zebu under each load")
-	fl.Uint64Var(&f.seed, "seed", 1, "random seed")
+	fl.StringSliceVar(&c.servers, "servers", []string{"zebu", "apache"}, "servers to measure")
+	fl.StringSliceVar(&c.only, "only", nil,
+		"scenarios to run: "+strings.Join(compareParts, " ")+" (default all)")
+	fl.BoolVar(&c.quick, "quick", false, quickUsage)
+	fl.StringVar(&c.profiles, "profile", "", "directory for a CPU profile of zebu under each load")
+	fl.Uint64Var(&c.seed, "seed", 1, "random seed")
 	return cmd
 }
 
-func (f *compareFlags) execute(cmd *cobra.Command) error {
-	for _, name := range f.only {
-		if !slices.Contains(scenarioNames(), name) {
-			return fmt.Errorf("--only: unknown scenario %q, expected one of %s",
-				name, strings.Join(scenarioNames(), " "))
-		}
-	}
-	c, err := f.prepare(cmd.Context())
-	if err != nil {
+// compare writes two sections. The second one is measured even if the first one fails.
+func (c *comparison) compare(ctx context.Context) error {
+	if err := c.prepare(ctx, compareParts); err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.dir)
-	c.progress = cmd.ErrOrStderr()
-	for _, s := range scenarios {
-		if len(f.only) > 0 && !slices.Contains(f.only, s.name) {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), s.limit)
-		err := s.run(ctx, c)
-		cancel()
-		if cmd.Context().Err() != nil {
-			return cmd.Context().Err()
-		}
-		if err != nil {
-			c.notes = append(c.notes, fmt.Sprintf("%s: %v", s.name, err))
-		}
-	}
-	for _, section := range c.sections() {
-		if err := publishText(cmd.OutOrStdout(), section, f.out); err != nil {
-			return err
-		}
-	}
-	if f.quick && len(c.notes) > 0 {
-		return fmt.Errorf("not measured: %s", strings.Join(c.notes, "; "))
-	}
-	return nil
+	return errors.Join(c.compareLoads(ctx), c.compareMemory(ctx))
 }
 
-func (f *compareFlags) prepare(ctx context.Context) (*comparison, error) {
-	c := &comparison{
-		size:     fullSize,
-		seed:     f.seed,
-		profiles: f.profile,
-		loads:    make(map[string]map[string]*Result),
-		values:   make(map[string]map[string]float64),
+// oneServerPhases run in this order. The deletes remove the nodes of the creates.
+var oneServerPhases = []phase{
+	{name: "get", mix: "get"},
+	{name: "set", mix: "set"},
+	{name: "create", mix: "create"},
+	{name: "delete", mix: "delete"},
+	{name: "90 % get, 10 % set", mix: "get=90,set=10"},
+	{name: "one get at a time", mix: "get", single: true},
+	{name: "one set at a time", mix: "set", single: true},
+}
+
+var oneServerRows = append(loadRows("get", "set", "create"),
+	rateRow("delete"),
+	rateRow("90 % get, 10 % set"),
+	rateRow("one get at a time"),
+	rateRow("one set at a time"),
+)
+
+const compareMethod = `Standalone servers: %s, whose heap is -Xms512m -Xmx2g.
+Both have globalOutstandingLimit=100000. The loads use %s nodes of %d bytes, and %d connections
+with %d requests in flight each. Apache gets them with NIO and with Netty; the better figure counts.
+`
+
+func (c *comparison) compareLoads(ctx context.Context) error {
+	if !c.wants("load") {
+		return nil
 	}
-	if f.quick {
-		c.size = quickSize
-	}
-	var err error
-	if c.kinds, err = serverKinds(ctx, f.servers, f.zebu); err != nil {
-		return nil, err
-	}
-	if f.profile != "" {
-		if err := os.MkdirAll(f.profile, 0o755); err != nil {
-			return nil, err
+	systems := systemsOf(1, c.kinds...)
+	if slices.Contains(c.servers, "apache") {
+		netty, err := newKind(ctx, "netty", "")
+		if err != nil {
+			return err
 		}
+		systems = append(systems, systemsOf(1, netty)...)
 	}
-	c.dir, err = f.newDir()
-	return c, err
+	loads := c.phasesTrial(systems, oneServerPhases, nil)
+	loads.limit, loads.keepGoing = 6*time.Minute, true
+	return c.run(ctx, benchmark{
+		title:        "ZooKeeper API, one server",
+		trials:       []runnable{loads},
+		body:         []block{c.writeMethod, apacheTable(oneServerRows)},
+		mustComplete: c.quick,
+	})
+}
+
+// writeMethod is no [prose], because Apache's version is known only after its start.
+func (c *comparison) writeMethod(out *strings.Builder, _ *results) {
+	var names []string
+	for _, k := range c.kinds {
+		name := k.name
+		if name == "apache" {
+			name = "Apache ZooKeeper " + k.version
+		}
+		names = append(names, name)
+	}
+	fmt.Fprintf(out, compareMethod,
+		strings.Join(names, " and "), formatCount(c.size.keys), dataSize, connections, depth)
+}
+
+func (c *comparison) compareMemory(ctx context.Context) error {
+	var trials []runnable
+	if c.wants("tree") {
+		trials = append(trials, c.scenario("tree", 1, 15*time.Minute, c.measureTree))
+	}
+	if c.wants("sessions") {
+		trials = append(trials, c.scenario("sessions", 1, time.Minute, c.measureSessions))
+	}
+	if c.wants("watches") {
+		trials = append(trials,
+			c.scenario("watches.distinct", 1, 2*time.Minute, c.measureDistinctWatches),
+			c.scenario("watches.shared", 1, 2*time.Minute, c.measureSharedWatches))
+	}
+	if len(trials) == 0 {
+		return nil
+	}
+	return c.run(ctx, benchmark{
+		title:  "ZooKeeper API, memory and snapshots",
+		trials: trials,
+		body: []block{
+			prose("The same servers and data; Apache uses NIO.\n"),
+			apacheTable(c.memoryRows()),
+		},
+		mustComplete: c.quick,
+	})
+}
+
+func (c *comparison) memoryRows() []row {
+	tree := fmt.Sprintf("%s nodes", formatCount(c.size.tree))
+	sessions := fmt.Sprintf("%s idle sessions", formatCount(c.size.sessions))
+	watches := fmt.Sprintf("these with %s watches", formatCount(c.size.watches*c.size.sessions))
+	return []row{
+		{tree + ", resident after they were created", "MB", lastOf("tree.memory")},
+		{tree + ", resident after a restart", "MB", lastOf("tree.restarted")},
+		{tree + ", start on files that zebu wrote", "s", medianOf("tree.start.zebu")},
+		{tree + ", start on files that Apache wrote", "s", medianOf("tree.start.apache")},
+		{tree + ", time to write a snapshot", "s", lastOf("snapshot.time")},
+		{tree + ", p99.9 of writes during snapshots", "ms", medianOf("snapshot.p999")},
+		{tree + ", p99.9 of writes without snapshots", "ms", medianOf("quiet.p999")},
+		{sessions + ", resident", "MB", lastOf("sessions.memory")},
+		{sessions + ", opened", perSecond, lastOf("sessions.rate")},
+		{watches + " on a node each, resident", "MB", lastOf("watches.distinct.memory")},
+		{watches + " on the same nodes, resident", "MB", lastOf("watches.shared.memory")},
+	}
 }

@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"math"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/sys/sleep"
-
-	"github.com/spf13/cobra"
 )
 
 // largeScenarios each get a new standalone server.
@@ -26,82 +24,73 @@ var largeScenarios = []struct {
 	{"expiry", (*comparison).expireSessions},
 }
 
+var largeParts = []string{"sets", "lists", "fanout", "connect", "expiry"}
+
+type largeBench struct {
+	comparison
+	withControl bool
+}
+
 func largeCommand() *cobra.Command {
-	f := compareFlags{seed: 1}
-	cmd := &cobra.Command{
-		Use:   "large",
-		Short: "Measure large trees and lists, and load peaks",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return f.executeLarge(cmd) },
-	}
-	f.addTo(cmd)
+	b := new(largeBench)
+	b.seed = 1
+	cmd := b.newCommand("large", "Measure large trees and lists, and load peaks", b.measure)
+	b.addTo(cmd)
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.servers, "servers", []string{"zebu", "apache"},
+	fl.StringSliceVar(&b.servers, "servers", []string{"zebu", "apache"},
 		"ZooKeeper servers to measure")
-	fl.StringSliceVar(&f.only, "only",
-		[]string{"sets", "lists", "fanout", "connect", "expiry"}, "scenarios to run")
-	fl.StringVar(&f.profile, "profile", "", "directory for CPU profiles of zebu")
-	fl.BoolVar(&f.control, "control", false,
+	fl.StringSliceVar(&b.only, "only", largeParts, "scenarios to run")
+	fl.StringVar(&b.profiles, "profile", "", "directory for CPU profiles of zebu")
+	fl.BoolVar(&b.withControl, "control", false,
 		"let the other client use a second, idle server; "+
 			"this shows the delays that the machine causes")
 	return cmd
 }
 
-func (f *compareFlags) executeLarge(cmd *cobra.Command) error {
-	ctx := cmd.Context()
-	c, err := f.prepare(ctx)
-	if err != nil {
+func (b *largeBench) measure(ctx context.Context) (err error) {
+	if err := b.prepare(ctx, largeParts); err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.dir)
-	c.progress = cmd.ErrOrStderr()
-	for _, m := range c.kinds {
-		if java, ok := m.Factory.(*peers.Java); ok {
+	for _, k := range b.kinds {
+		if java, ok := k.Factory.(*peers.Java); ok {
 			java.Options = append(java.Options, "-Xmx6g")
 		}
 	}
-	if f.control {
-		c.control, err = c.kinds[0].start(ctx, filepath.Join(c.dir, "control"), options{})
-		if err != nil {
+	if b.withControl {
+		idle := &instance{system: system{"control", b.kinds[:1]}}
+		if b.control, err = idle.startServer(ctx, filepath.Join(b.tempDir, "control")); err != nil {
 			return err
 		}
-		defer c.control.Kill()
+		defer b.control.Kill()
 	}
+	var trials []runnable
 	for _, scenario := range largeScenarios {
-		if !slices.Contains(f.only, scenario.name) {
-			continue
-		}
-		if err := c.each(ctx, scenario.name, func(m *serverKind, dir string) error {
-			s, err := m.start(ctx, dir, options{lines: []string{"clientPortListenBacklog=4096"}})
+		run := func(ctx context.Context, in *instance) error {
+			s, err := in.startServer(ctx, in.dir, "clientPortListenBacklog=4096")
 			if err != nil {
 				return err
 			}
 			defer s.Kill()
-			return scenario.run(c, ctx, s)
-		}); err != nil {
-			return err
+			return scenario.run(&b.comparison, ctx, s)
+		}
+		if b.wants(scenario.name) {
+			trials = append(trials, b.scenario(scenario.name, 1, 0, run))
 		}
 	}
 	// The sets come last, because the disk stays slow for minutes after them.
-	if slices.Contains(f.only, "sets") {
-		if err := c.setsOnLargeTrees(ctx); err != nil {
-			return err
-		}
+	if b.wants("sets") {
+		trials = append(trials, b.setsTrial())
 	}
-	return publishText(cmd.OutOrStdout(), c.largeReport(), f.out)
+	return b.run(ctx, benchmark{
+		title:  "Large trees and load peaks",
+		trials: trials,
+		body:   []block{prose(largeMethod), apacheTable(largeRows)},
+	})
 }
 
 const largeMethod = `Standalone servers; Apache has a heap of 6 GB. Times are medians. The other client writes every
 2 ms, and a stall counts for each write that was due meanwhile.
 `
-
-func (c *comparison) largeReport() string {
-	b := newSection("Large trees and load peaks", "large", c.dir)
-	b.WriteString(largeMethod)
-	c.reportRows(b, "Apache", largeRows)
-	c.reportNotes(b)
-	return b.String()
-}
 
 // medianTime calls f n times and returns the median of the durations, in milliseconds.
 func medianTime(n int, f func() error) (float64, error) {

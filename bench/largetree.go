@@ -4,24 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"path/filepath"
 	"time"
 
 	"zebu/proto"
 )
 
-var largeRows = []comparisonRow{
-	{"sets on 10,000 nodes", perSecond, ofValue("sets.10000")},
-	{"sets on 1,000,000 nodes", perSecond, ofValue("sets.1000000")},
-	{"sets on 5,000,000 nodes", perSecond, ofValue("sets.5000000")},
-	{"16 clients, one set at a time each", perSecond, ofValue("sets.single")},
-	{"list of 100,000 children", "ms", ofValue("list.100000")},
-	{"list of 1,000,000 children", "ms", ofValue("list.1000000")},
-	{"set with 5,000 watchers, until the last event", "ms", ofValue("fanout.last")},
-	{"other client's p99 meanwhile", "ms", ofValue("fanout.p99")},
+var largeRows = []row{
+	{"sets on 10,000 nodes", perSecond, setRate("sets.10000")},
+	{"sets on 1,000,000 nodes", perSecond, setRate("sets.1000000")},
+	{"sets on 5,000,000 nodes", perSecond, setRate("sets.5000000")},
+	{"16 clients, one set at a time each", perSecond, setRate("sets.single")},
+	{"list of 100,000 children", "ms", lastOf("list.100000")},
+	{"list of 1,000,000 children", "ms", lastOf("list.1000000")},
+	{"set with 5,000 watchers, until the last event", "ms", lastOf("fanout.last")},
+	{"other client's p99 meanwhile", "ms", lastOf("fanout.p99")},
 	{"other client's p99 while 5,000 clients connect and restore 50 watches each",
-		"ms", ofValue("connect.p99")},
-	{"other client's p99 while 10,000 sessions expire", "ms", ofValue("expiry.p99")},
+		"ms", lastOf("connect.p99")},
+	{"other client's p99 while 10,000 sessions expire", "ms", lastOf("expiry.p99")},
 }
 
 // repeated is a source that sends the same request again and again.
@@ -90,7 +90,7 @@ func (c *comparison) longLists(ctx context.Context, s *server) error {
 			took, err := medianTime(20_000_000/n, func() error {
 				return t.conns[0].do(proto.OpGetChildren, &proto.PathWatchRequest{Path: root})
 			})
-			c.set(s.kind, key, took)
+			s.record(key, took)
 			return err
 		}); err != nil {
 			return err
@@ -141,8 +141,8 @@ func (c *comparison) fanOut(ctx context.Context, s *server) error {
 	if err := c.probe(ctx, s, "fanout", rounds); err != nil {
 		return err
 	}
-	c.set(s.kind, "fanout.reply", median(replies)-usual)
-	c.set(s.kind, "fanout.last", median(lasts))
+	s.record("fanout.reply", median(replies)-usual)
+	s.record("fanout.last", median(lasts))
 	return c.probeIdle(ctx, s, "fanout.idle")
 }
 
@@ -166,12 +166,10 @@ func (c *comparison) manyConnects(ctx context.Context, s *server) error {
 
 func (c *comparison) expireSessions(ctx context.Context, s *server) error {
 	// A restart gives all sessions a new timeout, so they expire at the same time.
-	short := options{lines: []string{"maxSessionTimeout=14000", "clientPortListenBacklog=4096"}}
-	dir, err := os.MkdirTemp(c.dir, "expiry-")
+	short := []string{"maxSessionTimeout=14000", "clientPortListenBacklog=4096"}
+	dir := filepath.Join(s.dir, "expiry")
+	s, err := s.startServer(ctx, dir, short...)
 	if err != nil {
-		return err
-	}
-	if s, err = s.kind.start(ctx, dir, short); err != nil {
 		return err
 	}
 	p, err := dialPool(ctx, []string{s.Addr}, 10_000)
@@ -184,7 +182,7 @@ func (c *comparison) expireSessions(ctx context.Context, s *server) error {
 	if err != nil {
 		return err
 	}
-	if s, err = s.kind.start(ctx, dir, short); err != nil {
+	if s, err = s.startServer(ctx, dir, short...); err != nil {
 		return err
 	}
 	defer s.Kill()

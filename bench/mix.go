@@ -38,6 +38,15 @@ func only(k opKind) Mix {
 	return m
 }
 
+// mustMix parses a mix and panics if it is not valid.
+func mustMix(s string) Mix {
+	var m Mix
+	if err := m.Set(s); err != nil {
+		panic(err)
+	}
+	return m
+}
+
 // Set parses a mix such as "get=90,set=10". The default weight is 1.
 func (m *Mix) Set(s string) error {
 	var parsed Mix

@@ -44,26 +44,6 @@ func replaceSection(page, section string) string {
 	return page
 }
 
-// table compares two columns of figures, and has their ratio as the third.
-type table struct{ out *strings.Builder }
-
-func newTable(out *strings.Builder, first, second string) table {
-	fmt.Fprintf(out, "\n| | %s | %s | ratio |\n|---|---:|---:|---:|\n", first, second)
-	return table{out}
-}
-
-// add adds a row, unless both figures are NaN, which means that they were not measured.
-func (t table) add(title, unit string, first, second float64) {
-	if math.IsNaN(first) && math.IsNaN(second) {
-		return
-	}
-	if unit != "" {
-		title += " (" + unit + ")"
-	}
-	fmt.Fprintf(t.out, "| %s | %s | %s | %s |\n",
-		title, number(first), number(second), withDigits(first/second, 2))
-}
-
 // number formats v with three significant digits. It returns a dash if nothing was measured.
 func number(v float64) string { return withDigits(v, 3) }
 

@@ -47,7 +47,7 @@ func probeCommand() *cobra.Command {
 	}
 }
 
-// probe runs a probe during a load. It stores the results as key.p50 and key.p99.
+// probe runs a probe during a load. It records the results as key.p50 and key.p99.
 func (c *comparison) probe(ctx context.Context, s *server, key string, load func() error) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *comparison) probe(ctx context.Context, s *server, key string, load func
 	if err := errors.Join(err, scanErr, cmd.Wait()); err != nil {
 		return err
 	}
-	c.set(s.kind, key+".p50", p50)
-	c.set(s.kind, key+".p99", p99)
+	s.record(key+".p50", p50)
+	s.record(key+".p99", p99)
 	return nil
 }

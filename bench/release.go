@@ -3,18 +3,16 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"zebu/internal/dev/peers"
 )
 
-// releaseFlags are the flags of the comparison with a released version of zebu.
-type releaseFlags struct {
-	compareFlags
+// releaseBench compares this source with a released version of zebu.
+type releaseBench struct {
+	comparison
 	version string
 	binary  string // takes the place of the release
 	members []int
@@ -29,23 +27,20 @@ var releasePhases = []phase{
 }
 
 func releaseCommand() *cobra.Command {
-	var f releaseFlags
-	cmd := &cobra.Command{
-		Use:   "release",
-		Short: "Compare gets and sets with a released version of zebu",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return f.execute(cmd) },
-	}
-	f.addTo(cmd)
+	b := new(releaseBench)
+	b.servers = []string{"zebu"}
+	cmd := b.newCommand("release", "Compare gets and sets with a released version of zebu",
+		b.measure)
+	b.addTo(cmd)
 	fl := cmd.Flags()
-	fl.StringVar(&f.version, "version", peers.Releases[len(peers.Releases)-1].Version,
+	fl.StringVar(&b.version, "version", peers.Releases[len(peers.Releases)-1].Version,
 		"release to compare with; it is built from the history of this repository")
-	fl.StringVar(&f.binary, "binary", "", "zebu binary to compare with, in place of a release")
-	fl.IntSliceVar(&f.members, "members", []int{1, ensembleSize}, "numbers of servers")
-	fl.StringSliceVar(&f.only, "only", nil, "loads to run, such as set (default all)")
-	fl.IntVar(&f.rounds, "rounds", 20, "number of turns for each load")
-	fl.BoolVar(&f.quick, "quick", false, quickUsage)
-	fl.Uint64Var(&f.seed, "seed", 1, "random seed")
+	fl.StringVar(&b.binary, "binary", "", "zebu binary to compare with, in place of a release")
+	fl.IntSliceVar(&b.members, "members", []int{1, ensembleSize}, "numbers of servers")
+	fl.StringSliceVar(&b.only, "only", nil, "loads to run, such as set (default all)")
+	fl.IntVar(&b.rounds, "rounds", 20, "number of turns for each load")
+	fl.BoolVar(&b.quick, "quick", false, quickUsage)
+	fl.Uint64Var(&b.seed, "seed", 1, "random seed")
 	cmd.MarkFlagsMutuallyExclusive("version", "binary")
 	return cmd
 }
@@ -54,62 +49,62 @@ const releaseMethod = `This source and %s, under the loads of the sections above
 CPU is that of all servers.
 `
 
-func (f *releaseFlags) execute(cmd *cobra.Command) error {
-	ctx := cmd.Context()
-	loads := slices.DeleteFunc(slices.Clone(releasePhases), func(p phase) bool {
-		return len(f.only) > 0 && !slices.Contains(f.only, p.name)
-	})
-	if len(loads) < len(f.only) {
-		return fmt.Errorf("--only: unknown load in %q", f.only)
+func (b *releaseBench) measure(ctx context.Context) error {
+	var parts []string
+	for _, p := range releasePhases {
+		parts = append(parts, p.name)
 	}
-	old, title, err := f.oldKind(ctx)
+	if err := b.prepare(ctx, parts); err != nil {
+		return err
+	}
+	old, title, err := b.oldKind(ctx)
 	if err != nil {
 		return err
 	}
-	f.servers = []string{"zebu"}
-	c, err := f.prepare(ctx)
-	if err != nil {
-		return err
+	if !b.quick {
+		b.size.rounds = b.rounds
+		b.size.phase /= 2
+		b.size.warmUp /= 4 // no compiler has to warm up
 	}
-	defer os.RemoveAll(c.dir)
-	c.progress, c.kinds = cmd.ErrOrStderr(), append(c.kinds, old)
-	if !f.quick {
-		c.size.rounds = f.rounds
-		c.size.phase /= 2
-		c.size.warmUp /= 4 // no compiler has to warm up
-	}
-	b := newSection("ZooKeeper API, beside a release", "release", c.dir)
-	fmt.Fprintf(b, releaseMethod, title)
-	t := newTable(b, "now", "release")
-	for _, members := range f.members {
-		if err := c.inTurnsWithRelease(ctx, members, loads); err != nil {
-			return fmt.Errorf("%s: %w", serverCount(members), err)
-		}
-		for _, p := range loads {
-			for _, r := range loadRows(p.name)[:2] {
-				title := serverCount(members) + ", " + r.title
-				t.add(title, r.unit, r.value(c, "zebu"), r.value(c, old.name))
+	var trials []runnable
+	var rows []row
+	for _, members := range b.members {
+		var phases []phase
+		for _, p := range releasePhases {
+			if b.wants(p.name) {
+				p.name = serverCount(members) + ", " + p.name
+				phases = append(phases, p)
+				rows = append(rows, rateRow(p.name), cpuRow(p.name))
 			}
 		}
-		clear(c.loads)
+		loads := b.phasesTrial(systemsOf(members, b.kinds[0], old), phases, nil)
+		loads.alternate = true
+		trials = append(trials, loads)
 	}
-	return publishText(cmd.OutOrStdout(), b.String(), f.out)
+	return b.run(ctx, benchmark{
+		title:  "ZooKeeper API, beside a release",
+		trials: trials,
+		body: []block{
+			prose(releaseMethod, title),
+			ratioTable(column{title: "now", system: "zebu"}, columnOf(old.name), rows),
+		},
+	})
 }
 
 // oldKind returns the server to compare with, and its description.
-func (f *releaseFlags) oldKind(ctx context.Context) (k *serverKind, title string, err error) {
+func (b *releaseBench) oldKind(ctx context.Context) (k *serverKind, title string, err error) {
 	k = &serverKind{name: "release"}
-	if f.binary != "" {
-		k.Factory, err = zebuFactory(ctx, f.binary)
-		return k, filepath.Base(f.binary), err
+	if b.binary != "" {
+		k.Factory, err = zebuFactory(ctx, b.binary)
+		return k, filepath.Base(b.binary), err
 	}
 	for _, r := range peers.Releases {
-		if r.Version == f.version {
+		if r.Version == b.version {
 			k.Factory, err = r.Build(ctx)
 			return k, fmt.Sprintf("zebu %s (`%.7s`)", r.Version, r.Commit), err
 		}
 	}
-	return nil, "", fmt.Errorf("--version: %q is no release", f.version)
+	return nil, "", fmt.Errorf("--version: %q is no release", b.version)
 }
 
 func serverCount(n int) string {
@@ -117,39 +112,4 @@ func serverCount(n int) string {
 		return "1 server"
 	}
 	return fmt.Sprint(n, " servers")
-}
-
-// inTurnsWithRelease measures the loads on the given number of servers of each kind.
-func (c *comparison) inTurnsWithRelease(ctx context.Context, members int, loads []phase) error {
-	var ensembles []*ensemble
-	for _, k := range c.kinds {
-		t, err := c.startEnsemble(ctx, ensembleSpec{k.name, slices.Repeat([]string{k.name}, members)})
-		if err != nil {
-			return fmt.Errorf("%s: %w", k.name, err)
-		}
-		defer os.RemoveAll(t.Dir)
-		defer t.close()
-		ensembles = append(ensembles, t)
-	}
-	for round := range c.size.rounds {
-		for _, p := range loads {
-			for _, t := range orderForRound(ensembles, round) {
-				if err := c.measureEnsemble(ctx, t, p); err != nil {
-					return fmt.Errorf("%s, %s: %w", t.name, p.name, err)
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// orderForRound returns the systems in the order for a round. The order changes with each round,
-// so that each system is first equally often.
-func orderForRound[T any](systems []T, round int) []T {
-	if round%2 == 0 {
-		return systems
-	}
-	other := slices.Clone(systems)
-	slices.Reverse(other)
-	return other
 }

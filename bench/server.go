@@ -31,7 +31,7 @@ type serverKind struct {
 	peers.Factory
 	program string   // a program that takes etcd's flags; "" if Factory starts the server
 	lines   []string // added to its configuration
-	version string   // what srvr reports after the first start
+	version string   // what srvr reports; set by the start for the phases
 }
 
 // newKind returns the kind of ZooKeeper server with a name.
@@ -63,15 +63,6 @@ func serverKinds(ctx context.Context, names []string, zebuBinary string) ([]*ser
 		all = append(all, k)
 	}
 	return all, nil
-}
-
-// withNetty returns the kinds of the comparison, and Apache ZooKeeper with Netty too if it is one.
-func (c *comparison) withNetty(ctx context.Context) ([]*serverKind, error) {
-	if !slices.ContainsFunc(c.kinds, func(k *serverKind) bool { return k.name == "apache" }) {
-		return c.kinds, nil
-	}
-	netty, err := serverKinds(ctx, []string{"netty"}, "")
-	return slices.Concat(c.kinds, netty), err
 }
 
 // etcdKind returns etcd 3.7.
@@ -125,43 +116,24 @@ func (e echoFactory) Command(cfg string, _ []string) *exec.Cmd {
 	return exec.Command(e.self, "echo", cfg)
 }
 
-// server is a running server.
+// server is a running standalone server of an instance, which may start several.
 type server struct {
 	*peers.Server
-	kind      *serverKind
-	admin     string        // address of the profiling endpoints; "" for none
+	*instance
 	startTime time.Duration // time from the start of the process to the first answer
 }
 
-// options are additional settings for a start.
-type options struct {
-	pprof bool     // enable zebu's profiling endpoints
-	lines []string // lines for the configuration
-}
-
-// start starts a server and waits until it serves. dir may contain data from an earlier start.
-func (k *serverKind) start(ctx context.Context, dir string, opt options) (*server, error) {
-	s := &server{kind: k}
-	cfg := peers.Config{Dir: dir, Extra: slices.Concat(settings, k.lines, opt.lines)}
-	if opt.pprof {
-		addr, lines, err := adminPort()
-		if err != nil {
-			return nil, err
-		}
-		s.admin = addr
-		cfg.Extra = append(cfg.Extra, lines...)
-		cfg.Properties = []string{pprofProperty}
-	}
+// startServer starts a server and waits until it serves. dir may contain data from an earlier
+// start. The lines are added to the configuration. The caller ends the server.
+func (in *instance) startServer(ctx context.Context, dir string, lines ...string) (*server, error) {
+	k := in.kinds[0]
+	cfg := peers.Config{Dir: dir, Extra: slices.Concat(settings, k.lines, lines)}
 	begin := time.Now()
-	var err error
-	if s.Server, err = peers.Start(ctx, k.Factory, cfg); err != nil {
+	s, err := peers.Start(ctx, k.Factory, cfg)
+	if err != nil {
 		return nil, err
 	}
-	s.startTime = time.Since(begin)
-	if k.version == "" {
-		k.version = reportedVersion(s.Addr)
-	}
-	return s, nil
+	return &server{Server: s, instance: in, startTime: time.Since(begin)}, nil
 }
 
 // reportedVersion returns the release that the server reports, or "" if it reports none.
@@ -202,12 +174,7 @@ func (s *server) requireCount(word, label string, want int) error {
 	return err
 }
 
-// measure runs a load and adds the CPU time of the server and of this process to the result.
-func (s *server) measure(load func() (*Result, error)) (*Result, error) {
-	return measure([]int{s.PID()}, load)
-}
-
-// measure does the same for several servers, given by their process ids.
+// measure runs a load and adds the CPU time of the servers and of this process to the result.
 func measure(pids []int, load func() (*Result, error)) (*Result, error) {
 	before, err := totalCPU(pids)
 	if err != nil {

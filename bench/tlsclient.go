@@ -115,6 +115,16 @@ func (s *tlsSetup) dialPool(ctx context.Context, addrs []string, n int) (*pool, 
 	return p, nil
 }
 
+// openTree is like [instance.openTree], for the secure ports of a cluster.
+func (s *tlsSetup) openTree(ctx context.Context, c *cluster) (*tree, error) {
+	p, err := s.dialPool(ctx, c.secureAddrs, connections)
+	if err != nil {
+		return nil, err
+	}
+	c.onStop(p.close)
+	return &tree{pool: p, space: new(space), dataSize: dataSize}, p.conns[0].makeNode(root)
+}
+
 // connectAny tries the addresses in turn, beginning with addrs[first], until a server has answered
 // a read. After a failure it waits for up to a second, as the Java client does.
 func (s *tlsSetup) connectAny(ctx context.Context, c *conn, addrs []string, first int) error {

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/dev/peers"
 	"zebu/proto"
 )
 
@@ -16,27 +15,23 @@ const reconnectLimit = time.Minute
 
 // tlsReconnects opens many sessions on an ensemble, kills its leader, and measures the time until
 // all clients are served again.
-func (c *comparison) tlsReconnects(
-	ctx context.Context, s *tlsSetup, m *serverKind, dir string,
-) error {
-	e := newCluster(dir, settings...)
-	defer e.KillAll()
-	addrs, err := s.startEnsemble(ctx, e, m.Factory)
+func (c *comparison) tlsReconnects(ctx context.Context, in *instance, s *tlsSetup) error {
+	e, err := in.startCluster(ctx, clusterOptions{lines: settings, tls: s})
 	if err != nil {
 		return err
 	}
 	clients := new(pool)
 	opened, err := measure(e.PIDs(), func() (_ *Result, err error) {
 		begin := time.Now()
-		clients, err = s.dialPool(ctx, addrs, c.size.sessions)
+		clients, err = s.dialPool(ctx, e.secureAddrs, c.size.sessions)
 		return &Result{Ops: int64(c.size.sessions), Elapsed: time.Since(begin)}, err
 	})
 	if err != nil {
 		return err
 	}
 	defer clients.close()
-	c.set(m, "sessions per second", opened.Rate())
-	c.set(m, "CPU per session", serverCPU(opened))
+	in.record("sessions per second", opened.Rate())
+	in.record("CPU per session", serverCPU(opened))
 
 	leader, err := e.CurrentLeader()
 	if err != nil {
@@ -44,8 +39,8 @@ func (c *comparison) tlsReconnects(
 	}
 	killed := time.Now()
 	leader.Server.Kill()
-	served := s.resumeAll(ctx, clients, addrs)
-	c.set(m, "seconds until all are served", time.Since(killed).Seconds())
+	served := s.resumeAll(ctx, clients, e.secureAddrs)
+	in.record("seconds until all are served", time.Since(killed).Seconds())
 	if served < c.size.sessions {
 		return fmt.Errorf("only %d of %d clients were served, so the real time is longer",
 			served, c.size.sessions)
@@ -76,22 +71,4 @@ func (s *tlsSetup) resumeAll(ctx context.Context, clients *pool, addrs []string)
 	}
 	running.Wait()
 	return int(served.Load())
-}
-
-// startEnsemble adds members to c and starts them. It returns the addresses of their secure ports.
-func (s *tlsSetup) startEnsemble(
-	ctx context.Context, c *peers.Cluster, f peers.Factory,
-) (addrs []string, err error) {
-	if err := c.AddMembers(f, ensembleSize); err != nil {
-		return nil, err
-	}
-	for _, m := range c.Members {
-		addr, lines, err := s.securePort()
-		if err != nil {
-			return nil, err
-		}
-		m.Lines = lines
-		addrs = append(addrs, addr)
-	}
-	return addrs, c.StartAll(ctx)
 }

@@ -15,25 +15,15 @@ func TestNumber(t *testing.T) {
 	}
 }
 
-func TestReportTakesApachesBetterSetUp(t *testing.T) {
-	get := func(ops int64, cpu time.Duration) map[string]*Result {
-		return map[string]*Result{"get": {Ops: ops, Elapsed: time.Second, ServerCPU: cpu}}
-	}
-	loads := map[string]map[string]*Result{
-		"zebu":   get(1000, time.Millisecond),
-		"apache": get(100, time.Millisecond),
-		"netty":  get(200, 4*time.Millisecond),
-	}
-	c := &comparison{size: quickSize, loads: loads}
-	text := strings.Join(c.sections(), "")
-	for _, want := range []string{
-		"| get (/s) | 1,000 | 200 | 5 |\n",
-		"| get, CPU for each (µs) | 1 | 10 | 0.1 |\n",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
-		}
-	}
+func TestTableTakesApachesBetterSetUp(t *testing.T) {
+	r := newResults()
+	r.addLoad("zebu", "get", &Result{Ops: 1000, Elapsed: time.Second, ServerCPU: time.Millisecond})
+	r.addLoad("apache", "get", &Result{Ops: 100, Elapsed: time.Second, ServerCPU: time.Millisecond})
+	r.addLoad("netty", "get", &Result{Ops: 200, Elapsed: time.Second, ServerCPU: 4 * time.Millisecond})
+	var table strings.Builder
+	apacheTable(oneServerRows)(&table, r)
+	assert.Contains(t, table.String(), "| get (/s) | 1,000 | 200 | 5 |\n")
+	assert.Contains(t, table.String(), "| get, CPU for each (µs) | 1 | 10 | 0.1 |\n")
 }
 
 func TestReplaceSection(t *testing.T) {
