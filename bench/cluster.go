@@ -20,15 +20,6 @@ const ensembleSize = 3
 // two have no defaults.
 var ensembleSettings = []string{"tickTime=2000", "initLimit=10", "syncLimit=5"}
 
-// newCluster returns an ensemble without members. The lines are added to every zoo.cfg.
-func newCluster(dir string, lines ...string) *peers.Cluster {
-	return &peers.Cluster{
-		Dir:             dir,
-		Lines:           slices.Concat(ensembleSettings, lines),
-		OmitClientAddrs: true,
-	}
-}
-
 // cluster has the running servers of a system. A single server is standalone.
 type cluster struct {
 	*instance
@@ -49,7 +40,12 @@ type clusterOptions struct {
 
 // startCluster starts the servers of a system and waits until they serve.
 func (in *instance) startCluster(ctx context.Context, opt clusterOptions) (*cluster, error) {
-	c := &cluster{instance: in, Cluster: newCluster(in.dir, opt.lines...), options: opt}
+	c := &cluster{instance: in, options: opt}
+	c.Cluster = &peers.Cluster{
+		Dir:             in.dir,
+		Lines:           slices.Concat(ensembleSettings, opt.lines),
+		OmitClientAddrs: true,
+	}
 	in.onStop(c.KillAll)
 	if err := c.addMembers(); err != nil {
 		return nil, err

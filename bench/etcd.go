@@ -26,18 +26,6 @@ type etcdSizes struct {
 // watchEvery is the number of rounds from one watch load to the next.
 const watchEvery = 5
 
-// shortTurn is how long a server gets a load before the next one has its turn. The speed of a
-// shared machine changes within seconds, so longer turns would make ratios less exact.
-const shortTurn = 250 * time.Millisecond
-
-// turnLength returns shortTurn, or the shortest time of a CPU profile if profiles are wanted.
-func turnLength(profiles string) time.Duration {
-	if profiles != "" {
-		return time.Second
-	}
-	return shortTurn
-}
-
 var (
 	etcdFull = etcdSizes{
 		rounds:     50,

@@ -1,10 +1,6 @@
 package main
 
-import (
-	"os"
-
-	"github.com/spf13/cobra"
-)
+import "github.com/spf13/cobra"
 
 // sharedFlags are the flags of all commands that start their own servers.
 type sharedFlags struct {
@@ -34,9 +30,6 @@ func (f *sharedFlags) addOut(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.out, "out", "",
 		"also put the results into this page, in place of the section with their heading")
 }
-
-// newDir creates a directory for the servers' data. The caller removes it.
-func (f *sharedFlags) newDir() (string, error) { return os.MkdirTemp(f.dir, "zebu-bench-") }
 
 // quickUsage describes the flag that selects small sizes.
 const quickUsage = "run everything briefly, to test the benchmark itself"

@@ -2,15 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
-	"math"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"zebu/internal/dev/peers"
-	"zebu/internal/sys/sleep"
 )
 
 // largeScenarios each get a new standalone server.
@@ -91,30 +87,3 @@ func (b *largeBench) measure(ctx context.Context) (err error) {
 const largeMethod = `Standalone servers; Apache has a heap of 6 GB. Times are medians. The other client writes every
 2 ms, and a stall counts for each write that was due meanwhile.
 `
-
-// medianTime calls f n times and returns the median of the durations, in milliseconds.
-func medianTime(n int, f func() error) (float64, error) {
-	times := make([]float64, n)
-	for i := range times {
-		begin := time.Now()
-		if err := f(); err != nil {
-			return math.NaN(), err
-		}
-		times[i] = millis(time.Since(begin))
-	}
-	return median(times), nil
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	sleep.For(ctx, d)
-	return ctx.Err()
-}
-
-// runAndPause lets a server run only during f. Otherwise its snapshots and merges would continue
-// while another server is measured.
-func runAndPause(s *peers.Server, f func() error) error {
-	if err := setPaused(s, false); err != nil {
-		return err
-	}
-	return errors.Join(f(), setPaused(s, true))
-}

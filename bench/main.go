@@ -22,6 +22,11 @@
 //
 // With --out bench/README.md, a command replaces its section of that page.
 //
+// A command describes a [benchmark]: its trials, and the text and tables of its section. A [trial]
+// has systems, their start, steps, and a schedule of turns. Steps record figures, and the rows of
+// a table summarize them. The [runner] does the rest. recovery.go has a short example. Only load,
+// which starts no servers, and failover, whose runs are processes of their own, use no runner.
+//
 // Most loads are closed loops: a connection sends a new request when an earlier one is answered. So
 // the latencies are those of a saturated server. Only the load for snapshots sends requests at
 // fixed times. If the server stalls, the delay counts for every request that should have been sent

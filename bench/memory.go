@@ -191,8 +191,6 @@ func (c *comparison) writeAtRate(
 	return res, snapshots{after.count - before.count, after.millis - before.millis}, s.Stop()
 }
 
-func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-
 // measureSessions measures the memory of idle sessions.
 func (c *comparison) measureSessions(ctx context.Context, in *instance) error {
 	return c.withSessions(ctx, in, func(s *server, _ *pool, empty int64) error {

@@ -48,7 +48,7 @@ func (r *runner) newCommand(name, short string, measure func(context.Context) er
 				return err
 			}
 		}
-		if r.tempDir, err = r.newDir(); err != nil {
+		if r.tempDir, err = os.MkdirTemp(r.dir, "zebu-bench-"); err != nil {
 			return err
 		}
 		defer os.RemoveAll(r.tempDir)
