@@ -18,9 +18,8 @@ func TestQuietClientCountsEachRequestOfAStall(t *testing.T) {
 	}
 	c := &quietClient{read: stalled, write: stalled}
 	res := measureQuiet(t.Context(), c, 10*quietInterval, quietInterval)
-	if res.failed == 0 || uint64(res.failed) != res.latency.Count() {
-		t.Errorf("%d of %d requests have failed", res.failed, res.latency.Count())
-	}
+	assert.Positive(t, res.failed, "failed requests")
+	assert.EqualValues(t, res.latency.Count(), res.failed, "failed requests")
 }
 
 func TestFloodGoesOnWithNewSessions(t *testing.T) {

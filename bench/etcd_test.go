@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestMedian(t *testing.T) {
@@ -20,9 +21,7 @@ func TestMedian(t *testing.T) {
 			t.Errorf("middle of %v is %v, want %v; then they are %v", given, got, c.want, c.of)
 		}
 	}
-	if got := median(nil); !math.IsNaN(got) {
-		t.Errorf("middle of nothing is %v", got)
-	}
+	assert.True(t, math.IsNaN(median(nil)), "the median of nothing is %v, want NaN", median(nil))
 }
 
 func TestOverallRate(t *testing.T) {
@@ -34,9 +33,8 @@ func TestOverallRate(t *testing.T) {
 
 func TestSequentialKeysAreInOrder(t *testing.T) {
 	for n := range int64(1000) {
-		if a, b := sequentialKey(n), sequentialKey(n+1); len(a) != keySize || a >= b {
-			t.Fatalf("key %d is %q, the next %q", n, a, b)
-		}
+		require.Len(t, sequentialKey(n), keySize, "key %d", n)
+		require.Less(t, sequentialKey(n), sequentialKey(n+1), "keys %d and %d", n, n+1)
 	}
 }
 

@@ -28,9 +28,7 @@ func TestFailoverReport(t *testing.T) {
 	for _, want := range []string{
 		"| 0.90 s | never | – | 1.2 s |\n", "3 of zebu, 2 of zebu-etcd, 1 of etcd.",
 	} {
-		if !strings.Contains(page, want) {
-			t.Errorf("no %q in\n%s", want, page)
-		}
+		assert.Contains(t, page, want)
 	}
 	assert.NotContains(t, page, "vanish-leader", "a scenario without runs has a row")
 }

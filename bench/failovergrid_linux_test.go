@@ -46,9 +46,8 @@ func gridRuns(scenario, system string, figures []gridFigures) (runs []*failoverR
 func onlyScenario(t *testing.T, name string) failover.Scenario {
 	t.Helper()
 	selected, err := selectScenarios([]string{name})
-	if err != nil || len(selected) != 1 {
-		t.Fatalf("%s selects %d scenarios: %v", name, len(selected), err)
-	}
+	require.NoError(t, err)
+	require.Len(t, selected, 1, "scenarios that %s selects", name)
 	return selected[0]
 }
 
@@ -118,9 +117,7 @@ func TestGridReport(t *testing.T) {
 		" 2 / 1 sessions,",
 		"etcd: zebu loses 0 of 1 cells.",
 	} {
-		if !strings.Contains(page, want) {
-			t.Errorf("no %q in\n%s", want, page)
-		}
+		assert.Contains(t, page, want)
 	}
 	rows := 0
 	for line := range strings.Lines(page) {

@@ -5,23 +5,23 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestBucketsCoverEveryValue(t *testing.T) {
 	last := -1
 	for _, v := range []uint64{0, 1, 63, 64, 127, 128, 129, 130, 255, 256, 1 << 20, 1<<20 + 1<<14, 1<<62 - 1, 1<<63 - 1} {
 		i := bucketOf(v)
-		if i < last || i >= buckets {
-			t.Fatalf("value %d: bucket %d after %d, of %d", v, i, last, buckets)
-		}
+		require.GreaterOrEqual(t, i, last, "bucket of %d", v)
+		require.Less(t, i, buckets, "bucket of %d", v)
 		last = i
 		top := bucketTop(i)
-		if top < v || float64(top-v) > float64(v)/(1<<subBits) {
-			t.Errorf("value %d: bucket %d ends at %d", v, i, top)
-		}
-		if bucketOf(top) != i || bucketOf(top+1) == i {
-			t.Errorf("bucket %d does not end at %d", i, top)
-		}
+		require.GreaterOrEqual(t, top, v, "end of bucket %d", i)
+		assert.LessOrEqual(t, float64(top-v), float64(v)/(1<<subBits), "error for %d", v)
+		assert.Equal(t, i, bucketOf(top), "bucket of its end %d", top)
+		assert.NotEqual(t, i, bucketOf(top+1), "bucket after the end %d", top)
 	}
 }
 
@@ -53,11 +53,9 @@ func TestHistogramQuantilesAgreeWithSorting(t *testing.T) {
 
 func TestHistogramOfNothing(t *testing.T) {
 	var h Histogram
-	if h.Quantile(.99) != 0 || h.Max() != 0 {
-		t.Errorf("p99 %v max %v of nothing", h.Quantile(.99), h.Max())
-	}
+	assert.Zero(t, h.Quantile(.99), "p99 of nothing")
+	assert.Zero(t, h.Max(), "maximum of nothing")
 	h.Record(-time.Second)
-	if h.Quantile(1) != 0 || h.Count() != 1 {
-		t.Errorf("a negative duration: %v, count %d", h.Quantile(1), h.Count())
-	}
+	assert.Zero(t, h.Quantile(1), "a negative duration")
+	assert.EqualValues(t, 1, h.Count(), "count")
 }

@@ -25,9 +25,7 @@ func TestMixParsing(t *testing.T) {
 func TestInvalidMix(t *testing.T) {
 	for _, in := range []string{"", "get=", "get=-1", "get=x", "sync=1", "get=0", "get=1;set=2", "get=99999999"} {
 		m := only(opExists)
-		if err := m.Set(in); err == nil {
-			t.Errorf("%q became %q", in, m.String())
-		}
+		assert.Error(t, m.Set(in), "%q", in)
 		assert.Equal(t, only(opExists), m, "%q was refused but changed the mix", in)
 	}
 }
@@ -39,7 +37,6 @@ func TestMixPicksByWeight(t *testing.T) {
 	for range 40_000 {
 		n[m.pick(rng)]++
 	}
-	if n[opGet]+n[opCreate] != 40_000 || n[opGet] < 29_000 || n[opGet] > 31_000 {
-		t.Errorf("drew %v from %v", n, &m)
-	}
+	assert.Equal(t, 40_000, n[opGet]+n[opCreate], "gets and creates")
+	assert.InDelta(t, 30_000, n[opGet], 1000, "gets")
 }

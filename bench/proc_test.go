@@ -11,9 +11,8 @@ import (
 
 func TestParseStat(t *testing.T) {
 	ticks, err := parseStat("42 (a (b) c) S 1 42 42 0 -1 4194304 100 0 0 0 70 5 0 0 20 0 1 0 100 1000 10 184")
-	if err != nil || ticks != 75 {
-		t.Errorf("%d ticks, %v", ticks, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 75, ticks)
 	for _, bad := range []string{"", "42 (x) S 1", "42 (x) S 1 42 42 0 -1 4194304 100 0 0 0 x 5 0"} {
 		_, err := parseStat(bad)
 		assert.Error(t, err, "%q was accepted", bad)

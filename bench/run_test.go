@@ -35,26 +35,23 @@ func TestRunCountsEveryRequestOfABoundedRun(t *testing.T) {
 	require.NoError(t, err)
 	defer tree.close()
 	fill, err := tree.fill(t.Context(), 2500)
-	if err != nil || fill.Ops != 2503 { // 2500 nodes and three directories
-		t.Fatalf("filling: %d operations, %v", fill.Ops, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, 2503, fill.Ops, "creates of 2500 nodes and three directories")
 	for _, mix := range []string{"get", "get=1,set=1,exists=1,children=1", "create", "delete"} {
 		res, err := tree.mixed(t.Context(), mustMix(mix), Run{Depth: 16, Ops: 2000})
-		if err != nil || res.Errors != 0 {
-			t.Fatalf("%s: %d errors, %v", mix, res.Errors, err)
-		}
-		if res.Latency.Count() != uint64(res.Ops) || (res.Ops != 2000 && mix != "delete") {
-			t.Errorf("%s: %d operations, %d latencies", mix, res.Ops, res.Latency.Count())
-		}
-		// The created nodes without their directories.
-		if mix == "delete" && (res.Ops < 1990 || res.Ops >= 2000) {
-			t.Errorf("%d deletes of 2000 creates", res.Ops)
+		require.NoError(t, err, mix)
+		require.Zero(t, res.Errors, "%s: errors", mix)
+		assert.EqualValues(t, res.Ops, res.Latency.Count(), "%s: latencies", mix)
+		if mix == "delete" { // the created nodes without their directories
+			assert.GreaterOrEqual(t, res.Ops, int64(1990), "deletes")
+			assert.Less(t, res.Ops, int64(2000), "deletes")
+		} else {
+			assert.EqualValues(t, 2000, res.Ops, "%s: operations", mix)
 		}
 	}
 	for _, c := range tree.conns {
-		if len(c.ownership.created) != 0 || c.lastReply != c.xid {
-			t.Errorf("connection: %d nodes left, %d requests, %d answers", len(c.ownership.created), c.xid, c.lastReply)
-		}
+		assert.Empty(t, c.ownership.created, "nodes that were not deleted")
+		assert.Equal(t, c.xid, c.lastReply, "the last reply")
 	}
 }
 
@@ -67,9 +64,8 @@ func TestRunEndsWithItsContextAndItsDuration(t *testing.T) {
 	res, err := tree.mixed(ctx, only(opGet), Run{Depth: 4})
 	assert.NoError(t, err, "cancelled run: %v", res)
 	res, err = tree.mixed(t.Context(), only(opGet), Run{Depth: 4, Duration: 20 * time.Millisecond})
-	if err != nil || res.Ops == 0 {
-		t.Errorf("run of 20 ms: %d operations, %v", res.Ops, err)
-	}
+	require.NoError(t, err)
+	assert.Positive(t, res.Ops, "operations in 20 ms")
 }
 
 func TestPacedRunKeepsItsRate(t *testing.T) {
@@ -77,25 +73,18 @@ func TestPacedRunKeepsItsRate(t *testing.T) {
 	require.NoError(t, err)
 	defer tree.close()
 	res, err := tree.mixed(t.Context(), only(opGet), Run{Rate: 1000, Ops: 100})
-	if err != nil || res.Ops != 100 {
-		t.Fatalf("%d operations, %v", res.Ops, err)
-	}
-	if res.Elapsed < 95*time.Millisecond {
-		t.Errorf("100 requests at 1000/s took only %v", res.Elapsed)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, 100, res.Ops)
+	assert.GreaterOrEqual(t, res.Elapsed, 95*time.Millisecond, "100 requests at 1000/s")
 }
 
 func TestStallCountsForEachDelayedRequest(t *testing.T) {
 	const stall = 50 * time.Millisecond
 	w := &worker{begin: time.Now().Add(time.Millisecond - stall), interval: time.Millisecond}
 	for due := range time.Duration(50) {
-		if start := w.pace(stall); start != due*time.Millisecond {
-			t.Fatalf("request due at %d ms and sent after the stall is timed from %v", due, start)
-		}
+		require.Equal(t, due*time.Millisecond, w.pace(stall), "start of a delayed request")
 	}
-	if start := w.pace(stall - time.Millisecond); start < stall {
-		t.Errorf("request due at %v was timed from %v", stall, start)
-	}
+	assert.GreaterOrEqual(t, w.pace(stall-time.Millisecond), stall, "start of a request in time")
 }
 
 // script is a server whose replies a test writes itself.
@@ -187,9 +176,11 @@ func TestRepliesInPiecesWithEventsBetween(t *testing.T) {
 		res, err := runScript(t, c)
 		s.nc.Close()
 		<-done
-		if err != nil || res.Ops != 4 || res.Errors != 1 || res.FirstErr != proto.ErrNoNode || c.events != 1 {
-			t.Errorf("pieces of %d: %d operations, %d errors (%v), %d events, %v", size, res.Ops, res.Errors, res.FirstErr, c.events, err)
-		}
+		require.NoError(t, err, "pieces of %d", size)
+		assert.EqualValues(t, 4, res.Ops, "operations, pieces of %d", size)
+		assert.EqualValues(t, 1, res.Errors, "errors, pieces of %d", size)
+		assert.Equal(t, proto.ErrNoNode, res.FirstErr, "pieces of %d", size)
+		assert.EqualValues(t, 1, c.events, "events, pieces of %d", size)
 	}
 }
 
@@ -237,12 +228,12 @@ func TestGeneratedRequestsDecode(t *testing.T) {
 	d := proto.NewDecoder(c.out[12:])
 	var create proto.CreateRequest
 	create.Decode(&d)
-	if d.Err() != nil || d.Remaining() != 0 {
-		t.Fatalf("create: %v, %d bytes left", d.Err(), d.Remaining())
-	}
-	if create.Path != "/bench/d00000/n00000000" || string(create.Data) != "data" || !slices.Equal(create.ACL, openACL) || create.Flags != 0 {
-		t.Errorf("create: %+v", create)
-	}
+	require.NoError(t, d.Err())
+	require.Zero(t, d.Remaining(), "bytes after the create")
+	assert.Equal(t, "/bench/d00000/n00000000", create.Path)
+	assert.Equal(t, "data", string(create.Data))
+	assert.Equal(t, openACL, create.ACL)
+	assert.Zero(t, create.Flags)
 	got := string(appendNodePath(nil, 1_234_567))
 	assert.Equal(t, "/bench/d01234/n01234567", got, "path of node 1234567")
 	assert.Equal(t, nodePathLen, len(got), "path of node 1234567")
@@ -252,9 +243,10 @@ func TestGeneratedRequestsDecode(t *testing.T) {
 	d = proto.NewDecoder(c.out[12:])
 	var set proto.SetDataRequest
 	set.Decode(&d)
-	if d.Err() != nil || d.Remaining() != 0 || len(set.Path) != nodePathLen || set.Version != -1 {
-		t.Errorf("set: %+v, %v", set, d.Err())
-	}
+	require.NoError(t, d.Err())
+	assert.Zero(t, d.Remaining(), "bytes after the set")
+	assert.Len(t, set.Path, nodePathLen)
+	assert.EqualValues(t, -1, set.Version)
 }
 
 func TestRunAllocatesNothingPerRequest(t *testing.T) {
@@ -264,7 +256,5 @@ func TestRunAllocatesNothingPerRequest(t *testing.T) {
 		m.next(c)
 		c.out = c.out[:0]
 	})
-	if allocs != 0 {
-		t.Errorf("%v allocations a request", allocs)
-	}
+	assert.Zero(t, allocs, "allocations for a request")
 }

@@ -30,9 +30,9 @@ func TestWithProfile(t *testing.T) {
 	res, err := withProfile(t.Context(), admin, 2500*time.Millisecond, file, func() (*Result, error) { return &Result{Ops: 7}, nil })
 	require.NoError(t, err)
 	require.EqualValues(t, 7, res.Ops)
-	if text, err := os.ReadFile(file); string(text) != "/debug/pprof/profile?seconds=2" {
-		t.Errorf("saved %q, %v", text, err)
-	}
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	assert.Equal(t, "/debug/pprof/profile?seconds=2", string(text))
 	admin = startAdmin(t, func(w http.ResponseWriter, _ *http.Request) { http.NotFound(w, nil) })
 	load := func() (*Result, error) { return new(Result), nil }
 	_, err = withProfile(t.Context(), admin, time.Second, file, load)
@@ -48,7 +48,5 @@ func TestRequireCount(t *testing.T) {
 	}
 	assert.Error(t, s.requireCount("srvr", "Node count: ", 1),
 		"a node was found on a server that keeps none")
-	if v := reportedVersion(addr); v != "none" {
-		t.Errorf("version %q", v)
-	}
+	assert.Equal(t, "none", reportedVersion(addr))
 }
