@@ -31,6 +31,7 @@ type backupBench struct {
 	duration time.Duration // how long the loads without a snapshot run
 	binary   string
 	cluster  *cluster
+	admins   string // the addresses of the AdminServers, with commas
 	tree     *tree
 
 	idle, withBackup, following Result
@@ -83,9 +84,11 @@ func (b *backupBench) measure(ctx context.Context) error {
 func (b *backupBench) start(ctx context.Context, in *instance) (_ *backupBench, err error) {
 	// The servers' own snapshots would disturb only some of the loads.
 	lines := append(slices.Clone(settings), "snapCount=1000000000")
-	if b.cluster, err = in.startCluster(ctx, clusterOptions{lines: lines, admin: true}); err != nil {
+	b.cluster, err = in.startCluster(ctx, clusterOptions{lines: lines, admin: true})
+	if err != nil {
 		return nil, err
 	}
+	b.admins = strings.Join(b.cluster.admins, ",")
 	b.tree, err = in.openTree(ctx, b.cluster.Addrs(), 12, 1)
 	return b, err
 }
@@ -144,7 +147,7 @@ func (b *backupBench) snapshots(ctx context.Context) error {
 		loaded := make(chan error, 1)
 		go func() { loaded <- b.load(running, 0, &b.withBackup) }()
 		begin := time.Now()
-		err := b.zebuCommand(ctx, "backup", strings.Join(b.cluster.admins, ","), backupDir(i)).Run()
+		err := b.zebuCommand(ctx, "backup", b.admins, backupDir(i)).Run()
 		b.times = append(b.times, time.Since(begin))
 		stop()
 		if err := errors.Join(err, <-loaded); err != nil {
@@ -157,7 +160,7 @@ func (b *backupBench) snapshots(ctx context.Context) error {
 func backupDir(round int) string { return fmt.Sprint("backup", round) }
 
 func (b *backupBench) follow(ctx context.Context) error {
-	cmd := b.zebuCommand(ctx, "backup", "--follow", strings.Join(b.cluster.admins, ","), backupDir(0))
+	cmd := b.zebuCommand(ctx, "backup", "--follow", b.admins, backupDir(0))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err

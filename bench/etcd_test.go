@@ -47,7 +47,8 @@ func TestEtcdTablesSumLoadsAndTakeMediansOfIdleSets(t *testing.T) {
 	b.results = newResults()
 	for system, rounds := range map[string][]int64{"zebu": {10, 20, 60}, "etcd": {10, 12, 14}} {
 		for _, ops := range rounds {
-			b.results.addLoad(system, "1 server, put, 100 clients", &Result{Ops: ops, Elapsed: time.Second})
+			res := &Result{Ops: ops, Elapsed: time.Second}
+			b.results.addLoad(system, "1 server, put, 100 clients", res)
 		}
 	}
 	for _, rate := range []float64{10, 100, 99} {

@@ -41,7 +41,8 @@ func (b *etcdBench) startIdle(ctx context.Context, in *instance) (s *idleServer,
 		if err != nil {
 			return nil, err
 		}
-		lines = append(lines, fmt.Sprint("etcd.clientPort=", port), "etcd.clientPortAddress=127.0.0.1")
+		lines = append(lines,
+			fmt.Sprint("etcd.clientPort=", port), "etcd.clientPortAddress=127.0.0.1")
 	}
 	s = &idleServer{size: b.size}
 	if s.cluster, err = in.startCluster(ctx, clusterOptions{lines: lines}); err != nil {

@@ -137,7 +137,9 @@ func (b *rangesBench) steps() (steps []step[*etcdCluster]) {
 		if !b.wants(part) || (b.etcd36 && part == streamStep) {
 			continue
 		}
-		run := func(ec *etcdCluster, ctx context.Context) error { return ec.runStep(ctx, s.key, s.run) }
+		run := func(ec *etcdCluster, ctx context.Context) error {
+			return ec.runStep(ctx, s.key, s.run)
+		}
 		selected := step[*etcdCluster]{name: s.key, run: run}
 		if s.key == putsStep {
 			selected.rounds = putRounds

@@ -81,7 +81,9 @@ func (b *hugeRequestBench) measure(ctx context.Context) error {
 	var trials []runnable
 	for _, r := range hugeRequests {
 		if b.wants(r.name) {
-			run := func(ctx context.Context, in *instance) error { return b.send(ctx, in, r, &table) }
+			run := func(ctx context.Context, in *instance) error {
+				return b.send(ctx, in, r, &table)
+			}
 			trials = append(trials, eachAlone(r.name, systemsOf(ensembleSize, zebu), run))
 		}
 	}

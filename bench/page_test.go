@@ -17,9 +17,12 @@ func TestNumber(t *testing.T) {
 
 func TestTableTakesApachesBetterSetUp(t *testing.T) {
 	r := newResults()
-	r.addLoad("zebu", "get", &Result{Ops: 1000, Elapsed: time.Second, ServerCPU: time.Millisecond})
-	r.addLoad("apache", "get", &Result{Ops: 100, Elapsed: time.Second, ServerCPU: time.Millisecond})
-	r.addLoad("netty", "get", &Result{Ops: 200, Elapsed: time.Second, ServerCPU: 4 * time.Millisecond})
+	get := func(ops int64, cpu time.Duration) *Result {
+		return &Result{Ops: ops, Elapsed: time.Second, ServerCPU: cpu}
+	}
+	r.addLoad("zebu", "get", get(1000, time.Millisecond))
+	r.addLoad("apache", "get", get(100, time.Millisecond))
+	r.addLoad("netty", "get", get(200, 4*time.Millisecond))
 	var table strings.Builder
 	apacheTable(oneServerRows)(&table, r)
 	assert.Contains(t, table.String(), "| get (/s) | 1,000 | 200 | 5 |\n")

@@ -48,8 +48,8 @@ func (c *comparison) startLoaded(
 	ctx context.Context, in *instance, setup *tlsSetup,
 ) (l *loadedCluster, err error) {
 	l = new(loadedCluster)
-	l.cluster, err = in.startCluster(ctx, clusterOptions{lines: settings, profiled: true, tls: setup})
-	if err != nil {
+	opt := clusterOptions{lines: settings, profiled: true, tls: setup}
+	if l.cluster, err = in.startCluster(ctx, opt); err != nil {
 		return nil, err
 	}
 	in.kinds[0].version = reportedVersion(l.Members[0].Addr())
@@ -112,7 +112,8 @@ func (c *comparison) runPhase(ctx context.Context, l *loadedCluster, p phase) er
 // loadRows returns the throughput, the CPU time and the latency of loads.
 func loadRows(names ...string) (rows []row) {
 	for _, name := range names {
-		rows = append(rows, rateRow(name), cpuRow(name), row{name + ", p99", "ms", ofLoad(name, p99)})
+		rows = append(rows, rateRow(name), cpuRow(name),
+			row{name + ", p99", "ms", ofLoad(name, p99)})
 	}
 	return rows
 }

@@ -40,7 +40,9 @@ type runner struct {
 }
 
 // newCommand returns a command whose function measure calls [runner.run].
-func (r *runner) newCommand(name, short string, measure func(context.Context) error) *cobra.Command {
+func (r *runner) newCommand(
+	name, short string, measure func(context.Context) error,
+) *cobra.Command {
 	run := func(cmd *cobra.Command, _ []string) (err error) {
 		r.command, r.stdout, r.progress = name, cmd.OutOrStdout(), cmd.ErrOrStderr()
 		if r.profiles != "" {

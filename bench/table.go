@@ -52,7 +52,8 @@ func (c column) value(r *results, of row) float64 {
 // nothing was measured.
 func ratioTable(first, second column, rows []row) block {
 	return func(out *strings.Builder, r *results) {
-		fmt.Fprintf(out, "\n| | %s | %s | ratio |\n|---|---:|---:|---:|\n", first.title, second.title)
+		fmt.Fprintf(out, "\n| | %s | %s | ratio |\n|---|---:|---:|---:|\n",
+			first.title, second.title)
 		for _, row := range rows {
 			a, b := first.value(r, row), second.value(r, row)
 			if math.IsNaN(a) && math.IsNaN(b) {

@@ -44,7 +44,9 @@ func (c *comparison) compareTLS(ctx context.Context) error {
 		trials = append(trials, c.phasesTrial(systemsOf(1, c.kinds...), tlsPhases, setup))
 	}
 	if c.wants("reconnects") {
-		run := func(ctx context.Context, in *instance) error { return c.tlsReconnects(ctx, in, setup) }
+		run := func(ctx context.Context, in *instance) error {
+			return c.tlsReconnects(ctx, in, setup)
+		}
 		trials = append(trials, c.scenario("reconnects", ensembleSize, 0, run))
 	}
 	return c.run(ctx, benchmark{

@@ -27,7 +27,8 @@ type trial[S any] struct {
 	syncDisk bool
 
 	limit time.Duration // 0 for none
-	// keepGoing drops a system that fails and goes on with the others. The section names the failure.
+	// keepGoing drops a system that fails and goes on with the others. The section names the
+	// failure.
 	keepGoing bool
 }
 
@@ -152,21 +153,21 @@ func (t *trial[S]) runAlone(ctx context.Context, r *runner, sys system, round in
 }
 
 func (t *trial[S]) runSideBySide(ctx context.Context, r *runner) error {
-	var participants []*participant[S]
+	var all []*participant[S]
 	for _, sys := range t.systems {
 		p := &participant[S]{instance: &instance{system: sys, runner: r}}
 		defer p.stop()
 		if err := t.startParticipant(ctx, p); err != nil {
 			return err
 		}
-		participants = append(participants, p)
+		all = append(all, p)
 	}
 	if t.schedule == stepByStep {
-		return t.runStepByStep(ctx, r, participants)
+		return t.runStepByStep(ctx, r, all)
 	}
 	for round := range max(t.rounds, 1) {
 		for _, s := range t.steps {
-			if err := t.takeTurns(ctx, participants, s, round); err != nil {
+			if err := t.takeTurns(ctx, all, s, round); err != nil {
 				return err
 			}
 		}
@@ -174,13 +175,13 @@ func (t *trial[S]) runSideBySide(ctx context.Context, r *runner) error {
 	return nil
 }
 
-func (t *trial[S]) runStepByStep(ctx context.Context, r *runner, participants []*participant[S]) error {
+func (t *trial[S]) runStepByStep(ctx context.Context, r *runner, all []*participant[S]) error {
 	for _, s := range t.steps {
 		if err := t.awaitDisk(r); err != nil {
 			return err
 		}
 		for round := range cmp.Or(s.rounds, t.rounds, 1) {
-			if err := t.takeTurns(ctx, participants, s, round); err != nil {
+			if err := t.takeTurns(ctx, all, s, round); err != nil {
 				return err
 			}
 		}
@@ -202,8 +203,10 @@ func (t *trial[S]) startParticipant(ctx context.Context, p *participant[S]) (err
 }
 
 // takeTurns runs one round of a step.
-func (t *trial[S]) takeTurns(ctx context.Context, participants []*participant[S], s step[S], round int) error {
-	for _, p := range inOrder(participants, t.reverses(round)) {
+func (t *trial[S]) takeTurns(
+	ctx context.Context, all []*participant[S], s step[S], round int,
+) error {
+	for _, p := range inOrder(all, t.reverses(round)) {
 		if p.failed {
 			continue
 		}
