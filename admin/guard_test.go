@@ -347,9 +347,7 @@ func TestIsOpen(t *testing.T) {
 		}
 	}
 	g.setACL("/", anyoneRead, ownerAll)
-	if g.guard.IsOpen(&g.cfg.Admin, all) {
-		t.Error("open with a restricted ACL")
-	}
+	assert.False(t, g.guard.IsOpen(&g.cfg.Admin, all), "open with a restricted ACL")
 }
 
 func TestCommandLineIsHidden(t *testing.T) {

@@ -92,9 +92,7 @@ func TestCacheExpiry(t *testing.T) {
 				t.Error("only the older value should have expired")
 			}
 			pass(chunkLifetime / 2)
-			if isCached(t, &c, young, size) {
-				t.Error("the younger value has not expired")
-			}
+			assert.False(t, isCached(t, &c, young, size), "the younger value has not expired")
 		}
 	})
 }

@@ -198,13 +198,9 @@ func TestNextFile(t *testing.T) {
 	s.write(dynamic, s.apache(dynamic))
 	s.write(next, "server.1=a:1:2\nversion=100000005")
 	require.NoError(s, s.d.Activate(s.config(dynamic, "100000004")))
-	if !s.exists(next) {
-		t.Error("a proposal newer than the configuration in effect is gone")
-	}
+	assert.True(t, s.exists(next), "a proposal newer than the configuration in effect is gone")
 	require.NoError(s, s.d.Activate(s.config(dynamic, "100000005")))
-	if s.exists(next) {
-		t.Error("the active configuration is still proposed")
-	}
+	assert.False(t, s.exists(next), "the active configuration is still proposed")
 }
 
 func TestNoFileKeepsNothing(t *testing.T) {

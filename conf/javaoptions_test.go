@@ -114,9 +114,7 @@ func TestFileOfOptionsInJavaEnv(t *testing.T) {
 		t.Skip("shell files have no such paths")
 	}
 	o := envDir(t, texts{"java.env": "JVMFLAGS=@" + more}, nil)
-	if !loadValid(t, o).Auth.Enforce {
-		t.Error("the options in the file are not in effect")
-	}
+	assert.True(t, loadValid(t, o).Auth.Enforce, "the options in the file are not in effect")
 	for _, text := range []string{"ulimit -n 9; JVMFLAGS=@", "JDK_JAVA_OPTIONS=@"} {
 		o = envDir(t, texts{"java.env": text + more}, nil)
 		if len(loadValid(t, o).StartErrors()) == 0 {

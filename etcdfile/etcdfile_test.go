@@ -302,9 +302,7 @@ func TestSlowClientsHoldNoView(t *testing.T) {
 	sent := false
 	err := Send(v, t.TempDir(), nil, func(io.Reader, int64) error {
 		sent = true
-		if !v.closed {
-			t.Error("the view is open while the file is sent")
-		}
+		assert.True(t, v.closed, "the view is open while the file is sent")
 		return nil
 	})
 	require.NoError(t, err)

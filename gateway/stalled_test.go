@@ -32,9 +32,7 @@ func (n *stallingNode) Stalled() bool    { return n.stalled.Load() }
 func (n *stallingNode) Responsive() bool { return !n.stalled.Load() }
 
 func (n *stallingNode) Read(f func(*mvcc.Store)) {
-	if n.Stalled() {
-		n.t.Error("the state of a stalled node is read")
-	}
+	assert.False(n.t, n.Stalled(), "the state of a stalled node is read")
 	n.Node.Read(f)
 }
 

@@ -65,9 +65,7 @@ func TestUnreadShares(t *testing.T) {
 		t.Error("the memory that is left is 125 bytes")
 	}
 	c[0].release(500)
-	if !c[4].tryTake(500) {
-		t.Error("released bytes are not available")
-	}
+	assert.True(t, c[4].tryTake(500), "released bytes are not available")
 	c[4].Close()
 	c[4].release(500) // gRPC may free the answers later
 	assert.EqualValues(t, 250+125+100, c[0].unread.used, "bytes are used")
@@ -75,9 +73,7 @@ func TestUnreadShares(t *testing.T) {
 
 func TestUnreadWaits(t *testing.T) {
 	u, c := clients(t, 1000, 2)
-	if !c[0].tryTake(600) {
-		t.Fatal("no memory")
-	}
+	require.True(t, c[0].tryTake(600), "no memory")
 	large, small, other := startWaiting(t, c[0], 250), startWaiting(t, c[0], 1), startWaiting(t, c[1], 450)
 	c[0].release(200)
 	require.NoError(t, <-other)

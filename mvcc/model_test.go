@@ -187,7 +187,5 @@ func TestCompactFewOfMany(t *testing.T) {
 		s.do(put(string(numberedKey(i%1000)), "", 0), nil)
 	}
 	s.do(&pb.CompactionRequest{Revision: s.Revision()}, nil)
-	if s.CompactStep(1) {
-		t.Error("one step is not enough for one replaced version")
-	}
+	assert.False(t, s.CompactStep(1), "one step is not enough for one replaced version")
 }

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -14,7 +15,5 @@ func TestNestingWithLargeFieldNumbers(t *testing.T) {
 			b = protowire.AppendBytes(protowire.AppendVarint(nil, (1<<32+field)<<3|2), b)
 		}
 	}
-	if Decodable(b) {
-		t.Error("a transaction that is nested too deeply is accepted")
-	}
+	assert.False(t, Decodable(b), "a transaction that is nested too deeply is accepted")
 }

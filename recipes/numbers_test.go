@@ -34,12 +34,8 @@ func TestCounter(t *testing.T) {
 		n := NewCounter(client(t), p, layout)
 		v := must.Get(n.Value(ctx))(t)
 		assert.EqualValues(t, adders*times*3, v)
-		if swapped := must.Get(n.CompareAndSet(ctx, 1, 2))(t); swapped {
-			t.Error("swapped another value")
-		}
-		if swapped := must.Get(n.CompareAndSet(ctx, adders*times*3, -5))(t); !swapped {
-			t.Error("not swapped")
-		}
+		assert.False(t, must.Get(n.CompareAndSet(ctx, 1, 2))(t), "swapped another value")
+		assert.True(t, must.Get(n.CompareAndSet(ctx, adders*times*3, -5))(t), "not swapped")
 		require.NoError(t, n.Set(ctx, -7))
 		assert.EqualValues(t, -6, must.Get(n.Add(ctx, 1))(t), "-7+1")
 	}

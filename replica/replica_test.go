@@ -127,23 +127,17 @@ func TestPipelineKeepsOrder(t *testing.T) {
 	f.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: 0})
 	f.submit(c, 5, proto.OpSync, &proto.PathRequest{Path: "/n"})
 	f.submit(c, 6, proto.OpPing, nil)
-	if !c.Busy() {
-		t.Fatal("connection with writes in flight is not busy")
-	}
+	require.True(t, c.Busy(), "connection with writes in flight is not busy")
 	f.want(f.commit(),
 		"a: reply 1 OK 0x2", "a: reply 2 NODEEXISTS 0x3", "a: reply 3 OK 0x3", "a: reply 4 OK 0x4", "a: reply 5 OK 0x4", "a: reply -2 OK 0x4")
-	if c.Busy() {
-		t.Fatal("connection without writes in flight is busy")
-	}
+	require.False(t, c.Busy(), "connection without writes in flight is busy")
 }
 
 func TestSyncWithNothingOutstanding(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
-	if !f.r.HasReadyRequests() {
-		t.Fatal("the sync is not pending")
-	}
+	require.True(t, f.r.HasReadyRequests(), "the sync is not pending")
 	f.want(f.commit(), "a: reply 1 OK 0x1")
 }
 
@@ -152,9 +146,7 @@ func TestSyncInEmptyEpoch(t *testing.T) {
 	c := f.connect("a")
 	require.NoError(t, f.r.locked().start(leading, proto.MakeZxid(1, 0)))
 	f.submit(c, 1, proto.OpSync, &proto.PathRequest{Path: "/"})
-	if !f.r.HasReadyRequests() {
-		t.Fatal("the sync is not pending")
-	}
+	require.True(t, f.r.HasReadyRequests(), "the sync is not pending")
 	f.want(f.commit(), "a: reply 1 OK 0x1")
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 )
@@ -16,9 +17,7 @@ func TestWatchesOfClosedConnAreSwept(t *testing.T) {
 		f.r.Register(old, Watch{Path: fmt.Sprint("/n", i)})
 	}
 	f.r.Disconnect(old)
-	if !f.r.MustSweep() {
-		t.Fatal("all watches were removed at once")
-	}
+	require.True(t, f.r.MustSweep(), "all watches were removed at once")
 	c := f.connect("new") // must not inherit the watches that are left
 	f.submit(c, 1, proto.OpCreate, create("/n0", 0))
 	if got := f.commit(); len(got) != 1 {

@@ -128,9 +128,7 @@ func TestRestoreDropsPendingRequests(t *testing.T) {
 		s.state.RUnlock()
 		require.NoError(t, <-restored)
 		wait.Until(t, "the connection is gone", func() bool { return s.Server().Connections == 0 && s.inFlight() == 0 })
-		if s.exists("/x") {
-			t.Fatal("a request from before the restore was executed")
-		}
+		require.False(t, s.exists("/x"), "a request from before the restore was executed")
 	}
 }
 

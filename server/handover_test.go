@@ -58,9 +58,7 @@ func TestHandOverDoesNotWaitForDisk(t *testing.T) {
 	leader.disk.Close(t)
 	newClient(t, a.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
 	leader.HandOver(t.Context())
-	if leader.Server.Server().Serving {
-		t.Error("the server still leads")
-	}
+	assert.False(t, leader.Server.Server().Serving, "the server still leads")
 	awaitLeaderAmong(t, a, b)
 }
 
@@ -156,9 +154,7 @@ func testFullLeaderHandsOver(t *testing.T, inOtherWrite bool) {
 	own.Closed()
 	awaitLeaderAmong(t, a, b)
 	newClient(t, b.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))
-	if !leader.DiskHangs() {
-		t.Error("the old leader takes clients")
-	}
+	assert.True(t, leader.DiskHangs(), "the old leader takes clients")
 	release()
 	awaitHealthy(t, leader.Server)
 	newClient(t, leader.Server).Must(1, proto.OpSetData, zktest.Set("/", nil))

@@ -72,9 +72,7 @@ func TestFollowerWithHangingDisk(t *testing.T) {
 		return follower.loop.log.full()
 	})
 	readUntilClosed(holder, "/lock")
-	if !leader.exists("/lock") {
-		t.Error("the client has noticed only after it had lost its lock")
-	}
+	assert.True(t, leader.exists("/lock"), "the client has noticed only after it had lost its lock")
 	checkUnhealthy(t, follower.Server, "transaction log")
 	release()
 	awaitHealthy(t, follower.Server)

@@ -39,9 +39,7 @@ func TestThrottledOpsKeepOrder(t *testing.T) {
 		assert.Equal(t, want, hdr)
 	}
 	r.Closed()
-	if s.exists("/a") {
-		t.Error("a refused write was executed")
-	}
+	assert.False(t, s.exists("/a"), "a refused write was executed")
 	assert.EqualValues(t, 4, s.env.Metrics.ThrottledOps.Count(), "throttled")
 }
 

@@ -68,9 +68,7 @@ func TestAbandonedPutStaysInFlight(t *testing.T) {
 		s.loop.turns.EndWrite(w, false)
 		return ok
 	}
-	if hasRoom() {
-		t.Error("the put does not count any more")
-	}
+	assert.False(t, hasRoom(), "the put does not count any more")
 	resume()
 	wait.Until(t, "room in the window", hasRoom)
 }

@@ -296,9 +296,7 @@ func TestQueuesOfALearnerThatWritesItsHistory(t *testing.T) {
 			}
 			l.member.Recv(leader.id(), ping)
 		}
-		if !g.ensemble.diskIsBehind() {
-			t.Error("the link is still read after 128 MiB")
-		}
+		assert.True(t, g.ensemble.diskIsBehind(), "the link is still read after 128 MiB")
 	})
 	release()
 	writer.Must(1, proto.OpCreate, zktest.Create("/last", proto.Persistent))
@@ -330,9 +328,7 @@ func TestLeaderReadsPastItsLogUpToALimit(t *testing.T) {
 	}
 	wait.Until(t, "a leader that reads its links with 127 MiB", func() bool { return !isBehind() })
 	q.current.Add(127, txn)
-	if !isBehind() {
-		t.Error("the leader still reads its links with 128 MiB")
-	}
+	assert.True(t, isBehind(), "the leader still reads its links with 128 MiB")
 }
 
 func TestFollowerIsFedFromTheLogEachTimeItFallsBehind(t *testing.T) {

@@ -37,9 +37,7 @@ func TestOrphanRemovalIsDurable(t *testing.T) {
 	require.NoError(t, store.Close())
 
 	s, stop = startServer(t, cfg)
-	if s.exists("/orphan") {
-		t.Fatal("the orphan is there")
-	}
+	require.False(t, s.exists("/orphan"), "the orphan is there")
 	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/a", 0))
 	require.NoError(t, stop())
 	again, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})

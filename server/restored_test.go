@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
@@ -288,9 +289,7 @@ func TestMemberWithLaterKeysKeepsItsFiles(t *testing.T) {
 	late.start()
 	late.awaitProblem("diverged.*")
 	late.awaitProblem("The old keys are in")
-	if !late.filesHave("diverged.*", "/undone11") {
-		t.Error("no file diverged.* has /undone11")
-	}
+	assert.True(t, late.filesHave("diverged.*", "/undone11"), "no file diverged.* has /undone11")
 }
 
 // Without digests nothing could find the difference, so the member must get a snapshot.
@@ -302,9 +301,7 @@ func TestNoTruncationAcrossEpochsWithoutDigests(t *testing.T) {
 	restartAll(all[:2]...)
 	createOn(all[:2], "later", 1)
 	restartAll(all[2])
-	if !all[2].has("/new0") {
-		t.Error("the member serves without /new0")
-	}
+	assert.True(t, all[2].has("/new0"), "the member serves without /new0")
 }
 
 func TestLeaderWithWrongTreeResigns(t *testing.T) {

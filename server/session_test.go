@@ -185,9 +185,7 @@ func TestExpiryRemovesEphemeralsOfManySessionsAtOnce(t *testing.T) {
 	created, deleted := 0, 0
 	for deleted < n {
 		hdr, body, ok := watcher.Next()
-		if !ok {
-			t.Fatal("the watcher was disconnected")
-		}
+		require.True(t, ok, "the watcher was disconnected")
 		d := proto.NewDecoder(body)
 		var ev proto.WatcherEvent
 		ev.Decode(&d)

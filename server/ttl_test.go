@@ -65,9 +65,7 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 			cfg.Tree.ContainerCheck = 50 * time.Millisecond
 			r, logs, _ = start(true)
 			wait.Until(t, "the node whose time is over is removed", func() bool { return !exists(r, "/moment") })
-			if !exists(r, "/hour") {
-				t.Error("the other one is removed too")
-			}
+			assert.True(t, exists(r, "/hour"), "the other one is removed too")
 			assert.Zero(t, logs.FilterFieldKey("nodes").Len(), "warnings about nodes")
 		})
 	}

@@ -107,9 +107,7 @@ func pausesCauseNoElection(t testing.TB) {
 	s.RunUntil(s.now + 3*Second)
 	h.Resume()
 	s.RunUntil(s.now + 50*Millisecond)
-	if h.m.DiskHangs() {
-		t.Error("the time of the suspension counts")
-	}
+	assert.False(t, h.m.DiskHangs(), "the time of the suspension counts")
 	s.finish()
 }
 

@@ -222,9 +222,7 @@ func leaderWithoutFollowers(t testing.TB) {
 	for _, h := range s.others(leader) {
 		h.Crash(true)
 	}
-	if !s.Await(Second, func() bool { return !leader.m.Serving() }) {
-		t.Fatal("it still serves")
-	}
+	require.True(t, s.Await(Second, func() bool { return !leader.m.Serving() }), "it still serves")
 }
 
 // A dead link is replaced although its follower alone is no quorum.

@@ -212,9 +212,7 @@ func corruptLogWithEtcd(t testing.TB) {
 		s.corruptLog(h)
 		s.RunUntil(s.now + 2*Second)
 		h.start()
-		if !h.m.Lost() {
-			t.Fatal("the damage is not noticed")
-		}
+		require.True(t, h.m.Lost(), "the damage is not noticed")
 		s.await("service", func() bool { return h.up && h.m.Serving() })
 		s.finish()
 	}

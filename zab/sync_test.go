@@ -61,9 +61,7 @@ func TestSlowLogQuery(t *testing.T) {
 		w.advanceTime(w.timing.pingInterval())
 		w.runUntilIdle()
 	}
-	if !h.leader.peer(1).snap {
-		t.Error("no snapshot")
-	}
+	assert.True(t, h.leader.peer(1).snap, "no snapshot")
 }
 
 // TestLearnerIsFull checks the limit on the packets that wait until the history is durable.

@@ -107,9 +107,7 @@ func TestRestartKeepsPortsDataAndSessions(t *testing.T) {
 	for range 2 { // the second time it is running
 		s.Restart()
 		checkWritten(t, s, "a")
-		if !exists(t, s, "/ephemeral") {
-			t.Error("the session has ended")
-		}
+		assert.True(t, exists(t, s, "/ephemeral"), "the session has ended")
 	}
 }
 
@@ -182,9 +180,7 @@ func TestExpireSession(t *testing.T) {
 		id := c.SessionID()
 		before()
 		through.ExpireSession(id)
-		if exists(t, through, "/ephemeral") {
-			t.Error("the ephemeral node still exists")
-		}
+		assert.False(t, exists(t, through, "/ephemeral"), "the ephemeral node still exists")
 	}
 	t.Run("standalone", func(t *testing.T) {
 		s := Start(t)

@@ -58,7 +58,5 @@ func TestHostIsCheckedWithoutJSONGateway(t *testing.T) {
 		assert.Equal(t, want, passes(base), "%s:", base)
 	}
 	f.JSON = true
-	if !passes("http://page.example") {
-		t.Error("the reports are stricter than the JSON gateway")
-	}
+	assert.True(t, passes("http://page.example"), "the reports are stricter than the JSON gateway")
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,7 +40,5 @@ func TestUnitSharesTmp(t *testing.T) {
 			writable = writable || strings.Contains(value, "-/tmp ")
 		}
 	}
-	if !writable {
-		t.Error("/tmp is not writable")
-	}
+	assert.True(t, writable, "/tmp is not writable")
 }

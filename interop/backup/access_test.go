@@ -33,9 +33,7 @@ func TestZnodePermissions(t *testing.T) {
 	require.NoError(t, errorOf(c.SetACL("/", acl, -1)))
 	c.MustCreate("/secret", "", 0)
 	p.wait(1, "all permissions on /")
-	if contains(dir+"/*/log", "secret") {
-		t.Error("the backup has continued without permission")
-	}
+	assert.False(t, contains(dir+"/*/log", "secret"), "the backup has continued without permission")
 	zebu(t, 1, "access denied", "backup", n.admin, dir, "--auth", "digest:admin:wrong")
 	zebu(t, 0, "Saved", "backup", n.admin, dir, "--auth", "digest:admin:pw")
 	zebu(t, 1, "admin.snapshot.enabled", "backup", startNode(t, "admin.snapshot.enabled=false").admin, t.TempDir())

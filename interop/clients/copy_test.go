@@ -237,9 +237,7 @@ func TestCopyRoundTrip(t *testing.T) {
 	lines, s := mustCopy(t, 0, src, servers[1].Addr+"/far/away/copy", "--dry-run")
 	assert.Equal(t, copyNodes+1, s.Created)
 	assert.Len(t, lines, s.Created)
-	if reached("/far", 0)() {
-		t.Fatal("a dry run has created something")
-	}
+	require.False(t, reached("/far", 0)(), "a dry run has created something")
 
 	r := startCopy(t, src, p.Addr()+"/far/away/copy")
 	wait.Until(t, "copied nodes", reached("/far/away/copy", 2000))

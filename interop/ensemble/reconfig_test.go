@@ -79,9 +79,7 @@ func reconfigure(t *testing.T, e *peertest.Ensemble, joiner string) {
 	e.Stop(3)
 	peertest.CreateNodes(t, []*peertest.Client{atFollower, connectAsSuper(t, four)}, "/resigned", 150)
 	e.RequireSameData()
-	if atFollower.Expired() {
-		t.Error("the session was lost")
-	}
+	assert.False(t, atFollower.Expired(), "the session was lost")
 
 	for range 2 { // the second time with each other's files
 		e.Stop(2)

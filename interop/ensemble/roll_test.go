@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -79,9 +80,7 @@ func roll(t *testing.T, kinds []string, end func(*peertest.Ensemble, int)) {
 	if g.Expired() || g.SessionID() != g.firstSession {
 		t.Errorf("go-zookeeper's session %x became %x", g.firstSession, g.SessionID())
 	}
-	if p.lost {
-		t.Error("kazoo lost its session")
-	}
+	assert.False(t, p.lost, "kazoo lost its session")
 	if n := e.Digests.NumChecked(); n < 5 {
 		t.Errorf("digests compared at %d zxids only", n)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -176,9 +177,7 @@ func rollToTLS(t *testing.T, second string) {
 	for _, c := range e.Connect(30 * time.Second) {
 		g.written.check(t, c, "/go", "/go-ephemeral", g.firstSession)
 	}
-	if g.Expired() {
-		t.Error("the session has expired")
-	}
+	assert.False(t, g.Expired(), "the session has expired")
 }
 
 // TestNewAuthority replaces the authority in three steps. Members 2 and 3 never restart. Member 1

@@ -101,7 +101,5 @@ func TestRevocationWithoutRestart(t *testing.T) {
 		t.Error("the new list is not in use")
 	}
 	require.NoError(t, os.WriteFile(crl, []byte("damaged"), 0o600))
-	if served(clientTLS(authority, a)) {
-		t.Error("a damaged list allows a revoked certificate")
-	}
+	assert.False(t, served(clientTLS(authority, a)), "a damaged list allows a revoked certificate")
 }

@@ -253,7 +253,7 @@ func (s *storm) slowDisk(m *peertest.Member, r *rand.Rand) func() {
 	return func() {
 		// A process that has exited cannot be traced. requireRunning judges the exit.
 		if err := s.endSlowDisk(server); err != nil && !s.mayExit(m) && !hasEnded(server) {
-			s.T.Error(err)
+			s.T.Errorf("cannot end the delay of the syncs of member %d: %v", m.ID, err)
 		}
 	}
 }

@@ -42,9 +42,7 @@ func TestReduce(t *testing.T) {
 			ends[e.Msg]++
 		}
 	}
-	if !crashed {
-		t.Error("the crash is left out")
-	}
+	assert.True(t, crashed, "the crash is left out")
 	for msg, n := range ends {
 		if n != 2 {
 			t.Fatalf("message %d has %d ends, want 2", msg, n)

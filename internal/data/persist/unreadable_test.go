@@ -65,9 +65,7 @@ func TestUnreadableMarkOfIncompleteHistory(t *testing.T) {
 	s.failReads("incomplete", syscall.EIO)
 	require.NoError(s, s.recover())
 	defer s.stop()
-	if !s.r.Disk.Lost {
-		t.Error("the member votes")
-	}
+	assert.True(t, s.r.Disk.Lost, "the member votes")
 }
 
 func TestLackOfMemoryIsNoDamage(t *testing.T) {

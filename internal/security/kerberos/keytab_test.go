@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -83,9 +84,7 @@ func TestReload(t *testing.T) {
 	writeKeytab(t, path, testKey{"alice", 1, aes256SHA1, "x"})
 	reload(false, "has no key for zookeeper/zk1.example.com@EXAMPLE.COM, but for alice@EXAMPLE.COM")
 	reload(false, "")
-	if !accepts(zk1Key) {
-		t.Error("the previous key is not in effect any more")
-	}
+	assert.True(t, accepts(zk1Key), "the previous key is not in effect any more")
 	require.NoError(t, os.Remove(path))
 	reload(false, "keytab of zookeeper/zk1.example.com@EXAMPLE.COM: stat "+path)
 	writeKeytab(t, path, newer, zk1Key)

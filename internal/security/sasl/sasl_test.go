@@ -79,9 +79,7 @@ func TestClientAgainstRecordedServers(t *testing.T) {
 			if err != nil || string(response) != tt.response {
 				t.Errorf("response %s, %v, want %s", response, err, tt.response)
 			}
-			if c.Done() {
-				t.Error("done before the server has proved anything")
-			}
+			assert.False(t, c.Done(), "done before the server has proved anything")
 			last, err := c.Step([]byte(tt.rspauth))
 			require.NoError(t, err)
 			assert.Nil(t, last)

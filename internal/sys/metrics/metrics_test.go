@@ -124,9 +124,7 @@ func TestFullSetTakesNoLock(t *testing.T) {
 	s.byKey.mu.Lock()
 	unlock := time.AfterFunc(time.Minute, s.byKey.mu.Unlock)
 	s.Add("new", 1)
-	if !unlock.Stop() {
-		t.Error("Add has waited for the lock")
-	}
+	assert.True(t, unlock.Stop(), "Add has waited for the lock")
 }
 
 func TestServerRegistersEveryField(t *testing.T) {

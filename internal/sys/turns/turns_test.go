@@ -92,13 +92,9 @@ func TestQuietClientStaysQuietDuringAPause(t *testing.T) {
 	for range 100 {
 		s.TryWrite(&c, RequestCost)
 	}
-	if s.IsBusy(&c) {
-		t.Error("busy after 100 small writes")
-	}
+	assert.False(t, s.IsBusy(&c), "busy after 100 small writes")
 	s.TryWrite(&c, large)
-	if !s.IsBusy(&c) {
-		t.Error("not busy after a large write")
-	}
+	assert.True(t, s.IsBusy(&c), "not busy after a large write")
 }
 
 func TestOnlyAnotherQuietClientTightensTheLimits(t *testing.T) {
@@ -108,18 +104,12 @@ func TestOnlyAnotherQuietClientTightensTheLimits(t *testing.T) {
 		s.Served(&a)
 		s.MarkBusy(&a)
 		s.Served(&a)
-		if s.IsTight() {
-			t.Error("tight for one busy client")
-		}
+		assert.False(t, s.IsTight(), "tight for one busy client")
 		s.Served(&b)
 		s.MarkBusy(&a)
-		if !s.IsTight() {
-			t.Error("not tight beside a quiet client")
-		}
+		assert.True(t, s.IsTight(), "not tight beside a quiet client")
 		time.Sleep(memory)
-		if s.IsTight() {
-			t.Error("still tight when the quiet client is idle")
-		}
+		assert.False(t, s.IsTight(), "still tight when the quiet client is idle")
 	})
 }
 

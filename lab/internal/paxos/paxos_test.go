@@ -17,9 +17,7 @@ func TestNewLeader(t *testing.T) {
 	require.Empty(t, r.Messages)
 	require.EqualValues(t, 2, r.AfterSync[0].Slot)
 	s.Recv(Message{Type: P1b, From: 1, Ballot: 6, Values: []PValue{{4, 2, 21}, {1, 5, 50}}})
-	if s.Propose(60) {
-		t.Fatal("the server proposes with one promise of three")
-	}
+	require.False(t, s.Propose(60), "the server proposes with one promise of three")
 	s.Recv(Message{Type: P1b, From: 2, Ballot: 6, Values: []PValue{{2, 2, 20}, {2, 5, 51}}})
 	s.Propose(60)
 	want := []PValue{{6, 2, 21}, {6, 3, NoOp}, {6, 4, NoOp}, {6, 5, 51}, {6, 6, 60}}

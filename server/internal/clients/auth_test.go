@@ -334,9 +334,7 @@ func TestEnforcedAuthIsCheckedFirst(t *testing.T) {
 	assert.Equal(t, proto.ErrSessionClosedRequireSASL, loginWithPassword(r, "bob", "wrong"),
 		"wrong password")
 	r.Closed()
-	if s.exists("/x") {
-		t.Error("a refused write was executed")
-	}
+	assert.False(t, s.exists("/x"), "a refused write was executed")
 }
 
 // TestFailedAuthenticationsAreCounted checks the count after wrong schemes and wrong passwords.

@@ -94,9 +94,7 @@ func TestHugeBatchIsNoSlowDisk(t *testing.T) {
 	huge := commitJob{batch: &mvcc.Batch{Ops: make([]mvcc.Op, 1_000_000), Bytes: 100 << 20}}
 	s.queue.push(huge)
 	s.queue.push(huge)
-	if s.IsBacklogFull() {
-		t.Error("the member stops reading its links")
-	}
+	assert.False(t, s.IsBacklogFull(), "the member stops reading its links")
 	s.committer.startWriting(0, huge.parts())
 	if took := s.Writing(20_000); took > 1000 {
 		t.Errorf("the write counts as hanging for %d ms", took)

@@ -93,9 +93,7 @@ func TestTLSIsNeverDropped(t *testing.T) {
 	url, _ := s.chooseAdminServer(c, s.entryPorts())
 	assert.Empty(t, url)
 	assert.Contains(t, s.whyNoAdminServer(c), "no TLS")
-	if !s.usesTLS("zk2:2181") {
-		t.Error("a client port gets plain text")
-	}
+	assert.True(t, s.usesTLS("zk2:2181"), "a client port gets plain text")
 }
 
 // TestFindZooKeeper finds members by the server lines in the answer to conf.

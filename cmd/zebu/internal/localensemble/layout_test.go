@@ -140,7 +140,5 @@ func TestLayoutKeepsCertificates(t *testing.T) {
 		t.Fatalf("the next run would not keep TLS, ports and certificates: %+v, %v", next, err)
 	}
 	next.observers++
-	if next.hasCerts() {
-		t.Error("a new observer would get no certificate")
-	}
+	assert.False(t, next.hasCerts(), "a new observer would get no certificate")
 }

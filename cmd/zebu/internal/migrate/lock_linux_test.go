@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
@@ -40,9 +41,7 @@ func TestNoServerStopsWithoutLock(t *testing.T) {
 func TestLockIsHeldFromAgreementToEnd(t *testing.T) {
 	m := newSimulated(t)
 	m.atChange = func() {
-		if !m.isLocked {
-			t.Fatal("the command changes something without the lock")
-		}
+		require.True(t, m.isLocked, "the command changes something without the lock")
 	}
 	decline := func(context.Context, string) error { return errors.New("declined") }
 	for _, isUndo := range []bool{false, true} {
@@ -56,9 +55,7 @@ func TestLockIsHeldFromAgreementToEnd(t *testing.T) {
 
 		m.atLock, m.roles[2] = func() {}, status.Follower
 		m.expect(Options{Undo: isUndo}, " serves a")
-		if m.isLocked {
-			t.Error("the lock is held after the end")
-		}
+		assert.False(t, m.isLocked, "the lock is held after the end")
 	}
 }
 

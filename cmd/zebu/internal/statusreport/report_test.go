@@ -76,9 +76,7 @@ func TestReport(t *testing.T) {
 func TestDown(t *testing.T) {
 	leader := tooltest.FakeServer(t, tooltest.Full(tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x100000009")))
 	out, healthy := report(t, []string{leader, tooltest.UnusedAddr(t)}, false)
-	if healthy {
-		t.Error("the ensemble is healthy")
-	}
+	assert.False(t, healthy, "the ensemble is healthy")
 	tooltest.Golden(t, "down.golden", out)
 }
 
@@ -88,9 +86,7 @@ func TestDiscovery(t *testing.T) {
 	w := tooltest.Words{"srvr": tooltest.Srvr(tooltest.ZebuVersion, "standalone", "0x5"), "mntr": tooltest.ApacheMntr + mntr}
 	for name, asJSON := range map[string]bool{"discovery.golden": false, "discovery-json.golden": true} {
 		out, healthy := report(t, []string{tooltest.FakeServer(t, w)}, asJSON)
-		if !healthy {
-			t.Error("the server is not healthy")
-		}
+		assert.True(t, healthy, "the server is not healthy")
 		tooltest.Golden(t, name, out)
 	}
 }

@@ -90,7 +90,5 @@ func TestManyWatchesAreNotListedAtOnce(t *testing.T) {
 	v := &watchesView{ensemble: restarted()}
 	v.ensemble.last.Servers[0].Monitor["watch_count"] = fmt.Sprint(maxListedWatches + 1)
 	v.start(nil)
-	if v.loading {
-		t.Error("the view asks the server")
-	}
+	assert.False(t, v.loading, "the view asks the server")
 }
