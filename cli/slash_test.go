@@ -21,9 +21,8 @@ func TestWithoutSlash(t *testing.T) {
 		{"ls", []string{"/"}, []string{"/"}},
 		{"create", []string{"/a/", "/x/"}, []string{"/a/", "/x/"}},
 	} {
-		if got := withoutSlash(commands[c.name], slices.Clone(c.args)); !slices.Equal(got, c.want) {
-			t.Errorf("%s %q: %q, want %q", c.name, c.args, got, c.want)
-		}
+		assert.Equal(t, c.want, withoutSlash(commands[c.name], slices.Clone(c.args)),
+			"%s %q", c.name, c.args)
 	}
 }
 

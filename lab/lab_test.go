@@ -116,9 +116,7 @@ func TestSweepIsDeterministic(t *testing.T) {
 	_, a, err := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8)
 	require.NoError(t, err)
 	_, b, _ := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8)
-	if !slices.Equal(a.Stats, b.Stats) {
-		t.Errorf("the statistics differ:\n%+v\n%+v", a.Stats, b.Stats)
-	}
+	assert.Equal(t, b.Stats, a.Stats, "the statistics differ")
 	assert.Equal(t, 8, a.Seeds)
 	assert.Zero(t, a.Violations)
 }

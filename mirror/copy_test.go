@@ -141,9 +141,8 @@ func TestCopy(t *testing.T) {
 			if _, reported := run(t, c.o, src+"/s", dst+"/d", (*mirror.Mirror).Copy); strings.Join(reported, ",") != c.reported {
 				t.Errorf("reported %q, want %q", reported, c.reported)
 			}
-			if got, want := tree(t, b, "/"), at("/d", c.want); !slices.Equal(got, want) {
-				t.Errorf("copied\n%q, want\n%q", got, want)
-			}
+			got, want := tree(t, b, "/"), at("/d", c.want)
+			assert.Equal(t, want, got, "copied")
 			if got, want := tree(t, a, "/"), at("/s", c.src); !slices.Equal(got, want) {
 				t.Errorf("the source has become\n%q, from\n%q", got, want)
 			}

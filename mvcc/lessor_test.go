@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -16,9 +15,7 @@ func TestLessor(t *testing.T) {
 	l := NewLessor(0, []Lease{{ID: 1, TTL: 10}, {ID: 2, TTL: 100, Remaining: 20}}, 500)
 	expired := func(now proto.Millis, want ...LeaseID) {
 		t.Helper()
-		if got := l.Expired(now, 100); !slices.Equal(got, want) {
-			t.Errorf("expired at %d: %v, want %v", now, got, want)
-		}
+		assert.Equal(t, want, l.Expired(now, 100), "expired at %d", now)
 	}
 	renew := func(now proto.Millis, id LeaseID, ttl int64, want Renewal) {
 		t.Helper()

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -373,9 +372,7 @@ func TestAlarms(t *testing.T) {
 		for _, m := range s.do(&pb.AlarmRequest{Action: a, MemberID: member, Alarm: kind}, nil).(*pb.AlarmResponse).Alarms {
 			got = append(got, m.MemberID)
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("%v %d %v: %v, want %v", a, member, kind, got, want)
-		}
+		assert.Equal(t, want, got, "%v %d %v", a, member, kind)
 	}
 	txn := func(list ...*pb.RequestOp) Message { return &pb.TxnRequest{Failure: list} }
 	alarm(pb.AlarmRequest_ACTIVATE, 1, pb.AlarmType_NONE)

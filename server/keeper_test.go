@@ -277,9 +277,8 @@ func TestKeeperListRecursive(t *testing.T) {
 	_, c := startKeeper(t, "/d", "/d/a", "/d/a/x", "/d/a/x/y", "/d/b", "/d/b/z")
 	all := []string{"/d/b", "/d/a", "/d/b/z", "/d/a/x", "/d/a/x/y"}
 	for limit := range 7 {
-		if got := c.descendants("/d", limit); !slices.Equal(got, all[:min(limit, 5)]) {
-			t.Errorf("limit %d: %v, want %v", limit, got, all[:min(limit, 5)])
-		}
+		got := c.descendants("/d", limit)
+		assert.Equal(t, all[:min(limit, 5)], got, "limit %d", limit)
 	}
 	c.expect(507, fields{"/", 2}, proto.OK, 2, "/d", "/zookeeper")
 	c.restrict("/d/a", 0)

@@ -435,9 +435,7 @@ func TestPurge(t *testing.T) {
 				for _, f := range files {
 					got = append(got, f.zxid)
 				}
-				if !slices.Equal(got, want) {
-					t.Errorf("%s %v, want %v", prefix, got, want)
-				}
+				assert.Equal(t, want, got, prefix)
 			}
 		})
 	}

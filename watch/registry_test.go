@@ -3,7 +3,6 @@ package watch
 import (
 	"fmt"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"unsafe"
@@ -75,9 +74,8 @@ func TestTrigger(t *testing.T) {
 			r := New()
 			tt.add(r)
 			for _, f := range tt.fires {
-				if got := r.Trigger(nil, f.ev, f.path); !slices.Equal(got, f.want) {
-					t.Errorf("Trigger(%d, %q) = %v, want %v", f.ev, f.path, got, f.want)
-				}
+				assert.Equal(t, f.want, r.Trigger(nil, f.ev, f.path),
+					"Trigger(%d, %q)", f.ev, f.path)
 			}
 		})
 	}

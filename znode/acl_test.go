@@ -65,9 +65,7 @@ func TestFixupACL(t *testing.T) {
 		t.Errorf("got %v %v, want %v", got, err, want)
 	}
 	got, _ = New(Options{}).FixupACL(nil, []proto.ACL{{Perms: 3, ID: id("auth", "")}}, who)
-	if want := want[:1]; !slices.Equal(got, want) {
-		t.Errorf("without SASL and x509: got %v, want %v", got, want)
-	}
+	assert.Equal(t, want[:1], got, "without SASL and x509")
 	if got, err := New(Options{NoDigestACL: true}).FixupACL(nil, []proto.ACL{{Perms: 3, ID: id("auth", "")}}, who); err != proto.ErrInvalidACL {
 		t.Errorf("without digest: got %v %v, want ErrInvalidACL", got, err)
 	}

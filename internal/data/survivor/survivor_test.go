@@ -179,9 +179,7 @@ func TestDamagedSurvivorIsRefused(t *testing.T) {
 	_, err := Recover(t.Context(), m.config(), Options{})
 	assert.ErrorContains(t, err, "damaged")
 	assert.NotContains(t, err.Error(), workName)
-	if !maps.Equal(m.files(m.dir), old) {
-		t.Error("the files have changed")
-	}
+	assert.Equal(t, old, m.files(m.dir), "the files have changed")
 }
 
 func TestOthersAnswer(t *testing.T) {

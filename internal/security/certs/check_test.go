@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,9 +84,7 @@ func TestCheck(t *testing.T) {
 				}
 				got = append(got, fmt.Sprintf("%s: %s: %s", kind, f.Key, f.Text))
 			}
-			if !slices.Equal(got, c.want) {
-				t.Errorf("got  %q\nwant %q", got, c.want)
-			}
+			assert.Equal(t, c.want, got)
 		})
 	}
 }

@@ -3,7 +3,6 @@ package textfile
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -28,8 +27,6 @@ func TestPasswords(t *testing.T) {
 		"ä":         {"ä", "Ã¤"},
 		"\xff\xfea": {"\xff\xfea", "ÿþa"},
 	} {
-		if got := Passwords([]byte(file)); !slices.Equal(got, want) {
-			t.Errorf("%q: %q, want %q", file, got, want)
-		}
+		assert.Equal(t, want, Passwords([]byte(file)), "%q", file)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -50,9 +49,7 @@ func TestReportStart(t *testing.T) {
 			reportStart(t.Context(), member, func(message string) {
 				got = append(got, time.Since(start).String()+" "+message)
 			})
-			if !slices.Equal(got, tt.want) {
-				t.Errorf("%q, want %q", got, tt.want)
-			}
+			assert.Equal(t, tt.want, got)
 		})
 	}
 }
