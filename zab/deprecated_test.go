@@ -22,7 +22,7 @@ func TestFormerNamesOfALeaderStillWork(t *testing.T) {
 	assert.Equal(t, Census{Learners: 1, SyncedObservers: 1}, l.Census(), "counts")
 
 	l = servingLeader(t, LeaderOptions{}, 2).leader
-	checkError(t, "transfer", l.HandOver(2), nil)
+	assert.ErrorIs(t, l.HandOver(2), nil, "transfer")
 	assert.True(t, l.HandingOver(), "transferring")
 	heir, _ := l.Heir()
 	assert.Equal(t, proto.Successor{ID: 2, Epoch: 2}, heir, "successor")

@@ -102,6 +102,6 @@ func TestOnlyAMembersLaterEpochEndsTheRole(t *testing.T) {
 		info.Zxid = proto.MakeZxid(c.accepted, 0)
 		p.LinkUp(c.id)
 		p.Recv(c.id, info)
-		checkError(t, c.name, p.Ready().Ended, c.want)
+		assert.ErrorIs(t, p.Ready().Ended, c.want, c.name)
 	}
 }

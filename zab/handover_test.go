@@ -47,7 +47,7 @@ func TestWhenAHandOverStarts(t *testing.T) {
 	} {
 		p := servingLeader(t, LeaderOptions{}, 2, 3)
 		c.before(p)
-		checkError(t, name, p.leader.TransferToAny(), c.want)
+		assert.ErrorIs(t, p.leader.TransferToAny(), c.want, name)
 		assert.Equal(t, c.want == nil, p.leader.TransferBegun(), name+": begun")
 	}
 }
@@ -57,8 +57,8 @@ func TestHandOverChoosesTheFirstCandidateWithAllProposals(t *testing.T) {
 	l := p.leader
 	p.join(6)
 	p.avoidLeading(2, 3)
-	checkError(t, "start", l.TransferToAny(), nil)
-	checkError(t, "second start", l.TransferToAny(), ErrTransferInProgress)
+	assert.ErrorIs(t, l.TransferToAny(), nil, "start")
+	assert.ErrorIs(t, l.TransferToAny(), ErrTransferInProgress, "second start")
 	p.expect("at the start", ">2 PING 2:0, >3 PING 2:0, >4 PING 2:0")
 	p.answerPing(2, 4)
 	p.propose()
@@ -83,13 +83,13 @@ func TestHandOverChoosesTheFirstCandidateWithAllProposals(t *testing.T) {
 	p.confirmSuccessor(3)
 	p.expect("while it waits for the others", "")
 	p.Tick(50 + stragglerTimeout)
-	checkError(t, "end", p.Ready().Ended, ErrLeadershipTransferred)
+	assert.ErrorIs(t, p.Ready().Ended, ErrLeadershipTransferred, "end")
 }
 
 func TestHandOverWaitsForCommitsButNotForItsDisk(t *testing.T) {
 	p := servingLeader(t, LeaderOptions{}, 2, 3)
 	p.propose()
-	checkError(t, "start", p.leader.TransferToAny(), nil)
+	assert.ErrorIs(t, p.leader.TransferToAny(), nil, "start")
 	p.answerPing(2, 3)
 	p.Ready()
 	p.ack(p.last, 2)
@@ -101,7 +101,7 @@ func TestHandOverWaitsForCommitsButNotForItsDisk(t *testing.T) {
 
 func TestHandOverPassesOverWeightZero(t *testing.T) {
 	p := servingLeader(t, LeaderOptions{Committed: weightless(t, 4, 1)}, 2, 3, 4)
-	checkError(t, "start", p.leader.TransferToAny(), nil)
+	assert.ErrorIs(t, p.leader.TransferToAny(), nil, "start")
 	p.answerPing(4, 3, 2)
 	assert.EqualValues(t, 3, p.successor(), "successor")
 }
@@ -116,7 +116,7 @@ func TestHandOverIsAborted(t *testing.T) {
 	} {
 		p := servingLeader(t, LeaderOptions{}, 2, 3)
 		p.propose()
-		checkError(t, "start", p.leader.TransferToAny(), nil)
+		assert.ErrorIs(t, p.leader.TransferToAny(), nil, "start")
 		p.answerPing(2, 3)
 		p.propose()
 		p.Tick(catchUpTimeout - 1)
@@ -143,7 +143,7 @@ func TestSuccessorMustBeAVoterInSync(t *testing.T) {
 		p.ack(newEpoch, id)
 	}
 	for _, id := range (serverIDs{1, 2, 3, 4, 6, 9}) {
-		checkError(t, "transfer", p.leader.TransferLeadership(id), ErrBadSuccessor)
+		assert.ErrorIs(t, p.leader.TransferLeadership(id), ErrBadSuccessor, "transfer")
 	}
 	want := LearnerCounts{Learners: 5, SyncedFollowers: 3, NonVotingFollowers: 2}
 	want.SyncedObservers = 1
@@ -157,7 +157,7 @@ func TestTransferWaitsForThoseThatUnderstandIt(t *testing.T) {
 	p.connect(7, 0)
 	p.ack(newEpoch, 7)
 	p.join(8)
-	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	assert.ErrorIs(t, p.leader.TransferLeadership(2), nil, "start")
 	p.propose(1, 2)
 	p.expect("announcement", ">2 TRANSFER 2:0, >3 TRANSFER 2:0, >8 TRANSFER 2:0")
 	p.confirmSuccessor(2)
@@ -165,7 +165,7 @@ func TestTransferWaitsForThoseThatUnderstandIt(t *testing.T) {
 	p.expect("while confirmations are missing", "")
 	p.LinkDown(3)
 	p.confirmSuccessor(8)
-	checkError(t, "end", p.Ready().Ended, ErrLeadershipTransferred)
+	assert.ErrorIs(t, p.Ready().Ended, ErrLeadershipTransferred, "end")
 }
 
 func TestTransferContinuesWhenTheLeaderHasLogged(t *testing.T) {
@@ -173,7 +173,7 @@ func TestTransferContinuesWhenTheLeaderHasLogged(t *testing.T) {
 	p.join(6)
 	p.propose()
 	p.ack(p.last, 2, 3)
-	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	assert.ErrorIs(t, p.leader.TransferLeadership(2), nil, "start")
 	p.Ready()
 	p.confirmSuccessor(6)
 	p.propose()
@@ -186,7 +186,7 @@ func TestTransferContinuesWhenTheLeaderHasLogged(t *testing.T) {
 func TestTransferIsAbortedIfTheSuccessorReconnects(t *testing.T) {
 	p := servingLeader(t, LeaderOptions{}, 2, 3)
 	p.propose()
-	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	assert.ErrorIs(t, p.leader.TransferLeadership(2), nil, "start")
 	p.hello(2, 0)
 	assert.False(t, p.leader.TransferBegun(), "begun")
 }
@@ -194,7 +194,7 @@ func TestTransferIsAbortedIfTheSuccessorReconnects(t *testing.T) {
 func TestSyncDuringATransferWaitsOnlyForProposals(t *testing.T) {
 	p := servingLeader(t, LeaderOptions{}, 2, 3)
 	p.commit(1, 3)
-	checkError(t, "start", p.leader.TransferLeadership(2), nil)
+	assert.ErrorIs(t, p.leader.TransferLeadership(2), nil, "start")
 	p.Ready()
 	p.leader.Sync(3)
 	p.expect("when nothing is held back", ">3 SYNC")

@@ -19,7 +19,7 @@ func TestLeaderGoesThroughItsStages(t *testing.T) {
 		assert.Equal(t, stage, l.Stage(), when+": stage")
 		assert.True(t, l.NeedsOwnDisk(), when+": needs its disk")
 		assert.Equal(t, wake, p.Ready().Wake, when+": next tick")
-		checkError(t, when+": proposal", l.Propose(Proposal{Txn: txn(newEpoch + 1)}), ErrEnded)
+		assert.ErrorIs(t, l.Propose(Proposal{Txn: txn(newEpoch + 1)}), ErrEnded, when+": proposal")
 		l.Sync(1)
 		l.Send(2, packet(proto.PacketRevalidate, 0))
 		r := p.Ready()
@@ -67,7 +67,7 @@ func TestLeaderThatHasEndedDoesNothing(t *testing.T) {
 		p.Ready()
 		end(l)
 		l.Leave(ErrSilence)
-		checkError(t, "reason", p.Ready().Ended, want)
+		assert.ErrorIs(t, p.Ready().Ended, want, "reason")
 
 		p.ack(p.last, 2, 3)
 		p.answerPing(2, 3)
@@ -235,7 +235,7 @@ func TestAcknowledgementsMayWaitBehindALargePacket(t *testing.T) {
 	p.Tick(syncTime + 6*pingTime)
 	r := p.Ready()
 	assert.Empty(t, r.Drop, "closed links")
-	checkError(t, "end", r.Ended, nil)
+	assert.ErrorIs(t, r.Ended, nil, "end")
 }
 
 func TestSnapshotDoesNotReplaceKeysThatCannotBeCompared(t *testing.T) {
@@ -282,7 +282,7 @@ func TestWhoLeadsAfterAReconfiguration(t *testing.T) {
 	} {
 		p := servingLeader(t, LeaderOptions{Reconfig: true}, 2, 3, 4)
 		l := p.leader
-		checkError(t, name, l.Propose(Proposal{Txn: txn(z), Config: c.config}), nil)
+		assert.ErrorIs(t, l.Propose(Proposal{Txn: txn(z), Config: c.config}), nil, name)
 		committed, lastSeen := l.Configs()
 		assert.Equal(t, []proto.Zxid{1, z}, []proto.Zxid{committed.Version, lastSeen.Version},
 			"versions")
@@ -371,7 +371,7 @@ func TestLeaderWaitsOnlyForAQuorumThatSynchronises(t *testing.T) {
 		p.connect(6, 0)
 		p.Receiving(2)
 		c.change(p)
-		checkError(t, name+": before the limit", p.Ready().Ended, nil)
+		assert.ErrorIs(t, p.Ready().Ended, nil, name+": before the limit")
 		p.Tick(initTime)
 		r := p.Ready()
 		assert.Equal(t, c.ends, r.Ended != nil, name+": ends")
@@ -386,10 +386,10 @@ func TestLeaderWaitsForTheOraclesAnswer(t *testing.T) {
 	p := servingLeader(t, LeaderOptions{Oracle: true}, 2)
 	p.LinkDown(2)
 	p.Tick(2 * pingTime)
-	checkError(t, "without an answer", p.Ready().Ended, nil)
+	assert.ErrorIs(t, p.Ready().Ended, nil, "without an answer")
 	p.leader.SetOracleAnswer(false)
 	p.Tick(4 * pingTime)
-	checkError(t, "when it denies", p.Ready().Ended, ErrNoQuorum)
+	assert.ErrorIs(t, p.Ready().Ended, ErrNoQuorum, "when it denies")
 }
 
 func TestGrantDoesNotReplaceTheLeadersDisk(t *testing.T) {

@@ -99,7 +99,7 @@ func TestLearnerGoesThroughItsStages(t *testing.T) {
 	l.Send(packet(proto.PacketRequest, 0))
 	l.Recv(packet(proto.PacketProposal, newEpoch+1))
 	r := l.Ready()
-	checkError(t, "reason", r.Ended, ErrResigned)
+	assert.ErrorIs(t, r.Ended, ErrResigned, "reason")
 	assert.Equal(t, 0, len(r.Messages)+len(r.Writes), "messages and writes after the end")
 	assert.Zero(t, r.Wake, "next tick after the end")
 	assert.False(t, l.Serving(), "serves after the end")
@@ -115,9 +115,9 @@ func TestLearnerWaitsForItsDiskWithoutALimit(t *testing.T) {
 	} {
 		l := learnerAfter(steps, LearnerOptions{})
 		l.Tick(initTime - 1)
-		checkError(t, "before the limit", l.Ready().Ended, nil)
+		assert.ErrorIs(t, l.Ready().Ended, nil, "before the limit")
 		l.Tick(initTime)
-		checkError(t, "at the limit", l.Ready().Ended, want)
+		assert.ErrorIs(t, l.Ready().Ended, want, "at the limit")
 	}
 }
 
@@ -155,7 +155,7 @@ func TestFaultyLeaderEndsTheRole(t *testing.T) {
 		for _, p := range c.good {
 			l.Recv(p)
 		}
-		checkError(t, name+": before", l.Ready().Ended, nil)
+		assert.ErrorIs(t, l.Ready().Ended, nil, name+": before")
 		l.Recv(c.bad)
 		r := l.Ready()
 		assert.Equal(t, "end", summary(r), name)
@@ -169,7 +169,7 @@ func TestFaultyPacketThatHasWaitedEndsTheRole(t *testing.T) {
 	l.Recv(packet(proto.PacketUpToDate, -1))
 	l.Wrote(EnterEpoch)
 	r := l.Ready()
-	checkError(t, "end", r.Ended, errWrongHead)
+	assert.ErrorIs(t, r.Ended, errWrongHead, "end")
 	assert.False(t, r.Serving, "serves")
 }
 
@@ -215,7 +215,7 @@ func TestTransactionsInTheSnapshotAreSkipped(t *testing.T) {
 		l.Recv(packet(proto.PacketCommit, z))
 		l.Recv(packet(proto.PacketInform, z))
 		r := l.Ready()
-		checkError(t, when, r.Ended, nil)
+		assert.ErrorIs(t, r.Ended, nil, when)
 		assert.Equal(t, 0, len(r.Writes)+len(r.Deliver), when+": writes and deliveries")
 	}
 	assert.Equal(t, 3*initTime, l.Ready().Wake, "next tick")

@@ -397,7 +397,7 @@ func TestBacklogComesFromMemoryOnlyUntilItIsDurable(t *testing.T) {
 	for z := newEpoch + 1; z <= newEpoch+4; z++ {
 		p.master.Logged(z - 1)
 		d := Delivery{Txn: txn(z), Activate: z == newEpoch+2, Leader: 2}
-		checkError(t, "commit", p.master.Committed(&d), nil)
+		assert.ErrorIs(t, p.master.Committed(&d), nil, "commit")
 	}
 	p.Ready()
 	p.Sent(6)
@@ -433,7 +433,7 @@ func TestRoundWaitsUntilTheLinkHasRoom(t *testing.T) {
 	p.connect(6, proto.ExtProgress)
 	p.ack(newEpoch, 6)
 	p.Congested(6)
-	checkError(t, "commit", p.master.Committed(&Delivery{Txn: txn(newEpoch + 1)}), nil)
+	assert.ErrorIs(t, p.master.Committed(&Delivery{Txn: txn(newEpoch + 1)}), nil, "commit")
 	p.Ready()
 	p.Recv(6, packet(proto.PacketProgress, newEpoch))
 	p.expect("while the link is full", "")

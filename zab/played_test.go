@@ -31,11 +31,6 @@ var playedTiming = Timing{Tick: 2 * pingTime, InitLimit: 10, SyncLimit: 5}
 
 type serverIDs = []proto.ServerID
 
-func checkError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	assert.ErrorIs(t, got, want, what)
-}
-
 func packet(kind proto.PacketType, z proto.Zxid, data ...byte) proto.QuorumPacket {
 	return proto.QuorumPacket{Type: kind, Zxid: z, Data: data}
 }
@@ -201,7 +196,7 @@ func (p *played) propose(voters ...proto.ServerID) {
 	if voters != nil {
 		proposal.Config = testConfig(voters, nil, p.last)
 	}
-	checkError(p.t, "proposal", p.leader.Propose(proposal), nil)
+	assert.ErrorIs(p.t, p.leader.Propose(proposal), nil, "proposal")
 }
 
 // commit commits n transactions, which this server and the given followers log.
@@ -216,7 +211,7 @@ func (p *played) commit(n int, followers ...proto.ServerID) {
 		}
 		p.last++
 		p.master.Logged(p.last)
-		checkError(p.t, "commit", p.master.Committed(&Delivery{Txn: txn(p.last)}), nil)
+		assert.ErrorIs(p.t, p.master.Committed(&Delivery{Txn: txn(p.last)}), nil, "commit")
 	}
 }
 

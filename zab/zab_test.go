@@ -221,7 +221,7 @@ func TestLogIsNotSentThroughTheStartOfAnEpoch(t *testing.T) {
 	assert.Equal(t, []LogQuery{query}, l.Ready().Queries, "queries")
 	l.Wrote(EnterEpoch)
 	l.Recv(2, packet(proto.PacketAck, newEpoch))
-	checkError(t, "proposal", l.Propose(Proposal{Txn: txn(newEpoch + 1)}), nil)
+	assert.ErrorIs(t, l.Propose(Proposal{Txn: txn(newEpoch + 1)}), nil, "proposal")
 	l.Synced(newEpoch + 1)
 	assert.True(t, l.Ready().Serving, "serves")
 

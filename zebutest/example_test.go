@@ -23,7 +23,7 @@ func TestZooKeeperClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	if data, _, err := conn.Get("/app"); err != nil || string(data) != "v1" {
-		t.Errorf("got %q, %v", data, err)
+		t.Errorf("got %q, %v; want v1", data, err)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestEtcdWriteSurvivesFailover(t *testing.T) {
 	client.SetEndpoints(old.EtcdEndpoints()...)
 	got, err := client.Get(t.Context(), "color")
 	if err != nil || len(got.Kvs) != 1 {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("got %v, %v; want one key", got, err)
 	}
 }
 
@@ -72,6 +72,6 @@ func TestClientLearnsOfExpiry(t *testing.T) {
 	ensemble.ExpireSession(conn.SessionID())
 	<-expired
 	if exists, _, err := conn.Exists("/lock"); err != nil || exists {
-		t.Errorf("the lock exists: %t, %v", exists, err)
+		t.Errorf("the lock exists: %t, %v; want false", exists, err)
 	}
 }

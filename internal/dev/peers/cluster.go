@@ -191,14 +191,6 @@ func (c *Cluster) AwaitAll(ctx context.Context) error {
 	return nil
 }
 
-// StartAll starts all members and waits until they serve. Some may still run after an error.
-func (c *Cluster) StartAll(ctx context.Context) error {
-	if err := c.LaunchAll(); err != nil {
-		return err
-	}
-	return c.AwaitAll(ctx)
-}
-
 // KillAll kills the members that run, and waits until they have ended.
 func (c *Cluster) KillAll() {
 	for _, m := range c.Members {
