@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -58,9 +59,7 @@ func TestSplitBatchIsAtomic(t *testing.T) {
 		requireRecords(t, "between two pieces", b, before)
 		requireOpensWith(t, copyOpenDir(t, b.dir), after)
 	}
-	if interruptions < 3 {
-		t.Errorf("got %d interruptions, want at least 3", interruptions)
-	}
+	assert.GreaterOrEqual(t, interruptions, 3, "interruptions")
 	requireRecords(t, "after the last piece", b, after)
 	allowed.Add(1)
 	mustSync(t, b)
@@ -80,9 +79,7 @@ func TestBatchOfSeveralSegments(t *testing.T) {
 		do(t, s, &pb.PutRequest{Key: fmt.Append(nil, i), Value: object(i)})
 	}
 	commitAll(t, b, s)
-	if got := listSegments(t, b.dir); len(got) != 4 {
-		t.Errorf("got the segments %v, want 4", got)
-	}
+	assert.Len(t, listSegments(t, b.dir), 4, "the segments")
 	want := fingerprint(t, b)
 	mustClose(t, b)
 	requireOpensWith(t, b.dir, want)

@@ -233,9 +233,7 @@ deleteall /app
 			continue
 		}
 		n++
-		if !json.Valid([]byte(line)) {
-			t.Errorf("not JSON: %s", line)
-		}
+		assert.True(t, json.Valid([]byte(line)), "not JSON: %s", line)
 	}
 	assert.GreaterOrEqual(t, n, 29, "lines")
 	var v struct {

@@ -97,9 +97,7 @@ func (c *console) await(text string) {
 		}
 		select {
 		case more, ok := <-c.output:
-			if !ok {
-				c.t.Fatalf("the shell ended before %q:\n%s", text, plain)
-			}
+			require.True(c.t, ok, "the shell ended before %q:\n%s", text, plain)
 			c.seen += more
 		case <-limit:
 			c.t.Fatalf("no %q in\n%s", text, plain)

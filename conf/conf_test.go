@@ -384,9 +384,7 @@ func TestTable(t *testing.T) {
 		}
 		if err := d.value(c).set(text); err != nil {
 			derived := text == "-1" // replaced by a default that depends on other values
-			if !derived {
-				t.Errorf("%s refuses its own default %q: %v", d.name, text, err)
-			}
+			assert.True(t, derived, "%s refuses its own default %q: %v", d.name, text, err)
 		}
 	}
 	for i := range ignored {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -62,9 +63,7 @@ func TestKeepAliveHasTheRevisionFromBeforeItsRenewal(t *testing.T) {
 		for want := int64(1); want <= 2; want++ {
 			require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
 			response := must.Get(stream.Recv())(t)
-			if got := response.Header.Revision; got != want {
-				t.Errorf("got the revision %d, want %d", got, want)
-			}
+			assert.Equal(t, want, response.Header.Revision, "the revision")
 		}
 	})
 }

@@ -52,9 +52,7 @@ func TestDecodable(t *testing.T) {
 		"a great length":  "\x12\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
 		"a length beyond": "\x12\x04\x22\x05\x12\x00",
 	} {
-		if Decodable([]byte(b)) {
-			t.Errorf("%s is accepted", name)
-		}
+		assert.False(t, Decodable([]byte(b)), "%s is accepted", name)
 	}
 }
 

@@ -63,9 +63,7 @@ func TestCanonicalText(t *testing.T) {
 		if err != nil || again.String() != c.out {
 			t.Errorf("%q does not survive parsing: %v", c.out, err)
 		}
-		if !again.SameMembers(config) {
-			t.Errorf("%q: other members after parsing", c.out)
-		}
+		assert.True(t, again.SameMembers(config), "%q: other members after parsing", c.out)
 	}
 }
 
@@ -149,8 +147,6 @@ func FuzzParseConfig(f *testing.F) {
 			t.Fatalf("%q became %q, then %q; want the same twice", text, c, again)
 		}
 		v := c.Verifier()
-		if v.HasQuorum(Set{}) {
-			t.Fatalf("%q: the empty set is a quorum", text)
-		}
+		require.False(t, v.HasQuorum(Set{}), "%q: the empty set is a quorum", text)
 	})
 }

@@ -72,14 +72,10 @@ func TestQuorums(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			v := config(t, c.text).Verifier()
 			for _, ids := range c.yes {
-				if !v.HasQuorum(NewSet(ids...)) {
-					t.Errorf("%v must be a quorum", ids)
-				}
+				assert.True(t, v.HasQuorum(NewSet(ids...)), "%v must be a quorum", ids)
 			}
 			for _, ids := range c.no {
-				if v.HasQuorum(NewSet(ids...)) {
-					t.Errorf("%v must not be a quorum", ids)
-				}
+				assert.False(t, v.HasQuorum(NewSet(ids...)), "%v must not be a quorum", ids)
 			}
 		})
 	}

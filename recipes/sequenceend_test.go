@@ -111,9 +111,7 @@ func TestQueuesAndSequenceAtTheEndOfTheNumbers(t *testing.T) {
 		agedNode{"/priority", 0, last}, agedNode{"/delay", 0, last})(Options{})
 	ctx := testContext(t)
 	ids := NewSequence(c, "/ids")
-	if got := must.Get(ids.Next(ctx))(t); got != last {
-		t.Errorf("got the number %d, want %d", got, last)
-	}
+	assert.EqualValues(t, last, must.Get(ids.Next(ctx))(t), "the number")
 	plain := NewQueue(c, "/plain", QueueOptions{})
 	priority := NewPriorityQueue(c, "/priority", QueueOptions{})
 	delay := NewDelayQueue(c, "/delay", "")

@@ -259,9 +259,7 @@ func (n *node) post(input func()) {
 			n.failure, n.frozen = err, true
 			return
 		}
-		if err := errors.Join(err, n.CheckInvariants()); err != nil {
-			e.t.Fatalf("server %d: %v", n.id, err)
-		}
+		require.NoError(e.t, errors.Join(err, n.CheckInvariants()), "server %d", n.id)
 		n.calls = append(n.calls, n.r.TakeCalls()...)
 	})
 }

@@ -200,9 +200,7 @@ func TestWhichKindsAReadOnlyMemberServes(t *testing.T) {
 		hdr, _ := c.Reply()
 		assert.Equal(t, want, hdr.Err, "%v", k.Op)
 	}
-	if after := s.Status().Proposed; after != before {
-		t.Errorf("got the zxid %v, want %v", after, before)
-	}
+	assert.Equal(t, before, s.Status().Proposed, "the zxid")
 }
 
 // A member without the etcd API could not apply an etcd transaction, like a ZooKeeper server.

@@ -53,9 +53,7 @@ func TestStopUnderLoad(t *testing.T) {
 
 	s, _ = startServer(t, cfg)
 	for path := range acked {
-		if !s.exists(path) {
-			t.Fatalf("%s was acknowledged and is missing", path)
-		}
+		require.True(t, s.exists(path), "%s was acknowledged and is missing", path)
 	}
 	assert.Zero(t, s.loop.replica.Counts().DigestMismatches, "digests do not agree")
 }

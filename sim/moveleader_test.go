@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/level"
@@ -120,9 +121,7 @@ func TestMoveLeader(t *testing.T) {
 			from.input(func() { from.m.Call(call) })
 			start := s.now
 			s.await(fmt.Sprintf("server %d leads", to.id), func() bool {
-				if call.Err != nil {
-					t.Fatalf("from %d to %d: %v", from.id, to.id, call.Err)
-				}
+				require.NoError(t, call.Err, "from %d to %d", from.id, to.id)
 				return s.allServing() && from.m.State() != proto.Leading
 			})
 			longest = max(longest, s.now-start)

@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The best candidate hears only one voter and an emptied server, which does not vote. It must stand
@@ -60,9 +62,7 @@ func firstTransactionIsNeverCommitted(t testing.TB) {
 		for _, h := range s.others(first) {
 			h.Crash(false)
 		}
-		if len(s.check.committed) > 0 {
-			t.Fatalf("got the commits %v, want none", s.check.committed)
-		}
+		require.Empty(t, s.check.committed, "the commits")
 		c.preferredServer = -1
 		s.HealAll()
 		for _, h := range s.hosts {

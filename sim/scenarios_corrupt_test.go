@@ -29,9 +29,7 @@ func init() {
 func (s *script) corruptLog(h *Host) {
 	s.t.Helper()
 	logs := h.files("log.")
-	if len(logs) == 0 {
-		s.t.Fatalf("server %d has no log", h.id)
-	}
+	require.NotEmpty(s.t, logs, "server %d has no log", h.id)
 	h.flipBit(logs[len(logs)-1], 16+12+20)
 	loseMark(h)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -185,9 +186,7 @@ func TestScenarios(t *testing.T) {
 	isShort := level.Short()
 	for i, d := range scenarios {
 		for _, name := range d.bugs {
-			if !mutant.Known(name) {
-				t.Errorf("scenario %q lists the unknown bug %s", d.id, name)
-			}
+			assert.True(t, mutant.Known(name), "scenario %q lists the unknown bug %s", d.id, name)
 		}
 		for n, start := range starts {
 			step := fromOthers

@@ -86,9 +86,7 @@ func TestRecoveryAfterEveryCrash(t *testing.T) {
 	for seed := range uint64(8) {
 		for stop := range 160 {
 			crashOnce(t, seed, stop)
-			if t.Failed() {
-				t.Fatalf("seed %d, stopped after %d changes", seed, stop)
-			}
+			require.False(t, t.Failed(), "seed %d, stopped after %d changes", seed, stop)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/sys/vfs"
@@ -101,9 +102,7 @@ func TestEpochsAndTheirCopies(t *testing.T) {
 			readOnly := opt
 			readOnly.FS = vfs.ReadOnly(disk)
 			for _, opt := range []Options{readOnly, opt, opt} {
-				if got := epochsOf(t, opt); got != tt.want {
-					t.Errorf("got the epochs %v, want %v", got, tt.want)
-				}
+				assert.Equal(t, tt.want, epochsOf(t, opt), "the epochs")
 				disk.Crash()
 			}
 			if tt.want[0] < 0 || tt.want[1] < 0 {

@@ -199,9 +199,7 @@ func TestAppendFailures(t *testing.T) {
 			failed = true
 			assert.ErrorIs(t, err, c.fault.Err, "%+v", c)
 		}
-		if !failed {
-			t.Fatalf("%+v: nothing failed", c)
-		}
+		require.True(t, failed, "%+v: nothing failed", c)
 		failing = false
 		_ = s.Close()
 		s, _, log, res := restore(t, opt)

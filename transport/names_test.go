@@ -300,9 +300,7 @@ func TestVersionIsNotSentToStaleAddress(t *testing.T) {
 	require.NoError(t, err)
 	wantConfig := func(want string) {
 		t.Helper()
-		if got := readFrame(t, c).Config; got != want {
-			t.Fatalf("got the configuration %q, want %q", got, want)
-		}
+		require.Equal(t, want, readFrame(t, c).Config, "the configuration")
 	}
 	wantConfig(strings.Replace(n.Config, "version=5", "version=0", 1))
 	mustWrite(t, c, frame(n))

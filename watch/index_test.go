@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -46,8 +47,6 @@ func TestPathsOfEqualHash(t *testing.T) {
 		if tab.get(path, 7, ConnID(i)) != Standard || tab.get(path, 7, ConnID(i+1)) != 0 {
 			t.Errorf("%s is not watched by %d alone", path, i)
 		}
-		if !tab.remove(path, 7, ConnID(i), Standard) {
-			t.Errorf("%s: nothing to remove", path)
-		}
+		assert.True(t, tab.remove(path, 7, ConnID(i), Standard), "%s: nothing to remove", path)
 	}
 }

@@ -176,9 +176,7 @@ func TestMemoryPerWatch(t *testing.T) {
 			shape.add(r)
 			used := heapInUse() - before
 			t.Logf("%d MB, %.1f bytes per watch", used>>20, float64(used)/1e6)
-			if used > limit {
-				t.Errorf("%d bytes for a million watches, want at most %d", used, limit)
-			}
+			assert.LessOrEqual(t, used, uint64(limit), "bytes for a million watches")
 			for c := range ConnID(10000) {
 				r.RemoveConn(c)
 			}

@@ -107,9 +107,7 @@ func (s *scriptRunner) ids(text string) []proto.ServerID {
 
 func (s *scriptRunner) zxid(text string) proto.Zxid {
 	epoch, counter, ok := strings.Cut(text, ":")
-	if !ok {
-		s.Fatalf("%q is no zxid", text)
-	}
+	require.True(s, ok, "%q is no zxid", text)
 	return proto.MakeZxid(proto.Epoch(s.number(epoch)), uint32(s.number(counter)))
 }
 
@@ -133,9 +131,7 @@ func (s *scriptRunner) txns(text string) []Txn {
 
 func (s *scriptRunner) pair(text string) (from, to *host) {
 	a, b, ok := strings.Cut(text, ">")
-	if !ok {
-		s.Fatalf("%q: expected A>B", text)
-	}
+	require.True(s, ok, "%q: expected A>B", text)
 	return s.host(proto.ServerID(s.number(a))), s.host(proto.ServerID(s.number(b)))
 }
 

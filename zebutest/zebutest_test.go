@@ -87,9 +87,7 @@ func checkWritten(t *testing.T, s *Server, name string) {
 	if keys := etcdDo(t, s, clientv3.OpGet(name)).Get().Count; keys != 1 {
 		t.Errorf("%s has no key %s", s.name, name)
 	}
-	if !exists(t, s, "/"+name) {
-		t.Errorf("%s has no znode /%s", s.name, name)
-	}
+	assert.True(t, exists(t, s, "/"+name), "%s has no znode /%s", s.name, name)
 }
 
 func TestRestartKeepsPortsDataAndSessions(t *testing.T) {

@@ -73,9 +73,7 @@ func readCapture(t testing.TB) []apacheTxn {
 		if c.hdr.Type == proto.OpCreateSession {
 			r, ok = Request{Session: c.hdr.ClientID, Op: proto.OpCreateSession, Body: c.body[:4]}, true
 		}
-		if !ok {
-			t.Fatalf("no request for %+v", c.hdr)
-		}
+		require.True(t, ok, "no request for %+v", c.hdr)
 		c.req = r
 		all = append(all, c)
 	}

@@ -367,9 +367,7 @@ func TestNoDigest(t *testing.T) {
 		r := g.next()
 		apply(t, tr, p.Plan(nil, &r, z, proto.Millis(z)), &res)
 		p.Applied(z)
-		if res.HasDigest {
-			t.Fatalf("%v of %v carries a digest", r.Op, z)
-		}
+		require.False(t, res.HasDigest, "%v of %v carries a digest", r.Op, z)
 	}
 	d, ok := tr.Digest()
 	assert.False(t, ok)

@@ -150,9 +150,7 @@ func (s *storyRunner) args(words []string) map[string]string {
 	m := map[string]string{"version": "-1", "data": "", "acl": "31:world:anyone", "mode": "0", "ttl": "-1", "session": "0"}
 	for _, w := range words {
 		k, v, ok := strings.Cut(w, "=")
-		if !ok {
-			s.Fatalf("not key=value: %q", w)
-		}
+		require.True(s, ok, "not key=value: %q", w)
 		m[k] = v
 	}
 	return m

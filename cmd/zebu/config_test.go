@@ -121,8 +121,6 @@ func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 // Package discovery must know all layouts that the configuration accepts.
 func TestDiscoveryLayouts(t *testing.T) {
 	for _, layout := range conf.DiscoveryLayouts {
-		if !discovery.IsLayout(layout) {
-			t.Errorf("%s is unknown", layout)
-		}
+		assert.True(t, discovery.IsLayout(layout), "%s is unknown", layout)
 	}
 }

@@ -67,9 +67,7 @@ func wait(t *testing.T, c *client.Client, typ proto.EventType, path string) clie
 	for {
 		select {
 		case e, ok := <-c.Events():
-			if !ok {
-				t.Fatalf("the session ended before event %d at %s", typ, path)
-			}
+			require.True(t, ok, "the session ended before event %d at %s", typ, path)
 			if e.Type == typ && e.Path == path {
 				return e
 			}
@@ -88,9 +86,7 @@ func waitState(t *testing.T, c *client.Client, want client.State) {
 			if ok && e.Path == "" && e.State == want {
 				return
 			}
-			if !ok {
-				t.Fatalf("the session ended before it was %v", want)
-			}
+			require.True(t, ok, "the session ended before it was %v", want)
 		case <-testContext(t).Done():
 			t.Fatalf("never %v", want)
 		}

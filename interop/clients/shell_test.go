@@ -293,9 +293,7 @@ func TestShellCommands(t *testing.T) {
 					rest[j] = regexp.MustCompile(`(mZxid|dataVersion) = \w+`).ReplaceAllString(rest[j], "$1")
 				}
 			}
-			if codes[0] != codes[1] {
-				t.Errorf("the exit codes differ: %d and %d", codes[0], codes[1])
-			}
+			assert.Equal(t, codes[1], codes[0], "the exit codes differ")
 			sameLines(t, rest)
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/need"
 	"zebu/internal/dev/peers"
@@ -89,9 +90,7 @@ func TestTLSRejectedClients(t *testing.T) {
 			if tt.reason != "plain_text" {
 				c = tls.Client(c, s.config(tt.cert))
 			}
-			if ruok(c) {
-				t.Fatalf("%s: the client was accepted", tt.want)
-			}
+			require.False(t, ruok(c), "%s: the client was accepted", tt.want)
 			counts[tt.reason]++
 		}
 		s.awaitFailures(t, tt.reason, counts[tt.reason])

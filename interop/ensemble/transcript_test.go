@@ -47,9 +47,7 @@ func section(t *testing.T, page, heading string) string {
 		return string(data)
 	}
 	_, text, found := strings.Cut(string(data), "## "+heading)
-	if !found {
-		t.Fatalf("%s has no section %q", page, heading)
-	}
+	require.True(t, found, "%s has no section %q", page, heading)
 	text, _, _ = strings.Cut(text, "\n##")
 	return text
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/gateway/gatewaytest"
@@ -118,9 +119,7 @@ func TestEtcdctlTLS(t *testing.T) {
 		t.Errorf("only %d commands of the script succeeded", done)
 	}
 	out, _, ok := as("zebu", "none").Run(t.Context(), "--command-timeout=1s", "--dial-timeout=1s", "get", "a")
-	if ok {
-		t.Errorf("without a certificate: %s", out)
-	}
+	assert.False(t, ok, "without a certificate: %s", out)
 }
 
 // compareJSON sends JSON requests to both servers with all certificates, over HTTP/1 and HTTP/2,

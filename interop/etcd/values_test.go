@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/dev/level"
 )
 
@@ -19,9 +21,7 @@ func TestOneAddressWithAndWithoutTLS(t *testing.T) {
 	putKey(t, connectTo(t, m.ClientURL, nil), "a")
 	requireKeys(t, connectTo(t, secure, insecure), 1)
 	for _, p := range []probe{{url: m.ClientURL + jsonPut}, {url: secure + jsonPut, tls: insecure}} {
-		if !p.send(t) {
-			t.Errorf("%s fails", p.url)
-		}
+		assert.True(t, p.send(t), "%s fails", p.url)
 	}
 }
 

@@ -432,9 +432,7 @@ func (s *storm) checkLogs() {
 		if err == nil {
 			err = checkLog(string(text))
 		}
-		if err != nil {
-			s.T.Errorf("member %d: %v", m.ID, err)
-		}
+		assert.NoError(s.T, err, "member %d", m.ID)
 		logs[fmt.Sprintf("%s-member%d.log", filepath.Base(s.T.Name()), m.ID)] = text
 	}
 	if dir := os.Getenv("CHAOS_LOGS"); dir != "" && s.T.Failed() {

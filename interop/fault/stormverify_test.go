@@ -273,9 +273,7 @@ func (s *storm) verifyKeys() (journal []entry) {
 }
 
 func (s *storm) requireEqual(m *peertest.Member, got, first map[string]string) {
-	if err := checkFinalState(got, first); err != nil {
-		s.T.Errorf("member %d: %v", m.ID, err)
-	}
+	assert.NoError(s.T, checkFinalState(got, first), "member %d", m.ID)
 }
 
 // checkFinalState compares a member's nodes or keys with those of the first member. Nothing may be

@@ -65,9 +65,7 @@ func TestImportRecipes(t *testing.T) {
 	examples, err := parser.ParseFile(files, source+"/recipes/example_test.go", nil, parser.ParseComments)
 	require.NoError(t, err)
 	for _, example := range doc.Examples(examples) {
-		if example.Play == nil {
-			t.Fatalf("Example%s is not a complete program", example.Name)
-		}
+		require.NotNil(t, example.Play, "Example%s is not a complete program", example.Name)
 		var program strings.Builder
 		require.NoError(t, format.Node(&program, files, example.Play))
 		write(t, filepath.Join(dir, example.Name, "main.go"), program.String())

@@ -44,9 +44,7 @@ func (p page) expect(expression string, texts ...string) {
 	rest, found := all, false
 	for _, text := range texts {
 		_, rest, found = strings.Cut(rest, text)
-		if !found {
-			p.t.Fatalf("%q is missing in %s:\n%.3000s", text, expression, all)
-		}
+		require.True(p.t, found, "%q is missing in %s:\n%.3000s", text, expression, all)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/browser"
@@ -178,9 +179,7 @@ func (p page) checkLabels(want [][]string) {
 			inView[label.Panel] = append(inView[label.Panel], label.Text)
 		}
 		for _, other := range labels[:i] {
-			if label.Box.Overlaps(other.Box) {
-				p.t.Errorf("%+v collides with %+v", label, other)
-			}
+			assert.False(p.t, label.Box.Overlaps(other.Box), "%+v collides with %+v", label, other)
 		}
 	}
 	for panel, texts := range want {

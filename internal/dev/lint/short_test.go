@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // TestLevelIsVisible checks that only test functions ask for the level of the tests. The script
@@ -23,9 +25,7 @@ func TestLevelIsVisible(t *testing.T) {
 					t.Errorf("%s calls testing.Short: call level.Short", path)
 				case "level.Short", "level.Long", "level.Cases", "level.Rounds",
 					"level.NeedAll", "level.NeedLong":
-					if !isTest {
-						t.Errorf("%s uses %s outside a test function", path, name)
-					}
+					assert.True(t, isTest, "%s uses %s outside a test function", path, name)
 				}
 				return true
 			})

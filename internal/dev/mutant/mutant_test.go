@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,9 +40,7 @@ func TestTableIsComplete(t *testing.T) {
 		}
 	}
 	for name := range ServerTests {
-		if !Known(name) {
-			t.Errorf("ServerTests has the unknown bug %s", name)
-		}
+		assert.True(t, Known(name), "ServerTests has the unknown bug %s", name)
 	}
 }
 

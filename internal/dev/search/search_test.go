@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
@@ -89,9 +90,7 @@ func TestKnownBugsAreListed(t *testing.T) {
 		found = append(found, c.finds...)
 	}
 	for _, name := range found {
-		if !mutant.Known(name) {
-			t.Errorf("a search lists the unknown bug %s", name)
-		}
+		assert.True(t, mutant.Known(name), "a search lists the unknown bug %s", name)
 	}
 	inCores := func(e mutant.Edit) bool {
 		return strings.HasPrefix(e.File, "zab/") || strings.HasPrefix(e.File, "election/") ||

@@ -171,9 +171,7 @@ func TestRequestsInFlightAreBounded(t *testing.T) {
 			writers.Wait()
 			close(done)
 			sampler.Wait()
-			if most > tt.most {
-				t.Errorf("%d requests in flight at once, want at most %d", most, tt.most)
-			}
+			assert.LessOrEqual(t, most, tt.most, "requests in flight at once")
 			wait.Until(t, "no request is in flight", func() bool { return s.Server().Outstanding == 0 })
 		})
 	}

@@ -478,9 +478,7 @@ func TestTargetOfAMultiIsNoCheck(t *testing.T) {
 		for range 200 {
 			got[targetOf(&req).Name] = true
 		}
-		if got := slices.Sorted(maps.Keys(got)); !slices.Equal(got, c.want) {
-			t.Errorf("got the targets %v, want %v", got, c.want)
-		}
+		assert.Equal(t, c.want, slices.Sorted(maps.Keys(got)), "the targets")
 	}
 }
 

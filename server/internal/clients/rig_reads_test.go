@@ -71,9 +71,7 @@ func checkLongList(r *rig, op proto.OpCode, children int) {
 	c, what := r.connect(), op.String()+": "
 	c.send(listFrame(1, op, true))
 	frames := c.take()
-	if len(frames) != 1 {
-		r.t.Fatalf("%sgot %d frames, want one", what, len(frames))
-	}
+	require.Len(r.t, frames, 1, "%sgot: frames", what)
 	var hdr proto.ReplyHeader
 	d := proto.NewDecoder(frames[0])
 	hdr.Decode(&d)

@@ -216,8 +216,6 @@ func TestCountingNodesTakesTurns(t *testing.T) {
 			require.Equal(t, 1+i, int(hdr.Xid), "%v: reply %d", op, i)
 			require.Equal(t, proto.OK, hdr.Err, "%v: reply %d", op, i)
 		}
-		if !connOf(t, s, r).IsBusy() {
-			t.Errorf("%v takes no turns", op)
-		}
+		assert.True(t, connOf(t, s, r).IsBusy(), "%v takes no turns", op)
 	}
 }

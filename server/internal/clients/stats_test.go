@@ -51,9 +51,7 @@ func TestMetricsOfRequests(t *testing.T) {
 			t.Errorf("%s has %d observations, want %d", test.metric.Name(), got, test.want)
 		}
 	}
-	if got := m.ReadLatency.Count(); got < 6 {
-		t.Errorf("%d read latencies, want at least 6", got)
-	}
+	assert.GreaterOrEqual(t, m.ReadLatency.Count(), int64(6), "read latencies")
 	assert.Equal(t, map[string]int64{"a": 3}, countsOf(m.ReadPerNamespace), "reads by namespace")
 	got, want := countsOf(m.WritePerNamespace), map[string]int64{"a": 5}
 	assert.Equal(t, want, got, "writes by namespace")

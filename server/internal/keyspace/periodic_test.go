@@ -48,9 +48,7 @@ func TestKeptKeysAreReportedUntilTheyAreRemoved(t *testing.T) {
 		check := func(want int) {
 			t.Helper()
 			time.Sleep(5 * time.Second)
-			if got := s.env.Problems.List(); len(got) != want {
-				t.Fatalf("got the problems %q, want %d", got, want)
-			}
+			require.Len(t, s.env.Problems.List(), want, "the problems")
 		}
 		for _, name := range []string{"1", "2"} {
 			kept := &persist.OpenKeys{Dir: filepath.Join(s.Root(), name)}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/stretchr/testify/require"
 )
 
 func TestMemoryLimitFollowsTheContainer(t *testing.T) {
@@ -28,9 +29,7 @@ func TestMemoryLimitFollowsTheContainer(t *testing.T) {
 		for _, size := range []uint64{10 << 30, 20 << 30} {
 			container.Store(size)
 			time.Sleep(31 * time.Second)
-			if got, want := debug.SetMemoryLimit(-1), int64(size/10*9); got != want {
-				t.Fatalf("got the limit %d, want %d", got, want)
-			}
+			require.Equal(t, int64(size/10*9), debug.SetMemoryLimit(-1), "the limit")
 		}
 	})
 }
