@@ -134,7 +134,7 @@ func (x exclusive) handleRevalidation(v proto.Revalidation) {
 		x.conns.MarkActive(h.Conn)
 		x.conns.Accept(h)
 		if !x.conns.KeepsClients() {
-			x.uplink.send(x.conns.Barrier(v.Session))
+			x.uplink.send(x.conns.Barrier())
 		}
 	}
 }

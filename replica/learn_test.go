@@ -84,17 +84,30 @@ func TestLeaderSkipsRequest(t *testing.T) {
 func TestRefusalOfEarlierConnection(t *testing.T) {
 	const otherLink = -2
 	f, leader, c := newLearner(t, "a", "b")
-	late := proto.ForwardedRequest{
-		Session: c[1].Session,
-		Cxid:    1,
-		Op:      proto.OpCreate,
-		Body:    create("/late", 0).Append(nil),
-	}
-	require.NoError(t, leader.r.planForwarded(otherLink, &late, nil))
+	require.NoError(t, leader.r.planForwarded(otherLink, firstCreate(c[1], "/late"), nil))
 	f.submit(c[0], 7, proto.OpCreate, create("/a", 0))
 	f.submit(c[1], 1, proto.OpCreate, create("/b", 0))
 	f.pass(leader)
 	f.want(f.commitFrom(leader), "a: reply 7 OK 0x4", "b: reply 1 OK 0x5")
+}
+
+// TestWriteOfLaterConnection lets a session move on, and repeat a cxid there. If that dropped the
+// sync before it, the answer to that sync would go to a later one.
+func TestWriteOfLaterConnection(t *testing.T) {
+	const otherLink = -2
+	f, leader, c := newLearner(t, "a", "b")
+	f.submit(c[0], 7, proto.OpSync, &proto.PathRequest{Path: "/"})
+	f.submit(c[1], 1, proto.OpCreate, create("/old", 0))
+	moved := proto.Touch{Session: c[1].Session, Timeout: 4000}
+	leader.r.planning.sessions.Move(moved, otherLink, leader.r.now.Mono)
+	require.NoError(t, leader.r.planForwarded(otherLink, firstCreate(c[1], "/new"), nil))
+	f.want(f.commitFrom(leader))
+}
+
+// firstCreate returns a request with the cxid 1 of the session of c.
+func firstCreate(c *Conn, path string) *proto.ForwardedRequest {
+	body := create(path, 0).Append(nil)
+	return &proto.ForwardedRequest{Session: c.Session, Cxid: 1, Op: proto.OpCreate, Body: body}
 }
 
 func TestSyncSkipsRequest(t *testing.T) {

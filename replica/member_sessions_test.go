@@ -21,6 +21,13 @@ func (n *node) sync(c *replica.Conn, xid int32) {
 	})
 }
 
+func (n *node) resume(s proto.SessionID) *replica.Conn {
+	c, password := &replica.Conn{}, session.Password(s)
+	request := proto.ConnectRequest{Timeout: 30000, SessionID: s, Passwd: password[:]}
+	n.do(func() { n.r.Connect(c, &request, n.cluster.now) })
+	return c
+}
+
 func (n *node) hasAnswered(c *replica.Conn, xid int32) bool {
 	answers := func(o replica.Output) bool { return o.Conn == c && o.Reply && o.Xid == xid }
 	return slices.ContainsFunc(n.outputs, answers)
@@ -56,9 +63,7 @@ func TestRepeatedCxidAfterMove(t *testing.T) {
 			e.nodes[1].diskHangs, e.nodes[2].diskHangs = true, true
 			leader.do(func() { leader.Submit(old, &request) })
 
-			c, password := &replica.Conn{}, session.Password(old.Session)
-			resume := proto.ConnectRequest{Timeout: 30000, SessionID: old.Session, Passwd: password[:]}
-			next.do(func() { next.r.Connect(c, &resume, e.now) })
+			c := next.resume(old.Session)
 			require.True(t, next.hasAnswered(c, 0), "the handshake is answered")
 			next.do(func() { next.Submit(c, &request) })
 			e.nodes[1].repairDisk()
@@ -72,6 +77,25 @@ func TestRepeatedCxidAfterMove(t *testing.T) {
 			assert.Equal(t, []proto.ErrCode{proto.ErrNodeExists}, codes, "the answers")
 		})
 	}
+}
+
+// A client gives up its handshake at an observer, and resumes its session at the observer's master.
+func TestLateRevalidationKeepsObserverConnected(t *testing.T) {
+	e := trioWithMaster(t, withoutHeartbeats(1, 2, 3, 4))
+	master, observer, s := e.nodes[1], e.nodes[4], e.nodes[3].connect().Session
+	var held []proto.QuorumPacket
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if to == observer.id {
+			held = append(held, *p)
+		}
+		return to != observer.id
+	}
+	observer.resume(s)
+	master.resume(s)
+	for _, p := range held {
+		observer.do(func() { observer.Recv(observer.peer(master.id), p) })
+	}
+	assert.Empty(t, master.drops, "the links that the master has closed")
 }
 
 func TestMemberAnswersAsSoonAsLeaseArrives(t *testing.T) {

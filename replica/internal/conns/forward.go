@@ -28,25 +28,22 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 }
 
 // Barrier returns a sync of the server itself, which a learner that makes no claims must forward
-// before the first request of a resumed session.
+// before the first request of a resumed session. The leader answers it after it has committed the
+// writes of the session's earlier connections, so [Exclusive.MatchForwarded] can tell them apart.
 //
-// Some clients, such as kazoo, count from 1 on each connection. Writes of the session's earlier
-// connections may still be in flight, with the cxids that the new one will use. The leader commits
-// them before it answers the sync, so [Exclusive.MatchForwarded] can tell them apart.
-func (t *Table) Barrier(s proto.SessionID) proto.QuorumPacket {
-	t.pending.push(pendingWrite{zxid: unknownZxid, session: s, op: proto.OpSync})
-	f := proto.ForwardedRequest{Session: s, Op: proto.OpSync, Body: proto.AppendStr(nil, "/")}
+// It names no session, because an observer master ends the link of an observer that forwards a
+// request of a session that has moved on.
+func (t *Table) Barrier() proto.QuorumPacket {
+	t.pending.push(pendingWrite{zxid: unknownZxid, op: proto.OpSync})
+	// A leader's own transactions have no session either, but they have the cxid 0.
+	f := proto.ForwardedRequest{Cxid: 1, Op: proto.OpSync, Body: proto.AppendStr(nil, "/")}
 	return proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: f.Append(nil)}
-}
-
-func (p *pendingWrite) isBarrierOf(s proto.SessionID) bool {
-	return p.conn == nil && p.session == s
 }
 
 // Withdraw drops a forwarded request that will not reach the leader. It must not stay pending, or
 // it would take the leader's answer to a later one. [Exclusive.CloseMarked] closes its connection.
 func (t *Table) Withdraw(s proto.SessionID, xid int32) {
-	if p, found := t.pending.remove(s, xid); found && p.conn != nil {
+	if p, found := t.pending.remove(s, xid); found {
 		t.withdrawn = append(t.withdrawn, p.conn)
 	}
 }
@@ -56,12 +53,15 @@ func (t *Table) Withdraw(s proto.SessionID, xid int32) {
 // it records the zxid.
 //
 // Requests are answered in order. So the leader has skipped all requests that were forwarded before
-// this one. It may do so with a request that it cannot decode.
+// this one. It may do so with a write that it cannot decode, but never with a sync.
+//
+// Some clients, such as kazoo, count from 1 on each connection. So a transaction of a session's
+// other connection can have the cxid of a request that waits here.
 func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 	for i := range x.pending.len() {
 		p := x.pending.at(i)
-		if p.isBarrierOf(hdr.ClientID) {
-			return // the transaction is from an earlier connection
+		if p.op == proto.OpSync && p.zxid == unknownZxid {
+			return // the leader has not handled any later request yet
 		}
 		sameRequest := p.session == hdr.ClientID && p.xid == hdr.Cxid
 		if p.zxid == unknownZxid && sameRequest && requests.CanProduce(p.op, hdr.Type) {
@@ -75,11 +75,12 @@ func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 	}
 }
 
-// mayOvertake reports whether the transaction just applied may belong to another request than
-// the oldest one. A late request of a session's earlier connection can have the same cxid as a
-// waiting one. The leader refuses it because of its session, so such a refusal proves nothing.
+// mayOvertake reports whether the transaction just applied may belong to another request than the
+// oldest one. It may not if it can come from another connection of its session: if the session is
+// known to have moved, or if the leader has refused the request because of the session.
 func (t *Table) mayOvertake(hdr *proto.TxnHeader) bool {
-	return t.bySession[hdr.ClientID] != nil && !requests.HasSessionError(&t.state.Result)
+	c := t.bySession[hdr.ClientID]
+	return c != nil && !c.moved && !requests.HasSessionError(&t.state.Result)
 }
 
 // dropOldest drops the oldest n requests, which will never be answered. Their result is unknown, so
