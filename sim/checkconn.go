@@ -26,6 +26,8 @@ type connPromise struct {
 	answeredAt proto.Millis // the last reply, or the arrival of the handshake
 	arrivedAt  Time         // of the handshake
 	unanswered []submitted
+
+	resumesLocal bool // the handshake has named a session that is not global
 }
 
 // submitted is a request that the member has got.
@@ -38,6 +40,8 @@ type submitted struct {
 func (c *clientConn) recordHandshake(req *proto.ConnectRequest) {
 	h := c.h
 	isAhead := req.LastZxidSeen > max(h.rep.Applied(), proto.MakeZxid(h.entered, 0))
+	_, isGlobal := h.rep.Sessions().Timeout(req.SessionID)
+	c.promise.resumesLocal = h.w.o.LocalSessions && req.SessionID != 0 && !isGlobal
 	c.promise.mayRefuse = isAhead || !h.m.Serving()
 	c.promise.answeredAt, c.promise.arrivedAt = h.mono(), h.w.now
 }
@@ -109,7 +113,7 @@ func (c *clientConn) reasonToClose(cl *client) string {
 		return "read-only"
 	case isInterrupted && h.m.Serving() && epoch == h.service.epoch:
 		return "the same leader"
-	case isInterrupted && h.w.o.LocalSessions && cl.leftRequests:
+	case isInterrupted && c.promise.resumesLocal && cl.leftWritesAt == h:
 		return "requests of a local session's earlier connection"
 	case h.memberOptions().FastFailover && h.mono() >= leaseEnd:
 		return "no lease"

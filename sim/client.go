@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 
 	"zebu/proto"
 	"zebu/replica"
@@ -35,8 +36,8 @@ type client struct {
 	oldEvents          []proto.WatcherEvent // have come before the reply to setWatches
 	// The client has left a server that may still take over its session.
 	mayBeTakenOver bool
-	// The client has left requests on an earlier connection, and no write has succeeded since.
-	leftRequests bool
+	// The server at which the client has left writes or syncs, until a later one succeeds.
+	leftWritesAt *Host
 	hasLock      bool // the client has the lock
 	// The client has asked to end the session. The server may know that before it is logged.
 	closing           bool
@@ -190,13 +191,17 @@ func (c *client) checkTimeout(e *endpoint) {
 	})
 }
 
+func (r request) needsLeader() bool { return replica.IsWrite(r.op) || r.op == proto.OpSync }
+
 // disconnect closes the connection. The outcome of pending requests is unknown.
 func (c *client) disconnect(why string) {
 	c.lostConnections++
 	c.w.tracef("client %d leaves server %d: %s", c.index, c.e.peer.node+1, why)
 	c.e.close(true)
 	c.mayBeTakenOver = c.mayBeTakenOver || (!c.ready && c.session != 0 && !c.sentWrongPassword)
-	c.leftRequests = c.leftRequests || len(c.pending) > 0
+	if slices.ContainsFunc(c.pending, request.needsLeader) {
+		c.leftWritesAt = c.w.hosts[c.e.peer.node]
+	}
 	c.e, c.ready, c.sentWrongPassword = nil, false, false
 	c.registerPersistentWatches(false)
 	c.compared, c.owed, c.oldEvents = -1, nil, nil
@@ -212,7 +217,7 @@ func (c *client) resetSession() {
 	c.session, c.passwd, c.last, c.lastWrite = 0, nil, 0, 0
 	clear(c.watches)
 	clear(c.persistentWatches)
-	c.recursiveWatch, c.mayBeTakenOver, c.leftRequests = persistentWatch{}, false, false
+	c.recursiveWatch, c.mayBeTakenOver, c.leftWritesAt = persistentWatch{}, false, nil
 	c.hasLock, c.closing, c.sequentialNodes = false, false, nil
 }
 
@@ -518,8 +523,8 @@ func (c *client) handleMessage(frame []byte) {
 		return
 	}
 	c.done++
-	if replica.IsWrite(r.op) && hdr.Err == proto.OK {
-		c.leftRequests = false
+	if r.needsLeader() && hdr.Err == proto.OK {
+		c.leftWritesAt = nil
 	}
 	c.w.check.recordAnswered(c, r.xid)
 	c.w.check.checkReply(c, &r, &hdr, d.Rest())
