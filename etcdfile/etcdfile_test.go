@@ -268,7 +268,7 @@ func TestCorruptPages(t *testing.T) {
 		case errors.Is(err, ErrFile):
 			refused++
 		case err != nil:
-			t.Errorf("%d: %v", i, err)
+			t.Errorf("damage at %d: got %v, want no error or %v", i, err, ErrFile)
 		}
 	}
 	assert.GreaterOrEqual(t, refused, 50, "files were refused")

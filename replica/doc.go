@@ -49,8 +49,9 @@
 //   - All others, such as [Replica.Submit] and [Member.Ready], need no lock.
 //
 // In the code, the lock is the type exclusive. Only the second and the third group make such a
-// value. Without one, no function can change the tree, the sessions or the keys, answer a client,
-// send an event, close a connection, or begin or end service.
+// value. The parts need one to change the state, answer a client, send an event or close a
+// connection. The tree and the store are types of other packages, which know nothing of the lock.
+// So a test checks that this package does not change them directly.
 //
 // # Roles
 //

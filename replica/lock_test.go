@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -40,6 +41,10 @@ func TestOnlyEntryPointsAreExclusive(t *testing.T) {
 	}))
 	assert.Equal(t, []string{"AttachEtcd", "ConfirmEtcd", "NewMember", "Replay"}, load,
 		"functions that load a state")
+
+	changes := regexp.MustCompile(`(Tree|state\.Sessions|[sS]tore|Etcd)(\(\))?\.` +
+		`(Apply|Advance|Add|Remove|KillSession|SetConfig)$`)
+	assert.Empty(t, functionsWith(t, calls(changes.MatchString)), "functions that bypass the parts")
 }
 
 func calls(matches func(function string) bool) func(ast.Node) bool {

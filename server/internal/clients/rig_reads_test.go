@@ -71,7 +71,7 @@ func checkLongList(r *rig, op proto.OpCode, children int) {
 	c, what := r.connect(), op.String()+": "
 	c.send(listFrame(1, op, true))
 	frames := c.take()
-	require.Len(r.t, frames, 1, "%sgot: frames", what)
+	require.Len(r.t, frames, 1, what+"frames")
 	var hdr proto.ReplyHeader
 	d := proto.NewDecoder(frames[0])
 	hdr.Decode(&d)
