@@ -301,9 +301,7 @@ func TestChroot(t *testing.T) {
 	below.Server += "/app"
 	got := run(t, below, "ls /\nget /b\ncreate -s /s- x\nsetquota -n 20 /a\nlistquota /a\nget -w /a\nset /a y\n")
 	for _, part := range []string{"[a, b, with space]", "two words", "Output stat for /a count=2", "path:/a zxid"} {
-		if !strings.Contains(got.out, part) {
-			t.Errorf("no %q in\n%s", part, got.out)
-		}
+		assert.Contains(t, got.out, part)
 	}
 	assert.Contains(t, got.err, "Created /s-0000000003")
 	assert.Zero(t, got.code)

@@ -219,9 +219,7 @@ func TestRefusedExports(t *testing.T) {
 			continue
 		}
 		for _, word := range []string{"cli.", "type ", "yaml", "json", "struct", "!!", "%!"} {
-			if strings.Contains(err.Error(), word) {
-				t.Errorf("%s: %q in: %v", text, word, err)
-			}
+			assert.NotContains(t, err.Error(), word, text)
 		}
 	}
 	_, _, err := decode(fmt.Appendf(nil, "[%s", strings.Repeat("[", 1<<20)))

@@ -85,9 +85,7 @@ func TestSecuritySettingsOfJava(t *testing.T) {
 			t.Errorf("%s with %s: got the errors %s, want %q", c.flags, c.security, got, c.want)
 		}
 		name, _, _ := strings.Cut(strings.TrimPrefix(c.flags, "-D"), "=")
-		if got := fmt.Sprint(cfg.Warnings()); !strings.Contains(got, name) {
-			t.Errorf("%s: got the warnings %s, want one about %s", c.flags, got, name)
-		}
+		assert.Contains(t, fmt.Sprint(cfg.Warnings()), name, c.flags)
 	}
 }
 

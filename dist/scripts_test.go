@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -106,9 +105,7 @@ func (in *installation) run(t *testing.T, script string, args ...string) (string
 func want(t *testing.T, out string, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
-		if !strings.Contains(out, p) {
-			t.Errorf("no %q in output:\n%s", p, out)
-		}
+		assert.Contains(t, out, p)
 	}
 }
 

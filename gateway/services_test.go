@@ -144,9 +144,7 @@ func TestHealthAndReflection(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"etcdserverpb.KV", "etcdserverpb.Maintenance", "v3lockpb.Lock", "v3electionpb.Election", "grpc.health.v1.Health"} {
-		if !slices.Contains(services, name) {
-			t.Errorf("services %v lack %s", services, name)
-		}
+		assert.Contains(t, services, name)
 		take(&reflectionpb.ServerReflectionRequest{MessageRequest: &reflectionpb.ServerReflectionRequest_FileContainingSymbol{FileContainingSymbol: name}})
 	}
 	set := &descriptorpb.FileDescriptorSet{}

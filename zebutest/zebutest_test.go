@@ -315,9 +315,7 @@ func TestMisuse(t *testing.T) {
 			e.Leader()
 		}),
 	} {
-		if got := record(t, test).failure; !strings.Contains(got, want) {
-			t.Errorf("the failure is %q, want %q", got, want)
-		}
+		assert.Contains(t, record(t, test).failure, want)
 	}
 }
 

@@ -29,9 +29,7 @@ func TestLabRun(t *testing.T) {
 	second, _ := runLab(t, args...)
 	assert.Equal(t, first, second, "two runs print different tables")
 	for _, want := range []string{"in-flight-none: ", "reads-quorum: ", "3 seeds", "zab", "raft", "time to a leader", "by TRUNC", "\nThe protocols kept their guarantees in all 12 runs.\n"} {
-		if !strings.Contains(first, want) {
-			t.Errorf("%q is missing in\n%s", want, first)
-		}
+		assert.Contains(t, first, want)
 	}
 	if strings.Contains(first, "prevote") || strings.Contains(first, "stale reads") {
 		t.Errorf("the output has a protocol or measure that was not used:\n%s", first)

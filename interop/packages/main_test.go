@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/freeport"
@@ -66,9 +67,7 @@ func run(t *testing.T, name string, args ...string) string {
 func contains(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("no %q in\n%.3000s", part, text)
-		}
+		assert.Contains(t, text, part)
 	}
 }
 

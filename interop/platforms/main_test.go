@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peers"
@@ -119,9 +120,7 @@ func await(t *testing.T, args ...string) (out string) {
 func contains(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("no %q in\n%.3000s", part, text)
-		}
+		assert.Contains(t, text, part)
 	}
 }
 

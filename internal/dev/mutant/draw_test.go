@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -51,8 +50,6 @@ func f(a, b []byte, n int) []byte {
 	assert.Contains(t, string(patched), "slices.Clone, b)",
 		"got a file that does not pass the argument of Clone on once")
 	for _, number := range "012345" {
-		if call := "mutant.On(" + string(number) + ")"; !strings.Contains(string(patched), call) {
-			t.Errorf("got a file without %s:\n%s", call, patched)
-		}
+		assert.Contains(t, string(patched), "mutant.On("+string(number)+")")
 	}
 }

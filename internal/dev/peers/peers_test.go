@@ -1,7 +1,6 @@
 package peers
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -10,9 +9,7 @@ import (
 func TestConfigTextExtraWins(t *testing.T) {
 	got := configText(Config{Dir: "/d", Extra: []string{"tickTime=2000", "snapCount=7"}}, 1234)
 	for _, want := range []string{"tickTime=2000\n", "snapCount=7\n", "clientPort=1234\n", "dataDir=/d/data\n"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("no %q in\n%s", want, got)
-		}
+		assert.Contains(t, got, want)
 	}
 	assert.NotContains(t, got, "tickTime=500", "the default tickTime is still there")
 }

@@ -45,9 +45,7 @@ func TestFailureHasShortestTrace(t *testing.T) {
 		"acknowledges [b] to its client\n",
 		"  7. 3 crashes and loses its history\n     3 starts\nAt last:\n",
 	} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is missing in:\n%v", want, err)
-		}
+		assert.Contains(t, err.Error(), want)
 	}
 }
 

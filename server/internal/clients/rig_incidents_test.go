@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
@@ -419,9 +420,7 @@ func TestExpiryNamesTheServersOwnFault(t *testing.T) {
 		r.env.Delays.Add(delay.Election, 0, 800)
 		r.pass(2000)
 		const want = "this server had no leader for 800 ms of that time"
-		if got := r.onlyIncident(incident.SessionExpired).Text; !strings.Contains(got, want) {
-			t.Errorf("got %q, want %q in it", got, want)
-		}
+		assert.Contains(t, r.onlyIncident(incident.SessionExpired).Text, want)
 	})
 }
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -56,8 +58,6 @@ func TestTrafficHasPathsAndClients(t *testing.T) {
 		watcher.Conn.LocalAddr().String() + "  getData /watched",
 		watcher.Conn.LocalAddr().String() + "  event /watched",
 	} {
-		if !strings.Contains(got, want) {
-			t.Errorf("no %q in\n%s", want, got)
-		}
+		assert.Contains(t, got, want)
 	}
 }

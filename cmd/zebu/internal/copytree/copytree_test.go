@@ -108,9 +108,7 @@ func TestSummaryCountsCounters(t *testing.T) {
 		var s Summary
 		s.CountersAdvanced, s.CountersBehind = n, n
 		for _, want := range parts {
-			if got := summaryText(s); !strings.Contains(got, want) {
-				t.Errorf("got %q, want %q in it", got, want)
-			}
+			assert.Contains(t, summaryText(s), want)
 		}
 	}
 }

@@ -24,9 +24,7 @@ func TestSnapshotDump(t *testing.T) {
 			"owner 0x100001b10a40000\n",
 			"last zxid 0x18\n",
 		} {
-			if !strings.Contains(out, want) {
-				t.Errorf("%s: no %q in\n%s", name, want, out)
-			}
+			assert.Contains(t, out, want, name)
 		}
 	}
 	out, err := dumpSnapshot(filepath.Join(goldenDir, "snapshot.18"), Format{JSON: true})

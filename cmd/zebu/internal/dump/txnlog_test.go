@@ -22,9 +22,7 @@ func TestTxnlogDump(t *testing.T) {
 		"cxid 14 multi of 4 digest 0x61457a10a\n    create /m1 1 bytes \"1\" acl world:anyone:cdrwa\n    setData /app 5 bytes \"multi\" version 2\n    check /app version 3\n    delete /app/b\n",
 		"    error NODEEXISTS\n", "cxid 16 error NONODE\n", "closeSession /app/eph2 digest 0x6c29cfd1e\n",
 	} {
-		if !strings.Contains(out, want) {
-			t.Errorf("no %q in\n%s", want, out)
-		}
+		assert.Contains(t, out, want)
 	}
 	assert.Equal(t, 24+4+3, strings.Count(out, "\n"), "lines")
 }

@@ -254,9 +254,7 @@ func (m *simulated) expect(o Options, parts ...string) {
 	m.Helper()
 	out := m.migrate(m.Context(), o)
 	for _, part := range parts {
-		if !strings.Contains(out, part) {
-			m.Fatalf("got this output, want %q in it:\n%s", part, out)
-		}
+		require.Contains(m, out, part)
 	}
 }
 
