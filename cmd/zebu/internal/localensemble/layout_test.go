@@ -96,7 +96,7 @@ func TestLayoutOfAnEarlierRun(t *testing.T) {
 	assert.NotEqual(t, l.base, got.base, "with a port taken")
 	assert.Equal(t, 3, got.voters, "with a port taken")
 	require.NoError(t, os.WriteFile(l.config(1), []byte("tickTime=often\n"), 0o644))
-	got, err = o.createLayout(l.dir)
+	_, err = o.createLayout(l.dir)
 	require.Error(t, err)
 	assert.Equal(t, exit.DataDir, exit.Code(err))
 	assert.ErrorContains(t, err, "tickTime")
