@@ -225,6 +225,7 @@ func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bo
 	x.used = x.used || isEtcd
 	if !committed || x.service == nil {
 		x.postpone(hdr)
+		x.endRefusedWrite(hdr)
 		return nil
 	}
 	var res mvcc.Result

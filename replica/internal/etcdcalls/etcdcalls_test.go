@@ -97,6 +97,18 @@ func TestWritesAreSettledUnderTheNextLeader(t *testing.T) {
 	assert.Equal(t, []error{nil, mvcc.ErrNoLeader}, f.results(), "results")
 }
 
+func TestRefusedWriteInTheTailMayBeRepeated(t *testing.T) {
+	f := newLeader(t)
+	f.KeepWrites()
+	f.put()
+	f.out.Proposals[0].Request.Op = proto.OpError // as while a member without the API is connected
+	f.put()
+	f.Stop()
+	f.apply(false)
+	f.serve(2)
+	assert.Equal(t, []error{mvcc.ErrNoLeader, nil}, f.results(), "results")
+}
+
 func TestReceivedKeySpaceIsCompacted(t *testing.T) {
 	f := newFixture(t, Options{Compaction: Compaction{Keep: 10}})
 	f.Replace(newLeader(t).Dispatcher)

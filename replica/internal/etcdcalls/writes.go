@@ -93,6 +93,19 @@ func (d *Dispatcher) answerWrite(hdr *proto.TxnHeader, res *mvcc.Result) {
 	}
 }
 
+// endRefusedWrite lets the caller repeat a write for which the last leader has planned an error.
+// Such a write never takes effect, whether or not that transaction is committed.
+func (d *Dispatcher) endRefusedWrite(hdr *proto.TxnHeader) {
+	w := &d.writes
+	if hdr.Type != proto.OpError || hdr.ClientID != w.session {
+		return
+	}
+	if i := slices.IndexFunc(w.calls, func(c *Call) bool { return c.cxid == hdr.Cxid }); i >= 0 {
+		d.Finish(w.calls[i], mvcc.ErrNoLeader)
+		w.calls = slices.Delete(w.calls, i, i+1)
+	}
+}
+
 // interruptWrites handles the open writes at the end of a role. A leadership transfer is followed
 // by a leader at once, so they stay open then even without [Dispatcher.KeepWrites]. The result
 // of a reconfiguration cannot be found later, because it is not evaluated in the key space.
