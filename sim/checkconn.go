@@ -23,7 +23,7 @@ type serviceRecord struct {
 // connPromise is what the checks know about the server's side of a connection.
 type connPromise struct {
 	mayRefuse  bool         // the server cannot serve this client
-	answeredAt proto.Millis // the last reply, or the arrival of the handshake
+	answeredAt proto.Millis // the last reply under a lease, or the arrival of the handshake
 	arrivedAt  Time         // of the handshake
 	unanswered []submitted
 
@@ -47,8 +47,12 @@ func (c *clientConn) recordHandshake(req *proto.ConnectRequest) {
 }
 
 func (c *clientConn) recordSent(isEvent bool) {
-	if !isEvent {
-		c.promise.mayRefuse, c.promise.answeredAt = false, c.h.mono()
+	if isEvent {
+		return
+	}
+	c.promise.mayRefuse = false
+	if c.h.m.UsesSessionLeases() {
+		c.promise.answeredAt = c.h.mono()
 	}
 }
 
@@ -115,7 +119,7 @@ func (c *clientConn) reasonToClose(cl *client) string {
 		return "the same leader"
 	case isInterrupted && c.promise.resumesLocal && cl.leftWritesAt == h:
 		return "requests of a local session's earlier connection"
-	case h.memberOptions().FastFailover && h.mono() >= leaseEnd:
+	case h.m.UsesSessionLeases() && h.mono() >= leaseEnd:
 		return "no lease"
 	case !isGlobal && (isSilent || h.w.check.closed[c.rc.Session]):
 		return "the session has ended"
