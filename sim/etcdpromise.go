@@ -25,7 +25,8 @@ type callOrigin struct {
 	store     *mvcc.Store
 	committed proto.Zxid // the last one of the ensemble
 	serving   bool
-	// firstWrite means that no etcd write has been applied before, so the leader may refuse it.
+	// firstWrite means that the key space is empty, so the leader may refuse a write. It is empty
+	// again when all leases have ended without a key, and a snapshot then hides their transactions.
 	firstWrite bool
 }
 
@@ -41,7 +42,7 @@ func (op *etcdOp) send(h *Host) {
 			store:      h.rep.Etcd(),
 			committed:  h.w.check.lastCommitted(),
 			serving:    h.m.Serving() && h.service.role == h.roleChanges,
-			firstWrite: !h.w.etcd.applied && !h.w.o.allEtcd,
+			firstWrite: (h.rep.Etcd() == nil || h.rep.Etcd().Empty()) && !h.w.o.allEtcd,
 		}
 		h.openCalls = append(h.openCalls, op)
 		h.m.Call(op.call)

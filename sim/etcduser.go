@@ -270,7 +270,6 @@ type etcdChecker struct {
 	zxids     map[string]proto.Zxid // by body
 	first     *mvcc.Memory          // the key space with which the ensemble began
 
-	applied      bool                // a server has applied an etcd transaction
 	loggedAt     map[proto.Zxid]Time // like logged, in virtual time
 	leaseAnswers []leaseAnswer
 	lastRole     map[service]int // as a number of role changes
@@ -325,7 +324,6 @@ func (c *etcdChecker) checkState(h *Host) {
 		size = math.MinInt64
 	}
 	z := store.Applied()
-	c.applied = c.applied || !store.Empty()
 	known, ok := c.at[z]
 	switch {
 	case !ok:
