@@ -178,7 +178,7 @@ compare-release: build ## measure gets and sets beside the last release
 COMPUTING = mutants search sim fuzz
 TARGETS ?= vuln upgrade damage chaos etcd-robustness etcd-suites kubernetes test-long \
 	$(COMPUTING) compare-release
-release-check: build ## run the long tests that CI leaves out; takes more than an hour
+release-check: build ## run the long tests that CI leaves out; takes about an hour
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
 	@bin/releasecheck -computing '$(COMPUTING)' -alone compare-release $(TARGETS)
 
