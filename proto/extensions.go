@@ -23,8 +23,8 @@ const (
 	// ExtHeartbeats means that a server sends heartbeats on its election connections, and that it
 	// pings its learners several times a second when it leads.
 	ExtHeartbeats Extensions = 1 << 6
-	// ExtRenew means that a server answers [PacketRenew], and that it keeps a renewed session for as
-	// long as package session promises.
+	// ExtRenew means that a server answers [PacketRenew], and that it keeps a renewed session for
+	// as long as package session promises.
 	ExtRenew Extensions = 1 << 7
 	// ExtSpace means that a server reports to its leader when its disk is nearly full, and that it
 	// takes such reports when it leads.
@@ -35,24 +35,25 @@ const (
 	ExtProgress Extensions = 1 << 10
 	// ExtKeeper means that a server plans Keeper's writes when it leads.
 	ExtKeeper Extensions = 1 << 11
-	// ExtAwaitsCommit means that a learner does not activate a configuration in NEWLEADER that is only
-	// proposed.
+	// ExtAwaitsCommit means that a learner does not activate a configuration in NEWLEADER that is
+	// only proposed.
 	ExtAwaitsCommit Extensions = 1 << 12
-	// ExtTruncate means that a learner accepts a TRUNC to a zxid of an earlier epoch than its last one.
-	// It checks that its history contains that zxid, and otherwise asks for a snapshot.
+	// ExtTruncate means that a learner accepts a TRUNC to a zxid of an earlier epoch than its last
+	// one. It checks that its history contains that zxid, and otherwise asks for a snapshot.
 	//
 	// Deprecated: a zxid is no proof of a history, so only [ExtCompareTree] allows such a TRUNC.
 	ExtTruncate Extensions = 1 << 13
 	// ExtLacksKeys means that a server has the etcd API, but no usable keys.
 	ExtLacksKeys Extensions = 1 << 14
-	// ExtRepairsKeys means that a leader sends a learner with [ExtLacksKeys] nothing but a snapshot.
+	// ExtRepairsKeys means that a leader sends a learner with [ExtLacksKeys] nothing but a
+	// snapshot.
 	ExtRepairsKeys Extensions = 1 << 15
 	// ExtOnlySessions means that a server with [ExtLacksKeys] has transactions, but none that has
 	// written a znode or a key. So an empty snapshot can stand for its history.
 	ExtOnlySessions Extensions = 1 << 16
-	// ExtCompareTree means that a server compares its tree with those of the others. If the leader does
-	// so too, a learner accepts a TRUNC to a zxid of an earlier epoch than its last one. It checks that
-	// its history contains that zxid, and otherwise asks for a snapshot.
+	// ExtCompareTree means that a server compares its tree with those of the others. If the leader
+	// does so too, a learner accepts a TRUNC to a zxid of an earlier epoch than its last one. It
+	// checks that its history contains that zxid, and otherwise asks for a snapshot.
 	ExtCompareTree Extensions = 1 << 17
 
 	// Only the replica reads these bits. Its package extension names them.
