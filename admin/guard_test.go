@@ -342,9 +342,8 @@ func TestIsOpen(t *testing.T) {
 	for _, policy := range []string{conf.AnonymousAuto, conf.AnonymousDeny} {
 		other := *g.guard
 		other.Policy = policy
-		if other.IsOpen(&g.cfg.Admin, all) {
-			t.Errorf("open with %s, although the client port listens on loopback", policy)
-		}
+		assert.False(t, other.IsOpen(&g.cfg.Admin, all),
+			"open with %s, although the client port listens on loopback", policy)
 	}
 	g.setACL("/", anyoneRead, ownerAll)
 	assert.False(t, g.guard.IsOpen(&g.cfg.Admin, all), "open with a restricted ACL")

@@ -57,9 +57,8 @@ func TestWinnerThatNeverLedIsNotAvoided(t *testing.T) {
 		t.Error("the winner is avoided after one leadership that failed, want after two")
 	}
 	attempt(proto.Leading, proto.Looking)
-	if !ps.Unreachable(winner) {
-		t.Error("the winner is not avoided after two leaderships that failed")
-	}
+	assert.True(t, ps.Unreachable(winner),
+		"the winner is not avoided after two leaderships that failed")
 }
 
 // A winner does not notice that it is cut off from a voter without heartbeats. If it neither leads

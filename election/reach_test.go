@@ -31,9 +31,8 @@ func TestNonMemberStaysPlain(t *testing.T) {
 	e := startWithHeartbeats(t)
 	e.Peers().Announced(4, false)
 	e.SendHeartbeats(proto.Report{}, nil)
-	if !e.Peers().Plain(4) {
-		t.Error("a reconfiguration that adds the server would make it silent")
-	}
+	assert.True(t, e.Peers().Plain(4),
+		"a reconfiguration that adds the server would make it silent")
 }
 
 // With an outdated configuration, a server may find that a quorum cannot reach a healthy leader.

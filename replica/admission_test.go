@@ -3,6 +3,7 @@ package replica
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -56,8 +57,7 @@ func TestOnlyMembersLearn(t *testing.T) {
 				c.name, linked, readmitted)
 		}
 		m.Advance(Clock{Mono: readmissionTime})
-		if joins(2, proto.PacketFollowerInfo) {
-			t.Errorf("%v: the removed learner joins later", c.name)
-		}
+		assert.False(t, joins(2, proto.PacketFollowerInfo),
+			"%v: the removed learner joins later", c.name)
 	}
 }

@@ -153,9 +153,8 @@ func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 			follower.loop.do(func(loopState) { tree = follower.WatchTree(nil) })
 			resume := follower.hangLoop(t, withStateLock)
 			readUntilClosed(holder, "/lock")
-			if !leader.exists("/lock") {
-				t.Error("the client has noticed only after it had lost its lock")
-			}
+			assert.True(t, leader.exists("/lock"),
+				"the client has noticed only after it had lost its lock")
 			idle.Closed()
 			checkUnhealthy(t, follower.Server, "no progress")
 			_, err := watches.Next(t.Context())

@@ -113,9 +113,8 @@ func TestBusyMemberMakesProgress(t *testing.T) {
 	fillBatch()
 	wait.Until(t, "a late loop", func() bool { return s.progress.Late(s.env.Now()) })
 	s.loop.doOrStop(func(loopState) error {
-		if s.ensemble.waitsForDisk(false) {
-			t.Error("an iteration that only ends with a full batch is no progress")
-		}
+		assert.False(t, s.ensemble.waitsForDisk(false),
+			"an iteration that only ends with a full batch is no progress")
 		return nil
 	})
 	now := s.env.Now()

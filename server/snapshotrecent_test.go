@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/data/datadir"
@@ -149,9 +150,8 @@ func TestNoExtraSnapshotOfADisputedTree(t *testing.T) {
 	late.awaitProblem(datadir.TreeDiffers)
 	createOn([]*restorable{all[0], late}, "served", 1)
 	late.loop.doOrStop(func(loopState) error {
-		if !late.snapshots.extra.wanted {
-			t.Error("the member has begun a snapshot of a tree that differs")
-		}
+		assert.True(t, late.snapshots.extra.wanted,
+			"the member has begun a snapshot of a tree that differs")
 		return nil
 	})
 }

@@ -87,9 +87,8 @@ func corruptLogDoesNotVote(t testing.TB) {
 	damaged.start()
 	leader.start()
 	s.await("service", s.allServing)
-	if !votes(damaged) {
-		t.Error("the damaged server does not vote, although it has the leader's history")
-	}
+	assert.True(t, votes(damaged),
+		"the damaged server does not vote, although it has the leader's history")
 	s.finish()
 }
 

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
@@ -181,9 +182,8 @@ func TestUnconfirmedPeerGivesNoConfiguration(t *testing.T) {
 			mustWrite(t, c, frame(foreign))
 			got := m.received(3)
 			wantVersion("received", got.Config, "0")
-			if got.History.Serving {
-				t.Error("got the news of a recovery, which could stop this server's votes")
-			}
+			assert.False(t, got.History.Serving,
+				"got the news of a recovery, which could stop this server's votes")
 		}
 	}
 	mustWrite(t, c, frame(own))

@@ -86,9 +86,8 @@ func TestAddCopiesPath(t *testing.T) {
 	buf := []byte("/node")
 	r.AddData(unsafe.String(&buf[0], len(buf)), 1, Standard) // aliases buf, as a decoded path does
 	clear(buf)
-	if !r.Contains(1, "/node", proto.WatcherData) {
-		t.Error("the path has changed with the caller's buffer")
-	}
+	assert.True(t, r.Contains(1, "/node", proto.WatcherData),
+		"the path has changed with the caller's buffer")
 	for _, size := range []int{40, arenaLarge - 8, arenaLarge, 2 * arenaChunk} {
 		path := "/" + strings.Repeat("p", size)
 		r.AddData(path, 1, Standard)

@@ -150,12 +150,10 @@ func TestUnknownACL(t *testing.T) {
 	require.NoError(t, err)
 	for range 2 {
 		acl := tr.ACL(tr.Lookup("/a"))
-		if tr.Permits(acl, proto.PermAll, []proto.ID{{Scheme: "ip", ID: "::1"}}) {
-			t.Errorf("%v allows access without authentication", acl)
-		}
-		if !tr.Permits(acl, proto.PermRead, []proto.ID{{Scheme: "super"}}) {
-			t.Error("the super user has no access")
-		}
+		assert.False(t, tr.Permits(acl, proto.PermAll, []proto.ID{{Scheme: "ip", ID: "::1"}}),
+			"%v allows access without authentication", acl)
+		assert.True(t, tr.Permits(acl, proto.PermRead, []proto.ID{{Scheme: "super"}}),
+			"the super user has no access")
 		check(t, tr)
 		tr = reload(t, tr, tr.opts)
 	}

@@ -237,10 +237,8 @@ func TestMergeKeepsTheLastContact(t *testing.T) {
 
 func TestQueryOfSessionKeepsWhatWasLeftOut(t *testing.T) {
 	q := Query{Sessions: []string{"0x1"}}
-	if !q.Matches(&Incident{Kind: SessionExpired, Omitted: 3}) {
-		t.Error("the count of omitted expiries is hidden")
-	}
-	if q.Matches(&Incident{Kind: Link, Omitted: 3}) {
-		t.Error("the count of omitted links is shown")
-	}
+	assert.True(t, q.Matches(&Incident{Kind: SessionExpired, Omitted: 3}),
+		"the count of omitted expiries is hidden")
+	assert.False(t, q.Matches(&Incident{Kind: Link, Omitted: 3}),
+		"the count of omitted links is shown")
 }

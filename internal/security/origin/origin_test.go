@@ -73,9 +73,8 @@ func TestSameOrigin(t *testing.T) {
 		assert.Equal(t, tt.want, IsSameOrigin(request(tt.host, tt.origin), names),
 			"IsSameOrigin(Host %s, Origin %s)", tt.host, tt.origin)
 	}
-	if IsSameOrigin(request("127.0.0.1:8080"), names) {
-		t.Error("a request without Origin counts as one of the server's own pages")
-	}
+	assert.False(t, IsSameOrigin(request("127.0.0.1:8080"), names),
+		"a request without Origin counts as one of the server's own pages")
 	if IsSameOrigin(request("127.0.0.1:8080", "http://127.0.0.1:8080", "http://127.0.0.1:8080"), names) {
 		t.Error("a request with two origins counts as one of the server's own pages")
 	}

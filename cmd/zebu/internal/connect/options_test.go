@@ -31,9 +31,8 @@ func waysToAskForTLS(t *testing.T) map[string]Options {
 func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 	for flag, o := range waysToAskForTLS(t) {
 		o.AdminServers = []string{"127.0.0.1:1"}
-		if newTarget(t, o).allowsHTTP() {
-			t.Errorf("%s: an argument without a scheme means HTTP", flag)
-		}
+		assert.False(t, newTarget(t, o).allowsHTTP(),
+			"%s: an argument without a scheme means HTTP", flag)
 		o.AdminServers = []string{"https://127.0.0.1:2,http://127.0.0.1:1"}
 		assert.Nil(t, newTarget(t, o).Warnings, "%s without a secret", flag)
 

@@ -196,9 +196,8 @@ func TestDataKeepsItsUser(t *testing.T) {
 	if err := os.Chown(c.path("/data/version-2"), officialUser.uid, -1); err != nil || os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	if c.describeZooKeeper(c.findVolumes()).isBitnami {
-		t.Error("the server would run as Bitnami's user")
-	}
+	assert.False(t, c.describeZooKeeper(c.findVolumes()).isBitnami,
+		"the server would run as Bitnami's user")
 }
 
 func TestUsers(t *testing.T) {
