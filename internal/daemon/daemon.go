@@ -19,6 +19,7 @@ import (
 	"zebu/admin"
 	"zebu/conf"
 	"zebu/discovery"
+	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
@@ -151,7 +152,17 @@ func (d *Daemon) Run(stop context.Context) error {
 	group.Go(func() error { d.server.Report().TLS.Run(ctx); return nil })
 	group.Go(func() error { d.warnOfLoopback(ctx); return nil })
 	wait := goServer(group, func() error { return d.runServer(ctx) })
-	return awaitStop(ctx, wait, d.server.Hangs)
+	return d.saveRemoval(awaitStop(ctx, wait, d.server.Hangs))
+}
+
+// saveRemoval writes the members of a server that has stopped with [etcdmember.ErrRemoved]. A stop
+// drops the writes that wait for a slow disk, and the next start must know of the removal.
+func (d *Daemon) saveRemoval(err error) error {
+	c := d.server.Members()
+	if !errors.Is(err, etcdmember.ErrRemoved) || c.Member(d.cfg.Quorum.ServerID) != nil {
+		return err
+	}
+	return errors.Join(err, d.cfg.DynamicFiles().Activate(c))
 }
 
 // warnOfLoopback looks up names, for which the start must not wait.

@@ -160,10 +160,9 @@ func TestKubeadmJoin(t *testing.T) {
 
 	_, err := c.MemberRemove(t.Context(), list[0].ID)
 	require.NoError(t, err)
-	assert.Zero(t, all[0].Wait(), "the exit code of the removed member")
-	// If it has stopped before its disk had the new members, it starts, and is told by the others.
-	require.NoError(t, all[0].Start(zebu, flags...))
-	all[0].Wait()
-	assert.Contains(t, all[0].Log(), "permanently removed")
+	if code := all[0].Wait(); code != 0 {
+		t.Errorf("the removed member has exit code %d", code)
+	}
+	requireStartError(t, all[0], zebu, "permanently removed", flags...)
 	awaitMembers(t, c, all[1:]...)
 }
