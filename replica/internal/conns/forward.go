@@ -75,9 +75,9 @@ func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 	}
 }
 
-// mayOvertake reports whether the transaction just applied may belong to another request than the
-// oldest one. It may not if it can come from another connection of its session: if the session is
-// known to have moved, or if the leader has refused the request because of the session.
+// mayOvertake reports whether the transaction just applied can match a request behind the oldest
+// one. A transaction that may come from another connection of its session must not. That is the
+// case if the session has moved, or if the leader has refused the request because of the session.
 func (t *Table) mayOvertake(hdr *proto.TxnHeader) bool {
 	c := t.bySession[hdr.ClientID]
 	return c != nil && !c.moved && !requests.HasSessionError(&t.state.Result)
