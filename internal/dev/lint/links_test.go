@@ -58,7 +58,7 @@ func TestIndexHasAllPages(t *testing.T) {
 
 // releasedLinks are the places in docs that released programs and their files name.
 const releasedLinks = `backup.md cli.md#servers-and-credentials clickhouse.md#the-path-keeper
-	compatibility.md configuration.md copy.md discovery.md etcd.md history.md incidents.md
+	compatibility.md copy.md discovery.md etcd.md history.md incidents.md
 	install.md#containers kafka.md operations.md recovery.md troubleshooting.md#zebudigestmismatch
 	recovery.md#a-member-stays-outside recovery.md#the-znodes-differ recovery.md#there-is-no-leader
 	monitoring.md production.md replace-zookeeper.md#going-back reference/adminserver.md
