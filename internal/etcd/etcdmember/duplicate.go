@@ -15,6 +15,7 @@ import (
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/files"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
 	"zebu/quorum"
 )
@@ -115,21 +116,32 @@ func (m *Member) duplicateReason(other string) string {
 // callerInReason finds the peer URL in the reasons of all versions.
 var callerInReason = regexp.MustCompile(`but (\S+) belongs to`)
 
-// earlierMember returns the peer URL in the file duplicate, or a description if it has none.
-func (m *Member) earlierMember() (peerURL string, isDuplicate bool) {
+// earlierMember returns the peer URL in the file duplicate, or a description if it has none. It
+// returns "" if there is no such file.
+func (m *Member) earlierMember() (peerURL string, err error) {
 	reason, err := os.ReadFile(m.path(duplicateFile))
-	if found := callerInReason.FindSubmatch(reason); found != nil {
-		return string(found[1]), true
+	if errors.Is(err, os.ErrNotExist) {
+		return "", nil
 	}
-	return "another member", !errors.Is(err, os.ErrNotExist)
+	if err != nil {
+		return "", err
+	}
+	if found := callerInReason.FindSubmatch(reason); found != nil {
+		return string(found[1]), nil
+	}
+	return "another member", nil
 }
 
 // checkDuplicate repeats the error of [Member.WatchCallers], unless --force-new-cluster is new. If
 // the other cluster still runs then, WatchCallers finds it again.
 func (m *Member) checkDuplicate() error {
-	other, isDuplicate := m.earlierMember()
-	if !isDuplicate {
-		return nil
+	other, err := m.earlierMember()
+	if errors.Is(err, os.ErrPermission) { // this is the first file that a start reads
+		return fmt.Errorf("%w. The user of this process must be able to reach %s, and own it: "+
+			"chown -R %d %[2]s", err, ui.Word(ui.AbsPath(m.path(""))), os.Getuid())
+	}
+	if err != nil || other == "" {
+		return err
 	}
 	if m.load() == nil {
 		if m.flags.ForceNewCluster && !m.state.Forced {

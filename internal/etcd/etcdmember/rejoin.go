@@ -188,9 +188,10 @@ func (r *Rejoining) Empty(dryRun bool) (kept []string, err error) {
 func (r *Rejoining) IsConfigured() bool {
 	m, self := r.m, r.Self()
 	q := &m.Config.Quorum
-	_, isDuplicate := m.earlierMember()
+	earlier, err := m.earlierMember()
+	mayBeDuplicate := earlier != "" || err != nil
 	return self != nil && self.ID == q.ServerID && m.state.ClusterID == r.clusterID &&
-		m.state.Joined && !isDuplicate && q.LastSeen == nil &&
+		m.state.Joined && !mayBeDuplicate && q.LastSeen == nil &&
 		q.Config.String() == r.Cluster.Config.String()
 }
 
