@@ -59,7 +59,7 @@ func (in *instance) startCluster(ctx context.Context, opt clusterOptions) (*clus
 	return c, c.AwaitAll(ctx)
 }
 
-// runsEtcd reports whether the members run etcd itself.
+// runsEtcd reports whether the members take etcd's flags.
 func (c *cluster) runsEtcd() bool { return c.kinds[0].program != "" }
 
 func (c *cluster) addMembers() error {
@@ -186,7 +186,7 @@ func addEtcdPorts(c *peers.Cluster) (err error) {
 	return nil
 }
 
-// addEtcdMembers fills an empty cluster with n members that run etcd itself. Their flags set only
+// addEtcdMembers fills an empty cluster with n members that take etcd's flags. These set only
 // addresses, the data directory and the log level.
 func addEtcdMembers(c *peers.Cluster, program string, n int) error {
 	c.Standalone = true // etcd needs no myid

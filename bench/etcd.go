@@ -92,6 +92,7 @@ const etcdMethod = `etcd's Go client, on %d of the processors. Each client has o
 in sequence, values have %d. For watches, %d of them are on one key that gets %d puts a second, and
 the time is from the sending of the put to the event. CPU is that of all servers. The client needs
 about as much, so half the CPU time does not give twice the throughput.
+zebu runs with %s.
 `
 
 func (b *etcdBench) measure(ctx context.Context) error {
@@ -104,18 +105,26 @@ func (b *etcdBench) measure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	zebu, err := newKind(ctx, "zebu", b.zebu)
+	zebu, err := b.zebuAsEtcd(ctx)
 	if err != nil {
 		return err
 	}
+	withZooCfg, err := newKind(ctx, "zebu", b.zebu)
+	if err != nil {
+		return err
+	}
+	setUp := "etcd's flags"
+	if b.profiles != "" { // the profiles come from the AdminServer
+		zebu, setUp = withZooCfg, "a zoo.cfg"
+	}
 	bench := benchmark{title: "etcd API, small stores", limit: etcdLimit}
 	bench.body = []block{prose(etcdMethod, runtime.GOMAXPROCS(0), etcdClients, etcdConnections,
-		keySize, valueSize, etcdWatchers, watchRate)}
+		keySize, valueSize, etcdWatchers, watchRate, setUp)}
 	for _, members := range b.members {
 		b.addLoads(&bench, systemsOf(members, zebu, etcd))
 	}
 	if b.wants(partIdle) {
-		b.addIdle(&bench, zebu)
+		b.addIdle(&bench, withZooCfg)
 	}
 	return b.run(ctx, bench)
 }

@@ -17,15 +17,17 @@ type idleServer struct {
 
 // addIdle adds ZooKeeper's sets on both servers. The turns must be short, because the speed of the
 // machine changes within seconds by more than the difference to be measured.
+// This trial comes first, because directly after the other loads its turns vary by half.
 func (b *etcdBench) addIdle(bench *benchmark, zebu *serverKind) {
-	bench.trials = append(bench.trials, &trial[*idleServer]{
+	sets := &trial[*idleServer]{
 		systems:   []system{{"with", []*serverKind{zebu}}, {"without", []*serverKind{zebu}}},
 		start:     b.startIdle,
 		steps:     []step[*idleServer]{{name: "sets", run: (*idleServer).sets}},
 		schedule:  roundByRound,
 		rounds:    b.size.idleRounds,
 		alternate: true,
-	})
+	}
+	bench.trials = append([]runnable{sets}, bench.trials...)
 	bench.body = append(bench.body,
 		prose("\nZooKeeper's sets on one zebu server, with and without an unused etcd API:\n"),
 		ratioTable(columnOf("with"), columnOf("without"), []row{
