@@ -26,6 +26,7 @@ func init() {
 			[]string{"KeepAliveForgotten"}},
 		{"a leader is lost while it moves", leaderIsLostWhileItMoves, []string{"MoveForgotten"}},
 		{"disks are nearly full", disksAreNearlyFull, nil},
+		{"a user gives up a deletion with previous values", deletionIsGivenUp, nil},
 	}...)
 }
 
@@ -105,6 +106,18 @@ func etcdWriteIsFound(t testing.TB) {
 	h := s.others(leader)[0]
 	s.onceBefore(h, proto.PacketProposal, func() { s.after(0, func() { leader.Crash(false) }) })
 	s.awaitAnswer(s.putEtcd(h), nil)
+	s.finishEtcd()
+}
+
+// The server completes the response although nobody waits for it, because only that releases the
+// view of the storage.
+func deletionIsGivenUp(t testing.TB) {
+	s := newEtcdScript(t, nil)
+	user, deletion := s.users[0], &pb.DeleteRangeRequest{Key: []byte("k0"), PrevKv: true}
+	s.sendEtcdRequest(user, s.currentLeader(), replica.Propose, deletion)
+	op := user.op
+	user.op = nil
+	s.await("the answer", func() bool { return op.isAnswered })
 	s.finishEtcd()
 }
 

@@ -187,6 +187,11 @@ func (h *Host) answerEtcd() {
 		if !ok {
 			continue
 		}
+		if op.unread != nil { // like a server, also if the user has gone
+			if err := op.unread(); err != nil {
+				h.w.recordFailure("server %d cannot read previous values: %v", h.id, err)
+			}
+		}
 		h.w.etcd.checkOutcome(h, op)
 		u := op.user
 		if u == nil || u.op != op { // no user waits for the response
@@ -213,9 +218,6 @@ func (op *etcdOp) ReadLater(read func() error) { op.unread = read }
 func (h *Host) finishEtcd(op *etcdOp) {
 	c := &h.w.etcd
 	err := op.call.Err
-	if op.unread != nil {
-		err = op.unread()
-	}
 	op.dropped, op.refused = err == mvcc.ErrNoLeader, op.call.Result.Err
 	if err == nil {
 		err = op.call.Result.Err
