@@ -105,6 +105,7 @@ func deleteEpochsAfter[T any](m map[proto.Zxid]T, e proto.Epoch) {
 // letReturn starts a member that has the history which was given up. The others must keep their
 // leader and their state. It reports whether the member has that state in the end.
 func (w *World) letReturn(h *Host, others []*Host, r random) bool {
+	w.awaitPreferredLeader(others)
 	leader := w.newestLeader()
 	if leader == nil {
 		w.recordFailure("the restored servers have lost their leader: %s", w.describe())
@@ -138,6 +139,20 @@ func (w *World) letReturn(h *Host, others []*Host, r random) bool {
 	}
 	h.foreignUntil = h.rep.Applied()
 	return w.failure == ""
+}
+
+// awaitPreferredLeader lets the leader hand over to the voter with the highest priority, since that
+// is an election too. A leader that keeps its role for the whole wait has a lasting reason.
+func (w *World) awaitPreferredLeader(hosts []*Host) {
+	if w.o.priorities == 0 {
+		return
+	}
+	w.Await(w.recoveryTimeout(), func() bool {
+		leader := w.newestLeader()
+		return leader != nil && !slices.ContainsFunc(hosts, func(h *Host) bool {
+			return leader.config.Voters().Has(h.id) && w.o.priorityOf(h) > w.o.priorityOf(leader)
+		})
+	})
 }
 
 func (h *Host) hasData() bool {
