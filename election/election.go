@@ -67,7 +67,7 @@ type Election struct {
 	earlyVotes    receivedVotes // votes of servers that started the next election first
 	earlyAt       proto.Millis  // when the first of them arrived
 	down          quorum.Set    // peers that refuse connections
-	resultWaiters quorum.Set    // non-voters that were sent a candidate and wait for the result
+	resultWaiters quorum.Set    // non-voters that wait for the next result
 	matching      quorum.Set    // reused by hasQuorum
 
 	successor successor

@@ -94,13 +94,15 @@ func (e *Election) supportsCandidate(n *proto.Notification) bool {
 // answerNonVoter answers an observer or a server that is no member. Such a server needs the result
 // but does not vote. During an election, ZooKeeper's servers answer with the result of their
 // previous one. This server answers with its current candidate, and sends the result as soon as
-// there is one.
+// there is one. A server that asks in a later round may have noticed the loss of the leader first,
+// so it gets the next result too.
 func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *proto.Notification) {
 	if n.Heartbeats && n.State != proto.Looking && e.state != proto.Looking {
 		return // it only announces heartbeats, and two observers must not answer each other
 	}
 	e.answer(now, from, n, e.vote)
-	if e.state == proto.Looking && n.State == proto.Looking && e.resultWaiters.Len() < maxAnswers {
+	isResultDue := e.state == proto.Looking || n.Round > e.round
+	if isResultDue && n.State == proto.Looking && e.resultWaiters.Len() < maxAnswers {
 		e.resultWaiters.Add(from)
 	}
 }

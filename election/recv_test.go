@@ -367,6 +367,26 @@ func TestObserverWithALeaderRepeatsNoVote(t *testing.T) {
 	assert.Equal(t, []Vote{s.Vote()}, s.sentVotes(), "answer")
 }
 
+// The observer notices the loss of the leader first, so the answer to its question is out of date.
+func TestEarlyObserverGetsTheResult(t *testing.T) {
+	s := newServer(t, ids{1, 2, 3}, ids{4}, "")
+	s.Start(1, ownZxid, 2)
+	s.Designate(2, ownZxid)
+	s.notify(4, proto.Looking, noCandidate(s.Round()+1))
+	s.Start(1, ownZxid, 2)
+	elected := Vote{3, ownZxid, s.Round(), 2}
+	s.notify(2, proto.Looking, elected)
+	s.Ready()
+	s.notify(3, proto.Looking, elected)
+	var told ids
+	for _, m := range s.Ready().Messages {
+		if m.Notification.State == proto.Following && m.Notification.Leader == 3 {
+			told = append(told, m.To)
+		}
+	}
+	assert.Equal(t, ids{4}, told, "servers that get the result")
+}
+
 func TestNotificationNeedsNoConfiguration(t *testing.T) {
 	e := New(Options{ID: 1, Committed: members(t, ids{1, 2, 3}, nil, ""), Reconfig: true})
 	e.Start(1, ownZxid, 2)
