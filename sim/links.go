@@ -82,8 +82,9 @@ func (h *Host) closeLinks(silent bool) {
 func (h *Host) dial(leader proto.ServerID, term int, until Time) {
 	w := h.w
 	o := w.host(leader)
-	if h.role == proto.Observing && w.o.ObserverMasters {
-		if master := w.hosts[w.intn(len(w.hosts))]; !h.m.Silent(master.id) {
+	needsLeader := w.o.EtcdUsers > 0 // observer masters do not serve the etcd API
+	if h.role == proto.Observing && w.o.ObserverMasters && !needsLeader {
+		if master := w.hosts[w.intn(len(w.hosts))]; master != h && !h.m.Silent(master.id) {
 			o = master
 		}
 	}
