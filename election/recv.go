@@ -97,7 +97,10 @@ func (e *Election) supportsCandidate(n *proto.Notification) bool {
 // there is one. A server that asks in a later round may have noticed the loss of the leader first,
 // so it gets the next result too.
 func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *proto.Notification) {
-	if n.Heartbeats && n.State != proto.Looking && e.state != proto.Looking {
+	// An observer names no leader to a server that has had data of another history. Only an answer
+	// shows it that this has changed.
+	hasLeader := n.State != proto.Looking && n.Leader != proto.NoServer
+	if n.Heartbeats && hasLeader && e.state != proto.Looking {
 		return // it only announces heartbeats, and two observers must not answer each other
 	}
 	e.answer(now, from, n, e.vote)

@@ -387,6 +387,19 @@ func TestEarlyObserverGetsTheResult(t *testing.T) {
 	assert.Equal(t, ids{4}, told, "servers that get the result")
 }
 
+// After a recovery, an observer may remember that this server had data of another history.
+func TestObserverThatWithholdsItsVoteIsAnswered(t *testing.T) {
+	for leader, want := range map[proto.ServerID]ids{proto.NoServer: {4}, 1: nil} {
+		s := newServer(t, ids{1, 2, 3}, ids{4}, "")
+		s.Start(1, ownZxid, 2)
+		s.Designate(1, ownZxid)
+		s.Ready()
+		n := proto.Notification{State: proto.Observing, Leader: leader, Heartbeats: true}
+		assert.NoError(t, s.Recv(1, 4, &n))
+		assert.Equal(t, want, s.receivers(), "receivers, if the observer names %d", leader)
+	}
+}
+
 func TestNotificationNeedsNoConfiguration(t *testing.T) {
 	e := New(Options{ID: 1, Committed: members(t, ids{1, 2, 3}, nil, ""), Reconfig: true})
 	e.Start(1, ownZxid, 2)
