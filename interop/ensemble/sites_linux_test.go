@@ -16,6 +16,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/tcpproxy"
+	"zebu/internal/dev/wait"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
 )
@@ -100,10 +101,14 @@ func TestPreferredLeader(t *testing.T) {
 	zebu(byHand, "move-leader", "--to", "1")
 	e, c := underDistantLeader(t, 20)
 	began := time.Now()
-	peertest.AwaitRecovery(t, "server 1 to lead", func() bool {
+	const settleTime = 30 * time.Second
+	wait.Within(t, settleTime+peertest.RecoveryLimit, "server 1 to lead", func() error {
 		write("distant", c)
 		write("warming up", ofByHand)
-		return peertest.WordField(e.Member(1).Addr(), "srvr", "Mode: ") == "leader"
+		if mode := peertest.WordField(e.Member(1).Addr(), "srvr", "Mode: "); mode != "leader" {
+			return fmt.Errorf("its mode is %q", mode)
+		}
+		return nil
 	})
 	t.Logf("server 1 leads after %v", time.Since(began))
 	e.AwaitServing(1, 2, 3)
