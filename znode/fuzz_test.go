@@ -1,6 +1,7 @@
 package znode
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -85,6 +86,7 @@ func FuzzLoad(f *testing.F) {
 	f.Add("/a", "/a/b", []byte("x"), int64(1), int64(5))
 	f.Add("", "/", []byte(nil), int64(-1), int64(-1)<<63)
 	f.Add("/zookeeper/quota/a/zookeeper_limits", "/a//", []byte("count=1"), int64(7), int64(0))
+	f.Add("/a", "/a", []byte("x"), int64(1), int64(5))
 	f.Fuzz(func(t *testing.T, p1, p2 string, data []byte, acl, owner int64) {
 		l := NewLoader(Options{ExtendedTypes: true})
 		st := proto.StatPersisted{EphemeralOwner: proto.SessionID(owner)}
@@ -93,6 +95,9 @@ func FuzzLoad(f *testing.F) {
 			_ = l.AddNode(p, data, acl, &st)
 		}
 		tr, err := l.Finish(1)
+		if errors.Is(err, errDuplicate) { // AddNode may leave that error to Finish
+			return
+		}
 		require.NoError(t, err)
 		tr.KillSession(proto.SessionID(owner), 2)
 		check(t, tr)
