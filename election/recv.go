@@ -98,9 +98,9 @@ func (e *Election) supportsCandidate(n *proto.Notification) bool {
 // so it gets the next result too.
 func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *proto.Notification) {
 	// An observer names no leader to a server that has had data of another history. Only an answer
-	// shows it that this has changed.
-	hasLeader := n.State != proto.Looking && n.Leader != proto.NoServer
-	if n.Heartbeats && hasLeader && e.state != proto.Looking {
+	// shows it that this has changed. zebu 0.3.0, which sends no Recovery, needs silence instead.
+	withholdsVote := n.Leader == proto.NoServer && n.Recovery.Exists
+	if n.Heartbeats && !withholdsVote && n.State != proto.Looking && e.state != proto.Looking {
 		return // it only announces heartbeats, and two observers must not answer each other
 	}
 	e.answer(now, from, n, e.vote)
