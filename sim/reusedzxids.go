@@ -142,7 +142,7 @@ func (w *World) letReturn(h *Host, others []*Host, r random) bool {
 }
 
 // awaitPreferredLeader lets the leader hand over to the voter with the highest priority, since that
-// is an election too. A leader that keeps its role for the whole wait has a lasting reason.
+// is an election too. It does not require a handover, which has further conditions.
 func (w *World) awaitPreferredLeader(hosts []*Host) {
 	if w.o.priorities == 0 {
 		return

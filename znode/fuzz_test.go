@@ -2,6 +2,7 @@ package znode
 
 import (
 	"errors"
+	"path"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -91,11 +92,14 @@ func FuzzLoad(f *testing.F) {
 		l := NewLoader(Options{ExtendedTypes: true})
 		st := proto.StatPersisted{EphemeralOwner: proto.SessionID(owner)}
 		require.NoError(t, l.AddACL(1, readOnlyACL))
+		seen, isRepeated := map[string]bool{}, false
 		for _, p := range []string{"", "/zookeeper", "/zookeeper/quota", "/zookeeper/quota/a", p1, p2} {
+			isRepeated = isRepeated || seen[path.Clean(p)]
+			seen[path.Clean(p)] = true
 			_ = l.AddNode(p, data, acl, &st)
 		}
 		tr, err := l.Finish(1)
-		if errors.Is(err, errDuplicate) { // AddNode may leave that error to Finish
+		if isRepeated && errors.Is(err, errDuplicate) { // AddNode may leave that error to Finish
 			return
 		}
 		require.NoError(t, err)

@@ -295,7 +295,7 @@ const (
 	// A fourth log can begin meanwhile, when the end of the test's last session arrives.
 	keepThree = `cd data/version-2
 		for kind in log snapshot; do ls -t | grep $kind | tail -n +4 | xargs rm -f; done
-		test $(ls log.* | wc -l) -ge 3`
+		ls log.* | wc -l | grep -qw '[34]'`
 	makeOld        = `find data -type f -exec touch -c -d '10 days ago' {} +`
 	hasNewSnapshot = `find data -name 'snapshot.*' -mtime -1 | grep -q .`
 	removeOld      = `find data/version-2 -type f -mtime +7 `
