@@ -97,8 +97,9 @@ func (e *Election) supportsCandidate(n *proto.Notification) bool {
 // there is one. A server that asks in a later round may have noticed the loss of the leader first,
 // so it gets the next result too.
 func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *proto.Notification) {
-	// An observer names no leader to a server that has had data of another history. Only an answer
-	// shows it that this has changed. zebu 0.3.0, which sends no Recovery, needs silence instead.
+	// An observer withholds its vote while it believes that this server has another history.
+	// After a recovery that can be out of date, and an answer corrects it.
+	// zebu 0.3.0, which sends no Recovery, forgets such a server only after a time without messages.
 	withholdsVote := n.Leader == proto.NoServer && n.Recovery.Exists
 	if n.Heartbeats && !withholdsVote && n.State != proto.Looking && e.state != proto.Looking {
 		return // it only announces heartbeats, and two observers must not answer each other
