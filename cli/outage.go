@@ -41,7 +41,7 @@ func (s *shell) whyNotServing(ctx context.Context, addr string) string {
 		dial = client.DialPlain
 	}
 	text, err := fourletter.AskWith(ctx, dial, addr, "srvr")
-	advice := " See zebu status --server " + addr
+	advice := " See zebu status --server " + terminal.ShellWord(addr)
 	if why, ok := errors.AsType[*fourletter.NotServingError](err); ok {
 		return "The server runs, but does not serve: " + terminal.Line(why.Reason) + "." + advice
 	}

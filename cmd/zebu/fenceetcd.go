@@ -8,6 +8,7 @@ import (
 
 	"zebu/cmd/zebu/internal/fence"
 	"zebu/internal/sys/interrupt"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 )
 
@@ -55,7 +56,7 @@ func newFenceEtcdCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text := fmt.Sprintf(afterFence, r.Revision, ui.Word(r.File), ui.Bytes(r.Size))
+			text := fmt.Sprintf(afterFence, r.Revision, terminal.ShellWord(r.File), ui.Bytes(r.Size))
 			if err := output.results(cmd).Print(r, text); err != nil {
 				return fmt.Errorf("%w\n%s", err, text) // unlike after other errors, the fence stays
 			}

@@ -47,7 +47,7 @@ func (d *Daemon) printAddresses(w io.Writer) {
 
 func (d *Daemon) printClientAddresses(w io.Writer) {
 	c := d.cfg
-	arguments := d.connectString()
+	arguments := terminal.ShellWord(d.connectString())
 	if !c.Client.Addr.IsSet() {
 		arguments += secureClientHint(c)
 	}
@@ -55,7 +55,7 @@ func (d *Daemon) printClientAddresses(w io.Writer) {
 		"Connect with: zebu cli --server %s\n", d.server.Addr(), ui.AbsPath(c.DataDir), arguments)
 	if d.etcd != nil {
 		fmt.Fprintf(w, "Serving etcd clients at %v.\nConnect with: etcdctl --endpoints %s\n",
-			d.etcd.addr(), d.etcdEndpoint()+etcdTLSFlags(c))
+			d.etcd.addr(), terminal.ShellWord(d.etcdEndpoint())+etcdTLSFlags(c))
 	}
 	d.printConsoleURL(w)
 	if c.File == "" {

@@ -10,6 +10,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/security/kerberos"
+	"zebu/internal/sys/terminal"
 )
 
 const profileKey = "java.security.krb5.conf"
@@ -139,6 +140,6 @@ func warnOfModule(c *conf.Config, section string, m Module, profile *kerberos.Pr
 	info, err := os.Stat(o.Keytab)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {
 		warn(conf.Serious, "keyTab", o.Keytab+" is open to all users of this machine: they "+
-			"can pretend to be this server; run chmod o= "+o.Keytab)
+			"can pretend to be this server; run chmod o= "+terminal.ShellWord(o.Keytab))
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/persist"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 )
 
@@ -82,7 +83,7 @@ func directories(cfg *conf.Config) string {
 	return pathWord(cfg.DataDir)
 }
 
-func pathWord(path string) string { return ui.Word(ui.AbsPath(path)) }
+func pathWord(path string) string { return terminal.ShellWord(ui.AbsPath(path)) }
 
 // serverArguments returns the arguments with which a command finds the files of a server.
 func serverArguments(cfg *conf.Config) string {

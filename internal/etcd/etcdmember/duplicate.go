@@ -15,6 +15,7 @@ import (
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/files"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
 	"zebu/quorum"
@@ -138,7 +139,7 @@ func (m *Member) checkDuplicate() error {
 	other, err := m.earlierMember()
 	if errors.Is(err, os.ErrPermission) { // this is the first file that a start reads
 		return fmt.Errorf("%w. The user of this process must be able to reach %s, and own it: "+
-			"chown -R %d %[2]s", err, ui.Word(ui.AbsPath(m.path(""))), os.Getuid())
+			"chown -R %d %[2]s", err, terminal.ShellWord(ui.AbsPath(m.path(""))), os.Getuid())
 	}
 	if err != nil || other == "" {
 		return err

@@ -12,6 +12,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcddir"
+	"zebu/internal/sys/terminal"
 	"zebu/mvcc"
 	"zebu/quorum"
 )
@@ -97,7 +98,7 @@ func (m *Member) votersAfter(
 	case fromSnapshot && len(named) < len(roles.voters):
 		return nil, fmt.Errorf("etcd had %d members that vote, but --initial-cluster names %d. "+
 			"Start each member with --initial-cluster=%s. If you want fewer members, move %s away",
-			len(roles.voters), len(named), roles.initialCluster(), m.etcdPath())
+			len(roles.voters), len(named), terminal.ShellWord(roles.initialCluster()), m.etcdPath())
 	case fromSnapshot:
 	case !roles.hasOneHistory():
 		return nil, m.multiMemberError(roles.initialCluster())

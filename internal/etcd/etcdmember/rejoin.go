@@ -17,6 +17,7 @@ import (
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/secondcopy"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -24,7 +25,7 @@ import (
 )
 
 func (m *Member) rejoinCommand() string {
-	return "zebu rejoin --data-dir " + ui.Word(ui.AbsPath(m.flags.DataDir))
+	return "zebu rejoin --data-dir " + terminal.ShellWord(ui.AbsPath(m.flags.DataDir))
 }
 
 // ErrNoDirectory means that a --data-dir has none of zebu's files.

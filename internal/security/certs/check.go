@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"zebu/internal/sys/terminal"
 )
 
 // Problem is an error or a warning of [Check].
@@ -96,7 +98,8 @@ func (c *checker) checkPermissions(key, file string) {
 		return
 	}
 	if info, err := os.Stat(file); err == nil && info.Mode().Perm()&0o004 != 0 {
-		c.add(key, true, "every user of this machine can read %s: chmod o-r %s", file, file)
+		c.add(key, true, "every user of this machine can read %s: chmod o-r %s", file,
+			terminal.ShellWord(file))
 	}
 }
 

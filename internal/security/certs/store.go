@@ -10,6 +10,7 @@ import (
 
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/keystore"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/textfile"
 )
 
@@ -65,7 +66,7 @@ func errBCFKS(file string) error {
 func convertCommand(file, from string) string {
 	command := fmt.Sprintf("keytool -importkeystore -srckeystore %s -srcstoretype %s "+
 		"-destkeystore %s.p12 -deststoretype PKCS12",
-		file, from, strings.TrimSuffix(file, filepath.Ext(file)))
+		terminal.ShellWord(file), from, terminal.ShellWord(strings.TrimSuffix(file, filepath.Ext(file))))
 	if from == "BCFKS" {
 		command += " -providerpath bc-fips.jar" +
 			" -providerclass org.bouncycastle.jcajce.provider.BouncyCastleFipsProvider"

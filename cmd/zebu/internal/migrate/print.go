@@ -155,7 +155,7 @@ func (j *job) printNextSteps(ctx context.Context, p *plan) error {
 	}
 	if !serves(m.own()) || !isZebu(m.own()) {
 		return fmt.Errorf("zebu has replaced this server, but does not serve now: see "+
-			"'systemctl status %s', or run 'zebu migrate --undo'", p.NewUnit)
+			"'systemctl status %s', or run 'zebu migrate --undo'", terminal.ShellWord(p.NewUnit))
 	}
 	advice := toolAdvice(c) + p.machineAdvice()
 	result := ui.Object{"serves": "zebu", "copy": p.Copy, "advice": advice}

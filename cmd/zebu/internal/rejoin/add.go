@@ -13,6 +13,7 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 	"zebu/proto"
 	"zebu/quorum"
@@ -65,7 +66,7 @@ func (m *member) addSteps(line *quorum.Member) string {
 	if m.report.Running {
 		steps = "Add it as an administrator:"
 	}
-	steps += "\n\n  zebu rejoin --config " + ui.Word(ui.AbsPath(m.cfg.File)) +
+	steps += "\n\n  zebu rejoin --config " + terminal.ShellWord(ui.AbsPath(m.cfg.File)) +
 		" --auth digest:super:PASSWORD\n\n"
 	if m.refusesStrangers() && !m.report.Running {
 		steps += "If the members refuse hosts that have no server line, run that command before the " +

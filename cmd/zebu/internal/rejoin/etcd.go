@@ -22,6 +22,7 @@ import (
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
 
@@ -72,8 +73,8 @@ func Etcd(ctx context.Context, dataDir string, o Options) (err error) {
 }
 
 func (m *etcdMember) addStep() string {
-	step := "etcdctl member add " + cmp.Or(m.Name, "NAME") + " --peer-urls=" +
-		strings.Join(m.Rejoining.PeerURLs, ",")
+	step := "etcdctl member add " + terminal.ShellWord(cmp.Or(m.Name, "NAME")) + " --peer-urls=" +
+		terminal.ShellWord(strings.Join(m.Rejoining.PeerURLs, ","))
 	if m.Learner {
 		step += " --learner"
 	}
