@@ -58,5 +58,11 @@ func TestTrafficNamesARestart(t *testing.T) {
 		text := result.Text(q)
 		assert.Equal(t, want, strings.Contains(text, "server 2: its traffic before"),
 			"since %v: %s", since, text)
+		assert.NotContains(t, text, "Partial")
 	}
+	q := TrafficQuery{Order: traffic.ByLoad}
+	members = append(members, connect.Member{ID: 3, NoAdmin: "down"})
+	result, err := QueryTraffic(t.Context(), target, members, q)
+	require.NoError(t, err)
+	assert.Regexp(t, `(?s)^Partial result.*--auth.*server 3: down.*No traffic`, result.Text(q))
 }

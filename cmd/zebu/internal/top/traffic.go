@@ -115,10 +115,10 @@ func (v *trafficView) renderBusiest(c *canvas) {
 	defer func() { c.y++ }()
 	l := newTrafficList(v.last.Busiest(v.query.Order)[:1], "CLIENT", "PATH", false)
 	l.headings[0] = "BUSIEST"
-	l.render(c, 1)
 	if len(v.last.Missing) > 0 {
-		c.line(dim, "  Some traffic is missing. View 7 says why.")
+		c.line(dim, "Some traffic is missing. View 7 says why.")
 	}
+	l.render(c, 1)
 }
 
 func (l trafficList) render(c *canvas, height int) {

@@ -31,6 +31,8 @@ type Traffic struct {
 	*traffic.Summary
 	// Missing says which servers, clients or times the lists leave out, and why.
 	Missing []string `json:"missing"`
+
+	caveat string // set if whole servers or their clients are missing
 }
 
 // QueryTraffic asks the AdminServers of the members. It fails if they show nothing to this user.
@@ -66,7 +68,12 @@ func QueryTraffic(
 	if len(reports) == 0 || (isWithheld && len(summary.Addresses) == 0) {
 		return nil, &TrafficError{missing}
 	}
-	return &Traffic{summary, missing}, nil
+	result := &Traffic{Summary: summary, Missing: missing}
+	if isWithheld || len(reports) < len(members) || noteOnOthers(members) != "" {
+		result.caveat = "Partial result: the busiest client may be missing. Each member needs a " +
+			"reachable AdminServer, and may need --auth."
+	}
+	return result, nil
 }
 
 // TrafficError says why each server shows no traffic.

@@ -134,7 +134,10 @@ func (t *Traffic) Text(q TrafficQuery) string {
 	}
 	if len(t.Missing) > 0 {
 		lines := mapAll(t.Missing, terminal.Line)
-		parts = append(parts, "Missing:\n  "+strings.Join(lines, "\n  ")+"\n")
+		parts = slices.Insert(parts, 1, "Missing:\n  "+strings.Join(lines, "\n  ")+"\n")
+	}
+	if t.caveat != "" {
+		parts[0] = t.caveat + "\n" + parts[0]
 	}
 	return strings.Join(parts, "\n")
 }
