@@ -13,6 +13,7 @@ const (
 	AnonymousKey = "zebu.admin.anonymous"
 	HostNamesKey = "zebu.admin.hostNames"
 	viewersKey   = "zebu.admin.viewers"
+	superOnlyKey = "zebu.admin.superOnly"
 	socketKey    = "zebu.admin.socket"
 )
 
@@ -32,6 +33,11 @@ var accessKeys = []keyDef{
 			values := []string{AnonymousAuto, AnonymousOwner, AnonymousAllow, AnonymousDeny}
 			return enumValue{&c.Admin.Anonymous, values, nil}
 		},
+	},
+	{
+		name:  superOnlyKey,
+		scope: zebuKey,
+		value: func(c *Config) value { return boolValue{&c.Admin.SuperOnly} },
 	},
 	{
 		name:  HostNamesKey,

@@ -264,6 +264,7 @@ type Admin struct {
 	// Anonymous (zebu.admin.anonymous) is [AnonymousAuto], [AnonymousOwner], [AnonymousAllow] or
 	// [AnonymousDeny].
 	Anonymous string
+	SuperOnly bool     // zebu.admin.superOnly: the ACL of / identifies no administrator
 	HostNames []string // zebu.admin.hostNames: further names of this server; "*" means all
 	Viewers   []string // zebu.admin.viewers: who may see events and traffic, as SCHEME:ID
 	Socket    bool     // zebu.admin.socket: open the local socket, even if Enabled is false

@@ -41,7 +41,7 @@ var restrictionPrefixes = []string{
 var ownRestrictions = []string{
 	AnonymousKey, "etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth",
 	"etcd.clientCrlFile", "zebu.ssl.crlFile", "zebu.ssl.quorum.crlFile",
-	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname", socketKey,
+	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname", socketKey, superOnlyKey,
 }
 
 // intendedRestriction returns the one of ownRestrictions that an unknown key is a likely

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -62,5 +63,18 @@ func TestDoctorAsksServerForItsSettings(t *testing.T) {
 	const want = "the server: skipACL is yes"
 	if out, _ := run(t, "doctor", "--timeout=1m", addr); !strings.Contains(out, want) {
 		t.Errorf("want %q in:\n%s", want, out)
+	}
+}
+
+func TestDoctorReportsOpenRootACL(t *testing.T) {
+	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nadmin.serverAddress=127.0.0.1\n" +
+		"admin.serverPort=0\nzebu.admin.anonymous=deny\nzebu.admin.superOnly="
+	for _, superOnly := range []bool{false, true} {
+		addr := startServer(t, 1, fmt.Sprint(lines, superOnly, "\n")).Await(t, `--server (\S+)\n`)[1]
+		out, _ := run(t, "doctor", "--production", "--timeout=1m", addr)
+		assert.Equal(t, !superOnly, strings.Contains(out, "superOnly is not true"), out)
+		run(t, "cli", "-server", addr, "setAcl", "/", "world:anyone:cdrw")
+		out, _ = run(t, "doctor", "--production", "--timeout=1m", addr)
+		assert.NotContains(t, out, "superOnly is not true")
 	}
 }

@@ -25,6 +25,7 @@ const (
 	DataDirKey    = "dataDir"
 	DataLogDirKey = "dataLogDir"
 	CompactionKey = "etcd.autoCompactionRetention"
+	SuperOnlyKey  = "zebu.admin.superOnly"
 )
 
 const moveData = "The machine deletes files there. Move the data to a directory such as " +
@@ -42,6 +43,13 @@ var rows = []Row{
 		Problem: "skipACL is yes",
 		Remedy:  "Every client can read and change all nodes. Remove the setting.",
 		fails:   func(c *conf.Config) bool { return c.Tree.SkipACL && !c.Etcd.Member },
+	},
+	{
+		Key:     SuperOnlyKey,
+		Problem: "zebu.admin.superOnly is not true, and any client can change the ACL of /",
+		Remedy: "A client can make itself an administrator. Set zebu.admin.superOnly=true, or " +
+			"remove the permission a from world:anyone on / and check the other entries.",
+		fails: func(c *conf.Config) bool { return c.Admin.Enabled && !c.Admin.SuperOnly },
 	},
 	{
 		Key:     DataDirKey,

@@ -202,3 +202,24 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 	f.want(wrong, "events", writers, 200, "!owner")
 	f.want(nil, "traffic", traffic, 403, "Sign in", "!wrong")
 }
+
+func TestSuperOnlyIgnoresTheRootACL(t *testing.T) {
+	f := start(t, func(o *Options) {
+		o.Config.Admin.SuperOnly = true
+		o.Config.Auth.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
+	})
+	byIP := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "127.0.0.1"}}}
+	open := []proto.ACL{{Perms: proto.PermAll, ID: anyone}}
+	for _, acl := range [][]proto.ACL{open, slices.Concat(open, creatorACL), creatorACL, byIP} {
+		must.Get(f.zk.SetACL(t.Context(), "/", acl, -1))(t)
+		for _, route := range []string{"order/check", "znode/history", "etcd/list", "viewer/check"} {
+			f.want(asOwner, route, named("/"), 403, "superOnly")
+			f.want(byAddress, route, named("/"), 403)
+			f.want(headers{"Authorization": "digest super:guess"}, route, named("/"), 403)
+			f.want(headers{"Authorization": "digest super:test"}, route, named("/"), 200)
+		}
+	}
+	f.enableUsers()
+	asRoot := headers{"Authorization": "ip", "Zebu-Etcd-User": "cm9vdDpwdw=="}
+	f.want(asRoot, "znode/history", named("/"), 403)
+}

@@ -2,6 +2,7 @@ package packages
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -109,4 +110,19 @@ func TestChartRejectsValuesWithoutEffect(t *testing.T) {
 		assert.Error(t, err, values)
 		assert.Contains(t, out, want, values)
 	}
+}
+
+func TestChartRestrictsAdministratorsOnlyAtInstallation(t *testing.T) {
+	const setting = "zebu.admin.superOnly=true"
+	for values, want := range map[string]bool{
+		"backup: {claimName: b}":                true,
+		"config: {zebu.admin.superOnly: false}": false,
+		"config: {zebu.admin.anonymous: allow}": false,
+	} {
+		text, err := renderValues(t, values)
+		require.NoError(t, err, text)
+		assert.Equal(t, want, strings.Contains(text, setting), values)
+	}
+	upgrade := run(t, "helm", "template", "r", source+"/dist/helm/zebu", "--is-upgrade")
+	assert.NotContains(t, upgrade, setting)
 }

@@ -55,8 +55,9 @@ type Port struct {
 
 // Facts is all that a decision depends on.
 type Facts struct {
-	Policy string   // the value of zebu.admin.anonymous
-	Names  []string // the host names of this server
+	Policy    string   // the value of zebu.admin.anonymous
+	Names     []string // the host names of this server
+	SuperOnly bool     // the value of zebu.admin.superOnly
 
 	Host          string // see [HostToCheck]
 	Remote, Local netip.Addr
@@ -123,6 +124,8 @@ func Decide(need Need, f *Facts) *Refusal {
 		return f.checkEtcdPorts(need)
 	case need == Reports, need == Profiles && f.Policy == conf.AnonymousAllow:
 		return f.checkHost()
+	case f.SuperOnly && f.AuthLevel == NoPermission:
+		return refuse("zebu.admin.superOnly is true. Use the password or certificate of super")
 	case f.AuthLevel < Anonymous:
 		return &Refusal{f.AuthLevel, "this needs an identity with all permissions on /"}
 	}

@@ -72,7 +72,7 @@ func (g *Guard) IsOpenLocally(c *conf.Admin, addr netip.Addr) bool {
 func MayBeOpenLocally(c *conf.Admin) bool {
 	trustsLocalUsers := c.Anonymous != conf.AnonymousOwner && c.Anonymous != conf.AnonymousDeny
 	needsCertificate := c.ForceHTTPS && c.NeedClientAuth
-	return c.Enabled && c.Snapshot && trustsLocalUsers && !needsCertificate
+	return c.Enabled && c.Snapshot && trustsLocalUsers && !needsCertificate && !c.SuperOnly
 }
 
 // MayBeOpen is like [Guard.IsOpen] for a server with default ACLs and without etcd users.
@@ -97,7 +97,7 @@ func MayBeOpen(c *conf.Config) bool {
 
 // isOpen tries the routes with data at each address of the AdminServer that makes a difference.
 func isOpen(c *conf.Admin, addr netip.Addr, f Facts) bool {
-	if c.ForceHTTPS && c.NeedClientAuth {
+	if c.SuperOnly || (c.ForceHTTPS && c.NeedClientAuth) {
 		return false
 	}
 	addrs := []netip.Addr{addr}

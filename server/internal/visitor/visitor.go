@@ -68,6 +68,20 @@ func NewGuard(in Inspector) *guard.Guard {
 func (in *Inspector) inspect(
 	ctx context.Context, need guard.Need, v *guard.Visit, f *guard.Facts,
 ) error {
+	err := in.collect(ctx, need, v, f)
+	f.SuperOnly = in.Config.Admin.SuperOnly
+	// Any client can become etcd's root while authentication is off. So that role counts only on a
+	// server without ZooKeeper clients.
+	isAdministrator := slices.Contains(v.IDs, proto.ID{Scheme: "super"}) || (f.OnlyEtcd && f.EtcdRoot)
+	if f.SuperOnly && !isAdministrator {
+		f.AuthLevel = min(f.AuthLevel, guard.NoPermission)
+	}
+	return err
+}
+
+func (in *Inspector) collect(
+	ctx context.Context, need guard.Need, v *guard.Visit, f *guard.Facts,
+) error {
 	f.HasEtcd, f.EtcdPorts = in.Keys != nil, in.EtcdPorts
 	in.inspectClientPorts(ctx, v, f)
 	in.inspectIdentity(need, v, f)
@@ -161,7 +175,7 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 		// Profiles show why a server hangs. Its ACLs cannot be read then, but super needs none.
 		f.AuthLevel = guard.NoPermission
 		if slices.Contains(ids, proto.ID{Scheme: "super"}) {
-			f.AuthLevel = guard.NamedSecret
+			f.AuthLevel, v.IDs = guard.NamedSecret, ids
 		}
 		return
 	}

@@ -2,8 +2,10 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,6 +14,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
+	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
 )
@@ -78,6 +81,14 @@ func (c *Collector) collectServer(ctx context.Context, s *Server) {
 	limited, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	s.keeperFlags = session.KeeperFlags(limited)
+	acl, _, err := session.ACL(limited, "/")
+	if err != nil && !errors.Is(err, proto.ErrNoAuth) {
+		s.failures["the ACL of /"] = err
+	}
+	s.rootIsOpen = slices.ContainsFunc(acl, func(a proto.ACL) bool {
+		isAnyAddress := a.ID.Scheme == "ip" && strings.HasSuffix(a.ID.ID, "/0")
+		return a.Perms&proto.PermAdmin != 0 && (a.ID.Scheme == "world" || isAnyAddress)
+	})
 	text, _, err := session.Config(limited, false)
 	if err == nil && len(text) > 0 {
 		s.members, err = quorum.ParseConfig(string(text))

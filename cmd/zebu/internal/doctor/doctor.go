@@ -70,8 +70,9 @@ type Server struct {
 	connections       map[string]int // the key is the client's IP address
 	watchers          map[string]int // the key is a path
 	clock             *clockOffset
+	rootIsOpen        bool // any client can change the ACL of /
 	keeperFlags       proto.KeeperFlags
-	failures          map[string]error // the key is a word, "session" or "/zookeeper/config"
+	failures          map[string]error // the key is a word, or says what was being read
 }
 
 // clockOffset is the range in which the server's time minus this machine's time lies.

@@ -31,7 +31,7 @@ func isOnChecklist(f Finding) bool {
 func (all *findings) checkProduction(state *State) {
 	reported := map[string]bool{}
 	add := func(who string, row checklist.Row) {
-		if row.Key != checklist.CompactionKey || !state.isCompacted() {
+		if state.matters(row) {
 			all.add(rule{Note, productionCheck, row.Remedy}, "%s: %s", who, row.Problem)
 		}
 		reported[row.Key] = true
@@ -67,6 +67,17 @@ func serverName(e incident.Entry) string {
 		return "the server"
 	}
 	return fmt.Sprint("server ", e.Server)
+}
+
+// matters reports whether a setting is a risk with the ensemble's current data.
+func (state *State) matters(row checklist.Row) bool {
+	switch row.Key {
+	case checklist.CompactionKey:
+		return !state.isCompacted()
+	case checklist.SuperOnlyKey:
+		return slices.ContainsFunc(state.Servers, func(s *Server) bool { return s.rootIsOpen })
+	}
+	return true
 }
 
 // isCompacted reports whether a client has compacted the history of the etcd keys.

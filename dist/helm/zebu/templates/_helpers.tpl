@@ -269,6 +269,13 @@ authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
 {{- if not (or $keepsDefault (hasKey $config "zebu.admin.anonymous")) }}
 zebu.admin.anonymous=owner
 {{- end }}
+{{- /* An upgrade keeps the administrators, and so do values that ask for anonymous access. */}}
+{{- $superOnly := .Release.IsInstall }}
+{{- with $existing }}{{ $superOnly = contains "zebu.admin.superOnly=true" (get . "zoo.cfg") }}{{ end }}
+{{- $wantsAnonymous := has (get $config "zebu.admin.anonymous") (list "auto" "allow") }}
+{{- if and $superOnly (not $wantsAnonymous) (not (hasKey $config "zebu.admin.superOnly")) }}
+zebu.admin.superOnly=true
+{{- end }}
 {{- $reserved := "^(server\\..*|dynamicConfigFile|dataDir|(c|secureC)lientPort.*|(reconfig|standalone)Enabled)$" }}
 {{- range $key, $value := $config }}
 {{- if regexMatch $reserved $key }}{{ fail (printf "config: the chart sets %s itself" $key) }}{{ end }}
