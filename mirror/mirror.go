@@ -159,7 +159,7 @@ func openMirror(ctx context.Context, o Options, saved *Saved) (*Mirror, error) {
 		return nil, &OptionError{err}
 	}
 	if saved != nil {
-		m.src = &savedTree{saved.Tree, o.Source.Root}
+		m.src = &savedTree{saved, o.Source.Root}
 	} else if m.src, err = open(ctx, o.Source, o.SourceAuth, o.Patience); err != nil {
 		return nil, &EndError{Err: err}
 	}
@@ -327,8 +327,13 @@ func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
 		if err != nil {
 			return fmt.Errorf("source: %w", err)
 		}
-		if !v.missingAtDst && (v.src != nil || v.changed) {
+		switch {
+		case v.missingAtDst:
+		case m.isUndo() && m.saved.znode(m.o.Source.abs(v.path), false).IsAncestor:
+			err = m.findAncestor(ctx, v)
+		case v.src != nil || v.changed:
 			v.dst, err = m.dst.read(ctx, v.path, v.selected && m.o.ACL != ACLSkip)
+			v.releaseData()
 		}
 		if err != nil {
 			return fmt.Errorf("destination: %w", err)

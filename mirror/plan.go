@@ -41,7 +41,7 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		}
 		s.noKey = true
 	}
-	if d != nil {
+	if d != nil && !m.isUndo() {
 		extra = m.extraChildren(v)
 	}
 	own := m.known[v.path]

@@ -1,10 +1,12 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"zebu/internal/data/timetravel"
 	"zebu/mvcc"
@@ -16,6 +18,8 @@ import (
 type Saved struct {
 	Tree *znode.Tree // for a destination of ZooKeeper's API
 	Keys *mvcc.Store // for a destination of etcd's
+	// Deleted, if set, is restored instead of the whole subtree.
+	Deleted *timetravel.Deleted
 	// Overwrite gives existing nodes the saved data and ACLs. Otherwise they stay as they are.
 	Overwrite bool
 }
@@ -29,6 +33,9 @@ var errChanged = errors.New("a client has changed it during the restore, so it s
 func OpenRestore(ctx context.Context, o Options, saved Saved) (*Mirror, error) {
 	o.Source = Location{Etcd: o.Destination.Etcd, Root: o.Source.Root}
 	o.ACL, o.Include, o.Exclude = ACLCopy, nil, nil
+	if saved.Deleted != nil && !o.Source.Etcd && strings.HasSuffix(o.Source.Root, "*") {
+		o.Source.Root, o.Destination.Root = parent(o.Source.Root), parent(o.Destination.Root)
+	}
 	exists, err := saved.has(o.Source)
 	if err != nil {
 		return nil, err
@@ -48,10 +55,46 @@ func OpenRestore(ctx context.Context, o Options, saved Saved) (*Mirror, error) {
 
 func (s *Saved) has(l Location) (bool, error) {
 	if !l.Etcd {
-		return s.Tree.Lookup(l.Root) != nil, nil
+		return s.znode(l.Root, false) != nil, nil
+	}
+	if s.Deleted != nil {
+		return len(s.Deleted.Keys) > 0, nil
 	}
 	n, err := s.countKeys(keysAt(l.Root))
 	return n > 0, err
+}
+
+func (s *Saved) znode(abs string, withChildren bool) *timetravel.Znode {
+	if s.Deleted != nil {
+		return s.Deleted.Znodes[abs]
+	}
+	n := timetravel.ZnodeAt(s.Tree, abs)
+	if n != nil && withChildren {
+		for child := range s.Tree.Children(s.Tree.Lookup(abs)) {
+			n.Children = append(n.Children, child.Name())
+		}
+	}
+	return n
+}
+
+func (m *Mirror) isUndo() bool { return m.saved != nil && m.saved.Deleted != nil }
+
+// findAncestor checks whether the ancestor of a deleted znode exists. Its data and its other
+// children are irrelevant, and may be large.
+func (m *Mirror) findAncestor(ctx context.Context, v *visit) error {
+	_, err := m.dst.counter(ctx, m.o.Destination.abs(v.path))
+	if errors.Is(err, proto.ErrNoNode) {
+		return nil
+	}
+	v.dst, v.selected = &node{children: v.src.children}, false
+	return err
+}
+
+// releaseData frees the destination's data, but preserves whether it equals the source's.
+func (v *visit) releaseData() {
+	if v.src != nil && v.dst != nil && len(v.dst.data) > len(v.src.data) {
+		v.dst.data = bytes.Clone(v.dst.data[:len(v.src.data)+1])
+	}
 }
 
 func keysAt(root string) timetravel.Names {
@@ -64,6 +107,9 @@ func (m *Mirror) restore(ctx context.Context) error {
 	}
 	if err := m.restoreParents(ctx, m.dst.(*zkStore)); err != nil {
 		return err
+	}
+	if m.isUndo() {
+		defer m.count.ephemerals.Add(m.saved.Deleted.Ephemerals)
 	}
 	return m.pass(ctx)
 }
@@ -78,7 +124,7 @@ func (m *Mirror) restoreParents(ctx context.Context, z *zkStore) error {
 	if err != nil {
 		return err
 	}
-	all := savedTree{m.saved.Tree, "/"}
+	all := savedTree{m.saved, "/"}
 	for _, abs := range missing {
 		n := &node{acl: openACL()}
 		if m.o.Source.Root == z.root {
@@ -106,12 +152,15 @@ func (m *Mirror) keep(path string) {
 
 // savedTree is a subtree of saved znodes.
 type savedTree struct {
-	tree *znode.Tree
+	*Saved
 	root string
 }
 
 func (s *savedTree) begin(context.Context) (int, error) {
-	return s.tree.Descendants(s.tree.Lookup(s.root)) + 1, nil
+	if s.Deleted != nil {
+		return len(s.Deleted.Znodes) - len(names(s.root)), nil
+	}
+	return s.Tree.Descendants(s.Tree.Lookup(s.root)) + 1, nil
 }
 
 func (s *savedTree) read(_ context.Context, path string, _ bool) (*node, error) {
@@ -119,14 +168,12 @@ func (s *savedTree) read(_ context.Context, path string, _ bool) (*node, error) 
 }
 
 func (s *savedTree) node(abs string, withChildren bool) *node {
-	saved := s.tree.Lookup(abs)
+	saved := s.znode(abs, withChildren)
 	if saved == nil {
 		return nil
 	}
-	var stat proto.Stat
-	s.tree.Stat(saved, &stat)
-	n := &node{data: saved.Data(), acl: s.tree.ACL(saved), counter: counterOf(&stat)}
-	switch owner := saved.Owner(); {
+	n := &node{data: saved.Data, acl: saved.ACL, counter: counterOf(&saved.Stat)}
+	switch owner := saved.Owner; {
 	case owner == proto.ContainerOwner:
 		n.mode = proto.Container
 	case znode.EncodesTTL(owner):
@@ -135,11 +182,7 @@ func (s *savedTree) node(abs string, withChildren bool) *node {
 		n.ephemeral = owner != 0
 	}
 	if withChildren {
-		d := proto.NewDecoder(s.tree.AppendChildren(nil, saved))
-		for range d.Int32() {
-			n.children = append(n.children, d.Str())
-		}
-		slices.Sort(n.children) // so that a queue returns in its order
+		n.children = slices.Sorted(slices.Values(saved.Children)) // so that a queue returns in its order
 	}
 	return n
 }

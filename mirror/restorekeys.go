@@ -42,6 +42,9 @@ func (s *Saved) countKeys(names timetravel.Names) (n int64, err error) {
 
 // restoreKeys restores all keys. It deletes only after it has written the others.
 func (m *Mirror) restoreKeys(ctx context.Context, e *etcdStore) error {
+	if m.isUndo() {
+		return m.restoreDeletedKeys(ctx, e)
+	}
 	from, to := keysAt(m.o.Source.Root), keysAt(m.o.Destination.Root)
 	total, err := m.saved.countKeys(from)
 	if err != nil {
@@ -78,6 +81,27 @@ func (m *Mirror) restoreKeys(ctx context.Context, e *etcdStore) error {
 	return m.commitKeys(ctx, e, removals)
 }
 
+func (m *Mirror) restoreDeletedKeys(ctx context.Context, e *etcdStore) error {
+	keys := m.saved.Deleted.Keys
+	m.count.total.Store(int64(len(keys)))
+	var page []*mvccpb.KeyValue
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(keys)) {
+		kv, err := keys[name].Read(m.saved.Keys, name)
+		if err != nil {
+			return err
+		}
+		page, size = append(page, kv), size+len(kv.Value)
+		if len(page) == etcdOps || size > batchBytes {
+			if err := m.restorePage(ctx, e, page, nil); err != nil {
+				return err
+			}
+			page, size = nil, 0
+		}
+	}
+	return m.restorePage(ctx, e, page, nil)
+}
+
 // listKeys returns the keys of a set, without their values.
 func (e *etcdStore) listKeys(
 	ctx context.Context, names timetravel.Names,
@@ -102,7 +126,8 @@ func (e *etcdStore) listKeys(
 	return all, nil
 }
 
-// restorePage restores some saved keys, and removes them from current.
+// restorePage restores some saved keys, and removes them from current. If that is nil, any of them
+// may exist.
 func (m *Mirror) restorePage(
 	ctx context.Context, e *etcdStore, saved []*mvccpb.KeyValue,
 	current map[string]*mvccpb.KeyValue,
@@ -120,7 +145,7 @@ func (m *Mirror) restorePage(
 		}
 		m.count.bytes.Add(int64(len(kv.Value)))
 		visits = append(visits, v)
-		if exists {
+		if exists || current == nil {
 			existing = append(existing, v)
 		}
 	}
@@ -152,6 +177,7 @@ func (e *etcdStore) readKey(ctx context.Context, v *visit) error {
 	if err == nil && len(r.Kvs) > 0 {
 		kv := r.Kvs[0]
 		v.dst = &node{data: kv.Value, ephemeral: kv.Lease != 0, revision: kv.ModRevision}
+		v.releaseData()
 	}
 	return err
 }

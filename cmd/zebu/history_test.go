@@ -12,8 +12,10 @@ import (
 
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/cmd/zebu/internal/timeline"
+	"zebu/internal/client"
 	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
@@ -110,4 +112,21 @@ func TestUndoLineCanBePasted(t *testing.T) {
 		words := strings.Fields(strings.ReplaceAll(undo, "'", ""))
 		assert.Contains(t, mustRun(words...), "done: 1 created")
 	}
+
+	// Another session deletes a job between the two deletions, and the prefix excludes /other.
+	session := must.Get(client.New(client.Options{Servers: addr}))(t)
+	defer session.Close(t.Context())
+	for _, path := range []string{"/a/job", "/ab", "/other"} {
+		mustRun("cli", "-server", addr, "create", path)
+	}
+	require.NoError(t, session.Delete(t.Context(), "/a/b", -1))
+	mustRun("cli", "-server", addr, "delete", "/a/job")
+	require.NoError(t, session.Delete(t.Context(), "/other", -1))
+	require.NoError(t, session.Delete(t.Context(), "/ab", -1))
+	_, undo, _ := strings.Cut(mustRun("history", "/a*", dir), "deleted last: zebu ")
+	words := strings.Fields(strings.ReplaceAll(undo, "'", ""))
+	assert.Contains(t, mustRun(words...), "done: 2 created")
+	assert.Contains(t, mustRun("cli", "-server", addr, "ls", "/a"), "[b]")
+	_, code := run(t, append(words, "--delete")...)
+	assert.Equal(t, 2, code)
 }

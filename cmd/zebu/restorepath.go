@@ -13,6 +13,8 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/sys/exit"
+	"zebu/internal/sys/userinput"
+	"zebu/proto"
 )
 
 // pathFlags are the flags of 'zebu restore' for a subtree.
@@ -20,6 +22,7 @@ type pathFlags struct {
 	job          copytree.Job
 	restore      copytree.Restore
 	path, as, to string
+	deletedUntil string
 	counters     counterFlag
 	output       outputFlag
 }
@@ -28,6 +31,7 @@ type pathFlags struct {
 var (
 	onlyForPath = []string{
 		"path", "to", "as", "overwrite", "delete", "ephemerals", "log-dir", "counter-steps",
+		"deleted-until",
 	}
 	notForPath = []string{
 		"list", "old", "seen-epoch", "seen-revision", "new-clients", "end-sessions", "limit",
@@ -42,6 +46,8 @@ func (f *pathFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.to, "to", "",
 		"with --path, instead of --server: `SERVERS` as in zebu copy, with etcd:// for keys")
 	flags.StringVar(&f.as, "as", "", "with --path: restore to this `PATH` instead")
+	flags.StringVar(&f.deletedUntil, "deleted-until", "",
+		"with --path: restore only what one client deleted after --zxid, up to this `ZXID`")
 	flags.BoolVar(&f.restore.Overwrite, "overwrite", false,
 		"with --path: give existing nodes their earlier data and ACLs")
 	flags.BoolVar(&o.Delete, "delete", false,
@@ -115,9 +121,28 @@ func (f *restoreFlags) parsePath(args []string, given func(flag string) bool) (e
 		return err
 	}
 	p.restore.Dir, p.restore.Target = args[0], f.job.Target
+	if given("deleted-until") {
+		if err := p.parseUndo(); err != nil {
+			return err
+		}
+	}
 	p.job.Restore, p.job.JSON = &p.restore, p.output.json()
 	o := &p.job.Options
 	o.DryRun, o.Patience = f.job.DryRun, time.Minute
 	o.CounterSteps, err = p.counters.option()
 	return err
+}
+
+func (f *pathFlags) parseUndo() error {
+	z, err := userinput.ID(f.deletedUntil)
+	f.restore.DeletedUntil = proto.Zxid(z)
+	switch before := f.restore.Target.Zxid; {
+	case err != nil:
+		return fmt.Errorf("--deleted-until %q: %w", f.deletedUntil, err)
+	case before == nil || *before >= f.restore.DeletedUntil:
+		return errors.New("--deleted-until needs an earlier --zxid; 'zebu history' prints both")
+	case f.job.Options.Delete:
+		return errors.New("--deleted-until and --delete cannot be combined")
+	}
+	return nil
 }

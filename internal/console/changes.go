@@ -77,6 +77,7 @@ func lastWritten(sub *znode.Subtree, top string) (changes []change, last proto.Z
 	newest := pageBuilder[written]{compare: func(a, b written) int {
 		return cmp.Compare(b.Mzxid(), a.Mzxid())
 	}}
+	newest.size = func(w written) int { return len(w.path) }
 	add := func(path string, n *znode.Node) bool {
 		if n.Mzxid() > 0 && sub.Readable(n) {
 			newest.add(written{[]byte(path), n})

@@ -18,6 +18,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"path"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,10 +33,11 @@ import (
 )
 
 const (
-	pageSize    = 200 // entries of a list in one answer
-	maxCalls    = 4   // calls that run at the same time; others wait
-	maxReports  = 8   // the same for calls that wait for other members
-	maxStreams  = 8   // streams of changes; others are refused
+	pageSize    = 200     // entries of a list in one answer
+	pageBytes   = 1 << 20 // a list ends early after this many bytes
+	maxCalls    = 4       // calls that run at the same time; others wait
+	maxReports  = 8       // the same for calls that wait for other members
+	maxStreams  = 8       // streams of changes; others are refused
 	callTimeout = 30 * time.Second
 	maxBody     = 64 << 10 // bytes of a request, without the data that it stores
 )
@@ -158,33 +160,70 @@ func serveFile(w http.ResponseWriter, r *http.Request) {
 
 // call returns the handler of a call with one answer.
 func call[In any](c *console, a access, run func(*request, *In) (any, error)) http.HandlerFunc {
-	answer := func(w http.ResponseWriter, r *request) (any, error) {
-		var in In
-		if err := c.accept(w, r, a, &in); err != nil {
-			return nil, err
-		}
-		slots := c.calls
+	return func(w http.ResponseWriter, hr *http.Request) {
+		ctx, cancel := context.WithTimeout(hr.Context(), callTimeout)
+		defer cancel()
+		r, slots := &request{Request: hr, ctx: ctx}, c.calls
 		if a == reports || a == giveOrders {
 			slots = c.reports
 		}
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-			return run(r, &in)
-		case <-r.ctx.Done():
-			return nil, r.ctx.Err()
+		// Large requests and responses are in memory only while they have a slot. Small ones are
+		// transferred without one, so that a slow browser does not delay others.
+		var in In
+		isLarge := a.writes()
+		err := c.authorize(r, a)
+		if err == nil && !isLarge {
+			err = decode(w, r, maxBody, &in)
 		}
-	}
-	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
-		defer cancel()
-		out, err := answer(w, &request{Request: r, ctx: ctx})
 		if err != nil {
 			writeError(w, err)
 			return
 		}
-		writeJSON(w, http.StatusOK, out)
+		select {
+		case slots <- struct{}{}:
+		case <-ctx.Done():
+			writeError(w, ctx.Err())
+			return
+		}
+		release := sync.OnceFunc(func() { <-slots })
+		defer release()
+		if isLarge {
+			err = decode(w, r, c.bodyLimit(&in), &in)
+		}
+		var out any
+		if err == nil {
+			out, err = run(r, &in)
+		}
+		if err != nil {
+			release()
+			writeError(w, err)
+			return
+		}
+		writeJSON(releasingWriter{w, release}, http.StatusOK, out)
 	}
+}
+
+// releasingWriter releases the slot of a call before it writes a small response.
+type releasingWriter struct {
+	http.ResponseWriter
+	release func()
+}
+
+func (w releasingWriter) Write(response []byte) (int, error) {
+	if len(response) <= maxBody {
+		w.release()
+	}
+	return w.ResponseWriter.Write(response)
+}
+
+// bodyLimit returns the maximum size of a request. Only those with data may be large: a list can
+// need many times more memory than its JSON.
+func (c *console) bodyLimit(in any) int64 {
+	switch in.(type) {
+	case *znodeEdit, *keyEdit: // base64 is a third longer than the data
+		return maxBody + 2*int64(max(c.Config.Limits.MaxBuffer, c.Config.Etcd.MaxRequest))
+	}
+	return maxBody
 }
 
 // accept checks the credentials of a request and decodes its body into in.
@@ -192,10 +231,10 @@ func (c *console) accept(w http.ResponseWriter, r *request, a access, in any) er
 	if err := c.authorize(r, a); err != nil {
 		return err
 	}
-	limit := int64(maxBody)
-	if a.writes() { // base64 is a third longer than the data
-		limit += 2 * int64(max(c.Config.Limits.MaxBuffer, c.Config.Etcd.MaxRequest))
-	}
+	return decode(w, r, maxBody, in)
+}
+
+func decode(w http.ResponseWriter, r *request, limit int64, in any) error {
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, limit)).Decode(in); err != nil {
 		return fail(http.StatusBadRequest, "The request is not valid: "+err.Error())
 	}

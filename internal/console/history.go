@@ -20,6 +20,9 @@ import (
 // maxVersionBytes limits the data of the versions in one answer.
 const maxVersionBytes = 8 << 20
 
+// maxStateBytes limits the earlier state that a job loads.
+const maxStateBytes = 32 << 20
+
 type historyQuery struct {
 	Name  []byte // a path or a key
 	Until string // the last zxid to read; empty for all
@@ -45,12 +48,16 @@ type version struct {
 	ACL  []string `json:"acl,omitempty"`
 }
 
+func (v *version) size() int { return len(v.Data) + len(strings.Join(v.ACL, ",")) }
+
 // deletion is a series of deletions by one client.
 type deletion struct {
 	authorship
 	Root   []byte `json:"root"` // what to restore, as for 'zebu restore --path'
 	Count  int    `json:"count"`
-	Before string `json:"before"` // the state to restore
+	Before string `json:"before"` // what to restore, as for [restoreQuery].Zxid
+
+	series proto.Zxid
 }
 
 type historyAnswer struct {
@@ -98,9 +105,8 @@ func (c *console) searchHistory(j *job, in *historyQuery, search dump.Search) (a
 		if ch.Name == string(in.Name) {
 			out.addVersion(ch)
 		}
-		isReserved := !search.Etcd && strings.HasPrefix(ch.Name, "/zookeeper/")
-		if ch.BeforeDeletion != 0 && !isReserved {
-			out.addDeletion(ch, search.Etcd)
+		if ch.BeforeDeletion != 0 {
+			out.addDeletion(ch)
 		}
 	}
 	covered, err := search.Run(j.ctx, source)
@@ -123,7 +129,7 @@ func (c *console) openHistory(j *job, limits timetravel.Live) (timetravel.Source
 			limits.Committed = rep.Applied()
 		}
 	})
-	limits.Pace = j.pace
+	limits.Pace, limits.MaxBytes = j.pace, maxStateBytes
 	if !c.Config.Tree.SkipACL {
 		limits.OnlyAs = j.onlyAs
 	}
@@ -170,40 +176,32 @@ func (h *historyAnswer) addVersion(ch *dump.Change) {
 	for _, entry := range ch.ACL {
 		v.ACL = append(v.ACL, passwordHash.ReplaceAllString(entry, "${1}:x"))
 	}
-	h.Versions, h.size = append(h.Versions, v), h.size+len(v.Data)
+	h.Versions, h.size = append(h.Versions, v), h.size+v.size()
 	// A page has all of its last transaction, so that the previous page ends before that.
 	for h.Versions[0].Zxid != v.Zxid && (len(h.Versions) > pageSize || h.size > maxVersionBytes) {
-		h.EarlierVersions, h.size = h.Versions[0].Zxid, h.size-len(h.Versions[0].Data)
+		h.EarlierVersions, h.size = h.Versions[0].Zxid, h.size-h.Versions[0].size()
 		h.Versions[0] = version{}
 		h.Versions = h.Versions[1:]
 	}
 }
 
 // addDeletion adds a deletion to its series. It drops the oldest series beyond a page.
-func (h *historyAnswer) addDeletion(ch *dump.Change, isKey bool) {
-	before := ch.BeforeDeletion.String()
-	i := slices.IndexFunc(h.Deletions, func(d deletion) bool { return d.Before == before })
-	if i < 0 {
-		if len(h.Deletions) == pageSize {
-			h.EarlierDeletions, h.Deletions = h.Deletions[0].Zxid, h.Deletions[1:]
-		}
-		i = len(h.Deletions)
-		h.Deletions = append(h.Deletions, deletion{Root: []byte(ch.Name), Before: before})
+func (h *historyAnswer) addDeletion(ch *dump.Change) {
+	d := deletion{
+		authorship: authorshipOf(ch),
+		Root:       []byte(ch.DeletedRoot),
+		Count:      ch.DeletedCount,
+		Before:     ch.BeforeDeletion.String() + ".." + ch.Zxid.String(),
+		series:     ch.BeforeDeletion,
 	}
-	d := &h.Deletions[i]
-	d.authorship = authorshipOf(ch)
-	d.Count++
-	if !isKey {
-		d.Root = []byte(ch.DeletedRoot)
-	} else if d.Count > 1 {
-		d.Root = []byte(commonPrefix(strings.TrimSuffix(string(d.Root), "*"), ch.Name) + "*")
+	i := slices.IndexFunc(h.Deletions, func(old deletion) bool { return old.series == d.series })
+	if i >= 0 {
+		h.Deletions[i] = d
+		return
 	}
-}
-
-func commonPrefix(a, b string) string {
-	n := 0
-	for n < min(len(a), len(b)) && a[n] == b[n] {
-		n++
+	h.Deletions = append(h.Deletions, d)
+	for fitting(h.Deletions, func(d deletion) int { return len(d.Root) }) < len(h.Deletions) {
+		h.EarlierDeletions = h.Deletions[0].Zxid
+		h.Deletions = slices.Delete(h.Deletions, 0, 1)
 	}
-	return a[:n]
 }

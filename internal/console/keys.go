@@ -29,28 +29,31 @@ type keyList struct {
 
 // listKeys returns the keys with Prefix that contain Text and sort after After.
 func (c *console) listKeys(r *request, in *struct{ Prefix, Text, After []byte }) (any, error) {
-	req := &pb.RangeRequest{KeysOnly: true, Serializable: true, Limit: pageSize}
+	req := &pb.RangeRequest{KeysOnly: true, Serializable: true, Limit: 1}
 	req.Key, req.RangeEnd = prefixRange(in.Prefix)
 	if bytes.Compare(in.After, req.Key) >= 0 {
 		req.Key = slices.Concat(in.After, []byte{0})
 	}
-	if len(in.Text) > 0 {
-		req.Limit = searchSize
-	}
-	resp, err := pb.NewKVClient(c.Etcd).Range(r.ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	out := keyList{page: page[[]byte]{[][]byte{}, resp.More}}
-	for _, kv := range resp.Kvs {
-		if len(out.Items) == pageSize {
-			out.More = true
-			break
+	out := keyList{page: page[[]byte]{[][]byte{}, true}}
+	for examined, size := 0, 0; out.More && examined < searchSize; {
+		resp, err := pb.NewKVClient(c.Etcd).Range(r.ctx, req)
+		if err != nil {
+			return nil, err
 		}
-		out.Last = kv.Key
-		if bytes.Contains(kv.Key, in.Text) {
-			out.Items = append(out.Items, kv.Key)
+		longest := 1
+		for _, kv := range resp.Kvs {
+			if len(out.Items) == pageSize || size > pageBytes {
+				return out, nil
+			}
+			out.Last, longest = kv.Key, max(longest, len(kv.Key))
+			if bytes.Contains(kv.Key, in.Text) {
+				out.Items, size = append(out.Items, kv.Key), size+len(kv.Key)
+			}
 		}
+		// A range has no limit in bytes, so the length of these keys determines the next limit.
+		out.More, examined = resp.More, examined+len(resp.Kvs)
+		req.Key = slices.Concat(out.Last, []byte{0})
+		req.Limit = int64(min(4*len(resp.Kvs), 1+pageBytes/longest, pageSize, searchSize-examined))
 	}
 	return out, nil
 }

@@ -1,6 +1,9 @@
 package console
 
-import "slices"
+import (
+	"encoding/json"
+	"slices"
+)
 
 // page is the beginning of a list.
 type page[T any] struct {
@@ -8,30 +11,49 @@ type page[T any] struct {
 	More  bool `json:"more"`
 }
 
+// fitting returns how many of the first values fit on a page. A name can be as large as a request.
+func fitting[T any](all []T, size func(T) int) (n int) {
+	for used := 0; n < min(len(all), pageSize) && used < pageBytes; n++ {
+		used += size(all[n])
+	}
+	return n
+}
+
 func firstPage[T any](all []T) page[T] {
-	return page[T]{append([]T{}, all[:min(len(all), pageSize)]...), len(all) > pageSize}
+	n := fitting(all, func(v T) int {
+		text, _ := json.Marshal(v) // an error shows when the page is sent
+		return len(text)
+	})
+	return page[T]{append([]T{}, all[:n]...), len(all) > n}
 }
 
 // pageBuilder takes values in any order, and returns the first page of the sorted list. It needs
 // memory for only two pages.
 type pageBuilder[T any] struct {
-	compare   func(a, b T) int
-	items     []T
-	truncated bool // items[pageSize] and all greater values are not on the page
+	compare func(a, b T) int
+	size    func(T) int
+	items   []T
+	added   int // bytes since items was last sorted
+	end     int // if not 0, items[end] and all greater values are not on the page
 }
 
 func (b *pageBuilder[T]) add(v T) {
-	if b.truncated && b.compare(v, b.items[pageSize]) >= 0 {
+	if b.end > 0 && b.compare(v, b.items[b.end]) >= 0 {
 		return
 	}
-	b.items = append(b.items, v)
-	if len(b.items) == 2*pageSize {
-		slices.SortFunc(b.items, b.compare)
-		b.items, b.truncated = b.items[:pageSize+1], true
+	b.items, b.added = append(b.items, v), b.added+b.size(v)
+	if len(b.items) < 2*pageSize && b.added < pageBytes {
+		return
+	}
+	slices.SortFunc(b.items, b.compare)
+	b.added = 0
+	if n := fitting(b.items, b.size); n < len(b.items) {
+		b.items, b.end = slices.Delete(b.items, n+1, len(b.items)), n
 	}
 }
 
 func (b *pageBuilder[T]) page() page[T] {
 	slices.SortFunc(b.items, b.compare)
-	return firstPage(b.items)
+	n := fitting(b.items, b.size)
+	return page[T]{append([]T{}, b.items[:n]...), len(b.items) > n}
 }

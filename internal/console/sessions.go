@@ -76,6 +76,7 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 	first := pageBuilder[sessionEntry]{compare: func(a, b sessionEntry) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.ID, b.ID))
 	}}
+	first.size = func(e sessionEntry) int { return len(e.Client) }
 	ordered := c.Server.Orders()
 	for id, e := range all {
 		e.ID, e.Ending = id.String(), ordered.Ends(id)

@@ -16,23 +16,30 @@ type batch struct {
 	*failure
 }
 
-// changeQueue holds the changes for the next batch. It drops the oldest ones beyond pageSize.
+// changeQueue holds the changes for the next batch. It drops the oldest ones beyond a page.
 type changeQueue struct {
 	mu      sync.Mutex
 	changes []change
+	size    int // of the names
 }
 
 func (q *changeQueue) add(changes ...change) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.changes = append(q.changes, changes...)
-	q.changes = q.changes[max(0, len(q.changes)-pageSize):]
+	for _, ch := range changes {
+		for len(q.changes) == pageSize || q.size > pageBytes {
+			q.size -= len(q.changes[0].Name)
+			q.changes[0] = change{}
+			q.changes = q.changes[1:]
+		}
+		q.changes, q.size = append(q.changes, ch), q.size+len(ch.Name)
+	}
 }
 
 func (q *changeQueue) take() (changes []change) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	changes, q.changes = q.changes, nil
+	changes, q.changes, q.size = q.changes, nil, 0
 	return changes
 }
 

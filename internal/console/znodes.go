@@ -32,6 +32,8 @@ func entryOf(sub *znode.Subtree, path string, n *znode.Node) znodeEntry {
 
 func byPath(a, b znodeEntry) int { return strings.Compare(a.Path, b.Path) }
 
+func pathSize(e znodeEntry) int { return len(e.Path) }
+
 // subtree returns the image at a path that the user may read.
 func (c *console) subtree(r *request, path string) (*znode.Subtree, error) {
 	if !znode.ValidatePath(path) {
@@ -50,7 +52,7 @@ func (c *console) listZnodes(r *request, in *struct{ Path, After string }) (any,
 	if err != nil {
 		return nil, err
 	}
-	first := pageBuilder[znodeEntry]{compare: byPath}
+	first := pageBuilder[znodeEntry]{compare: byPath, size: pathSize}
 	for n := range sub.Children {
 		if path := client.Join(in.Path, n.Name()); path > in.After {
 			first.add(entryOf(sub, path, n))
@@ -65,7 +67,7 @@ func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (an
 	if err != nil {
 		return nil, err
 	}
-	first, text := pageBuilder[znodeEntry]{compare: byPath}, []byte(in.Text)
+	first, text := pageBuilder[znodeEntry]{compare: byPath, size: pathSize}, []byte(in.Text)
 	for path, n := range sub.Descendants {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err

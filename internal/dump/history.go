@@ -2,6 +2,7 @@ package dump
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -69,7 +70,7 @@ func (h *History) newReader(ctx context.Context) (r *historyReader, err error) {
 		znodeScope: newScope(h.Only.ForZnodes()),
 		keyScope:   newScope(h.Only),
 		sessions:   map[proto.SessionID]*sessionInfo{},
-		runs:       map[proto.SessionID]deletionRun{},
+		runs:       map[author]deletionRun{},
 	}
 	if r.clients, err = readAuditLogs(ctx, h.AuditFiles, r.keyScope.names); err != nil {
 		return nil, err
@@ -87,16 +88,19 @@ type historyReader struct {
 	keyScope   scope
 	clients    clientFinder
 	emit       func(*change, deletionRun) error // gets the selected changes
+	// inServer saves memory: only the selected name itself is kept for the end of its session or lease.
+	inServer bool
 
-	sessions   map[proto.SessionID]*sessionInfo // the open ones
-	ephemerals map[proto.SessionID]map[string]bool
-	owners     map[string]proto.SessionID // the inverse of ephemerals
+	sessions map[proto.SessionID]*sessionInfo // the open ones
+	// ephemerals has the paths of each session by their hashes, and owners is its inverse.
+	ephemerals map[proto.SessionID]map[uint64]string
+	owners     map[uint64]proto.SessionID
 	keys       keyHistory
 	servers    quorum.Set // all that are known to have been members
 	inSnapshot *Change    // the selected znode in the snapshot of the run, or nil
 
 	previous   proto.Zxid // the state before the current transaction; 0 if it is unknown
-	runs       map[proto.SessionID]deletionRun
+	runs       map[author]deletionRun
 	summary    historySummary
 	times      backup.Timeline
 	lastChange proto.TxnHeader // the transaction of the last printed change
@@ -176,7 +180,7 @@ func (r *historyReader) addServers(config []byte) {
 // Begin implements [timetravel.Reader].
 func (r *historyReader) Begin(run *timetravel.Run) error {
 	r.previous, r.servers = run.Before, r.servers.Union(run.Servers)
-	r.ephemerals, r.owners = map[proto.SessionID]map[string]bool{}, map[string]proto.SessionID{}
+	r.ephemerals, r.owners = map[proto.SessionID]map[uint64]string{}, map[uint64]proto.SessionID{}
 	clear(r.runs)
 	if run.Znodes != nil {
 		if err := run.Znodes(sessionBuilder{r: r}); err != nil {
@@ -205,7 +209,7 @@ func (r *historyReader) Txn(rec *storage.Record) (err error) {
 	}
 	if hdr.Type == proto.OpCloseSession {
 		delete(r.sessions, hdr.ClientID)
-		delete(r.runs, hdr.ClientID)
+		delete(r.runs, author{session: hdr.ClientID})
 	}
 	r.previous = hdr.Zxid
 	return err
@@ -214,12 +218,17 @@ func (r *historyReader) Txn(rec *storage.Record) (err error) {
 // report prints a change in the subtree, if it is selected.
 func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
 	c.Time, c.Zxid, c.Path = timetravel.TimeOf(hdr), hdr.Zxid.String(), jsonKey([]byte(c.name))
-	run := r.extendRun(hdr.ClientID, c)
 	selected := r.znodeScope
 	if hdr.Type == proto.OpEtcd {
 		selected = r.keyScope
 	}
-	if !r.Only.HasTime(c.Time) || (c.span == "" && !selected.names.Has(c.name)) {
+	isNamed := c.span != "" || selected.names.Has(c.name)
+	if isNamed && !r.Only.HasTime(c.Time) {
+		delete(r.runs, authorOf(hdr, c)) // an undo must not include what the time range hides
+		return nil
+	}
+	run := r.extendRun(hdr, c)
+	if !isNamed {
 		return nil
 	}
 	c.isRequest = hdr.ClientID != 0
@@ -233,8 +242,8 @@ func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
 		}
 	}
 	c.Client = c.Client.merge(r.clients.find(c))
-	if run.before != 0 && c.Kind != "ephemeral" {
-		r.summary.deleted = run.root
+	if run.before != 0 {
+		r.summary.deleted, r.summary.DeletedUntil = run.root, run.through.String()
 		r.summary.BeforeDeletion, r.summary.etcd = run.before.String(), c.Type == etcdDelete
 	}
 	r.summary.Changes++
@@ -242,40 +251,88 @@ func (r *historyReader) report(hdr *proto.TxnHeader, c *change) error {
 	return r.emit(c, run)
 }
 
-// deletionRun is a series of deletions in the subtree by one session. A recursive deletion takes
-// many transactions, and only the state before the first one has the whole subtree. The etcd API
-// has no sessions, so all its deletions count as those of session 0.
+// author is a session, or else an etcd user. Without authentication, the logs do not distinguish
+// the clients of the etcd API.
+type author struct {
+	session proto.SessionID
+	user    string
+}
+
+func authorOf(hdr *proto.TxnHeader, c *change) author {
+	switch {
+	case hdr.Type != proto.OpEtcd:
+		return author{session: hdr.ClientID}
+	case c.Client != nil:
+		return author{user: strings.Clone(c.Client.Users[0])}
+	}
+	return author{}
+}
+
+// deletionRun is a series of deletions in the subtree by one author, such as a recursive deletion.
+// It consists of whole transactions, so that a [timetravel.Undo] can select it.
 type deletionRun struct {
-	before proto.Zxid
-	last   time.Time
-	root   string // the lowest znode whose subtree has all deleted znodes
+	before, through proto.Zxid
+	last            time.Time
+	root            string // selects all deleted names, and none outside the subtree
+	count           int
+	hasEnded        bool
 }
 
 // maxDeletionPause is the longest time between two deletions of a run.
 const maxDeletionPause = 10 * time.Second
 
-// extendRun returns the run to which a change belongs, or the zero value if it is no deletion by a
-// client.
-func (r *historyReader) extendRun(session proto.SessionID, c *change) deletionRun {
-	if c.Type == etcdPut || c.Type == etcdDelete {
-		session = 0
-	}
-	if c.automatic {
+// extendRun returns the run to which a change belongs, or the zero value if it is no deletion that
+// can be undone.
+func (r *historyReader) extendRun(hdr *proto.TxnHeader, c *change) deletionRun {
+	by := authorOf(hdr, c)
+	run, ok := r.runs[by]
+	isReserved := strings.HasPrefix(c.name, "/zookeeper/")
+	switch {
+	case c.automatic, c.Type == "delete" && isReserved:
 		return deletionRun{}
-	}
-	if c.Type != "delete" && c.Type != etcdDelete {
-		delete(r.runs, session)
+	case c.Type != "delete" && c.Type != etcdDelete:
+		if ok {
+			run.hasEnded = true
+			r.runs[by] = run
+		}
 		return deletionRun{}
-	}
-	run, ok := r.runs[session]
-	if !ok || c.Time.Sub(run.last) > maxDeletionPause {
+	case run.through == hdr.Zxid:
+	case !ok, run.hasEnded, c.Time.Sub(run.last) > maxDeletionPause:
 		// The name points into the buffer of the log, which the next transaction overwrites.
-		run.before, run.root = r.previous, strings.Clone(c.name)
+		run = deletionRun{before: r.previous, root: strings.Clone(cmp.Or(c.span, c.name))}
 	}
-	for c.Type == "delete" && len(run.root) > 1 && !strings.HasPrefix(c.name+"/", run.root+"/") {
-		run.root = path.Dir(run.root)
+	if c.Type == "delete" {
+		run.root = r.commonAncestor(run.root, c.name)
+	} else if run.count > 0 {
+		run.root = commonPrefix(strings.TrimSuffix(run.root, "*"), c.name) + "*"
+	} else if strings.HasSuffix(c.name, "*") {
+		run.root += "*"
 	}
-	run.last = c.Time
-	r.runs[session] = run
+	run.last, run.through = c.Time, hdr.Zxid
+	if c.Kind == "ephemeral" {
+		r.runs[by] = run
+		return deletionRun{}
+	}
+	run.count++
+	r.runs[by] = run
 	return run
+}
+
+// commonAncestor returns the lowest znode at or above two paths, or the scope if that is narrower.
+func (r *historyReader) commonAncestor(root, name string) string {
+	for len(root) > 1 && !strings.HasPrefix(name+"/", root+"/") {
+		root = path.Dir(root)
+	}
+	if !r.znodeScope.subtree.Has(root) {
+		return r.znodeScope.path
+	}
+	return root
+}
+
+func commonPrefix(root, key string) string {
+	n := 0
+	for n < min(len(root), len(key)) && root[n] == key[n] {
+		n++
+	}
+	return root[:n]
 }

@@ -39,9 +39,10 @@ type Change struct {
 	Server           *proto.ServerID
 
 	// BeforeDeletion is set for a deletion by a client. It is the state before the series of
-	// deletions to which this one belongs. DeletedRoot has all znodes of that series so far.
+	// deletions to which this one belongs. DeletedRoot and DeletedCount describe that series so far.
 	BeforeDeletion proto.Zxid
 	DeletedRoot    string
+	DeletedCount   int
 }
 
 // Coverage says how complete the result of a [Search] is.
@@ -58,7 +59,7 @@ func (s *Search) Run(ctx context.Context, source timetravel.Source) (Coverage, e
 		return Coverage{}, err
 	}
 	r := &searchReader{historyReader: base, search: s}
-	r.emit = r.pass
+	r.emit, r.inServer = r.pass, true
 	err = source.Read(ctx, r)
 	return Coverage{r.summary.From, append(r.summary.Notes, r.clients.notes()...)},
 		errors.Join(err, r.keys.close())
@@ -117,9 +118,7 @@ func (r *searchReader) pass(c *change, run deletionRun) error {
 	if c.Session != nil {
 		found.Session = c.Session.ID
 	}
-	if c.Kind != "ephemeral" {
-		found.BeforeDeletion, found.DeletedRoot = run.before, run.root
-	}
+	found.BeforeDeletion, found.DeletedRoot, found.DeletedCount = run.before, run.root, run.count
 	r.search.Found(&found)
 	return nil
 }

@@ -3,6 +3,7 @@ package dump
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/data/backup"
+	"zebu/internal/data/timetravel"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/storage"
@@ -19,8 +20,8 @@ import (
 
 // keyHistory is the state of the etcd API in a run of transactions.
 type keyHistory struct {
-	open func(context.Context) (*backup.Keys, error) // nil if the keys before the run are unknown
-	keys *backup.Keys                                // nil before the first etcd transaction
+	open func(context.Context) (*timetravel.Keys, error) // nil if the earlier keys are unknown
+	keys *timetravel.Keys                                // nil before the first etcd transaction
 	// leases is used without the keys. It has the lease of the last put of each selected key.
 	leases map[string]string
 }
@@ -83,6 +84,14 @@ func (r *historyReader) applyToKeys(
 		}
 	}
 	result, err := k.keys.Apply(rec)
+	if errors.Is(err, timetravel.ErrTooLarge) {
+		r.summary.Notes = append(r.summary.Notes, fmt.Sprintf("Replaying the keys after %v needs too "+
+			"much of the server's memory. 'zebu history' prints the 'zebu restore' command for an undo.",
+			r.previous))
+		k.open = nil
+		changes, err = r.keyChanges(rec)
+		return changes, errors.Join(err, k.close())
+	}
 	for _, e := range result.Events {
 		c := common
 		c.Type, c.Revision, c.name = etcdDelete, result.Revision, string(e.Kv.Key)
@@ -118,7 +127,7 @@ func (r *historyReader) appendRequested(changes []change, op *opEntry, c change)
 	if e.Request == "put" {
 		c.Type, c.Size, c.Data, c.Lease = etcdPut, op.Size, op.Data, e.Lease
 		c.Condition = cmp.Or(c.Condition, "it was not refused")
-		if e.Lease != "" {
+		if e.Lease != "" && (!r.inServer || c.name+"*" == r.keyScope.path) {
 			r.keys.leases[c.name] = e.Lease
 		} else if !conditional {
 			delete(r.keys.leases, c.name)

@@ -3,7 +3,6 @@ package dump
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
@@ -71,6 +70,7 @@ type historySummary struct {
 	LastZxid  string    `json:"lastZxid,omitempty"`
 	// BeforeDeletion is the zxid of the state before the last deletion by a client began.
 	BeforeDeletion   string   `json:"beforeDeletion,omitempty"`
+	DeletedUntil     string   `json:"deletedUntil,omitempty"` // the last zxid of that deletion
 	MayBeUncommitted bool     `json:"mayBeUncommitted,omitempty"`
 	EtcdRequestsOnly bool     `json:"etcdRequestsOnly,omitempty"`
 	Notes            []string `json:"notes,omitempty"`
@@ -116,13 +116,13 @@ func (r *historyReader) printSummary(source timetravel.Source) error {
 }
 
 func (r *historyReader) restoreCommand() string {
-	command, servers := "zebu restore "+shellWord(r.Dir), "SERVERS"
+	command, servers := "zebu restore "+terminal.ShellWord(r.Dir), "SERVERS"
 	if r.LogDir != "" {
-		command += " --log-dir " + shellWord(r.LogDir)
+		command += " --log-dir " + terminal.ShellWord(r.LogDir)
 	}
 	path := r.summary.deleted
 	if r.summary.etcd {
-		path, servers = r.keyScope.path, "etcd://SERVERS"
+		path, servers = cmp.Or(r.keyScope.path, "*"), "etcd://SERVERS"
 	}
 	if r.Sudo {
 		command = "sudo " + command
@@ -134,18 +134,7 @@ func (r *historyReader) restoreCommand() string {
 	if to == nil {
 		to = []string{"--to", servers}
 	}
-	for _, word := range append([]string{"--zxid", r.summary.BeforeDeletion, "--path", path}, to...) {
-		command += " " + shellWord(word)
-	}
-	return command
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:,@-]+$`)
-
-// shellWord quotes a text for a shell, if that is necessary.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	s := &r.summary
+	flags := []string{"--zxid", s.BeforeDeletion, "--path", path, "--deleted-until", s.DeletedUntil}
+	return command + " " + terminal.ShellWords(append(flags, to...)...)
 }

@@ -50,7 +50,7 @@ func TestHistoryOfApacheLog(t *testing.T) {
 	expectHistory(t, History{Dir: goldenDir, Only: timetravel.Selection{Path: "/app/b"}},
 		"2026-11-21T03:03:29...", "2026-11-21T03:03:29...", "2026-11-21T03:03:29...",
 		"# Changes: 3...", "# To bring back what was deleted last: zebu restore "+goldenDir+
-			" --zxid 0xf --path /app/b --to SERVERS")
+			" --zxid 0xf --path /app/b --deleted-until 0x10 --to SERVERS")
 }
 
 func TestHistoryOfZnodes(t *testing.T) {
@@ -86,7 +86,8 @@ func TestHistoryOfZnodes(t *testing.T) {
 		"0x9 delete /a/b (multi)"+byBob,
 		"0xa delete /a"+byBob,
 		"# Changes: 5. The logs go from 1970-01-01T00:00:04.000Z (0x4) to...",
-		"# To bring back what was deleted last: zebu restore "+d.Path+" --zxid 0x8 --path /a --to...",
+		"# To bring back what was deleted last: zebu restore "+d.Path+
+			" --zxid 0x8 --path /a --deleted-until 0xa --to...",
 	)
 	h.Only = timetravel.Selection{Path: "/a*", Since: time.Unix(5, 0), Until: time.Unix(6, 0)}
 	expectHistory(t, h, "0x5 create /ab ...", "# Changes: 1...")
@@ -231,7 +232,7 @@ func TestHistoryRestoresWhatWasDeletedBelowThePath(t *testing.T) {
 		h := History{Dir: d.Path, Only: timetravel.Selection{Path: path, Below: true}}
 		expectHistory(t, h, "0x1...", "0x2...", "0x3...", "# Changes: 3...",
 			"# To bring back what was deleted last: zebu restore "+d.Path+
-				" --zxid 0x1 --path /app --to SERVERS")
+				" --zxid 0x1 --path /app --deleted-until 0x3 --to SERVERS")
 	}
 }
 

@@ -3,6 +3,7 @@ package dump
 import (
 	"bytes"
 	"cmp"
+	"hash/maphash"
 	"maps"
 	"slices"
 	"strings"
@@ -78,7 +79,7 @@ func (r *historyReader) appendZnodeChange(
 	case "createTTL":
 		c.Type, c.Kind = "create", "ttl"
 	case "delete":
-		if r.owners[op.Path] != 0 {
+		if r.owners[hashOf(op.Path)] != 0 {
 			c.Kind = "ephemeral"
 		}
 		r.removeOwner(op.Path)
@@ -100,7 +101,7 @@ func (r *historyReader) endSession(hdr *proto.TxnHeader, listed []string) (chang
 	if hdr.Cxid == 0 { // no request of a client has this number
 		cause = "session expired"
 	}
-	paths := slices.AppendSeq(listed, maps.Keys(r.ephemerals[hdr.ClientID]))
+	paths := slices.AppendSeq(listed, maps.Values(r.ephemerals[hdr.ClientID]))
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
 		if r.znodeScope.subtree.Has(path) {
@@ -109,6 +110,9 @@ func (r *historyReader) endSession(hdr *proto.TxnHeader, listed []string) (chang
 			changes = append(changes, c)
 		}
 	}
+	for hash := range r.ephemerals[hdr.ClientID] {
+		delete(r.owners, hash)
+	}
 	delete(r.ephemerals, hdr.ClientID)
 	return changes
 }
@@ -116,16 +120,24 @@ func (r *historyReader) endSession(hdr *proto.TxnHeader, listed []string) (chang
 func (r *historyReader) setOwner(path string, session proto.SessionID) {
 	r.removeOwner(path)
 	if r.ephemerals[session] == nil {
-		r.ephemerals[session] = map[string]bool{}
+		r.ephemerals[session] = map[uint64]string{}
 	}
-	path = strings.Clone(path)
-	r.ephemerals[session][path], r.owners[path] = true, session
+	hash := hashOf(path)
+	if r.inServer && path != r.znodeScope.path {
+		path = ""
+	}
+	r.ephemerals[session][hash], r.owners[hash] = strings.Clone(path), session
 }
 
 func (r *historyReader) removeOwner(path string) {
-	delete(r.ephemerals[r.owners[path]], path)
-	delete(r.owners, path)
+	hash := hashOf(path)
+	delete(r.ephemerals[r.owners[hash]], hash)
+	delete(r.owners, hash)
 }
+
+var hashSeed = maphash.MakeSeed()
+
+func hashOf(path string) uint64 { return maphash.String(hashSeed, path) }
 
 // sessionBuilder takes the sessions, their ephemeral nodes and the members from a snapshot.
 type sessionBuilder struct {

@@ -31,7 +31,8 @@ function stepsTable({items, more}) {
 }
 
 /**
- * previewSubtree finds what the state at zxid has below root, and is missing now.
+ * previewSubtree finds what the state at zxid has below root, and is missing now. If zxid is the
+ * range of a series of deletions, it finds only what that series deleted.
  * @param {Item} item
  * @param {string} root
  * @param {string} zxid
@@ -42,7 +43,8 @@ async function previewSubtree(item, root, zxid, signal) {
   const [name, noun] = [`${item.api}/restore`, item.api === "etcd" ? "key" : "znode"];
   /** @type {Answer} */
   const plan = await job(name, {root, zxid, preview: true}, signal);
-  const summary = `This creates ${plural(plan.created, noun)} as of zxid ${zxid}.`;
+  const state = zxid.includes("..") ? "the deletion" : `zxid ${zxid}`;
+  const summary = `This creates ${plural(plan.created, noun)} as of ${state}.`;
   const content = h(
     "div.stack",
     {},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"zebu/internal/data/backup"
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -53,7 +54,7 @@ func beginBackup(r Reader, b *backup.Backup, last proto.Zxid, damage error) erro
 	return r.Begin(&Run{
 		Before: b.First.Zxid,
 		Znodes: b.ReadZnodes,
-		Keys:   func(ctx context.Context) (*backup.Keys, error) { return backup.OpenKeys(ctx, b) },
+		Keys:   func(ctx context.Context) (*Keys, error) { return openKeys(ctx, b, 0) },
 	})
 }
 
@@ -72,6 +73,10 @@ func (s backups) State(
 	}
 	if etcd {
 		state.Keys = loaded.Store()
+		state.applyToKeys = func(rec *storage.Record) (mvcc.Result, error) {
+			d := proto.NewDecoder(rec.Body)
+			return state.Keys.Apply(rec.Header.Zxid, d.Buf())
+		}
 	} else {
 		state.Tree = loaded.Tree()
 	}

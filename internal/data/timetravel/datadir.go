@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/data/backup"
 	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -222,8 +221,8 @@ func (d *dataDir) runAt(z proto.Zxid, first bool) *Run {
 	// Any later snapshot can stand for etcd keys. That includes one at the beginning of the first
 	// epoch, because the leader may have been a standalone server.
 	if first && nearest.zxid == 0 && z.Counter() == 1 && !d.lacksTempDir {
-		run.Keys = func(ctx context.Context) (*backup.Keys, error) {
-			return backup.OpenKeys(ctx, nil)
+		run.Keys = func(ctx context.Context) (*Keys, error) {
+			return openKeys(ctx, nil, d.live.MaxBytes)
 		}
 	}
 	return run

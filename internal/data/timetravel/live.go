@@ -24,6 +24,10 @@ type Live struct {
 	// OnlyAs makes the reading fail with [ErrProtected] at an ACL that shuts these identities out.
 	// Transactions that follow no snapshot are left out, because the ACLs before them are unknown.
 	OnlyAs []proto.ID
+	// MaxBytes makes the loading of a larger state fail with [ErrTooLarge].
+	MaxBytes int
+
+	only map[string]bool // if set, the needed znodes, instead of Subtree
 }
 
 // ErrProtected reports that the files have a znode that [Live].OnlyAs may not read.
@@ -63,8 +67,35 @@ func (l *Live) pace() error {
 
 // needs reports whether a state needs a znode: the subtree, and the znodes above it.
 func (l *Live) needs(path string) bool {
+	if l.only != nil {
+		return l.only[path]
+	}
 	root := strings.TrimSuffix(l.Subtree, "/") // in a snapshot, the path of / is ""
 	return isAtOrBelow(path, root) || isAtOrBelow(root, path)
+}
+
+// trim returns the body of a transaction without the data of new znodes that are not needed. Even
+// as garbage, copies of that data would grow the server's heap.
+func (l *Live) trim(op proto.OpCode, body []byte) []byte {
+	d := proto.NewDecoder(body)
+	switch op {
+	case proto.OpMulti:
+		var multi proto.MultiTxn
+		multi.Decode(&d)
+		for i, sub := range multi.Txns {
+			multi.Txns[i].Data = l.trim(sub.Type, sub.Data)
+		}
+		if d.Err() == nil {
+			return multi.Append(nil)
+		}
+	case proto.OpCreate, proto.OpCreate2, proto.OpCreateContainer, proto.OpCreateTTL:
+		path, data := d.Buf(), d.Buf()
+		if d.Err() == nil && len(data) > 0 && !l.needs(string(path)) {
+			head := proto.AppendBuf(proto.AppendBuf(nil, path), nil)
+			return append(head, body[len(body)-d.Remaining():]...)
+		}
+	}
+	return body
 }
 
 func isAtOrBelow(path, root string) bool {

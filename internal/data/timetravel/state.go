@@ -1,6 +1,7 @@
 package timetravel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,16 +113,16 @@ func (f *finder) Txn(rec *storage.Record) error {
 }
 
 // replay calls apply for the transactions after one zxid, up to another.
-func (d *dataDir) replay(
-	ctx context.Context, after, through proto.Zxid, apply func(*storage.Record) error,
+func replay(
+	ctx context.Context, s Source, after, through proto.Zxid, apply func(*storage.Record) error,
 ) error {
 	if after >= through {
 		return nil
 	}
-	err := d.Read(ctx, &replayer{after, through, apply})
+	err := s.Read(ctx, &replayer{after, through, apply})
 	switch {
 	case err == nil:
-		return fmt.Errorf("the logs of %s no longer contain %v", d.path, through)
+		return fmt.Errorf("the logs do not contain %v", through)
 	case errors.Is(err, ErrStop):
 		return nil
 	}
@@ -169,7 +170,11 @@ func (d *dataDir) loadTree(ctx context.Context, s *State, first proto.Zxid) erro
 		}
 		options := znode.Options{ExtendedTypes: true, NoDigest: true}
 		b := treeBuilder{loader: znode.NewLoader(options), live: &d.live}
-		last, err := d.readSnapshot(f, b)
+		b.memory.limit, s.live = d.live.MaxBytes, d.live
+		last, err := d.readSnapshot(f, &b)
+		if errors.Is(err, ErrTooLarge) {
+			return err
+		}
 		if err == nil && last <= s.Zxid {
 			s.Tree, err = b.loader.Finish(f.zxid)
 		}
@@ -177,13 +182,25 @@ func (d *dataDir) loadTree(ctx context.Context, s *State, first proto.Zxid) erro
 			problems = errors.Join(problems, err)
 			continue
 		}
-		var result znode.Result
-		return d.replay(ctx, f.zxid, s.Zxid, func(rec *storage.Record) error {
-			return s.Tree.Apply(&rec.Header, rec.Body, &result)
-		})
+		return replay(ctx, d, f.zxid, s.Zxid, s.applyToTree)
 	}
 	return errors.Join(fmt.Errorf("%s has no snapshot that leads to zxid %v: choose a later "+
 		"state, or use a backup", d.path, s.Zxid), problems)
+}
+
+// applyToTree applies a transaction. It deletes new znodes that are not needed; skipping their
+// creation would leave the sequence counters of their parents behind.
+func (s *State) applyToTree(rec *storage.Record) error {
+	var result, unused znode.Result
+	err := s.Tree.Apply(&rec.Header, s.live.trim(rec.Header.Type, rec.Body), &result)
+	for _, c := range result.Changes {
+		if err == nil && c.Type == proto.EventNodeCreated && !s.live.needs(c.Path) {
+			hdr := proto.TxnHeader{Type: proto.OpDelete, Zxid: rec.Header.Zxid}
+			err = s.Tree.Apply(&hdr, (&proto.DeleteTxn{Path: c.Path}).Append(nil), &unused)
+		}
+	}
+	memory := budget{limit: s.live.MaxBytes}
+	return cmp.Or(err, memory.add(int(s.Tree.DataSize())+entrySize*s.Tree.NodeCount()))
 }
 
 // treeBuilder passes the ACLs and the nodes of a snapshot to a loader.
@@ -191,15 +208,23 @@ type treeBuilder struct {
 	storage.NopBuilder
 	loader *znode.Loader
 	live   *Live
+	memory budget
 }
 
-func (b treeBuilder) AddACL(id int64, acl []proto.ACL) error { return b.loader.AddACL(id, acl) }
+func (b *treeBuilder) AddACL(id int64, acl []proto.ACL) error {
+	for _, a := range acl {
+		if err := b.memory.add(entrySize + len(a.ID.ID)); err != nil {
+			return err
+		}
+	}
+	return b.loader.AddACL(id, acl)
+}
 
-func (b treeBuilder) AddNode(path string, data []byte, acl int64, st *proto.StatPersisted) error {
+func (b *treeBuilder) AddNode(path string, data []byte, acl int64, st *proto.StatPersisted) error {
 	if !b.live.needs(path) {
 		return nil
 	}
-	return b.loader.AddNode(path, data, acl, st)
+	return cmp.Or(b.loader.AddNode(path, data, acl, st), b.memory.add(entrySize+len(path)+len(data)))
 }
 
 // loadKeys sets the etcd keys of s.
@@ -212,7 +237,7 @@ func (d *dataDir) loadKeys(ctx context.Context, s *State, run *Run) error {
 	if err != nil {
 		return err
 	}
-	err = d.replay(ctx, run.Before, s.Zxid, func(rec *storage.Record) (err error) {
+	err = replay(ctx, d, run.Before, s.Zxid, func(rec *storage.Record) (err error) {
 		if rec.Header.Type == proto.OpEtcd {
 			_, err = keys.Apply(rec)
 		}
@@ -221,6 +246,6 @@ func (d *dataDir) loadKeys(ctx context.Context, s *State, run *Run) error {
 	if err != nil {
 		return errors.Join(err, keys.Close())
 	}
-	s.Keys, s.close = keys.Store(), keys.Close
+	s.Keys, s.applyToKeys, s.close = keys.Store(), keys.Apply, keys.Close
 	return nil
 }

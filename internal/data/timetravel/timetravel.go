@@ -55,7 +55,7 @@ type Run struct {
 	// Znodes reads the snapshot that is nearest to that state. It is nil if there is none.
 	Znodes func(storage.Builder) error
 	// Keys returns the etcd keys of exactly that state. It is nil if they are unknown.
-	Keys func(context.Context) (*backup.Keys, error)
+	Keys func(context.Context) (*Keys, error)
 	// Servers are the members that other files than snapshots name.
 	Servers quorum.Set
 }
@@ -96,8 +96,12 @@ type State struct {
 
 	Tree *znode.Tree // nil in a state of the etcd API
 	Keys *mvcc.Store // nil in a state of ZooKeeper's API
+	// Deleted is set by [Undo.Load]. Tree and Keys are then those after the deletions.
+	Deleted *Deleted
 
-	close func() error
+	live        Live // the limits of Tree
+	applyToKeys func(*storage.Record) (mvcc.Result, error)
+	close       func() error
 }
 
 // Close removes the temporary files.

@@ -15,6 +15,7 @@ import (
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/ui"
 	"zebu/mirror"
+	"zebu/proto"
 )
 
 // Restore makes a [Job] copy from an earlier state instead of a cluster.
@@ -22,6 +23,8 @@ type Restore struct {
 	Dir, LogDir string // see [timetravel.Open]
 	Target      backup.Target
 	Overwrite   bool
+	// DeletedUntil, if set, is the end of a [timetravel.Undo] that begins after Target.
+	DeletedUntil proto.Zxid
 
 	state *timetravel.State
 }
@@ -72,10 +75,20 @@ func (j *Job) openRestore(ctx context.Context) (*mirror.Mirror, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.state, err = source.State(ctx, r.Target, j.Options.Destination.Etcd,
-		func(step string, done, _ int64) {
-			j.progress.Show(func() string { return step + ": " + ui.Bytes(done) })
-		})
+	progress := func(step string, done, _ int64) {
+		j.progress.Show(func() string { return step + ": " + ui.Bytes(done) })
+	}
+	if r.DeletedUntil == 0 {
+		r.state, err = source.State(ctx, r.Target, j.Options.Destination.Etcd, progress)
+	} else {
+		r.state, err = timetravel.Undo{
+			Before:     *r.Target.Zxid,
+			Through:    r.DeletedUntil,
+			Path:       j.Options.Source.Root,
+			Etcd:       j.Options.Destination.Etcd,
+			Ephemerals: j.Options.Ephemerals,
+		}.Load(ctx, source, progress)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +105,7 @@ func (j *Job) openRestore(ctx context.Context) (*mirror.Mirror, error) {
 		j.progress.Println("warning: this is the end of a member's log; if it had no quorum " +
 			"then, the last transactions may not be committed")
 	}
-	saved := mirror.Saved{Tree: s.Tree, Keys: s.Keys, Overwrite: r.Overwrite}
+	saved := mirror.Saved{Tree: s.Tree, Keys: s.Keys, Deleted: s.Deleted, Overwrite: r.Overwrite}
 	m, err := mirror.OpenRestore(ctx, j.Options, saved)
 	if errors.Is(err, mirror.ErrNoSource) {
 		return nil, exit.With(ExitNoNode, j.notInState())
@@ -102,6 +115,9 @@ func (j *Job) openRestore(ctx context.Context) (*mirror.Mirror, error) {
 
 func (j *Job) notInState() error {
 	path := ui.Word(j.Options.Source.Root)
+	if j.Restore.DeletedUntil != 0 {
+		return fmt.Errorf("the client deleted nothing at %s in this range; see 'zebu history'", path)
+	}
 	if j.Options.Destination.Etcd {
 		return fmt.Errorf("this state has no keys at %s; 'zebu history' shows when they existed, "+
 			"and a * at the end selects all keys that begin with a text", path)

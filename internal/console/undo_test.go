@@ -1,0 +1,98 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/client"
+	"zebu/internal/dev/must"
+)
+
+// firstUndo returns the request that undoes the first row of deletions below a name.
+func (f *fixture) firstUndo(api, name string, count int) object {
+	f.t.Helper()
+	d := result[historyAnswer](f, asOwner, api+"/history", named(name)).Deletions[0]
+	require.Equal(f.t, count, d.Count)
+	return object{"root": d.Root, "zxid": d.Before}
+}
+
+func TestUndoRestoresExactlyItsZnodes(t *testing.T) {
+	f := start(t)
+	other := *f
+	other.zk = must.Get(client.New(client.Options{Servers: f.Server.Addr().String()}))(t)
+	defer other.zk.Close(t.Context())
+	for _, path := range strings.Fields("/a /a/x /a/job /b /b/job /c /c/x") {
+		f.create(path, "old")
+	}
+	must.Get(f.Server.TakeSnapshot())(t)
+	f.delete("/a/x")
+	other.delete("/b/job")
+	other.set("/b", "new")
+	other.create("/late", "new")
+	f.delete("/b", "/late", "/c/x")
+	other.delete("/a/job", "/c")
+	other.set("/a", "new")
+
+	undo := f.firstUndo("znode", "/", 4)
+	f.want(asOwner, "znode/restore", undo, 200, `"created":5,"differing":0`) // with the parent /c
+	for _, path := range []string{"/a", "/b", "/late"} {
+		f.wantData(path, "new")
+	}
+	f.wantData("/c/x", "old")
+	f.want(asOwner, "znode/search", object{"text": "job"}, 200, "!job")
+	f.want(asOwner, "znode/restore", undo, 200, `"created":0,"differing":0`)
+}
+
+func TestUndoRestoresExactlyItsKeys(t *testing.T) {
+	f := start(t)
+	for _, key := range strings.Fields("s/a s/job s/z t") {
+		f.put(key, "1")
+	}
+	f.deleteKeys("s/a")
+	f.deleteKeys("t")
+	must.Get(pb.NewKVClient(f.Etcd).Compact(t.Context(), &pb.CompactionRequest{Revision: 7}))(t)
+	f.deleteKeys("s/z")
+	undo := f.firstUndo("etcd", "s/", 2)
+	f.deleteKeys("s/job")
+	f.want(asOwner, "etcd/restore", undo, 200, `"created":2`)
+	keys := get[keyList](f, asOwner, "etcd/list", nil).Items
+	assert.Equal(t, "[s/a s/z]", fmt.Sprintf("%s", keys))
+	f.want(asOwner, "etcd/get", object{"key": []byte("s/a")}, 200, "MQ==")
+	f.want(asOwner, "etcd/restore", undo, 200, `"created":0,"differing":0`)
+}
+
+func TestRestoreLimitsItsMemory(t *testing.T) {
+	f := start(t)
+	const size = 1_000_000
+	var paths []string
+	for i := range maxStateBytes/size + 1 {
+		paths = append(paths, fmt.Sprint("/n", i))
+		f.create(paths[i], strings.Repeat("x", size))
+	}
+	f.delete(paths[:2]...)
+	small := f.firstUndo("znode", "/", 2)
+	f.delete(paths[2:]...)
+	large := f.firstUndo("znode", "/", len(paths))
+	f.want(asOwner, "znode/restore", large, 200, "zebu restore ", "--path / --deleted-until 0x")
+	f.want(asOwner, "znode/restore", small, 200, `"created":2`)
+}
+
+func TestRequestsAndPagesAreLimitedInBytes(t *testing.T) {
+	f := start(t)
+	f.want(asOwner, "znode/acl", object{"acl": make([]struct{}, maxBody/2)}, 400, "too large")
+	for i := range 8 {
+		name := fmt.Sprint("/", i, strings.Repeat("x", pageBytes/2))
+		f.create(name, "")
+		f.put(name, "")
+	}
+	for _, route := range []string{"znode/list", "znode/search", "etcd/list"} {
+		p := get[page[any]](f, asOwner, route, object{"path": "/"})
+		assert.Equal(t, 2, len(p.Items), route)
+		assert.True(t, p.More, route)
+	}
+}
