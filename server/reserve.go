@@ -193,5 +193,7 @@ func explainFullStart(cfg *conf.Config, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w (run '%s' and start the server again; if that removes nothing, free "+
-		"some space on that disk, or raise its quota)", err, datadir.PurgeCommand(cfg))
+		"some space on that disk, or raise its quota. If df shows unused space that is not "+
+		"available, the file system reserves those blocks for root: free more than that reserve, "+
+		"or reduce it with 'tune2fs -m')", err, datadir.PurgeCommand(cfg))
 }

@@ -284,4 +284,5 @@ func TestStartOnFullDiskNamesThePurge(t *testing.T) {
 	})
 	_, err := New(Options{Config: cfg, FS: full})
 	assert.ErrorContains(t, err, "'zebu datadir purge "+cfg.DataLogDir+" "+cfg.DataDir+"'")
+	assert.ErrorContains(t, err, "blocks for root")
 }

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -81,11 +82,11 @@ func OpenOffline(cfg *conf.Config, log *zap.Logger) (*Offline, error) {
 	}
 	o := &Offline{cfg: cfg, store: store}
 	if err := o.load(); err != nil {
-		return nil, errors.Join(err, store.Close())
+		return nil, errors.Join(err, o.Close())
 	}
 	o.openEtcd(log)
 	if err := o.countEtcd(); err != nil {
-		return nil, errors.Join(err, store.Close())
+		return nil, errors.Join(err, o.Close())
 	}
 	return o, nil
 }
@@ -184,8 +185,11 @@ func (o *Offline) Znodes() int { return o.rep.Tree().NodeCount() }
 // Sessions returns the number of sessions.
 func (o *Offline) Sessions() int { return o.rep.Sessions().Len() }
 
-// Close releases the directory.
-func (o *Offline) Close() error { return o.store.Close() }
+// Close releases the directory. Its owner gets the locks and the files that Badger has created.
+func (o *Offline) Close() error {
+	data, logs := VersionDir(o.cfg.DataDir), VersionDir(cmp.Or(o.cfg.DataLogDir, o.cfg.DataDir))
+	return errors.Join(inheritOwner(data, data), inheritOwner(logs, logs), o.store.Close())
+}
 
 // WriteForZooKeeper creates the directory dir with everything that Apache ZooKeeper can use: a
 // snapshot at the last zxid, myid and the epochs. It writes no logs, because they could contain
@@ -221,6 +225,9 @@ func (o *Offline) WriteForZooKeeper(dir string) (err error) {
 		return err
 	}
 	if err := o.copyID(tmp); err != nil {
+		return err
+	}
+	if err := inheritOwner(tmp, o.cfg.DataDir); err != nil {
 		return err
 	}
 	if err := vfs.Guarded.Rename(tmp, dir); err != nil {

@@ -41,6 +41,9 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	if err := WriteRestoredTo(ctx, cfg, r, tmp); err != nil {
 		return err
 	}
+	if err := inheritOwner(VersionDir(tmp), cfg.DataDir); err != nil {
+		return err
+	}
 	return moveIntoPlace(vfs.Guarded, cfg, tmp, cfg.DataDir)
 }
 

@@ -193,7 +193,7 @@ func lockDir(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", dir, err)
 	}
-	if err := setOwner(path, owner); err != nil {
+	if err := datadir.SetOwner(path, owner); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return lock, nil
@@ -208,7 +208,7 @@ func makeDir(dir string, owner fs.FileInfo) error {
 	if err != nil || len(names) > 0 {
 		return err
 	}
-	return errors.Join(setOwner(dir, owner), vfs.OS.SyncDir(filepath.Dir(dir)))
+	return errors.Join(datadir.SetOwner(dir, owner), vfs.OS.SyncDir(filepath.Dir(dir)))
 }
 
 // dirsToEmpty returns those of e.dirs that get a directory with old files.
@@ -407,7 +407,7 @@ func (e *emptying) configure(write func() error) error {
 func giveAway(path string, owner fs.FileInfo) error {
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode().IsRegular() && belongsToRoot(info) {
-		return setOwner(path, owner)
+		return datadir.SetOwner(path, owner)
 	}
 	return nil
 }
@@ -429,7 +429,7 @@ func (e *emptying) keepCopy(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := setOwner(tmp, owner); err != nil {
+	if err := datadir.SetOwner(tmp, owner); err != nil {
 		return err
 	}
 	return e.rename(tmp, kept)

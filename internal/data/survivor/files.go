@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"zebu/internal/data/datadir"
 	"zebu/internal/files"
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
@@ -161,7 +162,7 @@ func (j *job) saveConfig(r *Report) error {
 	dynamic := j.cfg.File + ".dynamic." + strconv.FormatInt(int64(r.NewZxid), 16)
 	written := []string{j.cfg.File, dynamic, secondcopy.Path(j.cfg.File), secondcopy.Path(dynamic)}
 	for _, path := range written {
-		if err := setOwner(path, before); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := datadir.SetOwner(path, before); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -175,5 +176,5 @@ func copyOwner(like, dir string) error {
 	if err != nil {
 		return err
 	}
-	return setOwner(dir, info)
+	return datadir.SetOwner(dir, info)
 }
