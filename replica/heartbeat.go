@@ -126,7 +126,7 @@ func (m *Member) watchPeers() {
 	m.el.SetDiskTime(m.diskTime(), m.Serving())
 	switch {
 	case m.phase.InRole() && m.leader != nil:
-		m.leader.SetDiskTime(m.disk.Allowance())
+		m.leader.SetDiskTime(m.disk.LagAllowance())
 		m.checkFollowers()
 	case m.phase.InRole():
 		if err := m.monitor.CheckLeader(m.failoverStatus()); err != nil {

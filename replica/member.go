@@ -159,6 +159,9 @@ func NewMember(o MemberOptions, r *Replica, d Disk) *Member {
 	})
 	m.monitor = failover.NewMonitor(o.ID, m.el)
 	m.disk.SyncTimeout = syncTimeout
+	if r.opt.AllEtcd {
+		m.disk.MinFollowerTimeout = failover.EtcdFollowerTimeout
+	}
 	m.peers = extension.NewPeers(extension.Features{
 		FastFailover: o.FastFailover,
 		Digest:       !r.opt.Znode.NoDigest,

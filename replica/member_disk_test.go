@@ -267,3 +267,23 @@ func TestMemberDecidesAloneAboutSpaceWithOlderServers(t *testing.T) {
 	e.wantSpace("that is older", replica.SpaceUnknown, 3)
 	assert.Equal(t, 0, e.nodes[2].count(proto.PacketAsk, 3), "decisions sent to it")
 }
+
+func TestEtcdFlagsTolerateASlowFollowerAndStillDetectFailures(t *testing.T) {
+	e := servingCluster(t, "vvv", func(o *nodeOptions) {
+		o.Timing.Tick, o.Timing.SyncLimit, o.Timing.InitLimit = 200, 10, 300
+		o.replica.AllEtcd = true
+	})
+	n := e.nodes[1]
+	n.hangDisk()
+	for _, took := range []proto.Millis{2000, 2000, 8000, 8000} {
+		n.hangDisk()
+		e.pass(took)
+		z := n.unwritten[0].Txn.Zxid
+		n.unwritten = n.unwritten[1:]
+		n.do(func() { n.Synced(z) })
+	}
+	n.repairDisk()
+	e.wantNoEnd(1, 2, 3)
+	e.nodes[3].frozen = true
+	e.wantAfter("leaves a frozen leader", 0, 2000, e.nodes[2].hasEnded)
+}

@@ -73,6 +73,13 @@ func TestObstaclesToAPreferredLeader(t *testing.T) {
 			e.nodes[1].do(func() { e.nodes[1].SetLowOnSpace(true) })
 		},
 		"it does not hear server 2": func(e *cluster) { cutBetween(e.meshCut, 1, 2) },
+		"server 2 has a slow disk": func(e *cluster) {
+			for range 2 {
+				e.nodes[2].hangDisk()
+				e.pass(1200)
+				e.nodes[2].repairDisk()
+			}
+		},
 		"server 2 lags": func(e *cluster) {
 			e.filter = func(from, _ proto.ServerID, p *proto.QuorumPacket) bool {
 				return from != 2 || !isPriorityPacket(p)

@@ -53,8 +53,8 @@ func checkPeer(s historySource, p *peer, waits bool) {
 	}
 }
 
-// SetDiskTime says how long the next write to this server's disk may take. A follower may be behind
-// for that much longer, because its disk need not be better than the leader's.
+// SetDiskTime lets a follower be behind for that much longer. It is at least as long as the next
+// write to this server's disk may take, because a follower's need not be better.
 func (l *Leader) SetDiskTime(d proto.Millis) { l.diskTime = d }
 
 // behindFor returns how long ago something was committed that the learner still lacks. So a

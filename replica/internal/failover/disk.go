@@ -31,6 +31,10 @@ const (
 	diskCheck proto.Millis = 100
 )
 
+// EtcdFollowerTimeout is MinFollowerTimeout with etcd's flags. Their short syncLimit is meant for
+// failure detection: etcd never drops a follower that is only slow.
+const EtcdFollowerTimeout proto.Millis = 10_000
+
 // syncsOfNewLog is how many times longer than usual a write takes that begins a log. It syncs the
 // header, the transactions and the directory.
 const syncsOfNewLog = 3
@@ -66,6 +70,8 @@ const (
 type DiskWatch struct {
 	// SyncTimeout is the time after which a leader drops a follower that acknowledges nothing.
 	SyncTimeout proto.Millis
+	// MinFollowerTimeout replaces a shorter SyncTimeout for the disk of a follower.
+	MinFollowerTimeout proto.Millis
 	// LogFull says that requests must wait, because too much is queued for the log.
 	LogFull bool
 
@@ -161,7 +167,13 @@ func (w *DiskWatch) limit(leads bool) proto.Millis {
 	if leads {
 		return w.SyncTimeout + w.Allowance()
 	}
-	return max(diskPatience, w.SyncTimeout-3*leaveDelay)
+	return max(diskPatience, max(w.SyncTimeout, w.MinFollowerTimeout)-3*leaveDelay)
+}
+
+// LagAllowance returns how much longer than SyncTimeout a leader lets a follower lag. A transaction
+// waits there for the write in progress, and then for its own.
+func (w *DiskWatch) LagAllowance() proto.Millis {
+	return w.Allowance() + max(0, 2*w.MinFollowerTimeout-w.SyncTimeout)
 }
 
 // Wake returns the time of the next check, or 0. It is a multiple of diskCheck, so that a busy

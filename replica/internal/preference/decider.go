@@ -20,6 +20,9 @@ const (
 	maxGap proto.Millis = 5000
 	// fastDisk is a time for a write that is never too slow for a leader.
 	fastDisk proto.Millis = 300
+	// joinableDisk is a disk time with which a learner joins a new leader in about a second. That
+	// is within the leases of sessions with the default minimum timeout.
+	joinableDisk proto.Millis = 600
 )
 
 // Decider is the state of one leader.
@@ -114,7 +117,12 @@ func (d *Decider) whyNot(id proto.ServerID, f Facts) (why string, wait proto.Mil
 		return why, wait
 	}
 	for _, other := range f.Links.IDs() {
-		if l := d.learners[other]; l.link == f.Links.Of(other) && l.PollAt < d.PolledAt {
+		switch l := d.learners[other]; {
+		case l.link != f.Links.Of(other):
+		case l.DiskTime > max(joinableDisk, 2*f.DiskTime):
+			return fmt.Sprintf("server %d has a slow disk, and might close its clients' "+
+				"connections", other), 0
+		case l.PollAt < d.PolledAt:
 			return fmt.Sprintf("server %d lags, and might close its clients' connections", other), 0
 		}
 	}
