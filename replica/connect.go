@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 
 	"zebu/proto"
@@ -16,12 +17,22 @@ func (r *Replica) Connect(conn *Conn, req *proto.ConnectRequest, at proto.Millis
 	x, c := r.locked(), conn.part()
 	h := conns.BeginHandshake(c, req, at, r.mode == readOnly)
 	if r.reader.RefusesHandshake(req) {
+		c.Refusal = "the client asked for ClickHouse Keeper's compression, long xids or tracing"
 		x.conns.Refuse(h)
 		return
 	}
 	clientIsAhead := req.LastZxidSeen > r.Reached()
 	refusesReadOnly := r.mode == readOnly && !req.ReadOnly
-	if r.mode == idle || clientIsAhead || refusesReadOnly {
+	switch {
+	case r.mode == idle:
+	case clientIsAhead:
+		c.Refusal = fmt.Sprintf("the client was ahead of the server (it has seen zxid %v, and the "+
+			"server is at %v; if the server has lost its data, restore that or restart the client)",
+			req.LastZxidSeen, r.Reached())
+	case refusesReadOnly:
+		c.Refusal = "the server was read-only, and the client does not allow that"
+	}
+	if r.mode == idle || c.Refusal != "" {
 		x.conns.Close(c)
 		return
 	}
@@ -30,6 +41,7 @@ func (r *Replica) Connect(conn *Conn, req *proto.ConnectRequest, at proto.Millis
 	case req.SessionID == 0:
 		x.open(h)
 	case !session.CheckPassword(req.SessionID, req.Passwd):
+		c.Refusal = "the session's password was wrong"
 		x.conns.Refuse(h)
 	case r.conns.IsLocal(req.SessionID):
 		c.Session = req.SessionID
@@ -51,6 +63,7 @@ func (x exclusive) open(h conns.Handshake) {
 	case x.opt.LocalSessions:
 		x.conns.ServeLocal(h)
 	case x.mode == readOnly:
+		c.Refusal = "the server was read-only, and local sessions are not enabled"
 		x.conns.RejectReadOnly(c)
 	default:
 		x.conns.Attach(c)
@@ -82,8 +95,10 @@ func (r *Replica) createSession(c *conns.Conn, at proto.Millis) {
 func (x exclusive) resumeGlobal(h conns.Handshake) {
 	x.conns.BeginLease(h.Conn)
 	switch {
-	case x.mode == readOnly, x.isCutOff(h.Conn.Session):
+	case x.mode == readOnly:
 		x.conns.Close(h.Conn)
+	case x.isCutOff(h.Conn.Session):
+		x.cutOff(h.Conn)
 	case x.mode == forwarding:
 		x.conns.CloseOld(h.Conn.Session)
 		data := proto.AppendTouches(nil, h.Touch())
@@ -105,7 +120,7 @@ func (x exclusive) resumeOrRefuse(h conns.Handshake) {
 	case c.IsGone():
 		return
 	case x.isCutOff(c.Session):
-		x.conns.Close(c)
+		x.cutOff(c)
 	case !sessions.Alive(c.Session):
 		x.conns.Refuse(h)
 	default:
@@ -130,7 +145,7 @@ func (x exclusive) handleRevalidation(v proto.Revalidation) {
 	case h.Conn.IsGone():
 		return
 	case x.isCutOff(v.Session):
-		x.conns.Close(h.Conn)
+		x.cutOff(h.Conn)
 	case !v.Valid:
 		x.conns.Refuse(h)
 	default:

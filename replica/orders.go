@@ -6,6 +6,7 @@ import (
 
 	"zebu/internal/orders"
 	"zebu/proto"
+	"zebu/replica/internal/conns"
 	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/requests"
@@ -30,6 +31,12 @@ func (r *Replica) Orders() orders.List { return r.orders.List }
 // isCutOff reports whether a session is to end, and has not ended yet.
 func (r *Replica) isCutOff(s proto.SessionID) bool { return r.orders.Ends(s) && r.sessionExists(s) }
 
+// cutOff closes a connection of such a session.
+func (x exclusive) cutOff(c *conns.Conn) {
+	c.Refusal = "an administrator was ending the session"
+	x.conns.Close(c)
+}
+
 // obeyOrders reads the orders from the tree, and closes the connections of sessions that are to
 // end.
 func (x exclusive) obeyOrders() {
@@ -47,7 +54,7 @@ func (x exclusive) obeyOrders() {
 	}
 	for _, s := range x.orders.Sessions {
 		if c := x.conns.OfSession(s); c != nil {
-			x.conns.Close(c)
+			x.cutOff(c)
 		}
 	}
 }
@@ -80,7 +87,7 @@ func (m *Member) whoIgnoresOrders() (a orders.Answer) {
 	for _, id := range slices.Compact(ids) {
 		switch {
 		case id == m.o.ID, m.peers.Has(id, extension.Orders):
-		case m.peers.Knows(id):
+		case m.peers.Knows(id) && m.leader.links.Has(id):
 			a.NotObeying = append(a.NotObeying, id)
 		default:
 			a.Unknown = append(a.Unknown, id)
@@ -122,7 +129,8 @@ func (r *Replica) planRequest(text string, a *orders.Answer) error {
 		if req.Path != "" && (node == nil || node.Owner() != req.Session) {
 			return fmt.Errorf("session %v no longer owns that znode", req.Session)
 		}
-		if len(a.NotObeying)+len(a.Unknown) > 0 {
+		// A member that is down is no obstacle. At worst it returns, and prolongs the session.
+		if len(a.NotObeying) > 0 {
 			return fmt.Errorf("session %v can be ended only if all members obey", req.Session)
 		}
 		a.Timeout = proto.Millis(timeout)

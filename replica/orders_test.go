@@ -135,16 +135,20 @@ func TestRefusedOrders(t *testing.T) {
 	assert.Equal(t, 200, n.r.Orders().Len())
 }
 
-func TestSessionIsNotEndedBesideAnUnknownMember(t *testing.T) {
+func TestSessionIsEndedWhileAMemberIsDown(t *testing.T) {
 	e := stoppedCluster(t, "vvv")
 	n := e.add(1)
 	e.add(2)
 	e.await(30_000, n.Serving)
 	c := n.connect()
 	a := n.endSession(c.Session)
-	assert.Contains(t, a.Refusal, "all members obey")
+	assert.Empty(t, a.Refusal)
 	assert.Equal(t, []proto.ServerID{3}, a.Unknown)
-	n.wantSent("after the refusal", c, "createSession")
+	assert.Contains(t, c.Refusal, "administrator")
+	e.add(3)
+	e.pass(60_000)
+	_, exists := e.nodes[3].r.Sessions().Timeout(c.Session)
+	assert.False(t, exists, "the session exists")
 }
 
 func TestClientsCannotWriteOrders(t *testing.T) {

@@ -62,7 +62,13 @@ func (j *Journal) Record(in Incident) {
 // RecordFunc is Record for callers that may have very many incidents. It calls describe only if the
 // rate allows one. It sets the fields Kind and Client of the result. client may be "".
 func (j *Journal) RecordFunc(kind Kind, client string, describe func() Incident) {
-	if j == nil || !j.admit(kind, client) {
+	j.RecordRepeated(kind, client, "", describe)
+}
+
+// RecordRepeated is RecordFunc for a client that retries, each time from another port. Unless topic
+// is "", the rate of one connection applies to all incidents with that host and topic.
+func (j *Journal) RecordRepeated(kind Kind, client, topic string, describe func() Incident) {
+	if j == nil || !j.admit(kind, client, topic) {
 		return
 	}
 	in := describe()
@@ -71,7 +77,7 @@ func (j *Journal) RecordFunc(kind Kind, client string, describe func() Incident)
 }
 
 // admit applies the rates, and counts what exceeds them.
-func (j *Journal) admit(kind Kind, client string) bool {
+func (j *Journal) admit(kind Kind, client, topic string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	s, r, now := j.byKind[kind], kinds[kind], time.Now()
@@ -79,6 +85,9 @@ func (j *Journal) admit(kind Kind, client string) bool {
 		return false
 	}
 	host := client[:max(0, strings.LastIndexByte(client, ':'))]
+	if topic != "" {
+		client = host + " " + topic
+	}
 	if s.limiter.allow(&r, client, host, now) {
 		return true
 	}

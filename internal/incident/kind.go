@@ -25,10 +25,11 @@ const (
 	SlowRequest    Kind = "slow-request"
 	SlowDisk       Kind = "slow-disk"
 	Damage         Kind = "damage"
-	Stall          Kind = "stall" // the server has made no progress
-	Limit          Kind = "limit" // a client has reached a limit
-	Flood          Kind = "flood" // clients send much more than before
-	Order          Kind = "order" // an administrator has limited a client, or ended a session
+	Stall          Kind = "stall"   // the server has made no progress
+	Limit          Kind = "limit"   // a client has reached a limit
+	Refused        Kind = "refused" // a client's handshake was refused
+	Flood          Kind = "flood"   // clients send much more than before
+	Order          Kind = "order"   // an administrator has limited a client, or ended a session
 	// Session names the client of a session that has written something, and Lease the client that
 	// has asked for a lease. A [Query] returns these only on request.
 	Session Kind = "session"
@@ -86,6 +87,13 @@ var kinds = map[Kind]rules{
 		keep:      500,
 		rate:      rate{50, 1},
 		perHost:   rate{20, 0.5},
+		perClient: rate{3, 0.1},
+	},
+	Refused: {
+		level:     zapcore.WarnLevel,
+		keep:      1000,
+		rate:      rate{100, 1},
+		perHost:   rate{30, 0.5},
 		perClient: rate{3, 0.1},
 	},
 	Session: {

@@ -185,6 +185,7 @@ var effects = []struct {
 	one, several string
 }{
 	{Limit, "a client reached a limit", "clients reached limits %d times"},
+	{Refused, "1 connection was refused", "%d connections were refused"},
 	{SlowRequest, "1 request was slow", "%d requests were slow"},
 	{SessionExpired, "1 session expired", "%d sessions expired"},
 	{LeaseExpired, "1 lease expired", "%d leases expired"},
@@ -200,7 +201,9 @@ func describeClients(entries []Entry) (parts []string) {
 			parts = append(parts, "a flood, in which the busiest client was "+
 				cmp.Or(e.Client, "not known"))
 		}
-		counts[e.Kind] += max(1, e.Omitted)
+		if e.Kind != Refused || !e.Routine {
+			counts[e.Kind] += max(1, e.Omitted)
+		}
 	}
 	for _, effect := range effects {
 		switch n := counts[effect.kind]; {

@@ -110,8 +110,8 @@ func Warning(a orders.Answer) string {
 			"because it runs ZooKeeper or zebu up to 0.3.0.")
 	}
 	for _, id := range a.Unknown {
-		sentences = append(sentences, "Server "+incident.ServerName(id)+" is not known to obey "+
-			"orders, because it has not connected to the leader.")
+		sentences = append(sentences, "Server "+incident.ServerName(id)+" may not enforce this: "+
+			"it is not connected to the leader, so its version is unknown.")
 	}
 	return strings.Join(sentences, " ")
 }

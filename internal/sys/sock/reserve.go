@@ -27,8 +27,13 @@ var lastLogged atomic.Int64
 // ReserveDescriptors returns a listener for clients. While the process has few file descriptors
 // left, it closes new connections at once.
 func ReserveDescriptors(l net.Listener, log *zap.Logger) net.Listener {
+	return ReserveDescriptorsFunc(l, log, func(net.Addr) {})
+}
+
+// ReserveDescriptorsFunc is [ReserveDescriptors] with a function that gets each refused client.
+func ReserveDescriptorsFunc(l net.Listener, log *zap.Logger, refused func(net.Addr)) net.Listener {
 	limit := descriptorLimit()
-	return &limitedListener{Listener: l, log: log, limit: limit, most: forClients(limit)}
+	return &limitedListener{l, log, refused, limit, forClients(limit)}
 }
 
 // forClients returns the number of descriptors from which on new clients are refused.
@@ -38,9 +43,10 @@ func forClients(limit int64) int64 {
 
 type limitedListener struct {
 	net.Listener
-	log   *zap.Logger
-	limit int64 // number of descriptors that the process may have
-	most  int64 // from this number on, clients are refused
+	log     *zap.Logger
+	refused func(net.Addr)
+	limit   int64 // number of descriptors that the process may have
+	most    int64 // from this number on, clients are refused
 }
 
 // Accept implements [net.Listener].
@@ -52,6 +58,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		}
 		_ = c.Close()
 		l.logRejected(c.RemoteAddr())
+		l.refused(c.RemoteAddr())
 	}
 }
 

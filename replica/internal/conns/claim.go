@@ -53,7 +53,7 @@ func (c *Conn) isClaiming() bool {
 // old one, even if the client has used another server in between.
 func (x Exclusive) CloseOld(s proto.SessionID) {
 	if old := x.bySession[s]; old != nil && x.keepsClients {
-		x.Close(old)
+		x.closeReplaced(old)
 	}
 }
 

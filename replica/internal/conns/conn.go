@@ -22,6 +22,10 @@ type Conn struct {
 	// changed in place.
 	IDs []proto.ID
 
+	// Refusal says why the handshake was refused, as a clause after "because". It stays empty for
+	// an expired session, and for the lack of a leader.
+	Refusal string
+
 	keeper proto.KeeperFlags // those that the client has read; 0 means ZooKeeper's protocol
 
 	hasReadOnly  bool // the handshake had the byte readOnly, so the answer must have it too

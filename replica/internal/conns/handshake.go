@@ -28,6 +28,14 @@ func BeginHandshake(c *Conn, req *proto.ConnectRequest, at proto.Millis, readOnl
 // Refuse tells a client that its session has expired, and closes its connection.
 func (x Exclusive) Refuse(h Handshake) { x.answerConnect(h.Conn, false, h.At) }
 
+// closeReplaced closes a connection whose session another one has asked for.
+func (x Exclusive) closeReplaced(c *Conn) {
+	if !c.established {
+		c.Refusal = "another connection resumed the session"
+	}
+	x.Close(c)
+}
+
 // answerConnect writes the ConnectResponse. A refused client's connection is closed after it.
 func (x Exclusive) answerConnect(c *Conn, ok bool, at proto.Millis) {
 	resp := proto.ConnectResponse{

@@ -126,7 +126,7 @@ func (x Exclusive) Attach(c *Conn) {
 // Replace makes c the connection of its session, and closes the one that had the session.
 func (x Exclusive) Replace(c *Conn) {
 	if old := x.bySession[c.Session]; old != nil && old != c {
-		x.Close(old)
+		x.closeReplaced(old)
 	}
 	x.Attach(c)
 }

@@ -5,16 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
+
+	"go.uber.org/zap"
 
 	"zebu/internal/incident"
 	"zebu/proto"
+	"zebu/replica"
 )
 
 // This file keeps why the server has closed or refused a connection. If the session expires
 // afterwards, its incident must not blame the client.
 
 // closeCause is the error with which the server ends a connection. It follows the word "because".
+// It may end with details in parentheses.
 type closeCause string
 
 func (c closeCause) Error() string { return string(c) }
@@ -23,7 +28,11 @@ const (
 	errAddressFull  closeCause = "maxClientCnxns was reached"
 	errServerFull   closeCause = "maxCnxns was reached"
 	errThrottled    closeCause = "connection_throttle_tokens was reached"
-	errNotReady     closeCause = "the server had no leader, or was behind the client"
+	errNotReady     closeCause = "the server had no leader"
+	errNotServing   closeCause = "the server was the leader with leaderServes=no, or its disk hung"
+	errDescriptors  closeCause = "the server was near its limit of open files"
+	errDeadline     closeCause = "the client sent no handshake in time"
+	errExpired      closeCause = "the session had expired, or was unknown"
 	errNoProgress   closeCause = "the server made no progress"
 	errSentAway     closeCause = "the server was sending clients to other servers"
 	errLength       closeCause = "the length of a request was negative or above jute.maxbuffer"
@@ -51,27 +60,84 @@ func (c *conn) noteCause(cause closeCause) {
 // noteError is noteCause for an error of the reader. Other errors mean that the client has left.
 func (c *conn) noteError(err error) {
 	cause, ok := errors.AsType[closeCause](err)
-	if !ok {
-		return
-	}
 	c.mu.Lock()
-	c.noteCause(cause)
+	if ok {
+		c.noteCause(cause)
+	}
+	if !c.established && !c.word {
+		cause = cmp.Or(c.cause, cause) // another goroutine may have refused the handshake
+	}
 	c.mu.Unlock()
 	switch {
-	case cause == errAddressFull, cause == errServerFull, cause == errThrottled:
-		c.recordLimit("refused", cause)
-	case cause == errLargeBytes:
-		c.recordLimit("closed", cause)
-	case cause == errLength && c.established:
+	case cause == "":
+	case cause == errAddressFull, cause == errServerFull, cause == errThrottled,
+		cause == errLargeBytes:
+		c.recordLimit(cause)
+	case !c.established, cause == errAuthFailed:
+		c.recordRefused(cause)
+	case cause == errLength:
 		c.recordTooLarge()
 	}
+}
+
+// causeOf returns why the replica closes the connection. The caller holds the state lock and c.mu.
+func (c *conn) causeOf(o *replica.Output) closeCause {
+	switch {
+	case c.rc.Refusal != "":
+		return closeCause(c.rc.Refusal)
+	case o.Op == proto.OpCreateSession && o.Err == proto.ErrSessionExpired:
+		return errExpired
+	case c.timeout == 0:
+		return errNotReady
+	}
+	return errByReplica
+}
+
+// recordRefused records a refused handshake or authentication. Each session and cause has its own
+// rate, so a client that retries does not hide the others on its host.
+func (c *conn) recordRefused(cause closeCause) {
+	session := c.requested
+	if c.established {
+		session = &c.rc.Session
+	}
+	topic, _, _ := strings.Cut(string(cause), " (")
+	isLogged := topic == string(errTLSFailed) || cause == errLength
+	if session != nil {
+		topic += session.String()
+	}
+	c.env.Incidents.RecordRepeated(incident.Refused, c.remote.String(), topic,
+		func() incident.Incident {
+			c.logTooLarge(cause)
+			in := describeRefused(c.remote, session, cause)
+			in.Logged = isLogged
+			return in
+		})
+}
+
+// describeRefused describes a refused connection. session is nil if no handshake has been read.
+func describeRefused(
+	client fmt.Stringer, session *proto.SessionID, cause closeCause,
+) (in incident.Incident) {
+	in.Text = "a connection from " + client.String()
+	switch {
+	case session == nil:
+	case *session == 0:
+		in.Text += " for a new session (0x0)"
+	default:
+		in.Session = session.String()
+		in.Text += " for session " + in.Session
+	}
+	in.Text += " was refused, because " + string(cause)
+	// These follow from other incidents.
+	in.Routine = cause == errNotReady || cause == errSentAway || cause == errExpired
+	return in
 }
 
 // recordTooLarge records the request that has caused errLength. It has the rate of recordLimit.
 func (c *conn) recordTooLarge() {
 	size, op, path := c.peekRequest()
 	if size < 0 {
-		c.recordLimit("closed", errLength)
+		c.recordLimit(errLength)
 		return
 	}
 	c.env.Incidents.RecordFunc(incident.Limit, c.remote.Addr().String(), func() incident.Incident {
@@ -93,12 +159,21 @@ func (c *conn) recordTooLarge() {
 
 // recordLimit names only the address. Each attempt has another port, and would get a rate of its
 // own.
-func (c *conn) recordLimit(outcome string, cause closeCause) {
+func (c *conn) recordLimit(cause closeCause) {
 	addr := c.remote.Addr().String()
 	c.env.Incidents.RecordFunc(incident.Limit, addr, func() incident.Incident {
+		if !c.established {
+			in := describeRefused(c.remote.Addr(), c.requested, cause)
+			in.Logged = cause != errThrottled
+			if in.Logged {
+				c.env.Log.Warn("connection refused: maxClientCnxns or maxCnxns reached",
+					zap.Stringer("client", c.remote))
+			}
+			return in
+		}
 		return incident.Incident{
-			Text:   "a connection from " + addr + " was " + outcome + ", because " + string(cause),
-			Logged: cause == errAddressFull || cause == errServerFull || cause == errLength,
+			Text:   "a connection from " + addr + " was closed, because " + string(cause),
+			Logged: cause == errLength,
 		}
 	})
 }

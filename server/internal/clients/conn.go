@@ -32,6 +32,8 @@ type conn struct {
 	in          []byte       // the read buffer
 	readAt      proto.Millis // when it was filled
 	established bool         // the client has a session
+	backlog     backlog
+	requested   *proto.SessionID // by the handshake; nil until that has been read
 	batch       batch
 	identity    identity
 	// lastReadCost is the cost of the reads in the last input that had some.
@@ -105,7 +107,6 @@ func (c *conn) serve() {
 		if errors.Is(err, errDeadline) {
 			c.env.Metrics.SessionlessConnectionsExpired.Inc()
 		}
-		c.logTooLarge(err)
 		c.noteError(err)
 		return
 	}
@@ -127,6 +128,7 @@ func (c *conn) serve() {
 
 // end runs when the reader has finished. It sends the last replies and releases all resources.
 func (c *conn) end() {
+	c.set.backlogBytes.Add(-int64(c.backlog.counted))
 	c.mu.Lock()
 	c.closeAfterFlush()
 	c.mu.Unlock()
@@ -182,6 +184,13 @@ func (c *conn) handshake() error {
 
 // submitConnect passes the client's ConnectRequest to the loop.
 func (c *conn) submitConnect(body []byte) error {
+	var req proto.ConnectRequest
+	d := proto.NewDecoder(body)
+	req.Decode(&d)
+	if d.Err() != nil {
+		return errBadRequest
+	}
+	c.requested = &req.SessionID
 	if !c.set.admission.throttle.accept(body, time.Now()) {
 		c.env.Metrics.ConnectionRejected.Inc()
 		return errThrottled
@@ -197,8 +206,6 @@ func (c *conn) submitConnect(body []byte) error {
 	}
 	return nil
 }
-
-var errDeadline = errors.New("no session before the deadline")
 
 func deadlineOr(err error) error {
 	var ne net.Error

@@ -14,7 +14,7 @@ import (
 // readAndProcess waits for input and processes it. On a plain socket it continues until a frame is
 // incomplete or the connection ends. Such a connection has no buffer while it is idle.
 func (c *conn) readAndProcess() (err error) {
-	if len(c.in) > 0 || c.sock == nil {
+	if len(c.in) > 0 || c.sock == nil || c.backlog.counted > 0 {
 		if err := c.fill(); err != nil {
 			return err
 		}
@@ -26,7 +26,7 @@ func (c *conn) readAndProcess() (err error) {
 		c.recordInput(len(input))
 		c.shrinkBeforeWaiting()
 		err = c.process()
-		return c.releaseBufferIfEmpty() && err == nil && !c.gone.Load()
+		return c.releaseBufferIfEmpty() && err == nil && !c.gone.Load() && c.backlog.counted == 0
 	})
 	return cmp.Or(err, readErr)
 }
@@ -55,6 +55,11 @@ func (c *conn) fill() error {
 func (c *conn) recordInput(n int) {
 	c.readAt = c.env.Now()
 	c.recordActivity(c.readAt)
+	if c.backlog.counted == 0 {
+		c.backlog.arrivedAt = c.readAt
+	} else {
+		c.countBacklog()
+	}
 	c.env.Metrics.BytesReceivedCount.Add(int64(n))
 }
 
@@ -71,7 +76,7 @@ func (c *conn) receive() (n int, err error) {
 		// by sending only a large length.
 		c.grow(max(busyReadBuffer, min(c.frameSize(), 2*cap(c.in))))
 	}
-	n, err = c.nc.Read(c.in[len(c.in):cap(c.in)])
+	n, err = c.readInput(c.in[len(c.in):cap(c.in)])
 	c.in = c.in[:len(c.in)+n]
 	if n > 0 {
 		err = nil

@@ -67,6 +67,9 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	// A client gives up its connection after two thirds of its timeout without an answer, and it
 	// may have been idle for one third.
 	longest := min(limit.MaxDelay, env.Duration(c.timeout)/4)
+	if c.isUnresponsive() {
+		longest = 0 // see backlog.go
+	}
 	patience := longest
 	if restoresWatches(req.Op) {
 		patience = limit.NeverRefuse
@@ -75,7 +78,7 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	if !ok {
 		req.Refuse, wait = limit.ErrRate, rates.RefusalDelay()
 	}
-	if wait == 0 {
+	if wait == 0 || longest == 0 {
 		return nil
 	}
 	reads.release()
@@ -83,6 +86,7 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 		return err
 	}
 	c.flush()
+	c.readAhead()
 	c.delay(min(wait, longest))
 	if c.gone.Load() || c.leaving.Load() {
 		return errClose

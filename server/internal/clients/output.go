@@ -80,11 +80,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 		c.recordReply(o, buf[o.Start:o.End], now)
 	}
 	if o.Close {
-		if c.timeout != 0 {
-			c.noteCause(errByReplica)
-		} else if size == 0 {
-			c.noteCause(errNotReady)
-		}
+		c.noteCause(c.causeOf(o))
 		c.abandonWrites()
 		c.closeAfterFlush()
 		select {

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/incident"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/server/internal/env"
@@ -183,7 +184,10 @@ func (p *port) move(addr proto.HostPort) {
 }
 
 func (p *port) accept(ln net.Listener) {
-	ln = sock.ReserveDescriptors(ln, p.env.Log)
+	ln = sock.ReserveDescriptorsFunc(ln, p.env.Log, func(client net.Addr) {
+		p.env.Incidents.RecordRepeated(incident.Refused, client.String(), string(errDescriptors),
+			func() incident.Incident { return describeRefused(client, nil, errDescriptors) })
+	})
 	for {
 		nc, err := ln.Accept()
 		if err != nil {

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"go.uber.org/zap"
-
 	"zebu/conf"
 	"zebu/internal/sys/turns"
 	"zebu/proto"
@@ -53,6 +51,7 @@ type Set struct {
 	counts        counts
 	active        activeConns
 	pauses        pauses
+	backlogBytes  atomic.Int64
 
 	role       atomic.Int32 // the proto.PeerState of a member
 	usesLeases atomic.Bool
@@ -156,8 +155,6 @@ func (s *Set) startConn(p *port, nc net.Conn) {
 	if errors.Is(err, errAddressFull) || errors.Is(err, errServerFull) {
 		c.noteError(err)
 		s.env.Metrics.ConnectionRejected.Inc()
-		s.env.Log.Warn("connection refused: maxClientCnxns or maxCnxns reached",
-			zap.Stringer("client", c.remote))
 	}
 	if err != nil {
 		nc.Close()
@@ -244,7 +241,10 @@ func Abort(rc *replica.Conn) { connOf(rc).abort() }
 // Refuse ends a connection whose ConnectRequest the loop does not pass to the replica.
 func Refuse(rc *replica.Conn) {
 	c := connOf(rc)
-	c.abort()
+	c.mu.Lock()
+	c.noteCause(errNotServing)
+	c.closeLocked()
+	c.mu.Unlock()
 	c.connected <- false
 }
 

@@ -91,9 +91,9 @@ func (c *conn) secure() error {
 		err = tls.RecordHeaderError{Msg: "the client speaks plain text"}
 	}
 	if err != nil && !c.env.Stopping() {
-		t.source.HandshakeFailed(c.remote.String(), err)
-		if isTLS {
-			c.noteError(errTLSFailed)
+		reason := t.source.HandshakeFailed(c.remote.String(), err)
+		if isTLS || reason != certs.ReasonClosed {
+			err = errTLSFailed + closeCause(" ("+reason+")")
 		}
 		c.env.Metrics.UnsuccessfulHandshake.Inc()
 		c.set.counts.authFailed.Add(1)

@@ -1,0 +1,104 @@
+//go:build unix
+
+package clients
+
+import (
+	"bytes"
+	"net"
+	"os"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"zebu/proto"
+	"zebu/server/internal/zktest"
+)
+
+// bufferedPipe is a pipe with a receive buffer in the kernel, which only readAhead reads. Nobody
+// waits for that socket, so virtual time still passes.
+type bufferedPipe struct {
+	net.Conn
+	buffer *os.File
+}
+
+func (p bufferedPipe) SyscallConn() (syscall.RawConn, error) { return p.buffer.SyscallConn() }
+
+// throttledOwner returns a client that owns /lock, and whose requests take 30 s with tenASecond.
+// send adds to its input, and returns how much has fitted.
+func (r *rig) throttledOwner() (c *rigClient, send func([]byte) int) {
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	require.NoError(r.t, err)
+	buffer := os.NewFile(uintptr(fds[0]), "buffer")
+	r.t.Cleanup(func() { _, _ = buffer.Close(), syscall.Close(fds[1]) })
+	for _, fd := range fds {
+		require.NoError(r.t, syscall.SetNonblock(fd, true))
+	}
+	clientEnd, serverEnd := net.Pipe()
+	remote := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}
+	r.startConn(r.plain, bufferedPipe{addressedPipe{serverEnd, remote}, buffer})
+	c = r.clientOn(clientEnd, remote.String()).open(rigTimeout)
+	c.send(zktest.Request(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral)))
+	c.want("the lock", "1 OK")
+	c.owe(500)
+	send = func(b []byte) int {
+		n, _ := syscall.Write(fds[1], b)
+		return max(n, 0)
+	}
+	send(bytes.Repeat(zktest.Encode([][]byte{getFrame(2, "/")}), 299))
+	c.send(getFrame(2, "/"))
+	return c, send
+}
+
+func (c *rigClient) countReplies() map[proto.ErrCode]int {
+	counts := map[proto.ErrCode]int{}
+	for _, frame := range c.take() {
+		var hdr proto.ReplyHeader
+		d := proto.NewDecoder(frame)
+		hdr.Decode(&d)
+		counts[hdr.Err]++
+	}
+	return counts
+}
+
+func TestThrottledClientThatFreezesLosesItsSession(t *testing.T) {
+	withRig(t, tenASecond, func(r *rig) {
+		c, _ := r.throttledOwner()
+		r.pass(rigTimeout*2/3 + 200)
+		r.equal("replies", len(c.take()), 300)
+		r.pass(rigTimeout - 400)
+		r.equal("lock within a timeout of the last reply", r.has("/lock"), true)
+		r.pass(600)
+		r.equal("lock afterwards", r.has("/lock"), false)
+	})
+}
+
+func TestThrottledClientThatPingsIsOnlySlowed(t *testing.T) {
+	withRig(t, tenASecond, func(r *rig) {
+		c, send := r.throttledOwner()
+		for range 12 {
+			send(zktest.Encode([][]byte{pingFrame()}))
+			r.pass(rigTimeout / 3)
+		}
+		r.equal("replies", c.countReplies(), map[proto.ErrCode]int{proto.OK: 312})
+		r.equal("lock", r.has("/lock"), true)
+		r.equal("bytes in backlogs", r.backlogBytes.Load(), 0)
+	})
+}
+
+func TestBacklogIsLimitedAndReturned(t *testing.T) {
+	withRig(t, tenASecond, func(r *rig) {
+		r.backlogBytes.Store(maxBacklogs)
+		c, send := r.throttledOwner()
+		rest := bytes.Repeat(zktest.Encode([][]byte{setFrame(3, "/", 10_000)}), 300)
+		for range 40 {
+			rest = rest[send(rest):]
+			r.pass(100)
+		}
+		require.Less(r.t, r.backlogBytes.Load(), int64(maxBacklogs+minBacklog+busyReadBuffer))
+		r.equal("closed", c.isClosed(), false)
+		c.hangUp()
+		r.pass(1000)
+		r.equal("bytes in backlogs", r.backlogBytes.Load(), maxBacklogs)
+	})
+}
