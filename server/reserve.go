@@ -140,6 +140,10 @@ func (s *snapshotter) resizeReserve(d *env.Disk, size int64) {
 	s.env.Log.Warn("cannot reserve disk space", zap.String("dir", d.Dir), zap.Error(err))
 }
 
+// rootBlocks follows the advice to free space.
+const rootBlocks = ". That space must show as available in df: ext4 first refills the blocks for " +
+	"root, which 'tune2fs -m' can reduce"
+
 // stop frees the reserves of a server that has ended with err. If a write has failed for space, it
 // also purges, and adds to err how to go on.
 func (s *snapshotter) stop(err error) error {
@@ -164,7 +168,7 @@ func (s *snapshotter) stop(err error) error {
 		if problem := s.reserveProblem(d, held[i]); problem != "" {
 			s.env.Log.Warn(problem, zap.String("dir", d.Dir))
 			advice += fmt.Sprintf(". But %s, so you may have to free %d MiB on the disk of %s "+
-				"first, or raise its quota", problem, s.fullReserve(d)>>20, d.Dir)
+				"first, or raise its quota"+rootBlocks, problem, s.fullReserve(d)>>20, d.Dir)
 		}
 	}
 	return fmt.Errorf("%w (no acknowledged write is lost: %s)", err, advice)
@@ -193,7 +197,5 @@ func explainFullStart(cfg *conf.Config, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w (run '%s' and start the server again; if that removes nothing, free "+
-		"some space on that disk, or raise its quota. If df shows unused space that is not "+
-		"available, the file system reserves those blocks for root: free more than that reserve, "+
-		"or reduce it with 'tune2fs -m')", err, datadir.PurgeCommand(cfg))
+		"some space on that disk, or raise its quota"+rootBlocks+")", err, datadir.PurgeCommand(cfg))
 }

@@ -262,7 +262,7 @@ var Bugs = []Bug{
 	bug("QueuedReadNotCopied", "a read that waits refers to the connection's buffer",
 		skip("replica/internal/conns/submit.go", `q.req.Body = c.copyBody(req.Body)`)),
 	bug("MovedSessionWrites", "a session can write over a connection that it has left",
-		skip("replica/internal/conns/table.go", `x.Close(old)`),
+		skip("replica/internal/conns/table.go", `x.closeReplaced(old)`),
 		never("session/tracker.go", `s.owner != owner`)),
 	bug("MovedMultiAccepted", "a multi of a moved session has the error only in its results",
 		never("replica/internal/requests/reply.go", `IsRefusedAsMoved(res)`)),
