@@ -89,6 +89,7 @@ func runSeed(t *testing.T, seed uint64) {
 			return
 		}
 		atRest := s.usageAtRest()
+		verifyBackup := s.startBackup(seed)
 		s.startLoad(seed)
 		for _, wave := range planWaves(r, stormWaves) {
 			s.awaitProgress()
@@ -99,6 +100,7 @@ func runSeed(t *testing.T, seed uint64) {
 		}
 		s.restoreMembers()
 		s.verify()
+		verifyBackup()
 		s.verifyNoLeaks(atRest)
 	})
 }
@@ -135,6 +137,7 @@ func drawSettings(seed uint64, r *rand.Rand) settings {
 		fmt.Sprint("snapCount=", []int{500, 5000, 100000}[r.IntN(3)]),
 		fmt.Sprint("zebu.fastFailover=", s.leases),
 		fmt.Sprint("audit.enable=", s.audit),
+		"admin.enableServer=true", // each member has its own network namespace
 	}
 	if !s.etcdFlags {
 		s.lines = append(s.lines, "reconfigEnabled=true")
