@@ -10,8 +10,10 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"zebu/internal/access/guard"
@@ -24,6 +26,9 @@ const (
 	readTimeout = 30 * time.Second
 )
 
+// errSilent is wrapped by the error for a server that has not responded in time.
+var errSilent = errors.New("no answer")
+
 // ClientOptions say how to reach the AdminServers of an ensemble.
 type ClientOptions struct {
 	Servers       []string // [http://|https://]HOST[:PORT]
@@ -33,13 +38,33 @@ type ClientOptions struct {
 	DialTLS client.DialFunc
 	// Transports send the requests for servers whose URLs have other schemes.
 	Transports map[string]http.RoundTripper
+	// Discover runs while a job follows the log, and reports the URLs of members, which may have
+	// been down or unknown before. It may be nil.
+	Discover func(ctx context.Context, found func(server string))
 }
 
 // Client sends requests to the AdminServers of an ensemble.
 type Client struct {
-	servers   []string // URLs without a path
 	header    http.Header
 	transport *http.Transport // used directly, so that no redirection gets the credentials
+	discover  func(context.Context, func(string))
+
+	mu      sync.Mutex
+	servers []string // URLs without a path
+}
+
+func (c *Client) knownServers() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.servers)
+}
+
+func (c *Client) addServer(server string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Contains(c.servers, server) {
+		c.servers = append(c.servers, server)
+	}
 }
 
 // NewClient checks the options. It does not connect.
@@ -47,6 +72,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 	c := &Client{
 		header:    http.Header{"Authorization": {o.Authorization}},
 		transport: &http.Transport{DialTLSContext: o.DialTLS, DisableKeepAlives: true},
+		discover:  o.Discover,
 	}
 	c.header.Set(guard.CommandHeader, "1")
 	if o.EtcdUser != "" {
@@ -84,20 +110,22 @@ type call struct {
 	server, route string
 	after         HistoryPoint
 	follow        bool
+	timeout       func() time.Duration // if set, it replaces readTimeout for the next read
 }
 
 // do sends a request and passes the answer to read.
 func (c *Client) do(ctx context.Context, q call, read func(*frameReader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(readTimeout, func() {
-		cancel(fmt.Errorf("no answer for %v", readTimeout))
-	})
+	if q.timeout == nil {
+		q.timeout = func() time.Duration { return readTimeout }
+	}
+	timer := time.AfterFunc(q.timeout(), func() { cancel(fmt.Errorf("%w in time", errSilent)) })
 	defer timer.Stop()
 	body, err := c.open(ctx, q)
 	if err == nil {
 		defer body.Close()
-		err = read(newFrameReader(timedReader{body, timer}))
+		err = read(newFrameReader(timedReader{body, timer, q.timeout}))
 	}
 	if err == io.ErrUnexpectedEOF {
 		err = errors.New("the server has closed the connection")
@@ -139,12 +167,13 @@ func (c *Client) open(ctx context.Context, q call) (io.ReadCloser, error) {
 
 // timedReader runs a timer during each read.
 type timedReader struct {
-	r     io.Reader
-	timer *time.Timer
+	r       io.Reader
+	timer   *time.Timer
+	timeout func() time.Duration
 }
 
 func (t timedReader) Read(b []byte) (int, error) {
-	t.timer.Reset(readTimeout)
+	t.timer.Reset(t.timeout())
 	defer t.timer.Stop()
 	return t.r.Read(b)
 }

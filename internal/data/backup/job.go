@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,9 +20,13 @@ const stopTimeout = 15 * time.Second
 // continued. A server with a damaged log would otherwise fill the directory.
 const gapInterval = time.Minute
 
-// gapAttempts is how often a job looks for the log while some servers do not serve. After an
+// gapTimeout is how long a job looks for the log while some servers do not serve. After an
 // election, the server that has it may be the last one to serve again.
-const gapAttempts = 20
+const gapTimeout = 10 * time.Second
+
+// logTimeout is how long a log may stall before the job uses another member. A healthy server
+// sends a position four times per second.
+const logTimeout = 2 * time.Second
 
 // Job writes backups to a directory. All its callbacks except Locked must be set.
 type Job struct {
@@ -41,11 +46,13 @@ type Job struct {
 	Warn      func(error)                    // the job continues after this error
 
 	dir     *Dir
-	current *Backup   // the backup whose log can be continued, or nil
-	lastGap time.Time // when a gap last led to a snapshot
-	misses  int       // consecutive attempts in which no server had the log
-	started bool      // a server has sent a snapshot or continued the log
-	warning string    // the last warning, which is not repeated until the log continues
+	current *Backup       // the backup whose log can be continued, or nil
+	lastGap time.Time     // when a gap last led to a snapshot
+	missed  time.Time     // since when no server has had the log, or zero
+	stalled string        // the last server whose log timed out; it is tried last
+	timeout time.Duration // replaces logTimeout until the log continues
+	started bool          // a server has sent a snapshot or continued the log
+	warning string        // the last warning, which is not repeated until the log continues
 }
 
 // Run takes a snapshot, or follows the log. It returns the newest backup.
@@ -76,6 +83,13 @@ func (j *Job) Run(ctx context.Context) (*Backup, error) {
 
 // follow repeats step. After the first success it tolerates all errors that can go away.
 func (j *Job) follow(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if c := j.Client; c.discover != nil {
+		wg.Go(func() { c.discover(ctx, c.addServer) })
+	}
 	if b := j.dir.newest(); b != nil {
 		switch err := b.check(ctx, j.Progress); {
 		case err == nil:
@@ -89,7 +103,7 @@ func (j *Job) follow(ctx context.Context) error {
 	for {
 		switch err := j.step(ctx); {
 		case err == nil:
-		case !j.started, isFatal(err):
+		case !j.started && j.stalled == "", isFatal(err):
 			return err
 		case ctx.Err() != nil:
 			return j.finish(ctx)
@@ -134,7 +148,7 @@ func (j *Job) catchUp(ctx context.Context, b *Backup) (done bool, _ error) {
 }
 
 func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) {
-	s, err := j.Client.queryPositions(ctx, b)
+	s, err := j.Client.queryPositions(ctx, b, j.Follow)
 	if err != nil {
 		return nil, err
 	}
@@ -145,11 +159,15 @@ func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) 
 	if err != nil && !j.Follow {
 		j.skipSilentServers(s.silent)
 	}
+	if i := slices.IndexFunc(list, func(a serverPosition) bool { return a.url == j.stalled }); i >= 0 {
+		list = slices.Concat(list[:i], list[i+1:], list[i:i+1])
+	}
 	return list, err
 }
 
 // step follows the log until a snapshot is necessary, and then takes that snapshot.
 func (j *Job) step(ctx context.Context) error {
+	start := time.Now()
 	servers, err := j.servers(ctx, j.dir.newest())
 	if err != nil {
 		return err
@@ -157,7 +175,7 @@ func (j *Job) step(ctx context.Context) error {
 	previous, gap := j.current, false
 	if previous != nil {
 		switch err := j.copyLog(ctx, servers, previous, true); {
-		case errors.Is(err, ErrNoLog) && j.acceptsGap(len(servers)):
+		case errors.Is(err, ErrNoLog) && j.acceptsGap(len(servers), start):
 			j.warn(fmt.Errorf("taking a new snapshot; the states between zxid %v and that "+
 				"snapshot cannot be restored: %w", previous.Last.Zxid, err))
 			gap = true
@@ -199,12 +217,9 @@ func (j *Job) snapshotBesideLog(ctx context.Context, servers []serverPosition, b
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for i := 0; sleep.For(following, retryPause); i++ {
-			server := servers[i%len(servers)].url
-			q := call{server: server, route: "log", after: growing.Last.HistoryPoint, follow: true}
 			// The next request for this log reports an error that lasts.
-			_ = j.Client.do(following, q, func(r *frameReader) error {
-				return growing.receiveLog(r, func() bool { return true })
-			})
+			_ = j.requestLog(following, servers[i%len(servers)].url, &growing, true,
+				func() bool { return true })
 		}
 	})
 	err := j.Client.snapshot(ctx, servers, j.dir, j.Progress)
@@ -215,14 +230,38 @@ func (j *Job) snapshotBesideLog(ctx context.Context, servers []serverPosition, b
 }
 
 // acceptsGap reports whether to take a snapshot now, after this many servers lacked the log.
-func (j *Job) acceptsGap(asked int) bool {
-	if j.started && asked < len(j.Client.servers) {
-		j.misses++
-		if j.misses < gapAttempts {
+func (j *Job) acceptsGap(asked int, askedAt time.Time) bool {
+	if j.started && asked < len(j.Client.knownServers()) {
+		j.missed = cmp.Or(j.missed, askedAt)
+		if time.Since(j.missed) < gapTimeout {
 			return false
 		}
 	}
 	return time.Since(j.lastGap) >= gapInterval
+}
+
+// requestLog continues the log of b from one server. Each timeout doubles the next one, so that the
+// job makes progress even if all servers are slow.
+func (j *Job) requestLog(
+	ctx context.Context, server string, b *Backup, follow bool, more func() bool,
+) error {
+	q := call{server: server, route: "log", after: b.Last.HistoryPoint, follow: follow}
+	q.timeout = func() time.Duration {
+		if len(j.Client.knownServers()) == 1 {
+			return readTimeout
+		}
+		return cmp.Or(j.timeout, logTimeout)
+	}
+	err := j.Client.do(ctx, q, func(r *frameReader) error {
+		return b.receiveLog(r, func() bool {
+			j.timeout = 0
+			return more()
+		})
+	})
+	if errors.Is(err, errSilent) {
+		j.stalled, j.timeout = server, min(2*q.timeout(), readTimeout)
+	}
+	return err
 }
 
 // copyLog continues the log of b from the first server that can. With follow, it returns nil when a
@@ -231,16 +270,13 @@ func (j *Job) copyLog(ctx context.Context, servers []serverPosition, b *Backup, 
 	var noLog, failures error
 	for _, a := range servers {
 		continued := false
-		q := call{server: a.url, route: "log", after: b.Last.HistoryPoint, follow: follow}
-		err := j.Client.do(ctx, q, func(r *frameReader) error {
-			return b.receiveLog(r, func() bool {
-				continued, j.started, j.warning, j.misses = true, true, "", 0
-				if follow {
-					j.LogSynced(b, a.url)
-				}
-				return follow &&
-					(j.SnapshotEvery == 0 || b.Last.Time.Sub(b.First.Time) < j.SnapshotEvery)
-			})
+		err := j.requestLog(ctx, a.url, b, follow, func() bool {
+			continued, j.started, j.warning, j.missed = true, true, "", time.Time{}
+			if follow {
+				j.LogSynced(b, a.url)
+			}
+			return follow &&
+				(j.SnapshotEvery == 0 || b.Last.Time.Sub(b.First.Time) < j.SnapshotEvery)
 		})
 		switch {
 		case errors.Is(err, ErrNoLog):

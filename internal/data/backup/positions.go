@@ -7,15 +7,21 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"zebu/internal/sys/sleep"
 	"zebu/quorum"
 )
 
 // positionTimeout is how long a server may take to report its position.
 const positionTimeout = 10 * time.Second
 
-var errSilent = fmt.Errorf("no answer for %v", positionTimeout)
+// positionGrace is how long a job that follows the log waits for the other servers, once one of
+// them can continue the log.
+const positionGrace = 500 * time.Millisecond
+
+var errNoPosition = fmt.Errorf("%w for %v", errSilent, positionTimeout)
 
 // serverPosition is the position that a server has reported.
 type serverPosition struct {
@@ -27,32 +33,61 @@ type serverPosition struct {
 type positions struct {
 	answers  []serverPosition // highest zxid first; with equal zxids, the leader is last
 	failures error            // why the other servers have not answered
-	silent   []string         // those of them that have used up positionTimeout
+	silent   []string         // those of them that have timed out
+}
+
+// askAll returns a position or an error for each server. With follow, an unresponsive server delays
+// the result only until another one can continue b. The others are polled meanwhile, because they
+// may be electing a leader.
+func (c *Client) askAll(
+	ctx context.Context, servers []string, b *Backup, follow bool,
+) ([]serverPosition, []error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, positionTimeout, errNoPosition)
+	defer cancel()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	answers, errs := make([]serverPosition, len(servers)), make([]error, len(servers))
+	var finished atomic.Int64
+	var wg sync.WaitGroup
+	for i, server := range servers {
+		wg.Go(func() {
+			answers[i], errs[i] = c.position(ctx, server, b)
+			if finished.Add(1) == int64(len(servers)) {
+				stop(nil)
+			}
+			for follow && sleep.For(ctx, positionGrace) {
+				if answers[i].Serving && (b == nil || answers[i].Match == Same) {
+					stop(errSilent)
+				} else if a, err := c.position(ctx, server, b); err == nil {
+					answers[i], errs[i] = a, nil
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return answers, errs
+}
+
+func (c *Client) position(ctx context.Context, server string, b *Backup) (serverPosition, error) {
+	q, a := call{server: server, route: "position"}, serverPosition{}
+	if b != nil {
+		q.after = b.Last.HistoryPoint
+	}
+	err := c.do(ctx, q, func(r *frameReader) error {
+		p, err := r.readUntilPosition(unexpectedFrame)
+		if err == nil {
+			a = serverPosition{server, p}
+		}
+		return err
+	})
+	return a, err
 }
 
 // queryPositions asks all servers for their positions. If b is not nil, it checks that b is their
 // backup.
-func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, error) {
-	limited, cancel := context.WithTimeoutCause(ctx, positionTimeout, errSilent)
-	defer cancel()
-	answers, errs := make([]serverPosition, len(c.servers)), make([]error, len(c.servers))
-	var wg sync.WaitGroup
-	for i, server := range c.servers {
-		q := call{server: server, route: "position"}
-		if b != nil {
-			q.after = b.Last.HistoryPoint
-		}
-		wg.Go(func() {
-			errs[i] = c.do(limited, q, func(r *frameReader) error {
-				p, err := r.readUntilPosition(unexpectedFrame)
-				if err == nil {
-					answers[i] = serverPosition{server, p}
-				}
-				return err
-			})
-		})
-	}
-	wg.Wait()
+func (c *Client) queryPositions(ctx context.Context, b *Backup, follow bool) (*positions, error) {
+	servers := c.knownServers()
+	answers, errs := c.askAll(ctx, servers, b, follow)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -60,7 +95,7 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup) (*positions, err
 	s := &positions{answers: answers, failures: joinFailures(errs)}
 	for i, err := range errs {
 		if errors.Is(err, errSilent) {
-			s.silent = append(s.silent, c.servers[i])
+			s.silent = append(s.silent, servers[i])
 		}
 	}
 	if len(answers) == 0 {

@@ -42,7 +42,7 @@ func (s Seen) Check(d *Dir) error {
 
 // Seen asks the ensemble of the backups in d what its clients may have seen.
 func (c *Client) Seen(ctx context.Context, d *Dir) (Seen, error) {
-	s, err := c.queryPositions(ctx, d.newest())
+	s, err := c.queryPositions(ctx, d.newest(), false)
 	if err != nil {
 		return Seen{}, err
 	}

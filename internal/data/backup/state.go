@@ -122,7 +122,7 @@ func (s *State) apply(hdr *proto.TxnHeader, body []byte) error {
 
 // Current returns the state that the ensemble has now.
 func (c *Client) Current(ctx context.Context, progress Progress) (*State, error) {
-	s, err := c.queryPositions(ctx, nil)
+	s, err := c.queryPositions(ctx, nil, false)
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (j *Job) once(ctx context.Context) error {
 	if !errors.Is(err, errNoLeader) {
 		return err
 	}
-	s, queryErr := j.Client.queryPositions(ctx, j.dir.newest())
+	s, queryErr := j.Client.queryPositions(ctx, j.dir.newest(), false)
 	if queryErr != nil {
 		return queryErr
 	}
@@ -57,13 +57,13 @@ func (j *Job) once(ctx context.Context) error {
 // skipSilentServers keeps the further attempts of once from waiting for silent servers again.
 func (j *Job) skipSilentServers(silent []string) {
 	for _, server := range silent {
-		j.warn(fmt.Errorf("using the other servers: %s: %w", server, errSilent))
+		j.warn(fmt.Errorf("using the other servers: %s: %w", server, errNoPosition))
 	}
-	rest := *j.Client
-	rest.servers = slices.DeleteFunc(slices.Clone(rest.servers), func(server string) bool {
+	j.Client.mu.Lock()
+	defer j.Client.mu.Unlock()
+	j.Client.servers = slices.DeleteFunc(j.Client.servers, func(server string) bool {
 		return slices.Contains(silent, server)
 	})
-	j.Client = &rest
 }
 
 // Logged writes an etcd transaction that the image of the key space does not contain.

@@ -9,11 +9,14 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"zebu/internal/access/guard"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/client/roster"
 	"zebu/internal/data/backup"
+	"zebu/internal/sys/sleep"
+	"zebu/proto"
 	"zebu/status"
 )
 
@@ -113,11 +116,29 @@ func (t *Target) BackupClient(ctx context.Context) (*backup.Client, error) {
 		EtcdUser:      t.EtcdUser,
 		DialTLS:       t.dialHTTPS,
 		Transports:    map[string]http.RoundTripper{socketScheme: &t.sockets},
+		Discover:      t.discover,
 	}
 	for _, m := range members {
 		o.Servers = append(o.Servers, m.AdminURL())
 	}
 	return backup.NewClient(o)
+}
+
+// discover reports the members' AdminServers until ctx ends. It searches often while a member is
+// down, and otherwise only to notice reconfigurations.
+func (t *Target) discover(ctx context.Context, found func(url string)) {
+	const whileDown, whileUp = 2 * time.Second, time.Minute
+	for interval := whileDown; sleep.For(ctx, interval); {
+		interval = whileUp
+		for _, m := range t.Find(ctx) {
+			if m.AdminURL() != "" && m.ID != proto.NoServer {
+				found(m.AdminURL())
+			}
+			if m.Socket == "" && (m.Failure != "" || m.Client+m.Etcd == "") {
+				interval = whileDown
+			}
+		}
+	}
 }
 
 // Summary returns the answer to srvr of a member that has no client port. It asks the AdminServer,
