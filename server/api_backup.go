@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -288,12 +289,20 @@ func (a *backupAPI) checkPosition(
 		return backup.Unknown, nil
 	}
 	switch hash, err := a.txnHash(ctx, p, point.Zxid); {
+	case err == nil && hash == "" && a.logSkips(p, point.Zxid):
+		return backup.Skipped, nil
 	case err != nil || hash == "":
 		return backup.Unknown, err
 	case hash == point.Txn:
 		return backup.Same, nil
 	}
 	return backup.Different, nil
+}
+
+// logSkips reports whether the logs prove that z is not in the history up to p.
+func (a *backupAPI) logSkips(p *backupPosition, z proto.Zxid) bool {
+	span, err := a.store.SpanAround(z, min(p.Zxid, a.store.Log().Last()), math.MaxInt64)
+	return err == nil && span.Prev < z && span.Next > z && a.store.Generation() == p.generation
 }
 
 // txnHash returns the hash of transaction z, or "" if it cannot be read from the logs. z must not

@@ -127,6 +127,33 @@ func TestRestoreInPlace(t *testing.T) {
 	p.stop()
 }
 
+func TestRolledBackEnsembleIsRefused(t *testing.T) {
+	t.Parallel()
+	nodes, dir := startEnsemble(t), t.TempDir()
+	restart := func(change func(n *node) error) {
+		for _, n := range nodes {
+			n.Kill()
+		}
+		for _, n := range nodes {
+			require.NoError(t, change(n))
+		}
+		start(nodes...)
+	}
+	nodes[0].create("/shared")
+	restart(func(n *node) error { return os.CopyFS(n.path("image"), os.DirFS(n.path("data"))) })
+	nodes[0].create("/old")
+	zebu(t, 0, "Saved", "backup", admins(nodes), dir)
+	restart(func(n *node) error {
+		return errors.Join(os.RemoveAll(n.path("data")), os.Rename(n.path("image"), n.path("data")))
+	})
+	for range backups(t, dir)[0].Last.Epoch - 1 { // skip the epoch of the backup
+		restart(func(*node) error { return nil })
+	}
+	nodes[0].create("/new")
+	zebu(t, 1, "two histories.*new directory", "backup", admins(nodes), dir, "--follow")
+	zebu(t, 0, `\+ "/old"`, "restore", dir, "--old", admins(nodes), "--dry-run")
+}
+
 func TestFollowAcrossLeaders(t *testing.T) {
 	t.Parallel()
 	nodes, dir := startEnsemble(t), t.TempDir()

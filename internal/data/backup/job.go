@@ -115,7 +115,8 @@ func (j *Job) follow(ctx context.Context) error {
 }
 
 func isFatal(err error) bool {
-	return isFileError(err) || errors.Is(err, ErrDenied) || errors.Is(err, ErrOtherEnsemble)
+	return isFileError(err) || errors.Is(err, ErrDenied) || errors.Is(err, ErrOtherEnsemble) ||
+		errors.Is(err, ErrTwoHistories)
 }
 
 func (j *Job) warn(err error) {

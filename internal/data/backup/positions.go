@@ -56,7 +56,7 @@ func (c *Client) askAll(
 				stop(nil)
 			}
 			for follow && sleep.For(ctx, positionGrace) {
-				if answers[i].Serving && (b == nil || answers[i].Match == Same) {
+				if answers[i].Serving && (b == nil || b.Last.Txn == "" || answers[i].Match == Same) {
 					stop(errSilent)
 				} else if a, err := c.position(ctx, server, b); err == nil {
 					answers[i], errs[i] = a, nil
@@ -162,6 +162,14 @@ func (p *positions) serving(b *Backup) ([]serverPosition, error) {
 	})
 	if len(list) == 0 {
 		return nil, errors.Join(errNoLeader, p.failures)
+	}
+	has := func(m Match) bool {
+		return slices.ContainsFunc(list, func(a serverPosition) bool { return a.Match == m })
+	}
+	// The backup of a survivor may end with transactions that were never committed.
+	if b != nil && b.Last.Serving && has(Skipped) && !has(Same) {
+		return nil, fmt.Errorf("%s: %w: the ensemble has continued without zxid %v; use a new "+
+			"directory", b.Path, ErrTwoHistories, b.Last.Zxid)
 	}
 	return list, nil
 }

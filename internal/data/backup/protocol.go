@@ -28,6 +28,7 @@ var (
 	ErrBusy          = errors.New("the server is busy")
 	ErrNoLog         = errors.New("the server's log does not continue the backup")
 	ErrOtherEnsemble = errors.New("the backup belongs to another ensemble")
+	ErrTwoHistories  = errors.New("found two histories, as after a rollback or a clone of disks")
 	ErrLocked        = errors.New("another zebu backup is writing")
 	ErrCorrupt       = errors.New("the backup is damaged")
 )
@@ -80,6 +81,7 @@ const (
 	Unknown   Match = ""
 	Same      Match = "same"
 	Different Match = "different" // the server has another transaction with that zxid
+	Skipped   Match = "skipped"   // its log continues in a later epoch without that zxid
 )
 
 // Position describes the state of a server at one moment.

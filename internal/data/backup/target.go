@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -70,7 +71,31 @@ func (d *Dir) Find(t Target) (found *Backup, err error) {
 	if found == nil {
 		return nil, fmt.Errorf("no backup in %s contains zxid %v", d.Path, *t.Zxid)
 	}
+	z := *cmp.Or(t.Zxid, &found.Last.Zxid)
+	for i, b := range d.Backups[1:] {
+		a := d.Backups[i]
+		isAmbiguous := z <= a.Last.Zxid || a.Number == b.Number
+		if Diverged(a, b) && z >= min(a.Last.Zxid, b.First.Zxid) && isAmbiguous {
+			return nil, fmt.Errorf("%w: name one backup, such as %s or %s",
+				ErrTwoHistories, a.Path, b.Path)
+		}
+	}
 	return found, nil
+}
+
+// Diverged reports whether a backup and the next one contradict each other: they have the same
+// number, different transactions at one zxid, or a lower zxid at a later time.
+func Diverged(a, b *Backup) bool {
+	end, begin := &a.Last, &b.First
+	differs := end.Zxid == begin.Zxid && end.Txn != begin.Txn && end.Txn != "" && begin.Txn != ""
+	wentBack := begin.Zxid < end.Zxid && begin.Time.Sub(end.Time) > clockSkew
+	return a.Number == b.Number || differs || wentBack
+}
+
+// BeginsBy reports whether the snapshot is not after the target.
+func (m *Manifest) BeginsBy(t Target) bool {
+	return (t.Zxid == nil || m.First.Zxid <= *t.Zxid) &&
+		(t.Time == nil || !m.First.Time.After(*t.Time))
 }
 
 // FormatTime returns a time in UTC, with the precision of transactions.

@@ -1,0 +1,114 @@
+package backup
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"path"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/sys/sleep"
+)
+
+// idleMembers returns how long a member delays its next position, and whether it serves.
+type idleMembers func(host, route string) (delay time.Duration, serving bool)
+
+func (f idleMembers) RoundTrip(req *http.Request) (*http.Response, error) {
+	r, w := io.Pipe()
+	go func() {
+		ctx, frames := req.Context(), NewWriter(w)
+		for ok := true; ok; ok = sleep.For(ctx, 250*time.Millisecond) {
+			delay, serving := f(req.URL.Hostname(), path.Base(req.URL.Path))
+			p := member(1, 1, threeMembers, Same).Position
+			p.Serving = serving
+			if sleep.For(ctx, delay) {
+				_ = frames.Position(&p)
+			}
+		}
+		w.CloseWithError(context.Cause(ctx))
+	}()
+	return &http.Response{Header: http.Header{"Content-Type": {ContentType}}, Body: r}, nil
+}
+
+func TestFollowLeavesAnUnresponsiveMember(t *testing.T) {
+	const s = time.Second
+	for name, tt := range map[string]struct {
+		onlyLog                 bool
+		election, others, limit time.Duration
+	}{
+		"frozen":       {limit: 4 * s},
+		"hanging disk": {onlyLog: true, limit: 4 * s},
+		"election":     {election: 4 * s, limit: 6 * s},
+		"all are slow": {others: 5 * s, limit: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				failure := time.Now().Add(5 * s)
+				members := func(host, route string) (time.Duration, bool) {
+					if host == "b" {
+						return tt.others, time.Since(failure) > tt.election
+					}
+					if time.Now().Before(failure) || (tt.onlyLog && route != "log") {
+						return 0, true
+					}
+					return time.Hour, true
+				}
+				assert.WithinRange(t, awaitFailover(t, members), failure, failure.Add(tt.limit))
+			})
+		})
+	}
+}
+
+// awaitFailover returns when a job first reads from the member b, which it discovers after startup.
+func awaitFailover(t *testing.T, members idleMembers) (at time.Time) {
+	d := &Dir{Path: t.TempDir()}
+	addBackup(t, d, 1)
+	c, err := NewClient(ClientOptions{
+		Servers:    []string{"test://a"},
+		Transports: map[string]http.RoundTripper{"test": members},
+		Discover: func(ctx context.Context, found func(string)) {
+			sleep.For(ctx, time.Second)
+			found("test://b")
+		},
+	})
+	require.NoError(t, err)
+	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer stop()
+	var once sync.Once
+	job := Job{Client: c, Path: d.Path, Follow: true, Progress: noProgress, Warn: func(error) {}}
+	job.LogSynced = func(_ *Backup, server string) {
+		if server == "test://b" {
+			once.Do(func() { at = time.Now() })
+			stop()
+		}
+	}
+	_, err = job.Run(ctx)
+	require.NoError(t, err)
+	return at
+}
+
+func TestFindRefusesTwoHistories(t *testing.T) {
+	d := &Dir{Path: t.TempDir()}
+	addBackup(t, d, 1, 2, 3, 4)
+	b := addBackup(t, d, 3)
+	_, err := d.Find(Target{})
+	require.NoError(t, err, "logs may overlap")
+	for name, change := range map[string]func(*Backup){
+		"same number":       func(b *Backup) { b.Number = 1 },
+		"zxid went back":    func(b *Backup) { b.First.Time = time.Now() },
+		"other transaction": func(b *Backup) { b.First.HistoryPoint = HistoryPoint{Zxid: 4, Txn: "x"} },
+	} {
+		d.Backups[1] = new(*b)
+		change(d.Backups[1])
+		_, err = d.Find(Target{})
+		assert.ErrorIs(t, err, ErrTwoHistories, name)
+		_, err = d.Find(Target{Zxid: &d.Backups[0].First.Zxid})
+		assert.NoError(t, err, name)
+	}
+}
