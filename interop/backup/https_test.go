@@ -5,15 +5,29 @@ package backup
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"zebu/internal/dev/peertest"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 )
+
+func TestMissingCertificatesAreNamed(t *testing.T) {
+	t.Parallel()
+	cert := certstest.Combined(t, certstest.Member(t, certstest.Authority(t, "ca"), "127.0.0.1"))
+	port := peertest.FreePort(t)
+	n := startNode(t, "zebu.admin.socket=false", "admin.forceHttps=true", "ssl.clientAuth=none",
+		fmt.Sprint("secureClientPort=", port), "secureClientPortAddress=127.0.0.1",
+		"ssl.keyStore.location="+cert, "ssl.quorum.keyStore.location="+cert,
+		"ssl.quorum.trustStore.location="+cert)
+	zebu(t, 1, "requires TLS", "backup", t.TempDir(), "--server", loopback(port))
+	zebu(t, 1, "TLS", "backup", t.TempDir(), "--server", "http://"+n.admin)
+}
 
 // TestHTTPS uses an AdminServer that trusts two authorities, of which the etcd API trusts one.
 func TestHTTPS(t *testing.T) {

@@ -154,9 +154,12 @@ func (c *Client) open(ctx context.Context, q call) (io.ReadCloser, error) {
 	switch {
 	case errors.Is(err, io.EOF), errors.As(err, &op) && op.Op == "read":
 		return nil, fmt.Errorf("%w (check that this is the AdminServer's port, and whether it "+
-			"needs https://)", err)
+			"needs https:// and --cacert for TLS)", err)
 	case err != nil:
 		return nil, err
+	case resp.StatusCode == http.StatusBadRequest && resp.Header.Get("Content-Type") == "":
+		_ = resp.Body.Close()
+		return nil, errors.New("HTTP status 400: if the port requires TLS, use --cacert")
 	case resp.Header.Get("Content-Type") != ContentType:
 		_ = resp.Body.Close()
 		return nil, fmt.Errorf("HTTP status %d: this is not the AdminServer of a zebu server that "+

@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -88,7 +89,8 @@ func (t *Target) Authorization() (string, error) {
 // FindAdminServers is like [Target.Find], but returns only members with a [Member.AdminURL]. It
 // fails if there is none. missing says why the others have none.
 func (t *Target) FindAdminServers(ctx context.Context) (found []Member, missing []error, _ error) {
-	for _, m := range t.Find(ctx) {
+	members := t.Find(ctx)
+	for _, m := range members {
 		if m.AdminURL() != "" {
 			found = append(found, m)
 		} else {
@@ -96,9 +98,26 @@ func (t *Target) FindAdminServers(ctx context.Context) (found []Member, missing 
 		}
 	}
 	if len(found) == 0 {
+		for i, m := range members {
+			if m.Named && m.Failure != "" && !t.usesTLS(m.Client) && speaksTLS(ctx, m.Client) {
+				missing[i] = fmt.Errorf("%s requires TLS: use --cacert, and --cert if it checks "+
+					"clients (%s)", m.Client, m.NoAdmin)
+			}
+		}
 		return nil, nil, fmt.Errorf("found no AdminServer:\n%w", errors.Join(missing...))
 	}
 	return found, missing, nil
+}
+
+// speaksTLS reports whether a port responds to a TLS handshake with a certificate.
+func speaksTLS(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	conn, err := new(tls.Dialer).DialContext(ctx, "tcp", addr)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
 // BackupClient returns a client for the AdminServers of the ensemble.
