@@ -34,11 +34,8 @@ func (s *storm) startBackup(seed uint64) (verify func()) {
 	require.NoError(s.T, job.Start())
 	s.T.Cleanup(func() {
 		_ = job.Wait()
-		if !s.T.Failed() {
-			return
-		}
 		s.logf("the output of the backup job:\n%s", output())
-		if logs := os.Getenv("CHAOS_LOGS"); logs != "" {
+		if logs := os.Getenv("CHAOS_LOGS"); logs != "" && s.T.Failed() {
 			kept := filepath.Join(logs, filepath.Base(s.T.Name())+"-backup")
 			assert.NoError(s.T, os.RemoveAll(kept))
 			assert.NoError(s.T, os.CopyFS(kept, os.DirFS(root)))
@@ -66,7 +63,5 @@ func (s *storm) startBackup(seed uint64) (verify func()) {
 		})
 		assert.Contains(s.T, string(report), "has the same data now")
 		assert.NotContains(s.T, string(report), "the digest of the znodes")
-		s.logf("the backup job: %d timeouts, %d gaps", strings.Count(output(), "no answer in time"),
-			strings.Count(output(), "taking a new snapshot"))
 	}
 }
