@@ -20,6 +20,8 @@ func addStoreFlags(cmd *cobra.Command, o *remote.Options) {
 		"`URL` of the store (default: $AWS_ENDPOINT_URL)")
 	cmd.Flags().BoolVar(&o.CloudRole, "s3-cloud-role", false,
 		"use the role of the pod or machine; may ask the cloud's metadata address")
+	cmd.Flags().BoolVar(&o.VirtualHosted, "s3-virtual-hosted", false,
+		"use virtual-hosted addressing: BUCKET.HOST instead of HOST/BUCKET")
 }
 
 // refuseFlags returns an error with the reason if one of the flags is given.
@@ -56,7 +58,8 @@ func (f *uploadFlags) parse(job *backup.Job, given func(flag string) bool) (err 
 	switch {
 	case !given("upload"):
 		return refuseFlags(given, "needs --upload",
-			"upload-every", "encrypt-to", "metrics", "s3-endpoint", "s3-cloud-role")
+			"upload-every", "encrypt-to", "metrics", "s3-endpoint", "s3-cloud-role",
+			"s3-virtual-hosted")
 	case !job.Follow:
 		err = refuseFlags(given, "needs --follow", "upload-every", "metrics")
 	case f.Interval < time.Second:

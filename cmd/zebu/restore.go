@@ -157,7 +157,7 @@ func (f *restoreFlags) parseSource(dir string, given func(flag string) bool) (er
 	f.source = backups.Source{Path: dir, TimeText: f.time}
 	if !remote.IsURL(dir) {
 		return refuseFlags(given, "needs s3://BUCKET/PREFIX",
-			"identity", "s3-endpoint", "s3-cloud-role")
+			"identity", "s3-endpoint", "s3-cloud-role", "s3-virtual-hosted")
 	}
 	f.source.Store, err = remote.Open(dir, f.store)
 	return errors.Join(err, refuseFlags(given, "needs a data directory", "log-dir"))

@@ -102,10 +102,11 @@ func TestRequestsOfSteadyWrites(t *testing.T) {
 	for end := time.Now().Add(period); time.Now().Before(end); <-pace {
 		require.NoError(t, errorOf(c.Set("/", nil, -1)))
 	}
-	perHour := float64(s.requests.Load()-requests) / period.Hours()
+	const startupLists = 3
+	perHour := float64(s.requests.Load()-requests-startupLists) / period.Hours()
 	t.Logf("%.0f requests an hour", perHour)
 	assert.InDelta(t, 350, perHour, 50)
-	assert.EqualValues(t, 1, s.lists.Load(), "lists")
+	assert.EqualValues(t, 1+startupLists, s.lists.Load(), "lists")
 }
 
 // TestMemoryOfALargeUpload fills the file of a snapshot with random bytes. An upload does not

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"io/fs"
@@ -43,6 +44,19 @@ func (m *Manifest) WithoutLog() *Manifest {
 // CheckSnapshot compares the files of the snapshot with the manifest.
 func (b *Backup) CheckSnapshot(ctx context.Context) error {
 	return b.checkSnapshot(ctx, noProgress)
+}
+
+// HasLogOf reports whether the log begins with the one that m describes. The checksum of a frame
+// covers all earlier ones.
+func (b *Backup) HasLogOf(m *Manifest) bool {
+	f, err := os.Open(b.file(logName))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var sum [frameChecksumSize]byte
+	_, err = f.ReadAt(sum[:], m.Log.Size-frameChecksumSize)
+	return m.Log.Size == 0 || (err == nil && binary.BigEndian.Uint32(sum[:]) == m.Log.CRC)
 }
 
 // SaveManifest writes the manifest of a backup whose data files were copied.

@@ -44,6 +44,7 @@ type Restore struct {
 // Run restores from the backups of a source.
 func (r *Restore) Run(ctx context.Context, source *Source, out *Output) (err error) {
 	r.out, r.result = out, ui.Object{"dryRun": r.DryRun}
+	source.strict = r.Verify
 	dir, err := source.open(ctx, &r.Target, out)
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ type Source struct {
 
 	series *remote.Series
 	tmp    string
+	strict bool
 }
 
 // open reads the manifests.
@@ -27,9 +28,10 @@ func (s *Source) open(ctx context.Context, t *backup.Target, out *Output) (*back
 		return backup.Open(s.Path)
 	}
 	var err error
-	if s.series, err = s.Store.Series(ctx, out.warn); err != nil {
+	if s.series, err = s.Store.Series(ctx, *t, out.warn); err != nil {
 		return nil, err
 	}
+	s.series.Strict = s.strict
 	UseTimeOfBackup(t, s.series.Dir, s.TimeText)
 	return s.series.Dir, nil
 }

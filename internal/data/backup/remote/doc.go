@@ -10,13 +10,21 @@
 //
 // It contains a line of JSON with its name, the bytes from START to END, and a SHA-256 of both. All
 // of that may be encrypted with age. The keys alone tell an uploader where to continue, so it needs
-// no private key and no state of its own.
+// no private key.
 //
 // If a manifest describes the log up to END, the line also has that manifest, and TIME is its time
 // in milliseconds. Otherwise TIME is 0. The empty file "complete" follows the files of a snapshot,
 // and has their manifest.
 //
 // Files only grow, so pieces may overlap, as they do after an answer of the store was lost.
+//
+// # One history in a series
+//
+// An uploader records each key in a local journal before the upload. The journal is rolled back or
+// cloned with the directory, so an object that it lacks comes from another copy of that directory.
+// The uploader then starts a new series. It looks for such objects before its first uploads, after
+// each pause, and periodically. Stores have no portable lock, so two copies can still write at the
+// same moment. Then both leave the series, and a restore refuses the part in which they differ.
 //
 // # Logs do not wait for snapshots
 //

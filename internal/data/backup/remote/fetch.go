@@ -3,11 +3,16 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -24,11 +29,13 @@ func (s *Series) Fetch(
 	if err != nil {
 		return "", err
 	}
-	d := download{store: s.store, progress: progress, total: chosen.Size()}
+	d := download{Series: s, progress: progress, total: chosen.Size()}
 	chain := s.chains[chosen]
 	b := &backup.Backup{Path: dir, Manifest: *chosen.WithoutLog()}
-	if _, _, err := s.store.read(ctx, chain[0].files[completeFile][0]); err != nil {
-		return "", err
+	if s.Strict {
+		if _, _, err := s.store.read(ctx, chain[0].files[completeFile][0]); err != nil {
+			return "", err
+		}
 	}
 	for file, size := range b.SnapshotFiles() {
 		if err := d.file(ctx, chain[0], b, file, size); err != nil {
@@ -50,22 +57,24 @@ func (s *Series) Fetch(
 }
 
 func (s *Series) choose(t backup.Target) (*backup.Backup, error) {
-	if t.Time == nil {
-		return s.Dir.Find(t)
-	}
 	earlier := slices.DeleteFunc(slices.Clone(s.Dir.Backups), func(b *backup.Backup) bool {
-		return b.First.Time.After(*t.Time)
+		return !b.BeginsBy(t)
 	})
-	if len(earlier) == 0 {
+	if len(earlier) == 0 && t.Time != nil {
 		return nil, fmt.Errorf("the backups in %v begin at %s",
 			s.store, backup.FormatTime(s.Dir.Backups[0].First.Time))
 	}
-	return (&backup.Dir{Backups: earlier}).Find(t)
+	b, err := (&backup.Dir{Path: s.Dir.Path, Backups: earlier}).Find(t)
+	isDecided := errors.Is(err, backup.ErrTwoHistories) || (err == nil && t.Zxid != nil)
+	if n := len(earlier); !isDecided && n > 0 && s.partial[earlier[n-1]] {
+		return earlier[n-1], nil // its log is longer than its manifest says
+	}
+	return b, err
 }
 
 // download is the work of one Fetch.
 type download struct {
-	store    *Store
+	*Series
 	progress backup.Progress
 	total    int64
 
@@ -95,52 +104,98 @@ func (d *download) logs(ctx context.Context, chain []*listing, b *backup.Backup)
 	return nil
 }
 
+// fetched is the result of downloading a piece.
+type fetched struct {
+	piece
+	manifest *backup.Manifest
+	crc      uint32
+	err      error
+}
+
 // file downloads a file of at least this size. b gets the last manifest before any damage.
 func (d *download) file(
 	ctx context.Context, l *listing, b *backup.Backup, file string, size int64,
-) error {
-	f, err := os.OpenFile(filepath.Join(b.Path, file), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+) (err error) {
+	f, err := os.OpenFile(filepath.Join(b.Path, file), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
-	pieces := l.files[file]
-	manifests, damage := make([]*backup.Manifest, len(pieces)), make([]error, len(pieces))
-	g, ctx := errgroup.WithContext(ctx)
+	defer func() { err = cmp.Or(f.Close(), err) }()
+	pieces, err := d.pieces(ctx, l.files[file], f)
+	if err != nil {
+		return err
+	}
+	fork, err := findFork(f, pieces)
+	if err != nil {
+		return err
+	}
+	var end int64
+	for _, p := range pieces {
+		size = max(size, p.end)
+		if p.start <= end && p.end <= fork && p.err == nil {
+			end = p.end
+			if p.manifest != nil {
+				b.Manifest = *p.manifest
+			}
+		}
+	}
+	if fork < size {
+		return unreadable{fmt.Errorf("%s: %w", d.store.url(l.dir), backup.ErrTwoHistories)}
+	}
+	for _, p := range pieces {
+		switch {
+		case p.err == nil:
+		case p.end > end, d.Strict && p.start == p.end:
+			return unreadable{p.err}
+		default:
+			d.warn(fmt.Errorf("ignoring a redundant object: %w", p.err))
+		}
+	}
+	if end == size {
+		return nil
+	}
+	return unreadable{fmt.Errorf("%s/%s: %w: the object with byte %d is missing",
+		d.store.url(l.dir), file, backup.ErrCorrupt, end)}
+}
+
+// pieces downloads into f. It skips the rest once the store seems to be down.
+func (d *download) pieces(ctx context.Context, pieces []piece, f io.WriterAt) ([]fetched, error) {
+	results := make([]fetched, len(pieces))
+	var failures atomic.Int64
+	g, running := errgroup.WithContext(ctx)
 	g.SetLimit(parallelDownloads)
 	for i, p := range pieces {
 		g.Go(func() error {
-			m, data, err := d.store.read(ctx, p)
-			if isUnreadable(err) {
-				damage[i] = err
+			if failures.Load() >= parallelDownloads {
+				results[i] = fetched{piece: p, err: errors.New("too many downloads have failed")}
 				return nil
 			}
-			if err != nil {
-				return err
+			m, data, err := d.store.read(running, p)
+			results[i] = fetched{p, m, crc32.ChecksumIEEE(data), err}
+			if err != nil && !isUnreadable(err) {
+				failures.Add(1)
 			}
-			manifests[i] = m
 			d.report(len(data))
 			_, err = f.WriteAt(data, p.start)
 			return err
 		})
 	}
-	if err := cmp.Or(g.Wait(), f.Close()); err != nil {
-		return err
-	}
-	var end int64
-	for i, p := range pieces {
-		size = max(size, p.end)
-		if p.start <= end && damage[i] == nil {
-			end = p.end
-			if manifests[i] != nil {
-				b.Manifest = *manifests[i]
-			}
+	return results, cmp.Or(g.Wait(), ctx.Err())
+}
+
+// findFork returns an offset before which all overlapping pieces agree.
+func findFork(f io.ReaderAt, pieces []fetched) (int64, error) {
+	fork := int64(math.MaxInt64)
+	for _, p := range pieces {
+		sum := crc32.NewIEEE()
+		if _, err := io.Copy(sum, io.NewSectionReader(f, p.start, p.end-p.start)); err != nil {
+			return 0, err
+		}
+		if p.err == nil && sum.Sum32() != p.crc {
+			fork = min(fork, p.start)
 		}
 	}
-	if err := cmp.Or(damage...); err != nil || end == size {
-		return err
-	}
-	return unreadable{fmt.Errorf("%s/%s: %w: the object with byte %d is missing",
-		d.store.url(l.dir), file, backup.ErrCorrupt, end)}
+	return fork, nil
 }
 
 func (d *download) report(bytes int) {

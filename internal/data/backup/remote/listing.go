@@ -16,17 +16,19 @@ var pieceKey = regexp.MustCompile(`^((?:.*/)?[A-Z2-7]{26,}/(\d{6,18})-\d{8}T\d{6
 
 // listing has the objects of one backup.
 type listing struct {
-	dir    string
-	number int
-	files  map[string][]piece // in the order of their ends
+	dir     string
+	number  int
+	files   map[string][]piece // in the order of their ends
+	objects map[piece]object
 }
 
 func (l *listing) isComplete() bool { return len(l.files[completeFile]) > 0 }
 
-// list returns the backups below a prefix in the order of their numbers. It ignores other objects.
-func (s *Store) list(ctx context.Context, prefix string) ([]*listing, error) {
+// list returns the backups below a prefix in the order of their numbers. It ignores other objects,
+// and the keys up to after.
+func (s *Store) list(ctx context.Context, prefix, after string) ([]*listing, error) {
 	byDir := map[string]*listing{}
-	err := s.bucket.list(ctx, strings.TrimPrefix(prefix+"/", "/"), func(key string) {
+	err := s.bucket.list(ctx, strings.TrimPrefix(prefix+"/", "/"), after, func(key string, o object) {
 		match := pieceKey.FindStringSubmatch(key)
 		if match == nil {
 			return
@@ -40,9 +42,10 @@ func (s *Store) list(ctx context.Context, prefix string) ([]*listing, error) {
 			return
 		}
 		if byDir[p.dir] == nil {
-			byDir[p.dir] = &listing{p.dir, int(number(2)), map[string][]piece{}}
+			byDir[p.dir] = &listing{p.dir, int(number(2)), map[string][]piece{}, map[piece]object{}}
 		}
 		byDir[p.dir].files[p.file] = append(byDir[p.dir].files[p.file], p)
+		byDir[p.dir].objects[p] = o
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", s.url(prefix), err)

@@ -48,17 +48,19 @@ type header struct {
 }
 
 // write uploads a piece of a file. m may be nil.
-func (s *Store) write(ctx context.Context, p piece, m *backup.Manifest, file io.ReaderAt) error {
+func (s *Store) write(
+	ctx context.Context, p piece, m *backup.Manifest, file io.ReaderAt,
+) (version string, err error) {
 	size := p.end - p.start
 	data := io.NewSectionReader(file, p.start, size)
 	object, err := s.encode(header{format, p.name(), m}, data, size)
 	if err == nil {
-		err = s.bucket.put(ctx, p.key(), object)
+		version, err = s.bucket.put(ctx, p.key(), object)
 	}
 	if err != nil {
-		return fmt.Errorf("upload %s: %w", s.url(p.key()), err)
+		return "", fmt.Errorf("upload %s: %w", s.url(p.key()), err)
 	}
-	return nil
+	return version, nil
 }
 
 func (s *Store) encode(h header, data io.Reader, size int64) (_ []byte, err error) {
@@ -84,7 +86,7 @@ func (s *Store) encode(h header, data io.Reader, size int64) (_ []byte, err erro
 	return object.Bytes(), err
 }
 
-// unreadable is the error for an object that the store has sent, but that cannot be used.
+// unreadable is the error for an object that the store refuses to send, or that cannot be used.
 type unreadable struct{ error }
 
 func isUnreadable(err error) bool { return errors.As(err, new(unreadable)) }
@@ -92,6 +94,9 @@ func isUnreadable(err error) bool { return errors.As(err, new(unreadable)) }
 // read downloads and checks a piece. It returns a manifest if the piece has a time.
 func (s *Store) read(ctx context.Context, p piece) (*backup.Manifest, []byte, error) {
 	object, err := s.bucket.get(ctx, p.key(), p.end-p.start+maxOverhead)
+	if isRefused(err) {
+		err = unreadable{err}
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("download %s: %w", s.url(p.key()), err)
 	}

@@ -22,6 +22,8 @@ func (u *Uploader) deleteOld(ctx context.Context, local []*backup.Backup) {
 	}
 	for _, dir := range due {
 		if err := u.Store.deleteBackup(ctx, dir); err == nil {
+			_, j := u.destination()
+			j.prune(func(name string) bool { return name != path.Base(dir) })
 			u.mu.Lock()
 			delete(u.copies, dir)
 			u.mu.Unlock()
@@ -45,7 +47,7 @@ func (u *Uploader) dueForDeletion(local []*backup.Backup) (due, larger []string)
 		return nil, nil
 	}
 	for dir, c := range u.copies {
-		isOwn := path.Dir(dir) == path.Dir(u.dirOf(local[0]))
+		isOwn := path.Dir(dir) == u.series
 		if !isOwn || c.number >= local[0].Number || time.Since(c.deleteTried) < deleteInterval {
 			continue
 		}
@@ -65,7 +67,7 @@ func (u *Uploader) dueForDeletion(local []*backup.Backup) (due, larger []string)
 
 // deleteBackup first makes the backup incomplete, so that an interruption leaves no damaged one.
 func (s *Store) deleteBackup(ctx context.Context, dir string) error {
-	listings, err := s.list(ctx, dir)
+	listings, err := s.list(ctx, dir, "")
 	if err != nil {
 		return err
 	}

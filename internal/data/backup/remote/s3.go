@@ -7,14 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"zebu/internal/sys/sleep"
 )
 
 const (
@@ -24,14 +27,29 @@ const (
 
 	attempts     = 3
 	maxDeletions = 1000 // in one request
+
+	// A throttled read is retried for about a minute. The uploader repeats failed writes later, so
+	// these get about ten seconds.
+	readRetries, writeRetries = 11, 5
+	minBackoff, maxBackoff    = 250 * time.Millisecond, 8 * time.Second
 )
+
+// object is what a listing says about an object.
+type object struct {
+	version  string // SIZE:ETAG; some stores omit the ETag
+	archived bool   // it cannot be downloaded
+}
+
+func versionOf(size int64, etag string) string {
+	return fmt.Sprint(size, ":", url.QueryEscape(strings.ToLower(strings.Trim(etag, `"`))))
+}
 
 // bucket is what this package needs of a store.
 type bucket interface {
-	put(ctx context.Context, key string, data []byte) error
+	put(ctx context.Context, key string, data []byte) (version string, err error)
 	// get returns at most limit bytes.
 	get(ctx context.Context, key string, limit int64) ([]byte, error)
-	list(ctx context.Context, prefix string, found func(key string)) error
+	list(ctx context.Context, prefix, after string, found func(key string, o object)) error
 	remove(ctx context.Context, keys []string) error
 }
 
@@ -52,53 +70,79 @@ func newS3Bucket(name string, o Options) (*s3Bucket, error) {
 		return nil, errors.New("set AWS_ENDPOINT_URL or --s3-endpoint to http[s]://HOST[:PORT] " +
 			"of the store; for AWS that is https://s3.amazonaws.com")
 	}
-	keys, err := findCredentials(o.CloudRole)
+	p := readProfile()
+	keys, err := p.credentials(o.CloudRole)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("no credentials for the store: %w", err)
 	}
+	lookup := minio.BucketLookupAuto
+	if o.VirtualHosted {
+		lookup = minio.BucketLookupDNS
+	}
+	region := cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), p.settings["region"])
 	client, err := minio.New(u.Host, &minio.Options{
-		Creds:      keys,
-		Secure:     u.Scheme == "https",
-		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		MaxRetries: attempts,
+		Creds:        keys,
+		Secure:       u.Scheme == "https",
+		Region:       region,
+		BucketLookup: lookup,
+		MaxRetries:   attempts,
 	})
 	return &s3Bucket{client, name}, err
 }
 
-func findCredentials(cloudRole bool) (*credentials.Credentials, error) {
-	if cloudRole {
-		return credentials.NewIAM(""), nil
+func isThrottled(err error) bool {
+	r := minio.ToErrorResponse(err)
+	return r.StatusCode == http.StatusTooManyRequests ||
+		r.StatusCode == http.StatusServiceUnavailable || r.Code == "RequestLimitExceeded" ||
+		strings.HasPrefix(r.Code, "SlowDown") || strings.Contains(r.Code, "Throttl")
+}
+
+// isRefused reports whether the store has rejected a request for good.
+func isRefused(err error) bool {
+	return minio.ToErrorResponse(err).StatusCode/100 == 4 && !isThrottled(err)
+}
+
+// withBackoff retries a throttled request, and briefly one that has failed in the store. The
+// library's own retries take only half a second.
+func withBackoff(ctx context.Context, retries int, request func() error) error {
+	for i := 0; ; i++ {
+		err := request()
+		failed := minio.ToErrorResponse(err).StatusCode/100 == 5 && i <= attempts
+		retry := i < retries && (failed || isThrottled(err))
+		if !retry || !sleep.For(ctx, min(minBackoff<<i, maxBackoff)) {
+			return err
+		}
 	}
-	keys := credentials.NewChainCredentials(
-		[]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})
-	if v, err := keys.GetWithContext(nil); err != nil || v.SignerType.IsAnonymous() {
-		return nil, errors.New("no credentials for the store: set AWS_ACCESS_KEY_ID and " +
-			"AWS_SECRET_ACCESS_KEY, write ~/.aws/credentials, or use --s3-cloud-role")
-	}
-	return keys, nil
 }
 
 func withTimeFor(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, answerTimeout+time.Duration(size/slowestRate)*time.Second)
 }
 
-func (b *s3Bucket) put(ctx context.Context, key string, data []byte) error {
+func (b *s3Bucket) put(ctx context.Context, key string, data []byte) (version string, err error) {
 	size := int64(len(data))
-	ctx, cancel := withTimeFor(ctx, size)
-	defer cancel()
-	_, err := b.client.PutObject(ctx, b.name, key, bytes.NewReader(data), size,
-		minio.PutObjectOptions{
-			DisableMultipart:     true,
-			DisableContentSha256: true, // several stores refuse the encoding aws-chunked
-			SendContentMd5:       true, // buckets with Object Lock require it
-		})
-	return err
+	err = withBackoff(ctx, writeRetries, func() error {
+		ctx, cancel := withTimeFor(ctx, size)
+		defer cancel()
+		info, err := b.client.PutObject(ctx, b.name, key, bytes.NewReader(data), size,
+			minio.PutObjectOptions{
+				DisableMultipart:     true,
+				DisableContentSha256: true, // several stores refuse the encoding aws-chunked
+				SendContentMd5:       true, // buckets with Object Lock require it
+			})
+		version = versionOf(size, info.ETag)
+		return err
+	})
+	return version, err
 }
 
 func (b *s3Bucket) get(ctx context.Context, key string, limit int64) (data []byte, err error) {
 	for range attempts { // the library does not repeat a download that breaks off
-		data, err = b.getOnce(ctx, key, limit)
-		if err == nil {
+		err = withBackoff(ctx, readRetries, func() error {
+			data, err = b.getOnce(ctx, key, limit)
+			return err
+		})
+		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
 			break
 		}
 	}
@@ -117,20 +161,34 @@ func (b *s3Bucket) getOnce(ctx context.Context, key string, limit int64) ([]byte
 	return io.ReadAll(io.LimitReader(body, limit))
 }
 
-func (b *s3Bucket) list(ctx context.Context, prefix string, found func(key string)) error {
+func (b *s3Bucket) list(
+	ctx context.Context, prefix, after string, found func(string, object),
+) error {
+	return withBackoff(ctx, readRetries, func() error {
+		return b.listOnce(ctx, prefix, after, func(key string, o object) {
+			after = key
+			found(key, o)
+		})
+	})
+}
+
+func (b *s3Bucket) listOnce(
+	ctx context.Context, prefix, after string, found func(string, object),
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(answerTimeout, func() {
 		cancel(fmt.Errorf("no answer for %v", answerTimeout))
 	})
 	defer timer.Stop()
-	options := minio.ListObjectsOptions{Prefix: prefix, Recursive: true}
-	for object := range b.client.ListObjectsIter(ctx, b.name, options) {
-		if object.Err != nil {
-			return cmp.Or(context.Cause(ctx), object.Err)
+	options := minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}
+	for o := range b.client.ListObjectsIter(ctx, b.name, options) {
+		if o.Err != nil {
+			return cmp.Or(context.Cause(ctx), o.Err)
 		}
 		timer.Reset(answerTimeout)
-		found(object.Key)
+		archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+		found(o.Key, object{versionOf(o.Size, o.ETag), archived})
 	}
 	return context.Cause(ctx)
 }

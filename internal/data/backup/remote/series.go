@@ -1,45 +1,62 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
+	"strings"
+	"time"
 
 	"zebu/internal/data/backup"
 	"zebu/internal/sys/ui"
 )
 
+// unneededTimeout limits the wait for the manifest of a backup that the restore does not need.
+const unneededTimeout = 10 * time.Second
+
 // Series has the backups that were uploaded from one directory.
 type Series struct {
 	// Dir has their manifests, and URLs as paths. [Series.Fetch] gets the files.
 	Dir *backup.Dir
+	// Strict makes Fetch fail for an unreadable object even if it has no data.
+	Strict bool
 
 	store *Store
 	warn  func(error)
 	// chains has the objects of each backup, and then those of incomplete ones that continue it.
 	chains map[*backup.Backup][]*listing
+	// partial has the backups whose last manifest cannot be read.
+	partial map[*backup.Backup]bool
 }
 
-// Series reads the manifests of the only series in the store.
-func (s *Store) Series(ctx context.Context, warn func(error)) (*Series, error) {
-	listings, err := s.list(ctx, s.prefix)
+// Series reads the manifests of the only series in the store. It skips unreadable backups that the
+// target does not need.
+func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (*Series, error) {
+	listings, err := s.list(ctx, s.prefix, "")
 	if err != nil {
 		return nil, err
 	}
 	if err := s.checkOneSeries(listings); err != nil {
 		return nil, err
 	}
-	series := &Series{&backup.Dir{Path: s.String()}, s, warn, map[*backup.Backup][]*listing{}}
+	series := &Series{
+		Dir:     &backup.Dir{Path: s.String()},
+		store:   s,
+		warn:    warn,
+		chains:  map[*backup.Backup][]*listing{},
+		partial: map[*backup.Backup]bool{},
+	}
+	described, err := series.describeAll(ctx, listings, t)
+	if err != nil {
+		return nil, err
+	}
 	var previous *backup.Backup
-	for i, l := range listings {
-		b, err := series.describe(ctx, l)
-		switch {
-		case isUnreadable(err) && i < len(listings)-1:
-			warn(fmt.Errorf("ignoring an older backup: %w", err))
-		case err != nil:
-			return nil, err
+	for _, l := range listings {
+		switch b, isReadable := described[l]; {
+		case !isReadable:
 		case b != nil && l.isComplete():
 			series.Dir.Backups = append(series.Dir.Backups, b)
 			series.chains[b], previous = []*listing{l}, b
@@ -67,7 +84,10 @@ func (s *Series) warnOfBreaks() {
 		before := s.Dir.Backups[i]
 		logBreaksOff := before.Txns > 0 && before.Last.Zxid < b.First.Zxid
 		shrunk := hasShrunk(before.WithoutLog().Size(), b.WithoutLog().Size())
-		if !b.Continues && (logBreaksOff || shrunk || b.First.Revision < before.Last.Revision) {
+		wentBack := b.First.Revision < before.Last.Revision
+		if backup.Diverged(before, b) {
+			s.warn(fmt.Errorf("%s and %s may have different histories", before.Name(), b.Name()))
+		} else if !b.Continues && (logBreaksOff || shrunk || wentBack) {
 			s.warn(fmt.Errorf("%s does not continue the backup before: if the ensemble had lost "+
 				"its data, use --time %s", b.Name(), backup.FormatTime(before.Last.Time)))
 		}
@@ -96,20 +116,80 @@ func (s *Store) checkOneSeries(listings []*listing) error {
 	if len(newest) <= 1 {
 		return nil
 	}
-	table := ui.NewTable("SERIES", "NEWEST BACKUP", "SIZE")
+	table := ui.NewTable("SERIES", "NEWEST BACKUP", "SIZE", "LAST STATE")
 	for _, series := range slices.Sorted(maps.Keys(newest)) {
 		var size int64
 		for _, pieces := range newest[series].files {
 			size += lastWithoutGap(pieces).end
 		}
-		table.Add(s.url(series), path.Base(newest[series].dir), ui.Bytes(size))
+		table.Add(s.url(series), path.Base(newest[series].dir), ui.Bytes(size),
+			lastState(listings, series))
 	}
 	return fmt.Errorf("%v has backups from several directories, which may belong to different "+
-		"ensembles. Name one of these:\n%v", s, table)
+		"ensembles or histories. Name one of these:\n%v", s, table)
+}
+
+// lastState returns the time up to which a series can be restored, as far as the keys show.
+func lastState(listings []*listing, series string) string {
+	last, next := int64(0), 0 // the log of the backup with the number next needs no snapshot
+	for _, l := range listings {
+		if path.Dir(l.dir) != series || (!l.isComplete() && l.number != next) {
+			continue
+		}
+		log := l.files[backup.LogFile]
+		end := lastWithoutGap(log).end
+		for _, p := range slices.Concat(l.files[completeFile], log) {
+			next = 0
+			if p.end <= end {
+				last, next = max(last, p.time), l.number+1
+			}
+		}
+	}
+	if last == 0 {
+		return "none"
+	}
+	return backup.FormatTime(time.UnixMilli(last))
+}
+
+// describeAll reads the manifests, the newest first. It omits the backups that it skips.
+func (s *Series) describeAll(
+	ctx context.Context, listings []*listing, t backup.Target,
+) (map[*listing]*backup.Backup, error) {
+	described := map[*listing]*backup.Backup{}
+	var skipped error
+	covered := false // a snapshot before the target has been found
+	for i, l := range slices.Backward(listings) {
+		_, stamp, _ := strings.Cut(path.Base(l.dir), "-")
+		isLater := t.Time != nil && stamp > t.Time.UTC().Format("20060102T150405Z")
+		hasTwin := i+1 < len(listings) && listings[i+1].number == l.number
+		needed := !isLater && (!covered || hasTwin)
+		b, err := s.describe(ctx, l, needed)
+		switch {
+		case err == nil:
+			described[l] = b
+			if b != nil && l.isComplete() && b.BeginsBy(t) {
+				covered = true
+			}
+		case ctx.Err() != nil, needed && t.Zxid == nil: // Fetch fails if no backup has the zxid
+			return nil, err
+		default:
+			skipped = err
+			s.warn(fmt.Errorf("ignoring the backup %s: %w", path.Base(l.dir), err))
+		}
+	}
+	if covered {
+		return described, nil
+	}
+	return described, skipped
 }
 
 // describe returns a backup with its last manifest that can be read, or nil if it has none.
-func (s *Series) describe(ctx context.Context, l *listing) (*backup.Backup, error) {
+func (s *Series) describe(ctx context.Context, l *listing, needed bool) (*backup.Backup, error) {
+	if !needed {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, unneededTimeout)
+		defer cancel()
+	}
 	const maxTried = 10 // with a wrong private key, none can be read
 	log := slices.DeleteFunc(slices.Clone(l.files[backup.LogFile]), func(p piece) bool {
 		return p.time == 0
@@ -117,16 +197,18 @@ func (s *Series) describe(ctx context.Context, l *listing) (*backup.Backup, erro
 	var damage error
 	candidates := slices.Concat(l.files[completeFile], log[max(0, len(log)-maxTried):])
 	for _, p := range slices.Backward(candidates) {
-		switch m, _, err := s.store.read(ctx, p); {
-		case isUnreadable(err):
-			damage = err
-		case err != nil:
-			return nil, err
-		case m != nil:
+		if damage != nil && !isUnreadable(damage) && p.file != completeFile {
+			continue // each try would wait for the store again
+		}
+		m, _, err := s.store.read(ctx, p)
+		damage = cmp.Or(err, damage)
+		if m != nil {
+			b := &backup.Backup{Path: s.store.url(l.dir), Manifest: *m}
 			if damage != nil {
 				s.warn(damage)
+				s.partial[b] = true
 			}
-			return &backup.Backup{Path: s.store.url(l.dir), Manifest: *m}, nil
+			return b, nil
 		}
 	}
 	return nil, damage

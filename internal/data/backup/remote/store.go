@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
 
 	"filippo.io/age"
+
+	"zebu/internal/sys/textfile"
 )
 
 const scheme = "s3://"
@@ -20,14 +21,16 @@ func IsURL(arg string) bool { return strings.HasPrefix(arg, scheme) }
 type Options struct {
 	Endpoint string // the default comes from the environment
 	// CloudRole asks the cloud for credentials, also at its metadata address.
-	CloudRole    bool
-	Recipients   []string // public keys of age, for which uploads are encrypted
-	IdentityFile string   // has private keys of age
+	CloudRole     bool
+	VirtualHosted bool     // the bucket is part of the host name
+	Recipients    []string // public keys of age, for which uploads are encrypted
+	IdentityFile  string   // has private keys of age
 }
 
 // Store is a prefix in a bucket.
 type Store struct {
 	bucket       bucket
+	endpoint     string
 	name, prefix string
 	recipients   []age.Recipient
 	identities   []age.Identity
@@ -53,7 +56,7 @@ func Open(url string, o Options) (_ *Store, err error) {
 		return nil, fmt.Errorf("--encrypt-to: %w", err) // some kinds of keys cannot be combined
 	}
 	if o.IdentityFile != "" {
-		text, err := os.ReadFile(o.IdentityFile)
+		text, err := textfile.ReadFile(o.IdentityFile)
 		if err == nil {
 			s.identities, err = age.ParseIdentities(bytes.NewReader(text))
 		}
@@ -61,8 +64,12 @@ func Open(url string, o Options) (_ *Store, err error) {
 			return nil, fmt.Errorf("--identity: %w", err)
 		}
 	}
-	s.bucket, err = newS3Bucket(s.name, o)
-	return s, err
+	b, err := newS3Bucket(s.name, o)
+	if err != nil {
+		return nil, err
+	}
+	s.bucket, s.endpoint = b, b.client.EndpointURL().Host
+	return s, nil
 }
 
 // String returns the URL of the prefix.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/data/backup"
 )
@@ -22,10 +25,12 @@ const (
 	warnInterval = 5 * time.Minute
 	// pollInterval is how often an uploader looks for a new snapshot in the directory.
 	pollInterval = time.Second
+	// startupChecks is how many of the first uploads look for a clone that has started too.
+	startupChecks = 3
 )
 
-// Uploader copies the backups in a directory to a store. It only reads that directory, so the job
-// that writes there never waits for it. Its callbacks must be set, and are called concurrently.
+// Uploader copies the backups in a directory to a store. It only reads the backups, so the job
+// that writes them never waits for it. Its callbacks must be set, and are called concurrently.
 type Uploader struct {
 	Store *Store
 	Path  string
@@ -35,12 +40,13 @@ type Uploader struct {
 	Warn     func(error)
 
 	scanning sync.Mutex
-	series   string // the prefix that has been listed
 
-	mu     sync.Mutex // guards the following, and is never held during a request
-	warned time.Time
-	local  []*backup.Backup
-	copies map[string]*copied // by the prefix of the backup
+	mu      sync.Mutex // guards the following, and is never held during a request
+	warned  time.Time
+	series  string // the prefix that has been listed
+	journal journal
+	local   []*backup.Backup
+	copies  map[string]*copied // by the prefix of the backup
 }
 
 // copied is what the store has of one backup.
@@ -58,43 +64,71 @@ func (c *copied) isComplete() bool { return c.last[completeFile].file != "" }
 // Follow uploads until ctx ends. It uploads the new part of the log once in each interval.
 func (u *Uploader) Follow(ctx context.Context, interval time.Duration) {
 	for ctx.Err() == nil {
-		if err := u.followUntilLoss(ctx, interval); err != nil {
-			u.forgetStore()
-			u.Warn(fmt.Errorf("uploading again: %w", err))
+		g, ctx := errgroup.WithContext(ctx)
+		g.Go(func() error { return u.repeat(ctx, interval, interval, u.logSender(interval)) })
+		g.Go(func() error {
+			return u.repeat(ctx, min(pollInterval, interval), interval, u.sendSnapshots)
+		})
+		g.Go(func() error { return u.watch(ctx, interval) })
+		if err := g.Wait(); err != nil {
+			u.forgetStore(err)
 		}
 	}
 }
 
-func (u *Uploader) followUntilLoss(ctx context.Context, interval time.Duration) error {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	wg.Go(func() { u.repeat(ctx, interval, interval, u.sendLogs) })
-	wg.Go(func() { u.repeat(ctx, min(pollInterval, interval), interval, u.sendSnapshots) })
-	return u.awaitLoss(ctx, interval)
+type sendFunc func(context.Context, []*backup.Backup) error
+
+// logSender returns sendLogs with a check for other writers. Steady uploads need none, because they
+// show a clone at its startup that the series is taken.
+func (u *Uploader) logSender(interval time.Duration) sendFunc {
+	uploads, last := 0, time.Time{}
+	return func(ctx context.Context, local []*backup.Backup) error {
+		i := slices.IndexFunc(local, u.isLogDue)
+		if i < 0 {
+			return nil
+		}
+		now := time.Now().Round(0) // the monotonic clock stops in a suspended machine
+		if uploads < startupChecks || now.Sub(last) > min(interval*3/2, idleInterval/4) {
+			if err := u.checkTail(ctx, local[i]); err != nil {
+				return err
+			}
+		}
+		err := u.sendLogs(ctx, local)
+		if err == nil {
+			uploads, last = uploads+1, now
+		}
+		return err
+	}
 }
 
+// repeat calls send until ctx ends or the store must be scanned again.
 func (u *Uploader) repeat(
-	ctx context.Context, interval, afterFailure time.Duration,
-	send func(context.Context, []*backup.Backup) error,
-) {
+	ctx context.Context, interval, afterFailure time.Duration, send sendFunc,
+) error {
 	for ctx.Err() == nil {
 		next := time.After(interval)
 		local, err := u.scan(ctx)
 		if err == nil {
 			err = send(ctx, local)
 		}
-		if err != nil && ctx.Err() == nil {
+		if needsRescan(err) {
+			return err
+		}
+		if err != nil {
 			next = time.After(afterFailure)
-			if u.mayWarn() {
-				u.Warn(fmt.Errorf("trying again: %w", err))
-			}
+			u.warnOfRetry(ctx, err)
 		}
 		select {
 		case <-ctx.Done():
 		case <-next:
 		}
+	}
+	return nil
+}
+
+func (u *Uploader) warnOfRetry(ctx context.Context, err error) {
+	if ctx.Err() == nil && u.mayWarn() {
+		u.Warn(fmt.Errorf("trying again: %w", err))
 	}
 }
 
@@ -110,6 +144,11 @@ func (u *Uploader) mayWarn() bool {
 
 // Flush uploads all that the store lacks. Follow must have returned.
 func (u *Uploader) Flush(ctx context.Context) error {
+	if err := u.checkNewest(ctx); needsRescan(err) {
+		u.forgetStore(err)
+	} else if err != nil {
+		return err
+	}
 	local, err := u.scan(ctx)
 	if err != nil {
 		return err
@@ -143,12 +182,21 @@ func (u *Uploader) Newest() time.Time {
 	return time.UnixMilli(newest)
 }
 
+func (u *Uploader) destination() (series string, j journal) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.series, u.journal
+}
+
 func (u *Uploader) dirOf(b *backup.Backup) string {
-	return path.Join(u.Store.prefix, b.Series, b.Name())
+	series, _ := u.destination()
+	return path.Join(series, b.Name())
 }
 
 // copyOf needs u.mu.
-func (u *Uploader) copyOf(b *backup.Backup) *copied { return u.copyAt(u.dirOf(b), b.Number) }
+func (u *Uploader) copyOf(b *backup.Backup) *copied {
+	return u.copyAt(path.Join(u.series, b.Name()), b.Number)
+}
 
 func (u *Uploader) copyAt(dir string, number int) *copied {
 	if u.copies == nil {
@@ -177,20 +225,31 @@ func (u *Uploader) scan(ctx context.Context) ([]*backup.Backup, error) {
 	for _, b := range u.setLocal(local) {
 		u.Warn(fmt.Errorf("%s was removed, and the store may lack some of it", b.Path))
 	}
-	series := path.Dir(u.dirOf(local[0]))
-	if series == u.series {
+	j := u.Store.journalIn(u.Path, local[0].Series)
+	if _, current := u.destination(); j == current {
 		return local, nil
 	}
-	listings, err := u.Store.list(ctx, series)
+	series, listings, err := u.openSeries(ctx, j, local)
 	if err != nil {
 		return nil, err
 	}
+	j.prune(func(name string) bool {
+		isListed := func(l *listing) bool { return path.Base(l.dir) == name }
+		return name >= local[0].Name() || slices.ContainsFunc(listings, isListed)
+	})
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.series = series
+	u.series, u.journal = series, j
 	for _, l := range listings {
 		for file, pieces := range l.files {
 			u.copyAt(l.dir, l.number).last[file] = lastWithoutGap(pieces)
+		}
+	}
+	for _, b := range local {
+		for file, size := range b.SnapshotFiles() {
+			if c := u.copyOf(b); c.last[file].end < size {
+				delete(c.last, completeFile) // the store has lost a piece
+			}
 		}
 	}
 	return local, nil
@@ -215,18 +274,28 @@ func (u *Uploader) setLocal(local []*backup.Backup) (lost []*backup.Backup) {
 // piece, so that a restore notices if the last transactions are missing.
 func (u *Uploader) sendLogs(ctx context.Context, local []*backup.Backup) (err error) {
 	for _, b := range slices.Backward(local) {
-		last := u.lastPiece(b, backup.LogFile)
-		idle := b.Last.Time.Sub(time.UnixMilli(max(last.time, b.First.Time.UnixMilli())))
-		isMissingLink := b.Continues && last.time == 0 // a restore cannot skip an empty log
-		isDue := last.start < b.Log.Size || idle >= idleInterval || isMissingLink
-		if isDue && last.end <= b.Log.Size {
+		if u.isLogDue(b) {
 			err = errors.Join(err, u.sendFile(ctx, b, backup.LogFile, b.Log.Size, &b.Manifest))
 		}
 	}
 	return err
 }
 
+func (u *Uploader) isLogDue(b *backup.Backup) bool {
+	last := u.lastPiece(b, backup.LogFile)
+	idle := b.Last.Time.Sub(time.UnixMilli(max(last.time, b.First.Time.UnixMilli())))
+	isMissingLink := b.Continues && last.time == 0 // a restore cannot skip an empty log
+	isDue := last.start < b.Log.Size || idle >= idleInterval || isMissingLink
+	return isDue && last.end <= b.Log.Size
+}
+
 func (u *Uploader) sendSnapshots(ctx context.Context, local []*backup.Backup) (err error) {
+	isNew := func(b *backup.Backup) bool { return u.lastPiece(b, completeFile).file == "" }
+	if i := slices.IndexFunc(local, isNew); i > 0 {
+		if err := u.checkTail(ctx, local[i-1]); err != nil {
+			return err
+		}
+	}
 	for _, b := range slices.Backward(local) {
 		err = errors.Join(err, u.sendSnapshot(ctx, b))
 	}
@@ -256,10 +325,9 @@ func (u *Uploader) sendSnapshot(ctx context.Context, b *backup.Backup) error {
 		return err
 	}
 	p := piece{dir: u.dirOf(b), file: completeFile, time: b.First.Time.UnixMilli()}
-	if err := u.Store.write(ctx, p, b.WithoutLog(), strings.NewReader("")); err != nil {
+	if err := u.send(ctx, b, p, b.WithoutLog(), strings.NewReader("")); err != nil {
 		return err
 	}
-	u.record(b, p)
 	u.Uploaded(b, u.Store.url(p.dir))
 	return nil
 }
@@ -280,18 +348,29 @@ func (u *Uploader) sendFile(
 		if p.end == size && m != nil {
 			describesEnd, p.time = m, m.Last.Time.UnixMilli()
 		}
-		if err := u.Store.write(ctx, p, describesEnd, f); err != nil {
+		if err := u.send(ctx, b, p, describesEnd, f); err != nil {
 			return err
 		}
-		u.record(b, p)
 		if p.end == size {
 			return nil
 		}
 	}
 }
 
-func (u *Uploader) record(b *backup.Backup, p piece) {
+// send uploads a piece. A full disk must not prevent that, so it ignores errors of the journal. At
+// worst, they lead to a new series.
+func (u *Uploader) send(
+	ctx context.Context, b *backup.Backup, p piece, m *backup.Manifest, file io.ReaderAt,
+) error {
+	_, j := u.destination()
+	_ = j.add(p.dir, path.Base(p.key()))
+	version, err := u.Store.write(ctx, p, m, file)
+	if err != nil {
+		return err
+	}
+	_ = j.add(p.dir, path.Base(p.key())+"="+version)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.copyOf(b).last[p.file] = p
+	return nil
 }
