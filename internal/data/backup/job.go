@@ -49,7 +49,7 @@ type Job struct {
 	current *Backup       // the backup whose log can be continued, or nil
 	lastGap time.Time     // when a gap last led to a snapshot
 	missed  time.Time     // since when no server has had the log, or zero
-	stalled string        // the last server whose log timed out; it is tried last
+	stalled string        // its log has just timed out, so this server is tried last
 	timeout time.Duration // replaces logTimeout until the log continues
 	started bool          // a server has sent a snapshot or continued the log
 	warning string        // the last warning, which is not repeated until the log continues
@@ -173,7 +173,7 @@ func (j *Job) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	previous, gap := j.current, false
+	previous, gap, listed := j.current, false, time.Now()
 	if previous != nil {
 		switch err := j.copyLog(ctx, servers, previous, true); {
 		case errors.Is(err, ErrNoLog) && j.acceptsGap(len(servers), start):
@@ -183,8 +183,10 @@ func (j *Job) step(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
-		if servers, err = j.servers(ctx, j.current); err != nil { // the list may be a day old
-			return err
+		if !gap || time.Since(listed) > logTimeout { // the list may be a day old
+			if servers, err = j.servers(ctx, j.current); err != nil {
+				return err
+			}
 		}
 	}
 	if previous != nil && !gap {
@@ -255,7 +257,7 @@ func (j *Job) requestLog(
 	}
 	err := j.Client.do(ctx, q, func(r *frameReader) error {
 		return b.receiveLog(r, func() bool {
-			j.timeout = 0
+			j.stalled, j.timeout = "", 0
 			return more()
 		})
 	})
