@@ -17,14 +17,14 @@ type watchRecord struct {
 }
 
 // watcher combines a connection, the modes of its watch, and a flag that is set if the watch is in
-// table.pairs.
+// connWatches.byPath.
 type watcher uint32
 
 const (
 	connBits             = 28
 	connMask     watcher = 1<<connBits - 1
 	modeShift            = connBits
-	pairIndexed  watcher = 1 << 31
+	indexed      watcher = 1 << 31
 	allModes             = Standard | Persistent | Recursive
 	shortListLen         = 8
 )
@@ -33,16 +33,19 @@ func (w watcher) conn() ConnID { return ConnID(w & connMask) }
 func (w watcher) mode() Mode   { return Mode(w>>modeShift) & allModes }
 
 // connWatches is the list of a connection's watches.
-type connWatches struct{ first, count uint32 }
+type connWatches struct {
+	first, count uint32
+	// byPath has the watches on paths with many watchers, by entry. One small index per connection
+	// stays in the CPU cache while a client restores thousands of watches.
+	byPath map[uint32]uint32
+}
 
-// table holds the data watches or the child watches. The watch of a connection on a path is either
-// among the first shortListLen watches of the path or in pairs. Most paths have few watches, which
-// need no index.
+// table holds the data watches or the child watches. Either all watches of a path are indexed, or
+// none is and there are at most shortListLen. Most paths have few watches, which need no index.
 type table struct {
 	entries     chunkedArray[entry]
 	watches     chunkedArray[watchRecord]
 	paths       index // entries by hash of the path
-	pairs       index // watches by hash of path and connection
 	arena       arena
 	conns       []connWatches
 	unusedEntry uint32
@@ -51,8 +54,9 @@ type table struct {
 	pathCount, watchCount, connCount, recursiveCount int
 }
 
-// reset empties t. conns must contain only zeros; it keeps its capacity.
+// reset empties t. conns must have no watches; it keeps its capacity.
 func (t *table) reset(conns []connWatches) {
+	clear(conns)
 	*t = table{conns: conns}
 	t.arena.owners = &t.entries
 }
@@ -66,32 +70,38 @@ func (t *table) find(path string, hash uint32) uint32 {
 	return i
 }
 
-func pairHash(path uint32, c ConnID) uint32 {
-	return uint32((uint64(path)<<32 | uint64(c)) * 0x9E3779B97F4A7C15 >> 32)
+// findWatch returns the watch of a connection on a path, or 0 if there is none. If long is set, the
+// path has so many watches that a new one must be indexed.
+func (t *table) findWatch(path uint32, c ConnID) (watch uint32, long bool) {
+	n := 0
+	for i := t.entries.at(path).tail; i != 0; n++ {
+		switch w := t.watches.at(i); {
+		case w.watcher&indexed != 0:
+			if int(c) >= len(t.conns) {
+				return 0, true
+			}
+			return t.conns[c].byPath[path], true
+		case w.watcher.conn() == c:
+			return i, false
+		default:
+			i = w.pathPrev
+		}
+	}
+	return 0, n >= shortListLen
 }
 
-// findWatch returns the watch of a connection on a path, or 0 if there is none. If long is set, the
-// path has so many watches that a new one must be added to pairs.
-func (t *table) findWatch(path uint32, c ConnID) (watch uint32, long bool) {
-	i := t.entries.at(path).head
-	for range shortListLen {
-		if i == 0 {
-			return 0, false
-		}
+// indexUpTo indexes watch i and all earlier watches of its path.
+func (t *table) indexUpTo(i uint32) {
+	for i != 0 && t.watches.at(i).watcher&indexed == 0 {
 		w := t.watches.at(i)
-		if w.watcher.conn() == c {
-			return i, false
+		c := &t.conns[w.watcher.conn()]
+		if c.byPath == nil {
+			c.byPath = map[uint32]uint32{}
 		}
-		i = w.pathNext
+		c.byPath[w.path] = i
+		w.watcher |= indexed
+		i = w.pathPrev
 	}
-	i = t.pairs.first(pairHash(path, c))
-	for i != 0 {
-		if w := t.watches.at(i); w.path == path && w.watcher.conn() == c {
-			break
-		}
-		i = t.pairs.next(i)
-	}
-	return i, true
 }
 
 // get returns the modes of a connection's watch on a path.
@@ -142,7 +152,7 @@ func (t *table) newEntry(path string, hash uint32) uint32 {
 	return i
 }
 
-func (t *table) newWatch(path uint32, c ConnID, indexed bool) uint32 {
+func (t *table) newWatch(path uint32, c ConnID, long bool) uint32 {
 	i := t.unusedWatch
 	if i == 0 {
 		i = t.watches.extend()
@@ -168,9 +178,8 @@ func (t *table) newWatch(path uint32, c ConnID, indexed bool) uint32 {
 	}
 	t.conns[c].first = i
 	t.conns[c].count++
-	if indexed {
-		w.watcher |= pairIndexed
-		t.pairs.insert(i, pairHash(path, c))
+	if long {
+		t.indexUpTo(i)
 	}
 	t.watchCount++
 	return i
@@ -188,8 +197,8 @@ func (t *table) clear(i uint32, mode Mode) {
 		return
 	}
 	t.unlink(i, w)
-	if w.watcher&pairIndexed != 0 {
-		t.pairs.remove(i)
+	if w.watcher&indexed != 0 {
+		delete(t.conns[w.watcher.conn()].byPath, w.path)
 	}
 	t.watchCount--
 	t.conns[w.watcher.conn()].count--
@@ -252,8 +261,12 @@ func (t *table) removeConn(c ConnID, limit int) bool {
 	for ; limit > 0 && t.conns[c].first != 0; limit-- {
 		t.clear(t.conns[c].first, allModes)
 	}
+	if t.conns[c].first != 0 {
+		return false
+	}
+	t.conns[c].byPath = nil
 	t.shrink()
-	return t.conns[c].first == 0
+	return true
 }
 
 // remove removes modes from a connection's watch on a path. It reports whether the watch had any of
