@@ -17,12 +17,18 @@ import (
 // because the connection's slot may belong to another one by now.
 func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
 	dst, e := r.reader.Read(c.part().Client(), req.part(), dst)
-	return dst, Effect{Err: e.Err, Watch: Watch(e.Watch), Close: e.Close}
+	return dst, Effect{Err: e.Err, Watch: Watch(e.Watch), Close: e.Close, Shared: e.Shared}
 }
+
+// ShareReplies makes reads leave large values and lists out of their replies, and return them as a
+// [SharedPart]. It needs exclusive access to the state.
+func (r *Replica) ShareReplies(lists reads.Lists) { r.reader.Lists = lists }
 
 // ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.
 // It needs exclusive access to the state, but does not visit the children. It returns nil if the
 // request would fail or has a filter; [Replica.Read] then makes the reply.
+//
+// Deprecated: use [Replica.ShareReplies], which encodes a list once for all readers.
 func (r *Replica) ReadChildren(c *Conn, req *Request) *ChildrenReply {
 	return (*ChildrenReply)(r.reader.ReadChildren(c.part().Client(), req.part()))
 }

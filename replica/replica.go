@@ -189,17 +189,18 @@ func (r *Replica) Outputs() ([]Output, []byte) {
 	for i := len(r.outputs); i < len(all); i++ {
 		o := &all[i]
 		r.outputs = append(r.outputs, Output{
-			Conn:  (*Conn)(o.Conn),
-			Start: o.Start,
-			End:   o.End,
-			Close: o.Close,
-			Reply: o.Reply,
-			Lost:  o.Lost,
-			Xid:   o.Xid,
-			Op:    o.Op,
-			Err:   o.Err,
-			At:    o.At,
-			Zxid:  o.Zxid,
+			Conn:   (*Conn)(o.Conn),
+			Start:  o.Start,
+			End:    o.End,
+			Close:  o.Close,
+			Reply:  o.Reply,
+			Lost:   o.Lost,
+			Xid:    o.Xid,
+			Op:     o.Op,
+			Err:    o.Err,
+			At:     o.At,
+			Zxid:   o.Zxid,
+			Shared: o.Shared,
 		})
 	}
 	return r.outputs, buf

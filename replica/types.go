@@ -29,6 +29,8 @@ type (
 	Conn conns.Conn
 	// Watch is a one-shot watch that a read sets.
 	Watch reads.Watch
+	// SharedPart is a large value or list of children that the sender inserts into a reply.
+	SharedPart = reads.SharedPart
 	// ChildrenReply is the reply to a getChildren request, not yet encoded.
 	ChildrenReply reads.ChildrenReply
 	// Image is the tree and the sessions at exactly one zxid. It never changes.
@@ -80,6 +82,7 @@ type Output struct {
 	Err        proto.ErrCode
 	At         proto.Millis
 	Zxid       proto.Zxid
+	Shared     *SharedPart // see [Replica.ShareReplies]
 }
 
 // Effect is what a read causes besides its reply.
@@ -87,6 +90,8 @@ type Effect struct {
 	Err   proto.ErrCode
 	Watch Watch // must be registered before the state lock is released
 	Close bool  // the connection ends after the reply
+
+	Shared *SharedPart // see [Replica.ShareReplies]
 }
 
 func (c *Conn) part() *conns.Conn { return (*conns.Conn)(c) }

@@ -137,16 +137,17 @@ func (x Exclusive) runRead(c *Conn, req *requests.Request) {
 		x.reader.Register(c.ID, effect.Watch)
 	}
 	x.emit(Output{
-		Conn:  c,
-		Start: start,
-		End:   len(x.buf),
-		Close: effect.Close,
-		Reply: true,
-		Xid:   req.Xid,
-		Op:    req.Op,
-		Err:   effect.Err,
-		At:    req.At,
-		Zxid:  x.state.Applied,
+		Conn:   c,
+		Start:  start,
+		End:    len(x.buf),
+		Close:  effect.Close,
+		Reply:  true,
+		Xid:    req.Xid,
+		Op:     req.Op,
+		Err:    effect.Err,
+		Shared: effect.Shared,
+		At:     req.At,
+		Zxid:   x.state.Applied,
 	})
 	if effect.Close {
 		if c.local && req.Op == proto.OpCloseSession {

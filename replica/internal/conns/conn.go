@@ -2,6 +2,7 @@ package conns
 
 import (
 	"zebu/proto"
+	"zebu/replica/internal/reads"
 	"zebu/replica/internal/requests"
 	"zebu/session"
 	"zebu/watch"
@@ -71,6 +72,7 @@ type Output struct {
 	Err        proto.ErrCode
 	At         proto.Millis
 	Zxid       proto.Zxid
+	Shared     *reads.SharedPart // is missing from the bytes; nil if they are complete
 }
 
 // Busy reports whether the connection has unfinished writes, or reads that wait for them.

@@ -28,6 +28,8 @@ type keeperRead struct {
 	d    *proto.Decoder
 	buf  []byte
 	end  int // the greatest allowed length of buf
+
+	lists Lists // nil within a multiRead
 }
 
 // readKeeper handles the reads that only Keeper has, or that differ from ZooKeeper's.
@@ -48,6 +50,7 @@ func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byt
 	case proto.OpMultiRead:
 		effect = k.multi()
 	case proto.OpFilteredList, proto.OpListWithData, proto.OpListRecursive:
+		k.lists = r.Lists
 		effect = k.single(op)
 	default:
 		effect = Effect{Err: proto.ErrUnimplemented, Close: true}
@@ -59,7 +62,7 @@ func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byt
 func (k *keeperRead) single(op proto.OpCode) (effect Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
-		k.buf, effect = k.r.readNode(&k.c, op, k.d, k.buf)
+		k.buf, effect = k.r.readNode(&k.c, op, k.d, k.buf, nil)
 	case proto.OpFilteredList, proto.OpListWithData:
 		effect = k.list(op)
 	case proto.OpListRecursive:
@@ -149,8 +152,9 @@ func (k *keeperRead) list(op proto.OpCode) Effect {
 		return fail(proto.ErrBadArguments)
 	}
 	var children []*znode.Node
+	var effect Effect
 	if kind == allChildren && !withStat && !withData {
-		k.buf = k.tree.AppendChildren(k.buf, parent)
+		k.buf, effect.Shared = k.r.appendChildren(k.buf, k.lists, path, parent)
 	} else {
 		if children, err = k.filter(parent, kind); err != proto.OK {
 			return fail(err)
@@ -167,9 +171,9 @@ func (k *keeperRead) list(op proto.OpCode) Effect {
 		})
 	}
 	if watch {
-		return Effect{Watch: Watch{Path: path, Child: true}}
+		effect.Watch = Watch{Path: path, Child: true}
 	}
-	return Effect{}
+	return effect
 }
 
 // filter returns the children of a kind. All children must be readable, because the kind of a node

@@ -106,7 +106,7 @@ func (r *Reader) multiRead(c *Client, d *proto.Decoder, dst []byte) ([]byte, Eff
 		at := len(dst)
 		ok := proto.MultiHeader{Op: h.Op}
 		var effect Effect
-		dst, effect = r.readNode(c, h.Op, d, ok.Append(dst))
+		dst, effect = r.readNode(c, h.Op, d, ok.Append(dst), nil)
 		switch effect.Err {
 		case proto.OK:
 		case proto.ErrMarshalling:

@@ -20,6 +20,8 @@ type Reader struct {
 	Options znode.Options
 	// KeeperWrites says that every server that may lead can plan the writes of Keeper's dialect.
 	KeeperWrites bool
+	// Lists is nil if replies have no [SharedPart].
+	Lists Lists
 }
 
 // Client is what a read needs to know about an open connection. A nil Client stands for a closed
@@ -45,6 +47,8 @@ type Effect struct {
 	Err   proto.ErrCode
 	Watch Watch // must be registered before the state lock is released
 	Close bool  // the connection ends after the reply
+
+	Shared *SharedPart // is missing from the reply; nil if that is complete
 }
 
 // Exclusive reports whether an operation changes the watch registry in such a way that
@@ -61,7 +65,7 @@ func Exclusive(op proto.OpCode) bool {
 // AnswerSize estimates the size of the answer to a read, in bytes. The caller can use it to limit
 // the answers in progress. Like [Reader.Read], it changes nothing.
 func (r *Reader) AnswerSize(req *requests.Request) int {
-	const perChild = 40
+	const minPerChild = 40 // visiting a child takes time, however short its name is
 	d := proto.NewDecoder(req.Body)
 	switch req.Op {
 	case proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2, proto.OpFilteredList:
@@ -72,7 +76,7 @@ func (r *Reader) AnswerSize(req *requests.Request) int {
 		case req.Op == proto.OpGetData:
 			return len(n.Data())
 		}
-		return n.NumChildren() * perChild
+		return max(r.listSize(n), n.NumChildren()*minPerChild)
 	case proto.OpMultiRead, proto.OpListWithData, proto.OpListRecursive:
 		return maxMultiRead
 	}
@@ -154,7 +158,7 @@ func (r *Reader) readBody(
 ) ([]byte, Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
-		return r.readNode(c, op, d, dst)
+		return r.readNode(c, op, d, dst, r.Lists)
 	case proto.OpGetACL:
 		return r.getACL(c, d, dst)
 	case proto.OpGetAllChildrenNumber:
@@ -179,8 +183,9 @@ func (r *Reader) readBody(
 }
 
 // readNode handles the reads of one node that can set a watch (docs/protocol/client.md#reads).
+// lists is nil within a multiRead, whose reply has no [SharedPart].
 func (r *Reader) readNode(
-	c *Client, op proto.OpCode, d *proto.Decoder, dst []byte,
+	c *Client, op proto.OpCode, d *proto.Decoder, dst []byte, lists Lists,
 ) ([]byte, Effect) {
 	var req proto.PathWatchRequest
 	req.Decode(d)
@@ -210,9 +215,9 @@ func (r *Reader) readNode(
 	}
 	switch op {
 	case proto.OpGetData:
-		dst = proto.AppendBuf(dst, n.Data())
+		dst, effect.Shared = appendData(dst, lists, n)
 	case proto.OpGetChildren, proto.OpGetChildren2:
-		dst = r.State.Tree.AppendChildren(dst, n)
+		dst, effect.Shared = r.appendChildren(dst, lists, req.Path, n)
 	}
 	if op != proto.OpGetChildren {
 		var st proto.Stat

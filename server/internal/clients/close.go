@@ -54,6 +54,7 @@ func (o *outbox) closeSending() {
 // o.mu.
 func (o *outbox) release() {
 	o.dead, o.closing, o.out, o.pendingBytes = true, true, nil, 0
+	o.shared = nil
 	o.drained.Broadcast()
 	o.gone.Store(true)
 	o.cancel()

@@ -3,6 +3,7 @@ package clients
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -23,7 +24,7 @@ const (
 //
 //   - the reader of the connection, which may block ([outbox.flush]);
 //   - the loop, which writes only what the socket accepts at once ([outbox.flushOrDefer]);
-//   - a goroutine that continues when the socket was full ([outbox.resume]);
+//   - a goroutine that continues when the socket was full, or a reply is large ([outbox.resume]);
 //   - a goroutine of the [sender], for TLS and for events to many clients.
 type outbox struct {
 	env    *env.Env
@@ -41,14 +42,14 @@ type outbox struct {
 	mu sync.Mutex
 	// drained is signalled when data has been sent, when all requests in flight have been answered,
 	// and when the connection ends.
-	drained       sync.Cond
-	out           []byte // frames that have not been written to the socket
-	pendingBytes  int    // the length of out and of the data that is being written
-	sending       bool
-	hasListBuffer bool // the next buffer that is sent goes to listBuffers
-	flushQueued   bool // a flush with low priority is still to come; see flushLists
-	closing       bool // the connection is to be closed when out is empty
-	dead          bool // the connection has ended; gone is the same for readers without mu
+	drained      sync.Cond
+	out          []byte        // frames that have not been written to the socket
+	shared       []sharedReply // the frames in out that lack a part
+	pendingBytes int           // the size of both, and of the data that is being written
+	sending      bool
+	flushQueued  bool // a flush with low priority is still to come; see flushLists
+	closing      bool // the connection is to be closed when out is empty
+	dead         bool // the connection has ended; gone is the same for readers without mu
 }
 
 func (o *outbox) init(s *sender, nc net.Conn) {
@@ -106,40 +107,42 @@ func (o *outbox) write(try bool) {
 		return
 	}
 	o.sending = true
-	for len(o.out) > 0 && !o.dead {
-		buf := o.out
-		o.out = nil
+	for isFull := false; len(o.out) > 0 && !o.dead; {
+		if try && (isFull || len(o.shared) > 0) {
+			o.env.Go(o.resume)
+			return // sending stays true until resume continues
+		}
+		buf, shared := o.out, o.shared
+		o.out, o.shared = nil, nil
 		o.mu.Unlock()
-		left, err := o.send(buf, try)
-		o.env.Metrics.ResponseBytes.Add(int64(len(buf) - len(left)))
+		done, left, err := o.send(buf, shared, try)
 		o.mu.Lock()
 		if o.dead {
 			break
 		}
-		o.pendingBytes -= len(buf) - len(left)
+		o.pendingBytes -= done
 		if err != nil {
 			o.closeLocked()
 			break
 		}
-		if len(left) > 0 {
-			// The socket is full. New output comes after the rest of this buffer.
-			o.out = append(append(make([]byte, 0, len(left)+len(o.out)), left...), o.out...)
-			o.env.Go(func() { o.resume() })
-			return // sending stays true until resume continues
-		}
-		if o.hasListBuffer {
-			empty := buf[:0]
-			listBuffers.Put(&empty)
-			o.hasListBuffer = false
-		} else {
-			putBuffer(buf)
+		isFull = len(left) > 0
+		if isFull {
+			o.prepend(left)
 		}
 		o.drained.Broadcast()
 	}
 	o.finishFlush()
 }
 
-// resume continues a flush that stopped because the socket was full.
+// prepend puts back what the socket has not accepted. The caller holds o.mu.
+func (o *outbox) prepend(left []byte) {
+	o.out = slices.Concat(left, o.out)
+	for i := range o.shared {
+		o.shared[i].start += len(left)
+	}
+}
+
+// resume continues a flush that stopped because it must not block.
 func (o *outbox) resume() {
 	o.mu.Lock()
 	o.sending = false
@@ -155,13 +158,25 @@ func (o *outbox) finishFlush() {
 	}
 }
 
-// send writes buf to the socket. If try is true, it writes only what the socket accepts at once,
-// and returns the rest.
-func (o *outbox) send(buf []byte, try bool) (left []byte, err error) {
-	if !try {
-		_, err = o.nc.Write(buf)
-		return nil, err
+// send writes buf to the socket, and returns by how much that reduces pendingBytes. If try is true,
+// it writes only what the socket accepts immediately, and returns the rest. It takes ownership of
+// buf.
+func (o *outbox) send(
+	buf []byte, shared []sharedReply, try bool,
+) (done int, left []byte, err error) {
+	switch {
+	case len(shared) > 0:
+		done, err = o.sendShared(buf, shared)
+		return done, nil, err
+	case try:
+		done, err = o.sock.Try(buf)
+	default:
+		done, err = o.nc.Write(buf)
 	}
-	n, err := o.sock.Try(buf)
-	return buf[n:], err
+	o.env.Metrics.ResponseBytes.Add(int64(done))
+	if done < len(buf) {
+		return done, buf[done:], err
+	}
+	putBuffer(buf)
+	return done, nil, err
 }

@@ -105,9 +105,10 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 	answer := o.Reply && o.Op != proto.OpCreateSession
 	if size > 0 {
 		// Thousands of clients can get a few bytes each. Only the first ones get large buffers.
-		if answer && len(flush.high) < maxFreeBuffers/2 {
+		if answer && len(flush.high) < maxInlineConns {
 			c.ensureOut()
 		}
+		c.addShared(len(c.out), o.Shared, sharedSize(o.Shared))
 		c.out = append(c.out, buf[o.Start:o.End]...)
 		c.pendingBytes += size
 	}
@@ -116,10 +117,11 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 
 // recordReply updates the counters and metrics for a reply. The caller holds c.mu.
 func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
+	size := len(frame) + sharedSize(o.Shared)
 	c.traceReply(o, now)
-	c.record(o.Op, o.Xid, o.Zxid, o.At, now, len(frame))
+	c.record(o.Op, o.Xid, o.Zxid, o.At, now, size)
 	c.set.ops.count(o.Op, o.Err)
-	c.sampleReply(o.Op, len(frame))
+	c.sampleReply(o.Op, size)
 	if o.Op == proto.OpCreateSession {
 		c.timeout = proto.Millis(c.rc.Timeout)
 		c.connected <- o.Err == proto.OK

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"runtime"
 	"slices"
 
 	"zebu/internal/sys/turns"
@@ -68,13 +67,13 @@ func (d *directReads) try(req *replica.Request) error {
 			return errMustWait
 		}
 	}
-	if isChildrenRead(req.Op) && d.replica.AnswerSize(req) >= longList {
+	if _, n := findLongList(d.replica, req); n != nil {
 		d.unlock()
-		d.cost += longList
+		d.cost += longListSize
 		if err := d.awaitTurn(); err != nil {
 			return err
 		}
-		err := d.readLongList(req)
+		err := c.readLongList(req)
 		d.waitForOutbox()
 		return err
 	}
@@ -148,7 +147,10 @@ func (c *conn) read(r *replica.Replica, req *replica.Request, now proto.Millis) 
 		// The replica has already removed the connection.
 		return fx
 	}
-	c.recordRead(req, fx.Err, r.Applied(), now, size)
+	shared := sharedSize(fx.Shared)
+	c.pendingBytes += size
+	c.addShared(n, fx.Shared, shared)
+	c.recordRead(req, fx.Err, r.Applied(), now, size+shared)
 	return fx
 }
 
@@ -156,7 +158,6 @@ func (c *conn) read(r *replica.Replica, req *replica.Request, now proto.Millis) 
 func (c *conn) recordRead(
 	req *replica.Request, code proto.ErrCode, z proto.Zxid, now proto.Millis, size int,
 ) {
-	c.pendingBytes += size
 	c.received(1)
 	c.record(req.Op, req.Xid, z, req.At, now, size)
 	c.set.ops.count(req.Op, code)
@@ -196,52 +197,4 @@ func (c *conn) shrinkBeforeWaiting() {
 		c.in = slices.Clone(in)
 		putBuffer(in)
 	}
-}
-
-// longList is the estimated size in bytes from which a list of children is encoded without the
-// state lock. That is 10,000 children.
-const longList = 400_000
-
-func isChildrenRead(op proto.OpCode) bool {
-	return op == proto.OpGetChildren || op == proto.OpGetChildren2 || op == proto.OpFilteredList
-}
-
-// readLongList serves a getChildren request without delaying writes. Events that arrive while it
-// encodes the reply must follow the reply. So it sets c.sending, which keeps other goroutines from
-// sending them. If one of these is sending already, the request is served like any other read.
-func (d *directReads) readLongList(req *replica.Request) error {
-	c := d.c
-	var fx replica.Effect
-	var reply *replica.ChildrenReply
-	var earlier []byte
-	err := c.withWriteLock(req.Op, func(r *replica.Replica) {
-		if !c.sending {
-			reply = r.ReadChildren(&c.rc, req)
-		}
-		if reply != nil {
-			c.sending = true
-			earlier, c.out = c.out, nil
-			return
-		}
-		fx = c.read(r, req, c.env.Now())
-		if fx.Watch.Path != "" {
-			r.Register(&c.rc, fx.Watch)
-		}
-	})
-	if reply == nil {
-		return cmp.Or(err, closeAfter(fx))
-	}
-	// This thread has probably just stopped polling the network. Go wakes another one to do that
-	// only when a goroutine yields. Otherwise no request would be noticed during the encoding.
-	runtime.Gosched()
-	out := reply.Append(append(*listBuffers.Get().(*[]byte), earlier...))
-	c.mu.Lock()
-	if !c.dead {
-		c.recordRead(req, proto.OK, reply.Zxid, c.env.Now(), len(out)-len(earlier))
-		c.out, c.hasListBuffer = append(out, c.out...), true
-	}
-	c.mu.Unlock()
-	d.reading.Pause()
-	c.resume()
-	return nil
 }

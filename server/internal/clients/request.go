@@ -178,10 +178,11 @@ func (c *conn) queueRead(req *replica.Request) bool {
 	}
 	size := 0
 	if req.Op != proto.OpSync && req.Op != proto.OpPing {
-		size = c.set.state.RLock().AnswerSize(req)
+		r := c.set.state.RLock()
+		size = r.AnswerSize(req)
+		_, long := findLongList(r, req)
 		c.set.state.RUnlock()
-		isLongList := isChildrenRead(req.Op) && size >= longList
-		if isLongList || visitsNodes(req.Op) {
+		if long != nil || visitsNodes(req.Op) {
 			return false
 		}
 		// An earlier write may make the node larger.

@@ -325,7 +325,7 @@ func TestOnlyMembersGiveSessionsTheWeightOfLocalOnes(t *testing.T) {
 
 func TestOnlyTheFirstRepliesOfAnIterationGetLargeBuffers(t *testing.T) {
 	withRig(t, func(c *conf.Config) { c.Limits.MaxClientCnxns = 0 }, func(r *rig) {
-		for range maxFreeBuffers {
+		for range 2 * maxInlineConns {
 			r.connect()
 		}
 		r.holdsCommit = true
@@ -338,7 +338,7 @@ func TestOnlyTheFirstRepliesOfAnIterationGetLargeBuffers(t *testing.T) {
 		r.queueOutputs()
 		large := 0
 		r.each(func(c *conn) { large += cap(c.out) / busyReadBuffer })
-		r.equal("large buffers", large, maxFreeBuffers/2)
+		r.equal("large buffers", large, maxInlineConns)
 	})
 }
 

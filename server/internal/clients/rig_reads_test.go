@@ -24,7 +24,7 @@ func listFrame(xid int32, op proto.OpCode, watch bool) []byte {
 
 // makeLongList gives the root so many children that their list is long, and returns their number.
 func (r *rig) makeLongList() int {
-	const children = longList / 40
+	const children = longList
 	create := zktest.Request(0, proto.OpCreate, zktest.Create("/n", proto.PersistentSequential))
 	c := r.connect()
 	c.send(multiFrame(1, proto.OpMulti, slices.Repeat([][]byte{create}, children)...))
@@ -108,11 +108,11 @@ func checkLongListsOfASlowReader(r *rig) {
 	c.send(syncFrame(1))
 	list := listFrame(2, proto.OpGetChildren, true)
 	c.send(slices.Repeat([][]byte{list}, 5)...)
-	r.equal("replies for a client that reads nothing", c.conn().describe().Sent, 5)
+	r.equal("replies for a client that reads nothing", c.conn().describe().Sent, 4)
 	r.connect().send(createFrame(1, "/watched"))
 	open()
 	r.settle()
-	c.want("when it reads", "-2 OK", "1 OK", "2 OK", "2 OK", "-1 OK", "2 OK", "2 OK", "2 OK")
+	c.want("when it reads", "-2 OK", "1 OK", "2 OK", "-1 OK", "2 OK", "2 OK", "2 OK", "2 OK")
 }
 
 func TestOnlyCostlyReadsWaitForATurn(t *testing.T) {

@@ -52,6 +52,7 @@ type Set struct {
 	active        activeConns
 	pauses        pauses
 	backlogBytes  atomic.Int64
+	lists         *sharedLists
 
 	role       atomic.Int32 // the proto.PeerState of a member
 	usesLeases atomic.Bool
@@ -81,7 +82,10 @@ func New(o Options) *Set {
 		ops:       newOpCounters(&o.Env.Metrics.Registry),
 		conns:     map[*conn]struct{}{},
 		past:      newPacketStats(),
+		lists:     new(sharedLists),
 	}
+	s.state.Lock().ShareReplies(s.lists)
+	s.state.Unlock()
 	s.active.on = s.isMember && o.Env.Config.Quorum.FastFailover
 	s.sender = newSender(o.Env, s.admission)
 	s.plain, s.secure = newPorts(o.Env, s.startConn)

@@ -35,6 +35,22 @@ func (f framedTLS) Write(p []byte) (n int, err error) {
 	return n, cmp.Or(err, f.below.endBatch())
 }
 
+// writePieces is Write for frames that span several pieces. No length field may be split.
+func (f framedTLS) writePieces(pieces [][]byte) (sent int64, err error) {
+	left := 0 // of the current frame
+	for _, p := range pieces {
+		for len(p) > 0 && err == nil {
+			if left == 0 {
+				left = 4 + int(binary.BigEndian.Uint32(p))
+			}
+			var n int
+			n, err = f.Conn.Write(p[:min(left, len(p))])
+			p, left, sent = p[n:], left-n, sent+int64(n)
+		}
+	}
+	return sent, err
+}
+
 // firstFrameSize returns the size of the first frame with its length field, but at most len(p).
 func firstFrameSize(p []byte) int {
 	if len(p) < 4 {
