@@ -13,7 +13,6 @@ import (
 	"zebu/server/internal/delay"
 	"zebu/server/internal/health"
 	"zebu/server/internal/links"
-	"zebu/transport"
 	"zebu/zab"
 )
 
@@ -53,6 +52,8 @@ type ensemble struct {
 	timer  *time.Timer
 	wakeAt proto.Millis // when the timer fires; 0 if it is not set
 	open   bool         // new connections are let through
+	// ignoresLinks says that the loop waits for a disk, and not for packets.
+	ignoresLinks bool
 
 	// txns is the number of applied transactions when that was last checked, and logged the bytes
 	// written since then. They show when a snapshot is due.
@@ -100,11 +101,12 @@ func (e *ensemble) start(ctx context.Context) error {
 	return e.runMember()
 }
 
-// iterate waits for an input and handles it, unless ctx ends. While it waits, the readers of links
+// iterate waits for an input and handles it, unless ctx ends. While it waits, other goroutines
 // may run iterations; see [links.Inbox].
 func (e *ensemble) iterate(ctx context.Context) (stopped bool, err error) {
 	events, votes := e.fromLinks.Events(), e.links.ElectionWoken()
-	if e.diskIsBehind() {
+	e.ignoresLinks = e.diskIsBehind()
+	if e.ignoresLinks {
 		events = nil
 	}
 	input := func() error { return nil } // every iteration takes the requests and the votes
@@ -182,14 +184,6 @@ func (e *ensemble) handle(input func() error) error {
 	e.answerReady()
 	e.finish(e.waitsForDisk(behind))
 	return nil
-}
-
-// handleInline runs an iteration in the reader of a link; see [links.Inbox].
-func (e *ensemble) handleInline(ev transport.LinkEvent) (bool, error) {
-	if !e.member.Serving() || e.diskIsBehind() {
-		return false, nil
-	}
-	return true, e.handle(func() error { e.links.Receive(&ev); return nil })
 }
 
 // runMember lets the member run until only further input or time can change anything.

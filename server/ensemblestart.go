@@ -62,6 +62,7 @@ func newEnsemble(l *loop, o ensembleOptions) (*ensemble, error) {
 		voting:  newVotingState(l.env, &o.disk),
 	}
 	e.fromLinks = links.NewInbox(l.in.Wake, e.handleInline)
+	l.in.RunInline, l.writer.finishInline = e.tryRequests, e.tryLogJob
 	e.links = links.New(links.Options{
 		Env:        l.env,
 		Member:     e.member,

@@ -174,6 +174,13 @@ func (q *logQueue) idle() bool {
 	return q.inFlight == 0 && q.current.Len() == 0
 }
 
+// hasOneJob reports whether the job of the log writer is the only one in flight.
+func (q *logQueue) hasOneJob() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.inFlight == 1
+}
+
 // rollLog starts a new log file with the next batch.
 func (q *logQueue) rollLog() {
 	q.mu.Lock()

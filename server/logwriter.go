@@ -23,6 +23,8 @@ type logWriter struct {
 	// finished returns the jobs to the loop. It has room for all batches, so that the log writer
 	// need not wait for the loop.
 	finished chan logJob
+	// finishInline tries to handle a finished job in place of the loop. Only a member has it.
+	finishInline func(logJob) bool
 	// slowSyncs counts the syncs that took longer than fsync.warningthresholdms.
 	slowSyncs atomic.Int64
 	// advanced is set after each sync of the log and each other job. A member's loop clears it.
@@ -50,11 +52,23 @@ func (w *logWriter) run() {
 		default:
 			job.err = w.append(&job)
 		}
-		w.finished <- job
+		w.finish(job)
 		if job.err != nil {
 			return
 		}
 	}
+}
+
+// maxInlineTxns is the size of the largest batch that the log writer finishes itself.
+const maxInlineTxns = 16
+
+// finish reports the result of a job.
+func (w *logWriter) finish(job logJob) {
+	isSmall := job.err == nil && job.batch != nil && job.batch.Len() <= maxInlineTxns
+	if isSmall && w.finishInline != nil && w.queue.hasOneJob() && w.finishInline(job) {
+		return
+	}
+	w.finished <- job
 }
 
 // call runs the function of a job.

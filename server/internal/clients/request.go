@@ -162,7 +162,11 @@ func (c *conn) submitBatch() error {
 	}
 	c.set.admission.addInFlight(c)
 	c.countReceived(int64(len(c.batch.items)))
-	if !c.set.inbox.Push(c.batch.items) {
+	push := c.set.inbox.Push
+	if c.set.admission.inflight.Load() == 1 {
+		push = c.set.inbox.PushAndRun // there is nothing to batch this request with
+	}
+	if !push(c.batch.items) {
 		return errClose
 	}
 	return nil

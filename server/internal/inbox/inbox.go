@@ -32,6 +32,10 @@ type Item struct {
 // limited. A full inbox applies backpressure: the readers wait and do not read their sockets, so
 // that TCP slows the clients down.
 type Inbox struct {
+	// RunInline tries to run an iteration of the loop in the calling goroutine. It is optional, and
+	// must be set before the first push.
+	RunInline func() bool
+
 	mu     sync.Mutex
 	room   sync.Cond
 	items  []Item
@@ -58,7 +62,13 @@ func New() *Inbox {
 
 // Push adds items. It copies their bodies, so that the caller can reuse them. It returns false if
 // the loop has ended.
-func (in *Inbox) Push(items []Item) bool {
+func (in *Inbox) Push(items []Item) bool { return in.push(items, nil) }
+
+// PushAndRun is like Push, but may handle the items in place of the loop. The caller must hold no
+// lock.
+func (in *Inbox) PushAndRun(items []Item) bool { return in.push(items, in.RunInline) }
+
+func (in *Inbox) push(items []Item, run func() bool) bool {
 	in.mu.Lock()
 	for !in.closed && (len(in.items) > MaxItems || len(in.arena) > maxBytes) {
 		in.room.Wait()
@@ -78,7 +88,7 @@ func (in *Inbox) Push(items []Item) bool {
 	}
 	first := len(in.items) == len(items)
 	in.mu.Unlock()
-	if first {
+	if first && (run == nil || !run()) {
 		in.Wake()
 	}
 	return true

@@ -19,13 +19,13 @@ const (
 
 // Inbox passes the events of quorum links to the loop.
 //
-// While the loop waits for input, the reader of a link may run one iteration in its place. That
-// saves a switch between threads for each packet. That matters for a client with one write at a
-// time.
+// While the loop waits for input, the goroutine that has a small input may run one iteration in its
+// place: the reader of a link or of a client connection, or the log writer. That saves a switch
+// between threads, which matters for a client with few writes in flight.
 //
 // This is the only place where the loop's state passes to another goroutine. Whoever holds mu owns
-// that state. Readers never wait for mu. An iteration must never wait for the reader of a link,
-// because it may be running in that goroutine.
+// that state. Only the loop waits for mu. An iteration must never wait for one of these goroutines,
+// because it may be running in it.
 type Inbox struct {
 	events chan transport.LinkEvent
 	// pending counts the events that have arrived and have not been handled. It includes one that
@@ -128,15 +128,22 @@ func (in *Inbox) HandleEvent(ev transport.LinkEvent, closed <-chan struct{}) {
 	}
 }
 
-func (in *Inbox) tryInline(ev transport.LinkEvent) (handled bool) {
-	if n := len(ev.Packets); n == 0 || n > inlinePackets || !in.mu.TryLock() {
+func (in *Inbox) tryInline(ev transport.LinkEvent) bool {
+	n := len(ev.Packets)
+	return n > 0 && n <= inlinePackets && in.TryRun(func() (bool, error) { return in.inline(ev) })
+}
+
+// TryRun calls iterate in place of the loop, if that is waiting for input. It returns false if the
+// input is left to the loop.
+func (in *Inbox) TryRun(iterate func() (bool, error)) (handled bool) {
+	if !in.mu.TryLock() {
 		return false
 	}
 	defer in.mu.Unlock()
 	if in.err != nil {
 		return false
 	}
-	handled, in.err = in.inline(ev)
+	handled, in.err = iterate()
 	if in.err != nil {
 		in.wake()
 	}
