@@ -5,7 +5,7 @@ const (
 	alwaysReloads = "has no effect: zebu always uses the current certificate files"
 	noReverse     = "has no effect: zebu never looks up the names of addresses"
 	noTimers      = "has no effect: zebu forms batches without timers"
-	noCache       = "has no effect: zebu has no response cache"
+	noCache       = "has no effect: zebu shares large responses automatically"
 	noPipeline    = "has no effect: it configures ZooKeeper's internal threads, queues and buffers"
 	noWatchPool   = "has no effect: it configures a watch manager of ZooKeeper"
 	noStalls      = "has no effect: requests wait without polling, and those of closed " +

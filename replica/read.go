@@ -20,8 +20,8 @@ func (r *Replica) Read(c *Conn, req *Request, dst []byte) ([]byte, Effect) {
 	return dst, Effect{Err: e.Err, Watch: Watch(e.Watch), Close: e.Close, Shared: e.Shared}
 }
 
-// ShareReplies makes reads leave large values and lists out of their replies, and return them as a
-// [SharedPart]. It needs exclusive access to the state.
+// ShareReplies makes reads leave large values and lists out of their replies, and return them as
+// [SharedParts]. It needs exclusive access to the state.
 func (r *Replica) ShareReplies(lists reads.Lists) { r.reader.Lists = lists }
 
 // ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.

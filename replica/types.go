@@ -29,8 +29,8 @@ type (
 	Conn conns.Conn
 	// Watch is a one-shot watch that a read sets.
 	Watch reads.Watch
-	// SharedPart is a large value or list of children that the sender inserts into a reply.
-	SharedPart = reads.SharedPart
+	// SharedParts are the large values and lists that the sender inserts into a reply.
+	SharedParts = reads.SharedParts
 	// ChildrenReply is the reply to a getChildren request, not yet encoded.
 	ChildrenReply reads.ChildrenReply
 	// Image is the tree and the sessions at exactly one zxid. It never changes.
@@ -82,7 +82,7 @@ type Output struct {
 	Err        proto.ErrCode
 	At         proto.Millis
 	Zxid       proto.Zxid
-	Shared     *SharedPart // see [Replica.ShareReplies]
+	Shared     *SharedParts // see [Replica.ShareReplies]
 }
 
 // Effect is what a read causes besides its reply.
@@ -91,7 +91,7 @@ type Effect struct {
 	Watch Watch // must be registered before the state lock is released
 	Close bool  // the connection ends after the reply
 
-	Shared *SharedPart // see [Replica.ShareReplies]
+	Shared *SharedParts // see [Replica.ShareReplies]
 }
 
 func (c *Conn) part() *conns.Conn { return (*conns.Conn)(c) }

@@ -29,8 +29,8 @@
 // If the log writer is idle and the batch has only a few transactions, a standalone server's loop
 // writes the batch itself. Under light load that is faster than two switches between goroutines. A
 // member's loop never writes or syncs a file, because it must keep time. While it is idle, the
-// reader of a quorum link runs an iteration for a few packets itself. A lock ensures that only one
-// goroutine acts as the loop at a time (links.Inbox).
+// goroutine that has a few packets, a small durable batch or a lone request runs the iteration
+// itself. A lock ensures that only one goroutine acts as the loop at a time (links.Inbox).
 //
 // On Linux the snapshot writer runs with low priority and has at most 2 MiB on their way to the
 // disk, so that a sync of the log never waits long.
@@ -47,8 +47,9 @@
 //
 // Replies and watch events enter the outbox while the state lock is held. So a client gets the
 // event of a watch before it can read the newer data, and the reply that sets a watch before the
-// watch's event. A very long list of children is encoded after the lock is released, from an
-// immutable image. The connection sends nothing meanwhile.
+// watch's event. A large value or list of children is not copied into the outbox: all replies refer
+// to one immutable copy ([replica.SharedParts]). A very long list is encoded after the lock is
+// released, from an image of the tree.
 //
 // # Progress
 //

@@ -28,3 +28,22 @@ func TestNoWriteAfterFailedTruncation(t *testing.T) {
 	assert.False(t, ok, "still skipping, or more jobs than there were")
 	assert.False(t, w.queue.skipBatches, "still skipping, or more jobs than there were")
 }
+
+func TestInlineBatchDoesNotOvertakeAnEarlierJob(t *testing.T) {
+	w := newLogWriter(env.New(nil, nil, nil))
+	w.finishInline = func(logJob) bool { return true }
+	finishBatch := func() {
+		w.queue.current.Add(1, []byte("transaction"))
+		job, _ := w.queue.next()
+		w.finish(job)
+		w.queue.finishBatch(job.batch)
+	}
+	finishBatch()
+	assert.Empty(t, w.finished, "a lone batch is finished inline")
+
+	w.queue.enqueueFunc(func() error { return nil }, nil)
+	epoch, _ := w.queue.next()
+	w.finish(epoch)
+	finishBatch()
+	assert.Len(t, w.finished, 2, "both jobs go to the loop")
+}

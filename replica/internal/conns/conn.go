@@ -72,7 +72,7 @@ type Output struct {
 	Err        proto.ErrCode
 	At         proto.Millis
 	Zxid       proto.Zxid
-	Shared     *reads.SharedPart // is missing from the bytes; nil if they are complete
+	Shared     *reads.SharedParts // missing from the bytes; nil if they are complete
 }
 
 // Busy reports whether the connection has unfinished writes, or reads that wait for them.

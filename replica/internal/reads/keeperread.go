@@ -28,8 +28,6 @@ type keeperRead struct {
 	d    *proto.Decoder
 	buf  []byte
 	end  int // the greatest allowed length of buf
-
-	lists Lists // nil within a multiRead
 }
 
 // readKeeper handles the reads that only Keeper has, or that differ from ZooKeeper's.
@@ -50,7 +48,6 @@ func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byt
 	case proto.OpMultiRead:
 		effect = k.multi()
 	case proto.OpFilteredList, proto.OpListWithData, proto.OpListRecursive:
-		k.lists = r.Lists
 		effect = k.single(op)
 	default:
 		effect = Effect{Err: proto.ErrUnimplemented, Close: true}
@@ -62,7 +59,7 @@ func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byt
 func (k *keeperRead) single(op proto.OpCode) (effect Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
-		k.buf, effect = k.r.readNode(&k.c, op, k.d, k.buf, nil)
+		k.buf, effect = k.r.readNode(&k.c, op, k.d, k.buf)
 	case proto.OpFilteredList, proto.OpListWithData:
 		effect = k.list(op)
 	case proto.OpListRecursive:
@@ -98,9 +95,11 @@ func (k *keeperRead) multi() (all Effect) {
 		at := len(k.buf)
 		k.buf = result.Append(k.buf)
 		effect := k.single(h.Op)
-		if effect.Err == proto.ErrMarshalling {
-			return effect
+		k.end -= effect.Shared.Size()
+		if effect.Err == proto.ErrMarshalling || k.tooLarge() {
+			return fail(proto.ErrMarshalling)
 		}
+		all.Shared = all.Shared.join(effect.Shared)
 		result.Err = effect.Err
 		if result.Err != proto.OK {
 			k.buf = result.Append(k.buf[:at])
@@ -154,7 +153,7 @@ func (k *keeperRead) list(op proto.OpCode) Effect {
 	var children []*znode.Node
 	var effect Effect
 	if kind == allChildren && !withStat && !withData {
-		k.buf, effect.Shared = k.r.appendChildren(k.buf, k.lists, path, parent)
+		k.buf, effect.Shared = k.r.appendChildren(k.buf, path, parent)
 	} else {
 		if children, err = k.filter(parent, kind); err != proto.OK {
 			return fail(err)

@@ -90,15 +90,16 @@ const maxMultiRead = 64 << 20
 // (docs/protocol/client.md#multi). It ignores their watch flags. If the answer is larger than
 // maxMultiRead, it returns a marshalling error. No known client would accept such an answer.
 func (r *Reader) multiRead(c *Client, d *proto.Decoder, dst []byte) ([]byte, Effect) {
-	start := len(dst)
+	end := len(dst) + maxMultiRead
+	var all Effect
 	for {
 		var h proto.MultiHeader
 		h.Decode(d)
-		if d.Err() != nil || len(dst)-start > maxMultiRead {
+		if d.Err() != nil || len(dst) > end {
 			return dst, fail(proto.ErrMarshalling)
 		}
 		if h.Done {
-			return requests.AppendMultiEnd(dst), Effect{}
+			return requests.AppendMultiEnd(dst), all
 		}
 		if h.Op != proto.OpGetData && h.Op != proto.OpGetChildren {
 			return dst, fail(proto.ErrMarshalling)
@@ -106,9 +107,11 @@ func (r *Reader) multiRead(c *Client, d *proto.Decoder, dst []byte) ([]byte, Eff
 		at := len(dst)
 		ok := proto.MultiHeader{Op: h.Op}
 		var effect Effect
-		dst, effect = r.readNode(c, h.Op, d, ok.Append(dst), nil)
+		dst, effect = r.readNode(c, h.Op, d, ok.Append(dst))
 		switch effect.Err {
 		case proto.OK:
+			end -= effect.Shared.Size()
+			all.Shared = all.Shared.join(effect.Shared)
 		case proto.ErrMarshalling:
 			return dst, effect
 		default:

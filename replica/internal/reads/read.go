@@ -20,7 +20,7 @@ type Reader struct {
 	Options znode.Options
 	// KeeperWrites says that every server that may lead can plan the writes of Keeper's dialect.
 	KeeperWrites bool
-	// Lists is nil if replies have no [SharedPart].
+	// Lists is nil if replies have no [SharedParts].
 	Lists Lists
 }
 
@@ -48,7 +48,7 @@ type Effect struct {
 	Watch Watch // must be registered before the state lock is released
 	Close bool  // the connection ends after the reply
 
-	Shared *SharedPart // is missing from the reply; nil if that is complete
+	Shared *SharedParts // missing from the reply; nil if that is complete
 }
 
 // Exclusive reports whether an operation changes the watch registry in such a way that
@@ -147,6 +147,7 @@ func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Eff
 		dst = requests.AppendReplyHeader(dst[:start], req.Xid, z, effect.Err)
 	}
 	requests.EndFrame(dst, start)
+	effect.Shared.rebase(start)
 	return dst, effect
 }
 
@@ -158,7 +159,7 @@ func (r *Reader) readBody(
 ) ([]byte, Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
-		return r.readNode(c, op, d, dst, r.Lists)
+		return r.readNode(c, op, d, dst)
 	case proto.OpGetACL:
 		return r.getACL(c, d, dst)
 	case proto.OpGetAllChildrenNumber:
@@ -183,9 +184,8 @@ func (r *Reader) readBody(
 }
 
 // readNode handles the reads of one node that can set a watch (docs/protocol/client.md#reads).
-// lists is nil within a multiRead, whose reply has no [SharedPart].
 func (r *Reader) readNode(
-	c *Client, op proto.OpCode, d *proto.Decoder, dst []byte, lists Lists,
+	c *Client, op proto.OpCode, d *proto.Decoder, dst []byte,
 ) ([]byte, Effect) {
 	var req proto.PathWatchRequest
 	req.Decode(d)
@@ -215,9 +215,9 @@ func (r *Reader) readNode(
 	}
 	switch op {
 	case proto.OpGetData:
-		dst, effect.Shared = appendData(dst, lists, n)
+		dst, effect.Shared = r.appendData(dst, n)
 	case proto.OpGetChildren, proto.OpGetChildren2:
-		dst, effect.Shared = r.appendChildren(dst, lists, req.Path, n)
+		dst, effect.Shared = r.appendChildren(dst, req.Path, n)
 	}
 	if op != proto.OpGetChildren {
 		var st proto.Stat

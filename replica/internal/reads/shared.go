@@ -1,6 +1,8 @@
 package reads
 
 import (
+	"cmp"
+
 	"zebu/proto"
 	"zebu/znode"
 )
@@ -9,41 +11,67 @@ import (
 // smaller one costs less than sending it separately.
 const minShared = 32 << 10
 
-// SharedPart is a large value or list of children that has been left out of a reply, so that all
-// replies can refer to one copy. The sender inserts it, and adds its size to the frame's length.
-// Everything else is done per request: the ACL check, the watch, the header and the Stat.
-type SharedPart struct {
-	// Offset is the position of the part, counted from the end of the reply header.
+// SharedParts are the large values and lists of children that have been left out of a reply, so
+// that all replies can refer to one copy. The sender inserts them, and adds their size to the
+// frame's length. The ACL check, the watch, the header and the Stat are never shared.
+type SharedParts []sharedPart
+
+type sharedPart struct {
+	// Offset is the position in the frame, not counting other parts.
 	Offset int
 	// Bytes returns the part, which never changes. It needs no access to the state.
 	Bytes func() []byte
 }
 
-// Lists encodes large lists of children. It must be safe for concurrent use.
-type Lists interface {
-	// Share returns the current children of n, the node at path, as a Jute vector.
-	Share(tree *znode.Tree, path string, n *znode.Node) *SharedPart
+// Size returns the size of all parts in bytes. s may be nil.
+func (s *SharedParts) Size() (size int) {
+	if s != nil {
+		for _, part := range *s {
+			size += len(part.Bytes())
+		}
+	}
+	return size
 }
 
-// appendData appends the data of n. Large data is returned instead, unless lists is nil.
-func appendData(dst []byte, lists Lists, n *znode.Node) ([]byte, *SharedPart) {
+// join appends other to s. Either may be nil.
+func (s *SharedParts) join(other *SharedParts) *SharedParts {
+	if s == nil || other == nil {
+		return cmp.Or(s, other)
+	}
+	*s = append(*s, *other...)
+	return s
+}
+
+// rebase turns offsets in the buffer into offsets in the frame that begins at start.
+func (s *SharedParts) rebase(start int) {
+	for i := 0; s != nil && i < len(*s); i++ {
+		(*s)[i].Offset -= start
+	}
+}
+
+// Lists encodes large lists of children. It must be safe for concurrent use.
+type Lists interface {
+	// Share provides the current children of n, the node at path, as a Jute vector.
+	Share(tree *znode.Tree, path string, n *znode.Node) func() []byte
+}
+
+// appendData appends the data of n, or returns it as a shared part.
+func (r *Reader) appendData(dst []byte, n *znode.Node) ([]byte, *SharedParts) {
 	data := n.Data() // a write replaces these bytes, and never changes them
-	if lists == nil || len(data) < minShared {
+	if r.Lists == nil || len(data) < minShared {
 		return proto.AppendBuf(dst, data), nil
 	}
-	part := &SharedPart{Offset: 4, Bytes: func() []byte { return data }}
-	return proto.AppendInt32(dst, int32(len(data))), part
+	dst = proto.AppendInt32(dst, int32(len(data)))
+	return dst, &SharedParts{{len(dst), func() []byte { return data }}}
 }
 
 // appendChildren is like appendData for the children of n, the node at path.
-func (r *Reader) appendChildren(
-	dst []byte, lists Lists, path string, n *znode.Node,
-) ([]byte, *SharedPart) {
+func (r *Reader) appendChildren(dst []byte, path string, n *znode.Node) ([]byte, *SharedParts) {
 	tree := r.State.Tree
-	if lists == nil || r.listSize(n) < minShared {
+	if r.Lists == nil || r.listSize(n) < minShared {
 		return tree.AppendChildren(dst, n), nil
 	}
-	return dst, lists.Share(tree, path, n)
+	return dst, &SharedParts{{len(dst), r.Lists.Share(tree, path, n)}}
 }
 
 // listSize returns the encoded size of the names of n's children. It is exact below minShared, and

@@ -7,7 +7,6 @@ import (
 	"weak"
 
 	"zebu/proto"
-	"zebu/replica"
 	"zebu/znode"
 )
 
@@ -16,8 +15,13 @@ import (
 // outbox.
 type sharedLists struct {
 	mu    sync.Mutex
-	parts map[listVersion]weak.Pointer[replica.SharedPart]
+	lists map[listVersion]weak.Pointer[encodedList]
 }
+
+// encodedList is one version of a list. A method value of it keeps it in [sharedLists].
+type encodedList struct{ encode func() []byte }
+
+func (e *encodedList) bytes() []byte { return e.encode() }
 
 // listVersion identifies the children of a node at one time. Each creation or deletion of a child
 // changes it, so nothing has to be invalidated.
@@ -29,55 +33,53 @@ type listVersion struct {
 }
 
 // Share returns the encoded children of n. The caller holds the state lock.
-func (l *sharedLists) Share(tree *znode.Tree, path string, n *znode.Node) *replica.SharedPart {
-	part, isNew := l.find(tree, path, n, func() func() []byte {
+func (l *sharedLists) Share(tree *znode.Tree, path string, n *znode.Node) func() []byte {
+	list, isNew := l.find(tree, path, n, func() func() []byte {
 		return func() []byte { return encodeChildren(tree, n) }
 	})
 	if isNew {
-		part.Bytes() // before the tree can change
+		list.encode() // before the tree can change
 	}
-	return part
+	return list.bytes
 }
 
 // shareLazily is like Share, but leaves the encoding to the first user of the result. The caller
 // holds the state lock for writing.
-func (l *sharedLists) shareLazily(
-	tree *znode.Tree, path string, n *znode.Node,
-) *replica.SharedPart {
-	part, _ := l.find(tree, path, n, func() func() []byte {
-		list := tree.ChildList(n)
-		return func() []byte { return list.Append(nil) }
+func (l *sharedLists) shareLazily(tree *znode.Tree, path string, n *znode.Node) *encodedList {
+	list, _ := l.find(tree, path, n, func() func() []byte {
+		children := tree.ChildList(n)
+		return func() []byte { return children.Append(nil) }
 	})
-	return part
+	return list
 }
 
-// find returns the part for the current children of n. It calls newEncoder if there is none yet.
+// find returns the list for the current children of n. It calls newEncoder if there is none yet.
 func (l *sharedLists) find(
 	tree *znode.Tree, path string, n *znode.Node, newEncoder func() func() []byte,
-) (part *replica.SharedPart, isNew bool) {
+) (list *encodedList, isNew bool) {
 	var stat proto.Stat
 	tree.Stat(n, &stat)
 	version := listVersion{tree, path, stat.Czxid, stat.Pzxid, stat.Cversion, stat.NumChildren}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if part := l.parts[version].Value(); part != nil {
-		return part, false
+	if list := l.lists[version].Value(); list != nil {
+		return list, false
 	}
-	if l.parts == nil {
-		l.parts = map[listVersion]weak.Pointer[replica.SharedPart]{}
+	if l.lists == nil {
+		l.lists = map[listVersion]weak.Pointer[encodedList]{}
 	}
 	version.path = strings.Clone(path) // it points into the request
-	part = &replica.SharedPart{Bytes: sync.OnceValue(newEncoder())}
-	l.parts[version] = weak.Make(part)
-	runtime.AddCleanup(part, l.forget, version)
-	return part, true
+	list = &encodedList{sync.OnceValue(newEncoder())}
+	l.lists[version] = weak.Make(list)
+	runtime.AddCleanup(list, l.forget, version)
+	return list, true
 }
 
 func (l *sharedLists) forget(version listVersion) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.parts[version].Value() == nil {
-		delete(l.parts, version)
+	if l.lists[version].Value() == nil {
+		delete(l.lists, version)
 	}
 }
 

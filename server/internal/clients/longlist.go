@@ -53,7 +53,7 @@ func (c *conn) readLongList(req *replica.Request) error {
 		// This thread has probably just stopped polling the network. Go wakes another one for that
 		// only when a goroutine yields. Otherwise no request would be noticed during the encoding.
 		runtime.Gosched()
-		size += sharedSize(fx.Shared)
+		size += fx.Shared.Size()
 		c.mu.Lock()
 		c.recordRead(req, fx.Err, zxid, c.env.Now(), size)
 		c.mu.Unlock()

@@ -108,7 +108,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 		if answer && len(flush.high) < maxInlineConns {
 			c.ensureOut()
 		}
-		c.addShared(len(c.out), o.Shared, sharedSize(o.Shared))
+		c.addShared(len(c.out), o.Shared, o.Shared.Size())
 		c.out = append(c.out, buf[o.Start:o.End]...)
 		c.pendingBytes += size
 	}
@@ -117,7 +117,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 
 // recordReply updates the counters and metrics for a reply. The caller holds c.mu.
 func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
-	size := len(frame) + sharedSize(o.Shared)
+	size := len(frame) + o.Shared.Size()
 	c.traceReply(o, now)
 	c.record(o.Op, o.Xid, o.Zxid, o.At, now, size)
 	c.set.ops.count(o.Op, o.Err)

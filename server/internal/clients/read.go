@@ -147,7 +147,7 @@ func (c *conn) read(r *replica.Replica, req *replica.Request, now proto.Millis) 
 		// The replica has already removed the connection.
 		return fx
 	}
-	shared := sharedSize(fx.Shared)
+	shared := fx.Shared.Size()
 	c.pendingBytes += size
 	c.addShared(n, fx.Shared, shared)
 	c.recordRead(req, fx.Err, r.Applied(), now, size+shared)

@@ -9,29 +9,17 @@ import (
 	"zebu/replica"
 )
 
-// replyHeaderSize is the size of a frame's length and its reply header.
-const replyHeaderSize = 4 + 16
-
-// sharedReply is a frame in an outbox whose large part is not copied into it.
+// sharedReply is a frame in an outbox whose large parts are not copied into it.
 type sharedReply struct {
 	start int // of the frame in outbox.out
-	part  *replica.SharedPart
-	size  int // what the part counts in outbox.pendingBytes
+	parts *replica.SharedParts
+	size  int // what the parts count in outbox.pendingBytes
 }
 
-// sharedSize returns the size of a part, or 0 for nil.
-func sharedSize(part *replica.SharedPart) int {
-	if part == nil {
-		return 0
-	}
-	return len(part.Bytes())
-}
-
-// addShared records that the frame at start lacks a part, unless that is nil. The caller holds
-// o.mu.
-func (o *outbox) addShared(start int, part *replica.SharedPart, size int) {
-	if part != nil {
-		o.shared = append(o.shared, sharedReply{start, part, size})
+// addShared records that the frame at start lacks parts, if there are any. The caller holds o.mu.
+func (o *outbox) addShared(start int, parts *replica.SharedParts, size int) {
+	if parts != nil {
+		o.shared = append(o.shared, sharedReply{start, parts, size})
 		o.pendingBytes += size
 	}
 }
@@ -43,11 +31,12 @@ func (o *outbox) sendShared(pooled []byte, shared []sharedReply) (done int, err 
 	putBuffer(pooled)
 	pieces, from := make(net.Buffers, 0, 2*len(shared)+1), 0
 	for _, r := range shared {
-		part, length := r.part.Bytes(), buf[r.start:]
-		binary.BigEndian.PutUint32(length, binary.BigEndian.Uint32(length)+uint32(len(part)))
-		at := r.start + replyHeaderSize + r.part.Offset
-		pieces = append(pieces, buf[from:at], part)
-		from = at
+		length := buf[r.start:]
+		binary.BigEndian.PutUint32(length, binary.BigEndian.Uint32(length)+uint32(r.parts.Size()))
+		for _, part := range *r.parts {
+			at := r.start + part.Offset
+			pieces, from = append(pieces, buf[from:at], part.Bytes()), at
+		}
 		done += r.size
 	}
 	if from < len(buf) {

@@ -223,6 +223,26 @@ func TestOneFrameInEachRecord(t *testing.T) {
 	}
 }
 
+func TestNoRecordContinuesAfterASharedReply(t *testing.T) {
+	r := startTLSServer(t, nil).user("alice")
+	r.Must(1, proto.OpSetData, zktest.Set("/", make([]byte, 40_000)))
+	large := zktest.Request(2, proto.OpGetData, zktest.Read("/", false))
+	small := zktest.Request(3, proto.OpExists, zktest.Read("/", false))
+	requests := [][]byte{small, large, small, small, large, large, small}
+	r.Send(requests...)
+	record := make([]byte, 1<<16)
+	for i := range requests {
+		size, err := r.Conn.Read(record)
+		d := proto.NewDecoder(record)
+		left := 4 + int(d.Int32()) - size
+		for ; left > 0 && err == nil; left -= size {
+			size, err = r.Conn.Read(record)
+		}
+		require.NoError(t, err)
+		require.Zero(t, left, "reply %d", i)
+	}
+}
+
 // TestFourLetterWordsOverTLS checks that the answer arrives complete, and then the end.
 func TestFourLetterWordsOverTLS(t *testing.T) {
 	s := startTLSServer(t, nil)

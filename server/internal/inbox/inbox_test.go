@@ -53,3 +53,14 @@ func TestCloseEndsTheWaitForRoom(t *testing.T) {
 		}
 	})
 }
+
+func TestLoopIsWokenUnlessTheReaderHasRunIt(t *testing.T) {
+	for _, ran := range []bool{false, true} {
+		in := New()
+		in.RunInline = func() bool { return ran }
+		in.PushAndRun([]Item{{}})
+		if woken := len(in.Woken()) > 0; woken == ran {
+			t.Errorf("ran inline: %t, woken: %t; want exactly one", ran, woken)
+		}
+	}
+}
