@@ -202,7 +202,7 @@ release-check: build ## run the long tests that CI leaves out; takes about an ho
 
 # The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
 BENCH ?= compare ensemble release tls large etcd ranges store hugestore steady kubernetes abuse \
-	hugerequest recovery backup
+	hugerequest recovery backup fleet readers
 bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 

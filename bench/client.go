@@ -189,15 +189,20 @@ func (c *conn) checkReply(frame []byte) (code proto.ErrCode, isReply bool, err e
 // record is the body of a request.
 type record interface{ Append([]byte) []byte }
 
-// call sends one request and waits for its reply. The body is valid until the next use of c.
-func (c *conn) call(op proto.OpCode, req record) (body []byte, code proto.ErrCode, err error) {
+// send writes one request without waiting for the reply.
+func (c *conn) send(op proto.OpCode, req record) error {
 	mark := c.begin(op)
 	c.out = req.Append(c.out)
 	c.end(mark)
 	if err := c.nc.SetDeadline(time.Now().Add(callTimeout)); err != nil {
-		return nil, 0, err
+		return err
 	}
-	if err := c.flush(); err != nil {
+	return c.flush()
+}
+
+// call sends one request and waits for its reply. The body is valid until the next use of c.
+func (c *conn) call(op proto.OpCode, req record) (body []byte, code proto.ErrCode, err error) {
+	if err := c.send(op, req); err != nil {
 		return nil, 0, err
 	}
 	for {

@@ -5,6 +5,8 @@
 //	go run ./bench compare                         zebu and Apache ZooKeeper; make bench
 //	go run ./bench compare --quick                 the same with small sizes, as a smoke test
 //	go run ./bench ensemble                        ensembles of three servers
+//	go run ./bench fleet                           large Dubbo and Kafka installations
+//	go run ./bench readers                         memory while slow clients read the same data
 //	go run ./bench release                         gets and sets, beside a released version
 //	go run ./bench recovery                        time without writes after the leader was killed
 //	go run ./bench failover                        what clients see of one fault; make failover
@@ -65,7 +67,7 @@ func main() {
 	cmd.AddCommand(largeCommand(), probeCommand(), kubernetesCommand(), tlsCommand(),
 		backupCommand(), abuseCommand())
 	cmd.AddCommand(rangesCommand(), storeCommand(), hugeStoreCommand(), steadyCommand())
-	cmd.AddCommand(releaseCommand(), hugeRequestCommand())
+	cmd.AddCommand(releaseCommand(), hugeRequestCommand(), fleetCommand(), readersCommand())
 	cmd.AddCommand(failoverCommands()...)
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()

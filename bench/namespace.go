@@ -1,0 +1,27 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"slices"
+)
+
+const namespaceVariable = "ZEBU_BENCH_NAMESPACE"
+
+func inNamespace() bool { return os.Getenv(namespaceVariable) != "" }
+
+// runInNamespace runs this command again with the socket buffers of a real network. Those of the
+// loopback interface would take a whole large reply, and so hide the server's memory use.
+func (r *runner) runInNamespace(ctx context.Context, zebu string) error {
+	const script = `ip link set lo up mtu 1500
+		echo 4096 16384 131072 >/proc/sys/net/ipv4/tcp_wmem
+		echo 4096 131072 131072 >/proc/sys/net/ipv4/tcp_rmem
+		exec "$@"`
+	args := slices.Concat([]string{"-rn", "sh", "-ec", script, "sh"}, os.Args,
+		[]string{"--zebu", zebu, "--dir", r.tempDir})
+	cmd := exec.CommandContext(ctx, "unshare", args...)
+	cmd.Env = append(os.Environ(), namespaceVariable+"=1")
+	cmd.Stdout, cmd.Stderr = r.stdout, r.progress
+	return cmd.Run()
+}
