@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"sync/atomic"
 	"unsafe"
+	"weak"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -56,9 +57,18 @@ const (
 
 // encodings caches the encoded bytes of recent slices of events. Thus events for many watches are
 // encoded only once, or a few times if several streams need them at the same time. The cache holds
-// at most encodedSlots*maxEncoded bytes.
+// at most encodedSlots*maxEncoded bytes. It does not keep a larger encoding, but finds it while it
+// is being sent.
 type encodings struct {
 	slots [encodedSlots]atomic.Pointer[encoding]
+	large [encodedSlots]atomic.Pointer[weakEncoding]
+}
+
+// weakEncoding is an encoding that keeps neither its events nor its bytes in memory.
+type weakEncoding struct {
+	events      weak.Pointer[*mvccpb.Event]
+	bytes       weak.Pointer[byte]
+	count, size int
 }
 
 // encoding also keeps a reference to the events. So no other slice can get their address while the
@@ -73,10 +83,16 @@ type encoding struct {
 func (e *encodings) encode(events []*mvccpb.Event) ([]byte, error) {
 	first := &events[0]
 	address := uintptr(unsafe.Pointer(first))
-	slot := &e.slots[(address>>3^address>>9)%encodedSlots]
+	i := (address>>3 ^ address>>9) % encodedSlots
+	slot := &e.slots[i]
 	known := slot.Load()
 	if known != nil && &known.events[0] == first && len(known.events) == len(events) {
 		return known.bytes, nil
+	}
+	if w := e.large[i].Load(); w != nil && w.count == len(events) && w.events.Value() == first {
+		if start := w.bytes.Value(); start != nil {
+			return unsafe.Slice(start, w.size), nil
+		}
 	}
 	b, err := encodeEvents(events)
 	if err != nil {
@@ -84,6 +100,8 @@ func (e *encodings) encode(events []*mvccpb.Event) ([]byte, error) {
 	}
 	if len(b) <= maxEncoded {
 		slot.Store(&encoding{events, b})
+	} else {
+		e.large[i].Store(&weakEncoding{weak.Make(first), weak.Make(&b[0]), len(events), len(b)})
 	}
 	return b, nil
 }

@@ -2,8 +2,10 @@ package gateway
 
 import (
 	"bytes"
+	"runtime"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -63,7 +65,17 @@ func TestEncodings(t *testing.T) {
 		t.Error("other events have a wrong or a shared encoding")
 	}
 	large := events(2, maxEncoded)
-	if one, two := encode(large), encode(large); &one[0] == &two[0] {
+	one := encode(large)
+	runtime.GC()
+	if two := encode(large); &one[0] != &two[0] || len(one) != len(two) {
+		t.Error("a large encoding that is being sent is not shared")
+	}
+	sent := weak.Make(&one[0])
+	runtime.GC()
+	if sent.Value() != nil {
 		t.Error("a large encoding is cached")
+	}
+	if all, part := encode(large), encode(large[:1]); len(part) >= len(all) {
+		t.Error("one large event has the encoding of both")
 	}
 }
