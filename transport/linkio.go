@@ -198,7 +198,7 @@ func (q *queue) put(packets []proto.QuorumPacket) error {
 // maxDirect is how many bytes the sender writes itself if nothing is queued before them. For a few
 // packets, a switch to the writer goroutine costs more than the write, and the peer is waiting.
 // Larger writes are left to the writer, so that the sender can do other work.
-const maxDirect = 1 << 10
+const maxDirect = 8 << 10
 
 // writeNow writes the only section. It returns false if it leaves a part to the writer. The
 // caller holds mu.

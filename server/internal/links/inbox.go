@@ -14,7 +14,7 @@ const (
 	linkEvents = 256
 	linkBytes  = 16 << 20
 	// inlinePackets is the largest number of packets that the reader of a link handles itself.
-	inlinePackets = 4
+	inlinePackets = 32
 )
 
 // Inbox passes the events of quorum links to the loop.
