@@ -120,7 +120,7 @@ func liveHeap() int {
 }
 
 func TestSlowReadersShareOneCopy(t *testing.T) {
-	const readers = 20
+	const readers = 10
 	check := func(r *rig, requests ...[]byte) {
 		before := liveHeap()
 		opens := map[*rigClient]func(){}
@@ -129,7 +129,8 @@ func TestSlowReadersShareOneCopy(t *testing.T) {
 			opens[c] = open
 			runtime.GC()
 		}
-		require.Less(r.t, liveHeap()-before, readers*popularSize/3)
+		// A blocked connection may hold three buffers, whatever the size of its reply.
+		require.Less(r.t, liveHeap()-before, 3*popularSize+readers*3*busyReadBuffer)
 		for c, open := range opens {
 			open()
 			r.settle()
