@@ -6,7 +6,7 @@
 //   - clickhouse: ClickHouse's client, and Keeper's dialect in ensembles
 //   - clients: the client protocol, the command line clients, zebu copy
 //   - datadir: data directories that ZooKeeper and zebu open in turn
-//   - ensemble: ensembles of ZooKeeper and zebu servers
+//   - ensemble: ensembles of ZooKeeper and zebu servers; the replacement under Kafka and Dubbo
 //   - etcd: the etcd API
 //   - failover: Curator, kazoo and go-zookeeper through elections
 //   - fault: ensembles whose servers are killed, suspended and disconnected; storms; upgrades

@@ -20,6 +20,9 @@ var curatorPom []byte
 //go:embed dubbo/pom.xml
 var dubboPom []byte
 
+//go:embed kafka/pom.xml
+var kafkaPom []byte
+
 //go:embed spring/pom.xml
 var springPom []byte
 
@@ -61,6 +64,11 @@ func CuratorJars(ctx context.Context) (string, error) {
 // DubboJars is [Jars] for Apache Dubbo 3.
 func DubboJars(ctx context.Context) (string, error) {
 	return fetchJars(ctx, "Apache Dubbo", "dubbo", dubboPom)
+}
+
+// KafkaJars is [Jars] for the broker and the clients of Apache Kafka 3.9.
+func KafkaJars(ctx context.Context) (string, error) {
+	return fetchJars(ctx, "Apache Kafka", "kafka", kafkaPom)
 }
 
 // SpringJars is [Jars] for Spring Cloud Zookeeper.

@@ -26,6 +26,7 @@ type driverProcess struct {
 	in    io.WriteCloser
 	lines chan string
 	log   string
+	limit time.Duration // for one step
 }
 
 // StepTimeout limits one step. The longest step waits for a session to expire.
@@ -34,7 +35,14 @@ const StepTimeout = 40 * time.Second
 // StartProcess starts a driver in its own process and ends it with the test.
 func StartProcess(t *testing.T, cmd *exec.Cmd) Driver {
 	t.Helper()
+	return StartSlowProcess(t, StepTimeout, cmd)
+}
+
+// StartSlowProcess is [StartProcess] with another timeout for each step.
+func StartSlowProcess(t *testing.T, limit time.Duration, cmd *exec.Cmd) Driver {
+	t.Helper()
 	p := &driverProcess{
+		limit: limit,
 		cmd:   cmd,
 		lines: make(chan string, 1),
 		log:   filepath.Join(t.TempDir(), "driver.log"),
@@ -81,8 +89,8 @@ func (p *driverProcess) Do(line string) (string, error) {
 			return "", fmt.Errorf("the driver has ended")
 		}
 		return out, nil
-	case <-time.After(StepTimeout):
-		return "", fmt.Errorf("no answer within %v", StepTimeout)
+	case <-time.After(p.limit):
+		return "", fmt.Errorf("no answer within %v", p.limit)
 	}
 }
 
