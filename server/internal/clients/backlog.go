@@ -3,6 +3,8 @@ package clients
 import (
 	"zebu/internal/sys/sock"
 	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/env"
 )
 
 // A rate limit can delay a client's requests for much longer than its session timeout. The session
@@ -10,8 +12,9 @@ import (
 // requests do not show that their sender is alive, and its pings wait behind them.
 //
 // So a throttled reader moves all input from the socket to a backlog, and sees when it arrives. If
-// none arrives any more, it refuses the backlog without delays. A frozen client's session then
-// expires as usual. A live client, such as one behind a full backlog, keeps its connection.
+// none arrives any more, even in a pause of the replies, it refuses the backlog without delays. A
+// frozen client's session then expires as usual. A live client, such as one behind a full backlog,
+// keeps its connection.
 
 const (
 	// maxBacklog exceeds the usual send buffer, from which a frozen client's kernel keeps sending.
@@ -27,6 +30,7 @@ type backlog struct {
 	counted   int          // its share of Set.backlogBytes
 	isFull    bool         // it takes no input until it is empty, since that may be old too
 	arrivedAt proto.Millis // when the socket last had input
+	probedAt  proto.Millis // the end of the last probe
 }
 
 // backlogInput returns the bytes of the backlog.
@@ -80,4 +84,24 @@ func (c *conn) isUnresponsive() bool {
 		c.readAhead()
 	}
 	return isLate()
+}
+
+// probe pauses the replies once, for longer than a ping interval and shorter than a client's read
+// timeout. Some clients, such as kazoo, send pings only while nothing arrives.
+func (c *conn) probe(reads *directReads) error {
+	b := &c.backlog
+	if b.isFull || b.probedAt > b.arrivedAt {
+		return nil
+	}
+	for end := c.env.Now() + c.timeout*9/20; c.readAt < end && c.isUnresponsive(); {
+		if err := c.throttle(env.Duration(max(1, c.timeout/20)), reads); err != nil {
+			return err
+		}
+	}
+	if c.isUnresponsive() {
+		b.probedAt = c.readAt
+		return nil
+	}
+	// The ping waits in the backlog. Without a reply, the client would give up in the next probe.
+	return c.handle(&replica.Request{Xid: proto.XidPing, Op: proto.OpPing, At: c.readAt}, reads)
 }

@@ -68,6 +68,12 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	// may have been idle for one third.
 	longest := min(limit.MaxDelay, env.Duration(c.timeout)/4)
 	if c.isUnresponsive() {
+		if err := c.probe(reads); err != nil {
+			return err
+		}
+		req.At = c.readAt
+	}
+	if c.isUnresponsive() {
 		longest = 0 // see backlog.go
 	}
 	patience := longest
@@ -81,18 +87,24 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	if wait == 0 || longest == 0 {
 		return nil
 	}
+	err := c.throttle(min(wait, longest), reads)
+	req.At = c.readAt
+	return err
+}
+
+// throttle passes on the requests and replies so far, and then stops the reader for the time d.
+func (c *conn) throttle(d time.Duration, reads *directReads) error {
 	reads.release()
 	if err := c.submitBatch(); err != nil {
 		return err
 	}
 	c.flush()
 	c.readAhead()
-	c.delay(min(wait, longest))
-	if c.gone.Load() || c.leaving.Load() {
+	c.delay(d)
+	if c.gone.Load() || c.leaving.Load() || c.env.Stopping() {
 		return errClose
 	}
 	c.readAt = c.env.Now() // the delay is not the server's latency
-	req.At = c.readAt
 	return c.checkProgress()
 }
 

@@ -64,7 +64,7 @@ func (c *rigClient) countReplies() map[proto.ErrCode]int {
 func TestThrottledClientThatFreezesLosesItsSession(t *testing.T) {
 	withRig(t, tenASecond, func(r *rig) {
 		c, _ := r.throttledOwner()
-		r.pass(rigTimeout*2/3 + 200)
+		r.pass(rigTimeout*2/3 + rigTimeout*9/20 + 200)
 		r.equal("replies", len(c.take()), 300)
 		r.pass(rigTimeout - 400)
 		r.equal("lock within a timeout of the last reply", r.has("/lock"), true)
@@ -83,6 +83,31 @@ func TestThrottledClientThatPingsIsOnlySlowed(t *testing.T) {
 		r.equal("replies", c.countReplies(), map[proto.ErrCode]int{proto.OK: 312})
 		r.equal("lock", r.has("/lock"), true)
 		r.equal("bytes in backlogs", r.backlogBytes.Load(), 0)
+	})
+}
+
+func TestThrottledClientThatPingsOnlyInSilenceIsOnlySlowed(t *testing.T) {
+	withRig(t, tenASecond, func(r *rig) {
+		c, send := r.throttledOwner()
+		answered, silence, awaitsPing := 0, proto.Millis(0), false
+		for answered < 300 {
+			r.pass(rigTick)
+			silence += rigTick
+			for _, frame := range c.take() {
+				var hdr proto.ReplyHeader
+				hdr.Decode(new(proto.NewDecoder(frame)))
+				require.Equal(r.t, proto.OK, hdr.Err)
+				silence, awaitsPing = 0, awaitsPing && hdr.Xid != proto.XidPing
+				if hdr.Xid > 0 {
+					answered++
+				}
+			}
+			if silence >= rigTimeout/3 {
+				require.False(r.t, awaitsPing, "the last ping has no reply")
+				send(zktest.Encode([][]byte{pingFrame()}))
+				silence, awaitsPing = 0, true
+			}
+		}
 	})
 }
 
