@@ -196,7 +196,7 @@ func (p *plan) machineAdvice() string {
 	text := lines("",
 		"On this machine:",
 		"  - For backups, enter these lines in 'systemctl edit zebu-backup', and then run",
-		"    'systemctl enable --now zebu-backup.timer':",
+		"    'systemctl enable --now zebu-backup.timer'. zebu-backup-follow needs them too:",
 		"      [Service]",
 		"      User="+strings.TrimPrefix(userName(p.UID), "#"),
 		"      Environment="+variables,
