@@ -34,6 +34,9 @@ func OpenRestore(ctx context.Context, o Options, saved Saved) (*Mirror, error) {
 	o.Source = Location{Etcd: o.Destination.Etcd, Root: o.Source.Root}
 	o.ACL, o.Include, o.Exclude = ACLCopy, nil, nil
 	if saved.Deleted != nil && !o.Source.Etcd && strings.HasSuffix(o.Source.Root, "*") {
+		if o.Destination.Root != o.Source.Root {
+			return nil, errors.New("a path that ends in * cannot be restored under another name")
+		}
 		o.Source.Root, o.Destination.Root = parent(o.Source.Root), parent(o.Destination.Root)
 	}
 	exists, err := saved.has(o.Source)

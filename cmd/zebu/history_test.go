@@ -129,4 +129,6 @@ func TestUndoLineCanBePasted(t *testing.T) {
 	assert.Contains(t, mustRun("cli", "-server", addr, "ls", "/a"), "[b]")
 	_, code := run(t, append(words, "--delete")...)
 	assert.Equal(t, 2, code)
+	_, code = run(t, append(words, "--as", "/copy")...)
+	assert.NotZero(t, code, "--as with a prefix")
 }

@@ -71,11 +71,11 @@ type Options struct {
 
 type console struct {
 	Options
-	calls, reports, history, streams chan struct{} // semaphores
-	jobs, runningJob                 chan struct{} // semaphores
-	peers                            peerCache
-	others                           *http.Client // for the AdminServers of the other members
-	othersWithCert                   *http.Client // the same, with this server's certificate
+	calls, uploads, reports, history, streams chan struct{} // semaphores
+	jobs, runningJob                          chan struct{} // semaphores
+	peers                                     peerCache
+	others                                    *http.Client // for the AdminServers of the other members
+	othersWithCert                            *http.Client // the same, with this server's certificate
 }
 
 // request is a call of the page.
@@ -93,6 +93,7 @@ func New(o Options) http.Handler {
 	c := &console{
 		Options:    o,
 		calls:      make(chan struct{}, maxCalls),
+		uploads:    make(chan struct{}, maxCalls),
 		streams:    make(chan struct{}, maxStreams),
 		reports:    make(chan struct{}, maxReports),
 		history:    make(chan struct{}, 1),
@@ -170,7 +171,10 @@ func call[In any](c *console, a access, run func(*request, *In) (any, error)) ht
 		// Large requests and responses are in memory only while they have a slot. Small ones are
 		// transferred without one, so that a slow browser does not delay others.
 		var in In
-		isLarge := a.writes()
+		isLarge := a.writes() && (hr.ContentLength < 0 || hr.ContentLength > maxBody)
+		if isLarge {
+			slots = c.uploads
+		}
 		err := c.authorize(r, a)
 		if err == nil && !isLarge {
 			err = decode(w, r, maxBody, &in)

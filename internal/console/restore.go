@@ -23,6 +23,7 @@ type restoreQuery struct {
 	Root    []byte // as for 'zebu restore --path'
 	Zxid    string // a state, or BEFORE..THROUGH for a [timetravel.Undo]
 	Preview bool
+	Alone   bool // only the znode of that state, without its children
 }
 
 // restoreStep is what a restore would do with a znode or key, or why it has failed there.
@@ -71,9 +72,13 @@ func (c *console) loadState(j *job, in *restoreQuery, etcd bool) (*timetravel.St
 	case isUndo:
 		state, err = u.Load(j.ctx, source, nil)
 	case etcd: // this would list all current keys of the prefix
-		err = timetravel.ErrTooLarge
+		err = fail(http.StatusBadRequest, "The console only undoes deletions of keys. To restore "+
+			"an earlier state, run this on the server's machine: "+c.restoreCommand(u))
 	default:
 		state, err = source.State(j.ctx, backup.Target{Zxid: &u.Before}, false, nil)
+		if err == nil && in.Alone {
+			err = state.SelectZnode(u.Path)
+		}
 	}
 	if errors.Is(err, timetravel.ErrTooLarge) {
 		return nil, fail(http.StatusRequestEntityTooLarge, "This restore needs too much of the "+

@@ -66,6 +66,30 @@ func TestUndoRestoresExactlyItsKeys(t *testing.T) {
 	f.want(asOwner, "etcd/restore", undo, 200, `"created":0,"differing":0`)
 }
 
+func TestAnonymousDeletionsUnderAnotherPrefixAreAnotherRow(t *testing.T) {
+	f := start(t)
+	keys := strings.Fields("s/flags s/routes s/jobs/1 s/jobs/2")
+	for _, key := range keys {
+		f.put(key, "1")
+	}
+	for _, key := range keys {
+		f.deleteKeys(key)
+	}
+	f.want(asOwner, "etcd/restore", f.firstUndo("etcd", "s/", 2), 200, `"created":2`)
+}
+
+func TestRestoredVersionBringsBackNoChildren(t *testing.T) {
+	f := start(t)
+	for _, path := range strings.Fields("/a /a/b /a/b/job") {
+		f.create(path, "old")
+	}
+	f.delete("/a/b/job", "/a/b", "/a")
+	before, _, _ := strings.Cut(f.firstUndo("znode", "/", 3)["zxid"].(string), "..")
+	f.want(asOwner, "znode/restore", object{"root": []byte("/a/b"), "zxid": before, "alone": true}, 200)
+	f.wantData("/a/b", "old")
+	f.want(asOwner, "znode/search", object{"text": "job"}, 200, "!job")
+}
+
 func TestRestoreLimitsItsMemory(t *testing.T) {
 	f := start(t)
 	const size = 1_000_000

@@ -274,6 +274,7 @@ type deletionRun struct {
 	before, through proto.Zxid
 	last            time.Time
 	root            string // selects all deleted names, and none outside the subtree
+	dir             string // of the last deleted name
 	count           int
 	hasEnded        bool
 }
@@ -287,6 +288,8 @@ func (r *historyReader) extendRun(hdr *proto.TxnHeader, c *change) deletionRun {
 	by := authorOf(hdr, c)
 	run, ok := r.runs[by]
 	isReserved := strings.HasPrefix(c.name, "/zookeeper/")
+	dir, _ := path.Split(c.name)
+	mayBeOtherClient := c.Type == etcdDelete && by == author{} && dir != run.dir
 	switch {
 	case c.automatic, c.Type == "delete" && isReserved:
 		return deletionRun{}
@@ -297,7 +300,7 @@ func (r *historyReader) extendRun(hdr *proto.TxnHeader, c *change) deletionRun {
 		}
 		return deletionRun{}
 	case run.through == hdr.Zxid:
-	case !ok, run.hasEnded, c.Time.Sub(run.last) > maxDeletionPause:
+	case !ok, run.hasEnded, mayBeOtherClient, c.Time.Sub(run.last) > maxDeletionPause:
 		// The name points into the buffer of the log, which the next transaction overwrites.
 		run = deletionRun{before: r.previous, root: strings.Clone(cmp.Or(c.span, c.name))}
 	}
@@ -308,7 +311,7 @@ func (r *historyReader) extendRun(hdr *proto.TxnHeader, c *change) deletionRun {
 	} else if strings.HasSuffix(c.name, "*") {
 		run.root += "*"
 	}
-	run.last, run.through = c.Time, hdr.Zxid
+	run.last, run.through, run.dir = c.Time, hdr.Zxid, strings.Clone(dir)
 	if c.Kind == "ephemeral" {
 		r.runs[by] = run
 		return deletionRun{}

@@ -31,8 +31,8 @@ function stepsTable({items, more}) {
 }
 
 /**
- * previewSubtree finds what the state at zxid has below root, and is missing now. If zxid is the
- * range of a series of deletions, it finds only what that series deleted.
+ * previewSubtree finds what a restore would create. If zxid is the range of a series of deletions,
+ * that is what the series deleted below root. Otherwise it is the znode root of that state.
  * @param {Item} item
  * @param {string} root
  * @param {string} zxid
@@ -42,7 +42,7 @@ function stepsTable({items, more}) {
 async function previewSubtree(item, root, zxid, signal) {
   const [name, noun] = [`${item.api}/restore`, item.api === "etcd" ? "key" : "znode"];
   /** @type {Answer} */
-  const plan = await job(name, {root, zxid, preview: true}, signal);
+  const plan = await job(name, {root, zxid, alone: true, preview: true}, signal);
   const state = zxid.includes("..") ? "the deletion" : `zxid ${zxid}`;
   const summary = `This creates ${plural(plan.created, noun)} as of ${state}.`;
   const content = h(
@@ -56,7 +56,7 @@ async function previewSubtree(item, root, zxid, signal) {
   );
   const action = async () => {
     /** @type {Answer} */
-    const done = await job(name, {root, zxid}, signal).finally(item.changed);
+    const done = await job(name, {root, zxid, alone: true}, signal).finally(item.changed);
     if (done.failures.items.length === 0) return;
     fill(content, stepsTable(done.failures));
     throw new Error(`The restore is incomplete. It has created ${plural(done.created, noun)}.`);

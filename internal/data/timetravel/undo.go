@@ -55,6 +55,16 @@ func ZnodeAt(tree *znode.Tree, name string) *Znode {
 	return z
 }
 
+// SelectZnode limits a restore of s to one znode and its missing ancestors.
+func (s *State) SelectZnode(name string) error {
+	r := undoReader{state: s, Deleted: Deleted{Znodes: map[string]*Znode{}}}
+	s.Deleted = &r.Deleted
+	if n := ZnodeAt(s.Tree, name); n != nil {
+		return r.addZnode(name, n)
+	}
+	return nil
+}
+
 // DeletedKey is a key whose value stays on disk for as long as possible.
 type DeletedKey struct {
 	revision int64
