@@ -75,6 +75,7 @@ func describeEnding(s proto.SessionID, a orders.Answer) object {
 		{"timeout", int64(a.Timeout)},
 		{"ephemerals", a.Ephemerals},
 		{"paths", paths},
+		{"unknown", serverIDs(a.Unknown)},
 	}
 }
 

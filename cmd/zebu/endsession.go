@@ -20,7 +20,8 @@ ephemeral nodes deleted. The command waits for that. The order cannot be taken b
 A process that hangs may wake up and act as if it still had its locks. Resources are
 safe from that only if they check a fencing token.
 
-The command refuses while a member runs ZooKeeper or zebu up to 0.3.0.
+The command refuses while a connected member runs ZooKeeper or zebu up to 0.3.0. It
+warns about members that are down and may not enforce it.
 
 ` + ordersHelp
 
@@ -53,7 +54,8 @@ func newEndSessionCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until the session has expired")
-	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "only show what the session would lose")
+	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false,
+		"only show whose session it is, and what it would lose")
 	flags.add(cmd)
 	return cmd
 }

@@ -13,7 +13,8 @@ import (
 )
 
 const ordersHelp = `On a member's machine, root and the server's user need no password. Anybody else needs
-an AdminServer, and super or an identity that the ACL of / names.
+an AdminServer, and super or an identity that the ACL of / names. With
+zebu.admin.superOnly, that ACL does not count.
 
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 

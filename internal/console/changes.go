@@ -79,7 +79,7 @@ func lastWritten(sub *znode.Subtree, top string) (changes []change, last proto.Z
 	}}
 	newest.size = func(w written) int { return len(w.path) }
 	add := func(path string, n *znode.Node) bool {
-		if n.Mzxid() > 0 && sub.Readable(n) {
+		if n.Mzxid() > 0 && sub.Readable(n) && newest.wants(written{Node: n}) {
 			newest.add(written{[]byte(path), n})
 		}
 		return true

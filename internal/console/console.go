@@ -165,7 +165,7 @@ func call[In any](c *console, a access, run func(*request, *In) (any, error)) ht
 		ctx, cancel := context.WithTimeout(hr.Context(), callTimeout)
 		defer cancel()
 		r, slots := &request{Request: hr, ctx: ctx}, c.calls
-		if a == reports || a == giveOrders {
+		if a == reports || a == sessions || a == giveOrders {
 			slots = c.reports
 		}
 		// Large requests and responses are in memory only while they have a slot. Small ones are

@@ -29,10 +29,9 @@ func TestLongLists(t *testing.T) {
 		name := fmt.Sprint("/list/", i*7%n)
 		f.create(name, "")
 		f.put(name, "")
-		want = append(want, name)
+		want = append(want, fmt.Sprint("/list/", i))
 	}
 	f.put("other", "")
-	slices.Sort(want)
 	for _, name := range []string{"znode/list", "znode/search"} {
 		var got []string
 		for in, more := (object{"path": "/list", "text": "list/"}), true; more; {
@@ -46,6 +45,7 @@ func TestLongLists(t *testing.T) {
 			t.Errorf("%s returns %v, want %v", name, got, want)
 		}
 	}
+	slices.Sort(want)
 	for _, in := range []object{{"prefix": []byte("/list")}, {"text": []byte("st/")}} {
 		var got []string
 		for more := true; more; {

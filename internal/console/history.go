@@ -137,9 +137,9 @@ func (c *console) openHistory(j *job, limits timetravel.Live) (timetravel.Source
 }
 
 // writers returns the source of all members' records of the sessions that have written something.
-func (c *console) writers(r *request) dump.ClientSource {
+func (c *console) writers(r *request, only ...string) dump.ClientSource {
 	return func(context.Context) (found []incident.Entry, gaps []string) {
-		q := incident.Query{Kinds: []incident.Kind{incident.Session}}
+		q := incident.Query{Kinds: []incident.Kind{incident.Session}, Sessions: only}
 		others, notes := askOthers[incident.Answer](c, r, incident.Path+"?"+q.Encode(), maxEventsSize)
 		answers := []incident.Answer{c.Server.Incidents().Answer(c.Server.ID(), q, nil, nil)}
 		for _, o := range others {

@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -22,6 +23,7 @@ func TestBrowserOnCall(t *testing.T) {
 	b := tab{f, page}
 	b.restoreVersion()
 	b.undoDeletion()
+	b.findProvider()
 	b.restoreKeys()
 	b.lockOut()
 	b.stopClient()
@@ -78,6 +80,18 @@ func (tb tab) undoDeletion() {
 	tb.awaitDialogs(0)
 	tb.wantData("/app/queue/mail", "hello")
 	tb.awaitText(".list", "mail")
+}
+
+func (tb tab) findProvider() {
+	name := url.QueryEscape("dubbo://10.0.0.7:20880/Shop?interface=Shop&version=2&a=\u202e" + markup)
+	tb.create("/app/"+name, "")
+	tb.create("/app/bad%3A%2F%2F%ff", "")
+	tb.awaitText(".list", "bad%3A%2F%2F%ff")
+	tb.press("dubbo://10.0.0.7:20880 2")
+	tb.awaitText(".parameters", `\u202e`+markup)
+	require.NoError(tb.t, tb.page.Click(".raw summary"))
+	tb.awaitText(".raw", name)
+	tb.want(asOwner, "znode/search", object{"text": "10.0.0.7:20880"}, 200, name)
 }
 
 func (tb tab) restoreKeys() {

@@ -20,10 +20,10 @@ import (
 	"zebu/internal/security/certs"
 )
 
-// The console gets the traffic and the events of the other members from their AdminServers. That
+// The console gets traffic, events and connections from the AdminServers of the other members. That
 // gives a visitor neither the position of this server in the network nor its rights:
 //
-//   - Only the hosts of the server lines are asked, and only for two fixed routes. A member names
+//   - Only the hosts of the server lines are asked, and only for three fixed routes. A member names
 //     its port, and nothing else. No redirection is followed, and no proxy is used.
 //   - The request has the visitor's own passwords, or else one that every ACL treats as
 //     world:anyone. It never has the scheme ip or x509.

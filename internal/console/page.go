@@ -27,6 +27,15 @@ func firstPage[T any](all []T) page[T] {
 	return page[T]{append([]T{}, all[:n]...), len(all) > n}
 }
 
+// fetchPage returns enough values for a page from a source that has no limit in bytes.
+func fetchPage[T any](fetch func(limit int) []T, size func(T) int) []T {
+	for limit := 4; ; limit = min(2*limit, pageSize+1) {
+		if all := fetch(limit); fitting(all, size) < limit {
+			return all
+		}
+	}
+}
+
 // pageBuilder takes values in any order, and returns the first page of the sorted list. It needs
 // memory for only two pages.
 type pageBuilder[T any] struct {
@@ -37,8 +46,11 @@ type pageBuilder[T any] struct {
 	end     int // if not 0, items[end] and all greater values are not on the page
 }
 
+// wants reports whether a value may be on the page.
+func (b *pageBuilder[T]) wants(v T) bool { return b.end == 0 || b.compare(v, b.items[b.end]) < 0 }
+
 func (b *pageBuilder[T]) add(v T) {
-	if b.end > 0 && b.compare(v, b.items[b.end]) >= 0 {
+	if !b.wants(v) {
 		return
 	}
 	b.items, b.added = append(b.items, v), b.added+b.size(v)

@@ -3,11 +3,16 @@ package console
 import (
 	"cmp"
 	"net/http"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"zebu/internal/client/connlist"
+	"zebu/internal/incident"
+	"zebu/internal/sys/nodename"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/session"
@@ -16,12 +21,13 @@ import (
 )
 
 // sessionEntry is a session in a list. Client and the fields after it are known only for sessions
-// that are connected to this server.
+// whose connection was found.
 type sessionEntry struct {
 	ID         string `json:"id"`
 	Ephemerals int    `json:"ephemerals"`
 	Ending     bool   `json:"ending,omitempty"`
 	Client     string `json:"client,omitempty"`
+	Server     string `json:"server,omitempty"`
 	Secure     bool   `json:"secure,omitempty"`
 	Timeout    int32  `json:"timeout,omitempty"`
 	Age        int64  `json:"age"` // the connection's age in milliseconds
@@ -30,9 +36,10 @@ type sessionEntry struct {
 
 type sessionList struct {
 	page[sessionEntry]
-	Total  int `json:"total"`
-	Here   int `json:"here"`   // those that are connected to this server
-	Hidden int `json:"hidden"` // those that the user may not see
+	Total  int    `json:"total"`
+	Here   int    `json:"here"`   // those that are connected to this server
+	Hidden int    `json:"hidden"` // those that the user may not see
+	Notes  []note `json:"notes"`
 }
 
 // countSessions returns the number of sessions that all pages show.
@@ -60,17 +67,22 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 		})
 	}
 	out := sessionList{Total: countSessions(&s)}
-	for _, conn := range c.Server.Conns() {
-		if conn.Session != 0 {
+	conns, notes := c.connections(r)
+	out.Notes = notes
+	for id, conn := range conns {
+		if _, isListed := all[id]; conn.Server == serverName(c.Server.ID()) {
 			out.Here++
-			all[conn.Session] = sessionEntry{
-				Ephemerals: all[conn.Session].Ephemerals,
-				Client:     conn.Remote.String(),
-				Secure:     conn.Secure,
-				Timeout:    conn.Timeout,
-				Age:        time.Since(conn.Established).Milliseconds(),
-				Requests:   conn.Received,
-			}
+		} else if !isListed {
+			continue
+		}
+		all[id] = sessionEntry{
+			Ephemerals: all[id].Ephemerals,
+			Client:     conn.Client,
+			Server:     conn.Server,
+			Secure:     conn.Secure,
+			Timeout:    conn.Timeout,
+			Age:        max(0, time.Now().UnixMilli()-conn.Established),
+			Requests:   conn.Requests,
 		}
 	}
 	first := pageBuilder[sessionEntry]{compare: func(a, b sessionEntry) int {
@@ -91,7 +103,50 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 	return out, nil
 }
 
+// connections returns the connections of all members that respond.
+func (c *console) connections(r *request) (connlist.Table, []note) {
+	all := connlist.Table{}
+	for _, conn := range c.Server.Conns() {
+		all.Add(connlist.Conn{
+			Session:     int64(conn.Session),
+			Client:      conn.Remote.String(),
+			Timeout:     conn.Timeout,
+			Established: conn.Established.UnixMilli(),
+			Requests:    conn.Received,
+			Secure:      conn.Secure,
+			Server:      serverName(c.Server.ID()),
+		})
+	}
+	if c.isFromOtherSite(r) {
+		return all, []note{{Text: "Only this server's clients are shown. " + errOtherSite.Text}}
+	}
+	route := path.Join("/", c.Config.Admin.CommandURL, "connections")
+	others, notes := askOthers[connlist.Response](c, r, route, connlist.MaxSize)
+	for _, o := range others {
+		all.AddResponse(o.server, o.answer)
+	}
+	return all, notes
+}
+
+// ownerOf describes the client of a session. Its users need the permission to see events.
+func (c *console) ownerOf(r *request, id proto.SessionID) (string, []note) {
+	var events []incident.Entry
+	var group sync.WaitGroup
+	if c.authorizeReports(r) == nil && r.view.Znodes == nil && r.view.Sessions == nil {
+		group.Go(func() { events, _ = c.writers(r, id.String())(r.ctx) })
+	}
+	conns, notes := c.connections(r)
+	group.Wait()
+	owner := conns.Owner(id, events)
+	if owner.Connected {
+		notes = nil
+	}
+	return owner.String(), notes
+}
+
 type sessionDetails struct {
+	Owner      string           `json:"owner"`
+	Notes      []note           `json:"notes"`
 	Ephemerals page[string]     `json:"ephemerals"`
 	Watches    page[watchEntry] `json:"watches"`
 }
@@ -109,19 +164,25 @@ func (c *console) session(r *request, in *struct{ ID string }) (any, error) {
 	var d sessionDetails
 	c.Server.ReadState(func(rep *replica.Replica) {
 		id, tree := proto.SessionID(number), rep.Tree()
-		paths, _ := tree.SomeEphemerals(id, pageSize+1)
-		watches := slices.DeleteFunc(rep.SessionWatches(id, pageSize+1), func(w watch.Watch) bool {
+		paths := fetchPage(func(limit int) []string {
+			paths, _ := tree.SomeEphemerals(id, limit)
+			return paths
+		}, func(path string) int { return len(path) })
+		watches := fetchPage(func(limit int) []watch.Watch { return rep.SessionWatches(id, limit) },
+			func(w watch.Watch) int { return len(w.Path) })
+		watches = slices.DeleteFunc(watches, func(w watch.Watch) bool {
 			if !w.Child || r.ids == nil {
 				return w.Child
 			}
 			n := tree.Lookup(w.Path)
 			return n != nil && !tree.Permits(tree.ACL(n), proto.PermRead, r.ids)
 		})
-		d = sessionDetails{firstPage(paths), describeWatches(rep, watches)}
+		d.Ephemerals, d.Watches = firstPage(paths), describeWatches(rep, watches)
 	})
-	slices.Sort(d.Ephemerals.Items)
+	d.Owner, d.Notes = c.ownerOf(r, proto.SessionID(number))
+	slices.SortFunc(d.Ephemerals.Items, nodename.Compare)
 	slices.SortStableFunc(d.Watches.Items, func(a, b watchEntry) int {
-		return cmp.Compare(a.Path, b.Path)
+		return nodename.Compare(a.Path, b.Path)
 	})
 	return d, nil
 }

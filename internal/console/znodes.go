@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/nodename"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/znode"
@@ -30,7 +31,7 @@ func entryOf(sub *znode.Subtree, path string, n *znode.Node) znodeEntry {
 	return znodeEntry{path, false, st.EphemeralOwner != 0, st.NumChildren, st.DataLength}
 }
 
-func byPath(a, b znodeEntry) int { return strings.Compare(a.Path, b.Path) }
+func byPath(a, b znodeEntry) int { return nodename.Compare(a.Path, b.Path) }
 
 func pathSize(e znodeEntry) int { return len(e.Path) }
 
@@ -54,7 +55,7 @@ func (c *console) listZnodes(r *request, in *struct{ Path, After string }) (any,
 	}
 	first := pageBuilder[znodeEntry]{compare: byPath, size: pathSize}
 	for n := range sub.Children {
-		if path := client.Join(in.Path, n.Name()); path > in.After {
+		if path := client.Join(in.Path, n.Name()); nodename.Compare(path, in.After) > 0 {
 			first.add(entryOf(sub, path, n))
 		}
 	}
@@ -68,14 +69,13 @@ func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (an
 		return nil, err
 	}
 	first, text := pageBuilder[znodeEntry]{compare: byPath, size: pathSize}, []byte(in.Text)
+	matches := nodename.Matcher(in.Text)
 	for path, n := range sub.Descendants {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
-		if path <= in.After {
-			continue
-		}
-		if strings.Contains(path, in.Text) || (sub.Readable(n) && bytes.Contains(n.Data(), text)) {
+		found := matches(path) || (sub.Readable(n) && bytes.Contains(n.Data(), text))
+		if found && nodename.Compare(path, in.After) > 0 && first.wants(znodeEntry{Path: path}) {
 			first.add(entryOf(sub, strings.Clone(path), n))
 		}
 	}

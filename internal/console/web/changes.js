@@ -4,6 +4,7 @@ import {stream} from "./api.js";
 import {badge, button, code, fill, h, link, muted, searchField, searchForm, table} from "./dom.js";
 import {decode, fromBase64, keyName, time, toBase64, utf8} from "./format.js";
 import {listBox, problem} from "./panel.js";
+import {readable} from "./urlname.js";
 
 const maxRows = 200;
 const tones = {created: "good", deleted: "bad"};
@@ -52,7 +53,7 @@ async function follow(list, source, prefix, signal) {
   const name = c =>
     etcd
       ? link("etcd", c.name, keyName(c.name))
-      : link("znodes", decode(fromBase64(c.name)), keyName(c.name));
+      : link("znodes", decode(fromBase64(c.name)), readable(keyName(c.name)));
   const row = c => [badge(c.kind, tones[c.kind]), name(c), time(c.time), code(c.at)];
   const headings = ["Change", etcd ? "Key" : "Path", "Time", etcd ? "Revision" : "Zxid"];
   let rows = [];

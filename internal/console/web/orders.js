@@ -6,6 +6,8 @@ import {call} from "./api.js";
 import {button, code, dialog, fill, h, muted, notice, table} from "./dom.js";
 import {count, duration, oneLine, size, time} from "./format.js";
 import {mayEdit} from "./samples.js";
+import {notes} from "./servers.js";
+import {readable} from "./urlname.js";
 
 /**
  * @typedef {{client?: string, identity?: string, session?: string}} Row
@@ -89,9 +91,11 @@ async function endDialog({session, client}, fencing) {
   const held = await call("session", {id: session}).catch(() => null);
   /** @type {string[]} */
   const paths = held?.ephemerals.items ?? [];
-  const rows = paths.map(path => [code(oneLine(path))]);
+  const rows = paths.map(path => [code(readable(path))]);
   const content = [
-    h("p", {}, code(session), client && [" of ", code(client)]),
+    h("p", {}, code(session)),
+    h("p", {}, "Client: ", oneLine(held?.owner ?? client ?? "unknown")),
+    held?.notes && notes(held.notes),
     h("p", {}, "Its connection is closed at once. Its ephemeral znodes go after its timeout."),
     rows.length > 0 && h("div.scroll", {}, table(["Ephemeral znodes"], rows, held.ephemerals.more)),
     notice(fencing, "warn"),

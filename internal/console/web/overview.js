@@ -28,6 +28,7 @@ export function overviewPage(signal) {
       h(
         "div.stack",
         {},
+        s.members.length > 1 && scope(s),
         s.problems?.map(text => h("p.notice.warn", {}, sentence(text))),
         s.priorities && h("p.notice", {}, `Priorities: ${s.priorities}.`),
       ),
@@ -61,6 +62,17 @@ function headline(s) {
     {},
     h("h1", {}, title),
     known && badge(`${serving} of ${s.members.length} serving`, tone),
+  );
+}
+
+function scope(s) {
+  return h(
+    "p.notice",
+    {id: "scope"},
+    h("strong", {}, `Server ${s.members.find(m => m.self)?.id ?? ""} only: `),
+    "reads, latency, write stages, elections, disk and certificates. ",
+    h("a", {href: "#traffic"}, "Traffic"),
+    " shows the load on all servers.",
   );
 }
 
@@ -141,7 +153,7 @@ function graphs(s) {
   );
   return [
     graph("Throughput", "per second", count, {
-      "znode reads here": (a, b) => growth(a, b, "cnt_readlatency") / seconds(a, b),
+      "reads on this server": (a, b) => growth(a, b, "cnt_readlatency") / seconds(a, b),
       "all writes": (a, b) => (a.epoch === b.epoch ? (b.counter - a.counter) / seconds(a, b) : NaN),
     }),
     graph("Latency", "mean of znode requests", duration, {

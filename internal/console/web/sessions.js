@@ -17,6 +17,8 @@ import {
 import {count, duration, oneLine, plural} from "./format.js";
 import {clientActions} from "./orders.js";
 import {listBox, load, repeat} from "./panel.js";
+import {notes} from "./servers.js";
+import {readable} from "./urlname.js";
 
 export function sessionsPage(signal) {
   const list = listBox();
@@ -41,7 +43,9 @@ export function sessionsPage(signal) {
 
 function client(s) {
   if (s.ending) return badge("ending", "warn.ending");
-  return s.client ? [code(s.client), " ", s.secure && badge("TLS")] : muted("not on this server");
+  if (!s.client) return muted("no connection found");
+  const server = s.server && h("small.below", {}, `on server ${s.server}`);
+  return [code(oneLine(s.client)), " ", s.secure && badge("TLS"), server];
 }
 
 async function sessions(text) {
@@ -57,6 +61,7 @@ async function sessions(text) {
   const hidden = page.hidden > 0 ? ` Sign in to see ${count(page.hidden)} more.` : "";
   return [
     muted(total + hidden),
+    page.notes && [muted("The clients of some servers are missing:"), notes(page.notes)],
     table(
       ["Session", "Client", "Ephemerals", "Requests", "Timeout", "Connected", ""],
       page.items.map(row),
@@ -67,10 +72,12 @@ async function sessions(text) {
 
 async function describe(id) {
   if (!id) return h("p.empty", {}, "Select a session to see its ephemeral znodes and its watches.");
-  const {ephemerals, watches} = await call("session", {id});
-  const znode = path => link("znodes", path, oneLine(path));
+  const {owner, notes: missing, ephemerals, watches} = await call("session", {id});
+  const znode = path => link("znodes", path, readable(path));
   return [
     h("div.row", {}, h("h2", {}, code(id)), clientActions({session: id})),
+    h("p", {}, "Client: ", oneLine(owner)),
+    missing && notes(missing),
     section(
       "Ephemeral znodes",
       table(

@@ -16,8 +16,9 @@ export function detailsCard(pageEnd) {
   /**
    * @param {import("./restore.js").Item} item
    * @param {(signal: AbortSignal) => Element} present
+   * @param {string} [label]
    */
-  const show = (item, present) => {
+  const show = (item, present, label = keyName(item.name)) => {
     const content = h("div", {});
     const tabs = ["Now", "History"].map(name => button(name, () => open(name)));
     /** @param {string} name */
@@ -28,7 +29,7 @@ export function detailsCard(pageEnd) {
       for (const tab of tabs) tab.setAttribute("aria-pressed", tab.textContent === name);
       fill(content, name === "Now" ? present(signal) : historyView(item, signal));
     };
-    const title = h("h2", {}, item.name ? code(keyName(item.name)) : "All keys");
+    const title = h("h2", {}, item.name ? code(label) : "All keys");
     fill(element, h("div.row.tabs", {}, title, tabs), content);
     open("Now");
   };

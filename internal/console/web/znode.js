@@ -8,6 +8,7 @@ import {button, code, facts, fill, h, link, notice, section, table, update} from
 import {count, fromBase64, time} from "./format.js";
 import {problem, repeat} from "./panel.js";
 import {mayEdit} from "./samples.js";
+import {urlView} from "./urlname.js";
 
 /**
  * @typedef {object} Znode
@@ -58,7 +59,7 @@ export function znodeView(path, page, signal) {
     [node, isMissing] = [next, false];
     update(above, [h("div.row", {}, mayEdit() && actions(path, () => node, page)), stat(node)]);
     update(below, [section("ACL", aclTable(node.acl ?? [])), watches(node)]);
-    if (!element.contains(data)) fill(element, above, data, below);
+    if (!element.contains(data)) fill(element, above, urlView(path), data, below);
   };
   /** @param {Error & {status?: number, signIn?: string}} error */
   const fail = error => {

@@ -2,9 +2,10 @@
 
 import {call} from "./api.js";
 import {address, fill, h, link, markCurrent, searchField, searchForm} from "./dom.js";
-import {count, oneLine, size, toBase64, utf8} from "./format.js";
+import {count, size, toBase64, utf8} from "./format.js";
 import {listBox, load, pagedList} from "./panel.js";
 import {detailsCard} from "./tabs.js";
+import {isURL, readable} from "./urlname.js";
 import {parentOf, znodeView} from "./znode.js";
 
 const pageSize = 200;
@@ -29,7 +30,9 @@ export async function znodesPage(signal) {
     if (reload || !list.querySelector("[aria-current]")) drawList();
     const path = selected;
     const znode = {api: "znode", name: toBase64(utf8(path)), changed: () => changed(path)};
-    details.show(znode, end => znodeView(path, {changed, childrenChanged}, end));
+    const name = path.split("/").at(-1);
+    const title = readable(isURL(name) ? name : path);
+    details.show(znode, end => znodeView(path, {changed, childrenChanged}, end), title);
   };
   const childrenChanged = (path, children) => branches.get(path)?.(children);
   const changed = path => {
@@ -52,10 +55,10 @@ function note(node) {
 
 function entry(node, name, toggle) {
   return h(
-    "div.entry",
+    isURL(name) ? "div.entry.url" : "div.entry",
     {},
     toggle,
-    link("znodes", node.path, oneLine(name)),
+    link("znodes", node.path, readable(name)),
     h("small", {}, note(node)),
   );
 }

@@ -29,10 +29,7 @@ func (c *Command) SetLimit(ctx context.Context, query url.Values) error {
 	}
 	err := c.Results.Print(l, fmt.Sprintf("Limited %v to %v on each server, until %s.\n",
 		l.Client, l.Rates, l.Until.Format(time.RFC3339)))
-	text := limit.Warning(orders.Answer{NotObeying: l.NotObeying, Unknown: l.Unknown})
-	if text != "" {
-		_, _ = fmt.Fprintln(c.Warnings, "Warning:", text)
-	}
+	c.warn(limit.Warning(orders.Answer{NotObeying: l.NotObeying, Unknown: l.Unknown}))
 	return err
 }
 

@@ -8,8 +8,12 @@ import (
 	"time"
 
 	"zebu/internal/access/limit"
+	"zebu/internal/client/connlist"
 	"zebu/internal/incident"
+	"zebu/internal/orders"
+	"zebu/internal/sys/nodename"
 	"zebu/internal/sys/sleep"
+	"zebu/internal/sys/terminal"
 	"zebu/proto"
 )
 
@@ -22,12 +26,19 @@ type ending struct {
 	Ephemerals int          `json:"ephemerals"`
 	Paths      []string     `json:"paths"` // the first few
 	Expired    bool         `json:"expired"`
+
+	Unknown []proto.ServerID `json:"unknown,omitempty"` // members that may not enforce it
+	Owner   *connlist.Owner  `json:"owner,omitempty"`   // only in a dry run
 }
 
 func (e *ending) describeNodes() string {
 	text := incident.Count(e.Ephemerals, "ephemeral node")
-	if len(e.Paths) > 0 {
-		text += ": " + incident.List(e.Paths, e.Ephemerals)
+	var paths []string
+	for _, path := range e.Paths {
+		paths = append(paths, nodename.Decode(path))
+	}
+	if len(paths) > 0 {
+		text += ": " + incident.List(paths, e.Ephemerals)
 	}
 	return text
 }
@@ -39,8 +50,11 @@ func (c *Command) PreviewEnd(ctx context.Context, session string) error {
 	if err := c.call(ctx, "end_session", query, &r); err != nil {
 		return err
 	}
+	c.warn(limit.Warning(orders.Answer{Unknown: r.Unknown}))
+	r.Owner = c.findOwner(ctx, r.Session)
 	return c.Results.Print(r, fmt.Sprintf("Session %s would expire after %s, and lose %s\n"+
-		"Nothing was changed.\n", r.Session, incident.Span(r.Timeout), r.describeNodes()))
+		"Client: %s\nNothing was changed.\n", r.Session, incident.Span(r.Timeout), r.describeNodes(),
+		terminal.Line(r.Owner.String())))
 }
 
 // EndSession orders the end of a session, which is given by its id or by one of its ephemeral
@@ -52,7 +66,8 @@ func (c *Command) EndSession(ctx context.Context, session string, wait bool) err
 	}
 	cutOff := fmt.Sprintf("Session %s is cut off. It expires when its timeout of %s has passed.\n",
 		r.Session, incident.Span(r.Timeout))
-	_, _ = fmt.Fprintln(c.Warnings, "Warning:", limit.Fencing)
+	c.warn(limit.Fencing)
+	c.warn(limit.Warning(orders.Answer{Unknown: r.Unknown}))
 	if !wait {
 		return c.Results.Print(r, cutOff)
 	}

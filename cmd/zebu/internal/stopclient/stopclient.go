@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/client/connlist"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 )
@@ -25,7 +26,7 @@ const (
 	// timeout is how long one server may take. It is longer than the server's own limits.
 	timeout = 20 * time.Second
 	// maxAnswer is the largest answer that is read, in bytes.
-	maxAnswer = 1 << 20
+	maxAnswer = connlist.MaxSize
 )
 
 // Command has what all of these commands need.
@@ -35,6 +36,12 @@ type Command struct {
 	Warnings io.Writer
 
 	members []connect.Member // the one that has answered last comes first
+}
+
+func (c *Command) warn(text string) {
+	if text != "" {
+		_, _ = fmt.Fprintln(c.Warnings, "Warning:", terminal.Line(text))
+	}
 }
 
 // call runs a command of the AdminServer at the first member that accepts it. A query makes it an

@@ -6,6 +6,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 	"github.com/rivo/uniseg"
 
+	"zebu/internal/sys/nodename"
 	"zebu/internal/sys/terminal"
 )
 
@@ -81,7 +82,7 @@ func (c *canvas) list(heading string, names []string, selected cursor) {
 	from, to := selected.window(len(names), c.freeLines()-1)
 	var rows []row
 	for _, name := range names[from:to] {
-		rows = append(rows, row{plain, []string{name}})
+		rows = append(rows, row{plain, []string{nodename.Decode(name)}})
 	}
 	c.table([]string{heading}, rows, int(selected)-from)
 }

@@ -166,7 +166,7 @@ func (v *ensembleView) row(s *Server) row {
 }
 
 func renderDetails(c *canvas, s *Server) {
-	x := c.put(0, bold, s.Address) + 2
+	x := c.put(0, bold, "Only "+s.Address) + 2
 	size := func(key string) string {
 		if n, ok := s.Config.Int(key); ok {
 			return humanize.IBytes(uint64(n))

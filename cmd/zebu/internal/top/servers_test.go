@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/client/fourletter"
 	"zebu/internal/traffic"
 )
 
@@ -65,4 +66,13 @@ func TestTrafficNamesARestart(t *testing.T) {
 	result, err := QueryTraffic(t.Context(), target, members, q)
 	require.NoError(t, err)
 	assert.Regexp(t, `(?s)^Partial result.*--auth.*server 3: down.*No traffic`, result.Text(q))
+}
+
+func TestLargeRegistryIsNotDumped(t *testing.T) {
+	s := Server{Summary: &fourletter.Summary{Nodes: 340_000}}
+	assert.False(t, mayDump(&s))
+	for count, want := range map[string]bool{"3": true, "270000": false} {
+		s.Monitor = fourletter.ParseMonitor("zk_ephemerals_count\t" + count + "\n")
+		assert.Equal(t, want, mayDump(&s), count)
+	}
 }

@@ -2,6 +2,7 @@ package top
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client/fourletter"
+	"zebu/internal/sys/nodename"
 )
 
 // sessionsView shows the sessions of the selected server, the busiest first. It does not repeat its
@@ -30,15 +32,30 @@ func (v *sessionsView) start(t *tasks) {
 		return
 	}
 	v.loading = true
-	addr := v.ensemble.last.Servers[v.ensemble.selected].Address
+	server := v.ensemble.last.Servers[v.ensemble.selected]
+	addr := server.Address
 	t.group.Go(func() {
 		cons, consErr := t.Ask(t.ctx, addr, "cons")
-		dump, dumpErr := t.Ask(t.ctx, addr, "dump")
+		dump, dumpErr := "", errManyEphemerals
+		if mayDump(&server) {
+			dump, dumpErr = t.Ask(t.ctx, addr, "dump")
+		}
 		t.update(func() {
 			v.conns, v.ephemerals = parseCons(cons), parseEphemerals(dump)
 			v.loading, v.consErr, v.dumpErr = false, consErr, dumpErr
 		})
 	})
+}
+
+var errManyEphemerals = errors.New("listing all ephemeral znodes would slow the server down; " +
+	"use the console, or 'zebu end-session --dry-run'")
+
+// mayDump reports whether dump is cheap enough. It blocks writes while it copies all ephemerals.
+func mayDump(s *Server) bool {
+	if n, ok := s.Monitor.Int("ephemerals_count"); ok {
+		return n <= 20_000
+	}
+	return s.Summary == nil || s.Summary.Nodes <= 100_000
 }
 
 // parseCons parses lines like " /10.0.0.1:4711[1](queued=0,recved=9,sid=0x1,…)". The address gets
@@ -121,6 +138,6 @@ func (v *sessionsView) render(c *canvas) {
 	paths := v.ephemerals[v.conns[v.selected]["sid"]]
 	c.line(bold, fmt.Sprintf("Ephemeral znodes: %d", len(paths)))
 	for _, path := range paths[:min(len(paths), c.freeLines())] {
-		c.line(plain, "  "+path)
+		c.line(plain, "  "+nodename.Decode(path))
 	}
 }

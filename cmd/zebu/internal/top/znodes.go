@@ -12,6 +12,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/nodename"
 	"zebu/proto"
 )
 
@@ -49,7 +50,7 @@ func loadNode(ctx context.Context, s *client.Client, path string) *node {
 		return n
 	}
 	n.children, _, n.err = s.Children(ctx, path, false)
-	slices.Sort(n.children)
+	slices.SortFunc(n.children, nodename.Compare)
 	return n
 }
 
@@ -148,8 +149,9 @@ func (v *znodesView) editFilter(e *tcell.EventKey) {
 		v.inputActive = false
 		return
 	}
+	matches := nodename.Matcher(v.filter)
 	v.selected, v.matches = 0, slices.DeleteFunc(slices.Clone(v.node.children),
-		func(name string) bool { return !strings.Contains(name, v.filter) })
+		func(name string) bool { return !matches(name) })
 }
 
 func (v *znodesView) render(c *canvas) {

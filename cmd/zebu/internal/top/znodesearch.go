@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client"
+	"zebu/internal/sys/nodename"
 	"zebu/proto"
 )
 
@@ -78,11 +78,11 @@ func scanTree(ctx context.Context, s *client.Client, sc *scan, path, text string
 	case err != nil:
 		return err
 	}
-	matches := strings.Contains(path, text) || bytes.Contains(data, []byte(text))
+	matches := nodename.Matcher(text)(path) || bytes.Contains(data, []byte(text))
 	if err := sc.add(path, matches); err != nil {
 		return err
 	}
-	slices.Sort(children)
+	slices.SortFunc(children, nodename.Compare)
 	for _, name := range children {
 		if err := scanTree(ctx, s, sc, client.Join(path, name), text); err != nil {
 			return err
