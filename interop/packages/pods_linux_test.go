@@ -325,7 +325,7 @@ func TestChartRestoresBackup(t *testing.T) {
 		t.Errorf("the job has kept %v, want two backups", got)
 	}
 	contains(t, k.job.shell("! zebu backup https://"+pod.host+":8080 /tmp/anonymous "+
-		"--cacert /tls/ca.crt --cert /tls 2>&1"), "is deny")
+		"--cacert /tls/ca.crt --cert /tls 2>&1"), "certificate of super")
 	pod.shell("zebu cli delete /kept")
 
 	k.render(3, false)
