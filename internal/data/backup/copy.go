@@ -46,6 +46,29 @@ func (b *Backup) CheckSnapshot(ctx context.Context) error {
 	return b.checkSnapshot(ctx, noProgress)
 }
 
+// CheckLog verifies the checksums of the log from an offset at which a frame begins.
+func (b *Backup) CheckLog(ctx context.Context, offset int64) error {
+	f, err := os.Open(b.file(logName))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	r := newFrameReader(io.NewSectionReader(f, max(0, offset-frameChecksumSize), b.Log.Size))
+	r.sum = b.Znodes.CRC
+	if offset > 0 {
+		err = binary.Read(r.r, binary.BigEndian, &r.sum)
+	}
+	for err == nil && offset < b.Log.Size && ctx.Err() == nil {
+		var data []byte
+		_, data, err = r.next()
+		offset += int64(frameHeaderSize + len(data) + frameChecksumSize)
+	}
+	if err != nil {
+		return b.readError(logName, err)
+	}
+	return ctx.Err()
+}
+
 // HasLogOf reports whether the log begins with the one that m describes. The checksum of a frame
 // covers all earlier ones.
 func (b *Backup) HasLogOf(m *Manifest) bool {

@@ -28,7 +28,7 @@ const gapTimeout = 10 * time.Second
 // sends a position four times per second.
 const logTimeout = 2 * time.Second
 
-// Job writes backups to a directory. All its callbacks except Locked must be set.
+// Job writes backups to a directory. All its callbacks except Locked and CheckCopy must be set.
 type Job struct {
 	Client *Client
 	Path   string
@@ -44,13 +44,16 @@ type Job struct {
 	Saved     func(*Backup)                  // a snapshot is durable
 	LogSynced func(b *Backup, server string) // the log is durable up to b.Last
 	Warn      func(error)                    // the job continues after this error
+	// CheckCopy is called after LogSynced. An error makes the job start a new backup.
+	CheckCopy func(*Backup) error
 
 	dir     *Dir
 	current *Backup       // the backup whose log can be continued, or nil
-	lastGap time.Time     // when a gap last led to a snapshot
+	lastGap time.Time     // when a gap or badCopy last led to a snapshot
 	missed  time.Time     // since when no server has had the log, or zero
 	stalled string        // its log has just timed out, so this server is tried last
 	timeout time.Duration // replaces logTimeout until the log continues
+	badCopy error         // the last result of CheckCopy
 	started bool          // a server has sent a snapshot or continued the log
 	warning string        // the last warning, which is not repeated until the log continues
 }
@@ -182,6 +185,8 @@ func (j *Job) step(ctx context.Context) error {
 			gap = true
 		case err != nil:
 			return err
+		case j.badCopy != nil:
+			j.warn(fmt.Errorf("taking a new snapshot: %w", j.badCopy))
 		}
 		if !gap || time.Since(listed) > logTimeout { // the list may be a day old
 			if servers, err = j.servers(ctx, j.current); err != nil {
@@ -199,16 +204,16 @@ func (j *Job) step(ctx context.Context) error {
 	}
 	j.current, j.started = j.dir.newest(), true
 	j.Saved(j.current)
-	if gap {
-		j.lastGap = time.Now()
-		return nil // a fault of the servers must not remove the older backups
-	}
-	if previous != nil { // leave no gap before the new snapshot
+	if previous != nil && !gap { // leave no gap before the new snapshot
 		// The manifest gets this with the first part of the new log.
 		j.current.Continues, err = j.catchUp(context.WithoutCancel(ctx), previous)
 		if err != nil {
 			return err
 		}
+	}
+	if gap || j.badCopy != nil {
+		j.lastGap, j.badCopy = time.Now(), nil
+		return nil // a fault must not remove the older backups
 	}
 	return j.dir.removeOld(j.Keep)
 }
@@ -275,10 +280,14 @@ func (j *Job) copyLog(ctx context.Context, servers []serverPosition, b *Backup, 
 		continued := false
 		err := j.requestLog(ctx, a.url, b, follow, func() bool {
 			continued, j.started, j.warning, j.missed = true, true, "", time.Time{}
-			if follow {
-				j.LogSynced(b, a.url)
+			if !follow {
+				return false
 			}
-			return follow &&
+			j.LogSynced(b, a.url)
+			if j.CheckCopy != nil && time.Since(j.lastGap) >= gapInterval {
+				j.badCopy = j.CheckCopy(b)
+			}
+			return j.badCopy == nil &&
 				(j.SnapshotEvery == 0 || b.Last.Time.Sub(b.First.Time) < j.SnapshotEvery)
 		})
 		switch {

@@ -112,3 +112,36 @@ func TestFindRefusesTwoHistories(t *testing.T) {
 		assert.NoError(t, err, name)
 	}
 }
+
+// idleJob returns a job for a directory with one backup.
+func idleJob(t *testing.T, server http.RoundTripper) *Job {
+	d := &Dir{Path: t.TempDir()}
+	addBackup(t, d, 1)
+	c, err := NewClient(ClientOptions{
+		Servers:    []string{"test://a"},
+		Transports: map[string]http.RoundTripper{"test": server},
+	})
+	require.NoError(t, err)
+	return &Job{
+		Client:    c,
+		Path:      d.Path,
+		Progress:  noProgress,
+		Saved:     func(*Backup) {},
+		LogSynced: func(*Backup, string) {},
+		Warn:      func(error) {},
+	}
+}
+
+func TestBadCopyStartsOneBackupPerMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		job := idleJob(t, idleMembers(func(_, _ string) (time.Duration, bool) { return 0, true }))
+		job.Follow, job.Keep = true, 1
+		job.CheckCopy = func(*Backup) error { return ErrCorrupt }
+		ctx, stop := context.WithTimeout(t.Context(), 90*time.Second)
+		defer stop()
+		_, err := job.Run(ctx)
+		require.NoError(t, err)
+		require.Len(t, job.dir.Backups, 3, "none is removed")
+		assert.True(t, job.dir.newest().Continues)
+	})
+}

@@ -63,6 +63,7 @@ func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
 	}
 	following, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
+	job.CheckCopy = uploader.CheckCopy
 	job.Locked = func() { wg.Go(func() { uploader.Follow(following, u.Interval) }) }
 	err := Save(ctx, job, out)
 	stop()

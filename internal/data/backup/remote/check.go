@@ -80,14 +80,17 @@ func (u *Uploader) checkNumbers(listings []*listing, local []*backup.Backup) err
 	return nil
 }
 
-// adopt writes the journal for objects that were uploaded without one, unless a log contradicts the
-// local one. Of an encrypted log, it can compare only the length.
+// adopt writes the journal for objects that were uploaded without one, unless the end of a log
+// contradicts the local one. The rest may be encrypted or from another history, so nothing relies
+// on such a log. A new series would break the restore commands that name only the prefix.
 func (u *Uploader) adopt(
 	ctx context.Context, j journal, listings []*listing, local []*backup.Backup,
 ) error {
 	for _, l := range listings {
+		var lines []string
 		i := slices.IndexFunc(local, func(b *backup.Backup) bool { return b.Number == l.number })
 		if log := l.files[backup.LogFile]; i >= 0 && len(log) > 0 {
+			lines = append(lines, adoptedKey)
 			last := log[len(log)-1]
 			m, _, err := u.Store.read(ctx, last)
 			if err != nil && !isUnreadable(err) {
@@ -97,7 +100,6 @@ func (u *Uploader) adopt(
 				return u.foreign(l)
 			}
 		}
-		var lines []string
 		for p, o := range l.objects {
 			lines = append(lines, path.Base(p.key())+"="+o.version)
 		}
@@ -116,6 +118,7 @@ func (u *Uploader) keepIntact(j journal, listings []*listing) error {
 		if err != nil {
 			return err
 		}
+		_, l.adopted = sent[adoptedKey]
 		bad := map[piece]bool{}
 		for p, o := range l.objects {
 			version, isOwn := sent[path.Base(p.key())]
@@ -130,6 +133,15 @@ func (u *Uploader) keepIntact(j journal, listings []*listing) error {
 		}
 	}
 	return nil
+}
+
+// CheckCopy returns an error if only a new snapshot can make the last state of b restorable.
+func (u *Uploader) CheckCopy(b *backup.Backup) error {
+	c := u.stateOf(b)
+	if c.adopted {
+		return fmt.Errorf("cannot verify the earlier uploads of %s", b.Name())
+	}
+	return cmp.Or(c.snapshotDamage, c.logDamage)
 }
 
 // listIntact lists the series after a key.

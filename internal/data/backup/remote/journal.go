@@ -17,6 +17,9 @@ import (
 // seriesFile is the file of a journal, and its key, whose value is the series in the store.
 const seriesFile = "series"
 
+// adoptedKey is in the file of a backup whose log was partly uploaded without a journal.
+const adoptedKey = "adopted"
+
 // journal is a directory that records the uploads to one store. It has a file for each backup, with
 // a line KEY before each upload and a line KEY=VERSION after it.
 type journal string

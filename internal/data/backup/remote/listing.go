@@ -20,6 +20,7 @@ type listing struct {
 	number  int
 	files   map[string][]piece // in the order of their ends
 	objects map[piece]object
+	adopted bool // set by keepIntact
 }
 
 func (l *listing) isComplete() bool { return len(l.files[completeFile]) > 0 }
@@ -42,7 +43,12 @@ func (s *Store) list(ctx context.Context, prefix, after string) ([]*listing, err
 			return
 		}
 		if byDir[p.dir] == nil {
-			byDir[p.dir] = &listing{p.dir, int(number(2)), map[string][]piece{}, map[piece]object{}}
+			byDir[p.dir] = &listing{
+				dir:     p.dir,
+				number:  int(number(2)),
+				files:   map[string][]piece{},
+				objects: map[piece]object{},
+			}
 		}
 		byDir[p.dir].files[p.file] = append(byDir[p.dir].files[p.file], p)
 		byDir[p.dir].objects[p] = o

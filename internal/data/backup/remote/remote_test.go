@@ -88,7 +88,33 @@ func TestSeriesWithoutJournalContinues(t *testing.T) {
 	s := newSite(t)
 	series := s.requireRestorable(s.upload("a"))
 	require.NoError(t, os.RemoveAll(filepath.Join(s.dir, ".uploads")))
-	assert.Equal(t, series, s.requireRestorable(s.upload("b")))
+	for range 2 { // also after a restart
+		u := s.upload("b")
+		require.ErrorContains(t, u.CheckCopy(s.newest()), "cannot verify")
+		assert.WithinDuration(t, s.newest().First.Time, u.Newest(), 0)
+	}
+	s.snapshot()
+	u := s.upload("c")
+	require.NoError(t, u.CheckCopy(s.newest()))
+	assert.Equal(t, series, s.requireRestorable(u))
+}
+
+func TestCorruptFileDoesNotReplaceALostObject(t *testing.T) {
+	for _, file := range []string{"log", "znodes"} {
+		s := newSite(t)
+		u, b := s.upload("a"), s.newest()
+		s.lose("/" + file + ".000000000000-")
+		require.NoError(t, os.WriteFile(filepath.Join(b.Path, file), make([]byte, b.Size()), 0o600))
+		for range 2 {
+			require.ErrorIs(t, u.Flush(t.Context()), backup.ErrCorrupt, file)
+		}
+		require.ErrorIs(t, u.CheckCopy(b), backup.ErrCorrupt, file)
+		assert.Less(t, u.Newest(), b.Last.Time, file)
+		s.snapshot()
+		s.write("b")
+		t.Log(u.Flush(t.Context()))
+		s.requireRestorable(u)
+	}
 }
 
 func TestCloneOfARunningJob(t *testing.T) {

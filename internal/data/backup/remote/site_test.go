@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/data/backup"
+	"zebu/proto"
 )
 
 var errInjected = errors.New("injected")
@@ -85,7 +86,12 @@ func (m *memBucket) keys() []string {
 	return slices.Sorted(maps.Keys(m.objects))
 }
 
-// site is a directory of backups and its store. Each transaction is a word with a checksum.
+// lose deletes the objects whose keys contain part.
+func (m *memBucket) lose(part string) {
+	maps.DeleteFunc(m.objects, func(key string, _ []byte) bool { return strings.Contains(key, part) })
+}
+
+// site is a directory of backups and its store. Each transaction contains a word.
 type site struct {
 	*memBucket
 	t     *testing.T
@@ -124,6 +130,7 @@ func (s *site) snapshot() {
 	b.First.Time = b.First.Time.Add(time.Second)
 	b.Last, b.Path = b.First, filepath.Join(s.dir, b.Name())
 	b.Znodes.Write([]byte("tree"))
+	b.Log.CRC = b.Znodes.CRC
 	require.NoError(s.t, os.Mkdir(b.Path, 0o700))
 	for name, text := range map[string]string{"znodes": "tree", "etcd": "", "log": ""} {
 		require.NoError(s.t, os.WriteFile(filepath.Join(b.Path, name), []byte(text), 0o600))
@@ -139,8 +146,12 @@ func (s *site) logIn(dir string) []byte {
 
 func (s *site) write(word string) {
 	b := s.newest()
-	b.Log.Write([]byte(word))
-	log := binary.BigEndian.AppendUint32(append(s.logIn(b.Path), word...), b.Log.CRC)
+	hdr := proto.TxnHeader{Zxid: b.Last.Zxid + 1}
+	txn := append(hdr.Append(nil), word...)
+	frame := append(binary.BigEndian.AppendUint32([]byte{'t'}, uint32(len(txn))), txn...)
+	b.Log.Write(frame)
+	b.Txns++
+	log := binary.BigEndian.AppendUint32(append(s.logIn(b.Path), frame...), b.Log.CRC)
 	b.Log.Size = int64(len(log))
 	b.Last.Zxid++
 	b.Last.Time = b.Last.Time.Add(time.Duration(word[0]) * time.Second / 10)

@@ -54,9 +54,9 @@ type copied struct {
 	number int
 	last   map[string]piece // for each file
 
-	// Only sendSnapshots uses these.
-	damage      error // of the local snapshot
-	deleteTried time.Time
+	adopted                   bool  // see [Uploader.adopt]
+	snapshotDamage, logDamage error // of the local files
+	deleteTried               time.Time
 }
 
 func (c *copied) isComplete() bool { return c.last[completeFile].file != "" }
@@ -157,6 +157,9 @@ func (u *Uploader) Flush(ctx context.Context) error {
 	if err == nil {
 		err = u.sendLogs(ctx, local) // this adds the empty pieces
 	}
+	if err == nil && len(local) > 0 {
+		err = u.stateOf(local[len(local)-1]).logDamage
+	}
 	return errors.Join(err, u.sendSnapshots(ctx, local))
 }
 
@@ -170,6 +173,9 @@ func (u *Uploader) Newest() time.Time {
 	for _, b := range u.local {
 		c := u.copyOf(b)
 		log := c.last[backup.LogFile]
+		if c.adopted {
+			log = piece{}
+		}
 		usable := c.isComplete() || (whole != nil && log.time != 0 && continues(whole, b))
 		whole = nil
 		if usable {
@@ -208,6 +214,13 @@ func (u *Uploader) copyAt(dir string, number int) *copied {
 	return u.copies[dir]
 }
 
+// stateOf returns a shallow copy. Use lastPiece for its map.
+func (u *Uploader) stateOf(b *backup.Backup) copied {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return *u.copyOf(b)
+}
+
 func (u *Uploader) lastPiece(b *backup.Backup, file string) piece {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -241,8 +254,10 @@ func (u *Uploader) scan(ctx context.Context) ([]*backup.Backup, error) {
 	defer u.mu.Unlock()
 	u.series, u.journal = series, j
 	for _, l := range listings {
+		c := u.copyAt(l.dir, l.number)
+		c.adopted = l.adopted
 		for file, pieces := range l.files {
-			u.copyAt(l.dir, l.number).last[file] = lastWithoutGap(pieces)
+			c.last[file] = lastWithoutGap(pieces)
 		}
 	}
 	for _, b := range local {
@@ -275,10 +290,27 @@ func (u *Uploader) setLocal(local []*backup.Backup) (lost []*backup.Backup) {
 func (u *Uploader) sendLogs(ctx context.Context, local []*backup.Backup) (err error) {
 	for _, b := range slices.Backward(local) {
 		if u.isLogDue(b) {
-			err = errors.Join(err, u.sendFile(ctx, b, backup.LogFile, b.Log.Size, &b.Manifest))
+			err = errors.Join(err, u.sendLog(ctx, b))
 		}
 	}
 	return err
+}
+
+func (u *Uploader) sendLog(ctx context.Context, b *backup.Backup) error {
+	var offset int64
+	if last := u.lastPiece(b, backup.LogFile); last.time != 0 && !u.stateOf(b).adopted {
+		offset = last.end // other pieces may end within a frame
+	}
+	err := b.CheckLog(ctx, offset)
+	if errors.Is(err, backup.ErrCorrupt) {
+		u.mu.Lock()
+		u.copyOf(b).logDamage = err
+		u.mu.Unlock()
+	}
+	if err != nil {
+		return err
+	}
+	return u.sendFile(ctx, b, backup.LogFile, b.Log.Size, &b.Manifest)
 }
 
 func (u *Uploader) isLogDue(b *backup.Backup) bool {
@@ -286,7 +318,7 @@ func (u *Uploader) isLogDue(b *backup.Backup) bool {
 	idle := b.Last.Time.Sub(time.UnixMilli(max(last.time, b.First.Time.UnixMilli())))
 	isMissingLink := b.Continues && last.time == 0 // a restore cannot skip an empty log
 	isDue := last.start < b.Log.Size || idle >= idleInterval || isMissingLink
-	return isDue && last.end <= b.Log.Size
+	return isDue && last.end <= b.Log.Size && u.stateOf(b).logDamage == nil
 }
 
 func (u *Uploader) sendSnapshots(ctx context.Context, local []*backup.Backup) (err error) {
@@ -311,16 +343,14 @@ func (u *Uploader) sendSnapshot(ctx context.Context, b *backup.Backup) error {
 			}
 		}
 	}
-	u.mu.Lock()
-	c := u.copyOf(b)
-	complete := c.isComplete()
-	u.mu.Unlock()
-	if complete || c.damage != nil {
-		return c.damage
+	if err := u.stateOf(b).snapshotDamage; err != nil || u.lastPiece(b, completeFile).file != "" {
+		return err
 	}
 	if err := b.CheckSnapshot(ctx); err != nil { // a damaged snapshot must replace no good one
 		if errors.Is(err, backup.ErrCorrupt) {
-			c.damage = err
+			u.mu.Lock()
+			u.copyOf(b).snapshotDamage = err
+			u.mu.Unlock()
 		}
 		return err
 	}
