@@ -73,7 +73,11 @@ func newBackupCommand() *cobra.Command {
 				return err
 			}
 			return output.run(cmd, func(ctx context.Context, out *backups.Output) error {
-				if job.Client, err = t.BackupClient(ctx); err != nil {
+				newClient := t.BackupClient
+				if job.Follow {
+					newClient = t.FollowClient
+				}
+				if job.Client, err = newClient(ctx); err != nil {
 					return err
 				}
 				switch {

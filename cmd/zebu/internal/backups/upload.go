@@ -63,7 +63,13 @@ func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
 	}
 	following, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
-	job.CheckCopy = uploader.CheckCopy
+	catchingUp, caughtUp := context.WithCancel(following)
+	defer caughtUp()
+	uploader.CaughtUp = catchingUp.Done()
+	job.CheckCopy = func(b *backup.Backup) error {
+		caughtUp()
+		return uploader.CheckCopy(b)
+	}
 	job.Locked = func() { wg.Go(func() { uploader.Follow(following, u.Interval) }) }
 	err := Save(ctx, job, out)
 	stop()

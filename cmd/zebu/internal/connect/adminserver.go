@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -126,6 +127,27 @@ func (t *Target) BackupClient(ctx context.Context) (*backup.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	return t.backupClient(members)
+}
+
+// FollowClient is like [Target.BackupClient], but waits only briefly for a minority of the members,
+// which a continuous backup discovers later. No other goroutine may use t during the call.
+func (t *Target) FollowClient(ctx context.Context) (*backup.Client, error) {
+	timeout := t.Timeout
+	t.Timeout = min(timeout, 2*time.Second)
+	members := t.Find(ctx)
+	t.Timeout = timeout
+	up := slices.DeleteFunc(slices.Clone(members), func(m Member) bool {
+		return m.Failure != "" || m.Silent != ""
+	})
+	lacksAdmin := func(m Member) bool { return m.AdminURL() == "" }
+	if len(up) <= len(members)/2 || len(slices.DeleteFunc(up, lacksAdmin)) == 0 {
+		return t.BackupClient(ctx)
+	}
+	return t.backupClient(slices.DeleteFunc(members, lacksAdmin))
+}
+
+func (t *Target) backupClient(members []Member) (*backup.Client, error) {
 	authorization, err := t.Authorization()
 	if err != nil {
 		return nil, err

@@ -72,6 +72,19 @@ func TestCredentialsGoOnlyToMembers(t *testing.T) {
 	}
 }
 
+func TestFollowClientSkipsAnUnresponsiveMember(t *testing.T) {
+	var r roster.Roster
+	first, second := adminServer(t, 1, &r, new(atomic.Int64)), adminServer(t, 2, &r, new(atomic.Int64))
+	frozen := httptest.NewUnstartedServer(nil)
+	defer frozen.Close()
+	third := frozen.Listener.Addr().String()
+	r.Members = []roster.Member{member(1, 1, first), member(2, 2, second), member(3, 3, third)}
+	target, start := newTarget(t, Options{Servers: []string{"http://" + first}}), time.Now()
+	_, err := target.FollowClient(t.Context())
+	require.NoError(t, err)
+	assert.Less(t, time.Since(start), target.Timeout)
+}
+
 func TestCertificateCountsOnlyIfAsked(t *testing.T) {
 	for asks, want := range map[bool]string{true: "x509", false: "ip"} {
 		var r roster.Roster

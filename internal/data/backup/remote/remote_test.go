@@ -117,6 +117,20 @@ func TestCorruptFileDoesNotReplaceALostObject(t *testing.T) {
 	}
 }
 
+func TestFirstUploadDoesNotWaitForTheInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, caughtUp := newSite(t), make(chan struct{})
+		u := s.upload("a")
+		u.CaughtUp = caughtUp
+		go u.Follow(t.Context(), time.Minute)
+		advance(1)
+		s.write("b")
+		close(caughtUp)
+		advance(1)
+		s.requireRestorable(u)
+	})
+}
+
 func TestCloneOfARunningJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)

@@ -38,6 +38,8 @@ type Uploader struct {
 
 	Uploaded func(b *backup.Backup, url string) // the store has the snapshot
 	Warn     func(error)
+	// CaughtUp, if set, is closed when the job has continued its log. That triggers an upload.
+	CaughtUp <-chan struct{}
 
 	scanning sync.Mutex
 
@@ -105,7 +107,7 @@ func (u *Uploader) logSender(interval time.Duration) sendFunc {
 func (u *Uploader) repeat(
 	ctx context.Context, interval, afterFailure time.Duration, send sendFunc,
 ) error {
-	for ctx.Err() == nil {
+	for caughtUp := u.CaughtUp; ctx.Err() == nil; {
 		next := time.After(interval)
 		local, err := u.scan(ctx)
 		if err == nil {
@@ -121,6 +123,8 @@ func (u *Uploader) repeat(
 		select {
 		case <-ctx.Done():
 		case <-next:
+		case <-caughtUp:
+			caughtUp = nil
 		}
 	}
 	return nil
