@@ -154,7 +154,7 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 }
 
 func (f *restoreFlags) parseSource(dir string, given func(flag string) bool) (err error) {
-	f.source = backups.Source{Path: dir, TimeText: f.time}
+	f.source = backups.Source{Path: dir, TimeText: f.time, Through: &f.subtree.restore.DeletedUntil}
 	if !remote.IsURL(dir) {
 		return refuseFlags(given, "needs s3://BUCKET/PREFIX",
 			"identity", "s3-endpoint", "s3-cloud-role", "s3-virtual-hosted")

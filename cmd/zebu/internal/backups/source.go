@@ -8,6 +8,7 @@ import (
 
 	"zebu/internal/data/backup"
 	"zebu/internal/data/backup/remote"
+	"zebu/proto"
 )
 
 // Source is a directory or a store with backups.
@@ -16,6 +17,7 @@ type Source struct {
 	Store *remote.Store // nil for a directory
 	// TimeText is the argument of --time, which can be the time in the name of a backup.
 	TimeText string
+	Through  *proto.Zxid // see [remote.Series]
 
 	series *remote.Series
 	tmp    string
@@ -31,7 +33,7 @@ func (s *Source) open(ctx context.Context, t *backup.Target, out *Output) (*back
 	if s.series, err = s.Store.Series(ctx, *t, out.warn); err != nil {
 		return nil, err
 	}
-	s.series.Strict = s.strict
+	s.series.Strict, s.series.Through = s.strict, s.Through
 	UseTimeOfBackup(t, s.series.Dir, s.TimeText)
 	return s.series.Dir, nil
 }

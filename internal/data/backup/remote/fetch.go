@@ -30,7 +30,7 @@ func (s *Series) Fetch(
 		return "", err
 	}
 	d := download{Series: s, progress: progress, total: chosen.Size()}
-	chain := s.chains[chosen]
+	chain := s.chainFrom(chosen)
 	b := &backup.Backup{Path: dir, Manifest: *chosen.WithoutLog()}
 	if s.Strict {
 		if _, _, err := s.store.read(ctx, chain[0].files[completeFile][0]); err != nil {
@@ -70,6 +70,18 @@ func (s *Series) choose(t backup.Target) (*backup.Backup, error) {
 		return earlier[n-1], nil // its log is longer than its manifest says
 	}
 	return b, err
+}
+
+// chainFrom returns the backups whose logs Fetch joins.
+func (s *Series) chainFrom(b *backup.Backup) []*listing {
+	chain := s.chains[b]
+	for _, next := range s.Dir.Backups[slices.Index(s.Dir.Backups, b)+1:] {
+		if s.Through == nil || *s.Through <= b.Last.Zxid || backup.Diverged(b, next) {
+			break
+		}
+		chain, b = slices.Concat(chain, s.chains[next]), next
+	}
+	return chain
 }
 
 // download is the work of one Fetch.

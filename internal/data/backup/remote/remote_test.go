@@ -223,6 +223,43 @@ func TestOnlyNeededObjectsBlockARestore(t *testing.T) {
 	}
 }
 
+func TestLastStateNeedsTheSnapshot(t *testing.T) {
+	for _, failure := range []error{nil, errInjected} {
+		s := newSite(t)
+		other := s.clone()
+		s.upload("a")
+		s.lose("/znodes.")
+		other.upload("b")
+		for _, key := range s.keys() {
+			s.refused[key] = failure
+		}
+		_, err := s.fetch("p", backup.Target{})
+		require.ErrorContains(t, err, "none")
+		assert.ErrorContains(t, err, backup.FormatTime(other.newest().Last.Time))
+	}
+}
+
+func TestFetchThroughLaterBackups(t *testing.T) {
+	s := newSite(t)
+	s.write("a")
+	for range 4 {
+		s.upload("b")
+		s.snapshot()
+		b := s.newest()
+		b.Continues = true
+		require.NoError(t, b.SaveManifest())
+	}
+	target, dir := backup.Target{Zxid: new(proto.Zxid(1))}, t.TempDir()
+	series, err := s.store.Series(t.Context(), target, func(err error) { t.Error(err) })
+	require.NoError(t, err)
+	series.Through = new(proto.Zxid(4))
+	_, err = series.Fetch(t.Context(), target, dir, func(string, int64, int64) {})
+	require.NoError(t, err)
+	d, err := backup.Open(dir)
+	require.NoError(t, err)
+	assert.EqualValues(t, 4, d.Backups[0].Txns)
+}
+
 func TestBucketOfRelease040(t *testing.T) {
 	s, files := newSite(t), os.DirFS("testdata/0.4.0")
 	keys, err := fs.Glob(files, "*/*/*")

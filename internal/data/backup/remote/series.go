@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/data/backup"
 	"zebu/internal/sys/ui"
+	"zebu/proto"
 )
 
 // unneededTimeout limits the wait for the manifest of a backup that the restore does not need.
@@ -23,6 +24,8 @@ type Series struct {
 	Dir *backup.Dir
 	// Strict makes Fetch fail for an unreadable object even if it has no data.
 	Strict bool
+	// Through, if set, makes Fetch append the logs of later backups until it has this zxid.
+	Through *proto.Zxid
 
 	store *Store
 	warn  func(error)
@@ -39,7 +42,7 @@ func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkOneSeries(listings); err != nil {
+	if err := s.checkOneSeries(ctx, listings); err != nil {
 		return nil, err
 	}
 	series := &Series{
@@ -108,7 +111,7 @@ func continues(b, next *backup.Backup) bool {
 }
 
 // checkOneSeries refuses to choose, because the newest series may be that of an empty ensemble.
-func (s *Store) checkOneSeries(listings []*listing) error {
+func (s *Store) checkOneSeries(ctx context.Context, listings []*listing) error {
 	newest := map[string]*listing{}
 	for _, l := range listings {
 		newest[path.Dir(l.dir)] = l
@@ -116,6 +119,11 @@ func (s *Store) checkOneSeries(listings []*listing) error {
 	if len(newest) <= 1 {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, unneededTimeout)
+	defer cancel()
+	listings = slices.DeleteFunc(slices.Clone(listings), func(l *listing) bool {
+		return l.isComplete() && !s.hasSnapshot(ctx, l)
+	})
 	table := ui.NewTable("SERIES", "NEWEST BACKUP", "SIZE", "LAST STATE")
 	for _, series := range slices.Sorted(maps.Keys(newest)) {
 		var size int64
@@ -127,6 +135,23 @@ func (s *Store) checkOneSeries(listings []*listing) error {
 	}
 	return fmt.Errorf("%v has backups from several directories, which may belong to different "+
 		"ensembles or histories. Name one of these:\n%v", s, table)
+}
+
+// hasSnapshot reports whether a complete backup still has all pieces of its snapshot. Without a
+// readable manifest, it can miss the loss of a file's last pieces.
+func (s *Store) hasSnapshot(ctx context.Context, l *listing) bool {
+	m, _, _ := s.read(ctx, l.files[completeFile][0])
+	if m == nil {
+		m = new(backup.Manifest)
+		m.Znodes.Size = 1 // never empty
+	}
+	for file, size := range m.SnapshotFiles() {
+		end := lastWithoutGap(l.files[file]).end
+		if end < size || slices.ContainsFunc(l.files[file], func(p piece) bool { return p.end > end }) {
+			return false
+		}
+	}
+	return true
 }
 
 // lastState returns the time up to which a series can be restored, as far as the keys show.
