@@ -33,6 +33,8 @@ type Dir struct {
 	Path       string
 	Backups    []*Backup // the oldest first
 	Incomplete []string  // paths of backups that were interrupted or are being written
+
+	unverified bool // for the manifest of the next backup
 }
 
 // Open reads the manifests in a directory, which must have a backup. path can also be one backup.

@@ -194,6 +194,7 @@ func (j *Job) step(ctx context.Context) error {
 			}
 		}
 	}
+	j.checkContinuity(servers)
 	if previous != nil && !gap {
 		err = j.snapshotBesideLog(ctx, servers, previous)
 	} else {
@@ -216,6 +217,17 @@ func (j *Job) step(ctx context.Context) error {
 		return nil // a fault must not remove the older backups
 	}
 	return j.dir.removeOld(j.Keep)
+}
+
+// checkContinuity warns if a rollback of the servers since the last backup would go unnoticed.
+func (j *Job) checkContinuity(servers []serverPosition) {
+	b := j.dir.newest()
+	j.dir.unverified = b != nil && b.Last.Zxid > 0 &&
+		!slices.ContainsFunc(servers, func(a serverPosition) bool { return a.Match == Same })
+	if j.dir.unverified {
+		j.warn(fmt.Errorf("cannot verify that the ensemble continues %s: no server's log has zxid "+
+			"%v; if the servers were rolled back, use a new directory", b.Path, b.Last.Zxid))
+	}
 }
 
 // snapshotBesideLog takes a snapshot, which may take minutes, and continues the log of b meanwhile.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net/http"
@@ -144,4 +145,26 @@ func TestBadCopyStartsOneBackupPerMinute(t *testing.T) {
 		require.Len(t, job.dir.Backups, 3, "none is removed")
 		assert.True(t, job.dir.newest().Continues)
 	})
+}
+
+// matchServer is an idle standalone server that responds to all history points alike.
+type matchServer Match
+
+func (m matchServer) RoundTrip(*http.Request) (*http.Response, error) {
+	var body bytes.Buffer
+	p := member(1, 9, "", Match(m)).Position
+	p.Serving = true
+	header := http.Header{"Content-Type": {ContentType}}
+	return &http.Response{Header: header, Body: io.NopCloser(&body)}, NewWriter(&body).Position(&p)
+}
+
+func TestUnverifiedContinuityIsReported(t *testing.T) {
+	for match, want := range map[Match]bool{Same: false, Unknown: true} {
+		job, warned := idleJob(t, matchServer(match)), false
+		job.Warn = func(error) { warned = true }
+		b, err := job.Run(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, want, warned)
+		assert.Equal(t, want, b.Unverified)
+	}
 }

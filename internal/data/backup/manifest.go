@@ -39,6 +39,8 @@ type Manifest struct {
 	// alone do not show that, because the AdminServer's restore replaces a state and keeps its
 	// zxid.
 	Continues bool `json:"continues,omitempty"`
+	// Unverified says that no server could confirm that it has the history of the backup before.
+	Unverified bool `json:"unverified,omitempty"`
 
 	Znodes fileSum `json:"znodes"`
 	Etcd   fileSum `json:"etcd"`

@@ -68,7 +68,7 @@ func (d *Dir) receive(r *frameReader, progress Progress) error {
 	defer func() { _ = vfs.RemoveAll(tmp) }() // otherwise the next backup removes it
 	b := &Backup{Path: tmp, Manifest: Manifest{Series: rand.Text(), Number: 1}}
 	if previous := d.newest(); previous != nil {
-		b.Series, b.Number = previous.Series, previous.Number+1
+		b.Series, b.Number, b.Unverified = previous.Series, previous.Number+1, d.unverified
 	}
 	logged, err := b.receiveParts(r, progress)
 	if err == nil && len(logged) > 0 {

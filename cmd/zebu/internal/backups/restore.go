@@ -52,6 +52,11 @@ func (r *Restore) Run(ctx context.Context, source *Source, out *Output) (err err
 	for _, name := range dir.Incomplete {
 		r.out.warnf("ignoring %s: it was interrupted, or is still being written", name)
 	}
+	for _, b := range dir.Backups[1:] {
+		if b.Unverified {
+			r.out.warnf("cannot verify that %s has the same history as earlier backups", b.Name())
+		}
+	}
 	if r.List {
 		listBackups(r.out, dir)
 		return nil
