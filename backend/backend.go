@@ -289,7 +289,7 @@ func (b *Backend) start() error {
 		return b.clear()
 	}
 	b.obsolete.reset(b.version)
-	if err := b.segments.removeIf(func(f *segment) bool { return f.live == 0 }); err != nil {
+	if err := b.segments.removeIf(func(f *segment) bool { return f.live.Load() == 0 }); err != nil {
 		return err
 	}
 	return b.files.keepOnly(b.large)

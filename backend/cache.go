@@ -31,7 +31,8 @@ const (
 	// The cache may use a sixteenth of Go's memory limit, but at most maxChunks.
 	cacheShare = 16
 	maxChunks  = 128
-	// Up to eagerChunks, the values of a range are stored at their first read.
+	// Up to eagerChunks, the values of a range are stored at their first read. So are all values of
+	// a store that fits into the cache.
 	eagerChunks = 16
 	// entryBytes is about the memory that a cached value needs outside of its chunk.
 	entryBytes     = 80
@@ -126,8 +127,7 @@ func (c *valueCache) chunkWithSpace(size int) *chunk {
 			return s
 		}
 	}
-	limit := min(maxChunks, max(1, debug.SetMemoryLimit(-1)/cacheShare/chunkBytes))
-	for int64(len(c.chunks)) >= limit {
+	for limit := chunkLimit(); int64(len(c.chunks)) >= limit; {
 		c.dropOldest()
 	}
 	if c.places == nil {
@@ -139,6 +139,10 @@ func (c *valueCache) chunkWithSpace(size int) *chunk {
 	s := &chunk{values: make([]byte, 0, chunkBytes), created: time.Now()}
 	c.chunks = append(c.chunks, s)
 	return s
+}
+
+func chunkLimit() int64 {
+	return min(maxChunks, max(1, debug.SetMemoryLimit(-1)/cacheShare/chunkBytes))
 }
 
 func (c *valueCache) dropOldest() {

@@ -50,10 +50,14 @@ func TestCacheAdmission(t *testing.T) {
 }
 
 func TestGetManyCachesWhatIsReadAgain(t *testing.T) {
-	shared, keys := storeOfSizes(t, 1500, 1500, 1500, 1500, 1500)
+	shared, keys := storeOfSizes(t, 1500, 1500, 1500, 1500, 1500, 1500, 1500)
+	isLarge := false
 	cachedBy := func(keys [][]byte) int {
 		v, before := shared.View(), len(shared.cache.places)
 		defer v.Close()
+		if isLarge {
+			v.(*viewUser).fitsCache = func() bool { return false }
+		}
 		require.NoError(t, mvcc.GetMany(v, keys, func(int, []byte) error { return nil }))
 		return len(shared.cache.places) - before
 	}
@@ -63,6 +67,8 @@ func TestGetManyCachesWhatIsReadAgain(t *testing.T) {
 	for sub := range uint64(eagerChunks * chunkBytes / maxCachedValue) {
 		shared.cache.offer(changeID{99, sub}, make([]byte, maxCachedValue), false)
 	}
+	assert.Equal(t, 2, cachedBy(keys[5:]), "a range of a store that fits into the cache")
+	isLarge = true
 	assert.Equal(t, 0, cachedBy(keys[3:]), "the first read of another range")
 	assert.Equal(t, 2, cachedBy(keys[3:]), "the second read of that range")
 }

@@ -39,9 +39,9 @@ func (s *segments) sparse(percent int64) (numbers map[uint32]bool, due bool) {
 	numbers = map[uint32]bool{}
 	var gain int64
 	for _, f := range s.all() {
-		if f != s.current && !f.obsolete && 100*f.live <= percent*f.size {
+		if f != s.current && !f.obsolete && 100*f.live.Load() <= percent*f.size {
 			numbers[f.number] = true
-			gain += f.size - f.live
+			gain += f.size - f.live.Load()
 		}
 	}
 	return numbers, gain >= max(s.full, s.liveBytes()/passPart)
@@ -76,7 +76,7 @@ const moveRetry = 30 * time.Second
 // collectSegments empties all segments in which that gains anything to speak of.
 func (b *Backend) collectSegments() error {
 	b.writeMu.Lock()
-	if f := b.segments.current; f != nil && 100*f.live <= collectPercent*f.size {
+	if f := b.segments.current; f != nil && 100*f.live.Load() <= collectPercent*f.size {
 		b.segments.seal()
 		b.wrote(nil)
 	}
@@ -112,10 +112,10 @@ func (b *Backend) takeFitting(from map[uint32]bool) (map[uint32]bool, error) {
 	left := slices.DeleteFunc(b.segments.all(), func(f *segment) bool {
 		return !from[f.number] || f.obsolete
 	})
-	slices.SortFunc(left, func(x, y *segment) int { return cmp.Compare(x.live, y.live) })
+	slices.SortFunc(left, func(x, y *segment) int { return cmp.Compare(x.live.Load(), y.live.Load()) })
 	part, needed := map[uint32]bool{}, b.stepBytes()
 	for _, f := range left {
-		needed += f.live
+		needed += f.live.Load()
 		if err := b.CheckSpace(needed); err != nil {
 			if len(part) == 0 {
 				return nil, err

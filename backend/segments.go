@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -59,13 +60,13 @@ type segment struct {
 	vfs.File
 	number uint32
 	size   int64
-	live   int64 // bytes to which records refer
+	live   atomic.Int64 // bytes to which records refer
 	// obsolete is set when live has become 0 for good. Old views may still read the file.
 	obsolete bool
 }
 
 // segments stores the values of changes; see "Segments" in the documentation of the package. Any
-// goroutine may call file and remove. The other methods need Backend.writeMu.
+// goroutine may call file, liveBytes and remove. The other methods need Backend.writeMu.
 type segments struct {
 	fs        vfs.FS
 	dir       string
@@ -235,7 +236,7 @@ func (s *segments) refer(e extent) error {
 	if e.end() > f.size {
 		return fmt.Errorf("%w: %s has less than %d bytes", mvcc.ErrDamaged, f.Name(), e.end())
 	}
-	f.live += int64(e.size)
+	f.live.Add(int64(e.size))
 	return nil
 }
 
@@ -245,8 +246,8 @@ func (s *segments) unrefer(e extent) error {
 	if err != nil {
 		return err
 	}
-	f.live -= int64(e.size)
-	if f.live < 0 {
+	f.live.Add(-int64(e.size))
+	if f.live.Load() < 0 {
 		return fmt.Errorf("%s: more values are deleted than were written", f.Name())
 	}
 	s.noteIfEmpty(f)
@@ -254,7 +255,7 @@ func (s *segments) unrefer(e extent) error {
 }
 
 func (s *segments) noteIfEmpty(f *segment) {
-	if f.live > 0 || f == s.current {
+	if f.live.Load() > 0 || f == s.current {
 		return
 	}
 	f.obsolete = true
@@ -284,7 +285,7 @@ func (s *segments) all() []*segment {
 
 func (s *segments) liveBytes() (sum int64) {
 	for _, f := range s.all() {
-		sum += f.live
+		sum += f.live.Load()
 	}
 	return sum
 }

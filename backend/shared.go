@@ -50,6 +50,8 @@ func (s *Shared) Close() error {
 type sharedView struct {
 	mvcc.View
 	users int // guarded by Shared.mu
+	// fitsCache reports whether the whole store does. Caching a range then displaces nothing.
+	fitsCache func() bool
 }
 
 // View implements [mvcc.Storage].
@@ -59,6 +61,9 @@ func (s *Shared) View() mvcc.View {
 	defer s.mu.Unlock()
 	if s.latest == nil {
 		s.latest = &sharedView{View: s.Backend.View(), users: 1}
+		s.latest.fitsCache = sync.OnceValue(func() bool {
+			return s.segments.liveBytes()+s.tableBytes() <= chunkLimit()*chunkBytes
+		})
 		s.users.Add(1)
 		s.expiry = time.AfterFunc(viewLifetime, s.Refresh)
 	}
@@ -145,7 +150,7 @@ func (v *viewUser) GetMany(keys [][]byte, use func(int, []byte) error) error {
 		return nil
 	}
 	first, _ := parseChangeID(missing[0])
-	isAdmitted := v.shared.cache.admit(first, v.reads == 1)
+	isAdmitted := v.shared.cache.admit(first, v.reads == 1) || (v.reads > 1 && v.fitsCache())
 	return mvcc.GetMany(v.View, missing, func(i int, value []byte) error {
 		if id, ok := parseChangeID(missing[i]); ok && isAdmitted {
 			v.shared.cache.offer(id, value, false)
