@@ -7,9 +7,13 @@ import (
 	"zebu/znode"
 )
 
-// minShared is the size in bytes from which a value or a list of children is shared. Copying a
-// smaller one costs less than sending it separately.
-const minShared = 32 << 10
+const (
+	// minShared is the size in bytes from which a value or a list of children is shared. Copying a
+	// smaller one costs less than sending it separately.
+	minShared = 32 << 10
+	// minSharedInBatch applies to values instead, once the buffer would exceed minShared.
+	minSharedInBatch = 4 << 10
+)
 
 // SharedParts are the large values and lists of children that have been left out of a reply, so
 // that all replies can refer to one copy. The sender inserts them, and adds their size to the
@@ -19,15 +23,17 @@ type SharedParts []sharedPart
 type sharedPart struct {
 	// Offset is the position in the frame, not counting other parts.
 	Offset int
-	// Bytes returns the part, which never changes. It needs no access to the state.
-	Bytes func() []byte
+	// Pieces returns the bytes, which never change. It needs no access to the state.
+	Pieces func() [][]byte
 }
 
 // Size returns the size of all parts in bytes. s may be nil.
 func (s *SharedParts) Size() (size int) {
 	if s != nil {
 		for _, part := range *s {
-			size += len(part.Bytes())
+			for _, piece := range part.Pieces() {
+				size += len(piece)
+			}
 		}
 	}
 	return size
@@ -52,17 +58,17 @@ func (s *SharedParts) rebase(start int) {
 // Lists encodes large lists of children. It must be safe for concurrent use.
 type Lists interface {
 	// Share provides the current children of n, the node at path, as a Jute vector.
-	Share(tree *znode.Tree, path string, n *znode.Node) func() []byte
+	Share(tree *znode.Tree, path string, n *znode.Node) func() [][]byte
 }
 
 // appendData appends the data of n, or returns it as a shared part.
 func (r *Reader) appendData(dst []byte, n *znode.Node) ([]byte, *SharedParts) {
 	data := n.Data() // a write replaces these bytes, and never changes them
-	if r.Lists == nil || len(data) < minShared {
+	if r.Lists == nil || len(data) < minSharedInBatch || len(dst)+len(data) < minShared {
 		return proto.AppendBuf(dst, data), nil
 	}
-	dst = proto.AppendInt32(dst, int32(len(data)))
-	return dst, &SharedParts{{len(dst), func() []byte { return data }}}
+	dst, pieces := proto.AppendInt32(dst, int32(len(data))), [][]byte{data}
+	return dst, &SharedParts{{len(dst), func() [][]byte { return pieces }}}
 }
 
 // appendChildren is like appendData for the children of n, the node at path.

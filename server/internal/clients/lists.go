@@ -18,11 +18,6 @@ type sharedLists struct {
 	lists map[listVersion]weak.Pointer[encodedList]
 }
 
-// encodedList is one version of a list. A method value of it keeps it in [sharedLists].
-type encodedList struct{ encode func() []byte }
-
-func (e *encodedList) bytes() []byte { return e.encode() }
-
 // listVersion identifies the children of a node at one time. Each creation or deletion of a child
 // changes it, so nothing has to be invalidated.
 type listVersion struct {
@@ -33,29 +28,26 @@ type listVersion struct {
 }
 
 // Share returns the encoded children of n. The caller holds the state lock.
-func (l *sharedLists) Share(tree *znode.Tree, path string, n *znode.Node) func() []byte {
-	list, isNew := l.find(tree, path, n, func() func() []byte {
-		return func() []byte { return encodeChildren(tree, n) }
+func (l *sharedLists) Share(tree *znode.Tree, path string, n *znode.Node) func() [][]byte {
+	list, isNew := l.find(tree, path, n, func() listEncoder {
+		return func(dst []byte) []byte { return tree.AppendChildren(dst, n) }
 	})
 	if isNew {
-		list.encode() // before the tree can change
+		list.get() // before the tree can change
 	}
-	return list.bytes
+	return list.get
 }
 
 // shareLazily is like Share, but leaves the encoding to the first user of the result. The caller
 // holds the state lock for writing.
 func (l *sharedLists) shareLazily(tree *znode.Tree, path string, n *znode.Node) *encodedList {
-	list, _ := l.find(tree, path, n, func() func() []byte {
-		children := tree.ChildList(n)
-		return func() []byte { return children.Append(nil) }
-	})
+	list, _ := l.find(tree, path, n, func() listEncoder { return tree.ChildList(n).Append })
 	return list
 }
 
 // find returns the list for the current children of n. It calls newEncoder if there is none yet.
 func (l *sharedLists) find(
-	tree *znode.Tree, path string, n *znode.Node, newEncoder func() func() []byte,
+	tree *znode.Tree, path string, n *znode.Node, newEncoder func() listEncoder,
 ) (list *encodedList, isNew bool) {
 	var stat proto.Stat
 	tree.Stat(n, &stat)
@@ -69,7 +61,7 @@ func (l *sharedLists) find(
 		l.lists = map[listVersion]weak.Pointer[encodedList]{}
 	}
 	version.path = strings.Clone(path) // it points into the request
-	list = &encodedList{sync.OnceValue(newEncoder())}
+	list = &encodedList{encode: newEncoder()}
 	l.lists[version] = weak.Make(list)
 	runtime.AddCleanup(list, l.forget, version)
 	return list, true
@@ -81,12 +73,4 @@ func (l *sharedLists) forget(version listVersion) {
 	if l.lists[version].Value() == nil {
 		delete(l.lists, version)
 	}
-}
-
-func encodeChildren(tree *znode.Tree, n *znode.Node) []byte {
-	size := 4
-	for child := range tree.Children(n) {
-		size += 4 + len(child.Name())
-	}
-	return tree.AppendChildren(make([]byte, 0, size), n)
 }

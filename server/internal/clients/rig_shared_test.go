@@ -148,6 +148,35 @@ func TestSlowReadersShareOneCopy(t *testing.T) {
 	})
 }
 
+func TestVersionsOfAListShareTheirUnchangedPieces(t *testing.T) {
+	const versions = 30
+	withRig(t, nil, func(r *rig) {
+		writer, tree := r.makePopular(), r.replica.Tree()
+		var held []func() [][]byte
+		before := liveHeap()
+		for i := range versions {
+			writer.send(createFrame(1, providerPath(1000+i)))
+			held = append(held, r.lists.Share(tree, "/", tree.Lookup("/")))
+		}
+		require.Less(r.t, liveHeap()-before, versions*popularSize/2)
+		runtime.KeepAlive(held)
+	})
+}
+
+func TestMediumValuesOfALargeReplyAreShared(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		c := r.connect()
+		c.send(setFrame(1, "/", 10_000))
+		c.take()
+		request := multiFrame(1, proto.OpMultiRead, slices.Repeat(largeReads()[:1], 100)...)
+		c.send(request)
+		c.wantCurrent([][]byte{request}, c.take())
+		req, _ := c.conn().decode(request)
+		copied, _ := r.replica.Read(&c.conn().rc, &req, nil)
+		require.Less(r.t, len(copied), busyReadBuffer)
+	})
+}
+
 func TestSharedPartsCountTowardsTheLimitOfAMultiRead(t *testing.T) {
 	withRig(t, nil, func(r *rig) {
 		c := r.makePopular()

@@ -35,7 +35,7 @@ func (o *outbox) sendShared(pooled []byte, shared []sharedReply) (done int, err 
 		binary.BigEndian.PutUint32(length, binary.BigEndian.Uint32(length)+uint32(r.parts.Size()))
 		for _, part := range *r.parts {
 			at := r.start + part.Offset
-			pieces, from = append(pieces, buf[from:at], part.Bytes()), at
+			pieces, from = append(append(pieces, buf[from:at]), part.Pieces()...), at
 		}
 		done += r.size
 	}

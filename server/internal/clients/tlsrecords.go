@@ -37,6 +37,7 @@ func (f framedTLS) Write(p []byte) (n int, err error) {
 
 // writePieces is Write for frames that span several pieces. No length field may be split.
 func (f framedTLS) writePieces(pieces [][]byte) (sent int64, err error) {
+	f.below.beginBatch()
 	left := 0 // of the current frame
 	for _, p := range pieces {
 		for len(p) > 0 && err == nil {
@@ -48,7 +49,7 @@ func (f framedTLS) writePieces(pieces [][]byte) (sent int64, err error) {
 			p, left, sent = p[n:], left-n, sent+int64(n)
 		}
 	}
-	return sent, err
+	return sent, cmp.Or(err, f.below.endBatch())
 }
 
 // firstFrameSize returns the size of the first frame with its length field, but at most len(p).
