@@ -24,15 +24,19 @@ func Compare(a, b string) int {
 	}
 }
 
-// sequence returns the sequence number of a name, or "". A longer number counts only if it is
-// padded, as after a UUID that ends with a digit. Otherwise it is more likely a timestamp.
+// sequence returns the sequence number of a name, or "". Other digits may precede it, as after a
+// UUID. A number without a prefix, or at the end of a URL, is an ordinary number.
 func sequence(name string) string {
 	const length = 10
-	n, number := len(name)-numberStart(name), name[max(0, len(name)-length):]
-	if n == length || (n > length && strings.HasPrefix(number, "00")) {
-		return number
+	start := numberStart(name)
+	if start == 0 || len(name)-start < length || strings.Contains(name, "%3A%2F%2F") {
+		return ""
 	}
-	return ""
+	number := name[len(name)-length:]
+	if len(name)-start > length && number[0] != '0' {
+		return "" // more likely a timestamp
+	}
+	return number
 }
 
 // numberStart returns the index of the digits at the end of a text.

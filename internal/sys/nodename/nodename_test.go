@@ -9,8 +9,10 @@ import (
 )
 
 func TestCompare(t *testing.T) {
-	sorted := strings.Fields(`/ /09 /9 /9/state /10 /1700999999999 /1800111111111 /a /a/b /a-2 /a-10
-/_c_ff-lock-0000000001 /e70000000002 /_c_00-lock-0000000010 /_c_00-lock-0000000010/a`)
+	sorted := strings.Fields(`/ /09 /9 /9/state /10 /1000000000 /1700999999999 /1800111111111
+/a /a/b /a-2 /a-10 /d%3A%2F%2F1%3D1790012345678 /d%3A%2F%2F2%3D1791112345678
+/_c_ff-lock-0000000001 /e70000000002 /_c_00-lock-0000000010 /_c_00-lock-0000000010/a
+/bbf0100000001 /aa70100000002`)
 	for i, a := range sorted {
 		for j, b := range sorted {
 			assert.Equal(t, cmp.Compare(i, j), Compare(a, b), "%s and %s", a, b)
