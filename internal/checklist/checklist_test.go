@@ -13,11 +13,13 @@ import (
 
 func TestUnfit(t *testing.T) {
 	const fit = "clientPort=2181\ndataDir=/tmpdata\nautopurge.purgeInterval=1\n" +
+		"zebu.admin.superOnly=true\n" +
 		"metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
 	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
 	for lines, want := range map[string]string{
 		"":                              "",
 		"forceSync=no\nskipACL=yes":     "forceSync,skipACL",
+		"zebu.admin.superOnly=false":    SuperOnlyKey,
 		"dataDir=/tmp/zookeeper":        "dataDir",
 		"dataLogDir=/data/../dev/shm":   "dataLogDir",
 		"autopurge.purgeInterval=0":     "autopurge.purgeInterval",
