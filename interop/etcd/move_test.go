@@ -192,6 +192,18 @@ func TestEtcdMoveLeaderMixed(t *testing.T) {
 	write("/a")
 	c := etcdClient(e, 3)
 	_, err := c.MoveLeader(t.Context(), 1)
+	// ZooKeeper wins only if it votes within 200 ms. If it was slower, the move has succeeded.
+	for _, path := range []string{"/retry1", "/retry2", "/retry3"} {
+		if err != nil {
+			break
+		}
+		require.Equal(t, 1, e.Leader())
+		write(path)
+		_, err = etcdClient(e, 1).MoveLeader(t.Context(), 3)
+		require.NoError(t, err, "back to 3")
+		write(path + "/back")
+		_, err = c.MoveLeader(t.Context(), 1)
+	}
 	assert.ErrorContains(t, err, "zebu: server 2 has been elected instead of server 1", "to 1")
 	got := e.Leader()
 	require.Equal(t, 2, got)
