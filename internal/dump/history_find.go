@@ -39,7 +39,7 @@ type Change struct {
 	Server           *proto.ServerID
 
 	// BeforeDeletion is set for a deletion by a client. It is the state before the series of
-	// deletions to which this one belongs. DeletedRoot and DeletedCount describe that series so far.
+	// deletions to which this one belongs. DeletedRoot and DeletedCount describe it so far.
 	BeforeDeletion proto.Zxid
 	DeletedRoot    string
 	DeletedCount   int

@@ -60,7 +60,7 @@ type dubboService struct {
 	registered registrations
 	sessions   []int64 // of the providers
 	// recreates is set for registration by application. Curator deletes and recreates that znode
-	// after each reconnect, also on ZooKeeper. So only these consumers keep Dubbo's default retries.
+	// after each reconnect, also on ZooKeeper. So only these consumers keep the default retries.
 	recreates bool
 
 	mu     sync.Mutex

@@ -94,7 +94,7 @@ func Decode(name string) string {
 // Matcher returns a function that reports whether a name or path contains a text, before or after
 // [Decode].
 func Matcher(text string) func(name string) bool {
-	// Encoding the text is much faster than decoding all names. It may begin with the URL's parents.
+	// Encoding the text is faster than decoding all names. It may begin with the URL's parents.
 	head, _, _ := strings.Cut(text, ":")
 	start := strings.LastIndex(head, "/") + 1
 	forms := slices.Compact([]string{text, text[:start] + encode(text[start:]), encode(text)})
