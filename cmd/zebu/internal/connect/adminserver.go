@@ -90,7 +90,13 @@ func (t *Target) Authorization() (string, error) {
 // FindAdminServers is like [Target.Find], but returns only members with a [Member.AdminURL]. It
 // fails if there is none. missing says why the others have none.
 func (t *Target) FindAdminServers(ctx context.Context) (found []Member, missing []error, _ error) {
-	members := t.Find(ctx)
+	return t.AdminServers(ctx, t.Find(ctx))
+}
+
+// AdminServers is [Target.FindAdminServers] for members that have already been found.
+func (t *Target) AdminServers(
+	ctx context.Context, members []Member,
+) (found []Member, missing []error, _ error) {
 	for _, m := range members {
 		if m.AdminURL() != "" {
 			found = append(found, m)

@@ -18,7 +18,7 @@ import (
 // findOwner asks all members whose a session is. If none has its connection, it warns about those
 // that did not respond.
 func (c *Command) findOwner(ctx context.Context, session string) *connlist.Owner {
-	members := c.Target.Find(ctx)
+	members := c.all
 	responses, errs := make([]connlist.Response, len(members)), make([]error, len(members))
 	var group sync.WaitGroup
 	for i := range members {

@@ -35,7 +35,8 @@ type Command struct {
 	Results  ui.Results
 	Warnings io.Writer
 
-	members []connect.Member // the one that has answered last comes first
+	all     []connect.Member
+	members []connect.Member // those with an AdminServer; the last to respond comes first
 }
 
 func (c *Command) warn(text string) {
@@ -48,7 +49,8 @@ func (c *Command) warn(text string) {
 // order.
 func (c *Command) call(ctx context.Context, name string, query url.Values, result any) (err error) {
 	if c.members == nil {
-		if c.members, _, err = c.Target.FindAdminServers(ctx); err != nil {
+		c.all = c.Target.Find(ctx)
+		if c.members, _, err = c.Target.AdminServers(ctx, c.all); err != nil {
 			return err
 		}
 	}
