@@ -18,7 +18,10 @@ func TestUpgrade(t *testing.T) {
 		t.Run(r.Version+"_zoo.cfg", func(t *testing.T) { upgradeAndReturn(t, false, r) })
 		t.Run(r.Version+"_etcd", func(t *testing.T) { upgradeAndReturn(t, true, r) })
 	}
-	t.Run("all_releases", func(t *testing.T) { upgradeAndReturn(t, false, peers.Releases...) })
+	for i := range len(peers.Releases) - 2 {
+		mix := peers.Releases[i : i+3]
+		t.Run("mixed_from_"+mix[0].Version, func(t *testing.T) { upgradeAndReturn(t, false, mix...) })
+	}
 }
 
 func upgradeAndReturn(t *testing.T, etcdFlags bool, releases ...peers.Release) {

@@ -16,6 +16,7 @@ var Releases = []Release{
 	{"0.1.0", "684963d3c5e788297c2d23e771d3523716593635"},
 	{"0.2.0", "807bde7aca6e897723b9758bcc948435ff2fde0a"},
 	{"0.3.0", "a93f458946e5eb5d6433603a6652089d1878c17e"},
+	{"0.4.0", "39fc8deb09fce458e3db8751b92048f83d0348ea"},
 }
 
 // PreviousZebu returns zebu 0.1.0.
