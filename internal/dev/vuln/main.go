@@ -1,5 +1,6 @@
-// Command vuln runs govulncheck if its database can be read, and else says that it did not run.
-// govulncheck alone takes an empty directory for a database without vulnerabilities.
+// Command vuln runs govulncheck. If it cannot read the database, it uses the reports in the module
+// golang.org/x/vulndb, which any Go module proxy serves. Without either, it says that it did not
+// run: govulncheck alone takes an empty directory for a database without vulnerabilities.
 //
 //	vuln DATABASE COMMAND...
 //
@@ -7,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"compress/gzip"
 	"encoding/json"
 	"errors"
@@ -16,6 +18,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 )
@@ -32,14 +35,34 @@ func main() {
 
 func run(out io.Writer, database string, command []string) error {
 	if err := probe(database); err != nil {
-		// "make release-check" looks for the beginning of this line.
-		fmt.Fprintf(out, "*** LEFT OUT: govulncheck did not run: no database at %s: %v\n",
-			database, err)
-		return nil
+		fmt.Fprintf(out, "No database at %s: %v\n", database, err)
+		dir, err := downloadReports()
+		if err != nil {
+			// "make release-check" looks for the beginning of this line.
+			fmt.Fprintf(out, "*** LEFT OUT: govulncheck did not run: %v\n", err)
+			return nil
+		}
+		fmt.Fprintf(out, "Using %s, which lacks reports after the date in its version.\n", dir)
+		database = "file://" + filepath.ToSlash(dir)
 	}
 	cmd := exec.Command(command[0], append(command[1:], "-db="+database, "./...")...)
 	cmd.Stdout, cmd.Stderr = out, out
 	return cmd.Run()
+}
+
+// downloadReports returns a directory of reports, from which govulncheck builds its own index.
+func downloadReports() (string, error) {
+	const module = "golang.org/x/vulndb@latest"
+	text, err := exec.Command("go", "mod", "download", "-json", module).Output()
+	var result struct{ Dir, Error string }
+	if err := cmp.Or(err, json.Unmarshal(text, &result)); err != nil {
+		return "", fmt.Errorf("download %s: %w: %s", module, err, result.Error)
+	}
+	dir := filepath.Join(result.Dir, "data", "osv")
+	if reports, _ := os.ReadDir(dir); len(reports) == 0 {
+		return "", fmt.Errorf("%s has no reports", dir)
+	}
+	return dir, nil
 }
 
 // probe checks that the index of the database lists modules.

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/need"
 )
 
 const index = `[{"path":"example.test/module"}]`
@@ -22,7 +24,27 @@ func fileDatabase(t *testing.T, index string) string {
 	return "file://" + filepath.Dir(dir)
 }
 
+// fakeModule makes "go mod download" return an empty module, and returns its directory.
+func fakeModule(t *testing.T) string {
+	need.Unix(t, "a shell script")
+	dir := t.TempDir()
+	script := "#!/bin/sh\necho '{\"Dir\": \"" + dir + "\"}'\n"
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "go"), []byte(script), 0o755))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	return dir
+}
+
+func TestFallsBackToTheModule(t *testing.T) {
+	reports := filepath.Join(fakeModule(t), "data", "osv")
+	require.NoError(t, os.MkdirAll(reports, 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(reports, "GO-2020-0001.json"), nil, 0o644))
+	var out strings.Builder
+	require.NoError(t, run(&out, "file://"+t.TempDir(), []string{"echo", "scanned"}))
+	require.Contains(t, out.String(), "scanned -db=file://"+reports)
+}
+
 func TestRunsOnlyWithADatabase(t *testing.T) {
+	fakeModule(t)
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/index/modules.json.gz" {
 			http.NotFound(w, r)
@@ -43,7 +65,7 @@ func TestRunsOnlyWithADatabase(t *testing.T) {
 	} {
 		var out strings.Builder
 		err := run(&out, database, []string{"echo", "scanned"})
-		if err != nil || !strings.HasPrefix(out.String(), want) {
+		if err != nil || !strings.Contains("\n"+out.String(), "\n"+want) {
 			t.Errorf("%s: got %q and %v, want %q", database, &out, err, want)
 		}
 	}
