@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/internal/dev/level"
-	"zebu/internal/dev/peers"
 )
 
 // habit is a row of the grid. It begins with running members that have the batch of writes "a".
@@ -39,9 +38,9 @@ const (
 // TestHabits runs each row on the real server, and then on zebu.
 func TestHabits(t *testing.T) {
 	withPeer := level.Long()
-	var zooKeeper *peers.Java
+	var reference *peerRunner
 	if withPeer {
-		zooKeeper = quickZooKeeper(t)
+		reference = newPeerRunner(t)
 	}
 	table := &outcomeTable{rows: map[string][2]*outcome{}}
 	t.Cleanup(func() { t.Log(table) })
@@ -56,7 +55,7 @@ func TestHabits(t *testing.T) {
 			if withPeer {
 				t.Run("peer", func(t *testing.T) {
 					peer = &outcome{}
-					*peer = newSite(t, h, zooKeeper).run(h)
+					*peer = reference.run(t, h)
 					t.Log(peer)
 				})
 			}
