@@ -10,11 +10,15 @@ export CGO_ENABLED := 0
 OUR_FLAGS = -trimpath -gcflags=zebu/...=-dwarf=false
 export GOFLAGS := $(filter-out $(OUR_FLAGS),$(shell $(GO) env GOFLAGS)) $(OUR_FLAGS)
 
+# Releases are checked and built with this version of Go, which the go command downloads.
+RELEASE_TOOLCHAIN ?= go1.27.3
+packages test-packages vuln release-check: export GOTOOLCHAIN := $(RELEASE_TOOLCHAIN)
+
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
 .PHONY: build run test test-rest test-all test-long race lint fuzz sim search mutants mutations
-.PHONY: sim-failover
+.PHONY: sim-failover race-all
 .PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean help
 
 build: ## build bin/zebu
@@ -23,7 +27,7 @@ build: ## build bin/zebu
 run: build ## build and start a server on 127.0.0.1, with its data in ./zebu-data
 	bin/zebu server
 
-.PHONY: packages test-packages test-bitnami test-platforms
+.PHONY: packages test-packages smoke-packages test-bitnami test-platforms
 
 # Archives, .deb, .rpm, images and the Helm chart; see docs/install.md. The images need apt-get.
 # The default is everything. For less: make packages PLATFORMS=linux/amd64 FORMATS='deb image'
@@ -33,8 +37,13 @@ packages: ## build archives, .deb, .rpm, images and the Helm chart
 
 # Installs the packages on this machine and removes them, and runs the image and the chart. It needs
 # root on Debian, and the programs that .ci/run installs.
+PACKAGE_TESTS = TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' \
+	$(GO) test ./interop/packages -vet=off -count=1 -v -timeout 30m
 test-packages: build ## install and test the packages on this machine; needs root
-	TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' $(GO) test ./interop/packages -count=1 -v -timeout 30m
+	ZEBU_TESTS=long $(PACKAGE_TESTS)
+
+smoke-packages: build ## build the packages with the installed Go, and try them briefly; needs root
+	RELEASE_TOOLCHAIN=local $(PACKAGE_TESTS) -run '^Test(Checksums|Archive|ImageDefaults|ChartIsValid)$$'
 
 test-bitnami: ## run all tests of the image under Bitnami's charts; needs root
 	TEST_PACKAGES=1 ZEBU_TESTS=long $(GO) test ./interop/packages -run Bitnami -count=1 -v -timeout 30m
@@ -58,11 +67,14 @@ test-all: test test-rest ## run the tests of CI, also those with other servers a
 test-rest: build ## run only what test-all adds to test
 	@$(RUN_TESTS) rest $(MODULES)
 
-test-long: build ## run the further rounds, seeds and versions that have no target of their own
+test-long: build ## run all real-process tests, rounds and versions that have no target of their own
 	@$(RUN_TESTS) long $(MODULES)
 
 race: build ## run the short tests of concurrent code with the race detector
 	@$(RUN_TESTS) race
+
+race-all: build ## the same, including the tests that the race detector makes very slow
+	@$(RUN_TESTS) race-all
 
 # go vet is one of the linters of golangci-lint.
 lint: ## run gofmt, a type check for macOS and Windows, golangci-lint, shellcheck, ruff, mypy, eslint and tsc
@@ -73,7 +85,7 @@ lint: ## run gofmt, a type check for macOS and Windows, golangci-lint, shellchec
 		echo "$(GOLANGCI) run, in $$module"; (cd $$module && GOFLAGS="$$GOFLAGS -mod=mod" $(GOLANGCI) run); \
 	done
 	@if command -v shellcheck >/dev/null; then shellcheck -x -P dist dist/*.sh dist/*/*.sh dist/helm/zebu/scripts/*.sh dist/java \
-		internal/dev/runtests/run.sh interop/platforms/testdata/*.sh; \
+		internal/dev/runtests/*.sh interop/platforms/testdata/*.sh; \
 	elif [ -n "$$CI" ]; then echo "shellcheck is missing"; exit 1; \
 	else echo "*** LEFT OUT: shellcheck is not installed"; fi
 	@if command -v ruff >/dev/null && command -v mypy >/dev/null; then cd examples/python && \
@@ -143,6 +155,7 @@ etcd-robustness: ## run etcd's robustness tests for MINUTES
 	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
 .PHONY: chaos damage habits upgrade cover vuln compare-release release-check
+.PHONY: sim-fixed chaos-fixed explore
 
 # Storms of faults on real processes, interop/README.md: for MINUTES, or the given SEEDS. Then the
 # same again with servers that have the race detector.
@@ -191,14 +204,22 @@ vuln: ## look for known vulnerabilities with govulncheck
 compare-release: build ## measure gets and sets beside the last release
 	$(GO) run ./bench release
 
-# What a release needs beyond CI. A second run skips what has passed with the same source and
-# settings. The targets that only compute run beside the others, which mostly wait.
-COMPUTING = mutants search sim fuzz
-TARGETS ?= vuln upgrade damage habits chaos etcd-robustness etcd-suites kubernetes test-long \
-	$(COMPUTING) compare-release
-release-check: build ## run the long tests that CI leaves out; takes about an hour
+include internal/dev/runtests/seeds.mk
+sim-fixed chaos-fixed: %-fixed:
+	$(MAKE) $* SEEDS='$(GATE_SEEDS_$*)'
+
+# The release gate draws no new seeds; "test" includes the saved fuzz corpus. A second run skips what
+# has passed with the same source and settings. The targets that only compute run beside the others,
+# which mostly wait.
+COMPUTING = vuln search sim-fixed
+TARGETS ?= test race-all upgrade damage habits chaos-fixed etcd-suites kubernetes test-long \
+	test-packages $(COMPUTING)
+release-check: build ## run the release gate: the tests that CI leaves out; needs root
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
-	@bin/releasecheck -computing '$(COMPUTING)' -alone compare-release $(TARGETS)
+	@bin/releasecheck -computing '$(COMPUTING)' $(TARGETS)
+
+explore: ## try new seeds, fuzzing and chaos for MINUTES, and add failures to the release gate
+	@internal/dev/runtests/explore.sh '$(MINUTES)'
 
 # The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
 BENCH ?= compare ensemble release tls large etcd ranges store hugestore steady kubernetes abuse \

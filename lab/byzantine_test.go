@@ -59,7 +59,7 @@ func TestCorrectServersDiverge(t *testing.T) {
 // TestRandomAndByzantineFaults adds a Byzantine server to the random faults. PBFT must stay safe
 // and recover.
 func TestRandomAndByzantineFaults(t *testing.T) {
-	level.NeedAll(t)
+	level.NeedLong(t)
 	for seed := uint64(1); seed <= *randomSeeds; seed++ {
 		text := fmt.Sprintf("servers 4\nat 200ms %s server %d", byzantineFaults[seed%3], 1+seed%4)
 		sc, err := ParseScenario("random", randomScenario(seed)+text)

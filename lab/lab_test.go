@@ -36,7 +36,7 @@ func digest(t *testing.T, r *Run) [sha256.Size]byte {
 
 // TestSameSeedSameRun runs every scenario twice, in parallel with the other scenarios.
 func TestSameSeedSameRun(t *testing.T) {
-	for _, sc := range level.Cases(Scenarios(), len(Scenarios())-1) {
+	for _, sc := range level.Cases(Scenarios(), 3) {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()
 			for _, p := range Protocols() {
@@ -68,7 +68,7 @@ func TestRecordingChangesNothing(t *testing.T) {
 // TestGuarantees checks in every run that there are no violations, and that acknowledged writes are
 // committed.
 func TestGuarantees(t *testing.T) {
-	level.NeedLong(t) // TestSameSeedSameRun checks one run of each scenario
+	level.NeedLong(t)
 	for _, sc := range Scenarios() {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()

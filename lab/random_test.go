@@ -57,7 +57,7 @@ func randomScenario(seed uint64) string {
 // TestRandomFaults checks that no protocol violates its guarantees under random faults. When the
 // faults have ended, all servers must serve and agree.
 func TestRandomFaults(t *testing.T) {
-	level.NeedAll(t)
+	level.NeedLong(t)
 	for seed := uint64(1); seed <= *randomSeeds; seed++ {
 		sc, err := ParseScenario("random", randomScenario(seed))
 		require.NoError(t, err)

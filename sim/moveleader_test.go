@@ -184,7 +184,7 @@ func TestMoveLeaderUnderFaults(t *testing.T) {
 	first, last := *fromFlag, *fromFlag+*movesFlag-1
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
-	} else if level.Short() {
+	} else if !level.Long() {
 		last = first + 2
 	}
 	var moved, aborted, done, refused, unknown int

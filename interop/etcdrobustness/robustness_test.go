@@ -26,6 +26,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
@@ -78,19 +79,21 @@ func (compactingTraffic) RunCompactLoop(ctx context.Context, c *client.Recording
 	}
 }
 
-// TestRobustness runs two kinds of traffic with one fault each. If ROBUSTNESS_MINUTES is set, it
+// TestRobustness runs each fault under one kind of traffic. If ROBUSTNESS_MINUTES is set, it
 // runs all kinds of traffic with several random faults for that time. It writes diagrams of wrong
 // histories to the directory ROBUSTNESS_REPORT.
 func TestRobustness(t *testing.T) {
 	z := peertest.Zebu(t)
-	minutes, _ := strconv.Atoi(os.Getenv("ROBUSTNESS_MINUTES"))
+	minutes, _ := strconv.ParseFloat(os.Getenv("ROBUSTNESS_MINUTES"), 64)
 	if minutes == 0 {
-		t.Run("etcd, kill the leader", func(t *testing.T) { runWithFaults(t, z, loads[0], faults[:1], 0) })
-		t.Run("kubernetes, stop a follower", func(t *testing.T) { runWithFaults(t, z, loads[1], faults[1:2], 0) })
+		for i, f := range level.Cases(faults, 1) {
+			l, observers := loads[i%len(loads)], i/2%2
+			t.Run(l.name+", "+f.name, func(t *testing.T) { runWithFaults(t, z, l, []fault{f}, observers) })
+		}
 		return
 	}
 	rounds, done := 0, map[string]int{}
-	for end := time.Now().Add(time.Duration(minutes) * time.Minute); time.Now().Before(end) && !t.Failed(); rounds++ {
+	for end := time.Now().Add(time.Duration(minutes * float64(time.Minute))); time.Now().Before(end) && !t.Failed(); rounds++ {
 		l := loads[rounds%len(loads)]
 		var picked []fault
 		name, observers := l.name, rand.IntN(2)

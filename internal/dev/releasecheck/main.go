@@ -2,11 +2,10 @@
 
 // Command releasecheck runs targets of the Makefile, and ends with a table.
 //
-//	releasecheck [-dir DIRECTORY] [-make PROGRAM] [-computing LIST] [-alone LIST] TARGET...
+//	releasecheck [-dir DIRECTORY] [-make PROGRAM] [-computing LIST] TARGET...
 //
 // The targets run one after the other, in two sequences at once. Those that only compute have a low
-// priority, and get the processor time that the others leave while they wait. Those that measure
-// follow at the end, alone.
+// priority, and get the processor time that the others leave while they wait.
 //
 // The directory gets the log of each target, and a record of each that has passed. A later run on
 // the same source, with the same settings, runs only the others.
@@ -40,7 +39,6 @@ func main() {
 	flag.StringVar(&r.dir, "dir", "bin/release-check", "directory for the logs and records")
 	flag.StringVar(&r.make, "make", "make", "program that runs a target")
 	flag.StringVar(&r.computing, "computing", "", "those of the targets that only compute")
-	flag.StringVar(&r.alone, "alone", "", "those of the targets that need the whole machine")
 	flag.Parse()
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup must keep its effect
@@ -59,14 +57,14 @@ type runner struct {
 	dir, make string
 	root      string // of the source; "" for the current directory
 
-	computing, alone string // lists of targets, separated by spaces
+	computing string // a list of targets, separated by spaces
 
 	outMu sync.Mutex // guards out while targets run
 }
 
-func (r *runner) computes(target string) bool { return isListed(r.computing, target) }
-
-func isListed(list, target string) bool { return slices.Contains(strings.Fields(list), target) }
+func (r *runner) computes(target string) bool {
+	return slices.Contains(strings.Fields(r.computing), target)
+}
 
 type outcome string
 
@@ -128,14 +126,11 @@ func (r *runner) run(ctx context.Context, targets []string) error {
 // checkAll returns the result of each target.
 func (r *runner) checkAll(ctx context.Context, targets []string, source string) []result {
 	results := make([]result, len(targets))
-	var computing, waiting, alone []int
+	var computing, waiting []int
 	for i, target := range targets {
-		switch {
-		case isListed(r.alone, target):
-			alone = append(alone, i)
-		case r.computes(target):
+		if r.computes(target) {
 			computing = append(computing, i)
-		default:
+		} else {
 			waiting = append(waiting, i)
 		}
 	}
@@ -148,7 +143,6 @@ func (r *runner) checkAll(ctx context.Context, targets []string, source string) 
 	background.Go(func() { inTurn(computing) })
 	inTurn(waiting)
 	background.Wait()
-	inTurn(alone)
 	return results
 }
 
@@ -228,7 +222,6 @@ func (r *runner) makeTarget(ctx context.Context, target string) (_ outcome, note
 	defer file.Close()
 	cmd := exec.CommandContext(ctx, r.make, target)
 	if r.computes(target) {
-		// With the lowest priority, the fuzzer would get so little time that it reports a hang.
 		cmd = exec.CommandContext(ctx, "nice", "-n", "10", r.make, target)
 	}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = r.root, file, file

@@ -38,8 +38,6 @@ compute:
 	$(RAN); touch bin/computes; until test -e bin/waits; do sleep 0.05; done; nice >bin/niceness
 wait:
 	until test -e bin/computes; do sleep 0.05; done; $(RAN); nice >bin/waits
-alone:
-	test -e bin/niceness && $(RAN)
 `
 
 type fixture struct {
@@ -82,7 +80,7 @@ func (f fixture) expect(ctx context.Context, targets, wantRan, wantTable string)
 	f.write("bin/ran", "")
 	var out strings.Builder
 	r := runner{out: &out, dir: filepath.Join(f.root, "bin", "check"), make: "make", root: f.root}
-	r.computing, r.alone = "compute", "alone"
+	r.computing = "compute"
 	err := r.run(ctx, strings.Fields(targets))
 	var results []string
 	for _, found := range row.FindAllStringSubmatch(out.String(), -1) {
@@ -113,7 +111,7 @@ func TestComputesBesideOtherTargets(t *testing.T) {
 	f := newFixture(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	f.expect(ctx, "alone wait compute", "compute wait alone", "passed, passed, passed")
+	f.expect(ctx, "wait compute", "compute wait", "passed, passed")
 	niceness := func(name string) (n int) {
 		text, _ := os.ReadFile(filepath.Join(f.root, "bin", name))
 		fmt.Sscan(string(text), &n)

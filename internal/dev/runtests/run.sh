@@ -3,9 +3,10 @@
 # gotestsum, whose version is in the go.mod beside this file.
 #
 #	run.sh short           the tests of the short level; see internal/dev/level
-#	run.sh race            those of concurrent code, with the race detector
-#	run.sh rest MODULE...  what the level all adds, and the other modules
-#	run.sh long MODULE...  what the level long adds, unless it has a make target of its own
+#	run.sh race            those of concurrent code, with the race detector, except the slowest
+#	run.sh race-all        the same, with the slowest
+#	run.sh rest MODULE...  what the level all adds; of interop, only the tests in ci.txt
+#	run.sh long MODULE...  all of interop and what the level long adds, unless it has a make target
 #
 # The lists of packages are words, and are meant to be split.
 # shellcheck disable=SC2046,SC2086
@@ -49,6 +50,11 @@ short_packages() {
 # it would report go-zookeeper/zk 1.0.4, which reads its last zxid without a lock at a reconnection.
 not_raced='\./(sim|lab|bench|interop.*|internal/data/persist|cmd/zebu|recipes)'
 
+# These tests spend their time computing in one goroutine, which the race detector makes very slow.
+slow_with_race='^Test(CorruptPages|EveryCorruptByteIsDetected|RecoveryAfterEvery.*|AnyMessage'
+slow_with_race="$slow_with_race|RestoreLimitsItsMemory|HugeFileIsNoExport|ExportIsComplete"
+slow_with_race="$slow_with_race|WhateverIsAppliedCanBeStored|ManyLeases|CacheLimit)\$"
+
 # concurrent_packages prints those that start goroutines, and those with locks whose tests do.
 concurrent_packages() {
   starts='^[[:space:]]*go |\.Go\(|AfterFunc\('
@@ -73,7 +79,20 @@ test_further() {
     fi
   done
   if [ -n "$selected" ]; then
-    go_test -p=2 -run="^(${names#|})\$" -skip="$skip" $selected
+    go_test -p=3 -run="^(${names#|})\$" -skip="$skip" $selected
+  fi
+}
+
+# test_listed PACKAGE... runs those of their tests that ci.txt lists.
+test_listed() {
+  selected=''
+  for package in "$@"; do
+    if grep -qE "^func ($listed)\(" "$package"/*_test.go; then
+      selected="$selected $package"
+    fi
+  done
+  if [ -n "$selected" ]; then
+    go_test -p=3 -run="^($listed)\$" $selected
   fi
 }
 
@@ -104,39 +123,51 @@ short)
   timeout=10m
   go_test -p=$(($(getconf _NPROCESSORS_ONLN) + 2)) $(short_packages)
   ;;
-race)
+race | race-all)
   # By default, each process with the race detector sleeps for a second before it exits.
   export ZEBU_TESTS=short CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
   timeout=15m
-  go_test -race -p=$(($(getconf _NPROCESSORS_ONLN) + 1)) $(concurrent_packages)
+  [ "$mode" = race ] || slow_with_race=''
+  go_test -race -p=$(($(getconf _NPROCESSORS_ONLN) + 1)) -skip="$slow_with_race" \
+    $(concurrent_packages)
   ;;
 rest)
   # The first run of a test may download and compile the programs that it starts.
   export ZEBU_TESTS=all
   timeout=50m skip=''
+  listed=$(awk '/^Test/ { print $1 }' "$(dirname "$0")/ci.txt" | paste -s -d '|' -)
   compute_beside 'Short|Cases|NeedAll'
-  go_test -p=2 $(packages | grep -E "$later" | grep -vE '/(packages|platforms)$')
+  test_listed $(packages | grep '^\./interop/')
+  go_test $(packages | grep -E "$later" | grep -v '^\./interop/')
   test_further 'Short|Cases|NeedAll' $(short_packages | grep -vE "$computing")
   for module in "$@"; do
-    (cd "$module" && go_test -mod=mod ./... && exit "$status") || status=1
+    (
+      cd "$module"
+      export GOFLAGS="${GOFLAGS:-} -mod=mod"
+      case $module in
+      interop/*) test_listed . ;;
+      *) go_test ./... ;;
+      esac
+      exit "$status"
+    ) || status=1
   done
   await_computing
   ;;
 long)
   export ZEBU_TESTS=long
   timeout=60m
-  skip='^Test(Bitnami.*|Damage|DamageCheckerSeesLoss|Habits|Upgrade|Searches|EtcdSuite|Kubernetes.*)$'
+  skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Searches|Storms|EtcdSuite'
+  skip="$skip|KubernetesStorage|KubernetesAPIServer)\$"
   compute_beside 'Long|Cases|Rounds|NeedLong'
-  test_further 'Long|Cases|Rounds|NeedLong' $(packages | grep -vE "$computing")
-  export GOFLAGS="${GOFLAGS:-} -mod=mod"
+  go_test -p=2 -skip="$skip" $(packages | grep -E "$later" | grep -vE '/(packages|platforms)$')
+  test_further 'Long|Cases|Rounds|NeedLong' $(short_packages | grep -vE "$computing")
   for module in "$@"; do
-    (cd "$module" && test_further 'Long|Cases|Rounds|NeedLong' $(packages) && exit "$status") ||
-      status=1
+    (cd "$module" && go_test -mod=mod ./... && exit "$status") || status=1
   done
   await_computing
   ;;
 *)
-  echo "usage: $0 short|race|rest|long [MODULE...]" >&2
+  echo "usage: $0 short|race|race-all|rest|long [MODULE...]" >&2
   exit 2
   ;;
 esac

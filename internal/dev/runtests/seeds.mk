@@ -1,0 +1,4 @@
+# The fixed seeds of "make release-check". "make explore" appends those that have failed.
+# "make test-long" runs the simulator's seeds up to 1000.
+GATE_SEEDS_sim += 1001..1100
+GATE_SEEDS_chaos += 1..6
