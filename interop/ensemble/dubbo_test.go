@@ -104,7 +104,9 @@ func (s *dubboService) addProvider() {
 	port := strconv.Itoa(peertest.FreePort(t))
 	askDriver(t, s.providers, "provide "+port+" version=1")
 	s.ports = append(s.ports, port)
+	before := s.sessions
 	s.sessions = s.awaitSessions()
+	require.Subset(t, s.sessions, before, "a provider has lost its session")
 	s.registered = s.r.registrations(s.parent)
 }
 
