@@ -159,7 +159,18 @@ func (l *Leader) needsNewEpoch() bool {
 	if l.phase != waitingForAckEpoch || !l.acceptedBefore {
 		return false
 	}
-	return l.now >= l.phaseSince+l.o.Timing.syncTimeout() && !l.expectsQuorum()
+	isLate := l.now >= l.phaseSince+l.o.Timing.syncTimeout()
+	return (isLate || l.allVotersHaveAnswered()) && !l.expectsQuorum()
+}
+
+func (l *Leader) allVotersHaveAnswered() bool {
+	voters, answered := l.committedVerifier.Voters(), quorum.NewSet(l.o.ID)
+	for _, p := range l.peers {
+		if p.phase == epochAcked {
+			answered.Add(p.id)
+		}
+	}
+	return answered.Union(voters).Len() == answered.Len()
 }
 
 // expectsQuorum reports whether a quorum accepts the epoch if the connected voters still answer.

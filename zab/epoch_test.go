@@ -105,3 +105,15 @@ func TestOnlyAMembersLaterEpochEndsTheRole(t *testing.T) {
 		assert.ErrorIs(t, p.Ready().Ended, c.want, c.name)
 	}
 }
+
+// Links have broken before the first ACKEPOCH arrived, and a repeated one does not count.
+func TestLeaderGivesUpAnEpochThatNoVoterCanAccept(t *testing.T) {
+	p := newPlayedLeader(t, LeaderOptions{}, 1, 2, 3)
+	for i, want := range []error{nil, ErrNoQuorum} {
+		id := proto.ServerID(2 + i)
+		p.hello(id, 0)
+		p.Recv(id, packet(proto.PacketAckEpoch, oldLast, proto.AppendInt32(nil, -1)...))
+		p.Tick(pingTime)
+		assert.ErrorIs(t, p.Ready().Ended, want, "after the answer of server %d", id)
+	}
+}
