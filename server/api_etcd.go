@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -36,6 +37,8 @@ type etcdAPI struct {
 
 	size     health.DiskQuery[int64]
 	ownTurns turns.Client // for mutations that come from no connection
+	// freeCalls has *etcdCall. It is per server, because timers cannot leave a synctest bubble.
+	freeCalls sync.Pool
 }
 
 // Propose proposes a mutation to the leader and waits until this server has applied it.

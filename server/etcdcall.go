@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -49,9 +48,14 @@ func (c *etcdCall) result() error {
 // checkInterval is the interval at which a waiting call checks whether this server is cut off.
 const checkInterval = 250 * time.Millisecond
 
-var etcdCalls = sync.Pool{New: func() any {
+// newCall returns an unused call whose timer is running.
+func (a *etcdAPI) newCall() *etcdCall {
+	if c, ok := a.freeCalls.Get().(*etcdCall); ok {
+		c.timeout.Reset(checkInterval)
+		return c
+	}
 	return &etcdCall{done: make(chan struct{}, 1), timeout: time.NewTimer(checkInterval)}
-}}
+}
 
 // retryPause is the time between two attempts of a call while some servers do not know the new
 // leader yet. Other waits poll at this interval too.
@@ -73,8 +77,7 @@ func (a *etcdAPI) callAndRetry(
 ) (answer replica.Call, open *etcdCall, err error) {
 	began := a.env.Now()
 	defer func() { a.env.Delays.Add(delay.Commit, began, a.env.Now()) }()
-	c := etcdCalls.Get().(*etcdCall)
-	c.timeout.Reset(checkInterval)
+	c := a.newCall()
 	c.checks = int(keyspace.RequestTimeout/checkInterval) - 1
 	for {
 		if a.loop.diskHangs.Load() {
@@ -94,7 +97,7 @@ func (a *etcdAPI) callAndRetry(
 				answer = c.Call
 				c.timeout.Stop()
 				c.Call = replica.Call{}
-				etcdCalls.Put(c)
+				a.freeCalls.Put(c)
 				return answer, nil, err
 			}
 		}

@@ -27,7 +27,7 @@ func (r *Resolver) Listen(
 		preferred := max(0, slices.IndexFunc(addrs, netip.Addr.Is4)) // as in package net
 		address = net.JoinHostPort(addrs[preferred].String(), port)
 	}
-	return config.Listen(ctx, "tcp", address)
+	return Listen(ctx, config, address)
 }
 
 // DialFunc is the type of [net.Dialer.DialContext].
@@ -48,13 +48,13 @@ func (r *Resolver) dialer(d *net.Dialer, verifies bool) DialFunc {
 			return nil, err
 		}
 		if len(addrs) == 0 {
-			return d.DialContext(ctx, network, address)
+			return Dial(ctx, d, network, address)
 		}
 		if r.hasLeft(host) {
 			return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
 		}
 		dial := func(ctx context.Context, a netip.Addr) (net.Conn, error) {
-			return d.DialContext(ctx, network, net.JoinHostPort(a.String(), port))
+			return Dial(ctx, d, network, net.JoinHostPort(a.String(), port))
 		}
 		if g := r.guard.Load(); verifies && stale && g != nil {
 			return r.dialVerified(ctx, g, host, dial)

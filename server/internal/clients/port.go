@@ -95,8 +95,7 @@ func (p *port) listen(ctx context.Context, addr conf.HostPort) (net.Listener, er
 	if addr.Host == "0.0.0.0" {
 		addr.Host = ""
 	}
-	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", addr.String())
+	ln, err := sock.Listen(ctx, new(net.ListenConfig), addr.String())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.name, sock.ListenError(err, p.key))
 	}

@@ -1,6 +1,7 @@
 package zktest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/peertest"
 	"zebu/proto"
 )
@@ -23,7 +25,7 @@ type Client struct {
 // Dial connects to the client port of a server, without a session.
 func Dial(t testing.TB, s interface{ Addr() net.Addr }) *Client {
 	t.Helper()
-	nc, err := net.Dial("tcp", s.Addr().String())
+	nc, err := memnet.Dial(context.Background(), s.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
