@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -127,40 +128,44 @@ func writeUntilFailure(t *testing.T, s *Server, failDisk func()) map[string]bool
 }
 
 func TestFailedSnapshotKeepsPrevious(t *testing.T) {
-	t.Parallel()
-	cfg := zktest.Config(t)
-	cfg.Log.ForceSync = false
-	cfg.Snapshot.Count = 40
-	var full atomic.Bool
-	var failures atomic.Int64
-	s, _ := startFaulty(t, cfg, func(op vfs.Op, file string) *vfs.Fault {
-		if full.Load() && op == vfs.OpWrite && !isLog(file) {
-			failures.Add(1)
-			return &vfs.Fault{Err: syscall.ENOSPC, Short: 100}
+	memnet.Test(t, func(t *testing.T) {
+		cfg := standaloneConfig(t)
+		cfg.Log.ForceSync = false
+		cfg.Snapshot.Count = 40
+		var full atomic.Bool
+		var failures atomic.Int64
+		s, _ := startFaulty(t, cfg, func(op vfs.Op, file string) *vfs.Fault {
+			if full.Load() && op == vfs.OpWrite && !isLog(file) {
+				failures.Add(1)
+				return &vfs.Fault{Err: syscall.ENOSPC, Short: 100}
+			}
+			return nil
+		})
+		r := newClient(t, s)
+		before := s.LastSnapshot().Zxid
+		full.Store(true)
+		i := int32(0)
+		create := func() {
+			r.Must(i, proto.OpCreate, zktest.Create(fmt.Sprintf("/n%d", i), 0))
+			i++
 		}
-		return nil
+		wait.Until(t, "two snapshots fail", func() bool { create(); return failures.Load() >= 2 })
+		if got := s.LastSnapshot().Zxid; got != before {
+			t.Errorf("last snapshot %v, want the one before, %v", got, before)
+		}
+		assert.NotZero(t, s.env.Metrics.SnapshotErrorCount.Count(), "no failure counted")
+		_, err := s.TakeSnapshot()
+		assert.ErrorIs(t, err, syscall.ENOSPC, "TakeSnapshot on a full disk")
+		full.Store(false)
+		wait.Until(t, "a snapshot is written", func() bool {
+			create()
+			return s.LastSnapshot().Zxid > before
+		})
+		full.Store(true)
+		wait.Until(t, "another fails", func() bool { create(); return failures.Load() >= 4 })
+		r.Must(i, proto.OpCloseSession, nil)
+		checkRestart(t, s, cfg, int(i))
 	})
-	r := newClient(t, s)
-	before := s.LastSnapshot().Zxid
-	full.Store(true)
-	i := int32(0)
-	create := func() {
-		r.Must(i, proto.OpCreate, zktest.Create(fmt.Sprintf("/n%d", i), 0))
-		i++
-	}
-	wait.Until(t, "two snapshots fail", func() bool { create(); return failures.Load() >= 2 })
-	if got := s.LastSnapshot().Zxid; got != before {
-		t.Errorf("last snapshot %v, want the one before, %v", got, before)
-	}
-	assert.NotZero(t, s.env.Metrics.SnapshotErrorCount.Count(), "no failure counted")
-	_, err := s.TakeSnapshot()
-	assert.ErrorIs(t, err, syscall.ENOSPC, "TakeSnapshot on a full disk")
-	full.Store(false)
-	wait.Until(t, "a snapshot is written", func() bool { create(); return s.LastSnapshot().Zxid > before })
-	full.Store(true)
-	wait.Until(t, "another fails", func() bool { create(); return failures.Load() >= 4 })
-	r.Must(i, proto.OpCloseSession, nil)
-	checkRestart(t, s, cfg, int(i))
 }
 
 // checkRestart starts a second server with a copy of the data directory and checks that the nodes

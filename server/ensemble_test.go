@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/proto"
@@ -22,8 +23,7 @@ import (
 // startOnlyMember starts an ensemble of one server.
 func startOnlyMember(t *testing.T, id int) *Server {
 	t.Helper()
-	port, err := freeport.NextRange(3)
-	require.NoError(t, err)
+	port := memnet.Ports(t, 3)
 	dir := t.TempDir()
 	text := fmt.Sprintf("dataDir=%s\ninitLimit=10\nsyncLimit=5\nstandaloneEnabled=false\n"+
 		"server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", dir, id, port, port+1, port+2)
@@ -44,8 +44,7 @@ func TestMemberRejectsRestore(t *testing.T) {
 // The data directory has a committed configuration and a proposal that zoo.cfg lacks. The server
 // starts with the former, and must listen where that says, because the others connect there.
 func TestStartsOnPortsOfKeptConfig(t *testing.T) {
-	port, err := freeport.NextRange(8)
-	require.NoError(t, err)
+	port := memnet.Ports(t, 8)
 	members := func(first int) string {
 		return fmt.Sprintf("server.1=127.0.0.1:%d:%d;127.0.0.1:%d\nserver.2=127.0.0.1:%d:%d\n",
 			first, first+1, first+2, port+6, port+7)
@@ -74,4 +73,44 @@ func TestStartsOnPortsOfKeptConfig(t *testing.T) {
 			return err == nil && c.Close() == nil
 		})
 	}
+}
+
+// Writes through any member must reach all of them, even if the leader has the smallest
+// jute.maxbuffer, or a member was down at the time.
+func TestUnequalMaxBuffers(t *testing.T) {
+	level.NeedAll(t)
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "4lw.commands.whitelist=*")
+		a, small, c := all[0], all[1], all[2]
+		for i, limit := range []int{8 << 20, 1 << 20, 8 << 20} {
+			all[i].cfg.Limits.MaxBuffer = limit
+		}
+		write := func(path string, members ...*restorable) {
+			create := &proto.CreateRequest{
+				Path: path,
+				Data: make([]byte, 6<<20),
+				ACL:  zktest.OpenACL,
+			}
+			newClient(t, c.Server).Must(1, proto.OpCreate, create)
+			for _, m := range members {
+				wait.Until(t, path, func() bool { return m.has(path) })
+			}
+		}
+		restartAll(a, small)
+		restartAll(c)
+		require.True(t, small.leads())
+		write("/through-a-follower", all...)
+		small.awaitProblem("1048576 on this server, but 8388608 on server 1, 8388608 on server 3")
+		c.awaitProblem("is 8388608 on this server, but 1048576 on server 2")
+		assert.Contains(t, word(t, c.Server, "srvr"), "\nProblems: jute.maxbuffer is ")
+
+		small.stop()
+		wait.Until(t, "the next leader", c.leads)
+		write("/through-the-leader", a, c)
+		restartAll(small)
+		write("/with-all", all...)
+		assert.True(t, small.has("/through-the-leader"))
+		assert.EqualValues(t, 1, small.env.Metrics.LookingCount.Count(),
+			"elections since its restart")
+	})
 }

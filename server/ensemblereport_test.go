@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/metrics"
@@ -22,8 +22,7 @@ import (
 // startMembers starts three participants and an observer and returns them by id.
 func startMembers(t *testing.T) map[proto.ServerID]*Server {
 	t.Helper()
-	base, err := freeport.NextRange(12)
-	require.NoError(t, err)
+	base := memnet.Ports(t, 12)
 	base-- // the first id is 1
 	lines := ""
 	for id := 1; id <= 4; id++ {
@@ -36,7 +35,8 @@ func startMembers(t *testing.T) map[proto.ServerID]*Server {
 	members := map[proto.ServerID]*Server{}
 	for id := 1; id <= 4; id++ {
 		dir := t.TempDir()
-		text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\ndataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
+		text := fmt.Sprintf(productionTimeouts+
+			"dataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
 			"maxSessionTimeout=120000\n4lw.commands.whitelist=*\nadmin.enableServer=false\n", dir, base+8+id) + lines
 		if id == 4 {
 			text += "peerType=observer\n"

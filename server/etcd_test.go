@@ -21,6 +21,8 @@ import (
 	"zebu/backend"
 	"zebu/conf"
 	"zebu/internal/data/persist"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -29,7 +31,7 @@ import (
 )
 
 func etcdConfig(t *testing.T) *conf.Config {
-	c := zktest.Config(t)
+	c := standaloneConfig(t)
 	c.Etcd.Addr = conf.Address("127.0.0.1", 0)
 	return c
 }
@@ -224,7 +226,9 @@ func TestEtcdDataNeedsEtcdPort(t *testing.T) {
 // and must catch up.
 func TestEtcdWatch(t *testing.T) {
 	t.Parallel()
-	s, _ := startServer(t, etcdConfig(t))
+	cfg := etcdConfig(t)
+	cfg.Log.ForceSync = false
+	s, _ := startServer(t, cfg)
 	const n = 3 * 1024 // three times as many as a stream keeps
 	for i := range n / 3 {
 		s.mustPut(t, "k", fmt.Sprint(i))
@@ -254,24 +258,26 @@ func TestEtcdWatch(t *testing.T) {
 
 // TestEtcdWatchProgress checks that a watch without events gets progress notifications repeatedly.
 func TestEtcdWatchProgress(t *testing.T) {
-	c := etcdConfig(t)
-	c.Etcd.ProgressInterval = 20 * time.Millisecond
-	s, _ := startServer(t, c)
-	w := s.OpenWatches()
-	defer w.Close()
-	w.Create(&pb.WatchCreateRequest{Key: []byte("k"), ProgressNotify: true})
-	revision := s.mustPut(t, "other", "")
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	for received := 0; received < 3; {
-		out, err := w.Next(ctx)
-		require.NoError(t, err)
-		for _, d := range out {
-			if !d.Created && len(d.Events) == 0 && d.Revision == revision {
-				received++
+	memnet.Test(t, func(t *testing.T) {
+		c := etcdConfig(t)
+		c.Etcd.ProgressInterval = 20 * time.Millisecond
+		s, _ := startServer(t, c)
+		w := s.OpenWatches()
+		defer w.Close()
+		w.Create(&pb.WatchCreateRequest{Key: []byte("k"), ProgressNotify: true})
+		revision := s.mustPut(t, "other", "")
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		for received := 0; received < 3; {
+			out, err := w.Next(ctx)
+			require.NoError(t, err)
+			for _, d := range out {
+				if !d.Created && len(d.Events) == 0 && d.Revision == revision {
+					received++
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestEtcdConcurrentRenew renews many leases at the same time. The log contains the remaining time
@@ -313,6 +319,7 @@ func TestEtcdConcurrentRenew(t *testing.T) {
 
 // TestEtcdWatchLargeValues writes large values while the client does not receive any events.
 func TestEtcdWatchLargeValues(t *testing.T) {
+	level.NeedAll(t)
 	s, _ := startServer(t, etcdConfig(t))
 	w := s.OpenWatches()
 	defer w.Close()

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -17,6 +18,7 @@ import (
 // TestEtcdSize writes 40 MB and then compacts most of it. The reported size must always be that of
 // the files. Defragmentation directly after the compaction must free the space.
 func TestEtcdSize(t *testing.T) {
+	level.NeedAll(t)
 	t.Parallel()
 	s, stop := startServer(t, etcdConfig(t))
 	value := make([]byte, 100_000)

@@ -19,7 +19,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/data/survivor"
-	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
@@ -38,9 +38,8 @@ type keyMember struct {
 // startKeyMembers starts an ensemble and puts the key "first" on all members.
 func startKeyMembers(t *testing.T, snapSync bool) (a, b, c *keyMember) {
 	t.Helper()
-	port, err := freeport.NextRange(12)
-	require.NoError(t, err)
-	lines := "tickTime=100\ninitLimit=200\nsyncLimit=200\nadmin.enableServer=false\npreAllocSize=64\n"
+	port := memnet.Ports(t, 12)
+	lines := productionTimeouts + "admin.enableServer=false\npreAllocSize=64\n"
 	for i := range 3 {
 		lines += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", i+1, port+i, port+3+i,
 			port+6+i)
@@ -66,7 +65,8 @@ func (m *keyMember) start() {
 	log := zaptest.NewLogger(m.t).Named(fmt.Sprint(m.cfg.Quorum.ServerID))
 	users, err := auth.New(auth.Options{})
 	require.NoError(m.t, err)
-	m.s, m.stop = startWith(m.t, Options{Config: m.cfg, Log: log, Authority: users.Authority})
+	m.s, m.stop = startWith(m.t,
+		Options{Config: m.cfg, Log: log, FS: unsynced, Authority: users.Authority})
 }
 
 func stopKeyMembers(members ...*keyMember) {
@@ -140,7 +140,7 @@ func (m *keyMember) failAtRename(n int64) (failed bool) {
 	s, err := New(Options{
 		Config: m.cfg,
 		Log:    zaptest.NewLogger(m.t),
-		FS: vfs.NewFaulty(vfs.OS,
+		FS: vfs.NewFaulty(unsynced,
 			func(op vfs.Op, name string) *vfs.Fault {
 				if op == vfs.OpRename && strings.Contains(name, "replacing.") {
 					armed.Store(true)
@@ -168,36 +168,37 @@ func (m *keyMember) failAtRename(n int64) (failed bool) {
 // TestSnapshotWithKeys sends a snapshot from a leader that has its last put only in its log, so
 // that it follows the image of the key space. The follower is ended at each step of the install.
 func TestSnapshotWithKeys(t *testing.T) {
-	t.Parallel()
-	leader, follower, other := startKeyMembers(t, true)
-	stopKeyMembers(leader, follower)
-	leader.start() // its keys are synced now, and do not change while they are copied
-	requireSameKeys("first", leader, other)
-	oldKeys, oldFollower := leader.backUp("version-2/etcd"), follower.backUp("version-2")
-	leader.put("second")
-	stopKeyMembers(other, leader)
-	oldKeys()
-	leader.start()
-	if leader.keys() != "first" {
-		t.Fatalf("the leader starts with %q", leader.keys())
-	}
-	follower.start()
-	requireSameKeys("first second", leader, follower)
-	other.start()
-	requireSameKeys("first second", other)
-	stopKeyMembers(follower)
-	installed := follower.keysAtStart()
-	for n, failed := int64(1), true; failed; n++ {
-		oldFollower()
-		failed = follower.failAtRename(n)
-		if got := follower.keysAtStart(); got != "first" && got != installed {
-			t.Fatalf("after rename %d the follower has %q", n, got)
+	memnet.Test(t, func(t *testing.T) {
+		leader, follower, other := startKeyMembers(t, true)
+		stopKeyMembers(leader, follower)
+		leader.start() // its keys are synced now, and do not change while they are copied
+		requireSameKeys("first", leader, other)
+		oldKeys, oldFollower := leader.backUp("version-2/etcd"), follower.backUp("version-2")
+		leader.put("second")
+		stopKeyMembers(other, leader)
+		oldKeys()
+		leader.start()
+		if leader.keys() != "first" {
+			t.Fatalf("the leader starts with %q", leader.keys())
 		}
-	}
-	if installed != "first second" || follower.keysAtStart() != installed {
-		t.Errorf("the follower has %q on its disk, and then %q; want \"first second\" both times",
-			installed, follower.keysAtStart())
-	}
+		follower.start()
+		requireSameKeys("first second", leader, follower)
+		other.start()
+		requireSameKeys("first second", other)
+		stopKeyMembers(follower)
+		installed := follower.keysAtStart()
+		for n, failed := int64(1), true; failed; n++ {
+			oldFollower()
+			failed = follower.failAtRename(n)
+			if got := follower.keysAtStart(); got != "first" && got != installed {
+				t.Fatalf("after rename %d the follower has %q", n, got)
+			}
+		}
+		if installed != "first second" || follower.keysAtStart() != installed {
+			t.Errorf("the follower has %q on disk, then %q; want \"first second\" both times",
+				installed, follower.keysAtStart())
+		}
+	})
 }
 
 // keysAtStart returns the keys with which a stopped member would start and vote. They must have the
@@ -222,8 +223,7 @@ func (m *keyMember) keysAtStart() string {
 func TestKeysThatTheLeaderLacks(t *testing.T) {
 	t.Parallel()
 	for name, inLog := range map[string]bool{"truncation": true, "only in the keys": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		memnet.Run(t, name, func(t *testing.T) {
 			a, b, c := startKeyMembers(t, false)
 			stopKeyMembers(a, b, c)
 			oldA, oldB, oldC := a.backUp("version-2"), b.backUp("version-2"), c.backUp("version-2")
@@ -264,35 +264,36 @@ func TestKeysThatTheLeaderLacks(t *testing.T) {
 
 // TestKeysWithoutTheirLog runs "rm version-2/*" on all members, and follows their advice.
 func TestKeysWithoutTheirLog(t *testing.T) {
-	t.Parallel()
-	a, b, c := startKeyMembers(t, false)
-	stopKeyMembers(a, b, c)
-	for _, m := range []*keyMember{a, b, c} {
-		dir := datadir.VersionDir(m.cfg.DataDir)
-		names, err := vfs.OS.ReadDir(dir)
-		for _, name := range names {
-			_ = os.Remove(filepath.Join(dir, name)) // fails for the directory etcd
+	memnet.Test(t, func(t *testing.T) {
+		a, b, c := startKeyMembers(t, false)
+		stopKeyMembers(a, b, c)
+		for _, m := range []*keyMember{a, b, c} {
+			dir := datadir.VersionDir(m.cfg.DataDir)
+			names, err := vfs.OS.ReadDir(dir)
+			for _, name := range names {
+				_ = os.Remove(filepath.Join(dir, name)) // fails for the directory etcd
+			}
+			checked, checkErr := datadir.Check(m.cfg)
+			m.start()
+			problems := m.s.env.Problems.List()
+			require.NoError(t, err)
+			require.NoError(t, checkErr)
+			require.Len(t, problems, 1)
+			require.Equal(t, problems[0]+". "+datadir.WaitAdvice(m.cfg), checked,
+				"want the member to say what the check says")
+			stopKeyMembers(m)
 		}
-		checked, checkErr := datadir.Check(m.cfg)
-		m.start()
-		problems := m.s.env.Problems.List()
+		_, err := survivor.Recover(t.Context(), b.cfg, survivor.Options{AcceptLoss: true})
 		require.NoError(t, err)
-		require.NoError(t, checkErr)
-		require.Len(t, problems, 1)
-		require.Equal(t, problems[0]+". "+datadir.WaitAdvice(m.cfg), checked,
-			"want the member to say what the check says")
-		stopKeyMembers(m)
-	}
-	_, err := survivor.Recover(t.Context(), b.cfg, survivor.Options{AcceptLoss: true})
-	require.NoError(t, err)
-	a.start()
-	b.start()
-	c.start()
-	a.put("new")
-	for _, m := range []*keyMember{a, b, c} {
-		wait.Until(t, "the keys", func() bool { return m.keys() == "first new" })
-	}
-	kept, err := a.s.snapshots.history.Keys.ReplacedDirs()
-	require.NoError(t, err)
-	assert.Len(t, kept, 1, "the old keys of a member that has followed")
+		a.start()
+		b.start()
+		c.start()
+		a.put("new")
+		for _, m := range []*keyMember{a, b, c} {
+			wait.Until(t, "the keys", func() bool { return m.keys() == "first new" })
+		}
+		kept, err := a.s.snapshots.history.Keys.ReplacedDirs()
+		require.NoError(t, err)
+		assert.Len(t, kept, 1, "the old keys of a member that has followed")
+	})
 }

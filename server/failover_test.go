@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/replica"
@@ -32,7 +33,8 @@ func transferLeadership(t *testing.T, leader, successor *hangingServer) {
 }
 
 // Clients of all servers have writes, syncs and reads in flight while the leader changes. Each is
-// answered once and in order, and a persistent watch reports each write once.
+// answered once and in order, and a persistent watch reports each write once. It runs on real
+// sockets, to which held replies are written by raw system calls.
 func TestClientsStayThroughElection(t *testing.T) {
 	t.Parallel()
 	const rounds = 200
@@ -81,33 +83,35 @@ func TestClientsStayThroughElection(t *testing.T) {
 // A server closes its connections when its role ends if zebu.fastFailover is off, and when it
 // becomes a leader that serves no clients.
 func TestClientsLeaveAtElection(t *testing.T) {
-	t.Parallel()
-	for _, line := range []string{"zebu.fastFailover=false", "leaderServes=no"} {
-		leader, a, _ := startHangingEnsemble(t, line)
-		c := connectFor(t, a, 60_000)
-		transferLeadership(t, leader, a)
-		c.Closed()
-	}
+	memnet.Test(t, func(t *testing.T) {
+		for _, line := range []string{"zebu.fastFailover=false", "leaderServes=no"} {
+			leader, a, _ := startHangingEnsemble(t, line)
+			c := connectFor(t, a, 60_000)
+			transferLeadership(t, leader, a)
+			c.Closed()
+		}
+	})
 }
 
 // A follower that gets no leases stops answering, and closes the connection. Its role would last
-// for 100 s.
+// for 10 s.
 func TestNoAnswerWithoutLease(t *testing.T) {
-	t.Parallel()
-	leader, a, b := startHangingEnsemble(t)
-	c := connectFor(t, a, 1000)
-	leader.hangLoop(t, false)
-	b.hangLoop(t, false)
-	last := a.env.Now()
-	limit := last + 1000/3 + 1000/8
-	for {
-		sent := a.env.Now()
-		c.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
-		if c.Recv() == nil {
-			break
+	memnet.Test(t, func(t *testing.T) {
+		leader, a, b := startHangingEnsemble(t)
+		c := connectFor(t, a, shortSession)
+		leader.hangLoop(t, false)
+		b.hangLoop(t, false)
+		last := a.env.Now()
+		limit := last + shortSession/3 + shortSession/8
+		for {
+			sent := a.env.Now()
+			c.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
+			if c.Recv() == nil {
+				break
+			}
+			last = sent
 		}
-		last = sent
-	}
-	assert.LessOrEqual(t, last, limit,
-		"a ping was answered %d ms after the lease allowed it", last-limit)
+		assert.LessOrEqual(t, last, limit,
+			"a ping was answered %d ms after the lease allowed it", last-limit)
+	})
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
@@ -29,29 +30,35 @@ import (
 // hangingServer is a server whose disk can hang.
 type hangingServer struct {
 	*Server
-	disk  zktest.Gate // for all operations
-	syncs zktest.Gate
+	disk     zktest.Gate // for all operations
+	syncs    zktest.Gate
+	logSyncs zktest.Gate
 }
 
 func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
 	h := &hangingServer{}
-	fsys := vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+	fsys := vfs.NewFaulty(unsynced, func(op vfs.Op, name string) *vfs.Fault {
+		if strings.Contains(name, "historyEnd") {
+			return nil // it is written under a mutex, whose waiters would stop a virtual clock
+		}
 		h.disk.Pass()
 		if op == vfs.OpSync {
 			h.syncs.Pass()
 		}
+		if op == vfs.OpSync && isLog(name) {
+			h.logSyncs.Pass()
+		}
 		return nil
 	})
-	h.Server, _ = startWith(t, Options{Config: cfg, Log: zaptest.NewLogger(t), FS: fsys})
+	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Named(fmt.Sprint(cfg.Quorum.ServerID))
+	h.Server, _ = startWith(t, Options{Config: cfg, Log: log, FS: fsys})
 	return h
 }
 
-// hangingConfigs returns the configurations of an ensemble. Unless the lines say otherwise, no link
-// times out during a test.
+// hangingConfigs returns the configurations of an ensemble.
 func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
-	port, err := freeport.NextRange(3 * n)
-	require.NoError(t, err)
-	text := "tickTime=500\ninitLimit=200\nsyncLimit=200\nmaxSessionTimeout=120000\nforceSync=no\n" +
+	port := memnet.Ports(t, 3*n)
+	text := productionTimeouts + "maxSessionTimeout=120000\nforceSync=no\n" +
 		"preAllocSize=1024\nstandaloneEnabled=false\n4lw.commands.whitelist=*\n"
 	for i := range n {
 		p := port + 3*i
@@ -141,60 +148,67 @@ func readUntilClosed(r *zktest.Client, path string) {
 
 func TestHungFollowerClosesBeforeSessionExpires(t *testing.T) {
 	t.Parallel()
-	for _, withStateLock := range []bool{false, true} {
-		t.Run(fmt.Sprint("state lock ", withStateLock), func(t *testing.T) {
-			t.Parallel()
-			leader, follower, _ := startHangingEnsemble(t)
-			holder, idle := zktest.Dial(t, follower.Server), newClient(t, follower.Server)
-			holder.Connect(4000)
-			holder.Must(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral))
-			watches := follower.OpenWatches()
-			var tree *TreeWatch
-			follower.loop.do(func(loopState) { tree = follower.WatchTree(nil) })
-			resume := follower.hangLoop(t, withStateLock)
-			readUntilClosed(holder, "/lock")
-			assert.True(t, leader.exists("/lock"),
-				"the client has noticed only after it had lost its lock")
-			idle.Closed()
-			checkUnhealthy(t, follower.Server, "no progress")
-			_, err := watches.Next(t.Context())
-			assert.ErrorIs(t, err, errStalled, "etcd watch")
-			_, err = follower.Renew(t.Context(), 1)
-			assert.ErrorIs(t, err, keyspace.ErrTryElsewhere, "etcd keepalive")
-			if address, _ := tree.Leader(); address != "" {
-				t.Errorf("discovery knows the leader %s", address)
-			}
-			if _, ok := zktest.Dial(t, follower.Server).Resume(0, make([]byte, 16), 0); ok {
-				t.Error("a new client is accepted")
-			}
-			resume()
-			awaitHealthy(t, follower.Server)
-			newClient(t, follower.Server).Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
-		})
+	memnet.Run(t, "without the state lock", func(t *testing.T) { testHungFollower(t, false) })
+	t.Run("with the state lock", func(t *testing.T) { // its waiters would stop a virtual clock
+		t.Parallel()
+		testHungFollower(t, true, shortTicks)
+	})
+}
+
+// shortTicks is for the tests that must wait for ticks in real time. No link times out.
+const shortTicks = "tickTime=500\ninitLimit=200\nsyncLimit=200"
+
+func testHungFollower(t *testing.T, withStateLock bool, lines ...string) {
+	leader, follower, _ := startHangingEnsemble(t, lines...)
+	holder, idle := zktest.Dial(t, follower.Server), newClient(t, follower.Server)
+	holder.Connect(4000)
+	holder.Must(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral))
+	watches := follower.OpenWatches()
+	var tree *TreeWatch
+	follower.loop.do(func(loopState) { tree = follower.WatchTree(nil) })
+	resume := follower.hangLoop(t, withStateLock)
+	readUntilClosed(holder, "/lock")
+	assert.True(t, leader.exists("/lock"),
+		"the client has noticed only after it had lost its lock")
+	idle.Closed()
+	checkUnhealthy(t, follower.Server, "no progress")
+	_, err := watches.Next(t.Context())
+	assert.ErrorIs(t, err, errStalled, "etcd watch")
+	_, err = follower.Renew(t.Context(), 1)
+	assert.ErrorIs(t, err, keyspace.ErrTryElsewhere, "etcd keepalive")
+	if address, _ := tree.Leader(); address != "" {
+		t.Errorf("discovery knows the leader %s", address)
 	}
+	if _, ok := zktest.Dial(t, follower.Server).Resume(0, make([]byte, 16), 0); ok {
+		t.Error("a new client is accepted")
+	}
+	resume()
+	awaitHealthy(t, follower.Server)
+	newClient(t, follower.Server).Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
 }
 
 // TestResumedMember makes the time jump for a member whose watchdog has not run. That is the state
 // of a process that has been suspended. Either a reader or the loop is the first to continue. No
 // session lease tells them whether the sessions are alive.
 func TestResumedMember(t *testing.T) {
-	t.Parallel()
-	s := startHanging(t, hangingConfigs(t, 1, "zebu.fastFailover=false")[0]).Server
-	awaitServing(t, s)
-	reader, idle := newClient(t, s), newClient(t, s)
-	resume := s.hangLoop(t, false)
-	s.progress.Record(s.env.Now() - zktest.LongSession)
-	reader.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
-	reader.Closed()
-	resume()
-	idle.Closed()
+	memnet.Test(t, func(t *testing.T) {
+		s := startHanging(t, hangingConfigs(t, 1, "zebu.fastFailover=false")[0]).Server
+		awaitServing(t, s)
+		reader, idle := newClient(t, s), newClient(t, s)
+		resume := s.hangLoop(t, false)
+		s.progress.Record(s.env.Now() - zktest.LongSession)
+		reader.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
+		reader.Closed()
+		resume()
+		idle.Closed()
+	})
 }
 
 // TestReplacedLeaderRenewsNoLease lets a keepalive wait for a leader that hangs until the others
-// have elected a new one.
+// have elected a new one. It runs in real time, because the loop waits for a mutex.
 func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 	t.Parallel()
-	leader, a, _ := startHangingEnsemble(t, "syncLimit=4")
+	leader, a, _ := startHangingEnsemble(t, shortTicks, "syncLimit=4")
 	grant := mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 7, TTL: 60})
 	_, err := leader.Propose(t.Context(), grant)
 	require.NoError(t, err)
@@ -218,51 +232,54 @@ func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 }
 
 func TestHungStandaloneServerKeepsSessions(t *testing.T) {
-	t.Parallel()
-	s := startHanging(t, etcdConfig(t))
-	writer, reader := newClient(t, s.Server), zktest.Dial(t, s.Server)
-	reader.Connect(zktest.LongSession)
-	release := s.disk.Close(t)
-	writer.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
-	checkUnhealthy(t, s.Server, "transaction log")
-	reader.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
-	_ = reader.Conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-	if _, err := reader.Conn.Read(make([]byte, 1)); !zktest.IsTimeout(err) {
-		t.Fatalf("the reader does not wait for the loop: %v", err)
-	}
-	release()
-	for _, r := range []*zktest.Client{writer, reader} {
-		hdr, _ := r.Reply()
-		assert.Equal(t, proto.OK, hdr.Err)
-	}
-	awaitHealthy(t, s.Server)
+	memnet.Test(t, func(t *testing.T) {
+		s := startHanging(t, etcdConfig(t))
+		writer, reader := newClient(t, s.Server), zktest.Dial(t, s.Server)
+		reader.Connect(zktest.LongSession)
+		release := s.disk.Close(t)
+		writer.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
+		checkUnhealthy(t, s.Server, "transaction log")
+		reader.Send(zktest.Request(proto.XidPing, proto.OpPing, nil))
+		_ = reader.Conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+		if _, err := reader.Conn.Read(make([]byte, 1)); !zktest.IsTimeout(err) {
+			t.Fatalf("the reader does not wait for the loop: %v", err)
+		}
+		release()
+		for _, r := range []*zktest.Client{writer, reader} {
+			hdr, _ := r.Reply()
+			assert.Equal(t, proto.OK, hdr.Err)
+		}
+		awaitHealthy(t, s.Server)
+	})
 }
 
 // The loop does not wait for Badger, so it makes progress.
 func TestHungKeySpaceIsUnhealthy(t *testing.T) {
-	t.Parallel()
-	s := startHanging(t, etcdConfig(t)).Server
-	var disk zktest.Gate
-	release := disk.Close(t)
-	s.state.Lock()
-	for range 10 { // more than clients may wait behind
-		s.keys.CommitThen(nil, disk.Pass)
-	}
-	s.state.Unlock()
-	wait.Until(t, "the etcd API is unhealthy", func() bool { return !s.Responsive() })
-	problems := fmt.Sprint(s.Server().Problems)
-	assert.Contains(t, problems, "its etcd keys")
-	release()
-	awaitHealthy(t, s)
+	memnet.Test(t, func(t *testing.T) {
+		s := startHanging(t, etcdConfig(t)).Server
+		var disk zktest.Gate
+		release := disk.Close(t)
+		s.state.Lock()
+		for range 10 { // more than clients may wait behind
+			s.keys.CommitThen(nil, disk.Pass)
+		}
+		s.state.Unlock()
+		wait.Until(t, "the etcd API is unhealthy", func() bool { return !s.Responsive() })
+		problems := fmt.Sprint(s.Server().Problems)
+		assert.Contains(t, problems, "its etcd keys")
+		release()
+		awaitHealthy(t, s)
+	})
 }
 
 func TestHungEpochWriteIsUnhealthy(t *testing.T) {
-	t.Parallel()
-	configs := hangingConfigs(t, 3)
-	s := startHanging(t, configs[2])
-	release := s.syncs.Close(t)
-	startHanging(t, configs[1])
-	checkUnhealthy(t, s.Server, "a write of an epoch")
-	release()
-	awaitHealthy(t, s.Server)
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3)
+		s := startHanging(t, configs[2])
+		release := s.syncs.Close(t)
+		startHanging(t, configs[1])
+		checkUnhealthy(t, s.Server, "a write of an epoch")
+		release()
+		awaitHealthy(t, s.Server)
+	})
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -36,8 +38,7 @@ func (s *Server) beginHugeRequest(t *testing.T) (finish func()) {
 func TestHugeRequestIsNoFailure(t *testing.T) {
 	t.Parallel()
 	for _, leads := range []bool{true, false} {
-		t.Run(fmt.Sprint("leads ", leads), func(t *testing.T) {
-			t.Parallel()
+		memnet.Run(t, fmt.Sprint("leads ", leads), func(t *testing.T) {
 			leader, busy, other := startHangingEnsemble(t)
 			if leads {
 				busy = leader
@@ -61,15 +62,17 @@ func TestHugeRequestIsNoFailure(t *testing.T) {
 }
 
 func TestEndlessRequestIsAFailure(t *testing.T) {
-	t.Parallel()
-	_, busy, _ := startHangingEnsemble(t, "syncLimit=5")
-	busy.beginHugeRequest(t)
-	checkUnhealthy(t, busy.Server, "a request does not finish")
+	memnet.Test(t, func(t *testing.T) {
+		_, busy, _ := startHangingEnsemble(t)
+		busy.beginHugeRequest(t)
+		checkUnhealthy(t, busy.Server, "a request does not finish")
+	})
 }
 
 // A watch gets the previous values of a huge deletion by catching up. Its client does nothing that
 // would start that.
 func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
+	level.NeedAll(t)
 	t.Parallel()
 	s, _ := startServer(t, etcdConfig(t))
 	const keys = 20

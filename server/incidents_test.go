@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -35,48 +36,56 @@ func awaitIncident(t *testing.T, s *Server, k incident.Kind, parts ...string) in
 }
 
 func TestSlowWriteNamesTheDisk(t *testing.T) {
-	cfg := zktest.Config(t)
-	cfg.Log.SlowRequest, cfg.Log.FsyncWarn = 100*time.Millisecond, 100*time.Millisecond
-	h := startHanging(t, cfg)
-	c := newClient(t, h.Server)
-	c.Auth("digest", "ann:secret")
-	open := h.syncs.Close(t)
-	c.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/slow", 0)))
-	wait.Until(t, "a long write", func() bool {
-		return h.loop.log.appending.Elapsed(h.env.Now()) > 250
+	memnet.Test(t, func(t *testing.T) {
+		cfg := standaloneConfig(t)
+		cfg.Log.SlowRequest, cfg.Log.FsyncWarn = 100*time.Millisecond, 100*time.Millisecond
+		h := startHanging(t, cfg)
+		c := newClient(t, h.Server)
+		c.Auth("digest", "ann:secret")
+		open := h.syncs.Close(t)
+		c.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/slow", 0)))
+		wait.Until(t, "a long write", func() bool {
+			return h.loop.log.appending.Elapsed(h.env.Now()) > 250
+		})
+		open()
+		c.Reply()
+		in := awaitIncident(t, h.Server, incident.SlowRequest, "create /slow from 127.0.0.1:",
+			"(ann)")
+		assert.Equal(t, "disk", in.Facts["stage"])
+		assert.GreaterOrEqual(t, in.Millis, proto.Millis(250))
+		assert.Equal(t, "/slow", in.Paths[0])
+		awaitIncident(t, h.Server, incident.SlowDisk, "the transaction log", "dataLogDir")
 	})
-	open()
-	c.Reply()
-	in := awaitIncident(t, h.Server, incident.SlowRequest, "create /slow from 127.0.0.1:", "(ann)")
-	assert.Equal(t, "disk", in.Facts["stage"])
-	assert.GreaterOrEqual(t, in.Millis, proto.Millis(250))
-	assert.Equal(t, "/slow", in.Paths[0])
-	awaitIncident(t, h.Server, incident.SlowDisk, "the transaction log", "dataLogDir")
 }
 
 func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
-	cfg := zktest.Config(t)
-	s, stop := startServer(t, cfg)
-	closed := newClient(t, s)
-	closed.Must(0, proto.OpCloseSession, nil) // the leader's own request has the same xid
-	c := zktest.Dial(t, s)
-	id := c.Connect(1).SessionID.String()
-	c.Auth("digest", "ann:secret")
-	awaitIncident(t, s, incident.SessionExpired, id, "(ann)", "timeout is 400 ms", "open but silent")
-	require.NoError(t, stop())
+	memnet.Test(t, func(t *testing.T) {
+		cfg := standaloneConfig(t)
+		s, stop := startServer(t, cfg)
+		closed := newClient(t, s)
+		closed.Must(0, proto.OpCloseSession, nil) // the leader's own request has the same xid
+		c := zktest.Dial(t, s)
+		id := c.Connect(1).SessionID.String()
+		c.Auth("digest", "ann:secret")
+		awaitIncident(t, s, incident.SessionExpired, id, "(ann)", "timeout is 4.0 s",
+			"open but silent")
+		require.NoError(t, stop())
 
-	s, _ = startServer(t, cfg)
-	awaitServing(t, s)
-	wait.Until(t, "the start", func() bool {
-		return s.Incidents().Latest(incident.LastRun)[0].Kind == incident.Start
+		s, _ = startServer(t, cfg)
+		awaitServing(t, s)
+		wait.Until(t, "the start", func() bool {
+			return s.Incidents().Latest(incident.LastRun)[0].Kind == incident.Start
+		})
+		var kinds []string
+		q := incident.Query{
+			Kinds: []incident.Kind{incident.Start, incident.Stop, incident.SessionExpired},
+		}
+		for _, in := range s.Incidents().Latest(q) {
+			kinds = append(kinds, string(in.Kind))
+			assert.Equal(t, in.Kind == incident.SessionExpired, in.IsProblem(), "%+v", in)
+		}
+		assert.Equal(t, "start session-expired stop start", strings.Join(kinds, " "))
 	})
-	var kinds []string
-	q := incident.Query{Kinds: []incident.Kind{incident.Start, incident.Stop, incident.SessionExpired}}
-	for _, in := range s.Incidents().Latest(q) {
-		kinds = append(kinds, string(in.Kind))
-		assert.Equal(t, in.Kind == incident.SessionExpired, in.IsProblem(), "%+v", in)
-	}
-	assert.Equal(t, "start session-expired stop start", strings.Join(kinds, " "))
 }
 
 func TestMissedTimerIsTheServersOwnFault(t *testing.T) {

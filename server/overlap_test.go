@@ -171,7 +171,5 @@ func (m *machine) cutNow(t *testing.T) {
 func (s *Server) writeBoth(t *testing.T, r *zktest.Client, n int) {
 	t.Helper()
 	r.Must(1, proto.OpCreate, zktest.Create(fmt.Sprint("/", n), proto.Persistent))
-	(&busyServer{Server: s}).propose(t, func() mvcc.Message {
-		return &pb.PutRequest{Key: fmt.Append(nil, "k", n)}
-	})
+	(&busyServer{Server: s}).propose(t, &pb.PutRequest{Key: fmt.Append(nil, "k", n)})
 }

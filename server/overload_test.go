@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/turns"
 	"zebu/mvcc"
@@ -20,36 +22,38 @@ import (
 
 // TestQuietClientPassesAFlood stops the leader while a client of a follower sends large writes.
 func TestQuietClientPassesAFlood(t *testing.T) {
-	t.Parallel()
-	leader, follower, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
-	s := follower.Server
-	flood, quiet, leaving := newClient(t, s), newClient(t, s), newClient(t, s)
-	flood.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
-	resume := leader.hangLoop(t, false)
-	const writes = 6
-	var sender sync.WaitGroup
-	defer sender.Wait()
-	sender.Go(func() {
-		for xid := range int32(writes) {
-			flood.Send(zktest.Request(xid, proto.OpSetData, zktest.Set("/n", make([]byte, 1_000_000))))
+	memnet.Test(t, func(t *testing.T) {
+		leader, follower, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
+		s := follower.Server
+		flood, quiet, leaving := newClient(t, s), newClient(t, s), newClient(t, s)
+		flood.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
+		resume := leader.hangLoop(t, false)
+		const writes = 6
+		var sender sync.WaitGroup
+		defer sender.Wait()
+		sender.Go(func() {
+			for xid := range int32(writes) {
+				large := zktest.Set("/n", make([]byte, 1_000_000))
+				flood.Send(zktest.Request(xid, proto.OpSetData, large))
+			}
+			flood.Send(zktest.Request(writes, proto.OpCloseSession, nil))
+		})
+		wait.Until(t, "a write that waits for its turn", func() bool {
+			return s.loop.turns.Waiting() > 0 && s.inFlight() == 1
+		})
+		quiet.Send(zktest.Request(1, proto.OpSetData, zktest.Set("/n", nil)))
+		leaving.Send(zktest.Request(1, proto.OpCloseSession, nil))
+		wait.Until(t, "the other requests", func() bool { return s.inFlight() == 3 })
+		resume()
+		passed, _ := quiet.Reply()
+		for xid := range int32(writes + 1) {
+			hdr, _ := flood.Reply()
+			if hdr.Xid != xid || hdr.Err != proto.OK || (xid > 0 && hdr.Zxid < passed.Zxid) {
+				t.Errorf("reply %d is %+v; the quiet client has got %+v; "+
+					"want that xid, OK and no earlier zxid", xid, hdr, passed)
+			}
 		}
-		flood.Send(zktest.Request(writes, proto.OpCloseSession, nil))
 	})
-	wait.Until(t, "a write that waits for its turn", func() bool {
-		return s.loop.turns.Waiting() > 0 && s.inFlight() == 1
-	})
-	quiet.Send(zktest.Request(1, proto.OpSetData, zktest.Set("/n", nil)))
-	leaving.Send(zktest.Request(1, proto.OpCloseSession, nil))
-	wait.Until(t, "the other requests", func() bool { return s.inFlight() == 3 })
-	resume()
-	passed, _ := quiet.Reply()
-	for xid := range int32(writes + 1) {
-		hdr, _ := flood.Reply()
-		if hdr.Xid != xid || hdr.Err != proto.OK || (xid > 0 && hdr.Zxid < passed.Zxid) {
-			t.Errorf("reply %d is %+v; the quiet client has got %+v; "+
-				"want that xid, OK and no earlier zxid", xid, hdr, passed)
-		}
-	}
 }
 
 // TestAbandonedPutStaysInFlight checks that short deadlines are no way around the window.
@@ -75,22 +79,24 @@ func TestAbandonedPutStaysInFlight(t *testing.T) {
 
 // TestSlowFollowerKeepsItsLink writes until a follower must be fed from the log.
 func TestSlowFollowerKeepsItsLink(t *testing.T) {
-	t.Parallel()
-	leader, slow, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
-	writer := newClient(t, leader.Server)
-	writer.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
-	elections := slow.env.Metrics.LookingCount.Count()
-	resume := slow.hangLoop(t, false)
-	value := zktest.Set("/n", make([]byte, 1_000_000))
-	for n, isBehind := 0, false; !isBehind; n++ {
-		require.LessOrEqual(t, n, 120, "everything waits in memory")
-		writer.Must(2, proto.OpSetData, value)
-		leader.loop.do(func(s loopState) { _, isBehind = s.member.NeededLog() })
-	}
-	writer.Must(3, proto.OpCreate, zktest.Create("/last", proto.Persistent))
-	resume()
-	wait.Until(t, "the last write", func() bool { return slow.exists("/last") })
-	assert.Equal(t, elections, slow.env.Metrics.LookingCount.Count(), "the follower has left")
+	level.NeedAll(t)
+	memnet.Test(t, func(t *testing.T) {
+		leader, slow, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
+		writer := newClient(t, leader.Server)
+		writer.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
+		elections := slow.env.Metrics.LookingCount.Count()
+		resume := slow.hangLoop(t, false)
+		value := zktest.Set("/n", make([]byte, 1_000_000))
+		for n, isBehind := 0, false; !isBehind; n++ {
+			require.LessOrEqual(t, n, 120, "everything waits in memory")
+			writer.Must(2, proto.OpSetData, value)
+			leader.loop.do(func(s loopState) { _, isBehind = s.member.NeededLog() })
+		}
+		writer.Must(3, proto.OpCreate, zktest.Create("/last", proto.Persistent))
+		resume()
+		wait.Until(t, "the last write", func() bool { return slow.exists("/last") })
+		assert.Equal(t, elections, slow.env.Metrics.LookingCount.Count(), "the follower has left")
+	})
 }
 
 func TestRemoteWrites(t *testing.T) {
@@ -112,7 +118,8 @@ func TestEphemeralFloodIsSlowed(t *testing.T) {
 	s, _ := startServer(t, etcdConfig(t))
 	create := func(c *zktest.Client, n int) {
 		s.loop.turns.Served(new(turns.Client))
-		frame := zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.EphemeralSequential))
+		frame := zktest.Request(1, proto.OpCreate,
+			zktest.Create("/n", proto.EphemeralSequential))
 		c.Send(slices.Repeat([][]byte{frame}, n)...)
 		for range n {
 			c.Reply()

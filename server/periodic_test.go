@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
@@ -22,6 +23,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/incident"
 	"zebu/mvcc"
@@ -53,32 +55,33 @@ var backgroundTasks = map[string]func(*testing.T, *busyServer){
 }
 
 func TestStandaloneServerRepeatsItsTasks(t *testing.T) {
-	t.Parallel()
-	runTasks(t, 2, startBusy(t, etcdConfig(t)))
+	memnet.Test(t, func(t *testing.T) {
+		runTasks(t, 2, startBusy(t, etcdConfig(t)))
+	})
 }
 
 func TestMembersRepeatTheirTasksInEachRole(t *testing.T) {
-	t.Parallel()
-	var all []*busyServer
-	var members []*hangingServer
-	for _, cfg := range hangingConfigs(t, 3) {
-		cfg.Quorum.LocalSessions, cfg.Quorum.LocalSessionsUpgrading = true, true
-		s := startBusy(t, cfg)
-		all, members = append(all, s), append(members, &hangingServer{Server: s.Server})
-	}
-	first := awaitLeaderAmong(t, members...)
-	second := members[(slices.Index(members, first)+1)%len(members)]
-	runTasks(t, 1, all...)
-	transferLeadership(t, first, second)
-	runTasks(t, 2, all...)
-	if !level.Short() {
-		transferLeadership(t, second, first)
+	memnet.Test(t, func(t *testing.T) {
+		var all []*busyServer
+		var members []*hangingServer
+		for _, cfg := range hangingConfigs(t, 3) {
+			cfg.Quorum.LocalSessions, cfg.Quorum.LocalSessionsUpgrading = true, true
+			s := startBusy(t, cfg)
+			all, members = append(all, s), append(members, &hangingServer{Server: s.Server})
+		}
+		first := awaitLeaderAmong(t, members...)
+		second := members[(slices.Index(members, first)+1)%len(members)]
+		runTasks(t, 1, all...)
+		transferLeadership(t, first, second)
 		runTasks(t, 2, all...)
-	}
+		if !level.Short() {
+			transferLeadership(t, second, first)
+			runTasks(t, 2, all...)
+		}
+	})
 }
 
-// runTasks waits for some rounds of each task on each server. Its subtests have goroutines of their
-// own, because the flag -parallel would make their waits add up.
+// runTasks waits for some rounds of each task on each server. The tasks run concurrently.
 func runTasks(t *testing.T, rounds int, servers ...*busyServer) {
 	for _, s := range servers {
 		s.write(t) // a follower may not have joined yet
@@ -87,11 +90,13 @@ func runTasks(t *testing.T, rounds int, servers ...*busyServer) {
 	for _, s := range servers {
 		for name, await := range backgroundTasks {
 			running.Go(func() {
-				t.Run(fmt.Sprintf("%s/%v", name, s.Server.Server().Mode), func(t *testing.T) {
-					for range rounds {
-						await(t, s)
-					}
-				})
+				round := 0
+				defer func() {
+					assert.Equal(t, rounds, round, "rounds of %s on %d", name, s.id())
+				}()
+				for ; round < rounds; round++ {
+					await(t, s)
+				}
 			})
 		}
 	}
@@ -114,9 +119,8 @@ type busyServer struct {
 
 func startBusy(t *testing.T, cfg *conf.Config) *busyServer {
 	t.Helper()
-	const often = 100 * time.Millisecond
+	const often = 500 * time.Millisecond
 	cfg.Audit, cfg.Tree.ExtendedTypes, cfg.Log.ForceSync = true, true, true
-	cfg.Session.MinTimeout = shortSession
 	cfg.Log.PreAlloc, cfg.Snapshot.Count = 0, 40
 	cfg.Tree.ContainerCheck, cfg.Etcd.ProgressInterval = often, often
 	cfg.Snapshot.PurgeInterval, cfg.Etcd.Period = 3*often, 2*often
@@ -128,21 +132,15 @@ func startBusy(t *testing.T, cfg *conf.Config) *busyServer {
 	return &busyServer{s, logs}
 }
 
-// shortSession is a session timeout in milliseconds.
-const shortSession = 400
-
 var lastName atomic.Int64
 
 // newName returns a name for a node or a key that no other task uses.
 func newName() string { return fmt.Sprintf("/%d.", lastName.Add(1)) }
 
-// propose repeats a request of the etcd API until it succeeds. A busy machine can make it time out.
-func (s *busyServer) propose(t *testing.T, request func() mvcc.Message) (res mvcc.Result) {
+func (s *busyServer) propose(t *testing.T, request mvcc.Message) mvcc.Result {
 	t.Helper()
-	wait.NoError(t, "an etcd write", func() (err error) {
-		res, err = s.Propose(t.Context(), mvcc.NewRecord(request()))
-		return errors.Join(err, res.Err)
-	})
+	res, err := s.Propose(t.Context(), mvcc.NewRecord(request))
+	require.NoError(t, errors.Join(err, res.Err))
 	return res
 }
 
@@ -150,31 +148,23 @@ func (s *busyServer) propose(t *testing.T, request func() mvcc.Message) (res mvc
 func (s *busyServer) write(t *testing.T) (key []byte, revision int64) {
 	t.Helper()
 	key = []byte(newName())
-	return key, s.propose(t, func() mvcc.Message { return &pb.PutRequest{Key: key} }).Revision
+	return key, s.propose(t, &pb.PutRequest{Key: key}).Revision
 }
 
-// send opens a session and sends requests for a new path. It tries again until all succeed, because
-// on a busy machine a short session can end before that.
+// send opens a session and sends requests for a new path. All must succeed.
 func (s *busyServer) send(
 	t *testing.T, timeout int32, requests func(path string) [][]byte,
 ) (path string) {
 	t.Helper()
-	connect := proto.ConnectRequest{Timeout: timeout, Passwd: make([]byte, 16)}
-	wait.NoError(t, "the replies", func() error {
-		path = newName()
-		c, frames := zktest.Dial(t, s), requests(path)
-		defer c.Conn.Close()
-		_, err := c.Conn.Write(zktest.Encode(append([][]byte{connect.Append(nil)}, frames...)))
-		if err != nil || c.Recv() == nil {
-			return errors.Join(errors.New("no session"), err)
-		}
-		for range frames {
-			if hdr, _, ok := c.Next(); !ok || hdr.Err != proto.OK {
-				return fmt.Errorf("got %+v, want a reply without an error", hdr)
-			}
-		}
-		return nil
-	})
+	path = newName()
+	c, frames := zktest.Dial(t, s), requests(path)
+	defer c.Conn.Close()
+	c.Connect(timeout)
+	c.Send(frames...)
+	for range frames {
+		hdr, _ := c.Reply()
+		require.Equal(t, proto.OK, hdr.Err)
+	}
 	return path
 }
 
@@ -215,26 +205,17 @@ func awaitSessionExpiry(t *testing.T, s *busyServer) {
 	})
 }
 
-// A session outlives its timeout only if its server keeps reporting the client's activity. A busy
-// machine may need several attempts.
+// A session outlives its timeout only if its server keeps reporting the client's activity.
 func awaitSessionRenewal(t *testing.T, s *busyServer) {
-	connect := proto.ConnectRequest{Timeout: 1000, Passwd: make([]byte, 16)}
-	wait.Until(t, "a session that outlives its timeout", func() bool {
-		c, path := zktest.Dial(t, s), newName()
-		defer c.Conn.Close()
-		ask := func(frame []byte) bool {
-			_, err := c.Conn.Write(zktest.Encode([][]byte{frame}))
-			return err == nil && c.Recv() != nil
-		}
-		lives := ask(connect.Append(nil)) &&
-			ask(zktest.Request(1, proto.OpCreate, zktest.Create(path, proto.Ephemeral)))
-		start := time.Now()
-		wait.Until(t, "twice the timeout", func() bool {
-			lives = lives && ask(zktest.Request(proto.XidPing, proto.OpPing, nil))
-			return !lives || time.Since(start) > 2*time.Second
-		})
-		return lives && s.exists(path)
-	})
+	c, path := zktest.Dial(t, s), newName()
+	defer c.Conn.Close()
+	c.Connect(shortSession)
+	c.Must(1, proto.OpCreate, zktest.Create(path, proto.Ephemeral))
+	for range 6 {
+		time.Sleep(shortSession * time.Millisecond / 3)
+		c.Must(proto.XidPing, proto.OpPing, nil)
+	}
+	assert.True(t, s.exists(path), "the session has expired")
 }
 
 func awaitContainerRemoval(t *testing.T, s *busyServer) {
@@ -264,11 +245,8 @@ func awaitTTLRemoval(t *testing.T, s *busyServer) {
 }
 
 func awaitLeaseExpiry(t *testing.T, s *busyServer) {
-	var id int64
-	s.propose(t, func() mvcc.Message {
-		id = lastName.Add(1)
-		return &pb.LeaseGrantRequest{ID: id, TTL: 1}
-	})
+	id := lastName.Add(1)
+	s.propose(t, &pb.LeaseGrantRequest{ID: id, TTL: 1})
 	s.awaitKeys(t, "the end of the lease", func(store *mvcc.Store) bool {
 		for _, l := range store.Leases() {
 			if int64(l.ID) == id {
@@ -413,99 +391,94 @@ func awaitIncidentInFile(t *testing.T, s *busyServer) {
 
 // On an idle server, only the committer's timer wakes it for changes that were made in its pause.
 func TestKeysAreStoredAfterEachPause(t *testing.T) {
-	t.Parallel()
-	s := &busyServer{}
-	s.Server, _ = startServer(t, etcdConfig(t))
-	for range 3 {
-		s.write(t)
-		s.write(t)
-		s.write(t)
-		s.awaitTakenChanges(t)
-	}
+	memnet.Test(t, func(t *testing.T) {
+		s := &busyServer{}
+		s.Server, _ = startServer(t, etcdConfig(t))
+		for range 3 {
+			s.write(t)
+			s.write(t)
+			s.write(t)
+			s.awaitTakenChanges(t)
+		}
+	})
 }
 
 func TestWatchdogNoticesEachStall(t *testing.T) {
-	t.Parallel()
-	stalls := incident.Query{Kinds: []incident.Kind{incident.Stall}}
-	member := memberConfig(t)
-	member.Etcd.Addr = conf.Address("127.0.0.1", 0)
-	for _, cfg := range []*conf.Config{etcdConfig(t), member} {
-		s, err := New(Options{Config: cfg})
-		require.NoError(t, err)
-		s.progress.Limit = s.progress.LateLimit
-		zktest.Run(t, s.Run)
-		for stall := range 2 {
-			(&busyServer{Server: s}).write(t)
-			w := s.OpenWatches()
-			resume := s.hangLoop(t, false)
-			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
-			_, err := w.Next(ctx)
-			cancel()
-			resume()
-			w.Close()
-			if !errors.Is(err, errStalled) {
-				t.Fatalf("member: %t, stall %d: got %v, want a stall", cfg == member, stall, err)
+	memnet.Test(t, func(t *testing.T) {
+		stalls := incident.Query{Kinds: []incident.Kind{incident.Stall}}
+		member := memberConfig(t)
+		member.Etcd.Addr = conf.Address("127.0.0.1", 0)
+		for _, cfg := range []*conf.Config{etcdConfig(t), member} {
+			s, _ := startServer(t, cfg)
+			for stall := range 2 {
+				(&busyServer{Server: s}).write(t)
+				w := s.OpenWatches()
+				resume := s.hangLoop(t, false)
+				ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
+				_, err := w.Next(ctx)
+				cancel()
+				resume()
+				w.Close()
+				if !errors.Is(err, errStalled) {
+					t.Fatalf("member: %t, stall %d: got %v, want a stall", cfg == member, stall,
+						err)
+				}
+				wait.Until(t, "the watchdog to sleep again", func() bool {
+					last := s.env.Incidents.Latest(stalls)
+					return len(last) > 0 && last[len(last)-1].Routine
+				})
 			}
-			wait.Until(t, "the watchdog to sleep again", func() bool {
-				last := s.env.Incidents.Latest(stalls)
-				return len(last) > 0 && last[len(last)-1].Routine
-			})
 		}
-	}
+	})
 }
 
-// Without pings, an idle role would end after syncLimit. A busy machine can end it too, so the test
-// waits for one that lasts.
+// Without pings, an idle role would end after syncLimit.
 func TestPingsKeepAnIdleRole(t *testing.T) {
-	t.Parallel()
-	const syncLimit = 500 * time.Millisecond
-	var all []*Server
-	for _, cfg := range hangingConfigs(t, 2, "tickTime=100", "syncLimit=5") {
-		// Each of these would keep the links busy too.
-		cfg.Etcd, cfg.Tree.Digest, cfg.Quorum.FastFailover = conf.Etcd{}, false, false
-		s, _ := startServer(t, cfg)
-		all = append(all, s)
-	}
-	epoch, since := proto.Epoch(0), time.Now()
-	wait.Until(t, "a role that lasts three times syncLimit", func() bool {
-		for _, s := range all {
-			if now, leader := s.Term(); now != epoch || leader == proto.NoServer {
-				epoch, since = now, time.Now()
-			}
+	memnet.Test(t, func(t *testing.T) {
+		var all []*hangingServer
+		for _, cfg := range hangingConfigs(t, 2) {
+			// Each of these would keep the links busy too.
+			cfg.Etcd, cfg.Tree.Digest, cfg.Quorum.FastFailover = conf.Etcd{}, false, false
+			all = append(all, startHanging(t, cfg))
 		}
-		return time.Since(since) > 3*syncLimit
+		before, _ := awaitLeaderAmong(t, all...).Term()
+		time.Sleep(time.Minute)
+		after, _ := awaitLeaderAmong(t, all...).Term()
+		assert.Equal(t, before, after, "the epoch")
 	})
 }
 
 // A member without peers gets no input, so only its timer can repeat its notifications.
 func TestTimerWakesAMemberWithoutTicks(t *testing.T) {
-	t.Parallel()
-	cfg := hangingConfigs(t, 3)[0]
-	cfg.Etcd = conf.Etcd{}
-	cfg.Quorum.MinNotification = 20 * time.Millisecond
-	cfg.Quorum.MaxNotification = cfg.Quorum.MinNotification
-	s, _ := startServer(t, cfg)
-	s.loop.doOrStop(func(loopState) error { s.loop.ticks.Stop(); return nil })
-	for i := range 10 {
-		before := s.env.Now()
-		wait.Until(t, fmt.Sprint("wake ", i), func() bool { return s.progress.Gap(before) < 0 })
-	}
+	memnet.Test(t, func(t *testing.T) {
+		cfg := hangingConfigs(t, 3)[0]
+		cfg.Etcd = conf.Etcd{}
+		cfg.Quorum.MinNotification = 20 * time.Millisecond
+		cfg.Quorum.MaxNotification = cfg.Quorum.MinNotification
+		s, _ := startServer(t, cfg)
+		s.loop.doOrStop(func(loopState) error { s.loop.ticks.Stop(); return nil })
+		for i := range 10 {
+			before := s.env.Now()
+			wait.Until(t, fmt.Sprint("wake ", i), func() bool { return s.progress.Gap(before) < 0 })
+		}
+	})
 }
 
 // A snapshot needs a new transaction, and no client can write one.
 func TestServerThatRefusesPutsWritesSnapshots(t *testing.T) {
-	t.Parallel()
-	s, _ := startServer(t, etcdConfig(t))
-	s.mustPut(t, "k", "v")
-	s.keys.SetEnsembleSpace(replica.SpaceExhausted)
-	for range 2 {
-		before := s.store.Log().Last()
-		wait.Until(t, "a snapshot after "+before.String(), func() bool {
-			s.snapshots.wanted.Store(true) // the end of the first put may still take it
-			last, _ := s.store.LastSnapshot()
-			return last.Zxid > before
-		})
-	}
+	memnet.Test(t, func(t *testing.T) {
+		s, _ := startServer(t, etcdConfig(t))
+		s.mustPut(t, "k", "v")
+		s.keys.SetEnsembleSpace(replica.SpaceExhausted)
+		for range 2 {
+			before := s.store.Log().Last()
+			wait.Until(t, "a snapshot after "+before.String(), func() bool {
+				s.snapshots.wanted.Store(true) // the end of the first put may still take it
+				last, _ := s.store.LastSnapshot()
+				return last.Zxid > before
+			})
+		}
+	})
 }
 
 func TestIdleServerMeasuresItsSpace(t *testing.T) {

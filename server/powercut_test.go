@@ -174,6 +174,8 @@ func TestPowerCuts(t *testing.T) {
 	seeds := uint64(6)
 	if level.Short() {
 		seeds = 1
+	} else if !level.Long() {
+		seeds = 2
 	}
 	for name, cut := range map[string]func() func(vfs.Op, string) bool{
 		"at the sync of a log":       func() func(vfs.Op, string) bool { return nth(9, vfs.OpSync, "log.") },

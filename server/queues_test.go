@@ -20,6 +20,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/files"
 	"zebu/internal/sys/turns"
@@ -46,7 +47,7 @@ type gatedServer struct {
 // newGated returns a server that does not run yet.
 func newGated(t *testing.T, cfg *conf.Config) *gatedServer {
 	g := &gatedServer{t: t}
-	fsys := vfs.NewFaulty(vfs.OS, func(op vfs.Op, path string) *vfs.Fault {
+	fsys := vfs.NewFaulty(unsynced, func(op vfs.Op, path string) *vfs.Fault {
 		switch name := filepath.Base(path); {
 		case op != vfs.OpWrite:
 		case isLog(name):
@@ -217,6 +218,9 @@ func TestFullBacklogStopsAStandaloneServer(t *testing.T) {
 	g := newGated(t, cfg)
 	zktest.Run(t, g.Run)
 	for _, b := range backlogs {
+		if b.name == "audit events" && level.Short() {
+			continue
+		}
 		t.Run(b.name, func(t *testing.T) {
 			g.t = t
 			g.expectBackpressure(b, nil)
@@ -309,27 +313,30 @@ func TestQueuesOfALearnerThatWritesItsHistory(t *testing.T) {
 
 func TestLeaderReadsPastItsLogUpToALimit(t *testing.T) {
 	level.NeedAll(t)
-	t.Parallel()
-	q, txn := newLogQueue(), make([]byte, mebibyte)
-	q.inFlight = 1
-	leader, _, _ := startHangingEnsemble(t, patientLines)
-	leader.mustPut(t, "k", "v")
-	isBehind := func() bool {
-		return leader.loop.ask(t.Context(), func(l loopState) bool {
-			stuck := *l.loop
-			stuck.log = q
-			e := &ensemble{loop: &stuck, member: l.member, links: l.links, now: leader.env.Now()}
-			q.appending.Start(0)
-			e.now += longWrite
-			return e.diskIsBehind()
+	memnet.Test(t, func(t *testing.T) {
+		q, txn := newLogQueue(), make([]byte, mebibyte)
+		q.inFlight = 1
+		leader, _, _ := startHangingEnsemble(t)
+		leader.mustPut(t, "k", "v")
+		isBehind := func() bool {
+			return leader.loop.ask(t.Context(), func(l loopState) bool {
+				stuck := *l.loop
+				stuck.log = q
+				e := &ensemble{loop: &stuck, member: l.member, links: l.links}
+				q.appending.Start(0)
+				e.now = leader.env.Now() + longWrite
+				return e.diskIsBehind()
+			})
+		}
+		for z := range proto.Zxid(127) {
+			q.current.Add(z, txn)
+		}
+		wait.Until(t, "a leader that reads its links with 127 MiB", func() bool {
+			return !isBehind()
 		})
-	}
-	for z := range proto.Zxid(127) {
-		q.current.Add(z, txn)
-	}
-	wait.Until(t, "a leader that reads its links with 127 MiB", func() bool { return !isBehind() })
-	q.current.Add(127, txn)
-	assert.True(t, isBehind(), "the leader still reads its links with 128 MiB")
+		q.current.Add(127, txn)
+		assert.True(t, isBehind(), "the leader still reads its links with 128 MiB")
+	})
 }
 
 func TestFollowerIsFedFromTheLogEachTimeItFallsBehind(t *testing.T) {
@@ -357,14 +364,15 @@ func TestFollowerIsFedFromTheLogEachTimeItFallsBehind(t *testing.T) {
 }
 
 func TestMembersShareTheLimitOfRequestsInFlight(t *testing.T) {
-	t.Parallel()
-	leader, a, b := startHangingEnsemble(t, "globalOutstandingLimit=100", patientLines)
-	for _, s := range []*hangingServer{leader, a, b} {
-		s.loop.do(func(loopState) {})
-		if got := s.clients.RequestLimit(); got != 50 {
-			t.Errorf("member %d: got the limit %d, want 50", s.id(), got)
+	memnet.Test(t, func(t *testing.T) {
+		leader, a, b := startHangingEnsemble(t, "globalOutstandingLimit=100")
+		for _, s := range []*hangingServer{leader, a, b} {
+			s.loop.do(func(loopState) {})
+			if got := s.clients.RequestLimit(); got != 50 {
+				t.Errorf("member %d: got the limit %d, want 50", s.id(), got)
+			}
 		}
-	}
+	})
 }
 
 func TestEtcdWritesWaitForAdmissionWithinLimits(t *testing.T) {

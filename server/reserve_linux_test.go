@@ -19,6 +19,8 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -140,6 +142,7 @@ func rewriteUnderQuota(t *testing.T, cfg *conf.Config, limit int64) error {
 }
 
 func TestStartAfterStopAtQuotaMakesSpace(t *testing.T) {
+	level.NeedAll(t)
 	cfg := spaceConfig(t)
 	cfg.Log.PreAlloc = 0 // so nothing shows the quota before a batch fails
 	err := rewriteUnderQuota(t, cfg, 40<<20)
@@ -150,37 +153,45 @@ func TestStartAfterStopAtQuotaMakesSpace(t *testing.T) {
 
 // The logs can go only after three snapshots of a tree that has grown since the start.
 func TestReserveHoldsTheSnapshotsThatAPurgeNeeds(t *testing.T) {
-	cfg := spaceConfig(t)
-	cfg.Log.PreAlloc = 0
-	s, stop := startServer(t, cfg)
-	c := dial(t, s)
-	const step = 6_000_000
-	for tree := int64(step); tree <= 2*step; tree += step {
-		for range 12 {
-			_, err := c.Create("/n", make([]byte, step/12), zk.FlagSequence, zk.WorldACL(zk.PermAll))
+	level.NeedAll(t)
+	memnet.Test(t, func(t *testing.T) {
+		cfg := spaceConfig(t)
+		cfg.Log.PreAlloc = 0
+		s, stop := startServer(t, cfg)
+		c := dial(t, s)
+		const step = 6_000_000
+		for tree := int64(step); tree <= 2*step; tree += step {
+			for range 12 {
+				_, err := c.Create("/n", make([]byte, step/12), zk.FlagSequence,
+					zk.WorldACL(zk.PermAll))
+				require.NoError(t, err)
+			}
+			wait.Until(t, "a larger reserve", func() bool {
+				size := s.env.DataDisk.Reserve.Size()
+				return size > startSpace+4*(tree-snapshotSlack)+snapshotSlack
+			})
+		}
+		for range storage.MinRetain {
+			_, err := c.Set("/", nil, -1)
+			require.NoError(t, err)
+			_, err = s.TakeSnapshot()
 			require.NoError(t, err)
 		}
-		wait.Until(t, "a larger reserve", func() bool {
-			return s.env.DataDisk.Reserve.Size() > startSpace+4*(tree-snapshotSlack)+snapshotSlack
-		})
-	}
-	for range storage.MinRetain {
-		_, err := c.Set("/", nil, -1)
-		require.NoError(t, err)
-		_, err = s.TakeSnapshot()
-		require.NoError(t, err)
-	}
-	assert.InDelta(t, startSpace+2*step+snapshotSlack, s.snapshots.fullReserve(s.env.DataDisk), 1e5)
-	require.NoError(t, stop())
+		assert.InDelta(t, startSpace+2*step+snapshotSlack, s.snapshots.fullReserve(s.env.DataDisk),
+			1e5)
+		require.NoError(t, stop())
+	})
 }
 
 func TestFailedPreallocationPreventsStopAtQuota(t *testing.T) {
+	level.NeedAll(t)
 	cfg := spaceConfig(t)
 	cfg.Log.PreAlloc = 12 << 20
 	assert.NoError(t, rewriteUnderQuota(t, cfg, 40<<20))
 }
 
 func TestPrintedPurgeLeadsOutOfQuota(t *testing.T) {
+	level.NeedAll(t)
 	cfg := spaceConfig(t)
 	cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval = 12<<20, 0
 	err := rewriteUnderQuota(t, cfg, 48<<20)
@@ -221,13 +232,14 @@ func startWithOldSnapshots(
 }
 
 func TestSnapshotThatExceedsQuotaCausesPurge(t *testing.T) {
-	t.Parallel()
-	s, _, _, isPurged := startWithOldSnapshots(t, func(op vfs.Op, name string) bool {
-		return op == vfs.OpWrite && !isLog(name)
+	memnet.Test(t, func(t *testing.T) {
+		s, _, _, isPurged := startWithOldSnapshots(t, func(op vfs.Op, name string) bool {
+			return op == vfs.OpWrite && !isLog(name)
+		})
+		_, err := s.TakeSnapshot()
+		require.ErrorIs(t, err, syscall.EDQUOT)
+		wait.Until(t, "a purge", isPurged)
 	})
-	_, err := s.TakeSnapshot()
-	require.ErrorIs(t, err, syscall.EDQUOT)
-	wait.Until(t, "a purge", isPurged)
 }
 
 func TestLogThatExceedsQuotaCausesPurge(t *testing.T) {

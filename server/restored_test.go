@@ -15,7 +15,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/data/survivor"
-	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/proto"
@@ -39,14 +39,13 @@ type restorable struct {
 // newRestorables returns three members that have not started.
 func newRestorables(t *testing.T, settings string) (all []*restorable) {
 	t.Helper()
-	base, err := freeport.NextRange(9)
-	require.NoError(t, err)
+	base := memnet.Ports(t, 9)
 	for i := range 3 {
 		settings += fmt.Sprintf("\nserver.%d=127.0.0.1:%d:%d", i+1, base+i, base+3+i)
 	}
 	for i := range 3 {
 		dir := t.TempDir()
-		text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\npreAllocSize=64\ndataDir=%s\n"+
+		text := fmt.Sprintf(productionTimeouts+"preAllocSize=64\ndataDir=%s\n"+
 			"clientPort=%d\nclientPortAddress=127.0.0.1\nmaxSessionTimeout=120000\n"+
 			"admin.enableServer=false\n%s\n", dir, base+6+i, settings)
 		all = append(all, &restorable{t: t, cfg: zoocfg.LoadMember(t, dir, i+1, text)})
@@ -56,7 +55,7 @@ func newRestorables(t *testing.T, settings string) (all []*restorable) {
 
 func (m *restorable) start() {
 	log := zaptest.NewLogger(m.t).Named(fmt.Sprint(m.cfg.Quorum.ServerID))
-	m.Server, m.stopRun = startWith(m.t, Options{Config: m.cfg, Log: log})
+	m.Server, m.stopRun = startWith(m.t, Options{Config: m.cfg, Log: log, FS: unsynced})
 }
 
 func (m *restorable) stop() {
@@ -216,6 +215,7 @@ func restoreTwo(all []*restorable, ahead proto.Epoch, undone int) {
 }
 
 func TestMemberWithReusedZxidsTakesTheTreeOfTheQuorum(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		undone   int
 		restarts bool
@@ -225,8 +225,7 @@ func TestMemberWithReusedZxidsTakesTheTreeOfTheQuorum(t *testing.T) {
 		"behind":                      {undone: 2},
 		"behind, in an earlier epoch": {undone: 2, restarts: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		memnet.Run(t, name, func(t *testing.T) {
 			all := newRestorables(t, "")
 			restored, late := all[:2], all[2]
 			restoreTwo(all, 0, tt.undone)
@@ -265,190 +264,199 @@ func TestMemberWithReusedZxidsTakesTheTreeOfTheQuorum(t *testing.T) {
 
 // The keys cannot be truncated, so the member gets a snapshot before anything is compared.
 func TestMemberWithLaterKeysKeepsItsFiles(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "")
-	for _, m := range all {
-		m.cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
-	}
-	late := all[2]
-	restartAll(all...)
-	createOn(all, "base", 1)
-	stopAll(all...)
-	all[0].save()
-	all[1].save()
-	restartAll(all...)
-	createOn(all, "undone", 12)
-	late.mustPut(t, "undone", "value")
-	stopAll(all...)
-	all[0].restore()
-	all[1].restore()
-	restartAll(all[:2]...)
-	for all[0].epoch() < late.lastEpoch {
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "")
+		for _, m := range all {
+			m.cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
+		}
+		late := all[2]
+		restartAll(all...)
+		createOn(all, "base", 1)
+		stopAll(all...)
+		all[0].save()
+		all[1].save()
+		restartAll(all...)
+		createOn(all, "undone", 12)
+		late.mustPut(t, "undone", "value")
+		stopAll(all...)
+		all[0].restore()
+		all[1].restore()
 		restartAll(all[:2]...)
-	}
-	createOn(all[:2], "new", 1)
-	late.start()
-	late.awaitProblem("diverged.*")
-	late.awaitProblem("The old keys are in")
-	assert.True(t, late.filesHave("diverged.*", "/undone11"), "no file diverged.* has /undone11")
+		for all[0].epoch() < late.lastEpoch {
+			restartAll(all[:2]...)
+		}
+		createOn(all[:2], "new", 1)
+		late.start()
+		late.awaitProblem("diverged.*")
+		late.awaitProblem("The old keys are in")
+		assert.True(t, late.filesHave("diverged.*", "/undone11"),
+			"no file diverged.* has /undone11")
+	})
 }
 
 // Without digests nothing could find the difference, so the member must get a snapshot.
 func TestNoTruncationAcrossEpochsWithoutDigests(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "digest.enabled=false")
-	restoreTwo(all, 0, 12)
-	createOn(all[:2], "new", 6)
-	restartAll(all[:2]...)
-	createOn(all[:2], "later", 1)
-	restartAll(all[2])
-	assert.True(t, all[2].has("/new0"), "the member serves without /new0")
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "digest.enabled=false")
+		restoreTwo(all, 0, 12)
+		createOn(all[:2], "new", 6)
+		restartAll(all[:2]...)
+		createOn(all[:2], "later", 1)
+		restartAll(all[2])
+		assert.True(t, all[2].has("/new0"), "the member serves without /new0")
+	})
 }
 
 func TestLeaderWithWrongTreeResigns(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "")
-	restartAll(all...)
-	createOn(all, "base", 1)
-	leader, others := splitLeader(t, all)
-	leader.spoil("/wrong")
-	leader.awaitProblem("diverged.*")
-	leader.awaitIntact()
-	for _, m := range all {
-		if m.has("/wrong") || !m.has("/base0") {
-			t.Errorf("server %d has not got the tree of the quorum", m.id())
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "")
+		restartAll(all...)
+		createOn(all, "base", 1)
+		leader, others := splitLeader(t, all)
+		leader.spoil("/wrong")
+		leader.awaitProblem("diverged.*")
+		leader.awaitIntact()
+		for _, m := range all {
+			if m.has("/wrong") || !m.has("/base0") {
+				t.Errorf("server %d has not got the tree of the quorum", m.id())
+			}
 		}
-	}
-	if got := others[0].problems() + others[1].problems(); leader.leads() || got != "" {
-		t.Errorf("it still leads: %t; the others report %q; want neither", leader.leads(), got)
-	}
+		if got := others[0].problems() + others[1].problems(); leader.leads() || got != "" {
+			t.Errorf("it still leads: %t; the others report %q; want neither", leader.leads(), got)
+		}
+	})
 }
 
 // ZooKeeper's digest has only the version of an ACL.
 func TestOtherACLIsADifference(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "")
-	restartAll(all...)
-	createOn(all, "base", 1)
-	_, others := splitLeader(t, all)
-	others[0].applyAlone(proto.OpSetACL,
-		&proto.SetACLTxn{Path: "/base0", ACL: zktest.OnlyFor(proto.PermRead)})
-	others[0].awaitProblem("diverged.*")
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "")
+		restartAll(all...)
+		createOn(all, "base", 1)
+		_, others := splitLeader(t, all)
+		others[0].applyAlone(proto.OpSetACL,
+			&proto.SetACLTxn{Path: "/base0", ACL: zktest.OnlyFor(proto.PermRead)})
+		others[0].awaitProblem("diverged.*")
+	})
 }
 
 func TestNoTreeIsReplacedWithoutAQuorum(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "forceSnapshotSync=true")
-	restartAll(all...)
-	createOn(all, "base", 1)
-	leader, others := splitLeader(t, all)
-	follower, absent := others[0], others[1]
-	absent.stop()
-	leader.spoil("/chosen")
-	leader.awaitProblem(datadir.TreeDiffers)
-	follower.awaitProblem(datadir.TreeDiffers)
-	createOn([]*restorable{follower, leader}, "served", 1)
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "forceSnapshotSync=true")
+		restartAll(all...)
+		createOn(all, "base", 1)
+		leader, others := splitLeader(t, all)
+		follower, absent := others[0], others[1]
+		absent.stop()
+		leader.spoil("/chosen")
+		leader.awaitProblem(datadir.TreeDiffers)
+		follower.awaitProblem(datadir.TreeDiffers)
+		createOn([]*restorable{follower, leader}, "served", 1)
 
-	// Its copy of the leader's tree would make a quorum.
-	absent.start()
-	absent.awaitProblem("needs a snapshot")
-	if absent.has("/chosen") || follower.has("/chosen") || !leader.has("/chosen") {
-		t.Fatal("a tree was replaced")
-	}
+		// Its copy of the leader's tree would make a quorum.
+		absent.start()
+		absent.awaitProblem("needs a snapshot")
+		if absent.has("/chosen") || follower.has("/chosen") || !leader.has("/chosen") {
+			t.Fatal("a tree was replaced")
+		}
 
-	// That is how an operator chooses.
-	absent.stop()
-	absent.empty()
-	absent.start()
-	follower.awaitProblem("diverged.*")
-	leader.awaitProblem("")
-	wait.Until(t, "the chosen tree", func() bool { return follower.has("/chosen") })
+		// That is how an operator chooses.
+		absent.stop()
+		absent.empty()
+		absent.start()
+		follower.awaitProblem("diverged.*")
+		leader.awaitProblem("")
+		wait.Until(t, "the chosen tree", func() bool { return follower.has("/chosen") })
+	})
 }
 
 func TestMemberFromALaterEpochStaysOutside(t *testing.T) {
-	t.Parallel()
-	const advice = "stop this server and run: zebu rejoin --config "
-	all := newRestorables(t, "")
-	restored, late := all[:2], all[2]
-	restoreTwo(all, 1, 1)
-	createOn(restored, "new", 1)
-	leader, _ := splitLeader(t, restored)
-	epoch := leader.epoch()
-	late.start()
-	late.awaitProblem(advice)
-	createOn(restored, "meanwhile", 1)
-	if got := leader.epoch(); got != epoch {
-		t.Errorf("the restored members are in epoch %d, want no election after %d", got, epoch)
-	}
-	wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
+	memnet.Test(t, func(t *testing.T) {
+		const advice = "stop this server and run: zebu rejoin --config "
+		all := newRestorables(t, "")
+		restored, late := all[:2], all[2]
+		restoreTwo(all, 1, 1)
+		createOn(restored, "new", 1)
+		leader, _ := splitLeader(t, restored)
+		epoch := leader.epoch()
+		late.start()
+		late.awaitProblem(advice)
+		createOn(restored, "meanwhile", 1)
+		if got := leader.epoch(); got != epoch {
+			t.Errorf("the restored members are in epoch %d, want no election after %d", got, epoch)
+		}
+		wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
 
-	// It would win the first of these elections, and be overwritten after the last one.
-	late.stop()
-	late.start()
-	for i := range 3 {
-		restartAll(restored...)
-		createOn(restored, fmt.Sprint("epoch", i, "-"), 1)
-	}
-	late.awaitProblem(advice)
-	if !late.has("/undone0") || late.has("/new0") || !restored[0].has("/new0") {
-		t.Fatal("one history has replaced the other")
-	}
+		// It would win the first of these elections, and be overwritten after the last one.
+		late.stop()
+		late.start()
+		for i := range 3 {
+			restartAll(restored...)
+			createOn(restored, fmt.Sprint("epoch", i, "-"), 1)
+		}
+		late.awaitProblem(advice)
+		if !late.has("/undone0") || late.has("/new0") || !restored[0].has("/new0") {
+			t.Fatal("one history has replaced the other")
+		}
 
-	// The record ends with the history that it is about.
-	late.stop()
-	record, err := os.ReadFile(filepath.Join(late.dir(), "voters"))
-	require.NoError(late.t, err)
-	late.empty()
-	require.NoError(late.t, os.Mkdir(late.dir(), 0o750))
-	require.NoError(late.t, os.WriteFile(filepath.Join(late.dir(), "voters"), record, 0o600))
-	restartAll(late)
-	createOn(all, "joined", 1)
-	late.awaitProblem("")
+		// The record ends with the history that it is about.
+		late.stop()
+		record, err := os.ReadFile(filepath.Join(late.dir(), "voters"))
+		require.NoError(late.t, err)
+		late.empty()
+		require.NoError(late.t, os.Mkdir(late.dir(), 0o750))
+		require.NoError(late.t, os.WriteFile(filepath.Join(late.dir(), "voters"), record, 0o600))
+		restartAll(late)
+		createOn(all, "joined", 1)
+		late.awaitProblem("")
+	})
 }
 
 // The other choice that the advice offers is to keep the data of the member that stays outside.
 func TestMemberThatStaysOutsideCanBeRecovered(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "")
-	late := all[2]
-	restoreTwo(all, 1, 1)
-	createOn(all[:2], "new", 1)
-	late.start()
-	late.awaitProblem("it stays outside")
-	wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "")
+		late := all[2]
+		restoreTwo(all, 1, 1)
+		createOn(all[:2], "new", 1)
+		late.start()
+		late.awaitProblem("it stays outside")
+		wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
 
-	stopAll(all...)
-	_, err := survivor.Recover(t.Context(), late.cfg, survivor.Options{})
-	require.NoError(late.t, err)
-	late.cfg, err = conf.Load(conf.Options{File: filepath.Join(late.cfg.DataDir, "zoo.cfg")})
-	require.NoError(late.t, err)
-	restartAll(late)
-	createOn(all[2:], "recovered", 1)
-	if !late.has("/undone0") || late.has("/new0") {
-		t.Errorf("has /undone0: %t, has /new0: %t; want only the first",
-			late.has("/undone0"), late.has("/new0"))
-	}
+		stopAll(all...)
+		_, err := survivor.Recover(t.Context(), late.cfg, survivor.Options{})
+		require.NoError(late.t, err)
+		late.cfg, err = conf.Load(conf.Options{File: filepath.Join(late.cfg.DataDir, "zoo.cfg")})
+		require.NoError(late.t, err)
+		restartAll(late)
+		createOn(all[2:], "recovered", 1)
+		if !late.has("/undone0") || late.has("/new0") {
+			t.Errorf("has /undone0: %t, has /new0: %t; want only the first",
+				late.has("/undone0"), late.has("/new0"))
+		}
+	})
 }
 
 // An operator who wants the follower's tree moves the leadership first.
 func TestFollowersTreeCanBeChosen(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "")
-	restartAll(all...)
-	createOn(all, "base", 1)
-	leader, others := splitLeader(t, all)
-	chosen, absent := others[0], others[1]
-	absent.stop()
-	chosen.spoil("/chosen")
-	chosen.awaitProblem("zebu move-leader")
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "")
+		restartAll(all...)
+		createOn(all, "base", 1)
+		leader, others := splitLeader(t, all)
+		chosen, absent := others[0], others[1]
+		absent.stop()
+		chosen.spoil("/chosen")
+		chosen.awaitProblem("zebu move-leader")
 
-	_, err := leader.TransferLeadership(t.Context(), chosen.id())
-	require.NoError(leader.t, err)
-	wait.Until(t, "the new leader", chosen.leads)
-	absent.empty()
-	absent.start()
-	for _, m := range all {
-		wait.Until(t, "the chosen tree", func() bool { return m.has("/chosen") })
-	}
-	leader.awaitProblem("diverged.*")
+		_, err := leader.TransferLeadership(t.Context(), chosen.id())
+		require.NoError(leader.t, err)
+		wait.Until(t, "the new leader", chosen.leads)
+		absent.empty()
+		absent.start()
+		for _, m := range all {
+			wait.Until(t, "the chosen tree", func() bool { return m.has("/chosen") })
+		}
+		leader.awaitProblem("diverged.*")
+	})
 }

@@ -9,10 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/gateway"
+	"zebu/internal/dev/memnet"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
@@ -79,7 +82,7 @@ type playedLoop struct {
 }
 
 func playLoop(t *testing.T) playedLoop {
-	s, _ := startServer(t, hangingConfigs(t, 1, "tickTime=60000")[0])
+	s, _ := startServer(t, hangingConfigs(t, 1, "tickTime=60000")[0]) // the hang is no stall
 	awaitServing(t, s)
 	s.hangLoop(t, false)
 	return playedLoop{s, t}
@@ -130,33 +133,40 @@ var errLastAnswer = errors.New("the answer to the last attempt")
 
 // Only ErrNoLeader promises that a change has had no effect.
 func TestWhichAnswersOfTheLoopRepeatACall(t *testing.T) {
-	t.Parallel()
-	p := playLoop(t)
-	for _, c := range loopCalls {
-		for _, answer := range []error{
+	memnet.Test(t, func(t *testing.T) {
+		p := playLoop(t)
+		answers := []error{
 			mvcc.ErrNoLeader, mvcc.ErrFenced, mvcc.ErrUnknown, mvcc.ErrMixedEnsemble,
 			mvcc.ErrKeysDiffer,
-		} {
-			repeats := answer == mvcc.ErrNoLeader || (answer == mvcc.ErrFenced && !c.isChange)
-			wantAttempts, wantErr := 1, answer
-			switch {
-			case repeats && c.kind == replica.TransferLeadership:
-				wantErr = rpctypes.ErrGRPCNotLeader
-			case repeats:
-				wantAttempts, wantErr = 3, errLastAnswer
-			}
-			sent, ended := p.send(t.Context(), c)
-			attempts, err := 0, error(nil)
-			for ; sent != nil; attempts++ {
-				sent.answer([]error{answer, answer, errLastAnswer}[attempts])
-				sent, err = p.next(ended)
-			}
-			if attempts != wantAttempts || err != wantErr {
-				t.Errorf("%s after %q: got %d attempts and %v, want %d and %v",
-					c.name, answer, attempts, err, wantAttempts, wantErr)
+		}
+		for _, c := range loopCalls {
+			for i := range 2 * len(answers) {
+				answer, retries := answers[i/2], i%2 // for a first attempt, and for a retry
+				repeats := answer == mvcc.ErrNoLeader || (answer == mvcc.ErrFenced && !c.isChange)
+				wantAttempts, wantErr := 1, answer
+				switch {
+				case repeats && c.kind == replica.TransferLeadership:
+					wantErr = rpctypes.ErrGRPCNotLeader
+				case repeats:
+					wantAttempts, wantErr = 3, errLastAnswer
+				}
+				sent, ended := p.send(t.Context(), c)
+				if retries > 0 && c.kind != replica.TransferLeadership {
+					sent.answer(mvcc.ErrNoLeader)
+					sent = must.Get(p.next(ended))(t)
+				}
+				attempts, err := 0, error(nil)
+				for ; sent != nil; attempts++ {
+					sent.answer([]error{answer, answer, errLastAnswer}[attempts])
+					sent, err = p.next(ended)
+				}
+				if attempts != wantAttempts || err != wantErr {
+					t.Errorf("%s after %q: got %d attempts and %v, want %d and %v",
+						c.name, answer, attempts, err, wantAttempts, wantErr)
+				}
 			}
 		}
-	}
+	})
 }
 
 // troubles are the states in which a member sends etcd clients to another one.
@@ -175,15 +185,16 @@ var troubles = map[string]func(*Server){
 func TestMemberInTroubleRefusesCallsBeforeItsLoop(t *testing.T) {
 	t.Parallel()
 	for name, begin := range troubles {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		memnet.Run(t, name, func(t *testing.T) {
 			p := playLoop(t)
+			first, retry := p.send(t.Context(), loopCalls[0])
 			begin(p.Server)
+			first.answer(mvcc.ErrNoLeader)
 			want := keyspace.ErrTryElsewhere
 			if name == "stalled" {
 				want = errStalled
 			}
-			calls := map[string]<-chan error{}
+			calls := map[string]<-chan error{"a retry": retry}
 			for _, c := range loopCalls {
 				if c.kind != replica.TransferLeadership || name == "stalled" { // it may help
 					calls[c.name] = p.begin(t.Context(), c)
@@ -201,79 +212,111 @@ func TestMemberInTroubleRefusesCallsBeforeItsLoop(t *testing.T) {
 	}
 }
 
-// A change that the loop has may still be committed. Other calls go to another member.
+// A change that the loop has may still be committed, even if an earlier attempt had no effect.
+// Other calls go to another member.
 func TestTroubleRefusesNoChangeThatTheLoopHas(t *testing.T) {
 	t.Parallel()
-	p := playLoop(t)
-	sent, ended := make([]*etcdCall, len(loopCalls)), make([]<-chan error, len(loopCalls))
-	for i, c := range loopCalls {
-		sent[i], ended[i] = p.send(t.Context(), c)
+	for name, begin := range troubles {
+		memnet.Run(t, name, func(t *testing.T) {
+			p := playLoop(t)
+			var checks []func()
+			for _, c := range loopCalls {
+				for retries := range 3 {
+					if retries > 0 && c.kind == replica.TransferLeadership {
+						break
+					}
+					sent, ended := p.send(t.Context(), c)
+					for range retries {
+						sent.answer(mvcc.ErrNoLeader)
+						sent = must.Get(p.next(ended))(t)
+					}
+					checks = append(checks, func() {
+						want := keyspace.ErrTryElsewhere
+						if c.isChange || name == "stalled" {
+							want = errLastAnswer
+						}
+						sent.answer(errLastAnswer)
+						assert.Equal(t, want, <-ended, "%s after %d retries", c.name, retries)
+					})
+				}
+			}
+			begin(p.Server)
+			memnet.Sleep(2 * checkInterval)
+			for _, check := range checks {
+				check()
+			}
+		})
 	}
-	for _, begin := range troubles {
-		begin(p.Server)
-	}
-	// The changes have begun first, so they have seen the trouble when the other calls end.
-	for i, c := range slices.Backward(loopCalls) {
-		want := keyspace.ErrTryElsewhere
-		if c.isChange {
-			want = errLastAnswer
-			sent[i].answer(want)
+}
+
+// Retries do not extend the timeout of a call.
+func TestRetriesEndAtTheRequestTimeout(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		p := playLoop(t)
+		began := time.Now()
+		sent, ended := p.send(t.Context(), loopCalls[0])
+		var err error
+		for sent != nil && time.Since(began) < 2*keyspace.RequestTimeout {
+			sent.answer(mvcc.ErrNoLeader)
+			sent, err = p.next(ended)
 		}
-		if err := <-ended[i]; err != want && err != rpctypes.ErrGRPCTimeout {
-			t.Errorf("%s: got %v, want %v", c.name, err, want)
-		}
-	}
+		assert.Equal(t, rpctypes.ErrGRPCTimeout, err)
+		assert.Equal(t, keyspace.RequestTimeout, time.Since(began))
+	})
 }
 
 // Calls are reused, but not while the loop may answer them.
 func TestAnswerToAnAbandonedCallReachesNoOther(t *testing.T) {
-	t.Parallel()
-	p := playLoop(t)
-	for _, c := range loopCalls {
-		ctx, cancel := context.WithCancel(t.Context())
-		abandoned, ended := p.send(ctx, c)
-		cancel()
-		if err := <-ended; err != context.Canceled {
-			t.Fatalf("%s: got %v, want %v", c.name, err, context.Canceled)
+	memnet.Test(t, func(t *testing.T) {
+		p := playLoop(t)
+		for _, c := range loopCalls {
+			ctx, cancel := context.WithCancel(t.Context())
+			abandoned, ended := p.send(ctx, c)
+			cancel()
+			if err := <-ended; err != context.Canceled {
+				t.Fatalf("%s: got %v, want %v", c.name, err, context.Canceled)
+			}
+			sent, ended := p.send(t.Context(), c)
+			if sent == abandoned {
+				t.Fatalf("%s: the next call has the memory of the abandoned one", c.name)
+			}
+			abandoned.answer(mvcc.ErrNoLeader)
+			sent.answer(errLastAnswer)
+			if again, err := p.next(ended); again != nil || err != errLastAnswer {
+				t.Fatalf("%s: got %v and the attempt %+v, want %v", c.name, err, again,
+					errLastAnswer)
+			}
 		}
-		sent, ended := p.send(t.Context(), c)
-		if sent == abandoned {
-			t.Fatalf("%s: the next call has the memory of the abandoned one", c.name)
-		}
-		abandoned.answer(mvcc.ErrNoLeader)
-		sent.answer(errLastAnswer)
-		if again, err := p.next(ended); again != nil || err != errLastAnswer {
-			t.Fatalf("%s: got %v and the attempt %+v, want %v", c.name, err, again, errLastAnswer)
-		}
-	}
+	})
 }
 
 // A full disk refuses what adds keys, so that clients can still make room.
 func TestWhichWritesNeedDiskSpace(t *testing.T) {
-	t.Parallel()
-	p, key := playLoop(t), []byte("k")
-	p.keys.SetEnsembleSpace(replica.SpaceExhausted)
-	put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key}}
-	for r, isRefused := range map[mvcc.Message]bool{
-		put.RequestPut: true,
-		&pb.TxnRequest{Failure: []*pb.RequestOp{{Request: put}}}: true,
-		&pb.LeaseGrantRequest{TTL: 60}:                           true,
+	memnet.Test(t, func(t *testing.T) {
+		p, key := playLoop(t), []byte("k")
+		p.keys.SetEnsembleSpace(replica.SpaceExhausted)
+		put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key}}
+		for r, isRefused := range map[mvcc.Message]bool{
+			put.RequestPut: true,
+			&pb.TxnRequest{Failure: []*pb.RequestOp{{Request: put}}}: true,
+			&pb.LeaseGrantRequest{TTL: 60}:                           true,
 
-		&pb.TxnRequest{}:                   false,
-		&pb.DeleteRangeRequest{Key: key}:   false,
-		&pb.CompactionRequest{Revision: 1}: false,
-		&pb.LeaseRevokeRequest{ID: 1}:      false,
-		&pb.AlarmRequest{}:                 false,
-		&pb.AuthRoleAddRequest{Name: "r"}:  false,
-	} {
-		ended := make(chan error, 1)
-		go func() { ended <- errorOnly(p.Propose(t.Context(), mvcc.NewRecord(r))) }()
-		sent, err := p.next(ended)
-		if sent != nil {
-			sent.answer(nil)
+			&pb.TxnRequest{}:                   false,
+			&pb.DeleteRangeRequest{Key: key}:   false,
+			&pb.CompactionRequest{Revision: 1}: false,
+			&pb.LeaseRevokeRequest{ID: 1}:      false,
+			&pb.AlarmRequest{}:                 false,
+			&pb.AuthRoleAddRequest{Name: "r"}:  false,
+		} {
+			ended := make(chan error, 1)
+			go func() { ended <- errorOnly(p.Propose(t.Context(), mvcc.NewRecord(r))) }()
+			sent, err := p.next(ended)
+			if sent != nil {
+				sent.answer(nil)
+			}
+			if (err == mvcc.ErrNoSpace) != isRefused || (sent == nil) != isRefused {
+				t.Errorf("%T: got %v, sent: %t; want a refusal: %t", r, err, sent != nil, isRefused)
+			}
 		}
-		if (err == mvcc.ErrNoSpace) != isRefused || (sent == nil) != isRefused {
-			t.Errorf("%T: got %v, sent: %t; want a refusal: %t", r, err, sent != nil, isRefused)
-		}
-	}
+	})
 }

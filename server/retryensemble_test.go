@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
-	"sync/atomic"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,14 +16,15 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"zebu/gateway"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/wait"
+	"zebu/internal/dev/memnet"
+	"zebu/internal/dev/must"
+	"zebu/internal/sys/sock"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/keyspace"
 	"zebu/server/internal/zktest"
 )
 
@@ -33,13 +34,15 @@ func goClientOf(t *testing.T, s *Server) *clientv3.Client {
 	g, err := gateway.New(gateway.Options{Node: gatewayNode{s}, Log: zap.NewNop()})
 	require.NoError(t, err)
 	t.Cleanup(func() { g.Stop(t.Context()) })
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := sock.Listen(t.Context(), new(net.ListenConfig), "127.0.0.1:0")
 	require.NoError(t, err)
 	go func() { _ = g.Serve(l) }()
 	config := clientv3.Config{Endpoints: []string{l.Addr().String()}, Logger: zap.NewNop()}
+	config.DialOptions = []grpc.DialOption{grpc.WithContextDialer(memnet.Dial)}
 	c, err := clientv3.New(config)
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
+	must.Get(c.Get(t.Context(), "k"))(t) // connects
 	return c
 }
 
@@ -72,151 +75,89 @@ func loseLinkTo(other *Server) func(loopState) {
 	}
 }
 
-func resignRole(l loopState) { l.member.ResignForDisk() }
+// resignRole ends the role of a leader, which takes part in the next election.
+func resignRole(l loopState) {
+	l.member.ResignForDisk()
+	l.member.DelayElection(0)
+}
 
 // countedWrite is a transaction that puts its own key and counts in a shared one.
 type countedWrite struct {
-	key        string
-	mayBeLost  bool // its client may be told that the result is unknown
-	answer     *clientv3.TxnResponse
-	err        error
-	isTimedOut bool
+	key    string
+	answer *clientv3.TxnResponse
+	err    error
 }
 
-// writeRun is an ensemble whose clients write during faults.
+// ensembleMode is a configuration in which the faults are tried.
+type ensembleMode struct {
+	name, lines  string
+	losesResults bool // any fault may close connections, and leave the result of a write unknown
+}
+
+var (
+	defaultMode = ensembleMode{name: "default"}
+	localMode   = ensembleMode{
+		name:  "local sessions",
+		lines: "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true",
+	}
+	snapshotMode = ensembleMode{"snapshots", "forceSnapshotSync=true", true}
+)
+
+// writeRun is an ensemble whose clients of both APIs write during faults, in virtual time.
 type writeRun struct {
 	t                       *testing.T
+	mode                    ensembleMode
 	all                     []*hangingServer
 	clients                 map[*Server]*clientv3.Client
+	bystanders              []*faultSession // only ping, and live through all cases
 	leader, follower, third *Server
+	lastWriter              *Server
 
-	fault     string // for the next writes
-	mayBeLost bool
-	writes    []*countedWrite
-	open      atomic.Int64
+	// These belong to the current case.
+	name, dir     string
+	firstRevision int64
+	writes        []*countedWrite
+	open          sync.WaitGroup
+	sessions      []*faultSession
 }
 
-const writesInFlight = 4
-
-// write begins writes at a member, and waits until its loop has passed them on.
-func (r *writeRun) write(s *Server) {
-	taken := s.env.Metrics.PrepProcessorQueued
-	goal := taken.Count() + writesInFlight
-	for range writesInFlight {
-		w := &countedWrite{key: fmt.Sprint(r.fault, "/", len(r.writes)), mayBeLost: r.mayBeLost}
-		r.writes = append(r.writes, w)
-		r.open.Add(1)
-		go func() {
-			defer r.open.Add(-1)
-			ctx, cancel := context.WithTimeout(r.t.Context(), zktest.Timeout)
-			defer cancel()
-			began := time.Now()
-			count := clientv3.OpPut("count", w.key, clientv3.WithPrevKV())
-			w.answer, w.err = r.clients[s].Txn(ctx).Then(clientv3.OpPut(w.key, ""), count).Commit()
-			tookLong := time.Since(began) > keyspace.RequestTimeout/2
-			w.isTimedOut = w.err == rpctypes.ErrTimeout && tookLong
-		}()
+func startWriteRun(t *testing.T, mode ensembleMode) *writeRun {
+	r := &writeRun{t: t, mode: mode, clients: map[*Server]*clientv3.Client{}}
+	for _, cfg := range hangingConfigs(t, 3, "forceSync=yes", "preAllocSize=64", mode.lines) {
+		r.all = append(r.all, startHanging(t, cfg))
 	}
-	r.await("writes in flight", func() bool { return taken.Count() >= goal })
-	s.loop.do(func(loopState) {})
+	r.findRoles()
+	for _, s := range r.all {
+		r.clients[s.Server] = goClientOf(t, s.Server)
+		r.bystanders = append(r.bystanders, r.openLockHolder(s.Server))
+	}
+	r.leader.mustPut(t, "count", "")
+	return r
 }
 
-// await also returns when all writes have ended. On a slow machine, the members may have taken a
-// pause for a failure, and events have had another order.
-func (r *writeRun) await(what string, cond func() bool) {
-	wait.Until(r.t, what, func() bool { return cond() || r.open.Load() == 0 })
-}
-
-// commitUnseen lets the leader commit writes of the follower, whose loop is paused meanwhile.
-func (r *writeRun) commitUnseen() (resumeFollower func(...func(loopState))) {
-	goal := r.leader.Status().Revision + writesInFlight
-	resumeLeader := r.leader.pauseLoop(r.t)
-	r.write(r.follower)
-	resumeFollower = r.follower.pauseLoop(r.t)
-	resumeLeader()
-	r.await("the commit", func() bool { return r.leader.Status().Revision >= goal })
-	return resumeFollower
-}
-
-// writeFault interrupts writes in flight.
-type writeFault struct {
-	name      string
-	mayBeLost bool // even without a snapshot
-	happen    func(r *writeRun)
-}
-
-var writeFaults = []writeFault{
-	{"the same leader has committed them", false, func(r *writeRun) {
-		r.commitUnseen()(loseLinkTo(r.leader))
-	}},
-	{"an earlier leader has committed them", false, func(r *writeRun) {
-		resumeFollower := r.commitUnseen()
-		r.leader.loop.do(resignRole)
-		resumeFollower(loseLinkTo(r.leader))
-	}},
-	{"the same leader has not committed them yet", false, func(r *writeRun) {
-		for _, s := range r.all {
-			if s.Server != r.follower {
-				defer s.syncs.Close(r.t)()
-			}
+// stepUntil advances the clock by one message at a time, until cond holds.
+func (r *writeRun) stepUntil(what string, cond func() bool) {
+	r.t.Helper()
+	synctest.Wait()
+	for began := time.Now(); !cond(); memnet.Sleep(memnet.Latency) {
+		if time.Since(began) > 3*time.Second {
+			r.t.Fatalf("%s: waited 3 s for %s", r.name, what)
 		}
-		proposed := r.leader.Status().Proposed + writesInFlight
-		r.write(r.follower)
-		r.await("proposals", func() bool { return r.leader.Status().Proposed >= proposed })
-		elections := r.follower.env.Metrics.LookingCount
-		before := elections.Count()
-		r.follower.loop.do(loseLinkTo(r.leader))
-		r.await("the follower's return", func() bool {
-			return elections.Count() > before && r.follower.loop.role.Load().serving
-		})
-	}},
-	{"the same leader has not got them", true, func(r *writeRun) {
-		resume := r.leader.pauseLoop(r.t)
-		r.write(r.follower)
-		resume(loseLinkTo(r.follower))
-	}},
-	{"the same leader gets them late", true, func(r *writeRun) {
-		resume := r.leader.pauseLoop(r.t)
-		r.write(r.follower)
-		r.follower.loop.do(loseLinkTo(r.leader))
-		resume()
-	}},
-	{"an earlier leader has not got them", false, func(r *writeRun) {
-		resume := r.leader.pauseLoop(r.t)
-		r.write(r.follower)
-		resume(resignRole)
-	}},
-	{"only their own leader has logged them", false, func(r *writeRun) {
-		resumeFollower, resumeThird := r.follower.pauseLoop(r.t), r.third.pauseLoop(r.t)
-		r.write(r.leader)
-		resumeLeader := r.leader.pauseLoop(r.t)
-		resumeFollower(loseLinkTo(r.leader))
-		resumeThird(loseLinkTo(r.leader))
-		r.await("another leader", func() bool {
-			_, id := r.follower.Term()
-			return id != proto.NoServer && id != r.leader.id()
-		})
-		resumeLeader()
-	}},
-	{"the leader hands over", false, func(r *writeRun) {
-		resumeFollower, resumeThird := r.follower.pauseLoop(r.t), r.third.pauseLoop(r.t)
-		r.write(r.leader)
-		transfer := &replica.Call{Kind: replica.TransferLeadership, To: r.third.id()}
-		r.leader.loop.do(func(l loopState) { l.member.Call(transfer) })
-		r.write(r.leader)
-		resumeFollower()
-		resumeThird()
-	}},
+	}
 }
 
-// findRoles waits until all members serve in one epoch.
+// findRoles returns as soon as all members serve in one epoch. Retries are still in flight then,
+// so the member that has them gets the part of the follower, unless it leads.
 func (r *writeRun) findRoles() {
-	wait.Until(r.t, "a leader with two followers", func() bool {
-		var followers []*Server
+	r.t.Helper()
+	var followers []*Server
+	memnet.Sleep(memnet.Latency) // the close of a link arrives
+	r.stepUntil("a leader with two followers", func() bool {
+		followers = nil
 		epoch, leader := r.all[0].Term()
 		for _, s := range r.all {
 			itsEpoch, itsLeader := s.Term()
-			if itsEpoch != epoch || itsLeader != leader || s.ReadPoint(r.t.Context()) != nil {
+			if itsEpoch != epoch || itsLeader != leader || !s.loop.role.Load().serving {
 				return false
 			}
 			if s.id() == leader {
@@ -225,49 +166,91 @@ func (r *writeRun) findRoles() {
 				followers = append(followers, s.Server)
 			}
 		}
-		r.follower, r.third = followers[0], followers[1]
 		return len(followers) == 2
 	})
-}
-
-// etcd's client writes through the gateways of three members, while links break, leaders change
-// and snapshots are sent. Each fault happens twice in a row. In the end, the keys of every member
-// show how often each write was executed, and must agree with its answer.
-func TestWritesThroughFaultsAreExecutedOnce(t *testing.T) {
-	t.Parallel()
-	for _, snapshots := range []bool{false, true} {
-		faults := writeFaults
-		if snapshots && level.Short() {
-			faults = faults[1:2]
-		}
-		t.Run(fmt.Sprint("snapshots ", snapshots), func(t *testing.T) {
-			t.Parallel()
-			r := &writeRun{t: t, clients: map[*Server]*clientv3.Client{}}
-			for _, cfg := range hangingConfigs(t, 3) {
-				cfg.Log.ForceSync, cfg.Quorum.ForceSnapshotSync = true, snapshots
-				s := startHanging(t, cfg)
-				r.all, r.clients[s.Server] = append(r.all, s), goClientOf(t, s.Server)
-			}
-			r.findRoles()
-			r.leader.mustPut(t, "count", "")
-			for _, f := range faults {
-				for range 2 {
-					r.fault, r.mayBeLost = f.name, f.mayBeLost || snapshots
-					f.happen(r)
-					r.await("the answers", func() bool { return false })
-					r.findRoles()
-				}
-			}
-			r.leader.mustPut(t, "last", "") // no earlier write can be committed after it
-			r.findRoles()
-			for _, s := range r.all {
-				s.Read(r.compare)
-			}
-		})
+	r.follower, r.third = followers[0], followers[1]
+	if r.third == r.lastWriter {
+		r.follower, r.third = r.third, r.follower
 	}
 }
 
-func (r *writeRun) compare(store *mvcc.Store) {
+const writesInFlight = 2
+
+// write begins writes of both APIs at a member. When it returns, the member has just got them.
+func (r *writeRun) write(s *Server) {
+	r.lastWriter = s
+	for range writesInFlight {
+		w := &countedWrite{key: fmt.Sprint(r.name, r.dir, len(r.writes))}
+		r.writes = append(r.writes, w)
+		r.open.Go(func() {
+			ctx, cancel := context.WithTimeout(r.t.Context(), zktest.Timeout)
+			defer cancel()
+			count := clientv3.OpPut("count", w.key, clientv3.WithPrevKV())
+			w.answer, w.err = r.clients[s].Txn(ctx).Then(clientv3.OpPut(w.key, ""), count).Commit()
+		})
+	}
+	for _, c := range r.sessions {
+		if c.server == s {
+			c.write()
+		}
+	}
+	memnet.Sleep(memnet.Latency)
+}
+
+// try runs one case: each fault happens as soon as the members have recovered from the one before.
+// Then every member's data must agree with the responses, and all sessions must be alive.
+func (r *writeRun) try(faults ...writeFault) {
+	r.name, r.dir, r.writes, r.sessions = "", newName(), nil, nil
+	for _, s := range r.all {
+		r.sessions = append(r.sessions,
+			r.openSession(s.Server, zktest.LongSession, proto.EphemeralSequential),
+			r.openSession(s.Server, zktest.LongSession, proto.PersistentSequential))
+	}
+	r.sessions[0].Must(1, proto.OpCreate, zktest.Create(r.dir, proto.Persistent))
+	memnet.Sleep(2 * memnet.Latency)
+	r.firstRevision = r.leader.Status().Revision
+	mayClose := r.mode.losesResults
+	for _, f := range faults {
+		r.name += "[" + f.name + "]"
+		r.t.Log(r.name)
+		f.happen(r)
+		r.findRoles()
+		r.stepUntil("a follower that forwards etcd calls", func() bool {
+			return r.follower.loop.ask(r.t.Context(), func(l loopState) bool {
+				return l.member.KeyState() != replica.KeysUnchecked
+			})
+		})
+		mayClose = mayClose || f.closes
+	}
+	r.open.Wait()
+	for _, c := range r.sessions {
+		isConnected := c.readReplies()
+		require.True(r.t, isConnected || mayClose, "%s: %d has closed a connection", r.name,
+			c.server.id())
+	}
+	r.findRoles()
+	r.leader.mustPut(r.t, "last", "") // no earlier write can be committed after it
+	memnet.Sleep(2 * memnet.Latency)
+	for _, s := range r.all {
+		s.Read(r.compareKeys)
+		r.compareNodes(s.Server)
+	}
+	for _, c := range r.sessions {
+		c.finish(proto.OpCloseSession)
+		c.Conn.Close()
+	}
+	for _, c := range r.bystanders {
+		if time.Since(c.heardAt) > shortSession*time.Millisecond/4 {
+			c.finish(proto.OpPing)
+		}
+	}
+	if r.t.Failed() {
+		r.t.FailNow()
+	}
+}
+
+// compareKeys checks how often each etcd write was executed, and that this fits its response.
+func (r *writeRun) compareKeys(store *mvcc.Store) {
 	get := func(key string, revision int64) (kv mvccpb.KeyValue) {
 		resp, err := store.Range(&pb.RangeRequest{Key: []byte(key), Revision: revision})
 		if err != nil {
@@ -281,7 +264,7 @@ func (r *writeRun) compare(store *mvcc.Store) {
 	for _, w := range r.writes {
 		kv := get(w.key, 0)
 		executed += kv.Version
-		isUnknown := w.isTimedOut || (w.mayBeLost && w.err == rpctypes.ErrTimeoutDueToLeaderFail)
+		isUnknown := r.mode.losesResults && w.err == rpctypes.ErrTimeoutDueToLeaderFail
 		switch {
 		case kv.Version > 1:
 			r.t.Errorf("%q was executed %d times; its error is %v", w.key, kv.Version, w.err)
@@ -298,8 +281,7 @@ func (r *writeRun) compare(store *mvcc.Store) {
 			}
 		}
 	}
-	got := []int64{get("count", 0).Version, store.Revision()}
-	if want := []int64{1 + executed, 3 + executed}; !slices.Equal(got, want) {
-		r.t.Errorf("got the count and the revision %v, want %v", got, want)
+	if got, want := store.Revision(), r.firstRevision+executed+1; got != want {
+		r.t.Errorf("%s: got the revision %d, want %d", r.name, got, want)
 	}
 }

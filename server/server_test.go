@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -11,10 +12,25 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
+	"zebu/internal/dev/memnet"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 	"zebu/status"
 )
+
+// productionTimeouts are those of the sample zoo.cfg.
+const productionTimeouts = "tickTime=2000\ninitLimit=10\nsyncLimit=5\n"
+
+// shortSession is the minimum session timeout with productionTimeouts, in milliseconds.
+const shortSession = 4000
+
+// standaloneConfig returns the configuration of a standalone server with production timeouts.
+func standaloneConfig(t *testing.T) *conf.Config {
+	c := zktest.Config(t)
+	c.TickTime, c.Session.MinTimeout = 2000, shortSession
+	return c
+}
 
 // startServer starts a server. stop stops it and returns the error of Run.
 func startServer(t *testing.T, c *conf.Config) (s *Server, stop func() error) {
@@ -30,10 +46,33 @@ func startWith(t *testing.T, opt Options) (s *Server, stop func() error) {
 	return s, zktest.Run(t, s.Run)
 }
 
+// unsyncedFS skips fsync, which takes most of the real time of a test in virtual time.
+type unsyncedFS struct{ vfs.FS }
+
+type unsyncedFile struct{ vfs.File }
+
+var unsynced = unsyncedFS{vfs.OS}
+
+func withoutSync(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return unsyncedFile{f}, nil
+}
+
+func (u unsyncedFS) Create(p string) (vfs.File, error)    { return withoutSync(u.FS.Create(p)) }
+func (u unsyncedFS) OpenWrite(p string) (vfs.File, error) { return withoutSync(u.FS.OpenWrite(p)) }
+func (unsyncedFS) SyncDir(string) error                   { return nil }
+func (unsyncedFile) Sync() error                          { return nil }
+
 func dial(t *testing.T, s *Server) *zk.Conn {
 	t.Helper()
 	awaitServing(t, s)
-	c, events, err := zk.Connect([]string{s.Addr().String()}, 10*time.Second, zk.WithLogInfo(false), zk.WithLogger(quiet{}))
+	dialer := func(_, address string, _ time.Duration) (net.Conn, error) {
+		return memnet.Dial(t.Context(), address)
+	}
+	c, events, err := zk.Connect([]string{s.Addr().String()}, 10*time.Second,
+		zk.WithDialer(dialer), zk.WithLogInfo(false), zk.WithLogger(quiet{}))
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	timeout := time.After(zktest.Timeout)
@@ -186,17 +225,18 @@ func TestBrokenFramesEndTheConnection(t *testing.T) {
 }
 
 func TestIdleSessionExpires(t *testing.T) {
-	s, _ := startServer(t, zktest.Config(t))
-	r := zktest.Dial(t, s)
-	if resp := r.Connect(1); resp.Timeout != 400 {
-		t.Fatalf("negotiated %d ms, want the minimum 400", resp.Timeout)
-	}
-	if b := r.Recv(); b != nil {
-		t.Fatalf("got % x, want the end of the connection", b)
-	}
-	s.state.RLock()
-	defer s.state.RUnlock()
-	assert.Zero(t, s.loop.replica.Sessions().Len(), "sessions after expiry")
+	memnet.Test(t, func(t *testing.T) {
+		s, _ := startServer(t, standaloneConfig(t))
+		r := zktest.Dial(t, s)
+		began := time.Now()
+		require.EqualValues(t, shortSession, r.Connect(1).Timeout, "the negotiated timeout")
+		r.Closed()
+		assert.WithinRange(t, time.Now(), began.Add(4*time.Second),
+			began.Add(6500*time.Millisecond))
+		s.state.RLock()
+		defer s.state.RUnlock()
+		assert.Zero(t, s.loop.replica.Sessions().Len(), "sessions after expiry")
+	})
 }
 
 func newClient(t testing.TB, s *Server) *zktest.Client {

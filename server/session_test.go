@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -136,71 +137,76 @@ func TestRequestsSentWithHandshake(t *testing.T) {
 }
 
 func TestSessionsSurviveARestart(t *testing.T) {
-	t.Parallel()
-	cfg := zktest.Config(t)
-	cfg.Log.ForceSync = false // a slow disk must not make a session expire
-	s, stop := startServer(t, cfg)
-	kept, left := zktest.Dial(t, s), zktest.Dial(t, s)
-	keptResp := kept.Connect(10_000)
-	left.Connect(2000)
-	kept.Must(1, proto.OpCreate, zktest.Create("/kept", proto.Ephemeral))
-	left.Must(1, proto.OpCreate, zktest.Create("/left", proto.Ephemeral))
-	require.NoError(t, stop())
+	memnet.Test(t, func(t *testing.T) {
+		cfg := standaloneConfig(t)
+		s, stop := startServer(t, cfg)
+		kept, left := zktest.Dial(t, s), zktest.Dial(t, s)
+		keptResp := kept.Connect(10_000)
+		left.Connect(shortSession)
+		kept.Must(1, proto.OpCreate, zktest.Create("/kept", proto.Ephemeral))
+		left.Must(1, proto.OpCreate, zktest.Create("/left", proto.Ephemeral))
+		require.NoError(t, stop())
 
-	s, _ = startServer(t, cfg)
-	if !s.exists("/kept") || !s.exists("/left") || s.sessionCount() != 2 {
-		t.Fatal("sessions or ephemerals lost")
-	}
-	again := zktest.Dial(t, s)
-	resp, ok := again.Resume(keptResp.SessionID, keptResp.Passwd, 4)
-	require.True(t, ok)
-	require.Equal(t, keptResp.SessionID, resp.SessionID)
-	again.Must(1, proto.OpExists, zktest.Read("/left", true))
-	hdr, _, _ := again.Next() // the other session expires
-	require.Equal(t, proto.XidWatcherEvent, hdr.Xid)
-	if !s.exists("/kept") || s.exists("/left") || s.sessionCount() != 1 {
-		t.Error("the wrong session expired")
-	}
-	again.Must(2, proto.OpSetData, zktest.Set("/kept", nil))
+		s, _ = startServer(t, cfg)
+		if !s.exists("/kept") || !s.exists("/left") || s.sessionCount() != 2 {
+			t.Fatal("sessions or ephemerals lost")
+		}
+		again := zktest.Dial(t, s)
+		resp, ok := again.Resume(keptResp.SessionID, keptResp.Passwd, 4)
+		require.True(t, ok)
+		require.Equal(t, keptResp.SessionID, resp.SessionID)
+		again.Must(1, proto.OpExists, zktest.Read("/left", true))
+		hdr, _, _ := again.Next() // the other session expires
+		require.Equal(t, proto.XidWatcherEvent, hdr.Xid)
+		if !s.exists("/kept") || s.exists("/left") || s.sessionCount() != 1 {
+			t.Error("the wrong session expired")
+		}
+		again.Must(2, proto.OpSetData, zktest.Set("/kept", nil))
+	})
 }
 
 func TestExpiryRemovesEphemeralsOfManySessionsAtOnce(t *testing.T) {
-	t.Parallel()
-	cfg := zktest.Config(t)
-	cfg.Log.ForceSync = false // a slow disk must not make a session expire
-	cfg.Limits.MaxClientCnxns = 0
-	s, _ := startServer(t, cfg)
-	const n = 100
-	watcher := newClient(t, s)
-	watcher.Must(1, proto.OpCreate, zktest.Create("/group", 0))
-	watcher.Must(2, proto.OpAddWatch, &proto.AddWatchRequest{Path: "/group", Mode: proto.AddWatchRecursive})
-	for i := range n {
-		r := zktest.Dial(t, s)
-		r.Connect(2000)
-		r.Must(1, proto.OpCreate, zktest.Create(fmt.Sprintf("/group/m%d", i), proto.Ephemeral))
-		if i%2 == 0 {
-			r.Conn.Close() // half of the clients disconnect, the others send nothing
+	memnet.Test(t, func(t *testing.T) {
+		cfg := standaloneConfig(t)
+		cfg.Limits.MaxClientCnxns = 0
+		s, _ := startServer(t, cfg)
+		const n = 100
+		watcher := newClient(t, s)
+		watcher.Must(1, proto.OpCreate, zktest.Create("/group", 0))
+		watcher.Must(2, proto.OpAddWatch, &proto.AddWatchRequest{
+			Path: "/group",
+			Mode: proto.AddWatchRecursive,
+		})
+		for i := range n {
+			r := zktest.Dial(t, s)
+			r.Connect(shortSession)
+			r.Must(1, proto.OpCreate, zktest.Create(fmt.Sprintf("/group/m%d", i), proto.Ephemeral))
+			if i%2 == 0 {
+				r.Conn.Close() // half of the clients disconnect, the others send nothing
+			}
 		}
-	}
-	created, deleted := 0, 0
-	for deleted < n {
-		hdr, body, ok := watcher.Next()
-		require.True(t, ok, "the watcher was disconnected")
-		d := proto.NewDecoder(body)
-		var ev proto.WatcherEvent
-		ev.Decode(&d)
-		switch {
-		case hdr.Xid != proto.XidWatcherEvent:
-			t.Fatalf("got %+v, want the header of a watch event", hdr)
-		case ev.Type == proto.EventNodeCreated:
-			created++
-		case ev.Type == proto.EventNodeDeleted:
-			deleted++
+		created, deleted := 0, 0
+		for deleted < n {
+			hdr, body, ok := watcher.Next()
+			require.True(t, ok, "the watcher was disconnected")
+			d := proto.NewDecoder(body)
+			var ev proto.WatcherEvent
+			ev.Decode(&d)
+			switch {
+			case hdr.Xid != proto.XidWatcherEvent:
+				t.Fatalf("got %+v, want the header of a watch event", hdr)
+			case ev.Type == proto.EventNodeCreated:
+				created++
+			case ev.Type == proto.EventNodeDeleted:
+				deleted++
+			}
 		}
-	}
-	assert.Equal(t, n, created)
-	assert.Equal(t, 1, s.sessionCount())
-	wait.Until(t, "connections of expired sessions are closed", func() bool { return s.Server().Connections == 1 })
+		assert.Equal(t, n, created)
+		assert.Equal(t, 1, s.sessionCount())
+		wait.Until(t, "connections of expired sessions are closed", func() bool {
+			return s.Server().Connections == 1
+		})
+	})
 }
 
 // TestLostConnectionSetsNoWatches checks requests on a connection whose session has moved to
@@ -239,17 +245,19 @@ func TestLostConnectionSetsNoWatches(t *testing.T) {
 }
 
 func TestAPingKeepsASessionAlive(t *testing.T) {
-	s, _ := startServer(t, zktest.Config(t))
-	r := zktest.Dial(t, s)
-	r.Connect(10_000)
-	expiry := func() time.Time {
-		all := s.Sessions()
-		require.Len(t, all, 1)
-		return all[0].Expiry
-	}
-	before := expiry()
-	wait.Until(t, "the ping moves the session's expiry", func() bool {
-		r.Must(proto.XidPing, proto.OpPing, nil)
-		return expiry().After(before)
+	memnet.Test(t, func(t *testing.T) {
+		s, _ := startServer(t, standaloneConfig(t))
+		r := zktest.Dial(t, s)
+		r.Connect(10_000)
+		expiry := func() time.Time {
+			all := s.Sessions()
+			require.Len(t, all, 1)
+			return all[0].Expiry
+		}
+		before := expiry()
+		wait.Until(t, "the ping moves the session's expiry", func() bool {
+			r.Must(proto.XidPing, proto.OpPing, nil)
+			return expiry().After(before)
+		})
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/data/datadir"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/replica"
 	"zebu/server/internal/zktest"
@@ -70,17 +71,16 @@ func requireWholeTree(t *testing.T, s *Server, paths ...string) {
 }
 
 func TestNewestSnapshotAndLogHaveTheTreeAfterRestarts(t *testing.T) {
-	t.Run("standalone", func(t *testing.T) {
-		t.Parallel()
-		m := &restorable{t: t, cfg: zktest.Config(t)}
+	t.Parallel()
+	memnet.Run(t, "standalone", func(t *testing.T) {
+		m := &restorable{t: t, cfg: standaloneConfig(t)}
 		for _, prefix := range []string{"a", "b", "c"} {
 			restartAll(m)
 			createOn([]*restorable{m}, prefix, 1)
 		}
 		requireWholeTree(t, m.Server, "/a0", "/b0", "/c0")
 	})
-	t.Run("ensemble", func(t *testing.T) {
-		t.Parallel()
+	memnet.Run(t, "ensemble", func(t *testing.T) {
 		all := newRestorables(t, "")
 		for _, prefix := range []string{"a", "b", "c"} {
 			restartAll(all...)
@@ -93,66 +93,70 @@ func TestNewestSnapshotAndLogHaveTheTreeAfterRestarts(t *testing.T) {
 }
 
 func TestElectionsDoNotPileUpSnapshots(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "")
-	restartAll(all...)
-	for i := range 9 {
-		prefix := fmt.Sprint("epoch", i, "-")
-		createOn(all, prefix, 1)
-		leader, _ := splitLeader(t, all)
-		next := all[int(leader.id())%len(all)]
-		wait.Until(t, "the next leader", func() bool {
-			call := &replica.Call{Kind: replica.TransferLeadership, To: next.id()}
-			leader.loop.doOrStop(func(s loopState) error { s.member.Call(call); return nil })
-			return next.leads()
-		})
-		awaitExtraSnapshot(t, next.Server)
-		files := historyFiles(next.Server, "snapshot")
-		if newest := filepath.Base(files[len(files)-1]); !next.filesHave(newest, prefix) {
-			t.Fatalf("the new leader's %s lacks the nodes %s*", newest, prefix)
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "")
+		restartAll(all...)
+		for i := range 9 {
+			prefix := fmt.Sprint("epoch", i, "-")
+			createOn(all, prefix, 1)
+			leader, _ := splitLeader(t, all)
+			next := all[int(leader.id())%len(all)]
+			wait.Until(t, "the next leader", func() bool {
+				call := &replica.Call{Kind: replica.TransferLeadership, To: next.id()}
+				leader.loop.doOrStop(func(s loopState) error { s.member.Call(call); return nil })
+				return next.leads()
+			})
+			awaitExtraSnapshot(t, next.Server)
+			files := historyFiles(next.Server, "snapshot")
+			if newest := filepath.Base(files[len(files)-1]); !next.filesHave(newest, prefix) {
+				t.Fatalf("the new leader's %s lacks the nodes %s*", newest, prefix)
+			}
+			// The first one, perhaps one from the first leader, and one extra snapshot.
+			if len(files) > 3 {
+				t.Fatalf("got the snapshots %v, want at most 3", files)
+			}
+			for _, m := range all {
+				m.awaitIntact()
+			}
 		}
-		// The first one, perhaps one from the first leader, and one extra snapshot.
-		if len(files) > 3 {
-			t.Fatalf("got the snapshots %v, want at most 3", files)
-		}
-		for _, m := range all {
-			m.awaitIntact()
-		}
-	}
+	})
 }
 
 func TestNoExtraSnapshotOnAFullDisk(t *testing.T) {
-	m := &restorable{t: t, cfg: zktest.Config(t)}
-	restartAll(m)
-	createOn([]*restorable{m}, "a", 1)
-	m.stop()
-	log, warnings := zktest.Observed(t)
-	s, err := New(Options{Config: m.cfg, Log: log})
-	require.NoError(m.t, err)
-	s.snapshots.freeBytes = func(string) int64 { return snapshotSlack / 2 }
-	s.snapshots.measureSpace()
-	zktest.Run(t, s.Run)
-	awaitExtraSnapshot(t, s)
-	warned := warnings.FilterMessageSnippet("too little space for a snapshot").Len()
-	if files := historyFiles(s, "snapshot"); len(files) != 1 || warned != 1 {
-		t.Errorf("got the snapshots %v and %d warnings, want one of each", files, warned)
-	}
+	memnet.Test(t, func(t *testing.T) {
+		m := &restorable{t: t, cfg: standaloneConfig(t)}
+		restartAll(m)
+		createOn([]*restorable{m}, "a", 1)
+		m.stop()
+		log, warnings := zktest.Observed(t)
+		s, err := New(Options{Config: m.cfg, Log: log})
+		require.NoError(m.t, err)
+		s.snapshots.freeBytes = func(string) int64 { return snapshotSlack / 2 }
+		s.snapshots.measureSpace()
+		zktest.Run(t, s.Run)
+		awaitExtraSnapshot(t, s)
+		warned := warnings.FilterMessageSnippet("too little space for a snapshot").Len()
+		if files := historyFiles(s, "snapshot"); len(files) != 1 || warned != 1 {
+			t.Errorf("got the snapshots %v and %d warnings, want one of each", files, warned)
+		}
+	})
 }
 
 func TestNoExtraSnapshotOfADisputedTree(t *testing.T) {
-	t.Parallel()
-	all := newRestorables(t, "")
-	restoreTwo(all, 0, 2)
-	createOn(all[:2], "new", 6)
-	all[1].stop()
-	late := all[2]
-	restartAll(all[0], late)
-	late.awaitProblem(datadir.TreeDiffers)
-	createOn([]*restorable{all[0], late}, "served", 1)
-	late.loop.doOrStop(func(loopState) error {
-		assert.True(t, late.snapshots.extra.wanted,
-			"the member has begun a snapshot of a tree that differs")
-		return nil
+	memnet.Test(t, func(t *testing.T) {
+		all := newRestorables(t, "")
+		restoreTwo(all, 0, 2)
+		createOn(all[:2], "new", 6)
+		all[1].stop()
+		late := all[2]
+		restartAll(all[0], late)
+		late.awaitProblem(datadir.TreeDiffers)
+		createOn([]*restorable{all[0], late}, "served", 1)
+		late.loop.doOrStop(func(loopState) error {
+			assert.True(t, late.snapshots.extra.wanted,
+				"the member has begun a snapshot of a tree that differs")
+			return nil
+		})
 	})
 }
 

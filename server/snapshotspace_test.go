@@ -15,6 +15,8 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/server/internal/env"
 	"zebu/server/internal/zktest"
@@ -57,6 +59,7 @@ func TestLogBudgetOfLargeTreeFitsDisk(t *testing.T) {
 
 // One znode is written again and again, on a small disk.
 func TestLogsDoNotFillTheDisk(t *testing.T) {
+	level.NeedAll(t)
 	const disk, value = 16 << 20, 100_000
 	for _, purges := range []bool{true, false} {
 		cfg := zktest.Config(t)
@@ -101,52 +104,55 @@ func TestLogsDoNotFillTheDisk(t *testing.T) {
 }
 
 func TestEtcdMemberPurgesLargeLogsEarly(t *testing.T) {
-	for name, c := range map[string]struct {
-		isMember  bool
-		interval  time.Duration
-		largeLogs int64
-		purges    bool
-	}{
-		"large logs":        {true, etcdPurgeInterval, 1000, true},
-		"small logs":        {true, etcdPurgeInterval, defaultLargeLogs, false},
-		"a longer interval": {true, time.Hour, 1000, false},
-		"purging is off":    {true, 0, 1000, false},
-		"zebu server":       {false, etcdPurgeInterval, 1000, false},
-	} {
-		cfg := zktest.Config(t)
-		cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval, cfg.Snapshot.Count = 0, 0, 2
-		cfg.Etcd = conf.Etcd{}
-		snapshots := func() int {
-			names, _ := filepath.Glob(filepath.Join(datadir.VersionDir(cfg.DataDir), "snapshot.*"))
-			return len(names)
-		}
-		s, err := New(Options{Config: cfg})
-		require.NoError(t, err)
-		s.snapshots.freeBytes = func(string) int64 { return 1 << 40 }
-		stop := zktest.Run(t, s.Run)
-		client := dial(t, s)
-		wait.Until(t, "more snapshots than a purge keeps", func() bool {
-			_, err := client.Set("/", make([]byte, 1000), -1)
-			return err == nil && snapshots() > storage.MinRetain+1
-		})
-		require.NoError(t, stop())
+	memnet.Test(t, func(t *testing.T) {
+		for name, c := range map[string]struct {
+			isMember  bool
+			interval  time.Duration
+			largeLogs int64
+			purges    bool
+		}{
+			"large logs":        {true, etcdPurgeInterval, 1000, true},
+			"small logs":        {true, etcdPurgeInterval, defaultLargeLogs, false},
+			"a longer interval": {true, time.Hour, 1000, false},
+			"purging is off":    {true, 0, 1000, false},
+			"zebu server":       {false, etcdPurgeInterval, 1000, false},
+		} {
+			cfg := standaloneConfig(t)
+			cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval, cfg.Snapshot.Count = 0, 0, 2
+			cfg.Etcd = conf.Etcd{}
+			snapshots := func() int {
+				dir := datadir.VersionDir(cfg.DataDir)
+				names, _ := filepath.Glob(filepath.Join(dir, "snapshot.*"))
+				return len(names)
+			}
+			s, err := New(Options{Config: cfg})
+			require.NoError(t, err)
+			s.snapshots.freeBytes = func(string) int64 { return 1 << 40 }
+			stop := zktest.Run(t, s.Run)
+			client := dial(t, s)
+			wait.Until(t, "more snapshots than a purge keeps", func() bool {
+				_, err := client.Set("/", make([]byte, 1000), -1)
+				return err == nil && snapshots() > storage.MinRetain+1
+			})
+			require.NoError(t, stop())
 
-		// This server runs only at the end, because it purges at its start.
-		cfg.Snapshot.PurgeInterval = c.interval
-		s, err = New(Options{Config: cfg})
-		require.NoError(t, err)
-		s.env.Config.Etcd.Member, s.snapshots.largeLogs = c.isMember, c.largeLogs
-		s.snapshots.freeBytes = func(string) int64 { return 1 << 40 }
-		want, done := snapshots(), make(chan struct{})
-		if c.purges {
-			want = storage.MinRetain
+			// This server runs only at the end, because it purges at its start.
+			cfg.Snapshot.PurgeInterval = c.interval
+			s, err = New(Options{Config: cfg})
+			require.NoError(t, err)
+			s.env.Config.Etcd.Member, s.snapshots.largeLogs = c.isMember, c.largeLogs
+			s.snapshots.freeBytes = func(string) int64 { return 1 << 40 }
+			want, done := snapshots(), make(chan struct{})
+			if c.purges {
+				want = storage.MinRetain
+			}
+			s.snapshots.mu.Lock()
+			s.snapshots.inBackground(func() error { return nil }, func() { close(done) })
+			<-done
+			assert.Equal(t, want, snapshots(), name)
+			require.NoError(t, zktest.Run(t, s.Run)())
 		}
-		s.snapshots.mu.Lock()
-		s.snapshots.inBackground(func() error { return nil }, func() { close(done) })
-		<-done
-		assert.Equal(t, want, snapshots(), name)
-		require.NoError(t, zktest.Run(t, s.Run)())
-	}
+	})
 }
 
 func TestBackupPreventsEarlyPurges(t *testing.T) {
@@ -169,24 +175,26 @@ func TestBackupPreventsEarlyPurges(t *testing.T) {
 
 // Another program has filled the disk completely, and then frees a little.
 func TestMakesSpaceWhenASnapshotFitsAgain(t *testing.T) {
-	cfg := zktest.Config(t)
-	cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval = 0, time.Hour
-	cfg.Etcd = conf.Etcd{}
-	s, err := New(Options{Config: cfg})
-	require.NoError(t, err)
-	var free atomic.Int64
-	s.snapshots.freeBytes = func(string) int64 { return free.Load() }
-	s.snapshots.resizeReserve(s.env.DataDisk, 0)
-	s.snapshots.measureSpace()
-	zktest.Run(t, s.Run)
-	c := dial(t, s)
-	for range 20 {
-		_, err := c.Set("/", make([]byte, 500_000), -1)
+	memnet.Test(t, func(t *testing.T) {
+		cfg := standaloneConfig(t)
+		cfg.Log.PreAlloc, cfg.Snapshot.PurgeInterval = 0, time.Hour
+		cfg.Etcd = conf.Etcd{}
+		s, err := New(Options{Config: cfg})
 		require.NoError(t, err)
-	}
-	free.Store(5 << 20)
-	wait.Until(t, "a snapshot that is due or written", func() bool {
-		last, _ := s.store.LastSnapshot()
-		return s.snapshots.wanted.Load() || last.Zxid > 0
+		var free atomic.Int64
+		s.snapshots.freeBytes = func(string) int64 { return free.Load() }
+		s.snapshots.resizeReserve(s.env.DataDisk, 0)
+		s.snapshots.measureSpace()
+		zktest.Run(t, s.Run)
+		c := dial(t, s)
+		for range 20 {
+			_, err := c.Set("/", make([]byte, 500_000), -1)
+			require.NoError(t, err)
+		}
+		free.Store(5 << 20)
+		wait.Until(t, "a snapshot that is due or written", func() bool {
+			last, _ := s.store.LastSnapshot()
+			return s.snapshots.wanted.Load() || last.Zxid > 0
+		})
 	})
 }

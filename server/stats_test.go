@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
@@ -96,14 +97,16 @@ func TestQuotaErrorsAreCounted(t *testing.T) {
 
 // TestExpiredSessionsAreCounted checks that sessions closed by clients are not counted.
 func TestExpiredSessionsAreCounted(t *testing.T) {
-	t.Parallel()
-	cfg := zktest.Config(t)
-	cfg.Log.ForceSync = false // a slow disk must not make a session expire
-	s, _ := startServer(t, cfg)
-	newClient(t, s).Must(1, proto.OpCloseSession, nil)
-	zktest.Dial(t, s).Connect(1000)
-	wait.Until(t, "the session is gone", func() bool { return s.sessionCount() == 0 })
-	wait.Until(t, "it is counted", func() bool { return s.env.Metrics.StaleSessionsExpired.Count() == 1 })
+	memnet.Test(t, func(t *testing.T) {
+		cfg := standaloneConfig(t)
+		s, _ := startServer(t, cfg)
+		newClient(t, s).Must(1, proto.OpCloseSession, nil)
+		zktest.Dial(t, s).Connect(1000)
+		wait.Until(t, "the session is gone", func() bool { return s.sessionCount() == 0 })
+		wait.Until(t, "it is counted", func() bool {
+			return s.env.Metrics.StaleSessionsExpired.Count() == 1
+		})
+	})
 }
 
 // TestSlowSyncsAreCounted checks that syncs are counted that take longer than

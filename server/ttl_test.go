@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/proto"
@@ -20,10 +20,10 @@ import (
 // memberConfig returns the configuration of an ensemble with one server.
 func memberConfig(t *testing.T) *conf.Config {
 	t.Helper()
-	base, err := freeport.NextRange(3)
-	require.NoError(t, err)
+	base := memnet.Ports(t, 3)
 	dir := t.TempDir()
-	text := fmt.Sprintf("tickTime=200\ninitLimit=50\nsyncLimit=50\ndataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
+	text := fmt.Sprintf(productionTimeouts+
+		"dataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
 		"maxSessionTimeout=120000\n4lw.commands.whitelist=*\nadmin.enableServer=false\nstandaloneEnabled=false\nserver.1=127.0.0.1:%d:%d\n",
 		dir, base, base+1, base+2)
 	return zoocfg.LoadMember(t, dir, 1, text)
@@ -33,8 +33,12 @@ func memberConfig(t *testing.T) *conf.Config {
 // TTL nodes must remain. ZooKeeper deletes them, because it takes their owner for a session that
 // has ended.
 func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
-	for name, config := range map[string]func(*testing.T) *conf.Config{"standalone": zktest.Config, "member": memberConfig} {
-		t.Run(name, func(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]func(*testing.T) *conf.Config{
+		"standalone": standaloneConfig,
+		"member":     memberConfig,
+	} {
+		memnet.Run(t, name, func(t *testing.T) {
 			cfg := config(t)
 			start := func(extended bool) (*zktest.Client, *observer.ObservedLogs, func() error) {
 				cfg.Tree.ExtendedTypes = extended
@@ -74,8 +78,12 @@ func TestTTLNodesAreKeptWithoutExtendedTypes(t *testing.T) {
 // TestShortCheckInterval checks that TTL nodes are removed soon after their time if checkIntervalMs
 // is short, even if tickTime is long.
 func TestShortCheckInterval(t *testing.T) {
-	for name, config := range map[string]func(*testing.T) *conf.Config{"standalone": zktest.Config, "member": memberConfig} {
-		t.Run(name, func(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]func(*testing.T) *conf.Config{
+		"standalone": standaloneConfig,
+		"member":     memberConfig,
+	} {
+		memnet.Run(t, name, func(t *testing.T) {
 			cfg := config(t)
 			cfg.Tree.ExtendedTypes = true
 			cfg.Log.ForceSync = false
@@ -84,14 +92,12 @@ func TestShortCheckInterval(t *testing.T) {
 			r := newClient(t, s)
 			create := &proto.CreateTTLRequest{Path: "/n", ACL: zktest.OpenACL, Flags: proto.PersistentTTL, TTL: 1}
 			// Sessions are checked every 500 ms. At that rate, four removals need at least 1.5 s.
-			wait.Until(t, "four successive nodes are removed within a second", func() bool {
-				start := time.Now()
-				for range 4 {
-					r.Must(1, proto.OpCreateTTL, create)
-					wait.Until(t, "the node is removed", func() bool { return !s.exists("/n") })
-				}
-				return time.Since(start) < time.Second
-			})
+			start := time.Now()
+			for range 4 {
+				r.Must(1, proto.OpCreateTTL, create)
+				wait.Until(t, "the node is removed", func() bool { return !s.exists("/n") })
+			}
+			assert.Less(t, time.Since(start), time.Second)
 		})
 	}
 }
