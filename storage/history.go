@@ -23,10 +23,16 @@ type Span struct {
 // goroutine appends to the log.
 func (s *Store) SpanAround(z, limit proto.Zxid, maxBytes int64) (Span, error) {
 	logs, err := s.logsFrom(z, limit)
-	if err != nil || len(logs) == 0 || logs[0].zxid > z || maxBytes <= 0 {
+	if err != nil || len(logs) == 0 || maxBytes <= 0 {
 		return Span{}, err
 	}
-	return s.extendSpan(Span{}, logs, z, limit, maxBytes)
+	if logs[0].zxid <= z {
+		return s.extendSpan(Span{}, logs, z, limit, maxBytes)
+	}
+	if !s.isLinkedTo(logs[0], z) {
+		return Span{}, nil
+	}
+	return s.extendSpan(Span{Prev: z, Through: z}, logs, z, limit, maxBytes)
 }
 
 // WholeSpan is like [Store.SpanAround] for a server that cannot send a snapshot. It has no limit of
@@ -141,7 +147,7 @@ func (s *Store) LoggedWithoutGap(
 		return err
 	}
 	// The zxids of the transactions would not show that the end of an epoch is missing.
-	if len(logs) > 0 && logs[0].zxid > after+1 {
+	if len(logs) > 0 && logs[0].zxid > after+1 && !s.isLinkedTo(logs[0], after) {
 		return fmt.Errorf("the logs no longer have the transactions after %v", after)
 	}
 	last := after

@@ -143,3 +143,24 @@ func TestLoggedWithoutGap(t *testing.T) {
 		}
 	}
 }
+
+// After an import or a restore, the first log continues a zxid that only a snapshot has.
+func TestSpanFromTheSnapshotBeforeTheLogs(t *testing.T) {
+	z, opt := proto.MakeZxid, options(t.TempDir())
+	s, _, _, _ := restore(t, opt)
+	_, err := s.WriteSnapshot(image(z(1, 5)))
+	require.NoError(t, errors.Join(err, s.Close()))
+	s, _, _, _ = restore(t, opt)
+	require.NoError(t, s.Log().Append(batchOf(z(2, 1), z(2, 2), 10)))
+	for last, want := range map[proto.Zxid]Span{
+		z(1, 4): {},
+		z(1, 5): {z(1, 5), z(2, 1), z(2, 2)},
+		z(1, 6): {},
+	} {
+		span, err := s.SpanAround(last, z(2, 2), 1<<20)
+		require.NoError(t, err)
+		assert.Equal(t, want, span, "around %v", last)
+		err = s.LoggedWithoutGap(last, z(2, 2), func(proto.Zxid, []byte) error { return nil })
+		assert.Equal(t, want != Span{}, err == nil, "after %v: %v", last, err)
+	}
+}

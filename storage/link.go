@@ -75,6 +75,14 @@ func (s *Store) links() (links []link, err error) {
 	return links, err
 }
 
+// isLinkedTo reports whether a link says that a log continues the transaction prev. After an import
+// or a restore, only a snapshot has that zxid.
+func (s *Store) isLinkedTo(log dataFile, prev proto.Zxid) bool {
+	links, _ := s.links() // without them there is no proof
+	isProof := func(l link) bool { return l.first == log.zxid && l.prev == prev }
+	return prev.Counter() != 0 && slices.ContainsFunc(links, isProof)
+}
+
 // follows is like [Follows], but also notices that the end of an epoch is missing before next.
 // txn is the transaction next.
 func (s *Store) follows(prev, next proto.Zxid, txn []byte) (bool, error) {

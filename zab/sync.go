@@ -11,8 +11,8 @@ import (
 // that a snapshot must be sent, because the log does not reach back far enough or the transactions
 // are too large.
 type LogAnswer struct {
-	// Prev is the greatest zxid in the log that is not greater than the learner's last one. For a
-	// leader without keys, it can also be the snapshot that the log continues.
+	// Prev is the greatest zxid in the log that is not greater than the learner's last one. It can
+	// also be the snapshot that the log continues.
 	Prev proto.Zxid
 	// Next is the smallest zxid in the log that is greater, or 0 if there is none.
 	Next proto.Zxid
@@ -56,6 +56,7 @@ func choosePlan(p *peer, prev, next, end proto.Zxid) syncPlan {
 type localHistory struct {
 	log       *CommitLog
 	applied   proto.Zxid // last zxid that the state machine has applied
+	base      proto.Zxid // see [Leader.base]
 	disk      bool       // transactions may be read from the log on disk
 	snap      bool       // learners get only snapshots
 	lacksKeys bool       // see withoutkeys.go
@@ -70,6 +71,7 @@ func (l *Leader) localHistory() localHistory {
 	return localHistory{
 		log:       l.log,
 		applied:   l.applied,
+		base:      l.base(),
 		disk:      l.o.LogSync || l.lacksKeys(),
 		snap:      l.o.SnapSync && !l.lacksKeys(),
 		lacksKeys: l.lacksKeys(),
@@ -79,6 +81,15 @@ func (l *Leader) localHistory() localHistory {
 		diskTime:  l.diskTime,
 		now:       l.now,
 	}
+}
+
+// base returns the zxid at which this leader has begun, if the committed log has all that follows.
+// After an import or a restore, no log has a transaction with that zxid.
+func (l *Leader) base() proto.Zxid {
+	if l.applied == l.epochStart() || l.log.Min() == l.epochStart()+1 {
+		return l.o.Last
+	}
+	return 0
 }
 
 // bounds returns the first and the last zxid of the committed log. If the log is empty, both are
@@ -115,6 +126,8 @@ func (h *localHistory) plan(p *peer) (plan syncPlan, after, queryMax proto.Zxid)
 		return syncPlan{proto.PacketTrunc, newest}, newest, 0
 	case oldest <= last && last <= newest:
 		return h.planFromCommitLog(p, newest), last, 0
+	case last == h.base && !isEpochStart(last) && p.checksTruncation:
+		return syncPlan{proto.PacketDiff, max(last, h.log.Max())}, last, 0
 	case last < oldest && h.disk:
 		return syncPlan{}, 0, oldest
 	}
