@@ -40,6 +40,8 @@ type Options struct {
 	FS      vfs.FS // if nil, the file system of the operating system
 	// Authority is passed on in [mvcc.Options]. If it is nil, the etcd API has no users.
 	Authority func(*mvcc.Store) (mvcc.Authority, error)
+	// Keys, if it is set, is the key space of the data directory, already opened with Authority.
+	Keys *persist.OpenKeys
 	// PeerPort, if it is set, replaces the election port and the quorum port.
 	PeerPort *peerport.Port
 	// BeforeListen, if it is set, is called when the state is restored and no port is open yet.

@@ -38,6 +38,7 @@ func openHistory(
 	if cfg.Etcd.Addr.IsSet() {
 		keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: opt.Authority}
 		h.Keys = persist.BadgerKeys(cfg.DataDir, keyOptions, e.Log)
+		h.Keys.Loaded, opt.Keys = opt.Keys, nil
 	}
 	r, err := h.Recover(e.Clock())
 	if err != nil {

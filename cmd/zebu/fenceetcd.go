@@ -1,26 +1,36 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/fence"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 )
 
-const fenceEtcdHelp = `Make a cluster refuse writes, and save its keys as FILE. This is the first step of a
-move from etcd to zebu, or back. The clients keep running, and can still read and watch.
+const fenceEtcdHelp = `Make a cluster refuse writes, for a move from etcd to zebu, or back. The clients keep
+running, and can still read and watch. See docs/replace-etcd.md.
+
+With --data-dir, the members have imported a snapshot already, and zebu takes the later
+writes from etcd's log. Run it on one member, with all voters in --endpoints. It checks
+that member's log first, and returns when every voter has the fence. It can be repeated.
+
+With FILE, it saves a snapshot behind the fence, so writes pause during the import too.
 
 The fence is etcd's alarm CORRUPT. It also keeps leases from expiring, but lets changes
-of users and roles pass. The snapshot has the alarm too, so the new cluster refuses
-writes until you run 'etcdctl alarm disarm'. See docs/replace-etcd.md.
+of users and roles pass. The new cluster has the alarm too, so it refuses writes until
+you run 'etcdctl alarm disarm'.
 
-The command refuses if the alarm is raised already. If it fails or is interrupted
-before FILE is complete, it lifts its own fence.
+The command refuses if another alarm CORRUPT is raised. If it fails or is interrupted,
+it lifts its own fence.
 
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 
@@ -36,27 +46,55 @@ To move back to etcd, use 'etcdutl snapshot restore' in step 1; see docs/replace
 To stay with this cluster, delete the file and any import of it, and run: etcdctl alarm disarm
 `
 
+const afterCutoverFence = `The cluster refuses writes now, at revision %d.
+
+To move to zebu:
+  1. Stop etcd on all members.
+  2. Start 'zebu etcd' where it is not waiting yet, with all voters in --initial-cluster.
+  3. Let the clients write again: etcdctl alarm disarm
+
+To stay with etcd, run only step 3.
+`
+
+// fenceTarget has either a snapshot to save, or the directories of a member.
+type fenceTarget struct{ file, dataDir, walDir string }
+
+// run fences the cluster, and returns the report for both output formats.
+func (t fenceTarget) run(ctx context.Context, servers []connect.Etcd) (any, string, error) {
+	if t.file == "" {
+		revision, err := fence.ForCutover(ctx, servers, t.dataDir, t.walDir)
+		return ui.Object{"revision": revision}, fmt.Sprintf(afterCutoverFence, revision), err
+	}
+	r, err := fence.Run(ctx, servers, t.file)
+	return r, fmt.Sprintf(afterFence, r.Revision, terminal.ShellWord(r.File), ui.Bytes(r.Size)), err
+}
+
 func newFenceEtcdCommand() *cobra.Command {
 	var f fence.Flags
+	var target fenceTarget
 	var output outputFlag
 	cmd := &cobra.Command{
-		Use:     "fence-etcd FILE",
-		Short:   "Make an etcd cluster refuse writes, and save it for a move",
-		Long:    fenceEtcdHelp,
-		Example: "  zebu fence-etcd etcd.db --endpoints 10.0.0.1:2379,10.0.0.2:2379",
-		Args:    arguments(1, 1, "FILE"),
+		Use:   "fence-etcd [FILE]",
+		Short: "Make an etcd cluster refuse writes for a move",
+		Long:  fenceEtcdHelp,
+		Example: `  zebu fence-etcd --data-dir /var/lib/etcd --endpoints cp1:2379,cp2:2379,cp3:2379
+  zebu fence-etcd etcd.db --endpoints 10.0.0.1:2379,10.0.0.2:2379`,
+		Args: arguments(0, 1, "FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			target.file = strings.Join(args, "")
+			if (target.file == "") == (target.dataDir == "") {
+				return usage(cmd, errors.New("expected FILE or --data-dir"))
+			}
 			servers, err := f.Servers()
 			if err != nil {
 				return usage(cmd, err)
 			}
 			ctx, stop := interrupt.Once(cmd.Context(), interrupt.StopOrHangup)
 			defer stop()
-			r, err := fence.Run(ctx, servers, args[0])
+			r, text, err := target.run(ctx, servers)
 			if err != nil {
 				return err
 			}
-			text := fmt.Sprintf(afterFence, r.Revision, terminal.ShellWord(r.File), ui.Bytes(r.Size))
 			if err := output.results(cmd).Print(r, text); err != nil {
 				return fmt.Errorf("%w\n%s", err, text) // unlike after other errors, the fence stays
 			}
@@ -64,6 +102,8 @@ func newFenceEtcdCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
+	flags.StringVar(&target.dataDir, "data-dir", "", "etcd's `DIR`, with an import in DIR/zebu")
+	flags.StringVar(&target.walDir, "wal-dir", "", "etcd's --wal-dir `DIR`, if it has one")
 	flags.StringVar(&f.Endpoints, "endpoints", "",
 		"`URLS` of members, with commas (default 127.0.0.1:2379) [ETCDCTL_ENDPOINTS]")
 	flags.StringVar(&f.User, "user", "", "`USER:PASSWORD` or @FILE of etcd's root [ETCDCTL_USER]")

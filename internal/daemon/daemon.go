@@ -19,6 +19,7 @@ import (
 	"zebu/admin"
 	"zebu/conf"
 	"zebu/discovery"
+	"zebu/internal/data/persist"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/preflight"
@@ -70,6 +71,10 @@ func Open(o Options) (*Daemon, error) {
 	if err != nil {
 		return nil, exit.With(exit.Invalid, err)
 	}
+	var keys *persist.OpenKeys
+	if m := d.member; m != nil && m.data.Keys != nil {
+		keeper, keys, m.data.Keys = m.data.Users, m.data.Keys, nil
+	}
 	ports := reservation{}
 	defer ports.release()
 	if err := ports.take(&o); err != nil {
@@ -80,6 +85,7 @@ func Open(o Options) (*Daemon, error) {
 		Log:          d.log,
 		Version:      reportedVersion(),
 		Authority:    keeper.Authority,
+		Keys:         keys,
 		PeerPort:     o.PeerPort,
 		BeforeListen: ports.release,
 	})

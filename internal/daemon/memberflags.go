@@ -2,13 +2,16 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"go.uber.org/zap"
 
+	"zebu/auth"
 	"zebu/conf"
+	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/etcd/peerport"
@@ -21,18 +24,28 @@ import (
 // before it imports or creates any data. Its errors carry the code for [exit.Code].
 func OpenEtcdMember(ctx context.Context, f *etcdflags.Flags, log *zap.Logger) (*EtcdMember, error) {
 	f.Server.DataDir = etcdmember.Dir(f.DataDir)
-	if err := checkNoOtherServer(f); err != nil {
+	cutover, err := etcdmember.FindCutover(f)
+	if err != nil {
+		return nil, exit.With(exit.DataDir, err)
+	}
+	if err := checkNoOtherServer(f); cutover != nil && errors.Is(err, etcddir.ErrRunning) {
+		cutover.EtcdRuns = etcdRuns(f)
+	} else if err != nil {
 		return nil, err
 	}
 	if err := createSelfSigned(f); err != nil {
 		return nil, exit.With(exit.DataDir, err)
 	}
 	m := &EtcdMember{flags: f}
-	if err := m.checkFlags(log); err != nil {
+	keeper, err := m.checkFlags(log)
+	if err != nil {
 		return nil, preflight.Invalid(err)
 	}
-	var err error
-	if m.data, err = etcdmember.Open(ctx, f, m.tls, log); err != nil {
+	open := etcdmember.Open
+	if cutover != nil {
+		open, cutover.Users = cutover.Open, keeper
+	}
+	if m.data, err = open(ctx, f, m.tls, log); err != nil {
 		return nil, exit.With(exit.DataDir, err)
 	}
 	m.port = peerport.New(m.data.ClusterID(), m.tls, log)
@@ -55,21 +68,22 @@ func (m *EtcdMember) Options(log *zap.Logger, level *zap.AtomicLevel) Options {
 }
 
 // checkFlags checks the values and files that the flags name, and loads the peer certificates.
-func (m *EtcdMember) checkFlags(log *zap.Logger) error {
+func (m *EtcdMember) checkFlags(log *zap.Logger) (*auth.Keeper, error) {
 	f := m.flags
 	cfg, err := conf.LoadEtcdMember(f.Server)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if _, err := newAuthKeeper(cfg, m, log); err != nil {
-		return err
+	keeper, err := newAuthKeeper(cfg, m, log)
+	if err != nil {
+		return nil, err
 	}
 	if err := preflight.CheckEtcdTLS(cfg); err != nil || f.PeerTLS == nil {
-		return f.Server.NameFlags(err)
+		return keeper, f.Server.NameFlags(err)
 	}
 	f.PeerTLS.Policy.Protocol = cfg.Etcd.TLSPolicy.Protocol
 	m.tls, err = peerport.NewTLS(*f.PeerTLS, log)
-	return err
+	return keeper, err
 }
 
 // createSelfSigned creates the certificates of --auto-tls and --peer-auto-tls, and adds them to f.

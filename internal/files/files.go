@@ -67,6 +67,7 @@ const (
 	Replacing  = "replacing."
 	Incomplete = "incomplete"
 	Recovering = "recovering"
+	RaftIndex  = "raftIndex"
 )
 
 // The prefixes of what is kept for the operator.
@@ -115,6 +116,7 @@ var Table = []Kind{
 	{AcceptKeys, "persist"},
 	{LastSeenConfig, "datadir"},
 	{CommittedConfig, "datadir"},
+	{RaftIndex, "datadir"},
 	{Recovering, "survivor"},
 	{BeforeRecovery, "survivor"},
 }

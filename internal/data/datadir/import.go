@@ -116,13 +116,18 @@ func importMember(cfg *conf.Config, from etcdSource, log *zap.Logger) (OfflineEt
 	}
 	defer lock.Close()
 	// A pod that is killed during each import must not fill the disk.
-	remains, _ := fs.Glob(os.DirFS(cfg.DataDir), importPattern)
-	for _, name := range remains {
-		if err := os.RemoveAll(filepath.Join(cfg.DataDir, name)); err != nil {
-			return OfflineEtcd{}, err
-		}
+	if err := removeIncompleteImports(cfg.DataDir); err != nil {
+		return OfflineEtcd{}, err
 	}
 	return importSource(cfg, from, cfg.DataDir, log)
+}
+
+func removeIncompleteImports(dir string) (err error) {
+	remains, _ := fs.Glob(os.DirFS(dir), importPattern)
+	for _, name := range remains {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+	}
+	return err
 }
 
 // etcdSource is a database of etcd, and the writes that follow it.
@@ -136,6 +141,10 @@ type etcdSource struct {
 // replay applies the writes to the state at z. A write that etcd has refused is refused again.
 func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 	for i, write := range s.writes {
+		if write.Request == nil {
+			store.Advance(z + proto.Zxid(i+1))
+			continue
+		}
 		if grant, ok := write.Request.(*pb.LeaseGrantRequest); ok {
 			// etcd does this after it has logged the request.
 			grant.TTL = max(grant.TTL, MinLeaseTTL)
@@ -225,13 +234,10 @@ func writeImported(
 	if err != nil {
 		return made, err
 	}
-	opt := replicaOptions(cfg)
-	opt.Etcd = true
 	o := &Offline{cfg: cfg, accepted: z.Epoch(), current: z.Epoch(), epochs: true}
-	if o.rep, err = firstState(opt, z); err != nil {
+	if o.rep, err = firstState(cfg, z); err != nil {
 		return made, err
 	}
-	o.rep.Tree().SetOrigin(z)
 	if err := o.writeState(cfg.DataDir); err != nil {
 		return made, err
 	}
@@ -254,14 +260,20 @@ func writeImported(
 		p.Store.Advance(z)
 		err = keys.Use(p)
 	}
+	isFenced := len(p.Store.Alarms(pb.AlarmType_CORRUPT)) > 0 // then etcd has no later writes
 	if err := errors.Join(err, p.Close()); err != nil {
 		return made, err
 	}
-	return made, made.read(keys)
+	if from.file != "" && !from.member && !isFenced {
+		err = recordRaftIndex(cfg, from.file, z)
+	}
+	return made, errors.Join(err, made.read(keys))
 }
 
-// firstState returns the state of a new server, at zxid z.
-func firstState(opt replica.Options, z proto.Zxid) (*replica.Replica, error) {
+// firstState returns the state of a new server, with z as its zxid and origin.
+func firstState(cfg *conf.Config, z proto.Zxid) (*replica.Replica, error) {
+	opt := replicaOptions(cfg)
+	opt.Etcd = true
 	var snapshot bytes.Buffer
 	if err := storage.EncodeSnapshot(&snapshot, replica.New(opt).Image()); err != nil {
 		return nil, err
@@ -271,7 +283,11 @@ func firstState(opt replica.Options, z proto.Zxid) (*replica.Replica, error) {
 	if err := storage.DecodeSnapshot(&snapshot, l); err != nil {
 		return nil, err
 	}
-	return rep, l.Finish(z)
+	if err := l.Finish(z); err != nil {
+		return nil, err
+	}
+	rep.Tree().SetOrigin(z)
+	return rep, nil
 }
 
 // writeID writes the file myid for a member of an ensemble, unless it exists.

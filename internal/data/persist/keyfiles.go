@@ -99,6 +99,12 @@ func (k *Keys) CurrentDir() (string, error) {
 	return k.path(p.name), nil
 }
 
+// SyncedAt returns the zxid up to which the key space in use is durable.
+func (k *Keys) SyncedAt() (proto.Zxid, error) {
+	p, err := k.current()
+	return p.zxid, err
+}
+
 // synced reads keysSynced. The result has no name if the file is missing or says nothing.
 func (k *Keys) synced() (pointer, error) {
 	p, err := k.readPointer(k.syncedFile())

@@ -46,6 +46,8 @@ type Keys struct {
 	Dir     string // version-2 of dataDir
 	Engine  Engine
 	Options mvcc.Options
+	// Loaded, if it is set, is a key space that is open already. It is not opened again.
+	Loaded *OpenKeys
 
 	naming sync.Mutex // held while a directory is made, because two snapshots may arrive at once
 	inUse  *OpenKeys  // the keys that the replica has, or nil
@@ -79,6 +81,10 @@ func (k *Keys) OpenCurrent() (*OpenKeys, error) {
 
 // open opens a directory that exists.
 func (k *Keys) open(dir string) (*OpenKeys, error) {
+	if s := k.Loaded; s != nil && s.Dir == dir {
+		k.Loaded = nil
+		return s, nil
+	}
 	id, err := k.readID(dir)
 	if err != nil {
 		return nil, err

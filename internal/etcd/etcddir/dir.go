@@ -1,4 +1,4 @@
-// Package etcddir reads the data directory of a stopped etcd member. It never writes to it.
+// Package etcddir reads the data directory of an etcd member. It never writes to it.
 package etcddir
 
 import (
@@ -45,14 +45,29 @@ type Dir struct {
 	db      *bbolt.DB
 }
 
-// Open opens the directories of etcd's flags --data-dir and --wal-dir. It returns nil if they have
-// no data of etcd.
-func Open(dataDir, walDir string) (*Dir, error) {
-	d := &Dir{
+// At is like [Open], but leaves the database closed, so etcd may be running. Only IsLocked, Tail
+// and V2Keys can be used.
+func At(dataDir, walDir string) *Dir {
+	return &Dir{
 		Database: filepath.Join(dataDir, "member", "snap", "db"),
 		Members:  map[uint64]Member{},
 		wal:      cmp.Or(walDir, filepath.Join(dataDir, "member", "wal")),
 	}
+}
+
+// IsLocked reports whether etcd has the database open. It does not wait.
+func (d *Dir) IsLocked() bool {
+	db, err := bbolt.Open(d.Database, 0, &bbolt.Options{ReadOnly: true, Timeout: time.Nanosecond})
+	if err == nil {
+		_ = db.Close() // read only
+	}
+	return errors.Is(err, bolterrors.ErrTimeout)
+}
+
+// Open opens the directories of etcd's flags --data-dir and --wal-dir. It returns nil if they have
+// no data of etcd.
+func Open(dataDir, walDir string) (*Dir, error) {
+	d := At(dataDir, walDir)
 	if _, err := os.Stat(d.Database); errors.Is(err, fs.ErrNotExist) {
 		if logs, _ := fs.Glob(os.DirFS(d.wal), "*.wal"); len(logs) > 0 {
 			return nil, fmt.Errorf("%[1]s has a log of etcd, but %[2]s is missing: put that "+

@@ -82,7 +82,7 @@ func passes(p Position, writes []mvcc.Record, limit Position) bool {
 	for _, w := range writes {
 		switch w.Request.(type) {
 		case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest,
-			*pb.AlarmRequest:
+			*pb.AlarmRequest, nil:
 			// these change no revision
 		case *pb.AuthEnableRequest:
 			p.AuthEnabled = true

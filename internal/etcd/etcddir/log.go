@@ -56,14 +56,14 @@ type raftLog struct {
 	entries  []raftpb.Entry
 }
 
-// readLog reads the log from the last snapshot that the database contains.
+// readLog reads the log from the last snapshot that the database contains, if that is open.
 func (d *Dir) readLog() (log raftLog, err error) {
 	snapshots, err := wal.ValidSnapshotEntries(zap.NewNop(), d.wal)
 	if err != nil {
 		return log, err
 	}
 	for _, s := range snapshots {
-		if s.Index <= d.applied {
+		if s.Index <= d.applied || d.db == nil {
 			log.start = s
 		}
 	}

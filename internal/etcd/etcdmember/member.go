@@ -28,8 +28,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/auth"
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/data/persist"
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
@@ -70,10 +72,15 @@ type state struct {
 // Member is a member whose data directory is ready.
 type Member struct {
 	Config *conf.Config
+	// Keys are the keys that a cutover has loaded for the server, or nil. Users has their users.
+	Keys  *persist.OpenKeys
+	Users *auth.Keeper
 
 	flags *etcdflags.Flags
 	tls   *peerport.TLS
 	log   *zap.Logger
+
+	cutover *Cutover // set only during [Cutover.Open]
 
 	mu    sync.Mutex // guards state.Members and the file
 	state state
@@ -83,8 +90,16 @@ type Member struct {
 func Open(
 	ctx context.Context, f *etcdflags.Flags, t *peerport.TLS, log *zap.Logger,
 ) (*Member, error) {
+	return newMember(f, t, log).open(ctx)
+}
+
+func newMember(f *etcdflags.Flags, t *peerport.TLS, log *zap.Logger) *Member {
 	m := &Member{flags: f, tls: t, log: log}
 	m.state.Members = map[proto.ServerID]attributes{}
+	return m
+}
+
+func (m *Member) open(ctx context.Context) (*Member, error) {
 	if err := m.checkDuplicate(); err != nil {
 		return nil, err
 	}

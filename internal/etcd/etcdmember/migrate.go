@@ -25,7 +25,7 @@ import (
 func (m *Member) migrate(
 	ctx context.Context, old *etcddir.Dir, fromSnapshot bool,
 ) (*cluster, error) {
-	writes, err := old.ReadLog()
+	writes, err := m.readLog(old)
 	if err != nil {
 		return nil, err
 	}
@@ -123,6 +123,9 @@ func (m *Member) multiMemberError(initialCluster string) error {
 // checkImportIsCurrent returns an error if etcd has accepted writes after the snapshot from which
 // zebu's directory was created.
 func (m *Member) checkImportIsCurrent(old *etcddir.Dir, writes []mvcc.Record) error {
+	if m.cutover != nil && m.cutover.isCaughtUp {
+		return nil
+	}
 	cfg, err := conf.LoadEtcdMember(m.flags.Server)
 	if err != nil {
 		return err
@@ -177,11 +180,12 @@ func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool)
 
 const multiMemberMessage = `%s has the data of one of several etcd members. Nothing was changed.
 zebu cannot join etcd's cluster, so all members must move together:
-  1. While etcd has a quorum, make it refuse writes and save it: zebu fence-etcd etcd.db
+  1. While all etcd members run, save one of them: etcdctl snapshot save etcd.db
   2. For each member, with that same file: zebu datadir from-etcd etcd.db %s
-  3. Stop all etcd members.
-  4. Start each member with --initial-cluster=%s
+  3. Make etcd refuse writes, and then stop all members: zebu fence-etcd --data-dir %[1]s
+  4. Start each member with --initial-cluster=%[3]s
   5. Let the clients write again: etcdctl alarm disarm
+See docs/replace-etcd.md for the shortest pause, or if a member is down.
 If the other members are lost for good, start this one with --force-new-cluster`
 
 const forcedMessage = "--force-new-cluster has removed the other members; writes that only they " +

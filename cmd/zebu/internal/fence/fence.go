@@ -1,5 +1,5 @@
 // Package fence is 'zebu fence-etcd'. It makes a cluster of etcd or zebu refuse writes, with the
-// alarm CORRUPT, and saves a snapshot that has all writes before that.
+// alarm CORRUPT, and can save a snapshot that has all writes before that.
 package fence
 
 import (
@@ -35,8 +35,8 @@ type Result struct {
 type job struct {
 	Result
 	servers []connect.Etcd
-	// id takes the place of a member's id in the alarm. It is random, so that lifting this fence
-	// leaves the alarms of etcd itself, and those of another run.
+	// id takes the place of a member's id in the alarm. It is unique, so that lifting this fence
+	// leaves the alarms of etcd itself, and those of another move.
 	id            uint64
 	temp          string
 	mayHaveFenced bool // the request to raise the alarm has been sent
@@ -66,12 +66,17 @@ func Run(ctx context.Context, servers []connect.Etcd, file string) (Result, erro
 	if saved, _ := etcddir.HasFence(file, j.id); saved {
 		return j.Result, nil // only the sync of the directory has failed
 	}
+	return j.Result, j.giveUp(ctx, err)
+}
+
+// giveUp lifts the fence, and adds the outcome to err.
+func (j *job) giveUp(ctx context.Context, err error) error {
 	if failure := j.lift(context.WithoutCancel(ctx)); failure != nil {
-		return j.Result, fmt.Errorf("%w\nNothing was saved. The fence could not be lifted: %w\n"+
+		return fmt.Errorf("%w\nNothing was saved. The fence could not be lifted: %w\n"+
 			"If 'etcdctl alarm list' shows CORRUPT, clients cannot write until you run: "+
 			"etcdctl alarm disarm", err, failure)
 	}
-	return j.Result, fmt.Errorf("%w\nNothing was saved, and this command's fence is lifted", err)
+	return fmt.Errorf("%w\nNothing was saved, and this command's fence is lifted", err)
 }
 
 // fenceAndSave uses the first server that answers.
@@ -101,6 +106,10 @@ func use(
 	err := server.WithConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return f(ctx, pb.NewMaintenanceClient(conn))
 	})
+	return describe(server, err)
+}
+
+func describe(server connect.Etcd, err error) error {
 	if s, fromServer := status.FromError(err); err != nil && fromServer {
 		return fmt.Errorf("%s: %s", server.Address, terminal.Line(s.Message()))
 	}
@@ -116,7 +125,9 @@ func (j *job) raise(ctx context.Context, c pb.MaintenanceClient) error {
 		return err
 	}
 	// This has no effect, but shows that there is a leader, and that the user may lift the fence.
-	if _, err := c.Alarm(ctx, j.request(pb.AlarmRequest_DEACTIVATE)); err != nil {
+	probe := j.request(pb.AlarmRequest_DEACTIVATE)
+	probe.MemberID-- // the ids of fences are odd
+	if _, err := c.Alarm(ctx, probe); err != nil {
 		return err
 	}
 	j.mayHaveFenced = true
