@@ -42,6 +42,10 @@ type SenderRecovery struct {
 	Pending bool // no leader has begun an epoch of that history yet
 
 	Joins Zxid // the origin of the history for which the sender gives up its own, or 0
+
+	// Releases up to 0.4.0 do not send these.
+	Standing      string // see docs/protocol/election.md#who-votes
+	Reconfiguring bool   // it has logged a reconfiguration, and has not seen its commit
 }
 
 func (r *SenderRecovery) append(b []byte) []byte {
@@ -51,7 +55,7 @@ func (r *SenderRecovery) append(b []byte) []byte {
 	b = AppendBool(r.Own.append(AppendInt32(b, recoveryMagic)), r.Intact)
 	b = AppendBool(AppendInt64(b, int64(r.Epoch)), r.HasAuth)
 	b = AppendBool(r.Basis.append(AppendBool(b, r.Offers)), r.Pending)
-	return AppendInt64(b, int64(r.Joins))
+	return AppendBool(AppendStr(AppendInt64(b, int64(r.Joins)), r.Standing), r.Reconfiguring)
 }
 
 // decodeSenderRecovery returns the zero value for any other bytes.
@@ -71,5 +75,6 @@ func decodeSenderRecovery(b []byte) SenderRecovery {
 	if !r.Exists || d.Err() != nil {
 		return SenderRecovery{}
 	}
+	r.Standing, r.Reconfiguring = d.Str(), d.Bool()
 	return r
 }

@@ -17,6 +17,9 @@ func TestRecoveryFollowsTheOtherFields(t *testing.T) {
 		Offers:  true,
 		Basis:   Position{3, 4, false},
 		Joins:   5,
+
+		Standing:      "new",
+		Reconfiguring: true,
 	}
 	for _, n := range []Notification{
 		{},
@@ -32,6 +35,10 @@ func TestRecoveryFollowsTheOtherFields(t *testing.T) {
 		var got Notification
 		require.NoError(t, got.Decode(b))
 		assert.Equal(t, n, got)
+		b = b[:len(b)-4-len("new")-1]
+		n.Recovery.Standing, n.Recovery.Reconfiguring = "", false
+		require.NoError(t, got.Decode(b))
+		assert.Equal(t, n, got, "the bytes that release 0.4.0 sends")
 		require.NoError(t, got.Decode(b[:len(b)-1]))
 		assert.Zero(t, got.Recovery, "without the last byte")
 	}

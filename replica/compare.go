@@ -72,10 +72,7 @@ func (m *Member) mustAskForSnapshot() bool {
 	return m.keys.WantsSnapshot(leader)
 }
 
-// admitSnapshot returns an error if the members differ, and the leader's state may be wrong.
-//
-// An empty member takes any tree. That is how an operator chooses one. It does not take any keys,
-// because members that differ serve none, so that nothing presses for a choice.
+// admitSnapshot returns an error if this member must not take a leader's snapshot.
 func (m *Member) admitSnapshot(received *Replica) error {
 	if origin := m.voter.Joins(); origin != 0 { // the operator has chosen that history
 		if received.Tree().Origin() != origin {

@@ -80,8 +80,8 @@ func (m *Member) Wrote(reread *Replica) {
 		m.electionTimer.abstainUntil = 0
 		// The leader's history has all committed transactions, so it must contain those in the
 		// keys. It does not if servers have lost their disks, or if the keys are foreign.
-		m.voter.Damaged = !m.r.EtcdFits()
-		if m.voter.Damaged {
+		m.voter.SetDamaged(!m.r.EtcdFits())
+		if m.voter.Damaged() {
 			m.resign()
 		}
 	case zab.Truncate:

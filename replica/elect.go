@@ -29,7 +29,7 @@ func (m *Member) prepareElection() {
 	m.current = max(m.current, last.Epoch())
 	m.accepted = max(m.accepted, m.current)
 	m.writes.lastLogged, m.writes.durable = last, last
-	m.members.BeforeElection(m.r.history(), m.voter.Damaged)
+	m.members.BeforeElection(m.r.history(), m.voter.Damaged())
 	m.shareConfigs()
 	m.voter.BeforeElection()
 	m.el.SetOldest(0, 0)
@@ -153,6 +153,7 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 	if n.Recovery.Offers {
 		m.el.Peers().Heard(from) // its heartbeats are ignored while it is foreign
 	}
+	// An offer comes first, because a member that takes it is neither superseded nor foreign.
 	wasExcluded := m.voter.Excluded()
 	m.voter.NoticeOffer(from, n, m.voterFacts())
 	m.chooseOffer()
@@ -164,6 +165,7 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 		m.restartElection()
 	}
 	m.noticeLaterEpoch(from, n)
+	m.noticeCommits(from, n)
 	if !m.voter.AdmitVote(from, n, m.voterFacts()) {
 		return nil
 	}

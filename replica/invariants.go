@@ -95,7 +95,7 @@ func (m *Member) checkConfigs() error {
 		if got, want := m.el.Voters(), m.members.Voters(); !got.Equal(want) {
 			return fmt.Errorf("the election has the voters %v instead of %v", got, want)
 		}
-		if !m.members.Fits(m.r.history(), m.voter.Damaged) {
+		if !m.members.Fits(m.r.history(), m.voter.Damaged()) {
 			return fmt.Errorf("the member votes with proposal %v, which its history lacks", newest)
 		}
 	}

@@ -1,6 +1,9 @@
 package replica
 
 import (
+	"errors"
+	"math"
+
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/extension"
@@ -43,6 +46,36 @@ func (m *Member) noticeLaterEpoch(from proto.ServerID, n *proto.Notification) {
 	} else {
 		m.leader.votedLater.Remove(from)
 	}
+}
+
+// noticeAcceptedEpoch lets this leader's next epoch exceed that of a member for which it resigns. A
+// member that abstains connects too late to have a say, so each election would add only one.
+func (m *Member) noticeAcceptedEpoch(from proto.ServerID, p *proto.QuorumPacket) {
+	if !p.Type.HasServerInfo() || !m.Serving() || m.Config().Member(from) == nil {
+		return
+	}
+	if e := p.Zxid.Epoch(); e > m.leader.Epoch() && e < math.MaxInt32 {
+		m.laterEpoch = max(m.laterEpoch, e)
+	}
+}
+
+var errUnused = errors.New("this leader has no data, and another member has some")
+
+// isUnused reports whether this server has neither data nor a proposal.
+func (m *Member) isUnused() bool { return !m.hasData() && m.writes.lastLogged.Counter() == 0 }
+
+// noticeCommits makes a leader that has never logged anything resign for a member with commits.
+// Its quorum must have been wiped, or consist of new servers.
+func (m *Member) noticeCommits(from proto.ServerID, n *proto.Notification) {
+	leadsEmpty := m.leader != nil && m.Serving() && m.writes.lastLogged == 0
+	if leadsEmpty && m.Config().Member(from) != nil && ParseIDs(n.History.Voters).Len() > 0 {
+		m.yieldToData()
+	}
+}
+
+func (m *Member) yieldToData() {
+	m.voter.YieldToData()
+	m.leader.Leave(errUnused)
 }
 
 // comesFromLaterEpoch reports whether a packet begins the link of a learner that has entered a

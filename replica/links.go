@@ -66,9 +66,12 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 		m.closeLink(from, membership.ErrNoMember)
 	case p.Type == proto.PacketRenew:
 		m.recvRenewal(from, p)
+	case m.comesFromLaterEpoch(from, &p) && m.isUnused():
+		m.yieldToData()
 	case m.comesFromLaterEpoch(from, &p):
 		m.leader.refusals.Push(m.leader.Confirm(), m.leader.links.Of(from), struct{}{})
 	case m.leader != nil:
+		m.noticeAcceptedEpoch(from, &p)
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
 		if p.Type == proto.PacketLeaderInfo {

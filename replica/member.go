@@ -102,6 +102,7 @@ type Member struct {
 	electionTimer electionTimer
 	voter         *eligibility.Voter
 	oracle        oracleState
+	laterEpoch    proto.Epoch // the highest one for which this server has resigned
 
 	// Reasons to end a role early.
 	monitor   *failover.Monitor

@@ -85,7 +85,7 @@ func (m *Member) startRole(d *election.Decision) {
 	m.phase = phase.Syncing
 	m.leader = &leaderRole{Leader: zab.NewLeader(zab.LeaderOptions{
 		ID:            m.o.ID,
-		AcceptedEpoch: m.accepted,
+		AcceptedEpoch: max(m.accepted, m.laterEpoch),
 		CurrentEpoch:  m.current,
 		Last:          m.r.LastLogged(),
 		Log:           m.log,

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"zebu/election"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/compare"
@@ -44,6 +45,23 @@ func (m *Member) Lost() bool { return m.voter.NeedsState() }
 
 // Recovery returns what this server tells the others about 'zebu recover --accept-loss'.
 func (m *Member) Recovery() proto.SenderRecovery { return m.voter.Recovery(m.voterFacts()) }
+
+// Report describes this server for zebu's own commands. It leaves Quorum unset.
+func (m *Member) Report() recovery.Report {
+	r := recovery.Report{ID: m.o.ID, Accepted: m.accepted, LastWrite: m.r.state.LastWrite}
+	if m.Serving() && !m.WaitsForQuorum() {
+		r.Standing, r.Serves = recovery.Intact, true
+		r.Has = proto.Position{Origin: m.r.Tree().Origin(), Zxid: m.r.Applied()}
+		return r
+	}
+	s := m.Recovery()
+	r.Standing, r.Has = recovery.Standing(s.Standing), s.Own
+	r.Joins, r.HasAuth = s.Joins != 0, s.HasAuth
+	if m.RefusesKeys() && !m.Lost() {
+		r.Standing = recovery.BadKeys
+	}
+	return r
+}
 
 // Voting returns what to pass in [Disk] at the next start.
 func (m *Member) Voting() Voting { return Voting(m.voter.Saved()) }
@@ -109,10 +127,9 @@ func (m *Member) KeyState() KeyState { return KeyState(m.keys.State) }
 func (m *Member) RefusesKeys() bool { return m.keys.Refused }
 
 // TreeState returns the result of comparing the tree with those of the other members.
-// refuses says that this server has refused a snapshot because the members' trees differ, and has
-// not joined a leader since.
+// refuses is always false.
 func (m *Member) TreeState() (state KeyState, refuses bool) {
-	return KeyState(m.tree.State), m.tree.Refused
+	return KeyState(m.tree.State), false
 }
 
 // Intact reports whether this server serves a committed state, and has not found that it differs.

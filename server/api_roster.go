@@ -2,7 +2,6 @@ package server
 
 import (
 	"zebu/internal/client/roster"
-	"zebu/internal/data/datadir"
 	"zebu/proto"
 )
 
@@ -15,10 +14,7 @@ func (s *Server) Roster() *roster.Roster {
 	switch e := s.Ensemble(); {
 	case e != nil:
 		r := s.env.Ports.Roster(q.ServerID, e.Config)
-		if remains := s.ensemble.role.Load().remains; remains.Voters > 0 {
-			remains.Command = datadir.AcceptLossCommand(s.env.Config)
-			r.Remains = &remains
-		}
+		r.Remains = s.ensemble.remains.get(s.ensemble, e.Config)
 		return r
 	case s.ensemble != nil: // the loop has not begun
 		return s.env.Ports.Roster(q.ServerID, &q.Config)

@@ -60,10 +60,11 @@ type ensemble struct {
 	txns   int64
 	logged int64
 
-	oracle oracleReader
-	voting votingState
-	tree   treeReport
-	remote remoteWrites
+	oracle  oracleReader
+	voting  votingState
+	remains publishedRemains
+	tree    treeReport
+	remote  remoteWrites
 }
 
 // serve takes part in the ensemble until ctx ends or an error occurs.

@@ -6,7 +6,6 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/election"
-	"zebu/internal/client/roster"
 	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/quorum"
@@ -31,7 +30,6 @@ type roleState struct {
 	learners          zab.LearnerCounts
 	master            proto.ServerID // the server from which an observer learns
 	servesObservers   bool           // this follower serves observers
-	remains           roster.Remains // the zero value while this server has a leader
 	priorities        string         // see [replica.Member.Priorities]
 }
 
@@ -69,6 +67,7 @@ func (e *ensemble) publish() {
 	e.voting.update(e)
 	e.tree.update(e)
 	e.publishEtcd()
+	e.remains.update(e)
 	p := e.describe()
 	e.links.UpdateSecurity()
 	e.links.CountUnreachable()
@@ -130,9 +129,6 @@ func (e *ensemble) describe() roleState {
 	p.leaderSince = stats.LeaderSince()
 	if p.state == proto.Observing {
 		p.master = e.links.Master(p.serving)
-	}
-	if !p.serving {
-		p.remains = e.voting.remains(e)
 	}
 	if m.ReadOnly() {
 		p.mode, p.serving = status.ReadOnly, true

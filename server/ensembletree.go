@@ -26,15 +26,12 @@ const chooseTreeAdvice = "Start the missing voters that still have their data. I
 	"other one in turn, run 'zebu rejoin' on it, and start it; see docs/recovery.md#the-znodes-differ"
 
 // treeReport is what the loop last knew about the comparison of the trees.
-type treeReport struct {
-	state   replica.KeyState
-	refuses bool
-}
+type treeReport struct{ state replica.KeyState }
 
 // update reports a new result of the comparison.
 func (t *treeReport) update(e *ensemble) {
 	var now treeReport
-	now.state, now.refuses = e.member.TreeState()
+	now.state, _ = e.member.TreeState()
 	if now == *t {
 		return
 	}
@@ -55,18 +52,13 @@ func (t *treeReport) update(e *ensemble) {
 }
 
 func (t *treeReport) problem() string {
-	const noQuorum = datadir.TreeDiffers + " between the members, and no quorum of voters is " +
-		"known to share one tree. "
-	switch {
-	case t.refuses:
-		return noQuorum + "This server needs a snapshot to join, and does not take the " +
-			"leader's. " + chooseTreeAdvice
-	case t.state == replica.KeysWrong:
+	switch t.state {
+	case replica.KeysWrong:
 		return datadir.TreeDiffers + " between this server and a quorum. It does not lead, and " +
 			"gets the quorum's tree. It keeps its own files."
-	case t.state == replica.KeysDisputed:
-		return noQuorum + "Clients get different answers, and no tree is replaced. " +
-			chooseTreeAdvice
+	case replica.KeysDisputed:
+		return datadir.TreeDiffers + " between the members, and no quorum of voters is known to " +
+			"share one tree. Clients get different answers. " + chooseTreeAdvice
 	}
 	return ""
 }

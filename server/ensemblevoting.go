@@ -2,13 +2,16 @@ package server
 
 import (
 	"fmt"
+	"sync"
 
 	"go.uber.org/zap"
 
 	"zebu/internal/client/roster"
 	"zebu/internal/data/datadir"
 	"zebu/internal/data/voting"
+	"zebu/internal/recovery"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica"
 	"zebu/server/internal/env"
 )
@@ -125,24 +128,67 @@ func whyRefused(x replica.Exclusions) string {
 		"docs/recovery.md"
 }
 
-// remains returns what a member that does not serve tells 'zebu status'.
-func (v *votingState) remains(e *ensemble) roster.Remains {
-	m, x := e.member, v.reported
-	r, config, id := m.Recovery(), m.Config(), e.env.Config.Quorum.ServerID
-	lacksKeys := e.keys != nil && e.replica.Etcd() == nil
-	_, refusesTree := m.TreeState()
-	return roster.Remains{
-		Origin:    r.Own.Origin,
-		Zxid:      r.Own.Zxid,
-		LostKeys:  r.Own.LostKeys,
-		Epoch:     r.Epoch,
-		LacksKeys: lacksKeys,
+// publishedRemains passes the member's report from the loop to commands.
+type publishedRemains struct {
+	mu   sync.Mutex
+	last roster.Remains
+
+	// The log is read at most once, if the start has replayed no transaction.
+	readLog  sync.Once
+	logged   proto.Zxid
+	loggedAt proto.Millis
+}
+
+func (p *publishedRemains) update(e *ensemble) {
+	m, x, keys := e.member, e.voting.reported, e.replica.Etcd()
+	r, lacksKeys := m.Report(), e.keys != nil && keys == nil
+	now := roster.Remains{
+		ID:        r.ID,
+		Standing:  r.Standing,
+		Origin:    r.Has.Origin,
+		Zxid:      r.Has.Zxid,
+		LostKeys:  r.Has.LostKeys,
+		Epoch:     r.Accepted,
+		LacksKeys: lacksKeys && !r.Serves,
 		HasAuth:   r.HasAuth,
-		Waits:     m.Lost() || lacksKeys || m.RefusesKeys() || refusesTree || x != replica.Exclusions{},
-		Empty:     x.Empty && r.Own.Zxid == 0,
-		Pending:   r.Pending,
-		Joins:     r.Joins != 0,
-		Voter:     config.Voters().Has(id) && config.Verifier().Weight(id) > 0,
-		Voters:    config.Voters().Len(),
+		Waits:     m.Lost() || lacksKeys || m.RefusesKeys() || x != replica.Exclusions{},
+		Empty:     x.Empty && r.Has.Zxid == 0,
+		Pending:   r.Standing == recovery.Recovered && !r.Joins,
+		Joins:     r.Joins,
+		LastWrite: r.LastWrite,
 	}
+	if now.Empty { // to the member, db.autocreate=false looks like damage
+		now.Standing = recovery.Empty
+	}
+	if r.Standing != recovery.Damaged {
+		now.Znodes = int64(e.replica.Tree().NodeCount())
+	}
+	if keys != nil {
+		now.Keys = keys.NumKeys()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.last = now
+}
+
+// get returns the report, or nil before the first one. Any goroutine may call it.
+func (p *publishedRemains) get(e *ensemble, c *quorum.Config) *roster.Remains {
+	p.mu.Lock()
+	r := p.last
+	p.mu.Unlock()
+	if r.Standing == recovery.Unknown {
+		return nil
+	}
+	r.VoterIDs, r.Groups, r.Weights = c.Voters().IDs(), c.Groups, c.Weights
+	r.Voter, r.Voters = c.Voters().Has(r.ID) && c.Verifier().Weight(r.ID) > 0, len(r.VoterIDs)
+	r.Command = datadir.AcceptLossCommand(e.env.Config)
+	if r.LastWrite == 0 && r.Zxid.Counter() > 0 && r.Standing != recovery.Damaged {
+		p.readLog.Do(func() {
+			p.logged, p.loggedAt = r.Zxid, datadir.WriteTime(e.history.Store, r.Zxid)
+		})
+		if p.logged == r.Zxid {
+			r.LastWrite = p.loggedAt
+		}
+	}
+	return &r
 }

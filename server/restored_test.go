@@ -340,7 +340,7 @@ func TestOtherACLIsADifference(t *testing.T) {
 	})
 }
 
-func TestNoTreeIsReplacedWithoutAQuorum(t *testing.T) {
+func TestMemberThatNeedsASnapshotTakesADisputedTree(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		all := newRestorables(t, "forceSnapshotSync=true")
 		restartAll(all...)
@@ -353,17 +353,11 @@ func TestNoTreeIsReplacedWithoutAQuorum(t *testing.T) {
 		follower.awaitProblem(datadir.TreeDiffers)
 		createOn([]*restorable{follower, leader}, "served", 1)
 
-		// Its copy of the leader's tree would make a quorum.
-		absent.start()
-		absent.awaitProblem("needs a snapshot")
-		if absent.has("/chosen") || follower.has("/chosen") || !leader.has("/chosen") {
-			t.Fatal("a tree was replaced")
-		}
+		require.False(t, follower.has("/chosen"), "a tree was replaced without a quorum")
 
-		// That is how an operator chooses.
-		absent.stop()
-		absent.empty()
+		// Its copy of the leader's tree makes a quorum.
 		absent.start()
+		absent.awaitProblem("diverged.*")
 		follower.awaitProblem("diverged.*")
 		leader.awaitProblem("")
 		wait.Until(t, "the chosen tree", func() bool { return follower.has("/chosen") })

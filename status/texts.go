@@ -75,7 +75,7 @@ func (r *Report) writeNotServing(w *bufio.Writer, word string) {
 }
 
 // zxid is a word of zebu. It gives the last zxid, which srvr omits while the server does not serve.
-// A member without a leader adds what it has left.
+// A member of an ensemble adds its report.
 func (r *Report) zxid(w *bufio.Writer) {
 	s := r.Server()
 	if s.Stalled {

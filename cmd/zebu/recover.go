@@ -58,10 +58,7 @@ func newRecoverCommand() *cobra.Command {
 				o.Ask = survivor.AskByElection
 				cfg, err = config.load(cmd, args)
 			default:
-				o.Ask = survivor.AskByConnecting
-				if o.AcceptLoss {
-					o.Ask = backups.AskEtcdMembers
-				}
+				o.Ask = backups.AskEtcdMembers(o.AcceptLoss)
 				cfg, err = backups.LoadEtcdDir(dataDir)
 			}
 			if err != nil {

@@ -43,7 +43,8 @@ type member struct {
 	Lag         *int64      `json:"lag"`
 	Connections int64       `json:"connections"`
 
-	zxid proto.Zxid
+	zxid    proto.Zxid
+	remains *roster.Remains // of a member that is looking, or nil
 }
 
 // peerCache has the last answers of the other members. All open pages share it.
@@ -81,6 +82,7 @@ func (c *console) members() []member {
 		switch {
 		case m.ID == e.Me.ID:
 			all[i] = c.self(proto.HostPort{Host: m.Addrs[0].Host, Port: own.Port}.String())
+			all[i].remains = ports.Remains
 		case addr == "":
 			all[i] = member{
 				ID:       incident.ServerName(m.ID),
@@ -169,6 +171,8 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 	switch {
 	case errors.Is(err, fourletter.ErrNotServing):
 		m.Role = looking
+		text, _ = fourletter.AskWith(ctx, c.Dial, addr, "zxid") // only zebu responds
+		m.remains = roster.ParseRemains(text)
 	case err != nil:
 		m.Role, m.Note = unreachable, "Its client port does not answer this server."
 	default:

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/client/roster"
 	"zebu/internal/incident"
 	"zebu/proto"
 	"zebu/status"
@@ -14,8 +15,9 @@ type outage struct {
 	Millis proto.Millis `json:"millis"`
 	Zxid   string       `json:"zxid"`
 	// These are empty unless the member knows why it finds no quorum.
-	Cause  string `json:"cause,omitempty"`
-	Advice string `json:"advice,omitempty"`
+	Cause    string   `json:"cause,omitempty"`
+	Advice   string   `json:"advice,omitempty"`
+	Recovery []string `json:"recovery,omitempty"` // the advice of 'zebu status'
 }
 
 // currentOutage returns the outage or nil, and the problems that it does not describe.
@@ -37,4 +39,17 @@ func (c *console) currentOutage(s *status.Server) (*outage, []string) {
 		}
 	}
 	return o, s.Problems
+}
+
+// adviseRecovery returns nothing unless each member is unreachable, or looking with a full report.
+func adviseRecovery(members []member) []string {
+	var running []roster.Seen
+	for _, m := range members {
+		if m.Role == looking && m.remains != nil && m.remains.Standing != "" {
+			running = append(running, roster.Seen{Address: m.Address, Remains: m.remains})
+		} else if m.Role != unreachable {
+			return nil
+		}
+	}
+	return roster.Advise(running)
 }

@@ -48,6 +48,9 @@ func (c *console) overview(r *request, _ *struct{}) (any, error) {
 		DiskUsed: dirs.DataSize,
 	}
 	o.Outage, o.Problems = c.currentOutage(&s)
+	if o.Outage != nil {
+		o.Outage.Recovery = adviseRecovery(members)
+	}
 	if e := report.Ensemble(); e != nil {
 		o.Priorities = e.Priorities
 	}

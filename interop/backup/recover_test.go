@@ -261,7 +261,7 @@ func TestLostMajority(t *testing.T) {
 	survivor.recover(1, "a quorum is running")
 	nodes[2].empty()
 	awaitStatus(t, nodes[1].client, "is looking")
-	survivor.recover(1, "is a quorum together with those that answer: 2")
+	survivor.recover(1, "a quorum of the members has all its data")
 	nodes[1].empty()
 
 	launchNodes(survivor)
@@ -439,7 +439,7 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 		})
 	})
 	survivor.End(os.Kill)
-	zebu(t, 1, "is a quorum", "recover", "--data-dir", survivor.DataDir)
+	zebu(t, 1, "a quorum (is running|of the members)", "recover", "--data-dir", survivor.DataDir)
 	members[1].End(os.Kill)
 	members[2].End(os.Kill)
 	require.NoError(t, os.Remove(filepath.Join(survivor.DataDir, "zebu/members.cfg"))) // it has a second copy

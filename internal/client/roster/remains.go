@@ -1,14 +1,16 @@
 package roster
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 
+	"zebu/internal/recovery"
 	"zebu/proto"
+	"zebu/quorum"
 )
 
-// Remains is what a member without a leader says about its data. From these reports, 'zebu status'
-// finds the server on which to accept a loss.
+// Remains is a member's [recovery.Report] as JSON.
 type Remains struct {
 	Zxid     proto.Zxid  `json:"zxid,string"` // up to which its history can be read
 	Origin   proto.Zxid  `json:"origin,string"`
@@ -27,11 +29,61 @@ type Remains struct {
 	Voters int  `json:"voters"` // their number
 
 	Command string `json:"command"` // accepts the loss on this member
+
+	// Releases up to 0.4.0 lack these, and send no report while they serve.
+	ID        proto.ServerID    `json:"id"`
+	Standing  recovery.Standing `json:"standing,omitempty"`
+	Znodes    int64             `json:"znodes,omitempty"`
+	Keys      int64             `json:"keys,omitempty"`
+	LastWrite proto.Millis      `json:"lastWrite,omitempty"`
+	// These describe its quorums. They have no addresses, because a report needs no credentials.
+	VoterIDs []proto.ServerID `json:"voterIds,omitempty"`
+	Groups   []quorum.Group   `json:"groups,omitempty"`
+	Weights  []quorum.Weight  `json:"weights,omitempty"`
 }
 
-// Position returns how much of a history the member has.
-func (r *Remains) Position() proto.Position {
-	return proto.Position{Origin: r.Origin, Zxid: r.Zxid, LostKeys: r.LostKeys}
+// Seen is what a running server of any release has said about itself.
+type Seen struct {
+	Address  string
+	ID       proto.ServerID
+	Serves   bool
+	Zxid     *proto.Zxid // nil if it is unknown
+	Problems string      // releases up to 0.4.0 give some facts only there
+	Remains  *Remains    // may be nil
+}
+
+// Report decodes the server's report.
+func (s Seen) Report() recovery.Report {
+	m := cmp.Or(s.Remains, &Remains{Zxid: *cmp.Or(s.Zxid, new(proto.Zxid))})
+	r := recovery.Report{ID: s.ID, Serves: s.Serves, Legacy: s.Remains == nil, Joins: m.Joins}
+	r.Has = proto.Position{Origin: m.Origin, Zxid: m.Zxid, LostKeys: m.LostKeys}
+	r.Accepted, r.HasAuth, r.LastWrite = m.Epoch, m.HasAuth, m.LastWrite
+	switch says := func(text string) bool { return strings.Contains(s.Problems, text) }; {
+	case m.Standing != recovery.Unknown:
+		c := quorum.Config{Groups: m.Groups, Weights: m.Weights}
+		for _, id := range m.VoterIDs {
+			c.Members = append(c.Members, quorum.Member{ID: id})
+		}
+		r.ID, r.Standing, r.Quorum = m.ID, m.Standing, c.Verifier()
+	case r.Legacy && s.Zxid == nil:
+	case m.Empty || says("it is empty, and does not vote"):
+		r.Standing, r.Has = recovery.Empty, proto.Position{}
+	case m.LacksKeys || says("etcd keys cannot be used"):
+		r.Standing, r.Has.LostKeys = recovery.BadKeys, m.LostKeys || r.Legacy
+	case says("it stays outside"):
+		r.Standing, r.Has.Origin = recovery.Outside, recovery.Branch(m.Epoch)
+	case says("data from before the recovery"):
+		r.Standing = recovery.Superseded
+	case m.Pending:
+		r.Standing = recovery.Recovered
+	case says("its history is damaged") || (m.Waits && !says("it refuses servers")):
+		r.Standing = recovery.Damaged
+	case m.Zxid > 0:
+		r.Standing = recovery.Intact
+	default:
+		r.Standing = recovery.New
+	}
+	return r
 }
 
 // remainsLabel begins the line with a [Remains] in the answer to the four-letter word zxid.

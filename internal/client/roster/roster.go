@@ -29,7 +29,7 @@ type Roster struct {
 	Members []Member       `json:"members"`
 	// Summary is the server's answer to srvr. It is for members without a client port.
 	Summary string `json:"srvr,omitempty"`
-	// Remains is nil unless the server is a member without a leader.
+	// Remains is nil unless the server is a member of an ensemble.
 	Remains *Remains `json:"remains,omitempty"`
 }
 

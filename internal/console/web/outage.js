@@ -6,7 +6,8 @@ import {oneLine} from "./format.js";
 import {serverLink} from "./servers.js";
 
 /**
- * @typedef {{millis: number, zxid: string, cause?: string, advice?: string}} Outage
+ * @typedef {{millis: number, zxid: string, cause?: string, advice?: string,
+ *   recovery?: string[]}} Outage
  * @typedef {{id: string, role: string, self: boolean}} Member
  */
 
@@ -54,7 +55,8 @@ export function outageBanner({outage, members}) {
   if (!outage) return [];
   const [title, next] = describe(outage, members);
   return [
-    h("div", {role: "alert"}, h("h1", {}, title), h("p", {}, h("b", {}, "Next step: "), next)),
+    h("div", {role: "alert"}, h("h1", {}, title), h("p", {}, h("b", {}, "Next step: "), next),
+      (outage.recovery ?? []).map(line => h("p", {}, oneLine(line)))),
     facts({"Out of service for": elapsed(outage.millis)}),
     facts({"Last zxid of this server": outage.zxid}),
   ];

@@ -179,6 +179,9 @@ func (oe *OfflineEtcd) read(keys *persist.Keys) error {
 // Zxid returns the zxid of the last transaction.
 func (o *Offline) Zxid() proto.Zxid { return o.rep.Applied() }
 
+// Origin identifies the history.
+func (o *Offline) Origin() proto.Zxid { return o.rep.Tree().Origin() }
+
 // Znodes returns the number of znodes.
 func (o *Offline) Znodes() int { return o.rep.Tree().NodeCount() }
 

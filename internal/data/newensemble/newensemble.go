@@ -16,7 +16,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/generation"
+	"zebu/internal/recovery"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -26,7 +26,7 @@ import (
 // The old ensemble may have gone on after the last state that is known. These margins cover its
 // further elections and writes.
 const (
-	EpochMargin    = generation.Margin
+	EpochMargin    = recovery.Margin
 	RevisionMargin = 1_000_000_000
 )
 

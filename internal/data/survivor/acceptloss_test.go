@@ -14,6 +14,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/must"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/storage"
 )
@@ -134,16 +135,17 @@ func TestKeptLogsAreNotOverwritten(t *testing.T) {
 func TestLossIsAcceptedIfAllVotersAreEmpty(t *testing.T) {
 	m := newDamagedVoter(t)
 	must.Get(Empty(m.config(), EmptyOptions{}))(t)
-	accept := func(answers ...Answer) error {
-		ask := func(context.Context, *conf.Config) ([]Answer, error) { return answers, nil }
+	accept := func(answers ...recovery.Report) error {
+		ask := func(context.Context, *conf.Config) ([]recovery.Report, error) { return answers, nil }
 		_, err := Recover(t.Context(), m.config(), Options{AcceptLoss: true, Ask: ask})
 		return err
 	}
-	second, third := Answer{ID: 2, NoData: true}, Answer{ID: 3, NoData: true}
-	damaged := Answer{ID: 3, NoData: true, Has: proto.Position{Zxid: oldZxid}}
+	second := recovery.Report{ID: 2, Standing: recovery.Empty}
+	third := recovery.Report{ID: 3, Standing: recovery.Empty}
+	damaged := recovery.Report{ID: 3, Standing: recovery.Damaged, Has: proto.Position{Zxid: oldZxid}}
 	assert.ErrorIs(t, accept(second), ErrNoData, "a voter is silent")
-	assert.ErrorIs(t, accept(second, Answer{ID: 3}), ErrNoData, "a voter does not say what it has")
+	assert.ErrorIs(t, accept(second, recovery.Report{ID: 3}), ErrNoData, "a voter does not say what it has")
 	assert.ErrorIs(t, accept(second, damaged), ErrNoData, "a voter has damaged data")
-	assert.ErrorIs(t, accept(second, third, Answer{ID: 4}), ErrNoData, "an observer has data")
+	assert.ErrorIs(t, accept(second, third, recovery.Report{ID: 4}), ErrNoData, "an observer has data")
 	assert.NoError(t, accept(second, third))
 }

@@ -121,7 +121,7 @@ func TestServingEnsemble(t *testing.T) {
 		"are no quorum":   {2: leads, 3: {State: proto.Looking, Leader: 2}},
 		"is a copy":       {1: follows, 2: leads, 3: follows},
 	} {
-		if err := servingEnsemble(answers).CheckWithout(1); want == "" {
+		if err := servingEnsemble(answers).CheckRejoin(1); want == "" {
 			assert.NoError(t, err)
 		} else {
 			assert.ErrorContains(t, err, want)

@@ -3,6 +3,7 @@ package survivor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -12,64 +13,103 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/replica"
 )
 
 // askTimeout is how long the other members may take to answer.
 const askTimeout = 5 * time.Second
 
-// Answer describes another member that is running.
-type Answer struct {
-	ID        proto.ServerID
-	HasLeader bool
-	NoData    bool       // it is empty or does not vote
-	Zxid      proto.Zxid // the zxid of the best candidate that it knows; 0 if that is unknown
-
-	// These are for the acceptance of a loss.
-	Serves    bool           // it serves clients
-	IsIntact  bool           // it votes with its history and its etcd keys
-	IsPending bool           // a loss has been accepted on it, and no leader has come since
-	HasAuth   bool           // it is damaged, and its etcd keys have authentication enabled
-	Epoch     proto.Epoch    // its accepted epoch; 0 if that is unknown
-	Has       proto.Position // how much of a history it has
-}
-
 // AskByElection asks the other members of a zoo.cfg for their votes.
-func AskByElection(ctx context.Context, cfg *conf.Config) (answers []Answer, err error) {
+func AskByElection(ctx context.Context, cfg *conf.Config) (answers []recovery.Report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	notifications, err := askMembers(ctx, cfg, zap.NewNop())
 	for id, n := range notifications {
-		answers = append(answers, answerFrom(id, &n))
+		answers = append(answers, reportFrom(id, &n))
 	}
 	return answers, err
 }
 
-func answerFrom(id proto.ServerID, n *proto.Notification) Answer {
-	a := Answer{
-		ID:        id,
-		HasLeader: n.History.Serving || n.State == proto.Leading || n.State == proto.Following,
-		NoData:    n.Zxid <= 0,
-		Zxid:      n.Zxid,
-	}
-	if !n.Recovery.Exists { // ZooKeeper, or an earlier release
-		a.Serves, a.IsIntact = a.HasLeader, !a.NoData
-		a.Has = proto.Position{Origin: n.History.Origin, Zxid: n.Zxid}
-		return a
-	}
+// reportFrom decodes the report in a notification of any release.
+func reportFrom(id proto.ServerID, n *proto.Notification) recovery.Report {
+	s := &n.Recovery
+	r := recovery.Report{ID: id, Has: s.Own, Accepted: s.Epoch, HasAuth: s.HasAuth}
 	// A leader without etcd keys does not serve. One without any data does not say that it does.
-	a.Serves = n.History.Serving || (n.State == proto.Leading && !n.History.Exists)
-	r := &n.Recovery
-	a.Has, a.IsIntact, a.IsPending = r.Own, r.Intact && !r.Pending, r.Pending
-	a.Epoch, a.HasAuth = r.Epoch, r.HasAuth
-	return a
+	r.Serves = n.History.Serving || (n.State == proto.Leading && !n.History.Exists)
+	if !s.Exists { // the zxid is that of the best candidate that it knows
+		r.Legacy, r.Has = true, proto.Position{Origin: n.History.Origin, Zxid: n.Zxid}
+		r.Serves = r.Serves || n.State == proto.Leading || n.State == proto.Following
+	}
+	if c, err := quorum.ParseConfig(n.Config); err == nil && n.Config != "" {
+		r.Quorum = c.Verifier()
+	}
+	switch {
+	case s.Standing != "":
+		r.Standing = recovery.Standing(s.Standing)
+	case s.Pending:
+		r.Standing = recovery.Recovered
+	case r.Has.Zxid <= 0:
+		r.Standing = recovery.Empty
+	case s.Intact || r.Legacy:
+		r.Standing = recovery.Intact
+	case n.State == proto.Observing && n.Leader == proto.NoServer && n.History.Exists:
+		r.Standing, r.Has.Origin = recovery.Outside, recovery.Branch(s.Epoch)
+	default:
+		r.Standing = recovery.Damaged
+	}
+	return r
 }
 
-// AskByConnecting is for members of 'zebu etcd'. It counts each one whose peer URL accepts a
-// connection as one that has data. So it needs none of the certificates that etcd's flags name.
-func AskByConnecting(ctx context.Context, cfg *conf.Config) (answers []Answer, _ error) {
+// report returns what the stopped server would report if it ran.
+func (s *oldState) report() recovery.Report {
+	q, tree, record := &s.cfg.Quorum, s.Replica.Tree(), s.Disk.Voting
+	r := recovery.Report{ID: q.ServerID, Standing: recovery.Intact, Accepted: s.Disk.AcceptedEpoch}
+	if s.cfg.Distributed() {
+		r.Quorum = q.Config.Verifier()
+	}
+	r.Has = proto.Position{Origin: tree.Origin(), Zxid: s.Replica.Applied()}
+	basis, hasBasis := tree.Basis()
+	isPending := hasBasis && r.Accepted == tree.Origin().Epoch()
+	if s.remains != nil {
+		r.Has = s.remains.Basis
+	} else if isPending {
+		r.Has = basis
+	}
+	if record.OutsideIn != 0 && !isPending {
+		r.Has.Origin = recovery.Branch(record.OutsideIn)
+	}
+	switch {
+	case s.Damage != "": // a running member would not have compared its keys with such a history
+		r.Standing, r.Has.LostKeys = recovery.Damaged, false
+	case s.BadKeys != nil || s.Disk.KeysDiffer:
+		r.Standing = recovery.BadKeys
+	case s.Replica.Applied() <= 0 || record.AwaitsHistory:
+		r.Standing = recovery.Empty
+	case s.isEmptySnapshot():
+		r.Standing, r.Has = recovery.New, proto.Position{}
+	case record.OutsideIn != 0:
+		r.Standing = recovery.Outside
+	case isPending:
+		r.Standing = recovery.Recovered
+	}
+	return r
+}
+
+// isEmptySnapshot reports whether the server has joined an epoch in which nothing was written.
+func (s *oldState) isEmptySnapshot() bool {
+	var root proto.Stat
+	tree := s.Replica.Tree()
+	tree.Stat(tree.Lookup("/"), &root)
+	hasKeys := s.Keys != nil && s.Keys.Store.Revision() > 1
+	return s.Replica.Applied().Counter() == 0 && tree.Origin()|root.Pzxid|root.Mzxid == 0 && !hasKeys
+}
+
+// AskByConnecting finds the members of 'zebu etcd' whose peer URL accepts a connection. It learns
+// nothing about their data, but needs no certificates.
+func AskByConnecting(ctx context.Context, cfg *conf.Config) (answers []recovery.Report, _ error) {
 	dialer := net.Dialer{Timeout: askTimeout}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -87,7 +127,7 @@ func AskByConnecting(ctx context.Context, cfg *conf.Config) (answers []Answer, _
 				_ = c.Close()
 				mu.Lock()
 				defer mu.Unlock()
-				answers = append(answers, Answer{ID: m.ID})
+				answers = append(answers, recovery.Report{ID: m.ID})
 				return
 			}
 		})
@@ -97,7 +137,7 @@ func AskByConnecting(ctx context.Context, cfg *conf.Config) (answers []Answer, _
 }
 
 // askOthers returns the answers of the other members that run, in the order of their ids.
-func (j *job) askOthers(ctx context.Context) ([]Answer, error) {
+func (j *job) askOthers(ctx context.Context) ([]recovery.Report, error) {
 	if j.Ask == nil || !j.cfg.Distributed() {
 		return nil, nil
 	}
@@ -105,16 +145,8 @@ func (j *job) askOthers(ctx context.Context) ([]Answer, error) {
 	if err := cmp.Or(ctx.Err(), err); err != nil {
 		return nil, fmt.Errorf("ask the other members: %w", err)
 	}
-	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(answers, func(a, b recovery.Report) int { return cmp.Compare(a.ID, b.ID) })
 	return answers, nil
-}
-
-// checkOthers returns an error if the old ensemble works, or could work with more of its data.
-func (j *job) checkOthers(old *oldState, answers []Answer) error {
-	if j.AcceptLoss {
-		return cmp.Or(j.checkAnswersForLoss(old, answers), j.checkAccess(old, answers))
-	}
-	return checkAnswers(j.cfg, old.Replica.Applied(), answers)
 }
 
 // A copy of a member's directory that is simply started takes the connections of its original.
@@ -124,35 +156,29 @@ const (
 		"URLs of its own, while its original runs"
 )
 
-func checkAnswers(cfg *conf.Config, last proto.Zxid, answers []Answer) error {
-	q, ifCopy := &cfg.Quorum, copyAdvice
-	if cfg.Etcd.Member {
+// check returns why the command must change nothing, with advice for this kind of server.
+func (j *job) check(old *oldState, others []recovery.Report) error {
+	action, ifCopy := recovery.Alone, copyAdvice
+	if j.AcceptLoss {
+		action = recovery.AcceptLoss
+	}
+	if j.cfg.Etcd.Member {
 		ifCopy = etcdCopyAdvice
 	}
-	var withData quorum.Set
-	for _, a := range answers {
-		if a.HasLeader {
-			return fmt.Errorf("server %d has a leader, so a quorum is running. Nothing was "+
-				"changed. If this is their member, start it instead. If that ensemble has the "+
-				"wrong data, stop it first. %s", a.ID, ifCopy)
-		}
-		if !a.NoData {
-			withData.Add(a.ID)
-		}
+	switch err := recovery.Check(action, old.report(), others); {
+	case errors.Is(err, recovery.ErrServing):
+		return fmt.Errorf("%w. Nothing was changed. If this is their member, start it instead, and "+
+			"if it stays outside, stop it and run: %s. If that ensemble has the wrong data, stop "+
+			"it first. %s", err, datadir.RejoinCommand(j.cfg), ifCopy)
+	case errors.Is(err, recovery.ErrNoLoss):
+		return fmt.Errorf("%w. Nothing was changed. If this is their member, start it instead, and "+
+			"if no leader is elected then, stop all servers and try again. %s", err, ifCopy)
+	case err != nil:
+		return fmt.Errorf("%w. Nothing was changed", err)
+	case !j.AcceptLoss:
+		return nil
+	case old.isIntact() && (!j.cfg.Distributed() || j.cfg.IsAlone()):
+		return recovery.ErrAccepted // it can start as it is
 	}
-	others := replica.FormatIDs(withData.IDs()...)
-	withData.Add(q.ServerID)
-	if others != "" && q.Config.Verifier().HasQuorum(withData) {
-		return fmt.Errorf("this server is a quorum together with those that answer: %s. Nothing "+
-			"was changed. If this is their member, start it instead, and if no leader is elected "+
-			"then, stop all servers. %s", others, ifCopy)
-	}
-	for _, a := range answers {
-		if a.Zxid > last {
-			return fmt.Errorf("server %d knows of zxid %v, but this server ends at %v. Nothing "+
-				"was changed. Stop all servers, and recover the one with the highest zxid",
-				a.ID, a.Zxid, last)
-		}
-	}
-	return nil
+	return j.checkAccess(old, others)
 }

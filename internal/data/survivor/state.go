@@ -20,6 +20,7 @@ import (
 	"zebu/internal/data/persist"
 	"zebu/internal/data/voting"
 	"zebu/internal/files"
+	"zebu/internal/recovery"
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
@@ -63,6 +64,9 @@ func (j *job) readCopy(ctx context.Context, dir string) (*oldState, error) {
 	}
 	old := &oldState{cfg: &cfg, originalPaths: strings.NewReplacer(paths...)}
 	err = j.read(old)
+	if err == nil && old.Damage == "" { // otherwise the file voters plays no part
+		old.Disk.Voting, err = voting.Load(old.store, cfg.Quorum.ServerID, old.Replica.Applied())
+	}
 	if err == nil {
 		return old, nil
 	}
@@ -115,22 +119,12 @@ func (s *oldState) close() (err error) {
 	return err
 }
 
-// lastWrite returns the time of the last transaction, or 0 if it is in no log.
-func (s *oldState) lastWrite() (at proto.Millis) {
-	last := s.Replica.Applied()
-	_, _ = s.store.Scan(last-1, last, func(hdr *proto.TxnHeader, _ []byte) error {
-		at = hdr.Time
-		return nil
-	})
-	return at
-}
-
 // newState returns the first state of the new ensemble.
-func (j *job) newState(old *oldState, answers []Answer) (*newensemble.State, *Report, error) {
+func (j *job) newState(old *oldState, answers []recovery.Report) (*newensemble.State, *Report, error) {
 	rep, q := old.Replica, &j.cfg.Quorum
 	r := &Report{
 		Zxid:       rep.Applied(),
-		LastWrite:  old.lastWrite(),
+		LastWrite:  datadir.WriteTime(old.store, rep.Applied()),
 		Znodes:     rep.Tree().NodeCount(),
 		Ephemerals: rep.Tree().EphemeralCount(),
 		Sessions:   rep.Sessions().Len(),
@@ -177,11 +171,11 @@ func (j *job) newState(old *oldState, answers []Answer) (*newensemble.State, *Re
 
 // unusedEpoch returns an epoch that is at least as high as all that the members report. The
 // directories for the old files are named after it, and must not exist yet.
-func (j *job) unusedEpoch(old *oldState, answers []Answer) proto.Epoch {
+func (j *job) unusedEpoch(old *oldState, answers []recovery.Report) proto.Epoch {
 	e := max(old.Disk.AcceptedEpoch, j.cfg.Quorum.Config.Version.Epoch(),
 		old.Replica.Applied().Epoch(), old.Replica.EtcdApplied().Epoch())
 	for _, a := range answers {
-		e = max(e, a.Epoch)
+		e = max(e, a.Accepted)
 	}
 	for ; ; e++ {
 		next := &Report{NewZxid: proto.MakeZxid(e+newensemble.EpochMargin+1, 0)}

@@ -30,6 +30,7 @@ import (
 	"zebu/internal/data/voting"
 	"zebu/internal/files"
 	"zebu/internal/incident"
+	"zebu/internal/recovery"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
@@ -37,7 +38,10 @@ import (
 )
 
 // ErrNoData reports that the server has nothing to recover.
-var ErrNoData = errors.New("this server has no data: recover the one that 'zebu status' names")
+var ErrNoData = recovery.ErrNoData
+
+// Asker returns the reports of the other members that are running, like [AskByElection].
+type Asker func(ctx context.Context, cfg *conf.Config) ([]recovery.Report, error)
 
 // Options are the arguments of [Recover].
 type Options struct {
@@ -48,9 +52,7 @@ type Options struct {
 	// AcceptAuthLoss also accepts etcd keys that may allow more than the lost ones did.
 	AcceptAuthLoss bool
 	Log            *zap.Logger // may be nil
-	// Ask returns the other members that are running; see [AskByElection] and [AskByConnecting]. If
-	// it is nil, they are not asked.
-	Ask func(ctx context.Context, cfg *conf.Config) ([]Answer, error)
+	Ask            Asker       // if it is nil, the other members are not asked
 
 	afterStep func() error // for tests: called after each change of the files
 }
@@ -155,9 +157,6 @@ func (j *job) checkRole() error {
 	case q.Config.Member(q.ServerID) == nil:
 		return fmt.Errorf("the configuration has no line server.%d: add the line of this server",
 			q.ServerID)
-	case j.AcceptLoss && !canLead(&q.Config, q.ServerID):
-		return errors.New("this server is an observer or has the weight 0, so it cannot lead. Run " +
-			"the command on a voter, or without --accept-loss, which makes this server the only member")
 	}
 	return nil
 }
@@ -206,7 +205,7 @@ func (j *job) checkConfigLinks() error {
 // isDone reports whether the server is alone, and has written its history alone.
 func (j *job) isDone() (bool, error) {
 	if j.AcceptLoss {
-		return false, nil // see hasNothingToAccept
+		return false, nil // see check
 	}
 	q := &j.cfg.Quorum
 	v, err := voting.Load(j.store, q.ServerID, 0)
@@ -233,13 +232,9 @@ func (j *job) begin(ctx context.Context) (_ *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if j.AcceptLoss && old.isEmpty() && !j.othersAreEmpty(answers) {
-		return nil, ErrNoData
-	}
-	if j.AcceptLoss && j.hasNothingToAccept(old, answers) {
+	if err := j.check(old, answers); errors.Is(err, recovery.ErrAccepted) {
 		return &Report{Unchanged: true}, nil
-	}
-	if err := j.checkOthers(old, answers); err != nil {
+	} else if err != nil {
 		return nil, err
 	}
 	state, report, err := j.newState(old, answers)

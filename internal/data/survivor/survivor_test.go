@@ -1,6 +1,7 @@
 package survivor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,6 +19,7 @@ import (
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/level"
 	"zebu/internal/incident"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -183,20 +185,17 @@ func TestDamagedSurvivorIsRefused(t *testing.T) {
 	assert.Equal(t, old, m.files(m.dir), "the files have changed")
 }
 
-func TestOthersAnswer(t *testing.T) {
-	m := newMember(t, false)
-	m.write("zoo.cfg",
-		fmt.Sprintf("dataDir=%s/data\nclientPort=2181\ninitLimit=5\nsyncLimit=5\n%s", m.dir,
-			"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nserver.5=e:1:2\n"))
-	for want, answers := range map[string][]Answer{
-		"":                    {{ID: 2, Zxid: oldZxid}, {ID: 3, NoData: true}, {ID: 4, NoData: true}},
-		"a quorum is running": {{ID: 2, HasLeader: true}},
-		"is a quorum":         {{ID: 2}, {ID: 3}},
-		"the highest zxid":    {{ID: 2, Zxid: oldZxid + 1}},
+func TestReportsOfEarlierReleases(t *testing.T) {
+	own, history := proto.Position{Zxid: oldZxid}, proto.SenderHistory{Exists: true}
+	waits := proto.SenderRecovery{Exists: true, Own: own, Epoch: 5}
+	for want, n := range map[recovery.Standing]proto.Notification{
+		recovery.Intact:    {Zxid: oldZxid},
+		recovery.Empty:     {Zxid: -1},
+		recovery.Damaged:   {Zxid: -1, Recovery: waits},
+		recovery.Recovered: {Recovery: proto.SenderRecovery{Exists: true, Own: own, Pending: true}},
+		recovery.Outside:   {State: proto.Observing, Leader: proto.NoServer, History: history, Recovery: waits},
 	} {
-		err := checkAnswers(m.config(), oldZxid, answers)
-		assert.Equal(t, want == "", err == nil, "%+v: %v", answers, err)
-		assert.Contains(t, fmt.Sprint(err), want, "%+v: %v", answers, err)
+		assert.Equal(t, want, reportFrom(2, &n).Standing)
 	}
 }
 
@@ -207,8 +206,11 @@ func TestAdviceIsSafeForACopy(t *testing.T) {
 		true:  "If it is a copy, start it only with --force-new-cluster",
 	} {
 		cfg.Etcd.Member = isEtcdMember
-		for _, answer := range []Answer{{ID: 2, HasLeader: true}, {ID: 2}} {
-			err := checkAnswers(cfg, oldZxid, []Answer{answer, {ID: 3}})
+		for _, answer := range []recovery.Report{{ID: 2, Serves: true}, {ID: 2}} {
+			ask := func(context.Context, *conf.Config) ([]recovery.Report, error) {
+				return []recovery.Report{answer, {ID: 3}}, nil
+			}
+			_, err := Recover(t.Context(), cfg, Options{Ask: ask, DryRun: true})
 			assert.Contains(t, fmt.Sprint(err), want, "%+v:  %v,", answer, err)
 		}
 	}

@@ -23,10 +23,10 @@ var cores = map[string][]string{
 	"session":  {"zebu/proto"},
 	"watch":    {"zebu/proto"},
 	"mvcc":     {"zebu/proto"},
-	"replica":  {"zebu/proto", "zebu/quorum", "zebu/election", "zebu/zab", "zebu/znode", "zebu/session", "zebu/watch", "zebu/mvcc", "zebu/internal/generation", "zebu/internal/orders"},
+	"replica":  {"zebu/proto", "zebu/quorum", "zebu/election", "zebu/zab", "zebu/znode", "zebu/session", "zebu/watch", "zebu/mvcc", "zebu/internal/recovery", "zebu/internal/orders"},
 
-	"internal/orders":     {"zebu/proto"},
-	"internal/generation": {"zebu/proto"},
+	"internal/orders":   {"zebu/proto"},
+	"internal/recovery": {"zebu/proto", "zebu/quorum"},
 
 	"lab/internal/paxos": {},
 	"lab/internal/pbft":  {},
@@ -75,8 +75,8 @@ func TestCoresArePure(t *testing.T) {
 // recipes is at the bottom, because it is for other programs and must not import anything from this
 // module.
 var layers = []string{
-	"recipes", "internal/sys", "proto", "internal/files", "internal/generation",
-	"internal/orders", "quorum",
+	"recipes", "internal/sys", "proto", "internal/files",
+	"internal/orders", "quorum", "internal/recovery",
 	"election", "zab", "znode", "session", "watch", "mvcc", "replica",
 	"auth", "etcdfile", "backend", "storage", "internal/looprules",
 	"internal/security", "internal/incident", "internal/traffic", "internal/client/roster", "status",

@@ -123,7 +123,7 @@ var Bugs = []Bug{
 		"a configuration stays proposed although the leader's history lacks it",
 		skip("replica/internal/membership/writes.go", `«m.adoptLeadersProposal()» }`)),
 	bug("UnloggedProposalKept", "a server takes a proposal into an election that its history lacks",
-		skip("replica/elect.go", `m.members.BeforeElection(m.r.history(), m.voter.Damaged)`)),
+		skip("replica/elect.go", `m.members.BeforeElection(m.r.history(), m.voter.Damaged())`)),
 	bug("ProposalErasedEarly", "NEWLEADER erases a proposal before the history has lost it",
 		never("replica/internal/membership/writes.go",
 			`c == nil || «c.Version <= m.committed.Version || isFirstConfig(c)»`)),

@@ -165,20 +165,12 @@ func (m *Member) removeOthers(ctx context.Context) error {
 // say that, so a quorum of them counts as having one.
 func (m *Member) othersServe(ctx context.Context) bool {
 	q := &m.Config.Quorum
-	var addrs []quorum.PeerAddr
-	ids := map[quorum.PeerAddr]proto.ServerID{}
-	for _, other := range q.Config.Members {
-		if other.ID != q.ServerID {
-			addrs, ids[other.Addrs[0]] = append(addrs, other.Addrs[0]), other.ID
-		}
-	}
-	answers, _ := m.ask(ctx, addrs)
+	answers, _ := m.askMembers(ctx, &q.Config)
 	var unknown quorum.Set
-	for addr, answer := range answers {
+	for id, answer := range answers {
 		switch {
-		case answer.ID != m.state.ClusterID:
 		case answer.HasLeader == nil:
-			unknown.Add(ids[addr])
+			unknown.Add(id)
 		case *answer.HasLeader:
 			return true
 		}

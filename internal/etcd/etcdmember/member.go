@@ -108,6 +108,7 @@ func (m *Member) open(ctx context.Context) (*Member, error) {
 		return nil, err
 	}
 	defer old.Close()
+	mayBeCleared := old == nil && exists(m.path(stateFile))
 	switch err = m.load(); {
 	case errors.Is(err, fs.ErrNotExist):
 		m.reportV2Keys(old)
@@ -120,11 +121,8 @@ func (m *Member) open(ctx context.Context) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if old != nil && old.Fingerprint != m.state.Etcd {
-		return nil, fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so "+
-			"each may have writes that the other lacks. To continue with zebu's data, "+
-			"move %[1]s away. To continue with etcd's data, move %[2]s away",
-			m.etcdPath(), m.path(""))
+	if err := m.checkEtcdData(old); err != nil {
+		return nil, err
 	}
 	if err := m.loadConfig(); err != nil {
 		m.recordStart() // 'zebu rejoin' needs that
@@ -136,6 +134,11 @@ func (m *Member) open(ctx context.Context) (*Member, error) {
 	m.recordStart()
 	if old != nil {
 		m.warnOutOfDate(old)
+	}
+	if mayBeCleared {
+		if err := m.checkOtherCluster(ctx); err != nil {
+			return nil, err
+		}
 	}
 	return m, nil
 }

@@ -26,6 +26,7 @@ type lastStart struct {
 	// PeerURLs and Learner describe this member. A removed member has no server line any more.
 	PeerURLs []string `json:"peerURLs,omitempty"`
 	Learner  bool     `json:"learner,omitempty"`
+	Modified modTimes `json:"modified,omitzero"`
 }
 
 func tlsFiles(o *peerport.TLSOptions) []*string {
@@ -37,7 +38,7 @@ func tlsFiles(o *peerport.TLSOptions) []*string {
 
 // recordStart stores the flags for commands. A failure must not prevent the start.
 func (m *Member) recordStart() {
-	now := &lastStart{PeerURLs: m.onlySelf().URLs()}
+	now := &lastStart{PeerURLs: m.onlySelf().URLs(), Modified: m.modTimes()}
 	switch last := m.state.LastStart; {
 	case m.Config != nil && m.self() != nil:
 		now.PeerURLs, now.Learner = m.peerURLs(m.self()), isLearner(m.self())

@@ -16,6 +16,7 @@ import (
 	"zebu/internal/data/survivor"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
+	"zebu/internal/recovery"
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
@@ -39,7 +40,7 @@ type Rejoining struct {
 	PeerURLs []string
 	Learner  bool
 	// Cluster is the result of [Rejoining.Find].
-	Cluster survivor.Ensemble
+	Cluster recovery.Ensemble
 
 	m         *Member
 	clusterID uint64 // that of Cluster
@@ -89,12 +90,15 @@ func (r *Rejoining) Self() *quorum.Member {
 	if r.Cluster.Config == nil {
 		return nil
 	}
-	own := r.m.usableAddrs(r.PeerURLs)
-	for i, member := range r.Cluster.Config.Members {
+	return memberAt(r.Cluster.Config, r.m.usableAddrs(r.PeerURLs))
+}
+
+func memberAt(c *quorum.Config, own []quorum.PeerAddr) *quorum.Member {
+	for i, member := range c.Members {
 		if slices.ContainsFunc(member.Addrs, func(a quorum.PeerAddr) bool {
 			return slices.Contains(own, a)
 		}) {
-			return &r.Cluster.Config.Members[i]
+			return &c.Members[i]
 		}
 	}
 	return nil
@@ -119,7 +123,7 @@ func (r *Rejoining) Find(ctx context.Context, peerURLs []string) error {
 	if self := r.Self(); self != nil {
 		id = self.ID
 	}
-	err := r.Cluster.CheckWithout(id)
+	err := r.Cluster.CheckRejoin(id)
 	if err != nil && !r.Cluster.Serving.Has(id) {
 		err = errors.Join(err, cmp.Or(m.lacksCertificates(failures), failures))
 	}
@@ -142,10 +146,10 @@ func (r *Rejoining) ask(ctx context.Context, addrs []quorum.PeerAddr) error {
 	original, _ := r.m.ask(ctx, own) // it answers if this directory is a copy
 	maps.Copy(answers, original)
 	maps.DeleteFunc(answers, func(_ quorum.PeerAddr, a peerport.Cluster) bool {
-		hasLeader := a.HasLeader != nil && *a.HasLeader && a.Self != nil
+		hasLeader := a.Serves() && a.Self != nil
 		return !hasLeader || (r.clusterID != 0 && a.ID != r.clusterID)
 	})
-	r.Cluster = survivor.Ensemble{}
+	r.Cluster = recovery.Ensemble{}
 	newest, err := newestCluster(answers)
 	if newest == nil {
 		return errors.Join(err, failures)

@@ -64,9 +64,12 @@ type Cluster struct {
 	HasLeader *bool `json:"hasLeader,omitempty"`
 	// Self is the id of the member that answers. It is nil for earlier versions.
 	Self *proto.ServerID `json:"self,omitempty"`
-	// Remains is nil if the member has a leader, and for earlier versions.
+	// Remains is nil for some earlier versions.
 	Remains *roster.Remains `json:"remains,omitempty"`
 }
+
+// Serves reports whether the member is known to have a leader.
+func (c Cluster) Serves() bool { return c.HasLeader != nil && *c.HasLeader }
 
 // State is what the port needs to know about its member.
 type State struct {

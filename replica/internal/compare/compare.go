@@ -169,9 +169,9 @@ func (k *Check) WantsSnapshot(leader proto.Extensions) bool {
 	return k.State == Wrong && leader&subjects[k.Subject].shared != 0
 }
 
-// AdmitSnapshot returns an error if a leader's snapshot may have the wrong state. It could replace
-// a right one, and the copy would then count for a quorum. same says that the snapshot has the
-// digest that the member has.
+// AdmitSnapshot returns an error if a leader's snapshot may have the wrong keys. It could replace
+// the right ones, and the copy would then count for a quorum. A doubtful tree is taken, because
+// clients use it already, and the old files are kept. same says that the digests are equal.
 func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 	s := &subjects[k.Subject]
 	k.Refused = false
@@ -183,8 +183,12 @@ func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 		k.State = Unchecked // the files need not be kept
 		return nil
 	}
+	if k.Subject == Tree {
+		k.State = Disputed
+		return nil
+	}
 	k.Refused = true
-	return s.errUnchecked
+	return ErrUncheckedKeys
 }
 
 // Installed reports that a leader's snapshot has replaced the state.

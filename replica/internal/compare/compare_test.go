@@ -116,3 +116,9 @@ func TestSubjectsHaveTheirOwnPackets(t *testing.T) {
 	_, _, ok := Decode(proto.Ask{Kind: extension.AskOwnSpace})
 	assert.False(t, ok, "another question")
 }
+
+func TestDisputedTreeIsTakenAndTheOldOneKept(t *testing.T) {
+	k := Check{Subject: Tree}
+	assert.NoError(t, k.AdmitSnapshot(subjects[Tree].differs, false))
+	assert.True(t, k.State.Differs(), "keeps its files")
+}

@@ -22,29 +22,24 @@ const (
 var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum is known to " +
 	"share the leader's: this server does not take them")
 
-var errUncheckedTree = errors.New("the members' trees differ, and no quorum is known to " +
-	"share the leader's: this server does not take it")
-
 // subjects has what is particular to each subject.
 var subjects = [Subjects]struct {
 	compares, shared, differs proto.Extensions
 	askOffset                 int32 // is added to the kinds of ASK packets
-	errWrong, errUnchecked    error
+	errWrong                  error
 }{
 	Keys: {
-		compares:     proto.ExtEtcd | proto.ExtCompare,
-		shared:       proto.ExtKeysShared,
-		differs:      proto.ExtKeysDiffer,
-		errWrong:     errors.New("the etcd keys of this server differ from those of a quorum"),
-		errUnchecked: ErrUncheckedKeys,
+		compares: proto.ExtEtcd | proto.ExtCompare,
+		shared:   proto.ExtKeysShared,
+		differs:  proto.ExtKeysDiffer,
+		errWrong: errors.New("the etcd keys of this server differ from those of a quorum"),
 	},
 	Tree: {
-		compares:     proto.ExtCompareTree,
-		shared:       extension.TreeShared,
-		differs:      extension.TreeDiffers,
-		askOffset:    extension.AskTreeOffset,
-		errWrong:     errors.New("the tree of this server differs from that of a quorum"),
-		errUnchecked: errUncheckedTree,
+		compares:  proto.ExtCompareTree,
+		shared:    extension.TreeShared,
+		differs:   extension.TreeDiffers,
+		askOffset: extension.AskTreeOffset,
+		errWrong:  errors.New("the tree of this server differs from that of a quorum"),
 	},
 }
 

@@ -1,7 +1,8 @@
 // Package eligibility decides who may take part in an election. A member does not vote while its
 // history is incomplete, while it may have lost one (empty.go), or when its ensemble has been
 // replaced or restored without it. It ignores servers whose history has another origin
-// (origin.go), unless it gives up its own history for that of a recovery (recovery.go).
+// (origin.go), unless it gives up its own history for that of a recovery (recovery.go). state.go
+// has the states and their transitions.
 package eligibility
 
 import (
@@ -47,20 +48,16 @@ func (f *Facts) hasHistory() bool { return f.Applied > 0 && !f.EmptySnapshot }
 
 // Voter is one member's right to vote, and what it knows about that of the others.
 type Voter struct {
-	// Damaged says that the history is incomplete. The caller clears it when the member has a
-	// leader's state.
-	Damaged bool
+	data, place state
 
 	opt           Options
 	lastVoters    string // see [Voting]
 	recordMissing bool   // see [Voting.Missing]
-	empty         emptyState
+	empty         evidence
 	foreign       foreignServers
 	offers        offers
-	// supersededBy is a foreign server whose ensemble serves and began after this server's last
-	// epoch. If it is not nil, this server does not vote until it is restarted.
-	supersededBy *proto.ServerID
-	outsideIn    proto.Epoch // see [Voting]
+	supersededBy  proto.ServerID // in the state superseded: a server of the later history
+	outsideIn     proto.Epoch    // in the state outside; see [Voting]
 	// absent are the servers that are known not to vote: they refuse connections, or abstain.
 	// Servers that are only silent are not among them.
 	absent quorum.Set
@@ -70,31 +67,49 @@ type Voter struct {
 
 // New returns the voter of a server that starts.
 func New(o Options) *Voter {
-	return &Voter{
-		Damaged:       o.Damaged,
+	v := &Voter{
+		place:         inside,
 		opt:           o,
 		lastVoters:    o.Saved.LastVoters,
 		recordMissing: o.Saved.Missing,
-		outsideIn:     o.Saved.OutsideIn,
-		empty:         emptyState{heard: o.Saved.AwaitsHistory},
 		foreign:       foreignServers{byID: map[proto.ServerID]foreignServer{}},
 		offers:        offers{byID: map[proto.ServerID]offer{}},
+	}
+	v.SetDamaged(o.Damaged)
+	if o.Saved.AwaitsHistory {
+		v.on(heardOfHistory)
+	}
+	if o.Saved.OutsideIn != 0 {
+		v.StayOutside(o.Saved.OutsideIn)
+	}
+	return v
+}
+
+// Damaged reports whether the history is incomplete.
+func (v *Voter) Damaged() bool { return v.data == damaged || v.data == barred }
+
+// SetDamaged records the state of the history after a synchronisation with a leader.
+func (v *Voter) SetDamaged(is bool) {
+	if is {
+		v.on(foundDamage)
+	} else {
+		v.on(synchronised)
 	}
 }
 
 // NeedsState reports whether this server cannot go on with the history that it has.
-func (v *Voter) NeedsState() bool { return v.Damaged || v.empty.abstains || v.GivesUp() }
-
-// Superseded reports whether this server's ensemble has been replaced.
-func (v *Voter) Superseded() bool { return v.supersededBy != nil && !v.GivesUp() }
+func (v *Voter) NeedsState() bool { return v.Damaged() || v.data == wiped || v.GivesUp() }
 
 // StayOutside records that the ensemble serves without this server's current epoch.
-func (v *Voter) StayOutside(current proto.Epoch) { v.outsideIn = current }
+func (v *Voter) StayOutside(current proto.Epoch) {
+	v.on(wasLeftOut)
+	v.outsideIn = current
+}
 
 // Excluded reports whether this server neither votes nor follows, until an operator acts.
-func (v *Voter) Excluded() bool { return v.Superseded() || v.isOutside() }
+func (v *Voter) Excluded() bool { return v.place != inside && !v.GivesUp() }
 
-func (v *Voter) isOutside() bool { return v.outsideIn != 0 && !v.GivesUp() }
+func (v *Voter) isOutside() bool { return v.place == outside && !v.GivesUp() }
 
 // Abstains reports whether this server must not vote.
 func (v *Voter) Abstains() bool { return !v.GivesUp() && (v.NeedsState() || v.Excluded()) }
@@ -104,7 +119,7 @@ func (v *Voter) Abstains() bool { return !v.GivesUp() && (v.NeedsState() || v.Ex
 // abstains, the others might stand back, and would then send no reports.
 func (v *Voter) AbstainsUntilSynced() bool {
 	awaitsReports := !v.empty.wrote || v.empty.wouldWin || v.empty.lostRecord
-	abstains := v.Damaged || v.outsideIn != 0 || (v.empty.abstains && !awaitsReports)
+	abstains := v.Damaged() || v.place == outside || (v.data == wiped && !awaitsReports)
 	return abstains && !v.GivesUp()
 }
 
@@ -131,11 +146,7 @@ func (v *Voter) SetAbsent(id proto.ServerID, absent bool) {
 
 // MajorityIsAbsent reports whether so many voters are absent that no leader can be elected.
 func (v *Voter) MajorityIsAbsent(c *quorum.Config) bool {
-	rest := c.Voters().Clone()
-	for _, id := range v.absent.IDs() {
-		rest.Remove(id)
-	}
-	return !c.Verifier().HasQuorum(rest)
+	return !c.Verifier().HasQuorum(without(c.Voters(), v.absent))
 }
 
 // OthersWait reports whether a voter has abstained since this member's last role.
@@ -160,11 +171,13 @@ func (v *Voter) Exclusions() Exclusions {
 	if v.GivesUp() {
 		return Exclusions{}
 	}
-	x := Exclusions{Empty: v.empty.abstains, OutsideIn: v.outsideIn, Strangers: v.foreign.list}
-	if by := v.supersededBy; by != nil {
-		x.Superseded, x.SupersededBy = true, *by
+	return Exclusions{
+		Empty:        v.data == wiped || v.data == barred,
+		Superseded:   v.place == superseded,
+		SupersededBy: v.supersededBy,
+		OutsideIn:    v.outsideIn,
+		Strangers:    v.foreign.list,
 	}
-	return x
 }
 
 // FormatIDs returns the ids separated by spaces.

@@ -19,7 +19,8 @@ import (
 //
 //   - A majority of the voters that wrote the history report that it was not one of them. It cannot
 //     have acknowledged anything then.
-//   - It is one of two voters. The other one takes part, so no write that is left can be missed.
+//   - The voters that report an intact history are no quorum, but neither are all the others, as
+//     with one of two or three of six. Each commit has then reached one of those that report.
 //   - No server reports who wrote the history, as with Apache ZooKeeper, and it is that of a
 //     standalone server.
 //   - All voters take part, so that no newer history is missed, and none reports that this member
@@ -38,6 +39,9 @@ import (
 // In that last case the member has only missed these transactions, or else its marks of the end of
 // the history would show damage. But if it has lost its [Voting], the marks may be gone too. The
 // member then votes only if all voters take part.
+//
+// A quorum of empty servers may elect a leader before it hears of the history. Until that leader
+// has logged a transaction, no member with commits follows it, and it resigns when it hears of one.
 
 // noCommit, followed by an epoch, takes the place of the last voters in [Voting] and in
 // notifications. The server has begun to serve in that epoch with an empty history, and has seen no
@@ -72,16 +76,18 @@ type Voting struct {
 
 // Saved returns what to pass in [Options] at the next start.
 func (v *Voter) Saved() Voting {
-	if v.outsideIn != 0 {
+	if v.place == outside {
 		return Voting{OutsideIn: v.outsideIn}
 	}
 	// A new record would hide from the next start that the old one is lost.
 	mustStay := v.recordMissing || v.empty.lostRecord
-	if v.empty.heard && !mustStay {
+	if v.awaitsHistory() && !mustStay {
 		return Voting{AwaitsHistory: true}
 	}
 	return Voting{LastVoters: v.lastVoters, Missing: v.recordMissing}
 }
+
+func (v *Voter) awaitsHistory() bool { return v.data != trusted && v.data != damaged }
 
 // RecordVoters records the configuration in which this server serves.
 func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Voters().IDs()...) }
@@ -124,11 +130,9 @@ func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
 	return h
 }
 
-// emptyState is the state of a member that started empty and has not entered an epoch yet.
-type emptyState struct {
-	heard      bool         // it has heard of a history
-	abstains   bool         // it does not vote in the current election
-	wrote      bool         // in this election, a report has named it as a writer of the history
+// evidence is what an empty member has learnt since it last entered an epoch.
+type evidence struct {
+	wrote      bool         // a report names it as a writer, and no further one can admit it
 	wouldWin   bool         // keptOnlyEpochs has applied
 	lostRecord bool         // hasLostRecord has applied
 	reports    []peerReport // one for each voter that it has heard in the current election
@@ -140,6 +144,7 @@ type peerReport struct {
 	history    bool        // its candidate has a history
 	isOwnVote  bool        // the sender is the candidate
 	hasTxns    bool        // the sender says that it has transactions
+	witness    bool        // see isWitness
 	noCommit   bool        // it has seen no commit of them
 	standalone bool        // no ensemble has ever had that history
 	writers    quorum.Set  // the last voters of the sender; empty if they are unknown
@@ -150,10 +155,8 @@ type peerReport struct {
 // BeforeElection drops the peers' reports. A peer whose report let this empty member vote may have
 // failed since.
 func (v *Voter) BeforeElection() {
-	e := &v.empty
-	e.abstains = e.heard
-	e.wrote = false
-	e.reports = nil
+	v.on(reportsLacking)
+	v.empty.wrote, v.empty.reports = false, nil
 	v.othersWait = false
 }
 
@@ -162,9 +165,8 @@ func (v *Voter) BeforeElection() {
 func (v *Voter) EnterEpoch() {
 	v.recordMissing = false
 	v.endOffers()
-	if v.empty.heard {
-		v.empty = emptyState{}
-	}
+	v.on(enteredEpoch)
+	v.empty = evidence{}
 }
 
 // isEmpty reports whether this server may be one that has lost its disk. A server that still has an
@@ -233,18 +235,23 @@ func (v *Voter) BeforeCount(
 	e := &v.empty
 	wouldWin := v.keptOnlyEpochs(from, n, f)
 	lostRecord := v.hasLostRecord(n, f)
-	mayHaveLostHistory := e.heard || v.isEmpty(f) || wouldWin || lostRecord
+	mayHaveLostHistory := v.awaitsHistory() || v.isEmpty(f) || wouldWin || lostRecord
 	if !f.Looking || !mayHaveLostHistory || v.GivesUp() {
 		return Limit{}, false
 	}
 	// A damaged history is a reason to wait too, but no candidate, so its report allows no vote.
-	e.heard = e.heard || showsHistory(n) || showsWrites(n.Recovery.Own.Zxid)
+	if showsHistory(n) || showsWrites(n.Recovery.Own.Zxid) {
+		v.on(heardOfHistory)
+	}
 	e.wouldWin = e.wouldWin || wouldWin
 	e.lostRecord = e.lostRecord || lostRecord
 	e.reports = slices.DeleteFunc(e.reports, func(r peerReport) bool {
 		// A server that has failed allows no vote any more, and cannot be elected either.
 		return r.from == from || (silent(r.from) && !r.writers.Has(v.opt.ID))
 	})
+	for i, r := range e.reports {
+		e.reports[i].witness = r.witness && !silent(r.from) && !v.absent.Has(r.from)
+	}
 	// A server that has a history and no candidate does not say how new that history is.
 	hides := n.History.Exists && n.Leader == proto.NoServer
 	if f.Committed.Voters().Has(from) && listsVoter(n.Config, v.opt.ID) && !hides {
@@ -254,6 +261,7 @@ func (v *Voter) BeforeCount(
 			history:    showsHistory(n),
 			isOwnVote:  n.Leader == from,
 			hasTxns:    n.History.Exists || showsOwnTxns,
+			witness:    isWitness(n),
 			noCommit:   isNoCommit(n.History.Voters),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
 			writers:    ParseIDs(n.History.Voters),
@@ -261,14 +269,12 @@ func (v *Voter) BeforeCount(
 			zxid:       n.Zxid,
 		})
 	}
+	maySplit := f.Committed.Hierarchical() || f.Committed.Voters().Len()%2 == 0
 	e.wrote = e.wrote || slices.ContainsFunc(e.reports, func(r peerReport) bool {
-		return r.writers.Has(v.opt.ID) && !r.isPairWith(f.Committed)
+		return r.writers.Has(v.opt.ID) && !maySplit
 	})
 	limit.Epoch, limit.Zxid = e.newest()
-	if e.heard && !e.abstains && !v.mayVoteEmpty(f) {
-		e.abstains = true
-		limit.Abstain = true
-	}
+	limit.Abstain = !v.mayVoteEmpty(f) && v.on(reportsLacking)
 	return limit, true
 }
 
@@ -280,15 +286,23 @@ func (v *Voter) YieldsToHistory() bool { return v.empty.wouldWin }
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
 func (v *Voter) AfterCount(f Facts) bool {
-	if !v.empty.abstains || !f.Looking || v.GivesUp() || !v.mayVoteEmpty(f) {
-		return false
-	}
-	v.empty.abstains = false
-	return true
+	return v.data == wiped && f.Looking && !v.GivesUp() && v.mayVoteEmpty(f) && v.on(reportsSuffice)
+}
+
+// YieldToData is for a leader without data that resigns for a member with data.
+func (v *Voter) YieldToData() {
+	v.on(heardOfHistory)
+	v.empty.wouldWin, v.empty.lostRecord = true, true
+}
+
+// wouldBeErasedBy reports whether this member has commits, and the sender leads without any.
+func (v *Voter) wouldBeErasedBy(n *proto.Notification, f Facts) bool {
+	isUnused := n.State == proto.Leading && n.Zxid == 0 && n.Recovery.Exists && !n.History.Exists
+	return isUnused && f.Looking && ParseIDs(v.senderHistory(f).Voters).Len() > 0
 }
 
 // newest returns the newest history in the reports.
-func (e *emptyState) newest() (epoch proto.Epoch, zxid proto.Zxid) {
+func (e *evidence) newest() (epoch proto.Epoch, zxid proto.Zxid) {
 	for _, r := range e.reports {
 		order := cmp.Or(cmp.Compare(r.epoch, epoch), cmp.Compare(r.zxid, zxid))
 		if r.history && order > 0 {
@@ -300,7 +314,7 @@ func (e *emptyState) newest() (epoch proto.Epoch, zxid proto.Zxid) {
 
 // hasTxnsAt reports whether a candidate's history is known to contain transactions. For a snapshot
 // from the start of an epoch, only the candidate itself can tell.
-func (e *emptyState) hasTxnsAt(epoch proto.Epoch, zxid proto.Zxid) bool {
+func (e *evidence) hasTxnsAt(epoch proto.Epoch, zxid proto.Zxid) bool {
 	return zxid.Counter() > 0 || slices.ContainsFunc(e.reports, func(r peerReport) bool {
 		return r.isOwnVote && r.hasTxns && r.epoch == epoch && r.zxid == zxid
 	})
@@ -330,7 +344,7 @@ func (v *Voter) mayVoteEmpty(f Facts) bool {
 	var history, standalone, writersKnown, majority bool
 	for _, r := range v.empty.reports {
 		if r.writers.Has(v.opt.ID) {
-			return r.isPairWith(f.Committed)
+			return v.empty.coversEveryQuorum(f.Committed)
 		}
 		history = history || r.history
 		standalone = standalone || r.standalone
@@ -349,19 +363,43 @@ func (v *Voter) mayVoteEmpty(f Facts) bool {
 }
 
 // reportsNoCommit reports whether some servers have transactions, and none has seen a commit.
-func (e *emptyState) reportsNoCommit() bool {
+func (e *evidence) reportsNoCommit() bool {
 	saysSo := func(r peerReport) bool { return r.noCommit }
 	mayHaveCommits := func(r peerReport) bool { return r.hasTxns && !r.noCommit }
 	return slices.ContainsFunc(e.reports, saysSo) && !slices.ContainsFunc(e.reports, mayHaveCommits)
 }
 
-// isPairWith reports whether the sender and one other server are the only voters, now and before.
-func (r *peerReport) isPairWith(committed *quorum.Config) bool {
-	return r.writers.Len() == 2 && r.writers.Equal(committed.Voters())
+// isWitness reports whether the sender's vote covers all that it has acknowledged. The vote of a
+// server in service is out of date, and a pending reconfiguration may have allowed other quorums.
+func isWitness(n *proto.Notification) bool {
+	votes := n.Zxid >= 0 && (n.State != proto.Following || n.Recovery.Intact)
+	return votes && !n.History.Serving && !n.Recovery.Reconfiguring
+}
+
+// coversEveryQuorum reports whether the witnesses need further votes, although each quorum that may
+// have committed contains one of them. The weights of an earlier configuration are unknown.
+func (e *evidence) coversEveryQuorum(c *quorum.Config) bool {
+	var witnesses quorum.Set
+	for _, r := range e.reports {
+		if r.witness && r.writers.Len() > 0 {
+			witnesses.Add(r.from)
+		}
+	}
+	coversEarlier := !slices.ContainsFunc(e.reports, func(r peerReport) bool {
+		unheard := without(r.writers, witnesses).Len()
+		mayBeQuorum := 2*unheard > r.writers.Len() || (unheard > 0 && c.Hierarchical())
+		return mayBeQuorum && !r.writers.Equal(c.Voters())
+	})
+	rest := without(c.Voters(), witnesses)
+	return coversEarlier && !c.Verifier().HasQuorum(rest) && !c.Verifier().HasQuorum(witnesses)
+}
+
+func without(all, some quorum.Set) quorum.Set {
+	return quorum.NewSet(slices.DeleteFunc(slices.Clone(all.IDs()), some.Has)...)
 }
 
 // majorityReports reports whether most of the writers name exactly these writers.
-func (e *emptyState) majorityReports(writers quorum.Set) bool {
+func (e *evidence) majorityReports(writers quorum.Set) bool {
 	n := 0
 	for _, r := range e.reports {
 		if writers.Has(r.from) && r.writers.Equal(writers) {

@@ -87,12 +87,13 @@ func (v *Voter) Tick(now proto.Millis) {
 // NoticeSuperseded records if a notification shows that this server's ensemble has been replaced.
 // Without this check, the old members could elect a second leader.
 func (v *Voter) NoticeSuperseded(from proto.ServerID, n *proto.Notification, f Facts) {
-	if v.Superseded() || v.GivesUp() || !f.Looking || !n.History.Serving {
+	if v.place != inside || v.GivesUp() || !f.Looking || !n.History.Serving {
 		return
 	}
 	used := f.Accepted > 0 || f.Applied > 0
 	if used && f.Accepted < n.History.Origin.Epoch() {
-		v.supersededBy = &from
+		v.on(sawSuccessor)
+		v.supersededBy = from
 	}
 }
 
@@ -114,7 +115,7 @@ func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f Facts) b
 		v.foreign.add(from, f.Now)
 		return false
 	}
-	return !oldCandidate && !v.Excluded()
+	return !oldCandidate && !v.Excluded() && !v.wouldBeErasedBy(n, f)
 }
 
 // AdmitPacket returns false if a packet shows that a learner is foreign. The accepted epoch shows

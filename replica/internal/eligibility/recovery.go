@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"zebu/internal/generation"
+	"zebu/internal/recovery"
 	"zebu/proto"
 )
 
@@ -76,16 +76,24 @@ func (v *Voter) IsPending(f Facts) bool {
 	return ok && own.pending && !v.Abstains() && !v.GivesUp()
 }
 
+// lineage identifies the history in which this server's zxids can be compared.
+func (v *Voter) lineage(f Facts) proto.Zxid {
+	if v.place == outside {
+		return recovery.Branch(v.outsideIn)
+	}
+	return f.Origin
+}
+
 // position returns what the command would go on with on this server.
 func (v *Voter) position(f Facts) proto.Position {
 	p := v.opt.Remains
 	p.LostKeys = p.LostKeys && f.LacksKeys
 	switch own, ok := f.ownOffer(); {
-	case ok && own.pending && !p.LostKeys && !v.Damaged:
+	case ok && own.pending && !p.LostKeys && !v.Damaged():
 		return own.basis
 	case f.hasHistory():
-		return proto.Position{Origin: f.Origin, Zxid: f.Applied, LostKeys: p.LostKeys}
-	case v.Damaged:
+		return proto.Position{Origin: v.lineage(f), Zxid: f.Applied, LostKeys: p.LostKeys}
+	case v.Damaged():
 		return p
 	}
 	return proto.Position{}
@@ -102,13 +110,13 @@ func (v *Voter) mayTake(o offer, f Facts) bool {
 	own, isRecovered := f.ownOffer()
 	isUnwritten := isRecovered && f.Applied == f.Origin
 	switch {
-	case v.Damaged || !f.hasHistory():
+	case v.Damaged() || !f.hasHistory():
 		return v.isNewTo(o.origin, f) || (o.pending && f.Accepted == 0)
 	case o.origin == f.Origin:
 		return false
-	case isUnwritten && o.beats(own) && !generation.Precedes(o.origin.Epoch(), f.Origin.Epoch()):
+	case isUnwritten && o.beats(own) && !recovery.Precedes(o.origin.Epoch(), f.Origin.Epoch()):
 		return true
-	case o.basis.Origin != f.Origin:
+	case o.basis.Origin != v.lineage(f):
 		return false
 	case f.LacksKeys || f.KeysDiffer:
 		return true
@@ -118,8 +126,8 @@ func (v *Voter) mayTake(o offer, f Facts) bool {
 
 // isNewTo reports whether this member knows that it has acknowledged nothing in a history.
 func (v *Voter) isNewTo(origin proto.Zxid, f Facts) bool {
-	isIntact := !v.Damaged && f.hasHistory()
-	isFromBefore := f.Accepted > 0 && generation.Precedes(f.Accepted, origin.Epoch())
+	isIntact := !v.Damaged() && f.hasHistory()
+	isFromBefore := f.Accepted > 0 && recovery.Precedes(f.Accepted, origin.Epoch())
 	return v.offers.newTo == origin || isIntact || isFromBefore
 }
 
@@ -133,7 +141,7 @@ func (v *Voter) NoticeOffer(from proto.ServerID, n *proto.Notification, f Facts)
 		v.offers.byID[from] = o
 	}
 	hasWrites := n.Recovery.Offers && n.Recovery.Own.Zxid > o.origin
-	hasWon := hasWrites && !generation.Precedes(o.origin.Epoch(), f.Origin.Epoch())
+	hasWon := hasWrites && !recovery.Precedes(o.origin.Epoch(), f.Origin.Epoch())
 	isReplaced := (n.History.Serving || hasWon) && o.origin != f.Origin
 	canFollow := n.Recovery.Offers && v.mayTake(o, f)
 	if isReplaced && v.IsPending(f) && !canFollow {
@@ -158,7 +166,9 @@ func (v *Voter) ChooseOffer(f Facts, silent func(proto.ServerID) bool) bool {
 		return false
 	}
 	v.offers.taken = best.origin
-	v.empty.heard = v.empty.heard || v.isEmpty(f)
+	if v.isEmpty(f) {
+		v.on(heardOfHistory)
+	}
 	v.BeforeElection()
 	v.foreign = foreignServers{byID: map[proto.ServerID]foreignServer{}}
 	return true
@@ -177,7 +187,8 @@ func (v *Voter) CountsForEpoch(isFirstEpoch bool, f Facts) bool {
 // endOffers is called when the member enters an epoch.
 func (v *Voter) endOffers() {
 	if v.GivesUp() {
-		v.supersededBy, v.outsideIn = nil, 0
+		v.on(joinedOffer)
+		v.supersededBy, v.outsideIn = 0, 0
 	}
 	v.offers = offers{byID: map[proto.ServerID]offer{}}
 }
@@ -185,10 +196,33 @@ func (v *Voter) endOffers() {
 // Recovery returns what this server tells others about recoveries.
 func (v *Voter) Recovery(f Facts) proto.SenderRecovery {
 	r := proto.SenderRecovery{Exists: true, Own: v.position(f), Joins: v.offers.taken}
-	r.Epoch, r.HasAuth = f.Accepted, v.opt.HasAuth && (v.Damaged || f.LacksKeys)
+	r.Epoch, r.HasAuth = f.Accepted, v.opt.HasAuth && (v.Damaged() || f.LacksKeys)
+	r.Standing = string(v.standing(f))
+	r.Reconfiguring = f.Proposed != nil && f.Proposed.Version.Counter() > 0
 	r.Intact = f.hasHistory() && !f.LacksKeys && !v.NeedsState() && !v.Excluded()
 	if own, ok := f.ownOffer(); ok && !v.Abstains() && !v.GivesUp() {
 		r.Offers, r.Basis, r.Pending = true, own.basis, own.pending
 	}
 	return r
+}
+
+// standing sums up the states for package recovery. It ignores an offer that the member has taken.
+func (v *Voter) standing(f Facts) recovery.Standing {
+	switch own, isRecovered := f.ownOffer(); {
+	case v.Damaged():
+		return recovery.Damaged
+	case f.LacksKeys || f.KeysDiffer:
+		return recovery.BadKeys
+	case v.data == wiped:
+		return recovery.Empty
+	case v.place == outside:
+		return recovery.Outside
+	case v.place == superseded:
+		return recovery.Superseded
+	case isRecovered && own.pending:
+		return recovery.Recovered
+	case f.hasHistory():
+		return recovery.Intact
+	}
+	return recovery.New
 }

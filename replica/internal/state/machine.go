@@ -15,11 +15,12 @@ import (
 // Machine is the same on all servers that have applied the same zxid. Other parts keep a pointer to
 // it and read it, so it is replaced in place.
 type Machine struct {
-	Tree     *znode.Tree
-	Sessions session.Table
-	Applied  proto.Zxid   // the last transaction
-	LoadedAt proto.Zxid   // of the snapshot from which the tree was loaded
-	Result   znode.Result // of the last transaction; the memory is reused
+	Tree      *znode.Tree
+	Sessions  session.Table
+	Applied   proto.Zxid   // the last transaction
+	LastWrite proto.Millis // its time, or 0 if it came with a snapshot
+	LoadedAt  proto.Zxid   // of the snapshot from which the tree was loaded
+	Result    znode.Result // of the last transaction; the memory is reused
 
 	// FuzzyUntil is the last transaction whose effects the snapshot may contain already. Digests
 	// are compared only after it.
@@ -89,7 +90,7 @@ func (x Exclusive) Apply(hdr *proto.TxnHeader, body []byte) error {
 		x.FailedTxns++
 	}
 	x.Transactions++
-	x.Applied = hdr.Zxid
+	x.Applied, x.LastWrite = hdr.Zxid, hdr.Time
 	return x.checkDigest()
 }
 
@@ -107,7 +108,7 @@ func checkZxidOrder(last, next proto.Zxid) error {
 func (x Exclusive) Replace(o *Machine) {
 	x.Tree = o.Tree
 	x.Sessions = o.Sessions
-	x.Applied = o.Applied
+	x.Applied, x.LastWrite = o.Applied, o.LastWrite
 	x.LoadedAt = o.LoadedAt
 	x.FuzzyUntil = o.FuzzyUntil
 	x.DigestError = o.DigestError

@@ -5,15 +5,18 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"zebu/conf"
+	"zebu/internal/client/roster"
 	"zebu/internal/data/backup"
 	"zebu/internal/data/newensemble"
 	"zebu/internal/data/survivor"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/preflight"
+	"zebu/internal/recovery"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/terminal"
@@ -75,19 +78,21 @@ func LoadEtcdDir(dataDir string) (*conf.Config, error) {
 	return cfg, nil
 }
 
-// AskEtcdMembers asks the other members of 'zebu etcd' what they have.
-func AskEtcdMembers(ctx context.Context, cfg *conf.Config) (answers []survivor.Answer, _ error) {
-	clusters, err := etcdmember.AskOthers(ctx, filepath.Dir(cfg.DataDir))
-	for id, c := range clusters {
-		a := survivor.Answer{ID: id, Serves: c.HasLeader != nil && *c.HasLeader}
-		if r := c.Remains; r != nil {
-			a.Has, a.IsIntact = r.Position(), !r.Waits && !r.Pending && r.Zxid > 0
-			a.IsPending, a.Epoch, a.HasAuth = r.Pending, r.Epoch, r.HasAuth
-			a.NoData = r.Zxid <= 0
+// AskEtcdMembers asks the other members of 'zebu etcd' for their reports. A recovery that does not
+// need their quorum could split the cluster, so it also counts those that only accept a connection.
+func AskEtcdMembers(needsQuorum bool) survivor.Asker {
+	return func(ctx context.Context, cfg *conf.Config) (reports []recovery.Report, _ error) {
+		clusters, err := etcdmember.AskOthers(ctx, filepath.Dir(cfg.DataDir))
+		if !needsQuorum {
+			reports, err = survivor.AskByConnecting(ctx, cfg)
 		}
-		answers = append(answers, a)
+		for id, c := range clusters {
+			seen := roster.Seen{ID: id, Serves: c.Serves(), Remains: c.Remains}
+			reports = slices.DeleteFunc(reports, func(r recovery.Report) bool { return r.ID == id })
+			reports = append(reports, seen.Report())
+		}
+		return reports, err
 	}
-	return answers, err
 }
 
 func printRecovery(out *Output, cfg *conf.Config, r *survivor.Report, o survivor.Options) {

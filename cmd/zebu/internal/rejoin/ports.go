@@ -13,7 +13,7 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/client/roster"
-	"zebu/internal/data/survivor"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
@@ -131,7 +131,7 @@ func (p *clientPorts) withSession(
 }
 
 // ensemble reads the configuration through the leader.
-func (p *clientPorts) ensemble(ctx context.Context) (e survivor.Ensemble, err error) {
+func (p *clientPorts) ensemble(ctx context.Context) (e recovery.Ensemble, err error) {
 	e.Serving = p.serving
 	err = p.withSession(ctx, func(ctx context.Context, c *client.Client) error {
 		e.Config, err = readConfig(ctx, c)

@@ -10,6 +10,7 @@ import (
 	"zebu/internal/data/inuse"
 	"zebu/internal/data/survivor"
 	"zebu/internal/preflight"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -23,7 +24,7 @@ type member struct {
 	// lacksID and hasBadLines say which of the server's files could not be read.
 	lacksID, hasBadLines bool
 
-	ensemble survivor.Ensemble
+	ensemble recovery.Ensemble
 	ports    *clientPorts // nil until they are needed
 	report   report
 }
@@ -128,7 +129,7 @@ func (m *member) findEnsemble(ctx context.Context) error {
 		}
 		m.ensemble, byElection = survivor.FindByElection(ctx, &cfg)
 		if byElection == nil {
-			byElection = m.ensemble.CheckWithout(m.id())
+			byElection = m.ensemble.CheckRejoin(m.id())
 		}
 		if byElection == nil {
 			return nil
@@ -144,7 +145,7 @@ func (m *member) findEnsemble(ctx context.Context) error {
 	case len(m.Connect.Servers) == 0 && !sharesMember(m.ensemble.Config, &m.cfg.Quorum.Config):
 		return errors.Join(byElection, errors.New("another ensemble answers at the client ports"))
 	}
-	return m.ensemble.CheckWithout(m.id())
+	return m.ensemble.CheckRejoin(m.id())
 }
 
 // staticSteps says how to add this server to an ensemble without reconfigEnabled.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,6 +64,7 @@ func (q *Query) queryByHTTP(ctx context.Context, m *connect.Member) Server {
 		s.mayBeUp = m.MayBeUp && !m.Named
 	default:
 		s.setSummary(sum)
+		s.setRemains(q.target.Remains(ctx, m))
 	}
 	return s
 }
@@ -127,6 +129,7 @@ func (q *Query) Run(ctx context.Context) *Report {
 
 // addMembers adds what the search for the members has found.
 func (q *Query) addMembers(r *Report, byHTTP []Server) {
+	var unmatched []connect.Member
 	for at, m := range q.Members {
 		if s := byHTTP[at]; s.Address != "" {
 			s.foreign = q.local && !m.Named
@@ -135,7 +138,7 @@ func (q *Query) addMembers(r *Report, byHTTP []Server) {
 		}
 		i := slices.Index(q.Addrs, clientPort(&m))
 		if i < 0 {
-			r.notAsked = append(r.notAsked, m.Name()+" was not asked: "+m.NoClient)
+			unmatched = append(unmatched, m)
 			continue
 		}
 		s := &r.Servers[i]
@@ -147,6 +150,19 @@ func (q *Query) addMembers(r *Report, byHTTP []Server) {
 		if s.Role == Down && q.hint != "" {
 			s.warning = q.hint
 		}
+	}
+	// ZooKeeper 3.4 does not tell the search its id, so its row is not linked to its server line.
+	for _, m := range unmatched {
+		isRow := func(s Server) bool { return s.ID != nil && *s.ID == int64(m.ID) }
+		if !slices.ContainsFunc(r.Servers, isRow) {
+			r.notAsked = append(r.notAsked, m.Name()+" was not asked: "+m.NoClient)
+		}
+	}
+	anonymous := slices.DeleteFunc(slices.Clone(r.Servers), func(s Server) bool {
+		return s.ID != nil || s.Role == Down || s.Role == status.Standalone
+	})
+	if len(anonymous) == len(r.notAsked) {
+		r.notAsked = nil
 	}
 }
 
@@ -167,7 +183,7 @@ func (q *Query) queryServer(ctx context.Context, addr string) Server {
 		return s
 	}
 	s.setSummary(sum)
-	if s.Role == status.ReadOnly {
+	if s.Role != status.Standalone && strings.Contains(s.Version, "zebu") {
 		s.queryLastZxid(ctx, q.Dial)
 	}
 	var more sync.WaitGroup
@@ -204,14 +220,16 @@ func (s *Server) setSummary(sum fourletter.Summary) {
 	s.Summary = &sum
 }
 
-// queryLastZxid asks a server that does not serve clients for its last zxid. Only zebu answers.
+// queryLastZxid asks a server for its last zxid and its report. Only zebu answers.
 func (s *Server) queryLastZxid(ctx context.Context, dial client.DialFunc) {
 	text, err := fourletter.AskWith(ctx, dial, s.Address, "zxid")
 	var z proto.Zxid
 	if _, scanErr := fmt.Sscanf(text, "Zxid: 0x%x", (*int64)(&z)); err != nil || scanErr != nil {
 		return
 	}
-	s.setLastZxid(z)
+	if s.Role == Looking || s.Role == status.ReadOnly {
+		s.setLastZxid(z)
+	}
 	s.setRemains(roster.ParseRemains(text))
 }
 
@@ -223,6 +241,9 @@ func (s *Server) setLastZxid(z proto.Zxid) {
 // known of a member with a damaged history, or without a client port.
 func (s *Server) setRemains(r *roster.Remains) {
 	s.remains = r
+	if r != nil && r.Standing != "" {
+		s.ID = new(int64(r.ID))
+	}
 	if r != nil && s.LastZxid <= 0 {
 		s.setLastZxid(r.Zxid)
 	}

@@ -61,7 +61,7 @@ type Server struct {
 
 	LastZxid proto.Zxid      `json:"-"` // Zxid as a number
 	warning  string          // problem that the server reports about itself, or ""
-	remains  *roster.Remains // nil if it has a leader, or is no zebu of this release
+	remains  *roster.Remains // nil if it has sent no report
 	foreign  bool            // the user has asked only about this machine's server, and this is another
 	mayBeUp  bool            // it does not answer, but that does not show that it is down
 
@@ -100,6 +100,7 @@ func (r *Report) findProblems(single bool) {
 	switch {
 	case len(leaders) == 1:
 		r.Leader = leaders[0].Address
+		r.checkVoters(leaders[0])
 		for i := range r.Servers {
 			r.Servers[i].measureLag(leaders[0])
 		}
@@ -111,7 +112,14 @@ func (r *Report) findProblems(single bool) {
 	case len(standalone) > 0, single, mayLead, follows && unseen:
 	default:
 		r.problem("none of these servers is the leader")
-		r.adviseRecovery()
+		if !follows {
+			r.adviseRecovery(r.problem)
+		}
+	}
+	if r.hasQuorum() && len(r.Problems) > 0 {
+		r.adviseRecovery(r.problem)
+	} else if r.hasQuorum() { // a diverged member on another machine does not fail this one
+		r.adviseRecovery(r.warn)
 	}
 	if len(standalone) > 0 && len(r.Servers) > 1 {
 		r.problem("%s is standalone: it is not in an ensemble with the others",

@@ -1,0 +1,109 @@
+package roster
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"zebu/internal/recovery"
+	"zebu/internal/sys/terminal"
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// Advise puts the result of [recovery.Next] into words. A line with a command begins with the
+// address of the server on which to run it, and ends with the command.
+func Advise(servers []Seen) (lines []string) {
+	reports, byID := decodeAll(servers)
+	steps := recovery.Next(reports)
+	for _, r := range reports {
+		if r.Standing == recovery.Unknown && len(steps) > 0 && steps[0].Action != recovery.Wait {
+			lines = append(lines, byID[r.ID].Address+" does not report its data, and may have more")
+		}
+	}
+	if len(steps) > 1 {
+		lines = append(lines, "the histories have diverged, and each may have acknowledged writes "+
+			"that the others lack. Choose one; see docs/recovery.md#a-member-stays-outside")
+	}
+	for _, step := range steps {
+		on, why := byID[step.On.ID], " has the most data. If no other can be brought back"
+		switch {
+		case len(steps) > 1:
+			why = ": to keep the data of " + byID[step.Keeps.ID].describe()
+		case step.Action == recovery.Wait:
+			why = " and the other running servers need no recovery. If they elect no leader"
+		case step.Action == recovery.Alone:
+			why = " has the highest zxid. If the majority is lost for good"
+		case step.On.Has.Zxid <= 0 && step.On.Standing != recovery.Damaged:
+			why = " has no data, and no other server has any. Check the volumes, or use 'zebu " +
+				"restore'. To go on without data"
+		}
+		lines = append(lines, on.Address+why+", "+terminal.Line(on.instruction(step)))
+	}
+	return lines
+}
+
+// decodeAll returns the reports. Servers whose id is unknown get a negative one.
+func decodeAll(servers []Seen) (reports []recovery.Report, byID map[proto.ServerID]Seen) {
+	byID = map[proto.ServerID]Seen{}
+	var voters quorum.Set
+	for i, s := range servers {
+		r := s.Report()
+		if r.ID == proto.NoServer {
+			r.ID = proto.ServerID(-1 - i)
+		}
+		if s.Remains == nil || s.Remains.Voter {
+			voters.Add(r.ID)
+		}
+		reports, byID[r.ID] = append(reports, r), s
+	}
+	for i, s := range servers { // 0.4.0 reports only the number of the voters
+		if s.Remains != nil && reports[i].Quorum == nil {
+			reports[i].Quorum = majorityOf(voters.Clone(), s.Remains.Voters)
+		}
+	}
+	return reports, byID
+}
+
+func majorityOf(voters quorum.Set, size int) quorum.Verifier {
+	const maxVoters = 255
+	for absent := proto.NoServer; voters.Len() < min(size, maxVoters); absent++ {
+		voters.Add(absent)
+	}
+	return quorum.NewMajority(voters)
+}
+
+// describe returns the server's address, the size of its data, and the time of its last write.
+func (s Seen) describe() string {
+	m, size, written := cmp.Or(s.Remains, &Remains{}), "size unknown", "unknown"
+	if m.Znodes > 0 {
+		size = fmt.Sprintf("%d znodes, %d etcd keys", m.Znodes, m.Keys)
+	}
+	if m.LastWrite > 0 {
+		written = time.UnixMilli(int64(m.LastWrite)).UTC().Format(time.RFC3339)
+	}
+	return fmt.Sprintf("%s (%s, last write %s)", s.Address, size, written)
+}
+
+func (s Seen) instruction(step recovery.Step) string {
+	const acceptLoss = "zebu recover --accept-loss"
+	args := strings.TrimPrefix(cmp.Or(s.Remains, &Remains{}).Command, acceptLoss)
+	stop, command := "that server", "zebu recover"+args
+	switch {
+	case step.Action == recovery.Wait:
+		return "check the server lines, and the network between the servers"
+	case step.Action == recovery.Restart:
+		return "restart that server"
+	case step.Action == recovery.Rejoin:
+		stop, command = s.Address, "zebu rejoin"+args
+	case step.Action == recovery.AcceptLoss:
+		command = acceptLoss + args
+	case step.RepairsFirst() && !step.On.Legacy:
+		command = acceptLoss + args + " && " + command
+	}
+	if step.StopAll {
+		return "stop all servers, run this there, and start only that one: " + command
+	}
+	return "stop " + stop + ", run this there, and start it: " + command
+}

@@ -1,0 +1,123 @@
+package etcdmember
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"zebu/internal/data/datadir"
+	"zebu/internal/etcd/etcddir"
+	"zebu/internal/etcd/peerport"
+	"zebu/internal/sys/terminal"
+	"zebu/internal/sys/ui"
+	"zebu/quorum"
+)
+
+// etcd's runbooks restore or clear DIR/member, and leave DIR/zebu in place. These checks refuse a
+// start that would then serve the old data.
+
+// modTimes has the modification times of etcd's database and of myid. A second restore of the same
+// snapshot changes only the first. A copy of the whole directory changes both, or neither.
+type modTimes struct {
+	Etcd int64 `json:"etcd,string"`
+	Zebu int64 `json:"zebu,string"`
+}
+
+// modTimes returns the current times. A missing file keeps that of the last start.
+func (m *Member) modTimes() modTimes {
+	t := cmp.Or(m.state.LastStart, &lastStart{}).Modified
+	if info, err := os.Stat(filepath.Join(m.flags.DataDir, "member", "snap", "db")); err == nil {
+		t.Etcd = info.ModTime().UnixNano()
+	}
+	if info, err := os.Stat(m.path("myid")); err == nil {
+		t.Zebu = info.ModTime().UnixNano()
+	}
+	return t
+}
+
+// checkEtcdData returns an error if etcd's data is not that which zebu has imported. old may be nil.
+func (m *Member) checkEtcdData(old *etcddir.Dir) error {
+	last, now := cmp.Or(m.state.LastStart, &lastStart{}).Modified, m.modTimes()
+	restoredAgain := last != modTimes{} && now.Zebu == last.Zebu && now.Etcd != last.Etcd
+	if old == nil || (old.Fingerprint == m.state.Etcd && !restoredAgain) {
+		return nil
+	}
+	dir := ui.AbsPath(m.path(""))
+	return fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may have "+
+		"writes that the other lacks. To continue with zebu's data, move %[1]s away. To continue "+
+		"with etcd's data, as after a restore, move %[2]s away: mv %[3]s %[4]s", m.etcdPath(),
+		m.path(""), terminal.ShellWord(dir), terminal.ShellWord(fmt.Sprint(dir, ".", now.Etcd/1e9)))
+}
+
+// checkOtherCluster returns an error if a peer has the data of another cluster that lists this
+// member. Without a leader, such a peer counts only if it was restored, this cluster is down, and
+// this member is told to join or has lost its DIR/member.
+func (m *Member) checkOtherCluster(ctx context.Context) error {
+	if m.flags.ForceNewCluster {
+		return nil
+	}
+	isOwn := func(a quorum.PeerAddr) bool { return slices.Contains(m.self().Addrs, a) }
+	peers := allAddrs(&m.Config.Quorum.Config)
+	if m.flags.Existing {
+		peers = append(peers, m.usableAddrs(m.flags.InitialCluster.URLs())...)
+	}
+	asking, cancel := context.WithTimeout(ctx, originalTimeout)
+	defer cancel()
+	answers, _ := m.ask(asking, slices.DeleteFunc(peers, isOwn))
+	serves := false
+	for _, a := range answers {
+		serves = serves || (a.Serves() && a.ID == m.state.ClusterID)
+	}
+	mayJoin := !serves && (m.flags.Existing || m.state.Etcd != "")
+	for peer, a := range answers {
+		c, err := quorum.ParseConfig(a.Config)
+		if err != nil {
+			continue
+		}
+		isRestored := c.Version == 0 && a.Remains != nil && a.Remains.Origin > 0
+		listed := memberAt(c, m.self().Addrs)
+		if listed == nil || (!a.Serves() && (!mayJoin || !isRestored)) {
+			continue
+		}
+		// A restore with the first flags gives the same cluster id, but another origin.
+		isAddedAgain := listed.ID != m.self().ID || listed.Observer != m.self().Observer
+		isSuspect := isAddedAgain || (isRestored && m.Config.Quorum.Config.Version > 0)
+		if a.ID != m.state.ClusterID || (isSuspect && m.hasOtherOrigin(a)) {
+			return m.otherClusterError(ctx, peer, a)
+		}
+	}
+	return nil
+}
+
+// hasOtherOrigin reads this member's data, which takes as long as a start.
+func (m *Member) hasOtherOrigin(peer peerport.Cluster) bool {
+	own, err := datadir.OpenOffline(m.Config, zap.NewNop())
+	if err != nil {
+		return false // the start reports that
+	}
+	defer own.Close()
+	return peer.Remains != nil && own.Zxid() > 0 && own.Origin() != peer.Remains.Origin
+}
+
+func (m *Member) otherClusterError(
+	ctx context.Context, at quorum.PeerAddr, a peerport.Cluster,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	server := "CLIENT-URL"
+	when := "restore the same snapshot into an empty --data-dir, or wait for its leader and "
+	if urls, _ := peerport.AskClientURLs(ctx, m.tls, at); a.Self != nil && len(urls[*a.Self]) > 0 {
+		server = terminal.ShellWord(urls[*a.Self][0])
+	}
+	if a.Serves() {
+		when = ""
+	}
+	return fmt.Errorf("the member at %s is in another cluster that lists this member, but %s still "+
+		"has the data of the old one. To keep that data, stop the other cluster. To join the other "+
+		"cluster, %srun: %s --server %s", m.peerURL(at), m.path(""), when, m.rejoinCommand(), server)
+}

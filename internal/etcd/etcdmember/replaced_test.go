@@ -1,0 +1,70 @@
+package etcdmember
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/client/roster"
+	"zebu/internal/dev/must"
+	"zebu/internal/etcd/etcddir"
+	"zebu/internal/etcd/peerport"
+	"zebu/proto"
+)
+
+func TestSecondRestoreIsNoticedButACopyIsNot(t *testing.T) {
+	s := newSite(t)
+	m, same := must.Get(s.open(s.all()))(t), &etcddir.Dir{}
+	db := filepath.Join(s.dir, "member", "snap", "db")
+	restore := func(at int64) {
+		require.NoError(t, os.MkdirAll(filepath.Dir(db), 0o700))
+		require.NoError(t, os.WriteFile(db, nil, 0o600))
+		require.NoError(t, os.Chtimes(db, time.Time{}, time.Unix(at, 0)))
+	}
+	restore(100)
+	m.recordStart()
+	assert.NoError(t, m.checkEtcdData(same), "unchanged")
+	s.remove("member")
+	assert.NoError(t, m.checkEtcdData(nil), "moved away")
+	m.recordStart()
+	restore(200)
+	assert.ErrorContains(t, m.checkEtcdData(same), "away: mv ", "restored again")
+	require.NoError(t, os.Chtimes(m.path("myid"), time.Time{}, time.Unix(200, 0)))
+	assert.NoError(t, m.checkEtcdData(same), "copied")
+}
+
+func TestMemberThatAnotherClusterListsDoesNotStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		listedAs, origin        int64
+		leader, sameID, refused bool
+	}{
+		"added to another cluster":  {listedAs: 7, leader: true, refused: true},
+		"not listed there":          {leader: true},
+		"restored for all members":  {listedAs: 1, origin: 5, refused: true},
+		"an empty member waits":     {listedAs: 1},
+		"restored with the same id": {listedAs: 7, origin: 5, leader: true, sameID: true, refused: true},
+		"a recovery that keeps it":  {listedAs: 1, origin: 5, leader: true, sameID: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			id := must.Get(s.open())(t).ClusterID()
+			if !c.sameID {
+				id++
+			}
+			state := peerport.State{Members: s.config(proto.ServerID(c.listedAs), 9), Self: 9}
+			state.Remains = func() *roster.Remains { return &roster.Remains{Origin: proto.Zxid(c.origin)} }
+			state.HasLeader, state.Members.Version = c.leader, 0
+			s.serve(1, id, nil, state)
+			_, err := s.open(s.all(), "--initial-cluster-state=existing")
+			if c.refused {
+				assert.ErrorContains(t, err, "run: zebu rejoin --data-dir ")
+			} else {
+				assert.NoError(t, err)
+			}
+		})
+	}
+}
