@@ -27,11 +27,10 @@ type Edit struct {
 	Replacement string
 }
 
-// ServerTest is a test that runs real servers.
+// ServerTest is a test outside the simulation.
 type ServerTest struct{ Package, Name string }
 
-// ServerTests has the bugs in parts of a server that the simulation does not run, and for each the
-// test that finds it.
+// ServerTests has the bugs that the simulation need not find, and for each the test that does.
 var ServerTests = map[string]ServerTest{
 	"ReaderOvertakesWrite": {"zebu/server", "TestOrderUnderConcurrency"},
 	"WatchSetAfterRead":    {"zebu/server", "TestWatchesMissNoChange"},

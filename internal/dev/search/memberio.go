@@ -50,14 +50,19 @@ var expectedErrors = []error{
 	zab.ErrOldEpoch, zab.ErrLaterEpoch, zab.ErrAhead, zab.ErrNoHistory, zab.ErrResigned,
 }
 
-// joinsDuringChange is in the text of one more such reason, which zab does not export.
-const joinsDuringChange = "cannot join until the reconfiguration is committed"
+// expectedTexts are in further such reasons, which are not exported.
+var expectedTexts = []string{
+	"cannot join until the reconfiguration is committed",
+	"it has data of another history",
+	"this leader has no data",
+}
 
 func checkReason(err error) error {
 	if slices.ContainsFunc(expectedErrors, func(e error) bool { return errors.Is(err, e) }) {
 		return nil
 	}
-	if err != nil && strings.Contains(err.Error(), joinsDuringChange) {
+	says := func(text string) bool { return strings.Contains(err.Error(), text) }
+	if err != nil && slices.ContainsFunc(expectedTexts, says) {
 		return nil
 	}
 	return fmt.Errorf("notices a protocol error: %w", err)
@@ -152,9 +157,9 @@ func (d *driver) SendNotifications(messages []election.Message) error {
 func (d *driver) checkVote(n *proto.Notification) error {
 	changesHistory := func(w zab.Write) bool { return w.Kind != zab.SaveConfig }
 	switch {
-	case n.State != proto.Looking || n.Zxid == -1:
+	case n.State != proto.Looking || n.Zxid == -1 || n.Recovery.Joins != 0:
 		return nil
-	case d.disk.damaged:
+	case d.disk.damaged && n.Zxid >= 0: // an observer names no history
 		return errors.New("votes although its history is damaged")
 	case slices.ContainsFunc(d.writes, changesHistory):
 		return errors.New("votes while it still writes to its disk")
@@ -166,7 +171,7 @@ func (d *driver) checkVote(n *proto.Notification) error {
 			d.applied(), zxidText(d.replica.Applied()))
 	case !d.disk.committed.voters.has(d.node):
 		return nil // it supports any candidate, and ZAB rejects one that is behind
-	case d.disk.newerThan(n.PeerEpoch, n.Zxid):
+	case d.disk.newerThan(n.PeerEpoch, n.Zxid) && (n.History.Exists || n.PeerEpoch < d.disk.epoch()):
 		return fmt.Errorf("votes for %d, whose history is older than its own", n.Leader)
 	}
 	return nil

@@ -1,10 +1,13 @@
 package search
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
+	"zebu/internal/recovery"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/zab"
 )
 
@@ -138,4 +141,73 @@ func (s *Script) Restart(ids ...proto.ServerID) {
 			s.take(step{kind: stepStart, node: nodeOf(id)})
 		}
 	}
+}
+
+func (s *Script) do(f func(*world, *state) error) {
+	if s.err == nil {
+		s.err = f(s.world, &s.state)
+	}
+}
+
+// Start starts stopped servers in turn, with real elections.
+func (s *Script) Start(ids ...proto.ServerID) {
+	for _, id := range ids {
+		s.do(func(w *world, st *state) error { return w.turnOn(st, nodeOf(id)) })
+	}
+}
+
+// Store changes the tree. Without that, members take a snapshot for empty.
+func (s *Script) Store(leader proto.ServerID) {
+	s.do(func(w *world, st *state) error {
+		return w.feed(st, nodeOf(leader), input{kind: clientData})
+	})
+	s.run(1, 2, 3)
+}
+
+// Wipe destroys the disks of servers.
+func (s *Script) Wipe(ids ...proto.ServerID) {
+	for _, id := range ids {
+		s.take(step{kind: stepWipe, node: nodeOf(id)})
+	}
+}
+
+// ExceedModel announces faults that ZAB does not survive.
+func (s *Script) ExceedModel() { s.state.record.isVoid = true }
+
+// Copy makes a copy of each disk.
+func (s *Script) Copy() {
+	for n := range node(members) {
+		s.world.copies = append(s.world.copies, s.world.server(&s.state, n).disk)
+	}
+}
+
+// Restore gives stopped servers their copies.
+func (s *Script) Restore(ids ...proto.ServerID) {
+	s.ExceedModel()
+	for _, id := range ids {
+		s.world.setDisk(&s.state, nodeOf(id), s.world.copies[nodeOf(id)])
+	}
+}
+
+// Configure edits the files of all servers, which must be stopped. The others are observers.
+func (s *Script) Configure(voters ...proto.ServerID) {
+	set := nodesOf(quorum.NewSet(voters...))
+	s.state.record.configs.all[0].voters = set
+	for n := range node(members) {
+		d := s.world.server(&s.state, n).disk
+		d.committed = configFor(set, allNodes&^set)
+		s.world.setDisk(&s.state, n, d)
+	}
+}
+
+// FollowAdvice takes the only step that is advised.
+func (s *Script) FollowAdvice() {
+	s.ExceedModel()
+	s.do(func(w *world, st *state) error {
+		steps := recovery.Next(w.reports(st))
+		if len(steps) != 1 {
+			return fmt.Errorf("the advice has %d steps", len(steps))
+		}
+		return errors.Join(w.runCommand(st, steps[0]), w.turnOn(st, nodeOf(steps[0].On.ID)))
+	})
 }

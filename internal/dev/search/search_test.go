@@ -76,8 +76,8 @@ func TestEveryOrderIsVisited(t *testing.T) {
 	}
 }
 
-// TestKnownBugsAreListed checks that each known bug of zab, election and membership is found by a
-// search, or that sim/README.md says why not.
+// TestKnownBugsAreListed checks that each known bug of zab, election, membership and eligibility
+// is found by a search or a named test, or that sim/README.md says why not.
 func TestKnownBugsAreListed(t *testing.T) {
 	readme, err := os.ReadFile("../../../sim/README.md")
 	require.NoError(t, err)
@@ -92,10 +92,12 @@ func TestKnownBugsAreListed(t *testing.T) {
 	}
 	inCores := func(e mutant.Edit) bool {
 		return strings.HasPrefix(e.File, "zab/") || strings.HasPrefix(e.File, "election/") ||
-			strings.HasPrefix(e.File, "replica/internal/membership/")
+			strings.HasPrefix(e.File, "replica/internal/membership/") ||
+			strings.HasPrefix(e.File, "replica/internal/eligibility/")
 	}
 	for _, b := range mutant.Bugs {
-		isExplained := strings.Contains(notFound, "`"+b.Name+"`")
+		_, hasTest := mutant.ServerTests[b.Name]
+		isExplained := hasTest || strings.Contains(notFound, "`"+b.Name+"`")
 		if slices.ContainsFunc(b.Edits, inCores) && slices.Contains(found, b.Name) == isExplained {
 			t.Errorf("list %s either in a search, or as not found in sim/README.md", b.Name)
 		}

@@ -22,6 +22,7 @@ type world struct {
 	changes []Change
 	network *network
 	servers *servers
+	copies  []disk // see [Script.Copy]
 	trace   *trace // nil unless steps are being described
 }
 
