@@ -211,10 +211,15 @@ func TestWritesThroughInterruptedRecoveryAreExecutedOnce(t *testing.T) {
 	}
 }
 
+// renewalTime is how long a member may take to report a client's request to the leader. If an
+// election comes first, the next leader renews the session.
+const renewalTime = 150 * time.Millisecond
+
 // idleLockHolders returns a session at each member. They have been silent since before an
 // election, for most of their timeout, so all members know them as idle.
 func (r *writeRun) idleLockHolders() (holders []*faultSession) {
 	holders, r.bystanders = r.bystanders, nil
+	memnet.Sleep(renewalTime)
 	r.leader.loop.do(resignRole)
 	r.findRoles()
 	memnet.Sleep(shortSession * time.Millisecond * 3 / 4)
@@ -247,6 +252,7 @@ func TestSessionsLastForTheirTimeoutThroughFaults(t *testing.T) {
 				for _, c := range holders {
 					c.finish(proto.OpPing)
 				}
+				memnet.Sleep(renewalTime)
 				r.try(f)
 				r.expectExpiry(holders)
 			})
@@ -272,6 +278,7 @@ func TestSessionsSurviveAMissedRenewal(t *testing.T) {
 			for _, c := range holders {
 				c.finish(proto.OpPing)
 			}
+			memnet.Sleep(renewalTime)
 			r.leader.pauseLoop(t)
 			resumeUnaware(loseLinkTo(r.leader))
 			r.follower.loop.do(loseLinkTo(r.leader))
@@ -291,7 +298,6 @@ func TestSessionsKeepALongerTimeoutThroughAnElection(t *testing.T) {
 			c.moveTo(c.server)
 			c.finish(proto.OpPing)
 		}
-		memnet.Sleep(200 * time.Millisecond) // no renewal is pending
 		r.expectExpiry(r.idleLockHolders())
 	})
 }
