@@ -4,7 +4,7 @@
 #
 #	run.sh short           the tests of the short level; see internal/dev/level
 #	run.sh race            those of concurrent code, with the race detector, except the slowest
-#	run.sh race-all        the same, with the slowest
+#	run.sh race-all        the same with the slowest, and ./server at the level all
 #	run.sh rest MODULE...  what the level all adds; of interop, only the tests in ci.txt
 #	run.sh long MODULE...  all of interop and what the level long adds, unless it has a make target
 #
@@ -127,9 +127,14 @@ race | race-all)
   # By default, each process with the race detector sleeps for a second before it exits.
   export ZEBU_TESTS=short CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
   timeout=15m
-  [ "$mode" = race ] || slow_with_race=''
-  go_test -race -p=$(($(getconf _NPROCESSORS_ONLN) + 1)) -skip="$slow_with_race" \
-    $(concurrent_packages)
+  at_once=$(($(getconf _NPROCESSORS_ONLN) + 1))
+  if [ "$mode" = race ]; then
+    go_test -race -p=$at_once -skip="$slow_with_race" $(concurrent_packages)
+  else
+    go_test -race -p=$at_once $(concurrent_packages | grep -vx ./server)
+    ZEBU_TESTS=all timeout=30m
+    go_test -race ./server
+  fi
   ;;
 rest)
   # The first run of a test may download and compile the programs that it starts.
@@ -156,8 +161,8 @@ rest)
 long)
   export ZEBU_TESTS=long
   timeout=60m
-  skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Searches|Storms|EtcdSuite'
-  skip="$skip|KubernetesStorage|KubernetesAPIServer)\$"
+  skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Searches|Disasters|Storms'
+  skip="$skip|EtcdSuite|KubernetesStorage|KubernetesAPIServer)\$"
   compute_beside 'Long|Cases|Rounds|NeedLong'
   go_test -p=2 -skip="$skip" $(packages | grep -E "$later" | grep -vE '/(packages|platforms)$')
   test_further 'Long|Cases|Rounds|NeedLong' $(short_packages | grep -vE "$computing")
