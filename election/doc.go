@@ -23,7 +23,7 @@
 //
 //   - Once every voter has voted for the same candidate, the election ends at once, because no
 //     better vote can come. After its first election, a server does not wait for voters whose
-//     address refuses connections.
+//     address refuses connections. It always drops their votes.
 //   - In ZooKeeper, each notification restarts the current wait. Here, a wait ends as if no
 //     notification had arrived.
 //   - Notifications that arrive during the last wait count like all others. ZooKeeper can lose

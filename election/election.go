@@ -286,7 +286,14 @@ func (e *Election) PeerDown(now proto.Millis, id proto.ServerID) {
 		return
 	}
 	isNew := e.down.Add(id)
-	if !isNew || !e.started || e.state != proto.Looking {
+	if !isNew {
+		return
+	}
+	// A leader that needs this vote would wait for initLimit, if the other voters are ZooKeeper
+	// servers that have missed the election.
+	e.received.remove(id)
+	e.earlyVotes.remove(id)
+	if !e.started || e.state != proto.Looking {
 		return
 	}
 	if restarted := e.checkSuccessor(now); !restarted {

@@ -463,3 +463,15 @@ func TestFirstLeaderMayHaveTheIDZero(t *testing.T) {
 	s.notify(2, proto.Following, Vote{0, 0, 1, 0})
 	assert.Equal(t, proto.Following, s.State(), "state")
 }
+
+// Server 2 hands over and exits. Server 3 is ZooKeeper, which drops votes while it still follows,
+// and joins no leader without a quorum. So server 1 must stay in the election.
+func TestVoteOfStoppedServerElectsNobody(t *testing.T) {
+	s := startServer(t, 1, 2, 3)
+	s.notify(2, proto.Looking, s.Vote())
+	s.PeerDown(1, 2)
+	s.Ready()
+	s.Tick(1 + 2*finalizeWait)
+	assert.Equal(t, proto.Looking, s.State())
+	assert.Contains(t, s.receivers(), proto.ServerID(3))
+}

@@ -94,4 +94,8 @@ func (vs *receivedVotes) get(from proto.ServerID) *receivedVote {
 	return nil
 }
 
+func (vs *receivedVotes) remove(from proto.ServerID) {
+	*vs = slices.DeleteFunc(*vs, func(v receivedVote) bool { return v.from == from })
+}
+
 func (vs *receivedVotes) clear() { *vs = (*vs)[:0] }
