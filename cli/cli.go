@@ -24,6 +24,8 @@ type Options struct {
 	TLS      client.TLSSettings
 	// Dial opens connections. If it is nil, TLS decides how.
 	Dial client.DialFunc
+	// Login, if set, authenticates each connection with SASL.
+	Login client.Login
 	// Identities are added to each session on Server, as addauth does.
 	Identities []Identity
 	// Cancelled, if it is set, is called when the end of the context has closed the session. [Run]

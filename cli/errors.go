@@ -112,6 +112,8 @@ func messageOf(err error, path string) string {
 		return noNode.text
 	case errors.As(err, &lost):
 		return fmt.Sprintf("KeeperErrorCode = ConnectionLoss for %s (%v)", path, lost)
+	case errors.As(err, new(*client.LoginError)):
+		return fmt.Sprintf("KeeperErrorCode = AuthFailed for %s (%v)", path, err)
 	case !errors.As(err, &code):
 		return err.Error()
 	case code == proto.ErrReconfigInProgress:
@@ -161,6 +163,8 @@ type failure struct {
 	Hint    string `json:"hint,omitempty"`
 }
 
+const saslHint = "For SASL credentials, see docs/reference/shell.md#sasl."
+
 // hints say how to solve an error. %s stands for the path.
 var hints = map[proto.ErrCode]string{
 	proto.ErrNotEmpty:   "Use deleteall %s to delete it with all nodes below it.",
@@ -183,6 +187,7 @@ var hints = map[proto.ErrCode]string{
 	proto.ErrNotReadOnly:      "The server has no quorum and only accepts reads.",
 	proto.ErrSessionExpired: "Its ephemeral nodes and watches were removed. The next " +
 		"command opens a new session.",
+	proto.ErrSessionClosedRequireSASL: saslHint,
 }
 
 // describe returns the failure to print for err, with a hint if there is one.
@@ -208,6 +213,8 @@ func describe(err error) failure {
 		if lost.Lost {
 			f.Hint = "A write may have been executed. Check this before you repeat it."
 		}
+	case errors.As(err, new(*client.LoginError)):
+		f.Code, f.Hint = proto.ErrAuthFailed.String(), saslHint
 	case errors.Is(err, errNotConnected):
 		f.Message = "Not connected"
 		f.Hint = "Use connect to open a session."

@@ -15,6 +15,12 @@ type flag struct {
 // outputFlag is accepted by every command.
 var outputFlag = flag{"o", "json|text", "output format"}
 
+// shellFlags belong to 'zebu cli' itself, and not to a command.
+var shellFlags = []string{
+	"server", "auth", "timeout", "read-only", "waitforconnection", "cacert", "cert", "key",
+	"config", "client-configuration",
+}
+
 func (c *command) lookupFlag(name string) *flag {
 	for i := range c.flags {
 		if c.flags[i].name == name {
@@ -42,6 +48,10 @@ func parseFlags(c *command, words []string) (map[string]string, []string, error)
 		names, value, given := strings.Cut(strings.TrimPrefix(w[1:], "-"), "=")
 		if names == "" {
 			return nil, nil, c.unknownFlag(w)
+		}
+		if slices.Contains(shellFlags, names) && c.lookupFlag(names) == nil {
+			return nil, nil, &usageError{"Unrecognized option: " + w + "\nPut it before the " +
+				"command: zebu cli --" + names + " … " + c.name + " …"}
 		}
 		for names != "" {
 			f, rest := c.match(names)

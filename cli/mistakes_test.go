@@ -22,6 +22,7 @@ func TestParentsDryRunsAndStrayArguments(t *testing.T) {
 		{"delete -n -v 7 /x/y/z", "version", ExitConflict},
 		{"deleteall /x /app", "Usage: deleteall", ExitUsage},
 		{"get /x /app", "Usage: get", ExitUsage},
+		{"ls / --server zk1", "before the command: zebu cli --server", ExitUsage},
 		{"printwatches yes", "Usage: printwatches", ExitUsage},
 		{"get --output table /x/y/z", "data\n", 0},
 	} {

@@ -84,6 +84,7 @@ func (s *shell) open(server string) (*client.Client, error) {
 		ReadOnly:         s.o.ReadOnly,
 		MaxFrame:         s.o.MaxFrame,
 		Dial:             s.o.Dial,
+		Login:            s.o.Login,
 	})
 }
 
@@ -195,6 +196,8 @@ func eventText(e client.Event) string {
 		state = "Expired"
 	case client.Closed:
 		state = "Closed"
+	case client.AuthFailed:
+		state = "AuthFailed"
 	}
 	if e.Path != "" {
 		kind, path = eventName(e.Type), e.Path

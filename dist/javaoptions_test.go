@@ -72,7 +72,7 @@ func TestJavaFindsTheServerInOddCommandLines(t *testing.T) {
 func TestShellNamesWhatItDoesNotFollow(t *testing.T) {
 	b := install(t, "")
 	b.write(t, filepath.Join(b.bin, "zebu"), checkingZebu)
-	b.write(t, filepath.Join(b.dir, "client"), `Client { a.Module required username="a"; };`)
+	b.write(t, filepath.Join(b.dir, "client"), `Client { a.Module required name="a"; };`)
 	b.write(t, filepath.Join(b.dir, "server"), `Server { a.Module required user_a="b"; };`)
 	const jaas = "-Djava.security.auth.login.config="
 	for script, wanted := range map[string]string{

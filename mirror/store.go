@@ -26,6 +26,8 @@ type Location struct {
 	TLS      *TLS // nil for plain text
 	// Dial opens the connections to ZooKeeper. If it is nil, TLS decides how.
 	Dial client.DialFunc
+	// Login, if set, authenticates the connections to ZooKeeper with SASL.
+	Login client.Login
 	// Conn is an open connection to etcd. It replaces Servers, User and TLS.
 	Conn *grpc.ClientConn
 }

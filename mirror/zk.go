@@ -40,6 +40,7 @@ type zkStore struct {
 	reconnectTimeout time.Duration
 	auths            []Auth
 	dial             client.DialFunc // nil for plain text
+	login            client.Login    // nil without SASL
 	batch            int             // largest size of a transaction in bytes; write lowers it
 	guarded          bool            // changes fail if the node is not as it was compared
 
@@ -59,6 +60,7 @@ func openZK(
 		root:             l.Root,
 		reconnectTimeout: reconnectTimeout,
 		auths:            auths,
+		login:            l.Login,
 		batch:            batchBytes,
 	}
 	z.dial = l.Dial
@@ -84,6 +86,7 @@ func (z *zkStore) connect(ctx context.Context) (*client.Client, error) {
 		Servers:          z.servers,
 		ReconnectTimeout: z.reconnectTimeout,
 		Dial:             z.dial,
+		Login:            z.login,
 	})
 	if err != nil {
 		return nil, err

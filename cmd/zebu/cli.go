@@ -38,7 +38,7 @@ Flags have one dash or two, and come before the command:
   -waitforconnection             wait for the connection before the first command, up to the timeout
   -cacert FILE                   use TLS, and trust the CA certificates in FILE (default: the system's)
   -cert FILE, -key FILE          client certificate and its private key; both can be in one file
-  -client-configuration FILE     read properties of ZooKeeper's client: jute.maxbuffer, and those for TLS
+  -client-configuration FILE     read properties of ZooKeeper's client: jute.maxbuffer, TLS and SASL
   -config FILE                   use the address and the certificates in a server's zoo.cfg
   -o, --output text|json         output format; every command also accepts -o
   -zkcli                         use zkCli's messages and exit codes (dist/zkCli.sh sets this)
@@ -46,6 +46,8 @@ Flags have one dash or two, and come before the command:
 ZEBU_SERVER, ZEBU_AUTH, ZEBU_CACERT, ZEBU_CERT and ZEBU_KEY stand for their flags.
 CLIENT_JVMFLAGS and JVMFLAGS can contain the properties of ZooKeeper's client for
 TLS, such as -Dzookeeper.client.secure=true. FILE can be in PEM, PKCS#12 or JKS format.
+With -Djava.security.auth.login.config=FILE, the shell authenticates with SASL, using
+the section Client of that JAAS file.
 
 The environment variable ZEBU_HISTORY sets the history file. If it is empty, no
 history is saved.
@@ -225,6 +227,11 @@ func nameShellServer(ctx context.Context, o *cli.Options, server connect.Options
 	}
 	for _, a := range auths {
 		o.Identities = append(o.Identities, cli.Identity(a))
+	}
+	var warnings []string
+	o.Login, warnings = connect.Login(o.TLS.Properties)
+	for _, text := range warnings {
+		fmt.Fprintln(o.Err, "zebu: warning:", terminal.Line(text))
 	}
 	switch {
 	case strings.Contains(o.Server, "://"):

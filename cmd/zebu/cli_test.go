@@ -21,8 +21,6 @@ func TestCLIFlags(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "client.cfg")
 	require.NoError(t, os.WriteFile(file, []byte("# of ZooKeeper's client\njute.maxbuffer = 0x100000\nzookeeper.request.timeout=5\n"), 0o644))
 	properties := map[string]string{"jute.maxbuffer": "0x100000", "zookeeper.request.timeout": "5"}
-	sasl := filepath.Join(t.TempDir(), "sasl.cfg")
-	require.NoError(t, os.WriteFile(sasl, []byte("zookeeper.sasl.clientconfig=Client\n"), 0o644))
 	for _, c := range []struct {
 		args string
 		want cli.Options
@@ -35,7 +33,6 @@ func TestCLIFlags(t *testing.T) {
 		{args: "-client-configuration " + file, want: cli.Options{MaxFrame: 1 << 20, TLS: client.TLSSettings{Properties: properties}}},
 		{args: "-cacert a -cert=b --key c", want: cli.Options{TLS: client.TLSSettings{CACert: "a", Cert: "b", Key: "c"}}},
 		{args: "-- -x", want: cli.Options{Command: []string{"-x"}}},
-		{args: "-client-configuration " + sasl, err: "SASL"},
 		{args: "-client-configuration /none/such", err: "no such file"},
 		{args: "-server", err: "needs a value"},
 		{args: "-timeout soon", err: "expected milliseconds"},

@@ -5,8 +5,6 @@ import (
 	"io"
 	"os"
 
-	"zebu/conf"
-	"zebu/internal/access/jaas"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/javaopt"
 )
@@ -21,10 +19,6 @@ func checkClientOptions(w io.Writer) error {
 			return exit.With(exit.Unexpected, err)
 		}
 		fmt.Fprintln(w, "zebu: warning:", err)
-	}
-	if file := jaas.ClientFile(conf.ClientProperties(os.Getenv)); file != "" {
-		fmt.Fprintf(w, "zebu: warning: the shell does not support SASL, so it does not log in "+
-			"with %s; use addauth digest or a certificate\n", file)
 	}
 	return nil
 }

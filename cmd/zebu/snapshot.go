@@ -14,7 +14,7 @@ import (
 func newSnapshotCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "snapshot",
-		Short: "Print, check and compare snapshots",
+		Short: "Inspect snapshot files (to take one, use 'zebu backup')",
 		Long: `Print, check and compare the snapshots of zebu and of Apache ZooKeeper. Snapshots
 are the files snapshot.<zxid> in version-2 of the dataDir, with .gz or .snappy at
 the end if they are compressed. The commands only read files, so the server may be

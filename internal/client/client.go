@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"zebu/proto"
@@ -29,21 +30,26 @@ type Options struct {
 	MaxFrame int
 	// Dial opens connections. The default is plain TCP. [TLS.Dialer] returns one for TLS.
 	Dial DialFunc
+	// Login, if set, authenticates each connection.
+	Login Login
 }
 
 // State is the state of a session, as in ZooKeeper.States.
 type State int32
 
-// States of a session. Closed and Expired are final.
+// States of a session. Expired and those after it are final.
 const (
 	Connecting State = iota
 	Connected
 	ConnectedReadOnly
 	Expired
 	Closed
+	AuthFailed // the first login has failed
 )
 
-var stateNames = [...]string{"CONNECTING", "CONNECTED", "CONNECTEDREADONLY", "EXPIRED", "CLOSED"}
+var stateNames = [...]string{
+	"CONNECTING", "CONNECTED", "CONNECTEDREADONLY", "EXPIRED", "CLOSED", "AUTH_FAILED",
+}
 
 // String returns the name that ZooKeeper's shell shows in its prompt.
 func (s State) String() string { return stateNames[s] }
@@ -108,6 +114,8 @@ type session struct {
 	events   chan Event
 	stop     context.CancelFunc
 	done     chan struct{} // closed when run has ended
+
+	lacks34 atomic.Bool // checkMode has found no member that runs ZooKeeper 3.4
 
 	mu       sync.Mutex
 	state    State
@@ -207,8 +215,8 @@ func (s *session) Connected(ctx context.Context) error {
 		switch state {
 		case Connected, ConnectedReadOnly:
 			return nil
-		case Expired, Closed:
-			return finalError(state)
+		case Expired, Closed, AuthFailed:
+			return s.finalError()
 		}
 		select {
 		case <-changed:
@@ -268,9 +276,14 @@ func (s *session) Close(ctx context.Context) error {
 	return err
 }
 
-func finalError(s State) error {
-	if s == Expired {
+func (s *session) finalError() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch s.state {
+	case Expired:
 		return proto.ErrSessionExpired
+	case AuthFailed:
+		return s.connErr
 	}
 	return ErrClosed
 }
@@ -376,7 +389,7 @@ func (s *session) send(ctx context.Context, r *request) ([]byte, proto.Zxid, err
 		select {
 		case s.requests <- r:
 		case <-s.done:
-			return nil, 0, finalError(s.State())
+			return nil, 0, s.finalError()
 		case <-ctx.Done():
 			return nil, 0, s.contextError(ctx)
 		}

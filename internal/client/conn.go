@@ -42,7 +42,7 @@ func (s *session) run(ctx context.Context) {
 	defer close(s.events)
 	var xid int32
 	pause := firstPause
-	since := time.Now()
+	since, wasOpen := time.Now(), false
 	for next := 0; ctx.Err() == nil; next++ {
 		addr := s.servers[next%len(s.servers)]
 		err := s.connect(ctx, addr, &xid)
@@ -55,7 +55,7 @@ func (s *session) run(ctx context.Context) {
 		}
 		if s.State() != Connecting { // the connection was open
 			s.setState(ctx, Connecting)
-			pause, since = firstPause, time.Now()
+			pause, since, wasOpen = firstPause, time.Now(), true
 			next-- // try the same server first
 			s.setConnError(addr, err)
 			if s.isClosing() || !sleep.For(ctx, firstPause) {
@@ -64,13 +64,17 @@ func (s *session) run(ctx context.Context) {
 			continue
 		}
 		s.setConnError(addr, err)
+		if !wasOpen && errors.As(err, new(*LoginError)) {
+			s.setState(ctx, AuthFailed)
+			return
+		}
 		if (next+1)%len(s.servers) != 0 {
 			continue
 		}
-		if next+1 == len(s.servers) && s.SessionID() == 0 {
+		if next+1 == len(s.servers) && !wasOpen {
 			close(s.failed)
 		}
-		if s.SessionID() == 0 || time.Since(since) > s.o.ReconnectTimeout {
+		if !wasOpen || time.Since(since) > s.o.ReconnectTimeout {
 			s.failPending()
 		}
 		if !sleep.For(ctx, pause) {
@@ -154,6 +158,9 @@ func (s *session) connect(ctx context.Context, addr string, xid *int32) error {
 	if err != nil {
 		return err
 	}
+	if err := c.logIn(ctx, addr, limit); err != nil {
+		return err
+	}
 	restore := c.restoreRequests()
 	s.setServer(addr)
 	writer := make(chan error, 1)
@@ -191,7 +198,7 @@ type conn struct {
 	s       *session
 	nc      net.Conn
 	in      *bufio.Reader
-	xid     *int32 // last xid; only the writer uses it
+	xid     *int32 // last xid; after the login, only the writer uses it
 	closing chan struct{}
 
 	mu      sync.Mutex
@@ -341,13 +348,14 @@ func (c *conn) pingInterval() time.Duration {
 	return c.s.timeout / 3
 }
 
+func (c *conn) nextXid() int32 {
+	*c.xid = max(*c.xid+1, 1) // it can overflow
+	return *c.xid
+}
+
 // writeRequest writes r and adds it to the requests that wait for a reply.
 func (c *conn) writeRequest(out *bufio.Writer, r *request) error {
-	*c.xid++
-	if *c.xid <= 0 {
-		*c.xid = 1
-	}
-	w := pendingRequest{*c.xid, r}
+	w := pendingRequest{c.nextXid(), r}
 	c.mu.Lock()
 	if r.op == proto.OpAuth {
 		w.xid = proto.XidAuth

@@ -318,3 +318,36 @@ func TestSessionEndsWithConnectionDuringClose(t *testing.T) {
 		assert.NoError(t, c.Close(ctx))
 	})
 }
+
+// TestLoginComesFirst also checks that Create sends no create2, which ZooKeeper 3.4 lacks.
+func TestLoginComesFirst(t *testing.T) {
+	o := Options{Login: func(_ context.Context, _ string, send Exchange) error {
+		_, err := send(nil)
+		return err
+	}}
+	logIn := func(f *fake, result proto.ErrCode) *fake {
+		f.accept(60_000)
+		h := f.request()
+		require.Equal(t, proto.OpSASL, h.Op)
+		f.reply(proto.ReplyHeader{Xid: h.Xid, Err: result}, proto.AppendBuf(nil, nil))
+		return f
+	}
+	c, ends := newPipeClient(t, o)
+	create := func(ctx context.Context) error {
+		_, _, err := c.Create(ctx, Create{Path: "/a"})
+		return err
+	}
+	for range 2 {
+		done := inBackground(create)
+		f := logIn(<-ends, proto.OK)
+		assert.Equal(t, proto.OpCreate, f.request().Op)
+		f.Close()
+		<-done
+		logIn(<-ends, proto.ErrAuthFailed) // an established session tries again
+	}
+
+	c, ends = newPipeClient(t, o)
+	logIn(<-ends, proto.ErrAuthFailed)
+	assert.ErrorIs(t, create(t.Context()), proto.ErrAuthFailed)
+	assert.Equal(t, AuthFailed, c.State())
+}

@@ -26,6 +26,9 @@ type Op struct {
 func (c *Client) Multi(ctx context.Context, ops []Op) error {
 	var body []byte
 	for _, o := range ops {
+		if err := c.checkMode(ctx, o.Mode); err != nil {
+			return err
+		}
 		h := proto.MultiHeader{Op: o.Op, Err: -1}
 		switch {
 		case o.Mode == proto.Container:

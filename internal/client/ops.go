@@ -53,8 +53,9 @@ type Create struct {
 	TTL  int64
 }
 
-// Create creates a node and returns its path and metadata. In a sequential mode the server adds a
-// number to the path.
+// Create creates a node and returns its path. In a sequential mode the server adds a number to the
+// path. Only container and TTL nodes come with metadata: create2 would break a member that runs
+// ZooKeeper 3.4.
 func (c *Client) Create(ctx context.Context, n Create) (string, proto.Stat, error) {
 	check, path := n.Path, c.serverPath(n.Path)
 	if n.Mode.Sequential() {
@@ -64,7 +65,10 @@ func (c *Client) Create(ctx context.Context, n Create) (string, proto.Stat, erro
 	if err := CheckPath(check); err != nil {
 		return "", proto.Stat{}, err
 	}
-	r := &request{op: proto.OpCreate2}
+	if err := c.checkMode(ctx, n.Mode); err != nil {
+		return "", proto.Stat{}, err
+	}
+	r := &request{op: proto.OpCreate}
 	var in appender = &proto.CreateRequest{Path: path, Data: n.Data, ACL: n.ACL, Flags: n.Mode}
 	switch {
 	case n.Mode == proto.Container:
@@ -78,6 +82,11 @@ func (c *Client) Create(ctx context.Context, n Create) (string, proto.Stat, erro
 			Flags: n.Mode,
 			TTL:   n.TTL,
 		}
+	}
+	if r.op == proto.OpCreate {
+		var out proto.PathRequest // the response has only a path too
+		err := c.do(ctx, r, in, &out)
+		return stripChroot(c.root, out.Path), proto.Stat{}, err
 	}
 	var out proto.Create2Response
 	if err := c.do(ctx, r, in, &out); err != nil {

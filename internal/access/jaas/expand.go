@@ -49,6 +49,10 @@ func property(c *conf.Config, name string) (string, bool) {
 	if value, ok := c.Property(name); ok && name != "/" {
 		return value, true
 	}
+	return javaProperty(name)
+}
+
+func javaProperty(name string) (string, bool) {
 	switch name {
 	case "/", "file.separator":
 		return string(os.PathSeparator), true

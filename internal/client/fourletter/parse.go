@@ -74,6 +74,13 @@ func ParseSummary(answer string) (Summary, error) {
 	return s, nil
 }
 
+// IsBefore reports whether version is that of a ZooKeeper before 3.minor.patch.
+func IsBefore(version string, minor, patch int) bool {
+	var m, p int
+	_, err := fmt.Sscanf(version, "3.%d.%d", &m, &p)
+	return err == nil && (m < minor || (m == minor && p < patch))
+}
+
 func parseZxid(text string) (proto.Zxid, error) {
 	z, err := strconv.ParseUint(text, 0, 64)
 	return proto.Zxid(z), err

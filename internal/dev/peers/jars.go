@@ -14,6 +14,9 @@ import (
 //go:embed apache/pom.xml
 var pom []byte
 
+//go:embed apache/old.xml
+var oldPom string
+
 //go:embed curator/pom.xml
 var curatorPom []byte
 

@@ -5,6 +5,7 @@ package peers
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -48,6 +49,20 @@ func Apache39(ctx context.Context) (*Java, error) {
 		classPath: ClassPath(jars),
 		Options:   smallVM,
 	}, nil
+}
+
+// OldReleases are the releases before 3.8 that zebu is tested with.
+var OldReleases = []string{"3.4.6", "3.4.14", "3.5.9", "3.6.4", "3.7.2"}
+
+// OldApache returns a release of Apache ZooKeeper before 3.8.
+func OldApache(ctx context.Context, version string) (*Java, error) {
+	what, name := "Apache ZooKeeper "+version, "apache-"+version
+	java, err := lookPath("java", what, "default-jdk-headless")
+	if err != nil {
+		return nil, err
+	}
+	jars, err := fetchJars(ctx, what, name, fmt.Appendf(nil, oldPom, version))
+	return &Java{name: name, java: java, classPath: ClassPath(jars), Options: smallVM}, err
 }
 
 // debianJars are the jars that a 3.8 server needs, from Debian's packages zookeeper and

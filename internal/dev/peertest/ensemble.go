@@ -360,6 +360,10 @@ func (e *Ensemble) dump(m *Member) (all map[string]string) {
 		e.T.Fatalf("member %v: %v", m, err)
 	}
 	delete(all, "/zookeeper/config")
+	is34 := func(m *Member) bool { return strings.HasPrefix(m.Factory.Name(), "apache-3.4.") }
+	if slices.ContainsFunc(e.Members, is34) {
+		delete(all, "/zookeeper") // 3.4 does not create that child
+	}
 	return all
 }
 

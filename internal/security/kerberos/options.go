@@ -17,7 +17,7 @@ type Options struct {
 }
 
 // ignoredOptions are the options of Krb5LoginModule without effect: this package never asks for a
-// password, and has no ticket cache.
+// password, and only [UserTickets] reads a ticket cache.
 var ignoredOptions = []string{
 	"clearPass", "debug", "doNotPrompt", "isInitiator", "refreshKrb5Config", "renewTGT", "storeKey",
 	"storePass", "ticketCache", "tryFirstPass", "useFirstPass", "useTicketCache",

@@ -231,7 +231,7 @@ func (s *search) chooseEnsemble(ctx context.Context) {
 	var group sync.WaitGroup
 	for _, c := range s.contacts {
 		if c.err == nil && c.roster == nil && c.Client != "" && !s.only {
-			group.Go(func() { c.roster = s.readRoster(ctx, c.Client, s.Auth) })
+			group.Go(func() { c.roster = s.readRoster(ctx, c.Client, s.Auth, s.Login) })
 		}
 	}
 	group.Wait()

@@ -135,7 +135,7 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 	p := s.probeOnce(c, addr, func() probe { return s.probeClientPort(ctx, addr) })
 	doubtful := guessed || c.nearby || c.isAlias
 	if p.err == nil && p.roster == nil && doubtful {
-		p.roster = s.readRoster(ctx, addr, nil)
+		p.roster = s.readRoster(ctx, addr, nil, nil)
 	}
 	if p.err != nil {
 		c.Failure = FailureReason(p.err, s.Timeout)

@@ -65,7 +65,17 @@ func (o *Options) Target() (t *Target, err error) {
 	if err := t.setCredentials(o); err != nil {
 		return nil, err
 	}
-	if err := t.setTLS(o); err != nil {
+	settings := o.TLS
+	settings.Properties = conf.ClientProperties(os.Getenv)
+	if o.Properties != "" {
+		more, err := conf.ReadProperties(o.Properties)
+		if err != nil {
+			return nil, fmt.Errorf("--client-configuration: %w", err)
+		}
+		maps.Copy(settings.Properties, more)
+	}
+	t.Login, t.Warnings = Login(settings.Properties)
+	if err := t.setTLS(o, settings); err != nil {
 		return nil, err
 	}
 	t.Local = len(t.names) == 0 && !o.OnlyCredentials
@@ -114,16 +124,7 @@ func (t *Target) setCredentials(o *Options) (err error) {
 
 // setTLS loads the certificates if the flags, the variables, the properties of ZooKeeper's client
 // or an https:// address ask for TLS.
-func (t *Target) setTLS(o *Options) (err error) {
-	settings := o.TLS
-	settings.Properties = conf.ClientProperties(os.Getenv)
-	if o.Properties != "" {
-		more, err := conf.ReadProperties(o.Properties)
-		if err != nil {
-			return fmt.Errorf("--client-configuration: %w", err)
-		}
-		maps.Copy(settings.Properties, more)
-	}
+func (t *Target) setTLS(o *Options, settings client.TLSSettings) (err error) {
 	if t.dialTLS, err = settings.Dialer(); err != nil {
 		return err
 	}

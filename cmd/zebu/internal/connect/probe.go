@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/client/roster"
 	"zebu/internal/incident"
@@ -88,8 +89,10 @@ func (t *Target) probeClientPort(ctx context.Context, addr string) (p probe) {
 
 // readRoster reads /zookeeper/config in a session. It is for servers that answer only srvr, and
 // returns nil if that fails. The session's id says which member the server is.
-func (t *Target) readRoster(ctx context.Context, addr string, auths []Auth) *roster.Roster {
-	session, err := t.openSession(ctx, addr, auths)
+func (t *Target) readRoster(
+	ctx context.Context, addr string, auths []Auth, login client.Login,
+) *roster.Roster {
+	session, err := t.openSession(ctx, addr, auths, login)
 	if err != nil {
 		return nil
 	}

@@ -36,6 +36,7 @@ type Target struct {
 	Dial     client.DialFunc // connects to client ports
 	Timeout  time.Duration   // limits each question to a server
 	Auth     []Auth          // identities for sessions
+	Login    client.Login    // SASL for sessions, or nil
 	EtcdUser string          // USER:PASSWORD, or ""
 	TLS      client.TLSFiles
 	Local    bool   // the user has named no server, so this is that of the machine
@@ -147,7 +148,7 @@ var errNotMember = errors.New("it is not known to be a member of the ensemble")
 // Connect opens a session with the user's identities on one of the servers. It accepts a server
 // without a quorum. Addresses that [Target.Find] has not returned are left out.
 func (t *Target) Connect(ctx context.Context, addrs ...string) (*client.Client, error) {
-	if len(t.Auth) > 0 {
+	if len(t.Auth) > 0 || t.Login != nil {
 		addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr string) bool {
 			_, trusted := t.trusted.Load(addr)
 			return !trusted
@@ -156,13 +157,14 @@ func (t *Target) Connect(ctx context.Context, addrs ...string) (*client.Client, 
 	if len(addrs) == 0 {
 		return nil, errNotMember
 	}
-	return t.openSession(ctx, strings.Join(addrs, ","), t.Auth)
+	return t.openSession(ctx, strings.Join(addrs, ","), t.Auth, t.Login)
 }
 
 func (t *Target) openSession(
-	ctx context.Context, servers string, auths []Auth,
+	ctx context.Context, servers string, auths []Auth, login client.Login,
 ) (*client.Client, error) {
-	session, err := client.New(client.Options{Servers: servers, Dial: t.Dial, ReadOnly: true})
+	o := client.Options{Servers: servers, Dial: t.Dial, Login: login, ReadOnly: true}
+	session, err := client.New(o)
 	if err != nil {
 		return nil, err
 	}

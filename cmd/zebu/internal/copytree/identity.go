@@ -52,14 +52,15 @@ func wholePath(path string, t *connect.Target) (string, error) {
 	return whole, nil
 }
 
-// sharedCredentials returns the credentials that every command has. For etcd, it stores them in the
-// location. If the user has asked for TLS, an address without TLS gets none.
+// sharedCredentials returns the credentials that every command has. It stores those for etcd and
+// SASL in the location. If the user has asked for TLS, an address without TLS gets none.
 func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Auth) {
 	switch {
 	case t.WantsTLS() && l.TLS == nil:
 	case l.Etcd && l.User == "":
 		l.User, l.Password, _ = strings.Cut(t.EtcdUser, ":")
 	case !l.Etcd:
+		l.Login = t.Login
 		for _, a := range t.Auth {
 			auths = append(auths, mirror.Auth(a))
 		}

@@ -27,6 +27,7 @@ type Collector struct {
 	Dial     client.DialFunc
 	Timeout  time.Duration // limits each request
 	Auth     []connect.Auth
+	Login    client.Login
 	MaxNodes int             // 0 skips the tree
 	Progress func(nodes int) // called while the tree is read
 	// Production makes warnings of the rows of the checklist. Otherwise they are notes, because
@@ -93,7 +94,7 @@ func (c *Collector) collectServer(ctx context.Context, s *Server) {
 	if err == nil && len(text) > 0 {
 		s.members, err = quorum.ParseConfig(string(text))
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, proto.ErrNoNode) { // ZooKeeper 3.4 has none
 		s.failures["/zookeeper/config"] = err
 	}
 }
@@ -111,7 +112,8 @@ func (c *Collector) ask(ctx context.Context, s *Server, word string) string {
 }
 
 func (c *Collector) connect(ctx context.Context, addr string) (*client.Client, error) {
-	session, err := client.New(client.Options{Servers: addr, Dial: c.Dial, ReadOnly: true})
+	o := client.Options{Servers: addr, Dial: c.Dial, Login: c.Login, ReadOnly: true}
+	session, err := client.New(o)
 	if err != nil {
 		return nil, err
 	}

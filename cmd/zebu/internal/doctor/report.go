@@ -49,7 +49,7 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 		state.Unfit, state.HasSettings = checklist.Unfit(own), true
 	}
 	state.Production = c.Production
-	c.Dial, c.Timeout, c.Auth = t.Dial, t.Timeout, t.Auth
+	c.Dial, c.Timeout, c.Auth, c.Login = t.Dial, t.Timeout, t.Auth, t.Login
 	c.Collect(ctx, state)
 	r := &Report{Servers: ensemble.Servers, Nodes: state.Nodes(), Findings: Check(state)}
 	if len(state.Servers) > 0 {
