@@ -104,7 +104,7 @@ func TestBitnamiZooKeeperGrows(t *testing.T) {
 	r := newRelease(t, zooKeeperChart13(), 1)
 	r.apply()
 	r.writeData()
-	for _, replicas := range []int{2, 3} {
+	for _, replicas := range []int{3, 4} {
 		r.upgrade(replicas)
 		r.awaitData()
 	}
@@ -133,6 +133,7 @@ func TestBitnamiZooKeeperWithSecurity(t *testing.T) {
 	for _, pod := range r.pods {
 		pod.await("sh", "-c", isServing)
 	}
+	r.pods[0].await("zkCli.sh", "ls", "/")
 	r.upgrade(3)
 	r.extraEnv = append(r.extraEnv, "ZOO_CFG_sessionRequireClientSASLAuth=false")
 	r.upgrade(3)

@@ -145,7 +145,8 @@ func (z *zooKeeper) readBitnamiUsers() {
 		// server 1. A setting also holds if that start is interrupted.
 		z.set(auth, requireSASL, "true")
 		z.addSection("Server", z.users(auth, "ZOO_SERVER_USERS", "ZOO_SERVER_PASSWORDS"))
-		z.ignore(clientAuthVariables, "zebu's shell does not use SASL")
+		z.get("ZOO_CLIENT_USER") // the commands read these two
+		z.get("ZOO_CLIENT_PASSWORD")
 	} else if given && !anonymous {
 		z.failf("ALLOW_ANONYMOUS_LOGIN is off, so %s must be yes", auth)
 	}

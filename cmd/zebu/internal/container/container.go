@@ -30,6 +30,8 @@ type container struct {
 	startsServer bool
 	isRunScript  bool // the command is run.sh of Bitnami's ZooKeeper image
 	isEtcdPod    bool // the container belongs to Bitnami's etcd chart
+	// mayChangeUser says that root runs the default command of an image.
+	mayChangeUser bool
 }
 
 // Run prepares the container for a command, and replaces the process by that command. It writes
@@ -43,6 +45,7 @@ func Run(ctx context.Context, args []string, out io.Writer) error {
 }
 
 func (c *container) run(ctx context.Context, args []string) error {
+	c.mayChangeUser = os.Geteuid() == 0 && args[0] == "zkServer.sh"
 	switch program := filepath.Base(args[0]); {
 	case strings.HasPrefix(args[0], scriptsDir): // it calls the entry point itself
 	case program == "etcd":
@@ -51,14 +54,21 @@ func (c *container) run(ctx context.Context, args []string) error {
 		return c.runEtcd(ctx, append([]string{"etcd"}, args[2:]...))
 	case program == "zebu" && slices.Contains(args, "server"):
 		c.warnOfUnread("'zebu server' reads only its arguments. The default command reads it")
-	case program == "zebu", program == "etcdctl", program == "zkCli.sh":
+	case program == "zebu":
+		if err := c.prepareCommand(args); err != nil {
+			return err
+		}
+	case program == "etcdctl", program == "zkCli.sh":
 	case program == "zkServer.sh" && slices.Contains(args, "start-foreground") && c.wantsEtcd():
 		return c.runEtcd(ctx, []string{"etcd"})
 	default:
 		c.readScripts(args...)
 		c.startsServer = slices.Contains(args, "start-foreground") || slices.Contains(args, "start")
-		if err := c.prepareZooKeeper(os.Geteuid() == 0 && args[0] == "zkServer.sh"); err != nil {
+		if err := c.prepareZooKeeper(c.mayChangeUser); err != nil {
 			return err
+		}
+		if c.isRunScript {
+			c.awaitFirstPod(ctx, c.config())
 		}
 	}
 	if ctx.Err() != nil {

@@ -95,6 +95,8 @@ func TestTranslation(t *testing.T) {
 		{"ZOO_PORT=2182", nil, ";2181|ZOO_PORT has no effect|!2182"},
 		{"ZOO_PORT=2182|ZOO_SERVERS=server.1=a:1:2;3 server.2=b:1:2;3", nil, "!2182"},
 		{"ZOO_PORT=2182|ZOO_SERVERS=server.1=a:1:2 server.2=b:1:2", nil, "clientPort=2182"},
+		{"ZOO_SERVERS=server.1=a:1:2 server.2=b:1:2", nil, "clientPort=2181|ruok"},
+		{bitnamiUsers + "|ZOO_CLIENT_USER=a|ZOO_CLIENT_PASSWORD=x", nil, "!warning"},
 		{"KAFKA_OPTS=-Dzookeeper.admin.enableServer=false", nil, "!enableServer=true"},
 		{"ZOO_MY_ID=1|ZOO_RECONFIG_ENABLED=true", nil, "reconfigEnabled=true|!127.0.0.1|!mntr"},
 		{"ZOO_CFG_snapCount_FILE=$/n", []string{"/n=7"}, "snapCount=7|!FILE"},

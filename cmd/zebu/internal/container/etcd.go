@@ -3,11 +3,14 @@ package container
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"zebu/internal/etcd/etcdflags"
 )
 
 var (
@@ -79,6 +82,12 @@ func (c *container) runEtcd(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	hasVariables := c.isEtcdPod || password != "" || c.isGiven("ALLOW_NONE_AUTHENTICATION")
+	if c.mayChangeUser && (hasVariables || exists(c.path("/bitnami/etcd"))) {
+		if err := c.becomeEtcdUser(args[1:]); err != nil {
+			return err
+		}
+	}
 	if c.isEtcdPod {
 		if err := c.admitPod(ctx, args[1:], password); err != nil || ctx.Err() != nil {
 			return err
@@ -91,6 +100,20 @@ func (c *container) runEtcd(ctx context.Context, args []string) error {
 		}
 	}
 	return execute(args, c.environ())
+}
+
+// becomeEtcdUser gives the data to the user of Bitnami's image, and becomes that user.
+func (c *container) becomeEtcdUser(args []string) error {
+	var dirs []string
+	if flags, err := etcdflags.Parse(args, c.environ()); err == nil { // or the server reports it
+		dirs = slices.Compact([]string{flags.DataDir, cmp.Or(flags.WALDir, flags.DataDir)})
+	}
+	for _, dir := range dirs {
+		if err := os.MkdirAll(dir, 0o750); err != nil { // the user is in root's group
+			return err
+		}
+	}
+	return errors.Join(giveTo(bitnamiUser, dirs), become(bitnamiUser))
 }
 
 // prepareEtcd translates the variables of Bitnami's image to those of etcd. It returns the password

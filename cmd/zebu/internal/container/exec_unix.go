@@ -24,7 +24,11 @@ func execute(args, environ []string) error {
 
 // become changes the user of the process.
 func become(u user) error {
-	err := errors.Join(syscall.Setgroups([]int{u.gid}), syscall.Setgid(u.gid), syscall.Setuid(u.uid))
+	groups := []int{u.gid}
+	if u == bitnamiUser {
+		groups, _ = os.Getgroups() // a pod's fsGroup gives access to its secrets
+	}
+	err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(u.gid), syscall.Setuid(u.uid))
 	if err != nil {
 		return fmt.Errorf("become user %d: %w", u.uid, err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/inuse"
+	"zebu/internal/files"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/textfile"
 )
@@ -72,6 +73,38 @@ func (c *container) prepareZooKeeper(changeUser bool) error {
 	return create(z.volumes.data+"/myid", z.id+"\n")
 }
 
+// config reads the server's zoo.cfg. The command reports its errors.
+func (c *container) config() *conf.Config {
+	env := func(name string) string { return c.values[name] }
+	cfg, _ := conf.Inspect(conf.Options{File: c.chooseConfDir() + "/zoo.cfg", Env: env})
+	return cfg
+}
+
+// prepareCommand prepares a new container, such as that of 'docker compose run', for a command of
+// zebu that names the server's zoo.cfg.
+func (c *container) prepareCommand(args []string) error {
+	file := filepath.Join(c.chooseConfDir(), "zoo.cfg")
+	isNew, recovers := !exists(file), slices.Contains(args, "recover")
+	namesFile := slices.Contains(args, file) || slices.Contains(args, "--config="+file)
+	if !namesFile || (!isNew && !recovers && !slices.Contains(args, "rejoin")) {
+		return nil
+	}
+	isImageRoot := os.Geteuid() == 0 && exists(c.path("/docker-entrypoint.sh"))
+	if err := c.prepareZooKeeper(isNew && isImageRoot); err != nil || !recovers {
+		return err
+	}
+	cfg, acceptsLoss := c.config(), slices.Contains(args, "--accept-loss")
+	if isNew && !acceptsLoss {
+		c.warnf("%s comes from the variables: remove the other servers from them too", file)
+	}
+	// A member's logs may be on a volume that this container lacks, and the others would follow it.
+	if logs := files.Dir(cfg.DataLogDir); acceptsLoss && !cfg.Distributed() && !exists(logs) {
+		c.warnf("%s is missing, so only the snapshots are recovered", logs)
+		return os.MkdirAll(logs, 0o755)
+	}
+	return nil
+}
+
 // checkZooKeeper returns the server that the variables and an existing zoo.cfg describe.
 func (c *container) checkZooKeeper(file string) (*zooKeeper, error) {
 	existing, err := conf.ReadProperties(file)
@@ -94,6 +127,7 @@ func (c *container) checkZooKeeper(file string) (*zooKeeper, error) {
 	}
 	if c.isRunScript {
 		z.checkChart()
+		z.denyAnonymous(existing)
 	}
 	z.refuseUnread()
 	return z, c.err()

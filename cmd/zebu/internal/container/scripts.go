@@ -3,6 +3,7 @@ package container
 import (
 	"context"
 	"fmt"
+	"os"
 )
 
 // scriptFlag precedes the name of a program of Bitnami's images. Each of those programs calls the
@@ -23,6 +24,7 @@ func (c *container) runScript(ctx context.Context, name string, args []string) e
 	case "zookeeper/healthcheck.sh":
 		return c.checkZooKeeperHealth(ctx)
 	case "etcd/run.sh":
+		c.mayChangeUser = os.Geteuid() == 0
 		return c.runEtcd(ctx, append([]string{"etcd"}, args...))
 	case "etcd/healthcheck.sh":
 		return c.checkEtcdHealth(ctx)

@@ -2,6 +2,8 @@ package container
 
 import (
 	"context"
+	"fmt"
+	"net"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -9,6 +11,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"google.golang.org/grpc"
+
+	"zebu/internal/client/fourletter"
+	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/wait"
 )
 
 func TestChartLocksNoClientOutUnannounced(t *testing.T) {
@@ -83,4 +89,59 @@ func TestJobRemovesOnlyUnwantedMembers(t *testing.T) {
 		assert.Equal(t, want == nil, err != nil, "%s: %v", list, err)
 		assert.Equal(t, want, cluster.removed, list)
 	}
+}
+
+func TestChartWithOwnFileDeniesAnonymousUsers(t *testing.T) {
+	const file = bitnamiConfDir + "/zoo.cfg=dataDir=$/data\nclientPort=7\n"
+	for line, want := range map[string]string{"": "deny", "zebu.admin.anonymous=allow": "allow"} {
+		c, _ := newContainer(t, t.TempDir(), "ZEBU_SOURCED_DIR=$/conf", file+line)
+		c.isRunScript = true
+		require.NoError(t, c.prepareZooKeeper(false))
+		assert.Equal(t, want, c.config().Admin.Anonymous)
+	}
+}
+
+func TestRecoveryInNewContainer(t *testing.T) {
+	for _, environ := range []string{"", confluentThree + "|ZOOKEEPER_SERVER_ID=1"} {
+		c, _ := newContainer(t, t.TempDir(), environ, "/data/version-2/snapshot.0")
+		file := c.path("/conf/zoo.cfg")
+		require.NoError(t, c.prepareCommand([]string{"zebu", "version"}))
+		require.NoFileExists(t, file)
+		require.NoError(t, c.prepareCommand([]string{"zebu", "recover", "--accept-loss", "-c", file}))
+		assert.FileExists(t, file)
+		assert.Equal(t, environ == "", exists(c.path("/datalog/version-2")), environ)
+	}
+}
+
+func TestNewPodsAreNoQuorumWithoutTheFirst(t *testing.T) {
+	port, err := freeport.NextRange(7)
+	require.NoError(t, err)
+	addr := func(i int) string { return fmt.Sprint("127.0.0.1:", port+i) }
+	start := func(id int, files ...string) (done chan struct{}) {
+		environ := fmt.Sprintf("ZOO_SERVER_ID=%d|ZOO_PORT_NUMBER=%d|ZOO_SERVERS=", id, port+6)
+		for i := range 3 {
+			environ += fmt.Sprintf("%s:%d ", addr(3+i), port+i)
+		}
+		c, _ := newContainer(t, t.TempDir(), environ, files...)
+		require.NoError(t, c.prepareZooKeeper(false))
+		cfg := c.config()
+		cfg.Client.Addr.Host, done = "127.0.0.1", make(chan struct{})
+		go func() {
+			defer close(done)
+			c.awaitFirstPod(t.Context(), cfg)
+		}()
+		return done
+	}
+	<-start(1)
+	<-start(2)
+	<-start(3, "/datalog/version-2/log.100000001")
+	done := start(3, "/data/version-2/snapshot.0")
+	wait.Until(t, "the waiting pod's response to a probe", func() bool {
+		response, _ := fourletter.Ask(t.Context(), addr(6), "ruok")
+		return response == "imok"
+	})
+	election, err := net.Listen("tcp", addr(0))
+	require.NoError(t, err)
+	defer election.Close()
+	<-done
 }

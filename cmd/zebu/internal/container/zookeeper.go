@@ -114,6 +114,12 @@ func (z *zooKeeper) setDefaults() {
 	if z.has("clientPortAddress") {
 		z.setDefault("clientPort", "2181") // a port in the server line would replace the address
 	}
+	own := z.value("server." + z.id)
+	hasPort := strings.Contains(own, ";") || z.has("clientPort") || z.has("secureClientPort")
+	if own != "" && !hasPort { // the variables were written for the official image of 3.4
+		z.setDefault("clientPort", "2181")
+		z.setDefault("4lw.commands.whitelist", "srvr,ruok,stat,mntr")
+	}
 	if z.servers() > 0 || z.has("dynamicConfigFile") {
 		return
 	}
