@@ -131,7 +131,8 @@ func TestServerState(t *testing.T) {
 		rule   rule
 		detail string
 	}{
-		{func(s *Server) { s.Version = "3.4.14" }, oldVersion, "3.4.14"},
+		{func(s *Server) { s.Version = "3.4.14" }, version34, "3.4.14"},
+		{func(s *Server) { s.Version = "3.4.5" }, oldVersion, "3.4.5"},
 		{func(s *Server) { s.Version = "zebu 0.1.0" }, mixedVersions, "zebu 0.1.0 on a"},
 		{func(s *Server) { s.Lag = 10_001 }, lagging, "10001"},
 		{func(s *Server) { s.Outstanding = 501 }, highLoad, "501"},

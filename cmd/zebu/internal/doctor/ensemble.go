@@ -15,6 +15,11 @@ import (
 
 const maxClockDifference = time.Second
 
+// Limits34 says what clients must avoid during a migration from ZooKeeper 3.4.
+const Limits34 = "ZooKeeper 3.4 cannot handle create2 requests, container nodes or TTL nodes, " +
+	"but zebu accepts them from clients. They break the members that still run 3.4, and prevent " +
+	"a rollback. See docs/reference/migration.md#zookeeper-34"
+
 var (
 	unhealthy = rule{Problem, "quorum",
 		"Check that you have named all servers of one ensemble. Start those that are down, " +
@@ -30,8 +35,11 @@ var (
 	evenVoters    = rule{Note, "quorum", "Add a voter, or make one an observer."}
 	mixedVersions = rule{Note, "versions", "This is normal during an upgrade or a migration. " +
 		"Complete it one server at a time, with the leader last."}
-	oldVersion = rule{Warning, "versions", "Upgrade to ZooKeeper 3.8 or 3.9 before you migrate. " +
-		"zebu is tested in ensembles with these versions."}
+	oldVersion = rule{Warning, "versions", "Releases before 3.4.6 cannot share an ensemble with " +
+		"zebu. Migrate offline: 1. Stop ZooKeeper on all machines. 2. Copy each dataDir and " +
+		"dataLogDir. 3. Start 'zebu server ZOO.CFG' on all machines, as ZooKeeper's user. " +
+		"See docs/reference/migration.md#offline."}
+	version34 = rule{Note, "versions", Limits34 + "."}
 	clockSkew = rule{Warning, "clocks",
 		"Synchronise the clocks with NTP. TTL nodes, the times of " +
 			"nodes, certificates and Kerberos depend on them."}
@@ -154,9 +162,10 @@ func (all *findings) checkVersions(servers []*Server) {
 		all.add(mixedVersions, "%s", text)
 	}
 	for _, s := range servers {
-		var minor int
-		if _, err := fmt.Sscanf(s.Version, "3.%d", &minor); err == nil && minor < 8 {
+		if fourletter.IsBefore(s.Version, 4, 6) {
 			all.add(oldVersion, "%s runs ZooKeeper %s", s.Addr, s.Version)
+		} else if fourletter.IsBefore(s.Version, 5, 0) {
+			all.add(version34, "%s runs ZooKeeper %s", s.Addr, s.Version)
 		}
 	}
 }

@@ -79,7 +79,8 @@ func (m members) checkQuorumOfOthers(c *conf.Config) error {
 	}
 	if lacksID {
 		return errors.New("cannot tell whether the ensemble can spare this server: other members " +
-			"serve, but do not tell their ids. If they enforce authentication, use --auth")
+			"serve, but do not tell their ids. Allow the four-letter command conf. If they " +
+			"enforce authentication, use --auth, or SASL (docs/reference/shell.md#sasl)")
 	}
 	return fmt.Errorf("the ensemble cannot spare this server now: %d of the %d other voters are "+
 		"seen to serve, which is no quorum. Start the others. If they run, name their client "+

@@ -12,6 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/access/jaas"
+	"zebu/internal/checklist"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/javaopt"
 	"zebu/internal/sys/ui"
@@ -48,6 +49,13 @@ func (j *job) examine(ctx context.Context, zk *process, saved []*plan) (*examina
 	e.checkUnchanged()
 	e.checkSameSettings()
 	if err := e.checkPorts(); err != nil {
+		return nil, err
+	}
+	m, _, err := j.askMembers(ctx, &e.plan)
+	if err != nil {
+		return nil, err
+	}
+	if err := e.adaptToRelease(m); err != nil {
 		return nil, err
 	}
 	e.checkStart()
@@ -119,6 +127,11 @@ func (e *examination) checkProcess() {
 		if !zk.sees(versionDir(dir)) {
 			e.refuse("ZooKeeper does not use %s as this command sees it. If its unit has "+
 				"PrivateTmp, a stop deletes the data", versionDir(dir))
+		}
+		target, _ := filepath.EvalSymlinks(versionDir(dir))
+		if checklist.IsTemporary(dir) || checklist.IsTemporary(target) {
+			e.note("%s is in a temporary directory, so a reboot or a cleanup job can delete the "+
+				"data: move it, and change dataDir or dataLogDir", dir)
 		}
 	}
 	for _, option := range zk.Java {

@@ -63,7 +63,7 @@ func (j *job) prepareStop(
 
 func (j *job) confirmWithoutLock(ctx context.Context, reason error) error {
 	note := fmt.Sprintf("The ensemble allows this command no lock in %s (%v). If it needs "+
-		"credentials, give them with --auth. Otherwise make sure that no other machine runs "+
+		"credentials, use --auth or SASL. Otherwise make sure that no other machine runs "+
 		"'zebu migrate' until this command has ended", lockParent, reason)
 	j.print(ui.Object{"note": note}, note+".\n")
 	return j.Confirm(ctx, "Continue without the lock?")

@@ -44,6 +44,9 @@ type plan struct {
 	// WasCopied stays true if the operator deletes the copy.
 	WasCopied bool
 
+	Version       string // ZooKeeper's; plans of 0.4.0 and earlier have none
+	LacksSnapshot bool   // zebu has not started yet, and will find only logs
+
 	OldUnit     string // "" if ZooKeeper has no unit of its own
 	NewUnit     string // the one that runs zebu; only in a plan of 0.3.0 is it not OldUnit
 	Program     string // zebu's
@@ -78,13 +81,17 @@ func (p *plan) sources() conf.Options {
 	if !p.hasEditedOptions() {
 		o.Define = p.Define
 	}
+	if p.LacksSnapshot {
+		o.Define = append(slices.Clone(o.Define), trustEmpty)
+	}
 	return o
 }
 
 // hasEditedOptions reports whether the operator has changed the file that a saved plan has written.
 func (p *plan) hasEditedOptions() bool {
 	text, err := os.ReadFile(p.optionsFile())
-	return p.Phase != "" && err == nil && string(text) != fileHeader+p.optionsText()
+	written := strings.TrimSuffix(fileHeader+p.optionsText(), trustLines)
+	return p.Phase != "" && err == nil && strings.TrimSuffix(string(text), trustLines) != written
 }
 
 // isOnlyIPv4 reads the property as Java does: the last value counts, in any case.

@@ -139,8 +139,11 @@ func (e *examination) manualSteps() string {
 		shellLine("setsid", "-f", "setpriv", "--reuid", uid, "--regid", gid, "--init-groups",
 			e.Program, "server", e.Config)+" >>/var/log/zebu.log 2>&1",
 		"# 5. Repeat this until all servers serve and none lags.",
-		shellLine(e.Program, "status", "--config", e.Config, "--server", strings.Join(addrs, ",")),
-		"# To go back, stop zebu, remove the file of step 1, and start ZooKeeper.")
+		shellLine(e.Program, "status", "--config", e.Config, "--server", strings.Join(addrs, ",")))
+	if e.LacksSnapshot {
+		text += lines("# 6. When zebu serves, delete the last two lines of the file of step 1.")
+	}
+	text += lines("# To go back, stop zebu, remove the file of step 1, and start ZooKeeper.")
 	for line := range strings.Lines(toolAdvice(e.cfg)) {
 		text += "# " + line
 	}

@@ -19,6 +19,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/inuse"
 	"zebu/internal/dev/freeport"
+	"zebu/internal/dev/peertest"
 	"zebu/internal/sys/ui"
 	"zebu/proto"
 	"zebu/status"
@@ -57,13 +58,14 @@ type simulated struct {
 	lockErr  error
 	isLocked bool
 
-	hidesIDs bool // as members do that enforce authentication
+	version  string // ZooKeeper's
+	hidesIDs bool   // as members do that enforce authentication
 }
 
 func TestMain(m *testing.M) {
 	// Without this, each connection would look for a server among the processes of the real machine.
 	os.Setenv("ZOOCFGDIR", "/nonexistent")
-	os.Exit(m.Run())
+	os.Exit(peertest.RunTests(m))
 }
 
 func newSimulated(t *testing.T) *simulated {
@@ -230,14 +232,14 @@ func (m *simulated) status(context.Context, *connect.Target) (rows []statusrepor
 			Address: fmt.Sprintf("127.0.0.%d:%d", i+1, m.process.ports[0]),
 			ID:      new(int64(i + 1)),
 			Role:    role,
-			Version: "3.9.5",
+			Version: cmp.Or(m.version, "3.9.5"),
 		})
 		if m.hidesIDs {
 			rows[i].ID = nil
 		}
 	}
 	if m.runs(zebu) {
-		rows[0].Version += "-zebu"
+		rows[0].Version = "3.9.5-zebu"
 	} else if !m.runs(zooKeeper) {
 		rows[0].Role = statusreport.Down
 	}

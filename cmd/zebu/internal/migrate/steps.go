@@ -59,6 +59,7 @@ func (j *job) toZebu(ctx context.Context, p *plan, l lock) error {
 		step{"", func() error { return j.reload(ctx) }},
 		step{"", func() error { return j.stopLateZooKeeper(ctx, p) }},
 		step{"Starting " + p.NewUnit, func() error { return j.start(ctx, p, p.NewUnit) }},
+		step{"", p.removeTrustLines},
 		step{"", func() error { return j.setAtBoot(ctx, p, "enable", p.NewUnit) }},
 		step{"", func() error { return j.setAtBoot(ctx, p, "disable", p.OldUnit) }},
 		step{"", func() error { return j.save(p, replaced) }})
@@ -168,6 +169,9 @@ func (p *plan) optionsText() (text string) {
 	for _, define := range p.Define {
 		text += "-D" + define + "\n"
 	}
+	if p.LacksSnapshot {
+		text += trustLines
+	}
 	return text
 }
 
@@ -239,6 +243,9 @@ func (p *plan) checkDataForZooKeeper() error {
 	if exists(filepath.Join(dir, files.KeysBegun)) {
 		return fmt.Errorf("the etcd API has been on, so ZooKeeper may be unable to read %s: "+
 			"convert the data as docs/replace-zookeeper.md#going-back says", dir)
+	}
+	if err := p.checkDataFor34(c); err != nil {
+		return err
 	}
 	// The check fails while zebu runs, and is repeated when it has stopped.
 	if damage, _ := datadir.Check(c); damage != "" || exists(filepath.Join(dir, files.Incomplete)) {

@@ -1,0 +1,185 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/checklist"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
+	"zebu/internal/dev/peers"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
+	"zebu/internal/sys/ui"
+	"zebu/proto"
+)
+
+func TestDefaultsOf34(t *testing.T) {
+	m := newSimulated(t)
+	m.version = "3.4.14"
+	var atStart string
+	m.atChange = func() { atStart = m.read("/zoo.cfg.options") }
+	out := m.migrate(t.Context(), Options{})
+	assert.Contains(t, out, "create2")
+	assert.Equal(t, checklist.IsTemporary(m.root), strings.Contains(out, "temporary directory"))
+	assert.Contains(t, atStart, trustEmpty)
+	assert.NotContains(t, m.read("/zoo.cfg.options"), trustEmpty)
+	assert.Contains(t, m.read("/zoo.cfg.options"), "ruok")
+	m.expect(undo, "ZooKeeper serves")
+	m.requireOnly(zooKeeper)
+
+	m.append("/zoo.cfg", wordsKey+"=srvr\n")
+	assert.NotContains(t, m.migrate(t.Context(), Options{DryRun: true}), "ruok")
+	m.append("/data/version-2/log.5", "")
+	m.expect(Options{}, "may lack the first transactions", "Nothing was changed")
+}
+
+// host has real servers, and a simulated systemd.
+type host struct {
+	linux
+	systemd *simulated
+	e       *peertest.Ensemble
+	id      int
+	old     peers.Factory
+}
+
+// defaultWords removes the whitelist that test servers have.
+type defaultWords struct{ peers.Factory }
+
+func (f defaultWords) Command(cfg string, properties []string) *exec.Cmd {
+	text, _ := os.ReadFile(cfg)
+	os.WriteFile(cfg, []byte(strings.Replace(string(text), wordsKey+"=*\n", "", 1)), 0o644)
+	return f.Factory.Command(cfg, properties)
+}
+
+// startHosts starts n servers with the same client port, as on separate machines.
+func startHosts(t *testing.T, version string, n int) (e *peertest.Ensemble, hosts []*host) {
+	old, err := peers.OldApache(t.Context(), version)
+	peertest.RequirePeer(t, err)
+	e = peertest.NewEmptyEnsemble(t, "initLimit=60", "syncLimit=30", "maxSessionTimeout=60000")
+	e.OmitClientAddrs, e.KeepConfig, e.Standalone = true, true, n == 1
+	for range n {
+		m := e.AddServer(defaultWords{old})
+		m.Host = fmt.Sprint("127.0.0.", m.ID)
+		m.ClientHost, m.ClientPort = m.Host, e.Member(1).ClientPort
+		hosts = append(hosts, &host{must.Get(thisMachine())(t).(linux), newSimulated(t), e, m.ID, old})
+	}
+	require.NoError(t, e.LaunchAll())
+	e.AwaitServing(e.Running()...)
+	return e, hosts
+}
+
+func (h *host) run(ctx context.Context, args ...string) (string, error) {
+	out, err := h.systemd.run(ctx, args...)
+	switch m := h.e.Member(h.id); {
+	case args[1] == "stop" && m.Server != nil:
+		h.e.Stop(h.id)
+	case args[1] == "start" && m.Server == nil:
+		m.Factory = h.old
+		if h.systemd.runs(zebu) {
+			m.Factory = peertest.Zebu(h.e.T)
+		}
+		h.e.Launch(h.id)
+	}
+	return out, err
+}
+
+func (h *host) zooKeepers() ([]*process, error) {
+	all, err := h.linux.zooKeepers()
+	p := find(all, func(p *process) bool { return p.config == h.e.Member(h.id).Dir+"/zoo.cfg" })
+	if p == nil {
+		return nil, err
+	}
+	p.unit, p.otherPrograms = oldUnit, nil
+	return []*process{p}, err
+}
+
+func (h *host) expect(o Options, want string) {
+	h.e.T.Helper()
+	var out strings.Builder
+	o.Out, o.CopyTo, o.Wait = ui.Results{W: &out}, h.systemd.root+"/copies", time.Minute
+	o.Servers, o.MaxNodes = connect.Options{Timeout: 20 * time.Second}, 100
+	o.Confirm = func(context.Context, string) error { return nil }
+	err := (&job{o, h, h.systemd.root}).execute(h.e.T.Context())
+	require.Contains(h.e.T, fmt.Sprint(out.String(), err), want)
+}
+
+// TestOldReleases replaces all members, and rolls them back, under one session.
+func TestOldReleases(t *testing.T) {
+	level.NeedLong(t)
+	for _, version := range peers.OldReleases {
+		t.Run(version, func(t *testing.T) {
+			e, hosts := startHosts(t, version, 3)
+			c := peertest.Connect(t, time.Minute, e.Addrs()...)
+			paths := []string{c.MustCreate("/n", "", zk.FlagEphemeral)}
+			for i, want := range []string{"zebu serves as", "ZooKeeper serves and"} {
+				for _, h := range hosts {
+					h.expect(Options{Undo: i == 1}, want)
+					e.AwaitServing(1, 2, 3)
+					wait.NoError(t, "a write", func() error {
+						path, err := c.Create("/n", nil, zk.FlagSequence, peertest.WorldACL)
+						if err == nil {
+							paths = append(paths, path)
+						}
+						return err
+					})
+					ruok, _ := peers.FourLetterWord(e.Member(h.id).Addr(), "ruok")
+					assert.Equal(t, is34(version), ruok == "imok", ruok)
+				}
+			}
+			e.RequireSameData()
+			assert.False(t, c.Expired())
+			for _, path := range paths {
+				_, _, err := c.Get(path)
+				assert.NoError(t, err, path)
+			}
+		})
+	}
+}
+
+func TestStandalone34(t *testing.T) {
+	level.NeedLong(t)
+	e, hosts := startHosts(t, "3.4.14", 1)
+	h, m := hosts[0], e.Member(1)
+	create := func(op proto.OpCode, path string) {
+		require.NoError(t, peertest.WithSession(m, func(c *peertest.RawClient) error {
+			_, err := c.MustCall(op, &proto.CreateRequest{Path: path, ACL: peertest.OpenACL})
+			return err
+		}))
+	}
+	create(proto.OpCreate, "/a")
+	require.Empty(t, dataFiles(m.DataDir(), "snapshot."))
+	h.expect(Options{}, "zebu serves as")
+	e.Kill(1)
+	e.Start(1)
+	create(proto.OpCreate2, "/a/b")
+	h.expect(undo, `has a create2 of "/a/b"`)
+
+	// The manual has this way out.
+	e.Stop(1)
+	delete(h.systemd.active, oldUnit)
+	convert := exec.Command("sh", "-ec", `"$0" datadir for-zookeeper back --config zoo.cfg
+		sed -i 's#/data$#/back#' zoo.cfg`, peertest.Zebu(t).Binary)
+	convert.Dir = m.Dir
+	out, err := convert.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	h.expect(undo, "ZooKeeper serves and")
+	create(proto.OpCreate, "/a/b/c")
+}
+
+func TestRefuses345(t *testing.T) {
+	level.NeedLong(t)
+	_, hosts := startHosts(t, "3.4.5", 1)
+	hosts[0].expect(Options{}, "Migrate offline")
+	hosts[0].systemd.requireOnly(zooKeeper)
+}
