@@ -91,14 +91,14 @@ func verbs() []verb {
 		{"power", func(w *world, a *args) string { return w.crashServers(a.left, true) }},
 		{"start", startServers},
 		{"isolate", func(w *world, a *args) string {
-			w.stats.countFault(w, a.left)
+			w.stats.countFault(w)
 			w.isolate(a.left)
 			return formatServers(a.left)
 		}},
 		{"cut", cutLinks},
 		{"heal", restoreLinks},
 		{"disk", func(w *world, a *args) string {
-			w.stats.countFault(w, nil)
+			w.stats.countFault(w)
 			for _, id := range a.left {
 				w.servers[id-1].disk.delayFactor = a.factor
 				w.record(Event{
@@ -112,7 +112,7 @@ func verbs() []verb {
 		}},
 		{"link", slowLinks},
 		{"clock", func(w *world, a *args) string {
-			w.stats.countFault(w, nil)
+			w.stats.countFault(w)
 			for _, id := range a.left {
 				w.servers[id-1].setClockRate(a.factor)
 				w.record(Event{
@@ -278,7 +278,7 @@ func (w *world) resolveServers(word string, except []int) []int {
 }
 
 func (w *world) crashServers(ids []int, power bool) string {
-	w.stats.countFault(w, ids)
+	w.stats.countFault(w)
 	for _, id := range ids {
 		w.servers[id-1].crash(power)
 	}
@@ -288,7 +288,6 @@ func (w *world) crashServers(ids []int, power bool) string {
 func startServers(w *world, a *args) string {
 	for _, id := range a.left {
 		w.servers[id-1].start()
-		w.stats.serverStarted(w)
 	}
 	return formatServers(a.left)
 }
@@ -312,7 +311,7 @@ func (w *world) forEachLink(left, right []int, do func(a, b int)) {
 }
 
 func cutLinks(w *world, a *args) string {
-	w.stats.countFault(w, slices.Concat(a.left, a.right))
+	w.stats.countFault(w)
 	w.forEachLink(a.left, a.right, func(x, y int) {
 		w.cut(x, y)
 		if a.both {
@@ -346,7 +345,7 @@ func (w *world) restoreAllLinks(ids []int) {
 }
 
 func slowLinks(w *world, a *args) string {
-	w.stats.countFault(w, nil)
+	w.stats.countFault(w)
 	slow := func(x, y int) {
 		w.delayFactor[x-1][y-1] = a.factor
 		w.record(Event{
@@ -394,7 +393,7 @@ func flapLinks(w *world, a *args) string {
 	for i := range times {
 		at := Micros(i) * (off + on)
 		w.after(at, func() {
-			w.stats.countFault(w, a.left)
+			w.stats.countFault(w)
 			w.isolate(a.left)
 		})
 		w.after(at+off, func() { w.restoreAllLinks(a.left) })

@@ -129,7 +129,7 @@ func TestAggregate(t *testing.T) {
 	s := Aggregate(runs)
 	at := slices.IndexFunc(s.Stats, func(st Stat) bool { return st.Name == "timeToLeader" })
 	require.GreaterOrEqual(t, at, 0)
-	assert.Equal(t, Stat{"timeToLeader", "time to a leader", "us", 100, 50, 99, 1, 100},
+	assert.Equal(t, Stat{"timeToLeader", "time to a leader", "us", 100, 50, 99, 1, 100, 0, false, false},
 		s.Stats[at])
 	if slices.ContainsFunc(s.Stats, func(st Stat) bool { return st.Name == "roundTrips" }) {
 		t.Error("the series has a measure that no run has")

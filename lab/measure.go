@@ -1,7 +1,5 @@
 package lab
 
-import "slices"
-
 // collector collects the values of [Measures].
 type collector struct {
 	counting                    bool
@@ -22,7 +20,9 @@ type collector struct {
 
 	waiting      int // number of writes that wait for an answer
 	waitingSince Micros
-	longestWait  Micros
+	longestWait  Micros // of those that have ended
+	failedAt     Micros // when a write was last given up in the current wait, or 0
+	continues    bool   // the client of that write sends more
 
 	proposals       map[entryRef]Micros // when each uncommitted entry was proposed
 	commitLat       []Micros
@@ -47,14 +47,6 @@ func (c *collector) start(w *world) {
 	if w.leaderID() == 0 {
 		c.noLeaderSince = w.now
 	}
-}
-
-// stop ends the measurement, including times that are still running.
-func (c *collector) stop(w *world) {
-	if c.waiting > 0 {
-		c.longestWait = max(c.longestWait, w.now-c.waitingSince)
-	}
-	c.counting = false
 }
 
 func (c *collector) countMessage(_ *world, bytes int) {
@@ -82,17 +74,25 @@ func (c *collector) countElection(round int64) {
 }
 
 // countFault counts a fault. If it disables the leader, the time without a leader begins.
-func (c *collector) countFault(w *world, hit []int) {
+func (c *collector) countFault(w *world) {
 	c.faults++
-	if l := w.leaderID(); c.noLeaderSince < 0 && l != 0 && slices.Contains(hit, l) {
-		// The leader may still have a quorum, so check after the fault.
-		epoch := w.servers[l-1].epoch
-		w.after(0, func() {
-			s := w.servers[l-1]
-			if c.noLeaderSince < 0 && (!s.up || s.byzantine != "" || !w.hasQuorum(l)) {
-				c.noLeaderSince, c.lostEpoch = w.now, epoch
-			}
-		})
+	l := w.leaderID()
+	if c.noLeaderSince >= 0 || l == 0 {
+		return
+	}
+	s := w.servers[l-1]
+	epoch := s.epoch
+	w.after(0, func() { // after the fault
+		if c.noLeaderSince < 0 && !w.canLead(s, false) {
+			c.noLeaderSince, c.lostEpoch = w.now, epoch
+		}
+	})
+}
+
+// received ends the time without a leader if the old leader has its quorum again.
+func (c *collector) received(w *world, s *Server) {
+	if c.noLeaderSince >= 0 && s.serving && s.epoch >= c.lostEpoch && w.canLead(s, true) {
+		c.foundLeader(w)
 	}
 }
 
@@ -112,7 +112,7 @@ func (c *collector) lostLeader(w *world) {
 // serverStarted restarts the measurement of the time to a leader if this server completes a
 // quorum. Without a quorum, no leader could be elected.
 func (c *collector) serverStarted(w *world) {
-	if c.counting && w.leaderID() == 0 && len(w.running()) == w.quorum() {
+	if c.noLeaderSince >= 0 && len(w.running()) == w.quorum() {
 		c.noLeaderSince, c.lostEpoch = w.now, 0
 	}
 }
@@ -124,9 +124,12 @@ func (c *collector) leaderServes(w *world, s *Server) {
 	}
 	c.leaders++
 	clear(c.proposals)
-	if c.noLeaderSince < 0 || s.epoch <= c.lostEpoch {
-		return
+	if c.noLeaderSince >= 0 && s.epoch > c.lostEpoch {
+		c.foundLeader(w)
 	}
+}
+
+func (c *collector) foundLeader(w *world) {
 	took := w.now - c.noLeaderSince
 	c.noLeaderSince = -1
 	if c.faults == 0 {
@@ -185,8 +188,9 @@ func (c *collector) committed(w *world, epoch, index int64) {
 
 // writeSent records that a client waits for the answer to a write.
 func (c *collector) writeSent(w *world) {
-	if c.waiting == 0 {
-		c.waitingSince = w.now
+	if c.waiting == 0 && !c.continues {
+		c.longestWait = max(c.longestWait, c.failedAt-c.waitingSince)
+		c.waitingSince, c.failedAt = w.now, 0
 	}
 	c.waiting++
 }
@@ -195,18 +199,16 @@ func (c *collector) writeAcked(w *world, took Micros) {
 	c.ackCount++
 	c.ackLat = append(c.ackLat, took)
 	c.longestWait = max(c.longestWait, w.now-c.waitingSince)
-	c.waitingSince = w.now
+	c.waitingSince, c.failedAt, c.continues = w.now, 0, false
 	c.waiting--
 }
 
 // writeFailed records a write whose client has given up. This does not end the time without an
-// answer, unless no other write waits.
-func (c *collector) writeFailed(w *world) {
+// answer if the client continues with its next write.
+func (c *collector) writeFailed(w *world, continues bool) {
 	c.failCount++
 	c.waiting--
-	if c.waiting == 0 {
-		c.longestWait = max(c.longestWait, w.now-c.waitingSince)
-	}
+	c.failedAt, c.continues = w.now, continues
 }
 
 func (c *collector) recordRead(_ *world, took Micros, stale bool) {
@@ -233,9 +235,7 @@ func (c *collector) measures(w *world) Measures {
 		ReadsFailed:         c.readsFailed,
 		Acked:               c.ackCount,
 		Failed:              c.failCount,
-		CommitLatency:       quantiles(c.commitLat),
-		AckLatency:          quantiles(c.ackLat),
-		ReadLatency:         quantiles(c.readLat),
+		CommitLatency:       quantiles(sample[Micros]{exact: c.commitLat}),
 		Diffs:               c.diffs,
 		Truncs:              c.truncs,
 		Snaps:               c.snaps,
@@ -256,6 +256,7 @@ func (c *collector) measures(w *world) Measures {
 	if c.ackCount > 0 || c.failCount > 0 || c.waiting > 0 {
 		m.Unavailable = c.longestWait
 	}
+	c.addUnfinished(w, &m)
 	if c.commits > 0 {
 		n := float64(c.commits)
 		m.MessagesPerCommit = float64(c.messages) / n
@@ -266,7 +267,7 @@ func (c *collector) measures(w *world) Measures {
 		m.ElectionsPerFault = float64(c.elections) / float64(c.faults)
 	}
 	if len(c.commitLat) > 0 {
-		disk := quantiles(c.fsyncTimes).P50
+		disk := quantiles(sample[Micros]{exact: c.fsyncTimes}).P50
 		if w.protocol.Name() == PBFT {
 			disk *= 3 // one sync before each phase
 		}
@@ -276,14 +277,13 @@ func (c *collector) measures(w *world) Measures {
 	return m
 }
 
-// quantiles sorts the times and returns their quantiles.
-func quantiles(ts []Micros) Quantiles {
+func quantiles(s sample[Micros]) Quantiles {
+	ts, from := s.sorted()
 	if len(ts) == 0 {
-		return Quantiles{-1, -1, -1, -1}
+		return Quantiles{P50: -1, P90: -1, P99: -1, Max: -1}
 	}
-	slices.Sort(ts)
 	at := func(q int) Micros { return ts[rank(len(ts), q)] }
-	return Quantiles{P50: at(50), P90: at(90), P99: at(99), Max: ts[len(ts)-1]}
+	return Quantiles{P50: at(50), P90: at(90), P99: at(99), Max: at(100), AtLeastFrom: from}
 }
 
 // rank returns the index of a quantile, in percent, among n sorted values. It uses the nearest-rank

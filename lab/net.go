@@ -117,6 +117,7 @@ func (p *pipe) receive(s *Server, pk packet) {
 	} else {
 		s.node.(Linked).LinkRecv(p.link, m)
 	}
+	p.w.stats.received(p.w, s)
 }
 
 func (p *pipe) recordLoss(pk packet) {

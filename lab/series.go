@@ -1,9 +1,6 @@
 package lab
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // measure is a value that a series aggregates. A negative value means that nothing was measured.
 type measure struct {
@@ -63,9 +60,15 @@ var allMeasures = []measure{
 	{"throughput", "throughput", "1/s", func(m *Measures) float64 { return m.Throughput }},
 	{"acked", "writes answered", "1", func(m *Measures) float64 { return float64(m.Acked) }},
 	{"failed", "writes given up", "1", func(m *Measures) float64 { return float64(m.Failed) }},
+	{"unanswered", "writes unanswered at the end", "1", func(m *Measures) float64 {
+		return float64(m.Unanswered)
+	}},
 	{"reads", "reads", "1", func(m *Measures) float64 { return float64(m.Reads) }},
 	{"readsFailed", "reads given up", "1", func(m *Measures) float64 {
 		return float64(m.ReadsFailed)
+	}},
+	{"readsUnanswered", "reads unanswered at the end", "1", func(m *Measures) float64 {
+		return float64(m.ReadsUnanswered)
 	}},
 	{"staleReads", "stale reads", "1", func(m *Measures) float64 { return float64(m.StaleReads) }},
 	{"cut", "entries cut", "1", func(m *Measures) float64 { return float64(m.Cut) }},
@@ -100,16 +103,19 @@ func Aggregate(runs []Run) Series {
 		}
 	}
 	for _, m := range allMeasures {
-		var vs []float64
+		var values sample[float64]
 		for i := range runs {
-			if v := m.value(&runs[i].Measures); v >= 0 {
-				vs = append(vs, v)
+			switch v := m.value(&runs[i].Measures); {
+			case runs[i].Measures.isUnfinished(m.name):
+				values.bounds = append(values.bounds, v)
+			case v >= 0:
+				values.exact = append(values.exact, v)
 			}
 		}
+		vs, from := values.sorted()
 		if len(vs) == 0 {
 			continue
 		}
-		slices.Sort(vs)
 		n := len(vs)
 		s.Stats = append(s.Stats, Stat{
 			Name:   m.name,
@@ -120,6 +126,10 @@ func Aggregate(runs []Run) Series {
 			P99:    vs[rank(n, 99)],
 			Min:    vs[0],
 			Max:    vs[n-1],
+
+			Unfinished:    len(values.bounds),
+			MedianAtLeast: isLowerBound(50, from),
+			P99AtLeast:    isLowerBound(99, from),
 		})
 	}
 	return s

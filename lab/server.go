@@ -30,7 +30,8 @@ type Server struct {
 	role    string
 	epoch   int64
 	leader  int
-	serving bool // leads and may propose
+	voters  []int // nil for the initial ones
+	serving bool  // leads and may propose
 
 	byzantine ByzantineFault // "" for a correct server
 	corrupted bool           // it has sent a false message
@@ -192,6 +193,7 @@ func (s *Server) RecordLearnerSync(learner int, how string, epoch, index int64, 
 
 // RecordVoters reports the configuration that this server uses.
 func (s *Server) RecordVoters(voters []int) {
+	s.voters = voters
 	s.w.record(Event{
 		Kind:   Member,
 		Server: s.id,
@@ -229,6 +231,7 @@ func (s *Server) start() {
 	w.record(Event{Kind: Restart, Server: s.id, Epoch: s.epoch, Index: -1})
 	s.node = w.protocol.Boot(s)
 	s.node.Start()
+	w.stats.serverStarted(w)
 	for _, o := range w.servers {
 		if o != s {
 			w.notifyPeers(s, o)

@@ -121,7 +121,6 @@ func (s *Session) Restart(id int) error {
 	}
 	s.mark("start server %d", id)
 	server.start()
-	s.w.stats.serverStarted(s.w)
 	return nil
 }
 
@@ -131,7 +130,7 @@ func (s *Session) Cut(from, to int) error {
 		return err
 	}
 	s.mark("cut server %d > server %d", from, to)
-	s.w.stats.countFault(s.w, []int{from, to})
+	s.w.stats.countFault(s.w)
 	s.w.cut(from, to)
 	return nil
 }
@@ -216,7 +215,7 @@ func (s *Session) Isolate(id int) error {
 		return err
 	}
 	s.mark("isolate server %d", id)
-	s.w.stats.countFault(s.w, []int{id})
+	s.w.stats.countFault(s.w)
 	for _, other := range s.w.resolveServers("others", []int{id}) {
 		for _, link := range [][2]int{{id, other}, {other, id}} {
 			if !s.w.isCut(link[0], link[1]) {

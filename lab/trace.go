@@ -245,6 +245,14 @@ type Measures struct {
 	LongestProbeRounds  int `json:"longestProbeRounds"`
 	ByzantineServers    int `json:"byzantineServers,omitempty"`
 	ByzantineViolations int `json:"byzantineViolations,omitempty"`
+	// Leaderless is how long there has been no leader at the end of the run. Unless it is 0,
+	// TimeToLeader is a lower bound.
+	Leaderless Micros `json:"leaderless"`
+	// Stalled says that the run ends while no write is answered. Unavailable is then a lower bound.
+	Stalled bool `json:"stalled"`
+	// Writes and reads that are overdue at the end, and not yet given up.
+	Unanswered      int64 `json:"unanswered"`
+	ReadsUnanswered int64 `json:"readsUnanswered"`
 }
 
 // Quantiles are quantiles of a set of times. All are -1 if the set is empty.
@@ -253,6 +261,9 @@ type Quantiles struct {
 	P90 Micros `json:"p90"`
 	P99 Micros `json:"p99"`
 	Max Micros `json:"max"`
+	// AtLeastFrom is the smallest percentile that is only a lower bound, because requests were not
+	// answered. It is 0 if all are exact.
+	AtLeastFrom int `json:"atLeastFrom,omitempty"`
 }
 
 // Series is the result of a scenario with one protocol and many seeds.
@@ -279,4 +290,9 @@ type Stat struct {
 	P99    float64 `json:"p99"`
 	Min    float64 `json:"min"`
 	Max    float64 `json:"max"`
+	// Unfinished is how many of the N runs have only a lower bound. If there are any, Max is one
+	// too, and Min may be.
+	Unfinished    int  `json:"unfinished"`
+	MedianAtLeast bool `json:"medianAtLeast,omitempty"` // Median is a lower bound
+	P99AtLeast    bool `json:"p99AtLeast,omitempty"`
 }

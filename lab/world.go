@@ -297,7 +297,6 @@ const (
 // finish ends the run and returns the result.
 func (w *world) finish() *Run {
 	w.ended = true
-	w.stats.stop(w)
 	r := w.result(w.sc.Duration)
 	r.SkipFrom, r.SkipUntil = w.sc.SkipFrom, w.sc.SkipUntil
 	if w.rec.on {
@@ -325,15 +324,28 @@ func (w *world) result(duration Micros) *Run {
 	}
 }
 
-// hasQuorum reports whether a server and the servers that it can reach are a quorum.
-func (w *world) hasQuorum(id int) bool {
-	n := 1
-	for _, o := range w.initialVoters {
-		if o != id && w.servers[o-1].up && !w.isCut(id, o) && !w.isCut(o, id) {
+// canLead reports whether a leader works and reaches a quorum. With followed, only the servers that
+// follow it count. Only PBFT rejects a leader that sends false messages.
+func (w *world) canLead(s *Server, followed bool) bool {
+	if !s.up || s.byzantine == Mute || (s.byzantine != "" && w.protocol.Name() == PBFT) {
+		return false
+	}
+	n, voters := 0, s.voters
+	if voters == nil {
+		voters = w.initialVoters
+	}
+	for _, id := range voters {
+		o := w.servers[id-1]
+		if o.up && o.byzantine != Mute && w.reaches(s.id, id) && (!followed || o.leader == s.id) {
 			n++
 		}
 	}
-	return n >= w.quorum()
+	return n >= Quorum(w.protocol.Name(), len(voters))
+}
+
+// reaches reports whether one server gets responses from the machine of another.
+func (w *world) reaches(from, to int) bool {
+	return !w.isCut(from, to) && !w.isCut(to, from) && !w.servers[to-1].hostDown
 }
 
 // running returns the servers whose process runs.

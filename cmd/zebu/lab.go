@@ -55,6 +55,9 @@ seed. 'zebu lab list' shows the scenarios. A scenario may also be the path of a
 file. For each measure, print the median of all seeds and, in brackets, the 99th
 percentile. The same seed always gives the same output.
 
+A run is unfinished if it ends during an outage, or if requests got no response.
+The tables count such runs, and mark a value that is only a lower bound with ≥.
+
 Without arguments, the scenarios with Byzantine servers run only if --protocols
 has pbft. If there are more of them than a protocol tolerates, violations are
 counted, but are no error.`,

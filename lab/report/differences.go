@@ -100,6 +100,8 @@ type value struct {
 	stat     lab.Stat
 }
 
+func (v value) isUnfinished() bool { return v.stat.Unfinished > 0 }
+
 // Differences returns the sentences of a scenario. Most are about the series, the others about the
 // runs in the diagram.
 func Differences(runs []lab.Run, series []lab.Series) []Difference {
@@ -113,7 +115,7 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 		if len(values) < 2 || !slices.ContainsFunc(values, occurred) {
 			continue
 		}
-		if almostEqual(values) {
+		if almostEqual(values) && !slices.ContainsFunc(values, value.isUnfinished) {
 			median := formatValue(values[0].stat.Median, values[0].stat.Unit)
 			alike = append(alike, strings.ToLower(title)+" ("+median+")")
 			continue
@@ -161,9 +163,8 @@ func describeMeasure(w measureWords, values []value) string {
 	var medians, tails []string
 	seeds := values[0].stat.N
 	for _, v := range values {
-		medians = append(medians,
-			formatValue(v.stat.Median, v.stat.Unit)+" with "+ProtocolName(v.protocol))
-		tails = append(tails, formatValue(v.stat.P99, v.stat.Unit))
+		medians = append(medians, formatMedian(v.stat)+" with "+ProtocolName(v.protocol))
+		tails = append(tails, formatP99(v.stat))
 		seeds = min(seeds, v.stat.N)
 	}
 	text := w.subject + ": " + joinWords(medians)
@@ -196,7 +197,7 @@ func sortedByMedian(values []value) []value {
 // Values within a tenth of the greatest or the smallest belong to the same group.
 func compareValues(w measureWords, values []value) string {
 	all := sortedByMedian(values)
-	if all[0].stat.Median == 0 {
+	if all[0].stat.Median == 0 || slices.ContainsFunc(all, value.isUnfinished) {
 		return ""
 	}
 	var least, most []string
@@ -263,8 +264,8 @@ func describePhases(runs []lab.Run) []Difference {
 		ds = append(ds, Difference{
 			Drawn: true,
 			Text: fmt.Sprintf("In the run of the diagram %s has no leader that can commit for "+
-				"%s: %s.", ProtocolName(r.Protocol), formatDuration(float64(to-from)),
-				joinWords(parts)),
+				"%s%s: %s.", ProtocolName(r.Protocol), atLeast[r.Measures.Leaderless > 0],
+				formatDuration(float64(to-from)), joinWords(parts)),
 			Show: windowWithMargin(from, to, r.Duration),
 		})
 	}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -81,6 +82,20 @@ func formatValue(v float64, unit string) string {
 	default:
 		return formatNumber(v)
 	}
+}
+
+// atLeast has the prefix of a lower bound.
+var atLeast = map[bool]string{true: "≥ "}
+
+func formatP99(st lab.Stat) string { return atLeast[st.P99AtLeast] + formatValue(st.P99, st.Unit) }
+
+// formatMedian formats a median, with the number of unfinished runs if there are any.
+func formatMedian(st lab.Stat) string {
+	text := atLeast[st.MedianAtLeast] + formatValue(st.Median, st.Unit)
+	if st.Unfinished > 0 {
+		text += fmt.Sprintf(" [%d of %d unfinished]", st.Unfinished, st.N)
+	}
+	return text
 }
 
 // joinWords joins words with commas and "and".

@@ -22,11 +22,13 @@ type Phase struct {
 //   - discover: the new leader chooses an epoch that a quorum accepts (phase 1 of ZAB).
 //   - establish: the new leader synchronises a quorum (phase 2 of ZAB), or commits the first
 //     entry of its term (Raft).
+//   - unfinished: the run ends without a leader.
 const (
-	detect    = "detect"
-	elect     = "elect"
-	discover  = "discover"
-	establish = "establish"
+	detect     = "detect"
+	elect      = "elect"
+	discover   = "discover"
+	establish  = "establish"
+	unfinished = "unfinished"
 )
 
 // waiting is the name of [detect] if there was no leader before.
@@ -50,6 +52,15 @@ func Phases(r lab.Run) []Phase {
 			phases = append(phases, p.phases(e)...)
 		}
 		p.handleEvent(e)
+	}
+	if d := r.Measures.Leaderless; d > 0 {
+		phases = append(phases, Phase{
+			Kind: unfinished,
+			Name: "unfinished outage",
+			Text: "There is still no leader after " + formatDuration(float64(d)) + ".",
+			From: r.Duration - d,
+			To:   r.Duration,
+		})
 	}
 	return phases
 }

@@ -111,7 +111,9 @@ func windowsToKeep(r lab.Run, phases []Phase, limit int) []Window {
 		}
 	}
 	for _, p := range phases {
-		moments = append(moments, Window{p.From, p.To})
+		if p.Kind != unfinished { // that can be most of the run
+			moments = append(moments, Window{p.From, p.To})
+		}
 	}
 	slices.SortStableFunc(moments, func(a, b Window) int { return cmp.Compare(a.From, b.From) })
 	best := addMargins(moments, 200*lab.Microsecond, r.Duration)

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"html/template"
@@ -198,7 +199,7 @@ type runSection struct {
 // its results are the same as those of plain Raft.
 func hidden(r lab.Run, runs []lab.Run, series []lab.Series) bool {
 	isRaft := func(o lab.Run) bool { return o.Protocol == lab.Raft }
-	if r.Protocol != lab.RaftPreVote || !slices.ContainsFunc(runs, isRaft) {
+	if r.Protocol != lab.RaftPreVote || r.Measures.Stalled || !slices.ContainsFunc(runs, isRaft) {
 		return false
 	}
 	for _, name := range []string{"elections", "leaders", "staleReads", "cut"} {
@@ -235,7 +236,7 @@ type cell struct {
 	// row.
 	Bar, Tail int
 
-	median, tail float64
+	stat lab.Stat
 }
 
 // outcomeTable lists the writes that were in flight at the first fault.
@@ -352,13 +353,18 @@ func tableRow(of lab.Stat, series []lab.Series) row {
 	most := 0.0
 	for _, s := range series {
 		c := newCell(of.Name, s)
-		most = max(most, c.median, c.tail)
+		most = max(most, c.stat.P99)
 		r.Cells = append(r.Cells, c)
 	}
-	for i := range r.Cells {
-		if c := &r.Cells[i]; most > 0 {
-			c.Bar, c.Tail = int(100*c.median/most+0.5), int(100*c.tail/most+0.5)
+	bar := func(v float64, isLowerBound bool) int {
+		if isLowerBound {
+			return 100 // it may never end, which is the worst result
 		}
+		return int(100*max(0, v)/cmp.Or(most, 1) + 0.5)
+	}
+	for i := range r.Cells {
+		c := &r.Cells[i]
+		c.Bar, c.Tail = bar(c.stat.Median, c.stat.MedianAtLeast), bar(c.stat.P99, c.stat.P99AtLeast)
 	}
 	return r
 }
@@ -369,12 +375,11 @@ func newCell(name string, s lab.Series) cell {
 		if st.Name == name && st.N > 0 {
 			return cell{
 				N:      st.N,
-				Median: formatValue(st.Median, st.Unit),
-				P99:    formatValue(st.P99, st.Unit),
+				Median: formatMedian(st),
+				P99:    formatP99(st),
 				Min:    formatValue(st.Min, st.Unit),
-				Max:    formatValue(st.Max, st.Unit),
-				median: max(0, st.Median),
-				tail:   max(0, st.P99),
+				Max:    atLeast[st.Unfinished > 0] + formatValue(st.Max, st.Unit),
+				stat:   st,
 			}
 		}
 	}

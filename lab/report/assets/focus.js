@@ -58,7 +58,7 @@
       return {
         from: wait ? wait.to - (wait.kind === "detect" ? 3 : 6) * unit : began,
         to: to + rest * unit,
-        caption: `no leader for ${lab.time(to - began)}`,
+        caption: `no leader for ${outage.open ? "≥ " : ""}${lab.time(to - began)}`,
         outage,
       };
     },

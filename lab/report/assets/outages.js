@@ -3,8 +3,8 @@
 // that, because a timeout is hundreds of times as long as an election.
 
 /**
- * @typedef {{name: string, from: number, to: number}} Phase
- * @typedef {{protocol: string, phases: Phase[], length: number}} Outage
+ * @typedef {{kind: string, name: string, from: number, to: number}} Phase
+ * @typedef {{protocol: string, phases: Phase[], length: number, open: boolean}} Outage
  * @typedef {ReturnType<typeof lab.theme>} Theme
  * @typedef {{ctx: CanvasRenderingContext2D, theme: Theme, width: number, scale: number}} Surface
  */
@@ -23,13 +23,14 @@ lab.outageOf = (trace, since) => {
   }
   const last = phases.at(-1);
   if (!last) return null;
-  return {protocol: trace.protocol, phases, length: last.to - phases[0].from};
+  const open = last.kind === "unfinished";
+  return {protocol: trace.protocol, phases, length: last.to - phases[0].from, open};
 };
 
 lab.OutageChart = class {
   static row = 21;
   static left = 130; // room for a protocol's name
-  static right = 70; // room for the length of the longest bar
+  static right = 76; // room for the length of the longest bar
 
   /** @param {{fault?: string, outages: Outage[]}[]} groups */
   constructor(groups) {
@@ -69,19 +70,19 @@ lab.OutageChart = class {
    * @param {Outage} outage
    * @param {number} y
    */
-  drawBar(surface, {protocol, phases, length}, y) {
+  drawBar(surface, {protocol, phases, length, open}, y) {
     const {ctx, theme, width, scale} = surface,
-      {left} = lab.OutageChart,
-      end = left + Math.max(2, length * scale);
+      {left, right} = lab.OutageChart,
+      end = open ? width - right : left + Math.max(2, length * scale);
     ctx.fillStyle = theme.alarm;
     ctx.fillRect(left, y - 8, end - left, 16);
-    this.write(surface, lab.time(length), end + 6, y, "bold 13px", theme.text);
+    this.write(surface, (open ? "≥ " : "") + lab.time(length), end + 6, y, "bold 13px", theme.text);
     this.write(surface, lab.protocol(protocol).name, 8, y, "12px", theme.text);
 
     // The phases stand in the bar or behind it, if there is room.
     const parts = phases.map((p) => `${p.name} ${lab.time(p.to - p.from)}`).join(" + "),
       room = ctx.measureText(parts).width + 12,
-      behind = end + lab.OutageChart.right + 6;
+      behind = end + right + 6;
     if (left + room < end) this.write(surface, parts, left + 6, y, "12px", theme.background);
     else if (behind + room < width) this.write(surface, parts, behind, y, "12px", theme.muted);
   }

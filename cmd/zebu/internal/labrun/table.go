@@ -42,9 +42,9 @@ func measureRows(series []lab.Series) (rows [][]any) {
 				cells[st.Name][0] = "  " + st.Title
 			}
 			nonZero[st.Name] = nonZero[st.Name] || st.Max > 0
-			text := formatMeasure(st.Unit, st.Median)
+			text := atLeast[st.MedianAtLeast] + formatMeasure(st.Unit, st.Median)
 			if series[i].Seeds > 1 {
-				text += " (" + formatMeasure(st.Unit, st.P99) + ")"
+				text += " (" + atLeast[st.P99AtLeast] + formatMeasure(st.Unit, st.P99) + ")"
 			}
 			cells[st.Name][i+1] = text
 		}
@@ -56,8 +56,34 @@ func measureRows(series []lab.Series) (rows [][]any) {
 	for _, name := range names {
 		if nonZero[name] {
 			rows = append(rows, cells[name])
+			rows = append(rows, countRows(series, name)...)
 		}
 	}
+	return rows
+}
+
+// atLeast has the prefix of a lower bound.
+var atLeast = map[bool]string{true: "≥ "}
+
+// countRows returns rows that count the runs in which a measure is only a lower bound, and those
+// that lack it, if there are any.
+func countRows(series []lab.Series, name string) (rows [][]any) {
+	add := func(title string, count func(st lab.Stat, seeds int) int) {
+		row, sum := []any{"    " + title}, 0
+		for i, s := range series {
+			row = append(row, "-")
+			for _, st := range s.Stats {
+				if n := count(st, s.Seeds); st.Name == name {
+					row[i+1], sum = fmt.Sprintf("%d of %d", n, s.Seeds), sum+n
+				}
+			}
+		}
+		if sum > 0 {
+			rows = append(rows, row)
+		}
+	}
+	add("unfinished runs", func(st lab.Stat, _ int) int { return st.Unfinished })
+	add("runs with nothing to measure", func(st lab.Stat, seeds int) int { return seeds - st.N })
 	return rows
 }
 

@@ -1,0 +1,76 @@
+package lab
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// sweepText runs a scenario of three servers, and returns its statistics by name.
+func sweepText(t *testing.T, protocol string, seeds int, text string) map[string]Stat {
+	t.Helper()
+	sc, err := ParseScenario("test", "servers 3\n"+text)
+	require.NoError(t, err)
+	_, series, err := Sweep(sc, protocol, 1, seeds)
+	require.NoError(t, err)
+	require.Empty(t, series.Violated)
+	stats := map[string]Stat{}
+	for _, st := range series.Stats {
+		stats[st.Name] = st
+	}
+	return stats
+}
+
+// A short scenario gives the values of a long one, or lower bounds of them.
+func TestUnfinishedRunsAreCounted(t *testing.T) {
+	const text = "writers 1 every 100ms\nat 200ms~300ms power leader\nduration "
+	long := sweepText(t, RaftPreVote, 20, text+"6s")
+	for _, duration := range []string{"1s", "1600ms", "1900ms"} {
+		short := sweepText(t, RaftPreVote, 20, text+duration)
+		for _, name := range []string{"timeToLeader", "unavailable"} {
+			got, want := short[name], long[name]
+			assert.Zero(t, want.Unfinished, name)
+			assert.Equal(t, 20, got.N, name)
+			assert.NotZero(t, got.Unfinished, name)
+			assert.True(t, got.P99AtLeast, name)
+			assert.LessOrEqual(t, got.Median, want.Median, name)
+			assert.True(t, got.MedianAtLeast || got.Median == want.Median, "%+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestEndlessOutage(t *testing.T) {
+	for _, p := range []string{ZAB, Raft, RaftPreVote, Paxos} {
+		for _, load := range []string{"closed think 100ms", "every 100ms once", "every 1s"} {
+			stats := sweepText(t, p, 1, "duration 15s\nreaders 1 quorum every 100ms\n"+
+				"at 1s crash followers\nwriters 1 "+load)
+			for _, name := range []string{"timeToLeader", "unavailable", "ackLatency.p99", "readLatency.p50"} {
+				assert.True(t, stats[name].MedianAtLeast, "%s, %s: %s", p, load, name)
+			}
+			assert.Greater(t, stats["timeToLeader"].Median, 13e6, "%s, %s", p, load)
+			assert.Greater(t, stats["unavailable"].Median, 12.9e6, "%s, %s", p, load)
+		}
+	}
+}
+
+func TestSecondOutageIsUnfinished(t *testing.T) {
+	stats := sweepText(t, Raft, 1, "writers 1 every 20ms\nat 0s power leader\nat 4900ms power leader")
+	assert.True(t, stats["timeToLeader"].MedianAtLeast)
+	assert.True(t, stats["unavailable"].MedianAtLeast)
+	assert.InDelta(t, 5, stats["unanswered"].Median, 1)
+}
+
+func TestOutageEndsWithoutElection(t *testing.T) {
+	for _, p := range Protocols() {
+		st := sweepText(t, p, 1, "duration 1s\nat 0s isolate leader\nat 300ms heal")["timeToLeader"]
+		assert.Zero(t, st.Unfinished, p)
+		assert.InDelta(t, 300e3, st.Median, 10e3, p)
+	}
+}
+
+func TestRequestsInFlightAreNoOutage(t *testing.T) {
+	for name, st := range sweepText(t, ZAB, 3, "duration 200ms\nwriters 5 closed\nreaders 2 quorum") {
+		assert.Zero(t, st.Unfinished, name)
+	}
+}
