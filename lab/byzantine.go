@@ -133,6 +133,22 @@ func (zabProtocol) corrupt(body any, replace func(int) int) any {
 	return &changed
 }
 
+func (zebuProtocol) corrupt(body any, replace func(int) int) any {
+	p, ok := body.(*zabPacket)
+	if !ok {
+		return body
+	}
+	at := payloadAt
+	if p.Type == proto.PacketRequest {
+		at -= 16 // its header has no zxid and no time
+	} else if p.Type != proto.PacketProposal || zebuCommand(p.Data) == 0 {
+		return body
+	}
+	changed, at := *p, min(at, len(p.Data))
+	changed.Data = slices.Concat(p.Data[:at], replaceCommand(p.Data[at:], replace))
+	return &changed
+}
+
 func (raftProtocol) corrupt(body any, replace func(int) int) any {
 	m := *body.(*raftpb.Message)
 	if m.Type != raftpb.MsgApp && m.Type != raftpb.MsgProp {

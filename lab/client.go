@@ -1,5 +1,7 @@
 package lab
 
+import "cmp"
+
 // Timeouts and waits of clients.
 const (
 	attemptTimeout = 300 * Millisecond // for one attempt
@@ -111,7 +113,7 @@ func (c *client) attempt(cmd *Command) {
 	if c.group.Writers {
 		w.record(sent)
 	}
-	w.after(attemptTimeout, func() {
+	w.after(cmp.Or(c.group.Timeout, attemptTimeout), func() {
 		if cmd.Tries == attempt && cmd.Done == 0 {
 			c.retry(cmd, 0)
 		}

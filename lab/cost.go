@@ -21,6 +21,8 @@ const (
 	// connTimeout is how long a connection survives without data. Then it breaks, and held messages
 	// are lost.
 	connTimeout = Second
+	// retransmitTimeout is Linux's shortest retransmission timeout for TCP.
+	retransmitTimeout = 200 * Millisecond
 	// stateKeys is the largest number of values in a snapshot.
 	stateKeys = 1000
 	// Paxos and PBFT have no wire format. These are the assumed sizes of the parts of a message.
@@ -77,13 +79,19 @@ func CostModel() string {
 			"ends as soon as all voters that can be reached vote for the same candidate. If a " +
 			"voter does not answer, the simulation waits 200 ms for a better vote, as ZooKeeper " +
 			"always does. A zebu server skips that wait, because heartbeats between all servers " +
-			"tell it which ones are silent. The simulation does not model these heartbeats. " +
+			"tell it which ones are silent. Only the system zebu has these heartbeats. " +
 			"Raft is go.etcd.io/raft/v3 with asynchronous storage writes: like " +
 			"ZAB's leader, its leader sends entries while it writes them. The library's election " +
 			"timers accept no seed. So the simulation chooses the random timeouts, in the " +
 			"library's range: from the timeout to twice the timeout, in ticks. raft-prevote uses " +
 			"PreVote and CheckQuorum, as etcd does; raft uses neither. Leases are those of the " +
 			"library's ReadOnlyLeaseBased.",
+		fmt.Sprintf("Systems. zookeeper, zebu and etcd use their default timeouts instead of "+
+			"the scenario's. A one-way cut stops the other direction after %d ms, as in TCP. zebu "+
+			"is the server's production state machine, with one client session per server and two "+
+			"fsyncs per epoch file. zookeeper is ZAB with ZooKeeper's waits, without a JVM or "+
+			"sessions. etcd is raft-prevote in a loop that waits for each fsync, without bbolt.",
+			retransmitTimeout/Millisecond),
 		fmt.Sprintf("Paxos. The leader sends heartbeats, and the timeouts are those of Raft. "+
 			"Promises and accepted values need a sync; decisions do not. A message has %d bytes, "+
 			"plus %d bytes and the command for each value. There are no snapshots.",

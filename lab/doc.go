@@ -6,7 +6,7 @@
 // of the command zebu lab, and is not meant for other modules.
 //
 // Multi-Paxos and PBFT can run beside them. Their cores, internal/paxos and internal/pbft, are
-// written for teaching.
+// written for teaching. The [Systems] are ZooKeeper, zebu and etcd with their default settings.
 //
 //   - A [Scenario] is a small file that describes a run; see scenarios/README.md. [Execute]
 //     runs it once, [Sweep] with many seeds.

@@ -39,7 +39,7 @@ func TestSameSeedSameRun(t *testing.T) {
 	for _, sc := range level.Cases(Scenarios(), 3) {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()
-			for _, p := range Protocols() {
+			for _, p := range append(Protocols(), Systems()...) {
 				first, second := execute(t, sc.Name, p, 7, true), execute(t, sc.Name, p, 7, true)
 				checkRun(t, first)
 				events, same := first.Events, slices.Equal(first.Events, second.Events)
@@ -57,7 +57,7 @@ func TestSameSeedSameRun(t *testing.T) {
 
 // TestRecordingChangesNothing checks that the measures do not depend on recording.
 func TestRecordingChangesNothing(t *testing.T) {
-	for _, p := range Protocols() {
+	for _, p := range append(Protocols(), Systems()...) {
 		a, b := execute(t, "divergence", p, 3, true).Measures, execute(t, "divergence", p, 3, false).Measures
 		if a != b {
 			t.Errorf("%s: %+v with events, %+v without", p, a, b)
@@ -72,7 +72,7 @@ func TestGuarantees(t *testing.T) {
 	for _, sc := range Scenarios() {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()
-			for _, p := range Protocols() {
+			for _, p := range append(Protocols(), Systems()...) {
 				for seed := range uint64(2) {
 					r := execute(t, sc.Name, p, 100+seed, true)
 					checkRun(t, r)
@@ -141,7 +141,7 @@ func TestOtherSizes(t *testing.T) {
 	for _, n := range []int{1, 3, 7} {
 		sc, err := Lookup("leader-power").WithServers(n)
 		require.NoError(t, err)
-		for _, p := range Protocols() {
+		for _, p := range append(Protocols(), Systems()...) {
 			r, err := Execute(sc, p, 1, true)
 			require.NoError(t, err)
 			checkRun(t, r)

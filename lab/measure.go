@@ -89,9 +89,12 @@ func (c *collector) countFault(w *world) {
 	})
 }
 
-// received ends the time without a leader if the old leader has its quorum again.
+// received ends the time without a leader if the receiver's old leader has its quorum again.
 func (c *collector) received(w *world, s *Server) {
-	if c.noLeaderSince >= 0 && s.serving && s.epoch >= c.lostEpoch && w.canLead(s, true) {
+	if c.noLeaderSince < 0 || s.leader <= 0 {
+		return
+	}
+	if l := w.servers[s.leader-1]; l.serving && l.epoch >= c.lostEpoch && w.canLead(l, true) {
 		c.foundLeader(w)
 	}
 }

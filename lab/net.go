@@ -1,6 +1,10 @@
 package lab
 
-import "slices"
+import (
+	"slices"
+
+	"zebu/proto"
+)
 
 // pipe carries messages from one server to another, in order.
 type pipe struct {
@@ -54,14 +58,25 @@ func (p *pipe) send(s *Server, m *Message) {
 		s.cpuFreeAt = max(w.now, s.cpuFreeAt) + sendCost
 	}
 	pk := packet{m, s.generation}
-	switch {
-	case !w.isCut(p.from, p.to):
+	switch since, blocked := p.blockedSince(); {
+	case !blocked:
 		p.transmit(s, pk)
-	case p.link == nil && w.now-w.cutAt[p.from-1][p.to-1] > connTimeout:
+	case p.link == nil && w.now-since > connTimeout:
 		p.recordLoss(pk)
 	default:
 		p.held = append(p.held, pk)
 	}
+}
+
+// blockedSince returns the time of the cut that blocks the pipe. Systems use TCP, which also stops
+// sending new data when its acknowledgements are lost.
+func (p *pipe) blockedSince() (since Micros, blocked bool) {
+	w := p.w
+	if w.isCut(p.from, p.to) {
+		return w.cutAt[p.from-1][p.to-1], true
+	}
+	since = w.cutAt[p.to-1][p.from-1]
+	return since, w.runsSystem() && w.isCut(p.to, p.from) && w.now-since > retransmitTimeout
 }
 
 // transmit schedules the arrival of a packet, which never overtakes an earlier one.
@@ -155,8 +170,11 @@ func (p *pipe) notifySender(pk packet, arrived bool) {
 	})
 }
 
-// release transmits the messages that a cut has held back.
+// release transmits the messages that a cut has held back, unless another one still does.
 func (p *pipe) release() {
+	if _, blocked := p.blockedSince(); blocked {
+		return
+	}
 	held := p.held
 	p.held = nil
 	s := p.w.servers[p.from-1]
@@ -261,11 +279,15 @@ func (l *Link) removeFrom(s *Server) {
 // Dial opens a connection to another server and calls Linked. It retries until the server's clock
 // has reached the given time, and then calls LinkFailed. It stops without a call when wanted
 // returns false.
-func (s *Server) Dial(to int, until Micros, wanted func() bool) {
+func (s *Server) Dial(to int, until Micros, wanted func() bool) { s.dial(to, until, nil, wanted) }
+
+// dial is Dial with a limited number of waits after refused attempts, unless redials is nil.
+func (s *Server) dial(to int, until Micros, redials []proto.Millis, wanted func() bool) {
 	w := s.w
 	o := w.servers[to-1]
 	s.after(w.latency(s.id, to), func() {
 		n, ok := o.node.(Linked)
+		refused := redials != nil && w.reaches(s.id, to)
 		switch {
 		case !wanted():
 		case o.up && ok && n.Accepts() && !w.isCut(s.id, to) && !w.isCut(to, s.id):
@@ -279,10 +301,13 @@ func (s *Server) Dial(to int, until Micros, wanted func() bool) {
 			l.back = &pipe{w: w, from: to, to: s.id, link: l}
 			s.links, o.links = append(s.links, l), append(o.links, l)
 			s.after(w.latency(to, s.id), func() { s.node.(Linked).Linked(l) })
-		case s.Clock() >= until:
+		case s.Clock() >= until, refused && len(redials) == 0:
 			s.node.(Linked).LinkFailed(to)
+		case refused:
+			wait := w.latency(to, s.id) + Micros(redials[0])*Millisecond
+			s.after(wait, func() { s.dial(to, until, redials[1:], wanted) })
 		default:
-			s.after(reconnectInterval, func() { s.Dial(to, until, wanted) })
+			s.after(reconnectInterval, func() { s.dial(to, until, redials, wanted) })
 		}
 	})
 }
@@ -352,9 +377,11 @@ func (w *world) restoreLink(from, to int) {
 	w.record(Event{Kind: Heal, Server: from, Peer: to, Index: -1})
 	a, b := w.servers[from-1], w.servers[to-1]
 	w.pipes[from-1][to-1].release()
+	w.pipes[to-1][from-1].release()
 	for _, l := range slices.Concat(a.links, b.links) {
 		if (l.ends[0] == a && l.ends[1] == b) || (l.ends[0] == b && l.ends[1] == a) {
 			l.out(a).release()
+			l.out(b).release()
 		}
 	}
 	if w.now-w.cutAt[from-1][to-1] > connTimeout {

@@ -12,9 +12,13 @@ import (
 // raftProtocol runs go.etcd.io/raft/v3.
 type raftProtocol struct {
 	preVote bool // use PreVote and CheckQuorum, as etcd does
+	etcd    bool // also use the library as etcd's server does; see etcd.go
 }
 
 func (p raftProtocol) Name() string {
+	if p.etcd {
+		return Etcd
+	}
 	if p.preVote {
 		return RaftPreVote
 	}
@@ -25,7 +29,7 @@ func (p raftProtocol) Name() string {
 // leader that answers on its own may then have been replaced.
 func (p raftProtocol) Reads(s Strategy) string {
 	switch {
-	case s == ReadQuorum:
+	case s == ReadQuorum, s == ReadLeader && p.etcd:
 		return "read-index"
 	case s == ReadLeader && p.preVote:
 		return "lease"
@@ -41,7 +45,7 @@ func (p raftProtocol) Boot(s *Server) Node {
 	if s.Stored == nil {
 		s.Stored = newRaftDisk(s)
 	}
-	n := &raftNode{s: s, storage: s.Stored.(*raft.MemoryStorage)}
+	n := &raftNode{s: s, storage: s.Stored.(*raft.MemoryStorage), etcd: p.etcd}
 	sc := s.Settings()
 	n.tick, n.electionTick = sc.Heartbeat, int(sc.Timeout/sc.Heartbeat)
 	hs, cs, _ := n.storage.InitialState()
@@ -95,6 +99,10 @@ type raftNode struct {
 	s       *Server
 	storage *raft.MemoryStorage
 	rn      *raft.RawNode
+
+	etcd    bool // see etcd.go
+	saving  bool // etcd's loop waits for the disk
+	peersUp int  // connections since the start
 
 	tick         Micros
 	electionTick int
@@ -178,9 +186,6 @@ func (n *raftNode) Recv(_ int, m *Message) {
 	n.handleReady()
 }
 
-// PeerUp does nothing, because Raft sends lost messages again.
-func (n *raftNode) PeerUp(int) {}
-
 // PeerLost does the same as PeerDown.
 func (n *raftNode) PeerLost(id int) { n.PeerDown(id) }
 
@@ -193,12 +198,15 @@ func (n *raftNode) PeerDown(id int) {
 // handleReady processes what the library has to do: messages, writes, entries to apply.
 func (n *raftNode) handleReady() {
 	n.updateState()
-	for n.rn.HasReady() {
+	for !n.saving && n.rn.HasReady() {
 		rd := n.rn.Ready()
 		n.updateState()
 		n.reportProposals(&rd)
 		for _, rs := range rd.ReadStates {
 			n.handleReadState(rs)
+		}
+		if n.etcd {
+			rd.Messages = n.saveFirst(rd.Messages)
 		}
 		for i := range rd.Messages {
 			n.dispatch(rd.Messages[i])
@@ -381,6 +389,7 @@ func (n *raftNode) append(m raftpb.Message) {
 	}
 	wr.Persist = func() { n.persist(&m) }
 	wr.Done = func(bool) {
+		n.saving = false
 		if m.Snapshot != nil {
 			n.applySnapshot(m.Snapshot)
 		}

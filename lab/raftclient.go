@@ -133,6 +133,9 @@ func (n *raftNode) leaderHint() int {
 
 // Read answers a local read at once. For the other strategies, the leader must confirm first.
 func (n *raftNode) Read(c *Command, how Strategy) {
+	if n.etcd && how == ReadLeader {
+		how = ReadQuorum // etcd has no lease reads
+	}
 	switch how {
 	case ReadLocal:
 		n.s.AnswerRead(c, int(n.applied)-firstIndex)

@@ -61,12 +61,12 @@ func TestRandomFaults(t *testing.T) {
 	for seed := uint64(1); seed <= *randomSeeds; seed++ {
 		sc, err := ParseScenario("random", randomScenario(seed))
 		require.NoError(t, err)
-		for _, p := range Protocols() {
+		for _, p := range append(Protocols(), Systems()...) {
 			r, err := Execute(sc, p, seed, true)
 			require.NoError(t, err)
 			checkRun(t, r)
 			last := lastAnswer(r)
-			if len(r.Violations) > 0 || last < 15900*Millisecond {
+			if len(r.Violations) > 0 || (last < 15900*Millisecond && p != ZooKeeper) { // its timeouts are longer
 				t.Errorf("seed %d, %s: last answer at %d, %v; "+
 					"want one after 15.9 s, and no violation\n%s",
 					seed, p, last, r.Violations, sc.Text)

@@ -26,9 +26,13 @@ func Protocols() []string {
 }
 
 func protocol(name string) (Protocol, error) {
+	if s, ok := systems[name]; ok {
+		return s.Protocol, nil
+	}
 	at := slices.IndexFunc(protocols, func(p Protocol) bool { return p.Name() == name })
 	if at < 0 {
-		return nil, fmt.Errorf("unknown protocol %q: expected one of %v", name, Protocols())
+		return nil, fmt.Errorf("unknown protocol %q: expected one of %v", name,
+			append(Protocols(), Systems()...))
 	}
 	return protocols[at], nil
 }

@@ -47,6 +47,7 @@ type Group struct {
 	Home        int    // the server that the clients use; 0 to spread them over all servers
 	Spread      bool   // writers use their own servers instead of the leader
 	Once        bool   // writers do not repeat a write without an answer
+	Timeout     Micros // of one attempt; 0 for the default
 }
 
 // Step is a fault or another change during a run.
@@ -151,6 +152,9 @@ func (sc *Scenario) validate() error {
 		if g := &sc.Groups[i]; g.Home < 0 || g.Home > sc.Servers || g.Count > 1000 {
 			return errors.New("expected at most 1000 clients, of existing servers")
 		}
+		if t := sc.Groups[i].Timeout; t != 0 && t < retryWait {
+			return errors.New("expected a client timeout of at least 20ms")
+		}
 	}
 	for i := range sc.Steps {
 		if err := sc.Steps[i].check(sc); err != nil {
@@ -236,7 +240,7 @@ func parseTime(s string) (Micros, error) {
 }
 
 // parseGroup parses "writers N [closed | every T] [think T] [from T] [until T] [home N] [spread]
-// [once]", or "readers N STRATEGY" with the same options.
+// [once] [timeout T]", or "readers N STRATEGY" with the same options.
 func (sc *Scenario) parseGroup(words []string) (err error) {
 	g := Group{Writers: words[0] == "writers"}
 	if len(words) < 3 {
@@ -272,6 +276,8 @@ func (sc *Scenario) parseGroup(words []string) (err error) {
 			g.Every, err = parseTime(words[1])
 		case "think":
 			g.Think, err = parseTime(words[1])
+		case "timeout":
+			g.Timeout, err = parseTime(words[1])
 		case "from":
 			g.From, err = parseTime(words[1])
 		case "until":

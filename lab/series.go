@@ -90,6 +90,7 @@ func Aggregate(runs []Run) Series {
 		Scenario: first.Scenario,
 		Title:    first.Title,
 		Protocol: first.Protocol,
+		Setup:    first.Setup,
 		Servers:  first.Servers,
 		Seed:     first.Seed,
 		Seeds:    len(runs),

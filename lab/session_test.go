@@ -105,7 +105,7 @@ func TestSessionRejectsBadInput(t *testing.T) {
 }
 
 func TestSessionReads(t *testing.T) {
-	for _, p := range Protocols() {
+	for _, p := range append(Protocols(), Systems()...) {
 		s := newTestSession(t, p, 3, false)
 		_, err := s.ClientWrite(0)
 		require.NoError(t, err)
@@ -123,7 +123,7 @@ func TestSessionReads(t *testing.T) {
 
 // TestConcurrentQuorumReads sends a read to every server at the same time.
 func TestConcurrentQuorumReads(t *testing.T) {
-	for _, p := range Protocols() {
+	for _, p := range append(Protocols(), Systems()...) {
 		s := newTestSession(t, p, 5, false)
 		for id := 1; id <= 5; id++ {
 			_, err := s.ClientRead(id, ReadQuorum)

@@ -34,6 +34,15 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	if usesSlots(protocolName) && sc.changesVoters() {
 		warnings = append(warnings, "the members are fixed, so the steps add and remove do nothing")
 	}
+	readsQuorum := func(g Group) bool { return g.Read == ReadQuorum }
+	if protocolName == ZooKeeper && slices.ContainsFunc(sc.Groups, readsQuorum) {
+		warnings = append(warnings, "ZooKeeper has no quorum reads, so these run as in zab")
+	}
+	usual := newScenario("", "")
+	hasOwnTimes := sc.Heartbeat != usual.Heartbeat || sc.Timeout != usual.Timeout
+	if hasOwnTimes && slices.Contains(Systems(), protocolName) {
+		warnings = append(warnings, "a system ignores the scenario's heartbeat and timeout")
+	}
 	if protocolName != PBFT {
 		return warnings
 	}

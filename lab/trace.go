@@ -27,6 +27,7 @@ type Run struct {
 	Title    string `json:"title"`
 	About    string `json:"about"` // what the scenario shows, in a few sentences
 	Protocol string `json:"protocol"`
+	Setup    string `json:"setup"` // the implementation and its timeouts
 	Seed     uint64 `json:"seed"`
 	Servers  int    `json:"servers"`
 	Duration Micros `json:"duration"`
@@ -271,6 +272,7 @@ type Series struct {
 	Scenario   string `json:"scenario"`
 	Title      string `json:"title"`
 	Protocol   string `json:"protocol"`
+	Setup      string `json:"setup"` // the implementation and its timeouts
 	Servers    int    `json:"servers"`
 	Seed       uint64 `json:"seed"`  // the first one
 	Seeds      int    `json:"seeds"` // how many

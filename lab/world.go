@@ -12,6 +12,7 @@ import (
 type world struct {
 	sc            *Scenario
 	protocol      Protocol
+	system        system
 	seed          uint64
 	now           Micros
 	queue         eventqueue.Queue[Micros]
@@ -59,6 +60,11 @@ type recorder struct {
 // newWorld creates the simulation. Nothing runs yet.
 func newWorld(sc *Scenario, p Protocol, seed uint64, record bool) *world {
 	w := &world{sc: sc, protocol: p, seed: seed, names: map[string]int{}}
+	if s, ok := systems[p.Name()]; ok {
+		own := *sc
+		own.Heartbeat, own.Timeout = s.heartbeat, s.timeout
+		w.sc, w.system = &own, s
+	}
 	w.rec.on = record
 	newRand := func(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
 	w.random.net, w.random.disk, w.random.fault, w.random.client = newRand(1), newRand(2),
@@ -246,6 +252,9 @@ func (w *world) start() {
 			break
 		}
 	}
+	if w.runsSystem() {
+		w.runUntil(w.now + 10*(w.sc.Fsync+w.sc.Latency)) // followers and sessions get ready
+	}
 	// Begin at a random time between two heartbeats, so that runs do not all have the same phase.
 	w.runUntil(w.now + delayAfterElection + Micros(w.random.fault.Int64N(int64(2*w.sc.Heartbeat))))
 	// If the timeout is close to the network's latency, the leader may have been replaced
@@ -312,6 +321,7 @@ func (w *world) result(duration Micros) *Run {
 		Title:               w.sc.Title,
 		About:               w.sc.About,
 		Protocol:            w.protocol.Name(),
+		Setup:               w.setup(),
 		Seed:                w.seed,
 		Servers:             w.sc.Servers,
 		Duration:            duration,

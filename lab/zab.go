@@ -8,13 +8,21 @@ import (
 	"zebu/election"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica"
 	"zebu/zab"
 )
 
 // zabProtocol runs zebu's packages election and zab.
-type zabProtocol struct{}
+type zabProtocol struct {
+	apache bool // behave as Apache ZooKeeper does; see zookeeper.go
+}
 
-func (zabProtocol) Name() string { return ZAB }
+func (p zabProtocol) Name() string {
+	if p.apache {
+		return ZooKeeper
+	}
+	return ZAB
+}
 
 func (zabProtocol) Reads(s Strategy) string {
 	switch s {
@@ -28,15 +36,15 @@ func (zabProtocol) Reads(s Strategy) string {
 
 func (zabProtocol) Linearizable(s Strategy) bool { return s == ReadQuorum }
 
-func (zabProtocol) Boot(s *Server) Node {
-	if s.Stored == nil {
-		s.Stored = &zabDisk{config: zabConfig(s.InitialVoters(), 0)}
-	}
-	n := &zabNode{
-		s:            s,
-		disk:         s.Stored.(*zabDisk),
-		learnerLinks: map[int]*Link{},
-		snapshots:    map[int][]zab.Txn{},
+func (p zabProtocol) Boot(s *Server) Node {
+	n := &zabNode{zabHost: newZabHost(s), apache: p.apache}
+	n.command, n.roleEpoch = commandOf, n.epoch
+	n.snapshotSent = func(to proto.ServerID) {
+		n.step(func() {
+			if n.leader != nil {
+				n.leader.Sent(to)
+			}
+		})
 	}
 	n.restore()
 	n.config, n.lastSeenConfig = n.disk.config, nil
@@ -69,6 +77,8 @@ type zabDisk struct {
 	snapZxid          proto.Zxid
 	log               []zab.Txn // transactions after the snapshot, and some from before it
 	config            *quorum.Config
+	lastSeen          *quorum.Config // only of a zebuNode, like the next field
+	voting            replica.Voting
 }
 
 // lastZxid returns the zxid that the server reports in elections.
@@ -89,15 +99,14 @@ func (d *zabDisk) history() []zab.Txn {
 
 // zabNode is the process of a server.
 type zabNode struct {
-	s         *Server
-	disk      *zabDisk
-	election  *election.Election
-	leader    *zab.Leader
-	learner   *zab.Learner
-	leaderID  int // the server that the last election has chosen, 0 during an election
-	log       *zab.CommitLog
-	applied   []zab.Txn // applied transactions
-	committed int       // number of these that are known to be committed
+	zabHost
+	election *election.Election
+	leader   *zab.Leader
+	learner  *zab.Learner
+	log      *zab.CommitLog
+
+	apache     bool   // see zookeeper.go
+	finalizeAt Micros // when ZooKeeper's wait for a better vote ends
 
 	config, lastSeenConfig *quorum.Config
 	proposedConfig         *quorum.Config
@@ -105,21 +114,14 @@ type zabNode struct {
 	// nextRole is set if a configuration names another leader. It begins when this role has ended.
 	nextRole *zabConfigCommit
 
-	ended, serving, needsSnapshot, truncateFailed bool
-	pendingWrites                                 int // writes in progress
-	durable                                       proto.Zxid
-
-	leaderLink        *Link
-	learnerLinks      map[int]*Link     // by server id
-	snapshots         map[int][]zab.Txn // to be sent, by server id
-	receivedSnapshot  []zab.Txn
-	receivingSnapshot bool // transactions go to receivedSnapshot
+	ended, needsSnapshot bool
+	pendingWrites        int // writes in progress
+	durable              proto.Zxid
 
 	writes         []*Command // writes of this server's clients, not answered yet
 	syncs          []*Command // reads that wait for a SYNC packet
 	quorumSyncs    []quorumSync
 	pendingPackets []zab.Delivery // for handlePendingPackets
-	vote           election.Vote
 
 	wakeAt, electionWake, roleWake proto.Millis
 }
@@ -137,19 +139,7 @@ type zabConfigCommit struct {
 	zxid   proto.Zxid
 }
 
-func (n *zabNode) id() proto.ServerID { return proto.ServerID(n.s.ID()) }
-func (n *zabNode) now() proto.Millis  { return proto.Millis(n.s.Clock() / Millisecond) }
-
-// reconfig reports whether reconfiguration is enabled. It is off by default, as in ZooKeeper,
-// unless the scenario changes the membership.
-func (n *zabNode) reconfig() bool { return n.s.Settings().changesVoters() }
-
-func (n *zabNode) timing() zab.Timing {
-	sc := n.s.Settings()
-	tick := max(1, proto.Millis(2*sc.Heartbeat/Millisecond))
-	limit := max(1, int(proto.Millis(sc.Timeout/Millisecond)/tick))
-	return zab.Timing{Tick: tick, InitLimit: 2 * limit, SyncLimit: limit}
-}
+func (n *zabNode) now() proto.Millis { return proto.Millis(n.s.Clock() / Millisecond) }
 
 // restore reads the disk.
 func (n *zabNode) restore() {
@@ -225,36 +215,15 @@ func (n *zabNode) handleElection() bool {
 	if r.Config != nil {
 		n.setConfig(r.Config)
 	}
-	if v := n.election.Vote(); n.election.State() == proto.Looking && v != n.vote {
-		n.vote = v
-		n.s.RecordElection(int64(v.Round))
-		if n.s.Recording() && v.Leader > 0 {
-			n.s.Voted(int(v.Leader), int64(v.Round),
-				fmt.Sprintf("round %d: epoch %d, zxid %s", v.Round, v.Epoch, formatZxid(v.Zxid)))
-		}
+	if n.election.State() == proto.Looking {
+		n.recordVote(n.election.Vote())
 	}
-	if r.Decision != nil {
-		n.startRole(r.Decision)
+	if d := r.Decision; d != nil && n.finalizeAt > n.s.Clock() {
+		n.s.At(n.finalizeAt, func() { n.step(func() { n.startRole(d) }) })
+	} else if d != nil {
+		n.startRole(d)
 	}
 	return len(r.Messages) > 0 || r.Decision != nil
-}
-
-func (n *zabNode) sendNotification(m *election.Message) {
-	nt := m.Notification
-	msg := &Message{
-		Name:  "notification",
-		Epoch: int64(nt.PeerEpoch),
-		Index: -1,
-		Bytes: notificationBytes + len(nt.Config),
-		Body:  &nt,
-	}
-	if nt.Leader == proto.NoServer {
-		msg.Epoch = 0
-	}
-	if n.s.Recording() {
-		msg.Note = notificationNote(&nt)
-	}
-	n.s.Send(int(m.To), msg)
 }
 
 // Sizes of messages without their variable parts.
@@ -296,7 +265,7 @@ func (n *zabNode) startRole(d *election.Decision) {
 	n.s.RecordRole("following", n.leaderID, int64(n.disk.current), "")
 	leaderID := n.leaderID
 	sc := n.s.Settings()
-	n.s.Dial(leaderID, n.s.Clock()+2*sc.Timeout, func() bool {
+	n.s.dial(leaderID, n.s.Clock()+2*sc.Timeout, n.s.w.system.redials, func() bool {
 		return n.leaderID == leaderID && n.learner == nil && n.leader == nil
 	})
 }
@@ -335,7 +304,9 @@ func (n *zabNode) LinkFailed(to int) {
 		return
 	}
 	n.step(func() {
-		n.election.Unreachable(n.now(), proto.ServerID(to))
+		if !n.apache {
+			n.election.Unreachable(n.now(), proto.ServerID(to))
+		}
 		n.startElection()
 	})
 }
@@ -349,16 +320,11 @@ func (n *zabNode) LinkRecv(l *Link, m *Message) {
 		case n.learner != nil && l == n.leaderLink:
 			n.handleLeaderPacket(p)
 		case n.leader != nil && !n.ended:
-			if n.learnerLinks[peer] != l {
-				if l.Greeted {
-					return
-				}
-				if old := n.learnerLinks[peer]; old != nil {
-					old.Close(n.s)
-				}
-				l.Greeted = true
-				n.learnerLinks[peer] = l
+			if n.greet(l) {
 				n.leader.LinkUp(proto.ServerID(peer))
+			}
+			if n.learnerLinks[peer] != l {
+				return
 			}
 			n.leader.Recv(proto.ServerID(peer), p.QuorumPacket)
 		default:
@@ -405,6 +371,9 @@ func (n *zabNode) LinkClosed(l *Link) {
 func (n *zabNode) Recv(from int, m *Message) {
 	nt := *m.Body.(*proto.Notification)
 	n.step(func() {
+		if n.apache {
+			n.receiveAsZooKeeper(&nt)
+		}
 		if err := n.election.Recv(n.now(), proto.ServerID(from), &nt); err != nil {
 			n.s.w.reportViolation("server %d: notification from %d: %v", n.s.ID(), from, err)
 		}
@@ -421,7 +390,9 @@ func (n *zabNode) PeerUp(id int) {
 
 // PeerDown tells the election that a server refuses connections.
 func (n *zabNode) PeerDown(id int) {
-	n.step(func() { n.election.PeerDown(n.now(), proto.ServerID(id)) })
+	if !n.apache {
+		n.step(func() { n.election.PeerDown(n.now(), proto.ServerID(id)) })
+	}
 }
 
 // PeerLost does nothing, because the election repeats its notifications.
@@ -431,16 +402,7 @@ func (n *zabNode) PeerLost(int) {}
 func (n *zabNode) endRole(err error) {
 	n.ended, n.serving = true, false
 	n.needsSnapshot = n.needsSnapshot || errors.Is(err, zab.ErrNoHistory)
-	if n.leaderLink != nil {
-		n.leaderLink.Close(n.s)
-		n.leaderLink = nil
-	}
-	for id := 1; id <= len(n.s.w.servers); id++ {
-		if l := n.learnerLinks[id]; l != nil {
-			l.Close(n.s)
-			delete(n.learnerLinks, id)
-		}
-	}
+	n.closeLinks()
 	for _, c := range n.writes {
 		n.s.Refuse(c, 0)
 	}

@@ -45,14 +45,6 @@ func (n *zabNode) Write(c *Command) {
 	})
 }
 
-// leaderHint returns the server that a client should try instead, or 0.
-func (n *zabNode) leaderHint() int {
-	if n.leaderID == n.s.ID() {
-		return 0
-	}
-	return n.leaderID
-}
-
 func (n *zabNode) propose(p zab.Proposal) {
 	p.Zxid = n.leader.NextZxid()
 	if p.Config != nil {
@@ -218,15 +210,10 @@ func (n *zabNode) activateConfig(a zabConfigCommit) {
 // State returns a description of the server.
 func (n *zabNode) State() State {
 	st := State{
-		Role:      n.s.role,
-		Leader:    n.leaderID,
-		Serving:   n.serving && !n.ended,
-		Epoch:     n.epoch(),
-		Accepted:  int64(n.disk.accepted),
-		Round:     int64(n.election.Round()),
-		Committed: -1,
-		Applied:   len(n.applied),
-		Voters:    voters(n.config),
+		Serving: n.serving && !n.ended,
+		Epoch:   n.epoch(),
+		Round:   int64(n.election.Round()),
+		Voters:  voters(n.config),
 	}
 	if v := n.election.Vote(); v.Leader > 0 {
 		st.Vote = int(v.Leader)
@@ -239,23 +226,7 @@ func (n *zabNode) State() State {
 	default:
 		st.Phase = "election"
 	}
-	if n.committed > 0 {
-		z := n.applied[n.committed-1].Zxid
-		st.Committed, st.CommitIn = int64(z.Counter()), int64(z.Epoch())
-	}
-	txns := n.disk.history()
-	from := max(0, len(txns)-maxStateEntries)
-	st.Skipped = from
-	for i, t := range txns[from:] {
-		st.Log = append(st.Log, LogEntry{
-			Epoch:     int64(t.Zxid.Epoch()),
-			Index:     int64(t.Zxid.Counter()),
-			Command:   commandOf(t.Data),
-			Durable:   true,
-			Committed: from+i < n.committed,
-		})
-	}
-	return st
+	return n.describe(st)
 }
 
 var zabPhases = [...]string{

@@ -55,6 +55,9 @@ seed. 'zebu lab list' shows the scenarios. A scenario may also be the path of a
 file. For each measure, print the median of all seeds and, in brackets, the 99th
 percentile. The same seed always gives the same output.
 
+Protocols all use the scenario's timeouts. The systems zookeeper, zebu and etcd
+use their own failure detection and default settings.
+
 A run is unfinished if it ends during an outage, or if requests got no response.
 The tables count such runs, and mark a value that is only a lower bound with ≥.
 
@@ -62,6 +65,7 @@ Without arguments, the scenarios with Byzantine servers run only if --protocols
 has pbft. If there are more of them than a protocol tolerates, violations are
 counted, but are no error.`,
 		Example: `  zebu lab run leader-crash
+  zebu lab run leader-crash --protocols zookeeper,zebu,etcd
   zebu lab run reads-local reads-quorum --seeds 100
   zebu lab run --report lab.html          # all scenarios, as a page with diagrams
   zebu lab run byzantine-equivocates --protocols zab,raft,paxos,pbft
@@ -83,7 +87,8 @@ counted, but are no error.`,
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&o.Protocols, "protocols", lab.DefaultProtocols(),
-		"protocols to run: "+strings.Join(lab.Protocols(), ", "))
+		"protocols to run: "+strings.Join(lab.Protocols(), ", ")+
+			"; or systems: "+strings.Join(lab.Systems(), ", "))
 	flags.IntVar(&o.Servers, "servers", 0,
 		"number of voting servers (default: that of the scenario)")
 	flags.Uint64Var(&o.Seed, "seed", 1, "the first seed")

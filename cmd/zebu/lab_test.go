@@ -36,6 +36,13 @@ func TestLabRun(t *testing.T) {
 	}
 }
 
+func TestLabSystems(t *testing.T) {
+	out, err := runLab(t, "run", "leader-power", "--seeds", "2", "--protocols", "zookeeper,zebu")
+	require.NoError(t, err, out)
+	assert.Regexp(t, `time to a leader +≥ .*\n +unfinished runs +2 of 2 +0 of 2`, out)
+	assert.Contains(t, out, "\nzookeeper: a model of ZooKeeper 3.9; tickTime=2000")
+}
+
 func TestLabFiles(t *testing.T) {
 	dir := t.TempDir()
 	mine := filepath.Join(dir, "mine.txt")

@@ -34,8 +34,9 @@ type simulation struct {
 const maxActions = 500
 
 func newSimulation(o options) (*simulation, error) {
-	if len(o.Protocols) == 0 || len(o.Protocols) > len(lab.Protocols()) {
-		return nil, fmt.Errorf("expected 1 to %d protocols", len(lab.Protocols()))
+	most := len(lab.Protocols()) + len(lab.Systems())
+	if len(o.Protocols) == 0 || len(o.Protocols) > most {
+		return nil, fmt.Errorf("expected 1 to %d protocols", most)
 	}
 	if len(o.Actions) > maxActions {
 		return nil, fmt.Errorf("expected at most %d actions to replay", maxActions)
@@ -176,6 +177,7 @@ type update struct {
 // sessionUpdate is the part of an update that concerns one session.
 type sessionUpdate struct {
 	Protocol string         `json:"protocol"`
+	Setup    string         `json:"setup"`
 	Servers  int            `json:"servers"`
 	Next     int            `json:"next"` // total number of events
 	Events   []lab.Event    `json:"events"`
@@ -200,6 +202,7 @@ func (sim *simulation) update(since []int) (update, error) {
 		r := s.Run()
 		p := sessionUpdate{
 			Protocol: r.Protocol,
+			Setup:    r.Setup,
 			Servers:  sim.servers,
 			Marks:    report.Steps(r.Marks),
 			Commands: r.Commands,

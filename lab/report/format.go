@@ -16,6 +16,7 @@ var protocolNames = map[string]string{
 	lab.RaftPreVote: "Raft with pre-vote",
 	lab.Paxos:       "Paxos",
 	lab.PBFT:        "PBFT",
+	lab.ZooKeeper:   "ZooKeeper",
 }
 
 // ProtocolName returns the name of a protocol for readers.

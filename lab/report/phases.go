@@ -177,7 +177,7 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 			})
 		}
 	}
-	w, ok := phaseWords[t.run.Protocol]
+	w, ok := phaseWords[family(t.run.Protocol)]
 	if !ok {
 		w = phaseWords[lab.Raft]
 	}
@@ -187,7 +187,7 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 	}
 	add(detect, name, text, began, electionStart)
 	add(elect, w.election, fmt.Sprintf(w.elect, serverName(served.Server)), electionStart, elected)
-	if first, ok := t.firstSync[served.Server]; ok && t.run.Protocol == lab.ZAB {
+	if first, ok := t.firstSync[served.Server]; ok && family(t.run.Protocol) == lab.ZAB {
 		add(discover, "discovery", fmt.Sprintf("Discovery (phase 1): a quorum sends its epochs "+
 			"to %s, and promises not to follow a leader with an older epoch than the new "+
 			"one:", serverName(served.Server)), elected, first)
@@ -197,9 +197,18 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 	return phases
 }
 
-func usesRaftTerms(protocol string) bool {
-	return protocol == lab.Raft || protocol == lab.RaftPreVote
+// family returns the protocol of which a name is a variant or a system.
+func family(protocol string) string {
+	switch protocol {
+	case lab.RaftPreVote, lab.Etcd:
+		return lab.Raft
+	case lab.ZooKeeper, lab.Zebu:
+		return lab.ZAB
+	}
+	return protocol
 }
+
+func usesRaftTerms(protocol string) bool { return family(protocol) == lab.Raft }
 
 // phaseWords has the texts for the phases of each protocol.
 var phaseWords = map[string]struct{ election, detect, wait, elect, short, establish string }{

@@ -97,11 +97,12 @@ func pageTitle(runs []lab.Run, series []lab.Series) (string, map[string]bool) {
 	var names []string
 	has := map[string]bool{}
 	add := func(p string) {
-		if usesRaftTerms(p) {
+		has[family(p)] = true
+		if p == lab.RaftPreVote {
 			p = lab.Raft
 		}
-		if !has[p] {
-			has[p], names = true, append(names, ProtocolName(p))
+		if !slices.Contains(names, ProtocolName(p)) {
+			names = append(names, ProtocolName(p))
 		}
 	}
 	for _, r := range runs {
@@ -182,7 +183,7 @@ type scenario struct {
 	Outcomes                          []outcomeTable
 	Reads                             []readRow
 	Violations                        []string
-	Warnings                          []string
+	Setups, Warnings                  []string
 	Runs                              []runSection
 	Reduced                           bool // some routine events are left out
 	// Data has the packed runs for assets/unpack.js.
@@ -285,6 +286,7 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 	for _, one := range series {
 		s.Title, s.Servers, s.Seeds = one.Title, one.Servers, max(s.Seeds, one.Seeds)
 		s.Columns = append(s.Columns, one.Protocol)
+		s.Setups = append(s.Setups, ProtocolName(one.Protocol)+": "+one.Setup)
 		if one.Violations > 0 {
 			s.Violations = append(s.Violations,
 				fmt.Sprintf("%s: %s over all seeds", ProtocolName(one.Protocol),

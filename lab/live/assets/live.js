@@ -97,6 +97,9 @@
         (t, i) => new lab.Servers(find("ensembles"), t, (a) => act({...a, protocols: [i]})),
       ),
     };
+    find("setups").textContent = update.runs
+      .map((r) => `${lab.protocol(r.protocol).name}: ${r.setup}.`)
+      .join(" ");
     showOptions(options, empty[0].servers);
     setStatus("");
     applyUpdate(update);
@@ -190,15 +193,17 @@
   };
 
   // runUntilStable advances time in growing steps until the protocols have handled an action, for
-  // at most three simulated seconds. Then it shows the result.
+  // at most three simulated seconds, or 15 with ZooKeeper's timeouts. Then it shows the result.
   const runUntilStable = (action) => {
-    const since = run.update.now;
+    const since = run.update.now,
+      patience = run.options.protocols.includes("zookeeper") ? 15e6 : 3e6;
     let stableSteps = 0;
     advanceTime(() => {
       const {update, diagram} = run,
         passed = update.now - since;
       stableSteps = update.runs.every(isStable) ? stableSteps + 1 : 0;
-      if (stableSteps < 3 && passed < 3e6) return Math.round(Math.min(1e5, 1000 + passed / 3));
+      if (stableSteps < 3 && passed < patience)
+        return Math.round(Math.min(patience / 30, 1000 + passed / 3));
       if (
         update.runs.some(
           (r) => r.protocol === "pbft" && !isStable(r) && r.commands.every((c) => c.done),

@@ -124,7 +124,7 @@ lab.narrateCloseUps = (element, diagram, step) => {
     // ZAB's votes are told by their messages, because these also show a change of the vote.
     if (e.name === "notification" && e.kind === "send")
       return step.events.includes("vote") && e === copiesOf(e, events)[0];
-    if (e.kind === "vote" && t.protocol === "zab") return false;
+    if (e.kind === "vote" && lab.protocol(t.protocol).zab) return false;
     if (e.kind === "send") {
       const named = events.filter((o) => o.kind === "send" && o.name === e.name);
       return step.messages.includes(e.name) && e === (named.find(lab.isTampered) || named[0]);

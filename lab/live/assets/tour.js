@@ -196,10 +196,10 @@ lab.tour = [
       a new leader begins. ZAB first copies the newest history to a majority. Raft repairs logs with
       each append. Both trust every server, as Paxos does. PBFT does not, and needs more servers and
       messages.`,
-      `Most of a long outage is the wait until somebody notices. ZooKeeper notices a killed process
-      by its closed connections, and etcd waits for a random timeout. After a loss of power, both
-      wait. These are choices of the systems, not of the protocols. Choose "Finish" to cause faults
-      of your own.`,
+      `Most of a long outage is failure detection, which implementations choose. Here both timeouts
+      are 1 s, and ZAB also reacts to closed connections. ZooKeeper adds 200 ms to each election,
+      and waits 10 s after a power loss. To run ZooKeeper, zebu and etcd with their defaults, choose
+      "Finish" and "All controls".`,
     ],
   },
 ];

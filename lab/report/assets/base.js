@@ -5,11 +5,14 @@ const lab = {};
 
 // protocols has each protocol's name, and its words for an epoch and a log entry.
 lab.protocols = {
-  zab: {name: "ZAB", epoch: "epoch"},
+  zab: {name: "ZAB", epoch: "epoch", zab: true},
   raft: {name: "Raft", epoch: "term"},
   "raft-prevote": {name: "Raft with pre-vote", epoch: "term"},
   paxos: {name: "Paxos", epoch: "ballot", entry: "slot"},
   pbft: {name: "PBFT", epoch: "view", entry: "sequence number"},
+  zookeeper: {name: "ZooKeeper", epoch: "epoch", zab: true},
+  zebu: {name: "zebu", epoch: "epoch", zab: true},
+  etcd: {name: "etcd", epoch: "term"},
 };
 
 lab.protocol = (id) => lab.protocols[id] || {name: id, epoch: "epoch"};

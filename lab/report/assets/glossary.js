@@ -45,6 +45,10 @@ lab.glossary = {
   REVALIDATE: ["forward", "a client has moved here: is its session alive?"],
   SYNC: ["read", "a sync is done: reads after it see all that was committed before"],
   PING: ["heartbeat", "the sender is alive"],
+  // zebu's extensions
+  beat: ["heartbeat", "the sender's role, and the servers that it cannot reach"],
+  RENEW: ["heartbeat", "renews the leases of client sessions"],
+  ASK: ["heartbeat", "the servers compare their data or share their status"],
   // Raft, with the names of go.etcd.io/raft. The names in brackets are those of the Raft paper.
   MsgHup: ["election", "the election timeout has run out"],
   MsgPreVote: [

@@ -224,7 +224,7 @@ lab.Painter = class {
       c.fillStyle = this.patterns.fill(
         c,
         this.theme,
-        looks && this.trace.protocol === "zab" ? 0 : this.trace.colour(span.epoch),
+        looks && lab.protocol(this.trace.protocol).zab ? 0 : this.trace.colour(span.epoch),
         looks,
       );
       const alpha = c.globalAlpha;
@@ -256,7 +256,7 @@ lab.Painter = class {
     if (lab.isLeader(role)) role = span.serving ? "leads" : "elected";
     else if (span.leader && !lab.isLooking(role)) role = span.serving ? "follows" : "joins";
     else if (role === "follower") role = "waits";
-    if (role === "down" || (protocol === "zab" && !span.serving)) return [role];
+    if (role === "down" || (lab.protocol(protocol).zab && !span.serving)) return [role];
     return [role, `${lab.protocol(protocol).epoch} ${span.epoch}`];
   }
 
@@ -349,7 +349,7 @@ lab.Painter = class {
       x1 = x0 + (x1 - x0) * share;
       y = y0 + (y1 - y0) * share;
     }
-    const neutral = name === "election" && this.trace.protocol === "zab";
+    const neutral = name === "election" && lab.protocol(this.trace.protocol).zab;
     const key = `${e.server}/${e.peer}/${Math.round(x0)}/${Math.round(x1)}/${name}/${future}`;
     const slanted = x1 - x0 > 0.2 * Math.abs(y - y0),
       inView = (x0 + x1) / 2 > gutter && (x0 + x1) / 2 < this.right;

@@ -3,7 +3,7 @@
 // entry returns the protocol's name for a log entry, or "" if the event has no entry.
 lab.entry = (trace, e) => {
   if (e.index === undefined || e.index < 0) return "";
-  return trace.protocol === "zab"
+  return lab.protocol(trace.protocol).zab
     ? `zxid ${e.epoch}:${e.index}`
     : `${lab.protocol(trace.protocol).entry || "entry"} ${e.index}`;
 };
@@ -91,7 +91,9 @@ const words = {
     return text + bracket(epoch, e.note);
   },
   vote(t, e) {
-    const round = t.protocol === "zab" ? `round ${e.epoch} of the election` : `term ${e.epoch}`;
+    const round = lab.protocol(t.protocol).zab
+      ? `round ${e.epoch} of the election`
+      : `term ${e.epoch}`;
     return (
       `${lab.server(e.server)} votes for ` +
       `${e.peer === e.server ? "itself" : lab.server(e.peer)} in ${round}${bracket(e.note)}`
@@ -107,8 +109,8 @@ const words = {
     };
     const what =
       span && lab.isLeader(span.role)
-        ? leads[t.protocol] || "can commit: an entry of its term is committed"
-        : t.protocol === "zab"
+        ? leads[p.zab ? "zab" : t.protocol] || "can commit: an entry of its term is committed"
+        : lab.protocol(t.protocol).zab
           ? "serves clients as a follower"
           : "serves as a follower";
     return `${lab.server(e.server)} ${what}, ${p.epoch} ${e.epoch}${bracket(e.note)}`;

@@ -32,7 +32,7 @@ type Options struct {
 
 // Scenarios returns the scenarios that the arguments name, or all. It also checks the flags.
 func (o *Options) Scenarios(args []string) (all []*lab.Scenario, err error) {
-	known := lab.Protocols()
+	known := append(lab.Protocols(), lab.Systems()...)
 	for _, p := range o.Protocols {
 		if !slices.Contains(known, p) {
 			return nil, fmt.Errorf("--protocols %s: expected some of %s",

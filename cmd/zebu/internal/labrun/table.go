@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"zebu/internal/sys/ui"
 	"zebu/lab"
@@ -24,7 +25,11 @@ func printTable(out io.Writer, sc *lab.Scenario, series []lab.Series) error {
 	for _, row := range measureRows(series) {
 		table.Add(row...)
 	}
-	_, err := fmt.Fprintln(out, table)
+	fmt.Fprint(out, table)
+	for i := range series {
+		fmt.Fprintf(out, "%s: %s\n", series[i].Protocol, series[i].Setup)
+	}
+	_, err := fmt.Fprintln(out)
 	return err
 }
 
@@ -82,7 +87,11 @@ func countRows(series []lab.Series, name string) (rows [][]any) {
 			rows = append(rows, row)
 		}
 	}
-	add("unfinished runs", func(st lab.Stat, _ int) int { return st.Unfinished })
+	title := "unfinished runs"
+	if strings.Contains(name, "Latency") {
+		title = "runs with unanswered requests"
+	}
+	add(title, func(st lab.Stat, _ int) int { return st.Unfinished })
 	add("runs with nothing to measure", func(st lab.Stat, seeds int) int { return seeds - st.N })
 	return rows
 }

@@ -1,0 +1,37 @@
+package lab
+
+import (
+	"zebu/proto"
+	"zebu/zab"
+)
+
+// The model of Apache ZooKeeper 3.9 is a zabNode without zebu's shortcuts. Besides the rules here,
+// its election ignores refused connections, and does not pass over a winner that it cannot reach.
+
+// finalizeWait is FastLeaderElection.finalizeWait.
+const finalizeWait = 200 * Millisecond
+
+// receiveAsZooKeeper applies FastLeaderElection's rules to a notification. An election ends only
+// when no vote has arrived for finalizeWait, unless the server joins an established leader. A vote
+// that arrives before the election is answered, but not kept.
+func (n *zabNode) receiveAsZooKeeper(nt *proto.Notification) {
+	switch {
+	case n.election.State() != proto.Looking:
+		nt.Round = min(nt.Round, n.election.Round())
+	case nt.State == proto.Looking:
+		n.finalizeAt = n.s.Clock() + finalizeWait
+	default:
+		n.finalizeAt = 0
+	}
+}
+
+// sendAfterWrites sends LEADERINFO only when the leader has stored the new epoch, as
+// Leader.getEpochToPropose does. zebu stores it while the followers do.
+func (n *zabNode) sendAfterWrites(m zab.Message) {
+	l := n.learnerLinks[int(m.To)]
+	if l == nil || n.disk.accepted >= m.Packet.Zxid.Epoch() {
+		n.send(&m)
+		return
+	}
+	n.s.Write(Write{Lazy: true, Persist: func() {}, Done: func(bool) { n.sendPacket(l, m.Packet) }})
+}
