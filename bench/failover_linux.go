@@ -42,6 +42,7 @@ type failoverBench struct {
 type failoverRun struct {
 	failover.Setup
 	System  string
+	Alone   bool // no other run was in progress
 	Figures map[failover.Figure]float64
 
 	scenario failover.Scenario
@@ -49,7 +50,7 @@ type failoverRun struct {
 
 func failoverHelp() string {
 	var scenarios, rows, columns []string
-	for _, s := range failover.Scenarios {
+	for _, s := range slices.Concat(failover.Scenarios, failover.Lab) {
 		scenarios = append(scenarios, fmt.Sprintf("  %-20s %s", s.Name, s.Text))
 	}
 	for _, row := range failover.Rows {
@@ -89,13 +90,14 @@ func failoverCommands() []*cobra.Command {
 	fl.StringSliceVar(&b.scenarios, "scenarios", []string{"*"},
 		"scenarios to run, as names or patterns")
 	fl.StringSliceVar(&b.systems, "systems", failoverSystems, "systems to run")
-	fl.IntVar(&b.runs, "runs", 3, "runs of each scenario with zebu and with zebu-etcd")
+	fl.IntVar(&b.runs, "runs", 3,
+		"runs of each scenario with zebu and zebu-etcd; in lab-*, with all")
 	fl.IntVar(&b.peerRuns, "peer-runs", 1, "runs of each scenario with apache and with etcd")
 	fl.IntVar(&b.gridRuns, "grid-runs", 1, "runs of each cell of the grid with each system")
 	fl.IntVar(&b.closeRuns, "close-runs", 3, "runs of a cell of the grid that is close or lost")
 	fl.BoolVar(&b.resume, "continue", false, "do only the runs of which no result is kept")
 	fl.IntVar(&b.minutes, "minutes", 0, "duration of the scenario busy; 0 leaves it out")
-	fl.IntVar(&b.parallel, "parallel", 5*runtime.NumCPU(), "runs at the same time")
+	fl.IntVar(&b.parallel, "parallel", 1, "runs at the same time; more than 1 inflates the times")
 	fl.StringVar(&b.results, "results", "bin/failover", "directory that keeps results and logs")
 	return []*cobra.Command{cmd, {
 		Use:    "failover-run",
@@ -165,6 +167,9 @@ func (b *failoverBench) publish(out io.Writer) error {
 	if runs := runsIn(kept, failover.Scenarios); len(runs) > 0 {
 		err = publishText(out, failoverReport(runs), b.out)
 	}
+	if runs := runsIn(kept, failover.Lab); len(runs) > 0 {
+		err = errors.Join(err, publishText(out, labReport(runs), b.out))
+	}
 	if runs := runsIn(kept, failover.Grid()); len(runs) > 0 {
 		err = errors.Join(err, publishText(out, gridReport(runs), b.out))
 	}
@@ -205,6 +210,8 @@ func (b *failoverBench) firstRuns(s failover.Scenario, system string) int {
 	switch {
 	case s.Cell != nil:
 		return b.gridRuns
+	case s.Speed != nil:
+		return labRuns(s, system, b.runs)
 	case strings.HasPrefix(system, "zebu"):
 		return b.runs
 	}

@@ -33,6 +33,22 @@ func TestFailoverReport(t *testing.T) {
 	assert.NotContains(t, page, "vanish-leader", "a scenario without runs has a row")
 }
 
+func TestLabReport(t *testing.T) {
+	var runs []*failoverRun
+	for _, gap := range []float64{failover.Never, 10.5, 2} {
+		runs = append(runs, &failoverRun{
+			Setup:   failover.Setup{Scenario: "lab-star"},
+			System:  "apache",
+			Alone:   true,
+			Figures: map[failover.Figure]float64{failover.Gap: gap},
+		})
+	}
+	assert.Contains(t, labReport(runs), "| star partition |  |  | 2.00, 10.50, never |  |\n")
+	assert.Contains(t, labReport(runs), "One ensemble runs at a time.")
+	runs[1].Alone = false
+	assert.Contains(t, labReport(runs), "in parallel")
+}
+
 func TestFailoverPlan(t *testing.T) {
 	b := &failoverBench{
 		scenarios:   []string{"quorum-port", failover.Busy, "catch-up"},

@@ -27,7 +27,7 @@ var failoverTables = []struct {
 		"How long a client stayed connected after its ephemeral node was deleted.", true},
 }
 
-const failoverMethod = `Each run has its own network namespaces, and several runs go side by side. The data is in memory.
+const failoverMethod = `Each run has its own network namespaces. %s The data is in memory.
 
 There are three members with default settings; a zoo.cfg has %s.
 zebu with a zoo.cfg and Apache get go-zookeeper's clients.
@@ -46,7 +46,7 @@ A fault without a duration ends when writes have succeeded for %.0f s. "never" m
 // failoverReport returns the section as Markdown.
 func failoverReport(runs []*failoverRun) string {
 	b := newSection("One fault, as clients see it", "failover", "/dev/shm")
-	fmt.Fprintf(b, failoverMethod, strings.Join(failover.Settings, ", "),
+	fmt.Fprintf(b, failoverMethod, describeSharing(runs), strings.Join(failover.Settings, ", "),
 		failover.Stable.Seconds(), failover.GapLimit.Seconds(), failover.RejoinLimit.Seconds())
 	faults := runsOf(runs, func(r *failoverRun) bool { return r.Scenario != failover.Busy })
 	fmt.Fprintf(b, "\nEach figure is the median of its runs: %s.\n", describeRuns(runs))
@@ -72,6 +72,13 @@ func failoverReport(runs []*failoverRun) string {
 		}
 	}
 	return b.String()
+}
+
+func describeSharing(runs []*failoverRun) string {
+	if slices.ContainsFunc(runs, func(r *failoverRun) bool { return !r.Alone }) {
+		return "Several ensembles run in parallel."
+	}
+	return "One ensemble runs at a time."
 }
 
 // describeChecks says whether runs have lost writes, and whether those with faults were disturbed.

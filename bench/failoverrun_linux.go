@@ -47,7 +47,8 @@ func (b *failoverBench) runSideBySide(ctx context.Context, runs []*failoverRun, 
 		true:  make(chan *failoverRun, len(runs)),
 	}
 	for _, r := range runs {
-		lanes[r.scenario.Large] <- r
+		r.Alone = n <= 1
+		lanes[r.scenario.Large && !r.Alone] <- r
 	}
 	var mu sync.Mutex
 	var failures []error

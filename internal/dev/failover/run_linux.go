@@ -58,6 +58,7 @@ type run struct {
 	load    *load
 	leader  *member // before the fault
 	others  []*member
+	speed   *Row // nil outside [Lab]
 	figures map[Figure]float64
 }
 
@@ -77,6 +78,9 @@ func (r *Runner) Run(setup Setup) map[Figure]float64 {
 		log.Fatalf("there is no scenario %q", setup.Scenario)
 	}
 	scenario := all[i]
+	if scenario.Speed != nil {
+		return runLab(setup, scenario)
+	}
 	if scenario.Cell == nil {
 		return runScenario(setup, scenario)
 	}
@@ -133,7 +137,15 @@ func (r *run) awaitRejoin() {
 }
 
 // awaitStable waits until writes have succeeded for the time [Stable], or until [GapLimit].
-func (r *run) awaitStable() { r.awaitWrites(Stable, interruption) }
+// In [Lab], a shorter time suffices.
+func (r *run) awaitStable() {
+	stable, tolerated := Stable, interruption
+	if r.speed != nil {
+		tolerated += 2 * r.speed.Syncs.Most
+		stable = 2 * tolerated
+	}
+	r.awaitWrites(stable, tolerated)
+}
 
 // awaitWrites waits until writes have succeeded for some time without a longer interruption than
 // the tolerated one, or until [GapLimit].

@@ -20,6 +20,7 @@ type Scenario struct {
 	Large         bool     // it needs gigabytes of memory and much processor time
 	OnlyZooKeeper bool
 	Cell          *Cell // nil outside the grid
+	Speed         *Row  // nil outside [Lab]
 
 	members int  // 0 for three
 	byName  bool // the members know each other by name
@@ -32,8 +33,8 @@ func (s Scenario) Measures(f Figure) bool { return slices.Contains(s.Shows, f) }
 // Busy is the name of the scenario for which the caller keeps all processors busy.
 const Busy = "busy"
 
-// All returns [Scenarios] and those of the grid.
-func All() []Scenario { return slices.Concat(Scenarios, Grid()) }
+// All returns [Scenarios], [Lab] and those of the grid.
+func All() []Scenario { return slices.Concat(Scenarios, Lab, Grid()) }
 
 // Scenarios has the scenarios outside the grid, in the order of the page.
 var Scenarios = []Scenario{{
@@ -195,8 +196,7 @@ func (r *run) idleFirewall() {
 	time.Sleep(idle)
 	ends := r.network.Forget(func(c peers.Connection) bool { return c.Idle >= idle })
 	log.Printf("%d ends of connections were idle", ends)
-	r.leader.End(syscall.SIGKILL)
-	r.awaitStable()
+	r.killLeader()
 }
 
 func (r *run) star() {
