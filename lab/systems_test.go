@@ -1,9 +1,15 @@
 package lab
 
 import (
+	"fmt"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/level"
 )
 
 // ZooKeeper waits for a better vote even if all servers agree, or the missing one is known to be down.
@@ -37,5 +43,16 @@ func TestZebuCatchesUp(t *testing.T) {
 		for _, id := range w.servers[w.leaderID()-1].state().Voters {
 			assert.Equal(t, len(w.history), w.servers[id-1].state().Applied, "%s: server %d", scenario, id)
 		}
+	}
+}
+
+func TestExampleOfManual(t *testing.T) {
+	level.NeedLong(t)
+	page, err := os.ReadFile("scenarios/README.md")
+	require.NoError(t, err)
+	text := strings.TrimPrefix(strings.Split(string(page), "```")[1], "text")
+	for _, p := range append(Systems(), ZAB, RaftPreVote) {
+		st := sweepText(t, p, 20, text)["unavailable"]
+		assert.Contains(t, string(page), fmt.Sprintf("| %s | %.2f s | %.2f s |", p, st.Median/1e6, st.P99/1e6))
 	}
 }

@@ -66,6 +66,11 @@ func TestPage(t *testing.T) {
 	open := func(t *testing.T, fragment string) page {
 		return openPage(t, b, url+"/"+fragment, 390)
 	}
+	t.Run("systems", func(t *testing.T) {
+		p := open(t, "#servers=3&protocols=zookeeper,zebu,etcd&do=power,run:3000000")
+		p.expect(`document.getElementById("setups").innerText`, "ZooKeeper: a model", "zebu: ", "etcd: ")
+		p.expect(`lab.live.diagram.traces.map((t) => lab.outageOf(t, 0).open)`, "true,false,false")
+	})
 	t.Run("actions, undo and link", func(t *testing.T) {
 		p := open(t, "")
 		p.expect(narration, "answer to write 1")

@@ -86,7 +86,7 @@ lab.stateTable = (trace, limit) => {
     }
     return tr;
   };
-  const zab = lab.protocol(trace.protocol).zab,
+  const zab = p.zab,
     number = (n) => (n < 0 ? "–" : String(n));
   row(
     [

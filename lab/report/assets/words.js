@@ -110,7 +110,7 @@ const words = {
     const what =
       span && lab.isLeader(span.role)
         ? leads[p.zab ? "zab" : t.protocol] || "can commit: an entry of its term is committed"
-        : lab.protocol(t.protocol).zab
+        : p.zab
           ? "serves clients as a follower"
           : "serves as a follower";
     return `${lab.server(e.server)} ${what}, ${p.epoch} ${e.epoch}${bracket(e.note)}`;
