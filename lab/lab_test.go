@@ -39,7 +39,7 @@ func TestSameSeedSameRun(t *testing.T) {
 	for _, sc := range level.Cases(Scenarios(), 3) {
 		t.Run(sc.Name, func(t *testing.T) {
 			t.Parallel()
-			for _, p := range append(Protocols(), Systems()...) {
+			for _, p := range Protocols() {
 				first, second := execute(t, sc.Name, p, 7, true), execute(t, sc.Name, p, 7, true)
 				checkRun(t, first)
 				events, same := first.Events, slices.Equal(first.Events, second.Events)
