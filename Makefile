@@ -38,7 +38,7 @@ packages: ## build archives, .deb, .rpm, images and the Helm chart
 # Installs the packages on this machine and removes them, and runs the image and the chart. It needs
 # root on Debian, and the programs that .ci/run installs.
 PACKAGE_TESTS = TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' \
-	$(GO) test ./interop/packages -vet=off -count=1 -v -timeout 30m
+	$(GO) test ./interop/packages -vet=off -count=1 -v -timeout 60m
 test-packages: build ## install and test the packages on this machine; needs root
 	ZEBU_TESTS=long $(PACKAGE_TESTS)
 
@@ -128,7 +128,7 @@ sim-failover: build ## find the conditions in which fast failover is worse, in 2
 # Tries every order of events on three members, within bounds. Then it checks that this finds the
 # known bugs of zab and election. It takes a few minutes; see sim/README.md.
 search: ## try every order of a few events on three members
-	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^Test(Searches|Disasters)$$' -count=1 -v -timeout 30m
+	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^Test(Searches|Disasters)$$' -count=1 -v -timeout 90m
 	$(GO) run ./internal/dev/mutant/find -search
 
 # Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.

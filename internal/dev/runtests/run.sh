@@ -161,10 +161,11 @@ rest)
 long)
   export ZEBU_TESTS=long
   timeout=60m
-  skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Searches|Disasters|Storms'
+  skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Storms'
   skip="$skip|EtcdSuite|KubernetesStorage|KubernetesAPIServer)\$"
   compute_beside 'Long|Cases|Rounds|NeedLong'
   go_test -p=2 -skip="$skip" $(packages | grep -E "$later" | grep -vE '/(packages|platforms)$')
+  skip='^Test(Searches|Disasters)$'
   test_further 'Long|Cases|Rounds|NeedLong' $(short_packages | grep -vE "$computing")
   for module in "$@"; do
     (cd "$module" && go_test -mod=mod ./... && exit "$status") || status=1
