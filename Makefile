@@ -227,8 +227,8 @@ BENCH ?= compare ensemble release tls large etcd ranges store hugestore steady k
 bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 
-# Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd: about half
-# an hour. It needs Linux 5.19, user namespaces, /dev/net/tun, iproute2 and strace.
+# Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd. This takes
+# hours. It needs Linux 5.19, user namespaces, /dev/net/tun, iproute2 and strace.
 # FLAGS='--scenarios star,grid-600ms-* --systems zebu' repeats a part, and FLAGS=--continue does
 # what is missing. For more, see "go run ./bench failover --help".
 failover: build ## measure what clients see of one fault
