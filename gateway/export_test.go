@@ -22,3 +22,10 @@ func ListenInside() (net.Listener, func(context.Context) (net.Conn, error)) {
 	l := newPipeListener()
 	return l, l.dial
 }
+
+// OccupyMemory takes memory away from the answers until release is called.
+func (s *Server) OccupyMemory(size int64) (release func()) {
+	c := &clientConn{unread: s.unread} // it is not registered, so it is never closed for being slow
+	_ = c.take(context.Background(), size)
+	return func() { c.release(size) }
+}

@@ -8,9 +8,13 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/must"
+	"zebu/internal/dev/sizes"
+	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -125,5 +129,35 @@ func TestBacklogIsLimitedAndReturned(t *testing.T) {
 		c.hangUp()
 		r.pass(1000)
 		r.equal("bytes in backlogs", r.backlogBytes.Load(), maxBacklogs)
+	})
+}
+
+// With TLS, the backlog holds records, and lies below the decryption.
+func TestBacklogFillsAndDrainsEachTime(t *testing.T) {
+	sizes.Run(t, 2, func(t *testing.T, g *sizes.Source) {
+		o := newSocketOutbox(t)
+		c := &conn{set: new(Set)}
+		c.env, c.raw, c.nc = o.env, o.raw, o.raw
+		if g.Seed == 1 {
+			c.below = &belowTLS{Conn: c.raw}
+			c.nc = c.below
+		}
+		require.NoError(t, c.raw.SetReadDeadline(time.Now().Add(wait.Limit)))
+		limits := []struct{ others, own int }{{0, maxBacklog}, {maxBacklogs, minBacklog}}
+		for _, limit := range limits {
+			c.set.backlogBytes.Store(int64(limit.others))
+			want := g.Bytes(limit.own + 2*busyReadBuffer)
+			go o.client.Write(want)
+			wait.Until(t, "a full backlog", func() bool { c.readAhead(); return c.backlog.isFull })
+			require.InDelta(t, limit.own+busyReadBuffer/2, c.backlog.counted, busyReadBuffer/2)
+			for len(want) > 0 {
+				got := make([]byte, 1+g.Near(0, busyReadBuffer))
+				n := must.Get(c.readInput(got))(t)
+				require.True(t, bytes.HasPrefix(want, got[:n]), "the input differs")
+				want = want[n:]
+				c.countBacklog()
+			}
+			require.EqualValues(t, limit.others, c.set.backlogBytes.Load())
+		}
 	})
 }

@@ -239,11 +239,12 @@ func TestNamesOfUsersAreShortened(t *testing.T) {
 }
 
 func TestFullAuditLogWakesTheLoopWhenItIsWritten(t *testing.T) {
-	for _, events := range []int{maxAuditEvents - 1, maxAuditEvents} {
-		a := &AuditLog{wake: make(chan struct{}, 1), pending: make([]audit.Event, events)}
+	a, woken := &AuditLog{wake: make(chan struct{}, 1)}, false
+	for _, events := range []int{maxAuditEvents, maxAuditEvents - 1, maxAuditEvents} {
+		a.pending, woken = make([]audit.Event, events), false
 		a.flush()
 		a.flush()
-		wasFull, woken, ended := a.Full(), false, make(chan struct{})
+		wasFull, ended := a.Full(), make(chan struct{})
 		close(ended)
 		a.Run(ended, func() { woken = true })
 		if want := events == maxAuditEvents; wasFull != want || woken != want || a.Full() {

@@ -44,7 +44,9 @@ func newService(t *testing.T) *Service {
 	require.NoError(t, err)
 	s := New(e, state.New(recovered.Replica), h.Keys, recovered)
 	t.Cleanup(func() {
-		e.Stop()
+		if !e.Stopping() {
+			e.Stop()
+		}
 		e.Wait()
 		assert.NoError(t, errors.Join(s.Close(), store.Close()))
 	})
