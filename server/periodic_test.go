@@ -46,7 +46,6 @@ var backgroundTasks = map[string]func(*testing.T, *busyServer){
 	"watches that catch up":  awaitCatchUp,
 	"snapshots":              awaitSnapshot,
 	"purges":                 awaitPurge,
-	"mark":                   awaitMark,
 	"verifier":               awaitVerification,
 	"space":                  awaitSpaceCheck,
 	"traffic":                awaitNextSecondOfTraffic,
@@ -325,7 +324,22 @@ func awaitPurge(t *testing.T, s *busyServer) {
 	})
 }
 
-// The copy of the mark changes only when the mark has been synced.
+// A new log file also updates the copy of the mark, so this cannot run beside the other tasks.
+func TestMarkIsSyncedAtIntervals(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		for _, cfg := range []*conf.Config{etcdConfig(t), hangingConfigs(t, 1)[0]} {
+			cfg.Log.ForceSync = true
+			s := &busyServer{}
+			s.Server, _ = startServer(t, cfg)
+			s.write(t)
+			for range 5 {
+				awaitMark(t, s)
+			}
+		}
+	})
+}
+
+// The copy of the mark changes when the mark has been synced.
 func awaitMark(t *testing.T, s *busyServer) {
 	copied := func() (z proto.Zxid) {
 		wait.Until(t, "a copy of the mark", func() bool {

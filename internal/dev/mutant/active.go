@@ -3,6 +3,7 @@ package mutant
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"runtime"
 
 	"zebu/internal/sys/vfs"
@@ -13,7 +14,10 @@ import (
 
 // Active is the name of the active bug, or "" for none. It has an effect only in patched code, and
 // may be changed only while no other goroutine runs that code.
-var Active string
+var Active = os.Getenv(BugVariable)
+
+// BugVariable is the environment variable with the initial value of [Active].
+const BugVariable = "ZEBU_BUG"
 
 // Choose returns wrong if the bug is active, and otherwise right.
 func Choose[T any](active bool, wrong, right T) T {

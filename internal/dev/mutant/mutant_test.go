@@ -39,8 +39,14 @@ func TestTableIsComplete(t *testing.T) {
 			}
 		}
 	}
-	for name := range ServerTests {
+	for name, test := range ServerTests {
 		assert.True(t, Known(name), "ServerTests has the unknown bug %s", name)
+		dir := filepath.Join(root, strings.TrimPrefix(test.Package, "zebu/"))
+		files, _ := filepath.Glob(filepath.Join(dir, "*_test.go"))
+		assert.True(t, slices.ContainsFunc(files, func(file string) bool {
+			source, _ := os.ReadFile(file)
+			return bytes.Contains(source, []byte("func "+test.Name+"("))
+		}), "%s needs the test %v", name, test)
 	}
 }
 
@@ -49,7 +55,7 @@ func TestTableIsComplete(t *testing.T) {
 func TestBugsFitTheSource(t *testing.T) {
 	patched, err := patchFiles(root, Bugs)
 	require.NoError(t, err,
-		"adapt these edits in internal/dev/mutant/bugs.go to the changed source")
+		"adapt these edits in internal/dev/mutant to the changed source")
 	var changed []string
 	for file := range patched {
 		changed = append(changed, "zebu/"+path.Dir(file))

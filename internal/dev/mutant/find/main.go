@@ -11,10 +11,15 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/dev/mutant"
 )
@@ -34,13 +39,14 @@ func run(names []string, onlySearch bool) error {
 			names = append(names, b.Name)
 		}
 	}
-	var inSimulation, inServers []string
+	var inSimulation []string
+	inServers := map[string][]string{} // by the package of the test
 	for _, name := range names {
 		if !mutant.Known(name) {
-			return fmt.Errorf("unknown bug %s: see internal/dev/mutant/bugs.go", name)
+			return fmt.Errorf("unknown bug %s: see internal/dev/mutant", name)
 		}
-		if _, ok := mutant.ServerTests[name]; ok {
-			inServers = append(inServers, name)
+		if test, ok := mutant.ServerTests[name]; ok {
+			inServers[test.Package] = append(inServers[test.Package], name)
 		} else {
 			inSimulation = append(inSimulation, name)
 		}
@@ -56,13 +62,13 @@ func run(names []string, onlySearch bool) error {
 		return err
 	}
 
-	err = runTestMutants(overlay, "zebu/internal/dev/search", names)
+	err = runTestMutants(overlay, "zebu/internal/dev/search", inSimulation)
 	if onlySearch {
 		return err
 	}
 	err = errors.Join(err, runTestMutants(overlay, "zebu/sim", inSimulation))
-	for _, name := range inServers {
-		err = errors.Join(err, findInServer(overlay, name))
+	for _, pkg := range slices.Sorted(maps.Keys(inServers)) {
+		err = errors.Join(err, findInPackage(overlay, pkg, inServers[pkg]))
 	}
 	if err == nil {
 		fmt.Printf("Found %d of %d bugs.\n", len(names), len(names))
@@ -94,20 +100,48 @@ func runTestMutants(overlay, pkg string, names []string) error {
 // failureLine matches what go test prints if a test fails, or if a server in it panics.
 var failureLine = regexp.MustCompile(`(?m)^(--- FAIL|panic|fatal error): .*`)
 
-// findInServer checks that a test of real servers passes without the bug, and fails with it. The
-// test has several attempts, because the bug may have an effect only by chance.
-func findInServer(overlay, name string) error {
+// findInPackage checks that the tests of a package pass without a bug, and find the given ones.
+func findInPackage(overlay, pkg string, names []string) error {
+	binary := filepath.Join(filepath.Dir(overlay), "test.exe")
+	if out, err := goTest(overlay, "-c", "-o", binary, pkg).CombinedOutput(); err != nil {
+		return fmt.Errorf("compile %s: %w\n%s", pkg, err, out)
+	}
+	passed := map[mutant.ServerTest]bool{}
+	for _, name := range names {
+		if test := mutant.ServerTests[name]; !passed[test] {
+			if out, err := runTest(binary, test, ""); err != nil {
+				return fmt.Errorf("%s fails without a bug: %w\n%s", test.Name, err, out)
+			}
+			passed[test] = true
+		}
+	}
+	errs := make([]error, len(names))
+	var group errgroup.Group
+	group.SetLimit(4) // many tests fail by waiting for a timeout
+	for i, name := range names {
+		group.Go(func() error { errs[i] = findInServer(binary, name); return nil })
+	}
+	_ = group.Wait()
+	return errors.Join(errs...)
+}
+
+// runTest runs a compiled test with a bug, at the level of CI. Its files go beside the binary,
+// because a test that panics does not remove them.
+func runTest(binary string, test mutant.ServerTest, bug string) ([]byte, error) {
+	cmd := exec.Command(binary, "-test.timeout=1m", "-test.failfast", "-test.run=^"+test.Name+"$")
+	cmd.Dir = strings.TrimPrefix(test.Package, "zebu/")
+	cmd.Env = append(cmd.Environ(),
+		mutant.BugVariable+"="+bug, "ZEBU_TESTS=all", "TMPDIR="+filepath.Dir(binary))
+	return cmd.CombinedOutput()
+}
+
+// findInServer checks that a test fails with its bug. The test has several attempts, because the
+// bug may have an effect only by chance.
+func findInServer(binary, name string) error {
 	const attempts = 3
 	test := mutant.ServerTests[name]
-	runWith := func(active string) ([]byte, error) {
-		return goTest(overlay, "-ldflags=-X zebu/internal/dev/mutant.Active="+active,
-			"-timeout=1m", "-run", "^"+test.Name+"$", test.Package).CombinedOutput()
-	}
-	if out, err := runWith(""); err != nil {
-		return fmt.Errorf("%s fails without a bug: %w\n%s", test.Name, err, out)
-	}
 	for range attempts {
-		out, err := runWith(name)
+		out, err := runTest(binary, test, name)
 		if err == nil {
 			continue
 		}

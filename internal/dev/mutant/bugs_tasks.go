@@ -1,0 +1,194 @@
+package mutant
+
+// This file has bugs for the tests of periodic tasks and queue limits (see ARCHITECTURE.md). Most
+// take effect only the second time that a task runs or a limit is reached.
+
+// addBug adds a bug that a test must find. dir is the test's package, from the root of the module.
+func addBug(dir, test, name, description string, edits ...Edit) {
+	Bugs = append(Bugs, bug(name, description, edits...))
+	ServerTests[name] = ServerTest{"zebu/" + dir, test}
+}
+
+// task adds a bug with which a periodic task is not repeated.
+func task(dir, test, name string, edits ...Edit) {
+	addBug(dir, test, name, "a periodic task is not repeated", edits...)
+}
+
+// limit adds a bug in the limit of a queue.
+func limit(dir, test, name string, edits ...Edit) {
+	addBug(dir, test, name, "a queue ignores its limit, or does not recover from it", edits...)
+}
+
+// oneTick stops a ticker at its first tick.
+func oneTick(file, ticker string) Edit { return after(file, "<-"+ticker+".C:", ticker+".Stop()") }
+
+const (
+	clients  = "server/internal/clients"
+	keyspace = "server/internal/keyspace"
+	links    = "server/internal/links"
+	process  = "cmd/zebu/internal/process"
+	turns    = "internal/sys/turns"
+)
+
+// The tasks of package server.
+func init() {
+	const alone = "TestStandaloneServerRepeatsItsTasks"
+	const members = "TestMembersRepeatTheirTasksInEachRole"
+	task("server", alone, "StandaloneTicksOnce", oneTick("server/standalone.go", "l.ticks"))
+	task("server", "TestMarkIsSyncedAtIntervals", "MarkSyncedOnce",
+		oneTick("server/logwriter.go", "t"))
+	task("server", alone, "PurgesOnce", oneTick("server/snapshot.go", "t"))
+	task("server", alone, "TrafficTicksOnce", oneTick("internal/traffic/recorder.go", "ticker"))
+	task("server", alone, "ProgressNotifiedOnce", oneTick(keyspace+"/catchup.go", "tick"))
+	task("server", alone, "CatchesUpOnce",
+		after(keyspace+"/catchup.go", `s.committer.fail(err) return }`, `s.catchUp = nil`))
+	task("server", alone, "CompactsOnce",
+		always(keyspace+"/compaction.go",
+			`s.finishCompaction(context.Background(), compactionPause) != nil`))
+	task("server", alone, "SnapshotsOnce",
+		after("server/snapshot.go", `s.logLimit = free.logLimit()`,
+			`defer func() { s.trigger.txns = 1 << 30 }()`))
+	task("server", alone, "VerifiesOnce",
+		after("server/verify.go", `wait = min(wait, verifyAgain) }`, `return`))
+	task("server", alone, "AuditsOnce", after(clients+"/auditlog.go", `<-a.wake:`, `ended = true`))
+	task("server", alone, "JournalWrittenOnce",
+		after("internal/incident/file.go", `<-time.After(pause):`, `stopping = true`))
+	task("server", members, "MemberTicksOnce", oneTick("server/ensemble.go", "e.ticks"))
+	task("server", members, "LinksPolledOnce",
+		skip(links+"/progress.go", `s.progress.polling = false`))
+	task("server", "TestKeysAreStoredAfterEachPause", "CommitterPausesOnce",
+		after(keyspace+"/queue.go", `collect() q.mu.Lock()`, `q.paused = true`))
+	task("server", "TestWatchdogNoticesEachStall", "WatchdogWakesOnce",
+		after("server/watchdog.go", `w.watchLateLoop()`, `return`))
+	task("server", "TestPingsKeepAnIdleRole", "PingsOnce",
+		after("zab/leader.go", `l.nextPing += l.o.Timing.pingInterval()`, `l.nextPing += 1 << 30`))
+	task("server", "TestTimerWakesAMemberWithoutTicks", "TimerFiresOnce",
+		after("server/ensemble.go", `<-e.timer.C:`, `e.timer = time.AfterFunc(0, func() {})`))
+	task("server", "TestServerThatRefusesPutsWritesSnapshots", "WritesForSnapshotOnce",
+		after("server/snapshotspace.go", `needsWrite()`, `needsWrite = func() {}`))
+	task("server", "TestIdleServerMeasuresItsSpace", "SpaceMeasuredOnce",
+		oneTick("server/snapshotspace.go", "t"))
+	task("server", "TestVerifierLooksAgainSoon", "DamageConfirmedLate",
+		skip("server/verify.go", `wait = min(wait, verifyAgain)`))
+}
+
+// The tasks of other packages.
+func init() {
+	task(keyspace, "TestKeptKeysAreReportedUntilTheyAreRemoved", "KeptKeysCheckedOnce",
+		skip(keyspace+"/compare.go", `again = time.After(time.Second)`))
+	task(keyspace, "TestFreedSpaceIsNoticedWithoutABatch", "LowSpaceCheckedOnce",
+		after(keyspace+"/diskspace.go", `case <-check:`, `c.stillLow(); continue`))
+	task(keyspace, "TestChangesWaitForSpaceEachTime", "BatchRetriedOnce",
+		after(keyspace+"/diskspace.go", `err = c.commit(j)`, `break`))
+	task("transport", "TestFailedAcceptIsRetriedAtIntervals", "AcceptNotRetried",
+		always("transport/accept.go", `!sleep.For(a.ctx, acceptDelay)`))
+	task("gateway", "TestEachAbsenceOfALeaderEndsStreams", "StreamsEndedOnce",
+		after("gateway/leader.go", `s.streams.end(s.noLeaderError(), true)`, `return`))
+	task("gateway", "TestEachSlowClientIsClosed", "SlowClientClosedOnce",
+		after("gateway/unread.go", `held)) _ = c.Close()`, `return`))
+	task("gateway", "TestHealthOfStalledNode", "HealthUpdatedOnce",
+		oneTick("gateway/stalled.go", "ticker"))
+	task("transport", "TestDialsBeginAtIntervalsWhileAllHang", "RedialsOnce",
+		oneTick("transport/heartbeat.go", "ticker"))
+	task("backend", "TestIdleBackendRemovesObsoleteFiles", "ObsoleteRemovedOnce",
+		oneTick("backend/background.go", "tick"))
+	task("backend", "TestMemoryIsReleasedAfterEachUse", "MemoryReleasedOnce",
+		always("backend/background.go", `!b.pause(releasePause)`))
+	task("backend", "TestDamageIsFoundByALaterPass", "ValuesVerifiedOnce",
+		after("backend/verify.go", `err = b.verifyLarge()`, `break`))
+	task("backend", "TestSpaceLevelsOff", "ValuesMovedOnce",
+		after("backend/move.go", `case <-b.deleted:`, `if due { return }`))
+	task("backend", "TestCacheExpiry", "CacheExpiresOnce",
+		before("backend/cache.go", `c.expiry.Reset(`, `return`))
+	task("internal/daemon", "TestIdleServerReloadsCertificates", "CertificatesPolledOnce",
+		oneTick("internal/security/certs/links.go", "ticker"))
+	task("internal/daemon", "TestStopEndsWhenTheServerHangsLater", "HangCheckedOnce",
+		oneTick("internal/daemon/daemon.go", "check"))
+	task("internal/daemon", "TestEtcdMembersFollowTheirCluster", "RemovalCheckedOnce",
+		after("internal/daemon/member.go", `= self.Observer, time.Now()`, `<-ctx.Done()`))
+	task("internal/daemon", "TestEtcdMembersFollowTheirCluster", "MembersAskedOnce",
+		always("internal/daemon/member.go", `!sleep.For(ctx, interval)`))
+	task("internal/daemon", "TestSocketWaitsForItsNameAndFollowsItsPort", "SocketsUpdatedOnce",
+		after("internal/daemon/sockets.go", `socketInterval) { s.update()`, `<-ctx.Done()`))
+	task("internal/incident", "TestEachFloodGetsItsSummary", "FloodSummarizedOnce",
+		skip("internal/incident/journal.go", `s.omitted = 0`))
+	task("internal/sys/sock", "TestUnusedNameIsLookedUpAtIntervals", "NameNotRefreshed",
+		after("internal/sys/sock/resolver.go", `<-time.After(refreshInterval):`, `continue`))
+	task(process, "TestMemoryLimitFollowsTheContainer", "MemoryLimitReadOnce",
+		after(process+"/memory.go", `_, _ = limitMemory(cgroupLimit)`, `break`))
+}
+
+// The queues of package server.
+func init() {
+	const alone = "TestFullBacklogStopsAStandaloneServer"
+	const follower = "TestFullBacklogStopsAFollower"
+	limit("server", alone, "LogBatchUnlimited", never("server/loop.go", `l.log.full()`))
+	limit("server", alone, "AuditUnlimited", never("server/loop.go", `l.audit.Full()`))
+	limit("server", alone, "LogsOutrunSnapshot", never("server/loop.go", `l.snapshots.isBehind()`))
+	limit("server", follower, "MemberPlansPastLog", always("server/ensemble.go", `!logFull`))
+	limit("server", follower, "LinksReadPastLog", never("server/ensemble.go", `!e.leadsPastLog()`))
+	limit("server", follower, "LinksReadPastKeys",
+		never("server/ensemble.go", `e.keys.IsBacklogFull()`))
+	limit("server", "TestEtcdWritesWaitForFewBatches", "BatchesUnlimited",
+		always(keyspace+"/limits.go", `s.queue.isShort()`))
+	limit("server", "TestQueuesOfALearnerThatWritesItsHistory", "HeldPacketsUnlimited",
+		never("server/ensemble.go", `e.member.Full()`))
+	limit("server", "TestQueuesOfALearnerThatWritesItsHistory", "NoSendWindow",
+		instead("replica/role.go", `m.o.SendWindow`, `1 << 30`))
+	limit("server", "TestLeaderReadsPastItsLogUpToALimit", "LeaderBatchUnlimited",
+		never("server/owndisk.go", `e.log.exceeds(maxLeaderBatch)`))
+	limit("server", "TestFollowerIsFedFromTheLogEachTimeItFallsBehind", "CongestionIgnored",
+		skip(links+"/send.go", `s.member.Congested(id)`))
+	limit("server", "TestMembersShareTheLimitOfRequestsInFlight", "RequestLimitNotShared",
+		never(clients+"/admission.go", `voters > 2`))
+	limit("server", "TestEtcdWritesWaitForAdmissionWithinLimits", "WaitingWritesLeak",
+		skip(turns+"/writes.go", `g.addWaiting(c, -cost)`))
+}
+
+// The queues of other packages.
+func init() {
+	limit("server/internal/inbox", "TestReadersWaitWhileTheInboxIsFull", "InboxBytesUnlimited",
+		never("server/internal/inbox/inbox.go", `len(in.arena) > maxBytes`))
+	limit(clients, "TestRequestsInFlightAreBounded", "RequestsUnlimited",
+		never(clients+"/admission.go", `all > global`))
+	limit(clients, "TestBacklogIsLimitedAndReturned", "InputBacklogsUnlimited",
+		never(clients+"/backlog.go", `total >= maxBacklogs`))
+	limit(clients, "TestBacklogFillsAndDrainsEachTime", "InputBacklogStaysFull",
+		instead(clients+"/backlog.go", `b.isFull = nil, «false»`, `b.isFull`))
+	limit(clients, "TestReadsBehindAWriteAreLimited", "QueuedReadBytesLeak",
+		skip(clients+"/request.go", `c.batch.replyBytes = 0`))
+	limit(clients, "TestSlowReaderIsThrottled", "RepliesUnlimited",
+		after(clients+"/outbox.go", `waitForOutbox() {`, `return`))
+	limit(clients, "TestAWatcherThatDoesNotReadIsDisconnected", "EventsUnlimited",
+		never(clients+"/output.go", `c.pendingBytes+size > eventHighWater`))
+	limit(clients, "TestFullAuditLogWakesTheLoopWhenItIsWritten", "AuditWakesNoLoop",
+		instead(clients+"/auditlog.go", `left+written`, `left`))
+	limit("replica/internal/conns", "TestOnlyHeldEventsAreLimited", "HeldEventsUnlimited",
+		never("replica/internal/conns/hold.go", `len(c.heldOutput.buf) > maxHeldBytes`))
+	limit(links, "TestReaderOfALinkWaitsForTheLoop", "LinkBytesLeak",
+		skip(links+"/inbox.go", `size += sizeOf(ev)`))
+	limit(keyspace, "TestWritesWaitForTheCommitterSevenSecondsAtMost", "CommitterWakesNoWriter",
+		skip(keyspace+"/queue.go", `q.writing = false «q.work.Broadcast()»`))
+	limit(keyspace, "TestLoopIsWokenEachTimeTheBacklogHasRoom", "CommitterWakesNoLoop",
+		instead(keyspace+"/queue.go", `left <= maxBacklog`, `left < maxBacklog`))
+	limit(keyspace, "TestWatchCatchesUpWithAnyBacklog", "StreamBytesLeak",
+		instead(keyspace+"/watch.go", `w.given[:0], «0»`, `w.bytes`))
+	limit("gateway", "TestConnectionIsNotReadWhileManyOfItsWritesWait", "WaitingWritesStillRead",
+		skip("gateway/turns.go", `c.turns.AwaitFewWaiting()`))
+	limit("gateway", "TestOnlyCostlyReadsWaitForAProcessor", "CostlyReadsNeverWait",
+		always("gateway/turns.go", `«isCheap» ||`))
+	limit("gateway", "TestUnreadAnswers", "UnreadBytesLeak",
+		skip("gateway/answer.go", `r.conn.progress() «r.done()»`))
+	limit(turns, "TestBytesInFlightAreLimited", "AllowanceLeaks",
+		skip(turns+"/writes.go", `g.express -= w.cost`))
+	limit(turns, "TestWindowDoesNotGrowWithoutEnd", "WindowUnlimited",
+		instead(turns+"/window.go", `(b))*factor), «maxWindow»)`, `int64(1 << 40)`))
+	limit(turns, "TestCostlyReadsThatRunAreLimited", "RunningReadsLeak",
+		skip(turns+"/reads.go", `g.running--`))
+	limit("internal/incident", "TestFileStaysSmall", "IncidentsUnlimited",
+		instead("internal/incident/journal.go", `kinds[in.Kind].keep`, `1 << 30`))
+	limit("internal/daemon", "TestUnreadEtcdRepliesGetAQuarterOfTheMemoryLimit", "UnreadLimitFixed",
+		instead("internal/daemon/etcd.go", `maxUnread(debug.SetMemoryLimit(-1))`, `0`))
+	limit(process, "TestLogThatIsNotReadDropsAllButAuditLines", "LogLinesUnlimited",
+		never("internal/sys/spool/spool.go", `len(w.next.lines)+len(line) > maxBytes`))
+}
