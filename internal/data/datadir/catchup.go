@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 
 	"go.etcd.io/bbolt"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
 	"zebu/auth"
@@ -29,7 +31,8 @@ import (
 // first Apply until Complete the directory has no snapshot file, so that no server takes it for a
 // history.
 type Import struct {
-	Keys *persist.OpenKeys // set by Open
+	Keys   *persist.OpenKeys // set by Open
+	Voters int               // etcd had at least so many at the snapshot
 
 	cfg   *conf.Config
 	index uint64     // Raft's index of etcd's snapshot
@@ -38,7 +41,7 @@ type Import struct {
 	store *storage.Store
 }
 
-const raftIndexFormat = "%d %x\n"
+const raftIndexFormat = "%d %x %d\n"
 
 func raftIndexPath(cfg *conf.Config) string {
 	return filepath.Join(VersionDir(cfg.DataDir), files.RaftIndex)
@@ -56,9 +59,24 @@ func recordRaftIndex(cfg *conf.Config, snapshot string, z proto.Zxid) error {
 		if len(index) != 8 {
 			return nil
 		}
-		text := fmt.Appendf(nil, raftIndexFormat, binary.BigEndian.Uint64(index), uint64(z))
+		text := fmt.Appendf(nil, raftIndexFormat, binary.BigEndian.Uint64(index), uint64(z),
+			countVoters(tx))
 		return vfs.ReplaceFile(vfs.OS, raftIndexPath(cfg), text)
 	})
+}
+
+// countVoters counts the voters that are known to have started.
+func countVoters(tx *bbolt.Tx) (n int) {
+	if members := tx.Bucket([]byte("members")); members != nil {
+		c := members.Cursor()
+		for id, value := c.First(); id != nil; id, value = c.Next() {
+			var m pb.Member
+			if json.Unmarshal(value, &m) == nil && m.Name != "" && !m.IsLearner {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // FindImport returns the import in the dataDir of cfg, or nil if there is none.
@@ -69,7 +87,7 @@ func FindImport(cfg *conf.Config) (*Import, error) {
 		return nil, nil
 	}
 	if err == nil {
-		_, err = fmt.Sscanf(string(text), raftIndexFormat, &im.index, &im.zxid)
+		_, err = fmt.Sscanf(string(text), raftIndexFormat, &im.index, &im.zxid, &im.Voters)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", raftIndexPath(cfg), err)

@@ -56,6 +56,9 @@ func (c *Cutover) Open(
 ) (m *Member, err error) {
 	m = newMember(f, t, log)
 	m.cutover = c
+	if err := c.checkMembers(m); err != nil {
+		return nil, err
+	}
 	live := etcddir.At(f.DataDir, f.WALDir)
 	switch {
 	case exists(live.Database):
@@ -83,6 +86,25 @@ func (c *Cutover) Open(
 	m.Keys, err = c.data.HandOver()
 	m.Users, m.cutover = c.Users, nil
 	return m, err
+}
+
+// checkMembers finds mistakes in --initial-cluster while etcd still serves. The exact check needs
+// etcd's database, so it would fail when the clients are already waiting.
+func (c *Cutover) checkMembers(m *Member) error {
+	if c.EtcdRuns == nil || m.flags.ForceNewCluster {
+		return nil
+	}
+	named, err := m.namedMembers()
+	if err != nil {
+		return err
+	}
+	if len(named) < c.data.Voters {
+		return fmt.Errorf("etcd had %d voters at the snapshot, but --initial-cluster names %d: "+
+			"list them all. If one has been removed since, import a new snapshot on all members",
+			c.data.Voters, len(named))
+	}
+	_, err = m.newCluster(named)
+	return err
 }
 
 // follow applies etcd's log until etcd has stopped.

@@ -112,6 +112,19 @@ func TestCutoverRefusesSnapshotOfAnotherCluster(t *testing.T) {
 	require.ErrorContains(t, err, `the key "other" differs`)
 }
 
+func TestCutoverChecksMembersWhileEtcdServes(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	for flag, want := range map[string]string{
+		"--initial-cluster=m1=" + s.urls[0]: "etcd had 3 voters",
+		"--name=other":                      "no member with the --name",
+	} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		_, err := s.cutOver(ctx, func() bool { interrupt(); return true }, flag)
+		assert.ErrorContains(t, err, want)
+	}
+}
+
 func TestCutoverContinues(t *testing.T) {
 	s := newSite(t)
 	first := s.importUnfenced()
