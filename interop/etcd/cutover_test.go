@@ -254,6 +254,20 @@ func TestCutoverIsInterrupted(t *testing.T) {
 	c.requireSameAsEtcd()
 }
 
+func TestCutoverFenceRefusesImportAheadOfTheLog(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c, other := newCutover(t, 1), newCutover(t, 1)
+	client := connectTo(t, other.old[0].ClientURL, nil)
+	for range 50 {
+		putKey(t, client, "other")
+	}
+	other.importSnapshot()
+	require.NoError(t, os.Rename(other.old[0].DataDir+"/zebu", c.old[0].DataDir+"/zebu"))
+	c.fence("has no fence after the import")
+	c.run("put lifted 1")
+}
+
 func TestCutoverWithAuthentication(t *testing.T) {
 	level.NeedLong(t)
 	t.Parallel()

@@ -24,9 +24,9 @@ func ForCutover(
 	ctx context.Context, servers []connect.Etcd, dataDir, walDir string,
 ) (revision int64, err error) {
 	j := &job{servers: servers}
-	cluster, err := j.checkImport(dataDir, walDir)
+	tail, err := j.checkImport(dataDir, walDir)
 	if err == nil {
-		err = j.checkVoters(ctx, cluster)
+		err = j.checkVoters(ctx, tail.ClusterID)
 	}
 	if err == nil {
 		err = use(ctx, servers[0], j.raise)
@@ -38,6 +38,9 @@ func ForCutover(
 		}
 		err = all.Wait()
 	}
+	if err == nil {
+		err = checkFenceIsIn(tail)
+	}
 	switch {
 	case err == nil:
 		return j.Revision, nil
@@ -47,23 +50,31 @@ func ForCutover(
 	return 0, fmt.Errorf("%w\nNothing was changed", err)
 }
 
-// checkImport checks that a member's log continues its import, and returns the id of its cluster.
+// checkImport checks that a member's log continues its import, and returns a reader for that log.
 // It derives the id of the fence from the import, so that a second run finds its own fence.
-func (j *job) checkImport(dataDir, walDir string) (cluster uint64, err error) {
+func (j *job) checkImport(dataDir, walDir string) (*etcddir.Tail, error) {
 	dir := etcdmember.Dir(dataDir)
 	imported, err := datadir.FindImport(&conf.Config{DataDir: dir})
 	if imported == nil {
-		return 0, errors.Join(err, fmt.Errorf("%s has no import that waits for a fence: "+
+		return nil, errors.Join(err, fmt.Errorf("%s has no import that waits for a fence: "+
 			"see docs/replace-etcd.md", dir))
 	}
 	j.id = imported.ID() | 1
 	index, err := imported.SyncedIndex()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	tail := etcddir.At(dataDir, walDir).Tail(index, nil)
-	err = tail.Read()
-	return tail.ClusterID, err
+	return tail, tail.Read()
+}
+
+// checkFenceIsIn returns an error if zebu would not find the fence after etcd has stopped.
+func checkFenceIsIn(tail *etcddir.Tail) error {
+	if err := tail.Read(); err != nil || tail.MayBeFenced() {
+		return err
+	}
+	return errors.New("the log in --data-dir has no fence after the import: name the directory " +
+		"of a running voter, and import a snapshot of this cluster")
 }
 
 // checkVoters returns an error unless the servers are all voters of the cluster.
