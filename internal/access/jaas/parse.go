@@ -121,8 +121,11 @@ func (p *parser) punctuation(s string) {
 
 func (p *parser) unexpected(want string) {
 	found := fmt.Sprintf("%q", p.token)
-	if p.kind == endOfFile {
+	switch p.kind {
+	case endOfFile:
 		found = "the end of the file"
+	case word: // it may be a password
+		found = "a word"
 	}
 	p.fail(p.line, "found %s, want %s", found, want)
 }
