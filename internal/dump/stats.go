@@ -12,6 +12,7 @@ import (
 	"zebu/internal/sys/ui"
 	"zebu/proto"
 	"zebu/storage"
+	"zebu/znode"
 )
 
 // SnapshotStats prints how many nodes and bytes each snapshot has.
@@ -79,7 +80,7 @@ func (s *snapshotStats) AddNode(path string, data []byte, _ int64, st *proto.Sta
 	case o == 0:
 	case o == proto.ContainerOwner:
 		s.Containers++
-	case o&proto.TTLOwnerPrefix == proto.TTLOwnerPrefix:
+	case znode.EncodesTTL(o):
 		s.TTLs++
 	default:
 		s.Ephemerals++

@@ -20,8 +20,8 @@ func CheckFor34(snapshots, logs []string) error {
 		if _, err := readSnapshot(name, &s); err != nil {
 			continue
 		}
-		if ext := filepath.Ext(name); s.Containers > 0 || ext == ".gz" || ext == ".snappy" {
-			return fmt.Errorf("%s has container nodes, or is compressed", name)
+		if ext := filepath.Ext(name); s.Containers+s.TTLs > 0 || ext == ".gz" || ext == ".snappy" {
+			return fmt.Errorf("%s has container or TTL nodes, or is compressed", name)
 		}
 		base, _ = files.Zxid(filepath.Base(name))
 		break
