@@ -245,7 +245,8 @@ func (r *recoverer) recoverVoting() (err error) {
 	if !r.h.Member {
 		return voting.SetStandalone(r.h.Store)
 	}
-	r.Disk.Voting, err = voting.Load(r.h.Store, r.h.Replica.ServerID, r.Replica.Applied())
+	last := max(r.Replica.Applied(), r.Disk.Remains.Zxid) // corruption does not end a divergence
+	r.Disk.Voting, err = voting.Load(r.h.Store, r.h.Replica.ServerID, last)
 	if err != nil {
 		return err
 	}

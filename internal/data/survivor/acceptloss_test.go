@@ -10,12 +10,16 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
+	"zebu/internal/data/voting"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/must"
 	"zebu/internal/recovery"
 	"zebu/proto"
+	"zebu/replica"
 	"zebu/storage"
 )
 
@@ -148,4 +152,21 @@ func TestLossIsAcceptedIfAllVotersAreEmpty(t *testing.T) {
 	assert.ErrorIs(t, accept(second, damaged), ErrNoData, "a voter has damaged data")
 	assert.ErrorIs(t, accept(second, third, recovery.Report{ID: 4}), ErrNoData, "an observer has data")
 	assert.NoError(t, accept(second, third))
+}
+
+func TestCorruptionDoesNotHideADivergence(t *testing.T) {
+	m := newDamagedVoter(t)
+	store := must.Get(storage.Open(datadir.StorageOptions(m.config(), zap.NewNop())))(t)
+	outside := replica.Voting{OutsideIn: 5}
+	require.NoError(t, voting.Save(store, outside))
+	h := must.Get(datadir.HistoryWithKeys(m.config(), store, zap.NewNop()))(t)
+	assert.Equal(t, outside, must.Get(h.Recover(replica.Clock{}))(t).Disk.Voting, "at startup")
+	require.NoError(t, store.Close())
+
+	must.Get(Recover(t.Context(), m.config(), Options{AcceptLoss: true}))(t)
+	store, rep, err := m.start()
+	require.NoError(t, err)
+	defer store.Close()
+	basis, _ := rep.Tree().Basis()
+	assert.Equal(t, recovery.Branch(5), basis.Origin, "the history whose members follow")
 }

@@ -64,11 +64,12 @@ func (j *job) readCopy(ctx context.Context, dir string) (*oldState, error) {
 	}
 	old := &oldState{cfg: &cfg, originalPaths: strings.NewReplacer(paths...)}
 	err = j.read(old)
-	if err == nil && old.Damage == "" { // otherwise the file voters plays no part
-		old.Disk.Voting, err = voting.Load(old.store, cfg.Quorum.ServerID, old.Replica.Applied())
-	}
 	if err == nil {
-		return old, nil
+		last := max(old.Replica.Applied(), old.Replica.EtcdApplied())
+		old.Disk.Voting, err = voting.Load(old.store, cfg.Quorum.ServerID, last)
+		if err == nil || old.Damage != "" { // the file voters may be corrupt too
+			return old, nil
+		}
 	}
 	if !errors.Is(err, ErrNoData) {
 		err = errors.New(old.originalPaths.Replace(err.Error()))

@@ -28,3 +28,8 @@ func TestEmptyMemberWaitsBesideDamagedData(t *testing.T) {
 		assert.Equal(t, waits, v.Abstains(), "abstains beside a history that ends at %v", left)
 	}
 }
+
+func TestDamagedMemberReportsThatItHasDiverged(t *testing.T) {
+	v := New(Options{ID: 1, Damaged: true, Remains: whole, Saved: Voting{OutsideIn: 5}})
+	assert.Equal(t, proto.Position{Origin: -5, Zxid: basisZxid}, v.Recovery(Facts{}).Own)
+}

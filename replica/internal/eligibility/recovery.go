@@ -94,6 +94,7 @@ func (v *Voter) position(f Facts) proto.Position {
 	case f.hasHistory():
 		return proto.Position{Origin: v.lineage(f), Zxid: f.Applied, LostKeys: p.LostKeys}
 	case v.Damaged():
+		p.Origin = v.lineage(f)
 		return p
 	}
 	return proto.Position{}
