@@ -56,13 +56,15 @@ func (m *Member) checkEtcdData(old *etcddir.Dir) error {
 
 // checkOtherCluster returns an error if a peer has the data of another cluster that lists this
 // member. Without a leader, such a peer counts only if it was restored, this cluster is down, and
-// this member is told to join or has lost its DIR/member.
+// this member is told to join or has lost its DIR/member. A restored fellow member need not list
+// this one yet if this cluster is down and this member is told to join.
 func (m *Member) checkOtherCluster(ctx context.Context) error {
 	if m.flags.ForceNewCluster {
 		return nil
 	}
 	isOwn := func(a quorum.PeerAddr) bool { return slices.Contains(m.self().Addrs, a) }
-	peers := allAddrs(&m.Config.Quorum.Config)
+	members := allAddrs(&m.Config.Quorum.Config)
+	peers := slices.Clone(members)
 	if m.flags.Existing {
 		peers = append(peers, m.usableAddrs(m.flags.InitialCluster.URLs())...)
 	}
@@ -71,7 +73,9 @@ func (m *Member) checkOtherCluster(ctx context.Context) error {
 	answers, _ := m.ask(asking, slices.DeleteFunc(peers, isOwn))
 	serves := false
 	for _, a := range answers {
-		serves = serves || (a.Serves() && a.ID == m.state.ClusterID)
+		if c, err := quorum.ParseConfig(a.Config); err == nil && c.Member(m.self().ID) != nil {
+			serves = serves || (a.Serves() && a.ID == m.state.ClusterID)
+		}
 	}
 	mayJoin := !serves && (m.flags.Existing || m.state.Etcd != "")
 	for peer, a := range answers {
@@ -79,13 +83,16 @@ func (m *Member) checkOtherCluster(ctx context.Context) error {
 		if err != nil {
 			continue
 		}
-		isRestored := c.Version == 0 && a.Remains != nil && a.Remains.Origin > 0
+		hasOrigin := a.Remains != nil && a.Remains.Origin > 0
+		isRestored := c.Version == 0 && hasOrigin
+		joinsEarly := m.flags.Existing && !serves && hasOrigin && slices.Contains(members, peer)
 		listed := memberAt(c, m.self().Addrs)
-		if listed == nil || (!a.Serves() && (!mayJoin || !isRestored)) {
+		if (listed == nil && !joinsEarly) || (!a.Serves() && (!mayJoin || !isRestored)) {
 			continue
 		}
 		// A restore with the first flags gives the same cluster id, but another origin.
-		isAddedAgain := listed.ID != m.self().ID || listed.Observer != m.self().Observer
+		isAddedAgain := listed != nil &&
+			(listed.ID != m.self().ID || listed.Observer != m.self().Observer)
 		isSuspect := isAddedAgain || (isRestored && m.Config.Quorum.Config.Version > 0)
 		if a.ID != m.state.ClusterID || (isSuspect && m.hasOtherOrigin(a)) {
 			return m.otherClusterError(ctx, peer, a)
@@ -117,7 +124,7 @@ func (m *Member) otherClusterError(
 	if a.Serves() {
 		when = ""
 	}
-	return fmt.Errorf("the member at %s is in another cluster that lists this member, but %s still "+
+	return fmt.Errorf("the member at %s is in another cluster, but %s still "+
 		"has the data of the old one. To keep that data, stop the other cluster. To join the other "+
 		"cluster, %srun: %s --server %s", m.peerURL(at), m.path(""), when, m.rejoinCommand(), server)
 }

@@ -44,6 +44,7 @@ func TestMemberThatAnotherClusterListsDoesNotStart(t *testing.T) {
 	}{
 		"added to another cluster":  {listedAs: 7, leader: true, refused: true},
 		"not listed there":          {leader: true},
+		"restored, before the add":  {origin: 5, leader: true, refused: true},
 		"restored for all members":  {listedAs: 1, origin: 5, refused: true},
 		"an empty member waits":     {listedAs: 1},
 		"restored with the same id": {listedAs: 7, origin: 5, leader: true, sameID: true, refused: true},
@@ -51,7 +52,11 @@ func TestMemberThatAnotherClusterListsDoesNotStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			id := must.Get(s.open())(t).ClusterID()
+			var first []string // a member that is founded alone has data
+			if c.listedAs == 0 {
+				first = append(first, s.all())
+			}
+			id := must.Get(s.open(first...))(t).ClusterID()
 			if !c.sameID {
 				id++
 			}
