@@ -44,7 +44,7 @@ type member struct {
 	Connections int64       `json:"connections"`
 
 	zxid    proto.Zxid
-	remains *roster.Remains // of a member that is looking, or nil
+	remains *roster.Remains // may be nil
 }
 
 // peerCache has the last answers of the other members. All open pages share it.
@@ -171,14 +171,16 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 	switch {
 	case errors.Is(err, fourletter.ErrNotServing):
 		m.Role = looking
-		text, _ = fourletter.AskWith(ctx, c.Dial, addr, "zxid") // only zebu responds
-		m.remains = roster.ParseRemains(text)
 	case err != nil:
 		m.Role, m.Note = unreachable, "Its client port does not answer this server."
 	default:
 		m.Role, m.Version, m.Note, m.Zxid, m.zxid = s.Mode, s.Version, s.Problems, s.Zxid.String(),
 			s.Zxid
 		m.Connections = max(0, s.Connections-1) // without that of srvr
+	}
+	if m.Role == looking || (m.Role != unreachable && !c.Server.Server().Serving) {
+		text, _ = fourletter.AskWith(ctx, c.Dial, addr, "zxid") // only zebu responds
+		m.remains = roster.ParseRemains(text)
 	}
 	return m
 }

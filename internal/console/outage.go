@@ -41,12 +41,14 @@ func (c *console) currentOutage(s *status.Server) (*outage, []string) {
 	return o, s.Problems
 }
 
-// adviseRecovery returns nothing unless each member is unreachable, or looking with a full report.
+// adviseRecovery returns nothing unless each member is unreachable, or has sent a full report.
 func adviseRecovery(members []member) []string {
 	var running []roster.Seen
 	for _, m := range members {
-		if m.Role == looking && m.remains != nil && m.remains.Standing != "" {
-			running = append(running, roster.Seen{Address: m.Address, Remains: m.remains})
+		if m.remains != nil && m.remains.Standing != "" {
+			seen := roster.Seen{Address: m.Address, Remains: m.remains}
+			seen.Serves = m.Role != looking && m.Role != status.ReadOnly
+			running = append(running, seen)
 		} else if m.Role != unreachable {
 			return nil
 		}

@@ -62,6 +62,11 @@ func Next(reports []Report) (steps []Step) {
 // besideService returns the choices if a member has diverged from a history that is in service.
 func besideService(reports []Report) (steps []Step) {
 	s := reports[slices.IndexFunc(reports, serves)]
+	for _, r := range reports { // a member that has just got a snapshot does not know the time
+		if r.Serves && r.LastWrite > s.LastWrite && r.sharesHistory(s) {
+			s = r
+		}
+	}
 	diverged := slices.DeleteFunc(slices.Clone(reports), func(r Report) bool {
 		mayCatchUp := r.Joins || r.hidesOrigin() || !r.hasData()
 		return mayCatchUp || r.sharesHistory(s)

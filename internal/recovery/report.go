@@ -38,8 +38,9 @@ type Report struct {
 	Accepted proto.Epoch
 	Quorum   quorum.Verifier // of its configuration; nil if that is unknown
 
-	// LastWrite is only shown to the operator. It is 0 if it is unknown.
-	LastWrite proto.Millis
+	// These only describe the member to the operator.
+	Address   string       // a machine and its replacement have the same ID
+	LastWrite proto.Millis // 0 if it is unknown
 }
 
 // Margin is by how much a recovery raises the epoch. The old ensemble may have gone on after the

@@ -15,11 +15,11 @@ import (
 // Advise puts the result of [recovery.Next] into words. A line with a command begins with the
 // address of the server on which to run it, and ends with the command.
 func Advise(servers []Seen) (lines []string) {
-	reports, byID := decodeAll(servers)
+	reports, byAddress := decodeAll(servers)
 	steps := recovery.Next(reports)
 	for _, r := range reports {
 		if r.Standing == recovery.Unknown && len(steps) > 0 && steps[0].Action != recovery.Wait {
-			lines = append(lines, byID[r.ID].Address+" does not report its data, and may have more")
+			lines = append(lines, r.Address+" does not report its data, and may have more")
 		}
 	}
 	if len(steps) > 1 {
@@ -27,10 +27,11 @@ func Advise(servers []Seen) (lines []string) {
 			"that the others lack. Choose one; see docs/recovery.md#a-member-stays-outside")
 	}
 	for _, step := range steps {
-		on, why := byID[step.On.ID], " has the most data. If no other can be brought back"
+		on := byAddress[step.On.Address]
+		why := " has the most data. If no other can be brought back"
 		switch {
 		case len(steps) > 1:
-			why = ": to keep the data of " + byID[step.Keeps.ID].describe()
+			why = ": to keep the data of " + byAddress[step.Keeps.Address].describe()
 		case step.Action == recovery.Wait:
 			why = " and the other running servers need no recovery. If they elect no leader"
 		case step.Action == recovery.Alone:
@@ -45,8 +46,8 @@ func Advise(servers []Seen) (lines []string) {
 }
 
 // decodeAll returns the reports. Servers whose id is unknown get a negative one.
-func decodeAll(servers []Seen) (reports []recovery.Report, byID map[proto.ServerID]Seen) {
-	byID = map[proto.ServerID]Seen{}
+func decodeAll(servers []Seen) (reports []recovery.Report, byAddress map[string]Seen) {
+	byAddress = map[string]Seen{}
 	var voters quorum.Set
 	for i, s := range servers {
 		r := s.Report()
@@ -56,14 +57,14 @@ func decodeAll(servers []Seen) (reports []recovery.Report, byID map[proto.Server
 		if s.Remains == nil || s.Remains.Voter {
 			voters.Add(r.ID)
 		}
-		reports, byID[r.ID] = append(reports, r), s
+		reports, byAddress[r.Address] = append(reports, r), s
 	}
 	for i, s := range servers { // 0.4.0 reports only the number of the voters
 		if s.Remains != nil && reports[i].Quorum == nil {
 			reports[i].Quorum = majorityOf(voters.Clone(), s.Remains.Voters)
 		}
 	}
-	return reports, byID
+	return reports, byAddress
 }
 
 func majorityOf(voters quorum.Set, size int) quorum.Verifier {

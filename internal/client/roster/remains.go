@@ -57,7 +57,7 @@ func (s Seen) Report() recovery.Report {
 	m := cmp.Or(s.Remains, &Remains{Zxid: *cmp.Or(s.Zxid, new(proto.Zxid))})
 	r := recovery.Report{ID: s.ID, Serves: s.Serves, Legacy: s.Remains == nil, Joins: m.Joins}
 	r.Has = proto.Position{Origin: m.Origin, Zxid: m.Zxid, LostKeys: m.LostKeys}
-	r.Accepted, r.HasAuth, r.LastWrite = m.Epoch, m.HasAuth, m.LastWrite
+	r.Accepted, r.HasAuth, r.LastWrite, r.Address = m.Epoch, m.HasAuth, m.LastWrite, s.Address
 	switch says := func(text string) bool { return strings.Contains(s.Problems, text) }; {
 	case m.Standing != recovery.Unknown:
 		c := quorum.Config{Groups: m.Groups, Weights: m.Weights}

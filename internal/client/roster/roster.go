@@ -79,7 +79,7 @@ func FromConfig(self proto.ServerID, c *quorum.Config) *Roster {
 		if line.Client.Port != 0 {
 			m.Client = line.Client.String()
 		}
-		if line.SecureClient.Port != 0 {
+		if line.SecureClient.Port > 1 { // 1 is the mark of DeferVote, and outlasts the promotion
 			m.SecureClient = line.SecureClient.String()
 		}
 		r.Members = append(r.Members, m)

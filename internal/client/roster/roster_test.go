@@ -47,3 +47,11 @@ func TestBook(t *testing.T) {
 	assert.False(t, m.Announced)
 	assert.Len(t, b.others, 2)
 }
+
+func TestPromotionMarkIsNoClientPort(t *testing.T) {
+	c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2")
+	require.NoError(t, err)
+	c.Members[1].DeferVote()
+	c.Members[1].Observer = false
+	assert.Empty(t, FromConfig(1, c).Member(2).SecureClient)
+}
