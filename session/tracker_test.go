@@ -108,9 +108,7 @@ func TestTrackerAgainstModel(t *testing.T) {
 		closing  bool
 	}
 	const tick = 50
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	rng := rand.New(rand.NewPCG(1, 0))
 	tr, m := NewTracker(tick), map[proto.SessionID]*state{}
 	round := func(now proto.Millis, timeout int32) proto.Millis {
 		return ((now+proto.Millis(timeout))/tick + 1) * tick

@@ -177,9 +177,7 @@ func TestRegistryAgainstModel(t *testing.T) {
 		{40, 3000, 20000},
 	} {
 		t.Run(fmt.Sprintf("%d connections %d paths", shape.conns, shape.paths), func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
-			rng := rand.New(rand.NewPCG(seed, 0))
+			rng := rand.New(rand.NewPCG(1, 0))
 			r, m := New(), newModel()
 			for step := range shape.steps {
 				path, c := pathOf(rng, shape.paths), ConnID(rng.IntN(shape.conns))

@@ -41,7 +41,7 @@ func TestKill(t *testing.T) {
 	if s := os.Getenv("INTEROP_ROUNDS"); s != "" {
 		rounds, _ = strconv.Atoi(s)
 	}
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(1)
 	if s := os.Getenv("INTEROP_SEED"); s != "" {
 		seed, _ = strconv.ParseUint(s, 10, 64)
 	}

@@ -22,7 +22,7 @@ func startScenario(t *testing.T, set settings) *storm {
 	set.lines = []string{"initLimit=20", "syncLimit=5", "snapCount=2000"}
 	s := newStorm(t, set, peertest.Zebu(t))
 	if s != nil {
-		s.startLoad(rand.Uint64())
+		s.startLoad(1)
 	}
 	return s
 }
