@@ -55,6 +55,35 @@ func TestEachAbsenceOfALeaderEndsStreams(t *testing.T) {
 	})
 }
 
+func TestShortElectionsDoNotAddUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, node := startIdle(t)
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		require.NoError(t, s.streams.add(&openStream{needsLeader: true, cancel: cancel}))
+		for range maxWithoutLeader {
+			for _, leader := range []proto.ServerID{1, proto.NoServer} {
+				node.leader.Store(int64(leader))
+				time.Sleep((maxWithoutLeader - 1) * s.ElectionTimeout)
+				synctest.Wait()
+			}
+		}
+		require.NoError(t, context.Cause(ctx))
+	})
+}
+
+func TestSnapshotLimitHoldsAfterCancellations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slots := newSnapshotSlots(zap.NewNop())
+		for i := range maxSnapshots + 2 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := slots.take(ctx, nil)
+			cancel()
+			require.Equal(t, i < maxSnapshots, err == nil, "snapshot %d is admitted", i+1)
+		}
+	})
+}
+
 func TestEachSlowClientIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := startIdle(t)

@@ -238,6 +238,11 @@ func TestMarkLimitsTheCopyOfALog(t *testing.T) {
 	if copied := whole - disk.Length(path); copied < sectorSize*2 || copied > 2*largestPage {
 		t.Errorf("%d of %d bytes have moved to a new log, want only the last page", copied, whole)
 	}
+	var tail Tail
+	skip := func(*bufferedRecord) error { return nil }
+	require.NoError(t, eachRecord(disk, path, s.opt.MaxRecord, skip, &tail))
+	require.LessOrEqual(t, int(tail.Offset), whole/largestPage*largestPage,
+		"a record that extends into the last page must move too")
 }
 
 func TestMarkAfterStartOnFullDisk(t *testing.T) {

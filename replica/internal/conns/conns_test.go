@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -88,6 +89,27 @@ func TestWriteIsFoundOrSentAgainAfterAnElection(t *testing.T) {
 	f.Resend(func(_ *Conn, req *requests.Request) { resent = append(resent, req.Xid) })
 	assert.Equal(t, []int32{2}, resent, "sent to the next leader")
 	require.NoError(t, f.CheckInvariants(true))
+}
+
+// A leader copies the bodies of pending writes into shared chunks of 64 KiB.
+func TestWritesOfAnySizeAreResentUnchanged(t *testing.T) {
+	for _, size := range []int{1, 32<<10 - 1, 32 << 10, 32<<10 + 1, 64 << 10, 64<<10 + 1} {
+		f := newFixture(t, Options{})
+		f.KeepClients()
+		c := f.connect(1)
+		var sent, resent []byte
+		for xid := int32(1); xid <= 5; xid++ {
+			body := bytes.Repeat([]byte{byte(xid)}, size)
+			sent = append(sent, body...)
+			f.Await(c, &requests.Request{Xid: xid, Op: proto.OpSetData, Body: body}, proto.Zxid(xid))
+			clear(body) // the caller reuses its buffer
+		}
+		f.Interrupt(1)
+		f.Stop(nil)
+		f.EndSuspension()
+		f.Resend(func(_ *Conn, req *requests.Request) { resent = append(resent, req.Body...) })
+		assert.True(t, bytes.Equal(sent, resent), "bodies of %d bytes have changed", size)
+	}
 }
 
 // The audit log gets a committed write whose client leaves while the reply is held.

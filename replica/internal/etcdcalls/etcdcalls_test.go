@@ -97,6 +97,21 @@ func TestWritesAreSettledUnderTheNextLeader(t *testing.T) {
 	assert.Equal(t, []error{nil, mvcc.ErrNoLeader}, f.results(), "results")
 }
 
+// After a reconnection in the same epoch, the leader may still have the retried write.
+func TestRetryAfterAnElectionStaysOpenAcrossAReconnection(t *testing.T) {
+	f := newLeader(t)
+	f.KeepWrites()
+	f.put()
+	f.TakeOutput() // lost with the leader
+	f.Stop()
+	f.serve(2)
+	require.Equal(t, []error{mvcc.ErrNoLeader}, f.results(), "results after the election")
+	f.put()
+	f.Stop()
+	f.serve(2)
+	assert.Nil(t, f.results(), "results after the reconnection")
+}
+
 func TestRefusedWriteInTheTailMayBeRepeated(t *testing.T) {
 	f := newLeader(t)
 	f.KeepWrites()
