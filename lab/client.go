@@ -187,7 +187,7 @@ func (c *client) retry(cmd *Command, hint int) {
 func (c *client) fail(cmd *Command) {
 	cmd.Done = c.w.now - c.w.startTime
 	if c.group.Writers {
-		c.w.stats.writeFailed(c.w, c.group.Count > 0 && !c.finished())
+		c.w.stats.writeFailed(c.w, c)
 		c.w.record(Event{
 			Kind:    ClientFail,
 			Server:  cmd.Server,

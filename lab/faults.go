@@ -55,6 +55,9 @@ func (w *world) runStep(st *Step) {
 		w.reportViolation("%s: %v", st.Text, err)
 		return
 	}
+	if slices.Contains(st.Args, "leader") && w.leaderID() == 0 {
+		w.stats.missedLeader++
+	}
 	a := newArgs(w, st.Args)
 	detail := v.do(w, a)
 	text := st.Text

@@ -20,9 +20,12 @@ type collector struct {
 
 	waiting      int // number of writes that wait for an answer
 	waitingSince Micros
-	longestWait  Micros // of those that have ended
-	failedAt     Micros // when a write was last given up in the current wait, or 0
-	continues    bool   // the client of that write sends more
+	longestWait  Micros  // of those that have ended
+	failedAt     Micros  // when a write was last given up in the current wait, or 0
+	failedClient *client // of that write
+	abandoned    bool    // the clients stopped writing during an outage
+
+	missedLeader int // steps that named the leader while there was none
 
 	proposals       map[entryRef]Micros // when each uncommitted entry was proposed
 	commitLat       []Micros
@@ -191,7 +194,9 @@ func (c *collector) committed(w *world, epoch, index int64) {
 
 // writeSent records that a client waits for the answer to a write.
 func (c *collector) writeSent(w *world) {
-	if c.waiting == 0 && !c.continues {
+	continues := c.failedAt > 0 && c.failedClient.group.Count > 0 && !c.failedClient.finished()
+	if c.waiting == 0 && !continues {
+		c.abandoned = c.abandoned || c.failedAt-c.waitingSince > c.usualGap()
 		c.longestWait = max(c.longestWait, c.failedAt-c.waitingSince)
 		c.waitingSince, c.failedAt = w.now, 0
 	}
@@ -202,16 +207,16 @@ func (c *collector) writeAcked(w *world, took Micros) {
 	c.ackCount++
 	c.ackLat = append(c.ackLat, took)
 	c.longestWait = max(c.longestWait, w.now-c.waitingSince)
-	c.waitingSince, c.failedAt, c.continues = w.now, 0, false
+	c.waitingSince, c.failedAt = w.now, 0
 	c.waiting--
 }
 
 // writeFailed records a write whose client has given up. This does not end the time without an
 // answer if the client continues with its next write.
-func (c *collector) writeFailed(w *world, continues bool) {
+func (c *collector) writeFailed(w *world, by *client) {
 	c.failCount++
 	c.waiting--
-	c.failedAt, c.continues = w.now, continues
+	c.failedAt, c.failedClient = w.now, by
 }
 
 func (c *collector) recordRead(_ *world, took Micros, stale bool) {
@@ -239,6 +244,8 @@ func (c *collector) measures(w *world) Measures {
 		Acked:               c.ackCount,
 		Failed:              c.failCount,
 		CommitLatency:       quantiles(sample[Micros]{exact: c.commitLat}),
+		Abandoned:           c.abandoned,
+		MissedLeader:        c.missedLeader,
 		Diffs:               c.diffs,
 		Truncs:              c.truncs,
 		Snaps:               c.snaps,

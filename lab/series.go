@@ -57,6 +57,9 @@ var allMeasures = []measure{
 	{"fsyncsPerCommit", "fsyncs per commit", "1", func(m *Measures) float64 {
 		return m.FsyncsPerCommit
 	}},
+	{"missedLeader", "steps that found no leader", "1", func(m *Measures) float64 {
+		return float64(m.MissedLeader)
+	}},
 	{"throughput", "throughput", "1/s", func(m *Measures) float64 { return m.Throughput }},
 	{"acked", "writes answered", "1", func(m *Measures) float64 { return float64(m.Acked) }},
 	{"failed", "writes given up", "1", func(m *Measures) float64 { return float64(m.Failed) }},

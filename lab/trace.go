@@ -251,6 +251,11 @@ type Measures struct {
 	Leaderless Micros `json:"leaderless"`
 	// Stalled says that the run ends while no write is answered. Unavailable is then a lower bound.
 	Stalled bool `json:"stalled"`
+	// Abandoned says that the clients gave up during an earlier outage, so none saw its end.
+	// Unavailable is then a lower bound too.
+	Abandoned bool `json:"abandoned"`
+	// MissedLeader counts the steps that named the leader while there was none.
+	MissedLeader int `json:"missedLeader"`
 	// Writes and reads that are overdue at the end, and not yet given up.
 	Unanswered      int64 `json:"unanswered"`
 	ReadsUnanswered int64 `json:"readsUnanswered"`

@@ -90,7 +90,7 @@ func (m *Measures) isUnfinished(name string) bool {
 	case "timeToLeader":
 		return m.Leaderless > 0
 	case "unavailable":
-		return m.Stalled
+		return m.Stalled || m.Abandoned
 	case "ackLatency.p50":
 		return isLowerBound(50, m.AckLatency.AtLeastFrom)
 	case "ackLatency.p99":

@@ -74,3 +74,19 @@ func TestRequestsInFlightAreNoOutage(t *testing.T) {
 		assert.Zero(t, st.Unfinished, name)
 	}
 }
+
+// The time in which no client writes is no outage, but the outage may have lasted into it.
+func TestWritersStopDuringOutage(t *testing.T) {
+	for _, load := range []string{"every 100ms", "every 300ms spread", "closed think 300ms"} {
+		st := sweepText(t, Raft, 5, "duration 8s\nat 0s crash all\nat 1s start all\n"+
+			"writers 1 every 100ms from 7s\nwriters 1 "+load+" once until 900ms")["unavailable"]
+		assert.Equal(t, 5, st.Unfinished, load)
+		assert.Less(t, st.Max, 1e6, load)
+	}
+}
+
+func TestStepsWithoutLeaderAreCounted(t *testing.T) {
+	const text = "duration 1s\nat 0s crash leader\nat 500ms crash leader"
+	assert.Zero(t, sweepText(t, ZAB, 1, text)["missedLeader"].Max)
+	assert.InDelta(t, 1, sweepText(t, Raft, 1, text)["missedLeader"].Max, 0)
+}

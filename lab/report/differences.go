@@ -42,6 +42,10 @@ var measuresToCompare = []struct {
 		subject: "Violations of safety that Byzantine servers caused",
 		verb:    "had",
 	}},
+	{"missedLeader", measureWords{
+		subject: "The runs did not get the same faults. Steps that found no leader",
+		verb:    "had",
+	}},
 	{"timeToLeader", measureWords{
 		subject: "From the fault or the start to a leader that can commit",
 		verb:    "took",

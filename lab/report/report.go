@@ -375,11 +375,15 @@ func tableRow(of lab.Stat, series []lab.Series) row {
 func newCell(name string, s lab.Series) cell {
 	for _, st := range s.Stats {
 		if st.Name == name && st.N > 0 {
+			median := formatMedian(st)
+			if st.N < s.Seeds {
+				median += fmt.Sprintf(" [only %d of %d runs]", st.N, s.Seeds)
+			}
 			return cell{
 				N:      st.N,
-				Median: formatMedian(st),
+				Median: median,
 				P99:    formatP99(st),
-				Min:    formatValue(st.Min, st.Unit),
+				Min:    atLeast[st.Unfinished == st.N] + formatValue(st.Min, st.Unit),
 				Max:    atLeast[st.Unfinished > 0] + formatValue(st.Max, st.Unit),
 				stat:   st,
 			}

@@ -27,3 +27,10 @@ func TestUnfinishedRunsAreShown(t *testing.T) {
 	assert.Contains(t, section, "Raft has no leader that can commit for ≥ 400 ms")
 	assert.NotContains(t, section, "times what ZAB took")
 }
+
+func TestCellCountsRunsWithoutValue(t *testing.T) {
+	st := lab.Stat{Name: "timeToLeader", Unit: "us", N: 2, Unfinished: 2, Min: 400e3}
+	c := newCell(st.Name, lab.Series{Seeds: 20, Stats: []lab.Stat{st}})
+	assert.Contains(t, c.Median, "only 2 of 20 runs")
+	assert.Equal(t, "≥ 400 ms", c.Min)
+}
