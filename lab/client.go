@@ -171,6 +171,9 @@ func (c *client) retry(cmd *Command, hint int) {
 	repeatRead := (c.group.Read == ReadLeader || c.usesPBFT()) && cmd.Tries < 3
 	mayRepeat := c.group.Writers || repeatRead
 	onlyOnce := c.group.Once && !cmd.alwaysRetry
+	if onlyOnce && c.group.Count > 0 && (c.leader == cmd.Server || c.leader == 0) {
+		c.leader = hint // for the next write
+	}
 	if !mayRepeat || onlyOnce || w.now-cmd.sent >= writeTimeout {
 		c.fail(cmd)
 		return

@@ -90,3 +90,8 @@ func TestStepsWithoutLeaderAreCounted(t *testing.T) {
 	assert.Zero(t, sweepText(t, ZAB, 1, text)["missedLeader"].Max)
 	assert.InDelta(t, 1, sweepText(t, Raft, 1, text)["missedLeader"].Max, 0)
 }
+
+func TestWriterWithoutRetriesFindsNewLeader(t *testing.T) {
+	st := sweepText(t, ZAB, 3, "duration 2s\nwriters 1 every 100ms once\nat 0s crash leader")
+	assert.Zero(t, st["unavailable"].Unfinished)
+}
