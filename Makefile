@@ -208,7 +208,7 @@ include internal/dev/runtests/seeds.mk
 sim-fixed chaos-fixed: %-fixed:
 	$(MAKE) $* SEEDS='$(GATE_SEEDS_$*)'
 
-# The release gate draws no new seeds; "test" includes the saved fuzz corpus. A second run skips what
+# The release gate runs fixed seeds; "test" includes the saved fuzz corpus. A second run skips what
 # has passed with the same source and settings. The targets that only compute run beside the others,
 # which mostly wait.
 COMPUTING = vuln search sim-fixed

@@ -27,3 +27,18 @@ func TestRosterHasTheReasonNotToServe(t *testing.T) {
 	report.Source = withoutClientPort{f}
 	assert.Equal(t, status.ErrNotServing+"\nit stays outside\n", report.Roster().Summary)
 }
+
+type reportingMember struct{ withoutClientPort }
+
+func (reportingMember) Roster() *roster.Roster { return &roster.Roster{Remains: &roster.Remains{}} }
+
+// Scripts may expect a single line from a member that serves.
+func TestZxidHasAReportOnlyWithoutALeader(t *testing.T) {
+	f := statustest.NewMember(status.Follower)
+	report := f.Report()
+	report.Source = reportingMember{withoutClientPort{f}}
+	assert.Regexp(t, `^Zxid: \w+\n$`, run(t, report, "zxid"))
+	assert.NotNil(t, roster.ParseRemains(run(t, report, roster.ReportWord(true))))
+	f.Now.Serving = false
+	assert.NotNil(t, roster.ParseRemains(run(t, report, roster.ReportWord(false))))
+}

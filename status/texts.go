@@ -75,14 +75,20 @@ func (r *Report) writeNotServing(w *bufio.Writer, word string) {
 }
 
 // zxid is a word of zebu. It gives the last zxid, which srvr omits while the server does not serve.
-// A member of an ensemble adds its report.
-func (r *Report) zxid(w *bufio.Writer) {
+// A member without a leader adds its report.
+func (r *Report) zxid(w *bufio.Writer) { r.position(w, false) }
+
+// rprt is like zxid, but a member always adds its report.
+func (r *Report) rprt(w *bufio.Writer) { r.position(w, true) }
+
+func (r *Report) position(w *bufio.Writer, alwaysReports bool) {
 	s := r.Server()
 	if s.Stalled {
 		return
 	}
 	line(w, "Zxid: ", s.Zxid.String())
-	if source, ok := r.Source.(roster.Source); ok {
+	hasLeader := s.Serving && s.Mode != ReadOnly
+	if source, ok := r.Source.(roster.Source); ok && (alwaysReports || !hasLeader) {
 		if remains := source.Roster().Remains; remains != nil {
 			line(w, remains.Line())
 		}

@@ -87,10 +87,10 @@ type Report struct {
 	traceMask atomic.Int64
 }
 
-// NewReport returns a report about src. It always allows srvr, as ZooKeeper does, zxid and addr.
+// NewReport returns a report about src. It always allows srvr, as ZooKeeper does, and zebu's words.
 func NewReport(src Source, o Options) *Report {
 	r := &Report{Source: src, Options: o, allowed: map[string]bool{"srvr": true, "zxid": true}}
-	r.allowed["addr"] = true
+	r.allowed["addr"], r.allowed["rprt"] = true, true
 	r.traceMask.Store(defaultTraceMask)
 	for _, w := range o.Whitelist {
 		w = strings.TrimSpace(w)
@@ -132,6 +132,7 @@ var words = map[string]struct {
 	"hash": {write: (*Report).hash},
 	"isro": {write: (*Report).isro, always: true},
 	"mntr": {write: (*Report).mntr},
+	"rprt": {write: (*Report).rprt, always: true},
 	"ruok": {write: (*Report).ruok, always: true},
 	"srst": {write: (*Report).srst},
 	"srvr": {write: (*Report).srvr},

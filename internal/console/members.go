@@ -179,7 +179,8 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 		m.Connections = max(0, s.Connections-1) // without that of srvr
 	}
 	if m.Role == looking || (m.Role != unreachable && !c.Server.Server().Serving) {
-		text, _ = fourletter.AskWith(ctx, c.Dial, addr, "zxid") // only zebu responds
+		word := roster.ReportWord(m.Role != looking && m.Role != status.ReadOnly)
+		text, _ = fourletter.AskWith(ctx, c.Dial, addr, word) // only zebu responds
 		m.remains = roster.ParseRemains(text)
 	}
 	return m

@@ -86,6 +86,15 @@ func (s Seen) Report() recovery.Report {
 	return r
 }
 
+// ReportWord returns the four-letter word that asks a member for its report. Releases up to 0.4.0
+// know only zxid, which has no report while the member has a leader.
+func ReportWord(hasLeader bool) string {
+	if hasLeader {
+		return "rprt"
+	}
+	return "zxid"
+}
+
 // remainsLabel begins the line with a [Remains] in the answer to the four-letter word zxid.
 const remainsLabel = "Remains: "
 

@@ -222,12 +222,13 @@ func (s *Server) setSummary(sum fourletter.Summary) {
 
 // queryLastZxid asks a server for its last zxid and its report. Only zebu answers.
 func (s *Server) queryLastZxid(ctx context.Context, dial client.DialFunc) {
-	text, err := fourletter.AskWith(ctx, dial, s.Address, "zxid")
+	hasLeader := s.Role != Looking && s.Role != status.ReadOnly
+	text, err := fourletter.AskWith(ctx, dial, s.Address, roster.ReportWord(hasLeader))
 	var z proto.Zxid
 	if _, scanErr := fmt.Sscanf(text, "Zxid: 0x%x", (*int64)(&z)); err != nil || scanErr != nil {
 		return
 	}
-	if s.Role == Looking || s.Role == status.ReadOnly {
+	if !hasLeader {
 		s.setLastZxid(z)
 	}
 	s.setRemains(roster.ParseRemains(text))
