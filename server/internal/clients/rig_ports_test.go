@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
@@ -8,23 +9,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
 )
 
 func TestPortThatIsTakenLeavesNoneOpen(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer taken.Close()
-	free := conf.Address("127.0.0.1", 0)
-	used := conf.Address("127.0.0.1", taken.Addr().(*net.TCPAddr).Port)
-	for want, addrs := range map[string][2]conf.HostPort{
-		"client port: ":        {used, free},
-		"secure client port: ": {free, used},
-	} {
+	for i, want := range []string{"client port: ", "secure client port: "} {
 		withRig(t, nil, func(r *rig) {
-			r.env.Config.Client.Addr, r.env.Config.Client.SecureAddr = addrs[0], addrs[1]
-			err := r.OpenPorts()
+			taken, err := sock.Listen(context.Background(), new(net.ListenConfig), "127.0.0.1:0")
+			require.NoError(r.t, err)
+			defer taken.Close()
+			var ports [2]int
+			ports[i] = taken.Addr().(*net.TCPAddr).Port
+			r.env.Config.Client.Addr = conf.Address("127.0.0.1", ports[0])
+			r.env.Config.Client.SecureAddr = conf.Address("127.0.0.1", ports[1])
+			err = r.OpenPorts()
 			if err == nil || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("got %v, want an error that begins with %q", err, want)
 			}
