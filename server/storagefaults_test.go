@@ -33,7 +33,9 @@ func TestRestoreWaitsForTheLog(t *testing.T) {
 		create := zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.PersistentSequential))
 		for range 2 { // one batch is being written, and one is being filled
 			c.Send(slices.Repeat([][]byte{create}, 4*inlineTxns)...)
-			memnet.Sleep(2 * memnet.Latency)
+			// The loop must find them all at once, because it would write a small batch itself.
+			g.loop.do(func(loopState) { time.Sleep(2 * memnet.Latency) })
+			memnet.Sleep(memnet.Latency)
 		}
 		require.False(t, g.loop.ask(t.Context(), func(loopState) bool { return g.loop.log.idle() }))
 		_, err := g.RestoreSnapshot(bytes.NewReader(snap))
