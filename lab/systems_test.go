@@ -12,7 +12,7 @@ import (
 	"zebu/internal/dev/level"
 )
 
-// ZooKeeper waits for a better vote even if all servers agree, or the missing one is known to be down.
+// ZooKeeper waits for a better vote even if all servers agree, or the missing one is down.
 func TestZooKeeperAlwaysWaits(t *testing.T) {
 	for _, fault := range []string{"at 0s crash leader", "at 0s crash all\nat 1ms start all"} {
 		assert.Greater(t, sweepText(t, ZooKeeper, 5, "duration 1s\n"+fault)["timeToLeader"].Min, 200e3)

@@ -1,8 +1,8 @@
 // Package level says how much the tests do. The variable ZEBU_TESTS selects the level:
 //
 //   - short, the default: the quick tests that need only Go
-//   - all: also tests with a JVM, a browser or another project's server, and more cases. CI runs it,
-//     but under interop only for the tests in ../runtests/ci.txt
+//   - all: also tests with a JVM, a browser or another project's server, and more cases. CI runs
+//     it, but under interop only for the tests in ../runtests/ci.txt
 //   - long: also the suites of other projects, and all cases and rounds. A release needs it
 //
 // Only test functions may call this package, because ../runtests/run.sh looks there for the tests

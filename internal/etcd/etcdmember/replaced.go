@@ -40,7 +40,7 @@ func (m *Member) modTimes() modTimes {
 	return t
 }
 
-// checkEtcdData returns an error if etcd's data is not that which zebu has imported. old may be nil.
+// checkEtcdData returns an error if etcd's data is not what zebu has imported. old may be nil.
 func (m *Member) checkEtcdData(old *etcddir.Dir) error {
 	last, now := cmp.Or(m.state.LastStart, &lastStart{}).Modified, m.modTimes()
 	restoredAgain := last != modTimes{} && now.Zebu == last.Zebu && now.Etcd != last.Etcd
