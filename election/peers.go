@@ -14,6 +14,8 @@ const (
 	// minSilence is how long a peer on a fast network may be quiet before it is silent. It leaves
 	// TCP the time to send a lost packet again, which takes a little more than 200 ms.
 	minSilence proto.Millis = 500
+	// lowestSilence is how far [Options].MinSilence can lower that: three heartbeat intervals.
+	lowestSilence = 3 * HeartbeatInterval
 	// delayMemory is the time in which the effect of a delay on the limit goes down to nothing.
 	delayMemory proto.Millis = 30_000
 	// maxStep is the most that the clock of [Peers] advances at once.
@@ -42,7 +44,7 @@ const (
 // or busy has not listened, so it must not hold that time against the others.
 type Peers struct {
 	enabled  bool
-	minLimit proto.Millis // counts only if it is above minSilence
+	minLimit proto.Millis // 0 for the default
 	maxLimit proto.Millis
 	now      proto.Millis // the time of the caller
 	clock    proto.Millis
@@ -210,13 +212,19 @@ func (ps *Peers) Slowness(id proto.ServerID) proto.Millis {
 	return ps.diskTime
 }
 
+// baseLimit returns the limit on a fast network with fast disks.
+func (ps *Peers) baseLimit() proto.Millis {
+	return max(cmp.Or(ps.minLimit, minSilence), lowestSilence)
+}
+
 // isActive reports whether a peer would not be silent even if all disks were fast.
 func (ps *Peers) isActive(p *peer) bool {
-	return p.plain || ps.clock-p.heardAt < max(ps.minLimit, minSilence)+2*ps.recentDelay(p)
+	return p.plain || ps.clock-p.heardAt < ps.baseLimit()+2*ps.recentDelay(p)
 }
 
 func (ps *Peers) limit(p *peer) proto.Millis {
-	least := max(ps.minLimit, minSilence+ps.diskTime)
+	base := ps.baseLimit()
+	least := max(base, min(base, minSilence)+ps.diskTime)
 	return min(least+2*ps.recentDelay(p), max(ps.maxLimit, minSilence))
 }
 

@@ -162,7 +162,8 @@ func TestLimitIsAtMostMaxSilence(t *testing.T) {
 func TestLimitIsAtLeastMinSilence(t *testing.T) {
 	o := Options{ID: 1, Heartbeats: true, MaxSilence: 4000}
 	o.Committed = members(t, []proto.ServerID{1, 2}, nil, "")
-	for least, want := range map[proto.Millis]proto.Millis{100: minSilence, 3000: 3000, 9000: 4000} {
+	limits := map[proto.Millis]proto.Millis{0: 500, 100: 300, 400: 400, 3000: 3000, 9000: 4000}
+	for least, want := range limits {
 		o.MinSilence = least
 		ps := New(o).Peers()
 		assert.Equal(t, want, ps.Limit(9), "limit of an unknown server")
@@ -172,6 +173,14 @@ func TestLimitIsAtLeastMinSilence(t *testing.T) {
 		listen(ps, 1)
 		assert.True(t, ps.Silent(2), "silent at the limit")
 	}
+}
+
+func TestSlowDisksExtendAShortLimit(t *testing.T) {
+	o := Options{ID: 1, Heartbeats: true, MinSilence: 300, MaxSilence: 4000}
+	o.Committed = members(t, []proto.ServerID{1, 2}, nil, "")
+	ps := New(o).Peers()
+	ps.SetDiskTime(600)
+	assert.EqualValues(t, 900, ps.Limit(2))
 }
 
 func TestRestartOfAPeerIsNoDelay(t *testing.T) {

@@ -93,7 +93,7 @@ func (k Kind) String() string {
 func NewPlan(seed uint64) *Plan {
 	r := newRandom(seed, 0x6d6978)
 	p := &Plan{Seed: seed, Options: randomOptions(r)}
-	p.Options.minSilence = proto.Millis(newRandom(seed, 0x7369).oneOf(0, 0, 0, 0, 2000))
+	p.Options.minSilence = proto.Millis(newRandom(seed, 0x7369).oneOf(0, 0, 0, 300, 2000))
 	if r := newRandom(seed, 0x7072); r.chance(5) && !p.Options.SnapSync {
 		p.Options.priorities = r.Uint64()
 	}
