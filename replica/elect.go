@@ -183,7 +183,9 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 	// A voter that has missed a vote repeats its own, and joins when it gets the answers. If the
 	// leader gave up at that moment, each election could end in the same way.
 	votesForThisRole := n.Leader == m.o.ID && n.Round == m.el.Round()
-	if m.leader != nil && n.State == proto.Looking && !votesForThisRole {
+	dissents := m.leader != nil && n.State == proto.Looking && !votesForThisRole
+	m.monitor.NoteVote(from, dissents)
+	if dissents {
 		m.leader.Looking(from)
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"zebu/election"
 	"zebu/proto"
+	"zebu/replica/internal/learners"
 	"zebu/replica/internal/parttest"
 	"zebu/replica/internal/phase"
 )
@@ -100,4 +101,37 @@ func TestFollowerLeavesALeadershipThatAVoterHasEnded(t *testing.T) {
 	assert.NoError(t, hear(2, 4), "an earlier leadership")
 	assert.NoError(t, hear(9, 5), "from a server that is no voter")
 	assert.Equal(t, errLeaderGone, hear(2, 5), "from a voter")
+}
+
+// Server 2 has elected server 1, and has exited before it could follow. Server 3 is ZooKeeper.
+func TestNewLeaderDoesNotWaitForADissentingZooKeeper(t *testing.T) {
+	for name, c := range map[string]struct {
+		dissents        []bool
+		linked, resigns bool
+	}{
+		"no vote":            {},
+		"another vote":       {dissents: []bool{true}, resigns: true},
+		"a corrected vote":   {dissents: []bool{true, false}},
+		"joins nevertheless": {dissents: []bool{true}, linked: true},
+	} {
+		config := parttest.Config(t, 1, 1, 2, 3)
+		el := election.New(election.Options{ID: 1, Committed: config, Heartbeats: true})
+		el.Peers().Announced(2, true)
+		el.Peers().Announced(3, false)
+		m, s := NewMonitor(1, el), Status{Phase: phase.Syncing, Leader: 1}
+		m.NotePhase(s.Phase, s.Leader, s.Epoch)
+		for _, dissents := range c.dissents {
+			m.NoteVote(3, dissents)
+		}
+		var links learners.Links
+		if c.linked {
+			links.Up(3)
+		}
+		var err error
+		for ; s.Now <= 1000 && err == nil; s.Now += election.HeartbeatInterval {
+			el.Tick(s.Now)
+			_, err = m.CheckFollowers(s, Followers{Links: &links})
+		}
+		assert.Equal(t, c.resigns, err != nil, name)
+	}
 }

@@ -75,6 +75,8 @@ type Monitor struct {
 	since, confirmedAt proto.Millis
 	// leaderHeardAt is when a learner last had no sign that its leader hears no quorum.
 	leaderHeardAt proto.Millis
+	// dissenters are the voters that are still in the election, and do not vote for this leader.
+	dissenters quorum.Set
 }
 
 // NewMonitor returns the monitor of a server that starts.
@@ -90,6 +92,16 @@ func (m *Monitor) CheckSoon() { m.checkAt = 0 }
 
 // HeardLeader reports a sign of life of the leader.
 func (m *Monitor) HeardLeader() { m.confirmedAt = m.el.Peers().Clock() }
+
+// NoteVote records whether a voter's last notification to a new leader was a different vote.
+// ZooKeeper then joins that leader only after a quorum has, so it cannot complete that quorum.
+func (m *Monitor) NoteVote(from proto.ServerID, dissents bool) {
+	if dissents && m.phase != phase.Serving && m.el.Voters().Has(from) {
+		m.dissenters.Add(from)
+	} else {
+		m.dissenters.Remove(from)
+	}
+}
 
 // HandleHeartbeat handles a heartbeat.
 func (m *Monitor) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat, s Status) {
@@ -127,6 +139,7 @@ func (m *Monitor) NotePhase(p phase.Phase, leader proto.ServerID, epoch proto.Ep
 		peers.Failed(m.leader)
 	}
 	m.phase, m.leader = p, leader
+	m.dissenters.Clear()
 	m.since = peers.Clock()
 	m.confirmedAt, m.leaderHeardAt = peers.Clock(), peers.Clock()
 	m.CheckSoon()
@@ -148,8 +161,8 @@ type Followers struct {
 }
 
 // CheckFollowers returns an error if a leader must end its role for lack of a quorum. isSilent says
-// that it hears no quorum, but may wait for it. Voters without heartbeats always count here,
-// because syncLimit applies to them.
+// that it hears no quorum, but may wait for it. Voters without heartbeats count here unless
+// they dissent, because syncLimit applies to them.
 func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err error) {
 	if m.isOver(s) {
 		return false, fmt.Errorf("%w: a quorum does not reach this server", zab.ErrNoQuorum)
@@ -201,7 +214,8 @@ func (m *Monitor) follows(s Status, id proto.ServerID, linked bool) bool {
 	if h != nil && h.Serving && slices.Contains(h.Unreachable, m.self) {
 		return false // its link is dead, and it does not leave on its own finding
 	}
-	return id == m.self || linked || m.el.Peers().Plain(id) || (h != nil && h.Leader == m.self)
+	mayJoin := m.el.Peers().Plain(id) && !m.dissenters.Has(id)
+	return id == m.self || linked || mayJoin || (h != nil && h.Leader == m.self)
 }
 
 // CheckLeader returns an error if a learner must leave its leader, because it is of no more use.
