@@ -53,11 +53,11 @@ func abuseCommand() *cobra.Command {
 }
 
 const abuseMethod = `Each row is a new ensemble of three servers with default settings.
-Apache ZooKeeper has a heap of 2 GB. One process floods the %s, and connects again if it must.
+Apache ZooKeeper has a heap of 2 GB. One process floods the %s, and reconnects if necessary.
 A quiet client in another process uses the same server, with a session or lease of %v. It starts
 a read or a write of %d bytes every %v, also if earlier ones are not answered yet. Times are those
 of %v, after %v of the same load. A request without an answer %v after the end counts as failed,
-with the time that it has waited. A member has left if it began an election, or its process ended.
+with the time that it has waited. A member has left if it began an election, or exited.
 
 | Flood | Servers | Quiet p50 (ms) | Quiet p99 (ms) | Failed | Connection | Session | A member left | Flood (requests/s) |
 |---|---|---:|---:|---:|---|---|---|---:|
@@ -77,7 +77,7 @@ func (b *abuseBench) measure(ctx context.Context) error {
 		server = "leader"
 	}
 	var table strings.Builder
-	bench := benchmark{title: "A quiet client beside a flood", limit: abuseLimit}
+	bench := benchmark{title: "A quiet client during a flood", limit: abuseLimit}
 	bench.body = []block{
 		prose(abuseMethod,
 			server, quietSession, dataSize, quietInterval, b.duration, b.duration/4, quietSession),

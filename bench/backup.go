@@ -189,7 +189,7 @@ func (b *backupBench) restore(ctx context.Context) error {
 	return err
 }
 
-const backupMethod = `Three zebu servers with %s znodes of %d random bytes, and %s sets a second spread over
+const backupMethod = `Three zebu servers with %s znodes of %d random bytes, and %s sets per second spread over
 them. The servers write no snapshots of their own meanwhile.
 
 | | |

@@ -33,7 +33,7 @@ func ensembleCommand() *cobra.Command {
 }
 
 const ensembleMethod = `Servers and loads are those of one server, but Apache's heap is -Xms256m -Xmx1g, and the
-connections are spread over the members. CPU is that of all three. They sync to the same disk.
+connections are spread over the members. CPU is that of all three. They fsync to the same disk.
 `
 
 func (c *comparison) compareEnsembles(ctx context.Context) error {

@@ -87,9 +87,9 @@ func etcdCommand() *cobra.Command {
 	return cmd
 }
 
-const etcdMethod = `etcd's Go client, on %d of the processors. Each client has one request in flight. %d clients share
+const etcdMethod = `etcd's Go client, on %d of the CPUs. Each client has one request in flight. %d clients share
 %d connections, spread over the members; a single client uses the leader. Keys have %d bytes and are
-in sequence, values have %d. For watches, %d of them are on one key that gets %d puts a second, and
+in sequence, values have %d. For watches, %d of them are on one key that gets %d puts per second, and
 the time is from the sending of the put to the event. CPU is that of all servers. The client needs
 about as much, so half the CPU time does not give twice the throughput.
 zebu runs with %s.
@@ -170,7 +170,7 @@ func (b *etcdBench) addLoads(bench *benchmark, systems []system) {
 			loads.steps = append(loads.steps, b.loadStep(key, &l))
 			rows = append(rows,
 				row{l.name, perSecond, ofLoad(key, (*Result).Rate)},
-				row{l.name + ", CPU for each", "µs", ofLoad(key, serverCPU)})
+				row{l.name + ", CPU per request", "µs", ofLoad(key, serverCPU)})
 		}
 	}
 	if len(loads.steps) > 0 {

@@ -124,22 +124,22 @@ func rowTitle(row failover.Row) string {
 
 const gridMethod = `Each run has three members with default settings, in network namespaces of their own. They are
 new, except that Apache's, whose timeouts are fixed, serve one run after another until an election.
-Under load, all syncs become slow. Some seconds later the fault follows: members pause for 1 s or
-5 s, the leader's process dies, or its machine vanishes. The figures count from the fault, or
-without one from the first slow sync. For each member there are these clients:
+Under load, all fsyncs become slow. Some seconds later the fault follows: members pause for 1 s or
+5 s, the leader's process dies, or its host loses power. The figures count from the fault, or
+without one from the first slow fsync. For each member there are these clients:
 
 - A probe stays with the member, and starts a write every %d ms.
-- Three clients know all members, and stay with this one until their connection ends. They have
+- Three clients know all members, and stay with this one until their connection closes. They have
   sessions or leases of 4, 10 and 30 s. The last one writes and reads every 250 ms without retries.
   A lease is also lost when its client gives it up.
 
 zebu loses a cell if these clients lose more connections, sessions or requests than with the peer.
 It also loses if its longest time without a write exceeds the peer's by more than a quarter and by
-more than three syncs of mean length. Times up to %.1f s mean no pause, and never lose.
+more than three fsyncs of mean length. Times up to %.1f s mean no pause, and never lose.
 
 A cell shows that time in seconds, for zebu and for the peer. Lost cells are bold, and say why.
 A cell that is close or lost has the medians of several runs.
-A run is tried again, twice at most, if its clients have waited %[1]d ms for a processor.
+A run is tried again, twice at most, if its clients have waited %[1]d ms for a CPU.
 `
 
 // gridReport returns the section with the grid as Markdown.

@@ -85,7 +85,7 @@ func describeSharing(runs []*failoverRun) string {
 func describeChecks(b *strings.Builder, runs, faults []*failoverRun) {
 	fmt.Fprintf(b, "Acknowledged writes that a member lacked after a run: at most %.0f.\n",
 		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
-	fmt.Fprintf(b, "Longest wait of the clients for a processor during a fault: %s in the median "+
+	fmt.Fprintf(b, "Longest wait of the clients for a CPU during a fault: %s in the median "+
 		"run.\n", formatMedian(figuresOf(faults, failover.Stall), true))
 }
 

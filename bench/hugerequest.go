@@ -72,7 +72,7 @@ has another client of the same API, with a session or lease of %v. It starts a r
 every %v, until %v after the answer. A cell has the figure of zebu, and then that of the peer.
 A request that is still open at the end counts as failed, with the time that it has waited.
 
-| Request | Peer | Answered after (s) | Others' longest wait (s) | Failed | Connections lost | Elections |
+| Request | Peer | Response time (s) | Others' longest wait (s) | Failed | Connections lost | Elections |
 |---|---|---:|---:|---:|---:|---:|
 `
 

@@ -120,4 +120,4 @@ func loadRows(names ...string) (rows []row) {
 
 func rateRow(name string) row { return row{name, perSecond, ofLoad(name, (*Result).Rate)} }
 
-func cpuRow(name string) row { return row{name + ", CPU for each", "µs", ofLoad(name, serverCPU)} }
+func cpuRow(name string) row { return row{name + ", CPU per request", "µs", ofLoad(name, serverCPU)} }

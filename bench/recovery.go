@@ -57,7 +57,7 @@ func (b *recoveryBench) measure(ctx context.Context) error {
 		rounds:   b.rounds,
 	}
 	return b.run(ctx, benchmark{
-		title:  "The leader's process dies",
+		title:  "Leader killed under load",
 		trials: []runnable{kills},
 		body: []block{
 			prose(recoveryMethod, strings.Join(ensembleSettings, ", "), b.rounds,

@@ -82,7 +82,7 @@ func (b *releaseBench) measure(ctx context.Context) error {
 		trials = append(trials, loads)
 	}
 	return b.run(ctx, benchmark{
-		title:  "ZooKeeper API, beside a release",
+		title:  "ZooKeeper API, compared with a release",
 		trials: trials,
 		body: []block{
 			prose(releaseMethod, title),

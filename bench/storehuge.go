@@ -169,7 +169,7 @@ func (s *store) awaitCatchUp(ctx context.Context, m *peers.EtcdMember) error {
 }
 
 const hugeMethod = `zebu alone, with the loads of the large store on %s objects and on %s.
-The figures of the loads are CPU time for each request, or for each object. Memory is anonymous
+The figures of the loads are CPU time per request or per object. Memory is anonymous
 memory, and the highest of samples every %d ms. Reads cost more in the huge store, because
 most of its values are not in the page cache.
 `

@@ -37,7 +37,7 @@ func steadyCommand() *cobra.Command {
 }
 
 const steadyMethod = `zebu alone, with etcd's flags and their defaults, has %s objects of %s bytes. Random ones are
-updated, %s a second, in transactions of %d. Each minute, the history is compacted up to the minute
+updated, %s per second, in transactions of %d. Each minute, the history is compacted up to the minute
 before. The figures are the highest of samples every %.0f s.
 
 | minutes | updates so far, in sizes of the store | on the disk (MB) | anonymous memory (MB) |

@@ -59,7 +59,7 @@ func (c *comparison) compareTLS(ctx context.Context) error {
 
 var tlsRows = append(loadRows("get", "set"),
 	row{"handshakes with a new session", perSecond, lastOf("sessions per second")},
-	row{"CPU of the three servers for each", "µs", lastOf("CPU per session")},
+	row{"CPU of the three servers per handshake", "µs", lastOf("CPU per session")},
 	row{"all clients served after the leader is killed", "s",
 		lastOf("seconds until all are served")},
 )

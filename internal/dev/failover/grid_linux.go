@@ -56,7 +56,7 @@ var Columns = []Column{
 	{"all1s", "all 1 s", func(r *run) { pause(time.Second, r.members...) }},
 	{"all5s", "all 5 s", func(r *run) { pause(5*time.Second, r.members...) }},
 	{"kill", "leader dies", func(r *run) { r.leader.End(syscall.SIGKILL) }},
-	{"vanish", "leader vanishes", func(r *run) { r.network.Unplug(r.leader.id) }},
+	{"vanish", "leader loses power", func(r *run) { r.network.Unplug(r.leader.id) }},
 }
 
 // Grid returns a scenario for each cell, row by row.

@@ -59,7 +59,7 @@ var Scenarios = []Scenario{{
 	fault: (*run).muteLeader,
 }, {
 	Name:  "flap-leader",
-	Text:  "the first leader is cut off five times for 4 s",
+	Text:  "the first leader is partitioned five times for 4 s",
 	Shows: []Figure{Gap, Elections},
 	fault: func(r *run) { r.flap(r.leader) },
 }, {
@@ -81,17 +81,17 @@ var Scenarios = []Scenario{{
 	fault:   (*run).star,
 }, {
 	Name:  "disk-hang-leader",
-	Text:  "the leader's syncs do not return, for 15 s or more",
+	Text:  "the leader's fsyncs do not return, for 15 s or more",
 	Shows: []Figure{Gap},
 	fault: (*run).hangLeaderDisk,
 }, {
 	Name:  "disk-stutter-leader",
-	Text:  "the first leader's syncs hang five times for 3 s",
+	Text:  "the first leader's fsyncs hang five times for 3 s",
 	Shows: []Figure{Gap},
 	fault: (*run).stutterDisk,
 }, {
 	Name:  "long-partition",
-	Text:  "a follower is cut off for 125 s",
+	Text:  "a follower is partitioned for 125 s",
 	Shows: []Figure{Rejoin, Unaware},
 	fault: (*run).longPartition,
 }, {
@@ -133,7 +133,7 @@ var Scenarios = []Scenario{{
 	fault: (*run).bridge,
 }, {
 	Name:  "flap-follower",
-	Text:  "a follower is cut off five times for 4 s",
+	Text:  "a follower is partitioned five times for 4 s",
 	Shows: []Figure{Elections},
 	fault: func(r *run) { r.flap(r.others[0]) },
 }, {
