@@ -19,7 +19,7 @@ import (
 	"zebu/recipes"
 )
 
-// The tests in this file run the programs of docs/programming.md.
+// The tests in this file run the programs of docs/programming.md and README.md.
 
 func TestGoExample(t *testing.T) {
 	t.Parallel()
@@ -48,6 +48,23 @@ func TestPythonExample(t *testing.T) {
 	const source = "../../examples/python/billing.py"
 	checkExcerpt(t, "python", source)
 	runExample(t, peertest.Kazoo(t, source), "/locks/billing-python", recipes.Kazoo)
+}
+
+func TestReadmeExample(t *testing.T) {
+	t.Parallel()
+	readme, err := os.ReadFile("../../README.md")
+	require.NoError(t, err)
+	_, source, _ := strings.Cut(string(readme), "```python\n")
+	source, _, _ = strings.Cut(source, "```")
+	require.Contains(t, source, "127.0.0.1:2181")
+
+	server := peertest.StartServer(t, peertest.Zebu(t), peers.Config{Dir: t.TempDir()})
+	source = strings.Replace(source, "127.0.0.1:2181", server.Addr, 1)
+	file := filepath.Join(t.TempDir(), "readme.py")
+	require.NoError(t, os.WriteFile(file, []byte(source), 0o600))
+	out, err := peertest.Kazoo(t, file).CombinedOutput()
+	require.NoError(t, err, "out: %s", out)
+	assert.Contains(t, string(out), "only one client")
 }
 
 // runExample checks that a program waits for the lock, registers, and gives up both at its end.
