@@ -15,7 +15,8 @@ import (
 
 // This file has the commands that limit a client or end a session. ZooKeeper does not have them.
 
-var takesNoOrders = reply{code: http.StatusNotImplemented, err: "This server takes no orders"}
+var takesNoOrders = reply{code: http.StatusNotImplemented, err: "This server does not support " +
+	"admin actions"}
 
 func orderCommand(name string, action orders.Action) *command {
 	return &command{

@@ -657,7 +657,8 @@ func (b *Backend) stop() error {
 	if err != nil {
 		// To close, Badger would write its memtables as tables. Their logs have the same contents,
 		// and the next Open reads them as after a crash.
-		b.log.Warn("cannot close the etcd storage; the next start takes longer", zap.Error(err))
+		b.log.Warn("cannot close the etcd storage; the next startup will "+
+			"take longer", zap.Error(err))
 		return errors.Join(b.segments.close(), b.unlock())
 	}
 	err = b.db.Close()

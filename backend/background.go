@@ -90,7 +90,7 @@ func (b *Backend) removeObsoleteFiles() {
 	b.disk.Lock() // clear must not reuse the names meanwhile
 	defer b.disk.Unlock()
 	if err := b.obsolete.remove(b.state.version); err != nil {
-		b.log.Warn("cannot remove the file of a deleted etcd value; the next start tries again",
+		b.log.Warn("cannot remove the file of a deleted etcd value; retrying at the next startup",
 			zap.Error(err))
 	}
 }

@@ -68,7 +68,7 @@ func (v *remains) load(dir string) error {
 		}
 		outline := v.outline(v.records[key])
 		if len(outline) == 0 {
-			return fmt.Errorf("the key of a damaged value is unknown: %w", err)
+			return fmt.Errorf("the key of a corrupt value is unknown: %w", err)
 		}
 		v.records[key] = badgerfiles.Entry{Value: outline}
 		v.lost[key[1:]] = true

@@ -130,7 +130,7 @@ func (b *Backend) verifyStep(last uint32, start []byte) (next []byte, err error)
 func (b *Backend) reportDamage(err error) {
 	b.damage.Do(func() {
 		if err := vfs.ReplaceFile(vfs.OS, filepath.Join(b.dir, suspectName), nil); err != nil {
-			b.log.Warn("cannot record that the etcd storage is damaged", zap.Error(err))
+			b.log.Warn("cannot record that the etcd storage is corrupt", zap.Error(err))
 		}
 		b.fail(err)
 		b.cancelIntact(err)

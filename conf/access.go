@@ -73,7 +73,7 @@ func (v identitiesValue) set(text string) error {
 			continue
 		}
 		if !identityPattern.MatchString(id) {
-			return expected("digest:USER:HASH or x509:SUBJECT, with semicolons between them")
+			return expected("digest:USER:HASH or x509:SUBJECT, separated by semicolons")
 		}
 		*v.p = append(*v.p, id)
 	}
@@ -109,7 +109,7 @@ func (l *loader) checkDiscoveryAccess() {
 	if !needsCertificate && !needsScheme {
 		return
 	}
-	const text = "discovery shows the registered services to everybody who reaches this port, " +
+	const text = "discovery exposes the registered services to anyone who can reach this port, " +
 		"although clients must authenticate to read them. To hide a service, remove world:anyone " +
 		"from the ACL of its znode"
 	if c.Discovery.DNS.IsSet() {

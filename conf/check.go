@@ -238,8 +238,8 @@ func (l *loader) checkWords() {
 func (l *loader) checkLeaderPriority() {
 	q := &l.c.Quorum
 	if q.LeaderPriority > 0 && (!q.LeaderServes || q.ForceSnapshotSync) {
-		l.reject("zebu.leaderPriority", "cannot be used with leaderServes=no or forceSnapshotSync, "+
-			"because each move of the leader would close the connections of clients")
+		l.reject("zebu.leaderPriority", "cannot be used with leaderServes=no or "+
+			"forceSnapshotSync, because each leadership transfer would close client connections")
 	}
 }
 

@@ -205,7 +205,7 @@ func TestRefused(t *testing.T) {
 		{"etcd origin without scheme", base + "etcd.clientPort=0\netcd.cors=*, ui.example.com\n", "zoo.cfg:4: etcd.cors=*, ui.example.com: expected * or origins such as https://example.com:8443"},
 		{"etcd origin with path", base + "etcd.clientPort=0\netcd.cors=https://example.com/ui\n", "zoo.cfg:4: etcd.cors=https://example.com/ui: expected * or origins such as https://example.com:8443"},
 		{"etcd interval without unit", base + "etcd.clientPort=0\netcd.watchProgressNotifyInterval=5\n", "zoo.cfg:4: etcd.watchProgressNotifyInterval=5: expected a time such as 5s or 10m"},
-		{"etcd metrics without port", base + "etcd.clientPort=0\netcd.listenMetricsUrls=http://127.0.0.1\n", "zoo.cfg:4: etcd.listenMetricsUrls=http://127.0.0.1: expected URLs such as http://127.0.0.1:2381, with commas between them"},
+		{"etcd metrics without port", base + "etcd.clientPort=0\netcd.listenMetricsUrls=http://127.0.0.1\n", "zoo.cfg:4: etcd.listenMetricsUrls=http://127.0.0.1: expected URLs such as http://127.0.0.1:2381, separated by commas"},
 		{"etcd metrics without host", base + "etcd.clientPort=0\netcd.listenMetricsUrls=http://:2381\n", "zoo.cfg:4: etcd.listenMetricsUrls=http://:2381: expected URLs such as http://127.0.0.1:2381"},
 		{"etcd metrics over TLS without certificate", base + "etcd.clientPort=0\netcd.listenMetricsUrls=http://127.0.0.1:1,https://127.0.0.1:2\n", "etcd.listenMetricsUrls=http://127.0.0.1:1,https://127.0.0.1:2: has an https URL but etcd.certFile is not set"},
 		{"etcd metrics without API", base + "etcd.listenMetricsUrls=http://127.0.0.1:2381\n", "zoo.cfg:3: etcd.listenMetricsUrls=http://127.0.0.1:2381: is set but etcd.clientPort is not"},

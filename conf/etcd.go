@@ -170,7 +170,7 @@ func (v metricsURLsValue) set(text string) error {
 	for part := range strings.SplitSeq(text, ",") {
 		u, err := url.Parse(strings.TrimSpace(part))
 		if err != nil || !isMetricsURL(u) {
-			return expected("URLs such as http://127.0.0.1:2381, with commas between them")
+			return expected("URLs such as http://127.0.0.1:2381, separated by commas")
 		}
 		*v.p = append(*v.p, MetricsURL{u.Host, u.Scheme == "https"})
 	}

@@ -3,7 +3,7 @@ package conf
 // Reasons that apply to several keys.
 const (
 	alwaysReloads = "has no effect: zebu always uses the current certificate files"
-	noReverse     = "has no effect: zebu never looks up the names of addresses"
+	noReverse     = "has no effect: zebu never does reverse DNS lookups"
 	noTimers      = "has no effect: zebu forms batches without timers"
 	noCache       = "has no effect: zebu shares large responses automatically"
 	noPipeline    = "has no effect: it configures ZooKeeper's internal threads, queues and buffers"
@@ -18,8 +18,8 @@ const (
 	noPathStats   = "has no effect: zebu top always shows the busiest paths"
 	alwaysAsync   = "has no effect: zebu always sends and closes asynchronously"
 	alwaysKeeps   = "has no effect: an observer always keeps its log and snapshots"
-	allAddresses  = "has no effect: zebu tries all addresses of a server at once and uses the " +
-		"first that answers"
+	allAddresses  = "has no effect: zebu tries all addresses of a server in parallel and uses " +
+		"the first that responds"
 	forJVM    = "has no effect: it concerns the Java virtual machine"
 	neverRead = "ZooKeeper's guide names this key, but ZooKeeper does not read it; use "
 )
@@ -49,7 +49,7 @@ var ignored = []keyDef{
 		name:  "enableEagerACLCheck",
 		scope: asProperty,
 		note: "has no effect: only the leader checks the ACLs of writes; clients get the same " +
-			"answers",
+			"responses",
 		same: "false",
 	},
 	{name: "quorum.cnxn.threads.size", note: noPipeline},
@@ -121,8 +121,8 @@ var ignored = []keyDef{
 		name:  "kerberos.canonicalizeHostNames",
 		scope: asProperty,
 		same:  "false",
-		note: "not supported: zebu never looks up the names of addresses; write the hosts of the " +
-			"principals in the server lines",
+		note: "not supported: zebu never does reverse DNS lookups; use the principals' host " +
+			"names in the server lines",
 	},
 	{name: "kerberos.minReLoginTimeMs", scope: asProperty, note: noTicket},
 	{name: "kinit", scope: asProperty, note: noTicket},

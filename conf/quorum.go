@@ -68,7 +68,8 @@ type Quorum struct {
 	// FastFailover (zebu.fastFailover) lets members notice a silent server within a second, and
 	// keeps clients connected during an election. Without it, zebu has ZooKeeper's timing.
 	FastFailover bool
-	// ElectionTimeout (zebu.electionTimeout) is the least silence before such an election, or 0.
+	// ElectionTimeout (zebu.electionTimeout) is the least silence before such an election. 0
+	// means 500 ms, and other values below 300 ms count as 300 ms.
 	ElectionTimeout time.Duration
 	// LeaderPriority (zebu.leaderPriority) makes a leader with a lower one hand over to this
 	// server.

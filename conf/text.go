@@ -16,7 +16,7 @@ import (
 // byteOrderMark is the character that Windows editors write at the start of a UTF-8 file.
 const byteOrderMark = '\uFEFF'
 
-var errZeros = errors.New("the file contains zero bytes: it is damaged or not a text file")
+var errZeros = errors.New("the file contains zero bytes: it is corrupt or not a text file")
 
 // propertiesText returns the text of a properties file in ISO-8859-1, as ZooKeeper reads it. It
 // also reports whether the file starts with a byte order mark. ZooKeeper does not support UTF-16.

@@ -72,7 +72,7 @@ func TestUTF16Characters(t *testing.T) {
 func TestNoTextFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"tickTime=5\n\x00\x00clientPort=1\n": "zoo.cfg:1: the file contains zero bytes",
-		utf16le("tickTime=5")[:13]:           "zoo.cfg:1: the file is damaged UTF-16 text",
+		utf16le("tickTime=5")[:13]:           "zoo.cfg:1: the file is invalid UTF-16 text",
 	} {
 		_, err := loadText(t, text, Options{})
 		assert.ErrorContains(t, err, want, "%q", text)

@@ -94,7 +94,7 @@ func (r *reservation) shrink(size int64) {
 }
 
 // errNoMemory stops the reading of an answer that needs more memory than is free.
-var errNoMemory = errors.New("not enough memory for the answer")
+var errNoMemory = errors.New("not enough memory for the response")
 
 // makeAnswer calls read to make an answer. For each part that read adds, it calls grow with the
 // part's size in bytes.

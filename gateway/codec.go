@@ -47,7 +47,7 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 }
 
 // errTxn is the error for a transaction that is not safe to decode.
-var errTxn = errors.New("the transaction is damaged or nested too deeply")
+var errTxn = errors.New("the transaction is malformed or nested too deeply")
 
 // maxPoolBufferSize is the largest size of buffers that are reused. The pool would keep larger ones
 // for a while, and would use them for small messages too.

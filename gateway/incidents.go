@@ -67,7 +67,7 @@ func (s *Server) recordGrant(ctx context.Context, granted *pb.LeaseGrantResponse
 	s.Incidents.Journal.RecordFunc(incident.Lease, client, func() incident.Incident {
 		users := s.usersOf(ctx)
 		return incident.Incident{
-			Text: fmt.Sprintf("lease %016x with a TTL of %d s is granted to %s",
+			Text: fmt.Sprintf("lease %016x with a TTL of %d s granted to %s",
 				uint64(granted.ID), granted.TTL, incident.Who(client, users)),
 			Etcd:    true,
 			Session: proto.SessionID(granted.ID).String(),

@@ -28,8 +28,8 @@ type callMetrics struct {
 func newCallMetrics() *callMetrics {
 	r := etcdmetrics.NewRegistry()
 	versions := r.Counters("etcd_server_client_requests_total",
-		"Calls by the version of the API that the client names.", "type", "client_api_version")
-	r.Gauges("etcd_server_go_version", "The version of Go with which the server was built.",
+		"Client requests by client API version.", "type", "client_api_version")
+	r.Gauges("etcd_server_go_version", "Go version that the server was built with.",
 		"server_go_version").WithLabelValues(runtime.Version()).Set(1)
 	return &callMetrics{
 		Registry: r,
@@ -40,14 +40,14 @@ func newCallMetrics() *callMetrics {
 			"Time to make a snapshot and send it to a client.",
 			prometheus.ExponentialBuckets(0.01, 2, 17)).WithLabelValues(),
 		handling: r.Histograms("grpc_server_handling_seconds",
-			"Time from the start of a call to its end.", prometheus.DefBuckets,
+			"Total duration of gRPC calls.", prometheus.DefBuckets,
 			"grpc_method", "grpc_service", "grpc_type"),
 		requests: r.Histograms("etcd_server_request_duration_seconds",
-			"Time to answer a request.", etcdmetrics.DurationBuckets, "type", "success"),
+			"Request latency.", etcdmetrics.DurationBuckets, "type", "success"),
 		received: r.Counter("etcd_network_client_grpc_received_bytes_total",
-			"Bytes of the messages received from clients."),
+			"Bytes received from clients."),
 		sent: r.Counter("etcd_network_client_grpc_sent_bytes_total",
-			"Bytes of the messages sent to clients."),
+			"Bytes sent to clients."),
 	}
 }
 
@@ -66,12 +66,12 @@ type healthMetrics struct {
 
 func newHealthMetrics(r etcdmetrics.Registry) healthMetrics {
 	return healthMetrics{
-		successes: r.Counter("etcd_server_health_success", "Healthy answers of /health."),
-		failures:  r.Counter("etcd_server_health_failures", "Unhealthy answers of /health."),
+		successes: r.Counter("etcd_server_health_success", "Successful /health checks."),
+		failures:  r.Counter("etcd_server_health_failures", "Failed /health checks."),
 		lastChecks: r.Gauges("etcd_server_healthcheck",
-			"1 if a check of /livez or /readyz has passed the last time.", "type", "name"),
+			"1 if the last /livez or /readyz check passed.", "type", "name"),
 		checks: r.Counters("etcd_server_healthchecks_total",
-			"Checks of /livez and /readyz by their results.", "type", "name", "status"),
+			"Number of /livez and /readyz checks by result.", "type", "name", "status"),
 	}
 }
 

@@ -64,7 +64,7 @@ var fileErrors = map[string]TLSError{
 	},
 	"etcd.trustedCAFile": {
 		File: "trustedCAFile",
-		Want: "a PEM file with certificates of authorities",
+		Want: "a PEM file with CA certificates",
 	},
 }
 

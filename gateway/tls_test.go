@@ -295,7 +295,7 @@ func TestTLSFiles(t *testing.T) {
 		{func(o *gateway.TLSOptions) { o.KeyFile = "/nowhere" }, "keyFile: expected a PEM file with the private key of that certificate: open /nowhere"},
 		{func(o *gateway.TLSOptions) { o.KeyFile = o.CertFile }, "keyFile: expected a PEM file with the private key of that certificate: there is no private key in "},
 		{func(o *gateway.TLSOptions) { o.KeyFile = foreign }, "keyFile: expected a PEM file with the private key of that certificate: " + foreign + " does not belong to "},
-		{func(o *gateway.TLSOptions) { o.TrustedCAFile = good.KeyFile }, "trustedCAFile: expected a PEM file with certificates of authorities: there is no trusted certificate in "},
+		{func(o *gateway.TLSOptions) { o.TrustedCAFile = good.KeyFile }, "trustedCAFile: expected a PEM file with CA certificates: there is no trusted certificate in "},
 	} {
 		o := good
 		c.change(&o)

@@ -254,7 +254,7 @@ func (l *responseLimit) closeSlowClients(ctx context.Context) {
 			return
 		case now := <-ticker.C:
 			if c, held := l.slowestClient(now); c != nil {
-				l.log.Warn("connection closed: the etcd client does not read its answers, and "+
+				l.log.Warn("connection closed: the etcd client does not read its responses, and "+
 					"other clients need the memory",
 					zap.Stringer("client", c.RemoteAddr()), zap.Int64("bytes", held))
 				_ = c.Close()

@@ -55,7 +55,7 @@ func TestMemberHandsOverWhenItsDiskHangs(t *testing.T) {
 	leader.hangDisk()
 	e.wantAfter("DiskHangs", 2000, 2000, leader.DiskHangs)
 	e.wantAfter("hands over", 200, 200, leader.hasEnded)
-	assert.Equal(t, "a write to its transaction log does not finish",
+	assert.Equal(t, "a transaction log write is stalled",
 		leader.ReasonsNotToLead().String(), "reason")
 	leader.repairDisk()
 	assert.Zero(t, leader.ReasonsNotToLead(), "reasons after the repair")

@@ -23,9 +23,9 @@ func TestMemberNamesItsMainReasonNotToLead(t *testing.T) {
 		want    string
 	}{
 		{replica.DiskFull, true, "its disk is almost full"},
-		{replica.KeysHang, true, "a write of its etcd keys does not finish"},
-		{replica.Stopping, true, "it stops"},
-		{replica.KeysHang, false, "it stops"},
+		{replica.KeysHang, true, "an etcd key write is stalled"},
+		{replica.Stopping, true, "it is shutting down"},
+		{replica.KeysHang, false, "it is shutting down"},
 		{replica.Stopping, false, "its disk is almost full"},
 		{replica.DiskFull, false, ""},
 	} {

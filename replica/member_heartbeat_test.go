@@ -53,7 +53,7 @@ func TestMemberStopsLeadingWithoutQuorum(t *testing.T) {
 		}
 		leader := e.nodes[5]
 		e.wantAfter("the role ends", 500, 500, leader.hasEnded)
-		leader.wantEnd("it hears only from the servers 4,5")
+		leader.wantEnd("it hears only from servers 4,5")
 		assert.Equal(t, proto.Leadership{Leader: 5, Epoch: 1}, leader.lastHeartbeat(4).Ended,
 			"Ended")
 	})
@@ -135,8 +135,8 @@ func TestMemberBelievesOnlyVotersThatLeadershipHasEnded(t *testing.T) {
 		ended    proto.Leadership
 		want     string
 	}{
-		{"a voter tells a follower", 2, 1, current, "the leader has given up"},
-		{"a voter tells the leader", 2, 3, current, "a quorum does not reach this server"},
+		{"a voter tells a follower", 2, 1, current, "the leader stepped down"},
+		{"a voter tells the leader", 2, 3, current, "a quorum cannot reach this server"},
 		{"an observer", 4, 1, current, ""},
 		{"its own id", 1, 1, current, ""},
 		{"another leadership", 2, 1, proto.Leadership{Leader: 2, Epoch: 7}, ""},
@@ -171,7 +171,7 @@ func TestMemberGivesUpElectedServerThatDoesNotLead(t *testing.T) {
 		e, n := elect(t)
 		cutBetween(e.meshCut, 1, 3)
 		e.wantAfter("gives up", 500, 500, n.hasEnded)
-		n.wantEnd("the elected server is silent")
+		n.wantEnd("the elected server is unresponsive")
 	})
 	t.Run("it says that it looks for a leader", func(t *testing.T) {
 		e, n := elect(t)
@@ -183,7 +183,7 @@ func TestMemberGivesUpElectedServerThatDoesNotLead(t *testing.T) {
 			n.do(func() { n.HandleHeartbeat(3, &h) })
 			e.pass(100)
 		}
-		n.wantEnd("the leader has given up")
+		n.wantEnd("the leader stepped down")
 	})
 }
 

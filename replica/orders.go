@@ -33,7 +33,7 @@ func (r *Replica) isCutOff(s proto.SessionID) bool { return r.orders.Ends(s) && 
 
 // cutOff closes a connection of such a session.
 func (x exclusive) cutOff(c *conns.Conn) {
-	c.Refusal = "an administrator was ending the session"
+	c.Refusal = "an administrator was terminating the session"
 	x.conns.Close(c)
 }
 
@@ -66,9 +66,9 @@ func (m *Member) order(c *etcdcalls.Call) {
 		m.r.order(c, m.whoIgnoresOrders())
 	case m.r.mode == forwarding && !m.peers.Has(m.leaderID, extension.Orders):
 		c.Text = orders.Encode(orders.Answer{
-			Refusal: fmt.Sprintf("server %d, which this server follows, takes no orders: it runs "+
-				"ZooKeeper or zebu up to 0.3.0, or it is an observer master. Use a voter, and "+
-				"restart an old leader so that another server leads", m.leaderID),
+			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
+				"actions: it runs ZooKeeper or zebu up to 0.3.0, or it is an observer master. "+
+				"Use a voter, and restart an old leader so that another server leads", m.leaderID),
 		})
 		m.r.kv.Finish(c, nil)
 	default:
@@ -131,7 +131,8 @@ func (r *Replica) planRequest(text string, a *orders.Answer) error {
 		}
 		// A member that is down is no obstacle. At worst it returns, and prolongs the session.
 		if len(a.NotObeying) > 0 {
-			return fmt.Errorf("session %v can be ended only if all members obey", req.Session)
+			return fmt.Errorf("session %v can be terminated only if all members enforce "+
+				"admin actions", req.Session)
 		}
 		a.Timeout = proto.Millis(timeout)
 		a.Paths, a.Ephemerals = r.state.Tree.SomeEphemerals(req.Session, maxPathsInAnswer)

@@ -112,7 +112,7 @@ func TestLimitsAreReplacedLiftedAndEnd(t *testing.T) {
 
 	lift := orders.Request{Action: orders.LiftLimit, Client: orders.Client{Identity: "bob"}}
 	assert.Empty(t, n.order(lift).Refusal)
-	assert.Equal(t, `identity "bob" has no limit`, n.order(lift).Refusal)
+	assert.Equal(t, `identity "bob" has no rate limit`, n.order(lift).Refusal)
 	e.wantAfter("the end", 5000, 5000+tickTime, func() bool { return n.r.Orders().Len() == 0 })
 }
 

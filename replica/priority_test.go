@@ -42,7 +42,7 @@ func TestLeaderHandsOverOnceToTheHighestPriority(t *testing.T) {
 	_, first := e.nodes[3].Epochs()
 	e.pass(25_000)
 	e.nodes[2].wantPriorities("server 4 has 20, server 1 has 9, server 2 has 5; server 4 does not " +
-		"lead: it has no vote; server 1 does not lead: it must first be in sync for 30 s")
+		"lead: it is not a voter; server 1 does not lead: it must first be in sync for 30 s")
 	conns := map[*node]*replica.Conn{}
 	for _, n := range e.nodes {
 		conns[n] = n.connect()
@@ -69,10 +69,10 @@ func TestWithoutPrioritiesNothingIsSent(t *testing.T) {
 func TestObstaclesToAPreferredLeader(t *testing.T) {
 	for why, cause := range map[string]func(*cluster){
 		"it is down": func(e *cluster) { e.nodes[1].frozen = true },
-		"a problem with its disk": func(e *cluster) {
+		"a disk or data problem": func(e *cluster) {
 			e.nodes[1].do(func() { e.nodes[1].SetLowOnSpace(true) })
 		},
-		"it does not hear server 2": func(e *cluster) { cutBetween(e.meshCut, 1, 2) },
+		"it receives no heartbeats from server 2": func(e *cluster) { cutBetween(e.meshCut, 1, 2) },
 		"server 2 has a slow disk": func(e *cluster) {
 			for range 2 {
 				e.nodes[2].hangDisk()
@@ -103,7 +103,7 @@ func TestOperatorOutranksPrioritiesForAnHour(t *testing.T) {
 	e := servingCluster(t, "vvv", withPriorities(0, 0, 9), settlingIn3s)
 	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 1})
 	e.pass(10_000)
-	e.nodes[2].wantPriorities("an operator has moved")
+	e.nodes[2].wantPriorities("an operator moved")
 	e.wantAfter("the return", 349_000, 353_000, e.nodes[3].isServingLeader)
 }
 

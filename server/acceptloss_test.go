@@ -182,7 +182,7 @@ func TestStandaloneAcceptsALoss(t *testing.T) {
 		content = bytes.ReplaceAll(content, []byte("/lost"), []byte("/junk"))
 		require.NoError(t, os.WriteFile(log, content, 0o600))
 		_, err = New(Options{Config: m.cfg})
-		require.ErrorContains(t, err, "go on with what it has: zebu recover --accept-loss ")
+		require.ErrorContains(t, err, "accept the data loss: zebu recover --accept-loss ")
 		m.mustAcceptLoss()
 		restartAll(m)
 		assert.True(t, m.has("/kept0"), "the write before the damage")
@@ -203,7 +203,7 @@ func TestAllMembersHaveLostTheirKeys(t *testing.T) {
 		}
 		report, err := survivor.Recover(t.Context(), a.cfg, survivor.Options{AcceptLoss: true})
 		require.NoError(t, err)
-		require.Contains(t, report.KeysDamage, "made again from the logs")
+		require.Contains(t, report.KeysDamage, "rebuilt from the logs")
 		a.start()
 		b.start()
 		c.start()

@@ -23,13 +23,13 @@ func (s *Server) TransferLeadership(
 	self := s.env.Config.Quorum.ServerID
 	switch {
 	case !s.loop.isMember():
-		return proto.NoServer, errors.New("a standalone server has no other server to lead")
+		return proto.NoServer, errors.New("a standalone server cannot transfer leadership")
 	case leader != self:
 		return leader, status.ErrNotLeader
 	case to == self:
 		return self, nil
 	case to != proto.NoServer && !mayLead(s.loop.role.Load(), to):
-		return self, fmt.Errorf("server %d is no voter that can lead", to)
+		return self, fmt.Errorf("server %d is not a voter eligible to lead", to)
 	}
 	c := &etcdCall{
 		Call:    replica.Call{Kind: replica.TransferLeadership, To: to},
@@ -52,14 +52,14 @@ func explainTransfer(err error, to proto.ServerID) error {
 	switch {
 	case errors.Is(err, mvcc.ErrNoLeader), errors.Is(err, mvcc.ErrFenced),
 		errors.Is(err, zab.ErrEnded):
-		return errors.New("this server has lost the leadership meanwhile")
+		return errors.New("this server lost leadership during the transfer")
 	case errors.Is(err, replica.ErrTransferAborted):
-		return errors.New("the successor has not caught up in time; this server still leads")
+		return errors.New("the successor did not catch up in time; this server is still the leader")
 	case errors.Is(err, zab.ErrBadSuccessor):
 		return fmt.Errorf("server %d is not in sync with the leader", to)
 	case errors.Is(err, zab.ErrNoSuccessor):
-		return errors.New("no other server can take over: the followers in sync are no quorum, " +
-			"or all of them stop or have problems with their disks")
+		return errors.New("no other server can take over: the in-sync followers are not a " +
+			"quorum, or all of them are shutting down or have disk problems")
 	case errors.Is(err, zab.ErrTransferInProgress):
 		return errors.New("another leadership transfer is in progress")
 	case errors.Is(err, zab.ErrReconfigPending):
@@ -86,5 +86,5 @@ func (s *Server) awaitSuccessor(
 			return leader, fmt.Errorf("server %d has been elected instead", leader)
 		}
 	}
-	return proto.NoServer, errors.New("this server leads no more, but has not joined a new leader")
+	return proto.NoServer, errors.New("this server stepped down, but has not joined a new leader")
 }

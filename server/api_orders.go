@@ -49,7 +49,7 @@ func (s *Server) Order(
 	a, err := orders.Decode[orders.Answer](call.Text)
 	switch warning := limit.Warning(a); {
 	case err != nil:
-		return a, fmt.Errorf("the leader's answer: %w", err)
+		return a, fmt.Errorf("the leader's response: %w", err)
 	case a.Refusal != "" && warning != "":
 		return a, errors.New(a.Refusal + ". " + warning)
 	case a.Refusal != "":
@@ -60,8 +60,8 @@ func (s *Server) Order(
 	return a, nil
 }
 
-var errOrderUnconfirmed = errors.New("no leader has confirmed the order, but it may still take " +
-	"effect. Check the ensemble with 'zebu status', and give the order again")
+var errOrderUnconfirmed = errors.New("no leader confirmed the admin action, but it may still " +
+	"take effect. Check the ensemble with 'zebu status', and retry")
 
 func describeOrder(req orders.Request, by audit.Caller) incident.Incident {
 	in := incident.Incident{
@@ -78,13 +78,13 @@ func describeOrder(req orders.Request, by audit.Caller) incident.Incident {
 	}
 	switch req.Action {
 	case orders.SetLimit:
-		in.Text += fmt.Sprintf(" has limited %v to %v, for %s",
+		in.Text += fmt.Sprintf(" limited %v to %v, for %s",
 			req.Client, req.Rates, incident.Span(req.For))
 	case orders.LiftLimit:
-		in.Text += fmt.Sprintf(" has lifted the limit of %v", req.Client)
+		in.Text += fmt.Sprintf(" removed the rate limit for %v", req.Client)
 	case orders.EndSession:
 		in.Session = req.Session.String()
-		in.Text += " has ordered the end of session " + in.Session
+		in.Text += " requested termination of session " + in.Session
 	}
 	return in
 }

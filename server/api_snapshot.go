@@ -86,7 +86,7 @@ func (a *snapshotAPI) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
 	loader.Whole = true
 	tail, err := storage.ReadSnapshotStream(bufio.NewReaderSize(r, 1<<20), loader)
 	if err != nil {
-		return 0, fmt.Errorf("restore: the snapshot is incomplete or damaged; nothing has "+
+		return 0, fmt.Errorf("restore: the snapshot is incomplete or corrupt; nothing has "+
 			"changed: %w", err)
 	}
 	z := tail.LastZxid

@@ -54,8 +54,8 @@ func TestLogFailureStopsServerWithoutDataLoss(t *testing.T) {
 		hint  string
 	}{
 		"fsync fails":        {vfs.OpSync, vfs.Fault{Err: syscall.EIO}, "check the disk of dataLogDir"},
-		"disk is full":       {vfs.OpWrite, vfs.Fault{Err: syscall.ENOSPC}, "lost: start the server again"},
-		"short write":        {vfs.OpWrite, vfs.Fault{Err: syscall.ENOSPC, Short: 77}, "lost: start the server again"},
+		"disk is full":       {vfs.OpWrite, vfs.Fault{Err: syscall.ENOSPC}, "lost: restart the server"},
+		"short write":        {vfs.OpWrite, vfs.Fault{Err: syscall.ENOSPC, Short: 77}, "lost: restart the server"},
 		"short, and garbage": {vfs.OpWrite, vfs.Fault{Err: syscall.EIO, Short: 500}, "check the disk of dataLogDir"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -87,7 +87,7 @@ func (e *ensemble) publish() {
 		e.env.Etcd.LeaderChanges.Inc()
 	}
 	if p.state == proto.Leading && p.priorities != old.priorities && p.priorities != "" {
-		text := "the priorities: " + p.priorities
+		text := "priorities: " + p.priorities
 		e.env.Incidents.Record(incident.Incident{Kind: incident.Priority, Text: text, Routine: true})
 	}
 	if p.serving {

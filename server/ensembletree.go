@@ -54,11 +54,11 @@ func (t *treeReport) update(e *ensemble) {
 func (t *treeReport) problem() string {
 	switch t.state {
 	case replica.KeysWrong:
-		return datadir.TreeDiffers + " between this server and a quorum. It does not lead, and " +
-			"gets the quorum's tree. It keeps its own files."
+		return datadir.TreeDiffers + " between this server and a quorum. It will not lead until " +
+			"it has resynced from the quorum. Its old files are retained."
 	case replica.KeysDisputed:
 		return datadir.TreeDiffers + " between the members, and no quorum of voters is known to " +
-			"share one tree. Clients get different answers. " + chooseTreeAdvice
+			"share one tree. Clients get inconsistent results. " + chooseTreeAdvice
 	}
 	return ""
 }
@@ -70,11 +70,12 @@ func reportDiverged(e *env.Env, h *persist.History) bool {
 	if kept := h.DivergedFiles(); len(kept) > 0 {
 		problem = "its history differed from that of other members, and was replaced. Clients may " +
 			"have read wrong data. The old logs and snapshots may have writes that no other server " +
-			"has: examine " + strings.Join(kept, " and ") + " as docs/recovery.md#the-znodes-differ " +
-			"says, then remove them with '" + datadir.PurgeKeptCommand(e.Config) + "'"
+			"has: examine " + strings.Join(kept, " and ") + " as described in " +
+			"docs/recovery.md#the-znodes-differ, then remove " +
+			"them with '" + datadir.PurgeKeptCommand(e.Config) + "'"
 	}
 	if changed := e.Problems.Set(treeKept, problem); changed && problem != "" {
-		e.Log.Warn("this server has kept an old tree", zap.String("problem", problem))
+		e.Log.Warn("this server retains an old tree", zap.String("problem", problem))
 	}
 	return problem != ""
 }

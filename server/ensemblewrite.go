@@ -90,7 +90,7 @@ func (e *ensemble) install(
 		return fmt.Errorf("write the leader's snapshot: %w", err)
 	}
 	if diverged {
-		recordRepair(e.env, "this server has received the leader's tree, and has kept its old files")
+		recordRepair(e.env, "resynced the tree from the leader; the old files are retained")
 	}
 	e.snapshots.diverged.Store(reportDiverged(e.env, e.history))
 	return nil

@@ -278,7 +278,7 @@ func TestHungEpochWriteIsUnhealthy(t *testing.T) {
 		s := startHanging(t, configs[2])
 		release := s.syncs.Close(t)
 		startHanging(t, configs[1])
-		checkUnhealthy(t, s.Server, "a write of an epoch")
+		checkUnhealthy(t, s.Server, "an epoch or configuration write")
 		release()
 		awaitHealthy(t, s.Server)
 	})

@@ -65,7 +65,7 @@ func TestEndlessRequestIsAFailure(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		_, busy, _ := startHangingEnsemble(t)
 		busy.beginHugeRequest(t)
-		checkUnhealthy(t, busy.Server, "a request does not finish")
+		checkUnhealthy(t, busy.Server, "a request is stalled")
 	})
 }
 

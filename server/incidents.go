@@ -35,7 +35,7 @@ func (s *Server) recordStart() {
 	r := s.loop.replica
 	in := incident.Incident{
 		Kind: incident.Start,
-		Text: fmt.Sprintf("zebu %s has started at zxid %v, with %s", s.version.Zebu, r.Applied(),
+		Text: fmt.Sprintf("zebu %s started at zxid %v, with %s", s.version.Zebu, r.Applied(),
 			incident.Count(r.Sessions().Len(), "session")),
 		Routine: true,
 		Facts: map[string]string{
@@ -50,8 +50,8 @@ func (s *Server) recordStart() {
 	}
 	if last := s.env.Incidents.Latest(incident.LastRun); len(last) > 0 && last[0].Kind == in.Kind {
 		in.Routine = false
-		in.Text += "; the last run, which began at " + last[0].Time.Format(time.RFC3339) +
-			", did not stop cleanly: it was killed, or it or its machine crashed"
+		in.Text += "; the previous run, started at " + last[0].Time.Format(time.RFC3339) +
+			", did not shut down cleanly: it was killed, or the process or host crashed"
 	}
 	s.env.Incidents.Record(in)
 }
@@ -62,11 +62,11 @@ func (s *Server) recordStop(err error) {
 	ran := incident.Span(s.env.Now())
 	in := incident.Incident{
 		Kind:    incident.Stop,
-		Text:    "this server has stopped on request, after " + ran,
+		Text:    "shut down on request after " + ran,
 		Routine: err == nil,
 	}
 	if err != nil {
-		in.Text = "this server has stopped after " + ran + ", because of an error: " + err.Error()
+		in.Text = "shut down after " + ran + ", because of an error: " + err.Error()
 	}
 	s.env.Incidents.Record(in)
 	s.env.Incidents.Close()

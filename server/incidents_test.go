@@ -68,7 +68,7 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 		id := c.Connect(1).SessionID.String()
 		c.Auth("digest", "ann:secret")
 		awaitIncident(t, s, incident.SessionExpired, id, "(ann)", "timeout is 4.0 s",
-			"open but silent")
+			"open but idle")
 		require.NoError(t, stop())
 
 		s, _ = startServer(t, cfg)
@@ -95,6 +95,6 @@ func TestMissedTimerIsTheServersOwnFault(t *testing.T) {
 	assert.Empty(t, e.env.Delays.OwnFault(0, 1000), "without a timer")
 	e.wakeAt, e.now = 1100, 1700
 	e.noteMissedTimer(1000)
-	assert.Contains(t, e.env.Delays.OwnFault(1000, 1700), "no progress for 600 ms",
+	assert.Contains(t, e.env.Delays.OwnFault(1000, 1700), "stalled for 600 ms",
 		"after a missed timer")
 }

@@ -126,7 +126,7 @@ func (w *logWriter) syncMark() {
 			return
 		}
 		if err := w.history.Store.SyncMark(); err != nil {
-			w.env.Log.Warn("cannot record how far the history goes", zap.Error(err))
+			w.env.Log.Warn("cannot write the end-of-history marker", zap.Error(err))
 		}
 	}
 }

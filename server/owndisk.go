@@ -55,7 +55,7 @@ func (e *ensemble) publishDisk() {
 	if !hangs {
 		e.env.Incidents.Record(incident.Incident{
 			Kind:    incident.SlowDisk,
-			Text:    "the transaction log is written again",
+			Text:    "transaction log writes resumed",
 			Routine: true,
 		})
 		return
@@ -64,8 +64,7 @@ func (e *ensemble) publishDisk() {
 	e.env.Incidents.Record(incident.Incident{
 		Kind: incident.SlowDisk,
 		Text: "a write to the transaction log has not finished for " + incident.Span(took) +
-			": this server sends its clients to the others, and does not lead; check the disk " +
-			"of dataLogDir",
+			": this server disconnects its clients and will not lead; check the disk of dataLogDir",
 		Millis: took,
 	})
 	e.env.Go(func() {

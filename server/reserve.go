@@ -65,9 +65,9 @@ func (s *snapshotter) takeReserves() {
 	s.fillReserve(0)
 	for d, err := range errs {
 		if d.Reserve.Size() < startSpace/2 && runtime.GOOS == "linux" {
-			s.env.Log.Warn("there is no reserve of disk space: if the disk fills, the server will "+
-				"start again only after space has been freed", zap.String("dir", d.Dir),
-				zap.Error(cmp.Or(err, errors.New("too little space is free"))))
+			s.env.Log.Warn("no disk space is reserved: if the disk fills, you must free space "+
+				"before the server can restart", zap.String("dir", d.Dir),
+				zap.Error(cmp.Or(err, errors.New("not enough free space"))))
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (s *snapshotter) stop(err error) error {
 		return err
 	}
 	cfg := s.env.Config
-	advice := "start the server again, and it makes space by snapshots and a purge"
+	advice := "restart the server, which frees space by taking snapshots and purging old files"
 	if cfg.Snapshot.PurgeInterval > 0 {
 		s.purgeOnce()
 	} else {
@@ -183,8 +183,8 @@ func (s *snapshotter) reserveProblem(d *env.Disk, held int64) string {
 	case held == 0:
 		return "the server had no reserve"
 	case !fits(held / 2):
-		return "the space of the reserve cannot be used (another program has taken it, or the " +
-			"file system keeps it for root)"
+		return "the reserved space cannot be used (another process took it, or the file system " +
+			"reserves it for root)"
 	case !fits(s.fullReserve(d) - startSpace/2):
 		return "the reserve was too small"
 	}

@@ -147,7 +147,7 @@ func TestStartAfterStopAtQuotaMakesSpace(t *testing.T) {
 	cfg.Log.PreAlloc = 0 // so nothing shows the quota before a batch fails
 	err := rewriteUnderQuota(t, cfg, 40<<20)
 	require.ErrorIs(t, err, syscall.EDQUOT)
-	assert.ErrorContains(t, err, "lost: start the server again")
+	assert.ErrorContains(t, err, "lost: restart the server")
 	assert.NoError(t, rewriteUnderQuota(t, cfg, 40<<20))
 }
 
@@ -257,7 +257,7 @@ func TestMissingReserveIsReported(t *testing.T) {
 		vfs.ErrCannotReserve.Error(): func(s *Server) {
 			s.env.DataDisk.Reserve.Allocate = func(*os.File, int64) error { return nil }
 		},
-		"too little space is free": func(s *Server) {
+		"not enough free space": func(s *Server) {
 			s.snapshots.freeBytes = func(string) int64 { return 0 }
 		},
 	} {
@@ -282,7 +282,7 @@ func TestUnusableReserveIsReported(t *testing.T) {
 	defer s.Close()
 	s.snapshots.takeReserves()
 	s.env.DataDisk.Reserve.Allocate = func(*os.File, int64) error { return syscall.ENOSPC }
-	assert.ErrorContains(t, s.snapshots.stop(syscall.ENOSPC), "the reserve cannot be used")
+	assert.ErrorContains(t, s.snapshots.stop(syscall.ENOSPC), "the reserved space cannot be used")
 }
 
 func TestStartOnFullDiskNamesThePurge(t *testing.T) {

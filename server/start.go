@@ -83,14 +83,15 @@ func reportRecovered(e *env.Env, r *persist.Recovered, start time.Time) {
 
 func reportDamage(e *env.Env, reason string) {
 	e.Problems.Set(corruptHistory, datadir.DamageProblem(reason))
-	e.Log.Error("the history of this server is damaged: "+datadir.UntilLeadersState,
+	e.Log.Error("this server's history is corrupt: "+datadir.UntilLeadersState,
 		zap.String("damage", reason), zap.String("hint", datadir.WaitAdvice(e.Config)))
 }
 
 func reportBadKeys(e *env.Env, bad *persist.KeysError, lostVote bool) {
 	changed := e.Problems.Set(corruptHistory, datadir.KeysProblem(bad, lostVote))
 	if changed {
-		e.Log.Error("this server needs the etcd keys of a leader", zap.Bool("votes", !lostVote),
+		e.Log.Error("this server must resync its etcd keys from "+
+			"a leader", zap.Bool("votes", !lostVote),
 			zap.String("error", bad.Problem), zap.String("hint", datadir.WaitAdvice(e.Config)))
 	}
 }
@@ -102,8 +103,8 @@ func reportDigestMismatches(e *env.Env, r *replica.Replica, before int64) (total
 	total = r.Counts().DigestMismatches
 	if n := total - before; n != 0 {
 		e.Metrics.DigestMismatchesCount.Add(n)
-		e.Log.Error("the digest of the tree differs from that in transactions; "+
-			"see docs/troubleshooting.md#zebudigestmismatch",
+		e.Log.Error("the tree digest differs from the digest recorded in transactions; see "+
+			"docs/troubleshooting.md#zebudigestmismatch",
 			zap.Int64("transactions", n), zap.Stringer("zxid", r.Applied()))
 	}
 	return total

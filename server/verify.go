@@ -72,7 +72,7 @@ func (v *verifier) pace(bytes int) error {
 func (v *verifier) pass() (isPending bool) {
 	needed, old, err := v.store.Verify(vfs.Paced(v.pace))
 	if err != nil {
-		v.env.Log.Info("the verification of logs and snapshots has ended early", zap.Error(err))
+		v.env.Log.Info("log and snapshot verification was aborted", zap.Error(err))
 		return true
 	}
 	found := slices.Concat(needed, old)
@@ -86,10 +86,10 @@ func (v *verifier) pass() (isPending bool) {
 	}
 	if at := slices.IndexFunc(needed, func(d string) bool { return !isNew(d) }); at >= 0 {
 		v.snapshots.wanted.Store(true)
-		v.env.Problems.Set(damagedFiles, "its next start would need a damaged file: "+needed[at]+
-			". It repairs that with a snapshot after the next writes. Check its disk")
+		v.env.Problems.Set(damagedFiles, "its next startup would need a corrupt file: "+needed[at]+
+			". A snapshot after the next writes repairs this automatically. Check its disk")
 	} else if len(needed) == 0 && v.env.Problems.Set(damagedFiles, "") {
-		recordRepair(v.env, "a new snapshot has taken the place of the damaged files")
+		recordRepair(v.env, "a new snapshot replaced the corrupt files")
 	}
 	v.seen, v.reported = found, confirmed
 	return len(needed) > 0 || len(confirmed) < len(found)
@@ -97,7 +97,8 @@ func (v *verifier) pass() (isPending bool) {
 
 func recordDamage(e *env.Env, damage string) {
 	e.Metrics.DamageFound.Inc()
-	e.Incidents.Record(incident.Incident{Kind: incident.Damage, Text: "found damage: " + damage})
+	e.Incidents.Record(incident.Incident{Kind: incident.Damage, Text: "detected " +
+		"corruption: " + damage})
 }
 
 func recordRepair(e *env.Env, text string) {

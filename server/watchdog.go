@@ -69,7 +69,7 @@ func (w *watchdog) watchLateLoop() {
 			if !stalled {
 				w.env.Incidents.Record(incident.Incident{
 					Kind:   incident.Stall,
-					Text:   "this server serves no clients: " + w.stallReason(),
+					Text:   "this server is not serving clients: " + w.stallReason(),
 					Millis: now - began,
 				})
 			}
@@ -86,7 +86,7 @@ func (w *watchdog) watchLateLoop() {
 	if took := w.env.Now() - began; stalled {
 		w.env.Incidents.Record(incident.Incident{
 			Kind:    incident.Stall,
-			Text:    "this server makes progress again, after " + incident.Span(took),
+			Text:    "this server resumed after a stall of " + incident.Span(took),
 			Routine: true,
 			Millis:  took,
 		})
@@ -128,14 +128,14 @@ func (w *watchdog) etcdWritesHang() bool {
 // stallReason describes a stall for the operator.
 func (w *watchdog) stallReason() string {
 	now := w.env.Now()
-	cause := "a disk may hang"
+	cause := "a disk may be hung"
 	switch {
 	case w.log.appending.Elapsed(now) > w.progress.Limit:
-		cause = "a write to its transaction log does not finish; check the disk of dataLogDir"
+		cause = "a transaction log write is stalled; check the disk of dataLogDir"
 	case w.log.calling.Elapsed(now) > w.progress.Limit:
-		cause = "a write of an epoch or a configuration does not finish; check its disks"
+		cause = "an epoch or configuration write is stalled; check its disks"
 	case w.progress.Working():
-		cause = "a request does not finish; it is huge, or a read of etcd keys hangs"
+		cause = "a request is stalled; it is very large, or an etcd key read is hung"
 	case w.audit.Full():
 		cause = "its audit log cannot be written"
 	case w.keys.IsBacklogFull():

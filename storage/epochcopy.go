@@ -142,7 +142,7 @@ func (s *Store) restoreEpoch(p *epochPair) error {
 		return nil
 	}
 	if err == nil {
-		s.opt.Log.Warn("restored an epoch from its copy: the file was damaged, or its write was "+
+		s.opt.Log.Warn("restored an epoch from its copy: the file was corrupt, or its write was "+
 			"interrupted", zap.String("file", filepath.Join(s.snapDir, p.name)),
 			zap.Int64("epoch", int64(p.copied)))
 	}

@@ -247,7 +247,7 @@ func (l *Log) sync() error {
 	}
 	took := time.Since(start)
 	if l.opt.FsyncWarn > 0 && took > l.opt.FsyncWarn {
-		l.opt.Log.Warn("a slow sync of the transaction log delayed writes",
+		l.opt.Log.Warn("a slow fsync of the transaction log delayed writes",
 			zap.Duration("took", took), zap.String("file", l.name))
 	}
 	if l.opt.OnFsync != nil {

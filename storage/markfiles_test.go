@@ -47,7 +47,7 @@ func TestLostMark(t *testing.T) {
 		"a wrong checksum": "ZEND\x00\x00\x00\x00\x00\x00\x00\x14abcd",
 	} {
 		t.Run(name, func(t *testing.T) {
-			const lost = "historyEnd is damaged or missing"
+			const lost = "historyEnd is corrupt or missing"
 			disk, opt, _ := twoLogs(t)
 			disk.Kill()
 			whole := disk.Contents(secondLog)
@@ -110,7 +110,7 @@ func TestEmptiedLogAndLostMarkAreDamage(t *testing.T) {
 	changeFiles(t, disk, map[string]string{markName: missingFile, copyName: string(copied)})
 	disk.SetContents("/data/version-2/log.15", nil)
 	_, damage := restoreOnce(t, opt)
-	assert.Contains(t, damage, "nothing else shows that the history")
+	assert.Contains(t, damage, "cannot be verified as complete")
 }
 
 func TestCopyFollowsEachSync(t *testing.T) {

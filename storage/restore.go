@@ -253,7 +253,7 @@ func (s *Store) consumeInitialize() (bool, error) {
 	case err != nil:
 		return false, err
 	}
-	s.opt.Log.Info("found the file initialize: this server votes with an empty database",
+	s.opt.Log.Info("found the initialize file: this server votes with an empty database",
 		zap.String("file", path))
 	return true, s.syncDir(s.opt.LogDir)
 }

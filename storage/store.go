@@ -172,7 +172,7 @@ func (s *Store) takeLocks() error {
 		}
 		if fsys, ok := s.opt.FS.(interface{ CheckSyncDir(string) error }); ok {
 			if err := fsys.CheckSyncDir(dir); err != nil {
-				s.opt.Log.Warn("the file system cannot sync directories: a power failure may "+
+				s.opt.Log.Warn("the file system cannot fsync directories: a power failure may "+
 					"delete new files",
 					zap.String("dir", dir), zap.Error(err))
 			}

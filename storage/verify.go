@@ -107,7 +107,8 @@ func (v *verifier) logs(base proto.Zxid) error {
 		}
 	}
 	if isWhole && last < v.through {
-		v.report(fmt.Sprintf("the logs in %s lack the transactions after %v", v.s.logDir, last),
+		v.report(fmt.Sprintf("the logs in %s are missing the transactions "+
+			"after %v", v.s.logDir, last),
 			true)
 	}
 	return nil

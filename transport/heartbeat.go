@@ -21,7 +21,7 @@ const (
 	redialAfter = time.Second
 )
 
-var errDead = errors.New("nothing has arrived for " + deadAfter.String())
+var errDead = errors.New("nothing received for " + deadAfter.String())
 
 // Heartbeat is a heartbeat from a peer. It replaces an earlier one that has not been taken.
 type Heartbeat struct {

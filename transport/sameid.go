@@ -81,6 +81,6 @@ func (m *Mesh) warnLocalID(server string) {
 }
 
 func (m *Mesh) warnSameID(id proto.ServerID, one, other string) {
-	m.log.Error("two servers have the same id: correct the file myid of one of them",
+	m.log.Error("two servers have the same id: correct the myid file on one of them",
 		zap.Int64("id", int64(id)), zap.String("server", one), zap.String("other server", other))
 }

@@ -209,7 +209,7 @@ func (d *Daemon) runServer(ctx context.Context) error {
 	return nil
 }
 
-var errStopHangs = errors.New("cannot stop in order, because the server makes no progress: check " +
+var errStopHangs = errors.New("cannot shut down cleanly, because the server is stalled: check " +
 	"its disks. No acknowledged write is lost")
 
 // awaitStop returns the result of wait. Once ctx has ended, it does not wait for a server that

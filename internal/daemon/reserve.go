@@ -105,7 +105,7 @@ func (r reservation) takeURLs(f *etcdflags.Flags) error {
 // takeElectionPort tries as often as electionPortBindRetry says. One address is enough.
 func (r reservation) takeElectionPort(o *Options) error {
 	q, addresses := &o.Config.Quorum, electionAddresses(o.Config)
-	setting := fmt.Sprintf("server.%d, or correct the file myid if this is another server",
+	setting := fmt.Sprintf("server.%d, or correct the myid file if this is another server",
 		q.ServerID)
 	before := len(r)
 	for try := 1; ; try++ {

@@ -109,7 +109,7 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 	after := puts.Load()
 	wait.Until(t, "more writes", func() bool { return puts.Load() > after+100 })
 	ended := leader.logs.FilterMessageSnippet("role ended")
-	if ended.FilterMessageSnippet("handed the leadership over, because it stops").Len() == 0 {
+	if ended.FilterMessageSnippet("transferred leadership, because it is shutting down").Len() == 0 {
 		t.Errorf("the leader has not handed over: %v", ended.All())
 	}
 }

@@ -120,7 +120,7 @@ func (s *series) describeOmitted(kind Kind) Incident {
 	}
 	in := Incident{Time: now(), Kind: kind, Omitted: s.omitted}
 	in.Millis = millis(time.Since(s.omittedSince))
-	in.Text = fmt.Sprintf("too many events of the kind %s: %d left out in %s",
+	in.Text = fmt.Sprintf("too many %s events: %d omitted in %s",
 		kind, in.Omitted, Span(in.Millis))
 	return in
 }

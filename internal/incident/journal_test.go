@@ -45,7 +45,7 @@ func TestFloodHidesNothingElse(t *testing.T) {
 			j.Record(Incident{Kind: SlowRequest, Client: fmt.Sprint("10.0.0.1:", port/100)})
 		}
 		j.Record(Incident{Kind: SlowRequest, Client: "10.0.0.2:1", Text: "quiet"})
-		const summary = "too many events of the kind slow-request: 970 left out in "
+		const summary = "too many slow-request events: 970 omitted in "
 		expectTexts(t, j.Latest(Query{Limit: 2}), "quiet", summary+"0 ms")
 		time.Sleep(summaryDelay + time.Second)
 		if n := logs.FilterMessage(summary + "5.0 s").Len(); n != 1 || logs.Len() != 33 {

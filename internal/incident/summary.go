@@ -50,17 +50,17 @@ func (e *Entry) action() (phrase string, isTimed bool) {
 	case e.Kind == Stop:
 		return "stopped with an error", false
 	case e.Kind == Recovery:
-		return "became the only member by a recovery", false
+		return "was recovered as the only member", false
 	case e.Kind == Members:
-		return "applied a change of the members", false
+		return "applied a reconfiguration", false
 	case e.Kind == Damage && e.Routine:
-		return "repaired damage", false
+		return "repaired corruption", false
 	case e.Kind == Damage:
-		return "found damage", false
+		return "detected corruption", false
 	case e.Kind == Stall && strings.HasPrefix(e.Text, PauseText):
 		return "paused for", true
 	case e.Kind == Stall:
-		return "made no progress for", true
+		return "stalled for", true
 	case e.Kind == SlowDisk && e.Millis > 0:
 		return "had a slow disk, with a write of", true
 	}
@@ -174,7 +174,7 @@ func describeOrders(entries []Entry) (parts []string) {
 		}
 	}
 	if n > 1 {
-		return []string{"administrators gave " + Count(n, "order")}
+		return []string{Count(n, "admin action")}
 	}
 	return parts
 }
@@ -189,7 +189,7 @@ var effects = []struct {
 	{SlowRequest, "1 request was slow", "%d requests were slow"},
 	{SessionExpired, "1 session expired", "%d sessions expired"},
 	{LeaseExpired, "1 lease expired", "%d leases expired"},
-	{Session, "1 session began to write", "%d sessions began to write"},
+	{Session, "1 session started writing", "%d sessions started writing"},
 	{Lease, "1 lease was granted", "%d leases were granted"},
 }
 
@@ -198,8 +198,8 @@ func describeClients(entries []Entry) (parts []string) {
 	counts := map[Kind]int{}
 	for _, e := range entries {
 		if e.Kind == Flood && counts[Flood] == 0 {
-			parts = append(parts, "a flood, in which the busiest client was "+
-				cmp.Or(e.Client, "not known"))
+			parts = append(parts, "load spike, busiest client "+
+				cmp.Or(e.Client, "unknown"))
 		}
 		if e.Kind != Refused || !e.Routine {
 			counts[e.Kind] += max(1, e.Omitted)

@@ -12,5 +12,5 @@ func TestSummaryShowsOrders(t *testing.T) {
 	expired := Entry{1, Incident{Kind: SessionExpired}}
 	assert.Equal(t, ended.Text, summarize([]Entry{ended}))
 	assert.Equal(t, ended.Text+"; 1 session expired", summarize([]Entry{ended, expired}))
-	assert.Equal(t, "administrators gave 2 orders", summarize([]Entry{limited, ended}))
+	assert.Equal(t, "2 admin actions", summarize([]Entry{limited, ended}))
 }

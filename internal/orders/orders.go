@@ -103,7 +103,7 @@ func (l List) With(r Request, wall proto.Millis) (List, error) {
 		others = append(others, Limit{r.Client, r.Rates, wall + r.For})
 	case LiftLimit:
 		if len(others) == len(l.Limits) {
-			return l, fmt.Errorf("%v has no limit", r.Client)
+			return l, fmt.Errorf("%v has no rate limit", r.Client)
 		}
 	case EndSession:
 		if !l.Ends(r.Session) {
@@ -114,10 +114,11 @@ func (l List) With(r Request, wall proto.Millis) (List, error) {
 	}
 	l.Limits = others
 	if len(l.Limits) > maxOrders {
-		return l, fmt.Errorf("%d clients have limits already; lift one first", maxOrders)
+		return l, fmt.Errorf("%d clients already have rate limits; lift one first", maxOrders)
 	}
 	if len(l.Sessions) > maxOrders {
-		return l, fmt.Errorf("%d sessions are ending already; wait until one has ended", maxOrders)
+		return l, fmt.Errorf("%d sessions are already being terminated; wait until one "+
+			"has expired", maxOrders)
 	}
 	return l, nil
 }

@@ -56,7 +56,7 @@ func loopbackWarnings(
 		warnings = append(warnings, conf.Warning{
 			Source: c.SourceOf(key),
 			Key:    key,
-			Message: fmt.Sprintf("%s stands for the loopback address %v, so %s",
+			Message: fmt.Sprintf("%s resolves to the loopback address %v, so %s",
 				m.Addrs[0].Host, addrs[i], effect),
 			Severity: conf.Serious,
 		})

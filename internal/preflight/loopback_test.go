@@ -22,7 +22,7 @@ func TestLoopbackWarnings(t *testing.T) {
 		{"127.0.1.1", "", "", ""},
 		{"0.0.0.0", "127.0.0.1", "", ""},
 		{"127.0.1.1", "10.0.0.2", "quorumListenOnAllIPs=true", ""},
-		{"127.0.1.1", "10.0.0.2", "", "server.1: zk1 stands for the loopback address 127.0.1.1"},
+		{"127.0.1.1", "10.0.0.2", "", "server.1: zk1 resolves to the loopback address 127.0.1.1"},
 		{"fd00::1 127.0.1.1", "10.0.0.2", "", "cannot reach this server"},
 		{"::1", "fd00::2", "", "cannot reach this server"},
 		{"10.0.0.1", "127.0.1.1", "", "server.2: zk2 stands for"},

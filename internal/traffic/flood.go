@@ -87,8 +87,8 @@ func (d *floodDetector) describe(report *Report) incident.Incident {
 	s := Summarize([]*Report{report}, ByLoad, 1)
 	in := incident.Incident{
 		Kind: incident.Flood,
-		Text: fmt.Sprintf("flood: the load of the %s API has risen to %.0f requests, %.0f KiB "+
-			"and %.0f watch events a second", d.api, s.Total.Requests, s.Total.Bytes/1024,
+		Text: fmt.Sprintf("flood: %s API load rose to %.0f requests, %.0f KiB and %.0f watch "+
+			"events per second", d.api, s.Total.Requests, s.Total.Bytes/1024,
 			s.Total.Events),
 		Etcd:   d.api == Etcd,
 		Millis: proto.Millis(1000 * d.seconds),

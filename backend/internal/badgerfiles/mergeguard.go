@@ -79,8 +79,9 @@ func (g *MergeGuard) accept(r ManifestRecord) error {
 	if len(r.tables(pb.ManifestChange_DELETE)) > 0 {
 		created, built := len(r.tables(pb.ManifestChange_CREATE)), int(g.built.Load())
 		if created != built {
-			return fmt.Errorf("a merge has created only %d of %d tables, so the old ones are kept "+
-				"(check the disk, its free inodes, and the limit of open files)", created, built)
+			return fmt.Errorf("a merge created only %d of %d tables, so the old ones are "+
+				"retained (check the disk, its free inodes, and the open "+
+				"file limit)", created, built)
 		}
 		// An empty record tells the next Open that the merge is verified.
 		if _, err := g.file.Write(make([]byte, manifestRecordHead)); err != nil {

@@ -10,8 +10,8 @@ import (
 // that can run during a write use the functions of this file, which return an error instead.
 
 // ErrNoMemTable is the error of a read while Badger has no memtable.
-var ErrNoMemTable = errors.New("the etcd storage could not create a file " +
-	"(check the disk, its free inodes, and the limit of open files)")
+var ErrNoMemTable = errors.New("the etcd storage could not create a file (check the disk, its " +
+	"free inodes, and the open file limit)")
 
 // GetItem is txn.Get.
 func GetItem(txn *badger.Txn, key []byte) (item *badger.Item, err error) {

@@ -117,7 +117,7 @@ const (
 func Decide(need Need, f *Facts) *Refusal {
 	switch {
 	case need < Nothing || need > Leadership:
-		return refuse("this route has no rule for access")
+		return refuse("this route has no access rule")
 	case need == Nothing, f.AtSocket:
 		return nil
 	case need == KeysOfUser:
@@ -176,7 +176,8 @@ func (f *Facts) checkAdministrator() *Refusal {
 	case f.OnlyEtcd && f.EtcdRoot:
 		return f.checkEtcdPorts(Orders)
 	}
-	return refuse("this needs an administrator, and rights through world:anyone are not enough" +
+	return refuse("this needs an administrator; permissions granted to world:anyone are " +
+		"not enough" +
 		useIdentity + ". On a member's machine, root and the server's user need none")
 }
 

@@ -21,7 +21,7 @@ type View struct {
 var (
 	errNeedsRoot = errors.New("this needs the name and password of an etcd user with the role " +
 		"root (--etcd-user)")
-	errEtcdPort = errors.New("the etcd API does not give them; ask the AdminServer")
+	errEtcdPort = errors.New("not available through the etcd API; use the AdminServer")
 	// errNoViewer does not tell which names exist.
 	errNoViewer = refuse("the password is wrong, or the user is not in zebu.admin.viewers " +
 		"and does not have all permissions on /")

@@ -103,7 +103,7 @@ const (
 	Warned  Outcome = "the limit only warns"
 	Delayed Outcome = "a request was delayed"
 	Refused Outcome = "a request was refused"
-	Closed  Outcome = "the connection was closed, because it cannot get all its watches back"
+	Closed  Outcome = "the connection was closed, because its watches cannot all be restored"
 )
 
 // Report counts and records a request that exceeds the limit. If the limit only warns, outcome is

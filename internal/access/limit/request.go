@@ -106,8 +106,8 @@ func parseRates(requests, bytes string) (r orders.Rates, err error) {
 func Warning(a orders.Answer) string {
 	var sentences []string
 	for _, id := range a.NotObeying {
-		sentences = append(sentences, "Server "+incident.ServerName(id)+" does not obey orders, "+
-			"because it runs ZooKeeper or zebu up to 0.3.0.")
+		sentences = append(sentences, "Server "+incident.ServerName(id)+" does not enforce admin "+
+			"actions, because it runs ZooKeeper or zebu up to 0.3.0.")
 	}
 	for _, id := range a.Unknown {
 		sentences = append(sentences, "Server "+incident.ServerName(id)+" may not enforce this: "+

@@ -147,7 +147,7 @@ func (j *Job) catchUp(ctx context.Context, b *Backup) (done bool, _ error) {
 	if err == nil || isFileError(err) {
 		return err == nil, err
 	}
-	j.warn(fmt.Errorf("%s may lack transactions after zxid %v: %w", b.Path, b.Last.Zxid, err))
+	j.warn(fmt.Errorf("%s may be missing transactions after zxid %v: %w", b.Path, b.Last.Zxid, err))
 	return false, nil
 }
 

@@ -137,7 +137,7 @@ func (p *positions) checkSameEnsemble(b *Backup) error {
 	same := false
 	for _, a := range p.answers {
 		if a.Match == Different {
-			return fmt.Errorf("%s: %w: %s has another transaction at zxid %v",
+			return fmt.Errorf("%s: %w: %s has a different transaction at zxid %v",
 				b.Path, ErrOtherEnsemble, a.url, b.Last.Zxid)
 		}
 		same = same || a.Match == Same

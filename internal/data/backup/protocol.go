@@ -28,9 +28,9 @@ var (
 	ErrBusy          = errors.New("the server is busy")
 	ErrNoLog         = errors.New("the server's log does not continue the backup")
 	ErrOtherEnsemble = errors.New("the backup belongs to another ensemble")
-	ErrTwoHistories  = errors.New("found two histories, as after a rollback or a clone of disks")
+	ErrTwoHistories  = errors.New("found two histories, as after a rollback or a disk clone")
 	ErrLocked        = errors.New("another zebu backup is writing")
-	ErrCorrupt       = errors.New("the backup is damaged")
+	ErrCorrupt       = errors.New("the backup is corrupt")
 )
 
 // Source is a server of which backups can be taken.

@@ -38,8 +38,8 @@ func OfLog(path string) (*Backup, error) {
 		}
 	}
 	if beginsWithTxnFrame(path) {
-		return nil, fmt.Errorf("%s is the log of a backup: it can be read only under the name %s, "+
-			"beside its %s", path, logName, manifestName)
+		return nil, fmt.Errorf("%s is a backup log: it must be named %s and be in the same "+
+			"directory as its %s", path, logName, manifestName)
 	}
 	return nil, nil
 }

@@ -47,8 +47,8 @@ func (c *Client) Seen(ctx context.Context, d *Dir) (Seen, error) {
 		return Seen{}, err
 	}
 	if !s.hasLatestEpoch() {
-		return Seen{}, errors.Join(errors.New("the servers that have answered are no quorum and "+
-			"have no leader, so others may be in a later epoch"), s.failures)
+		return Seen{}, errors.Join(errors.New("the responding servers are not a quorum and have "+
+			"no leader, so others may be in a later epoch"), s.failures)
 	}
 	seen := d.Seen()
 	for _, a := range s.answers {

@@ -42,11 +42,11 @@ func (j *Job) once(ctx context.Context) error {
 	}
 	survivor := s.answers[i]
 	if !survivor.MajorityDown && !j.Survivor {
-		return fmt.Errorf("%w\nIf the majority is lost for good, use --survivor to save %s", err,
+		return fmt.Errorf("%w\nIf the quorum loss is permanent, use --survivor to save %s", err,
 			survivor.url)
 	}
-	j.warn(fmt.Errorf("%s has no leader: the backup has all of its log, but may lack writes that "+
-		"other members have, and may have some that were never acknowledged", survivor.url))
+	j.warn(fmt.Errorf("%s has no leader: the backup contains its entire log, but may be missing "+
+		"writes that other members have, and may include unacknowledged writes", survivor.url))
 	if err := j.Client.snapshot(ctx, []serverPosition{survivor}, j.dir, j.Progress); err != nil {
 		return err
 	}

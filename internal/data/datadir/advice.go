@@ -22,12 +22,12 @@ const TreeDiffers = "the znodes differ"
 
 // DamageProblem describes a member whose logs or snapshots are damaged.
 func DamageProblem(reason string) string {
-	return "its history is damaged, and " + UntilLeadersState + ": " + reason
+	return "its history is corrupt, and " + UntilLeadersState + ": " + reason
 }
 
 // KeysProblem describes a member whose etcd keys cannot be used.
 func KeysProblem(bad *persist.KeysError, lostVote bool) string {
-	consequence := "it serves no keys until it has received a leader's"
+	consequence := "it serves no keys until it has resynced from a leader"
 	if lostVote {
 		consequence = UntilLeadersState
 	}
@@ -37,19 +37,20 @@ func KeysProblem(bad *persist.KeysError, lostVote bool) string {
 // WaitAdvice says what to do if a member waits for a leader's state in vain.
 func WaitAdvice(cfg *conf.Config) string {
 	return "Nothing is lost if the other members elect a leader, so start them all. If they " +
-		"cannot, 'zebu status' names the server with the most data. Stop that server, and go on " +
-		"with its data. On this server, the command for that is: " + AcceptLossCommand(cfg)
+		"cannot, 'zebu status' shows the server with the most data. Stop that server and recover " +
+		"from its data. The recovery command for this server is: " + AcceptLossCommand(cfg)
 }
 
 // WithWayOut adds the command that leads out to an error with which a start has failed.
 func WithWayOut(cfg *conf.Config, err error) error {
 	switch {
 	case errors.As(err, new(*persist.DamageError)), errors.As(err, new(*persist.KeysError)):
-		return fmt.Errorf("%w. The server does not start, because it may have lost writes. Bring "+
-			"its files back, or restore a backup, or go on with what it has: %s",
+		return fmt.Errorf("%w. The server refuses to start, because it may have lost writes. Put "+
+			"its files back, restore a backup, or accept the data loss: %s",
 			err, AcceptLossCommand(cfg))
 	case errors.As(err, new(*persist.EpochError)) && cfg.IsAlone():
-		return fmt.Errorf("%w. To go on with its data, run: %s", err, AcceptLossCommand(cfg))
+		return fmt.Errorf("%w. To recover with its current "+
+			"data, run: %s", err, AcceptLossCommand(cfg))
 	case errors.As(err, new(*persist.EpochError)):
 		return fmt.Errorf("%w. If the other members have a leader, nothing is lost; run: %s. "+
 			"If they cannot elect one, run this on each member that does not start: %s",

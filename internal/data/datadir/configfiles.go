@@ -180,8 +180,8 @@ func (f *ConfigFiles) Load(q *conf.Quorum) (committed, lastSeen *quorum.Config, 
 		return nil, nil, err
 	}
 	if isNewer(newest, committed) && (lastSeen == nil || isNewer(newest, lastSeen)) {
-		f.log.Warn("the data directory has a newer configuration than zoo.cfg, and that "+
-			"one counts; change the members with reconfig", zap.String("file", f.spareNewest),
+		f.log.Warn("using the configuration in the data directory, which is newer than zoo.cfg; "+
+			"use reconfig to change the membership", zap.String("file", f.spareNewest),
 			zap.Stringer("configuration", newest))
 		lastSeen = newest
 	}

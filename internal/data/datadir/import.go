@@ -196,13 +196,13 @@ func importSource(
 // checkUnused returns an error if dir cannot become the data directory of cfg.
 func checkUnused(cfg *conf.Config, dir string) error {
 	if _, err := os.Lstat(VersionDir(dir)); err == nil {
-		return fmt.Errorf("%s: %w; %s contains data of a server", VersionDir(dir), fs.ErrExist, dir)
+		return fmt.Errorf("%s: %w; %s contains server data", VersionDir(dir), fs.ErrExist, dir)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if logs := filepath.Clean(cfg.DataLogDir); logs != filepath.Clean(cfg.DataDir) {
 		if old, err := fs.Glob(os.DirFS(VersionDir(logs)), "log.*"); err != nil || len(old) > 0 {
-			return errors.Join(err, fmt.Errorf("dataLogDir %s contains logs of a server", logs))
+			return errors.Join(err, fmt.Errorf("dataLogDir %s contains transaction logs", logs))
 		}
 	}
 	if err := inuse.Check(dir); err != nil {

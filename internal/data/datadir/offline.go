@@ -106,7 +106,7 @@ func (o *Offline) load() error {
 	case err != nil:
 		return err
 	case info.Empty:
-		return fmt.Errorf("%s contains no data of a server", VersionDir(o.cfg.DataDir))
+		return fmt.Errorf("%s contains no server data", VersionDir(o.cfg.DataDir))
 	}
 	if err := o.rep.DigestError(); err != nil {
 		return err

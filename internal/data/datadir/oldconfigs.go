@@ -29,7 +29,7 @@ func (f *ConfigFiles) removeOld(active proto.Zxid) {
 			continue
 		}
 		if err := secondcopy.Remove(filepath.Join(dir, name)); err != nil {
-			f.log.Warn("cannot remove an old list of members", zap.Error(err))
+			f.log.Warn("cannot remove an old member list", zap.Error(err))
 		}
 	}
 }

@@ -62,6 +62,6 @@ func (r *recoverer) digestDamage(hadMatched bool) string {
 		return ""
 	}
 	_, logs := r.h.Store.Dirs()
-	return fmt.Sprintf("after the snapshot at %v, %d transactions in %s lead to another digest "+
-		"than when they were logged", r.Info.SnapshotZxid, mismatches, logs)
+	return fmt.Sprintf("after the snapshot at %v, %d transactions in %s produce a different "+
+		"digest than when they were logged", r.Info.SnapshotZxid, mismatches, logs)
 }

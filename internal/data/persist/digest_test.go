@@ -28,9 +28,9 @@ func TestWrongDigestCostsTheVote(t *testing.T) {
 	require.NoError(s, s.recover())
 	s.logWrongDigest()
 	s.stop()
-	s.requireRefusal("lead to another digest")
+	s.requireRefusal("produce a different digest")
 	r := s.requireRemains("", 1)
-	require.Contains(t, r.Damage, "lead to another digest")
+	require.Contains(t, r.Damage, "produce a different digest")
 	require.Zero(t, r.Basis.Zxid, "the zxid up to which the tree is whole")
 }
 

@@ -33,8 +33,8 @@ func Epochs(store *storage.Store, last proto.Epoch) (accepted, current proto.Epo
 	current = max(current, last)
 	if accepted < current {
 		dir, _ := store.Dirs()
-		err = fmt.Errorf("%s: acceptedEpoch is %d, but must be at least currentEpoch, %d: "+
-			"the directory is damaged or contains files of several servers", dir, accepted, current)
+		err = fmt.Errorf("%s: acceptedEpoch is %d, but must be at least currentEpoch, %d: the "+
+			"directory is corrupt or contains files from several servers", dir, accepted, current)
 		return 0, 0, &EpochError{err}
 	}
 	return accepted, current, nil

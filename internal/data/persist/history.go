@@ -138,7 +138,7 @@ func (h *History) removeUnusableKeys() {
 	defer h.unusableMu.Unlock()
 	for _, name := range h.unusableKeys {
 		if err := h.Keys.removeDir(h.Keys.path(name)); err != nil {
-			h.log().Warn("cannot remove the damaged etcd keys", zap.Error(err))
+			h.log().Warn("cannot remove the corrupt etcd keys", zap.Error(err))
 		}
 	}
 	h.unusableKeys = nil
@@ -151,7 +151,7 @@ func (h *History) EmptyUnusableKeys() error {
 	defer h.unusableMu.Unlock()
 	for _, name := range h.unusableKeys {
 		dir := h.Keys.path(name)
-		h.log().Warn("removing damaged etcd keys to make space for the leader's",
+		h.log().Warn("removing corrupt etcd keys to free space for a resync",
 			zap.String("directory", dir))
 		if err := errors.Join(h.Keys.removeDir(dir), h.Keys.FS.MkdirAll(dir)); err != nil {
 			return err

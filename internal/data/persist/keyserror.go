@@ -36,9 +36,9 @@ func (e *KeysError) Unwrap() error { return e.cause }
 func (e *KeysError) Outcome() string {
 	switch {
 	case e.rebuild && e.logsAreCut:
-		return "the keys are made again from what is left of the logs"
+		return "the keys are rebuilt from the remaining logs"
 	case e.rebuild:
-		return "the keys are made again from the logs, without any loss"
+		return "the keys are rebuilt from the logs, without any loss"
 	case e.giveUp:
 		return allWritesLost
 	case e.opensAccess && e.loss != "":
@@ -77,7 +77,7 @@ func (k *Keys) ahead(dir string, keys, log proto.Zxid) *KeysError {
 	return &KeysError{
 		Problem: fmt.Sprintf("%s contains transactions up to %v, but the log ends at %v", dir,
 			keys, log),
-		loss:        "the later changes of znodes are lost while the keys keep theirs",
+		loss:        "later znode changes are lost, but later key changes are retained",
 		keepsWrites: true,
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 const (
 	bothMarks    = "*" + files.HistoryEnd
-	lostMarkText = "historyEnd is damaged or missing"
+	lostMarkText = "historyEnd is corrupt or missing"
 	noLogsText   = "there are none now"
 )
 

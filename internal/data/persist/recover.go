@@ -194,7 +194,7 @@ func (r *recoverer) readLog() (err error) {
 	reason, damaged := storage.CorruptionReason(err)
 	r.h.isIncomplete = errors.As(err, new(*storage.IncompleteError))
 	if r.h.isIncomplete {
-		reason += " (an earlier start has found that)"
+		reason += " (detected at an earlier startup)"
 	}
 	switch {
 	case err == nil && r.h.hasPeers():

@@ -140,7 +140,7 @@ const keysInLine = 1000
 
 func describeLoss(keys []string, compactAt int64) string {
 	if len(keys) == 0 && compactAt == 0 {
-		return "the keys are made again from their undamaged files and the logs, without any loss"
+		return "the keys are rebuilt from their intact files and the logs, without any loss"
 	}
 	if len(keys) == 0 {
 		return fmt.Sprintf("the revisions before %d are lost, but no key", compactAt)
@@ -291,7 +291,7 @@ func (r *recoverer) keepDamaged(old, salvaged *OpenKeys) error {
 	if err := k.FS.Rename(old.Dir, kept); err != nil {
 		return err
 	}
-	r.h.log().Warn("salvage: kept the damaged keys until 'zebu datadir purge --kept'",
+	r.h.log().Warn("salvage: retaining the corrupt keys until 'zebu datadir purge --kept'",
 		zap.String("dir", kept))
 	if err := k.FS.SyncDir(k.Root()); err != nil {
 		return err

@@ -92,7 +92,7 @@ func (k *Keys) receive(r *bufio.Reader, z proto.Zxid, progress func()) (*OpenKey
 	if errors.Is(err, mvcc.ErrDamaged) {
 		// An image is also incomplete if the link has ended. A whole one is followed by more bytes.
 		if _, ended := r.Peek(1); ended != nil {
-			err = fmt.Errorf("the connection has ended: %w", ended)
+			err = fmt.Errorf("connection closed: %w", ended)
 		}
 	}
 	if err != nil {

@@ -11,7 +11,7 @@ type descriptors struct{ process *prometheus.Registry }
 // descriptorMetrics has etcd's metrics by the names that Prometheus's collector has for them.
 var descriptorMetrics = map[string]*prometheus.Desc{
 	"process_open_fds": prometheus.NewDesc("os_fd_used", "Open file descriptors.", nil, nil),
-	"process_max_fds":  prometheus.NewDesc("os_fd_limit", "Limit for file descriptors.", nil, nil),
+	"process_max_fds":  prometheus.NewDesc("os_fd_limit", "File descriptor limit.", nil, nil),
 }
 
 func newDescriptors() descriptors {

@@ -98,15 +98,15 @@ func New() *Server {
 	r := NewRegistry()
 	s := &Server{Registry: r}
 	s.LogSync = r.Histograms("etcd_disk_wal_fsync_duration_seconds",
-		"Time of a sync of the transaction log.", DurationBuckets).WithLabelValues()
+		"Transaction log fsync latency.", DurationBuckets).WithLabelValues()
 	s.BackendCommit = r.Histograms("etcd_disk_backend_commit_duration_seconds",
 		"Time to write a batch of changes to the key space.", DurationBuckets).WithLabelValues()
 	s.LeaderChanges = r.Counter("etcd_server_leader_changes_seen_total",
-		"Number of times that this server has begun to lead or to follow a leader.")
+		"Number of times this server became leader or joined a leader.")
 	s.ProposalsFailed = r.Counter("etcd_server_proposals_failed_total",
 		"Writes of this server's clients that were not committed, or whose outcome is unknown.")
 	r.gaugeFunc("etcd_server_proposals_pending",
-		"Writes of this server's clients that wait to be applied.", s.pending.Load)
+		"Writes from this server's clients that are waiting to be applied.", s.pending.Load)
 	// A server applies a transaction in the same step in which it learns of the commit. etcd
 	// reports its index here, but a zxid jumps with each leader, which would spoil rates.
 	r.gaugeFunc("etcd_server_proposals_committed_total",
@@ -118,9 +118,9 @@ func New() *Server {
 	s.received = r.Counters("etcd_network_peer_received_bytes_total",
 		"Bytes received over the link between a leader and a learner.", "From")
 	s.failures = r.Counters("etcd_network_peer_sent_failures_total",
-		"Number of times, at most one a second, that the leader had no link to a member.", "To")
+		"Number of times, at most once per second, that the leader had no link to a member.", "To")
 	s.roundTrip = r.Histograms("etcd_network_peer_round_trip_time_seconds",
-		"Time from a ping of the leader to its answer.",
+		"Round-trip time of the leader's pings.",
 		prometheus.ExponentialBuckets(0.0001, 2, 16), "To")
 	s.registerForAgents()
 	return s
@@ -132,7 +132,7 @@ func (s *Server) registerForAgents() {
 	s.links = newLinkMetrics(r)
 	r.all.MustRegister(newDescriptors())
 	r.gaugeFunc("etcd_disk_wal_write_bytes_total", // a gauge in etcd too
-		"Bytes of the transactions that were written to the log.", s.LogBytes.Load)
+		"Bytes written to the transaction log.", s.LogBytes.Load)
 	s.SnapshotSave = r.Histograms("etcd_debugging_snap_save_total_duration_seconds",
 		"Time to write a snapshot of the server's state.", DurationBuckets).WithLabelValues()
 	s.slowApplies = r.Counter("etcd_server_slow_apply_total",

@@ -40,10 +40,10 @@ func (k *KeyMetrics) register(r Registry) {
 		"Time to delete all records that a compaction has made unnecessary.",
 		prometheus.ExponentialBuckets(100, 2, 14)).WithLabelValues()
 	k.IndexPause = r.Histograms("etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
-		"Time for which a step of a compaction holds up requests.",
+		"Time for which a compaction step blocks requests.",
 		prometheus.ExponentialBuckets(0.5, 2, 14)).WithLabelValues()
 	k.StoragePause = r.Histograms("etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-		"Time until the deletions of a round of a compaction are stored.",
+		"Time to persist the deletions of a compaction round.",
 		prometheus.ExponentialBuckets(1, 2, 13)).WithLabelValues()
 }
 
@@ -58,20 +58,20 @@ func (k *KeyMetrics) registerState(r Registry) {
 	r.counterFunc("etcd_mvcc_txn_total", "Transactions that this server has executed.",
 		func() int64 { return now().Txns + k.Txns.Load() })
 	r.counterFunc("etcd_debugging_mvcc_db_compaction_keys_total",
-		"Versions of keys that compactions have deleted.",
+		"Key versions deleted by compaction.",
 		func() int64 { return now().Compacted })
 	r.counterFunc("etcd_debugging_server_lease_expired_total",
-		"Leases that this server has found expired while it led.",
+		"Leases that expired while this server was leader.",
 		func() int64 { return now().LeasesExpired })
 	r.gaugeFunc("etcd_debugging_mvcc_total_put_size_in_bytes",
 		"Bytes of the keys and values of all puts.",
 		func() int64 { return now().PutBytes })
 	r.gaugeFunc("etcd_debugging_mvcc_keys_total", "Keys that exist.",
 		func() int64 { return now().Keys })
-	r.gaugeFunc("etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
+	r.gaugeFunc("etcd_debugging_mvcc_watch_stream_total", "Open watch streams.",
 		func() int64 { return now().WatchStreams })
 	r.gaugeFunc("etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind.",
 		func() int64 { return now().SlowWatches })
-	r.gaugeFunc("etcd_debugging_mvcc_pending_events_total", "Events that wait to be sent.",
+	r.gaugeFunc("etcd_debugging_mvcc_pending_events_total", "Events waiting to be sent.",
 		func() int64 { return now().PendingEvents })
 }

@@ -31,9 +31,9 @@ func newLinkMetrics(r Registry) linkMetrics {
 		active: r.Gauges("etcd_network_active_peers",
 			"1 while there is a link to a member.", "Local", "Remote"),
 		disconnected: r.Counters("etcd_network_disconnected_peers_total",
-			"Links to a member that have ended.", "Local", "Remote"),
+			"Closed connections to a member.", "Local", "Remote"),
 		lost: r.Counters("etcd_network_peer_received_failures_total",
-			"Links to a member that have broken.", "From"),
+			"Failed connections to a member.", "From"),
 		sending:   newTransferMetrics(r, "etcd_network_snapshot_send_", "To"),
 		receiving: newTransferMetrics(r, "etcd_network_snapshot_receive_", "From"),
 	}
@@ -46,7 +46,7 @@ func newTransferMetrics(r Registry, prefix, label string) transferMetrics {
 		successes: r.Counters(prefix+"success", subject+"were completed.", label),
 		failures:  r.Counters(prefix+"failures", subject+"were not completed.", label),
 		duration: r.Histograms(prefix+"total_duration_seconds",
-			"Time of a synchronisation with a snapshot.",
+			"Duration of snapshot synchronisations.",
 			prometheus.ExponentialBuckets(0.1, 2, 10), label),
 	}
 }

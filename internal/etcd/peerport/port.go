@@ -168,7 +168,7 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 	}
 	isCaller := state.Callers != nil && r.URL.Path == electionPath
 	if !isCaller && p.tls.checkPeer(c, hosts(state.Members)) != nil {
-		respond(c, http.StatusForbidden, "the certificate fits no member")
+		respond(c, http.StatusForbidden, "the certificate matches no member")
 		return false
 	}
 	switch path := r.URL.Path; {

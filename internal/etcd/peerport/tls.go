@@ -160,6 +160,6 @@ func checkHost(chain []*x509.Certificate, from net.Addr, hosts []string) error {
 	if etcdtls.MatchesAny(chain[0], append(hosts, address)) {
 		return nil
 	}
-	return fmt.Errorf("the certificate %q fits neither the address %s nor the host of a member",
+	return fmt.Errorf("the certificate %q matches neither the address %s nor the host of a member",
 		chain[0].Subject, address)
 }

@@ -126,7 +126,7 @@ func (r *Recorder) setEnd(z proto.Zxid) error {
 		return err
 	}
 	// The server must start nevertheless.
-	r.Log.Warn("cannot record how far the history goes: the next write tries again", zap.Error(err))
+	r.Log.Warn("cannot write the end-of-history marker; retrying at the next write", zap.Error(err))
 	err = r.Remove()
 	r.isOwed = true
 	return err

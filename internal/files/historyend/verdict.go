@@ -124,12 +124,12 @@ func (v Verdict) Explain(f Facts, logDir string) string {
 			"history ends at %v (check dataLogDir; if its volume was not mounted, mount it and "+
 			"restart this server, and nothing is lost)", logDir, last)
 	case EndLost:
-		return fmt.Sprintf("the history in %s ends at %v, but it was durable up to %v: the end of "+
-			"the last log is damaged, or files are missing or are older copies",
+		return fmt.Sprintf("the history in %s ends at %v, but it was durable up to %v: the end "+
+			"of the last log is corrupt, or files are missing or are older copies",
 			logDir, last, f.Mark())
 	case MarkLost:
-		return fmt.Sprintf("%s is damaged or missing in %s, and nothing else shows that the "+
-			"history, which ends at %v, is complete", files.HistoryEnd, logDir, last)
+		return fmt.Sprintf("%s is corrupt or missing in %s, so the history, which ends at %v, "+
+			"cannot be verified as complete", files.HistoryEnd, logDir, last)
 	}
 	return ""
 }

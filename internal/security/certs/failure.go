@@ -127,7 +127,7 @@ func (s *Source) describe(err error) (string, Reason) {
 	case strings.Contains(text, "no cipher suite supported by both"):
 		return "shares no cipher suite with us: see " + s.options.key("ciphersuites"), ReasonCipher
 	case strings.Contains(text, "didn't provide a certificate"):
-		text = "showed no certificate, but " + s.options.key("clientAuth") + " requires one"
+		text = "presented no certificate, but " + s.options.key("clientAuth") + " requires one"
 		return text, ReasonNoCertificate
 	}
 	return terminal.Line(text), ReasonOther

@@ -62,7 +62,7 @@ func TestFailures(t *testing.T) {
 		},
 		{
 			"no certificate", server, anonymous, anonymous.ClientConfig("zk1"),
-			ReasonNoCertificate, "showed no certificate, but ssl.clientAuth requires one",
+			ReasonNoCertificate, "presented no certificate, but ssl.clientAuth requires one",
 			ReasonRefused, "requires a certificate: set ssl.keyStore.location",
 		},
 		{
@@ -161,7 +161,7 @@ func TestStoreErrors(t *testing.T) {
 		{[]byte{0x30, 0x82, 0x02, 0x01}, "FILE: expected a store in PKCS#12 format"},
 		{[]byte{0x30, 0x02, 0x30, 0x00}, "FILE is a BCFKS store, which only Bouncy Castle reads: convert it with keytool -importkeystore -srckeystore FILE"},
 		{[]byte{0xce, 0xce, 0xce, 0xce}, "FILE is a JCEKS store: convert it with keytool"},
-		{[]byte{0xfe, 0xed, 0xfe, 0xed}, "FILE: the password is wrong, or the file is damaged"},
+		{[]byte{0xfe, 0xed, 0xfe, 0xed}, "FILE: the password is wrong, or the file is corrupt"},
 		{pair.CertPEM(), "there is no private key in FILE"},
 		{key, "there is no certificate in FILE"},
 		{append(pair.CertPEM(), otherKey...), "the private key in FILE does not belong to a certificate in it"},

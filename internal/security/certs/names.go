@@ -100,5 +100,5 @@ func (s *Source) checkAddr(ctx context.Context, cert *x509.Certificate, addr net
 			return nil
 		}
 	}
-	return reject(cert, ReasonName, "is for %s, which does not lead to %s", namesOf(cert), addr)
+	return reject(cert, ReasonName, "is for %s, which does not resolve to %s", namesOf(cert), addr)
 }

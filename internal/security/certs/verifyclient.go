@@ -11,7 +11,7 @@ import (
 // VerifyClient checks the certificates that a client has shown in a handshake on another link.
 func (s *Source) VerifyClient(chain []*x509.Certificate) error {
 	if len(chain) == 0 {
-		return errors.New("the client has shown no certificate")
+		return errors.New("the client presented no certificate")
 	}
 	_, _, trust := s.current()
 	return s.verify(trust, chain, x509.ExtKeyUsageClientAuth)

@@ -84,7 +84,7 @@ func (p *Policy) checkNames(chain []*x509.Certificate) error {
 		return fmt.Errorf("%s: the common name %q is not in %q", failed, name, p.AllowedCNs)
 	}
 	if len(p.AllowedHosts) > 0 && !MatchesAny(chain[0], p.AllowedHosts) {
-		return fmt.Errorf("%s: %q fits none of the hosts %q", failed, name, p.AllowedHosts)
+		return fmt.Errorf("%s: %q matches none of the hosts %q", failed, name, p.AllowedHosts)
 	}
 	return nil
 }

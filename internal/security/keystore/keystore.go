@@ -40,7 +40,7 @@ type Cert struct {
 }
 
 // ErrPassword means that a checksum or a decryption has failed.
-var ErrPassword = errors.New("the password is wrong, or the file is damaged")
+var ErrPassword = errors.New("the password is wrong, or the file is corrupt")
 
 // utf16Bytes returns a password as Java has it in memory.
 func utf16Bytes(password string) []byte {

@@ -20,7 +20,7 @@ func ListenError(err error, setting string) error {
 	case errors.Is(err, syscall.EACCES):
 		hint = "ports below 1024 need a privilege: choose another port with " + setting
 	case errors.As(err, &name):
-		hint = "the name has no address: correct the address of " + setting
+		hint = "the host name does not resolve: correct the address of " + setting
 	}
 	return fmt.Errorf("%w (%s)", err, hint)
 }

@@ -67,8 +67,7 @@ func (l *limitedListener) logRejected(client net.Addr) {
 	if now-last < int64(logInterval) || !lastLogged.CompareAndSwap(last, now) {
 		return
 	}
-	l.log.Warn("refusing new connections: the process has nearly reached its limit of open files "+
-		"(see ulimit -n)",
+	l.log.Warn("refusing new connections: the process is near its open file limit (see ulimit -n)",
 		zap.Int64("limit", l.limit),
 		zap.Int64("forClients", l.most),
 		zap.Stringer("client", client))

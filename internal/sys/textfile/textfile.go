@@ -15,7 +15,7 @@ import (
 var utf8Mark = []byte("\ufeff")
 
 // errInvalidUTF16 is returned for UTF-16 text with half a character.
-var errInvalidUTF16 = errors.New("the file is damaged UTF-16 text: save it as UTF-8")
+var errInvalidUTF16 = errors.New("the file is invalid UTF-16 text: save it as UTF-8")
 
 // Decode returns text without its byte order mark, and converts UTF-16 to UTF-8. It recognises
 // UTF-16 by the mark or, without one, by a zero byte next to the first character. It does not

@@ -29,7 +29,7 @@ const (
 
 // ErrTooMany refuses a write of a client whose waiting writes cost more than is left for all
 // others. A client's first waiting write is never refused.
-var ErrTooMany = errors.New("too many writes of the client wait")
+var ErrTooMany = errors.New("the client has too many pending writes")
 
 // writeGate limits the writes in flight.
 type writeGate struct {

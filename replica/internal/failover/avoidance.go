@@ -33,11 +33,11 @@ const (
 func (r Reason) String() string {
 	switch {
 	case r&Stopping != 0:
-		return "it stops"
+		return "it is shutting down"
 	case r&DiskHanging != 0:
-		return "a write to its transaction log does not finish"
+		return "a transaction log write is stalled"
 	case r&KeysHang != 0:
-		return "a write of its etcd keys does not finish"
+		return "an etcd key write is stalled"
 	case r&DiskFull != 0:
 		return "its disk is almost full"
 	}

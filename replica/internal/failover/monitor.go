@@ -28,8 +28,8 @@ import (
 
 // Reasons why heartbeats end a role.
 var (
-	errLeaderSilent = fmt.Errorf("%w: a quorum does not reach the leader", zab.ErrSilence)
-	errLeaderGone   = errors.New("the leader has given up, or the others have left it")
+	errLeaderSilent = fmt.Errorf("%w: a quorum cannot reach the leader", zab.ErrSilence)
+	errLeaderGone   = errors.New("the leader stepped down or lost its followers")
 )
 
 // slowEnd is how long the last writes of a role may take before the member tells the others not to
@@ -165,7 +165,7 @@ type Followers struct {
 // they dissent, because syncLimit applies to them.
 func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err error) {
 	if m.isOver(s) {
-		return false, fmt.Errorf("%w: a quorum does not reach this server", zab.ErrNoQuorum)
+		return false, fmt.Errorf("%w: a quorum cannot reach this server", zab.ErrNoQuorum)
 	}
 	if f.MayBeAlone {
 		return false, nil
@@ -202,7 +202,7 @@ func nameServers(ids []proto.ServerID) string {
 	if len(ids) == 1 {
 		return fmt.Sprintf("server %d", ids[0])
 	}
-	return "the servers " + quorum.NewSet(ids...).String()
+	return "servers " + quorum.NewSet(ids...).String()
 }
 
 // follows reports whether a server follows this leader, or may do so for all that is known.
@@ -245,7 +245,7 @@ func (m *Monitor) reasonToLeave(s Status) error {
 		}
 		return errLeaderSilent
 	case s.Discovering && peers.Silent(leader):
-		return fmt.Errorf("%w: the elected server is silent", zab.ErrSilence)
+		return fmt.Errorf("%w: the elected server is unresponsive", zab.ErrSilence)
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func (d *Decider) whyNot(id proto.ServerID, f Facts) (why string, wait proto.Mil
 	if wait > 0 {
 		why = fmt.Sprintf("it must first be in sync for %d s", needed/1000)
 		if needed > d.SettleTime {
-			why += ", because it has been given the role recently"
+			why += ", because leadership was recently transferred to it"
 		}
 		return why, wait
 	}
@@ -134,17 +134,17 @@ func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 	unheard := slices.IndexFunc(l.Silent, f.Links.Has)
 	switch {
 	case !f.Config.Voters().Has(id) || f.Config.Verifier().Weight(id) == 0:
-		return "it has no vote"
+		return "it is not a voter"
 	case max(f.Now, d.Table.ReturnEnd) < d.Table.PauseEnd:
-		return "an operator has moved the role within the last hour"
+		return "an operator moved the leader within the last hour"
 	case l.link != f.Links.Of(id) || f.Now-l.PollAt > maxGap:
 		return "it is down, or not in sync"
 	case l.Avoids:
-		return "it stops, or has a problem with its disk or its data"
+		return "it is shutting down, or has a disk or data problem"
 	case l.DiskTime > max(fastDisk, 2*f.DiskTime):
 		return "its disk is much slower"
 	case unheard >= 0:
-		return fmt.Sprintf("it does not hear server %d", l.Silent[unheard])
+		return fmt.Sprintf("it receives no heartbeats from server %d", l.Silent[unheard])
 	}
 	return f.Obstacle
 }

@@ -30,14 +30,14 @@ const (
 	errThrottled    closeCause = "connection_throttle_tokens was reached"
 	errNotReady     closeCause = "the server had no leader"
 	errNotServing   closeCause = "the server was the leader with leaderServes=no, or its disk hung"
-	errDescriptors  closeCause = "the server was near its limit of open files"
-	errDeadline     closeCause = "the client sent no handshake in time"
+	errDescriptors  closeCause = "the server was near its open file limit"
+	errDeadline     closeCause = "the client's handshake timed out"
 	errExpired      closeCause = "the session had expired, or was unknown"
-	errNoProgress   closeCause = "the server made no progress"
-	errSentAway     closeCause = "the server was sending clients to other servers"
+	errNoProgress   closeCause = "the server was stalled"
+	errSentAway     closeCause = "the server was shedding connections"
 	errLength       closeCause = "the length of a request was negative or above jute.maxbuffer"
 	errLargeBytes   closeCause = "largeRequestMaxBytes was reached"
-	errWatchLimit   closeCause = "the session exceeded its limit of watches"
+	errWatchLimit   closeCause = "the session exceeded its watch limit"
 	errUnreadEvents closeCause = "the client did not read its watch events"
 	errBadRequest   closeCause = "a request was not valid or not supported"
 	errAuthFailed   closeCause = "the authentication failed"
@@ -220,14 +220,14 @@ func (all *refusals) since(addr netip.Addr, at proto.Millis) closeCause {
 // describeAbsence says why the client of a session has no connection.
 func (s *Set) describeAbsence(client *sessionClient, now proto.Millis) string {
 	ago := incident.Span(now-client.endedAt) + " ago"
-	text := "its connection ended " + ago
+	text := "its connection closed " + ago
 	if client.cause != "" {
 		text = "this server closed its connection " + ago + ", because " + string(client.cause)
 	}
 	if refused := s.describeRefusal(client); refused != "" || client.cause != "" {
 		return text + refused
 	}
-	return text + ", and it did not return to this server"
+	return text + ", and it did not reconnect to this server"
 }
 
 // describeRefusal returns a remark if the client may have tried to return, and otherwise "".

@@ -237,7 +237,7 @@ func (c *conn) serveWord() {
 		return
 	}
 	if err := c.set.report.Run(c.nc, string(c.in[:size])); err != nil {
-		c.env.Log.Debug("cannot answer a four-letter word", zap.Stringer("client", c.remote),
+		c.env.Log.Debug("cannot respond to a four-letter word", zap.Stringer("client", c.remote),
 			zap.Error(err))
 	}
 }

@@ -140,8 +140,8 @@ func TestSlowRequestsCanBeIgnored(t *testing.T) {
 
 func TestExpiryIsRecordedWithItsClient(t *testing.T) {
 	for hangsUp, cause := range map[bool]string{
-		false: "its connection was open but silent, so the client was paused or cut off",
-		true:  "its connection ended 900 ms ago, and it did not return to this server",
+		false: "its connection was open but idle, so the client was paused or partitioned",
+		true:  "its connection closed 900 ms ago, and it did not reconnect to this server",
 	} {
 		withRig(t, nil, func(r *rig) {
 			c := r.dial().open(1000).login("alice")
@@ -220,7 +220,7 @@ func TestExpiryNamesTheLastConnectionOfASession(t *testing.T) {
 		r.pass(2000)
 		in := r.onlyIncident(incident.SessionExpired)
 		r.equal("client", in.Client, second.addr)
-		r.equal("was connected", strings.Contains(in.Text, "open but silent"), true)
+		r.equal("was connected", strings.Contains(in.Text, "open but idle"), true)
 	})
 }
 
@@ -458,9 +458,9 @@ func TestTraceKeepsNothingOfAnsweredRequests(t *testing.T) {
 
 func TestExpiryNamesWhatTheServerHasDone(t *testing.T) {
 	for want, happen := range map[string]func(*rig, *rigClient){
-		"jute.maxbuffer":  func(_ *rig, c *rigClient) { c.write([]byte{0x7f, 0, 0, 0}) },
-		"not valid":       func(_ *rig, c *rigClient) { c.send([]byte{1}) },
-		"sending clients": func(r *rig, _ *rigClient) { r.Shed(100) },
+		"jute.maxbuffer":       func(_ *rig, c *rigClient) { c.write([]byte{0x7f, 0, 0, 0}) },
+		"not valid":            func(_ *rig, c *rigClient) { c.send([]byte{1}) },
+		"shedding connections": func(r *rig, _ *rigClient) { r.Shed(100) },
 		"maxClientCnxns": func(r *rig, c *rigClient) {
 			c.hangUp()
 			r.connect()
@@ -472,7 +472,7 @@ func TestExpiryNamesWhatTheServerHasDone(t *testing.T) {
 			happen(r, r.dial().open(1000))
 			r.pass(2000)
 			got := r.onlyIncident(incident.SessionExpired).Text
-			if !strings.Contains(got, want) || strings.Contains(got, "did not return") {
+			if !strings.Contains(got, want) || strings.Contains(got, "did not reconnect") {
 				t.Errorf("got %q, want %q as the cause", got, want)
 			}
 		})

@@ -138,15 +138,15 @@ func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.
 	case silence < client.timeout:
 		text += "the leader did not learn of that in time"
 	case client.conn != nil:
-		text += "its connection was open but silent, so the client was paused or cut off" +
+		text += "its connection was open but idle, so the client was paused or partitioned" +
 			s.describeRefusal(client)
 	default:
 		text += s.describeAbsence(client, now)
 	}
 	// The leader checks once in a tick. One more tick is for the commit.
 	if s.isMember && silence > client.timeout+2*s.env.Config.TickTime {
-		text += "; the session has lasted longer than that explains, so the client went on at " +
-			"another server, or an election renewed the timeout"
+		text += "; the session outlived that timeout, so the client moved to another server, or " +
+			"an election reset the timeout"
 	}
 	text += s.env.Delays.OwnFault(now-max(silence, client.timeout), now)
 	in := describeLoss(e, text, "ephemeral node")
@@ -157,7 +157,7 @@ func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.
 
 // describeRemoteExpiry describes the expiry of a session whose client this server does not know.
 func (s *Set) describeRemoteExpiry(e *replica.Ending) incident.Incident {
-	text := fmt.Sprintf("session %v expired: no server has heard from it within its timeout of %s",
+	text := fmt.Sprintf("session %v expired: no contact with any server within its timeout of %s",
 		e.Session, incident.Span(e.Timeout))
 	first := &s.env.Config.Quorum.Config // as it was at the start
 	members := first.Voters().Union(first.Observers())
@@ -178,15 +178,15 @@ func describeOrderedExpiry(e *replica.Ending, client *sessionClient) incident.In
 		address, users = client.client, incident.Users(client.ids)
 		of = " of " + incident.Who(address, users)
 	}
-	text := fmt.Sprintf("session %v%s expired: an administrator has ordered its end", e.Session, of)
+	text := fmt.Sprintf("session %v%s expired: terminated by an administrator", e.Session, of)
 	in := describeLoss(e, text, "ephemeral node")
 	in.Kind, in.Client, in.Users, in.Routine = incident.SessionExpired, address, users, true
 	return in
 }
 
 func describeLeaseExpiry(e *replica.Ending) incident.Incident {
-	text := fmt.Sprintf("lease %016x expired: no keepalive has reached the leader within its TTL "+
-		"of %s", uint64(e.Lease), incident.Span(e.Timeout))
+	text := fmt.Sprintf("lease %016x expired: no keepalive reached the leader within its "+
+		"TTL of %s", uint64(e.Lease), incident.Span(e.Timeout))
 	in := describeLoss(e, text, "key")
 	in.Session, in.Etcd = proto.SessionID(e.Lease).String(), true
 	return in

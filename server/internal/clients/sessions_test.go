@@ -32,8 +32,8 @@ func TestExpiryNamesItsCause(t *testing.T) {
 	silent.activity.lastSeen.Store(int64(longAgo))
 	for want, client := range map[string]*sessionClient{
 		"did not learn of that in time": {timeout: 40_000, lastSeen: s.env.Now()},
-		"open but silent":               {timeout: 40_000, lastSeen: s.env.Now(), conn: silent},
-		"did not return":                {timeout: 40_000, lastSeen: longAgo, endedAt: longAgo},
+		"open but idle":                 {timeout: 40_000, lastSeen: s.env.Now(), conn: silent},
+		"did not reconnect":             {timeout: 40_000, lastSeen: longAgo, endedAt: longAgo},
 	} {
 		in := s.describeExpiry(&replica.Ending{Session: 1}, client)
 		if !strings.Contains(in.Text, want) || strings.Contains(in.Text, "another server") {

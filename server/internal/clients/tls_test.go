@@ -286,7 +286,7 @@ func TestRefusedHandshakes(t *testing.T) {
 	}{
 		{s.config(certstest.Client(t, other, "eve")), "is signed by CN=Other CA, which is not in "},
 		{s.config(certstest.Expired(t, s.authority, "late")), "expired on "},
-		{s.config(nil), "showed no certificate, but ssl.clientAuth requires one"},
+		{s.config(nil), "presented no certificate, but ssl.clientAuth requires one"},
 		{old, "ssl.enabledProtocols has "},
 		{nil, "speaks plain text; that is port 0"},
 	} {

@@ -162,8 +162,8 @@ var (
 	}
 	readerStage = incident.Stage{
 		Name: "connection",
-		Text: "waiting for its turn, for earlier requests of its connection, or for the client " +
-			"to read their replies",
+		Text: "queued, waiting for earlier requests on its connection, or for the client to read " +
+			"their responses",
 	}
 )
 

@@ -30,17 +30,17 @@ const (
 )
 
 var stages = [numCauses]incident.Stage{
-	Paused:   {Name: "paused", Text: "in which this server's process did not run"},
+	Paused:   {Name: "paused", Text: "while this server's process was paused"},
 	Election: {Name: "election", Text: "waiting for a leader"},
-	LogDisk:  {Name: "disk", Text: "waiting for the disk of this server's transaction log"},
-	Busy:     {Name: "busy", Text: "in which this server made no progress"},
-	KeysDisk: {Name: "keys-disk", Text: "waiting for the disk of this server's etcd keys"},
+	LogDisk:  {Name: "disk", Text: "waiting for this server's transaction log disk"},
+	Busy:     {Name: "busy", Text: "while this server was stalled"},
+	KeysDisk: {Name: "keys-disk", Text: "waiting for this server's etcd storage disk"},
 }
 
 // The stages that remain if no cause applies.
 var (
-	Queue = incident.Stage{Name: "queue", Text: "waiting for its turn behind other requests"}
-	Read  = incident.Stage{Name: "read", Text: "reading, or waiting for room for the answer"}
+	Queue = incident.Stage{Name: "queue", Text: "queued behind other requests"}
+	Read  = incident.Stage{Name: "read", Text: "reading, or waiting for memory for the response"}
 )
 
 const (
@@ -215,7 +215,7 @@ func (t *Tracker) Running(now proto.Millis) {
 		t.journal.Record(incident.Incident{
 			Kind: incident.Stall,
 			Text: incident.PauseText + incident.Span(gap) +
-				": it or its machine was suspended, swapped out or short of processor time",
+				": the process or its host was suspended, swapped out or starved of CPU",
 			Millis: gap,
 		})
 	}

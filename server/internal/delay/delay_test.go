@@ -28,9 +28,9 @@ func TestEachMomentCountsOnce(t *testing.T) {
 	stages := tr.Explain(nil, 500, 3000, Queue, Election, LogDisk, Busy)
 	stages = tr.Explain(stages, 3000, 6000, tr.CommitStage(3000), Election, LogDisk, Busy)
 	in := incident.Slow("x", "", stages)
-	const want = "slow request: x took 5.5 s: 2.0 s waiting for a leader; 1.5 s waiting for the " +
-		"disk of this server's transaction log; 1.0 s being logged and applied with other " +
-		"writes; 800 ms waiting for its turn behind other requests"
+	const want = "slow request: x took 5.5 s: 2.0 s waiting for a leader; 1.5 s waiting for " +
+		"this server's transaction log disk; 1.0 s being logged and applied with other " +
+		"writes; 800 ms queued behind other requests"
 	assert.Equal(t, want, in.Text)
 	assert.Equal(t, "election", in.Facts["stage"])
 }
@@ -40,7 +40,7 @@ func TestPauseIsNoSlowDisk(t *testing.T) {
 	tr.WatchForPauses(750, 0)
 	tr.Begin(LogDisk, 100)
 	tr.EndWrite(LogDisk, 5000, "the log", "dataLogDir")
-	assert.Contains(t, tr.OwnFault(0, 5000), "did not run for about 5.0 s", "own fault")
+	assert.Contains(t, tr.OwnFault(0, 5000), "was paused for about 5.0 s", "own fault")
 
 	tr.Begin(LogDisk, 5000)
 	tr.Running(5800)

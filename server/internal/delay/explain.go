@@ -86,9 +86,9 @@ func (t *Tracker) OwnFault(from, to proto.Millis) string {
 		cause Cause
 		text  string
 	}{
-		{Paused, "this server's own process did not run for about "},
+		{Paused, "this server's own process was paused for about "},
 		{Election, "this server had no leader for "},
-		{Busy, "this server itself made no progress for "},
+		{Busy, "this server itself was stalled for "},
 	} {
 		if took := shares[fault.cause]; took > (to-from)/4 && took > 0 {
 			return "; " + fault.text + incident.Span(took) + " of that time"

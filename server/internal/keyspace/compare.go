@@ -27,8 +27,8 @@ const (
 )
 
 // ErrNoBackup is the answer to a backup of keys that differ.
-var ErrNoBackup = errors.New(status.KeysDiffer + " between the members, so this server gives " +
-	"no backup: see 'zebu status'")
+var ErrNoBackup = errors.New(status.KeysDiffer + " between the members, so this server refuses " +
+	"backups: see 'zebu status'")
 
 // comparison is what the member last said about its keys. Only the loop uses it.
 type comparison struct {
@@ -80,8 +80,8 @@ func (s *Service) SetKeyState(state replica.KeyState, refuses bool) (save func()
 func (s *Service) differProblem(state replica.KeyState, store *mvcc.Store) string {
 	own := fmt.Sprintf("(it has revision %d, digest %016x)", store.Revision(), store.Digest())
 	if state == replica.KeysWrong {
-		return status.KeysDiffer + " between this server and a quorum " + own + ". It does not " +
-			"serve them, does not lead, and gets the quorum's keys. It keeps its own files."
+		return status.KeysDiffer + " between this server and a quorum " + own + ". It will not " +
+			"serve them or lead until it has resynced from the quorum. Its old files are retained."
 	}
 	return status.KeysDiffer + " between the members " + own + ", and no quorum of voters is " +
 		"known to share one state. It does not serve or replace them. " + chooseAdvice
@@ -120,7 +120,7 @@ func (s *Service) reportKeptLoop() {
 		}
 		changed := s.env.Problems.Set(keysKept, problem)
 		if changed && problem != "" {
-			s.env.Log.Warn("this server has kept old etcd keys", zap.String("problem", problem))
+			s.env.Log.Warn("this server retains old etcd keys", zap.String("problem", problem))
 		}
 		select {
 		case <-again:

@@ -109,7 +109,7 @@ func (s *Set) makeSpaceForKeys(z snapshotSize, neededBefore int64) {
 		return
 	}
 	if err := s.history.EmptyUnusableKeys(); err != nil {
-		s.env.Log.Warn("cannot remove the damaged etcd keys", zap.Error(err))
+		s.env.Log.Warn("cannot remove the corrupt etcd keys", zap.Error(err))
 	}
 }
 

@@ -22,7 +22,7 @@ const obstacleDelay proto.Millis = 1000
 // maxBackoff is the longest time between two attempts to open an election connection.
 const maxBackoff = 500 * time.Millisecond
 
-var errMasterSilent = errors.New("the observer master is silent")
+var errMasterSilent = errors.New("the observer master is unresponsive")
 
 // Heartbeats has the last heartbeats of a member. Any goroutine may use it.
 type Heartbeats struct {
@@ -132,10 +132,10 @@ type absence string
 
 const (
 	down       absence = "down"
-	silent     absence = "down or cut off"
+	silent     absence = "down or partitioned"
 	notVoting  absence = "not voting, or unable to reach this server"
-	ahead      absence = "ahead of this server, but without a quorum too"
-	weightless absence = "ahead of this server, but unable to lead with the weight 0"
+	ahead      absence = "ahead of this server, but also without a quorum"
+	weightless absence = "ahead of this server, but unable to lead with weight 0"
 )
 
 func (s *Set) whyUnreachable(id proto.ServerID) absence {
@@ -173,9 +173,10 @@ func describeObstacle(
 	case servers[down] != nil:
 		advice = "Start the missing servers"
 	case len(servers) == 1 && servers[weightless] != nil:
-		advice = "A change of the weights was interrupted; see docs/recovery.md#there-is-no-leader"
+		advice = "A weight change was interrupted; see docs/recovery.md#there-is-no-leader"
 	default:
-		advice = "Check these servers with 'zebu status', and the network on both ports"
+		advice = "Check these servers with 'zebu status', and that their quorum and election " +
+			"ports are reachable"
 	}
 	return strings.Join(parts, "; "), advice
 }

@@ -17,10 +17,10 @@ func TestObstacleNamesItsCause(t *testing.T) {
 	require.NoError(t, err)
 	why := func(id proto.ServerID) absence { return []absence{silent, down, down}[id-1] }
 	for want, o := range map[string]election.Obstacle{
-		"^servers 2 and 3 are down. Start":                {Unreachable: quorum.NewSet(2, 3)},
-		"^server 2 is down; server 1 is down or cut off":  {Unreachable: quorum.NewSet(1, 2)},
-		"^server 1 is ahead .* weight 0. A change":        {Ahead: quorum.NewSet(1)},
-		"^server 2 is ahead .* quorum too. .*the network": {Ahead: quorum.NewSet(2)},
+		"^servers 2 and 3 are down. Start":                              {Unreachable: quorum.NewSet(2, 3)},
+		"^server 2 is down; server 1 is down or partitioned":            {Unreachable: quorum.NewSet(1, 2)},
+		"^server 1 is ahead .* weight 0. A weight change":               {Ahead: quorum.NewSet(1)},
+		"^server 2 is ahead .* without a quorum. .*ports are reachable": {Ahead: quorum.NewSet(2)},
 	} {
 		cause, advice := describeObstacle(&o, config, why)
 		assert.Regexp(t, want, cause+". "+advice)

@@ -58,7 +58,7 @@ func (s *Set) startTimeline() {
 		return
 	}
 	t.contacts, t.members = map[proto.ServerID]*contact{}, s.member.Config()
-	s.beginOutage("this server has started", true)
+	s.beginOutage("server startup", true)
 }
 
 func (s *Set) beginOutage(cause string, routine bool) {
@@ -93,14 +93,15 @@ func (s *Set) describeSilence(id proto.ServerID) (text string, silence proto.Mil
 	last := max(c.packetAt, c.heartbeatAt)
 	switch {
 	case last == 0:
-		text = fmt.Sprintf("nothing has come from server %d since the start", id)
+		text = fmt.Sprintf("no contact with server %d since startup", id)
 	case c.packetAt != 0 && now-last < minSilence && now-c.packetAt > 2*minSilence:
 		silence = now - c.packetAt
-		text = fmt.Sprintf("server %d has been silent on its link for %s, but sends heartbeats",
+		text = fmt.Sprintf("server %d has been unresponsive on its quorum link for %s, but sends "+
+			"heartbeats",
 			id, incident.Span(silence))
 	default:
 		silence = now - last
-		text = fmt.Sprintf("server %d has been silent for %s", id, incident.Span(silence))
+		text = fmt.Sprintf("server %d has been unresponsive for %s", id, incident.Span(silence))
 	}
 	if c.refuses {
 		text += " and refuses connections"
@@ -119,12 +120,12 @@ func (s *Set) describeLoss(id proto.ServerID, err error) string {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
 		errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return fmt.Sprintf("server %d has closed the link, or its process has ended", id)
+		return fmt.Sprintf("server %d closed the connection or exited", id)
 	case errors.Is(err, transport.ErrSilent):
 		text, _ := s.describeSilence(id)
 		return text
 	}
-	return fmt.Sprintf("the link to server %d has failed: %s", id, plainly(err))
+	return fmt.Sprintf("the connection to server %d failed: %s", id, plainly(err))
 }
 
 // recordLinkLost records the end of a link that the transport has reported.
@@ -154,7 +155,7 @@ func (s *Set) recordLinkClosed(id proto.ServerID, reason error) {
 		}
 		why += s.env.Delays.OwnFault(s.env.Now()-silence, s.env.Now())
 	}
-	s.recordLink(id, fmt.Sprintf("link closed: this server drops server %d: %s", id, why), silence)
+	s.recordLink(id, fmt.Sprintf("link closed: dropped server %d: %s", id, why), silence)
 }
 
 func (s *Set) recordLink(id proto.ServerID, text string, silence proto.Millis) {
@@ -172,7 +173,7 @@ func (s *Set) recordRole(r *replica.Role) {
 	t := &s.timeline
 	if r.State != proto.Looking {
 		if t.serving {
-			s.beginOutage("a change of the members", true)
+			s.beginOutage("reconfiguration", true)
 		}
 		t.leader, t.lostBy, t.outage.roleAt = r.Leader, nil, s.env.Now()
 		return
@@ -194,13 +195,13 @@ func (s *Set) describeRole() string {
 	t := &s.timeline
 	switch {
 	case s.role == proto.Leading && t.serving:
-		return "this server leads no more"
+		return "stepped down as leader"
 	case s.role == proto.Leading:
-		return "this server was elected, but cannot lead"
+		return "elected, but unable to lead"
 	case t.serving:
-		return fmt.Sprintf("this server has left its leader, server %d", t.leader)
+		return fmt.Sprintf("lost the leader, server %d", t.leader)
 	}
-	return fmt.Sprintf("this server cannot join the elected server %d", t.leader)
+	return fmt.Sprintf("cannot join the elected server %d", t.leader)
 }
 
 // explainEnd returns the cause of the end of a role.
@@ -212,28 +213,29 @@ func (s *Set) explainEnd(err error) incident.Incident {
 	}
 	switch {
 	case errors.Is(err, zab.ErrLeadershipTransferred):
-		in.Text, in.Routine = "it has handed the leadership over on request", true
+		in.Text, in.Routine = "leadership transferred on request", true
 		if _, byPriority := s.member.Priorities(); byPriority {
-			in.Text = "it has handed the leadership over to a server with a higher priority"
+			in.Text = "leadership transferred to a server with a higher priority"
 		}
 		if reason := s.member.ReasonsNotToLead(); reason != 0 {
-			in.Text = "it has handed the leadership over, because " + reason.String()
+			in.Text = "this server transferred leadership, because " + reason.String()
 			in.Routine = reason&replica.Stopping != 0
 		}
 	case s.role != proto.Leading && s.member.HasSuccessor():
-		in.Text = fmt.Sprintf("server %d has handed the leadership over", t.leader)
+		in.Text = fmt.Sprintf("server %d transferred leadership", t.leader)
 		in.Routine = true
 	case errors.Is(err, zab.ErrResigned) && s.lacksKeys():
-		in.Text = "it has no usable etcd keys, and has passed its history to a server that has them"
+		in.Text = "this server has no usable etcd keys, and passed its history to a server that " +
+			"has them"
 	case errors.Is(err, zab.ErrResigned), errors.Is(err, zab.ErrLinkDown) && s.member.ChangesRole():
-		in.Text, in.Routine = "a change of the members has ended the role", true
+		in.Text, in.Routine = "reconfiguration", true
 	case errors.Is(err, zab.ErrLinkDown) && t.lostBy != nil:
 		in.Text = s.describeLoss(t.leader, t.lostBy)
 	case errors.Is(err, zab.ErrSilence):
 		in.Text, in.Millis = s.describeSilence(t.leader)
 	case errors.Is(err, zab.ErrNoQuorum):
 		in.Text, in.Millis = s.describeMissingQuorum()
-		in.Text = "it has no quorum: " + in.Text
+		in.Text = "no quorum: " + in.Text
 	case s.role != proto.Leading:
 		// Another follower may have been the first to find that the leader is silent.
 		if text, silence := s.describeSilence(t.leader); silence >= minSilence {
@@ -250,9 +252,9 @@ func (s *Set) explainEnd(err error) incident.Incident {
 	case in.Millis > 0 && t.serving:
 		in.Text += s.env.Delays.OwnFault(now-in.Millis, now)
 	case shares[delay.Paused] > 0:
-		in.Text += "; this server's own process did not run just before"
+		in.Text += "; this server's own process was paused just before"
 	case shares[delay.Busy] > 0:
-		in.Text += "; this server itself made no progress just before"
+		in.Text += "; this server itself was stalled just before"
 	}
 	return in
 }
@@ -269,7 +271,7 @@ func (s *Set) describeMissingQuorum() (text string, longest proto.Millis) {
 		c, isLinked := s.contactOf(id), s.links[id] != nil
 		switch {
 		case isLinked && silence < minSilence:
-			about = fmt.Sprintf("server %d still answers", id)
+			about = fmt.Sprintf("server %d still responds", id)
 		case isLinked:
 			longest = max(longest, silence)
 		case c.refuses:
@@ -305,8 +307,8 @@ func (s *Set) RecordService() {
 	s.env.Delays.SetCommitText(commit, t.outage.since)
 	s.env.Incidents.Record(incident.Incident{
 		Kind: incident.Election,
-		Text: fmt.Sprintf("service begins: this server %s in epoch %d, after %s without service "+
-			"(election %s, synchronisation %s); the cause: %s", role, epoch, incident.Span(took),
+		Text: fmt.Sprintf("now serving: this server %s in epoch %d, after %s without service "+
+			"(election %s, synchronisation %s); cause: %s", role, epoch, incident.Span(took),
 			incident.Span(t.outage.roleAt-t.outage.since), incident.Span(now-t.outage.roleAt),
 			t.outage.cause),
 		Routine: t.outage.routine,
@@ -332,15 +334,16 @@ func (s *Set) recordWait() {
 		s.env.Incidents.BeginOutage()
 		in.Text, in.Millis = s.describeMissingQuorum()
 		s.env.Problems.Set(waitsForQuorum, "No quorum: "+in.Text+
-			". This leader waits. Check these servers, and the network between them")
-		in.Text = "this leader stops serving, and waits: it has no quorum: " + in.Text
+			". The leader is waiting for a quorum. Check these servers and the network "+
+			"between them")
+		in.Text = "the leader suspended service: no quorum: " + in.Text
 	default:
 		s.env.Problems.Set(waitsForQuorum, "")
 		if s.member.Serving() {
 			s.env.Incidents.EndOutage()
 		}
 		in.Millis, t.waitingSince = s.env.Now()-t.waitingSince, 0
-		in.Text = "this leader serves again without an election, after " + incident.Span(in.Millis)
+		in.Text = "the leader resumed service without an election after " + incident.Span(in.Millis)
 	}
 	if s.member.Serving() { // the end of a role has its own incident
 		s.env.Incidents.Record(in)
@@ -356,14 +359,14 @@ func (s *Set) RecordMembers(c *quorum.Config) {
 		m := &c.Members[i]
 		switch old := before.Member(m.ID); {
 		case old == nil:
-			changes = append(changes, fmt.Sprintf("server %d joins as %v", m.ID, m))
+			changes = append(changes, fmt.Sprintf("server %d added as %v", m.ID, m))
 		case old.String() != m.String():
-			changes = append(changes, fmt.Sprintf("server %d is now %v, and was %v", m.ID, m, old))
+			changes = append(changes, fmt.Sprintf("server %d is now %v (was %v)", m.ID, m, old))
 		}
 	}
 	for _, old := range before.Members {
 		if c.Member(old.ID) == nil {
-			changes = append(changes, fmt.Sprintf("server %d is removed", old.ID))
+			changes = append(changes, fmt.Sprintf("server %d removed", old.ID))
 			delete(s.timeline.contacts, old.ID)
 		}
 	}
@@ -372,7 +375,7 @@ func (s *Set) RecordMembers(c *quorum.Config) {
 	}
 	s.env.Incidents.Record(incident.Incident{
 		Kind: incident.Members,
-		Text: fmt.Sprintf("the members have changed: %s; the voters are now the servers %v",
+		Text: fmt.Sprintf("membership changed: %s; the voters are now servers %v",
 			strings.Join(changes, "; "), c.Voters()),
 		Routine: true,
 		Facts:   map[string]string{"version": strconv.FormatUint(uint64(c.Version), 16)},

@@ -72,7 +72,7 @@ func (s *Set) identify(link *transport.Link, first *proto.QuorumPacket) (proto.S
 		err = errors.New("it has the id of this server's leader")
 	}
 	if err == nil && info.ServerID == s.env.Config.Quorum.ServerID {
-		err = fmt.Errorf("it has the id of this server, %d: correct the file myid of one of them",
+		err = fmt.Errorf("it has the id of this server, %d: correct the myid file on one of them",
 			info.ServerID)
 	}
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *Set) identify(link *transport.Link, first *proto.QuorumPacket) (proto.S
 	id := info.ServerID
 	if old := s.links[id]; old != nil {
 		delete(s.peers, old)
-		s.close(old, errors.New("the server has connected again"))
+		s.close(old, errors.New("the server reconnected"))
 	}
 	s.links[id], s.peers[link] = link, id
 	s.stats.recordLink(id, first.Type == proto.PacketObserverInfo)

@@ -171,6 +171,6 @@ func (s *Set) ticks(n int) time.Duration {
 
 // serverLine describes the setting that determines the ports of this server, for error messages.
 func (s *Set) serverLine() string {
-	return fmt.Sprintf("server.%d, or correct the file myid if this is another server",
+	return fmt.Sprintf("server.%d, or correct the myid file if this is another server",
 		s.env.Config.Quorum.ServerID)
 }

@@ -24,7 +24,7 @@ const (
 )
 
 var (
-	errForeign = errors.New("may have another history, as after a rollback or a clone of disks")
+	errForeign = errors.New("may have a different history, as after a rollback or a disk clone")
 	errLost    = errors.New("has disappeared from the store, or was changed there")
 )
 

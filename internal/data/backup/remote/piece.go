@@ -110,14 +110,14 @@ func (s *Store) read(ctx context.Context, p piece) (*backup.Manifest, []byte, er
 func (s *Store) decode(p piece, object []byte) (*backup.Manifest, []byte, error) {
 	if bytes.HasPrefix(object, []byte(ageMagic)) {
 		if len(s.identities) == 0 {
-			return nil, nil, errors.New("it is encrypted: name the private key with --identity")
+			return nil, nil, errors.New("it is encrypted: specify the private key with --identity")
 		}
 		r, err := age.Decrypt(bytes.NewReader(object), s.identities...)
 		if err == nil {
 			object, err = io.ReadAll(r)
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("it is damaged, or encrypted for another key: %w", err)
+			return nil, nil, fmt.Errorf("it is corrupt, or encrypted for another key: %w", err)
 		}
 	}
 	end := len(object) - sha256.Size

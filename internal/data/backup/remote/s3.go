@@ -178,7 +178,7 @@ func (b *s3Bucket) listOnce(
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(answerTimeout, func() {
-		cancel(fmt.Errorf("no answer for %v", answerTimeout))
+		cancel(fmt.Errorf("no response for %v", answerTimeout))
 	})
 	defer timer.Stop()
 	options := minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}

@@ -240,7 +240,7 @@ func (u *Uploader) scan(ctx context.Context) ([]*backup.Backup, error) {
 		return nil, err
 	}
 	for _, b := range u.setLocal(local) {
-		u.Warn(fmt.Errorf("%s was removed, and the store may lack some of it", b.Path))
+		u.Warn(fmt.Errorf("%s was removed, and its upload may be incomplete", b.Path))
 	}
 	j := u.Store.journalIn(u.Path, local[0].Series)
 	if _, current := u.destination(); j == current {
