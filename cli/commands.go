@@ -27,8 +27,8 @@ var (
 	statFlag    = flag{"s", "", "also print the node's metadata"}
 	watchFlag   = flag{"w", "", "set a one-shot watch"}
 	versionFlag = flag{"v", "version", "only if the node has this version"}
-	dryRunFlag  = flag{"n", "", "only print the changes; the same as --dry-run"}
-	fileFlag    = flag{"f", "file", "read the data from a file, or with - from standard input"}
+	dryRunFlag  = flag{"n", "", "print the changes without applying them; same as --dry-run"}
+	fileFlag    = flag{"f", "file", "read the data from a file (- for standard input)"}
 )
 
 // commands is filled in init, because help and redo refer to it.

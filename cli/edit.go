@@ -57,7 +57,7 @@ func (c *call) runEditor(file string) error {
 	}
 	if err := cmd.Run(); err != nil {
 		return &hintedError{
-			fmt.Errorf("the editor has failed: %w", err),
+			fmt.Errorf("the editor failed: %w", err),
 			"The node is unchanged. VISUAL or EDITOR chooses the editor.",
 		}
 	}

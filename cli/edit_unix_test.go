@@ -22,7 +22,7 @@ func TestEdit(t *testing.T) {
 		{"aGk=", "echo gh >>", "high", "", 0},
 		{"aGkK", "echo gh >>", "hi\ngh\n", "", 0},
 		{"aGk=", "echo >>", "hi", "Not changed", 0},
-		{"aGk=", "false >", "hi", "the editor has failed", ExitFailed},
+		{"aGk=", "false >", "hi", "the editor failed", ExitFailed},
 		{"/w==", "true >", "\xff", "not text", ExitUsage},
 	} {
 		t.Setenv("EDITOR", c.editor)

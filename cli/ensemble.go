@@ -25,7 +25,7 @@ var ensembleCommands = []command{
 	},
 	{
 		name: "reconfig",
-		help: "change the ensemble's members",
+		help: "reconfigure the ensemble's membership",
 		run:  reconfig,
 		flags: []flag{
 			statFlag,

@@ -70,7 +70,7 @@ func withSizeHint(err error, size int) error {
 	}
 	return &hintedError{err, fmt.Sprintf("The data has %d bytes. A server closes the connection "+
 		"if a request is larger than its jute.maxbuffer, by default 1 MiB. Otherwise the write "+
-		"may have been executed: check this before you repeat it.", size)}
+		"may have been executed: check before retrying.", size)}
 }
 
 // withPath adds the path of the node to an error, unless the error has one already.
@@ -170,7 +170,8 @@ var hints = map[proto.ErrCode]string{
 	proto.ErrNotEmpty:   "Use deleteall %s to delete it with all nodes below it.",
 	proto.ErrNodeExists: "Use set %s DATA to change it.",
 	proto.ErrBadVersion: "It has been changed. Use stat %s to see its version.",
-	proto.ErrAPIError:   "This client may have exceeded a rate. See zebu limit list and zebu events.",
+	proto.ErrAPIError: "This client may have exceeded a rate limit. See zebu limit list and " +
+		"zebu events.",
 	proto.ErrNoAuth: "Use getAcl %s to see who has access, whoami to see your " +
 		"identities, and addauth SCHEME CREDENTIALS to add one.",
 	proto.ErrInvalidACL: "An ACL is scheme:id:perms,… such as world:anyone:cdrwa or " +
@@ -207,11 +208,11 @@ func describe(err error) failure {
 			"HOST:PORT."
 		var handshake *certs.HandshakeError
 		if errors.As(err, &handshake) {
-			f.Hint = "Check the port, and the certificates that -cacert, -cert and -key or the " +
-				"properties of the client name."
+			f.Hint = "Check the port, and the certificates set by -cacert, -cert and -key or the " +
+				"client properties."
 		}
 		if lost.Lost {
-			f.Hint = "A write may have been executed. Check this before you repeat it."
+			f.Hint = "A write may have been executed. Check before retrying."
 		}
 	case errors.As(err, new(*client.LoginError)):
 		f.Code, f.Hint = proto.ErrAuthFailed.String(), saslHint

@@ -75,7 +75,7 @@ func (im *importer) reportStopped(steps int) {
 	done := im.done["added"] + im.done["changed"] + im.done["removed"]
 	unknown := ""
 	if im.unconfirmed > 0 {
-		unknown = fmt.Sprintf(" %d more changes may have been made: the server did not answer.",
+		unknown = fmt.Sprintf(" %d more changes may have been made: the server did not respond.",
 			im.unconfirmed)
 	}
 	advice := "Run it again to continue."

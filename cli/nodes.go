@@ -53,8 +53,8 @@ var nodeCommands = []command{
 		run:  create,
 		flags: []flag{
 			{"s", "", "append a sequence number to the name"},
-			{"e", "", "ephemeral: deleted when the session ends"},
-			{"c", "", "container: deleted after its last child"},
+			{"e", "", "ephemeral: deleted when the session closes or expires"},
+			{"c", "", "container: deleted when its last child is deleted"},
 			{
 				"t",
 				"ttl",
@@ -75,14 +75,14 @@ var nodeCommands = []command{
 	{
 		name: "deleteall",
 		args: "path",
-		help: "delete a node and all nodes below it",
+		help: "delete a node and its descendants",
 		min:  1,
 		run:  deleteAll,
 		flags: []flag{
 			{
 				"b",
 				"batch",
-				"number of nodes in one transaction (default 1000); 0 deletes them one by one",
+				"nodes per transaction (default 1000); 0 deletes them one by one",
 			},
 			dryRunFlag,
 		},
@@ -94,12 +94,12 @@ var nodeCommands = []command{
 		min:       1,
 		extension: true,
 		run:       rm,
-		flags:     []flag{{"r", "", "also delete all nodes below it"}, versionFlag, dryRunFlag},
+		flags:     []flag{{"r", "", "delete recursively"}, versionFlag, dryRunFlag},
 	},
 	{
 		name:      "edit",
 		args:      "path",
-		help:      "change the data of a node in $VISUAL or $EDITOR",
+		help:      "edit the data of a node in $VISUAL or $EDITOR",
 		min:       1,
 		extension: true,
 		run:       edit,
@@ -128,7 +128,7 @@ var nodeCommands = []command{
 	{
 		name: "getAllChildrenNumber",
 		args: "path",
-		help: "count the nodes below a node",
+		help: "count the descendants of a node",
 		min:  1,
 		run:  getAllChildrenNumber,
 	},

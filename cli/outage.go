@@ -43,10 +43,10 @@ func (s *shell) whyNotServing(ctx context.Context, addr string) string {
 	text, err := fourletter.AskWith(ctx, dial, addr, "srvr")
 	advice := " See zebu status --server " + terminal.ShellWord(addr)
 	if why, ok := errors.AsType[*fourletter.NotServingError](err); ok {
-		return "The server runs, but does not serve: " + terminal.Line(why.Reason) + "." + advice
+		return "The server is running but not serving: " + terminal.Line(why.Reason) + "." + advice
 	}
 	if errors.Is(err, fourletter.ErrNotServing) {
-		return "The server runs, but has no quorum or is still starting." + advice
+		return "The server is running, but has no quorum or is still starting." + advice
 	}
 	if sum, _ := fourletter.ParseSummary(text); sum.Mode == status.ReadOnly && !s.o.ReadOnly {
 		return "The server has no quorum and only accepts reads, with -r." + advice

@@ -18,7 +18,7 @@ var quotaCommands = []command{
 	{
 		name:  "setquota",
 		args:  "path",
-		help:  "limit the nodes or the bytes below a node",
+		help:  "set a node count or byte quota on a subtree",
 		min:   1,
 		run:   setQuota,
 		flags: quotaFlags("val"),

@@ -17,7 +17,7 @@ var shellCommands = []command{
 	{
 		name:      "cd",
 		args:      "[path]",
-		help:      "set the node at which relative paths begin",
+		help:      "set the base node for relative paths",
 		extension: true,
 		run:       cd,
 	},
@@ -25,7 +25,7 @@ var shellCommands = []command{
 	{name: "version", help: "print the version", run: version},
 	{
 		name:  "history",
-		help:  "print the last commands with their numbers",
+		help:  "print the numbered command history",
 		local: true,
 		run:   history,
 	},

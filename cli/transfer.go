@@ -28,7 +28,8 @@ var transferCommands = []command{
 		extension: true,
 		run:       export,
 		flags: []flag{
-			{"format", "json|yaml", "file format (default: that of the file's name, or else JSON)"},
+			{"format", "json|yaml",
+				"file format (default: from the file extension, otherwise JSON)"},
 			{"a", "", "include ACLs"},
 			{"e", "", "include ephemeral nodes"},
 		},
@@ -36,7 +37,7 @@ var transferCommands = []command{
 	{
 		name:      "import",
 		args:      "file [path]",
-		help:      "create and change nodes as in an export",
+		help:      "create and update nodes from an export",
 		min:       1,
 		extension: true,
 		run:       importTree,

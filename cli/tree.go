@@ -33,7 +33,7 @@ var treeCommands = []command{
 			depthFlag,
 			{"name", "glob", "the name matches this pattern"},
 			{"type", "p|e", "only persistent or only ephemeral nodes"},
-			{"min", "bytes", "at least this much data"},
+			{"min", "bytes", "minimum data size"},
 			{"empty", "", "no data and no children"},
 		},
 	},

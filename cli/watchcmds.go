@@ -34,13 +34,13 @@ var watchCommands = []command{
 			{"p", "", "persistent watches"},
 			{"r", "", "persistent recursive watches"},
 			{"a", "", "all watches (default)"},
-			{"l", "", "also forget them if no server can be reached"},
+			{"l", "", "remove them locally even if no server is reachable"},
 		},
 	},
 	{
 		name:      "watch",
 		args:      "path",
-		help:      "print the events at and below a node, until Ctrl-C",
+		help:      "stream the events of a subtree until Ctrl-C",
 		min:       1,
 		extension: true,
 		run:       watch,
@@ -134,7 +134,7 @@ func printEvents(ctx context.Context, c *call) error {
 				was = e.State
 				c.printInfo("%s %v", time.Now().Format("15:04:05.000"), e.State)
 				if e.State != client.Connecting {
-					c.printInfo("The watch is set again. Events in the meantime were missed.")
+					c.printInfo("The watch was restored. Events during the outage were missed.")
 				}
 			}
 			if err != nil {

@@ -14,8 +14,8 @@ usage() {
 }
 
 unsupported() {
-	echo "Error: $1 is not supported: zebu does not change transaction logs. 'zebu txnlog verify' finds damage." >&2
-	echo "A member of an ensemble can get its state from the leader. For a standalone server, restore a backup." >&2
+	echo "Error: $1 is not supported: zebu does not change transaction logs. 'zebu txnlog verify' detects corruption." >&2
+	echo "An ensemble member can resync from the leader. For a standalone server, restore a backup." >&2
 	exit 2
 }
 

@@ -44,7 +44,7 @@ const (
 
 // ErrCounterBehind reports that new sequential children of a node may get numbers that the
 // source has given out.
-var ErrCounterBehind = errors.New("the counter for sequential children is behind")
+var ErrCounterBehind = errors.New("the sequence counter is behind")
 
 // ErrCounterLimit is the cause of [ErrCounterBehind] if Options.CounterSteps is too low.
 var ErrCounterLimit = errors.New("that is above the limit")

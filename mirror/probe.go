@@ -22,7 +22,7 @@ func (e *ConnectError) Unwrap() error { return e.error }
 
 // ErrRefused reports that the server has closed the TLS connection. Servers do so if the client has
 // no certificate, or one that they do not trust.
-var ErrRefused = errors.New("the server has refused the connection")
+var ErrRefused = errors.New("the server refused the connection")
 
 // http2Preface is what an HTTP/2 client sends first: the connection preface and an empty SETTINGS
 // frame (RFC 9113, 3.4). The server's first frame is also SETTINGS.
@@ -85,7 +85,7 @@ func probeServer(ctx context.Context, server string, c *tls.Config) error {
 	case rerr == nil && header[frameKind] == settings:
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("%s: no answer within %v; check that this is an etcd server",
+		return fmt.Errorf("%s: no response within %v; check that this is an etcd server",
 			server, requestTimeout)
 	case c == nil:
 		return fmt.Errorf("%s: not an etcd server without TLS; if it uses TLS, write etcds://",
@@ -112,7 +112,7 @@ func startTLS(ctx context.Context, conn net.Conn, server string, c *tls.Config) 
 	case err == nil:
 		return secure, nil
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("no answer within %v", requestTimeout)
+		return nil, fmt.Errorf("no response within %v", requestTimeout)
 	case errors.As(err, &alert) && alert.Op == "remote error":
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	case errors.As(err, &plain):

@@ -25,7 +25,7 @@ type Saved struct {
 }
 
 // errChanged reports that a restore has left a node alone.
-var errChanged = errors.New("a client has changed it during the restore, so it stays as it is")
+var errChanged = errors.New("a client changed it during the restore, so it was skipped")
 
 // OpenRestore connects to the destination. [Mirror.Copy] then restores the subtree at o.Source.Root
 // to o.Destination.Root. For etcd these are keys as in a [timetravel.Selection], and need not be

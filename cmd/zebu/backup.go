@@ -21,21 +21,21 @@ import (
 const backupHelp = `Save the znodes, sessions and etcd keys of a running ensemble at one zxid. Each run
 adds a backup to DIR. 'zebu restore' reads it.
 
-On a server's machine, root and the server's user need no setting and no password.
-Others read from the AdminServers. The command uses another member if one fails. If
-arguments come before DIR, it uses exactly these servers; their default port is 8080.
-Without these and --server, a new DIR needs a slash, as in ./backups.
+On a server's host, root and the server's user need no configuration or password.
+Other callers use the AdminServers. If a member fails, the command tries another.
+SERVER arguments restrict it to those servers (default port 8080). Without SERVER or
+--server, a new DIR must contain a slash, as in ./backups.
 
-With --follow, the command also saves every committed transaction until it gets SIGINT
-or SIGTERM. Then any moment can be restored. It continues the newest backup in DIR if
-a server still has the log.
+With --follow, the command also saves every committed transaction until it receives
+SIGINT or SIGTERM, which enables point-in-time restore. It resumes the newest backup
+in DIR if a server still has the log.
 
-If the majority is down, the command warns and saves the server with the highest zxid,
-with all that its log has. If the other members do not answer at all, that needs
---survivor.
+After quorum loss, the command prints a warning and backs up the server with the
+highest zxid, including its entire log. If the other members are unresponsive, this
+requires --survivor.
 
 With --upload, the command copies the backups in DIR to object storage, and --keep
-applies there too. A store that is slow or down does not delay the backups in DIR.
+applies there too. A slow or unavailable store does not delay local backups.
 ` + storeHelp + `
 
 ` + serversHelp + `
@@ -93,15 +93,15 @@ func newBackupCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVarP(&job.Follow, "follow", "f", false, "also save all later transactions")
+	flags.BoolVarP(&job.Follow, "follow", "f", false, "continuously back up new transactions")
 	flags.DurationVar(&job.SnapshotEvery, "snapshot-every", 24*time.Hour,
-		"with --follow: begin a new backup after this time; 0 for never")
+		"with --follow: interval between full backups; 0 disables them")
 	flags.IntVar(&job.Keep, "keep", 0,
 		"after a new backup, remove all but the newest `N` (default: keep all)")
 	flags.BoolVarP(&dryRun, "dry-run", "n", false,
-		"ask the servers and print what --keep would remove, but write nothing")
+		"query the servers and print what --keep would remove, but write nothing")
 	flags.BoolVar(&job.Survivor, "survivor", false,
-		"if no server has a leader, save the newest one")
+		"after quorum loss, back up the most up-to-date server")
 	upload.add(cmd)
 	servers.add(cmd, adminTimeout)
 	output.add(cmd, "text", perLine)
@@ -116,7 +116,7 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 	namesServers := len(args) > 1 || cmd.Flags().Changed("server")
 	switch {
 	case remote.IsURL(dir):
-		return errors.New("expected a local DIR; name the store with --upload")
+		return errors.New("expected a local DIR; specify the store with --upload")
 	case looksLikeServer(dir):
 		return fmt.Errorf("the last argument must be a directory, but %q looks like a server", dir)
 	case !namesServers && mayBeHost(dir):

@@ -53,7 +53,7 @@ func TestMoveLeaderThroughSockets(t *testing.T) {
 	e := zebutest.StartEnsemble(t, 3)
 	leader := e.Leader().ID()
 	follower := e.Member(leader%3 + 1)
-	advice := fmt.Sprint("run this command on the machine of server ", leader)
+	advice := fmt.Sprint("run this command on the host of the leader, server ", leader)
 	expectAt(t, follower.ConnectString(), 1, advice, "move-leader", "--only")
 	wait.Until(t, "the transfer", func() bool { // the follower must hear the leader's ports first
 		to := fmt.Sprint("--to=", follower.ID())

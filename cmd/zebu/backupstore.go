@@ -17,9 +17,9 @@ AWS_SECRET_ACCESS_KEY or ~/.aws/credentials. See docs/object-storage.md.`
 
 func addStoreFlags(cmd *cobra.Command, o *remote.Options) {
 	cmd.Flags().StringVar(&o.Endpoint, "s3-endpoint", "",
-		"`URL` of the store (default: $AWS_ENDPOINT_URL)")
+		"object store endpoint `URL` (default: $AWS_ENDPOINT_URL)")
 	cmd.Flags().BoolVar(&o.CloudRole, "s3-cloud-role", false,
-		"use the role of the pod or machine; may ask the cloud's metadata address")
+		"use the pod or instance role; may query the cloud metadata service")
 	cmd.Flags().BoolVar(&o.VirtualHosted, "s3-virtual-hosted", false,
 		"use virtual-hosted addressing: BUCKET.HOST instead of HOST/BUCKET")
 }
@@ -45,11 +45,11 @@ func (f *uploadFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.url, "upload", "", "copy the backups to this `URL`: s3://BUCKET/PREFIX")
 	flags.DurationVar(&f.Interval, "upload-every", 10*time.Second,
-		"with --follow: upload the new transactions this often")
+		"with --follow: interval between transaction uploads")
 	flags.StringArrayVar(&f.options.Recipients, "encrypt-to", nil,
-		"encrypt the uploads for this public `KEY` of age; can be repeated")
+		"encrypt uploads to this age public `KEY`; repeatable")
 	flags.StringVar(&f.MetricsAddr, "metrics", "",
-		"with --follow: serve the time of the last upload to Prometheus at `HOST:PORT`")
+		"with --follow: expose the last upload time to Prometheus at `HOST:PORT`")
 	addStoreFlags(cmd, &f.options)
 }
 

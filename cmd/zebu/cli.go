@@ -26,28 +26,28 @@ import (
 
 const cliHelp = `Run one command on a ZooKeeper or zebu server. Without a command, start a shell. On
 a terminal the shell is interactive; otherwise it reads one command per line from
-standard input. It has all commands and flags of ZooKeeper's zkCli, and more. 'zebu
-cli help' lists them.
+standard input. It supports all commands and flags of ZooKeeper's zkCli, and more.
+'zebu cli help' lists them.
 
-Flags have one dash or two, and come before the command:
+Flags take one or two dashes, and must precede the command:
 
-  -server HOST:PORT,…[/chroot]   the servers (default: this machine's, or localhost:2181)
+  -server HOST:PORT,…[/chroot]   the servers (default: the local server, or localhost:2181)
   -auth SCHEME:CREDENTIALS       an identity, such as digest:USER:PASSWORD, or @FILE; repeatable
   -timeout DURATION              session timeout; a plain number is in milliseconds (default 30s)
   -r, --read-only                also accept a server without a quorum
   -waitforconnection             wait for the connection before the first command, up to the timeout
   -cacert FILE                   use TLS, and trust the CA certificates in FILE (default: the system's)
   -cert FILE, -key FILE          client certificate and its private key; both can be in one file
-  -client-configuration FILE     read properties of ZooKeeper's client: jute.maxbuffer, TLS and SASL
+  -client-configuration FILE     read ZooKeeper client properties: jute.maxbuffer, TLS and SASL
   -config FILE                   use the address and the certificates in a server's zoo.cfg
   -o, --output text|json         output format; every command also accepts -o
   -zkcli                         use zkCli's messages and exit codes (dist/zkCli.sh sets this)
 
-ZEBU_SERVER, ZEBU_AUTH, ZEBU_CACERT, ZEBU_CERT and ZEBU_KEY stand for their flags.
-CLIENT_JVMFLAGS and JVMFLAGS can contain the properties of ZooKeeper's client for
-TLS, such as -Dzookeeper.client.secure=true. FILE can be in PEM, PKCS#12 or JKS format.
-With -Djava.security.auth.login.config=FILE, the shell authenticates with SASL, using
-the section Client of that JAAS file.
+ZEBU_SERVER, ZEBU_AUTH, ZEBU_CACERT, ZEBU_CERT and ZEBU_KEY set the corresponding
+flags. CLIENT_JVMFLAGS and JVMFLAGS can contain ZooKeeper client TLS properties,
+such as -Dzookeeper.client.secure=true. FILE can be in PEM, PKCS#12 or JKS format.
+With -Djava.security.auth.login.config=FILE, the shell authenticates with SASL,
+using the Client section of that JAAS file.
 
 The environment variable ZEBU_HISTORY sets the history file. If it is empty, no
 history is saved.
@@ -58,14 +58,14 @@ Exit codes:
     1  diff found differences, or find or grep found nothing
     2  invalid command line
     3  the node does not exist
-    4  conflict: the node exists, has children or has another version
+    4  conflict: the node exists, has children or has a different version
     5  permission denied
-    6  no server was reached, or the connection or session was lost
+    6  no server is reachable, or the connection or session was lost
     7  any other error
   127  unknown command
   130  interrupted
 
-With -zkcli there are only 0, 1, 127 and 130.`
+With -zkcli, the only exit codes are 0, 1, 127 and 130.`
 
 // defaultMaxFrame is the size of the largest reply that the shell accepts, in bytes. The
 // jute.maxbuffer in Java's options only raises it, because JVMFLAGS also has that of the server.
@@ -76,7 +76,7 @@ func newCLICommand() *cobra.Command {
 		Use:   "cli [flags] [command [argument…]]",
 		Short: "Run commands on a ZooKeeper server, or start a shell",
 		Long:  cliHelp,
-		Example: `  zebu cli                                          # a shell on this machine's server
+		Example: `  zebu cli                                          # a shell on the local server
   zebu cli -server zk1:2181,zk2:2181/app ls -s /    # one command, with a chroot
   zebu cli -o json get /config | jq -r .data
   echo 'create /a hello' | zebu cli`,

@@ -28,7 +28,7 @@ func newConfigDefaultCommand() *cobra.Command {
 	var output outputFlag
 	cmd := &cobra.Command{
 		Use:     "default",
-		Short:   "Print the configuration of a server that is started without a file",
+		Short:   "Print the default server configuration",
 		Example: "  zebu config default > zoo.cfg",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -71,21 +71,21 @@ func newConfigCheckCommand() *cobra.Command {
 		Use:   "check [FILE]",
 		Short: "Check a zoo.cfg and print its settings",
 		Long: `Check the configuration that 'zebu server' would use: FILE, -D flags, and the
-environment variables SERVER_JVMFLAGS and JVMFLAGS. Without FILE, check this
-machine's zoo.cfg: that in ZOOCFGDIR, or else in /etc/zookeeper/conf or /etc/zebu.
-The file of the running server takes precedence over a leftover one in these two. If
-there is none, check the default configuration. Print every setting with its source,
-then the warnings, the most important first. Passwords are not printed.
+environment variables SERVER_JVMFLAGS and JVMFLAGS. Without FILE, check the local
+zoo.cfg: the one in ZOOCFGDIR, otherwise in /etc/zookeeper/conf or /etc/zebu. The
+running server's file takes precedence over a stale one in those two directories. If
+no file exists, check the default configuration. Print every setting with its
+source, then the warnings, the most important first. Passwords are not printed.
 
-The command also checks what a server needs on this machine: myid, certificates, the
-JAAS file, the data directory and its data, and the ports. Run it as the user that
-runs the server. It changes nothing. With --other-machine it checks only zoo.cfg.
+The command also checks the prerequisites on this host: myid, certificates, the JAAS
+file, the data directory and its data, and the ports. Run it as the user that runs
+the server. It changes nothing. With --other-machine it checks only zoo.cfg.
 
-For each TLS port with a trust store, the command says whether the server's
-certificate chain leads to that store. Only ports between servers require this. It
-warns about every certificate that expires within 30 days.
+For each TLS port with a trust store, the command reports whether the server's
+certificate chains to that store. Only server-to-server ports require this. It warns
+about every certificate that expires within 30 days.
 
-Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
+Exit codes: 0 valid, 2 invalid. All errors are reported in one run.`,
 		Example: `  zebu config check /etc/zookeeper/zoo.cfg
   zebu config check zoo.cfg --given
   zebu config check zoo.cfg -Dzookeeper.snapCount=10000 -o json | jq .warnings`,
@@ -115,7 +115,7 @@ Exit codes: 0 valid, 2 invalid. All errors are printed at once.`,
 	output.add(cmd, "text", "")
 	cmd.Flags().BoolVar(&given, "given", false, "omit settings that have ZooKeeper's default")
 	cmd.Flags().BoolVar(&otherMachine, "other-machine", false,
-		"check only zoo.cfg, because it is for another machine")
+		"check only zoo.cfg, and skip the host checks")
 	return cmd
 }
 
@@ -126,10 +126,10 @@ func newConfigGetCommand() *cobra.Command {
 		Use:   "get KEY...",
 		Short: "Print the values of settings",
 		Long: `Print the values that a server would use for the given settings, one per line and in
-the same order. The line is empty if a setting has no value. Unlike a search in
-zoo.cfg, the command knows defaults, escaped characters, system properties and
-server lines. It ignores errors in other settings. Passwords are not printed.
-Without --config, it reads the same file as 'zebu config check'.
+the same order. The line is empty if a setting has no value. Unlike grep on zoo.cfg,
+the command accounts for defaults, escaped characters, system properties and server
+lines. It ignores errors in other settings. Passwords are not printed. Without
+--config, it reads the same file as 'zebu config check'.
 
 Exit codes: 0 success, 2 the file cannot be read or a setting is unknown.`,
 		Example: `  zebu config get dataDir --config /etc/zookeeper/zoo.cfg

@@ -19,27 +19,26 @@ import (
 const copyHelp = `Copy a tree of nodes from one cluster to another while both are in use. SRC and DST
 have one of these forms:
 
-  /path                      a path on the servers of --server, or of this machine
+  /path                      a path on --server, or on the local server
   zk://HOST:PORT,…/path      a path in a ZooKeeper or zebu cluster; zk:// is optional
   etcd://HOST:PORT,…/prefix  a prefix of etcd keys; node /a/b is key /prefix/a/b
   zks://…, etcds://…         the same with TLS. For the source, --src-cacert, --src-cert and --src-key
-                             have the meaning of etcdctl's --cacert, --cert and --key. For the
+                             work like etcdctl's --cacert, --cert and --key. For the
                              destination, use --dst-…
 
 --auth, --etcd-user, --cacert, --cert, --key and their variables apply to each side
-that has no flags of its own. With certificates, a side without TLS gets none of them.
+that has no flags of its own. Certificates are ignored for a side without TLS.
 
-The command writes only what differs. If it was interrupted, run it again to
-continue. The copy is not a snapshot: each node has the state in which it was read.
-Nodes that the source does not have stay at the destination, unless --delete is
-given.
+The command writes only what differs. If it was interrupted, run it again to resume.
+The copy is not a consistent snapshot: each node is copied as it was when read.
+Nodes that exist only at the destination are retained unless --delete is given.
 
 The command copies persistent nodes, their data and their ACLs. It omits /zookeeper
 and ephemeral nodes (in etcd: keys with a lease). Container and TTL nodes become
 ordinary persistent nodes. New sequential nodes get higher numbers than the copied
 ones. See docs/reference/copy.md for details.
 
-Progress and errors go to standard error. Standard output has the steps of
+Progress and errors go to standard error. Standard output receives the steps of
 --dry-run, the differences of --verify and, with -o json, the summary.
 
 Exit codes:
@@ -49,7 +48,7 @@ Exit codes:
     2  invalid command line
     3  the source does not exist
     6  the source or destination cannot be reached
-  130  interrupted before the copy was complete. Ctrl-C ends --follow with 0`
+  130  interrupted before the copy was complete. Ctrl-C stops --follow with exit code 0`
 
 // copyFlags are the flags of 'zebu copy'.
 type copyFlags struct {
@@ -106,25 +105,25 @@ func (f *copyFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&o.Ephemerals, "ephemerals", false,
 		"also copy ephemeral nodes (in etcd: keys with a lease), as persistent ones")
 	flags.StringArrayVar(&o.Include, "include", nil,
-		"copy only nodes that match this pattern, and the nodes below them; repeatable")
+		"copy only nodes that match this pattern, and their descendants; repeatable")
 	flags.StringArrayVar(&o.Exclude, "exclude", nil,
-		"omit nodes that match this pattern, and the nodes below them; repeatable")
-	flags.BoolVar(&o.Delete, "delete", false, "delete nodes that the source does not have")
+		"omit nodes that match this pattern, and their descendants; repeatable")
+	flags.BoolVar(&o.Delete, "delete", false, "delete nodes that exist only at the destination")
 	flags.BoolVarP(&o.DryRun, "dry-run", "n", false, "print the steps but change nothing")
 	flags.BoolVar(&f.job.Verify, "verify", false, "list the differences and copy nothing")
 	flags.BoolVarP(&f.job.Follow, "follow", "f", false,
 		"continue to copy changes and deletions until Ctrl-C")
 	flags.DurationVar(&f.job.Rescan, "rescan", 0,
-		"with --follow: compare the whole trees at this interval; only this finds changed ACLs")
+		"with --follow: interval between full rescans; only a rescan detects ACL changes")
 	flags.StringArrayVar(&f.srcAuth, "src-auth", nil,
 		"SCHEME:CREDENTIALS for the source, or @FILE to read them from a file; repeatable. For "+
 			"etcd: USER:PASSWORD, only once")
-	flags.StringArrayVar(&f.dstAuth, "dst-auth", nil, "the same for the destination")
+	flags.StringArrayVar(&f.dstAuth, "dst-auth", nil, "like --src-auth, for the destination")
 	tlsFlags(cmd, "src", "source", &f.srcTLS)
 	tlsFlags(cmd, "dst", "destination", &f.dstTLS)
-	flags.IntVar(&o.Concurrency, "concurrency", 128, "number of nodes to read at the same time")
+	flags.IntVar(&o.Concurrency, "concurrency", 128, "number of nodes to read concurrently")
 	flags.DurationVar(&o.Patience, "patience", time.Minute,
-		"how long to try to reconnect; with --follow the default is no limit")
+		"reconnection timeout; unlimited by default with --follow")
 	f.counters.add(cmd)
 	f.servers.add(cmd, adminTimeout)
 	f.output.add(cmd, "text", "")
@@ -137,7 +136,7 @@ func (f *copyFlags) target(cmd *cobra.Command, args []string) (*connect.Target, 
 	for _, flag := range []string{"server", "config"} {
 		if !hasPath && cmd.Flags().Changed(flag) {
 			return nil, usage(cmd, fmt.Errorf("--%s is only for a SRC or DST that begins with /, "+
-				"but both name their own servers", flag))
+				"but both specify their own servers", flag))
 		}
 	}
 	f.servers.options.OnlyCredentials, f.servers.noFallback = !hasPath, true
@@ -195,7 +194,7 @@ type counterFlag struct{ steps int }
 
 func (f *counterFlag) add(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&f.steps, "counter-steps", mirror.DefaultCounterSteps,
-		"advance a node's counter for sequential children by at most `N`; 0 leaves all alone")
+		"advance a node's sequence counter by at most `N`; 0 disables this")
 }
 
 // option returns the value for [mirror.Options].

@@ -41,7 +41,7 @@ func newCheckStoppedCommand() *cobra.Command {
 func newInitializeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "initialize DIR LOGDIR [MYID]",
-		Short:  "Replace the data of a server with empty directories",
+		Short:  "Wipe and initialise a server's data directories",
 		Hidden: true, // only zkServer-initialize.sh uses it
 		Args:   arguments(2, 3, "DIR LOGDIR [MYID]"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -62,13 +62,12 @@ func newForZooKeeperCommand() *cobra.Command {
 		Use:   "for-zookeeper DIR",
 		Short: "Create a data directory for Apache ZooKeeper, without the etcd keys",
 		Long: `Create DIR as a data directory for Apache ZooKeeper 3.8 or 3.9. DIR must not exist.
-It gets a snapshot of all znodes and sessions at the last zxid, and the files myid,
-acceptedEpoch and currentEpoch. It has no transaction log and no data of the etcd
-API. The command first prints what it does not copy.
+It will contain a snapshot of all znodes and sessions at the last zxid, and the
+files myid, acceptedEpoch and currentEpoch. It has no transaction log and no etcd
+data. The command first prints what it does not copy.
 
-Stop the server first. The command does not change the directories of the server. It
-finds them through --config or --data, or else uses those of a server that is
-started without a file.
+Stop the server first. The command does not modify the server's directories, which
+it takes from --config, --data or the default configuration.
 
 If an ensemble has used the etcd API, ZooKeeper servers cannot join it. Replace all
 servers together: stop the clients, wait until 'zebu status' shows no lag, stop all
@@ -95,9 +94,9 @@ configuration.`,
 		},
 	}
 	config.add(cmd)
-	cmd.Flags().Lookup("config").Usage = "zoo.cfg of the server whose data to convert"
+	cmd.Flags().Lookup("config").Usage = "zoo.cfg of the server to convert"
 	cmd.Flags().StringVar(&data, "data", "",
-		"convert this data directory, which also has the logs; replaces --config")
+		"data directory to convert, including its logs (instead of --config)")
 	output.add(cmd, "text", "")
 	return cmd
 }
@@ -120,10 +119,10 @@ func newFromKeysCommand() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "from-keys KEYS DIR",
-		Short: "Create a data directory from etcd keys that a member has kept",
+		Short: "Create a data directory from a member's retained etcd keys",
 		Long: `Create DIR for a standalone server, with a copy of the etcd keys in KEYS. DIR must
-not exist. KEYS is a directory in version-2/etcd, such as the old keys that 'zebu
-status' names after a repair. The command does not change it.
+not exist. KEYS is a directory in version-2/etcd, such as the old keys that
+'zebu status' reports after a repair. The command does not change it.
 
 Exit codes: 0 success, 1 error, DIR was not created, 2 invalid command line.`,
 		Example: `  zebu datadir from-keys /var/lib/zebu/version-2/etcd/0 ./old-keys`,
@@ -151,13 +150,13 @@ func newFromEtcdCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "from-etcd SNAPSHOT DIR",
 		Short: "Create a data directory from an etcd snapshot",
-		Long: `Create a data directory with the etcd keys of SNAPSHOT, a file that 'etcdctl
-snapshot save' has written for an etcd or zebu server. DIR gets all keys with their
-revisions since the last compaction, leases, users and roles. It gets no members and
-no znodes. The checksum at the end of the file must be correct.
+		Long: `Create a data directory from SNAPSHOT, a file saved from an etcd or zebu server with
+'etcdctl snapshot save'. The command imports all keys with their revisions since the
+last compaction, leases, users and roles. It does not import members or znodes. The
+file's checksum must be valid.
 
 DIR may exist if no server has used it, so it can be the dataDir of zoo.cfg. Without
---config the directory is for a server that is started without a file.
+--config, the default configuration is assumed.
 
 For an ensemble, run the command for each server with its own zoo.cfg and the same
 SNAPSHOT. It writes myid if that file does not exist. Create all directories before
@@ -165,7 +164,8 @@ you start the first server. Otherwise a majority of servers with empty directori
 could elect a leader without the keys. Apache ZooKeeper servers cannot join this
 ensemble.
 
-For 'zebu etcd', DIR is the subdirectory zebu of --data-dir, and --config is not needed.
+For 'zebu etcd', DIR is the zebu subdirectory of --data-dir, and --config is not
+needed.
 
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 		Example: `  etcdctl snapshot save etcd.db
@@ -200,14 +200,14 @@ func newPurgeCommand() *cobra.Command {
 		Short: "Remove old snapshots and transaction logs",
 		Long: `Keep the newest valid snapshots and the transaction logs that they need, and remove
 all older ones. ZooKeeper's PurgeTxnLog and zkCleanup.sh do the same. The server may
-be running. With autopurge.purgeInterval a server does this itself.
+be running. With autopurge.purgeInterval, the server purges automatically.
 
 The directories come from the configuration or the arguments: LOGDIR is the
-dataLogDir and DIR the dataDir, both without version-2. A single argument stands for
-both. If there are fewer valid snapshots than -n, nothing is removed.
+dataLogDir and DIR the dataDir, both without version-2. A single argument sets both.
+If there are fewer valid snapshots than -n, nothing is removed.
 
-With --kept, remove only the old files that a recovery, a rejoin or a repair has kept
-for you. They may have writes that no other server has. The command refuses while the
+With --kept, remove only the files retained by a recovery, rejoin or repair. They
+may contain the only copy of some writes. The command refuses to run while the
 server's history is incomplete, or a recovery is not finished.
 
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
@@ -221,7 +221,7 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 					"least %d", keep, storage.MinRetain))
 			}
 			if kept && cmd.Flags().Changed("count") {
-				return usage(cmd, errors.New("--kept removes no snapshots, so it takes no -n"))
+				return usage(cmd, errors.New("--kept and -n cannot be combined"))
 			}
 			var opt storage.Options
 			if len(args) > 0 { // zkCleanup.sh passes --config too
@@ -249,7 +249,7 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 	config.add(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the files, but remove nothing")
 	cmd.Flags().BoolVar(&kept, "kept", false,
-		"remove the files that recoveries and repairs have kept, and no others")
+		"remove only the files retained by recoveries and repairs")
 	cmd.Flags().IntVarP(&keep, "count", "n", keep, "number of snapshots to keep")
 	output.add(cmd, "text", "")
 	return cmd

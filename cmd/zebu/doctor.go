@@ -11,27 +11,27 @@ import (
 	"zebu/internal/sys/ui"
 )
 
-const doctorHelp = `Examine an ensemble of zebu or Apache ZooKeeper servers, before a migration or after
-a failure. Each finding says what to do about it.
+const doctorHelp = `Diagnose an ensemble of zebu or Apache ZooKeeper servers, before a migration or
+after a failure. Each finding includes a recommended action.
 
-The command checks versions, quorum, lag, elections, clocks, fsync times, disk usage,
-limits, large nodes, nodes with many watchers, settings that differ between the
-servers, AdminServers that are open to other machines, Kafka's migration to KRaft, and
-whether ClickHouse gets the extensions of ClickHouse Keeper (zebu.keeper).
-With --config, it also says what zebu would do differently with that zoo.cfg,
-and ends with a verdict on the migration.
+The command checks versions, quorum, lag, elections, clocks, fsync times, disk
+usage, limits, large nodes, nodes with many watchers, settings that differ between
+the servers, AdminServers that are exposed to other hosts, Kafka's migration to
+KRaft, and whether ClickHouse is offered the ClickHouse Keeper extensions
+(zebu.keeper). With --config, it also reports how zebu would treat that zoo.cfg
+differently, and whether the ensemble is ready to migrate.
 
-Settings that fail the checklist of docs/production.md, such as forceSync=no, are
+Settings that fail the checklist in docs/production.md, such as forceSync=no, are
 notes. With --production, they are warnings.
 
 The command opens a session on each server, and reads the sizes and ACLs of nodes
-from one. It changes no node. It uses the four-letter words srvr, mntr, conf, cons
-and wchp, and reports the checks that it had to skip.
+from one. It does not modify any node. It uses the four-letter words srvr, mntr,
+conf, cons and wchp, and reports the checks that it had to skip.
 
 ` + serversHelp + `
 
-Exit codes: 0 there are no findings, or only notes; 1 there is a problem or a warning;
-2 invalid command line.`
+Exit codes: 0 no findings, or only notes; 1 a problem or a warning; 2 invalid
+command line.`
 
 type doctorFlags struct {
 	servers   serverFlags
@@ -43,7 +43,7 @@ func newDoctorCommand() *cobra.Command {
 	var f doctorFlags
 	cmd := &cobra.Command{
 		Use:   "doctor [SERVER...]",
-		Short: "Examine an ensemble and say what to do about each finding",
+		Short: "Diagnose an ensemble and recommend fixes",
 		Long:  doctorHelp,
 		Example: `  zebu doctor --server zk1
   zebu doctor --config /etc/zookeeper/conf/zoo.cfg
@@ -64,7 +64,7 @@ func newDoctorCommand() *cobra.Command {
 	cmd.Flags().IntVar(&f.collector.MaxNodes, "max-nodes", 100_000,
 		"examine at most this many nodes; 0 skips the tree")
 	cmd.Flags().BoolVar(&f.collector.Production, "production", false,
-		"fail if the ensemble is not fit for production")
+		"fail if the ensemble is not production-ready")
 	f.servers.add(cmd, 5*time.Second)
 	return cmd
 }

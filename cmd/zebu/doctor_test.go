@@ -26,7 +26,7 @@ func TestDoctor(t *testing.T) {
 		code int
 		want string
 	}{
-		{nil, 0, "does not allow conf, cons, mntr\n  Add the words"},
+		{nil, 0, "does not allow conf, cons, mntr\n  Add these commands"},
 		{nil, 0, "it has no AdminServer"},
 		{nil, 0, "Problems: 0. Warnings: 0. Notes: 4. Nodes examined: 4."},
 		{[]string{"--production"}, 1, "WARNING: quorum"},

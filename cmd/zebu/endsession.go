@@ -10,18 +10,19 @@ import (
 	"zebu/internal/sys/userinput"
 )
 
-const endSessionHelp = `End a session, such as that of a hung holder of a lock. Give its id, or the path of one
-of its ephemeral nodes.
+const endSessionHelp = `Force a session to expire, for example to release the lock of a hung client.
+Specify the session id, or the path of one of its ephemeral nodes.
 
-All members close the session's connection, and accept no new one. The session expires
-when its timeout has passed, because its client counts on that time. Only then are its
-ephemeral nodes deleted. The command waits for that. The order cannot be taken back.
+All members close the session's connection and reject reconnects. The session
+expires only after its timeout, because the client relies on that interval. Its
+ephemeral nodes are then deleted. The command waits for the expiry. This action
+cannot be undone.
 
-A process that hangs may wake up and act as if it still had its locks. Resources are
-safe from that only if they check a fencing token.
+A hung process may resume and act as if it still held its locks. Resources are
+protected only if they check a fencing token.
 
-The command refuses while a connected member runs ZooKeeper or zebu up to 0.3.0. It
-warns about members that are down and may not enforce it.
+The command refuses to run while a connected member runs ZooKeeper or zebu 0.3.0 or
+earlier. It warns about members that are down and may not enforce the action.
 
 ` + ordersHelp
 
@@ -30,7 +31,7 @@ func newEndSessionCommand() *cobra.Command {
 	var noWait, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "end-session SESSION|PATH",
-		Short: "End a client's session, and so free its locks",
+		Short: "Expire a client session and release its locks",
 		Long:  endSessionHelp,
 		Example: `  zebu end-session 0x1a2c21c3e0f0000
   zebu end-session /locks/billing/lock-0000000007`,
@@ -55,7 +56,7 @@ func newEndSessionCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until the session has expired")
 	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false,
-		"only show whose session it is, and what it would lose")
+		"only show the session's client and ephemeral nodes")
 	flags.add(cmd)
 	return cmd
 }

@@ -6,46 +6,46 @@ import (
 	"zebu/cmd/zebu/internal/localensemble"
 )
 
-const ensembleHelp = `Run several servers as an ensemble on the loopback address of this machine, each in
-its own process. Ctrl-C or SIGTERM stops them all. Use this to test clients and
-failures. In production, run each server on its own machine.
+const ensembleHelp = `Run an ensemble on the loopback interface, with each server in its own
+process. Ctrl-C or SIGTERM stops them all. Use this to test clients and failures. In
+production, run each server on its own host.
 
-Each server has a port for ZooKeeper's clients and one for etcd's. The command prints
-the connect string, the etcd endpoints and each change of a server's role. It reads
-these commands from standard input. N is the number of a server, or "leader":
+Each server has a ZooKeeper and an etcd client port. The command prints the connect
+string, the etcd endpoints and each role change. It reads these commands from
+standard input. N is the number of a server, or "leader":
 
   status     show role, zxid, lag and load of every server, like 'zebu status'
   kill N     kill server N with SIGKILL
   stop N     stop server N with SIGTERM
-  start N    start server N again with its data
+  start N    restart server N with its data
   quit       stop all servers
 
 You can also signal the printed process ids: kill -STOP suspends a server, and kill
 -CONT resumes it.
 
-A majority of the servers must run: an ensemble of 3 can lose 1, and an ensemble of
-5 can lose 2. Observers serve clients but do not vote.
+A majority of the servers must be running: 3 servers tolerate 1 failure, and 5
+tolerate 2. Observers serve clients but do not vote.
 
-With --tls, all ports use TLS. All except those of --admin require client
-certificates, so with --admin every user of this machine reaches the data. The
-command creates the certificates; the client's is in DIR/client.
+With --tls, all ports use TLS. All except the AdminServer ports require client
+certificates, so with --admin any local user can access the data. The command
+creates the certificates; the client's is in DIR/client.
 
-DIR/N has the files of server N: zoo.cfg, data and zebu.log. If you run the command
-again with the same DIR, it uses the same data, the same number of servers and, if
-they are free, the same ports. The ports are consecutive. Without --base-port they
-start at 2181, or at the first of 2281, 2381, ... from which all ports are free. As
-for 'zebu server', the environment variable SERVER_JVMFLAGS sets Java system
-properties (-Dname=value) for all servers.
+DIR/N contains the files of server N: zoo.cfg, data and zebu.log. If you run the
+command again with the same DIR, it uses the same data, the same number of servers
+and, if they are free, the same ports. The ports are consecutive. Without
+--base-port they start at 2181, or at the first of 2281, 2381, ... from which all
+ports are free. As for 'zebu server', the environment variable SERVER_JVMFLAGS sets
+Java system properties (-Dname=value) for all servers.
 
 The client ports come first, then the quorum ports, the election ports and the etcd
-ports. So three servers from 2181 serve etcd's clients on 2190 to 2192. A standalone
-server has only two ports: 2181, and 2182 for etcd's clients.`
+ports. For example, three servers starting at 2181 serve etcd clients on 2190 to
+2192. A standalone server has only two ports: 2181, and 2182 for etcd clients.`
 
 func newEnsembleCommand() *cobra.Command {
 	var o localensemble.Options
 	cmd := &cobra.Command{
 		Use:   "ensemble",
-		Short: "Run a test ensemble on this machine",
+		Short: "Run a local test ensemble",
 		Long:  ensembleHelp,
 		Example: `  zebu ensemble
   zebu ensemble --tls

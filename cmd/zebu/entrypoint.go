@@ -12,7 +12,7 @@ import (
 func newEntrypointCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:                "entrypoint COMMAND...",
-		Short:              "Prepare a container of the image, and run a command in it",
+		Short:              "Initialise a zebu container and run a command",
 		Hidden:             true, // only the image uses it
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -21,15 +21,16 @@ func newEtcdCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "etcd [flags]",
 		Short: "Run a server with etcd's flags",
-		Long: `Run a server with the flags, ETCD_* variables or --config-file of etcd 3.6. A link to
-zebu with the name etcd does the same.
+		Long: `Run a server with the flags, ETCD_* variables or --config-file of etcd 3.6. A link
+to zebu named etcd does the same.
 
-The server keeps its files in DATA-DIR/zebu. If DATA-DIR has the data of a single etcd
-member, the first start imports it. etcd's files are never changed. There is no port
-for ZooKeeper clients unless --zookeeper-config sets one. The exit codes are those of
-'zebu server'.
+The server keeps its files in DATA-DIR/zebu. If DATA-DIR contains the data of a
+single etcd member, the first startup imports it. etcd's files are never changed.
+There is no port for ZooKeeper clients unless --zookeeper-config sets one. The exit
+codes are those of 'zebu server'.
 
-These flags have an effect. For etcd's other flags, a warning says why they have none.
+The following flags are supported. Other etcd flags are ignored, with a warning that
+explains why.
 
 ` + etcdflags.Help(),
 		Example: `  zebu etcd

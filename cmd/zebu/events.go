@@ -13,19 +13,20 @@ import (
 	"zebu/internal/incident"
 )
 
-const eventsHelp = `Print what has happened on all members, as one timeline with causes: expired
-sessions and leases, elections, lost links, slow requests and disks, stalls, limits
-that clients have reached, floods, changes of the members, starts and stops.
---summary joins the events of one incident into one line.
+const eventsHelp = `Print a merged timeline of events on all members, with their causes: expired
+sessions and leases, elections, lost connections, slow requests and disks, stalls,
+clients that hit limits, request floods, reconfigurations, startups and shutdowns.
+--summary prints one line per incident.
 
-The command asks a server on this machine at its local socket, and the others at their
-AdminServers or at the client URLs of 'zebu etcd'. It needs no quorum, and names the
-members that it could not ask. --dir reads the events in a data directory instead,
-such as that of a member that is down. See docs/incidents.md.
+The command queries a local server through its socket, and remote servers through
+their AdminServers or 'zebu etcd' client URLs. It works without a quorum, and lists
+the members that it could not query. --dir reads the events from a data directory
+instead, such as that of a member that is down. See docs/incidents.md.
 
 ` + serversHelp + `
 
-Exit codes: 0 at least one server has answered, 1 none has, 2 invalid command line.`
+Exit codes: 0 at least one server responded, 1 none responded, 2 invalid command
+line.`
 
 type eventsFlags struct {
 	servers         serverFlags
@@ -42,7 +43,7 @@ func newEventsCommand() *cobra.Command {
 	var f eventsFlags
 	cmd := &cobra.Command{
 		Use:   "events [SERVER...]",
-		Short: "Print why sessions expired, leaders changed and requests were slow",
+		Short: "Show a timeline of session expiries, elections and slow requests",
 		Long:  eventsHelp,
 		Example: `  zebu events --server zk1 --since 1d --summary
   zebu events --server zk1 --since 1h --search /app/locks
@@ -63,8 +64,9 @@ func newEventsCommand() *cobra.Command {
 		"print only the events of the session or etcd lease with this `ID`")
 	flags.IntVar(&f.limit, "limit", 50, "print only the latest `N` of each kind; 0 prints all")
 	flags.StringArrayVar(&f.dirs, "dir", nil, "read the data directory `DIR`; repeatable")
-	flags.BoolVar(&f.summary, "summary", false, "print one line for each incident")
-	flags.StringVar(&f.search, "search", "", "print only what mentions this `TEXT`, in any case")
+	flags.BoolVar(&f.summary, "summary", false, "print one line per incident")
+	flags.StringVar(&f.search, "search", "",
+		"print only events that contain `TEXT` (case-insensitive)")
 	f.times.add(cmd)
 	f.output.add(cmd, "text", "")
 	f.servers.add(cmd, 5*time.Second)

@@ -16,21 +16,23 @@ import (
 	"zebu/internal/sys/ui"
 )
 
-const fenceEtcdHelp = `Make a cluster refuse writes, for a move from etcd to zebu, or back. The clients keep
-running, and can still read and watch. See docs/replace-etcd.md.
+const fenceEtcdHelp = `Block writes to a cluster during a migration from etcd to zebu, or a
+rollback. Clients keep running, and can still read and watch. See
+docs/replace-etcd.md.
 
-With --data-dir, the members have imported a snapshot already, and zebu takes the later
-writes from etcd's log. Run it on one member, with all voters in --endpoints. It checks
-that member's log first, and returns when every voter has the fence. It can be repeated.
+With --data-dir, the members must already have imported a snapshot, and zebu replays
+later writes from etcd's log. Run it on one member, with all voters in --endpoints.
+It checks that member's log first, and returns when every voter is fenced. It is
+safe to rerun.
 
-With FILE, it saves a snapshot behind the fence, so writes pause during the import too.
+With FILE, it saves a snapshot after fencing, so writes pause during the import too.
 
-The fence is etcd's alarm CORRUPT. It also keeps leases from expiring, but lets changes
-of users and roles pass. The new cluster has the alarm too, so it refuses writes until
-you run 'etcdctl alarm disarm'.
+The fence is etcd's CORRUPT alarm. It also keeps leases from expiring, but does not
+block user and role changes. The new cluster inherits the alarm, so it rejects
+writes until you run 'etcdctl alarm disarm'.
 
-The command refuses if another alarm CORRUPT is raised. If it fails or is interrupted,
-it lifts its own fence.
+The command refuses to run if another CORRUPT alarm is active. If it fails or is
+interrupted, it lifts its own fence.
 
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 
@@ -75,7 +77,7 @@ func newFenceEtcdCommand() *cobra.Command {
 	var output outputFlag
 	cmd := &cobra.Command{
 		Use:   "fence-etcd [FILE]",
-		Short: "Make an etcd cluster refuse writes for a move",
+		Short: "Block writes to an etcd cluster for a migration",
 		Long:  fenceEtcdHelp,
 		Example: `  zebu fence-etcd --data-dir /var/lib/etcd --endpoints cp1:2379,cp2:2379,cp3:2379
   zebu fence-etcd etcd.db --endpoints 10.0.0.1:2379,10.0.0.2:2379`,
@@ -102,17 +104,19 @@ func newFenceEtcdCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&target.dataDir, "data-dir", "", "etcd's `DIR`, with an import in DIR/zebu")
+	flags.StringVar(&target.dataDir, "data-dir", "",
+		"etcd data `DIR`, with an imported snapshot in DIR/zebu")
 	flags.StringVar(&target.walDir, "wal-dir", "", "etcd's --wal-dir `DIR`, if it has one")
 	flags.StringVar(&f.Endpoints, "endpoints", "",
-		"`URLS` of members, with commas (default 127.0.0.1:2379) [ETCDCTL_ENDPOINTS]")
-	flags.StringVar(&f.User, "user", "", "`USER:PASSWORD` or @FILE of etcd's root [ETCDCTL_USER]")
+		"comma-separated member `URLS` (default 127.0.0.1:2379) [ETCDCTL_ENDPOINTS]")
+	flags.StringVar(&f.User, "user", "",
+		"`USER:PASSWORD` or @FILE for the etcd root user [ETCDCTL_USER]")
 	flags.StringVar(&f.CACert, "cacert", "", "`FILE` with the CA certificates [ETCDCTL_CACERT]")
 	flags.StringVar(&f.Cert, "cert", "", "`FILE` with the client certificate [ETCDCTL_CERT]")
 	flags.StringVar(&f.Key, "key", "", "`FILE` with its private key [ETCDCTL_KEY]")
 	flags.BoolVar(&f.SkipVerify, "insecure-skip-tls-verify", false,
 		"accept any certificate, as for --auto-tls [ETCDCTL_INSECURE_SKIP_TLS_VERIFY]")
-	flags.DurationVar(&f.Timeout, "timeout", 10*time.Second, "how long to wait for each answer")
+	flags.DurationVar(&f.Timeout, "timeout", 10*time.Second, "timeout per request")
 	markConnectionFlags(cmd, "endpoints", "user", "cacert", "cert", "key",
 		"insecure-skip-tls-verify", "timeout")
 	output.add(cmd, "text", "")

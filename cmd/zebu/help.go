@@ -112,8 +112,8 @@ func flagError(cmd *cobra.Command, err error) error {
 var otherPrograms = map[string]string{
 	"zebu snapshot save": "To back up a running ensemble, use 'zebu backup DIR'. " +
 		"'etcdctl snapshot save' works too, but saves only the etcd keys.",
-	"zebu snapshot restore": "Use 'zebu restore' for a backup, or 'zebu datadir from-etcd' for " +
-		"a file of 'etcdctl snapshot save'.",
+	"zebu snapshot restore": "Use 'zebu restore' for a backup, or 'zebu datadir from-etcd' for a " +
+		"file from 'etcdctl snapshot save'.",
 	"zebu snapshot status": "Use 'zebu snapshot stats', or 'zebu restore DIR --list' for backups.",
 	"zebu config validate": "Use 'zebu config check'.",
 	"zebu txnlog check":    "Use 'zebu txnlog verify'.",

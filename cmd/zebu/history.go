@@ -19,21 +19,21 @@ import (
 	"zebu/internal/sys/userinput"
 )
 
-const historyHelp = `Print every change of a znode or an etcd key: when it happened, what it was,
-and which session made it. That includes multis, the end of sessions and leases,
-expired containers and TTL nodes, etcd transactions and deleted ranges. A PATH that
-ends with * stands for all paths and keys that begin with the text before that.
+const historyHelp = `Print every change to a znode or an etcd key, with its time, operation and
+session. This includes multis, closed or expired sessions, revoked or expired
+leases, expired containers and TTL nodes, etcd transactions and deleted ranges. A
+PATH that ends with * matches all paths and keys with that prefix.
 
-DIR is a data directory or a directory of backups. The default is the data directory
-of --config, of this machine's server, or ./zebu-data. The command changes no file,
-so the server may be running.
+DIR is a data directory or a backup directory. The default is the data directory of
+--config, of the local server, or ./zebu-data. The command is read-only, so the
+server may be running.
 
-Transaction logs do not record addresses and users. The command takes those of sessions
-from the events in DIR. It also asks the members, if one runs in DIR or --server names
-one. Audit logs have the clients of etcd too: give those of all members with --audit.
-See docs/history.md.
+Transaction logs do not record client addresses or users. The command looks them up
+per session in the events in DIR. It also queries the members, if a server is
+running on DIR or --server is set. Audit logs identify etcd clients too: pass every
+member's log with --audit. See docs/history.md.
 
-Exit codes: 0 success, 1 error or a damaged log, 2 invalid command line.`
+Exit codes: 0 success, 1 error or a corrupt log, 2 invalid command line.`
 
 // historyFlags are the flags of 'zebu history'.
 type historyFlags struct {
@@ -48,7 +48,7 @@ func newHistoryCommand() *cobra.Command {
 	var f historyFlags
 	cmd := &cobra.Command{
 		Use:   "history PATH [DIR]",
-		Short: "Print who has changed a znode or an etcd key, and when",
+		Short: "Show who changed a znode or an etcd key, and when",
 		Long:  historyHelp,
 		Example: `  zebu history /app/config
   zebu history /app/queues /backup/zebu --recursive --since 2h
@@ -70,7 +70,7 @@ func newHistoryCommand() *cobra.Command {
 	flags.BoolVarP(&f.job.Only.Below, "recursive", "r", false,
 		"also print the changes below PATH")
 	flags.StringArrayVar(&f.job.AuditFiles, "audit", nil,
-		"take clients from this audit `FILE` or log of a server; repeatable")
+		"identify clients from this audit `FILE` or server log; repeatable")
 	addLogDirFlag(cmd, &f.job.LogDir)
 	f.format.add(cmd)
 	f.times.add(cmd)

@@ -12,7 +12,7 @@ import (
 func newJavaClassCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:                "java-class ARGUMENT...",
-		Short:              "Print the class that Java would run, and its arguments, each with a NUL",
+		Short:              "Print the class that Java would run and its arguments, NUL-terminated",
 		Hidden:             true, // only dist/java uses it, to look into an @FILE
 		Args:               cobra.ArbitraryArgs,
 		DisableFlagParsing: true,

@@ -19,7 +19,7 @@ func newLabCommand() *cobra.Command {
 		Short: "Compare ZAB, Raft, Paxos and PBFT in a simulation",
 		Long: `Run ZAB (zebu's own election and broadcast) and Raft (go.etcd.io/raft/v3) with the
 same simulated network, disk and clock, the same clients and the same faults, and
-compare them. Multi-Paxos and PBFT, written for teaching, can run beside them.`,
+compare them. Multi-Paxos and PBFT, written for teaching, can run alongside them.`,
 	}
 	cmd.AddCommand(newLabRunCommand(), newLabListCommand(), newLabServeCommand())
 	return cmd
@@ -50,10 +50,10 @@ func newLabRunCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [SCENARIO...]",
 		Short: "Run scenarios and compare the protocols",
-		Long: `Run the given scenarios, or all of them, under each protocol and once for every
-seed. 'zebu lab list' shows the scenarios. A scenario may also be the path of a
-file. For each measure, print the median of all seeds and, in brackets, the 99th
-percentile. The same seed always gives the same output.
+		Long: `Run the given scenarios, or all of them, under each protocol and once per seed.
+'zebu lab list' shows the scenarios. A scenario may also be the path of a file. For
+each metric, print the median of all seeds and, in brackets, the 99th percentile.
+The same seed always gives the same output.
 
 Protocols all use the scenario's timeouts. The systems zookeeper, zebu and etcd
 use their own failure detection and default settings.
@@ -62,8 +62,8 @@ A run is unfinished if it ends during an outage, or if requests got no response.
 The tables count such runs, and mark a value that is only a lower bound with ≥.
 
 Without arguments, the scenarios with Byzantine servers run only if --protocols
-has pbft. If there are more of them than a protocol tolerates, violations are
-counted, but are no error.`,
+includes pbft. If there are more of them than a protocol tolerates, violations are
+counted, but do not fail the run.`,
 		Example: `  zebu lab run leader-crash
   zebu lab run leader-crash --protocols zookeeper,zebu,etcd
   zebu lab run reads-local reads-quorum --seeds 100

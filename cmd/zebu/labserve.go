@@ -11,12 +11,12 @@ func newLabServeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Serve a web page that runs the protocols step by step",
-		Long: `Serve a web page that runs ZAB, Raft, Paxos and PBFT in a simulation. Take its
-tour, or crash servers, cut links, make servers Byzantine, and write and read as
-a client. Diagrams and sentences show what happens. The page's address replays
-the run. Ctrl-C stops the command.
+		Long: `Serve a web page that runs ZAB, Raft, Paxos and PBFT in a simulation. Take its tour,
+or crash servers, cut links, make servers Byzantine, and write and read as a client.
+Annotated diagrams show what happens. The page's URL replays the run. Ctrl-C stops
+the command.
 
-Anyone who can reach the address can use the page, which takes memory. So listen
+Anyone who can reach the address can use the page, which consumes memory, so listen
 only on the loopback interface.`,
 		Example: `  zebu lab serve
   zebu lab serve --listen 127.0.0.1:8090`,

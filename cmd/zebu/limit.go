@@ -12,18 +12,20 @@ import (
 	"zebu/internal/sys/ui"
 )
 
-const ordersHelp = `On a member's machine, root and the server's user need no password. Anybody else needs
-an AdminServer, and super or an identity that the ACL of / names. With
-zebu.admin.superOnly, that ACL does not count.
+const ordersHelp = `On a member's host, root and the server's user need no password. Other callers
+must connect to an AdminServer as super, or as an identity listed in the ACL of /.
+With zebu.admin.superOnly, that ACL is ignored.
 
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 
-const setLimitHelp = `Slow down an address or an identity, as 'zebu top' shows it, on all members and in both
-APIs. Each server counts for itself. Requests above the rate wait, and are refused if
-they would wait for more than a second. The client keeps its session.
+const setLimitHelp = `Rate-limit an address or an identity, as shown by 'zebu top', on all members
+and in both APIs. Each server enforces the rate independently. Excess requests are
+delayed, or rejected if they would wait for more than a second. The client keeps its
+session.
 
-The limit lasts through elections and restarts, and ends by itself. It replaces an
-earlier one of the same client. The command names the members that do not obey it.
+The limit survives elections and restarts, and expires automatically. It replaces
+any earlier limit for the same client. The command lists the members that do not
+enforce it.
 
 ` + ordersHelp
 
@@ -50,23 +52,24 @@ func (f *orderFlags) command(cmd *cobra.Command) (*stopclient.Command, error) {
 func newLimitCommand() *cobra.Command {
 	set := &cobra.Command{
 		Use:   "set",
-		Short: "Limit an address or an identity for a time",
+		Short: "Set a temporary rate limit for an address or an identity",
 		Long:  setLimitHelp,
 		Example: `  zebu limit set --address 10.0.0.7 --requests 100 --for 30m
   zebu limit set --identity billing --bytes 1MiB --for 2h`,
 	}
 	set.Flags().String("requests", "", "`NUMBER` of requests per second")
-	set.Flags().String("bytes", "", "`SIZE` of the requests and replies per second")
+	set.Flags().String("bytes", "", "total `SIZE` of requests and responses per second")
 	set.Flags().String("for", "", "`DURATION` of the limit, from 1s to 30d (required)")
 	addLimitAction(set, orders.SetLimit, (*stopclient.Command).SetLimit)
 	lift := &cobra.Command{
-		Use:     "lift",
-		Short:   "End a limit early",
-		Long:    "End a limit of 'zebu limit set' early.\n\n" + ordersHelp,
+		Use:   "lift",
+		Short: "Lift a rate limit before it expires",
+		Long: "Lift a rate limit created with 'zebu limit set' before it " +
+			"expires.\n\n" + ordersHelp,
 		Example: "  zebu limit lift --address 10.0.0.7",
 	}
 	addLimitAction(lift, orders.LiftLimit, (*stopclient.Command).LiftLimit)
-	cmd := &cobra.Command{Use: "limit", Short: "Slow down a client for a time"}
+	cmd := &cobra.Command{Use: "limit", Short: "Manage temporary client rate limits"}
 	cmd.AddCommand(set, newListLimitsCommand(), lift)
 	return cmd
 }
@@ -78,7 +81,7 @@ func addLimitAction(
 ) {
 	var flags orderFlags
 	cmd.Flags().String("address", "", "`IP` address of the client")
-	cmd.Flags().String("identity", "", "`NAME` of a user, or the subject of a certificate")
+	cmd.Flags().String("identity", "", "user `NAME` or certificate subject")
 	flags.add(cmd)
 	cmd.Args = arguments(0, 0, "only flags, such as --address")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -101,9 +104,10 @@ func addLimitAction(
 func newListLimitsCommand() *cobra.Command {
 	var flags orderFlags
 	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List the limits",
-		Long:    "List the limits of 'zebu limit set'. Those of zoo.cfg apply too.\n\n" + ordersHelp,
+		Use:   "list",
+		Short: "List the active rate limits",
+		Long: "List the rate limits created with 'zebu limit set'. Limits in zoo.cfg also " +
+			"apply.\n\n" + ordersHelp,
 		Example: "  zebu limit list",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

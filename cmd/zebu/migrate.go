@@ -15,21 +15,21 @@ import (
 	"zebu/internal/sys/interrupt"
 )
 
-const migrateHelp = `Replace the running ZooKeeper server of this machine with zebu.
-Run it as root, on one machine at a time, and on the leader last.
+const migrateHelp = `Replace the ZooKeeper server running on this host with zebu. Run it as root, on
+one host at a time, and on the leader last.
 
-The command reads the configuration, the -D options, the user and the unit of systemd
-from the running process. It prints a plan and asks before it changes anything. It
-refuses if the ensemble cannot spare this server, if another machine holds its lock
-in the ensemble, or if a setting would be lost.
+The command reads the configuration, the -D options, the user and the systemd unit
+from the running process. It prints a plan and asks for confirmation. It refuses to
+proceed if stopping this server would cause quorum loss, if another host holds the
+migration lock, or if a setting would be lost.
 
 Then it stops ZooKeeper, copies the data, starts zebu in ZooKeeper's unit, and waits
-until it serves and is in sync. If this fails, ZooKeeper runs again. If the command is
-killed, run it again. The unit keeps its name, order and sandbox, and gets the alias
-zebu.service. Without systemd, the command only prints the steps.
+until it is serving and in sync. If this fails, it rolls back to ZooKeeper. If the
+command is killed, run it again. The unit keeps its name, ordering and sandbox, and
+gets the alias zebu.service. Without systemd, the command only prints the steps.
 
---config selects one of several servers on this machine. --server names members whose
-client ports the command does not find. See docs/replace-zookeeper.md.
+--config selects one of several servers on this host. --server lists members whose
+client ports the command cannot discover. See docs/replace-zookeeper.md.
 
 Exit codes: 0 done, or ready with --dry-run; 1 not done; 2 invalid command line.`
 
@@ -40,7 +40,7 @@ func newMigrateCommand() *cobra.Command {
 	var agreed bool
 	cmd := &cobra.Command{
 		Use:   "migrate",
-		Short: "Replace the ZooKeeper server of this machine",
+		Short: "Replace this host's ZooKeeper server with zebu",
 		Long:  migrateHelp,
 		Example: `  sudo zebu migrate --dry-run
   sudo zebu migrate
@@ -65,12 +65,12 @@ func newMigrateCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&o.Undo, "undo", false, "go back to ZooKeeper, with the current data")
+	flags.BoolVar(&o.Undo, "undo", false, "roll back to ZooKeeper, keeping the current data")
 	flags.BoolVarP(&o.DryRun, "dry-run", "n", false, "print the plan, but change nothing")
-	flags.BoolVarP(&agreed, "yes", "y", false, "do not ask")
+	flags.BoolVarP(&agreed, "yes", "y", false, "do not ask for confirmation")
 	flags.StringVar(&o.CopyTo, "copy-to", "/var/backups", "keep the copy of the data in `DIR`")
 	flags.DurationVar(&o.Wait, "wait", migrate.DefaultWait,
-		"how long a server may take to be in sync")
+		"how long to wait for the server to sync")
 	flags.IntVar(&o.MaxNodes, "max-nodes", 100_000,
 		"examine at most this many nodes; 0 skips the tree")
 	output.add(cmd, "text", perLine)
@@ -92,7 +92,7 @@ func checkMigrateFlags(o *migrate.Options, define []string) error {
 	case len(define) > 0:
 		return errors.New("-D has no effect: zebu gets the options of the running ZooKeeper")
 	case o.Wait <= 0 || o.Servers.Timeout <= 0:
-		return errors.New("--wait and --timeout: expected times above 0")
+		return errors.New("--wait and --timeout: expected positive durations")
 	case o.MaxNodes < 0:
 		return fmt.Errorf("--max-nodes %d: expected 0 or more", o.MaxNodes)
 	case o.CopyTo == "":
@@ -120,5 +120,5 @@ func confirm(ctx context.Context, cmd *cobra.Command, question string) error {
 		}
 	case <-ctx.Done():
 	}
-	return errors.New("nothing was changed. To agree, answer y or use --yes")
+	return errors.New("nothing was changed. To confirm, answer y or use --yes")
 }

@@ -10,16 +10,17 @@ import (
 	"zebu/internal/sys/userinput"
 )
 
-const moveLeaderHelp = `Make another voter the leader. Writes wait for some milliseconds.
+const moveLeaderHelp = `Transfer leadership to another voter. Writes pause for a few milliseconds.
 
-The command finds the leader and uses its AdminServer, or on the leader's machine its
-local socket. For an argument, the default port is 8080.
+The command finds the leader and uses its AdminServer, or its local socket when run
+on the leader's host. A server argument defaults to port 8080.
 
-Without --to, the leader chooses a follower that has all its transactions. A leader
-that is stopped with SIGTERM does that by itself.
+Without --to, the leader chooses a fully caught-up follower. A leader that is
+stopped with SIGTERM does this automatically.
 
-From another machine, the command needs an identity that the ACL of / names, or super,
-unless a client could move the leader too: with reconfig or with the etcd API.
+From another host, authenticate as super or as an identity listed in the ACL of /.
+This is not required if a client could already move the leader with reconfig or with
+the etcd API.
 
 ` + serversHelp + `
 
@@ -32,7 +33,7 @@ func newMoveLeaderCommand() *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:   "move-leader [SERVER...]",
-		Short: "Make another server the leader",
+		Short: "Transfer leadership to another server",
 		Long:  moveLeaderHelp,
 		Example: `  zebu move-leader
   zebu move-leader --server zk1 --to 2 --auth @/etc/zebu/admin.auth`,
@@ -40,7 +41,8 @@ func newMoveLeaderCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			for _, arg := range args {
 				if id, err := strconv.Atoi(arg); err == nil {
-					return usage(cmd, fmt.Errorf("%d is no address; did you mean --to %d?", id, id))
+					return usage(cmd, fmt.Errorf("%d is not an address; did you mean --to %d?",
+						id, id))
 				}
 			}
 			if o.Target, err = servers.adminTarget(cmd, args); err != nil {
@@ -56,7 +58,7 @@ func newMoveLeaderCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&to, "to", "", "`ID` of the next leader (default: the leader chooses)")
 	cmd.Flags().StringVar(&o.CommandURL, "command-url", "",
-		"`PATH` of the AdminServer's commands (default: as each server says)")
+		"URL `PATH` of AdminServer commands (default: as reported by each server)")
 	output.add(cmd, "text", "")
 	servers.add(cmd, adminTimeout)
 	return cmd

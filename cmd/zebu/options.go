@@ -23,7 +23,7 @@ type configFlags struct {
 func (f *configFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&f.file, "config", "c", "", "configuration file (zoo.cfg)")
 	cmd.Flags().StringArrayVarP(&f.define, "define", "D", nil,
-		"Java system property of ZooKeeper, such as -Dzookeeper.snapCount=10000; repeatable")
+		"ZooKeeper system property, such as -Dzookeeper.snapCount=10000; repeatable")
 }
 
 // sources returns the sources of the configuration: the flags and the environment.

@@ -11,24 +11,25 @@ import (
 	"zebu/internal/data/survivor"
 )
 
-const recoverHelp = `Go on with the data of one stopped server, when an ensemble cannot
-elect a leader or a server does not start. 'zebu status' names the server.
+const recoverHelp = `Recover with the data of one stopped server, when an ensemble cannot elect a
+leader or a server does not start. 'zebu status' shows which server to use.
 
-With --accept-loss, the server keeps its membership, and leads when it has a quorum.
-Damage is cut off. Members that are empty, damaged or older follow it by themselves.
-This also works for a standalone server, and on all members at once.
+With --accept-loss, the server keeps its membership, and becomes leader once it has
+a quorum. Corrupt data is truncated. Empty, corrupt or outdated members resync from
+it automatically. This also works on a standalone server, and on all members
+simultaneously.
 
 Without --accept-loss, the server becomes the only member of a new ensemble, and the
-command changes zoo.cfg. Use that if the other machines are gone for good. They come
-back with 'zebu rejoin'.
+command rewrites zoo.cfg. Use this if the other hosts are permanently lost. Add
+members back with 'zebu rejoin'.
 
-Writes that the server lacks are lost, for both APIs. All sessions and leases end. The
-epoch jumps by 1000, and the etcd revision by 1000000000. Older revisions count as
-compacted.
+Writes missing from this server are lost, for both APIs. All sessions and leases are
+terminated. The epoch jumps by 1000, and the etcd revision by 1000000000. Older
+revisions are treated as compacted.
 
-The command keeps the old files. It refuses while the server runs, a quorum works, or
-a running member has more data. If it is interrupted, run it again. docs/recovery.md
-has the steps.
+The command retains the old files. It refuses to run if the server is running, a
+quorum is available, or a running member has more data. If it is interrupted, run it
+again. See docs/recovery.md.
 
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`
 
@@ -39,7 +40,7 @@ func newRecoverCommand() *cobra.Command {
 	var o survivor.Options
 	cmd := &cobra.Command{
 		Use:   "recover [ZOO.CFG | PORT DATADIR]",
-		Short: "Go on with the data of one server after a loss",
+		Short: "Recover from quorum loss or data corruption",
 		Long:  recoverHelp,
 		Example: `  zebu recover --accept-loss --config /etc/zookeeper/conf/zoo.cfg --dry-run
   zebu recover --accept-loss --config /etc/zookeeper/conf/zoo.cfg
@@ -71,11 +72,11 @@ func newRecoverCommand() *cobra.Command {
 	}
 	config.add(cmd)
 	cmd.Flags().StringVar(&dataDir, "data-dir", "",
-		"the --data-dir of a member that 'zebu etcd' runs")
+		"the --data-dir of a 'zebu etcd' member")
 	cmd.Flags().BoolVar(&o.AcceptLoss, "accept-loss", false,
-		"keep the membership, and go on with what this server has, even if it is damaged")
+		"accept data loss: keep the membership and use this server's data, even if corrupt")
 	cmd.Flags().BoolVar(&o.AcceptAuthLoss, "accept-auth-loss", false,
-		"also accept that etcd's users and roles are lost, or its authentication is off")
+		"also accept losing etcd users and roles, or etcd authentication being disabled")
 	cmd.Flags().BoolVarP(&o.DryRun, "dry-run", "n", false, "check and report, but change nothing")
 	output.add(cmd, "text", "")
 	return cmd

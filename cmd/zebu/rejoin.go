@@ -12,20 +12,20 @@ import (
 	"zebu/proto"
 )
 
-const rejoinHelp = `Empty a stopped member, so that it gets the state of the others at its next start.
-Use it if the member is damaged, has another history, or was removed, for example by
-'zebu recover'. The command keeps the old files. It changes nothing unless a quorum
-serves without this member. If it is interrupted, run it again.
+const rejoinHelp = `Wipe a stopped member, so that it resyncs from the ensemble at its next startup.
+Use this if the member is corrupt, has diverged, or was removed, for example by
+'zebu recover'. The command retains the old files. It changes nothing unless a
+quorum is available without this member. If it is interrupted, run it again.
 
-If the ensemble lacks the member, the command adds it again. That needs
-reconfigEnabled=true and --auth of an administrator, or with --data-dir what
-'etcdctl member add' needs. Otherwise it prints that step. To add a second voter, it
-runs the server for a moment; start it at once afterwards. A running server that
-follows a leader but is no member is only added.
+If the member was removed, the command adds it back. This requires
+reconfigEnabled=true and administrator credentials in --auth or, with --data-dir,
+the same access as 'etcdctl member add'. Otherwise it prints the step for you to
+run. To add a second voter, it runs the server briefly; start the server immediately
+afterwards. A running non-member that follows a leader is added without being wiped.
 
-The command asks the servers in this member's configuration. If that is of another
-ensemble, name a member of the right one with --server. ZEBU_SERVER has no effect.
-docs/recovery.md has the steps.
+The command queries the servers in this member's configuration. If that belongs to
+another ensemble, specify a member of the right one with --server. ZEBU_SERVER has
+no effect. See docs/recovery.md.
 
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`
 
@@ -42,7 +42,7 @@ func newRejoinCommand() *cobra.Command {
 	var f rejoinFlags
 	cmd := &cobra.Command{
 		Use:   "rejoin [ZOO.CFG]",
-		Short: "Empty a member, and let it join the others again",
+		Short: "Wipe a member and resync it from the ensemble",
 		Long:  rejoinHelp,
 		Example: `  zebu rejoin --config /etc/zebu/zoo.cfg --dry-run
   zebu rejoin --config /etc/zebu/zoo.cfg --auth @super.auth
@@ -63,8 +63,8 @@ func newRejoinCommand() *cobra.Command {
 	f.servers.add(cmd, adminTimeout)
 	flags := cmd.Flags()
 	flags.Lookup("server").Usage = "`HOST[:PORT]` of a member of the ensemble to join"
-	flags.StringVar(&f.dataDir, "data-dir", "", "the --data-dir of a member that 'zebu etcd' runs")
-	flags.Int64Var(&f.id, "id", 0, "the number `N` of this server, if the file myid is lost")
+	flags.StringVar(&f.dataDir, "data-dir", "", "the --data-dir of a 'zebu etcd' member")
+	flags.Int64Var(&f.id, "id", 0, "server id `N`, if the myid file is lost")
 	flags.StringSliceVar(&f.PeerURLs, "peer-urls", nil,
 		"the peer `URLS` of this member, if --data-dir no longer has them")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "check and report, but change nothing")
@@ -88,7 +88,7 @@ func (f *rejoinFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	case f.id < 0:
 		err = fmt.Errorf("--id %d: expected 0 or more", f.id)
 	case o.Timeout <= 0:
-		err = fmt.Errorf("--timeout %v: expected a time above 0", o.Timeout)
+		err = fmt.Errorf("--timeout %v: expected a positive duration", o.Timeout)
 	}
 	if err != nil {
 		return usage(cmd, err)

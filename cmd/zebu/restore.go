@@ -16,28 +16,28 @@ import (
 	"zebu/proto"
 )
 
-const restoreHelp = `Create the data directory of a new server from the backups in DIR. It gets the last
-state, or that of --time or --zxid. The directory is the dataDir of --config, or else
-./zebu-data. If a server has used it, stop that server and add --replace, which keeps
-the old files. The command checks the backup before it writes anything, and without
---path it never changes a running ensemble.
+const restoreHelp = `Create the data directory of a new server from the backups in DIR. The latest
+state is restored, unless --time or --zxid selects another. The directory is the
+dataDir of --config, or else ./zebu-data. If a server has used it, stop that server
+and add --replace, which retains the old files. The command checks the backup before
+it writes anything, and without --path it never changes a running ensemble.
 
-Clients hang if zxids or etcd revisions go back. So the new ensemble starts above all
-that clients may have seen. Say what that is in one of three ways:
+Clients hang if zxids or etcd revisions go backwards, so the new ensemble must start
+above any value that clients may have seen. Specify that bound in one of three ways:
 
-  --old SERVER                       ask the old ensemble, and report the differences
-  --seen-epoch N --seen-revision N   give upper limits
+  --old SERVER                       query the old ensemble, and report the differences
+  --seen-epoch N --seen-revision N   set explicit upper bounds
   --new-clients                      no client of the old ensemble will connect
 
-For an ensemble, run the command for every member before you start one. It prints the
-flags that give the other members the same state.
+For an ensemble, run the command for every member before you start any. It prints
+the flags that restore the same state on the other members.
 
-With --path, bring back one subtree or etcd prefix into a running ensemble
-instead. DIR can then also be the data directory of a server, which may be running.
-The command creates what is missing, with its ACLs. It lists the nodes that differ,
-and changes or deletes none unless you add --overwrite or --delete. It omits
-ephemeral nodes and keys with a lease. If it was interrupted, run it again. For etcd
-keys, name the servers with --to etcd://SERVERS. See docs/restore.md.
+With --path, restore one subtree or etcd prefix into a running ensemble instead. DIR
+can then also be the data directory of a server, which may be running. The command
+creates missing nodes with their ACLs. It lists the nodes that differ, but does not
+change or delete them unless you add --overwrite or --delete. It omits ephemeral
+nodes and keys with a lease. If it was interrupted, run it again. For etcd keys,
+specify the servers with --to etcd://SERVERS. See docs/restore.md.
 
 DIR can also be s3://BUCKET/PREFIX, as in 'zebu backup --upload'.
 ` + storeHelp + `
@@ -45,7 +45,7 @@ DIR can also be s3://BUCKET/PREFIX, as in 'zebu backup --upload'.
 ` + serversHelp + `
 
 Exit codes: 0 success, 1 error, 2 invalid command line or configuration. With --path
-also 3 the state does not have the path, 6 no server can be reached, 130 interrupted.`
+also 3 path not found in that state, 6 no server can be reached, 130 interrupted.`
 
 // restoreFlags are the flags of 'zebu restore'.
 type restoreFlags struct {
@@ -125,10 +125,10 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags.BoolVarP(&f.job.DryRun, "dry-run", "n", false,
 		"check the backup and report, but create nothing")
 	flags.BoolVar(&f.job.Replace, "replace", false,
-		"replace the data of a stopped server, and keep its old files")
+		"replace the data of a stopped server, and retain its old files")
 	flags.StringVar(&f.zxid, "zxid", "", "restore the state after the transaction with this `ZXID`")
 	flags.StringVar(&f.time, "time", "",
-		"restore the state at this `TIME`: 2026-03-01T14:30:00Z, or 90m for that long ago")
+		"restore the state at this `TIME`: 2026-03-01T14:30:00Z, or an age such as 90m")
 	flags.StringSliceVar(&f.old, "old", nil,
 		"`SERVER` of the old ensemble; the default port is 8080")
 	flags.Int64Var((*int64)(&f.job.Seen.Epoch), "seen-epoch", 0,
@@ -138,15 +138,15 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.job.NewClients, "new-clients", false,
 		"no client of the old ensemble will connect")
 	flags.BoolVar(&f.job.EndSessions, "end-sessions", false,
-		"end all sessions and leases, so that clients take their locks again")
+		"terminate all sessions and leases, so that clients reacquire their locks")
 	flags.UintVar(&f.job.Limit, "limit", 10,
-		"print up to `N` names for each kind of difference; 0 for all")
+		"print up to `N` names per kind of difference; 0 for all")
 	flags.BoolVar(&f.job.Verify, "verify", false,
-		"restore into a temporary directory, read that, and remove it")
+		"test the restore in a temporary directory, then remove it")
 	flags.StringVar(&f.dataDir, "data-dir", "",
-		"instead of --config: the new data `DIR` of a member that 'zebu etcd' runs")
+		"instead of --config: the new data `DIR` of a 'zebu etcd' member")
 	flags.StringVar(&f.store.IdentityFile, "identity", "",
-		"`FILE` with the private keys of age for an encrypted upload")
+		"age private key `FILE` for an encrypted backup")
 	addStoreFlags(cmd, &f.store)
 	f.servers.add(cmd, adminTimeout)
 	f.subtree.add(cmd)

@@ -42,16 +42,16 @@ var (
 func (f *pathFlags) add(cmd *cobra.Command) {
 	flags, o := cmd.Flags(), &f.job.Options
 	flags.StringVar(&f.path, "path", "",
-		"restore only this znode or etcd key and what is below it, into a running ensemble")
+		"restore only this znode or etcd key and its descendants, into a running ensemble")
 	flags.StringVar(&f.to, "to", "",
 		"with --path, instead of --server: `SERVERS` as in zebu copy, with etcd:// for keys")
 	flags.StringVar(&f.as, "as", "", "with --path: restore to this `PATH` instead")
 	flags.StringVar(&f.deletedUntil, "deleted-until", "",
 		"with --path: restore only what one client deleted after --zxid, up to this `ZXID`")
 	flags.BoolVar(&f.restore.Overwrite, "overwrite", false,
-		"with --path: give existing nodes their earlier data and ACLs")
+		"with --path: overwrite the data and ACLs of existing nodes")
 	flags.BoolVar(&o.Delete, "delete", false,
-		"with --path: delete nodes that the earlier state does not have")
+		"with --path: delete nodes that are not in the restored state")
 	flags.BoolVar(&o.Ephemerals, "ephemerals", false,
 		"with --path: also restore ephemeral nodes and keys with a lease, as persistent ones")
 	addLogDirFlag(cmd, &f.restore.LogDir)
@@ -67,7 +67,7 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 	p := &f.subtree
 	job := &p.job
 	if p.to == "" && !namesServer(cmd) && f.servers.config.file+connect.LocalFile() == "" {
-		return usage(cmd, errors.New("the restore of a subtree needs --path and --to or --server"))
+		return usage(cmd, errors.New("restoring a subtree needs --path and --to or --server"))
 	}
 	f.servers.options.OnlyCredentials = p.to != "" && p.to != "/"
 	f.servers.noFallback = true
@@ -100,7 +100,7 @@ func (f *restoreFlags) parsePath(args []string, given func(flag string) bool) (e
 	toEtcd := strings.HasPrefix(p.to, "etcd") && strings.Contains(p.to, "://")
 	switch {
 	case p.path == "":
-		return errors.New("the restore of a subtree needs --path and --to or --server")
+		return errors.New("restoring a subtree needs --path and --to or --server")
 	case given("to") && given("server"):
 		return errors.New("--to and --server cannot be combined")
 	case given("to") && p.to == "":

@@ -35,7 +35,7 @@ API.`,
 	addGroup(root, "Work with a running ensemble", newCLICommand(), newStatusCommand(),
 		newTopCommand(), newEventsCommand(), newDoctorCommand(), newLimitCommand(),
 		newEndSessionCommand(), newMoveLeaderCommand())
-	addGroup(root, "Save, restore and move data", newBackupCommand(), newRestoreCommand(),
+	addGroup(root, "Back up, restore and migrate data", newBackupCommand(), newRestoreCommand(),
 		newRecoverCommand(), newRejoinCommand(), newCopyCommand())
 	addGroup(root, "Work with a server's files", newHistoryCommand(), newTxnlogCommand(),
 		newSnapshotCommand(), newDatadirCommand())

@@ -17,16 +17,16 @@ func newServerCommand() *cobra.Command {
 receives SIGTERM or SIGINT.
 
 Without a file the server keeps its data in ./zebu-data, and listens on three ports
-of 127.0.0.1: 2181 for ZooKeeper's clients, 2379 for etcd's clients, and 8080 for
-the AdminServer and the console. 'zebu config default' prints this configuration.
-PORT and DATADIR are the arguments of ZooKeeper's ZooKeeperServerMain.
+of 127.0.0.1: 2181 for ZooKeeper clients, 2379 for etcd clients, and 8080 for the
+AdminServer and the console. 'zebu config default' prints this configuration. PORT
+and DATADIR are the arguments of ZooKeeper's ZooKeeperServerMain.
 
 The server reads all settings and Java system properties of ZooKeeper 3.9. It logs a
 warning for each one that has no effect. Set properties with -Dname=value, with the
 environment variables SERVER_JVMFLAGS and JVMFLAGS, or in the file, without the
 prefix "zookeeper.". As in ZooKeeper, the file takes precedence. Settings in
-_JAVA_OPTIONS, JAVA_TOOL_OPTIONS and JDK_JAVA_OPTIONS get a warning; they have an
-effect only if zkServer.sh or zebu's script java has started the server.
+_JAVA_OPTIONS, JAVA_TOOL_OPTIONS and JDK_JAVA_OPTIONS cause a warning; they take
+effect only if zkServer.sh or zebu's java wrapper started the server.
 
 Exit codes:
 
@@ -34,7 +34,7 @@ Exit codes:
    1  unexpected error
    2  invalid command line or configuration
    3  the data directory cannot be used
-  10  the transaction log or the etcd keys are damaged or cannot be written
+  10  the transaction log or the etcd keys are corrupt or cannot be written
   14  a port cannot be opened: client, etcd, election or discovery port`,
 		Example: `  zebu server
   zebu server /etc/zookeeper/zoo.cfg
@@ -54,6 +54,6 @@ Exit codes:
 	config.add(cmd)
 	cmd.Flags().StringVar(&logs.Format, "log-format", "console", "log format: console or json")
 	cmd.Flags().StringVar(&logs.Level, "log-level", "info",
-		"minimum log level: debug, info, warn or error; SIGUSR1 turns debug on and off")
+		"minimum log level: debug, info, warn or error; SIGUSR1 toggles debug")
 	return cmd
 }

@@ -13,9 +13,9 @@ import (
 )
 
 // serversHelp is a paragraph in the help of each command that has serverFlags.
-const serversHelp = `One server is enough: the command finds the other members and their ports. Name it
-by its client port, HOST[:PORT], or by the URL of its AdminServer or etcd API. Without
---server, the command uses ZEBU_SERVER, or this machine's zoo.cfg with its
+const serversHelp = `One server is enough: the command discovers the other members and their ports.
+Specify it by its client port, HOST[:PORT], or by the URL of its AdminServer or etcd
+API. Without --server, the command uses ZEBU_SERVER, or the local zoo.cfg with its
 certificates, or 127.0.0.1:2181. See docs/cli.md#servers-and-credentials.`
 
 // adminTimeout is the default of --timeout for commands that do more than report.
@@ -33,9 +33,10 @@ type serverFlags struct {
 func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
 	flags, o := cmd.Flags(), &f.options
 	flags.StringArrayVar(&o.Servers, "server", nil,
-		"`HOST[:PORT]` of a member, or several with commas [ZEBU_SERVER]")
-	flags.BoolVar(&o.Only, "only", false, "use only the named servers, not the other members")
-	flags.DurationVar(&o.Timeout, "timeout", timeout, "how long to wait for each answer")
+		"`HOST[:PORT]` of a member, or a comma-separated list [ZEBU_SERVER]")
+	flags.BoolVar(&o.Only, "only", false,
+		"use only the specified servers; do not discover other members")
+	flags.DurationVar(&o.Timeout, "timeout", timeout, "timeout per request")
 	flags.StringArrayVar(&o.Auth, "auth", nil,
 		"an `IDENTITY`: digest:USER:PASSWORD or @FILE; repeatable [ZEBU_AUTH]")
 	flags.StringVar(&o.EtcdUser, "etcd-user", "",
@@ -47,7 +48,7 @@ func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
 	flags.StringVar(&o.TLS.Key, "key", "",
 		"`FILE` with the private key, if --cert does not contain it [ZEBU_KEY]")
 	flags.StringVar(&o.Properties, "client-configuration", "",
-		"`FILE` with properties of ZooKeeper's client for TLS")
+		"`FILE` with ZooKeeper client TLS properties")
 	f.config.add(cmd)
 	markConnectionFlags(cmd, "server", "only", "timeout", "auth", "etcd-user", "cacert", "cert",
 		"key", "client-configuration", "config", "define")
@@ -57,7 +58,7 @@ func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
 func (f *serverFlags) target(cmd *cobra.Command, args []string) (*connect.Target, error) {
 	o := f.options
 	if o.Timeout <= 0 {
-		return nil, usage(cmd, fmt.Errorf("--timeout %v: expected a time above 0", o.Timeout))
+		return nil, usage(cmd, fmt.Errorf("--timeout %v: expected a positive duration", o.Timeout))
 	}
 	o.Servers, o.Local = slices.Concat(args, o.Servers), f.config.sources()
 	o.ReadVariables()

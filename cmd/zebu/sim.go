@@ -42,7 +42,7 @@ simulated; the servers run production code. The seed determines the ensemble, th
 faults and all other random choices, so the same seed always gives the same run.
 Every step is checked. At the end all faults are repaired, and every client must be
 served again.`,
-		Example: `  zebu sim --minutes 10              # new seeds for 10 minutes, on all processors
+		Example: `  zebu sim --minutes 10              # new seeds for 10 minutes, on all CPUs
   zebu sim --seeds 1..1000           # these seeds
   zebu sim --seed 42                 # one seed; prints a hash of all events
   zebu sim --seed 42 --shrink        # finds a smaller run that fails
@@ -55,7 +55,7 @@ served again.`,
 	}
 	flags := cmd.Flags()
 	flags.Uint64Var(&f.seed, "seed", 0, "run this seed")
-	flags.StringVar(&f.seeds, "seeds", "", "run these seeds: A..B, or A.. without end")
+	flags.StringVar(&f.seeds, "seeds", "", "run these seeds: A..B, or A.. for no upper bound")
 	flags.Float64Var(&f.minutes, "minutes", 0, "run new seeds for this many minutes")
 	flags.BoolVar(&f.options.Shrink, "shrink", false,
 		"reduce a failing run to fewer faults, servers and clients, or a loss to fewer conditions")
@@ -63,13 +63,13 @@ served again.`,
 	flags.IntVar(&f.options.LastSteps, "last", 60,
 		"number of steps to print from the end of a failing run; 0 prints all")
 	flags.IntVar(&f.workers, "workers", runtime.GOMAXPROCS(0),
-		"number of seeds to run at the same time")
+		"number of seeds to run in parallel")
 	flags.Uint64Var(&f.noise, "noise", 0,
 		"with --seed: select other latencies and other random values")
 	flags.StringVar(&f.faults, "faults", "",
 		"with --seed: run only these faults or conditions, as comma-separated numbers")
 	flags.StringVar(&f.options.EtcdHistory, "etcd-history", "",
-		"with --seed: write the requests and responses of the etcd users to this file, as JSON")
+		"with --seed: write the requests and responses of the etcd clients to this file, as JSON")
 	flags.BoolVar(&f.compare, "compare-failover", false,
 		"run each seed with and without zebu.fastFailover, and report where it is worse")
 	flags.BoolVar(&f.options.Trace, "trace", false,
@@ -77,7 +77,7 @@ served again.`,
 	f.output.add(cmd, "text", " (the text then goes to standard error)")
 	for _, s := range sim.NewPlan(1).Sizes() {
 		f.sizes[s.Name] = flags.Int(s.Name, -1,
-			"with --seed: use this number instead of the one that the seed gives")
+			"with --seed: override the number derived from the seed")
 	}
 	return cmd
 }

@@ -50,11 +50,11 @@ func newSnapshotVerifyCommand() *cobra.Command {
 	var output outputFlag
 	cmd := &cobra.Command{
 		Use:   "verify FILE...",
-		Short: "Check snapshots for damage",
+		Short: "Check snapshots for corruption",
 		Long: `Check the checksums of snapshots, decode them completely, and compare the zxid in
 the file name with the content.
 
-Exit codes: 0 no damage, 1 a snapshot is damaged or has a wrong name.`,
+Exit codes: 0 no corruption, 1 a snapshot is corrupt or misnamed.`,
 		Example: `  zebu snapshot verify /var/lib/zookeeper/version-2/snapshot.*`,
 		Args:    atLeastOneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,7 +68,7 @@ Exit codes: 0 no damage, 1 a snapshot is damaged or has a wrong name.`,
 func newSnapshotStatsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stats FILE...",
-		Short: "Print how many nodes and bytes are in snapshots",
+		Short: "Print the node and byte counts of snapshots",
 		Long: `Count the nodes, ephemerals, sessions, ACLs and bytes in a snapshot, and the nodes
 and bytes below each child of the root. With several files, the file name comes
 first, in JSON as "file".`,
@@ -126,8 +126,8 @@ func newSnapshotCompareCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare LEFT RIGHT",
 		Short: "Print the differences between two snapshots",
-		Long: `Print the nodes that only one snapshot has, the nodes whose data differs, and the
-nodes whose subtrees differ in size. With --bytes or --nodes, print only larger
+		Long: `Print the nodes that exist in only one snapshot, the nodes whose data differs, and
+the nodes whose subtrees differ in size. With --bytes or --nodes, print only larger
 differences.`,
 		Example: `  zebu snapshot compare snapshot.1c snapshot.2a0
   zebu snapshot compare snapshot.1c snapshot.2a0 --bytes 100000 --nodes 1000   # only large changes`,

@@ -8,20 +8,20 @@ import (
 	"zebu/cmd/zebu/internal/statusreport"
 )
 
-const statusHelp = `Query the servers of a zebu or Apache ZooKeeper ensemble, and print a row for each.
-You see all members, whichever of them you name, unless you add --only.
+const statusHelp = `Query the servers of a zebu or Apache ZooKeeper ensemble, and print one row per
+server. All members are discovered and shown, unless you add --only.
 
   ROLE      leader, follower, observer or standalone;
             read-only: serves reads without a quorum;
-            looking: elects or joins a leader, and serves no clients;
-            down: does not answer
+            looking: electing or joining a leader, not serving clients;
+            down: not responding
   EPOCH     the leader's epoch if the server has a LAG; otherwise, and in JSON, that of its zxid
   ZXID      last transaction applied; without a leader, the last one in the log
   LAG       number of transactions of the leader's epoch that the server has not applied yet. Under
-            load it is not exact, because the servers do not answer at the same moment
+            load it is approximate, because the servers respond at different times
   CONNS     client connections, including that of this command
   SESSIONS  sessions of the whole ensemble, as this server reports them
-  LATENCY   minimum/average/maximum latency of requests in ms, since the start or the last srst
+  LATENCY   minimum/average/maximum request latency in ms, since startup or the last srst
 
 Servers with the etcd API have a second row:
 
@@ -39,16 +39,17 @@ Servers with certificates have another row:
   PLAIN TEXT WITH  servers to which it has a connection without TLS
 
 The values come from the four-letter words srvr, mntr (SESSIONS, the etcd API, TLS)
-and conf (ID). All servers answer srvr. If 4lw.commands.whitelist does not allow the
-others, their values are "-". A zebu server without a leader answers the word zxid.
+and conf (ID). All servers allow srvr. If 4lw.commands.whitelist does not allow the
+others, their values are "-". A zebu server without a leader also responds to the
+zxid command.
 
 ` + serversHelp + `
 
-Exit codes: 0 all servers are serving, and exactly one leads or the only one is
-standalone; if you name no server, that of this machine is serving; 1 there is a
-problem, which is printed below the table; 2 invalid command line. A member that you
-have not named and that may only be out of this machine's reach is a warning. With
---watch the exit code is that of the last query.`
+Exit codes: 0 all servers are serving, and exactly one is the leader or the only
+server is standalone (if no server is specified, the local server is serving); 1 a
+problem was found, and is printed below the table; 2 invalid command line. A
+discovered member that may just be unreachable from this host causes only a warning.
+With --watch the exit code is that of the last query.`
 
 func newStatusCommand() *cobra.Command {
 	var servers serverFlags
@@ -56,7 +57,7 @@ func newStatusCommand() *cobra.Command {
 	var watch watchFlag
 	cmd := &cobra.Command{
 		Use:   "status [SERVER...]",
-		Short: "Show the state of every server of an ensemble",
+		Short: "Show the status of every server in an ensemble",
 		Long:  statusHelp,
 		Example: `  zebu status
   zebu status --server zk1 --watch 1s

@@ -30,7 +30,7 @@ func TestStatusDown(t *testing.T) {
 
 	out, code = run(t, "status", tooltest.FakeServer(t, nil), "--timeout", "100ms")
 	assert.Equal(t, exit.Unexpected, code, out)
-	assert.Contains(t, out, "is down: no answer within 100ms\n")
+	assert.Contains(t, out, "is down: no response within 100ms\n")
 }
 
 func TestStatusUsage(t *testing.T) {

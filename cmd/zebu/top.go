@@ -18,8 +18,8 @@ import (
 
 const minTopInterval = 100 * time.Millisecond
 
-const topHelp = `Show an ensemble in the terminal until q is pressed. The command changes no znodes
-or keys. Tab or a digit selects a view:
+const topHelp = `Monitor an ensemble in the terminal; press q to quit. The command does not modify
+znodes or keys. Tab or a digit selects a view:
 
   1 Ensemble  roles, lag, problems and the busiest client; graphs of one server
   2 Sessions  sessions of the selected server, and their ephemeral znodes
@@ -29,15 +29,14 @@ or keys. Tab or a digit selects a view:
   6 etcd      keys and values at --etcd-endpoint; search in keys
   7 Traffic   the busiest clients, addresses, paths, prefixes and identities
 
-With --once, it prints the traffic and ends. That answers which client floods the
-ensemble and which path is hot, also up to ten minutes afterwards: each row has the
-rates of its busiest five seconds, and their time.
+With --once, it prints a traffic report and exits. Use it to find a flooding client
+or a hot path, up to ten minutes later: each row shows its peak five-second rates
+and when they occurred.
 
-The traffic comes from the AdminServers of zebu, or on a server's machine from its
-local socket. The other views work with Apache ZooKeeper too. The first needs the
-four-letter word srvr, and shows more if 4lw.commands.whitelist allows mntr and conf.
-The second needs cons and dump, and the fifth needs wchp or wchc. If NO_COLOR is set,
-the command uses no colours.
+Traffic data comes from zebu's AdminServers, or from the local socket on a server's
+host. The other views also work with Apache ZooKeeper. View 1 needs the four-letter
+word srvr, and shows more if 4lw.commands.whitelist allows mntr and conf. View 2
+needs cons and dump, and view 5 needs wchp or wchc. Set NO_COLOR to disable colours.
 
 `
 
@@ -54,7 +53,7 @@ func newTopCommand() *cobra.Command {
 	var f topFlags
 	cmd := &cobra.Command{
 		Use:   "top [SERVER...]",
-		Short: "Watch an ensemble, and find the busiest clients and paths",
+		Short: "Monitor an ensemble, and find the busiest clients and paths",
 		Long:  topHelp + serversHelp,
 		Example: `  zebu top zk1
   zebu top zk1 --once
@@ -65,14 +64,14 @@ func newTopCommand() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.once, "once", false,
-		"print the traffic and end; -o, --since and --limit imply it")
+		"print a traffic report and exit; implied by -o, --since and --limit")
 	flags.DurationVar(&f.query.Since, "since", traffic.History,
 		"how far to look back; 0 shows only the current rates")
 	acceptTime(cmd, "since")
-	flags.IntVar(&f.query.Limit, "limit", 5, "rows of each list")
+	flags.IntVar(&f.query.Limit, "limit", 5, "rows per list")
 	flags.StringVar((*string)(&f.query.Order), "sort", string(traffic.ByLoad),
 		"`MEASURE`: requests, bytes, events, or load (a KiB counts as a request)")
-	flags.DurationVar(&f.interval, "interval", time.Second, "time between two queries")
+	flags.DurationVar(&f.interval, "interval", time.Second, "refresh interval")
 	f.output.add(cmd, "text", "")
 	f.servers.add(cmd, 2*time.Second)
 	f.addEtcd(cmd)
@@ -108,7 +107,7 @@ func (f *topFlags) check(cmd *cobra.Command) error {
 	case f.interval < minTopInterval:
 		return fmt.Errorf("--interval %v: expected at least %v", f.interval, minTopInterval)
 	case f.query.Since < 0:
-		return fmt.Errorf("--since %v: expected a time such as 30s, or 0", f.query.Since)
+		return fmt.Errorf("--since %v: expected a duration such as 30s, or 0", f.query.Since)
 	case f.query.Limit < 1:
 		return fmt.Errorf("--limit %d: expected at least 1", f.query.Limit)
 	case !slices.Contains(traffic.Orders, f.query.Order):

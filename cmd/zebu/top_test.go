@@ -78,9 +78,9 @@ func TestTopUsage(t *testing.T) {
 		"--auth=x":      "SCHEME:",
 		"--sort=size":   "expected load",
 		"--limit=0":     "at least 1",
-		"--since=--1s":  "expected a time",
+		"--since=--1s":  "expected a duration",
 		"--output=yaml": "json",
-		"--once":        "no server shows its traffic",
+		"--once":        "no server returned traffic data",
 	} {
 		root := newRootCommand()
 		root.SetArgs([]string{"top", tooltest.UnusedAddr(t), flag})

@@ -31,15 +31,15 @@ func newTxnlogDumpCommand() *cobra.Command {
 (cxid), operation, path, size of the data, and the digest of the tree after it. The
 operations of a multi follow, indented.
 
-A FILE is a log of a server or of a backup. A DIR is a data directory or a directory
-of backups: all its transactions are printed in order, with a line for each gap.
---path selects the transactions that name a path or key. 'zebu history' finds also
-the changes that do not name it.
+A FILE is a server or backup log. A DIR is a data directory or a backup directory:
+all its transactions are printed in order, with a line for each gap. --path selects
+the transactions that refer to a path or key. 'zebu history' also finds indirect
+changes.
 
-For a transaction of the etcd API, print "etcd", the request and its key, and the
-operations of both branches of a txn. The log does not show whether the request had
-an effect, because that is decided when it is applied. The session identifies the
-server that received the request.`,
+For an etcd transaction, print "etcd", the request and its key, and the operations
+of both branches of a txn. The log does not show whether the request had an effect,
+because that is decided when it is applied. The session identifies the server that
+received the request.`,
 		Example: `  zebu txnlog dump /var/lib/zookeeper/version-2/log.1
   zebu txnlog dump --data log.1 | grep /config
   zebu txnlog dump /var/lib/zookeeper --path /config --since 2h
@@ -49,7 +49,7 @@ server that received the request.`,
 	f.add(cmd)
 	times.add(cmd)
 	cmd.Flags().StringVar(&only.Path, "path", "",
-		"print only transactions that name this path or key, or one below it")
+		"print only transactions that refer to this path or key, or one below it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		format, err := f.format()
 		if err != nil {
@@ -67,13 +67,14 @@ func newTxnlogVerifyCommand() *cobra.Command {
 	var output outputFlag
 	cmd := &cobra.Command{
 		Use:   "verify FILE...",
-		Short: "Check log files for damage and gaps",
+		Short: "Check log files for corruption and gaps",
 		Long: `Check the checksum of every transaction, and that no zxid is missing within a file
 or between two files. An incomplete transaction at the end of a file is reported,
-but it is not an error: a crash can cause it. The command reads no snapshots. So it
-also reports the harmless gap that a snapshot from the leader leaves between files.
+but it is not an error: a crash can cause it. The command does not read snapshots,
+so it also reports the harmless gap that a snapshot from the leader leaves between
+files.
 
-Exit codes: 0 no damage, 1 damage or a gap.`,
+Exit codes: 0 no corruption, 1 corruption or a gap.`,
 		Example: `  zebu txnlog verify /var/lib/zookeeper/version-2/log.*`,
 		Args:    atLeastOneFile,
 	}

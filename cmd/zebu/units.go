@@ -78,7 +78,7 @@ type timeFlags struct {
 func (f *timeFlags) add(cmd *cobra.Command) {
 	f.cmd = cmd
 	cmd.Flags().StringVar(&f.since, "since", "",
-		"print nothing before this `TIME`: 2026-03-01T14:30:00Z, or 90m for that long ago")
+		"print nothing before this `TIME`: 2026-03-01T14:30:00Z, or an age such as 90m")
 	cmd.Flags().StringVar(&f.until, "until", "", "print nothing after this `TIME`")
 }
 

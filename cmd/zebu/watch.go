@@ -57,13 +57,13 @@ func (f *watchFlag) parse(args []string) ([]string, error) {
 		}
 		if every, err := userinput.Duration(text); err == nil {
 			if every <= 0 {
-				return nil, fmt.Errorf("--watch %s: expected a time above 0", args[f.next])
+				return nil, fmt.Errorf("--watch %s: expected a positive duration", args[f.next])
 			}
 			f.every, args = every, slices.Delete(slices.Clone(args), f.next, f.next+1)
 		}
 	}
 	if f.every < 0 {
-		return nil, fmt.Errorf("--watch=%v: expected a time above 0", f.every)
+		return nil, fmt.Errorf("--watch=%v: expected a positive duration", f.every)
 	}
 	return args, nil
 }

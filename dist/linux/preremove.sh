@@ -20,7 +20,7 @@ remove | 0)
 	for switch in /etc/systemd/system/*.service.d/zz-zebu.conf /etc/zebu-migrate/*.replaced; do
 		if [ -e "$switch" ]; then
 			echo "Warning: ZooKeeper cannot start while $switch exists."
-			echo "To go back to it, install zebu again and run: zebu migrate --undo"
+			echo "To roll back to it, reinstall zebu and run: zebu migrate --undo"
 		fi
 	done
 	;;

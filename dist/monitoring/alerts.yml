@@ -14,8 +14,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          description: Check its process, its machine and the network.
+          summary: "{{ $labels.instance }} is not responding"
+          description: Check the process, the host and the network.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebudown
       - alert: ZebuNoQuorum
         expr: >-
@@ -24,8 +24,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "no server of {{ $labels.job }} accepts writes"
-          description: Start the stopped servers. zebu status shows what the others wait for.
+          summary: "no server in {{ $labels.job }} accepts writes"
+          description: Start the stopped servers. zebu status shows why there is no quorum.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebunoquorum
       - alert: ZebuNotServing
         expr: zebu_serving == 0
@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not part of a quorum"
-          description: Read its log, and check that it can reach the other servers.
+          description: Check its log, and verify that it can reach the other servers.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebunotserving
       - alert: ZebuFollowerMissing
         expr: synced_followers < quorum_size - 1 and on (job, instance) zebu_build_info
@@ -41,13 +41,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a follower of {{ $labels.instance }} is not in sync"
-          description: Find it with zebu status. Stop no other server until it is back.
+          description: Find it with zebu status. Do not stop any other server until it is back.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebufollowermissing
       - alert: ZebuFrequentElections
         expr: increase(looking_count[30m]) > 5 and on (job, instance) zebu_build_info
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} loses its leader often"
+          summary: "{{ $labels.instance }} has frequent leader elections"
           description: Look for a slow disk or network with zebu doctor.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebufrequentelections
       - alert: ZebuProblem
@@ -56,14 +56,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reports a problem"
-          description: zebu status prints the problem and what to do.
+          description: zebu status prints the problem and the recommended action.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuproblem
       - alert: ZebuEtcdKeysDiffer
         expr: zebu_etcd_keys_differ > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} serves no etcd keys, because the members differ"
-          description: zebu status says how to go on.
+          summary: "{{ $labels.instance }} is not serving etcd keys: members have diverged"
+          description: zebu status prints the recovery steps.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuetcdkeysdiffer
       - alert: ZebuDigestMismatch
         expr: digest_mismatches_count > 0 and on (job, instance) zebu_build_info
@@ -79,16 +79,16 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "an fsync on {{ $labels.instance }} takes more than 50 ms"
-          description: Put dataLogDir on a fast disk that no other program uses.
+          summary: "average fsync time on {{ $labels.instance }} exceeds 50 ms"
+          description: Put dataLogDir on a fast, dedicated disk.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuslowdisk
       - alert: ZebuOverloaded
         expr: outstanding_requests > 500 and on (job, instance) zebu_build_info
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "requests wait on {{ $labels.instance }}"
-          description: The dashboard's write stages show whether processor, disk or network is slow.
+          summary: "requests are queueing on {{ $labels.instance }}"
+          description: The dashboard's write stages show whether the CPU, disk or network is slow.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuoverloaded
       - alert: ZebuOpenFiles
         expr: >-
@@ -97,8 +97,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} will soon refuse connections"
-          description: Raise the limit on open files, or find the client that leaks connections.
+          summary: "{{ $labels.instance }} is running out of file descriptors"
+          description: Raise the open file limit, or find the client that leaks connections.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuopenfiles
       # A short-lived certificate is overdue only in the last sixth of its lifetime. For a server
       # that does not report lifetimes, the longest remaining time that was seen stands in.
@@ -115,7 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a certificate of {{ $labels.instance }} expires soon"
-          description: Replace its file. The server needs no restart.
+          description: Replace the certificate file. No restart is required.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebucertificateexpires
       - alert: ZebuEtcdQuota
         expr: >-
@@ -138,5 +138,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the newest upload of {{ $labels.job }} is too old"
-          description: Check that zebu backup runs, and read its warnings.
+          description: Check that zebu backup is running, and read its warnings.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebubackupold

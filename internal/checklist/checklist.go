@@ -28,14 +28,14 @@ const (
 	SuperOnlyKey  = "zebu.admin.superOnly"
 )
 
-const moveData = "The machine deletes files there. Move the data to a directory such as " +
+const moveData = "The operating system deletes files there. Move the data to a directory such as " +
 	"/var/lib/zebu."
 
 var rows = []Row{
 	{
 		Key:     "forceSync",
 		Problem: "forceSync is no",
-		Remedy:  "A power cut loses acknowledged writes. Remove the setting.",
+		Remedy:  "A power failure loses acknowledged writes. Remove the setting.",
 		fails:   func(c *conf.Config) bool { return !c.Log.ForceSync },
 	},
 	{
@@ -48,7 +48,7 @@ var rows = []Row{
 		Key:     SuperOnlyKey,
 		Problem: "zebu.admin.superOnly is not true, and any client can change the ACL of /",
 		Remedy: "A client can make itself an administrator. Set zebu.admin.superOnly=true, or " +
-			"remove the permission a from world:anyone on / and check the other entries.",
+			"remove the admin permission (a) from world:anyone on / and check the other entries.",
 		fails: func(c *conf.Config) bool { return c.Admin.Enabled && !c.Admin.SuperOnly },
 	},
 	{
@@ -68,7 +68,7 @@ var rows = []Row{
 	{
 		Key:     "autopurge.purgeInterval",
 		Problem: "autopurge.purgeInterval is not set",
-		Remedy: "Old logs fill the disk, unless a job of yours removes them. Set " +
+		Remedy: "Old logs fill the disk, unless an external job removes them. Set " +
 			"autopurge.purgeInterval=1.",
 		fails: func(c *conf.Config) bool { return c.Snapshot.PurgeInterval <= 0 },
 	},
@@ -92,9 +92,9 @@ var rows = []Row{
 	},
 	{
 		Key:     "metricsProvider.className",
-		Problem: "metricsProvider.className is not that of Prometheus",
-		Remedy: "Without alerts, you notice the first lost server when the second fails. See " +
-			"docs/monitoring.md.",
+		Problem: "metricsProvider.className is not the Prometheus provider",
+		Remedy: "Without alerts, a server failure can go unnoticed until a second server fails. " +
+			"See docs/monitoring.md.",
 		fails: func(c *conf.Config) bool { return !c.Metrics.Prometheus && !c.Etcd.Member },
 	},
 }

@@ -35,7 +35,7 @@ func ParseServers(s string) (servers []string, root string, err error) {
 		servers = append(servers, addr)
 	}
 	if len(servers) == 0 {
-		return nil, "", fmt.Errorf("connect string %q names no server", s)
+		return nil, "", fmt.Errorf("connect string %q contains no server", s)
 	}
 	return servers, root, nil
 }

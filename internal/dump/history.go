@@ -186,7 +186,7 @@ func (r *historyReader) Begin(run *timetravel.Run) error {
 	if run.Znodes != nil {
 		if err := run.Znodes(sessionBuilder{r: r}); err != nil {
 			r.summary.Notes = append(r.summary.Notes,
-				"The end of sessions that are older than the logs may be missing: "+err.Error())
+				"Close events may be missing for sessions older than the logs: "+err.Error())
 		}
 	}
 	err := r.keys.close()

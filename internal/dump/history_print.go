@@ -94,7 +94,7 @@ func (r *historyReader) printSummary(source timetravel.Source) error {
 		source.MayBeUncommitted(last.Zxid, timetravel.TimeOf(last), s.To)
 	lines := []string{"The logs contain no transactions."}
 	if s.first != 0 {
-		lines[0] = fmt.Sprintf("Changes: %d. The logs go from %s (%v) to %s (%v).",
+		lines[0] = fmt.Sprintf("Changes: %d. The logs range from %s (%v) to %s (%v).",
 			s.Changes, s.From.Format(timeLayout), s.first, s.To.Format(timeLayout), s.last)
 	}
 	if s.MayBeUncommitted {

@@ -85,7 +85,7 @@ func TestHistoryOfZnodes(t *testing.T) {
 		"0x8 delete /a/c (empty container or expired TTL); by the leader",
 		"0x9 delete /a/b (multi)"+byBob,
 		"0xa delete /a"+byBob,
-		"# Changes: 5. The logs go from 1970-01-01T00:00:04.000Z (0x4) to...",
+		"# Changes: 5. The logs range from 1970-01-01T00:00:04.000Z (0x4) to...",
 		"# To bring back what was deleted last: zebu restore "+d.Path+
 			" --zxid 0x8 --path /a --deleted-until 0xa --to...",
 	)

@@ -32,7 +32,7 @@ func VerifySnapshots(w ui.Results, names []string) error {
 		}
 	}
 	if bad > 0 {
-		return fmt.Errorf("%d of %d snapshots are damaged or have a wrong name", bad, len(names))
+		return fmt.Errorf("%d of %d snapshots are corrupt or misnamed", bad, len(names))
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func VerifyLogs(w ui.Results, names []string) error {
 		}
 	}
 	if bad > 0 {
-		return fmt.Errorf("%d of %d log files are damaged, or do not continue the previous file",
+		return fmt.Errorf("%d of %d log files are corrupt, or do not continue the previous file",
 			bad, len(names))
 	}
 	return nil

@@ -2,12 +2,12 @@
 # imagePullSecrets, and storageClass or defaultStorageClass.
 global: {}
 
-# Choose the names when you install. Another name is another ensemble, with empty volumes.
+# Choose the names at install time. Changing them creates a new ensemble with empty volumes.
 nameOverride: "" # replaces "zebu" in RELEASE-zebu and in the labels
 fullnameOverride: "" # replaces RELEASE-zebu
 
 image:
-  registry: "" # replaces that of the repository; global.imageRegistry takes precedence
+  registry: "" # overrides the repository's registry; global.imageRegistry takes precedence
   repository: zebu
   tag: "" # the default is the chart's version
   digest: "" # such as sha256:...
@@ -21,15 +21,15 @@ replicas: 3
 # changed. With a tool that uses "helm template", set it to false after the first start.
 bootstrap: true
 
-# The name of a pod, such as zebu-0. All servers stop, and the pod zebu-0-maintenance gets that
+# The name of a pod, such as zebu-0. All servers stop, and the pod zebu-0-maintenance mounts its
 # volume, for "zebu recover" and "zebu restore".
 maintenance: ""
 
-# The name of a pod, such as zebu-0. When that pod starts, it runs no server, while the others serve.
-# That is for "zebu rejoin".
+# The name of a pod, such as zebu-0. That pod starts without a server; the other pods keep serving.
+# Use this for "zebu rejoin".
 paused: ""
 
-# Lines of zoo.cfg.
+# zoo.cfg settings.
 config:
   tickTime: 2000
   initLimit: 10
@@ -55,7 +55,7 @@ etcd:
 
 # TLS for clients and between the servers. Set one of issuerRef and secretName when you install.
 tls:
-  issuerRef: {} # of cert-manager, such as {name: my-ca, kind: ClusterIssuer}
+  issuerRef: {} # a cert-manager issuer, such as {name: my-ca, kind: ClusterIssuer}
   secretName: "" # an existing secret with tls.crt, tls.key and ca.crt
   clientAuth: true # clients need certificates
 
@@ -66,20 +66,20 @@ storage:
 
 # A CronJob that takes backups. It opens the AdminServers to the network, for the user super.
 backup:
-  claimName: "" # an existing PersistentVolumeClaim; this turns the job on
+  claimName: "" # an existing PersistentVolumeClaim; setting it enables the job
   schedule: "0 */6 * * *"
   keep: 12
   resources:
     requests: {cpu: 10m, memory: 64Mi}
   extraEnv: [] # such as ZEBU_ETCD_USER
-  upload: {} # a container that runs after each backup, and finds the backups in /backup
-  # With a URL, a Deployment takes the place of the CronJob. It saves and uploads every transaction.
+  upload: {} # a container that runs after each backup, with the backups mounted at /backup
+  # With a URL, a Deployment replaces the CronJob. It saves and uploads every transaction.
   s3:
     url: "" # s3://BUCKET/PREFIX
     endpoint: "" # such as https://s3.amazonaws.com
-    secretName: "" # has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
-    cloudRole: false # instead of the secret; may ask the cloud's metadata address
-    encryptTo: [] # public keys of age
+    secretName: "" # contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    cloudRole: false # instead of the secret; may query the cloud metadata service
+    encryptTo: [] # age public keys
 
 resources:
   requests: {cpu: 100m, memory: 256Mi}
@@ -98,10 +98,10 @@ serviceAccount:
   create: false
   name: "" # with create, the default is the name of the StatefulSet
   annotations: {}
-  automount: false # mount its token; automountServiceAccountToken is the same
+  automount: false # mount its token; automountServiceAccountToken is an alias
 
-# For the servers' containers, in the format of Kubernetes.
-extraEnv: [] # such as {name: GOMEMLIMIT, value: 1GiB}; extraEnvVars is the same
+# Added to the server containers, in Kubernetes syntax.
+extraEnv: [] # such as {name: GOMEMLIMIT, value: 1GiB}; extraEnvVars is an alias
 extraVolumes: []
 extraVolumeMounts: []
 

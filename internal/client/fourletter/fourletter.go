@@ -27,7 +27,7 @@ var (
 	ErrNotAllowed = errors.New("not in the server's 4lw.commands.whitelist")
 	// ErrNoAnswer means that the connection was closed without an answer. The server may limit
 	// connections, or may not be a ZooKeeper server.
-	ErrNoAnswer = errors.New("closed the connection without an answer")
+	ErrNoAnswer = errors.New("closed the connection without a response")
 )
 
 // Ask sends word to the server at addr (host:port) and returns the answer. It stops waiting when
@@ -67,7 +67,7 @@ func exchange(c net.Conn, word string) (string, error) {
 		return "", err
 	}
 	if len(answer) > maxAnswer {
-		return "", fmt.Errorf("answer of more than %d bytes", maxAnswer)
+		return "", fmt.Errorf("response of more than %d bytes", maxAnswer)
 	}
 	return string(answer), nil
 }

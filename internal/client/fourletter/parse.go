@@ -69,7 +69,7 @@ func ParseSummary(answer string) (Summary, error) {
 		}
 	}
 	if !mode || !zxid {
-		return Summary{}, fmt.Errorf("not an answer of a ZooKeeper server: %.60q", answer)
+		return Summary{}, fmt.Errorf("not a ZooKeeper response: %.60q", answer)
 	}
 	return s, nil
 }

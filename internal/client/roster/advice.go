@@ -23,8 +23,9 @@ func Advise(servers []Seen) (lines []string) {
 		}
 	}
 	if len(steps) > 1 {
-		lines = append(lines, "the histories have diverged, and each may have acknowledged writes "+
-			"that the others lack. Choose one; see docs/recovery.md#a-member-stays-outside")
+		lines = append(lines, "the histories have diverged, and each may have acknowledged "+
+			"writes missing from the other servers. Choose one; see "+
+			"docs/recovery.md#a-member-stays-outside")
 	}
 	for _, step := range steps {
 		on := byAddress[step.On.Address]
@@ -35,10 +36,10 @@ func Advise(servers []Seen) (lines []string) {
 		case step.Action == recovery.Wait:
 			why = " and the other running servers need no recovery. If they elect no leader"
 		case step.Action == recovery.Alone:
-			why = " has the highest zxid. If the majority is lost for good"
+			why = " has the highest zxid. If the majority is lost permanently"
 		case step.On.Has.Zxid <= 0 && step.On.Standing != recovery.Damaged:
 			why = " has no data, and no other server has any. Check the volumes, or use 'zebu " +
-				"restore'. To go on without data"
+				"restore'. To continue without data"
 		}
 		lines = append(lines, on.Address+why+", "+terminal.Line(on.instruction(step)))
 	}

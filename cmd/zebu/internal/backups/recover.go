@@ -103,11 +103,11 @@ func printRecovery(out *Output, cfg *conf.Config, r *survivor.Report, o survivor
 			id)
 		return
 	case r.Unchanged && hasPeers:
-		out.printf("The loss has been accepted on this server already. Nothing was changed.\n" +
+		out.printf("Data loss was already accepted on this server. Nothing was changed.\n" +
 			"Start it first, and then the other members one by one.\n")
 		return
 	case r.Unchanged:
-		out.printf("This server is not damaged. Nothing was changed.\n")
+		out.printf("This server is not corrupt. Nothing was changed.\n")
 		return
 	case r.Resumed:
 		out.printf("An earlier run was interrupted.\n")
@@ -123,12 +123,12 @@ func printRecovery(out *Output, cfg *conf.Config, r *survivor.Report, o survivor
 		out.printf("Nothing was changed. To recover, run the command without --dry-run.\n")
 	case !r.AcceptedLoss:
 		out.printf("Done: server %d is the only member. The old files are in %s.\n"+
-			"Start it, and then run 'zebu rejoin' on the others; see docs/recovery.md.\n",
+			"Start it, and then run 'zebu rejoin' on the other servers; see docs/recovery.md.\n",
 			id, oldFiles)
 	case hasPeers:
 		out.printf("Done. The old files are in %s.\n"+
 			"Start this server first, and then the other members one by one.\n"+
-			"It leads when a quorum runs.\n", oldFiles)
+			"It becomes leader once a quorum is running.\n", oldFiles)
 	default:
 		out.printf("Done. The old files are in %s.\nStart the server.\n", oldFiles)
 	}
@@ -161,19 +161,20 @@ func printLoss(out *Output, r *survivor.Report, hasPeers bool) {
 	case r.Damage != "":
 		out.printf("\nWrites after zxid %v are lost, even if they were acknowledged.\n", r.Zxid)
 	case hasPeers:
-		out.printf("\nWrites after zxid %v that only other members have are lost, even if they "+
-			"were\nacknowledged. This server cannot know whether there are any.\n", r.Zxid)
+		out.printf("\nWrites after zxid %v that exist only on other members are lost, even if "+
+			"they were\nacknowledged. This server cannot know whether there are any.\n", r.Zxid)
 	default:
 		out.printf("\n")
 	}
 	if r.KeysDiffer {
 		out.printf("Its etcd keys differ from those of another member, whose version is lost.\n")
 	}
-	out.printf("All sessions end, and their ephemeral nodes are deleted.\n")
-	out.printf("The epoch jumps by a margin of %d, to %d. Each election adds one, also the first.\n",
+	out.printf("All sessions are closed, and their ephemeral nodes are deleted.\n")
+	out.printf("The epoch jumps by a margin of %d, to %d. Each election adds one, including "+
+		"the first.\n",
 		newensemble.EpochMargin, r.NewZxid.Epoch())
 	if r.Revision > 0 {
-		out.printf("All leases end, and their keys are deleted.\n"+
+		out.printf("All leases are revoked, and their keys are deleted.\n"+
 			"The revision jumps by a margin of %d, to %d. Older revisions count as compacted.\n",
 			newensemble.RevisionMargin, r.NewRevision)
 	}
@@ -183,10 +184,10 @@ func printLoss(out *Output, r *survivor.Report, hasPeers bool) {
 	}
 	switch {
 	case !r.AcceptedLoss:
-		out.printf("The other members must stay off until they are emptied.\n")
+		out.printf("The other members must stay stopped until they are wiped.\n")
 	case hasPeers:
-		out.printf("Empty, damaged and older members follow this server, and keep their old files.\n" +
-			"A member with later writes stays outside.\n")
+		out.printf("Empty, corrupt and outdated members resync from this server, and retain " +
+			"their old files.\nA member with later writes refuses to join.\n")
 	}
 	out.printf("\n")
 }

@@ -78,7 +78,7 @@ func (r *Restore) Run(ctx context.Context, source *Source, out *Output) (err err
 	}
 	if state.UsesEtcd() && !r.Config.Etcd.Addr.IsSet() && (!r.DryRun || r.Config.File != "") {
 		return exit.With(exit.Invalid,
-			errors.New("the backup contains data of the etcd API: set etcd.clientPort in zoo.cfg"))
+			errors.New("the backup contains etcd data: set etcd.clientPort in zoo.cfg"))
 	}
 	if err := r.reportState(state); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (r *Restore) Run(ctx context.Context, source *Source, out *Output) (err err
 		return err
 	}
 	if !known {
-		r.out.printf("\nThis state can be restored. Add --old to see what differs from now.\n")
+		r.out.printf("\nThis state can be restored. Add --old to compare it with the live data.\n")
 	} else if err := r.write(ctx, state); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (r *Restore) findSeen(ctx context.Context, dir *backup.Dir) (known bool, er
 		return false, nil
 	case !r.HasSeenRevision && dir.Seen().Revision > 0:
 		return false, exit.With(exit.Invalid,
-			errors.New("the old ensemble had the etcd API: give --seen-revision too"))
+			errors.New("the old ensemble used the etcd API: also specify --seen-revision"))
 	}
 	if err := r.Seen.Check(dir); err != nil {
 		return false, exit.With(exit.Invalid, err)

@@ -52,16 +52,16 @@ func (r *Restore) reportState(s *backup.State) error {
 		r.out.warnf("%s", s.ClockWarning)
 	}
 	if wrong := s.DigestMismatches(); wrong > 0 {
-		r.out.warnf("after %d transactions the digest of the znodes is not the leader's: "+
-			"the members of the old ensemble had different data", wrong)
+		r.out.warnf("after %d transactions the znode digest does not match the leader's: the "+
+			"members of the old ensemble had different data", wrong)
 	}
 	if s.Backup.Last.ExtendedTypes && !r.Config.Tree.ExtendedTypes && !r.DryRun {
 		r.out.warnf("the old ensemble had extendedTypesEnabled=true; without it TTL nodes " +
 			"do not expire")
 	}
 	if n.Ephemerals+n.Leases > 0 && !r.EndSessions && (r.Old != nil || r.HasSeenEpoch) {
-		r.out.warnf("clients that still run keep their sessions and leases, with the locks of " +
-			"this state: restart them, or use --end-sessions")
+		r.out.warnf("running clients keep their sessions and leases, with the locks of this " +
+			"state: restart them, or use --end-sessions")
 	}
 	return nil
 }

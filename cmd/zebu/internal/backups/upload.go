@@ -84,7 +84,7 @@ func flushAfter(ctx context.Context, jobErr error, uploader *remote.Uploader) er
 		return jobErr
 	}
 	if err := uploader.Flush(ctx); err != nil {
-		return errors.Join(jobErr, fmt.Errorf("the next run continues the upload: %w", err))
+		return errors.Join(jobErr, fmt.Errorf("the next run resumes the upload: %w", err))
 	}
 	return jobErr
 }
@@ -97,7 +97,7 @@ func serveMetrics(addr string, uploader *remote.Uploader) (stop func(), err erro
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "zebu_backup_uploaded_timestamp_seconds",
-		Help: "The time of the last state that can be restored from the store, or 0.",
+		Help: "Timestamp of the latest state that can be restored from the store, or 0.",
 	}, func() float64 { return float64(uploader.Newest().Unix()) }))
 	limits := httpserver.Limits{HeaderTimeout: 10 * time.Second, RequestTimeout: 10 * time.Second}
 	server := httpserver.New(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), nil, limits)

@@ -73,7 +73,7 @@ func TestPortsOfSilentMemberAreAskedTogether(t *testing.T) {
 	r.Members[1].Client = client.Addr().String()
 	target := newTarget(t, Options{Servers: []string{"http://" + first}})
 	target.Timeout = 20 * time.Second
-	if got := target.Find(t.Context())[1].Failure; strings.Contains(got, "no answer") {
+	if got := target.Find(t.Context())[1].Failure; strings.Contains(got, "no response") {
 		t.Errorf("the client port has failed with %q, want a closed connection", got)
 	}
 }

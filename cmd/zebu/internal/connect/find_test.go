@@ -58,7 +58,7 @@ func TestCredentialsGoOnlyToMembers(t *testing.T) {
 	members := target.Find(t.Context())
 	require.Len(t, members, 3)
 	require.Equal(t, "http://"+second, members[1].Admin)
-	require.Contains(t, members[2].NoAdmin, "another server")
+	require.Contains(t, members[2].NoAdmin, "a different server")
 	resp, err := target.Get(t.Context(), members[1].Admin+"/x")
 	require.NoError(t, err)
 	resp.Body.Close()

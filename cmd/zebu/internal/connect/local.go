@@ -169,7 +169,7 @@ func CheckLeftover() error {
 	}
 	usual := usualFile()
 	if file := LocalFile(); file != usual {
-		return fmt.Errorf("using %q, because a server runs with it", file)
+		return fmt.Errorf("using %q, because a running server uses it", file)
 	}
 	return checkLeftover(usual, serverArguments(os.DirFS("/proc"), usual))
 }
@@ -184,7 +184,7 @@ func checkLeftover(file string, serverArgs []string) (err error) {
 			return nil
 		}
 		if filepath.IsAbs(arg) { // a relative path may mean the same file
-			err = fmt.Errorf("using %s, although a server runs with %q", file, arg)
+			err = fmt.Errorf("using %s, although a running server uses %q", file, arg)
 		}
 	}
 	return err

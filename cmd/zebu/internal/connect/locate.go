@@ -142,7 +142,7 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 	}
 	switch {
 	case c.isOtherServer(&p):
-		c.NoClient = "another server answers at " + addr
+		c.NoClient = "a different server responds at " + addr
 	case p.err == nil:
 		c.Client, c.NoClient, c.probe = addr, "", p
 		if self := p.self(); self != nil && self.Announced {
@@ -184,7 +184,7 @@ func (s *search) whyNoClientPort(c *contact) string {
 	case c.locate(l.SecureClient) != "":
 		return "its client port needs TLS; use --cacert"
 	case l.Client+l.SecureClient != "":
-		return "its client port is only for its own machine"
+		return "its client port accepts only local connections"
 	case l.Announced:
 		return "it has no client port"
 	case c.NoRoster:
@@ -205,7 +205,7 @@ func (s *search) locateAdminServer(ctx context.Context, c *contact, usual usualP
 	doubtful := guessed || c.nearby || c.isAlias
 	switch {
 	case c.isOtherServer(&p):
-		c.NoAdmin = "another server answers at " + url
+		c.NoAdmin = "a different server responds at " + url
 	case p.err == nil:
 		c.Admin, c.NoAdmin = url, ""
 		if c.roster == nil {
@@ -243,10 +243,10 @@ func (s *search) whyNoAdminServer(c *contact) string {
 	case l.Announced && c.Failure != "" && !c.MayBeUp && !c.Named:
 		return "it is down: " + c.Failure
 	case c.locate(l.Admin) != "":
-		return fmt.Sprintf("its AdminServer has no TLS; to use it without, name it as http://%s",
+		return fmt.Sprintf("its AdminServer has no TLS; to connect in plaintext, specify http://%s",
 			c.locate(l.Admin))
 	case l.Admin+l.SecureAdmin != "":
-		return "its AdminServer is only for its own machine; see admin.serverAddress"
+		return "its AdminServer accepts only local connections; see admin.serverAddress"
 	case l.Announced:
 		return "it has no AdminServer; see admin.enableServer"
 	case c.Named && c.err != nil:

@@ -67,7 +67,8 @@ func (m *Member) CommandsURL(path string) string {
 }
 
 // WhyNoRoster explains [Member].NoRoster.
-const WhyNoRoster = "it does not name its members; if etcd's users are enabled, use --etcd-user"
+const WhyNoRoster = "it does not list its members; if etcd authentication is enabled, use " +
+	"--etcd-user"
 
 // WhyNoOthers returns why the ensemble may have further members than these, or "".
 func WhyNoOthers(members []Member) string {
@@ -84,7 +85,7 @@ func FailureReason(err error, limit time.Duration) string {
 	var dns *net.DNSError
 	switch {
 	case isTimeout(err):
-		return fmt.Sprintf("no answer within %v", limit)
+		return fmt.Sprintf("no response within %v", limit)
 	case sock.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
 	case errors.As(err, &dns) && dns.IsNotFound:

@@ -86,8 +86,8 @@ func (o *Options) Target() (t *Target, err error) {
 		if o.Local.File != "" || !isForbidden(LocalFile()) {
 			return nil, err
 		}
-		t.Hint = "this user cannot read " + LocalFile() + ", so the command has " +
-			"used the default port; name the server with --server or ZEBU_SERVER"
+		t.Hint = "this user cannot read " + LocalFile() + ", so the default port was used; " +
+			"specify the server with --server or ZEBU_SERVER"
 	}
 	if t.Local {
 		if err := t.nameLocalServer(); err != nil {
@@ -149,10 +149,11 @@ func (t *Target) choosePlainAdmins(tlsByFlags bool) error {
 		case n.scheme != "http":
 		case hasSecret && n.adminFirst:
 			n.plainAdmin = true
-			t.Warnings = append(t.Warnings, "http://"+n.admin+" gets the credentials without TLS")
+			t.Warnings = append(t.Warnings, "http://"+n.admin+" receives the credentials "+
+				"without TLS")
 		case hasSecret && t.wantsTLS:
-			return fmt.Errorf("http://%s would get the credentials without TLS; "+
-				"use https://, or do not ask for TLS", n.admin)
+			return fmt.Errorf("http://%s would receive the credentials without TLS; use "+
+				"https://, or disable TLS", n.admin)
 		default:
 			n.plainAdmin = true
 		}

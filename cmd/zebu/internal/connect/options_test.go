@@ -39,13 +39,13 @@ func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 		withAuth, withUser := o, o
 		withAuth.Auth, withUser.EtcdUser = []string{"digest:a:b"}, "a:b"
 		for _, o := range []Options{withAuth, withUser} {
-			want := []string{"http://127.0.0.1:1 gets the credentials without TLS"}
+			want := []string{"http://127.0.0.1:1 receives the credentials without TLS"}
 			if got := newTarget(t, o).Warnings; !slices.Equal(got, want) {
 				t.Errorf("%s with %q %q: warnings %q, want %q", flag, o.Auth, o.EtcdUser, got, want)
 			}
 			o.Servers, o.AdminServers = o.AdminServers, nil
 			_, err := o.Target()
-			assert.ErrorContains(t, err, "http://127.0.0.1:1 would get",
+			assert.ErrorContains(t, err, "http://127.0.0.1:1 would receive",
 				"%s with %q %q", flag, o.Auth, o.EtcdUser)
 		}
 	}

@@ -151,7 +151,7 @@ func (c *contact) explainNoSocket() {
 	case c.noSocket != "":
 		c.NoAdmin += ". Its local socket: " + c.noSocket
 	case !c.nearby && c.line.Heard && c.line.Announced:
-		c.NoAdmin += ", or run this command on its machine"
+		c.NoAdmin += ", or run this command on its host"
 	}
 }
 

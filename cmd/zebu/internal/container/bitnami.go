@@ -176,7 +176,7 @@ func (z *zooKeeper) users(enabledBy, usersName, passwordsName string) (options s
 	case len(users) == 0 && !z.hasJAASOption():
 		z.failf("%s needs %s and %s", enabledBy, usersName, passwordsName)
 	case len(users) > 0 && z.hasJAASOption():
-		z.failf("%s and %sFILE both name users: remove one of them", usersName, jaasOption)
+		z.failf("%s and %sFILE both define users: remove one of them", usersName, jaasOption)
 	}
 	for i, user := range users {
 		options += option("user_"+user, passwords[i])

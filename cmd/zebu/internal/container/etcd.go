@@ -157,7 +157,7 @@ func (c *container) prepareEtcd(args []string) (password string) {
 func (c *container) chooseEtcdData(args []string, hasVariables bool) {
 	bitnami, own := c.path("/bitnami/etcd/data"), c.directory("ZOO_DATA_DIR")+"/etcd"
 	if dir := c.values["ETCD_DATA_DIR"]; dir != "" && !hasFiles(dir, "*") && hasFiles(bitnami, "*") {
-		c.failf("ETCD_DATA_DIR names an empty directory, but %s has data: remove one", bitnami)
+		c.failf("ETCD_DATA_DIR points to an empty directory, but %s has data: remove one", bitnami)
 	}
 	hasVolume := exists(c.path("/bitnami"))
 	if c.isEtcdSet(args, "data-dir") || (!hasVolume && !hasVariables) {
@@ -169,7 +169,7 @@ func (c *container) chooseEtcdData(args []string, hasVariables bool) {
 	})
 	switch {
 	case len(used) > 1:
-		c.failf("both %s and %s have data: name one in ETCD_DATA_DIR", used[0], used[1])
+		c.failf("both %s and %s have data: select one in ETCD_DATA_DIR", used[0], used[1])
 	case len(used) == 1:
 		c.setEtcdDefault(args, "data-dir", used[0])
 	case hasVolume:

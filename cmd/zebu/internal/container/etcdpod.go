@@ -123,7 +123,7 @@ func (p *etcdPod) admit(ctx context.Context) error {
 	}
 	// The first pod belongs to the cluster at every size. Without its answer, the pods that an
 	// upgrade has added could form a second cluster.
-	return fmt.Errorf("neither %s nor a running cluster answers: %w", first, found.failures)
+	return fmt.Errorf("neither %s nor a running cluster responds: %w", first, found.failures)
 }
 
 // admitAgain is admit for a volume on which the member has run. Kubernetes keeps the volumes when a
@@ -161,13 +161,13 @@ func (p *etcdPod) admitAgain(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return errors.New("this member has been added, and waits until the others list it")
+		return errors.New("this member was added, and is waiting for the other members to list it")
 	case !wasRemoved:
 		return nil
 	}
 	kept, err := member.Empty(false)
 	if err == nil {
-		p.warnf("this member was removed, and joins again. Its old files are in %q", kept)
+		p.warnf("this member was removed, and is rejoining. Its old files are in %q", kept)
 	}
 	return err
 }

@@ -65,7 +65,7 @@ func (c *container) enableRoot(ctx context.Context, args []string, password stri
 		return nil
 	case errors.Is(err, context.Canceled):
 		return exit.With(max(1, server.ProcessState.ExitCode()),
-			errors.New("ETCD_ROOT_PASSWORD: the server has ended before it could be set"))
+			errors.New("ETCD_ROOT_PASSWORD: the server exited before it could be set"))
 	default:
 		return fmt.Errorf("ETCD_ROOT_PASSWORD: %w", err)
 	}
@@ -99,8 +99,8 @@ func (c *container) awaitRoot(ctx context.Context, auth pb.AuthClient, password 
 		case err == nil:
 			return nil
 		case errors.Is(err, rpctypes.ErrGRPCAuthFailed):
-			c.warnf("ETCD_ROOT_PASSWORD has no effect: authentication is enabled, and root has " +
-				"another password")
+			c.warnf("ETCD_ROOT_PASSWORD has no effect: authentication is enabled, and root has a " +
+				"different password")
 			return nil
 		case errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner):
 			return errors.New("a learner cannot check it: remove it until the member is promoted")

@@ -45,8 +45,9 @@ func (c *container) shrinkEtcd(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(end) || !sleep.For(ctx, etcdRetryInterval) {
-			return fmt.Errorf("cannot update the list of members: %w\nAn upgrade that does not "+
-				"lower replicaCount can do without this job: set preUpgradeJob.enabled=false", err)
+			return fmt.Errorf("cannot update the list of members: %w\n"+
+				"An upgrade that does not lower replicaCount does not need this job: set "+
+				"preUpgradeJob.enabled=false", err)
 		}
 		c.warnOfRetry(err)
 	}

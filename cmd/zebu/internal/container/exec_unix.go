@@ -45,7 +45,7 @@ func owns(u user, path string) bool {
 func giveTo(u user, dirs []string) error {
 	for _, dir := range dirs {
 		if err := giveTree(u, dir); err != nil {
-			return fmt.Errorf("give %s to user %d: %w", dir, u.uid, err)
+			return fmt.Errorf("chown %s to user %d: %w", dir, u.uid, err)
 		}
 	}
 	return nil

@@ -95,7 +95,8 @@ func (c *container) prepareCommand(args []string) error {
 	}
 	cfg, acceptsLoss := c.config(), slices.Contains(args, "--accept-loss")
 	if isNew && !acceptsLoss {
-		c.warnf("%s comes from the variables: remove the other servers from them too", file)
+		c.warnf("%s is generated from environment variables: remove the other servers "+
+			"from them too", file)
 	}
 	// A member's logs may be on a volume that this container lacks, and the others would follow it.
 	if logs := files.Dir(cfg.DataLogDir); acceptsLoss && !cfg.Distributed() && !exists(logs) {

@@ -46,7 +46,7 @@ func (c *container) checkZooKeeperHealth(ctx context.Context) error {
 		return fmt.Errorf("send ruok to %s: %w", addr, err)
 	}
 	if answer != "imok" {
-		return fmt.Errorf("%s answers ruok with %q", addr, answer)
+		return fmt.Errorf("%s responded to ruok with %q", addr, answer)
 	}
 	return nil
 }

@@ -33,11 +33,11 @@ func (c *container) runScript(ctx context.Context, name string, args []string) e
 	case "etcd/prestop.sh":
 		return nil // most pods that stop come back, so their members stay
 	case "etcd/snapshot.sh":
-		c.failf("the job for snapshots is not supported: set disasterRecovery.enabled=false, " +
-			"and use 'etcdctl snapshot save' or 'zebu backup'")
+		c.failf("the snapshot job is not supported: set disasterRecovery.enabled=false, and use " +
+			"'etcdctl snapshot save' or 'zebu backup'")
 	case "libetcd.sh":
-		c.failf("libetcd.sh and the job for defragmentation are not supported: set " +
-			"defrag.enabled=false. zebu frees the space of compacted revisions by itself")
+		c.failf("libetcd.sh and the defragmentation job are not supported: set " +
+			"defrag.enabled=false. zebu frees the space of compacted revisions automatically")
 	case "keytool":
 		c.failf("keytool is not supported, so %s", noPEM)
 	default:

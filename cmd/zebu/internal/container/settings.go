@@ -54,7 +54,7 @@ func (s *settings) set(variable, key, value string) {
 		return
 	}
 	if i := s.index(key); i >= 0 && s.list[i].variable != "" && s.list[i].value != value {
-		s.failf("%s and %s give different values to %s: remove one of them",
+		s.failf("%s and %s set different values for %s: remove one of them",
 			s.list[i].variable, variable, key)
 	}
 	s.override(variable, key+"="+value)

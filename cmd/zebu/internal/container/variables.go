@@ -200,8 +200,8 @@ func (v *variables) refuseUnread() {
 		}
 		if !v.read[name] && !asksForNothing && critical.MatchString(name) {
 			v.read[name] = true
-			v.failf("%s asks for users, TLS or an ensemble, but would have no effect: "+
-				"remove it, and use ZOO_CFG_EXTRA for keys of zoo.cfg", name)
+			v.failf("%s configures users, TLS or an ensemble, but would have no effect: remove "+
+				"it, and use ZOO_CFG_EXTRA for zoo.cfg settings", name)
 		}
 	}
 	v.warnOfUnread("zebu's image does not use it")

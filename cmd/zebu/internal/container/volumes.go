@@ -64,7 +64,7 @@ func (c *container) findVolumes() volumes {
 	}
 	used := slices.DeleteFunc(slices.Clone(all), func(v volumes) bool { return !v.hasData() })
 	if len(used) > 1 {
-		c.failf("both %s and %s have data: remove the volume that is not wanted",
+		c.failf("both %s and %s have data: remove the unwanted volume",
 			used[0].data, used[1].data)
 	}
 	if len(used) > 0 {

@@ -85,7 +85,7 @@ func (c *container) describeZooKeeper(v volumes) *zooKeeper {
 	}
 	z.read["ZOO_NOEXEC"], z.read["ZOO_DATADIR_AUTOCREATE_DISABLE"] = true, true // by zkServer.sh
 	z.read["ZOO_HC_TIMEOUT"] = true                                             // by healthcheck.sh
-	z.ignore(forJava, "it concerns Java. 'zebu server --help' describes zebu's log")
+	z.ignore(forJava, "it applies only to Java. 'zebu server --help' describes zebu's log")
 	return z
 }
 
@@ -145,8 +145,8 @@ func (z *zooKeeper) checkOtherEnsemble() {
 		count, err := strconv.Atoi(value)
 		isSeveral := err != nil && (strings.Contains(value, ",") || name != "SERVERS")
 		if (count > 1 || isSeveral) && !z.isUsedByUser(name) {
-			z.failf("%s asks for an ensemble in a way that zebu's image does not know: "+
-				"use ZOO_SERVERS and ZOO_MY_ID", name)
+			z.failf("%s configures an ensemble in a way that zebu's image does not support: use "+
+				"ZOO_SERVERS and ZOO_MY_ID", name)
 		}
 	}
 }

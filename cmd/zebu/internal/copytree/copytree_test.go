@@ -102,8 +102,8 @@ func TestEndHint(t *testing.T) {
 
 func TestSummaryCountsCounters(t *testing.T) {
 	for n, parts := range map[int64][]string{
-		1: {"1 counter of sequential nodes advanced", "1 counter of sequential nodes is behind"},
-		2: {"2 counters of sequential nodes advanced", "2 counters of sequential nodes are behind"},
+		1: {"1 sequence counter advanced", "1 sequence counter is behind"},
+		2: {"2 sequence counters advanced", "2 sequence counters are behind"},
 	} {
 		var s Summary
 		s.CountersAdvanced, s.CountersBehind = n, n

@@ -47,7 +47,8 @@ func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Locat
 func wholePath(path string, t *connect.Target) (string, error) {
 	whole, err := userinput.BelowRoot(t.Chroot, path)
 	if err != nil {
-		return "", fmt.Errorf("%w; name the servers without a chroot, and write the whole path", err)
+		return "", fmt.Errorf("%w; specify the servers without a chroot, and use the full path",
+			err)
 	}
 	return whole, nil
 }

@@ -45,7 +45,7 @@ func progressText(mode string, now, before mirror.Progress, d time.Duration) str
 			now.Created, now.Updated, now.Deleted, now.Failed)
 	}
 	if now.CounterStepsLeft > 0 {
-		return fmt.Sprintf("%s: advancing the counters of sequential nodes, %d steps left",
+		return fmt.Sprintf("%s: advancing sequence counters, %d steps left",
 			mode, now.CounterStepsLeft)
 	}
 	var b strings.Builder
@@ -79,12 +79,12 @@ func summaryText(s Summary) string {
 	if s.Mode == "dry-run" {
 		b.WriteString("; nothing was changed")
 	}
-	advanced, behind := "counters of sequential nodes", "counters of sequential nodes are"
+	advanced, behind := "sequence counters", "sequence counters are"
 	if s.CountersAdvanced == 1 {
-		advanced = "counter of sequential nodes"
+		advanced = "sequence counter"
 	}
 	if s.CountersBehind == 1 {
-		behind = "counter of sequential nodes is"
+		behind = "sequence counter is"
 	}
 	for _, note := range []struct {
 		n    int64

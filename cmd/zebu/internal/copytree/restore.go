@@ -48,8 +48,8 @@ func (j *Job) SetRestoreEnds(
 			return fmt.Errorf("--as: %w", err)
 		}
 	} else if to.Root != "" && to.Root != "/" {
-		return errors.New("--to: expected servers without a path; --path has the whole path, and " +
-			"--as gives it another one")
+		return errors.New("--to: expected servers without a path; --path takes the full path, " +
+			"and --as renames it")
 	}
 	o.Source.Root, to.Root = path, as
 	if to.Etcd {
@@ -120,7 +120,7 @@ func (j *Job) notInState() error {
 	}
 	if j.Options.Destination.Etcd {
 		return fmt.Errorf("this state has no keys at %s; 'zebu history' shows when they existed, "+
-			"and a * at the end selects all keys that begin with a text", path)
+			"and a * at the end selects all keys with that prefix", path)
 	}
 	return fmt.Errorf("this state has no znode %s; 'zebu history' shows when it existed, and "+
 		"etcd keys need --to etcd://SERVERS", path)

@@ -9,12 +9,11 @@ import (
 
 var (
 	clickHouseFound = rule{Note, "clickhouse",
-		"With zebu.keeper=true on all servers, zebu offers ClickHouse the extensions of " +
-			"ClickHouse Keeper. They save requests, and some features need them. " +
-			"See docs/clickhouse.md."}
+		"With zebu.keeper=true on all servers, zebu offers the ClickHouse Keeper extensions. " +
+			"They save requests, and some features need them. See docs/clickhouse.md."}
 	keeperPathTaken = rule{Warning, "clickhouse",
-		"Move that node away before you set zebu.keeper=true. A server with the key does not " +
-			"start while the node exists. See docs/clickhouse.md#the-path-keeper."}
+		"Move that node away before you set zebu.keeper=true. A server with this setting does " +
+			"not start while the node exists. See docs/clickhouse.md#the-path-keeper."}
 )
 
 // clickHouseLayouts are the children by which ClickHouse's nodes are recognised.
@@ -44,11 +43,12 @@ func (all *findings) checkClickHouse(t *tree, servers []*Server) {
 		switch {
 		case s.failures["session"] != nil:
 		case s.keeperFlags == 0:
-			all.add(clickHouseFound, "%s is a node of ClickHouse, but %s has no extensions for it",
+			all.add(clickHouseFound,
+				"%s is a ClickHouse node, but %s does not offer the Keeper extensions",
 				t.clickHouse, s.Addr)
 		case s.keeperFlags&proto.KeeperWriteFlags == 0:
-			all.add(clickHouseFound, "%s offers only the extensions for reads, because it does "+
-				"not know that every voter has the key", s.Addr)
+			all.add(clickHouseFound, "%s offers only the read extensions, because it cannot "+
+				"confirm that every voter has zebu.keeper=true", s.Addr)
 		}
 	}
 	hasNoFlags := func(s *Server) bool { return s.keeperFlags == 0 }

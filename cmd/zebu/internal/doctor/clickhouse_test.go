@@ -18,7 +18,7 @@ func TestClickHouse(t *testing.T) {
 		state.tree.add(node{path: "/other", children: []string{"log", "metadata"}})
 		assert.Empty(t, Check(state), "without ClickHouse")
 		state.tree.add(n)
-		requireFinding(t, state, clickHouseFound, n.path+" is a node of ClickHouse")
+		requireFinding(t, state, clickHouseFound, n.path+" is a ClickHouse node")
 		for _, s := range state.Servers {
 			s.keeperFlags = proto.AllKeeperFlags
 		}

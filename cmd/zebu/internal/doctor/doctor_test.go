@@ -169,7 +169,7 @@ func TestCountersNearTheirEnd(t *testing.T) {
 		{proto.Stat{Cversion: -1_000_000_000}, fewSequenceNumbersLeft, "/a has used 76%"},
 		{proto.Stat{Cversion: -5, NumChildren: 3}, fewSequenceNumbersLeft, "; 0 are left"},
 		{proto.Stat{Version: 2_000_000_000}, fewVersionsLeft, "2000000000"},
-		{proto.Stat{Version: -7}, fewVersionsLeft, "/a has the version -7"},
+		{proto.Stat{Version: -7}, fewVersionsLeft, "/a is at version -7"},
 	} {
 		state := healthy(t)
 		state.tree.add(node{path: "/a", stat: c.stat})

@@ -22,53 +22,50 @@ const Limits34 = "ZooKeeper 3.4 cannot handle create2 requests, container nodes 
 
 var (
 	unhealthy = rule{Problem, "quorum",
-		"Check that you have named all servers of one ensemble. Start those that are down, " +
-			"and read the logs of those that are looking. Stop no other server."}
-	differingData    = rule{Problem, "data", "That section of the manual has the steps."}
+		"Check that you specified all servers of one ensemble. Start those that are down, and " +
+			"read the logs of those that are looking. Do not stop any other server."}
+	differingData    = rule{Problem, "data", "Follow the steps in that section of the manual."}
 	missingFollowers = rule{Problem, "quorum", "Start the missing followers, or repair their " +
-		"connections to the leader. Stop no other server."}
-	reportedProblem = rule{Warning, "server", "The server's log has the details."}
+		"connections to the leader. Do not stop any other server."}
+	reportedProblem = rule{Warning, "server", "See the server log for details."}
 	tooFewVoters    = rule{Note, "quorum", "Use three or five voters if clients must survive the " +
 		"failure of a server."}
-	loopbackLine = rule{Note, "quorum", "Debian and Ubuntu give the machine's own name the address " +
-		"127.0.1.1 in /etc/hosts. Restart the server after a change."}
+	loopbackLine = rule{Note, "quorum", "Debian and Ubuntu map the hostname to 127.0.1.1 in " +
+		"/etc/hosts. Restart the server after a change."}
 	evenVoters    = rule{Note, "quorum", "Add a voter, or make one an observer."}
-	mixedVersions = rule{Note, "versions", "This is normal during an upgrade or a migration. " +
-		"Complete it one server at a time, with the leader last."}
+	mixedVersions = rule{Note, "versions", "This is normal during a rolling upgrade or " +
+		"migration. Complete it one server at a time, with the leader last."}
 	oldVersion = rule{Warning, "versions", "Releases before 3.4.6 cannot share an ensemble with " +
-		"zebu. Migrate offline: 1. Stop ZooKeeper on all machines. 2. Copy each dataDir and " +
-		"dataLogDir. 3. Start 'zebu server ZOO.CFG' on all machines, as ZooKeeper's user. " +
-		"See docs/reference/migration.md#offline."}
+		"zebu. Migrate offline: 1. Stop ZooKeeper on all hosts. 2. Copy each dataDir and " +
+		"dataLogDir. 3. Start 'zebu server ZOO.CFG' on all hosts, as ZooKeeper's user. See " +
+		"docs/reference/migration.md#offline."}
 	version34 = rule{Note, "versions", Limits34 + "."}
 	clockSkew = rule{Warning, "clocks",
-		"Synchronise the clocks with NTP. TTL nodes, the times of " +
-			"nodes, certificates and Kerberos depend on them."}
+		"Synchronise the clocks with NTP. TTL nodes, node timestamps, certificates and Kerberos " +
+			"depend on them."}
 	settingsMismatch = rule{Warning, "settings",
-		"Use the same value in every zoo.cfg, and restart " +
-			"the changed servers one at a time."}
+		"Use the same value in every zoo.cfg, and do a rolling restart of the changed servers."}
 	membersMismatch = rule{Problem, "settings",
 		"Unless a reconfiguration is in progress, give all " +
 			"servers the same server lines. Different lists can lead to two leaders."}
 	configError   = rule{Problem, "migration", "zebu does not start with this zoo.cfg. Correct it."}
 	configWarning = rule{Note, "migration", "Check that you do not depend on these settings. " +
 		"docs/reference/compatibility.md lists all differences between zebu and ZooKeeper."}
-	lostSetting = rule{Warning, "migration", "zebu would run without these settings. Assign them " +
-		"to SERVER_JVMFLAGS in the file java.env beside zoo.cfg. forceSync and skipACL belong " +
-		"into zoo.cfg."}
-	smallBuffer = rule{Warning, "migration", "Clients could not write this node again. Give zebu " +
-		"the -Djute.maxbuffer of ZooKeeper: assign it to SERVER_JVMFLAGS in the file java.env " +
-		"beside zoo.cfg."}
+	lostSetting = rule{Warning, "migration", "zebu would run without these settings. Add them to " +
+		"SERVER_JVMFLAGS in java.env, next to zoo.cfg. forceSync and skipACL belong in zoo.cfg."}
+	smallBuffer = rule{Warning, "migration", "Clients would be unable to rewrite this node. Add " +
+		"ZooKeeper's -Djute.maxbuffer to SERVER_JVMFLAGS in java.env, next to zoo.cfg."}
 	noConfig = rule{Note, "skipped",
 		"Add --config with a server's zoo.cfg, to see what zebu would " +
 			"do differently."}
 	notAllowed = rule{Note, "skipped",
-		"Add the words to 4lw.commands.whitelist. mntr shows disks " +
-			"and limits, conf settings, cons clocks and clients, and wchp watched paths."}
-	notRead = rule{Note, "skipped", "Some checks lack this information. For a slow server raise " +
+		"Add these commands to 4lw.commands.whitelist: mntr for disks and limits, conf for " +
+			"settings, cons for clocks and clients, and wchp for watched paths."}
+	notRead = rule{Note, "skipped", "Some checks are incomplete. For a slow server raise " +
 		"--timeout, and for a refused session check --auth and maxClientCnxns."}
-	notNamed     = rule{Note, "skipped", "Name all servers of the ensemble."}
+	notNamed     = rule{Note, "skipped", "Specify all servers of the ensemble."}
 	treeTooLarge = rule{Note, "skipped", "Raise --max-nodes to examine all nodes."}
-	treeDenied   = rule{Note, "skipped", "Add --auth with an identity that may read them."}
+	treeDenied   = rule{Note, "skipped", "Add --auth with an identity that has read permission."}
 )
 
 func (all *findings) checkQuorum(state *State) {
@@ -107,7 +104,7 @@ func (all *findings) checkQuorum(state *State) {
 		case voters < 3:
 			all.add(tooFewVoters, "the ensemble has fewer than three voters")
 		case voters%2 == 0:
-			all.add(evenVoters, "%d voters survive no more failures than %d", voters, voters-1)
+			all.add(evenVoters, "%d voters tolerate no more failures than %d", voters, voters-1)
 		}
 	}
 }
@@ -256,7 +253,7 @@ func (all *findings) checkCoverage(state *State) {
 		}
 	}
 	if members > state.Named {
-		all.add(notNamed, "you have named %d of %d servers", state.Named, members)
+		all.add(notNamed, "you specified %d of %d servers", state.Named, members)
 	}
 	if state.treeErr != nil {
 		all.add(notRead, "read the tree: %v", state.treeErr)
@@ -265,7 +262,7 @@ func (all *findings) checkCoverage(state *State) {
 		all.add(treeTooLarge, "the tree is larger than the limit of %d", state.tree.nodes)
 	}
 	if state.tree != nil && state.tree.forbidden > 0 {
-		all.add(treeDenied, "ACLs deny reading %d of the nodes, and all below them",
+		all.add(treeDenied, "ACLs deny reading %d of the nodes, and their descendants",
 			state.tree.forbidden)
 	}
 }

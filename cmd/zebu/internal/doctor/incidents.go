@@ -21,18 +21,18 @@ var incidentRules = map[incident.Kind]rule{
 	incident.SlowDisk:       slowFsync,
 	incident.Start:          crashes,
 	incident.Stop:           crashes,
-	incident.Damage: {Warning, "damage", "Check this disk, and replace it if damage comes back. " +
+	incident.Damage: {Warning, "damage", "Check this disk, and replace it if corruption recurs. " +
 		"'zebu events --kind damage' shows what was repaired."},
-	incident.Stall: {Note, "stalls", "Give the server enough processor time and memory, turn " +
-		"swapping off, and check its disks. 'zebu events' shows what followed."},
-	incident.SlowRequest: {Note, "slow requests", "Each line says where the time went. " +
+	incident.Stall: {Note, "stalls", "Give the server enough CPU time and memory, disable swap, " +
+		"and check its disks. 'zebu events' shows what followed."},
+	incident.SlowRequest: {Note, "slow requests", "Each line shows where the time was spent. " +
 		"'zebu events' shows what happened on the other members meanwhile."},
-	incident.Limit: {Note, "limits", "Fix these clients, or raise the limits. 'zebu top' shows " +
-		"what they do."},
+	incident.Limit: {Note, "limits",
+		"Fix these clients, or raise the limits. 'zebu top' shows their traffic."},
 }
 
-var crashes = rule{Note, "crashes", "Read the end of that run's log, and look for the " +
-	"out-of-memory killer in the machine's."}
+var crashes = rule{Note, "crashes",
+	"Check the end of that run's log, and check the system log for the OOM killer."}
 
 // collectIncidents reads the recent incidents of the members that record any.
 func (state *State) collectIncidents(ctx context.Context) {
@@ -48,8 +48,8 @@ func (state *State) collectIncidents(ctx context.Context) {
 	group.Wait()
 }
 
-var eventsUnseen = rule{Note, "skipped", "Recent events may be missing from this report. " +
-	"docs/reference/adminserver.md says who may see them."}
+var eventsUnseen = rule{Note, "skipped", "Recent events may be missing from this report. For the " +
+	"required permissions, see docs/reference/adminserver.md."}
 
 // checkTimelineGaps reports the events that could not be read. Apache ZooKeeper has none to miss.
 func (all *findings) checkTimelineGaps(state *State) {

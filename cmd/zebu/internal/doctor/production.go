@@ -14,10 +14,10 @@ import (
 const productionCheck = "production"
 
 var (
-	sharedMachine = rule{Note, productionCheck, "One failure can stop the ensemble. Give each " +
-		"voter a machine of its own."}
-	settingsUnseen = rule{Note, "skipped", "For the checklist of docs/production.md, run the " +
-		"command on the machine of each server, or add --config."}
+	sharedMachine = rule{Note, productionCheck,
+		"One failure can stop the ensemble. Run each voter on a separate host."}
+	settingsUnseen = rule{Note, "skipped", "For the checklist in docs/production.md, run the " +
+		"command on each server's host, or add --config."}
 )
 
 // isOnChecklist reports whether a finding is about a row of docs/production.md.
@@ -129,7 +129,7 @@ func checklistLine(all []Finding) string {
 	if len(failed) == 0 {
 		return ""
 	}
-	line := "Production: not fit, because of " + incident.Count(len(failed), "finding") + "."
+	line := "Not production-ready: " + incident.Count(len(failed), "finding") + "."
 	if failed[0].Severity == Note {
 		line += " With --production, they are warnings."
 	}

@@ -31,7 +31,7 @@ func TestChecklist(t *testing.T) {
 			change(state)
 			r := Report{Findings: Check(state)}
 			text := r.text()
-			if !strings.Contains(text, want) || !strings.Contains(text, "Production: not fit") {
+			if !strings.Contains(text, want) || !strings.Contains(text, "Not production-ready") {
 				t.Errorf("want %q and a verdict in:\n%s", want, text)
 			}
 			if err := r.Err(); (err != nil) != production {

@@ -26,25 +26,23 @@ const (
 
 var (
 	lagging = rule{Warning, "lag",
-		"Its clients read old data. Check the disk, the processor and the " +
-			"network of this server."}
+		"Its clients read stale data. Check this server's disk, CPU and network."}
 	highLoad = rule{Warning, "load",
-		"Find the busiest clients with the word cons. If writes are " +
-			"slow, check the fsync times first."}
+		"Find the busiest clients with the cons command. If writes are slow, check the fsync " +
+			"times first."}
 	elections = rule{Note, "elections",
-		"If you did not restart a server then, look for slow fsyncs, " +
-			"pauses and network errors in 'zebu events' or the logs of that time."}
+		"If you did not restart a server at that time, look for slow fsyncs, pauses and network " +
+			"errors in 'zebu events' or the logs."}
 	expiredSessions = rule{Note, "sessions",
 		"Their ephemeral nodes and locks were deleted. Look for clients that crash, " +
 			"pause for longer than their timeout, or do not close their sessions."}
 	digestMismatch = rule{Problem, "data",
-		"Compare the servers with 'zebu cli diff'. 'zebu rejoin' on a stopped server gives it " +
-			"the leader's state, and keeps its old files."}
-	fewZxidsLeft = rule{Warning, "limits", "The ensemble holds an election when they run out. " +
-		"Restart the leader at a time that suits you."}
+		"Compare the servers with 'zebu cli diff'. 'zebu rejoin' on a stopped server resyncs it " +
+			"from the leader, and retains its old files."}
+	fewZxidsLeft = rule{Warning, "limits",
+		"Running out of zxids forces a leader election. Restart the leader at a convenient time."}
 	slowFsync = rule{Warning, "disk",
-		"Every write waits for an fsync. Put dataLogDir on a fast disk " +
-			"that no other program uses."}
+		"Every write waits for an fsync. Put dataLogDir on a fast, dedicated disk."}
 	largeDirectory = rule{Warning, "disk",
 		"Check the free space, and set autopurge.purgeInterval=1 to " +
 			"delete old snapshots and logs."}
@@ -52,16 +50,15 @@ var (
 		"Raise the limit (LimitNOFILE, ulimit -n), or find the client " +
 			"that leaks connections."}
 	manyConnections = rule{Warning, "limits",
-		"Let the programs at this address share sessions, or " +
-			"raise maxClientCnxns."}
+		"Share sessions between the applications at this address, or raise maxClientCnxns."}
 	etcdQuota = rule{Warning, "limits",
 		"Compact the history, delete keys, or raise etcd.quotaBytes. " +
 			"Writes fail at the quota."}
 	certificateExpiry = rule{Warning, "certificates",
-		"Replace its file. The server needs no restart."}
+		"Replace the certificate file. No restart is required."}
 	manyWatchers = rule{Warning, "watches",
-		"All these clients read at the same moment after a " +
-			"change. In locks and elections, let each client watch only the node before its own."}
+		"All these clients read simultaneously after a change (herd effect). In locks and " +
+			"elections, let each client watch only its predecessor node."}
 )
 
 func (all *findings) checkReplication(s *Server) {
@@ -69,13 +66,13 @@ func (all *findings) checkReplication(s *Server) {
 		all.add(lagging, "%s is %d transactions behind the leader", s.Addr, s.Lag)
 	}
 	if s.Outstanding > maxOutstanding {
-		all.add(highLoad, "%s has %d requests without a reply", s.Addr, s.Outstanding)
+		all.add(highLoad, "%s has %d outstanding requests", s.Addr, s.Outstanding)
 	}
 	if s.metric("digest_mismatches_count") > 0 {
-		all.add(digestMismatch, "%s has found that its data differs from the leader's", s.Addr)
+		all.add(digestMismatch, "%s detected that its data differs from the leader's", s.Addr)
 	}
 	if n := s.metric("stale_sessions_expired"); n > 0 {
-		all.add(expiredSessions, "sessions that have expired on %s: %d", s.Addr, n)
+		all.add(expiredSessions, "expired sessions on %s: %d", s.Addr, n)
 	}
 	if s.Mode != status.Leader {
 		return
@@ -167,6 +164,6 @@ func (all *findings) checkWatches(s *Server) {
 		most = max(most, s.metric("max_node_"+event+"_watch_count"))
 	}
 	if most >= maxWatchers {
-		all.add(manyWatchers, "one change has triggered %d watches on %s", most, s.Addr)
+		all.add(manyWatchers, "one change triggered %d watches on %s", most, s.Addr)
 	}
 }

@@ -28,19 +28,19 @@ var (
 		"Delete old children, or spread them over several parents. " +
 			"Java clients cannot list more than jute.maxbuffer, which is 1 MiB by default."}
 	fewSequenceNumbersLeft = rule{Warning, "limits",
-		"After the last one, locks can have two holders and queues fail. Delete the node while " +
+		"When they run out, locks can have two holders and queues fail. Delete the node while " +
 			"its clients are stopped. See docs/reference/recipes.md#the-end-of-sequence-numbers."}
 	fewVersionsLeft = rule{Warning, "limits",
-		"The version turns negative at 2^31, and starts again at 2^32. If programs rely on its " +
-			"order, delete the node and create it again. " +
-			"See docs/reference/recipes.md#the-end-of-versions."}
+		"The version turns negative at 2^31, and wraps around at 2^32. If applications rely on " +
+			"its order, delete and recreate the node. See " +
+			"docs/reference/recipes.md#the-end-of-versions."}
 	unknownScheme = rule{Warning, "migration",
 		"zebu cannot load an authentication provider that is " +
 			"written in Java. Change these ACLs to digest, ip, sasl or x509 before you migrate."}
 	kafkaHint = "On the KRaft controllers, set zookeeper.max.in.flight.requests (default 10) to " +
-		"at least 3 + 2 for each partition of the largest topic that you will create. Otherwise " +
-		"the brokers can miss a topic that is created while the ensemble's leader fails. " +
-		"See docs/kafka.md."
+		"at least 3 + 2 per partition of the largest topic that you will create. Otherwise the " +
+		"brokers can miss a topic that is created while the ensemble's leader fails. See " +
+		"docs/kafka.md."
 	kafkaMigrating = rule{Warning, "kafka", kafkaHint}
 	kafkaFound     = rule{Note, "kafka", kafkaHint}
 )
@@ -168,7 +168,7 @@ func (all *findings) checkCounters(n *node) {
 	}
 	isConfig := n.path == "/zookeeper/config" // the server gives it the version -1
 	if !isConfig && nearLimit(int64(uint32(n.stat.Version)), math.MaxInt32) {
-		all.add(fewVersionsLeft, "%s has the version %d", n.path, n.stat.Version)
+		all.add(fewVersionsLeft, "%s is at version %d", n.path, n.stat.Version)
 	}
 }
 

@@ -56,8 +56,8 @@ func (j *job) checkImport(dataDir, walDir string) (*etcddir.Tail, error) {
 	dir := etcdmember.Dir(dataDir)
 	imported, err := datadir.FindImport(&conf.Config{DataDir: dir})
 	if imported == nil {
-		return nil, errors.Join(err, fmt.Errorf("%s has no import that waits for a fence: "+
-			"see docs/replace-etcd.md", dir))
+		return nil, errors.Join(err, fmt.Errorf("%s has no import waiting for a fence: see "+
+			"docs/replace-etcd.md", dir))
 	}
 	j.id = imported.ID() | 1
 	index, err := imported.SyncedIndex()
@@ -73,8 +73,8 @@ func checkFenceIsIn(tail *etcddir.Tail) error {
 	if err := tail.Read(); err != nil || tail.MayBeFenced() {
 		return err
 	}
-	return errors.New("the log in --data-dir has no fence after the import: name the directory " +
-		"of a running voter, and import a snapshot of this cluster")
+	return errors.New("the log in --data-dir has no fence after the import: specify the " +
+		"directory of a running voter, and import a snapshot of this cluster")
 }
 
 // checkVoters returns an error unless the servers are all voters of the cluster.
@@ -96,7 +96,7 @@ func (j *job) checkVoters(ctx context.Context, cluster uint64) error {
 	}
 	for _, m := range list.Members {
 		if hasStarted := m.Name != ""; hasStarted && !m.IsLearner && !reached[m.ID] {
-			return fmt.Errorf("--endpoints must name every voter, but lacks %q at %q",
+			return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q",
 				m.Name, m.ClientURLs)
 		}
 	}

@@ -41,7 +41,7 @@ func TestDownloadWaitsOnlyForAServerThatAnswers(t *testing.T) {
 			began := time.Now()
 			server := preparingServer{freezesAt: began.Add(answersFor)}
 			err := new(job).download(t.Context(), server, io.Discard, limit)
-			assert.ErrorContains(t, err, "has stopped sending")
+			assert.ErrorContains(t, err, "stopped sending")
 			earliest := began.Add(min(answersFor, firstPartTimeout))
 			assert.WithinRange(t, time.Now(), earliest, earliest.Add(limit))
 		})

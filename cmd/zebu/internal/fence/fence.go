@@ -42,14 +42,14 @@ type job struct {
 	mayHaveFenced bool // the request to raise the alarm has been sent
 }
 
-var errRaised = errors.New("the alarm CORRUPT is raised already, so nothing was saved. Unless an " +
-	"earlier run of this command has raised it, the members' data may differ: read their logs. " +
-	"After an earlier run, go on with its file, or lift its fence with: etcdctl alarm disarm")
+var errRaised = errors.New("the CORRUPT alarm is already active, so nothing was saved. Unless an " +
+	"earlier run of this command raised it, the members' data may differ: read their logs. After " +
+	"an earlier run, continue with its file, or lift its fence with: etcdctl alarm disarm")
 
 // Run fences the cluster and saves it as file. After an error it lifts its fence.
 func Run(ctx context.Context, servers []connect.Etcd, file string) (Result, error) {
 	if _, err := os.Lstat(file); err == nil {
-		return Result{}, fmt.Errorf("%s exists, and could be taken for the new snapshot. "+
+		return Result{}, fmt.Errorf("%s exists, and could be mistaken for the new snapshot. "+
 			"Nothing was changed; choose another name", file)
 	}
 	j := &job{Result: Result{File: file}, servers: servers, id: rand.Uint64() | 1}
@@ -160,7 +160,7 @@ func (j *job) download(
 ) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stalled := errors.New("the server has stopped sending the snapshot")
+	stalled := errors.New("the server stopped sending the snapshot")
 	timer := time.AfterFunc(limit, func() { cancel(stalled) })
 	defer timer.Stop()
 	var probes sync.WaitGroup
@@ -202,8 +202,9 @@ func (j *job) verify() error {
 	}
 	hasFence, err := etcddir.HasFence(j.temp, j.id)
 	if err == nil && !hasFence {
-		return errors.New("the snapshot lacks the fence, so it may lack writes. Name a member and " +
-			"not a proxy, and stop any job that runs 'etcdctl alarm disarm'")
+		return errors.New("the snapshot does not contain the fence, so writes may be missing. " +
+			"Specify a member rather than a proxy, and stop any job that runs 'etcdctl " +
+			"alarm disarm'")
 	}
 	return err
 }

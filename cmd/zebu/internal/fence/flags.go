@@ -31,7 +31,7 @@ func (f Flags) Servers() (servers []connect.Etcd, err error) {
 	or := func(flag, name string) string { return cmp.Or(flag, os.Getenv("ETCDCTL_"+name)) }
 	server := connect.Etcd{Timeout: f.Timeout}
 	if f.Timeout <= 0 {
-		return nil, fmt.Errorf("--timeout %v: expected a time above 0", f.Timeout)
+		return nil, fmt.Errorf("--timeout %v: expected a positive duration", f.Timeout)
 	}
 	user, err := connect.Secret(or(f.User, "USER"))
 	if err != nil {

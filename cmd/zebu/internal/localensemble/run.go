@@ -210,7 +210,7 @@ func (e *ensemble) printChange(found pollResult) {
 	m.seen = found.state
 	role := string(m.seen.role)
 	if m.seen.role == statusreport.Down {
-		role = "does not answer"
+		role = "not responding"
 	}
 	e.printEvent(m, "%s%s", role, m.seen.detail)
 }

@@ -126,7 +126,7 @@ func (e *testEnsemble) printStatus(t *testing.T) {
 		start := e.Position
 		e.command("status")
 		e.command("help") // marks the end of the table
-		if strings.Contains(e.Await(t, `(?s)SERVER +ID .*?Commands: `)[0], "no answer within") {
+		if strings.Contains(e.Await(t, `(?s)SERVER +ID .*?Commands: `)[0], "no response within") {
 			return false
 		}
 		e.Position = start
@@ -249,7 +249,7 @@ func TestEnsembleSuspended(t *testing.T) {
 	require.NoError(t, err)
 	r.Await(t, `server 1  looking`)
 	require.NoError(t, syscall.Kill(n, syscall.SIGSTOP))
-	r.Await(t, `server 1  does not answer: no answer within 1s\n`)
+	r.Await(t, `server 1  not responding: no response within 1s\n`)
 	r.stop()
 	r.Await(t, "All servers have stopped")
 	err = <-r.done

@@ -78,13 +78,14 @@ func (m members) checkQuorumOfOthers(c *conf.Config) error {
 		return nil
 	}
 	if lacksID {
-		return errors.New("cannot tell whether the ensemble can spare this server: other members " +
-			"serve, but do not tell their ids. Allow the four-letter command conf. If they " +
-			"enforce authentication, use --auth, or SASL (docs/reference/shell.md#sasl)")
+		return errors.New("cannot determine whether this server can be stopped safely: other " +
+			"members are serving, but do not report their ids. Allow the four-letter command " +
+			"conf. If they enforce authentication, use --auth, or SASL " +
+			"(docs/reference/shell.md#sasl)")
 	}
-	return fmt.Errorf("the ensemble cannot spare this server now: %d of the %d other voters are "+
-		"seen to serve, which is no quorum. Start the others. If they run, name their client "+
-		"ports with --server", others.Len(), q.Voters()-1)
+	return fmt.Errorf("stopping this server would cause quorum loss: only %d of the %d other "+
+		"voters are known to be serving. Start the remaining voters or, if they are running, "+
+		"specify their client ports with --server", others.Len(), q.Voters()-1)
 }
 
 // storedConfigs returns the configurations with which zebu would start. They can be the same.
@@ -131,7 +132,7 @@ func (j *job) newMembers(c *conf.Config, rows []statusreport.Server) members {
 	if len(rows) > 0 && rows[0].Address == j.ownAddress(c) {
 		return rows
 	}
-	own := statusreport.Server{Role: statusreport.Down, Reason: "its client port does not answer"}
+	own := statusreport.Server{Role: statusreport.Down, Reason: "its client port does not respond"}
 	return append(members{own}, rows...)
 }
 
@@ -190,7 +191,7 @@ func (j *job) awaitSync(ctx context.Context, p *plan, name string) error {
 		}
 		if u.hasEnded() {
 			log, _ := j.run(ctx, "journalctl", "-q", "-n", "10", "-o", "cat", "-u", name)
-			return fmt.Errorf("%s has ended. The end of its log:\n%s", name, strings.TrimSpace(log))
+			return fmt.Errorf("%s exited. Last log lines:\n%s", name, strings.TrimSpace(log))
 		}
 		now, _, err := j.askMembers(ctx, p)
 		if err != nil {
@@ -198,7 +199,7 @@ func (j *job) awaitSync(ctx context.Context, p *plan, name string) error {
 		}
 		err = now.checkSync(before, j.isSwitched(p))
 		if err == nil && !u.isActive() {
-			err = errors.New("systemd has not completed its start") // an ExecStartPost can fail
+			err = errors.New("systemd has not finished starting it") // an ExecStartPost can fail
 		}
 		if err == nil {
 			return nil
@@ -219,7 +220,7 @@ func (m members) checkSync(before members, wantsZebu bool) error {
 	case !serves(own):
 		return fmt.Errorf("it is %s: %s", own.Role, own.Reason)
 	case isZebu(own) != wantsZebu:
-		return errors.New("another server answers on its port")
+		return errors.New("a different server responds on its port")
 	case m.isInSync(own), before != nil && before.isInSync(own):
 		return nil
 	}

@@ -72,7 +72,7 @@ func (j *job) examine(ctx context.Context, zk *process, saved []*plan) (*examina
 
 func (j *job) newExamination(zk *process) (_ *examination, err error) {
 	if zk.config == "" {
-		return nil, fmt.Errorf("process %d runs without a zoo.cfg: stop it, and give its "+
+		return nil, fmt.Errorf("process %d runs without a zoo.cfg: stop it, and pass its "+
 			"arguments and -D options to 'zebu server'", zk.PID)
 	}
 	if zk.hasOwnNetwork || (exists(zk.root+zk.config) && !zk.sees(zk.config)) {
@@ -126,7 +126,7 @@ func (e *examination) checkProcess() {
 	for _, dir := range e.Dirs {
 		if !zk.sees(versionDir(dir)) {
 			e.refuse("ZooKeeper does not use %s as this command sees it. If its unit has "+
-				"PrivateTmp, a stop deletes the data", versionDir(dir))
+				"PrivateTmp, stopping it deletes the data", versionDir(dir))
 		}
 		target, _ := filepath.EvalSymlinks(versionDir(dir))
 		if checklist.IsTemporary(dir) || checklist.IsTemporary(target) {
@@ -136,7 +136,7 @@ func (e *examination) checkProcess() {
 	}
 	for _, option := range zk.Java {
 		if javaopt.NamesFile(option) {
-			e.refuse("Java has read further options from a file (%s): start ZooKeeper with them "+
+			e.refuse("Java read additional options from a file (%s): start ZooKeeper with them "+
 				"on its command line first", option)
 		}
 		isAgent := strings.HasPrefix(option, "-javaagent:")
@@ -243,7 +243,7 @@ func (e *examination) checkLogs() {
 	}
 	e.note("zebu logs to standard error, and does not write ZooKeeper's log files")
 	if e.cfg.Audit && e.cfg.AuditFile.Path == "" {
-		e.note("the audit lines go there too, unless you set zebu.audit.file")
+		e.note("audit logs also go to standard error, unless you set zebu.audit.file")
 	}
 }
 
@@ -254,7 +254,7 @@ func (e *examination) checkSpace() {
 	for _, dir := range e.Dirs {
 		e.dataBytes += vfs.DiskUsage(versionDir(dir) + "/")
 		if strings.HasPrefix(e.Copy, versionDir(dir)+"/") {
-			e.refuse("--copy-to is inside the data, %s", versionDir(dir))
+			e.refuse("--copy-to is inside the data directory %s", versionDir(dir))
 		}
 	}
 	if err := vfs.CheckDir(e.Copy); err != nil {
@@ -265,7 +265,7 @@ func (e *examination) checkSpace() {
 		dir = filepath.Dir(dir)
 	}
 	if free := vfs.FreeBytes(dir); free >= 0 && free < e.dataBytes+spareBytes {
-		e.refuse("the copy needs %s, but %s has %s free: name another directory with --copy-to",
+		e.refuse("the copy needs %s, but %s has %s free: choose another directory with --copy-to",
 			ui.Bytes(e.dataBytes+spareBytes), dir, ui.Bytes(free))
 	}
 }
@@ -282,7 +282,7 @@ func (j *job) examineEnsemble(ctx context.Context, e *examination) error {
 		e.refuse("%s. %s", strings.Join(f.Details, "; "), f.Hint)
 	}
 	if c := report.Members; c != nil && e.cfg.Distributed() && !hasSameVoters(e.cfg, c) {
-		e.refuse("the ensemble has other voters than %s: correct its server lines", e.Config)
+		e.refuse("the ensemble has different voters from %s: correct its server lines", e.Config)
 	}
 	if report.Migration.IsPartial {
 		e.note("the sizes and ACLs of some nodes were not examined: see --auth and --max-nodes")
@@ -293,8 +293,8 @@ func (j *job) examineEnsemble(ctx context.Context, e *examination) error {
 	if isAlone(e.cfg) {
 		e.note("there is no other voter, so clients wait while the data is copied")
 	} else if next := e.members.next(); next != nil && e.members.own().Role == status.Leader {
-		e.note("this server is the leader, and should come last, because each stop of a leader "+
-			"interrupts all clients. Begin with %s", next.Address)
+		e.note("this server is the leader, and should be migrated last, because stopping a "+
+			"leader interrupts all clients. Begin with %s", next.Address)
 	}
 	return ctx.Err()
 }

@@ -62,9 +62,9 @@ func (j *job) prepareStop(
 }
 
 func (j *job) confirmWithoutLock(ctx context.Context, reason error) error {
-	note := fmt.Sprintf("The ensemble allows this command no lock in %s (%v). If it needs "+
-		"credentials, use --auth or SASL. Otherwise make sure that no other machine runs "+
-		"'zebu migrate' until this command has ended", lockParent, reason)
+	note := fmt.Sprintf("This command is not permitted to create its lock in %s (%v). If "+
+		"credentials are required, use --auth or SASL. Otherwise make sure that no other host "+
+		"runs 'zebu migrate' until this command finishes", lockParent, reason)
 	j.print(ui.Object{"note": note}, note+".\n")
 	return j.Confirm(ctx, "Continue without the lock?")
 }
@@ -82,7 +82,7 @@ func (j *job) lockEnsemble(ctx context.Context, p *plan) (lock, error) {
 	id := c.Quorum.ServerID
 	others := j.newMembers(c, j.status(ctx, t)).otherAddresses(id)
 	if len(others) == 0 {
-		return noLock, errors.New("no other member serves")
+		return noLock, errors.New("no other member is serving")
 	}
 	return j.takeLock(ctx, t, others, id)
 }
@@ -172,8 +172,8 @@ func checkNoEarlierLock(ctx context.Context, session *client.Client, ownPath str
 		case id == ownID:
 			_ = session.Delete(ctx, client.Join(lockParent, name), client.AnyVersion)
 		default:
-			err = fmt.Errorf("%w for server %s: try again when it has "+
-				"ended. If it was killed, its node %s/%s expires, usually within 30 seconds",
+			err = fmt.Errorf("%w for server %s: try again when it has finished. If it was "+
+				"killed, its node %s/%s expires, usually within 30 seconds",
 				errLockHeld, id, lockParent, name)
 		}
 	}

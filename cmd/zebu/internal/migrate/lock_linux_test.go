@@ -32,7 +32,7 @@ func TestNoServerStopsWithoutLock(t *testing.T) {
 	m.expect(Options{}, "was interrupted", refusal)
 
 	m.lockErr = nil
-	m.expect(Options{}, "zebu serves")
+	m.expect(Options{}, "zebu is serving")
 	m.lockErr = proto.ErrConnectionLoss
 	m.expect(undo, refusal)
 	m.requireOnly(zebu)
@@ -51,7 +51,7 @@ func TestLockIsHeldFromAgreementToEnd(t *testing.T) {
 
 		// Another machine has stopped its server, and its run was killed.
 		m.atLock = func() { m.roles[2] = statusreport.Down }
-		m.expect(Options{Undo: isUndo}, "error: the ensemble cannot spare")
+		m.expect(Options{Undo: isUndo}, "error: stopping this server would cause quorum loss")
 
 		m.atLock, m.roles[2] = func() {}, status.Follower
 		m.expect(Options{Undo: isUndo}, " serves a")
@@ -70,12 +70,12 @@ func TestForbiddenLockNeedsSecondAgreement(t *testing.T) {
 	}
 	m.expect(Options{Confirm: decline}, "--auth", "error: declined")
 	m.requireOnly(zooKeeper)
-	m.expect(Options{}, "allows this command no lock", "zebu serves")
-	m.expect(undo, "allows this command no lock", "ZooKeeper serves")
+	m.expect(Options{}, "not permitted to create its lock", "zebu is serving")
+	m.expect(undo, "not permitted to create its lock", "ZooKeeper is serving")
 }
 
 func TestStoppedServerStartsWithoutLock(t *testing.T) {
-	for want, o := range map[string]Options{"zebu serves": {}, "ZooKeeper serves": undo} {
+	for want, o := range map[string]Options{"zebu is serving": {}, "ZooKeeper is serving": undo} {
 		m := newSimulated(t)
 		for point := 0; m.runs(zooKeeper); point++ {
 			m.kill(point, Options{})
@@ -90,7 +90,7 @@ func TestOnlyVoterNeedsNoLock(t *testing.T) {
 	alone, _, _ := strings.Cut(m.read("/zoo.cfg"), "server.2")
 	m.setConfig(alone)
 	m.lockErr = proto.ErrConnectionLoss
-	m.expect(Options{}, "zebu serves")
+	m.expect(Options{}, "zebu is serving")
 }
 
 func lockTarget(t *testing.T, servers string) (*connect.Target, []string) {

@@ -68,7 +68,7 @@ func (j *job) executeAs(ctx context.Context, uid int) error {
 func (j *job) lockMachine() (io.Closer, error) {
 	held, err := vfs.OS.Lock(j.root + "/run/zebu-migrate.lock")
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, errors.New("another 'zebu migrate' is running on this machine")
+		return nil, errors.New("another 'zebu migrate' is running on this host")
 	}
 	return held, err
 }
@@ -93,8 +93,8 @@ func (j *job) execute(ctx context.Context) error {
 	})
 	switch {
 	case twin != nil:
-		return fmt.Errorf("the processes %d and %d have the same configuration: stop the one "+
-			"that does not serve", zk.PID, twin.PID)
+		return fmt.Errorf("processes %d and %d have the same configuration: stop the one that is "+
+			"not serving", zk.PID, twin.PID)
 	case j.Undo && p == nil:
 		j.printResult("zookeeper", "ZooKeeper runs with "+config+". There is nothing to undo.\n")
 		return nil
@@ -112,7 +112,7 @@ func (j *job) execute(ctx context.Context) error {
 	if j.DryRun {
 		return nil
 	}
-	if err := j.Confirm(ctx, "Continue to replace ZooKeeper?"); err != nil {
+	if err := j.Confirm(ctx, "Resume the migration?"); err != nil {
 		return err
 	}
 	l, err := j.prepareStop(ctx, p, func() (bool, error) {
@@ -161,16 +161,18 @@ func (j *job) chooseServer(saved []*plan, running []*process) (string, error) {
 	case len(configs) == 1:
 		return configs[0], nil
 	case len(configs) > 1:
-		return "", fmt.Errorf("this machine has several servers: choose one of %s with --config",
+		return "", fmt.Errorf("this host has several servers: choose one of %s with --config",
 			strings.Join(configs, ", "))
 	case j.Undo:
-		return "", errors.New("this command has replaced no such server. To go back by hand, " +
-			"see docs/replace-zookeeper.md#going-back")
+		return "", errors.New("no such server was migrated by this command. To roll back " +
+			"manually, see docs/replace-zookeeper.md#going-back")
 	case j.Config != "":
-		return "", fmt.Errorf("no ZooKeeper runs with %s; only root sees other users' servers",
+		return "", fmt.Errorf("no ZooKeeper is running with %s; only root sees other "+
+			"users' servers",
 			j.Config)
 	}
-	return "", errors.New("no ZooKeeper runs on this machine; only root sees other users' servers")
+	return "", errors.New("no ZooKeeper is running on this host; only root sees other " +
+		"users' servers")
 }
 
 // begin examines a running ZooKeeper and replaces it. outdated is the plan of an interrupted run
@@ -181,7 +183,7 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 		return err
 	}
 	if exists(e.optionsFile()) && (outdated == nil || outdated.hasEditedOptions()) {
-		e.refuse("%s exists already: move it away", e.optionsFile())
+		e.refuse("%s already exists: move it away", e.optionsFile())
 	}
 	j.printPlan(e)
 	switch {
@@ -221,15 +223,15 @@ func (j *job) replace(ctx context.Context, p *plan, l lock) error {
 	ctx = context.WithoutCancel(ctx)
 	j.Wait = max(j.Wait, DefaultWait) // Java takes longer to start
 	if err := j.toZooKeeper(ctx, p, noLock); err != nil {
-		return fmt.Errorf("going back has failed too: %w\n%s", err, retryAdvice)
+		return fmt.Errorf("the rollback also failed: %w\n%s", err, retryAdvice)
 	}
 	if err := j.cleanUp(ctx, p); err != nil {
 		return err
 	}
-	return errors.New("the server was not replaced. ZooKeeper serves again")
+	return errors.New("the server was not replaced. ZooKeeper is serving again")
 }
 
-const retryAdvice = "Remove the cause, and run 'zebu migrate --undo' or 'zebu migrate'"
+const retryAdvice = "Fix the cause, and run 'zebu migrate --undo' or 'zebu migrate'"
 
 // undo makes ZooKeeper serve, or else zebu again if that has served before.
 func (j *job) undo(ctx context.Context, p *plan) error {
@@ -238,13 +240,13 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 	}
 	j.print(nil, p.OldUnit+" will run ZooKeeper again, with the current data.\n")
 	if p.hasEditedOptions() {
-		note := "ZooKeeper will lack your changes to " + p.optionsFile() + ", which is kept"
+		note := "ZooKeeper will not use your changes to " + p.optionsFile() + ", which is kept"
 		j.print(ui.Object{"note": note}, note+".\n")
 	}
 	if j.DryRun {
 		return nil
 	}
-	if err := j.Confirm(ctx, "Go back to ZooKeeper now?"); err != nil {
+	if err := j.Confirm(ctx, "Roll back to ZooKeeper now?"); err != nil {
 		return err
 	}
 	var hasServed bool
@@ -261,7 +263,7 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 	}
 	failure := j.toZooKeeper(ctx, p, l)
 	if failure == nil {
-		j.printResult("zookeeper", "ZooKeeper serves and is in sync.\n")
+		j.printResult("zookeeper", "ZooKeeper is serving and in sync.\n")
 		return j.cleanUp(context.WithoutCancel(ctx), p)
 	}
 	if !hasServed {
@@ -269,9 +271,9 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 	}
 	j.printFailure(ctx, failure)
 	if err := j.toZebu(context.WithoutCancel(ctx), p, noLock); err != nil {
-		return fmt.Errorf("zebu has failed too: %w\n%s", err, retryAdvice)
+		return fmt.Errorf("zebu also failed: %w\n%s", err, retryAdvice)
 	}
-	return errors.New("ZooKeeper was not put back. zebu serves again")
+	return errors.New("the rollback to ZooKeeper failed. zebu is serving again")
 }
 
 func (j *job) checkUndo(ctx context.Context, p *plan) (zebuServes bool, _ error) {

@@ -36,7 +36,7 @@ func TestReplaceAndUndo(t *testing.T) {
 	}
 	m.requireOnly(zooKeeper)
 
-	m.expect(Options{}, "on the machine of 127.0.0.3:", "the AdminServer, which is off")
+	m.expect(Options{}, "on the host of 127.0.0.3:", "the AdminServer, which is off")
 	m.requireOnly(zebu)
 	c, err := conf.Load(conf.Options{File: m.process.config, Env: os.Getenv})
 	if err != nil || c.Limits.MaxBuffer != 4000000 || c.Admin.Enabled {
@@ -44,9 +44,9 @@ func TestReplaceAndUndo(t *testing.T) {
 			err, m.read("/zoo.cfg.options"))
 	}
 	m.start(oldUnit) // as an upgrade of its package does
-	m.expect(Options{}, "zebu serves as follower")
+	m.expect(Options{}, "zebu is serving as follower")
 
-	m.expect(undo, "ZooKeeper serves")
+	m.expect(undo, "ZooKeeper is serving")
 	m.expect(undo, "nothing to undo")
 	m.requireOnly(zooKeeper)
 	copies, _ := filepath.Glob(m.root + "/copies/*/dataDir/version-2/acceptedEpoch")
@@ -87,7 +87,7 @@ func TestKilledAtEachStep(t *testing.T) {
 			for point := 0; ; point++ {
 				m := newSimulated(t)
 				if killed.Undo {
-					m.expect(Options{}, "zebu serves")
+					m.expect(Options{}, "zebu is serving")
 				}
 				if !m.kill(point, killed) {
 					if point < 8 {
@@ -100,10 +100,10 @@ func TestKilledAtEachStep(t *testing.T) {
 					m.reboot()
 				}
 				if next.Undo {
-					m.expect(next, "ZooKeeper serves")
+					m.expect(next, "ZooKeeper is serving")
 					m.requireOnly(zooKeeper)
 				} else {
-					m.expect(next, "zebu serves")
+					m.expect(next, "zebu is serving")
 					m.requireOnly(zebu)
 				}
 			}
@@ -115,7 +115,7 @@ func TestFailureRestoresPreviousServer(t *testing.T) {
 	m := newSimulated(t)
 	for _, broken := range []string{"cp", zebu} {
 		m.broken = map[string]bool{broken: true}
-		m.expect(Options{}, "Failed: ", "ZooKeeper serves again")
+		m.expect(Options{}, "Failed: ", "ZooKeeper is serving again")
 		m.requireOnly(zooKeeper)
 	}
 
@@ -130,10 +130,10 @@ func TestFailureRestoresPreviousServer(t *testing.T) {
 	m.migrate(ctx, Options{})
 	m.requireOnly(zooKeeper)
 
-	m.expect(Options{}, "zebu serves")
+	m.expect(Options{}, "zebu is serving")
 	os.RemoveAll(m.root + "/copies")
 	m.broken[zooKeeper], m.broken["cp"] = true, true
-	m.expect(undo, "zebu serves again")
+	m.expect(undo, "zebu is serving again")
 	m.requireOnly(zebu)
 }
 
@@ -148,25 +148,25 @@ func TestRefusals(t *testing.T) {
 		"zebu would use snapCount": func(m *simulated) {
 			m.append("/java.env", "JVMFLAGS=-Dzookeeper.snapCount=9")
 		},
-		"cannot spare":      func(m *simulated) { m.roles[2] = statusreport.Looking },
-		"has changed since": func(m *simulated) { m.process.started = time.Time{} },
-		"from a file":       func(m *simulated) { m.process.Java = []string{"@options"} },
-		"control character": func(m *simulated) { m.process.Define = []string{"a=\n-Db"} },
-		"also runs java":    func(m *simulated) { m.process.otherPrograms = []string{"java"} },
-		"PrivateTmp":        func(m *simulated) { m.process.root = m.root },
-		"in a container":    func(m *simulated) { m.process.hasOwnNetwork = true },
-		"without a zoo.cfg": func(m *simulated) { m.process.config = "" },
-		"has no unit":       func(m *simulated) { m.process.unit = "ssh.service" },
+		"would cause quorum loss": func(m *simulated) { m.roles[2] = statusreport.Looking },
+		"has changed since":       func(m *simulated) { m.process.started = time.Time{} },
+		"from a file":             func(m *simulated) { m.process.Java = []string{"@options"} },
+		"control character":       func(m *simulated) { m.process.Define = []string{"a=\n-Db"} },
+		"also runs java":          func(m *simulated) { m.process.otherPrograms = []string{"java"} },
+		"PrivateTmp":              func(m *simulated) { m.process.root = m.root },
+		"in a container":          func(m *simulated) { m.process.hasOwnNetwork = true },
+		"without a zoo.cfg":       func(m *simulated) { m.process.config = "" },
+		"has no systemd unit":     func(m *simulated) { m.process.unit = "ssh.service" },
 
-		"DynamicUser=yes":     func(m *simulated) { m.properties = "DynamicUser=yes" },
-		"would stop together": func(m *simulated) { m.properties = "BoundBy=kafka.service" },
-		"install zebu's":      func(m *simulated) { m.properties = "LoadState=not-found" },
-		"service is in use":   func(m *simulated) { m.properties = "ActiveState=active" },
-		"has other voters":    func(m *simulated) { m.report.Members = new(quorum.Config) },
-		"same configuration":  func(m *simulated) { m.others = []*process{new(m.process)} },
-		"several servers":     func(m *simulated) { m.others = []*process{{config: "/b.cfg"}} },
-		"dataDir":             func(m *simulated) { m.setConfig("") },
-		"neither clientPort":  func(m *simulated) { m.setConfig("dataDir=" + m.root + "/data") },
+		"DynamicUser=yes":      func(m *simulated) { m.properties = "DynamicUser=yes" },
+		"would stop together":  func(m *simulated) { m.properties = "BoundBy=kafka.service" },
+		"install zebu's":       func(m *simulated) { m.properties = "LoadState=not-found" },
+		"service is in use":    func(m *simulated) { m.properties = "ActiveState=active" },
+		"has different voters": func(m *simulated) { m.report.Members = new(quorum.Config) },
+		"same configuration":   func(m *simulated) { m.others = []*process{new(m.process)} },
+		"several servers":      func(m *simulated) { m.others = []*process{{config: "/b.cfg"}} },
+		"dataDir":              func(m *simulated) { m.setConfig("") },
+		"neither clientPort":   func(m *simulated) { m.setConfig("dataDir=" + m.root + "/data") },
 		"the relative path": func(m *simulated) {
 			m.process.workDir = m.root
 			m.append("/zoo.cfg", "dataLogDir=data")
@@ -188,13 +188,13 @@ func TestRefusals(t *testing.T) {
 func TestRefusalsToChooseServer(t *testing.T) {
 	m := newSimulated(t)
 	m.atChange = func() { t.Error("the command changes something") }
-	m.expect(Options{Config: m.root + "/b.cfg"}, "error: no ZooKeeper runs with")
+	m.expect(Options{Config: m.root + "/b.cfg"}, "error: no ZooKeeper is running with")
 	m.others = []*process{{config: "/b.cfg"}}
 	m.properties = "ExecStop=zookeeper-server-stop.sh\nExecStop=sleep"
 	m.expect(Options{Config: m.process.config}, "stops all ZooKeeper servers", "error: ")
 	clear(m.active)
-	m.expect(Options{}, "error: no ZooKeeper runs on this machine")
-	m.expect(undo, "error: this command has replaced no such server")
+	m.expect(Options{}, "error: no ZooKeeper is running on this host")
+	m.expect(undo, "error: no such server was migrated")
 	m.append(stateDir+"/damaged.json", "{")
 	m.expect(Options{}, "damaged.json: unexpected end")
 	m.append(stateDir+"/a-directory.json/file", "")
@@ -219,7 +219,7 @@ func TestOnlyOneRunOfRootChangesSomething(t *testing.T) {
 	held, err := j.lockMachine()
 	require.NoError(t, err)
 	defer held.Close()
-	for uid, want := range map[int]string{0: "is running on this machine", 1000: "only root can"} {
+	for uid, want := range map[int]string{0: "is running on this host", 1000: "only root can"} {
 		if err := j.executeAs(t.Context(), uid); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("user %d: got %v, want %q", uid, err, want)
 		}
@@ -229,11 +229,11 @@ func TestOnlyOneRunOfRootChangesSomething(t *testing.T) {
 
 func TestNeitherServerStarts(t *testing.T) {
 	m := newSimulated(t)
-	m.expect(Options{}, "zebu serves")
+	m.expect(Options{}, "zebu is serving")
 	m.broken[zooKeeper], m.broken[zebu] = true, true
-	m.expect(undo, "zebu has failed too", retryAdvice)
-	m.expect(Options{}, "going back has failed too", retryAdvice)
-	m.expect(undo, "error: "+oldUnit+" has ended", retryAdvice)
+	m.expect(undo, "zebu also failed", retryAdvice)
+	m.expect(Options{}, "the rollback also failed", retryAdvice)
+	m.expect(undo, "error: "+oldUnit+" exited", retryAdvice)
 }
 
 func TestEnsembleIsAskedAgainAfterQuestion(t *testing.T) {
@@ -241,7 +241,7 @@ func TestEnsembleIsAskedAgainAfterQuestion(t *testing.T) {
 	m.expect(Options{Confirm: func(context.Context, string) error {
 		m.roles = [3]status.Mode{statusreport.Looking, statusreport.Down, statusreport.Looking}
 		return nil
-	}}, "Verdict:   ready", "error: the ensemble cannot spare")
+	}}, "Verdict:   ready", "error: stopping this server would cause quorum loss")
 	m.requireOnly(zooKeeper)
 }
 
@@ -250,20 +250,20 @@ func TestContinuingDoesNotStopNeededServer(t *testing.T) {
 	m.kill(0, Options{})
 	m.process.unit = "" // so the next run continues with the saved plan
 	m.roles[2] = statusreport.Down
-	m.expect(Options{}, "was interrupted", "error: the ensemble cannot spare")
+	m.expect(Options{}, "was interrupted", "error: stopping this server would cause quorum loss")
 }
 
 func TestUndoRefusals(t *testing.T) {
 	m := newSimulated(t)
 	m.roles = [3]status.Mode{status.Leader, status.Follower, status.Follower}
-	m.expect(Options{}, "should come last", "zebu serves as leader")
+	m.expect(Options{}, "should be migrated last", "zebu is serving as leader")
 	m.properties = "LoadState=masked"
 	m.expect(undo, "restore that unit first")
 	m.properties = ""
 	m.roles[1] = statusreport.Down
-	m.expect(undo, "error: the ensemble cannot spare")
+	m.expect(undo, "error: stopping this server would cause quorum loss")
 	m.roles[0], m.roles[2] = statusreport.Down, statusreport.Down // as with a wrong certificate
-	m.expect(undo, "error: the ensemble cannot spare")
+	m.expect(undo, "error: stopping this server would cause quorum loss")
 	m.append("/zoo.cfg", "reconfigEnabled=true")
 	m.append("/data/version-2/lastSeenConfig", "server.1=a:1:2\nserver.4=b:1:2\nversion=5")
 	m.expect(undo, "outdated voters")
@@ -276,9 +276,9 @@ func TestUndoRefusals(t *testing.T) {
 
 func TestEditedOptionsAreKept(t *testing.T) {
 	m := newSimulated(t)
-	m.expect(Options{}, "zebu serves")
+	m.expect(Options{}, "zebu is serving")
 	m.append("/zoo.cfg.options", "-Djute.maxbuffer=9000000\n")
-	m.expect(undo, "will lack your changes", "ZooKeeper serves")
+	m.expect(undo, "will not use your changes", "ZooKeeper is serving")
 	m.expect(Options{}, "zoo.cfg.options exists already", "error: ")
 }
 
@@ -311,7 +311,7 @@ func TestInSyncWithBusyLeader(t *testing.T) {
 func TestLogsAfterTheMigration(t *testing.T) {
 	m := newSimulated(t)
 	m.process.Define = []string{"zookeeper.root.logger=INFO,ROLLINGFILE", "zookeeper.audit.enable=true"}
-	m.expect(Options{}, "does not write ZooKeeper's log files", "zebu.audit.file", "zebu serves")
+	m.expect(Options{}, "does not write ZooKeeper's log files", "zebu.audit.file", "zebu is serving")
 	text, err := os.ReadFile(m.root + oldDropIn)
 	if want := "LogRateLimitIntervalSec=0"; !strings.Contains(string(text), want) {
 		t.Errorf("got the unit %q (%v), want %s in it", text, err, want)

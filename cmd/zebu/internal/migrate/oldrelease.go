@@ -52,9 +52,9 @@ func (e *examination) adaptToRelease(m members) (err error) {
 		e.LacksSnapshot = true
 		e.note("there is no snapshot yet, so zebu's first startup has snapshot.trust.empty=true")
 	default:
-		e.refuse("there is no snapshot, and the logs may lack the first transactions. If no "+
-			"file was ever deleted, restart ZooKeeper with -D%s. Otherwise keep it running, and "+
-			"save its tree with 'zebu copy'", trustEmpty)
+		e.refuse("there is no snapshot, and the logs may be missing the first transactions. If "+
+			"no file was ever deleted, restart ZooKeeper with -D%s. Otherwise keep it running, "+
+			"and save its tree with 'zebu copy'", trustEmpty)
 	}
 	e.cfg, err = e.load()
 	return err

@@ -35,13 +35,13 @@ func TestDefaultsOf34(t *testing.T) {
 	assert.Contains(t, atStart, trustEmpty)
 	assert.NotContains(t, m.read("/zoo.cfg.options"), trustEmpty)
 	assert.Contains(t, m.read("/zoo.cfg.options"), "ruok")
-	m.expect(undo, "ZooKeeper serves")
+	m.expect(undo, "ZooKeeper is serving")
 	m.requireOnly(zooKeeper)
 
 	m.append("/zoo.cfg", wordsKey+"=srvr\n")
 	assert.NotContains(t, m.migrate(t.Context(), Options{DryRun: true}), "ruok")
 	m.append("/data/version-2/log.5", "")
-	m.expect(Options{}, "may lack the first transactions", "Nothing was changed")
+	m.expect(Options{}, "may be missing the first transactions", "Nothing was changed")
 }
 
 // host has real servers, and a simulated systemd.
@@ -122,7 +122,7 @@ func TestOldReleases(t *testing.T) {
 			e, hosts := startHosts(t, version, 3)
 			c := peertest.Connect(t, time.Minute, e.Addrs()...)
 			paths := []string{c.MustCreate("/n", "", zk.FlagEphemeral)}
-			for i, want := range []string{"zebu serves as", "ZooKeeper serves and"} {
+			for i, want := range []string{"zebu is serving as", "ZooKeeper is serving and"} {
 				for _, h := range hosts {
 					h.expect(Options{Undo: i == 1}, want)
 					e.AwaitServing(1, 2, 3)
@@ -159,7 +159,7 @@ func TestStandalone34(t *testing.T) {
 	}
 	create(proto.OpCreate, "/a")
 	require.Empty(t, dataFiles(m.DataDir(), "snapshot."))
-	h.expect(Options{}, "zebu serves as")
+	h.expect(Options{}, "zebu is serving as")
 	e.Kill(1)
 	e.Start(1)
 	create(proto.OpCreate2, "/a/b")
@@ -173,7 +173,7 @@ func TestStandalone34(t *testing.T) {
 	convert.Dir = m.Dir
 	out, err := convert.CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	h.expect(undo, "ZooKeeper serves and")
+	h.expect(undo, "ZooKeeper is serving and")
 	create(proto.OpCreate, "/a/b/c")
 }
 

@@ -63,7 +63,7 @@ func (j *job) printPlan(e *examination) {
 			label = ""
 		}
 	}
-	row("Server:", fmt.Sprintf("ZooKeeper %s, %s, process %d of the user %s",
+	row("Server:", fmt.Sprintf("ZooKeeper %s, %s, process %d, user %s",
 		version, own.Role, e.process.PID, userName(e.UID)))
 	row("Settings:", append([]string{e.Config}, e.shownOptions()...)...)
 	row("Data:", strings.Join(e.Dirs, " and ")+", "+ui.Bytes(e.dataBytes))
@@ -118,11 +118,11 @@ func shellLine(words ...string) string {
 func (e *examination) manualSteps() string {
 	pid, uid, gid := strconv.Itoa(e.process.PID), strconv.Itoa(e.UID), strconv.Itoa(e.GID)
 	text := lines(
-		"# ZooKeeper has no unit of systemd, so run these steps as root. Stop if one fails.",
+		"# ZooKeeper has no systemd unit, so run these steps as root. Stop if one fails.",
 		"# 1. Give zebu the same options. They may contain passwords.",
 		shellLine("install", "-m", "600", "-o", uid, "/dev/stdin", e.optionsFile())+" <<'END'",
 		e.optionsText()+"END",
-		"# 2. Turn off whatever starts or restarts ZooKeeper. Then stop it.",
+		"# 2. Disable whatever starts or restarts ZooKeeper. Then stop it.",
 		"kill "+pid,
 		"while [ -e /proc/"+pid+"/exe ]; do sleep 1; done",
 		"# 3. Copy the data.")
@@ -134,16 +134,17 @@ func (e *examination) manualSteps() string {
 		addrs = append(addrs, e.members[i].Address)
 	}
 	text += lines(
-		"# 4. Start zebu. Give this command to whatever has started ZooKeeper.",
+		"# 4. Start zebu. Use this command wherever ZooKeeper was started.",
 		shellLine("cd", e.WorkDir),
 		shellLine("setsid", "-f", "setpriv", "--reuid", uid, "--regid", gid, "--init-groups",
 			e.Program, "server", e.Config)+" >>/var/log/zebu.log 2>&1",
-		"# 5. Repeat this until all servers serve and none lags.",
+		"# 5. Repeat this until all servers are serving without lag.",
 		shellLine(e.Program, "status", "--config", e.Config, "--server", strings.Join(addrs, ",")))
 	if e.LacksSnapshot {
-		text += lines("# 6. When zebu serves, delete the last two lines of the file of step 1.")
+		text += lines("# 6. When zebu is serving, delete the last two lines of the file " +
+			"from step 1.")
 	}
-	text += lines("# To go back, stop zebu, remove the file of step 1, and start ZooKeeper.")
+	text += lines("# To roll back, stop zebu, remove the file from step 1, and start ZooKeeper.")
 	for line := range strings.Lines(toolAdvice(e.cfg)) {
 		text += "# " + line
 	}
@@ -157,13 +158,14 @@ func (j *job) printNextSteps(ctx context.Context, p *plan) error {
 		return err
 	}
 	if !serves(m.own()) || !isZebu(m.own()) {
-		return fmt.Errorf("zebu has replaced this server, but does not serve now: see "+
-			"'systemctl status %s', or run 'zebu migrate --undo'", terminal.ShellWord(p.NewUnit))
+		return fmt.Errorf("zebu has replaced this server, but is not serving: see 'systemctl "+
+			"status %s', or run 'zebu migrate --undo'", terminal.ShellWord(p.NewUnit))
 	}
 	advice := toolAdvice(c) + p.machineAdvice()
 	result := ui.Object{"serves": "zebu", "copy": p.Copy, "advice": advice}
 	text := lines("",
-		fmt.Sprintf("zebu serves as %s. To go back, run 'zebu migrate --undo'.", m.own().Role),
+		fmt.Sprintf("zebu is serving as %s. To roll back, run 'zebu migrate --undo'.",
+			m.own().Role),
 		p.unitAdvice())
 	if !isSameFile(connect.LocalFile(), p.Config) {
 		text += lines("zebu's commands need " + shellLine("--config", p.Config) + ".")
@@ -172,10 +174,10 @@ func (j *job) printNextSteps(ctx context.Context, p *plan) error {
 	switch next := m.next(); {
 	case next != nil:
 		result["next"] = next.Address
-		text += fmt.Sprintf("Next, run 'zebu migrate' on the machine of %s (%s).\n",
+		text += fmt.Sprintf("Next, run 'zebu migrate' on the host of %s (%s).\n",
 			next.Address, next.Role)
 	case len(m) < len(c.Quorum.Config.Members), slices.ContainsFunc(m, isSilent):
-		text += lines("Some members do not answer, and may still have ZooKeeper.")
+		text += lines("Some members do not respond, and may still run ZooKeeper.")
 	default:
 		text += lines("All members run zebu. Next, run 'zebu doctor --production'.")
 	}
@@ -197,7 +199,7 @@ func (p *plan) unitAdvice() string {
 func (p *plan) machineAdvice() string {
 	variables := unitWords("ZOOCFGDIR="+filepath.Dir(p.Config), "ZOOCFG="+filepath.Base(p.Config))
 	text := lines("",
-		"On this machine:",
+		"On this host:",
 		"  - For backups, enter these lines in 'systemctl edit zebu-backup', and then run",
 		"    'systemctl enable --now zebu-backup.timer'. zebu-backup-follow needs them too:",
 		"      [Service]",
@@ -205,7 +207,7 @@ func (p *plan) machineAdvice() string {
 		"      Environment="+variables,
 		"  - Change -D options in "+p.optionsFile()+" from now on.",
 		"  - Keep ZooKeeper's packages: an upgrade can restart zebu, and a removal can stop it.",
-		"    To do without them, see docs/reference/migration.md#moving-to-zebus-own-unit.")
+		"    To uninstall them, see docs/reference/migration.md#moving-to-zebus-own-unit.")
 	if exists(p.Copy) {
 		text += lines("  - Delete " + terminal.Line(p.Copy) + " when you have a backup.")
 	}
@@ -219,7 +221,7 @@ func toolAdvice(c *conf.Config) string {
 	if c.Admin.Socket {
 		text = lines(
 			tools+" reach this server",
-			"from this machine, as root or the server's user. Other users, other machines and the",
+			"from this host, as root or the server's user. Other users, other hosts and the",
 			"console need:")
 	}
 	if !c.Admin.Enabled {

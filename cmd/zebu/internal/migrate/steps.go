@@ -228,7 +228,7 @@ func (j *job) copyData(ctx context.Context, p *plan) error {
 		}
 	}
 	if err := j.checkUnused(p.Dirs); err != nil {
-		return fmt.Errorf("something has started ZooKeeper during the copy: %w", err)
+		return fmt.Errorf("ZooKeeper was restarted during the copy: %w", err)
 	}
 	return vfs.Guarded.Rename(p.partialCopy(), p.Copy)
 }
@@ -241,8 +241,8 @@ func (p *plan) checkDataForZooKeeper() error {
 	}
 	dir := versionDir(c.DataDir)
 	if exists(filepath.Join(dir, files.KeysBegun)) {
-		return fmt.Errorf("the etcd API has been on, so ZooKeeper may be unable to read %s: "+
-			"convert the data as docs/replace-zookeeper.md#going-back says", dir)
+		return fmt.Errorf("the etcd API has been enabled, so ZooKeeper may be unable to read %s: "+
+			"convert the data as described in docs/replace-zookeeper.md#going-back", dir)
 	}
 	if err := p.checkDataFor34(c); err != nil {
 		return err
@@ -250,7 +250,7 @@ func (p *plan) checkDataForZooKeeper() error {
 	// The check fails while zebu runs, and is repeated when it has stopped.
 	if damage, _ := datadir.Check(c); damage != "" || exists(filepath.Join(dir, files.Incomplete)) {
 		return fmt.Errorf("the history in %s is incomplete, and ZooKeeper would vote with it: "+
-			"let zebu get the leader's state first, or see docs/recovery.md", dir)
+			"let zebu resync from the leader first, or see docs/recovery.md", dir)
 	}
 	_, newest, err := storedConfigs(c)
 	if err == nil && newest != c.Quorum.LastSeen && !hasSameVoters(c, newest) {

@@ -88,7 +88,7 @@ func (j *job) examineUnits(ctx context.Context, e *examination, saved []*plan) e
 	e.OldUnit, e.NewUnit = name, name
 	running, _ := j.zooKeepers()
 	if len(running) > 1 && strings.Contains(old["ExecStop"], "zookeeper-server-stop") {
-		e.refuse("the ExecStop of %s stops all ZooKeeper servers of this machine: remove it", name)
+		e.refuse("the ExecStop of %s stops all ZooKeeper servers on this host: remove it", name)
 	}
 	e.checkOldUnit(old)
 	own, err := j.show(ctx, packageUnit)
@@ -119,7 +119,7 @@ func (e *examination) checkOldUnit(old unit) {
 			strings.Join(others, " and "))
 	}
 	if old["DynamicUser"] == "yes" {
-		e.refuse("%s has DynamicUser=yes, so its user cannot own the file with the options", name)
+		e.refuse("%s has DynamicUser=yes, so its user cannot own the options file", name)
 	}
 	if bound := old["BoundBy"]; bound != "" {
 		e.refuse("%s would stop together with ZooKeeper: replace its BindsTo with Wants", bound)
@@ -151,11 +151,12 @@ func (j *job) checkAlias(ctx context.Context, e *examination, own unit, saved []
 	})
 	switch {
 	case holder != nil && holder.OldUnit != e.OldUnit:
-		e.note("%s will not mean this server, but that of %s", packageUnit, holder.OldUnit)
+		e.note("%s will not refer to this server, but to that of %s", packageUnit, holder.OldUnit)
 	case own["LoadState"] != "loaded":
 		e.refuse("%s is %s: install zebu's package first", packageUnit, own["LoadState"])
 	case strings.Contains(e.OldUnit, "@"):
-		e.note("%s will not mean this server: systemd allows an instance no such alias",
+		e.note("%s will not refer to this server: systemd does not allow such an alias for an "+
+			"instance unit",
 			packageUnit)
 	case holder == nil && (!own.hasEnded() || j.isEnabled(ctx, packageUnit)):
 		e.refuse("%s is in use. If you do not need it, run: systemctl disable --now zebu",

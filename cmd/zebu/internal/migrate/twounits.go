@@ -23,7 +23,7 @@ func conditionFile(unit string) string { return unitDir + "/" + unit + ".d/migra
 func (j *job) switchToSecondUnit(p *plan) error {
 	// This file is the last to be written, and the first to be removed.
 	if path := conditionFile(p.OldUnit); !exists(j.root + path) {
-		return fmt.Errorf("the interrupted run has not written %s", path)
+		return fmt.Errorf("the interrupted run did not write %s", path)
 	}
 	return j.write(p.switchFile(), fileHeader, 0o644)
 }

@@ -27,7 +27,7 @@ func TestDropInFitsUnit(t *testing.T) {
 		dropIn := func(properties string) string {
 			m := newSimulated(t)
 			m.properties = properties
-			m.expect(Options{}, "zebu serves")
+			m.expect(Options{}, "zebu is serving")
 			return m.read(oldDropIn)
 		}
 		assert.Contains(t, dropIn(c.with), c.setting)
@@ -56,13 +56,13 @@ func TestDropInAgreesWithPackage(t *testing.T) {
 func TestUnitsWithoutAlias(t *testing.T) {
 	m := newSimulated(t)
 	m.process.unit = "zookeeper@1.service"
-	m.expect(Options{DryRun: true}, "no such alias", "Verdict:   ready")
+	m.expect(Options{DryRun: true}, "does not allow such an alias", "Verdict:   ready")
 
 	m.process.unit = oldUnit
 	m.append(stateDir+"/zk.service.plan", `{"OldUnit": "zk.service", "AliasTarget": "/a"}`)
 	m.append(aliasFile, "the other server's")
-	m.expect(Options{Config: m.process.config}, "but that of zk.service", "as before.")
-	m.expect(Options{Config: m.process.config, Undo: true}, "ZooKeeper serves")
+	m.expect(Options{Config: m.process.config}, "but to that of zk.service", "as before.")
+	m.expect(Options{Config: m.process.config, Undo: true}, "ZooKeeper is serving")
 	assert.Equal(t, "the other server's", m.read(aliasFile))
 }
 
@@ -74,22 +74,22 @@ func TestZooKeeperStartsJustBeforeReload(t *testing.T) {
 			m.start(oldUnit)
 		}
 	}
-	m.expect(Options{}, "zebu serves")
+	m.expect(Options{}, "zebu is serving")
 	m.requireOnly(zebu)
 }
 
 func TestDropInIsRemovedWhileZebuRuns(t *testing.T) {
 	m := newSimulated(t)
-	m.expect(Options{}, "zebu serves")
+	m.expect(Options{}, "zebu is serving")
 	held, err := vfs.OS.Lock(m.root + "/data/version-2/" + storage.LockName)
 	require.NoError(t, err)
 	defer held.Close()
 	require.NoError(t, os.Remove(m.root+oldDropIn))
 	m.expect(Options{}, "error: "+oldDropIn+" has been removed")
 	m.roles[2] = statusreport.Down
-	m.expect(undo, "error: the ensemble cannot spare")
+	m.expect(undo, "error: stopping this server would cause quorum loss")
 	m.roles[2] = status.Follower
-	m.expect(undo, "ZooKeeper serves")
+	m.expect(undo, "ZooKeeper is serving")
 	m.requireOnly(zooKeeper)
 }
 
@@ -142,12 +142,12 @@ func TestMachineWithTwoUnits(t *testing.T) {
 	m.migrateWithTwoUnits()
 	m.expect(Options{}, "zebu.service in place of zookeeper.service")
 	m.broken[zooKeeper] = true
-	m.expect(undo, "zebu serves again")
+	m.expect(undo, "zebu is serving again")
 	m.reboot()
 	assert.Equal(t, map[string]string{packageUnit: zebu}, m.active)
 
 	clear(m.broken)
-	m.expect(undo, "ZooKeeper serves")
+	m.expect(undo, "ZooKeeper is serving")
 	m.requireOnly(zooKeeper)
 	m.expect(Options{}, "as before, or as zebu.service")
 	m.requireOnly(zebu)
@@ -161,7 +161,7 @@ func TestKilledUndoOfTwoUnits(t *testing.T) {
 			return
 		}
 		m.reboot()
-		m.expect(undo, "ZooKeeper serves")
+		m.expect(undo, "ZooKeeper is serving")
 		m.requireOnly(zooKeeper)
 	}
 }

@@ -81,11 +81,11 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	problems = append(problems, missing...)
 	isLocalLeader := func(m connect.Member) bool { return m.Socket != "" && int64(m.ID) == *leader }
 	if leader != nil && !slices.ContainsFunc(members, isLocalLeader) {
-		return fmt.Errorf("no server has moved the leader; run this command on the machine of "+
-			"server %s, which leads:\n%w",
+		return fmt.Errorf("leadership transfer failed; run this command on the host of the "+
+			"leader, server %s:\n%w",
 			incident.ServerName(proto.ServerID(*leader)), errors.Join(problems...))
 	}
-	return fmt.Errorf("no server has moved the leader:\n%w", errors.Join(problems...))
+	return fmt.Errorf("leadership transfer failed:\n%w", errors.Join(problems...))
 }
 
 // chooseID returns the meaning of an id that a member has, or else the first. Below 256, which is
@@ -121,7 +121,7 @@ func post(
 	problem := string(terminal.Printable([]byte(a.Error)))
 	switch {
 	case err != nil, problem == "" && (a.Server == nil || a.Leader == nil):
-		return a, false, fmt.Errorf("HTTP status %d: this is not the answer of a zebu server's "+
+		return a, false, fmt.Errorf("HTTP status %d: this is not a response from a zebu "+
 			"AdminServer; check the port and --command-url", resp.StatusCode)
 	case resp.StatusCode == http.StatusMisdirectedRequest && a.Leader != nil:
 		return a, false, fmt.Errorf("%s; server %d is", problem, *a.Leader)
@@ -140,7 +140,7 @@ func (a *answer) print(out io.Writer, asJSON bool) (err error) {
 		})
 	}
 	if *a.Leader == *a.Server {
-		_, err = fmt.Fprintf(out, "Server %d is the leader already.\n", *a.Leader)
+		_, err = fmt.Fprintf(out, "Server %d is already the leader.\n", *a.Leader)
 	} else {
 		_, err = fmt.Fprintf(out, "Moved the leader from server %d to server %d.\n",
 			*a.Server, *a.Leader)

@@ -38,7 +38,7 @@ func keepAuditLines(log *zap.Logger, cfg *conf.Config, out *os.File) *zap.Logger
 			return both
 		}
 	}
-	log.Warn("the next start may erase the audit lines in this file: append to it with >>, or set "+
-		"zebu.audit.file", zap.NamedError("noCopy", err))
+	log.Warn("the next startup may erase the audit lines in this file: append to it with >>, or "+
+		"set zebu.audit.file", zap.NamedError("noCopy", err))
 	return log
 }

@@ -39,7 +39,7 @@ func (c *Command) LiftLimit(ctx context.Context, query url.Values) error {
 	if err := c.call(ctx, "lift_limit", query, &l); err != nil {
 		return err
 	}
-	return c.Results.Print(l.Client, fmt.Sprintf("Lifted the limit of %v.\n", l.Client))
+	return c.Results.Print(l.Client, fmt.Sprintf("Lifted the rate limit for %v.\n", l.Client))
 }
 
 // ListLimits prints the limits that apply now.
@@ -51,7 +51,7 @@ func (c *Command) ListLimits(ctx context.Context) error {
 		return err
 	}
 	if len(all.Limits) == 0 {
-		return c.Results.Print(all, "No limit is ordered.\n")
+		return c.Results.Print(all, "No rate limits are set.\n")
 	}
 	table := ui.NewTable("CLIENT", "LIMIT", "UNTIL")
 	for _, l := range all.Limits {

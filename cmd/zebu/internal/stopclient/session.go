@@ -64,7 +64,8 @@ func (c *Command) EndSession(ctx context.Context, session string, wait bool) err
 	if err := c.call(ctx, "end_session", url.Values{"session": {session}}, &r); err != nil {
 		return err
 	}
-	cutOff := fmt.Sprintf("Session %s is cut off. It expires when its timeout of %s has passed.\n",
+	cutOff := fmt.Sprintf("Session %s is disconnected. It expires when its timeout of %s "+
+		"has passed.\n",
 		r.Session, incident.Span(r.Timeout))
 	c.warn(limit.Fencing)
 	c.warn(limit.Warning(orders.Answer{Unknown: r.Unknown}))
@@ -73,7 +74,8 @@ func (c *Command) EndSession(ctx context.Context, session string, wait bool) err
 	}
 	_, _ = fmt.Fprint(c.Warnings, cutOff)
 	if err := c.awaitExpiry(ctx, r.Session); err != nil {
-		return fmt.Errorf("the order stands, but the expiry was not seen: %w", err)
+		return fmt.Errorf("the session is still set to expire, but its expiry was not "+
+			"confirmed: %w", err)
 	}
 	r.Expired = true
 	return c.Results.Print(r, "Session "+r.Session+" has expired, and has lost "+

@@ -94,10 +94,11 @@ func (c *Command) send(
 	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&body)
 	switch {
 	case err != nil || json.Unmarshal(body, &head) != nil || head.Command == "":
-		return false, fmt.Errorf("HTTP status %d: this is not the answer of an AdminServer",
+		return false, fmt.Errorf("HTTP status %d: this is not a response from an AdminServer",
 			resp.StatusCode)
 	case strings.HasPrefix(head.Error, "Unknown command"):
-		return false, errors.New("it takes no orders, because it runs ZooKeeper or zebu up to 0.3.0")
+		return false, errors.New("it does not support admin actions: it runs ZooKeeper, or zebu " +
+			"0.3.0 or earlier")
 	case head.Error != "":
 		return resp.StatusCode == http.StatusConflict, errors.New(terminal.Line(head.Error))
 	}

@@ -49,7 +49,7 @@ func (t *Timeline) writeTable(w io.Writer, table *ui.Table) error {
 // Gaps says what the timeline lacks.
 func (t *Timeline) Gaps() (lines []string) {
 	for _, m := range t.Missing {
-		lines = append(lines, "could not ask "+m.Name+": "+m.Reason)
+		lines = append(lines, "could not query "+m.Name+": "+m.Reason)
 	}
 	return append(lines, t.Notes...)
 }

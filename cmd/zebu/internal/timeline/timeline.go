@@ -92,8 +92,8 @@ func (t *Timeline) addNotes(name string, withheld []string, skew time.Duration) 
 			direction = "behind"
 		}
 		by := incident.Span(proto.Millis(skew.Abs().Milliseconds()))
-		t.Notes = append(t.Notes, fmt.Sprintf("the clock of %s is %s %s this machine's, and so "+
-			"are its times", name, by, direction))
+		t.Notes = append(t.Notes, fmt.Sprintf("the clock of %s is %s %s this host's, and so are "+
+			"its timestamps", name, by, direction))
 	}
 }
 
@@ -135,8 +135,8 @@ func (t *Timeline) KeepLatest(limit int) {
 	}
 	for _, kind := range incident.Kinds() {
 		if n := left[kind] - limit; limit > 0 && n > 0 {
-			t.Notes = append(t.Notes, fmt.Sprintf("not shown: %s of the kind %s; --limit 0 shows "+
-				"all", incident.Count(n, "earlier event"), kind))
+			t.Notes = append(t.Notes, fmt.Sprintf("not shown: %s of kind %s; --limit 0 shows all",
+				incident.Count(n, "earlier event"), kind))
 		}
 	}
 	t.Entries = slices.DeleteFunc(t.Entries, func(e incident.Entry) bool {
@@ -148,7 +148,7 @@ func (t *Timeline) KeepLatest(limit int) {
 // Err returns an error if no source has answered.
 func (t *Timeline) Err() error {
 	if len(t.Asked) == 0 {
-		return errors.New("no server has given its events; --dir reads those of a data directory")
+		return errors.New("no server returned events; use --dir to read them from a data directory")
 	}
 	return nil
 }

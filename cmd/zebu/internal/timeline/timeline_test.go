@@ -50,10 +50,10 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 	const want = `TIME                      SERVER  KIND             EVENT
 1970-01-01T00:00:02.000Z  1       session-expired  gone; its client was c:1
 1970-01-01T00:00:05.000Z  1       slow-request     a\nb
-# could not ask three: down\u001b
+# could not query three: down\u001b
 # two withholds events about etcd clients: no root
-# the clock of two is 1h0m0s behind this machine's, and so are its times
-# not shown: 1 earlier event of the kind slow-request; --limit 0 shows all
+# the clock of two is 1h0m0s behind this host's, and so are its timestamps
+# not shown: 1 earlier event of kind slow-request; --limit 0 shows all
 `
 	assert.Equal(t, want, out.String())
 	assert.Error(t, Collect(t.Context(), sources[3:], incident.Query{}).Err(),

@@ -40,7 +40,7 @@ func (v *changesView) start(t *tasks) {
 
 func (v *changesView) follow(t *tasks, s *client.Client) error {
 	if err := s.AddWatch(t.ctx, "/", proto.AddWatchRecursive); err != nil {
-		return fmt.Errorf("add a recursive watch, which ZooKeeper has since 3.6: %w", err)
+		return fmt.Errorf("add a recursive watch, which requires ZooKeeper 3.6: %w", err)
 	}
 	t.update(func() { v.hasWatch, v.err = true, nil })
 	tick := time.NewTicker(batchInterval)

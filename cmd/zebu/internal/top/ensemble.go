@@ -123,7 +123,7 @@ func (v *ensembleView) render(c *canvas) {
 	if len(v.last.Servers) == 0 {
 		text := "Waiting for the servers…"
 		if !v.last.Time.IsZero() {
-			text = "No server has a client port for ZooKeeper's API."
+			text = "No server has a ZooKeeper client port."
 		}
 		c.line(dim, text)
 		if v.last.NoteOnOthers != "" {

@@ -27,7 +27,7 @@ func RunOnTerminal(ctx context.Context, o Options) error {
 		err = screen.Init()
 	}
 	if err != nil {
-		return fmt.Errorf("open the terminal that TERM names: %w", err)
+		return fmt.Errorf("open the terminal specified by TERM: %w", err)
 	}
 	defer screen.Fini()
 	Run(ctx, screen, o)

@@ -57,7 +57,7 @@ func TestTrafficNamesARestart(t *testing.T) {
 		result, err := QueryTraffic(t.Context(), target, members, q)
 		require.NoError(t, err)
 		text := result.Text(q)
-		assert.Equal(t, want, strings.Contains(text, "server 2: its traffic before"),
+		assert.Equal(t, want, strings.Contains(text, "server 2: no data before"),
 			"since %v: %s", since, text)
 		assert.NotContains(t, text, "Partial")
 	}

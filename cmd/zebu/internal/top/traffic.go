@@ -106,7 +106,7 @@ func (v *trafficView) render(c *canvas) {
 // renderBusiest draws the busiest client for the first view.
 func (v *trafficView) renderBusiest(c *canvas) {
 	if v.err != nil {
-		c.line(dim, "The servers do not show their busiest clients. View 7 says why.")
+		c.line(dim, "Client traffic is unavailable. See view 7 for the reason.")
 		c.y++
 	}
 	if v.last == nil || len(v.last.Addresses) == 0 {
@@ -116,7 +116,7 @@ func (v *trafficView) renderBusiest(c *canvas) {
 	l := newTrafficList(v.last.Busiest(v.query.Order)[:1], "CLIENT", "PATH", false)
 	l.headings[0] = "BUSIEST"
 	if len(v.last.Missing) > 0 {
-		c.line(dim, "Some traffic is missing. View 7 says why.")
+		c.line(dim, "Some traffic is missing. See view 7 for the reason.")
 	}
 	l.render(c, 1)
 }

@@ -53,7 +53,7 @@ func QueryTraffic(
 			continue
 		}
 		if !r.Started.IsZero() {
-			missing = append(missing, fmt.Sprintf("%s: its traffic before %s, when it started",
+			missing = append(missing, fmt.Sprintf("%s: no data before its startup at %s",
 				name, r.Started.Local().Format(time.TimeOnly)))
 		}
 		for _, text := range r.Withheld {
@@ -82,10 +82,11 @@ type TrafficError struct{ Reasons []string }
 // Error implements error.
 func (e *TrafficError) Error() string {
 	lines := mapAll(e.Reasons, terminal.Line)
-	return "no server shows its traffic:\n  " + strings.Join(lines, "\n  ")
+	return "no server returned traffic data:\n  " + strings.Join(lines, "\n  ")
 }
 
-var errNoRoute = errors.New("it measures no traffic: it is Apache ZooKeeper, etcd or an older zebu")
+var errNoRoute = errors.New("it does not measure traffic: it is Apache ZooKeeper, etcd or an " +
+	"older zebu")
 
 func getTraffic(
 	ctx context.Context, t *connect.Target, m *connect.Member, since time.Duration,

@@ -102,7 +102,7 @@ func (t *Traffic) lists(past bool) []trafficList {
 
 // headline says what the lists show.
 func (t *Traffic) headline(q TrafficQuery) string {
-	text := fmt.Sprintf("Now %s requests, %s and %s watch events a second.",
+	text := fmt.Sprintf("Now %s requests, %s and %s watch events per second.",
 		number(t.Total.Requests), humanize.IBytes(uint64(t.Total.Bytes)), number(t.Total.Events))
 	if q.Since == 0 {
 		return fmt.Sprintf("%s By %s:", text, q.Order)

@@ -117,7 +117,7 @@ func TestTopSaysThatOtherMembersAreUnknown(t *testing.T) {
 		t.Fatalf("want %q in:\n%s", want, text)
 	}
 	s := startTop(t, server.URL)
-	s.Await(t, `No server has a client port.*\n`+want)
+	s.Await(t, `No server has a ZooKeeper client port.*\n`+want)
 	s.sendKeys(t, "7", `By load:.*\n`+want)
 }
 

@@ -96,7 +96,7 @@ func (v *znodesView) setNode(name string, n *node) {
 func (v *znodesView) help() string {
 	switch {
 	case v.inputActive:
-		return "Enter ends the filter"
+		return "Enter applies the filter"
 	case v.find.text.inputActive:
 		return fieldHelp
 	case v.find.visible:

@@ -33,7 +33,7 @@ read_members() {
 		if answer=$(cli "$SERVING" sync / 2>&1); then
 			MEMBERS=$(cli "$SERVING" config | grep '^server\.') && return
 		else
-			echo "Server $SERVING does not serve: ${answer%%$'\n'*}" >&2
+			echo "Server $SERVING is not serving: ${answer%%$'\n'*}" >&2
 		fi
 	done
 	return 1

@@ -31,7 +31,7 @@ members() {
 			MEMBERS=$(grep '^server\.' "$stored")
 			break
 		fi
-		echo "Waiting for a quorum of the ensemble, in order to join it." >&2
+		echo "Waiting for a quorum before joining the ensemble." >&2
 		sleep 2
 	done
 	sed "/^server\.$id=/d" <<<"$MEMBERS"
