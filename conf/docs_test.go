@@ -46,17 +46,17 @@ var docsHead = strings.ReplaceAll(`# Configuration settings
 
 <!-- Written by go test ./conf -run TestDocs -update from the table of keys and conf/meanings.txt. -->
 
-[Production](../production.md) has a whole ´zoo.cfg´. ´zebu config check FILE´ prints the value of
-every setting and its source. A server reads its settings only when it starts.
+[Production](../production.md) has a complete ´zoo.cfg´. ´zebu config check FILE´ prints each
+setting's value and source. Settings are read only at startup.
 
 Most settings can also be a Java system property. Pass it as ´-Dname=value´ to ´zebu server´, or in
 the variable ´SERVER_JVMFLAGS´ or ´JVMFLAGS´.
-[ZooKeeper's scripts](migration.md#javas-options) add Java's own variables. If a setting
-is in several places, the first of these counts: ´zoo.cfg´, ´-D´ arguments, ´JVMFLAGS´,
+[ZooKeeper's scripts](migration.md#javas-options) add Java's own variables. The order of
+precedence, highest first, is ´zoo.cfg´, ´-D´ arguments, ´JVMFLAGS´,
 ´SERVER_JVMFLAGS´, [´zoo.cfg.options´](migration.md#what-it-changes), and ZooKeeper's
 ´java.env´.
 
-| Set in | Where the setting ´K´ can stand |
+| Set in | Where to set ´K´ |
 |---|---|
 | file | in ´zoo.cfg´ |
 | ´-Dzookeeper.K´, ´-DK´ | in the property of that name |
