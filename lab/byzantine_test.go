@@ -101,7 +101,7 @@ func TestWarnings(t *testing.T) {
 		{"byzantine-forges", PBFT, 3, "3f + 1 = 4"},
 		{"byzantine-too-many", PBFT, 4, "3f + 1 = 7"},
 		{"byzantine-too-many", PBFT, 7, ""},
-		{"membership", Paxos, 5, "members are fixed"},
+		{"membership", Paxos, 5, "membership is fixed"},
 	} {
 		sc, err := Lookup(c.scenario).WithServers(c.servers)
 		require.NoError(t, err)

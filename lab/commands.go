@@ -191,9 +191,9 @@ func (h *writeHistory) whyCommitted(slots bool) string {
 		}
 		what := "was lost"
 		if len(h.removed) > 0 {
-			what = "was cut"
+			what = "was truncated"
 		}
-		return fmt.Sprintf("its first copy %d:%d %s; its client wrote it again as %d:%d",
+		return fmt.Sprintf("its first copy %d:%d %s; its client retried it as %d:%d",
 			fe, fi, what, e, i)
 	}
 	if !slots && h.firstCommit.epoch > e {

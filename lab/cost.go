@@ -40,27 +40,25 @@ func snapshotBytes(commands, size int) int { return 1024 + min(commands, stateKe
 // Paragraphs are separated by empty lines.
 func CostModel() string {
 	return strings.Join([]string{
-		fmt.Sprintf("Network. Messages between two processes arrive in order, as over TCP. The "+
-			"delay of a message is four fifths of the scenario's latency, plus an "+
-			"exponentially distributed time with a mean of one fifth of it. A message "+
-			"never overtakes an earlier one. The network card of a server sends %d bytes "+
-			"per microsecond, and each message has %d bytes of headers. A cut link holds "+
-			"its messages until it is repaired. A connection without data for %d ms "+
-			"breaks and loses them, except those of ZAB, which has its own timeouts. The "+
-			"two directions can be cut separately, as if TCP needed no acknowledgements. "+
-			"A server that cannot connect tries again every %d ms.",
+		fmt.Sprintf("Network. Messages between two processes arrive in order, as over TCP. "+
+			"Message delay is 80%% of the scenario's latency, plus an exponentially distributed "+
+			"time with a mean of 20%%. A message never overtakes an earlier one. A server's "+
+			"network card sends %d bytes per microsecond, and each message has %d bytes of "+
+			"headers. A cut link holds its messages until it is repaired. A connection that is "+
+			"blocked for %d ms breaks and loses them, except in ZAB, which has its own timeouts. "+
+			"The two directions can be cut separately, as if TCP needed no acknowledgements. A "+
+			"server that cannot connect retries every %d ms.",
 			wireBytesPerMicro, frameBytes, connTimeout/Millisecond, reconnectInterval/Millisecond),
-		fmt.Sprintf("Disk. A write with its sync takes the scenario's fsync time, plus or minus "+
-			"up to a fifth, and a microsecond for every %d bytes. Log entries that arrive "+
-			"during a sync share the next one. ZAB's epoch files and snapshots have their "+
-			"own syncs. Raft's vote and term share the sync of the log, and its commit "+
-			"index needs none. A killed process loses what it has not passed to the disk. "+
-			"A power failure also destroys the end of the write in progress.",
+		fmt.Sprintf("Disk. A durable write takes the scenario's fsync time, plus or minus up to "+
+			"20%%, and 1 microsecond per %d bytes. Log entries that arrive during an fsync share "+
+			"the next one. ZAB's epoch files and snapshots need separate fsyncs. Raft's vote and "+
+			"term share the log's fsync, and its commit index needs none. A killed process loses "+
+			"writes that it has not submitted to the disk. Power loss also destroys the tail of "+
+			"the write in progress.",
 			diskBytesPerMicro),
-		fmt.Sprintf("Processor. Receiving a message takes %d us, and sending one takes %d us. "+
-			"Nothing else takes processor time. Messages have the sizes of the encoded "+
-			"messages. A snapshot has at most %d values. Creating a snapshot takes no "+
-			"time, but sending and installing it does.",
+		fmt.Sprintf("CPU. Receiving a message takes %d us, and sending one takes %d us. Nothing "+
+			"else takes CPU time. Messages have their encoded sizes. A snapshot has at most %d "+
+			"values. Creating a snapshot takes no time, but sending and installing it does.",
 			recvCost, sendCost, stateKeys),
 		"Clocks. Each server has a monotonic clock. It is exact unless a scenario changes its " +
 			"speed.",
@@ -71,21 +69,20 @@ func CostModel() string {
 			"its connections. ZAB's servers react to that; Raft's do not, like those of etcd. " +
 			"After a power failure the connections stay open.",
 		fmt.Sprintf("Clients. A writer sends to the server that it expects to be the leader, and "+
-			"a reader sends to its own server. An attempt ends after %d ms, and a write "+
-			"fails after %d s. Clients can reach all servers, even if links between the "+
-			"servers are cut.",
+			"a reader sends to its own server. An attempt times out after %d ms, and a write "+
+			"fails after %d s. Clients can reach all servers, even if links between the servers "+
+			"are cut.",
 			attemptTimeout/Millisecond, writeTimeout/Second),
-		"Implementations. ZAB is zebu's election and broadcast, without batches. The election " +
-			"ends as soon as all voters that can be reached vote for the same candidate. If a " +
-			"voter does not answer, the simulation waits 200 ms for a better vote, as ZooKeeper " +
-			"always does. A zebu server skips that wait, because heartbeats between all servers " +
-			"tell it which ones are silent. Only the system zebu has these heartbeats. " +
-			"Raft is go.etcd.io/raft/v3 with asynchronous storage writes: like " +
-			"ZAB's leader, its leader sends entries while it writes them. The library's election " +
-			"timers accept no seed. So the simulation chooses the random timeouts, in the " +
-			"library's range: from the timeout to twice the timeout, in ticks. raft-prevote uses " +
-			"PreVote and CheckQuorum, as etcd does; raft uses neither. Leases are those of the " +
-			"library's ReadOnlyLeaseBased.",
+		"Implementations. ZAB is zebu's election and broadcast, without batching. The election " +
+			"ends as soon as all reachable voters vote for the same candidate. If a voter does " +
+			"not respond, the simulation waits 200 ms for a better vote, as ZooKeeper always " +
+			"does. A zebu server skips that wait, because heartbeats between all servers " +
+			"identify the unresponsive ones. Only the zebu system has these heartbeats. Raft is " +
+			"go.etcd.io/raft/v3 with asynchronous storage writes: like ZAB's leader, its leader " +
+			"sends entries while it writes them. The library's election timers cannot be seeded, " +
+			"so the simulation chooses the random timeouts, in the library's range: from the " +
+			"timeout to twice the timeout, in ticks. raft-prevote uses PreVote and CheckQuorum, " +
+			"as etcd does; raft uses neither. Leases use the library's ReadOnlyLeaseBased.",
 		fmt.Sprintf("Systems. zookeeper, zebu and etcd use their default timeouts instead of "+
 			"the scenario's. A one-way cut stops the other direction after %d ms, as in TCP. zebu "+
 			"is the server's production state machine, with one client session per server and two "+
@@ -93,16 +90,15 @@ func CostModel() string {
 			"sessions. etcd is raft-prevote in a loop that waits for each fsync, without bbolt.",
 			retransmitTimeout/Millisecond),
 		fmt.Sprintf("Paxos. The leader sends heartbeats, and the timeouts are those of Raft. "+
-			"Promises and accepted values need a sync; decisions do not. A message has %d bytes, "+
-			"plus %d bytes and the command for each value. There are no snapshots.",
+			"Promises and accepted values need an fsync; decisions do not. A message has %d "+
+			"bytes, plus %d bytes and the command for each value. There are no snapshots.",
 			slotHeaderBytes, pvalueBytes),
 		fmt.Sprintf("PBFT. A backup starts a view change when a request has waited for the "+
-			"timeout. Unlike in the paper, a server syncs its disk before each of the three "+
-			"phases, and sends its status to all others once in each heartbeat interval. A "+
-			"digest has %d bytes and a signature %d; computing them takes no time. There is a "+
-			"checkpoint every %d requests. A client sends its second attempt to all servers, and "+
-			"waits for f + 1 equal replies. As in the other protocols, messages from and to "+
-			"clients are not counted.",
+			"timeout. Unlike in the paper, a server fsyncs before each of the three phases, and "+
+			"sends its status to all peers once per heartbeat interval. A digest has %d bytes "+
+			"and a signature %d; computing them takes no time. There is a checkpoint every %d "+
+			"requests. A client sends its second attempt to all servers, and waits for f + 1 "+
+			"matching replies. As in the other protocols, client messages are not counted.",
 			digestBytes, signatureBytes, checkpointInterval),
 	}, "\n\n")
 }

@@ -114,7 +114,7 @@ func (d *disk) crash(s *Server, power bool) string {
 	if lost == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; %d writes to its log were not on the disk yet", lost)
+	return fmt.Sprintf("; %d log writes were not yet durable", lost)
 }
 
 // fsyncTime returns a random time for a write of so many bytes and its sync.

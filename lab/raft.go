@@ -422,9 +422,9 @@ func (n *raftNode) persist(m *raftpb.Message) {
 		old, _ := n.storage.Entries(from, end+1, 1<<40)
 		for i := range old {
 			e := &old[i]
-			why := fmt.Sprintf("an append by the leader of term %d took its place", n.term)
+			why := fmt.Sprintf("an append by the leader of term %d overwrote it", n.term)
 			if n.lead != 0 {
-				why = fmt.Sprintf("an append by server %d, the leader of term %d, took its place",
+				why = fmt.Sprintf("an append by server %d, the leader of term %d, overwrote it",
 					n.lead, n.term)
 			}
 			if i < len(m.Entries) && m.Entries[i].Term == e.Term {

@@ -247,7 +247,7 @@ func (s *Server) crash(power bool) {
 	w := s.w
 	note := "the process was killed"
 	if power {
-		note = "the power went off"
+		note = "power loss"
 	}
 	note += s.disk.crash(s, power)
 	w.record(Event{Kind: Crash, Server: s.id, Epoch: s.epoch, Index: -1, Note: note})

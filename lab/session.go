@@ -22,7 +22,7 @@ var ErrSessionOver = errors.New("lab: the session has ended: start another one")
 // servers follow a leader.
 func Playground(servers int, cold bool) (*Scenario, error) {
 	sc := newScenario("playground", "")
-	sc.Title, sc.About = "By hand", "You control all events."
+	sc.Title, sc.About = "Manual", "You control all events."
 	sc.Servers, sc.Cold, sc.Duration = servers, cold, 600*Second
 	return sc, sc.validate()
 }

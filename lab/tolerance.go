@@ -32,7 +32,7 @@ func usesSlots(protocolName string) bool { return protocolName == Paxos || proto
 func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	var warnings []string
 	if usesSlots(protocolName) && sc.changesVoters() {
-		warnings = append(warnings, "the members are fixed, so the steps add and remove do nothing")
+		warnings = append(warnings, "membership is fixed, so add and remove steps have no effect")
 	}
 	readsQuorum := func(g Group) bool { return g.Read == ReadQuorum }
 	if protocolName == ZooKeeper && slices.ContainsFunc(sc.Groups, readsQuorum) {

@@ -93,7 +93,7 @@ func (c *console) authorizeHistory(r *request) error {
 	return err
 }
 
-const needsBackup = "The history has old and deleted values, so it needs the rights of a backup: "
+const needsBackup = "History includes old and deleted values, so it requires backup permissions: "
 
 // authorizePublic checks a call that needs no credentials. It sets r.ids if there are valid ones.
 func (c *console) authorizePublic(r *request) error {
@@ -145,7 +145,7 @@ func (r *request) hasSignedIn() bool {
 }
 
 var errOnlyViewer = &failure{http.StatusForbidden,
-	"Viewers see only the traffic and the events.", "znode"}
+	"Viewers can see only traffic and events.", "znode"}
 
 // authorizeReports checks a call for the traffic or the events, and sets r.view. It refuses other
 // web sites, which could make this server ask the other members.
@@ -170,7 +170,7 @@ func (c *console) isFromOtherSite(r *request) bool {
 }
 
 var errNoSnapshot = fail(http.StatusForbidden,
-	"The console shows no stored data, because admin.snapshot.enabled is false.")
+	"Stored data is hidden because admin.snapshot.enabled is false.")
 
 var errOtherSite = fail(http.StatusForbidden, "To see stored data, open the console at an IP "+
 	"address or at localhost, or add its host name to "+conf.HostNamesKey+" in zoo.cfg.")
@@ -184,14 +184,14 @@ func (c *console) needOf(r *request, a access) (guard.Need, error) {
 		return 0, errNoSnapshot
 	case a.writes() && !c.Config.Admin.Restore:
 		return 0, fail(http.StatusForbidden,
-			"The console changes nothing, because admin.restore.enabled is false.")
+			"The console is read-only because admin.restore.enabled is false.")
 	case !c.Server.Server().Serving:
 		return 0, errNotServing
 	case a == readZnodes || a == writeZnodes:
 		return guard.Znodes, nil
 	case c.Etcd == nil:
 		return 0, fail(http.StatusNotFound,
-			"This server has no etcd API. etcd.clientPort enables it.")
+			"The etcd API is disabled on this server. Set etcd.clientPort to enable it.")
 	case a == signInEtcd:
 		return guard.KeysOfUser, nil
 	}

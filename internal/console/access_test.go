@@ -187,8 +187,8 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 		f.want(viewer, name, nil, 403)
 	}
 	for _, name := range []string{readCalls[0], "sessions"} {
-		f.want(viewer, name, nil, 403, "Viewers see only", "!wrong")
-		f.want(wrong, name, nil, 403, "!Viewers see only")
+		f.want(viewer, name, nil, 403, "Viewers can see only", "!wrong")
+		f.want(wrong, name, nil, 403, "!Viewers can see only")
 	}
 	for need := guard.Profiles; need <= guard.Sessions; need++ {
 		local := netip.MustParseAddr("127.0.0.1")
@@ -197,8 +197,8 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 			t.Errorf("a viewer is admitted with the need %d, want a refusal", need)
 		}
 	}
-	f.want(wrong, "viewer/check", nil, 403, "password is wrong", "!is deny")
-	f.want(wrong, "traffic", traffic, 403, "password is wrong", "!is deny")
+	f.want(wrong, "viewer/check", nil, 403, "Incorrect user name", "!is deny")
+	f.want(wrong, "traffic", traffic, 403, "Incorrect user name", "!is deny")
 	f.want(wrong, "events", writers, 200, "!owner")
 	f.want(nil, "traffic", traffic, 403, "Sign in", "!wrong")
 }

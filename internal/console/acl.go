@@ -93,7 +93,7 @@ func (c *console) identityOf(r *request, e *editedEntry, old []proto.ACL) (proto
 		return proto.ID{Scheme: e.Scheme, ID: e.ID}, nil
 	case strings.Contains(e.ID, ":") == (e.Password != ""):
 		return proto.ID{}, fail(http.StatusBadRequest,
-			"The scheme digest needs a user and a password, or USER:HASH without a password.")
+			"The digest scheme requires a user and a password, or USER:HASH without a password.")
 	case e.Password == "":
 		return proto.ID{Scheme: e.Scheme, ID: e.ID}, nil
 	}

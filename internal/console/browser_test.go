@@ -99,7 +99,7 @@ func TestBrowser(t *testing.T) {
 	b.awaitText("main", "/app/"+markup)
 	b.checkLayout()
 	b.press("Sessions")
-	b.awaitText("main", "1 session in all, 1 on this server.")
+	b.awaitText("main", "1 session in total, 1 on this server.")
 	b.press(f.zk.SessionID().String())
 	b.awaitText("#details", "Ephemeral znodes")
 	b.checkLayout()

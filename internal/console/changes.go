@@ -128,7 +128,7 @@ func (c *console) watchKeys(r *request, prefix []byte, q *changeQueue) error {
 			return err
 		}
 		if resp.Canceled {
-			return fail(http.StatusServiceUnavailable, "The watch has ended. "+resp.CancelReason)
+			return fail(http.StatusServiceUnavailable, "The watch was closed. "+resp.CancelReason)
 		}
 		for _, e := range resp.Events {
 			ch := change{Kind: changed, Name: e.Kv.Key, At: strconv.FormatInt(e.Kv.ModRevision, 10)}

@@ -240,7 +240,7 @@ func (c *console) accept(w http.ResponseWriter, r *request, a access, in any) er
 
 func decode(w http.ResponseWriter, r *request, limit int64, in any) error {
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, limit)).Decode(in); err != nil {
-		return fail(http.StatusBadRequest, "The request is not valid: "+err.Error())
+		return fail(http.StatusBadRequest, "Invalid request: "+err.Error())
 	}
 	return nil
 }

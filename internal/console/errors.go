@@ -32,7 +32,7 @@ var (
 		"etcd"}
 	errSignInForClients = &failure{http.StatusForbidden, "Sign in to see the clients.", "znode"}
 	errChanged          = fail(http.StatusConflict,
-		"Another client has changed it since it was loaded. Your change was not made.")
+		"Another client modified it after you loaded it. Your change was not applied.")
 	errNotServing = fail(http.StatusServiceUnavailable, "This server is not serving clients.")
 )
 
@@ -43,10 +43,10 @@ var knownErrors = []struct {
 }{
 	{proto.ErrNoNode, fail(http.StatusNotFound, "The znode or its parent does not exist.")},
 	{proto.ErrNoAuth, fail(http.StatusForbidden, "The ACL does not allow you to do this.")},
-	{proto.ErrNodeExists, fail(http.StatusConflict, "The znode exists already.")},
+	{proto.ErrNodeExists, fail(http.StatusConflict, "The znode already exists.")},
 	{proto.ErrNotEmpty, fail(http.StatusConflict, "The znode has children. Delete them first.")},
 	{proto.ErrInvalidACL, fail(http.StatusBadRequest,
-		"The ACL is not valid: an identity is malformed, or its scheme is not enabled.")},
+		"Invalid ACL: an identity is malformed, or its scheme is not enabled.")},
 	{timetravel.ErrProtected, &failure{http.StatusForbidden,
 		needsBackup + "the ACL of an earlier znode does not allow this.", "znode"}},
 	{proto.ErrBadVersion, errChanged},
@@ -54,11 +54,11 @@ var knownErrors = []struct {
 	{rpctypes.ErrGRPCInvalidAuthToken, errEtcdSignIn},
 	{rpctypes.ErrGRPCAuthOldRevision, errEtcdSignIn},
 	{rpctypes.ErrGRPCAuthFailed, fail(http.StatusUnauthorized,
-		"The user or the password is wrong.")},
+		"Incorrect user name or password.")},
 	{rpctypes.ErrGRPCPermissionDenied, fail(http.StatusForbidden,
 		"Your etcd roles do not allow this. If they cover only some keys, enter their prefix.")},
 	{context.DeadlineExceeded, fail(http.StatusGatewayTimeout,
-		"The server did not finish in time.")},
+		"The request timed out.")},
 }
 
 func toFailure(err error) *failure {
@@ -87,10 +87,11 @@ func refusalFailure(r *guard.Refusal) *failure {
 	case guard.NoCredentials:
 		return errSignIn
 	case guard.BadCredentials:
-		return fail(http.StatusUnauthorized, "The credentials are not valid.")
+		return fail(http.StatusUnauthorized, "Invalid credentials.")
 	case guard.NoPermission:
 		return &failure{http.StatusForbidden,
-			"The credentials are wrong, or do not have all permissions on the znode /.", "znode"}
+			"The credentials are incorrect, or do not have all permissions on the root " +
+				"znode.", "znode"}
 	}
 	return fail(http.StatusForbidden, "Not authorized: "+r.Text+".")
 }

@@ -63,7 +63,7 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 	}
 	if in.Kind != "" {
 		if !slices.Contains(incident.Kinds(), in.Kind) {
-			return nil, fail(http.StatusBadRequest, "The kind is not known.")
+			return nil, fail(http.StatusBadRequest, "Unknown event kind.")
 		}
 		q.Kinds, q.Limit, limit = []incident.Kind{in.Kind}, eventsAsked, pageSize
 	}

@@ -63,7 +63,7 @@ func jobCall[In any](c *console, a access, run func(*job, *In) (any, error)) htt
 			defer func() { <-c.jobs }()
 		default:
 			writeError(w, fail(http.StatusTooManyRequests,
-				"Too many pages search the history on this server."))
+				"Too many concurrent history searches on this server."))
 			return
 		}
 		send := startLines(w)

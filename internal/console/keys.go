@@ -121,7 +121,7 @@ func (c *console) editKey(r *request, name string, in *keyEdit, op *pb.RequestOp
 	case err != nil:
 		return nil, err
 	case !resp.Succeeded && in.Revision == 0:
-		return nil, fail(http.StatusConflict, "The key exists already.")
+		return nil, fail(http.StatusConflict, "The key already exists.")
 	case !resp.Succeeded:
 		return nil, errChanged
 	}

@@ -172,7 +172,7 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 	case errors.Is(err, fourletter.ErrNotServing):
 		m.Role = looking
 	case err != nil:
-		m.Role, m.Note = unreachable, "Its client port does not answer this server."
+		m.Role, m.Note = unreachable, "Its client port is unreachable from this server."
 	default:
 		m.Role, m.Version, m.Note, m.Zxid, m.zxid = s.Mode, s.Version, s.Problems, s.Zxid.String(),
 			s.Zxid

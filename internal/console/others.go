@@ -146,12 +146,12 @@ func askOthers[T any](c *console, r *request, route string, limit int64) ([]answ
 }
 
 var (
-	errNoAdminServer = errors.New("it names no AdminServer that this server can reach. It may be " +
-		"down, be Apache ZooKeeper or an older zebu, or have admin.serverAddress=127.0.0.1 or " +
-		"admin.enableServer=false")
-	errDown     = errors.New("it is down, or this server cannot reach it")
-	errNoAnswer = errors.New("its AdminServer gives this server no report. It may be down, behind " +
-		"a firewall, or require a certificate (admin.needClientAuth)")
+	errNoAdminServer = errors.New("it advertises no AdminServer that this server can reach. It " +
+		"may be down, run Apache ZooKeeper or an older zebu, or have " +
+		"admin.serverAddress=127.0.0.1 or admin.enableServer=false")
+	errDown     = errors.New("it is down or unreachable from this server")
+	errNoAnswer = errors.New("its AdminServer returned no report. It may be down or firewalled, " +
+		"or require a client certificate (admin.needClientAuth)")
 )
 
 // isEncrypted reports whether the browser has used HTTPS, to this server or to a proxy before it.

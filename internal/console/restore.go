@@ -72,8 +72,8 @@ func (c *console) loadState(j *job, in *restoreQuery, etcd bool) (*timetravel.St
 	case isUndo:
 		state, err = u.Load(j.ctx, source, nil)
 	case etcd: // this would list all current keys of the prefix
-		err = fail(http.StatusBadRequest, "The console only undoes deletions of keys. To restore "+
-			"an earlier state, run this on the server's machine: "+c.restoreCommand(u))
+		err = fail(http.StatusBadRequest, "The console can only undo key deletions. To restore "+
+			"an earlier state, run this on the server's host: "+c.restoreCommand(u))
 	default:
 		state, err = source.State(j.ctx, backup.Target{Zxid: &u.Before}, false, nil)
 		if err == nil && in.Alone {
@@ -81,8 +81,8 @@ func (c *console) loadState(j *job, in *restoreQuery, etcd bool) (*timetravel.St
 		}
 	}
 	if errors.Is(err, timetravel.ErrTooLarge) {
-		return nil, fail(http.StatusRequestEntityTooLarge, "This restore needs too much of the "+
-			"server's memory. Run it on the server's machine: "+c.restoreCommand(u))
+		return nil, fail(http.StatusRequestEntityTooLarge, "This restore needs too much server "+
+			"memory. Run it on the server's host: "+c.restoreCommand(u))
 	}
 	return state, err
 }

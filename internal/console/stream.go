@@ -62,7 +62,7 @@ func (c *console) stream(a access, follow watchFunc) http.HandlerFunc {
 			defer func() { <-c.streams }()
 		default:
 			writeError(w, fail(http.StatusTooManyRequests,
-				"Too many pages show changes on this server."))
+				"Too many change streams are open on this server."))
 			return
 		}
 		var q changeQueue

@@ -27,7 +27,7 @@ type trafficAnswer struct {
 // traffic returns who and what is busiest in the ensemble.
 func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 	if !slices.Contains(traffic.Orders, in.Order) {
-		return nil, fail(http.StatusBadRequest, "The order is not known.")
+		return nil, fail(http.StatusBadRequest, "Unknown sort order.")
 	}
 	if r.view.Znodes != nil && r.view.Keys != nil {
 		if r.lacksCredentials() {

@@ -33,7 +33,7 @@ var actions = map[string]action{
 		do:      func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, true) },
 	},
 	"isolate": {
-		message: "is cut off from the other servers",
+		message: "is partitioned from the other servers",
 		fault:   true,
 		do:      func(s *lab.Session, ua userAction) error { return s.Isolate(ua.Server) },
 	},
@@ -50,7 +50,7 @@ var actions = map[string]action{
 		do:      makeByzantine,
 	},
 	"forge": {message: "will forge writes", fault: true, do: makeByzantine},
-	"mute":  {message: "sends nothing from now on", fault: true, do: makeByzantine},
+	"mute":  {message: "stops sending messages", fault: true, do: makeByzantine},
 	"start": {
 		message: "started",
 		do:      func(s *lab.Session, ua userAction) error { return s.Restart(ua.Server) },
@@ -78,7 +78,7 @@ var actions = map[string]action{
 		},
 	},
 	"whole": {
-		message: "has no cut links now",
+		message: "has all links restored",
 		global:  true,
 		do:      func(s *lab.Session, _ userAction) error { return s.Heal(0, 0) },
 	},
@@ -155,7 +155,7 @@ func noLeaderMessage(ua userAction, protocols []string) string {
 	text := "There is no leader in " + names + ". Nothing was done in any protocol, to keep the " +
 		"comparison fair."
 	if slices.Contains(protocols, "PBFT") {
-		text += " PBFT replaces a primary only when a write waits."
+		text += " PBFT replaces a primary only when a write is pending."
 	}
 	return text
 }
@@ -199,7 +199,7 @@ func downServers(s *lab.Session) string {
 		}
 	}
 	if len(names) == 0 {
-		return "no server, because all run"
+		return "no server, because all are running"
 	}
 	return strings.Join(names, ", ")
 }

@@ -73,7 +73,7 @@ func TestPage(t *testing.T) {
 	})
 	t.Run("actions, undo and link", func(t *testing.T) {
 		p := open(t, "")
-		p.expect(narration, "answer to write 1")
+		p.expect(narration, "response to write 1")
 		p.expect(`lab.live.diagram.traces.map((t) => t.colour(t.spans[1][0].epoch))`, "1,1")
 		p.click(`#acts [data-act="crash"]`)
 		p.expect(narration, "ZAB's leader S5 crashed; Raft's leader", "Synchronisation", "can commit")
@@ -99,6 +99,6 @@ func TestPage(t *testing.T) {
 	t.Run("bad link", func(t *testing.T) {
 		p := open(t, "#do=<b>")
 		p.expect(status, "cannot be replayed", "<b>")
-		p.expect(narration, "answer to write 1")
+		p.expect(narration, "response to write 1")
 	})
 }

@@ -18,7 +18,9 @@ import (
 
 var screenshots = flag.String("screenshots", "", "save each step of the tour in this directory")
 
-var crashChart = []string{"is killed", "6.95 ms", "ZAB", "1.26 s", "Raft", "noticing 1.26 s"}
+var crashChart = []string{
+	"is killed", "6.95 ms", "ZAB", "1.26 s", "Raft", "failure detection 1.26 s",
+}
 
 // tourSteps has what each step of the tour must show.
 var tourSteps = []struct {
@@ -31,8 +33,8 @@ var tourSteps = []struct {
 }{
 	{
 		labels: [][]string{{"PROPOSAL", "ACK", "COMMIT"}, {"MsgApp", "MsgAppResp"}},
-		moment: []string{"PROPOSAL", "answer to write 1", "MsgApp", "answer to write 1"},
-		run:    []string{"ZAB", "answer to write 1"},
+		moment: []string{"PROPOSAL", "response to write 1", "MsgApp", "response to write 1"},
+		run:    []string{"ZAB", "response to write 1"},
 	},
 	{
 		labels: [][]string{
@@ -62,17 +64,20 @@ var tourSteps = []struct {
 			"∅ w1 ∅ ∅ w2- | ∅ w1 ∅ ∅ w2- | ∅ w1 ∅ ∅ w2- | ∅ w1 ∅ ∅ | ∅ w1 ∅ ∅",
 			"∅ w1 w2 ∅ ∅ | ∅ w1 w2 ∅ ∅ | ∅ w1 w2 ∅ ∅ | ∅ w1 w2 ∅ ∅ | ∅ w1 w2 ∅ ∅",
 		},
-		moment: []string{"S5 is elected leader (term 5)", "MsgApp", "S1 cuts entry 3"},
-		run:    []string{"proposes entry 3 in term 2", "of S5 (term 5)", "cuts entry 3"},
+		moment: []string{"S5 is elected leader (term 5)", "MsgApp", "S1 truncates entry 3"},
+		run:    []string{"proposes entry 3 in term 2", "of S5 (term 5)", "truncates entry 3"},
 	},
 	{
 		labels: [][]string{
-			{"PROPOSAL", "COMMIT", "S2 is cut off from S1 and S3", "local read from S2: stale answer"},
-			{"MsgReadIndex", "S2 is cut off from S1 and S3", "read-index read from S2: no answer"},
+			{
+				"PROPOSAL", "COMMIT", "S2 is partitioned from S1 and S3",
+				"local read from S2: stale response",
+			},
+			{"MsgReadIndex", "S2 is partitioned from S1 and S3", "read-index read from S2: no response"},
 		},
 		moment: []string{"is stale", "MsgReadIndex to S1, but the link is cut"},
 		run: []string{
-			"cut off", "answer to write 2", "ZAB: client 2's local read 3", "is stale",
+			"partitioned", "response to write 2", "ZAB: client 2's local read 3", "is stale",
 			"pre-vote: read-index read 3 fails",
 		},
 	},
@@ -86,10 +91,10 @@ var tourSteps = []struct {
 			"∅ w1 w2? w3? | ∅ w1 | ∅ w1", "∅ w1 ∅ w2- w3- | ∅ w1 ∅ | ∅ w1 ∅",
 		},
 		moment: []string{
-			"TRUNC", "cuts zxid 1:2", "write 2", "write 3",
-			"MsgApp", "cuts entry 3", "write 2", "write 3",
+			"TRUNC", "truncates zxid 1:2", "write 2", "write 3",
+			"MsgApp", "truncates entry 3", "write 2", "write 3",
 		},
-		run: []string{"lost power", "TRUNC", "cuts zxid 1:2", "cuts entry 3"},
+		run: []string{"lost power", "TRUNC", "truncates zxid 1:2", "truncates entry 3"},
 	},
 	{
 		labels: [][]string{{"p2a", "p2b", "decision"}, {"PRE-PREPARE", "PREPARE", "COMMIT"}},
@@ -104,7 +109,7 @@ var tourSteps = []struct {
 		logs:   "∅ w1 w2! | ∅ w1 w2! | ∅ w1 w1! | ∅ w1 w1!,w1 w1 w2 | w1 w1 w2 | w1 w1 w2 | w1 w1 w2",
 		moment: []string{"false content", "safety is violated", "PBFT", "false content"},
 		run: []string{
-			"pre-vote: safety is violated", "view change", "answer to write 2 from f + 1 servers",
+			"pre-vote: safety is violated", "view change", "response to write 2 from f + 1 servers",
 		},
 	},
 	{
@@ -183,7 +188,7 @@ func TestTour(t *testing.T) {
 			p.expect(`location.hash.includes("raft,") || location.hash.includes("raft&")`, "false")
 			p.expect(moment, step.moment...)
 			// Every run begins with write 1, but only two steps are about it.
-			p.expect(moment+`.includes("answer to write 1")`, fmt.Sprint(i == 0 || i == 6))
+			p.expect(moment+`.includes("response to write 1")`, fmt.Sprint(i == 0 || i == 6))
 			p.expect(stepInView, "true")
 			p.expect(nextPosition, firstPosition)
 			if controls := p.text(visibleControls); controls != "leave,previous,next" {
@@ -199,7 +204,7 @@ func TestTour(t *testing.T) {
 	}
 	p.expect(`document.getElementById("tour").hidden`, "true")
 	p.click(`#acts [data-act="write"]`)
-	p.expect(narration, "answer to write 3", "answer to write 3")
+	p.expect(narration, "response to write 3", "response to write 3")
 	p.click(`.space-time`)
 	p.expect(`lab.live.diagram.cursor !== null`, "true")
 }

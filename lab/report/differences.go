@@ -39,7 +39,7 @@ var measuresToCompare = []struct {
 	measureWords
 }{
 	{"byzantineViolations", measureWords{
-		subject: "Violations of safety that Byzantine servers caused",
+		subject: "Safety violations caused by Byzantine servers",
 		verb:    "had",
 	}},
 	{"missedLeader", measureWords{
@@ -47,7 +47,7 @@ var measuresToCompare = []struct {
 		verb:    "had",
 	}},
 	{"timeToLeader", measureWords{
-		subject: "From the fault or the start to a leader that can commit",
+		subject: "Time from the fault or startup until a leader can commit",
 		verb:    "took",
 	}},
 	{"unavailable", measureWords{
@@ -59,11 +59,11 @@ var measuresToCompare = []struct {
 	{"leaders", measureWords{subject: "Number of leaders", verb: "had"}},
 	{"cut", measureWords{subject: "Entries removed from logs", verb: "had"}},
 	{"staleReads", measureWords{
-		subject: "Reads that missed a write that was acknowledged before",
+		subject: "Reads that missed a previously acknowledged write",
 		verb:    "had",
 	}},
 	{"commitLatency.p50", measureWords{
-		subject: "From a leader's proposal to its commit",
+		subject: "Commit latency, from proposal to commit",
 		verb:    "took",
 	}},
 	{"roundTrips", measureWords{
@@ -71,30 +71,30 @@ var measuresToCompare = []struct {
 		verb:    "took",
 	}},
 	{"ackLatency.p50", measureWords{
-		subject: "From a client's write to its response, median",
+		subject: "Client write latency, median",
 		verb:    "took",
 	}},
 	{"ackLatency.p99", measureWords{
-		subject: "From a client's write to its response, 99th percentile",
+		subject: "Client write latency, 99th percentile",
 		verb:    "took",
 	}},
 	{"readLatency.p50", measureWords{
-		subject: "From a client's read to its response, median",
+		subject: "Client read latency, median",
 		verb:    "took",
 	}},
 	{"messagesPerCommit", measureWords{
-		subject: "Messages between servers for each commit",
+		subject: "Messages between servers per commit",
 		verb:    "sent",
 		reasons: map[string]string{
-			lab.Raft: "Raft announces a commit with an append, which followers answer",
+			lab.Raft: "Raft announces a commit with an append, which followers acknowledge",
 			lab.PBFT: "in PBFT's prepare and commit phases, each server sends to all others",
 		},
 	}},
 	{"bytesPerCommit", measureWords{
-		subject: "Bytes between servers for each commit",
+		subject: "Bytes between servers per commit",
 		verb:    "sent",
 	}},
-	{"fsyncsPerCommit", measureWords{subject: "Syncs of disks for each commit", verb: "needed"}},
+	{"fsyncsPerCommit", measureWords{subject: "Fsyncs per commit", verb: "needed"}},
 	{"throughput", measureWords{subject: "Acknowledged writes per second", verb: "did"}},
 }
 
@@ -132,7 +132,7 @@ func Differences(runs []lab.Run, series []lab.Series) []Difference {
 	}
 	if len(alike) > 0 {
 		ds = append(ds, Difference{
-			Text: "The difference is at most a tenth: " + joinWords(alike) + ".",
+			Text: "The difference is at most 10%: " + joinWords(alike) + ".",
 		})
 	}
 	ds = append(ds, describeOutcomes(runs)...)
@@ -267,8 +267,8 @@ func describePhases(runs []lab.Run) []Difference {
 		from, to := all[last].From, all[len(all)-1].To
 		ds = append(ds, Difference{
 			Drawn: true,
-			Text: fmt.Sprintf("In the run of the diagram %s has no leader that can commit for "+
-				"%s%s: %s.", ProtocolName(r.Protocol), atLeast[r.Measures.Leaderless > 0],
+			Text: fmt.Sprintf("In the run shown, %s has no leader that can commit for %s%s: "+
+				"%s.", ProtocolName(r.Protocol), atLeast[r.Measures.Leaderless > 0],
 				formatDuration(float64(to-from)), joinWords(parts)),
 			Show: windowWithMargin(from, to, r.Duration),
 		})
@@ -330,9 +330,8 @@ func describeOutcomes(runs []lab.Run) []Difference {
 	}
 	return []Difference{{
 		Drawn: true,
-		Text: "In flight in the runs of the diagrams when the " +
-			"first server went down, or else when the first link was cut: " +
-			"" + strings.Join(parts, "; ") + ".",
+		Text: "Writes in flight at the first crash or, without one, the first " +
+			"partition: " + strings.Join(parts, "; ") + ".",
 	}}
 }
 
@@ -382,7 +381,6 @@ func describeSyncs(runs []lab.Run) []Difference {
 	}
 	return []Difference{{
 		Drawn: true,
-		Text: "How logs were synchronised in the runs of the " +
-			"diagrams: " + strings.Join(parts, "; ") + ".",
+		Text:  "Log synchronisation in the runs shown: " + strings.Join(parts, "; ") + ".",
 	}}
 }

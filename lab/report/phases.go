@@ -181,7 +181,7 @@ func (t *roleTracker) phases(served lab.Event) []Phase {
 	if !ok {
 		w = phaseWords[lab.Raft]
 	}
-	name, text := "noticing", w.detect
+	name, text := "failure detection", w.detect
 	if t.leader == 0 {
 		name, text = waiting, w.wait
 	}
@@ -214,8 +214,8 @@ func usesRaftTerms(protocol string) bool { return family(protocol) == lab.Raft }
 var phaseWords = map[string]struct{ election, detect, wait, elect, short, establish string }{
 	lab.ZAB: {
 		election: "election",
-		detect:   "Until a server looks for a new leader:",
-		wait:     "Until a server looks for a leader:",
+		detect:   "Until a server starts an election:",
+		wait:     "Until a server starts an election:",
 		elect: "Fast leader election: servers exchange votes until a quorum agrees on the " +
 			"server with the newest history, %s:",
 		short: "synchronisation",
@@ -225,14 +225,14 @@ var phaseWords = map[string]struct{ election, detect, wait, elect, short, establ
 	lab.Paxos: {
 		election: "phase 1",
 		detect:   "Until a server misses the leader's heartbeats:",
-		wait:     "Until the timeout of a server has run out:",
-		elect: "Phase 1: a majority promises to refuse lower ballots, and tells %s which values " +
+		wait:     "Until a server times out:",
+		elect: "Phase 1: a majority promises to reject lower ballots, and tells %s which values " +
 			"it has accepted:",
 	},
 	lab.PBFT: {
 		election: "view change",
-		detect:   "Until a backup has waited too long for a request to be executed:",
-		wait:     "Until a backup has waited too long for a request to be executed:",
+		detect:   "Until a backup times out on a pending request:",
+		wait:     "Until a backup times out on a pending request:",
 		elect: "View change: a quorum sends the proofs of its prepared requests to the next " +
 			"primary, %s:",
 		short:     "waiting for a quorum",
@@ -240,8 +240,8 @@ var phaseWords = map[string]struct{ election, detect, wait, elect, short, establ
 	},
 	lab.Raft: {
 		election: "election",
-		detect:   "Until the election timeout of a server has run out:",
-		wait:     "Until the election timeout of a server has run out:",
+		detect:   "Until a server's election timeout expires:",
+		wait:     "Until a server's election timeout expires:",
 		elect:    "Election: candidates ask for votes until a majority has voted for %s:",
 		short:    "first entry of the term",
 		establish: "%s commits an empty entry of its term and all entries before it. It already " +

@@ -146,14 +146,14 @@ var functions = template.FuncMap{
 	"answer": func(c lab.Command) string {
 		switch {
 		case c.Done == 0:
-			return "still waits at the end"
+			return "still waiting at the end"
 		case !c.OK:
 			return "failed after " + formatDuration(float64(c.Done-c.Sent))
 		case c.Tries > 1:
-			return fmt.Sprintf("was answered after %s, %d tries",
+			return fmt.Sprintf("got a response after %s, %d attempts",
 				formatDuration(float64(c.Done-c.Sent)), c.Tries)
 		default:
-			return "was answered after " + formatDuration(float64(c.Done-c.Sent))
+			return "got a response after " + formatDuration(float64(c.Done-c.Sent))
 		}
 	},
 }

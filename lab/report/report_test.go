@@ -63,14 +63,14 @@ func TestDifferences(t *testing.T) {
 		got = append(got, d.Text)
 	}
 	want := []string{
-		"In the run of the diagram ZAB has no leader that can commit for 243 ms: 40.1 ms of detecting that the leader has failed, 200 ms of election, 1.2 ms of discovery and 1.8 ms of synchronisation.",
-		"In the run of the diagram Raft has no leader that can commit for 155 ms: 150 ms of waiting for an election timeout, 1.7 ms of election and 3 ms of committing the term's first entry.",
-		"From the fault or the start to a leader that can commit: 240 ms with ZAB and 160 ms with Raft (medians of 100 seeds; 99th percentiles 390 ms and 390 ms); ZAB took 1.5 times what Raft took.",
+		"In the run shown, ZAB has no leader that can commit for 243 ms: 40.1 ms of detecting that the leader has failed, 200 ms of election, 1.2 ms of discovery and 1.8 ms of synchronisation.",
+		"In the run shown, Raft has no leader that can commit for 155 ms: 150 ms of waiting for an election timeout, 1.7 ms of election and 3 ms of committing the term's first entry.",
+		"Time from the fault or startup until a leader can commit: 240 ms with ZAB and 160 ms with Raft (medians of 100 seeds; 99th percentiles 390 ms and 390 ms); ZAB took 1.5 times what Raft took.",
 		"Entries removed from logs: 0 with ZAB and 1 with Raft (medians of 100 seeds; 99th percentiles 2 and 2).",
-		"Messages between servers for each commit: 12 with ZAB and 9 with Raft (medians of 100 seeds; 99th percentiles 13 and 13); ZAB sent 1.33 times what Raft sent.",
-		"The difference is at most a tenth: fsyncs per commit (5).",
-		"In flight in the runs of the diagrams when the first server went down, or else when the first link was cut: with ZAB 1 write, of which 1 cut; with Raft 1 write, of which 1 cut.",
-		"How logs were synchronised in the runs of the diagrams: ZAB 1 × TRUNC; Raft 1 × TRUNC.",
+		"Messages between servers per commit: 12 with ZAB and 9 with Raft (medians of 100 seeds; 99th percentiles 13 and 13); ZAB sent 1.33 times what Raft sent.",
+		"The difference is at most 10%: fsyncs per commit (5).",
+		"Writes in flight at the first crash or, without one, the first partition: with ZAB 1 write, of which 1 cut; with Raft 1 write, of which 1 cut.",
+		"Log synchronisation in the runs shown: ZAB 1 × TRUNC; Raft 1 × TRUNC.",
 	}
 	assert.Equal(t, strings.Join(want, "\n"), strings.Join(got, "\n"), "sentences")
 }

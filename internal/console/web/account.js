@@ -63,8 +63,8 @@ function askForZnodes(fields, user, password) {
     h("option", {value: "x509"}, "My certificate (x509)"),
   );
   const help = muted(
-    "For stored data, you need all permissions on the znode /. " +
-      "Viewers see only the traffic and the events.",
+    "Stored data requires all permissions on the root znode. Viewers can see only traffic and " +
+      "events.",
   );
   return dialog(
     "Sign in",

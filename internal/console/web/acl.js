@@ -83,10 +83,10 @@ function entryField(who, perms) {
 function warning(path, {lost, unnamed}) {
   const losesAdmin = (lost >> permissions.indexOf("admin")) & 1;
   const sentences = [
-    lost && `You lock yourself out. You lose these permissions: ${names(lost)}.`,
-    losesAdmin && "Only super or an identity with the permission admin can change that back.",
+    lost && `You will lock yourself out and lose these permissions: ${names(lost)}.`,
+    losesAdmin && "Only the super user or an identity with admin permission can revert this.",
     lost && path === "/" && "The console and backups need all permissions on /.",
-    !lost && unnamed && "You will count as an anonymous visitor, which may lock you out.",
+    !lost && unnamed && "You will be treated as an anonymous user, which may lock you out.",
   ];
   return sentences.filter(Boolean).join(" ");
 }

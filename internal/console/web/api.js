@@ -13,7 +13,7 @@ async function post(name, body, headers, signal) {
     headers: {Authorization: "ip", ...credentials, ...headers},
     signal,
   }).catch(() => {
-    throw new Error("The server does not answer.");
+    throw new Error("The server is not responding.");
   });
   if (response.ok) return response;
   const {status} = response;
@@ -44,7 +44,7 @@ export async function* stream(name, body, signal) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ""; ; ) {
     const {value, done} = await reader.read().catch(() => ({done: true}));
-    if (done) throw new Error("The connection to the server has ended.");
+    if (done) throw new Error("Lost the connection to the server.");
     const lines = value.split("\n");
     lines[0] = rest + lines[0];
     rest = lines.pop();

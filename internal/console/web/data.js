@@ -58,7 +58,7 @@ export function editDialog(name, old, save) {
   const field = dataField(old);
   return dialog(`Edit ${oneLine(name)}`, field.element, "Save…", () => {
     const data = field.bytes();
-    const effect = `${size(data.length)} of new data replace ${size(old.length)}.`;
+    const effect = `Replaces ${size(old.length)} with ${size(data.length)} of new data.`;
     return confirm("Save", name, effect, () => save(toBase64(data)));
   });
 }
@@ -78,4 +78,4 @@ export function createDialog({title, label, prefix, effect}, save) {
 }
 
 export const deleteDialog = (name, remove) =>
-  confirm("Delete", name, "It is deleted on all servers.", remove, "danger");
+  confirm("Delete", name, "It will be deleted on all servers.", remove, "danger");

@@ -80,7 +80,7 @@ function compare(a, b) {
  */
 export function diffView(from, to) {
   if (from.length === to.length && from.every((byte, i) => byte === to[i])) {
-    return muted("The data is the same.");
+    return muted("No differences.");
   }
   const [a, b] = toLines([from, to]);
   const lines = compare(a, b);

@@ -74,7 +74,7 @@ export function eventsPage(signal) {
   const unfolded = new Set();
   const draw = answer => {
     if (kind.length === 1) kind.append(...answer.kinds.map(k => h("option", {}, k)));
-    const more = answer.more ? [muted("There are earlier incidents. Choose a time.")] : [];
+    const more = answer.more ? [muted("Select a time range to see earlier incidents.")] : [];
     return [notes(answer.notes), ...episodeList(answer.episodes, unfolded), ...more];
   };
   // An empty field gives an invalid date, which is null in JSON.

@@ -103,8 +103,8 @@ function results(item, answer, search) {
     answer.notes?.map(text => notice(oneLine(text), "warn")),
     onlyRequests &&
       muted(
-        "This server cannot replay the keys from the first transaction. So these are requests, " +
-          "which may have had no effect, and a deleted range needs a backup.",
+        "This server cannot replay the full key history. These entries are requests, which may " +
+          "have had no effect. Restoring a deleted range requires a backup.",
       ),
     (answer.deletions.length > 0 || item.name === "") &&
       section("Deletions", deletions(item, answer.deletions), earlier(answer.earlierDeletions)),
@@ -124,7 +124,7 @@ function who(c) {
   const names = [...(c.users ?? []), ...(c.addresses ?? [])];
   return [
     names.length > 0 ? names.map(name => h("code.below", {}, oneLine(name))) : "–",
-    detail(c.session ?? (c.server && `through server ${c.server}`)),
+    detail(c.session ?? (c.server && `via server ${c.server}`)),
   ];
 }
 

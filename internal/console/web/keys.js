@@ -71,7 +71,7 @@ export async function keysPage(signal) {
 
 async function describe(key, changed) {
   if (!key)
-    return h("p.empty", {}, "Select a key to see its value. The history has the deleted keys.");
+    return h("p.empty", {}, "Select a key to see its value. Deleted keys are under History.");
   const kv = await call("etcd/get", {key});
   const name = keyName(key);
   const bytes = fromBase64(kv.data);

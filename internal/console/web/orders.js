@@ -68,16 +68,16 @@ function limitDialog({client, identity}) {
   const bytes = h("input", {placeholder: "No limit, or a size such as 1MiB"});
   const period = h("input", {value: "30m", required: ""});
   const form = [
-    h("label", {}, "All clients with the", who),
+    h("label", {}, "Apply to", who),
     h("label", {}, "Requests per second", requests),
     h("label", {}, "Bytes per second", bytes),
-    h("label", {}, "For", period),
-    muted("Each member applies these rates. The clients keep their sessions."),
+    h("label", {}, "Duration", period),
+    muted("Rate limits apply per member. Clients keep their sessions."),
   ];
-  dialog("Limit a client", form, "Limit", () => {
+  dialog("Set a rate limit", form, "Limit", () => {
     const chosen = clients[who.selectedIndex];
     const rates = {requests: requests.value.trim(), bytes: bytes.value.trim()};
-    const effect = () => `The ${nameOf(chosen)} is limited. The page Traffic lists the limits.`;
+    const effect = () => `Rate limit set for ${nameOf(chosen)}. See the Traffic page.`;
     return give("limit", {...chosen, ...rates, for: period.value.trim()}, effect);
   });
   requests.select();
@@ -96,13 +96,14 @@ async function endDialog({session, client}, fencing) {
     h("p", {}, code(session)),
     h("p", {}, "Client: ", oneLine(held?.owner ?? client ?? "unknown")),
     held?.notes && notes(held.notes),
-    h("p", {}, "Its connection is closed at once. Its ephemeral znodes go after its timeout."),
+    h("p", {}, "The connection closes immediately. Ephemeral znodes are deleted after the " +
+      "session timeout."),
     rows.length > 0 && h("div.scroll", {}, table(["Ephemeral znodes"], rows, held.ephemerals.more)),
     notice(fencing, "warn"),
   ];
   /** @param {number} timeout */
   const effect = timeout =>
-    `Session ${session} is cut off, and expires in about ${duration(timeout)}.`;
+    `Session ${session} is disconnected and expires in about ${duration(timeout)}.`;
   dialog("End a session", content, "End session", () => give("end", {session}, effect), "danger");
 }
 
@@ -126,8 +127,8 @@ export function clientActions(row) {
 /** @param {Client} client */
 function liftDialog({address, identity}) {
   const name = nameOf({address, identity});
-  dialog("Lift a limit", h("p", {}, `The limit of the ${name} ends now.`), "Lift", () =>
-    give("lift", {address, identity}, () => `The limit of the ${name} is lifted.`),
+  dialog("Remove a rate limit", h("p", {}, `Remove the rate limit for ${name}?`), "Remove", () =>
+    give("lift", {address, identity}, () => `Rate limit removed for ${name}.`),
   );
 }
 
@@ -138,8 +139,8 @@ export function limitsCard(limits) {
     l.requestsPerSecond ? count(l.requestsPerSecond) : "–",
     l.bytesPerSecond ? size(l.bytesPerSecond) : "–",
     time(l.until),
-    mayEdit() && button("Lift…", () => asAdministrator(() => liftDialog(l))),
+    mayEdit() && button("Remove…", () => asAdministrator(() => liftDialog(l))),
   ]);
   const list = table(["Client", "Requests/s", "Bytes/s", "Until", ""], rows);
-  return h("section.card", {id: "limits"}, h("h2", {}, "Limits"), list);
+  return h("section.card", {id: "limits"}, h("h2", {}, "Rate limits"), list);
 }

@@ -29,20 +29,20 @@ function describe({cause, advice}, members) {
   if (leader) {
     const link = serverLink(leader.id, `server ${leader.id}`);
     return [
-      `This server is out of service, but server ${leader.id} leads`,
-      ["Use the console of ", link, ". The page Events says what this server waits for."],
+      `This server is out of service, but server ${leader.id} is the leader`,
+      ["Use the console on ", link, ". The Events page shows what this server is waiting for."],
     ];
   }
   const status = code("zebu status");
-  const recover = ["If they are lost for good, ", status, " says how to recover."];
+  const recover = ["If they are permanently lost, ", status, " shows how to recover."];
   if (cause) return [`No quorum: ${oneLine(cause)}`, [advice && `${advice}. `, recover]];
   // A server names no cause if it has not heard from the others since its start.
   const missing = members.filter(m => m.role === "unreachable").map(m => `server ${m.id}`);
   if (missing.length === 0) {
-    return ["No leader", ["If this lasts, ", status, " says what each server waits for."]];
+    return ["No leader", ["If this persists, ", status, " shows what each server is waiting for."]];
   }
   return [
-    `No leader: no answer from ${new Intl.ListFormat("en").format(missing)}`,
+    `No leader: no response from ${new Intl.ListFormat("en").format(missing)}`,
     ["Start the missing servers. ", recover],
   ];
 }

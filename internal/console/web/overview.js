@@ -53,7 +53,7 @@ function headline(s) {
     s.members[0].role === "standalone"
       ? "Standalone server"
       : leader
-        ? `Server ${leader.id} leads`
+        ? `Server ${leader.id} is the leader`
         : "No leader found";
   const tone = serving === s.members.length ? "good" : leader ? "warn" : "bad";
   const known = !s.members.some(m => m.notAsked);
@@ -123,7 +123,7 @@ function tiles(s) {
   const overdue = m.tls_overdue_certificates > 0;
   const revision = m.etcd_debugging_mvcc_current_revision;
   return [
-    tile("Sessions", count(s.sessions), `in all, with ${plural(m.ephemerals_count, "ephemeral")}`),
+    tile("Sessions", count(s.sessions), `total, ${plural(m.ephemerals_count, "ephemeral")}`),
     tile("Znodes", count(m.znode_count), `${size(m.approximate_data_size)} of data`),
     revision !== undefined &&
       tile(
@@ -138,7 +138,7 @@ function tiles(s) {
       ? tile("Certificates", "None", "TLS is off")
       : days < 0
         ? tile("Certificates", "Expired", "replace them now", "bad")
-        : tile("Certificates", plural(days, "day"), "until the first expires", overdue && "warn"),
+        : tile("Certificates", plural(days, "day"), "until the earliest expiry", overdue && "warn"),
   ];
 }
 
@@ -156,11 +156,11 @@ function graphs(s) {
       "reads on this server": (a, b) => growth(a, b, "cnt_readlatency") / seconds(a, b),
       "all writes": (a, b) => (a.epoch === b.epoch ? (b.counter - a.counter) / seconds(a, b) : NaN),
     }),
-    graph("Latency", "mean of znode requests", duration, {
+    graph("Latency", "mean per znode request", duration, {
       reads: mean("readlatency"),
       writes: mean("updatelatency"),
     }),
-    graph("Write stages", "mean for a batch", duration, Object.fromEntries(stages.map(stage))),
+    graph("Write stages", "mean per batch", duration, Object.fromEntries(stages.map(stage))),
   ];
 }
 

@@ -45,7 +45,7 @@ export async function pagedList(next, render) {
       const more = h(
         "li",
         {},
-        button(items.length > 0 ? "Show more" : "Search further", () => {
+        button(items.length > 0 ? "Show more" : "Continue search", () => {
           more.remove();
           append(page).then(
             first => first?.querySelector("a, button")?.focus(),

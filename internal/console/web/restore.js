@@ -19,9 +19,9 @@ import {count, decode, fromBase64, keyName, plural, time} from "./format.js";
 
 /** @type {Record<string, string>} */
 const effects = {
-  create: "is created",
-  differs: "has changed, and stays as it is",
-  counter: "continues its sequence numbers",
+  create: "will be created",
+  differs: "modified since; left unchanged",
+  counter: "sequence counter will be raised",
 };
 
 /** @param {Steps} steps */
@@ -48,9 +48,9 @@ async function previewSubtree(item, root, zxid, signal) {
   const content = h(
     "div.stack",
     {},
-    h("p", {}, plan.created ? `${summary} Existing ones stay as they are.` : "Nothing is missing."),
+    h("p", {}, plan.created ? `${summary} Existing ones are unchanged.` : "Nothing is missing."),
     plan.ephemerals > 0 &&
-      muted(`Left out: ${count(plan.ephemerals)} that belonged to a session or a lease.`),
+      muted(`Skipped: ${count(plan.ephemerals)} that belonged to a session or a lease.`),
     stepsTable(plan.failures),
     stepsTable(plan.steps),
   );
@@ -59,7 +59,7 @@ async function previewSubtree(item, root, zxid, signal) {
     const done = await job(name, {root, zxid, alone: true}, signal).finally(item.changed);
     if (done.failures.items.length === 0) return;
     fill(content, stepsTable(done.failures));
-    throw new Error(`The restore is incomplete. It has created ${plural(done.created, noun)}.`);
+    throw new Error(`The restore is incomplete. It created ${plural(done.created, noun)}.`);
   };
   const hasWork = plan.created > 0 || plan.steps.items.some(s => s.text === "counter");
   return {content, action: hasWork ? action : undefined};
@@ -91,11 +91,11 @@ export function restoreVersion(item, version) {
     if (!now && version.type === "snapshot") throw new Error("Undo the deletion first.");
     // A deleted znode also needs its ACL, its type and its parents.
     if (!now && !isKey) return previewSubtree(item, item.name, version.zxid, signal);
-    const effect = now ? "replaces the present data" : "becomes a new key without a lease";
+    const effect = now ? "replaces the current data" : "becomes a new key without a lease";
     const edit = {...target, data: version.data, mzxid: now?.mzxid, revision: now?.revision};
     return {
       content: [
-        h("p", {}, `The data of ${time(version.time)} ${effect}.`),
+        h("p", {}, `The data from ${time(version.time)} ${effect}.`),
         diffView(fromBase64(now?.data), fromBase64(version.data)),
       ],
       action: () => call(isKey ? "etcd/put" : "znode/set", edit).then(item.changed),

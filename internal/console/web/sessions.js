@@ -57,11 +57,11 @@ async function sessions(text) {
     ...(s.client ? [count(s.requests), duration(s.timeout), duration(s.age)] : ["–", "–", "–"]),
     !s.ending && clientActions({client: s.client, session: s.id}),
   ];
-  const total = `${plural(page.total, "session")} in all, ${count(page.here)} on this server.`;
+  const total = `${plural(page.total, "session")} in total, ${count(page.here)} on this server.`;
   const hidden = page.hidden > 0 ? ` Sign in to see ${count(page.hidden)} more.` : "";
   return [
     muted(total + hidden),
-    page.notes && [muted("The clients of some servers are missing:"), notes(page.notes)],
+    page.notes && [muted("Client details are missing from some servers:"), notes(page.notes)],
     table(
       ["Session", "Client", "Ephemerals", "Requests", "Timeout", "Connected", ""],
       page.items.map(row),

@@ -52,7 +52,7 @@ function rowsTable(rows, first, second, past) {
 }
 
 const totals = ({requests, bytes, events}) =>
-  `Now ${count(requests)} requests, ${size(bytes)} and ${count(events)} watch events a second`;
+  `Now: ${count(requests)} requests, ${size(bytes)} and ${count(events)} watch events per second`;
 
 // busiestCard returns a card with the busiest clients, which stays up to date until signal.
 export function busiestCard(signal) {
@@ -101,7 +101,7 @@ export function trafficPage(signal) {
     h("div.choice", {}, choice("Now", "past", false), choice("Last 10 minutes", "past", true)),
     h(
       "div.choice",
-      {role: "group", "aria-label": "Order"},
+      {role: "group", "aria-label": "Sort by"},
       Object.entries(orders).map(([order, label]) => choice(label, "order", order)),
     ),
   );

@@ -66,7 +66,7 @@ export function znodeView(path, page, signal) {
     if (error.signIn) refused.abort(); // each refusal is a line in the audit log
     if (error.status === 404 && node && !isMissing) page.childrenChanged(parentOf(path));
     isMissing = error.status === 404;
-    const missing = "This znode does not exist. If it was deleted, its history can restore it.";
+    const missing = "This znode does not exist. If it was deleted, restore it from History.";
     const failure = error.signIn ? problem(error) : notice(error.message);
     update(element, [isMissing ? h("p.empty", {}, missing) : failure]);
   };
@@ -117,7 +117,7 @@ function actions(path, shown, {changed}) {
     title: "New znode",
     label: "Path",
     prefix: path.replace(/\/?$/, "/"),
-    effect: "The new znode is persistent and gets the ACL of its parent.",
+    effect: "The new znode is persistent and inherits its parent's ACL.",
   };
   /** @type {(path: string, data: string) => Promise<void>} */
   const create = (path, data) => call("znode/create", {path, data}).then(() => changed(path));

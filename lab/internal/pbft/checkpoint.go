@@ -64,7 +64,7 @@ func (r *Replica) onState(m *Message) {
 			digest = extendDigest(digest, d)
 		}
 		if digest != m.C[0].StateDigest {
-			r.reject(m, "the state does not have the digest of the checkpoint")
+			r.reject(m, "the state does not match the checkpoint digest")
 			return
 		}
 		r.store(Record{Executed: m.Executed})

@@ -90,7 +90,7 @@ func (r *Replica) onPrePrepare(m *Message) {
 		r.store(Record{PrePrepare: m})
 		r.prepare(m)
 	case e.prePrepare.Digest != m.Digest:
-		r.reject(m, "the sequence number already has another request")
+		r.reject(m, "the sequence number is assigned to another request")
 	default:
 		r.advance(e)
 	}

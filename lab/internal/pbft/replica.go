@@ -106,7 +106,7 @@ func (r *Replica) Tick() {
 // replicas.
 func (r *Replica) Recv(m *Message) {
 	if !r.isSigned(m) {
-		r.reject(m, "the signature is not that of its sender")
+		r.reject(m, "the signature does not match the sender")
 		return
 	}
 	switch m.Type {

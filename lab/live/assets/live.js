@@ -23,7 +23,7 @@
       body: JSON.stringify(body),
     };
     const response = await fetch(path, request).catch(() => {
-      throw new Error("There is no answer. Is zebu lab serve still running?");
+      throw new Error("No response. Is zebu lab serve still running?");
     });
     const answer = await response.json();
     if (!response.ok) throw Object.assign(new Error(answer.error), {status: response.status});
@@ -170,7 +170,7 @@
     if (problem) setStatus(`A guarantee was violated: ${problem}`, true);
     if (update.over) {
       pause();
-      setStatus("This run has reached its largest length. Start again.", true);
+      setStatus("This run has reached its maximum length. Start again.", true);
     }
   };
 
@@ -211,7 +211,8 @@
       ) {
         run.narration.add([], {
           notes: [
-            {at: update.now, text: "PBFT replaces a primary only when a write waits. Send one."},
+            {at: update.now, text: "PBFT replaces a primary only when a write is pending. Send " +
+              "one."},
           ],
         });
       }
@@ -310,8 +311,7 @@
       try {
         await navigator.clipboard.writeText(url);
         setStatus(
-          "The link is copied. Its part from # on replays this run on any " +
-            "zebu lab serve of this version.",
+          "Link copied. Its URL fragment replays this run on any zebu lab serve of this version.",
         );
       } catch {
         setStatus(`This link replays the run: ${url}`);

@@ -77,7 +77,7 @@ lab.logs = {
       );
       const log = lab.element("span", {className: "log"}),
         line = lab.element("div", {className: state.up ? "server" : "server down"}),
-        role = !state.up ? "down" : lab.isLeader(state.role) ? "leads" : "";
+        role = !state.up ? "down" : lab.isLeader(state.role) ? "leader" : "";
       log.append(
         ...(lastLogs.get(key) || []).map((e) => this.box(trace, e, theme)),
         ...removed.map((e) => this.box(trace, e, theme, "removed")),

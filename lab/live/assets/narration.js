@@ -82,14 +82,14 @@ lab.Narration = class {
       if (e.kind === "send")
         text = `${lab.server(e.server)} sends ${e.name} to ${lab.server(e.peer)} with ${e.note}`;
       if (e.kind === "clientFail")
-        text = `client ${e.client} gives up write ${e.command} without knowing its result`;
+        text = `client ${e.client} gives up on write ${e.command} without knowing its result`;
       add(e.at, `${text}.`, ["violation", "staleRead"].includes(e.kind) ? "alarm" : "");
     }
     for (const c of this.scenario ? [] : t.commands.values()) {
       if (c.op !== "write" && c.done && !c.ok && this.isNew(t, `read ${c.id}`, c.done)) {
         add(
           c.done,
-          `${c.op} read ${c.id} fails: ${lab.server(c.server)} refuses it or does not answer.`,
+          `${c.op} read ${c.id} fails: ${lab.server(c.server)} rejects it or does not respond.`,
         );
       }
     }

@@ -35,11 +35,11 @@ lab.tour = [
     messages: ["PROPOSAL", "ACK", "COMMIT", "MsgApp", "MsgAppResp"],
     events: ["commit", "clientAck"],
     text: [
-      `Each line is a server, and the thick one is the leader. It proposes a client's write (the
-      diamond). Each server stores it (the grey bars). When a majority has it, it is committed (the
-      dots). Any two majorities share a server, so every later election includes one that has it.`,
-      `Each leader's time in office has a number: ZAB calls it the epoch, Raft the term. ZAB names a
-      write by its zxid, the epoch and a counter, such as 1:1. Raft numbers its entries, and stores
+      `Each line is a server; the thick one is the leader. It proposes a client's write (diamond),
+      and each server fsyncs it (grey bars). Once a majority has stored the write, it is committed
+      (dots). Any two majorities overlap, so every later election includes a server that has it.`,
+      `Each period of leadership has a number: the epoch in ZAB, the term in Raft. ZAB identifies a
+      write by its zxid, an epoch and a counter such as 1:1. Raft indexes its entries and stores
       the term in each. Raft runs here as in etcd, with PreVote and CheckQuorum.`,
     ],
   },
@@ -50,12 +50,12 @@ lab.tour = [
     messages: ["MsgPreVote", "MsgPreVoteResp", "MsgVote"],
     events: ["vote", "role"],
     text: [
-      `ZAB begins when the dead leader's connections close. Each server first votes for itself (the
-      ticked boxes). It changes its vote when it hears of a newer history, or of an equal history on
-      a server with a higher id. Here S1 changes its vote to S2, so S2 has a majority.`,
-      `Raft begins after a random timeout. One server asks whether it could win (MsgPreVote), begins
-      a term and asks for votes (MsgVote). A server has one vote in each term, for a log at least as
-      new as its own. Messages to the dead leader are lost (the crosses).`,
+      `ZAB's election starts when the dead leader's connections close. Each server first votes for
+      itself (ticked boxes). It switches when it learns of a newer history, or of an equal history
+      on a server with a higher id. Here S1 switches to S2, giving it a majority.`,
+      `Raft's starts after a random timeout. One server asks whether it could win (MsgPreVote),
+      starts a term and requests votes (MsgVote). A server has one vote per term, for a log at
+      least as up to date as its own. Messages to the dead leader are lost (crosses).`,
     ],
   },
   {
@@ -65,13 +65,13 @@ lab.tour = [
     messages: ["LEADERINFO", "ACKEPOCH", "DIFF", "NEWLEADER", "ACK", "MsgApp", "MsgAppResp"],
     events: ["serve"],
     text: [
-      `ZAB's winner may not propose yet. First a majority accepts its epoch (LEADERINFO), and stores
-      its history (DIFF, NEWLEADER). That commits the old leader's write 2. ZAB must wait, because a
-      PROPOSAL does not compare logs, and a transaction such as "set the version to 8" fits only one
-      history.`,
-      `Raft's winner appends at once (MsgApp). Each append names the entry before it, and a follower
-      without that entry refuses the append. The first new entry is empty. When a majority has it,
-      write 2 is committed too. A flag shows when a server begins to serve.`,
+      `ZAB's new leader cannot propose yet. First a majority accepts its epoch (LEADERINFO) and
+      stores its history (DIFF, NEWLEADER). That commits the old leader's write 2. ZAB must wait,
+      because a PROPOSAL does not compare logs, and a transaction such as "set the version to 8"
+      fits only one history.`,
+      `Raft's leader appends immediately (MsgApp). Each append identifies the preceding entry, and
+      a follower without that entry rejects it. The first new entry is empty. When a majority has
+      it, write 2 is committed too. A flag shows when a server starts serving.`,
     ],
   },
   {
@@ -80,7 +80,7 @@ lab.tour = [
     hidesClients: true,
     frames: [
       {title: "1. Term 2: S1 stores w2 on two of five servers.", link: oldEntry.stored},
-      {title: "2. Term 3: S5 stores another entry in that place.", link: oldEntry.rivalled},
+      {title: "2. Term 3: S5 stores another entry at that index.", link: oldEntry.rivalled},
       {title: "3. Term 4: w2 is on a majority, but S2 does not commit it.", link: oldEntry.copied},
       {title: "4a. If S2 and S3 fail now, S5 can win and overwrite w2.", link: oldEntry.lost},
       {title: "4b. If a majority first gets the entry of term 4, w2 is safe.", link: oldEntry.kept},
@@ -89,13 +89,13 @@ lab.tour = [
     messages: ["MsgApp"],
     events: ["role", "cut"],
     text: [
-      `Why does Raft's winner append an empty entry? An entry of an older term is not safe just
-      because a majority has it. Voters compare the terms of their last entries (the small numbers),
-      and a copied entry keeps its old term. So S5's entry of term 3 beats write 2, which has term
-      2.`,
-      `A leader therefore counts only the copies of entries of its own term. Once a majority has the
-      entry of term 4, S5 cannot win. The diagram shows ending 4a. It breaks no guarantee, because
-      write 2 was never committed.`,
+      `Why does Raft's new leader append an empty entry? An entry from an older term is not safe
+      just because a majority has it. Voters compare the terms of their last entries (the small
+      numbers), and a replicated entry keeps its old term. So S5's term 3 entry beats write 2 from
+      term 2.`,
+      `A leader therefore counts replicas only for entries from its own term. Once a majority has
+      the term 4 entry, S5 cannot win. The diagram shows outcome 4a. It violates no guarantee,
+      because write 2 was never committed.`,
     ],
   },
   {
@@ -107,17 +107,17 @@ lab.tour = [
     messages: ["MsgReadIndex"],
     events: ["clientSend", "clientAck", "staleRead"],
     text: [
-      `The follower S2 is cut off, and the others commit write 2. Then a client reads from S2, with
-      each system's default kind of read. ZooKeeper answers from that server's memory, without write
-      2: a stale read (the red triangle). It does so until it notices that its leader is silent.`,
-      `etcd first has a majority confirm the leader, which costs a round trip for each read. S2's
-      request (MsgReadIndex) does not arrive, so S2 cannot answer. This is a choice of the systems,
-      not of the protocols: etcd's serializable reads can be as stale, and zebu's etcd API asks a
-      majority over ZAB.`,
+      `Follower S2 is partitioned while the majority commits write 2. A client then reads from S2
+      in each system's default read mode. ZooKeeper responds from local memory, without write 2: a
+      stale read (red triangle). This continues until S2 detects that its leader is unreachable.`,
+      `etcd first confirms the leader with a quorum, which costs a round trip per read. S2's
+      request (MsgReadIndex) does not arrive, so S2 cannot respond. This is an implementation
+      choice: etcd's serializable reads can be equally stale, and zebu's etcd API uses quorum reads
+      over ZAB.`,
     ],
   },
   {
-    title: "A lost tail of the log",
+    title: "Log truncation",
     link: tailLost("zab,raft-prevote"),
     hidesClients: true,
     frames: [
@@ -130,11 +130,11 @@ lab.tour = [
     messages: ["TRUNC", "MsgApp"],
     events: ["cut"],
     text: [
-      `The leader is cut off, stores writes 2 and 3, and loses power. The next leader does not have
-      them. When the old leader returns, it must remove them (the crossed box).`,
-      `ZAB's leader tells it where to cut (TRUNC). Raft's leader overwrites the entries with an
-      append (MsgApp). No guarantee is broken: the writes never reached a majority, so no client was
-      told that they had succeeded.`,
+      `The leader is partitioned, stores writes 2 and 3, and loses power. The next leader does not
+      have them. When the old leader returns, it must remove them (crossed box).`,
+      `ZAB's leader tells it where to truncate (TRUNC). Raft's leader overwrites the entries with
+      an append (MsgApp). No guarantee is violated: the writes never reached a majority, so they
+      were never acknowledged.`,
     ],
   },
   {
@@ -144,12 +144,12 @@ lab.tour = [
     messages: ["p2a", "p2b", "decision", "PRE-PREPARE", "PREPARE", "COMMIT"],
     events: ["clientAck"],
     text: [
-      `A write in Multi-Paxos looks like one in ZAB. The leader asks (p2a), a majority accepts
+      `A write in Multi-Paxos looks like one in ZAB. The leader proposes (p2a), a majority accepts
       (p2b), and the leader announces the decision. With four servers, that is 9 messages.`,
-      `PBFT's leader, the primary, may be Byzantine: it may break the rules in any way, and even
-      lie, because of a bug or an attacker. So the servers tell each other what it has sent
-      (PREPARE), and then that a quorum has the same (COMMIT). That is 24 messages, and three steps
-      until the commit in place of two.`,
+      `PBFT's leader, the primary, may be Byzantine: it may behave arbitrarily, and even lie,
+      because of a bug or an attacker. So the servers exchange what it sent (PREPARE), then confirm
+      that a quorum agrees (COMMIT). That is 24 messages, and three steps to commit instead of
+      two.`,
     ],
   },
   {
@@ -159,13 +159,12 @@ lab.tour = [
     messages: ["MsgApp", "PRE-PREPARE", "PREPARE", "COMMIT"],
     events: ["violation"],
     text: [
-      `This Byzantine leader equivocates: it tells different servers different things. It sends
-      write 2 to one follower, and write 1 again to the other two (the red arrows). Raft's followers
-      commit different writes at the same position (the red boxes). ZAB and Paxos would do the
-      same.`,
-      `PBFT's servers compare their PREPARE messages, and at most one version can get a quorum. Here
-      neither gets enough COMMIT messages, so nothing is committed. A second later the backups
-      replace the primary, and the logs end up equal: all have the repeated write 1, then write 2.`,
+      `This Byzantine leader equivocates: it sends conflicting messages. It sends write 2 to one
+      follower, and write 1 again to the other two (red arrows). Raft's followers commit different
+      writes at the same position (red boxes). ZAB and Paxos would do the same.`,
+      `PBFT's servers compare their PREPARE messages, and at most one version can get a quorum.
+      Here neither gets enough COMMIT messages, so nothing is committed. A second later the backups
+      replace the primary, and the logs converge: all have the repeated write 1, then write 2.`,
     ],
   },
   {
@@ -175,13 +174,13 @@ lab.tour = [
     messages: ["PRE-PREPARE", "PREPARE", "COMMIT"],
     events: ["byzantine", "violation"],
     text: [
-      `To tolerate f faulty servers, a protocol must go on while f are silent. So 2f+1 servers have
-      quorums of f+1. Two of these may share only one server, and a Byzantine server can vote in
-      both. 3f+1 servers have quorums of 2f+1, which share at least f+1 servers. One of them is
-      correct, and does not vote for two different writes.`,
-      `Four servers tolerate f = 1. Here S1 and S2 are both Byzantine, and tell S3 and S4 different
-      things. The quorums {S1, S2, S3} and {S1, S2, S4} share only Byzantine servers, so S3 and S4
-      commit different writes. Tolerating two takes seven servers.`,
+      `To tolerate f faulty servers, a protocol must make progress while f are unresponsive. So
+      2f+1 servers have quorums of f+1. Two of these may share only one server, and a Byzantine
+      server can vote in both. 3f+1 servers have quorums of 2f+1, which share at least f+1 servers.
+      One of them is correct, and does not vote for two different writes.`,
+      `Four servers tolerate f = 1. Here S1 and S2 are both Byzantine, and send S3 and S4
+      conflicting messages. The quorums {S1, S2, S3} and {S1, S2, S4} share only Byzantine servers,
+      so S3 and S4 commit different writes. Tolerating two takes seven servers.`,
     ],
   },
   {
@@ -192,13 +191,13 @@ lab.tour = [
     messages: ["NEWLEADER", "MsgVote", "MsgApp"],
     events: ["vote", "serve"],
     text: [
-      `ZAB and Raft write alike: one leader, one round trip, a majority on disk. They differ in how
-      a new leader begins. ZAB first copies the newest history to a majority. Raft repairs logs with
-      each append. Both trust every server, as Paxos does. PBFT does not, and needs more servers and
-      messages.`,
-      `Most of a long outage is failure detection, which implementations choose. Here both timeouts
-      are 1 s, and ZAB also reacts to closed connections. ZooKeeper adds 200 ms to each election,
-      and waits 10 s after a power loss. To run ZooKeeper, zebu and etcd with their defaults, choose
+      `ZAB and Raft replicate alike: one leader, one round trip, a majority on disk. They differ in
+      how a new leader takes over. ZAB first copies the newest history to a majority. Raft repairs
+      logs with each append. Both trust every server, as Paxos does. PBFT does not, and needs more
+      servers and messages.`,
+      `Most of a long outage is failure detection, an implementation choice. Here both timeouts are
+      1 s, and ZAB also reacts to closed connections. ZooKeeper adds 200 ms to each election, and
+      waits 10 s after a power loss. To run ZooKeeper, zebu and etcd with their defaults, choose
       "Finish" and "All controls".`,
     ],
   },

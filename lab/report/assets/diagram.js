@@ -81,15 +81,15 @@ lab.Diagram = class {
     };
     button(
       "Close-up",
-      "the most important moment of each protocol: key Home",
+      "each protocol's key moment (Home)",
       () => this.home(),
       "home",
     );
-    button("Whole run", "key 0", () => this.show(0, this.view.duration), "whole");
-    button("−", "zoom out: key −", () => this.zoom(0.5), "out");
-    button("+", "zoom in: key +", () => this.zoom(2), "in");
-    button("◀", "earlier: key PageUp", () => this.pan(-0.5), "left");
-    button("▶", "later: key PageDown", () => this.pan(0.5), "right");
+    button("Whole run", "Shortcut: 0", () => this.show(0, this.view.duration), "whole");
+    button("−", "zoom out (−)", () => this.zoom(0.5), "out");
+    button("+", "zoom in (+)", () => this.zoom(2), "in");
+    button("◀", "earlier (PageUp)", () => this.pan(-0.5), "left");
+    button("▶", "later (PageDown)", () => this.pan(0.5), "right");
     this.goto = document.createElement("select");
     this.goto.setAttribute("aria-label", "go to a part of the run");
     this.goto.dataset.act = "goto";
@@ -102,17 +102,17 @@ lab.Diagram = class {
     this.bar.append(this.goto);
     button(
       "◁ Step",
-      "the event before: left arrow; with shift: the step, role or commit before",
+      "previous event (←); with Shift: previous step, role change or commit",
       () => this.step(-1),
       "back",
     );
     button(
       "Step ▷",
-      "the next event: right arrow; with shift: the next step, role or commit",
+      "next event (→); with Shift: next step, role change or commit",
       () => this.step(1),
       "step",
     );
-    button("End stepping", "key Escape", () => this.clearCursor(), "leave");
+    button("End stepping", "Shortcut: Esc", () => this.clearCursor(), "leave");
   }
 
   // addPanelToggles adds the buttons that show and hide the panels.
@@ -153,7 +153,7 @@ lab.Diagram = class {
         add(`${name}: ${m.text}, at ${lab.time(m.at)}`, m.at - 3000, m.at + 12000);
       const cut = t.events.find((e) => e.kind === "cut"),
         stale = t.events.find((e) => e.kind === "staleRead");
-      if (cut) add(`${name}: first cut, at ${lab.time(cut.at)}`, cut.at - 4000, cut.at + 4000);
+      if (cut) add(`${name}: truncation at ${lab.time(cut.at)}`, cut.at - 4000, cut.at + 4000);
       if (stale)
         add(
           `${name}: first stale read, at ${lab.time(stale.at)}`,
@@ -632,7 +632,7 @@ lab.Diagram = class {
     this.now.classList.add("hint");
     const hint =
       (this.closeUps ? "Close-up: each panel has its own time axis. " : "") +
-      "Click the diagram or press → to go through it event by event.";
+      "Click the diagram or press → to step through its events.";
     if (this.now.textContent !== hint) this.now.textContent = hint;
     this.list?.replaceChildren();
     this.states?.replaceChildren();

@@ -120,7 +120,7 @@ lab.Painter = class {
       c.textBaseline = "alphabetic";
       c.textAlign = "center";
       const short = {
-        noticing: "wait",
+        "failure detection": "detect",
         election: "vote",
         synchronisation: "sync",
         "first entry of the term": "first entry",
@@ -175,7 +175,7 @@ lab.Painter = class {
         if (!isolated && peers.every((peer) => hasBand(peer, cut))) continue;
         const y = this.y(s) + (isolated ? 0 : this.lane / 2 - 1),
           names = lab.list(peers.map(lab.server)),
-          text = `${lab.server(s)} ${isolated ? "is cut off from" : "cannot reach"} ${names}`;
+          text = `${lab.server(s)} ${isolated ? "is partitioned from" : "cannot reach"} ${names}`;
         lab.drawCutLink(this.ctx, this.theme, x0, x1, y, isolated);
         if (!this.cursor || cut.from <= this.cursor.at) this.cutLabels.push({text, x0, x1, y});
         this.hits.push({box: [x0, y - 4, x1 - x0, 8], text, at: cut.from});
@@ -253,9 +253,9 @@ lab.Painter = class {
   spanWords(span) {
     const {protocol} = this.trace;
     let role = span.role;
-    if (lab.isLeader(role)) role = span.serving ? "leads" : "elected";
-    else if (span.leader && !lab.isLooking(role)) role = span.serving ? "follows" : "joins";
-    else if (role === "follower") role = "waits";
+    if (lab.isLeader(role)) role = span.serving ? "leader" : "elected";
+    else if (span.leader && !lab.isLooking(role)) role = span.serving ? "follower" : "joining";
+    else if (role === "follower") role = "waiting";
     if (role === "down" || (lab.protocol(protocol).zab && !span.serving)) return [role];
     return [role, `${lab.protocol(protocol).epoch} ${span.epoch}`];
   }
@@ -612,15 +612,15 @@ lab.Painter = class {
       if (this.trace.clients <= 2) this.drawRequestLabel(r, answered, x0, x1, y);
       const what = r.op === "write" ? `write ${r.id}` : `${r.op} read ${r.id}`;
       const outcome = !r.done
-        ? "no answer"
+        ? "no response"
         : r.ok
-          ? `answered after ${lab.time(r.done - r.sent)}`
-          : `given up after ${lab.time(r.done - r.sent)}`;
+          ? `completed in ${lab.time(r.done - r.sent)}`
+          : `abandoned after ${lab.time(r.done - r.sent)}`;
       this.hits.push({
         box: [x0, y - 4, Math.max(3, x1 - x0), 8],
         at: r.sent,
         text:
-          `client ${r.client}: ${what}, ${outcome}${r.tries > 1 ? `, ${r.tries} tries` : ""}` +
+          `client ${r.client}: ${what}, ${outcome}${r.tries > 1 ? `, ${r.tries} attempts` : ""}` +
           (r.stale ? `, stale: ${r.stale} acknowledged writes missing` : "") +
           (r.fate ? `; ${lab.outcome(this.trace, r.id)}` : ""),
       });
@@ -633,7 +633,7 @@ lab.Painter = class {
       to = Math.min(x1, this.right);
     if (to - from < 60) return;
     const name = r.op === "write" ? `write ${r.id}` : `${r.op} read from ${lab.server(r.server)}`,
-      failure = ended && (r.stale ? "stale answer" : !r.ok && "no answer"),
+      failure = ended && (r.stale ? "stale response" : !r.ok && "no response"),
       text = failure ? `${name}: ${failure}` : name,
       half = this.labels.width(text) / 2,
       place =

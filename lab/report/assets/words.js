@@ -59,11 +59,11 @@ const words = {
         epoch: "its epoch",
         vote: "its term and vote",
         snapshot: "a snapshot",
-        truncate: "its shortened log",
+        truncate: "its truncated log",
       }[e.name] || e.name;
     const upTo = e.index >= 0 ? `, up to ${lab.entry(t, e)}` : "";
     return (
-      `${lab.server(e.server)} syncs ${what} to disk in ${lab.time(e.dur)}${upTo}` +
+      `${lab.server(e.server)} fsyncs ${what} in ${lab.time(e.dur)}${upTo}` +
       bracket(e.bytes ? `${e.bytes} bytes` : "", e.note)
     );
   },
@@ -74,7 +74,7 @@ const words = {
     const text =
       {
         looking: `${s} looks for a leader`,
-        following: `${s} follows${leader}: the election has named it`,
+        following: `${s} follows${leader}, the election winner`,
         leading: `${s} is elected; it may propose when a quorum is synchronised`,
         follower: `${s} is a follower${leader ? " of" + leader : ""}`,
         "pre-candidate": `${s} asks whether it would win an election`,
@@ -123,7 +123,7 @@ const words = {
     writeDetails(e),
   apply: (t, e) => `${lab.server(e.server)} applies ${lab.entry(t, e)}${writeDetails(e)}`,
   cut: (t, e) =>
-    `${lab.server(e.server)} cuts ${lab.entry(t, e)} from its log: the leader's history ` +
+    `${lab.server(e.server)} truncates ${lab.entry(t, e)} from its log: the leader's history ` +
     `does not have it${writeDetails(e)}`,
   sync: (t, e) =>
     `${lab.server(e.server)} brings ${lab.server(e.peer)} up to date ` +
@@ -132,36 +132,36 @@ const words = {
       : "with " + e.name) +
     bracket(e.note),
   crash: (t, e) => `${lab.server(e.server)} crashes${bracket(e.note)}`,
-  restart: (t, e) => `${lab.server(e.server)} starts again${bracket(e.note)}`,
+  restart: (t, e) => `${lab.server(e.server)} restarts${bracket(e.note)}`,
   partition: (t, e) =>
     `the link from ${lab.server(e.server)} to ${lab.server(e.peer)} is cut${bracket(e.note)}`,
   heal: (t, e) =>
-    `the link from ${lab.server(e.server)} to ${lab.server(e.peer)} works again${bracket(e.note)}`,
+    `the link from ${lab.server(e.server)} to ${lab.server(e.peer)} is restored${bracket(e.note)}`,
   slowLink: (t, e) =>
     `the link from ${lab.server(e.server)} to ${lab.server(e.peer)} becomes slower` +
     bracket(e.note),
-  slowDisk: (t, e) => `the disk of ${lab.server(e.server)} changes its speed${bracket(e.note)}`,
+  slowDisk: (t, e) => `the disk of ${lab.server(e.server)} changes speed${bracket(e.note)}`,
   clock: (t, e) => `the clock of ${lab.server(e.server)} changes${bracket(e.note)}`,
   byzantine: (t, e) => `${lab.server(e.server)} is Byzantine from now on (${e.name})`,
   reject: (t, e) =>
     `${lab.server(e.server)} rejects ${e.name} from ${lab.server(e.peer)}: ${e.note}`,
   violation: (t, e) => `safety is violated: ${e.note}`,
-  member: (t, e) => `a change of members is in force on ${lab.server(e.server)}${bracket(e.note)}`,
+  member: (t, e) => `a reconfiguration takes effect on ${lab.server(e.server)}${bracket(e.note)}`,
   clientSend: (t, e) =>
     `client ${e.client} sends ${lab.requestName(t, e)} to ` +
     `${e.name === "multicast" ? "all servers" : lab.server(e.server)}${bracket(e.note)}`,
   clientAck: (t, e) =>
-    `client ${e.client} receives the answer to ${lab.requestName(t, e)} from ` +
+    `client ${e.client} receives the response to ${lab.requestName(t, e)} from ` +
     `${t.protocol === "pbft" ? "f + 1 servers" : lab.server(e.server)} after ` +
     lab.time(e.dur),
   clientFail: (t, e) =>
-    `client ${e.client} gives up ${lab.requestName(t, e)}` +
+    `client ${e.client} gives up on ${lab.requestName(t, e)}` +
     bracket(lab.outcome(t, e.command), e.note),
   clientRead: (t, e) =>
-    `client ${e.client} receives the answer to ${lab.requestName(t, e)} from ` +
+    `client ${e.client} receives the response to ${lab.requestName(t, e)} from ` +
     `${lab.server(e.server)} after ${lab.time(e.dur)}`,
   staleRead: (t, e) =>
-    `client ${e.client}'s ${lab.requestName(t, e)}, answered by ${lab.server(e.server)}, ` +
+    `client ${e.client}'s ${lab.requestName(t, e)}, served by ${lab.server(e.server)}, ` +
     `is stale: it misses a write that had been acknowledged before it began` +
     bracket(e.note),
 };
@@ -194,9 +194,9 @@ lab.outcome = (t, id) => {
   const outcome =
     {
       committed: "it is committed anyway",
-      cut: "it is cut",
+      cut: "it is truncated",
       never: "it was never logged",
-      pending: "it is not committed so far",
+      pending: "it is not yet committed",
     }[c.fate] || c.fate;
   return c.why ? `${outcome}: ${c.why}` : outcome;
 };

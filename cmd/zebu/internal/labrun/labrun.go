@@ -72,7 +72,7 @@ func (o *Options) Scenarios(args []string) (all []*lab.Scenario, err error) {
 func scenarioFile(path string) (*lab.Scenario, error) {
 	text, err := textfile.ReadBytes(path)
 	if errors.Is(err, os.ErrNotExist) && !strings.ContainsAny(path, "/.") {
-		return nil, fmt.Errorf("unknown scenario %q: 'zebu lab list' shows all", path)
+		return nil, fmt.Errorf("unknown scenario %q: 'zebu lab list' lists them", path)
 	}
 	if err != nil {
 		return nil, err
@@ -134,8 +134,8 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 		out = errs
 	case violations > 0:
 	case byzantineViolations:
-		fmt.Fprintf(out, "More Byzantine servers than a protocol tolerates caused violations. "+
-			"There were no other violations in %d runs.\n", all)
+		fmt.Fprintf(out, "Violations occurred only with more Byzantine servers than a protocol "+
+			"tolerates. There were no other violations in %d runs.\n", all)
 	default:
 		fmt.Fprintf(out, "The protocols kept their guarantees in all %d runs.\n", all)
 	}

@@ -157,7 +157,7 @@ func (t *tally) share(n int) string {
 // CompareSeeds runs many seeds with and without fast failover, and reports those in which it loses.
 // With Shrink, it shrinks the worst seed of each reason.
 func (o *Options) CompareSeeds(out io.Writer, progress *ui.Progress, runner *sim.SeedRunner) error {
-	fmt.Fprintf(out, "seeds from %d on, %d at a time; %s\n",
+	fmt.Fprintf(out, "seeds from %d, %d in parallel; %s\n",
 		runner.From, runner.Workers, buildCommit())
 	var t tally
 	start := time.Now()
@@ -176,7 +176,8 @@ func (o *Options) CompareSeeds(out io.Writer, progress *ui.Progress, runner *sim
 	var failure error
 	for _, v := range t.failed {
 		failure = cmp.Or(failure, v.Err)
-		fmt.Fprintf(out, "FAILED: %v\nTo repeat this run: zebu sim %s\n", v.Err, v.Comparison.Args())
+		fmt.Fprintf(out, "FAILED: %v\nTo reproduce this run: zebu sim "+
+			"%s\n", v.Err, v.Comparison.Args())
 	}
 	result := ui.Object{
 		"from":    runner.From,

@@ -61,7 +61,7 @@ func (o *Options) Run(out io.Writer, p *sim.Plan) error {
 
 // Search runs many seeds and shows the progress.
 func (o *Options) Search(out io.Writer, progress *ui.Progress, runner *sim.SeedRunner) error {
-	fmt.Fprintf(out, "seeds from %d on, %d at a time; %s\n",
+	fmt.Fprintf(out, "seeds from %d, %d in parallel; %s\n",
 		runner.From, runner.Workers, buildCommit())
 	runner.Progress = func(t *sim.Totals) {
 		progress.Show(func() string { return searchProgress(runner, t.Seeds, t.Elapsed) })
@@ -132,10 +132,10 @@ func (o *Options) report(out io.Writer, p *sim.Plan) error {
 	if faults.Len() > 0 {
 		fmt.Fprintf(out, "\nfaults:\n%s", &faults)
 	}
-	fmt.Fprintf(out, "\nFAILED: %v\ncommit: %s\nTo repeat this run: zebu sim %s\n",
+	fmt.Fprintf(out, "\nFAILED: %v\ncommit: %s\nTo reproduce this run: zebu sim %s\n",
 		r.Err, buildCommit(), p.Args())
 	if !o.Shrink {
-		fmt.Fprintf(out, "To find a smaller run that fails: zebu sim %s --shrink\n", p.Args())
+		fmt.Fprintf(out, "To find a smaller failing run: zebu sim %s --shrink\n", p.Args())
 	}
 	return exit.ErrReported
 }
