@@ -190,7 +190,7 @@ func (d *keyDef) places() string {
 }
 
 const ignoredHead = `
-## Settings without an effect
+## Ignored settings
 
 zebu logs a warning with the reason for each of these settings. There is no warning for those that
 ZooKeeper's scripts always pass, and for values that match what zebu does.

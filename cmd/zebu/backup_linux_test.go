@@ -25,7 +25,7 @@ func TestToolsNeedNoAdminServer(t *testing.T) {
 	s := zebutest.Start(t, "zebu.admin.anonymous=deny", "audit.enable=true", "zebu.audit.file="+log)
 	for _, server := range []string{s.ConnectString(), "http://" + s.EtcdEndpoints()[0]} {
 		expectAt(t, server, 0, "Saved the state", "backup", t.TempDir())
-		expectAt(t, server, 0, "has started", "events")
+		expectAt(t, server, 0, "started at zxid", "events")
 		expectAt(t, server, 0, "", "top", "--once")
 		s.Restart()
 	}

@@ -87,7 +87,7 @@ func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 		sasl      = plain + "sessionRequireClientSASLAuth=true authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider "
 		discovery = "discovery.httpPort=8500 discovery.from.1=curator:/services admin.enableServer=false "
 		open      = guard.OpenProblem
-		shows     = "discovery shows"
+		shows     = "discovery exposes"
 	)
 	for lines, want := range map[string]string{
 		plain:                                   open,

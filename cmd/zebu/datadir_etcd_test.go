@@ -118,7 +118,7 @@ func TestFromEtcdErrors(t *testing.T) {
 	refused("not an etcd database", writeText(t, "garbage", string(append(garbage, sum[:]...))), dir)
 	used := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(used, "version-2"), 0o755))
-	refused(used+" contains data of a server", snapshot, used)
+	refused(used+" contains server data", snapshot, used)
 	refused("no such file", snapshot, dir, "-c", filepath.Join(t.TempDir(), "none.cfg"))
 
 	data, logs := t.TempDir(), t.TempDir()
@@ -131,7 +131,7 @@ func TestFromEtcdErrors(t *testing.T) {
 	refused(`contains "1", but the configuration is for server 2`, snapshot, used, "-c", config)
 	require.NoError(t, os.Mkdir(filepath.Join(logs, "version-2"), 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(logs, "version-2", "log.1"), nil, 0o600))
-	refused("contains logs of a server", snapshot, data, "-c", config)
+	refused("contains transaction logs", snapshot, data, "-c", config)
 	for _, d := range []string{data, used} {
 		left, err := filepath.Glob(filepath.Join(d, "*"))
 		require.NoError(t, err, "left over")

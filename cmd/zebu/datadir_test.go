@@ -103,7 +103,7 @@ func TestForZooKeeperErrors(t *testing.T) {
 	refused("does not exist", dir, "--data", filepath.Join(t.TempDir(), "none"))
 	empty := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(empty, "version-2"), 0o755))
-	refused("contains no data of a server", dir, "--data", empty)
+	refused("contains no server data", dir, "--data", empty)
 	refused("contains no snapshot", dir, "--data", data) // snapshot.trust.empty is not set
 	left, err := filepath.Glob(filepath.Join(filepath.Dir(dir), ".*"))
 	require.NoError(t, err, "left over")

@@ -89,7 +89,7 @@ func TestBrowser(t *testing.T) {
 	b.await(`document.querySelector(".filters + section summary")`)
 	b.awaitText(".episode:last-of-type summary", "the server started")
 	require.NoError(t, page.Click(".episode:last-of-type summary"))
-	b.awaitText("details[open] table", "has started at zxid")
+	b.awaitText("details[open] table", "started at zxid")
 	b.checkLayout()
 	require.NoError(t, errors.Join(page.Key("/"), page.Type("no such text"), page.Key("Enter")))
 	b.awaitText("main", "None.")

@@ -36,7 +36,7 @@ func TestOrdersNeedAnAdministratorOnThisSite(t *testing.T) {
 	f.want(asOwner, "order/limit", in, 200)
 	f.want(asOwner, "traffic", object{"order": "load"}, 200, `"flood","requestsPerSecond":5`)
 	f.want(asOwner, "order/lift", in, 200)
-	f.want(asOwner, "order/lift", in, 409, "has no limit")
+	f.want(asOwner, "order/lift", in, 409, "has no rate limit")
 	want := regexp.MustCompile("user=owner.*operation=setLimit.*flood.*result=success")
 	wait.NoError(t, want.String(), func() error {
 		if lines, _ := os.ReadFile(auditFile); !want.Match(lines) {

@@ -94,7 +94,7 @@ func TestRestoreInPlace(t *testing.T) {
 	wait.Until(t, "loss of the quorum", func() bool {
 		return nodes[0].member.Mode() == ""
 	})
-	zebu(t, 1, "no quorum", "restore", dir, "--old", admins(nodes), "--dry-run")
+	zebu(t, 1, "not a quorum", "restore", dir, "--old", admins(nodes), "--dry-run")
 	nodes[0].restore(dir, strings.Fields(flags)...)
 	nodes[1].restore(dir, strings.Fields(flags)...)
 	start(nodes[:2]...)
@@ -240,7 +240,7 @@ func TestUncommittedIsNotSaved(t *testing.T) {
 	require.Error(t, err, "a write succeeded without a quorum")
 	p.await("not in sync")
 	zebu(t, 1, "no server is in sync.*use --survivor", "backup", leader.admin, t.TempDir())
-	zebu(t, 0, "never acknowledged.*Saved", "backup", leader.admin, t.TempDir(), "--survivor")
+	zebu(t, 0, "unacknowledged writes.*Saved", "backup", leader.admin, t.TempDir(), "--survivor")
 	if !contains(leader.path("data/version-2/log.*"), "/uncommitted") {
 		t.Fatal("the leader has not logged the transaction")
 	}

@@ -274,7 +274,7 @@ func TestLostMajority(t *testing.T) {
 	killAll(nodes...)
 	nodes[1].recover(1, "has no data")
 	before := survivor.logs()
-	survivor.recover(0, "are lost.*sessions end.*margin of 1000.*stay off.*Nothing was changed",
+	survivor.recover(0, "are lost.*sessions are closed.*margin of 1000.*stay stopped.*Nothing was changed",
 		"--dry-run")
 	assert.Equal(t, before, survivor.logs(), "the dry run has changed the files")
 	survivor.recover(0, "Done: server 1 is the only member")
@@ -494,7 +494,7 @@ func TestBackupOfSurvivor(t *testing.T) {
 	answer, err := io.ReadAll(survivor.request(http.MethodGet, "/commands/snapshot", nil).Body)
 	require.NoError(t, err, "the AdminServer's snapshot")
 	assert.Contains(t, string(answer), "not currently serving", "the AdminServer's snapshot")
-	zebu(t, 0, "may lack writes.*Saved", "backup", admins(nodes), dir)
+	zebu(t, 0, "may be missing writes.*Saved", "backup", admins(nodes), dir)
 
 	for _, n := range nodes {
 		n.restore(dir, "--seen-epoch", "1000", "--seen-revision", "1000000000")

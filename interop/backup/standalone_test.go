@@ -154,8 +154,8 @@ func TestInvalidRequests(t *testing.T) {
 	zebu(t, 1, "not members of one ensemble", "backup", n.admin, other.admin, t.TempDir())
 	zebu(t, 0, "Saved the state", "backup", n.client, t.TempDir(), "--auth=ip") // it finds the AdminServer
 	zebu(t, 1, "not a directory of zebu backup", "backup", n.admin, n.path("data"))
-	zebu(t, 1, "contains data of a server", "restore", dir, "--new-clients", "-c", n.path("zoo.cfg"))
-	zebu(t, 2, "--seen-revision too", "restore", dir, "--seen-epoch", "5")
+	zebu(t, 1, "contains server data", "restore", dir, "--new-clients", "-c", n.path("zoo.cfg"))
+	zebu(t, 2, "also specify --seen-revision", "restore", dir, "--seen-epoch", "5")
 	zebu(t, 2, "expected at least 2", "restore", dir, "--seen-epoch", "5", "--seen-revision", "1")
 	require.NoError(t, os.WriteFile(n.path("plain.cfg"), []byte("clientPort=2181\ndataDir="+t.TempDir()), 0o600))
 	zebu(t, 2, "set etcd.clientPort", "restore", dir, "--new-clients", "-c", n.path("plain.cfg"))
@@ -179,10 +179,10 @@ func TestInvalidRequests(t *testing.T) {
 	require.NoError(t, os.CopyFS(filepath.Join(interrupted, "tmp.backup-1"), os.DirFS(b.Path)))
 	requireError(interrupted, "was interrupted")
 	require.NoError(t, os.Truncate(filepath.Join(b.Path, "log"), b.Log.Size-1))
-	requireError(dir, "damaged.*up to zxid "+(b.Last.Zxid-1).String())
+	requireError(dir, "corrupt.*up to zxid "+(b.Last.Zxid-1).String())
 	zebu(t, 0, "can be restored", "restore", dir, "-n", "--zxid", (z - 1).String())
 	require.NoError(t, os.Truncate(filepath.Join(b.Path, "etcd"), 0))
-	requireError(dir, "etcd: the backup is damaged")
+	requireError(dir, "etcd: the backup is corrupt")
 	follow(t, n.admin, dir).stop()
 	zebu(t, 0, "000002-.*can be restored", "restore", dir, "-n")
 }

@@ -110,7 +110,7 @@ func TestUploadAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	s, n, dir, metrics := newStore(t), startNode(t), t.TempDir(), loopback(peertest.FreePort(t))
 	s.refuse(func(*http.Request) bool { return true })
-	s.backup(1, "Saved the state.*the next run continues", n.admin, dir)
+	s.backup(1, "Saved the state.*the next run resumes", n.admin, dir)
 	p := s.follow(n.admin, dir, "--upload-every=1s", "--metrics", metrics)
 	p.await("trying again")
 	assert.Zero(t, uploadedUntil(t, metrics).Unix())
@@ -230,7 +230,7 @@ func TestUploadDamageIsNoticed(t *testing.T) {
 		}
 		for _, bad := range kinds {
 			s.put(key, bad)
-			s.restore(1, regexp.QuoteMeta(key)+": the backup is damaged", "--verify")
+			s.restore(1, regexp.QuoteMeta(key)+": the backup is corrupt", "--verify")
 		}
 		// An empty piece of the log has nothing that could be missed.
 		if log := regexp.MustCompile(`log\.(\d+)-(\d+)`).FindStringSubmatch(key); log == nil || log[1] != log[2] {

@@ -33,7 +33,7 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	// With the snapshot of the second start, no member would need the damaged log.
 	onEach("grep -l /lost /var/lib/zebu/version-2/snapshot.* | xargs -r rm")
 	onEach("systemctl start zebu")
-	onEach(`grep -q 'history of this server is damaged' "$OWN/log"`)
+	onEach(`grep -q 'server.s history is corrupt' "$OWN/log"`)
 
 	zk1.follow("recovery.md", "There is no leader")
 	zk1.awaitAdvice("zk3:2181 has the most data")

@@ -43,7 +43,7 @@ func TestCorruptHistory(t *testing.T) {
 			e.Launch(1)
 			for range restarts {
 				e.Launch(2)
-				awaitLog(e, 2, "the history of this server is damaged")
+				awaitLog(e, 2, "this server's history is corrupt")
 				requireNotServing(t, e, period, 1, 2)
 				e.Kill(2)
 				require.NoError(t, os.RemoveAll(filepath.Join(e.Member(2).Dir, "data", "version-2", "currentEpoch")))
@@ -93,7 +93,7 @@ func TestDiscardCorruptHistory(t *testing.T) {
 	corruptLog(t, e.Member(3), "/kept")
 	e.Launch(1, 2, 3)
 	for _, id := range []int{2, 3} {
-		awaitLog(e, id, "the history of this server is damaged")
+		awaitLog(e, id, "this server's history is corrupt")
 	}
 	requireNotServing(t, e, time.Second, 1, 2, 3)
 
@@ -146,7 +146,7 @@ func requireNotServing(t *testing.T, e *peertest.Ensemble, period time.Duration,
 	})
 	text, err := peers.FourLetterWord(e.Member(2).Addr(), "srvr")
 	assert.NoError(t, err)
-	assert.Contains(t, text, "its history is damaged")
+	assert.Contains(t, text, "its history is corrupt")
 	assert.Contains(t, e.Member(2).LogSinceStart(), "zebu recover --accept-loss",
 		"member 2 does not say how to recover")
 }

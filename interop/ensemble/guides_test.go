@@ -98,7 +98,7 @@ func firstBlock(t *testing.T, page, heading string) string {
 func followAutomation(all []*machine) {
 	startProduction(all)
 	for _, m := range all {
-		m.follow("automation.md", "Restart one server")
+		m.follow("automation.md", "Rolling restart")
 		m.awaitRoles()
 	}
 }
@@ -196,7 +196,7 @@ func followIncidents(all []*machine) {
 	all[0].run("zebu move-leader --to 3")
 	all[0].await("zebu status")
 	all[2].run("kill -9 $service")
-	all[0].follow("incidents.md", "The timeline", "Why was there an election?")
+	all[0].follow("incidents.md", "The timeline")
 }
 
 func followSlowRequest(all []*machine) {

@@ -116,19 +116,19 @@ func TestQuestionsAfterIncidents(t *testing.T) {
 	s.signal(3, peers.SIGSTOP)
 	wait.Until(t, "a write that lasts until the election", func() bool { // signals take a moment
 		s.create(carol, "/slow", proto.PersistentSequential)
-		return strings.Contains(s.Member(1).LogSinceStart(), "has been silent")
+		return strings.Contains(s.Member(1).LogSinceStart(), "has been unresponsive")
 	})
 	s.Kill(3)
-	s.ask("events SERVER", `# could not ask server 3: `)
+	s.ask("events SERVER", `# could not query server 3: `)
 	s.Start(3)
 
 	s.ask("events SERVER --session "+bob.ConnectResponse.SessionID.String(),
 		` 2 +session-expired +session 0x\w+ of 127.0.0.1:\d+ \(bob\) expired: its timeout is 1.0 s, `+
-			`and its last contact was \d.*open but silent.*1 ephemeral node: /lock\n$`)
+			`and its last contact was \d.*open but idle.*1 ephemeral node: /lock\n$`)
 	s.ask("events SERVER --kind election,start --since 10m",
-		`service begins: this server leads in epoch \d+, after \d.* without service.*`+
-			`the cause: server 3 has been silent for \d`,
-		` 3 +start .*did not stop cleanly`)
+		`now serving: this server leads in epoch \d+, after \d.* without service.*`+
+			`cause: server 3 has been unresponsive for \d`,
+		` 3 +start .*did not shut down cleanly`)
 	s.ask("events SERVER --kind slow-request",
 		`create /slow from 127.0.0.1:\d+ \(carol\) in session 0x\w+ took \d.*`+
 			`waiting for the leader, server 3`)
@@ -139,7 +139,7 @@ func TestQuestionsAfterIncidents(t *testing.T) {
 		s.Member(1).DataDir(), before.Format(time.RFC3339Nano)))
 	_, err = carol.MustCall(proto.OpGetData, &proto.PathWatchRequest{Path: "/app/config"})
 	require.NoError(s.t, err)
-	s.ask("doctor SERVER", `server 3 has been silent`, `\(bob\) expired`, `did not stop cleanly`)
+	s.ask("doctor SERVER", `server 3 has been unresponsive`, `\(bob\) expired`, `did not shut down cleanly`)
 
 	s.Kill(2)
 	s.ask("events --dir "+s.Member(2).DataDir(), ` 2 +session-expired .*\(bob\)`)
@@ -150,12 +150,12 @@ func TestLeaderWaitsForANeededFollower(t *testing.T) {
 	c := s.connect(3, "ann", time.Minute)
 	s.Kill(2)
 	s.signal(1, peers.SIGSTOP)
-	awaitLog(s.Ensemble, 3, "this leader stops serving, and waits: it has no quorum: server 1")
-	s.ask("status --only --server "+s.Member(3).Addr(), `No quorum: .* This leader waits`)
+	awaitLog(s.Ensemble, 3, "the leader suspended service: no quorum: server 1")
+	s.ask("status --only --server "+s.Member(3).Addr(), `No quorum: .* The leader is waiting`)
 	s.signal(1, peers.SIGCONT)
 	s.create(c, "/after", proto.Persistent)
-	s.ask("events SERVER", `this leader serves again without an election, after \d`)
-	assert.NotContains(t, s.Member(3).LogSinceStart(), "leads no more")
+	s.ask("events SERVER", `the leader resumed service without an election after \d`)
+	assert.NotContains(t, s.Member(3).LogSinceStart(), "stepped down as leader")
 }
 
 func TestOutageLooksLikeOne(t *testing.T) {
@@ -177,17 +177,17 @@ func TestCausesOfOtherElections(t *testing.T) {
 	s := newStage(t, "reconfigEnabled=true")
 	s.signal(1, peers.SIGSTOP)
 	s.signal(2, peers.SIGSTOP)
-	awaitLog(s.Ensemble, 3, "leads no more: it has no quorum")
-	s.ask("status SERVER --timeout 1s", `no answer within 1s`)
+	awaitLog(s.Ensemble, 3, "stepped down as leader: no quorum")
+	s.ask("status SERVER --timeout 1s", `no response within 1s`)
 	s.signal(1, peers.SIGCONT)
 	s.signal(2, peers.SIGCONT)
 	s.AwaitServing(1, 2, 3)
-	s.ask("events SERVER", `leads no more: it has no quorum: server 1 .*, server 2`,
+	s.ask("events SERVER", `stepped down as leader: no quorum: server 1 .*, server 2`,
 		` 1 +stall +this server's process did not run`)
 
 	s.ask("move-leader --server SERVER")
-	s.ask("events SERVER", `handed the leadership over on request`,
-		`the cause: server \d has handed the leadership over`)
+	s.ask("events SERVER", `leadership transferred on request`,
+		`cause: server \d transferred leadership`)
 
 	s.AwaitServing(1, 2, 3)
 	s.Stop(2)
@@ -196,6 +196,6 @@ func TestCausesOfOtherElections(t *testing.T) {
 	require.NoError(s.t, super.Auth("digest", "super:test"))
 	_, err := super.MustCall(proto.OpReconfig, &proto.ReconfigRequest{LeavingServers: []byte("2"), CurConfigID: -1})
 	require.NoError(s.t, err)
-	s.ask("events SERVER", `link lost: server 2 has closed the link`,
-		`the members have changed: server 2 is removed; the voters are now the servers 1,3`)
+	s.ask("events SERVER", `link lost: server 2 closed the connection`,
+		`membership changed: server 2 removed; the voters are now servers 1,3`)
 }

@@ -28,7 +28,7 @@ func TestMigrateWithoutSystemd(t *testing.T) {
 	}
 
 	e.Start(1, 2)
-	if out, err := plan(); err == nil || !strings.Contains(string(out), "cannot spare") {
+	if out, err := plan(); err == nil || !strings.Contains(string(out), "would cause quorum loss") {
 		t.Fatalf("with two of three servers: got %v, want a refusal:\n%s", err, out)
 	}
 	e.Start(3)

@@ -229,7 +229,7 @@ func TestRebuildingKeysForAVoterWithoutData(t *testing.T) {
 		return strings.Contains(e.Member(1).LogSinceStart(), "it is empty, and does not vote")
 	})
 
-	assert.Contains(t, e.followStatus(3), "made again from the logs")
+	assert.Contains(t, e.followStatus(3), "rebuilt from the logs")
 	e.Start(3, 2)
 	for id := 1; id <= 3; id++ {
 		requireValue(t, etcdClient(e.Ensemble, id), "right")

@@ -225,7 +225,7 @@ func TestCutoverIsInterrupted(t *testing.T) {
 	c := newCutover(t, 3)
 	c.fence("has no import")
 	c.importSnapshot()
-	c.fence("must name every voter", "--endpoints", c.old[0].ClientURL)
+	c.fence("must list every voter", "--endpoints", c.old[0].ClientURL)
 	c.startZebu(readyForCutover, c.new[:2]...)
 	c.run(importScript + "\ndefrag")
 	c.fence("refuses writes now")

@@ -97,7 +97,7 @@ func TestFenceThatSavesNothing(t *testing.T) {
 		_, err := pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(t.Context(),
 			&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT})
 		require.NoError(t, err)
-		wantFailure("true", "raised already", 1)
+		wantFailure("true", "already active", 1)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestFenceWithSelfSignedCertificate(t *testing.T) {
 		{variable + `false "$@"`, "failed to verify certificate"},
 		{variable + `maybe "$@"`, "expected true or false"},
 		{variable + `true "$@"`, "refuses writes now"},
-		{`"$@" --insecure-skip-tls-verify`, "raised already"},
+		{`"$@" --insecure-skip-tls-verify`, "already active"},
 	} {
 		out, _ := fenceInShell(t, m, t.TempDir(), tt.script)
 		assert.Contains(t, out, tt.want, tt.script)

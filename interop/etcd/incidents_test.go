@@ -60,7 +60,7 @@ func TestEventsOfMembers(t *testing.T) {
 	for _, pattern := range []string{
 		`etcd Put /slow from 127.0.0.1:\d+ took .*waiting for`,
 		fmt.Sprintf(`lease %016x expired: .*1 key: /held; its client was 127.0.0.1:`, lease.ID),
-		`(?s)(has started.*){3}`,
+		`(?s)(started at zxid.*){3}`,
 	} {
 		wait.Until(t, pattern, func() bool {
 			out, _ = exec.Command(zebu.Binary, "events", "--server", members[0].ClientURL).CombinedOutput()

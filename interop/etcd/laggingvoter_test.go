@@ -96,7 +96,7 @@ func TestKeysAreMadeAgainFromUnlinkedLogs(t *testing.T) {
 	require.Contains(t, out, "has more data")
 	e.Launch(1)
 	e.Stop(3)
-	require.Contains(t, e.acceptLoss(3), "made again from the logs")
+	require.Contains(t, e.acceptLoss(3), "rebuilt from the logs")
 	e.Start(3)
 	for id := 1; id <= 3; id++ {
 		requireValue(t, etcdClient(e.Ensemble, id), "new")

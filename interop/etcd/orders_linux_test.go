@@ -81,7 +81,7 @@ func TestOrderedLimitAppliesOnAllMembers(t *testing.T) {
 	for _, c := range e.Connect(peertest.RecoveryLimit) {
 		awaitRead(t, c, nil)
 	}
-	assert.Contains(t, mustOrder(e, 1, "events --kind order"), "lifted the limit of address 127.0.0.1")
+	assert.Contains(t, mustOrder(e, 1, "events --kind order"), "removed the rate limit for address 127.0.0.1")
 }
 
 func TestEndSessionFreesALock(t *testing.T) {
@@ -98,13 +98,13 @@ func TestEndSessionFreesALock(t *testing.T) {
 	assert.Error(t, err)
 	assert.Contains(t, out, "not an ephemeral node")
 	assert.Contains(t, mustOrder(e, 2, "end-session -n /lock"), "1 ephemeral node: /lock")
-	assert.NotContains(t, mustOrder(e, 2, "events"), "has ordered")
+	assert.NotContains(t, mustOrder(e, 2, "events"), "requested termination")
 	out = mustOrder(e, 2, "end-session /lock")
 	assert.Contains(t, out, "fencing token")
 	assert.Contains(t, out, "Session "+session+" has expired")
 	peertest.Connect(t, peertest.RecoveryLimit, e.Member(3).Addr()).MustCreate("/lock", "", 0)
 	wait.Until(t, "the client to learn of the expiry", holder.Expired)
-	for _, line := range []string{"operation=endSession", "an administrator has ordered its end"} {
+	for _, line := range []string{"operation=endSession", "terminated by an administrator"} {
 		wait.Until(t, "the line "+line, func() bool {
 			logs := e.Member(1).LogSinceStart() + e.Member(2).LogSinceStart() + e.Member(3).LogSinceStart()
 			return strings.Contains(logs, line)
@@ -119,7 +119,7 @@ func TestOrdersBesideZooKeeper(t *testing.T) {
 	const limit = "limit set --identity alice --requests 5 --for 1h"
 	out, err := zebuAt(e, 1, limit)
 	assert.Error(t, err)
-	assert.Contains(t, out, "server 3, which this server follows, takes no orders")
+	assert.Contains(t, out, "server 3, which this server follows, does not support admin actions")
 
 	// ZooKeeper lets a client create the znode, but not with the ACL that makes it count.
 	c := peertest.Connect(t, peertest.RecoveryLimit, e.Member(1).Addr())
@@ -134,13 +134,13 @@ func TestOrdersBesideZooKeeper(t *testing.T) {
 	e.Kill(3)
 	e.AwaitLeader(peertest.RecoveryLimit, e.Member(1), e.Member(2))
 	e.Start(3)
-	assert.Contains(t, mustOrder(e, 1, "limit list"), "No limit")
+	assert.Contains(t, mustOrder(e, 1, "limit list"), "No rate limits")
 
-	assert.Contains(t, mustOrder(e, 1, limit), "Server 3 does not obey")
+	assert.Contains(t, mustOrder(e, 1, limit), "Server 3 does not enforce admin actions")
 	c = peertest.Connect(t, peertest.RecoveryLimit, e.Member(1).Addr())
 	out, err = zebuAt(e, 1, fmt.Sprintf("end-session %#x", c.SessionID()))
 	assert.Error(t, err)
-	assert.Contains(t, out, "only if all members obey. Server 3")
+	assert.Contains(t, out, "only if all members enforce admin actions. Server 3")
 	e.Kill(3)
 	e.Start(3)
 	e.RequireSameData()

@@ -62,6 +62,6 @@ func (s *storm) startBackup(seed uint64) (verify func()) {
 			return nil
 		})
 		assert.Contains(s.T, string(report), "has the same data now")
-		assert.NotContains(s.T, string(report), "the digest of the znodes")
+		assert.NotContains(s.T, string(report), "the znode digest")
 	}
 }

@@ -381,7 +381,8 @@ var expectedErrors = []string{
 	noCluster, // it is empty
 	"the member has been permanently removed from the cluster",
 	"no server line has the number", // it has been removed from a zoo.cfg
-	"cannot stop in order",          // its disk hangs
+	"cannot shut down cleanly",      // its disk hangs
+	"cannot stop in order",          // the same, up to 0.4.0
 }
 
 // exitError matches the last words of a process. Their further lines are indented.

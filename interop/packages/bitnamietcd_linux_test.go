@@ -184,7 +184,7 @@ func TestBitnamiEtcdScalesSafely(t *testing.T) {
 	r.replicas = 3
 	for _, i := range []int{1, 2} {
 		r.startPod(i)
-		r.awaitLog(i, "neither store-0 nor a running cluster answers")
+		r.awaitLog(i, "neither store-0 nor a running cluster responds")
 	}
 	r.apply()
 	r.awaitVoters()

@@ -86,7 +86,7 @@ func TestMigrate(t *testing.T) {
 		step(t, "zebu cannot start")
 		const fault = unitDir + "zebu.service.d/override.conf"
 		g.write(fault, "[Service]\nExecStartPre=/bin/false")
-		g.sh("! "+migrateCommand(1), "zookeeper.service has ended", "ZooKeeper serves again")
+		g.sh("! "+migrateCommand(1), "zookeeper.service has ended", "ZooKeeper is serving again")
 		g.sh("rm " + fault)
 
 		for _, word := range []string{"Preparing", "Stopping", "Copying", "Starting"} {
@@ -94,7 +94,7 @@ func TestMigrate(t *testing.T) {
 		}
 		for id := 1; id <= 3; id++ {
 			step(t, fmt.Sprint("replace server ", id))
-			t.Log(g.sh(migrateCommand(id), "zebu serves"))
+			t.Log(g.sh(migrateCommand(id), "zebu is serving"))
 		}
 		g.sh("systemctl show -p MainPID broker", broker)
 		checkClient()
@@ -116,7 +116,7 @@ func TestMigrate(t *testing.T) {
 		}
 		for id := 1; id <= 3; id++ {
 			step(t, fmt.Sprint("put back server ", id))
-			t.Log(g.sh(migrateCommand(id)+" --undo", "ZooKeeper serves"))
+			t.Log(g.sh(migrateCommand(id)+" --undo", "ZooKeeper is serving"))
 			g.sh("systemctl is-enabled " + zooKeeperName(id))
 		}
 		g.sh("systemctl is-active broker; ! { pgrep -x zebu || systemctl is-enabled zebu; }")
@@ -149,7 +149,7 @@ func checkRestart(g *guest, unit, command string) {
 // checkToolsAfterMigration follows the command's last advice. The server has no AdminServer.
 func checkToolsAfterMigration(g *guest) {
 	step(g.t, "events and backups")
-	g.sh("zebu events --timeout 30s", "service begins")
+	g.sh("zebu events --timeout 30s", "now serving")
 	g.sh("zebu backup /var/backups/zebu", "Saved the state")
 	advice := g.sh(migrateCommand(1))
 	g.write(unitDir+"zebu-backup.service.d/override.conf",

@@ -46,7 +46,7 @@ func TestMigrateUnits(t *testing.T) {
 		startUnit("zookeeper")
 		g.sh(filepath.Base(released.Binary)+" migrate --yes --timeout 30s", "zebu serves")
 		g.sh("systemctl restart zebu; "+migrateAlone, "zebu.service in place of zookeeper.service")
-		g.sh(migrateAlone+" --undo", "ZooKeeper serves")
+		g.sh(migrateAlone+" --undo", "ZooKeeper is serving")
 		g.sh("systemctl is-enabled zookeeper; "+migrateAlone, "as before, or as zebu.service")
 		checkPackagesAfterMigration(g)
 	})
@@ -68,13 +68,13 @@ Environment=JVMFLAGS=-Dzookeeper.snapCount=unread
 WantedBy=multi-user.target`)
 	g.write(unitDir+"zk.service.d/override.conf", "[Service]\nExecStart=\nExecStart="+javaCommand)
 	startUnit("zk")
-	g.t.Log(g.sh(migrateAlone, "zebu serves"))
+	g.t.Log(g.sh(migrateAlone, "zebu is serving"))
 	g.sh("zebu cli create /kept znode-data; zebu backup /tmp/backup; ! ss -6ltn | grep :2181")
 	g.sh("systemctl show zebu", "Id=zk.service", "ProtectSystem=strict", "eth0",
 		"RestrictAddressFamilies=AF_INET AF_NETLINK AF_UNIX\n")
 	g.sh("systemctl disable zk; ! systemctl is-enabled zk")
 	checkServiceCommands(g, "zk")
-	g.sh(migrateAlone+" --undo", "ZooKeeper serves")
+	g.sh(migrateAlone+" --undo", "ZooKeeper is serving")
 	g.sh("systemctl stop zk")
 }
 
@@ -93,10 +93,10 @@ ExecReload=/bin/sh /opt/start
 WantedBy=multi-user.target`)
 	g.sh(`mkdir '/opt/a\'; systemctl link /opt/forking.service`)
 	startUnit("forking")
-	g.sh(migrateAlone, "will still run its ExecStartPre", "zebu serves")
+	g.sh(migrateAlone, "will still run its ExecStartPre", "zebu is serving")
 	g.sh("readlink /proc/$(systemctl show -P MainPID zebu)/cwd", `/opt/a\`)
 	checkServiceCommands(g, "forking")
-	g.sh(migrateAlone+" --undo", "ZooKeeper serves")
+	g.sh(migrateAlone+" --undo", "ZooKeeper is serving")
 	g.sh("systemctl stop forking; systemctl disable forking")
 }
 

@@ -133,14 +133,14 @@ This page lists what [zebu etcd](../etcd.md#starting-with-etcds-flags) does with
 etcd 3.6.
 Where etcd also accepts a flag with the prefix "experimental-", zebu does too.
 
-## Flags with an effect
+## Supported flags
 
 | flag and default | meaning | setting in zoo.cfg |
 |---|---|---|
 `
 
 const docsMiddle = `
-## Flags without an effect
+## Ignored flags
 
 zebu logs a warning with the reason, unless the flag has the value that is shown here.
 

@@ -62,5 +62,5 @@ func TestMoveLeader(t *testing.T) {
 		assert.Equal(t, successor, e.Leader().ID(), "the leader")
 	}
 	_, err = move("ip", 9)
-	assert.ErrorContains(t, err, "no voter")
+	assert.ErrorContains(t, err, "not a voter")
 }
