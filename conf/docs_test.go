@@ -51,9 +51,9 @@ setting's value and source. Settings are read only at startup.
 
 Most settings can also be a Java system property. Pass it as ´-Dname=value´ to ´zebu server´, or in
 the variable ´SERVER_JVMFLAGS´ or ´JVMFLAGS´.
-[ZooKeeper's scripts](migration.md#javas-options) add Java's own variables. The order of
+[ZooKeeper's scripts](migration.md#java-options) add Java's own variables. The order of
 precedence, highest first, is ´zoo.cfg´, ´-D´ arguments, ´JVMFLAGS´,
-´SERVER_JVMFLAGS´, [´zoo.cfg.options´](migration.md#what-it-changes), and ZooKeeper's
+´SERVER_JVMFLAGS´, [´zoo.cfg.options´](migration.md#files-created), and ZooKeeper's
 ´java.env´.
 
 | Set in | Where to set ´K´ |

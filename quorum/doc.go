@@ -8,5 +8,5 @@
 // [Oracle] can let one of two servers continue alone.
 //
 // See docs/protocol/election.md#quorums, docs/protocol/reconfiguration.md#configuration-text and
-// docs/protocol/reconfiguration.md#the-operation.
+// docs/protocol/reconfiguration.md#the-reconfig-operation.
 package quorum

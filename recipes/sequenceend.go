@@ -16,7 +16,7 @@ const lastSequence = math.MaxInt32
 
 var errSequenceEnd = errors.New("the directory has used up its sequence numbers: stop its " +
 	"clients and delete it, or use another path " +
-	"(docs/reference/recipes.md#the-end-of-sequence-numbers)")
+	"(docs/reference/recipes.md#sequence-number-exhaustion)")
 
 // isPastEnd reports whether other nodes may have the same sequence number. Such a node was created
 // after all those with other numbers.

@@ -9,7 +9,7 @@ import (
 )
 
 // This file has the time limits between a learner and its leader or observer master. They measure
-// the time without progress (docs/protocol/zab.md#time-limits). No guarantee of ZAB depends on
+// the time without progress (docs/protocol/zab.md#timeouts). No guarantee of ZAB depends on
 // them.
 
 // ErrFarBehind means that a learner that serves clients is more than syncLimit behind. Its link is

@@ -8,7 +8,7 @@ import (
 )
 
 // Ensemble is the state of the ensemble that the leader's planner needs for a reconfiguration
-// (docs/protocol/reconfiguration.md#the-operation).
+// (docs/protocol/reconfiguration.md#the-reconfig-operation).
 type Ensemble struct {
 	// Config is the last proposed configuration, whether it is committed or not. The planner does
 	// not modify it.

@@ -16,7 +16,7 @@ import (
 	"zebu/internal/security/origin"
 )
 
-// access is what a call needs (docs/reference/adminserver.md#who-may-do-what).
+// access is what a call needs (docs/reference/adminserver.md#access-control).
 type access int
 
 const (

@@ -177,9 +177,9 @@ func followDubbo(all []*machine) {
 
 func followEtcd(all []*machine) {
 	m := all[0]
-	m.run("echo '" + firstBlock(m.t, "etcd.md", "Turning it on") + "' >>zoo.cfg")
+	m.run("echo '" + firstBlock(m.t, "etcd.md", "Enabling the API") + "' >>zoo.cfg")
 	startProduction(all)
-	m.follow("etcd.md", "Turning it on")
+	m.follow("etcd.md", "Enabling the API")
 }
 
 func followHistory(all []*machine) {
@@ -246,11 +246,11 @@ func followOperations(all []*machine) {
 
 func followOverload(all []*machine) {
 	m := all[0]
-	for _, heading := range []string{"Try a limit", "Enforce it"} {
+	for _, heading := range []string{"Try a limit", "Enforce a limit"} {
 		m.startStandalone(firstBlock(m.t, "overload.md", heading))
 		m.follow("overload.md", heading)
 	}
-	m.follow("overload.md", "Slow it down")
+	m.follow("overload.md", "Rate-limit a client")
 	m.do(step{terminal: "holder", output: "…", script: "zebu cli --timeout 10s"})
 	m.do(step{
 		terminal: "holder",
@@ -258,7 +258,7 @@ func followOverload(all []*machine) {
 		output:   `create -p /locks/billing\ncreate -e /locks/billing/lock-0000000007\n`,
 	})
 	m.await("zebu cli stat /locks/billing/lock-0000000007")
-	m.follow("overload.md", "End its session")
+	m.follow("overload.md", "Close a session")
 }
 
 func followReplaceEtcd(all []*machine) {

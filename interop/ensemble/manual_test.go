@@ -120,7 +120,7 @@ func TestSecurityPage(t *testing.T) {
 	if all == nil {
 		return
 	}
-	all[0].follow("security.md", "1. Get certificates", "2. Turn TLS on")
+	all[0].follow("security.md", "1. Get certificates", "2. Enable TLS")
 	for _, m := range all {
 		m.follow("security.md", "3. Install")
 		m.follow("production.md", "3. Start")

@@ -267,7 +267,7 @@ func TestBitnamiRefusesEtcdCluster(t *testing.T) {
 		pod.volumes[r.data] = volume
 		before := pod.shell(list)
 		r.startPod(2)
-		contains(t, r.servers[2].failure(), "helm rollback", "#moving-an-etcd-of-several-members")
+		contains(t, r.servers[2].failure(), "helm rollback", "#migrating-a-multi-member-etcd-cluster")
 		assert.Equal(t, before, pod.shell(list), "the files of the volume")
 		r.writeData()
 		r.awaitVoters()
@@ -306,7 +306,7 @@ func (r *release) removeMember(i int) {
 	r.servers[i].awaitEnd()
 }
 
-// moveFromSnapshot follows docs/bitnami.md#moving-an-etcd-of-several-members.
+// moveFromSnapshot follows docs/bitnami.md#migrating-a-multi-member-etcd-cluster.
 func (r *release) moveFromSnapshot() {
 	r.job.shell("timeout 1 sleep infinity || test $? = 124") // the command of diagnosticMode
 	r.pods[0].await("zebu", "fence-etcd", "--user=root:secret", "/bitnami/etcd/etcd.db")

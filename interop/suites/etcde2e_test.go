@@ -1,6 +1,6 @@
 package suites
 
-// These patterns divide tests/e2e of etcd 3.6.16. interop/README.md#tests-of-etcd-and-kubernetes
+// These patterns divide tests/e2e of etcd 3.6.16. interop/README.md#etcd-and-kubernetes-test-suites
 // has the reasons of e2eLeftOut too.
 
 // e2eSuite has the tests that run, unless they are left out.

@@ -58,7 +58,7 @@ func (m *Membership) recordProposal(c *quorum.Config) {
 
 // adoptLeadersProposal is called when a learner has its leader's history on disk (rule 2). That
 // history has everything that may have been committed. So a proposal that NEWLEADER did not contain
-// has failed (docs/protocol/reconfiguration.md#a-change-that-fails).
+// has failed (docs/protocol/reconfiguration.md#failed-reconfiguration).
 func (m *Membership) adoptLeadersProposal() {
 	if m.fromLeader == nil {
 		return

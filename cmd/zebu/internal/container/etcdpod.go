@@ -26,7 +26,7 @@ import (
 // that outlives the container, but not the pod.
 const startedFile = "/opt/bitnami/etcd/conf/zebu-started"
 
-const moveSteps = "docs/bitnami.md#moving-an-etcd-of-several-members"
+const moveSteps = "docs/bitnami.md#migrating-a-multi-member-etcd-cluster"
 
 var (
 	errBesideEtcd = errors.New("other pods run etcd, and zebu cannot join etcd's cluster. " +

@@ -13,7 +13,7 @@ const scriptFlag = "--bitnami"
 const scriptsDir = "/opt/bitnami/scripts/"
 
 const noPEM = "the image cannot make key stores from PEM files: give the chart a secret with " +
-	"key stores (docs/reference/charts.md#what-is-not-supported)"
+	"key stores (docs/reference/charts.md#unsupported-values)"
 
 // runScript does the work of a program that Bitnami's charts call.
 func (c *container) runScript(ctx context.Context, name string, args []string) error {

@@ -29,11 +29,11 @@ var (
 			"Java clients cannot list more than jute.maxbuffer, which is 1 MiB by default."}
 	fewSequenceNumbersLeft = rule{Warning, "limits",
 		"When they run out, locks can have two holders and queues fail. Delete the node while " +
-			"its clients are stopped. See docs/reference/recipes.md#the-end-of-sequence-numbers."}
+			"its clients are stopped. See docs/reference/recipes.md#sequence-number-exhaustion."}
 	fewVersionsLeft = rule{Warning, "limits",
 		"The version turns negative at 2^31, and wraps around at 2^32. If applications rely on " +
 			"its order, delete and recreate the node. See " +
-			"docs/reference/recipes.md#the-end-of-versions."}
+			"docs/reference/recipes.md#version-overflow."}
 	unknownScheme = rule{Warning, "migration",
 		"zebu cannot load an authentication provider that is " +
 			"written in Java. Change these ACLs to digest, ip, sasl or x509 before you migrate."}

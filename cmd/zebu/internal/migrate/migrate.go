@@ -165,7 +165,7 @@ func (j *job) chooseServer(saved []*plan, running []*process) (string, error) {
 			strings.Join(configs, ", "))
 	case j.Undo:
 		return "", errors.New("no such server was migrated by this command. To roll back " +
-			"manually, see docs/replace-zookeeper.md#going-back")
+			"manually, see docs/replace-zookeeper.md#rolling-back")
 	case j.Config != "":
 		return "", fmt.Errorf("no ZooKeeper is running with %s; only root sees other "+
 			"users' servers",

@@ -242,7 +242,7 @@ func (p *plan) checkDataForZooKeeper() error {
 	dir := versionDir(c.DataDir)
 	if exists(filepath.Join(dir, files.KeysBegun)) {
 		return fmt.Errorf("the etcd API has been enabled, so ZooKeeper may be unable to read %s: "+
-			"convert the data as described in docs/replace-zookeeper.md#going-back", dir)
+			"convert the data as described in docs/replace-zookeeper.md#rolling-back", dir)
 	}
 	if err := p.checkDataFor34(c); err != nil {
 		return err
