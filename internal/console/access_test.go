@@ -147,7 +147,7 @@ func TestEtcdUsers(t *testing.T) {
 	f.enableUsers()
 	f.want(asOwner, "etcd/list", nil, 401, `"signIn":"etcd"`)
 	f.want(headers{tokenHeader: "any"}, "etcd/list", nil, 401, `"signIn":"etcd"`)
-	f.want(nil, "etcd/signin", object{"user": "reader", "password": "no"}, 401, "wrong")
+	f.want(nil, "etcd/signin", object{"user": "reader", "password": "no"}, 401, "Incorrect")
 	reader := headers{
 		tokenHeader: get[string](f, nil, "etcd/signin", object{"user": "reader", "password": "pw"}),
 	}
@@ -197,8 +197,8 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 			t.Errorf("a viewer is admitted with the need %d, want a refusal", need)
 		}
 	}
-	f.want(wrong, "viewer/check", nil, 403, "Incorrect user name", "!is deny")
-	f.want(wrong, "traffic", traffic, 403, "Incorrect user name", "!is deny")
+	f.want(wrong, "viewer/check", nil, 403, "password is wrong", "!is deny")
+	f.want(wrong, "traffic", traffic, 403, "password is wrong", "!is deny")
 	f.want(wrong, "events", writers, 200, "!owner")
 	f.want(nil, "traffic", traffic, 403, "Sign in", "!wrong")
 }

@@ -24,7 +24,7 @@ func TestEditACL(t *testing.T) {
 	f.want(asGuest, "znode/acl", edit(false, guest), 403, "ACL")
 	f.want(asOwner, "znode/acl", edit(false), 400, "entries")
 	f.want(asOwner, "znode/acl", edit(false, object{"keep": 1}), 409)
-	f.want(asOwner, "znode/acl", edit(false, object{"scheme": "ip", "id": "x"}), 400, "not valid")
+	f.want(asOwner, "znode/acl", edit(false, object{"scheme": "ip", "id": "x"}), 400, "Invalid ACL")
 	f.want(asOwner, "znode/acl", edit(false, object{"scheme": "digest", "id": "x"}), 400, "password")
 	f.want(asGuest, "znode/get", path, 403)
 

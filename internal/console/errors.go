@@ -90,8 +90,7 @@ func refusalFailure(r *guard.Refusal) *failure {
 		return fail(http.StatusUnauthorized, "Invalid credentials.")
 	case guard.NoPermission:
 		return &failure{http.StatusForbidden,
-			"The credentials are incorrect, or do not have all permissions on the root " +
-				"znode.", "znode"}
+			"The credentials are wrong, or do not have all permissions on the root znode.", "znode"}
 	}
 	return fail(http.StatusForbidden, "Not authorized: "+r.Text+".")
 }
