@@ -26,7 +26,8 @@ func moveLeader(c *commands, r *request) reply {
 	}
 	source, ok := c.Report.Source.(status.LeaderMover)
 	if !ok {
-		return reply{code: http.StatusNotImplemented, err: "This server cannot move the leader"}
+		return reply{code: http.StatusNotImplemented, err: "This server does not support " +
+			"leadership transfer"}
 	}
 	self := c.Report.Server().ServerID
 	leader, err := source.TransferLeadership(r.Context(), to)

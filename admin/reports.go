@@ -50,7 +50,8 @@ func addReports(mux *http.ServeMux, o Options) {
 
 var (
 	errNoSnapshot = errors.New("admin.snapshot.enabled is false")
-	errNoKeysHere = errors.New("this address serves no keys (--enable-grpc-gateway=false)")
+	errNoKeysHere = errors.New(
+		"the JSON gateway is disabled on this address (--enable-grpc-gateway=false)")
 )
 
 // EtcdReports returns the handler for zebu's reports on the ports of the etcd API. Those check

@@ -17,7 +17,7 @@ import (
 )
 
 // rateLimited is the error of a command that a limiter rejects.
-const rateLimited = "Too soon after the last one: see admin.rateLimiterIntervalInMS"
+const rateLimited = "Rate limit exceeded: see admin.rateLimiterIntervalInMS"
 
 // limiter allows one call in each interval.
 type limiter struct {

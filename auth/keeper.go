@@ -72,7 +72,7 @@ func New(o Options) (*Keeper, error) {
 			k.jwt, err = newWebTokens(k.provider)
 		}
 	default:
-		return nil, fmt.Errorf("unknown kind of tokens %q: expected \"simple\" or \"jwt,...\"",
+		return nil, fmt.Errorf("unknown token type %q: expected \"simple\" or \"jwt,...\"",
 			kind)
 	}
 	if err != nil {

@@ -43,7 +43,7 @@ var initialState = State{Revision: 1}
 // DecodeState decodes a State. Errors wrap mvcc.ErrDamaged.
 func DecodeState(b []byte) (State, error) {
 	if len(b) != stateLen || b[0] > 1 {
-		return State{}, fmt.Errorf("%w: record of authentication %x", mvcc.ErrDamaged, b)
+		return State{}, fmt.Errorf("%w: authentication record %x", mvcc.ErrDamaged, b)
 	}
 	return State{Enabled: b[0] == 1, Revision: binary.BigEndian.Uint64(b[1:])}, nil
 }
@@ -64,7 +64,7 @@ func Parse(key string, value []byte) (*authpb.User, *authpb.Role, error) {
 		return nil, nil, err
 	}
 	if len(key) < 2 || len(key) > 1+MaxName {
-		return nil, nil, fmt.Errorf("%w: record of authentication with a key of %d bytes",
+		return nil, nil, fmt.Errorf("%w: authentication record with a key of %d bytes",
 			mvcc.ErrDamaged, len(key))
 	}
 	switch key[:1] {
@@ -89,5 +89,5 @@ func Parse(key string, value []byte) (*authpb.User, *authpb.Role, error) {
 		}
 		return nil, r, nil
 	}
-	return nil, nil, fmt.Errorf("%w: record of authentication under %q", mvcc.ErrDamaged, key)
+	return nil, nil, fmt.Errorf("%w: authentication record under %q", mvcc.ErrDamaged, key)
 }

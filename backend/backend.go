@@ -652,7 +652,7 @@ func (b *Backend) stop() error {
 	}
 	if err == nil && b.waitsForMerge() {
 		_, err = b.Sync()
-		err = errors.Join(errors.New("too many tables wait for a merge"), err)
+		err = errors.Join(errors.New("too many tables are waiting for a merge"), err)
 	}
 	if err != nil {
 		// To close, Badger would write its memtables as tables. Their logs have the same contents,

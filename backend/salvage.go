@@ -104,7 +104,7 @@ func readableFiles(dir string) (files *badgerfiles.Dir, isIntact bool, err error
 	return files, true, err
 }
 
-var errNoWholeState = fmt.Errorf("%w: there is no whole state", mvcc.ErrDamaged)
+var errNoWholeState = fmt.Errorf("%w: no complete state was found", mvcc.ErrDamaged)
 
 // readRecords reads Badger's files. The sum in the last commit record proves that the records are
 // exactly those of its state, whichever files they come from.
@@ -152,7 +152,7 @@ func (v *remains) value(key string, r *segmentReader) ([]byte, error) {
 			return nil, err
 		}
 		if !l.inFile() {
-			return nil, fmt.Errorf("%w: a value in parts cannot be salvaged", mvcc.ErrDamaged)
+			return nil, fmt.Errorf("%w: a multi-part value cannot be salvaged", mvcc.ErrDamaged)
 		}
 		return v.files.read(l)
 	case extentMeta:

@@ -92,7 +92,7 @@ func (b *Backend) allocateLog() error {
 			return err
 		}
 		if err := b.allocate(badgerfiles.LogPath(b.dir, id)); err != nil {
-			return fmt.Errorf("allocate the log of a memtable: %w", err)
+			return fmt.Errorf("allocate a memtable log: %w", err)
 		}
 		b.logID = id
 	}

@@ -48,7 +48,7 @@ func (c *call) readData(name string) ([]byte, error) {
 	return c.readFile(name, func(r io.Reader) ([]byte, error) {
 		data, err := textfile.ReadAtMost(r, inputName(name), c.dataLimit())
 		if errors.As(err, new(*textfile.TooLargeError)) {
-			err = fmt.Errorf("%w; the client's jute.maxbuffer raises it", err)
+			err = fmt.Errorf("%w; raise the client's jute.maxbuffer", err)
 		}
 		return data, err
 	})

@@ -145,7 +145,7 @@ func (l *loader) checkPorts() {
 			l.reject(p.key, "is set but "+p.port+" is not")
 		case set.Value == "":
 			l.warn(set.Source, p.key,
-				"is empty, which means 127.0.0.1, as in ZooKeeper: only this machine can connect")
+				"is empty, which means 127.0.0.1, as in ZooKeeper: only this host can connect")
 		}
 	}
 	if !client.Addr.IsSet() && !client.SecureAddr.IsSet() && !l.hasPortError() {

@@ -204,7 +204,7 @@ func TestRefused(t *testing.T) {
 		{"etcd request that no log takes", base + "etcd.clientPort=0\netcd.maxRequestBytes=67108865\n", "zoo.cfg:4: etcd.maxRequestBytes=67108865: expected a whole number from 1 to 67108864"},
 		{"etcd origin without scheme", base + "etcd.clientPort=0\netcd.cors=*, ui.example.com\n", "zoo.cfg:4: etcd.cors=*, ui.example.com: expected * or origins such as https://example.com:8443"},
 		{"etcd origin with path", base + "etcd.clientPort=0\netcd.cors=https://example.com/ui\n", "zoo.cfg:4: etcd.cors=https://example.com/ui: expected * or origins such as https://example.com:8443"},
-		{"etcd interval without unit", base + "etcd.clientPort=0\netcd.watchProgressNotifyInterval=5\n", "zoo.cfg:4: etcd.watchProgressNotifyInterval=5: expected a time such as 5s or 10m"},
+		{"etcd interval without unit", base + "etcd.clientPort=0\netcd.watchProgressNotifyInterval=5\n", "zoo.cfg:4: etcd.watchProgressNotifyInterval=5: expected a duration such as 5s or 10m"},
 		{"etcd metrics without port", base + "etcd.clientPort=0\netcd.listenMetricsUrls=http://127.0.0.1\n", "zoo.cfg:4: etcd.listenMetricsUrls=http://127.0.0.1: expected URLs such as http://127.0.0.1:2381, separated by commas"},
 		{"etcd metrics without host", base + "etcd.clientPort=0\netcd.listenMetricsUrls=http://:2381\n", "zoo.cfg:4: etcd.listenMetricsUrls=http://:2381: expected URLs such as http://127.0.0.1:2381"},
 		{"etcd metrics over TLS without certificate", base + "etcd.clientPort=0\netcd.listenMetricsUrls=http://127.0.0.1:1,https://127.0.0.1:2\n", "etcd.listenMetricsUrls=http://127.0.0.1:1,https://127.0.0.1:2: has an https URL but etcd.certFile is not set"},
@@ -270,7 +270,7 @@ X509AuthenticationProvider.superUser=cn=a, o=b
 		`zoo.cfg:14: 4lw.commands.whitelist: "abcd" is not`,
 		"zoo.cfg:16: etcd.clientPorts: unknown; did you mean etcd.clientPort?",
 		"zoo.cfg:17: zebu.nothing: unknown",
-		"zoo.cfg:18: admin.forceHttps: the AdminServer stays off",
+		"zoo.cfg:18: admin.forceHttps: the AdminServer is disabled",
 		"zoo.cfg:19: jvm.pause.monitor: has no effect",
 		"zoo.cfg:23: X509AuthenticationProvider.superUser: matches no certificate in this form: write CN=a,O=b",
 		"-D: observer.syncEnabled: has no effect: an observer always keeps its log",
@@ -406,5 +406,5 @@ func TestMyID(t *testing.T) {
 		"clientPort=2181: the client address :2181 differs from 0.0.0.0:2190")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte("three"), 0o644))
 	_, err = loadText(t, "dataDir="+dir+"\nclientPort=2181\n", Options{})
-	assert.ErrorContains(t, err, "myid:1: myid=three: expected this server's number")
+	assert.ErrorContains(t, err, "myid:1: myid=three: expected this server's id")
 }

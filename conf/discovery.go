@@ -69,8 +69,8 @@ func (l *loader) readDiscovery() {
 	}
 	for _, key := range []string{"discovery.dnsPort", "discovery.httpPort"} {
 		if _, given := l.c.settings[key]; given && !hasPlace && !l.bad[key] {
-			l.reject(key, "is set but no key such as discovery.from.1=curator:/services says "+
-				"where services register")
+			l.reject(key, "is set but no key such as discovery.from.1=curator:/services "+
+				"specifies where services register")
 		}
 	}
 	for _, key := range []string{"discovery.address", "discovery.datacenter", "dns.ttl"} {

@@ -44,7 +44,7 @@ func TestEnsemble(t *testing.T) {
 func TestEnsembleFaults(t *testing.T) {
 	for _, c := range []struct{ name, myid, text, want string }{
 		{"no myid", "", three, "myid"},
-		{"unknown id", "9", three, "no server line has the number 9"},
+		{"unknown id", "9", three, "no server line has the id 9"},
 		{"limits", "1", three + "initLimit=0\n", "initLimit=0: expected a number of ticks"},
 		{"not grouped", "1", three + "group.1=1:2\n", "server 4 is in no group"},
 		{"grouped twice", "1", three + "group.1=1:2\ngroup.2=2:4\n", "server 2 is in more than one group"},

@@ -144,7 +144,7 @@ func (l *loader) checkEtcd() {
 	}
 	e.Period, err = time.ParseDuration(text)
 	if err != nil || e.Period < 0 {
-		l.reject(key, "expected hours, or a time such as 90m")
+		l.reject(key, "expected hours, or a duration such as 90m")
 	}
 }
 
@@ -154,7 +154,7 @@ type durationValue struct{ p *time.Duration }
 func (v durationValue) set(text string) error {
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return expected("a time such as 5s or 10m")
+		return expected("a duration such as 5s or 10m")
 	}
 	*v.p = d
 	return nil

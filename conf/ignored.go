@@ -30,7 +30,7 @@ var ignored = []keyDef{
 		name:   "serverCnxnFactory",
 		scope:  asProperty,
 		silent: true,
-		note:   "has no effect: zebu has only one implementation of connections",
+		note:   "has no effect: zebu has only one connection implementation",
 	},
 	{
 		name:  "jute.maxbuffer.extrasize",
@@ -140,7 +140,8 @@ var ignored = []keyDef{
 	{name: "disableAutoWatchReset", scope: asProperty, silent: true, note: "is a client's property"},
 	{name: "request.timeout", scope: asProperty, silent: true, note: "is a client's property"},
 	{name: "test.allowDiscontinuousProposals", scope: asProperty, note: "not supported: it disables a check in ZooKeeper's own tests"},
-	{name: "testingonly.initialZxid", scope: asProperty, note: "not supported: it serves ZooKeeper's own tests"},
+	{name: "testingonly.initialZxid", scope: asProperty, note: "not supported: it is only for " +
+		"ZooKeeper's own tests"},
 
 	{name: "requestThrottleLimit", scope: asProperty, note: neverRead + "request_throttle_max_requests"},
 	{name: "requestThrottleStallTime", scope: asProperty, note: noStalls},

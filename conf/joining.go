@@ -45,7 +45,7 @@ func (l *loader) readJoining() {
 		return
 	}
 	if err != nil {
-		l.fail(Source{}, "", "", "read the line of this server: "+err.Error())
+		l.fail(Source{}, "", "", "read this server's server.N line: "+err.Error())
 		return
 	}
 	var own quorum.Config

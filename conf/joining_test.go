@@ -39,7 +39,7 @@ func TestJoiningServerRestarts(t *testing.T) {
 			}
 			activate(old, 4)
 			_, err := Load(Options{File: f.d.Static})
-			if want := "no server line has the number 2"; err == nil ||
+			if want := "no server line has the id 2"; err == nil ||
 				!strings.Contains(err.Error(), want) {
 				t.Errorf("a removed server: got the error %v, want %q", err, want)
 			}

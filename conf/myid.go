@@ -30,7 +30,7 @@ func (l *loader) readMyID() {
 	}
 	if err != nil {
 		l.fail(Source{}, "myid", "",
-			"cannot be read: "+err.Error()+": expected a readable file with this server's number")
+			"cannot be read: "+err.Error()+": expected a readable file with this server's id")
 		return
 	}
 	if data, err = textfile.Decode(data); err != nil {
@@ -42,11 +42,11 @@ func (l *loader) readMyID() {
 	id, err := strconv.ParseInt(text, 10, 64)
 	switch {
 	case text == "":
-		l.fail(src, "myid", "", "the file is empty: expected this server's number")
+		l.fail(src, "myid", "", "the file is empty: expected this server's id")
 		return
 	case err != nil || id < 0:
 		l.fail(src, "myid", text,
-			withCause("expected this server's number, alone on the first line", text))
+			withCause("expected this server's id, alone on the first line", text))
 		return
 	// "zebu etcd" chooses larger ids, of which only the lowest byte is in session ids.
 	case l.c.Tree.ExtendedTypes && id > 254 && !l.c.Etcd.Member:
@@ -79,13 +79,13 @@ func (l *loader) checkMyID() {
 	switch {
 	case l.bad["myid"] || l.c.DataDir == "":
 	case q.ServerID == -1:
-		problem := "missing: expected this server's number in " + path
+		problem := "missing: expected this server's id in " + path
 		if _, err := os.Stat(path); err == nil {
-			problem = path + " is not a file: expected one with this server's number"
+			problem = path + " is not a file: expected one with this server's id"
 		}
 		l.fail(Source{}, "myid", "", problem)
 	case q.Self() == nil:
-		l.reject("myid", fmt.Sprintf("no server line has the number %d: expected the N of this "+
+		l.reject("myid", fmt.Sprintf("no server line has the id %d: expected the N of this "+
 			"server's line server.N", q.ServerID))
 	}
 }

@@ -111,10 +111,10 @@ func (l *loader) checkSecurityFile(usesTLS bool) {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		switch {
 		case strings.HasPrefix(name, "login.config.url.") && !namesJAAS:
-			l.refuseStart(set.Source, property, "zebu does not follow "+name+" in "+path+
+			l.refuseStart(set.Source, property, "zebu does not apply "+name+" in "+path+
 				": name the JAAS file with -Djava.security.auth.login.config")
 		case usesTLS && settings[name] != "" && strings.HasSuffix(name, ".disabledAlgorithms"):
-			l.refuseStart(set.Source, property, "zebu does not follow "+name+" in "+path+
+			l.refuseStart(set.Source, property, "zebu does not apply "+name+" in "+path+
 				": remove that line, and use ssl.enabledProtocols and ssl.ciphersuites")
 		}
 	}

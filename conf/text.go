@@ -123,7 +123,7 @@ func cause(value string) string {
 	case inQuotes(value):
 		return "quotes are part of the value: remove them"
 	case placeholder.MatchString(value):
-		return placeholder.FindString(value) + " is not replaced: write its value"
+		return placeholder.FindString(value) + " is not expanded: write its value"
 	}
 	return ""
 }
@@ -165,7 +165,7 @@ func literalWarning(value, raw string, isPath bool) string {
 	case droppedBackslash.MatchString(raw):
 		return fmt.Sprintf(`is %q, because a single backslash is removed: write \\ or /`, value)
 	case strings.HasPrefix(value, "~"):
-		return "~ is not replaced: write the path of the home directory"
+		return "~ is not expanded: write the path of the home directory"
 	case hasHighByte(raw):
 		return encodingWarning(value)
 	}

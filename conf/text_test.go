@@ -91,10 +91,10 @@ func TestLiteralText(t *testing.T) {
 		{"/srv/my data", "/srv/my data", ""},
 		{`"/srv/zk"`, `"/srv/zk"`, "quotes are part of the value"},
 		{"'/srv/zk'", "'/srv/zk'", "quotes are part of the value"},
-		{"~/zk", "~/zk", "~ is not replaced"},
-		{"$HOME/zk", "$HOME/zk", "$HOME is not replaced"},
-		{"${ZK_DATA}/zk", "${ZK_DATA}/zk", "${ZK_DATA} is not replaced"},
-		{"%APPDATA%/zk", "%APPDATA%/zk", "%APPDATA% is not replaced"},
+		{"~/zk", "~/zk", "~ is not expanded"},
+		{"$HOME/zk", "$HOME/zk", "$HOME is not expanded"},
+		{"${ZK_DATA}/zk", "${ZK_DATA}/zk", "${ZK_DATA} is not expanded"},
+		{"%APPDATA%/zk", "%APPDATA%/zk", "%APPDATA% is not expanded"},
 		{"/srv/zoü", "/srv/zoÃ¼", `"/srv/zoÃ¼", because ZooKeeper reads the file as ISO-8859-1; write /srv/zo\u00fc for "/srv/zoü"`},
 		{"/srv/zo\xfc", "/srv/zoü", `"/srv/zoü", because ZooKeeper reads the file as ISO-8859-1`},
 		{`/srv/zo\u00fc`, "/srv/zoü", ""},
@@ -130,7 +130,7 @@ func TestCausesOfFaults(t *testing.T) {
 		{"clientPort=2181 # clients", "expected a port number from 0 to 65535; a comment must be on its own line"},
 		{`clientPort="2181"`, "quotes are part of the value"},
 		{"clientPort=" + strings.Repeat("1", 59) + `\u00fc`, "1…: expected"},
-		{"clientPort=${PORT}", "${PORT} is not replaced"},
+		{"clientPort=${PORT}", "${PORT} is not expanded"},
 		{"clientPort=2181\nforceSync=yes # always", "a comment must be on its own line"},
 		{"clientPort=2181\nserver.1=zk1:2888:3888 # first", "a comment must be on its own line"},
 	} {
@@ -163,10 +163,10 @@ func TestSavedMyID(t *testing.T) {
 		{"300\n", 300, ""},
 		{"", 0, "is empty"},
 		{"\n", 0, "is empty"},
-		{"7 # this server", 0, "expected this server's number, alone on the first line; a comment"},
-		{"myid=7", 0, "expected this server's number, alone on the first line"},
+		{"7 # this server", 0, "expected this server's id, alone on the first line; a comment"},
+		{"myid=7", 0, "expected this server's id, alone on the first line"},
 		{`"7"`, 0, "quotes"},
-		{"-7", 0, "expected this server's number"},
+		{"-7", 0, "expected this server's id"},
 	} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte(tt.text), 0o644))

@@ -149,7 +149,7 @@ func (l *loader) checkSecureAdmin() {
 	case !a.Enabled:
 	case a.ForceHTTPS && !hasKeys:
 		a.Enabled = false
-		l.warnKey(Serious, "admin.forceHttps", "the AdminServer stays off"+missing)
+		l.warnKey(Serious, "admin.forceHttps", "the AdminServer is disabled"+missing)
 	case a.PortUnification && !hasKeys:
 		a.PortUnification = false
 		l.warnKey(Serious, "admin.portUnification",

@@ -153,7 +153,7 @@ type update struct {
 func newCatalog(source Source, places []Place, log *zap.Logger) (*Catalog, *updater, error) {
 	for _, p := range places {
 		if !IsLayout(p.Layout) {
-			return nil, nil, fmt.Errorf("%s: there is no such layout", p)
+			return nil, nil, fmt.Errorf("%s: unknown layout", p)
 		}
 	}
 	c := &Catalog{

@@ -233,7 +233,7 @@ func (q *query) encode(v any) []byte {
 		e.SetIndent("", "    ")
 	}
 	if err := e.Encode(v); err != nil {
-		panic("discovery: encode an answer: " + err.Error()) // the types above can be encoded
+		panic("discovery: encode a response: " + err.Error()) // the types above can be encoded
 	}
 	return b.Bytes()
 }

@@ -23,8 +23,8 @@ const (
 	catchUpInterval = 50 * time.Millisecond
 )
 
-const notImplemented = "zebu answers only the calls that read services, see docs/discovery.md: " +
-	"there is no key-value store, no session, no agent and no registration over HTTP\n"
+const notImplemented = "zebu supports only service lookups, see docs/discovery.md: there is no " +
+	"key-value store, no session, no agent and no registration over HTTP\n"
 
 // handler answers HTTP requests.
 type handler struct {
@@ -104,11 +104,11 @@ func (h *handler) poll(
 	defer h.polls.Add(-1)
 	if h.polls.Add(1) > maxPolls {
 		if h.limitLogged.CompareAndSwap(false, true) {
-			h.c.log.Warn("too many calls wait for changes of services: more are refused",
+			h.c.log.Warn("too many blocking queries: rejecting new ones",
 				zap.Int("limit", maxPolls))
 		}
 		w.Header().Set("Retry-After", "10")
-		http.Error(w, "too many calls wait for changes", http.StatusTooManyRequests)
+		http.Error(w, "too many blocking queries", http.StatusTooManyRequests)
 		return
 	}
 	a, ok := h.await(r.Context(), q, name, func() answer { return read(q) })

@@ -55,7 +55,7 @@ func parseQuery(r *http.Request, datacenter string) (*query, error) {
 		passing:    isSet(v, "passing"),
 	}
 	if q.consistent && isSet(v, "stale") {
-		return nil, errors.New("consistent and stale exclude each other")
+		return nil, errors.New("consistent and stale are mutually exclusive")
 	}
 	for _, t := range v["tag"] {
 		if t != "" {
@@ -72,7 +72,7 @@ func parseQuery(r *http.Request, datacenter string) (*query, error) {
 	if text := v.Get("wait"); text != "" {
 		wait, err := time.ParseDuration(text)
 		if err != nil || wait < 0 {
-			return nil, fmt.Errorf("wait=%q: expected a time such as 30s or 5m", text)
+			return nil, fmt.Errorf("wait=%q: expected a duration such as 30s or 5m", text)
 		}
 		if wait > 0 {
 			q.wait = min(wait, maxWait)

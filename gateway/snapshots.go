@@ -69,7 +69,7 @@ func (s *snapshotSlots) closeSlowReaders(now time.Time) {
 		c.unread.mu.Unlock()
 		if stalled {
 			s.log.Warn("connection closed: the etcd client does not read its snapshot, and other "+
-				"clients wait", zap.Stringer("client", c.RemoteAddr()))
+				"clients are waiting", zap.Stringer("client", c.RemoteAddr()))
 			_ = c.Close()
 			return
 		}

@@ -298,7 +298,7 @@ func (c *clientConn) isStalled(now time.Time) bool {
 
 // tooLarge returns the error for an answer that is larger than the limit.
 func (l *responseLimit) tooLarge() error {
-	text := fmt.Sprintf("etcdserver: the answer is larger than %d MiB: request it in parts, with "+
-		"a limit", l.limit>>20)
+	text := fmt.Sprintf("etcdserver: the response is larger than %d MiB: request it in parts, "+
+		"with a limit", l.limit>>20)
 	return status.Error(codes.ResourceExhausted, text)
 }

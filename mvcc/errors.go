@@ -47,7 +47,7 @@ var ErrMixedEnsemble = status.Error(codes.Unavailable, "zebu: the etcd API is re
 
 // ErrKeysDiffer is returned by a member whose key space differs from that of another member.
 var ErrKeysDiffer = status.Error(codes.Unavailable, "zebu: the keys of the members differ, so "+
-	"this one does not serve them: its log says how to go on")
+	"this one does not serve them: see its log for recovery steps")
 
 // ErrRecord is wrapped by the errors of [Store.Apply] and [DecodeRecord] for bytes that are not a
 // record of this version.
@@ -55,4 +55,4 @@ var ErrRecord = errors.New("not an etcd record")
 
 // ErrDamaged is wrapped by errors about a storage whose contents no sequence of batches can have
 // written.
-var ErrDamaged = errors.New("damaged etcd storage")
+var ErrDamaged = errors.New("corrupt etcd storage")

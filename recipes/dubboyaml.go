@@ -111,7 +111,7 @@ func checkYAML(n *yaml.Node, left *int) error {
 			keys[pair[0].Value] = true
 		}
 		if 2*len(keys) < len(n.Content) {
-			return fmt.Errorf("line %d: the mapping has a key twice", n.Line)
+			return fmt.Errorf("line %d: the mapping has a duplicate key", n.Line)
 		}
 		if len(keys) > maxRuleParts {
 			return errLargeRule

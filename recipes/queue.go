@@ -465,7 +465,7 @@ func (i *Item) Ack(ctx context.Context) error {
 	}
 }
 
-var errItemEnded = errors.New("the context of the item has ended")
+var errItemEnded = errors.New("the item's context is done")
 
 // sendAck sends one request to delete the item and its lock. It sends nothing after the item's
 // context has ended, because the lock may then belong to another client.

@@ -53,7 +53,7 @@ func TestMemberStopsLeadingWithoutQuorum(t *testing.T) {
 		}
 		leader := e.nodes[5]
 		e.wantAfter("the role ends", 500, 500, leader.hasEnded)
-		leader.wantEnd("it hears only from servers 4,5")
+		leader.wantEnd("it has contact only with servers 4,5")
 		assert.Equal(t, proto.Leadership{Leader: 5, Epoch: 1}, leader.lastHeartbeat(4).Ended,
 			"Ended")
 	})
@@ -66,7 +66,7 @@ func TestMemberStopsLeadingWithoutQuorum(t *testing.T) {
 		other.DelayElection(5000)
 		other.do(func() { other.LinkDown(2, io.EOF) })
 		e.wantAfter("the role ends", 400, 500, leader.hasEnded)
-		leader.wantEnd("it leads only server 2")
+		leader.wantEnd("it is followed only by server 2")
 	})
 	t.Run("a follower without heartbeats counts", func(t *testing.T) {
 		e := servingCluster(t, "vvv", withoutHeartbeats(1))

@@ -194,8 +194,8 @@ func minLeaseTTL(electionTimeout time.Duration) int64 {
 }
 
 var errSnapshotIncomplete = grpcstatus.Error(codes.FailedPrecondition, "etcdserver: this member "+
-	"has no leader, and a snapshot could lack writes of its log. Save it with 'zebu backup', or "+
-	"continue with 'zebu recover' or --force-new-cluster; see docs/recovery.md")
+	"has no leader, and a snapshot could be missing writes from its log. Save it with 'zebu "+
+	"backup', or continue with 'zebu recover' or --force-new-cluster; see docs/recovery.md")
 
 // Snapshot returns a view of the key space in its current state.
 func (a *etcdAPI) Snapshot(ctx context.Context) (mvcc.View, error) {

@@ -110,7 +110,7 @@ func (a *etcdAPI) awaitLeader(ctx context.Context, before proto.Epoch, want prot
 			return nil
 		default:
 			return grpcstatus.Errorf(codes.Aborted,
-				"zebu: server %d has been elected instead of server %d", leader, want)
+				"zebu: server %d was elected instead of server %d", leader, want)
 		}
 		select {
 		case <-time.After(retryPause):

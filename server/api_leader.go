@@ -83,7 +83,7 @@ func (s *Server) awaitSuccessor(
 		case leader == want || isOther:
 			return leader, nil
 		default:
-			return leader, fmt.Errorf("server %d has been elected instead", leader)
+			return leader, fmt.Errorf("server %d was elected instead", leader)
 		}
 	}
 	return proto.NoServer, errors.New("this server stepped down, but has not joined a new leader")

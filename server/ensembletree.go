@@ -23,7 +23,8 @@ const (
 
 const chooseTreeAdvice = "Start the missing voters that still have their data. If that is not " +
 	"enough, choose one member: make it the leader with 'zebu move-leader', and then stop each " +
-	"other one in turn, run 'zebu rejoin' on it, and start it; see docs/recovery.md#the-znodes-differ"
+	"of the other members in turn, run 'zebu rejoin' on it, and start it; see " +
+	"docs/recovery.md#the-znodes-differ"
 
 // treeReport is what the loop last knew about the comparison of the trees.
 type treeReport struct{ state replica.KeyState }
@@ -71,8 +72,8 @@ func reportDiverged(e *env.Env, h *persist.History) bool {
 		problem = "its history differed from that of other members, and was replaced. Clients may " +
 			"have read wrong data. The old logs and snapshots may have writes that no other server " +
 			"has: examine " + strings.Join(kept, " and ") + " as described in " +
-			"docs/recovery.md#the-znodes-differ, then remove " +
-			"them with '" + datadir.PurgeKeptCommand(e.Config) + "'"
+			"docs/recovery.md#the-znodes-differ, then remove them with '" +
+			datadir.PurgeKeptCommand(e.Config) + "'"
 	}
 	if changed := e.Problems.Set(treeKept, problem); changed && problem != "" {
 		e.Log.Warn("this server retains an old tree", zap.String("problem", problem))

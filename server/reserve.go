@@ -181,12 +181,12 @@ func (s *snapshotter) reserveProblem(d *env.Disk, held int64) string {
 	fits := func(size int64) bool { return d.Reserve.Resize(d.Dir, size) == nil }
 	switch {
 	case held == 0:
-		return "the server had no reserve"
+		return "the server had no reserved disk space"
 	case !fits(held / 2):
 		return "the reserved space cannot be used (another process took it, or the file system " +
 			"reserves it for root)"
 	case !fits(s.fullReserve(d) - startSpace/2):
-		return "the reserve was too small"
+		return "the reserved disk space was too small"
 	}
 	return ""
 }

@@ -270,7 +270,7 @@ func TestMissingReserveIsReported(t *testing.T) {
 		warnings := logs.FilterMessageSnippet("reserve").All()
 		require.Len(t, warnings, 1, reason)
 		assert.Equal(t, reason, warnings[0].ContextMap()["error"])
-		assert.ErrorContains(t, s.snapshots.stop(syscall.ENOSPC), "no reserve, so you may have to free")
+		assert.ErrorContains(t, s.snapshots.stop(syscall.ENOSPC), "no reserved disk space, so you may have to free")
 		require.NoError(t, s.Close())
 	}
 }

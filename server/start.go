@@ -90,8 +90,8 @@ func reportDamage(e *env.Env, reason string) {
 func reportBadKeys(e *env.Env, bad *persist.KeysError, lostVote bool) {
 	changed := e.Problems.Set(corruptHistory, datadir.KeysProblem(bad, lostVote))
 	if changed {
-		e.Log.Error("this server must resync its etcd keys from "+
-			"a leader", zap.Bool("votes", !lostVote),
+		e.Log.Error("this server must resync its etcd keys from a leader",
+			zap.Bool("votes", !lostVote),
 			zap.String("error", bad.Problem), zap.String("hint", datadir.WaitAdvice(e.Config)))
 	}
 }

@@ -34,7 +34,7 @@ func (l *Log) writeLink(prev, first proto.Zxid, txn []byte) error {
 	}
 	name := link{first, uint32(checksumOf(txn)), prev}.name()
 	if err := createEmpty(l.opt.FS, filepath.Join(l.dir, name)); err != nil {
-		return fmt.Errorf("link a log to the one before: %w", err)
+		return fmt.Errorf("link a log to the previous log: %w", err)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (s *Store) planTruncation(z proto.Zxid) (truncation, error) {
 		return c, err
 	}
 	if !ok && !s.opt.TrustEmpty {
-		return c, fmt.Errorf("no valid snapshot at or before it: %w", ErrCannotTruncate)
+		return c, fmt.Errorf("no valid snapshot at or before that zxid: %w", ErrCannotTruncate)
 	}
 	return s.planLogs(c, z, truncationBase{base.zxid, ok, invalid})
 }

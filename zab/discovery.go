@@ -31,7 +31,7 @@ func (l *Leader) recvInfo(p *peer, in *proto.QuorumPacket) error {
 	case proto.Zxid(info.ConfigVersion) > l.committed.Version:
 		return fmt.Errorf("%w: its configuration is %x", ErrAhead, info.ConfigVersion)
 	case in.Zxid.Epoch() >= math.MaxInt32:
-		return errors.New("zab: there are no more epochs")
+		return errors.New("zab: epoch numbers are exhausted")
 	case l.commitsStopped:
 		// The learner would not hear of the new leader, and would keep this one in its role.
 		return ErrResigned

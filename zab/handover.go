@@ -41,7 +41,7 @@ func (l *Leader) SetPriority(id proto.ServerID, priority int) {
 }
 
 // ErrNoSuccessor means that a leader has no server to hand over to.
-var ErrNoSuccessor = errors.New("zab: no other server can lead: the followers in sync are no " +
+var ErrNoSuccessor = errors.New("zab: no other server can lead: the in-sync followers are not a " +
 	"quorum, or none of them can take over")
 
 // probe is a ping to a follower at the start of a hand-over.

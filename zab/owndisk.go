@@ -3,7 +3,8 @@ package zab
 import "errors"
 
 // ErrDiskHangs ends the role of a server that has given up because of its own disk.
-var ErrDiskHangs = errors.New("zab: this server's disk hangs, so the others continue without it")
+var ErrDiskHangs = errors.New(
+	"zab: this server's disk is hung, so the other members continue without it")
 
 // NeedsOwnDisk reports whether proposals can be committed only after this server has logged them,
 // because its followers alone are no quorum.

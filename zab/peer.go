@@ -93,7 +93,7 @@ func (ps *peers) remove(id proto.ServerID) bool {
 	return ok
 }
 
-var errTooManySyncs = errors.New("zab: too many learners synchronise at the same time")
+var errTooManySyncs = errors.New("zab: too many learners are syncing concurrently")
 
 // canSync reports whether one more learner may synchronise with the given plan, within the limits
 // for snapshots and for other synchronisations.

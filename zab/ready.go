@@ -158,10 +158,10 @@ func (r *Ready) send(to proto.ServerID, t proto.PacketType, z proto.Zxid, data [
 // Reasons why roles end, besides protocol errors.
 var (
 	ErrNoQuorum              = errors.New("zab: no quorum")
-	ErrVoterLooking          = errors.New("zab: a voter is in an election again")
+	ErrVoterLooking          = errors.New("zab: a voter started a new election")
 	ErrSilence               = errors.New("zab: timeout")
 	ErrLinkDown              = errors.New("zab: link to the leader is down")
-	ErrRollover              = errors.New("zab: the epoch has no more zxids")
+	ErrRollover              = errors.New("zab: the epoch's zxids are exhausted")
 	ErrOldEpoch              = errors.New("zab: the leader's epoch is older than the accepted one")
 	ErrLaterEpoch            = errors.New("zab: a member has accepted a later epoch")
 	ErrAhead                 = errors.New("zab: learner is ahead of the leader")

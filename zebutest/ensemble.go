@@ -102,7 +102,7 @@ func (m *Member) cutOff() error {
 		return errors.New("the ensemble has no other members")
 	}
 	if !m.group.network.cutOff(m.id) {
-		return fmt.Errorf("%s is already cut off", m.name)
+		return fmt.Errorf("%s is already partitioned", m.name)
 	}
 	return await(func() (done bool, err error) {
 		s := m.running()
@@ -121,7 +121,7 @@ func (m *Member) cutOff() error {
 func (m *Member) Reconnect() {
 	m.group.t.Helper()
 	if !m.group.network.reconnect(m.id) {
-		m.group.check("Reconnect", fmt.Errorf("%s is not cut off", m.name))
+		m.group.check("Reconnect", fmt.Errorf("%s is not partitioned", m.name))
 	}
 	m.group.check("Reconnect", m.group.settle())
 }

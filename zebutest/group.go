@@ -125,7 +125,7 @@ func (g *group) active() (list []activeServer, err error) {
 	if g.network == nil {
 		return nil, errors.New("the server is not running")
 	}
-	return nil, fmt.Errorf("%w: %d of %d members are running and not cut off",
+	return nil, fmt.Errorf("%w: %d of %d members are running and not partitioned",
 		errNoQuorum, len(list), n)
 }
 

@@ -56,7 +56,8 @@ func (g *group) expire(id int64) error {
 		return true, nil
 	})
 	if err == nil && !existed {
-		return fmt.Errorf("there is no session %#x: it has ended, or was never opened", uint64(id))
+		return fmt.Errorf("there is no session %#x: it was closed, expired, or was never opened",
+			uint64(id))
 	}
 	return err
 }

@@ -301,11 +301,11 @@ func TestMisuse(t *testing.T) {
 			s.ExpireSession(7)
 		}),
 
-		"there is no member 0":    withEnsemble(1, func(e *Ensemble) { e.Member(0) }),
-		"there is no member 2":    withEnsemble(1, func(e *Ensemble) { e.Member(2) }),
-		"has no other members":    withEnsemble(1, func(e *Ensemble) { e.Member(1).CutOff() }),
-		"member 1 is not cut off": withEnsemble(1, func(e *Ensemble) { e.Member(1).Reconnect() }),
-		"member 1 is already cut off": withEnsemble(2, func(e *Ensemble) {
+		"there is no member 0":        withEnsemble(1, func(e *Ensemble) { e.Member(0) }),
+		"there is no member 2":        withEnsemble(1, func(e *Ensemble) { e.Member(2) }),
+		"has no other members":        withEnsemble(1, func(e *Ensemble) { e.Member(1).CutOff() }),
+		"member 1 is not partitioned": withEnsemble(1, func(e *Ensemble) { e.Member(1).Reconnect() }),
+		"member 1 is already partitioned": withEnsemble(2, func(e *Ensemble) {
 			e.Member(1).CutOff()
 			e.Member(1).CutOff()
 		}),

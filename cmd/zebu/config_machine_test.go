@@ -66,7 +66,7 @@ func TestCheckBeforeStart(t *testing.T) {
 			name:  "JAAS file",
 			files: map[string]string{"jaas.conf": "Server { a.B mandatory; };"},
 			flag:  "-Djava.security.auth.login.config=DIR/jaas.conf",
-			want:  `jaas.conf:1: "mandatory" is no flag`,
+			want:  `jaas.conf:1: "mandatory" is not a valid flag`,
 			code:  exit.Invalid,
 		},
 		{name: "no JAAS file", flag: "-Djava.security.auth.login.config=DIR/jaas.conf", want: "cannot be read: no such file", code: exit.Invalid},

@@ -70,7 +70,7 @@ func TestCheckCertificates(t *testing.T) {
 		{"revoked", dir(revoked), "zebu.ssl.quorum.crlFile=" + list(revoked), exit.Invalid, "authorities: the certificate CN=member is revoked in"},
 		{"no CRL file", good, "zebu.ssl.quorum.crlFile=" + good + "/none", exit.Invalid, "no such file"},
 		{"suites for another key", good, "ssl.quorum.ciphersuites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", exit.Invalid, "none of them works with the ECDSA key"},
-		{"OCSP", good, "ssl.quorum.ocsp=true", exit.Invalid, "ssl.quorum.ocsp=true: zebu does not ask"},
+		{"OCSP", good, "ssl.quorum.ocsp=true", exit.Invalid, "ssl.quorum.ocsp=true: zebu does not query"},
 		{"Java class", good, "ssl.quorum.context.supplier.class=a.B", exit.Invalid, "cannot load Java classes"},
 		{"plain text", good, "portUnification=true", 0, "accepts servers without TLS"},
 		{"client port", good, "client.portUnification=true\nssl.keyStore.location=" + good, exit.Invalid, "ssl.trustStore.location: not set"},

@@ -66,7 +66,7 @@ func newTopCommand() *cobra.Command {
 	flags.BoolVar(&f.once, "once", false,
 		"print a traffic report and exit; implied by -o, --since and --limit")
 	flags.DurationVar(&f.query.Since, "since", traffic.History,
-		"how far to look back; 0 shows only the current rates")
+		"time range to report; 0 shows only the current rates")
 	acceptTime(cmd, "since")
 	flags.IntVar(&f.query.Limit, "limit", 5, "rows per list")
 	flags.StringVar((*string)(&f.query.Order), "sort", string(traffic.ByLoad),

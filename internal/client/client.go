@@ -413,5 +413,5 @@ func (s *session) contextError(ctx context.Context) error {
 	if s.connErr != nil && s.state == Connecting && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return &ConnectionError{Err: s.connErr}
 	}
-	return fmt.Errorf("no answer: %w", context.Cause(ctx))
+	return fmt.Errorf("no response: %w", context.Cause(ctx))
 }

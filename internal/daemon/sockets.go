@@ -22,7 +22,7 @@ const (
 	socketStopTimeout = 2 * time.Second  // time to finish current answers when the server stops
 )
 
-const socketFailed = "cannot open the local socket; commands on this machine need the AdminServer"
+const socketFailed = "cannot open the local socket; commands on this host need the AdminServer"
 
 // localSockets serves the AdminServer's routes to root and the server's user. Each port for clients
 // has a socket, so that a command finds one from any address that the user names.

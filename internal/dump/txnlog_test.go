@@ -82,7 +82,7 @@ func TestTxnlogVerify(t *testing.T) {
 		"0x1 to 0x17; the end from offset 2602 on is torn: the record ends with 0x0")
 	out, err = verifyLogs(whole, whole)
 	assert.Error(t, err)
-	assert.Contains(t, out, "GAP: begins with 0x1, the file before ends with 0x18")
+	assert.Contains(t, out, "GAP: begins with 0x1, the previous file ends with 0x18")
 	_, err = verifyLogs(bad, bad)
 	assert.ErrorContains(t, err, "2 of 2 log files", "a corrupt log after a gap")
 	_, err = verifyLogs("no-such-file")

@@ -118,7 +118,7 @@ func VerifyLogs(w ui.Results, names []string) error {
 		var gap error
 		text := reportLine(name, rep, corrupt) + "\n"
 		if last != 0 && rep.Txns > 0 && !storage.Follows(last, rep.First) {
-			gap = fmt.Errorf("begins with %v, the file before ends with %v", rep.First, last)
+			gap = fmt.Errorf("begins with %v, the previous file ends with %v", rep.First, last)
 			text = fmt.Sprintf("%s: GAP: %v\n%s", name, gap, text)
 		}
 		if rep.Txns > 0 {

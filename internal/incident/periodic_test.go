@@ -19,7 +19,7 @@ func TestEachFloodGetsItsSummary(t *testing.T) {
 				j.Record(Incident{Kind: SlowRequest})
 			}
 			time.Sleep(summaryDelay + time.Second)
-			require.Equal(t, want, logs.FilterMessageSnippet("too many events").Len(), "summaries")
+			require.Equal(t, want, logs.FilterMessageSnippet("too many slow-request events").Len(), "summaries")
 		}
 	})
 }

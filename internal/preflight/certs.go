@@ -106,8 +106,7 @@ func (r *certReport) checkQuorum(links []certs.Options, now time.Time) {
 		case receiver.Role == certs.Server && receiver.ClientAuth == certs.None:
 			chain.Text += ". That has no effect with ssl.quorum.clientAuth=none"
 		default:
-			const refused = "the other servers would refuse this one if they trust the same " +
-				"authorities: "
+			const refused = "the other servers would refuse this one if they trust the same CAs: "
 			r.problems = append(r.problems, certs.Problem{
 				Key:  chain.Key,
 				Text: refused + chain.Text,
@@ -127,7 +126,7 @@ func (r *certReport) checkChainForClients(o certs.Options) {
 	case chain.OtherAuthority:
 		chain.Text += ". That is correct if clients have their own authority: they then need " +
 			"another trust store to verify this server. Otherwise a store is wrong, or the key " +
-			"store lacks an intermediate certificate"
+			"store is missing an intermediate certificate"
 	case chain.NoList || chain.NoSource:
 		r.warn(chain.Key, "clients are refused if they have the same problem: "+chain.Text)
 	case !chain.Trusted:

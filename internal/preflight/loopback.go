@@ -46,11 +46,10 @@ func loopbackWarnings(
 		if !addrs[i].IsLoopback() || (isOwn && q.ListenOnAllIPs) {
 			continue
 		}
-		effect := "this server looks for that member on its own machine. Correct /etc/hosts or " +
-			"the line"
+		effect := "this server looks for that member on its own host. Correct /etc/hosts or the line"
 		if isOwn {
-			effect = "members on other machines cannot reach this server. Correct /etc/hosts or " +
-				"the line, or set quorumListenOnAllIPs=true"
+			effect = "members on other hosts cannot reach this server. Correct /etc/hosts or the " +
+				"line, or set quorumListenOnAllIPs=true"
 		}
 		key := fmt.Sprintf("server.%d", m.ID)
 		warnings = append(warnings, conf.Warning{

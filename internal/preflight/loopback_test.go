@@ -25,7 +25,7 @@ func TestLoopbackWarnings(t *testing.T) {
 		{"127.0.1.1", "10.0.0.2", "", "server.1: zk1 resolves to the loopback address 127.0.1.1"},
 		{"fd00::1 127.0.1.1", "10.0.0.2", "", "cannot reach this server"},
 		{"::1", "fd00::2", "", "cannot reach this server"},
-		{"10.0.0.1", "127.0.1.1", "", "server.2: zk2 stands for"},
+		{"10.0.0.1", "127.0.1.1", "", "server.2: zk2 resolves to"},
 	} {
 		dir := t.TempDir()
 		text := "clientPort=1\nserver.1=zk1:2:3\nserver.2=zk2:2:3\ndataDir=" + dir + "\n" + c.line

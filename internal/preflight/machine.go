@@ -221,7 +221,7 @@ func (m *machineCheck) reportPort(p conf.Port, err error) {
 	case isName && !name.IsNotFound:
 		m.warn(p.Key, "cannot look up "+p.Addr.Host+", the address to listen on: "+name.Err)
 	case isName:
-		m.fail(p.Key, "the host name "+p.Addr.Host+" has no address on this machine")
+		m.fail(p.Key, "the host name "+p.Addr.Host+" has no address on this host")
 	default:
 		m.fail(p.Key, fmt.Sprintf("%s cannot be opened: %v", p.Addr, syscallError(err)))
 	}

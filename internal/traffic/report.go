@@ -28,7 +28,7 @@ func ParseSince(query url.Values) (time.Duration, error) {
 	}
 	since, err := userinput.Duration(query.Get("since"))
 	if err != nil || since < 0 {
-		return 0, fmt.Errorf("since=%q: expected a time such as 30s or 10m", query.Get("since"))
+		return 0, fmt.Errorf("since=%q: expected a duration such as 30s or 10m", query.Get("since"))
 	}
 	return since, nil
 }

@@ -490,7 +490,7 @@ func TestBackupOfSurvivor(t *testing.T) {
 	if err == nil {
 		_, err = io.Copy(io.Discard, snapshot)
 	}
-	assert.ErrorContains(t, err, "could lack writes of its log", "etcd's snapshot")
+	assert.ErrorContains(t, err, "could be missing writes from its log", "etcd's snapshot")
 	answer, err := io.ReadAll(survivor.request(http.MethodGet, "/commands/snapshot", nil).Body)
 	require.NoError(t, err, "the AdminServer's snapshot")
 	assert.Contains(t, string(answer), "not currently serving", "the AdminServer's snapshot")

@@ -272,7 +272,7 @@ func followReplaceEtcd(all []*machine) {
 
 func followTroubleshooting(all []*machine) {
 	startProduction(all)
-	all[2].await("grep 'has started' /var/lib/zebu/zebu-events.jsonl") // the next start reads that
+	all[2].await("grep 'started at zxid' /var/lib/zebu/zebu-events.jsonl") // the next start reads that
 	all[2].run("kill -9 $service; wait")
 	all[2].follow("troubleshooting.md", "An example")
 	all[2].awaitRoles()

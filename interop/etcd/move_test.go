@@ -204,7 +204,7 @@ func TestEtcdMoveLeaderMixed(t *testing.T) {
 		write(path + "/back")
 		_, err = c.MoveLeader(t.Context(), 1)
 	}
-	assert.ErrorContains(t, err, "zebu: server 2 has been elected instead of server 1", "to 1")
+	assert.ErrorContains(t, err, "zebu: server 2 was elected instead of server 1", "to 1")
 	got := e.Leader()
 	require.Equal(t, 2, got)
 	e.Kill(2)

@@ -380,9 +380,9 @@ const noCluster = "no other member of --initial-cluster reports a running cluste
 var expectedErrors = []string{
 	noCluster, // it is empty
 	"the member has been permanently removed from the cluster",
-	"no server line has the number", // it has been removed from a zoo.cfg
-	"cannot shut down cleanly",      // its disk hangs
-	"cannot stop in order",          // the same, up to 0.4.0
+	"no server line has the ",  // it has been removed from a zoo.cfg
+	"cannot shut down cleanly", // its disk hangs
+	"cannot stop in order",     // the same, up to 0.4.0
 }
 
 // exitError matches the last words of a process. Their further lines are indented.

@@ -110,7 +110,7 @@ func (d *Dir) Repair(log *zap.Logger) error {
 		return err
 	}
 	if d.interrupted {
-		log.Info("etcd storage: deleting an incomplete change of the list of tables",
+		log.Info("etcd storage: deleting an incomplete manifest update",
 			zap.String("dir", d.path))
 	}
 	if !d.fresh {

@@ -62,7 +62,7 @@ func (g *MergeGuard) syncManifest(f *os.File) error {
 		r, after, ok := cutManifestRecord(rest)
 		switch {
 		case !ok: // a start would ignore all later records
-			return g.reject(errors.New("an earlier write to the list of tables was incomplete"))
+			return g.reject(errors.New("an earlier write to the manifest was incomplete"))
 		case len(after) == 0:
 			if err := g.accept(r); err != nil {
 				return g.reject(err)

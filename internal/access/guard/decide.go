@@ -178,7 +178,7 @@ func (f *Facts) checkAdministrator() *Refusal {
 	}
 	return refuse("this needs an administrator; permissions granted to world:anyone are " +
 		"not enough" +
-		useIdentity + ". On a member's machine, root and the server's user need none")
+		useIdentity + ". On a member's host, root and the server's user need no credentials")
 }
 
 // checkConsoleScheme applies enforce.auth to all users of the console, even to super.
@@ -231,7 +231,7 @@ func (f *Facts) CountsAsLocal() bool {
 
 func (f *Facts) whyNotLocal() string {
 	if f.fromOtherMachine() {
-		return "the request comes from another machine"
+		return "the request comes from another host"
 	}
 	return "the request is not known to come from root or the server's user (" +
 		conf.AnonymousKey + " is owner)"

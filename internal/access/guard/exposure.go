@@ -12,7 +12,7 @@ import (
 
 // The texts of the warning about an open AdminServer.
 const (
-	OpenProblem = "other machines can read or change data through the AdminServer without " +
+	OpenProblem = "other hosts can read or change data through the AdminServer without " +
 		"credentials, even if a firewall protects the client ports"
 	OpenRemedy = "Set admin.serverAddress=127.0.0.1 or " + conf.AnonymousKey + "=deny, or " +
 		"restrict the ACL of / (which skipACL ignores)"
@@ -20,10 +20,10 @@ const (
 
 // The texts of the warning about local users.
 const (
-	LocalProblem = "every user of the server's machine, and so every proxy on it, can download " +
+	LocalProblem = "every user of the server's host, and so every proxy on it, can download " +
 		"znodes from the AdminServer that ACLs protect"
-	LocalRemedy = "Set " + conf.AnonymousKey + "=owner. Backups then need --auth, unless root or " +
-		"the server's user makes them on that machine"
+	LocalRemedy = "Set " + conf.AnonymousKey +
+		"=owner. Backups then need --auth, unless root or the server's user runs them on that host"
 )
 
 // These addresses from a range for documentation stand for real ones. Nothing connects to them.

@@ -43,7 +43,7 @@ func TestPasswords(t *testing.T) {
 		{"another section", "Zk { " + digest + `user_bob="b"; };`, "sasl.serverconfig=Zk\n", map[string]string{"bob": "b"}, ""},
 		{"nobody", "Server { " + digest + "; };", "", map[string]string{}, ""},
 		{"no users", "Server { a.B required; };", "", nil, "section Server: expected a DigestLoginModule"},
-		{"malformed", "Server {\n a.B mandatory; };", "", nil, `jaas.conf:2: "mandatory" is no flag`},
+		{"malformed", "Server {\n a.B mandatory; };", "", nil, `jaas.conf:2: "mandatory" is not a valid flag`},
 		{"typographic quotes", "Server {\n " + digest + "user_bob=“b”; };", "", map[string]string{"bob": "“b”"}, "?jaas.conf:2: Server user_bob: has typographic quotes"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

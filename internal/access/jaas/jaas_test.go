@@ -153,7 +153,7 @@ func TestParseErrors(t *testing.T) {
 		{"{", `f:1: found "{", want the name of a section`},
 		{"A", "f:1: found the end of the file, want {"},
 		{"A {\n\n b", "f:3: found the end of the file, want a flag"},
-		{"A {\n b mandatory;", `f:2: "mandatory" is no flag`},
+		{"A {\n b mandatory;", `f:2: "mandatory" is not a valid flag`},
 		{"A {\n b required\n x;", `f:3: found ";", want =`},
 		{"A {\n b required\n x=;", `f:3: found ";", want the value of x`},
 		{"A {\n b required x=1\n};", `f:3: found "}", want ;`},

@@ -139,7 +139,7 @@ func warnOfModule(c *conf.Config, section string, m Module, profile *kerberos.Pr
 	}
 	info, err := os.Stat(o.Keytab)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {
-		warn(conf.Serious, "keyTab", o.Keytab+" is open to all users of this machine: they "+
-			"can pretend to be this server; run chmod o= "+terminal.ShellWord(o.Keytab))
+		warn(conf.Serious, "keyTab", o.Keytab+" is open to all users of this host: they can "+
+			"impersonate this server; run chmod o= "+terminal.ShellWord(o.Keytab))
 	}
 }

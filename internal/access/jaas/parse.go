@@ -88,7 +88,8 @@ func (p *parser) module() Module {
 	switch m.Flag {
 	case "required", "requisite", "sufficient", "optional":
 	default:
-		p.fail(line, "%q is no flag: want required, requisite, sufficient or optional", m.Flag)
+		p.fail(line, "%q is not a valid flag: expected required, requisite, sufficient or optional",
+			m.Flag)
 	}
 	for p.err == nil && p.kind == word {
 		option := p.word("an option")

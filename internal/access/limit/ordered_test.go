@@ -44,10 +44,10 @@ func TestParseRequest(t *testing.T) {
 		"address=::1&identity=a" + rest:                "expected either",
 		"identity=digest:a:secret" + rest:              "the name alone",
 		"identity=" + strings.Repeat("a", 1001) + rest: "at most 1000 bytes",
-		"identity=a&for=1m":                            "expected a limit",
+		"identity=a&for=1m":                            "expected a request limit",
 		"identity=a&requests=0&for=1m":                 "at least 1",
-		"identity=a&requests=5":                        "how long",
-		"identity=a&requests=5&for=31d":                "how long",
+		"identity=a&requests=5":                        "expected a duration",
+		"identity=a&requests=5&for=31d":                "expected a duration",
 	} {
 		fields, err := url.ParseQuery(query)
 		require.NoError(t, err)

@@ -24,8 +24,8 @@ const (
 )
 
 // Fencing is what everybody is told who ends a session.
-const Fencing = "A process that hangs may wake up and act as if it still had its locks. " +
-	"Resources are safe from that only if they check a fencing token."
+const Fencing = "A hung process may resume and act as if it still held its locks. Resources are " +
+	"protected only if they check a fencing token."
 
 // ParseRequest returns the request that a person has typed. field returns the text of address,
 // identity, requests, bytes, for or session, or "".
@@ -49,7 +49,7 @@ func ParseRequest(action orders.Action, field func(string) string) (r orders.Req
 	}
 	d, err := userinput.Duration(field("for"))
 	if err != nil || d < time.Second || d > longest {
-		return r, fmt.Errorf("for %q: expected how long the limit lasts, from 1s to 30d",
+		return r, fmt.Errorf("for %q: expected a duration from 1s to 30d",
 			field("for"))
 	}
 	r.For = proto.Millis(d.Milliseconds())
@@ -87,7 +87,7 @@ func parseClient(address, identity string) (c orders.Client, _ error) {
 
 func parseRates(requests, bytes string) (r orders.Rates, err error) {
 	if requests == "" && bytes == "" {
-		return r, errors.New("expected a limit of requests, of bytes, or both")
+		return r, errors.New("expected a request limit, a byte limit, or both")
 	}
 	if requests != "" {
 		if r.Requests, err = strconv.ParseInt(requests, 10, 64); err != nil || r.Requests < 1 {

@@ -27,7 +27,7 @@ const (
 )
 
 // errSilent is wrapped by the error for a server that has not responded in time.
-var errSilent = errors.New("no answer")
+var errSilent = errors.New("no response")
 
 // ClientOptions say how to reach the AdminServers of an ensemble.
 type ClientOptions struct {

@@ -44,7 +44,7 @@ func TestHungMemberIsWaitedForOnce(t *testing.T) {
 			waited = time.Since(start)
 		}
 		_, err = j.Run(t.Context())
-		for _, want := range []string{"hung:8080: no answer", "a:8080 has no leader"} {
+		for _, want := range []string{"hung:8080: no response", "a:8080 has no leader"} {
 			if !strings.Contains(warnings, want) {
 				t.Errorf("got %v and the warnings %q, want %q in them", err, warnings, want)
 			}

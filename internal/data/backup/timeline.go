@@ -76,7 +76,7 @@ func (l *Timeline) Find() (z proto.Zxid, warning string, found bool) {
 	case len(all) > 1:
 		warning = "the clock went back"
 	case best.from.zxid != l.last.zxid && time.Until(l.last.time) > clockSkew:
-		warning = "the log ends at " + FormatTime(l.last.time) + ", ahead of this machine's clock"
+		warning = "the log ends at " + FormatTime(l.last.time) + ", ahead of this host's clock"
 	default:
 		return best.from.zxid, "", true
 	}

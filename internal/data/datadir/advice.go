@@ -49,8 +49,8 @@ func WithWayOut(cfg *conf.Config, err error) error {
 			"its files back, restore a backup, or accept the data loss: %s",
 			err, AcceptLossCommand(cfg))
 	case errors.As(err, new(*persist.EpochError)) && cfg.IsAlone():
-		return fmt.Errorf("%w. To recover with its current "+
-			"data, run: %s", err, AcceptLossCommand(cfg))
+		return fmt.Errorf("%w. To recover with its current data, run: %s",
+			err, AcceptLossCommand(cfg))
 	case errors.As(err, new(*persist.EpochError)):
 		return fmt.Errorf("%w. If the other members have a leader, nothing is lost; run: %s. "+
 			"If they cannot elect one, run this on each member that does not start: %s",

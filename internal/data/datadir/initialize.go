@@ -13,7 +13,7 @@ import (
 // if id is empty. The umask decides about the permissions, as for ZooKeeper's script.
 func Initialize(dataDir, logDir, id string) error {
 	if dataDir == "" || logDir == "" {
-		return errors.New("the name of a directory is empty")
+		return errors.New("a directory name is empty")
 	}
 	myid, marker := filepath.Join(dataDir, "myid"), filepath.Join(dataDir, files.Initialize)
 	for _, dir := range []string{dataDir, logDir} {

@@ -66,7 +66,7 @@ func findVersionDir(dir string) (string, error) {
 				dir, strings.Join(found, ", "))
 		}
 	}
-	return "", fmt.Errorf("%s is neither a data directory nor a directory of backups", dir)
+	return "", fmt.Errorf("%s is neither a data directory nor a backup directory", dir)
 }
 
 // newestZxid is a builder that finds the highest zxid in the nodes that it passes on.

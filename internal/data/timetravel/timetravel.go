@@ -123,7 +123,7 @@ func Open(dir, logDir string) (Source, error) {
 		return d, nil
 	}
 	if logDir != "" {
-		return nil, fmt.Errorf("%s has backups, which need no directory of logs", dir)
+		return nil, fmt.Errorf("%s has backups, which need no log directory", dir)
 	}
 	d, err := backup.Open(dir)
 	if err != nil {

@@ -213,9 +213,9 @@ func (t *Tail) Finish(d *Dir) (rest []mvcc.Record, err error) {
 		return nil, fmt.Errorf("etcd's log in %s ends at entry %d, but entry %d was committed",
 			t.wal, t.last(), t.commit)
 	case len(t.fences) == 0 || slices.ContainsFunc(t.pending, t.lifts):
-		return nil, errors.New("etcd has stopped without a committed fence in force" + again)
+		return nil, errors.New("etcd stopped without a committed fence in effect" + again)
 	case passes(Position{}, withoutFenced(t.pending, maps.Clone(t.fences)), Position{}):
-		return nil, errors.New("etcd has later writes to users or roles behind the fence" + again)
+		return nil, errors.New("etcd has later writes to users or roles after the fence" + again)
 	}
 	d.Self, d.ClusterID = t.self, t.ClusterID
 	isCurrent := t.membersAt <= d.applied

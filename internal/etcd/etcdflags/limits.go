@@ -77,8 +77,8 @@ func (v *values) replaceRetention() {
 		v.replace(name, "", "is negative, "+never)
 	case byRevision:
 		revisions := strconv.FormatInt(d.Nanoseconds(), 10)
-		v.replace(name, revisions, "is a time, but the mode is revision. As in etcd, "+revisions+
-			" revisions are kept. For a time, set --auto-compaction-mode=periodic")
+		v.replace(name, revisions, "is a duration, but the mode is revision. As in etcd, "+revisions+
+			" revisions are kept. For a duration, set --auto-compaction-mode=periodic")
 	}
 }
 

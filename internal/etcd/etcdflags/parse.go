@@ -141,7 +141,7 @@ func (v *values) set(e entry, value string, source conf.Source) {
 		v.setNumber(e, value)
 	case duration:
 		if _, err := time.ParseDuration(value); err != nil {
-			v.reject(e.name, "expected a time such as 5s or 10m")
+			v.reject(e.name, "expected a duration such as 5s or 10m")
 		}
 	}
 	if e.reason != "" && value != e.defaultValue {

@@ -35,7 +35,7 @@ func (v *values) readClientTLS(f *Flags) {
 	for _, u := range slices.Concat(f.ListenClient, f.ListenHTTP) {
 		if !UsesTLS(u) && hasCert {
 			v.warnAs(conf.NoEffect, "listen-client-urls",
-				u.String()+" accepts plain text and asks for no certificate")
+				u.String()+" accepts plain text and requires no certificate")
 		}
 	}
 }

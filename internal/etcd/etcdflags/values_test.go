@@ -38,7 +38,7 @@ func TestValuesThatEtcdTakes(t *testing.T) {
 		{"--auth-token=simple,ttl=5m", "options", func(_ F, c C) bool { return c.Etcd.AuthToken == "simple" }},
 		{"--self-signed-cert-validity=0", "the default applies", func(f F, _ C) bool { return f.SelfSignedYears == 1 }},
 		{"--grpc-keepalive-interval=-1s", "", func(f F, _ C) bool { return f.KeepaliveInterval == 0 }},
-		{"--auto-compaction-mode=revision --auto-compaction-retention=1h", "is a time", func(_ F, c C) bool { return c.Etcd.Keep == 3600e9 && c.Etcd.Period == 0 }},
+		{"--auto-compaction-mode=revision --auto-compaction-retention=1h", "is a duration", func(_ F, c C) bool { return c.Etcd.Keep == 3600e9 && c.Etcd.Period == 0 }},
 		{"--auto-compaction-retention=-1h", "never compacted", func(_ F, c C) bool { return c.Etcd.Period == 0 }},
 		{"--auto-compaction-retention=10000000", "never compacted", func(_ F, c C) bool { return c.Etcd.Period == 0 }},
 		{"--listen-metrics-urls=unix:///m,http://127.0.0.1:1", "", func(f F, c C) bool { return len(f.MetricsSockets) == 1 && len(c.Etcd.MetricsURLs) == 1 }},

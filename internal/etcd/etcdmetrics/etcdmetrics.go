@@ -110,9 +110,9 @@ func New() *Server {
 	// A server applies a transaction in the same step in which it learns of the commit. etcd
 	// reports its index here, but a zxid jumps with each leader, which would spoil rates.
 	r.gaugeFunc("etcd_server_proposals_committed_total",
-		"Transactions that were committed while this server served.", s.applied.Load)
+		"Transactions that were committed while this server was serving.", s.applied.Load)
 	r.gaugeFunc("etcd_server_proposals_applied_total",
-		"Transactions that this server has applied while it served.", s.applied.Load)
+		"Transactions applied while this server was serving.", s.applied.Load)
 	s.sent = r.Counters("etcd_network_peer_sent_bytes_total",
 		"Bytes sent over the link between a leader and a learner.", "To")
 	s.received = r.Counters("etcd_network_peer_received_bytes_total",

@@ -37,7 +37,7 @@ func (k *KeyMetrics) register(r Registry) {
 	k.LastCompaction = r.Gauges("etcd_debugging_mvcc_db_compaction_last",
 		"Unix time at which the last compaction ended; 0 if none has.").WithLabelValues()
 	k.Compaction = r.Histograms("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
-		"Time to delete all records that a compaction has made unnecessary.",
+		"Time to delete all records made obsolete by a compaction.",
 		prometheus.ExponentialBuckets(100, 2, 14)).WithLabelValues()
 	k.IndexPause = r.Histograms("etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
 		"Time for which a compaction step blocks requests.",
@@ -53,7 +53,7 @@ func (k *KeyMetrics) registerState(r Registry) {
 		func() int64 { return now().Puts })
 	r.counterFunc("etcd_mvcc_delete_total", "Deletions that this server has applied.",
 		func() int64 { return now().Deletes })
-	r.counterFunc("etcd_mvcc_range_total", "Ranges that this server has read.",
+	r.counterFunc("etcd_mvcc_range_total", "Range requests served by this server.",
 		func() int64 { return now().Ranges + k.Ranges.Load() })
 	r.counterFunc("etcd_mvcc_txn_total", "Transactions that this server has executed.",
 		func() int64 { return now().Txns + k.Txns.Load() })

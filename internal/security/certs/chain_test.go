@@ -34,7 +34,7 @@ func TestCheckChain(t *testing.T) {
 		{certstest.Member(t, other), false, true, "/ca.crt (it has CN=root; CN=member)"},
 		{certstest.Expired(t, other, "old"), false, true, "signed by CN=other, which is not in"},
 		{incomplete, false, true, "signed by CN=middle, which is not in"},
-		{weak, false, false, "which is not safe"},
+		{weak, false, false, "which is insecure"},
 	} {
 		o := dirOptions("", certstest.Dir(t, c.pair, root, pinned))
 		r, ok := CheckChain(o, o)

@@ -35,14 +35,14 @@ func Check(o Options, now time.Time) []Problem {
 	}
 	c.addError(protocolErr)
 	if o.KeyStore.Location == "" && o.Role != Client {
-		c.add("keyStore.location", false, "not set, so no connection with TLS is possible")
+		c.add("keyStore.location", false, "not set, so TLS connections are impossible")
 	}
 	pairs, notes, err := o.readKeys()
 	c.addResult("keyStore.location", notes, err)
 	t, notes, err := o.readTrust()
 	c.addResult("trustStore.location", notes, err)
 	if t != nil && t.missing != "" && (o.Role != Server || o.ClientAuth != None) {
-		c.add("trustStore.location", false, "not set, so no certificate of a peer can be trusted")
+		c.add("trustStore.location", false, "not set, so no peer certificate can be trusted")
 	}
 	c.checkPermissions("keyStore.passwordPath", o.KeyStore.PasswordPath)
 	c.checkPermissions("trustStore.passwordPath", o.TrustStore.PasswordPath)
@@ -98,7 +98,7 @@ func (c *checker) checkPermissions(key, file string) {
 		return
 	}
 	if info, err := os.Stat(file); err == nil && info.Mode().Perm()&0o004 != 0 {
-		c.add(key, true, "every user of this machine can read %s: chmod o-r %s", file,
+		c.add(key, true, "every user of this host can read %s: chmod o-r %s", file,
 			terminal.ShellWord(file))
 	}
 }

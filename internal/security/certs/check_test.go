@@ -41,8 +41,8 @@ func TestCheck(t *testing.T) {
 	}{
 		{"good", quorum(dirOptions("", certstest.Dir(t, member, root))), nil},
 		{"nothing set", quorum(Options{}), []string{
-			"error: ssl.quorum.keyStore.location: not set, so no connection with TLS is possible",
-			"error: ssl.quorum.trustStore.location: not set, so no certificate of a peer can be trusted",
+			"error: ssl.quorum.keyStore.location: not set, so TLS connections are impossible",
+			"error: ssl.quorum.trustStore.location: not set, so no peer certificate can be trusted",
 		}},
 		{"client without certificate", Options{Role: Client, SystemTrust: true}, nil},
 		{"missing", Options{KeyPrefix: "ssl.", ClientAuth: None, KeyStore: Store{Location: "/missing.p12"}}, []string{
@@ -50,11 +50,11 @@ func TestCheck(t *testing.T) {
 		}},
 		{"missing password file", Options{KeyPrefix: "ssl.", ClientAuth: None, KeyStore: Store{Location: open, PasswordPath: "/missing"}}, []string{
 			"error: ssl.keyStore.passwordPath: open /missing: no such file or directory",
-			"warning: ssl.keyStore.location: every user of this machine can read " + open + "/tls.key: chmod o-r " + open + "/tls.key",
+			"warning: ssl.keyStore.location: every user of this host can read " + open + "/tls.key: chmod o-r " + open + "/tls.key",
 		}},
 		{"unknown type", Options{KeyPrefix: "ssl.", ClientAuth: None, KeyStore: Store{Location: open + "/tls.key", Type: "P12"}}, []string{
 			`error: ssl.keyStore.type: expected JKS, PEM or PKCS12, got "P12"`,
-			"warning: ssl.keyStore.location: every user of this machine can read " + open + "/tls.key: chmod o-r " + open + "/tls.key",
+			"warning: ssl.keyStore.location: every user of this host can read " + open + "/tls.key: chmod o-r " + open + "/tls.key",
 		}},
 		{"expires soon", quorum(dirOptions("", certstest.Dir(t, soon, root))), []string{
 			"warning: ssl.quorum.keyStore.location: the certificate CN=soon expires in 10 days, on " + day(soon) + ": renew it",
@@ -69,10 +69,10 @@ func TestCheck(t *testing.T) {
 			"warning: ssl.quorum.keyStore.location: the certificate CN=zk1 is not for clients: its extended key usage lacks clientAuth",
 		}},
 		{"old protocol", Options{KeyPrefix: "ssl.", Role: Client, SystemTrust: true, Protocols: []string{"TLSv1.1", "TLSv1.2"}}, []string{
-			"warning: ssl.enabledProtocols: TLSv1.1 is not safe and stays off",
+			"warning: ssl.enabledProtocols: TLSv1.1 is insecure and remains disabled",
 		}},
 		{"revocation", Options{KeyPrefix: "ssl.", Role: Client, SystemTrust: true, OCSP: true}, []string{
-			"error: ssl.ocsp: zebu does not ask OCSP responders: remove the key, and set ssl.crl=true to use revocation lists",
+			"error: ssl.ocsp: zebu does not query OCSP responders: remove the key, and set ssl.crl=true to use revocation lists",
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

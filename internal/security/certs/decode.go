@@ -248,7 +248,7 @@ func decodeKey(block pemfile.Block, password *keystore.Password) (crypto.Signer,
 	case block.Err != nil:
 		return nil, block.Err
 	case block.Encrypted || block.Type == "OPENSSH PRIVATE KEY":
-		return nil, errors.New("its form is not supported: convert it with openssl pkcs8 -topk8")
+		return nil, errors.New("its format is not supported: convert it with openssl pkcs8 -topk8")
 	case block.Type != "ENCRYPTED PRIVATE KEY":
 		return parseKey(block.Bytes)
 	}
@@ -270,8 +270,8 @@ var unusableKeys = map[string]string{
 }
 
 func errUnusableKey(kind string) error {
-	return fmt.Errorf("the TLS of Go cannot use %s: make an RSA key of 2048 bits, or an EC key "+
-		"on the curve P-256", kind)
+	return fmt.Errorf("Go's TLS library cannot use %s: generate an RSA key of 2048 bits, or an "+
+		"EC key on the curve P-256", kind)
 }
 
 // parseKey reads a private key in the form of PKCS#8, PKCS#1 or SEC1.

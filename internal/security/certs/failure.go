@@ -167,7 +167,7 @@ func (s *Source) describeAlert(alert string) (string, Reason) {
 	case strings.Contains(alert, "certificate"), alert == "access denied":
 		return fmt.Sprintf("refuses our certificate (%s): see its log", alert), ReasonRefused
 	case alert == "protocol version not supported":
-		return "does not accept our versions of TLS; " + s.describeEnabled(), ReasonVersion
+		return "does not accept our TLS versions; " + s.describeEnabled(), ReasonVersion
 	case alert == "handshake failure":
 		return "refuses the handshake, perhaps because of the version, the cipher suites or a " +
 			"missing certificate: see its log", ReasonRefused
@@ -185,7 +185,7 @@ func (s *Source) describeVersions(text string) string {
 			names = append(names, tls.VersionName(uint16(v)))
 		}
 	}
-	offer := "other versions of TLS"
+	offer := "other TLS versions"
 	if names != nil {
 		offer = strings.Join(names, ", ")
 	}

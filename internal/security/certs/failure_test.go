@@ -68,12 +68,12 @@ func TestFailures(t *testing.T) {
 		{
 			"old version", server, client, versions(tls.VersionTLS10, tls.VersionTLS11),
 			ReasonVersion, "offers TLS 1.1, TLS 1.0; ssl.enabledProtocols has TLSv1.2, TLSv1.3",
-			ReasonVersion, "does not accept our versions of TLS; ssl.enabledProtocols has TLSv1.2, TLSv1.3",
+			ReasonVersion, "does not accept our TLS versions; ssl.enabledProtocols has TLSv1.2, TLSv1.3",
 		},
 		{
 			"only TLS 1.3", strict, client, versions(tls.VersionTLS12, tls.VersionTLS12),
 			ReasonVersion, "offers TLS 1.2; ssl.enabledProtocols has TLSv1.3",
-			ReasonVersion, "does not accept our versions of TLS; ssl.enabledProtocols has TLSv1.2, TLSv1.3",
+			ReasonVersion, "does not accept our TLS versions; ssl.enabledProtocols has TLSv1.2, TLSv1.3",
 		},
 		{
 			"wrong host", server, client, client.ClientConfig("zk2"),
@@ -166,7 +166,7 @@ func TestStoreErrors(t *testing.T) {
 		{key, "there is no certificate in FILE"},
 		{append(pair.CertPEM(), otherKey...), "the private key in FILE does not belong to a certificate in it"},
 		{[]byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"), "FILE: certificate 1: x509: malformed certificate"},
-		{[]byte("-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n-----END OPENSSH PRIVATE KEY-----\n"), "FILE: private key: its form is not supported: convert it with openssl pkcs8 -topk8"},
+		{[]byte("-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n-----END OPENSSH PRIVATE KEY-----\n"), "FILE: private key: its format is not supported: convert it with openssl pkcs8 -topk8"},
 	} {
 		file := write(t, "store.p12", c.text)
 		o := Options{KeyPrefix: "ssl.quorum.", KeyStore: Store{Location: file}}

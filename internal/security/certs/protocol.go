@@ -38,13 +38,13 @@ func (o *Options) protocol() (protocol, []string, error) {
 		case !known:
 			return p, nil, o.errorf("enabledProtocols", "expected TLSv1.2 or TLSv1.3, got %q", name)
 		case version == 0:
-			notes = append(notes, o.key("enabledProtocols")+": "+name+" is not safe and stays off")
+			notes = append(notes, o.key("enabledProtocols")+": "+name+" is insecure and remains disabled")
 		default:
 			p.min, p.max = min(p.min, version), max(p.max, version)
 		}
 	}
 	if p.max == 0 {
-		err := o.errorf("enabledProtocols", "none of these versions is safe: use TLSv1.2,TLSv1.3")
+		err := o.errorf("enabledProtocols", "none of these versions is secure: use TLSv1.2,TLSv1.3")
 		return p, nil, err
 	}
 	if len(o.CipherSuites) == 0 {
@@ -82,13 +82,13 @@ func (o *Options) chooseSuites(p *protocol) ([]string, error) {
 	var notes []string
 	if unknown != nil {
 		list := strings.Join(escapeAll(unknown), ", ")
-		notes = append(notes, key+": not supported and left out: "+list)
+		notes = append(notes, key+": not supported and ignored: "+list)
 	}
 	if p.min > p.max {
 		return notes, o.errorf("ciphersuites", "no cipher suite is left for the enabled versions")
 	}
 	if len(modern) > 0 && len(modern) < 3 && p.max == tls.VersionTLS13 {
-		notes = append(notes, key+": TLS 1.3 has three cipher suites, all of which stay on")
+		notes = append(notes, key+": TLS 1.3 has three cipher suites, all of which remain enabled")
 	}
 	return notes, nil
 }

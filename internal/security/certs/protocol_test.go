@@ -18,7 +18,7 @@ func TestProtocol(t *testing.T) {
 		{"TLSv1.2", "", tls.VersionTLS12, tls.VersionTLS12, 0, ""},
 		{"TLSv1.3", "", tls.VersionTLS13, tls.VersionTLS13, 0, ""},
 		{"TLSv1.3,TLSv1.2,TLSv1.1", "", tls.VersionTLS12, tls.VersionTLS13, 1, ""},
-		{"TLSv1.1", "", 0, 0, 0, "ssl.enabledProtocols: none of these versions is safe"},
+		{"TLSv1.1", "", 0, 0, 0, "ssl.enabledProtocols: none of these versions is secure"},
 		{"TLS1.2", "", 0, 0, 0, `ssl.enabledProtocols: expected TLSv1.2 or TLSv1.3, got "TLS1.2"`},
 		{"", old, tls.VersionTLS12, tls.VersionTLS12, 0, ""},
 		{"", modern, tls.VersionTLS13, tls.VersionTLS13, 1, ""},

@@ -12,7 +12,7 @@ import (
 // checkRevocation returns an error if the settings for revocation cannot be used.
 func (o *Options) checkRevocation() error {
 	if o.OCSP {
-		return o.errorf("ocsp", "zebu does not ask OCSP responders: remove the key, and set "+
+		return o.errorf("ocsp", "zebu does not query OCSP responders: remove the key, and set "+
 			"%s=true to use revocation lists", o.key("crl"))
 	}
 	if o.CRLFile == "" {

@@ -119,7 +119,7 @@ func TestOpenSSLTrustStore(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "CN=root; CN=second", subjects(trust.certs), "trusted")
 	require.Len(t, notes, 1, "notes")
-	assert.Contains(t, notes[0], "without Java's mark", "notes")
+	assert.Contains(t, notes[0], "without Java's trust attribute", "notes")
 }
 
 func TestSeveralKeys(t *testing.T) {

@@ -34,7 +34,7 @@ type trust struct {
 func (o *Options) readTrust() (*trust, []string, error) {
 	store := &o.TrustStore
 	if store.Location == "" {
-		t := &trust{file: "the authorities of this system", crlFileKey: o.key("crlFile")}
+		t := &trust{file: "the system trust store", crlFileKey: o.key("crlFile")}
 		if !o.SystemTrust {
 			t.missing = o.key("trustStore.location") + " is not set"
 		}
@@ -51,8 +51,8 @@ func (o *Options) readTrust() (*trust, []string, error) {
 	}
 	switch {
 	case len(c.unmarked) > 0:
-		notes = append(notes, fmt.Sprintf("%s: it has certificates without Java's mark for "+
-			"trusted ones, which ZooKeeper ignores: %s. zebu trusts them",
+		notes = append(notes, fmt.Sprintf("%s: it has certificates without Java's trust "+
+			"attribute, which ZooKeeper ignores: %s. zebu trusts them",
 			file, subjects(c.unmarked)))
 	case len(certs) > 0:
 	case len(c.skipped) > 0:
@@ -202,7 +202,7 @@ func (t *trust) verifyError(chain []*x509.Certificate, err error, now time.Time)
 			return bytes.Equal(cert.RawSubject, top.RawIssuer)
 		}) {
 			text = "is signed by another %s than the one in %s%s"
-			has = ": the names are equal, but not the keys"
+			has = ": the names match, but the keys differ"
 		}
 		e.Text = fmt.Sprintf(text, name(top.RawIssuer), t.file, has)
 	}
@@ -235,7 +235,7 @@ func signatureDefect(cert *x509.Certificate) string {
 	switch cert.SignatureAlgorithm {
 	case x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.MD5WithRSA,
 		x509.DSAWithSHA1, x509.DSAWithSHA256:
-		const text = "is signed with %s, which is not safe: make a new one"
+		const text = "is signed with %s, which is insecure: issue a new one"
 		return fmt.Sprintf(text, cert.SignatureAlgorithm)
 	case x509.UnknownSignatureAlgorithm:
 		var signed struct {
@@ -258,7 +258,7 @@ func keyDefect(cert *x509.Certificate) string {
 	if slices.Contains(keyOrder, cert.PublicKeyAlgorithm) {
 		return ""
 	}
-	return "has a kind of key that Go cannot use, such as DSA, Ed448 or one restricted to RSA-PSS"
+	return "has a key type that Go cannot use, such as DSA, Ed448 or one restricted to RSA-PSS"
 }
 
 // lastIssuer returns the last certificate on the way from the first one to its authority.

@@ -88,7 +88,7 @@ func TestTrustMessages(t *testing.T) {
 	}{
 		{certstest.Client(t, old, "app7"), "is signed by CN=Old CA, which is not in /certs/ca.crt (it has CN=New CA)"},
 		{certstest.Client(t, middle, "app7"), "is signed by CN=Old CA, which is not in /certs/ca.crt (it has CN=New CA)"},
-		{certstest.Client(t, certstest.Authority(t, "New CA"), "app7"), "is signed by another CN=New CA than the one in /certs/ca.crt: the names are equal, but not the keys"},
+		{certstest.Client(t, certstest.Authority(t, "New CA"), "app7"), "is signed by another CN=New CA than the one in /certs/ca.crt: the names match, but the keys differ"},
 		{certstest.Issue(t, nil, ca.Request{Name: "app7"}), "is self-signed and not in /certs/ca.crt (it has CN=New CA)"},
 		{certstest.Server(t, root, "app7"), "is not for clients: its extended key usage lacks clientAuth"},
 		{expired, "expired on " + expired.Cert.NotAfter.UTC().Format("2006-01-02")},

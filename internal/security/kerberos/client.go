@@ -45,7 +45,7 @@ func (c *Client) Step(token []byte) (answer []byte, done bool, err error) {
 		c.step = stepDone
 		answer, err = c.choose(token)
 	default:
-		err = errors.New("the exchange is over")
+		err = errors.New("the exchange has already finished")
 	}
 	if err != nil {
 		c.step = stepFailed

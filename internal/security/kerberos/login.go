@@ -75,10 +75,10 @@ func (l *Login) Ticket(service string) (Ticket, error) {
 var hints = []struct{ code, text string }{
 	{"KDC_ERR_S_PRINCIPAL_UNKNOWN", "add the service to the KDC, or correct its name"},
 	{"KDC_ERR_C_PRINCIPAL_UNKNOWN", "add the principal to the KDC, or correct it"},
-	{"KRB_AP_ERR_SKEW", "set the clocks of this server and of the KDC with NTP"},
+	{"KRB_AP_ERR_SKEW", "synchronise the clocks of this server and of the KDC with NTP"},
 	{"KDC_ERR_PREAUTH_FAILED", "write the current key to the keytab with ktadd"},
 	{"KDC_ERR_ETYPE_NOSUPP", "give the principals AES keys in the KDC"},
-	{"Networking_Error", "check that the KDC in krb5.conf runs and can be reached"},
+	{"Networking_Error", "check that the KDC in krb5.conf is running and reachable"},
 }
 
 // withHint puts the matching hint before an error of gokrb5.

@@ -37,7 +37,7 @@ EXAMPLE.COM = {
 	defer l.Close()
 	_, err = l.Ticket("zookeeper/zk2.example.com")
 	checkError(t, err, "kerberos: get a ticket for zookeeper/zk2.example.com as "+
-		"zookeeper/zk1.example.com@EXAMPLE.COM: check that the KDC in krb5.conf runs")
+		"zookeeper/zk1.example.com@EXAMPLE.COM: check that the KDC in krb5.conf is running")
 	require.NoError(t, os.Remove(keytab))
 	_, err = l.Ticket("zookeeper/zk2.example.com")
 	checkError(t, err, "keytab of zookeeper/zk1.example.com@EXAMPLE.COM: stat")

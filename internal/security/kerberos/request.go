@@ -101,8 +101,9 @@ func (s service) checkTimes(client Principal, ticket *messages.EncTicketPart, no
 	case ticket.Flags.At(invalid) != 0:
 		return fmt.Errorf("the ticket of %v has not been validated by the KDC", client)
 	case begin.Sub(now) > s.maxSkew:
-		return fmt.Errorf("the ticket of %v is valid from %v, it is %v now: set the clocks of "+
-			"this server and of the KDC with NTP", client, formatTime(begin), formatTime(now))
+		return fmt.Errorf("the ticket of %v is valid from %v, it is %v now: synchronise the "+
+			"clocks of this server and of the KDC with NTP",
+			client, formatTime(begin), formatTime(now))
 	case now.Sub(ticket.EndTime) > s.maxSkew:
 		return fmt.Errorf("the ticket of %v was valid until %v, it is %v now: the client must "+
 			"log in again (kinit), or this server's clock is wrong",
@@ -128,7 +129,7 @@ func (r *request) readAuthenticator(
 	}
 	// Only the ticket proves the identity of the client. The authenticator must not contradict it.
 	if named, err := newPrincipal(a.CName.NameString, a.CRealm); err != nil || named != r.client {
-		return fmt.Errorf("the authenticator is not of %v, which owns the ticket", r.client)
+		return fmt.Errorf("the authenticator is not from %v, which owns the ticket", r.client)
 	}
 	r.time, r.micros, r.sequence = a.CTime, a.Cusec, uint32(a.SeqNumber)
 	skew := now.Sub(a.CTime.Add(time.Duration(a.Cusec) * time.Microsecond))
@@ -137,8 +138,8 @@ func (r *request) readAuthenticator(
 		if skew < 0 {
 			behind = "ahead of"
 		}
-		return fmt.Errorf("the clock of %v is %v %s this server's, at most %v are allowed: set "+
-			"both with NTP", r.client, skew.Abs().Round(time.Second), behind, maxSkew)
+		return fmt.Errorf("the clock of %v is %v %s this server's, at most %v are allowed: "+
+			"synchronise both with NTP", r.client, skew.Abs().Round(time.Second), behind, maxSkew)
 	}
 	r.key = r.sessionKey
 	if len(a.SubKey.KeyValue) > 0 {
@@ -166,7 +167,7 @@ func (r *request) readFlags(c types.Checksum) error {
 	}
 	flags := binary.LittleEndian.Uint32(c.Checksum[gssFlagsOffset:])
 	if flags&flagDCEStyle != 0 {
-		return fmt.Errorf("%v asks for authentication in the style of DCE, which is not supported",
+		return fmt.Errorf("%v requests DCE-style authentication, which is not supported",
 			r.client)
 	}
 	r.mutual = flags&flagMutual != 0

@@ -110,8 +110,8 @@ func (r *rule) parseReplacement(s string) (rest string, err error) {
 		return "", fmt.Errorf("replacement %q: %w", to, err)
 	}
 	if strings.HasPrefix(s, "/") {
-		return "", errors.New("nothing but g may follow s/from/to/: /L is an option of Hadoop, " +
-			"not of ZooKeeper")
+		return "", errors.New(
+			"only g may follow s/from/to/: /L is an option of Hadoop, not of ZooKeeper")
 	}
 	s, r.all = strings.CutPrefix(s, "g")
 	return s, nil

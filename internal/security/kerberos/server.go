@@ -69,7 +69,7 @@ func (s *Server) process(token []byte) ([]byte, error) {
 	case stepChoice:
 		return nil, s.checkChoice(token)
 	}
-	return nil, errors.New("the exchange is over")
+	return nil, errors.New("the exchange has already finished")
 }
 
 // accept checks the client's ticket.
@@ -122,8 +122,8 @@ func (s *Server) checkChoice(token []byte) error {
 		return fmt.Errorf("%v: %w", client, err)
 	}
 	if len(text) < layerSize || text[0]&noSecurityLayer == 0 {
-		return fmt.Errorf("%v asks for a security layer: set its quality of protection to "+
-			"\"auth\"", client)
+		return fmt.Errorf("%v requests a security layer: set its quality of protection to \"auth\"",
+			client)
 	}
 	id := s.names.ID(client)
 	wanted := string(text[layerSize:])

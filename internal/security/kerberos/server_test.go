@@ -99,7 +99,7 @@ func TestRequestRefused(t *testing.T) {
 		{
 			name: "clock behind",
 			auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(-6 * time.Minute) },
-			want: "clock of alice@EXAMPLE.COM is 6m0s behind this server's, at most 5m0s are allowed: set both with NTP",
+			want: "clock of alice@EXAMPLE.COM is 6m0s behind this server's, at most 5m0s are allowed: synchronise both with NTP",
 		},
 		{name: "clock ahead", auth: func(a *types.Authenticator) { a.CTime = a.CTime.Add(6 * time.Minute) }, want: "6m0s ahead of"},
 		{name: "ended", ticket: func(p *messages.EncTicketPart) { p.EndTime = now.Add(-6 * time.Minute) }, want: "was valid until 2026-07-01T11:54:00Z"},
@@ -187,11 +187,11 @@ func TestMalformedTokens(t *testing.T) {
 		want  string
 	}{
 		"empty":     {nil, "uses DIGEST-MD5, not Kerberos"},
-		"text":      {[]byte("hello"), "not a token of GSSAPI"},
+		"text":      {[]byte("hello"), "not a GSSAPI token"},
 		"SPNEGO":    {spnego, "SPNEGO"},
 		"too long":  {make([]byte, MaxToken+1), "65537 bytes, at most 65536"},
-		"cut":       {good[:len(good)-1], "not a token of GSSAPI"},
-		"prolonged": {append(good[:len(good):len(good)], 0), "not a token of GSSAPI"},
+		"cut":       {good[:len(good)-1], "not a GSSAPI token"},
+		"prolonged": {append(good[:len(good):len(good)], 0), "not a GSSAPI token"},
 		"a reply":   {frame(kindReply, []byte{1}), "wrong kind"},
 		"no ticket": {frame(kindRequest, []byte{1}), "malformed"},
 	} {

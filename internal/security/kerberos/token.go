@@ -39,7 +39,7 @@ func parseFrame(token, kind []byte) ([]byte, error) {
 	var raw asn1.RawValue
 	rest, err := asn1.Unmarshal(token, &raw)
 	if err != nil || len(rest) > 0 || raw.Class != asn1.ClassApplication || raw.Tag != 0 {
-		return nil, errors.New("the first token is malformed: it is not a token of GSSAPI")
+		return nil, errors.New("the first token is malformed: it is not a GSSAPI token")
 	}
 	if bytes.HasPrefix(raw.Bytes, spnegoOID) {
 		return nil, errors.New("the token is for SPNEGO: the client must use the mechanism " +

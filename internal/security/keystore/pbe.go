@@ -36,7 +36,7 @@ type Password struct {
 // spend counts the iterations of a derivation, or returns an error if they are too many.
 func (p *Password) spend(iterations int) error {
 	if iterations > maxIterations-p.iterations {
-		return fmt.Errorf("it has too many iterations, expected at most %d in all", maxIterations)
+		return fmt.Errorf("it has too many iterations, expected at most %d in total", maxIterations)
 	}
 	p.iterations += max(iterations, 1)
 	return nil

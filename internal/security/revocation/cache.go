@@ -32,7 +32,7 @@ const (
 )
 
 var (
-	errPending = errors.New("the download has not ended")
+	errPending = errors.New("the download has not finished")
 	errStopped = errors.New("the server is stopping")
 )
 
@@ -240,7 +240,7 @@ func fetch(address string) ([]byte, error) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the answer has the status %d", response.StatusCode)
+		return nil, fmt.Errorf("the response has HTTP status %d", response.StatusCode)
 	}
 	return readAll(response.Body)
 }

@@ -161,7 +161,7 @@ func (l *List) checkScope(cert *x509.Certificate) error {
 		var s scope
 		switch id := e.Id.String(); {
 		case id == oidDelta:
-			return errors.New("the list has only the changes to another list")
+			return errors.New("the list is a delta CRL")
 		case id == oidScope:
 			if _, err := asn1.Unmarshal(e.Value, &s); err != nil || !s.includes(cert) {
 				return errors.New("the list is only for other certificates, or for some reasons")

@@ -90,7 +90,7 @@ func TestLists(t *testing.T) {
 		"just expired":       {dated(-time.Hour, -time.Minute), ""},
 		"expired":            {dated(-2*time.Hour, -time.Hour), "the list expired"},
 		"not yet valid":      {dated(time.Hour, 2*time.Hour), "valid only from"},
-		"only changes":       {with(27, 2, 1, 1), "only the changes"},
+		"only changes":       {with(27, 2, 1, 1), "delta CRL"},
 		"only for users":     {with(28, 0x30, 3, 0x81, 1, 0xff), ""},
 		"only for CAs":       {with(28, 0x30, 3, 0x82, 1, 0xff), "only for other certificates"},
 		"other partition":    {with(28, 0x30, 7, 0xa0, 5, 0xa0, 3, 0x86, 1, 'x'), "only for other certificates"},

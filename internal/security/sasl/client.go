@@ -57,7 +57,7 @@ func (c *Client) Step(token []byte) ([]byte, error) {
 		return nil, nil
 	}
 	c.step = stepFailed
-	return nil, protocolError("the handshake is over")
+	return nil, protocolError("the handshake has already finished")
 }
 
 // Done reports whether the server has accepted the client and has proved that it knows the

@@ -142,7 +142,7 @@ func parseValue(s string) (value, rest string, err error) {
 			b.WriteByte(s[i])
 		}
 		if i >= len(s) {
-			return "", "", protocolError("a quoted value does not end")
+			return "", "", protocolError("a quoted value is not terminated")
 		}
 		value, rest = b.String(), s[i+1:]
 	}

@@ -52,7 +52,7 @@ func (s *Server) Step(token []byte) ([]byte, error) {
 		s.step = stepDone
 		return reply, nil
 	}
-	return nil, s.fail(protocolError("the handshake is over"))
+	return nil, s.fail(protocolError("the handshake has already finished"))
 }
 
 // Done reports whether the client has authenticated.

@@ -194,7 +194,7 @@ func (r *reader) addForMachine(words []string, file string) {
 		case strings.HasPrefix(word, "-"):
 			r.options = append(r.options, Option{word, r.variable, file})
 		default: // the word may be a part of a password
-			r.fail(file, fmt.Errorf("word %d is no option, and Java would not start", i+1))
+			r.fail(file, fmt.Errorf("word %d is not an option, and Java would not start", i+1))
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (r *reader) addMachineFile(name string) {
 	words, err := Split(r.read(name))
 	isNested := func(word string) bool { return strings.HasPrefix(word, machineFileOption) }
 	if slices.ContainsFunc(words, isNested) {
-		r.fail(name, errors.New("it must not name another file of options"))
+		r.fail(name, errors.New("it must not refer to another options file"))
 		return
 	}
 	if err != nil {

@@ -16,9 +16,9 @@ func ListenError(err error, setting string) error {
 	case Is(err, syscall.EADDRINUSE):
 		hint = "another program uses this port: stop it, or choose another port with " + setting
 	case Is(err, syscall.EADDRNOTAVAIL):
-		hint = "this machine does not have that address: correct the address of " + setting
+		hint = "this host does not have that address: correct the address of " + setting
 	case errors.Is(err, syscall.EACCES):
-		hint = "ports below 1024 need a privilege: choose another port with " + setting
+		hint = "ports below 1024 are privileged: choose another port with " + setting
 	case errors.As(err, &name):
 		hint = "the host name does not resolve: correct the address of " + setting
 	}

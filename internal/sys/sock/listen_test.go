@@ -16,7 +16,7 @@ func TestListenError(t *testing.T) {
 	for address, want := range map[string]string{
 		taken.Addr().String(): "another program uses this port",
 		// An address for documentation.
-		"192.0.2.1:0": "this machine does not have that address",
+		"192.0.2.1:0": "this host does not have that address",
 	} {
 		_, err := net.Listen("tcp", address)
 		require.Error(t, err, "%s can be opened", address)

@@ -194,7 +194,7 @@ func (r *Resolver) resolve(
 	case <-done:
 	case <-slow:
 	case <-ctx.Done():
-		return nil, false, &net.DNSError{Name: host, Err: "no answer", UnwrapErr: ctx.Err()}
+		return nil, false, &net.DNSError{Name: host, Err: "no response", UnwrapErr: ctx.Err()}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

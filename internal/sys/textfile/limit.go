@@ -19,7 +19,7 @@ func (e *TooLargeError) Error() string {
 	if e.Limit%(1<<20) == 0 {
 		size = fmt.Sprintf("%d MiB", e.Limit>>20)
 	}
-	return "the file is larger than " + size + ", which is the limit for its kind"
+	return "the file is larger than " + size + ", which is the limit for this file type"
 }
 
 // ReadBytes is [os.ReadFile] for a file of at most [MaxSize] bytes.

@@ -105,8 +105,8 @@ func checkZoneName(t time.Time, local *time.Location) error {
 	if t.Location() == local || name == "UTC" || name == "GMT" {
 		return nil
 	}
-	return fmt.Errorf("the zone %s is ambiguous, because it is not this machine's: "+
-		"replace it with an offset such as +01:00", name)
+	return fmt.Errorf("the zone %s is ambiguous, because it is not this host's: replace it with "+
+		"an offset such as +01:00", name)
 }
 
 // partialTime reads a date alone, which stands for its midnight. It also reads a time without a

@@ -20,7 +20,7 @@ const (
 
 // ErrUncheckedKeys is a reason why a learner refuses a snapshot.
 var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum is known to " +
-	"share the leader's: this server does not take them")
+	"share the leader's: this server does not resync from it")
 
 // subjects has what is particular to each subject.
 var subjects = [Subjects]struct {

@@ -188,11 +188,12 @@ func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err erro
 	case m.el.IsQuorum(following):
 		m.confirmedAt = peers.Clock()
 	case isSilent && !m.el.IsQuorum(f.Patient):
-		return false, fmt.Errorf("%w: it hears only from %s", zab.ErrNoQuorum, nameServers(heard))
+		return false, fmt.Errorf("%w: it has contact only with %s", zab.ErrNoQuorum, nameServers(heard))
 	case isSilent && !m.holdsLearners(f.Links):
 		m.confirmedAt = peers.Clock()
 	case peers.Clock()-m.confirmedAt >= patience:
-		return false, fmt.Errorf("%w: it leads only %s", zab.ErrNoQuorum, nameServers(following))
+		return false, fmt.Errorf("%w: it is followed only by %s",
+			zab.ErrNoQuorum, nameServers(following))
 	}
 	return isSilent, nil
 }

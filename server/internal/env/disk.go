@@ -64,7 +64,7 @@ func (d *Disk) NoteFailure(err error, size int64) {
 	defer d.mu.Unlock()
 	used := d.used()
 	if d.bound == 0 {
-		d.log.Warn("a write has failed although the disk shows free space: assuming a quota",
+		d.log.Warn("a write failed although the disk shows free space: assuming a quota",
 			zap.String("dir", d.Dir), zap.Int64("usedBytes", used), zap.Error(err))
 	}
 	d.estimate, d.bound = used+size/2, used+size+quotaTolerance

@@ -111,11 +111,11 @@ func (s *Service) reportKeptLoop() {
 		problem := ""
 		// A member without usable keys reports that already.
 		if kept, _ := s.keys.ReplacedDirs(); len(kept) > 0 {
-			problem = "its etcd keys differed from those of a quorum or of an accepted loss, and " +
-				"were replaced. The old keys are in " + strings.Join(kept, " and ") + ". After an " +
-				"accepted loss, they may have writes that no server has any more. Otherwise " +
-				"clients may have read wrong values. When you no longer need them, run: " +
-				datadir.PurgeKeptCommand(s.env.Config)
+			problem = "its etcd keys differed from those of a quorum or of the member that " +
+				"accepted data loss, and were replaced. The old keys are in " +
+				strings.Join(kept, " and ") + ". If data loss was accepted, they may contain " +
+				"the only copy of some writes. Otherwise clients may have read wrong values. " +
+				"When you no longer need them, run: " + datadir.PurgeKeptCommand(s.env.Config)
 			again = time.After(time.Second)
 		}
 		changed := s.env.Problems.Set(keysKept, problem)

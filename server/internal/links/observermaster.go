@@ -94,7 +94,7 @@ func (s *Set) learnerTarget(
 			id = s.masters.pick(config.Voters().IDs(), leader)
 		}
 		if id != leader {
-			s.env.Log.Info("learning from an observer master", zap.Int64("server", int64(id)))
+			s.env.Log.Info("syncing from an observer master", zap.Int64("server", int64(id)))
 			return atPort(quorumAddrs(config.Member(id)), q.ObserverMasterPort), 0
 		}
 	}

@@ -291,7 +291,7 @@ func (j *job) examineEnsemble(ctx context.Context, e *examination) error {
 		e.refuse("%v", err)
 	}
 	if isAlone(e.cfg) {
-		e.note("there is no other voter, so clients wait while the data is copied")
+		e.note("there is no other voter, so clients have no service while the data is copied")
 	} else if next := e.members.next(); next != nil && e.members.own().Role == status.Leader {
 		e.note("this server is the leader, and should be migrated last, because stopping a "+
 			"leader interrupts all clients. Begin with %s", next.Address)

@@ -54,7 +54,7 @@ func TestLockIsHeldFromAgreementToEnd(t *testing.T) {
 		m.expect(Options{Undo: isUndo}, "error: stopping this server would cause quorum loss")
 
 		m.atLock, m.roles[2] = func() {}, status.Follower
-		m.expect(Options{Undo: isUndo}, " serves a")
+		m.expect(Options{Undo: isUndo}, " is serving a")
 		assert.False(t, m.isLocked, "the lock is held after the end")
 	}
 }
@@ -169,7 +169,7 @@ func TestLostLockStopsNoServer(t *testing.T) {
 		m.expect(o, "error:")
 		m.requireOnly(server)
 		m.atChange = func() {}
-		m.expect(o, " serves a")
+		m.expect(o, " is serving a")
 	}
 }
 

@@ -279,7 +279,7 @@ func TestEditedOptionsAreKept(t *testing.T) {
 	m.expect(Options{}, "zebu is serving")
 	m.append("/zoo.cfg.options", "-Djute.maxbuffer=9000000\n")
 	m.expect(undo, "will not use your changes", "ZooKeeper is serving")
-	m.expect(Options{}, "zoo.cfg.options exists already", "error: ")
+	m.expect(Options{}, "zoo.cfg.options already exists", "error: ")
 }
 
 func TestNamesOfThisMachine(t *testing.T) {

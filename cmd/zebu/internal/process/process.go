@@ -111,7 +111,7 @@ func configureRuntime(cfg *conf.Config, log *zap.Logger) {
 		log.Info("set Go's memory limit from the container's limit", zap.Int64("bytes", limit))
 	}
 	if err := handleBusErrors(cfg); err != nil {
-		log.Debug("cannot set the message for a full or faulty disk", zap.Error(err))
+		log.Debug("cannot register the crash message for a full or faulty disk", zap.Error(err))
 	}
 	configureScheduler()
 }

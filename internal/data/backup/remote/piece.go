@@ -131,7 +131,8 @@ func (s *Store) decode(p piece, object []byte) (*backup.Manifest, []byte, error)
 	}
 	if h.Name != p.name() || int64(len(data)) != p.end-p.start ||
 		(h.Manifest == nil) != (p.time == 0) {
-		return nil, nil, fmt.Errorf("%w: the object has the content of another", backup.ErrCorrupt)
+		return nil, nil, fmt.Errorf("%w: the object has the content of another object",
+			backup.ErrCorrupt)
 	}
 	return h.Manifest, data, nil
 }

@@ -91,8 +91,8 @@ func (s *Series) warnOfBreaks() {
 		if backup.Diverged(before, b) {
 			s.warn(fmt.Errorf("%s and %s may have different histories", before.Name(), b.Name()))
 		} else if !b.Continues && (logBreaksOff || shrunk || wentBack) {
-			s.warn(fmt.Errorf("%s does not continue the backup before: if the ensemble had lost "+
-				"its data, use --time %s", b.Name(), backup.FormatTime(before.Last.Time)))
+			s.warn(fmt.Errorf("%s does not continue the previous backup: if the ensemble had "+
+				"lost its data, use --time %s", b.Name(), backup.FormatTime(before.Last.Time)))
 		}
 	}
 }
