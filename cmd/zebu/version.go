@@ -34,7 +34,7 @@ func newVersionCommand() *cobra.Command {
 
 // versionText returns the output of 'zebu version' and 'zebu --version'.
 func versionText() string {
-	return fmt.Sprintf("zebu %s%s (%s, %s/%s)\nZooKeeper version reported to clients: %s\n",
+	return fmt.Sprintf("zebu %s%s (%s, %s/%s)\nZooKeeper version told to clients: %s\n",
 		daemon.Version, revision(), runtime.Version(), runtime.GOOS, runtime.GOARCH,
 		daemon.ZooKeeperVersion)
 }

@@ -157,5 +157,5 @@ func (tb tab) stopClient() {
 	tb.press("End session")
 	tb.awaitText("#result", id+" is disconnected")
 	tb.press("Events")
-	tb.await(`document.querySelector("main").textContent.includes("end of session ` + id + `")`)
+	tb.await(`document.querySelector("main").textContent.includes("termination of session ` + id + `")`)
 }
