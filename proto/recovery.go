@@ -46,6 +46,7 @@ type SenderRecovery struct {
 	// Releases up to 0.4.0 do not send these.
 	Standing      string // see docs/protocol/election.md#who-votes
 	Reconfiguring bool   // it has logged a reconfiguration, and has not seen its commit
+	HasContent    bool   // znodes or etcd keys have been written, and not only sessions
 }
 
 func (r *SenderRecovery) append(b []byte) []byte {
@@ -55,7 +56,8 @@ func (r *SenderRecovery) append(b []byte) []byte {
 	b = AppendBool(r.Own.append(AppendInt32(b, recoveryMagic)), r.Intact)
 	b = AppendBool(AppendInt64(b, int64(r.Epoch)), r.HasAuth)
 	b = AppendBool(r.Basis.append(AppendBool(b, r.Offers)), r.Pending)
-	return AppendBool(AppendStr(AppendInt64(b, int64(r.Joins)), r.Standing), r.Reconfiguring)
+	b = AppendStr(AppendInt64(b, int64(r.Joins)), r.Standing)
+	return AppendBool(AppendBool(b, r.Reconfiguring), r.HasContent)
 }
 
 // decodeSenderRecovery returns the zero value for any other bytes.
@@ -75,6 +77,6 @@ func decodeSenderRecovery(b []byte) SenderRecovery {
 	if !r.Exists || d.Err() != nil {
 		return SenderRecovery{}
 	}
-	r.Standing, r.Reconfiguring = d.Str(), d.Bool()
+	r.Standing, r.Reconfiguring, r.HasContent = d.Str(), d.Bool(), d.Bool()
 	return r
 }

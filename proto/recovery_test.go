@@ -20,6 +20,7 @@ func TestRecoveryFollowsTheOtherFields(t *testing.T) {
 
 		Standing:      "new",
 		Reconfiguring: true,
+		HasContent:    true,
 	}
 	for _, n := range []Notification{
 		{},
@@ -35,8 +36,8 @@ func TestRecoveryFollowsTheOtherFields(t *testing.T) {
 		var got Notification
 		require.NoError(t, got.Decode(b))
 		assert.Equal(t, n, got)
-		b = b[:len(b)-4-len("new")-1]
-		n.Recovery.Standing, n.Recovery.Reconfiguring = "", false
+		b = b[:len(b)-4-len("new")-2]
+		n.Recovery.Standing, n.Recovery.Reconfiguring, n.Recovery.HasContent = "", false, false
 		require.NoError(t, got.Decode(b))
 		assert.Equal(t, n, got, "the bytes that release 0.4.0 sends")
 		require.NoError(t, got.Decode(b[:len(b)-1]))

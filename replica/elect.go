@@ -52,8 +52,7 @@ func (m *Member) scheduleElection() {
 	m.elect()
 }
 
-// elect starts an election. A server with an incomplete history does not vote and is not a
-// candidate.
+// elect starts an election. A server with an incomplete history is not a candidate.
 func (m *Member) elect() {
 	zxid, epoch := m.r.LastLogged(), m.current
 	if m.voter.YieldsToHistory() {
@@ -62,8 +61,10 @@ func (m *Member) elect() {
 	if m.voter.Abstains() || m.electionTimer.abstainUntil != 0 {
 		zxid, epoch = -1, 0
 	}
-	if origin := m.voter.Joins(); origin != 0 {
+	if m.voter.VotesAsEmpty() {
 		zxid, epoch = 0, 0
+	}
+	if origin := m.voter.Joins(); origin != 0 {
 		m.el.SetOldest(origin.Epoch(), origin)
 	}
 	m.el.Start(m.now(), zxid, epoch)
@@ -121,6 +122,7 @@ func (m *Member) voterFacts() eligibility.Facts {
 		Now:       m.now(),
 		Looking:   m.el.State() == proto.Looking,
 		Serving:   m.Serving(),
+		HasOracle: m.o.Oracle,
 		Accepted:  m.accepted,
 		Current:   m.current,
 		Applied:   m.r.LastLogged(),
@@ -130,6 +132,7 @@ func (m *Member) voterFacts() eligibility.Facts {
 
 		EmptySnapshot:            m.r.isEmptySnapshot(),
 		AbstainsWithOnlySessions: m.abstainsWithOnlySessions(),
+		HasContent:               !m.r.state.HasNoData() || m.r.kv.Used(),
 		LacksKeys:                m.r.lacksKeys(),
 		KeysDiffer:               m.keys.State.Differs(),
 	}

@@ -6,6 +6,7 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/eligibility"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/learners"
 	"zebu/zab"
@@ -67,8 +68,9 @@ func (m *Member) isUnused() bool { return !m.hasData() && m.writes.lastLogged.Co
 // noticeCommits makes a leader that has never logged anything resign for a member with commits.
 // Its quorum must have been wiped, or consist of new servers.
 func (m *Member) noticeCommits(from proto.ServerID, n *proto.Notification) {
-	leadsEmpty := m.leader != nil && m.Serving() && m.writes.lastLogged == 0
-	if leadsEmpty && m.Config().Member(from) != nil && ParseIDs(n.History.Voters).Len() > 0 {
+	leadsEmpty := m.leader != nil && m.Serving() && m.isUnused()
+	erases := eligibility.UnusedLeaderErases(m.writes.lastLogged, n.History, n.Recovery.HasContent)
+	if leadsEmpty && m.Config().Member(from) != nil && erases {
 		m.yieldToData()
 	}
 }

@@ -273,7 +273,7 @@ func TestEmptySnapshotVotesForTheHistoryOfItsEpoch(t *testing.T) {
 		n.Round = m.Vote().Round
 		require.NoError(t, m.HandleNotification(1, &n))
 		// Server 1 would stand back after such a heartbeat, and never report its history.
-		assert.False(t, m.voter.AbstainsUntilSynced(), "announces that it abstains")
+		assert.False(t, m.voter.AbstainsUntilSynced(m.Config()), "announces that it abstains")
 		n.Leader, n.Zxid = 1, proto.MakeZxid(1, 2)
 	}
 	assert.Equal(t, proto.ServerID(1), m.Vote().Leader, "candidate")

@@ -24,16 +24,16 @@ const (
 
 // Why a member does not vote.
 const (
-	emptyReason = "it is empty, and does not vote until it has received a leader's state, " +
-		"because it may have lost acknowledged writes. Start the servers that have data; all " +
-		"voters if the ensemble is growing, or if that is not enough. If they have a leader, " +
-		"give this server their configuration"
+	emptyReason = "it is empty, and does not vote until it has resynced, because it may have " +
+		"lost acknowledged writes. Start the servers that have data; all voters if the ensemble " +
+		"is growing, or if that is not enough. If they have a leader, give this server their " +
+		"configuration"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
-		"server %d. To give up that data and join, stop this server and run: %s"
-	outsideReason = "it stays outside with its data of epoch %d, because others have served " +
-		"without that epoch since. Both sides may have acknowledged writes that the other lacks; " +
-		"see docs/recovery.md#a-member-stays-outside. To keep their data, stop this server and " +
-		"run: %s"
+		"server %d. To discard that data and join, stop this server and run: %s"
+	outsideReason = "it has diverged and refuses to join: it stays outside with its data of " +
+		"epoch %d, which the serving quorum does not have. Both sides may have acknowledged " +
+		"writes that the other is missing; see docs/recovery.md#a-member-stays-outside. To keep " +
+		"the quorum's data, stop this server and run: %s"
 )
 
 // votingState is what the loop last knew about who may vote.
@@ -81,8 +81,8 @@ func (v *votingState) noticeOffer(e *ensemble) {
 		joins = e.member.Recovery().Joins
 	}
 	if joins != v.joins && joins != 0 {
-		e.env.Log.Warn("an operator has accepted a loss on another member: this server votes for "+
-			"that member's history, and keeps its own files", zap.Stringer("origin", joins))
+		e.env.Log.Warn("data loss was accepted on another member: this server votes for that "+
+			"member's history, and keeps its own files", zap.Stringer("origin", joins))
 	}
 	v.joins = joins
 }
@@ -91,7 +91,7 @@ func (v *votingState) noticeOffer(e *ensemble) {
 func (v *votingState) noticeAbstainers(e *ensemble) {
 	heldUp := e.member.WaitsForAbstainers() && !e.member.Recovery().Pending
 	if heldUp && !v.heldUp {
-		e.env.Log.Warn("there is no quorum, because other members are empty or damaged, and do "+
+		e.env.Log.Warn("there is no quorum, because other members are empty or corrupt, and do "+
 			"not vote", zap.String("hint", datadir.WaitAdvice(e.env.Config)))
 	}
 	v.heldUp = heldUp

@@ -14,8 +14,7 @@ var (
 	ErrNoData   = errors.New("this server has no data: recover the one that 'zebu status' names")
 	ErrAccepted = errors.New("the loss has been accepted on this server already")
 	ErrServing  = errors.New("a quorum is running")
-	ErrNoLoss   = errors.New("a quorum of the members has all its data, so no loss needs to be " +
-		"accepted")
+	ErrNoLoss   = errors.New("a quorum of members is intact, so no loss needs to be accepted")
 )
 
 // Check returns why [AcceptLoss] or [Alone] on the stopped member s would do harm or is not needed,
@@ -32,8 +31,9 @@ func Check(a Action, s Report, others []Report) error {
 	case a == AcceptLoss && s.hasAccepted(others):
 		return ErrAccepted
 	case a == AcceptLoss && s.Quorum != nil && !s.canLead() && !s.isCorrupt():
-		return errors.New("this server is an observer or has the weight 0, so it cannot lead. Run " +
-			"the command on a voter, or without --accept-loss, which makes this server the only member")
+		return errors.New("this server is an observer or has weight 0, so it cannot lead. Run " +
+			"the command on a voter, or without --accept-loss, which makes this server the only " +
+			"member")
 	case slices.ContainsFunc(others, votes) && s.hasQuorum(all, votes):
 		return ErrNoLoss
 	}
@@ -44,7 +44,7 @@ func Check(a Action, s Report, others []Report) error {
 		}
 		if r.exceeds(s) {
 			return fmt.Errorf("server %d has more data: %s, and this server %s. Start this "+
-				"server, and ask 'zebu status'. To give up that data, stop server %[1]d and run "+
+				"server, and run 'zebu status'. To discard that data, stop server %[1]d and run "+
 				"the command here again", r.ID, describe(r.Has), describe(s.Has))
 		}
 	}
@@ -72,7 +72,7 @@ func (e Ensemble) CheckRejoin(id proto.ServerID) error {
 	case e.Serving.Has(id):
 		return fmt.Errorf("another process serves as server %d, so this is a copy of it", id)
 	case !e.Config.Verifier().HasQuorum(e.Serving):
-		return fmt.Errorf("the servers that have a leader are no quorum: %v of the voters %v",
+		return fmt.Errorf("the serving members do not form a quorum: %v of the voters %v",
 			e.Serving.IDs(), e.Config.Voters().IDs())
 	}
 	return nil

@@ -21,5 +21,5 @@ func TestRefusals(t *testing.T) {
 	}
 	empty := Report{ID: 1, Standing: Empty, Quorum: c.Verifier()}
 	assert.ErrorIs(t, Check(AcceptLoss, empty, []Report{{ID: 2, Standing: Empty}}), ErrNoData)
-	assert.ErrorContains(t, Ensemble{c, quorum.NewSet(2, 3)}.CheckRejoin(1), "are no quorum")
+	assert.ErrorContains(t, Ensemble{c, quorum.NewSet(2, 3)}.CheckRejoin(1), "do not form a quorum")
 }

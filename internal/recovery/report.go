@@ -72,6 +72,12 @@ func (r Report) sharesHistory(o Report) bool {
 	return !Precedes(a, b) && !Precedes(b, a)
 }
 
+// MayHaveDiverged reports whether r has a lower zxid than o, but a later write. That suggests a
+// restore of files that o has missed. It is no proof: a deposed leader or clock skew can cause it.
+func (r Report) MayHaveDiverged(o Report) bool {
+	return r.Has.Zxid.Epoch() < o.Has.Zxid.Epoch() && r.LastWrite > o.LastWrite && o.LastWrite > 0
+}
+
 // exceeds reports whether r has all of o's data, and more.
 func (r Report) exceeds(o Report) bool {
 	return r.Has.Exceeds(o.Has) && (!o.hasData() || r.sharesHistory(o))

@@ -18,25 +18,31 @@ func Advise(servers []Seen) (lines []string) {
 	reports, byAddress := decodeAll(servers)
 	steps := recovery.Next(reports)
 	for _, r := range reports {
-		if r.Standing == recovery.Unknown && len(steps) > 0 && steps[0].Action != recovery.Wait {
+		switch {
+		case len(steps) == 0 || steps[0].Action == recovery.Wait:
+		case r.Standing == recovery.Unknown:
 			lines = append(lines, r.Address+" does not report its data, and may have more")
+		case len(steps) == 1 && r.MayHaveDiverged(steps[0].Keeps):
+			lines = append(lines, byAddress[r.Address].describe()+" has a lower zxid but a later "+
+				"write than "+byAddress[steps[0].Keeps.Address].describe()+". The histories may "+
+				"have diverged; see docs/reference/recovery.md#a-restore-of-files")
 		}
 	}
 	if len(steps) > 1 {
 		lines = append(lines, "the histories have diverged, and each may have acknowledged "+
-			"writes missing from the other servers. Choose one; see "+
+			"writes that the others are missing. Choose one; see "+
 			"docs/recovery.md#a-member-stays-outside")
 	}
 	for _, step := range steps {
 		on := byAddress[step.On.Address]
-		why := " has the most data. If no other can be brought back"
+		why := " has the most data. If no other server can be repaired"
 		switch {
 		case len(steps) > 1:
 			why = ": to keep the data of " + byAddress[step.Keeps.Address].describe()
 		case step.Action == recovery.Wait:
 			why = " and the other running servers need no recovery. If they elect no leader"
 		case step.Action == recovery.Alone:
-			why = " has the highest zxid. If the majority is lost permanently"
+			why = " has the highest zxid. If the quorum is permanently lost"
 		case step.On.Has.Zxid <= 0 && step.On.Standing != recovery.Damaged:
 			why = " has no data, and no other server has any. Check the volumes, or use 'zebu " +
 				"restore'. To continue without data"

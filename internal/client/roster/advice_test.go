@@ -20,3 +20,16 @@ func TestAdviceTellsAMachineFromItsReplacement(t *testing.T) {
 	assert.Regexp(t, "^old: .* stop old, .*zebu rejoin$", lines[1])
 	assert.Contains(t, lines[1], "T00:00:02Z", "the last write of the history in service")
 }
+
+func TestAdviceWarnsOfALaterWriteAtALowerZxid(t *testing.T) {
+	seen := func(address string, id proto.ServerID, z proto.Zxid, at proto.Millis) Seen {
+		r := Remains{ID: id, Standing: recovery.Intact, Zxid: z, LastWrite: at}
+		r.VoterIDs = []proto.ServerID{1, 2, 3, 4, 5}
+		return Seen{Address: address, Remains: &r}
+	}
+	highest := seen("highest", 1, 7<<32+1, 2000)
+	assert.Len(t, Advise([]Seen{highest, seen("lagging", 2, 2<<32+9, 1000)}), 1)
+	lines := Advise([]Seen{highest, seen("restored", 2, 2<<32+9, 3000)})
+	require.Len(t, lines, 2)
+	assert.Regexp(t, "^restored .* later write than highest ", lines[0])
+}

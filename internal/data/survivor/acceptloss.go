@@ -37,10 +37,10 @@ func (j *job) checkAccess(old *oldState, answers []recovery.Report) error {
 	if !opens || j.AcceptAuthLoss {
 		return nil
 	}
-	return fmt.Errorf("etcd's authentication was in use, and the keys of this server may have "+
-		"other users and roles, or have it turned off. Nothing was changed. To accept that too, "+
-		"keep clients away from the etcd port until you have set it up again, and run: "+
-		"%s --accept-auth-loss", datadir.AcceptLossCommand(j.cfg))
+	return fmt.Errorf("etcd authentication was in use, and recovery may disable it or change "+
+		"users and roles. Nothing was changed. To accept that too, block client access to the "+
+		"etcd port until you have reconfigured authentication, and run: %s "+
+		"--accept-auth-loss", datadir.AcceptLossCommand(j.cfg))
 }
 
 // acceptOptions sets what is particular to the new history, and reports what was accepted.

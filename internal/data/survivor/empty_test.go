@@ -116,10 +116,10 @@ func TestServingEnsemble(t *testing.T) {
 	follows, elected := leads, leads
 	follows.State, elected.History.Exists = proto.Following, true
 	for want, answers := range map[string]map[proto.ServerID]proto.Notification{
-		"":                {2: leads, 3: follows},
-		"no other server": {2: elected, 3: follows},
-		"are no quorum":   {2: leads, 3: {State: proto.Looking, Leader: 2}},
-		"is a copy":       {1: follows, 2: leads, 3: follows},
+		"":                     {2: leads, 3: follows},
+		"no other server":      {2: elected, 3: follows},
+		"do not form a quorum": {2: leads, 3: {State: proto.Looking, Leader: 2}},
+		"is a copy":            {1: follows, 2: leads, 3: follows},
 	} {
 		if err := servingEnsemble(answers).CheckRejoin(1); want == "" {
 			assert.NoError(t, err)

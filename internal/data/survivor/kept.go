@@ -38,8 +38,8 @@ func KeptFiles(dataDir, logDir string) (paths []string, err error) {
 		return nil, fmt.Errorf("%s: %w", path, storage.ErrRecovering)
 	}
 	if isPresent(filepath.Join(snapDir, files.Incomplete)) {
-		return nil, errors.New("the history of this server is incomplete, so it may still need the " +
-			"kept files. Run the command again when it serves")
+		return nil, errors.New("this server's history is incomplete, so it may still need the " +
+			"retained files. Retry once it is serving")
 	}
 	return append(paths, keys...), err
 }
@@ -53,8 +53,8 @@ func keptKeys(dataDir string) ([]string, error) {
 	case errors.Is(err, persist.ErrNoKeys):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("it is unknown which etcd keys are in use. Run the command again "+
-			"when the server serves: %w", err)
+		return nil, fmt.Errorf("it is unknown which etcd keys are in use. Retry once the server "+
+			"is serving: %w", err)
 	}
 	damaged, err := withPrefix(keys.Root(), damagedPrefix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

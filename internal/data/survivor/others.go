@@ -143,7 +143,7 @@ func (j *job) askOthers(ctx context.Context) ([]recovery.Report, error) {
 	}
 	answers, err := j.Ask(ctx, j.cfg)
 	if err := cmp.Or(ctx.Err(), err); err != nil {
-		return nil, fmt.Errorf("ask the other members: %w", err)
+		return nil, fmt.Errorf("query the other members: %w", err)
 	}
 	slices.SortFunc(answers, func(a, b recovery.Report) int { return cmp.Compare(a.ID, b.ID) })
 	return answers, nil
@@ -167,12 +167,13 @@ func (j *job) check(old *oldState, others []recovery.Report) error {
 	}
 	switch err := recovery.Check(action, old.report(), others); {
 	case errors.Is(err, recovery.ErrServing):
-		return fmt.Errorf("%w. Nothing was changed. If this is their member, start it instead, and "+
-			"if it stays outside, stop it and run: %s. If that ensemble has the wrong data, stop "+
-			"it first. %s", err, datadir.RejoinCommand(j.cfg), ifCopy)
+		return fmt.Errorf("%w. Nothing was changed. If this server belongs to that ensemble, "+
+			"start it instead. If it refuses to join, stop it and run: %s. If that ensemble has "+
+			"the wrong data, stop it first. %s", err, datadir.RejoinCommand(j.cfg), ifCopy)
 	case errors.Is(err, recovery.ErrNoLoss):
-		return fmt.Errorf("%w. Nothing was changed. If this is their member, start it instead, and "+
-			"if no leader is elected then, stop all servers and try again. %s", err, ifCopy)
+		return fmt.Errorf("%w. Nothing was changed. If this server belongs to that ensemble, "+
+			"start it instead. If no leader is elected, stop all servers and try again. "+
+			"%s", err, ifCopy)
 	case err != nil:
 		return fmt.Errorf("%w. Nothing was changed", err)
 	case !j.AcceptLoss:

@@ -32,8 +32,8 @@ func (j *job) spaceNeeded() int64 {
 }
 
 func (j *job) describeSpace() string {
-	return fmt.Sprintf("The recovery needs up to %s beside the old files, and the disk of %s has "+
-		"%s free. Enlarge the disk, or free some space, for example with: %s",
+	return fmt.Sprintf("The recovery needs up to %s in addition to the old files, and the disk "+
+		"of %s has %s free. Enlarge the disk, or free some space, for example with: %s",
 		ui.Bytes(j.spaceNeeded()), j.snapDir, ui.Bytes(max(0, vfs.FreeBytes(j.snapDir))),
 		datadir.PurgeKeptCommand(j.cfg))
 }

@@ -90,8 +90,8 @@ func (j *job) read(s *oldState) (err error) {
 		return s.readRemains(h)
 	}
 	damaged := func(problem any) error {
-		return fmt.Errorf("this server is damaged: %v. Recover another server, or first go on with "+
-			"what this one has: %s", problem, datadir.AcceptLossCommand(j.cfg))
+		return fmt.Errorf("this server's data is corrupt: %v. Recover another server, or first "+
+			"accept data loss on this one: %s", problem, datadir.AcceptLossCommand(j.cfg))
 	}
 	s.Recovered, err = h.Recover(replica.Clock{})
 	switch {

@@ -106,8 +106,8 @@ func Recover(ctx context.Context, cfg *conf.Config, o Options) (_ *Report, err e
 	case err == nil:
 		report.Resumed = true
 	case errors.Is(err, fs.ErrNotExist) && IsInterrupted(cfg):
-		err = errors.New("this server is being emptied: run 'zebu rejoin' again, or " +
-			"'zebu restore --replace' if that was the command")
+		err = errors.New("wiping this server was interrupted: run 'zebu rejoin' again, or 'zebu " +
+			"restore --replace' if that was the command")
 	case errors.Is(err, fs.ErrNotExist):
 		report, err = j.begin(ctx)
 		if vfs.IsDiskFull(err) {
@@ -129,12 +129,12 @@ func Recover(ctx context.Context, cfg *conf.Config, o Options) (_ *Report, err e
 func (j *job) recordIncident(r *Report) error {
 	what := "made this server the only member"
 	if r.AcceptedLoss {
-		what = "accepted a loss on this server"
+		what = "accepted data loss on this server"
 	}
 	err := incident.AddToFile(j.cfg.DataDir, incident.Incident{
 		Kind: incident.Recovery,
-		Text: fmt.Sprintf("a recovery has %s, in epoch %d, and has ended %s; writes after zxid %v "+
-			"that only other members had are lost",
+		Text: fmt.Sprintf("a recovery %s in epoch %d, and expired %s; writes after zxid %v that "+
+			"only other members had are lost",
 			what, r.NewZxid.Epoch(), incident.Count(r.Sessions, "session"), r.Zxid),
 	})
 	if err != nil {
@@ -153,9 +153,9 @@ func (j *job) checkRole() error {
 	case !j.cfg.Distributed():
 		return errors.New("this is the configuration of a standalone server, which needs no " +
 			"quorum. For a member, use the zoo.cfg with the server lines. If a standalone server " +
-			"is damaged, add --accept-loss")
+			"is corrupt, add --accept-loss")
 	case q.Config.Member(q.ServerID) == nil:
-		return fmt.Errorf("the configuration has no line server.%d: add the line of this server",
+		return fmt.Errorf("the configuration has no line server.%d: add this server's line",
 			q.ServerID)
 	}
 	return nil
@@ -269,8 +269,8 @@ func (j *job) makeWorkDir() (string, error) {
 }
 
 // readOnlyAdvice is for a configuration that cannot be changed.
-const readOnlyAdvice = "make it writable, or leave only the line of this server in zoo.cfg and " +
-	"add standaloneEnabled=false and db.autocreate=false. Then run the command again"
+const readOnlyAdvice = "make it writable, or leave only this server's line in zoo.cfg and add " +
+	"standaloneEnabled=false and db.autocreate=false. Then run the command again"
 
 // checkConfigWritable fails before anything has changed if step 4 would fail.
 func (j *job) checkConfigWritable() error {

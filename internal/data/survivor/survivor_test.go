@@ -179,7 +179,7 @@ func TestDamagedSurvivorIsRefused(t *testing.T) {
 	m.write("data/version-2/snapshot.0", "damaged")
 	old := m.files(m.dir)
 	_, err := Recover(t.Context(), m.config(), Options{})
-	assert.ErrorContains(t, err, "damaged")
+	assert.ErrorContains(t, err, "is corrupt")
 	assert.ErrorContains(t, err, "zebu recover --accept-loss --config ")
 	assert.NotContains(t, err.Error(), workName)
 	assert.Equal(t, old, m.files(m.dir), "the files have changed")

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
+	"zebu/replica"
 )
 
 // stored: all serve a, which has written to the tree.
@@ -113,6 +114,49 @@ func TestDisasters(t *testing.T) {
 			states, err := Disaster{events, prepare}.Run()
 			require.NoError(t, err)
 			t.Logf("%d states", states)
+		})
+	}
+}
+
+// unusedSnapshot: 1 and 2 have never had data, and 2 leads with an empty snapshot. 3 is stopped, and
+// has been given a directory with a.
+func unusedSnapshot(s *Script) {
+	stored(s)
+	s.Copy()
+	s.Stop(1, 2, 3)
+	s.ExceedModel()
+	s.state.record.committed = 0
+	s.Wipe(1, 2, 3)
+	s.Start(1, 3, 2)
+	s.Stop(1, 2, 3)
+	s.Start(1, 2)
+	s.Restore(3)
+}
+
+func TestDataReturnsToService(t *testing.T) {
+	for name, prepare := range map[string]func(*Script){
+		"unused pair, and data without a voters file": func(s *Script) {
+			unusedPair(s)
+			d := s.world.server(&s.state, nodeOf(3)).disk
+			d.voting = replica.Voting{Missing: true}
+			s.world.setDisk(&s.state, nodeOf(3), d)
+			s.Start(3)
+		},
+		"unused leader with a snapshot": func(s *Script) {
+			unusedSnapshot(s)
+			s.Start(3)
+			s.FollowAdvice()
+		},
+		"one of two is corrupt": func(s *Script) {
+			pair(s)
+			s.take(step{kind: stepDamage, node: nodeOf(2)})
+			s.Start(2)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, s, err := Search{Order: VotesOnly, Prepare: prepare}.prepare()
+			require.NoError(t, err)
+			require.NoError(t, w.checkOneHistory(&s, s.record.acknowledged), w.describe(&s))
 		})
 	}
 }

@@ -157,10 +157,15 @@ func (d *driver) SendNotifications(messages []election.Message) error {
 func (d *driver) checkVote(n *proto.Notification) error {
 	changesHistory := func(w zab.Write) bool { return w.Kind != zab.SaveConfig }
 	switch {
+	case d.disk.damaged && n.State == proto.Leading:
+		return errors.New("leads although its history is damaged")
 	case n.State != proto.Looking || n.Zxid == -1 || n.Recovery.Joins != 0:
 		return nil
-	case d.disk.damaged && n.Zxid >= 0: // an observer names no history
+	// An observer names no history. Of two voters, each has all commits.
+	case d.disk.damaged && n.Zxid >= 0 && d.disk.committed.voters.size() != 2:
 		return errors.New("votes although its history is damaged")
+	case d.disk.damaged && n.Zxid == 0 && n.PeerEpoch == 0:
+		return nil // like an empty member, it names itself until it adopts the other's vote
 	case slices.ContainsFunc(d.writes, changesHistory):
 		return errors.New("votes while it still writes to its disk")
 	case d.replica.LastLogged() != d.disk.last():

@@ -221,6 +221,7 @@ var large = []named{
 	search("wipe-lagging", VotesOnly, lagging, Bounds{Leaders: 1, Followers: 1, Wipes: 1}),
 	search("wipe-write", Everything, stored, Bounds{Followers: 1, Writes: 1, Wipes: 1}),
 	search("wipe-pair", VotesOnly, pair, Bounds{Leaders: 1, Followers: 1, Wipes: 1}),
+	search("damage-pair", VotesOnly, pair, Bounds{Leaders: 1, Followers: 1, Damages: 1}),
 	search("added", VotesOnly, grownFromTwo, Bounds{Leaders: 1, Followers: 2}),
 	search("whole-restart", Everything, unequal, Bounds{Leaders: 1, Followers: 2}),
 	search("whole-failover", Everything, serving,

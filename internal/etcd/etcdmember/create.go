@@ -43,7 +43,7 @@ func (m *Member) create(ctx context.Context, old *etcddir.Dir) error {
 	logs, _ := fs.Glob(os.DirFS(m.path("")), files.Version+"/"+files.Log+"*")
 	hasMembers := exists(m.path(membersFile)) || secondcopy.Exists(m.path(membersFile))
 	if logs != nil && hasMembers {
-		return fmt.Errorf("%s is missing: restore it, or empty this member with '%s'",
+		return fmt.Errorf("%s is missing: restore it, or wipe this member with '%s'",
 			m.path(stateFile), m.rejoinCommand())
 	}
 	var c *cluster
@@ -102,7 +102,8 @@ func (m *Member) namedMembers() (types.URLsMap, error) {
 		return nil, fmt.Errorf("--initial-cluster has no member with the --name %q", f.Name)
 	}
 	if own := f.InitialCluster[f.Name]; own.String() != f.AdvertisePeer.String() {
-		m.log.Warn("--initial-advertise-peer-urls differs from --initial-cluster, which counts",
+		m.log.Warn("--initial-advertise-peer-urls differs from --initial-cluster, which takes "+
+			"precedence",
 			zap.Stringer("peerURLs", own))
 	}
 	return f.InitialCluster, nil

@@ -71,7 +71,7 @@ func (c *Cutover) Open(
 			err = c.follow(ctx, log)
 		}
 	case !c.data.IsComplete():
-		err = fmt.Errorf("%[1]s has only a part of the writes in etcd's log: put %[2]s back, or "+
+		err = fmt.Errorf("%[1]s has only some of the writes in etcd's WAL: put %[2]s back, or "+
 			"move %[1]s away and import a snapshot again", m.path(""), m.etcdPath())
 	}
 	if err == nil {

@@ -85,7 +85,7 @@ func TestCutoverEndsAtTheFence(t *testing.T) {
 		{log: "| fence", err: "without a committed fence"},
 		{log: "a fence | lift", err: "without a committed fence"},
 		{log: "a fence | role", err: "users or roles"},
-		{log: "grow fence", err: "etcd had 4 members"},
+		{log: "grow fence", err: "etcd had 4 voting members"},
 	} {
 		t.Run(tt.log, func(t *testing.T) {
 			s := newSite(t)
@@ -135,11 +135,11 @@ func TestCutoverContinues(t *testing.T) {
 
 	s.remove("member")
 	_, err = s.cutOver(t.Context(), nil)
-	require.ErrorContains(t, err, "only a part of the writes")
+	require.ErrorContains(t, err, "only some of the writes")
 
 	s.writeEtcd("old", "a b fence")
 	_, err = s.cutOver(t.Context(), nil, "--initial-cluster=m1="+s.urls[0])
-	require.ErrorContains(t, err, "etcd had 3 members") // after the import was completed
+	require.ErrorContains(t, err, "etcd had 3 voting members") // after the import was completed
 
 	s.writeEtcd("old", "a b fence lift c fence")
 	m := must.Get(s.cutOver(t.Context(), nil))(t)

@@ -91,8 +91,8 @@ func (m *Member) WatchCallers(
 				return m.refuseDuplicate(caller)
 			}
 			if !warned {
-				m.log.Warn("a member of an earlier cluster with the same id connects: stop it, or "+
-					"recover that cluster instead of this one",
+				m.log.Warn("a member of an earlier cluster with the same id connected: stop it, "+
+					"or recover that cluster instead of this one",
 					zap.String("peerURL", m.peerURL(caller)))
 			}
 			warned = true
@@ -108,9 +108,9 @@ func (m *Member) refuseDuplicate(caller quorum.PeerAddr) error {
 }
 
 func (m *Member) duplicateReason(other string) string {
-	return fmt.Sprintf("this member has founded a cluster without data, but %s belongs to an "+
-		"earlier one. To join that cluster, run '%s' and start the member again; the writes of "+
-		"this cluster are then lost. To keep this cluster, stop the members of the other one, and "+
+	return fmt.Sprintf("this member bootstrapped an empty cluster, but %s belongs to an earlier "+
+		"one. To join that cluster, run '%s' and start the member again; the writes of this "+
+		"cluster are then lost. To keep this cluster, stop the members of the other one, and "+
 		"start once with --force-new-cluster", other, m.rejoinCommand())
 }
 
@@ -138,8 +138,8 @@ func (m *Member) earlierMember() (peerURL string, err error) {
 func (m *Member) checkDuplicate() error {
 	other, err := m.earlierMember()
 	if errors.Is(err, os.ErrPermission) { // this is the first file that a start reads
-		return fmt.Errorf("%w. The user of this process must be able to reach %s, and own it: "+
-			"chown -R %d %[2]s", err, terminal.ShellWord(ui.AbsPath(m.path(""))), os.Getuid())
+		return fmt.Errorf("%w. The process user must own %s and have access to it: chown -R %d "+
+			"%[2]s", err, terminal.ShellWord(ui.AbsPath(m.path(""))), os.Getuid())
 	}
 	if err != nil || other == "" {
 		return err

@@ -35,7 +35,7 @@ func (m *Member) applyForce(ctx context.Context) (err error) {
 	isCopy := mayBeCopy && m.originalRuns(ctx)
 	switch {
 	case isCopy && force, isNew && moved && renamed:
-		err = m.detachCopy(ctx)
+		err = m.detachCopy(ctx, nil)
 	case isCopy && !m.Config.IsAlone(): // the two would take each other's connections
 		return fmt.Errorf("%s is a copy of the member that runs at %s. To run it as a cluster of "+
 			"its own, start it with --force-new-cluster", m.path(""), m.peerURL(m.self().Addrs[0]))
@@ -45,15 +45,8 @@ func (m *Member) applyForce(ctx context.Context) (err error) {
 				"directory. Remove it. To remove the other members again, start once without it")
 		}
 		return nil
-	case force && m.othersServe(ctx):
-		err = fmt.Errorf("the other members still run the cluster. If this is their member, start "+
-			"without the flag, or stop them first if you want only the data in %s. If it is a "+
-			"copy, keep the flag, and start its original first, or give the copy a new --name "+
-			"and another port in --listen-peer-urls and --initial-advertise-peer-urls", m.path(""))
-	case force && moved:
-		err = m.detachCopy(ctx)
 	case force:
-		err = m.removeOthers(ctx)
+		err = m.leaveCluster(ctx, moved)
 	}
 	if err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
@@ -118,7 +111,7 @@ func (m *Member) originalRuns(ctx context.Context) bool {
 // detachCopy makes the directory a cluster of its own. It connects to no other member. It takes a
 // new cluster id, and the peer URLs of the flags if they give any, so that its later members cannot
 // reach the original cluster either.
-func (m *Member) detachCopy(ctx context.Context) error {
+func (m *Member) detachCopy(ctx context.Context, running runningMembers) error {
 	c, err := m.newCluster(types.URLsMap{m.flags.Name: m.flags.AdvertisePeer})
 	if err != nil {
 		return err
@@ -141,7 +134,7 @@ func (m *Member) detachCopy(ctx context.Context) error {
 			}
 		}
 	}
-	if err := m.removeOthers(ctx); err != nil {
+	if err := m.removeOthers(ctx, running); err != nil {
 		return err
 	}
 	m.state.ClusterID = c.id
@@ -150,7 +143,7 @@ func (m *Member) detachCopy(ctx context.Context) error {
 	return nil
 }
 
-func (m *Member) removeOthers(ctx context.Context) error {
+func (m *Member) removeOthers(ctx context.Context, running runningMembers) error {
 	report, err := survivor.Recover(ctx, m.Config, survivor.Options{KeepLeases: true, Log: m.log})
 	if err != nil || report.Unchanged {
 		return err
@@ -158,22 +151,38 @@ func (m *Member) removeOthers(ctx context.Context) error {
 	m.log.Warn(forcedMessage, zap.Stringer("lastZxid", report.Zxid),
 		zap.Int64("lastRevision", report.Revision), zap.Int64("newRevision", report.NewRevision),
 		zap.Strings("oldFiles", report.OldFiles))
+	for id, a := range running {
+		if a.Remains != nil && a.Remains.Zxid > report.Zxid {
+			m.log.Warn("a running member has a higher zxid, and may have writes that this cluster "+
+				"is missing. To keep them, stop both and use --force-new-cluster on that member",
+				zap.String("name", m.state.Members[id].Name), zap.Stringer("zxid", a.Remains.Zxid))
+		}
+	}
 	return m.loadConfig()
 }
 
-// othersServe reports whether other members of this cluster have a leader. Earlier versions do not
-// say that, so a quorum of them counts as having one.
-func (m *Member) othersServe(ctx context.Context) bool {
-	q := &m.Config.Quorum
-	answers, _ := m.askMembers(ctx, &q.Config)
+type runningMembers = map[proto.ServerID]peerport.Cluster
+
+// leaveCluster refuses if other members have a leader. Earlier versions do not report that, so a
+// quorum of them counts as having one. Unlike 'zebu recover', it does not refuse for a member with
+// more data: etcd's runbooks rely on the flag to start whichever member the operator has chosen.
+func (m *Member) leaveCluster(ctx context.Context, moved bool) error {
+	c := &m.Config.Quorum.Config
+	running, _ := m.askMembers(ctx, c)
 	var unknown quorum.Set
-	for id, answer := range answers {
-		switch {
-		case answer.HasLeader == nil:
+	for id, a := range running {
+		if a.HasLeader == nil {
 			unknown.Add(id)
-		case *answer.HasLeader:
-			return true
+		}
+		if (a.HasLeader != nil && *a.HasLeader) || c.Verifier().HasQuorum(unknown) {
+			return fmt.Errorf("the other members still run the cluster. If this member belongs to "+
+				"it, start without the flag, or stop them first to keep only the data in %s. If it "+
+				"is a copy, start its original first, or give the copy a new --name and another "+
+				"port in --listen-peer-urls and --initial-advertise-peer-urls", m.path(""))
 		}
 	}
-	return q.Config.Verifier().HasQuorum(unknown)
+	if moved {
+		return m.detachCopy(ctx, running)
+	}
+	return m.removeOthers(ctx, running)
 }

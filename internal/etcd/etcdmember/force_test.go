@@ -10,7 +10,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/internal/client/roster"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/must"
@@ -120,4 +122,21 @@ func TestMemberOrCopy(t *testing.T) {
 			assert.Equal(t, c.want, s.outcome(before, after, err), "%v", flags)
 		})
 	}
+}
+
+func TestForceNamesARunningMemberWithLaterWrites(t *testing.T) {
+	s := newSite(t)
+	old := etcddirtest.Dir{PeerURLs: s.urls, Self: 1, Restored: true}
+	old.Write(t, s.dir)
+	cluster := must.Get(s.open())(t).ClusterID()
+	for i, z := range map[int]proto.Zxid{1: 1, 2: 1 << 62} {
+		state := peerport.State{Members: s.config(1, 2, 3), Self: proto.ServerID(i + 1)}
+		state.Remains = func() *roster.Remains { return &roster.Remains{Zxid: z} }
+		s.serve(i, cluster, nil, state)
+	}
+	core, logs := observer.New(zap.WarnLevel)
+	observed := *s
+	observed.log = zap.New(core)
+	assert.Equal(t, 1, members(must.Get(observed.open("--force-new-cluster"))(t)))
+	assert.Equal(t, 1, logs.FilterMessageSnippet("has a higher zxid").Len())
 }

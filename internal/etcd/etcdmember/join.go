@@ -86,8 +86,8 @@ func (m *Member) findOthers(ctx context.Context, c *cluster) (others []quorum.Pe
 	if !called {
 		return nil
 	}
-	m.log.Warn("the cluster exists already and has more members, so this member joins it. To "+
-		"found a new one, empty the data directory and change --initial-cluster-token",
+	m.log.Warn("the cluster already exists and has more members, so this member joins it. To "+
+		"bootstrap a new one, wipe the data directory and change --initial-cluster-token",
 		zap.String("peerURL", m.peerURL(caller)))
 	return []quorum.PeerAddr{caller}
 }

@@ -105,8 +105,8 @@ func (m *Member) addLearners(c *cluster, learners map[uint64]etcddir.Member) {
 		err := m.SetPeerURLs(&server, old.PeerURLs)
 		isTaken := func(a quorum.PeerAddr) bool { _, taken := c.names[a]; return taken }
 		if err != nil || slices.ContainsFunc(server.Addrs, isTaken) {
-			m.log.Warn("a member of etcd without a vote is left out, because zebu cannot use its "+
-				"peer URLs; 'etcdctl member add' adds it again",
+			m.log.Warn("an etcd learner is left out, because zebu cannot use its peer URLs; "+
+				"'etcdctl member add' adds it again",
 				zap.Strings("peerURLs", old.PeerURLs), zap.Error(err))
 			continue
 		}
@@ -145,7 +145,7 @@ func (m *Member) migrateLearner(
 			return nil, m.multiMemberError(roles.initialCluster())
 		case attempt == 0:
 			m.log.Warn(fmt.Sprintf("this member has no vote, and waits until zebu runs on %s. If "+
-				"the voters are lost for good, start it with --force-new-cluster",
+				"the voters are permanently lost, start it with --force-new-cluster",
 				roles.initialCluster()), zap.Error(failures))
 		}
 		sleep.For(ctx, 2*peerport.RedialInterval)

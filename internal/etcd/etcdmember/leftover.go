@@ -49,8 +49,8 @@ func (m *Member) reportV2Keys(old *etcddir.Dir) (searched bool) {
 	}
 	if v2 := m.state.V2; v2.Count > 0 {
 		m.warnOfLoss("keys of the v2 API are left behind in "+m.etcdPath()+": zebu has no v2 "+
-			"API. If a program needs them, start etcd 3.5 or older on a copy of these files, and "+
-			"move the program and its keys to the v3 API",
+			"API. If an application needs them, start etcd 3.5 or older on a copy of these "+
+			"files, and migrate the application and its keys to the v3 API",
 			zap.Int("keys", v2.Count), zap.Strings("examples", v2.Examples))
 	}
 	return searched
@@ -58,9 +58,9 @@ func (m *Member) reportV2Keys(old *etcddir.Dir) (searched bool) {
 
 // warnOutOfDate warns at each start while etcd's files exist.
 func (m *Member) warnOutOfDate(old *etcddir.Dir) {
-	m.warnOfLoss(fmt.Sprintf("etcd's files get no more writes: the data is in %s. A copy of %s "+
-		"is not a current backup, and etcd would start with the old state. Back up with 'etcdctl "+
-		"snapshot save'. When you no longer need the old state, move %s away",
+	m.warnOfLoss(fmt.Sprintf("etcd's files are no longer updated: the data is in %s. A copy of "+
+		"%s is not a current backup, and etcd would start with the old state. Back up with "+
+		"'etcdctl snapshot save'. When you no longer need the old state, move %s away",
 		m.path(""), old.Database, m.etcdPath()))
 }
 

@@ -177,7 +177,7 @@ func (m *Member) load() error {
 		return err
 	}
 	if json.Unmarshal(data, &m.state) != nil || m.state.ClusterID == 0 || m.state.Members == nil {
-		return fmt.Errorf("%s is damaged: restore it, or empty this member with '%s'",
+		return fmt.Errorf("%s is corrupt: restore it, or wipe this member with '%s'",
 			m.path(stateFile), m.rejoinCommand())
 	}
 	return nil

@@ -116,7 +116,7 @@ func TestOnlyTheFirstStartReadsTheInitialFlags(t *testing.T) {
 	assert.True(t, later.Config.Log.AutoCreateDB)
 	os.WriteFile(later.path(stateFile), []byte("{"), 0o600)
 	_, err := s.open()
-	require.ErrorContains(t, err, "is damaged")
+	require.ErrorContains(t, err, "is corrupt")
 	s.remove("zebu")
 	if must.Get(s.open(s.all(), "--initial-cluster-token=other"))(t).ClusterID() == first.ClusterID() {
 		t.Error("the id does not depend on the token")

@@ -96,7 +96,7 @@ func (m *Member) votersAfter(
 	case restored && self.Name == f.Name:
 		return m.onlySelf(), nil
 	case fromSnapshot && len(named) < len(roles.voters):
-		return nil, fmt.Errorf("etcd had %d members that vote, but --initial-cluster names %d. "+
+		return nil, fmt.Errorf("etcd had %d voting members, but --initial-cluster names %d. "+
 			"Start each member with --initial-cluster=%s. If you want fewer members, move %s away",
 			len(roles.voters), len(named), terminal.ShellWord(roles.initialCluster()), m.etcdPath())
 	case fromSnapshot:
@@ -169,7 +169,7 @@ func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool)
 	if err != nil {
 		return err
 	}
-	m.log.Info("imported etcd's data; etcd's files will not get later writes",
+	m.log.Info("imported etcd's data; etcd's files will not be updated",
 		zap.Int64("keys", made.Keys), zap.Int64("revision", made.Revision),
 		zap.Int64("leases", made.Leases))
 	if m.flags.ForceNewCluster && len(old.Members) > 1 {
@@ -189,5 +189,5 @@ See docs/replace-etcd.md for the shortest pause, or if a member is down.
 If the other members are lost for good, start this one with --force-new-cluster`
 
 const forcedMessage = "--force-new-cluster has removed the other members; writes that only they " +
-	"had are lost. Keep them off until 'zebu rejoin' has emptied them and added them again. " +
-	"Remove the flag before the next start"
+	"had are lost. Keep them stopped until 'zebu rejoin' has wiped and re-added them. Remove the " +
+	"flag before the next start"

@@ -30,8 +30,9 @@ func (m *Member) rejoinCommand() string {
 }
 
 // ErrNoDirectory means that a --data-dir has none of zebu's files.
-var ErrNoDirectory = errors.New("is not the --data-dir of 'zebu etcd'. A member that has lost its " +
-	"directory needs only a start, and before that 'etcdctl member add' if the cluster lacks it")
+var ErrNoDirectory = errors.New("is not the --data-dir of 'zebu etcd'. A member that has lost " +
+	"its directory can simply be started, after 'etcdctl member add' if it was removed from the " +
+	"cluster")
 
 // Rejoining is a stopped member for 'zebu rejoin'. A member is known by its peer URLs, because it
 // gets a new id when it is added again.
@@ -79,7 +80,7 @@ func OpenRejoining(dataDir string, peerURLs []string) (r *Rejoining, err error) 
 		r.PeerURLs = peerURLs
 	}
 	if len(m.usableAddrs(r.PeerURLs)) == 0 {
-		return nil, fmt.Errorf("the peer URL of this member is unknown: name it with "+
+		return nil, fmt.Errorf("the peer URL of this member is unknown: specify it with "+
 			"--peer-urls %s://HOST:PORT", m.tls.Scheme())
 	}
 	return r, nil
@@ -238,7 +239,7 @@ func RejoinIfAddedAgain(ctx context.Context, f *etcdflags.Flags, log *zap.Logger
 	}
 	kept, err := r.Empty(false)
 	if err != nil {
-		log.Warn("cannot empty this member, which has been added again", zap.Error(err))
+		log.Warn("cannot wipe this re-added member", zap.Error(err))
 		return false
 	}
 	log.Warn("this member was removed, and has been added again: it joins without its old data",

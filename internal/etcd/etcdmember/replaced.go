@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -22,20 +23,21 @@ import (
 // start that would then serve the old data.
 
 // modTimes has the modification times of etcd's database and of myid. A second restore of the same
-// snapshot changes only the first. A copy of the whole directory changes both, or neither.
+// snapshot advances only the first. A copy of the whole directory changes both, or neither.
 type modTimes struct {
 	Etcd int64 `json:"etcd,string"`
 	Zebu int64 `json:"zebu,string"`
 }
 
-// modTimes returns the current times. A missing file keeps that of the last start.
+// modTimes returns the current times. A missing database keeps that of the last start. But if the
+// directory was copied, the database may have been too, so only a later one counts as restored.
 func (m *Member) modTimes() modTimes {
 	t := cmp.Or(m.state.LastStart, &lastStart{}).Modified
+	if info, err := os.Stat(m.path("myid")); err == nil && info.ModTime().UnixNano() != t.Zebu {
+		t = modTimes{Etcd: time.Now().UnixNano(), Zebu: info.ModTime().UnixNano()}
+	}
 	if info, err := os.Stat(filepath.Join(m.flags.DataDir, "member", "snap", "db")); err == nil {
 		t.Etcd = info.ModTime().UnixNano()
-	}
-	if info, err := os.Stat(m.path("myid")); err == nil {
-		t.Zebu = info.ModTime().UnixNano()
 	}
 	return t
 }
@@ -43,14 +45,15 @@ func (m *Member) modTimes() modTimes {
 // checkEtcdData returns an error if etcd's data is not what zebu has imported. old may be nil.
 func (m *Member) checkEtcdData(old *etcddir.Dir) error {
 	last, now := cmp.Or(m.state.LastStart, &lastStart{}).Modified, m.modTimes()
-	restoredAgain := last != modTimes{} && now.Zebu == last.Zebu && now.Etcd != last.Etcd
+	restoredAgain := last != modTimes{} && now.Zebu == last.Zebu && now.Etcd > last.Etcd
 	if old == nil || (old.Fingerprint == m.state.Etcd && !restoredAgain) {
 		return nil
 	}
 	dir := ui.AbsPath(m.path(""))
-	return fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may have "+
-		"writes that the other lacks. To continue with zebu's data, move %[1]s away. To continue "+
-		"with etcd's data, as after a restore, move %[2]s away: mv %[3]s %[4]s", m.etcdPath(),
+	return fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may "+
+		"have writes that the other is missing. To continue with zebu's data, move %[1]s away. "+
+		"To continue with etcd's data, as after a restore, move %[2]s away: mv %[3]s "+
+		"%[4]s", m.etcdPath(),
 		m.path(""), terminal.ShellWord(dir), terminal.ShellWord(fmt.Sprint(dir, ".", now.Etcd/1e9)))
 }
 

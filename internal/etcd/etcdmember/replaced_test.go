@@ -37,6 +37,39 @@ func TestSecondRestoreIsNoticedButACopyIsNot(t *testing.T) {
 	assert.NoError(t, m.checkEtcdData(same), "copied")
 }
 
+func TestCopiedDirectoryOpens(t *testing.T) {
+	written := time.Unix(100, 5)
+	for name, copied := range map[string]time.Time{
+		"cp -a, rsync -a": written,
+		"cp -r, rsync -r": time.Unix(200, 0),
+		"tar":             time.Unix(100, 0),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			m, same := must.Get(s.open(s.all()))(t), &etcddir.Dir{}
+			db := filepath.Join(s.dir, "member", "snap", "db")
+			setTimes := func(ofDB, ofMyID time.Time) {
+				require.NoError(t, os.MkdirAll(filepath.Dir(db), 0o700))
+				require.NoError(t, os.WriteFile(db, nil, 0o600))
+				require.NoError(t, os.Chtimes(db, time.Time{}, ofDB))
+				require.NoError(t, os.Chtimes(m.path("myid"), time.Time{}, ofMyID))
+			}
+			setTimes(written, written)
+			m.recordStart()
+			setTimes(time.Unix(100, 0), written)
+			assert.NoError(t, m.checkEtcdData(same), "only member was archived and extracted")
+			setTimes(copied, copied)
+			assert.NoError(t, m.checkEtcdData(same), "copied whole")
+			s.remove("member")
+			m.recordStart()
+			setTimes(copied, copied)
+			assert.NoError(t, m.checkEtcdData(same), "copied while member was moved away")
+			setTimes(time.Now().Add(time.Hour), copied)
+			assert.Error(t, m.checkEtcdData(same), "restored again after the copy")
+		})
+	}
+}
+
 func TestMemberThatAnotherClusterListsDoesNotStart(t *testing.T) {
 	for name, c := range map[string]struct {
 		listedAs, origin        int64

@@ -29,6 +29,7 @@ type Facts struct {
 	Now                   proto.Millis
 	Looking               bool // the election has no result
 	Serving               bool
+	HasOracle             bool // one of two voters may commit alone
 	Accepted, Current     proto.Epoch
 	Applied               proto.Zxid
 	Origin                proto.Zxid
@@ -39,6 +40,7 @@ type Facts struct {
 	// EmptySnapshot says that the history is a snapshot without data from the start of an epoch.
 	// A server gets one if it joins an ensemble in which nothing has been written.
 	EmptySnapshot bool
+	HasContent    bool // see [proto.SenderRecovery]
 	// AbstainsWithOnlySessions says that the history has only sessions, and that this server
 	// abstains because it could not pass them on. Empty servers need not wait for such a history.
 	AbstainsWithOnlySessions bool
@@ -48,16 +50,15 @@ func (f *Facts) hasHistory() bool { return f.Applied > 0 && !f.EmptySnapshot }
 
 // Voter is one member's right to vote, and what it knows about that of the others.
 type Voter struct {
-	data, place state
+	data, log, place state
 
-	opt           Options
-	lastVoters    string // see [Voting]
-	recordMissing bool   // see [Voting.Missing]
-	empty         evidence
-	foreign       foreignServers
-	offers        offers
-	supersededBy  proto.ServerID // in the state superseded: a server of the later history
-	outsideIn     proto.Epoch    // in the state outside; see [Voting]
+	opt          Options
+	lastVoters   string // see [Voting]
+	empty        evidence
+	foreign      foreignServers
+	offers       offers
+	supersededBy proto.ServerID // in the state superseded: a server of the later history
+	outsideIn    proto.Epoch    // in the state outside; see [Voting]
 	// absent are the servers that are known not to vote: they refuse connections, or abstain.
 	// Servers that are only silent are not among them.
 	absent quorum.Set
@@ -68,14 +69,17 @@ type Voter struct {
 // New returns the voter of a server that starts.
 func New(o Options) *Voter {
 	v := &Voter{
-		place:         inside,
-		opt:           o,
-		lastVoters:    o.Saved.LastVoters,
-		recordMissing: o.Saved.Missing,
-		foreign:       foreignServers{byID: map[proto.ServerID]foreignServer{}},
-		offers:        offers{byID: map[proto.ServerID]offer{}},
+		log:        complete,
+		place:      inside,
+		opt:        o,
+		lastVoters: o.Saved.LastVoters,
+		foreign:    foreignServers{byID: map[proto.ServerID]foreignServer{}},
+		offers:     offers{byID: map[proto.ServerID]offer{}},
 	}
 	v.SetDamaged(o.Damaged)
+	if o.Saved.Missing {
+		v.lastVoters = noRecord
+	}
 	if o.Saved.AwaitsHistory {
 		v.on(heardOfHistory)
 	}
@@ -86,7 +90,10 @@ func New(o Options) *Voter {
 }
 
 // Damaged reports whether the history is incomplete.
-func (v *Voter) Damaged() bool { return v.data == damaged || v.data == barred }
+func (v *Voter) Damaged() bool { return v.log != complete }
+
+// VotesAsEmpty reports whether this server votes, but only for the history of another one.
+func (v *Voter) VotesAsEmpty() bool { return v.log == covered || v.GivesUp() }
 
 // SetDamaged records the state of the history after a synchronisation with a leader.
 func (v *Voter) SetDamaged(is bool) {
@@ -112,14 +119,15 @@ func (v *Voter) Excluded() bool { return v.place != inside && !v.GivesUp() }
 func (v *Voter) isOutside() bool { return v.place == outside && !v.GivesUp() }
 
 // Abstains reports whether this server must not vote.
-func (v *Voter) Abstains() bool { return !v.GivesUp() && (v.NeedsState() || v.Excluded()) }
+func (v *Voter) Abstains() bool { return (v.NeedsState() && !v.VotesAsEmpty()) || v.Excluded() }
 
 // AbstainsUntilSynced reports whether this member will not vote before it has a leader's state.
-// That is not yet known for an empty member that waits for reports. If it announced that it
+// That is not yet known for a member that waits for reports. If it announced that it
 // abstains, the others might stand back, and would then send no reports.
-func (v *Voter) AbstainsUntilSynced() bool {
+func (v *Voter) AbstainsUntilSynced(c *quorum.Config) bool {
 	awaitsReports := !v.empty.wrote || v.empty.wouldWin || v.empty.lostRecord
-	abstains := v.Damaged() || v.place == outside || (v.data == wiped && !awaitsReports)
+	needsWitnesses := v.Damaged() || (v.data == wiped && !awaitsReports)
+	abstains := v.place == outside || (needsWitnesses && !maySplit(c))
 	return abstains && !v.GivesUp()
 }
 
@@ -172,7 +180,7 @@ func (v *Voter) Exclusions() Exclusions {
 		return Exclusions{}
 	}
 	return Exclusions{
-		Empty:        v.data == wiped || v.data == barred,
+		Empty:        v.data == wiped,
 		Superseded:   v.place == superseded,
 		SupersededBy: v.supersededBy,
 		OutsideIn:    v.outsideIn,

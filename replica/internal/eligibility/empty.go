@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -40,6 +41,9 @@ import (
 // the history would show damage. But if it has lost its [Voting], the marks may be gone too. The
 // member then votes only if all voters take part.
 //
+// A damaged member votes only in the second of the four cases, and then like an empty one. It has
+// kept its promises, so that is no less safe.
+//
 // A quorum of empty servers may elect a leader before it hears of the history. Until that leader
 // has logged a transaction, no member with commits follows it, and it resigns when it hears of one.
 
@@ -51,6 +55,13 @@ const noCommit = "no commit in epoch "
 func noCommitIn(e proto.Epoch) string { return fmt.Sprint(noCommit, int64(e)) }
 
 func isNoCommit(lastVoters string) bool { return strings.HasPrefix(lastVoters, noCommit) }
+
+// noRecord takes the place of the last voters while [Voting.Missing] holds, in notifications too.
+const noRecord = "no record"
+
+// mayHaveCommits reports whether a server has seen a commit, or has transactions that another
+// program has written.
+func mayHaveCommits(h proto.SenderHistory) bool { return h.Voters != "" && !isNoCommit(h.Voters) }
 
 // takesOver takes the place of the last voters in [Voting] until the member serves. A leader
 // without keys has passed it a history of only sessions, for which its empty snapshot stands. The
@@ -76,18 +87,16 @@ type Voting struct {
 
 // Saved returns what to pass in [Options] at the next start.
 func (v *Voter) Saved() Voting {
-	if v.place == outside {
+	switch {
+	case v.place == outside:
 		return Voting{OutsideIn: v.outsideIn}
-	}
-	// A new record would hide from the next start that the old one is lost.
-	mustStay := v.recordMissing || v.empty.lostRecord
-	if v.awaitsHistory() && !mustStay {
+	case v.lastVoters == noRecord: // a new record would hide from the next start that it is lost
+		return Voting{Missing: true}
+	case v.data != trusted && !v.empty.lostRecord:
 		return Voting{AwaitsHistory: true}
 	}
-	return Voting{LastVoters: v.lastVoters, Missing: v.recordMissing}
+	return Voting{LastVoters: v.lastVoters}
 }
-
-func (v *Voter) awaitsHistory() bool { return v.data != trusted && v.data != damaged }
 
 // RecordVoters records the configuration in which this server serves.
 func (v *Voter) RecordVoters(c *quorum.Config) { v.lastVoters = FormatIDs(c.Voters().IDs()...) }
@@ -120,19 +129,22 @@ func (v *Voter) senderHistory(f Facts) proto.SenderHistory {
 		voters = quorum.NewSet(v.opt.ID)
 	}
 	h := proto.SenderHistory{Exists: true, Serving: f.Serving, Origin: f.Origin}
-	if !f.AbstainsWithOnlySessions {
-		h.Voters = FormatIDs(voters.IDs()...)
-	}
+	switch {
 	// Transactions of another epoch come from a later leader, or from another program.
-	if v.lastVoters == noCommitIn(f.Applied.Epoch()) {
+	case v.lastVoters == noCommitIn(f.Applied.Epoch()):
 		h.Voters = v.lastVoters
+	case f.AbstainsWithOnlySessions:
+	case voters.Len() > 0:
+		h.Voters = FormatIDs(voters.IDs()...)
+	case v.lastVoters == noRecord:
+		h.Voters = noRecord
 	}
 	return h
 }
 
 // evidence is what an empty member has learnt since it last entered an epoch.
 type evidence struct {
-	wrote      bool         // a report names it as a writer, and no further one can admit it
+	wrote      bool         // a report names it as a writer
 	wouldWin   bool         // keptOnlyEpochs has applied
 	lostRecord bool         // hasLostRecord has applied
 	reports    []peerReport // one for each voter that it has heard in the current election
@@ -163,7 +175,9 @@ func (v *Voter) BeforeElection() {
 // EnterEpoch is called when the member begins to write its current epoch. That write is durable
 // before the next election begins, so the member is not empty any more.
 func (v *Voter) EnterEpoch() {
-	v.recordMissing = false
+	if v.lastVoters == noRecord {
+		v.lastVoters = ""
+	}
 	v.endOffers()
 	v.on(enteredEpoch)
 	v.empty = evidence{}
@@ -184,7 +198,7 @@ func (v *Voter) hasLostRecord(n *proto.Notification, f Facts) bool {
 	}
 	// A directory with nothing but a snapshot is taken for that of a standalone server.
 	wasStandalone := v.lastVoters == FormatIDs(v.opt.ID)
-	return (v.recordMissing || wasStandalone) && ParseIDs(n.History.Voters).Has(v.opt.ID)
+	return (v.lastVoters == noRecord || wasStandalone) && ParseIDs(n.History.Voters).Has(v.opt.ID)
 }
 
 // keptOnlyEpochs reports whether this server has no transactions, but would win against a server
@@ -202,7 +216,7 @@ func (v *Voter) keptOnlyEpochs(from proto.ServerID, n *proto.Notification, f Fac
 	// about an observer, which takes any candidate.
 	votesForEmpty := n.State == proto.Looking && (n.Leader == v.opt.ID || n.Zxid == 0)
 	// Or it has committed data and does not vote, for example because its etcd keys are damaged.
-	abstains := n.Zxid < 0 && ParseIDs(n.History.Voters).Len() > 0
+	abstains := n.Zxid < 0 && mayHaveCommits(n.History)
 	return n.History.Exists && (votesForEmpty || abstains) && listsVoter(n.Config, from)
 }
 
@@ -224,7 +238,7 @@ type Limit struct {
 }
 
 // BeforeCount handles a notification before the election counts it. silent reports whether the
-// heartbeats of a server have stopped. ok is false unless this is an empty member in an election.
+// heartbeats of a server have stopped. ok is false unless this member's vote depends on reports.
 func (v *Voter) BeforeCount(
 	from proto.ServerID, n *proto.Notification, f Facts, silent func(proto.ServerID) bool,
 ) (limit Limit, ok bool) {
@@ -235,12 +249,12 @@ func (v *Voter) BeforeCount(
 	e := &v.empty
 	wouldWin := v.keptOnlyEpochs(from, n, f)
 	lostRecord := v.hasLostRecord(n, f)
-	mayHaveLostHistory := v.awaitsHistory() || v.isEmpty(f) || wouldWin || lostRecord
-	if !f.Looking || !mayHaveLostHistory || v.GivesUp() {
+	mayHaveLostHistory := v.data != trusted || v.isEmpty(f) || wouldWin || lostRecord
+	if !f.Looking || (!mayHaveLostHistory && !v.Damaged()) || v.GivesUp() {
 		return Limit{}, false
 	}
 	// A damaged history is a reason to wait too, but no candidate, so its report allows no vote.
-	if showsHistory(n) || showsWrites(n.Recovery.Own.Zxid) {
+	if mayHaveLostHistory && (showsHistory(n) || showsWrites(n.Recovery.Own.Zxid)) {
 		v.on(heardOfHistory)
 	}
 	e.wouldWin = e.wouldWin || wouldWin
@@ -261,20 +275,20 @@ func (v *Voter) BeforeCount(
 			history:    showsHistory(n),
 			isOwnVote:  n.Leader == from,
 			hasTxns:    n.History.Exists || showsOwnTxns,
-			witness:    isWitness(n),
+			witness:    v.isWitness(n),
 			noCommit:   isNoCommit(n.History.Voters),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
 			writers:    ParseIDs(n.History.Voters),
 			epoch:      n.PeerEpoch,
 			zxid:       n.Zxid,
 		})
+		e.wrote = e.wrote || ParseIDs(n.History.Voters).Has(v.opt.ID)
 	}
-	maySplit := f.Committed.Hierarchical() || f.Committed.Voters().Len()%2 == 0
-	e.wrote = e.wrote || slices.ContainsFunc(e.reports, func(r peerReport) bool {
-		return r.writers.Has(v.opt.ID) && !maySplit
-	})
 	limit.Epoch, limit.Zxid = e.newest()
-	limit.Abstain = !v.mayVoteEmpty(f) && v.on(reportsLacking)
+	if voted := !v.Abstains(); !v.mayVoteEmpty(f) {
+		v.on(reportsLacking)
+		limit.Abstain = voted && v.Abstains()
+	}
 	return limit, true
 }
 
@@ -286,7 +300,11 @@ func (v *Voter) YieldsToHistory() bool { return v.empty.wouldWin }
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
 func (v *Voter) AfterCount(f Facts) bool {
-	return v.data == wiped && f.Looking && !v.GivesUp() && v.mayVoteEmpty(f) && v.on(reportsSuffice)
+	admit := f.Looking && v.Abstains() && v.mayVoteEmpty(f)
+	if admit {
+		v.on(reportsSuffice)
+	}
+	return admit
 }
 
 // YieldToData is for a leader without data that resigns for a member with data.
@@ -297,8 +315,14 @@ func (v *Voter) YieldToData() {
 
 // wouldBeErasedBy reports whether this member has commits, and the sender leads without any.
 func (v *Voter) wouldBeErasedBy(n *proto.Notification, f Facts) bool {
-	isUnused := n.State == proto.Leading && n.Zxid == 0 && n.Recovery.Exists && !n.History.Exists
-	return isUnused && f.Looking && ParseIDs(v.senderHistory(f).Voters).Len() > 0
+	isUnused := n.State == proto.Leading && n.Recovery.Exists && !n.History.Exists
+	return isUnused && f.Looking && UnusedLeaderErases(n.Zxid, v.senderHistory(f), f.HasContent)
+}
+
+// UnusedLeaderErases reports whether a leader without data, whose history ends at last, would erase
+// commits of a member. Its empty snapshot may stand for a history of only sessions.
+func UnusedLeaderErases(last proto.Zxid, h proto.SenderHistory, hasContent bool) bool {
+	return mayHaveCommits(h) && (last == 0 || hasContent)
 }
 
 // newest returns the newest history in the reports.
@@ -329,12 +353,16 @@ func listsVoter(config string, id proto.ServerID) bool {
 
 // mayVoteEmpty reports whether an empty member may vote although it has heard of a history.
 func (v *Voter) mayVoteEmpty(f Facts) bool {
+	epoch, zxid := v.empty.newest()
+	if v.Damaged() { // if it is ahead, the witnesses may have been restored from a backup
+		isAhead := f.Current > epoch || v.opt.Remains.Zxid > max(zxid, proto.MakeZxid(epoch, 0))
+		return f.Applied == 0 && !isAhead && !f.HasOracle && v.empty.coversEveryQuorum(f.Committed)
+	}
 	allReport := len(v.empty.reports) == f.Committed.Voters().Len()-1
 	if v.empty.lostRecord && !allReport {
 		return false
 	}
 	if v.empty.wouldWin {
-		epoch, zxid := v.empty.newest()
 		hasMissedWrites := epoch >= f.Current && v.empty.hasTxnsAt(epoch, zxid)
 		return hasMissedWrites || (allReport && v.empty.reportsNoCommit())
 	}
@@ -365,13 +393,17 @@ func (v *Voter) mayVoteEmpty(f Facts) bool {
 // reportsNoCommit reports whether some servers have transactions, and none has seen a commit.
 func (e *evidence) reportsNoCommit() bool {
 	saysSo := func(r peerReport) bool { return r.noCommit }
-	mayHaveCommits := func(r peerReport) bool { return r.hasTxns && !r.noCommit }
-	return slices.ContainsFunc(e.reports, saysSo) && !slices.ContainsFunc(e.reports, mayHaveCommits)
+	mayBeCommitted := func(r peerReport) bool { return r.hasTxns && !r.noCommit }
+	return slices.ContainsFunc(e.reports, saysSo) && !slices.ContainsFunc(e.reports, mayBeCommitted)
 }
 
 // isWitness reports whether the sender's vote covers all that it has acknowledged. The vote of a
 // server in service is out of date, and a pending reconfiguration may have allowed other quorums.
-func isWitness(n *proto.Notification) bool {
+// A damaged member also needs a snapshot, which only an intact server can send.
+func (v *Voter) isWitness(n *proto.Notification) bool {
+	if v.Damaged() && n.Recovery.Standing != string(recovery.Intact) {
+		return false
+	}
 	votes := n.Zxid >= 0 && (n.State != proto.Following || n.Recovery.Intact)
 	return votes && !n.History.Serving && !n.Recovery.Reconfiguring
 }
@@ -393,6 +425,9 @@ func (e *evidence) coversEveryQuorum(c *quorum.Config) bool {
 	rest := without(c.Voters(), witnesses)
 	return coversEarlier && !c.Verifier().HasQuorum(rest) && !c.Verifier().HasQuorum(witnesses)
 }
+
+// maySplit reports whether coversEveryQuorum can hold in a configuration.
+func maySplit(c *quorum.Config) bool { return c.Hierarchical() || c.Voters().Len()%2 == 0 }
 
 func without(all, some quorum.Set) quorum.Set {
 	return quorum.NewSet(slices.DeleteFunc(slices.Clone(all.IDs()), some.Has)...)

@@ -179,7 +179,7 @@ func (v *Voter) ChooseOffer(f Facts, silent func(proto.ServerID) bool) bool {
 // new leader. isFirstEpoch says that the leader has confirmed that its history has had no epoch.
 func (v *Voter) CountsForEpoch(isFirstEpoch bool, f Facts) bool {
 	if !v.GivesUp() || (!isFirstEpoch && !v.isNewTo(v.offers.taken, f)) {
-		return false
+		return v.log == covered
 	}
 	v.offers.newTo = v.offers.taken // the epoch that it accepts now would hide that
 	return true
@@ -198,7 +198,7 @@ func (v *Voter) endOffers() {
 func (v *Voter) Recovery(f Facts) proto.SenderRecovery {
 	r := proto.SenderRecovery{Exists: true, Own: v.position(f), Joins: v.offers.taken}
 	r.Epoch, r.HasAuth = f.Accepted, v.opt.HasAuth && (v.Damaged() || f.LacksKeys)
-	r.Standing = string(v.standing(f))
+	r.Standing, r.HasContent = string(v.standing(f)), f.HasContent
 	r.Reconfiguring = f.Proposed != nil && f.Proposed.Version.Counter() > 0
 	r.Intact = f.hasHistory() && !f.LacksKeys && !v.NeedsState() && !v.Excluded()
 	if own, ok := f.ownOffer(); ok && !v.Abstains() && !v.GivesUp() {

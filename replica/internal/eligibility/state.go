@@ -1,7 +1,7 @@
 package eligibility
 
-// A voter has two states: one of its data, and one of its place in the ensemble. It votes if its
-// data is trusted or admitted, and its place is inside. While it has taken an offer (recovery.go),
+// A voter has one state each for its data, its log, and its place in the ensemble. It abstains if
+// one of them is wiped, damaged, superseded or outside. While it has taken an offer (recovery.go),
 // it votes for that history instead, and it returns to its states if the offer ends.
 type state uint8
 
@@ -9,8 +9,10 @@ const (
 	trusted  state = iota // nothing suggests that it has lost data
 	wiped                 // it is empty, has heard of a history, and abstains
 	admitted              // like wiped, but the reports of this election let it vote (empty.go)
-	damaged               // its history is incomplete, or it must not start empty
-	barred                // both damaged and wiped, so no report lets it vote
+
+	complete
+	damaged // its history is incomplete, or it must not start empty
+	covered // like damaged, but the reports of this election prove that others have each commit
 
 	inside
 	superseded // a recovery or an import has replaced its ensemble; a restart forgets that
@@ -33,23 +35,23 @@ const (
 
 // transitions has all changes of state. Other events leave a state as it is.
 var transitions = [...]map[event]state{
-	trusted:  {heardOfHistory: admitted, foundDamage: damaged},
+	trusted:  {heardOfHistory: admitted},
 	admitted: {reportsLacking: wiped, enteredEpoch: trusted},
 	wiped:    {reportsSuffice: admitted, enteredEpoch: trusted},
-	damaged:  {heardOfHistory: barred, synchronised: trusted},
-	barred:   {enteredEpoch: damaged},
+
+	complete: {foundDamage: damaged},
+	damaged:  {reportsSuffice: covered, synchronised: complete},
+	covered:  {reportsLacking: damaged, enteredEpoch: damaged},
 
 	inside:     {sawSuccessor: superseded, wasLeftOut: outside},
 	superseded: {joinedOffer: inside, wasLeftOut: outside},
 	outside:    {joinedOffer: inside},
 }
 
-// on applies an event, and reports whether it has changed a state.
-func (v *Voter) on(e event) (changed bool) {
-	for _, s := range []*state{&v.data, &v.place} {
+func (v *Voter) on(e event) {
+	for _, s := range []*state{&v.data, &v.log, &v.place} {
 		if next, ok := transitions[*s][e]; ok {
-			*s, changed = next, true
+			*s = next
 		}
 	}
-	return changed
 }

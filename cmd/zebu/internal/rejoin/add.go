@@ -33,16 +33,16 @@ func (m *member) add(ctx context.Context) error {
 	line := withClientPort(*m.self, m.cfg)
 	if err := m.checkMayAdd(ctx); err != nil {
 		m.report.Membership = missing
-		m.report.NextStep = fmt.Sprintf("the ensemble lacks this server, and the command cannot "+
-			"add it: %v.\n%s", err, m.addSteps(line))
+		m.report.NextStep = fmt.Sprintf("this server is not a member, and the command cannot add "+
+			"it: %v.\n%s", err, m.addSteps(line))
 		return ctx.Err()
 	}
 	m.report.Membership = added
 	next := withMember(m.ensemble.Config, line)
 	if !next.Verifier().HasQuorum(m.ensemble.Serving) && !m.report.Running {
 		m.report.StartAtOnce = true
-		m.report.NextStep = fmt.Sprintf("start server %d AT ONCE. The ensemble needs its vote now, "+
-			"and serves no clients until it runs.", m.id())
+		m.report.NextStep = fmt.Sprintf("start server %d IMMEDIATELY. The ensemble now needs its "+
+			"vote, and is unavailable until it is running.", m.id())
 	}
 	if m.DryRun {
 		return nil
@@ -84,7 +84,7 @@ func (m *member) checkMayAdd(ctx context.Context) error {
 		return errors.New("the ensemble has groups or weights, which need 'reconfig -members'")
 	}
 	if err := m.openPorts(ctx, m.ensemble.Config); err != nil {
-		return fmt.Errorf("%w; name a member with --server HOST:PORT", err)
+		return fmt.Errorf("%w; specify a member with --server HOST:PORT", err)
 	}
 	return m.ports.withSession(ctx, func(ctx context.Context, c *client.Client) error {
 		now, err := readConfig(ctx, c)
@@ -92,12 +92,13 @@ func (m *member) checkMayAdd(ctx context.Context) error {
 			return err
 		}
 		if !sharesMember(now, m.ensemble.Config) {
-			return errors.New("another ensemble answers; name a member with --server HOST:PORT")
+			return errors.New("a different ensemble responded; specify a member with --server " +
+				"HOST:PORT")
 		}
 		// A reconfiguration checks the quorum before the permission. This write needs the same
 		// permission, and then fails because of its version.
 		if _, err := c.Set(ctx, configNode, nil, math.MaxInt32); errors.Is(err, proto.ErrNoAuth) {
-			return errors.New("it has no administrator's rights")
+			return errors.New("admin permissions are required")
 		}
 		return nil
 	})
@@ -169,7 +170,7 @@ func (m *member) runAndAdd(ctx context.Context, line *quorum.Member) error {
 			return err
 		}
 	}
-	fmt.Fprintf(m.Progress, "Running server %d until it has the leader's state and is added.\n",
+	fmt.Fprintf(m.Progress, "Running server %d until it has synced with the leader and is added.\n",
 		m.id())
 	running, stop, err := runServer(ctx, m.cfg, m.Connect.Local)
 	if err != nil {

@@ -55,9 +55,10 @@ func Etcd(ctx context.Context, dataDir string, o Options) (err error) {
 			return err
 		}
 		if err := m.add(ctx); err != nil {
-			return fmt.Errorf("the cluster lacks this member, and the command cannot add it: %w\n"+
-				"This member is unchanged. Run the command with --etcd-user, or with --cacert, "+
-				"--cert and --key. Or run it again after this step:\n\n  %s", err, m.addStep())
+			return fmt.Errorf("this member is not in the cluster, and the command cannot add it: "+
+				"%w\nThis member is unchanged. Run the command with --etcd-user, or with "+
+				"--cacert, --cert and --key. Or run it again after this step:\n\n  "+
+				"%s", err, m.addStep())
 		}
 		r.Membership = added
 	}
@@ -186,7 +187,7 @@ func (m *etcdMember) call(
 	case scheme != "http":
 		return errors.New("expected http or https")
 	case files.IsSet() && m.Connect.EtcdUser != "":
-		return errors.New("it would get the password without TLS")
+		return errors.New("the password would be sent without TLS")
 	}
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(transport))

@@ -50,8 +50,8 @@ func (m *member) load() error {
 		return errors.New("this is the configuration of a standalone server, which has no " +
 			"ensemble to join. For a member, use the zoo.cfg with the server lines")
 	case m.lacksID && m.ID == proto.NoServer:
-		return exit.With(exit.Invalid, fmt.Errorf("%s is missing or damaged: add --id N, with the "+
-			"N of this server's line server.N", filepath.Join(cfg.DataDir, "myid")))
+		return exit.With(exit.Invalid, fmt.Errorf("%s is missing or corrupt: add --id N, "+
+			"matching this server's server.N line", filepath.Join(cfg.DataDir, "myid")))
 	case m.lacksID:
 		q.ServerID = m.ID
 	case m.ID != proto.NoServer && m.ID != q.ServerID:
@@ -114,7 +114,7 @@ func (m *member) wantedLines() (*quorum.Config, error) {
 	}
 	if m.self == nil {
 		return nil, fmt.Errorf("neither %s nor the ensemble has a line server.%d. Nothing was "+
-			"changed. Add the line of this server, and run the command again",
+			"changed. Add this server's line, and run the command again",
 			cmp.Or(m.cfg.Quorum.DynamicFile, m.cfg.File), m.id())
 	}
 	lines = withMember(lines, m.self)
@@ -162,7 +162,7 @@ func (m *member) checkWritable(lines *quorum.Config) error {
 	err := cmp.Or(lines.Check(), vfs.CheckDir(filepath.Dir(m.cfg.File)))
 	for _, other := range lines.Members {
 		if host := other.Addrs[0].Host; other.ID != m.id() && roster.IsWildcard(host) {
-			err = fmt.Errorf("the ensemble names no host of server %d", other.ID)
+			err = fmt.Errorf("the ensemble has no host name for server %d", other.ID)
 		}
 	}
 	if err == nil && !m.DryRun {

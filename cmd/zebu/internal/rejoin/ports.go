@@ -85,7 +85,7 @@ func (m *member) findPorts(ctx context.Context, names []string) (*clientPorts, e
 		}
 	}
 	if len(p.addrs) == 0 {
-		return nil, cmp.Or(errors.Join(failures...), errors.New("no other server answers"))
+		return nil, cmp.Or(errors.Join(failures...), errors.New("no other server responded"))
 	}
 	return p, nil
 }
@@ -98,7 +98,7 @@ func (p *clientPorts) checkServing(ctx context.Context, m *connect.Member) error
 	defer cancel()
 	text, err := fourletter.AskWith(ctx, p.target.Dial, m.Client, "srvr")
 	if errors.Is(err, fourletter.ErrNotServing) {
-		return errors.New("it does not serve")
+		return errors.New("it is not serving")
 	}
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (p *clientPorts) checkServing(ctx context.Context, m *connect.Member) error
 	case mode != status.Leader && mode != status.Follower && mode != status.Observer:
 		return fmt.Errorf("its mode is %v", mode)
 	case m.ID == proto.NoServer:
-		return errors.New("it does not tell its id")
+		return errors.New("it does not report its id")
 	}
 	return nil
 }

@@ -75,12 +75,12 @@ func (r *report) print(out ui.Results) error {
 	fmt.Fprintf(&b, "Ensemble:   voters %s, serving %s\n\n", formatIDs(r.Voters), formatIDs(r.Serving))
 	switch {
 	case r.Running:
-		b.WriteString("This server runs and follows the leader, so it keeps its data.\n")
+		b.WriteString("This server is following the leader, so it keeps its data.\n")
 	case len(r.OldFiles) == 0:
-		b.WriteString("This server is empty. It does not vote until it has the leader's state.\n")
+		b.WriteString("This server is empty. It does not vote until it has resynced.\n")
 	default:
-		say("This server is empty now. Its old files are in %s.",
-			"This server would be emptied. Its old files would be in %s.",
+		say("This server has been wiped. Its old files are in %s.",
+			"This server would be wiped. Its old files would be in %s.",
 			strings.Join(r.OldFiles, " and "))
 		b.WriteString("Writes that only this server had are not in the ensemble.\n")
 	}
@@ -111,9 +111,10 @@ func (r *report) print(out ui.Results) error {
 // refusal is the error if no quorum is known to serve without the member. ifElsewhere says how to
 // name the ensemble.
 func refusal(why error, ifElsewhere string) error {
-	return fmt.Errorf("no quorum is known to serve without this server: %w\nNothing was changed. "+
-		"Start the other servers, and this one too if they need its vote. If they serve already, "+
-		"name one with --server %s. If the majority is lost, see 'zebu recover'", why, ifElsewhere)
+	return fmt.Errorf("found no serving quorum without this server: %w\nNothing was changed. "+
+		"Start the other servers, and this one too if they need its vote. If they are already "+
+		"serving, specify one with --server %s. After quorum loss, see 'zebu "+
+		"recover'", why, ifElsewhere)
 }
 
 // serverLine returns a member as in zoo.cfg.

@@ -58,7 +58,7 @@ func runServer(
 	go func() {
 		defer close(ended)
 		_ = cmd.Wait() // the state says more
-		cancel(fmt.Errorf("the server has ended: %v", cmd.ProcessState))
+		cancel(fmt.Errorf("the server exited: %v", cmd.ProcessState))
 	}()
 	return running, func() string {
 		cancel(nil)

@@ -65,8 +65,8 @@ func (m *member) addRunning(ctx context.Context, running error) error {
 	case err != nil || !m.ensemble.Serving.Has(m.id()) || m.self == nil:
 		return running
 	case m.isListed():
-		return fmt.Errorf("server %d serves, and is a member. Nothing was changed. To empty it, "+
-			"stop the server first", m.id())
+		return fmt.Errorf("server %d is a serving member. Nothing was changed. To wipe it, stop "+
+			"the server first", m.id())
 	}
 	if m.openPorts(ctx, m.ensemble.Config) == nil { // only for the report
 		m.ensemble.Serving = m.ensemble.Serving.Union(m.ports.serving)
@@ -103,7 +103,7 @@ func (m *member) rejoinStopped(ctx context.Context) (err error) {
 	}
 	if !m.DryRun {
 		if m.cfg, err = preflight.Load(m.Connect.Local); err != nil {
-			return fmt.Errorf("this server is empty now, but cannot start: %w", err)
+			return fmt.Errorf("this server has been wiped, but cannot start: %w", err)
 		}
 	}
 	m.report.NextStep = fmt.Sprintf("start server %d.", m.id())
@@ -143,14 +143,15 @@ func (m *member) findEnsemble(ctx context.Context) error {
 	case err != nil:
 		return errors.Join(byElection, err)
 	case len(m.Connect.Servers) == 0 && !sharesMember(m.ensemble.Config, &m.cfg.Quorum.Config):
-		return errors.Join(byElection, errors.New("another ensemble answers at the client ports"))
+		return errors.Join(byElection, errors.New("a different ensemble responded on the client "+
+			"ports"))
 	}
 	return m.ensemble.CheckRejoin(m.id())
 }
 
 // staticSteps says how to add this server to an ensemble without reconfigEnabled.
 func (m *member) staticSteps(lines *quorum.Config) string {
-	steps := "the ensemble lacks this server, and reconfigEnabled is not set.\n"
+	steps := "this server is not a member, and reconfigEnabled is not set.\n"
 	var absent []proto.ServerID
 	for _, other := range lines.Members {
 		if other.ID != m.id() && m.ensemble.Config.Member(other.ID) == nil {
@@ -158,15 +159,16 @@ func (m *member) staticSteps(lines *quorum.Config) string {
 		}
 	}
 	if len(absent) > 0 {
-		steps += "If you have not done so, first run 'zebu rejoin' on the other servers that it " +
-			"lacks: " + formatIDs(absent) + ".\n"
+		steps += "If you have not done so, first run 'zebu rejoin' on the other missing " +
+			"servers: " + formatIDs(absent) + ".\n"
 	}
 	steps += fmt.Sprintf("Replace the server lines in the zoo.cfg of server %s with these, and "+
 		"restart it:\n\n%s\n", formatIDs(m.ensemble.Config.Voters().IDs()), indentedLines(lines))
 	if !m.cfg.Log.AutoCreateDB {
 		steps += "Remove db.autocreate=false from " + m.cfg.File + " until this server has joined.\n"
 	}
-	return steps + fmt.Sprintf("Then start server %d at once, because the quorum may need it.", m.id())
+	return steps + fmt.Sprintf("Then start server %d immediately, because the quorum may need "+
+		"it.", m.id())
 }
 
 // memberLines returns the lines of a configuration without its version.

@@ -52,7 +52,7 @@ func (q *Query) AlsoByHTTP(t *connect.Target) *Query {
 func (q *Query) queryByHTTP(ctx context.Context, m *connect.Member) Server {
 	s := Server{Address: cmp.Or(m.Admin, m.Etcd, m.Name()), ID: new(int64(m.ID))}
 	if m.Admin+m.Etcd == "" {
-		s.Role, s.Reason, s.mayBeUp = Down, "none of its ports answers", m.MayBeUp
+		s.Role, s.Reason, s.mayBeUp = Down, "no response on any port", m.MayBeUp
 		return s
 	}
 	switch sum, err := q.target.Summary(ctx, m); {

@@ -108,7 +108,7 @@ func (r *Report) findProblems(single bool) {
 		r.problem("%d leaders: the servers are in different ensembles, or an old leader has not "+
 			"stepped down yet", len(leaders))
 	case len(r.Servers) == 0:
-		r.problem("none of these servers has a client port that can be asked")
+		r.problem("none of these servers has a usable client port")
 	case len(standalone) > 0, single, mayLead, follows && unseen:
 	default:
 		r.problem("none of these servers is the leader")
@@ -149,7 +149,7 @@ func (r *Report) checkServer(s *Server) {
 	case s.Role == status.ReadOnly:
 		report("%s is read-only: it has no quorum", s.Address)
 	case s.Role == Unknown:
-		report("%s answers, but its state is unknown: %s", s.Address, s.Reason)
+		report("%s responds, but its state is unknown: %s", s.Address, s.Reason)
 	case s.Role == Looking, s.Role == Down:
 		report("%s", s.Absence())
 	}
