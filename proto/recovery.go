@@ -44,7 +44,7 @@ type SenderRecovery struct {
 	Joins Zxid // the origin of the history for which the sender gives up its own, or 0
 
 	// Releases up to 0.4.0 do not send these.
-	Standing      string // see docs/protocol/election.md#who-votes
+	Standing      string // see docs/protocol/election.md#voting-eligibility
 	Reconfiguring bool   // it has logged a reconfiguration, and has not seen its commit
 	HasContent    bool   // znodes or etcd keys have been written, and not only sessions
 }

@@ -24,7 +24,7 @@ const (
 const chooseTreeAdvice = "Start the missing voters that still have their data. If that is not " +
 	"enough, choose one member: make it the leader with 'zebu move-leader', and then stop each " +
 	"of the other members in turn, run 'zebu rejoin' on it, and start it; see " +
-	"docs/recovery.md#the-znodes-differ"
+	"docs/recovery.md#znode-mismatch"
 
 // treeReport is what the loop last knew about the comparison of the trees.
 type treeReport struct{ state replica.KeyState }
@@ -72,7 +72,7 @@ func reportDiverged(e *env.Env, h *persist.History) bool {
 		problem = "its history differed from that of other members, and was replaced. Clients may " +
 			"have read wrong data. The old logs and snapshots may have writes that no other server " +
 			"has: examine " + strings.Join(kept, " and ") + " as described in " +
-			"docs/recovery.md#the-znodes-differ, then remove them with '" +
+			"docs/recovery.md#znode-mismatch, then remove them with '" +
 			datadir.PurgeKeptCommand(e.Config) + "'"
 	}
 	if changed := e.Problems.Set(treeKept, problem); changed && problem != "" {

@@ -32,7 +32,7 @@ const (
 		"server %d. To discard that data and join, stop this server and run: %s"
 	outsideReason = "it has diverged and refuses to join: it stays outside with its data of " +
 		"epoch %d, which the serving quorum does not have. Both sides may have acknowledged " +
-		"writes that the other is missing; see docs/recovery.md#a-member-stays-outside. To keep " +
+		"writes that the other is missing; see docs/recovery.md#a-diverged-member-refuses-to-join. To keep " +
 		"the quorum's data, stop this server and run: %s"
 )
 

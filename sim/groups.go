@@ -113,7 +113,7 @@ func (c *client) changeGroups(rnd random) {
 
 // raisesZeroWeight reports whether a change gives a weight to a voter that has none. If it is
 // interrupted, ZAB may allow no leader, so the manual advises two steps through an observer
-// (docs/recovery.md#there-is-no-leader).
+// (docs/recovery.md#no-leader).
 func raisesZeroWeight(from, to *quorum.Config) bool {
 	return slices.ContainsFunc(from.Voters().IDs(), func(id proto.ServerID) bool {
 		return !canLead(from, id) && weightOf(to, id) > 0

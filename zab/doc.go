@@ -74,6 +74,9 @@
 //
 // A server that stops before that last step finds the damage or the record again, and starts over.
 //
+// The caller may let such a server count ([Learner.CountAsEmpty]) if it has other proof that the
+// leader has every commit.
+//
 // The argument needs acceptedEpoch. If neither that file nor its copy can be read, the server must
 // not start. An empty disk has no acceptedEpoch either: see db.autocreate in
 // docs/reference/configuration.md.

@@ -169,7 +169,7 @@ func (l *Learner) RequestSnapshot() {
 }
 
 // CountAsEmpty lets a server with [LearnerOptions].Refetch count for the quorum that accepts the
-// epoch. The caller must know that this server has acknowledged nothing in the leader's history. It
+// epoch. The caller must know that this server has acknowledged no commit that the leader lacks. It
 // has no effect once LEADERINFO has been passed in.
 func (l *Learner) CountAsEmpty() {
 	l.countsAsEmpty = l.countsAsEmpty || l.phase == waitingForLeaderInfo

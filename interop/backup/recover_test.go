@@ -261,7 +261,7 @@ func TestLostMajority(t *testing.T) {
 	survivor.recover(1, "a quorum is running")
 	nodes[2].empty()
 	awaitStatus(t, nodes[1].client, "is looking")
-	survivor.recover(1, "a quorum of the members has all its data")
+	survivor.recover(1, "a quorum of members is intact")
 	nodes[1].empty()
 
 	launchNodes(survivor)
@@ -341,7 +341,7 @@ func TestOldMemberReturns(t *testing.T) {
 		t.Errorf("the files of the old member were %s, and are %s", before, old.logs())
 	}
 	old.Kill()
-	old.rejoin(0, "is empty now.*Done")
+	old.rejoin(0, "has been wiped.*Done")
 	start(old)
 	old.require(map[string]bool{"/kept": true, "/lost": false})
 	zebu(t, 0, `^SERVER[^:]*(:\d+ [^:]*)*$`, "status", clients(nodes...)) // no warning is left

@@ -85,12 +85,12 @@ func TestRejoinAfterRecovery(t *testing.T) {
 	second, third := nodes[1], nodes[2]
 
 	before := second.logs()
-	second.rejoin(0, "would be emptied.*would be added.*Nothing was changed", asSuper, "--dry-run")
+	second.rejoin(0, "would be wiped.*would be added.*Nothing was changed", asSuper, "--dry-run")
 	assert.Equal(t, before, second.logs(), "the dry run has changed the files")
 	second.rejoin(0, "data/version-2/before-recovery.rejoin and .*txn/version-2/before-recovery.rejoin"+
-		".*added to the ensemble as a voter.*AT ONCE", asSuper)
+		".*added to the ensemble as a voter.*IMMEDIATELY", asSuper)
 	awaitStatus(t, nodes[0].client, "is looking")
-	second.rejoin(1, "no quorum is known to serve.*this one too", asSuper)
+	second.rejoin(1, "found no serving quorum.*this one too", asSuper)
 	start(second)
 
 	// The third server is a new machine with the original zoo.cfg.
@@ -99,12 +99,12 @@ func TestRejoinAfterRecovery(t *testing.T) {
 		require.NoError(t, os.RemoveAll(third.path(dir)))
 	}
 	require.NoError(t, os.Mkdir(third.path("data"), 0o750))
-	third.rejoin(2, "myid is missing or damaged: add --id N", asSuper)
+	third.rejoin(2, "myid is missing or corrupt: add --id N", asSuper)
 	third.rejoin(0, `"membership":"added".*"startAtOnce":false`, asSuper, "--id=3", "-o", "json")
 	third.rejoin(0, "Done: start server 3", asSuper)
 	start(third)
 	requireVoters(t, nodes, 3)
-	third.rejoin(1, "serves, and is a member", asSuper)
+	third.rejoin(1, "is a serving member", asSuper)
 }
 
 // The members refuse a server whose host has no line, also at the election port.
@@ -144,7 +144,7 @@ func TestRejoinAsRootRunsTheServerAsItsUser(t *testing.T) {
 	for parent := filepath.Dir(dir); len(parent) > len(os.TempDir()); parent = filepath.Dir(parent) {
 		require.NoError(t, os.Chmod(parent, 0o755))
 	}
-	nodes[1].rejoin(0, "AT ONCE", asSuper)
+	nodes[1].rejoin(0, "IMMEDIATELY", asSuper)
 	require.NoError(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		require.NoError(t, err)
 		assert.EqualValues(t, user, must.Get(d.Info())(t).Sys().(*syscall.Stat_t).Uid, path)
@@ -157,9 +157,9 @@ func TestRejoinWithoutRights(t *testing.T) {
 	nodes := startReconfigurable(t, nil)
 	recoverFirst(nodes)
 	second := nodes[1]
-	second.rejoin(0, `is empty now.*no administrator's rights.*reconfig -add "server.2=127`)
+	second.rejoin(0, `has been wiped.*admin permissions are required.*reconfig -add "server.2=127`)
 	start(second)
-	second.rejoin(0, "keeps its data.*no administrator's rights")
+	second.rejoin(0, "keeps its data.*admin permissions are required")
 	second.rejoin(0, "keeps its data.*added to the ensemble as a voter", asSuper)
 	requireVoters(t, nodes[:2], 2)
 
@@ -188,7 +188,7 @@ func TestRejoinWithAStaticConfiguration(t *testing.T) {
 	nodes := startEnsemble(t)
 	recoverFirst(nodes)
 	survivor := nodes[0]
-	nodes[1].rejoin(0, "reconfigEnabled is not set.*other servers that it lacks: 3")
+	nodes[1].rejoin(0, "reconfigEnabled is not set.*other missing servers: 3")
 	printed := zebu(t, 0, `zoo.cfg of server 1 with these, and restart it:\s+((?:server\S+\s+){3})`,
 		"rejoin", nodes[2].path("zoo.cfg"))[1]
 	survivor.Kill()
@@ -213,7 +213,7 @@ func TestRejoinAfterAMistakenRecovery(t *testing.T) {
 			start(mistaken)
 			mistaken.create("/lost")
 			mistaken.Kill()
-			mistaken.rejoin(1, "no quorum is known", "--server", nodes[1].client)
+			mistaken.rejoin(1, "found no serving quorum", "--server", nodes[1].client)
 			start(nodes[1:]...)
 			mistaken.rejoin(1, "names no other server.*--server")
 			mistaken.rejoin(0, "now has the ensemble's members.*Done: start server 1", "--server", nodes[1].client)
@@ -238,7 +238,7 @@ func TestRejoinOfADamagedMember(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, []byte("damaged"), 0o600))
 		}
 	}
-	damaged.rejoin(0, "is empty now.*Done: start server 1", "--server", nodes[1].client)
+	damaged.rejoin(0, "has been wiped.*Done: start server 1", "--server", nodes[1].client)
 	damaged.rejoin(0, "This server is empty. .*Done: start server 1")
 	start(damaged)
 	requireVoters(t, nodes, 3)

@@ -2,7 +2,7 @@ package ensemble
 
 import "testing"
 
-// The tests in this file follow "Accepting a loss" in docs/recovery.md.
+// The tests in this file follow "Accepting data loss" in docs/recovery.md.
 
 const acceptLoss = "zebu recover --accept-loss --config /etc/zebu/zoo.cfg"
 
@@ -35,12 +35,12 @@ func TestRecoveryPageWhenAllAreDamaged(t *testing.T) {
 	onEach("systemctl start zebu")
 	onEach(`grep -q 'server.s history is corrupt' "$OWN/log"`)
 
-	zk1.follow("recovery.md", "There is no leader")
+	zk1.follow("recovery.md", "No leader")
 	zk1.awaitAdvice("zk3:2181 has the most data")
 	zk1.run("systemctl stop zebu")
 	zk1.run(acceptLoss + " 2>&1 | grep 'server 3 has more data'")
 	zk1.run("systemctl start zebu")
-	zk3.follow("recovery.md", "Accepting a loss", "4. Check")
+	zk3.follow("recovery.md", "Accepting data loss", "4. Check")
 	zk3.run("ls $logs/version-2/before-recovery.*/version-2/${file##*/}")
 	for _, m := range all {
 		m.do(step{script: "zebu cli ls /", output: "[kept, rare, zookeeper]", checked: true})
@@ -65,7 +65,7 @@ func TestRecoveryPageWhenTwoAreEmptied(t *testing.T) {
 	zk3.run("systemctl start zebu")
 
 	zk1.awaitAdvice("zk2:2181 has the most data")
-	zk2.follow("recovery.md", "Accepting a loss", "4. Check")
+	zk2.follow("recovery.md", "Accepting data loss", "4. Check")
 	zk2.run("systemctl stop zebu") // the others have the data, and are a quorum
 	zk1.await("zebu cli --server zk1 set /kept again")
 }

@@ -48,7 +48,7 @@ func TestFirstMemberLosesItsDirectory(t *testing.T) {
 	code := first.Wait()
 	require.Greater(t, code, 0)
 	requireStartError(t, first, zebu, "zebu rejoin --data-dir "+first.DataDir)
-	onDataDir(t, first, 0, "is empty now.*Done", "rejoin")
+	onDataDir(t, first, 0, "has been wiped.*Done", "rejoin")
 	startMembers(t, zebu, nil, first)
 	requireKeys(t, c, 1)
 	awaitMembers(t, c, all...)

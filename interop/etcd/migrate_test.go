@@ -110,7 +110,7 @@ func TestMigrateThreeMembers(t *testing.T) {
 	for _, m := range all {
 		fromEtcd(t, snapshot, filepath.Join(m.DataDir, "zebu"))
 	}
-	requireStartError(t, first, zebu, "etcd had 3 members", alone)
+	requireStartError(t, first, zebu, "etcd had 3 voting members", alone)
 	startMembers(t, zebu, []string{"--initial-cluster-state=existing"}, all...)
 	requireKeys(t, connectTo(t, all[2].ClientURL, nil), 1)
 	disarm(t, first)

@@ -29,15 +29,15 @@ func TestRejoinAfterRecovery(t *testing.T) {
 	onDataDir(t, all[1], 1, "stop the server first", "rejoin")
 	killMembers(all[1:]...)
 	all[0].End(os.Interrupt)
-	onDataDir(t, all[1], 1, "no quorum is known", "rejoin")
+	onDataDir(t, all[1], 1, "found no serving quorum", "rejoin")
 	onDataDir(t, all[0], 0, "Done", "recover")
 	startMembers(t, zebu, nil, all[0])
 
-	onDataDir(t, all[1], 0, "would be emptied.*would be added", "rejoin", "--dry-run")
+	onDataDir(t, all[1], 0, "would be wiped.*would be added", "rejoin", "--dry-run")
 	if os.Geteuid() == 0 {
 		require.NoError(t, vfs.ChownAll(all[1].DataDir, 4711, 4711))
 	}
-	onDataDir(t, all[1], 0, "is empty now.*added to the ensemble as a voter", "rejoin")
+	onDataDir(t, all[1], 0, "has been wiped.*added to the ensemble as a voter", "rejoin")
 	assert.Empty(t, string(must.Get(exec.Command("find", all[1].DataDir, "-user", "0").Output())(t)))
 	onDataDir(t, all[1], 0, `"oldFiles":\[\],"newConfig":false,"membership":"listed"`, "rejoin", "-o", "json")
 	startMembers(t, zebu, nil, all[1])
@@ -47,7 +47,7 @@ func TestRejoinAfterRecovery(t *testing.T) {
 	for _, path := range must.Get(filepath.Glob(filepath.Join(all[2].DataDir, "zebu", "*.*")))(t) {
 		require.NoError(t, os.WriteFile(path, nil, 0o600))
 	}
-	onDataDir(t, all[2], 1, "name it with --peer-urls", "rejoin")
+	onDataDir(t, all[2], 1, "specify it with --peer-urls", "rejoin")
 	onDataDir(t, all[2], 0, "added", "rejoin", "--peer-urls", all[2].PeerURL, "--server", all[0].ClientURL)
 	startMembers(t, zebu, nil, all[2])
 	awaitMembers(t, c, all...)

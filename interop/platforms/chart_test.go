@@ -153,7 +153,7 @@ func (r helmRelease) rejoin() {
 	step(r.t, "empty a paused member")
 	run(r.t, "helm", "upgrade", "zebu", r.chart, "--reuse-values", "--set", "paused=zebu-1")
 	kubectl(r.t, "delete pod zebu-1 --timeout 10m")
-	contains(r.t, await(r.t, inPod("zebu-1", "zebu rejoin /data/conf/zoo.cfg")...), "is empty now")
+	contains(r.t, await(r.t, inPod("zebu-1", "zebu rejoin /data/conf/zoo.cfg")...), "has been wiped")
 	r.upgrade("paused=")
 	r.verify("first", 3)
 }

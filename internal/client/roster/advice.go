@@ -25,13 +25,13 @@ func Advise(servers []Seen) (lines []string) {
 		case len(steps) == 1 && r.MayHaveDiverged(steps[0].Keeps):
 			lines = append(lines, byAddress[r.Address].describe()+" has a lower zxid but a later "+
 				"write than "+byAddress[steps[0].Keeps.Address].describe()+". The histories may "+
-				"have diverged; see docs/reference/recovery.md#a-restore-of-files")
+				"have diverged; see docs/reference/recovery.md#file-level-restores")
 		}
 	}
 	if len(steps) > 1 {
 		lines = append(lines, "the histories have diverged, and each may have acknowledged "+
 			"writes that the others are missing. Choose one; see "+
-			"docs/recovery.md#a-member-stays-outside")
+			"docs/recovery.md#a-diverged-member-refuses-to-join")
 	}
 	for _, step := range steps {
 		on := byAddress[step.On.Address]

@@ -173,7 +173,7 @@ func describeObstacle(
 	case servers[down] != nil:
 		advice = "Start the missing servers"
 	case len(servers) == 1 && servers[weightless] != nil:
-		advice = "A weight change was interrupted; see docs/recovery.md#there-is-no-leader"
+		advice = "A weight change was interrupted; see docs/recovery.md#no-leader"
 	default:
 		advice = "Check these servers with 'zebu status', and that their quorum and election " +
 			"ports are reachable"
