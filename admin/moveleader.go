@@ -26,8 +26,7 @@ func moveLeader(c *commands, r *request) reply {
 	}
 	source, ok := c.Report.Source.(status.LeaderMover)
 	if !ok {
-		return reply{code: http.StatusNotImplemented, err: "This server does not support " +
-			"leadership transfer"}
+		return reply{code: http.StatusNotImplemented, err: "This server cannot transfer leadership"}
 	}
 	self := c.Report.Server().ServerID
 	leader, err := source.TransferLeadership(r.Context(), to)

@@ -15,8 +15,7 @@ import (
 
 // This file has the commands that limit a client or end a session. ZooKeeper does not have them.
 
-var takesNoOrders = reply{code: http.StatusNotImplemented, err: "This server does not support " +
-	"admin actions"}
+var takesNoOrders = reply{code: http.StatusNotImplemented, err: "Admin actions are not supported"}
 
 func orderCommand(name string, action orders.Action) *command {
 	return &command{

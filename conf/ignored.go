@@ -140,8 +140,7 @@ var ignored = []keyDef{
 	{name: "disableAutoWatchReset", scope: asProperty, silent: true, note: "is a client's property"},
 	{name: "request.timeout", scope: asProperty, silent: true, note: "is a client's property"},
 	{name: "test.allowDiscontinuousProposals", scope: asProperty, note: "not supported: it disables a check in ZooKeeper's own tests"},
-	{name: "testingonly.initialZxid", scope: asProperty, note: "not supported: it is only for " +
-		"ZooKeeper's own tests"},
+	{name: "testingonly.initialZxid", scope: asProperty, note: "not supported: only for tests"},
 
 	{name: "requestThrottleLimit", scope: asProperty, note: neverRead + "request_throttle_max_requests"},
 	{name: "requestThrottleStallTime", scope: asProperty, note: noStalls},

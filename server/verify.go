@@ -97,8 +97,8 @@ func (v *verifier) pass() (isPending bool) {
 
 func recordDamage(e *env.Env, damage string) {
 	e.Metrics.DamageFound.Inc()
-	e.Incidents.Record(incident.Incident{Kind: incident.Damage, Text: "detected " +
-		"corruption: " + damage})
+	text := "detected corruption: " + damage
+	e.Incidents.Record(incident.Incident{Kind: incident.Damage, Text: text})
 }
 
 func recordRepair(e *env.Env, text string) {

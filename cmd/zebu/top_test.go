@@ -78,7 +78,7 @@ func TestTopUsage(t *testing.T) {
 		"--auth=x":      "SCHEME:",
 		"--sort=size":   "expected load",
 		"--limit=0":     "at least 1",
-		"--since=--1s":  "expected a duration",
+		"--since=--1s":  "or a duration",
 		"--output=yaml": "json",
 		"--once":        "no server returned traffic data",
 	} {

@@ -112,7 +112,7 @@ func (d *Decider) whyNot(id proto.ServerID, f Facts) (why string, wait proto.Mil
 	if wait > 0 {
 		why = fmt.Sprintf("it must first be in sync for %d s", needed/1000)
 		if needed > d.SettleTime {
-			why += ", because leadership was recently transferred to it"
+			why += ", because the role was recently transferred to it"
 		}
 		return why, wait
 	}
@@ -136,7 +136,7 @@ func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 	case !f.Config.Voters().Has(id) || f.Config.Verifier().Weight(id) == 0:
 		return "it is not a voter"
 	case max(f.Now, d.Table.ReturnEnd) < d.Table.PauseEnd:
-		return "an operator moved the leader within the last hour"
+		return "an operator transferred the role within the last hour"
 	case l.link != f.Links.Of(id) || f.Now-l.PollAt > maxGap:
 		return "it is down, or not in sync"
 	case l.Avoids:

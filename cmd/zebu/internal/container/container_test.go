@@ -159,12 +159,12 @@ func TestRefusals(t *testing.T) {
 		{"ZOO_TLS_QUORUM_KEYSTORE_FILE=/k", nil, "without ZOO_TLS_QUORUM_ENABLE"},
 		{"ALLOW_ANONYMOUS_LOGIN=no", nil, "ALLOW_ANONYMOUS_LOGIN"},
 		{"ZOO_SERVERS_FILE=$/missing", nil, "ZOO_SERVERS_FILE"},
-		{"ZOOKEEPER_SSL_KEYSTORE_FILENAME=k", nil, "ZOOKEEPER_SSL_KEYSTORE_FILENAME asks"},
-		{"ZOOKEEPER_SASL_ENABLED=true", nil, "ZOOKEEPER_SASL_ENABLED asks"},
-		{"ZOO_MY_ID=1|ETCD_ROOT_PASSWORD=x", nil, "ETCD_ROOT_PASSWORD asks"},
+		{"ZOOKEEPER_SSL_KEYSTORE_FILENAME=k", nil, "ZOOKEEPER_SSL_KEYSTORE_FILENAME configures"},
+		{"ZOOKEEPER_SASL_ENABLED=true", nil, "ZOOKEEPER_SASL_ENABLED configures"},
+		{"ZOO_MY_ID=1|ETCD_ROOT_PASSWORD=x", nil, "ETCD_ROOT_PASSWORD configures"},
 		{"ZOOKEEPER_TICK_TIME=1\nskipACL=yes", nil, "line break"},
-		{"SERVER_COUNT=3", nil, "SERVER_COUNT asks"},
-		{"ADDITIONAL_ZOOKEEPER_1=server.1=a:1:2", nil, "ADDITIONAL_ZOOKEEPER_1 asks"},
+		{"SERVER_COUNT=3", nil, "SERVER_COUNT configures"},
+		{"ADDITIONAL_ZOOKEEPER_1=server.1=a:1:2", nil, "ADDITIONAL_ZOOKEEPER_1 configures"},
 		{"", []string{"/data/version-2/log.1", "/bitnami/zookeeper/data/version-2/log.1"}, "both"},
 		{"", []string{"/var/lib/zookeeper/data/version-2/snapshot.0"}, "/var/lib/zookeeper/log with"},
 	} {
@@ -186,7 +186,7 @@ func TestVariablesOfScripts(t *testing.T) {
 	c, _ := newContainer(t, root, "ZK_REPLICAS=3|ZOO_STORE_PASSWORD=x|ZOO_USERS=a|ZOO_USER=b")
 	c.readScripts("bash", "-c", "echo $ZOO_USERS; "+root+"/start.sh")
 	if c.prepareZooKeeper(false) == nil || len(c.problems) != 1 ||
-		!strings.HasPrefix(c.problems[0], "ZOO_USER asks") {
+		!strings.HasPrefix(c.problems[0], "ZOO_USER configures") {
 		t.Errorf("%q, want only a problem with ZOO_USER", c.problems)
 	}
 }

@@ -99,7 +99,7 @@ func TestMetricsAndSettings(t *testing.T) {
 		detail string
 	}{
 		{"synced_followers=1", missingFollowers, "1 of 2"},
-		{"digest_mismatches_count=1", digestMismatch, "a has"},
+		{"digest_mismatches_count=1", digestMismatch, "a detected"},
 		{"stale_sessions_expired=4", expiredSessions, ": 4"},
 		{"looking_count=3", elections, "12s ago"},
 		{"sum_fsynctime=510 cnt_fsynctime=10", slowFsync, "51 ms"},
