@@ -168,7 +168,7 @@ func (m *Mesh) Send(to proto.ServerID, n *proto.Notification) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[to]; p != nil {
-		p.pending = frame
+		p.pending, p.isReport = frame, n.History.Exists && !n.History.Serving
 		wake(p.wake)
 	}
 }

@@ -277,6 +277,26 @@ func TestNewConnectionReplacesOld(t *testing.T) {
 	}
 }
 
+// A peer that was wiped between two connections would take an old report for the current state.
+func TestReportIsNotResent(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t, 1, nil)
+	for z := range proto.Zxid(2) {
+		c := dialRaw(t, m.addr)
+		mustWrite(t, c, proto.AppendInt64(nil, 2))
+		m.up(2)
+		wait.Until(t, "an empty queue", func() bool {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.peers[2].pending == nil
+		})
+		v := vote(z)
+		v.History.Exists = true
+		m.Send(2, &v)
+		assert.Equal(t, z, readFrame(t, c).Zxid)
+	}
+}
+
 func TestReconnects(t *testing.T) {
 	t.Parallel()
 	peer := listenRaw(t)

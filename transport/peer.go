@@ -28,6 +28,9 @@ type peer struct {
 	last    []byte // the message that was sent last
 	conn    *conn  // nil without a connection
 	down    bool   // PeerDown has been reported
+	// isReport says that the newest message may let an empty or corrupt peer vote. It could be stale
+	// on a new connection, so it is dropped then. The owner sends its current vote instead.
+	isReport bool
 
 	helloAddrs     []proto.HostPort   // addresses from the peer's last hello
 	dialRequested  bool               // the peer has asked to be dialed
@@ -124,7 +127,9 @@ func (p *peer) setConn(c *conn) (old *conn) {
 	if p.dialing != nil {
 		p.dialing()
 	}
-	if p.pending == nil {
+	if p.isReport {
+		p.pending, p.last = nil, nil
+	} else if p.pending == nil {
 		p.pending = p.last
 	}
 	p.m.inbox.put(PeerUp{p.id})

@@ -405,7 +405,15 @@ func (v *Voter) isWitness(n *proto.Notification) bool {
 		return false
 	}
 	votes := n.Zxid >= 0 && (n.State != proto.Following || n.Recovery.Intact)
-	return votes && !n.History.Serving && !n.Recovery.Reconfiguring
+	return votes && !n.History.Serving && !n.Recovery.Reconfiguring && !hasWritesAfterVote(n)
+}
+
+// hasWritesAfterVote reports whether the sender's log is ahead of its vote. A server that rejoins a
+// leader, or is ending its role, does not serve, but repeats the vote that elected that leader.
+func hasWritesAfterVote(n *proto.Notification) bool {
+	own := n.Recovery.Own.Zxid
+	order := cmp.Or(cmp.Compare(own.Epoch(), n.PeerEpoch), cmp.Compare(own, n.Zxid))
+	return own.Counter() > 0 && order > 0
 }
 
 // coversEveryQuorum reports whether the witnesses need further votes, although each quorum that may
