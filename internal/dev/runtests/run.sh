@@ -48,7 +48,8 @@ short_packages() {
 # The race detector leaves out these packages. Those of sim, lab, bench and interop share nothing of
 # the server. The tests of server and daemon run the goroutines of persist and cmd/zebu. In recipes,
 # it would report go-zookeeper/zk 1.0.4, which reads its last zxid without a lock at a reconnection.
-not_raced='\./(sim|lab|bench|interop.*|internal/data/persist|cmd/zebu|recipes)'
+# mutant has goroutines only in the text of its patches.
+not_raced='\./(sim|lab|bench|interop.*|internal/data/persist|cmd/zebu|recipes|internal/dev/mutant)'
 
 # These tests spend their time computing in one goroutine, which the race detector makes very slow.
 slow_with_race='^Test(CorruptPages|EveryCorruptByteIsDetected|RecoveryAfterEvery.*|AnyMessage'
