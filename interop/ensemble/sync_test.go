@@ -171,7 +171,10 @@ func checkTruncation(t *testing.T, e *peertest.Ensemble) {
 	p := quorumProxy(t, e.Member(3))
 	e.ProxyQuorumPort(3, p.Port())
 	e.StartWithLeader(3)
-	peertest.CreateNodes(t, e.Connect(30*time.Second), "/before", 50)
+	// A client of another member could reconnect and commit a claim in the new epoch, after which
+	// the leader would send a snapshot.
+	onLeader := peertest.Connect(t, 30*time.Second, e.Member(3).Addr())
+	peertest.CreateNodes(t, []*peertest.Client{onLeader}, "/before", 50)
 	writeOnLeaderOnly(t, e, p, "/unshared")
 	e.Start(3)
 	requireSyncMode(e, 3, "TRUNC")
