@@ -270,7 +270,7 @@ var unusableKeys = map[string]string{
 }
 
 func errUnusableKey(kind string) error {
-	return fmt.Errorf("Go's TLS library cannot use %s: generate an RSA key of 2048 bits, or an "+
+	return fmt.Errorf("the TLS library cannot use %s: generate an RSA key of 2048 bits, or an "+
 		"EC key on the curve P-256", kind)
 }
 
