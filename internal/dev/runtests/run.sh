@@ -161,7 +161,8 @@ rest)
   ;;
 long)
   export ZEBU_TESTS=long
-  timeout=60m
+  # The low-priority tests may get little CPU time until all others have finished.
+  timeout=150m
   skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Storms'
   skip="$skip|EtcdSuite|KubernetesStorage|KubernetesAPIServer)\$"
   compute_beside 'Long|Cases|Rounds|NeedLong'
