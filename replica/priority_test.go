@@ -103,7 +103,7 @@ func TestOperatorOutranksPrioritiesForAnHour(t *testing.T) {
 	e := servingCluster(t, "vvv", withPriorities(0, 0, 9), settlingIn3s)
 	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 1})
 	e.pass(10_000)
-	e.nodes[2].wantPriorities("an operator moved")
+	e.nodes[2].wantPriorities("an operator transferred")
 	e.wantAfter("the return", 349_000, 353_000, e.nodes[3].isServingLeader)
 }
 
