@@ -31,8 +31,8 @@ type Rules struct {
 }
 
 // Next returns the configuration that results from applying reconfiguration r to c
-// (docs/protocol/reconfiguration.md#the-reconfig-operation). The caller must set its version. Errors match
-// [ErrMalformed] if ZooKeeper reports them as such.
+// (docs/protocol/reconfiguration.md#the-reconfig-operation). The caller must set its version.
+// Errors match [ErrMalformed] if ZooKeeper reports them as such.
 //
 // If r has new members, they replace the whole configuration. They are the lines of a dynamic
 // configuration file, separated by commas or newlines.

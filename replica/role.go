@@ -161,8 +161,9 @@ func (m *Member) serve(designated proto.ServerID) {
 		m.el.Synced(m.learner.Epoch())
 		m.serveObservers()
 		// The configuration of NEWLEADER may be only proposed. Its commit will activate it then
-		// (docs/protocol/reconfiguration.md#joining-during-a-reconfiguration). A committed one is activated
-		// even if a notification has brought it already, because only that completes it on disk.
+		// (docs/protocol/reconfiguration.md#joining-during-a-reconfiguration). A committed one is
+		// activated even if a notification has brought it already, because only that completes it
+		// on disk.
 		if c := m.members.FromLeader(); c != nil && !m.learner.PendingAtUpToDate(c.Version) {
 			m.activate(activation{config: c, leader: m.leaderID, zxid: c.Version})
 		}

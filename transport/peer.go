@@ -28,8 +28,8 @@ type peer struct {
 	last    []byte // the message that was sent last
 	conn    *conn  // nil without a connection
 	down    bool   // PeerDown has been reported
-	// isReport says that the newest message may let an empty or corrupt peer vote. It could be stale
-	// on a new connection, so it is dropped then. The owner sends its current vote instead.
+	// isReport says that the newest message may let an empty or corrupt peer vote. It could be
+	// stale on a new connection, so it is dropped then. The owner sends its current vote instead.
 	isReport bool
 
 	helloAddrs     []proto.HostPort   // addresses from the peer's last hello

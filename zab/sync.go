@@ -279,7 +279,8 @@ var errSyncDuringReconfig = errors.New("zab: this learner cannot join until the 
 	"is committed")
 
 // wouldGetWrongConfig reports whether a learner that synchronised now would serve with another
-// configuration than the committed one (docs/protocol/reconfiguration.md#joining-during-a-reconfiguration).
+// configuration than the committed one
+// (docs/protocol/reconfiguration.md#joining-during-a-reconfiguration).
 //
 // While a reconfiguration is outstanding, NEWLEADER contains only that proposal. The learner must
 // not activate it, and must have the committed configuration already.

@@ -118,8 +118,8 @@ func TestDisasters(t *testing.T) {
 	}
 }
 
-// unusedSnapshot: 1 and 2 have never had data, and 2 leads with an empty snapshot. 3 is stopped, and
-// has been given a directory with a.
+// unusedSnapshot: 1 and 2 have never had data, and 2 leads with an empty snapshot. 3 is stopped,
+// and has been given a directory with a.
 func unusedSnapshot(s *Script) {
 	stored(s)
 	s.Copy()

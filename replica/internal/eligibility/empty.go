@@ -41,8 +41,8 @@ import (
 // the history would show damage. But if it has lost its [Voting], the marks may be gone too. The
 // member then votes only if all voters take part.
 //
-// A damaged member votes only in the second of the four cases, and then like an empty one. It has
-// kept its promises, so that is no less safe.
+// A damaged member votes only in the second of the four cases, and then like an empty one. That case
+// assumes that no old leader still counts an acknowledgement of a write that its sender has lost.
 //
 // A quorum of empty servers may elect a leader before it hears of the history. Until that leader
 // has logged a transaction, no member with commits follows it, and it resigns when it hears of one.
