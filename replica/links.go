@@ -93,6 +93,9 @@ func (m *Member) prepareAckEpoch() {
 	if m.voter.CountsForEpoch(isFirstEpoch, m.voterFacts()) {
 		m.learner.CountAsEmpty()
 	}
+	if m.voter.NeedsWitnesses(m.voterFacts()) {
+		m.learner.CountAsWiped()
+	}
 }
 
 // joinsNonMember reports whether a packet begins a link whose learner is no member. The learner

@@ -138,6 +138,8 @@ func (l *Leader) recvAckEpoch(p *peer, in *proto.QuorumPacket) error {
 		}
 		if !p.observer && p.last != -1 {
 			l.epochAcks.Add(p.id)
+		} else if !p.observer {
+			l.wipedAcks.Add(p.id)
 		}
 	}
 	p.phase = epochAcked
@@ -181,12 +183,29 @@ func (l *Leader) expectsQuorum() bool {
 			expected.Add(p.id)
 		}
 	}
-	return l.hasQuorum(l.committedVerifier, expected)
+	return l.isEpochQuorum(expected)
+}
+
+// isEpochQuorum reports whether the epoch may begin if these voters accept it with their histories.
+//
+// A wiped voter cannot show what it has acknowledged, and an old leader may still count that. So it
+// completes the quorum only if the others intersect every quorum. Then one of them has each commit,
+// and no old leader can commit again.
+func (l *Leader) isEpochQuorum(intact quorum.Set) bool {
+	rule := l.committedVerifier
+	rest := rule.Voters().Clone()
+	for _, id := range intact.IDs() {
+		rest.Remove(id)
+	}
+	if !rule.HasQuorum(rest) {
+		intact = intact.Union(l.wipedAcks)
+	}
+	return l.hasQuorum(rule, intact)
 }
 
 // startSync starts the synchronisation once a quorum with this server has accepted the epoch.
 func (l *Leader) startSync() {
-	if !l.epochAcks.Has(l.o.ID) || !l.hasQuorum(l.committedVerifier, l.epochAcks) {
+	if !l.epochAcks.Has(l.o.ID) || !l.isEpochQuorum(l.epochAcks) {
 		return
 	}
 	l.setPhase(syncing)

@@ -77,6 +77,7 @@ type Leader struct {
 
 	reported  quorum.Set // servers whose accepted epoch is known
 	epochAcks quorum.Set // servers that have accepted the new epoch
+	wipedAcks quorum.Set // the same for servers that have lost their history
 	synced    quorum.Set // servers that have the history of the epoch, including this one
 	ackSet    quorum.Set // reused to count acknowledgements
 	// acceptedBefore says that a voter has answered that it had already accepted this epoch.

@@ -69,6 +69,7 @@ type Learner struct {
 
 	reportsProgress bool // both sides support PROGRESS
 	countsAsEmpty   bool // see [Learner.CountAsEmpty]
+	countsAsWiped   bool // see [Learner.CountAsWiped]
 
 	serving    bool
 	servesFrom proto.Zxid // the last committed transaction when UPTODATE arrived
@@ -175,6 +176,15 @@ func (l *Learner) CountAsEmpty() {
 	l.countsAsEmpty = l.countsAsEmpty || l.phase == waitingForLeaderInfo
 }
 
+// CountAsWiped is for a server that may have acknowledged commits and lost them. It asks for a
+// snapshot, and counts for the epoch only if the voters that accept it with a history intersect
+// every quorum. It has no effect once LEADERINFO has been passed in.
+func (l *Learner) CountAsWiped() {
+	l.RequestSnapshot()
+	l.CountAsEmpty()
+	l.countsAsWiped = l.countsAsWiped || l.phase == waitingForLeaderInfo
+}
+
 // Leave ends the role for a reason of the caller.
 func (l *Learner) Leave(reason error) { l.end(reason) }
 
@@ -270,15 +280,18 @@ func (l *Learner) recvEpoch(p *proto.QuorumPacket) error {
 }
 
 // sendAckEpoch sends ACKEPOCH. A server that needs a snapshot reports that it has no history, as a
-// ZooKeeper server does with zxid -1. Then no leader counts it for the quorum that accepts the
-// epoch, and no leader sends it transactions instead of a snapshot.
+// ZooKeeper server does with zxid -1. Then no leader sends it transactions instead of a snapshot.
+// With the epoch -1, no leader counts it for the quorum that accepts the epoch.
 func (l *Learner) sendAckEpoch(current proto.Epoch) {
 	l.phase = waitingForSyncMode
 	l.lastReceived = l.now
 	last := l.o.Last
-	if l.o.Refetch && l.countsAsEmpty {
+	switch {
+	case l.countsAsWiped && current != -1:
+		last, current = -1, 0
+	case l.o.Refetch && l.countsAsEmpty:
 		last, current = 0, min(current, 0)
-	} else if l.o.Refetch {
+	case l.o.Refetch:
 		last, current = -1, -1
 	}
 	l.send(proto.PacketAckEpoch, last, proto.AppendInt32(nil, int32(current)))

@@ -48,6 +48,8 @@ type Facts struct {
 
 func (f *Facts) hasHistory() bool { return f.Applied > 0 && !f.EmptySnapshot }
 
+func (f *Facts) isPair() bool { return f.Committed.Voters().Len() == 2 }
+
 // Voter is one member's right to vote, and what it knows about that of the others.
 type Voter struct {
 	data, log, place state
@@ -125,9 +127,7 @@ func (v *Voter) Abstains() bool { return (v.NeedsState() && !v.VotesAsEmpty()) |
 // That is not yet known for a member that waits for reports. If it announced that it
 // abstains, the others might stand back, and would then send no reports.
 func (v *Voter) AbstainsUntilSynced(c *quorum.Config) bool {
-	awaitsReports := !v.empty.wrote || v.empty.wouldWin || v.empty.lostRecord
-	needsWitnesses := v.Damaged() || (v.data == wiped && !awaitsReports)
-	abstains := v.place == outside || (needsWitnesses && !maySplit(c))
+	abstains := v.place == outside || (v.NeedsState() && v.mayHaveLostCommits() && !maySplit(c))
 	return abstains && !v.GivesUp()
 }
 

@@ -22,6 +22,7 @@ import (
 //     have acknowledged anything then.
 //   - The voters that report an intact history are no quorum, but neither are all the others, as
 //     with one of two or three of six. Each commit has then reached one of those that report.
+//     Reports can be stale, so the leader checks this again for the voters that accept its epoch.
 //   - No server reports who wrote the history, as with Apache ZooKeeper, and it is that of a
 //     standalone server.
 //   - All voters take part, so that no newer history is missed, and none reports that this member
@@ -41,8 +42,7 @@ import (
 // the history would show damage. But if it has lost its [Voting], the marks may be gone too. The
 // member then votes only if all voters take part.
 //
-// A damaged member votes only in the second of the four cases, and then like an empty one. That case
-// assumes that no old leader still counts an acknowledgement of a write that its sender has lost.
+// A damaged member votes only in the second of the four cases, and then like an empty one.
 //
 // A quorum of empty servers may elect a leader before it hears of the history. Until that leader
 // has logged a transaction, no member with commits follows it, and it resigns when it hears of one.
@@ -275,7 +275,7 @@ func (v *Voter) BeforeCount(
 			history:    showsHistory(n),
 			isOwnVote:  n.Leader == from,
 			hasTxns:    n.History.Exists || showsOwnTxns,
-			witness:    v.isWitness(n),
+			witness:    v.isWitness(n, f),
 			noCommit:   isNoCommit(n.History.Voters),
 			standalone: n.PeerEpoch == 0 && n.Zxid > 0,
 			writers:    ParseIDs(n.History.Voters),
@@ -300,7 +300,7 @@ func (v *Voter) YieldsToHistory() bool { return v.empty.wouldWin }
 // AfterCount is called when the election has counted a notification. It returns true if the member
 // has abstained so far, and must start a round with its vote.
 func (v *Voter) AfterCount(f Facts) bool {
-	admit := f.Looking && v.Abstains() && v.mayVoteEmpty(f)
+	admit := f.Looking && v.Abstains() && !v.Excluded() && v.mayVoteEmpty(f)
 	if admit {
 		v.on(reportsSuffice)
 	}
@@ -397,23 +397,26 @@ func (e *evidence) reportsNoCommit() bool {
 	return slices.ContainsFunc(e.reports, saysSo) && !slices.ContainsFunc(e.reports, mayBeCommitted)
 }
 
-// isWitness reports whether the sender's vote covers all that it has acknowledged. The vote of a
-// server in service is out of date, and a pending reconfiguration may have allowed other quorums.
-// A damaged member also needs a snapshot, which only an intact server can send.
-func (v *Voter) isWitness(n *proto.Notification) bool {
-	if v.Damaged() && n.Recovery.Standing != string(recovery.Intact) {
+// isWitness reports whether the sender takes part in the election with its whole history. A pending
+// reconfiguration may have allowed other quorums. Only an intact server can send a snapshot, and
+// releases that report no standing do not count a member that [Voter.NeedsWitnesses].
+func (v *Voter) isWitness(n *proto.Notification, f Facts) bool {
+	if (v.Damaged() || !f.isPair()) && n.Recovery.Standing != string(recovery.Intact) {
 		return false
 	}
 	votes := n.Zxid >= 0 && (n.State != proto.Following || n.Recovery.Intact)
-	return votes && !n.History.Serving && !n.Recovery.Reconfiguring && !hasWritesAfterVote(n)
+	return votes && !n.History.Serving && !n.Recovery.Reconfiguring
 }
 
-// hasWritesAfterVote reports whether the sender's log is ahead of its vote. A server that rejoins a
-// leader, or is ending its role, does not serve, but repeats the vote that elected that leader.
-func hasWritesAfterVote(n *proto.Notification) bool {
-	own := n.Recovery.Own.Zxid
-	order := cmp.Or(cmp.Compare(own.Epoch(), n.PeerEpoch), cmp.Compare(own, n.Zxid))
-	return own.Counter() > 0 && order > 0
+// NeedsWitnesses reports whether this member votes although it may have lost commits. It must then
+// count for an epoch only together with witnesses. In a pair, the only witness is the leader.
+func (v *Voter) NeedsWitnesses(f Facts) bool {
+	return !f.isPair() && !v.Abstains() && !v.GivesUp() && v.mayHaveLostCommits()
+}
+
+// mayHaveLostCommits reports whether only coversEveryQuorum can allow this member's vote.
+func (v *Voter) mayHaveLostCommits() bool {
+	return v.Damaged() || (v.empty.wrote && !v.empty.wouldWin && !v.empty.lostRecord)
 }
 
 // coversEveryQuorum reports whether the witnesses need further votes, although each quorum that may

@@ -11,13 +11,19 @@ import (
 	"zebu/replica/internal/parttest"
 )
 
+func intactReport(id proto.ServerID, c *quorum.Config) proto.Notification {
+	n := proto.Notification{Leader: id, Zxid: basisZxid, PeerEpoch: basisZxid.Epoch()}
+	n.History = proto.SenderHistory{Exists: true, Voters: FormatIDs(c.Voters().IDs()...)}
+	n.Recovery.Standing = "intact"
+	return n
+}
+
 // votesAfter reports whether the last voter, which is empty, votes after it has heard the senders.
 // They all name it as a writer, unless change says otherwise for the first of them.
 func votesAfter(c *quorum.Config, senders []proto.ServerID, change func(*proto.Notification)) bool {
 	v, f := New(Options{ID: proto.ServerID(len(c.Members))}), Facts{Looking: true, Committed: c}
 	for i, id := range senders {
-		n := proto.Notification{Leader: id, Zxid: basisZxid, PeerEpoch: basisZxid.Epoch()}
-		n.History = proto.SenderHistory{Exists: true, Voters: FormatIDs(c.Voters().IDs()...)}
+		n := intactReport(id, c)
 		if i == 0 && change != nil {
 			change(&n)
 		}
@@ -71,12 +77,7 @@ func TestWhoIsAWitness(t *testing.T) {
 		"reconfigures":        func(n *proto.Notification) { n.Recovery.Reconfiguring = true },
 		"has never served":    func(n *proto.Notification) { n.History.Voters = "" },
 		"had other voters":    func(n *proto.Notification) { n.History.Voters = "1 5 6" },
-		"has writes after its vote": func(n *proto.Notification) {
-			n.State, n.Recovery.Own.Zxid = proto.Leading, n.Zxid+1
-		},
-		"was designated without an epoch": func(n *proto.Notification) {
-			n.State, n.PeerEpoch, n.Recovery.Own.Zxid = proto.Leading, -1, n.Zxid
-		},
+		"runs 0.4.0":          func(n *proto.Notification) { n.Recovery.Standing = "" },
 	} {
 		assert.False(t, votesAfter(c, half, change), "votes beside a member that "+name)
 	}
@@ -90,4 +91,17 @@ func TestMemberWithCommitsIgnoresAnUnusedLeader(t *testing.T) {
 		v := New(Options{ID: 3, Saved: Voting{LastVoters: record}})
 		assert.Equal(t, follows, v.AdmitVote(1, &n, f), record)
 	}
+}
+
+func TestExcludedMemberStartsNoRoundForReports(t *testing.T) {
+	v := New(Options{ID: 2, Damaged: true, Saved: Voting{OutsideIn: 1}})
+	f := Facts{Looking: true, Committed: parttest.Config(t, 1, 1, 2)}
+	n := intactReport(1, f.Committed)
+	v.BeforeCount(1, &n, f, neverSilent)
+	assert.False(t, v.AfterCount(f))
+}
+
+func TestWipedMemberOfAPairVotesForAnEarlierRelease(t *testing.T) {
+	old := func(n *proto.Notification) { n.Recovery.Standing = "" }
+	assert.True(t, votesAfter(parttest.Config(t, 1, 1, 2), []proto.ServerID{1}, old))
 }
