@@ -210,13 +210,14 @@ sim-fixed chaos-fixed: %-fixed:
 
 # The release gate runs fixed seeds; "test" includes the saved fuzz corpus. A second run skips what
 # has passed with the same source and settings. The targets that only compute run beside the others,
-# which mostly wait.
+# which mostly wait. test-long takes about as long as those that follow it together.
 COMPUTING = vuln search sim-fixed
-TARGETS ?= test race-all upgrade damage habits chaos-fixed etcd-suites kubernetes test-long \
-	test-packages $(COMPUTING)
+JOBS ?= 2
+TARGETS ?= test-long test test-packages etcd-suites race-all habits upgrade damage chaos-fixed \
+	kubernetes $(COMPUTING)
 release-check: build ## run the release gate: the tests that CI leaves out; needs root
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
-	@bin/releasecheck -computing '$(COMPUTING)' $(TARGETS)
+	@bin/releasecheck -jobs $(JOBS) -computing '$(COMPUTING)' $(TARGETS)
 
 explore: ## try new seeds, fuzzing and chaos for MINUTES, and add failures to the release gate
 	@internal/dev/runtests/explore.sh '$(MINUTES)'

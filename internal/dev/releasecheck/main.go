@@ -2,10 +2,10 @@
 
 // Command releasecheck runs targets of the Makefile, and ends with a table.
 //
-//	releasecheck [-dir DIRECTORY] [-make PROGRAM] [-computing LIST] TARGET...
+//	releasecheck [-dir DIRECTORY] [-make PROGRAM] [-jobs N] [-computing LIST] TARGET...
 //
-// The targets run one after the other, in two sequences at once. Those that only compute have a low
-// priority, and get the processor time that the others leave while they wait.
+// The targets start in the given order, N at a time. Those that only compute run beside them, one
+// at a time and with a low priority, and get the CPU time that the others leave while they wait.
 //
 // The directory gets the log of each target, and a record of each that has passed. A later run on
 // the same source, with the same settings, runs only the others.
@@ -39,6 +39,7 @@ func main() {
 	flag.StringVar(&r.dir, "dir", "bin/release-check", "directory for the logs and records")
 	flag.StringVar(&r.make, "make", "make", "program that runs a target")
 	flag.StringVar(&r.computing, "computing", "", "those of the targets that only compute")
+	flag.IntVar(&r.jobs, "jobs", 1, "how many of the other targets run at once")
 	flag.Parse()
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup must keep its effect
@@ -58,6 +59,7 @@ type runner struct {
 	root      string // of the source; "" for the current directory
 
 	computing string // a list of targets, separated by spaces
+	jobs      int
 
 	outMu sync.Mutex // guards out while targets run
 }
@@ -126,23 +128,27 @@ func (r *runner) run(ctx context.Context, targets []string) error {
 // checkAll returns the result of each target.
 func (r *runner) checkAll(ctx context.Context, targets []string, source string) []result {
 	results := make([]result, len(targets))
-	var computing, waiting []int
+	computing, waiting := make(chan int, len(targets)), make(chan int, len(targets))
 	for i, target := range targets {
 		if r.computes(target) {
-			computing = append(computing, i)
+			computing <- i
 		} else {
-			waiting = append(waiting, i)
+			waiting <- i
 		}
 	}
-	inTurn := func(indexes []int) {
-		for _, i := range indexes {
+	close(computing)
+	close(waiting)
+	inTurn := func(indexes <-chan int) {
+		for i := range indexes {
 			results[i] = r.check(ctx, targets[i], source)
 		}
 	}
-	var background sync.WaitGroup
-	background.Go(func() { inTurn(computing) })
-	inTurn(waiting)
-	background.Wait()
+	var workers sync.WaitGroup
+	workers.Go(func() { inTurn(computing) })
+	for range max(r.jobs, 1) {
+		workers.Go(func() { inTurn(waiting) })
+	}
+	workers.Wait()
 	return results
 }
 

@@ -122,6 +122,15 @@ func TestComputesBesideOtherTargets(t *testing.T) {
 	}
 }
 
+func TestJobsRunAtOnce(t *testing.T) {
+	f := newFixture(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	r := runner{out: t.Output(), dir: filepath.Join(f.root, "bin"), make: "make", root: f.root}
+	r.jobs = 2
+	require.NoError(t, r.run(ctx, []string{"wait", "compute"}), "each waits for the other")
+}
+
 func TestResultsBelongToOneSource(t *testing.T) {
 	f := newFixture(t)
 	f.expect(t.Context(), "good measure", "good measure", "passed, passed")
