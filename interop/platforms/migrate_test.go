@@ -86,7 +86,7 @@ func TestMigrate(t *testing.T) {
 		step(t, "zebu cannot start")
 		const fault = unitDir + "zebu.service.d/override.conf"
 		g.write(fault, "[Service]\nExecStartPre=/bin/false")
-		g.sh("! "+migrateCommand(1), "zookeeper.service has ended", "ZooKeeper is serving again")
+		g.sh("! "+migrateCommand(1), "zookeeper.service exited", "ZooKeeper is serving again")
 		g.sh("rm " + fault)
 
 		for _, word := range []string{"Preparing", "Stopping", "Copying", "Starting"} {
