@@ -103,6 +103,20 @@ func TestRefusedLeaseIsRequestedAgain(t *testing.T) {
 	f.want(f.grantLeases(f.requestLeases()), "a: reply 1 OK 0x2")
 }
 
+// The client would count on its session for longer than the late lease lasts.
+func TestReplyIsNotSentUnderALateLease(t *testing.T) {
+	f := failoverFixture(t, nil)
+	a := f.connect("a")
+	f.advance(answerTime + 1)
+	f.submit(a, 1, proto.OpExists, readOf("/"))
+	f.want(f.commit())
+	request := f.requestLeases()
+	f.advance(answerTime + 1)
+	f.want(f.grantLeases(request))
+	f.want(f.checkAt(f.now))
+	f.want(f.grantLeases(f.requestLeases()), "a: reply 1 OK 0x1")
+}
+
 func TestActiveClientWithoutLeaseIsSentAway(t *testing.T) {
 	for _, tt := range []struct {
 		name     string

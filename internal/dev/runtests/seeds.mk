@@ -2,3 +2,4 @@
 # "make test-long" runs the simulator's seeds up to 1000.
 GATE_SEEDS_sim += 1001..1100
 GATE_SEEDS_chaos += 1..6
+GATE_SEEDS_sim += 866481577

@@ -18,6 +18,10 @@ type heldOutput struct {
 	buf  []byte // has their bytes
 }
 
+func (h *heldOutput) hasReply() bool {
+	return slices.ContainsFunc(h.outs, func(o Output) bool { return o.Reply })
+}
+
 // emit sends an output, or holds it.
 func (x Exclusive) emit(o Output) {
 	c := o.Conn

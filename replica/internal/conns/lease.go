@@ -185,7 +185,10 @@ func (x Exclusive) checkLeases() {
 		switch {
 		case endsSoon && (unanswered || l.overdrawn):
 			x.Close(c)
-		case !endsSoon && silent && c.heldOutput != nil && !x.suspension.active && !x.IsHolding():
+		case !silent || c.heldOutput == nil || x.suspension.active || x.IsHolding():
+		case c.heldOutput.hasReply(): // its lease came too late
+			x.wantLease(c)
+		case !endsSoon:
 			l.overdrawn = true
 			x.release(c)
 		}
