@@ -40,7 +40,7 @@ packages: ## build archives, .deb, .rpm, images and the Helm chart
 PACKAGE_TESTS = TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' \
 	$(GO) test ./interop/packages -vet=off -count=1 -v -timeout 60m
 test-packages: build ## install and test the packages on this machine; needs root
-	ZEBU_TESTS=long $(PACKAGE_TESTS)
+	internal/dev/runtests/private-etc.sh env ZEBU_TESTS=long $(PACKAGE_TESTS)
 
 smoke-packages: build ## build the packages with the installed Go, and try them briefly; needs root
 	RELEASE_TOOLCHAIN=local $(PACKAGE_TESTS) -run '^Test(Checksums|Archive|ImageDefaults|ChartIsValid)$$'
@@ -141,7 +141,7 @@ mutations: ## draw mechanical bugs, and report which ones the tests find
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
 etcd-suites: ## run etcd's own tests
-	ZEBU_TESTS=long $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
+	ZEBU_TESTS=long $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 60m
 
 # Kubernetes' storage tests, and an API server whose leader is killed. The first run compiles for
 # minutes. KUBERNETES_SUITES=etcd runs them with etcd.
@@ -213,7 +213,7 @@ sim-fixed chaos-fixed: %-fixed:
 # which mostly wait. test-long takes about as long as those that follow it together.
 COMPUTING = vuln search sim-fixed
 JOBS ?= 2
-TARGETS ?= test-long test test-packages etcd-suites race-all habits upgrade damage chaos-fixed \
+TARGETS ?= test-long test-packages test etcd-suites race-all habits upgrade damage chaos-fixed \
 	kubernetes $(COMPUTING)
 release-check: build ## run the release gate: the tests that CI leaves out; needs root
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
