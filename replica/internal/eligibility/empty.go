@@ -398,10 +398,12 @@ func (e *evidence) reportsNoCommit() bool {
 }
 
 // isWitness reports whether the sender takes part in the election with its whole history. A pending
-// reconfiguration may have allowed other quorums. Only an intact server can send a snapshot, and
-// releases that report no standing do not count a member that [Voter.NeedsWitnesses].
+// reconfiguration may have allowed other quorums. A damaged member needs a snapshot, which only an
+// intact server can send. Releases that report no standing do not count a member that needs
+// witnesses.
 func (v *Voter) isWitness(n *proto.Notification, f Facts) bool {
-	if (v.Damaged() || !f.isPair()) && n.Recovery.Standing != string(recovery.Intact) {
+	standing := recovery.Standing(n.Recovery.Standing)
+	if (v.Damaged() && standing != recovery.Intact) || (standing == "" && !f.isPair()) {
 		return false
 	}
 	votes := n.Zxid >= 0 && (n.State != proto.Following || n.Recovery.Intact)

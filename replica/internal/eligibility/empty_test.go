@@ -70,6 +70,8 @@ func TestWhoIsAWitness(t *testing.T) {
 	c, half := parttest.Config(t, 1, 1, 2, 3, 4, 5, 6), []proto.ServerID{1, 2, 3}
 	grown := func(n *proto.Notification) { n.History.Voters = "1 2 3" }
 	assert.True(t, votesAfter(c, half, grown), "grown from three")
+	badKeys := func(n *proto.Notification) { n.Recovery.Standing = "badKeys" }
+	assert.True(t, votesAfter(c, half, badKeys), "its log is whole, but not its keys")
 	for name, change := range map[string]func(*proto.Notification){
 		"serves":              func(n *proto.Notification) { n.History.Serving = true },
 		"abstains":            func(n *proto.Notification) { n.Zxid = -1 },
