@@ -105,16 +105,23 @@ func TestRefusedLeaseIsRequestedAgain(t *testing.T) {
 
 // The client would count on its session for longer than the late lease lasts.
 func TestReplyIsNotSentUnderALateLease(t *testing.T) {
-	f := failoverFixture(t, nil)
-	a := f.connect("a")
-	f.advance(answerTime + 1)
-	f.submit(a, 1, proto.OpExists, readOf("/"))
-	f.want(f.commit())
-	request := f.requestLeases()
-	f.advance(answerTime + 1)
-	f.want(f.grantLeases(request))
-	f.want(f.checkAt(f.now))
-	f.want(f.grantLeases(f.requestLeases()), "a: reply 1 OK 0x1")
+	for delay, want := range map[proto.Millis]string{
+		answerTime:     "a: reply 1 OK 0x1",
+		answerTime + 1: "a: close",
+	} {
+		f := failoverFixture(t, nil)
+		a := f.connect("a")
+		grantAfter := func(delay proto.Millis) []string {
+			request := f.requestLeases()
+			f.advance(delay)
+			return append(f.grantLeases(request), f.checkAt(f.now)...)
+		}
+		f.advance(answerTime + 1)
+		f.submit(a, 1, proto.OpExists, readOf("/"))
+		f.want(f.commit())
+		f.want(grantAfter(answerTime + 1))
+		f.want(grantAfter(delay), want)
+	}
 }
 
 func TestActiveClientWithoutLeaseIsSentAway(t *testing.T) {

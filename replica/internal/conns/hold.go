@@ -16,6 +16,8 @@ const maxHeldBytes = 16 << 20
 type heldOutput struct {
 	outs []Output
 	buf  []byte // has their bytes
+
+	retried bool // a lease has come too late, and another has been requested
 }
 
 func (h *heldOutput) hasReply() bool {

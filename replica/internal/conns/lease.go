@@ -186,7 +186,10 @@ func (x Exclusive) checkLeases() {
 		case endsSoon && (unanswered || l.overdrawn):
 			x.Close(c)
 		case !silent || c.heldOutput == nil || x.suspension.active || x.IsHolding():
+		case c.heldOutput.retried: // more requests would keep a dead client's session alive
+			x.Close(c)
 		case c.heldOutput.hasReply(): // its lease came too late
+			c.heldOutput.retried, x.sessionLeases.urgent = true, true
 			x.wantLease(c)
 		case !endsSoon:
 			l.overdrawn = true
