@@ -127,6 +127,8 @@ short)
 race | race-all)
   # By default, each process with the race detector sleeps for a second before it exits.
   export ZEBU_TESTS=short CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
+  # With the race detector, one bcrypt hash can exceed a request's timeout on a busy machine.
+  export GOFLAGS="${GOFLAGS:-} -gcflags=golang.org/x/crypto/blowfish=-race=false"
   timeout=15m
   at_once=$(($(getconf _NPROCESSORS_ONLN) + 1))
   if [ "$mode" = race ]; then
