@@ -170,6 +170,8 @@ var recoveryBugs = []testedBugs{
 	foundBy("replica/internal/eligibility", "TestWhoIsAWitness",
 		bug("EarlierVotersIgnored", "the quorums of an earlier configuration are ignored",
 			always(emptyRules, `return «coversEarlier»`)),
+		bug("OutdatedVoteWitnesses", "a vote counts as proof of its sender's later writes",
+			always(emptyRules, `!hasWritesAfterVote(n)`)),
 		bug("StaleWitness", "any report counts as proof of a history",
 			always(emptyRules, `witness: «v.isWitness(n, f)»`)),
 	),

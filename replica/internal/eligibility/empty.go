@@ -407,7 +407,15 @@ func (v *Voter) isWitness(n *proto.Notification, f Facts) bool {
 		return false
 	}
 	votes := n.Zxid >= 0 && (n.State != proto.Following || n.Recovery.Intact)
-	return votes && !n.History.Serving && !n.Recovery.Reconfiguring
+	return votes && !n.History.Serving && !n.Recovery.Reconfiguring && !hasWritesAfterVote(n)
+}
+
+// hasWritesAfterVote reports whether the sender's log is ahead of its vote. A server that rejoins a
+// leader, or is ending its role, does not serve, but repeats the vote that elected that leader.
+func hasWritesAfterVote(n *proto.Notification) bool {
+	own := n.Recovery.Own.Zxid
+	order := cmp.Or(cmp.Compare(own.Epoch(), n.PeerEpoch), cmp.Compare(own, n.Zxid))
+	return own.Counter() > 0 && order > 0
 }
 
 // NeedsWitnesses reports whether this member votes although it may have lost commits. It must then

@@ -80,6 +80,12 @@ func TestWhoIsAWitness(t *testing.T) {
 		"has never served":    func(n *proto.Notification) { n.History.Voters = "" },
 		"had other voters":    func(n *proto.Notification) { n.History.Voters = "1 5 6" },
 		"runs 0.4.0":          func(n *proto.Notification) { n.Recovery.Standing = "" },
+		"has writes after its vote": func(n *proto.Notification) {
+			n.State, n.Recovery.Own.Zxid = proto.Leading, n.Zxid+1
+		},
+		"was designated without an epoch": func(n *proto.Notification) {
+			n.State, n.PeerEpoch, n.Recovery.Own.Zxid = proto.Leading, -1, n.Zxid
+		},
 	} {
 		assert.False(t, votesAfter(c, half, change), "votes beside a member that "+name)
 	}
