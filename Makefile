@@ -141,7 +141,7 @@ mutations: ## draw mechanical bugs, and report which ones the tests find
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
 etcd-suites: ## run etcd's own tests
-	ZEBU_TESTS=long $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 60m
+	ZEBU_TESTS=long $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
 
 # Kubernetes' storage tests, and an API server whose leader is killed. The first run compiles for
 # minutes. KUBERNETES_SUITES=etcd runs them with etcd.
@@ -210,7 +210,7 @@ sim-fixed chaos-fixed: %-fixed:
 
 # The release gate runs fixed seeds; "test" includes the saved fuzz corpus. A second run skips what
 # has passed with the same source and settings. The targets that only compute run beside the others,
-# which mostly wait. test-long takes about as long as those that follow it together.
+# which mostly wait. test-long is the longest, so it starts first.
 COMPUTING = vuln search sim-fixed
 JOBS ?= 2
 TARGETS ?= test-long test-packages test etcd-suites race-all habits upgrade damage chaos-fixed \

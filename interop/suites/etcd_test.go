@@ -125,7 +125,7 @@ func runEtcdTests(t *testing.T, bin, pkg string, suite []string, leftOut map[str
 	}
 	parts := slices.DeleteFunc(skip, func(pattern string) bool { return !strings.Contains(pattern, "/") })
 	// A failed test may leak a goroutine. All later tests then skip themselves, and hide the failure.
-	out, err := run("-test.v", "-test.failfast", "-test.timeout=40m",
+	out, err := run("-test.v", "-test.failfast", "-test.timeout=20m",
 		"-test.run=^("+strings.Join(want, "|")+")$", "-test.skip="+strings.Join(parts, "|"))
 	if passed := strings.Count(out, "\n--- PASS"); err != nil || passed != len(want) {
 		t.Fatalf("%v, %d of %d passed:\n%s", err, passed, len(want), goFailures(out))
