@@ -48,6 +48,7 @@ type checker struct {
 	config      *quorum.Config // the last committed one
 	have        quorum.Set     // used by checkDurable, which reuses its memory
 	epochStarts map[proto.Epoch]epochStart
+	usedUp      map[proto.Epoch]bool // their leaders have run out of zxids
 	// timeoutStarts are the times at which a leader may have given all sessions full timeouts.
 	timeoutStarts []Time
 	epoch         proto.Epoch // the last one that has started
@@ -103,6 +104,7 @@ func (c *checker) init(w *World) {
 		txns:         map[proto.Zxid]*txn{},
 		states:       map[proto.Zxid]*state{0: {tree: emptyTree(w.o.paths())}},
 		epochStarts:  map[proto.Epoch]epochStart{},
+		usedUp:       map[proto.Epoch]bool{},
 		isCommitted:  map[proto.Zxid]bool{0: true},
 		writes:       map[requestID]*sentWrite{},
 		orderedToEnd: map[proto.SessionID]bool{},

@@ -41,6 +41,9 @@ func (h *Host) setRole(r *replica.Role) {
 	w.tracef("%d %v of %d (%v)", h.id, r.State, r.Leader, r.Err)
 	w.addToHash(uint64(h.id), uint64(r.State), uint64(r.Leader))
 	h.closeLinks(false)
+	if errors.Is(r.Err, zab.ErrRollover) {
+		w.check.checkRollover(h)
+	}
 	h.role = r.State
 	h.roleChanges++
 	h.electedIn = h.m.Config()
@@ -50,7 +53,7 @@ func (h *Host) setRole(r *replica.Role) {
 		if early := h.m.ConnectLimit(r.Leader); early != 0 {
 			limit = min(limit, early)
 		}
-		h.dial(r.Leader, h.roleChanges, w.now+Time(limit)*Millisecond)
+		h.dial(r.Leader, h.roleChanges, w.now+Time(limit)*Millisecond, firstRedial)
 	}
 	if r.State == proto.Looking {
 		w.reach(inElection, h)
@@ -77,9 +80,12 @@ func (h *Host) closeLinks(silent bool) {
 	h.newLinks = nil
 }
 
-// dial connects to a leader. It tries again until the deadline, because that server may not know
-// yet that it leads.
-func (h *Host) dial(leader proto.ServerID, term int, until Time) {
+// firstRedial is the first delay between two attempts to reach a leader, as in package transport.
+const firstRedial = Millisecond
+
+// dial connects to a leader. It retries with a doubling delay until the deadline, because that
+// server may not know yet that it leads.
+func (h *Host) dial(leader proto.ServerID, term int, until, delay Time) {
 	w := h.w
 	o := w.host(leader)
 	needsLeader := w.o.EtcdUsers > 0 // observer masters do not serve the etcd API
@@ -88,11 +94,14 @@ func (h *Host) dial(leader proto.ServerID, term int, until Time) {
 			o = master
 		}
 	}
+	retry := func() {
+		h.later(delay, func() { h.dial(leader, term, until, min(2*delay, w.o.Redial)) })
+	}
 	h.later(w.latency(h.node, o.node), func() {
 		switch {
 		case h.roleChanges != term:
 		case o.portBlocked && w.now < until:
-			h.later(w.o.Redial, func() { h.dial(leader, term, until) })
+			retry()
 		case o.portBlocked:
 			h.input(func() { h.m.Unreachable(leader, errRefused) })
 		case o != h && o.acceptsLearners() && w.canConnect(h, o) && w.canConnect(o, h):
@@ -102,7 +111,7 @@ func (h *Host) dial(leader proto.ServerID, term int, until Time) {
 		case w.now >= until:
 			h.input(func() { h.m.LinkDown(leader, errRefused) })
 		default:
-			h.later(w.o.Redial, func() { h.dial(leader, term, until) })
+			retry()
 		}
 	})
 }

@@ -275,10 +275,20 @@ func (w *World) checkWithoutFaults(served proto.Epoch) {
 	}
 }
 
-// isUsedUp reports whether a server has logged the last zxid of an epoch.
+// checkRollover checks a leader that resigns because its epoch has no zxids left. Its last
+// proposals may reach no log, because they end with the role.
+func (c *checker) checkRollover(h *Host) {
+	last := h.rep.Proposed()
+	if last.Counter() < c.w.o.LastCounter {
+		c.w.recordFailure("server %d resigns at %s, but has zxids left", h.id, lazyZxid(last))
+	}
+	c.usedUp[last.Epoch()] = true
+}
+
+// isUsedUp reports whether a leader has assigned the last zxid of an epoch.
 func (c *checker) isUsedUp(e proto.Epoch) bool {
 	last := c.w.o.LastCounter
-	return last != 0 && c.txns[proto.MakeZxid(e, last)] != nil
+	return c.usedUp[e] || (last != 0 && c.txns[proto.MakeZxid(e, last)] != nil)
 }
 
 // lockState describes the state of the lock and its users.
