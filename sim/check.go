@@ -52,6 +52,7 @@ type checker struct {
 	// timeoutStarts are the times at which a leader may have given all sessions full timeouts.
 	timeoutStarts []Time
 	epoch         proto.Epoch // the last one that has started
+	lastBegun     proto.Epoch // the highest one for which a leader has sent NEWLEADER
 	committed     []proto.Zxid
 	isCommitted   map[proto.Zxid]bool // whether a zxid is in committed
 	writes        map[requestID]*sentWrite
@@ -299,7 +300,8 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 	// Its voters may have logged the last change without learning of its commit.
 	elected := canLead(h.electedIn, h.id)
 	// A leader that has received a proposed configuration starts with it.
-	if config := h.m.Config(); config.Version > c.config.Version {
+	// Static lines have no version: the leader's are in force.
+	if config := h.m.Config(); config.Version > c.config.Version || !c.w.o.mayReconfigure() {
 		c.config = config
 	}
 	if !elected && !canLead(c.config, h.id) {

@@ -31,7 +31,10 @@ type disaster struct {
 func (w *World) prepareDisaster() {
 	x := w.disaster
 	leader := w.newestLeader()
-	if x == nil || leader == nil || w.isReconfiguring(leader) || w.o.Voters < 3 {
+	if x == nil || x.kind == editedLines {
+		return
+	}
+	if leader == nil || w.isReconfiguring(leader) || w.o.Voters < 3 {
 		return
 	}
 	x.config, x.kept, x.epoch = w.check.config, w.check.lastCommitted(), w.check.epoch
@@ -51,6 +54,10 @@ func (w *World) prepareDisaster() {
 // runDisaster runs the disaster of the plan, if it was prepared.
 func (w *World) runDisaster() {
 	x := w.disaster
+	if x != nil && x.kind == editedLines {
+		w.editServerLines(x.random)
+		return
+	}
 	if x == nil || x.copies == nil || w.failure != "" || w.check.config.Version != x.config.Version {
 		return
 	}

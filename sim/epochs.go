@@ -59,7 +59,7 @@ func (c *checker) checkNewLeaderPacket(h *Host, e proto.Epoch) {
 	if h.role != proto.Leading || r.started == e {
 		return
 	}
-	r.started = e
+	r.started, c.lastBegun = e, max(c.lastBegun, e)
 	if r.stored != e {
 		c.w.recordFailure("server %d begins epoch %d, but has stored epoch %d", h.id, e, r.stored)
 	}

@@ -68,7 +68,7 @@ func (w *World) causeFault(f *Fault, long bool, victim *Host) {
 		w.failRecoveriesUntil = w.now + 2*Second + until
 	case LastingFault:
 		w.lastingFault = &r
-	case OldQuorum, Survivor:
+	case OldQuorum, Survivor, editedLines:
 		w.disaster = &disaster{kind: f.Kind, random: r}
 	default:
 		w.injectNetworkFault(f.Kind, r, h, o, until)
@@ -225,7 +225,7 @@ func (w *World) breakConnection(r random, h, o *Host) {
 
 // loseDisk replaces a server's disk with an empty one, if the ensemble can survive that.
 func (w *World) loseDisk(h *Host, until Time) {
-	if !w.canLoseDisk(h) {
+	if !w.canLoseAnotherDisk(h) {
 		return
 	}
 	h.Crash(true)
@@ -236,7 +236,7 @@ func (w *World) loseDisk(h *Host, until Time) {
 // injectBitFlip damages a file of a server. Mostly the server crashes first. Otherwise it may
 // not notice the damage before its next start.
 func (w *World) injectBitFlip(r random, h *Host, until Time) {
-	if !w.canLoseDisk(h) {
+	if !w.canLoseAnotherDisk(h) {
 		return
 	}
 	if !r.chance(4) {
@@ -265,6 +265,30 @@ func (w *World) canLoseDisk(h *Host) bool {
 	keepsVoters := w.o.keepsVoters && w.o.Voters >= keptVoters && len(w.hosts) > keptVoters
 	isEmpty := func(o *Host) bool { return o != h && o.mayBeMember() && !o.hasHistory() }
 	return keepsVoters && !h.isSpare && !slices.ContainsFunc(w.hosts, isEmpty)
+}
+
+// canLoseAnotherDisk is like canLoseDisk. But with static members, other disks may be lost too, as
+// long as the intact servers are a quorum.
+func (w *World) canLoseAnotherDisk(h *Host) bool {
+	if w.o.mayReconfigure() || len(w.check.committed) == 0 {
+		return w.canLoseDisk(h)
+	}
+	var intact quorum.Set
+	for _, o := range w.hosts {
+		if o.keysChanged || (o == h && h.isDamaged()) {
+			return false
+		}
+		if o != h && o.hasHistory() && !o.isDamaged() {
+			intact.Add(o.id)
+		}
+	}
+	if !hasQuorum(w.config, intact) {
+		return false
+	}
+	if slices.ContainsFunc(w.hosts, (*Host).isDamaged) {
+		w.check.count("several disks lost")
+	}
+	return true
 }
 
 // seemsToHaveLostLogs reports whether a server has entered a later epoch than the first without

@@ -11,8 +11,8 @@ import (
 	"zebu/quorum"
 )
 
-// This file has an operator who changes the disk of one server at a time. None of that may lose a
-// committed transaction, so the checkers stay as strict as they are. disaster.go has the changes
+// This file has an operator who changes disks while an intact quorum remains. None of that may lose
+// a committed transaction, so the checkers stay as strict as they are. disaster.go has the changes
 // that may.
 
 // diskCopy is a copy of a server's disk, as if its process had been killed at that moment.
@@ -69,10 +69,9 @@ func (w *World) operate(k Kind, r random, h *Host, until Time) {
 		w.damageKeysOfOthers(h, until)
 	case k == OldKeys:
 		w.replaceKeys(h, r, until)
-	case !w.canLoseDisk(h):
-	case k == WipedDisk:
+	case k == WipedDisk && w.canLoseAnotherDisk(h):
 		w.wipe(h, r.chance(2), until)
-	case k == OldDisk:
+	case k == OldDisk && w.canLoseDisk(h):
 		old := h.firstCopy
 		if !h.hasCopyWithOtherMembers() {
 			old = h.copyDisk()

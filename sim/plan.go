@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"zebu/proto"
 	"zebu/storage"
@@ -67,7 +68,8 @@ const (
 	nearlyFullDisk // the server avoids leading
 	blockedPort    // nothing reaches the quorum port of a server
 	leaderMove
-	sessionEnd // an administrator orders it
+	sessionEnd  // an administrator orders it
+	editedLines // at the end, an operator shrinks and grows the ensemble in zoo.cfg
 	kinds
 )
 
@@ -85,7 +87,7 @@ func (k Kind) String() string {
 		"a disk is wiped", "old keys are restored", "an old disk is restored",
 		"the power fails during recoveries", "a quorum is restored", "a survivor is recovered",
 		"a fault lasts", "a disk hangs", "a disk is almost full", "a quorum port is blocked",
-		"the leader moves", "a session is ended",
+		"the leader moves", "a session is ended", "the server lines are edited",
 	}[k]
 }
 
@@ -126,6 +128,7 @@ func NewPlan(seed uint64) *Plan {
 	if withOperator {
 		p.addOperator(operator)
 	}
+	p.addEditedLines(newRandom(seed, 0x6c696e65))
 	p.addSessionEnds(newRandom(seed, 0x656e64))
 	return p
 }
@@ -181,13 +184,29 @@ func (p *Plan) addOperator(r random) {
 	}
 }
 
+// addEditedLines ends a plan with static server lines by editing them. That sometimes replaces the
+// operator's disaster.
+func (p *Plan) addEditedLines(r random) {
+	if o := &p.Options; o.mayReconfigure() || o.Oracle || o.Voters+o.Observers == 1 {
+		return
+	}
+	at := slices.IndexFunc(p.Faults, func(f Fault) bool {
+		return f.Kind == OldQuorum || f.Kind == Survivor
+	})
+	if at < 0 {
+		p.add(r, p.Length, editedLines)
+	} else if r.chance(4) {
+		p.Faults[at].Kind = editedLines
+	}
+}
+
 func (p *Plan) add(r random, at Time, k Kind) {
 	p.Faults = append(p.Faults, Fault{Index: len(p.Faults), At: at, Kind: k, salt: r.Uint64()})
 }
 
 func randomOptions(r random) Options {
 	o := DefaultOptions()
-	o.Voters = r.oneOf(1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 5)
+	o.Voters = r.oneOf(1, 2, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7)
 	o.Observers = r.oneOf(0, 0, 0, 1, 2)
 	o.Clients = r.oneOf(2, 3, 5, 8)
 	o.Keys = r.oneOf(1, 2, 4, 6)

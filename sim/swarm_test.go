@@ -92,8 +92,10 @@ func TestSeedsHaveAllPairsOfFaults(t *testing.T) {
 	}
 	for a := range kinds {
 		for b := range a {
-			isOneEnd := a == Survivor && b == OldQuorum // a run has only one end
-			if !together[a][b] && !isOneEnd {
+			ends := []Kind{OldQuorum, Survivor, editedLines} // a run has only one
+			isExcluded := slices.Contains(ends, a) && slices.Contains(ends, b)
+			isExcluded = isExcluded || (a == editedLines && b == Reconfiguration)
+			if !together[a][b] && !isExcluded {
 				t.Errorf("got no seed in which %v and %v, want one", a, b)
 			}
 		}
@@ -117,6 +119,10 @@ var rareStates = []string{
 	"messages of a second",
 	"disks lost while members change",
 	"disks wiped",
+	"several disks lost",
+	"server lines edited",
+	"followers with other server lines",
+	"several disks lost between edits",
 	"disks restored",
 	"old configurations restored",
 	"damage noticed",

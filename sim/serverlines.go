@@ -1,0 +1,233 @@
+package sim
+
+import (
+	"slices"
+
+	"zebu/internal/files"
+	"zebu/quorum"
+)
+
+// This file has an operator who shrinks and grows an ensemble by editing zoo.cfg and restarting,
+// while several disks are lost. No server can detect a quorum of intact servers that all lack a
+// commit, so the operator never lets one form. Every other quorum has a server with all commits, or
+// needs one that has lost its disk. No commit may be lost then.
+//
+// With db.autocreate=true, a quorum of empty servers begins a new ensemble. The operator avoids
+// that too.
+
+// editRounds is how often the operator stops the ensemble in one run.
+const editRounds = 4
+
+// editor is that operator. The world's configuration has the current server lines.
+type editor struct {
+	w        *World
+	r        random
+	original *quorum.Config
+}
+
+// editServerLines runs that disaster.
+func (w *World) editServerLines(r random) {
+	w.dismissClients()
+	for _, c := range w.clients {
+		c.resetSession()
+		c.stopped, c.idle, c.preferredServer = false, false, -1
+		c.connect()
+	}
+	e := &editor{w: w, r: r, original: w.config}
+	for range editRounds {
+		if w.failure == "" {
+			e.runRound()
+		}
+	}
+	e.finish()
+}
+
+// runRound restarts the ensemble with other server lines, and perhaps with fewer disks.
+func (e *editor) runRound() {
+	w, next := e.w, e.drawLines()
+	if e.r.chance(2) {
+		e.restartFollowersWith(next)
+	}
+	for _, h := range w.hosts {
+		h.switchOff()
+		h.keptOff = true
+	}
+	e.loseDisks(next)
+	if e.isSafe(next, quorum.Set{}) {
+		if next.Voters().Len() != w.config.Voters().Len() {
+			w.check.count("server lines edited")
+		}
+		w.config = next
+	}
+	w.tracef("the server lines are\n%v", w.config)
+	startsStaleFirst := e.r.chance(2)
+	for _, h := range w.members() {
+		if (startsStaleFirst && !e.isCurrent(h)) || (!startsStaleFirst && !e.r.chance(4)) {
+			e.start(h, w.config)
+		}
+	}
+	w.RunUntil(w.now + Time(e.r.intn(int(e.electionTime()))))
+	if !e.r.chance(4) {
+		e.startAll()
+		w.RunUntil(w.now + e.electionTime())
+	}
+}
+
+func (e *editor) electionTime() Time { return 2*Second + 40*(e.w.o.Latency+e.w.o.Fsync) }
+
+func (e *editor) start(h *Host, lines *quorum.Config) {
+	if h.keptOff {
+		h.config, h.keptOff = lines, false
+		e.w.after(drawDelay(e.r, Second/2), h.start)
+	}
+}
+
+func (e *editor) startAll() {
+	for _, h := range e.w.members() {
+		e.start(h, e.w.config)
+	}
+}
+
+// drawLines returns the original lines, some of the current voters, or these and further servers.
+func (e *editor) drawLines() *quorum.Config {
+	w, r := e.w, e.r
+	voters := w.config.Voters()
+	if w.config != e.original && r.chance(2) {
+		return e.original
+	}
+	size := 1 + r.intn(len(w.hosts))
+	if r.chance(2) {
+		size = max(1, voters.Len()/2)
+	}
+	order := r.Perm(len(w.hosts))
+	var ids quorum.Set
+	for _, isVoter := range []bool{true, false} {
+		for _, i := range order {
+			if id := w.hosts[i].id; voters.Has(id) == isVoter && ids.Len() < size {
+				ids.Add(id)
+			}
+		}
+	}
+	next := &quorum.Config{}
+	for _, id := range ids.IDs() {
+		member := w.newMember(w.host(id).index)
+		member.Observer = false
+		next.Members = append(next.Members, member)
+	}
+	if w.o.Groups != 0 && r.chance(2) {
+		setGroups(r, next)
+	}
+	return next
+}
+
+// restartFollowersWith begins a rolling restart. It starts the added servers with the next lines,
+// and restarts the followers while the leader can do without them.
+func (e *editor) restartFollowersWith(next *quorum.Config) {
+	w, leader := e.w, e.w.newestLeader()
+	if leader == nil {
+		return
+	}
+	for _, i := range e.r.Perm(len(w.hosts)) {
+		h := w.hosts[i]
+		var following, waiting quorum.Set
+		for _, o := range w.hosts {
+			if o != h && o.up && o.m.Serving() {
+				following.Add(o.id)
+			} else if o == h || !o.keptOff {
+				waiting.Add(o.id)
+			}
+		}
+		// The waiting servers must not elect a second leader.
+		if next.Member(h.id) == nil || h == leader || hasQuorum(next, waiting) ||
+			!hasQuorum(w.config, following) {
+			continue
+		}
+		h.switchOff()
+		h.keptOff = true
+		e.start(h, next)
+		w.RunUntil(w.now + e.electionTime()/2)
+		if w.newestLeader() != leader {
+			return
+		}
+		if h.up && h.m.Serving() {
+			w.check.count("followers with other server lines")
+		}
+	}
+}
+
+// loseDisks wipes or corrupts the disks of some stopped servers, if both the current and the next
+// lines stay safe.
+func (e *editor) loseDisks(next *quorum.Config) {
+	w, r := e.w, e.r
+	var lost quorum.Set
+	for range r.intn(2 + len(w.hosts)/2) {
+		h := r.host(w)
+		if lost.Has(h.id) || !e.keepsCommits(w.config, h) || !e.keepsCommits(next, h) {
+			continue
+		}
+		if r.chance(4) && h.keepMark() {
+			for _, name := range slices.Concat(h.files(files.Log), h.files(files.Snapshot)) {
+				h.destroy(missingFile, name, 0)
+			}
+			h.lost, h.logged, h.entered, h.epochs = true, 0, 0, epochRecord{}
+		} else {
+			h.LoseDisk()
+			wiped := quorum.NewSet(h.id)
+			h.diskReplaced = r.chance(3) || !e.isSafe(w.config, wiped) || !e.isSafe(next, wiped)
+		}
+		lost.Add(h.id)
+	}
+	if lost.Len() > 1 {
+		w.check.count("several disks lost between edits")
+	}
+}
+
+// keepsCommits reports whether a voter other than h has all commits.
+func (e *editor) keepsCommits(c *quorum.Config, h *Host) bool {
+	return slices.ContainsFunc(e.w.hosts, func(o *Host) bool {
+		return o != h && c.Voters().Has(o.id) && e.isCurrent(o)
+	})
+}
+
+// isSafe reports whether the stopped servers may start with these lines. The servers in alsoEmpty
+// count as empty with db.autocreate=true.
+func (e *editor) isSafe(c *quorum.Config, alsoEmpty quorum.Set) bool {
+	var stale quorum.Set
+	empty := alsoEmpty.Clone()
+	for _, h := range e.w.hosts {
+		if mayVote := h.entered > 0 || h.epochs.stored > 0; mayVote && !e.isCurrent(h) {
+			stale.Add(h.id)
+		}
+		if h.entered == 0 && !h.diskReplaced {
+			empty.Add(h.id)
+		}
+	}
+	return e.keepsCommits(c, nil) && !hasQuorum(c, stale) && !hasQuorum(c, empty)
+}
+
+// isCurrent reports whether a server has all commits, and knows each epoch that has been begun.
+func (e *editor) isCurrent(h *Host) bool {
+	c := &e.w.check
+	return h.corrupt == "" && h.entered >= c.epoch && h.epochs.stored >= c.lastBegun &&
+		c.isOnDisk(h, c.lastCommitted())
+}
+
+// finish starts all servers. They must serve and agree if the intact ones can elect a leader.
+func (e *editor) finish() {
+	w := e.w
+	var intact quorum.Set
+	for _, h := range w.members() {
+		if h.hasHistory() && !h.isDamaged() && canLead(w.config, h.id) && e.isCurrent(h) {
+			intact.Add(h.id)
+		}
+	}
+	e.startAll()
+	w.RunUntil(w.now + e.electionTime())
+	for _, c := range w.clients {
+		c.leave()
+	}
+	w.repaired = true
+	if hasQuorum(w.config, intact) && !w.Await(w.recoveryTimeout(), w.isIdle) {
+		w.recordFailure("servers do not agree after the edits: %s", w.describe())
+	}
+}
