@@ -47,6 +47,10 @@ type SenderRecovery struct {
 	Standing      string // see docs/protocol/election.md#voting-eligibility
 	Reconfiguring bool   // it has logged a reconfiguration, and has not seen its commit
 	HasContent    bool   // znodes or etcd keys have been written, and not only sessions
+
+	// Holders are the ids of the servers that may have a copy of its history, if they differ from
+	// [SenderHistory].Voters. Releases up to 0.5.0 do not send them.
+	Holders string
 }
 
 func (r *SenderRecovery) append(b []byte) []byte {
@@ -57,7 +61,7 @@ func (r *SenderRecovery) append(b []byte) []byte {
 	b = AppendBool(AppendInt64(b, int64(r.Epoch)), r.HasAuth)
 	b = AppendBool(r.Basis.append(AppendBool(b, r.Offers)), r.Pending)
 	b = AppendStr(AppendInt64(b, int64(r.Joins)), r.Standing)
-	return AppendBool(AppendBool(b, r.Reconfiguring), r.HasContent)
+	return AppendStr(AppendBool(AppendBool(b, r.Reconfiguring), r.HasContent), r.Holders)
 }
 
 // decodeSenderRecovery returns the zero value for any other bytes.
@@ -78,5 +82,6 @@ func decodeSenderRecovery(b []byte) SenderRecovery {
 		return SenderRecovery{}
 	}
 	r.Standing, r.Reconfiguring, r.HasContent = d.Str(), d.Bool(), d.Bool()
+	r.Holders = d.Str()
 	return r
 }

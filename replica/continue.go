@@ -35,10 +35,10 @@ func (m *Member) Continue() {
 	}
 	if a := m.toActivate; a != nil && m.phase.InRole() {
 		m.activate(*a)
-		m.voter.RecordVoters(m.Config())
+		m.recordVoters()
 	}
 	if m.voter.AwaitsCommit() && m.Serving() && m.r.Applied().Counter() > 0 {
-		m.voter.RecordVoters(m.Config())
+		m.recordVoters()
 	}
 	m.toActivate = nil
 	if m.mustResign {

@@ -61,7 +61,7 @@ func (m *Member) elect() {
 	if m.voter.Abstains() || m.electionTimer.abstainUntil != 0 {
 		zxid, epoch = -1, 0
 	}
-	if m.voter.VotesAsEmpty() {
+	if m.voter.GivesUp() {
 		zxid, epoch = 0, 0
 	}
 	if origin := m.voter.Joins(); origin != 0 {
@@ -119,16 +119,15 @@ func (m *Member) readOnlyAt() proto.Millis {
 
 func (m *Member) voterFacts() eligibility.Facts {
 	f := eligibility.Facts{
-		Now:       m.now(),
-		Looking:   m.el.State() == proto.Looking,
-		Serving:   m.Serving(),
-		HasOracle: m.o.Oracle,
-		Accepted:  m.accepted,
-		Current:   m.current,
-		Applied:   m.r.LastLogged(),
-		Origin:    m.r.Tree().Origin(),
-		Committed: m.members.Committed(),
-		Proposed:  m.members.Proposed(),
+		Now:        m.now(),
+		Looking:    m.el.State() == proto.Looking,
+		Serving:    m.Serving(),
+		Accepted:   m.accepted,
+		Current:    m.current,
+		LastLogged: m.r.LastLogged(),
+		Origin:     m.r.Tree().Origin(),
+		Committed:  m.members.Committed(),
+		Proposed:   m.members.Proposed(),
 
 		EmptySnapshot:            m.r.isEmptySnapshot(),
 		AbstainsWithOnlySessions: m.abstainsWithOnlySessions(),

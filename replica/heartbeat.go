@@ -18,11 +18,11 @@ func (m *Member) failoverStatus() failover.Status {
 		Leader:      m.leaderID,
 		Epoch:       m.current,
 		Applied:     m.r.LastLogged(),
-		Abstains:    m.electionTimer.wake() != 0 || m.voter.AbstainsUntilSynced(m.Config()),
+		Abstains:    m.electionTimer.wake() != 0 || m.voter.AbstainsUntilSynced(),
 		Discovering: inRole && stage == zab.Discovery,
 		GetsPings:   m.Serving() && m.getsPings(),
 	}
-	if m.voter.VotesAsEmpty() { // the server whose history it joins must not stand back for this one
+	if m.voter.GivesUp() { // the server whose history it joins must not stand back for this one
 		s.Epoch, s.Applied = 0, 0
 	}
 	return s

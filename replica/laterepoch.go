@@ -69,7 +69,7 @@ func (m *Member) isUnused() bool { return !m.hasData() && m.writes.lastLogged.Co
 // Its quorum must have been wiped, or consist of new servers.
 func (m *Member) noticeCommits(from proto.ServerID, n *proto.Notification) {
 	leadsEmpty := m.leader != nil && m.Serving() && m.isUnused()
-	erases := eligibility.UnusedLeaderErases(m.writes.lastLogged, n.History, n.Recovery.HasContent)
+	erases := eligibility.UnusedLeaderErases(n.History, n.Recovery.HasContent)
 	if leadsEmpty && m.Config().Member(from) != nil && erases {
 		m.yieldToData()
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica/internal/conns"
 	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
@@ -29,6 +30,7 @@ type learnerRole struct {
 	avoids      bool // this follower avoids leading
 
 	// What the leader has said.
+	leaderConfig   *quorum.Config // its static server lines, or nil
 	spaceExhausted bool
 	priorities     string // see [Member.Priorities]
 	wrong          error  // why this server must connect again, to ask for a snapshot, or nil

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica/internal/eligibility"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/membership"
@@ -72,10 +73,16 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 		m.leader.refusals.Push(m.leader.Confirm(), m.leader.links.Of(from), struct{}{})
 	case m.leader != nil:
 		m.noticeAcceptedEpoch(from, &p)
+		if p.Type == proto.PacketAckEpoch && m.Serving() {
+			m.voter.RecordLearner(from)
+		}
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
 		if p.Type == proto.PacketLeaderInfo {
 			m.prepareAckEpoch()
+		}
+		if p.Type == proto.PacketNewLeader && !m.o.Reconfig {
+			m.learner.leaderConfig, _ = quorum.ParseConfig(string(p.Data)) // nil for ZooKeeper 3.4
 		}
 		m.noticeEarlierEpoch(&p)
 		m.learner.Recv(p)
@@ -93,7 +100,7 @@ func (m *Member) prepareAckEpoch() {
 	if m.voter.CountsForEpoch(isFirstEpoch, m.voterFacts()) {
 		m.learner.CountAsEmpty()
 	}
-	if m.voter.NeedsWitnesses(m.voterFacts()) {
+	if m.voter.NeedsWitnesses() {
 		m.learner.CountAsWiped()
 	}
 }

@@ -7,39 +7,74 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/replica/internal/parttest"
 )
 
-// Servers 1, 2, 3 and 6 commit a write, and 1 and 2 lose it. They vote on the reports of 4 and 5,
-// and on one that 3 has sent before the write. That is a quorum of votes without the write.
+// growingCluster starts an ensemble whose followers record that their leader had only the old
+// voters, as during a rolling restart with more server lines.
+func growingCluster(t *testing.T, kinds string, old ...proto.ServerID) *cluster {
+	e := stoppedCluster(t, kinds, func(o *nodeOptions) {
+		o.FastFailover, o.Reconfig, o.replica.Znode.Reconfig = false, false, false
+	})
+	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		if p.Type == proto.PacketNewLeader {
+			p.Data = []byte(parttest.Config(t, 0, old...).String())
+		}
+		return true
+	}
+	for _, m := range e.config.Members {
+		e.add(m.ID)
+	}
+	e.pass(tickTime)
+	return e
+}
+
+// Servers 1, 2, 3 and 6 commit a write, and 1 and 2 lose it. They are new according to the reports
+// of 4 and 5, and to one that 3 has sent before the write. That is a quorum without the write.
 func TestStaleReportLosesNoWrite(t *testing.T) {
-	for name, corrupt := range map[string]bool{"wiped": false, "corrupt": true} {
-		t.Run(name, func(t *testing.T) {
-			e := servingCluster(t, "vvvvvv", withoutHeartbeats(1, 2, 3, 4, 5, 6))
-			old := e.nodes[6]
-			old.put()
-			cutBetween(e.linkCut, 6, 4, 5)
-			old.wantAnswer(old.put(), nil)
-			revision := old.r.Etcd().Revision()
-			for _, id := range []proto.ServerID{1, 2, 3, 6} {
-				e.nodes[id].frozen = true
-			}
-			e.pass(10 * tickTime)
+	e := growingCluster(t, "vvvvvv", 3, 4, 5)
+	old := e.nodes[6]
+	old.put()
+	cutBetween(e.linkCut, 6, 4, 5)
+	old.wantAnswer(old.put(), nil)
+	revision := old.r.Etcd().Revision()
+	for _, id := range []proto.ServerID{1, 2, 3, 6} {
+		e.nodes[id].frozen = true
+	}
+	e.pass(10 * tickTime)
 
-			stale := e.nodes[4].notifications[len(e.nodes[4].notifications)-1].Notification
-			e.adjust = append(e.adjust, func(o *nodeOptions) { o.disk.Lost = corrupt })
-			for _, n := range []*node{e.add(1), e.add(2)} {
-				n.post(func() { require.NoError(t, n.HandleNotification(3, &stale)) })
-			}
-			e.pass(2 * tickTime)
-			require.NotZero(t, e.nodes[1].count(proto.PacketAckEpoch, 5), "5 is elected")
-			require.False(t, e.nodes[5].Serving(), "5 serves without the write")
+	stale := e.nodes[4].notifications[len(e.nodes[4].notifications)-1].Notification
+	for _, n := range []*node{e.add(1), e.add(2)} {
+		n.post(func() { require.NoError(t, n.HandleNotification(3, &stale)) })
+	}
+	e.pass(2 * tickTime)
+	require.NotZero(t, e.nodes[1].count(proto.PacketAckEpoch, 5), "5 is elected")
+	require.False(t, e.nodes[5].Serving(), "5 serves without the write")
 
-			e.nodes[3].frozen = false
-			ids := []proto.ServerID{1, 2, 3, 4, 5}
-			waits := func(id proto.ServerID) bool { return !e.nodes[id].Serving() }
-			e.await(60*tickTime, func() bool { return !slices.ContainsFunc(ids, waits) })
-			e.wantLeader(3, ids...)
-			require.Equal(t, revision, e.nodes[1].r.Etcd().Revision())
-		})
+	e.nodes[3].frozen = false
+	ids := []proto.ServerID{1, 2, 3, 4, 5}
+	waits := func(id proto.ServerID) bool { return !e.nodes[id].Serving() }
+	e.await(60*tickTime, func() bool { return !slices.ContainsFunc(ids, waits) })
+	e.wantLeader(3, ids...)
+	require.Equal(t, revision, e.nodes[1].r.Etcd().Revision())
+}
+
+// Release 0.5.0 votes for any intact half, and its ACKEPOCH ends after the epoch.
+func TestLeaderIgnoresTheWipedVoterOfTheLastRelease(t *testing.T) {
+	for _, isLastRelease := range []bool{false, true} {
+		e := growingCluster(t, "vvvv", 1, 2)
+		e.nodes[4].wantAnswer(e.nodes[4].put(), nil)
+		e.nodes[3].frozen, e.nodes[4].frozen = true, true
+		e.pass(10 * tickTime)
+		e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
+			if p.Type == proto.PacketAckEpoch && isLastRelease {
+				p.Data = p.Data[:4]
+			}
+			return true
+		}
+		wiped := e.add(3)
+		e.pass(2 * tickTime)
+		require.NotZero(t, wiped.count(proto.PacketAckEpoch, 2), "2 is elected")
+		require.Equal(t, !isLastRelease, e.nodes[2].Serving())
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"zebu/election"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica/internal/phase"
 	"zebu/replica/internal/preference"
 	"zebu/replica/internal/space"
@@ -172,8 +173,20 @@ func (m *Member) serve(designated proto.ServerID) {
 	if isEmpty && m.writes.lastLogged == m.r.Applied() {
 		m.voter.RecordNoCommit(m.current)
 	} else {
-		m.voter.RecordVoters(m.Config())
+		m.recordVoters()
 	}
+}
+
+// recordVoters records with whom this server serves, so that it can tell new servers from wiped
+// ones. During a rolling restart, the leader may have other server lines than this server.
+func (m *Member) recordVoters() {
+	c, linked := m.Config(), quorum.Set{}
+	if m.leader != nil {
+		linked = quorum.NewSet(m.leader.links.IDs()...)
+	} else if m.learner != nil {
+		c = cmp.Or(m.learner.leaderConfig, c)
+	}
+	m.voter.RecordVoters(m.Config(), c.Voters().Union(c.Observers()).Union(linked))
 }
 
 // endRole handles the end of the role. The next Deliver ends the service for clients.

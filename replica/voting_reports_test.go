@@ -22,7 +22,8 @@ func TestWhichReportsLetAnEmptyMemberVote(t *testing.T) {
 		heard []ownVote
 		votes bool
 	}{
-		{"a majority and another", false, Disk{}, []ownVote{first, second, {4, 0, "", 7}}, true},
+		{"a majority and another", false, Disk{}, []ownVote{first, second, {4, 0, "", 7}}, false},
+		{"all writers", false, Disk{}, []ownVote{first, second, {3, last, "1 2 3", 7}}, true},
 		{"one writer twice", false, Disk{}, []ownVote{first, first}, false},
 		{"different writers", false, Disk{}, []ownVote{first, {2, last, "1 2 4", 7}}, false},
 		{"a server that is no voter", false, Disk{}, []ownVote{{9, last, "9", 3}}, false},

@@ -79,7 +79,8 @@ func TestEmptyMemberVotes(t *testing.T) {
 		"new after a restart":    {3, Disk{Voting: Voting{AwaitsHistory: true}}, []ownVote{{1, last, "1", 3}}, true},
 		"leader stays alone":     {3, Disk{}, []ownVote{{1, last, "1", 1}, {2, -1, "", 3}}, false},
 		"one of three says so":   {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}}, false},
-		"two of three say so":    {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}, {2, last, "1 2 3", 7}}, true},
+		"two of three say so":    {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}, {2, last, "1 2 3", 7}}, false},
+		"all three say so":       {7, Disk{}, []ownVote{{1, last, "1 2 3", 7}, {2, last, "1 2 3", 7}, {3, last, "1 2 3", 7}}, true},
 		"old and new, all there": {4, Disk{}, []ownVote{{1, last, "1 2 3", 4}, {2, last, "", 4}, {3, last, "", 4}}, true},
 		"one knows better":       {3, Disk{}, []ownVote{{1, 5, "1", 3}, {2, last, "1 2 3", 3}}, false},
 		"Apache standalone":      {3, Disk{}, []ownVote{{1, 5, "", 3}}, true},
@@ -273,7 +274,7 @@ func TestEmptySnapshotVotesForTheHistoryOfItsEpoch(t *testing.T) {
 		n.Round = m.Vote().Round
 		require.NoError(t, m.HandleNotification(1, &n))
 		// Server 1 would stand back after such a heartbeat, and never report its history.
-		assert.False(t, m.voter.AbstainsUntilSynced(m.Config()), "announces that it abstains")
+		assert.False(t, m.voter.AbstainsUntilSynced(), "announces that it abstains")
 		n.Leader, n.Zxid = 1, proto.MakeZxid(1, 2)
 	}
 	assert.Equal(t, proto.ServerID(1), m.Vote().Leader, "candidate")

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"go.uber.org/zap"
@@ -27,7 +28,8 @@ const (
 	emptyReason = "it is empty, and does not vote until it has resynced, because it may have " +
 		"lost acknowledged writes. Start the servers that have data; all voters if the ensemble " +
 		"is growing, or if that is not enough. If they have a leader, give this server their " +
-		"configuration"
+		"configuration. If growth still elects no leader, restart the old servers with their " +
+		"old server lines; see docs/reference/recovery.md#growing-a-static-ensemble"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
 		"server %d. To discard that data and join, stop this server and run: %s"
 	outsideReason = "it has diverged and refuses to join: it stays outside with its data of " +
@@ -48,8 +50,20 @@ type votingState struct {
 
 // newVotingState takes over the state of the start. Damaged files have been reported by then.
 func newVotingState(e *env.Env, disk *replica.Disk) votingState {
+	warnOfGrowth(e, replica.ParseIDs(disk.Voting.LastVoters))
 	damaged := disk.Lost && len(e.Problems.List()) > 0
 	return votingState{saved: disk.Voting, noData: disk.Lost && !damaged, damaged: damaged}
+}
+
+// warnOfGrowth warns if the servers that were added to the static lines are a quorum by themselves.
+func warnOfGrowth(e *env.Env, last quorum.Set) {
+	q := &e.Config.Quorum
+	added := quorum.NewSet(slices.DeleteFunc(q.Config.Voters().IDs(), last.Has)...)
+	if !q.Reconfig && last.Len() > 1 && q.Config.Verifier().HasQuorum(added) {
+		e.Log.Warn("the added servers form a quorum by themselves, so a rolling restart with these "+
+			"server lines can end without a leader. Restore the old lines, and at most double the "+
+			"voters per rolling restart", zap.Stringer("added", added))
+	}
 }
 
 // save stores what the member must remember, if that has changed.
@@ -159,6 +173,9 @@ func (p *publishedRemains) update(e *ensemble) {
 	}
 	if now.Empty { // to the member, db.autocreate=false looks like damage
 		now.Standing = recovery.Empty
+	}
+	if x.Superseded {
+		now.SupersededBy = new(x.SupersededBy)
 	}
 	if r.Standing != recovery.Damaged {
 		now.Znodes = int64(e.replica.Tree().NodeCount())

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
+	"zebu/proto"
+	"zebu/quorum"
 )
 
 var editsFlag = flag.Uint64("sim.edits", 0, "number of seeds for TestEditedServerLines")
@@ -41,4 +43,148 @@ func TestEditedServerLines(t *testing.T) {
 	for seed := *fromFlag; seed < *fromFlag+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runEdits(t, seed, 2+int(seed%6)) })
 	}
+}
+
+// site is a script with an operator who edits the server lines. Servers are named by their ids.
+type site struct{ *script }
+
+// newSite starts the first voters of an ensemble with their own lines. The others stay off.
+func newSite(t testing.TB, seed uint64, servers int, first ...proto.ServerID) site {
+	needsNewEnsemble(t)
+	s := site{newStoppedScript(t, seed, func(o *Options) { o.Voters = servers })}
+	for _, h := range s.hosts {
+		h.keptOff = true
+	}
+	s.Start()
+	s.run(first, first...)
+	s.commit()
+	return s
+}
+
+// run restarts servers with the lines of these voters, and lets them try to find a leader.
+func (s site) run(voters []proto.ServerID, ids ...proto.ServerID) {
+	s.config = &quorum.Config{}
+	for _, id := range voters {
+		s.config.Members = append(s.config.Members, s.newMember(s.host(id).index))
+	}
+	s.off(ids...)
+	for _, id := range ids {
+		h := s.host(id)
+		h.config, h.keptOff = s.config, false
+		h.start()
+	}
+	s.RunUntil(s.now + 5*Second)
+	require.NoError(s.t, s.Err())
+}
+
+func (s site) off(ids ...proto.ServerID) {
+	for _, id := range ids {
+		s.host(id).switchOff()
+		s.host(id).keptOff = true
+	}
+}
+
+func (s site) wipe(id proto.ServerID, autoCreate bool) {
+	s.host(id).LoseDisk()
+	s.host(id).diskReplaced = !autoCreate
+}
+
+func (s site) commit() {
+	s.t.Helper()
+	s.requireCommit(10 * Second)
+}
+
+func list(all ...proto.ServerID) []proto.ServerID { return all }
+
+// Site A continues alone by hand. At the failback, its rebuilt server must not elect site B.
+func wipedServerBesideAStaleHalf(t testing.TB) {
+	for _, autoCreate := range []bool{true, false} {
+		four := list(1, 2, 3, 4)
+		s := newSite(t, 1, 4, four...)
+		s.off(four...)
+		s.run(list(1, 2), 1, 2)
+		s.commit()
+		s.off(1, 2)
+		s.wipe(1, autoCreate)
+		s.run(four, 3, 4, 1)
+		require.Nil(t, s.newestLeader())
+		s.run(four, 2)
+		s.commit()
+	}
+}
+
+// Site B follows the leader of site A without being in its lines, and then continues alone.
+func formerLearnersContinueAlone(t testing.TB) {
+	five := list(1, 2, 3, 4, 5)
+	s := newSite(t, 1, 5, 1, 2, 3)
+	s.run(five, 4, 5)
+	require.True(t, s.host(4).m.Serving() && s.host(5).m.Serving(), "the new servers follow")
+	s.off(five...)
+	s.run(list(4, 5), 4, 5)
+	s.commit()
+	s.off(4, 5)
+	s.wipe(4, true)
+	s.run(five, 1, 2, 4)
+	require.Nil(t, s.newestLeader())
+	require.True(t, s.host(4).m.Lost(), "4 abstains")
+	s.off(1, 2, 4)
+	for _, id := range list(1, 2, 3) { // together they would be a stale quorum
+		s.Cut(s.host(id).node, s.host(id%3+1).node)
+		s.Cut(s.host(id%3+1).node, s.host(id).node)
+	}
+	s.run(five, 1, 2, 3, 4)
+	require.True(t, s.host(4).m.Lost(), "4 abstains beside all old voters")
+}
+
+// Three grow to five. The old leader commits with the new servers, and one of these is wiped.
+func newServerIsWipedDuringGrowth(t testing.TB) {
+	for _, restartsFollowers := range []bool{true, false} {
+		five := list(1, 2, 3, 4, 5)
+		s := newSite(t, 1, 5, 1, 2, 3)
+		require.Equal(t, s.host(3), s.currentLeader())
+		if restartsFollowers {
+			s.run(five, 1)
+			s.run(five, 2)
+		}
+		s.run(five, 4, 5)
+		s.off(1, 2)
+		s.run(five, 3)
+		s.commit()
+		s.off(3, 4, 5)
+		s.wipe(4, true)
+		s.run(five, 1, 2, 4)
+		require.Nil(t, s.newestLeader())
+		s.run(five, 5)
+		s.commit()
+	}
+}
+
+// The old leader restarts last. One new server is enough, and may start at any time.
+func ensembleDoubles(t testing.TB) {
+	six := list(1, 2, 3, 4, 5, 6)
+	for variant := range variants(t, 6) {
+		s := newSite(t, variant, 6, 1, 2, 3)
+		added := [][]proto.ServerID{list(4, 5, 6), list(5)}[variant%2]
+		if variant < 3 {
+			s.run(six, added...)
+		}
+		leader := s.currentLeader()
+		for _, h := range append(s.others(leader)[:2], leader) {
+			s.run(six, h.id)
+		}
+		if variant >= 3 {
+			s.run(six, added...)
+		}
+		s.commit()
+	}
+}
+
+func init() {
+	scenarios = append(scenarios,
+		scenario{"a wiped server beside a stale half", wipedServerBesideAStaleHalf,
+			[]string{"WipedVoterElectsHalf"}},
+		scenario{"former learners continue alone", formerLearnersContinueAlone,
+			[]string{"LearnerForgotten"}},
+		scenario{"a new server is wiped during growth", newServerIsWipedDuringGrowth, nil},
+		scenario{"an ensemble doubles", ensembleDoubles, []string{"LeadersVotersForgotten"}})
 }

@@ -3,6 +3,7 @@ package roster
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,7 +17,16 @@ import (
 // address of the server on which to run it, and ends with the command.
 func Advise(servers []Seen) (lines []string) {
 	reports, byAddress := decodeAll(servers)
+	if line := laterRecovery(reports, byAddress); line != "" {
+		return []string{line}
+	}
 	steps := recovery.Next(reports)
+	if len(steps) == 1 && steps[0].Action == recovery.AcceptLoss {
+		for _, id := range unheardVoters(byAddress[steps[0].On.Address], reports) {
+			lines = append(lines, fmt.Sprintf("server %d does not respond, and the election may "+
+				"be waiting only for it. Start server %[1]d first: that loses no data", id))
+		}
+	}
 	for _, r := range reports {
 		switch {
 		case len(steps) == 0 || steps[0].Action == recovery.Wait:
@@ -50,6 +60,34 @@ func Advise(servers []Seen) (lines []string) {
 		lines = append(lines, on.Address+why+", "+terminal.Line(on.instruction(step)))
 	}
 	return lines
+}
+
+// laterRecovery returns the advice if a member knows of a later history that no running server has.
+// Any other step would continue the replaced history.
+func laterRecovery(reports []recovery.Report, byAddress map[string]Seen) string {
+	for _, r := range reports {
+		by := cmp.Or(byAddress[r.Address].Remains, &Remains{}).SupersededBy
+		if by != nil && !slices.ContainsFunc(reports, func(o recovery.Report) bool {
+			return o.ID == *by || o.Has.Origin.Epoch() > r.Accepted
+		}) {
+			return fmt.Sprintf("server %d has the data of a later recovery or import, and does "+
+				"not respond. Start server %[1]d, and run 'zebu status' again. If it is permanently "+
+				"lost, first restart %s, which reports that", *by, r.Address)
+		}
+	}
+	return ""
+}
+
+// unheardVoters returns the voters of s that have not reported, if all ids are known.
+func unheardVoters(s Seen, reports []recovery.Report) []proto.ServerID {
+	unheard := quorum.NewSet(cmp.Or(s.Remains, &Remains{}).VoterIDs...)
+	for _, r := range reports {
+		if r.ID < 0 {
+			return nil
+		}
+		unheard.Remove(r.ID)
+	}
+	return unheard.IDs()
 }
 
 // decodeAll returns the reports. Servers whose id is unknown get a negative one.

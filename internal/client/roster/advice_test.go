@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -32,4 +33,40 @@ func TestAdviceWarnsOfALaterWriteAtALowerZxid(t *testing.T) {
 	lines := Advise([]Seen{highest, seen("restored", 2, 2<<32+9, 3000)})
 	require.Len(t, lines, 2)
 	assert.Regexp(t, "^restored .* later write than highest ", lines[0])
+}
+
+func member(id proto.ServerID, standing recovery.Standing, z proto.Zxid, voters int) Seen {
+	r := Remains{ID: id, Standing: standing, Zxid: z, Epoch: z.Epoch()}
+	for id := range proto.ServerID(voters) {
+		r.VoterIDs = append(r.VoterIDs, id+1)
+	}
+	return Seen{Address: fmt.Sprint("zk", id), Remains: &r}
+}
+
+func TestAdviceStartsAStoppedVoterBeforeAcceptingALoss(t *testing.T) {
+	const z = 2<<32 + 9
+	running := []Seen{member(2, recovery.Intact, z, 6), member(3, recovery.Intact, z, 6)}
+	for id := proto.ServerID(4); id <= 6; id++ {
+		running = append(running, member(id, recovery.Empty, 0, 6))
+	}
+	lines := Advise(running)
+	require.Len(t, lines, 2)
+	assert.Contains(t, lines[0], "Start server 1 first")
+	assert.Contains(t, lines[1], "zebu recover --accept-loss")
+	assert.Len(t, Advise(append(running, member(1, recovery.Empty, 0, 6))), 1, "all voters run")
+}
+
+func TestAdviceNamesTheStoppedServerOfALaterRecovery(t *testing.T) {
+	old := member(2, recovery.Superseded, 2<<32+9, 3)
+	old.Remains.SupersededBy = new(proto.ServerID(1))
+	lines := Advise([]Seen{old})
+	require.Len(t, lines, 1)
+	assert.Regexp(t, "Start server 1, .* restart zk2", lines[0])
+	assert.NotContains(t, lines[0], "zebu recover")
+
+	later := member(3, recovery.Intact, 1002<<32+1, 3)
+	later.Remains.Origin = 1002 << 32
+	assert.Contains(t, Advise([]Seen{old, later})[0], "diverged", "another server has that history")
+	assert.Contains(t, Advise([]Seen{old, member(1, recovery.Empty, 0, 3)})[1], "zebu recover",
+		"that server was wiped")
 }

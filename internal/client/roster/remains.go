@@ -40,6 +40,9 @@ type Remains struct {
 	VoterIDs []proto.ServerID `json:"voterIds,omitempty"`
 	Groups   []quorum.Group   `json:"groups,omitempty"`
 	Weights  []quorum.Weight  `json:"weights,omitempty"`
+	// SupersededBy is a server of the history that has replaced this member's. Releases up to 0.5.0
+	// lack it.
+	SupersededBy *proto.ServerID `json:"supersededBy,omitempty"`
 }
 
 // Seen is what a running server of any release has said about itself.

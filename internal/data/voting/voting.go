@@ -17,7 +17,8 @@ import (
 // fileName is the file of [storage.Store.Voters].
 const fileName = files.Voters
 
-// The file has one of these lines, or [replica.Voting].LastVoters.
+// The file has one of these lines, or [replica.Voting].LastVoters. Holders may follow on a second
+// line. Release 0.5.0 reads both lines as one set of voters.
 const (
 	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
 	takesOver     = "takes over from a leader without keys"
@@ -55,8 +56,11 @@ func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Vot
 		names, err := store.FS().ReadDir(dir)
 		return replica.Voting{Missing: !slices.Contains(names, fileName)}, err
 	}
-	return replica.Voting{LastVoters: replica.FormatIDs(replica.ParseIDs(line).IDs()...)}, nil
+	voters, holders, _ := strings.Cut(line, "\n")
+	return replica.Voting{LastVoters: validIDs(voters), Holders: validIDs(holders)}, nil
 }
+
+func validIDs(line string) string { return replica.FormatIDs(replica.ParseIDs(line).IDs()...) }
 
 // Save stores the state of a member durably.
 func Save(store *storage.Store, v replica.Voting) error {
@@ -66,7 +70,7 @@ func Save(store *storage.Store, v replica.Voting) error {
 	if v.AwaitsHistory {
 		return store.SetVoters(awaitsHistory)
 	}
-	return store.SetVoters(v.LastVoters)
+	return store.SetVoters(strings.TrimSpace(v.LastVoters + "\n" + v.Holders))
 }
 
 // SetStandalone records that a standalone server continues the history. It writes nothing into the

@@ -151,6 +151,7 @@ func TestDataReturnsToService(t *testing.T) {
 			pair(s)
 			s.take(step{kind: stepDamage, node: nodeOf(2)})
 			s.Start(2)
+			s.FollowAdvice()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

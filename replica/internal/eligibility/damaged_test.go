@@ -35,41 +35,22 @@ func TestDamagedMemberReportsThatItHasDiverged(t *testing.T) {
 	assert.Equal(t, proto.Position{Origin: -5, Zxid: basisZxid}, v.Recovery(Facts{}).Own)
 }
 
-func TestDamagedMemberVotesOnlyIfNothingIsLost(t *testing.T) {
-	one, two := []string{"intact"}, []string{"intact", "intact"}
-	for name, c := range map[string]struct {
-		size      int
-		standings []string // of the servers that report
-		remains   proto.Zxid
-		facts     Facts
-		votes     bool
-	}{
-		"one of two":            {size: 2, standings: one, remains: basisZxid, votes: true},
-		"two of four":           {size: 4, standings: two, votes: true},
-		"one of three":          {size: 3, standings: one},
-		"one of four":           {size: 4, standings: one},
-		"an intact quorum":      {size: 3, standings: two},
-		"it has later writes":   {size: 2, standings: one, remains: basisZxid + 1},
-		"it has a later epoch":  {size: 2, standings: one, facts: Facts{Current: 99}},
-		"its keys do not fit":   {size: 2, standings: one, facts: Facts{Applied: basisZxid}},
-		"it may have led alone": {size: 2, standings: one, facts: Facts{HasOracle: true}},
-		"the other lacks keys":  {size: 2, standings: []string{"badKeys"}},
-		"a loss was accepted":   {size: 2, standings: []string{"recovered"}},
-	} {
-		ids, f := []proto.ServerID{1, 2, 3, 4}[:c.size], c.facts
-		f.Looking, f.Committed = true, parttest.Config(t, 1, ids...)
-		v := New(Options{ID: ids[c.size-1], Damaged: true, Remains: proto.Position{Zxid: c.remains}})
-		for i, standing := range c.standings {
-			n := proto.Notification{Leader: ids[i], Zxid: basisZxid, PeerEpoch: basisZxid.Epoch()}
-			n.History = proto.SenderHistory{Exists: true, Voters: FormatIDs(ids...)}
-			n.Recovery.Standing = standing
-			v.BeforeCount(ids[i], &n, f, neverSilent)
-			v.AfterCount(f)
+// With db.autocreate=false, an empty member counts as damaged. It has heard of a history, too.
+func TestDamagedMemberNeverVotes(t *testing.T) {
+	for _, ids := range [][]proto.ServerID{{1, 2}, {1, 2, 3, 4}} {
+		half := ids[:len(ids)/2]
+		for _, holders := range []string{"", FormatIDs(half...)} {
+			f := Facts{Looking: true, Committed: parttest.Config(t, 1, ids...)}
+			v := New(Options{ID: ids[len(ids)-1], Damaged: true})
+			for _, id := range half {
+				n := intactReport(id, f.Committed)
+				n.Recovery.Holders = holders
+				v.BeforeCount(id, &n, f, neverSilent)
+				assert.False(t, v.AfterCount(f), "starts a round beside %v", half)
+			}
+			assert.True(t, v.Abstains(), "abstains beside %v", half)
+			assert.True(t, v.AbstainsUntilSynced(), "announces that")
+			assert.False(t, v.CountsForEpoch(false, f), "counts for the epoch")
 		}
-		assert.Equal(t, c.votes, !v.Abstains(), name+": votes")
-		assert.Equal(t, c.votes, v.CountsForEpoch(false, f), name+": counts for the epoch")
-		assert.True(t, v.NeedsState(), name+": needs a snapshot")
-		v.BeforeElection()
-		assert.True(t, v.Abstains(), name+": abstains in the next election")
 	}
 }

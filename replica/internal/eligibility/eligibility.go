@@ -1,8 +1,8 @@
 // Package eligibility decides who may take part in an election. A member does not vote while its
-// history is incomplete, while it may have lost one (empty.go), or when its ensemble has been
+// history is incomplete, while it may have lost one (decide.go), or when its ensemble has been
 // replaced or restored without it. It ignores servers whose history has another origin
 // (origin.go), unless it gives up its own history for that of a recovery (recovery.go). state.go
-// has the states and their transitions.
+// has the states and their transitions, and record.go what a member remembers across restarts.
 package eligibility
 
 import (
@@ -29,9 +29,8 @@ type Facts struct {
 	Now                   proto.Millis
 	Looking               bool // the election has no result
 	Serving               bool
-	HasOracle             bool // one of two voters may commit alone
 	Accepted, Current     proto.Epoch
-	Applied               proto.Zxid
+	LastLogged            proto.Zxid
 	Origin                proto.Zxid
 	Basis                 *proto.Position // see [znode.Tree.Basis]; nil if there is none
 	LacksKeys, KeysDiffer bool
@@ -46,9 +45,7 @@ type Facts struct {
 	AbstainsWithOnlySessions bool
 }
 
-func (f *Facts) hasHistory() bool { return f.Applied > 0 && !f.EmptySnapshot }
-
-func (f *Facts) isPair() bool { return f.Committed.Voters().Len() == 2 }
+func (f *Facts) hasHistory() bool { return f.LastLogged > 0 && !f.EmptySnapshot }
 
 // Voter is one member's right to vote, and what it knows about that of the others.
 type Voter struct {
@@ -56,7 +53,9 @@ type Voter struct {
 
 	opt          Options
 	lastVoters   string // see [Voting]
+	holders      string // likewise
 	empty        evidence
+	reason       reason // of the last decision in this election
 	foreign      foreignServers
 	offers       offers
 	supersededBy proto.ServerID // in the state superseded: a server of the later history
@@ -75,6 +74,7 @@ func New(o Options) *Voter {
 		place:      inside,
 		opt:        o,
 		lastVoters: o.Saved.LastVoters,
+		holders:    o.Saved.Holders,
 		foreign:    foreignServers{byID: map[proto.ServerID]foreignServer{}},
 		offers:     offers{byID: map[proto.ServerID]offer{}},
 	}
@@ -93,9 +93,6 @@ func New(o Options) *Voter {
 
 // Damaged reports whether the history is incomplete.
 func (v *Voter) Damaged() bool { return v.log != complete }
-
-// VotesAsEmpty reports whether this server votes, but only for the history of another one.
-func (v *Voter) VotesAsEmpty() bool { return v.log == covered || v.GivesUp() }
 
 // SetDamaged records the state of the history after a synchronisation with a leader.
 func (v *Voter) SetDamaged(is bool) {
@@ -121,13 +118,13 @@ func (v *Voter) Excluded() bool { return v.place != inside && !v.GivesUp() }
 func (v *Voter) isOutside() bool { return v.place == outside && !v.GivesUp() }
 
 // Abstains reports whether this server must not vote.
-func (v *Voter) Abstains() bool { return (v.NeedsState() && !v.VotesAsEmpty()) || v.Excluded() }
+func (v *Voter) Abstains() bool { return (v.NeedsState() && !v.GivesUp()) || v.Excluded() }
 
 // AbstainsUntilSynced reports whether this member will not vote before it has a leader's state.
 // That is not yet known for a member that waits for reports. If it announced that it
 // abstains, the others might stand back, and would then send no reports.
-func (v *Voter) AbstainsUntilSynced(c *quorum.Config) bool {
-	abstains := v.place == outside || (v.NeedsState() && v.mayHaveLostCommits() && !maySplit(c))
+func (v *Voter) AbstainsUntilSynced() bool {
+	abstains := v.place == outside || v.Damaged() || v.reason == mayHaveAcknowledged
 	return abstains && !v.GivesUp()
 }
 

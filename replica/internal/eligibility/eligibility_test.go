@@ -31,7 +31,7 @@ func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 func TestForeignServerIsIgnoredUntilItIsForgotten(t *testing.T) {
 	origin := proto.MakeZxid(9, 1)
 	v := New(Options{ID: 3})
-	f := Facts{Applied: origin, Origin: origin, Committed: parttest.Config(t, 5, 1, 2, 3)}
+	f := Facts{LastLogged: origin, Origin: origin, Committed: parttest.Config(t, 5, 1, 2, 3)}
 	foreign := proto.Notification{History: proto.SenderHistory{Exists: true}}
 	assert.False(t, v.AdmitVote(1, &foreign, f), "vote with another origin")
 	assert.False(t, v.AdmitVote(1, &proto.Notification{}, f), "its next vote")
@@ -67,7 +67,7 @@ func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
 		"later transactions":        {"no commit in epoch 1", nil, ""},
 	} {
 		v := New(Options{ID: 1, Saved: Voting{LastVoters: tt.saved}})
-		f := Facts{Applied: proto.MakeZxid(2, 1), Committed: committed, Proposed: tt.proposed}
+		f := Facts{LastLogged: proto.MakeZxid(2, 1), Committed: committed, Proposed: tt.proposed}
 		assert.Equal(t, tt.want, v.senderHistory(f).Voters, name)
 	}
 }

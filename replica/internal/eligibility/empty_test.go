@@ -19,11 +19,15 @@ func intactReport(id proto.ServerID, c *quorum.Config) proto.Notification {
 }
 
 // votesAfter reports whether the last voter, which is empty, votes after it has heard the senders.
-// They all name it as a writer, unless change says otherwise for the first of them.
-func votesAfter(c *quorum.Config, senders []proto.ServerID, change func(*proto.Notification)) bool {
+// They all name it as a writer, and have served under a leader whose members were the holders.
+// change applies to the first of them.
+func votesAfter(
+	c *quorum.Config, senders []proto.ServerID, holders string, change func(*proto.Notification),
+) bool {
 	v, f := New(Options{ID: proto.ServerID(len(c.Members))}), Facts{Looking: true, Committed: c}
 	for i, id := range senders {
 		n := intactReport(id, c)
+		n.Recovery.Holders = holders
 		if i == 0 && change != nil {
 			change(&n)
 		}
@@ -42,8 +46,9 @@ func setOf(mask int) (ids quorum.Set) {
 	return ids
 }
 
-// An election can succeed exactly if no quorum can have committed without the members that report.
-func TestWipedMemberVotesOnlyIfNoCommitIsMissed(t *testing.T) {
+// A former voter votes only in a pair. A server that was new to the last leader votes exactly if
+// all that leader's members report, and no quorum can have committed without the reporting ones.
+func TestOnlyANewServerVotesForAnIntactHalf(t *testing.T) {
 	ids := []proto.ServerID{1, 2, 3, 4, 5, 6}
 	weighted, grouped := parttest.Config(t, 1, ids[:5]...), parttest.Config(t, 1, ids...)
 	weighted.Groups = []quorum.Group{{ID: 1, Servers: ids[:5]}}
@@ -60,8 +65,14 @@ func TestWipedMemberVotesOnlyIfNoCommitIsMissed(t *testing.T) {
 			for acks := range all {
 				mayMiss = mayMiss || (acks&heard == 0 && rule.HasQuorum(setOf(acks)))
 			}
-			require.Equal(t, !mayMiss && !rule.HasQuorum(setOf(heard)),
-				votesAfter(c, setOf(heard).IDs(), nil), "votes after %v in %v", setOf(heard), c)
+			senders, isNeeded := setOf(heard).IDs(), !mayMiss && !rule.HasQuorum(setOf(heard))
+			require.Equal(t, len(c.Members) == 2, votesAfter(c, senders, "", nil),
+				"a former voter votes after %v in %v", senders, c)
+			for holders := 1; holders < all && len(c.Members) > 2; holders++ {
+				require.Equal(t, isNeeded && holders&^heard == 0,
+					votesAfter(c, senders, FormatIDs(setOf(holders).IDs()...), nil),
+					"votes after %v with the holders %v in %v", senders, setOf(holders), c)
+			}
 		}
 	}
 }
@@ -69,9 +80,9 @@ func TestWipedMemberVotesOnlyIfNoCommitIsMissed(t *testing.T) {
 func TestWhoIsAWitness(t *testing.T) {
 	c, half := parttest.Config(t, 1, 1, 2, 3, 4, 5, 6), []proto.ServerID{1, 2, 3}
 	grown := func(n *proto.Notification) { n.History.Voters = "1 2 3" }
-	assert.True(t, votesAfter(c, half, grown), "grown from three")
+	assert.True(t, votesAfter(c, half, "1 2 3", grown), "grown from three")
 	badKeys := func(n *proto.Notification) { n.Recovery.Standing = "badKeys" }
-	assert.True(t, votesAfter(c, half, badKeys), "its log is whole, but not its keys")
+	assert.True(t, votesAfter(c, half, "1 2 3", badKeys), "its log is whole, but not its keys")
 	for name, change := range map[string]func(*proto.Notification){
 		"serves":              func(n *proto.Notification) { n.History.Serving = true },
 		"abstains":            func(n *proto.Notification) { n.Zxid = -1 },
@@ -79,6 +90,9 @@ func TestWhoIsAWitness(t *testing.T) {
 		"reconfigures":        func(n *proto.Notification) { n.Recovery.Reconfiguring = true },
 		"has never served":    func(n *proto.Notification) { n.History.Voters = "" },
 		"had other voters":    func(n *proto.Notification) { n.History.Voters = "1 5 6" },
+		"runs 0.5.0":          func(n *proto.Notification) { n.Recovery.Holders = "" },
+		"has synced it":       func(n *proto.Notification) { n.Recovery.Holders = "1 2 3 6" },
+		"has synced another":  func(n *proto.Notification) { n.Recovery.Holders = "1 2 3 5" },
 		"runs 0.4.0":          func(n *proto.Notification) { n.Recovery.Standing = "" },
 		"has writes after its vote": func(n *proto.Notification) {
 			n.State, n.Recovery.Own.Zxid = proto.Leading, n.Zxid+1
@@ -87,18 +101,21 @@ func TestWhoIsAWitness(t *testing.T) {
 			n.State, n.PeerEpoch, n.Recovery.Own.Zxid = proto.Leading, -1, n.Zxid
 		},
 	} {
-		assert.False(t, votesAfter(c, half, change), "votes beside a member that "+name)
+		assert.False(t, votesAfter(c, half, "1 2 3", change), "votes beside a member that "+name)
 	}
 }
 
 func TestMemberWithCommitsIgnoresAnUnusedLeader(t *testing.T) {
 	f := intactAt(basisZxid)
-	f.Looking = true
+	f.Looking, f.HasContent = true, true
 	n := proto.Notification{State: proto.Leading, Leader: 1, Recovery: proto.SenderRecovery{Exists: true}}
 	for record, follows := range map[string]bool{"1 2 3": false, noCommitIn(5): true} {
 		v := New(Options{ID: 3, Saved: Voting{LastVoters: record}})
 		assert.Equal(t, follows, v.AdmitVote(1, &n, f), record)
 	}
+	f.HasContent = false
+	tried := New(Options{ID: 3, Saved: Voting{LastVoters: "3"}})
+	assert.True(t, tried.AdmitVote(1, &n, f), "a standalone server that had only sessions")
 }
 
 func TestExcludedMemberStartsNoRoundForReports(t *testing.T) {
@@ -111,5 +128,5 @@ func TestExcludedMemberStartsNoRoundForReports(t *testing.T) {
 
 func TestWipedMemberOfAPairVotesForAnEarlierRelease(t *testing.T) {
 	old := func(n *proto.Notification) { n.Recovery.Standing = "" }
-	assert.True(t, votesAfter(parttest.Config(t, 1, 1, 2), []proto.ServerID{1}, old))
+	assert.True(t, votesAfter(parttest.Config(t, 1, 1, 2), []proto.ServerID{1}, "", old))
 }

@@ -90,7 +90,7 @@ func (v *Voter) NoticeSuperseded(from proto.ServerID, n *proto.Notification, f F
 	if v.place != inside || v.GivesUp() || !f.Looking || !n.History.Serving {
 		return
 	}
-	used := f.Accepted > 0 || f.Applied > 0
+	used := f.Accepted > 0 || f.LastLogged > 0
 	if used && f.Accepted < n.History.Origin.Epoch() {
 		v.on(sawSuccessor)
 		v.supersededBy = from
@@ -99,7 +99,7 @@ func (v *Voter) NoticeSuperseded(from proto.ServerID, n *proto.Notification, f F
 
 // AdmitVote reports whether a notification may take part in this server's elections.
 func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f Facts) bool {
-	origin, hasOrigin := f.Origin, f.Applied > 0
+	origin, hasOrigin := f.Origin, f.LastLogged > 0
 	if v.GivesUp() {
 		origin, hasOrigin = v.Joins(), true
 	}
@@ -151,7 +151,7 @@ func (v *Voter) AddAnswers(messages []election.Message) (all []election.Message,
 func (v *Voter) Describe(messages []election.Message, f Facts) {
 	history, recovery := v.senderHistory(f), v.Recovery(f)
 	// The configuration of an emptied server may be that of another history. None must adopt it.
-	hidesVersion := f.Applied == 0 && v.NeedsState() && !v.GivesUp()
+	hidesVersion := f.LastLogged == 0 && v.NeedsState() && !v.GivesUp()
 	for i := range messages {
 		message := &messages[i]
 		if message.Heartbeat != nil {

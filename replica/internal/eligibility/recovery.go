@@ -92,7 +92,7 @@ func (v *Voter) position(f Facts) proto.Position {
 	case ok && own.pending && !p.LostKeys && !v.Damaged():
 		return own.basis
 	case f.hasHistory():
-		return proto.Position{Origin: v.lineage(f), Zxid: f.Applied, LostKeys: p.LostKeys}
+		return proto.Position{Origin: v.lineage(f), Zxid: f.LastLogged, LostKeys: p.LostKeys}
 	case v.Damaged():
 		p.Origin = v.lineage(f)
 		return p
@@ -109,7 +109,7 @@ func (v *Voter) Joins() proto.Zxid { return v.offers.taken }
 // mayTake reports whether this member may give up its history for an offered one.
 func (v *Voter) mayTake(o offer, f Facts) bool {
 	own, isRecovered := f.ownOffer()
-	isUnwritten := isRecovered && f.Applied == f.Origin
+	isUnwritten := isRecovered && f.LastLogged == f.Origin
 	switch {
 	case v.Damaged() || !f.hasHistory():
 		return v.isNewTo(o.origin, f) || (o.pending && f.Accepted == 0)
@@ -122,7 +122,7 @@ func (v *Voter) mayTake(o offer, f Facts) bool {
 	case f.LacksKeys || f.KeysDiffer:
 		return true
 	}
-	return !o.basis.LostKeys && f.Applied <= o.basis.Zxid
+	return !o.basis.LostKeys && f.LastLogged <= o.basis.Zxid
 }
 
 // isNewTo reports whether this member knows that it has acknowledged nothing in a history.
@@ -179,7 +179,7 @@ func (v *Voter) ChooseOffer(f Facts, silent func(proto.ServerID) bool) bool {
 // new leader. isFirstEpoch says that the leader has confirmed that its history has had no epoch.
 func (v *Voter) CountsForEpoch(isFirstEpoch bool, f Facts) bool {
 	if !v.GivesUp() || (!isFirstEpoch && !v.isNewTo(v.offers.taken, f)) {
-		return v.log == covered
+		return false
 	}
 	v.offers.newTo = v.offers.taken // the epoch that it accepts now would hide that
 	return true
@@ -200,6 +200,9 @@ func (v *Voter) Recovery(f Facts) proto.SenderRecovery {
 	r.Epoch, r.HasAuth = f.Accepted, v.opt.HasAuth && (v.Damaged() || f.LacksKeys)
 	r.Standing, r.HasContent = string(v.standing(f)), f.HasContent
 	r.Reconfiguring = f.Proposed != nil && f.Proposed.Version.Counter() > 0
+	if f.Proposed == nil { // others may have committed that configuration
+		r.Holders = v.holders
+	}
 	r.Intact = f.hasHistory() && !f.LacksKeys && !v.NeedsState() && !v.Excluded()
 	if own, ok := f.ownOffer(); ok && !v.Abstains() && !v.GivesUp() {
 		r.Offers, r.Basis, r.Pending = true, own.basis, own.pending

@@ -34,12 +34,12 @@ func hear(t *testing.T, v *Voter, f Facts, o offer) Facts {
 	return f
 }
 
-func intactAt(z proto.Zxid) Facts { return Facts{Accepted: 5, Current: 5, Applied: z} }
+func intactAt(z proto.Zxid) Facts { return Facts{Accepted: 5, Current: 5, LastLogged: z} }
 
 // rival returns the facts of a member on which the command has run too.
 func rival(origin proto.Zxid, basis proto.Position) Facts {
 	e := origin.Epoch()
-	return Facts{Accepted: e, Current: e, Applied: origin, Origin: origin, Basis: &basis}
+	return Facts{Accepted: e, Current: e, LastLogged: origin, Origin: origin, Basis: &basis}
 }
 
 func TestWhoTakesAnOffer(t *testing.T) {
@@ -91,7 +91,7 @@ func TestWhoTakesAnOffer(t *testing.T) {
 		{name: "equal rival, too late", facts: rival(recovered+1, whole), offer: begun, takes: true},
 		{
 			name:  "rival with writes",
-			facts: with(rival(recovered-1, earlier), func(f *Facts) { f.Applied += 1 << 32 }),
+			facts: with(rival(recovered-1, earlier), func(f *Facts) { f.LastLogged += 1 << 32 }),
 			offer: begun,
 		},
 	} {

@@ -8,11 +8,10 @@ type state uint8
 const (
 	trusted  state = iota // nothing suggests that it has lost data
 	wiped                 // it is empty, has heard of a history, and abstains
-	admitted              // like wiped, but the reports of this election let it vote (empty.go)
+	admitted              // like wiped, but the reports of this election let it vote (decide.go)
 
 	complete
 	damaged // its history is incomplete, or it must not start empty
-	covered // like damaged, but the reports of this election prove that others have each commit
 
 	inside
 	superseded // a recovery or an import has replaced its ensemble; a restart forgets that
@@ -40,8 +39,7 @@ var transitions = [...]map[event]state{
 	wiped:    {reportsSuffice: admitted, enteredEpoch: trusted},
 
 	complete: {foundDamage: damaged},
-	damaged:  {reportsSuffice: covered, synchronised: complete},
-	covered:  {reportsLacking: damaged, enteredEpoch: damaged},
+	damaged:  {synchronised: complete},
 
 	inside:     {sawSuccessor: superseded, wasLeftOut: outside},
 	superseded: {joinedOffer: inside, wasLeftOut: outside},

@@ -108,7 +108,7 @@ func sharesMember(a, b *quorum.Config) bool {
 
 // wantedLines returns the configuration with which this server can join the ensemble.
 func (m *member) wantedLines() (*quorum.Config, error) {
-	local, lines := &m.cfg.Quorum.Config, m.ensemble.Config
+	lines := m.ensemble.Config
 	if m.isListed() && (m.cfg.Quorum.Reconfig || m.self == nil) {
 		m.self = lines.Member(m.id())
 	}
@@ -121,17 +121,33 @@ func (m *member) wantedLines() (*quorum.Config, error) {
 	if !m.cfg.Quorum.Reconfig || !m.isListed() {
 		lines.Version = 0 // no leader has committed these lines
 	}
-	// Without reconfigurations, each server has its own spelling, such as 0.0.0.0 for itself. The
-	// servers that a recovery has removed are added together, so that one restart is enough.
-	for i := 0; i < len(local.Members) && !m.cfg.Quorum.Reconfig; i++ {
-		if own := &local.Members[i]; !m.isListed() || lines.Member(own.ID) != nil {
-			lines = withMember(lines, own)
-		}
-	}
-	if !m.cfg.Quorum.Reconfig && !m.isListed() && len(lines.Members) == len(local.Members) {
-		lines.Groups, lines.Weights = local.Groups, local.Weights
+	if !m.cfg.Quorum.Reconfig {
+		lines = m.withStaticLines(lines)
 	}
 	return lines, nil
+}
+
+// withStaticLines merges this server's own lines into the ensemble's. Each server has its own
+// spelling, such as 0.0.0.0 for itself. The servers that a recovery has removed are added together,
+// so that one restart is enough. But if a recovery has given a server its vote, it keeps that, and
+// the old voters return one by one: they may be lost for good, and would outvote it.
+func (m *member) withStaticLines(lines *quorum.Config) *quorum.Config {
+	local, voters := &m.cfg.Quorum.Config, m.ensemble.Config.Voters()
+	isPromoted := slices.ContainsFunc(voters.IDs(), func(id proto.ServerID) bool {
+		own := local.Member(id)
+		return own != nil && (own.Observer || local.Verifier().Weight(id) == 0)
+	})
+	for _, own := range local.Members {
+		own.Observer = own.Observer && !voters.Has(own.ID)
+		isLostVoter := isPromoted && !own.Observer
+		if lines.Member(own.ID) != nil || (!m.isListed() && !isLostVoter) {
+			lines = withMember(lines, &own)
+		}
+	}
+	if !m.isListed() && !isPromoted && len(lines.Members) == len(local.Members) {
+		lines.Groups, lines.Weights = local.Groups, local.Weights
+	}
+	return lines
 }
 
 // needsLines reports whether the server could not join with the configuration that it has.

@@ -3,6 +3,7 @@ package rejoin
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -23,6 +24,8 @@ const (
 	dynamic  = reconfig + "dynamicConfigFile=zoo.cfg.dynamic.900\n"
 )
 
+func observer(line string) string { return strings.Replace(line, "participant", "observer", 1) }
+
 // TestLines checks the configuration with which server 2 starts afterwards.
 func TestLines(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -35,10 +38,21 @@ func TestLines(t *testing.T) {
 		"the original zoo.cfg":    {static: reconfig + all, serving: one + "version=a00"},
 		"its own spelling":        {static: one + "server.2=0.0.0.0:1:2;2181\n" + three, serving: all},
 		"static and alone":        {static: two, serving: all, want: all + "version=0"},
-		"with a continued line":   {static: "server.2=b:1:2;\\\n 2181\n", serving: all, want: all + "version=0"},
-		"another history":         {dynamic, two, all + "version=100", all + "version=100"},
-		"dynamic after recovery":  {dynamic, all, one + "version=a00", one + two + "version=0"},
-		"a damaged dynamic file":  {dynamic, "damaged", all + "version=100", all + "version=100"},
+		"only observers survive": {
+			static:  observer(one) + observer(two) + three,
+			serving: one,
+			want:    one + observer(two) + "version=0",
+		},
+		"an observer survives": {static: observer(one) + two + three, serving: one, want: one + two + "version=0"},
+		"weight 0 survives": {
+			static:  all + "group.1=1:2:3\nweight.1=0\n",
+			serving: one,
+			want:    one + two + "version=0",
+		},
+		"with a continued line":  {static: "server.2=b:1:2;\\\n 2181\n", serving: all, want: all + "version=0"},
+		"another history":        {dynamic, two, all + "version=100", all + "version=100"},
+		"dynamic after recovery": {dynamic, all, one + "version=a00", one + two + "version=0"},
+		"a damaged dynamic file": {dynamic, "damaged", all + "version=100", all + "version=100"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

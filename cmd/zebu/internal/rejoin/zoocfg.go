@@ -160,7 +160,8 @@ func (m *member) staticSteps(lines *quorum.Config) string {
 	}
 	if len(absent) > 0 {
 		steps += "If you have not done so, first run 'zebu rejoin' on the other missing " +
-			"servers: " + formatIDs(absent) + ".\n"
+			"servers: " + formatIDs(absent) + ".\nIf one will not return, remove its line from " +
+			m.cfg.File + ", and run the command again.\n"
 	}
 	steps += fmt.Sprintf("Replace the server lines in the zoo.cfg of server %s with these, and "+
 		"restart it:\n\n%s\n", formatIDs(m.ensemble.Config.Voters().IDs()), indentedLines(lines))

@@ -29,7 +29,8 @@ func (r *Report) adviseRecovery(add func(format string, args ...any)) {
 	}
 }
 
-// checkVoters warns of followers that the leader's configuration lacks.
+// checkVoters warns of followers that the leader's configuration lacks, and of a recovery that has
+// left only observers beside the leader.
 func (r *Report) checkVoters(leader *Server) {
 	const advice = "Add it with 'zebu rejoin' or a reconfiguration; see docs/recovery.md"
 	unnamed, _ := leader.Monitor.Int("synced_non_voting_followers")
@@ -43,5 +44,11 @@ func (r *Report) checkVoters(leader *Server) {
 	}
 	if unnamed > 0 {
 		r.warn("a server follows %s, but does not vote. %s", leader.Address, advice)
+	}
+	observers, _ := leader.Monitor.Int("synced_observers")
+	if l := leader.remains; l != nil && l.Origin != 0 && len(l.VoterIDs) == 1 && observers > 0 {
+		r.warn("%s is the only voter since a recovery, and the others are observers, so its "+
+			"failure stops the ensemble. Make them participants; see docs/recovery.md",
+			leader.Address)
 	}
 }

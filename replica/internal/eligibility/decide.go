@@ -1,0 +1,154 @@
+package eligibility
+
+import (
+	"slices"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// reason is why a member that may have lost its history votes or abstains.
+// docs/protocol/election.md#when-an-empty-server-votes has the failure that each rule prevents.
+type reason string
+
+// Reasons to abstain.
+const (
+	awaitsReports       reason = ""
+	corrupt             reason = "it is corrupt, or must not start empty"
+	wouldErase          reason = "it has a later epoch than a server with transactions"
+	mayHaveAcknowledged reason = "it may have acknowledged writes"
+)
+
+// Reasons to vote.
+const (
+	missedWrites      reason = "a server has transactions of its epoch, and wins"
+	nothingCommitted  reason = "no voter has seen a commit"
+	allVotersReport   reason = "all voters take part"
+	pairMember        reason = "the other server of its pair takes part"
+	newToAll          reason = "all former voters report that it is new"
+	newToLeader       reason = "an intact half reports that it was new to their last leader"
+	standaloneHistory reason = "the history is that of a standalone server without a record"
+)
+
+// ballot is all that decides such a member's vote.
+type ballot struct {
+	evidence
+	id                 proto.ServerID
+	config             *quorum.Config
+	current            proto.Epoch
+	corrupt, etcdFlags bool
+}
+
+// decide reports whether the member votes, and why. The first rule that matches applies.
+func decide(b ballot) (votes bool, why reason) {
+	isNamed := b.anyReport(func(r peerReport) bool { return r.writers.Has(b.id) })
+	hasLegacy := b.anyReport(func(r peerReport) bool { return r.legacy && r.witness })
+	former, witnesses := b.formerMembers(), b.witnesses()
+	allFormerReport := former.Len() > 0 && without(former, witnesses).Len() == 0
+	switch {
+	case b.corrupt:
+		return false, corrupt
+	case b.lostRecord && !b.allVotersReport():
+		return false, awaitsReports
+
+	case b.wouldWin && b.hasMissedWrites():
+		return true, missedWrites
+	case b.wouldWin && b.allVotersReport() && b.reportsNoCommit():
+		return true, nothingCommitted
+	case b.wouldWin:
+		return false, wouldErase
+	case b.lostRecord:
+		return true, allVotersReport
+
+	case isNamed && b.isPair() && isHalf(witnesses, b.config):
+		return true, pairMember
+	case isNamed && !b.isPair() && former.Has(b.id):
+		return false, mayHaveAcknowledged
+	case isNamed && allFormerReport && isHalf(witnesses, b.config) && !hasLegacy:
+		return true, newToLeader
+	case isNamed:
+		return false, awaitsReports
+
+	case allFormerReport && b.writersAgree():
+		return true, newToAll
+	case b.etcdFlags: // it has joined a running cluster, whose members all report their writers
+		return false, awaitsReports
+	case former.Len() == 0 && b.anyReport(func(r peerReport) bool { return r.standalone }):
+		return true, standaloneHistory
+	case b.allVotersReport() && b.anyReport(func(r peerReport) bool { return r.history }):
+		return true, allVotersReport
+	}
+	return false, awaitsReports
+}
+
+func (b *ballot) anyReport(match func(peerReport) bool) bool {
+	return slices.ContainsFunc(b.reports, match)
+}
+
+func (b *ballot) allVotersReport() bool {
+	hides := func(r peerReport) bool { return r.hides }
+	return len(b.reports) == b.config.Voters().Len()-1 && !b.anyReport(hides)
+}
+
+// formerMembers returns the servers that may have continued the reported histories: the voters
+// that hold a copy, and all voters of an earlier configuration.
+func (b *ballot) formerMembers() (ids quorum.Set) {
+	voters := b.config.Voters()
+	for _, r := range b.reports {
+		ids = ids.Union(without(r.holders, without(r.holders, voters)))
+		if !r.writers.Equal(voters) {
+			ids = ids.Union(r.writers)
+		}
+	}
+	return ids
+}
+
+func (b *ballot) witnesses() (ids quorum.Set) {
+	for _, r := range b.reports {
+		if r.witness {
+			ids.Add(r.from)
+		}
+	}
+	return ids
+}
+
+// writersAgree reports whether all servers that know their last voters name the same ones.
+func (b *ballot) writersAgree() bool {
+	return !b.anyReport(func(r peerReport) bool {
+		return r.writers.Len() > 0 && b.anyReport(func(o peerReport) bool {
+			return o.writers.Len() > 0 && !o.writers.Equal(r.writers)
+		})
+	})
+}
+
+// isPair reports whether this member and one other server are the only voters, now and before.
+func (b *ballot) isPair() bool {
+	voters := b.config.Voters()
+	return voters.Len() == 2 && b.anyReport(func(r peerReport) bool { return r.writers.Equal(voters) })
+}
+
+// hasMissedWrites reports whether the newest history has transactions, and wins against this
+// member. For a snapshot from the start of an epoch, only the candidate itself can tell.
+func (b *ballot) hasMissedWrites() bool {
+	epoch, zxid := b.newest()
+	hasTxns := zxid.Counter() > 0 || b.anyReport(func(r peerReport) bool {
+		return r.isOwnVote && r.hasTxns && r.epoch == epoch && r.zxid == zxid
+	})
+	return epoch >= b.current && hasTxns
+}
+
+// reportsNoCommit reports whether some servers have transactions, and none has seen a commit.
+func (b *ballot) reportsNoCommit() bool {
+	saysSo := func(r peerReport) bool { return r.noCommit }
+	mayBeCommitted := func(r peerReport) bool { return r.hasTxns && !r.noCommit }
+	return b.anyReport(saysSo) && !b.anyReport(mayBeCommitted)
+}
+
+// isHalf reports whether neither these voters nor the others are a quorum.
+func isHalf(some quorum.Set, c *quorum.Config) bool {
+	return !c.Verifier().HasQuorum(some) && !c.Verifier().HasQuorum(without(c.Voters(), some))
+}
+
+func without(all, some quorum.Set) quorum.Set {
+	return quorum.NewSet(slices.DeleteFunc(slices.Clone(all.IDs()), some.Has)...)
+}
