@@ -273,3 +273,15 @@ func TestMarkAfterStartOnFullDisk(t *testing.T) {
 		}
 	}
 }
+
+// The first start reads a mark that the killed process has not synced.
+func TestDetectedLossOutlastsAPowerFailure(t *testing.T) {
+	disk, opt, _ := twoLogs(t)
+	disk.Kill()
+	overwriteFrom(disk, secondLog, 2048, 0)
+	for range 2 {
+		_, damage := restoreOnce(t, opt)
+		require.NotEmpty(t, damage)
+		disk.Crash()
+	}
+}

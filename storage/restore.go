@@ -82,6 +82,7 @@ func (s *Store) restore(
 	case historyend.Unfinished:
 		return r.Restored, unfinished
 	default:
+		s.log.mark.SyncEvidence()
 		return r.Restored, &historyError{verdict.Explain(r.facts, s.logDir), damage}
 	}
 }

@@ -69,6 +69,18 @@ func (r *Recorder) Read() (end, copied Mark, err error) {
 	return end, copied, err
 }
 
+// SyncEvidence is for a start that has found a loss. A killed process may have left historyEnd
+// without a sync, so a power failure could take away the only evidence.
+func (r *Recorder) SyncEvidence() {
+	f, err := r.FS.OpenWrite(r.endPath())
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close())
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrReadOnly) {
+		r.Log.Warn("cannot sync "+files.HistoryEnd, zap.Error(err))
+	}
+}
+
 // readOldCopy reads the files that releases up to 0.3.0 have in place of the copy. If they exist,
 // such a release has run last, and the copy is out of date.
 func (r *Recorder) readOldCopy() (Mark, error) {
