@@ -92,6 +92,7 @@ func quorumDefaults() Quorum {
 		ObserverElectionDelay:  200 * ms,
 		LeaderNoDelay:          true,
 		FastFailover:           true,
+		EarlyCommit:            "auto",
 		FollowerNoDelay:        true,
 		SASLServerSection:      "QuorumServer",
 		SASLLearnerSection:     "QuorumLearner",

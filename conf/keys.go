@@ -251,6 +251,7 @@ var quorumLimitKeys = []keyDef{
 	{name: "leader.nodelay", scope: plainProperty, value: func(c *Config) value { return propertyBool{&c.Quorum.LeaderNoDelay} }},
 	{name: "follower.nodelay", scope: plainProperty, value: func(c *Config) value { return propertyBool{&c.Quorum.FollowerNoDelay} }},
 	{name: "forceSnapshotSync", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Quorum.ForceSnapshotSync} }},
+	{name: "zebu.earlyCommit", scope: zebuKey, value: func(c *Config) value { return enumValue{&c.Quorum.EarlyCommit, []string{"auto", "true", "false"}, nil} }},
 	{name: "zebu.electionTimeout", scope: zebuKey, value: func(c *Config) value { return millis(&c.Quorum.ElectionTimeout, 0) }},
 	{name: "zebu.fastFailover", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Quorum.FastFailover} }},
 	{name: "zebu.leaderPriority", scope: zebuKey, value: func(c *Config) value { return intValue[int]{&c.Quorum.LeaderPriority, 0, 1000, 1} }},

@@ -68,6 +68,9 @@ type Quorum struct {
 	// FastFailover (zebu.fastFailover) lets members notice a silent server within a second, and
 	// keeps clients connected during an election. Without it, zebu has ZooKeeper's timing.
 	FastFailover bool
+	// EarlyCommit (zebu.earlyCommit) is "auto", "true" or "false". It lets a follower apply a write
+	// that it and the leader have logged, without waiting for COMMIT.
+	EarlyCommit string
 	// ElectionTimeout (zebu.electionTimeout) is the least silence before such an election. 0
 	// means 500 ms, and other values below 300 ms count as 300 ms.
 	ElectionTimeout time.Duration
