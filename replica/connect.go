@@ -126,7 +126,11 @@ func (x exclusive) resumeOrRefuse(h conns.Handshake) {
 	default:
 		x.conns.Replace(c)
 		sessions.Move(h.Touch(), c.Owner(), x.now.Mono)
-		x.conns.Accept(h)
+		if x.followerMayBeAhead() { // the client may have seen more than its last zxid says
+			x.conns.Claim(h)
+		} else {
+			x.conns.Accept(h)
+		}
 	}
 }
 

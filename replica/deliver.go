@@ -168,6 +168,9 @@ func (m *Member) deliverCommitted(x exclusive, d *zab.Delivery) error {
 	if err := x.apply(d.Txn.Data, true); err != nil {
 		return err
 	}
+	if d.Early {
+		x.counts.EarlyCommits++
+	}
 	switch master := m.master(); {
 	case master != nil:
 		if x.kv.Used() { // observers that can apply etcd transactions connect to the leader

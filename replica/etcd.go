@@ -125,6 +125,7 @@ func (m *Member) call(c *etcdcalls.Call) {
 		c.URLs = m.peers.FormatURLs()
 		kv.Finish(c, nil)
 	case leads && c.Kind == ReadIndex:
+		c.SetMinReadIndex(m.leader.Precommitted())
 		m.leader.calls.Push(m.leader.Confirm(), nil, c)
 	default:
 		m.r.call(c)

@@ -184,7 +184,9 @@ func (m *Member) serveRequest(from *learners.Link, p *proto.QuorumPacket) error 
 	case proto.OpEtcd:
 		return m.planForwardedEtcd(&f)
 	case proto.OpSync:
-		m.r.planBarrier()
+		if !m.leader.ConfirmedBy(from.ID) { // otherwise the request itself is the proof
+			m.r.planBarrier()
+		}
 		m.leader.Sync(from.ID)
 		return nil
 	case proto.OpReconfig:

@@ -38,7 +38,7 @@ func (m mode) String() string {
 // Options configure a replica.
 type Options struct {
 	ServerID proto.ServerID
-	// QuorumSync (zebu.sync.quorum) makes a sync wait for the commit of a later proposal.
+	// QuorumSync (zebu.sync.quorum) makes a sync wait until a quorum has confirmed the leader.
 	QuorumSync        bool
 	Tick              proto.Millis // expiry granularity (tickTime)
 	LocalSessions     bool         // localSessionsEnabled, in an ensemble
@@ -140,6 +140,7 @@ type Counts struct {
 	Transactions     int64 // applied, errors included
 	FailedTxns       int64
 	RemoteWrites     int64 // applied while serving, for clients of other servers
+	EarlyCommits     int64 // applied before the leader's COMMIT had arrived
 	Orphans          int64 // missing sessions whose ephemeral nodes Lead has deleted
 }
 

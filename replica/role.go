@@ -125,7 +125,7 @@ func (m *Member) startLearner() {
 		Log:           m.log,
 		Refetch:       m.needsSnapshot || m.Lost(),
 		Timing:        m.o.Timing,
-		Extensions:    m.peers.Own() | m.r.keyExtensions() | m.epochExtensions(),
+		Extensions:    m.learnerExtensions() | m.r.keyExtensions() | m.epochExtensions(),
 		MaxBuffer:     m.o.MaxBuffer,
 	}
 	if origin := m.voter.Joins(); origin != 0 { // a leader refuses servers from before its origin

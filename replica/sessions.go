@@ -78,7 +78,8 @@ func (l *leaderRole) answerRevalidations(r *Replica) {
 
 func (l *leaderRole) sendRevalidation(to *learners.Link, s proto.SessionID, valid bool) {
 	v := proto.Revalidation{Session: s, Valid: valid}
-	l.Send(to.ID, proto.QuorumPacket{Type: proto.PacketRevalidate, Zxid: -1, Data: v.Append(nil)})
+	p := proto.QuorumPacket{Type: proto.PacketRevalidate, Zxid: -1, Data: v.Append(nil)}
+	l.SendAfterPrecommitted(to.ID, p) // the client may have seen more than its last zxid says
 }
 
 // answerHandshakes answers this server's own clients whose sessions it did not know.

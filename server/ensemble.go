@@ -245,7 +245,7 @@ func (e *ensemble) handleLogJob(job *logJob) error {
 // deliver lets the member apply committed transactions. Between chunks it releases the state lock,
 // so that readers can proceed.
 func (e *ensemble) deliver() error {
-	start := time.Now()
+	start, early := time.Now(), e.replica.Counts().EarlyCommits
 	for more := true; more; {
 		var err error
 		e.change(func() {
@@ -258,6 +258,9 @@ func (e *ensemble) deliver() error {
 		}
 	}
 	e.recordDigestMismatches()
+	if n := e.replica.Counts().EarlyCommits - early; n > 0 {
+		e.env.Metrics.EarlyCommits.Add(n)
+	}
 	applied := e.replica.Counts().Transactions - e.txns
 	if applied != 0 && e.member.Serving() {
 		e.links.Stats().Applied(applied, e.replica.Applied(), start, time.Now(), e.member.State())

@@ -104,6 +104,7 @@ func memberOptions(cfg *conf.Config, committed, lastSeen *quorum.Config) replica
 			SyncLimit: q.SyncLimit,
 		},
 		FastFailover:    q.FastFailover,
+		EarlyCommit:     q.EarlyCommit != "false",
 		Priority:        q.LeaderPriority,
 		MinSilence:      env.Millis(q.ElectionTimeout),
 		MinNotification: env.Millis(q.MinNotification),

@@ -167,6 +167,10 @@ func (l *Link) Peer() net.Addr { return l.conn.RemoteAddr() }
 // Encrypted reports whether the link uses TLS.
 func (l *Link) Encrypted() bool { return isEncrypted(l.conn) }
 
+// MinRoundTrip returns the shortest round trip that the kernel has measured on the link, or 0 if it
+// does not report that.
+func (l *Link) MinRoundTrip() time.Duration { return sock.MinRoundTrip(l.conn) }
+
 // Err returns the reason why the link has ended, or nil if it has not ended.
 func (l *Link) Err() error { return l.queue.reason() }
 

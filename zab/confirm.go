@@ -16,10 +16,10 @@ type quorumCheck struct {
 // Confirm starts to check that this server still leads, as Raft's ReadIndex does, and returns a
 // ticket. When [Ready].Confirmed has reached the ticket, a quorum of every configuration in effect
 // has answered a ping that was sent after the call. So no other server led then, and everything
-// that was committed anywhere before the call has been committed here too.
+// that was committed anywhere before the call has been committed or precommitted here.
 //
-// A read is linearizable if it waits for this, and also until everything that was committed here at
-// the time of the call has been applied. The etcd API reads like this.
+// A read is linearizable if it waits for this, and also until everything that was committed or
+// precommitted here at the time of the call has been applied. The etcd API reads like this.
 func (l *Leader) Confirm() (ticket uint64) {
 	l.quorumCheck.issued++
 	if l.phase == broadcasting && !l.quorumCheckRunning() {

@@ -17,7 +17,7 @@
 //     history and the epoch on disk.
 //   - Broadcast. The leader proposes transactions. Followers log and acknowledge them. A
 //     transaction is committed when a quorum has logged it. Transactions are committed in the order
-//     of their zxids.
+//     of their zxids. A follower can learn of a commit before its leader; see earlycommit.go.
 //
 // A learner that is behind gets the transactions after NEWLEADER from the log on disk, and UPTODATE
 // only when it has caught up. backlog.go says why that is safe. deadline.go has the time limits.

@@ -1,5 +1,7 @@
 package zab
 
+import "zebu/proto"
+
 // Stage is the phase of ZAB that a role is in.
 type Stage uint8
 
@@ -43,7 +45,12 @@ type LearnerCounts struct {
 
 // LearnerCounts counts the leader's learners.
 func (l *Leader) LearnerCounts() LearnerCounts {
-	c := LearnerCounts{Learners: len(l.peers), PendingSyncs: len(l.syncs)}
+	c := LearnerCounts{Learners: len(l.peers)}
+	for i := range l.responses {
+		if l.responses[i].packet.Type == proto.PacketSync {
+			c.PendingSyncs++
+		}
+	}
 	for _, p := range l.peers {
 		switch {
 		case !p.inSync():

@@ -152,6 +152,9 @@ type Server struct {
 	ApplyTime *Summary `metric:"zebu_write_stage_apply_us,advanced"`
 	ReplyTime *Summary `metric:"zebu_write_stage_reply_us,advanced"` // send replies and events
 
+	// Only on a follower: transactions applied before the leader's COMMIT.
+	EarlyCommits *Counter `metric:"zebu_early_commit_count"`
+
 	// Damage in the files. ZooKeeper does not have these metrics either.
 
 	DamageFound    *Counter `metric:"zebu_damage_found_count"`

@@ -28,11 +28,17 @@ var emptyMulti = (&proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}).Ap
 
 // Accept gives a connection a session that the leader has found to be alive.
 func (x Exclusive) Accept(h Handshake) {
-	c := h.Conn
 	if !x.keepsClients {
-		x.answerConnect(c, true, h.At)
+		x.answerConnect(h.Conn, true, h.At)
 		return
 	}
+	x.Claim(h)
+}
+
+// Claim is like Accept, but always commits a claim first. So the connection begins after all that
+// the leader has proposed.
+func (x Exclusive) Claim(h Handshake) {
+	c := h.Conn
 	// No client uses such a cxid, and no other server.
 	x.claims++
 	xid := math.MinInt32 + int32(x.opt.ServerID&0x3fff)<<16 + int32(x.claims)

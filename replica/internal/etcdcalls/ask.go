@@ -80,6 +80,9 @@ func (d *Dispatcher) HandleAnswer(a proto.Ask) {
 	}
 }
 
+// SetMinReadIndex makes [Dispatcher.Confirmed] give the call a read index of at least z.
+func (c *Call) SetMinReadIndex(z proto.Zxid) { c.zxid = z }
+
 // Confirmed answers a call for a read index or a lease, when a quorum has confirmed that this
 // server leads. committed is the last zxid that it has committed, applied or not.
 func (d *Dispatcher) Confirmed(c *Call, committed proto.Zxid) {
@@ -87,7 +90,7 @@ func (d *Dispatcher) Confirmed(c *Call, committed proto.Zxid) {
 		d.Finish(c, nil)
 		return
 	}
-	d.FinishAfter(c, committed)
+	d.FinishAfter(c, max(committed, c.zxid))
 }
 
 // FinishAfter answers a call when transaction z has been applied on the caller's server.

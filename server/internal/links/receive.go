@@ -48,6 +48,9 @@ func (s *Set) Receive(ev *transport.LinkEvent) {
 		if ev.Packets[i].Type.HasServerInfo() {
 			s.checkMaxBuffers()
 		}
+		if ev.Packets[i].Type == proto.PacketAckEpoch {
+			s.chooseCommitMode(id, ev.Link)
+		}
 	}
 	if ev.Snapshot != nil {
 		s.receiveSnapshot(ev.Link, ev.Snapshot, &ev.Packets[len(ev.Packets)-1])

@@ -1,0 +1,266 @@
+package zab
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+// earlyLeader returns a leader whose followers all support early commit. It has committed nothing
+// in its epoch.
+func earlyLeader(t *testing.T, o LeaderOptions, followers ...proto.ServerID) *played {
+	o.Extensions = proto.ExtEarlyCommit
+	p := servingLeader(t, o, followers...)
+	for _, id := range followers {
+		p.rejoin(id, proto.ExtEarlyCommit)
+	}
+	return p
+}
+
+// earlyTrio returns such a leader of the followers 2 and 3, which has committed 2:1.
+func earlyTrio(t *testing.T) *played {
+	p := earlyLeader(t, LeaderOptions{SendWindow: 10 * txnSize}, 2, 3)
+	p.commit(1, 2, 3)
+	p.Ready()
+	return p
+}
+
+func (p *played) rejoin(id proto.ServerID, e proto.Extensions) {
+	p.connect(id, e)
+	p.ack(newEpoch, id)
+	p.Ready()
+}
+
+// proposeAndLog proposes a transaction, and makes it durable after the proposals have been sent.
+func (p *played) proposeAndLog(voters ...proto.ServerID) {
+	p.propose(voters...)
+	p.Ready()
+	p.leader.Synced(p.last)
+}
+
+func TestLeaderPrecommitsWhatItHasLogged(t *testing.T) {
+	p := earlyTrio(t)
+	p.propose()
+	p.propose()
+	p.propose()
+	p.expect("before its fsync", ">2 PROPOSAL 2:2, >3 PROPOSAL 2:2, >2 PROPOSAL 2:3, "+
+		">3 PROPOSAL 2:3, >2 PROPOSAL 2:4, >3 PROPOSAL 2:4")
+	p.leader.Synced(newEpoch + 3)
+	p.expect("after its fsync", ">2 PRECOMMIT 2:3, >3 PRECOMMIT 2:3")
+	p.expect("later", "")
+	assert.Equal(t, newEpoch+3, p.leader.Precommitted())
+	p.ack(newEpoch+2, 2)
+	p.expect("after an ACK", ">2 COMMIT 2:2, >3 COMMIT 2:2")
+}
+
+func TestSlowLeaderDiskDelaysNoCommit(t *testing.T) {
+	p := earlyTrio(t)
+	p.propose()
+	p.Ready()
+	p.ack(p.last, 2, 3)
+	p.expect("after both ACKs", ">2 COMMIT 2:2, >3 COMMIT 2:2")
+	p.leader.Synced(p.last)
+	p.expect("after its own fsync", "")
+}
+
+func TestPrecommitsAreNegotiated(t *testing.T) {
+	p := earlyTrio(t)
+	p.rejoin(2, 0)
+	p.rejoin(6, proto.ExtEarlyCommit)
+	p.proposeAndLog()
+	p.expect("with an older follower and an observer", ">3 PRECOMMIT 2:2")
+	p.leader.DisableEarlyCommit(3)
+	p.proposeAndLog()
+	p.expect("on a link without early commit", "")
+
+	p = servingLeader(t, LeaderOptions{}, 2, 3)
+	p.rejoin(2, proto.ExtEarlyCommit)
+	p.commit(1, 2)
+	p.proposeAndLog()
+	p.expect("from a leader without the extension", "")
+}
+
+func TestPrecommitNeedsAQuorumOfTwo(t *testing.T) {
+	followers := serverIDs{2, 3, 4, 5}
+	servers := testConfig(serverIDs{1, 2, 3, 4, 5}, nil, 1).String()
+	weighted, err := quorum.ParseConfig("group.1=1:2:3:4:5\nweight.2=4\n" + servers)
+	require.NoError(t, err)
+	for config, want := range map[*quorum.Config]string{nil: "", weighted: ">2 PRECOMMIT 2:2"} {
+		p := earlyLeader(t, LeaderOptions{Committed: config}, followers...)
+		p.commit(1, followers...)
+		p.proposeAndLog()
+		p.expect("with five voters", want)
+	}
+}
+
+func TestFirstCommitOfAnEpochIsOrdinary(t *testing.T) {
+	p := earlyLeader(t, LeaderOptions{}, 2, 3)
+	p.proposeAndLog()
+	p.proposeAndLog()
+	p.expect("before the first commit", "")
+	p.ack(newEpoch+1, 2)
+	p.expect("after it", ">2 COMMIT 2:1, >3 COMMIT 2:1, >2 PRECOMMIT 2:2, >3 PRECOMMIT 2:2")
+}
+
+func TestPrecommitsStopAtAReconfiguration(t *testing.T) {
+	p := earlyTrio(t)
+	p.propose()
+	p.propose(1, 2, 3)
+	p.proposeAndLog()
+	p.expect("while it is pending", ">2 PRECOMMIT 2:2, >3 PRECOMMIT 2:2")
+	p.ack(newEpoch+2, 2)
+	p.Ready()
+	p.ack(newEpoch+3, 2)
+	p.expect("after its commit", ">2 COMMITANDACTIVATE 2:3 leader=1, "+
+		">3 COMMITANDACTIVATE 2:3 leader=1, >2 PRECOMMIT 2:4, >3 PRECOMMIT 2:4")
+}
+
+func TestReplacedLeaderPrecommitsNothing(t *testing.T) {
+	p := earlyTrio(t)
+	p.propose(2)
+	p.proposeAndLog()
+	p.ack(newEpoch+2, 2)
+	p.expect("after its removal",
+		">2 COMMITANDACTIVATE 2:2 leader=2, >3 COMMITANDACTIVATE 2:2 leader=2")
+}
+
+// Server 2 has responded to its client, and its ACK is lost with the link.
+func TestReconnectingFollowerKeepsWhatItMayHaveApplied(t *testing.T) {
+	for last, want := range map[proto.Zxid]string{
+		newEpoch + 1: ">2 DIFF 2:1, >2 PROPOSAL 2:2, >2 PROPOSAL 2:3, >2 NEWLEADER 2:0",
+		newEpoch + 2: ">3 COMMIT 2:2, >2 DIFF 2:2, >2 PROPOSAL 2:3, >2 NEWLEADER 2:0",
+		// The leader has not logged 2:3, so that is not committed.
+		newEpoch + 3: ">3 COMMIT 2:2, >2 TRUNC 2:2, >2 PROPOSAL 2:3, >2 NEWLEADER 2:0",
+	} {
+		p := earlyTrio(t)
+		p.proposeAndLog()
+		p.propose()
+		p.Ready()
+		p.hello(2, 0) // it may have been restarted with an older release
+		p.Ready()
+		p.ackEpoch(2, last)
+		p.expect("with the last zxid "+zx(last), want)
+	}
+}
+
+func TestSnapshotContainsWhatTheFollowerMayHaveApplied(t *testing.T) {
+	for _, last := range []proto.Zxid{-1, 0} {
+		p := earlyTrio(t)
+		p.proposeAndLog()
+		p.Ready()
+		askForSnapshot := func() {
+			p.hello(2, proto.ExtEarlyCommit)
+			p.Ready()
+			p.ackEpoch(2, last)
+		}
+		askForSnapshot()
+		p.expect("before the commit", "drop 2")
+		p.ack(p.last, 3)
+		askForSnapshot()
+		p.expect("after the commit", ">2 SNAP 2:2, >2 NEWLEADER 2:0")
+	}
+}
+
+func TestNoPrecommitOvertakesASync(t *testing.T) {
+	p := earlyTrio(t)
+	p.propose()
+	p.leader.Sync(2)
+	p.proposeAndLog()
+	p.expect("while the sync waits", ">2 PRECOMMIT 2:2, >3 PRECOMMIT 2:3")
+	p.ack(newEpoch+2, 3)
+	p.expect("after it", ">2 COMMIT 2:2, >3 COMMIT 2:2, >2 SYNC, >2 PRECOMMIT 2:3")
+}
+
+func TestResponseFollowsThePrecommittedTransactions(t *testing.T) {
+	p := earlyTrio(t)
+	p.proposeAndLog()
+	p.propose()
+	p.Ready()
+	p.leader.Sync(2)
+	p.leader.SendAfterPrecommitted(2, packet(proto.PacketRevalidate, -1))
+	p.expect("before the commit", "")
+	assert.Equal(t, 1, p.LearnerCounts().PendingSyncs, "pending syncs")
+	p.ack(newEpoch+2, 3)
+	p.leader.SendAfterPrecommitted(2, packet(proto.PacketRevalidate, -1))
+	p.expect("after it", ">2 COMMIT 2:2, >3 COMMIT 2:2, >2 REVALIDATE, >2 REVALIDATE")
+}
+
+func TestFollowerWithABacklogGetsNoPrecommit(t *testing.T) {
+	p := earlyTrio(t)
+	p.leader.Congested(2)
+	p.proposeAndLog()
+	p.expect("while it is behind", ">3 PRECOMMIT 2:2")
+	p.Sent(2)
+	p.expect("when it has caught up", ">2 PROPOSAL 2:2, >2 PRECOMMIT 2:2")
+}
+
+// earlyFollower returns a follower that serves, and has been sent 2:1 to 2:3.
+func earlyFollower() *Learner {
+	l := learnerAfter(afterUpToDate, LearnerOptions{Extensions: proto.ExtEarlyCommit})
+	for z := newEpoch + 1; z <= newEpoch+3; z++ {
+		l.Recv(packet(proto.PacketProposal, z))
+	}
+	l.Ready()
+	return l
+}
+
+// applied lists the transactions that a learner delivers as committed.
+func applied(t *testing.T, l *Learner) (list []string) {
+	t.Helper()
+	r := l.Ready()
+	require.NoError(t, r.Ended)
+	for _, d := range r.Deliver {
+		list = append(list, zx(d.Txn.Zxid)+map[bool]string{true: " early"}[d.Early])
+	}
+	return list
+}
+
+func TestFollowerAppliesWhatIsPrecommittedAndDurable(t *testing.T) {
+	l := earlyFollower()
+	l.Recv(packet(proto.PacketPrecommit, newEpoch+1))
+	assert.Empty(t, applied(t, l), "before its fsync")
+	l.Synced(newEpoch + 3)
+	assert.Equal(t, []string{"2:1 early"}, applied(t, l), "after its fsync")
+	l.Recv(packet(proto.PacketPrecommit, newEpoch+2))
+	assert.Equal(t, []string{"2:2 early"}, applied(t, l), "after the next PRECOMMIT")
+	for z := newEpoch + 1; z <= newEpoch+3; z++ {
+		l.Recv(packet(proto.PacketCommit, z))
+	}
+	assert.Equal(t, []string{"2:3"}, applied(t, l), "after all COMMITs")
+}
+
+func TestSlowFollowerDiskDelaysNoCommit(t *testing.T) {
+	l := earlyFollower()
+	l.Recv(packet(proto.PacketPrecommit, newEpoch+1))
+	l.Recv(packet(proto.PacketCommit, newEpoch+1))
+	assert.Equal(t, []string{"2:1"}, applied(t, l), "before its fsync")
+	l.Synced(newEpoch + 1)
+	assert.Empty(t, applied(t, l), "after its fsync")
+}
+
+func TestFollowerCommitsNothingAfterItsRole(t *testing.T) {
+	l := earlyFollower()
+	l.Recv(packet(proto.PacketPrecommit, newEpoch+1))
+	l.LinkDown()
+	l.Synced(newEpoch + 1)
+	delivered := l.Ready().Deliver
+	require.Len(t, delivered, 1)
+	assert.Equal(t, Replay, delivered[0].Kind)
+}
+
+func TestUnexpectedPrecommitEndsTheRole(t *testing.T) {
+	withoutExtension := learnerAfter(afterUpToDate, LearnerOptions{})
+	beforeUpToDate := learnerAfter(afterAck, LearnerOptions{Extensions: proto.ExtEarlyCommit})
+	for _, l := range []*Learner{withoutExtension, beforeUpToDate} {
+		l.Recv(packet(proto.PacketProposal, newEpoch+1))
+		l.Recv(packet(proto.PacketPrecommit, newEpoch+1))
+		assert.ErrorIs(t, l.Ready().Ended, errUnexpected)
+	}
+	l := earlyFollower()
+	l.Recv(packet(proto.PacketPrecommit, newEpoch+4))
+	assert.ErrorIs(t, l.Ready().Ended, errUnexpected, "for an unknown proposal")
+}
