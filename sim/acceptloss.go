@@ -134,6 +134,14 @@ func (w *World) letRivalsMeet(h, rival *Host) bool {
 // joinRecovered starts h and then its followers, and reports whether they all serve.
 func (w *World) joinRecovered(h *Host, followers []*Host, r random) bool {
 	all := append([]*Host{h}, followers...)
+	// With early commit, a follower may be the first to reach a state. So the checkers must see all
+	// that it applies once it has the recovered history.
+	w.hooks.packet = func(o *Host, p *proto.QuorumPacket) {
+		if p.Type == proto.PacketUpToDate && o.rep.Tree().Origin() == h.rep.Tree().Origin() {
+			o.foreignUntil = 0
+		}
+	}
+	defer func() { w.hooks.packet = nil }()
 	// Older members would elect a leader among themselves if they did not hear h.
 	h.keptOff = false
 	h.start()
