@@ -136,17 +136,20 @@ var errMayBeAhead = errors.New("zab: this learner cannot get a snapshot until th
 // its previous link, so its last zxid stands for them. It cannot have applied what it has not
 // logged.
 //
-// A learner that reports no history, because it needs a snapshot, acknowledges nothing that way. It
-// is refused until another follower has completed the quorum, or a new epoch has begun.
-func (l *Leader) commitPrecommitted(p *peer) error {
+// A learner that asks for a snapshot reports no last zxid. If it has data, the snapshot would remove
+// an acknowledged write from a server that votes. So it is refused until another follower has
+// completed the quorum, or a new epoch has begun. A corrupt or wiped learner need not wait: it does
+// not vote until it has logged all outstanding proposals again; see the package's documentation.
+func (l *Leader) commitPrecommitted(p *peer) (maySync bool) {
 	sent := l.precommits.sentTo[p.id]
-	if p.last <= 0 && sent > l.applied {
-		return errMayBeAhead
+	if p.last <= 0 && p.hasData && sent > l.applied {
+		l.drop(p, errMayBeAhead)
+		return false
 	}
 	for l.phase == broadcasting && l.applied < min(sent, p.last) {
 		l.commitHead()
 	}
-	return nil
+	return true
 }
 
 // recvPrecommit handles PRECOMMIT.

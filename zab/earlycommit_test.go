@@ -153,7 +153,7 @@ func TestSnapshotContainsWhatTheFollowerMayHaveApplied(t *testing.T) {
 		p.proposeAndLog()
 		p.Ready()
 		askForSnapshot := func() {
-			p.hello(2, proto.ExtEarlyCommit)
+			p.hello(2, proto.ExtHasData)
 			p.Ready()
 			p.ackEpoch(2, last)
 		}
@@ -163,6 +163,17 @@ func TestSnapshotContainsWhatTheFollowerMayHaveApplied(t *testing.T) {
 		askForSnapshot()
 		p.expect("after the commit", ">2 SNAP 2:2, >2 NEWLEADER 2:0")
 	}
+}
+
+// The leader may have no other follower.
+func TestFollowerWithoutDataLogsThePrecommittedProposalsAgain(t *testing.T) {
+	p := earlyTrio(t)
+	p.proposeAndLog()
+	p.Ready()
+	p.hello(2, proto.ExtEarlyCommit)
+	p.Ready()
+	p.ackEpoch(2, -1)
+	p.expect("without a commit", ">2 SNAP 2:1, >2 PROPOSAL 2:2, >2 NEWLEADER 2:0")
 }
 
 func TestNoPrecommitOvertakesASync(t *testing.T) {
