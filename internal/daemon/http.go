@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
 	"time"
 
 	"go.uber.org/zap"
@@ -34,6 +35,9 @@ func (d *Daemon) openHTTPPorts(level *zap.AtomicLevel) {
 		d.httpPorts = append(d.httpPorts, s)
 	}
 	c := d.cfg
+	if c.Admin.Profiling {
+		sampleContention()
+	}
 	if c.Admin.Enabled {
 		s, err := d.openAdmin(level)
 		add(s, err, "admin.serverPort, or turn off the AdminServer with admin.enableServer=false")
@@ -49,6 +53,13 @@ func (d *Daemon) openHTTPPorts(level *zap.AtomicLevel) {
 		}
 		add(s, err, "metricsProvider.httpsPort")
 	}
+}
+
+// sampleContention fills the mutex and block profiles of the process. It samples one in 100
+// contended locks, and on average one wait per millisecond of blocking.
+func sampleContention() {
+	runtime.SetMutexProfileFraction(100)
+	runtime.SetBlockProfileRate(int(time.Millisecond))
 }
 
 // adminOptions returns the options that the AdminServer and the local sockets share.
