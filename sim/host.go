@@ -291,6 +291,7 @@ func (h *Host) memberOptions() replica.MemberOptions {
 	}
 	return replica.MemberOptions{
 		FastFailover:    o.SlowFailover&(1<<h.id) == 0,
+		EarlyCommit:     o.earlyCommit&(1<<h.id) != 0,
 		MinSilence:      o.minSilence,
 		Priority:        o.priorityOf(h),
 		SettleTime:      1500,

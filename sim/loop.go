@@ -92,7 +92,7 @@ func (h *Host) runMember() {
 // deliver lets the member apply transactions one at a time, so that the checkers see each state.
 func (h *Host) deliver() {
 	for more := true; more; {
-		before := h.rep.Applied()
+		before, early := h.rep.Applied(), h.rep.Counts().EarlyCommits
 		var err error
 		h.checkNoOutputs()
 		more, err = h.m.Deliver(1)
@@ -103,6 +103,9 @@ func (h *Host) deliver() {
 		if h.rep.Applied() != before {
 			h.w.check.checkApplied(h, before)
 			h.w.etcd.checkState(h)
+		}
+		if h.rep.Counts().EarlyCommits > early {
+			h.w.check.count("early commits")
 		}
 		h.storeEtcd()
 		h.flush()

@@ -97,6 +97,7 @@ func NewPlan(seed uint64) *Plan {
 	if r := newRandom(seed, 0x7072); r.chance(5) && !p.Options.SnapSync {
 		p.Options.priorities = r.Uint64()
 	}
+	p.Options.drawEarlyCommit(newRandom(seed, 0x6563))
 	operator := newRandom(seed, 0x6f70)
 	withOperator := p.Options.chooseOperator(operator)
 	weights, total := randomWeights(r)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"flag"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -23,6 +24,7 @@ var (
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800) // runs are short and keep little memory
+	forceEarlyCommit = os.Getenv("ZEBU_EARLY_COMMIT") == "true"
 	m.Run()
 }
 

@@ -25,6 +25,7 @@ func start(t *testing.T, z *peers.Zebu, observers int) *ensemble {
 		Ensemble:     peertest.NewEmptyEnsemble(t, "tickTime=200", "initLimit=50", "syncLimit=10", "snapCount=1000"),
 		numDeletions: map[int]int{},
 	}
+	e.Lines = append(e.Lines, peers.EarlyCommitLine(rand.IntN(2) == 0))
 	for range voters + observers {
 		m := e.AddServer(z)
 		m.EtcdPort = peertest.FreePort(t)

@@ -136,6 +136,7 @@ func drawSettings(seed uint64, r *rand.Rand) settings {
 		fmt.Sprint("localSessionsUpgradingEnabled=", s.local),
 		fmt.Sprint("snapCount=", []int{500, 5000, 100000}[r.IntN(3)]),
 		fmt.Sprint("zebu.fastFailover=", s.leases),
+		peers.EarlyCommitLine(seed%8 < 6),
 		fmt.Sprint("audit.enable=", s.audit),
 		"admin.enableServer=true", // each member has its own network namespace
 	}

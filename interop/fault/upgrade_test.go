@@ -36,7 +36,7 @@ func upgradeAndReturn(t *testing.T, etcdFlags bool, releases ...peers.Release) {
 		etcdFlags:  etcdFlags,
 		quorumSync: true,
 		leases:     releases[0].Version != "0.1.0",
-		lines:      []string{"snapCount=2000"},
+		lines:      []string{"snapCount=2000", peers.EarlyCommitLine(true)},
 	}
 	s := newStorm(t, set, released...)
 	if s == nil {

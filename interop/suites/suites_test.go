@@ -48,19 +48,33 @@ func TestCuratorRecipes(t *testing.T) {
 	peertest.RequirePeer(t, err)
 	classPath := peertest.CompileJava(t, "Recipes.java", peers.ClassPath(jars))
 	t.Parallel()
-	var printed [2]string
-	for i, m := range peertest.BothFactories(t) {
-		s := peertest.StartServer(t, m, peers.Config{Dir: t.TempDir(), Properties: peertest.Properties})
+	run := func(name, addr string) string {
 		cmd := exec.CommandContext(t.Context(), "java", "-Xmx128m", "-XX:+UseSerialGC", "-Dzebu.peers.level=ERROR",
-			"-cp", classPath, "Recipes", s.Addr)
+			"-cp", classPath, "Recipes", addr)
 		var log strings.Builder
 		cmd.Stderr = &log
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("%s: the recipes failed: %v\n%s%s", m.Name(), err, out, log.String())
+			t.Fatalf("%s: the recipes failed: %v\n%s%s", name, err, out, log.String())
 		}
-		printed[i] = string(out)
+		return string(out)
+	}
+	var printed [2]string
+	for i, m := range peertest.BothFactories(t) {
+		s := peertest.StartServer(t, m, peers.Config{Dir: t.TempDir(), Properties: peertest.Properties})
+		printed[i] = run(m.Name(), s.Addr)
 	}
 	assert.Equal(t, printed[0], printed[1], "want zebu to print what ZooKeeper does")
 	t.Log(printed[1])
+
+	e := peertest.NewEmptyEnsemble(t, "initLimit=20", "syncLimit=10", peers.EarlyCommitLine(true))
+	e.Properties, e.OmitClientAddrs = peertest.Properties, true // so Curator stays at one member
+	for range 3 {
+		e.AddServer(peertest.Zebu(t))
+	}
+	e.Start(1, 2, 3)
+	follower := e.Member(e.Leader()%3 + 1)
+	members := regexp.MustCompile(`ok configuration: \w+ '[^']*'`)
+	got := members.ReplaceAllString(run("a follower", follower.Addr()), "")
+	assert.Equal(t, members.ReplaceAllString(printed[0], ""), got, "at a follower with early commit")
 }

@@ -34,7 +34,7 @@ var Bugs = []Bug{
 		after("replica/write.go", `planBarrier() {`, `return`)),
 	bug("SyncOfClosedLink",
 		"a sync of a closed link is answered over the next one (ZOOKEEPER-2355)",
-		never("zab/leader.go", `s.id == id`),
+		never("zab/leader.go", `r.id == id`),
 		never("zab/peer.go", `d.From == id`)),
 	bug("OracleGrantKept", "the oracle's permission remains valid after a follower has joined",
 		always("zab/oracle.go", `acks.Has(l.o.ID) && «l.hasNoFollower()»`),

@@ -78,6 +78,12 @@ func (m *Member) Mode() string {
 	return mode
 }
 
+// EarlyCommitLine returns the setting for a test that has drawn whether to force early commit on.
+// With ZEBU_EARLY_COMMIT=true it is always on. Releases without that setting only warn about it.
+func EarlyCommitLine(drawn bool) string {
+	return fmt.Sprint("zebu.earlyCommit=", drawn || os.Getenv("ZEBU_EARLY_COMMIT") == "true")
+}
+
 // Cluster configures and starts the servers of an ensemble. Only Dir is required.
 type Cluster struct {
 	Dir     string    // contains the directories of the members

@@ -53,6 +53,7 @@ var expectedErrors = []error{
 // expectedTexts are in further such reasons, which are not exported.
 var expectedTexts = []string{
 	"cannot join until the reconfiguration is committed",
+	"it may have applied early are committed",
 	"it has data of another history",
 	"this leader has no data",
 }

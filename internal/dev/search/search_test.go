@@ -21,6 +21,9 @@ func TestSearches(t *testing.T) {
 	}
 	for _, c := range searches {
 		t.Run(c.name, func(t *testing.T) {
+			if os.Getenv("ZEBU_EARLY_COMMIT") == "true" {
+				c = early(c)
+			}
 			result, err := c.Run()
 			require.NoError(t, err)
 			t.Logf("%d states of the ensemble, %d of servers, depth %d",

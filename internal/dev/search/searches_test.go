@@ -87,6 +87,12 @@ func noWindow(n named) named {
 	return n
 }
 
+// early turns on early commit.
+func early(n named) named {
+	n.Options.EarlyCommit = true
+	return n
+}
+
 // oneAway: 3 leads 1. 2 has restarted.
 func oneAway(s *Script) {
 	serving(s)
@@ -171,6 +177,10 @@ var small = []named{
 	search("rejoin", VotesOnly, laterEpoch, Bounds{Followers: 1, Timeouts: 1},
 		"LaterEpochIgnored", "VoteIgnoresEpoch", "ElectedByMinority"),
 	search("unused-pair", Everything, unusedPair, Bounds{Followers: 1}),
+
+	early(search("early-break", AnyLeader, serving, Bounds{Followers: 1, Forwarded: 1, Breaks: 1},
+		"PrecommitBeforeLog", "EarlyCommitBeforeLog")),
+	early(search("early-damage", AnyLeader, serving, Bounds{Followers: 1, Writes: 1, Damages: 1})),
 
 	reconfigurable(search("change", AnyLeader, serving,
 		Bounds{Leaders: 1, Followers: 2, Reconfigs: 1},

@@ -1,0 +1,72 @@
+package mutant
+
+const earlyCommit = "zab/earlycommit.go"
+
+// The known bugs of early commit in package zab, in the order of the rules in zab/earlycommit.go.
+func init() {
+	Bugs = append(Bugs,
+		bug("PrecommitBeforeLog", "a leader precommits a proposal that it has not logged",
+			instead(earlyCommit, `limit := «l.logged»`, `l.lastSent`)),
+		bug("EarlyCommitBeforeLog", "a follower applies a precommitted proposal before its fsync",
+			instead(earlyCommit, `min(l.precommitted, l.logged)`, `l.precommitted`)))
+	addBug("zab", "TestPrecommitNeedsAQuorumOfTwo", "PrecommitWithoutQuorum",
+		"a follower commits early although it forms no quorum with the leader",
+		always(earlyCommit, `l.verifier.HasQuorum(l.ackSet)`))
+	addBug("zab", "TestPrecommitsStopAtAReconfiguration", "ReconfigPrecommitted",
+		"a follower applies a reconfiguration without activating it",
+		never("zab/broadcast.go", `p.NoPrecommit || «p.Config != nil»`))
+	addBug("zab", "TestReplacedLeaderPrecommitsNothing", "ReplacedLeaderPrecommits",
+		"a leader precommits after a reconfiguration has replaced it",
+		never(earlyCommit, `l.commitsStopped`))
+	addBug("zab", "TestFirstCommitOfAnEpochIsOrdinary", "FirstCommitEarly",
+		"a write is acknowledged while the leader reports that nothing is committed",
+		never(earlyCommit, `isEpochStart(l.applied)`))
+	addBug("zab", "TestReconnectingFollowerKeepsWhatItMayHaveApplied", "EarlyCommitTruncated",
+		"a follower that reconnects must truncate a write that it has acknowledged",
+		never(earlyCommit, `l.applied < min(sent, p.last)`))
+	addBug("zab", "TestSnapshotContainsWhatTheFollowerMayHaveApplied", "SnapshotLacksEarlyCommit",
+		"a snapshot removes a write that the follower has acknowledged",
+		never(earlyCommit, `p.last <= 0`))
+	addBug("zab", "TestNoPrecommitOvertakesASync", "PrecommitOvertakesSync",
+		"a follower applies a write before the response to an earlier sync",
+		instead(earlyCommit, `l.beforeResponses(p.id, limit)`, `limit`))
+	addBug("zab", "TestFollowerWithABacklogGetsNoPrecommit", "PrecommitOvertakesBacklog",
+		"a follower gets a precommit before its backlog",
+		never(earlyCommit, `p.backlog != nil`))
+}
+
+// The known bugs of early commit outside package zab.
+func init() {
+	const readIndex, resumed = "TestReadIndexIncludesEarlyCommits", "TestResumedSessionSeesEarlyCommits"
+	addBug("replica", readIndex, "LeaderReadMissesEarlyCommit",
+		"a linearizable read at the leader misses a write that a follower has acknowledged",
+		skip("replica/etcd.go", `c.SetMinReadIndex(m.leader.Precommitted())`))
+	addBug("replica", readIndex, "FollowerReadMissesEarlyCommit",
+		"a linearizable read at one follower misses a write that the other has acknowledged",
+		instead("replica/ask.go", `l.Precommitted()`, `0`))
+	addBug("gateway", "TestLeaseKeysAreReadAfterAReadIndex", "LeaseKeysWithoutReadIndex",
+		"LeaseTimeToLive misses a key that another server has acknowledged",
+		Edit{"gateway/lease.go", `«s.readPoint(ctx)»; err != nil { return nil, err } id := mvcc.LeaseID(r.ID) var left`,
+			`func() error { if $bug { return nil }; return $0 }()`})
+	addBug("replica", resumed, "LeaderResumesBehindFollower",
+		"a session that moves to the leader sees an older state",
+		never("replica/connect.go", `x.followerMayBeAhead()`))
+	addBug("replica", resumed, "RevalidationBeforeEarlyCommit",
+		"a session that moves to another follower sees an older state",
+		always(earlyCommit, `l.precommits.last <= l.applied`))
+	addBug("replica", "TestLeaseTransactionsAreNotCommittedEarly", "LeaseCommittedEarly",
+		"the leader renews a lease whose revocation a follower has acknowledged",
+		never("replica/member.go", `needsOrdinaryCommit(&m.r.planning.request)`))
+	addBug("replica", "TestDigestsAreComparedWhileAFollowerIsAhead", "DigestBehindFollower",
+		"a follower that is always ahead never compares its state",
+		never("replica/compare.go", `m.r.followerMayBeAhead()`))
+	addBug("replica", "TestDigestsAreComparedWhileAFollowerIsAhead", "DigestStarves",
+		"a busy leader never sends its digest",
+		skip("replica/compare.go", `l.PausePrecommits(true)`))
+	addBug("replica", "TestObserverMasterDoesNotCommitEarly", "MasterCommitsEarly",
+		"observers get ahead of the leader",
+		never("replica/earlycommit.go", `m.o.ObserverCache > 0`))
+	addBug("replica", "TestQuorumSyncNeedsATransactionUnlessTheLearnerCompletesAQuorum",
+		"AnyLearnerConfirmsSync", "a quorum sync trusts a learner that completes no quorum",
+		never("replica/leader.go", `«!m.leader.ConfirmedBy(from.ID)» {`))
+}
