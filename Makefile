@@ -224,7 +224,7 @@ explore: ## try new seeds, fuzzing and chaos for MINUTES, and add failures to th
 
 # The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
 BENCH ?= compare ensemble release tls large etcd ranges store hugestore steady kubernetes abuse \
-	hugerequest recovery backup fleet readers
+	hugerequest recovery backup fleet readers latency
 bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 

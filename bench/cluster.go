@@ -33,6 +33,7 @@ type cluster struct {
 type clusterOptions struct {
 	lines    []string // added to every zoo.cfg
 	etcdAPI  bool
+	far      bool      // the members reach each other through farHost
 	admin    bool      // each member has an AdminServer
 	profiled bool      // with --profile, each member that runs zebu has the profiling endpoints
 	tls      *tlsSetup // nil for no secure ports
@@ -64,7 +65,7 @@ func (c *cluster) runsEtcd() bool { return c.kinds[0].program != "" }
 
 func (c *cluster) addMembers() error {
 	if c.runsEtcd() {
-		return addEtcdMembers(c.Cluster, c.kinds[0].program, len(c.kinds))
+		return addEtcdMembers(c.Cluster, c.kinds[0].program, len(c.kinds), c.options.far)
 	}
 	c.Standalone = len(c.kinds) == 1
 	for _, k := range c.kinds {
@@ -84,6 +85,12 @@ func (c *cluster) addMember(k *serverKind) error {
 		return err
 	}
 	m.Lines = slices.Clone(k.lines)
+	if c.options.far {
+		m.Host = farHost
+		if !c.options.etcdAPI { // so clients can connect through farHost too
+			m.ClientHost = nearHost
+		}
+	}
 	profiled := c.options.profiled && c.runner.profiles != "" && k.name == "zebu"
 	if profiled {
 		m.Properties = []string{pprofProperty}
@@ -188,7 +195,7 @@ func addEtcdPorts(c *peers.Cluster) (err error) {
 
 // addEtcdMembers fills an empty cluster with n members that take etcd's flags. These set only
 // addresses, the data directory and the log level.
-func addEtcdMembers(c *peers.Cluster, program string, n int) error {
+func addEtcdMembers(c *peers.Cluster, program string, n int, far bool) error {
 	c.Standalone = true // etcd needs no myid
 	if err := c.AddMembers(nil, n); err != nil {
 		return err
@@ -198,6 +205,9 @@ func addEtcdMembers(c *peers.Cluster, program string, n int) error {
 	}
 	var members []*peers.EtcdMember
 	for _, m := range c.Members {
+		if far {
+			m.Host = farHost
+		}
 		members = append(members, &peers.EtcdMember{
 			Name:      fmt.Sprint("m", m.ID),
 			DataDir:   m.DataDir(),
@@ -207,7 +217,11 @@ func addEtcdMembers(c *peers.Cluster, program string, n int) error {
 	}
 	for i, m := range members {
 		m.InitialCluster = peers.InitialCluster(members...)
-		c.Members[i].Factory = &etcdFactory{program, append(m.Flags(), "--log-level=warn")}
+		flags := append(m.Flags(), "--log-level=warn")
+		if far {
+			flags = append(flags, "--listen-peer-urls="+strings.Replace(m.PeerURL, farHost, nearHost, 1))
+		}
+		c.Members[i].Factory = &etcdFactory{program, flags}
 	}
 	return nil
 }
