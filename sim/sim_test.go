@@ -2,6 +2,7 @@ package sim
 
 import (
 	"flag"
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -24,7 +25,9 @@ var (
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800) // runs are short and keep little memory
-	forceEarlyCommit = os.Getenv("ZEBU_EARLY_COMMIT") == "true"
+	if os.Getenv("ZEBU_EARLY_COMMIT") == "true" {
+		forcedEarlyCommit = math.MaxUint64
+	}
 	m.Run()
 }
 

@@ -84,6 +84,7 @@ func DefaultOptions() Options {
 		SnapshotEvery:   200,
 		SendWindow:      1 << 10,
 		LogSize:         32 << 10,
+		earlyCommit:     forcedEarlyCommit,
 	}
 }
 
