@@ -36,10 +36,11 @@ func latencyCommand() *cobra.Command {
 	return cmd
 }
 
-const latencyMethod = `Three servers in a network namespace, with the given round trip between them. Clients are next to
-their server, unless a row says otherwise. The figures are medians of one operation at a time. zebu
-has zebu.sync.quorum=true, so only its sync is linearizable. The lock is Curator's
-InterProcessMutex, with %d contenders that are spread over the members and release it immediately.
+const latencyMethod = `Three servers in a network namespace, with the given round trip between
+them. Clients are next to their server, unless a row says otherwise. The figures are medians of one
+operation at a time. zebu has zebu.sync.quorum=true, so only its sync is linearizable. The lock is
+Curator's InterProcessMutex. Its %d contenders are spread over the members, and release it
+immediately.
 `
 
 func (b *latencyBench) measure(ctx context.Context) error {
@@ -70,8 +71,8 @@ func (b *latencyBench) measure(ctx context.Context) error {
 		latencyStep{"sync at a follower", "ms", (*farCluster).sync})
 	rows = append(rows, add(apache, 30*ms, set,
 		latencyStep{"lock hand-overs", perSecond, (*farCluster).handOverLock})...)
-	rows = append(rows, add(apache, ms,
-		latencyStep{"set at a follower, with the client as far away", "ms", (*farCluster).setFromAfar})...)
+	remote := latencyStep{"set at a follower, client equally far", "ms", (*farCluster).setFromAfar}
+	rows = append(rows, add(apache, ms, remote)...)
 	etcdRows := add(etcd, 2*ms,
 		latencyStep{"put at a follower", "ms", (*farCluster).put},
 		latencyStep{"linearizable get at a follower", "ms", (*farCluster).get})

@@ -164,6 +164,7 @@ func TestResumedSessionSeesEarlyCommits(t *testing.T) {
 				first, next := e.nodes[1].connect(), e.nodes[id]
 				require.True(t, e.nodes[1].hasAnswered(first, 0), "the session is established")
 				c := next.resume(first.Session)
+				require.NoError(t, next.io.Deliver()) // collects an immediate response
 				next.wantSent("before the commit", c)
 				release()
 				next.wantSent("after the commit", c, "createSession")

@@ -7,9 +7,9 @@ import (
 )
 
 // Early commit saves a follower's clients one round trip (docs/protocol/zab.md#early-commit). When
-// the leader has logged a proposal, it precommits it: it sends PRECOMMIT to each follower with which
-// it forms a quorum. That follower applies the proposal as soon as it has logged it too. ACK and
-// COMMIT are still sent, and the leader commits as before.
+// the leader has logged a proposal, it precommits it: it sends PRECOMMIT to each follower with
+// which it forms a quorum. That follower applies the proposal as soon as it has logged it too. ACK
+// and COMMIT are still sent, and the leader commits as before.
 //
 // # Later epochs
 //
@@ -43,8 +43,8 @@ import (
 //  8. A transaction on whose effect any other response depends has [Proposal].NoPrecommit.
 //  9. States are compared at one zxid only while no follower is ahead; see
 //     [Leader.PausePrecommits].
-//  10. An observer master does not announce [proto.ExtEarlyCommit]. Its observers would get ahead of
-//     the leader, and rule 3 does not cover them.
+//  10. An observer master does not announce [proto.ExtEarlyCommit]. Its observers would get ahead
+//     of the leader, and rule 3 does not cover them.
 //
 // A sync and a leadership transfer need no rule, because they wait for all proposals.
 
@@ -107,8 +107,8 @@ func (l *Leader) sendPrecommits() {
 	}
 }
 
-// mayCommitEarly reports whether a learner has been sent all proposals, and forms a quorum with this
-// server. An oracle does not count, because it can change its answer.
+// mayCommitEarly reports whether a learner has been sent all proposals, and forms a quorum with
+// this server. An oracle does not count, because it can change its answer.
 func (l *Leader) mayCommitEarly(p *peer) bool {
 	if !p.commitsEarly || p.observer || !p.upToDate || p.backlog != nil {
 		return false
@@ -119,7 +119,7 @@ func (l *Leader) mayCommitEarly(p *peer) bool {
 	return l.verifier.HasQuorum(l.ackSet)
 }
 
-// beforeResponses lowers z to the last transaction that precedes all pending responses to a learner.
+// beforeResponses lowers z to the last transaction before all pending responses to a learner.
 func (l *Leader) beforeResponses(id proto.ServerID, z proto.Zxid) proto.Zxid {
 	for i := range l.responses {
 		if r := &l.responses[i]; r.id == id || r.after >= z {
@@ -136,10 +136,10 @@ var errMayBeAhead = errors.New("zab: this learner cannot get a snapshot until th
 // its previous link, so its last zxid stands for them. It cannot have applied what it has not
 // logged.
 //
-// A learner that asks for a snapshot reports no last zxid. If it has data, the snapshot would remove
-// an acknowledged write from a server that votes. So it is refused until another follower has
-// completed the quorum, or a new epoch has begun. A corrupt or wiped learner need not wait: it does
-// not vote until it has logged all outstanding proposals again; see the package's documentation.
+// A learner that asks for a snapshot reports no last zxid. If it has data, the snapshot would
+// remove an acknowledged write from a server that votes. So it is refused until another follower
+// has completed the quorum, or a new epoch has begun. A corrupt or wiped learner need not wait,
+// because it does not vote until it has logged all outstanding proposals again (doc.go).
 func (l *Leader) commitPrecommitted(p *peer) (maySync bool) {
 	sent := l.precommits.sentTo[p.id]
 	if p.last <= 0 && p.hasData && sent > l.applied {

@@ -37,7 +37,8 @@ func init() {
 
 // The known bugs of early commit outside package zab.
 func init() {
-	const readIndex, resumed = "TestReadIndexIncludesEarlyCommits", "TestResumedSessionSeesEarlyCommits"
+	const readIndex = "TestReadIndexIncludesEarlyCommits"
+	const resumed = "TestResumedSessionSeesEarlyCommits"
 	addBug("replica", readIndex, "LeaderReadMissesEarlyCommit",
 		"a linearizable read at the leader misses a write that a follower has acknowledged",
 		skip("replica/etcd.go", `c.SetMinReadIndex(m.leader.Precommitted())`))
@@ -46,8 +47,8 @@ func init() {
 		instead("replica/ask.go", `l.Precommitted()`, `0`))
 	addBug("gateway", "TestLeaseKeysAreReadAfterAReadIndex", "LeaseKeysWithoutReadIndex",
 		"LeaseTimeToLive misses a key that another server has acknowledged",
-		Edit{"gateway/lease.go", `«s.readPoint(ctx)»; err != nil { return nil, err } id := mvcc.LeaseID(r.ID) var left`,
-			`func() error { if $bug { return nil }; return $0 }()`})
+		skip("gateway/lease.go", `«if err := s.readPoint(ctx); err != nil { return nil, err }»
+			id := mvcc.LeaseID(r.ID) var left`))
 	addBug("replica", resumed, "LeaderResumesBehindFollower",
 		"a session that moves to the leader sees an older state",
 		never("replica/connect.go", `x.followerMayBeAhead()`))

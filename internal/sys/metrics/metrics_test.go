@@ -137,8 +137,8 @@ func TestServerRegistersEveryField(t *testing.T) {
 		}
 		names[v.Field(i).Interface().(Metric).Name()] = true
 	}
-	if n := len(s.Registry.All()); n != 122+2+7 || len(names) != n {
-		t.Errorf("%d metrics under %d names, ZooKeeper 3.9 has 122, 3.10 adds 2, zebu 7 more", n, len(names))
+	if n := len(s.Registry.All()); n != 122+2+8 || len(names) != n {
+		t.Errorf("%d metrics under %d names, ZooKeeper 3.9 has 122, 3.10 adds 2, zebu 8 more", n, len(names))
 	}
 	s.Registry.Gauge("g", func() int64 { return 7 })
 	found := any(nil)
