@@ -1,6 +1,10 @@
 package sim
 
-import "math"
+import (
+	"math"
+
+	"zebu/proto"
+)
 
 // forcedEarlyCommit has the servers with early commit in every plan and scenario. Only tests set it.
 var forcedEarlyCommit uint64
@@ -12,4 +16,11 @@ func (o *Options) drawEarlyCommit(r random) {
 	if o.earlyCommit != 0 && o.ObserverMasters {
 		o.ObserverMasters = r.chance(4)
 	}
+}
+
+// leaderHasApplied reports whether the leader of the last epoch has applied z. An early commit
+// alone is no progress, because the followers of a leader that hears nobody make those too.
+func (w *World) leaderHasApplied(z proto.Zxid) bool {
+	leader := w.check.epochStarts[w.check.epoch].leader
+	return leader != nil && leader.up && leader.rep.Applied() >= z
 }

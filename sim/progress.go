@@ -161,7 +161,7 @@ func (w *World) awaitCommit(bound Time) bool {
 	defer func() { w.awaitsCommit = false }()
 	before := len(w.check.committed)
 	for end := w.now + bound; w.now < end && w.RunUntil(w.now+steerInterval); {
-		if len(w.check.committed) > before {
+		if len(w.check.committed) > before && w.leaderHasApplied(w.check.committed[before]) {
 			return true
 		}
 		leader := w.newestLeader()

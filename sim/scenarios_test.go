@@ -517,7 +517,10 @@ func lostSyncIsDropped(t testing.TB) {
 }
 
 func loseSync(t testing.TB, seed uint64) {
-	s := newScript(t, seed, func(o *Options) { o.Clients, o.LocalSessions, o.SyncLimit, o.SessionTimeout = 2, true, 1000, 30_000 })
+	s := newScript(t, seed, func(o *Options) {
+		o.Clients, o.LocalSessions, o.SyncLimit, o.SessionTimeout = 2, true, 1000, 30_000
+		o.earlyCommit = 0 // the write must stay uncommitted until the next link serves
+	})
 	leader := s.currentLeader()
 	h, third := s.others(leader)[0], s.others(leader)[1]
 	a, b := s.clients[0], s.clients[1]
@@ -527,7 +530,8 @@ func loseSync(t testing.TB, seed uint64) {
 	s.slow[third.node][leader.node] = 2000 // without h nothing is committed soon
 	asked, slowed := false, false
 	s.hooks.packet = func(to *Host, p *proto.QuorumPacket) {
-		if to == leader && p.Type == proto.PacketRequest && !asked {
+		f, _ := proto.DecodeForwardedRequest(p.Data)
+		if to == leader && p.Type == proto.PacketRequest && f.Op == proto.OpSync && !asked {
 			asked = true
 			s.Cut(h.node, leader.node)
 			s.after(20*Millisecond, func() {
@@ -544,6 +548,7 @@ func loseSync(t testing.TB, seed uint64) {
 			s.slow[leader.node][h.node] = 20_000
 		}
 	}
+	b.set(0, -1) // the sync waits for this
 	b.sync(0)
 	s.await("service over another link", func() bool { return slowed && h.m.Serving() })
 	s.slow[third.node][leader.node] = 0

@@ -58,6 +58,9 @@ var excludedPairs = []string{
 }
 
 func TestSeedsHaveAllPairsOfSwitches(t *testing.T) {
+	if forcedEarlyCommit != 0 {
+		t.Skip("no seed is without early commit")
+	}
 	var options []*Options
 	for seed := uint64(1); seed <= longSeeds; seed++ {
 		options = append(options, &NewPlan(seed).Options)
