@@ -2,6 +2,8 @@ package sim
 
 import (
 	"flag"
+	"math"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -23,6 +25,9 @@ var (
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800) // runs are short and keep little memory
+	if os.Getenv("ZEBU_EARLY_COMMIT") == "true" {
+		forcedEarlyCommit = math.MaxUint64
+	}
 	m.Run()
 }
 

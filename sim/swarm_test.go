@@ -21,6 +21,7 @@ var switches = []struct {
 	{"ZooKeeper's timing", func(o *Options) bool { return !o.allFailOverFast() }},
 	{"an election timeout", func(o *Options) bool { return o.minSilence != 0 }},
 	{"priorities", func(o *Options) bool { return o.priorities != 0 }},
+	{"early commit", func(o *Options) bool { return o.earlyCommit != 0 }},
 	{"an oracle", func(o *Options) bool { return o.Oracle }},
 	{"groups", func(o *Options) bool { return o.Groups != 0 }},
 	{"observers", func(o *Options) bool { return o.Observers > 0 }},
@@ -57,6 +58,9 @@ var excludedPairs = []string{
 }
 
 func TestSeedsHaveAllPairsOfSwitches(t *testing.T) {
+	if forcedEarlyCommit != 0 {
+		t.Skip("no seed is without early commit")
+	}
 	var options []*Options
 	for seed := uint64(1); seed <= longSeeds; seed++ {
 		options = append(options, &NewPlan(seed).Options)
@@ -149,6 +153,7 @@ var rareStates = []string{
 	"snapshots installed",
 	"log sync",
 	"congested links",
+	"early commits",
 	"observer masters",
 	"oracle's grants",
 	"read-only sessions",
