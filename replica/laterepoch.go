@@ -69,7 +69,9 @@ func (m *Member) isUnused() bool { return !m.hasData() && m.writes.lastLogged.Co
 // Its quorum must have been wiped, or consist of new servers.
 func (m *Member) noticeCommits(from proto.ServerID, n *proto.Notification) {
 	leadsEmpty := m.leader != nil && m.Serving() && m.isUnused()
-	erases := eligibility.UnusedLeaderErases(n.History, n.Recovery.HasContent)
+	// Releases up to 0.4.0 report neither a standing nor their content.
+	mayHaveContent := n.Recovery.HasContent || (n.Recovery.Standing == "" && m.writes.lastLogged == 0)
+	erases := eligibility.UnusedLeaderErases(n.History, mayHaveContent)
 	if leadsEmpty && m.Config().Member(from) != nil && erases {
 		m.yieldToData()
 	}

@@ -78,3 +78,19 @@ func TestLeaderIgnoresTheWipedVoterOfTheLastRelease(t *testing.T) {
 		require.Equal(t, !isLastRelease, e.nodes[2].Serving())
 	}
 }
+
+func TestUnusedLeaderResignsUnlessAMemberReportsOnlySessions(t *testing.T) {
+	for standing, resigns := range map[string]bool{"intact": false, "": true} { // 0.4.0 has none
+		e := stoppedCluster(t, "vvv")
+		e.add(2)
+		leader := e.add(3)
+		e.pass(2 * tickTime)
+		require.True(t, leader.Serving())
+		n := proto.Notification{Leader: 1, Zxid: 2, Round: 1, Version: proto.NotificationVersion}
+		n.Config, n.History = e.config.String(), proto.SenderHistory{Exists: true, Voters: "1"}
+		n.Recovery = proto.SenderRecovery{Exists: true, Standing: standing}
+		leader.post(func() { require.NoError(t, leader.HandleNotification(1, &n)) })
+		e.settle()
+		require.Equal(t, resigns, !leader.Serving(), "standing %q", standing)
+	}
+}

@@ -186,7 +186,11 @@ func (m *Member) recordVoters() {
 	} else if m.learner != nil {
 		c = cmp.Or(m.learner.leaderConfig, c)
 	}
-	m.voter.RecordVoters(m.Config(), c.Voters().Union(c.Observers()).Union(linked))
+	holders := c.Voters().Union(c.Observers()).Union(linked)
+	if !m.o.Reconfig {
+		holders = holders.Union(m.voter.EarlierHolders(m.Config()))
+	}
+	m.voter.RecordVoters(m.Config(), holders)
 }
 
 // endRole handles the end of the role. The next Deliver ends the service for clients.

@@ -336,3 +336,17 @@ func TestEmptyMemberSpreadsNoConfiguration(t *testing.T) {
 	require.NoError(t, err)
 	assert.Zero(t, sent.Version)
 }
+
+func TestChangesOfTheInitialNodesAreContent(t *testing.T) {
+	acl := []proto.ACL{{Perms: 1, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
+	for op, body := range map[proto.OpCode][]byte{
+		proto.OpSetACL: (&proto.SetACLRequest{Path: "/", ACL: acl, Version: -1}).Append(nil),
+		proto.OpCreate: (&proto.CreateRequest{Path: "/zookeeper/app", ACL: acl}).Append(nil),
+	} {
+		h, r := parttest.NewHistory(t), New(Options{})
+		r.state.Tree = h.Tree
+		require.True(t, r.state.HasNoData())
+		h.Write(znode.Request{Op: op, Body: body})
+		assert.False(t, r.state.HasNoData(), op)
+	}
+}

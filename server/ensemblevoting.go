@@ -170,6 +170,7 @@ func (p *publishedRemains) update(e *ensemble) {
 		Pending:   r.Standing == recovery.Recovered && !r.Joins,
 		Joins:     r.Joins,
 		LastWrite: r.LastWrite,
+		MayBeNew:  r.MayBeNew,
 	}
 	if now.Empty { // to the member, db.autocreate=false looks like damage
 		now.Standing = recovery.Empty

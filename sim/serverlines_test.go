@@ -119,7 +119,9 @@ func formerLearnersContinueAlone(t testing.TB) {
 	s := newSite(t, 1, 5, 1, 2, 3)
 	s.run(five, 4, 5)
 	require.True(t, s.host(4).m.Serving() && s.host(5).m.Serving(), "the new servers follow")
-	s.off(five...)
+	s.off(4, 5)
+	s.run(list(1, 2, 3), 1, 2, 3) // an election that the new servers miss
+	s.off(1, 2, 3)
 	s.run(list(4, 5), 4, 5)
 	s.commit()
 	s.off(4, 5)
@@ -184,7 +186,7 @@ func init() {
 		scenario{"a wiped server beside a stale half", wipedServerBesideAStaleHalf,
 			[]string{"WipedVoterElectsHalf"}},
 		scenario{"former learners continue alone", formerLearnersContinueAlone,
-			[]string{"LearnerForgotten"}},
+			[]string{"LearnerForgotten", "ElectionForgetsLearners"}},
 		scenario{"a new server is wiped during growth", newServerIsWipedDuringGrowth, nil},
 		scenario{"an ensemble doubles", ensembleDoubles, []string{"LeadersVotersForgotten"}})
 }

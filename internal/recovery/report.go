@@ -41,6 +41,7 @@ type Report struct {
 	// These only describe the member to the operator.
 	Address   string       // a machine and its replacement have the same ID
 	LastWrite proto.Millis // 0 if it is unknown
+	MayBeNew  bool         // it is Empty, and a peer has last served without it
 }
 
 // Margin is by how much a recovery raises the epoch. The old ensemble may have gone on after the

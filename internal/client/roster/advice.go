@@ -22,10 +22,7 @@ func Advise(servers []Seen) (lines []string) {
 	}
 	steps := recovery.Next(reports)
 	if len(steps) == 1 && steps[0].Action == recovery.AcceptLoss {
-		for _, id := range unheardVoters(byAddress[steps[0].On.Address], reports) {
-			lines = append(lines, fmt.Sprintf("server %d does not respond, and the election may "+
-				"be waiting only for it. Start server %[1]d first: that loses no data", id))
-		}
+		lines = beforeAcceptingLoss(byAddress[steps[0].On.Address], reports)
 	}
 	for _, r := range reports {
 		switch {
@@ -70,24 +67,34 @@ func laterRecovery(reports []recovery.Report, byAddress map[string]Seen) string 
 		if by != nil && !slices.ContainsFunc(reports, func(o recovery.Report) bool {
 			return o.ID == *by || o.Has.Origin.Epoch() > r.Accepted
 		}) {
-			return fmt.Sprintf("server %d has the data of a later recovery or import, and does "+
-				"not respond. Start server %[1]d, and run 'zebu status' again. If it is permanently "+
-				"lost, first restart %s, which reports that", *by, r.Address)
+			return fmt.Sprintf("server %d has the data of a later recovery or import, but there is "+
+				"no report from it. Start server %[1]d if it is stopped, and add it to --server. "+
+				"Only if it is permanently lost, restart %s, and ask again", *by, r.Address)
 		}
 	}
 	return ""
 }
 
-// unheardVoters returns the voters of s that have not reported, if all ids are known.
-func unheardVoters(s Seen, reports []recovery.Report) []proto.ServerID {
-	unheard := quorum.NewSet(cmp.Or(s.Remains, &Remains{}).VoterIDs...)
+// beforeAcceptingLoss returns the steps that may elect a leader without a loss on the server s.
+func beforeAcceptingLoss(s Seen, reports []recovery.Report) (lines []string) {
+	unheard, mayGrow := quorum.NewSet(cmp.Or(s.Remains, &Remains{}).VoterIDs...), false
 	for _, r := range reports {
-		if r.ID < 0 {
-			return nil
+		if r.ID < 0 { // it may be any of them
+			unheard.Clear()
 		}
 		unheard.Remove(r.ID)
+		mayGrow = mayGrow || r.MayBeNew
 	}
-	return unheard.IDs()
+	for _, id := range unheard.IDs() {
+		lines = append(lines, fmt.Sprintf("there is no report from server %d, and the election may "+
+			"be waiting only for it. Start server %[1]d first if it is stopped", id))
+	}
+	if mayGrow && len(lines) == 0 {
+		lines = append(lines, "if you have just added servers, stop them, and restart the old ones "+
+			"with their old server lines. That loses no data; see "+
+			"docs/reference/recovery.md#growing-a-static-ensemble")
+	}
+	return lines
 }
 
 // decodeAll returns the reports. Servers whose id is unknown get a negative one.

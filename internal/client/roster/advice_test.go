@@ -53,7 +53,10 @@ func TestAdviceStartsAStoppedVoterBeforeAcceptingALoss(t *testing.T) {
 	require.Len(t, lines, 2)
 	assert.Contains(t, lines[0], "Start server 1 first")
 	assert.Contains(t, lines[1], "zebu recover --accept-loss")
-	assert.Len(t, Advise(append(running, member(1, recovery.Empty, 0, 6))), 1, "all voters run")
+	running = append(running, member(1, recovery.Empty, 0, 6))
+	assert.Len(t, Advise(running), 1, "all voters run")
+	running[4].Remains.MayBeNew = true
+	assert.Contains(t, Advise(running)[0], "their old server lines")
 }
 
 func TestAdviceNamesTheStoppedServerOfALaterRecovery(t *testing.T) {
@@ -61,7 +64,7 @@ func TestAdviceNamesTheStoppedServerOfALaterRecovery(t *testing.T) {
 	old.Remains.SupersededBy = new(proto.ServerID(1))
 	lines := Advise([]Seen{old})
 	require.Len(t, lines, 1)
-	assert.Regexp(t, "Start server 1, .* restart zk2", lines[0])
+	assert.Regexp(t, "Start server 1 .* restart zk2", lines[0])
 	assert.NotContains(t, lines[0], "zebu recover")
 
 	later := member(3, recovery.Intact, 1002<<32+1, 3)

@@ -40,9 +40,10 @@ type Remains struct {
 	VoterIDs []proto.ServerID `json:"voterIds,omitempty"`
 	Groups   []quorum.Group   `json:"groups,omitempty"`
 	Weights  []quorum.Weight  `json:"weights,omitempty"`
-	// SupersededBy is a server of the history that has replaced this member's. Releases up to 0.5.0
-	// lack it.
-	SupersededBy *proto.ServerID `json:"supersededBy,omitempty"`
+
+	// Releases up to 0.5.0 lack these.
+	MayBeNew     bool            `json:"mayBeNew,omitempty"`
+	SupersededBy *proto.ServerID `json:"supersededBy,omitempty"` // a server of the later history
 }
 
 // Seen is what a running server of any release has said about itself.
@@ -61,6 +62,7 @@ func (s Seen) Report() recovery.Report {
 	r := recovery.Report{ID: s.ID, Serves: s.Serves, Legacy: s.Remains == nil, Joins: m.Joins}
 	r.Has = proto.Position{Origin: m.Origin, Zxid: m.Zxid, LostKeys: m.LostKeys}
 	r.Accepted, r.HasAuth, r.LastWrite, r.Address = m.Epoch, m.HasAuth, m.LastWrite, s.Address
+	r.MayBeNew = m.MayBeNew
 	switch says := func(text string) bool { return strings.Contains(s.Problems, text) }; {
 	case m.Standing != recovery.Unknown:
 		c := quorum.Config{Groups: m.Groups, Weights: m.Weights}

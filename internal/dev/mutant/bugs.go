@@ -99,6 +99,8 @@ var Bugs = []Bug{
 			`cmp.Or(n.Recovery.Holders, n.History.Voters)`, `FormatIDs(from)`)),
 	bug("LeadersVotersForgotten", "a follower takes its own server lines for its leader's",
 		skip("replica/role.go", `c = cmp.Or(m.learner.leaderConfig, c)`)),
+	bug("ElectionForgetsLearners", "an election makes a server forget who has its history",
+		skip("replica/role.go", `holders = holders.Union(m.voter.EarlierHolders(m.Config()))`)),
 	bug("LearnerForgotten", "a leader forgets that a server outside its lines has its history",
 		skip("replica/links.go", `m.voter.RecordLearner(from)`)),
 	bug("LaterMemberFollows", "a member gives up writes that an accepted loss does not cover",

@@ -54,3 +54,13 @@ func TestDamagedMemberNeverVotes(t *testing.T) {
 		}
 	}
 }
+
+func TestVoteOfADamagedMemberOfTheLastReleaseIsIgnored(t *testing.T) {
+	f := intactAt(basisZxid)
+	f.Looking = true
+	n := proto.Notification{Leader: 1, Zxid: basisZxid}
+	for standing, counts := range map[string]bool{"new": true, "damaged": false} {
+		n.Recovery = proto.SenderRecovery{Exists: true, Standing: standing}
+		assert.Equal(t, counts, New(Options{ID: 1}).AdmitVote(2, &n, f), standing)
+	}
+}

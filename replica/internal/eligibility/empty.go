@@ -184,6 +184,13 @@ func (v *Voter) reconsider(f Facts) (votes bool) {
 	return votes
 }
 
+// AwaitsGrowth reports whether this member abstains, although a peer has last served without it.
+func (v *Voter) AwaitsGrowth() bool {
+	return v.data == wiped && slices.ContainsFunc(v.empty.reports, func(r peerReport) bool {
+		return r.writers.Len() > 0 && !r.writers.Has(v.opt.ID)
+	})
+}
+
 // YieldsToHistory reports whether this member has no transactions, and has heard of a server that
 // has some. It then votes with the zxid 0. The zxid of an empty snapshot would win against that
 // server in the same epoch, and the member would withdraw its vote again and again.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"zebu/election"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/znode"
@@ -115,7 +116,14 @@ func (v *Voter) AdmitVote(from proto.ServerID, n *proto.Notification, f Facts) b
 		v.foreign.add(from, f.Now)
 		return false
 	}
-	return !oldCandidate && !v.Excluded() && !v.wouldBeErasedBy(n, f)
+	return !oldCandidate && !v.Excluded() && !v.wouldBeErasedBy(n, f) && !v.isCorruptVote(n, f)
+}
+
+// isCorruptVote reports whether a corrupt member votes for this one without an accepted loss.
+// Release 0.5.0 does that, and in a pair its leader cannot tell it from a new server.
+func (v *Voter) isCorruptVote(n *proto.Notification, f Facts) bool {
+	isCorrupt := recovery.Standing(n.Recovery.Standing) == recovery.Damaged && n.Recovery.Joins == 0
+	return isCorrupt && f.Looking && n.Leader == v.opt.ID && n.Zxid >= 0
 }
 
 // AdmitPacket returns false if a packet shows that a learner is foreign. The accepted epoch shows

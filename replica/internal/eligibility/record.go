@@ -36,9 +36,9 @@ type Voting struct {
 	// LastVoters are the voters of the last ensemble in which this server has served, in the format
 	// of [FormatIDs]. It is "" if they are unknown; see also noCommit.
 	LastVoters string
-	// Holders are the servers that may have received this history in that epoch, in the same
-	// format: the leader's members and, on the leader, its other learners. They differ from
-	// LastVoters during a rolling restart with new server lines. It is "" if they do not differ.
+	// Holders are the servers that may have received this history, in the same format: the
+	// leader's members and, on a leader, its other learners. They differ from LastVoters during a
+	// rolling restart with new server lines. It is "" if they do not differ.
 	Holders string
 	// AwaitsHistory says that this server has heard of a history while it was empty, and has not
 	// entered an epoch since.
@@ -70,6 +70,15 @@ func (v *Voter) RecordVoters(c *quorum.Config, holders quorum.Set) {
 	if !holders.Equal(c.Voters()) {
 		v.holders = FormatIDs(holders.IDs()...)
 	}
+}
+
+// EarlierHolders returns the recorded holders, unless c has removed a voter. A server keeps its copy
+// through an election that it misses.
+func (v *Voter) EarlierHolders(c *quorum.Config) quorum.Set {
+	if without(ParseIDs(v.lastVoters), c.Voters()).Len() > 0 {
+		return quorum.Set{}
+	}
+	return ParseIDs(v.holders)
 }
 
 // RecordLearner records that this server, which leads and serves, sends its history to a learner.

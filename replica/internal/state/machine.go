@@ -46,15 +46,22 @@ func (m *Machine) IsEmptySnapshot() bool {
 	return m.Applied != 0 && m.Applied.Counter() == 0 && m.HasNoData()
 }
 
-// HasNoData reports whether nobody has ever written to the root or created a node below it. A
-// recovered or imported state always counts as data.
+// HasNoData reports whether nobody has ever changed the initial nodes or created a node below
+// them. A recovered or imported state always counts as data.
 func (m *Machine) HasNoData() bool {
 	if m.Tree.Origin() != 0 {
 		return false
 	}
-	var root proto.Stat
-	m.Tree.Stat(m.Tree.Lookup("/"), &root)
-	return root.Pzxid == 0 && root.Mzxid == 0
+	for _, path := range [...]string{"/", "/zookeeper", "/zookeeper/quota"} {
+		var st proto.Stat
+		if n := m.Tree.Lookup(path); n != nil {
+			m.Tree.Stat(n, &st)
+		}
+		if st.Pzxid != 0 || st.Mzxid != 0 || st.Aversion > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // Decode splits a transaction that is to follow the last one.

@@ -175,6 +175,11 @@ func (m *member) needsLines(wanted *quorum.Config) bool {
 
 // checkWritable fails before anything has changed if writeLines would fail.
 func (m *member) checkWritable(lines *quorum.Config) error {
+	text, _ := textfile.ReadBytes(m.cfg.File) // load has read it
+	if isStandalone(m.cfg, lines) && !keepsLines(m.cfg, text) {
+		return fmt.Errorf("an observer of a single voter needs standaloneEnabled=false. Nothing was "+
+			"changed. Add that to %s, and run the command again", m.cfg.File)
+	}
 	err := cmp.Or(lines.Check(), vfs.CheckDir(filepath.Dir(m.cfg.File)))
 	for _, other := range lines.Members {
 		if host := other.Addrs[0].Host; other.ID != m.id() && roster.IsWildcard(host) {
@@ -198,8 +203,21 @@ func (m *member) checkWritable(lines *quorum.Config) error {
 // membershipLine matches the lines of a zoo.cfg that name the members.
 var membershipLine = regexp.MustCompile(`(?m)^[ \t]*(server\.|group|weight|peerType\b).*\n?`)
 
-// writeLines stores a configuration. A zoo.cfg without reconfigEnabled keeps the lines in itself,
-// unless it has continued lines or another encoding, which only package conf can edit.
+var standaloneLine = regexp.MustCompile(`(?m)^[ \t]*standaloneEnabled\b.*\n?`)
+
+// isStandalone reports whether a server would take these lines for a standalone server's.
+func isStandalone(cfg *conf.Config, lines *quorum.Config) bool {
+	return cfg.Quorum.Standalone && lines.Voters().Len() == 1
+}
+
+// keepsLines reports whether the lines go into the text of zoo.cfg itself. They do without
+// reconfigEnabled, unless it has continued lines or another encoding, which only package conf edits.
+func keepsLines(cfg *conf.Config, text []byte) bool {
+	isPlain := !regexp.MustCompile(`\\\r?\n|\x00|\r[^\n]`).Match(text)
+	return isPlain && !cfg.Quorum.Reconfig && cfg.Quorum.DynamicFile == ""
+}
+
+// writeLines stores a configuration.
 func writeLines(cfg *conf.Config, lines *quorum.Config) error {
 	err := secondcopy.Remove(cfg.File + ".dynamic.next") // it may be of another history
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -210,11 +228,13 @@ func writeLines(cfg *conf.Config, lines *quorum.Config) error {
 	if err := cmp.Or(errStat, err); err != nil {
 		return err
 	}
-	isPlain := !regexp.MustCompile(`\\\r?\n|\x00|\r[^\n]`).Match(text)
-	if q := &cfg.Quorum; q.Reconfig || q.DynamicFile != "" || !isPlain {
+	if !keepsLines(cfg, text) {
 		return cfg.DynamicFiles().Activate(lines)
 	}
 	text = bytes.TrimRight(membershipLine.ReplaceAll(text, nil), "\n")
+	if isStandalone(cfg, lines) {
+		text = append(standaloneLine.ReplaceAll(text, nil), "\nstandaloneEnabled=false"...)
+	}
 	return vfs.Replace(vfs.Guarded, vfs.Replacement{
 		Path:  cfg.File,
 		Perm:  info.Mode().Perm(),

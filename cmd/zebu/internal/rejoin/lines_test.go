@@ -39,7 +39,7 @@ func TestLines(t *testing.T) {
 		"its own spelling":        {static: one + "server.2=0.0.0.0:1:2;2181\n" + three, serving: all},
 		"static and alone":        {static: two, serving: all, want: all + "version=0"},
 		"only observers survive": {
-			static:  observer(one) + observer(two) + three,
+			static:  "standaloneEnabled=true\n" + observer(one) + observer(two) + three + "server.4=d:1:2\n",
 			serving: one,
 			want:    one + observer(two) + "version=0",
 		},
@@ -57,7 +57,10 @@ func TestLines(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			t.Chdir(dir)
-			static := "dataDir=.\ninitLimit=5\nsyncLimit=5\nstandaloneEnabled=false\n" + c.static
+			static := "dataDir=.\ninitLimit=5\nsyncLimit=5\n" + c.static
+			if !strings.Contains(static, "standaloneEnabled") {
+				static = "standaloneEnabled=false\n" + static
+			}
 			for file, text := range map[string]string{"zoo.cfg": static, "zoo.cfg.dynamic.900": c.dynamic, "myid": "2"} {
 				require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 			}

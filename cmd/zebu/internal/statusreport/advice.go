@@ -47,8 +47,8 @@ func (r *Report) checkVoters(leader *Server) {
 	}
 	observers, _ := leader.Monitor.Int("synced_observers")
 	if l := leader.remains; l != nil && l.Origin != 0 && len(l.VoterIDs) == 1 && observers > 0 {
-		r.warn("%s is the only voter since a recovery, and the others are observers, so its "+
-			"failure stops the ensemble. Make them participants; see docs/recovery.md",
-			leader.Address)
+		r.warn("%s is the only voter, as after a recovery, and the others are observers. Its "+
+			"failure stops the ensemble. Make them participants with 'zebu cli reconfig', or in "+
+			"the server lines of each zoo.cfg", leader.Address)
 	}
 }
