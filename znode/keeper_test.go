@@ -108,10 +108,10 @@ func TestWorkOfRemovalsIsLimited(t *testing.T) {
 	for _, path := range []string{"/small", "/small/a", "/large"} {
 		create(path, openACL)
 	}
-	create("/large/kept", []proto.ACL{{Perms: proto.PermRead, ID: worldAnyone}})
 	for i := range 10_000 {
 		create(fmt.Sprint("/large/", i), openACL)
 	}
+	create("/large/kept", []proto.ACL{{Perms: proto.PermRead, ID: worldAnyone}})
 	for range 50 {
 		create("/new", openACL)
 		create("/new/a", openACL)

@@ -50,7 +50,7 @@ const (
 )
 
 // Node is one znode. A pointer to a Node is valid until the next change of the tree. The children
-// of a node form a doubly linked list.
+// of a node form a doubly linked list, in which prev of the first child is the last child.
 type Node struct {
 	payload string // name and data in one allocation
 	meta

@@ -1,6 +1,7 @@
 package znode
 
 import (
+	"cmp"
 	"iter"
 	"strings"
 
@@ -134,12 +135,15 @@ func (t *Tree) insertWithoutIndex(
 		n.flagsLen |= flagSystem
 	}
 	if parent != 0 {
+		// Appending makes a tree that is loaded from a snapshot keep the order of its children.
 		p := t.writable(parent)
-		n.next = p.firstChild
-		if n.next != 0 {
-			t.writable(n.next).prev = idx
+		if p.firstChild == 0 {
+			p.firstChild, n.prev = idx, idx
+		} else {
+			first := t.writable(p.firstChild)
+			n.prev, first.prev = first.prev, idx
+			t.writable(n.prev).next = idx
 		}
-		p.firstChild = idx
 		p.numChildren++
 		t.owned.add(t.opts.kind(n.owner), n.owner, idx)
 	}
@@ -156,15 +160,16 @@ func (t *Tree) insertWithoutIndex(
 func (t *Tree) remove(idx uint32, path string) {
 	t.indexRemove(idx)
 	n := t.writable(idx)
-	if n.prev != 0 {
-		t.writable(n.prev).next = n.next
+	p := t.writable(n.parent)
+	if idx == p.firstChild {
+		p.firstChild = n.next
 	} else {
-		t.writable(n.parent).firstChild = n.next
+		t.writable(n.prev).next = n.next
 	}
-	if n.next != 0 {
-		t.writable(n.next).prev = n.prev
+	if after := cmp.Or(n.next, p.firstChild); after != 0 {
+		t.writable(after).prev = n.prev
 	}
-	t.writable(n.parent).numChildren--
+	p.numChildren--
 	t.count--
 	t.dataSize -= pathLen(path) + int64(n.dataLen())
 	t.owned.remove(t.opts.kind(n.owner), n.owner, idx)
