@@ -160,11 +160,11 @@ func init() {
 	limit(clients, "TestSlowReaderIsThrottled", "RepliesUnlimited",
 		after(clients+"/outbox.go", `waitForOutbox() {`, `return`))
 	limit(clients, "TestAWatcherThatDoesNotReadIsDisconnected", "EventsUnlimited",
-		never(clients+"/output.go", `c.pendingBytes+size > eventHighWater`))
+		never(clients+"/output.go", `c.eventBytes > eventHighWater`))
 	limit(clients, "TestFullAuditLogWakesTheLoopWhenItIsWritten", "AuditWakesNoLoop",
 		instead(clients+"/auditlog.go", `left+written`, `left`))
 	limit("replica/internal/conns", "TestOnlyHeldEventsAreLimited", "HeldEventsUnlimited",
-		never("replica/internal/conns/hold.go", `len(c.heldOutput.buf) > maxHeldBytes`))
+		never("replica/internal/conns/hold.go", `c.heldOutput.eventBytes > maxHeldBytes`))
 	limit(links, "TestReaderOfALinkWaitsForTheLoop", "LinkBytesLeak",
 		skip(links+"/inbox.go", `size += sizeOf(ev)`))
 	limit(keyspace, "TestWritesWaitForTheCommitterSevenSecondsAtMost", "CommitterWakesNoWriter",

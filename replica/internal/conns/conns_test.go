@@ -135,12 +135,19 @@ func TestOnlyHeldEventsAreLimited(t *testing.T) {
 	}
 }
 
+func TestHeldRepliesDoNotCountAsEvents(t *testing.T) {
+	f, c := newHolder(t, Options{})
+	f.emitBytes(Output{Conn: c, Reply: true}, maxHeldBytes+1)
+	f.emitBytes(Output{Conn: c, Xid: proto.XidWatcherEvent}, 30)
+	assert.True(t, c.open, "open")
+}
+
 // An event closes a connection, whose held writes then go to the audit log through the same buffer.
 // The other watchers must get nothing of that.
 func TestSharedEventHasNoHeldOutput(t *testing.T) {
 	f, full := newHolder(t, Options{Audit: true})
 	f.emitBytes(Output{Conn: full, Reply: true, Xid: 1, Op: proto.OpSetData}, 30)
-	f.emitBytes(Output{Conn: full, Xid: proto.XidWatcherEvent}, maxHeldBytes)
+	f.emitBytes(Output{Conn: full, Xid: proto.XidWatcherEvent}, maxHeldBytes+1)
 	other := f.connect(2)
 	f.reader.Register(full.ID, reads.Watch{Path: "/a"})
 	f.reader.Register(other.ID, reads.Watch{Path: "/a"})

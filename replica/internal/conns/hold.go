@@ -7,7 +7,7 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// maxHeldBytes is the size of a connection's held output above which another event closes it.
+// maxHeldBytes is the size of a connection's held events above which another one closes it.
 // Replies are limited by the requests in flight.
 const maxHeldBytes = 16 << 20
 
@@ -16,6 +16,8 @@ const maxHeldBytes = 16 << 20
 type heldOutput struct {
 	outs []Output
 	buf  []byte // has their bytes
+
+	eventBytes int // the part of buf that is not replies
 
 	retried bool // a lease has come too late, and another has been requested
 }
@@ -37,7 +39,7 @@ func (x Exclusive) emit(o Output) {
 	case o.Close && !x.suspension.active: // the client will not count on this connection
 		x.release(c)
 		x.out = append(x.out, o)
-	case !o.Reply && c.heldOutput != nil && len(c.heldOutput.buf) > maxHeldBytes:
+	case !o.Reply && c.heldOutput != nil && c.heldOutput.eventBytes > maxHeldBytes:
 		x.Close(c)
 	default:
 		x.hold(o)
@@ -57,6 +59,8 @@ func (x Exclusive) hold(o Output) {
 	// An event is no sign of life. If it renewed the lease, a dead client's session might not end.
 	if o.Reply {
 		x.wantLease(c)
+	} else {
+		h.eventBytes += o.End - o.Start
 	}
 	x.sessionLeases.urgent = x.sessionLeases.urgent || c.lease.listed
 }

@@ -14,8 +14,9 @@ const (
 	// readHighWater is the number of unsent bytes above which the reader of a connection waits
 	// until the client has read enough of them.
 	readHighWater = 256 << 10
-	// eventHighWater is the number of unsent bytes above which a client is disconnected. The server
-	// sends watch events even if the client does not read them.
+	// eventHighWater is the size of unsent watch events above which a client is disconnected. The
+	// server sends them even if the client does not read them. Replies do not count, because
+	// readHighWater throttles them, and a single one can be larger.
 	eventHighWater = 16 << 20
 )
 
@@ -46,6 +47,7 @@ type outbox struct {
 	out          []byte        // frames that have not been written to the socket
 	shared       []sharedReply // the frames in out that lack a part
 	pendingBytes int           // the size of both, and of the data that is being written
+	eventBytes   int           // the most that watch events can take of pendingBytes
 	sending      bool
 	flushQueued  bool // a flush with low priority is still to come; see flushLists
 	closing      bool // the connection is to be closed when out is empty
@@ -112,7 +114,7 @@ func (o *outbox) write(try bool) {
 			o.env.Go(o.resume)
 			return // sending stays true until resume continues
 		}
-		buf, shared := o.out, o.shared
+		buf, shared, events := o.out, o.shared, o.eventBytes
 		o.out, o.shared = nil, nil
 		o.mu.Unlock()
 		done, left, err := o.send(buf, shared, try)
@@ -121,6 +123,7 @@ func (o *outbox) write(try bool) {
 			break
 		}
 		o.pendingBytes -= done
+		o.eventBytes -= max(0, events-len(left))
 		if err != nil {
 			o.closeLocked()
 			break

@@ -96,7 +96,8 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 		if o.Xid == proto.XidWatcherEvent {
 			c.sampleEvent(buf[o.Start:o.End])
 		}
-		if c.pendingBytes+size > eventHighWater {
+		c.eventBytes += size
+		if c.eventBytes > eventHighWater {
 			c.noteCause(errUnreadEvents)
 			c.closeLocked()
 			return
