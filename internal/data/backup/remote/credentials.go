@@ -21,7 +21,9 @@ type profile struct {
 	name     string
 	settings map[string]string
 	files    []string // those that are not empty
-	err      error    // matters only if the credentials must come from the files
+	// The errors matter only if the credentials must come from the files.
+	err     error
+	missing error // a variable names a file that does not exist
 }
 
 func readProfile() *profile {
@@ -38,21 +40,24 @@ func (p *profile) read(variable, name, sectionPrefix string) error {
 		file = filepath.Join(home, ".aws", name)
 	}
 	text, err := textfile.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) && os.Getenv(variable) == "" {
+	if errors.Is(err, fs.ErrNotExist) {
+		if os.Getenv(variable) != "" {
+			p.missing = err
+		}
 		return nil
 	}
 	if len(text) == 0 {
 		return err
 	}
 	p.files = append(p.files, file)
-	parsed, err := ini.LoadSources(ini.LoadOptions{InsensitiveKeys: true}, text)
-	if err != nil { // it quotes the line, which may be a secret
-		return fmt.Errorf("%s: syntax error: expected lines with [PROFILE] or NAME = VALUE", file)
+	sections, err := parseAWSFile(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
 	}
 	if p.name == "default" {
-		maps.Copy(p.settings, parsed.Section(p.name).KeysHash())
+		maps.Copy(p.settings, sections[p.name])
 	}
-	maps.Copy(p.settings, parsed.Section(sectionPrefix+p.name).KeysHash())
+	maps.Copy(p.settings, sections[sectionPrefix+p.name])
 	return nil
 }
 
@@ -66,27 +71,54 @@ func (p *profile) credentials(cloudRole bool) (*credentials.Credentials, error) 
 		return keys, nil
 	case v.AccessKeyID+v.SecretAccessKey != "":
 		return nil, errors.New("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-	case errors.As(p.err, new(*textfile.TooLargeError)): // the library has no limit
+	case p.err != nil:
 		return nil, p.err
 	}
-	keys = credentials.NewFileAWSCredentials("", p.name) // it also renews credentials
+	if _, err := p.keys(); err == nil {
+		return credentials.New(fileKeys{}), nil
+	}
+	keys = credentials.NewFileAWSCredentials("", p.name) // for SSO and credential_process
 	v, err := keys.GetWithContext(nil)
-	id, secret := p.settings["aws_access_key_id"], p.settings["aws_secret_access_key"]
 	files := strings.Join(p.files, " or ")
 	switch {
 	case err == nil && v.AccessKeyID != "":
 		return keys, nil
-	case p.err != nil:
-		return nil, p.err
-	case id != "" && secret != "": // the library reads only lowercase names
-		return credentials.NewStaticV4(id, secret, p.settings["aws_session_token"]), nil
+	case p.missing != nil:
+		return nil, p.missing
 	case files == "":
 		return nil, errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
 			"write ~/.aws/credentials, or use --s3-cloud-role")
 	case len(p.settings) == 0:
 		return nil, fmt.Errorf("found no profile %q in %s; check AWS_PROFILE", p.name, files)
-	case err == nil, ini.IsErrDelimiterNotFound(err):
-		err = errors.New("expected aws_access_key_id and aws_secret_access_key")
+	case err == nil, ini.IsErrDelimiterNotFound(err): // that error quotes a line
+		err = errNoKeys
 	}
 	return nil, fmt.Errorf("profile %q in %s: %w", p.name, files, err)
+}
+
+var errNoKeys = errors.New("expected aws_access_key_id and aws_secret_access_key")
+
+// keys returns the keys that are written in the profile.
+func (p *profile) keys() (credentials.Value, error) {
+	v := credentials.Value{
+		AccessKeyID:     p.settings["aws_access_key_id"],
+		SecretAccessKey: p.settings["aws_secret_access_key"],
+		SessionToken:    p.settings["aws_session_token"],
+		SignerType:      credentials.SignatureV4,
+	}
+	if p.err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
+		return v, fmt.Errorf("profile %q: %w", p.name, errNoKeys)
+	}
+	return v, p.err
+}
+
+// fileKeys is a [credentials.Provider] that reads the files for each request, so that the keys of a
+// running job can be rotated.
+type fileKeys struct{}
+
+func (fileKeys) IsExpired() bool                      { return true }
+func (fileKeys) Retrieve() (credentials.Value, error) { return readProfile().keys() }
+
+func (k fileKeys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return k.Retrieve()
 }

@@ -293,11 +293,7 @@ func TestBackoff(t *testing.T) {
 }
 
 func TestAWSFiles(t *testing.T) {
-	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
-			t.Setenv(name, "")
-		}
-	}
+	clearAWSVariables(t)
 	set := func(variable, text string) string {
 		file := filepath.Join(t.TempDir(), "file")
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))

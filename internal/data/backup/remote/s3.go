@@ -55,6 +55,7 @@ type bucket interface {
 
 type s3Bucket struct {
 	client *minio.Client
+	pager  *pager
 	name   string
 }
 
@@ -80,14 +81,22 @@ func newS3Bucket(name string, o Options) (*s3Bucket, error) {
 		lookup = minio.BucketLookupDNS
 	}
 	region := cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), p.settings["region"])
-	client, err := minio.New(u.Host, &minio.Options{
+	options := minio.Options{
 		Creds:        keys,
 		Secure:       u.Scheme == "https",
 		Region:       region,
 		BucketLookup: lookup,
 		MaxRetries:   attempts,
-	})
-	return &s3Bucket{client, name}, err
+	}
+	if options.Transport, err = minio.DefaultTransport(options.Secure); err != nil {
+		return nil, err
+	}
+	b := &s3Bucket{name: name}
+	if b.client, err = minio.New(u.Host, &options); err != nil {
+		return nil, err
+	}
+	b.pager, err = newPager(u.Host, options)
+	return b, err
 }
 
 func isThrottled(err error) bool {
@@ -136,16 +145,22 @@ func (b *s3Bucket) put(ctx context.Context, key string, data []byte) (version st
 	return version, err
 }
 
-func (b *s3Bucket) get(ctx context.Context, key string, limit int64) (data []byte, err error) {
-	for range attempts { // the library does not repeat a download that breaks off
-		err = withBackoff(ctx, readRetries, func() error {
-			data, err = b.getOnce(ctx, key, limit)
-			return err
-		})
-		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
+// retryRead also retries a response that breaks off or stalls, which the library does not.
+func retryRead(ctx context.Context, read func() error) (err error) {
+	for range attempts {
+		err = withBackoff(ctx, readRetries, read)
+		if err == nil || ctx.Err() != nil || minio.ToErrorResponse(err).StatusCode != 0 {
 			break
 		}
 	}
+	return err
+}
+
+func (b *s3Bucket) get(ctx context.Context, key string, limit int64) (data []byte, err error) {
+	err = retryRead(ctx, func() error {
+		data, err = b.getOnce(ctx, key, limit)
+		return err
+	})
 	return data, err
 }
 
@@ -164,33 +179,27 @@ func (b *s3Bucket) getOnce(ctx context.Context, key string, limit int64) ([]byte
 func (b *s3Bucket) list(
 	ctx context.Context, prefix, after string, found func(string, object),
 ) error {
-	return withBackoff(ctx, readRetries, func() error {
-		return b.listOnce(ctx, prefix, after, func(key string, o object) {
-			after = key
-			found(key, o)
+	seen := map[string]bool{}
+	for token := ""; !seen[token]; {
+		seen[token] = true
+		var page minio.ListBucketV2Result
+		err := retryRead(ctx, func() (err error) {
+			page, err = b.pager.page(ctx, b.name, prefix, after, token)
+			return err
 		})
-	})
-}
-
-func (b *s3Bucket) listOnce(
-	ctx context.Context, prefix, after string, found func(string, object),
-) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	timer := time.AfterFunc(answerTimeout, func() {
-		cancel(fmt.Errorf("no response for %v", answerTimeout))
-	})
-	defer timer.Stop()
-	options := minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}
-	for o := range b.client.ListObjectsIter(ctx, b.name, options) {
-		if o.Err != nil {
-			return cmp.Or(context.Cause(ctx), o.Err)
+		if err != nil {
+			return err
 		}
-		timer.Reset(answerTimeout)
-		archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
-		found(o.Key, object{versionOf(o.Size, o.ETag), archived})
+		for _, o := range page.Contents {
+			archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+			found(o.Key, object{versionOf(o.Size, o.ETag), archived})
+		}
+		if !page.IsTruncated {
+			return nil
+		}
+		token = page.NextContinuationToken
 	}
-	return context.Cause(ctx)
+	return errors.New("the listing does not end: the store repeats a continuation token")
 }
 
 func (b *s3Bucket) remove(ctx context.Context, keys []string) (err error) {
