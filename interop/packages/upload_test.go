@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -24,11 +25,15 @@ backup:
 		contains(t, text, want, "AWS_ENDPOINT_URL", `secretRef: {name: "s3"}`)
 		assert.NotContains(t, text, "kind: CronJob")
 		assert.NotContains(t, text, "--s3-cloud-role")
+		assert.NotContains(t, text, "--s3-virtual-hosted")
 		file := t.TempDir() + "/all.yaml"
 		write(t, file, text)
 		run(t, "kubernetes-validate", "--strict", file)
 	}
-	text, err := renderValues(t, `backup: {s3: {url: "s3://backups"}}`)
+	text, err := renderValues(t, strings.Replace(values, "s3: {", "s3: {virtualHosted: true, ", 1))
+	require.NoError(t, err, text)
+	contains(t, text, "- --s3-virtual-hosted")
+	text, err = renderValues(t, `backup: {s3: {url: "s3://backups"}}`)
 	require.Error(t, err)
 	contains(t, text, "needs backup.claimName")
 }

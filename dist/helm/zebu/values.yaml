@@ -79,6 +79,7 @@ backup:
     endpoint: "" # such as https://s3.amazonaws.com
     secretName: "" # contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
     cloudRole: false # instead of the secret; may query the cloud metadata service
+    virtualHosted: false # address the bucket as BUCKET.HOST instead of HOST/BUCKET
     encryptTo: [] # age public keys
 
 resources:

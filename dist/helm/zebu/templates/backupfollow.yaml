@@ -50,6 +50,9 @@ spec:
             {{- if $backup.s3.cloudRole }}
             - --s3-cloud-role
             {{- end }}
+            {{- if $backup.s3.virtualHosted }}
+            - --s3-virtual-hosted
+            {{- end }}
           ports: [{name: backup-metrics, containerPort: 7001}]
           {{- include "zebu.container" . | nindent 10 }}
             - name: ADMIN_PORT
