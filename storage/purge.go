@@ -65,7 +65,11 @@ func (s *Store) purge(keep int) error {
 	}
 	needed := snaps[oldest].zxid
 	if z := s.keepAfter.Load(); z != nil {
-		needed = min(needed, *z) // later snapshots stay too, because they show gaps in the logs
+		// A [Cursor] needs the last snapshot up to z, and all later ones, to rule out gaps.
+		for oldest > 0 && snaps[oldest].zxid > *z {
+			oldest--
+		}
+		needed = min(snaps[oldest].zxid, *z)
 	}
 	logs, err := list(s.opt.FS, s.logDir, logPrefix)
 	if err != nil {

@@ -27,7 +27,8 @@ type logModel struct {
 
 	zxids     []proto.Zxid
 	txns      [][]byte
-	snapshots []int // indexes
+	snapshots []int       // indexes
+	kept      *proto.Zxid // what Keep protects, or nil
 	epoch     proto.Epoch
 	cursor    *Cursor
 	cursorAt  int
@@ -84,17 +85,19 @@ func TestLogOfAnyShapeMatchesItsModel(t *testing.T) {
 			m.appendBatch(g.Near(pos, sector, sector-trailerSize, pos+zeroAhead/8,
 				allocated, allocated-padMargin, int(opt.LogSizeLimit)))
 			switch g.IntN(16) {
-			case 0, 1:
+			case 0, 1, 8:
 				m.log.Roll()
 			case 2:
 				m.epoch++
-			case 3, 4:
+			case 3, 4, 9, 10:
 				m.snapshot()
 			case 5, 6:
 				m.cut(m.pick(max(m.snapshots[0], m.last()-12)))
 				m.epoch += proto.Epoch(g.IntN(2))
 			case 7:
 				m.restart()
+			case 11, 12:
+				m.keep()
 			}
 			m.checkReaders()
 		}
@@ -144,8 +147,39 @@ func (m *logModel) snapshot() {
 		at = m.pick(slices.Max(m.snapshots) + 1)
 	}
 	must.Get(m.WriteSnapshot(image(m.zxids[at])))(m.t)
+	m.snapshots = append(m.snapshots, at)
+	m.purge()
+}
+
+// keep protects the logs after any transaction, even a purged one, or ends the protection.
+func (m *logModel) keep() {
+	z, needed := m.zxids[m.pick(max(0, m.snapshots[0]-1))], m.g.IntN(4) > 0
+	m.Keep(z, needed)
+	m.kept = nil
+	if needed {
+		m.kept = &z
+	}
+}
+
+// purge checks that exactly the files remain that the last snapshots or Keep need.
+func (m *logModel) purge() {
+	logs := must.Get(list(m.opt.FS, m.logDir, logPrefix))(m.t)
 	require.NoError(m.t, m.Purge(MinRetain))
-	m.snapshots = append(m.snapshots[max(0, len(m.snapshots)+1-MinRetain):], at)
+	if len(m.snapshots) >= MinRetain {
+		isKept := func(i int) bool { return m.kept != nil && m.zxids[i] > *m.kept }
+		for len(m.snapshots) > MinRetain && !isKept(m.snapshots[1]) {
+			m.snapshots = m.snapshots[1:]
+		}
+		needed := m.zxids[m.snapshots[0]]
+		if isKept(m.snapshots[0]) {
+			needed = *m.kept
+		}
+		for len(logs) > 1 && logs[1].zxid <= needed {
+			logs = logs[1:]
+		}
+	}
+	require.Equal(m.t, logs, must.Get(list(m.opt.FS, m.logDir, logPrefix))(m.t))
+	require.Len(m.t, must.Get(list(m.opt.FS, m.snapDir, snapshotPrefix))(m.t), len(m.snapshots))
 }
 
 func (m *logModel) cut(at int) {
@@ -166,7 +200,7 @@ func (m *logModel) restart() {
 		disk.Crash()
 	}
 	s, _, replayed, res := restore(m.t, m.options)
-	m.Store, m.cursor = s, nil
+	m.Store, m.cursor, m.kept = s, nil, nil
 	require.Equal(m.t, m.zxids[m.last()], res.LastZxid)
 	want := m.txns[slices.Max(m.snapshots)+1:]
 	require.True(m.t, slices.EqualFunc(want, replayed.txns, bytes.Equal), "%v", replayed.zxids)

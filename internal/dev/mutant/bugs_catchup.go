@@ -7,7 +7,7 @@ var catchUpBugs = []Bug{
 	bug("BacklogWithoutProposals", "a follower that has caught up lacks the open proposals",
 		never("zab/backlog.go", `t.Zxid > sent`)),
 	bug("BacklogPurged", "logs are purged that a learner still needs",
-		skip("storage/purge.go", `needed = min(needed, *z)`)),
+		never("storage/purge.go", `z != nil`)),
 	bug("ServesBeforeBacklog", "a learner serves clients before it has its backlog",
 		after("zab/backlog.go", `isShort(h *localHistory) bool {`, `return true`)),
 	bug("SyncLimitedInTotal", "a leader gives up while a quorum still receives its history",
