@@ -2,7 +2,6 @@ package incident
 
 import (
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -90,20 +89,4 @@ func (ep *Episode) finish() {
 	ep.Until = ep.Entries[len(ep.Entries)-1].Time
 	ep.Problem = slices.ContainsFunc(ep.Entries, func(e Entry) bool { return e.IsProblem() })
 	ep.Summary = summarize(ep.Entries)
-}
-
-// Mentions reports whether the summary or an entry contains a text, in any case.
-func (ep *Episode) Mentions(text string) bool {
-	return containsFold(ep.Summary, text) ||
-		slices.ContainsFunc(ep.Entries, func(e Entry) bool { return e.Mentions(text) })
-}
-
-// Mentions reports whether the incident contains a text, in any case.
-func (in *Incident) Mentions(text string) bool {
-	has := func(s string) bool { return containsFold(s, text) }
-	return has(in.Text) || has(string(in.Kind)) || slices.ContainsFunc(in.Paths, has)
-}
-
-func containsFold(s, part string) bool {
-	return part == "" || strings.Contains(strings.ToLower(s), strings.ToLower(part))
 }

@@ -4,6 +4,7 @@ package nodename
 import (
 	"cmp"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -83,13 +84,18 @@ func natural(a, b string) int {
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 // Decode decodes a name or path with an encoded URL, as Dubbo registers. It returns others
-// unchanged. The result may have any bytes.
+// unchanged. An incomplete escape, as in a truncated name, stays. The result may have any bytes.
 func Decode(name string) string {
-	if text, err := url.PathUnescape(name); err == nil && strings.Contains(name, "%3A%2F%2F") {
-		return text
+	if !strings.Contains(name, "%") || !strings.Contains(strings.ToUpper(name), "%3A%2F%2F") {
+		return name
 	}
-	return name
+	return escapes.ReplaceAllStringFunc(name, func(run string) string {
+		text, _ := url.PathUnescape(run) // the pattern matches only valid escapes
+		return text
+	})
 }
+
+var escapes = regexp.MustCompile(`(%[[:xdigit:]]{2})+`)
 
 // Matcher returns a function that reports whether a name or path contains a text, before or after
 // [Decode].

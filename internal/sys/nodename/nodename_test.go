@@ -26,6 +26,6 @@ func TestMatcher(t *testing.T) {
 		assert.True(t, Matcher(text)(name), text)
 	}
 	assert.False(t, Matcher("20880:10")(name))
-	assert.Equal(t, name+"%", Decode(name+"%"))
+	assert.Equal(t, Decode(name)+"%2", Decode(name+"%2"))
 	assert.Equal(t, "100%25", Decode("100%25"))
 }

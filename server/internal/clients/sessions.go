@@ -205,8 +205,8 @@ func describeLoss(e *replica.Ending, text, noun string) incident.Incident {
 		Session: e.Session.String(),
 		Paths:   e.Names,
 		Facts: map[string]string{
-			"timeout": fmt.Sprint(int64(e.Timeout)),
-			"deleted": fmt.Sprint(e.Total),
+			"timeout":            fmt.Sprint(int64(e.Timeout)),
+			incident.DeletedFact: fmt.Sprint(e.Total),
 		},
 	}
 }

@@ -27,7 +27,8 @@ func (t *Timeline) WriteText(w io.Writer) error {
 		if e.Server == 0 {
 			server = "-"
 		}
-		table.Add(e.Time.UTC().Format(TimeLayout), server, terminal.Line(string(e.Kind)), e.Text)
+		at := e.Time.UTC().Format(TimeLayout)
+		table.Add(at, server, terminal.Line(string(e.Kind)), e.Description())
 	}
 	return t.writeTable(w, table)
 }

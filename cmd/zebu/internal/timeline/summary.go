@@ -11,8 +11,9 @@ import (
 	"zebu/proto"
 )
 
-// Search removes the entries that do not mention a text.
+// Search removes the entries that do not mention a text, and notes what it could not search.
 func (t *Timeline) Search(text string) {
+	t.Notes = append(t.Notes, incident.SearchGaps(t.answers, text)...)
 	isOther := func(e incident.Entry) bool { return !e.Mentions(text) }
 	t.Entries = slices.DeleteFunc(t.Entries, isOther)
 }
@@ -26,6 +27,7 @@ type Summary struct {
 // Summarize returns the latest episodes that mention a text. The limit 0 keeps all. With kinds, an
 // episode also needs an entry of one of them.
 func (t *Timeline) Summarize(text string, limit int, kinds ...incident.Kind) *Summary {
+	t.Notes = append(t.Notes, incident.SearchGaps(t.answers, text, kinds...)...)
 	hasKind := func(e incident.Entry) bool { return kinds == nil || slices.Contains(kinds, e.Kind) }
 	isOther := func(ep incident.Episode) bool {
 		return !ep.Mentions(text) || !slices.ContainsFunc(ep.Entries, hasKind)

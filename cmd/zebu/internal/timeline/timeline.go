@@ -21,6 +21,8 @@ type Timeline struct {
 	Missing []Missing        `json:"notAsked"`
 	// Notes say what else is missing, and which times are doubtful.
 	Notes []string `json:"notes"`
+
+	answers []incident.Answer
 }
 
 // Missing is a source that has not answered.
@@ -78,7 +80,7 @@ func ask(ctx context.Context, sources []Source, q incident.Query) (*Timeline, []
 			t.addNotes(name, r.Withheld, r.skew)
 		}
 	}
-	t.Entries = incident.Merge(answers)
+	t.Entries, t.answers = incident.Merge(answers), answers
 	return t, answered
 }
 
