@@ -13,7 +13,8 @@ import (
 const (
 	// recentEvents is the time that the graphs cover.
 	recentEvents = 5 * time.Minute
-	// eventsAsked is the number of events of one kind that each server is asked for.
+	// eventsAsked is the number of events of one kind that each server is asked for, except in a
+	// search.
 	eventsAsked = 1000
 	// eventsOfKind limits each kind in an episode, so that a flood of one hides no others.
 	eventsOfKind = 50
@@ -65,7 +66,10 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 		if !slices.Contains(incident.Kinds(), in.Kind) {
 			return nil, fail(http.StatusBadRequest, "Unknown event kind.")
 		}
-		q.Kinds, q.Limit, limit = []incident.Kind{in.Kind}, eventsAsked, pageSize
+		q.Kinds, limit = []incident.Kind{in.Kind}, pageSize
+		if in.Search == "" {
+			q.Limit = eventsAsked
+		}
 	}
 	others, notes := askOthers[incident.Answer](c, r, incident.Path+"?"+q.Encode(), maxEventsSize)
 	own := c.Server.Incidents().Answer(c.Server.ID(), q, r.view.Znodes, r.view.Keys)
@@ -85,6 +89,7 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 			notes[i].Text = strings.Replace(notes[i].Text, r.view.Znodes.Error(), "sign in first", 1)
 		}
 	}
+	notes = addNotes(notes, "", incident.SearchGaps(answers, in.Search))
 	out := eventsAnswer{Now: own.Now.UnixMilli(), Kinds: incident.Kinds(), Notes: notes}
 	out.Episodes, out.More = latestEpisodes(incident.Merge(answers), in.Search, limit)
 	return out, nil
@@ -130,7 +135,7 @@ func latestEvents(timeline []incident.Entry, text string, limit int) (events []e
 			Millis:  e.Millis,
 			Server:  serverName(e.Server),
 			Kind:    e.Kind,
-			Text:    e.Text,
+			Text:    e.Description(),
 			Problem: e.IsProblem(),
 		})
 	}

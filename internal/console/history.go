@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net/http"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -60,19 +61,30 @@ type deletion struct {
 	series proto.Zxid
 }
 
+// childChange is the creation or the deletion of a child.
+type childChange struct {
+	authorship
+	Type string `json:"type"`
+	Path string `json:"path"`
+}
+
 type historyAnswer struct {
-	Versions  []version  `json:"versions"` // oldest first, like the deletions
-	Deletions []deletion `json:"deletions"`
+	Versions  []version     `json:"versions"` // oldest first, like the other lists
+	Deletions []deletion    `json:"deletions"`
+	Children  []childChange `json:"children,omitempty"`
 	// These are the values of Until for the previous page of each list, if there is one.
 	EarlierVersions  string   `json:"earlierVersions,omitempty"`
 	EarlierDeletions string   `json:"earlierDeletions,omitempty"`
+	EarlierChildren  string   `json:"earlierChildren,omitempty"`
 	From             int64    `json:"from"` // when the logs begin; 0 if they are empty
 	Notes            []string `json:"notes,omitempty"`
 
-	size int // of the data in Versions
+	size      int // of the data in Versions
+	childSize int // of the paths in Children
 }
 
-// znodeHistory returns the versions of a znode, and the deletions at and below it.
+// znodeHistory returns the versions of a znode, the creations and deletions of its children, and
+// the deletions at and below it.
 func (c *console) znodeHistory(j *job, in *historyQuery) (any, error) {
 	if !znode.ValidatePath(string(in.Name)) {
 		return nil, errPath
@@ -104,6 +116,8 @@ func (c *console) searchHistory(j *job, in *historyQuery, search dump.Search) (a
 	search.Found = func(ch *dump.Change) {
 		if ch.Name == string(in.Name) {
 			out.addVersion(ch)
+		} else if !search.Etcd && path.Dir(ch.Name) == string(in.Name) {
+			out.addChild(ch)
 		}
 		if ch.BeforeDeletion != 0 {
 			out.addDeletion(ch)
@@ -182,6 +196,19 @@ func (h *historyAnswer) addVersion(ch *dump.Change) {
 		h.EarlierVersions, h.size = h.Versions[0].Zxid, h.size-h.Versions[0].size()
 		h.Versions[0] = version{}
 		h.Versions = h.Versions[1:]
+	}
+}
+
+// addChild adds a change of a child if it is a creation or a deletion. It pages like addVersion.
+func (h *historyAnswer) addChild(ch *dump.Change) {
+	if ch.Type != "create" && ch.Type != "delete" {
+		return
+	}
+	c := childChange{authorshipOf(ch), ch.Type, strings.Clone(ch.Name)}
+	h.Children, h.childSize = append(h.Children, c), h.childSize+len(c.Path)
+	for h.Children[0].Zxid != c.Zxid && (len(h.Children) > pageSize || h.childSize > pageBytes) {
+		h.EarlierChildren, h.childSize = h.Children[0].Zxid, h.childSize-len(h.Children[0].Path)
+		h.Children = slices.Delete(h.Children, 0, 1)
 	}
 }
 

@@ -62,24 +62,32 @@ func (c *console) listZnodes(r *request, in *struct{ Path, After string }) (any,
 	return first.page(), nil
 }
 
-// searchZnodes returns the znodes whose path or data contains Text and that sort after After.
+// searchZnodes returns the znodes whose path or data contains Text and that sort after After. It
+// also counts the znodes whose data and descendants it could not search.
 func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (any, error) {
 	sub, err := c.subtree(r, "/")
 	if err != nil {
 		return nil, err
 	}
 	first, text := pageBuilder[znodeEntry]{compare: byPath, size: pathSize}, []byte(in.Text)
-	matches := nodename.Matcher(in.Text)
+	matches, denied := nodename.Matcher(in.Text), 0
 	for path, n := range sub.Descendants {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
-		found := matches(path) || (sub.Readable(n) && bytes.Contains(n.Data(), text))
+		isReadable := sub.Readable(n)
+		if !isReadable {
+			denied++
+		}
+		found := matches(path) || (isReadable && bytes.Contains(n.Data(), text))
 		if found && nodename.Compare(path, in.After) > 0 && first.wants(znodeEntry{Path: path}) {
 			first.add(entryOf(sub, strings.Clone(path), n))
 		}
 	}
-	return first.page(), nil
+	return struct {
+		page[znodeEntry]
+		Unsearched int `json:"unsearched,omitempty"`
+	}{first.page(), denied}, nil
 }
 
 type znodeDetails struct {

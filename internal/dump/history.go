@@ -88,8 +88,8 @@ type historyReader struct {
 	keyScope   scope
 	clients    clientFinder
 	emit       func(*change, deletionRun) error // gets the selected changes
-	// inServer saves memory: only the selected name itself is kept for the end of its session or
-	// lease.
+	// inServer saves memory: only the selected name itself, and the children of a znode, are kept
+	// for the end of their session or lease.
 	inServer bool
 
 	sessions map[proto.SessionID]*sessionInfo // the open ones

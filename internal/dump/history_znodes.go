@@ -123,7 +123,8 @@ func (r *historyReader) setOwner(path string, session proto.SessionID) {
 		r.ephemerals[session] = map[uint64]string{}
 	}
 	hash := hashOf(path)
-	if r.inServer && path != r.znodeScope.path {
+	parent := cmp.Or(path[:max(0, strings.LastIndexByte(path, '/'))], "/")
+	if r.inServer && path != r.znodeScope.path && parent != r.znodeScope.path {
 		path = ""
 	}
 	r.ephemerals[session][hash], r.owners[hash] = strings.Clone(path), session

@@ -3,11 +3,12 @@
 
 import {job} from "./api.js";
 import {diffView} from "./diff.js";
-import {badge, button, code, fill, h, muted, notice, section, table} from "./dom.js";
+import {badge, button, code, fill, h, link, muted, notice, section, table} from "./dom.js";
 import {count, fromBase64, keyName, oneLine, plural, size, time} from "./format.js";
 import {problem} from "./panel.js";
 import {restoreDeleted, restoreVersion} from "./restore.js";
 import {mayEdit} from "./samples.js";
+import {readable} from "./urlname.js";
 
 /**
  * @typedef {import("./restore.js").Item} Item
@@ -22,9 +23,12 @@ import {mayEdit} from "./samples.js";
  * @property {string} [condition]
  * @typedef {Authorship & {type: string, data: string | null, acl?: string[]}} Version
  * @typedef {Authorship & {root: string, count: number, before: string}} Deletion
+ * @typedef {Authorship & {type: string, path: string}} ChildChange
  * @typedef {object} Answer
  * @property {Version[]} versions
  * @property {Deletion[]} deletions
+ * @property {ChildChange[]} [children]
+ * @property {string} [earlierChildren]
  * @property {string} [earlierVersions]
  * @property {string} [earlierDeletions]
  * @property {number} from
@@ -108,6 +112,8 @@ function results(item, answer, search) {
       ),
     (answer.deletions.length > 0 || item.name === "") &&
       section("Deletions", deletions(item, answer.deletions), earlier(answer.earlierDeletions)),
+    answer.children &&
+      section("Children", children(answer.children), earlier(answer.earlierChildren)),
     item.name !== "" && versions(item, answer.versions),
     earlier(answer.earlierVersions),
   ];
@@ -128,15 +134,28 @@ function who(c) {
   ];
 }
 
+/** @param {ChildChange[]} all */
+function children(all) {
+  const rows = all.map(c => [
+    when(c),
+    [badge(types[c.type].label, types[c.type].tone), detail(c.cause)],
+    link("znodes", c.path, readable(c.path.slice(c.path.lastIndexOf("/") + 1))),
+    h("span.nowrap", {}, who(c)),
+  ]);
+  return h("div.scroll", {}, table(["Time", "Change", "Child", "By"], rows.reverse()));
+}
+
 /**
  * @param {Item} item
  * @param {Deletion[]} all
  */
 function deletions(item, all) {
   const noun = item.api === "etcd" ? "key" : "znode";
+  /** @param {string} root */
+  const nameOf = root => (item.api === "etcd" ? keyName(root) : readable(keyName(root)));
   const rows = all.map(d => [
     when(d),
-    [code(keyName(d.root)), detail(plural(d.count, d.condition ? "request" : noun))],
+    [code(nameOf(d.root)), detail(plural(d.count, d.condition ? "request" : noun))],
     who(d),
     mayEdit() && !d.condition && button("Undo…", () => restoreDeleted(item, d.root, d.before)),
   ]);

@@ -36,11 +36,17 @@ export async function repeat(signal, pause, action) {
 
 // pagedList returns a list with a button for further pages. next gets the previous page, if there
 // is one, and returns the following one. render returns the element for an item.
-export async function pagedList(next, render) {
+// Further pages are loaded without a click for as long as needsMore is true for the last one.
+export async function pagedList(next, render, needsMore = () => false) {
   const list = h("ul", {});
   const append = async previous => {
     const page = await next(previous);
     const items = page.items.map(render);
+    if (page.more && (await needsMore(page))) {
+      list.append(...items);
+      await append(page);
+      return items[0];
+    }
     if (page.more) {
       const more = h(
         "li",

@@ -1,14 +1,15 @@
 // The page with the tree of znodes.
 
 import {call} from "./api.js";
-import {address, fill, h, link, markCurrent, searchField, searchForm} from "./dom.js";
-import {count, size, toBase64, utf8} from "./format.js";
+import {address, fill, h, link, markCurrent, notice, searchField, searchForm} from "./dom.js";
+import {count, plural, size, toBase64, utf8} from "./format.js";
 import {listBox, load, pagedList} from "./panel.js";
 import {detailsCard} from "./tabs.js";
 import {isURL, readable} from "./urlname.js";
 import {parentOf, znodeView} from "./znode.js";
 
 const pageSize = 200;
+const maxSoughtPages = 50;
 const lastPath = page => page?.items.at(-1).path;
 
 export async function znodesPage(signal) {
@@ -19,15 +20,25 @@ export async function znodesPage(signal) {
   const branches = new Map();
   const text = searchField("Part of a path or of data");
   let selected;
+  let sought; // the selected path, until the list has been scrolled to it
 
-  const mark = () => markCurrent(list, address("znodes", selected));
+  const mark = () => {
+    markCurrent(list, address("znodes", selected));
+    const current = sought && list.querySelector("[aria-current]");
+    if (!current) return;
+    sought = undefined;
+    reveal(list, current);
+  };
   const drawList = () =>
-    load(list, text.value ? search(text.value) : tree(open, branches, mark)).then(mark);
+    load(list, text.value ? search(text.value) : tree(open, branches, mark, () => sought)).then(
+      mark,
+    );
   const select = (item, reload = false) => {
-    selected = item || "/";
+    selected = sought = item || "/";
     for (let p = parentOf(selected); p !== "/"; p = parentOf(p)) open.add(p);
     mark();
-    if (reload || !list.querySelector("[aria-current]")) drawList();
+    if (reload) sought = selected;
+    if (sought) drawList();
     const path = selected;
     const znode = {api: "znode", name: toBase64(utf8(path)), changed: () => changed(path)};
     const name = path.split("/").at(-1);
@@ -41,6 +52,32 @@ export async function znodesPage(signal) {
   };
   const left = h("section.card.stack", {}, searchForm("Search", drawList, text), list);
   return {element: h("div.split", {}, left, details.element), select};
+}
+
+// reveal scrolls a list so that an element is in its middle, unless the element is visible.
+function reveal(list, element) {
+  const [box, row] = [list.getBoundingClientRect(), element.getBoundingClientRect()];
+  if (row.top >= box.top && row.bottom <= box.bottom) return;
+  list.scrollTop += row.top - box.top - (box.height - row.height) / 2;
+}
+
+// childrenOf lists the children of path. It loads further pages to reach the znode sought, or the
+// child that leads to it.
+async function childrenOf(path, sought, render) {
+  const prefix = path.replace(/\/?$/, "/");
+  const child = sought?.startsWith(prefix) && prefix + sought.slice(prefix.length).split("/")[0];
+  const isMissing = error => error.status === 404;
+  let pages = 0;
+  let exists;
+  const needsMore = async page => {
+    if (!child || ++pages >= maxSoughtPages || page.items.some(n => n.path === child)) {
+      pages = maxSoughtPages;
+      return false;
+    }
+    exists ??= !(await call("znode/get", {path: child}).then(() => false, isMissing));
+    return exists;
+  };
+  return pagedList(page => call("znode/list", {path, after: lastPath(page)}), render, needsMore);
 }
 
 function note(node) {
@@ -63,18 +100,24 @@ function entry(node, name, toggle) {
   );
 }
 
-function search(text) {
-  return pagedList(
-    page => call("znode/search", {text, after: lastPath(page)}),
-    node => h("li", {}, entry(node, node.path)),
-  );
+async function search(text) {
+  let unsearched;
+  const next = async previous => {
+    const page = await call("znode/search", {text, after: lastPath(previous)});
+    unsearched = page.unsearched;
+    return page;
+  };
+  const found = await pagedList(next, node => h("li", {}, entry(node, node.path)));
+  if (!unsearched) return found;
+  const gap = `Incomplete search: no access to ${plural(unsearched, "znode")} and any descendants.`;
+  return [notice(gap, "warn"), found];
 }
 
 // tree shows the children of the paths in the set open. It calls drawn after it has added some.
 // branches gets a function for each path that updates its children, and takes their number.
-async function tree(open, branches, drawn) {
-  const children = path =>
-    pagedList(page => call("znode/list", {path, after: lastPath(page)}), branch);
+// sought returns the path that must be in the list, if there is one.
+async function tree(open, branches, drawn, sought) {
+  const children = path => childrenOf(path, sought(), branch);
   const drawBelow = (below, path) =>
     load(below, open.has(path) ? children(path) : Promise.resolve()).then(drawn);
   // A list in which the user has asked for further pages stays as it is.

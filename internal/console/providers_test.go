@@ -1,0 +1,113 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/client"
+	"zebu/internal/dev/browser"
+	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
+	"zebu/internal/incident"
+	"zebu/proto"
+)
+
+func providerPath(port int) string {
+	return "/providers/" + url.QueryEscape(fmt.Sprintf(
+		"dubbo://10.0.0.7:%d/Shop?interface=Shop&application=%s", port, markup))
+}
+
+// registerAndLeave creates a provider in a session of its own, and closes that after a snapshot.
+func (f *fixture) registerAndLeave(port int) {
+	zk := must.Get(client.New(client.Options{Servers: f.Server.Addr().String()}))(f.t)
+	node := client.Create{Path: providerPath(port), ACL: client.OpenACL(), Mode: proto.Ephemeral}
+	_, _, err := zk.Create(f.t.Context(), node)
+	require.NoError(f.t, err)
+	must.Get(f.Server.TakeSnapshot())(f.t)
+	require.NoError(f.t, zk.Close(f.t.Context()))
+}
+
+func TestHistoryShowsChildren(t *testing.T) {
+	f := start(t)
+	f.create("/providers", "")
+	f.registerAndLeave(1)
+	f.create("/providers/a", "")
+	f.set("/providers/a", "x")
+	f.create("/providers/a/grandchild", "")
+	var got []string
+	for _, c := range result[historyAnswer](f, asOwner, "znode/history", named("/providers")).Children {
+		got = append(got, fmt.Sprint(c.Type, " ", c.Path, " ", c.Cause))
+	}
+	assert.Equal(t, []string{
+		"create " + providerPath(1) + " ",
+		"delete " + providerPath(1) + " session closed",
+		"create /providers/a ",
+	}, got)
+
+	for port := range pageSize {
+		f.create(providerPath(port), "")
+	}
+	last := result[historyAnswer](f, asOwner, "znode/history", named("/providers"))
+	assert.Len(t, last.Children, pageSize)
+	earlier := object{"name": []byte("/providers"), "until": last.EarlierChildren}
+	assert.Len(t, result[historyAnswer](f, asOwner, "znode/history", earlier).Children, len(got))
+}
+
+func (f *fixture) recordExpiry() {
+	f.Server.Incidents().Record(incident.Incident{
+		Kind:  incident.SessionExpired,
+		Text:  "it loses 11 ephemeral nodes: " + incident.List([]string{providerPath(20880)}, 11),
+		Paths: []string{providerPath(20880)},
+		Facts: map[string]string{incident.DeletedFact: "11"},
+	})
+}
+
+func TestSearchOfEvents(t *testing.T) {
+	f := start(t)
+	f.recordExpiry()
+	f.want(asOwner, "events", object{"search": "10.0.0.7:20880"}, 200,
+		"dubbo://10.0.0.7:20880", "!incomplete search")
+	f.want(asOwner, "events", object{"search": "10.0.0.8"}, 200, "!dubbo", "incomplete search")
+}
+
+func TestBrowserFindsProviders(t *testing.T) {
+	level.NeedAll(t)
+	f := start(t)
+	f.create("/providers", "")
+	for port := range 2*pageSize + 50 {
+		f.create(providerPath(port), "")
+	}
+	f.registerAndLeave(20880)
+	f.recordExpiry()
+	link := f.web.URL + "#znodes/" + url.PathEscape(providerPath(pageSize+100))
+	page := must.Get(browser.ForTest(t).Open(link, 1280, 800))(t)
+	b := tab{f, page}
+	const isVisible = `(e => e && e.textContent.includes(%q) && (r =>
+		e.contains(document.elementFromPoint(r.x + 20, r.y + r.height / 2)))(e.getBoundingClientRect())
+	)(document.querySelector(".list [aria-current]"))`
+	b.await(fmt.Sprintf(isVisible, fmt.Sprint(":", pageSize+100)))
+
+	b.navigate("znodes//providers")
+	b.await(fmt.Sprintf(isVisible, "providers"))
+	b.press("History")
+	b.awaitText(".history", "session closed")
+	b.awaitText(".history", "dubbo://10.0.0.7:20880 "+markup)
+	f.create("/private", "", proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}})
+	require.NoError(t, errors.Join(page.Click("form input"), page.Type(":449/"), page.Key("Enter")))
+	b.awaitText(".list", "Incomplete search")
+	b.press("Events")
+	b.await(`document.querySelector("main").textContent.includes("dubbo://10.0.0.7:20880/Shop")`)
+	assert.Empty(t, page.Problems())
+}
+
+func TestSearchOfZnodesCountsWhatItSkips(t *testing.T) {
+	f := start(t)
+	f.want(asOwner, "znode/search", object{"text": "x"}, 200, "!unsearched")
+	f.create("/private", "x", proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}})
+	f.want(asOwner, "znode/search", object{"text": "x"}, 200, `"unsearched":1`)
+}
