@@ -163,7 +163,10 @@ type failure struct {
 	Hint    string `json:"hint,omitempty"`
 }
 
-const saslHint = "For SASL credentials, see docs/reference/shell.md#sasl."
+const saslHint = "A SASL identity needs a JAAS file in CLIENT_JVMFLAGS; see " +
+	"docs/reference/shell.md#sasl."
+
+const loginHint = "For SASL credentials, see docs/reference/shell.md#sasl."
 
 // hints say how to solve an error. %s stands for the path.
 var hints = map[proto.ErrCode]string{
@@ -172,8 +175,8 @@ var hints = map[proto.ErrCode]string{
 	proto.ErrBadVersion: "It has been changed. Use stat %s to see its version.",
 	proto.ErrAPIError: "This client may have exceeded a rate limit. See zebu limit list and " +
 		"zebu events.",
-	proto.ErrNoAuth: "Use getAcl %s to see who has access, whoami to see your " +
-		"identities, and addauth SCHEME CREDENTIALS to add one.",
+	proto.ErrNoAuth: "Use getAcl %s to see who has access, and whoami to see your identities. " +
+		"A digest identity needs addauth SCHEME CREDENTIALS. " + saslHint,
 	proto.ErrInvalidACL: "An ACL is scheme:id:perms,… such as world:anyone:cdrwa or " +
 		"digest:user:HASH:r. The scheme auth needs an earlier addauth.",
 	proto.ErrNoChildrenForEphemerals: "Create the parent without -e.",
@@ -215,7 +218,7 @@ func describe(err error) failure {
 			f.Hint = "A write may have been executed. Check before retrying."
 		}
 	case errors.As(err, new(*client.LoginError)):
-		f.Code, f.Hint = proto.ErrAuthFailed.String(), saslHint
+		f.Code, f.Hint = proto.ErrAuthFailed.String(), loginHint
 	case errors.Is(err, errNotConnected):
 		f.Message = "Not connected"
 		f.Hint = "Use connect to open a session."

@@ -309,7 +309,7 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 			return err
 		}
 	}
-	return cmd.run(ctx, c)
+	return c.withACLHint(ctx, cmd.run(ctx, c))
 }
 
 // identify adds the identities of the command line to a new session. Servers that the command
