@@ -92,7 +92,7 @@ func newCLICommand() *cobra.Command {
 			if n, err := strconv.ParseInt(o.TLS.Properties["jute.maxbuffer"], 0, 32); err == nil {
 				o.MaxFrame = max(int(n), defaultMaxFrame)
 			}
-			var server connect.Options
+			server := connect.Options{AppliesChroot: true, Warn: warnOnce(cmd)}
 			help, err := parseCLIFlags(&o, &server, args)
 			if err != nil {
 				return usage(cmd, err)
@@ -228,11 +228,7 @@ func nameShellServer(ctx context.Context, o *cli.Options, server connect.Options
 	for _, a := range auths {
 		o.Identities = append(o.Identities, cli.Identity(a))
 	}
-	var warnings []string
-	o.Login, warnings = connect.Login(o.TLS.Properties)
-	for _, text := range warnings {
-		fmt.Fprintln(o.Err, "zebu: warning:", terminal.Line(text))
-	}
+	o.Login = server.Login(o.TLS.Properties)
 	switch {
 	case strings.Contains(o.Server, "://"):
 		return findClientPorts(ctx, o, server)

@@ -140,6 +140,7 @@ func (f *copyFlags) target(cmd *cobra.Command, args []string) (*connect.Target, 
 		}
 	}
 	f.servers.options.OnlyCredentials, f.servers.noFallback = !hasPath, true
+	f.servers.options.AppliesChroot = hasPath
 	return f.servers.target(cmd, nil)
 }
 

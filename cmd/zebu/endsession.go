@@ -11,7 +11,8 @@ import (
 )
 
 const endSessionHelp = `Force a session to expire, for example to release the lock of a hung client.
-Specify the session id, or the path of one of its ephemeral nodes.
+Specify the session id, or the path of one of its ephemeral nodes. The path is
+relative to any chroot in --server or ZEBU_SERVER.
 
 All members close the session's connection and reject reconnects. The session
 expires only after its timeout, because the client relies on that interval. Its
@@ -39,14 +40,19 @@ func newEndSessionCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			session := args[0]
 			field := func(string) string { return session }
-			if strings.HasPrefix(session, "/") {
-				session = userinput.Path(session)
-			} else if _, err := limit.ParseRequest(orders.EndSession, field); err != nil {
+			isPath := strings.HasPrefix(session, "/")
+			if _, err := limit.ParseRequest(orders.EndSession, field); err != nil && !isPath {
 				return usage(cmd, err)
 			}
+			flags.servers.options.AppliesChroot = isPath
 			c, err := flags.command(cmd)
 			if err != nil {
 				return err
+			}
+			if isPath {
+				if session, err = c.Target.FullPath(userinput.Path(session)); err != nil {
+					return usage(cmd, err)
+				}
 			}
 			if dryRun {
 				return c.PreviewEnd(cmd.Context(), session)

@@ -111,7 +111,9 @@ func (f *historyFlags) chooseDir(cmd *cobra.Command) error {
 }
 
 func (f *historyFlags) run(cmd *cobra.Command) (err error) {
-	f.applyChroot(cmd)
+	if err := f.applyChroot(cmd); err != nil {
+		return usage(cmd, err)
+	}
 	if f.job.Clients, err = f.clientSources(cmd); err != nil {
 		return err
 	}
@@ -155,14 +157,20 @@ func addLogDirFlag(cmd *cobra.Command, dir *string) {
 }
 
 // applyChroot makes PATH relative to the chroot of --server or ZEBU_SERVER, as in the shell.
-func (f *historyFlags) applyChroot(cmd *cobra.Command) {
+func (f *historyFlags) applyChroot(cmd *cobra.Command) error {
+	f.servers.options.AppliesChroot = true
 	o := f.servers.options
 	o.Local = f.servers.config.sources()
 	o.ReadVariables()
-	only := &f.job.Only
-	if _, err := userinput.BelowRoot(o.Chroot(), only.ForZnodes().Path); err != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "zebu: warning: %v; assuming that it does not\n", err)
-		return
+	root, err := o.Chroot()
+	if err != nil {
+		return err
 	}
-	only.Chroot = o.Chroot()
+	only := &f.job.Only
+	if _, err := userinput.BelowRoot(root, only.ForZnodes().Path); err != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "zebu: warning: %v; assuming that it does not\n", err)
+		return nil
+	}
+	only.Chroot = root
+	return nil
 }

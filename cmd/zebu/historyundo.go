@@ -34,7 +34,8 @@ func (f *historyFlags) undoFlags(ctx context.Context, etcd bool) (flags []string
 		authFlag, identities = "--etcd-user", []string{o.EtcdUser}
 	} else {
 		for _, server := range o.Servers {
-			add("--server", strings.TrimSuffix(server, o.Chroot())) // --path is the whole path
+			server, _ = connect.CutChroot(server) // --path is the whole path
+			add("--server", server)
 		}
 		add("--config", o.Local.File)
 	}

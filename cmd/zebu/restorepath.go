@@ -70,6 +70,7 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 		return usage(cmd, errors.New("restoring a subtree needs --path and --to or --server"))
 	}
 	f.servers.options.OnlyCredentials = p.to != "" && p.to != "/"
+	f.servers.options.AppliesChroot = !f.servers.options.OnlyCredentials
 	f.servers.noFallback = true
 	t, err := f.servers.target(cmd, nil)
 	if err != nil {

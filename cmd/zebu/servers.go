@@ -5,11 +5,13 @@ import (
 	"math"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/sys/terminal"
 )
 
 // serversHelp is a paragraph in the help of each command that has serverFlags.
@@ -32,6 +34,7 @@ type serverFlags struct {
 
 func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
 	flags, o := cmd.Flags(), &f.options
+	o.Warn = warnOnce(cmd)
 	flags.StringArrayVar(&o.Servers, "server", nil,
 		"`HOST[:PORT]` of a member, or a comma-separated list [ZEBU_SERVER]")
 	flags.BoolVar(&o.Only, "only", false,
@@ -54,6 +57,27 @@ func (f *serverFlags) add(cmd *cobra.Command, timeout time.Duration) {
 		"key", "client-configuration", "config", "define")
 }
 
+// warnOnce returns a function that prints each distinct warning once.
+func warnOnce(cmd *cobra.Command) func(text string) {
+	var mu sync.Mutex
+	printed := map[string]bool{}
+	return func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if !printed[text] {
+			printed[text] = true
+			fmt.Fprintln(cmd.ErrOrStderr(), "zebu: warning:", terminal.Line(text))
+		}
+	}
+}
+
+// warnOfChroot is for a command that takes a path, but uses no server and so no ZEBU_SERVER.
+func warnOfChroot(cmd *cobra.Command) {
+	o := connect.Options{Warn: warnOnce(cmd)}
+	o.ReadVariables()
+	o.WarnOfChroot()
+}
+
 // target returns the servers that the flags, args and the variables name. It does not connect.
 func (f *serverFlags) target(cmd *cobra.Command, args []string) (*connect.Target, error) {
 	o := f.options
@@ -65,9 +89,6 @@ func (f *serverFlags) target(cmd *cobra.Command, args []string) (*connect.Target
 	t, err := o.Target()
 	if err != nil {
 		return nil, usage(cmd, err)
-	}
-	for _, warning := range t.Warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "zebu: warning:", warning)
 	}
 	if !t.Local || f.config.file != "" {
 		return t, nil

@@ -110,6 +110,7 @@ zkSnapshotRecursiveSummaryToolkit.sh, sorted by name.`,
 			path := "/"
 			if len(args) == 2 {
 				path = userinput.Path(args[1])
+				warnOfChroot(cmd)
 			}
 			return dump.SnapshotSummary(output.results(cmd), args[0], path, depth)
 		},

@@ -58,6 +58,9 @@ received the request.`,
 		if err := times.parse(&only); err != nil {
 			return usage(cmd, err)
 		}
+		if only.Path != "" {
+			warnOfChroot(cmd)
+		}
 		return dump.Logs(cmd.Context(), terminal.Writer(cmd.OutOrStdout()), args, format, only)
 	}
 	return cmd

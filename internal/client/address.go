@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -14,14 +15,9 @@ const defaultPort = "2181"
 // ParseServers splits a connect string, host:port,host:port/chroot, as ZooKeeper's clients do. The
 // port may be left out. IPv6 addresses are written in brackets. root is "" if there is no chroot.
 func ParseServers(s string) (servers []string, root string, err error) {
-	hosts := s
-	if i := strings.IndexByte(s, '/'); i >= 0 {
-		hosts, root = s[:i], s[i:]
-		if root == "/" {
-			root = ""
-		} else if err := checkPath(root); err != nil {
-			return nil, "", fmt.Errorf("connect string %q: chroot: %w", s, err)
-		}
+	hosts, root := CutChroot(s)
+	if err := checkPath(cmp.Or(root, "/")); err != nil {
+		return nil, "", fmt.Errorf("connect string %q: chroot: %w", s, err)
 	}
 	for _, h := range strings.Split(hosts, ",") {
 		h = strings.TrimSpace(h)
@@ -38,6 +34,16 @@ func ParseServers(s string) (servers []string, root string, err error) {
 		return nil, "", fmt.Errorf("connect string %q contains no server", s)
 	}
 	return servers, root, nil
+}
+
+// CutChroot splits a connect string into its servers and its chroot, which is "" if there is none.
+// It checks neither.
+func CutChroot(s string) (servers, root string) {
+	servers, rest, _ := strings.Cut(s, "/")
+	if rest == "" {
+		return servers, ""
+	}
+	return servers, "/" + rest
 }
 
 // address adds the default port to a host without a port.

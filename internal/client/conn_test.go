@@ -321,7 +321,7 @@ func TestSessionEndsWithConnectionDuringClose(t *testing.T) {
 
 // TestLoginComesFirst also checks that Create sends no create2, which ZooKeeper 3.4 lacks.
 func TestLoginComesFirst(t *testing.T) {
-	o := Options{Login: func(_ context.Context, _ string, send Exchange) error {
+	o := Options{Login: func(_ context.Context, _ Peer, send Exchange) error {
 		_, err := send(nil)
 		return err
 	}}

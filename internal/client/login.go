@@ -10,8 +10,15 @@ import (
 	"zebu/proto"
 )
 
-// Login authenticates a new connection to host with SASL (docs/protocol/authentication.md#sasl).
-type Login func(ctx context.Context, host string, send Exchange) error
+// Login authenticates a new connection with SASL (docs/protocol/authentication.md#sasl). ctx limits
+// the wait for credentials.
+type Login func(ctx context.Context, server Peer, send Exchange) error
+
+// Peer is the server of a connection.
+type Peer struct {
+	Host string // as in the connect string
+	IP   string // the one of its addresses that the connection has reached
+}
 
 // Exchange sends a SASL token, and returns the server's.
 type Exchange func(token []byte) ([]byte, error)
@@ -29,8 +36,13 @@ func (c *conn) logIn(ctx context.Context, addr string, limit time.Duration) erro
 	if c.s.o.Login == nil {
 		return nil
 	}
-	host, _, _ := net.SplitHostPort(addr) // it has been dialled
-	err := c.s.o.Login(ctx, host, func(token []byte) ([]byte, error) {
+	var server Peer
+	server.Host, _, _ = net.SplitHostPort(addr) // it has been dialled
+	server.IP, _, _ = net.SplitHostPort(c.nc.RemoteAddr().String())
+	// No pings are sent yet, and the session must survive a wait for an unresponsive KDC.
+	ctx, cancel := context.WithTimeout(ctx, 2*c.pingInterval())
+	defer cancel()
+	err := c.s.o.Login(ctx, server, func(token []byte) ([]byte, error) {
 		return c.exchange(token, limit)
 	})
 	switch {

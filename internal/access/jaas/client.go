@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 	"zebu/internal/security/sasl"
 	"zebu/internal/sys/textfile"
 )
+
+const canonicalizeKey = "zookeeper.sasl.client.canonicalize.hostname"
 
 // ClientProperties are the system properties of ZooKeeper's client.
 type ClientProperties map[string]string
@@ -78,7 +81,7 @@ func (p ClientProperties) sectionLogin(s Section) (_ client.Login, err error) {
 
 // PasswordLogin returns a login with DIGEST-MD5.
 func PasswordLogin(user, password string) client.Login {
-	return func(_ context.Context, _ string, send client.Exchange) error {
+	return func(_ context.Context, _ client.Peer, send client.Exchange) error {
 		c := sasl.NewClient(sasl.ClientPort, user, password, rand.Text())
 		token, err := send([]byte{})
 		if len(token) == 0 { // without an error, the server offers no SASL
@@ -107,12 +110,8 @@ func (p ClientProperties) kerberosLogin(m Module) (client.Login, error) {
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context, host string, send client.Exchange) error {
-		ticket, err := source(p.service(ctx, host))
-		if err != nil && roster.IsLoopback(host) {
-			host, _ = os.Hostname() // few servers have a principal for localhost
-			ticket, err = source(p.service(ctx, host))
-		}
+	return func(ctx context.Context, server client.Peer, send client.Exchange) error {
+		ticket, err := p.ticket(ctx, source, server)
 		if err != nil {
 			return err
 		}
@@ -128,15 +127,68 @@ func (p ClientProperties) kerberosLogin(m Module) (client.Login, error) {
 	}, nil
 }
 
-// service returns the principal of the server at host, without its realm.
-func (p ClientProperties) service(ctx context.Context, host string) string {
+// ticket returns a ticket for a server. If the KDC rejects the request, it tries other names.
+func (p ClientProperties) ticket(
+	ctx context.Context, source kerberos.TicketSource, server client.Peer,
+) (kerberos.Ticket, error) {
+	ticket, err := awaitTicket(ctx, source, p.service(ctx, server))
+	isRejected := func() bool { return err != nil && !errors.Is(err, kerberos.ErrUnavailable) }
+	if isRejected() && !p.isOn(canonicalizeKey) && net.ParseIP(server.Host) != nil {
+		named := client.Peer{Host: canonicalName(ctx, server)} // Java looks up an address even then
+		ticket, err = awaitTicket(ctx, source, p.service(ctx, named))
+	}
+	if isRejected() && roster.IsLoopback(server.Host) { // few have a principal for localhost
+		ticket, err = awaitTicket(ctx, source, p.service(ctx, thisHost(ctx)))
+	}
+	return ticket, err
+}
+
+// awaitTicket stops waiting when ctx ends. gokrb5 cannot be cancelled, but has timeouts of its own.
+func awaitTicket(
+	ctx context.Context, source kerberos.TicketSource, service string,
+) (kerberos.Ticket, error) {
+	var ticket kerberos.Ticket
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		ticket, err = source(service)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return ticket, err
+	case <-ctx.Done():
+		return kerberos.Ticket{}, fmt.Errorf("%w: the KDC did not respond in time",
+			kerberos.ErrUnavailable)
+	}
+}
+
+func thisHost(ctx context.Context) client.Peer {
+	host, _ := os.Hostname()
+	addrs, _ := net.DefaultResolver.LookupHost(ctx, host) // without an entry, the name stays
+	return client.Peer{Host: host, IP: cmp.Or(addrs...)}
+}
+
+// service returns the principal of a server, without its realm.
+func (p ClientProperties) service(ctx context.Context, server client.Peer) string {
 	if name, _, _ := strings.Cut(p["zookeeper.server.principal"], "@"); name != "" {
 		return name
 	}
-	if p.isOn("zookeeper.sasl.client.canonicalize.hostname") {
-		addrs, _ := net.DefaultResolver.LookupHost(ctx, host) // without an entry, the name stays
-		names, _ := net.DefaultResolver.LookupAddr(ctx, cmp.Or(addrs...))
-		host = strings.TrimSuffix(cmp.Or(append(names, host)...), ".")
+	host := server.Host
+	if p.isOn(canonicalizeKey) {
+		host = canonicalName(ctx, server)
 	}
 	return cmp.Or(p["zookeeper.sasl.client.username"], "zookeeper") + "/" + strings.ToLower(host)
+}
+
+// canonicalName returns the name of the address that the connection has reached. As in Java, that
+// name must resolve to the address again. Otherwise the host keeps the name that the user gave it.
+func canonicalName(ctx context.Context, server client.Peer) string {
+	names, _ := net.DefaultResolver.LookupAddr(ctx, server.IP)
+	for _, name := range names {
+		if addrs, _ := net.DefaultResolver.LookupHost(ctx, name); slices.Contains(addrs, server.IP) {
+			return strings.TrimSuffix(name, ".")
+		}
+	}
+	return server.Host
 }

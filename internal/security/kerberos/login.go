@@ -10,6 +10,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/client"
 	"github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/keytab"
+	"github.com/jcmturner/gokrb5/v8/messages"
+	"github.com/jcmturner/gokrb5/v8/types"
 )
 
 // Login gets tickets for a principal with its keytab. Its methods may be called at the same time.
@@ -62,13 +64,34 @@ func (l *Login) Ticket(service string) (Ticket, error) {
 		l.client.Destroy()
 		l.client, l.stale = fresh, false
 	}
-	t, key, err := l.client.GetServiceTicket(service)
+	t, key, err := serviceTicket(l.client, service)
 	if err != nil {
 		err = fmt.Errorf("kerberos: get a ticket for %s as %v: %w",
 			service, l.principal, withHint(err))
 		return Ticket{}, errors.Join(err, keytabErr)
 	}
 	return Ticket{client: l.principal, ticket: t, sessionKey: key}, nil
+}
+
+// serviceTicket looks for a service in the realm that [domain_realm] has for its host. Without an
+// entry, it tries the default realm, as Java does, and then the client's own realm.
+func serviceTicket(
+	c *client.Client, service string,
+) (messages.Ticket, types.EncryptionKey, error) {
+	host, realm := service[strings.LastIndexByte(service, '/')+1:], c.Config.LibDefaults.DefaultRealm
+	if realm == c.Credentials.Realm() || c.Config.ResolveRealm(host) != "" {
+		return c.GetServiceTicket(service)
+	}
+	c.Config.DomainRealm[host] = realm
+	t, key, err := c.GetServiceTicket(service)
+	delete(c.Config.DomainRealm, host)
+	if err == nil {
+		return t, key, nil
+	}
+	if t, key, ownErr := c.GetServiceTicket(service); ownErr == nil {
+		return t, key, nil
+	}
+	return t, key, err
 }
 
 // hints has what to do about errors of the KDC. gokrb5 returns the errors as text only.

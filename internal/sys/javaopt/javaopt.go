@@ -36,6 +36,9 @@ var (
 	After  = []string{OverrideVariable}
 )
 
+// Foreign are the variables that reach Java in other ways than through ZooKeeper's own scripts.
+var Foreign = slices.Concat(Before, After, []string{"JAVA_OPTS", "KAFKA_OPTS", "EXTRA_ARGS"})
+
 // Option is an option of Java, such as -Dname=value.
 type Option struct {
 	Text string

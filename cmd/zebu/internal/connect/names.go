@@ -59,24 +59,13 @@ func respell(arg string) string {
 	return pagePath.ReplaceAllString(clientScheme.ReplaceAllString(arg, "$1"), "$1")
 }
 
-// Chroot returns the first chroot in the names of the servers, or "".
-func (o *Options) Chroot() string {
-	for _, arg := range o.Servers {
-		arg = respell(arg)
-		if _, path, _ := strings.Cut(arg, "/"); path != "" && !strings.Contains(arg, "://") {
-			return "/" + path
-		}
-	}
-	return ""
-}
-
 // parseNames returns the named servers, in order and without duplicates.
 func (o *Options) parseNames() (names []name, err error) {
 	for i, arg := range slices.Concat(o.AdminServers, o.Servers) {
 		arg = respell(arg)
 		adminFirst := i < len(o.AdminServers)
-		if !adminFirst && !strings.Contains(arg, "://") {
-			arg, _, _ = strings.Cut(arg, "/") // remove a chroot
+		if !adminFirst {
+			arg, _ = CutChroot(arg)
 		}
 		if strings.Contains(arg, "@") {
 			return nil, errors.New("the address of a server must not contain credentials")

@@ -23,6 +23,12 @@ type Options struct {
 	Timeout      time.Duration
 	// OnlyCredentials says that the command gets its addresses elsewhere, and needs no default.
 	OnlyCredentials bool
+	// AppliesChroot says that the command passes its paths through [Target.FullPath]. For any other
+	// command, a chroot causes a warning.
+	AppliesChroot bool
+	// Warn, if set, receives warnings about options that the user may not have meant, and about
+	// logins. Any goroutine may call it, also with the same text again.
+	Warn func(text string)
 
 	Auth     []string           // SCHEME:CREDENTIALS, ip, x509 or @FILE
 	EtcdUser string             // USER:PASSWORD or @FILE
@@ -51,6 +57,12 @@ func (o *Options) ReadVariables() {
 	}
 }
 
+func (o *Options) warn(text string) {
+	if o.Warn != nil {
+		o.Warn(text)
+	}
+}
+
 // Files returns the files for TLS.
 func (o *Options) Files() client.TLSFiles {
 	return client.TLSFiles{CACert: o.TLS.CACert, Cert: o.TLS.Cert, Key: o.TLS.Key, Flags: "--"}
@@ -58,8 +70,13 @@ func (o *Options) Files() client.TLSFiles {
 
 // Target checks the options and reads the files that they name. It does not connect.
 func (o *Options) Target() (t *Target, err error) {
-	t = &Target{Timeout: o.Timeout, TLS: o.Files(), Chroot: o.Chroot(), only: o.Only}
+	t = &Target{Timeout: o.Timeout, TLS: o.Files(), only: o.Only}
 	if t.names, err = o.parseNames(); err != nil {
+		return nil, err
+	}
+	if !o.AppliesChroot {
+		o.WarnOfChroot()
+	} else if t.Chroot, err = o.Chroot(); err != nil {
 		return nil, err
 	}
 	if err := t.setCredentials(o); err != nil {
@@ -74,7 +91,7 @@ func (o *Options) Target() (t *Target, err error) {
 		}
 		maps.Copy(settings.Properties, more)
 	}
-	t.Login, t.Warnings = Login(settings.Properties)
+	t.setLogins(o, settings.Properties)
 	if err := t.setTLS(o, settings); err != nil {
 		return nil, err
 	}
@@ -131,7 +148,7 @@ func (t *Target) setTLS(o *Options, settings client.TLSSettings) (err error) {
 	https := func(n name) bool { return n.scheme == "https" }
 	t.wantsTLS = t.dialTLS != nil || slices.ContainsFunc(t.names, https)
 	byFlags := t.TLS.IsSet() || (o.Properties != "" && t.dialTLS != nil)
-	return t.choosePlainAdmins(byFlags)
+	return t.choosePlainAdmins(byFlags, o.warn)
 }
 
 // choosePlainAdmins marks the names for which the user has chosen HTTP. It fails if one of them
@@ -140,7 +157,7 @@ func (t *Target) setTLS(o *Options, settings client.TLSSettings) (err error) {
 //
 // tlsByFlags says that flags or their variables have asked for TLS. Only these count for such
 // arguments, because the properties in the environment are for client ports.
-func (t *Target) choosePlainAdmins(tlsByFlags bool) error {
+func (t *Target) choosePlainAdmins(tlsByFlags bool, warn func(string)) error {
 	hasSecret := len(t.Auth) > 0 || t.EtcdUser != ""
 	for i := range t.names {
 		switch n := &t.names[i]; {
@@ -149,8 +166,7 @@ func (t *Target) choosePlainAdmins(tlsByFlags bool) error {
 		case n.scheme != "http":
 		case hasSecret && n.adminFirst:
 			n.plainAdmin = true
-			t.Warnings = append(t.Warnings, "http://"+n.admin+" receives the credentials "+
-				"without TLS")
+			warn("http://" + n.admin + " receives the credentials without TLS")
 		case hasSecret && t.wantsTLS:
 			return fmt.Errorf("http://%s would receive the credentials without TLS; use "+
 				"https://, or disable TLS", n.admin)

@@ -34,13 +34,13 @@ func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 		assert.False(t, newTarget(t, o).allowsHTTP(),
 			"%s: an argument without a scheme means HTTP", flag)
 		o.AdminServers = []string{"https://127.0.0.1:2,http://127.0.0.1:1"}
-		assert.Nil(t, newTarget(t, o).Warnings, "%s without a secret", flag)
+		assert.Nil(t, warningsOf(t, o), "%s without a secret", flag)
 
 		withAuth, withUser := o, o
 		withAuth.Auth, withUser.EtcdUser = []string{"digest:a:b"}, "a:b"
 		for _, o := range []Options{withAuth, withUser} {
 			want := []string{"http://127.0.0.1:1 receives the credentials without TLS"}
-			if got := newTarget(t, o).Warnings; !slices.Equal(got, want) {
+			if got := warningsOf(t, o); !slices.Equal(got, want) {
 				t.Errorf("%s with %q %q: warnings %q, want %q", flag, o.Auth, o.EtcdUser, got, want)
 			}
 			o.Servers, o.AdminServers = o.AdminServers, nil
@@ -61,4 +61,10 @@ func TestArgumentsChooseHTTPWithoutFlagsForTLS(t *testing.T) {
 		require.NoError(t, err, "%s does not mean HTTP", arg)
 		assert.True(t, target.names[0].plainAdmin, "%s does not mean HTTP", arg)
 	}
+}
+
+func warningsOf(t *testing.T, o Options) (all []string) {
+	o.Warn = func(text string) { all = append(all, text) }
+	newTarget(t, o)
+	return all
 }

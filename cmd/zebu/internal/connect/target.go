@@ -41,9 +41,10 @@ type Target struct {
 	TLS      client.TLSFiles
 	Local    bool   // the user has named no server, so this is that of the machine
 	Hint     string // what may explain that no server answers, or ""
-	Chroot   string // that of the user's connect string, or ""; sessions do not use it
-	// Warnings are about options that work, but that the user may not have meant.
-	Warnings []string
+	Chroot   string // set only with [Options.AppliesChroot]; sessions do not use it
+	// JobLogin is Login for a job that runs for long. It is not limited by Timeout. After it has
+	// succeeded once, it fails without credentials, so that the session retries with its identity.
+	JobLogin client.Login
 
 	names     []name
 	only      bool

@@ -16,7 +16,6 @@ import (
 	"zebu/conf"
 	"zebu/internal/client"
 	"zebu/internal/client/samehost"
-	"zebu/internal/sys/userinput"
 	"zebu/mirror"
 	"zebu/proto"
 )
@@ -26,7 +25,7 @@ func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Locat
 	if !strings.HasPrefix(text, "/") {
 		return mirror.ParseLocation(text)
 	}
-	text, err := wholePath(text, t)
+	text, err := t.FullPath(text)
 	if err != nil {
 		return mirror.Location{}, err
 	}
@@ -43,16 +42,6 @@ func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Locat
 	return l, err
 }
 
-// wholePath applies the chroot of --server or ZEBU_SERVER to a path.
-func wholePath(path string, t *connect.Target) (string, error) {
-	whole, err := userinput.BelowRoot(t.Chroot, path)
-	if err != nil {
-		return "", fmt.Errorf("%w; specify the servers without a chroot, and use the full path",
-			err)
-	}
-	return whole, nil
-}
-
 // sharedCredentials returns the credentials that every command has. It stores those for etcd and
 // SASL in the location. If the user has asked for TLS, an address without TLS gets none.
 func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Auth) {
@@ -61,7 +50,7 @@ func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Au
 	case l.Etcd && l.User == "":
 		l.User, l.Password, _ = strings.Cut(t.EtcdUser, ":")
 	case !l.Etcd:
-		l.Login = t.Login
+		l.Login = t.JobLogin
 		for _, a := range t.Auth {
 			auths = append(auths, mirror.Auth(a))
 		}
@@ -126,7 +115,10 @@ func copyHint(err error) string {
 	switch {
 	case errors.Is(err, mirror.ErrCounterLimit):
 		return " (see --counter-steps)"
-	case errors.Is(err, proto.ErrNoAuth), errors.Is(err, rpctypes.ErrPermissionDenied):
+	case errors.Is(err, proto.ErrNoAuth):
+		return " (set a SASL user with CLIENT_JVMFLAGS, or a digest user with --src-auth or " +
+			"--dst-auth)"
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
 		return " (set the user with --src-auth or --dst-auth)"
 	case errors.Is(err, proto.ErrInvalidACL):
 		return " (the destination does not support the scheme; use --acl=open or --acl=skip)"
@@ -138,7 +130,7 @@ func copyHint(err error) string {
 func restoreHint(err error) string {
 	switch {
 	case errors.Is(err, proto.ErrNoAuth):
-		return " (set the user with --auth)"
+		return " (set a SASL user with CLIENT_JVMFLAGS, or a digest user with --auth)"
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
 		return " (set the user with --etcd-user)"
 	case errors.Is(err, proto.ErrUnimplemented):

@@ -41,10 +41,10 @@ func (j *Job) SetRestoreEnds(
 	to := &o.Destination
 	as = cmp.Or(as, path)
 	if servers == "" {
-		if path, err = wholePath(path, t); err != nil {
+		if path, err = t.FullPath(path); err != nil {
 			return fmt.Errorf("--path: %w", err)
 		}
-		if as, err = wholePath(as, t); err != nil {
+		if as, err = t.FullPath(as); err != nil {
 			return fmt.Errorf("--as: %w", err)
 		}
 	} else if to.Root != "" && to.Root != "/" {

@@ -16,25 +16,27 @@ import (
 	"zebu/internal/dev/freeport"
 )
 
-// Realm is the realm of the KDC.
+// Realm is the realm of the KDC that [Start] returns.
 const Realm = "EXAMPLE.COM"
 
 // KDC is a running KDC.
 type KDC struct {
 	Config string // path of the krb5.conf for its clients
+	realm  string
+	port   int
 	dir    string
 	env    []string
 }
 
 const clientConfig = `[libdefaults]
-default_realm = EXAMPLE.COM
+default_realm = %[2]s
 dns_lookup_kdc = false
 dns_lookup_realm = false
 dns_canonicalize_hostname = false
 rdns = false
 udp_preference_limit = 1
 [realms]
-EXAMPLE.COM = {
+%[2]s = {
   kdc = 127.0.0.1:%[1]d
 }
 `
@@ -43,7 +45,7 @@ const serverConfig = `[kdcdefaults]
 kdc_listen = 127.0.0.1:%[1]d
 kdc_tcp_listen = 127.0.0.1:%[1]d
 [realms]
-EXAMPLE.COM = {
+%[3]s = {
   database_name = %[2]s/principal
   key_stash_file = %[2]s/stash
   acl_file = %[2]s/acl
@@ -60,6 +62,12 @@ const startTimeout = 30 * time.Second
 // unless CI is set.
 func Start(t *testing.T) *KDC {
 	t.Helper()
+	return StartRealm(t, Realm)
+}
+
+// StartRealm is like [Start] for another realm.
+func StartRealm(t *testing.T, realm string) *KDC {
+	t.Helper()
 	for _, program := range []string{"kdb5_util", "krb5kdc", "kadmin.local"} {
 		if _, err := find(program); err == nil {
 			continue
@@ -74,11 +82,11 @@ func Start(t *testing.T) *KDC {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &KDC{dir: t.TempDir()}
-	k.Config = k.write(t, "krb5.conf", fmt.Sprintf(clientConfig, port))
-	profile := k.write(t, "kdc.conf", fmt.Sprintf(serverConfig, port, k.dir))
+	k := &KDC{realm: realm, port: port, dir: t.TempDir()}
+	k.Config = k.write(t, "krb5.conf", fmt.Sprintf(clientConfig, port, realm))
+	profile := k.write(t, "kdc.conf", fmt.Sprintf(serverConfig, port, k.dir, realm))
 	k.env = append(os.Environ(), "KRB5_CONFIG="+k.Config, "KRB5_KDC_PROFILE="+profile)
-	k.run(t, "kdb5_util", "create", "-s", "-P", "master", "-r", Realm)
+	k.run(t, "kdb5_util", "create", "-s", "-P", "master", "-r", k.realm)
 	k.serve(t)
 	return k
 }
@@ -161,7 +169,7 @@ func (k *KDC) serve(t *testing.T) {
 // of the given types, such as aes256-cts, or else of all types with AES.
 func (k *KDC) AddPrincipal(t *testing.T, name string, types ...string) string {
 	t.Helper()
-	k.run(t, "kadmin.local", "-r", Realm, "-q", "addprinc -randkey "+name)
+	k.run(t, "kadmin.local", "-r", k.realm, "-q", "addprinc -randkey "+name)
 	keytab := filepath.Join(k.dir, strings.ReplaceAll(name, "/", "-")+".keytab")
 	k.ChangeKey(t, name, keytab, types...)
 	return keytab
@@ -174,8 +182,27 @@ func (k *KDC) ChangeKey(t *testing.T, name, keytab string, types ...string) {
 	if len(types) > 0 {
 		query += " -e " + strings.Join(types, ":normal,") + ":normal"
 	}
-	k.run(t, "kadmin.local", "-r", Realm, "-q", query+" "+name)
+	k.run(t, "kadmin.local", "-r", k.realm, "-q", query+" "+name)
 	if _, err := os.Stat(keytab); err != nil { // kadmin.local succeeds in any case
 		t.Fatalf("add the keys of %s to a keytab: %v", name, err)
 	}
+}
+
+// Trust lets the users of another KDC use the services of k. It adds that KDC to k.Config.
+func (k *KDC) Trust(t *testing.T, users *KDC) {
+	t.Helper()
+	for _, kdc := range []*KDC{k, users} {
+		kdc.run(t, "kadmin.local", "-r", kdc.realm, "-q",
+			"addprinc -pw trust krbtgt/"+k.realm+"@"+users.realm)
+	}
+	k.write(t, "krb5.conf", fmt.Sprintf(clientConfig, k.port, k.realm)+
+		fmt.Sprintf("%s = {\n  kdc = 127.0.0.1:%d\n}\n", users.realm, users.port))
+}
+
+// Kinit returns the path of a new ticket cache for a principal.
+func (k *KDC) Kinit(t *testing.T, name, keytab string) string {
+	t.Helper()
+	cache := filepath.Join(t.TempDir(), "tickets")
+	k.run(t, "kinit", "-c", cache, "-kt", keytab, name)
+	return cache
 }
