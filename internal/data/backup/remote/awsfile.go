@@ -39,7 +39,7 @@ func parseAWSFile(text []byte) (map[string]map[string]string, error) {
 		}
 		m := settingLine.FindStringSubmatch(line)
 		if m == nil { // the line may be a secret
-			return nil, fmt.Errorf("syntax error in line %d: expected [PROFILE] or NAME = VALUE", i+1)
+			return nil, fmt.Errorf("line %d: syntax error: expected [PROFILE] or NAME=VALUE", i+1)
 		}
 		if m[2] == "" {
 			parentIndent = indent
