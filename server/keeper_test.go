@@ -228,20 +228,20 @@ func TestKeeperLists(t *testing.T) {
 	_, c := startKeeper(t, "/d", "/d/p")
 	c.Must(1, proto.OpCreate, &proto.CreateRequest{Path: "/d/e", Data: []byte("E"), ACL: zktest.OpenACL, Flags: 1})
 	dir, p, e := c.stat("/d"), c.stat("/d/p"), c.stat("/d/e")
-	c.expect(500, fields{"/d", false, byte(0)}, proto.OK, 2, "e", "p", dir)
+	c.expect(500, fields{"/d", false, byte(0)}, proto.OK, 2, "p", "e", dir)
 	c.expect(500, fields{"/d", false, byte(1)}, proto.OK, 1, "p", dir)
 	c.expect(500, fields{"/d", false, byte(2)}, proto.OK, 1, "e", dir)
 	c.expect(500, fields{"/d", false, byte(3)}, proto.ErrBadArguments)
 	c.expect(500, fields{"/d", false}, proto.ErrMarshalling)
 	c.expect(500, fields{"/none", true, byte(0)}, proto.ErrNoNode)
-	c.expect(506, fields{"/d", false, byte(0), true, true}, proto.OK, 2, "e", "p", dir, 2, e, p, 2, "E", "data")
+	c.expect(506, fields{"/d", false, byte(0), true, true}, proto.OK, 2, "p", "e", dir, 2, p, e, 2, "data", "E")
 	c.expect(506, fields{"/d", false, byte(1), true, false}, proto.OK, 1, "p", dir, 1, p, 0)
 	c.expect(506, fields{"/d", false, byte(2), false, true}, proto.OK, 1, "e", dir, 0, 1, "E")
 	c.expect(506, fields{"/none", false, byte(0), true, true}, proto.ErrNoNode)
 
 	c.restrict("/d/p", 0)
-	c.expect(500, fields{"/d", false, byte(0)}, proto.OK, 2, "e", "p", dir)
-	c.expect(506, fields{"/d", false, byte(0), false, false}, proto.OK, 2, "e", "p", dir, 0, 0)
+	c.expect(500, fields{"/d", false, byte(0)}, proto.OK, 2, "p", "e", dir)
+	c.expect(506, fields{"/d", false, byte(0), false, false}, proto.OK, 2, "p", "e", dir, 0, 0)
 	c.expect(500, fields{"/d", true, byte(2)}, proto.ErrNoAuth)
 	c.expect(506, fields{"/d", true, byte(0), false, true}, proto.ErrNoAuth)
 	c.expect(500, fields{"/d/p", false, byte(0)}, proto.ErrNoAuth)
@@ -275,12 +275,12 @@ func TestKeeperLongList(t *testing.T) {
 
 func TestKeeperListRecursive(t *testing.T) {
 	_, c := startKeeper(t, "/d", "/d/a", "/d/a/x", "/d/a/x/y", "/d/b", "/d/b/z")
-	all := []string{"/d/b", "/d/a", "/d/b/z", "/d/a/x", "/d/a/x/y"}
+	all := []string{"/d/a", "/d/b", "/d/a/x", "/d/b/z", "/d/a/x/y"}
 	for limit := range 7 {
 		got := c.descendants("/d", limit)
 		assert.Equal(t, all[:min(limit, 5)], got, "limit %d", limit)
 	}
-	c.expect(507, fields{"/", 2}, proto.OK, 2, "/d", "/zookeeper")
+	c.expect(507, fields{"/", 2}, proto.OK, 2, "/zookeeper", "/d")
 	c.restrict("/d/a", 0)
 	c.expectTree("/d", "/d/b", "/d/b/z")
 	c.expect(507, fields{"/d/a", 9}, proto.ErrNoAuth)
@@ -436,7 +436,7 @@ func TestKeeperRemoveRecursive(t *testing.T) {
 	other.expectEvents()
 	cversion := c.stat("/d").Cversion
 	c.expect(503, fields{"/d/t", 4}, proto.OK)
-	other.expectEvents("2 /d/t/e", "2 /d/t/a/x", "2 /d/t/a", "2 /d/t")
+	other.expectEvents("2 /d/t/a/x", "2 /d/t/a", "2 /d/t/e", "2 /d/t")
 	got := c.stat("/d").Cversion
 	assert.Equal(t, cversion+1, got)
 	c.expect(503, fields{"/d/leaf", 0}, proto.OK)
