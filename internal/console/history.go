@@ -208,7 +208,7 @@ func (h *historyAnswer) addChild(ch *dump.Change) {
 	h.Children, h.childSize = append(h.Children, c), h.childSize+len(c.Path)
 	for h.Children[0].Zxid != c.Zxid && (len(h.Children) > pageSize || h.childSize > pageBytes) {
 		h.EarlierChildren, h.childSize = h.Children[0].Zxid, h.childSize-len(h.Children[0].Path)
-		h.Children = slices.Delete(h.Children, 0, 1)
+		h.Children = h.Children[1:]
 	}
 }
 
