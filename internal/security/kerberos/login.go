@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -18,6 +19,7 @@ import (
 type Login struct {
 	config    *config.Config
 	principal Principal
+	realms    [2]string // see serviceTicket
 
 	mu     sync.Mutex // guards what follows, also while the client talks to the KDC
 	file   *keytabFile
@@ -33,6 +35,8 @@ func NewLogin(profile *Profile, keytab string, principal Principal) (*Login, err
 		return nil, err
 	}
 	l := &Login{config: profile.clientConfig(principal.Realm), principal: principal, file: file}
+	// Other members are most likely in the same realm, and the default realm may be unreachable.
+	l.realms = [2]string{principal.Realm, l.config.LibDefaults.DefaultRealm}
 	l.client, err = l.newClient()
 	return l, err
 }
@@ -64,7 +68,7 @@ func (l *Login) Ticket(service string) (Ticket, error) {
 		l.client.Destroy()
 		l.client, l.stale = fresh, false
 	}
-	t, key, err := serviceTicket(l.client, service)
+	t, key, err := serviceTicket(l.client, service, l.realms)
 	if err != nil {
 		err = fmt.Errorf("kerberos: get a ticket for %s as %v: %w",
 			service, l.principal, withHint(err))
@@ -74,24 +78,24 @@ func (l *Login) Ticket(service string) (Ticket, error) {
 }
 
 // serviceTicket looks for a service in the realm that [domain_realm] has for its host. Without an
-// entry, it tries the default realm, as Java does, and then the client's own realm.
+// entry, it tries both realms in order. If both fail, it returns the first error.
 func serviceTicket(
-	c *client.Client, service string,
-) (messages.Ticket, types.EncryptionKey, error) {
-	host, realm := service[strings.LastIndexByte(service, '/')+1:], c.Config.LibDefaults.DefaultRealm
-	if realm == c.Credentials.Realm() || c.Config.ResolveRealm(host) != "" {
+	c *client.Client, service string, realms [2]string,
+) (t messages.Ticket, key types.EncryptionKey, first error) {
+	host := service[strings.LastIndexByte(service, '/')+1:]
+	if realms[0] == realms[1] || c.Config.ResolveRealm(host) != "" {
 		return c.GetServiceTicket(service)
 	}
-	c.Config.DomainRealm[host] = realm
-	t, key, err := c.GetServiceTicket(service)
-	delete(c.Config.DomainRealm, host)
-	if err == nil {
-		return t, key, nil
+	defer delete(c.Config.DomainRealm, host)
+	for _, realm := range realms {
+		c.Config.DomainRealm[host] = realm
+		t, key, err := c.GetServiceTicket(service)
+		if err == nil {
+			return t, key, nil
+		}
+		first = cmp.Or(first, err)
 	}
-	if t, key, ownErr := c.GetServiceTicket(service); ownErr == nil {
-		return t, key, nil
-	}
-	return t, key, err
+	return t, key, first
 }
 
 // hints has what to do about errors of the KDC. gokrb5 returns the errors as text only.

@@ -59,8 +59,14 @@ func keytabTicket(profile *Profile, o Options, service string) (Ticket, error) {
 		return Ticket{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	defer login.Close()
+	login.realms = userRealms(login.client)
 	t, err := login.Ticket(service)
 	return t, classify(err)
+}
+
+// userRealms returns where a user looks for a service. As in Java, the default realm comes first.
+func userRealms(c *client.Client) [2]string {
+	return [2]string{c.Config.LibDefaults.DefaultRealm, c.Credentials.Realm()}
 }
 
 // unavailableTexts are in the errors of gokrb5 that are no rejection. It returns only text.
@@ -94,7 +100,7 @@ func (c ticketCache) ticket(service string) (t Ticket, err error) {
 		return t, fmt.Errorf("%w: ticket cache %s: %w", ErrUnavailable, c.path, err)
 	}
 	defer kdc.Destroy()
-	if t.ticket, t.sessionKey, err = serviceTicket(kdc, service); err != nil {
+	if t.ticket, t.sessionKey, err = serviceTicket(kdc, service, userRealms(kdc)); err != nil {
 		err = fmt.Errorf("kerberos: get a ticket for %s with %s (see klist): %w",
 			service, c.path, withHint(err))
 	}

@@ -82,3 +82,25 @@ func TestUserOfATrustedRealm(t *testing.T) {
 		assert.NoError(t, err, "a server in the user's own realm")
 	}
 }
+
+// If both realms have a service, a user means that of the default realm, and a member its peer.
+func TestServiceInTwoRealms(t *testing.T) {
+	level.NeedAll(t)
+	usual, own := kdctest.Start(t), kdctest.StartRealm(t, "CORP.COM")
+	usual.Trust(t, own)
+	profile := must.Get(kerberos.ReadProfile(usual.Config))(t)
+	keytab := own.AddPrincipal(t, principal)
+	member := must.Get(kerberos.ParsePrincipal(principal, "CORP.COM"))(t)
+
+	options := map[string]string{"useKeyTab": "true", "keyTab": keytab, "principal": member.String()}
+	service := newService(t, principal, usual.AddPrincipal(t, principal))
+	ticket := must.Get(must.Get(kerberos.UserTickets(options, profile))(t)(principal))(t)
+	_, err := exchange(service, ticket, time.Now())
+	assert.NoError(t, err, "a user")
+
+	login := must.Get(kerberos.NewLogin(profile, keytab, member))(t)
+	defer login.Close()
+	peer := newService(t, member.String(), keytab)
+	_, err = exchange(peer, must.Get(login.Ticket(principal))(t), time.Now())
+	assert.NoError(t, err, "a member")
+}
