@@ -14,6 +14,8 @@ var (
 	// valueText matches a quoted or plain value, and a comment. As in AWS's SDK for Go, a comment
 	// needs white space before it, because secrets can contain # and ;.
 	valueText = regexp.MustCompile(`^(?:"([^"]*)"|'([^']*)'|(.*?))(?:\s+[#;].*)?$`)
+	// noValue matches nothing, or only a comment. A secret can also begin with # or ;.
+	noValue = regexp.MustCompile(`^([#;]\s|$)`)
 )
 
 // parseAWSFile returns the settings of an AWS config or credentials file, by section and lowercase
@@ -41,8 +43,8 @@ func parseAWSFile(text []byte) (map[string]map[string]string, error) {
 		if m == nil { // the line may be a secret
 			return nil, fmt.Errorf("line %d: syntax error: expected [PROFILE] or NAME=VALUE", i+1)
 		}
-		if m[2] == "" {
-			parentIndent = indent
+		if noValue.MatchString(m[2]) {
+			m[2], parentIndent = "", indent
 		}
 		settings[strings.ToLower(m[1])] = valueText.ReplaceAllString(m[2], "$1$2$3")
 	}

@@ -58,6 +58,14 @@ func TestSpellingsOfACredentialsFile(t *testing.T) {
 	}
 }
 
+func TestCommentAfterAnEmptyValue(t *testing.T) {
+	sections, err := parseAWSFile([]byte("[a]\nregion = north\naws_session_token = # none\n" +
+		"s3 = ; nested\n  region = south\n"))
+	require.NoError(t, err)
+	want := map[string]string{"region": "north", "aws_session_token": "", "s3": ""}
+	assert.Equal(t, want, sections["a"])
+}
+
 type transportFunc func(*http.Request) (*http.Response, error)
 
 func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
