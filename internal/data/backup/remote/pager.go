@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -60,7 +61,11 @@ func (p *pager) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := xml.NewDecoder(io.TeeReader(resp.Body, &body)).Decode(&root); err != nil {
 		return nil, fmt.Errorf("read the listing: %w", err)
 	}
-	if name := root.XMLName.Local; !strings.HasPrefix(name, "List") {
+	switch name := root.XMLName.Local; {
+	case name == "ListAllMyBucketsResult":
+		return nil, errors.New("the store lists its buckets instead of the objects; it may not " +
+			"support --s3-virtual-hosted")
+	case !strings.HasPrefix(name, "List"):
 		return nil, fmt.Errorf("expected a listing, got the document %q", name)
 	}
 	resp.Body = io.NopCloser(&body)

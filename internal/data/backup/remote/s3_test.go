@@ -114,6 +114,7 @@ func TestListingThatBreaks(t *testing.T) {
 		"empty":     text(""),
 		"truncated": text("<ListBucketResult><Contents><Key>k4</Key></Contents>"),
 		"error":     text("<Error><Code>InternalError</Code></Error>"),
+		"buckets":   text("<ListAllMyBucketsResult><Buckets/></ListAllMyBucketsResult>"),
 		"no token":  text("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"),
 	} {
 		synctest.Test(t, func(t *testing.T) {
