@@ -18,6 +18,15 @@ func (m *Member) DisableEarlyCommit(id proto.ServerID) {
 	}
 }
 
+// Precommitted returns the last transaction that a follower of this server may have applied early.
+// It is 0 unless this server leads.
+func (m *Member) Precommitted() proto.Zxid {
+	if m.leader == nil {
+		return 0
+	}
+	return m.leader.Precommitted()
+}
+
 // learnerExtensions returns what this server supports as a learner. One that can serve observers
 // does not commit early.
 func (m *Member) learnerExtensions() proto.Extensions {

@@ -251,3 +251,31 @@ func TestDigestsAreComparedWhileAFollowerIsAhead(t *testing.T) {
 	e.delayCommits()
 	follower.wantAnswer(follower.put(), nil)
 }
+
+// Server 1 learns that its keys are wrong while its ACK is lost, and server 2 fails then.
+func TestWrongFollowerResyncsAlthoughNoOtherAcknowledges(t *testing.T) {
+	e := servingCluster(t, "vvv", func(o *nodeOptions) { o.EarlyCommit = true })
+	leader := e.nodes[3]
+	leader.put()
+	e.spoil(false, 1)
+	var held []proto.QuorumPacket
+	e.filter = func(from, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		if from == 1 {
+			held = append(held, *p)
+		}
+		return from != 1
+	}
+	e.now += tickTime / 2
+	leader.do(leader.Tick)
+	digests := held
+	e.nodes[2].diskHangs = true
+	write := leader.put()
+	e.filter, e.nodes[2].frozen = nil, true
+	for _, p := range digests {
+		leader.post(func() { leader.Recv(1, p) })
+	}
+	e.pass(2 * tickTime)
+	leader.wantAnswer(write, nil)
+	e.wantLeader(3, 1, 3)
+	e.nodes[1].wantAnswer(e.nodes[1].put(), nil)
+}

@@ -86,6 +86,26 @@ func (a *backupAPI) backupPosition(capture func(*replica.Replica)) (p backupPosi
 	return p, nil
 }
 
+// awaitEarlyCommits waits until a leader has applied all that its followers may have acknowledged
+// by now, or has lost its role.
+func (a *backupAPI) awaitEarlyCommits(ctx context.Context) error {
+	for goal, isApplied := proto.Zxid(math.MaxInt64), true; ; {
+		running := a.loop.doOrStop(func(s loopState) error {
+			if m := s.member; m != nil {
+				goal = min(goal, m.Precommitted())
+				isApplied = s.replica.Applied() >= goal
+			}
+			return nil
+		})
+		if !running || isApplied {
+			return nil
+		}
+		if !sleep.For(ctx, retryPause) {
+			return ctx.Err()
+		}
+	}
+}
+
 // readPosition runs in the loop, with the state lock held.
 func (a *backupAPI) readPosition(s loopState, p *backupPosition) {
 	r := s.replica
@@ -151,6 +171,9 @@ func (a *backupAPI) SendPosition(ctx context.Context, r *backup.Request, w *back
 // SendSnapshot implements [backup.Source].
 func (a *backupAPI) SendSnapshot(ctx context.Context, r *backup.Request, w *backup.Writer) error {
 	return a.runBackup(ctx, r, func(ctx context.Context, authorize func() error) error {
+		if err := a.awaitEarlyCommits(ctx); err != nil {
+			return err
+		}
 		var img *replica.Image
 		var keys *keyspace.Transfer
 		var logged []replica.EtcdTxn
@@ -197,6 +220,9 @@ func (a *backupAPI) SendSnapshot(ctx context.Context, r *backup.Request, w *back
 // SendLog implements [backup.Source].
 func (a *backupAPI) SendLog(ctx context.Context, r *backup.Request, w *backup.Writer) error {
 	return a.runBackup(ctx, r, func(ctx context.Context, authorize func() error) error {
+		if err := a.awaitEarlyCommits(ctx); err != nil {
+			return err
+		}
 		first, err := a.backupPosition(nil)
 		if err != nil || !first.Serving || first.Zxid < r.After.Zxid {
 			return cmp.Or(err, health.ErrNotInSync)

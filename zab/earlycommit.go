@@ -45,6 +45,7 @@ import (
 //     [Leader.PausePrecommits].
 //  10. An observer master does not announce [proto.ExtEarlyCommit]. Its observers would get ahead
 //     of the leader, and rule 3 does not cover them.
+//  11. A backup begins only after [Leader.Precommitted] is committed.
 //
 // A sync and a leadership transfer need no rule, because they wait for all proposals.
 
@@ -136,17 +137,21 @@ var errMayBeAhead = errors.New("zab: this learner cannot get a snapshot until th
 // its previous link, so its last zxid stands for them. It cannot have applied what it has not
 // logged.
 //
-// A learner that asks for a snapshot reports no last zxid. If it has data, the snapshot would
-// remove an acknowledged write from a server that votes. So it is refused until another follower
-// has completed the quorum, or a new epoch has begun. A corrupt or wiped learner need not wait,
-// because it does not vote until it has logged all outstanding proposals again (doc.go).
-func (l *Leader) commitPrecommitted(p *peer) (maySync bool) {
-	sent := l.precommits.sentTo[p.id]
-	if p.last <= 0 && p.hasData && sent > l.applied {
-		l.drop(p, errMayBeAhead)
-		return false
+// A learner that asks for a snapshot reports no last zxid. If it has data, the snapshot must not
+// remove an acknowledged write from it, because it votes. So its last zxid follows the epoch in
+// ACKEPOCH, as suffix. Without that, as after a downgrade, it is refused until the commit. A corrupt
+// or wiped learner does not vote until it has logged all outstanding proposals again (doc.go).
+func (l *Leader) commitPrecommitted(p *peer, suffix []byte) (maySync bool) {
+	sent, last := l.precommits.sentTo[p.id], p.last
+	if last <= 0 && p.hasData {
+		d := proto.NewDecoder(suffix)
+		last = proto.Zxid(d.Int64())
+		if d.Err() != nil && sent > l.applied {
+			l.drop(p, errMayBeAhead)
+			return false
+		}
 	}
-	for l.phase == broadcasting && l.applied < min(sent, p.last) {
+	for l.phase == broadcasting && l.applied < min(sent, last) {
 		l.commitHead()
 	}
 	return true

@@ -23,10 +23,16 @@ func init() {
 		never(earlyCommit, `isEpochStart(l.applied)`))
 	addBug("zab", "TestReconnectingFollowerKeepsWhatItMayHaveApplied", "EarlyCommitTruncated",
 		"a follower that reconnects must truncate a write that it has acknowledged",
-		never(earlyCommit, `l.applied < min(sent, p.last)`))
+		never(earlyCommit, `l.applied < min(sent, last)`))
 	addBug("zab", "TestSnapshotContainsWhatTheFollowerMayHaveApplied", "SnapshotLacksEarlyCommit",
 		"a snapshot removes a write that the follower has acknowledged",
-		never(earlyCommit, `p.last <= 0`))
+		never(earlyCommit, `last <= 0 && «p.hasData»`))
+	addBug("replica", "TestWrongFollowerResyncsAlthoughNoOtherAcknowledges", "ResyncAwaitsCommit",
+		"a follower cannot resync while the commit needs its acknowledgement",
+		never("zab/learner.go", `l.o.Extensions&both == both`))
+	addBug("server", "TestBackupOfTheLeaderHasAllEarlyCommits", "BackupMissesEarlyCommit",
+		"a backup of the leader lacks a write that a follower has acknowledged",
+		always("server/api_backup.go", `s.replica.Applied() >= goal`))
 	addBug("zab", "TestNoPrecommitOvertakesASync", "PrecommitOvertakesSync",
 		"a follower applies a write before the response to an earlier sync",
 		instead(earlyCommit, `l.beforeResponses(p.id, limit)`, `limit`))
