@@ -3,6 +3,7 @@ package etcdmember
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -21,15 +22,17 @@ type v2Summary struct {
 const maxV2Examples = 5
 
 // etcdPath names the directories with etcd's data, for messages.
-func (m *Member) etcdPath() string {
+func (m *Member) etcdPath() string { return strings.Join(m.etcdDirs(), " and ") }
+
+func (m *Member) etcdDirs() []string {
 	member := filepath.Join(m.flags.DataDir, "member")
 	wal := m.flags.WALDir
 	relative, err := filepath.Rel(member, wal)
 	isInside := err == nil && filepath.IsLocal(relative)
 	if wal == "" || isInside {
-		return member
+		return []string{member}
 	}
-	return member + " and " + wal
+	return []string{member, wal}
 }
 
 // reportV2Keys warns about keys that no import takes. It reads etcd's log only if the state does

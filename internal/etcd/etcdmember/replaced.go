@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -49,12 +50,20 @@ func (m *Member) checkEtcdData(old *etcddir.Dir) error {
 	if old == nil || (old.Fingerprint == m.state.Etcd && !restoredAgain) {
 		return nil
 	}
-	dir := ui.AbsPath(m.path(""))
+	moveAway := func(dirs ...string) string {
+		var commands []string
+		for _, dir := range dirs {
+			dir = ui.AbsPath(dir)
+			commands = append(commands, "mv "+terminal.ShellWord(dir)+" "+
+				terminal.ShellWord(fmt.Sprint(dir, ".", now.Etcd/1e9)))
+		}
+		return strings.Join(commands, " && ")
+	}
 	return fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may "+
-		"have writes that the other is missing. To continue with zebu's data, move %[1]s away. "+
-		"To continue with etcd's data, as after a restore, move %[2]s away: mv %[3]s "+
-		"%[4]s", m.etcdPath(),
-		m.path(""), terminal.ShellWord(dir), terminal.ShellWord(fmt.Sprint(dir, ".", now.Etcd/1e9)))
+		"have writes that the other is missing.\n"+
+		"To continue with zebu's data, as after 'etcdutl defrag', move %[1]s away: %[3]s\n"+
+		"To continue with etcd's data, as after a restore, move %[2]s away: %[4]s",
+		m.etcdPath(), m.path(""), moveAway(m.etcdDirs()...), moveAway(m.path("")))
 }
 
 // checkOtherCluster returns an error if a peer has the data of another cluster that lists this

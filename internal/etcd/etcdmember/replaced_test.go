@@ -32,7 +32,8 @@ func TestSecondRestoreIsNoticedButACopyIsNot(t *testing.T) {
 	assert.NoError(t, m.checkEtcdData(nil), "moved away")
 	m.recordStart()
 	restore(200)
-	assert.ErrorContains(t, m.checkEtcdData(same), "away: mv ", "restored again")
+	assert.Regexp(t, `(?s)defrag.*away: mv \S+member\S* .*away: mv \S+zebu\S* `, m.checkEtcdData(same).Error(),
+		"restored again")
 	require.NoError(t, os.Chtimes(m.path("myid"), time.Time{}, time.Unix(200, 0)))
 	assert.NoError(t, m.checkEtcdData(same), "copied")
 }
