@@ -22,10 +22,11 @@ docs/replace-etcd.md.
 
 With --data-dir, the members must already have imported a snapshot, and zebu replays
 later writes from etcd's log. Run it on one member, with all voters in --endpoints.
-It checks that member's log first, and returns when every voter is fenced. It is
-safe to rerun.
+It returns when every voter is fenced, and has the same data as that member's replay.
+It is safe to rerun.
 
 With FILE, it saves a snapshot after fencing, so writes pause during the import too.
+It compares the voters that respond, and names those that do not.
 
 The fence is etcd's CORRUPT alarm. It also keeps leases from expiring, but does not
 block user and role changes. The new cluster inherits the alarm, so it rejects
@@ -64,11 +65,23 @@ type fenceTarget struct{ file, dataDir, walDir string }
 // run fences the cluster, and returns the report for both output formats.
 func (t fenceTarget) run(ctx context.Context, servers []connect.Etcd) (any, string, error) {
 	if t.file == "" {
-		revision, err := fence.ForCutover(ctx, servers, t.dataDir, t.walDir)
-		return ui.Object{"revision": revision}, fmt.Sprintf(afterCutoverFence, revision), err
+		r, err := fence.ForCutover(ctx, servers, t.dataDir, t.walDir)
+		result := ui.Object{"revision": r.Revision}
+		if r.Unverified != nil {
+			result["unverified"] = r.Unverified
+		}
+		return result, fenceWarnings(r) + fmt.Sprintf(afterCutoverFence, r.Revision), err
 	}
 	r, err := fence.Run(ctx, servers, t.file)
-	return r, fmt.Sprintf(afterFence, r.Revision, terminal.ShellWord(r.File), ui.Bytes(r.Size)), err
+	steps := fmt.Sprintf(afterFence, r.Revision, terminal.ShellWord(r.File), ui.Bytes(r.Size))
+	return r, fenceWarnings(r) + steps, err
+}
+
+func fenceWarnings(r fence.Result) (text string) {
+	for _, warning := range r.Unverified {
+		text += "Warning: " + terminal.Line(warning) + ".\n"
+	}
+	return text
 }
 
 func newFenceEtcdCommand() *cobra.Command {

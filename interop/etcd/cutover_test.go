@@ -28,7 +28,7 @@ import (
 )
 
 var (
-	cutoverEtcd = flag.String("cutover.etcd", "3.6", "3.6, 3.7, or the path of another etcd")
+	cutoverEtcd = flag.String("cutover.etcd", "3.6", "3.5, 3.6, 3.7, or the path of another etcd")
 	cutoverMiB  = flag.Int("cutover.mib", 4, "size of the values in TestCutoverUnderLoad")
 	cutoverKube = flag.String("cutover.apiserver", "", "path of a kube-apiserver to use as the load")
 )
@@ -39,15 +39,24 @@ type cutover struct {
 	etcd, zebu string
 	old, new   []*peers.EtcdMember // with the same directories and ports
 	ctl        peertest.EtcdTool
+	flags      []string // etcd's
 }
 
 func newCutover(t *testing.T, members int) *cutover {
-	c := &cutover{T: t, old: newMembers(t, "http", members), new: newMembers(t, "http", members)}
+	return newCutoverFrom(t, *cutoverEtcd, members)
+}
+
+func newCutoverFrom(t *testing.T, version string, members int, flags ...string) *cutover {
+	c := &cutover{T: t, flags: flags, old: newMembers(t, "http", members), new: newMembers(t, "http", members)}
 	c.etcd, c.zebu = programs(t)
-	if *cutoverEtcd == "3.7" {
+	switch version {
+	case "3.5":
+		c.etcd = must.Get(peers.Etcd35(t.Context()))(t)
+	case "3.6":
+	case "3.7":
 		c.etcd = must.Get(peers.Etcd37(t.Context()))(t)
-	} else if *cutoverEtcd != "3.6" {
-		c.etcd = *cutoverEtcd
+	default:
+		c.etcd = version
 	}
 	for i, m := range c.old {
 		*c.new[i] = *m
@@ -58,7 +67,7 @@ func newCutover(t *testing.T, members int) *cutover {
 }
 
 func (c *cutover) startEtcd(members ...*peers.EtcdMember) {
-	startMembers(c.T, c.etcd, []string{"--bcrypt-cost=4"}, members...)
+	startMembers(c.T, c.etcd, append([]string{"--bcrypt-cost=4"}, c.flags...), members...)
 }
 
 func (c *cutover) endpoints() string {
@@ -78,9 +87,9 @@ func (c *cutover) run(script string) {
 	}
 }
 
-func (c *cutover) importSnapshot() {
+func (c *cutover) importSnapshot(flags ...string) {
 	file := filepath.Join(c.TempDir(), "etcd.db")
-	out, err := exec.Command(c.ctl.Path, "--endpoints", c.old[0].ClientURL, "snapshot", "save", file).CombinedOutput()
+	out, err := exec.Command(c.ctl.Path, append(flags, "--endpoints", c.old[0].ClientURL, "snapshot", "save", file)...).CombinedOutput()
 	require.NoError(c, err, "%s", out)
 	for i, m := range c.old {
 		if i > 0 && *cutoverMiB > 100 { // a copy is much faster
@@ -173,7 +182,6 @@ func (c *cutover) fill(mib int) {
 
 // TestCutoverUnderLoad replaces three members under one writer and one watch, and logs the pause.
 func TestCutoverUnderLoad(t *testing.T) {
-	level.NeedLong(t)
 	c := newCutover(t, 3)
 	c.run("lease grant 5000\nuser add early:pw")
 	c.fill(*cutoverMiB)
@@ -187,7 +195,7 @@ func TestCutoverUnderLoad(t *testing.T) {
 	began := time.Now()
 	done := func(what string) { t.Logf("%s after %.2f s", what, time.Since(began).Seconds()) }
 	c.fence("refuses writes now")
-	done("fenced")
+	done("verified and fenced")
 	killAll(c.old...)
 	done("etcd stopped")
 	c.await(peers.EtcdReady, c.new[0])
@@ -264,7 +272,7 @@ func TestCutoverFenceRefusesImportAheadOfTheLog(t *testing.T) {
 	}
 	other.importSnapshot()
 	require.NoError(t, os.Rename(other.old[0].DataDir+"/zebu", c.old[0].DataDir+"/zebu"))
-	c.fence("has no fence after the import")
+	c.fence("has no new entries after the import")
 	c.run("put lifted 1")
 }
 

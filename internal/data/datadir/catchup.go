@@ -103,6 +103,12 @@ func (im *Import) find(prefix string) []string {
 // ID is the same for all imports of one snapshot.
 func (im *Import) ID() uint64 { return uint64(im.zxid) }
 
+// FenceID is the member id in the alarms that fence etcd for this import. It is odd.
+func (im *Import) FenceID() uint64 { return im.ID() | 1 }
+
+// HasEntries reports whether the open keys have entries of etcd's log.
+func (im *Import) HasEntries() bool { return im.Index() > im.index }
+
 // IsComplete reports whether a server can start with the directory.
 func (im *Import) IsComplete() bool { return im.find(files.Snapshot) != nil }
 

@@ -10,10 +10,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
 
 	"zebu/auth"
@@ -138,7 +140,7 @@ type etcdSource struct {
 	member bool // the file is in the directory of a member
 }
 
-// replay applies the writes to the state at z. A write that etcd has refused is refused again.
+// replay applies the writes to the state at z.
 func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 	for i, write := range s.writes {
 		if write.Request == nil {
@@ -150,14 +152,33 @@ func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 			grant.TTL = max(grant.TTL, MinLeaseTTL)
 		}
 		record, err := write.Encode()
+		var result mvcc.Result
 		if err == nil {
-			_, err = store.Apply(z+proto.Zxid(i+1), record)
+			result, err = store.Apply(z+proto.Zxid(i+1), record)
 		}
 		if err != nil {
 			return fmt.Errorf("apply etcd's log: %w", err)
 		}
+		if s.member && mayHaveSucceeded(write, result.Err) { // no later step compares the result
+			return fmt.Errorf("etcd's log ends with a write that zebu rejects (%w), but that etcd "+
+				"may have acknowledged: start etcd, write any key, and stop it with SIGTERM",
+				rpctypes.Error(result.Err))
+		}
 	}
 	return nil
+}
+
+// mayHaveSucceeded reports whether a release of etcd may have accepted a write that has failed
+// here. Releases differ in permissions and quotas, except for a plain put.
+func mayHaveSucceeded(write mvcc.Record, failure error) bool {
+	put, isPut := write.Request.(*pb.PutRequest)
+	if isPut && put.Lease == 0 && !put.PrevKv && !put.IgnoreValue && !put.IgnoreLease {
+		return false
+	}
+	return !slices.Contains([]error{
+		nil, mvcc.ErrCorrupt, mvcc.ErrCompacted, mvcc.ErrFutureRev, mvcc.ErrKeyNotFound,
+		mvcc.ErrLeaseNotFound, mvcc.ErrLeaseExists,
+	}, failure)
 }
 
 func importSource(

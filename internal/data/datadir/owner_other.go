@@ -8,3 +8,6 @@ import "io/fs"
 func SetOwner(string, fs.FileInfo) error { return nil }
 
 func inheritOwner(_, _ string) error { return nil }
+
+// IsOwn is always true on this system.
+func IsOwn(string) bool { return true }

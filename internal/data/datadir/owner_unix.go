@@ -43,3 +43,9 @@ func inheritOwner(dir, from string) error {
 	}
 	return err
 }
+
+// IsOwn reports whether a data directory belongs to the user of this process.
+func IsOwn(dir string) bool {
+	info, err := os.Stat(VersionDir(dir))
+	return err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid()
+}

@@ -45,6 +45,12 @@ func Etcd37(ctx context.Context) (string, error) {
 	return cachedEtcd(ctx, "etcd37", "etcd", etcdPackages["etcd"])
 }
 
+// Etcd35 returns the path of etcd 3.5.16, which Debian 13 ships. It accepts requests that later
+// releases refuse.
+func Etcd35(ctx context.Context) (string, error) {
+	return cachedEtcd(ctx, "etcd35", "etcd", etcdPackages["etcd"])
+}
+
 // cachedEtcd returns a program that is built by the module in a folder of this package.
 func cachedEtcd(ctx context.Context, folder, program, pkg string) (string, error) {
 	key := folder + "/" + program

@@ -32,6 +32,8 @@ type Dir struct {
 	Members map[uint64]Member
 	// HasShrunk means that a member has been removed from the cluster. [Dir.ReadLog] updates it.
 	HasShrunk bool
+	// IsFenced means that the database has a fence.
+	IsFenced bool
 
 	// [Dir.ReadLog] sets the following fields.
 
@@ -112,6 +114,7 @@ func (d *Dir) read(tx *bbolt.Tx) error {
 	if index := meta.Get([]byte("consistent_index")); index != nil {
 		d.applied = binary.BigEndian.Uint64(index)
 	}
+	d.IsFenced = len(fencesOf(tx)) > 0
 	lastRevision, _ := keys.Cursor().Last()
 	d.Fingerprint = fmt.Sprintf("%d-%d-%x", tx.ID(), d.applied, lastRevision)
 	if removed := tx.Bucket([]byte("members_removed")); removed != nil {

@@ -60,7 +60,8 @@ func number(tx *bbolt.Tx, bucket, key string) uint64 {
 }
 
 func compactedRevision(tx *bbolt.Tx) int64 {
-	return int64(number(tx, "meta", "scheduledCompactRev"))
+	scheduled := number(tx, "meta", "scheduledCompactRev")
+	return int64(max(scheduled, number(tx, "meta", "finishedCompactRev")))
 }
 
 func positionOf(tx *bbolt.Tx) Position {
@@ -82,7 +83,7 @@ func passes(p Position, writes []mvcc.Record, limit Position) bool {
 	for _, w := range writes {
 		switch w.Request.(type) {
 		case *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseCheckpointRequest,
-			*pb.AlarmRequest, nil:
+			*pb.AlarmRequest, *pb.AuthRoleGetRequest, nil:
 			// these change no revision
 		case *pb.AuthEnableRequest:
 			p.AuthEnabled = true

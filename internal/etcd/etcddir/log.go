@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -39,6 +40,7 @@ func (d *Dir) ReadLog() (records []mvcc.Record, err error) {
 				return fmt.Errorf("entry %d: %w", e.Index, err)
 			}
 		}
+		records = slices.DeleteFunc(records, isCheckpoint)
 		d.readNames(log.entries)
 		return nil
 	})
@@ -93,7 +95,8 @@ func (d *Dir) unappliedEntries(log raftLog) ([]raftpb.Entry, error) {
 	return entries[d.applied-start.Index:], nil
 }
 
-// appendWrite appends the request of an entry, if it changes keys, leases, alarms, users or roles.
+// appendWrite appends the request of an entry, if it changes keys, leases, alarms, users or roles,
+// or if it is a [Checkpoint].
 func appendWrite(records []mvcc.Record, data []byte) ([]mvcc.Record, error) {
 	var r pb.InternalRaftRequest
 	if err := r.Unmarshal(data); err != nil {
@@ -105,6 +108,9 @@ func appendWrite(records []mvcc.Record, data []byte) ([]mvcc.Record, error) {
 	}
 	if r.AuthUserAdd.GetPassword() != "" || r.AuthUserChangePassword.GetPassword() != "" {
 		return nil, errors.New("it has a password without a hash: start and stop etcd once")
+	}
+	if w := (mvcc.Record{Request: r.AuthRoleGet}); isCheckpoint(w) {
+		return append(records, w), nil
 	}
 	for _, request := range []mvcc.Message{
 		r.Put, r.DeleteRange, r.Txn, r.Compaction, r.LeaseGrant, r.LeaseRevoke, r.LeaseCheckpoint,

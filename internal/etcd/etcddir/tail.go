@@ -19,16 +19,22 @@ import (
 	"zebu/mvcc"
 )
 
-var errGap = errors.New("it does not reach back to the imported snapshot: import a new one on " +
-	"all members")
+var errGap = errors.New("it does not reach back to the imported snapshot")
+
+// ErrNotFenced means that the import is intact, but that etcd must be fenced again.
+var ErrNotFenced = errors.New("the cutover is not fenced")
 
 // Tail reads etcd's log after a snapshot, also while etcd appends to it.
 //
 // It hands out only committed entries, and none behind a fence until that fence is lifted. So all
 // members stop at the same entry, wherever their logs end.
+//
+// Before 3.6, etcd enforces only the type of alarm that was raised last, and none after a type is
+// cleared. A first NOSPACE alarm would therefore open the fence. So the fence begins with such an
+// alarm of its own, the guard, and ends when either of the two is cleared.
 type Tail struct {
-	ClusterID uint64 // set by Read
-	self      uint64
+	ClusterID, Self uint64 // set by Read
+	FenceID         uint64 // the member id of the guard
 
 	wal    string
 	file   string // where the next record is
@@ -132,7 +138,7 @@ func (t *Tail) addRecord(record *walpb.Record) (err error) {
 	case wal.MetadataType:
 		var ids pb.Metadata
 		err = ids.Unmarshal(record.Data)
-		t.ClusterID, t.self = ids.ClusterID, ids.NodeID
+		t.ClusterID, t.Self = ids.ClusterID, ids.NodeID
 	case wal.SnapshotType:
 		var snapshot walpb.Snapshot
 		err = snapshot.Unmarshal(record.Data)
@@ -167,11 +173,14 @@ func (t *Tail) addEntry(e raftpb.Entry) (err error) {
 
 func (t *Tail) last() uint64 { return t.taken + uint64(len(t.pending)) }
 
-// Take returns one record for each of the next entries. Only writes have a request.
+// Take returns one record for each of the next entries. Only writes and checkpoints have a request.
+// The guard is not handed out, but has its effect.
 func (t *Tail) Take() []mvcc.Record {
-	n := 0
+	n, isGuarded := 0, false
 	for i, w := range t.pending[:min(t.commit, t.last())-t.taken] {
-		if len(t.fences) == 0 || t.lifts(w) {
+		isGuarded = t.isGuard(w) || (isGuarded && !t.endsGuard(w))
+		if (len(t.fences) == 0 && !isGuarded) || t.lifts(w) {
+			t.resolveGuard(t.pending[n : i+1])
 			withoutFenced(t.pending[n:i+1], t.fences)
 			n = i + 1
 		}
@@ -181,11 +190,40 @@ func (t *Tail) Take() []mvcc.Record {
 	return taken
 }
 
-// lifts reports whether w lifts a fence that is in force.
+// endsGuard reports whether w raises the fence after its guard, or clears that guard.
+func (t *Tail) endsGuard(w mvcc.Record) bool {
+	a, _ := w.Request.(*pb.AlarmRequest)
+	raises := a.GetAlarm() == pb.AlarmType_CORRUPT && a.Action == pb.AlarmRequest_ACTIVATE
+	clears := a.GetAlarm() == pb.AlarmType_NOSPACE && a.Action == pb.AlarmRequest_DEACTIVATE
+	return raises || (clears && a.MemberID == t.FenceID)
+}
+
+// isGuard reports whether w raises the guard.
+func (t *Tail) isGuard(w mvcc.Record) bool {
+	a, _ := w.Request.(*pb.AlarmRequest)
+	return a.GetAlarm() == pb.AlarmType_NOSPACE && a.Action == pb.AlarmRequest_ACTIVATE &&
+		a.MemberID == t.FenceID
+}
+
+// resolveGuard rewrites entries that are handed out together, so that they have etcd's result in a
+// store that knows only the fence.
+func (t *Tail) resolveGuard(entries []mvcc.Record) {
+	isGuarded := false
+	for i, w := range entries {
+		isGuarded = isGuarded || t.isGuard(w)
+		if t.isGuard(w) || (isGuarded && mvcc.Adds(w.Request)) {
+			entries[i] = mvcc.Record{}
+		} else if t.lifts(w) && w.Request.(*pb.AlarmRequest).MemberID == t.FenceID {
+			w.Request.(*pb.AlarmRequest).Alarm = pb.AlarmType_CORRUPT
+		}
+	}
+}
+
+// lifts reports whether w lifts a fence that is in force, or its guard.
 func (t *Tail) lifts(w mvcc.Record) bool {
 	a, _ := w.Request.(*pb.AlarmRequest)
-	return a.GetAlarm() == pb.AlarmType_CORRUPT && a.Action == pb.AlarmRequest_DEACTIVATE &&
-		t.fences[a.MemberID]
+	return a.GetAction() == pb.AlarmRequest_DEACTIVATE && t.fences[a.MemberID] &&
+		(a.Alarm == pb.AlarmType_CORRUPT || a.MemberID == t.FenceID)
 }
 
 // MayBeFenced reports whether a fence is in force, or is in an entry that was not handed out.
@@ -196,9 +234,58 @@ func (t *Tail) MayBeFenced() bool {
 	})
 }
 
+// FencedCheckpoint returns the last checkpoint behind the fence at which Take has stopped.
+func (t *Tail) FencedCheckpoint() (last Checkpoint, found bool) {
+	if t.checkFence() != nil {
+		return last, false
+	}
+	for _, w := range t.pending {
+		if c, ok := CheckpointOf(w); ok {
+			last, found = c, true
+		}
+	}
+	return last, found
+}
+
+// CheckLogged discards the new entries, and returns an error unless they have this checkpoint.
+func (t *Tail) CheckLogged(id uint64) error {
+	if err := t.Read(); err != nil {
+		return err
+	}
+	for _, w := range append(t.Take(), t.pending...) {
+		if c, ok := CheckpointOf(w); ok && c.ID == id {
+			return nil
+		}
+	}
+	return fmt.Errorf("the log in %s has no new entries after the import: specify the directory "+
+		"of a running voter, and import a snapshot of this cluster", t.wal)
+}
+
+// CheckFence discards the new entries, and returns the error that Finish would have for the fence.
+func (t *Tail) CheckFence() error {
+	if err := t.Read(); err != nil {
+		return err
+	}
+	t.Take()
+	return t.checkFence()
+}
+
+// checkFence returns an error unless Take has stopped at a fence behind which nothing can have had
+// an effect. Entries that are not known to be committed count too, because other members may have
+// applied them.
+func (t *Tail) checkFence() error {
+	switch {
+	case len(t.fences) == 0 || slices.ContainsFunc(t.pending, t.lifts):
+		return fmt.Errorf("%w: etcd's log ends without a committed fence in effect", ErrNotFenced)
+	case passes(Position{}, withoutFenced(t.pending, maps.Clone(t.fences)), Position{}):
+		return fmt.Errorf("%w: etcd has later writes to users or roles after the fence",
+			ErrNotFenced)
+	}
+	return nil
+}
+
 // Finish is the last Read and Take, for the open directory of a stopped etcd. It fails unless the
-// result ends at a fence, behind which nothing can have had an effect. Entries that are not known
-// to be committed count too, because other members may have applied them.
+// result ends at an intact fence.
 //
 // It also does the work of [Dir.ReadLog] for the members.
 func (t *Tail) Finish(d *Dir) (rest []mvcc.Record, err error) {
@@ -207,17 +294,14 @@ func (t *Tail) Finish(d *Dir) (rest []mvcc.Record, err error) {
 	}
 	t.commit = max(t.commit, d.applied)
 	rest = t.Take()
-	const again = ": start etcd, run 'etcdctl alarm disarm', and fence it with 'zebu fence-etcd'"
-	switch {
-	case t.last() < t.commit:
+	if t.last() < t.commit {
 		return nil, fmt.Errorf("etcd's log in %s ends at entry %d, but entry %d was committed",
 			t.wal, t.last(), t.commit)
-	case len(t.fences) == 0 || slices.ContainsFunc(t.pending, t.lifts):
-		return nil, errors.New("etcd stopped without a committed fence in effect" + again)
-	case passes(Position{}, withoutFenced(t.pending, maps.Clone(t.fences)), Position{}):
-		return nil, errors.New("etcd has later writes to users or roles after the fence" + again)
 	}
-	d.Self, d.ClusterID = t.self, t.ClusterID
+	if err := t.checkFence(); err != nil {
+		return nil, err
+	}
+	d.Self, d.ClusterID = t.Self, t.ClusterID
 	isCurrent := t.membersAt <= d.applied
 	for _, m := range d.Members {
 		isCurrent = isCurrent && m.Name != ""

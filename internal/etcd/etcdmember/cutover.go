@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
 	"zebu/auth"
@@ -17,6 +18,7 @@ import (
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
+	"zebu/quorum"
 )
 
 const (
@@ -33,8 +35,8 @@ type Cutover struct {
 	EtcdRuns func() bool
 
 	data       *datadir.Import
-	tail       *etcddir.Tail
-	isCaughtUp bool // the import has been brought to the fence
+	replay     *replay // nil without etcd's files
+	isCaughtUp bool    // the import has been brought to the fence
 }
 
 // FindCutover returns nil if the next start is no cutover.
@@ -62,13 +64,12 @@ func (c *Cutover) Open(
 	live := etcddir.At(f.DataDir, f.WALDir)
 	switch {
 	case exists(live.Database):
-		if err := c.data.Open(c.Users, log); err != nil {
+		if c.replay, err = openReplay(c.data, live, c.Users, log); err != nil {
 			return nil, err
 		}
-		c.tail = live.Tail(c.data.Index(), c.data.Keys.Store.Alarms(pb.AlarmType_CORRUPT))
 		if c.EtcdRuns != nil {
 			m.reportV2Keys(live)
-			err = c.follow(ctx, log)
+			err = c.follow(ctx, m)
 		}
 	case !c.data.IsComplete():
 		err = fmt.Errorf("%[1]s has only some of the writes in etcd's WAL: put %[2]s back, or "+
@@ -78,6 +79,7 @@ func (c *Cutover) Open(
 		m, err = m.open(ctx)
 	}
 	if err == nil {
+		_ = os.Remove(m.path(reportFile)) // it has no meaning without the import
 		err = c.data.Finish()
 	}
 	if err != nil {
@@ -107,42 +109,50 @@ func (c *Cutover) checkMembers(m *Member) error {
 	return err
 }
 
-// follow applies etcd's log until etcd has stopped.
-func (c *Cutover) follow(ctx context.Context, log *zap.Logger) error {
-	var synced uint64
+// follow applies etcd's log until etcd has stopped, and reports the results to 'zebu fence-etcd'.
+func (c *Cutover) follow(ctx context.Context, m *Member) error {
+	r, dataDir := c.replay, m.flags.DataDir
+	if !m.flags.ForceNewCluster {
+		r.voters = len(m.flags.InitialCluster)
+	}
+	var synced, reported uint64
 	var syncedAt time.Time
+	_ = os.Remove(m.path(reportFile)) // that of an earlier run
 	for isFirst := true; c.EtcdRuns(); isFirst = false {
-		err := c.tail.Read()
-		if err == nil {
-			err = c.data.Apply(c.tail.Take())
+		err := r.step()
+		if err == nil && r.last.Checkpoint != reported {
+			reported, err = r.last.Checkpoint, r.last.write(dataDir)
 		}
 		if err == nil && c.data.Index() > synced && time.Since(syncedAt) > syncInterval {
 			synced, syncedAt, err = c.data.Index(), time.Now(), c.data.Sync()
 		}
 		if err != nil {
+			err = m.withWayBack(ctx, err)
+			_ = report{Error: err.Error()}.write(dataDir) // the directory may be gone
 			return err
 		}
 		if isFirst {
-			log.Warn("ready for the cutover: etcd is still running. When all members are ready, "+
-				"run 'zebu fence-etcd --data-dir', and stop etcd",
+			m.log.Warn("ready for the cutover: etcd is still running. When all members are "+
+				"ready, run 'zebu fence-etcd --data-dir', and stop etcd",
 				zap.Int64("revision", c.data.Keys.Store.Revision()))
 		}
 		if !sleep.For(ctx, followInterval) {
 			return ctx.Err()
 		}
 	}
-	log.Info("etcd has stopped")
+	m.log.Info("etcd has stopped")
 	return nil
 }
 
 // readLog is [etcddir.Dir.ReadLog]. In a cutover, it applies the writes instead of returning them.
-func (m *Member) readLog(old *etcddir.Dir) ([]mvcc.Record, error) {
+func (m *Member) readLog(ctx context.Context, old *etcddir.Dir) ([]mvcc.Record, error) {
 	c := m.cutover
-	if c == nil || c.tail == nil {
+	if c == nil || c.replay == nil {
 		return old.ReadLog()
 	}
-	rest, err := c.tail.Finish(old)
-	if err != nil && c.EtcdRuns == nil && c.data.IsUnchanged() && !c.tail.MayBeFenced() {
+	rest, err := c.replay.tail.Finish(old)
+	wasFenced := old.IsFenced || c.replay.tail.MayBeFenced()
+	if err != nil && c.EtcdRuns == nil && c.data.IsUnchanged() && !wasFenced {
 		// If the clients were stopped before the snapshot, no fence is needed.
 		m.log.Warn("the import is usable only if etcd has no later writes", zap.Error(err))
 		if err := c.data.Close(); err != nil {
@@ -150,20 +160,72 @@ func (m *Member) readLog(old *etcddir.Dir) ([]mvcc.Record, error) {
 		}
 		return old.ReadLog()
 	}
+	store := c.data.Keys.Store
 	if err == nil {
-		err = c.data.Apply(rest)
+		err = c.replay.apply(rest)
+	}
+	if err == nil {
+		err = old.Verify(etcddir.Replayed{
+			Store:      store,
+			Index:      c.data.Index(),
+			HasEntries: c.data.HasEntries(),
+			Verified:   c.replay.verified,
+		})
 	}
 	if err != nil {
-		return nil, err
-	}
-	store := c.data.Keys.Store
-	if err := old.Verify(store, c.data.Index()); err != nil {
-		return nil, fmt.Errorf("%[1]s does not match etcd's data in %[2]s: %[3]w. Move %[1]s away, "+
-			"start etcd, run 'etcdctl alarm disarm', and import a new snapshot of this cluster",
-			m.path(""), m.etcdPath(), err)
+		return nil, m.withWayBack(ctx, err)
 	}
 	m.log.Info("applied etcd's log up to the fence", zap.Uint64("index", c.data.Index()),
 		zap.Int64("revision", store.Revision()))
 	c.isCaughtUp = true
 	return nil, c.data.Complete()
+}
+
+// withWayBack adds the next step to an error of the cutover. It depends on whether the other
+// members have taken over, because etcd must not start again beside them.
+func (m *Member) withWayBack(ctx context.Context, err error) error {
+	if errors.Is(err, errVoters) {
+		return err
+	}
+	if advice := m.joinAdvice(ctx, nil); advice != "" {
+		return fmt.Errorf("%w. %s", err, advice)
+	}
+	retry := reimportAdvice(m.path(""), err)
+	if errors.Is(err, etcddir.ErrNotFenced) {
+		retry = "Then repeat the cutover with 'zebu fence-etcd'"
+	}
+	advice := "To roll back, stop zebu and start etcd on all members, and run 'etcdctl alarm " +
+		"disarm'. " + retry
+	if len(m.flags.InitialCluster) > 1 {
+		advice = "No other member serves with zebu yet: if they are taking over, wait for them, " +
+			"and restart this one for its next step. " + advice
+	}
+	return fmt.Errorf("%w. %s", err, advice)
+}
+
+// joinAdvice says how to join the other members if they serve with zebu, and is empty otherwise.
+// old is etcd's data, or nil.
+func (m *Member) joinAdvice(ctx context.Context, old *etcddir.Dir) string {
+	urls := m.flags.InitialCluster.URLs()
+	if old != nil {
+		for _, member := range old.Members {
+			urls = append(urls, member.PeerURLs...)
+		}
+	}
+	own := m.usableAddrs(m.onlySelf().URLs())
+	isOwn := func(a quorum.PeerAddr) bool { return slices.Contains(own, a) }
+	answers, _ := m.ask(ctx, slices.DeleteFunc(m.usableAddrs(urls), isOwn))
+	for peer, a := range answers {
+		if c, err := quorum.ParseConfig(a.Config); err != nil || !a.Serves() || memberAt(c, own) == nil {
+			continue
+		}
+		dirs := m.etcdPath()
+		if exists(m.path("")) {
+			dirs += " and " + m.path("")
+		}
+		return fmt.Sprintf("The cluster already serves with zebu (%s), so do not start etcd. To "+
+			"resync from its leader, move %s away, and start this member with all voters in "+
+			"--initial-cluster", m.peerURL(peer), dirs)
+	}
+	return ""
 }

@@ -17,28 +17,55 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/must"
+	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/proto"
 )
 
-// writeEtcd writes a member with one key in its database. In the log, a word is a put unless it
-// names another entry. Those after "|" are not known to be committed.
-func (s *site) writeEtcd(key, log string) {
-	alarm := func(action pb.AlarmRequest_AlarmAction, id uint64) raftpb.Entry {
-		request := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT, MemberID: id}
+// writeEtcd writes a member. saved has the keys in its database, and "fence" if that has one. In the
+// log, a word is a put unless it names another entry. Those after "|" are not known to be committed.
+func (s *site) writeEtcd(saved, log string) {
+	id := uint64(9)
+	if imported := must.Get(datadir.FindImport(&conf.Config{DataDir: Dir(s.dir)}))(s); imported != nil {
+		id = imported.FenceID()
+	}
+	alarm := func(action pb.AlarmRequest_AlarmAction, kind pb.AlarmType, id uint64) raftpb.Entry {
+		request := &pb.AlarmRequest{Action: action, Alarm: kind, MemberID: id}
 		return etcddirtest.Entry(pb.InternalRaftRequest{Alarm: request})
 	}
+	checkpoint := func(c etcddir.Checkpoint) raftpb.Entry {
+		c.ID = 1
+		return etcddirtest.Entry(pb.InternalRaftRequest{AuthRoleGet: c.Request()})
+	}
 	others := map[string]raftpb.Entry{
-		"fence": alarm(pb.AlarmRequest_ACTIVATE, 9),
-		"lift":  alarm(pb.AlarmRequest_DEACTIVATE, 9),
-		"probe": alarm(pb.AlarmRequest_DEACTIVATE, 8),
-		"role":  etcddirtest.Entry(pb.InternalRaftRequest{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}}),
-		"grow":  etcddirtest.ConfChange(raftpb.ConfChangeAddNode, 4, `{"id":4,"name":"m4"}`),
-		"empty": {},
+		"fence":   alarm(pb.AlarmRequest_ACTIVATE, pb.AlarmType_CORRUPT, id),
+		"lift":    alarm(pb.AlarmRequest_DEACTIVATE, pb.AlarmType_CORRUPT, id),
+		"probe":   alarm(pb.AlarmRequest_DEACTIVATE, pb.AlarmType_CORRUPT, id-1),
+		"guard":   alarm(pb.AlarmRequest_ACTIVATE, pb.AlarmType_NOSPACE, id),
+		"unguard": alarm(pb.AlarmRequest_DEACTIVATE, pb.AlarmType_NOSPACE, id),
+		"role":    etcddirtest.Entry(pb.InternalRaftRequest{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}}),
+		"grant":   etcddirtest.Entry(pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 5, TTL: 60}}),
+		"grow":    etcddirtest.ConfChange(raftpb.ConfChangeAddNode, 4, `{"id":4,"name":"m4"}`),
+		"empty":   {},
+
+		"wrong-hash":  checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: -1}}),
+		"compacted":   checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: 2}}),
+		"final-at-2":  checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Since: 2, Fenced: true}}),
+		"four-voters": checkpoint(etcddir.Checkpoint{Voters: 4}),
 	}
 	committed, rest, _ := strings.Cut(log, "|")
-	d := etcddirtest.Dir{PeerURLs: s.urls, Self: 1, Changes: []etcddirtest.Change{{Key: key}}}
+	d := etcddirtest.Dir{PeerURLs: s.urls, Self: 1}
+	for key := range strings.FieldsSeq(saved) {
+		switch key {
+		case "fence":
+			d.IsFenced = true
+		case "role":
+			d.AuthRevision = 2
+		default:
+			d.Changes = append(d.Changes, etcddirtest.Change{Key: key})
+		}
+	}
 	for _, word := range strings.Fields(committed + rest) {
 		e, ok := others[word]
 		if !ok {
@@ -73,27 +100,46 @@ func (s *site) cutOver(ctx context.Context, etcdRuns func() bool, flags ...strin
 	return m, err
 }
 
+// follow runs a member beside etcd until it has read the log once.
+func (s *site) follow() error {
+	ctx, interrupt := context.WithCancel(s.Context())
+	_, err := s.cutOver(ctx, func() bool { interrupt(); return true })
+	return err
+}
+
 func TestCutoverEndsAtTheFence(t *testing.T) {
 	for _, tt := range []struct {
-		log, err      string
-		keys, entries int
+		log, saved, err string
+		keys, entries   int
 	}{
-		{log: "a empty fence empty x probe fence | y", keys: 2, entries: 3},
-		{log: "fence x role lift a fence", keys: 2, entries: 6},
+		{log: "a empty fence empty x probe fence | y", saved: "a fence", keys: 2, entries: 3},
+		{log: "fence x role lift a fence", saved: "a role fence", keys: 2, entries: 6},
 		{log: "empty", keys: 1},
 		{log: "a", err: "has later writes"},
 		{log: "| fence", err: "without a committed fence"},
 		{log: "a fence | lift", err: "without a committed fence"},
+		{log: "a guard fence | unguard", err: "without a committed fence"},
 		{log: "a fence | role", err: "users or roles"},
-		{log: "grow fence", err: "etcd had 4 voting members"},
+		{log: "grow fence", saved: "fence", err: "etcd had 4 voting members"},
+
+		{log: "a fence", err: "last writes cannot be verified"},
+		{log: "a b c fence", saved: "a x c fence", err: `the key "b" differs at revision 4`},
+		{log: "a fence", saved: "a b fence", err: "etcd is at {Revision:4"},
+		{log: "a b fence", saved: "a fence", err: "etcd is at {Revision:3"},
+		{log: "grant fence", saved: "fence", err: "the leases differ"},
+
+		{log: "compacted a fence", saved: "a fence", keys: 2, entries: 3},
+		{log: "fence final-at-2", saved: "fence", keys: 1, entries: 1},
+		{log: "a fence final-at-2 lift b fence", saved: "a b fence", keys: 3, entries: 6},
 	} {
 		t.Run(tt.log, func(t *testing.T) {
 			s := newSite(t)
 			first := s.importUnfenced()
-			s.writeEtcd("old", tt.log)
+			s.writeEtcd("old "+tt.saved, tt.log)
 			m, err := s.cutOver(t.Context(), nil)
 			if tt.err != "" {
 				require.ErrorContains(t, err, tt.err)
+				assert.NotContains(t, err.Error(), "without these writes")
 				return
 			}
 			require.NoError(t, err)
@@ -104,12 +150,54 @@ func TestCutoverEndsAtTheFence(t *testing.T) {
 	}
 }
 
+// The keys x, y and z are refused by etcd.
+func TestCutoverRestartsAfterEveryEntry(t *testing.T) {
+	for _, log := range []string{
+		"a fence x lift b fence y empty z",
+		"a guard x fence y unguard b lift guard fence z",
+		"guard x unguard a guard fence y lift b unguard fence z",
+	} {
+		t.Run(log, func(t *testing.T) {
+			s, entries := newSite(t), strings.Fields(log)
+			first := s.importUnfenced()
+			for i := range entries {
+				s.writeEtcd("old", strings.Join(entries[:i+1], " "))
+				require.ErrorIs(t, s.follow(), context.Canceled, "after entry %d", i+1)
+			}
+			s.writeEtcd("old a b fence", log)
+			got := keys(t, must.Get(s.cutOver(t.Context(), nil))(t))
+			assert.EqualValues(t, 3, got.Keys, "keys")
+			lastFence := len(strings.Fields(log[:strings.LastIndex(log, "fence")])) + 1
+			assert.EqualValues(t, lastFence, got.Zxid-first, "entries")
+		})
+	}
+}
+
+func TestCutoverComparesCheckpointsWhileEtcdServes(t *testing.T) {
+	for log, want := range map[string]string{
+		"wrong-hash a":           "another hash",
+		"a fence final-at-2":     "etcd is at revision 2, and the import at 3",
+		"grant fence final-at-2": "the leases differ",
+		"four-voters":            "must list all voters",
+	} {
+		t.Run(log, func(t *testing.T) {
+			s := newSite(t)
+			s.importUnfenced()
+			s.writeEtcd("old", log)
+			require.ErrorContains(t, s.follow(), want)
+			v := Verifier{DataDir: s.dir}
+			assert.ErrorContains(t, v.Await(t.Context(), 2, 0), want, "a later fence-etcd")
+		})
+	}
+}
+
 func TestCutoverRefusesSnapshotOfAnotherCluster(t *testing.T) {
 	s := newSite(t)
 	s.importUnfenced()
-	s.writeEtcd("other", "a fence")
+	s.writeEtcd("other a fence", "a fence")
 	_, err := s.cutOver(t.Context(), nil)
-	require.ErrorContains(t, err, `the key "other" differs`)
+	require.ErrorContains(t, err, `the key "old" differs`)
+	assert.ErrorContains(t, err, "start etcd on all members")
 }
 
 func TestCutoverChecksMembersWhileEtcdServes(t *testing.T) {
@@ -129,19 +217,17 @@ func TestCutoverContinues(t *testing.T) {
 	s := newSite(t)
 	first := s.importUnfenced()
 	s.writeEtcd("old", "a | x")
-	ctx, interrupt := context.WithCancel(t.Context())
-	_, err := s.cutOver(ctx, func() bool { interrupt(); return true })
-	require.ErrorIs(t, err, context.Canceled)
+	require.ErrorIs(t, s.follow(), context.Canceled)
 
 	s.remove("member")
-	_, err = s.cutOver(t.Context(), nil)
+	_, err := s.cutOver(t.Context(), nil)
 	require.ErrorContains(t, err, "only some of the writes")
 
-	s.writeEtcd("old", "a b fence")
+	s.writeEtcd("old a b fence", "a b fence")
 	_, err = s.cutOver(t.Context(), nil, "--initial-cluster=m1="+s.urls[0])
 	require.ErrorContains(t, err, "etcd had 3 voting members") // after the import was completed
 
-	s.writeEtcd("old", "a b fence lift c fence")
+	s.writeEtcd("old a b c fence", "a b fence lift c fence")
 	m := must.Get(s.cutOver(t.Context(), nil))(t)
 	o := must.Get(datadir.OpenOffline(m.Config, s.log))(t)
 	defer o.Close()

@@ -123,7 +123,7 @@ func (m *Member) migrateLearner(
 	ctx context.Context, old *etcddir.Dir, roles roles, writes []mvcc.Record, fromSnapshot bool,
 ) (*cluster, error) {
 	if fromSnapshot {
-		if err := m.checkImportIsCurrent(old, writes); err != nil {
+		if err := m.checkImportIsCurrent(ctx, old, writes); err != nil {
 			return nil, err
 		}
 	}
@@ -142,7 +142,7 @@ func (m *Member) migrateLearner(
 			own := roles.learners[old.Self].PeerURLs
 			return c, c.findSelf(m.usableAddrs(own), strings.Join(own, ","))
 		case !fromSnapshot && !roles.hasOneHistory():
-			return nil, m.multiMemberError(roles.initialCluster())
+			return nil, m.multiMemberError(ctx, old, roles.initialCluster())
 		case attempt == 0:
 			m.log.Warn(fmt.Sprintf("this member has no vote, and waits until zebu runs on %s. If "+
 				"the voters are permanently lost, start it with --force-new-cluster",

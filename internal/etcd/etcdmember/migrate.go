@@ -25,7 +25,7 @@ import (
 func (m *Member) migrate(
 	ctx context.Context, old *etcddir.Dir, fromSnapshot bool,
 ) (*cluster, error) {
-	writes, err := m.readLog(old)
+	writes, err := m.readLog(ctx, old)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func (m *Member) migrate(
 	if _, isLearner := roles.learners[old.Self]; isLearner {
 		return m.migrateLearner(ctx, old, roles, writes, fromSnapshot)
 	}
-	members, err := m.votersAfter(old, roles, fromSnapshot)
+	members, err := m.votersAfter(ctx, old, roles, fromSnapshot)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (m *Member) migrate(
 	m.addLearners(c, roles.learners)
 	switch {
 	case fromSnapshot:
-		return c, m.checkImportIsCurrent(old, writes)
+		return c, m.checkImportIsCurrent(ctx, old, writes)
 	case !old.Restored && !m.flags.ForceNewCluster:
 		if caller, called := m.awaitCaller(ctx, c); called {
 			return nil, fmt.Errorf("the cluster has grown since etcd wrote %[1]s: %[2]s is "+
@@ -77,7 +77,7 @@ func (m *Member) keepPeerURLs(old *etcddir.Dir, self *quorum.Member) {
 
 // votersAfter returns the voters of the cluster that continues etcd's.
 func (m *Member) votersAfter(
-	old *etcddir.Dir, roles roles, fromSnapshot bool,
+	ctx context.Context, old *etcddir.Dir, roles roles, fromSnapshot bool,
 ) (types.URLsMap, error) {
 	f, self := m.flags, old.Members[old.Self]
 	named := roles.withoutLearners(f.InitialCluster)
@@ -101,11 +101,11 @@ func (m *Member) votersAfter(
 			len(roles.voters), len(named), terminal.ShellWord(roles.initialCluster()), m.etcdPath())
 	case fromSnapshot:
 	case !roles.hasOneHistory():
-		return nil, m.multiMemberError(roles.initialCluster())
+		return nil, m.multiMemberError(ctx, old, roles.initialCluster())
 	case len(named) > 1 && old.HasShrunk && self.Name == f.Name: // the flags are out of date
 		return m.onlySelf(), nil
 	case len(named) > 1:
-		return nil, m.multiMemberError(named.String())
+		return nil, m.multiMemberError(ctx, old, named.String())
 	}
 	if _, err := m.namedMembers(); err != nil {
 		return nil, err
@@ -116,13 +116,20 @@ func (m *Member) votersAfter(
 	return named, nil
 }
 
-func (m *Member) multiMemberError(initialCluster string) error {
+func (m *Member) multiMemberError(
+	ctx context.Context, old *etcddir.Dir, initialCluster string,
+) error {
+	if advice := m.joinAdvice(ctx, old); advice != "" {
+		return fmt.Errorf("%s has the data of one of several etcd members. %s", m.etcdPath(), advice)
+	}
 	return fmt.Errorf(multiMemberMessage, m.flags.DataDir, m.path(""), initialCluster)
 }
 
 // checkImportIsCurrent returns an error if etcd has accepted writes after the snapshot from which
 // zebu's directory was created.
-func (m *Member) checkImportIsCurrent(old *etcddir.Dir, writes []mvcc.Record) error {
+func (m *Member) checkImportIsCurrent(
+	ctx context.Context, old *etcddir.Dir, writes []mvcc.Record,
+) error {
 	if m.cutover != nil && m.cutover.isCaughtUp {
 		return nil
 	}
@@ -147,9 +154,13 @@ func (m *Member) checkImportIsCurrent(old *etcddir.Dir, writes []mvcc.Record) er
 	if err != nil || !later {
 		return err
 	}
-	return fmt.Errorf("%[2]s was imported at revision %[3]d, and etcd's data in %[1]s has later "+
-		"writes. To continue with etcd's data, move %[2]s away. To continue without these writes, "+
-		"move %[1]s away", m.etcdPath(), m.path(""), keys.Revision)
+	problem := fmt.Errorf("%s was imported at revision %d, and etcd's data in %s has later writes",
+		m.path(""), keys.Revision, m.etcdPath())
+	if len(old.Members) > 1 && !old.Restored && !m.flags.ForceNewCluster {
+		return m.withWayBack(ctx, problem) // one member cannot choose alone
+	}
+	return fmt.Errorf("%w. To continue with etcd's data, move %s away. To continue without these "+
+		"writes, move %s away", problem, m.path(""), m.etcdPath())
 }
 
 // importEtcd creates zebu's data. shared says that other members import the same state.

@@ -1,14 +1,15 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
@@ -17,105 +18,138 @@ import (
 	"zebu/internal/etcd/etcdmember"
 )
 
-// ForCutover fences a cluster whose members have imported a snapshot, and returns the revision when
-// every voter has the fence in its log. The directories are those of one member. After an error it
-// lifts its fence.
+// cutover is a job for a cluster whose members have imported a snapshot.
+type cutover struct {
+	*job
+	replay etcdmember.Verifier
+	tail   *etcddir.Tail
+}
+
+// ForCutover fences a cluster whose members have imported a snapshot. It returns when every voter
+// has saved the fence, and all have the same data as the replay of one member. The directories are
+// those of that member. After an error it lifts its fence.
 func ForCutover(
 	ctx context.Context, servers []connect.Etcd, dataDir, walDir string,
-) (revision int64, err error) {
-	j := &job{servers: servers}
-	tail, err := j.checkImport(dataDir, walDir)
-	if err == nil {
-		err = j.checkVoters(ctx, tail.ClusterID)
+) (Result, error) {
+	c := &cutover{job: &job{servers: servers}}
+	c.replay.DataDir, c.replay.WALDir, c.verify = dataDir, walDir, c.verifyReplay
+	err := c.connected(ctx, c.run)
+	if err = errors.Join(err, c.replay.Close()); err != nil {
+		return Result{}, c.giveUp(ctx, err)
 	}
-	if err == nil {
-		err = use(ctx, servers[0], j.raise)
-	}
-	if err == nil {
-		var all errgroup.Group
-		for _, server := range servers {
-			all.Go(func() error { return use(ctx, server, j.awaitLogged) })
-		}
-		err = all.Wait()
-	}
-	if err == nil {
-		err = checkFenceIsIn(tail)
-	}
-	switch {
-	case err == nil:
-		return j.Revision, nil
-	case j.mayHaveFenced:
-		return 0, j.giveUp(ctx, err)
-	}
-	return 0, fmt.Errorf("%w\nNothing was changed", err)
+	return c.Result, nil
 }
 
-// checkImport checks that a member's log continues its import, and returns a reader for that log.
-// It derives the id of the fence from the import, so that a second run finds its own fence.
-func (j *job) checkImport(dataDir, walDir string) (*etcddir.Tail, error) {
-	dir := etcdmember.Dir(dataDir)
+func (c *cutover) run(ctx context.Context) error {
+	if err := c.checkImport(); err != nil {
+		return err
+	}
+	if err := c.checkVoters(ctx); err != nil {
+		return err
+	}
+	if err := c.fence(); err != nil {
+		return err
+	}
+	if err := c.each(c.awaitSaved); err != nil {
+		return err
+	}
+	if err := c.tail.CheckFence(); err != nil {
+		return err
+	}
+	return c.compareFenced()
+}
+
+// checkImport checks that a member's log continues its import. It takes the id of the fence from
+// the import, so that a second run finds its own fence.
+func (c *cutover) checkImport() error {
+	dir := etcdmember.Dir(c.replay.DataDir)
 	imported, err := datadir.FindImport(&conf.Config{DataDir: dir})
 	if imported == nil {
-		return nil, errors.Join(err, fmt.Errorf("%s has no import waiting for a fence: see "+
+		return errors.Join(err, fmt.Errorf("%s has no import waiting for a fence: see "+
 			"docs/replace-etcd.md", dir))
 	}
-	j.id = imported.ID() | 1
+	c.id, c.replay.Import = imported.FenceID(), imported
 	index, err := imported.SyncedIndex()
 	if err != nil {
-		return nil, err
-	}
-	tail := etcddir.At(dataDir, walDir).Tail(index, nil)
-	return tail, tail.Read()
-}
-
-// checkFenceIsIn returns an error if zebu would not find the fence after etcd has stopped.
-func checkFenceIsIn(tail *etcddir.Tail) error {
-	if err := tail.Read(); err != nil || tail.MayBeFenced() {
 		return err
 	}
-	return errors.New("the log in --data-dir has no fence after the import: specify the " +
-		"directory of a running voter, and import a snapshot of this cluster")
+	c.tail = etcddir.At(c.replay.DataDir, c.replay.WALDir).Tail(index, nil)
+	c.tail.FenceID = c.id
+	return c.tail.Read()
 }
 
-// checkVoters returns an error unless the servers are all voters of the cluster.
-func (j *job) checkVoters(ctx context.Context, cluster uint64) error {
-	var list *pb.MemberListResponse
-	ask := func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		list, err = pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
-		return err
+// checkVoters returns an error unless the servers include all voters of the member's cluster.
+func (c *cutover) checkVoters(ctx context.Context) error {
+	if err := c.addVoters(ctx, c.servers); err != nil || len(c.voters) == 0 {
+		return cmp.Or(err, errNoVoter)
 	}
-	reached := map[uint64]bool{}
-	for _, server := range j.servers {
-		if err := server.WithConn(ctx, ask); err != nil {
-			return describe(server, err)
-		}
-		if list.Header.GetClusterId() != cluster {
-			return fmt.Errorf("%s is not in the etcd cluster of --data-dir", server.Address)
-		}
-		reached[list.Header.GetMemberId()] = true
+	if first := c.voters[0]; first.cluster != c.tail.ClusterID {
+		return fmt.Errorf("%s is not in the etcd cluster of --data-dir", first.Address)
 	}
-	for _, m := range list.Members {
-		if hasStarted := m.Name != ""; hasStarted && !m.IsLearner && !reached[m.ID] {
-			return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q",
-				m.Name, m.ClientURLs)
-		}
+	if missing := c.missingVoters(); missing != nil {
+		return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q",
+			missing[0].Name, missing[0].ClientURLs)
+	}
+	if !c.hasVoter(c.tail.Self) {
+		return errors.New("--data-dir is not the directory of a voter")
 	}
 	return nil
 }
 
-// awaitLogged waits until a member's log shows that the fence is committed. etcd writes its commit
-// index to disk only with a later entry, and a request for the alarms is one. A member can apply an
-// entry while it is still writing it, so only the second response proves the write.
-func (j *job) awaitLogged(ctx context.Context, c pb.MaintenanceClient) error {
+// verifyReplay logs a checkpoint, and waits until this member's replay has been compared with it.
+func (c *cutover) verifyReplay(s etcddir.State) error {
+	checkpoint := etcddir.Checkpoint{
+		ID:     rand.Uint64(),
+		Import: c.replay.Import.ID(),
+		Voters: len(c.voters),
+		State:  s,
+	}
+	v := c.voters[0]
+	_, err := pb.NewAuthClient(v.conn).RoleGet(v.ctx, checkpoint.Request())
+	if err != nil && !errors.Is(err, rpctypes.ErrGRPCRoleNotFound) {
+		return describe(v.Etcd, err)
+	}
+	err = c.each(func(_ int, v *voter) error { return c.awaitLogged(v, s.Fenced) })
+	if err == nil {
+		err = c.tail.CheckLogged(checkpoint.ID)
+	}
+	if err == nil {
+		err = c.replay.Await(v.ctx, checkpoint.ID, max(v.Timeout, minScanTimeout))
+	}
+	if errors.Is(err, etcdmember.ErrNoReplay) {
+		c.Unverified = []string{err.Error() + ", so zebu verifies its replay only at startup"}
+		return nil
+	}
+	return err
+}
+
+// awaitLogged waits until a member's log shows that the last request is committed. etcd writes its
+// commit index to disk only with a later entry, and a request for the alarms is one. A member can
+// apply an entry while it is still writing it, so only the second response proves the write.
+func (j *job) awaitLogged(v *voter, isFenced bool) error {
 	for range 2 {
-		resp, err := c.Alarm(ctx, j.request(pb.AlarmRequest_GET))
+		resp, err := v.Alarm(v.ctx, j.request(pb.AlarmRequest_GET))
 		if err != nil {
 			return err
 		}
-		isOwn := func(a *pb.AlarmMember) bool { return a.MemberID == j.id }
-		if !slices.ContainsFunc(resp.Alarms, isOwn) {
+		if isFenced && !slices.ContainsFunc(resp.Alarms, j.isOwn) {
 			return errors.New("the fence is gone: stop any job that runs 'etcdctl alarm disarm'")
 		}
 	}
 	return nil
+}
+
+// awaitSaved waits until a member has the fence in its log and in its database, with which zebu
+// compares its replay after etcd is killed. etcd commits its database before it sends a snapshot.
+func (c *cutover) awaitSaved(_ int, v *voter) error {
+	if err := c.awaitLogged(v, true); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(v.ctx, v.Timeout)
+	defer cancel()
+	stream, err := v.Snapshot(ctx, &pb.SnapshotRequest{})
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	return err
 }

@@ -1,5 +1,6 @@
 // Package fence is 'zebu fence-etcd'. It makes a cluster of etcd or zebu refuse writes, with the
-// alarm CORRUPT, and can save a snapshot that has all writes before that.
+// alarm CORRUPT, and can save a snapshot that has all writes before that. It compares the voters
+// while lifting the fence is still the whole rollback.
 package fence
 
 import (
@@ -10,6 +11,8 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +32,8 @@ type Result struct {
 	File     string `json:"file"`
 	Size     int64  `json:"size"`
 	Revision int64  `json:"revision"`
+	// Unverified has the comparisons that could not be made.
+	Unverified []string `json:"unverified,omitempty"`
 }
 
 // job is one run of the command.
@@ -40,6 +45,12 @@ type job struct {
 	id            uint64
 	temp          string
 	mayHaveFenced bool // the request to raise the alarm has been sent
+
+	voters []*voter
+	tasks  sync.WaitGroup // hold the connections and watches
+	since  int64          // the revision up to which the voters were compared before the fence
+	// verify compares something else with the state of the voters. It may be nil.
+	verify func(etcddir.State) error
 }
 
 var errRaised = errors.New("the CORRUPT alarm is already active, so nothing was saved. Unless an " +
@@ -55,13 +66,15 @@ func Run(ctx context.Context, servers []connect.Etcd, file string) (Result, erro
 	j := &job{Result: Result{File: file}, servers: servers, id: rand.Uint64() | 1}
 	j.temp = fmt.Sprintf("%s.%x.part", file, j.id)
 	err := vfs.Replace(vfs.Guarded, vfs.Replacement{
-		Path:  file,
-		Temp:  j.temp,
-		Perm:  0o600,
-		Write: func(f vfs.File) error { return j.fenceAndSave(ctx, f) },
+		Path: file,
+		Temp: j.temp,
+		Perm: 0o600,
+		Write: func(f vfs.File) error {
+			return j.connected(ctx, func(ctx context.Context) error { return j.fenceAndSave(ctx, f) })
+		},
 	})
-	if err == nil || !j.mayHaveFenced {
-		return j.Result, err
+	if err == nil {
+		return j.Result, nil
 	}
 	if saved, _ := etcddir.HasFence(file, j.id); saved {
 		return j.Result, nil // only the sync of the directory has failed
@@ -71,33 +84,62 @@ func Run(ctx context.Context, servers []connect.Etcd, file string) (Result, erro
 
 // giveUp lifts the fence, and adds the outcome to err.
 func (j *job) giveUp(ctx context.Context, err error) error {
+	if !j.mayHaveFenced {
+		return fmt.Errorf("%w\nNothing was changed", err)
+	}
 	if failure := j.lift(context.WithoutCancel(ctx)); failure != nil {
 		return fmt.Errorf("%w\nNothing was saved. The fence could not be lifted: %w\n"+
-			"If 'etcdctl alarm list' shows CORRUPT, clients cannot write until you run: "+
+			"If 'etcdctl alarm list' shows an alarm, clients cannot write until you run: "+
 			"etcdctl alarm disarm", err, failure)
 	}
 	return fmt.Errorf("%w\nNothing was saved, and this command's fence is lifted", err)
 }
 
-// fenceAndSave uses the first server that answers.
+// fenceAndSave saves the first voter that responds.
 func (j *job) fenceAndSave(ctx context.Context, to io.Writer) error {
-	var problems []error
-	for _, server := range j.servers {
-		err := use(ctx, server, func(ctx context.Context, c pb.MaintenanceClient) error {
-			if err := j.raise(ctx, c); err != nil {
-				return err
-			}
-			return j.download(ctx, c, to, server.Timeout)
-		})
-		if err == nil {
-			return j.verify()
-		}
-		if j.mayHaveFenced || errors.Is(err, errRaised) {
+	if err := j.findVoters(ctx); err != nil {
+		return err
+	}
+	if err := j.fence(); err != nil {
+		return err
+	}
+	if j.canCompare() {
+		if err := j.compareFenced(); err != nil {
 			return err
 		}
-		problems = append(problems, err)
 	}
-	return fmt.Errorf("%w\nNothing was changed", errors.Join(problems...))
+	v := j.voters[0]
+	if err := j.download(v.ctx, v, to, v.Timeout); err != nil {
+		return describe(v.Etcd, err)
+	}
+	return j.checkSnapshot()
+}
+
+func (j *job) canCompare() bool { return len(j.voters) > 1 || j.verify != nil }
+
+// fence makes the comparisons that need no fence, and then raises it.
+func (j *job) fence() error {
+	v := j.voters[0]
+	isFenced, err := j.checkAlarms(v)
+	needsGuard := !isFenced && slices.ContainsFunc(j.voters, (*voter).hasOneAlarm)
+	if err == nil && needsGuard { // a killed run may have left its guard
+		_, err = v.Alarm(v.ctx, j.guard(pb.AlarmRequest_DEACTIVATE))
+	}
+	if err != nil {
+		return describe(v.Etcd, err)
+	}
+	if j.canCompare() {
+		if err := j.compareUnfenced(); err != nil {
+			return err
+		}
+	}
+	return describe(v.Etcd, j.raise(v, needsGuard))
+}
+
+// hasOneAlarm reports whether the member enforces only the type of alarm that was raised last, as
+// etcd does before 3.6.
+func (v *voter) hasOneAlarm() bool {
+	return strings.HasPrefix(v.version, "3.4.") || strings.HasPrefix(v.version, "3.5.")
 }
 
 func use(
@@ -120,34 +162,50 @@ func (j *job) request(action pb.AlarmRequest_AlarmAction) *pb.AlarmRequest {
 	return &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT, MemberID: j.id}
 }
 
-func (j *job) raise(ctx context.Context, c pb.MaintenanceClient) error {
-	if err := j.checkOtherAlarms(ctx, c); err != nil {
+// guard is the request for the fence's NOSPACE alarm; see [etcddir.Tail].
+func (j *job) guard(action pb.AlarmRequest_AlarmAction) *pb.AlarmRequest {
+	return &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE, MemberID: j.id}
+}
+
+func (j *job) raise(v *voter, needsGuard bool) error {
+	if _, err := j.checkAlarms(v); err != nil {
 		return err
 	}
 	// This has no effect, but shows that there is a leader, and that the user may lift the fence.
 	probe := j.request(pb.AlarmRequest_DEACTIVATE)
 	probe.MemberID-- // the ids of fences are odd
-	if _, err := c.Alarm(ctx, probe); err != nil {
+	if _, err := v.Alarm(v.ctx, probe); err != nil {
 		return err
 	}
 	j.mayHaveFenced = true
-	// Ctrl-C waits for the answer. Otherwise the lifting could overtake this request.
-	resp, err := c.Alarm(context.WithoutCancel(ctx), j.request(pb.AlarmRequest_ACTIVATE))
-	if err != nil {
-		return err
-	}
-	j.Revision = resp.Header.GetRevision()
-	return j.checkOtherAlarms(ctx, c) // another run may have begun at the same time
-}
-
-func (j *job) checkOtherAlarms(ctx context.Context, c pb.MaintenanceClient) error {
-	resp, err := c.Alarm(ctx, j.request(pb.AlarmRequest_GET))
-	for _, a := range resp.GetAlarms() {
-		if a.MemberID != j.id {
-			return errRaised
+	// Ctrl-C waits for the answers. Otherwise the lifting could overtake these requests.
+	ctx := context.WithoutCancel(v.ctx)
+	if needsGuard {
+		if _, err := v.Alarm(ctx, j.guard(pb.AlarmRequest_ACTIVATE)); err != nil {
+			return err
 		}
 	}
+	_, err := v.Alarm(ctx, j.request(pb.AlarmRequest_ACTIVATE))
+	if err == nil {
+		j.Revision, err = v.revision()
+	}
+	if err == nil {
+		_, err = j.checkAlarms(v) // another run may have begun at the same time
+	}
 	return err
+}
+
+func (j *job) isOwn(a *pb.AlarmMember) bool { return a.MemberID == j.id }
+
+// checkAlarms returns an error if there is a CORRUPT alarm other than this job's fence.
+func (j *job) checkAlarms(v *voter) (isFenced bool, _ error) {
+	resp, err := v.Alarm(v.ctx, j.request(pb.AlarmRequest_GET))
+	for _, a := range resp.GetAlarms() {
+		if !j.isOwn(a) {
+			return false, errRaised
+		}
+	}
+	return len(resp.GetAlarms()) > 0, err
 }
 
 // firstPartTimeout is how long a server may prepare a snapshot. zebu 0.3.0 builds the file first.
@@ -195,8 +253,8 @@ func (j *job) download(
 	return err
 }
 
-// verify leaves the checksum to the import, because the clients wait meanwhile.
-func (j *job) verify() error {
+// checkSnapshot leaves the checksum to the import, because the clients wait meanwhile.
+func (j *job) checkSnapshot() error {
 	if j.Size%512 != sha256.Size {
 		return errors.New("the snapshot ends without a checksum")
 	}
@@ -214,6 +272,9 @@ func (j *job) lift(ctx context.Context) error {
 	for _, server := range j.servers {
 		err := use(ctx, server, func(ctx context.Context, c pb.MaintenanceClient) error {
 			_, err := c.Alarm(ctx, j.request(pb.AlarmRequest_DEACTIVATE))
+			if err == nil {
+				_, err = c.Alarm(ctx, j.guard(pb.AlarmRequest_DEACTIVATE))
+			}
 			return err
 		})
 		if err == nil {

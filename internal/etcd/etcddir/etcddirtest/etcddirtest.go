@@ -33,6 +33,7 @@ type Dir struct {
 	Changes      []Change // in the database, from revision 2 on
 	Leases       []int64
 	AuthRevision uint64
+	IsFenced     bool           // the database has a CORRUPT alarm
 	Logged       []raftpb.Entry // only in the log; Write sets their terms and indexes
 	Uncommitted  int            // how many of them follow the commit index
 }
@@ -103,6 +104,10 @@ func (d Dir) writeDatabase(path string) error {
 			member["name"] = fmt.Sprint("m", id)
 		}
 		buckets["members"][fmt.Sprint(i+1)], _ = json.Marshal(member)
+	}
+	if d.IsFenced {
+		fence, _ := (&pb.AlarmMember{Alarm: pb.AlarmType_CORRUPT, MemberID: 9}).Marshal()
+		buckets["alarm"] = map[string][]byte{string(fence): {}}
 	}
 	if d.Voters != nil {
 		buckets["meta"]["confState"], _ = json.Marshal(raftpb.ConfState{Voters: d.Voters})

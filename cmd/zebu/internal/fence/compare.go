@@ -1,0 +1,226 @@
+package fence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"zebu/internal/etcd/etcddir"
+	"zebu/internal/sys/sleep"
+)
+
+// A hash reads the whole database, which takes too long while clients wait. So the voters are
+// hashed before the fence, and watches cover the changes from there to the fence. Only if
+// compactions prevent that are the voters hashed behind the fence.
+
+// minScanTimeout is the least timeout for a step that reads the whole database.
+const minScanTimeout = 2 * time.Minute
+
+// compareUnfenced compares the voters, and calls j.verify with their common state.
+func (j *job) compareUnfenced() error {
+	// etcd cannot hash the revision of its last compaction by number, but only as the current one.
+	for _, isCurrent := range []bool{false, true, false} {
+		revisions := make([]int64, len(j.voters))
+		err := j.each(func(i int, v *voter) (err error) {
+			revisions[i], err = v.revision()
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		since := slices.Min(revisions)
+		stop := j.watch(since)
+		err = j.compare(func(v *voter) (etcddir.State, error) {
+			s, err := v.hash(since, isCurrent)
+			if err == nil && s.Revision != since {
+				err = etcddir.ErrIncomparable
+			}
+			return s, err
+		})
+		if !errors.Is(err, etcddir.ErrIncomparable) {
+			j.since = since
+			return err
+		}
+		stop()
+	}
+	return nil
+}
+
+// compareFenced compares the final states of the voters, and calls j.verify with the common one.
+func (j *job) compareFenced() error {
+	if j.since > 0 {
+		err := j.compare(func(v *voter) (etcddir.State, error) { return v.finalState(j.since) })
+		if !errors.Is(err, etcddir.ErrIncomparable) {
+			return err
+		}
+	}
+	return j.compare(func(v *voter) (etcddir.State, error) { return v.finalState(0) })
+}
+
+func (j *job) compare(stateOf func(*voter) (etcddir.State, error)) error {
+	states := make([]etcddir.State, len(j.voters))
+	err := j.each(func(i int, v *voter) (err error) {
+		states[i], err = stateOf(v)
+		return err
+	})
+	if err == nil {
+		err = checkEqual(j.voters, states)
+	}
+	if err != nil || j.verify == nil {
+		return err
+	}
+	return j.verify(states[0])
+}
+
+// checkEqual names the voters that differ from the majority, or all if there is none.
+func checkEqual(voters []*voter, states []etcddir.State) error {
+	counts := map[etcddir.State]int{}
+	for _, s := range states {
+		if !s.Fenced && s.Compacted != states[0].Compacted {
+			return etcddir.ErrIncomparable
+		}
+		counts[s]++
+	}
+	if len(counts) == 1 {
+		return nil
+	}
+	var names, details []string
+	for i, s := range states {
+		if 2*counts[s] <= len(states) {
+			names = append(names, voters[i].String())
+		}
+		detail := fmt.Sprintf("\n  %v: revision %d, hash %d", voters[i], s.Revision, s.Hash)
+		if s.Fenced {
+			detail += fmt.Sprintf(", lease hash %d, auth revision %d", s.Leases, s.AuthRevision)
+		}
+		details = append(details, detail)
+	}
+	problem := "the data of " + strings.Join(names, " and ") + " differs from that of the majority"
+	if len(names) == len(voters) {
+		problem = "the voters have different data, and no majority agrees"
+	}
+	return fmt.Errorf("%s:%s\nRemove each diverged member, wipe it and add it again. Then begin "+
+		"again with a new snapshot", problem, strings.Join(details, ""))
+}
+
+// hash hashes the history up to a revision, or up to the current one.
+func (v *voter) hash(revision int64, isCurrent bool) (s etcddir.State, err error) {
+	request := &pb.HashKVRequest{Revision: revision}
+	if isCurrent {
+		request.Revision = 0
+	}
+	slow := v.Etcd
+	slow.Timeout = max(slow.Timeout, minScanTimeout)
+	err = slow.WithConn(v.base, func(ctx context.Context, conn *grpc.ClientConn) error {
+		resp, err := pb.NewMaintenanceClient(conn).HashKV(ctx, request)
+		s = etcddir.State{Revision: revision, Compacted: resp.GetCompactRevision(), Hash: resp.GetHash()}
+		if isCurrent {
+			s.Revision = resp.GetHeader().GetRevision()
+		}
+		return err
+	})
+	if errors.Is(err, rpctypes.ErrGRPCCompacted) {
+		err = etcddir.ErrIncomparable
+	}
+	return s, err
+}
+
+// finalState returns the state of a fenced voter. Its hash covers the changes after since, or the
+// whole history if that is 0.
+func (v *voter) finalState(since int64) (s etcddir.State, err error) {
+	revision, err := v.revision()
+	if err != nil {
+		return s, err
+	}
+	if since == 0 {
+		s, err = v.hash(revision, true)
+	} else {
+		s, err = v.changes.await(v.ctx, revision, v.Timeout)
+	}
+	if err != nil {
+		return s, err
+	}
+	s.Fenced = true
+	leases, err := pb.NewLeaseClient(v.conn).LeaseLeases(v.ctx, &pb.LeaseLeasesRequest{})
+	if err != nil {
+		return s, err
+	}
+	for _, l := range leases.Leases {
+		s.Leases = etcddir.AddLease(s.Leases, l.ID)
+	}
+	users, err := pb.NewAuthClient(v.conn).AuthStatus(v.ctx, &pb.AuthStatusRequest{})
+	if status.Code(err) == codes.Unimplemented {
+		return s, nil
+	}
+	s.AuthRevision, s.AuthEnabled = max(1, users.GetAuthRevision()), users.GetEnabled()
+	return s, err
+}
+
+// changes hashes the events of a watch on all keys. state is nil after the watch has ended.
+type changes struct{ state atomic.Pointer[etcddir.State] }
+
+// watch starts to hash each voter's changes after a revision.
+func (j *job) watch(since int64) (stop func()) {
+	var stops []func()
+	for _, v := range j.voters {
+		ctx, cancel := context.WithCancel(v.ctx)
+		c, s := new(changes), etcddir.State{Since: since, Revision: since}
+		c.state.Store(&s)
+		v.changes, stops = c, append(stops, cancel)
+		j.tasks.Go(func() { c.follow(ctx, pb.NewWatchClient(v.conn), s) })
+	}
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
+	}
+}
+
+func (c *changes) follow(ctx context.Context, client pb.WatchClient, s etcddir.State) {
+	defer c.state.Store(nil)
+	stream, err := client.Watch(ctx, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+	if err != nil {
+		return
+	}
+	all := &pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: s.Since + 1}
+	create := &pb.WatchRequest_CreateRequest{CreateRequest: all}
+	_ = stream.Send(&pb.WatchRequest{RequestUnion: create}) // Recv reports a failure
+	for {
+		resp, err := stream.Recv()
+		if err != nil || resp.Canceled {
+			return
+		}
+		for _, e := range resp.Events {
+			s.Revision, s.Hash = e.Kv.ModRevision, etcddir.AddEvent(s.Hash, e)
+		}
+		c.state.Store(new(s))
+	}
+}
+
+// await returns the state when the watch has reached a revision.
+func (c *changes) await(
+	ctx context.Context, revision int64, limit time.Duration,
+) (etcddir.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		s := c.state.Load()
+		if s != nil && s.Revision >= revision {
+			return *s, nil
+		}
+		if s == nil || !sleep.For(ctx, time.Millisecond) {
+			return etcddir.State{}, etcddir.ErrIncomparable
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package fence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	"zebu/cmd/zebu/internal/connect"
+)
+
+// voter is a connection to a voting member that has a leader.
+type voter struct {
+	connect.Etcd
+	pb.MaintenanceClient
+	base, ctx context.Context // without and with the user's token
+	conn      *grpc.ClientConn
+
+	name, version string
+	id, cluster   uint64
+	members       []*pb.Member
+	changes       *changes // set by [job.watch]
+}
+
+func (v *voter) String() string { return fmt.Sprintf("%q at %s", v.name, v.Address) }
+
+// connected calls f, and then closes the connections that it has opened.
+func (j *job) connected(ctx context.Context, f func(context.Context) error) error {
+	defer j.tasks.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return f(ctx)
+}
+
+// open connects to a server until the job ends.
+func (j *job) open(ctx context.Context, server connect.Etcd) (*voter, error) {
+	v, opened := &voter{Etcd: server, base: ctx}, make(chan error, 1)
+	j.tasks.Go(func() {
+		err := v.WithConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+			v.ctx, v.conn, v.MaintenanceClient = ctx, conn, pb.NewMaintenanceClient(conn)
+			if err := v.identify(); err != nil {
+				return err
+			}
+			opened <- nil
+			<-ctx.Done()
+			return nil
+		})
+		if err != nil {
+			opened <- describe(server, err)
+		}
+	})
+	return v, <-opened
+}
+
+func (v *voter) identify() error {
+	list, err := pb.NewClusterClient(v.conn).MemberList(v.ctx,
+		&pb.MemberListRequest{Linearizable: true})
+	if err != nil {
+		return err
+	}
+	v.id, v.cluster, v.members = list.Header.GetMemberId(), list.Header.GetClusterId(), list.Members
+	_, err = v.revision()
+	return err
+}
+
+// revision returns the revision after all acknowledged writes. A request for the alarms passes
+// through the log, and needs no permission on a key.
+func (v *voter) revision() (int64, error) {
+	if _, err := v.Alarm(v.ctx, &pb.AlarmRequest{}); err != nil {
+		return 0, err
+	}
+	status, err := v.Status(v.ctx, &pb.StatusRequest{})
+	v.version = status.GetVersion()
+	return status.GetHeader().GetRevision(), err
+}
+
+// addVoters connects to servers, and returns the errors of those that do not respond.
+func (j *job) addVoters(ctx context.Context, servers []connect.Etcd) (failures error) {
+	opened, errs := make([]*voter, len(servers)), make([]error, len(servers))
+	var all sync.WaitGroup
+	for i, server := range servers {
+		all.Go(func() { opened[i], errs[i] = j.open(ctx, server) })
+	}
+	all.Wait()
+	for i, v := range opened {
+		if errs[i] != nil {
+			continue
+		}
+		if len(j.voters) > 0 && v.cluster != j.voters[0].cluster {
+			errs[i] = fmt.Errorf("%s is in another cluster than %s", v.Address, j.voters[0].Address)
+			continue
+		}
+		at := slices.IndexFunc(v.members, func(m *pb.Member) bool { return m.ID == v.id })
+		if at >= 0 && !v.members[at].IsLearner && !j.hasVoter(v.id) {
+			v.name = v.members[at].Name
+			j.voters = append(j.voters, v)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+var errNoVoter = errors.New("--endpoints has no responding voter")
+
+func (j *job) hasVoter(id uint64) bool {
+	return slices.ContainsFunc(j.voters, func(v *voter) bool { return v.id == id })
+}
+
+// missingVoters returns the started voters to which the job has no connection.
+func (j *job) missingVoters() (missing []*pb.Member) {
+	for _, m := range j.voters[0].members {
+		if hasStarted := m.Name != ""; hasStarted && !m.IsLearner && !j.hasVoter(m.ID) {
+			missing = append(missing, m)
+		}
+	}
+	return missing
+}
+
+// findVoters connects to the servers, and to the other voters at their advertised client URLs.
+// Some may be down.
+func (j *job) findVoters(ctx context.Context) error {
+	if failures := j.addVoters(ctx, j.servers); len(j.voters) == 0 {
+		return errors.Join(failures, errNoVoter)
+	}
+	var others []connect.Etcd
+	for _, m := range j.missingVoters() {
+		for _, url := range m.ClientURLs {
+			server := j.voters[0].Etcd // its transport never sends a password with less protection
+			_, server.Address, _ = strings.Cut(url, "://")
+			isSame := func(s connect.Etcd) bool { return s.Address == server.Address }
+			if strings.HasPrefix(url, "http") && !slices.ContainsFunc(j.servers, isSame) {
+				others = append(others, server)
+			}
+		}
+	}
+	_ = j.addVoters(ctx, others) // the result names those that are missing
+	for _, m := range j.missingVoters() {
+		j.Unverified = append(j.Unverified,
+			fmt.Sprintf("the voter %q does not respond, so its data was not compared", m.Name))
+	}
+	return nil
+}
+
+// each calls f for all voters concurrently.
+func (j *job) each(f func(i int, v *voter) error) error {
+	var all errgroup.Group
+	for i, v := range j.voters {
+		all.Go(func() error { return describe(v.Etcd, f(i, v)) })
+	}
+	return all.Wait()
+}
