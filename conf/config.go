@@ -189,6 +189,7 @@ type Tree struct {
 	Digest        bool // digest.enabled: tree digests in transactions and snapshots
 	EnforceQuota  bool // enforceQuota
 	SkipACL       bool // skipACL
+	SkipExistsACL bool // zebu.exists.skipACL
 	Keeper        bool // zebu.keeper: ClickHouse Keeper's extensions of the protocol
 	// ContainerCheck (znode.container.checkIntervalMs) is the time between checks for containers
 	// and TTL nodes to delete.

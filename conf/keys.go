@@ -119,6 +119,7 @@ var treeKeys = []keyDef{
 	{name: "digest.enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Tree.Digest} }},
 	{name: "enforceQuota", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Tree.EnforceQuota} }},
 	{name: "skipACL", scope: asProperty, value: func(c *Config) value { return yesNoValue{&c.Tree.SkipACL, true} }},
+	{name: "zebu.exists.skipACL", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Tree.SkipExistsACL} }},
 	{name: "zebu.keeper", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Tree.Keeper} }},
 	{name: "znode.container.checkIntervalMs", scope: plainProperty, value: func(c *Config) value { return millis(&c.Tree.ContainerCheck, 1) }},
 	{name: "znode.container.maxPerMinute", scope: plainProperty, value: func(c *Config) value { return intAtLeast(&c.Tree.ContainerPerMinute, 1) }},

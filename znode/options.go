@@ -12,6 +12,8 @@ type Options struct {
 	NoDigest bool
 	// SkipACL is zookeeper.skipACL=yes: every permission check passes.
 	SkipACL bool
+	// SkipExistsACL is zebu.exists.skipACL: an exists request needs no permission.
+	SkipExistsACL bool
 	// Reconfig is reconfigEnabled. Without it, every reconfig request fails with RECONFIGDISABLED,
 	// even if it has other errors.
 	Reconfig bool

@@ -89,6 +89,7 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 			Emulate353TTL:     cfg.Tree.Emulate353TTL,
 			NoDigest:          !cfg.Tree.Digest,
 			SkipACL:           cfg.Tree.SkipACL,
+			SkipExistsACL:     cfg.Tree.SkipExistsACL,
 			Reconfig:          cfg.Quorum.Reconfig,
 			EnforceQuota:      cfg.Tree.EnforceQuota,
 			MaxEphemerals:     int(cfg.ClientLimits.Ephemerals.Max),

@@ -210,7 +210,8 @@ func (r *Reader) readNode(
 		effect.Err = proto.ErrNoNode
 		return dst, effect
 	}
-	if !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
+	skipsACL := op == proto.OpExists && r.Options.SkipExistsACL
+	if !skipsACL && !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
 		return dst, fail(proto.ErrNoAuth)
 	}
 	switch op {
