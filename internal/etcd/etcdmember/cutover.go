@@ -112,6 +112,7 @@ func (c *Cutover) checkMembers(m *Member) error {
 // follow applies etcd's log until etcd has stopped, and reports the results to 'zebu fence-etcd'.
 func (c *Cutover) follow(ctx context.Context, m *Member) error {
 	r, dataDir := c.replay, m.flags.DataDir
+	r.isWaiting = true
 	if !m.flags.ForceNewCluster {
 		r.voters = len(m.flags.InitialCluster)
 	}

@@ -1,6 +1,7 @@
 package etcdmember
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"os"
@@ -26,16 +27,16 @@ import (
 // writeEtcd writes a member. saved has the keys in its database, and "fence" if that has one. In the
 // log, a word is a put unless it names another entry. Those after "|" are not known to be committed.
 func (s *site) writeEtcd(saved, log string) {
-	id := uint64(9)
+	var id, importID uint64
 	if imported := must.Get(datadir.FindImport(&conf.Config{DataDir: Dir(s.dir)}))(s); imported != nil {
-		id = imported.FenceID()
+		id, importID = imported.FenceID(), imported.ID()
 	}
 	alarm := func(action pb.AlarmRequest_AlarmAction, kind pb.AlarmType, id uint64) raftpb.Entry {
 		request := &pb.AlarmRequest{Action: action, Alarm: kind, MemberID: id}
 		return etcddirtest.Entry(pb.InternalRaftRequest{Alarm: request})
 	}
 	checkpoint := func(c etcddir.Checkpoint) raftpb.Entry {
-		c.ID = 1
+		c.ID, c.Import = 1, cmp.Or(c.Import, importID)
 		return etcddirtest.Entry(pb.InternalRaftRequest{AuthRoleGet: c.Request()})
 	}
 	others := map[string]raftpb.Entry{
@@ -52,6 +53,7 @@ func (s *site) writeEtcd(saved, log string) {
 		"wrong-hash":  checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: -1}}),
 		"compacted":   checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: 2}}),
 		"final-at-2":  checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Since: 2, Fenced: true}}),
+		"other-file":  checkpoint(etcddir.Checkpoint{Import: 1}),
 		"four-voters": checkpoint(etcddir.Checkpoint{Voters: 4}),
 	}
 	committed, rest, _ := strings.Cut(log, "|")
@@ -178,6 +180,7 @@ func TestCutoverComparesCheckpointsWhileEtcdServes(t *testing.T) {
 		"wrong-hash a":           "another hash",
 		"a fence final-at-2":     "etcd is at revision 2, and the import at 3",
 		"grant fence final-at-2": "the leases differ",
+		"other-file":             "another snapshot",
 		"four-voters":            "must list all voters",
 	} {
 		t.Run(log, func(t *testing.T) {

@@ -33,10 +33,12 @@ type report struct {
 
 // replay applies etcd's log to an open import, and compares it with the checkpoints in that log.
 type replay struct {
-	data   *datadir.Import
-	tail   *etcddir.Tail
-	log    *zap.Logger
-	voters int // those of --initial-cluster, or 0 if they are not checked
+	data *datadir.Import
+	tail *etcddir.Tail
+	log  *zap.Logger
+
+	isWaiting bool // a server runs beside etcd, so a mistake can still be fixed without an outage
+	voters    int  // those of --initial-cluster, or 0 if they are not checked
 
 	verified int64 // checkpoints have covered the history up to this revision
 	last     report
@@ -95,9 +97,9 @@ func (r *replay) check(c etcddir.Checkpoint) error {
 	if r.voters > 0 && r.voters < c.Voters {
 		return fmt.Errorf("%w: etcd has %d, and it names %d", errVoters, c.Voters, r.voters)
 	}
-	if c.Import != r.data.ID() {
-		r.log.Error("'zebu fence-etcd' runs on a member that has imported another snapshot, so " +
-			"the two will reject each other: import the same file on all members")
+	if r.isWaiting && c.Import != r.data.ID() {
+		return errors.New("'zebu fence-etcd' has run on a member with another snapshot, and the " +
+			"two would reject each other")
 	}
 	err := c.Compare(r.data.Keys.Store)
 	isIncomparable := errors.Is(err, etcddir.ErrIncomparable)

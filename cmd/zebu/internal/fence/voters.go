@@ -105,7 +105,7 @@ func (j *job) addVoters(ctx context.Context, servers []connect.Etcd) (failures e
 	return errors.Join(errs...)
 }
 
-var errNoVoter = errors.New("--endpoints has no responding voter")
+var errNoVoter = errors.New("no voter responds at --endpoints, which must not be a proxy")
 
 func (j *job) hasVoter(id uint64) bool {
 	return slices.ContainsFunc(j.voters, func(v *voter) bool { return v.id == id })
