@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sort"
 	"strings"
 	"testing"
@@ -41,6 +42,7 @@ type rawRun struct {
 	lines     []string
 	conns     []*peertest.RawClient
 	err       error
+	skipped   []proto.OpCode // requests that are not sent
 }
 
 func (run *rawRun) logf(format string, args ...any) {
@@ -116,7 +118,7 @@ func (run *rawRun) stat(s proto.Stat) string {
 
 // exchange sends one request with a normal xid. It records the reply and all events before it.
 func (run *rawRun) exchange(w *peertest.RawClient, what string, op proto.OpCode, body peertest.Record) {
-	if run.err != nil {
+	if run.err != nil || slices.Contains(run.skipped, op) {
 		return
 	}
 	if _, err := w.Send(op, body); err != nil {

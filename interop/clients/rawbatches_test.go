@@ -247,6 +247,9 @@ func rawSetWatches(x *rawRun) {
 
 // setWatches sends a request with the xid that clients use for setWatches.
 func (run *rawRun) setWatches(w *peertest.RawClient, what string, op proto.OpCode, body peertest.Record) {
+	if slices.Contains(run.skipped, op) {
+		return
+	}
 	if err := w.SendFrame(peertest.EncodeRequest(proto.XidSetWatches, op, body)); err != nil {
 		run.fail(err)
 		return

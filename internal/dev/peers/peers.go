@@ -54,14 +54,20 @@ func Apache39(ctx context.Context) (*Java, error) {
 // OldReleases are the releases before 3.8 that zebu is tested with.
 var OldReleases = []string{"3.4.6", "3.4.14", "3.5.9", "3.6.4", "3.7.2"}
 
-// OldApache returns a release of Apache ZooKeeper before 3.8.
+// OldJars is [Jars] for the server of [OldApache].
+func OldJars(ctx context.Context, version string) (string, error) {
+	pom := fmt.Appendf(nil, oldPom, version)
+	return fetchJars(ctx, "Apache ZooKeeper "+version, "apache-"+version, pom)
+}
+
+// OldApache returns a release of Apache ZooKeeper without its AdminServer and TLS.
 func OldApache(ctx context.Context, version string) (*Java, error) {
 	what, name := "Apache ZooKeeper "+version, "apache-"+version
 	java, err := lookPath("java", what, "default-jdk-headless")
 	if err != nil {
 		return nil, err
 	}
-	jars, err := fetchJars(ctx, what, name, fmt.Appendf(nil, oldPom, version))
+	jars, err := OldJars(ctx, version)
 	return &Java{name: name, java: java, classPath: ClassPath(jars), Options: smallVM}, err
 }
 

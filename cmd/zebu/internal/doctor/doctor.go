@@ -47,6 +47,7 @@ type State struct {
 	HasSettings bool
 	Production  bool // the rows of the checklist are warnings
 
+	config *conf.Config          // the zoo.cfg that was checked, or nil
 	absent []statusreport.Server // those that are down or looking
 
 	tree    *tree // nil if it was not read

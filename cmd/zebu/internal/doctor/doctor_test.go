@@ -179,7 +179,7 @@ func TestCountersNearTheirEnd(t *testing.T) {
 
 func TestOrderAndLimit(t *testing.T) {
 	state := healthy(t)
-	state.Servers[0].Version = "3.8.4"
+	state.Servers[0].Version = "3.9.4"
 	for i := range maxDetails + 2 {
 		state.ConfigErrors = append(state.ConfigErrors, fmt.Sprint(i))
 	}
@@ -219,4 +219,27 @@ func TestMigrationThatLosesSettings(t *testing.T) {
 			t.Errorf("%+v: got ready %t, want %t: %q", c, got.Ready, c.ready, got.Text)
 		}
 	}
+}
+
+func TestOldReleases(t *testing.T) {
+	state := healthy(t)
+	state.Servers[1].Version = "3.5.8"
+	requireFinding(t, state, stricterExists, "unlike in 3.5.8, exists")
+	requireFinding(t, state, changedBehaviour, "unlike in 3.5.8")
+
+	state.config, _ = conf.Inspect(conf.Options{Define: []string{"zookeeper.sessionRequireClientSASLAuth=true"}})
+	requireFinding(t, state, newerSetting, "3.5.8 ignores sessionRequireClientSASLAuth")
+	assert.False(t, judgeMigration(state, Check(state)).Ready)
+}
+
+func TestMigrationIsDoneOnlyIfAllVotersRespond(t *testing.T) {
+	state := healthy(t)
+	for _, s := range state.Servers {
+		s.Version = "zebu 0.5.0"
+	}
+	assert.Regexp(t, "^done", judgeMigration(state, nil).Text)
+	state.Servers[2].Mode = status.Observer
+	assert.Regexp(t, "^unknown. 1 of the voters", judgeMigration(state, nil).Text)
+	state.Servers = nil
+	assert.False(t, judgeMigration(state, nil).Ready)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"zebu/internal/client/fourletter"
+	"zebu/internal/preflight"
 	"zebu/proto"
 	"zebu/status"
 )
@@ -39,7 +40,14 @@ var (
 		"zebu. Migrate offline: 1. Stop ZooKeeper on all hosts. 2. Copy each dataDir and " +
 		"dataLogDir. 3. Start 'zebu server ZOO.CFG' on all hosts, as ZooKeeper's user. See " +
 		"docs/reference/migration.md#offline."}
-	version34 = rule{Note, "versions", Limits34 + "."}
+	version34        = rule{Note, "versions", Limits34 + "."}
+	changedBehaviour = rule{Note, "migration", "zebu differs from this release. Check that clients " +
+		"and monitoring do not depend on the old behaviour. See " +
+		"docs/reference/migration.md#differences-by-release."}
+	stricterExists = rule{Note, "migration", "'zebu migrate' keeps the old behaviour. For a manual " +
+		"migration, add " + preflight.ExistsKey + "=true to zoo.cfg."}
+	newerSetting = rule{Warning, "migration", "These settings affect access or membership. Remove " +
+		"them before the migration, and add them afterwards if you want them."}
 	clockSkew = rule{Warning, "clocks",
 		"Synchronise the clocks with NTP. TTL nodes, node timestamps, certificates and Kerberos " +
 			"depend on them."}
@@ -218,6 +226,7 @@ func (all *findings) checkMigration(state *State) {
 	for _, text := range state.LostSettings {
 		all.add(lostSetting, "%s", text)
 	}
+	all.checkReleases(state)
 	if !state.HasConfig && state.hasApache() {
 		all.add(noConfig, "zoo.cfg was not examined")
 	}
@@ -225,6 +234,54 @@ func (all *findings) checkMigration(state *State) {
 		all.add(smallBuffer, "%s has %d bytes, but jute.maxbuffer would be %d",
 			t.largest, t.largestSize, state.MaxBuffer)
 	}
+}
+
+// checkReleases reports what changes when zebu replaces the servers.
+func (all *findings) checkReleases(state *State) {
+	var versions, texts []string
+	for _, s := range state.Servers {
+		versions = append(versions, s.Version)
+	}
+	slices.Sort(versions)
+	for _, version := range slices.Compact(versions) {
+		for _, c := range preflight.ChangesAfter(version) {
+			switch {
+			case slices.Contains(texts, c.Text):
+			case c.Name != preflight.ExistsChange.Name:
+				all.add(changedBehaviour, "unlike in %s, %s", version, c.Text)
+			case state.config == nil || !state.config.Tree.SkipExistsACL:
+				all.add(stricterExists, "unlike in %s, %s", version, c.Text)
+			}
+			texts = append(texts, c.Text)
+		}
+		if state.config == nil {
+			continue
+		}
+		for _, s := range preflight.NewerSettings(state.config, version) {
+			if s.Effect == preflight.OnTuning {
+				all.add(configWarning, "%v", s)
+			} else {
+				all.add(newerSetting, "%v", s)
+			}
+		}
+	}
+}
+
+// unseenVoters returns how many voters did not report their version.
+func (state *State) unseenVoters() int {
+	voters, seen := 0, 0
+	if state.config != nil && state.config.Distributed() {
+		voters = state.config.Quorum.Voters()
+	}
+	for _, s := range state.Servers {
+		if s.members != nil {
+			voters = s.members.Voters().Len() // zoo.cfg may be out of date
+		}
+		if s.Mode != status.Observer {
+			seen++
+		}
+	}
+	return max(0, voters-seen)
 }
 
 func (s *Server) isZebu() bool { return strings.HasPrefix(s.Version, "zebu") }

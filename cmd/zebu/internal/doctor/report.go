@@ -95,7 +95,7 @@ func (s *State) addConfig(o conf.Options) {
 	for _, failure := range slices.DeleteFunc(errs, preflight.IsMissingMyID) {
 		s.ConfigErrors = append(s.ConfigErrors, failure.Error())
 	}
-	s.MaxBuffer = c.Limits.MaxBuffer
+	s.config, s.MaxBuffer = c, c.Limits.MaxBuffer
 	preflight.WarnOfLostOptions(c)
 	for _, warning := range c.Warnings() {
 		if preflight.IsLost(warning) && s.hasApache() {

@@ -15,7 +15,7 @@ type Verdict struct {
 }
 
 // obstacleRules are the warnings that stand in the way of a migration.
-var obstacleRules = []rule{oldVersion, unknownScheme, lostSetting, smallBuffer}
+var obstacleRules = []rule{oldVersion, unknownScheme, lostSetting, smallBuffer, newerSetting}
 
 func (f *Finding) isObstacle() bool {
 	r := rule{f.Severity, f.Check, f.Hint}
@@ -23,10 +23,11 @@ func (f *Finding) isObstacle() bool {
 }
 
 // EnsembleObstacles returns the findings that stand in the way of a migration, except those that
-// 'zebu config check' reports too.
+// 'zebu migrate' finds in the configuration itself.
 func (r *Report) EnsembleObstacles() (obstacles []Finding) {
+	ofConfig := []string{configError.hint, lostSetting.hint, newerSetting.hint}
 	for _, f := range r.Findings {
-		if f.isObstacle() && f.Hint != configError.hint && f.Hint != lostSetting.hint {
+		if f.isObstacle() && !slices.Contains(ofConfig, f.Hint) {
 			obstacles = append(obstacles, f)
 		}
 	}
@@ -48,6 +49,11 @@ func judgeMigration(state *State, all []Finding) *Verdict {
 			strings.Join(obstacles, ", ") + "."
 		return &Verdict{Text: text, IsPartial: isPartial}
 	}
+	if n := state.unseenVoters(); !state.hasApache() && (n > 0 || len(state.Servers) == 0) {
+		text := fmt.Sprintf("unknown. %d of the voters could not be asked, and may still run "+
+			"ZooKeeper: list the client ports of all members in --server.", max(1, n))
+		return &Verdict{Text: text, IsPartial: isPartial}
+	}
 	text := "ready. zebu can replace these servers one at a time, with this zoo.cfg."
 	switch {
 	case !state.hasApache():
@@ -57,6 +63,9 @@ func judgeMigration(state *State, all []Finding) *Verdict {
 	}
 	if n := len(state.ConfigWarnings); n > 0 {
 		text += fmt.Sprintf(" Read the notes on its settings first (%d).", n)
+	}
+	if slices.ContainsFunc(all, func(f Finding) bool { return f.Hint == stricterExists.hint }) {
+		text += " Read the note on exists first."
 	}
 	if isPartial {
 		text += " The ACLs of some nodes were not examined."

@@ -193,9 +193,14 @@ func (j *job) awaitSync(ctx context.Context, p *plan, name string) error {
 			log, _ := j.run(ctx, "journalctl", "-q", "-n", "10", "-o", "cat", "-u", name)
 			return fmt.Errorf("%s exited. Last log lines:\n%s", name, strings.TrimSpace(log))
 		}
-		now, _, err := j.askMembers(ctx, p)
+		now, c, err := j.askMembers(ctx, p)
 		if err != nil {
 			return err
+		}
+		if c.Distributed() && now.own().Role == status.Standalone {
+			return errors.Join(fmt.Errorf("%s ran standalone beside the ensemble, so it is being "+
+				"stopped. If a client has written to it, resync it with 'zebu rejoin'", name),
+				j.stop(ctx, name))
 		}
 		err = now.checkSync(before, j.isSwitched(p))
 		if err == nil && !u.isActive() {

@@ -199,7 +199,7 @@ const adminKey = "admin.enableServer"
 // ZooKeeper runs without it if Jetty is missing.
 func (e *examination) checkPorts() (err error) {
 	isOpen := func(port int) bool { return slices.Contains(e.process.ports, port) }
-	if admin := &e.cfg.Admin; admin.Enabled && !isOpen(admin.Addr.Port) {
+	if admin := &e.cfg.Admin; (admin.Enabled || e.isUnset(adminKey)) && !isOpen(admin.Addr.Port) {
 		e.Define = append(e.Define, "zookeeper."+adminKey+"=false")
 		if e.cfg, err = e.load(); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/data/inuse"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
 )
@@ -239,9 +240,8 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 		return err
 	}
 	j.print(nil, p.OldUnit+" will run ZooKeeper again, with the current data.\n")
-	if p.hasEditedOptions() {
-		note := "ZooKeeper will not use your changes to " + p.optionsFile() + ", which is kept"
-		j.print(ui.Object{"note": note}, note+".\n")
+	for _, note := range p.rollbackNotes() {
+		j.print(ui.Object{"note": note}, terminal.Line(note)+".\n")
 	}
 	if j.DryRun {
 		return nil

@@ -13,10 +13,14 @@ import (
 	"zebu/conf"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/dump"
+	"zebu/internal/preflight"
+	"zebu/proto"
+	"zebu/quorum"
+	"zebu/storage"
 )
 
 const (
-	wordsKey = "4lw.commands.whitelist"
+	wordsKey = preflight.WordsKey
 	// words34 is its default from 3.4.10 on. Earlier releases allow all commands.
 	words34 = "conf,cons,crst,dump,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,stmk,wchs"
 
@@ -28,26 +32,67 @@ const (
 
 func is34(version string) bool { return fourletter.IsBefore(version, 5, 0) }
 
-// adaptToRelease gives zebu the defaults of the ZooKeeper release that it replaces.
+// adaptToRelease gives zebu the behaviour of the ZooKeeper release that it replaces, or names the
+// difference.
 func (e *examination) adaptToRelease(m members) (err error) {
 	e.Version = statusreport.ShortVersion(m.own().Version)
+	for _, s := range preflight.NewerSettings(e.cfg, e.Version) {
+		if s.Effect == preflight.OnTuning {
+			e.note("%v", s)
+		} else {
+			e.refuse("%v: remove it, and restart ZooKeeper", s)
+		}
+	}
 	if slices.ContainsFunc(m, func(s statusreport.Server) bool { return is34(s.Version) }) {
 		e.note("%s", doctor.Limits34)
 	}
-	if !is34(e.Version) {
-		return nil
-	}
-	if e.cfg.SourceOf(wordsKey).Kind == conf.FromDefault {
-		words := words34
-		if fourletter.IsBefore(e.Version, 4, 10) {
-			words = "*"
+	e.keepExists()
+	for _, c := range preflight.ChangesAfter(e.Version) {
+		if c.Name != preflight.ExistsChange.Name {
+			e.note("unlike in %s, %s", e.Version, c.Text)
 		}
-		e.Define = append(e.Define, "zookeeper."+wordsKey+"="+words)
-		e.note("ruok and the other four-letter commands stay allowed, as in ZooKeeper 3.4")
 	}
+	e.keepWords()
+	if is34(e.Version) {
+		e.checkSnapshotOf34()
+	}
+	e.cfg, err = e.load()
+	return err
+}
+
+// isUnset ignores the options that an interrupted run has written, because the plan replaces them.
+func (e *examination) isUnset(key string) bool {
+	source := e.cfg.SourceOf(key)
+	return source.Kind == conf.FromDefault || source.File == e.optionsFile()
+}
+
+func (e *examination) keepExists() {
+	switch {
+	case !preflight.ExistsChange.Since.Lacks(e.Version):
+	case e.isUnset(preflight.ExistsKey):
+		e.Define = append(e.Define, preflight.ExistsKey+"=true")
+		e.note("exists still needs no permission, as in %s (%s)", e.Version, preflight.ExistsKey)
+	case !e.cfg.Tree.SkipExistsACL:
+		e.note("unlike in %s, %s", e.Version, preflight.ExistsChange.Text)
+	}
+}
+
+func (e *examination) keepWords() {
+	words := words34
+	if preflight.WordsSince.Lacks(e.Version) {
+		words = "*"
+	}
+	if (words == "*" || is34(e.Version)) && e.isUnset(wordsKey) {
+		e.Define = append(e.Define, "zookeeper."+wordsKey+"="+words)
+		e.note("ruok and the other four-letter commands stay allowed, as in %s", e.Version)
+	}
+}
+
+func (e *examination) checkSnapshotOf34() {
 	dir, logs := versionDir(e.cfg.DataLogDir), dataFiles(e.cfg.DataLogDir, "log.")
 	switch {
-	case e.cfg.Snapshot.TrustEmpty, len(dataFiles(e.cfg.DataDir, "snapshot.")) > 0:
+	case e.cfg.Snapshot.TrustEmpty && !e.isUnset("snapshot.trust.empty"):
+	case len(dataFiles(e.cfg.DataDir, "snapshot.")) > 0:
 	case len(logs) == 0, exists(dir + "/log.1"), exists(dir + "/log.100000001"):
 		e.LacksSnapshot = true
 		e.note("there is no snapshot yet, so zebu's first startup has snapshot.trust.empty=true")
@@ -56,8 +101,55 @@ func (e *examination) adaptToRelease(m members) (err error) {
 			"no file was ever deleted, restart ZooKeeper with -D%s. Otherwise keep it running, "+
 			"and save its tree with 'zebu copy'", trustEmpty)
 	}
-	e.cfg, err = e.load()
-	return err
+}
+
+// checkRelease refuses a rollback if the old release could not be a member again. It may then run
+// standalone, and accept writes that the ensemble never sees.
+func (p *plan) checkRelease(c *conf.Config) error {
+	var lines []string
+	for _, s := range preflight.NewerSettings(c, p.Version) {
+		if s.Effect == preflight.OnMembership {
+			lines = append(lines, fmt.Sprintf("%s (%v)", s.Key, s.Source))
+		}
+	}
+	hasClientAddr := func(m quorum.Member) bool { return m.Client != proto.HostPort{} }
+	switch {
+	case is34(p.Version) && c.Quorum.DynamicFile != "":
+		return fmt.Errorf("ZooKeeper %s does not read %s, and would run standalone: copy its "+
+			"server lines into %s without the part after ';', set clientPort, and remove %s",
+			p.Version, c.Quorum.DynamicFile, p.Config, strings.Join(lines, " and "))
+	case lines != nil:
+		return fmt.Errorf("ZooKeeper %s ignores %s, so it may be unable to join: remove that on "+
+			"all members with a rolling restart first", p.Version, strings.Join(lines, " and "))
+	case is34(p.Version) && slices.ContainsFunc(c.Quorum.Config.Members, hasClientAddr):
+		return fmt.Errorf("ZooKeeper %s cannot read the server lines in %s: remove the part "+
+			"after ';', and set clientPort", p.Version, p.Config)
+	}
+	snapshots := storage.SortByZxid(dataFiles(c.DataDir, "snapshot."))
+	if n := len(snapshots); n > 0 && fourletter.IsBefore(p.Version, 6, 0) {
+		if ext := filepath.Ext(snapshots[n-1]); ext == ".gz" || ext == ".snappy" {
+			return fmt.Errorf("ZooKeeper %s cannot read the compressed %s. See "+
+				"docs/reference/migration.md#converting-the-data-for-zookeeper",
+				p.Version, snapshots[n-1])
+		}
+	}
+	return p.checkDataFor34(c)
+}
+
+// rollbackNotes returns what ZooKeeper will not take over from zebu.
+func (p *plan) rollbackNotes() (notes []string) {
+	if p.hasEditedOptions() {
+		notes = append(notes,
+			"ZooKeeper will not use your changes to "+p.optionsFile()+", which is kept")
+	}
+	if c, err := p.load(); err == nil {
+		for _, s := range preflight.NewerSettings(c, p.Version) {
+			if s.Effect == preflight.OnAccess && s.Source.File == p.Config {
+				notes = append(notes, s.String())
+			}
+		}
+	}
+	return notes
 }
 
 // checkDataFor34 refuses a rollback after clients have used what ZooKeeper 3.4 lacks.

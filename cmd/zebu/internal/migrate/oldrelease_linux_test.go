@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,11 +23,13 @@ import (
 	"zebu/internal/dev/wait"
 	"zebu/internal/sys/ui"
 	"zebu/proto"
+	"zebu/status"
 )
 
 func TestDefaultsOf34(t *testing.T) {
 	m := newSimulated(t)
 	m.version = "3.4.14"
+	m.setConfig(strings.Replace(m.read("/zoo.cfg"), ";127.0.0.1:", "\nclientPortAddress=127.0.0.1\nclientPort=", 1))
 	var atStart string
 	m.atChange = func() { atStart = m.read("/zoo.cfg.options") }
 	out := m.migrate(t.Context(), Options{})
@@ -42,6 +45,75 @@ func TestDefaultsOf34(t *testing.T) {
 	assert.NotContains(t, m.migrate(t.Context(), Options{DryRun: true}), "ruok")
 	m.append("/data/version-2/log.5", "")
 	m.expect(Options{}, "may be missing the first transactions", "Nothing was changed")
+}
+
+func TestBehaviourOfOldReleases(t *testing.T) {
+	for version, want := range map[string][]string{
+		"3.4.13": {"exists still", "getAcl", "zk_followers"},
+		"3.5.9":  {"exists still", "zk_followers"},
+		"3.8.3":  {"exists still"},
+		"3.8.4":  nil,
+		"3.9.1":  {"exists still"},
+		"3.9.2":  nil,
+	} {
+		m := newSimulated(t)
+		m.version = version
+		out := m.migrate(t.Context(), Options{})
+		for _, text := range []string{"exists still", "getAcl", "zk_followers"} {
+			assert.Equal(t, slices.Contains(want, text), strings.Contains(out, text), "%s: %s", version, text)
+		}
+		assert.Equal(t, want != nil, strings.Contains(m.read("/zoo.cfg.options"), "-Dzebu.exists.skipACL=true"), version)
+	}
+}
+
+func TestSecondRunKeepsTheOldBehaviour(t *testing.T) {
+	m := newSimulated(t)
+	m.version = "3.4.14"
+	e := must.Get((&job{Options{}, m, m.root}).examine(t.Context(), &m.process, nil))(t)
+	require.NoError(t, (&job{root: m.root}).save(&e.plan, replacing))
+	require.NoError(t, e.writeOptions())
+	m.expect(Options{}, "zebu is serving")
+	for _, option := range []string{"zebu.exists.skipACL=true", "ruok", "admin.enableServer=false"} {
+		assert.Contains(t, m.read("/zoo.cfg.options"), option)
+	}
+}
+
+func TestNewerSettingBlocksTheMigration(t *testing.T) {
+	m := newSimulated(t)
+	m.version = "3.6.4"
+	m.append("/zoo.cfg", "clientTcpKeepAlive=true\n")
+	m.expect(Options{DryRun: true}, "ignores clientTcpKeepAlive=true", "Verdict:   ready")
+	m.append("/zoo.cfg", "enforceQuota=true\n")
+	m.expect(Options{}, "zoo.cfg:8: ZooKeeper 3.6.4 ignores enforceQuota=true", "Nothing was changed")
+}
+
+func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
+	for _, tt := range []struct{ version, file, text, want string }{
+		{"3.4.14", "/zoo.cfg", "", "cannot read the server lines"},
+		{"3.4.14", "/zoo.cfg", "dynamicConfigFile=/dynamic\n", "would run standalone"},
+		{"3.5.9", "/zoo.cfg", "multiAddress.enabled=true\n", "ignores multiAddress.enabled"},
+		{"3.5.9", "/data/version-2/snapshot.5.gz", "", "cannot read the compressed"},
+	} {
+		m := newSimulated(t)
+		m.version = tt.version
+		m.expect(Options{}, "zebu is serving")
+		m.append(tt.file, tt.text)
+		m.expect(undo, tt.want)
+		m.requireOnly(zebu)
+	}
+}
+
+func TestUndoStopsStandaloneZooKeeper(t *testing.T) {
+	m := newSimulated(t)
+	m.expect(Options{}, "zebu is serving")
+	m.atChange = func() {
+		m.roles[0] = status.Follower
+		if m.runs(zooKeeper) {
+			m.roles[0] = status.Standalone
+		}
+	}
+	m.expect(undo, "ran standalone", "zebu is serving again")
+	m.requireOnly(zebu)
 }
 
 // host has real servers, and a simulated systemd.
@@ -144,6 +216,31 @@ func TestOldReleases(t *testing.T) {
 				assert.NoError(t, err, path)
 			}
 		})
+	}
+}
+
+// Each lock is new, so Curator looks for its parent, which lets clients only create nodes.
+func TestCuratorLockBelowProtectedParent(t *testing.T) {
+	level.NeedLong(t)
+	jars, err := peers.CuratorJars(t.Context())
+	peertest.RequirePeer(t, err)
+	classPath := peertest.CompileJava(t, "../../../../interop/recipes/RecipesDriver.java", peers.ClassPath(jars))
+	e, hosts := startHosts(t, "3.6.4", 3)
+	must.Get(peertest.Connect(t, time.Minute, e.Addrs()...).Create("/team", nil, 0, zk.WorldACL(zk.PermCreate)))(t)
+	locks := 0
+	lockOnEachServer := func() {
+		for _, addr := range e.Addrs() {
+			locks++
+			curator := exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "RecipesDriver", addr)
+			curator.Stdin = strings.NewReader(fmt.Sprintf("try lock /team/lock%d\n", locks))
+			require.Equal(t, "yes\n", string(must.Get(curator.Output())(t)), "lock %d", locks)
+		}
+	}
+	lockOnEachServer()
+	for _, h := range hosts {
+		h.expect(Options{}, "zebu is serving as")
+		e.AwaitServing(1, 2, 3)
+		lockOnEachServer()
 	}
 }
 

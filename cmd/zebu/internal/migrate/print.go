@@ -44,7 +44,8 @@ func (e *examination) shownOptions() []string {
 	shown := []string{}
 	for _, define := range e.Define {
 		name, _, _ := strings.Cut(define, "=")
-		if strings.HasPrefix(name, "zookeeper.") || strings.HasPrefix(name, "jute.") {
+		prefix, _, _ := strings.Cut(name, ".")
+		if prefix == "zookeeper" || prefix == "jute" || prefix == "zebu" {
 			name += "=" + values[name]
 		}
 		shown = append(shown, "-D"+name)
@@ -145,6 +146,11 @@ func (e *examination) manualSteps() string {
 			"from step 1.")
 	}
 	text += lines("# To roll back, stop zebu, remove the file from step 1, and start ZooKeeper.")
+	if is34(e.Version) && e.cfg.Distributed() {
+		text += lines(
+			"# First check that zoo.cfg still has the server lines, and no dynamicConfigFile.",
+			"# Otherwise ZooKeeper 3.4 runs standalone, and accepts writes that the ensemble lacks.")
+	}
 	for line := range strings.Lines(toolAdvice(e.cfg)) {
 		text += "# " + line
 	}

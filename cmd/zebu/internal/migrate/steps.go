@@ -244,7 +244,7 @@ func (p *plan) checkDataForZooKeeper() error {
 		return fmt.Errorf("the etcd API has been enabled, so ZooKeeper may be unable to read %s: "+
 			"convert the data as described in docs/replace-zookeeper.md#rolling-back", dir)
 	}
-	if err := p.checkDataFor34(c); err != nil {
+	if err := p.checkRelease(c); err != nil {
 		return err
 	}
 	// The check fails while zebu runs, and is repeated when it has stopped.

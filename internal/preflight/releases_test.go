@@ -1,0 +1,59 @@
+package preflight
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/conf"
+	"zebu/internal/dev/must"
+)
+
+func TestSince(t *testing.T) {
+	for version, want := range map[string]bool{
+		"3.4.14": true, "3.6.2": true, "3.6.3": false, "3.7.0": true, "3.7.1": false,
+		"3.10.0": false, "zebu 0.5.0": false, "": false,
+	} {
+		assert.Equal(t, want, Since{"3.6.3", "3.7.1"}.Lacks(version), version)
+	}
+}
+
+func TestNewerSettings(t *testing.T) {
+	for _, tt := range []struct{ version, line, want string }{
+		{"3.5.8", "sessionRequireClientSASLAuth=true", "sessionRequireClientSASLAuth"},
+		{"3.5.9", "sessionRequireClientSASLAuth=true", ""},
+		{"3.5.8", "sessionRequireClientSASLAuth=false", ""},
+		{"3.6.4", "enforce.auth.enabled=true\nenforce.auth.schemes=ip", "enforce.auth.enabled enforce.auth.schemes"},
+		{"3.6.4", "superUser.1=admin", "superUser.1"},
+		{"3.4.9", "4lw.commands.whitelist=stat", "4lw.commands.whitelist"},
+		{"3.4.9", "4lw.commands.whitelist=*", ""},
+		{"3.4.14", "nio.numWorkerThreads=2", ""},
+	} {
+		file := filepath.Join(t.TempDir(), "zoo.cfg")
+		require.NoError(t, os.WriteFile(file, []byte("dataDir=/data\nclientPort=2181\n"+tt.line), 0o600))
+		c, _ := conf.Inspect(conf.Options{File: file})
+		var keys []string
+		for _, s := range NewerSettings(c, tt.version) {
+			keys = append(keys, s.Key)
+		}
+		assert.Equal(t, tt.want, strings.Join(keys, " "), "%+v", tt)
+	}
+}
+
+func TestManualListsTheChanges(t *testing.T) {
+	table := "| Replacing a release before | With zebu |\n|---|---|\n"
+	for _, c := range Changes {
+		releases := strings.Join(c.Since, " or ")
+		if c.from != nil {
+			releases += ", from " + c.from[0]
+		}
+		table += fmt.Sprintf("| %s | %s |\n", releases, c.Text)
+	}
+	page := string(must.Get(os.ReadFile("../../docs/reference/migration.md"))(t))
+	assert.True(t, strings.Contains(strings.ReplaceAll(page, "`", ""), table+"\n"), "expected:\n%s", table)
+}
