@@ -59,7 +59,8 @@ var Changes = []Change{
 	{
 		Name:  "getACL",
 		Since: Since{"3.4.14", "3.5.5"},
-		Text:  "getACL (getAcl in the shell) needs READ or ADMIN, and shows digests only with ADMIN",
+		Text: "getACL (getAcl in the shell) needs READ or ADMIN, and shows digests only " +
+			"with ADMIN",
 	},
 	{
 		Name:  "delete",
@@ -164,9 +165,9 @@ var firstReleases = []struct {
 		netty.server.outstandingHandshake.limit observerMasterPort db.autocreate`},
 	{Since{"3.6.0"}, OnTuning, `clientPortListenBacklog closeSessionTxn.enabled txnLogSizeLimitInKb
 		snapSizeLimitInKb digest.enabled znode.container.maxNeverUsedIntervalMs audit.enable
-		metricsProvider.className largeRequestMaxBytes connection_throttle_* fastleader.* leader.max*
+		metricsProvider.className largeRequestMaxBytes connection_throttle_* fastleader.*
 		connectToLearnerMasterLimit quorumCnxnTimeoutMs leaderConnectDelayDuringRetryMs observer.*
-		observerMaster.*`},
+		observerMaster.* leader.max*`},
 	{Since{"3.6.3", "3.7.1"}, OnAccess, "admin.forceHttps"},
 	{Since{"3.7.0"}, OnAccess, `enforce.auth.* enforceQuota DigestAuthenticationProvider.digestAlg
 		DigestAuthenticationProvider.enabled throttled_op_wait_time superUser.*`},

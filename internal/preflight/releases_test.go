@@ -16,8 +16,14 @@ import (
 
 func TestSince(t *testing.T) {
 	for version, want := range map[string]bool{
-		"3.4.14": true, "3.6.2": true, "3.6.3": false, "3.7.0": true, "3.7.1": false,
-		"3.10.0": false, "zebu 0.5.0": false, "": false,
+		"3.4.14":     true,
+		"3.6.2":      true,
+		"3.6.3":      false,
+		"3.7.0":      true,
+		"3.7.1":      false,
+		"3.10.0":     false,
+		"zebu 0.5.0": false,
+		"":           false,
 	} {
 		assert.Equal(t, want, Since{"3.6.3", "3.7.1"}.Lacks(version), version)
 	}

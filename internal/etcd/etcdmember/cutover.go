@@ -217,7 +217,8 @@ func (m *Member) joinAdvice(ctx context.Context, old *etcddir.Dir) string {
 	isOwn := func(a quorum.PeerAddr) bool { return slices.Contains(own, a) }
 	answers, _ := m.ask(ctx, slices.DeleteFunc(m.usableAddrs(urls), isOwn))
 	for peer, a := range answers {
-		if c, err := quorum.ParseConfig(a.Config); err != nil || !a.Serves() || memberAt(c, own) == nil {
+		c, err := quorum.ParseConfig(a.Config)
+		if err != nil || !a.Serves() || memberAt(c, own) == nil {
 			continue
 		}
 		dirs := m.etcdPath()

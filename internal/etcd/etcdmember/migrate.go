@@ -120,7 +120,8 @@ func (m *Member) multiMemberError(
 	ctx context.Context, old *etcddir.Dir, initialCluster string,
 ) error {
 	if advice := m.joinAdvice(ctx, old); advice != "" {
-		return fmt.Errorf("%s has the data of one of several etcd members. %s", m.etcdPath(), advice)
+		return fmt.Errorf("%s has the data of one of several etcd members. %s",
+			m.etcdPath(), advice)
 	}
 	return fmt.Errorf(multiMemberMessage, m.flags.DataDir, m.path(""), initialCluster)
 }

@@ -41,13 +41,12 @@ var (
 		"dataLogDir. 3. Start 'zebu server ZOO.CFG' on all hosts, as ZooKeeper's user. See " +
 		"docs/reference/migration.md#offline."}
 	version34        = rule{Note, "versions", Limits34 + "."}
-	changedBehaviour = rule{Note, "migration", "zebu differs from this release. Check that clients " +
-		"and monitoring do not depend on the old behaviour. See " +
-		"docs/reference/migration.md#differences-by-release."}
-	stricterExists = rule{Note, "migration", "'zebu migrate' keeps the old behaviour. For a manual " +
-		"migration, add " + preflight.ExistsKey + "=true to zoo.cfg."}
-	newerSetting = rule{Warning, "migration", "These settings affect access or membership. Remove " +
-		"them before the migration, and add them afterwards if you want them."}
+	changedBehaviour = rule{Note, "migration", "Check that clients and monitoring do not depend " +
+		"on the old behaviour. See docs/reference/migration.md#differences-by-release."}
+	stricterExists = rule{Note, "migration", "'zebu migrate' keeps the old behaviour. For a " +
+		"manual migration, add " + preflight.ExistsKey + "=true to zoo.cfg."}
+	newerSetting = rule{Warning, "migration", "These settings affect access or membership. " +
+		"Remove them before the migration, and add them afterwards if you want them."}
 	clockSkew = rule{Warning, "clocks",
 		"Synchronise the clocks with NTP. TTL nodes, node timestamps, certificates and Kerberos " +
 			"depend on them."}

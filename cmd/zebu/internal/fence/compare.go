@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strings"
@@ -29,6 +30,15 @@ const minScanTimeout = 2 * time.Minute
 
 // compareUnfenced compares the voters, and calls j.verify with their common state.
 func (j *job) compareUnfenced() error {
+	// etcd blocks writes while it hashes, and reads uncached pages one at a time, which can take
+	// minutes. A snapshot brings the file into the page cache, and blocks nothing.
+	err := j.each(func(_ int, v *voter) error {
+		_, err := download(v.ctx, v, io.Discard, v.Timeout)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	// etcd cannot hash the revision of its last compaction by number, but only as the current one.
 	for _, isCurrent := range []bool{false, true, false} {
 		revisions := make([]int64, len(j.voters))
@@ -124,7 +134,7 @@ func (v *voter) hash(revision int64, isCurrent bool) (s etcddir.State, err error
 	slow.Timeout = max(slow.Timeout, minScanTimeout)
 	err = slow.WithConn(v.base, func(ctx context.Context, conn *grpc.ClientConn) error {
 		resp, err := pb.NewMaintenanceClient(conn).HashKV(ctx, request)
-		s = etcddir.State{Revision: revision, Compacted: resp.GetCompactRevision(), Hash: resp.GetHash()}
+		s.Revision, s.Compacted, s.Hash = revision, resp.GetCompactRevision(), resp.GetHash()
 		if isCurrent {
 			s.Revision = resp.GetHeader().GetRevision()
 		}

@@ -40,7 +40,7 @@ func TestDownloadWaitsOnlyForAServerThatAnswers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			server := preparingServer{freezesAt: began.Add(answersFor)}
-			err := new(job).download(t.Context(), server, io.Discard, limit)
+			_, err := download(t.Context(), server, io.Discard, limit)
 			assert.ErrorContains(t, err, "stopped sending")
 			earliest := began.Add(min(answersFor, firstPartTimeout))
 			assert.WithinRange(t, time.Now(), earliest, earliest.Add(limit))

@@ -70,7 +70,8 @@ func Run(ctx context.Context, servers []connect.Etcd, file string) (Result, erro
 		Temp: j.temp,
 		Perm: 0o600,
 		Write: func(f vfs.File) error {
-			return j.connected(ctx, func(ctx context.Context) error { return j.fenceAndSave(ctx, f) })
+			save := func(ctx context.Context) error { return j.fenceAndSave(ctx, f) }
+			return j.connected(ctx, save)
 		},
 	})
 	if err == nil {
@@ -109,9 +110,11 @@ func (j *job) fenceAndSave(ctx context.Context, to io.Writer) error {
 		}
 	}
 	v := j.voters[0]
-	if err := j.download(v.ctx, v, to, v.Timeout); err != nil {
+	size, err := download(v.ctx, v, to, v.Timeout)
+	if err != nil {
 		return describe(v.Etcd, err)
 	}
+	j.Size = size
 	return j.checkSnapshot()
 }
 
@@ -213,9 +216,9 @@ const firstPartTimeout = 10 * time.Minute
 
 // download fails if the server stops sending for the time limit. Until the first part, its answers
 // to other calls count too.
-func (j *job) download(
+func download(
 	ctx context.Context, c pb.MaintenanceClient, to io.Writer, limit time.Duration,
-) error {
+) (size int64, _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stalled := errors.New("the server stopped sending the snapshot")
@@ -240,17 +243,17 @@ func (j *job) download(
 			endProbes()
 			timer.Stop()
 			_, err = to.Write(part.Blob)
-			j.Size += int64(len(part.Blob))
+			size += int64(len(part.Blob))
 			timer.Reset(limit)
 		}
 	}
 	switch {
 	case errors.Is(err, io.EOF):
-		return nil
+		return size, nil
 	case ctx.Err() != nil:
-		return context.Cause(ctx)
+		return 0, context.Cause(ctx)
 	}
-	return err
+	return 0, err
 }
 
 // checkSnapshot leaves the checksum to the import, because the clients wait meanwhile.

@@ -149,7 +149,7 @@ func (e *examination) manualSteps() string {
 	if is34(e.Version) && e.cfg.Distributed() {
 		text += lines(
 			"# First check that zoo.cfg still has the server lines, and no dynamicConfigFile.",
-			"# Otherwise ZooKeeper 3.4 runs standalone, and accepts writes that the ensemble lacks.")
+			"# Otherwise ZooKeeper 3.4 runs standalone, and accepts writes of its own.")
 	}
 	for line := range strings.Lines(toolAdvice(e.cfg)) {
 		text += "# " + line
