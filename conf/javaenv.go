@@ -24,10 +24,6 @@ const sourcedVariable = javaopt.SourcedVariable
 // flagVariables contain the Java options of a server. Those of the last one count.
 var flagVariables = []string{"SERVER_JVMFLAGS", "JVMFLAGS"}
 
-// otherFlagVariables reach a Java server in other ways than through ZooKeeper's own scripts.
-var otherFlagVariables = slices.Concat(javaopt.Before, javaopt.After,
-	[]string{"JAVA_OPTS", "KAFKA_OPTS", "EXTRA_ARGS"})
-
 // riskyProperties turn a protection off, so they are not taken from a file that was only found.
 var riskyProperties = map[string]bool{"zookeeper.skipACL": true, "zookeeper.forceSync": true}
 
@@ -202,7 +198,7 @@ func (l *loader) refuseOverridden(name string, src Source, other Setting) {
 // checkOtherFlags looks for settings that the files have put into other variables. Unless
 // areAssigned is set, the variables can also have come from elsewhere.
 func (l *loader) checkOtherFlags(value func(string) string, files []envFile, areAssigned bool) {
-	for _, variable := range otherFlagVariables {
+	for _, variable := range javaopt.Foreign {
 		defines, _ := definesIn(variable, value(variable)) // this only looks for settings
 		for _, d := range defines {
 			src, found := sourceIn(files, d.name)

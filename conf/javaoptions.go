@@ -137,7 +137,7 @@ func (l *loader) warnOfJavaFeature(o javaopt.Option) {
 // warnOfOtherVariables names the settings in variables that the server does not read. They may be
 // meant for other programs, so none of them stops the start.
 func (l *loader) warnOfOtherVariables(env func(string) string) {
-	for _, variable := range otherFlagVariables {
+	for _, variable := range javaopt.Foreign {
 		isOfJava := slices.Contains(slices.Concat(javaopt.Before, javaopt.After), variable)
 		if isOfJava && javaopt.StandsIn(env) {
 			continue

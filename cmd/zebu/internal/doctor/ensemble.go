@@ -72,7 +72,8 @@ var (
 		"--timeout, and for a refused session check --auth and maxClientCnxns."}
 	notNamed     = rule{Note, "skipped", "Specify all servers of the ensemble."}
 	treeTooLarge = rule{Note, "skipped", "Raise --max-nodes to examine all nodes."}
-	treeDenied   = rule{Note, "skipped", "Add --auth with an identity that has read permission."}
+	treeDenied   = rule{Note, "skipped", "Use an identity that has read permission: a SASL user " +
+		"with CLIENT_JVMFLAGS, or a digest user with --auth."}
 )
 
 func (all *findings) checkQuorum(state *State) {

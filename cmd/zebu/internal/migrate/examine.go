@@ -285,7 +285,8 @@ func (j *job) examineEnsemble(ctx context.Context, e *examination) error {
 		e.refuse("the ensemble has different voters from %s: correct its server lines", e.Config)
 	}
 	if report.Migration.IsPartial {
-		e.note("the sizes and ACLs of some nodes were not examined: see --auth and --max-nodes")
+		e.note("the sizes and ACLs of some nodes were not examined: see --max-nodes, and " +
+			"--auth or CLIENT_JVMFLAGS")
 	}
 	if err := e.members.checkQuorumOfOthers(e.cfg); err != nil {
 		e.refuse("%v", err)

@@ -236,7 +236,7 @@ func toolAdvice(c *conf.Config) string {
 			"    admin.enableServer=true in zoo.cfg, see docs/reference/adminserver.md.")
 	}
 	if c.Auth.SuperDigest+c.Auth.X509SuperUser != "" {
-		return text + lines("  - your super user in --auth, if ACLs protect some nodes.")
+		return text + lines("  - your super user in --auth or CLIENT_JVMFLAGS, if ACLs protect nodes.")
 	}
 	return text + lines(
 		"  - a super user, if ACLs protect some nodes. Set",
