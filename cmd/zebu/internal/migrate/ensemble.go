@@ -52,6 +52,13 @@ func (m members) next() (next *statusreport.Server) {
 // isAlone reports whether no other server could ever serve while this one is stopped.
 func isAlone(c *conf.Config) bool { return c.Quorum.Voters() <= 1 && !c.Quorum.Observer }
 
+// wouldLeaveEnsemble reports whether the server is a member now, but would serve alone with c.
+func (m members) wouldLeaveEnsemble(c *conf.Config) bool {
+	role := m.own().Role
+	hasLeader := role == status.Follower || role == status.Observer
+	return (hasLeader && isAlone(c)) || (role == status.Leader && !c.Distributed())
+}
+
 // checkQuorumOfOthers returns an error unless the other members are seen to be a quorum.
 func (m members) checkQuorumOfOthers(c *conf.Config) error {
 	q := &c.Quorum

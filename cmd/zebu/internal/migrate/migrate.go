@@ -292,6 +292,9 @@ func (j *job) checkUndo(ctx context.Context, p *plan) (zebuServes bool, _ error)
 		return false, err
 	case old["LoadState"] != "loaded":
 		return false, fmt.Errorf("%s is %s: restore that unit first", p.OldUnit, old["LoadState"])
+	case m.wouldLeaveEnsemble(c):
+		return false, fmt.Errorf("this server is in an ensemble, but %s has no other voter, so "+
+			"ZooKeeper would accept writes on its own: restore its server lines first", p.Config)
 	case own.hasEnded(), m.own().Role == statusreport.Looking:
 		return false, nil // it is in no quorum; a server that only does not answer may be in one
 	}

@@ -103,6 +103,25 @@ func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
 	}
 }
 
+func TestUndoRefusesAfterTheServerLinesAreGone(t *testing.T) {
+	for _, tt := range []struct {
+		role status.Mode
+		line string
+	}{
+		{status.Follower, ""},
+		{status.Leader, ""},
+		{status.Follower, "standaloneEnabled=false\n"},
+	} {
+		m := newSimulated(t)
+		m.expect(Options{}, "zebu is serving")
+		m.roles[0] = tt.role
+		onlyThisServer, _, _ := strings.Cut(m.read("/zoo.cfg"), "server.2")
+		m.setConfig(onlyThisServer + tt.line)
+		m.expect(undo, "restore its server lines")
+		m.requireOnly(zebu)
+	}
+}
+
 func TestUndoStopsStandaloneZooKeeper(t *testing.T) {
 	m := newSimulated(t)
 	m.expect(Options{}, "zebu is serving")
