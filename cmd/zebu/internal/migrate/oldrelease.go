@@ -113,6 +113,7 @@ func (p *plan) checkRelease(c *conf.Config) error {
 		}
 	}
 	hasClientAddr := func(m quorum.Member) bool { return m.Client != proto.HostPort{} }
+	hasSecureAddr := func(m quorum.Member) bool { return m.SecureClient != proto.HostPort{} }
 	switch {
 	case is34(p.Version) && c.Quorum.DynamicFile != "":
 		return fmt.Errorf("ZooKeeper %s does not read %s, and would run standalone: copy its "+
@@ -124,6 +125,10 @@ func (p *plan) checkRelease(c *conf.Config) error {
 	case is34(p.Version) && slices.ContainsFunc(c.Quorum.Config.Members, hasClientAddr):
 		return fmt.Errorf("ZooKeeper %s cannot read the server lines in %s: remove the part "+
 			"after ';', and set clientPort", p.Version, p.Config)
+	case fourletter.IsBefore(p.Version, 10, 0) &&
+		slices.ContainsFunc(c.Quorum.Config.Members, hasSecureAddr):
+		return fmt.Errorf("ZooKeeper %s cannot read a server line with a secure client address: "+
+			"remove the part after the second ';', and set secureClientPort", p.Version)
 	}
 	snapshots := storage.SortByZxid(dataFiles(c.DataDir, "snapshot."))
 	if n := len(snapshots); n > 0 && fourletter.IsBefore(p.Version, 6, 0) {

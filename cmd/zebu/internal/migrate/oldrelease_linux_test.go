@@ -92,6 +92,7 @@ func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
 		{"3.4.14", "/zoo.cfg", "", "cannot read the server lines"},
 		{"3.4.14", "/zoo.cfg", "dynamicConfigFile=/dynamic\n", "would run standalone"},
 		{"3.5.9", "/zoo.cfg", "multiAddress.enabled=true\n", "ignores multiAddress.enabled"},
+		{"3.9.5", "/zoo.cfg", "server.4=127.0.0.4:1:2:observer;3;4\n", "secure client address"},
 		{"3.5.9", "/data/version-2/snapshot.5.gz", "", "cannot read the compressed"},
 	} {
 		m := newSimulated(t)
