@@ -36,6 +36,15 @@ func is34(version string) bool { return fourletter.IsBefore(version, 5, 0) }
 // difference.
 func (e *examination) adaptToRelease(m members) (err error) {
 	e.Version = statusreport.ShortVersion(m.own().Version)
+	switch {
+	case strings.HasPrefix(e.Version, "3."):
+	case serves(m.own()):
+		e.note("ZooKeeper does not report a known release, so its behaviour is not preserved: " +
+			"see docs/reference/migration.md#differences-by-release")
+	default:
+		e.refuse("cannot determine ZooKeeper's release, because it is %s: retry when it serves",
+			m.own().Role)
+	}
 	for _, s := range preflight.NewerSettings(e.cfg, e.Version) {
 		if s.Effect == preflight.OnTuning {
 			e.note("%v", s)

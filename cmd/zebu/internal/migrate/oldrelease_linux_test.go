@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/checklist"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/must"
@@ -76,6 +77,14 @@ func TestSecondRunKeepsTheOldBehaviour(t *testing.T) {
 	for _, option := range []string{"zebu.exists.skipACL=true", "ruok", "admin.enableServer=false"} {
 		assert.Contains(t, m.read("/zoo.cfg.options"), option)
 	}
+}
+
+func TestUnknownRelease(t *testing.T) {
+	m := newSimulated(t)
+	m.version = "UNKNOWN"
+	m.expect(Options{DryRun: true}, "does not report a known release", "Verdict:   ready")
+	m.roles[0] = statusreport.Looking
+	m.expect(Options{}, "cannot determine ZooKeeper's release", "Nothing was changed")
 }
 
 func TestNewerSettingBlocksTheMigration(t *testing.T) {
