@@ -157,7 +157,8 @@ var firstReleases = []struct {
 	{Since{"3.5.4"}, OnTuning, "extendedTypesEnabled emulate353TTLNodes"},
 	{Since{"3.5.5"}, OnMembership, "sslQuorum portUnification"},
 	{Since{"3.5.6"}, OnTuning, "electionPortBindRetry"},
-	{Since{"3.5.7"}, OnAccess, "client.portUnification ssl.clientAuth"},
+	{Since{"3.5.7"}, OnAccess, `client.portUnification ssl.clientAuth ssl.enabledProtocols
+		ssl.ciphersuites`},
 	{Since{"3.5.9"}, OnAccess, "sessionRequireClientSASLAuth"},
 	{Since{"3.6.0"}, OnMembership, "multiAddress.enabled snapshot.compression.method"},
 	{Since{"3.6.0"}, OnAccess, `maxCnxns ensembleAuthName connection_throttle_tokens
@@ -185,6 +186,9 @@ var firstReleases = []struct {
 	{Since{"3.9.4"}, OnMembership, "ssl.quorum.clientHostnameVerification"},
 	{Since{"3.10.0"}, OnAccess, "ssl.client.keyStore.* ssl.server.trustStore.*"},
 	{Since{"3.10.0"}, OnMembership, "ssl.quorum.client.keyStore.* ssl.quorum.server.trustStore.*"},
+	// Only zebu has these.
+	{Since{"3.10.0"}, OnAccess, "ssl.keyStore.keyLocation"},
+	{Since{"3.10.0"}, OnMembership, "ssl.quorum.keyStore.keyLocation"},
 }
 
 // NewerSetting is a setting that zebu enforces, and that a ZooKeeper release ignores.
