@@ -66,6 +66,7 @@ type Server struct {
 	Lag         int64 // transactions behind the leader
 	Outstanding int64
 
+	id                *int64 // nil if it is unknown
 	metrics, settings fourletter.Values
 	members           *quorum.Config
 	connections       map[string]int // the key is the client's IP address

@@ -238,6 +238,11 @@ func TestMigrationIsDoneOnlyIfAllVotersRespond(t *testing.T) {
 		s.Version = "zebu 0.5.0"
 	}
 	assert.Regexp(t, "^done", judgeMigration(state, nil).Text)
+	state.Servers[0].id, state.Servers[2].id = new(int64(1)), new(int64(1))
+	assert.Regexp(t, "^unknown. 1 of the voters", judgeMigration(state, nil).Text, "two addresses")
+	state.Servers[2].id = new(int64(4))
+	assert.Regexp(t, "^unknown. 1 of the voters", judgeMigration(state, nil).Text, "not a voter")
+	state.Servers[2].id = nil
 	state.Servers[2].Mode = status.Observer
 	assert.Regexp(t, "^unknown. 1 of the voters", judgeMigration(state, nil).Text)
 	state.Servers = nil

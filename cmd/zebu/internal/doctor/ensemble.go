@@ -11,6 +11,7 @@ import (
 	"zebu/internal/client/fourletter"
 	"zebu/internal/preflight"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/status"
 )
 
@@ -269,19 +270,26 @@ func (all *findings) checkReleases(state *State) {
 
 // unseenVoters returns how many voters did not report their version.
 func (state *State) unseenVoters() int {
-	voters, seen := 0, 0
+	var unseen quorum.Set
 	if state.config != nil && state.config.Distributed() {
-		voters = state.config.Quorum.Voters()
+		unseen = state.config.Quorum.Config.Voters()
 	}
+	var ids []proto.ServerID // a server can respond at several addresses
+	withoutID := 0
 	for _, s := range state.Servers {
 		if s.members != nil {
-			voters = s.members.Voters().Len() // zoo.cfg may be out of date
+			unseen = s.members.Voters() // zoo.cfg may be out of date
 		}
-		if s.Mode != status.Observer {
-			seen++
+		if s.id != nil && s.Mode != status.Standalone {
+			ids = append(ids, proto.ServerID(*s.id))
+		} else if s.Mode != status.Observer {
+			withoutID++
 		}
 	}
-	return max(0, voters-seen)
+	for _, id := range ids {
+		unseen.Remove(id)
+	}
+	return max(0, unseen.Len()-withoutID)
 }
 
 func (s *Server) isZebu() bool { return strings.HasPrefix(s.Version, "zebu") }

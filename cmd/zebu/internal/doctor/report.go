@@ -77,6 +77,7 @@ func newState(e *statusreport.Report) *State {
 			Mode:        s.Role,
 			Zxid:        s.LastZxid,
 			Outstanding: *s.Outstanding,
+			id:          s.ID,
 		}
 		if s.Lag != nil {
 			server.Lag = *s.Lag
