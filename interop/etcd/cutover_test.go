@@ -8,6 +8,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -196,6 +198,10 @@ func TestCutoverUnderLoad(t *testing.T) {
 	done := func(what string) { t.Logf("%s after %.2f s", what, time.Since(began).Seconds()) }
 	c.fence("refuses writes now")
 	done("verified and fenced")
+	metrics := must.Get(http.Get(c.old[0].ClientURL + "/metrics"))(t)
+	defer metrics.Body.Close()
+	assert.True(t, bytes.Contains(must.Get(io.ReadAll(metrics.Body))(t),
+		[]byte("etcd_mvcc_hash_rev_duration_seconds_count 0\n")), "HashKV blocks etcd's writes")
 	killAll(c.old...)
 	done("etcd stopped")
 	c.await(peers.EtcdReady, c.new[0])

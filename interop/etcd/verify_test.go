@@ -148,6 +148,26 @@ func TestFenceOf35HoldsAfterNoSpace(t *testing.T) {
 	assert.Contains(t, mustRun(t, c.ctl, "get", "kept"), "1")
 }
 
+// A hash depends on the compaction, and on the keys that were deleted around it.
+func TestFenceHashesCompactedHistory(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c := newCutover(t, 1)
+	c.importSnapshot()
+	for _, script := range []string{
+		"",
+		"put a 1\nput b 1\nput a 2\ncompact 4",
+		"del b\ncompact 5",
+		"put c 1\nput a 3",
+		"del --from-key a",
+		"compact 8",
+	} {
+		c.run(script)
+		c.fence("refuses writes now")
+		c.run("alarm disarm")
+	}
+}
+
 // The second member starts late, and so compares all keys with etcd's database.
 func TestCutoverDuringCompactions(t *testing.T) {
 	level.NeedLong(t)

@@ -85,19 +85,11 @@ func isEncoded(kv *mvccpb.KeyValue, as []byte) bool {
 
 // compareKeys compares the keys that existed at a revision.
 func compareKeys(tx *bbolt.Tx, store *mvcc.Store, revision int64) error {
-	live := map[string][]byte{} // the records point into the database
-	c := tx.Bucket([]byte("key")).Cursor()
-	var kv mvccpb.KeyValue
-	for at, record := c.First(); at != nil && revisionOf(at) <= revision; at, record = c.Next() {
-		kv.Key = kv.Key[:0]
-		if err := kv.Unmarshal(record); err != nil {
-			return err
-		}
-		live[string(kv.Key)] = record
-		if len(at) > revisionSize || len(kv.Key) == 0 { // etcdutl's --bump-revision writes no key
-			delete(live, string(kv.Key))
-		}
+	live, err := liveKeys(tx, revision)
+	if err != nil {
+		return err
 	}
+	delete(live, "") // etcdutl's --bump-revision writes no key
 	// The ranges cover the whole key space, so they also find keys that only the store has.
 	keys, all := slices.Sorted(maps.Keys(live)), []byte{0}
 	for i, from := 0, all; i == 0 || i < len(keys); i += page {
@@ -111,7 +103,7 @@ func compareKeys(tx *bbolt.Tx, store *mvcc.Store, revision int64) error {
 			return err
 		}
 		for _, kv := range found.Kvs {
-			if len(kv.Key) > 0 && !isEncoded(kv, live[string(kv.Key)]) {
+			if len(kv.Key) > 0 && !isEncoded(kv, live[string(kv.Key)].record) {
 				return differs("the key %q differs at revision %d", kv.Key, revision)
 			}
 			delete(live, string(kv.Key))

@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -25,22 +24,9 @@ import (
 // hashed before the fence, and watches cover the changes from there to the fence. Only if
 // compactions prevent that are the voters hashed behind the fence.
 
-// minScanTimeout is the least timeout for a step that reads the whole database.
-const minScanTimeout = 2 * time.Minute
-
 // compareUnfenced compares the voters, and calls j.verify with their common state.
 func (j *job) compareUnfenced() error {
-	// etcd blocks writes while it hashes, and reads uncached pages one at a time, which can take
-	// minutes. A snapshot brings the file into the page cache, and blocks nothing.
-	err := j.each(func(_ int, v *voter) error {
-		_, err := download(v.ctx, v, io.Discard, v.Timeout)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	// etcd cannot hash the revision of its last compaction by number, but only as the current one.
-	for _, isCurrent := range []bool{false, true, false} {
+	for range 3 {
 		revisions := make([]int64, len(j.voters))
 		err := j.each(func(i int, v *voter) (err error) {
 			revisions[i], err = v.revision()
@@ -51,13 +37,7 @@ func (j *job) compareUnfenced() error {
 		}
 		since := slices.Min(revisions)
 		stop := j.watch(since)
-		err = j.compare(func(v *voter) (etcddir.State, error) {
-			s, err := v.hash(since, isCurrent)
-			if err == nil && s.Revision != since {
-				err = etcddir.ErrIncomparable
-			}
-			return s, err
-		})
+		err = j.compare(func(v *voter) (etcddir.State, error) { return j.hash(v, since) })
 		if !errors.Is(err, etcddir.ErrIncomparable) {
 			j.since = since
 			return err
@@ -70,12 +50,12 @@ func (j *job) compareUnfenced() error {
 // compareFenced compares the final states of the voters, and calls j.verify with the common one.
 func (j *job) compareFenced() error {
 	if j.since > 0 {
-		err := j.compare(func(v *voter) (etcddir.State, error) { return v.finalState(j.since) })
+		err := j.compare(func(v *voter) (etcddir.State, error) { return j.finalState(v, j.since) })
 		if !errors.Is(err, etcddir.ErrIncomparable) {
 			return err
 		}
 	}
-	return j.compare(func(v *voter) (etcddir.State, error) { return v.finalState(0) })
+	return j.compare(func(v *voter) (etcddir.State, error) { return j.finalState(v, 0) })
 }
 
 func (j *job) compare(stateOf func(*voter) (etcddir.State, error)) error {
@@ -124,37 +104,38 @@ func checkEqual(voters []*voter, states []etcddir.State) error {
 		"again with a new snapshot", problem, strings.Join(details, ""))
 }
 
-// hash hashes the history up to a revision, or up to the current one.
-func (v *voter) hash(revision int64, isCurrent bool) (s etcddir.State, err error) {
-	request := &pb.HashKVRequest{Revision: revision}
-	if isCurrent {
-		request.Revision = 0
+// hash hashes a voter's history up to a revision. It reads a snapshot, because etcd blocks writes
+// for as long as HashKV runs. There is only one temporary file at a time.
+func (j *job) hash(v *voter, revision int64) (etcddir.State, error) {
+	j.hashing.Lock()
+	defer j.hashing.Unlock()
+	f, err := os.CreateTemp(j.scratch, "zebu-fence-*.db")
+	if err != nil {
+		return etcddir.State{}, fmt.Errorf("save a temporary snapshot: %w", err)
 	}
-	slow := v.Etcd
-	slow.Timeout = max(slow.Timeout, minScanTimeout)
-	err = slow.WithConn(v.base, func(ctx context.Context, conn *grpc.ClientConn) error {
-		resp, err := pb.NewMaintenanceClient(conn).HashKV(ctx, request)
-		s.Revision, s.Compacted, s.Hash = revision, resp.GetCompactRevision(), resp.GetHash()
-		if isCurrent {
-			s.Revision = resp.GetHeader().GetRevision()
-		}
-		return err
-	})
-	if errors.Is(err, rpctypes.ErrGRPCCompacted) {
-		err = etcddir.ErrIncomparable
+	if os.Remove(f.Name()) != nil { // Windows cannot remove an open file
+		defer os.Remove(f.Name())
+	}
+	defer f.Close()
+	if _, err := download(v.ctx, v, f, v.Timeout); err != nil {
+		return etcddir.State{}, err
+	}
+	s, err := etcddir.HashSnapshot(f, revision)
+	if err != nil {
+		err = fmt.Errorf("read the snapshot of %v: %w", v, err)
 	}
 	return s, err
 }
 
 // finalState returns the state of a fenced voter. Its hash covers the changes after since, or the
 // whole history if that is 0.
-func (v *voter) finalState(since int64) (s etcddir.State, err error) {
+func (j *job) finalState(v *voter, since int64) (s etcddir.State, err error) {
 	revision, err := v.revision()
 	if err != nil {
 		return s, err
 	}
 	if since == 0 {
-		s, err = v.hash(revision, true)
+		s, err = j.hash(v, revision)
 	} else {
 		s, err = v.changes.await(v.ctx, revision, v.Timeout)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -17,6 +18,9 @@ import (
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcdmember"
 )
+
+// minReplayTimeout is the least timeout for a replay, which hashes all its data.
+const minReplayTimeout = 2 * time.Minute
 
 // cutover is a job for a cluster whose members have imported a snapshot.
 type cutover struct {
@@ -114,7 +118,7 @@ func (c *cutover) verifyReplay(s etcddir.State) error {
 		err = c.tail.CheckLogged(checkpoint.ID)
 	}
 	if err == nil {
-		err = c.replay.Await(v.ctx, checkpoint.ID, max(v.Timeout, minScanTimeout))
+		err = c.replay.Await(v.ctx, checkpoint.ID, max(v.Timeout, minReplayTimeout))
 	}
 	if errors.Is(err, etcdmember.ErrNoReplay) {
 		c.Unverified = []string{err.Error() + ", so zebu verifies its replay only at startup"}

@@ -11,6 +11,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -46,9 +47,11 @@ type job struct {
 	temp          string
 	mayHaveFenced bool // the request to raise the alarm has been sent
 
-	voters []*voter
-	tasks  sync.WaitGroup // hold the connections and watches
-	since  int64          // the revision up to which the voters were compared before the fence
+	voters  []*voter
+	tasks   sync.WaitGroup // hold the connections and watches
+	since   int64          // the revision up to which the voters were compared before the fence
+	scratch string         // the directory for temporary snapshots, or "" for the system's
+	hashing sync.Mutex
 	// verify compares something else with the state of the voters. It may be nil.
 	verify func(etcddir.State) error
 }
@@ -64,7 +67,7 @@ func Run(ctx context.Context, servers []connect.Etcd, file string) (Result, erro
 			"Nothing was changed; choose another name", file)
 	}
 	j := &job{Result: Result{File: file}, servers: servers, id: rand.Uint64() | 1}
-	j.temp = fmt.Sprintf("%s.%x.part", file, j.id)
+	j.temp, j.scratch = fmt.Sprintf("%s.%x.part", file, j.id), filepath.Dir(file)
 	err := vfs.Replace(vfs.Guarded, vfs.Replacement{
 		Path: file,
 		Temp: j.temp,
