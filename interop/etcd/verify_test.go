@@ -68,6 +68,18 @@ func TestFenceNamesDivergedVoter(t *testing.T) {
 	}
 }
 
+func TestFenceThatFailsLiftsTheFenceOfAnEarlierRun(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c := newCutover(t, 1)
+	c.importSnapshot()
+	c.fence("refuses writes now")
+	report := filepath.Join(c.old[0].DataDir, "zebu", "cutover.json")
+	require.NoError(t, os.WriteFile(report, []byte(`{"error":"disk full"}`), 0o600))
+	c.fence("fence is lifted")
+	c.run("put lifted 1")
+}
+
 // takeForeignLease makes a write that etcd 3.5.16 accepts, and zebu refuses.
 func (c *cutover) takeForeignLease(lease clientv3.LeaseID) {
 	put := clientv3.OpPut("/app/lock", "first", clientv3.WithLease(lease))

@@ -127,6 +127,7 @@ func (j *job) canCompare() bool { return len(j.voters) > 1 || j.verify != nil }
 func (j *job) fence() error {
 	v := j.voters[0]
 	isFenced, err := j.checkAlarms(v)
+	j.mayHaveFenced = isFenced // by an earlier run
 	needsGuard := !isFenced && slices.ContainsFunc(j.voters, (*voter).hasOneAlarm)
 	if err == nil && needsGuard { // a killed run may have left its guard
 		_, err = v.Alarm(v.ctx, j.guard(pb.AlarmRequest_DEACTIVATE))
