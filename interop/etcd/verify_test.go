@@ -80,6 +80,20 @@ func TestFenceThatFailsLiftsTheFenceOfAnEarlierRun(t *testing.T) {
 	c.run("put lifted 1")
 }
 
+func TestFenceWarnsThatAProxyHidesTheVoters(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c, proxy := newCutover(t, 1), newMembers(t, "http", 1)[0]
+	address := strings.TrimPrefix(proxy.ClientURL, "http://")
+	proxy.Process = must.Get(peers.StartProcess(proxy.DataDir+".log", c.etcd, "grpc-proxy", "start",
+		"--endpoints", c.endpoints(), "--listen-addr", address, "--advertise-client-url", address,
+		"--data-dir", proxy.DataDir))(t)
+	c.await("started gRPC proxy", proxy)
+	out := c.fenceToFile(address)
+	assert.Contains(t, out, "the voters were not compared")
+	assert.Contains(t, out, "refuses writes now")
+}
+
 // takeForeignLease makes a write that etcd 3.5.16 accepts, and zebu refuses.
 func (c *cutover) takeForeignLease(lease clientv3.LeaseID) {
 	put := clientv3.OpPut("/app/lock", "first", clientv3.WithLease(lease))

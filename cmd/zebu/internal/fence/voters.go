@@ -105,7 +105,7 @@ func (j *job) addVoters(ctx context.Context, servers []connect.Etcd) (failures e
 	return errors.Join(errs...)
 }
 
-var errNoVoter = errors.New("no voter responds at --endpoints, which must not be a proxy")
+var errNoVoter = errors.New("no voter responds at --endpoints")
 
 func (j *job) hasVoter(id uint64) bool {
 	return slices.ContainsFunc(j.voters, func(v *voter) bool { return v.id == id })
@@ -126,6 +126,10 @@ func (j *job) missingVoters() (missing []*pb.Member) {
 func (j *job) findVoters(ctx context.Context) error {
 	if failures := j.addVoters(ctx, j.servers); len(j.voters) == 0 {
 		return errors.Join(failures, errNoVoter)
+	}
+	if v := j.voters[0]; v.id == 0 { // etcd's grpc-proxy lists itself as the only member
+		j.Unverified = []string{v.Address + " is a proxy, so the voters were not compared"}
+		return nil
 	}
 	var others []connect.Etcd
 	for _, m := range j.missingVoters() {
