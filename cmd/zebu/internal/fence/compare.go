@@ -29,7 +29,9 @@ func (j *job) compareUnfenced() error {
 	for range 3 {
 		revisions := make([]int64, len(j.voters))
 		err := j.each(func(i int, v *voter) (err error) {
-			revisions[i], err = v.revision()
+			if err = v.login(); err == nil {
+				revisions[i], err = v.revision()
+			}
 			return err
 		})
 		if err != nil {
@@ -109,6 +111,9 @@ func checkEqual(voters []*voter, states []etcddir.State) error {
 func (j *job) hash(v *voter, revision int64) (etcddir.State, error) {
 	j.hashing.Lock()
 	defer j.hashing.Unlock()
+	if err := v.login(); err != nil {
+		return etcddir.State{}, err
+	}
 	f, err := os.CreateTemp(j.scratch, "zebu-fence-*.db")
 	if err != nil {
 		return etcddir.State{}, fmt.Errorf("save a temporary snapshot: %w", err)

@@ -102,6 +102,11 @@ func (c *cutover) checkVoters(ctx context.Context) error {
 
 // verifyReplay logs a checkpoint, and waits until this member's replay has been compared with it.
 func (c *cutover) verifyReplay(s etcddir.State) error {
+	if s.Since == 0 { // all data has been read
+		if err := c.loginAll(); err != nil {
+			return err
+		}
+	}
 	checkpoint := etcddir.Checkpoint{
 		ID:     rand.Uint64(),
 		Import: c.replay.Import.ID(),

@@ -139,6 +139,9 @@ func (j *job) fence() error {
 		if err := j.compareUnfenced(); err != nil {
 			return err
 		}
+		if err := j.loginAll(); err != nil {
+			return err
+		}
 	}
 	return describe(v.Etcd, j.raise(v, needsGuard))
 }

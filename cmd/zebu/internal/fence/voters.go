@@ -19,8 +19,8 @@ import (
 type voter struct {
 	connect.Etcd
 	pb.MaintenanceClient
-	ctx  context.Context // with the user's token
-	conn *grpc.ClientConn
+	base, ctx context.Context // without and with the user's token
+	conn      *grpc.ClientConn
 
 	name, version string
 	id, cluster   uint64
@@ -40,7 +40,7 @@ func (j *job) connected(ctx context.Context, f func(context.Context) error) erro
 
 // open connects to a server until the job ends.
 func (j *job) open(ctx context.Context, server connect.Etcd) (*voter, error) {
-	v, opened := &voter{Etcd: server}, make(chan error, 1)
+	v, opened := &voter{Etcd: server, base: ctx}, make(chan error, 1)
 	j.tasks.Go(func() {
 		err := v.WithConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 			v.ctx, v.conn, v.MaintenanceClient = ctx, conn, pb.NewMaintenanceClient(conn)
@@ -56,6 +56,18 @@ func (j *job) open(ctx context.Context, server connect.Etcd) (*voter, error) {
 		}
 	})
 	return v, <-opened
+}
+
+// login replaces the user's token, which can expire during a step that reads all data.
+func (v *voter) login() error {
+	return v.WithConn(v.base, func(ctx context.Context, _ *grpc.ClientConn) error {
+		v.ctx = ctx
+		return nil
+	})
+}
+
+func (j *job) loginAll() error {
+	return j.each(func(_ int, v *voter) error { return v.login() })
 }
 
 func (v *voter) identify() error {
