@@ -68,6 +68,32 @@ func TestFenceNamesDivergedVoter(t *testing.T) {
 	}
 }
 
+func TestFenceThatFailsLiftsTheFenceOfAnEarlierRun(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c := newCutover(t, 1)
+	c.importSnapshot()
+	c.fence("refuses writes now")
+	report := filepath.Join(c.old[0].DataDir, "zebu", "cutover.json")
+	require.NoError(t, os.WriteFile(report, []byte(`{"error":"disk full"}`), 0o600))
+	c.fence("fence is lifted")
+	c.run("put lifted 1")
+}
+
+func TestFenceWarnsThatAProxyHidesTheVoters(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c, proxy := newCutover(t, 1), newMembers(t, "http", 1)[0]
+	address := strings.TrimPrefix(proxy.ClientURL, "http://")
+	proxy.Process = must.Get(peers.StartProcess(proxy.DataDir+".log", c.etcd, "grpc-proxy", "start",
+		"--endpoints", c.endpoints(), "--listen-addr", address, "--advertise-client-url", address,
+		"--data-dir", proxy.DataDir))(t)
+	c.await("started gRPC proxy", proxy)
+	out := c.fenceToFile(address)
+	assert.Contains(t, out, "the voters were not compared")
+	assert.Contains(t, out, "refuses writes now")
+}
+
 // takeForeignLease makes a write that etcd 3.5.16 accepts, and zebu refuses.
 func (c *cutover) takeForeignLease(lease clientv3.LeaseID) {
 	put := clientv3.OpPut("/app/lock", "first", clientv3.WithLease(lease))
@@ -146,6 +172,26 @@ func TestFenceOf35HoldsAfterNoSpace(t *testing.T) {
 	load.awaitWrites()
 	load.stopAndCheck()
 	assert.Contains(t, mustRun(t, c.ctl, "get", "kept"), "1")
+}
+
+// A hash depends on the compaction, and on the keys that were deleted around it.
+func TestFenceHashesCompactedHistory(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c := newCutover(t, 1)
+	c.importSnapshot()
+	for _, script := range []string{
+		"",
+		"put a 1\nput b 1\nput a 2\ncompact 4",
+		"del b\ncompact 5",
+		"put c 1\nput a 3",
+		"del --from-key a",
+		"compact 8",
+	} {
+		c.run(script)
+		c.fence("refuses writes now")
+		c.run("alarm disarm")
+	}
 }
 
 // The second member starts late, and so compares all keys with etcd's database.

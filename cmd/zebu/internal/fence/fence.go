@@ -11,6 +11,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -46,9 +47,11 @@ type job struct {
 	temp          string
 	mayHaveFenced bool // the request to raise the alarm has been sent
 
-	voters []*voter
-	tasks  sync.WaitGroup // hold the connections and watches
-	since  int64          // the revision up to which the voters were compared before the fence
+	voters  []*voter
+	tasks   sync.WaitGroup // hold the connections and watches
+	since   int64          // the revision up to which the voters were compared before the fence
+	scratch string         // the directory for temporary snapshots, or "" for the system's
+	hashing sync.Mutex
 	// verify compares something else with the state of the voters. It may be nil.
 	verify func(etcddir.State) error
 }
@@ -64,7 +67,7 @@ func Run(ctx context.Context, servers []connect.Etcd, file string) (Result, erro
 			"Nothing was changed; choose another name", file)
 	}
 	j := &job{Result: Result{File: file}, servers: servers, id: rand.Uint64() | 1}
-	j.temp = fmt.Sprintf("%s.%x.part", file, j.id)
+	j.temp, j.scratch = fmt.Sprintf("%s.%x.part", file, j.id), filepath.Dir(file)
 	err := vfs.Replace(vfs.Guarded, vfs.Replacement{
 		Path: file,
 		Temp: j.temp,
@@ -124,6 +127,7 @@ func (j *job) canCompare() bool { return len(j.voters) > 1 || j.verify != nil }
 func (j *job) fence() error {
 	v := j.voters[0]
 	isFenced, err := j.checkAlarms(v)
+	j.mayHaveFenced = isFenced // by an earlier run
 	needsGuard := !isFenced && slices.ContainsFunc(j.voters, (*voter).hasOneAlarm)
 	if err == nil && needsGuard { // a killed run may have left its guard
 		_, err = v.Alarm(v.ctx, j.guard(pb.AlarmRequest_DEACTIVATE))
@@ -133,6 +137,9 @@ func (j *job) fence() error {
 	}
 	if j.canCompare() {
 		if err := j.compareUnfenced(); err != nil {
+			return err
+		}
+		if err := j.loginAll(); err != nil {
 			return err
 		}
 	}
