@@ -37,7 +37,7 @@ func TestDoctor(t *testing.T) {
 		{[]string{"--config", config}, 1, "zebu.admin.anonymous=owner"},
 		{[]string{"--config", config, "-Dzebu.admin.anonymous=deny"}, 0, "snapcount"},
 		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "PROBLEM: migration"},
-		{[]string{"--config", config}, 1, "\nMigration: done."},
+		{[]string{"--config", config}, 1, "\nMigration: unknown. 2 of the voters"},
 		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "\nMigration: not ready."},
 		{[]string{"--config", config + ".missing"}, 2, "zoo.cfg.missing"},
 		{[]string{"--auth=secret"}, 2, "expected SCHEME:CREDENTIALS"},
