@@ -517,15 +517,16 @@ func TestCollect(t *testing.T) {
 	require.NoError(t, b.Close()) // this writes the deletions into tables
 	b, s = mustOpen(t, dir, 8<<20)
 	require.NoError(t, b.Collect())
-	sum := int64(0)
-	tables, err := badgerfiles.List(dir, "*.sst", "*"+valueSuffix, "*"+segmentSuffix)
-	for _, path := range tables {
-		if info, err := os.Stat(path); err == nil {
-			sum += info.Size()
+	wait.Until(t, "the space to be free", func() bool { // Badger may still be merging
+		sum := int64(0)
+		tables, err := badgerfiles.List(dir, "*.sst", "*"+valueSuffix, "*"+segmentSuffix)
+		for _, path := range tables {
+			if info, err := os.Stat(path); err == nil {
+				sum += info.Size()
+			}
 		}
-	}
-	assert.NoError(t, err)
-	assert.LessOrEqual(t, sum, int64(10*1_400_000))
+		return err == nil && sum <= 10*1_400_000
+	})
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("large")})
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(got.Kvs[0].Value, large(versions-1)), "want the last value")
