@@ -113,18 +113,24 @@ func wipedServerBesideAStaleHalf(t testing.TB) {
 	}
 }
 
-// Site B follows the leader of site A without being in its lines, and then continues alone.
+// Site B follows the leader of site A without being in its lines, and then continues alone. Site A
+// cannot tell whether it has, so it must remember B even after an election.
 func formerLearnersContinueAlone(t testing.TB) {
+	wipeFormerLearner(t, func(s site) {
+		s.run(list(4, 5), 4, 5)
+		s.commit()
+	})
+	wipeFormerLearner(t, func(s site) { s.run(list(1, 2, 3), 1, 2, 3) })
+}
+
+func wipeFormerLearner(t testing.TB, meanwhile func(site)) {
 	five := list(1, 2, 3, 4, 5)
 	s := newSite(t, 1, 5, 1, 2, 3)
 	s.run(five, 4, 5)
 	require.True(t, s.host(4).m.Serving() && s.host(5).m.Serving(), "the new servers follow")
-	s.off(4, 5)
-	s.run(list(1, 2, 3), 1, 2, 3) // an election that the new servers miss
-	s.off(1, 2, 3)
-	s.run(list(4, 5), 4, 5)
-	s.commit()
-	s.off(4, 5)
+	s.off(five...)
+	meanwhile(s)
+	s.off(five...)
 	s.wipe(4, true)
 	s.run(five, 1, 2, 4)
 	require.Nil(t, s.newestLeader())
