@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -136,6 +137,7 @@ func wipeFormerLearner(t testing.TB, meanwhile func(site)) {
 	require.Nil(t, s.newestLeader())
 	require.True(t, s.host(4).m.Lost(), "4 abstains")
 	s.off(1, 2, 4)
+	s.o.SlowFailover = math.MaxUint64  // with heartbeats they would withdraw, and not report
 	for _, id := range list(1, 2, 3) { // together they would be a stale quorum
 		s.Cut(s.host(id).node, s.host(id%3+1).node)
 		s.Cut(s.host(id%3+1).node, s.host(id).node)
