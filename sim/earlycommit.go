@@ -6,7 +6,8 @@ import (
 	"zebu/proto"
 )
 
-// forcedEarlyCommit has the servers with early commit in every plan and scenario. Only tests set it.
+// forcedEarlyCommit has the servers with early commit in every plan and scenario. Only tests set
+// it.
 var forcedEarlyCommit uint64
 
 // drawEarlyCommit gives early commit to all servers in half of the plans, and to some in a quarter.

@@ -139,8 +139,9 @@ var errMayBeAhead = errors.New("zab: this learner cannot get a snapshot until th
 //
 // A learner that asks for a snapshot reports no last zxid. If it has data, the snapshot must not
 // remove an acknowledged write from it, because it votes. So its last zxid follows the epoch in
-// ACKEPOCH, as suffix. Without that, as after a downgrade, it is refused until the commit. A corrupt
-// or wiped learner does not vote until it has logged all outstanding proposals again (doc.go).
+// ACKEPOCH, as suffix. Without that, as after a downgrade, it is refused until the commit. A
+// corrupt or wiped learner does not vote until it has logged all outstanding proposals again
+// (doc.go).
 func (l *Leader) commitPrecommitted(p *peer, suffix []byte) (maySync bool) {
 	sent, last := l.precommits.sentTo[p.id], p.last
 	if last <= 0 && p.hasData {

@@ -29,8 +29,8 @@ type item struct {
 // modelTxn is a transaction as the model sees it.
 type modelTxn struct {
 	client int64
-	// deleted is what the client has asked to delete, with success. It lacks what was deleted with a
-	// session or a lease.
+	// deleted is what the client has asked to delete, with success. It lacks what was deleted with
+	// a session or a lease.
 	deleted map[string]item
 }
 

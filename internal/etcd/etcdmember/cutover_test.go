@@ -24,8 +24,9 @@ import (
 	"zebu/proto"
 )
 
-// writeEtcd writes a member. saved has the keys in its database, and "fence" if that has one. In the
-// log, a word is a put unless it names another entry. Those after "|" are not known to be committed.
+// writeEtcd writes a member. saved has the keys in its database, and "fence" if that has one. In
+// the log, a word is a put unless it names another entry. Those after "|" are not known to be
+// committed.
 func (s *site) writeEtcd(saved, log string) {
 	var id, importID uint64
 	if imported := must.Get(datadir.FindImport(&conf.Config{DataDir: Dir(s.dir)}))(s); imported != nil {

@@ -72,8 +72,8 @@ func (v *Voter) RecordVoters(c *quorum.Config, holders quorum.Set) {
 	}
 }
 
-// EarlierHolders returns the recorded holders, unless c has removed a voter. A server keeps its copy
-// through an election that it misses.
+// EarlierHolders returns the recorded holders, unless c has removed a voter. A server keeps its
+// copy through an election that it misses.
 func (v *Voter) EarlierHolders(c *quorum.Config) quorum.Set {
 	if without(ParseIDs(v.lastVoters), c.Voters()).Len() > 0 {
 		return quorum.Set{}

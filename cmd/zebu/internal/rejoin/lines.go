@@ -211,7 +211,8 @@ func isStandalone(cfg *conf.Config, lines *quorum.Config) bool {
 }
 
 // keepsLines reports whether the lines go into the text of zoo.cfg itself. They do without
-// reconfigEnabled, unless it has continued lines or another encoding, which only package conf edits.
+// reconfigEnabled, unless it has continued lines or another encoding, which only package conf
+// edits.
 func keepsLines(cfg *conf.Config, text []byte) bool {
 	isPlain := !regexp.MustCompile(`\\\r?\n|\x00|\r[^\n]`).Match(text)
 	return isPlain && !cfg.Quorum.Reconfig && cfg.Quorum.DynamicFile == ""
