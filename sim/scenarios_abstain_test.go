@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"zebu/proto"
 )
 
 // The best candidate hears only one voter and an emptied server, which does not vote. It must stand
@@ -33,51 +35,89 @@ func emptiedServerIsNoSupporter(t testing.TB) {
 func firstTransactionIsNeverCommitted(t testing.TB) {
 	needsNewEnsemble(t) // it is about the first transaction
 	for _, etcdFlags := range []bool{false, true} {
-		s := newStoppedScript(t, 1, func(o *Options) {
-			if etcdFlags {
-				o.allEtcd, o.EtcdUsers = true, 1
-			}
-		})
-		c := s.clients[0]
-		for _, h := range s.hosts {
-			s.Cut(c.node, h.node)
-		}
-		for _, u := range s.users {
-			u.idle = true
-		}
-		s.Start()
-		s.await("service", func() bool {
-			return !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up || !h.m.Serving() })
-		})
-		first := s.currentLeader()
-		s.Isolate(first, true, true)
-		c.preferredServer = first.index
-		s.Heal(c.node, first.node)
-		if c.e != nil {
-			c.disconnect("is sent to the leader")
-		}
-		s.await("a transaction", func() bool { return first.logged > 0 })
-		first.Crash(false)
+		s := newUnusedScript(t, etcdFlags)
+		first := s.crashLeaderInFirstWrite()
 		s.awaitAnotherLeader(first)
-		for _, h := range s.others(first) {
+		s.restartUnused()
+	}
+}
+
+// Only one server begins the next epoch. The third has never entered one, and abstains with etcd's
+// flags. So the server with the transaction must vote for the one with the later epoch.
+func firstTransactionYieldsToALaterEpoch(t testing.TB) {
+	needsNewEnsemble(t)
+	for _, etcdFlags := range []bool{false, true} {
+		s := newUnusedScript(t, etcdFlags)
+		late := s.host(1)
+		late.Crash(false)
+		s.crashLeaderInFirstWrite()
+		s.onceBefore(late, proto.PacketNewLeader, func() { late.Crash(false) })
+		late.start()
+		s.await("the next epoch", func() bool { return !late.up })
+		s.restartUnused()
+	}
+}
+
+// newUnusedScript starts the servers of an ensemble that no client reaches.
+func newUnusedScript(t testing.TB, etcdFlags bool) *script {
+	s := newStoppedScript(t, 1, func(o *Options) {
+		if etcdFlags {
+			o.allEtcd, o.EtcdUsers = true, 1
+		}
+	})
+	for _, h := range s.hosts {
+		s.Cut(s.clients[0].node, h.node)
+	}
+	for _, u := range s.users {
+		u.idle = true
+	}
+	s.Start()
+	s.await("the start", func() bool {
+		return !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up })
+	})
+	return s
+}
+
+// crashLeaderInFirstWrite lets only the leader log the first transaction, and returns that server.
+func (s *script) crashLeaderInFirstWrite() *Host {
+	s.await("service", func() bool {
+		return !slices.ContainsFunc(s.hosts, func(h *Host) bool { return h.up && !h.m.Serving() })
+	})
+	c, first := s.clients[0], s.currentLeader()
+	s.Isolate(first, true, true)
+	c.preferredServer = first.index
+	s.Heal(c.node, first.node)
+	if c.e != nil {
+		c.disconnect("is sent to the leader")
+	}
+	s.await("a transaction", func() bool { return first.logged > 0 })
+	first.Crash(false)
+	return first
+}
+
+// restartUnused restarts all servers of an ensemble without commits, and requires that it works.
+func (s *script) restartUnused() {
+	for _, h := range s.hosts {
+		if h.up {
 			h.Crash(false)
 		}
-		require.Empty(t, s.check.committed, "the commits")
-		c.preferredServer = -1
-		s.HealAll()
-		for _, h := range s.hosts {
-			h.start()
-		}
-		for _, u := range s.users {
-			u.idle = false
-			u.start()
-		}
-		s.finish()
 	}
+	require.Empty(s.t, s.check.committed, "the commits")
+	s.clients[0].preferredServer = -1
+	s.HealAll()
+	for _, h := range s.hosts {
+		h.start()
+	}
+	for _, u := range s.users {
+		u.idle = false
+		u.start()
+	}
+	s.finish()
 }
 
 func init() {
 	scenarios = append(scenarios,
 		scenario{"an emptied server is no supporter", emptiedServerIsNoSupporter, nil},
-		scenario{"the first transaction is never committed", firstTransactionIsNeverCommitted, nil})
+		scenario{"the first transaction is never committed", firstTransactionIsNeverCommitted, nil},
+		scenario{"the first transaction yields", firstTransactionYieldsToALaterEpoch, nil})
 }
