@@ -171,9 +171,8 @@ const (
 	metricsPort = 7000 // each member has its own address
 )
 
-// newStorm starts the members, which get the programs in turn. It returns nil if the test has run
-// in another process.
-func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
+// newStorm starts the members. It returns nil if the test has run in another process.
+func newStorm(t *testing.T, set settings, program *peers.Zebu) *storm {
 	lines := []string{
 		"tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
 		fmt.Sprint("maxSessionTimeout=", survivorTimeout.Milliseconds()),
@@ -202,8 +201,7 @@ func newStorm(t *testing.T, set settings, programs ...*peers.Zebu) *storm {
 	s.Properties = []string{peertest.SuperDigest, fmt.Sprint("readonlymode.enabled=", set.readOnly)}
 	s.Standalone, s.KeepConfig = set.etcdFlags, true
 	var etcdAddrs []string
-	for i := range set.members {
-		program := programs[i%len(programs)]
+	for range set.members {
 		m := s.AddServer(program)
 		m.EtcdPort = peertest.FreePort(t)
 		s.install(m, program)

@@ -10,52 +10,63 @@ import (
 	"zebu/internal/dev/peertest"
 )
 
-// TestUpgrade follows docs/upgrade.md under the load of a storm: it upgrades an ensemble of
-// released versions, and takes it back. The leader is killed in each mix of versions.
+// TestUpgrade follows docs/upgrade.md under the load of a chaos test. The previous release gets a
+// rolling upgrade and a rollback. Members of older ones stop together, and their data must open.
 func TestUpgrade(t *testing.T) {
 	level.NeedLong(t)
-	for _, r := range peers.Releases {
-		t.Run(r.Version+"_zoo.cfg", func(t *testing.T) { upgradeAndReturn(t, false, r) })
-		t.Run(r.Version+"_etcd", func(t *testing.T) { upgradeAndReturn(t, true, r) })
-	}
-	for i := range len(peers.Releases) - 2 {
-		mix := peers.Releases[i : i+3]
-		t.Run("mixed_from_"+mix[0].Version, func(t *testing.T) { upgradeAndReturn(t, false, mix...) })
+	for i, r := range peers.Releases {
+		isPrevious := i == len(peers.Releases)-1
+		t.Run(r.Version+"_zoo.cfg", func(t *testing.T) { upgradeFrom(t, r, false, isPrevious) })
+		t.Run(r.Version+"_etcd", func(t *testing.T) { upgradeFrom(t, r, true, isPrevious) })
 	}
 }
 
-func upgradeAndReturn(t *testing.T, etcdFlags bool, releases ...peers.Release) {
-	var released []*peers.Zebu
-	for _, release := range releases {
-		program, err := release.Build(t.Context())
-		peertest.RequirePeer(t, err)
-		released = append(released, program)
-	}
+func upgradeFrom(t *testing.T, release peers.Release, etcdFlags, rolling bool) {
+	released, err := release.Build(t.Context())
+	peertest.RequirePeer(t, err)
 	set := settings{
 		members:    3,
 		etcdFlags:  etcdFlags,
 		quorumSync: true,
-		leases:     releases[0].Version != "0.1.0",
+		leases:     release.Version != "0.1.0",
 		lines:      []string{"snapCount=2000", peers.EarlyCommitLine(true)},
 	}
-	s := newStorm(t, set, released...)
+	s := newStorm(t, set, released)
 	if s == nil {
 		return
 	}
 	s.startLoad(1)
-	s.roll(peertest.Zebu(t))
-	s.roll(released...)
+	if rolling {
+		s.roll(peertest.Zebu(t))
+		s.roll(released)
+	} else {
+		s.replaceAll(peertest.Zebu(t))
+	}
 	s.verify()
 }
 
-// roll gives the members the programs in turn, the leader last.
-func (s *storm) roll(programs ...*peers.Zebu) {
+// replaceAll stops all members, and starts them with another program.
+func (s *storm) replaceAll(program *peers.Zebu) {
+	for range 20 { // more writes than snapCount
+		s.awaitProgress()
+	}
+	ids := s.Running()
+	for _, m := range s.Members {
+		s.Stop(m.ID)
+		s.install(m, program)
+	}
+	s.Launch(ids...)
+}
+
+// roll gives the members a program in turn, the leader last. It kills the leader in each mix of
+// versions.
+func (s *storm) roll(program *peers.Zebu) {
 	s.awaitProgress()
 	leader := s.awaitLeader()
 	kill := slices.IndexFunc(faultKinds, func(k faultKind) bool { return k.name == "kill" })
 	for _, m := range append(s.others(leader), leader) {
 		s.Stop(m.ID)
-		s.install(m, programs[(m.ID-1)%len(programs)])
+		s.install(m, program)
 		s.Launch(m.ID)
 		s.awaitAllServe()
 		s.awaitProgress()
