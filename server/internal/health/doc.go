@@ -4,5 +4,5 @@
 // Connection readers answer pings and reads without the loop. But only the loop tells the leader
 // that a session is alive, and only the loop notices that the server's role has ended. So the loop
 // records its progress, and whatever answers in its name checks that record first
-// (docs/reference/consistency.md#hung-servers-and-stalled-disks).
+// (docs/failure-modes.md#hung-server).
 package health
