@@ -39,17 +39,17 @@ packages: ## build archives, .deb, .rpm, images and the Helm chart
 # root on Debian, and the programs that .ci/run installs.
 PACKAGE_TESTS = TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' \
 	$(GO) test ./interop/packages -vet=off -count=1 -v -timeout 60m
-test-packages: build ## install and test the packages on this machine; needs root
+test-packages: build ## install and test the packages on this host; needs root
 	internal/dev/runtests/private-etc.sh env ZEBU_TESTS=long $(PACKAGE_TESTS)
 
-smoke-packages: build ## build the packages with the installed Go, and try them briefly; needs root
+smoke-packages: build ## build the packages with the installed Go, and smoke-test them; needs root
 	RELEASE_TOOLCHAIN=local $(PACKAGE_TESTS) -run '^Test(Checksums|Archive|ImageDefaults|ChartIsValid)$$'
 
 test-bitnami: ## run all tests of the image under Bitnami's charts; needs root
 	TEST_PACKAGES=1 ZEBU_TESTS=long $(GO) test ./interop/packages -run Bitnami -count=1 -v -timeout 30m
 
 # Installs qemu and other packages; see interop/platforms/README.md. It needs root on Debian.
-test-platforms: ## test kubeadm, systemd, containers, the chart, power cuts, arm64, Wine; needs root
+test-platforms: ## test kubeadm, systemd, containers, the chart, power loss, arm64, Wine; needs root
 	TEST_PLATFORMS=1 $(GO) test ./interop/platforms -count=1 -v -timeout 0
 
 # internal/dev/level describes the levels of the tests, and run.sh selects the tests.
@@ -62,18 +62,18 @@ RUN_TESTS = GO='$(GO)' ZEBU_BINARY='$(CURDIR)/bin/zebu' \
 test: build ## run the short tests; needs only Go
 	@$(RUN_TESTS) short
 
-test-all: test test-rest ## run the tests of CI, also those with other servers and clients
+test-all: test test-rest ## run the CI tests, including those with third-party servers and clients
 
 test-rest: build ## run only what test-all adds to test
 	@$(RUN_TESTS) rest $(MODULES)
 
-test-long: build ## run all real-process tests, rounds and versions that have no target of their own
+test-long: build ## run the long real-process tests that have no separate target
 	@$(RUN_TESTS) long $(MODULES)
 
 race: build ## run the short tests of concurrent code with the race detector
 	@$(RUN_TESTS) race
 
-race-all: build ## the same, including the tests that the race detector makes very slow
+race-all: build ## run race, plus the tests that are very slow with the race detector
 	@$(RUN_TESTS) race-all
 
 # go vet is one of the linters of golangci-lint.
@@ -122,21 +122,21 @@ else
 endif
 
 # Each seed runs with and without zebu.fastFailover; see sim/README.md.
-sim-failover: build ## find the conditions in which fast failover is worse, in 2,000 seeds
+sim-failover: build ## compare fast failover with ZooKeeper's timing, on 2,000 seeds
 	bin/zebu sim --compare-failover --seeds 1..2000 --shrink
 
 # Tries every order of events on three members, within bounds. Then it checks that this finds the
 # known bugs of zab and election. It takes a few minutes; see sim/README.md.
-search: ## try every order of a few events on three members
+search: ## exhaustively search event orderings on three members
 	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^Test(Searches|Disasters)$$' -count=1 -v -timeout 90m
 	$(GO) run ./internal/dev/mutant/find -search
 
 # Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.
-mutants: ## put known bugs back, and check that the tests find them
+mutants: ## inject known bugs, and check that the tests detect them
 	$(GO) run ./internal/dev/mutant/find $(BUGS)
 
 # Draws mechanical mutations, and reports which of them the tests notice; see sim/README.md.
-mutations: ## draw mechanical bugs, and report which ones the tests find
+mutations: ## run mutation testing with random mutations
 	ZEBU_TESTS=$${ZEBU_TESTS:-all} $(GO) run ./internal/dev/mutant/measure $(FLAGS)
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
@@ -161,24 +161,24 @@ etcd-robustness: ## run etcd's robustness tests for MINUTES
 # same again with servers that have the race detector.
 CHAOS = ZEBU_TESTS=long CHAOS_SEEDS='$(SEEDS)' CHAOS_MINUTES=$(MINUTES) \
 	CHAOS_LOGS='$(CURDIR)/bin/chaos' $(GO) test ./interop/fault -count=1 -v -timeout 0
-chaos: build ## run storms of faults on real processes, for MINUTES or SEEDS
+chaos: build ## run chaos tests on real processes, for MINUTES or SEEDS
 	mkdir -p bin/chaos
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestStorms$$'
 	CGO_ENABLED=1 $(GO) build -race -o bin/zebu-race ./cmd/zebu
 	ZEBU_BINARY='$(CURDIR)/bin/zebu-race' $(CHAOS) -run '^TestStorms$$'
 
 # One damaged file on one of three members, for every kind of file and damage; see interop/README.md.
-damage: build ## damage each kind of file of one member, and count the outcomes
+damage: build ## run corruption tests on each file type of one member
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' ZEBU_TESTS=long \
 		$(GO) test ./interop/fault -run '^TestDamage' -count=1 -v -parallel 4 -timeout 60m
 
 # What operators do to files and members, on zebu and on the real servers; see interop/README.md.
-habits: build ## compare the outcomes of operators' habits with ZooKeeper and etcd
+habits: build ## run runbook tests on zebu, ZooKeeper and etcd
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' ZEBU_TESTS=long \
 		$(GO) test ./interop/habits -count=1 -v -parallel 4 -timeout 60m
 
 # Ensembles of each release, upgraded under load and taken back.
-upgrade: build ## upgrade ensembles of each release under load, and go back
+upgrade: build ## test rolling upgrades and downgrades under load
 	mkdir -p bin/chaos
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestUpgrade$$'
 
@@ -197,11 +197,11 @@ cover: ## write the coverage of the short tests to bin/cover.html
 
 # Known vulnerabilities in the code that zebu calls. VULNDB can be a copy: file:///path.
 VULNDB ?= https://vuln.go.dev
-vuln: ## look for known vulnerabilities with govulncheck
+vuln: ## scan for known vulnerabilities with govulncheck
 	$(GO) run ./internal/dev/vuln '$(VULNDB)' \
 		$(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
 
-compare-release: build ## measure gets and sets beside the last release
+compare-release: build ## benchmark gets and sets against the last release
 	$(GO) run ./bench release
 
 include internal/dev/runtests/seeds.mk
@@ -215,24 +215,25 @@ COMPUTING = vuln search sim-fixed
 JOBS ?= 2
 TARGETS ?= test-long test-packages test etcd-suites race-all habits upgrade damage chaos-fixed \
 	kubernetes $(COMPUTING)
-release-check: build ## run the release gate: the tests that CI leaves out; needs root
+release-check: build ## run the release gate: the tests that CI skips; needs root
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
 	@bin/releasecheck -jobs $(JOBS) -computing '$(COMPUTING)' $(TARGETS)
 
 explore: ## try new seeds, fuzzing and chaos for MINUTES, and add failures to the release gate
 	@internal/dev/runtests/explore.sh '$(MINUTES)'
 
-# The sections of bench/README.md: about two and a half hours. BENCH=store measures only one.
-BENCH ?= compare ensemble release tls large etcd ranges store hugestore steady kubernetes abuse \
+# The sections of bench/README.md and bench/details.md: about two and a half hours. BENCH=store
+# measures only one.
+BENCH ?= compare ensemble tls large etcd ranges store hugestore steady kubernetes abuse \
 	hugerequest recovery backup fleet readers latency
-bench: build ## measure zebu beside ZooKeeper and etcd; takes hours
+bench: build ## benchmark zebu against ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 
 # Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd. This takes
 # hours. It needs Linux 5.19, user namespaces, /dev/net/tun, iproute2 and strace.
 # FLAGS='--scenarios star,grid-600ms-* --systems zebu' repeats a part, and FLAGS=--continue does
 # what is missing. For more, see "go run ./bench failover --help".
-failover: build ## measure what clients see of one fault
+failover: build ## measure failover times and client errors
 	$(GO) run ./bench failover --zebu bin/zebu --out bench/README.md $(FLAGS)
 
 .PHONY: reports
@@ -242,7 +243,7 @@ reports: build ## write the lab's reports on ZAB, Raft, Paxos and PBFT to bin
 		byzantine-too-many byzantine-two-of-seven --protocols zab,raft,paxos,pbft --seed 6 \
 		--report bin/paxos-and-pbft.html
 
-generate: ## write the generated Go code again
+generate: ## regenerate the generated Go code
 	$(GO) generate ./...
 
 clean: ## remove bin
