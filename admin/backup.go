@@ -65,7 +65,7 @@ func (b *backups) handler(send sendFunc) http.HandlerFunc {
 		frames := backup.NewWriter(out)
 		err := b.serve(r, out, frames, send)
 		if out.started {
-			b.Log.Info("AdminServer: backup request ended", zap.String("path", r.URL.Path),
+			b.Log.Info("AdminServer: backup request finished", zap.String("path", r.URL.Path),
 				zap.String("client", r.RemoteAddr), zap.Error(err))
 		} else if err != nil {
 			w.WriteHeader(backupStatus(err))

@@ -235,7 +235,7 @@ func (u *updater) logInvalid(r *nodeState, err error) {
 		return
 	}
 	u.logged[path] = struct{}{}
-	u.c.log.Warn("a registration cannot be read, and is not shown",
+	u.c.log.Warn("ignoring an unreadable registration",
 		zap.String("path", path), zap.String("layout", r.place.Layout), zap.Error(err))
 }
 

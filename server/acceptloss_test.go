@@ -145,7 +145,7 @@ func TestAcceptanceEndsWhenAnotherHistoryServes(t *testing.T) {
 		a.mustAcceptLoss()
 		restartAll(b, c)
 		a.start()
-		a.awaitProblem("it stays outside")
+		a.awaitProblem("it has diverged")
 		wait.Until(t, "the record", func() bool { return a.filesHave("voters", "outside") })
 		stopAll(all...)
 		b.empty()

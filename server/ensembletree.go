@@ -42,13 +42,13 @@ func (t *treeReport) update(e *ensemble) {
 	switch {
 	case changed && problem != "":
 		digest, _ := e.replica.Tree().Digest()
-		e.env.Log.Error("the members' trees differ", zap.String("problem", problem),
+		e.env.Log.Error("znode mismatch between members", zap.String("problem", problem),
 			zap.Stringer("zxid", e.replica.Applied()), zap.String("digest", fmt.Sprintf("%#x", digest)))
 		if t.state == replica.KeysWrong {
 			recordDamage(e.env, "the znodes of this server differ from those of a quorum")
 		}
 	case changed:
-		e.env.Log.Info("the tree of this server is no longer known to differ")
+		e.env.Log.Info("znode mismatch cleared")
 	}
 }
 

@@ -32,7 +32,7 @@ const (
 		"old server lines; see docs/reference/recovery.md#growing-a-static-ensemble"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
 		"server %d. To discard that data and join, stop this server and run: %s"
-	outsideReason = "it has diverged and refuses to join: it stays outside with its data of " +
+	outsideReason = "it has diverged and refuses to join: it has data from " +
 		"epoch %d, which the serving quorum does not have. Both sides may have acknowledged " +
 		"writes that the other is missing; see docs/recovery.md#a-diverged-member-refuses-to-join. To keep " +
 		"the quorum's data, stop this server and run: %s"

@@ -414,7 +414,7 @@ func TestMemberThatStaysOutsideCanBeRecovered(t *testing.T) {
 		restoreTwo(all, 1, 1)
 		createOn(all[:2], "new", 1)
 		late.start()
-		late.awaitProblem("it stays outside")
+		late.awaitProblem("it has diverged")
 		wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
 
 		stopAll(all...)

@@ -83,7 +83,7 @@ func (s *snapshotter) continueExtra(r *replica.Replica, ready bool, wake func())
 	}
 	if !s.hasRoomForExtra(size) {
 		s.mu.Unlock()
-		s.env.Log.Warn("there is too little space for a snapshot, so the newest one needs several " +
+		s.env.Log.Warn("not enough disk space for a snapshot, so the newest one needs several " +
 			"logs: remove old files only with autopurge.purgeInterval or 'zebu datadir purge'")
 		return
 	}

@@ -135,7 +135,7 @@ func TestNoExtraSnapshotOnAFullDisk(t *testing.T) {
 		s.snapshots.measureSpace()
 		zktest.Run(t, s.Run)
 		awaitExtraSnapshot(t, s)
-		warned := warnings.FilterMessageSnippet("too little space for a snapshot").Len()
+		warned := warnings.FilterMessageSnippet("not enough disk space for a snapshot").Len()
 		if files := historyFiles(s, "snapshot"); len(files) != 1 || warned != 1 {
 			t.Errorf("got the snapshots %v and %d warnings, want one of each", files, warned)
 		}

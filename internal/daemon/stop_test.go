@@ -108,7 +108,7 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 	leader.stop()
 	after := puts.Load()
 	wait.Until(t, "more writes", func() bool { return puts.Load() > after+100 })
-	ended := leader.logs.FilterMessageSnippet("role ended")
+	ended := leader.logs.FilterMessageSnippet("stepped down as leader")
 	if ended.FilterMessageSnippet("transferred leadership, because it is shutting down").Len() == 0 {
 		t.Errorf("the leader has not handed over: %v", ended.All())
 	}

@@ -21,7 +21,7 @@ func ServerName(id proto.ServerID) string {
 }
 
 var (
-	serverList = regexp.MustCompile(`\b(server|observer)s? \d+((, ?| and )\d+)*\b`)
+	serverList = regexp.MustCompile(`\b(server|observer|leader)s? \d+((, ?| and )\d+)*\b`)
 	longNumber = regexp.MustCompile(`\d{13,}`)
 )
 

@@ -281,7 +281,7 @@ func (r *recoverer) recoverKeys() error {
 		return r.checkSpace(p)
 	}
 	if p.accepted != nil {
-		r.h.log().Warn("found the file "+files.AcceptKeys+": using what is left of the etcd keys",
+		r.h.log().Warn("found the file "+files.AcceptKeys+": using the remaining etcd keys",
 			zap.String("problem", p.accepted.Problem))
 	}
 	space, err := r.openPlanned(p)

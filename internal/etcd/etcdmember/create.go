@@ -154,7 +154,7 @@ func (m *Member) peerAddrs(urls types.URLs, alone bool) ([]quorum.PeerAddr, erro
 	urls = slices.Clone(urls)
 	for i := range urls {
 		if u := &urls[i]; alone && u.Scheme != scheme && !etcdflags.IsUnix(*u) {
-			m.log.Warn("the peer URL gets the scheme of --listen-peer-urls",
+			m.log.Warn("using the scheme of --listen-peer-urls for the peer URL",
 				zap.String("peerURL", u.String()), zap.String("scheme", scheme))
 			u.Scheme = scheme
 		}

@@ -105,7 +105,7 @@ func (m *Member) addLearners(c *cluster, learners map[uint64]etcddir.Member) {
 		err := m.SetPeerURLs(&server, old.PeerURLs)
 		isTaken := func(a quorum.PeerAddr) bool { _, taken := c.names[a]; return taken }
 		if err != nil || slices.ContainsFunc(server.Addrs, isTaken) {
-			m.log.Warn("an etcd learner is left out, because zebu cannot use its peer URLs; "+
+			m.log.Warn("skipping an etcd learner, because zebu cannot use its peer URLs; "+
 				"'etcdctl member add' adds it again",
 				zap.Strings("peerURLs", old.PeerURLs), zap.Error(err))
 			continue

@@ -69,7 +69,7 @@ func (s *Service) SetKeyState(state replica.KeyState, refuses bool) (save func()
 		s.env.Log.Error("this server does not serve etcd keys", zap.String("problem", problem))
 	case differed:
 		s.env.Problems.Set(keysDiffer, "")
-		s.env.Log.Info("the etcd keys of this server are no longer known to differ",
+		s.env.Log.Info("etcd key mismatch cleared",
 			zap.Bool("replaced", replaced))
 		env.Signal(s.findKept)
 	}

@@ -186,7 +186,7 @@ func (s *Set) recordRole(r *replica.Role) {
 	if t.serving {
 		s.beginOutage(in.Text, in.Routine)
 	}
-	in.Kind, in.Text = incident.Election, "role ended: "+role+": "+in.Text
+	in.Kind, in.Text = incident.Election, role+": "+in.Text
 	s.env.Incidents.Record(in)
 }
 
@@ -199,9 +199,9 @@ func (s *Set) describeRole() string {
 	case s.role == proto.Leading:
 		return "elected, but unable to lead"
 	case t.serving:
-		return fmt.Sprintf("lost the leader, server %d", t.leader)
+		return fmt.Sprintf("lost leader %d", t.leader)
 	}
-	return fmt.Sprintf("cannot join the elected server %d", t.leader)
+	return fmt.Sprintf("cannot join elected leader %d", t.leader)
 }
 
 // explainEnd returns the cause of the end of a role.

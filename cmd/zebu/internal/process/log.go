@@ -79,7 +79,7 @@ func newLog(
 		Lossless: zapcore.NewCore(encoder, logWriter{zapcore.AddSync(out.Lossless())}, level),
 	}, o...)
 	out.Dropped = func(lines int) {
-		log.Warn("the log could not be written for some time", zap.Int("droppedLines", lines))
+		log.Warn("dropped log lines while the log was not writable", zap.Int("droppedLines", lines))
 	}
 	return log
 }
