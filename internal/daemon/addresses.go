@@ -38,10 +38,10 @@ func (d *Daemon) printAddresses(w io.Writer) {
 		d.printClientAddresses(w)
 	}
 	if addr := d.discovery.DNSAddr(); addr != nil {
-		fmt.Fprintf(w, "Serving service discovery over DNS at %v.\n", addr)
+		fmt.Fprintf(w, "Answering for services over DNS at %v.\n", addr)
 	}
 	if addr := d.discovery.HTTPAddr(); addr != nil {
-		fmt.Fprintf(w, "Serving service discovery over HTTP at %v.\n", addr)
+		fmt.Fprintf(w, "Answering for services over HTTP at %v.\n", addr)
 	}
 }
 

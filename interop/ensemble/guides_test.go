@@ -237,7 +237,7 @@ func followMonitoring(all []*machine) {
 
 func followOperations(all []*machine) {
 	startProduction(all)
-	all[0].follow("operations.md", "Moving the leader")
+	all[0].follow("operations.md", "Rebalancing connections", "Moving the leader")
 	all[0].awaitRoles()
 	all[3].follow("operations.md", "Adding a server")
 	all[3].awaitRoles("observer")

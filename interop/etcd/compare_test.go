@@ -297,7 +297,7 @@ func TestDifferentKeysWithoutQuorum(t *testing.T) {
 	e.Start(1, 3)
 	e.Launch(2)
 	peertest.AwaitRecovery(t, "server 2 to stay outside", func() bool {
-		return strings.Contains(e.Member(2).LogSinceStart(), "stays outside")
+		return strings.Contains(e.Member(2).LogSinceStart(), "has diverged and refuses to join")
 	})
 	e.stop(1, 2, 3)
 	e.acceptLoss(2)
