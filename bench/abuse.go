@@ -31,8 +31,9 @@ type abuseRow struct {
 	flood  *flood
 	system string
 	quiet  quietResult
-	rate   float64 // successful requests of the flood per second
-	left   int     // how often a member has left the ensemble
+	rate   float64       // successful requests of the flood per second
+	fsync  time.Duration // the slowest one of [slowestFsync]
+	left   int           // how often a member has left the ensemble
 }
 
 func abuseCommand() *cobra.Command {
@@ -52,15 +53,16 @@ func abuseCommand() *cobra.Command {
 	return cmd
 }
 
-const abuseMethod = `Each row is a new ensemble of three servers with default settings.
-Apache ZooKeeper has a heap of 2 GB. One process floods the %s, and reconnects if necessary.
-A quiet client in another process uses the same server, with a session or lease of %v. It starts
-a read or a write of %d bytes every %v, also if earlier ones are not answered yet. Times are those
-of %v, after %v of the same load. A request without an answer %v after the end counts as failed,
-with the time that it has waited. A member has left if it began an election, or exited.
+const abuseMethod = `One process floods the %s of a new three-member ensemble, and reconnects if necessary.
+Apache's heap is 2 GB. A quiet client on the same server has a session or lease of %v, and starts
+a read or a write of %d bytes every %v. It is measured for %v, after %v of warm-up.
+Requests still open %v later count as failed. A member has left if it began an election, or exited.
 
-| Flood | Servers | Quiet p50 (ms) | Quiet p99 (ms) | Failed | Connection | Session | A member left | Flood (requests/s) |
-|---|---|---:|---:|---:|---|---|---|---:|
+The last column is the slowest fsync of a small file beside the servers' data. A single disk stall
+delays every request meanwhile, so a p99 near that figure shows the disk, not the server.
+
+| Flood | Servers | Quiet p50 (ms) | Quiet p99 (ms) | Failed | Connection | Session | A member left | Flood (requests/s) | Slowest fsync (ms) |
+|---|---|---:|---:|---:|---|---|---|---:|---:|
 `
 
 func (b *abuseBench) measure(ctx context.Context) error {
@@ -77,7 +79,7 @@ func (b *abuseBench) measure(ctx context.Context) error {
 		server = "leader"
 	}
 	var table strings.Builder
-	bench := benchmark{title: "A quiet client during a flood", limit: abuseLimit}
+	bench := benchmark{title: "How does it behave under overload?", limit: abuseLimit}
 	bench.body = []block{
 		prose(abuseMethod,
 			server, quietSession, dataSize, quietInterval, b.duration, b.duration/4, quietSession),
@@ -90,9 +92,17 @@ func (b *abuseBench) measure(ctx context.Context) error {
 			return err
 		}
 		run := func(ctx context.Context, in *instance) error { return b.flood(ctx, in, f, &table) }
-		bench.trials = append(bench.trials, eachAlone(f.name, systems, run))
+		floods := eachAlone(f.name, systems, run)
+		floods.syncDisk = true
+		bench.trials = append(bench.trials, floods)
+		peer := columnOf(systems[len(systems)-1].name)
+		bench.summary = append(bench.summary, ratioTable(columnOf("zebu"), peer,
+			[]row{{f.title + ", quiet p99", "ms", lastOf(f.name)}}))
 		bench.body = append(bench.body,
 			prose("- %s: %s, %s in flight.\n", f.title, f.method, formatCount(f.depth)))
+	}
+	if err := syncDisk(b.tempDir); err != nil { // the build has just written files
+		return err
 	}
 	return b.run(ctx, bench)
 }
@@ -138,6 +148,7 @@ func (b *abuseBench) flood(ctx context.Context, in *instance, f *flood, table io
 		return err
 	}
 	r.left = c.departuresSince(ctx, before)
+	in.runner.results.addSample(in.name, f.name, millis(r.quiet.latency.Quantile(.99)))
 	fmt.Fprint(io.MultiWriter(table, b.progress), r)
 	return ctx.Err()
 }
@@ -164,7 +175,12 @@ func (b *abuseBench) runClients(ctx context.Context, r *abuseRow, addr string) e
 		return err
 	}
 	begin := time.Now()
-	r.quiet = measureQuiet(ctx, quiet, b.duration, quietSession)
+	r.fsync, err = slowestFsync(ctx, b.tempDir, func() {
+		r.quiet = measureQuiet(ctx, quiet, b.duration, quietSession)
+	})
+	if err != nil {
+		return err
+	}
 	last, err := flooder.answered()
 	if err != nil {
 		return err
@@ -206,8 +222,9 @@ func (r *abuseRow) String() string {
 	if r.left > 0 {
 		left = fmt.Sprintf("**yes** (%d)", r.left)
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %d | %s | %s | %s | %s |\n", r.flood.title, r.system,
+	return fmt.Sprintf("| %s | %s | %s | %s | %d | %s | %s | %s | %s | %s |\n",
+		r.flood.title, r.system,
 		number(millis(r.quiet.latency.Quantile(.5))), number(millis(r.quiet.latency.Quantile(.99))),
 		r.quiet.failed, kept[r.quiet.keptConnection], kept[r.quiet.keptSession], left,
-		number(r.rate))
+		number(r.rate), number(millis(r.fsync)))
 }

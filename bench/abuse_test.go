@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -37,10 +39,22 @@ func TestFloodGoesOnWithNewSessions(t *testing.T) {
 	<-done
 }
 
+func TestSlowestFsync(t *testing.T) {
+	calls := 0
+	slowest, err := slowestFsync(t.Context(), t.TempDir(), func() { calls++ })
+	assert.NoError(t, err)
+	assert.Positive(t, slowest)
+	assert.Equal(t, 1, calls)
+
+	_, err = slowestFsync(t.Context(), filepath.Join(t.TempDir(), "missing"), func() {})
+	assert.ErrorIs(t, err, os.ErrNotExist)
+}
+
 func TestAbuseRow(t *testing.T) {
-	row := abuseRow{flood: floods[1], system: "zebu", rate: 1234, left: 2}
+	row := abuseRow{flood: floods[5], system: "zebu", rate: 1234, left: 2}
+	row.fsync = 3 * time.Millisecond
 	row.quiet.keptSession = true
 	row.quiet.latency.Record(12 * time.Millisecond)
-	const want = "| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,230 |\n"
+	const want = "| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,230 | 3 |\n"
 	assert.Equal(t, want, row.String())
 }

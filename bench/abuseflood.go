@@ -53,14 +53,6 @@ var floods = []*flood{
 		request: setsOf(dataSize),
 	},
 	{
-		name:    "values",
-		title:   "Large values",
-		method:  "sets of 1 MB",
-		depth:   200,
-		prepare: createFloodNodes(0),
-		request: setsOf(floodValue),
-	},
-	{
 		name:    "lists",
 		title:   "Long lists",
 		method:  "lists of 50,000 children",
@@ -103,6 +95,15 @@ var floods = []*flood{
 			_, err := c.Get(ctx, floodPath, clientv3.WithPrefix())
 			return err
 		},
+	},
+	// This flood comes last, because some disks stall for a while after its gigabytes.
+	{
+		name:    "values",
+		title:   "Large values",
+		method:  "sets of 1 MB",
+		depth:   200,
+		prepare: createFloodNodes(0),
+		request: setsOf(floodValue),
 	},
 	{
 		name:   "puts",

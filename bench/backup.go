@@ -189,8 +189,8 @@ func (b *backupBench) restore(ctx context.Context) error {
 	return err
 }
 
-const backupMethod = `Three zebu servers with %s znodes of %d random bytes, and %s sets per second spread over
-them. The servers write no snapshots of their own meanwhile.
+const backupMethod = `Three zebu servers with %s znodes of %d random bytes, %s sets per second, and no
+snapshots of their own.
 
 | | |
 |---|---:|

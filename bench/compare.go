@@ -133,13 +133,13 @@ var oneServerPhases = []phase{
 var oneServerRows = append(loadRows("get", "set", "create"),
 	rateRow("delete"),
 	rateRow("90 % get, 10 % set"),
-	rateRow("one get at a time"),
-	rateRow("one set at a time"),
+	timeRow("one get at a time"),
+	timeRow("one set at a time"),
 )
 
-const compareMethod = `Standalone servers: %s, whose heap is -Xms512m -Xmx2g.
-Both have globalOutstandingLimit=100000. The loads use %s nodes of %d bytes, and %d connections
-with %d requests in flight each. Apache gets them with NIO and with Netty; the better figure counts.
+const compareMethod = `%s, whose heap is -Xms512m -Xmx2g, with globalOutstandingLimit=100000.
+The loads use %s nodes of %d bytes, and %d connections with %d requests in flight each.
+Apache runs with NIO and with Netty; the better figure counts.
 `
 
 func (c *comparison) compareLoads(ctx context.Context) error {
@@ -198,7 +198,7 @@ func (c *comparison) compareMemory(ctx context.Context) error {
 		title:  "ZooKeeper API, memory and snapshots",
 		trials: trials,
 		body: []block{
-			prose("The same servers and data; Apache uses NIO.\n"),
+			prose("The same standalone servers; Apache uses NIO.\n"),
 			apacheTable(c.memoryRows()),
 		},
 		mustComplete: c.quick,

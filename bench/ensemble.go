@@ -32,8 +32,7 @@ func ensembleCommand() *cobra.Command {
 	return cmd
 }
 
-const ensembleMethod = `Servers and loads are those of one server, but Apache's heap is -Xms256m -Xmx1g, and the
-connections are spread over the members. CPU is that of all three. They fsync to the same disk.
+const ensembleMethod = `As for one server, but Apache's heap is -Xms256m -Xmx1g. Connections are spread over the members.
 `
 
 func (c *comparison) compareEnsembles(ctx context.Context) error {
@@ -59,7 +58,7 @@ func (c *comparison) compareEnsembles(ctx context.Context) error {
 
 var ensembleRows = append(loadRows("get", "set"),
 	rateRow("90 % get, 10 % set"),
-	rateRow("one set at a time"),
+	timeRow("one set at a time"),
 	cpuRow("one set at a time"),
 	row{"set, if one follower of zebu's ensemble is Apache", perSecond, mixedSetRate},
 )

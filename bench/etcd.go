@@ -87,12 +87,10 @@ func etcdCommand() *cobra.Command {
 	return cmd
 }
 
-const etcdMethod = `etcd's Go client, on %d of the CPUs. Each client has one request in flight. %d clients share
-%d connections, spread over the members; a single client uses the leader. Keys have %d bytes and are
-in sequence, values have %d. For watches, %d of them are on one key that gets %d puts per second, and
-the time is from the sending of the put to the event. CPU is that of all servers. The client needs
-about as much, so half the CPU time does not give twice the throughput.
-zebu runs with %s.
+const etcdMethod = `etcd's Go client, on %d of the CPUs, needs about as much CPU time as the servers. Each client has
+one request in flight. %d clients share %d connections to all members; a single client uses the
+leader. Keys are sequential and have %d bytes, values %d. For watches, %d watchers share a key with
+%d puts per second, and the time counts from sending the put. zebu runs with %s.
 `
 
 func (b *etcdBench) measure(ctx context.Context) error {
@@ -164,24 +162,21 @@ func (b *etcdBench) addLoads(bench *benchmark, systems []system) {
 		if l.run == nil {
 			loads.steps = append(loads.steps, b.watchStep(key))
 			rows = append(rows,
-				row{"watch, median", "ms", ofLoad(key, p50)},
-				row{"watch, p99", "ms", ofLoad(key, p99)})
+				row{key + ", median", "ms", ofLoad(key, p50)},
+				row{key + ", p99", "ms", ofLoad(key, p99)})
 		} else {
 			loads.steps = append(loads.steps, b.loadStep(key, &l))
-			rows = append(rows,
-				row{l.name, perSecond, ofLoad(key, (*Result).Rate)},
-				row{l.name + ", CPU per request", "µs", ofLoad(key, serverCPU)})
+			speed := rateRow(key)
+			if l.clients == 1 {
+				speed = timeRow(key)
+			}
+			rows = append(rows, speed, cpuRow(key))
 		}
 	}
 	if len(loads.steps) > 0 {
 		bench.trials = append(bench.trials, loads)
 	}
-	servers := "One server"
-	if members > 1 {
-		servers = serverCount(members)
-	}
-	bench.body = append(bench.body,
-		prose("\n%s:\n", servers), ratioTable(columnOf("zebu"), columnOf("etcd"), rows))
+	bench.body = append(bench.body, ratioTable(columnOf("zebu"), columnOf("etcd"), rows))
 }
 
 func (b *etcdBench) startForLoads(ctx context.Context, in *instance) (*etcdCluster, error) {

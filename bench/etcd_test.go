@@ -3,7 +3,6 @@ package main
 import (
 	"math"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -51,12 +50,14 @@ func TestEtcdTablesSumLoadsAndTakeMediansOfIdleSets(t *testing.T) {
 			b.results.addLoad(system, "1 server, put, 100 clients", res)
 		}
 	}
+	b.results.addLoad("zebu", "1 server, put, 1 client", &Result{Ops: 400, Elapsed: time.Second})
 	for _, rate := range []float64{10, 100, 99} {
 		b.results.addSample("with", "idle.rate", rate)
 		b.results.addSample("without", "idle.rate", 100)
 	}
-	one, three, _ := strings.Cut(b.section(bench), "3 servers:")
-	assert.Contains(t, one, "| put, 100 clients (/s) | 30 | 12 | 2.5 |\n")
-	assert.NotContains(t, three, "put, 100 clients", "what was not measured has a row")
-	assert.Contains(t, three, "| set (/s) | 99 | 100 | 0.99 |\n")
+	text := b.section(bench)
+	assert.Contains(t, text, "| 1 server, put, 100 clients (/s) | 30 | 12 | 2.5 |\n")
+	assert.Contains(t, text, "| 1 server, put, 1 client (ms) | 2.5 | – | – |\n")
+	assert.NotContains(t, text, "3 servers", "what was not measured has a row")
+	assert.Contains(t, text, "| set (/s) | 99 | 100 | 0.99 |\n")
 }

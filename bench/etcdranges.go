@@ -21,11 +21,11 @@ var largeEtcdRows = []row{
 	{"puts of 100,000 keys of 1 kB in random order, 200 clients",
 		perSecond, ofSamples(putsStep, overallRate)},
 	{"range of all these keys", "ms", medianOf("etcd.all")},
-	{"the same, the server's CPU time", "ms", medianOf("etcd.all.cpu")},
+	{"its CPU time", "ms", medianOf("etcd.all.cpu")},
 	{"the same with RangeStream", "ms", medianOf(streamStep)},
-	{"the same, the server's CPU time", "ms", medianOf(streamStep + ".cpu")},
-	{"range of all these keys, keys only", "ms", medianOf("etcd.keys")},
-	{"the same, count only", "ms", medianOf("etcd.count")},
+	{"RangeStream's CPU time", "ms", medianOf(streamStep + ".cpu")},
+	{"keys only", "ms", medianOf("etcd.keys")},
+	{"count only", "ms", medianOf("etcd.count")},
 	{"first range of 100 of them, without cached values", "ms", medianOf("etcd.uncached")},
 	{"a page of 500 of them", "ms", medianOf("etcd.page")},
 	{"range of 100 of them", "ms", medianOf("etcd.hundred")},
@@ -87,8 +87,7 @@ func rangesCommand() *cobra.Command {
 	return cmd
 }
 
-const rangesMethod = `One server each. Times are medians. The other client writes every 2 ms, and a stall counts for each
-write that was due meanwhile.
+const rangesMethod = `One server each. Times are medians. The other client writes every 2 ms.
 `
 
 func (b *rangesBench) measure(ctx context.Context) error {

@@ -28,7 +28,8 @@ func (f *sharedFlags) addDir(cmd *cobra.Command) {
 
 func (f *sharedFlags) addOut(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.out, "out", "",
-		"also put the results into this page, in place of the section with their heading")
+		"also put the results into this page, in place of the section with their heading; "+
+			"bench/README.md includes bench/details.md")
 }
 
 // quickUsage describes the flag that selects small sizes.

@@ -48,14 +48,14 @@ func fleetCommand() *cobra.Command {
 	return cmd
 }
 
-const fleetMethod = `Three servers, in a network namespace with an MTU of 1,500 and socket buffers of 128 KiB. Runs per
-workload: %d; figures are medians. Apache's heap is 512 MB, and 5 GB for the registry. CPU time is
-that of all servers, and memory that of the largest. The quiet client writes every 10 ms.
+const fleetMethod = `Synthetic workloads on three servers, with an MTU of 1,500 and socket buffers of 128 KiB. Runs per
+workload: %d; figures are medians. Apache's heap is 512 MB, and 5 GB for the registry. Memory is
+that of the largest server. The quiet client writes every 10 ms.
 
 - **Popular service:** %s providers with 700-byte names. %s consumers list them after each
-  change. Slow consumers wait 2 s before they read the response.
+  change; slow ones wait 2 s before reading the response.
 - **Registry:** %s services with 15 providers each. Each consumer has %s watches. A provider
-  process registers 300 services. Disconnected clients wait up to 1 s per attempt, like Java's.
+  process registers 300 services. Disconnected clients retry within 1 s, like Java's.
 - **Controller:** %s partitions, and one session at a follower with ten requests in flight.
 `
 
@@ -65,13 +65,13 @@ var fleetRows = []row{
 	{"the same, the quiet client's longest write", "ms", medianOf("changes.quiet")},
 	{"peak memory with slow consumers", "MB", medianOf("slow.memory")},
 	{"registry: two providers restart", "s", medianOf("restart")},
-	{"the same, the quiet client's longest write", "ms", medianOf("restart.quiet")},
+	{"the quiet client's longest write meanwhile", "ms", medianOf("restart.quiet")},
 	{"leader killed, until all clients are served", "s", medianOf("failover")},
-	{"peak memory", "MB", medianOf("failover.memory")},
+	{"registry: peak memory", "MB", medianOf("failover.memory")},
 	{"controller: read all partitions", "s", medianOf("read")},
 	{"conditional writes to a tenth of them", "s", medianOf("move")},
 	{"writes to a fortieth of them, one at a time", "s", medianOf("serial")},
-	{"peak memory", "MB", medianOf("serial.memory")},
+	{"controller: peak memory", "MB", medianOf("serial.memory")},
 }
 
 func (b *fleetBench) measure(ctx context.Context) error {

@@ -67,10 +67,9 @@ func hugeRequestCommand() *cobra.Command {
 	return cmd
 }
 
-const hugeRequestMethod = `Each request gets a new ensemble of three servers, and deletes %s keys or nodes. Each member
-has another client of the same API, with a session or lease of %v. It starts a read or a write
-every %v, until %v after the answer. A cell has the figure of zebu, and then that of the peer.
-A request that is still open at the end counts as failed, with the time that it has waited.
+const hugeRequestMethod = `Each request deletes %s keys or nodes on three new servers. Each member has another client,
+with a session or lease of %v. It starts a read or a write every %v, until %v after the
+response; requests still open then count as failed. Cells show zebu, then the peer.
 
 | Request | Peer | Response time (s) | Others' longest wait (s) | Failed | Connections lost | Elections |
 |---|---|---:|---:|---:|---:|---:|
@@ -138,7 +137,7 @@ func hugeRow(title, peer string, outcomes []hugeOutcome) string {
 	}
 	cells := []string{title, peer}
 	for _, column := range columns {
-		cells = append(cells, strings.Join(column, " / "))
+		cells = append(cells, strings.Join(column, "/"))
 	}
 	return "| " + strings.Join(cells, " | ") + " |\n"
 }

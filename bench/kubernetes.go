@@ -30,10 +30,9 @@ func kubernetesCommand() *cobra.Command {
 	return cmd
 }
 
-const kubernetesMethod = `One apiextensions-apiserver without its watch cache uses three members, in plain text. %d clients
-create %s objects of %s bytes while one client watches. Lists have pages of %d objects. Then
-the leader is killed %d times under load. All acknowledged objects must remain. Each figure is
-the median of %d new clusters; zebu and etcd take turns.
+const kubernetesMethod = `One apiextensions-apiserver without its watch cache uses three members, without TLS. %d clients
+create %s objects of %s bytes while one watches. Lists have pages of %d. Then the leader is
+killed %d times under load; all acknowledged objects must remain. Medians of %d new clusters.
 `
 
 var kubernetesRows = []row{
@@ -44,7 +43,7 @@ var kubernetesRows = []row{
 	{"list of all objects, median", "ms", medianOf("list")},
 	{"CPU of all members for creates and lists", "s", medianOf("cpu")},
 	{"peak memory of the largest member", "MB", medianOf("memory")},
-	{"no creates after the leader is killed, median", "ms", medianOf("gap")},
+	{"leader killed, until the next create", "s", medianOf("gap")},
 }
 
 func (b *kubernetesBench) measure(ctx context.Context) error {
@@ -104,7 +103,7 @@ func (b *kubernetesBench) measureCluster(ctx context.Context, in *instance) erro
 		if err != nil {
 			return err
 		}
-		gaps = append(gaps, millis(gap))
+		gaps = append(gaps, gap.Seconds())
 	}
 	in.record("gap", median(gaps))
 	return c.Verify(ctx)

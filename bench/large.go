@@ -84,6 +84,5 @@ func (b *largeBench) measure(ctx context.Context) (err error) {
 	})
 }
 
-const largeMethod = `Standalone servers; Apache has a heap of 6 GB. Times are medians. The other client writes every
-2 ms, and a stall counts for each write that was due meanwhile.
+const largeMethod = `Standalone servers; Apache's heap is 6 GB. Times are medians. The other client writes every 2 ms.
 `

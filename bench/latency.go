@@ -36,11 +36,10 @@ func latencyCommand() *cobra.Command {
 	return cmd
 }
 
-const latencyMethod = `Three servers in a network namespace, with the given round trip between
-them. Clients are next to their server, unless a row says otherwise. The figures are medians of one
-operation at a time. zebu has zebu.sync.quorum=true, so only its sync is linearizable. The lock is
-Curator's InterProcessMutex. Its %d contenders are spread over the members, and release it
-immediately.
+const latencyMethod = `Three servers with the given round trip. Clients are next to their server, unless a row says
+otherwise. Medians of one operation at a time. zebu has zebu.sync.quorum=true, so only its sync is
+linearizable. The lock is Curator's InterProcessMutex, with %d contenders on all members that
+release it immediately.
 `
 
 func (b *latencyBench) measure(ctx context.Context) error {

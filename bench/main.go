@@ -23,7 +23,8 @@
 //	go run ./bench abuse                           a quiet client beside floods
 //	go run ./bench hugerequest                     quiet clients while a million keys are deleted
 //
-// With --out bench/README.md, a command replaces its section of that page.
+// With --out bench/README.md, a command replaces its results on that page and on bench/details.md;
+// see answers.go. With --only or --members as well, it replaces only the rows that it has measured.
 //
 // A command describes a [benchmark]: its trials, and the text and tables of its section. A [trial]
 // has systems, their start, steps, and a schedule of turns. Steps record figures, and the rows of

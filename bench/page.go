@@ -6,31 +6,52 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 )
 
-// All figures stand on one page, bench/README.md. Each command writes one section of it.
+// section is what a benchmark publishes.
+type section struct {
+	text string
+	// summary has tables of [ratioTable]'s form whose rows are only for README.md; see [pages].
+	summary string
+	partial bool // flags have selected some of the rows, so the pages keep the others
+}
 
-// newSection begins a section. It names the command, the day, and the machine with the disk of dir.
+// newSection begins the text of a section. It names the command, and the machine with the disk of
+// dir.
 func newSection(title, command, dir string) *strings.Builder {
 	b := new(strings.Builder)
-	fmt.Fprintf(b, "## %s\n\n`go run ./bench %s` on %s:\n%s.\n\n",
-		title, command, time.Now().UTC().Format("2 January 2006"), describeMachine(dir))
+	fmt.Fprintf(b, "## %s\n\n`go run ./bench %s` on %s.\n\n", title, command, describeMachine(dir))
 	return b
 }
 
-// publishText prints a section. If file is set, it also puts the section into that page.
-func publishText(out io.Writer, section, file string) error {
-	if _, err := io.WriteString(out, section); err != nil || file == "" {
+func publishText(out io.Writer, text, file string) error {
+	return section{text: text}.publish(out, file)
+}
+
+// publish prints the section. If file is set, it also puts the section into that page, or into both
+// [pages] if it is one of them.
+func (s section) publish(out io.Writer, file string) error {
+	if _, err := io.WriteString(out, s.text); err != nil || file == "" {
 		return err
+	}
+	if isOneOfPages(file) {
+		return updatePages(filepath.Dir(file), s)
 	}
 	page, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return os.WriteFile(file, []byte(replaceSection(string(page), section)), 0o644)
+	return os.WriteFile(file, []byte(replaceSection(string(page), s.text)), 0o644)
+}
+
+// findSection returns the section with a heading. It has only the heading if the page lacks it.
+func findSection(page, heading string) string {
+	_, rest, _ := strings.Cut("\n"+page, "\n"+heading+"\n")
+	body, _, _ := strings.Cut(rest, "\n## ")
+	return heading + "\n" + body
 }
 
 // replaceSection replaces the section that has the same heading, or adds the new one at the end.

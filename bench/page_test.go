@@ -26,7 +26,7 @@ func TestTableTakesApachesBetterSetUp(t *testing.T) {
 	var table strings.Builder
 	apacheTable(oneServerRows)(&table, r)
 	assert.Contains(t, table.String(), "| get (/s) | 1,000 | 200 | 5 |\n")
-	assert.Contains(t, table.String(), "| get, CPU per request (µs) | 1 | 10 | 0.1 |\n")
+	assert.Contains(t, table.String(), "| get, CPU (µs) | 1 | 10 | 0.1 |\n")
 }
 
 func TestReplaceSection(t *testing.T) {

@@ -120,4 +120,9 @@ func loadRows(names ...string) (rows []row) {
 
 func rateRow(name string) row { return row{name, perSecond, ofLoad(name, (*Result).Rate)} }
 
-func cpuRow(name string) row { return row{name + ", CPU per request", "µs", ofLoad(name, serverCPU)} }
+// timeRow returns the mean latency of a load that has one request in flight.
+func timeRow(name string) row {
+	return row{name, "ms", ofLoad(name, func(r *Result) float64 { return 1000 / r.Rate() })}
+}
+
+func cpuRow(name string) row { return row{name + ", CPU", "µs", ofLoad(name, serverCPU)} }

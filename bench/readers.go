@@ -24,8 +24,8 @@ const (
 	slowPause   = 2 * time.Second
 )
 
-const readersMethod = `One server, in the network namespace of the Dubbo workloads. 500 clients read the same 1 MB, and
-pause for 2 s before they have received it. The figures are the server's peak memory.
+const readersMethod = `Peak memory of one server, on the network of the Dubbo workloads. 500 clients read the same 1 MB,
+and pause for 2 s midway.
 `
 
 func readersCommand() *cobra.Command {

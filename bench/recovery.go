@@ -36,9 +36,9 @@ func recoveryCommand() *cobra.Command {
 	return cmd
 }
 
-const recoveryMethod = `Three servers with %s. The leader's process is killed %d times
-while %d connections have %d sets in flight each. A client whose connection breaks opens a new
-session on another member. The time is until the first write on a new connection is acknowledged.
+const recoveryMethod = `Three servers with %s. The leader is killed %d times while
+%d connections have %d sets in flight each. A disconnected client opens a new session on another
+member. The time is until the first acknowledged write on a new connection.
 `
 
 func (b *recoveryBench) measure(ctx context.Context) error {
@@ -62,7 +62,10 @@ func (b *recoveryBench) measure(ctx context.Context) error {
 		body: []block{
 			prose(recoveryMethod, strings.Join(ensembleSettings, ", "), b.rounds,
 				ensembleSize*recoveryWriters, recoveryDepth),
-			apacheTable([]row{{"median", "ms", medianOf("gap")}, {"longest", "ms", maxOf("gap")}}),
+			apacheTable([]row{
+				{"leader killed under load", "s", medianOf("gap")},
+				{"the longest of these", "s", maxOf("gap")},
+			}),
 		},
 	})
 }
@@ -106,7 +109,7 @@ func (c *cluster) killLeader(ctx context.Context) error {
 	leader.Server.Kill()
 	select {
 	case first := <-w.first:
-		c.record("gap", millis(first.Sub(killed)))
+		c.record("gap", first.Sub(killed).Seconds())
 	case <-ctx.Done():
 		return errors.New("no write was acknowledged after the leader was killed")
 	}

@@ -45,8 +45,8 @@ func releaseCommand() *cobra.Command {
 	return cmd
 }
 
-const releaseMethod = `This source and %s, under the loads of the sections above.
-CPU is that of all servers.
+const releaseMethod = `This source and %s, under the loads of one server and of three.
+CPU is that of all servers, per request.
 `
 
 func (b *releaseBench) measure(ctx context.Context) error {

@@ -12,12 +12,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// benchmark describes one section of the page: what is measured, and how it is shown.
+// benchmark describes one section of the pages: what is measured, and how it is shown.
 type benchmark struct {
 	title  string
 	limit  time.Duration // for all trials together; 0 for none
 	trials []runnable
 	body   []block
+	// summary writes [section.summary].
+	summary []block
 	// mustComplete makes the benchmark fail if a trial has gone on after a failure.
 	mustComplete bool
 }
@@ -34,6 +36,7 @@ type runner struct {
 	profiles string   // the directory for CPU profiles of zebu; "" for none
 
 	command          string
+	partial          bool   // flags have selected a part of the trials
 	tempDir          string // has the data of all servers
 	stdout, progress io.Writer
 	results          *results // of the current benchmark
@@ -45,6 +48,7 @@ func (r *runner) newCommand(
 ) *cobra.Command {
 	run := func(cmd *cobra.Command, _ []string) (err error) {
 		r.command, r.stdout, r.progress = name, cmd.OutOrStdout(), cmd.ErrOrStderr()
+		r.partial = cmd.Flags().Changed("only") || cmd.Flags().Changed("members")
 		if r.profiles != "" {
 			if err := os.MkdirAll(r.profiles, 0o755); err != nil {
 				return err
@@ -75,10 +79,16 @@ func (r *runner) run(ctx context.Context, b benchmark) error {
 	if len(failures) > 0 && r.results.isEmpty() {
 		return fmt.Errorf("nothing was measured: %s", strings.Join(failures, "; "))
 	}
-	if err := publishText(r.stdout, r.section(b), r.out); err != nil {
+	s, page := section{text: r.section(b), summary: r.summary(b), partial: r.partial}, r.out
+	// A partial run replaces only rows, so the pages would not name its failures.
+	withheld := len(failures) > 0 && r.partial && isOneOfPages(page)
+	if withheld {
+		page = ""
+	}
+	if err := s.publish(r.stdout, page); err != nil {
 		return err
 	}
-	if len(failures) > 0 && b.mustComplete {
+	if len(failures) > 0 && (b.mustComplete || withheld) {
 		return fmt.Errorf("not measured: %s", strings.Join(failures, "; "))
 	}
 	return nil
@@ -91,6 +101,14 @@ func (r *runner) section(b benchmark) string {
 	}
 	for _, failure := range r.results.failures {
 		fmt.Fprintf(out, "\nIncomplete: %s.\n", failure)
+	}
+	return out.String()
+}
+
+func (r *runner) summary(b benchmark) string {
+	var out strings.Builder
+	for _, write := range b.summary {
+		write(&out, r.results)
 	}
 	return out.String()
 }

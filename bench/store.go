@@ -215,10 +215,9 @@ func storeCommand() *cobra.Command {
 		2_000_000, b.compareStores)
 }
 
-const storeMethod = `One server with etcd's flags has %s objects of %s bytes under Kubernetes' names, each
-with its own value. Anonymous memory is what the kernel cannot drop. Both servers also use the page
-cache, and a value that it lacks costs a request to the disk. zebu's disk use includes logs that are
-not purged yet.
+const storeMethod = `One server with etcd's flags has %s distinct objects of %s bytes under Kubernetes' names.
+Both servers also use the page cache; a miss costs a disk read. zebu's disk use includes unpurged
+logs.
 `
 
 func (b *storeBench) compareStores(ctx context.Context, zebu *serverKind) error {

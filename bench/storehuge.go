@@ -168,10 +168,9 @@ func (s *store) awaitCatchUp(ctx context.Context, m *peers.EtcdMember) error {
 	return fmt.Errorf("the new member exited:\n%s", m.Log())
 }
 
-const hugeMethod = `zebu alone, with the loads of the large store on %s objects and on %s.
-The figures of the loads are CPU time per request or per object. Memory is anonymous
-memory, and the highest of samples every %d ms. Reads cost more in the huge store, because
-most of its values are not in the page cache.
+const hugeMethod = `zebu alone, with the same loads on %s objects and on %s. Times are CPU time per
+request or object. Memory is the peak anonymous memory, sampled every %d ms. Reads cost more in the
+huge store, because most of its values are not in the page cache.
 `
 
 const hugeNotes = `

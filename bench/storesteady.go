@@ -36,9 +36,9 @@ func steadyCommand() *cobra.Command {
 	return cmd
 }
 
-const steadyMethod = `zebu alone, with etcd's flags and their defaults, has %s objects of %s bytes. Random ones are
-updated, %s per second, in transactions of %d. Each minute, the history is compacted up to the minute
-before. The figures are the highest of samples every %.0f s.
+const steadyMethod = `zebu alone, with etcd's flags, has %s objects of %s bytes. It gets %s random updates
+per second, in transactions of %d. Each minute, history older than a minute is compacted. Figures
+are peaks, sampled every %.0f s.
 
 | minutes | updates so far, in sizes of the store | on the disk (MB) | anonymous memory (MB) |
 |---|---:|---:|---:|

@@ -64,11 +64,10 @@ var tlsRows = append(loadRows("get", "set"),
 		lastOf("seconds until all are served")},
 )
 
-const tlsMethod = `TLS 1.3 with X25519, and ECDSA P-256 certificates on both sides. No TLS session is resumed. Apache
-uses Netty and the TLS of the JDK. Gets and sets are the loads of one server.
+const tlsMethod = `The loads of one server, over TLS 1.3 with X25519, mutual ECDSA P-256 certificates and no
+resumption. Apache uses Netty and the JDK's TLS.
 
-For the handshakes, %s clients open sessions on three servers, which allow 500 handshakes at a
-time and whose own links are in plain text. Then the leader is killed. A client is served when its
-sync is answered, or when it has resumed its session and read a node. It waits for up to a second
-after a failed attempt. The times include the clients' side of the handshakes.
+Then %s clients open sessions on three servers (500 concurrent handshakes, plaintext quorum
+links), and the leader is killed. A client is served once it has synced, or resumed its session and
+read a node. It retries within a second. Times include the clients' side of the handshakes.
 `
