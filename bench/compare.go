@@ -95,7 +95,7 @@ func (c *comparison) scenario(
 	return t
 }
 
-var compareParts = []string{"load", "tree", "sessions", "watches"}
+var compareParts = []string{"load", "tree", "fill", "sessions", "watches"}
 
 func compareCommand() *cobra.Command {
 	c := new(comparison)
@@ -182,6 +182,8 @@ func (c *comparison) compareMemory(ctx context.Context) error {
 	var trials []runnable
 	if c.wants("tree") {
 		trials = append(trials, c.scenario("tree", 1, 15*time.Minute, c.measureTree))
+	} else if c.wants("fill") { // the first step of "tree"
+		trials = append(trials, c.scenario("fill", 1, 5*time.Minute, c.fillTree))
 	}
 	if c.wants("sessions") {
 		trials = append(trials, c.scenario("sessions", 1, time.Minute, c.measureSessions))
