@@ -270,6 +270,9 @@ func (b *failoverBench) planCell(
 	setup := failover.Setup{Scenario: s.Name}
 	setup.ZooKeeper = system == "zebu" || system == "apache"
 	setup.Busy = time.Duration(b.minutes) * time.Minute
+	if s.Tuned {
+		setup.Tuning = failover.Tuning[system]
+	}
 	noTime := s.Name == failover.Busy && b.minutes <= 0
 	if n <= 0 || noTime || (s.OnlyZooKeeper && !setup.ZooKeeper) {
 		return nil, nil

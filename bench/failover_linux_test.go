@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/failover"
 )
@@ -47,6 +48,25 @@ func TestLabReport(t *testing.T) {
 	assert.Contains(t, labReport(runs), "One ensemble runs at a time.")
 	runs[1].Alone = false
 	assert.Contains(t, labReport(runs), "in parallel")
+}
+
+func TestTunedScenarios(t *testing.T) {
+	b := &failoverBench{
+		scenarios:   []string{"lab-pause", "lab-tuned-pause"},
+		systems:     []string{"zebu"},
+		runs:        2,
+		sharedFlags: sharedFlags{zebu: "/zebu"},
+	}
+	runs, err := b.plan(t.Context(), b.firstRuns)
+	require.NoError(t, err)
+	require.Len(t, runs, 4)
+	assert.Empty(t, runs[0].Tuning)
+	assert.Equal(t, []string{"zebu.electionTimeout=300"}, runs[2].Tuning)
+	for i, elections := range []float64{0, 0, 2, 0} {
+		runs[i].Figures = map[failover.Figure]float64{failover.Elections: elections}
+	}
+	assert.Contains(t, labReport(runs), "| leader paused for 400 ms | 0 of 2 |  |  |  |\n"+
+		"| leader paused for 400 ms, tuned | 1 of 2 |  |  |  |\n")
 }
 
 func TestFailoverPlan(t *testing.T) {

@@ -111,6 +111,7 @@ func (m *member) start() {
 func (m *member) writeConfig() []string {
 	lines := append(slices.Clone(Settings), "dataDir="+m.dir, fmt.Sprint("clientPort=", clientPort),
 		"admin.enableServer=false", fmt.Sprint("quorumListenOnAllIPs=", m.c.names != nil))
+	lines = append(lines, m.c.Tuning...)
 	for _, o := range m.c.members {
 		lines = append(lines,
 			fmt.Sprintf("server.%d=%s:%d:%d", o.id, o.host, quorumPort, electionPort))
@@ -126,7 +127,7 @@ func (m *member) etcdFlags() []string {
 	for _, o := range m.c.members {
 		all = append(all, fmt.Sprintf("m%d=%s", o.id, url(o.host, etcdPeerPort)))
 	}
-	return []string{
+	return append([]string{
 		fmt.Sprint("--name=m", m.id),
 		"--data-dir=" + m.dir,
 		"--initial-cluster=" + strings.Join(all, ","),
@@ -134,7 +135,7 @@ func (m *member) etcdFlags() []string {
 		"--advertise-client-urls=" + url(m.host, etcdClientPort),
 		"--listen-peer-urls=" + url("0.0.0.0", etcdPeerPort),
 		"--initial-advertise-peer-urls=" + url(m.host, etcdPeerPort),
-	}
+	}, m.c.Tuning...)
 }
 
 var zxidAndMode = regexp.MustCompile(`Zxid: 0x(\w+)\nMode: (\w+)`)

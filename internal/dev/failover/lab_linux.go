@@ -3,21 +3,58 @@ package failover
 import (
 	"log"
 	"math/rand/v2"
+	"strings"
 	"syscall"
 	"time"
 )
 
-// Lab has the scenarios that lab/scenarios/measured simulates. They measure only [Gap], and end as
-// soon as writes succeed again.
+// Lab has the scenarios that lab/scenarios/measured simulates. They measure [Gap], the pauses also
+// [Elections], and end as soon as writes succeed again.
 var Lab = []Scenario{
 	labScenario("kill", "leader killed", 3, Row{}, (*run).killLeader),
-	labScenario("power", "power loss", 3, Row{}, (*run).vanishLeader),
+	labPower,
 	labScenario("one-way", "one-way partition", 3, Row{}, (*run).deafLeader),
 	labScenario("star", "star partition", 5, Row{}, (*run).star),
 	labScenario("slow-disks", "leader killed, 200 ms fsync", 3,
 		Row{Syncs: Syncs{200 * ms, 200 * ms}}, (*run).killLeader),
 	labScenario("wan", "leader killed, 60 ms round trip", 3,
 		Row{RoundTrip: 60 * ms}, (*run).killLeader),
+	labScenario("restart", "graceful restart", 3, Row{}, func(r *run) { r.restart(r.leader) }),
+	labPause,
+	tuned(labPause),
+	tuned(labPower),
+}
+
+var (
+	labPower = labScenario("power", "power loss", 3, Row{}, (*run).vanishLeader)
+	labPause = Scenario{
+		Name:  "lab-pause",
+		Text:  "leader paused for 400 ms",
+		Shows: []Figure{Gap, Elections},
+		Speed: &Row{},
+		fault: (*run).pauseBriefly,
+	}
+)
+
+// Tuning has the settings that give each system a failure timeout of 300 ms. That is the shortest
+// that zebu accepts, and leaves time for one TCP retransmission.
+var Tuning = map[string][]string{
+	"zebu": {"zebu.electionTimeout=300"},
+	"apache": {
+		"tickTime=100", "syncLimit=3",
+		// These limits would shrink with the tick. Kafka asks for sessions of 18 s, Dubbo for 60 s.
+		"initLimit=200", "minSessionTimeout=4000", "maxSessionTimeout=60000",
+		// By default, a missed vote is repeated after 200 ms, and a connection attempt after 100 ms.
+		"fastleader.minNotificationInterval=20", "leaderConnectDelayDuringRetryMs=40",
+	},
+	"zebu-etcd": {"--heartbeat-interval=30", "--election-timeout=300"},
+	"etcd":      {"--heartbeat-interval=30", "--election-timeout=300"},
+}
+
+func tuned(s Scenario) Scenario {
+	s.Name, s.Text = strings.Replace(s.Name, "lab-", "lab-tuned-", 1), s.Text+", tuned"
+	s.Tuned = true
+	return s
 }
 
 func labScenario(name, text string, members int, speed Row, fault func(*run)) Scenario {
@@ -33,6 +70,12 @@ func labScenario(name, text string, members int, speed Row, fault func(*run)) Sc
 
 func (r *run) killLeader() {
 	r.leader.End(syscall.SIGKILL)
+	r.awaitStable()
+}
+
+// pauseBriefly lasts longer than the tuned timeouts, but not as long as any default.
+func (r *run) pauseBriefly() {
+	pause(400*ms, r.leader)
 	r.awaitStable()
 }
 
@@ -52,5 +95,9 @@ func runLab(setup Setup, s Scenario) map[Figure]float64 {
 	s.fault(r)
 	r.load.stop(r.figures)
 	r.figures[Stall] = time.Duration(stall.Load()).Seconds()
+	if s.Measures(Elections) {
+		_, lastEpoch := r.awaitLeader()
+		r.figures[Elections] = float64(lastEpoch - epoch)
+	}
 	return r.figures
 }

@@ -48,6 +48,7 @@ type Setup struct {
 	// then ZooKeeper's. Otherwise it is followed by etcd's flags, and the clients are etcd's.
 	Command   []string
 	ZooKeeper bool
+	Tuning    []string      // more lines of the zoo.cfg, which override [Settings], or more flags
 	Dir       string        // an empty directory; the servers' logs stay there
 	Busy      time.Duration // of the scenario "busy"
 }

@@ -19,6 +19,7 @@ type Scenario struct {
 	Shows         []Figure // what the page shows
 	Large         bool     // it needs gigabytes of memory and much processor time
 	OnlyZooKeeper bool
+	Tuned         bool  // the servers get their [Tuning]
 	Cell          *Cell // nil outside the grid
 	Speed         *Row  // nil outside [Lab]
 
