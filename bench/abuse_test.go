@@ -55,6 +55,7 @@ func TestAbuseRow(t *testing.T) {
 	row.fsync = 3 * time.Millisecond
 	row.quiet.keptSession = true
 	row.quiet.latency.Record(12 * time.Millisecond)
-	const want = "| Large values | zebu | 12 | 12 | 0 | **lost** | kept | **yes** (2) | 1,230 | 3 |\n"
+	const want = "| Large values | zebu | 12 | 12 | 0 | **lost** | kept | " +
+		"**yes** (2) | 1,230 | 3 |\n"
 	assert.Equal(t, want, row.String())
 }

@@ -66,7 +66,8 @@ func peerRows(rows ...string) string {
 }
 
 func oneServer(rows ...string) section {
-	const start = "## API, one server\n\n`go run ./bench compare` on 2 cores, 4 GiB of memory, ext4.\n"
+	const start = "## API, one server\n\n" +
+		"`go run ./bench compare` on 2 cores, 4 GiB of memory, ext4.\n"
 	return section{text: start + "\nMethod.\n" + peerRows(rows...)}
 }
 
@@ -140,7 +141,8 @@ func TestPartialRunKeepsTheOtherRows(t *testing.T) {
 
 func TestSectionOfTheFirstPageFromAnotherMachine(t *testing.T) {
 	p := newTestPages(t)
-	const text = "## Overload?\n\n`go run ./bench abuse` on 8 cores, 4 GiB of memory, ext4.\n\nnew\n"
+	const text = "## Overload?\n\n" +
+		"`go run ./bench abuse` on 8 cores, 4 GiB of memory, ext4.\n\nnew\n"
 	require.NoError(t, p.publish(section{text: text}))
 	answers, details := p.read()
 	assert.Equal(t, strings.Replace(testAnswers, "## Overload?\n\nold\n", text, 1), answers)

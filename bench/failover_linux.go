@@ -164,15 +164,15 @@ func (b *failoverBench) publish(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if runs := runsIn(kept, failover.Scenarios); len(runs) > 0 {
-		err = publishText(out, failoverReport(runs), b.out)
+	publish := func(scenarios []failover.Scenario, report, summary func([]*failoverRun) string) {
+		if runs := runsIn(kept, scenarios); len(runs) > 0 {
+			s := section{text: report(runs), summary: summary(runs)}
+			err = errors.Join(err, s.publish(out, b.out))
+		}
 	}
-	if runs := runsIn(kept, failover.Lab); len(runs) > 0 {
-		err = errors.Join(err, publishText(out, labReport(runs), b.out))
-	}
-	if runs := runsIn(kept, failover.Grid()); len(runs) > 0 {
-		err = errors.Join(err, publishText(out, gridReport(runs), b.out))
-	}
+	publish(failover.Scenarios, failoverReport, failoverSummary)
+	publish(failover.Lab, labReport, labSummary)
+	publish(failover.Grid(), gridReport, gridSummary)
 	return err
 }
 

@@ -83,7 +83,7 @@ func (c gridCell) closeOrLost() bool {
 // String returns the cell as the table shows it.
 func (c gridCell) String() string {
 	zebu, peer := c.medians(failover.Gap)
-	text, losses := formatGap(zebu)+" / "+formatGap(peer), c.losses()
+	text, losses := formatGap(zebu)+"/"+formatGap(peer), c.losses()
 	if len(losses) == 0 {
 		return text
 	}
@@ -94,7 +94,7 @@ func (c gridCell) String() string {
 	for _, count := range gridCounts {
 		if slices.Contains(losses, count.figure) {
 			zebu, peer := c.medians(count.figure)
-			reasons = append(reasons, fmt.Sprint(count.noun, " ", number(zebu), " / ", number(peer)))
+			reasons = append(reasons, fmt.Sprint(count.noun, " ", number(zebu), "/", number(peer)))
 		}
 	}
 	return fmt.Sprintf("**%s, lost: %s**", text, strings.Join(reasons, ", "))
@@ -122,31 +122,27 @@ func rowTitle(row failover.Row) string {
 	return title
 }
 
-const gridMethod = `Each run has three members with default settings, in network namespaces of their own. They are
-new, except that Apache's, whose timeouts are fixed, serve one run after another until an election.
-Under load, all fsyncs become slow. Some seconds later the fault follows: members pause for 1 s or
-5 s, the leader's process dies, or its host loses power. The figures count from the fault, or
-without one from the first slow fsync. For each member there are these clients:
+const gridMethod = `Three members in network namespaces. They are new for each run, except that Apache's, whose timeouts
+are fixed, are reused until an election. Under load, all fsyncs become slow. Seconds later, members
+pause for 1 s or 5 s, or the leader fails. Figures count from that fault, or else from the first
+slow fsync. Each member has these clients:
 
-- A probe stays with the member, and starts a write every %d ms.
-- Three clients know all members, and stay with this one until their connection closes. They have
-  sessions or leases of 4, 10 and 30 s. The last one writes and reads every 250 ms without retries.
-  A lease is also lost when its client gives it up.
+- A probe pinned to it starts a write every %d ms.
+- Three clients know all members, and have sessions or leases of 4, 10 and 30 s. The last one writes
+  and reads every 250 ms without retries. A lease that its client gives up counts as lost.
 
-zebu loses a cell if these clients lose more connections, sessions or requests than with the peer.
-It also loses if its longest time without a write exceeds the peer's by more than a quarter and by
-more than three fsyncs of mean length. Times up to %.1f s mean no pause, and never lose.
+A cell shows the longest time without a write in seconds, for zebu and the peer. Up to %.1f s means
+no pause. zebu loses a cell (bold) if its clients lose more connections, sessions or requests, or if
+its pause exceeds the peer's by more than both a quarter and three mean fsyncs.
 
-A cell shows that time in seconds, for zebu and for the peer. Lost cells are bold, and say why.
-A cell that is close or lost has the medians of several runs.
-A run is tried again, twice at most, if its clients have waited %[1]d ms for a CPU.
+Close or lost cells are medians. A run is retried up to twice if clients waited %[1]d ms for a CPU.
 `
 
 // gridReport returns the section with the grid as Markdown.
 func gridReport(runs []*failoverRun) string {
 	b := newSection("Slow disks and pauses", "failover", "/dev/shm")
 	fmt.Fprintf(b, gridMethod, failover.ProbeInterval.Milliseconds(), gridResolution.Seconds())
-	fmt.Fprintf(b, "Runs of a cell: %s.\n", describeRuns(runs))
+	fmt.Fprintf(b, "Runs of a cell: %s.\n%s\n", describeRuns(runs), describeSharing(runs))
 	describeChecks(b, runs, runs)
 	b.WriteString("\n| Syncs |")
 	for _, column := range failover.Columns {
@@ -195,8 +191,8 @@ func (p gridPair) total(cells []gridCell) string {
 			zebuSum += zebu
 			peerSum += peer
 		}
-		sums = append(sums, fmt.Sprintf("%.0f / %.0f %s", zebuSum, peerSum, count.noun))
+		sums = append(sums, fmt.Sprintf("%.0f/%.0f %s", zebuSum, peerSum, count.noun))
 	}
-	return fmt.Sprintf("- %s: zebu loses %d of %d cells.\n  In all of them the clients lose %s.\n",
+	return fmt.Sprintf("- %s: zebu loses %d of %d cells.\n  In total, clients lose %s.\n",
 		p.title, lost, len(cells), strings.Join(sums, ", "))
 }

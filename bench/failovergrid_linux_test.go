@@ -60,36 +60,36 @@ func TestGridJudgesACell(t *testing.T) {
 		want       string
 		repeat     bool
 	}{
-		{"faster", "1ms", gaps(0.6), gaps(12), "0.6 / 12.0", false},
-		{"a little slower", "1ms", gaps(4.4), gaps(4), "4.4 / 4.0", false},
-		{"a quarter slower", "1ms", gaps(5), gaps(4), "5.0 / 4.0", true},
-		{"more than a quarter", "1ms", gaps(5.1), gaps(4), "**5.1 / 4.0, lost: time**", true},
-		{"three syncs", "600ms", gaps(2.7), gaps(1), "2.7 / 1.0", true},
-		{"more than three", "600ms", gaps(2.9), gaps(1), "**2.9 / 1.0, lost: time**", true},
-		{"allowances do not add", "200ms", gaps(5.2), gaps(4), "**5.2 / 4.0, lost: time**", true},
-		{"mean of uneven syncs", "uneven", gaps(3.6), gaps(1), "**3.6 / 1.0, lost: time**", true},
-		{"no pause", "1ms", gaps(0.19), gaps(0.06), "0.2 / 0.1", false},
-		{"a short pause", "1ms", gaps(0.3), gaps(0.1), "**0.3 / 0.1, lost: time**", true},
-		{"one bad run", "1ms", gaps(1, never, 1), gaps(1), "1.0 / 1.0", false},
-		{"two bad runs", "1ms", gaps(never, 1, never), gaps(9), "**never / 9.0, lost: time**", true},
-		{"both never", "1ms", gaps(never), gaps(never), "never / never", false},
-		{"no peer", "1ms", counts(failed, 9), nil, "1.0 / –", false},
-		{"no zebu", "1ms", nil, gaps(1), "– / 1.0", false},
-		{"no losses", "1ms", counts(failed, 0), counts(failed, 0), "1.0 / 1.0", false},
-		{"fewer losses", "1ms", counts(failed, 2), counts(failed, 3), "1.0 / 1.0", false},
-		{"equal losses", "1ms", counts(failed, 3), counts(failed, 3), "1.0 / 1.0", true},
+		{"faster", "1ms", gaps(0.6), gaps(12), "0.6/12.0", false},
+		{"a little slower", "1ms", gaps(4.4), gaps(4), "4.4/4.0", false},
+		{"a quarter slower", "1ms", gaps(5), gaps(4), "5.0/4.0", true},
+		{"more than a quarter", "1ms", gaps(5.1), gaps(4), "**5.1/4.0, lost: time**", true},
+		{"three syncs", "600ms", gaps(2.7), gaps(1), "2.7/1.0", true},
+		{"more than three", "600ms", gaps(2.9), gaps(1), "**2.9/1.0, lost: time**", true},
+		{"allowances do not add", "200ms", gaps(5.2), gaps(4), "**5.2/4.0, lost: time**", true},
+		{"mean of uneven syncs", "uneven", gaps(3.6), gaps(1), "**3.6/1.0, lost: time**", true},
+		{"no pause", "1ms", gaps(0.19), gaps(0.06), "0.2/0.1", false},
+		{"a short pause", "1ms", gaps(0.3), gaps(0.1), "**0.3/0.1, lost: time**", true},
+		{"one bad run", "1ms", gaps(1, never, 1), gaps(1), "1.0/1.0", false},
+		{"two bad runs", "1ms", gaps(never, 1, never), gaps(9), "**never/9.0, lost: time**", true},
+		{"both never", "1ms", gaps(never), gaps(never), "never/never", false},
+		{"no peer", "1ms", counts(failed, 9), nil, "1.0/–", false},
+		{"no zebu", "1ms", nil, gaps(1), "–/1.0", false},
+		{"no losses", "1ms", counts(failed, 0), counts(failed, 0), "1.0/1.0", false},
+		{"fewer losses", "1ms", counts(failed, 2), counts(failed, 3), "1.0/1.0", false},
+		{"equal losses", "1ms", counts(failed, 3), counts(failed, 3), "1.0/1.0", true},
 		{
 			"requests", "1ms", counts(failed, 0, 7, 2), counts(failed, 1, 9, 0),
-			"**1.0 / 1.0, lost: requests 2 / 1**", true,
+			"**1.0/1.0, lost: requests 2/1**", true,
 		},
 		{
 			"sessions", "1ms", counts(sessions, 1), counts(sessions, 0),
-			"**1.0 / 1.0, lost: sessions 1 / 0**", true,
+			"**1.0/1.0, lost: sessions 1/0**", true,
 		},
 		{
 			"two reasons", "1ms",
 			[]gridFigures{{failover.Gap: 9, connections: 3}},
-			counts(connections, 1), "**9.0 / 1.0, lost: time, connections 3 / 1**", true,
+			counts(connections, 1), "**9.0/1.0, lost: time, connections 3/1**", true,
 		},
 	} {
 		s := onlyScenario(t, "grid-"+test.row+"-kill")
@@ -110,11 +110,11 @@ func TestGridReport(t *testing.T) {
 		gridRuns("grid-wan1ms-vanish", "etcd", gaps(2)),
 	))
 	for _, want := range []string{
-		"\n| 200 to 1,500 ms | **1.0 / 1.0, lost: sessions 2 / 1** | 2.0 / – | – / – |",
-		"\n| 1 ms, round trip 60 ms | – / – |",
-		"| 1.0 / 2.0 |\n\n",
+		"\n| 200 to 1,500 ms | **1.0/1.0, lost: sessions 2/1** | 2.0/– | –/– |",
+		"\n| 1 ms, round trip 60 ms | –/– |",
+		"| 1.0/2.0 |\n\n",
 		"zebu / Apache: zebu loses 1 of 1 cells.",
-		" 2 / 1 sessions,",
+		" 2/1 sessions,",
 		"etcd: zebu loses 0 of 1 cells.",
 	} {
 		assert.Contains(t, page, want)
@@ -189,6 +189,6 @@ func TestGridContinuesWithKeptResults(t *testing.T) {
 	}
 	var page strings.Builder
 	require.NoError(t, b.run(t.Context(), &page))
-	assert.Contains(t, page.String(), "| 1.0 / 2.0 |", "the kept results are missing")
+	assert.Contains(t, page.String(), "| 1.0/2.0 |", "the kept results are missing")
 	assert.NotContains(t, page.String(), "One fault", "a section without runs is written")
 }

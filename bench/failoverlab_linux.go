@@ -26,7 +26,6 @@ func labReport(runs []*failoverRun) string {
 	b := newSection("Failover time", "failover --scenarios 'lab-*'", "/dev/shm")
 	fmt.Fprintf(b, `Seconds without an acknowledged write, for each run. %s
 Servers and clients are those of [One fault](#one-fault-as-clients-see-it).
-[ZAB and Raft compared](../docs/zab-vs-raft.md#the-lab-and-real-servers) has the medians.
 
 `, describeSharing(runs))
 	b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +

@@ -20,27 +20,25 @@ var failoverTables = []struct {
 	{failover.Rejoin, "Time until the member serves again",
 		"From the end of the fault; for `catch-up`, from the member's start.", true},
 	{failover.Failed, "Failed requests",
-		"Of all three applications, also of the one whose server stops.", false},
+		"Of all three applications.", false},
 	{failover.Elections, "Elections",
 		"The number of new epochs or terms.", false},
 	{failover.Unaware, "Time with a lost session",
 		"How long a client stayed connected after its ephemeral node was deleted.", true},
 }
 
-const failoverMethod = `Each run has its own network namespaces. %s The data is in memory.
+const failoverMethod = `Three members in network namespaces; a zoo.cfg has %[2]s.
+%[1]s
+Each member has these clients, from go-zookeeper or etcd's Go library:
 
-There are three members with default settings; a zoo.cfg has %s.
-zebu with a zoo.cfg and Apache get go-zookeeper's clients.
-` + "`zebu etcd`" + ` and etcd get etcd's Go client. For each member there are these clients:
+- A probe pinned to it writes every 50 ms to measure the time without writes, so less than 0.1 s
+  means no pause. Otherwise it writes every 250 ms.
+- To count failed requests, an application that knows all members writes and reads every 50 ms,
+  without retries.
+- A ZooKeeper client that knows all members has an ephemeral node and a session of 4 s.
 
-- A probe stays with the member. Where the time without writes is measured, it starts a write every
-  50 ms, so times below 0.1 s mean no pause. Elsewhere it writes every 250 ms.
-- Where failed requests are counted, an application knows all members. It writes and reads every
-  50 ms, and does not retry.
-- With ZooKeeper's API, a client that knows all members has an ephemeral node and a session of 4 s.
-
-A fault without a duration ends when writes have succeeded for %.0f s. "never" means no write within
-%.0f s, or no service within %.0f s. A dash means not measured.
+A fault without a duration ends after %.0[3]f s of successful writes. "never" means no write within
+%.0[4]f s, or no service within %.0[5]f s.
 `
 
 // failoverReport returns the section as Markdown.
@@ -49,8 +47,9 @@ func failoverReport(runs []*failoverRun) string {
 	fmt.Fprintf(b, failoverMethod, describeSharing(runs), strings.Join(failover.Settings, ", "),
 		failover.Stable.Seconds(), failover.GapLimit.Seconds(), failover.RejoinLimit.Seconds())
 	faults := runsOf(runs, func(r *failoverRun) bool { return r.Scenario != failover.Busy })
-	fmt.Fprintf(b, "\nEach figure is the median of its runs: %s.\n", describeRuns(runs))
+	fmt.Fprintf(b, "\nMedians of these runs: %s.\n", describeRuns(runs))
 	describeChecks(b, runs, faults)
+	described := map[string]bool{}
 	for _, table := range failoverTables {
 		fmt.Fprintf(b, "\n### %s\n\n%s\n\n", table.title, table.text)
 		b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +
@@ -63,6 +62,10 @@ func failoverReport(runs []*failoverRun) string {
 			if s.Name == failover.Busy {
 				s.Text += fmt.Sprintf(", for %.0f min", own[0].Busy.Minutes())
 			}
+			if described[s.Name] {
+				s.Text = "as above"
+			}
+			described[s.Name] = true
 			fmt.Fprintf(b, "| `%s` | %s |", s.Name, s.Text)
 			for _, system := range failoverSystems {
 				cell := runsOf(own, func(r *failoverRun) bool { return r.System == system })
@@ -76,17 +79,17 @@ func failoverReport(runs []*failoverRun) string {
 
 func describeSharing(runs []*failoverRun) string {
 	if slices.ContainsFunc(runs, func(r *failoverRun) bool { return !r.Alone }) {
-		return "Several ensembles run in parallel."
+		return "Several ensembles run in parallel, which inflates the times."
 	}
 	return "One ensemble runs at a time."
 }
 
 // describeChecks says whether runs have lost writes, and whether those with faults were disturbed.
 func describeChecks(b *strings.Builder, runs, faults []*failoverRun) {
-	fmt.Fprintf(b, "Acknowledged writes that a member lacked after a run: at most %.0f.\n",
+	fmt.Fprintf(b, "Acknowledged writes missing after a run: at most %.0f.\n",
 		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
-	fmt.Fprintf(b, "Longest wait of the clients for a CPU during a fault: %s in the median "+
-		"run.\n", formatMedian(figuresOf(faults, failover.Stall), true))
+	fmt.Fprintf(b, "The clients' longest wait for a CPU: %s in the median run.\n",
+		formatMedian(figuresOf(faults, failover.Stall), true))
 }
 
 func runsOf(runs []*failoverRun, match func(*failoverRun) bool) []*failoverRun {

@@ -27,10 +27,6 @@ func newSection(title, command, dir string) *strings.Builder {
 	return b
 }
 
-func publishText(out io.Writer, text, file string) error {
-	return section{text: text}.publish(out, file)
-}
-
 // publish prints the section. If file is set, it also puts the section into that page, or into both
 // [pages] if it is one of them.
 func (s section) publish(out io.Writer, file string) error {

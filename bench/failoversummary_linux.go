@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"zebu/internal/dev/failover"
+)
+
+// This file has the [section.summary] of each section of the command failover.
+
+const summaryHeader = "\n| | zebu | peer | ratio |\n|---|---:|---:|---:|\n"
+
+// writeComparison writes a row with the medians of both systems, if both were measured. The title
+// of a time ends with its unit.
+func (p gridPair) writeComparison(
+	b *strings.Builder, title string, figure failover.Figure, runs []*failoverRun,
+) {
+	of := func(system string) []float64 {
+		own := runsOf(runs, func(r *failoverRun) bool { return r.System == system })
+		return figuresOf(own, figure)
+	}
+	zebu, peer := of(p.system), of(p.peer)
+	if len(zebu) == 0 || len(peer) == 0 {
+		return
+	}
+	cell := func(values []float64) string {
+		return strings.TrimSuffix(formatMedian(values, strings.HasSuffix(title, "(s)")), " s")
+	}
+	ratio := "–"
+	if cell(zebu) != "never" && cell(peer) != "never" {
+		ratio = withDigits(median(zebu)/median(peer), 2)
+	}
+	if p.system == "zebu-etcd" {
+		title = "etcd API, " + title
+	} else if p.peer == "etcd" {
+		title = "against etcd, " + title
+	}
+	fmt.Fprintf(b, "| %s | %s | %s | %s |\n", title, cell(zebu), cell(peer), ratio)
+}
+
+// labSummary compares the failover times, and the elections where they were counted.
+func labSummary(runs []*failoverRun) string {
+	var b strings.Builder
+	for _, s := range failover.Lab {
+		own := runsIn(runs, []failover.Scenario{s})
+		for _, p := range gridPairs {
+			if labRuns(s, p.system, 1) == 0 { // both APIs have the same elections
+				p.system = "zebu"
+			}
+			p.writeComparison(&b, s.Text+" (s)", failover.Gap, own)
+			p.writeComparison(&b, s.Text+": elections", failover.Elections, own)
+		}
+	}
+	return summaryHeader + b.String()
+}
+
+// failoverSummary compares all figures of [failoverTables].
+func failoverSummary(runs []*failoverRun) string {
+	var b strings.Builder
+	for _, table := range failoverTables {
+		for _, s := range failover.Scenarios {
+			if !s.Measures(table.figure) {
+				continue
+			}
+			title := fmt.Sprintf("`%s`: %s", s.Name, strings.ToLower(table.title))
+			if table.isTime {
+				title += " (s)"
+			}
+			for _, p := range gridPairs {
+				p.writeComparison(&b, title, table.figure, runsIn(runs, []failover.Scenario{s}))
+			}
+		}
+	}
+	return summaryHeader + b.String()
+}
+
+// gridSummary compares the figures by which zebu loses a cell.
+func gridSummary(runs []*failoverRun) string {
+	names := map[failover.Figure]string{failover.Gap: "time without writes (s)"}
+	for _, count := range gridCounts {
+		names[count.figure] = "lost " + count.noun
+	}
+	var b strings.Builder
+	for _, s := range failover.Grid() {
+		for _, p := range gridPairs {
+			for _, figure := range p.cell(*s.Cell, runs).losses() {
+				title := fmt.Sprintf("fsync %s, %s: %s",
+					rowTitle(s.Cell.Row), s.Cell.Column.Text, names[figure])
+				p.writeComparison(&b, title, figure, runsIn(runs, []failover.Scenario{s}))
+			}
+		}
+	}
+	return summaryHeader + b.String()
+}
