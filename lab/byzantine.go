@@ -52,7 +52,7 @@ func byzantineVerb(how ByzantineFault) verb {
 }
 
 func (w *world) makeByzantine(ids []int, how ByzantineFault) {
-	w.stats.countFault(w)
+	w.stats.countFault(w, len(ids) > 0)
 	for _, id := range ids {
 		s := w.servers[id-1]
 		s.byzantine = how

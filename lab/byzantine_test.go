@@ -82,8 +82,7 @@ func TestCostsOfPaxosAndPBFT(t *testing.T) {
 	})
 	forEachRun(t, "steady", []string{PBFT}, 3, func(t *testing.T, r *Run) {
 		checkRange(t, r, "messages a commit", r.Measures.MessagesPerCommit, 40, 44)
-		// Overlapping writes wait for the disk.
-		checkRange(t, r, "round trips", r.Measures.RoundTrips, 1.4, 3)
+		checkRange(t, r, "round trips", r.Measures.RoundTrips, 1.5, 1.5)
 	})
 }
 
@@ -102,6 +101,13 @@ func TestWarnings(t *testing.T) {
 		{"byzantine-too-many", PBFT, 4, "3f + 1 = 7"},
 		{"byzantine-too-many", PBFT, 7, ""},
 		{"membership", Paxos, 5, "membership is fixed"},
+		{"reads-local", Etcd, 5, "default, which is quorum"},
+		{"reads-local", ZooKeeper, 5, ""},
+		{"reads-quorum", Etcd, 5, ""},
+		{"reads-leader", Zebu, 5, "default, which is local"},
+		{"split-votes", Zebu, 5, "use a tune line"},
+		{"tuned-power", ZAB, 3, "tune lines apply only"},
+		{"tuned-power", Etcd, 3, ""},
 	} {
 		sc, err := Lookup(c.scenario).WithServers(c.servers)
 		require.NoError(t, err)

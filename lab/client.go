@@ -30,7 +30,7 @@ func (w *world) makeClients() {
 		for k := range max(g.Count, 1) {
 			home := g.Home
 			if home == 0 {
-				home = k%w.sc.Servers + 1
+				home = (k+w.rotation(w.sc.Servers))%w.sc.Servers + 1
 			}
 			w.clients = append(w.clients, &client{
 				w:     w,

@@ -83,11 +83,12 @@ func CostModel() string {
 			"so the simulation chooses the random timeouts, in the library's range: from the " +
 			"timeout to twice the timeout, in ticks. raft-prevote uses PreVote and CheckQuorum, " +
 			"as etcd does; raft uses neither. Leases use the library's ReadOnlyLeaseBased.",
-		fmt.Sprintf("Systems. zookeeper, zebu and etcd use their default timeouts instead of "+
-			"the scenario's. A one-way cut stops the other direction after %d ms, as in TCP. zebu "+
-			"is the server's production state machine, with one client session per server and two "+
-			"fsyncs per epoch file. zookeeper is ZAB with ZooKeeper's waits, without a JVM or "+
-			"sessions. etcd is raft-prevote in a loop that waits for each fsync, without bbolt.",
+		fmt.Sprintf("Systems. zookeeper, zebu and etcd use their default settings, or those of "+
+			"the scenario's tune lines. A one-way cut stops the other direction after %d ms, as "+
+			"in TCP. zebu is the server's production state machine, with early commit, one client "+
+			"session per server and two fsyncs per epoch file. zookeeper is ZAB with ZooKeeper's "+
+			"waits, without a JVM or sessions. etcd is raft-prevote in a loop that waits for each "+
+			"fsync, without bbolt.",
 			retransmitTimeout/Millisecond),
 		fmt.Sprintf("Paxos. The leader sends heartbeats, and the timeouts are those of Raft. "+
 			"Promises and accepted values need an fsync; decisions do not. A message has %d "+

@@ -15,6 +15,8 @@ type Write struct {
 	// Done, if set, is called when the write is durable. more is true if the Done of another write
 	// follows at once.
 	Done func(more bool)
+
+	hops int // see [world]
 }
 
 // disk simulates a disk. Requests wait while it is busy. Log writes that wait together share one
@@ -28,10 +30,11 @@ type disk struct {
 // Write requests a write.
 func (s *Server) Write(wr Write) {
 	d := &s.disk
+	wr.hops = s.w.hops
 	if wr.Lazy && len(d.waiting) == 0 && len(d.batch) == 0 {
 		wr.Persist()
 		if wr.Done != nil {
-			s.after(0, func() { wr.Done(false) })
+			s.after(0, func() { wr.finish(s, false) })
 		}
 		return
 	}
@@ -39,6 +42,11 @@ func (s *Server) Write(wr Write) {
 	if len(d.batch) == 0 {
 		d.startBatch(s)
 	}
+}
+
+func (wr *Write) finish(s *Server, more bool) {
+	s.w.hops = wr.hops
+	wr.Done(more)
 }
 
 func canShareSync(w *Write) bool { return w.Kind == "log" || w.Kind == "vote" }
@@ -62,7 +70,7 @@ func (d *disk) startBatch(s *Server) {
 	if sync {
 		took = s.fsyncTime(bytes)
 		last := &d.batch[n-1]
-		s.w.stats.countFsync(s.w, took)
+		s.w.stats.countFsync()
 		s.w.record(Event{
 			Kind:   Fsync,
 			Dur:    took,
@@ -85,7 +93,7 @@ func (d *disk) finishBatch(s *Server) {
 	generation := s.generation
 	for i := range batch {
 		if batch[i].Done != nil && s.generation == generation {
-			batch[i].Done(i+1 < len(batch))
+			batch[i].finish(s, i+1 < len(batch))
 		}
 	}
 	if s.generation == generation && len(d.batch) == 0 && len(d.waiting) > 0 {
@@ -119,11 +127,7 @@ func (d *disk) crash(s *Server, power bool) string {
 
 // fsyncTime returns a random time for a write of so many bytes and its sync.
 func (s *Server) fsyncTime(bytes int) Micros {
-	base := s.w.sc.Fsync
-	jitter := Micros(s.w.random.disk.Int64N(int64(base*2/5) + 1))
-	t := base*4/5 + jitter + Micros(bytes/diskBytesPerMicro)
-	if s.disk.delayFactor > 0 {
-		t = Micros(float64(t) * s.disk.delayFactor)
-	}
-	return t
+	mean := s.w.meanTime(s.w.sc.Fsync, s.disk.delayFactor)
+	jitter := Micros(s.w.random.disk.Int64N(int64(mean*2/5) + 1))
+	return mean*4/5 + jitter + s.w.meanTime(Micros(bytes/diskBytesPerMicro), s.disk.delayFactor)
 }

@@ -6,7 +6,7 @@
 // of the command zebu lab, and is not meant for other modules.
 //
 // Multi-Paxos and PBFT can run beside them. Their cores, internal/paxos and internal/pbft, are
-// written for teaching. The [Systems] are ZooKeeper, zebu and etcd with their default settings.
+// written for teaching. The [Systems] are ZooKeeper, zebu and etcd with their own settings.
 //
 //   - A [Scenario] is a small file that describes a run; see scenarios/README.md. [Execute]
 //     runs it once, [Sweep] with many seeds.
@@ -15,6 +15,8 @@
 //     connections, write to the disk, set timers and answer clients. It also reports what it
 //     does, which becomes the [Event] values and [Measures] of the run. To add a protocol,
 //     implement these two interfaces and list it in run.go; checkers_test.go has a small example.
+//   - All protocols start with the same leader (startup.go), and seeds rotate the ids over the
+//     scenario's servers (numbering.go).
 //   - cost.go defines how long operations take. [CostModel] explains it in words.
 //   - Every run is checked. All servers must commit the same entries at the same positions.
 //     Committed entries must not be removed from a log. Linearizable reads must not miss

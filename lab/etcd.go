@@ -35,3 +35,21 @@ func (n *raftNode) PeerUp(int) {
 		n.elapsed += n.electionTick - 2
 	}
 }
+
+// handOver transfers the leadership as etcd does before it exits. etcd picks the peer that has been
+// connected longest, which is a random one here. It checks the result once per tick, until its
+// request timeout.
+func (n *raftNode) handOver(exit func()) {
+	peers := slices.DeleteFunc(ints(n.voters), func(id int) bool {
+		return id == n.s.id || !n.s.w.servers[id-1].up || !n.s.w.reaches(n.s.id, id)
+	})
+	if n.state != raft.StateLeader || len(peers) == 0 {
+		exit()
+		return
+	}
+	successor := uint64(peers[n.s.Rand().IntN(len(peers))])
+	n.rn.TransferLeader(successor)
+	n.handleReady()
+	timeout := 5*Second + 2*n.s.Settings().Timeout
+	n.s.poll(n.tick, timeout, func() bool { return n.lead == successor }, exit)
+}

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,7 +63,7 @@ func (w *world) runStep(st *Step) {
 	detail := v.do(w, a)
 	text := st.Text
 	if detail != "" {
-		text += ": " + detail
+		text += ": " + w.sc.withSites(detail)
 	}
 	w.marks = append(w.marks, Mark{At: w.now - w.startTime, Text: text})
 }
@@ -83,26 +84,22 @@ type verb struct {
 
 func verbs() []verb {
 	return []verb{
-		{"call", func(w *world, a *args) string {
-			if len(a.left) == 0 {
-				return "no server"
-			}
-			w.names[a.words[len(a.words)-1]] = a.left[0]
-			return formatServers(a.left[:1])
-		}},
+		{"call", callServer},
 		{"crash", func(w *world, a *args) string { return w.crashServers(a.left, false) }},
 		{"power", func(w *world, a *args) string { return w.crashServers(a.left, true) }},
 		{"start", startServers},
+		{"pause", pauseServers},
+		{"restart", restartServers},
 		{"isolate", func(w *world, a *args) string {
-			w.stats.countFault(w)
+			w.stats.countFault(w, len(a.left) > 0)
 			w.isolate(a.left)
 			return formatServers(a.left)
 		}},
 		{"cut", cutLinks},
 		{"heal", restoreLinks},
 		{"disk", func(w *world, a *args) string {
-			w.stats.countFault(w)
 			for _, id := range a.left {
+				w.countChange(a.factor > cmp.Or(w.servers[id-1].disk.delayFactor, 1))
 				w.servers[id-1].disk.delayFactor = a.factor
 				w.record(Event{
 					Kind:   SlowDisk,
@@ -115,8 +112,8 @@ func verbs() []verb {
 		}},
 		{"link", slowLinks},
 		{"clock", func(w *world, a *args) string {
-			w.stats.countFault(w)
 			for _, id := range a.left {
+				w.countChange(a.factor != 1)
 				w.servers[id-1].setClockRate(a.factor)
 				w.record(Event{
 					Kind:   Clock,
@@ -140,6 +137,17 @@ func verbs() []verb {
 	}
 }
 
+func callServer(w *world, a *args) string {
+	if len(a.left) == 0 {
+		return "no server"
+	}
+	w.names[a.words[len(a.words)-1]] = a.left[0]
+	return formatServers(a.left[:1])
+}
+
+// countChange counts a new speed as a fault if it is worse. One at time 0 describes the sites.
+func (w *world) countChange(worse bool) { w.stats.countFault(w, worse && w.now > w.startTime) }
+
 func verbOf(st *Step) (*verb, error) {
 	for _, v := range verbs() {
 		if v.name == st.Verb {
@@ -159,6 +167,12 @@ func (st *Step) check(sc *Scenario) error {
 		if _, _, _, err := parseFlap(st.Args); err != nil {
 			return err
 		}
+	}
+	takesLength := st.Verb == "pause" || st.Verb == "restart"
+	if length, err := parseLength(st.Args); takesLength && err != nil {
+		return err
+	} else if st.Verb == "pause" && length == 0 {
+		return errors.New("expected SERVERS for TIME")
 	}
 	if st.Verb == "burst" {
 		if len(st.Args) != 1 {
@@ -183,7 +197,8 @@ func (st *Step) check(sc *Scenario) error {
 				return fmt.Errorf("%s %s does not exist", w, st.Args[i])
 			}
 		case strings.HasPrefix(w, "x") && isFactor(w[1:]):
-		case st.Verb == "flap" && slices.Contains([]string{"off", "on", "times"}, w):
+		case st.Verb == "flap" && slices.Contains([]string{"off", "on", "times"}, w),
+			takesLength && w == "for":
 			i++
 		case st.Verb == "call" && i == len(st.Args)-1:
 		case sc.definesName(w):
@@ -201,7 +216,7 @@ func (st *Step) checkRequiredArgs() error {
 	})
 	separator := slices.IndexFunc(words, func(w string) bool { return w == ">" || w == "-" })
 	switch {
-	case len(words) == 0 && st.Verb != "heal":
+	case len(words) == 0 && st.Verb != "heal", len(words) == 2 && words[0] == "for":
 		return errors.New("expected servers")
 	case (st.Verb == "cut" || st.Verb == "link") && (separator < 1 || separator == len(words)-1):
 		return errors.New("expected servers on both sides of > or -")
@@ -239,7 +254,7 @@ func newArgs(w *world, words []string) *args {
 			} else if fs := w.followers(); n <= len(fs) {
 				*side = append(*side, fs[n-1])
 			}
-		case word == "off" || word == "on" || word == "times":
+		case word == "off" || word == "on" || word == "times" || word == "for":
 			i++
 		case strings.HasPrefix(word, "x") && isFactor(word[1:]):
 			a.factor, _ = strconv.ParseFloat(word[1:], 64)
@@ -255,7 +270,7 @@ func newArgs(w *world, words []string) *args {
 func (w *world) resolveServers(word string, except []int) []int {
 	switch word {
 	case "leader":
-		if l := w.leaderID(); l != 0 {
+		if l := cmp.Or(w.plannedLeader, w.leaderID()); l != 0 {
 			return []int{l}
 		}
 		return nil
@@ -281,7 +296,7 @@ func (w *world) resolveServers(word string, except []int) []int {
 }
 
 func (w *world) crashServers(ids []int, power bool) string {
-	w.stats.countFault(w)
+	w.stats.countFault(w, w.anyRuns(ids))
 	for _, id := range ids {
 		w.servers[id-1].crash(power)
 	}
@@ -313,14 +328,19 @@ func (w *world) forEachLink(left, right []int, do func(a, b int)) {
 	}
 }
 
-func cutLinks(w *world, a *args) string {
-	w.stats.countFault(w)
+// forEachDirection calls do for the links from left to right, and with "-" also for those back.
+func (a *args) forEachDirection(w *world, do func(from, to int)) {
 	w.forEachLink(a.left, a.right, func(x, y int) {
-		w.cut(x, y)
+		do(x, y)
 		if a.both {
-			w.cut(y, x)
+			do(y, x)
 		}
 	})
+}
+
+func cutLinks(w *world, a *args) string {
+	w.stats.countFault(w, len(a.left) > 0 && len(a.right) > 0)
+	a.forEachDirection(w, w.cut)
 	return formatServers(a.left) + " from " + formatServers(a.right)
 }
 
@@ -348,8 +368,8 @@ func (w *world) restoreAllLinks(ids []int) {
 }
 
 func slowLinks(w *world, a *args) string {
-	w.stats.countFault(w)
-	slow := func(x, y int) {
+	a.forEachDirection(w, func(x, y int) {
+		w.countChange(a.factor > cmp.Or(w.delayFactor[x-1][y-1], 1))
 		w.delayFactor[x-1][y-1] = a.factor
 		w.record(Event{
 			Kind:   SlowLink,
@@ -358,12 +378,6 @@ func slowLinks(w *world, a *args) string {
 			Index:  -1,
 			Note:   fmt.Sprintf("%g times as slow", a.factor),
 		})
-	}
-	w.forEachLink(a.left, a.right, func(x, y int) {
-		slow(x, y)
-		if a.both {
-			slow(y, x)
-		}
 	})
 	return formatServers(a.left) + " to " + formatServers(a.right)
 }
@@ -396,7 +410,7 @@ func flapLinks(w *world, a *args) string {
 	for i := range times {
 		at := Micros(i) * (off + on)
 		w.after(at, func() {
-			w.stats.countFault(w)
+			w.stats.countFault(w, len(a.left) > 0)
 			w.isolate(a.left)
 		})
 		w.after(at+off, func() { w.restoreAllLinks(a.left) })
@@ -421,6 +435,6 @@ func (w *world) changeVoters(ids []int, add bool) string {
 		}
 	}
 	slices.Sort(voters)
-	w.servers[l-1].node.Change(voters)
+	w.servers[l-1].run(func() { w.servers[l-1].node.Change(voters) })
 	return formatServers(ids)
 }

@@ -1,5 +1,7 @@
 package lab
 
+import "slices"
+
 // collector collects the values of [Measures].
 type collector struct {
 	counting                    bool
@@ -7,7 +9,8 @@ type collector struct {
 	commits                     int64
 	elections, leaders          int
 	lastRound                   int64
-	faults                      int
+	faults, undetected          int
+	lastFaultAt                 Micros
 	removed, stale, reads       int64
 	readsFailed                 int64
 	byzantineViolations         int
@@ -31,7 +34,7 @@ type collector struct {
 	commitLat       []Micros
 	ackLat          []Micros
 	readLat         []Micros
-	fsyncTimes      []Micros
+	commitHops      []int // successive messages from a proposal to its commit
 	diffs           int
 	truncs          int
 	snaps           int
@@ -59,10 +62,9 @@ func (c *collector) countMessage(_ *world, bytes int) {
 	}
 }
 
-func (c *collector) countFsync(_ *world, took Micros) {
+func (c *collector) countFsync() {
 	if c.counting {
 		c.fsyncCount++
-		c.fsyncTimes = append(c.fsyncTimes, took)
 	}
 }
 
@@ -76,9 +78,18 @@ func (c *collector) countElection(round int64) {
 	}
 }
 
-// countFault counts a fault. If it disables the leader, the time without a leader begins.
-func (c *collector) countFault(w *world) {
-	c.faults++
+// countFault is called before a step that may be a fault. It counts the step if it harms a server
+// or a link, and all steps at the same time as one fault. If the step disables the leader, the time
+// without a leader begins.
+func (c *collector) countFault(w *world, harms bool) {
+	if !c.counting {
+		return
+	}
+	if harms && (c.faults == 0 || c.lastFaultAt < w.now) {
+		c.faults++
+		c.lastFaultAt = w.now
+	}
+	w.after(0, w.faultBegan)
 	l := w.leaderID()
 	if c.noLeaderSince >= 0 || l == 0 {
 		return
@@ -188,6 +199,9 @@ func (c *collector) committed(w *world, epoch, index int64) {
 		if c.counting {
 			c.commitLat = append(c.commitLat, w.now-at)
 		}
+		if c.counting && w.hops > 0 { // otherwise the leader's own disk was last
+			c.commitHops = append(c.commitHops, w.hops)
+		}
 		p.index--
 	}
 }
@@ -245,6 +259,7 @@ func (c *collector) measures(w *world) Measures {
 		Failed:              c.failCount,
 		CommitLatency:       quantiles(sample[Micros]{exact: c.commitLat}),
 		Abandoned:           c.abandoned,
+		Undetected:          c.undetected,
 		MissedLeader:        c.missedLeader,
 		Diffs:               c.diffs,
 		Truncs:              c.truncs,
@@ -276,12 +291,11 @@ func (c *collector) measures(w *world) Measures {
 	if c.faults > 0 {
 		m.ElectionsPerFault = float64(c.elections) / float64(c.faults)
 	}
-	if len(c.commitLat) > 0 {
-		disk := quantiles(sample[Micros]{exact: c.fsyncTimes}).P50
-		if w.protocol.Name() == PBFT {
-			disk *= 3 // one sync before each phase
-		}
-		m.RoundTrips = float64(max(0, m.CommitLatency.P50-disk)) / float64(2*w.sc.Latency)
+	if hops := slices.Sorted(slices.Values(c.commitHops)); len(hops) > 0 {
+		m.RoundTrips = float64(hops[rank(len(hops), 50)]) / 2
+	}
+	if slices.ContainsFunc(w.unaware, w.hasFaultToDetect) {
+		m.Undetected++
 	}
 	m.Throughput = float64(c.ackCount) * float64(Second) / float64(max(1, w.now-w.startTime))
 	return m

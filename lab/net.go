@@ -19,6 +19,7 @@ type pipe struct {
 type packet struct {
 	m          *Message
 	generation int // identifies the sender's process
+	hops       int // see [world]
 }
 
 // Send sends a message to another server. Messages to the same server arrive in order, unless they
@@ -34,7 +35,7 @@ func (s *Server) Send(to int, m *Message) {
 func (p *pipe) send(s *Server, m *Message) {
 	w := p.w
 	if s.byzantine == Mute && m != nil {
-		p.notifySender(packet{m, s.generation}, false)
+		p.notifySender(packet{m, s.generation, w.hops + 1}, false)
 		return
 	}
 	if m != nil {
@@ -57,7 +58,7 @@ func (p *pipe) send(s *Server, m *Message) {
 		})
 		s.cpuFreeAt = max(w.now, s.cpuFreeAt) + sendCost
 	}
-	pk := packet{m, s.generation}
+	pk := packet{m, s.generation, w.hops + 1}
 	switch since, blocked := p.blockedSince(); {
 	case !blocked:
 		p.transmit(s, pk)
@@ -97,8 +98,8 @@ func (p *pipe) arrive(pk packet) {
 	s := p.w.servers[p.to-1]
 	switch {
 	case pk.m == nil:
-		if s.up && p.link != nil {
-			p.link.handlePeerClose(s)
+		if p.link != nil {
+			s.run(func() { p.link.handlePeerClose(s) })
 		}
 		return
 	case !s.up, p.link != nil && !p.link.isOpen(s):
@@ -108,17 +109,18 @@ func (p *pipe) arrive(pk packet) {
 	generation := s.generation
 	start := max(p.w.now, s.cpuFreeAt)
 	s.cpuFreeAt = start + recvCost
-	if start == p.w.now {
-		p.receive(s, pk)
-		return
-	}
-	p.w.at(start, func() {
+	deliver := func() {
 		if s.generation != generation || (p.link != nil && !p.link.isOpen(s)) {
 			p.recordLoss(pk)
 			return
 		}
 		p.receive(s, pk)
-	})
+	}
+	if start == p.w.now {
+		s.unpaused(deliver)
+		return
+	}
+	p.w.at(start, func() { s.unpaused(deliver) })
 }
 
 func (p *pipe) receive(s *Server, pk packet) {
@@ -127,6 +129,7 @@ func (p *pipe) receive(s *Server, pk packet) {
 	e.Note = m.Note
 	p.w.record(e)
 	p.notifySender(pk, true)
+	p.w.hops = pk.hops
 	if p.link == nil {
 		s.node.Recv(p.from, m)
 	} else {
@@ -165,7 +168,7 @@ func (p *pipe) notifySender(pk packet, arrived bool) {
 	from := p.w.servers[p.from-1]
 	p.w.after(0, func() {
 		if from.generation == pk.generation {
-			pk.m.Sent(arrived)
+			from.run(func() { pk.m.Sent(arrived) })
 		}
 	})
 }
@@ -321,12 +324,12 @@ func (w *world) notifyPeers(a, b *Server) {
 		case a.generation != genA || b.generation != genB || w.isCut(a.id, b.id) ||
 			w.isCut(b.id, a.id):
 		case a.up && b.up:
-			a.node.PeerUp(b.id)
-			b.node.PeerUp(a.id)
+			a.run(func() { a.node.PeerUp(b.id) })
+			b.run(func() { b.node.PeerUp(a.id) })
 		case a.up && !b.hostDown:
-			a.node.PeerDown(b.id)
+			a.run(func() { a.node.PeerDown(b.id) })
 		case b.up && !a.hostDown:
-			b.node.PeerDown(a.id)
+			b.run(func() { b.node.PeerDown(a.id) })
 		}
 	})
 }
@@ -334,12 +337,14 @@ func (w *world) notifyPeers(a, b *Server) {
 // latency returns a random time for a message: four fifths of the mean, plus an exponentially
 // distributed time with a mean of one fifth. The second part is at most ten times the mean.
 func (w *world) latency(from, to int) Micros {
-	mean := w.sc.Latency
-	d := mean*4/5 + min(Micros(w.random.net.ExpFloat64()*float64(mean)/5), 10*mean)
-	if f := w.delayFactor[from-1][to-1]; f > 0 {
-		d = Micros(float64(d) * f)
-	}
-	return d
+	mean := w.meanTime(w.sc.Latency, w.delayFactor[from-1][to-1])
+	return mean*4/5 + min(Micros(w.random.net.ExpFloat64()*float64(mean)/5), 10*mean)
+}
+
+// roundTrip returns the mean time of a message and its response.
+func (w *world) roundTrip(a, b int) Micros {
+	there, back := w.delayFactor[a-1][b-1], w.delayFactor[b-1][a-1]
+	return scale(w.sc.Latency, there) + scale(w.sc.Latency, back)
 }
 
 func (w *world) isCut(from, to int) bool { return w.cuts[from-1][to-1] > 0 }
@@ -360,9 +365,8 @@ func (w *world) expireConn(from, to int) {
 		return
 	}
 	w.pipes[from-1][to-1].drop()
-	if s := w.servers[from-1]; s.up {
-		s.node.PeerLost(to)
-	}
+	s := w.servers[from-1]
+	s.run(func() { s.node.PeerLost(to) })
 }
 
 // restoreLink removes one cut.
@@ -375,6 +379,7 @@ func (w *world) restoreLink(from, to int) {
 		return
 	}
 	w.record(Event{Kind: Heal, Server: from, Peer: to, Index: -1})
+	w.faultEnded()
 	a, b := w.servers[from-1], w.servers[to-1]
 	w.pipes[from-1][to-1].release()
 	w.pipes[to-1][from-1].release()

@@ -60,7 +60,7 @@ func (n *paxosNode) Start() {
 	n.resetTimeout()
 	n.startTicks(func() {
 		n.core.Tick()
-		if n.core.Status().Elapsed >= n.timeout {
+		if n.core.Status().Elapsed >= n.timeout && n.s.mayCampaign() {
 			n.core.Campaign()
 			n.s.RecordElection(int64(n.core.Status().Ballot))
 		}
@@ -198,7 +198,7 @@ func (n *paxosNode) send(messages []paxos.Message) {
 			msg.Note = fmt.Sprintf("accepted values: %d", len(m.Values))
 		}
 		if m.To == n.s.ID() {
-			n.s.after(0, func() { n.Recv(m.From, msg) })
+			n.s.sendToSelf(func() { n.Recv(m.From, msg) })
 		} else {
 			n.s.Send(m.To, msg)
 		}

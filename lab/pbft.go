@@ -36,6 +36,7 @@ func (pbftProtocol) Boot(s *Server) Node {
 		Replicas: sc.Servers,
 		Timeout:  int(sc.Timeout / sc.Heartbeat),
 		Interval: checkpointInterval,
+		Offset:   max(0, s.w.firstLeader()-1),
 	}
 	return &pbftNode{
 		slotNode: slotNode{s: s, log: &d.log},
@@ -207,7 +208,7 @@ func (n *pbftNode) send(to int, m *pbft.Message) {
 		msg.Index = int64(m.Seq)
 	}
 	if to == n.s.ID() {
-		n.s.after(0, func() { n.Recv(to, msg) })
+		n.s.sendToSelf(func() { n.Recv(to, msg) })
 		return
 	}
 	if m.Executed != nil {

@@ -160,7 +160,7 @@ func (n *raftNode) handleTick() {
 		// resetElectionTimeout.
 		n.rn.TickQuiesced() //nolint:staticcheck // deprecated, but has no replacement
 		n.elapsed++
-		if n.elapsed >= n.electionTimeout {
+		if n.elapsed >= n.electionTimeout && n.s.mayCampaign() {
 			n.elapsed = 0
 			_ = n.rn.Campaign() // does not fail for the local message MsgHup
 		}

@@ -26,7 +26,7 @@ func randomScenario(seed uint64) string {
 	}
 	for range 4 + r.IntN(20) {
 		var step string
-		switch r.IntN(9) {
+		switch r.IntN(11) {
 		case 0:
 			step = "crash " + randomServers()
 		case 1:
@@ -43,6 +43,10 @@ func randomScenario(seed uint64) string {
 			step = fmt.Sprintf("disk %s x%d", randomServers(), 1+r.IntN(30))
 		case 8:
 			step = fmt.Sprintf("flap %s off %dms on %dms times %d", randomServers(), 50+r.IntN(800), 50+r.IntN(300), 1+r.IntN(3))
+		case 9:
+			step = fmt.Sprintf("pause %s for %dms", randomServers(), 1+r.IntN(1500))
+		case 10:
+			step = fmt.Sprintf("restart %s for %dms", randomServers(), 1+r.IntN(500))
 		}
 		on := [...]string{"", "", "on propose ", "on commit "}[r.IntN(4)]
 		fmt.Fprintf(&b, "at %dms %s%s\n", r.IntN(6000), on, step)

@@ -44,7 +44,7 @@ func Execute(sc *Scenario, protocolName string, seed uint64, record bool) (*Run,
 	if err != nil {
 		return nil, err
 	}
-	w := newWorld(sc, p, seed, record)
+	w := newWorld(sc.forSeed(seed), p, seed, record)
 	w.start()
 	w.runUntil(w.startTime + sc.Duration)
 	return w.finish(), nil

@@ -29,6 +29,11 @@ type Scenario struct {
 	Groups             []Group
 	Steps              []Step
 	Focus              string // what a diagram shows first; "" lets the report choose
+
+	leader      int                 // the server that leads first; 0 to rotate
+	ownElection bool                // each protocol elects its own first leader
+	tuned       map[string]settings // by system
+	sites       []int               // by id-1; see numbering.go
 }
 
 // focuses are the values of [Scenario].Focus. report/assets/focus.js finds them in a run.
@@ -74,6 +79,7 @@ func newScenario(name, text string) *Scenario {
 		Retain:    500,
 		Snapshot:  1000,
 		Size:      128,
+		tuned:     map[string]settings{},
 	}
 }
 
@@ -147,6 +153,15 @@ func (sc *Scenario) validate() error {
 			"ZooKeeper's minimum")
 	case sc.Size < 8 || sc.Size > 1<<16:
 		return errors.New("expected a size of 8 to 65536 bytes")
+	case sc.leader > sc.Servers:
+		return fmt.Errorf("leader %d: there are only %d servers", sc.leader, sc.Servers)
+	case sc.leader != 0 && sc.Cold:
+		return errors.New("a cold scenario begins without a leader: remove cold or leader")
+	}
+	for _, name := range Systems() {
+		if err := sc.settingsOf(name).check(); err != nil {
+			return fmt.Errorf("tune %s: %w", name, err)
+		}
 	}
 	for i := range sc.Groups {
 		if g := &sc.Groups[i]; g.Home < 0 || g.Home > sc.Servers || g.Count > 1000 {
@@ -190,6 +205,13 @@ func (sc *Scenario) parseLine(line string) (err error) {
 		sc.Cold = true
 	case "servers":
 		sc.Servers, err = strconv.Atoi(rest)
+	case "leader":
+		sc.leader, err = strconv.Atoi(strings.TrimPrefix(rest, "server "))
+		if err != nil || sc.leader < 1 {
+			err = fmt.Errorf("%q: expected the number of a server", rest)
+		}
+	case "tune":
+		err = sc.parseTune(words[1:])
 	case "spares":
 		sc.Spares, err = strconv.Atoi(rest)
 	case "retain":

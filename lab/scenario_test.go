@@ -64,6 +64,20 @@ func TestScenarioErrors(t *testing.T) {
 		"at 1s link leader > x2":           "both sides",
 		"at 1s disk x2":                    "expected servers",
 		"at 1s disk leader x0":             "expected a server",
+		"leader 6":                         "only 5 servers",
+		"leader first":                     "the number of a server",
+		"cold\nleader 1":                   "remove cold or leader",
+		"at 1s pause leader":               "for TIME",
+		"at 1s pause leader for":           "a time above 0",
+		"at 1s pause for 1s":               "expected servers",
+		"at 1s restart leader for ever":    "expected a time",
+		"at 1s crash leader for 1s":        "expected a server",
+		"tune raft tickTime=1":             "zookeeper, zebu, etcd",
+		"tune etcd tickTime=100":           "election-timeout, heartbeat-interval",
+		"tune etcd election-timeout=400":   "at least 5 times",
+		"tune zookeeper tickTime=100ms":    "without a unit",
+		"tune zookeeper tickTime=1":        "at least 4",
+		"tune zebu syncLimit=0":            "from 1 to 50000",
 		"at 1s call leader a\nat 2s cut b": "\"b\": expected a server",
 	} {
 		_, err := ParseScenario("s", text)
@@ -76,7 +90,7 @@ func TestScenarioErrors(t *testing.T) {
 func TestReadmeHasEveryWord(t *testing.T) {
 	text, err := os.ReadFile("scenarios/README.md")
 	require.NoError(t, err)
-	words := strings.Fields("title about cold servers spares retain snapshot size duration latency fsync heartbeat timeout skip writers readers " +
+	words := strings.Fields("tune title about cold servers spares retain snapshot size duration latency fsync heartbeat timeout skip writers readers " +
 		"closed spread once every think from until home local leader quorum propose commit lead followers others all down spares")
 	for _, v := range verbs() {
 		words = append(words, v.name)

@@ -99,6 +99,7 @@ func Aggregate(runs []Run) Series {
 		Seeds:    len(runs),
 	}
 	for i := range runs {
+		s.Undetected += min(1, runs[i].Measures.Undetected)
 		if vs := runs[i].Violations; len(vs) > 0 {
 			if s.Violations == 0 {
 				s.Violated = fmt.Sprintf("seed %d, %s", runs[i].Seed, vs[0])

@@ -19,6 +19,9 @@ type Server struct {
 	hostDown   bool // other servers do not notice that the process has ended
 	generation int  // incremented when a process starts or ends
 	node       Node
+	resumeAt   Micros   // the end of the process's pause; 0 if it is not paused
+	backlog    []func() // what waits for that
+	affected   bool     // see detection.go
 
 	// The server's clock showed clockBase at the simulation's time clockSetAt.
 	clockBase, clockSetAt Micros
@@ -29,6 +32,7 @@ type Server struct {
 
 	role    string
 	epoch   int64
+	round   int64 // of its last election
 	leader  int
 	voters  []int // nil for the initial ones
 	serving bool  // leads and may propose
@@ -73,8 +77,17 @@ func (s *Server) after(d Micros, do func()) {
 	generation := s.generation
 	s.w.after(d, func() {
 		if s.generation == generation {
-			do()
+			s.run(do)
 		}
+	})
+}
+
+// sendToSelf passes a message of the process to itself. It takes no time, but counts as a hop.
+func (s *Server) sendToSelf(receive func()) {
+	hops := s.w.hops + 1
+	s.after(0, func() {
+		s.w.hops = hops
+		receive()
 	})
 }
 
@@ -83,7 +96,7 @@ func (s *Server) runOnCPU(cost Micros, do func()) {
 	start := max(s.w.now, s.cpuFreeAt)
 	s.cpuFreeAt = start + cost
 	if start == s.w.now {
-		do()
+		s.run(do)
 		return
 	}
 	s.after(start-s.w.now, do)
@@ -98,6 +111,7 @@ func (s *Server) RecordRole(role string, leader int, epoch int64, note string) {
 		return
 	}
 	s.role, s.leader, s.epoch, s.serving = role, leader, epoch, false
+	s.reacted()
 	s.w.record(Event{
 		Kind:   Role,
 		Server: s.id,
@@ -126,7 +140,10 @@ func (s *Server) Voted(candidate int, round int64, note string) {
 }
 
 // RecordElection reports that an election with this round or term has begun.
-func (s *Server) RecordElection(round int64) { s.w.stats.countElection(round) }
+func (s *Server) RecordElection(round int64) {
+	s.round = round
+	s.w.stats.countElection(round)
+}
 
 // RecordServing reports that the server leads and may propose, or that it follows and serves reads.
 func (s *Server) RecordServing(leads bool, epoch, index int64) {
@@ -232,6 +249,7 @@ func (s *Server) start() {
 	s.node = w.protocol.Boot(s)
 	s.node.Start()
 	w.stats.serverStarted(w)
+	w.faultEnded()
 	for _, o := range w.servers {
 		if o != s {
 			w.notifyPeers(s, o)
@@ -241,14 +259,19 @@ func (s *Server) start() {
 
 // crash kills the process. If power is true, the whole machine fails.
 func (s *Server) crash(power bool) {
+	if power {
+		s.exit(true, "power loss")
+	} else {
+		s.exit(false, "the process was killed")
+	}
+}
+
+// exit ends the process, for the reason in note.
+func (s *Server) exit(power bool, note string) {
 	if !s.up {
 		return
 	}
 	w := s.w
-	note := "the process was killed"
-	if power {
-		note = "power loss"
-	}
 	note += s.disk.crash(s, power)
 	w.record(Event{Kind: Crash, Server: s.id, Epoch: s.epoch, Index: -1, Note: note})
 	s.generation++
@@ -261,6 +284,7 @@ func (s *Server) crash(power bool) {
 		}
 	}
 	w.dropHeld(s.id)
+	s.resume()
 	s.RecordRole("down", 0, s.epoch, "")
 	if len(w.running()) == 0 {
 		w.stats.lastRound = 0 // rounds of elections begin again

@@ -24,14 +24,19 @@ func Playground(servers int, cold bool) (*Scenario, error) {
 	sc := newScenario("playground", "")
 	sc.Title, sc.About = "Manual", "You control all events."
 	sc.Servers, sc.Cold, sc.Duration = servers, cold, 600*Second
+	sc.ownElection = true
 	return sc, sc.validate()
 }
 
-// NewSession starts a session. The steps and clients of the scenario run as usual.
+// NewSession starts a session. The steps and clients of the scenario run as usual, but the numbers
+// of its servers are their ids.
 func NewSession(sc *Scenario, protocolName string, seed uint64) (*Session, error) {
 	p, err := protocol(protocolName)
 	if err != nil {
 		return nil, err
+	}
+	if sc.leader != 0 && sc.leader != sc.Servers {
+		return nil, errors.New("lab: in a session, only the last server can be the first leader")
 	}
 	w := newWorld(sc, p, seed, true)
 	w.start()
@@ -130,7 +135,7 @@ func (s *Session) Cut(from, to int) error {
 		return err
 	}
 	s.mark("cut server %d > server %d", from, to)
-	s.w.stats.countFault(s.w)
+	s.w.stats.countFault(s.w, true)
 	s.w.cut(from, to)
 	return nil
 }
@@ -215,7 +220,7 @@ func (s *Session) Isolate(id int) error {
 		return err
 	}
 	s.mark("isolate server %d", id)
-	s.w.stats.countFault(s.w)
+	s.w.stats.countFault(s.w, true)
 	for _, other := range s.w.resolveServers("others", []int{id}) {
 		for _, link := range [][2]int{{id, other}, {other, id}} {
 			if !s.w.isCut(link[0], link[1]) {

@@ -3,6 +3,7 @@ package lab
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,6 +19,12 @@ func TestZooKeeperAlwaysWaits(t *testing.T) {
 		assert.Greater(t, sweepText(t, ZooKeeper, 5, "duration 1s\n"+fault)["timeToLeader"].Min, 200e3)
 		assert.Less(t, sweepText(t, Zebu, 5, "duration 1s\n"+fault)["timeToLeader"].Median, 100e3)
 	}
+}
+
+// ZooKeeper's first connection to the winner is refused, which adds 100 ms to the wait of 200 ms.
+func TestZooKeeperConnectsTwice(t *testing.T) {
+	st := sweepText(t, ZooKeeper, 10, "duration 1s\nlatency 100us\nat 0s crash leader")["timeToLeader"]
+	assert.Greater(t, st.Min, 300e3)
 }
 
 // Unlike the library alone, etcd sends no heartbeats during an fsync.
@@ -46,13 +53,55 @@ func TestZebuCatchesUp(t *testing.T) {
 	}
 }
 
+// manualExample returns the manual, and the scenario of its worked example.
+func manualExample(t *testing.T) (page, scenario string) {
+	text, err := os.ReadFile("scenarios/README.md")
+	require.NoError(t, err)
+	_, rest, _ := strings.Cut(string(text), "```text")
+	scenario, _, _ = strings.Cut(rest, "```")
+	return string(text), scenario
+}
+
 func TestExampleOfManual(t *testing.T) {
 	level.NeedLong(t)
-	page, err := os.ReadFile("scenarios/README.md")
-	require.NoError(t, err)
-	text := strings.TrimPrefix(strings.Split(string(page), "```")[1], "text")
+	page, text := manualExample(t)
 	for _, p := range append(Systems(), ZAB, RaftPreVote) {
 		st := sweepText(t, p, 20, text)["unavailable"]
-		assert.Contains(t, string(page), fmt.Sprintf("| %s | %.2f s | %.2f s |", p, st.Median/1e6, st.P99/1e6))
+		assert.Contains(t, page, fmt.Sprintf("| %s | %.2f s | %.2f s |", p, st.Median/1e6, st.P99/1e6))
+	}
+}
+
+// A tuned system fails over after its own timeout, and other systems keep theirs.
+func TestTuning(t *testing.T) {
+	const fault = "duration 1s\nat 0s power leader\n"
+	for system, c := range map[string]struct {
+		line      string
+		low, high float64 // in ms
+	}{
+		ZooKeeper: {"tickTime=100 syncLimit=3", 250 + 200, 300 + 200 + 120}, // with finalizeWait
+		Zebu:      {"zebu.electionTimeout=300", 200, 330},
+		Etcd:      {"heartbeat-interval=30 election-timeout=300", 240, 600},
+	} {
+		tune := "tune " + system + " " + c.line
+		got := sweepText(t, system, 3, fault+tune)["timeToLeader"].Median / 1000
+		assert.True(t, c.low <= got && got <= c.high, "%s: %.0f ms", tune, got)
+		if system != Zebu {
+			assert.Equal(t, sweepText(t, Zebu, 1, fault), sweepText(t, Zebu, 1, fault+tune), tune)
+		}
+	}
+}
+
+// A follower's client waits for two round trips, and with zebu's early commit for one. On a link
+// below the threshold of zebu.earlyCommit=auto, there is no PRECOMMIT.
+func TestEarlyCommit(t *testing.T) {
+	const roundTrip = 60 * Millisecond
+	for p, trips := range map[string]float64{Zebu: 1, ZooKeeper: 2, Etcd: 2} {
+		latency := execute(t, "far-follower", p, 1, false).Measures.AckLatency.P50
+		assert.InDelta(t, trips, float64(latency)/float64(roundTrip), 0.25, p)
+	}
+	for latency, want := range map[string]bool{"100us": false, "200us": true} {
+		r := executeText(t, Zebu, 1, "duration 100ms\nwriters 1 every 10ms\nlatency "+latency)
+		sent := slices.ContainsFunc(r.Events, func(e Event) bool { return e.Name == "PRECOMMIT" })
+		assert.Equal(t, want, sent, latency)
 	}
 }

@@ -28,7 +28,7 @@ func (w *world) maxByzantine() int {
 func usesSlots(protocolName string) bool { return protocolName == Paxos || protocolName == PBFT }
 
 // Warnings returns what a user should know before a protocol runs a scenario: that it has too few
-// servers for the faults, or that it ignores steps.
+// servers for the faults, that it ignores lines, or that its reads are not its default ones.
 func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	var warnings []string
 	if usesSlots(protocolName) && sc.changesVoters() {
@@ -40,8 +40,18 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	}
 	usual := newScenario("", "")
 	hasOwnTimes := sc.Heartbeat != usual.Heartbeat || sc.Timeout != usual.Timeout
-	if hasOwnTimes && slices.Contains(Systems(), protocolName) {
-		warnings = append(warnings, "a system ignores the scenario's heartbeat and timeout")
+	s, isSystem := systems[protocolName]
+	if hasOwnTimes && isSystem && sc.tuned[protocolName] == nil {
+		warnings = append(warnings, "a system ignores the scenario's heartbeat and timeout: "+
+			"use a tune line")
+	}
+	if !isSystem && len(sc.tuned) > 0 {
+		warnings = append(warnings, "tune lines apply only to --protocols zookeeper,zebu,etcd")
+	}
+	readsOtherwise := func(g Group) bool { return !g.Writers && s.Reads(g.Read) != s.Reads(s.reads) }
+	if isSystem && slices.ContainsFunc(sc.Groups, readsOtherwise) {
+		warnings = append(warnings, fmt.Sprintf("the scenario's read mode is not this system's "+
+			"default, which is %s", s.reads))
 	}
 	if protocolName != PBFT {
 		return warnings
@@ -64,7 +74,7 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 // number of Byzantine servers. Times at which all servers are down do not count. Steps name servers
 // by their roles, so this runs the scenario up to the last step.
 func countFaults(sc *Scenario, seed uint64) (faulty, byzantine int) {
-	w := newWorld(sc, pbftProtocol{}, seed, false)
+	w := newWorld(sc.forSeed(seed), pbftProtocol{}, seed, false)
 	w.start()
 	for changes := 0; len(w.marks) < len(sc.Steps) && w.queue.Due(w.startTime+sc.Duration); {
 		w.step()

@@ -31,6 +31,10 @@ type Run struct {
 	Seed     uint64 `json:"seed"`
 	Servers  int    `json:"servers"`
 	Duration Micros `json:"duration"`
+	// IDs has the id that each of the scenario's servers has for the protocol. All other fields use
+	// the scenario's numbers. It is empty if the scenario does not number its servers, or the
+	// numbers are the ids.
+	IDs []int `json:"ids,omitempty"`
 	// From SkipFrom to SkipUntil, frequent events such as messages and writes are measured but not
 	// recorded. If the two are equal, all events are recorded.
 	SkipFrom  Micros `json:"skipFrom,omitempty"`
@@ -108,6 +112,8 @@ const (
 	// lost.
 	Crash   Kind = "crash"
 	Restart Kind = "restart"
+	// Pause means that Server's process is suspended for Dur.
+	Pause Kind = "pause"
 	// Partition means that messages from Server to Peer are stopped. Heal ends that. SlowLink means
 	// that they take longer.
 	Partition Kind = "partition"
@@ -147,8 +153,8 @@ func (k Kind) frequent() bool {
 // Event is an event of a run. The events of a run are in order of time.
 type Event struct {
 	At Micros `json:"at"`
-	// Dur is the duration of an Fsync. For an answer to a client, it is the time since the command
-	// was sent.
+	// Dur is the duration of an Fsync or a Pause. For an answer to a client, it is the time since
+	// the command was sent.
 	Dur     Micros `json:"dur,omitempty"`
 	Kind    Kind   `json:"kind"`
 	Server  int    `json:"server,omitempty"` // from 1; 0 for none
@@ -230,8 +236,8 @@ type Measures struct {
 	CommitLatency Quantiles `json:"commitLatency"`
 	AckLatency    Quantiles `json:"ackLatency"`
 	ReadLatency   Quantiles `json:"readLatency"`
-	// RoundTrips is the median commit latency without the fsyncs, divided by the mean round-trip
-	// time between servers.
+	// RoundTrips is half the number of successive messages from a proposal to the leader's commit,
+	// as the median of all commits that a message has completed.
 	RoundTrips        float64 `json:"roundTrips"`
 	Throughput        float64 `json:"throughput"` // answered writes per second
 	MessagesPerCommit float64 `json:"messagesPerCommit"`
@@ -256,6 +262,9 @@ type Measures struct {
 	Abandoned bool `json:"abandoned"`
 	// MissedLeader counts the steps that named the leader while there was none.
 	MissedLeader int `json:"missedLeader"`
+	// Undetected counts the faults that separated a server from its leader or quorum, and that
+	// ended, or lasted until the run ended, before any such server reacted.
+	Undetected int `json:"undetected"`
 	// Writes and reads that are overdue at the end, and not yet given up.
 	Unanswered      int64 `json:"unanswered"`
 	ReadsUnanswered int64 `json:"readsUnanswered"`
@@ -284,6 +293,8 @@ type Series struct {
 	Stats      []Stat `json:"stats"` // in the order of tables, without measures that no run has
 	Violations int    `json:"violations"`
 	Violated   string `json:"violated,omitempty"` // the first violation, with its seed
+	// Undetected is the number of runs with a fault that no server detected; see [Measures].
+	Undetected int `json:"undetected"`
 }
 
 // Stat is a measure, aggregated over all seeds that have it.

@@ -24,6 +24,7 @@ type world struct {
 	cutAt         [][]Micros
 	delayFactor   [][]float64 // factor of the latency; 0 for normal speed
 	lastMessageID int64
+	hops          int // successive messages that lead from a proposal to the current action
 
 	random struct {
 		net, disk, fault, client *rand.Rand
@@ -33,6 +34,8 @@ type world struct {
 	started             bool   // the scenario's time has begun; earlier events do not count
 	startTime           Micros // when the scenario's time began
 	ended               bool
+	plannedLeader       int       // what a step's "leader" means while the sites are set up
+	unaware             []*Server // see detection.go
 	rec                 recorder
 	stats               collector
 	writes              commandTracker
@@ -62,7 +65,8 @@ func newWorld(sc *Scenario, p Protocol, seed uint64, record bool) *world {
 	w := &world{sc: sc, protocol: p, seed: seed, names: map[string]int{}}
 	if s, ok := systems[p.Name()]; ok {
 		own := *sc
-		own.Heartbeat, own.Timeout = s.heartbeat, s.timeout
+		s.settings = sc.settingsOf(p.Name())
+		own.Heartbeat, own.Timeout = s.settings.times()
 		w.sc, w.system = &own, s
 	}
 	w.rec.on = record
@@ -104,7 +108,7 @@ func (w *world) step() bool {
 		return false
 	}
 	e := w.queue.Pop()
-	w.now = e.At
+	w.now, w.hops = e.At, 0
 	e.Do()
 	return true
 }
@@ -143,7 +147,7 @@ func (w *world) reportViolation(format string, args ...any) {
 		}
 	}
 	if len(*list) < 20 {
-		*list = append(*list, fmt.Sprintf("at %d us: %s", w.now-w.startTime, text))
+		*list = append(*list, fmt.Sprintf("at %d us: %s", w.now-w.startTime, w.sc.withSites(text)))
 	}
 }
 
@@ -192,12 +196,19 @@ func (w *world) leaderServes(s *Server) { w.stats.leaderServes(w, s) }
 
 // rolesChanged is called when a server has a new role.
 func (w *world) rolesChanged() {
-	if w.started && w.leaderID() == 0 {
+	l := w.leaderID()
+	dissents := func(s *Server) bool { return s.up && s.leader != l }
+	switch {
+	case l == 0:
 		w.stats.lostLeader(w)
+	case !slices.ContainsFunc(w.servers, dissents):
+		// A ZAB server that has rejoined gives up its higher round, so the next election reuses it.
+		w.stats.lastRound = w.servers[l-1].round
 	}
 }
 
 func (w *world) proposed(s *Server, cmd int, epoch, index int64) {
+	w.hops = 0
 	if s.id == w.leaderID() {
 		w.stats.proposed(w, epoch, index)
 	}
@@ -236,40 +247,6 @@ func (w *world) allFollowLeader() bool {
 	return true
 }
 
-// start starts the servers. Unless the scenario is cold, it waits for a leader before the
-// scenario's time begins.
-func (w *world) start() {
-	if w.sc.Cold {
-		w.startScenario()
-		return
-	}
-	for _, id := range w.initialVoters {
-		s := w.servers[id-1]
-		w.after(Micros(w.random.fault.Int64N(int64(20*Millisecond))), s.start)
-	}
-	for w.now < startupTimeout && !w.allFollowLeader() {
-		if !w.step() {
-			break
-		}
-	}
-	if w.runsSystem() {
-		w.runUntil(w.now + 10*(w.sc.Fsync+w.sc.Latency)) // followers and sessions get ready
-	}
-	// Begin at a random time between two heartbeats, so that runs do not all have the same phase.
-	w.runUntil(w.now + delayAfterElection + Micros(w.random.fault.Int64N(int64(2*w.sc.Heartbeat))))
-	// If the timeout is close to the network's latency, the leader may have been replaced
-	// meanwhile.
-	for w.now < startupTimeout && !w.allFollowLeader() {
-		if more := w.step(); !more {
-			break
-		}
-	}
-	if w.leaderID() == 0 {
-		w.reportViolation("no leader after %d us", w.now)
-	}
-	w.startScenario()
-}
-
 // startScenario begins the scenario's time.
 func (w *world) startScenario() {
 	w.started, w.startTime = true, w.now
@@ -297,12 +274,6 @@ func (w *world) startScenario() {
 	w.scheduleSteps()
 }
 
-// Times before the scenario begins.
-const (
-	startupTimeout     = 60 * Second
-	delayAfterElection = 300 * Millisecond
-)
-
 // finish ends the run and returns the result.
 func (w *world) finish() *Run {
 	w.ended = true
@@ -311,6 +282,7 @@ func (w *world) finish() *Run {
 	if w.rec.on {
 		r.Commands = w.writes.commands(w)
 	}
+	w.sc.useSites(r)
 	return r
 }
 
@@ -337,7 +309,7 @@ func (w *world) result(duration Micros) *Run {
 // canLead reports whether a leader works and reaches a quorum. With followed, only the servers that
 // follow it count. Only PBFT rejects a leader that sends false messages.
 func (w *world) canLead(s *Server, followed bool) bool {
-	if !s.up || s.byzantine == Mute || (s.byzantine != "" && w.protocol.Name() == PBFT) {
+	if !w.responds(s.id, s.id) || (s.byzantine != "" && w.protocol.Name() == PBFT) {
 		return false
 	}
 	n, voters := 0, s.voters
@@ -345,8 +317,7 @@ func (w *world) canLead(s *Server, followed bool) bool {
 		voters = w.initialVoters
 	}
 	for _, id := range voters {
-		o := w.servers[id-1]
-		if o.up && o.byzantine != Mute && w.reaches(s.id, id) && (!followed || o.leader == s.id) {
+		if w.responds(s.id, id) && (!followed || w.servers[id-1].leader == s.id) {
 			n++
 		}
 	}
@@ -369,8 +340,21 @@ func (w *world) running() []int {
 	return ids
 }
 
-// followers returns the running servers that do not lead, sorted by id.
+// anyRuns reports whether the process of any of these servers runs.
+func (w *world) anyRuns(ids []int) bool {
+	return slices.ContainsFunc(ids, func(id int) bool { return w.servers[id-1].up })
+}
+
+// followers returns the running servers that do not lead. Their order rotates with the seed, so
+// that "follower 1" does not always lose ZAB's ties.
 func (w *world) followers() []int {
+	all := w.resolveServers("others", nil)
+	last := w.sc.Servers - 1
+	turn := w.rotation(last)
+	all = slices.Concat(all[turn:last], all[:turn], all[last:])
+	if w.plannedLeader != 0 {
+		return all[:last]
+	}
 	l := w.leaderID()
-	return slices.DeleteFunc(w.running(), func(id int) bool { return id == l })
+	return slices.DeleteFunc(all, func(id int) bool { return id == l || !w.servers[id-1].up })
 }

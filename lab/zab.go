@@ -107,6 +107,7 @@ type zabNode struct {
 
 	apache     bool   // see zookeeper.go
 	finalizeAt Micros // when ZooKeeper's wait for a better vote ends
+	listensAt  Micros // when ZooKeeper's leader opens its port
 
 	config, lastSeenConfig *quorum.Config
 	proposedConfig         *quorum.Config
@@ -246,6 +247,9 @@ func formatZxid(z proto.Zxid) string { return fmt.Sprintf("%d:%d", z.Epoch(), z.
 func (n *zabNode) startRole(d *election.Decision) {
 	n.leaderID, n.ended, n.serving, n.truncateFailed = int(d.Vote.Leader), false, false, false
 	n.durable = n.disk.lastZxid()
+	if n.apache {
+		n.listensAt = n.s.Clock() + listenDelay
+	}
 	if d.State == proto.Leading {
 		n.leader = zab.NewLeader(zab.LeaderOptions{
 			ID:            n.id(),
@@ -264,14 +268,14 @@ func (n *zabNode) startRole(d *election.Decision) {
 	}
 	n.s.RecordRole("following", n.leaderID, int64(n.disk.current), "")
 	leaderID := n.leaderID
-	sc := n.s.Settings()
-	n.s.dial(leaderID, n.s.Clock()+2*sc.Timeout, n.s.w.system.redials, func() bool {
+	limit := Micros(n.timing().Tick) * Micros(n.timing().InitLimit) * Millisecond
+	n.s.dial(leaderID, n.s.Clock()+limit, n.s.w.system.redials, func() bool {
 		return n.leaderID == leaderID && n.learner == nil && n.leader == nil
 	})
 }
 
 // Accepts reports whether learners may connect.
-func (n *zabNode) Accepts() bool { return n.leader != nil && !n.ended }
+func (n *zabNode) Accepts() bool { return n.leader != nil && !n.ended && n.s.Clock() >= n.listensAt }
 
 // Linked starts to follow the leader.
 func (n *zabNode) Linked(l *Link) {

@@ -50,12 +50,7 @@ func (n *zabHost) id() proto.ServerID { return proto.ServerID(n.s.ID()) }
 // unless the scenario changes the membership.
 func (n *zabHost) reconfig() bool { return n.s.Settings().changesVoters() }
 
-func (n *zabHost) timing() zab.Timing {
-	sc := n.s.Settings()
-	tick := max(1, proto.Millis(2*sc.Heartbeat/Millisecond))
-	limit := max(1, int(proto.Millis(sc.Timeout/Millisecond)/tick))
-	return zab.Timing{Tick: tick, InitLimit: 2 * limit, SyncLimit: limit}
-}
+func (n *zabHost) timing() zab.Timing { return n.s.w.zabTiming() }
 
 func (n *zabHost) sendNotification(m *election.Message) {
 	nt := m.Notification

@@ -32,6 +32,8 @@ func (zebuProtocol) Boot(s *Server) Node {
 		Reconfig:     n.reconfig(),
 		LogSync:      true,
 		FastFailover: true,
+		EarlyCommit:  true,
+		MinSilence:   proto.Millis(s.w.system.settings[zebuTimeout]),
 		Timing:       n.timing(),
 	}, n.r, replica.Disk{
 		AcceptedEpoch: n.disk.accepted,
@@ -58,6 +60,12 @@ type zebuNode struct {
 	xid       int32
 	requests  map[int32]*Command // by xid
 }
+
+// Constants of a zebu server that are outside its state machine.
+const (
+	nearRoundTrip   = 300 * Microsecond // up to this, zebu.earlyCommit=auto means off
+	handOverTimeout = 2 * Second
+)
 
 var errLink = errors.New("no connection")
 
@@ -96,6 +104,9 @@ func (n *zebuNode) step(input func()) {
 func (n *zebuNode) recordProgress() {
 	if !n.m.Serving() {
 		return
+	}
+	if n.m.WaitsForQuorum() || n.m.Silent(proto.ServerID(n.leaderID)) {
+		n.s.reacted()
 	}
 	if !n.serving {
 		n.serving = true
@@ -188,7 +199,15 @@ func (n *zebuNode) LinkRecv(l *Link, m *Message) {
 		}
 		n.m.Recv(peer, p.QuorumPacket)
 		n.receiveSnapshot(p)
+		if p.Type == proto.PacketAckEpoch && n.s.w.roundTrip(n.s.id, int(peer)) <= nearRoundTrip {
+			n.m.DisableEarlyCommit(peer)
+		}
 	})
+}
+
+func (n *zebuNode) handOver(exit func()) {
+	n.step(func() { n.m.AvoidLeading(replica.Stopping, true) })
+	n.s.poll(2*Millisecond, handOverTimeout, func() bool { return !n.m.HandingOver() }, exit)
 }
 
 func (n *zebuNode) State() State {

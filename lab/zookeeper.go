@@ -11,6 +11,10 @@ import (
 // finalizeWait is FastLeaderElection.finalizeWait.
 const finalizeWait = 200 * Millisecond
 
+// listenDelay is the time from an election's end until the winner listens on its quorum port. A
+// nearby follower decides one message earlier than the winner, so its first connection is refused.
+const listenDelay = Millisecond
+
 // receiveAsZooKeeper applies FastLeaderElection's rules to a notification. An election ends only
 // when no vote has arrived for finalizeWait, unless the server joins an established leader. A vote
 // that arrives before the election is answered, but not kept.

@@ -17,6 +17,7 @@ type Config struct {
 	ID, Replicas int
 	Timeout      int // T, in ticks
 	Interval     Seq // between checkpoints; the water marks are two intervals apart
+	Offset       int // the primary of view 1 is replica Offset+1
 }
 
 // Replica is one server.
@@ -73,7 +74,7 @@ func New(cfg Config, disk []Record) *Replica {
 func (r *Replica) View() (v View, changing bool) { return r.view, r.viewChange != nil }
 
 // Primary returns the primary of a view.
-func (r *Replica) Primary(v View) int { return int(v-1)%r.cfg.Replicas + 1 }
+func (r *Replica) Primary(v View) int { return (int(v-1)+r.cfg.Offset)%r.cfg.Replicas + 1 }
 
 func (r *Replica) isPrimary() bool { return r.Primary(r.view) == r.cfg.ID }
 

@@ -1,0 +1,54 @@
+package lab
+
+import "slices"
+
+// A fault that ends before any server has reacted shows nothing about failover. This file counts
+// such faults.
+
+// responds reports whether one server gets responses from the process of another.
+func (w *world) responds(from, to int) bool {
+	s := w.servers[to-1]
+	return s.up && !s.paused() && s.byzantine != Mute && w.reaches(from, to)
+}
+
+// hasFaultToDetect reports whether a running server follows a leader that does not respond, or
+// leads without a quorum.
+func (w *world) hasFaultToDetect(s *Server) bool {
+	switch {
+	case !s.up || s.paused() || s.leader <= 0:
+		return false
+	case s.leader == s.id:
+		return s.serving && !w.canLead(s, false)
+	}
+	return !w.responds(s.id, s.leader)
+}
+
+// faultBegan adds the servers that have something new to detect to those that are watched.
+func (w *world) faultBegan() {
+	for _, s := range w.servers {
+		affected := w.hasFaultToDetect(s)
+		if affected && !s.affected {
+			w.unaware = append(w.unaware, s)
+		}
+		s.affected = affected
+	}
+}
+
+// reacted reports that the server has given up its role, or considers its leader or quorum lost.
+func (s *Server) reacted() {
+	if s.up && slices.Contains(s.w.unaware, s) {
+		s.w.unaware = nil
+	}
+	s.affected = s.w.hasFaultToDetect(s)
+}
+
+// faultEnded counts the fault if it has left nothing to detect, and no server has reacted to it.
+func (w *world) faultEnded() {
+	for _, s := range w.servers {
+		s.affected = s.affected && w.hasFaultToDetect(s)
+	}
+	if len(w.unaware) > 0 && !slices.ContainsFunc(w.unaware, w.hasFaultToDetect) {
+		w.stats.undetected++
+		w.unaware = nil
+	}
+}
