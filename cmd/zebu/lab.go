@@ -13,13 +13,18 @@ import (
 	"zebu/lab"
 )
 
+const labFormatHelp = `To write a scenario, start from one that 'zebu lab list --print NAME' prints.
+lab/scenarios/README.md in zebu's source describes the format and the table's rows.`
+
 func newLabCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lab",
 		Short: "Compare ZAB, Raft, Paxos and PBFT in a simulation",
 		Long: `Run ZAB (zebu's own election and broadcast) and Raft (go.etcd.io/raft/v3) with the
 same simulated network, disk and clock, the same clients and the same faults, and
-compare them. Multi-Paxos and PBFT, written for teaching, can run alongside them.`,
+compare them. Multi-Paxos and PBFT, written for teaching, can run alongside them.
+
+` + labFormatHelp,
 	}
 	cmd.AddCommand(newLabRunCommand(), newLabListCommand(), newLabServeCommand())
 	return cmd
@@ -27,11 +32,21 @@ compare them. Multi-Paxos and PBFT, written for teaching, can run alongside them
 
 func newLabListCommand() *cobra.Command {
 	var output outputFlag
+	var name string
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the scenarios",
-		Args:  maxArgs(0),
+		Short: "List the scenarios, or print one as a file to edit",
+		Long:  "List the built-in scenarios, or print one as a file to edit.\n\n" + labFormatHelp,
+		Example: `  zebu lab list --print leader-power > mine.txt
+  zebu lab run ./mine.txt`,
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if sc := lab.Lookup(name); sc != nil {
+				return output.results(cmd).Print(ui.Object{"name": name, "text": sc.Text}, sc.Text)
+			}
+			if cmd.Flags().Changed("print") {
+				return usage(cmd, labrun.UnknownScenario(name))
+			}
 			table, list := ui.NewTable(), []ui.Object{}
 			for _, sc := range lab.Scenarios() {
 				table.Add(sc.Name, sc.Title)
@@ -40,6 +55,7 @@ func newLabListCommand() *cobra.Command {
 			return output.results(cmd).Print(list, table.String())
 		},
 	}
+	cmd.Flags().StringVar(&name, "print", "", "print the scenario with this `NAME`")
 	output.add(cmd, "text", "")
 	return cmd
 }
@@ -56,14 +72,20 @@ each metric, print the median of all seeds and, in brackets, the 99th percentile
 The same seed always gives the same output.
 
 Protocols all use the scenario's timeouts. The systems zookeeper, zebu and etcd
-use their own failure detection and default settings.
+use their own failure detection, and their default settings unless the scenario
+has a line such as "tune zookeeper tickTime=100 syncLimit=3".
+
+All start with the same leader. Successive seeds rotate it over the servers, unless
+the scenario has a line such as "leader 2".
 
 A run is unfinished if it ends during an outage, or if requests got no response.
 The tables count such runs, and mark a value that is only a lower bound with ≥.
 
 Without arguments, the scenarios with Byzantine servers run only if --protocols
 includes pbft. If there are more of them than a protocol tolerates, violations are
-counted, but do not fail the run.`,
+counted, but do not fail the run.
+
+` + labFormatHelp,
 		Example: `  zebu lab run leader-crash
   zebu lab run leader-crash --protocols zookeeper,zebu,etcd
   zebu lab run reads-local reads-quorum --seeds 100

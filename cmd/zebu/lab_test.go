@@ -95,6 +95,31 @@ func TestLabList(t *testing.T) {
 	assert.Contains(t, out, "leader-crash")
 }
 
+// A printed scenario runs as a file, with the results of the built-in one.
+func TestLabPrint(t *testing.T) {
+	text, err := runLab(t, "list", "--print", "steady")
+	require.NoError(t, err)
+	path := filepath.Join(t.TempDir(), "steady.txt")
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	want, _ := runLab(t, "run", "steady", "--seeds", "1")
+	got, err := runLab(t, "run", path, "--seeds", "1")
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
+}
+
+// The summary ranks a lower bound last, and a search for a row's title does not find the summary.
+func TestLabSummary(t *testing.T) {
+	out, err := runLab(t, "run", "reads-local", "leader-power", "--seeds", "1", "--protocols", "zookeeper,zebu")
+	require.NoError(t, err, out)
+	assert.Regexp(t, `\nWrite outage: zebu \d+ ms, zookeeper ≥ `, out)
+	assert.Contains(t, out, "\nReads that missed a write: zookeeper 0, zebu ")
+	assert.Contains(t, out, "\nUndetected fault: zookeeper in 1 of 1 runs.\n")
+	summary := regexp.MustCompile(`(?s)1 seed\n(.*?)\n `).FindStringSubmatch(out)[1]
+	for _, row := range regexp.MustCompile(`(?m)^  (\w.*?)  `).FindAllStringSubmatch(out, -1) {
+		assert.NotContains(t, summary, row[1])
+	}
+}
+
 func TestLabErrors(t *testing.T) {
 	for _, tc := range []struct{ args, want string }{
 		{"run nonsense", `unknown scenario "nonsense"`},
@@ -103,6 +128,7 @@ func TestLabErrors(t *testing.T) {
 		{"run steady --seeds 0", "--seeds"},
 		{"run steady --servers 99", "1 to 15 servers"},
 		{"run one-by-one --servers 3", "server 4 does not exist"},
+		{"list --print nonsense", `unknown scenario "nonsense"`},
 		{"list all", "at most 0"},
 	} {
 		out, err := runLab(t, strings.Fields(tc.args)...)

@@ -107,7 +107,7 @@ func (t *roleTracker) handleEvent(e lab.Event) {
 		if e.Name != "down" {
 			t.up[e.Server] = true
 		}
-	case lab.Partition, lab.SlowLink, lab.SlowDisk, lab.Clock, lab.Byzantine:
+	case lab.Partition, lab.SlowLink, lab.SlowDisk, lab.Clock, lab.Byzantine, lab.Pause:
 		if t.electionStart < 0 {
 			t.lastFault = e.At
 		}

@@ -293,13 +293,16 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 					formatCount(one.Violations, "violation", "violations")))
 		}
 	}
+	if note := UndetectedNote(series); note != "" {
+		s.Warnings = append(s.Warnings, note)
+	}
 	var packed []packedRun
 	for _, r := range runs {
 		s.Title, s.About, s.Servers = r.Title, r.About, r.Servers
 		for _, v := range r.Violations {
 			s.Violations = append(s.Violations, ProtocolName(r.Protocol)+": "+v)
 		}
-		for _, w := range r.Warnings {
+		for _, w := range slices.Concat(r.Warnings, diagramNotes(r, series)) {
 			s.Warnings = append(s.Warnings, ProtocolName(r.Protocol)+": "+w)
 		}
 		if writes := InFlight(r); len(writes) > 0 {

@@ -568,6 +568,7 @@ lab.Diagram = class {
     const majorKinds = [
       "crash",
       "restart",
+      "pause",
       "partition",
       "heal",
       "role",

@@ -35,6 +35,8 @@ lab.glossary = {
   PROPOSAL: ["broadcast", "log this transaction"],
   ACK: ["broadcast", "this transaction and all earlier ones are on the sender's disk"],
   COMMIT: ["broadcast", "a quorum has logged it: apply it"],
+  PRECOMMIT: ["broadcast", "zebu's extension: the leader has logged it, so apply it once logged"],
+  TRANSFER: ["election", "zebu's extension: the leader names its successor"],
   COMMITANDACTIVATE: [
     "broadcast",
     "a quorum of the old and of the new configuration has logged the change: apply it",
@@ -114,6 +116,7 @@ lab.groups = {
     kinds: [
       "crash",
       "restart",
+      "pause",
       "partition",
       "heal",
       "slowLink",

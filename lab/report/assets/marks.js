@@ -16,6 +16,7 @@ lab.markOffset = {
   member: 17,
   slowDisk: 17,
   clock: 17,
+  pause: 17,
   reject: 17,
 };
 

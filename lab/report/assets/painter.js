@@ -483,7 +483,7 @@ lab.Painter = class {
       if (drawn.has(key) && e.kind !== "cut") continue;
       drawn.add(key);
       c.globalAlpha = this.cursor && i >= this.limit ? 0.18 : 1;
-      if (["sync", "member", "slowDisk", "clock", "reject"].includes(e.kind)) {
+      if (["sync", "member", "slowDisk", "clock", "pause", "reject"].includes(e.kind)) {
         const before = badges.get(y) ?? -Infinity;
         if (x - before < 52) continue;
         badges.set(y, x);
@@ -549,6 +549,9 @@ lab.Painter = class {
       }
       case "sync":
         this.drawBadge(`${e.name} ${lab.server(e.peer)}`, x, y - 2);
+        break;
+      case "pause":
+        this.drawBadge("pause", x, y);
         break;
       case "reject":
       case "member":

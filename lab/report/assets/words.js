@@ -133,6 +133,7 @@ const words = {
     bracket(e.note),
   crash: (t, e) => `${lab.server(e.server)} crashes${bracket(e.note)}`,
   restart: (t, e) => `${lab.server(e.server)} restarts${bracket(e.note)}`,
+  pause: (t, e) => `the process of ${lab.server(e.server)} pauses for ${lab.time(e.dur)}`,
   partition: (t, e) =>
     `the link from ${lab.server(e.server)} to ${lab.server(e.peer)} is cut${bracket(e.note)}`,
   heal: (t, e) =>

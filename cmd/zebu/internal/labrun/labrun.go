@@ -68,11 +68,16 @@ func (o *Options) Scenarios(args []string) (all []*lab.Scenario, err error) {
 	return all, nil
 }
 
+// UnknownScenario returns the error for a name that no built-in scenario has.
+func UnknownScenario(name string) error {
+	return fmt.Errorf("unknown scenario %q: 'zebu lab list' lists them", name)
+}
+
 // scenarioFile reads a scenario from a file.
 func scenarioFile(path string) (*lab.Scenario, error) {
 	text, err := textfile.ReadBytes(path)
 	if errors.Is(err, os.ErrNotExist) && !strings.ContainsAny(path, "/.") {
-		return nil, fmt.Errorf("unknown scenario %q: 'zebu lab list' lists them", path)
+		return nil, UnknownScenario(path)
 	}
 	if err != nil {
 		return nil, err
@@ -109,7 +114,7 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 				return err
 			}
 			run.Warnings = warnings[len(result.Runs)]
-			byzantineViolations = byzantineViolations || hasByzantineViolations(s)
+			byzantineViolations = byzantineViolations || statOf(s, "byzantineViolations").Max > 0
 			result.Runs, series = append(result.Runs, *run), append(series, s)
 			violations += s.Violations
 			if s.Violated != "" {
@@ -147,12 +152,6 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 			violations, all)
 	}
 	return nil
-}
-
-func hasByzantineViolations(s lab.Series) bool {
-	return slices.ContainsFunc(s.Stats, func(st lab.Stat) bool {
-		return st.Name == "byzantineViolations" && st.Max > 0
-	})
 }
 
 // warn prints the warnings for each scenario and protocol, and returns them in this order.

@@ -17,6 +17,7 @@ func printTable(out io.Writer, sc *lab.Scenario, series []lab.Series) error {
 		seeds = fmt.Sprintf("%d seeds: median (99th percentile)", n)
 	}
 	fmt.Fprintf(out, "%s: %s\n%d servers, %s\n", sc.Name, sc.Title, sc.Servers, seeds)
+	printSummary(out, series)
 	titles := []string{" "}
 	for i := range series {
 		titles = append(titles, series[i].Protocol)

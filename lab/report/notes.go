@@ -1,0 +1,56 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"zebu/lab"
+)
+
+// UndetectedNote says in which series of a scenario a fault had no time to show its effects. It
+// returns "" if there is none.
+func UndetectedNote(series []lab.Series) string {
+	var counts []string
+	for _, s := range series {
+		if s.Undetected > 0 {
+			counts = append(counts,
+				fmt.Sprintf("%s in %d of %d runs", s.Protocol, s.Undetected, s.Seeds))
+		}
+	}
+	if counts == nil {
+		return ""
+	}
+	return "Undetected fault: " + strings.Join(counts, ", ") + ".\nThe fault or the run ended " +
+		"before any server detected it. A longer one may give another result"
+}
+
+// diagramMeasures are the measures that a reader takes from a diagram.
+var diagramMeasures = []string{
+	"timeToLeader", "unavailable", "elections", "leaders", "staleReads", "ackLatency.p50",
+}
+
+// diagramNotes says how a run's servers are numbered, and whether it is untypical of its series:
+// one of its measures is off the median by more than a factor of 1.5.
+func diagramNotes(r lab.Run, series []lab.Series) (notes []string) {
+	if !slices.IsSorted(r.IDs) && family(r.Protocol) == lab.ZAB {
+		notes = append(notes, fmt.Sprintf("in the diagram, the servers from S1 on have the ids %v, "+
+			"which break ties", r.IDs))
+	}
+	drawn := []lab.Series{lab.Aggregate([]lab.Run{r})}
+	for _, name := range diagramMeasures {
+		own, title := valuesOf(drawn, name)
+		all, _ := valuesOf(series, name)
+		at := slices.IndexFunc(all, func(v value) bool { return v.protocol == r.Protocol })
+		if len(own) == 0 || at < 0 {
+			continue
+		}
+		got, usual := own[0].stat.Median, all[at].stat
+		if max(got, usual.Median) > 1.5*min(got, usual.Median) {
+			return append(notes, fmt.Sprintf("the diagram shows an untypical run. Its %q is %s, "+
+				"but the median is %s. Try another --seed", title, formatValue(got, usual.Unit),
+				formatValue(usual.Median, usual.Unit)))
+		}
+	}
+	return notes
+}
