@@ -20,8 +20,11 @@ var update = flag.Bool("update", false, "write new tables and pictures into the 
 
 const docs = "../../docs/"
 
+// systemSeeds is the number of runs in a table of the systems: the default of --seeds.
+const systemSeeds = 20
+
 var (
-	measuredBlock = regexp.MustCompile(`(?s)<!-- measured ([\w-]+): ([^\n]*?) -->\n.*?<!-- end -->`)
+	measuredBlock = regexp.MustCompile(`(?s)<!-- measured ([\w-]+(?: on systems)?): ([^\n]*?) -->\n.*?<!-- end -->`)
 	sectionOf     = regexp.MustCompile(`(?s)<section id="([\w-]+)" class="scenario">(.*?)</section>`)
 	columnsOf     = regexp.MustCompile(`<th scope="colgroup" colspan="3">(.*?)</th>`)
 	rowOf         = regexp.MustCompile(`<tr><th scope="row">(.*?)</th>(.*?)</tr>`)
@@ -123,7 +126,12 @@ func checkNumbers(t *testing.T, a article) {
 	renewed := measuredBlock.ReplaceAllStringFunc(doc, func(block string) string {
 		blocks++
 		m := measuredBlock.FindStringSubmatch(block)
-		section := sectionOf.FindString(a.report(t, m[1], a.seeds))
+		own := a
+		scenario, onSystems := strings.CutSuffix(m[1], " on systems")
+		if onSystems {
+			own.protocols, own.seeds = lab.Systems(), systemSeeds
+		}
+		section := sectionOf.FindString(own.report(t, scenario, own.seeds))
 		table, err := measuredTable(section, strings.Split(m[2], "; "))
 		if err != nil {
 			t.Errorf("%s: cannot make the table: %v", m[1], err)

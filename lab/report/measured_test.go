@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -58,7 +59,9 @@ func compareWithServers(t *testing.T, seeds map[string]int) (all []comparison) {
 			all = append(all, comparison{sc, system, predict(t, sc, system, seeds[system]), median, n})
 		}
 	}
-	require.Len(t, all, 18)
+	files, err := filepath.Glob("../scenarios/measured/*.txt")
+	require.NoError(t, err)
+	require.Len(t, all, 3*len(files), "each scenario has a row of measurements")
 	return all
 }
 
@@ -105,9 +108,15 @@ func TestDocumentComparison(t *testing.T) {
 		}
 		table += fmt.Sprintf(" %s | %s (%d) |", seconds(c.predicted), measured, c.runs)
 	}
-	a := articles()[0]
-	renewed := regexp.MustCompile(`(?s)<!-- compared -->.*?<!-- end -->`).
-		ReplaceAllLiteralString(a.text(t), "<!-- compared -->\n\n"+table+"\n\n<!-- end -->")
+	checkBlock(t, "compared", table)
+}
+
+// checkBlock compares a table with the one after a marker in the article on ZAB and Raft.
+func checkBlock(t *testing.T, name, table string) {
+	a, marker := articles()[0], "<!-- "+name+" -->"
+	require.Contains(t, a.text(t), marker)
+	renewed := regexp.MustCompile(`(?s)`+marker+`.*?<!-- end -->`).
+		ReplaceAllLiteralString(a.text(t), marker+"\n\n"+table+"\n\n<!-- end -->")
 	if *update {
 		require.NoError(t, os.WriteFile(a.file(), []byte(renewed), 0o644))
 	}
