@@ -98,16 +98,21 @@ func TestDocumentComparison(t *testing.T) {
 	}
 	table := "| Fault | ZooKeeper: lab | real | zebu: lab | real | etcd: lab | real |\n|---|" +
 		strings.Repeat("---:|", 6)
-	for i, c := range compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50}) {
+	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50})
+	agreeing := len(cells)
+	for i, c := range cells {
 		if i%3 == 0 {
 			table += "\n| " + c.scenario.Title + " |"
 		}
 		measured := seconds(c.measured)
 		if !c.agrees(0) {
 			measured = "**" + measured + "**"
+			agreeing--
 		}
 		table += fmt.Sprintf(" %s | %s (%d) |", seconds(c.predicted), measured, c.runs)
 	}
+	table += fmt.Sprintf("\n\n%d of the %d cells agree within a quarter or 0.2 s, whichever is more. "+
+		"The others are bold.", agreeing, len(cells))
 	checkBlock(t, "compared", table)
 }
 
