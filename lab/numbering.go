@@ -77,7 +77,8 @@ func (sc *Scenario) namesVoters() bool {
 			}
 		}
 	}
-	return sc.leader != 0 || slices.ContainsFunc(sc.Groups, func(g Group) bool { return g.Home != 0 })
+	hasHome := func(g Group) bool { return g.Home != 0 }
+	return sc.leader != 0 || slices.ContainsFunc(sc.Groups, hasHome)
 }
 
 // startsInOrder reports whether the scenario is about the ids in the first election: it is cold,

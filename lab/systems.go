@@ -83,7 +83,7 @@ func (sc *Scenario) parseTune(words []string) error {
 		}
 		value, err := strconv.Atoi(text)
 		if err != nil || value < 1 || value > 50_000 {
-			return fmt.Errorf("%q: expected %s=N, with N from 1 to 50000, without a unit", word, key)
+			return fmt.Errorf("%q: expected a value from 1 to 50000, without a unit", word)
 		}
 		s[key] = value
 	}
@@ -103,8 +103,8 @@ func (s settings) check() error {
 	case s[etcdTimeout] < 5*s[etcdInterval]:
 		return errors.New("etcd needs an election-timeout of at least 5 times heartbeat-interval")
 	case heartbeat < 2*Millisecond || timeout > 600*Second:
-		return errors.New("expected a heartbeat-interval of at least 2, a tickTime of at least 4, " +
-			"and syncLimit ticks of at most 10 minutes")
+		return errors.New("expected a heartbeat-interval of at least 2, a tickTime of at " +
+			"least 4, and syncLimit ticks of at most 10 minutes")
 	}
 	return nil
 }

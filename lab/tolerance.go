@@ -48,7 +48,9 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	if !isSystem && len(sc.tuned) > 0 {
 		warnings = append(warnings, "tune lines apply only to --protocols zookeeper,zebu,etcd")
 	}
-	readsOtherwise := func(g Group) bool { return !g.Writers && s.Reads(g.Read) != s.Reads(s.reads) }
+	readsOtherwise := func(g Group) bool {
+		return !g.Writers && s.Reads(g.Read) != s.Reads(s.reads)
+	}
 	if isSystem && slices.ContainsFunc(sc.Groups, readsOtherwise) {
 		warnings = append(warnings, fmt.Sprintf("the scenario's read mode is not this system's "+
 			"default, which is %s", s.reads))

@@ -275,7 +275,9 @@ func (n *zabNode) startRole(d *election.Decision) {
 }
 
 // Accepts reports whether learners may connect.
-func (n *zabNode) Accepts() bool { return n.leader != nil && !n.ended && n.s.Clock() >= n.listensAt }
+func (n *zabNode) Accepts() bool {
+	return n.leader != nil && !n.ended && n.s.Clock() >= n.listensAt
+}
 
 // Linked starts to follow the leader.
 func (n *zabNode) Linked(l *Link) {

@@ -34,8 +34,8 @@ var diagramMeasures = []string{
 // one of its measures is off the median by more than a factor of 1.5.
 func diagramNotes(r lab.Run, series []lab.Series) (notes []string) {
 	if !slices.IsSorted(r.IDs) && family(r.Protocol) == lab.ZAB {
-		notes = append(notes, fmt.Sprintf("in the diagram, the servers from S1 on have the ids %v, "+
-			"which break ties", r.IDs))
+		notes = append(notes, fmt.Sprintf("in the diagram, the servers from S1 on have the ids "+
+			"%v, which break ties", r.IDs))
 	}
 	drawn := []lab.Series{lab.Aggregate([]lab.Run{r})}
 	for _, name := range diagramMeasures {
