@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -58,7 +59,9 @@ func compareWithServers(t *testing.T, seeds map[string]int) (all []comparison) {
 			all = append(all, comparison{sc, system, predict(t, sc, system, seeds[system]), median, n})
 		}
 	}
-	require.Len(t, all, 18)
+	files, err := filepath.Glob("../scenarios/measured/*.txt")
+	require.NoError(t, err)
+	require.Len(t, all, 3*len(files), "each scenario has a row of measurements")
 	return all
 }
 
@@ -95,19 +98,30 @@ func TestDocumentComparison(t *testing.T) {
 	}
 	table := "| Fault | ZooKeeper: lab | real | zebu: lab | real | etcd: lab | real |\n|---|" +
 		strings.Repeat("---:|", 6)
-	for i, c := range compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50}) {
+	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50})
+	agreeing := len(cells)
+	for i, c := range cells {
 		if i%3 == 0 {
 			table += "\n| " + c.scenario.Title + " |"
 		}
 		measured := seconds(c.measured)
 		if !c.agrees(0) {
 			measured = "**" + measured + "**"
+			agreeing--
 		}
 		table += fmt.Sprintf(" %s | %s (%d) |", seconds(c.predicted), measured, c.runs)
 	}
-	a := articles()[0]
-	renewed := regexp.MustCompile(`(?s)<!-- compared -->.*?<!-- end -->`).
-		ReplaceAllLiteralString(a.text(t), "<!-- compared -->\n\n"+table+"\n\n<!-- end -->")
+	table += fmt.Sprintf("\n\n%d of the %d cells agree within a quarter or 0.2 s, whichever is more. "+
+		"The others are bold.", agreeing, len(cells))
+	checkBlock(t, "compared", table)
+}
+
+// checkBlock compares a table with the one after a marker in the article on ZAB and Raft.
+func checkBlock(t *testing.T, name, table string) {
+	a, marker := articles()[0], "<!-- "+name+" -->"
+	require.Contains(t, a.text(t), marker)
+	renewed := regexp.MustCompile(`(?s)`+marker+`.*?<!-- end -->`).
+		ReplaceAllLiteralString(a.text(t), marker+"\n\n"+table+"\n\n<!-- end -->")
 	if *update {
 		require.NoError(t, os.WriteFile(a.file(), []byte(renewed), 0o644))
 	}
