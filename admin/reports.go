@@ -30,7 +30,7 @@ func (h *reports) mount(mux *http.ServeMux) {
 	h.slots = make(chan struct{}, maxConcurrent)
 	mux.Handle("GET "+traffic.Path, h.handler(trafficOf(h.report)))
 	if source, ok := h.report.Source.(optional.IncidentSource); ok {
-		mux.Handle("GET "+incident.Path, h.handler(incidentsOf(source)))
+		mux.Handle("GET "+incident.Path, h.handler(eventsOf(source)))
 	}
 }
 
@@ -135,7 +135,7 @@ func (h *reports) encode(r *http.Request, answer reportFunc) (text []byte, refus
 	return text, reply{}
 }
 
-func incidentsOf(source optional.IncidentSource) reportFunc {
+func eventsOf(source optional.IncidentSource) reportFunc {
 	return func(r *http.Request, view guard.View) (any, error) {
 		q, err := incident.ParseQuery(r.URL.Query())
 		if err != nil {

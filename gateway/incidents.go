@@ -39,7 +39,7 @@ func (s *Server) recordCall(
 		return
 	}
 	client := clientOf(ctx)
-	s.Incidents.Journal.RecordFunc(incident.SlowRequest, client, func() incident.Incident {
+	s.Incidents.Journal.RecordFunc(incident.SlowRequest, client, func() incident.Event {
 		method := fullMethod[strings.LastIndexByte(fullMethod, '/')+1:]
 		what, keys := describeRequest(request)
 		failure, users := "", s.usersOf(ctx)
@@ -64,9 +64,9 @@ func mayTakeLong(fullMethod string) bool {
 
 func (s *Server) recordGrant(ctx context.Context, granted *pb.LeaseGrantResponse) {
 	client := clientOf(ctx)
-	s.Incidents.Journal.RecordFunc(incident.Lease, client, func() incident.Incident {
+	s.Incidents.Journal.RecordFunc(incident.Lease, client, func() incident.Event {
 		users := s.usersOf(ctx)
-		return incident.Incident{
+		return incident.Event{
 			Text: fmt.Sprintf("lease %016x with a TTL of %d s granted to %s",
 				uint64(granted.ID), granted.TTL, incident.Who(client, users)),
 			Etcd:    true,
@@ -87,7 +87,7 @@ func clientOf(ctx context.Context) string {
 	return "local"
 }
 
-// identifyTimeout is how long an answer waits for the name in an incident. A server that does not
+// identifyTimeout is how long an answer waits for the name in an event. A server that does not
 // know a token yet asks its leader, and may have none.
 const identifyTimeout = 20 * time.Millisecond
 

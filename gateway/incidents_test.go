@@ -18,7 +18,7 @@ func (leaderlessAuth) Identify(ctx context.Context) (string, uint64, error) {
 	return "", 0, context.DeadlineExceeded
 }
 
-func TestIncidentWaitsForNoLeader(t *testing.T) {
+func TestEventWaitsForNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s Server
 		s.Authenticator = leaderlessAuth{}

@@ -63,8 +63,8 @@ func (s *Server) Order(
 var errOrderUnconfirmed = errors.New("no leader confirmed the admin action, but it may still " +
 	"take effect. Check the ensemble with 'zebu status', and retry")
 
-func describeOrder(req orders.Request, by audit.Caller) incident.Incident {
-	in := incident.Incident{
+func describeOrder(req orders.Request, by audit.Caller) incident.Event {
+	in := incident.Event{
 		Kind:    incident.Order,
 		Routine: true,
 		Text:    "an administrator",

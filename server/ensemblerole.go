@@ -88,7 +88,7 @@ func (e *ensemble) publish() {
 	}
 	if p.state == proto.Leading && p.priorities != old.priorities && p.priorities != "" {
 		text := "priorities: " + p.priorities
-		e.env.Incidents.Record(incident.Incident{Kind: incident.Priority, Text: text, Routine: true})
+		e.env.Incidents.Record(incident.Event{Kind: incident.Priority, Text: text, Routine: true})
 	}
 	if p.serving {
 		e.links.ForgetSpaceProblem()

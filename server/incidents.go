@@ -33,7 +33,7 @@ func (s *Server) ExplainEtcdCall(took time.Duration, writes bool) []incident.Sta
 // recordStart records the start, and how the last run has ended. The loop does not run yet.
 func (s *Server) recordStart() {
 	r := s.loop.replica
-	in := incident.Incident{
+	in := incident.Event{
 		Kind: incident.Start,
 		Text: fmt.Sprintf("zebu %s started at zxid %v, with %s", s.version.Zebu, r.Applied(),
 			incident.Count(r.Sessions().Len(), "session")),
@@ -60,7 +60,7 @@ func (s *Server) recordStart() {
 func (s *Server) recordStop(err error) {
 	s.env.Incidents.RecordOutage()
 	ran := incident.Span(s.env.Now())
-	in := incident.Incident{
+	in := incident.Event{
 		Kind:    incident.Stop,
 		Text:    "shut down on request after " + ran,
 		Routine: err == nil,

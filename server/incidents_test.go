@@ -16,10 +16,10 @@ import (
 	"zebu/server/internal/zktest"
 )
 
-// awaitIncident waits for an incident of a kind whose text contains all parts.
-func awaitIncident(t *testing.T, s *Server, k incident.Kind, parts ...string) incident.Incident {
+// awaitJournalEvent waits for an event of a kind whose text contains all parts.
+func awaitJournalEvent(t *testing.T, s *Server, k incident.Kind, parts ...string) incident.Event {
 	t.Helper()
-	var found incident.Incident
+	var found incident.Event
 	wait.Until(t, string(k)+" with "+strings.Join(parts, ", "), func() bool {
 	next:
 		for _, found = range s.Incidents().Latest(incident.Query{Kinds: []incident.Kind{k}}) {
@@ -49,12 +49,12 @@ func TestSlowWriteNamesTheDisk(t *testing.T) {
 		})
 		open()
 		c.Reply()
-		in := awaitIncident(t, h.Server, incident.SlowRequest, "create /slow from 127.0.0.1:",
+		in := awaitJournalEvent(t, h.Server, incident.SlowRequest, "create /slow from 127.0.0.1:",
 			"(ann)")
 		assert.Equal(t, "disk", in.Facts["stage"])
 		assert.GreaterOrEqual(t, in.Millis, proto.Millis(250))
 		assert.Equal(t, "/slow", in.Paths[0])
-		awaitIncident(t, h.Server, incident.SlowDisk, "the transaction log", "dataLogDir")
+		awaitJournalEvent(t, h.Server, incident.SlowDisk, "the transaction log", "dataLogDir")
 	})
 }
 
@@ -67,7 +67,7 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 		c := zktest.Dial(t, s)
 		id := c.Connect(1).SessionID.String()
 		c.Auth("digest", "ann:secret")
-		awaitIncident(t, s, incident.SessionExpired, id, "(ann)", "timeout is 4.0 s",
+		awaitJournalEvent(t, s, incident.SessionExpired, id, "(ann)", "timeout is 4.0 s",
 			"open but idle")
 		require.NoError(t, stop())
 

@@ -44,7 +44,7 @@ func requireLimitEvent(t *testing.T, s *Server, want string) {
 	t.Helper()
 	wait.Until(t, "an event with "+want, func() bool {
 		all := s.Incidents().Latest(incident.Query{Kinds: []incident.Kind{incident.Limit}})
-		return slices.ContainsFunc(all, func(in incident.Incident) bool {
+		return slices.ContainsFunc(all, func(in incident.Event) bool {
 			return strings.Contains(in.Text, want) && strings.Contains(in.Text, "127.0.0.1")
 		})
 	})

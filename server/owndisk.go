@@ -53,7 +53,7 @@ func (e *ensemble) publishDisk() {
 	}
 	e.diskHangs.Store(hangs)
 	if !hangs {
-		e.env.Incidents.Record(incident.Incident{
+		e.env.Incidents.Record(incident.Event{
 			Kind:    incident.SlowDisk,
 			Text:    "transaction log writes resumed",
 			Routine: true,
@@ -61,7 +61,7 @@ func (e *ensemble) publishDisk() {
 		return
 	}
 	took := e.log.writing(e.now)
-	e.env.Incidents.Record(incident.Incident{
+	e.env.Incidents.Record(incident.Event{
 		Kind: incident.SlowDisk,
 		Text: "a write to the transaction log has not finished for " + incident.Span(took) +
 			": this server disconnects its clients and will not lead; check the disk of dataLogDir",

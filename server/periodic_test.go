@@ -50,7 +50,7 @@ var backgroundTasks = map[string]func(*testing.T, *busyServer){
 	"space":                  awaitSpaceCheck,
 	"traffic":                awaitNextSecondOfTraffic,
 	"audit writer":           awaitAuditLine,
-	"journal writer":         awaitIncidentInFile,
+	"journal writer":         awaitEventInFile,
 }
 
 func TestStandaloneServerRepeatsItsTasks(t *testing.T) {
@@ -394,12 +394,12 @@ func awaitAuditLine(t *testing.T, s *busyServer) {
 	})
 }
 
-func awaitIncidentInFile(t *testing.T, s *busyServer) {
+func awaitEventInFile(t *testing.T, s *busyServer) {
 	text := newName()
-	s.env.Incidents.Record(incident.Incident{Kind: incident.Damage, Text: text, Routine: true})
+	s.env.Incidents.Record(incident.Event{Kind: incident.Damage, Text: text, Routine: true})
 	wait.Until(t, "the incident in the file", func() bool {
 		all, _ := incident.ReadFile(s.env.Config.DataDir, incident.Query{})
-		return slices.ContainsFunc(all, func(in incident.Incident) bool { return in.Text == text })
+		return slices.ContainsFunc(all, func(in incident.Event) bool { return in.Text == text })
 	})
 }
 

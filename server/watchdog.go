@@ -67,7 +67,7 @@ func (w *watchdog) watchLateLoop() {
 			w.clients.CloseStalled()
 			w.keys.EndStreams(errStalled)
 			if !stalled {
-				w.env.Incidents.Record(incident.Incident{
+				w.env.Incidents.Record(incident.Event{
 					Kind:   incident.Stall,
 					Text:   "this server is not serving clients: " + w.stallReason(),
 					Millis: now - began,
@@ -84,7 +84,7 @@ func (w *watchdog) watchLateLoop() {
 		}
 	}
 	if took := w.env.Now() - began; stalled {
-		w.env.Incidents.Record(incident.Incident{
+		w.env.Incidents.Record(incident.Event{
 			Kind:    incident.Stall,
 			Text:    "this server resumed after a stall of " + incident.Span(took),
 			Routine: true,

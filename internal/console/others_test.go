@@ -106,9 +106,9 @@ func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 func TestExpiriesDoNotHideTheirCause(t *testing.T) {
 	f := start(t)
 	journal := f.Server.Incidents()
-	journal.Record(incident.Incident{Kind: incident.Election, Text: "the cause"})
+	journal.Record(incident.Event{Kind: incident.Election, Text: "the cause"})
 	for range eventsAsked {
-		journal.Record(incident.Incident{Kind: incident.SessionExpired, Text: "expired"})
+		journal.Record(incident.Event{Kind: incident.SessionExpired, Text: "expired"})
 	}
 	f.want(nil, "events", object{"recent": true}, 200, "the cause", "expired")
 	f.want(nil, "events", object{"search": "CAUSE", "until": nil}, 200, "1000 sessions expired")

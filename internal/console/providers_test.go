@@ -59,7 +59,7 @@ func TestHistoryShowsChildren(t *testing.T) {
 }
 
 func (f *fixture) recordExpiry() {
-	f.Server.Incidents().Record(incident.Incident{
+	f.Server.Incidents().Record(incident.Event{
 		Kind:  incident.SessionExpired,
 		Text:  "it loses 11 ephemeral nodes: " + incident.List([]string{providerPath(20880)}, 11),
 		Paths: []string{providerPath(20880)},

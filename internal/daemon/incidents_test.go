@@ -23,9 +23,9 @@ import (
 	"zebu/internal/incident"
 )
 
-// TestIncidentsGiveNoMoreThanTheClientPorts asks for incidents while the server gets more and more
+// TestEventsGiveNoMoreThanTheClientPorts asks for events while the server gets more and more
 // protection.
-func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
+func TestEventsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	dir := t.TempDir()
 	text := fmt.Sprintf("dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\n"+
 		"etcd.clientPort=0\netcd.clientPortAddress=127.0.0.1\nadmin.enableServer=false\n"+
@@ -37,9 +37,9 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	go func() { done <- d.Run(t.Context()) }()
 	t.Cleanup(func() { <-done })
 	j := d.server.Incidents()
-	j.Record(incident.Incident{Kind: incident.Link, Text: "link"})
-	j.Record(incident.Incident{Kind: incident.Limit, Text: "znode"})
-	j.Record(incident.Incident{Kind: incident.Limit, Text: "key", Etcd: true})
+	j.Record(incident.Event{Kind: incident.Link, Text: "link"})
+	j.Record(incident.Event{Kind: incident.Limit, Text: "znode"})
+	j.Record(incident.Event{Kind: incident.Limit, Text: "key", Etcd: true})
 
 	adminServer := httptest.NewServer(admin.Handler(admin.Options{Report: d.server.Report(), Guard: d.newGuard()}))
 	defer adminServer.Close()
@@ -56,7 +56,7 @@ func TestIncidentsGiveNoMoreThanTheClientPorts(t *testing.T) {
 		var a incident.Answer
 		err = json.NewDecoder(resp.Body).Decode(&a)
 		var texts []string
-		for _, in := range a.Incidents {
+		for _, in := range a.Events {
 			texts = append(texts, in.Text)
 		}
 		if got := strings.Join(texts, " "); got != want || len(a.Withheld) != 3-len(texts) {

@@ -37,7 +37,7 @@ func (c *clientInfo) merge(other *clientInfo) *clientInfo {
 }
 
 // clientFinder has all that is known about clients, which transaction logs do not record. Its
-// sources are audit logs, and the incidents of servers.
+// sources are audit logs, and the events of servers.
 type clientFinder struct {
 	sessions map[proto.SessionID]*clientInfo
 	calls    []etcdCall // sorted by time
@@ -49,7 +49,7 @@ type clientFinder struct {
 	passwords   map[string][]string // the tags of up to two passwords of each user
 }
 
-// ClientSource returns incidents of the kind Session, and says what it could not get.
+// ClientSource returns events of the kind Session, and says what it could not get.
 type ClientSource func(context.Context) (found []incident.Entry, gaps []string)
 
 // addSources adds sources that are read when the first session is not in the audit logs.

@@ -245,7 +245,7 @@ func TestHistoryTellsPasswordsApart(t *testing.T) {
 			ids = append(ids, proto.ID{Scheme: "super"})
 		}
 		d.Create(session, "/a", false)
-		writers = append(writers, incident.Entry{Incident: incident.Incident{
+		writers = append(writers, incident.Entry{Event: incident.Event{
 			Session: session.String(),
 			Users:   incident.Users(ids),
 			Facts:   incident.PasswordTags(ids),

@@ -11,11 +11,11 @@ import (
 // Path is the route at which a server gives an [Answer] to a [Query].
 const Path = "/zebu/events"
 
-// Answer is the incidents of one server.
+// Answer is the events of one server.
 type Answer struct {
-	Server    proto.ServerID `json:"server"` // 0 for a standalone server
-	Now       time.Time      `json:"now"`    // the server's clock
-	Incidents []Incident     `json:"events"`
+	Server proto.ServerID `json:"server"` // 0 for a standalone server
+	Now    time.Time      `json:"now"`    // the server's clock
+	Events []Event        `json:"events"`
 	// Withheld says what the visitor may not see, and why.
 	Withheld []string `json:"withheld,omitempty"`
 }
@@ -24,14 +24,14 @@ type Answer struct {
 func (j *Journal) Answer(server proto.ServerID, q Query, znodes, keys error) Answer {
 	limit := q.Limit
 	q.Limit = 0
-	a := Answer{Server: server, Now: now(), Incidents: append([]Incident{}, j.Latest(q)...)}
+	a := Answer{Server: server, Now: now(), Events: append([]Event{}, j.Latest(q)...)}
 	if o, exists := j.currentOutage(); exists {
-		if in := o.incident().trimmed(); q.Matches(&in) {
-			a.Incidents = append(a.Incidents, in)
+		if in := o.event().trimmed(); q.Matches(&in) {
+			a.Events = append(a.Events, in)
 		}
 	}
 	a.Restrict(znodes, keys)
-	a.Incidents = Last(a.Incidents, limit)
+	a.Events = Last(a.Events, limit)
 	return a
 }
 
@@ -39,7 +39,7 @@ func (j *Journal) Answer(server proto.ServerID, q Query, znodes, keys error) Ans
 // visitor may not see the clients of ZooKeeper's API and their paths. keys is the same for the etcd
 // API.
 func (a *Answer) Restrict(znodes, keys error) {
-	a.Incidents = slices.DeleteFunc(a.Incidents, func(in Incident) bool {
+	a.Events = slices.DeleteFunc(a.Events, func(in Event) bool {
 		api, refusal := "ZooKeeper", znodes
 		if in.Etcd {
 			api, refusal = "etcd", keys
@@ -58,8 +58,8 @@ func (a *Answer) Restrict(znodes, keys error) {
 // HideSessions removes the ids of sessions that may be open, and the tags of passwords, unless
 // refusal is nil.
 func (a *Answer) HideSessions(refusal error) {
-	for i := range a.Incidents {
-		in := &a.Incidents[i]
+	for i := range a.Events {
+		in := &a.Events[i]
 		if refusal == nil || in.Etcd || in.Session == "" || in.Kind == SessionExpired {
 			continue
 		}
@@ -70,13 +70,13 @@ func (a *Answer) HideSessions(refusal error) {
 	}
 }
 
-// Entry is an incident in the timeline of an ensemble.
+// Entry is an event in the timeline of an ensemble.
 type Entry struct {
 	Server proto.ServerID `json:"server"`
-	Incident
+	Event
 }
 
-// Merge returns the incidents of several servers in the order of their times.
+// Merge returns the events of several servers in the order of their times.
 //
 // The leader records that a session has expired, and so does each server that has had its client.
 // Merge keeps only the record of the server that had the client last.
@@ -84,7 +84,7 @@ func Merge(answers []Answer) []Entry {
 	all := []Entry{}
 	expiries := map[string]int{} // the values are indexes of all
 	for _, a := range answers {
-		for _, in := range a.Incidents {
+		for _, in := range a.Events {
 			e := Entry{a.Server, in.trimmed()}
 			isExpiry := in.Kind == SessionExpired && in.Session != ""
 			i, seen := expiries[in.Session]

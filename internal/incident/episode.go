@@ -6,7 +6,7 @@ import (
 )
 
 // Episode is the entries of all servers that belong together, because they are close in time. One
-// pause of a leader leaves dozens of them. Users know an episode as an incident.
+// pause of a leader leaves dozens of them.
 type Episode struct {
 	From    time.Time `json:"from"`
 	Until   time.Time `json:"until"`
@@ -23,8 +23,8 @@ const (
 	symptomGap = 30 * time.Second
 )
 
-// began returns when the incident has begun.
-func (in *Incident) began() time.Time {
+// began returns when the event has begun.
+func (in *Event) began() time.Time {
 	return in.Time.Add(-time.Duration(in.Millis) * time.Millisecond)
 }
 

@@ -16,7 +16,7 @@ import (
 	"zebu/internal/sys/vfs"
 )
 
-// The file of a journal has one incident in each line, as JSON. Nothing depends on it: it may be
+// The file of a journal has one event in each line, as JSON. Nothing depends on it: it may be
 // missing or damaged, and errors never reach the server.
 //
 // One goroutine appends what memory has and the file does not. So there is no queue that could
@@ -35,7 +35,7 @@ const (
 	closeTimeout = time.Second
 	// spareLines is the number of lines that may always be out of date.
 	spareLines = 1000
-	// maxLine is more than the longest incident.
+	// maxLine is more than the longest event.
 	maxLine = 64 << 10
 )
 
@@ -52,8 +52,8 @@ type file struct {
 	failed  bool // the last write has failed
 }
 
-// Open reads the incidents of earlier runs from the file in dir, and keeps new ones there until
-// [Journal.Close]. It must be called before the first incident, by the owner of the directory.
+// Open reads the events of earlier runs from the file in dir, and keeps new ones there until
+// [Journal.Close]. It must be called before the first event, by the owner of the directory.
 func (j *Journal) Open(fsys vfs.FS, dir string) {
 	f := &file{
 		journal: j,
@@ -63,7 +63,7 @@ func (j *Journal) Open(fsys vfs.FS, dir string) {
 		done:    make(chan struct{}),
 	}
 	var err error
-	f.lines, err = scan(fsys, f.path, func(in *Incident) {
+	f.lines, err = scan(fsys, f.path, func(in *Event) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		if j.byKind[in.Kind] != nil {
@@ -78,10 +78,10 @@ func (j *Journal) Open(fsys vfs.FS, dir string) {
 	go f.run()
 }
 
-// ReadFile returns the incidents in the file in dir that a query selects, oldest first. The server
+// ReadFile returns the events in the file in dir that a query selects, oldest first. The server
 // may be running.
-func ReadFile(dir string, q Query) (found []Incident, err error) {
-	_, err = scan(vfs.OS, filepath.Join(dir, FileName), func(in *Incident) {
+func ReadFile(dir string, q Query) (found []Event, err error) {
+	_, err = scan(vfs.OS, filepath.Join(dir, FileName), func(in *Event) {
 		if q.Matches(in) {
 			found = append(found, in.trimmed())
 		}
@@ -89,11 +89,11 @@ func ReadFile(dir string, q Query) (found []Incident, err error) {
 	return Last(found, q.Limit), err
 }
 
-// AddToFile adds an incident to the file in dir, whose server must be stopped. It replaces the
+// AddToFile adds an event to the file in dir, whose server must be stopped. It replaces the
 // file, so that root does not write through a link that the server's user has made.
-func AddToFile(dir string, in Incident) error {
+func AddToFile(dir string, in Event) error {
 	var entries []*entry
-	add := func(in *Incident) { entries = append(entries, &entry{Incident: in.trimmed()}) }
+	add := func(in *Event) { entries = append(entries, &entry{Event: in.trimmed()}) }
 	path := filepath.Join(dir, FileName)
 	if err := vfs.CheckRead(path); err != nil {
 		return err
@@ -109,8 +109,8 @@ func AddToFile(dir string, in Incident) error {
 	})
 }
 
-// scan calls use for each line that is an incident. It returns the number of all lines.
-func scan(fsys vfs.FS, path string, use func(*Incident)) (lines int, err error) {
+// scan calls use for each line that is an event. It returns the number of all lines.
+func scan(fsys vfs.FS, path string, use func(*Event)) (lines int, err error) {
 	if err := checkRegular(fsys, path); err != nil {
 		return 0, err
 	}
@@ -122,7 +122,7 @@ func scan(fsys vfs.FS, path string, use func(*Incident)) (lines int, err error) 
 	r := bufio.NewReaderSize(f, maxLine)
 	for {
 		line, err := r.ReadSlice('\n')
-		var in Incident
+		var in Event
 		if json.Unmarshal(line, &in) == nil && in.Kind != "" {
 			use(&in)
 		}
@@ -175,7 +175,7 @@ func (f *file) close() {
 	}
 }
 
-// update writes the new incidents, and reports whether it could.
+// update writes the new events, and reports whether it could.
 func (f *file) update(sync bool) bool {
 	var err error
 	if kept := f.journal.size(); f.lines > 2*kept+spareLines {
@@ -253,14 +253,14 @@ func encode(w io.Writer, entries []*entry) error {
 	lines := json.NewEncoder(buffered)
 	lines.SetEscapeHTML(false)
 	for _, e := range entries {
-		if err := lines.Encode(&e.Incident); err != nil {
+		if err := lines.Encode(&e.Event); err != nil {
 			return err
 		}
 	}
 	return buffered.Flush()
 }
 
-// size returns the number of incidents in memory.
+// size returns the number of events in memory.
 func (j *Journal) size() (n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -11,10 +11,10 @@ import (
 	"go.uber.org/zap"
 )
 
-// summaryDelay is the time after which a journal says how many incidents it has left out.
+// summaryDelay is the time after which a journal says how many events it has left out.
 const summaryDelay = 5 * time.Second
 
-// Journal has the latest incidents of a server. Any goroutine may use it. Recording waits for no
+// Journal has the latest events of a server. Any goroutine may use it. Recording waits for no
 // disk and for no reader. A nil Journal records nothing.
 type Journal struct {
 	log     *zap.Logger
@@ -28,7 +28,7 @@ type Journal struct {
 	outage outage // the current one of this server
 }
 
-// series has the incidents of one kind.
+// series has the events of one kind.
 type series struct {
 	// entries are in the order of their numbers. Elements are never changed, so a reader may keep
 	// the slice without the lock.
@@ -41,7 +41,7 @@ type series struct {
 }
 
 type entry struct {
-	Incident
+	Event
 	number uint64
 }
 
@@ -54,20 +54,20 @@ func NewJournal(log *zap.Logger) *Journal {
 	return j
 }
 
-// Record logs an incident and keeps it, unless that exceeds the rate of its kind.
-func (j *Journal) Record(in Incident) {
-	j.RecordFunc(in.Kind, in.Client, func() Incident { return in })
+// Record logs an event and keeps it, unless that exceeds the rate of its kind.
+func (j *Journal) Record(in Event) {
+	j.RecordFunc(in.Kind, in.Client, func() Event { return in })
 }
 
-// RecordFunc is Record for callers that may have very many incidents. It calls describe only if the
+// RecordFunc is Record for callers that may have very many events. It calls describe only if the
 // rate allows one. It sets the fields Kind and Client of the result. client may be "".
-func (j *Journal) RecordFunc(kind Kind, client string, describe func() Incident) {
+func (j *Journal) RecordFunc(kind Kind, client string, describe func() Event) {
 	j.RecordRepeated(kind, client, "", describe)
 }
 
 // RecordRepeated is RecordFunc for a client that retries, each time from another port. Unless topic
-// is "", the rate of one connection applies to all incidents with that host and topic.
-func (j *Journal) RecordRepeated(kind Kind, client, topic string, describe func() Incident) {
+// is "", the rate of one connection applies to all events with that host and topic.
+func (j *Journal) RecordRepeated(kind Kind, client, topic string, describe func() Event) {
 	if j == nil || !j.admit(kind, client, topic) {
 		return
 	}
@@ -99,7 +99,7 @@ func (j *Journal) admit(kind Kind, client, topic string) bool {
 	return false
 }
 
-// summarize records how many incidents of a kind were left out, if any.
+// summarize records how many events of a kind were left out, if any.
 func (j *Journal) summarize(kind Kind) {
 	j.mu.Lock()
 	s := j.byKind[kind]
@@ -114,18 +114,18 @@ func (j *Journal) summarize(kind Kind) {
 	}
 }
 
-func (s *series) describeOmitted(kind Kind) Incident {
+func (s *series) describeOmitted(kind Kind) Event {
 	if s.omitted == 0 {
-		return Incident{}
+		return Event{}
 	}
-	in := Incident{Time: now(), Kind: kind, Omitted: s.omitted}
+	in := Event{Time: now(), Kind: kind, Omitted: s.omitted}
 	in.Millis = millis(time.Since(s.omittedSince))
 	in.Text = fmt.Sprintf("too many %s events: %d omitted in %s",
 		kind, in.Omitted, Span(in.Millis))
 	return in
 }
 
-func (j *Journal) add(in Incident) {
+func (j *Journal) add(in Event) {
 	if in.Time.IsZero() {
 		in.Time = now()
 	}
@@ -145,24 +145,24 @@ func (j *Journal) add(in Incident) {
 	}
 }
 
-// keep adds an incident of a known kind to its series. The caller holds mu.
-func (j *Journal) keep(in Incident) {
+// keep adds an event of a known kind to its series. The caller holds mu.
+func (j *Journal) keep(in Event) {
 	j.last++
 	s := j.byKind[in.Kind]
 	s.entries = Last(append(s.entries, &entry{in, j.last}), kinds[in.Kind].keep)
 }
 
-// Latest returns the incidents that a query selects, oldest first. The caller must not change their
+// Latest returns the events that a query selects, oldest first. The caller must not change their
 // slices and maps.
-func (j *Journal) Latest(q Query) []Incident {
+func (j *Journal) Latest(q Query) []Event {
 	if j == nil {
 		return nil
 	}
-	var found []Incident
+	var found []Event
 	entries, _ := j.entriesAfter(0, q.wants)
 	for _, e := range entries {
-		if q.Matches(&e.Incident) {
-			found = append(found, e.Incident)
+		if q.Matches(&e.Event) {
+			found = append(found, e.Event)
 		}
 	}
 	j.mu.Lock()

@@ -22,14 +22,14 @@ import (
 	"zebu/proto"
 )
 
-func texts(list []Incident) (all []string) {
+func texts(list []Event) (all []string) {
 	for _, in := range list {
 		all = append(all, in.Text)
 	}
 	return all
 }
 
-func expectTexts(t *testing.T, list []Incident, want ...string) {
+func expectTexts(t *testing.T, list []Event, want ...string) {
 	t.Helper()
 	assert.Equal(t, want, texts(list))
 }
@@ -40,11 +40,11 @@ func TestFloodHidesNothingElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
 		j := NewJournal(zap.New(core))
-		j.Record(Incident{Kind: Election, Text: "election"})
+		j.Record(Event{Kind: Election, Text: "election"})
 		for port := range 1000 {
-			j.Record(Incident{Kind: SlowRequest, Client: fmt.Sprint("10.0.0.1:", port/100)})
+			j.Record(Event{Kind: SlowRequest, Client: fmt.Sprint("10.0.0.1:", port/100)})
 		}
-		j.Record(Incident{Kind: SlowRequest, Client: "10.0.0.2:1", Text: "quiet"})
+		j.Record(Event{Kind: SlowRequest, Client: "10.0.0.2:1", Text: "quiet"})
 		const summary = "too many slow-request events: 970 omitted in "
 		expectTexts(t, j.Latest(Query{Limit: 2}), "quiet", summary+"0 ms")
 		time.Sleep(summaryDelay + time.Second)
@@ -54,7 +54,7 @@ func TestFloodHidesNothingElse(t *testing.T) {
 
 		for range 2000 {
 			time.Sleep(time.Second)
-			j.Record(Incident{Kind: SlowRequest})
+			j.Record(Event{Kind: SlowRequest})
 		}
 		assert.Len(t, j.Latest(Query{Kinds: []Kind{SlowRequest}}), kinds[SlowRequest].keep,
 			"are kept")
@@ -66,7 +66,7 @@ func TestTextsOfClientsStayOneShortLine(t *testing.T) {
 	j := NewJournal(zap.NewNop())
 	name := "/a\nb\x1b[2J" + strings.Repeat("é", 1<<16)
 	users := Users([]proto.ID{{Scheme: "ip", ID: "::1"}, {Scheme: "digest", ID: "ann:HASH"}})
-	j.Record(Incident{Kind: Limit, Text: Who("c", users) + Quote(name) + name, Paths: []string{name}})
+	j.Record(Event{Kind: Limit, Text: Who("c", users) + Quote(name) + name, Paths: []string{name}})
 	in := j.Latest(Query{})[0]
 	assert.NotRegexp(t, "[\n\x1b]", in.Text)
 	require.LessOrEqual(t, len(in.Text), maxText)
@@ -92,7 +92,7 @@ func TestFileOutlastsDamage(t *testing.T) {
 		dir := t.TempDir()
 		path := filepath.Join(dir, FileName)
 		j := open(vfs.OS, dir)
-		j.Record(Incident{Kind: Start, Text: "one"})
+		j.Record(Event{Kind: Start, Text: "one"})
 		synctest.Wait()
 		expectFile(t, dir, "one") // without Close, as after kill -9
 		j.Close()
@@ -102,12 +102,12 @@ func TestFileOutlastsDamage(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, append(text, damage...), 0o600))
 		j = open(vfs.OS, dir)
 		defer j.Close()
-		j.Record(Incident{Kind: Start, Text: "two"})
+		j.Record(Event{Kind: Start, Text: "two"})
 		synctest.Wait()
 		expectFile(t, dir, "one", "two")
 
 		_ = os.Remove(path)
-		j.Record(Incident{Kind: Start, Text: "three"})
+		j.Record(Event{Kind: Start, Text: "three"})
 		time.Sleep(time.Second)
 		expectFile(t, dir, "one", "two", "three")
 	})
@@ -117,11 +117,11 @@ func TestFileStaysSmall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		j := open(vfs.OS, dir)
-		j.Record(Incident{Kind: Election, Text: "election"})
+		j.Record(Event{Kind: Election, Text: "election"})
 		for range 60 {
 			time.Sleep(time.Minute)
 			for range 50 {
-				j.Record(Incident{Kind: Members})
+				j.Record(Event{Kind: Members})
 			}
 		}
 		j.Close()
@@ -144,10 +144,10 @@ func TestFullDisk(t *testing.T) {
 			return nil
 		}), dir)
 		defer j.Close()
-		j.Record(Incident{Kind: Link, Text: "one"})
+		j.Record(Event{Kind: Link, Text: "one"})
 		synctest.Wait()
 		full.Store(true)
-		j.Record(Incident{Kind: Link, Text: "two"})
+		j.Record(Event{Kind: Link, Text: "two"})
 		time.Sleep(time.Minute)
 		expectFile(t, dir, "one")
 		expectTexts(t, j.Latest(Query{}), "one", "two")
@@ -170,7 +170,7 @@ func TestDiskThatHangsHoldsUpNothing(t *testing.T) {
 			return nil
 		}), t.TempDir())
 		for range 1000 {
-			j.Record(Incident{Kind: Link})
+			j.Record(Event{Kind: Link})
 			time.Sleep(time.Second)
 		}
 		assert.Len(t, j.Latest(Query{}), kinds[Link].keep, "are kept")
@@ -181,9 +181,9 @@ func TestDiskThatHangsHoldsUpNothing(t *testing.T) {
 func TestQuery(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0).UTC() }
 	j := NewJournal(zap.NewNop())
-	j.Record(Incident{Kind: Session, Time: at(1), Text: "writer", Session: "0xab"})
-	j.Record(Incident{Kind: Election, Time: at(9), Text: "election", Millis: 5000})
-	j.Record(Incident{Kind: SessionExpired, Time: at(20), Text: "expiry", Session: "0xab"})
+	j.Record(Event{Kind: Session, Time: at(1), Text: "writer", Session: "0xab"})
+	j.Record(Event{Kind: Election, Time: at(9), Text: "election", Millis: 5000})
+	j.Record(Event{Kind: SessionExpired, Time: at(20), Text: "expiry", Session: "0xab"})
 	for text, want := range map[string][]string{
 		"":                           {"election", "expiry"},
 		"session=00AB":               {"writer", "expiry"},
@@ -209,26 +209,26 @@ func TestQuery(t *testing.T) {
 
 func TestRestrict(t *testing.T) {
 	j := NewJournal(zap.NewNop())
-	j.Record(Incident{Kind: Election, Text: "election"})
-	j.Record(Incident{Kind: SlowRequest, Text: "key", Etcd: true})
-	j.Record(Incident{Kind: SlowRequest, Text: "znode"})
+	j.Record(Event{Kind: Election, Text: "election"})
+	j.Record(Event{Kind: SlowRequest, Text: "key", Etcd: true})
+	j.Record(Event{Kind: SlowRequest, Text: "znode"})
 	no := errors.New("no")
-	expectTexts(t, j.Answer(1, Query{}, nil, no).Incidents, "election", "znode")
+	expectTexts(t, j.Answer(1, Query{}, nil, no).Events, "election", "znode")
 	a := j.Answer(1, Query{Limit: 2}, no, nil)
-	expectTexts(t, a.Incidents, "election", "key")
+	expectTexts(t, a.Events, "election", "key")
 	assert.Len(t, a.Withheld, 1, "withheld")
 }
 
 func TestMergeKeepsTheLastContact(t *testing.T) {
-	expiry := func(client string, silence proto.Millis) []Incident {
-		in := Incident{Kind: SessionExpired, Session: "0x1", Client: client, Millis: silence}
+	expiry := func(client string, silence proto.Millis) []Event {
+		in := Event{Kind: SessionExpired, Session: "0x1", Client: client, Millis: silence}
 		in.Time = time.Unix(2, 0)
-		return []Incident{in, {Kind: Link, Time: time.Unix(1, 0)}}
+		return []Event{in, {Kind: Link, Time: time.Unix(1, 0)}}
 	}
 	all := Merge([]Answer{
-		{Server: 1, Incidents: expiry("", 0)},
-		{Server: 2, Incidents: expiry("last", 4100)},
-		{Server: 3, Incidents: expiry("earlier", 90_000)},
+		{Server: 1, Events: expiry("", 0)},
+		{Server: 2, Events: expiry("last", 4100)},
+		{Server: 3, Events: expiry("earlier", 90_000)},
 	})
 	require.Len(t, all, 4)
 	assert.EqualValues(t, 2, all[3].Server)
@@ -237,8 +237,8 @@ func TestMergeKeepsTheLastContact(t *testing.T) {
 
 func TestQueryOfSessionKeepsWhatWasLeftOut(t *testing.T) {
 	q := Query{Sessions: []string{"0x1"}}
-	assert.True(t, q.Matches(&Incident{Kind: SessionExpired, Omitted: 3}),
+	assert.True(t, q.Matches(&Event{Kind: SessionExpired, Omitted: 3}),
 		"the count of omitted expiries is hidden")
-	assert.False(t, q.Matches(&Incident{Kind: Link, Omitted: 3}),
+	assert.False(t, q.Matches(&Event{Kind: Link, Omitted: 3}),
 		"the count of omitted links is shown")
 }

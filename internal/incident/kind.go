@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// Kind says what an incident is about. Each kind has its own rate and its own room, so a flood of
+// Kind says what an event is about. Each kind has its own rate and its own room, so a flood of
 // one kind does not push out the others.
 type Kind string
 
@@ -38,7 +38,7 @@ const (
 
 func (k Kind) namesClient() bool { return k == Session || k == Lease }
 
-// isAboutServers reports whether incidents of the kind contain nothing about clients or their data.
+// isAboutServers reports whether events of the kind contain nothing about clients or their data.
 func (k Kind) isAboutServers() bool {
 	switch k {
 	case Start, Stop, Election, Link, Members, Priority, Recovery, SlowDisk, Damage, Stall:
@@ -49,8 +49,8 @@ func (k Kind) isAboutServers() bool {
 
 // rules are the limits of a kind.
 type rules struct {
-	level zapcore.Level // of the line in the log; at most Info for a routine incident
-	keep  int           // the number of incidents that a journal keeps
+	level zapcore.Level // of the line in the log; at most Info for a routine event
+	keep  int           // the number of events that a journal keeps
 	rate  rate
 	// perHost is the rate for one client address, so that a flood from there hides no others. The
 	// zero value means no limit.

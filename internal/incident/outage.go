@@ -13,7 +13,7 @@ import (
 const (
 	// NoQuorumFact says why a server finds no quorum, such as "servers 2 and 3 are down".
 	NoQuorumFact = "noQuorum"
-	// ongoingFact marks the incident that stands for a server's current outage.
+	// ongoingFact marks the event that stands for a server's current outage.
 	ongoingFact = "ongoing"
 )
 
@@ -47,7 +47,7 @@ func (o outage) describe(where string) string {
 	return text + pastTense.Replace(cause)
 }
 
-func (o outage) incident() Incident {
+func (o outage) event() Event {
 	facts := map[string]string{}
 	if o.noQuorum != "" {
 		facts[NoQuorumFact] = o.noQuorum
@@ -55,7 +55,7 @@ func (o outage) incident() Incident {
 	if o.ongoing {
 		facts[ongoingFact] = "true"
 	}
-	return Incident{
+	return Event{
 		Time:   now(),
 		Kind:   Election,
 		Text:   o.describe(""),
@@ -65,7 +65,7 @@ func (o outage) incident() Incident {
 }
 
 // BeginOutage notes that this member does not serve, unless that is known. Nothing may be recorded
-// until it serves again, so [Journal.Answer] adds an incident for the time up to now.
+// until it serves again, so [Journal.Answer] adds an event for the time up to now.
 func (j *Journal) BeginOutage() {
 	j.withOutage(func(o *outage) {
 		if !o.ongoing {
@@ -86,7 +86,7 @@ func (j *Journal) RecordOutage() {
 	j.EndOutage()
 	if exists && o.noQuorum != "" {
 		o.ongoing = false
-		j.Record(o.incident())
+		j.Record(o.event())
 	}
 }
 

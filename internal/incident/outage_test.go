@@ -14,7 +14,7 @@ import (
 
 func TestSummaryShowsOutage(t *testing.T) {
 	election := func(server proto.ServerID, at int64, took proto.Millis, facts ...string) Entry {
-		in := Incident{Time: time.UnixMilli(at), Kind: Election, Millis: took}
+		in := Event{Time: time.UnixMilli(at), Kind: Election, Millis: took}
 		in.Facts = map[string]string{}
 		for i := 0; i < len(facts); i += 2 {
 			in.Facts[facts[i]] = facts[i+1]
@@ -58,7 +58,7 @@ func TestAnswerHasOngoingOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := NewJournal(zap.NewNop())
 		defer j.Close()
-		ask := func(q Query) []Incident { return j.Answer(1, q, nil, nil).Incidents }
+		ask := func(q Query) []Event { return j.Answer(1, q, nil, nil).Events }
 		j.BeginOutage()
 		assert.Empty(t, ask(Query{}), "an ordinary election")
 		<-time.After(time.Hour)

@@ -16,7 +16,7 @@ func TestEachFloodGetsItsSummary(t *testing.T) {
 		j := NewJournal(zap.New(core))
 		for want := 1; want <= 3; want++ {
 			for range 1000 {
-				j.Record(Incident{Kind: SlowRequest})
+				j.Record(Event{Kind: SlowRequest})
 			}
 			time.Sleep(summaryDelay + time.Second)
 			require.Equal(t, want, logs.FilterMessageSnippet("too many slow-request events").Len(), "summaries")

@@ -11,20 +11,20 @@ import (
 	"zebu/proto"
 )
 
-// Query selects incidents. The zero value selects all, except those of the kinds [Session] and
+// Query selects events. The zero value selects all, except those of the kinds [Session] and
 // [Lease].
 type Query struct {
 	Since, Until time.Time // zero means no limit
 	Kinds        []Kind
-	// Sessions selects the incidents of these sessions, and the counts of omitted ones that may be
+	// Sessions selects the events of these sessions, and the counts of omitted ones that may be
 	// theirs. Unless Kinds is set, that includes the kinds Session and Lease.
 	Sessions []string
 	Limit    int // only so many of the latest; 0 means all
 }
 
-// Matches reports whether the query selects an incident, apart from Limit. An incident that has
+// Matches reports whether the query selects an event, apart from Limit. An event that has
 // lasted for some time matches if any of that time does.
-func (q *Query) Matches(in *Incident) bool {
+func (q *Query) Matches(in *Event) bool {
 	if in.Time.Before(q.Since) || (!q.Until.IsZero() && in.began().After(q.Until)) {
 		return false
 	}
@@ -82,7 +82,7 @@ func ParseQuery(v url.Values) (q Query, err error) {
 	return q, err
 }
 
-// ParseSessions returns the ids of sessions or leases as [Incident].Session has them. For a text
+// ParseSessions returns the ids of sessions or leases as [Event].Session has them. For a text
 // that can be decimal or hexadecimal, it returns both ids.
 func ParseSessions(texts []string) (ids []string, err error) {
 	for _, text := range texts {

@@ -31,7 +31,7 @@ type buckets struct {
 	sweptAt time.Time
 }
 
-// use stores a bucket, with one more incident counted.
+// use stores a bucket, with one more event counted.
 func (bs *buckets) use(name string, b bucket, r rate) {
 	if name == "" || r == (rate{}) {
 		return
@@ -57,7 +57,7 @@ type limiter struct {
 	hosts, clients buckets
 }
 
-// allow reports whether an incident may be recorded now, and counts it if so.
+// allow reports whether an event may be recorded now, and counts it if so.
 func (l *limiter) allow(r *rules, client, host string, now time.Time) bool {
 	all := l.all.advance(r.rate, now)
 	ofHost := l.hosts.byName[host].advance(r.perHost, now)

@@ -15,7 +15,7 @@ import (
 const DeletedFact = "deleted"
 
 // Description returns Text for people to read: Dubbo's encoded names in it are decoded.
-func (in *Incident) Description() string {
+func (in *Event) Description() string {
 	// A path can be the beginning of another one.
 	longestFirst := func(a, b string) int { return cmp.Compare(len(b), len(a)) }
 	var pairs []string
@@ -36,9 +36,9 @@ func (ep *Episode) Mentions(text string) bool {
 		slices.ContainsFunc(ep.Entries, func(e Entry) bool { return e.Mentions(text) })
 }
 
-// Mentions reports whether the incident contains a text, in any case. Paths count both as they are
+// Mentions reports whether the event contains a text, in any case. Paths count both as they are
 // and decoded.
-func (in *Incident) Mentions(text string) bool {
+func (in *Event) Mentions(text string) bool {
 	has := func(s string) bool { return containsFold(s, text) }
 	hasDecoded := func(path string) bool { return has(nodename.Decode(path)) }
 	fields := slices.Concat([]string{in.Text, string(in.Kind), in.Client}, in.Users, in.Paths)
@@ -50,7 +50,7 @@ func containsFold(s, part string) bool {
 	return part == "" || strings.Contains(strings.ToLower(s), strings.ToLower(part))
 }
 
-// SearchGaps says why a search for a text in the answers may have missed incidents. With only, it
+// SearchGaps says why a search for a text in the answers may have missed events. With only, it
 // considers no other kinds.
 func SearchGaps(answers []Answer, text string, only ...Kind) (notes []string) {
 	if text == "" {
@@ -95,12 +95,12 @@ func SearchGaps(answers []Answer, text string, only ...Kind) (notes []string) {
 // isCut reports whether [cut] has shortened a name.
 func isCut(name string) bool { return len(name) > maxName-10 && strings.HasSuffix(name, "...") }
 
-// countIfFull returns how many incidents of a kind a journal keeps, if the answer has that many.
+// countIfFull returns how many events of a kind a journal keeps, if the answer has that many.
 // Otherwise it returns 0.
 func (a *Answer) countIfFull(kind Kind) int {
 	n := 0
-	for i := range a.Incidents {
-		if a.Incidents[i].Kind == kind {
+	for i := range a.Events {
+		if a.Events[i].Kind == kind {
 			n++
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func expiryOf(total string, paths ...string) Incident {
-	return Incident{
+func expiryOf(total string, paths ...string) Event {
+	return Event{
 		Kind:  SessionExpired,
 		Text:  "it loses " + List(paths, len(paths)),
 		Paths: paths,
@@ -37,13 +37,13 @@ func TestProvidersAreDecoded(t *testing.T) {
 
 func TestSearchGaps(t *testing.T) {
 	ten := slices.Repeat([]string{"/a"}, MaxNames)
-	for want, incidents := range map[string][]Incident{
+	for want, events := range map[string][]Event{
 		"1 event kept only 10 of the deleted paths": {expiryOf("11", ten...)},
 		"1 event kept only the first 200 bytes":     {expiryOf("1", "/"+strings.Repeat("a", maxName))},
 		"the rate limits omitted 7 events":          {{Kind: SessionExpired, Omitted: 7}},
-		"its latest 100 events of kind stall":       slices.Repeat([]Incident{{Kind: Stall}}, 100),
+		"its latest 100 events of kind stall":       slices.Repeat([]Event{{Kind: Stall}}, 100),
 	} {
-		answers := []Answer{{Incidents: incidents}}
+		answers := []Answer{{Events: events}}
 		notes := SearchGaps(answers, "/wanted")
 		if assert.Len(t, notes, 1, want) {
 			assert.Contains(t, notes[0], want)
@@ -51,6 +51,6 @@ func TestSearchGaps(t *testing.T) {
 		assert.Empty(t, SearchGaps(answers, ""), "without a search")
 		assert.Empty(t, SearchGaps(answers, "/wanted", Election), "for another kind")
 	}
-	complete := []Incident{expiryOf("10", ten...), expiryOf("11", append(ten[1:], "/wanted")...)}
-	assert.Empty(t, SearchGaps([]Answer{{Incidents: complete}}, "/wanted"))
+	complete := []Event{expiryOf("10", ten...), expiryOf("11", append(ten[1:], "/wanted")...)}
+	assert.Empty(t, SearchGaps([]Answer{{Events: complete}}, "/wanted"))
 }

@@ -17,8 +17,8 @@ type Stage struct {
 
 // Slow describes a slow request. what is the request and its client. failure is "" if the request
 // has succeeded.
-func Slow(what, failure string, stages []Stage) Incident {
-	in := Incident{Facts: map[string]string{}}
+func Slow(what, failure string, stages []Stage) Event {
+	in := Event{Facts: map[string]string{}}
 	for _, s := range stages {
 		in.Millis += s.Millis
 	}

@@ -179,7 +179,7 @@ func describeOrders(entries []Entry) (parts []string) {
 	return parts
 }
 
-// effects has the phrases for one and for several incidents of the kinds about clients.
+// effects has the phrases for one and for several events of the kinds about clients.
 var effects = []struct {
 	kind         Kind
 	one, several string
@@ -193,7 +193,7 @@ var effects = []struct {
 	{Lease, "1 lease was granted", "%d leases were granted"},
 }
 
-// describeClients counts the incidents about clients, also those that the rates have left out.
+// describeClients counts the events about clients, also those that the rates have left out.
 func describeClients(entries []Entry) (parts []string) {
 	counts := map[Kind]int{}
 	for _, e := range entries {

@@ -62,7 +62,7 @@ type GuardSource interface {
 	NewGuard(etcdPorts []guard.Port) *guard.Guard
 }
 
-// IncidentSource is a status.Source that records incidents.
+// IncidentSource is a status.Source that records events.
 type IncidentSource interface {
 	Incidents() *incident.Journal
 	ID() proto.ServerID
@@ -70,7 +70,7 @@ type IncidentSource interface {
 
 // OrderTaker is a status.Source that limits clients and ends sessions on an administrator's order.
 type OrderTaker interface {
-	// Order returns when this server obeys the order, and records an incident. A refusal is an
+	// Order returns when this server obeys the order, and records an event. A refusal is an
 	// error.
 	Order(ctx context.Context, r orders.Request, by audit.Caller) (orders.Answer, error)
 	// Orders returns the limits that apply now, and the sessions that are about to end.

@@ -9,7 +9,7 @@ import (
 	"zebu/proto"
 )
 
-// A recorder forgets its traffic after [History], so a flood also leaves an incident.
+// A recorder forgets its traffic after [History], so a flood also leaves an event.
 const (
 	// A flood has at least minFlood of load in a second, and floodFactor times the usual load.
 	minFlood    = 1000
@@ -28,7 +28,7 @@ type floodDetector struct {
 	seconds int     // for how long the current flood has lasted
 	warmUp  int     // the seconds that are left of the warm-up
 
-	recorded   float64 // the load in the last incident
+	recorded   float64 // the load in the last event
 	recordedAt time.Time
 }
 
@@ -81,11 +81,11 @@ func (r *Recorder) lastLoad(api API, now time.Time) (load float64) {
 	return load / max(now.Sub(last.start), time.Second).Seconds()
 }
 
-func (d *floodDetector) describe(report *Report) incident.Incident {
+func (d *floodDetector) describe(report *Report) incident.Event {
 	isOther := func(f Flow) bool { return f.API != d.api }
 	report.Now.Flows = slices.DeleteFunc(report.Now.Flows, isOther)
 	s := Summarize([]*Report{report}, ByLoad, 1)
-	in := incident.Incident{
+	in := incident.Event{
 		Kind: incident.Flood,
 		Text: fmt.Sprintf("flood: %s API load rose to %.0f requests, %.0f KiB and %.0f watch "+
 			"events per second", d.api, s.Total.Requests, s.Total.Bytes/1024,

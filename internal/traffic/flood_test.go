@@ -11,7 +11,7 @@ import (
 	"zebu/internal/incident"
 )
 
-// loadStep is a steady rate of requests, and the number of incidents after it.
+// loadStep is a steady rate of requests, and the number of events after it.
 type loadStep struct{ seconds, rate, want int }
 
 func checkFloods(t *testing.T, isRestart bool, steps []loadStep) *incident.Journal {
@@ -42,7 +42,7 @@ func TestReturningClientsAreNoFlood(t *testing.T) {
 	checkFloods(t, true, []loadStep{{60, 0, 0}, {5, 5000, 1}})
 }
 
-func TestFloodLeavesAnIncidentUntilItIsUsual(t *testing.T) {
+func TestFloodLeavesAnEventUntilItIsUsual(t *testing.T) {
 	journal := checkFloods(t, false, []loadStep{
 		{10, 500, 0}, {2, 5000, 0}, {1, 500, 0}, {30, 5000, 1}, {300, 5000, 4}, {300, 5000, 4},
 	})

@@ -6,7 +6,7 @@
 // Callers at the local socket may use all routes, because they can read and change the files.
 //
 // Tests fail for a route or a command whose access is not decided, and for a gRPC method that the
-// gateway's audit log does not list. [Guard.View] decides who sees clients and paths, in incidents
+// gateway's audit log does not list. [Guard.View] decides who sees clients and paths, in events
 // and in traffic.
 package guard
 

@@ -116,8 +116,8 @@ func (r *Rule) Report(who *Who, outcome Outcome) {
 	if outcome == Refused || outcome == Closed {
 		r.refused.Inc()
 	}
-	r.journal.RecordFunc(incident.Limit, who.Addr, func() incident.Incident {
-		in := incident.Incident{
+	r.journal.RecordFunc(incident.Limit, who.Addr, func() incident.Event {
+		in := incident.Event{
 			Etcd:  who.Session == 0,
 			Users: incident.Users(who.IDs),
 			Facts: map[string]string{"limit": r.key},

@@ -9,9 +9,9 @@ import (
 )
 
 func TestOwner(t *testing.T) {
-	write := incident.Incident{Kind: incident.Session, Session: "0x7", Client: "a:1"}
+	write := incident.Event{Kind: incident.Session, Session: "0x7", Client: "a:1"}
 	write.Users = []string{"ann"}
-	events, conns := []incident.Entry{{Incident: write}}, Table{}
+	events, conns := []incident.Entry{{Event: write}}, Table{}
 	assert.Contains(t, conns.Owner(8, events).String(), "unknown")
 	assert.Contains(t, conns.Owner(7, events).String(), "last seen at a:1 (ann)")
 	conns.AddResponse("2", &Response{Secure: []Conn{{Session: 7, Client: "a:2", Established: 2}}})

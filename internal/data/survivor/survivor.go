@@ -120,18 +120,18 @@ func Recover(ctx context.Context, cfg *conf.Config, o Options) (_ *Report, err e
 	if err := j.finish(report); err != nil {
 		return report, err
 	}
-	if err := j.recordIncident(report); err != nil {
+	if err := j.recordEvent(report); err != nil {
 		o.Log.Warn("cannot record the recovery as an event", zap.Error(err))
 	}
 	return report, nil
 }
 
-func (j *job) recordIncident(r *Report) error {
+func (j *job) recordEvent(r *Report) error {
 	what := "made this server the only member"
 	if r.AcceptedLoss {
 		what = "accepted data loss on this server"
 	}
-	err := incident.AddToFile(j.cfg.DataDir, incident.Incident{
+	err := incident.AddToFile(j.cfg.DataDir, incident.Event{
 		Kind: incident.Recovery,
 		Text: fmt.Sprintf("a recovery %s in epoch %d, and expired %s; writes after zxid %v that "+
 			"only other members had are lost",

@@ -216,7 +216,7 @@ func TestAdviceIsSafeForACopy(t *testing.T) {
 	}
 }
 
-func TestRecoveryLeavesAnIncident(t *testing.T) {
+func TestRecoveryLeavesAnEvent(t *testing.T) {
 	cfg := newMember(t, false).config()
 	_, err := Recover(t.Context(), cfg, Options{})
 	require.NoError(t, err)

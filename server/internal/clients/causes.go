@@ -16,7 +16,7 @@ import (
 )
 
 // This file keeps why the server has closed or refused a connection. If the session expires
-// afterwards, its incident must not blame the client.
+// afterwards, its event must not blame the client.
 
 // closeCause is the error with which the server ends a connection. It follows the word "because".
 // It may end with details in parentheses.
@@ -106,7 +106,7 @@ func (c *conn) recordRefused(cause closeCause) {
 		topic += session.String()
 	}
 	c.env.Incidents.RecordRepeated(incident.Refused, c.remote.String(), topic,
-		func() incident.Incident {
+		func() incident.Event {
 			c.logTooLarge(cause)
 			in := describeRefused(c.remote, session, cause)
 			in.Logged = isLogged
@@ -117,7 +117,7 @@ func (c *conn) recordRefused(cause closeCause) {
 // describeRefused describes a refused connection. session is nil if no handshake has been read.
 func describeRefused(
 	client fmt.Stringer, session *proto.SessionID, cause closeCause,
-) (in incident.Incident) {
+) (in incident.Event) {
 	in.Text = "a connection from " + client.String()
 	switch {
 	case session == nil:
@@ -128,7 +128,7 @@ func describeRefused(
 		in.Text += " for session " + in.Session
 	}
 	in.Text += " was refused, because " + string(cause)
-	// These follow from other incidents.
+	// These follow from other events.
 	in.Routine = cause == errNotReady || cause == errSentAway || cause == errExpired
 	return in
 }
@@ -140,8 +140,8 @@ func (c *conn) recordTooLarge() {
 		c.recordLimit(errLength)
 		return
 	}
-	c.env.Incidents.RecordFunc(incident.Limit, c.remote.Addr().String(), func() incident.Incident {
-		in := incident.Incident{
+	c.env.Incidents.RecordFunc(incident.Limit, c.remote.Addr().String(), func() incident.Event {
+		in := incident.Event{
 			Session: c.rc.Session.String(),
 			Users:   incident.Users(c.rc.IDs),
 			Logged:  true,
@@ -161,7 +161,7 @@ func (c *conn) recordTooLarge() {
 // own.
 func (c *conn) recordLimit(cause closeCause) {
 	addr := c.remote.Addr().String()
-	c.env.Incidents.RecordFunc(incident.Limit, addr, func() incident.Incident {
+	c.env.Incidents.RecordFunc(incident.Limit, addr, func() incident.Event {
 		if !c.established {
 			in := describeRefused(c.remote.Addr(), c.requested, cause)
 			in.Logged = cause != errThrottled
@@ -171,7 +171,7 @@ func (c *conn) recordLimit(cause closeCause) {
 			}
 			return in
 		}
-		return incident.Incident{
+		return incident.Event{
 			Text:   "a connection from " + addr + " was closed, because " + string(cause),
 			Logged: cause == errLength,
 		}

@@ -185,7 +185,7 @@ func (p *port) move(addr proto.HostPort) {
 func (p *port) accept(ln net.Listener) {
 	ln = sock.ReserveDescriptorsFunc(ln, p.env.Log, func(client net.Addr) {
 		p.env.Incidents.RecordRepeated(incident.Refused, client.String(), string(errDescriptors),
-			func() incident.Incident { return describeRefused(client, nil, errDescriptors) })
+			func() incident.Event { return describeRefused(client, nil, errDescriptors) })
 	})
 	for {
 		nc, err := ln.Accept()

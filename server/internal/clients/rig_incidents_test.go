@@ -46,7 +46,7 @@ func TestSlowRequestIsDescribed(t *testing.T) {
 			if c.of != "" {
 				failure = " and failed (" + c.of + ")"
 			}
-			in := r.onlyIncident(incident.SlowRequest)
+			in := r.onlyEvent(incident.SlowRequest)
 			r.equal("text", in.Text, fmt.Sprintf("slow request: %s%s from %s in session %v took "+
 				"500 ms%s: 500 ms being logged and applied with other writes", what, c.size,
 				incident.Who(client.addr, []string{"alice"}), client.session.SessionID, failure))
@@ -152,7 +152,7 @@ func TestExpiryIsRecordedWithItsClient(t *testing.T) {
 				c.hangUp()
 			}
 			r.pass(2000)
-			in := r.onlyIncident(incident.SessionExpired)
+			in := r.onlyEvent(incident.SessionExpired)
 			want := cause + "; it loses 1 ephemeral node: " + incident.Quote("/lock")
 			if !strings.HasSuffix(in.Text, want) {
 				t.Errorf("got %q, want the end %q", in.Text, want)
@@ -218,7 +218,7 @@ func TestExpiryNamesTheLastConnectionOfASession(t *testing.T) {
 		second.send(resume.Append(nil))
 		first.want("the first connection", "end")
 		r.pass(2000)
-		in := r.onlyIncident(incident.SessionExpired)
+		in := r.onlyEvent(incident.SessionExpired)
 		r.equal("client", in.Client, second.addr)
 		r.equal("was connected", strings.Contains(in.Text, "open but idle"), true)
 	})
@@ -234,7 +234,7 @@ func TestExpiryOfAnUnknownClientIsRecorded(t *testing.T) {
 			clear(r.sessions.bySession)
 			r.pass(2000)
 			want += "; it had no ephemeral nodes"
-			if got := r.onlyIncident(incident.SessionExpired).Text; !strings.HasSuffix(got, want) {
+			if got := r.onlyEvent(incident.SessionExpired).Text; !strings.HasSuffix(got, want) {
 				t.Errorf("got %q, want the end %q", got, want)
 			}
 		})
@@ -410,7 +410,7 @@ func TestFirstWriteNamesItsSession(t *testing.T) {
 		r.connect().send(syncFrame(1))
 		c := r.connect()
 		c.send(createFrame(1, "/a"), createFrame(2, "/b"))
-		r.equal("client", r.onlyIncident(incident.Session).Client, c.addr)
+		r.equal("client", r.onlyEvent(incident.Session).Client, c.addr)
 	})
 }
 
@@ -420,7 +420,7 @@ func TestExpiryNamesTheServersOwnFault(t *testing.T) {
 		r.env.Delays.Add(delay.Election, 0, 800)
 		r.pass(2000)
 		const want = "this server had no leader for 800 ms of that time"
-		assert.Contains(t, r.onlyIncident(incident.SessionExpired).Text, want)
+		assert.Contains(t, r.onlyEvent(incident.SessionExpired).Text, want)
 	})
 }
 
@@ -465,13 +465,13 @@ func TestExpiryNamesWhatTheServerHasDone(t *testing.T) {
 			c.hangUp()
 			r.connect()
 			r.dial()
-			r.onlyIncident(incident.Limit)
+			r.onlyEvent(incident.Limit)
 		},
 	} {
 		withRig(t, func(c *conf.Config) { c.Limits.MaxClientCnxns = 1 }, func(r *rig) {
 			happen(r, r.dial().open(1000))
 			r.pass(2000)
-			got := r.onlyIncident(incident.SessionExpired).Text
+			got := r.onlyEvent(incident.SessionExpired).Text
 			if !strings.Contains(got, want) || strings.Contains(got, "did not reconnect") {
 				t.Errorf("got %q, want %q as the cause", got, want)
 			}
@@ -483,7 +483,7 @@ func TestOversizedRequestIsNamed(t *testing.T) {
 	withRig(t, func(c *conf.Config) { c.Limits.MaxBuffer = 1000 }, func(r *rig) {
 		c := r.connect()
 		c.write(append(proto.AppendInt32(nil, 2000), createFrame(1, "/big")...))
-		got := r.onlyIncident(incident.Limit)
+		got := r.onlyEvent(incident.Limit)
 		assert.Equal(t, fmt.Sprintf("create /big from %s in session %v has 2000 bytes, but "+
 			"jute.maxbuffer is 1000; the connection was closed", c.addr, c.session.SessionID),
 			got.Text)

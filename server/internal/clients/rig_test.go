@@ -217,12 +217,12 @@ func (r *rig) totals() (st status.Server) {
 	return st
 }
 
-func (r *rig) incidents(kind incident.Kind) []incident.Incident {
+func (r *rig) incidents(kind incident.Kind) []incident.Event {
 	return r.env.Incidents.Latest(incident.Query{Kinds: []incident.Kind{kind}})
 }
 
-// onlyIncident returns the incident of a kind, of which there must be one.
-func (r *rig) onlyIncident(kind incident.Kind) incident.Incident {
+// onlyEvent returns the event of a kind, of which there must be one.
+func (r *rig) onlyEvent(kind incident.Kind) incident.Event {
 	r.t.Helper()
 	all := r.incidents(kind)
 	if len(all) != 1 {

@@ -18,7 +18,7 @@ import (
 type sessionClients struct {
 	bySession map[proto.SessionID]*sessionClient
 	sweepAt   int   // the size at which sessions are removed whose end was not reported
-	named     int64 // counts the incidents of the kind Session
+	named     int64 // counts the events of the kind Session
 }
 
 // sessionClient is the client of a session.
@@ -35,7 +35,7 @@ type sessionClient struct {
 	ids      []proto.ID
 	lastSeen proto.Millis
 
-	// These describe the last incident that has named the client. named is 0 if there is none.
+	// These describe the last event that has named the client. named is 0 if there is none.
 	named    int64
 	namedAt  proto.Millis
 	namedIDs int
@@ -84,9 +84,9 @@ func (c *conn) nameWriter(req *replica.Request, now proto.Millis) {
 	}
 	all.named++
 	s.named, s.namedAt, s.namedIDs = all.named, now, len(req.IDs)
-	c.env.Incidents.RecordFunc(incident.Session, s.client, func() incident.Incident {
+	c.env.Incidents.RecordFunc(incident.Session, s.client, func() incident.Event {
 		id, users := c.rc.Session.String(), incident.Users(req.IDs)
-		return incident.Incident{
+		return incident.Event{
 			Text:    "session " + id + " writes from " + incident.Who(s.client, users),
 			Session: id,
 			Users:   users,
@@ -105,15 +105,15 @@ func (s *Set) RecordEndings(r *replica.Replica) {
 		switch {
 		case e.Session == 0:
 			s.env.Incidents.RecordFunc(incident.LeaseExpired, "",
-				func() incident.Incident { return describeLeaseExpiry(&e) })
+				func() incident.Event { return describeLeaseExpiry(&e) })
 		case r.Orders().Ends(e.Session) && e.Expired && (e.Decided || client != nil):
 			s.env.Incidents.Record(describeOrderedExpiry(&e, client))
 		case client != nil && e.Expired && (e.Decided || !client.closes):
 			s.env.Incidents.RecordFunc(incident.SessionExpired, client.client,
-				func() incident.Incident { return s.describeExpiry(&e, client) })
+				func() incident.Event { return s.describeExpiry(&e, client) })
 		case e.Decided:
 			s.env.Incidents.RecordFunc(incident.SessionExpired, "",
-				func() incident.Incident { return s.describeRemoteExpiry(&e) })
+				func() incident.Event { return s.describeRemoteExpiry(&e) })
 		}
 	}
 	if len(all.bySession) > all.sweepAt {
@@ -127,7 +127,7 @@ func (s *Set) RecordEndings(r *replica.Replica) {
 }
 
 // describeExpiry describes the expiry of a session whose client this server has had.
-func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.Incident {
+func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.Event {
 	client.update()
 	now, users := s.env.Now(), incident.Users(client.ids)
 	silence := now - client.lastSeen
@@ -156,7 +156,7 @@ func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.
 }
 
 // describeRemoteExpiry describes the expiry of a session whose client this server does not know.
-func (s *Set) describeRemoteExpiry(e *replica.Ending) incident.Incident {
+func (s *Set) describeRemoteExpiry(e *replica.Ending) incident.Event {
 	text := fmt.Sprintf("session %v expired: no contact with any server within its timeout of %s",
 		e.Session, incident.Span(e.Timeout))
 	first := &s.env.Config.Quorum.Config // as it was at the start
@@ -170,7 +170,7 @@ func (s *Set) describeRemoteExpiry(e *replica.Ending) incident.Incident {
 }
 
 // describeOrderedExpiry describes the end of a session on an order. client may be nil.
-func describeOrderedExpiry(e *replica.Ending, client *sessionClient) incident.Incident {
+func describeOrderedExpiry(e *replica.Ending, client *sessionClient) incident.Event {
 	var address, of string
 	var users []string
 	if client != nil {
@@ -184,7 +184,7 @@ func describeOrderedExpiry(e *replica.Ending, client *sessionClient) incident.In
 	return in
 }
 
-func describeLeaseExpiry(e *replica.Ending) incident.Incident {
+func describeLeaseExpiry(e *replica.Ending) incident.Event {
 	text := fmt.Sprintf("lease %016x expired: no keepalive reached the leader within its "+
 		"TTL of %s", uint64(e.Lease), incident.Span(e.Timeout))
 	in := describeLoss(e, text, "key")
@@ -193,14 +193,14 @@ func describeLeaseExpiry(e *replica.Ending) incident.Incident {
 }
 
 // describeLoss adds what is deleted with a session or lease to a text.
-func describeLoss(e *replica.Ending, text, noun string) incident.Incident {
+func describeLoss(e *replica.Ending, text, noun string) incident.Event {
 	if e.Total == 0 {
 		text += "; it had no " + noun + "s"
 	} else {
 		text += "; it loses " + incident.Count(e.Total, noun) + ": " +
 			incident.List(e.Names, e.Total)
 	}
-	return incident.Incident{
+	return incident.Event{
 		Text:    text,
 		Session: e.Session.String(),
 		Paths:   e.Names,

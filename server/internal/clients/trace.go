@@ -14,7 +14,7 @@ import (
 // This file records slow requests. The body of a request is gone when the loop answers it, so the
 // loop notes its path when it takes it.
 
-// trace is what a connection keeps for incidents. Only the loop changes it.
+// trace is what a connection keeps for events. Only the loop changes it.
 type trace struct {
 	client    string // the address and port; it does not change after the handshake
 	session   *sessionClient
@@ -42,7 +42,7 @@ type takenRequest struct {
 }
 
 const (
-	// maxTracedPath is a little more than an incident shows of a path.
+	// maxTracedPath is a little more than an event shows of a path.
 	maxTracedPath = 204
 	// minCompaction is the smallest number of answered requests that are removed at once.
 	minCompaction = 64
@@ -169,7 +169,7 @@ var (
 
 // recordSlow records a request that the loop has taken. index is its place in the trace, or -1.
 func (c *conn) recordSlow(r *takenRequest, index int, code proto.ErrCode, now proto.Millis) {
-	c.env.Incidents.RecordFunc(incident.SlowRequest, c.trace.client, func() incident.Incident {
+	c.env.Incidents.RecordFunc(incident.SlowRequest, c.trace.client, func() incident.Event {
 		delays, path, rest := c.env.Delays, "", heldStage
 		if index >= 0 {
 			path = c.trace.pathAt(index)
@@ -188,18 +188,18 @@ func (c *conn) traceRead(req *replica.Request, code proto.ErrCode, now proto.Mil
 	if !c.isSlow(now - req.At) {
 		return
 	}
-	c.env.Incidents.RecordFunc(incident.SlowRequest, c.trace.client, func() incident.Incident {
+	c.env.Incidents.RecordFunc(incident.SlowRequest, c.trace.client, func() incident.Event {
 		stages := c.env.Delays.Explain(nil, req.At, now, readerStage, readCauses...)
 		return c.describeSlow(&takenRequest{op: req.Op, ids: req.IDs}, tracedPath(req), code, stages)
 	})
 }
 
-// largeRequest is the size from which an incident mentions the size of a request.
+// largeRequest is the size from which an event mentions the size of a request.
 const largeRequest = 10 << 10
 
 func (c *conn) describeSlow(
 	r *takenRequest, path string, code proto.ErrCode, stages []incident.Stage,
-) incident.Incident {
+) incident.Event {
 	what, failure, users := r.op.String(), "", incident.Users(r.ids)
 	if path != "" {
 		what += " " + incident.Quote(path)

@@ -134,7 +134,7 @@ func (t *Tracker) EndWrite(c Cause, now proto.Millis, what, setting string) {
 	if !isSlow && (c != LogDisk || !t.admitLongWrite(took, now)) {
 		return
 	}
-	t.journal.Record(incident.Incident{
+	t.journal.Record(incident.Event{
 		Kind: incident.SlowDisk,
 		Text: fmt.Sprintf("slow disk: a write of %s took %s; check the disk of %s",
 			what, incident.Span(took), setting),
@@ -212,7 +212,7 @@ func (t *Tracker) Running(now proto.Millis) {
 	t.ranAt = max(t.ranAt, now)
 	t.mu.Unlock()
 	if paused {
-		t.journal.Record(incident.Incident{
+		t.journal.Record(incident.Event{
 			Kind: incident.Stall,
 			Text: incident.PauseText + incident.Span(gap) +
 				": the process or its host was suspended, swapped out or starved of CPU",

@@ -119,7 +119,7 @@ func (s *Set) reportObstacle(now proto.Millis) {
 		s.env.Incidents.SetNoQuorum(cause)
 	}
 	if changed && text != "" {
-		s.env.Incidents.Record(incident.Incident{
+		s.env.Incidents.Record(incident.Event{
 			Kind:  incident.Election,
 			Text:  text,
 			Facts: map[string]string{incident.NoQuorumFact: cause},

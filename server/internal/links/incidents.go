@@ -24,7 +24,7 @@ import (
 // minSilence is the time without contact that is worth a mention.
 const minSilence = 3 * election.HeartbeatInterval
 
-// timeline is what a member remembers for its incidents.
+// timeline is what a member remembers for its events.
 type timeline struct {
 	contacts map[proto.ServerID]*contact // only of members, because others choose their ids
 	members  *quorum.Config
@@ -159,7 +159,7 @@ func (s *Set) recordLinkClosed(id proto.ServerID, reason error) {
 }
 
 func (s *Set) recordLink(id proto.ServerID, text string, silence proto.Millis) {
-	s.env.Incidents.Record(incident.Incident{
+	s.env.Incidents.Record(incident.Event{
 		Kind:    incident.Link,
 		Text:    text,
 		Routine: s.member.HasSuccessor() || s.member.ChangesRole(),
@@ -205,9 +205,9 @@ func (s *Set) describeRole() string {
 }
 
 // explainEnd returns the cause of the end of a role.
-func (s *Set) explainEnd(err error) incident.Incident {
+func (s *Set) explainEnd(err error) incident.Event {
 	t := &s.timeline
-	in := incident.Incident{Text: plainly(err), Facts: map[string]string{}}
+	in := incident.Event{Text: plainly(err), Facts: map[string]string{}}
 	if s.role != proto.Leading {
 		in.Facts["peer"] = serverKey(t.leader)
 	}
@@ -305,7 +305,7 @@ func (s *Set) RecordService() {
 		commit = fmt.Sprintf("waiting for the leader, server %d, and its quorum", leader)
 	}
 	s.env.Delays.SetCommitText(commit, t.outage.since)
-	s.env.Incidents.Record(incident.Incident{
+	s.env.Incidents.Record(incident.Event{
 		Kind: incident.Election,
 		Text: fmt.Sprintf("now serving: this server %s in epoch %d, after %s without service "+
 			"(election %s, synchronisation %s); cause: %s", role, epoch, incident.Span(took),
@@ -325,7 +325,7 @@ const waitsForQuorum = "waits for its quorum"
 
 // recordWait records that this leader begins or ceases to wait for its quorum.
 func (s *Set) recordWait() {
-	t, in := &s.timeline, incident.Incident{Kind: incident.Link}
+	t, in := &s.timeline, incident.Event{Kind: incident.Link}
 	switch waits := s.member.WaitsForQuorum(); {
 	case waits == (t.waitingSince != 0):
 		return
@@ -345,7 +345,7 @@ func (s *Set) recordWait() {
 		in.Millis, t.waitingSince = s.env.Now()-t.waitingSince, 0
 		in.Text = "the leader resumed service without an election after " + incident.Span(in.Millis)
 	}
-	if s.member.Serving() { // the end of a role has its own incident
+	if s.member.Serving() { // the end of a role has its own event
 		s.env.Incidents.Record(in)
 	}
 }
@@ -373,7 +373,7 @@ func (s *Set) RecordMembers(c *quorum.Config) {
 	if len(changes) == 0 {
 		return
 	}
-	s.env.Incidents.Record(incident.Incident{
+	s.env.Incidents.Record(incident.Event{
 		Kind: incident.Members,
 		Text: fmt.Sprintf("membership changed: %s; the voters are now servers %v",
 			strings.Join(changes, "; "), c.Voters()),

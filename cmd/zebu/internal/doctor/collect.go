@@ -42,7 +42,7 @@ func (c *Collector) Collect(ctx context.Context, state *State) {
 	for _, s := range state.Servers {
 		group.Go(func() { c.collectServer(ctx, s) })
 	}
-	group.Go(func() { state.collectIncidents(ctx) })
+	group.Go(func() { state.collectEvents(ctx) })
 	group.Wait()
 	// The leader has the most work, so the tree is read from another server if possible.
 	var source *Server

@@ -10,12 +10,12 @@ import (
 	"zebu/internal/incident"
 )
 
-// recentIncident is how far back incidents are findings.
-const recentIncident = 24 * time.Hour
+// recentEvent is how far back events are findings.
+const recentEvent = 24 * time.Hour
 
-// incidentRules says which kinds of incidents are findings. They are in the past, so only a slow
+// eventRules says which kinds of events are findings. They are in the past, so only a slow
 // or bad disk, which stays so, is more than a note.
-var incidentRules = map[incident.Kind]rule{
+var eventRules = map[incident.Kind]rule{
 	incident.Election:       elections,
 	incident.SessionExpired: expiredSessions,
 	incident.SlowDisk:       slowFsync,
@@ -34,12 +34,12 @@ var incidentRules = map[incident.Kind]rule{
 var crashes = rule{Note, "crashes",
 	"Check the end of that run's log, and check the system log for the OOM killer."}
 
-// collectIncidents reads the recent incidents of the members that record any.
-func (state *State) collectIncidents(ctx context.Context) {
+// collectEvents reads the recent events of the members that record any.
+func (state *State) collectEvents(ctx context.Context) {
 	if state.Target == nil {
 		return
 	}
-	q := incident.Query{Since: time.Now().Add(-recentIncident)}
+	q := incident.Query{Since: time.Now().Add(-recentEvent)}
 	sources := timeline.Members(state.Target, state.Members)
 	lastStart := incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1}
 	var group sync.WaitGroup
@@ -62,10 +62,10 @@ func (all *findings) checkTimelineGaps(state *State) {
 	}
 }
 
-// checkIncidents reports the latest incidents first.
-func (all *findings) checkIncidents(entries []incident.Entry) {
+// checkEvents reports the latest events first.
+func (all *findings) checkEvents(entries []incident.Entry) {
 	for _, e := range slices.Backward(entries) {
-		r, isFinding := incidentRules[e.Kind]
+		r, isFinding := eventRules[e.Kind]
 		// The beginning of service repeats why the role before has ended.
 		isRoleEnd := e.Kind == incident.Election && e.Facts["epoch"] == ""
 		if !isFinding || !e.IsProblem() || isRoleEnd {

@@ -19,13 +19,13 @@ import (
 	"zebu/proto"
 )
 
-// Source has the incidents of one server.
+// Source has the events of one server.
 type Source struct {
 	Name string
 	Ask  func(context.Context, incident.Query) (incident.Answer, error)
 }
 
-// maxAnswer is more than the size of all incidents that a server keeps, in bytes.
+// maxAnswer is more than the size of all events that a server keeps, in bytes.
 const maxAnswer = 256 << 20
 
 // Members returns a source for each member that [connect.Target.Find] has returned. If there may
@@ -97,14 +97,14 @@ func Dir(dir string) Source {
 			id, _ := strconv.ParseInt(starts[0].Facts[incident.ServerFact], 10, 64)
 			a.Server = proto.ServerID(id)
 		}
-		a.Incidents, err = readDir(dir, q)
+		a.Events, err = readDir(dir, q)
 		return a, err
 	}
 	return Source{dir, ask}
 }
 
 // readDir accepts a dataDir, its version-2, and the --data-dir of 'zebu etcd'.
-func readDir(dir string, q incident.Query) (found []incident.Incident, err error) {
+func readDir(dir string, q incident.Query) (found []incident.Event, err error) {
 	places := []string{dir, etcdmember.Dir(dir)}
 	if filepath.Base(dir) == files.Version {
 		places = append(places, filepath.Join(dir, ".."))

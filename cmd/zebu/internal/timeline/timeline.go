@@ -1,4 +1,4 @@
-// Package timeline merges the incidents of all members of an ensemble, for 'zebu events', 'zebu
+// Package timeline merges the events of all members of an ensemble, for 'zebu events', 'zebu
 // doctor' and 'zebu history'.
 package timeline
 

@@ -16,7 +16,7 @@ import (
 )
 
 // member returns a source with a clock that is ahead by skew.
-func member(name string, id proto.ServerID, skew time.Duration, all ...incident.Incident) Source {
+func member(name string, id proto.ServerID, skew time.Duration, all ...incident.Event) Source {
 	j := incident.NewJournal(zap.NewNop())
 	for _, in := range all {
 		j.Record(in)
@@ -32,13 +32,13 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	sources := []Source{
 		member("one", 1, 0,
-			incident.Incident{Time: at(2), Kind: incident.SessionExpired, Session: "0x2", Text: "gone"},
-			incident.Incident{Time: at(3), Kind: incident.SlowRequest, Text: "first"},
-			incident.Incident{Time: at(5), Kind: incident.SlowRequest, Text: "a\nb"}),
-		member("one again", 1, 0, incident.Incident{Kind: incident.Link}),
+			incident.Event{Time: at(2), Kind: incident.SessionExpired, Session: "0x2", Text: "gone"},
+			incident.Event{Time: at(3), Kind: incident.SlowRequest, Text: "first"},
+			incident.Event{Time: at(5), Kind: incident.SlowRequest, Text: "a\nb"}),
+		member("one again", 1, 0, incident.Event{Kind: incident.Link}),
 		member("two", 2, -time.Hour,
-			incident.Incident{Time: at(1), Kind: incident.Session, Session: "0x2", Client: "c:1"},
-			incident.Incident{Time: at(4), Kind: incident.Limit, Etcd: true}),
+			incident.Event{Time: at(1), Kind: incident.Session, Session: "0x2", Client: "c:1"},
+			incident.Event{Time: at(4), Kind: incident.Limit, Etcd: true}),
 		{"three", func(context.Context, incident.Query) (a incident.Answer, err error) {
 			return a, errors.New("down\x1b")
 		}},
@@ -61,8 +61,8 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 }
 
 func TestLeaseWithTheSameIDHasItsOwnClient(t *testing.T) {
-	record := func(at int64, kind incident.Kind, client string) incident.Incident {
-		return incident.Incident{Time: time.Unix(at, 0), Kind: kind, Session: "0x7", Client: client}
+	record := func(at int64, kind incident.Kind, client string) incident.Event {
+		return incident.Event{Time: time.Unix(at, 0), Kind: kind, Session: "0x7", Client: client}
 	}
 	source := member("one", 1, 0, record(1, incident.Lease, "first:1"),
 		record(9, incident.LeaseExpired, ""), record(10, incident.Lease, "second:1"))
@@ -72,8 +72,8 @@ func TestLeaseWithTheSameIDHasItsOwnClient(t *testing.T) {
 }
 
 func TestSummaryHasTheIncidentsThatMentionAText(t *testing.T) {
-	slow := func(at int64, text string) incident.Incident {
-		return incident.Incident{Time: time.Unix(at, 0), Kind: incident.SlowRequest, Text: text}
+	slow := func(at int64, text string) incident.Event {
+		return incident.Event{Time: time.Unix(at, 0), Kind: incident.SlowRequest, Text: text}
 	}
 	source := member("one", 1, 0, slow(0, "/a"), slow(60, "/a"), slow(62, "/b"), slow(200, "/b"))
 	var out strings.Builder

@@ -1,10 +1,9 @@
 // Package incident records what an operator will ask about afterwards, each with its cause: a
 // session that expired, an election, a slow request (docs/incidents.md).
 //
-// Users know these records as events, as in 'zebu events'. In the code they are incidents, because
-// an event is what a watch sends.
+// Each record is an [Event], as in 'zebu events'. It has nothing to do with a watch event.
 //
-// Each server has one [Journal]. It writes a line to the log for each incident, and keeps the
+// Each server has one [Journal]. It writes a line to the log for each event, and keeps the
 // latest ones in memory and in a file.
 package incident
 
@@ -19,16 +18,16 @@ import (
 	"zebu/proto"
 )
 
-// Incident is something that has happened on one server. Text is complete. The fields after it
+// Event is something that has happened on one server. Text is complete. The fields after it
 // repeat parts of it for programs.
 //
 // Paths, addresses and identities are data: they must be guarded like the tree.
-type Incident struct {
+type Event struct {
 	Time time.Time `json:"time"` // if it is zero, [Journal.Record] sets it
 	Kind Kind      `json:"kind"`
 	Text string    `json:"text"` // one line; see [Quote]
 
-	// Routine is set if the incident is no problem, although its kind can be one.
+	// Routine is set if the event is no problem, although its kind can be one.
 	Routine bool `json:"routine,omitempty"`
 	// Logged is set if the caller has written its own line to the log, so the journal writes none.
 	Logged bool `json:"-"`
@@ -44,25 +43,25 @@ type Incident struct {
 	Millis proto.Millis `json:"millis,omitempty"`
 	// Facts has what is special to the kind, such as "peer" or "stage".
 	Facts map[string]string `json:"facts,omitempty"`
-	// Omitted is set in an incident that stands for so many others, which exceeded the rate.
+	// Omitted is set in an event that stands for so many others, which exceeded the rate.
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// IsProblem reports whether the incident may have harmed clients.
-func (in *Incident) IsProblem() bool {
+// IsProblem reports whether the event may have harmed clients.
+func (in *Event) IsProblem() bool {
 	return !in.Routine && !in.Kind.namesClient() && in.Kind != LeaseExpired
 }
 
-// The limits of an incident. Clients choose paths and identities, so these can be very long.
+// The limits of an event. Clients choose paths and identities, so these can be very long.
 const (
 	maxText  = 2000 // bytes
 	maxName  = 200  // bytes of a path, an identity or a fact
 	MaxNames = 10   // paths, or identities
 )
 
-// trimmed returns the incident within the limits. It shares no memory with the caller's strings,
+// trimmed returns the event within the limits. It shares no memory with the caller's strings,
 // which may point into the buffer of a request.
-func (in Incident) trimmed() Incident {
+func (in Event) trimmed() Event {
 	in.Text = cut(terminal.Line(cut(in.Text, maxText)), maxText)
 	if in.Kind.isAboutServers() || in.Kind == SlowRequest {
 		in.Text = WithServerNames(in.Text)
@@ -92,7 +91,7 @@ func cutAll(names []string) (short []string) {
 }
 
 // Quote returns a text that a client has chosen, such as a path, as one short word for
-// [Incident].Text.
+// [Event].Text.
 func Quote(s string) string {
 	s = cut(s, maxName)
 	special := func(r rune) bool {
@@ -157,7 +156,7 @@ func Count(n int, noun string) string {
 	return strconv.Itoa(n) + " " + noun
 }
 
-// now returns the time as incidents have it.
+// now returns the time as events have it.
 func now() time.Time { return time.Now().UTC().Truncate(time.Microsecond) }
 
 func millis(d time.Duration) proto.Millis { return proto.Millis(d.Milliseconds()) }
