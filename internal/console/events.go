@@ -16,7 +16,7 @@ const (
 	// eventsAsked is the number of events of one kind that each server is asked for, except in a
 	// search.
 	eventsAsked = 1000
-	// eventsOfKind limits each kind in an episode, so that a flood of one hides no others.
+	// eventsOfKind limits each kind in an incident, so that a flood of one hides no others.
 	eventsOfKind = 50
 	// maxEventsSize limits the answer of another member, in bytes.
 	maxEventsSize = 16 << 20
@@ -38,8 +38,8 @@ type event struct {
 	Problem bool          `json:"problem"`
 }
 
-// episode is one entry of the page, with its events folded below it.
-type episode struct {
+// incidentRow is one entry of the page, with its events folded below it.
+type incidentRow struct {
 	Time    int64   `json:"time"`
 	Summary string  `json:"summary"`
 	Problem bool    `json:"problem"`
@@ -48,11 +48,11 @@ type episode struct {
 }
 
 type eventsAnswer struct {
-	Now      int64           `json:"now"`
-	Episodes []episode       `json:"episodes"` // newest first
-	More     bool            `json:"more"`
-	Kinds    []incident.Kind `json:"kinds"`
-	Notes    []note          `json:"notes"`
+	Now       int64           `json:"now"`
+	Incidents []incidentRow   `json:"episodes"` // newest first
+	More      bool            `json:"more"`
+	Kinds     []incident.Kind `json:"kinds"`
+	Notes     []note          `json:"notes"`
 }
 
 // events returns the latest events of all members.
@@ -91,26 +91,26 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 	}
 	notes = addNotes(notes, "", incident.SearchGaps(answers, in.Search))
 	out := eventsAnswer{Now: own.Now.UnixMilli(), Kinds: incident.Kinds(), Notes: notes}
-	out.Episodes, out.More = latestEpisodes(incident.Merge(answers), in.Search, limit)
+	out.Incidents, out.More = latestIncidents(incident.Merge(answers), in.Search, limit)
 	return out, nil
 }
 
-// latestEpisodes returns a page of the episodes that mention a text, newest first.
-func latestEpisodes(timeline []incident.Entry, text string, limit int) (all []episode, more bool) {
-	all = []episode{}
-	for _, ep := range slices.Backward(incident.Episodes(timeline)) {
-		if !ep.Mentions(text) {
+// latestIncidents returns a page of the incidents that mention a text, newest first.
+func latestIncidents(timeline []incident.Entry, text string, limit int) (all []incidentRow, more bool) {
+	all = []incidentRow{}
+	for _, inc := range slices.Backward(incident.Incidents(timeline)) {
+		if !inc.Mentions(text) {
 			continue
 		}
 		if len(all) == pageSize {
 			return all, true
 		}
-		all = append(all, episode{
-			Time:    ep.From.UnixMilli(),
-			Summary: ep.Summary,
-			Problem: ep.Problem,
-			Count:   len(ep.Entries),
-			Events:  latestEvents(ep.Entries, text, limit),
+		all = append(all, incidentRow{
+			Time:    inc.From.UnixMilli(),
+			Summary: inc.Summary,
+			Problem: inc.Problem,
+			Count:   len(inc.Entries),
+			Events:  latestEvents(inc.Entries, text, limit),
 		})
 	}
 	return all, false

@@ -105,7 +105,7 @@ func (j *Journal) withOutage(f func(*outage)) {
 	f(&j.outage)
 }
 
-// findOutages returns the outages of an episode, except those that an election of the given length
+// findOutages returns the outages of an incident, except those that an election of the given length
 // explains.
 func findOutages(entries []Entry, election time.Duration) (all []outage) {
 	causes := map[proto.ServerID]string{} // the first of each server's current outage

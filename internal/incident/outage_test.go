@@ -48,7 +48,7 @@ func TestSummaryShowsOutage(t *testing.T) {
 			"No quorum on server 1 for 20.0 s" + past + "; server 2 took over after 600 ms",
 		},
 	} {
-		all := Episodes(tt.entries)
+		all := Incidents(tt.entries)
 		require.Len(t, all, 1, tt.want)
 		assert.Equal(t, tt.want, all[0].Summary)
 	}

@@ -31,9 +31,9 @@ func (in *Event) Description() string {
 }
 
 // Mentions reports whether the summary or an entry contains a text, in any case.
-func (ep *Episode) Mentions(text string) bool {
-	return containsFold(ep.Summary, text) ||
-		slices.ContainsFunc(ep.Entries, func(e Entry) bool { return e.Mentions(text) })
+func (inc *Incident) Mentions(text string) bool {
+	return containsFold(inc.Summary, text) ||
+		slices.ContainsFunc(inc.Entries, func(e Entry) bool { return e.Mentions(text) })
 }
 
 // Mentions reports whether the event contains a text, in any case. Paths count both as they are

@@ -15,7 +15,7 @@ import (
 // PauseText begins the text of a [Stall] in which the whole process did not run.
 const PauseText = "this server's process did not run for about "
 
-// summarize describes an episode in one line: an outage, its causes, the election, and what clients
+// summarize describes an incident in one line: an outage, its causes, the election, and what clients
 // noticed.
 func summarize(entries []Entry) string {
 	var parts []string
@@ -113,7 +113,7 @@ func describeLostContact(entries []Entry) []string {
 	return []string{fmt.Sprintf("server %d lost contact with server %s", first.Server, peer)}
 }
 
-// elections is the outcome of the elections of an episode.
+// elections is the outcome of the elections of an incident.
 type elections struct {
 	terms   int
 	leader  Entry            // with which the last new leader has begun to serve

@@ -20,19 +20,19 @@ func (t *Timeline) Search(text string) {
 
 // Summary is the result of 'zebu events --summary'.
 type Summary struct {
-	timeline *Timeline
-	episodes []incident.Episode
+	timeline  *Timeline
+	incidents []incident.Incident
 }
 
-// Summarize returns the latest episodes that mention a text. The limit 0 keeps all. With kinds, an
-// episode also needs an entry of one of them.
+// Summarize returns the latest incidents that mention a text. The limit 0 keeps all. With kinds, an
+// incident also needs an entry of one of them.
 func (t *Timeline) Summarize(text string, limit int, kinds ...incident.Kind) *Summary {
 	t.Notes = append(t.Notes, incident.SearchGaps(t.answers, text, kinds...)...)
 	hasKind := func(e incident.Entry) bool { return kinds == nil || slices.Contains(kinds, e.Kind) }
-	isOther := func(ep incident.Episode) bool {
-		return !ep.Mentions(text) || !slices.ContainsFunc(ep.Entries, hasKind)
+	isOther := func(inc incident.Incident) bool {
+		return !inc.Mentions(text) || !slices.ContainsFunc(inc.Entries, hasKind)
 	}
-	all := slices.DeleteFunc(incident.Episodes(t.Entries), isOther)
+	all := slices.DeleteFunc(incident.Incidents(t.Entries), isOther)
 	latest := incident.Last(all, limit)
 	if n := len(all) - len(latest); n > 0 {
 		t.Notes = append(t.Notes,
@@ -41,23 +41,23 @@ func (t *Timeline) Summarize(text string, limit int, kinds ...incident.Kind) *Su
 	return &Summary{t, latest}
 }
 
-// WriteJSON prints the episodes with all their entries.
+// WriteJSON prints the incidents with all their entries.
 func (s *Summary) WriteJSON(w io.Writer) error {
 	return ui.IndentedJSON(terminal.Writer(w)).Encode(ui.Object{
-		"incidents": s.episodes,
+		"incidents": s.incidents,
 		"asked":     s.timeline.Asked,
 		"notAsked":  s.timeline.Missing,
 		"notes":     s.timeline.Notes,
 	})
 }
 
-// WriteText prints a line for each episode, and then what the timeline lacks.
+// WriteText prints a line for each incident, and then what the timeline lacks.
 func (s *Summary) WriteText(w io.Writer) error {
 	table := ui.NewTable("TIME", "LASTED", "EVENTS", "INCIDENT")
-	for _, ep := range s.episodes {
-		lasted := incident.Span(proto.Millis(ep.Until.Sub(ep.From).Milliseconds()))
-		from := ep.From.UTC().Format(TimeLayout)
-		table.Add(from, lasted, strconv.Itoa(len(ep.Entries)), ep.Summary)
+	for _, inc := range s.incidents {
+		lasted := incident.Span(proto.Millis(inc.Until.Sub(inc.From).Milliseconds()))
+		from := inc.From.UTC().Format(TimeLayout)
+		table.Add(from, lasted, strconv.Itoa(len(inc.Entries)), inc.Summary)
 	}
 	return s.timeline.writeTable(w, table)
 }

@@ -87,7 +87,7 @@ func TestSummaryHasTheIncidentsThatMentionAText(t *testing.T) {
 	}
 	all := Collect(t.Context(), []Source{source}, incident.Query{})
 	for kind, want := range map[incident.Kind]int{incident.SlowRequest: 3, incident.Start: 0} {
-		if got := len(all.Summarize("", 0, kind).episodes); got != want {
+		if got := len(all.Summarize("", 0, kind).incidents); got != want {
 			t.Errorf("got %d incidents with the kind %s, want %d", got, kind, want)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"zebu/proto"
 )
 
-func TestOneIncidentIsOneEpisode(t *testing.T) {
+func TestOnePauseIsOneIncident(t *testing.T) {
 	var timeline []Entry
 	add := func(at int64, server proto.ServerID, in Event) {
 		in.Time = time.UnixMilli(at)
@@ -32,8 +32,8 @@ func TestOneIncidentIsOneEpisode(t *testing.T) {
 
 	var got []string
 	count := 0
-	for _, ep := range Episodes(timeline) {
-		got, count = append(got, ep.Summary), count+len(ep.Entries)
+	for _, inc := range Incidents(timeline) {
+		got, count = append(got, inc.Summary), count+len(inc.Entries)
 	}
 	want := []string{
 		"server 3 paused for 9.5 s; server 2 took over after 600 ms; 61 requests were slow",

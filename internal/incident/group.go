@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Episode is the entries of all servers that belong together, because they are close in time. One
+// Incident is the entries of all servers that belong together, because they are close in time. One
 // pause of a leader leaves dozens of them.
-type Episode struct {
+type Incident struct {
 	From    time.Time `json:"from"`
 	Until   time.Time `json:"until"`
 	Summary string    `json:"summary"`
@@ -15,7 +15,7 @@ type Episode struct {
 	Entries []Entry   `json:"events"`
 }
 
-// The longest times without an entry within an episode.
+// The longest times without an entry within an incident.
 const (
 	// changeGap is for changes of servers, whose effects follow at once.
 	changeGap = 5 * time.Second
@@ -30,12 +30,12 @@ func (in *Event) began() time.Time {
 
 func compareBeginnings(a, b Entry) int { return a.began().Compare(b.began()) }
 
-// Episodes divides a timeline into episodes, oldest first.
+// Incidents divides a timeline into incidents, oldest first.
 //
-// The changes of servers form episodes first. Symptoms, such as slow requests, join the episode
+// The changes of servers form incidents first. Symptoms, such as slow requests, join the incident
 // during which they happen, but do not extend it. Otherwise a steady trickle of them would join all
-// episodes into one. The remaining symptoms form episodes of their own.
-func Episodes(timeline []Entry) []Episode {
+// incidents into one. The remaining symptoms form incidents of their own.
+func Incidents(timeline []Entry) []Incident {
 	var changes, symptoms, routine, alone []Entry
 	for _, e := range timeline {
 		if e.Kind.isAboutServers() && e.Kind != SlowDisk {
@@ -46,8 +46,8 @@ func Episodes(timeline []Entry) []Episode {
 	}
 	all := joinNeighbours(changes, changeGap)
 	for _, e := range symptoms {
-		i := slices.IndexFunc(all, func(ep Episode) bool {
-			return !e.Time.Before(ep.From) && e.began().Sub(ep.Until) <= time.Second
+		i := slices.IndexFunc(all, func(inc Incident) bool {
+			return !e.Time.Before(inc.From) && e.began().Sub(inc.Until) <= time.Second
 		})
 		switch {
 		case i >= 0:
@@ -63,17 +63,17 @@ func Episodes(timeline []Entry) []Episode {
 	for i := range all {
 		all[i].finish()
 	}
-	slices.SortStableFunc(all, func(a, b Episode) int { return a.From.Compare(b.From) })
+	slices.SortStableFunc(all, func(a, b Incident) int { return a.From.Compare(b.From) })
 	return all
 }
 
-// joinNeighbours puts entries into one episode if at most gap lies between them.
-func joinNeighbours(entries []Entry, gap time.Duration) []Episode {
+// joinNeighbours puts entries into one incident if at most gap lies between them.
+func joinNeighbours(entries []Entry, gap time.Duration) []Incident {
 	slices.SortStableFunc(entries, compareBeginnings)
-	all := []Episode{}
+	all := []Incident{}
 	for _, e := range entries {
 		if len(all) == 0 || e.began().Sub(all[len(all)-1].Until) > gap {
-			all = append(all, Episode{From: e.began()})
+			all = append(all, Incident{From: e.began()})
 		}
 		last := &all[len(all)-1]
 		last.Entries = append(last.Entries, e)
@@ -84,9 +84,9 @@ func joinNeighbours(entries []Entry, gap time.Duration) []Episode {
 	return all
 }
 
-func (ep *Episode) finish() {
-	slices.SortStableFunc(ep.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time) })
-	ep.Until = ep.Entries[len(ep.Entries)-1].Time
-	ep.Problem = slices.ContainsFunc(ep.Entries, func(e Entry) bool { return e.IsProblem() })
-	ep.Summary = summarize(ep.Entries)
+func (inc *Incident) finish() {
+	slices.SortStableFunc(inc.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time) })
+	inc.Until = inc.Entries[len(inc.Entries)-1].Time
+	inc.Problem = slices.ContainsFunc(inc.Entries, func(e Entry) bool { return e.IsProblem() })
+	inc.Summary = summarize(inc.Entries)
 }
