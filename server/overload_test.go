@@ -20,12 +20,12 @@ import (
 	"zebu/server/internal/zktest"
 )
 
-// TestQuietClientPassesAFlood stops the leader while a client of a follower sends large writes.
-func TestQuietClientPassesAFlood(t *testing.T) {
+// TestLightClientPassesAFlood stops the leader while a client of a follower sends large writes.
+func TestLightClientPassesAFlood(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		leader, follower, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
 		s := follower.Server
-		flood, quiet, leaving := newClient(t, s), newClient(t, s), newClient(t, s)
+		flood, light, leaving := newClient(t, s), newClient(t, s), newClient(t, s)
 		flood.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
 		resume := leader.hangLoop(t, false)
 		const writes = 6
@@ -41,15 +41,15 @@ func TestQuietClientPassesAFlood(t *testing.T) {
 		wait.Until(t, "a write that waits for its turn", func() bool {
 			return s.loop.turns.Waiting() > 0 && s.inFlight() == 1
 		})
-		quiet.Send(zktest.Request(1, proto.OpSetData, zktest.Set("/n", nil)))
+		light.Send(zktest.Request(1, proto.OpSetData, zktest.Set("/n", nil)))
 		leaving.Send(zktest.Request(1, proto.OpCloseSession, nil))
 		wait.Until(t, "the other requests", func() bool { return s.inFlight() == 3 })
 		resume()
-		passed, _ := quiet.Reply()
+		passed, _ := light.Reply()
 		for xid := range int32(writes + 1) {
 			hdr, _ := flood.Reply()
 			if hdr.Xid != xid || hdr.Err != proto.OK || (xid > 0 && hdr.Zxid < passed.Zxid) {
-				t.Errorf("reply %d is %+v; the quiet client has got %+v; "+
+				t.Errorf("reply %d is %+v; the light client has got %+v; "+
 					"want that xid, OK and no earlier zxid", xid, hdr, passed)
 			}
 		}
@@ -103,12 +103,12 @@ func TestRemoteWrites(t *testing.T) {
 	s := turns.New(2)
 	var r remoteWrites
 	for i, step := range []struct {
-		count int64
-		tight bool
+		count    int64
+		hasLight bool
 	}{{0, false}, {1, true}, {10_000, false}} {
 		r.update(s, step.count, proto.Millis(i+1)*remoteInterval)
-		if s.IsTight() != step.tight {
-			t.Errorf("after %d writes: tight is not %t", step.count, step.tight)
+		if s.HasLightClient() != step.hasLight {
+			t.Errorf("after %d writes: tight is not %t", step.count, step.hasLight)
 		}
 	}
 }

@@ -8,12 +8,12 @@ import (
 const (
 	// remoteInterval is the shortest time over which the writes of other servers are counted.
 	remoteInterval proto.Millis = 100
-	// quietWrites is the largest number of writes in a millisecond that are taken for those of
-	// quiet clients. One client that sends a write at a time stays below it.
-	quietWrites = 2
+	// lightWrites is the largest number of writes in a millisecond that are taken for those of
+	// light clients. One client that sends a write at a time stays below it.
+	lightWrites = 2
 )
 
-// remoteWrites notices quiet clients of other servers. Their writes wait in the same log and on the
+// remoteWrites notices light clients of other servers. Their writes wait in the same log and on the
 // same links as those of this server's clients. If the others write much, they have busy clients
 // themselves, and this server need not hold back.
 type remoteWrites struct {
@@ -29,7 +29,7 @@ func (r *remoteWrites) update(s *turns.Scheduler, count int64, now proto.Millis)
 		return
 	}
 	switch n := count - r.count; {
-	case n > quietWrites*int64(elapsed):
+	case n > lightWrites*int64(elapsed):
 		s.MarkBusy(&r.client)
 	case n > 0:
 		s.Served(&r.client)

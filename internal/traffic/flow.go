@@ -85,7 +85,7 @@ type Flow struct {
 }
 
 // enoughEvidence is the number of samples from which an estimate is shown. During a flood, one
-// sample of a quiet client would look like hundreds of requests.
+// sample of a light client would look like hundreds of requests.
 const enoughEvidence = 5
 
 func compareFlows(a, b *Flow) int {

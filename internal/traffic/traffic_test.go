@@ -146,14 +146,14 @@ func TestFloodIsRemembered(t *testing.T) {
 	flood := source{20_000, ZnodeWrites, func() Flow {
 		return request(1, 7, "create", fmt.Sprint("/q/", rand.Uint32()), 50)
 	}}
-	quiet := source{10, ZnodeWrites, func() Flow { return request(2, 8, "setData", "/a", 10) }}
+	light := source{10, ZnodeWrites, func() Flow { return request(2, 8, "setData", "/a", 10) }}
 	s := newServer()
-	s.run(10, quiet)
-	s.run(11, quiet, flood)
+	s.run(10, light)
+	s.run(11, light, flood)
 	if r := s.summary(History, ByLoad).Clients[0]; !r.Until.IsZero() {
 		t.Errorf("the flood lasts, but its row ends at %v", r.Until)
 	}
-	s.run(60, quiet)
+	s.run(60, light)
 	wantRow(t, s.summary(0, ByLoad).Clients, "10.0.0.2:8", "/a", requests, 10)
 	wantRow(t, s.summary(30*time.Second, ByLoad).Clients, "10.0.0.2:8", "/a", requests, 10)
 	rows := s.summary(History, ByLoad).Clients

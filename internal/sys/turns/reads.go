@@ -20,7 +20,7 @@ const (
 )
 
 // readGate limits the costly reads that run at the same time. Go's scheduler lets a goroutine run
-// for 10 ms, and looks at the network mainly when a processor is idle. So a quiet client is noticed
+// for 10 ms, and looks at the network mainly when a processor is idle. So a light client is noticed
 // late, and served late, if such reads take all processors.
 type readGate struct {
 	processors int
@@ -32,8 +32,8 @@ type readGate struct {
 }
 
 // limit returns how many turns there are.
-func (g *readGate) limit(tight bool) int {
-	if tight {
+func (g *readGate) limit(hasLight bool) int {
+	if hasLight {
 		return max(1, g.processors/2)
 	}
 	return 2 * g.processors
@@ -61,7 +61,7 @@ func (r *Reading) Continue(ctx context.Context) error {
 	s.MarkBusy(r.client)
 	g.mu.Lock()
 	r.endTurn(now)
-	if g.queue.first() == nil && g.running < g.limit(s.isTight(now)) {
+	if g.queue.first() == nil && g.running < g.limit(s.hasLightClient(now)) {
 		g.running++
 		g.mu.Unlock()
 		r.hasTurn, r.began = true, now
@@ -107,7 +107,7 @@ func (r *Reading) endTurn(now time.Duration) {
 // startReads gives the free turns to waiting reads. The caller holds the lock.
 func (s *Scheduler) startReads(now time.Duration) {
 	g := &s.reads
-	for g.queue.first() != nil && g.running < g.limit(s.isTight(now)) {
+	for g.queue.first() != nil && g.running < g.limit(s.hasLightClient(now)) {
 		g.running++
 		g.queue.serve(g.queue.first(), now)
 	}

@@ -11,8 +11,8 @@
 //   - Costly reads share a number of processors (reads.go).
 //   - Both wait in a queue that gives each client the same share of the cost (queue.go).
 //
-// A client that asks for little is quiet, and waits for neither. Short queues cost some throughput,
-// so the limits are tight only while a quiet client is active.
+// A client that asks for little is light, and waits for neither. Short queues cost some throughput,
+// so the limits are tight only while a light client is active.
 //
 // The rules in window.go and queue.go have no clock and no lock. The locks of this package are the
 // last ones that a goroutine takes.
@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	// memory is how long a client counts as busy, or as active and quiet, after its last request.
+	// memory is how long a client counts as busy, or as active and light, after its last request.
 	memory = 1500 * time.Millisecond
-	// markInterval is the shortest time between two records of quiet activity. It keeps many quiet
+	// markInterval is the shortest time between two records of light activity. It keeps many light
 	// clients from writing to the same memory.
 	markInterval = 50 * time.Millisecond
 )
@@ -36,8 +36,8 @@ const (
 type Scheduler struct {
 	now func() time.Duration
 
-	quietAt atomic.Int64           // when a quiet client was last active
-	quietBy atomic.Pointer[Client] // that client
+	lightAt atomic.Int64           // when a light client was last active
+	lightBy atomic.Pointer[Client] // that client
 
 	writes writeGate
 	reads  readGate
@@ -45,7 +45,7 @@ type Scheduler struct {
 
 // Client is what the scheduler knows about one connection. The zero value is a new client.
 type Client struct {
-	busyAt atomic.Int64 // when it last asked for more than a quiet client does
+	busyAt atomic.Int64 // when it last asked for more than a light client does
 
 	// The lock of the writes guards these.
 	writes  account
@@ -72,33 +72,33 @@ func New(processors int) *Scheduler {
 	return s
 }
 
-// IsBusy reports whether a client has recently asked for more than a quiet one does.
+// IsBusy reports whether a client has recently asked for more than a light one does.
 func (s *Scheduler) IsBusy(c *Client) bool { return isRecent(c.busyAt.Load(), s.now()) }
 
-// IsTight reports whether a quiet client is active.
-func (s *Scheduler) IsTight() bool { return s.isTight(s.now()) }
+// HasLightClient reports whether a light client is active.
+func (s *Scheduler) HasLightClient() bool { return s.hasLightClient(s.now()) }
 
-// MarkBusy records that a client has asked for more than a quiet one does.
+// MarkBusy records that a client has asked for more than a light one does.
 func (s *Scheduler) MarkBusy(c *Client) {
 	c.busyAt.Store(int64(s.now()))
-	if s.quietBy.Load() == c { // it needs no protection from itself
-		s.quietAt.Store(0)
+	if s.lightBy.Load() == c { // it needs no protection from itself
+		s.lightAt.Store(0)
 	}
 }
 
-// Served records that a request of a client has been answered. If the client is quiet, the limits
+// Served records that a request of a client has been answered. If the client is light, the limits
 // are tight for a while.
 func (s *Scheduler) Served(c *Client) { s.served(c, s.now()) }
 
 func (s *Scheduler) served(c *Client, now time.Duration) {
 	isBusy := isRecent(c.busyAt.Load(), now)
-	if !isBusy && now-time.Duration(s.quietAt.Load()) >= markInterval {
-		s.quietBy.Store(c)
-		s.quietAt.Store(int64(now))
+	if !isBusy && now-time.Duration(s.lightAt.Load()) >= markInterval {
+		s.lightBy.Store(c)
+		s.lightAt.Store(int64(now))
 	}
 }
 
-func (s *Scheduler) isTight(now time.Duration) bool { return isRecent(s.quietAt.Load(), now) }
+func (s *Scheduler) hasLightClient(now time.Duration) bool { return isRecent(s.lightAt.Load(), now) }
 
 func isRecent(at int64, now time.Duration) bool { return now-time.Duration(at) < memory }
 

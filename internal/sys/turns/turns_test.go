@@ -30,7 +30,7 @@ func start(ctx context.Context, s *Scheduler, c *Client, cost int64, started cha
 func TestWritesTakeTurnsByCost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, started := New(2), make(chan Write, 100)
-		var big, small, quiet Client
+		var big, small, light Client
 		for range 10 {
 			start(t.Context(), s, &big, large, started)
 		}
@@ -38,8 +38,8 @@ func TestWritesTakeTurnsByCost(t *testing.T) {
 			start(t.Context(), s, &small, large/4, started)
 		}
 		require.Equal(t, 1, len(started), "writes are in flight")
-		if _, ok := s.TryWrite(&quiet, RequestCost); !ok {
-			t.Error("a quiet client must wait")
+		if _, ok := s.TryWrite(&light, RequestCost); !ok {
+			t.Error("a light client must wait")
 		}
 		if _, ok := s.TryWrite(&big, 0); !ok {
 			t.Error("a request without a cost must wait")
@@ -86,7 +86,7 @@ func TestWaitingWritesAreLimited(t *testing.T) {
 	})
 }
 
-func TestQuietClientStaysQuietDuringAPause(t *testing.T) {
+func TestLightClientStaysLightDuringAPause(t *testing.T) {
 	s := New(2)
 	var c Client
 	for range 100 {
@@ -97,19 +97,19 @@ func TestQuietClientStaysQuietDuringAPause(t *testing.T) {
 	assert.True(t, s.IsBusy(&c), "not busy after a large write")
 }
 
-func TestOnlyAnotherQuietClientTightensTheLimits(t *testing.T) {
+func TestOnlyAnotherLightClientTightensTheLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(2)
 		var a, b Client
 		s.Served(&a)
 		s.MarkBusy(&a)
 		s.Served(&a)
-		assert.False(t, s.IsTight(), "tight for one busy client")
+		assert.False(t, s.HasLightClient(), "tight for one busy client")
 		s.Served(&b)
 		s.MarkBusy(&a)
-		assert.True(t, s.IsTight(), "not tight beside a quiet client")
+		assert.True(t, s.HasLightClient(), "not tight beside a light client")
 		time.Sleep(memory)
-		assert.False(t, s.IsTight(), "still tight when the quiet client is idle")
+		assert.False(t, s.HasLightClient(), "still tight when the light client is idle")
 	})
 }
 

@@ -16,9 +16,9 @@ const (
 	// the cost that all of them may.
 	allowance  = 16 << 10
 	maxExpress = 16 << 20
-	// quietExcess is the cost beyond the allowance that a client may have in a short time and still
-	// be quiet. Its writes also pile up when the server pauses, and it needs protection most then.
-	quietExcess = 256 << 10
+	// lightExcess is the cost beyond the allowance that a client may have in a short time and still
+	// be light. Its writes also pile up when the server pauses, and it needs protection most then.
+	lightExcess = 256 << 10
 	// minBatch is the smallest result of [Scheduler.BatchCost].
 	minBatch = allowance / 2
 	// manyWaiting is the cost of a client's waiting writes above which no more should be read.
@@ -64,7 +64,7 @@ func (s *Scheduler) RecordSync(took time.Duration) {
 // bounds returns the bounds of the window. A single slow sync does not change them. The caller
 // holds the lock.
 func (s *Scheduler) bounds(now time.Duration) bounds {
-	return boundsFor(s.isTight(now), min(s.writes.syncs[0], s.writes.syncs[1]))
+	return boundsFor(s.hasLightClient(now), min(s.writes.syncs[0], s.writes.syncs[1]))
 }
 
 // BatchCost returns the cost from which a caller should not add more requests to one [Write].
@@ -101,7 +101,7 @@ func (s *Scheduler) countExcess(c *Client, cost int64, now time.Duration) {
 		c.excess, c.excessAt = 0, now
 	}
 	c.excess += cost
-	if c.excess > quietExcess {
+	if c.excess > lightExcess {
 		s.MarkBusy(c)
 	}
 }

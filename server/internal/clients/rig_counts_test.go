@@ -257,17 +257,17 @@ func TestFullAuditLogWakesTheLoopWhenItIsWritten(t *testing.T) {
 // A connection that has gone must not keep the room of its requests.
 func TestWritesOfClosedConnectionsLeaveTheWindow(t *testing.T) {
 	withRig(t, nil, func(r *rig) {
-		quiet, flood, waits := r.connect(), r.connect(), r.connect()
-		quiet.send(getFrame(1, "/"))
-		r.equal("is tight after a small read", r.turns.IsTight(), true)
+		light, flood, waits := r.connect(), r.connect(), r.connect()
+		light.send(getFrame(1, "/"))
+		r.equal("is tight after a small read", r.turns.HasLightClient(), true)
 		r.holdsCommit = true
 		flood.send(setFrame(1, "/", 900_000))
 		waits.send(setFrame(1, "/", 900_000))
 		r.equal("writes in flight", len(r.txns), 1)
 		flood.hangUp()
 		r.equal("writes in flight after the first client has gone", len(r.txns), 2)
-		quiet.send(setFrame(2, "/", 900_000))
-		quiet.conn().abort()
+		light.send(setFrame(2, "/", 900_000))
+		light.conn().abort()
 		r.settle()
 		r.equal("waiting writes after their connection has ended", r.turns.Waiting(), 0)
 		r.release()
@@ -369,17 +369,17 @@ func TestCostlyReadsMakeAClientBusy(t *testing.T) {
 	}
 }
 
-func TestSessionWithManyEphemeralsPausesForAQuietClient(t *testing.T) {
+func TestSessionWithManyEphemeralsPausesForALightClient(t *testing.T) {
 	ephemerals := func(prefix string, n int) []byte {
 		node := zktest.Create(prefix, proto.EphemeralSequential)
 		create := zktest.Request(0, proto.OpCreate, node)
 		return multiFrame(1, proto.OpMulti, slices.Repeat([][]byte{create}, n)...)
 	}
 	withRig(t, nil, func(r *rig) {
-		quiet, c := r.connect(), r.connect()
+		light, c := r.connect(), r.connect()
 		r.connect().send(ephemerals("/ended", 2100), closeFrame(2))
 		for _, n := range []int{2100, 200} {
-			quiet.send(getFrame(1, "/"))
+			light.send(getFrame(1, "/"))
 			c.send(ephemerals("/e", n))
 			c.want("before the pause", "1 OK")
 		}
@@ -395,10 +395,10 @@ func TestSessionWithManyEphemeralsNeedsNoPauseAlone(t *testing.T) {
 	create := zktest.Request(0, proto.OpCreate, zktest.Create("/e", proto.EphemeralSequential))
 	withRig(t, nil, func(r *rig) {
 		c := r.connect()
-		r.pass(rigTimeout / 2) // its handshake has made it a quiet client
+		r.pass(rigTimeout / 2) // its handshake has made it a light client
 		for _, n := range []int{2100, 200, 100} {
 			c.send(multiFrame(1, proto.OpMulti, slices.Repeat([][]byte{create}, n)...))
-			c.want("without a quiet client", "1 OK")
+			c.want("without a light client", "1 OK")
 		}
 	})
 }

@@ -40,7 +40,8 @@ func (b *batch) costOf(req *replica.Request) int64 {
 // before that.
 func (c *conn) awaitTurn() bool {
 	s, b := c.set.turns, &c.batch
-	if isSeveral := b.hasWrites && b.cost > 2*turns.RequestCost; isSeveral && s.IsTight() {
+	hasSeveralWrites := b.hasWrites && b.cost > 2*turns.RequestCost
+	if hasSeveralWrites && s.HasLightClient() {
 		c.pauseForEphemerals()
 	}
 	w, ok := s.TryWrite(&c.turns, b.cost)
