@@ -16,7 +16,7 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/must"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 )
 
 // A write whose response finds no memory has been executed, so its error must not invite a retry.
@@ -46,7 +46,7 @@ func TestRangesOfABusyClientReturnTheirTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, node := startWithTurns(t)
 		kv, key, began := pb.NewKVClient(s.dial(t)), []byte("k"), time.Now()
-		put := &pb.PutRequest{Key: key, Value: make([]byte, turns.CheapRead)}
+		put := &pb.PutRequest{Key: key, Value: make([]byte, admission.CheapRead)}
 		must.Get(kv.Put(t.Context(), put))(t)
 		node.turns.MarkBusy(<-node.writers)
 		for revision := range int64(8) {

@@ -12,26 +12,26 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/must"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/mvcc"
 )
 
 // turnsNode has a scheduler, and notes for which of its clients a write is proposed.
 type turnsNode struct {
 	*gatewaytest.Node
-	turns   *turns.Scheduler
-	writers chan *turns.Client
+	turns   *admission.Scheduler
+	writers chan *admission.Client
 }
 
-func (n *turnsNode) Turns() *turns.Scheduler { return n.turns }
+func (n *turnsNode) Turns() *admission.Scheduler { return n.turns }
 
 func (n *turnsNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
-	n.writers <- turns.FromContext(ctx)
+	n.writers <- admission.FromContext(ctx)
 	return n.Node.Propose(ctx, r)
 }
 
 func startWithTurns(t *testing.T) (*server, *turnsNode) {
-	node := &turnsNode{newNode(t, gatewaytest.Options{}), turns.New(1), make(chan *turns.Client, 9)}
+	node := &turnsNode{newNode(t, gatewaytest.Options{}), admission.New(1), make(chan *admission.Client, 9)}
 	return startInside(t, node, gateway.Options{}), node
 }
 
@@ -59,7 +59,7 @@ func TestConnectionIsNotReadWhileManyOfItsWritesWait(t *testing.T) {
 				return errorOf(kv.Range(t.Context(), &pb.RangeRequest{Key: key}))
 			})
 		}
-		node.turns.TryWrite(new(turns.Client), 16<<20) // fills the window
+		node.turns.TryWrite(new(admission.Client), 16<<20) // fills the window
 		for _, waiting := range []int64{16 << 20, 16<<20 + 1, 16<<20 + 1} {
 			ctx, cancel := context.WithCancel(t.Context())
 			go func() { _, _ = node.turns.AwaitWrite(ctx, client, waiting) }()
@@ -79,7 +79,7 @@ func TestOnlyCostlyReadsWaitForAProcessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, node := startWithTurns(t)
 		kv := pb.NewKVClient(s.dial(t))
-		for key, size := range map[string]int{"small": 1, "large": 4 * turns.CheapRead} {
+		for key, size := range map[string]int{"small": 1, "large": 4 * admission.CheapRead} {
 			put := &pb.PutRequest{Key: []byte(key), Value: make([]byte, size)}
 			must.Get(kv.Put(t.Context(), put))(t)
 		}
@@ -89,9 +89,9 @@ func TestOnlyCostlyReadsWaitForAProcessor(t *testing.T) {
 			})
 		}
 		for range 2 {
-			var readings [2]turns.Reading
+			var readings [2]admission.Reading
 			for i := range readings {
-				readings[i] = node.turns.NewReading(new(turns.Client))
+				readings[i] = node.turns.NewReading(new(admission.Client))
 				require.NoError(t, readings[i].Continue(t.Context()))
 			}
 			small, large := get("small"), get("large")

@@ -13,7 +13,7 @@ import (
 
 	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/optional"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -170,7 +170,7 @@ func (s *Server) propose(ctx context.Context, request mvcc.Message) (mvcc.Result
 // submit proposes a record. If applying it failed, it returns that error too.
 func (s *Server) submit(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
 	if c := s.clientOf(ctx); c != nil {
-		ctx = turns.NewContext(ctx, c)
+		ctx = admission.NewContext(ctx, c)
 	}
 	var result mvcc.Result
 	err := s.retryRefused(ctx, func() (err error) {

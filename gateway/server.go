@@ -29,8 +29,8 @@ import (
 	"zebu/internal/security/audit"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/etcdtls"
+	"zebu/internal/sys/admission"
 	"zebu/internal/sys/httpserver"
-	"zebu/internal/sys/turns"
 	"zebu/mvcc"
 	"zebu/proto"
 )
@@ -139,8 +139,8 @@ type Server struct {
 	calls   calls
 	shared  encodings
 	unread  *responseLimit
-	turns   *turns.Scheduler // nil if clients take no turns
-	joined  atomic.Bool      // whether there has been a leader since the start
+	turns   *admission.Scheduler // nil if clients take no turns
+	joined  atomic.Bool          // whether there has been a leader since the start
 	// leaderless counts the election timeouts that have ended since there was a leader.
 	leaderless atomic.Int64
 

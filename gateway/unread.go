@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 )
 
 // DefaultMaxUnread is the default of [Options.MaxUnread].
@@ -52,7 +52,7 @@ type responseLimit struct {
 // are guarded by unread.mu.
 type clientConn struct {
 	net.Conn
-	turns   turns.Client
+	turns   admission.Client
 	unread  *responseLimit
 	held    int64
 	moved   time.Time // when the client last read something, or had nothing to read

@@ -14,7 +14,7 @@ import (
 
 	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcdmetrics"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -36,7 +36,7 @@ type etcdAPI struct {
 	loop     *loopHandle
 
 	size     health.DiskQuery[int64]
-	ownTurns turns.Client // for mutations that come from no connection
+	ownTurns admission.Client // for mutations that come from no connection
 	// freeCalls has *etcdCall. It is per server, because timers cannot leave a synctest bubble.
 	freeCalls sync.Pool
 }

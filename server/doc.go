@@ -62,7 +62,7 @@
 //
 // # Overload
 //
-// Admission control keeps the queues behind the inbox short; package turns explains how. Its limits
+// Admission control keeps the queues behind the inbox short; package admission explains how. Its limits
 // are strict only while a light client is active, here or, as the applied transactions show, at
 // another server (remotewrites.go). The limits that operators set are checked before a request has
 // any effect, and a refusal keeps the request's place. Only the leader's planner counts ephemeral

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/data/persist"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/internal/sys/vfs"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
@@ -19,7 +19,7 @@ type logWriter struct {
 	env     *env.Env
 	history *persist.History
 	queue   *logQueue
-	turns   *turns.Scheduler
+	turns   *admission.Scheduler
 	// finished returns the jobs to the loop. It has room for all batches, so that the log writer
 	// need not wait for the loop.
 	finished chan logJob

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"sync/atomic"
 
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/env"
@@ -16,7 +16,7 @@ import (
 // loopHandle is all that other goroutines have of the loop: two ways to reach it, and what it
 // publishes. They get the loop's own state only inside a call of do.
 type loopHandle struct {
-	turns   *turns.Scheduler // clients wait for it before they use in
+	turns   *admission.Scheduler // clients wait for it before they use in
 	in      *inbox.Inbox
 	calls   chan func(loopState) error
 	ended   chan struct{}   // closed when the loop has ended
@@ -59,7 +59,7 @@ var processors = min(runtime.NumCPU(), runtime.GOMAXPROCS(0))
 
 func newLoopHandle(e *env.Env) *loopHandle {
 	h := &loopHandle{
-		turns:   turns.New(min(processors, runtime.GOMAXPROCS(0))),
+		turns:   admission.New(min(processors, runtime.GOMAXPROCS(0))),
 		in:      inbox.New(),
 		calls:   make(chan func(loopState) error),
 		ended:   make(chan struct{}),

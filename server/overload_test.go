@@ -14,7 +14,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -68,7 +68,7 @@ func TestAbandonedPutStaysInFlight(t *testing.T) {
 	_, err := s.Propose(ctx, put)
 	require.ErrorIs(t, err, context.Canceled)
 	hasRoom := func() bool {
-		w, ok := s.loop.turns.TryWrite(new(turns.Client), 1<<20)
+		w, ok := s.loop.turns.TryWrite(new(admission.Client), 1<<20)
 		s.loop.turns.EndWrite(w, false)
 		return ok
 	}
@@ -100,7 +100,7 @@ func TestSlowFollowerKeepsItsLink(t *testing.T) {
 }
 
 func TestRemoteWrites(t *testing.T) {
-	s := turns.New(2)
+	s := admission.New(2)
 	var r remoteWrites
 	for i, step := range []struct {
 		count    int64
@@ -117,7 +117,7 @@ func TestEphemeralFloodIsSlowed(t *testing.T) {
 	t.Parallel()
 	s, _ := startServer(t, etcdConfig(t))
 	create := func(c *zktest.Client, n int) {
-		s.loop.turns.Served(new(turns.Client))
+		s.loop.turns.Served(new(admission.Client))
 		frame := zktest.Request(1, proto.OpCreate,
 			zktest.Create("/n", proto.EphemeralSequential))
 		c.Send(slices.Repeat([][]byte{frame}, n)...)

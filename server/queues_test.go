@@ -23,7 +23,7 @@ import (
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/files"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -377,13 +377,13 @@ func TestMembersShareTheLimitOfRequestsInFlight(t *testing.T) {
 
 func TestEtcdWritesWaitForAdmissionWithinLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &etcdAPI{loop: &loopHandle{turns: turns.New(1)}}
-		flood := turns.NewContext(t.Context(), new(turns.Client))
-		other := turns.NewContext(t.Context(), new(turns.Client))
+		a := &etcdAPI{loop: &loopHandle{turns: admission.New(1)}}
+		flood := admission.NewContext(t.Context(), new(admission.Client))
+		other := admission.NewContext(t.Context(), new(admission.Client))
 		await := func(ctx context.Context, cost int64) <-chan time.Duration {
 			took, began := make(chan time.Duration, 1), time.Now()
 			go func() {
-				if _, err := a.awaitTurn(ctx, cost); err != rpctypes.ErrGRPCRequestTooManyRequests {
+				if _, err := a.awaitAdmission(ctx, cost); err != rpctypes.ErrGRPCRequestTooManyRequests {
 					t.Errorf("got %v, want %v", err, rpctypes.ErrGRPCRequestTooManyRequests)
 				}
 				took <- time.Since(began)
@@ -392,7 +392,7 @@ func TestEtcdWritesWaitForAdmissionWithinLimits(t *testing.T) {
 			return took
 		}
 		for range 2 {
-			inFlight, err := a.awaitTurn(other, 16*mebibyte)
+			inFlight, err := a.awaitAdmission(other, 16*mebibyte)
 			require.NoError(t, err)
 			first, second := await(flood, 128*mebibyte), await(flood, mebibyte)
 			third := await(other, mebibyte)

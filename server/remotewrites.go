@@ -1,7 +1,7 @@
 package server
 
 import (
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 )
 
@@ -17,13 +17,13 @@ const (
 // same links as those of this server's clients. If the others write much, they have busy clients
 // themselves, and this server need not hold back.
 type remoteWrites struct {
-	client turns.Client // stands for all clients of other servers
+	client admission.Client // stands for all clients of other servers
 	count  int64
 	at     proto.Millis
 }
 
 // update gets the number of such writes that have been applied.
-func (r *remoteWrites) update(s *turns.Scheduler, count int64, now proto.Millis) {
+func (r *remoteWrites) update(s *admission.Scheduler, count int64, now proto.Millis) {
 	elapsed := now - r.at
 	if elapsed < remoteInterval {
 		return

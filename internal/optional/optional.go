@@ -13,7 +13,7 @@ import (
 	"zebu/internal/incident"
 	"zebu/internal/orders"
 	"zebu/internal/security/audit"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/internal/traffic"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -27,7 +27,7 @@ type LimitedNode interface {
 // TurnsNode is a gateway.Node whose clients take turns. Its Propose finds the client in the
 // context.
 type TurnsNode interface {
-	Turns() *turns.Scheduler
+	Turns() *admission.Scheduler
 }
 
 // TrafficNode is a gateway.Node that records the traffic of its clients.

@@ -23,11 +23,11 @@ func limit(dir, test, name string, edits ...Edit) {
 func oneTick(file, ticker string) Edit { return after(file, "<-"+ticker+".C:", ticker+".Stop()") }
 
 const (
-	clients  = "server/internal/clients"
-	keyspace = "server/internal/keyspace"
-	links    = "server/internal/links"
-	process  = "cmd/zebu/internal/process"
-	turns    = "internal/sys/turns"
+	clients   = "server/internal/clients"
+	keyspace  = "server/internal/keyspace"
+	links     = "server/internal/links"
+	process   = "cmd/zebu/internal/process"
+	admission = "internal/sys/admission"
 )
 
 // The tasks of package server.
@@ -140,9 +140,9 @@ func init() {
 	limit("server", "TestFollowerIsFedFromTheLogEachTimeItFallsBehind", "CongestionIgnored",
 		skip(links+"/send.go", `s.member.Congested(id)`))
 	limit("server", "TestMembersShareTheLimitOfRequestsInFlight", "RequestLimitNotShared",
-		never(clients+"/admission.go", `voters > 2`))
+		never(clients+"/capacity.go", `voters > 2`))
 	limit("server", "TestEtcdWritesWaitForAdmissionWithinLimits", "WaitingWritesLeak",
-		skip(turns+"/writes.go", `g.addWaiting(c, -cost)`))
+		skip(admission+"/writes.go", `g.addWaiting(c, -cost)`))
 }
 
 // The queues of other packages.
@@ -150,7 +150,7 @@ func init() {
 	limit("server/internal/inbox", "TestReadersWaitWhileTheInboxIsFull", "InboxBytesUnlimited",
 		never("server/internal/inbox/inbox.go", `len(in.arena) > maxBytes`))
 	limit(clients, "TestRequestsInFlightAreBounded", "RequestsUnlimited",
-		never(clients+"/admission.go", `all > global`))
+		never(clients+"/capacity.go", `all > global`))
 	limit(clients, "TestBacklogIsLimitedAndReturned", "InputBacklogsUnlimited",
 		never(clients+"/backlog.go", `total >= maxBacklogs`))
 	limit(clients, "TestBacklogFillsAndDrainsEachTime", "InputBacklogStaysFull",
@@ -174,17 +174,17 @@ func init() {
 	limit(keyspace, "TestWatchCatchesUpWithAnyBacklog", "StreamBytesLeak",
 		instead(keyspace+"/watch.go", `w.given[:0], «0»`, `w.bytes`))
 	limit("gateway", "TestConnectionIsNotReadWhileManyOfItsWritesWait", "WaitingWritesStillRead",
-		skip("gateway/turns.go", `c.turns.AwaitFewWaiting()`))
+		skip("gateway/admission.go", `c.turns.AwaitFewWaiting()`))
 	limit("gateway", "TestOnlyCostlyReadsWaitForAProcessor", "CostlyReadsNeverWait",
-		always("gateway/turns.go", `«isCheap» ||`))
+		always("gateway/admission.go", `«isCheap» ||`))
 	limit("gateway", "TestUnreadAnswers", "UnreadBytesLeak",
 		skip("gateway/answer.go", `r.conn.progress() «r.done()»`))
-	limit(turns, "TestBytesInFlightAreLimited", "AllowanceLeaks",
-		skip(turns+"/writes.go", `g.express -= w.cost`))
-	limit(turns, "TestWindowDoesNotGrowWithoutEnd", "WindowUnlimited",
-		instead(turns+"/window.go", `(b))*factor), «maxWindow»)`, `int64(1 << 40)`))
-	limit(turns, "TestCostlyReadsThatRunAreLimited", "RunningReadsLeak",
-		skip(turns+"/reads.go", `g.running--`))
+	limit(admission, "TestBytesInFlightAreLimited", "AllowanceLeaks",
+		skip(admission+"/writes.go", `g.express -= w.cost`))
+	limit(admission, "TestWindowDoesNotGrowWithoutEnd", "WindowUnlimited",
+		instead(admission+"/window.go", `(b))*factor), «maxWindow»)`, `int64(1 << 40)`))
+	limit(admission, "TestCostlyReadsThatRunAreLimited", "RunningReadsLeak",
+		skip(admission+"/reads.go", `g.running--`))
 	limit("internal/incident", "TestFileStaysSmall", "IncidentsUnlimited",
 		instead("internal/incident/journal.go", `kinds[in.Kind].keep`, `1 << 30`))
 	limit("internal/daemon", "TestUnreadEtcdRepliesGetAQuarterOfTheMemoryLimit", "UnreadLimitFixed",

@@ -159,7 +159,7 @@ func (c *conn) checkProgress() error {
 	}
 	c.pauseReading()
 	defer c.resumeReading()
-	a := c.set.admission
+	a := c.set.capacity
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.waitWhile(c, func() bool { return progress.Gap(c.readAt) > limit }) {

@@ -33,7 +33,7 @@ func TestOutstandingLimitIsShared(t *testing.T) {
 		{1000, 10, proto.Following, 3, 500, 10},
 	} {
 		cfg := &conf.Config{Limits: conf.Limits{Outstanding: tt.limit}, Throttle: conf.Throttle{MaxRequests: tt.throttle}}
-		a := newAdmission(env.New(cfg, nil, nil))
+		a := newCapacity(env.New(cfg, nil, nil))
 		a.limitRequests(tt.state, tt.voters)
 		if got, batch := a.outstanding.Load(), a.batchLimit.Load(); got != tt.want || batch != tt.batch {
 			t.Errorf("%+v: %d, %d at once; want %d, %d", tt, got, batch, tt.want, tt.batch)

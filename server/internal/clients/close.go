@@ -58,7 +58,7 @@ func (o *outbox) release() {
 	o.drained.Broadcast()
 	o.gone.Store(true)
 	o.cancel()
-	o.sender.admission.signalRoom()
+	o.sender.capacity.signalRoom()
 }
 
 // closeAfterFlush lets the connection end as soon as its outbox has been sent, but at the latest

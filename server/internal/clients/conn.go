@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
@@ -39,7 +39,7 @@ type conn struct {
 	// lastReadCost is the cost of the reads in the last input that had some.
 	lastReadCost int
 
-	turns    turns.Client
+	turns    admission.Client
 	trace    trace
 	activity activity
 	limits   connLimits
@@ -191,7 +191,7 @@ func (c *conn) submitConnect(body []byte) error {
 		return errBadRequest
 	}
 	c.requested = &req.SessionID
-	if !c.set.admission.throttle.accept(body, time.Now()) {
+	if !c.set.capacity.throttle.accept(body, time.Now()) {
 		c.env.Metrics.ConnectionRejected.Inc()
 		return errThrottled
 	}

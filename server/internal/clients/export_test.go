@@ -77,9 +77,9 @@ func (s *Set) All(f func(*Conn) bool) bool {
 
 func (s *Set) State() *state.State             { return s.state }
 func (s *Set) SetCloseTimeout(d time.Duration) { s.sender.closeTimeout = d }
-func (s *Set) AddInFlight(n int64)             { s.admission.inflight.Add(n) }
-func (s *Set) Waiters() int64                  { return s.admission.waiters.Load() }
-func (s *Set) LargeBytes() int64               { return s.admission.largeBytes.Load() }
+func (s *Set) AddInFlight(n int64)             { s.capacity.inflight.Add(n) }
+func (s *Set) Waiters() int64                  { return s.capacity.waiters.Load() }
+func (s *Set) LargeBytes() int64               { return s.capacity.largeBytes.Load() }
 func (s *Set) Handshakes() chan struct{}       { return s.security.tls.handshakes }
 
 // MoveAndWait changes the port for plain text and waits until that is done.

@@ -75,8 +75,8 @@ const maxIdleFlushers = 32
 
 // sender is what all outboxes share.
 type sender struct {
-	env       *env.Env
-	admission *admission // its readers must learn that their connection has ended
+	env      *env.Env
+	capacity *capacity // its readers must learn that their connection has ended
 	// closeTimeout is how long a client may take to accept its last replies before the connection
 	// is closed.
 	closeTimeout time.Duration
@@ -85,10 +85,10 @@ type sender struct {
 	idle     atomic.Int32 // how many of these wait
 }
 
-func newSender(e *env.Env, a *admission) *sender {
+func newSender(e *env.Env, a *capacity) *sender {
 	return &sender{
 		env:          e,
-		admission:    a,
+		capacity:     a,
 		closeTimeout: 5 * time.Second,
 		requests:     make(chan *outbox),
 	}

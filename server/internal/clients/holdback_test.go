@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"zebu/conf"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -164,10 +164,10 @@ func TestWhichKindsWaitForTheWritesOfOthers(t *testing.T) {
 
 func TestWhichKindsWaitForAdmission(t *testing.T) {
 	eachKind(t, nil, func(a *attempt) {
-		var inFlight []turns.Write
+		var inFlight []admission.Write
 		for ok := true; ok; { // fills the window, and the allowances beside it
-			var w turns.Write
-			w, ok = a.r.turns.TryWrite(new(turns.Client), 16<<10)
+			var w admission.Write
+			w, ok = a.r.turns.TryWrite(new(admission.Client), 16<<10)
 			inFlight = append(inFlight, w)
 		}
 		if a.is(zktest.Writes, zktest.Syncs) {

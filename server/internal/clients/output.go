@@ -43,7 +43,7 @@ func (s *Set) Flush() {
 		s.env.Metrics.ReplyTime.Observe(time.Since(start).Microseconds())
 	}
 	s.security.Audit.flush()
-	s.admission.signalRoom()
+	s.capacity.signalRoom()
 }
 
 // connsWithReply returns the connections that get a reply. It returns nil if there are too many
@@ -128,14 +128,14 @@ func (c *conn) recordReply(o *replica.Output, frame []byte, now proto.Millis) {
 		c.connected <- o.Err == proto.OK
 		return
 	}
-	c.set.admission.inflight.Add(-1)
+	c.set.capacity.inflight.Add(-1)
 	c.countAnswer()
 	left := c.inflight.Add(-1)
 	if left == 0 {
 		c.drained.Broadcast()
 	}
 	if len(c.largeSizes) > 0 {
-		c.set.admission.largeBytes.Add(-c.largeSizes[0])
+		c.set.capacity.largeBytes.Add(-c.largeSizes[0])
 		c.largeSizes = c.largeSizes[1:]
 	}
 	if !replica.IsWrite(o.Op) {

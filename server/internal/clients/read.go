@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -21,8 +21,8 @@ type directReads struct {
 	replica *replica.Replica // nil unless the locks are held
 	n       int
 	now     proto.Millis // when the locks were taken
-	reading turns.Reading
-	cost    int // of the reads so far; see package turns
+	reading admission.Reading
+	cost    int // of the reads so far; see package admission
 }
 
 // errMustWait means that a read was not served, because the replica may not answer at the moment.
@@ -42,14 +42,14 @@ func (d *directReads) serve(req *replica.Request) error {
 func (d *directReads) try(req *replica.Request) error {
 	c := d.c
 	if req.Op != proto.OpPing {
-		d.cost += turns.ReadCost + len(req.Body)
+		d.cost += admission.ReadCost + len(req.Body)
 	}
 	isExclusive := replica.Exclusive(req.Op)
 	if isExclusive {
 		d.unlock()
 	}
 	if d.replica == nil && d.isCostly(req) {
-		if err := d.awaitTurn(); err != nil {
+		if err := d.awaitAdmission(); err != nil {
 			return err
 		}
 	}
@@ -70,7 +70,7 @@ func (d *directReads) try(req *replica.Request) error {
 	if _, n := findLongList(d.replica, req); n != nil {
 		d.unlock()
 		d.cost += longListSize
-		if err := d.awaitTurn(); err != nil {
+		if err := d.awaitAdmission(); err != nil {
 			return err
 		}
 		err := c.readLongList(req)
@@ -98,7 +98,7 @@ func (d *directReads) try(req *replica.Request) error {
 }
 
 // visitCost is the cost of a read for which visitsNodes is true. A few at once need no turn.
-const visitCost = turns.CheapRead / 4
+const visitCost = admission.CheapRead / 4
 
 // visitsNodes reports whether a read can visit many nodes, however short its answer is.
 func visitsNodes(op proto.OpCode) bool {

@@ -23,11 +23,11 @@ func (s *Set) Describe(st *status.Server) {
 	s.eachLocked(func(c *conn) { sum.add(&c.total) })
 	s.mu.Unlock()
 
-	st.Outstanding = s.admission.inflight.Load()
+	st.Outstanding = s.capacity.inflight.Load()
 	st.Received, st.Sent = sum.received, sum.sent
 	st.LatencyMin, st.LatencyMax, st.LatencyAvg = sum.minLatency(), sum.high, sum.avgLatency()
 	st.ResponseLast, st.ResponseMin, st.ResponseMax = sum.lastResp, sum.minResp, sum.maxResp
-	st.DropProbability = s.admission.throttle.chance()
+	st.DropProbability = s.capacity.throttle.chance()
 	st.AuthFailed = s.counts.authFailed.Load()
 	st.NonMTLSLocal, st.NonMTLSRemote = s.counts.plainLocal.Load(), s.counts.plainRemote.Load()
 	if t := s.security.tls; t != nil {

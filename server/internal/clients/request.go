@@ -20,7 +20,7 @@ type batch struct {
 	items []inbox.Item // their bodies are in the read buffer
 	size  int          // the sum of the bodies
 
-	cost      int64 // see package turns
+	cost      int64 // see package admission
 	hasWrites bool
 	hasClosed bool // this batch or an earlier one ends the session
 
@@ -135,7 +135,7 @@ func (c *conn) handle(req *replica.Request, reads *directReads) error {
 	}
 	c.batch.add(&c.rc, req)
 	isFull := c.batch.size > busyReadBuffer || c.batch.cost >= c.set.turns.BatchCost()
-	if isFull || len(c.batch.items) >= int(c.set.admission.batchLimit.Load()) {
+	if isFull || len(c.batch.items) >= int(c.set.capacity.batchLimit.Load()) {
 		return c.submitBatch()
 	}
 	return nil
@@ -157,13 +157,13 @@ func (c *conn) submitBatch() error {
 	// and its turn for ever.
 	c.pauseReading()
 	defer c.resumeReading()
-	if !c.awaitTurn() {
+	if !c.awaitAdmission() {
 		return errClose
 	}
-	c.set.admission.addInFlight(c)
+	c.set.capacity.addInFlight(c)
 	c.countReceived(int64(len(c.batch.items)))
 	push := c.set.inbox.Push
-	if c.set.admission.inflight.Load() == 1 {
+	if c.set.capacity.inflight.Load() == 1 {
 		push = c.set.inbox.PushAndRun // there is nothing to batch this request with
 	}
 	if !push(c.batch.items) {

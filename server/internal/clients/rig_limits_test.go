@@ -194,7 +194,7 @@ func TestClosedConnectionsMakeRoomForOthers(t *testing.T) {
 			r.equal("warnings", r.logs.FilterMessageSnippet("maxClientCnxns").Len(), 2)
 			second.hangUp()
 			third.hangUp()
-			r.equal("addresses that are remembered", len(r.admission.addresses.count), 0)
+			r.equal("addresses that are remembered", len(r.capacity.addresses.count), 0)
 		})
 	}
 }

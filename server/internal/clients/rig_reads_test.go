@@ -10,7 +10,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/incident"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
@@ -34,8 +34,8 @@ func (r *rig) makeLongList() int {
 
 // takeReadTurns leaves no turn for costly reads until the result is called.
 func (r *rig) takeReadTurns() (release func()) {
-	readings := []turns.Reading{
-		r.turns.NewReading(&turns.Client{}), r.turns.NewReading(&turns.Client{}),
+	readings := []admission.Reading{
+		r.turns.NewReading(&admission.Client{}), r.turns.NewReading(&admission.Client{}),
 	}
 	for i := range readings {
 		require.NoError(r.t, readings[i].Continue(r.t.Context()))
@@ -118,7 +118,7 @@ func checkLongListsOfASlowReader(r *rig) {
 func TestOnlyCostlyReadsWaitForATurn(t *testing.T) {
 	withRig(t, nil, func(r *rig) {
 		cheap, costly, leaves := r.connect(), r.connect(), r.connect()
-		cheap.send(setFrame(1, "/", turns.CheapRead))
+		cheap.send(setFrame(1, "/", admission.CheapRead))
 		for _, c := range []*rigClient{costly, leaves} {
 			c.send(getFrame(1, "/"))
 			c.want("the first large answer", "1 OK")

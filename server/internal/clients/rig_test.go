@@ -19,8 +19,8 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/incident"
+	"zebu/internal/sys/admission"
 	"zebu/internal/sys/metrics"
-	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/env"
@@ -86,7 +86,7 @@ func newRig(t *testing.T, cfg *conf.Config) *rig {
 		Env:      e,
 		State:    state.New(r.replica),
 		Inbox:    inbox.New(),
-		Turns:    turns.New(1),
+		Turns:    admission.New(1),
 		Progress: health.NewProgress(e, env.Duration(rigTick)),
 		Service:  health.NewService(true),
 		Security: security,

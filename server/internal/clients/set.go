@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"zebu/conf"
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -25,7 +25,7 @@ type Options struct {
 	Env      *env.Env
 	State    *state.State
 	Inbox    *inbox.Inbox
-	Turns    *turns.Scheduler
+	Turns    *admission.Scheduler
 	Progress *health.Progress
 	Service  *health.Service
 	Security *Security
@@ -37,7 +37,7 @@ type Set struct {
 	env      *env.Env
 	state    *state.State
 	inbox    *inbox.Inbox
-	turns    *turns.Scheduler
+	turns    *admission.Scheduler
 	progress *health.Progress
 	service  *health.Service
 	security *Security
@@ -46,7 +46,7 @@ type Set struct {
 	isMember bool // the server is a member of an ensemble
 
 	plain, secure *port
-	admission     *admission
+	capacity      *capacity
 	sender        *sender
 	counts        counts
 	active        activeConns
@@ -69,25 +69,25 @@ type Set struct {
 // New returns a set whose ports are closed.
 func New(o Options) *Set {
 	s := &Set{
-		env:       o.Env,
-		state:     o.State,
-		inbox:     o.Inbox,
-		turns:     o.Turns,
-		progress:  o.Progress,
-		service:   o.Service,
-		security:  o.Security,
-		report:    o.Report,
-		isMember:  o.Env.Config.Distributed(),
-		admission: newAdmission(o.Env),
-		ops:       newOpCounters(&o.Env.Metrics.Registry),
-		conns:     map[*conn]struct{}{},
-		past:      newPacketStats(),
-		lists:     new(sharedLists),
+		env:      o.Env,
+		state:    o.State,
+		inbox:    o.Inbox,
+		turns:    o.Turns,
+		progress: o.Progress,
+		service:  o.Service,
+		security: o.Security,
+		report:   o.Report,
+		isMember: o.Env.Config.Distributed(),
+		capacity: newCapacity(o.Env),
+		ops:      newOpCounters(&o.Env.Metrics.Registry),
+		conns:    map[*conn]struct{}{},
+		past:     newPacketStats(),
+		lists:    new(sharedLists),
 	}
 	s.state.Lock().ShareReplies(s.lists)
 	s.state.Unlock()
 	s.active.on = s.isMember && o.Env.Config.Quorum.FastFailover
-	s.sender = newSender(o.Env, s.admission)
+	s.sender = newSender(o.Env, s.capacity)
 	s.plain, s.secure = newPorts(o.Env, s.startConn)
 	return s
 }
@@ -137,7 +137,7 @@ func (s *Set) Start() {
 // Stop closes the ports and ends all connections. It must follow [env.Env.Stop].
 func (s *Set) Stop() {
 	_ = s.ClosePorts()
-	s.admission.signalRoom()
+	s.capacity.signalRoom()
 	s.each((*conn).closeLocked)
 }
 
@@ -146,7 +146,7 @@ func (s *Set) SetRole(role proto.PeerState) { s.role.Store(int32(role)) }
 
 // LimitRequests sets the limits on requests in flight for a member with this role.
 func (s *Set) LimitRequests(role proto.PeerState, voters int) {
-	s.admission.limitRequests(role, voters)
+	s.capacity.limitRequests(role, voters)
 }
 
 // startConn starts to serve a connection, or closes it if there are too many.
@@ -188,7 +188,7 @@ func (s *Set) add(c *conn) error {
 	if s.env.Stopping() {
 		return env.ErrStopping
 	}
-	if err := s.admission.addresses.acquire(c.origin()); err != nil {
+	if err := s.capacity.addresses.acquire(c.origin()); err != nil {
 		return err
 	}
 	s.conns[c] = struct{}{}
@@ -207,7 +207,7 @@ func (s *Set) remove(c *conn) {
 	}
 	c.mu.Unlock()
 	s.mu.Unlock()
-	s.admission.addresses.release(c.origin())
+	s.capacity.addresses.release(c.origin())
 }
 
 // each calls f for each connection, with its lock held.

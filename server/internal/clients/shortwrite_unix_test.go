@@ -37,7 +37,7 @@ func newSocketOutbox(t *testing.T) *socketOutbox {
 	t.Cleanup(func() { nc.Close(); e.Wait() })
 	require.NoError(t, nc.(*net.TCPConn).SetWriteBuffer(busyReadBuffer))
 	require.NoError(t, o.client.(*net.TCPConn).SetReadBuffer(2*busyReadBuffer))
-	o.init(newSender(e, newAdmission(e)), nc)
+	o.init(newSender(e, newCapacity(e)), nc)
 	o.sender.closeTimeout = time.Hour
 	return o
 }

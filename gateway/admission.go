@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/status"
 
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/mvcc"
 )
 
@@ -16,7 +16,7 @@ const longSelection = time.Millisecond
 
 // clientOf returns the connection of a call as the scheduler knows it. It returns nil if clients
 // take no turns, or if the call has no connection.
-func (s *Server) clientOf(ctx context.Context) *turns.Client {
+func (s *Server) clientOf(ctx context.Context) *admission.Client {
 	if s.turns == nil {
 		return nil
 	}
@@ -40,9 +40,9 @@ func (c *clientConn) Read(b []byte) (int, error) {
 // work is the making of one answer. When that has become costly, it goes on only in turns.
 type work struct {
 	ctx     context.Context
-	turns   *turns.Scheduler
-	client  *turns.Client // nil if it takes no turns
-	reading turns.Reading
+	turns   *admission.Scheduler
+	client  *admission.Client // nil if it takes no turns
+	reading admission.Reading
 	cost    int // since the last check of the turn
 }
 
@@ -58,15 +58,15 @@ func (s *Server) startWork(ctx context.Context) work {
 // filled; see [mvcc.Read.Answer]. The caller must hold no lock.
 func (w *work) add(size int) error {
 	w.cost += size
-	isCheap := size > 0 && w.cost <= turns.CheapRead
+	isCheap := size > 0 && w.cost <= admission.CheapRead
 	if isCheap || w.client == nil {
 		return nil
 	}
 	w.cost = 0
-	return w.awaitTurn()
+	return w.awaitAdmission()
 }
 
-func (w *work) awaitTurn() error {
+func (w *work) awaitAdmission() error {
 	if err := w.reading.Continue(w.ctx); err != nil {
 		return status.FromContextError(err).Err()
 	}
@@ -116,7 +116,7 @@ func (s *Server) selectInTurn(ctx context.Context, f func(*mvcc.Store) error) er
 	}
 	defer w.reading.Pause()
 	if s.turns.IsBusy(w.client) {
-		if err := w.awaitTurn(); err != nil {
+		if err := w.awaitAdmission(); err != nil {
 			return err
 		}
 	}

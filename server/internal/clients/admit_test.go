@@ -3,7 +3,7 @@ package clients
 import (
 	"testing"
 
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -18,11 +18,11 @@ func TestCostOfRequests(t *testing.T) {
 		want int64
 	}{
 		{proto.OpPing, 0, 0},
-		{proto.OpPing, 5, turns.RequestCost + 5},
-		{proto.OpSetData, 0, turns.RequestCost},
-		{proto.OpSetData, 100, turns.RequestCost + 100},
+		{proto.OpPing, 5, admission.RequestCost + 5},
+		{proto.OpSetData, 0, admission.RequestCost},
+		{proto.OpSetData, 100, admission.RequestCost + 100},
 		{proto.OpCloseSession, 0, 0},
-		{proto.OpCloseSession, 0, turns.RequestCost},
+		{proto.OpCloseSession, 0, admission.RequestCost},
 	} {
 		req := replica.Request{Op: test.op, Body: make([]byte, test.size)}
 		if got := b.costOf(&req); got != test.want {

@@ -1,4 +1,4 @@
-// Package turns is a server's admission control. It makes the clients take turns, so that overload
+// Package admission is a server's admission control. It makes the clients take turns, so that overload
 // slows the client that causes it.
 //
 // All queues after admission are first in, first out: the inbox, the requests that a learner
@@ -16,7 +16,7 @@
 //
 // The rules in window.go and queue.go have no clock and no lock. The locks of this package are the
 // last ones that a goroutine takes.
-package turns
+package admission
 
 import (
 	"context"

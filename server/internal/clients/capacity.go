@@ -10,8 +10,8 @@ import (
 	"zebu/server/internal/inbox"
 )
 
-// admission limits the connections, and the requests that are in flight.
-type admission struct {
+// capacity limits the connections, and the requests that are in flight.
+type capacity struct {
 	env       *env.Env
 	addresses *addressLimit
 	throttle  *connThrottle
@@ -30,10 +30,10 @@ type admission struct {
 	waiters atomic.Int64 // the number of readers that wait for room
 }
 
-func newAdmission(e *env.Env) *admission {
+func newCapacity(e *env.Env) *capacity {
 	cfg := e.Config
 	localSessions := cfg.Distributed() && cfg.Quorum.LocalSessions
-	a := &admission{
+	a := &capacity{
 		env:       e,
 		addresses: newAddressLimit(cfg.Limits),
 		throttle:  newConnThrottle(cfg.Throttle, localSessions, e.Metrics, e.Start),
@@ -46,7 +46,7 @@ func newAdmission(e *env.Env) *admission {
 // limitRequests sets the limits on requests in flight. As in ZooKeeper, the leader and its
 // followers share globalOutstandingLimit: with n > 2 voters, the limit of each is 1/(n-1) of it. An
 // observer has the whole limit.
-func (a *admission) limitRequests(state proto.PeerState, voters int) {
+func (a *capacity) limitRequests(state proto.PeerState, voters int) {
 	most := a.env.Config.Limits.Outstanding
 	if most > 0 && voters > 2 && (state == proto.Leading || state == proto.Following) {
 		most = max(1, most/(voters-1))
@@ -65,7 +65,7 @@ func (a *admission) limitRequests(state proto.PeerState, voters int) {
 // flight is above a limit. The limit request_throttle_max_requests applies to all readers. The
 // server's part of globalOutstandingLimit applies only to connections that have requests in flight
 // already. A batch that costs nothing, such as a ping, waits for neither.
-func (a *admission) addInFlight(c *conn) {
+func (a *capacity) addInFlight(c *conn) {
 	n := int64(len(c.batch.items))
 	global := a.outstanding.Load()
 	most := int64(a.env.Config.Throttle.MaxRequests)
@@ -91,7 +91,7 @@ func (a *admission) addInFlight(c *conn) {
 
 // waitWhile makes the reader of c wait while cond is true. It returns false if the connection ends
 // or the server stops before that. The caller holds mu.
-func (a *admission) waitWhile(c *conn, cond func() bool) bool {
+func (a *capacity) waitWhile(c *conn, cond func() bool) bool {
 	a.waiters.Add(1)
 	defer a.waiters.Add(-1)
 	for cond() {
@@ -104,7 +104,7 @@ func (a *admission) waitWhile(c *conn, cond func() bool) bool {
 }
 
 // signalRoom wakes the readers that wait in waitWhile.
-func (a *admission) signalRoom() {
+func (a *capacity) signalRoom() {
 	if a.waiters.Load() == 0 {
 		return
 	}
@@ -128,7 +128,7 @@ func (c *conn) reserveLarge() bool {
 			sum += int64(n)
 		}
 	}
-	if sum > 0 && !c.set.admission.reserveLarge(sum) {
+	if sum > 0 && !c.set.capacity.reserveLarge(sum) {
 		return false
 	}
 	c.mu.Lock()
@@ -138,7 +138,7 @@ func (c *conn) reserveLarge() bool {
 }
 
 // reserveLarge counts n bytes as in flight, unless that would exceed the limit.
-func (a *admission) reserveLarge(n int64) bool {
+func (a *capacity) reserveLarge(n int64) bool {
 	total := a.largeBytes.Add(n)
 	if total <= int64(a.env.Config.Limits.LargeRequestMaxBytes) {
 		return true
@@ -156,9 +156,9 @@ const requestHeaderSize = 8
 func (c *conn) releaseInFlight() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.set.admission.inflight.Add(-c.inflight.Swap(0))
+	c.set.capacity.inflight.Add(-c.inflight.Swap(0))
 	for _, n := range c.largeSizes {
-		c.set.admission.largeBytes.Add(-n)
+		c.set.capacity.largeBytes.Add(-n)
 	}
 	c.largeSizes = nil
 	c.abandonWrites()
@@ -175,4 +175,4 @@ func (s *Set) IsStale(req *replica.Request) bool {
 }
 
 // RequestLimit returns this server's part of globalOutstandingLimit.
-func (s *Set) RequestLimit() int64 { return s.admission.outstanding.Load() }
+func (s *Set) RequestLimit() int64 { return s.capacity.outstanding.Load() }

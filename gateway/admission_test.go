@@ -10,14 +10,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"zebu/internal/sys/turns"
+	"zebu/internal/sys/admission"
 )
 
 func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Server{turns: turns.New(1), unread: newResponseLimit(DefaultMaxUnread, nil)}
-		s.turns.Served(new(turns.Client))
-		other := s.turns.NewReading(new(turns.Client))
+		s := &Server{turns: admission.New(1), unread: newResponseLimit(DefaultMaxUnread, nil)}
+		s.turns.Served(new(admission.Client))
+		other := s.turns.NewReading(new(admission.Client))
 		require.NoError(t, other.Continue(t.Context()))
 		defer other.Pause()
 		r := &reservation{conn: s.unread.open(nil)}
@@ -30,7 +30,7 @@ func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 			return err
 		}
 		assert.NoError(t, answer(100), "a small answer")
-		err := answer(2 * turns.CheapRead)
+		err := answer(2 * admission.CheapRead)
 		assert.Equal(t, codes.Canceled, status.Code(err), "a large answer: %v", err)
 		err = answer(0)
 		assert.Equal(t, codes.Canceled, status.Code(err),

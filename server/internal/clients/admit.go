@@ -3,20 +3,20 @@ package clients
 import (
 	"sync"
 
+	"zebu/internal/sys/admission"
 	"zebu/internal/sys/sleep"
-	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/env"
 )
 
-// A connection takes turns with the others; see package turns. Only its reader waits for a turn,
+// A connection takes turns with the others; see package admission. Only its reader waits for a turn,
 // and it reads no more requests meanwhile. So the order of a session stays as it is, and the client
 // feels backpressure through TCP.
 
 // admitted is a batch that has had its turn, and has not been answered completely.
 type admitted struct {
-	write      turns.Write
+	write      admission.Write
 	unanswered int
 	hasWrites  bool
 }
@@ -33,14 +33,14 @@ func (b *batch) costOf(req *replica.Request) int64 {
 		b.hasClosed = true
 		return 0
 	}
-	return turns.RequestCost + int64(len(req.Body))
+	return admission.RequestCost + int64(len(req.Body))
 }
 
-// awaitTurn waits until the batch may go to the loop. It returns false if the connection ends
+// awaitAdmission waits until the batch may go to the loop. It returns false if the connection ends
 // before that.
-func (c *conn) awaitTurn() bool {
+func (c *conn) awaitAdmission() bool {
 	s, b := c.set.turns, &c.batch
-	hasSeveralWrites := b.hasWrites && b.cost > 2*turns.RequestCost
+	hasSeveralWrites := b.hasWrites && b.cost > 2*admission.RequestCost
 	if hasSeveralWrites && s.HasLightClient() {
 		c.pauseForEphemerals()
 	}
@@ -122,8 +122,8 @@ func (c *conn) abandonWrites() {
 	c.admitted = nil
 }
 
-// awaitTurn waits until the reader may go on with costly reads. It must hold no lock.
-func (d *directReads) awaitTurn() error {
+// awaitAdmission waits until the reader may go on with costly reads. It must hold no lock.
+func (d *directReads) awaitAdmission() error {
 	d.c.pauseReading()
 	defer d.c.resumeReading()
 	if d.reading.Continue(d.c.ctx) != nil {
@@ -135,7 +135,7 @@ func (d *directReads) awaitTurn() error {
 // isCostly reports whether the next read needs a turn. Its own cost is known only afterwards, so
 // the reads of the previous input count too.
 func (d *directReads) isCostly(req *replica.Request) bool {
-	return req.Op != proto.OpPing && max(d.cost, d.c.lastReadCost) > turns.CheapRead
+	return req.Op != proto.OpPing && max(d.cost, d.c.lastReadCost) > admission.CheapRead
 }
 
 // finish ends the reads of one input.
@@ -146,7 +146,7 @@ func (d *directReads) finish() {
 	}
 	c := d.c
 	c.lastReadCost = d.cost
-	if d.cost > turns.CheapRead {
+	if d.cost > admission.CheapRead {
 		c.set.turns.MarkBusy(&c.turns)
 	} else {
 		c.set.turns.Served(&c.turns)

@@ -1,4 +1,4 @@
-package turns
+package admission
 
 import (
 	"container/heap"

@@ -1,4 +1,4 @@
-package turns
+package admission
 
 import (
 	"context"
@@ -44,7 +44,7 @@ func (g *readGate) limit(hasLight bool) int {
 type Reading struct {
 	s       *Scheduler
 	client  *Client
-	hasTurn bool
+	hasSlot bool
 	began   time.Duration // of the turn
 }
 
@@ -55,16 +55,16 @@ func (s *Scheduler) NewReading(c *Client) Reading { return Reading{s: s, client:
 // lock. The error is that of ctx, and the reading then has no turn.
 func (r *Reading) Continue(ctx context.Context) error {
 	s, g, now := r.s, &r.s.reads, r.s.now()
-	if r.hasTurn && now-r.began < quantum {
+	if r.hasSlot && now-r.began < quantum {
 		return nil
 	}
 	s.MarkBusy(r.client)
 	g.mu.Lock()
-	r.endTurn(now)
+	r.releaseSlot(now)
 	if g.queue.first() == nil && g.running < g.limit(s.hasLightClient(now)) {
 		g.running++
 		g.mu.Unlock()
-		r.hasTurn, r.began = true, now
+		r.hasSlot, r.began = true, now
 		return nil
 	}
 	w := g.queue.push(&r.client.reads, int64(quantum))
@@ -74,29 +74,29 @@ func (r *Reading) Continue(ctx context.Context) error {
 	if !s.awaitRead(ctx, w, ended) {
 		return ctx.Err()
 	}
-	r.hasTurn, r.began = true, w.began
+	r.hasSlot, r.began = true, w.began
 	return nil
 }
 
 // Pause ends the turn, if the reading has one. The caller must call it in the end.
 func (r *Reading) Pause() {
-	if !r.hasTurn {
+	if !r.hasSlot {
 		return
 	}
 	g, now := &r.s.reads, r.s.now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r.endTurn(now)
+	r.releaseSlot(now)
 	r.s.startReads(now)
 }
 
-// endTurn charges the client for the time that it has really used. The caller holds the lock.
-func (r *Reading) endTurn(now time.Duration) {
-	if !r.hasTurn {
+// releaseSlot charges the client for the time that it has really used. The caller holds the lock.
+func (r *Reading) releaseSlot(now time.Duration) {
+	if !r.hasSlot {
 		return
 	}
 	g := &r.s.reads
-	r.hasTurn = false
+	r.hasSlot = false
 	g.running--
 	g.ended++
 	if g.queue.first() != nil {
