@@ -34,12 +34,12 @@ func (m *restorable) mustAcceptLoss() {
 }
 
 // awaitRemains waits until a member without a leader gives a report that ok accepts.
-func (m *restorable) awaitRemains(what string, ok func(*roster.Remains) bool) {
+func (m *restorable) awaitRemains(what string, ok func(*roster.RecoveryReport) bool) {
 	m.t.Helper()
 	wait.Until(m.t, what, func() bool { r := m.Roster().Remains; return r != nil && ok(r) })
 }
 
-func waits(r *roster.Remains) bool { return r.Waits && !r.Joins }
+func waits(r *roster.RecoveryReport) bool { return r.Waits && !r.Joins }
 
 // lagging returns three stopped members. The first has /a0, and the others also /b0.
 func lagging(t *testing.T) []*restorable {

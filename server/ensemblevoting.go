@@ -145,7 +145,7 @@ func whyRefused(x replica.Exclusions) string {
 // publishedRemains passes the member's report from the loop to commands.
 type publishedRemains struct {
 	mu   sync.Mutex
-	last roster.Remains
+	last roster.RecoveryReport
 
 	// The log is read at most once, if the start has replayed no transaction.
 	readLog  sync.Once
@@ -156,7 +156,7 @@ type publishedRemains struct {
 func (p *publishedRemains) update(e *ensemble) {
 	m, x, keys := e.member, e.voting.reported, e.replica.Etcd()
 	r, lacksKeys := m.Report(), e.keys != nil && keys == nil
-	now := roster.Remains{
+	now := roster.RecoveryReport{
 		ID:        r.ID,
 		Standing:  r.Standing,
 		Origin:    r.Has.Origin,
@@ -190,7 +190,7 @@ func (p *publishedRemains) update(e *ensemble) {
 }
 
 // get returns the report, or nil before the first one. Any goroutine may call it.
-func (p *publishedRemains) get(e *ensemble, c *quorum.Config) *roster.Remains {
+func (p *publishedRemains) get(e *ensemble, c *quorum.Config) *roster.RecoveryReport {
 	p.mu.Lock()
 	r := p.last
 	p.mu.Unlock()

@@ -30,7 +30,9 @@ func TestRosterHasTheReasonNotToServe(t *testing.T) {
 
 type reportingMember struct{ withoutClientPort }
 
-func (reportingMember) Roster() *roster.Roster { return &roster.Roster{Remains: &roster.Remains{}} }
+func (reportingMember) Roster() *roster.Roster {
+	return &roster.Roster{Remains: &roster.RecoveryReport{}}
+}
 
 // Scripts may expect a single line from a member that serves.
 func TestZxidHasAReportOnlyWithoutALeader(t *testing.T) {
@@ -38,7 +40,7 @@ func TestZxidHasAReportOnlyWithoutALeader(t *testing.T) {
 	report := f.Report()
 	report.Source = reportingMember{withoutClientPort{f}}
 	assert.Regexp(t, `^Zxid: \w+\n$`, run(t, report, "zxid"))
-	assert.NotNil(t, roster.ParseRemains(run(t, report, roster.ReportWord(true))))
+	assert.NotNil(t, roster.ParseRecoveryReport(run(t, report, roster.ReportWord(true))))
 	f.Now.Serving = false
-	assert.NotNil(t, roster.ParseRemains(run(t, report, roster.ReportWord(false))))
+	assert.NotNil(t, roster.ParseRecoveryReport(run(t, report, roster.ReportWord(false))))
 }

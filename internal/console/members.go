@@ -44,7 +44,7 @@ type member struct {
 	Connections int64       `json:"connections"`
 
 	zxid    proto.Zxid
-	remains *roster.Remains // may be nil
+	remains *roster.RecoveryReport // may be nil
 }
 
 // peerCache has the last answers of the other members. All open pages share it.
@@ -181,7 +181,7 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 	if m.Role == looking || (m.Role != unreachable && !c.Server.Server().Serving) {
 		word := roster.ReportWord(m.Role != looking && m.Role != status.ReadOnly)
 		text, _ = fourletter.AskWith(ctx, c.Dial, addr, word) // only zebu responds
-		m.remains = roster.ParseRemains(text)
+		m.remains = roster.ParseRecoveryReport(text)
 	}
 	return m
 }

@@ -158,7 +158,7 @@ func (m *EtcdMember) run(ctx context.Context, s *server.Server, log *zap.Logger)
 	state := func() peerport.State {
 		state := peerport.State{Members: s.Members(), HasLeader: hasLeader(s)}
 		state.Self, state.Describe = m.data.Config.Quorum.ServerID, m.data.Describe
-		state.Remains = func() *roster.Remains { return s.Roster().Remains }
+		state.Remains = func() *roster.RecoveryReport { return s.Roster().Remains }
 		if m.data.ExpectsNoCallers(state.Members) {
 			state.Callers = callers
 		}

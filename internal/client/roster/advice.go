@@ -63,7 +63,7 @@ func Advise(servers []Seen) (lines []string) {
 // Any other step would continue the replaced history.
 func laterRecovery(reports []recovery.Report, byAddress map[string]Seen) string {
 	for _, r := range reports {
-		by := cmp.Or(byAddress[r.Address].Remains, &Remains{}).SupersededBy
+		by := cmp.Or(byAddress[r.Address].Remains, &RecoveryReport{}).SupersededBy
 		if by != nil && !slices.ContainsFunc(reports, func(o recovery.Report) bool {
 			return o.ID == *by || o.Has.Origin.Epoch() > r.Accepted
 		}) {
@@ -77,7 +77,7 @@ func laterRecovery(reports []recovery.Report, byAddress map[string]Seen) string 
 
 // beforeAcceptingLoss returns the steps that may elect a leader without a loss on the server s.
 func beforeAcceptingLoss(s Seen, reports []recovery.Report) (lines []string) {
-	unheard, mayGrow := quorum.NewSet(cmp.Or(s.Remains, &Remains{}).VoterIDs...), false
+	unheard, mayGrow := quorum.NewSet(cmp.Or(s.Remains, &RecoveryReport{}).VoterIDs...), false
 	for _, r := range reports {
 		if r.ID < 0 { // it may be any of them
 			unheard.Clear()
@@ -129,7 +129,7 @@ func majorityOf(voters quorum.Set, size int) quorum.Verifier {
 
 // describe returns the server's address, the size of its data, and the time of its last write.
 func (s Seen) describe() string {
-	m, size, written := cmp.Or(s.Remains, &Remains{}), "size unknown", "unknown"
+	m, size, written := cmp.Or(s.Remains, &RecoveryReport{}), "size unknown", "unknown"
 	if m.Znodes > 0 {
 		size = fmt.Sprintf("%d znodes, %d etcd keys", m.Znodes, m.Keys)
 	}
@@ -141,7 +141,7 @@ func (s Seen) describe() string {
 
 func (s Seen) instruction(step recovery.Step) string {
 	const acceptLoss = "zebu recover --accept-loss"
-	args := strings.TrimPrefix(cmp.Or(s.Remains, &Remains{}).Command, acceptLoss)
+	args := strings.TrimPrefix(cmp.Or(s.Remains, &RecoveryReport{}).Command, acceptLoss)
 	stop, command := "that server", "zebu recover"+args
 	switch {
 	case step.Action == recovery.Wait:

@@ -13,7 +13,7 @@ import (
 
 func TestAdviceTellsAMachineFromItsReplacement(t *testing.T) {
 	seen := func(address string, id proto.ServerID, origin proto.Zxid, at proto.Millis) Seen {
-		r := Remains{ID: id, Standing: recovery.Intact, Origin: origin, Zxid: 9, LastWrite: at}
+		r := RecoveryReport{ID: id, Standing: recovery.Intact, Origin: origin, Zxid: 9, LastWrite: at}
 		return Seen{Address: address, Serves: origin > 0, Remains: &r}
 	}
 	lines := Advise([]Seen{seen("old", 2, 0, 1000), seen("new", 2, 5, 0), seen("first", 1, 5, 2000)})
@@ -24,7 +24,7 @@ func TestAdviceTellsAMachineFromItsReplacement(t *testing.T) {
 
 func TestAdviceWarnsOfALaterWriteAtALowerZxid(t *testing.T) {
 	seen := func(address string, id proto.ServerID, z proto.Zxid, at proto.Millis) Seen {
-		r := Remains{ID: id, Standing: recovery.Intact, Zxid: z, LastWrite: at}
+		r := RecoveryReport{ID: id, Standing: recovery.Intact, Zxid: z, LastWrite: at}
 		r.VoterIDs = []proto.ServerID{1, 2, 3, 4, 5}
 		return Seen{Address: address, Remains: &r}
 	}
@@ -36,7 +36,7 @@ func TestAdviceWarnsOfALaterWriteAtALowerZxid(t *testing.T) {
 }
 
 func member(id proto.ServerID, standing recovery.Standing, z proto.Zxid, voters int) Seen {
-	r := Remains{ID: id, Standing: standing, Zxid: z, Epoch: z.Epoch()}
+	r := RecoveryReport{ID: id, Standing: standing, Zxid: z, Epoch: z.Epoch()}
 	for id := range proto.ServerID(voters) {
 		r.VoterIDs = append(r.VoterIDs, id+1)
 	}

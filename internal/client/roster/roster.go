@@ -30,7 +30,7 @@ type Roster struct {
 	// Summary is the server's answer to srvr. It is for members without a client port.
 	Summary string `json:"srvr,omitempty"`
 	// Remains is nil unless the server is a member of an ensemble.
-	Remains *Remains `json:"remains,omitempty"`
+	Remains *RecoveryReport `json:"remains,omitempty"`
 }
 
 // Source is a server that knows the ports of the members.

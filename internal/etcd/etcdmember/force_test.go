@@ -131,7 +131,7 @@ func TestForceNamesARunningMemberWithLaterWrites(t *testing.T) {
 	cluster := must.Get(s.open())(t).ClusterID()
 	for i, z := range map[int]proto.Zxid{1: 1, 2: 1 << 62} {
 		state := peerport.State{Members: s.config(1, 2, 3), Self: proto.ServerID(i + 1)}
-		state.Remains = func() *roster.Remains { return &roster.Remains{Zxid: z} }
+		state.Remains = func() *roster.RecoveryReport { return &roster.RecoveryReport{Zxid: z} }
 		s.serve(i, cluster, nil, state)
 	}
 	core, logs := observer.New(zap.WarnLevel)

@@ -65,7 +65,7 @@ type Cluster struct {
 	// Self is the id of the member that answers. It is nil for earlier versions.
 	Self *proto.ServerID `json:"self,omitempty"`
 	// Remains is nil for some earlier versions.
-	Remains *roster.Remains `json:"remains,omitempty"`
+	Remains *roster.RecoveryReport `json:"remains,omitempty"`
 }
 
 // Serves reports whether the member is known to have a leader.
@@ -77,7 +77,7 @@ type State struct {
 	Self      proto.ServerID
 	HasLeader bool
 	// Remains returns what the member says about its data. It may be nil.
-	Remains func() *roster.Remains
+	Remains func() *roster.RecoveryReport
 	// Describe returns one of Members for clients. It may be nil.
 	Describe func(*quorum.Member) *pb.Member
 	// Callers is set if no other member should exist. Connections for elections are then closed,

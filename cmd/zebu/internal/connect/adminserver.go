@@ -202,7 +202,7 @@ func (t *Target) Summary(ctx context.Context, m *Member) (fourletter.Summary, er
 }
 
 // Remains returns what such a member says about its data while it has no leader, or nil.
-func (t *Target) Remains(ctx context.Context, m *Member) *roster.Remains {
+func (t *Target) Remains(ctx context.Context, m *Member) *roster.RecoveryReport {
 	r, err := t.rosterByHTTP(ctx, m)
 	if err != nil {
 		return nil

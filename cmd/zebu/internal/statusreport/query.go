@@ -231,7 +231,7 @@ func (s *Server) queryLastZxid(ctx context.Context, dial client.DialFunc) {
 	if !hasLeader {
 		s.setLastZxid(z)
 	}
-	s.setRemains(roster.ParseRemains(text))
+	s.setRemains(roster.ParseRecoveryReport(text))
 }
 
 func (s *Server) setLastZxid(z proto.Zxid) {
@@ -240,7 +240,7 @@ func (s *Server) setLastZxid(z proto.Zxid) {
 
 // setRemains records a member's report, if it has sent one. The report has the only zxid that is
 // known of a member with a damaged history, or without a client port.
-func (s *Server) setRemains(r *roster.Remains) {
+func (s *Server) setRemains(r *roster.RecoveryReport) {
 	s.remains = r
 	if r != nil && r.Standing != "" {
 		s.ID = new(int64(r.ID))

@@ -10,8 +10,8 @@ import (
 	"zebu/quorum"
 )
 
-// Remains is a member's [recovery.Report] as JSON.
-type Remains struct {
+// RecoveryReport is a member's [recovery.Report] as JSON.
+type RecoveryReport struct {
 	Zxid     proto.Zxid  `json:"zxid,string"` // up to which its history can be read
 	Origin   proto.Zxid  `json:"origin,string"`
 	LostKeys bool        `json:"lostKeys,omitempty"`
@@ -51,14 +51,14 @@ type Seen struct {
 	Address  string
 	ID       proto.ServerID
 	Serves   bool
-	Zxid     *proto.Zxid // nil if it is unknown
-	Problems string      // releases up to 0.4.0 give some facts only there
-	Remains  *Remains    // may be nil
+	Zxid     *proto.Zxid     // nil if it is unknown
+	Problems string          // releases up to 0.4.0 give some facts only there
+	Remains  *RecoveryReport // may be nil
 }
 
 // Report decodes the server's report.
 func (s Seen) Report() recovery.Report {
-	m := cmp.Or(s.Remains, &Remains{Zxid: *cmp.Or(s.Zxid, new(proto.Zxid))})
+	m := cmp.Or(s.Remains, &RecoveryReport{Zxid: *cmp.Or(s.Zxid, new(proto.Zxid))})
 	r := recovery.Report{ID: s.ID, Serves: s.Serves, Legacy: s.Remains == nil, Joins: m.Joins}
 	r.Has = proto.Position{Origin: m.Origin, Zxid: m.Zxid, LostKeys: m.LostKeys}
 	r.Accepted, r.HasAuth, r.LastWrite, r.Address = m.Epoch, m.HasAuth, m.LastWrite, s.Address
@@ -100,19 +100,19 @@ func ReportWord(hasLeader bool) string {
 	return "zxid"
 }
 
-// remainsLabel begins the line with a [Remains] in the answer to the four-letter word zxid.
+// remainsLabel begins the line with a [RecoveryReport] in the answer to the four-letter word zxid.
 const remainsLabel = "Remains: "
 
 // Line returns that line, without its end.
-func (r *Remains) Line() string {
+func (r *RecoveryReport) Line() string {
 	text, _ := json.Marshal(r) // all its types can be encoded
 	return remainsLabel + string(text)
 }
 
-// ParseRemains returns the report in an answer to zxid, or nil.
-func ParseRemains(answer string) *Remains {
+// ParseRecoveryReport returns the report in an answer to zxid, or nil.
+func ParseRecoveryReport(answer string) *RecoveryReport {
 	_, text, found := strings.Cut(answer, "\n"+remainsLabel)
-	var r Remains
+	var r RecoveryReport
 	if !found || json.NewDecoder(strings.NewReader(text)).Decode(&r) != nil {
 		return nil
 	}
