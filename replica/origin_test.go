@@ -18,8 +18,8 @@ func startWithHistory(t *testing.T, origin, last proto.Zxid) *Member {
 	return startLast(t, 3, r, Disk{})
 }
 
-// TestStrangerIsIgnored checks that the votes of a stranger never count, and that it gets no vote.
-func TestStrangerIsIgnored(t *testing.T) {
+// TestForeignServerIsIgnored checks that the votes of a foreign server never count, and that it gets no vote.
+func TestForeignServerIsIgnored(t *testing.T) {
 	for name, first := range map[string]ownVote{
 		"older, without an origin": {1, 0x200000005, "", 3},
 		"newer, with origin 0":     {1, testOrigin + 1<<40, "1 2 3", 3},
@@ -37,16 +37,16 @@ func TestStrangerIsIgnored(t *testing.T) {
 		m.Advance(Clock{Mono: 5000})
 		assert.Equal(t, proto.Looking, m.State(), name)
 		assert.EqualValues(t, 3, m.Vote().Leader, name)
-		assert.Equal(t, "1", m.Exclusions().Strangers, name)
+		assert.Equal(t, "1", m.Exclusions().Foreign, name)
 		m.PeerUp(1)
-		if got := m.Exclusions().Strangers; got != "" {
+		if got := m.Exclusions().Foreign; got != "" {
 			t.Errorf("%s: after its restart, the strangers are %q", name, got)
 		}
 	}
 }
 
-// TestStrangerGetsNoEpoch checks the leader's side, for a stranger that the election has missed.
-func TestStrangerGetsNoEpoch(t *testing.T) {
+// TestForeignServerGetsNoEpoch checks the leader's side, for a foreign server that the election has missed.
+func TestForeignServerGetsNoEpoch(t *testing.T) {
 	for accepted, refused := range map[proto.Epoch]bool{0: false, 2: true, testOrigin.Epoch(): false} {
 		m := startWithHistory(t, testOrigin, testOrigin)
 		vote := m.Vote()

@@ -133,11 +133,11 @@ func (v *votingState) report(e *env.Env) {
 }
 
 func whyRefused(x replica.Exclusions) string {
-	if x.Strangers == "" || x.Superseded {
+	if x.Foreign == "" || x.Superseded {
 		return ""
 	}
 	return "it refuses servers that have data of another history, because one side was " +
-		"recovered, restored or imported without the other: " + x.Strangers + ". When the " +
+		"recovered, restored or imported without the other: " + x.Foreign + ". When the " +
 		"servers whose data you want have a leader, run 'zebu rejoin' on the others; see " +
 		"docs/recovery.md"
 }

@@ -169,7 +169,9 @@ type Exclusions struct {
 	SupersededBy proto.ServerID
 	// OutsideIn is as in [Voting].
 	OutsideIn proto.Epoch
-	// Strangers are the servers with data of another history, in the format of [FormatIDs].
+	// Foreign are the servers with data of another history, in the format of [FormatIDs].
+	Foreign string
+	// Deprecated: Use Foreign.
 	Strangers string
 }
 
@@ -183,6 +185,7 @@ func (v *Voter) Exclusions() Exclusions {
 		Superseded:   v.place == superseded,
 		SupersededBy: v.supersededBy,
 		OutsideIn:    v.outsideIn,
+		Foreign:      v.foreign.list,
 		Strangers:    v.foreign.list,
 	}
 }

@@ -33,38 +33,38 @@ func TestMemberAnswersStrangerOnceInSecond(t *testing.T) {
 	}
 }
 
-func TestMemberForgetsStrangers(t *testing.T) {
+func TestMemberForgetsForeignServers(t *testing.T) {
 	e := servingCluster(t, "v", withoutHeartbeats(1))
 	n := e.nodes[1]
 	n.connect()
 	for _, id := range []proto.ServerID{9, 7, 8} {
 		n.recvForeignVote(id)
 	}
-	assert.Equal(t, replica.Exclusions{Strangers: "7 8 9"}, n.Exclusions(), "exclusions")
+	assert.Equal(t, replica.Exclusions{Foreign: "7 8 9", Strangers: "7 8 9"}, n.Exclusions(), "exclusions")
 	n.do(func() { n.PeerUp(8) })
-	assert.Equal(t, "7 9", n.Exclusions().Strangers, "strangers after a new connection")
+	assert.Equal(t, "7 9", n.Exclusions().Foreign, "strangers after a new connection")
 	e.pass(tickTime)
 	n.recvForeignVote(9)
 	const memory = 2 * election.DefaultMaxNotification
 	e.wantAfter("forgets the silent one", memory-tickTime, memory-tickTime,
-		func() bool { return n.Exclusions().Strangers == "9" })
+		func() bool { return n.Exclusions().Foreign == "9" })
 }
 
-func TestMemberRemembersLimitedNumberOfStrangers(t *testing.T) {
+func TestMemberRemembersLimitedNumberOfForeignServers(t *testing.T) {
 	e := servingCluster(t, "v", withoutHeartbeats(1))
 	n := e.nodes[1]
 	n.connect()
 	for id := range proto.ServerID(258) {
 		n.recvForeignVote(id + 10)
 	}
-	assert.Equal(t, 256, replica.ParseIDs(n.Exclusions().Strangers).Len(), "strangers")
+	assert.Equal(t, 256, replica.ParseIDs(n.Exclusions().Foreign).Len(), "strangers")
 	e.pass(1000)
 	n.notifications = nil
 	n.recvForeignVote(10)
 	assert.Len(t, n.notifications, 1, "answers to a known one")
 }
 
-func TestMemberIgnoresHeartbeatsOfStrangers(t *testing.T) {
+func TestMemberIgnoresHeartbeatsOfForeignServers(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	n.connect()
