@@ -9,7 +9,7 @@
 //   - ensemble: ensembles of ZooKeeper and zebu servers; the replacement under Kafka and Dubbo
 //   - etcd: the etcd API
 //   - failover: Curator, kazoo and go-zookeeper through elections
-//   - fault: ensembles whose servers are killed, suspended and disconnected; storms; upgrades
+//   - fault: ensembles whose servers are killed, suspended and disconnected; chaos runs; upgrades
 //   - habits: what operators do to data directories, on zebu and on the server that it replaces
 //   - packages: the archives, the .deb and .rpm, the image and the Helm chart
 //   - platforms: kubeadm, the .deb under systemd, and Windows under Wine

@@ -229,7 +229,7 @@ func TestAuditCheckerFails(t *testing.T) {
 
 func TestSessionCheckersFail(t *testing.T) {
 	const timeout = 3 * time.Second
-	local := &stormSession{localAt: "a"}
+	local := &chaosSession{localAt: "a"}
 	var refused proto.ConnectResponse
 	accepted := proto.ConnectResponse{Timeout: 1}
 	readOnly := proto.ConnectResponse{Timeout: 1, ReadOnly: true}
@@ -242,7 +242,7 @@ func TestSessionCheckersFail(t *testing.T) {
 		{"answer after the lease", checkCutOff(1251*time.Millisecond, timeout), "want none"},
 		{"own ephemeral node", checkOwner(proto.Stat{EphemeralOwner: 1}, 1), ""},
 		{"other owner", checkOwner(proto.Stat{EphemeralOwner: 2}, 1), "want one of"},
-		{"global session moves", checkHandshake(&stormSession{}, "b", accepted), ""},
+		{"global session moves", checkHandshake(&chaosSession{}, "b", accepted), ""},
 		{"local session returns", checkHandshake(local, "a", accepted), ""},
 		{"local session is refused", checkHandshake(local, "b", refused), ""},
 		{"local session moves", checkHandshake(local, "b", accepted), "want a refusal"},
@@ -263,8 +263,8 @@ func TestSessionCheckersFail(t *testing.T) {
 
 func TestPlansOverlapAndHaveAllKinds(t *testing.T) {
 	for seed := range uint64(100) {
-		plan := planWaves(rand.New(rand.NewPCG(seed, 0)), stormWaves)
-		again := planWaves(rand.New(rand.NewPCG(seed, 0)), stormWaves)
+		plan := planWaves(rand.New(rand.NewPCG(seed, 0)), chaosWaves)
+		again := planWaves(rand.New(rand.NewPCG(seed, 0)), chaosWaves)
 		if !reflect.DeepEqual(again, plan) {
 			t.Fatalf("seed %d: got %v, want %v as before", seed, again, plan)
 		}

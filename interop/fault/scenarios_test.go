@@ -14,13 +14,13 @@ import (
 	"zebu/internal/dev/peertest"
 )
 
-// startScenario starts the members and the load of a storm, for a test that makes its own faults.
+// startScenario starts the members and the load of a chaos run, for a test that makes its own faults.
 // It returns nil if the test has run in another process.
-func startScenario(t *testing.T, set settings) *storm {
+func startScenario(t *testing.T, set settings) *chaosRun {
 	set.quorumSync, set.leases = true, true
 	set.recoveryLimit = peertest.RecoveryLimit
 	set.lines = []string{"initLimit=20", "syncLimit=5", "snapCount=2000"}
-	s := newStorm(t, set, peertest.Zebu(t))
+	s := newChaosRun(t, set, peertest.Zebu(t))
 	if s != nil {
 		s.startLoad(1)
 	}
@@ -111,7 +111,7 @@ func TestFaultPartition(t *testing.T) {
 }
 
 // awaitMode waits until srvr reports a mode. That of a member that does not serve is "".
-func (s *storm) awaitMode(m *peertest.Member, want string) {
+func (s *chaosRun) awaitMode(m *peertest.Member, want string) {
 	s.T.Helper()
 	s.await(fmt.Sprint("the mode of member ", m.ID), func(context.Context) error {
 		if got := m.Mode(); got != want {

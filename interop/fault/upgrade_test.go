@@ -31,7 +31,7 @@ func upgradeFrom(t *testing.T, release peers.Release, etcdFlags, rolling bool) {
 		leases:     release.Version != "0.1.0",
 		lines:      []string{"snapCount=2000", peers.EarlyCommitLine(true)},
 	}
-	s := newStorm(t, set, released)
+	s := newChaosRun(t, set, released)
 	if s == nil {
 		return
 	}
@@ -46,7 +46,7 @@ func upgradeFrom(t *testing.T, release peers.Release, etcdFlags, rolling bool) {
 }
 
 // replaceAll stops all members, and starts them with another program.
-func (s *storm) replaceAll(program *peers.Zebu) {
+func (s *chaosRun) replaceAll(program *peers.Zebu) {
 	for range 20 { // more writes than snapCount
 		s.awaitProgress()
 	}
@@ -60,7 +60,7 @@ func (s *storm) replaceAll(program *peers.Zebu) {
 
 // roll gives the members a program in turn, the leader last. It kills the leader in each mix of
 // versions.
-func (s *storm) roll(program *peers.Zebu) {
+func (s *chaosRun) roll(program *peers.Zebu) {
 	s.awaitProgress()
 	leader := s.awaitLeader()
 	kill := slices.IndexFunc(faultKinds, func(k faultKind) bool { return k.name == "kill" })

@@ -17,9 +17,9 @@ const (
 		--name=$name --initial-cluster=$cluster --initial-advertise-peer-urls=$peer`
 )
 
-// etcdHabits returns the rows for "zebu etcd". In them, a standalone server is a single member.
-func etcdHabits() []habit {
-	rows := slices.Concat(etcdMemberHabits, etcdRestoringHabits)
+// etcdRunbooks returns the rows for "zebu etcd". In them, a standalone server is a single member.
+func etcdRunbooks() []runbook {
+	rows := slices.Concat(etcdMemberRunbooks, etcdRestoringRunbooks)
 	for i := range rows {
 		rows[i].name, rows[i].etcd = "etcd-"+rows[i].name, true
 	}
@@ -28,7 +28,7 @@ func etcdHabits() []habit {
 
 // Kubermatic's "Replacing a Member" and OpenShift's "Replacing an unhealthy etcd member" remove the
 // member first. A pod that loses its volume starts without that step.
-var etcdMemberHabits = []habit{{
+var etcdMemberRunbooks = []runbook{{
 	name:  "replace",
 	steps: replace(wipe, memberAdd),
 	inCI:  true,
@@ -94,24 +94,24 @@ func addMember(id int, cluster ...int) step {
 }
 
 // The rows with etcdutl follow etcd's guide "Disaster recovery".
-var etcdRestoringHabits = slices.Concat(
-	alsoStandalone(habit{
+var etcdRestoringRunbooks = slices.Concat(
+	alsoStandalone(runbook{
 		name:  "restore-snapshot",
 		steps: []step{sh(leader, snapshotSave), write("b"), offline(sh(all, snapshotRestore))},
 		lost:  "b",
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:  "restore-volumes",
 		steps: []step{frozen(all, saveData), write("b"), offline(sh(all, restoreData))},
 		lost:  "b",
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:  "restore-tar-with-older-logs",
 		steps: tornRestore(tarLogs, tarOthers),
 		lost:  "bc",
 		waits: permitted,
 	}),
-	[]habit{{
+	[]runbook{{
 		name:  "restore-tar-with-newer-logs",
 		steps: tornRestore(tarOthers, tarLogs),
 		lost:  "c",

@@ -13,15 +13,15 @@ import (
 	"zebu/internal/dev/level"
 )
 
-// habit is a row of the grid. It begins with running members that have the batch of writes "a".
-type habit struct {
+// runbook is a row of the grid. It begins with running members that have the batch of writes "a".
+type runbook struct {
 	name     string
 	etcd     bool     // the members have etcd's flags, and no zoo.cfg
 	size     int      // the number of members at first; one member is a standalone server
 	absent   int      // the id of a member that has never been started
 	settings []string // lines for each zoo.cfg; $home is the member's directory, $admin a port
 	steps    []step
-	lost     string // the batches that the habit may destroy on all members that run in the end
+	lost     string // the batches that the runbook may destroy on all members that run in the end
 	waits    waiting
 	inCI     bool // the level "all" runs the row, on zebu alone
 }
@@ -44,7 +44,7 @@ func TestHabits(t *testing.T) {
 	}
 	table := &outcomeTable{rows: map[string][2]*outcome{}}
 	t.Cleanup(func() { t.Log(table) })
-	for _, h := range slices.Concat(zooKeeperHabits(), etcdHabits()) {
+	for _, h := range slices.Concat(zooKeeperRunbooks(), etcdRunbooks()) {
 		if !withPeer && !h.inCI {
 			continue
 		}
@@ -84,7 +84,7 @@ type outcome struct {
 
 // faults returns why zebu's outcome fails the row. Without an outcome of the peer, the comparison
 // is with a peer that serves on all members.
-func (h habit) faults(got outcome, peer *outcome) (faults []string) {
+func (h runbook) faults(got outcome, peer *outcome) (faults []string) {
 	if peer == nil {
 		peer = &outcome{members: got.members, held: make([]writes, got.members)}
 	}
@@ -183,22 +183,22 @@ func TestFaultsAreFound(t *testing.T) {
 	}
 	good, empty, down := cell(false, 3, a, a, a), cell(false, 3, none, none, none), cell(false, 0)
 	for _, c := range []struct {
-		row        habit
+		row        runbook
 		zebu, peer outcome
 		want       string
 	}{
-		{habit{}, good, good, ""},
-		{habit{}, down, down, ""},
-		{habit{waits: permitted}, cell(true, 3, a, a, a), good, ""},
-		{habit{lost: "a"}, empty, empty, ""},
-		{habit{}, cell(false, 3, a, a), good, "fewer members serve than with the peer"},
-		{habit{}, cell(false, 3), down, "a majority runs, and finds no way out"},
-		{habit{}, cell(true, 3, a, a), down, "a member does not serve after the command"},
-		{habit{}, cell(true, 3, a, a, a), good, "it waits, but nothing is lost"},
-		{habit{lost: "a", waits: required}, empty, empty, "it accepts a loss by itself"},
-		{habit{lost: "a"}, cell(false, 3, a, a, none), empty, "the members differ"},
-		{habit{}, empty, empty, "writes of batch a are lost"},
-		{habit{lost: "a"}, empty, good, "writes of batch a are lost"},
+		{runbook{}, good, good, ""},
+		{runbook{}, down, down, ""},
+		{runbook{waits: permitted}, cell(true, 3, a, a, a), good, ""},
+		{runbook{lost: "a"}, empty, empty, ""},
+		{runbook{}, cell(false, 3, a, a), good, "fewer members serve than with the peer"},
+		{runbook{}, cell(false, 3), down, "a majority runs, and finds no way out"},
+		{runbook{}, cell(true, 3, a, a), down, "a member does not serve after the command"},
+		{runbook{}, cell(true, 3, a, a, a), good, "it waits, but nothing is lost"},
+		{runbook{lost: "a", waits: required}, empty, empty, "it accepts a loss by itself"},
+		{runbook{lost: "a"}, cell(false, 3, a, a, none), empty, "the members differ"},
+		{runbook{}, empty, empty, "writes of batch a are lost"},
+		{runbook{lost: "a"}, empty, good, "writes of batch a are lost"},
 	} {
 		assert.Equal(t, c.want, strings.Join(c.row.faults(c.zebu, &c.peer), "; "))
 	}

@@ -38,7 +38,7 @@ func newPeerRunner(t *testing.T) *peerRunner {
 	return &peerRunner{zooKeeper, dir}
 }
 
-func (p *peerRunner) run(t *testing.T, h habit) (o outcome) {
+func (p *peerRunner) run(t *testing.T, h runbook) (o outcome) {
 	fields := []any{&o.members, &o.running, &o.written, &o.held}
 	name := filepath.Join(p.dir, h.name+".json")
 	if text, err := os.ReadFile(name); err == nil && json.Valid(text) {

@@ -55,14 +55,14 @@ func quickZooKeeper(t *testing.T) *peers.Java {
 		java.Options = slices.Concat(java.Options, options)
 		return java
 	}
-	s := newSite(t, habit{}, peertest.Apache39(t))
+	s := newSite(t, runbook{}, peertest.Apache39(t))
 	s.Member(2).Factory = with("-XX:ArchiveClassesAtExit=" + archive)
 	sequence(start(ids(1, 2)), write("a"), stop(started))(s)
 	return with("-XX:SharedArchiveFile=" + archive)
 }
 
 // newSite prepares the members of the peer, or those of zebu if zooKeeper is nil.
-func newSite(t *testing.T, h habit, zooKeeper *peers.Java) *site {
+func newSite(t *testing.T, h runbook, zooKeeper *peers.Java) *site {
 	s := &site{
 		Ensemble: peertest.NewEmptyEnsemble(t, "tickTime=200", "initLimit=50", "syncLimit=25",
 			"preAllocSize=64", "maxSessionTimeout=60000"),
@@ -141,7 +141,7 @@ func (s *site) etcdMember(m *member) *peers.EtcdMember {
 }
 
 // run takes the steps of a row. If zebu then waits, it runs the command that zebu prints.
-func (s *site) run(h habit) outcome {
+func (s *site) run(h runbook) outcome {
 	present := func(s *site) []*member {
 		return slices.DeleteFunc(all(s), func(m *member) bool { return m.ID == h.absent })
 	}

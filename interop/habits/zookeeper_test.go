@@ -32,33 +32,33 @@ const (
 	hasFirstEpoch = `ls data/version-2/snapshot.1????????`
 )
 
-func zooKeeperHabits() []habit {
-	return slices.Concat(logDirHabits, emptyingHabits, copyingHabits, restoringHabits,
-		cleaningHabits, epochHabits, resizingHabits)
+func zooKeeperRunbooks() []runbook {
+	return slices.Concat(logDirRunbooks, emptyingRunbooks, copyingRunbooks, restoringRunbooks,
+		cleaningRunbooks, epochRunbooks, resizingRunbooks)
 }
 
 // alsoStandalone returns a row for an ensemble, and the same row for a standalone server.
-func alsoStandalone(h habit) []habit {
+func alsoStandalone(h runbook) []runbook {
 	single := h
 	single.name, single.size = h.name+"-standalone", 1
-	return []habit{h, single}
+	return []runbook{h, single}
 }
 
 // offline stops all members, takes the steps, and starts them.
 func offline(steps ...step) step { return sequence(stop(all), sequence(steps...), launch(all)) }
 
 // ZooKeeper's administrator's guide recommends a device of its own for dataLogDir.
-var logDirHabits = slices.Concat(
-	alsoStandalone(habit{
+var logDirRunbooks = slices.Concat(
+	alsoStandalone(runbook{
 		name:  "logdir-set",
 		steps: []step{offline(sh(all, moveLogsOut), set(all, logDir))},
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:     "logdir-unset",
 		settings: withLogDir,
 		steps:    []step{offline(sh(all, moveLogsBack), set(all))},
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:     "logdir-mounted-late",
 		settings: withLogDir,
 		steps: []step{
@@ -68,7 +68,7 @@ var logDirHabits = slices.Concat(
 		},
 		inCI: true,
 	}),
-	[]habit{{
+	[]runbook{{
 		name:     "logdir-moved",
 		settings: withLogDir,
 		steps: []step{offline(
@@ -95,8 +95,8 @@ var logDirHabits = slices.Concat(
 
 // For a corrupt server, ZooKeeper's administrator's guide says to empty version-2 in both
 // directories. StreamNative's "Replace ZooKeeper storage" does that to one server after the other.
-var emptyingHabits = slices.Concat(
-	[]habit{{
+var emptyingRunbooks = slices.Concat(
+	[]runbook{{
 		name:     "empty-one",
 		settings: withLogDir,
 		steps: []step{
@@ -144,13 +144,13 @@ var emptyingHabits = slices.Concat(
 		settings: withLogDir,
 		steps:    []step{stop(follower), sh(follower, emptyLogs), launch(follower)},
 	}},
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:     "empty-datadir",
 		settings: withLogDir,
 		steps:    []step{offline(sh(all, emptyData))},
 		waits:    permitted,
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:     "empty-logdir",
 		settings: withLogDir,
 		steps:    []step{offline(sh(all, emptyLogs))},
@@ -164,7 +164,7 @@ const copyNewest = `cd data/version-2; mkdir "$shared/newest"
 	cp $(ls -t snapshot.* | head -n 1) $(ls -t log.* | head -n 1) "$shared/newest"`
 
 // Operators repair a member with the directory of another one, and move an ensemble with a copy.
-var copyingHabits = []habit{{
+var copyingRunbooks = []runbook{{
 	name:  "copy-from-stopped-member",
 	steps: []step{stop(ids(1)), write("b"), stop(started), sh(ids(1), copyLeader), launch(all)},
 }, {
@@ -202,8 +202,8 @@ const (
 
 // Cloudera's "Maintaining a ZooKeeper Server" advises periodic backups of the data directory.
 // Elastic's "Rebuilding a broken Zookeeper quorum" makes them with cp on each host.
-var restoringHabits = slices.Concat(
-	alsoStandalone(habit{
+var restoringRunbooks = slices.Concat(
+	alsoStandalone(runbook{
 		name: "restore-logs-and-snapshots",
 		steps: []step{
 			stop(all),
@@ -215,18 +215,18 @@ var restoringHabits = slices.Concat(
 		waits: required,
 		inCI:  true,
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:  "restore-volumes",
 		steps: []step{frozen(all, saveData), write("b"), offline(sh(all, restoreData))},
 		lost:  "b",
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:  "restore-tar-with-older-logs",
 		steps: tornRestore(tarLogs, tarOthers),
 		lost:  "bc",
 		waits: permitted,
 	}),
-	[]habit{{
+	[]runbook{{
 		name:  "restore-tar-with-newer-logs",
 		steps: tornRestore(tarOthers, tarLogs),
 		lost:  "c",
@@ -264,7 +264,7 @@ var restoringHabits = slices.Concat(
 	}},
 	// ZooKeeper's "Snapshot and Restore Guide" moves the files of the running servers away.
 	// A member of zebu refuses that restore; see docs/reference/compatibility.md.
-	[]habit{{
+	[]runbook{{
 		name: "restore-through-adminserver",
 		size: 1,
 		settings: []string{
@@ -304,19 +304,19 @@ const (
 
 // ZooKeeper's administrator's guide leaves old files to the operator, and Cloudera's "Maintaining a
 // ZooKeeper Server" to a cron job. Such a job runs beside the server; the next start shows harm.
-var cleaningHabits = slices.Concat(
-	alsoStandalone(habit{
+var cleaningRunbooks = slices.Concat(
+	alsoStandalone(runbook{
 		name:     "clean-by-number",
 		settings: withSmallLogs,
 		steps:    []step{write("b"), write("c"), sh(all, keepThree), offline()},
 		inCI:     true,
 	}),
-	alsoStandalone(habit{
+	alsoStandalone(runbook{
 		name:     "clean-by-age",
 		settings: withSmallLogs,
 		steps:    cleanByAge(removeOld + `-delete`),
 	}),
-	[]habit{{
+	[]runbook{{
 		name:     "clean-by-age-and-name",
 		settings: withSmallLogs,
 		steps:    cleanByAge(removeOld + byName + `-delete`),
@@ -359,7 +359,7 @@ func cleanByAge(script string) []step {
 
 // ZooKeeper does not start if its epoch files disagree with its data (ZOOKEEPER-2307 and 2354). It
 // creates missing ones from the last zxid, so operators delete them.
-var epochHabits = []habit{{
+var epochRunbooks = []runbook{{
 	name:  "epochs-deleted-on-one",
 	steps: []step{stop(follower), sh(follower, removeEpochs), launch(follower)},
 }, {
@@ -375,7 +375,7 @@ var epochHabits = []habit{{
 
 // Without reconfiguration, operators change the server lines and restart one member after the
 // other. The other rows follow ZooKeeper's guide "Dynamic Reconfiguration".
-var resizingHabits = []habit{{
+var resizingRunbooks = []runbook{{
 	name: "grow-1-to-3-by-restarts",
 	size: 1,
 	steps: []step{

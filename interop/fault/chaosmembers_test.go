@@ -18,7 +18,7 @@ import (
 
 // changeRoles gives the member a random role, and makes all others voters. The other faults may
 // make that fail. In etcd's API a voter cannot become an observer, so there the member is replaced.
-func (s *storm) changeRoles(m *peertest.Member, r *rand.Rand) func() {
+func (s *chaosRun) changeRoles(m *peertest.Member, r *rand.Rand) func() {
 	if s.etcdFlags {
 		return s.replace(m, r)
 	}
@@ -71,7 +71,7 @@ func reconfigure(at *peertest.Member, lines []string) error {
 
 // replace begins to remove the member. The other faults may make that fail, so finishReplacement
 // repeats it after the wave.
-func (s *storm) replace(m *peertest.Member, r *rand.Rand) func() {
+func (s *chaosRun) replace(m *peertest.Member, r *rand.Rand) func() {
 	if !s.mayEmpty() {
 		s.logf("  left out")
 		return nothing
@@ -83,7 +83,7 @@ func (s *storm) replace(m *peertest.Member, r *rand.Rand) func() {
 }
 
 // finishReplacement adds the leaving member again, empty. It joins during the next wave.
-func (s *storm) finishReplacement() {
+func (s *chaosRun) finishReplacement() {
 	m := s.leaving
 	other := s.others(m)[0]
 	s.await("the removal of a member", func(ctx context.Context) error {
@@ -106,7 +106,7 @@ func (s *storm) finishReplacement() {
 }
 
 // removeMember removes m. With a zoo.cfg it asks the member at; etcd's client chooses by itself.
-func (s *storm) removeMember(ctx context.Context, m, at *peertest.Member) error {
+func (s *chaosRun) removeMember(ctx context.Context, m, at *peertest.Member) error {
 	if !s.etcdFlags {
 		return reconfigure(at, voterLines(s.others(m)))
 	}
@@ -120,7 +120,7 @@ func (s *storm) removeMember(ctx context.Context, m, at *peertest.Member) error 
 }
 
 // addMember is the opposite of removeMember.
-func (s *storm) addMember(ctx context.Context, m, at *peertest.Member) error {
+func (s *chaosRun) addMember(ctx context.Context, m, at *peertest.Member) error {
 	if !s.etcdFlags {
 		return reconfigure(at, voterLines(s.Members))
 	}
@@ -132,7 +132,7 @@ func (s *storm) addMember(ctx context.Context, m, at *peertest.Member) error {
 }
 
 // memberID returns the id under which etcd's API lists a member, or 0.
-func (s *storm) memberID(ctx context.Context, m *peertest.Member) (uint64, error) {
+func (s *chaosRun) memberID(ctx context.Context, m *peertest.Member) (uint64, error) {
 	list, err := s.operator.MemberList(ctx)
 	if err != nil {
 		return 0, err

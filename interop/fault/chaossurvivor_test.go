@@ -18,7 +18,7 @@ const (
 	survivorPath    = ephemeralDir + "/survivor"
 )
 
-func (s *storm) openSurvivor() {
+func (s *chaosRun) openSurvivor() {
 	s.await("a session that outlasts the faults", func(context.Context) error {
 		c, err := peertest.ConnectRaw(s.Members[0].Addr(), survivorTimeout)
 		if err != nil {
@@ -33,7 +33,7 @@ func (s *storm) openSurvivor() {
 }
 
 // verifySurvivor checks that all members have the survivor's node, with the same stat.
-func (s *storm) verifySurvivor() {
+func (s *chaosRun) verifySurvivor() {
 	stats := make([]proto.Stat, len(s.Members))
 	for i, m := range s.Members {
 		s.await("the survivor's ephemeral node", func(context.Context) error {
@@ -49,7 +49,7 @@ func (s *storm) verifySurvivor() {
 	}
 }
 
-func (s *storm) closeSurvivor() {
+func (s *chaosRun) closeSurvivor() {
 	s.await("the end of the survivor", func(context.Context) error {
 		c, err := peertest.ConnectRawWithin(s.Members[0].Addr(), &s.survivor, healLimit/8)
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // startBackup runs "zebu backup --follow". verify stops it, and compares a restore with the
 // ensemble, which must have no clients by then.
-func (s *storm) startBackup(seed uint64) (verify func()) {
+func (s *chaosRun) startBackup(seed uint64) (verify func()) {
 	root, binary := s.T.TempDir(), peertest.Zebu(s.T).Binary
 	dir := filepath.Join(root, "backups")
 	log, err := os.Create(filepath.Join(root, "job.log"))

@@ -19,7 +19,7 @@ const (
 	maxPipeline = 24
 )
 
-// pipeliner is a ZooKeeper client of a storm. It sends many requests at once, moves its session
+// pipeliner is a ZooKeeper client of a chaos run. It sends many requests at once, moves its session
 // with writes in flight, and sometimes leaves the session to expire. If the members have local
 // sessions, half of its sessions stay local.
 type pipeliner struct {
@@ -31,15 +31,15 @@ type pipeliner struct {
 	// and after the end of the previous one, so together they must keep the order of one session.
 	number int64
 
-	session    *stormSession       // nil if it needs a new one
+	session    *chaosSession       // nil if it needs a new one
 	conn       *peertest.RawClient // nil if it needs a new one
 	addr       string              // of the connection
 	connection int64
 	lastRound  int64 // when the last complete round on this connection was sent
-	abandoned  []*stormSession
+	abandoned  []*chaosSession
 }
 
-type stormSession struct {
+type chaosSession struct {
 	resume    proto.ConnectRequest
 	localAt   string // the address of the only member that has it; "" if it is global
 	ephemeral string // only a global session has one
@@ -172,7 +172,7 @@ func newSessionRequest() *proto.ConnectRequest {
 
 // checkHandshake checks the answer to a client that accepts no read-only server. session is nil if
 // it has asked for a new one.
-func checkHandshake(session *stormSession, addr string, got proto.ConnectResponse) error {
+func checkHandshake(session *chaosSession, addr string, got proto.ConnectResponse) error {
 	switch {
 	case got.Timeout == 0:
 	case got.ReadOnly:
@@ -198,7 +198,7 @@ func (r *record) createEphemeral(c *peertest.RawClient) (string, error) {
 }
 
 func (p *pipeliner) beginSession(opened int64) error {
-	session := &stormSession{
+	session := &chaosSession{
 		resume:    resumeRequest(p.conn),
 		abandonAt: opened + p.rand.Int64N(int64(3*sessionTimeout)),
 	}

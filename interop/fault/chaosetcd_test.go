@@ -20,7 +20,7 @@ import (
 const (
 	journalPrefix = logDir + "/"
 	leasePrefix   = ephemeralDir + "/"
-	// callLimit is how long a client waits for an etcd call during a storm.
+	// callLimit is how long a client waits for an etcd call during a chaos run.
 	callLimit = 2 * time.Second
 )
 
@@ -39,7 +39,7 @@ func dialEtcd(t *testing.T, addrs ...string) *clientv3.Client {
 	return c
 }
 
-// etcdCaller is an etcd client of a storm. It stays with one member.
+// etcdCaller is an etcd client of a chaos run. It stays with one member.
 type etcdCaller struct {
 	*record
 	client *clientv3.Client

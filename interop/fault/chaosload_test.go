@@ -19,7 +19,7 @@ const (
 
 func registerPath(register int) string { return fmt.Sprint("/register", register) }
 
-// record collects what the clients of one API see during a storm.
+// record collects what the clients of one API see during a chaos run.
 type record struct {
 	start   time.Time
 	numbers atomic.Int64 // gives unique numbers

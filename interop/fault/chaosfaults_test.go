@@ -19,22 +19,22 @@ import (
 // faultKind begins a fault at a member, and returns the function that ends it.
 type faultKind struct {
 	name  string
-	begin func(s *storm, m *peertest.Member, r *rand.Rand) (end func())
+	begin func(s *chaosRun, m *peertest.Member, r *rand.Rand) (end func())
 }
 
 var faultKinds = []faultKind{
-	{"kill", (*storm).kill},
-	{"kill two leaders", (*storm).killTwoLeaders},
-	{"stop", (*storm).stop},
-	{"kill all", (*storm).killAll},
-	{"pause", (*storm).pause},
-	{"isolate", (*storm).isolate},
-	{"cut one way", (*storm).cutOneWay},
-	{"slow disk", (*storm).slowDisk},
-	{"change roles", (*storm).changeRoles},
-	{"replace", (*storm).replace},
-	{"wipe", (*storm).wipe},
-	{"flood", (*storm).flood},
+	{"kill", (*chaosRun).kill},
+	{"kill two leaders", (*chaosRun).killTwoLeaders},
+	{"stop", (*chaosRun).stop},
+	{"kill all", (*chaosRun).killAll},
+	{"pause", (*chaosRun).pause},
+	{"isolate", (*chaosRun).isolate},
+	{"cut one way", (*chaosRun).cutOneWay},
+	{"slow disk", (*chaosRun).slowDisk},
+	{"change roles", (*chaosRun).changeRoles},
+	{"replace", (*chaosRun).replace},
+	{"wipe", (*chaosRun).wipe},
+	{"flood", (*chaosRun).flood},
 }
 
 // plannedFault is a fault of a wave. The times count from the beginning of the wave.
@@ -46,7 +46,7 @@ type plannedFault struct {
 }
 
 // planWaves returns waves of faults. Each fault begins while the one before it lasts. The kinds are
-// dealt like cards, so that a short storm has them all.
+// dealt like cards, so that a short chaos run has them all.
 func planWaves(r *rand.Rand, waves int) (plan [][]plannedFault) {
 	var deck []int
 	for range waves {
@@ -77,7 +77,7 @@ func prolongIsolation(wave []plannedFault) {
 }
 
 // runWave returns when all faults of the wave have ended.
-func (s *storm) runWave(wave []plannedFault) {
+func (s *chaosRun) runWave(wave []plannedFault) {
 	type step struct {
 		at time.Duration
 		do func()
@@ -112,7 +112,7 @@ func (s *storm) runWave(wave []plannedFault) {
 }
 
 // leaderOr returns a member that says that it leads, or else m.
-func (s *storm) leaderOr(m *peertest.Member) *peertest.Member {
+func (s *chaosRun) leaderOr(m *peertest.Member) *peertest.Member {
 	for _, o := range s.Members {
 		if o.Server != nil && !s.paused[o.Server] && mode(o) == "leader" {
 			return o
@@ -130,7 +130,7 @@ func serves(m *peertest.Member) bool {
 
 func nothing() {}
 
-func (s *storm) kill(m *peertest.Member, _ *rand.Rand) func() {
+func (s *chaosRun) kill(m *peertest.Member, _ *rand.Rand) func() {
 	if m.Server == nil {
 		return nothing
 	}
@@ -139,7 +139,7 @@ func (s *storm) kill(m *peertest.Member, _ *rand.Rand) func() {
 }
 
 // killTwoLeaders also kills the next leader, if one is elected soon. The first one returns then.
-func (s *storm) killTwoLeaders(m *peertest.Member, r *rand.Rand) func() {
+func (s *chaosRun) killTwoLeaders(m *peertest.Member, r *rand.Rand) func() {
 	end := s.kill(s.leaderOr(m), r)
 	var next *peertest.Member
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second/2)
@@ -159,7 +159,7 @@ func (s *storm) killTwoLeaders(m *peertest.Member, r *rand.Rand) func() {
 
 // stop sends SIGTERM, on which a leader hands over. If the member still runs when the fault ends,
 // it is killed, as by a service manager.
-func (s *storm) stop(m *peertest.Member, _ *rand.Rand) func() {
+func (s *chaosRun) stop(m *peertest.Member, _ *rand.Rand) func() {
 	server := m.Server
 	if server == nil {
 		return nothing
@@ -175,7 +175,7 @@ func (s *storm) stop(m *peertest.Member, _ *rand.Rand) func() {
 }
 
 // crash kills members at the same time.
-func (s *storm) crash(ids ...int) {
+func (s *chaosRun) crash(ids ...int) {
 	for _, id := range ids {
 		_ = s.Member(id).Server.Signal(os.Kill) // fails if it has ended
 	}
@@ -185,13 +185,13 @@ func (s *storm) crash(ids ...int) {
 	}
 }
 
-func (s *storm) killAll(*peertest.Member, *rand.Rand) func() {
+func (s *chaosRun) killAll(*peertest.Member, *rand.Rand) func() {
 	running := s.Running()
 	s.crash(running...)
 	return func() { s.Launch(running...) }
 }
 
-func (s *storm) pause(m *peertest.Member, _ *rand.Rand) func() {
+func (s *chaosRun) pause(m *peertest.Member, _ *rand.Rand) func() {
 	server := m.Server
 	if server == nil || s.paused[server] {
 		return nothing
@@ -204,7 +204,7 @@ func (s *storm) pause(m *peertest.Member, _ *rand.Rand) func() {
 	}
 }
 
-func (s *storm) isolate(m *peertest.Member, _ *rand.Rand) func() {
+func (s *chaosRun) isolate(m *peertest.Member, _ *rand.Rand) func() {
 	end := s.network.Temporarily(func() {
 		for _, o := range s.others(m) {
 			s.network.Separate(m.ID, o.ID)
@@ -218,7 +218,7 @@ func (s *storm) isolate(m *peertest.Member, _ *rand.Rand) func() {
 }
 
 // cutOneWay drops the packets from a member to some others, or those in the other direction.
-func (s *storm) cutOneWay(m *peertest.Member, r *rand.Rand) func() {
+func (s *chaosRun) cutOneWay(m *peertest.Member, r *rand.Rand) func() {
 	others := s.others(m)
 	r.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	outgoing := r.IntN(2) == 0
@@ -235,12 +235,12 @@ func (s *storm) cutOneWay(m *peertest.Member, r *rand.Rand) func() {
 }
 
 // others returns all members except the given ones.
-func (s *storm) others(except ...*peertest.Member) []*peertest.Member {
+func (s *chaosRun) others(except ...*peertest.Member) []*peertest.Member {
 	isExcepted := func(m *peertest.Member) bool { return slices.Contains(except, m) }
 	return slices.DeleteFunc(slices.Clone(s.Members), isExcepted)
 }
 
-func (s *storm) slowDisk(m *peertest.Member, r *rand.Rand) func() {
+func (s *chaosRun) slowDisk(m *peertest.Member, r *rand.Rand) func() {
 	server := m.Server
 	if server == nil || s.slowed[server] != nil { // a process can have only one tracer
 		return nothing
@@ -258,7 +258,7 @@ func (s *storm) slowDisk(m *peertest.Member, r *rand.Rand) func() {
 	}
 }
 
-func (s *storm) endSlowDisk(server *peers.Server) error {
+func (s *chaosRun) endSlowDisk(server *peers.Server) error {
 	end := s.slowed[server]
 	if end == nil {
 		return nil
@@ -269,14 +269,14 @@ func (s *storm) endSlowDisk(server *peers.Server) error {
 
 // mayEmpty reports whether another member may lose its data. Acknowledged writes survive the loss
 // of only a minority, so the member that was emptied last must have got the data again.
-func (s *storm) mayEmpty() bool {
+func (s *chaosRun) mayEmpty() bool {
 	if s.emptied != nil && serves(s.emptied) {
 		s.emptied = nil
 	}
 	return s.emptied == nil && s.leaving == nil
 }
 
-func (s *storm) wipe(m *peertest.Member, r *rand.Rand) func() {
+func (s *chaosRun) wipe(m *peertest.Member, r *rand.Rand) func() {
 	if !s.mayEmpty() {
 		s.logf("  left out")
 		return nothing
@@ -286,7 +286,7 @@ func (s *storm) wipe(m *peertest.Member, r *rand.Rand) func() {
 	return end
 }
 
-func (s *storm) empty(m *peertest.Member) {
+func (s *chaosRun) empty(m *peertest.Member) {
 	s.emptied = m
 	files, _ := filepath.Glob(filepath.Join(m.DataDir(), "*")) // the pattern is valid
 	for _, file := range files {
@@ -318,7 +318,7 @@ func inBackground(attempt func(ctx context.Context) error) (end func()) {
 const floodPath = "/flood"
 
 // flood sends writes and reads as fast as the member takes them, and never reads the replies.
-func (s *storm) flood(m *peertest.Member, _ *rand.Rand) func() {
+func (s *chaosRun) flood(m *peertest.Member, _ *rand.Rand) func() {
 	set := &proto.SetDataRequest{Path: floodPath, Data: make([]byte, 1024), Version: -1}
 	get := &proto.PathWatchRequest{Path: floodPath, Watch: true}
 	return inBackground(func(ctx context.Context) error {

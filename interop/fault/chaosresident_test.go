@@ -10,7 +10,7 @@ import (
 	"zebu/proto"
 )
 
-// resident is a ZooKeeper client of a storm that stays with one member, and accepts it as a
+// resident is a ZooKeeper client of a chaos run that stays with one member, and accepts it as a
 // read-only server. Otherwise it only pings in a global session. It has no writes that would block
 // it, so it sees for how long a member answers that is cut off.
 type resident struct {

@@ -40,7 +40,7 @@ func sortJournal(journal []entry) []entry {
 }
 
 // verify stops the load, and checks the members' data and all that the clients have seen.
-func (s *storm) verify() {
+func (s *chaosRun) verify() {
 	s.awaitAllServe()
 	s.awaitWrites(200, 20) // verifyDigests needs a digest, and only every 128th zxid has one
 	s.stopLoad()
@@ -60,7 +60,7 @@ func (s *storm) verify() {
 	}
 }
 
-func (s *storm) verifyAudit(journal []entry) {
+func (s *chaosRun) verifyAudit(journal []entry) {
 	var logs []byte
 	for _, m := range s.Members {
 		text, err := os.ReadFile(filepath.Join(m.Dir, "server.log"))
@@ -98,7 +98,7 @@ func checkAudit(logs string, journal []entry) error {
 	return nil
 }
 
-func (s *storm) verifyRecord(api string, r *record, journal []entry) {
+func (s *chaosRun) verifyRecord(api string, r *record, journal []entry) {
 	problems, summary := r.check(journal, s.leases)
 	s.logf("%s: %s", api, summary)
 	if n := len(problems); n > 0 {
@@ -108,7 +108,7 @@ func (s *storm) verifyRecord(api string, r *record, journal []entry) {
 
 // awaitExpiries waits until all sessions and leases have expired, since no client of the load
 // closes its own. Then no session can be resumed.
-func (s *storm) awaitExpiries() {
+func (s *chaosRun) awaitExpiries() {
 	s.await("the expiry of all sessions and leases", func(ctx context.Context) error {
 		for _, m := range s.Members {
 			report, _ := peers.FourLetterWord(m.Addr(), "mntr") // an empty one fails the check
@@ -143,7 +143,7 @@ func (s *storm) awaitExpiries() {
 }
 
 // verifyTrees compares the trees of all members, and returns the journal.
-func (s *storm) verifyTrees() (journal []entry) {
+func (s *chaosRun) verifyTrees() (journal []entry) {
 	trees := make([]map[string]string, len(s.Members))
 	for i, m := range s.Members {
 		s.await("a member's tree", func(context.Context) error {
@@ -168,7 +168,7 @@ func (s *storm) verifyTrees() (journal []entry) {
 
 // verifyDigests compares the digests that the members have recorded. No member may have found a
 // difference between its own digest and the leader's.
-func (s *storm) verifyDigests() {
+func (s *chaosRun) verifyDigests() {
 	hashes := make([]string, len(s.Members))
 	for i, m := range s.Members {
 		var report string
@@ -220,7 +220,7 @@ func checkZero(report string, names ...string) error {
 }
 
 // readRegisters adds the last values to the history. No write is in flight, so they must be fresh.
-func (s *storm) readRegisters(c *peertest.RawClient) error {
+func (s *chaosRun) readRegisters(c *peertest.RawClient) error {
 	sent := s.zk.now()
 	if _, err := c.MustCall(proto.OpSync, &proto.PathRequest{Path: "/"}); err != nil {
 		return err
@@ -247,7 +247,7 @@ func (s *storm) readRegisters(c *peertest.RawClient) error {
 }
 
 // verifyKeys compares the etcd keys of all members and their watches, and returns the journal.
-func (s *storm) verifyKeys() (journal []entry) {
+func (s *chaosRun) verifyKeys() (journal []entry) {
 	dumps := make([]map[string]string, len(s.Members))
 	for i, e := range s.callers {
 		s.await("a member's keys", func(ctx context.Context) (err error) {
@@ -272,7 +272,7 @@ func (s *storm) verifyKeys() (journal []entry) {
 	return journal
 }
 
-func (s *storm) requireEqual(m *peertest.Member, got, first map[string]string) {
+func (s *chaosRun) requireEqual(m *peertest.Member, got, first map[string]string) {
 	assert.NoError(s.T, checkFinalState(got, first), "member %d", m.ID)
 }
 
@@ -334,7 +334,7 @@ func readUsage(m *peertest.Member) (usage, error) {
 }
 
 // usageAtRest returns the highest values of all members, before any client has come.
-func (s *storm) usageAtRest() usage {
+func (s *chaosRun) usageAtRest() usage {
 	highest := usage{}
 	for _, m := range s.Members {
 		s.await("a member's metrics", func(context.Context) error {
@@ -357,7 +357,7 @@ func checkUsage(got, atRest usage) error {
 	return nil
 }
 
-func (s *storm) verifyNoLeaks(atRest usage) {
+func (s *chaosRun) verifyNoLeaks(atRest usage) {
 	s.operator.Close()
 	for _, e := range s.callers {
 		e.client.Close()
@@ -376,7 +376,7 @@ func (s *storm) verifyNoLeaks(atRest usage) {
 
 const noCluster = "no other member of --initial-cluster reports a running cluster"
 
-// expectedErrors are those with which the faults of a storm can make a member exit.
+// expectedErrors are those with which the faults of a chaos run can make a member exit.
 var expectedErrors = []string{
 	noCluster, // it is empty
 	"the member has been permanently removed from the cluster",

@@ -30,7 +30,7 @@ import (
 // the faults, but not the timing of the processes. Even seeds run "zebu etcd".
 //
 // CHAOS_SEEDS lists seeds and ranges. Without it, CHAOS_MINUTES runs random ones for that time. The
-// logs of a storm that fails are kept in the directory CHAOS_LOGS.
+// logs of a chaos run that fails are kept in the directory CHAOS_LOGS.
 func TestStorms(t *testing.T) {
 	seeds, err := parseSeeds(os.Getenv("CHAOS_SEEDS"))
 	require.NoError(t, err)
@@ -51,7 +51,7 @@ func TestStorms(t *testing.T) {
 	}
 }
 
-// defaultSeeds are a short storm with read-only servers, and one without local sessions.
+// defaultSeeds are a short chaos run with read-only servers, and one without local sessions.
 var defaultSeeds = []uint64{1, 4}
 
 // parseSeeds parses a list such as "1..3,7".
@@ -75,8 +75,8 @@ func parseSeeds(list string) (seeds []uint64, err error) {
 	return slices.Compact(seeds), nil
 }
 
-// stormWaves is enough for each kind of fault, because a wave has at least two.
-const stormWaves = 6
+// chaosWaves is enough for each kind of fault, because a wave has at least two.
+const chaosWaves = 6
 
 func runSeed(t *testing.T, seed uint64) {
 	name := fmt.Sprint(seed)
@@ -84,14 +84,14 @@ func runSeed(t *testing.T, seed uint64) {
 		peertest.RequirePeer(t, peers.CanDelaySyncs())
 		t.Setenv("CHAOS_SEEDS", name) // for the process in the namespace
 		r := rand.New(rand.NewPCG(seed, 0))
-		s := newStorm(t, drawSettings(seed, r), peertest.Zebu(t))
+		s := newChaosRun(t, drawSettings(seed, r), peertest.Zebu(t))
 		if s == nil {
 			return
 		}
 		atRest := s.usageAtRest()
 		verifyBackup := s.startBackup(seed)
 		s.startLoad(seed)
-		for _, wave := range planWaves(r, stormWaves) {
+		for _, wave := range planWaves(r, chaosWaves) {
 			s.awaitProgress()
 			if s.readOnly {
 				prolongIsolation(wave)
@@ -105,7 +105,7 @@ func runSeed(t *testing.T, seed uint64) {
 	})
 }
 
-// settings are the switches of a storm, and the guarantees that follow from them.
+// settings are the switches of a chaos run, and the guarantees that follow from them.
 type settings struct {
 	members    int
 	etcdFlags  bool // the members run "zebu etcd"
@@ -146,8 +146,8 @@ func drawSettings(seed uint64, r *rand.Rand) settings {
 	return s
 }
 
-// storm is an ensemble, its clients, and the state of its faults.
-type storm struct {
+// chaosRun is an ensemble, its clients, and the state of its faults.
+type chaosRun struct {
 	*peertest.Ensemble
 	settings
 	network  *peertest.NamespaceNetwork // nil with loopback
@@ -171,8 +171,8 @@ const (
 	metricsPort = 7000 // each member has its own address
 )
 
-// newStorm starts the members. It returns nil if the test has run in another process.
-func newStorm(t *testing.T, set settings, program *peers.Zebu) *storm {
+// newChaosRun starts the members. It returns nil if the test has run in another process.
+func newChaosRun(t *testing.T, set settings, program *peers.Zebu) *chaosRun {
 	lines := []string{
 		"tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
 		fmt.Sprint("maxSessionTimeout=", survivorTimeout.Milliseconds()),
@@ -189,7 +189,7 @@ func newStorm(t *testing.T, set settings, program *peers.Zebu) *storm {
 	}
 	set.recoveryLimit = cmp.Or(set.recoveryLimit, healLimit)
 	t.Logf("%+v", set)
-	s := &storm{
+	s := &chaosRun{
 		Ensemble: peertest.NewEmptyEnsemble(t, append(lines, set.lines...)...),
 		settings: set,
 		network:  network,
@@ -216,7 +216,7 @@ func newStorm(t *testing.T, set settings, program *peers.Zebu) *storm {
 }
 
 // install sets the program of the member's next start.
-func (s *storm) install(m *peertest.Member, program *peers.Zebu) {
+func (s *chaosRun) install(m *peertest.Member, program *peers.Zebu) {
 	m.Factory = program
 	if s.etcdFlags {
 		m.Factory = etcdFactory{program.Binary, s.Ensemble, m, s.hasFormed}
@@ -238,7 +238,7 @@ type etcdFactory struct {
 	hasFormed func() bool // reports whether the cluster exists already
 }
 
-func (s *storm) hasFormed() bool { return s.operator != nil }
+func (s *chaosRun) hasFormed() bool { return s.operator != nil }
 
 func (etcdFactory) Name() string { return "zebu etcd" }
 
@@ -261,7 +261,7 @@ func (f etcdFactory) Command(cfg string, _ []string) *exec.Cmd {
 		"--listen-peer-urls="+peerURL(f.m), "--initial-advertise-peer-urls="+peerURL(f.m))
 }
 
-func (s *storm) logf(format string, args ...any) {
+func (s *chaosRun) logf(format string, args ...any) {
 	s.T.Helper()
 	s.T.Log(time.Now().UTC().Format(peertest.LogTimeFormat), fmt.Sprintf(format, args...))
 }
@@ -270,7 +270,7 @@ func (s *storm) logf(format string, args ...any) {
 const healLimit = 2 * time.Minute
 
 // await repeats an attempt until it succeeds. No fault that still lasts may prevent that.
-func (s *storm) await(what string, attempt func(ctx context.Context) error) {
+func (s *chaosRun) await(what string, attempt func(ctx context.Context) error) {
 	s.T.Helper()
 	wait.Within(s.T, s.recoveryLimit, what, func() error {
 		s.requireRunning()
@@ -281,10 +281,10 @@ func (s *storm) await(what string, attempt func(ctx context.Context) error) {
 }
 
 // mayExit reports whether the member has a reason to exit. checkLogs judges how it has exited.
-func (s *storm) mayExit(m *peertest.Member) bool { return m == s.leaving || s.stopping[m.Server] }
+func (s *chaosRun) mayExit(m *peertest.Member) bool { return m == s.leaving || s.stopping[m.Server] }
 
 // requireRunning ends the test if a member has exited by itself.
-func (s *storm) requireRunning() {
+func (s *chaosRun) requireRunning() {
 	for _, m := range s.Members {
 		if m.Server == nil || s.mayExit(m) || !hasEnded(m.Server) {
 			continue
@@ -308,12 +308,12 @@ func hasEnded(server *peers.Server) bool {
 }
 
 // awaitLeader waits for a leader among the given members, or among all.
-func (s *storm) awaitLeader(among ...*peertest.Member) *peertest.Member {
+func (s *chaosRun) awaitLeader(among ...*peertest.Member) *peertest.Member {
 	s.T.Helper()
 	return s.AwaitLeader(s.recoveryLimit, among...)
 }
 
-func (s *storm) awaitAllServe() {
+func (s *chaosRun) awaitAllServe() {
 	s.T.Helper()
 	s.await("service from all members", func(context.Context) error {
 		for _, m := range s.Members {
@@ -326,12 +326,12 @@ func (s *storm) awaitAllServe() {
 }
 
 // awaitProgress waits for writes through both APIs. Some members may still be catching up.
-func (s *storm) awaitProgress() {
+func (s *chaosRun) awaitProgress() {
 	s.T.Helper()
 	s.awaitWrites(100, 20)
 }
 
-func (s *storm) awaitWrites(moreZK, moreEtcd int64) {
+func (s *chaosRun) awaitWrites(moreZK, moreEtcd int64) {
 	s.T.Helper()
 	wantZK, wantEtcd := s.zk.acked.Load()+moreZK, s.etcd.acked.Load()+moreEtcd
 	s.await("progress", func(context.Context) error {
@@ -343,7 +343,7 @@ func (s *storm) awaitWrites(moreZK, moreEtcd int64) {
 }
 
 // restoreMembers makes all members of a zoo.cfg voters again.
-func (s *storm) restoreMembers() {
+func (s *chaosRun) restoreMembers() {
 	if s.etcdFlags {
 		return
 	}
@@ -353,7 +353,7 @@ func (s *storm) restoreMembers() {
 }
 
 // createNodes creates what the clients need. An attempt continues where the last one failed.
-func (s *storm) createNodes() {
+func (s *chaosRun) createNodes() {
 	paths := []string{logDir, ephemeralDir, floodPath}
 	for r := range registers {
 		paths = append(paths, registerPath(r))
@@ -365,7 +365,7 @@ func (s *storm) createNodes() {
 	})
 }
 
-func (s *storm) startLoad(seed uint64) {
+func (s *chaosRun) startLoad(seed uint64) {
 	s.createNodes()
 	s.openSurvivor()
 	start := time.Now()
@@ -396,7 +396,7 @@ func (s *storm) startLoad(seed uint64) {
 	}
 }
 
-func (s *storm) newPipeliner(r *rand.Rand, addrs ...string) *pipeliner {
+func (s *chaosRun) newPipeliner(r *rand.Rand, addrs ...string) *pipeliner {
 	return &pipeliner{
 		record:   s.zk,
 		settings: s.settings,
@@ -407,7 +407,7 @@ func (s *storm) newPipeliner(r *rand.Rand, addrs ...string) *pipeliner {
 }
 
 // hurried repeats a round without a pause while a fault is about to begin.
-func (s *storm) hurried(round func() bool) func() {
+func (s *chaosRun) hurried(round func() bool) func() {
 	return func() {
 		for round() && s.hurry.Load() {
 		}
@@ -415,7 +415,7 @@ func (s *storm) hurried(round func() bool) func() {
 }
 
 // newGroup returns functions that start goroutines and that end them all.
-func (s *storm) newGroup() (start func(func(context.Context)), stop func()) {
+func (s *chaosRun) newGroup() (start func(func(context.Context)), stop func()) {
 	ctx, cancel := context.WithCancel(s.T.Context())
 	var running sync.WaitGroup
 	stop = func() {
@@ -426,8 +426,8 @@ func (s *storm) newGroup() (start func(func(context.Context)), stop func()) {
 	return func(f func(context.Context)) { running.Go(func() { f(ctx) }) }, stop
 }
 
-// checkLogs looks for what a later kill would hide, and keeps the logs of a storm that has failed.
-func (s *storm) checkLogs() {
+// checkLogs looks for what a later kill would hide, and keeps the logs of a chaos run that has failed.
+func (s *chaosRun) checkLogs() {
 	logs := map[string][]byte{}
 	for _, m := range s.Members {
 		text, err := os.ReadFile(filepath.Join(m.Dir, "server.log"))
