@@ -31,7 +31,8 @@ func (n *turnsNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, er
 }
 
 func startWithTurns(t *testing.T) (*server, *turnsNode) {
-	node := &turnsNode{newNode(t, gatewaytest.Options{}), admission.New(1), make(chan *admission.Client, 9)}
+	clients := make(chan *admission.Client, 9)
+	node := &turnsNode{newNode(t, gatewaytest.Options{}), admission.New(1), clients}
 	return startInside(t, node, gateway.Options{}), node
 }
 

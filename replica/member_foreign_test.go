@@ -40,7 +40,8 @@ func TestMemberForgetsForeignServers(t *testing.T) {
 	for _, id := range []proto.ServerID{9, 7, 8} {
 		n.recvForeignVote(id)
 	}
-	assert.Equal(t, replica.Exclusions{Foreign: "7 8 9", Strangers: "7 8 9"}, n.Exclusions(), "exclusions")
+	want := replica.Exclusions{Foreign: "7 8 9", Strangers: "7 8 9"}
+	assert.Equal(t, want, n.Exclusions(), "exclusions")
 	n.do(func() { n.PeerUp(8) })
 	assert.Equal(t, "7 9", n.Exclusions().Foreign, "strangers after a new connection")
 	e.pass(tickTime)

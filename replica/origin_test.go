@@ -18,7 +18,8 @@ func startWithHistory(t *testing.T, origin, last proto.Zxid) *Member {
 	return startLast(t, 3, r, Disk{})
 }
 
-// TestForeignServerIsIgnored checks that the votes of a foreign server never count, and that it gets no vote.
+// TestForeignServerIsIgnored checks that the votes of a foreign server never count, and that it
+// gets no vote.
 func TestForeignServerIsIgnored(t *testing.T) {
 	for name, first := range map[string]ownVote{
 		"older, without an origin": {1, 0x200000005, "", 3},
@@ -45,7 +46,8 @@ func TestForeignServerIsIgnored(t *testing.T) {
 	}
 }
 
-// TestForeignServerGetsNoEpoch checks the leader's side, for a foreign server that the election has missed.
+// TestForeignServerGetsNoEpoch checks the leader's side, for a foreign server that the election has
+// missed.
 func TestForeignServerGetsNoEpoch(t *testing.T) {
 	for accepted, refused := range map[proto.Epoch]bool{0: false, 2: true, testOrigin.Epoch(): false} {
 		m := startWithHistory(t, testOrigin, testOrigin)

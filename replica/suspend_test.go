@@ -29,7 +29,7 @@ func (f *fixture) reported() []int {
 	return []int{len(f.r.TakeTriggeredWatches()), len(f.r.TakeEnded()), len(f.r.TakeEndings())}
 }
 
-// Discovery, the audit log and the events must get a transaction that is in flight at the end of
+// Discovery, the audit log and the journal must get a transaction that is in flight at the end of
 // a role, but only when it is known to be committed.
 func TestSessionEndInElectionIsReportedLater(t *testing.T) {
 	for _, keepsClients := range []bool{false, true} {

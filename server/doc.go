@@ -62,15 +62,15 @@
 //
 // # Overload
 //
-// Admission control keeps the queues behind the inbox short; package admission explains how. Its limits
-// are strict only while a light client is active, here or, as the applied transactions show, at
-// another server (remotewrites.go). The limits that operators set are checked before a request has
-// any effect, and a refusal keeps the request's place. Only the leader's planner counts ephemeral
-// nodes.
+// Admission control keeps the queues behind the inbox short; package admission explains how. Its
+// limits are strict only while a light client is active, here or, as the applied transactions show,
+// at another server (remotewrites.go). The limits that operators set are checked before a request
+// has any effect, and a refusal keeps the request's place. Only the leader's planner counts
+// ephemeral nodes.
 //
-// # Incidents and traffic
+// # Events and traffic
 //
-// Any goroutine records an incident with env.Incidents, which logs it and never waits. The cores
+// Any goroutine records an event with env.Incidents, which logs it and never waits. The cores
 // only give reasons and endings; links and clients add names and times. The leader and the server
 // that had the client both record an expiry, and "zebu events" keeps the better record. Requests
 // carry no times of their stages: package delay keeps the periods in which the server held up all

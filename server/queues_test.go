@@ -383,7 +383,8 @@ func TestEtcdWritesWaitForAdmissionWithinLimits(t *testing.T) {
 		await := func(ctx context.Context, cost int64) <-chan time.Duration {
 			took, began := make(chan time.Duration, 1), time.Now()
 			go func() {
-				if _, err := a.awaitAdmission(ctx, cost); err != rpctypes.ErrGRPCRequestTooManyRequests {
+				_, err := a.awaitAdmission(ctx, cost)
+				if err != rpctypes.ErrGRPCRequestTooManyRequests {
 					t.Errorf("got %v, want %v", err, rpctypes.ErrGRPCRequestTooManyRequests)
 				}
 				took <- time.Since(began)

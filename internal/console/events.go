@@ -96,7 +96,9 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 }
 
 // latestIncidents returns a page of the incidents that mention a text, newest first.
-func latestIncidents(timeline []incident.Entry, text string, limit int) (all []incidentRow, more bool) {
+func latestIncidents(
+	timeline []incident.Entry, text string, limit int,
+) (all []incidentRow, more bool) {
 	all = []incidentRow{}
 	for _, inc := range slices.Backward(incident.Incidents(timeline)) {
 		if !inc.Mentions(text) {

@@ -15,8 +15,8 @@ import (
 // PauseText begins the text of a [Stall] in which the whole process did not run.
 const PauseText = "this server's process did not run for about "
 
-// summarize describes an incident in one line: an outage, its causes, the election, and what clients
-// noticed.
+// summarize describes an incident in one line: an outage, its causes, the election, and what
+// clients noticed.
 func summarize(entries []Entry) string {
 	var parts []string
 	elected := findElections(entries)

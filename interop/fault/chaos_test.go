@@ -281,7 +281,9 @@ func (s *chaosRun) await(what string, attempt func(ctx context.Context) error) {
 }
 
 // mayExit reports whether the member has a reason to exit. checkLogs judges how it has exited.
-func (s *chaosRun) mayExit(m *peertest.Member) bool { return m == s.leaving || s.stopping[m.Server] }
+func (s *chaosRun) mayExit(m *peertest.Member) bool {
+	return m == s.leaving || s.stopping[m.Server]
+}
 
 // requireRunning ends the test if a member has exited by itself.
 func (s *chaosRun) requireRunning() {
@@ -426,7 +428,8 @@ func (s *chaosRun) newGroup() (start func(func(context.Context)), stop func()) {
 	return func(f func(context.Context)) { running.Go(func() { f(ctx) }) }, stop
 }
 
-// checkLogs looks for what a later kill would hide, and keeps the logs of a chaos run that has failed.
+// checkLogs looks for what a later kill would hide, and keeps the logs of a chaos run that has
+// failed.
 func (s *chaosRun) checkLogs() {
 	logs := map[string][]byte{}
 	for _, m := range s.Members {

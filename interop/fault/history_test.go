@@ -11,9 +11,9 @@ import (
 	"zebu/proto"
 )
 
-// Each write of a chaos run also creates a node or key of its own, in the same transaction. These are
-// the journal: after the chaos run it tells which writes took effect, how often, and in which order.
-// With the order known, linearizability is checked without a search.
+// Each write of a chaos run also creates a node or key of its own, in the same transaction. These
+// are the journal: after the chaos run it tells which writes took effect, how often, and in which
+// order. With the order known, linearizability is checked without a search.
 
 // entry is a write in the journal.
 type entry struct {

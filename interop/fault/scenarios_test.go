@@ -14,8 +14,8 @@ import (
 	"zebu/internal/dev/peertest"
 )
 
-// startScenario starts the members and the load of a chaos run, for a test that makes its own faults.
-// It returns nil if the test has run in another process.
+// startScenario starts the members and the load of a chaos run, for a test that makes its own
+// faults. It returns nil if the test has run in another process.
 func startScenario(t *testing.T, set settings) *chaosRun {
 	set.quorumSync, set.leases = true, true
 	set.recoveryLimit = peertest.RecoveryLimit

@@ -13,7 +13,8 @@ import (
 
 func TestAdviceTellsAMachineFromItsReplacement(t *testing.T) {
 	seen := func(address string, id proto.ServerID, origin proto.Zxid, at proto.Millis) Seen {
-		r := RecoveryReport{ID: id, Standing: recovery.Intact, Origin: origin, Zxid: 9, LastWrite: at}
+		r := RecoveryReport{ID: id, Standing: recovery.Intact, Origin: origin, Zxid: 9}
+		r.LastWrite = at
 		return Seen{Address: address, Serves: origin > 0, Remains: &r}
 	}
 	lines := Advise([]Seen{seen("old", 2, 0, 1000), seen("new", 2, 5, 0), seen("first", 1, 5, 2000)})

@@ -95,7 +95,9 @@ func TestMemberThatAnotherClusterListsDoesNotStart(t *testing.T) {
 				id++
 			}
 			state := peerport.State{Members: s.config(proto.ServerID(c.listedAs), 9), Self: 9}
-			state.Remains = func() *roster.RecoveryReport { return &roster.RecoveryReport{Origin: proto.Zxid(c.origin)} }
+			state.Remains = func() *roster.RecoveryReport {
+				return &roster.RecoveryReport{Origin: proto.Zxid(c.origin)}
+			}
 			state.HasLeader, state.Members.Version = c.leader, 0
 			s.serve(1, id, nil, state)
 			_, err := s.open(s.all(), "--initial-cluster-state=existing")

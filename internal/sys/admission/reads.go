@@ -10,12 +10,12 @@ import (
 const (
 	// ReadCost is about as many bytes as take the time that an empty read takes.
 	ReadCost = 256
-	// CheapRead is the cost of the reads that a client gets at once without a turn.
+	// CheapRead is the cost of the reads that a client gets at once without a slot.
 	CheapRead = 32 << 10
-	// quantum is how long a turn lasts, if the work can be interrupted.
+	// quantum is how long a slot is held, if the work can be interrupted.
 	quantum = time.Millisecond
-	// patience is how long a read waits while no turn ends. Then it goes on, because the reads that
-	// have the turns may be waiting for a disk that it does not need.
+	// patience is how long a read waits while no slot is released. Then it goes on, because the
+	// reads that have the slots may be waiting for a disk that it does not need.
 	patience = 100 * time.Millisecond
 )
 
@@ -28,7 +28,7 @@ type readGate struct {
 	mu      sync.Mutex
 	queue   queue
 	running int
-	ended   int64 // counts the turns
+	ended   int64 // counts the released slots
 }
 
 // limit returns how many turns there are.
@@ -39,20 +39,20 @@ func (g *readGate) limit(hasLight bool) int {
 	return 2 * g.processors
 }
 
-// Reading is the work of one goroutine on reads of a client. While it has a turn, the goroutine
+// Reading is the work of one goroutine on reads of a client. While it has a slot, the goroutine
 // must not wait for a client or for another server.
 type Reading struct {
 	s       *Scheduler
 	client  *Client
 	hasSlot bool
-	began   time.Duration // of the turn
+	began   time.Duration // of the slot
 }
 
-// NewReading returns a reading that has no turn yet.
+// NewReading returns a reading that has no slot yet.
 func (s *Scheduler) NewReading(c *Client) Reading { return Reading{s: s, client: c} }
 
-// Continue waits for a turn, unless the reading has one that has time left. The caller must hold no
-// lock. The error is that of ctx, and the reading then has no turn.
+// Continue waits for a slot, unless the reading has one that has time left. The caller must hold no
+// lock. The error is that of ctx, and the reading then has no slot.
 func (r *Reading) Continue(ctx context.Context) error {
 	s, g, now := r.s, &r.s.reads, r.s.now()
 	if r.hasSlot && now-r.began < quantum {
@@ -78,7 +78,7 @@ func (r *Reading) Continue(ctx context.Context) error {
 	return nil
 }
 
-// Pause ends the turn, if the reading has one. The caller must call it in the end.
+// Pause releases the slot, if the reading has one. The caller must call it in the end.
 func (r *Reading) Pause() {
 	if !r.hasSlot {
 		return
@@ -104,7 +104,7 @@ func (r *Reading) releaseSlot(now time.Duration) {
 	}
 }
 
-// startReads gives the free turns to waiting reads. The caller holds the lock.
+// startReads gives the free slots to waiting reads. The caller holds the lock.
 func (s *Scheduler) startReads(now time.Duration) {
 	g := &s.reads
 	for g.queue.first() != nil && g.running < g.limit(s.hasLightClient(now)) {
@@ -113,8 +113,8 @@ func (s *Scheduler) startReads(now time.Duration) {
 	}
 }
 
-// awaitRead reports whether w has got a turn before ctx has ended. ended is the number of turns
-// that had ended when it began to wait.
+// awaitRead reports whether w has got a slot before ctx has ended. ended is the number of slots
+// that had been released when it began to wait.
 func (s *Scheduler) awaitRead(ctx context.Context, w *waiter, ended int64) bool {
 	g := &s.reads
 	timer := time.NewTimer(patience)

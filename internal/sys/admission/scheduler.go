@@ -1,5 +1,5 @@
-// Package admission is a server's admission control. It makes the clients take turns, so that overload
-// slows the client that causes it.
+// Package admission is a server's admission control. It makes the clients take turns, so that
+// overload slows the client that causes it.
 //
 // All queues after admission are first in, first out: the inbox, the requests that a learner
 // forwards, the log and the links. A request waits there for everything that came before it. So the
@@ -98,7 +98,9 @@ func (s *Scheduler) served(c *Client, now time.Duration) {
 	}
 }
 
-func (s *Scheduler) hasLightClient(now time.Duration) bool { return isRecent(s.lightAt.Load(), now) }
+func (s *Scheduler) hasLightClient(now time.Duration) bool {
+	return isRecent(s.lightAt.Load(), now)
+}
 
 func isRecent(at int64, now time.Duration) bool { return now-time.Duration(at) < memory }
 

@@ -26,8 +26,8 @@ type bounds struct {
 }
 
 // boundsFor returns the bounds for a disk whose syncs take so long. They grow with that time,
-// because waiting for a sync is no queue: one sync makes any number of writes durable, and a smaller
-// window would only make that number smaller.
+// because waiting for a sync is no queue: one sync makes any number of writes durable, and a
+// smaller window would only make that number smaller.
 func boundsFor(hasLight bool, sync time.Duration) bounds {
 	b := bounds{least: 1 << 20, slack: 25 * time.Millisecond, maxDelay: maxDelay}
 	if hasLight {

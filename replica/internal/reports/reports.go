@@ -1,5 +1,5 @@
 // Package reports collects what transactions have done, until the server takes it for its metrics,
-// its audit log, its events and service discovery.
+// its audit log, its journal and service discovery.
 package reports
 
 import (

@@ -10,9 +10,9 @@ import (
 	"zebu/server/internal/env"
 )
 
-// A connection takes turns with the others; see package admission. Only its reader waits for a turn,
-// and it reads no more requests meanwhile. So the order of a session stays as it is, and the client
-// feels backpressure through TCP.
+// A connection takes turns with the others; see package admission. Only its reader waits for a
+// turn, and it reads no more requests meanwhile. So the order of a session stays as it is, and the
+// client feels backpressure through TCP.
 
 // admitted is a batch that has had its turn, and has not been answered completely.
 type admitted struct {

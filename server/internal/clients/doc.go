@@ -3,7 +3,7 @@
 //
 // Each connection has one goroutine, its reader. It decodes requests (request.go). It answers reads
 // itself under the state lock (read.go), and passes all other requests to the loop's inbox.
-// Before it passes requests on, and before costly reads, it waits for its turn (turns.go).
+// Before it passes requests on, and before costly reads, it waits for admission (admit.go).
 //
 // The loop passes replies and watch events to [Set.QueueOutputs], which adds them to the outboxes,
 // and later calls [Set.Flush]. The loop never waits for a client: if a socket is full, a goroutine

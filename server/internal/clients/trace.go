@@ -14,7 +14,7 @@ import (
 // This file records slow requests. The body of a request is gone when the loop answers it, so the
 // loop notes its path when it takes it.
 
-// trace is what a connection keeps for events. Only the loop changes it.
+// trace is what a connection keeps for the journal. Only the loop changes it.
 type trace struct {
 	client    string // the address and port; it does not change after the handshake
 	session   *sessionClient

@@ -1,5 +1,6 @@
 // Package env has what all parts of a server share: the configuration, the log, the metrics, the
-// clock, the problems and events, the disks, and the signal to stop. It knows none of the parts.
+// clock, the problems and the journal, the disks, and the signal to stop. It knows none of the
+// parts.
 package env
 
 import (

@@ -15,6 +15,8 @@ import (
 	"zebu/status"
 )
 
+type reported = roster.RecoveryReport
+
 func TestRecoveryIsNotAdvisedWithDamagedKeys(t *testing.T) {
 	r := Report{Servers: []Server{
 		{Address: "a", Role: Looking, Zxid: new(""), LastZxid: 9, Reason: "its etcd keys cannot be used"},
@@ -40,30 +42,30 @@ func TestRecoveryIsNotAdvisedOnAnEmptyMember(t *testing.T) {
 }
 
 func TestWhereToAcceptALoss(t *testing.T) {
-	voter := func(address string, r roster.RecoveryReport) Server {
+	voter := func(address string, r reported) Server {
 		r.Voter, r.Voters, r.Command = true, 3, "zebu recover --accept-loss --config /"+address
 		return Server{Address: address, Role: Looking, Zxid: new(""), LastZxid: r.Zxid, remains: &r}
 	}
-	intact, down := voter("a", roster.RecoveryReport{Zxid: 5}), Server{Address: "c", Role: Down}
-	empty := voter("b", roster.RecoveryReport{Waits: true, Empty: true})
-	pending := voter("a", roster.RecoveryReport{Zxid: 5, Epoch: 1002, Pending: true})
-	observer := Server{Address: "o", Role: Looking, remains: &roster.RecoveryReport{Zxid: 9, Waits: true}}
+	intact, down := voter("a", reported{Zxid: 5}), Server{Address: "c", Role: Down}
+	empty := voter("b", reported{Waits: true, Empty: true})
+	pending := voter("a", reported{Zxid: 5, Epoch: 1002, Pending: true})
+	observer := Server{Address: "o", Role: Looking, remains: &reported{Zxid: 9, Waits: true}}
 	for _, tt := range []struct {
 		name    string
 		servers []Server
 		want    string // "" for the advice to go on alone
 	}{
 		{"an empty member", []Server{empty, intact, down}, "a"},
-		{"damage with more", []Server{intact, voter("b", roster.RecoveryReport{Zxid: 6, Waits: true})}, "b"},
-		{"damage with as much", []Server{voter("b", roster.RecoveryReport{Zxid: 5, Waits: true}), intact}, "a"},
+		{"damage with more", []Server{intact, voter("b", reported{Zxid: 6, Waits: true})}, "b"},
+		{"damage with as much", []Server{voter("b", reported{Zxid: 5, Waits: true}), intact}, "a"},
 		{"more, but no keys",
-			[]Server{voter("b", roster.RecoveryReport{Zxid: 6, Waits: true, LostKeys: true}), intact}, "a"},
+			[]Server{voter("b", reported{Zxid: 6, Waits: true, LostKeys: true}), intact}, "a"},
 		{"an observer with more", []Server{observer, empty, intact}, ""},
-		{"no quorum runs", []Server{voter("a", roster.RecoveryReport{Zxid: 5, Waits: true}), observer}, ""},
-		{"an ordinary election", []Server{intact, voter("b", roster.RecoveryReport{Zxid: 4})}, "none"},
+		{"no quorum runs", []Server{voter("a", reported{Zxid: 5, Waits: true}), observer}, ""},
+		{"an ordinary election", []Server{intact, voter("b", reported{Zxid: 4})}, "none"},
 		{"accepted already", []Server{pending, empty}, "none"},
 		{"accepted before a later recovery",
-			[]Server{pending, voter("b", roster.RecoveryReport{Epoch: 1003, Waits: true})}, "a"},
+			[]Server{pending, voter("b", reported{Epoch: 1003, Waits: true})}, "a"},
 		{"a quorum with an early release", []Server{intact, empty, {Address: "z", Role: Looking, Zxid: new(""), LastZxid: 6}}, "none"},
 	} {
 		r := Report{Servers: tt.servers}
@@ -80,7 +82,7 @@ func TestWhereToAcceptALoss(t *testing.T) {
 }
 
 func TestAdviceIfNoServerHasData(t *testing.T) {
-	voter := func(address string, r roster.RecoveryReport) Server {
+	voter := func(address string, r reported) Server {
 		r.Voter, r.Voters, r.Command = true, 3, "zebu recover --accept-loss "+address
 		return Server{Address: address, Role: Looking, remains: &r}
 	}
@@ -89,16 +91,16 @@ func TestAdviceIfNoServerHasData(t *testing.T) {
 		r.adviseRecovery(r.problem)
 		return strings.Join(r.Problems, "\n")
 	}
-	waiting := roster.RecoveryReport{Waits: true, Empty: true}
-	fresh, b, c := voter("a", roster.RecoveryReport{}), voter("b", waiting), voter("c", waiting)
+	waiting := reported{Waits: true, Empty: true}
+	fresh, b, c := voter("a", reported{}), voter("b", waiting), voter("c", waiting)
 	const want = "^a has no data, and no other server has any.* --accept-loss a$"
 	assert.Regexp(t, want, advice(fresh, b, c))
 	assert.Regexp(t, want, advice(voter("a", waiting), b, c))
 	assert.Empty(t, advice(fresh, b), "the command refuses while a voter may have data")
-	assert.Regexp(t, "--accept-loss d$", advice(fresh, voter("d", roster.RecoveryReport{Waits: true})))
+	assert.Regexp(t, "--accept-loss d$", advice(fresh, voter("d", reported{Waits: true})))
 }
 
-func member(id proto.ServerID, role status.Mode, r roster.RecoveryReport) Server {
+func member(id proto.ServerID, role status.Mode, r reported) Server {
 	r.ID, r.Command = id, fmt.Sprint("zebu recover --accept-loss --data-dir /", id)
 	if r.VoterIDs == nil {
 		r.VoterIDs = []proto.ServerID{1, 2, 3}
@@ -109,8 +111,8 @@ func member(id proto.ServerID, role status.Mode, r roster.RecoveryReport) Server
 }
 
 func TestBothHistoriesAreShownBesideALeader(t *testing.T) {
-	current := roster.RecoveryReport{Standing: recovery.Intact, Zxid: 2 << 32, Znodes: 9, LastWrite: 2000}
-	left := roster.RecoveryReport{Standing: recovery.Outside, Origin: -7, Zxid: 7 << 32, Znodes: 5, Keys: 1}
+	current := reported{Standing: recovery.Intact, Zxid: 2 << 32, Znodes: 9, LastWrite: 2000}
+	left := reported{Standing: recovery.Outside, Origin: -7, Zxid: 7 << 32, Znodes: 5, Keys: 1}
 	r := Report{Servers: []Server{
 		member(1, status.Leader, current), member(2, status.Follower, current), member(3, Looking, left),
 	}}
@@ -121,7 +123,7 @@ func TestBothHistoriesAreShownBesideALeader(t *testing.T) {
 }
 
 func TestFollowerWithoutAVoteIsNamed(t *testing.T) {
-	alone := roster.RecoveryReport{Standing: recovery.Intact, Zxid: 1, VoterIDs: []proto.ServerID{1}}
+	alone := reported{Standing: recovery.Intact, Zxid: 1, VoterIDs: []proto.ServerID{1}}
 	r := Report{Servers: []Server{member(1, status.Leader, alone), member(2, status.Follower, alone)}}
 	r.findProblems(false)
 	assert.Contains(t, fmt.Sprint(r.Warnings), "zk2 follows, but does not vote")

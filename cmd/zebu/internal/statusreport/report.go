@@ -62,7 +62,7 @@ type Server struct {
 	LastZxid proto.Zxid             `json:"-"` // Zxid as a number
 	warning  string                 // problem that the server reports about itself, or ""
 	remains  *roster.RecoveryReport // nil if it has sent no report
-	foreign  bool                   // the user has asked only about this machine's server, and this is another
+	foreign  bool                   // the user has asked only about another server, the local one
 	mayBeUp  bool                   // it does not answer, but that does not show that it is down
 
 	// The answers to the four-letter words srvr, mntr and conf, or nil.
