@@ -15,8 +15,8 @@ import (
 // PauseText begins the text of a [Stall] in which the whole process did not run.
 const PauseText = "this server's process did not run for about "
 
-// summarize describes an episode in one line: an outage, its causes, the election, and what clients
-// noticed.
+// summarize describes an incident in one line: an outage, its causes, the election, and what
+// clients noticed.
 func summarize(entries []Entry) string {
 	var parts []string
 	elected := findElections(entries)
@@ -113,7 +113,7 @@ func describeLostContact(entries []Entry) []string {
 	return []string{fmt.Sprintf("server %d lost contact with server %s", first.Server, peer)}
 }
 
-// elections is the outcome of the elections of an episode.
+// elections is the outcome of the elections of an incident.
 type elections struct {
 	terms   int
 	leader  Entry            // with which the last new leader has begun to serve
@@ -179,7 +179,7 @@ func describeOrders(entries []Entry) (parts []string) {
 	return parts
 }
 
-// effects has the phrases for one and for several incidents of the kinds about clients.
+// effects has the phrases for one and for several events of the kinds about clients.
 var effects = []struct {
 	kind         Kind
 	one, several string
@@ -193,7 +193,7 @@ var effects = []struct {
 	{Lease, "1 lease was granted", "%d leases were granted"},
 }
 
-// describeClients counts the incidents about clients, also those that the rates have left out.
+// describeClients counts the events about clients, also those that the rates have left out.
 func describeClients(entries []Entry) (parts []string) {
 	counts := map[Kind]int{}
 	for _, e := range entries {

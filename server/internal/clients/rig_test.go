@@ -19,8 +19,8 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/incident"
+	"zebu/internal/sys/admission"
 	"zebu/internal/sys/metrics"
-	"zebu/internal/sys/turns"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/env"
@@ -86,7 +86,7 @@ func newRig(t *testing.T, cfg *conf.Config) *rig {
 		Env:      e,
 		State:    state.New(r.replica),
 		Inbox:    inbox.New(),
-		Turns:    turns.New(1),
+		Turns:    admission.New(1),
 		Progress: health.NewProgress(e, env.Duration(rigTick)),
 		Service:  health.NewService(true),
 		Security: security,
@@ -217,12 +217,12 @@ func (r *rig) totals() (st status.Server) {
 	return st
 }
 
-func (r *rig) incidents(kind incident.Kind) []incident.Incident {
+func (r *rig) incidents(kind incident.Kind) []incident.Event {
 	return r.env.Incidents.Latest(incident.Query{Kinds: []incident.Kind{kind}})
 }
 
-// onlyIncident returns the incident of a kind, of which there must be one.
-func (r *rig) onlyIncident(kind incident.Kind) incident.Incident {
+// onlyEvent returns the event of a kind, of which there must be one.
+func (r *rig) onlyEvent(kind incident.Kind) incident.Event {
 	r.t.Helper()
 	all := r.incidents(kind)
 	if len(all) != 1 {
