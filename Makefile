@@ -157,7 +157,7 @@ etcd-robustness: ## run etcd's robustness tests for MINUTES
 .PHONY: chaos damage habits upgrade cover vuln compare-release release-check
 .PHONY: sim-fixed chaos-fixed explore
 
-# Storms of faults on real processes, interop/README.md: for MINUTES, or the given SEEDS. Then the
+# Chaos tests on real processes, interop/README.md: for MINUTES, or the given SEEDS. Then the
 # same again with servers that have the race detector.
 CHAOS = ZEBU_TESTS=long CHAOS_SEEDS='$(SEEDS)' CHAOS_MINUTES=$(MINUTES) \
 	CHAOS_LOGS='$(CURDIR)/bin/chaos' $(GO) test ./interop/fault -count=1 -v -timeout 0

@@ -32,7 +32,7 @@ func TestRestoreBackupsOfAllReleases(t *testing.T) {
 
 			require.NoError(t, n.Stop())
 			n.removeData()
-			zebu(t, 0, "Restored", "restore", dir, "--new-clients", "-c", n.path("zoo.cfg"))
+			zebu(t, 0, "Done", "restore", dir, "--new-clients", "-c", n.path("zoo.cfg"))
 			n.member.Factory = peertest.Zebu(t)
 			start(n)
 			peertest.RequireSameTree(t, "restored", want, n.dump())

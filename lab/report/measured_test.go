@@ -39,7 +39,7 @@ func (c comparison) agrees(extra float64) bool {
 
 // compareWithServers simulates the cells that "bench failover" has recorded.
 func compareWithServers(t *testing.T, seeds map[string]int) (all []comparison) {
-	page, err := os.ReadFile("../../bench/README.md")
+	page, err := os.ReadFile("../../bench/details.md")
 	require.NoError(t, err)
 	columns := map[string]int{lab.Zebu: 3, lab.ZooKeeper: 5, lab.Etcd: 6}
 	for _, row := range regexp.MustCompile("(?m)^\\| `lab-(.*?)`.*").FindAllStringSubmatch(string(page), -1) {
