@@ -41,12 +41,13 @@ func TestCrashEndsPause(t *testing.T) {
 // Raft and zebu transfer the leadership before they exit, and ZooKeeper does not.
 func TestGracefulRestart(t *testing.T) {
 	for p, transfers := range map[string]bool{Etcd: true, Raft: true, Zebu: true, ZooKeeper: false} {
-		r := executeText(t, p, 1, "duration 1s\nat 0s restart leader for 500ms")
+		r := executeText(t, p, 1, "duration 2s\nat 0s restart leader for 500ms")
 		at := func(k Kind) Micros {
 			return r.Events[slices.IndexFunc(r.Events, func(e Event) bool { return e.Kind == k })].At
 		}
 		assert.Equal(t, 500*Millisecond, at(Restart)-at(Crash), p)
-		assert.Equal(t, transfers, at(Crash) > 0, p)
+		assert.Equal(t, transfers, at(Crash) < exitDelay, p)
+		assert.Zero(t, r.Measures.Undetected, p)
 		assert.Equal(t, transfers, r.Measures.TimeToLeader < 50*Millisecond, p)
 		assert.Equal(t, 1, r.Measures.Leaders, p)
 	}

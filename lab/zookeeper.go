@@ -15,6 +15,20 @@ const finalizeWait = 200 * Millisecond
 // nearby follower decides one message earlier than the winner, so its first connection is refused.
 const listenDelay = Millisecond
 
+// exitDelay is how long an exiting JVM waits for threads in system calls, such as accept. Its other
+// threads have stopped, but its connections are still open.
+const exitDelay = 300 * Millisecond
+
+// handOver transfers nothing, because ZooKeeper does not handle SIGTERM.
+func (n *zabNode) handOver(exit func()) {
+	if !n.apache {
+		exit()
+		return
+	}
+	n.s.pause(exitDelay)
+	n.s.after(0, exit)
+}
+
 // receiveAsZooKeeper applies FastLeaderElection's rules to a notification. An election ends only
 // when no vote has arrived for finalizeWait, unless the server joins an established leader. A vote
 // that arrives before the election is answered, but not kept.

@@ -19,7 +19,7 @@ var Lab = []Scenario{
 		Row{Syncs: Syncs{200 * ms, 200 * ms}}, (*run).killLeader),
 	labScenario("wan", "leader killed, 60 ms round trip", 3,
 		Row{RoundTrip: 60 * ms}, (*run).killLeader),
-	labScenario("restart", "graceful restart", 3, Row{}, func(r *run) { r.restart(r.leader) }),
+	labScenario("restart", "graceful restart", 3, Row{}, (*run).restartLeaderLater),
 	labPause,
 	tuned(labPause),
 	tuned(labPower),
@@ -44,7 +44,8 @@ var Tuning = map[string][]string{
 		"tickTime=100", "syncLimit=3",
 		// These limits would shrink with the tick. Kafka asks for sessions of 18 s, Dubbo for 60 s.
 		"initLimit=200", "minSessionTimeout=4000", "maxSessionTimeout=60000",
-		// By default, a missed vote is repeated after 200 ms, and a connection attempt after 100 ms.
+		// By default, a missed vote is repeated after 200 ms, and a connection attempt after 100
+		// ms.
 		"fastleader.minNotificationInterval=20", "leaderConnectDelayDuringRetryMs=40",
 	},
 	"zebu-etcd": {"--heartbeat-interval=30", "--election-timeout=300"},
@@ -71,6 +72,15 @@ func labScenario(name, text string, members int, speed Row, fault func(*run)) Sc
 func (r *run) killLeader() {
 	r.leader.End(syscall.SIGKILL)
 	r.awaitStable()
+}
+
+// restartLeaderLater waits between exit and startup, so that a starting JVM does not compete with
+// the election for the CPUs of this one host.
+func (r *run) restartLeaderLater() {
+	r.leader.End(syscall.SIGTERM)
+	time.Sleep(time.Second)
+	r.leader.start()
+	r.awaitRejoin()
 }
 
 // pauseBriefly lasts longer than the tuned timeouts, but not as long as any default.
