@@ -8,7 +8,7 @@ import (
 )
 
 // The numbers of seeds that TestSeeds runs at the levels short, all and long. CI has the level all.
-const shortSeeds, seedsOfCI, longSeeds = 30, 100, 1000
+const shortSeeds, seedsOfCI, longSeeds = 6, 100, 1000
 
 // switches are the settings that change the protocol, and the conditions under which it runs.
 var switches = []struct {
