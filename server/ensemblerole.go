@@ -95,7 +95,7 @@ func (e *ensemble) publish() {
 	}
 	e.clients.LimitRequests(p.state, p.config.Voters().Len())
 	if old.mode != p.mode || old.serving != p.serving || old.leader != p.leader {
-		e.env.Log.Info("role",
+		e.env.Log.Info("role changed",
 			zap.String("state", p.state.String()),
 			zap.Bool("serving", p.serving),
 			zap.Int64("leader", max(-1, int64(p.leader))), // -1 during an election

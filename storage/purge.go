@@ -90,7 +90,8 @@ func (s *Store) purge(keep int) error {
 	}
 	removed += n
 	if removed > 0 {
-		s.opt.Log.Info("purged", zap.Int("files", removed), zap.Stringer("oldestSnapshot", needed))
+		s.opt.Log.Info("purged old snapshots and logs",
+			zap.Int("files", removed), zap.Stringer("oldestSnapshot", needed))
 	}
 	return errors.Join(s.syncDir(s.snapDir), s.syncDir(s.logDir))
 }

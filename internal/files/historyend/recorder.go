@@ -77,7 +77,7 @@ func (r *Recorder) SyncEvidence() {
 		err = errors.Join(f.Sync(), f.Close())
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrReadOnly) {
-		r.Log.Warn("cannot sync "+files.HistoryEnd, zap.Error(err))
+		r.Log.Warn("cannot fsync "+files.HistoryEnd, zap.Error(err))
 	}
 }
 

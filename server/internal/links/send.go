@@ -88,7 +88,8 @@ func (s *Set) Send(messages []zab.Message) {
 func (s *Set) logSync(peer proto.ServerID, p *proto.QuorumPacket) {
 	switch p.Type {
 	case proto.PacketDiff, proto.PacketTrunc, proto.PacketSnap:
-		s.env.Log.Info("synchronisation", zap.Stringer("by", p.Type), zap.Stringer("zxid", p.Zxid),
+		s.env.Log.Info("syncing with a peer",
+			zap.Stringer("by", p.Type), zap.Stringer("zxid", p.Zxid),
 			zap.Int64("server", int64(peer)))
 	}
 }
