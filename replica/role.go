@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"zebu/election"
 	"zebu/proto"
@@ -169,8 +170,17 @@ func (m *Member) serve(designated proto.ServerID) {
 			m.activate(activation{config: c, leader: m.leaderID, zxid: c.Version})
 		}
 	}
+}
+
+// recordService records whether a member that begins to serve has seen a commit. A learner may have
+// logged proposals of this epoch while it joined, of which only the pending deliveries are
+// committed.
+func (m *Member) recordService(pending []zab.Delivery) {
 	isEmpty := m.r.Applied() == 0 || m.r.isEmptySnapshot()
-	if isEmpty && m.writes.lastLogged == m.r.Applied() {
+	isCommit := func(d zab.Delivery) bool { return d.Kind == zab.Apply }
+	last := m.writes.lastLogged
+	onlyProposals := last.Epoch() == m.current && !slices.ContainsFunc(pending, isCommit)
+	if isEmpty && (last == m.r.Applied() || onlyProposals) {
 		m.voter.RecordNoCommit(m.current)
 	} else {
 		m.recordVoters()

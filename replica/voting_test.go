@@ -133,6 +133,16 @@ func TestMemberWithOnlyEpochsVotes(t *testing.T) {
 	}
 }
 
+// This member has lost its logs. Server 1 has logged the first write, but has missed its commit.
+func TestMemberThatSawACommitDoesNotEraseIt(t *testing.T) {
+	saved := Voting{LastVoters: "1 2 3"}
+	m := startLast(t, 3, New(Options{}), Disk{AcceptedEpoch: 2, CurrentEpoch: 2, Voting: saved})
+	ownVote{1, 0x100000001, "no commit in epoch 1", 3}.sendTo(t, m)
+	ownVote{2, -1, "", 3}.sendTo(t, m)
+	assert.True(t, m.Exclusions().Empty, "abstains")
+	assert.Equal(t, saved, m.Voting(), "record for a restart")
+}
+
 // Server 2 has a later epoch and no transactions. It may have lost them.
 func TestMemberGivesUpOnlyUncommittedTransactions(t *testing.T) {
 	const noCommit = "no commit in epoch 1"

@@ -58,9 +58,42 @@ func firstTransactionYieldsToALaterEpoch(t testing.TB) {
 	}
 }
 
+// A follower logs the first transaction while it joins. That shows no commit, so the others must
+// still vote after an epoch without it.
+func joinerLogsTheFirstTransaction(t testing.TB) {
+	needsNewEnsemble(t)
+	s := newUnusedScript(t, false, func(o *Options) { o.Voters, o.minSilence = 5, 900 })
+	joiner := s.host(1)
+	joiner.Crash(false)
+	s.await("service", s.allRunningServe)
+	first := s.currentLeader()
+	rest := slices.DeleteFunc(s.others(first), func(h *Host) bool { return h == joiner })
+	joiner.start()
+	s.await("a join", func() bool { return joiner.m.State() == proto.Following })
+	joiner.Pause()
+	for _, h := range rest {
+		s.Cut(first.node, h.node)
+	}
+	s.sendClientTo(first)
+	s.await("a transaction", func() bool { return first.logged > 0 })
+	joiner.Resume()
+	s.await("the joiner", func() bool { return joiner.logged > 0 && joiner.m.Serving() })
+	s.RunUntil(s.now + 30*Millisecond) // it saves its record
+	first.Crash(false)
+	joiner.Crash(false)
+	s.await("the next epoch", func() bool {
+		_, current := rest[0].m.Epochs()
+		return current > 1 && s.allRunningServe()
+	})
+	s.restartUnused()
+}
+
 // newUnusedScript starts the servers of an ensemble that no client reaches.
-func newUnusedScript(t testing.TB, etcdFlags bool) *script {
+func newUnusedScript(t testing.TB, etcdFlags bool, changes ...func(*Options)) *script {
 	s := newStoppedScript(t, 1, func(o *Options) {
+		for _, change := range changes {
+			change(o)
+		}
 		if etcdFlags {
 			o.allEtcd, o.EtcdUsers = true, 1
 		}
@@ -80,19 +113,26 @@ func newUnusedScript(t testing.TB, etcdFlags bool) *script {
 
 // crashLeaderInFirstWrite lets only the leader log the first transaction, and returns that server.
 func (s *script) crashLeaderInFirstWrite() *Host {
-	s.await("service", func() bool {
-		return !slices.ContainsFunc(s.hosts, func(h *Host) bool { return h.up && !h.m.Serving() })
-	})
-	c, first := s.clients[0], s.currentLeader()
+	s.await("service", s.allRunningServe)
+	first := s.currentLeader()
 	s.Isolate(first, true, true)
-	c.preferredServer = first.index
-	s.Heal(c.node, first.node)
-	if c.e != nil {
-		c.disconnect("is sent to the leader")
-	}
+	s.sendClientTo(first)
 	s.await("a transaction", func() bool { return first.logged > 0 })
 	first.Crash(false)
 	return first
+}
+
+func (s *script) allRunningServe() bool {
+	return !slices.ContainsFunc(s.hosts, func(h *Host) bool { return h.up && !h.m.Serving() })
+}
+
+func (s *script) sendClientTo(h *Host) {
+	c := s.clients[0]
+	c.preferredServer = h.index
+	s.Heal(c.node, h.node)
+	if c.e != nil {
+		c.disconnect("is sent to the leader")
+	}
 }
 
 // restartUnused restarts all servers of an ensemble without commits, and requires that it works.
@@ -119,5 +159,6 @@ func init() {
 	scenarios = append(scenarios,
 		scenario{"an emptied server is no supporter", emptiedServerIsNoSupporter, nil},
 		scenario{"the first transaction is never committed", firstTransactionIsNeverCommitted, nil},
-		scenario{"the first transaction yields", firstTransactionYieldsToALaterEpoch, nil})
+		scenario{"the first transaction yields", firstTransactionYieldsToALaterEpoch, nil},
+		scenario{"the first transaction reaches a joiner", joinerLogsTheFirstTransaction, nil})
 }

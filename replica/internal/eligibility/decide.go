@@ -37,6 +37,7 @@ type ballot struct {
 	config             *quorum.Config
 	current            proto.Epoch
 	corrupt, etcdFlags bool
+	sawCommit          bool // according to its own record
 }
 
 // decide reports whether the member votes, and why. The first rule that matches applies.
@@ -53,7 +54,7 @@ func decide(b ballot) (votes bool, why reason) {
 
 	case b.wouldWin && b.hasMissedWrites():
 		return true, missedWrites
-	case b.wouldWin && b.allVotersReport() && b.reportsNoCommit():
+	case b.wouldWin && !b.sawCommit && b.allVotersReport() && b.reportsNoCommit():
 		return true, nothingCommitted
 	case b.wouldWin:
 		return false, wouldErase

@@ -184,6 +184,7 @@ func (v *Voter) reconsider(f Facts) (votes bool) {
 		current:   f.Current,
 		corrupt:   v.Damaged(),
 		etcdFlags: v.opt.EtcdFlags,
+		sawCommit: v.sawCommit(),
 	})
 	return votes
 }

@@ -59,6 +59,7 @@ func (v *Voter) Saved() Voting {
 		return Voting{OutsideIn: v.outsideIn}
 	case v.lastVoters == noRecord: // a new record would hide from the next start that it is lost
 		return Voting{Missing: true}
+	case v.empty.wouldWin && v.sawCommit(): // only the record shows that it has lost a commit
 	case v.data != trusted && !v.empty.lostRecord:
 		return Voting{AwaitsHistory: true}
 	}
@@ -97,10 +98,12 @@ func (v *Voter) RecordNoCommit(e proto.Epoch) { v.lastVoters, v.holders = noComm
 // RecordTakeOver records that a leader without keys has found this member's empty snapshot current.
 // It records nothing if the member has seen a commit, because it may have lost a log since.
 func (v *Voter) RecordTakeOver() {
-	if hasSeenCommit := ParseIDs(v.lastVoters).Len() > 0; !hasSeenCommit {
+	if !v.sawCommit() {
 		v.lastVoters = takesOver
 	}
 }
+
+func (v *Voter) sawCommit() bool { return ParseIDs(v.lastVoters).Len() > 0 }
 
 // AwaitsCommit reports whether the last record is that of [Voter.RecordNoCommit].
 func (v *Voter) AwaitsCommit() bool { return isNoCommit(v.lastVoters) }
