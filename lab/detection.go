@@ -11,8 +11,8 @@ func (w *world) responds(from, to int) bool {
 	return s.up && !s.paused() && s.byzantine != Mute && w.reaches(from, to)
 }
 
-// hasFaultToDetect reports whether a running server follows a leader that does not respond, or
-// leads without a quorum.
+// hasFaultToDetect reports whether a running server leads without a quorum, or follows a leader
+// that does not respond within a second.
 func (w *world) hasFaultToDetect(s *Server) bool {
 	switch {
 	case !s.up || s.paused() || s.leader <= 0:
@@ -20,7 +20,8 @@ func (w *world) hasFaultToDetect(s *Server) bool {
 	case s.leader == s.id:
 		return s.serving && !w.canLead(s, false)
 	}
-	return !w.responds(s.id, s.leader)
+	fsync := scale(w.sc.Fsync, w.servers[s.leader-1].disk.delayFactor)
+	return !w.responds(s.id, s.leader) || w.roundTrip(s.id, s.leader)+fsync > Second
 }
 
 // faultBegan adds the servers that have something new to detect to those that are watched.
@@ -39,16 +40,21 @@ func (s *Server) reacted() {
 	if s.up && slices.Contains(s.w.unaware, s) {
 		s.w.unaware = nil
 	}
+	if s.up && slices.Contains(s.w.spared, s) { // a restarted leader responds, but no longer leads
+		s.w.stats.undetected--
+		s.w.spared = nil
+	}
 	s.affected = s.w.hasFaultToDetect(s)
 }
 
-// faultEnded counts the fault if it has left nothing to detect, and no server has reacted to it.
+// faultEnded counts the fault if it has left nothing to detect, and no server has reacted to it. A
+// reaction before the next fault takes that back.
 func (w *world) faultEnded() {
 	for _, s := range w.servers {
 		s.affected = s.affected && w.hasFaultToDetect(s)
 	}
 	if len(w.unaware) > 0 && !slices.ContainsFunc(w.unaware, w.hasFaultToDetect) {
 		w.stats.undetected++
-		w.unaware = nil
+		w.unaware, w.spared = nil, w.unaware
 	}
 }

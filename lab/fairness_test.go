@@ -217,8 +217,9 @@ func TestUndetectedFaults(t *testing.T) {
 		"at 0s isolate follower 1\nat %[1]s heal\nduration 1500ms",
 		"at 0s cut leader > followers\nat %[1]s heal\nduration 1500ms",
 		"at 0s flap leader off %[1]s on 1s times 1\nduration 1500ms",
-		"at 0s power leader\nat %[1]s start down\nduration 1500ms",
-		"at 0s power followers\nat %[1]s start down\nduration 1500ms",
+		"at 0s power leader\nduration %[1]s",
+		"at 0s power followers\nduration %[1]s",
+		"latency 2ms\nat 1ms link leader - followers x1000\nduration %[1]s",
 		"at 0s pause leader for %[1]s\nduration 1500ms",
 		"at 0s mute leader\nduration %[1]s",
 	} {
@@ -228,5 +229,65 @@ func TestUndetectedFaults(t *testing.T) {
 				assert.Equal(t, want, executeText(t, p, 1, times+text).Measures.Undetected, "%s: %s", p, text)
 			}
 		}
+	}
+}
+
+// The servers detect these faults after the repair, because a restarted server has lost its role.
+func TestFaultDetectedAfterItsEnd(t *testing.T) {
+	for _, fault := range []string{"crash leader", "power leader", "restart all for 100ms"} {
+		for _, p := range []string{ZAB, Raft, Paxos, Etcd, Zebu} {
+			text := "duration 5s\nwriters 1 every 500ms\nat 0s " + fault + "\nat 100ms start down"
+			m := executeText(t, p, 1, text).Measures
+			assert.Positive(t, m.Leaders, "%s: %s", p, fault)
+			assert.Zero(t, m.Undetected, "%s: %s", p, fault)
+		}
+	}
+}
+
+func TestShortSlowdownIsUndetected(t *testing.T) {
+	for _, part := range []string{"link leader - followers", "disk leader"} {
+		text := fmt.Sprintf("duration 9s\nlatency 3ms\nfsync 3ms\nat 1s %[1]s x1000\nat 2s %[1]s x1", part)
+		assert.Equal(t, 1, executeText(t, ZooKeeper, 1, text).Measures.Undetected, part)
+	}
+}
+
+// Restarted followers begin with round 1 again, and elect a leader before the old one reacts.
+func TestElectionOfRestartedMajority(t *testing.T) {
+	const text = "duration 3s\nat 0s power followers\nat 200ms start down"
+	m := executeText(t, ZooKeeper, 1, text).Measures
+	assert.Equal(t, []int{1, 1}, []int{m.Elections, m.Leaders})
+}
+
+func TestRenumberingOfSpares(t *testing.T) {
+	const text = "spares 2\nduration 2s\nwriters 1 every 100ms\n" +
+		"at 0s link server 4 - others x100\n" +
+		"at 100ms start spares\nat 200ms add server 4\nat 600ms add server 5\nat 1s crash leader"
+	var slow []bool
+	for seed := range uint64(2) {
+		m := executeText(t, ZAB, 1+seed, text).Measures
+		swapped := executeText(t, ZAB, 1+seed, renumber(text, []int{1, 2, 3, 5, 4})).Measures
+		assert.Equal(t, m, swapped)
+		slow = append(slow, m.TimeToLeader > 250*Millisecond)
+	}
+	assert.ElementsMatch(t, []bool{false, true}, slow, "the far spare wins the tie")
+}
+
+func TestPermuteTriesEachOrder(t *testing.T) {
+	orders := map[string]bool{}
+	for n := range uint64(24) {
+		orders[fmt.Sprint(permute([]int{1, 2, 3, 4}, n))] = true
+	}
+	assert.Len(t, orders, 24)
+}
+
+func TestWarningsAboutLines(t *testing.T) {
+	for text, want := range map[string]string{
+		"duration 4s\nat 5s power leader":    "the run ends before",
+		"tune zebu zebu.electionTimeout=100": "its minimum of 300",
+		Lookup("one-by-one").Text:            "renumbering them can change the result",
+	} {
+		sc, err := ParseScenario("test", text)
+		require.NoError(t, err)
+		assert.Contains(t, strings.Join(Warnings(sc, Zebu, 1), "\n"), want)
 	}
 }

@@ -146,7 +146,12 @@ func callServer(w *world, a *args) string {
 }
 
 // countChange counts a new speed as a fault if it is worse. One at time 0 describes the sites.
-func (w *world) countChange(worse bool) { w.stats.countFault(w, worse && w.now > w.startTime) }
+func (w *world) countChange(worse bool) {
+	w.stats.countFault(w, worse && w.now > w.startTime)
+	if !worse && w.started {
+		w.after(0, w.faultEnded)
+	}
+}
 
 func verbOf(st *Step) (*verb, error) {
 	for _, v := range verbs() {

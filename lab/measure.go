@@ -87,7 +87,7 @@ func (c *collector) countFault(w *world, harms bool) {
 	}
 	if harms && (c.faults == 0 || c.lastFaultAt < w.now) {
 		c.faults++
-		c.lastFaultAt = w.now
+		c.lastFaultAt, w.spared = w.now, nil
 	}
 	w.after(0, w.faultBegan)
 	l := w.leaderID()

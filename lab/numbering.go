@@ -13,28 +13,34 @@ import (
 // translated back to the scenario's numbers.
 
 // forSeed returns the scenario in terms of the ids that a seed gives to its servers. Successive
-// seeds rotate the first leader over the sites, unless the scenario places it, and the remaining
-// ids over the other sites.
+// seeds rotate the first leader over the sites, unless the scenario places it, and try each order
+// of the other voters. Spares exchange their ids with each other.
 func (sc *Scenario) forSeed(seed uint64) *Scenario {
-	if !sc.namesVoters() || sc.startsInOrder() {
+	if !sc.namesServers() || sc.startsInOrder() {
 		return sc
 	}
-	sites := sc.canonicalOrder()
+	var sites, spares []int
+	for _, site := range sc.canonicalOrder() {
+		if site <= sc.Servers {
+			sites = append(sites, site)
+		} else {
+			spares = append(spares, site)
+		}
+	}
 	first := slices.Index(sites, sc.leader)
 	if first < 0 {
 		first = int((seed - 1) % uint64(len(sites)))
 	}
 	leader := sites[first]
 	others := slices.Delete(sites, first, first+1)
-	turn := int((seed - 1) % uint64(max(1, len(others))))
 
 	c := *sc
-	c.sites = slices.Concat(others[turn:], others[:turn], []int{leader})
+	c.sites = slices.Concat(permute(others, seed-1), []int{leader}, permute(spares, seed-1))
 	id := func(site int) int {
 		if at := slices.Index(c.sites, site); at >= 0 {
 			return at + 1
 		}
-		return site // a spare, or none
+		return site // none
 	}
 	c.Groups, c.Steps = slices.Clone(sc.Groups), slices.Clone(sc.Steps)
 	for i := range c.Groups {
@@ -47,6 +53,16 @@ func (sc *Scenario) forSeed(seed uint64) *Scenario {
 		}
 	}
 	return &c
+}
+
+// permute gives the sites their nth order. The last place, which wins ties, changes most often.
+func permute(sites []int, n uint64) []int {
+	for left := uint64(len(sites)); left > 1; left-- {
+		last, chosen := left-1, left-1-n%left
+		sites[last], sites[chosen] = sites[chosen], sites[last]
+		n /= left
+	}
+	return sites
 }
 
 // rotation returns a number below n for a seed. Successive seeds cover all of them evenly, and in
@@ -68,11 +84,12 @@ func (st *Step) serverNumbers(yield func(at, n int) bool) {
 	}
 }
 
-// namesVoters reports whether the scenario refers to any of the first voters by its number.
-func (sc *Scenario) namesVoters() bool {
+// namesServers reports whether the scenario refers to a server by its number. A single spare has no
+// other id to take.
+func (sc *Scenario) namesServers() bool {
 	for i := range sc.Steps {
 		for _, n := range sc.Steps[i].serverNumbers {
-			if n <= sc.Servers {
+			if n <= sc.Servers || sc.Spares > 1 {
 				return true
 			}
 		}
@@ -99,9 +116,9 @@ func (sc *Scenario) startsInOrder() bool {
 func (sc *Scenario) canonicalOrder() (order []int) {
 	facts := sc.siteFacts()
 	keys := map[int]string{}
-	for a := 1; a <= sc.Servers; a++ {
+	for a := 1; a <= sc.Servers+sc.Spares; a++ {
 		var links []string
-		for b := 1; b <= sc.Servers; b++ {
+		for b := 1; b <= sc.Servers+sc.Spares; b++ {
 			links = append(links, facts[[2]int{a, b}]+facts[[2]int{b, a}]+facts[[2]int{b, b}])
 		}
 		slices.Sort(links)

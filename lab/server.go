@@ -286,8 +286,8 @@ func (s *Server) exit(power bool, note string) {
 	w.dropHeld(s.id)
 	s.resume()
 	s.RecordRole("down", 0, s.epoch, "")
-	if len(w.running()) == 0 {
-		w.stats.lastRound = 0 // rounds of elections begin again
+	if n := len(w.running()); n == 0 || n == w.quorum()-1 {
+		w.stats.lastRound = 0 // restarted servers can elect a leader, and their rounds begin again
 	}
 	if power {
 		return

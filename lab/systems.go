@@ -46,6 +46,9 @@ const (
 	etcdTimeout  = "election-timeout"
 )
 
+// minZebuTimeout is the shortest failure timeout of package election, in milliseconds.
+const minZebuTimeout = 300
+
 var systems = map[string]system{
 	ZooKeeper: {
 		Protocol: zabProtocol{apache: true},

@@ -30,7 +30,7 @@ func usesSlots(protocolName string) bool { return protocolName == Paxos || proto
 // Warnings returns what a user should know before a protocol runs a scenario: that it has too few
 // servers for the faults, that it ignores lines, or that its reads are not its default ones.
 func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
-	var warnings []string
+	warnings := sc.warnings()
 	if usesSlots(protocolName) && sc.changesVoters() {
 		warnings = append(warnings, "membership is fixed, so add and remove steps have no effect")
 	}
@@ -47,6 +47,10 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	}
 	if !isSystem && len(sc.tuned) > 0 {
 		warnings = append(warnings, "tune lines apply only to --protocols zookeeper,zebu,etcd")
+	}
+	if t := sc.tuned[protocolName][zebuTimeout]; t > 0 && t < minZebuTimeout {
+		warnings = append(warnings, fmt.Sprintf("zebu raises %s to its minimum of %d", zebuTimeout,
+			minZebuTimeout))
 	}
 	readsOtherwise := func(g Group) bool {
 		return !g.Writers && s.Reads(g.Read) != s.Reads(s.reads)
@@ -70,6 +74,20 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 			faulty, n, pbft.Quorum(n), 3*faulty+1))
 	}
 	return warnings
+}
+
+// warnings returns those that apply to every protocol.
+func (sc *Scenario) warnings() (all []string) {
+	for i := range sc.Steps {
+		if st := &sc.Steps[i]; st.At >= sc.Duration {
+			all = append(all, fmt.Sprintf("the run ends before %q: raise duration", st.Text))
+		}
+	}
+	if sc.startsInOrder() {
+		all = append(all, "the servers start in order and keep their ids, so renumbering them can "+
+			"change the result")
+	}
+	return all
 }
 
 // countFaults returns the greatest number of servers that are faulty at the same time, and the

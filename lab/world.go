@@ -35,7 +35,7 @@ type world struct {
 	startTime           Micros // when the scenario's time began
 	ended               bool
 	plannedLeader       int       // what a step's "leader" means while the sites are set up
-	unaware             []*Server // see detection.go
+	unaware, spared     []*Server // see detection.go
 	rec                 recorder
 	stats               collector
 	writes              commandTracker

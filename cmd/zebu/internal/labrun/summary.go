@@ -26,7 +26,11 @@ var summaryLines = []struct {
 
 // printSummary prints the medians of a few measures, lowest first, and what limits their meaning.
 func printSummary(out io.Writer, series []lab.Series) {
+	hasOutage := func(s lab.Series) bool { return statOf(s, "timeToLeader").Max > 0 }
 	for _, line := range summaryLines {
+		if strings.HasSuffix(line.name, ".p50") && slices.ContainsFunc(series, hasOutage) {
+			line.title += ", including the outage"
+		}
 		occurred := func(s lab.Series) bool { return statOf(s, line.needs).Max > 0 }
 		if text := ranking(series, line.name); text != "" && slices.ContainsFunc(series, occurred) {
 			fmt.Fprintf(out, "%s: %s\n", line.title, text)
