@@ -144,7 +144,7 @@ func (m *Member) startLearner() {
 
 // serve is called when the epoch is established. The next Deliver begins the service for clients.
 // designated is the leader that the configuration of this epoch names.
-func (m *Member) serve(designated proto.ServerID) {
+func (m *Member) serve(designated proto.ServerID, pending []zab.Delivery) {
 	m.phase = phase.Serving
 	if m.leader != nil {
 		m.el.Synced(m.leader.Epoch())
@@ -170,6 +170,7 @@ func (m *Member) serve(designated proto.ServerID) {
 			m.activate(activation{config: c, leader: m.leaderID, zxid: c.Version})
 		}
 	}
+	m.recordService(pending)
 }
 
 // recordService records whether a member that begins to serve has seen a commit. A learner may have
