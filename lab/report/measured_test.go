@@ -81,8 +81,9 @@ func predict(t *testing.T, sc *lab.Scenario, system string, seeds int) float64 {
 	return st.Median / 1e6
 }
 
+// etcd's timeouts are random, so its median needs as many seeds as in the article.
 func TestAgreesWithRealServers(t *testing.T) {
-	for _, c := range compareWithServers(t, map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 7}) {
+	for _, c := range compareWithServers(t, map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 50}) {
 		name := c.scenario.Name + " " + c.system
 		assert.True(t, c.agrees(extraTolerance[name]), "%s: predicted %.2f s, measured %.2f s",
 			name, c.predicted, c.measured)
