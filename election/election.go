@@ -342,8 +342,8 @@ func (e *Election) SetOldest(epoch proto.Epoch, zxid proto.Zxid) (mustRestart bo
 	return e.vote.Leader != proto.NoServer && e.vote.Leader != e.id
 }
 
-// SetNothingCommitted says whether all voters have reported that they have seen no commit. Only then
-// does a server with transactions vote for one that has a later epoch, but no transactions.
+// SetNothingCommitted says whether all voters have reported that they have seen no commit. Only
+// then does a server with transactions vote for one that has a later epoch, but no transactions.
 func (e *Election) SetNothingCommitted(nothing bool) { e.nothingCommitted = nothing }
 
 // SetOracle passes in the state of the oracle of a two-server ensemble.

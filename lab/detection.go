@@ -3,7 +3,8 @@ package lab
 import "slices"
 
 // A fault that ends before any server has reacted shows nothing about failover. This file counts
-// such faults.
+// such faults. world.unaware has the servers that have yet to detect the current fault, and
+// world.spared those of a fault that has ended.
 
 // responds reports whether one server gets responses from the process of another.
 func (w *world) responds(from, to int) bool {
