@@ -62,8 +62,6 @@ type Election struct {
 	oldest      Vote        // see [Election.SetOldest]
 	vote        Vote        // the candidate while Looking, otherwise the elected leader
 
-	nothingCommitted bool // see [Election.SetNothingCommitted]
-
 	received      receivedVotes // votes of this round
 	outOfElection receivedVotes // votes of servers that follow or lead, of any round
 	earlyVotes    receivedVotes // votes of servers that started the next election first
@@ -341,10 +339,6 @@ func (e *Election) SetOldest(epoch proto.Epoch, zxid proto.Zxid) (mustRestart bo
 	e.finalizeAt = 0
 	return e.vote.Leader != proto.NoServer && e.vote.Leader != e.id
 }
-
-// SetNothingCommitted says whether all voters have reported that they have seen no commit. Only
-// then does a server with transactions vote for one that has a later epoch, but no transactions.
-func (e *Election) SetNothingCommitted(nothing bool) { e.nothingCommitted = nothing }
 
 // SetOracle passes in the state of the oracle of a two-server ensemble.
 func (e *Election) SetOracle(now proto.Millis, o quorum.Oracle) {

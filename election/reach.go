@@ -106,10 +106,11 @@ func (e *Election) isElectable(id proto.ServerID) bool {
 // some. Its logs may have been removed. It stops voting when it sees this server's own vote, which
 // a server that stood back has not sent.
 //
-// If the transactions here were never committed, the servers without them are a quorum. They need
-// this vote only if an oracle has let one of them lead alone, or if one of them abstains.
+// If the transactions here were never committed, the servers without them are a quorum, and need no
+// vote of this one. That is not so if an oracle has let one of them lead alone. If one of them
+// abstains, it may have lost a commit, and the operator decides.
 func (e *Election) hasOnlyEpochs(v Vote) bool {
-	if e.oracle.Applies(e.verifier) || e.nothingCommitted {
+	if e.oracle.Applies(e.verifier) {
 		return false
 	}
 	hasTxns := e.zxid > 0 && e.zxid.Counter() > 0

@@ -33,7 +33,6 @@ func (m *Member) prepareElection() {
 	m.shareConfigs()
 	m.voter.BeforeElection()
 	m.el.SetOldest(0, 0)
-	m.el.SetNothingCommitted(false)
 	m.oracle.granted = false
 	m.el.SetOracle(m.now(), quorum.Oracle{})
 }
@@ -179,7 +178,6 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 			m.restartElection()
 		}
 	}
-	m.el.SetNothingCommitted(m.voter.NothingCommitted(m.voterFacts()))
 	err := m.el.Recv(m.now(), from, n)
 	if m.voter.AfterCount(m.voterFacts()) {
 		m.restartElection()

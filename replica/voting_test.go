@@ -143,42 +143,26 @@ func TestMemberThatSawACommitDoesNotEraseIt(t *testing.T) {
 	assert.Equal(t, saved, m.Voting(), "record for a restart")
 }
 
-// Server 2 has a later epoch and no transactions. It may have lost them.
-func TestMemberGivesUpOnlyUncommittedTransactions(t *testing.T) {
-	const noCommit = "no commit in epoch 1"
-	for name, c := range map[string]struct {
-		own, writers string // the records of this member and of server 1
-		standing     recovery.Standing
-		want         proto.ServerID
-	}{
-		"server 1 is empty":         {noCommit, "", recovery.Empty, 2},
-		"server 1 saw no commit":    {noCommit, noCommit, recovery.Intact, 2},
-		"server 1 saw a commit":     {noCommit, "1 2 3", recovery.Intact, 3},
-		"server 1 is corrupt":       {noCommit, "", recovery.Damaged, 3},
-		"server 1 does not say":     {noCommit, "", recovery.Unknown, 3},
-		"this member saw a commit":  {"1 2 3", "", recovery.Empty, 3},
-		"this member has no record": {"", "", recovery.Empty, 3},
-	} {
-		r := New(Options{})
-		r.state.Applied = proto.MakeZxid(1, 1)
-		m := NewMember(MemberOptions{ID: 3, Committed: votersConfig(t, 3), FastFailover: true}, r,
-			Disk{CurrentEpoch: 1, Log: zab.NewCommitLog(1), Voting: Voting{LastVoters: c.own}})
-		m.Start()
-		n := proto.Notification{
-			Leader:     1,
-			Zxid:       -1,
-			Round:      1,
-			Version:    proto.NotificationVersion,
-			Heartbeats: true,
-			History:    proto.SenderHistory{Exists: c.writers != "", Voters: c.writers},
-			Recovery:   proto.SenderRecovery{Exists: true, Standing: string(c.standing)},
-		}
-		require.NoError(t, m.HandleNotification(1, &n), name)
-		n.Leader, n.Zxid, n.PeerEpoch = 2, 0, 2
-		n.History, n.Recovery.Standing = proto.SenderHistory{}, string(recovery.New)
-		require.NoError(t, m.HandleNotification(2, &n), name)
-		assert.Equal(t, c.want, m.Vote().Leader, name)
+// Server 1 may have committed the write before it was wiped, and then elected the lagging server 2.
+func TestMemberKeepsItsFirstWrite(t *testing.T) {
+	r := New(Options{})
+	r.state.Applied = proto.MakeZxid(1, 1)
+	record := Voting{LastVoters: "no commit in epoch 1"}
+	m := NewMember(MemberOptions{ID: 3, Committed: votersConfig(t, 3), FastFailover: true}, r,
+		Disk{CurrentEpoch: 1, Log: zab.NewCommitLog(1), Voting: record})
+	m.Start()
+	n := proto.Notification{
+		Leader:     1,
+		Zxid:       -1,
+		Round:      1,
+		Version:    proto.NotificationVersion,
+		Heartbeats: true,
+		Recovery:   proto.SenderRecovery{Exists: true, Standing: string(recovery.Empty)},
 	}
+	require.NoError(t, m.HandleNotification(1, &n))
+	n.Leader, n.Zxid, n.PeerEpoch, n.Recovery.Standing = 2, 0, 2, string(recovery.New)
+	require.NoError(t, m.HandleNotification(2, &n))
+	assert.EqualValues(t, 3, m.Vote().Leader)
 }
 
 // Its log and the marks of its end may be gone too, and server 2 may have later writes.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"zebu/internal/files"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -39,6 +40,41 @@ func (w *World) acceptLoss(x *disaster) {
 			return
 		}
 	}
+}
+
+// recoverFirstWrite follows the advice of "zebu status" for a new ensemble whose first write was
+// never committed, and whose other servers look wiped. It reports whether that advice was given.
+// All servers must then serve that write, and the run ends.
+func (w *World) recoverFirstWrite() bool {
+	if w.failure != "" || len(w.check.committed) > 0 || !w.o.allEtcd {
+		return false
+	}
+	var reports []recovery.Report
+	for _, h := range w.members() {
+		if !h.up {
+			return false
+		}
+		r := h.m.Report()
+		r.Quorum = h.m.Config().Verifier()
+		reports = append(reports, r)
+	}
+	steps := recovery.Next(reports)
+	if len(steps) != 1 || steps[0].Action != recovery.AcceptLoss || steps[0].On.Has.Zxid <= 0 {
+		return false
+	}
+	w.check.count("first writes recovered")
+	w.dismissClients()
+	h := w.host(steps[0].On.ID)
+	others := slices.DeleteFunc(w.members(), func(o *Host) bool { return o == h })
+	for _, o := range others {
+		o.foreignUntil, o.lost, o.keysChanged = math.MaxInt64, true, true
+	}
+	h.switchOff()
+	w.disaster = nil
+	if w.acceptLossOn(h) {
+		w.joinRecovered(h, others, newRandom(0, 0))
+	}
+	return true
 }
 
 // prepareOthers gives the other members their disks. rival is a follower on which the command is run

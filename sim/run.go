@@ -159,7 +159,7 @@ func (w *World) awaitService() bool {
 	healed := w.now
 	ok := w.Await(w.recoveryTimeout(), served)
 	w.recovery = w.now - healed
-	if !ok {
+	if !ok && !w.recoverFirstWrite() {
 		w.recordFailure("not all clients are served after %v: %s",
 			w.recoveryTimeout(), w.describe())
 	}

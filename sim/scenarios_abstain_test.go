@@ -43,8 +43,8 @@ func firstTransactionIsNeverCommitted(t testing.TB) {
 }
 
 // Only one server begins the next epoch. The third has never entered one, and abstains with etcd's
-// flags. So the server with the transaction must vote for the one with the later epoch.
-func firstTransactionYieldsToALaterEpoch(t testing.TB) {
+// flags, because it may be a wiped leader that has committed. The operator must be told what to do.
+func firstTransactionMeetsALaterEpoch(t testing.TB) {
 	needsNewEnsemble(t)
 	for _, etcdFlags := range []bool{false, true} {
 		s := newUnusedScript(t, etcdFlags)
@@ -55,6 +55,7 @@ func firstTransactionYieldsToALaterEpoch(t testing.TB) {
 		late.start()
 		s.await("the next epoch", func() bool { return !late.up })
 		s.restartUnused()
+		require.Equal(t, etcdFlags, s.check.counts["first writes recovered"] == 1)
 	}
 }
 
@@ -159,6 +160,6 @@ func init() {
 	scenarios = append(scenarios,
 		scenario{"an emptied server is no supporter", emptiedServerIsNoSupporter, nil},
 		scenario{"the first transaction is never committed", firstTransactionIsNeverCommitted, nil},
-		scenario{"the first transaction yields", firstTransactionYieldsToALaterEpoch, nil},
+		scenario{"a first write and a later epoch", firstTransactionMeetsALaterEpoch, nil},
 		scenario{"the first transaction reaches a joiner", joinerLogsTheFirstTransaction, nil})
 }

@@ -18,7 +18,7 @@ const (
 	Unknown    Standing = ""           // it is running, but does not report its data
 	Intact     Standing = "intact"     // it votes with its history
 	New        Standing = "new"        // it has no data, and votes
-	Empty      Standing = "empty"      // it abstains, because it may have lost its data
+	Empty      Standing = "empty"      // it may have lost its data, and elects no other history
 	Damaged    Standing = "damaged"    // it abstains, because its history is incomplete
 	BadKeys    Standing = "badKeys"    // its log is intact, but its etcd keys are unusable or differ
 	Recovered  Standing = "recovered"  // a loss was accepted on it, and it has not led since

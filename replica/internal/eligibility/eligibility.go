@@ -63,8 +63,6 @@ type Voter struct {
 	// absent are the servers that are known not to vote: they refuse connections, or abstain.
 	// Servers that are only silent are not among them.
 	absent quorum.Set
-	// sawNoCommit are the servers that have said so in the current election.
-	sawNoCommit quorum.Set
 	// othersWait says that a voter has abstained in the current election.
 	othersWait bool
 }

@@ -46,7 +46,7 @@ type peerReport struct {
 func (v *Voter) BeforeElection() {
 	v.on(reportsLacking)
 	v.empty.reports, v.reason = nil, awaitsReports
-	v.othersWait, v.sawNoCommit = false, quorum.Set{}
+	v.othersWait = false
 }
 
 // EnterEpoch is called when the member begins to write its current epoch. That write is durable
@@ -122,10 +122,6 @@ func (v *Voter) BeforeCount(
 	if f.Committed.Voters().Has(from) {
 		v.SetAbsent(from, n.Zxid == -1)
 		v.othersWait = v.othersWait || (f.Looking && n.Zxid == -1)
-	}
-	v.sawNoCommit.Remove(from)
-	if f.Committed.Voters().Has(from) && saysNoCommit(n) {
-		v.sawNoCommit.Add(from)
 	}
 	e := &v.empty
 	wouldWin := v.keptOnlyEpochs(from, n, f)

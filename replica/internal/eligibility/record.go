@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -107,21 +106,6 @@ func (v *Voter) sawCommit() bool { return ParseIDs(v.lastVoters).Len() > 0 }
 
 // AwaitsCommit reports whether the last record is that of [Voter.RecordNoCommit].
 func (v *Voter) AwaitsCommit() bool { return isNoCommit(v.lastVoters) }
-
-// NothingCommitted reports whether this member has transactions, but neither it nor any other voter
-// has seen a commit.
-func (v *Voter) NothingCommitted(f Facts) bool {
-	return isNoCommit(v.senderHistory(f).Voters) &&
-		without(f.Committed.Voters(), v.sawNoCommit).Equal(quorum.NewSet(v.opt.ID))
-}
-
-// saysNoCommit reports whether the sender has seen no commit, as far as it knows. A corrupt server
-// and ZooKeeper cannot tell.
-func saysNoCommit(n *proto.Notification) bool {
-	standing := recovery.Standing(n.Recovery.Standing)
-	return standing == recovery.New || standing == recovery.Empty ||
-		(standing == recovery.Intact && isNoCommit(n.History.Voters))
-}
 
 // senderHistory returns what this server tells others about its history.
 func (v *Voter) senderHistory(f Facts) proto.SenderHistory {

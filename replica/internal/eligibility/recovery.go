@@ -217,7 +217,7 @@ func (v *Voter) standing(f Facts) recovery.Standing {
 		return recovery.Damaged
 	case f.LacksKeys || f.KeysDiffer:
 		return recovery.BadKeys
-	case v.data == wiped:
+	case v.data == wiped, v.reason == nothingCommitted: // no history gets its vote
 		return recovery.Empty
 	case v.place == outside:
 		return recovery.Outside
