@@ -73,9 +73,6 @@ func (m *Member) Recv(from proto.ServerID, p proto.QuorumPacket) {
 		m.leader.refusals.Push(m.leader.Confirm(), m.leader.links.Of(from), struct{}{})
 	case m.leader != nil:
 		m.noticeAcceptedEpoch(from, &p)
-		if p.Type == proto.PacketAckEpoch && m.Serving() {
-			m.voter.RecordLearner(from)
-		}
 		m.leader.Recv(from, p)
 	case m.learner != nil && from == m.leaderID:
 		if p.Type == proto.PacketLeaderInfo {

@@ -1,12 +1,15 @@
 package replica_test
 
 import (
+	"encoding/binary"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/replica"
+	"zebu/replica/internal/extension"
 	"zebu/replica/internal/parttest"
 )
 
@@ -57,6 +60,26 @@ func TestStaleReportLosesNoWrite(t *testing.T) {
 	e.await(60*tickTime, func() bool { return !slices.ContainsFunc(ids, waits) })
 	e.wantLeader(3, ids...)
 	require.Equal(t, revision, e.nodes[1].r.Etcd().Revision())
+}
+
+// ZooKeeper and release 0.5.0 may have synchronised the added servers without a record.
+func TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders(t *testing.T) {
+	e := growingCluster(t, "vvvv", 1, 2)
+	e.nodes[4].wantAnswer(e.nodes[4].put(), nil)
+	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4", Holders: "1 2"}, e.nodes[1].Voting())
+
+	announceOldLines := e.filter
+	e.filter = func(from, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if p.Type == proto.PacketLeaderInfo {
+			old := proto.PacketExtensions(p) &^ extension.RecordsLearners
+			p.Data = slices.Clone(p.Data)
+			binary.BigEndian.PutUint32(p.Data[8:], uint32(old))
+		}
+		return announceOldLines(from, to, p)
+	}
+	n := e.add(1)
+	e.await(60*tickTime, n.Serving)
+	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4"}, n.Voting())
 }
 
 // Release 0.5.0 votes for any intact half, and its ACKEPOCH ends after the epoch.

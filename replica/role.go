@@ -8,6 +8,7 @@ import (
 	"zebu/election"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/replica/internal/extension"
 	"zebu/replica/internal/phase"
 	"zebu/replica/internal/preference"
 	"zebu/replica/internal/space"
@@ -191,17 +192,34 @@ func (m *Member) recordService(pending []zab.Delivery) {
 // recordVoters records with whom this server serves, so that it can tell new servers from wiped
 // ones. During a rolling restart, the leader may have other server lines than this server.
 func (m *Member) recordVoters() {
-	c, linked := m.Config(), quorum.Set{}
+	holders := m.Config().Voters().Union(m.Config().Observers())
 	if m.leader != nil {
-		linked = quorum.NewSet(m.leader.links.IDs()...)
-	} else if m.learner != nil {
-		c = cmp.Or(m.learner.leaderConfig, c)
+		holders = holders.Union(quorum.NewSet(m.leader.links.IDs()...))
+	} else if m.learner != nil && m.learner.leaderConfig != nil {
+		if m.peers.Has(m.leaderID, extension.RecordsLearners) {
+			holders.Clear()
+		}
+		holders = holders.Union(m.learner.leaderConfig.Voters())
+		holders = holders.Union(m.learner.leaderConfig.Observers())
 	}
-	holders := c.Voters().Union(c.Observers()).Union(linked)
 	if !m.o.Reconfig {
 		holders = holders.Union(m.voter.EarlierHolders(m.Config()))
 	}
 	m.voter.RecordVoters(m.Config(), holders)
+}
+
+// recordLearners records the servers to which these messages begin to send the history. They keep
+// it even if the epoch is never established. With a dynamic configuration, only a commit adds
+// voters, so an election has no new ones.
+func (m *Member) recordLearners(messages []zab.Message) {
+	for i := range messages {
+		switch messages[i].Packet.Type {
+		case proto.PacketDiff, proto.PacketTrunc, proto.PacketSnap:
+			if m.Serving() || !m.o.Reconfig {
+				m.voter.RecordLearner(messages[i].To)
+			}
+		}
+	}
 }
 
 // endRole handles the end of the role. The next Deliver ends the service for clients.

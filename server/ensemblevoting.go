@@ -68,9 +68,28 @@ func warnOfGrowth(e *env.Env, last quorum.Set) {
 
 // save stores what the member must remember, if that has changed.
 func (v *votingState) save(e *ensemble) {
-	if now := e.member.Voting(); now != v.saved {
-		v.saved = now
-		e.save(func() error { return voting.Save(e.history.Store, now) })
+	now := e.member.Voting()
+	if now == v.saved {
+		return
+	}
+	durable := make(chan struct{})
+	if now.Holders != v.saved.Holders {
+		e.links.DelaySyncs(durable)
+	}
+	v.saved = now
+	e.save(func() error {
+		err := voting.Save(e.history.Store, now)
+		if err == nil {
+			close(durable)
+		}
+		return err
+	})
+}
+
+// saveHolders saves the record if it names other holders, before they get the history.
+func (v *votingState) saveHolders(e *ensemble) {
+	if e.member.Voting().Holders != v.saved.Holders {
+		v.save(e)
 	}
 }
 

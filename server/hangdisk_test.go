@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -15,6 +16,7 @@ import (
 	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/zktest"
@@ -54,6 +56,29 @@ func TestLeaderWithHangingDisk(t *testing.T) {
 		checkUnhealthy(t, leader.Server, "transaction log")
 		release()
 		awaitHealthy(t, leader.Server)
+	})
+}
+
+// After a power failure, the leader must know which servers may have its history.
+func TestNewLearnerWaitsForTheLeadersRecord(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 4)
+		for _, c := range configs[:3] {
+			c.Quorum.Config = quorum.Config{Members: c.Quorum.Config.Members[:3]}
+		}
+		leader := startHanging(t, configs[2])
+		awaitServing(t, startHanging(t, configs[1]).Server)
+		awaitServing(t, startHanging(t, configs[0]).Server)
+		newClient(t, leader.Server).Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
+		awaitIdleLog(t, leader.loop)
+		release := leader.syncs.Close(t)
+		added := startHanging(t, configs[3])
+		wait.Until(t, "the record", func() bool { return leader.syncs.Waiting.Load() > 0 })
+		memnet.Sleep(time.Second)
+		assert.False(t, added.exists("/n"), "the learner has the history")
+		release()
+		awaitServing(t, added.Server)
+		assert.True(t, added.exists("/n"))
 	})
 }
 

@@ -23,6 +23,7 @@ func (m memberIO) SendNotifications(notifications []election.Message) error {
 }
 
 func (m memberIO) SendMessages(messages []zab.Message) error {
+	m.e.voting.saveHolders(m.e)
 	m.e.links.Send(messages)
 	return nil
 }

@@ -146,6 +146,34 @@ func wipeFormerLearner(t testing.TB, meanwhile func(site)) {
 	require.True(t, s.host(4).m.Lost(), "4 abstains beside all old voters")
 }
 
+// The ensemble doubles. The old voters fail when the new ones have the history, but before any
+// server serves. The new ones continue alone by hand, and then one of them is wiped.
+func growthIsInterrupted(t testing.TB) {
+	for _, isRolling := range []bool{true, false} {
+		old, added, six := list(1, 2, 3), list(4, 5, 6), list(1, 2, 3, 4, 5, 6)
+		s := newSite(t, 1, 6, old...)
+		if isRolling {
+			s.run(six, 1)
+			s.run(six, 2)
+		}
+		s.off(old...)
+		s.run(six, old...)
+		s.onceBefore(s.host(4), proto.PacketNewLeader, func() { s.off(old...) })
+		s.run(six, 4, 5)
+		require.False(t, s.host(3).up, "the election is interrupted")
+		require.Greater(t, s.host(4).logged, proto.Zxid(0), "4 has the history")
+		s.off(added...)
+		s.run(list(4, 5), 4, 5)
+		s.commit()
+		s.off(4, 5)
+		s.wipe(4, true)
+		s.run(six, 1, 2, 3, 4)
+		require.Nil(t, s.newestLeader())
+		s.run(six, 5)
+		s.commit()
+	}
+}
+
 // Three grow to five. The old leader commits with the new servers, and one of these is wiped.
 func newServerIsWipedDuringGrowth(t testing.TB) {
 	for _, restartsFollowers := range []bool{true, false} {
@@ -195,6 +223,7 @@ func init() {
 			[]string{"WipedVoterElectsHalf"}},
 		scenario{"former learners continue alone", formerLearnersContinueAlone,
 			[]string{"LearnerForgotten", "ElectionForgetsLearners"}},
+		scenario{"growth is interrupted", growthIsInterrupted, []string{"EarlyLearnerForgotten"}},
 		scenario{"a new server is wiped during growth", newServerIsWipedDuringGrowth, nil},
 		scenario{"an ensemble doubles", ensembleDoubles, []string{"LeadersVotersForgotten"}})
 }

@@ -31,7 +31,8 @@ func mayHaveCommits(h proto.SenderHistory) bool { return h.Voters != "" && !isNo
 const takesOver = "takes over from a leader without keys"
 
 // Voting is what a member remembers across restarts, so that empty members vote only when that is
-// safe. The caller saves it whenever it changes, before any later write.
+// safe. The caller saves it whenever it changes, before any later write, and before it sends a
+// history to a learner.
 type Voting struct {
 	// LastVoters are the voters of the last ensemble in which this server has served, in the format
 	// of [FormatIDs]. It is "" if they are unknown; see also noCommit.
@@ -79,10 +80,10 @@ func (v *Voter) EarlierHolders(c *quorum.Config) quorum.Set {
 	if without(ParseIDs(v.lastVoters), c.Voters()).Len() > 0 {
 		return quorum.Set{}
 	}
-	return ParseIDs(v.holders)
+	return ParseIDs(cmp.Or(v.holders, v.lastVoters))
 }
 
-// RecordLearner records that this server, which leads and serves, sends its history to a learner.
+// RecordLearner records that this server sends its history to a learner.
 func (v *Voter) RecordLearner(id proto.ServerID) {
 	holders := ParseIDs(cmp.Or(v.holders, v.lastVoters))
 	if holders.Len() > 0 && !holders.Has(id) {

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/proto"
+	"zebu/server/internal/env"
 	"zebu/storage"
 	"zebu/transport"
 	"zebu/zab"
@@ -61,6 +62,10 @@ func (s *Set) Send(messages []zab.Message) {
 			s.stream(link, logStream{s.history.Store, *m})
 			continue
 		}
+		if beginsSync(&m.Packet) && s.syncGate.isShut() {
+			s.flush(m.To)
+			s.stream(link, s.syncGate)
+		}
 		// Only zebu servers send their jute.maxbuffer. They also read the size.
 		if m.Packet.Type == proto.PacketSnap && s.member.MaxBuffer(m.To) != 0 {
 			m.Packet.Data = s.stateSize(m.To).appendTo(nil)
@@ -86,11 +91,39 @@ func (s *Set) Send(messages []zab.Message) {
 
 // logSync logs how a learner is synchronised. Both the leader and the learner log it.
 func (s *Set) logSync(peer proto.ServerID, p *proto.QuorumPacket) {
-	switch p.Type {
-	case proto.PacketDiff, proto.PacketTrunc, proto.PacketSnap:
+	if beginsSync(p) {
 		s.env.Log.Info("syncing with a peer",
 			zap.Stringer("by", p.Type), zap.Stringer("zxid", p.Zxid),
 			zap.Int64("server", int64(peer)))
+	}
+}
+
+func beginsSync(p *proto.QuorumPacket) bool {
+	return p.Type == proto.PacketDiff || p.Type == proto.PacketTrunc || p.Type == proto.PacketSnap
+}
+
+// DelaySyncs makes each synchronisation that begins from now on wait until open is closed.
+func (s *Set) DelaySyncs(open <-chan struct{}) { s.syncGate = gate{open, s.stopped} }
+
+// gate is an empty stream that holds back the rest of a link's queue. The zero value is open.
+type gate struct{ open, stopped <-chan struct{} }
+
+func (g gate) isShut() bool {
+	select {
+	case <-g.open:
+		return false
+	default:
+		return g.open != nil
+	}
+}
+
+// WriteTo implements [io.WriterTo].
+func (g gate) WriteTo(io.Writer) (int64, error) {
+	select {
+	case <-g.open:
+		return 0, nil
+	case <-g.stopped:
+		return 0, env.ErrStopping
 	}
 }
 

@@ -68,6 +68,7 @@ type Set struct {
 	// congested are the links that were congested since the last ReportCongestion.
 	congested []proto.ServerID
 
+	syncGate  gate                 // see DelaySyncs
 	snapshots []snapshot           // their SNAP messages are about to be sent
 	transfers []*keyspace.Transfer // opened in the current role
 	// staged is the etcd key space that was received with a leader's snapshot. It is installed
