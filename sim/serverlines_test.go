@@ -146,6 +146,27 @@ func wipeFormerLearner(t testing.TB, meanwhile func(site)) {
 	require.True(t, s.host(4).m.Lost(), "4 abstains beside all old voters")
 }
 
+// New servers follow a leader that does not list them. The old voters must remember that even if
+// they are wiped in turn. Later they double, and one of those servers is wiped.
+func oldVotersAreRebuilt(t testing.TB) {
+	for _, rebuilt := range [][]proto.ServerID{list(3), list(1, 2, 3)} {
+		old, six := list(1, 2, 3), list(1, 2, 3, 4, 5, 6)
+		s := newSite(t, 1, 6, old...)
+		s.run(list(1, 2, 3, 4, 5), 4, 5)
+		require.True(t, s.host(4).m.Serving(), "the new servers follow")
+		s.off(4, 5)
+		for _, id := range rebuilt {
+			s.off(id)
+			s.wipe(id, true)
+			s.run(old, id)
+		}
+		s.off(old...)
+		s.wipe(4, true)
+		s.run(six, 1, 2, 3, 4)
+		require.True(t, s.host(4).m.Lost(), "4 abstains")
+	}
+}
+
 // The ensemble doubles. The old voters fail when the new ones have the history, but before any
 // server serves. The new ones continue alone by hand, and then one of them is wiped.
 func growthIsInterrupted(t testing.TB) {
@@ -168,7 +189,7 @@ func growthIsInterrupted(t testing.TB) {
 		s.off(4, 5)
 		s.wipe(4, true)
 		s.run(six, 1, 2, 3, 4)
-		require.Nil(t, s.newestLeader())
+		require.True(t, s.host(4).m.Lost(), "4 abstains")
 		s.run(six, 5)
 		s.commit()
 	}
@@ -223,6 +244,8 @@ func init() {
 			[]string{"WipedVoterElectsHalf"}},
 		scenario{"former learners continue alone", formerLearnersContinueAlone,
 			[]string{"LearnerForgotten", "ElectionForgetsLearners"}},
+		scenario{"old voters are rebuilt", oldVotersAreRebuilt,
+			[]string{"OnlyLeaderRecords", "WipeForgetsHolders"}},
 		scenario{"growth is interrupted", growthIsInterrupted, []string{"EarlyLearnerForgotten"}},
 		scenario{"a new server is wiped during growth", newServerIsWipedDuringGrowth, nil},
 		scenario{"an ensemble doubles", ensembleDoubles, []string{"LeadersVotersForgotten"}})

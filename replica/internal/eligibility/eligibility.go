@@ -52,8 +52,9 @@ type Voter struct {
 	data, log, place state
 
 	opt          Options
-	lastVoters   string // see [Voting]
-	holders      string // likewise
+	lastVoters   string     // see [Voting]
+	holders      string     // likewise
+	inherited    quorum.Set // the holders that peers reported while this server was empty
 	empty        evidence
 	reason       reason // of the last decision in this election
 	foreign      foreignServers

@@ -55,6 +55,9 @@ func (v *Voter) EnterEpoch() {
 	if v.lastVoters == noRecord {
 		v.lastVoters = ""
 	}
+	for _, r := range v.empty.reports {
+		v.inherited = v.inherited.Union(r.holders)
+	}
 	v.endOffers()
 	v.on(enteredEpoch)
 	v.empty, v.reason = evidence{}, awaitsReports

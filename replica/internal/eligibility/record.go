@@ -38,8 +38,8 @@ type Voting struct {
 	// of [FormatIDs]. It is "" if they are unknown; see also noCommit.
 	LastVoters string
 	// Holders are the servers that may have received this history, in the same format: the
-	// leader's members and, on a leader, its other learners. They differ from LastVoters during a
-	// rolling restart with new server lines. It is "" if they do not differ.
+	// leader's members and its other learners. They differ from LastVoters during a rolling
+	// restart with new server lines. It is "" if they do not differ.
 	Holders string
 	// AwaitsHistory says that this server has heard of a history while it was empty, and has not
 	// entered an epoch since.
@@ -68,7 +68,7 @@ func (v *Voter) Saved() Voting {
 
 // RecordVoters records the configuration in which this server serves, and [Voting].Holders.
 func (v *Voter) RecordVoters(c *quorum.Config, holders quorum.Set) {
-	v.lastVoters, v.holders = FormatIDs(c.Voters().IDs()...), ""
+	v.lastVoters, v.holders, v.inherited = FormatIDs(c.Voters().IDs()...), "", quorum.Set{}
 	if !holders.Equal(c.Voters()) {
 		v.holders = FormatIDs(holders.IDs()...)
 	}
@@ -80,12 +80,24 @@ func (v *Voter) EarlierHolders(c *quorum.Config) quorum.Set {
 	if without(ParseIDs(v.lastVoters), c.Voters()).Len() > 0 {
 		return quorum.Set{}
 	}
-	return ParseIDs(cmp.Or(v.holders, v.lastVoters))
+	return v.allHolders().Union(v.inherited)
+}
+
+func (v *Voter) allHolders() quorum.Set { return ParseIDs(cmp.Or(v.holders, v.lastVoters)) }
+
+// RecordJoiner records a server that asks this one for the leader, if its own lines let it follow.
+// So a quorum knows of that learner, and not only the leader, which may lose its disk.
+func (v *Voter) RecordJoiner(id proto.ServerID, n *proto.Notification) {
+	if holders := v.allHolders(); !holders.Has(id) {
+		if c, err := quorum.ParseConfig(n.Config); err == nil && c.Verifier().HasQuorum(holders) {
+			v.RecordLearner(id)
+		}
+	}
 }
 
 // RecordLearner records that this server sends its history to a learner.
 func (v *Voter) RecordLearner(id proto.ServerID) {
-	holders := ParseIDs(cmp.Or(v.holders, v.lastVoters))
+	holders := v.allHolders()
 	if holders.Len() > 0 && !holders.Has(id) {
 		v.holders = FormatIDs(holders.Union(quorum.NewSet(id)).IDs()...)
 	}
