@@ -174,7 +174,7 @@ func (m *Member) HandleNotification(from proto.ServerID, n *proto.Notification) 
 	m.el.Peers().Announced(from, n.Heartbeats)
 	m.monitor.CheckSoon()
 	if !m.o.Reconfig && m.el.State() != proto.Looking && n.State == proto.Looking {
-		m.voter.RecordJoiner(from, n)
+		m.voter.RecordJoiner(from, n, m.Config())
 	}
 	if limit, ok := m.voter.BeforeCount(from, n, m.voterFacts(), m.Silent); ok {
 		if votedTooOld := m.el.SetOldest(limit.Epoch, limit.Zxid); votedTooOld || limit.Abstain {

@@ -54,7 +54,7 @@ type Voter struct {
 	opt          Options
 	lastVoters   string     // see [Voting]
 	holders      string     // likewise
-	inherited    quorum.Set // the holders that peers reported while this server was empty
+	unsaved      quorum.Set // holders of which it has learnt before it had a record
 	empty        evidence
 	reason       reason // of the last decision in this election
 	foreign      foreignServers

@@ -56,7 +56,7 @@ func (v *Voter) EnterEpoch() {
 		v.lastVoters = ""
 	}
 	for _, r := range v.empty.reports {
-		v.inherited = v.inherited.Union(r.holders)
+		v.unsaved = v.unsaved.Union(r.holders)
 	}
 	v.endOffers()
 	v.on(enteredEpoch)

@@ -68,30 +68,33 @@ func (v *Voter) Saved() Voting {
 
 // RecordVoters records the configuration in which this server serves, and [Voting].Holders.
 func (v *Voter) RecordVoters(c *quorum.Config, holders quorum.Set) {
-	v.lastVoters, v.holders, v.inherited = FormatIDs(c.Voters().IDs()...), "", quorum.Set{}
+	v.lastVoters, v.holders, v.unsaved = FormatIDs(c.Voters().IDs()...), "", quorum.Set{}
 	if !holders.Equal(c.Voters()) {
 		v.holders = FormatIDs(holders.IDs()...)
 	}
 }
 
-// EarlierHolders returns the recorded holders, unless c has removed a voter. A server keeps its
-// copy through an election that it misses.
+// EarlierHolders returns the known holders, except the voters that c has removed. A server keeps
+// its copy through an election that it misses.
 func (v *Voter) EarlierHolders(c *quorum.Config) quorum.Set {
-	if without(ParseIDs(v.lastVoters), c.Voters()).Len() > 0 {
-		return quorum.Set{}
-	}
-	return v.allHolders().Union(v.inherited)
+	return without(v.allHolders().Union(v.unsaved), without(ParseIDs(v.lastVoters), c.Voters()))
 }
 
 func (v *Voter) allHolders() quorum.Set { return ParseIDs(cmp.Or(v.holders, v.lastVoters)) }
 
 // RecordJoiner records a server that asks this one for the leader, if its own lines let it follow.
-// So a quorum knows of that learner, and not only the leader, which may lose its disk.
-func (v *Voter) RecordJoiner(id proto.ServerID, n *proto.Notification) {
-	if holders := v.allHolders(); !holders.Has(id) {
-		if c, err := quorum.ParseConfig(n.Config); err == nil && c.Verifier().HasQuorum(holders) {
-			v.RecordLearner(id)
-		}
+// The leader records that learner too, but may lose its disk.
+func (v *Voter) RecordJoiner(id proto.ServerID, n *proto.Notification, own *quorum.Config) {
+	holders := v.allHolders()
+	if !v.sawCommit() {
+		holders = own.Voters()
+	}
+	if holders.Has(id) {
+		return
+	}
+	if c, err := quorum.ParseConfig(n.Config); err == nil && c.Verifier().HasQuorum(holders) {
+		v.unsaved.Add(id)
+		v.RecordLearner(id)
 	}
 }
 
