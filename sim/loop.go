@@ -78,18 +78,15 @@ func (h *Host) runMember() {
 		h.rep.Sweep()
 		h.scheduleRun()
 	}
-	if h.m.Voting() != h.voting && !h.saveVoting() {
-		return
+	if v := h.m.Voting(); v != h.voting {
+		h.voting = v
+		if !h.handleDiskError(voting.Save(h.store, v)) {
+			return
+		}
 	}
 	h.write()
 	h.w.check.checkLooking(h)
 	h.w.check.checkProposedConfig(h)
-}
-
-// saveVoting stores the member's record, and reports whether the server has survived that.
-func (h *Host) saveVoting() bool {
-	h.voting = h.m.Voting()
-	return h.handleDiskError(voting.Save(h.store, h.voting))
 }
 
 // deliver lets the member apply transactions one at a time, so that the checkers see each state.

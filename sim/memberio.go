@@ -45,9 +45,6 @@ func (io memberIO) SendNotifications(notifications []election.Message) error {
 }
 
 func (io memberIO) SendMessages(messages []zab.Message) error {
-	if io.h.m.Voting().Holders != io.h.voting.Holders && !io.h.saveVoting() {
-		return io.ended()
-	}
 	for i := range messages {
 		io.h.sendMessage(&messages[i])
 	}
