@@ -10,6 +10,10 @@ export CGO_ENABLED := 0
 OUR_FLAGS = -trimpath -gcflags=zebu/...=-dwarf=false
 export GOFLAGS := $(filter-out $(OUR_FLAGS),$(shell $(GO) env GOFLAGS)) $(OUR_FLAGS)
 
+# The tests also find the programs that .ci/run has installed.
+CACHE = $(or $(ZEBU_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/zebu)
+export PATH := $(PATH):$(CACHE)/helm/bin:$(CACHE)/kubernetes-validate/bin:$(CACHE)/seaweedfs/bin
+
 # Releases are checked and built with this version of Go, which the go command downloads.
 RELEASE_TOOLCHAIN ?= go1.27.3
 packages test-packages vuln release-check: export GOTOOLCHAIN := $(RELEASE_TOOLCHAIN)
