@@ -33,6 +33,8 @@ func (r *recorder) Helper()                   {}
 func (r *recorder) Log(...any)                {}
 func (r *recorder) Logf(string, ...any)       {}
 func (r *recorder) Cleanup(f func())          { r.cleanups = append(r.cleanups, f) }
+func (r *recorder) Name() string              { return "" }
+func (r *recorder) FailNow()                  { runtime.Goexit() }
 func (r *recorder) SkipNow()                  { runtime.Goexit() }
 func (r *recorder) Failed() bool              { return r.why != "" }
 func (r *recorder) Error(args ...any)         { r.fail(fmt.Sprint(args...)) }
@@ -42,7 +44,7 @@ func (r *recorder) Fatalf(f string, a ...any) { r.Errorf(f, a...); runtime.Goexi
 
 func (r *recorder) fail(why string) {
 	if r.why == "" {
-		r.why, _, _ = strings.Cut(why, "\n")
+		r.why, _, _ = strings.Cut(strings.TrimSpace(why), "\n") // testify begins with a line break
 	}
 }
 

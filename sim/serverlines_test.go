@@ -243,10 +243,11 @@ func init() {
 		scenario{"a wiped server beside a stale half", wipedServerBesideAStaleHalf,
 			[]string{"WipedVoterElectsHalf"}},
 		scenario{"former learners continue alone", formerLearnersContinueAlone,
-			[]string{"LearnerForgotten", "ElectionForgetsLearners"}},
+			[]string{"ElectionForgetsLearners"}},
 		scenario{"old voters are rebuilt", oldVotersAreRebuilt,
 			[]string{"OnlyLeaderRecords", "WipeForgetsHolders"}},
-		scenario{"growth is interrupted", growthIsInterrupted, []string{"EarlyLearnerForgotten"}},
+		scenario{"growth is interrupted", growthIsInterrupted,
+			[]string{"LearnerForgotten", "EarlyLearnerForgotten"}},
 		scenario{"a new server is wiped during growth", newServerIsWipedDuringGrowth, nil},
 		scenario{"an ensemble doubles", ensembleDoubles, []string{"LeadersVotersForgotten"}})
 }

@@ -101,7 +101,7 @@ var Bugs = []Bug{
 		skip("replica/role.go", `holders.Clear()`)),
 	bug("ElectionForgetsLearners", "an election makes a server forget who has its history",
 		skip("replica/role.go", `holders = holders.Union(m.voter.EarlierHolders(m.Config()))`)),
-	bug("LearnerForgotten", "a leader forgets that a server outside its lines has its history",
+	bug("LearnerForgotten", "a leader forgets to whom it has sent its history",
 		skip("replica/ready.go", `m.recordLearners(z.Messages)`)),
 	bug("OnlyLeaderRecords", "only the leader knows of a learner outside its lines",
 		skip("replica/elect.go", `m.voter.RecordJoiner(from, n, m.Config())`)),
