@@ -70,7 +70,7 @@ var fleetRows = []row{
 	{"registry: peak memory", "MB", medianOf("failover.memory")},
 	{"controller: read all partitions", "s", medianOf("read")},
 	{"conditional writes to a tenth of them", "s", medianOf("move")},
-	{"writes to a fortieth of them, one at a time", "s", medianOf("serial")},
+	{"controller: serial writes to a fortieth of the partitions", "s", medianOf("serial")},
 	{"controller: peak memory", "MB", medianOf("serial.memory")},
 }
 
