@@ -18,6 +18,7 @@ var Releases = []Release{
 	{"0.3.0", "a93f458946e5eb5d6433603a6652089d1878c17e"},
 	{"0.4.0", "39fc8deb09fce458e3db8751b92048f83d0348ea"},
 	{"0.5.0", "fcb7ccfe475221b5736b707eac4a3197324e9f30"},
+	{"0.6.0", "becf8bc961ee78c4796e7eb16cb497c75afd0da4"},
 }
 
 // PreviousZebu returns zebu 0.1.0.
