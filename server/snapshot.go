@@ -207,7 +207,9 @@ func (s *snapshotter) keepLogsForBackup() {
 }
 
 func (s *snapshotter) purgeOnce() {
-	if err := s.history.Store.Purge(s.env.Config.Snapshot.Retain); err != nil {
+	store := s.history.Store
+	err := errors.Join(store.Purge(s.env.Config.Snapshot.Retain), store.PurgeReplaced())
+	if err != nil {
 		s.env.Log.Warn("cannot purge old snapshots and logs", zap.Error(err))
 	}
 }

@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -144,24 +146,68 @@ func (s *Store) removeOld(old []dataFile, z proto.Zxid) (n int, err error) {
 }
 
 // removeRenamed removes the files of replaced and damaged histories that begin before z.
-// Otherwise each snapshot from a leader would leave a whole history on the disk for ever.
 func (s *Store) removeRenamed(z proto.Zxid) error {
-	for _, dir := range []string{s.logDir, s.snapDir} {
-		names, err := s.opt.FS.ReadDir(dir)
+	for _, prefix := range []string{files.Replaced, files.Damaged} {
+		logs, snaps, err := s.listRenamed(prefix)
+		if err == nil {
+			_, err = s.removeOld(append(logs, snaps...), z)
+		}
 		if err != nil {
-			return err
-		}
-		var renamed []dataFile
-		for _, name := range names {
-			isOurs := strings.HasPrefix(name, files.Replaced) || strings.HasPrefix(name, files.Damaged)
-			if first, ok := files.Zxid(files.Original(name)); ok && isOurs {
-				path := filepath.Join(dir, name)
-				renamed = append(renamed, dataFile{path: path, zxid: proto.Zxid(first)})
-			}
-		}
-		if _, err := s.removeOld(renamed, z); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// listRenamed returns the files with a prefix that have left the history, ordered by zxid.
+func (s *Store) listRenamed(prefix string) (logs, snaps []dataFile, err error) {
+	for _, dir := range slices.Compact([]string{s.logDir, s.snapDir}) {
+		names, err := s.opt.FS.ReadDir(dir)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, name := range names {
+			original := files.Original(name)
+			first, ok := files.Zxid(original)
+			df := dataFile{path: filepath.Join(dir, name), zxid: proto.Zxid(first)}
+			switch {
+			case !ok || !strings.HasPrefix(name, prefix):
+			case strings.HasPrefix(original, logPrefix):
+				logs = append(logs, df)
+			default:
+				snaps = append(snaps, df)
+			}
+		}
+	}
+	byZxid := func(a, b dataFile) int { return cmp.Compare(a.zxid, b.zxid) }
+	slices.SortFunc(logs, byZxid)
+	slices.SortFunc(snaps, byZxid)
+	return logs, snaps, nil
+}
+
+// PurgeReplaced removes what earlier snapshots from a leader have replaced. [Store.Purge] does that
+// only once the history has enough snapshots, which never happens if resyncs are frequent.
+//
+// It keeps the last state before the current history: the newest valid replaced snapshot that is
+// older than the history, and the logs that continue it. It also keeps all later files, which a
+// truncation or a restore may have left.
+func (s *Store) PurgeReplaced() error {
+	s.snapMu.Lock()
+	defer s.snapMu.Unlock()
+	own, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
+	if len(own) == 0 || s.checkComplete() != nil {
+		return err // a recovery may need any of the files
+	}
+	logs, snaps, err := s.listRenamed(files.Replaced)
+	for i := len(snaps) - 1; i > 0; i-- {
+		last := snaps[i]
+		if last.zxid >= own[0].zxid || VerifySnapshot(s.opt.FS, last.path) != nil {
+			continue
+		}
+		logs = logs[:len(logs)-len(logsFrom(logs, last.zxid))]
+		n, err := s.removeOld(append(logs, snaps[:i]...), last.zxid)
+		s.opt.Log.Info("purged files that earlier resyncs have replaced", zap.Int("files", n))
+		return errors.Join(err, s.syncDir(s.snapDir), s.syncDir(s.logDir))
+	}
+	return err
 }

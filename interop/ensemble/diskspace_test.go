@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-zookeeper/zk"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/peertest"
@@ -49,5 +50,41 @@ func joinWithoutSpace(t *testing.T, leader string, period time.Duration) {
 	})
 	require.NoError(t, os.Remove(disk.Path("filler")))
 	e.AwaitServing(3)
+	e.RequireSameData()
+}
+
+// TestResyncFreesReplacedFiles fills a member's disk with what earlier resyncs have left. With
+// autopurge, and only then, it makes room for the next snapshot.
+func TestResyncFreesReplacedFiles(t *testing.T) {
+	t.Parallel()
+	disk := peertest.NewSmallDisk(t, "100m")
+	require.NoError(t, os.WriteFile(disk.Path("myid"), []byte("3"), 0o600))
+	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")
+	e.Lines = append(e.Lines, "forceSnapshotSync=true")
+	e.Properties = append(e.Properties, "zookeeper.preAllocSize=1024")
+	e.Start(1, 2)
+	m := e.Member(3)
+	m.Lines, m.Factory = []string{"dataDir=" + disk.Dir}, disk.Factory(m.Factory)
+	c := peertest.Connect(t, 30*time.Second, e.Member(e.Leader()).Addr())
+	grow := func(nodes int) {
+		for range nodes {
+			c.MustCreate("/n", strings.Repeat("x", 1_000_000), zk.FlagSequence)
+		}
+	}
+	for range 3 {
+		grow(1)
+		e.Start(3)
+		e.Stop(3)
+	}
+	grow(30)
+	oldest := disk.Path("version-2/replaced.tree.0")
+	require.NoError(t, os.WriteFile(oldest, make([]byte, 70<<20), 0o600))
+	e.Launch(3)
+	awaitLog(e, 3, "not enough disk space for the leader's snapshot")
+	e.Stop(3)
+
+	m.Lines = append(m.Lines, "autopurge.purgeInterval=1")
+	e.Start(3)
+	require.NoFileExists(t, oldest)
 	e.RequireSameData()
 }

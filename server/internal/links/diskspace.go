@@ -91,10 +91,25 @@ func (s *Set) checkSpace(z snapshotSize) error {
 	if s.env.Config.Snapshot.Compression == "" {
 		needed += z.tree
 	}
-	if free := vfs.FreeBytes(s.env.Config.DataDir); free >= 0 && free < needed {
+	free := vfs.FreeBytes(s.env.Config.DataDir)
+	if free >= 0 && free < needed {
+		s.purgeReplaced()
+		free = vfs.FreeBytes(s.env.Config.DataDir)
+	}
+	if free >= 0 && free < needed {
 		return &spaceError{free, needed, syscall.ENOSPC}
 	}
 	return nil
+}
+
+// purgeReplaced frees the space that earlier resyncs have taken, if automatic purging is on.
+func (s *Set) purgeReplaced() {
+	if s.env.Config.Snapshot.PurgeInterval <= 0 {
+		return
+	}
+	if err := s.history.Store.PurgeReplaced(); err != nil {
+		s.env.Log.Warn("cannot purge replaced snapshots and logs", zap.Error(err))
+	}
 }
 
 // makeSpaceForKeys removes this server's unusable keys if a state fits only without them. The

@@ -107,6 +107,9 @@ func (s *Set) receiveSnapshot(link *transport.Link, r *bufio.Reader, packet *pro
 		free := vfs.FreeBytes(s.env.Config.DataDir)
 		snap.err = asSpaceError(s.readSnapshot(snap, r, size, withEtcd, indexed), free)
 		s.env.DataDisk.NoteFailure(snap.err, size.tree+size.etcd)
+		if vfs.IsDiskFull(snap.err) {
+			s.purgeReplaced() // the size was unknown or too low, or there is a quota
+		}
 		s.results <- Result{
 			Handle:  func() { s.stage(snap) },
 			release: func() { s.discard(snap.keys) },
