@@ -7,10 +7,10 @@ import (
 	"zebu/proto"
 )
 
-// No server could read such a transaction from its log or from the leader.
+// Such a transaction would be too large for the log, or for the memory of all members.
 func TestHugeTransactionIsRefused(t *testing.T) {
 	ids := []proto.ID{{Scheme: "digest", ID: strings.Repeat("u", 1<<20) + ":hash"}}
-	acl := make([]proto.ACL, 256)
+	acl := make([]proto.ACL, 17)
 	for i := range acl {
 		acl[i] = proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth", ID: string(rune(i))}}
 	}
