@@ -2,6 +2,7 @@ package storage
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"zebu/proto"
 )
@@ -42,7 +43,12 @@ func (b *Batch) end() int {
 }
 
 // Add adds an encoded transaction.
-func (b *Batch) Add(z proto.Zxid, txn []byte) { b.End(append(b.Begin(), txn...), z) }
+func (b *Batch) Add(z proto.Zxid, txn []byte) {
+	if size := frameSize + len(txn) + eorSize; cap(b.buf)-len(b.buf) < size {
+		b.buf = slices.Grow(b.buf, len(b.buf)+size) // append would copy a large batch many times
+	}
+	b.End(append(b.Begin(), txn...), z)
+}
 
 // Txns yields the transactions in order. txn shares the memory of the batch and is valid until
 // [Batch.Reset].

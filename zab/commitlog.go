@@ -23,13 +23,17 @@ type CommitLog struct {
 	bytes int
 }
 
-// maxCommitLogBytes limits a [CommitLog] of large transactions.
-const maxCommitLogBytes = 128 << 20
+// A [CommitLog] holds bytesPerTxn for each transaction of its size, up to maxCommitLogBytes.
+const (
+	bytesPerTxn       = 16 << 10
+	maxCommitLogBytes = 128 << 20
+)
 
 // NewCommitLog returns an empty log for size transactions, or for the default size if that is
-// larger. It keeps fewer if they exceed maxCommitLogBytes.
+// larger. It keeps fewer if they are large, but always the last one.
 func NewCommitLog(size int) *CommitLog {
-	return &CommitLog{size: max(size, DefaultCommitLogSize), limit: maxCommitLogBytes}
+	size = max(size, DefaultCommitLogSize)
+	return &CommitLog{size: size, limit: min(size, maxCommitLogBytes/bytesPerTxn) * bytesPerTxn}
 }
 
 // txnOverhead is about how many bytes a transaction needs besides its data.
@@ -65,7 +69,7 @@ func (c *CommitLog) Append(t Txn) error {
 func (c *CommitLog) add(t Txn) {
 	c.txns = append(c.txns, t)
 	c.bytes += bytesOf(c.txns[len(c.txns)-1:])
-	for c.limit > 0 && c.bytes > c.limit {
+	for c.limit > 0 && c.bytes > c.limit && len(c.txns) > 1 {
 		c.bytes -= bytesOf(c.txns[:1])
 		c.txns[0] = Txn{}
 		c.txns = c.txns[1:]

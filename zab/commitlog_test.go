@@ -13,7 +13,7 @@ import (
 // bytes.
 func TestCommitLogOfLargeTransactions(t *testing.T) {
 	c := NewCommitLog(0)
-	large := make([]byte, maxCommitLogBytes/10)
+	large := make([]byte, c.limit/10)
 	last := proto.Zxid(0)
 	add := func(data []byte) {
 		t.Helper()
@@ -23,7 +23,7 @@ func TestCommitLogOfLargeTransactions(t *testing.T) {
 		for _, txn := range c.txns {
 			sum += len(txn.Data) + txnOverhead
 		}
-		if sum != c.bytes || sum > c.limit {
+		if sum != c.bytes || (sum > c.limit && len(c.txns) > 1) {
 			t.Fatalf("%d bytes, and %d are counted; want the same, and at most %d",
 				sum, c.bytes, c.limit)
 		}
@@ -39,9 +39,22 @@ func TestCommitLogOfLargeTransactions(t *testing.T) {
 		add(nil)
 	}
 	assert.Equal(t, DefaultCommitLogSize, c.Len(), "small ones")
-	add(make([]byte, maxCommitLogBytes+1))
-	assert.Zero(t, c.Len())
+	add(make([]byte, c.limit+1))
+	assert.Equal(t, 1, c.Len(), "one above the limit")
 	add(large)
 	c.reset()
 	add(large)
+}
+
+// Whatever its size, the log has room for that many ordinary transactions, up to its maximum.
+func TestCommitLogHoldsOrdinaryTransactions(t *testing.T) {
+	data := make([]byte, 6000)
+	for _, size := range []int{DefaultCommitLogSize, 20_000} {
+		c := NewCommitLog(size)
+		for z := range proto.Zxid(3 * size) {
+			require.NoError(t, c.Append(Txn{z + 1, data}))
+		}
+		assert.Equal(t, size, c.Len())
+		assert.LessOrEqual(t, c.limit, maxCommitLogBytes)
+	}
 }

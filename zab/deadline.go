@@ -157,7 +157,7 @@ func (l *Learner) reportProgress() {
 
 const (
 	// maxHeldBytes limits the packets that wait until the leader's history is durable.
-	maxHeldBytes = 128 << 20
+	maxHeldBytes = 8 << 20
 	// heldOverhead is about how many bytes such a packet needs besides its data.
 	heldOverhead = 64
 )

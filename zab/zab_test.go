@@ -324,7 +324,7 @@ func TestObserverCache(t *testing.T) {
 	for i, k := range []struct {
 		size int
 		min  proto.Zxid
-	}{{100, z(6)}, {400, z(10)}, {500, z(12)}, {501, 0}, {100, z(14)}} {
+	}{{100, z(6)}, {400, z(10)}, {500, z(12)}, {501, z(13)}, {100, z(14)}} {
 		require.NoError(t, c.Append(Txn{z(10 + uint32(i)), make([]byte, k.size-txnOverhead)}))
 		if c.Min() != k.min {
 			t.Errorf("after %d bytes: from %v, want %v", k.size, c.Min(), k.min)

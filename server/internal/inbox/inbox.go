@@ -50,7 +50,7 @@ type Inbox struct {
 // Limits of the inbox. Readers wait if either is exceeded.
 const (
 	MaxItems = 16 << 10
-	maxBytes = 64 << 20
+	maxBytes = 8 << 20
 )
 
 // New returns an empty inbox.

@@ -20,7 +20,7 @@ func push(in *Inbox, items []Item) <-chan bool {
 
 func TestReadersWaitWhileTheInboxIsFull(t *testing.T) {
 	large := make([]Item, 1)
-	large[0].Request.Body = make([]byte, 64<<20)
+	large[0].Request.Body = make([]byte, 8<<20)
 	one := []Item{{Request: replica.Request{Body: []byte{1}}}}
 	for name, limit := range map[string][]Item{"items": make([]Item, 16<<10), "bytes": large} {
 		synctest.Test(t, func(t *testing.T) {

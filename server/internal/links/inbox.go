@@ -12,7 +12,7 @@ const (
 	// linkEvents is the number of events from quorum links that can wait for the loop, and
 	// linkBytes the size of their packets. Beyond either, the readers of the links wait.
 	linkEvents = 256
-	linkBytes  = 16 << 20
+	linkBytes  = 4 << 20
 	// inlinePackets is the largest number of packets that the reader of a link handles itself.
 	inlinePackets = 32
 )

@@ -11,7 +11,7 @@ import (
 
 // The loop takes the events again and again, and the reader of a link waits each time.
 func TestReaderOfALinkWaitsForTheLoop(t *testing.T) {
-	for size, limit := range map[int]int64{0: 256, 1 << 20: 16} {
+	for size, limit := range map[int]int64{0: 256, 1 << 20: 4} {
 		synctest.Test(t, func(t *testing.T) {
 			in, closed := NewInbox(nil, nil), make(chan struct{})
 			ev := transport.LinkEvent{Packets: []proto.QuorumPacket{{Data: make([]byte, size)}}}
