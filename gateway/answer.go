@@ -100,8 +100,8 @@ var errNoMemory = errors.New("not enough memory for the response")
 // part's size in bytes.
 //
 // The total size is known only at the end. If grow cannot reserve enough memory, makeAnswer drops
-// the partial answer, waits until it can reserve twice that size, and starts again. Requests that
-// waited with partial answers could block each other for ever.
+// the partial answer, waits until it can reserve twice that size and the next part, and starts
+// again. Requests that waited with partial answers could block each other for ever.
 func makeAnswer[T any](
 	ctx context.Context, s *Server, read func(grow func(int) error) (T, error),
 ) (answer T, err error) {
@@ -126,9 +126,9 @@ func makeAnswer[T any](
 				return answer, err
 			}
 		}
-		size := int64(answerOverhead)
+		before, size := int64(0), int64(answerOverhead)
 		made, err := read(func(n int) error {
-			size += r.cost(n)
+			before, size = size, size+r.cost(n)
 			if !r.grow(size) {
 				return errNoMemory
 			}
@@ -141,7 +141,7 @@ func makeAnswer[T any](
 			return answer, s.unread.tooLarge()
 		}
 		r.done()
-		needed = min(2*size, s.unread.limit)
+		needed = min(before+size, s.unread.limit)
 	}
 }
 

@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"context"
+	"errors"
+	"path"
 	"strconv"
 	"strings"
 
@@ -87,19 +89,20 @@ type auditedCall struct {
 // startAudit returns nil if the call is not logged. It identifies the user before the call, because
 // the call may end the token. request is nil for a stream.
 func (s *Server) startAudit(ctx context.Context, fullMethod string, request any) *auditedCall {
-	if !s.Audit.Enabled() {
-		return nil
-	}
-	method := fullMethod[strings.LastIndexByte(fullMethod, '/')+1:]
-	if !auditedMethods[method] || onlyReads(request) {
+	if !s.Audit.Enabled() || !mayWrite(fullMethod, request) {
 		return nil
 	}
 	c := callerOf(ctx)
 	if known, err := s.identify(ctx); err == nil && known.user != c.User {
 		c = c.WithUser(known.user)
 	}
-	base := audit.Event{User: c.User, IP: c.IP, Operation: audit.Operation("etcd" + method)}
+	operation := audit.Operation("etcd" + path.Base(fullMethod))
+	base := audit.Event{User: c.User, IP: c.IP, Operation: operation}
 	return &auditedCall{s.Audit, base}
+}
+
+func mayWrite(fullMethod string, request any) bool {
+	return auditedMethods[path.Base(fullMethod)] && !onlyReads(request)
 }
 
 func onlyReads(request any) bool {
@@ -139,6 +142,9 @@ func isRefusal(err error) bool {
 func (c *auditedCall) end(request, response any, err error) {
 	if c == nil {
 		return
+	}
+	if applied, ok := errors.AsType[*appliedError](err); ok {
+		response, err = applied.result.Response, nil
 	}
 	e := c.base
 	e.Result = auditResult(err)

@@ -76,7 +76,11 @@ func (s *Server) answer(
 		reserved.done()
 		return nil, err
 	}
-	return s.sendUnary(ctx, reserved, resp)
+	resp, err = s.sendUnary(ctx, reserved, resp)
+	if err == rpctypes.ErrGRPCRequestTooManyRequests && mayWrite(info.FullMethod, r) {
+		err = rpctypes.ErrGRPCTimeout // clients take the other error for a write without effect
+	}
+	return resp, err
 }
 
 func (s *Server) stream(

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -173,17 +174,23 @@ func (s *Server) submit(ctx context.Context, r mvcc.Record) (mvcc.Result, error)
 		ctx = admission.NewContext(ctx, c)
 	}
 	var result mvcc.Result
+	var values *mvcc.Values
 	err := s.retryRefused(ctx, func() (err error) {
-		result, err = s.Node.Propose(ctx, r)
+		if node, ok := s.Node.(optional.DeferringNode); ok {
+			result, values, err = node.StartPropose(ctx, r)
+		} else {
+			result, err = s.Node.Propose(ctx, r)
+		}
 		if err != nil && !etcdmetrics.IsRepeat(ctx) {
 			ctx = etcdmetrics.AsRepeat(ctx)
 		}
 		return err
 	})
-	if err != nil {
-		return result, err
+	defer values.Close()
+	if err == nil && values != nil {
+		err = s.completeResponse(ctx, &result, values)
 	}
-	return result, result.Err
+	return result, cmp.Or(err, result.Err)
 }
 
 // checkQuota checks the storage quota before a request is proposed. If the quota is exceeded, it

@@ -27,23 +27,46 @@ func (s *Store) header() *pb.ResponseHeader { return &pb.ResponseHeader{Revision
 // Apply applies the record of a transaction. A record at or below [Store.Applied] has no effect and
 // returns a zero Result, so a replay may start too early. An error is not meant for a client: the
 // record or the storage is damaged, and the server must stop.
+//
+// Apply builds the whole response, however large. So a server uses [Store.StartApply] if a client
+// waits for it, and [Store.Replay] otherwise.
 func (s *Store) Apply(z proto.Zxid, record []byte) (Result, error) {
-	var readErr error
-	result, err := s.ApplyAndDefer(z, record, func(read func() error) { readErr = read() })
-	if readErr != nil {
-		return Result{}, fmt.Errorf("apply %v: %w", z, readErr)
+	result, values, err := s.StartApply(z, record)
+	if values == nil {
+		return result, err
 	}
-	return result, err
+	defer values.Close()
+	switch err := values.Fill(func(int) error { return nil }); {
+	case err == errTooManyKeys:
+		result.Response, result.Err = nil, err
+	case err != nil:
+		return Result{}, fmt.Errorf("apply %v: %w", z, err)
+	}
+	return result, nil
 }
 
-// ApplyAndDefer is like [Store.Apply], but does not read the previous values of deleted keys, which
-// can be millions. If the response needs some, later gets a function that adds them. That function
-// does not need the Store. It holds a view of the storage, so it must be called, and only once.
-//
-// If later is nil, the response stays without these values.
-func (s *Store) ApplyAndDefer(
-	z proto.Zxid, record []byte, later func(read func() error),
-) (Result, error) {
+// StartApply is like [Store.Apply], but reads no keys and values for the response. If that needs
+// some, it returns Values, which the caller must close.
+func (s *Store) StartApply(z proto.Zxid, record []byte) (Result, *Values, error) {
+	w := writer{s: s, hasCaller: true}
+	defer w.close()
+	result, err := s.applyRecord(&w, z, record)
+	if result.Response == nil || len(w.values.reads) == 0 {
+		return result, nil, err
+	}
+	w.values.view, w.view = w.view, nil
+	return result, new(w.values), nil
+}
+
+// Replay is like [Store.Apply], but the response stays without ranges and previous values. They
+// cost neither memory nor time.
+func (s *Store) Replay(z proto.Zxid, record []byte) (Result, error) {
+	w := s.writer()
+	defer w.close()
+	return s.applyRecord(w, z, record)
+}
+
+func (s *Store) applyRecord(w *writer, z proto.Zxid, record []byte) (Result, error) {
 	if z <= s.meta.Applied {
 		return Result{}, nil
 	}
@@ -51,7 +74,7 @@ func (s *Store) ApplyAndDefer(
 	if err != nil {
 		return Result{}, fmt.Errorf("apply %v: %w", z, err)
 	}
-	result, err := s.apply(z, r, later)
+	result, err := s.apply(w, z, r)
 	if err != nil {
 		return Result{}, fmt.Errorf("apply %v: %w", z, err)
 	}
@@ -61,7 +84,7 @@ func (s *Store) ApplyAndDefer(
 	return result, nil
 }
 
-func (s *Store) apply(z proto.Zxid, r Record, later func(func() error)) (Result, error) {
+func (s *Store) apply(w *writer, z proto.Zxid, r Record) (Result, error) {
 	if r.Epoch != 0 && r.Epoch != z.Epoch() {
 		return Result{Err: ErrFenced}, nil
 	}
@@ -82,18 +105,12 @@ func (s *Store) apply(z proto.Zxid, r Record, later func(func() error)) (Result,
 		return Result{Response: response, Err: err}, nil
 	}
 	overQuota := s.exceeds(cost)
-	w := s.writer()
-	defer w.close()
-	w.hasCaller = later != nil
 	response, clientErr := s.execute(w, r.Request)
 	if w.failure != nil {
 		return Result{}, w.failure
 	}
 	if clientErr != nil {
 		return Result{Err: clientErr}, nil
-	}
-	if len(w.previous) > 0 {
-		later(w.previousReader())
 	}
 	result := Result{Response: response, Events: w.events}
 	if overQuota {
@@ -145,4 +162,12 @@ func (s *Store) applyPut(w *writer, r *pb.PutRequest) (Message, error) {
 func (s *Store) exists(key []byte) bool {
 	e := s.index.keys.get(key)
 	return e != nil && e.live
+}
+
+// ValueSize returns about how many bytes a put copies if it keeps the value of a key.
+func (s *Store) ValueSize(key []byte) int {
+	if e := s.index.keys.get(key); e != nil && e.live {
+		return e.last.valueSize()
+	}
+	return 0
 }

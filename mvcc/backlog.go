@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"math"
 	"slices"
 	"sort"
 
@@ -12,6 +13,7 @@ type selection struct {
 	keys    interval
 	options watchOptions
 	next    int64 // the first revision
+	isStart bool  // the client has asked to start there
 }
 
 // backlog has the events for watches that have missed the same ones.
@@ -22,16 +24,19 @@ type backlog struct {
 	bytes    int             // the size of events
 	// incomplete are the events that follow, and still lack their previous values.
 	incomplete []*mvccpb.Event
+	reading    int64  // the last revision for which a previous value has been read
+	end        int64  // the first revision that is left for a later round
+	reason     string // why the watches are cancelled at that revision, if they are
 }
 
 // backlogsOf returns empty backlogs for lagging watches, in the order of the watches.
 func backlogsOf(watchers []*watcher) (list []*backlog) {
 	known := map[selection]*backlog{}
 	for _, w := range watchers {
-		missed := selection{keys: w.group.keys, options: w.options, next: w.next}
+		missed := selection{w.group.keys, w.options, w.next, w.next == w.start}
 		b := known[missed]
 		if b == nil {
-			b = &backlog{selection: missed}
+			b = &backlog{selection: missed, end: math.MaxInt64}
 			known[missed] = b
 			list = append(list, b)
 		}
@@ -63,15 +68,24 @@ func collectEvents(backlogs []*backlog, history []Changes) {
 
 // fill takes the missed events from those of the backlog's keys, which are ordered by revision.
 func (b *backlog) fill(events []*mvccpb.Event) {
-	first := sort.Search(len(events), func(i int) bool {
-		return events[i].Kv.ModRevision >= b.next
-	})
-	missed := b.options.filter(events[first:])
+	missed := b.options.filter(events[countBefore(events, b.next):])
 	if b.options&withPrev != 0 {
 		b.incomplete = missed
 		return
 	}
 	b.events, b.bytes = missed, bytesOf(missed)
+}
+
+// countBefore returns the number of events before a revision.
+func countBefore(events []*mvccpb.Event, rev int64) int {
+	return sort.Search(len(events), func(i int) bool { return events[i].Kv.ModRevision >= rev })
+}
+
+// endBefore drops the events from a revision on.
+func (b *backlog) endBefore(rev int64) {
+	b.end, b.incomplete = rev, b.incomplete[:countBefore(b.incomplete, rev)]
+	b.events = slices.Delete(b.events, countBefore(b.events, rev), len(b.events))
+	b.bytes = bytesOf(b.events)
 }
 
 // addPrevious adds the previous values to the next n incomplete events.
@@ -115,6 +129,26 @@ func (h *Hub) deliver(out []WatchResponse, b *backlog, through int64) []WatchRes
 		if w.next > h.revision {
 			h.sync(w)
 		}
+	}
+	return out
+}
+
+// cancelAtEnd ends the watches that have reached a revision whose previous values they cannot get.
+// Clients know how to continue after a compaction, and some hide any other cancellation. So the
+// response names the next revision as the oldest one that is available.
+func (h *Hub) cancelAtEnd(out []WatchResponse, b *backlog) []WatchResponse {
+	for _, w := range b.watchers {
+		if w.removed || w.syncedIndex >= 0 || w.next != b.end {
+			continue
+		}
+		out = append(out, WatchResponse{
+			Stream:          w.stream.id,
+			Watch:           w.id,
+			Canceled:        true,
+			CompactRevision: b.end + 1,
+			Reason:          b.reason,
+		})
+		h.drop(w)
 	}
 	return out
 }

@@ -1,13 +1,17 @@
 package mvcc
 
-import "slices"
+import (
+	"slices"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
 
 // Limits on one round of catching up.
 const (
 	maxRoundWatches   = 512      // watches
 	maxRoundRevisions = 1000     // revisions
 	maxRoundWork      = 64 << 10 // revisions, or recent events, times watches
-	maxRoundBytes     = 4 << 20  // bytes of values
+	maxRoundBytes     = 4 << 20  // bytes of values, and again of previous values
 )
 
 // maxFinishBytes limits the previous values that one FinishCatchUp reads.
@@ -22,6 +26,14 @@ type CatchUp struct {
 	history   []Changes
 	isRead    bool
 	prev      prevCache
+	prevBytes int64 // the size of the previous values that have been read
+}
+
+// unsentResponse is a large response whose stream has not been unblocked since. The responses of a
+// round share their values, and follow one another in [Hub.unsent].
+type unsentResponse struct {
+	stream StreamID
+	round  *int64 // the size of the round's previous values
 }
 
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
@@ -57,6 +69,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 			continue
 		}
 		taken++
+		mayLackPrevious := w.options&withPrev != 0 && w.next == s.meta.Scheduled
 		switch {
 		case w.next < s.meta.Scheduled:
 			out = append(out, WatchResponse{
@@ -68,7 +81,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 			h.drop(w)
 		case w.next > h.revision:
 			h.sync(w)
-		case len(h.recent) > 0 && h.recent[0].Revision <= w.next:
+		case len(h.recent) > 0 && h.recent[0].Revision <= w.next && !mayLackPrevious:
 			nearlySynced = append(nearlySynced, w)
 			work += h.countRecentEvents(w.next)
 		default:
@@ -167,13 +180,14 @@ func (c *CatchUp) Read(view View) (err error) {
 // others.
 //
 // One revision can have millions of events, and no write is applied while their previous values are
-// read. So a call reads only some of them, and the next [Hub.StartCatchUp] continues the round.
+// read. So a call reads only some of them, and the next [Hub.StartCatchUp] continues the round. If
+// they exceed what unsent responses leave of [Options.MaxResponse], the watch is cancelled.
 func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	if c.to > s.meta.Revision {
 		// A snapshot has replaced the Store with an older one, which lacks the previous values.
 		return nil, nil
 	}
-	if err := c.readPrevious(s, h.limits.finishBytes); err != nil {
+	if err := c.readPrevious(s, h.limits.finishBytes, h.roomForPrevious(s)); err != nil {
 		return nil, err
 	}
 	if c.completed < len(c.backlogs) {
@@ -184,16 +198,37 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	// stream, and its other watches would need another round.
 	var out []WatchResponse
 	for _, b := range c.backlogs {
-		if b.isNeeded(s) {
-			out = h.deliver(out, b, c.to)
+		if !b.isNeeded(s) {
+			continue
+		}
+		out = h.deliver(out, b, min(c.to, b.end-1))
+		if b.reason != "" {
+			out = h.cancelAtEnd(out, b)
+		}
+	}
+	round := new(c.prevBytes)
+	for _, r := range out {
+		if r.Bytes > h.limits.previousBytes {
+			h.unsent = append(h.unsent, unsentResponse{r.Stream, round})
 		}
 	}
 	h.rotate(c)
 	return out, nil
 }
 
+// roomForPrevious returns how many bytes of previous values one revision may have.
+func (h *Hub) roomForPrevious(s *Store) int64 {
+	room := s.maxResponse
+	for i, u := range h.unsent {
+		if i == 0 || u.round != h.unsent[i-1].round {
+			room -= *u.round
+		}
+	}
+	return max(room, int64(h.limits.previousBytes))
+}
+
 // readPrevious adds previous values to the backlogs, until a budget of bytes is used up.
-func (c *CatchUp) readPrevious(s *Store, budget int) error {
+func (c *CatchUp) readPrevious(s *Store, budget int, room int64) error {
 	c.prev.previous = s
 	for ; c.completed < len(c.backlogs); c.completed++ {
 		b := c.backlogs[c.completed]
@@ -202,8 +237,16 @@ func (c *CatchUp) readPrevious(s *Store, budget int) error {
 			continue
 		}
 		c.prev.isLastUse = c.completed == len(c.backlogs)-1
-		n, cost := c.prev.countWithin(b.incomplete, budget)
-		budget -= cost
+		n := 0
+		for ; n < len(b.incomplete) && budget > 0; n++ {
+			size, ok := c.admit(b, b.incomplete[n], s, room)
+			if !ok {
+				b.endBefore(b.incomplete[n].Kv.ModRevision)
+				n = len(b.incomplete)
+				break
+			}
+			budget -= eventBytes + size
+		}
 		if err := b.addPrevious(n, &c.prev); err != nil || len(b.incomplete) > 0 {
 			return err
 		}
@@ -211,12 +254,35 @@ func (c *CatchUp) readPrevious(s *Store, budget int) error {
 	return nil
 }
 
+// admit returns the size of an event's previous value, and whether the round includes it. A full
+// round begins no further revision. If no later round can include it either, admit sets the reason.
+//
+// A watch that starts at the compacted revision gets its events without previous values, as in etcd.
+func (c *CatchUp) admit(b *backlog, e *mvccpb.Event, s *Store, room int64) (size int, ok bool) {
+	size, rev := c.prev.bytesToRead(e), e.Kv.ModRevision
+	excess, hasBegun := c.prevBytes-maxRoundBytes, rev == b.reading
+	switch {
+	case rev <= s.meta.Scheduled && !createsKey(e) && (hasBegun || !b.isStart):
+		b.reason = reasonCompacted
+	case size == 0:
+		return 0, true
+	case hasBegun && excess > room:
+		b.reason = reasonTooLarge
+	case hasBegun || excess <= 0:
+		b.reading, c.prevBytes = rev, c.prevBytes+int64(eventBytes+size)
+		return size, true
+	}
+	return 0, false
+}
+
 // rotate removes watches that have ended or are synced from the lagging ones. It moves the
-// remaining watches of the round behind the others.
+// watches for which the round had room behind the others.
 func (h *Hub) rotate(c *CatchUp) {
 	served := make(map[*watcher]bool, len(c.watchers))
-	for _, w := range c.watchers {
-		served[w] = true
+	for _, b := range c.backlogs {
+		for _, w := range b.watchers {
+			served[w] = b.end > c.to || b.reading != 0
+		}
 	}
 	var first, last []*watcher
 	for _, w := range h.lagging {

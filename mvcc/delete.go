@@ -17,34 +17,22 @@ func (w *writer) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
 	response := &pb.DeleteRangeResponse{Deleted: tree.root.count(keys, rev, countExisting)}
 	w.expect(int(response.Deleted))
 	wantsPrevious := r.PrevKv && w.hasCaller && response.Deleted > 0
+	var previous []version
 	if wantsPrevious {
-		w.deletions = append(w.deletions, response)
-		w.previous = slices.Grow(w.previous, int(response.Deleted))
+		previous = make([]version, 0, response.Deleted)
 	}
 	tree.updateExisting(keys, rev, func(key []byte, e *entry) {
 		if wantsPrevious {
-			w.previous = append(w.previous, e.last)
+			previous = append(previous, e.last)
 		}
 		w.delete(key, e)
 		w.s.attach(key, e, 0)
 	})
+	if wantsPrevious {
+		w.readPreviousLater(previous, func(all *pb.RangeResponse) { response.PrevKvs = all.Kvs })
+	}
 	response.Header = &pb.ResponseHeader{Revision: w.revision()}
 	return response
-}
-
-// previousReader returns the function that adds the previous values to the responses of deletions.
-func (w *writer) previousReader() func() error {
-	deletions, fetch := w.deletions, w.s.startFetch(w.previous)
-	return func() error {
-		kvs, err := fetch()
-		if err != nil {
-			return err
-		}
-		for _, d := range deletions {
-			d.PrevKvs, kvs = kvs[:d.Deleted:d.Deleted], kvs[d.Deleted:]
-		}
-		return nil
-	}
 }
 
 // deleteLeased deletes the keys of a lease.
@@ -110,17 +98,6 @@ func (c *changeSpace) take(size int) (event *eventSpace, record []byte) {
 	return event, record
 }
 
-// startFetch is [Store.fetch] for many changes. It does the part that needs the Store, and returns
-// the rest, which the caller must call once.
-func (s *Store) startFetch(versions []version) func() ([]*mvccpb.KeyValue, error) {
-	read := Read{versions: versions}
-	read.retain(s, versions)
-	return func() ([]*mvccpb.KeyValue, error) {
-		defer read.Close()
-		return read.readValues(versions, func(int) error { return nil })
-	}
-}
-
 // prevKVs is [Store.PrevKV] for many events.
 func (s *Store) prevKVs(events []*mvccpb.Event) ([]*mvccpb.KeyValue, error) {
 	versions := make([]version, 0, len(events))
@@ -130,7 +107,10 @@ func (s *Store) prevKVs(events []*mvccpb.Event) ([]*mvccpb.KeyValue, error) {
 			versions, existed[i] = append(versions, v), true
 		}
 	}
-	found, err := s.startFetch(versions)()
+	read := Read{versions: versions}
+	read.retain(s, versions)
+	defer read.Close()
+	found, err := read.readValues(versions, func(int) error { return nil })
 	if err != nil {
 		return nil, err
 	}

@@ -21,18 +21,9 @@ func TestDeferredValuesOutliveACompaction(t *testing.T) {
 		op := &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}
 		txn.Success = append(txn.Success, &pb.RequestOp{Request: op})
 	}
-	var reads []func() error
-	apply := func(request Message) Result {
-		record, err := NewRecord(request).Encode()
-		require.NoError(t, err)
-		result, err := s.ApplyAndDefer(s.Applied()+1, record, func(read func() error) {
-			reads = append(reads, read)
-		})
-		require.NoError(t, err)
-		require.NoError(t, result.Err)
-		return result
-	}
-	result := apply(txn)
+	result, deferred, err := s.StartApply(s.Applied()+1, encode(t, txn))
+	require.NoError(t, err)
+	defer deferred.Close()
 	values := func() (all [3][]string) {
 		for i, r := range result.Response.(*pb.TxnResponse).Responses {
 			for _, kv := range r.GetResponseDeleteRange().PrevKvs {
@@ -41,14 +32,13 @@ func TestDeferredValuesOutliveACompaction(t *testing.T) {
 		}
 		return all
 	}
-	apply(&pb.CompactionRequest{Revision: result.Revision})
+	s.do(&pb.CompactionRequest{Revision: result.Revision}, nil)
 	for s.CompactStep(10) {
 	}
 	s.store()
 
 	assert.Zero(t, values(), "before they are read")
-	require.Len(t, reads, 1)
-	require.NoError(t, reads[0]())
+	require.NoError(t, deferred.Fill(unlimited))
 	assert.Equal(t, [3][]string{{"stored", "pending"}, nil, {"other"}}, values())
 }
 

@@ -56,3 +56,12 @@ func NewFiller(commit func(*Batch) error) *Importer { return NewImporter(commit)
 //
 // Deprecated: use [WatchResponse].
 type Delivery = WatchResponse
+
+// ApplyAndDefer is [Store.Apply]. The response is complete, so the function is never called.
+//
+// Deprecated: use [Store.StartApply] or [Store.Replay].
+func (s *Store) ApplyAndDefer(
+	z proto.Zxid, record []byte, _ func(read func() error),
+) (Result, error) {
+	return s.Apply(z, record)
+}

@@ -14,10 +14,11 @@
 // # How a server uses it
 //
 // Writes. For each committed transaction of type [TxnType], the server holds the lock of its state
-// and calls [Store.Apply], then [Hub.Publish] with the result. Then it answers the client. For
-// other transactions it calls [Store.Advance]. After a batch of transactions, it calls
+// and calls [Store.StartApply] if one of its clients waits, or else [Store.Replay]. It passes the
+// result to [Hub.Publish]. [Values.Fill] completes the response without the lock. For other
+// transactions the server calls [Store.Advance]. After a batch of transactions, it calls
 // [Store.Take]. Another goroutine commits the batch, and the server then calls [Store.Stored],
-// again with the lock held. So neither the log nor Apply waits for the storage.
+// again with the lock held. So neither the log nor an apply waits for the storage.
 //
 // Start. The server calls [Open] and replays the log from [Store.Applied] on. If the log ends
 // before that, it has lost transactions that the storage has, and the storage must be filled again.

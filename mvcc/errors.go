@@ -49,6 +49,10 @@ var ErrMixedEnsemble = status.Error(codes.Unavailable, "zebu: the etcd API is re
 var ErrKeysDiffer = status.Error(codes.Unavailable, "zebu: the keys of the members differ, so "+
 	"this one does not serve them: see its log for recovery steps")
 
+// errTooManyKeys replaces the response to a transaction; see [Options.MaxResponse].
+var errTooManyKeys = status.Error(codes.ResourceExhausted, "etcdserver: the response is larger "+
+	"than the memory allows, because its ranges have too many keys: request it in parts")
+
 // ErrRecord is wrapped by the errors of [Store.Apply] and [DecodeRecord] for bytes that are not a
 // record of this version.
 var ErrRecord = errors.New("not an etcd record")

@@ -23,6 +23,12 @@ const (
 	reasonEmpty     = "mvcc: watcher range is empty"
 )
 
+// Reasons for cancelling a watch with prev_kv.
+const (
+	reasonTooLarge  = "zebu: the previous values of the next revision do not fit into memory"
+	reasonCompacted = "zebu: the previous values of the next revision have been compacted"
+)
+
 // WatchResponse is a message to a stream. The responses to a stream must be sent in the order in
 // which the Hub's methods return them.
 type WatchResponse struct {
@@ -61,6 +67,7 @@ type Hub struct {
 	watches     int
 	synced      int
 	unfinished  *CatchUp // the round that the next StartCatchUp continues
+	unsent      []unsentResponse
 	limits      hubLimits
 }
 
@@ -273,6 +280,7 @@ func (h *Hub) CloseStream(id StreamID) {
 	for _, w := range s.inOrder() {
 		h.drop(w)
 	}
+	h.Unblock(id)
 	delete(h.streams, id)
 }
 
@@ -296,6 +304,8 @@ func (h *Hub) Block(id StreamID) {
 func (h *Hub) Unblock(id StreamID) {
 	if s := h.streams[id]; s != nil {
 		s.blocked = false
+		isSent := func(u unsentResponse) bool { return u.stream == id }
+		h.unsent = slices.DeleteFunc(h.unsent, isSent)
 	}
 }
 

@@ -14,14 +14,14 @@ const (
 )
 
 // maxPreviousBytes limits the previous values that one StartCatchUp reads, and those that one
-// Publish reads for watches of ranges.
+// Publish reads for watches of ranges, and again for those of single keys.
 const maxPreviousBytes = 16 << 20
 
 // Publish passes a new revision, from the Result of [Store.Apply], to the synced watches. It
 // fails only if the storage fails.
 //
-// Watches of ranges start to lag if they need too many previous values. Reading those of a huge
-// deletion at once would stall this server, while the other members go on.
+// Watches start to lag if they need too many previous values. Reading those of a huge deletion at
+// once would stall this server, while the other members go on.
 func (h *Hub) Publish(
 	revision int64, events []*mvccpb.Event, previous Previous,
 ) ([]WatchResponse, error) {
@@ -32,18 +32,22 @@ func (h *Hub) Publish(
 	h.keepRecent(Changes{Revision: revision, Events: events})
 	touched := h.groups.match(events)
 	prev := prevCache{previous: previous}
-	budget := h.limits.previousBytes
+	forRanges, forKeys := h.limits.previousBytes, h.limits.previousBytes
 	var out []WatchResponse
 	for _, group := range touched {
 		list := group.events
 		group.events = nil
+		budget := &forRanges
+		if group.keys.single {
+			budget = &forKeys
+		}
 		for c := range watchOptions(numWatchOptions) {
 			if len(group.synced[c]) == 0 {
 				continue
 			}
 			selected := c.filter(list)
 			if c&withPrev != 0 {
-				if !group.keys.single && !prev.tryReserve(selected, &budget) {
+				if !prev.tryReserve(selected, budget) {
 					h.markAllUnsynced(group.synced[c])
 					continue
 				}
@@ -158,18 +162,22 @@ func (p *prevCache) tryReserve(events []*mvccpb.Event, budget *int) bool {
 // bytes is used up, and what they cost. The last of them may exceed the budget. The index has the
 // sizes, so no value is read.
 func (p *prevCache) countWithin(events []*mvccpb.Event, budget int) (n, cost int) {
-	s, isStore := p.previous.(*Store)
 	for ; n < len(events) && cost < budget; n++ {
-		cost += eventBytes
-		e := events[n]
-		if !isStore || createsKey(e) || p.found[e] != nil {
-			continue
-		}
-		if v, ok := s.findPrevious(e.Kv.Key, e.Kv.ModRevision); ok {
-			cost += v.valueSize()
-		}
+		cost += eventBytes + p.bytesToRead(events[n])
 	}
 	return n, cost
+}
+
+// bytesToRead returns the size of an event's previous value, or 0 if none must be read.
+func (p *prevCache) bytesToRead(e *mvccpb.Event) int {
+	s, isStore := p.previous.(*Store)
+	if !isStore || createsKey(e) || p.found[e] != nil {
+		return 0
+	}
+	if v, ok := s.findPrevious(e.Kv.Key, e.Kv.ModRevision); ok {
+		return v.valueSize()
+	}
+	return 0
 }
 
 // withPrevious returns the events with their previous values.

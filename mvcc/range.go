@@ -25,6 +25,9 @@ type Read struct {
 	nextPart cursor // where the next part begins
 	walk     walk
 	wanted   int // the number of keys that the complete selection has
+	// maxResponse is [Options.MaxResponse], which the read shares with a number of others.
+	maxResponse int64
+	others      int
 }
 
 // Range answers a range request that has passed [Check]. It returns ErrCompacted, ErrFutureRev, or
@@ -87,6 +90,13 @@ func (r *Read) nextStep(s *Store) error {
 
 // retain makes sure that the versions of a step can be read without the Store.
 func (r *Read) retain(s *Store, versions []version) {
+	r.retainPending(s, versions)
+	if r.walk.isComplete() && len(r.versions) > len(r.pending) {
+		r.view = s.storage.View()
+	}
+}
+
+func (r *Read) retainPending(s *Store, versions []version) {
 	for _, v := range versions {
 		if kv := s.pendingValue(v); kv != nil {
 			if r.pending == nil {
@@ -94,9 +104,6 @@ func (r *Read) retain(s *Store, versions []version) {
 			}
 			r.pending[v.revision()] = kv
 		}
-	}
-	if r.walk.isComplete() && len(r.versions) > len(r.pending) {
-		r.view = s.storage.View()
 	}
 }
 
@@ -113,7 +120,7 @@ func (s *Store) selectRange(r *pb.RangeRequest, current int64, step int) (*Read,
 	case rev < s.meta.Scheduled:
 		return nil, ErrCompacted
 	}
-	read := &Read{request: r, revision: current}
+	read := &Read{request: r, revision: current, maxResponse: s.maxResponse}
 	limit := int64(math.MaxInt64)
 	if r.Limit > 0 && !filtered(r) && (r.SortOrder == pb.RangeRequest_NONE || InParts(r)) {
 		// One key more than the limit shows whether there are more. With a sort target but without
@@ -156,8 +163,8 @@ func (r *Read) selectNext(n int) {
 	})
 }
 
-// returned returns how many keys a request that [InParts] accepts gets, and whether the limit
-// leaves out some.
+// returned returns how many keys a request gets, and whether the limit leaves out some. With a
+// filter, these are upper bounds.
 func (r *Read) returned() (n int, more bool) {
 	if limit := r.request.Limit; limit > 0 && int64(r.selected) > limit {
 		return int(limit), true
@@ -181,14 +188,36 @@ func (r *Read) Finish() (*pb.RangeResponse, error) {
 // keys before it reads them. It then calls grow with 0 after every 32 KiB, so that the caller can
 // pause. If grow returns an error, Answer stops and returns it, perhaps wrapped.
 func (r *Read) Answer(grow func(size int) error) (*pb.RangeResponse, error) {
-	if len(r.versions) >= minScan && !r.request.KeysOnly && !filtered(r.request) {
+	if len(r.versions) >= minScan && r.keepsAll() {
 		kvs, err := r.readAll(grow)
 		if err != nil {
 			return nil, err
 		}
 		return r.response(kvs), nil
 	}
-	return r.answer(r.get, grow)
+	return r.answer(grow)
+}
+
+// keepsAll reports whether all selected versions are in memory with their values at the same time.
+func (r *Read) keepsAll() bool {
+	_, cuts := r.returned()
+	fits := !cuts || r.valueBytes() <= r.maxSorted()
+	return fits && !r.request.KeysOnly && !filtered(r.request)
+}
+
+// valueBytes returns what the selected versions add to a response.
+func (r *Read) valueBytes() (n int) {
+	for _, v := range r.versions {
+		n += v.valueSize() + kvOverhead
+	}
+	return n
+}
+
+// maxSorted returns how many bytes a request with a limit collects before it drops the keys that
+// cannot be among the first. So a small response needs little memory, whatever its range. Below
+// this size, keys that compare equal get the same order as in etcd.
+func (r *Read) maxSorted() int {
+	return int(min(r.maxResponse/8/int64(1+r.others), math.MaxInt))
 }
 
 // Close releases the resources of the read. Finish does that too, and so does Part with the last
@@ -280,13 +309,13 @@ func (r *Read) nextValues(n int, fits func(size int) bool) ([]*mvccpb.KeyValue, 
 	return kvs, nil
 }
 
-func (r *Read) answer(
-	get func(version) (*mvccpb.KeyValue, error), grow func(int) error,
-) (*pb.RangeResponse, error) {
-	kvs := make([]*mvccpb.KeyValue, 0, r.selected)
+func (r *Read) answer(grow func(int) error) (*pb.RangeResponse, error) {
 	q := r.request
+	n, cuts := r.returned()
+	kvs := make([]*mvccpb.KeyValue, 0, n)
+	held, grown, dropAt := 0, 0, r.maxSorted()
 	for at := (cursor{}); at.keys < r.selected; {
-		kv, err := r.next(&at, get)
+		kv, err := r.next(&at, r.get)
 		if err != nil {
 			return nil, err
 		}
@@ -296,10 +325,18 @@ func (r *Read) answer(
 		if q.KeysOnly && q.SortTarget != pb.RangeRequest_VALUE {
 			kv.Value = nil // dropped here, so that not all values are in memory at once
 		}
-		if err := grow(kv.Size() + kvOverhead); err != nil {
+		held += kv.Size() + kvOverhead
+		if err := grow(max(0, held-grown)); err != nil {
 			return nil, err
 		}
-		kvs = append(kvs, kv)
+		kvs, grown = append(kvs, kv), max(grown, held)
+		if cuts && len(kvs) > n+1 && held > dropAt {
+			sortKVs(kvs, q.SortTarget, q.SortOrder)
+			for _, dropped := range kvs[n+1:] { // one more key shows that there are more
+				held -= dropped.Size() + kvOverhead
+			}
+			kvs, dropAt = slices.Delete(kvs, n+1, len(kvs)), held+r.maxSorted()
+		}
 	}
 	return r.response(kvs), nil
 }

@@ -1,7 +1,9 @@
 package mvcc
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
@@ -17,6 +19,10 @@ type Options struct {
 	// value means no limit. It decides whether a write is answered with ErrNoSpace, but never
 	// whether a record takes effect.
 	Quota int64
+	// MaxResponse is about the most memory that a response may need, in bytes; 0 means no limit.
+	// It limits what a transaction selects, and the previous values for watches. It never decides
+	// whether a record takes effect.
+	MaxResponse int64
 	// Authority returns the Authority for a Store that has just been opened. It must not change the
 	// Store. The Authority checks what is applied, and applies authentication requests. Without an
 	// Authority everything is permitted, and authentication requests return ErrNoAuth.
@@ -34,6 +40,8 @@ type Store struct {
 	storage   Storage
 	quota     int64
 	authority Authority
+
+	maxResponse int64
 
 	meta    Meta
 	stored  int64 // changes up to this revision are in storage, later ones in pending
@@ -66,6 +74,7 @@ func Open(storage Storage, o Options) (*Store, error) {
 	if s.quota == 0 {
 		s.quota = DefaultQuota
 	}
+	s.maxResponse = cmp.Or(o.MaxResponse, math.MaxInt64)
 	view := storage.View()
 	defer view.Close()
 	var err error

@@ -3,7 +3,6 @@ package mvcc
 import (
 	"bytes"
 	"cmp"
-	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -50,8 +49,8 @@ func every(r *pb.TxnRequest, predicate func(*pb.RequestOp) bool) bool {
 // TxnRead is a [ReadOnly] transaction whose branch and versions have been selected. Only the values
 // are left to read.
 type TxnRead struct {
-	resp  *pb.TxnResponse
-	reads []*Read // the operations of the chosen branch
+	resp *pb.TxnResponse
+	list readList // the operations of the chosen branch
 }
 
 // StartReadTxn does the part that needs the Store, including the compares. The caller must then
@@ -69,19 +68,22 @@ func (s *Store) StartReadTxn(r *pb.TxnRequest) (*TxnRead, error) {
 	header := &pb.ResponseHeader{Revision: s.meta.Revision}
 	t := &TxnRead{resp: &pb.TxnResponse{Header: header, Succeeded: d.succeeded}}
 	for _, op := range d.branch() {
+		if !t.list.hasRoom(s) {
+			break
+		}
 		read, err := s.StartRange(op.GetRequestRange())
 		if err != nil {
 			t.Close()
 			return nil, err
 		}
-		t.reads = append(t.reads, read)
+		t.list.add(read)
 	}
 	return t, nil
 }
 
 // Close releases the resources of the reads.
 func (t *TxnRead) Close() {
-	for _, read := range t.reads {
+	for _, read := range t.list.reads {
 		read.Close()
 	}
 }
@@ -94,12 +96,12 @@ func (t *TxnRead) Finish() (*pb.TxnResponse, error) {
 
 // Answer is like Finish, but the caller must call Close; see [Read.Answer].
 func (t *TxnRead) Answer(grow func(size int) error) (*pb.TxnResponse, error) {
-	t.resp.Responses = make([]*pb.ResponseOp, 0, len(t.reads))
-	for _, read := range t.reads {
-		answer, err := read.Answer(grow)
-		if err != nil {
-			return nil, err
-		}
+	answers, err := t.list.answer(grow)
+	if err != nil {
+		return nil, err
+	}
+	t.resp.Responses = make([]*pb.ResponseOp, 0, len(answers))
+	for _, answer := range answers {
 		response := &pb.ResponseOp_ResponseRange{ResponseRange: answer}
 		t.resp.Responses = append(t.resp.Responses, &pb.ResponseOp{Response: response})
 	}
@@ -252,13 +254,7 @@ func (w *writer) run(d *decision) (*pb.TxnResponse, error) {
 		r := &pb.ResponseOp{}
 		switch o := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			w.s.counts.Ranges++
-			read, err := w.s.selectRange(o.RequestRange, w.revision(), math.MaxInt)
-			if err != nil {
-				return nil, err
-			}
-			get := func(v version) (*mvccpb.KeyValue, error) { return w.fetch(v), w.failure }
-			answer, err := read.answer(get, func(int) error { return nil })
+			answer, err := w.rangeLater(o.RequestRange)
 			if err != nil {
 				return nil, err
 			}

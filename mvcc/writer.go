@@ -14,10 +14,8 @@ type writer struct {
 	view    View  // opened when something must be read
 	failure error // set if the storage has failed
 
-	hasCaller bool // somebody waits for the response
-	// The responses of deletions that lack their previous values, and the versions of all these.
-	deletions []*pb.DeleteRangeResponse
-	previous  []version
+	hasCaller bool   // somebody waits for the response
+	values    Values // what the response lacks
 }
 
 func (s *Store) writer() *writer { return &writer{s: s} }
@@ -40,12 +38,16 @@ func (w *writer) close() {
 	}
 }
 
-// fetch reads a version. After a failure, which stops the server, it returns an empty one.
-func (w *writer) fetch(v version) *mvccpb.KeyValue {
+func (w *writer) openView() View {
 	if w.view == nil {
 		w.view = w.s.storage.View()
 	}
-	kv, err := w.s.fetch(w.view, v)
+	return w.view
+}
+
+// fetch reads a version. After a failure, which stops the server, it returns an empty one.
+func (w *writer) fetch(v version) *mvccpb.KeyValue {
+	kv, err := w.s.fetch(w.openView(), v)
 	if err != nil {
 		w.failure = err
 		return &mvccpb.KeyValue{}
@@ -74,7 +76,11 @@ func (w *writer) put(r *pb.PutRequest) *pb.PutResponse {
 		}
 		if e.live {
 			kv.CreateRevision = e.created
-			response.PrevKv = w.inherit(kv, r, e)
+			w.inherit(kv, r, e)
+		}
+		if e.live && r.PrevKv && w.hasCaller {
+			fill := func(previous *pb.RangeResponse) { response.PrevKv = previous.Kvs[0] }
+			w.readPreviousLater([]version{e.last}, fill)
 		}
 		w.s.index.put(e, w.record(e, kv, mvccpb.PUT))
 		w.s.attach(r.Key, e, LeaseID(kv.Lease))
@@ -82,22 +88,14 @@ func (w *writer) put(r *pb.PutRequest) *pb.PutResponse {
 	return response
 }
 
-// inherit copies to kv what a put keeps of an existing key. It returns the key as it was, if the
-// put asks for that.
-func (w *writer) inherit(kv *mvccpb.KeyValue, r *pb.PutRequest, e *entry) (prev *mvccpb.KeyValue) {
+// inherit copies to kv what a put keeps of an existing key.
+func (w *writer) inherit(kv *mvccpb.KeyValue, r *pb.PutRequest, e *entry) {
 	if r.IgnoreLease {
 		kv.Lease = int64(e.lease)
 	}
-	if r.PrevKv || r.IgnoreValue {
-		prev = w.fetch(e.last)
-	}
 	if r.IgnoreValue {
-		kv.Value = prev.Value
+		kv.Value = w.fetch(e.last).Value
 	}
-	if !r.PrevKv {
-		return nil
-	}
-	return prev
 }
 
 // record adds a change of the key with entry e to the batch, the digest, the events and the pending

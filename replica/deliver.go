@@ -56,6 +56,9 @@ func (m *Member) Deliver(n int) (more bool, err error) {
 		if err := m.deliver(x, &next[0]); err != nil {
 			return false, err
 		}
+		if x.kv.HasLargeBatch() {
+			break
+		}
 	}
 	if m.delivered < len(m.deliveries) {
 		return true, nil

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"math"
 	"math/rand/v2"
@@ -41,14 +42,30 @@ type etcdAPI struct {
 	freeCalls sync.Pool
 }
 
-// Propose proposes a mutation to the leader and waits until this server has applied it.
+// Propose proposes a mutation to the leader and waits until this server has applied it. The
+// response has no size limit.
 func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+	result, values, err := a.StartPropose(ctx, r)
+	if values == nil {
+		return result, err
+	}
+	defer values.Close()
+	if err := values.Fill(func(int) error { return nil }); err != nil {
+		return mvcc.Result{}, fmt.Errorf("zebu: the write was applied, but has no response: %w", err)
+	}
+	return result, err
+}
+
+// StartPropose implements [optional.DeferringNode].
+func (a *etcdAPI) StartPropose(
+	ctx context.Context, r mvcc.Record,
+) (mvcc.Result, *mvcc.Values, error) {
 	if a.loop.diskHangs.Load() { // Admit may wait for the disk
-		return mvcc.Result{}, keyspace.ErrTryElsewhere
+		return mvcc.Result{}, nil, keyspace.ErrTryElsewhere
 	}
 	write, err := a.admit(ctx, r.Request)
 	if err != nil {
-		return mvcc.Result{}, err
+		return mvcc.Result{}, nil, err
 	}
 	if grant, ok := r.Request.(*pb.LeaseGrantRequest); ok {
 		complete := func(store *mvcc.Store) {
@@ -63,7 +80,7 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	b, err := r.Encode()
 	if err != nil {
 		a.loop.turns.EndWrite(write, false)
-		return mvcc.Result{}, err
+		return mvcc.Result{}, nil, err
 	}
 	a.env.Etcd.AddPending(1)
 	defer a.env.Etcd.AddPending(-1)
@@ -76,7 +93,7 @@ func (a *etcdAPI) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, erro
 	if err != nil && !etcdmetrics.IsRepeat(ctx) {
 		a.env.Etcd.ProposalsFailed.Inc()
 	}
-	return c.Result, err
+	return c.Result, c.values, err
 }
 
 // WriteEtcdMetrics writes etcd's metrics of keys, disks, proposals and peers in the text format of

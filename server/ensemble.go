@@ -33,7 +33,8 @@ import (
 //
 //   - The loop writes no file, and waits for no client and no other server, because it must keep
 //     time. If a disk falls behind, it takes no more packets or requests. It does open ports for a
-//     new role or configuration, and an etcd transaction may read an old value from disk.
+//     new role or configuration, and an etcd transaction may read an old value from disk. It
+//     waits for the key space only if transactions have copied more values than memory may hold.
 //   - The log writer does all writes of the member in one queue, in the member's order. The member
 //     learns of a write only when it is durable, and only then acknowledges it.
 //   - A role ends only after its writes have been reported. So memory has what a restart would
@@ -256,6 +257,7 @@ func (e *ensemble) deliver() error {
 		if err != nil {
 			return err
 		}
+		e.keys.AwaitRoom()
 	}
 	e.recordDigestMismatches()
 	if n := e.replica.Counts().EarlyCommits - early; n > 0 {

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
 
 	"zebu/internal/sys/admission"
 	"zebu/mvcc"
@@ -18,7 +21,11 @@ func (a *etcdAPI) Turns() *admission.Scheduler { return a.loop.turns }
 // admit waits until a mutation may be proposed. Unless it returns an error, the caller must end the
 // write.
 func (a *etcdAPI) admit(ctx context.Context, request mvcc.Message) (admission.Write, error) {
-	w, err := a.awaitAdmission(ctx, admission.RequestCost+int64(request.Size()))
+	copied, err := a.copiedBytes(request)
+	if err != nil {
+		return admission.Write{}, err
+	}
+	w, err := a.awaitAdmission(ctx, admission.RequestCost+int64(request.Size())+copied)
 	if err != nil {
 		return w, err
 	}
@@ -27,6 +34,42 @@ func (a *etcdAPI) admit(ctx context.Context, request mvcc.Message) (admission.Wr
 		return admission.Write{}, err
 	}
 	return w, nil
+}
+
+// copiedBytes returns the size of the values that the puts of a request keep. Every member holds a
+// copy of them until it has stored the revision, so they count as part of the request.
+func (a *etcdAPI) copiedBytes(request mvcc.Message) (copied int64, err error) {
+	keys := appendKeptKeys(nil, request)
+	if len(keys) == 0 {
+		return 0, nil
+	}
+	a.keys.Read(func(store *mvcc.Store) {
+		for _, key := range keys {
+			copied += int64(store.ValueSize(key))
+		}
+	})
+	if limit := a.env.Memory.ForResponses(); copied > limit && len(keys) > 1 {
+		return 0, grpcstatus.Errorf(codes.InvalidArgument, "etcdserver: request is too large: "+
+			"its puts with ignore_value copy more than %d MiB; split the transaction", limit>>20)
+	}
+	return copied, nil
+}
+
+// appendKeptKeys appends the keys that a request may put with ignore_value.
+func appendKeptKeys(keys [][]byte, request mvcc.Message) [][]byte {
+	switch r := request.(type) {
+	case *pb.PutRequest:
+		if r.GetIgnoreValue() {
+			return append(keys, r.Key)
+		}
+	case *pb.TxnRequest:
+		for _, branch := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+			for _, op := range branch {
+				keys = appendKeptKeys(appendKeptKeys(keys, op.GetRequestPut()), op.GetRequestTxn())
+			}
+		}
+	}
+	return keys
 }
 
 func (a *etcdAPI) awaitAdmission(ctx context.Context, cost int64) (admission.Write, error) {

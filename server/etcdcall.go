@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -21,28 +21,36 @@ type etcdCall struct {
 	done    chan struct{} // gets a token when the call has been answered
 	timeout *time.Timer   // fires when the call must check whether it waits any longer
 	checks  int           // how often it may still decide to wait for checkInterval
-	reading chan error    // gets the result of ReadLater; nil if that was not called
+
+	mu        sync.Mutex
+	values    *mvcc.Values // what the response lacks
+	abandoned bool         // the caller has stopped waiting, so the call is never reused
 }
 
-// ReadLater completes the response of a deletion beside the loop, which calls it. It does not leave
-// that to the caller, who may have gone: until read returns, the storage cannot be closed.
-func (c *etcdCall) ReadLater(read func() error) {
-	reading := make(chan error, 1)
-	c.reading = reading
-	go func() { reading <- read() }()
+// ReadLater leaves the values of the response to the caller. The loop calls it.
+func (c *etcdCall) ReadLater(values *mvcc.Values) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.abandoned {
+		values.Close()
+		return
+	}
+	c.values = values
 }
 
-// result returns the error of an answered call, when its response is complete.
-func (c *etcdCall) result() error {
-	reading := c.reading
-	if reading == nil {
-		return c.Err
-	}
-	c.reading = nil
-	if err := <-reading; err != nil {
-		return fmt.Errorf("zebu: the keys are deleted, but their values cannot be read: %w", err)
-	}
-	return c.Err
+// abandon releases the values of the response, now or when they arrive. Otherwise the storage could
+// not be closed.
+func (c *etcdCall) abandon() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.values.Close()
+	c.values, c.abandoned = nil, true
+}
+
+// callResult is an answered call.
+type callResult struct {
+	replica.Call
+	values *mvcc.Values // the caller must close them
 }
 
 // checkInterval is the interval at which a waiting call checks whether this server is cut off.
@@ -68,13 +76,13 @@ const retryPause = 5 * time.Millisecond
 // Other calls are also repeated if the leader has changed.
 func (a *etcdAPI) call(ctx context.Context, asked replica.Call) (replica.Call, error) {
 	answer, _, err := a.callAndRetry(ctx, asked)
-	return answer, err
+	return answer.Call, err
 }
 
 // callAndRetry is call. If ctx ends while the loop has the call, it also returns that.
 func (a *etcdAPI) callAndRetry(
 	ctx context.Context, asked replica.Call,
-) (answer replica.Call, open *etcdCall, err error) {
+) (answer callResult, open *etcdCall, err error) {
 	began := a.env.Now()
 	defer func() { a.env.Delays.Add(delay.Commit, began, a.env.Now()) }()
 	c := a.newCall()
@@ -88,15 +96,16 @@ func (a *etcdAPI) callAndRetry(
 			c.Call = asked
 			answered, err := a.callOnce(ctx, c)
 			if !answered { // the loop may still use c
+				c.abandon()
 				if errors.Is(err, ctx.Err()) {
 					open = c
 				}
 				return answer, open, err
 			}
 			if !mayRepeat(asked.Kind, err) {
-				answer = c.Call
+				answer = callResult{c.Call, c.values}
 				c.timeout.Stop()
-				c.Call = replica.Call{}
+				c.Call, c.values = replica.Call{}, nil
 				a.freeCalls.Put(c)
 				return answer, nil, err
 			}
@@ -182,7 +191,7 @@ func (a *etcdAPI) callOnce(ctx context.Context, c *etcdCall) (answered bool, err
 	for err == nil {
 		select {
 		case <-c.done:
-			return true, c.result()
+			return true, c.Err
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-c.timeout.C:

@@ -1,20 +1,53 @@
 package server
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/dev/must"
+	"zebu/mvcc"
 )
 
-// The deletion is committed before its previous values are read. If that read fails, the caller
-// must not get an incomplete response, and must learn that the keys are gone.
-func TestPreviousValuesCannotBeRead(t *testing.T) {
-	unreadable := errors.New("input/output error")
-	var c etcdCall
-	c.ReadLater(func() error { return unreadable })
-	err := c.result()
-	assert.ErrorIs(t, err, unreadable)
-	assert.ErrorContains(t, err, "the keys are deleted")
-	assert.NoError(t, c.result(), "the next use of the call")
+// countedViews is a storage that knows how many views are open.
+type countedViews struct {
+	mvcc.Memory
+	open int
+}
+
+type countedView struct {
+	mvcc.View
+	of *countedViews
+}
+
+func (s *countedViews) View() mvcc.View {
+	s.open++
+	return countedView{s.Memory.View(), s}
+}
+
+func (v countedView) Close() { v.of.open-- }
+
+// An open view would prevent the server from stopping.
+func TestValuesOfAnAbandonedCallAreClosed(t *testing.T) {
+	storage := new(countedViews)
+	store := must.Get(mvcc.Open(storage, mvcc.Options{}))(t)
+	record := must.Get(mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), PrevKv: true}).Encode())(t)
+	apply := func() *mvcc.Values {
+		_, values, err := store.StartApply(store.Applied()+1, record)
+		require.NoError(t, err)
+		batch := store.Take()
+		storage.Commit(batch)
+		store.Stored(batch)
+		return values
+	}
+	require.Nil(t, apply(), "values for a new key")
+	var early, late etcdCall
+	early.abandon()
+	early.ReadLater(apply())
+	late.ReadLater(apply())
+	assert.Equal(t, 1, storage.open, "views while one caller waits")
+	late.abandon()
+	assert.Zero(t, storage.open, "views")
 }

@@ -13,7 +13,7 @@ const (
 	// longWrite is how long a job of the log writer takes before a leader reads its links although
 	// the batch is full.
 	longWrite proto.Millis = 100
-	// maxLeaderBatch is the size of the batch up to which it does that.
+	// maxLeaderBatch is the size of the batch up to which it does that, if memory is ample.
 	maxLeaderBatch = 16 * maxBatchBytes
 	// sendAwayTimeout is how long the clients of a member whose disk hangs may wait for answers.
 	sendAwayTimeout = 500 * time.Millisecond
@@ -30,8 +30,9 @@ func (e *ensemble) leadsPastLog() bool {
 	if !e.env.Config.Quorum.FastFailover || e.links.Role() != proto.Leading {
 		return false
 	}
+	limit := int(e.env.Memory.ForQueue(maxLeaderBatch))
 	isStuck := e.log.writing(e.now) >= longWrite
-	return isStuck && !e.log.exceeds(maxLeaderBatch) && !e.member.NeedsOwnDisk()
+	return isStuck && !e.log.exceeds(limit) && !e.member.NeedsOwnDisk()
 }
 
 // checkKeysDisk lets a leader hand over while a write of its etcd keys does not finish, before the

@@ -36,7 +36,11 @@ func openHistory(
 	h := datadir.History(cfg, store, e.Log)
 	h.Replica.MaxExpired = maxExpired
 	if cfg.Etcd.Addr.IsSet() {
-		keyOptions := mvcc.Options{Quota: cfg.Etcd.Quota, Authority: opt.Authority}
+		keyOptions := mvcc.Options{
+			Quota:       cfg.Etcd.Quota,
+			MaxResponse: e.Memory.ForResponses(),
+			Authority:   opt.Authority,
+		}
 		h.Keys = persist.BadgerKeys(cfg.DataDir, keyOptions, e.Log)
 		h.Keys.Loaded, opt.Keys = opt.Keys, nil
 	}

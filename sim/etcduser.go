@@ -31,7 +31,7 @@ type etcdOp struct {
 	readAt     proto.Zxid
 	readErr    error
 
-	unread func() error // see [etcdOp.ReadLater]
+	unread *mvcc.Values // see [etcdOp.ReadLater]
 }
 
 // etcdUser sends requests of the etcd API, one after the other, to any server.
@@ -187,10 +187,11 @@ func (h *Host) answerEtcd() {
 		if !ok {
 			continue
 		}
-		if op.unread != nil { // like a server, also if the user has gone
-			if err := op.unread(); err != nil {
-				h.w.recordFailure("server %d cannot read previous values: %v", h.id, err)
+		if op.unread != nil {
+			if err := op.unread.Fill(func(int) error { return nil }); err != nil {
+				h.w.recordFailure("server %d cannot complete a response: %v", h.id, err)
 			}
+			op.unread.Close()
 		}
 		h.w.etcd.checkOutcome(h, op)
 		u := op.user
@@ -211,8 +212,8 @@ func (h *Host) sendEtcdEvents() {
 	}
 }
 
-// ReadLater postpones the reading of previous values, as a server does.
-func (op *etcdOp) ReadLater(read func() error) { op.unread = read }
+// ReadLater postpones the reading of values, as a server does.
+func (op *etcdOp) ReadLater(values *mvcc.Values) { op.unread = values }
 
 // finishEtcd handles the result of a call. For a read it reads the key space after the read point.
 func (h *Host) finishEtcd(op *etcdOp) {

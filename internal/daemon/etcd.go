@@ -5,14 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/url"
-	"runtime/debug"
 	"sync"
 	"time"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
@@ -23,6 +20,7 @@ import (
 	"zebu/gateway"
 	"zebu/internal/optional"
 	"zebu/internal/preflight"
+	"zebu/internal/sys/memory"
 	"zebu/internal/sys/sock"
 	"zebu/mvcc"
 	"zebu/server"
@@ -42,6 +40,7 @@ var _ gateway.Node = (*etcdNode)(nil)
 // The gateway finds these abilities by type assertion.
 var (
 	_ gateway.ProgressReporter = (*etcdNode)(nil)
+	_ optional.DeferringNode   = (*etcdNode)(nil)
 	_ optional.LimitedNode     = (*etcdNode)(nil)
 	_ optional.MeteredNode     = (*etcdNode)(nil)
 	_ optional.SpaceNode       = (*etcdNode)(nil)
@@ -116,7 +115,7 @@ func (d *Daemon) openEtcd(keeper *auth.Keeper) (*etcdAPI, error) {
 		MaxTxnOps:       c.MaxTxnOps,
 		TLSPolicy:       c.TLSPolicy,
 		CORS:            c.CORS,
-		MaxUnread:       maxUnread(debug.SetMemoryLimit(-1)), // -1 only reads the limit
+		MaxUnread:       memory.Current().ForResponses(),
 		Audit:           s.AuditLog(),
 		Incidents: gateway.Incidents{
 			Journal:   s.Incidents(),
@@ -181,25 +180,6 @@ func (d *Daemon) openEtcdMetrics() (open []etcdPort) {
 		open = append(open, p)
 	}
 	return open
-}
-
-// The share of the memory that responses of the etcd API may use until clients have read them.
-const (
-	unreadShare = 4 // a quarter
-	minUnread   = 16 << 20
-)
-
-// maxUnread returns the limit for unread responses. It depends on Go's memory limit, or on the
-// memory of the machine if there is none.
-func maxUnread(limit int64) int64 {
-	if limit == math.MaxInt64 {
-		total, err := memlimit.FromSystem()
-		if err != nil {
-			return gateway.DefaultMaxUnread
-		}
-		limit = int64(min(total, math.MaxInt64))
-	}
-	return max(minUnread, limit/unreadShare)
 }
 
 // etcdURL returns the URL at which other machines reach the etcd API that listens at addr. The host

@@ -30,6 +30,13 @@ type TurnsNode interface {
 	Turns() *admission.Scheduler
 }
 
+// DeferringNode is a gateway.Node that leaves the values in the response of a write to the gateway,
+// which limits the memory of responses.
+type DeferringNode interface {
+	// StartPropose is Propose. If it returns values, the caller must fill them in and close them.
+	StartPropose(context.Context, mvcc.Record) (mvcc.Result, *mvcc.Values, error)
+}
+
 // TrafficNode is a gateway.Node that records the traffic of its clients.
 type TrafficNode interface {
 	Traffic() *traffic.Recorder

@@ -103,7 +103,7 @@ func OpenKeys(ctx context.Context, b *Backup) (*Keys, error) {
 // Apply applies a transaction of the etcd API.
 func (k *Keys) Apply(rec *storage.Record) (mvcc.Result, error) {
 	d := proto.NewDecoder(rec.Body)
-	result, err := k.space.store.Apply(rec.Header.Zxid, d.Buf())
+	result, err := k.space.store.Replay(rec.Header.Zxid, d.Buf())
 	if err != nil {
 		return result, err
 	}

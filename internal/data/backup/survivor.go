@@ -99,7 +99,7 @@ func (b *Backup) applyLogged(txns []replica.EtcdTxn) (err error) {
 		return err
 	}
 	for _, t := range txns {
-		if _, err := keys.store.Apply(t.Zxid, t.Record); err != nil {
+		if _, err := keys.store.Replay(t.Zxid, t.Record); err != nil {
 			return err
 		}
 		if err := keys.commitIfFull(); err != nil {

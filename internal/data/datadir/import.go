@@ -154,7 +154,7 @@ func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 		record, err := write.Encode()
 		var result mvcc.Result
 		if err == nil {
-			result, err = store.Apply(z+proto.Zxid(i+1), record)
+			result, err = store.Replay(z+proto.Zxid(i+1), record)
 		}
 		if err != nil {
 			return fmt.Errorf("apply etcd's log: %w", err)

@@ -154,7 +154,7 @@ func (k Keys) finish(endLeases bool) error {
 		if err != nil {
 			return err
 		}
-		result, err := k.Store.Apply(z, record)
+		result, err := k.Store.Replay(z, record)
 		if err := cmp.Or(err, result.Err); err != nil {
 			return fmt.Errorf("revoke lease %x: %w", l.ID, err)
 		}

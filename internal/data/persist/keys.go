@@ -219,13 +219,17 @@ func (s *OpenKeys) apply(t replica.EtcdTxn) error {
 
 // evaluate is like apply, and also returns the result.
 func (s *OpenKeys) evaluate(t replica.EtcdTxn) (mvcc.Result, error) {
-	const batchChanges, batchBytes = 4096, 4 << 20
-	result, err := s.Store.Apply(t.Zxid, t.Record)
+	result, err := s.Store.Replay(t.Zxid, t.Record)
 	if err != nil {
 		return result, err
 	}
+	return result, s.commitIfFull()
+}
+
+func (s *OpenKeys) commitIfFull() error {
+	const batchChanges, batchBytes = 4096, 4 << 20
 	if n, bytes := s.Store.BatchSize(); n < batchChanges && bytes < batchBytes {
-		return result, nil
+		return nil
 	}
-	return result, s.Commit()
+	return s.Commit()
 }

@@ -410,16 +410,15 @@ func (r *recoverer) align(space *OpenKeys) error {
 
 // confirmAll applies the etcd transactions that wait in the replica.
 func (r *recoverer) confirmAll(space *OpenKeys) error {
-	const chunk = 1000
-	for rep := r.Replica; ; {
-		if err := rep.ConfirmEtcd(chunk); err != nil {
+	for {
+		if err := r.Replica.ConfirmEtcd(1); err != nil {
 			return err
 		}
-		if err := space.Commit(); err != nil {
-			return err
+		if r.Replica.EtcdWaiting() == 0 {
+			return space.Commit()
 		}
-		if rep.EtcdWaiting() == 0 {
-			return nil
+		if err := space.commitIfFull(); err != nil {
+			return err
 		}
 	}
 }

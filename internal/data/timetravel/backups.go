@@ -75,7 +75,7 @@ func (s backups) State(
 		state.Keys = loaded.Store()
 		state.applyToKeys = func(rec *storage.Record) (mvcc.Result, error) {
 			d := proto.NewDecoder(rec.Body)
-			return state.Keys.Apply(rec.Header.Zxid, d.Buf())
+			return state.Keys.Replay(rec.Header.Zxid, d.Buf())
 		}
 	} else {
 		state.Tree = loaded.Tree()

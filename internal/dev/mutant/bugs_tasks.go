@@ -136,7 +136,7 @@ func init() {
 	limit("server", "TestQueuesOfALearnerThatWritesItsHistory", "NoSendWindow",
 		instead("replica/role.go", `m.o.SendWindow`, `1 << 30`))
 	limit("server", "TestLeaderReadsPastItsLogUpToALimit", "LeaderBatchUnlimited",
-		never("server/owndisk.go", `e.log.exceeds(maxLeaderBatch)`))
+		never("server/owndisk.go", `e.log.exceeds(limit)`))
 	limit("server", "TestFollowerIsFedFromTheLogEachTimeItFallsBehind", "CongestionIgnored",
 		skip(links+"/send.go", `s.member.Congested(id)`))
 	limit("server", "TestMembersShareTheLimitOfRequestsInFlight", "RequestLimitNotShared",
@@ -170,7 +170,7 @@ func init() {
 	limit(keyspace, "TestWritesWaitForTheCommitterSevenSecondsAtMost", "CommitterWakesNoWriter",
 		skip(keyspace+"/queue.go", `q.writing = false «q.work.Broadcast()»`))
 	limit(keyspace, "TestLoopIsWokenEachTimeTheBacklogHasRoom", "CommitterWakesNoLoop",
-		instead(keyspace+"/queue.go", `left <= maxBacklog`, `left < maxBacklog`))
+		instead(keyspace+"/queue.go", `left <= q.limit`, `left < q.limit`))
 	limit(keyspace, "TestWatchCatchesUpWithAnyBacklog", "StreamBytesLeak",
 		instead(keyspace+"/watch.go", `w.given[:0], «0»`, `w.bytes`))
 	limit("gateway", "TestConnectionIsNotReadWhileManyOfItsWritesWait", "WaitingWritesStillRead",
@@ -188,7 +188,7 @@ func init() {
 	limit("internal/incident", "TestFileStaysSmall", "IncidentsUnlimited",
 		instead("internal/incident/journal.go", `kinds[in.Kind].keep`, `1 << 30`))
 	limit("internal/daemon", "TestUnreadEtcdRepliesGetAQuarterOfTheMemoryLimit", "UnreadLimitFixed",
-		instead("internal/daemon/etcd.go", `maxUnread(debug.SetMemoryLimit(-1))`, `0`))
+		instead("internal/daemon/etcd.go", `memory.Current()`, `memory.Limit(1 << 30)`))
 	limit(process, "TestLogThatIsNotReadDropsAllButAuditLines", "LogLinesUnlimited",
 		never("internal/sys/spool/spool.go", `len(w.next.lines)+len(line) > maxBytes`))
 }

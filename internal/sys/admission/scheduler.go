@@ -22,6 +22,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	sysmemory "zebu/internal/sys/memory"
 )
 
 const (
@@ -54,7 +56,7 @@ type Client struct {
 	// excess is the cost of its writes beyond the allowance, since the time excessAt.
 	excess   int64
 	excessAt time.Duration
-	// fewer is set while waiting is above manyWaiting, and closed when that ends.
+	// fewer is set while too many writes wait, and closed when that ends.
 	fewer atomic.Pointer[chan struct{}]
 
 	reads account // guarded by the lock of the reads
@@ -69,6 +71,8 @@ func New(processors int) *Scheduler {
 	s := &Scheduler{now: func() time.Duration { return offset + time.Since(start) }}
 	s.reads.processors = processors
 	s.writes.batch.Store(minBatch)
+	limit := sysmemory.Current()
+	s.writes.maxWindow, s.writes.manyWaiting = limit.ForQueue(maxWindow), limit.ForQueue(manyWaiting)
 	return s
 }
 

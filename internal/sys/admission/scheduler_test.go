@@ -162,3 +162,19 @@ func TestHangingReadHoldsUpNoOther(t *testing.T) {
 		assert.Zero(t, s.reads.running, "turns are left")
 	})
 }
+
+func TestConnectionsAreNotReadWhileManyWritesWaitInAll(t *testing.T) {
+	var g writeGate
+	g.manyWaiting = 8 * large
+	clients := make([]Client, 10)
+	for range 2 {
+		for i := range clients {
+			g.addWaiting(&clients[i], large)
+			assert.Equal(t, i >= 8, clients[i].fewer.Load() != nil, "client %d waits", i)
+		}
+		for i := range clients {
+			g.addWaiting(&clients[i], -large)
+			assert.Nil(t, clients[i].fewer.Load(), "client %d waits without a write", i)
+		}
+	}
+}

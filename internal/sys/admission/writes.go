@@ -21,8 +21,9 @@ const (
 	lightExcess = 256 << 10
 	// minBatch is the smallest result of [Scheduler.BatchCost].
 	minBatch = allowance / 2
-	// manyWaiting is the cost of a client's waiting writes above which no more should be read.
-	manyWaiting = 16 << 20
+	// manyWaiting is the cost of all waiting writes above which no more should be read from their
+	// clients, if memory is ample. Half of it is the limit for one client.
+	manyWaiting = 32 << 20
 	// maxWaiting limits the cost of the writes that wait; see [ErrTooMany].
 	maxWaiting = 256 << 20
 )
@@ -34,6 +35,8 @@ var ErrTooMany = errors.New("the client has too many pending writes")
 // writeGate limits the writes in flight.
 type writeGate struct {
 	batch atomic.Int64 // see [Scheduler.BatchCost]
+
+	maxWindow, manyWaiting int64 // the constants, for the memory of this process
 
 	mu       sync.Mutex
 	window   window
@@ -136,11 +139,12 @@ func (s *Scheduler) AwaitWrite(ctx context.Context, c *Client, cost int64) (Writ
 func (g *writeGate) addWaiting(c *Client, cost int64) {
 	c.waiting += cost
 	g.waiting += cost
+	many := c.waiting > g.manyWaiting/2 || (c.waiting > 0 && g.waiting > g.manyWaiting)
 	switch fewer := c.fewer.Load(); {
-	case fewer == nil && c.waiting > manyWaiting:
+	case fewer == nil && many:
 		ch := make(chan struct{})
 		c.fewer.Store(&ch)
-	case fewer != nil && c.waiting <= manyWaiting:
+	case fewer != nil && !many:
 		c.fewer.Store(nil)
 		close(*fewer)
 	}
@@ -181,7 +185,7 @@ func (s *Scheduler) EndWrite(w Write, committed bool) {
 // startWrites starts the waiting writes that fit into the window. The caller holds the lock.
 func (s *Scheduler) startWrites(now time.Duration) {
 	g, b := &s.writes, s.bounds(now)
-	if batch := max(minBatch, g.window.limit(b)/2); batch != g.batch.Load() {
+	if batch := max(minBatch, min(g.window.limit(b), g.maxWindow)/2); batch != g.batch.Load() {
 		g.batch.Store(batch)
 	}
 	for w := g.queue.first(); w != nil; w = g.queue.first() {
@@ -196,5 +200,5 @@ func (s *Scheduler) startWrites(now time.Duration) {
 
 // fits reports whether a write fits into the window. One that is larger than that goes alone.
 func (g *writeGate) fits(cost int64, b bounds) bool {
-	return g.inFlight == 0 || g.inFlight+cost <= g.window.limit(b)
+	return g.inFlight == 0 || g.inFlight+cost <= min(g.window.limit(b), g.maxWindow)
 }

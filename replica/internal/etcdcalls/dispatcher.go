@@ -210,19 +210,37 @@ func (x Exclusive) evaluate(zxid proto.Zxid, record []byte, c *Call) (mvcc.Resul
 	return res, nil
 }
 
-// laterReader is the Handle of a call whose caller reads the previous values of deleted keys
-// outside the loop; see [mvcc.Store.ApplyAndDefer].
-type laterReader interface{ ReadLater(read func() error) }
+// laterReader is the Handle of a call whose caller completes the response outside the loop; see
+// [mvcc.Store.StartApply].
+type laterReader interface{ ReadLater(*mvcc.Values) }
 
 // applyFor applies a record, and reads no more for the response than the call needs.
 func (x Exclusive) applyFor(c *Call, zxid proto.Zxid, record []byte) (mvcc.Result, error) {
 	if c == nil {
-		return x.store.ApplyAndDefer(zxid, record, nil)
+		return x.store.Replay(zxid, record)
 	}
-	if caller, ok := c.Handle.(laterReader); ok {
-		return x.store.ApplyAndDefer(zxid, record, caller.ReadLater)
+	caller, ok := c.Handle.(laterReader)
+	if !ok {
+		return x.store.Apply(zxid, record)
 	}
-	return x.store.Apply(zxid, record)
+	result, values, err := x.store.StartApply(zxid, record)
+	if values != nil {
+		caller.ReadLater(values)
+	}
+	return result, err
+}
+
+// largeBatch is the size of the changes from which the caller should pass them to the storage.
+const largeBatch = 4 << 20
+
+// HasLargeBatch reports whether the caller should take the store's changes before it applies more.
+// Their size does not follow from that of the transactions: a put can copy a value.
+func (d *Dispatcher) HasLargeBatch() bool {
+	if d.store == nil {
+		return false
+	}
+	_, bytes := d.store.BatchSize()
+	return bytes > largeBatch
 }
 
 // Apply handles the transaction that the tree has just got, and answers the calls that have waited

@@ -16,6 +16,7 @@ import (
 	"zebu/internal/client/roster"
 	"zebu/internal/etcd/etcdmetrics"
 	"zebu/internal/incident"
+	"zebu/internal/sys/memory"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/replica"
@@ -37,6 +38,7 @@ type Env struct {
 	Delays    *delay.Tracker
 	// DataDisk and LogDisk are for dataDir and dataLogDir. They are the same if those are.
 	DataDisk, LogDisk *Disk
+	Memory            memory.Limit
 
 	tasks    sync.WaitGroup
 	stopping atomic.Bool
@@ -61,6 +63,7 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 		Metrics:   met,
 		Etcd:      etcdmetrics.New(),
 		Start:     time.Now(),
+		Memory:    memory.Current(),
 		Incidents: incidents,
 		Delays:    delay.NewTracker(cfg, incidents),
 		stopped:   make(chan struct{}),

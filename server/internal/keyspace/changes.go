@@ -68,7 +68,20 @@ func takeAll(take func() *mvcc.Batch) (list []*mvcc.Batch) {
 
 // IsBacklogFull reports whether the committer has too many bytes to write, so that the caller must
 // apply backpressure and produce no more changes. s may be nil.
-func (s *Service) IsBacklogFull() bool { return s != nil && s.queue.backlog.Load() > maxBacklog }
+func (s *Service) IsBacklogFull() bool { return s != nil && s.queue.backlog.Load() > s.queue.limit }
+
+// AwaitRoom waits while the backlog is far above its limit. Backpressure comes too late for small
+// transactions that copy large values. Only the loop may call it, without the state lock. s may be
+// nil.
+func (s *Service) AwaitRoom() {
+	for s != nil && s.queue.backlog.Load() > 3*s.queue.limit {
+		select {
+		case <-s.queue.drained:
+		case <-s.committer.ended:
+			return
+		}
+	}
+}
 
 // Drained returns a channel that receives when the backlog is small enough again. s may be nil.
 func (s *Service) Drained() <-chan struct{} {

@@ -20,15 +20,10 @@ import (
 // refused, as etcd does above its quota. A member leaves that decision to its leader if it can; see
 // [replica.SpaceState]. It must still store what the other servers propose. If the disk has no
 // space for that either, the changes wait in memory. They are also in the transaction log.
-// ZooKeeper clients are served meanwhile.
+// ZooKeeper clients are served meanwhile. The server stops at half the limit of the backlog.
 
-const (
-	// maxWaitingForSpace is how many bytes of changes may wait in memory. Above that the server
-	// stops.
-	maxWaitingForSpace = maxBacklog / 2
-	// spaceInterval is the interval at which the server then checks the free space.
-	spaceInterval = 250 * time.Millisecond
-)
+// spaceInterval is the interval at which the server then checks the free space.
+const spaceInterval = 250 * time.Millisecond
 
 // checkSpace checks after each batch whether the disk has space for more requests.
 func (c *committer) checkSpace(p *persist.OpenKeys) {
@@ -136,7 +131,7 @@ func (c *committer) retryWithSpace(j commitJob, err error) error {
 		// has been written, whatever the disk shows.
 		c.spaceWanted.Store(math.MaxInt64)
 		env.Signal(c.low)
-		if n := c.queue.backlog.Load(); n > maxWaitingForSpace {
+		if n := c.queue.backlog.Load(); n > c.queue.limit/2 {
 			return fmt.Errorf("%w; %d MiB of changes are waiting for free space", err, n>>20)
 		}
 		c.queue.failSyncs(err)

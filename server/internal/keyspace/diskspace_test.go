@@ -39,7 +39,7 @@ func TestRequireSpace(t *testing.T) {
 		{ensemble: replica.SpaceEnough, low: true, full: true, put: ErrTryElsewhere, delete: ErrTryElsewhere},
 		{ensemble: replica.SpaceExhausted, put: mvcc.ErrNoSpace},
 	} {
-		s := &Service{queue: newCommitQueue(), committer: &committer{dir: dir}}
+		s := &Service{queue: newCommitQueue(maxBacklog), committer: &committer{dir: dir}}
 		s.SetEnsembleSpace(c.ensemble)
 		if c.low {
 			s.committer.spaceWanted.Store(math.MaxInt64)
@@ -64,7 +64,7 @@ func TestBatchThatExceedsQuotaMakesServerLowOnSpace(t *testing.T) {
 		t.Skip("the test needs a disk with ample space")
 	}
 	e.Stop() // so that the committer does not try again
-	queue := newCommitQueue()
+	queue := newCommitQueue(maxBacklog)
 	s := &Service{queue: queue, committer: &committer{env: e, dir: cfg.DataDir, queue: queue}}
 	err := s.committer.retryWithSpace(commitJob{}, &backend.SpaceError{Needed: 2 << 20})
 	require.ErrorIs(t, err, env.ErrStopping)

@@ -96,7 +96,7 @@ func TestNothingIsStoredAfterALostBatch(t *testing.T) {
 			transfer := s.TransferAll()
 			s.state.Unlock()
 			if overflows {
-				s.queue.backlog.Add(maxWaitingForSpace)
+				s.queue.backlog.Add(maxBacklog / 2)
 				require.ErrorIs(t, <-s.Failed(), syscall.ENOSPC)
 			} else {
 				s.env.Stop()

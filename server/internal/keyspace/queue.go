@@ -48,7 +48,7 @@ const (
 	// before they can propose mutations.
 	queueLimit = 4
 	// maxBacklog is the number of waiting bytes above which a member handles no more packets from
-	// its quorum links.
+	// its quorum links, if memory is ample.
 	maxBacklog = 64 << 20
 	// batchBytes is how many bytes of changes are collected before they are passed to a busy
 	// committer.
@@ -57,6 +57,7 @@ const (
 
 // commitQueue passes jobs to the committer, the goroutine that writes batches to Badger.
 type commitQueue struct {
+	limit   int64         // of the backlog
 	backlog atomic.Int64  // bytes that the committer has not written yet
 	drained chan struct{} // gets a token when the backlog is small enough again
 
@@ -69,8 +70,8 @@ type commitQueue struct {
 	closed     bool
 }
 
-func newCommitQueue() *commitQueue {
-	q := &commitQueue{drained: make(chan struct{}, 1)}
+func newCommitQueue(limit int64) *commitQueue {
+	q := &commitQueue{limit: limit, drained: make(chan struct{}, 1)}
 	q.work.L = &q.mu
 	return q
 }
@@ -94,7 +95,7 @@ func (q *commitQueue) push(j commitJob) {
 func (q *commitQueue) written(j commitJob) {
 	n := j.bytes()
 	left := q.backlog.Add(-n)
-	if n > 0 && left <= maxBacklog {
+	if n > 0 && left <= q.limit {
 		env.Signal(q.drained)
 	}
 }

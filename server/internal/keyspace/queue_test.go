@@ -134,7 +134,7 @@ func TestOnlyNewLagStartsCatchingUp(t *testing.T) {
 
 // A million deletions are one batch. Its size and its time say nothing about the disk.
 func TestHugeBatchIsNoSlowDisk(t *testing.T) {
-	s := &Service{queue: newCommitQueue(), committer: &committer{}}
+	s := &Service{queue: newCommitQueue(maxBacklog), committer: &committer{}}
 	huge := commitJob{batch: &mvcc.Batch{Ops: make([]mvcc.Op, 1_000_000), Bytes: 100 << 20}}
 	s.queue.push(huge)
 	s.queue.push(huge)

@@ -14,7 +14,7 @@ import (
 
 func TestWritesWaitForTheCommitterSevenSecondsAtMost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Service{queue: newCommitQueue(), committer: &committer{}}
+		s := &Service{queue: newCommitQueue(maxBacklog), committer: &committer{}}
 		put := &pb.PutRequest{Key: []byte("k")}
 		for range queueLimit {
 			s.queue.push(commitJob{})
@@ -36,7 +36,7 @@ func TestWritesWaitForTheCommitterSevenSecondsAtMost(t *testing.T) {
 }
 
 func TestLoopIsWokenEachTimeTheBacklogHasRoom(t *testing.T) {
-	s := &Service{queue: newCommitQueue()}
+	s := &Service{queue: newCommitQueue(maxBacklog)}
 	s.queue.push(commitJob{batch: &mvcc.Batch{Bytes: 64 << 20}})
 	for round := range 2 {
 		last := commitJob{batch: &mvcc.Batch{Bytes: 1}}

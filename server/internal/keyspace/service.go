@@ -66,7 +66,7 @@ func New(e *env.Env, st *state.State, keys *persist.Keys, r *persist.Recovered) 
 		keys:     keys,
 		current:  r.Keys,
 		streams:  map[mvcc.StreamID]*WatchStream{},
-		queue:    newCommitQueue(),
+		queue:    newCommitQueue(e.Memory.ForQueue(maxBacklog)),
 		catchUp:  make(chan struct{}, 1),
 		compact:  make(chan struct{}, 1),
 		findKept: make(chan struct{}, 1),

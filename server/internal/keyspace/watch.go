@@ -20,6 +20,10 @@ const (
 	maxResponseBytes = 4 << 20
 )
 
+// maxOverlapBytes is the size up to which a stream accepts responses while the previous ones are
+// being sent.
+const maxOverlapBytes = 16 << 20
+
 // maxKept is the capacity up to which a stream reuses its slice of responses.
 const maxKept = 64
 
@@ -153,17 +157,18 @@ func (w *WatchStream) Next(ctx context.Context) ([]mvcc.WatchResponse, error) {
 		if cap(w.given) > maxKept {
 			w.given = nil
 		}
+		unblocks := w.blocked && w.bytes <= maxOverlapBytes
 		w.given, w.waiting, w.bytes = w.waiting, w.given[:0], 0
 		if w.givenEvents > 0 { // the caller has sent them
 			w.service.env.Etcd.Keys.Events.Add(float64(w.givenEvents))
 		}
 		w.givenEvents, w.waitingEvents = w.waitingEvents, 0
-		blocked, failed := w.blocked, w.failed
+		failed := w.failed
 		w.mu.Unlock()
 		if failed != nil {
 			return nil, failed
 		}
-		if blocked {
+		if unblocks {
 			w.service.withHub(w.unblock)
 			env.Signal(w.service.catchUp)
 		}

@@ -20,7 +20,7 @@ const (
 	// sends is limited by the turns of its clients. What it is sent is limited by congestedBytes.
 	unlimited = math.MaxInt
 	// congestedBytes is the size of a link's queue from which the learner gets further transactions
-	// from the log on disk.
+	// from the log on disk, if memory is ample.
 	congestedBytes = 32 << 20
 )
 
@@ -28,16 +28,16 @@ const (
 // while the member runs.
 func (s *Set) ReportCongestion() {
 	for _, id := range s.congested {
-		if link := s.links[id]; link != nil && isCongested(link) {
+		if link := s.links[id]; link != nil && s.isCongested(link) {
 			s.member.Congested(id)
 		}
 	}
 	s.congested = s.congested[:0]
 }
 
-func isCongested(link *transport.Link) bool {
+func (s *Set) isCongested(link *transport.Link) bool {
 	_, bytes := link.Queued()
-	return bytes >= congestedBytes
+	return int64(bytes) >= s.env.Memory.ForQueue(congestedBytes)
 }
 
 // Send sends messages over their links, in order.
@@ -146,7 +146,7 @@ func (s *Set) flush(id proto.ServerID) {
 	if link := s.links[id]; link != nil {
 		s.stats.sent(id, packets, link, id != s.member.Leader())
 		link.Send(packets...)
-		if isCongested(link) {
+		if s.isCongested(link) {
 			s.congested = append(s.congested, id)
 		}
 	}
@@ -230,7 +230,15 @@ func (s *Set) lacksKeys() bool { return s.keys != nil && s.replica.Etcd() == nil
 func (s *Set) diffLimit(last proto.Zxid) int64 {
 	q := &s.env.Config.Quorum
 	limit := int64(float64(s.snapshotBytes()) * q.SnapshotSizeFactor)
-	if epoch, _ := s.member.Epochs(); q.FastFailover && last.Epoch() < epoch {
+	if epoch, _ := s.member.Epochs(); last.Epoch() >= epoch {
+		return limit
+	}
+	if s.keys.Size() > 0 {
+		// The learner cannot tell whether etcd transactions of earlier epochs are committed. So it
+		// holds them in memory, and then their changes too. It probably has this server's memory.
+		limit = min(limit, s.env.Memory.ForResponses()/2)
+	}
+	if q.FastFailover {
 		return max(limit, minDiffAfterElection)
 	}
 	return limit
