@@ -135,8 +135,12 @@ func (h *Hub) deliver(out []WatchResponse, b *backlog, through int64) []WatchRes
 
 // cancelAtEnd ends the watches that have reached a revision whose previous values they cannot get.
 // Clients know how to continue after a compaction, and some hide any other cancellation. So the
-// response names the next revision as the oldest one that is available.
+// response names a revision at which a new watch can start.
 func (h *Hub) cancelAtEnd(out []WatchResponse, b *backlog) []WatchResponse {
+	oldest := b.end
+	if b.reason == reasonTooLarge {
+		oldest++
+	}
 	for _, w := range b.watchers {
 		if w.removed || w.syncedIndex >= 0 || w.next != b.end {
 			continue
@@ -145,7 +149,7 @@ func (h *Hub) cancelAtEnd(out []WatchResponse, b *backlog) []WatchResponse {
 			Stream:          w.stream.id,
 			Watch:           w.id,
 			Canceled:        true,
-			CompactRevision: b.end + 1,
+			CompactRevision: oldest,
 			Reason:          b.reason,
 		})
 		h.drop(w)

@@ -143,5 +143,5 @@ func TestWatchIsCancelledIfItsPreviousValuesAreCompacted(t *testing.T) {
 	r.do(&pb.CompactionRequest{Revision: revision}, nil)
 	r.catchUp()
 	assert.Empty(t, r.events)
-	assert.Equal(t, map[StreamID]int64{1: revision + 1}, r.cancelled)
+	assert.Equal(t, map[StreamID]int64{1: revision}, r.cancelled)
 }

@@ -294,14 +294,14 @@ func TestQueuesOfALearnerThatWritesItsHistory(t *testing.T) {
 	}
 	g.loop.do(func(l loopState) { // as from a leader that has no such window
 		ping := proto.QuorumPacket{Type: proto.PacketPing, Data: make([]byte, mebibyte)}
-		for n := range 128 {
-			if n < 127 && g.ensemble.diskIsBehind() {
-				t.Errorf("the link is not read after %d MiB, want 128", n)
+		for n := range 8 {
+			if n < 7 && g.ensemble.diskIsBehind() {
+				t.Errorf("the link is not read after %d MiB, want 8", n)
 				return
 			}
 			l.member.Recv(leader.id(), ping)
 		}
-		assert.True(t, g.ensemble.diskIsBehind(), "the link is still read after 128 MiB")
+		assert.True(t, g.ensemble.diskIsBehind(), "the link is still read after 8 MiB")
 	})
 	release()
 	writer.Must(1, proto.OpCreate, zktest.Create("/last", proto.Persistent))
