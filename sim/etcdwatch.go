@@ -242,7 +242,7 @@ func (w *World) checkWatch(ew *etcdWatcher, watch *etcdWatch, changes map[int64]
 	for _, t := range watch.received {
 		from, want := next, expect(t.last())
 		isSame := func(got, want *mvccpb.Event) bool {
-			return w.sameEvent(got, want, watch.prev, t.compacted)
+			return w.sameEvent(got, want, watch.prev, min(t.compacted, watch.revision))
 		}
 		if !slices.EqualFunc(t.events, want, isSame) || t.revision < t.last() {
 			w.recordFailure("etcd watcher %d from revision %d on: got %v at revision %d, want %v",
@@ -250,7 +250,8 @@ func (w *World) checkWatch(ew *etcdWatcher, watch *etcdWatch, changes map[int64]
 			return
 		}
 	}
-	if watch.compacted != 0 && watch.compacted <= next {
+	lacksPrevious := watch.prev && watch.compacted == next && next != watch.revision
+	if watch.compacted != 0 && watch.compacted <= next && !lacksPrevious {
 		w.recordFailure("etcd watcher %d needs revision %d, and is canceled by a compaction to %d",
 			ew.id, next, watch.compacted)
 	}
@@ -261,7 +262,7 @@ func (w *World) checkWatch(ew *etcdWatcher, watch *etcdWatch, changes map[int64]
 }
 
 // sameEvent compares an event with that of the model. It has the previous value if the watch asks
-// for it, unless that was compacted.
+// for it, unless the watch has started at a revision that is compacted.
 func (w *World) sameEvent(got, want *mvccpb.Event, withPrevious bool, compacted int64) bool {
 	isGone := got.PrevKv == nil && want.Kv.ModRevision <= compacted
 	if !withPrevious || isGone {
