@@ -253,6 +253,18 @@ func TestMemberDropsDelayOfElectionThatReconfigurationSaves(t *testing.T) {
 	e.wantAfter("serves after an election", 0, 0, n.Serving)
 }
 
+// The learner of a single voter keeps its role when it is promoted.
+func TestMemberPromotedInPlaceDropsDelayOfElection(t *testing.T) {
+	e := servingCluster(t, "vo", func(o *nodeOptions) { o.replica.AllEtcd = true })
+	n := e.nodes[2]
+	n.DelayElection(tickTime)
+	e.nodes[1].reconfigure("server.2=host2:1:2:participant;3", "")
+	e.wantNoEnd(1, 2)
+	n.breakLink(1)
+	assert.False(t, n.lastHeartbeat(1).Abstains, "Abstains")
+	e.wantAfter("serves after an election", 0, tickTime-1, n.Serving)
+}
+
 func TestMemberContinuesAfterConfigurationThatItCannotParse(t *testing.T) {
 	e := servingCluster(t, "vvvo")
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {

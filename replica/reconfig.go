@@ -70,6 +70,7 @@ func (m *Member) activate(a activation) {
 		// The link is that of a follower already, and a leader of two cannot do without it.
 		m.el.Designate(a.leader, a.zxid)
 		m.el.Synced(m.learner.Epoch())
+		m.electionTimer.delay = 0 // an observer's delay must not keep a voter out of an election
 	}
 }
 
