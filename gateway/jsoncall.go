@@ -70,6 +70,9 @@ func (j *jsonCalls) handler(next http.Handler) http.Handler {
 			return
 		}
 		call := &jsonCall{conn: conn}
+		if r.ProtoMajor == 1 {
+			conn.isHTTP1.Store(true)
+		}
 		j.mu.Lock()
 		j.last++
 		call.id = strconv.FormatUint(j.last, 10)
@@ -127,18 +130,13 @@ type jsonWriter struct {
 	call *jsonCall
 }
 
-// Write writes in pieces, and records progress after each. So a slow client that still reads is not
-// closed.
-func (w *jsonWriter) Write(b []byte) (written int, err error) {
-	for {
-		n, err := w.ResponseWriter.Write(b[:min(len(b), progressBytes)])
-		written += n
-		b = b[n:]
-		if err != nil || len(b) == 0 {
-			return written, err
-		}
-		w.call.conn.progress()
+// Write passes a message on in one piece over HTTP/1, where each write becomes a chunk. Clients
+// such as etcd3gw parse each chunk alone. The connection then records the progress.
+func (w *jsonWriter) Write(b []byte) (int, error) {
+	if w.call.conn.isHTTP1.Load() {
+		return w.ResponseWriter.Write(b)
 	}
+	return w.call.conn.writeInPieces(w.ResponseWriter, b)
 }
 
 // Unwrap lets [http.ResponseController] find the original writer.

@@ -3,8 +3,11 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -53,6 +56,7 @@ type responseLimit struct {
 type clientConn struct {
 	net.Conn
 	turns   admission.Client
+	isHTTP1 atomic.Bool // set by the first JSON request
 	unread  *responseLimit
 	held    int64
 	moved   time.Time // when the client last read something, or had nothing to read
@@ -97,6 +101,28 @@ func (c *clientConn) Close() error {
 	}
 	u.mu.Unlock()
 	return c.Conn.Close()
+}
+
+// Write implements net.Conn. Over HTTP/2 a write is no progress, because a client can read the
+// acknowledgements of its pings while its flow control blocks all responses.
+func (c *clientConn) Write(b []byte) (int, error) {
+	if c.isHTTP1.Load() {
+		return c.writeInPieces(c.Conn, b)
+	}
+	return c.Conn.Write(b)
+}
+
+// writeInPieces records progress after each piece, so a slow client that still reads is not closed.
+func (c *clientConn) writeInPieces(w io.Writer, b []byte) (written int, _ error) {
+	for piece := range slices.Chunk(b, progressBytes) {
+		n, err := w.Write(piece)
+		written += n
+		if err != nil {
+			return written, err
+		}
+		c.progress()
+	}
+	return written, nil
 }
 
 // clientAddr is the address of a client, with its connection. gRPC passes the address to handlers,
