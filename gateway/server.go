@@ -133,6 +133,7 @@ type Server struct {
 	member  uint64
 	tls     *tlsServer // nil: plain text
 	grpc    *grpc.Server
+	secure  *grpc.Server // without a limit on pings; it is grpc if there is no TLS
 	web     *http.Server
 	reports *http.Server // see ServeMetrics
 	streams streams
@@ -184,7 +185,6 @@ func New(o Options) (*Server, error) {
 		grpc.MaxRecvMsgSize(o.MaxRequestBytes + requestOverhead),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxConcurrentStreams(o.MaxConcurrentStreams),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: o.KeepaliveMinTime}),
 		grpc.NumStreamWorkers(streamWorkers),
 		// Fixed window sizes avoid the pings with which gRPC measures the connection.
 		grpc.StaticStreamWindowSize(1 << 20),
@@ -201,9 +201,8 @@ func New(o Options) (*Server, error) {
 		}
 		settings = append(settings, grpc.Creds(&tlsCredentials{insecure.NewCredentials(), s.tls}))
 	}
-	s.grpc = grpc.NewServer(settings...)
 	s.local = s.localClient()
-	s.register()
+	s.newGRPCServers(settings)
 	if err := s.serveJSON(); err != nil {
 		s.local.Close()
 		return nil, err
@@ -222,18 +221,31 @@ func (s *Server) Certificates() *certs.Source {
 	return s.tls.source
 }
 
-func (s *Server) register() {
-	s.grpc.RegisterService(&kvService, &kvServer{s})
-	pb.RegisterWatchServer(s.grpc, &watchServer{Server: s, acceptsFrames: true})
-	pb.RegisterLeaseServer(s.grpc, &leaseServer{s})
-	pb.RegisterClusterServer(s.grpc, &clusterServer{s})
-	pb.RegisterMaintenanceServer(s.grpc, newMaintenanceServer(s))
-	pb.RegisterAuthServer(s.grpc, &authServer{s})
-	v3lockpb.RegisterLockServer(s.grpc, lockServer{v3lock.NewLockServer(s.local), s.stopping})
-	elections := v3election.NewElectionServer(s.local)
-	v3electionpb.RegisterElectionServer(s.grpc, electionServer{elections, s.stopping})
-	healthpb.RegisterHealthServer(s.grpc, s.newHealthServer())
-	reflect(s.grpc)
+// newGRPCServers creates one server for each policy on pings. Where gRPC shares a TLS port with
+// HTTP, etcd serves it through net/http, which has no limit. Clients depend on that.
+func (s *Server) newGRPCServers(settings []grpc.ServerOption) {
+	maintenance, health := newMaintenanceServer(s), s.newHealthServer()
+	locks := lockServer{v3lock.NewLockServer(s.local), s.stopping}
+	elections := electionServer{v3election.NewElectionServer(s.local), s.stopping}
+	newServer := func(pings keepalive.EnforcementPolicy) *grpc.Server {
+		g := grpc.NewServer(append(settings, grpc.KeepaliveEnforcementPolicy(pings))...)
+		g.RegisterService(&kvService, &kvServer{s})
+		pb.RegisterWatchServer(g, &watchServer{Server: s, acceptsFrames: true})
+		pb.RegisterLeaseServer(g, &leaseServer{s})
+		pb.RegisterClusterServer(g, &clusterServer{s})
+		pb.RegisterMaintenanceServer(g, maintenance)
+		pb.RegisterAuthServer(g, &authServer{s})
+		v3lockpb.RegisterLockServer(g, locks)
+		v3electionpb.RegisterElectionServer(g, elections)
+		healthpb.RegisterHealthServer(g, health)
+		reflect(g)
+		return g
+	}
+	s.grpc = newServer(keepalive.EnforcementPolicy{MinTime: s.KeepaliveMinTime})
+	s.secure = s.grpc
+	if s.tls != nil { // a MinTime of 0 would select gRPC's default
+		s.secure = newServer(keepalive.EnforcementPolicy{MinTime: -1, PermitWithoutStream: true})
+	}
 	s.calls.addMethods(s.grpc.GetServiceInfo())
 }
 
@@ -259,6 +271,7 @@ func (s *Server) serve(l net.Listener, secure *tlsServer, alsoPlain bool) error 
 	}
 	s.ports = append(s.ports, split)
 	s.done.Go(func() { _ = s.grpc.Serve(split.http2) })
+	s.done.Go(func() { _ = s.secure.Serve(split.secureHTTP2) })
 	s.done.Go(func() { _ = s.web.Serve(split.http1) })
 	s.mu.Unlock()
 	err := split.accept()
@@ -292,7 +305,10 @@ func (s *Server) end(ctx context.Context) {
 	_ = s.conn.Close()
 	graceful := make(chan struct{})
 	go func() {
-		s.grpc.GracefulStop()
+		var both sync.WaitGroup
+		both.Go(s.grpc.GracefulStop)
+		both.Go(s.secure.GracefulStop)
+		both.Wait()
 		close(graceful)
 	}()
 	select {
@@ -301,6 +317,7 @@ func (s *Server) end(ctx context.Context) {
 	case <-ctx.Done():
 		_ = s.local.Close()
 		s.grpc.Stop()
+		s.secure.Stop()
 		<-graceful
 	}
 	s.done.Wait()

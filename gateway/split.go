@@ -16,8 +16,8 @@ const preface = "PRI * HTTP/2.0"
 const prefaceTimeout = 10 * time.Second
 
 // protocolMux separates the connections of a listener by protocol. Without TLS, http2 gets the
-// connections that start with HTTP/2, as gRPC does, and http1 gets the others. With TLS, http2 gets
-// only clients that do not offer HTTP/1. http1 gets all others, even if they prefer HTTP/2.
+// connections that start with HTTP/2, as gRPC does, and http1 gets the others. With TLS, secureHTTP2
+// gets only clients that do not offer HTTP/1. http1 gets all others, even if they prefer HTTP/2.
 type protocolMux struct {
 	net.Listener
 	alsoPlain    bool       // plain text is accepted besides TLS
@@ -25,6 +25,7 @@ type protocolMux struct {
 	protocols    protocols
 	unread       *responseLimit
 	http1, http2 *pipeListener
+	secureHTTP2  *pipeListener
 	mu           sync.Mutex
 	unknown      map[net.Conn]struct{} // their protocol is not known yet
 	closed       bool
@@ -33,14 +34,15 @@ type protocolMux struct {
 
 func newProtocolMux(l net.Listener, t *tlsServer, u *responseLimit) *protocolMux {
 	s := &protocolMux{
-		Listener: l,
-		tls:      t,
-		unread:   u,
-		http1:    newPipeListener(),
-		http2:    newPipeListener(),
-		unknown:  map[net.Conn]struct{}{},
+		Listener:    l,
+		tls:         t,
+		unread:      u,
+		http1:       newPipeListener(),
+		http2:       newPipeListener(),
+		secureHTTP2: newPipeListener(),
+		unknown:     map[net.Conn]struct{}{},
 	}
-	s.http1.addr, s.http2.addr = l.Addr(), l.Addr()
+	s.http1.addr, s.http2.addr, s.secureHTTP2.addr = l.Addr(), l.Addr(), l.Addr()
 	return s
 }
 
@@ -120,7 +122,7 @@ func (m *protocolMux) detectTLS(c net.Conn) (net.Conn, bool) {
 func (m *protocolMux) secure(c net.Conn) (*pipeListener, net.Conn, error) {
 	known, onlyGRPC, err := m.tls.handshake(c)
 	if onlyGRPC {
-		return m.http2, known, err
+		return m.secureHTTP2, known, err
 	}
 	return m.http1, known, err
 }
@@ -155,6 +157,7 @@ func (m *protocolMux) close() {
 	}
 	_ = m.http1.Close()
 	_ = m.http2.Close()
+	_ = m.secureHTTP2.Close()
 }
 
 // bufferedConn is a connection whose first bytes have been read already. It returns them again.
