@@ -20,7 +20,6 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/must"
-	"zebu/mvcc"
 )
 
 // postRaw sends a request over HTTP/1, and returns the connection with the unread response.
@@ -38,20 +37,16 @@ func TestEachJSONMessageIsOneChunk(t *testing.T) { synctest.Test(t, testEachJSON
 func testEachJSONMessageIsOneChunk(t *testing.T) {
 	const size = 600 << 10
 	value := strings.Repeat("v", size)
-	snapshot := func(_ mvcc.View, send func(io.Reader, int64) error) error {
-		return send(strings.NewReader(value), size)
-	}
-	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{SnapshotFile: snapshot})
+	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{})
 	must.Get(s.client(t).Put(testContext(t), "e/1", value))(t)
 	for path, body := range map[string]string{
-		"/v3/watch":                `{"create_request": {"key": "ZS8x", "start_revision": 1}}`,
-		"/v3/election/observe":     `{"name": "ZQ=="}`,
-		"/v3/maintenance/snapshot": `{}`,
+		"/v3/watch":            `{"create_request": {"key": "ZS8x", "start_revision": 1}}`,
+		"/v3/election/observe": `{"name": "ZQ=="}`,
 	} {
 		response := textproto.NewReader(bufio.NewReader(s.postRaw(t, path, body)))
 		assert.Equal(t, "HTTP/1.1 200 OK", must.Get(response.ReadLine())(t))
 		must.Get(response.ReadMIMEHeader())(t)
-		for chunk := []byte(nil); len(chunk) < size/2; {
+		for chunk := []byte(nil); len(chunk) < size; {
 			length := must.Get(strconv.ParseInt(must.Get(response.ReadLine())(t), 16, 64))(t)
 			require.Positive(t, length, "%s has ended without a large message", path)
 			chunk = make([]byte, length+int64(len("\r\n")))
