@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 
 	"go.etcd.io/bbolt"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
 	"zebu/auth"
@@ -31,8 +29,7 @@ import (
 // first Apply until Complete the directory has no snapshot file, so that no server takes it for a
 // history.
 type Import struct {
-	Keys   *persist.OpenKeys // set by Open
-	Voters int               // etcd had at least so many at the snapshot
+	Keys *persist.OpenKeys // set by Open
 
 	cfg   *conf.Config
 	index uint64     // Raft's index of etcd's snapshot
@@ -41,6 +38,7 @@ type Import struct {
 	store *storage.Store
 }
 
+// raftIndexFormat ends with a minimum number of voters, which only zebu 0.6.0 reads.
 const raftIndexFormat = "%d %x %d\n"
 
 func raftIndexPath(cfg *conf.Config) string {
@@ -59,24 +57,9 @@ func recordRaftIndex(cfg *conf.Config, snapshot string, z proto.Zxid) error {
 		if len(index) != 8 {
 			return nil
 		}
-		text := fmt.Appendf(nil, raftIndexFormat, binary.BigEndian.Uint64(index), uint64(z),
-			countVoters(tx))
+		text := fmt.Appendf(nil, raftIndexFormat, binary.BigEndian.Uint64(index), uint64(z), 0)
 		return vfs.ReplaceFile(vfs.OS, raftIndexPath(cfg), text)
 	})
-}
-
-// countVoters counts the voters that are known to have started.
-func countVoters(tx *bbolt.Tx) (n int) {
-	if members := tx.Bucket([]byte("members")); members != nil {
-		c := members.Cursor()
-		for id, value := c.First(); id != nil; id, value = c.Next() {
-			var m pb.Member
-			if json.Unmarshal(value, &m) == nil && m.Name != "" && !m.IsLearner {
-				n++
-			}
-		}
-	}
-	return n
 }
 
 // FindImport returns the import in the dataDir of cfg, or nil if there is none.
@@ -87,7 +70,7 @@ func FindImport(cfg *conf.Config) (*Import, error) {
 		return nil, nil
 	}
 	if err == nil {
-		_, err = fmt.Sscanf(string(text), raftIndexFormat, &im.index, &im.zxid, &im.Voters)
+		_, err = fmt.Sscanf(string(text), raftIndexFormat, &im.index, &im.zxid, new(int))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", raftIndexPath(cfg), err)

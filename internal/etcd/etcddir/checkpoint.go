@@ -22,7 +22,17 @@ type Checkpoint struct {
 	ID     uint64
 	Import uint64 // the id of the import on the member where the command runs
 	Voters int
+	// Members is etcd's own list. Flags are those of the zebu that waits on the member where the
+	// command runs, if there is one. zebu 0.6.0 sets neither.
+	Members map[uint64]Member `json:",omitempty"`
+	Flags   *Flags            `json:",omitempty"`
 	State
+}
+
+// Flags are the flags on which the id of the new cluster depends.
+type Flags struct {
+	Token          string `json:"token"`
+	InitialCluster string `json:"initialCluster"`
 }
 
 // State summarises a key space at one revision.
@@ -44,7 +54,7 @@ const checkpointPrefix = "zebu-cutover-checkpoint "
 
 // Request returns the request that logs c.
 func (c Checkpoint) Request() *pb.AuthRoleGetRequest {
-	text, _ := json.Marshal(c) // it has only numbers and booleans
+	text, _ := json.Marshal(c) // it cannot fail
 	return &pb.AuthRoleGetRequest{Role: checkpointPrefix + string(text)}
 }
 

@@ -28,7 +28,7 @@ type Dir struct {
 	Database string
 	// Fingerprint changes whenever etcd runs on the directory, or another database replaces it.
 	Fingerprint string
-	// Members are those of etcd's cluster, by id. [Dir.ReadLog] updates them.
+	// Members are those of etcd's cluster, by id. They are reliable only after [Dir.ReadLog].
 	Members map[uint64]Member
 	// HasShrunk means that a member has been removed from the cluster. [Dir.ReadLog] updates it.
 	HasShrunk bool
@@ -47,8 +47,8 @@ type Dir struct {
 	db      *bbolt.DB
 }
 
-// At is like [Open], but leaves the database closed, so etcd may be running. Only IsLocked, Tail
-// and V2Keys can be used.
+// At is like [Open], but leaves the database closed, so etcd may be running. Only IsLocked, Tail,
+// ReadStartedMembers and V2Keys can be used.
 func At(dataDir, walDir string) *Dir {
 	return &Dir{
 		Database: filepath.Join(dataDir, "member", "snap", "db"),
@@ -121,11 +121,7 @@ func (d *Dir) read(tx *bbolt.Tx) error {
 		first, _ := removed.Cursor().First()
 		d.HasShrunk = first != nil
 	}
-	err := members.ForEach(func(_, value []byte) error { return d.addMember(value) })
-	if err != nil {
-		return err
-	}
-	return d.readVoters(meta.Get([]byte("confState")))
+	return members.ForEach(func(_, value []byte) error { return d.addMember(value) })
 }
 
 // Close releases the directory. d may be nil.

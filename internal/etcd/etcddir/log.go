@@ -33,16 +33,18 @@ func (d *Dir) ReadLog() (records []mvcc.Record, err error) {
 		for _, e := range entries {
 			if e.Type == raftpb.EntryNormal {
 				records, err = appendWrite(records, e.Data)
-			} else {
-				err = d.changeMembers(e, e.Index <= log.state.Commit)
 			}
 			if err != nil {
 				return fmt.Errorf("entry %d: %w", e.Index, err)
 			}
 		}
 		records = slices.DeleteFunc(records, isCheckpoint)
-		d.readNames(log.entries)
-		return nil
+		err = d.readMembers(log, len(log.entries)-len(entries))
+		// etcdutl logs one entry for each member, in term 1, and a snapshot after them. Each leader
+		// would have added an entry in a later term.
+		d.Restored = log.start.Term == 1 && log.start.Index == uint64(len(d.Members)) &&
+			len(log.entries) == 0
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read etcd's log in %s: %w", d.wal, err)
@@ -85,9 +87,6 @@ func (d *Dir) unappliedEntries(log raftLog) ([]raftpb.Entry, error) {
 	}
 	d.Self, d.ClusterID = ids.NodeID, ids.ClusterID
 	start, entries, commit := log.start, log.entries, log.state.Commit
-	// etcdutl logs one entry for each member, in term 1, and a snapshot after them. Each leader
-	// would have added an entry in a later term.
-	d.Restored = start.Term == 1 && start.Index == uint64(len(d.Members)) && len(entries) == 0
 	last, needed := start.Index+uint64(len(entries)), max(d.applied, commit)
 	if last < needed {
 		return nil, fmt.Errorf("it ends at entry %d, but entry %d was committed", last, needed)

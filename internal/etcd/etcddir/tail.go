@@ -1,6 +1,7 @@
 package etcddir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
@@ -16,6 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
 )
 
@@ -46,11 +50,34 @@ type Tail struct {
 	pending   []mvcc.Record   // one for each later entry; without a request if it is no write
 	commit    uint64
 	membersAt uint64 // no later entry changes the members
+
+	skipping sync.Mutex      // lets the methods that discard entries run concurrently
+	logged   map[uint64]bool // the ids of the checkpoints that they have seen
+}
+
+// pollInterval is far below the time in which etcd can fill and purge a file.
+const pollInterval = 50 * time.Millisecond
+
+// Poll calls read periodically until stop returns. A reader of the log needs that during each step
+// that can take long, because etcd purges its files meanwhile. Errors are left to the next read.
+func Poll(read func() error) (stop func()) {
+	var polling sync.WaitGroup
+	ctx, cancel := context.WithCancel(context.Background())
+	polling.Go(func() {
+		for sleep.For(ctx, pollInterval) {
+			_ = read()
+		}
+	})
+	return func() {
+		cancel()
+		polling.Wait()
+	}
 }
 
 // Tail returns a reader for the entries after index, at which these fences are in force.
 func (d *Dir) Tail(index uint64, fences []*pb.AlarmMember) *Tail {
-	t := &Tail{wal: d.wal, taken: index, commit: index, fences: map[uint64]bool{}}
+	t := &Tail{wal: d.wal, taken: index, commit: index}
+	t.fences, t.logged = map[uint64]bool{}, map[uint64]bool{}
 	for _, fence := range fences {
 		t.fences[fence.MemberID] = true
 	}
@@ -76,7 +103,7 @@ func (t *Tail) readFiles(etcdRuns bool) error {
 		var sequence, first uint64
 		_, err := fmt.Sscanf(name, "%016x-%016x.wal", &sequence, &first)
 		if t.file == "" && err == nil && first <= t.taken+1 {
-			t.file, t.membersAt = name, first
+			t.file = name
 		}
 	}
 	at := slices.Index(names, t.file)
@@ -247,28 +274,36 @@ func (t *Tail) FencedCheckpoint() (last Checkpoint, found bool) {
 	return last, found
 }
 
-// CheckLogged discards the new entries, and returns an error unless they have this checkpoint.
-func (t *Tail) CheckLogged(id uint64) error {
+// Skip discards the new entries.
+func (t *Tail) Skip() error { return t.skipAndCheck(func() error { return nil }) }
+
+func (t *Tail) skipAndCheck(check func() error) error {
+	t.skipping.Lock()
+	defer t.skipping.Unlock()
 	if err := t.Read(); err != nil {
 		return err
 	}
 	for _, w := range append(t.Take(), t.pending...) {
-		if c, ok := CheckpointOf(w); ok && c.ID == id {
-			return nil
+		if c, ok := CheckpointOf(w); ok {
+			t.logged[c.ID] = true
 		}
 	}
-	return fmt.Errorf("the log in %s has no new entries after the import: specify the directory "+
-		"of a running voter, and import a snapshot of this cluster", t.wal)
+	return check()
+}
+
+// CheckLogged discards the new entries, and returns an error unless the log has this checkpoint.
+func (t *Tail) CheckLogged(id uint64) error {
+	return t.skipAndCheck(func() error {
+		if t.logged[id] {
+			return nil
+		}
+		return fmt.Errorf("the log in %s has no new entries after the import: specify the "+
+			"directory of a running voter, and import a snapshot of this cluster", t.wal)
+	})
 }
 
 // CheckFence discards the new entries, and returns the error that Finish would have for the fence.
-func (t *Tail) CheckFence() error {
-	if err := t.Read(); err != nil {
-		return err
-	}
-	t.Take()
-	return t.checkFence()
-}
+func (t *Tail) CheckFence() error { return t.skipAndCheck(t.checkFence) }
 
 // checkFence returns an error unless Take has stopped at a fence behind which nothing can have had
 // an effect. Entries that are not known to be committed count too, because other members may have
@@ -302,12 +337,10 @@ func (t *Tail) Finish(d *Dir) (rest []mvcc.Record, err error) {
 		return nil, err
 	}
 	d.Self, d.ClusterID = t.Self, t.ClusterID
-	isCurrent := t.membersAt <= d.applied
-	for _, m := range d.Members {
-		isCurrent = isCurrent && m.Name != ""
+	if c, _ := t.FencedCheckpoint(); c.Members != nil && t.membersAt <= t.taken {
+		d.Members = c.Members // the waiting members have checked this list
+		return rest, nil
 	}
-	if !isCurrent {
-		_, err = d.ReadLog() // it reads all files, which can take seconds
-	}
+	_, err = d.ReadLog() // it reads all files, which can take seconds
 	return rest, err
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -83,4 +85,19 @@ func TestTailRetriesHalfWrittenRecord(t *testing.T) {
 	assert.ErrorContains(t, l.tail.read(false), "crc mismatch")
 	require.NoError(t, os.WriteFile(path, whole, 0o600))
 	assert.Equal(t, "w", l.take())
+}
+
+func TestPolledTailOutlivesItsFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, checkpoint := newLiveLog(t), Checkpoint{ID: 7}
+		defer Poll(l.tail.Skip)()
+		e := etcddirtest.Entry(pb.InternalRaftRequest{AuthRoleGet: checkpoint.Request()})
+		e.Index = 2
+		require.NoError(t, l.log.Save(raftpb.HardState{Term: 2, Commit: 2}, []raftpb.Entry{e}))
+		l.put(3, strings.Repeat("a", 1<<20), 3) // it fills the file
+		time.Sleep(time.Second)
+		require.NoError(t, os.Remove(must.Get(filepath.Glob(l.tail.wal + "/*.wal"))(t)[0]))
+		assert.NoError(t, l.tail.CheckLogged(7))
+		assert.ErrorContains(t, l.tail.CheckLogged(8), "no new entries")
+	})
 }

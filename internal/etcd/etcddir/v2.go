@@ -68,10 +68,15 @@ func (s v2Store) loadSnapshot(dir string) (index uint64, err error) {
 	if len(names) == 0 {
 		return 0, nil
 	}
-	name := filepath.Join(dir, slices.Max(names))
+	snapshot, err := s.load(filepath.Join(dir, slices.Max(names)))
+	return snapshot.Index, err
+}
+
+// load adds the keys of a snapshot file.
+func (s v2Store) load(name string) (none raftpb.SnapshotMetadata, _ error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
-		return 0, err
+		return none, err
 	}
 	var file snappb.Snapshot
 	var snapshot raftpb.Snapshot
@@ -83,10 +88,10 @@ func (s v2Store) loadSnapshot(dir string) (index uint64, err error) {
 		err = json.Unmarshal(snapshot.Data, &content)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", name, err)
+		return none, fmt.Errorf("read %s: %w", name, err)
 	}
 	s.add(content.Root)
-	return snapshot.Metadata.Index, nil
+	return snapshot.Metadata, nil
 }
 
 func (s v2Store) add(n *v2Node) {

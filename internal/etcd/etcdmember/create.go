@@ -34,18 +34,26 @@ type cluster struct {
 	names  map[quorum.PeerAddr]string // from --initial-cluster
 }
 
-// create prepares the directory at the first start. old is etcd's data, or nil.
-func (m *Member) create(ctx context.Context, old *etcddir.Dir) error {
+// checkUnused returns an error if the directory has files that a first start must not find.
+func (m *Member) checkUnused() error {
 	if misplaced := files.Dir(m.flags.DataDir); exists(misplaced) {
 		return fmt.Errorf("%s has data of a zebu server: move it into %s", misplaced, m.path(""))
 	}
-	hasData := exists(m.path(files.Version))
 	logs, _ := fs.Glob(os.DirFS(m.path("")), files.Version+"/"+files.Log+"*")
 	hasMembers := exists(m.path(membersFile)) || secondcopy.Exists(m.path(membersFile))
 	if logs != nil && hasMembers {
 		return fmt.Errorf("%s is missing: restore it, or wipe this member with '%s'",
 			m.path(stateFile), m.rejoinCommand())
 	}
+	return nil
+}
+
+// create prepares the directory at the first start. old is etcd's data, or nil.
+func (m *Member) create(ctx context.Context, old *etcddir.Dir) error {
+	if err := m.checkUnused(); err != nil {
+		return err
+	}
+	hasData := exists(m.path(files.Version))
 	var c *cluster
 	var err error
 	switch {
@@ -142,9 +150,15 @@ func (m *Member) newCluster(members types.URLsMap) (*cluster, error) {
 			c.self = id
 		}
 	}
-	sum := sha256.Sum256([]byte(f.Token + "\n" + members.String()))
-	c.id = binary.BigEndian.Uint64(sum[:])
+	c.id = clusterID(f.Token, members)
 	return c, nil
+}
+
+// clusterID depends only on flags, so that a member without data finds its cluster again. All
+// releases must compute the same.
+func clusterID(token string, members types.URLsMap) uint64 {
+	sum := sha256.Sum256([]byte(token + "\n" + members.String()))
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // peerAddrs returns the addresses of a member at the first start. etcd starts with any peer URL if

@@ -35,8 +35,9 @@ type Cutover struct {
 	EtcdRuns func() bool
 
 	data       *datadir.Import
-	replay     *replay // nil without etcd's files
-	isCaughtUp bool    // the import has been brought to the fence
+	replay     *replay        // nil without etcd's files
+	isCaughtUp bool           // the import has been brought to the fence
+	agreed     *etcddir.Flags // those of the current checkpoint, or nil
 }
 
 // FindCutover returns nil if the next start is no cutover.
@@ -58,10 +59,16 @@ func (c *Cutover) Open(
 ) (m *Member, err error) {
 	m = newMember(f, t, log)
 	m.cutover = c
-	if err := c.checkMembers(m); err != nil {
-		return nil, err
-	}
 	live := etcddir.At(f.DataDir, f.WALDir)
+	if c.EtcdRuns != nil {
+		if err := live.ReadStartedMembers(); err != nil {
+			log.Warn("cannot check etcd's members before 'zebu fence-etcd' runs", zap.Error(err))
+			clear(live.Members)
+		}
+		if err := m.checkTakeover(ctx, live); err != nil {
+			return nil, err
+		}
+	}
 	switch {
 	case exists(live.Database):
 		if c.replay, err = openReplay(c.data, live, c.Users, log); err != nil {
@@ -90,46 +97,58 @@ func (c *Cutover) Open(
 	return m, err
 }
 
-// checkMembers finds mistakes in --initial-cluster while etcd still serves. The exact check needs
-// etcd's database, so it would fail when the clients are already waiting.
-func (c *Cutover) checkMembers(m *Member) error {
-	if c.EtcdRuns == nil || m.flags.ForceNewCluster {
-		return nil
+// checkTakeover runs the checks of [Member.create] while etcd still serves. Later they would fail
+// when the clients are already waiting.
+func (m *Member) checkTakeover(ctx context.Context, live *etcddir.Dir) error {
+	err := m.checkUnused()
+	roles := m.rolesAfter(live, true)
+	if _, isLearner := roles.learners[live.Self]; err == nil && !isLearner {
+		_, err = m.clusterOfVoters(ctx, live, roles, true)
 	}
-	named, err := m.namedMembers()
-	if err != nil {
-		return err
-	}
-	if len(named) < c.data.Voters {
-		return fmt.Errorf("etcd had %d voters at the snapshot, but --initial-cluster names %d: "+
-			"list them all. If one has been removed since, import a new snapshot on all members",
-			c.data.Voters, len(named))
-	}
-	_, err = m.newCluster(named)
 	return err
+}
+
+// checkCheckpoint is checkTakeover with the members and flags of the replay's last checkpoint.
+func (c *Cutover) checkCheckpoint(ctx context.Context, m *Member) error {
+	last, named := c.replay.checkpoint, len(m.flags.InitialCluster)
+	if last.Members == nil && named < last.Voters && !m.flags.ForceNewCluster {
+		return fmt.Errorf("--initial-cluster must list all voters: etcd has %d, and it names %d",
+			last.Voters, named)
+	}
+	c.agreed = last.Flags
+	return m.checkTakeover(ctx, &etcddir.Dir{Members: last.Members, Self: c.replay.tail.Self})
 }
 
 // follow applies etcd's log until etcd has stopped, and reports the results to 'zebu fence-etcd'.
 func (c *Cutover) follow(ctx context.Context, m *Member) error {
-	r, dataDir := c.replay, m.flags.DataDir
+	r, f := c.replay, m.flags
 	r.isWaiting = true
-	if !m.flags.ForceNewCluster {
-		r.voters = len(m.flags.InitialCluster)
+	if !f.ForceNewCluster {
+		r.last.Flags = &etcddir.Flags{Token: f.Token, InitialCluster: f.InitialCluster.String()}
+	}
+	if err := r.last.write(f.DataDir); err != nil {
+		return err
 	}
 	var synced, reported uint64
 	var syncedAt time.Time
-	_ = os.Remove(m.path(reportFile)) // that of an earlier run
 	for isFirst := true; c.EtcdRuns(); isFirst = false {
 		err := r.step()
-		if err == nil && r.last.Checkpoint != reported {
-			reported, err = r.last.Checkpoint, r.last.write(dataDir)
-		}
 		if err == nil && c.data.Index() > synced && time.Since(syncedAt) > syncInterval {
 			synced, syncedAt, err = c.data.Index(), time.Now(), c.data.Sync()
 		}
 		if err != nil {
 			err = m.withWayBack(ctx, err)
-			_ = report{Error: err.Error()}.write(dataDir) // the directory may be gone
+		}
+		isNew := r.last.Checkpoint != reported
+		// Members and flags may have changed since a checkpoint from before this start.
+		if err == nil && isNew && (!isFirst || r.checkpoint.Fenced) {
+			err = c.checkCheckpoint(ctx, m)
+		}
+		if err == nil && isNew {
+			reported, err = r.last.Checkpoint, r.last.write(f.DataDir)
+		}
+		if err != nil {
+			_ = report{Error: err.Error()}.write(f.DataDir) // the directory may be gone
 			return err
 		}
 		if isFirst {
@@ -152,6 +171,8 @@ func (m *Member) readLog(ctx context.Context, old *etcddir.Dir) ([]mvcc.Record, 
 		return old.ReadLog()
 	}
 	rest, err := c.replay.tail.Finish(old)
+	final, _ := c.replay.tail.FencedCheckpoint()
+	c.agreed = final.Flags
 	wasFenced := old.IsFenced || c.replay.tail.MayBeFenced()
 	if err != nil && c.EtcdRuns == nil && c.data.IsUnchanged() && !wasFenced {
 		// If the clients were stopped before the snapshot, no fence is needed.
@@ -185,9 +206,6 @@ func (m *Member) readLog(ctx context.Context, old *etcddir.Dir) ([]mvcc.Record, 
 // withWayBack adds the next step to an error of the cutover. It depends on whether the other
 // members have taken over, because etcd must not start again beside them.
 func (m *Member) withWayBack(ctx context.Context, err error) error {
-	if errors.Is(err, errVoters) {
-		return err
-	}
 	if advice := m.joinAdvice(ctx, nil); advice != "" {
 		return fmt.Errorf("%w. %s", err, advice)
 	}
@@ -227,7 +245,7 @@ func (m *Member) joinAdvice(ctx context.Context, old *etcddir.Dir) string {
 		}
 		return fmt.Sprintf("The cluster already serves with zebu (%s), so do not start etcd. To "+
 			"resync from its leader, move %s away, and start this member with all voters in "+
-			"--initial-cluster", m.peerURL(peer), dirs)
+			"--initial-cluster, and --initial-cluster-state=existing", m.peerURL(peer), dirs)
 	}
 	return ""
 }

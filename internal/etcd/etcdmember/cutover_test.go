@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/storage/wal"
+	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"zebu/auth"
@@ -28,7 +33,8 @@ import (
 // the log, a word is a put unless it names another entry. Those after "|" are not known to be
 // committed.
 func (s *site) writeEtcd(saved, log string) {
-	var id, importID uint64
+	var id, importID, checkpoints uint64
+	final := etcddir.State{Revision: 2, Since: 2, Fenced: true}
 	if imported := must.Get(datadir.FindImport(&conf.Config{DataDir: Dir(s.dir)}))(s); imported != nil {
 		id, importID = imported.FenceID(), imported.ID()
 	}
@@ -37,7 +43,8 @@ func (s *site) writeEtcd(saved, log string) {
 		return etcddirtest.Entry(pb.InternalRaftRequest{Alarm: request})
 	}
 	checkpoint := func(c etcddir.Checkpoint) raftpb.Entry {
-		c.ID, c.Import = 1, cmp.Or(c.Import, importID)
+		checkpoints++
+		c.ID, c.Import = checkpoints, cmp.Or(c.Import, importID)
 		return etcddirtest.Entry(pb.InternalRaftRequest{AuthRoleGet: c.Request()})
 	}
 	others := map[string]raftpb.Entry{
@@ -51,11 +58,15 @@ func (s *site) writeEtcd(saved, log string) {
 		"grow":    etcddirtest.ConfChange(raftpb.ConfChangeAddNode, 4, `{"id":4,"name":"m4"}`),
 		"empty":   {},
 
-		"wrong-hash":  checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: -1}}),
-		"compacted":   checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: 2}}),
-		"final-at-2":  checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Since: 2, Fenced: true}}),
-		"other-file":  checkpoint(etcddir.Checkpoint{Import: 1}),
-		"four-voters": checkpoint(etcddir.Checkpoint{Voters: 4}),
+		"wrong-hash":    checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: -1}}),
+		"compacted":     checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: 2}}),
+		"final-at-2":    checkpoint(etcddir.Checkpoint{State: final}),
+		"other-file":    checkpoint(etcddir.Checkpoint{Import: 1}),
+		"four-voters":   checkpoint(etcddir.Checkpoint{Voters: 4, State: final}),
+		"wrong-changes": checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 3, Since: 2, Fenced: true}}),
+		"matching":      checkpoint(etcddir.Checkpoint{State: etcddir.State{Revision: 2, Compacted: -1, Hash: s.hash}}),
+		"early":         checkpoint(etcddir.Checkpoint{Members: s.members, Flags: s.flags, State: etcddir.State{Compacted: 2}}),
+		"final":         checkpoint(etcddir.Checkpoint{Members: s.members, Flags: s.flags, State: final}),
 	}
 	committed, rest, _ := strings.Cut(log, "|")
 	d := etcddirtest.Dir{PeerURLs: s.urls, Self: 1}
@@ -84,6 +95,7 @@ func (s *site) writeEtcd(saved, log string) {
 func (s *site) importUnfenced() proto.Zxid {
 	s.writeEtcd("old", "")
 	db, file := must.Get(os.ReadFile(s.dir+"/member/snap/db"))(s), filepath.Join(s.dir, "etcd.db")
+	s.hash = must.Get(etcddir.HashSnapshot(must.Get(os.Open(s.dir+"/member/snap/db"))(s), 2))(s).Hash
 	sum := sha256.Sum256(db)
 	require.NoError(s, os.WriteFile(file, append(db, sum[:]...), 0o600))
 	cfg := must.Get(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: Dir(s.dir)}))(s)
@@ -130,6 +142,13 @@ func TestCutoverEndsAtTheFence(t *testing.T) {
 		{log: "a fence", saved: "a b fence", err: "etcd is at {Revision:4"},
 		{log: "a b fence", saved: "a fence", err: "etcd is at {Revision:3"},
 		{log: "grant fence", saved: "fence", err: "the leases differ"},
+
+		// A checkpoint vouches only for the revisions that it covers.
+		{log: "matching a b fence", saved: "a b fence", keys: 3, entries: 4},
+		{log: "matching a b fence", saved: "x b fence", err: `the key "a" differs at revision 3`},
+		{log: "a matching b fence", saved: "x b fence", err: `the key "a" differs at revision 3`},
+		{log: "matching a fence", saved: "a b fence", err: "etcd is at {Revision:4"},
+		{log: "matching a fence wrong-changes", saved: "a fence", err: "another hash"},
 
 		{log: "compacted a fence", saved: "a fence", keys: 2, entries: 3},
 		{log: "fence final-at-2", saved: "fence", keys: 1, entries: 1},
@@ -178,11 +197,12 @@ func TestCutoverRestartsAfterEveryEntry(t *testing.T) {
 
 func TestCutoverComparesCheckpointsWhileEtcdServes(t *testing.T) {
 	for log, want := range map[string]string{
-		"wrong-hash a":           "another hash",
-		"a fence final-at-2":     "etcd is at revision 2, and the import at 3",
-		"grant fence final-at-2": "the leases differ",
-		"other-file":             "another snapshot",
-		"four-voters":            "must list all voters",
+		"wrong-hash a":                   "another hash",
+		"a fence final-at-2":             "etcd is at revision 2, and the import at 3",
+		"grant fence final-at-2":         "the leases differ",
+		"other-file":                     "another snapshot",
+		"fence four-voters":              "must list all voters",
+		"matching a fence wrong-changes": "another hash",
 	} {
 		t.Run(log, func(t *testing.T) {
 			s := newSite(t)
@@ -190,7 +210,7 @@ func TestCutoverComparesCheckpointsWhileEtcdServes(t *testing.T) {
 			s.writeEtcd("old", log)
 			require.ErrorContains(t, s.follow(), want)
 			v := Verifier{DataDir: s.dir}
-			assert.ErrorContains(t, v.Await(t.Context(), 2, 0), want, "a later fence-etcd")
+			assert.ErrorContains(t, v.Await(t.Context(), 99, 0), want, "a later fence-etcd")
 		})
 	}
 }
@@ -208,13 +228,95 @@ func TestCutoverChecksMembersWhileEtcdServes(t *testing.T) {
 	s := newSite(t)
 	s.importUnfenced()
 	for flag, want := range map[string]string{
-		"--initial-cluster=m1=" + s.urls[0]: "etcd had 3 voters",
+		"--initial-cluster=m1=" + s.urls[0]: "etcd had 3 voting members",
 		"--name=other":                      "no member with the --name",
 	} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		_, err := s.cutOver(ctx, func() bool { interrupt(); return true }, flag)
 		assert.ErrorContains(t, err, want)
 	}
+}
+
+func TestCutoverChecksItsDirectoryWhileEtcdServes(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	require.NoError(t, os.Mkdir(filepath.Join(s.dir, "version-2"), 0o700))
+	assert.ErrorContains(t, s.follow(), "has data of a zebu server")
+}
+
+// listMembers gives the checkpoints a list with so many voters.
+func (s *site) listMembers(voters uint64) {
+	s.members = map[uint64]etcddir.Member{}
+	for id := uint64(1); id <= voters; id++ {
+		url := fmt.Sprint("http://127.0.0.1:", s.ports[0]+int(id)-1)
+		s.members[id] = etcddir.Member{ID: id, Name: fmt.Sprint("m", id), PeerURLs: []string{url}}
+	}
+}
+
+// followInto runs a member beside etcd, which commits these entries once the member is ready.
+func (s *site) followInto(log string) error {
+	s.writeEtcd("old", "|"+log)
+	ctx, interrupt := context.WithCancel(s.Context())
+	defer interrupt()
+	polls := 0
+	_, err := s.cutOver(ctx, func() bool {
+		if polls++; polls == 2 {
+			files := must.Get(wal.Open(s.log, s.dir+"/member/wal", walpb.Snapshot{}))(s)
+			_, state, entries, err := files.ReadAll()
+			state.Commit = uint64(len(entries))
+			require.NoError(s, errors.Join(err, files.Save(state, nil), files.Close()))
+			interrupt()
+		}
+		return true
+	})
+	return err
+}
+
+func TestCutoverChecksTheMembersOfACheckpoint(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	s.listMembers(4)
+	require.ErrorContains(t, s.followInto("early"), "etcd had 4 voting members")
+	require.ErrorIs(t, s.follow(), context.Canceled, "a checkpoint from before the start")
+
+	s.listMembers(3)
+	s.members[9] = etcddir.Member{ID: 9, Name: "l", PeerURLs: []string{"http://l:1"}, IsLearner: true}
+	s.writeEtcd("old fence", "early fence final")
+	assert.Equal(t, "vvvl", rolesOf(must.Get(s.cutOver(t.Context(), nil))(t)))
+}
+
+func TestCutoverSeesAReconfigurationBehindTheFence(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	s.listMembers(3)
+	s.writeEtcd("old fence", "fence final grow")
+	_, err := s.cutOver(t.Context(), nil)
+	assert.ErrorContains(t, err, "etcd had 4 voting members")
+}
+
+func TestCutoverRefusesAnotherSpellingOfTheMembers(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	other := strings.Replace(s.all(), "m3=http://127.0.0.1", "m3=http://localhost", 1)
+	s.flags = &etcddir.Flags{InitialCluster: strings.TrimPrefix(other, "--initial-cluster=")}
+	require.ErrorContains(t, s.followInto("early"), other, "while etcd serves")
+	s.writeEtcd("old fence", "early fence final")
+	_, err := s.cutOver(t.Context(), nil)
+	require.ErrorContains(t, err, other, "at a start after etcd has stopped")
+	must.Get(s.cutOver(t.Context(), nil, other))(t)
+}
+
+// The id is that of a member without data, and that of earlier releases.
+func TestCutoverAdoptsTheTokenOfTheCheckpoint(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	s.listMembers(3)
+	s.members[9] = etcddir.Member{ID: 9, Name: "l", PeerURLs: []string{"http://l:1"}, IsLearner: true}
+	list := strings.TrimPrefix(s.all(), "--initial-cluster=")
+	s.flags = &etcddir.Flags{Token: "prod", InitialCluster: "l=http://l:1," + list}
+	s.writeEtcd("old fence", "fence final")
+	sum := sha256.Sum256([]byte("prod\n" + list))
+	assert.Equal(t, binary.BigEndian.Uint64(sum[:]), must.Get(s.cutOver(t.Context(), nil))(t).ClusterID())
 }
 
 func TestCutoverContinues(t *testing.T) {

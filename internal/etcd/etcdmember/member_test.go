@@ -18,6 +18,7 @@ import (
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/freeport"
 	"zebu/internal/dev/must"
+	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcddir/etcddirtest"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/etcd/peerport"
@@ -39,6 +40,11 @@ type site struct {
 	ports []int
 	urls  []string
 	log   *zap.Logger
+
+	// for checkpoints
+	hash    uint32 // of the imported snapshot
+	members map[uint64]etcddir.Member
+	flags   *etcddir.Flags
 }
 
 func newSite(t *testing.T) *site {

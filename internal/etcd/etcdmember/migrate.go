@@ -33,14 +33,11 @@ func (m *Member) migrate(
 	if _, isLearner := roles.learners[old.Self]; isLearner {
 		return m.migrateLearner(ctx, old, roles, writes, fromSnapshot)
 	}
-	members, err := m.votersAfter(ctx, old, roles, fromSnapshot)
+	c, err := m.clusterOfVoters(ctx, old, roles, fromSnapshot)
 	if err != nil {
 		return nil, err
 	}
-	c, err := m.newCluster(members)
-	if err != nil {
-		return nil, err
-	}
+	isAlone := len(c.config.Members) == 1
 	m.addLearners(c, roles.learners)
 	switch {
 	case fromSnapshot:
@@ -51,10 +48,44 @@ func (m *Member) migrate(
 				"another member. To join it, move %[1]s away", m.etcdPath(), m.peerURL(caller))
 		}
 	}
-	if len(members) == 1 {
+	if isAlone {
 		m.keepPeerURLs(old, &c.config.Members[0])
 	}
-	return c, m.importEtcd(old, writes, len(members) > 1)
+	return c, m.importEtcd(old, writes, !isAlone)
+}
+
+// clusterOfVoters returns the cluster without its learners. It changes no file, so a cutover also
+// calls it while etcd serves.
+func (m *Member) clusterOfVoters(
+	ctx context.Context, old *etcddir.Dir, roles roles, fromSnapshot bool,
+) (*cluster, error) {
+	voters, err := m.votersAfter(ctx, old, roles, fromSnapshot)
+	if err != nil {
+		return nil, err
+	}
+	c, err := m.newCluster(voters)
+	if err == nil && m.cutover != nil && m.cutover.agreed != nil && !m.flags.ForceNewCluster {
+		c.id, err = m.agreedID(*m.cutover.agreed, roles, voters)
+	}
+	return c, err
+}
+
+// agreedID returns the id that another member computes from its flags. etcd ignores both flags
+// after its first start, so they can differ. The token has no other meaning, and is adopted.
+func (m *Member) agreedID(other etcddir.Flags, roles roles, voters types.URLsMap) (uint64, error) {
+	list, err := types.NewURLsMap(other.InitialCluster)
+	if list = roles.withoutLearners(list); err != nil || list.String() != voters.String() {
+		return 0, fmt.Errorf("--initial-cluster names the voters differently than on the member "+
+			"where 'zebu fence-etcd' ran, so the two would reject each other. Start this member "+
+			"with --initial-cluster=%s. If that list is wrong, run 'etcdctl alarm disarm' on "+
+			"etcd, correct the list, and repeat 'zebu fence-etcd'", terminal.ShellWord(list.String()))
+	}
+	if other.Token != m.flags.Token {
+		m.log.Warn("using the --initial-cluster-token of the member where 'zebu fence-etcd' ran. "+
+			"Set it here too, so that this member can resync if it loses its data directory",
+			zap.String("token", other.Token))
+	}
+	return clusterID(other.Token, voters), nil
 }
 
 // keepPeerURLs gives the only member the peer URLs that etcd has stored, unless the flags name
@@ -97,7 +128,8 @@ func (m *Member) votersAfter(
 		return m.onlySelf(), nil
 	case fromSnapshot && len(named) < len(roles.voters):
 		return nil, fmt.Errorf("etcd had %d voting members, but --initial-cluster names %d. "+
-			"Start each member with --initial-cluster=%s. If you want fewer members, move %s away",
+			"Start each member with --initial-cluster=%s. If you want fewer members, remove the "+
+			"others from etcd, or stop etcd and move %s away",
 			len(roles.voters), len(named), terminal.ShellWord(roles.initialCluster()), m.etcdPath())
 	case fromSnapshot:
 	case !roles.hasOneHistory():

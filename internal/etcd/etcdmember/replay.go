@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,9 +27,10 @@ const reportFile = "cutover.json"
 
 // report is the result of the last checkpoint, or the reason why the replay has ended.
 type report struct {
-	Checkpoint   uint64 `json:"checkpoint,string"`
-	Incomparable bool   `json:"incomparable,omitempty"`
-	Error        string `json:"error,omitempty"`
+	Checkpoint   uint64         `json:"checkpoint,string"`
+	Incomparable bool           `json:"incomparable,omitempty"`
+	Error        string         `json:"error,omitempty"`
+	Flags        *etcddir.Flags `json:"flags,omitempty"` // nil in zebu 0.6.0
 }
 
 // replay applies etcd's log to an open import, and compares it with the checkpoints in that log.
@@ -38,10 +40,10 @@ type replay struct {
 	log  *zap.Logger
 
 	isWaiting bool // a server runs beside etcd, so a mistake can still be fixed without an outage
-	voters    int  // those of --initial-cluster, or 0 if they are not checked
 
-	verified int64 // checkpoints have covered the history up to this revision
-	last     report
+	verified   int64              // checkpoints have covered the history up to this revision
+	checkpoint etcddir.Checkpoint // the last one
+	last       report
 }
 
 func openReplay(
@@ -64,6 +66,8 @@ func (r *replay) step() error {
 }
 
 func (r *replay) apply(entries []mvcc.Record) error {
+	final, hasFinal := r.tail.FencedCheckpoint()
+	defer etcddir.Poll(r.tail.Read)() // a comparison can hash all data
 	next := 0
 	for i, w := range entries {
 		c, ok := etcddir.CheckpointOf(w)
@@ -85,18 +89,13 @@ func (r *replay) apply(entries []mvcc.Record) error {
 	if err := r.data.Apply(entries[next:]); err != nil {
 		return err
 	}
-	if c, ok := r.tail.FencedCheckpoint(); ok && c.ID != r.last.Checkpoint {
-		return r.check(c)
+	if hasFinal && final.ID != r.last.Checkpoint {
+		return r.check(final)
 	}
 	return nil
 }
 
-var errVoters = errors.New("--initial-cluster must list all voters")
-
 func (r *replay) check(c etcddir.Checkpoint) error {
-	if r.voters > 0 && r.voters < c.Voters {
-		return fmt.Errorf("%w: etcd has %d, and it names %d", errVoters, c.Voters, r.voters)
-	}
 	if r.isWaiting && c.Import != r.data.ID() {
 		return errors.New("'zebu fence-etcd' has run on a member with another snapshot, and the " +
 			"two would reject each other")
@@ -110,7 +109,7 @@ func (r *replay) check(c etcddir.Checkpoint) error {
 		r.verified = c.Revision
 		r.log.Info("the import matches etcd's data", zap.Int64("revision", c.Revision))
 	}
-	r.last = report{Checkpoint: c.ID, Incomparable: isIncomparable}
+	r.checkpoint, r.last.Checkpoint, r.last.Incomparable = c, c.ID, isIncomparable
 	return nil
 }
 
@@ -125,7 +124,9 @@ type Verifier struct {
 	DataDir, WALDir string
 	Import          *datadir.Import
 
-	own *replay
+	mu      sync.Mutex
+	own     *replay
+	failure error // of own, which cannot continue after it
 }
 
 // ErrNoReplay means that no server replays the log, and that the import belongs to another user.
@@ -153,7 +154,21 @@ func (v *Verifier) Await(ctx context.Context, checkpoint uint64, limit time.Dura
 	}
 }
 
+// Step advances the replay, unless a server runs it. It may run concurrently with Flags and Await.
+func (v *Verifier) Step() error {
+	_, err := v.poll()
+	return err
+}
+
+// Flags returns those of the server that is waiting for the cutover, or nil.
+func (v *Verifier) Flags() *etcddir.Flags {
+	r, _ := v.poll() // Await reports an error
+	return r.Flags
+}
+
 func (v *Verifier) poll() (r report, err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	if v.own == nil {
 		dir := Dir(v.DataDir)
 		isWaiting := inuse.CheckLocks(dir) != nil
@@ -165,18 +180,21 @@ func (v *Verifier) poll() (r report, err error) {
 			return r, nil
 		}
 		if !datadir.IsOwn(dir) { // the server could not open the new files
-			return r, ErrNoReplay
+			return report{}, ErrNoReplay
 		}
 		users, err := auth.New(auth.Options{})
 		if err == nil {
 			v.own, err = openReplay(v.Import, etcddir.At(v.DataDir, v.WALDir), users, zap.NewNop())
 		}
 		if err != nil {
-			return r, err
+			return report{}, err
 		}
 	}
-	if err := v.own.step(); err != nil {
-		return r, fmt.Errorf("%w. %s", err, reimportAdvice(Dir(v.DataDir), err))
+	if v.failure == nil {
+		v.failure = v.own.step()
+	}
+	if err := v.failure; err != nil {
+		return report{}, fmt.Errorf("%w. %s", err, reimportAdvice(Dir(v.DataDir), err))
 	}
 	return v.own.last, nil
 }

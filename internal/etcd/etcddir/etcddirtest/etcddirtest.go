@@ -28,12 +28,12 @@ type Dir struct {
 	Self         uint64
 	Learners     []uint64
 	Unstarted    []uint64 // members without a name
-	Voters       []uint64 // Raft's own list; it may be nil
 	Restored     bool     // as etcdutl leaves it; otherwise the member has had a leader
 	Changes      []Change // in the database, from revision 2 on
 	Leases       []int64
 	AuthRevision uint64
 	IsFenced     bool           // the database has a CORRUPT alarm
+	Unsaved      []raftpb.Entry // applied, but without an effect on the database
 	Logged       []raftpb.Entry // only in the log; Write sets their terms and indexes
 	Uncommitted  int            // how many of them follow the commit index
 }
@@ -80,10 +80,23 @@ func (d Dir) applied() uint64 {
 	if d.Restored {
 		return uint64(len(d.PeerURLs))
 	}
-	return uint64(len(d.PeerURLs)) + 1
+	return uint64(len(d.PeerURLs)+len(d.Unsaved)) + 1
 }
 
 func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+
+func (d Dir) member(id uint64) []byte {
+	member := map[string]any{
+		"id":        id,
+		"peerURLs":  d.PeerURLs[id-1 : id],
+		"isLearner": slices.Contains(d.Learners, id),
+	}
+	if !slices.Contains(d.Unstarted, id) {
+		member["name"] = fmt.Sprint("m", id)
+	}
+	encoded, _ := json.Marshal(member)
+	return encoded
+}
 
 func (d Dir) writeDatabase(path string) error {
 	buckets := map[string]map[string][]byte{
@@ -93,24 +106,12 @@ func (d Dir) writeDatabase(path string) error {
 		"members": {},
 		"lease":   {},
 	}
-	for i, url := range d.PeerURLs {
-		id := uint64(i + 1)
-		member := map[string]any{
-			"id":        id,
-			"peerURLs":  []string{url},
-			"isLearner": slices.Contains(d.Learners, id),
-		}
-		if !slices.Contains(d.Unstarted, id) {
-			member["name"] = fmt.Sprint("m", id)
-		}
-		buckets["members"][fmt.Sprint(i+1)], _ = json.Marshal(member)
+	for i := range d.PeerURLs {
+		buckets["members"][fmt.Sprint(i+1)] = d.member(uint64(i + 1))
 	}
 	if d.IsFenced {
 		fence, _ := (&pb.AlarmMember{Alarm: pb.AlarmType_CORRUPT, MemberID: 9}).Marshal()
 		buckets["alarm"] = map[string][]byte{string(fence): {}}
-	}
-	if d.Voters != nil {
-		buckets["meta"]["confState"], _ = json.Marshal(raftpb.ConfState{Voters: d.Voters})
 	}
 	for _, id := range d.Leases {
 		lease := &leasepb.Lease{ID: id, TTL: 60}
@@ -159,6 +160,14 @@ func (d Dir) writeLog(dir string) error {
 		return err
 	}
 	entries := append(make([]raftpb.Entry, d.applied()), d.Logged...)
+	for i := range d.PeerURLs {
+		id, kind := uint64(i+1), raftpb.ConfChangeAddNode
+		if slices.Contains(d.Learners, id) {
+			kind = raftpb.ConfChangeAddLearnerNode
+		}
+		entries[i] = ConfChange(kind, id, string(d.member(id)))
+	}
+	copy(entries[len(d.PeerURLs):], d.Unsaved)
 	for i := range entries {
 		entries[i].Index, entries[i].Term = uint64(i+1), 1
 		if i >= len(d.PeerURLs) {
