@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -43,6 +44,7 @@ To move to zebu:
   1. On each member, with its --data-dir as DIR: zebu datadir from-etcd %[2]s DIR/zebu
   2. Stop etcd on all members.
   3. Start 'zebu etcd' on each, with the old flags and all voters in --initial-cluster.
+     That list and --initial-cluster-token must be the same on all members.
   4. Let the clients write again: etcdctl alarm disarm
 To move back to etcd, use 'etcdutl snapshot restore' in step 1; see docs/replace-etcd.md.
 
@@ -52,7 +54,7 @@ To stay with this cluster, delete the file and any import of it, and run: etcdct
 const afterCutoverFence = `The cluster refuses writes now, at revision %d.
 
 To move to zebu:
-  1. Stop etcd on all members.
+  1. Stop etcd on all members, unless 'zebu etcd' has exited on one: then read its log.
   2. Start 'zebu etcd' where it is not waiting yet, with all voters in --initial-cluster.
   3. Let the clients write again: etcdctl alarm disarm
 
@@ -63,16 +65,19 @@ To stay with etcd, run only step 3.
 type fenceTarget struct{ file, dataDir, walDir string }
 
 // run fences the cluster, and returns the report for both output formats.
-func (t fenceTarget) run(ctx context.Context, servers []connect.Etcd) (any, string, error) {
+func (t fenceTarget) run(
+	ctx context.Context, servers []connect.Etcd, stderr io.Writer,
+) (any, string, error) {
+	warn := func(warning string) { fmt.Fprintf(stderr, "Warning: %s.\n", warning) }
 	if t.file == "" {
-		r, err := fence.ForCutover(ctx, servers, t.dataDir, t.walDir)
+		r, err := fence.ForCutover(ctx, servers, t.dataDir, t.walDir, warn)
 		result := ui.Object{"revision": r.Revision}
 		if r.Unverified != nil {
 			result["unverified"] = r.Unverified
 		}
 		return result, fenceWarnings(r) + fmt.Sprintf(afterCutoverFence, r.Revision), err
 	}
-	r, err := fence.Run(ctx, servers, t.file)
+	r, err := fence.Run(ctx, servers, t.file, warn)
 	steps := fmt.Sprintf(afterFence, r.Revision, terminal.ShellWord(r.File), ui.Bytes(r.Size))
 	return r, fenceWarnings(r) + steps, err
 }
@@ -106,7 +111,7 @@ func newFenceEtcdCommand() *cobra.Command {
 			}
 			ctx, stop := interrupt.Once(cmd.Context(), interrupt.StopOrHangup)
 			defer stop()
-			r, text, err := target.run(ctx, servers)
+			r, text, err := target.run(ctx, servers, cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -40,13 +41,38 @@ func (j *job) compareUnfenced() error {
 		since := slices.Min(revisions)
 		stop := j.watch(since)
 		err = j.compare(func(v *voter) (etcddir.State, error) { return j.hash(v, since) })
+		if err == nil {
+			err = j.checkChangesRemain(since)
+		}
 		if !errors.Is(err, etcddir.ErrIncomparable) {
 			j.since = since
 			return err
 		}
 		stop()
 	}
-	return nil
+	j.warn(longPause)
+	return j.loginAll()
+}
+
+const longPause = "a compaction or a failed watch has interrupted the comparison, so all data is " +
+	"hashed behind the fence. Writes pause for about a minute per GiB. To avoid that, press " +
+	"Ctrl-C, and try again while nothing compacts"
+
+// checkChangesRemain is the last step before the fence. It returns [etcddir.ErrIncomparable] if a
+// watch or a replay has lost the changes after a revision.
+func (j *job) checkChangesRemain(since int64) error {
+	if err := j.loginAll(); err != nil {
+		return err
+	}
+	return j.each(func(_ int, v *voter) error {
+		read := &pb.RangeRequest{Key: []byte{0}, Revision: since}
+		_, err := pb.NewKVClient(v.conn).Range(v.ctx, read)
+		isCompacted := errors.Is(err, rpctypes.ErrGRPCCompacted) // later requests find other errors
+		if (isCompacted && j.verify != nil) || v.changes.state.Load() == nil {
+			return etcddir.ErrIncomparable
+		}
+		return nil
+	})
 }
 
 // compareFenced compares the final states of the voters, and calls j.verify with the common one.
@@ -56,6 +82,7 @@ func (j *job) compareFenced() error {
 		if !errors.Is(err, etcddir.ErrIncomparable) {
 			return err
 		}
+		j.warn(longPause)
 	}
 	return j.compare(func(v *voter) (etcddir.State, error) { return j.finalState(v, 0) })
 }

@@ -33,9 +33,9 @@ type cutover struct {
 // has saved the fence, and all have the same data as the replay of one member. The directories are
 // those of that member. After an error it lifts its fence.
 func ForCutover(
-	ctx context.Context, servers []connect.Etcd, dataDir, walDir string,
+	ctx context.Context, servers []connect.Etcd, dataDir, walDir string, warn func(string),
 ) (Result, error) {
-	c := &cutover{job: &job{servers: servers}}
+	c := &cutover{job: &job{servers: servers, warn: warn}}
 	c.replay.DataDir, c.replay.WALDir, c.verify = dataDir, walDir, c.verifyReplay
 	err := c.connected(ctx, c.run)
 	if err = errors.Join(err, c.replay.Close()); err != nil {
@@ -51,6 +51,8 @@ func (c *cutover) run(ctx context.Context) error {
 	if err := c.checkVoters(ctx); err != nil {
 		return err
 	}
+	defer etcddir.Poll(c.tail.Skip)()
+	defer etcddir.Poll(c.replay.Step)()
 	if err := c.fence(); err != nil {
 		return err
 	}
@@ -84,20 +86,52 @@ func (c *cutover) checkImport() error {
 
 // checkVoters returns an error unless the servers include all voters of the member's cluster.
 func (c *cutover) checkVoters(ctx context.Context) error {
-	if err := c.addVoters(ctx, c.servers); err != nil || len(c.voters) == 0 {
-		return cmp.Or(err, errNoVoter)
+	// If all voters respond, an endpoint that does not is a learner's, or out of date.
+	failures := c.addVoters(ctx, c.servers)
+	if len(c.voters) == 0 || errors.Is(failures, errOtherCluster) {
+		return cmp.Or(failures, errNoVoter)
 	}
 	if first := c.voters[0]; first.cluster != c.tail.ClusterID {
 		return fmt.Errorf("%s is not in the etcd cluster of --data-dir", first.Address)
 	}
-	if missing := c.missingVoters(); missing != nil {
-		return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q",
-			missing[0].Name, missing[0].ClientURLs)
+	if err := c.checkNoneMissing(); err != nil {
+		return cmp.Or(failures, err)
 	}
 	if !c.hasVoter(c.tail.Self) {
 		return errors.New("--data-dir is not the directory of a voter")
 	}
 	return nil
+}
+
+func (c *cutover) checkNoneMissing() error {
+	if missing := c.missingVoters(); missing != nil {
+		return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q",
+			missing[0].Name, missing[0].ClientURLs)
+	}
+	return nil
+}
+
+// newCheckpoint returns a checkpoint with the current members, which a fence does not freeze.
+func (c *cutover) newCheckpoint(s etcddir.State) (etcddir.Checkpoint, error) {
+	v := c.voters[0]
+	err := describe(v.Etcd, v.listMembers())
+	members := map[uint64]etcddir.Member{}
+	for _, m := range v.members {
+		members[m.ID] = etcddir.Member{
+			ID:        m.ID,
+			Name:      m.Name,
+			PeerURLs:  m.PeerURLs,
+			IsLearner: m.IsLearner,
+		}
+	}
+	return etcddir.Checkpoint{
+		ID:      rand.Uint64(),
+		Import:  c.replay.Import.ID(),
+		Voters:  len(c.voters),
+		Members: members,
+		Flags:   c.replay.Flags(),
+		State:   s,
+	}, cmp.Or(err, c.checkNoneMissing())
 }
 
 // verifyReplay logs a checkpoint, and waits until this member's replay has been compared with it.
@@ -107,14 +141,17 @@ func (c *cutover) verifyReplay(s etcddir.State) error {
 			return err
 		}
 	}
-	checkpoint := etcddir.Checkpoint{
-		ID:     rand.Uint64(),
-		Import: c.replay.Import.ID(),
-		Voters: len(c.voters),
-		State:  s,
+	checkpoint, err := c.newCheckpoint(s)
+	if err != nil {
+		return err
+	}
+	c.Unverified = nil
+	if checkpoint.Flags == nil && len(c.voters) > 1 {
+		c.Unverified = []string{"no 'zebu etcd' reports its flags on this member, so check that " +
+			"all members have the same --initial-cluster and --initial-cluster-token"}
 	}
 	v := c.voters[0]
-	_, err := pb.NewAuthClient(v.conn).RoleGet(v.ctx, checkpoint.Request())
+	_, err = pb.NewAuthClient(v.conn).RoleGet(v.ctx, checkpoint.Request())
 	if err != nil && !errors.Is(err, rpctypes.ErrGRPCRoleNotFound) {
 		return describe(v.Etcd, err)
 	}
@@ -126,7 +163,8 @@ func (c *cutover) verifyReplay(s etcddir.State) error {
 		err = c.replay.Await(v.ctx, checkpoint.ID, max(v.Timeout, minReplayTimeout))
 	}
 	if errors.Is(err, etcdmember.ErrNoReplay) {
-		c.Unverified = []string{err.Error() + ", so zebu verifies its replay only at startup"}
+		c.Unverified = append(c.Unverified,
+			err.Error()+", so zebu verifies its replay only at startup")
 		return nil
 	}
 	return err
