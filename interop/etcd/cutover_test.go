@@ -119,10 +119,14 @@ func (c *cutover) await(text string, members ...*peers.EtcdMember) {
 	}
 }
 
-func (c *cutover) fence(want string, flags ...string) {
+func (c *cutover) runFence(flags ...string) []byte {
 	args := []string{"fence-etcd", "--timeout=1m", "--data-dir", c.old[0].DataDir, "--endpoints", c.endpoints()}
 	out, _ := exec.Command(peertest.Zebu(c.T).Binary, append(args, flags...)...).CombinedOutput()
-	require.Contains(c, string(out), want)
+	return out
+}
+
+func (c *cutover) fence(want string, flags ...string) {
+	require.Contains(c, string(c.runFence(flags...)), want)
 }
 
 func killAll(members ...*peers.EtcdMember) {

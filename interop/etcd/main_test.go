@@ -16,5 +16,6 @@ func TestMain(m *testing.M) {
 	for _, program := range []string{"etcd", "etcdctl", "etcdutl"} {
 		_, _ = peers.Etcd(context.Background(), program) // the tests that need it report the error
 	}
+	_, _ = peers.Etcd35(context.Background())
 	os.Exit(peertest.RunTests(m))
 }

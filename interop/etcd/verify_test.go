@@ -39,7 +39,6 @@ func (c *cutover) connectAs(user, password string) *clientv3.Client {
 }
 
 func TestFenceNamesDivergedVoter(t *testing.T) {
-	level.NeedLong(t)
 	t.Parallel()
 	for bucket, changesHash := range map[string]bool{"key": true, "lease": false} {
 		t.Run(bucket, func(t *testing.T) {
@@ -150,7 +149,6 @@ func TestImportRefusesUnsavedWriteWithOtherRules(t *testing.T) {
 
 // The long batch interval leaves the fence out of etcd's database, unless fence-etcd has it saved.
 func TestFenceOf35HoldsAfterNoSpace(t *testing.T) {
-	level.NeedLong(t)
 	t.Parallel()
 	c := newCutoverFrom(t, "3.5", 1, "--backend-batch-interval=1h")
 	c.importSnapshot()
