@@ -39,12 +39,7 @@ func (d *Dir) ReadLog() (records []mvcc.Record, err error) {
 			}
 		}
 		records = slices.DeleteFunc(records, isCheckpoint)
-		err = d.readMembers(log, len(log.entries)-len(entries))
-		// etcdutl logs one entry for each member, in term 1, and a snapshot after them. Each leader
-		// would have added an entry in a later term.
-		d.Restored = log.start.Term == 1 && log.start.Index == uint64(len(d.Members)) &&
-			len(log.entries) == 0
-		return err
+		return d.readMembers(log, len(log.entries)-len(entries))
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read etcd's log in %s: %w", d.wal, err)
@@ -55,6 +50,7 @@ func (d *Dir) ReadLog() (records []mvcc.Record, err error) {
 // raftLog is the part of etcd's log that follows a snapshot.
 type raftLog struct {
 	start    walpb.Snapshot
+	restored uint64 // the number of entries that etcdutl has written, or 0
 	metadata []byte
 	state    raftpb.HardState
 	entries  []raftpb.Entry
@@ -67,7 +63,11 @@ func (d *Dir) readLog() (log raftLog, err error) {
 		return log, err
 	}
 	for _, s := range snapshots {
-		if s.Index <= d.applied || d.db == nil {
+		// etcdutl logs one entry for each member, in term 1, and a snapshot after them. Only these
+		// entries have the names. Each leader adds an entry in a later term.
+		if s.Term == 1 {
+			log.restored = s.Index
+		} else if s.Index <= d.applied || d.db == nil {
 			log.start = s
 		}
 	}
@@ -88,6 +88,7 @@ func (d *Dir) unappliedEntries(log raftLog) ([]raftpb.Entry, error) {
 	d.Self, d.ClusterID = ids.NodeID, ids.ClusterID
 	start, entries, commit := log.start, log.entries, log.state.Commit
 	last, needed := start.Index+uint64(len(entries)), max(d.applied, commit)
+	d.Restored = log.restored > 0 && last == log.restored
 	if last < needed {
 		return nil, fmt.Errorf("it ends at entry %d, but entry %d was committed", last, needed)
 	}

@@ -94,3 +94,9 @@ func TestSnapshotOverridesTheMembersOfTheDatabase(t *testing.T) {
 	}, d.Members)
 	assert.True(t, d.HasShrunk)
 }
+
+func TestMembersOfARestoreThatKeepsTheOldOnes(t *testing.T) {
+	d, _ := read(t, etcddirtest.Dir{PeerURLs: three[:1], Self: 1, Restored: true, HasOldMembers: true})
+	assert.Equal(t, map[uint64]Member{1: {ID: 1, Name: "m1", PeerURLs: three[:1]}}, d.Members)
+	assert.True(t, d.Restored)
+}

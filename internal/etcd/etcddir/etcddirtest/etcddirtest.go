@@ -24,18 +24,19 @@ import (
 // Dir describes the directory of a member. The members are m1, m2 and so on, with the ids 1, 2 and
 // so on.
 type Dir struct {
-	PeerURLs     []string // one for each member
-	Self         uint64
-	Learners     []uint64
-	Unstarted    []uint64 // members without a name
-	Restored     bool     // as etcdutl leaves it; otherwise the member has had a leader
-	Changes      []Change // in the database, from revision 2 on
-	Leases       []int64
-	AuthRevision uint64
-	IsFenced     bool           // the database has a CORRUPT alarm
-	Unsaved      []raftpb.Entry // applied, but without an effect on the database
-	Logged       []raftpb.Entry // only in the log; Write sets their terms and indexes
-	Uncommitted  int            // how many of them follow the commit index
+	PeerURLs      []string // one for each member
+	Self          uint64
+	Learners      []uint64
+	Unstarted     []uint64 // members without a name
+	HasOldMembers bool     // the database has other ids, as after a restore with etcdctl 3.4
+	Restored      bool     // as etcdutl leaves it; otherwise the member has had a leader
+	Changes       []Change // in the database, from revision 2 on
+	Leases        []int64
+	AuthRevision  uint64
+	IsFenced      bool           // the database has a CORRUPT alarm
+	Unsaved       []raftpb.Entry // applied, but without an effect on the database
+	Logged        []raftpb.Entry // only in the log; Write sets their terms and indexes
+	Uncommitted   int            // how many of them follow the commit index
 }
 
 // Change is a put or a deletion.
@@ -108,6 +109,9 @@ func (d Dir) writeDatabase(path string) error {
 	}
 	for i := range d.PeerURLs {
 		buckets["members"][fmt.Sprint(i+1)] = d.member(uint64(i + 1))
+		if d.HasOldMembers {
+			buckets["members"][fmt.Sprint(i+1)] = fmt.Appendf(nil, `{"id":%d,"name":"old"}`, 100+i)
+		}
 	}
 	if d.IsFenced {
 		fence, _ := (&pb.AlarmMember{Alarm: pb.AlarmType_CORRUPT, MemberID: 9}).Marshal()
@@ -181,6 +185,9 @@ func (d Dir) writeLog(dir string) error {
 	err = log.Save(state, entries)
 	if d.Restored {
 		snapshot := walpb.Snapshot{Index: d.applied(), Term: 1, ConfState: &raftpb.ConfState{}}
+		for i := range d.PeerURLs {
+			snapshot.ConfState.Voters = append(snapshot.ConfState.Voters, uint64(i+1))
+		}
 		err = errors.Join(err, log.SaveSnapshot(snapshot))
 	}
 	return errors.Join(err, log.Close())
