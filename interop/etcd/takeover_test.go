@@ -88,6 +88,7 @@ func TestCutoverWithLeftoverFlags(t *testing.T) {
 	level.NeedLong(t)
 	t.Parallel()
 	c := newCutover(t, 3)
+	c.run("put a 1")
 	c.importSnapshot()
 	first, last := c.new[0], c.new[2]
 	first.Process = must.Get(peers.StartProcess(first.DataDir+".zebu.log", c.zebu,
@@ -109,6 +110,7 @@ func TestFenceSkipsLearners(t *testing.T) {
 	c, learner := newCutover(t, 1), newMembers(t, "http", 2)[1]
 	learner.InitialCluster = peers.InitialCluster(c.old[0], learner)
 	addLearner(t, connectTo(t, c.old[0].ClientURL, nil), learner)
+	c.run("put a 1")
 	c.importSnapshot()
 	endpoints := "--endpoints=" + learner.ClientURL + "," + c.endpoints()
 	c.fence("refuses writes now", endpoints)
@@ -146,6 +148,7 @@ func TestFenceHashesAgainAfterACompaction(t *testing.T) {
 	t.Parallel()
 	for compactions, want := range map[int32]string{1: "refuses writes now", 9: "hashed behind the fence"} {
 		c := newCutover(t, 1)
+		c.run("put a 1")
 		c.importSnapshot()
 		c.startZebu(readyForCutover, c.new...)
 		client := connectTo(t, c.old[0].ClientURL, nil)
@@ -176,6 +179,7 @@ func TestFenceOutlivesAPurgeOfTheLog(t *testing.T) {
 	t.Parallel()
 	for _, zebuWaits := range []bool{true, false} {
 		c := newCutover(t, 1)
+		c.run("put a 1")
 		c.importSnapshot()
 		if zebuWaits {
 			c.startZebu(readyForCutover, c.new...)
