@@ -63,7 +63,7 @@ var supported = []flagSpec{
 	{"max-txn-ops", number, "", "etcd.maxTxnOps", "maximum operations per transaction"},
 	{"max-concurrent-streams", number, "", "", "maximum concurrent streams per connection"},
 	{"grpc-keepalive-min-time", duration, "5s", "",
-		"minimum interval between client keepalive pings"},
+		"minimum interval between client pings; with TLS, needs --listen-client-http-urls"},
 	{"grpc-keepalive-interval", duration, "2h", "", "keepalive ping interval for idle connections"},
 	{"grpc-keepalive-timeout", duration, "20s", "", "keepalive ping timeout"},
 	{"watch-progress-notify-interval", duration, "", "etcd.watchProgressNotifyInterval",
