@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -18,6 +20,9 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/auth"
 	"zebu/conf"
@@ -215,13 +220,44 @@ func TestCutoverComparesCheckpointsWhileEtcdServes(t *testing.T) {
 	}
 }
 
+// Neither checkpoint has covered the imported keys, although the last one matches.
 func TestCutoverRefusesSnapshotOfAnotherCluster(t *testing.T) {
+	for _, log := range []string{"fence", "fence final-at-2", "compacted fence final-at-2"} {
+		t.Run(log, func(t *testing.T) {
+			s := newSite(t)
+			s.importUnfenced()
+			s.writeEtcd("other fence", log)
+			_, err := s.cutOver(t.Context(), nil)
+			require.ErrorContains(t, err, `the key "old" differs`)
+			assert.ErrorContains(t, err, "start etcd on all members")
+		})
+	}
+}
+
+// etcd fills and purges a file while the replay is busy with a checkpoint.
+func TestReplayReadsTheLogDuringAComparison(t *testing.T) {
 	s := newSite(t)
 	s.importUnfenced()
-	s.writeEtcd("other a fence", "a fence")
-	_, err := s.cutOver(t.Context(), nil)
-	require.ErrorContains(t, err, `the key "old" differs`)
-	assert.ErrorContains(t, err, "start etcd on all members")
+	s.writeEtcd("old", "matching")
+	synctest.Test(t, func(t *testing.T) {
+		fillAndPurge := func(zapcore.Entry) error {
+			files := must.Get(wal.Open(s.log, s.dir+"/member/wal", walpb.Snapshot{}))(t)
+			_, state, _, err := files.ReadAll()
+			e := etcddirtest.Put(strings.Repeat("k", 1<<20))
+			e.Index, e.Term = state.Commit+1, state.Term
+			require.NoError(t, errors.Join(err, files.Save(state, []raftpb.Entry{e}), files.Close()))
+			time.Sleep(time.Second)
+			return os.Remove(s.dir + "/member/wal/0000000000000000-0000000000000000.wal")
+		}
+		data := must.Get(datadir.FindImport(&conf.Config{DataDir: Dir(s.dir)}))(t)
+		r := must.Get(openReplay(data, etcddir.At(s.dir, ""), must.Get(auth.New(auth.Options{}))(t), s.log))(t)
+		defer data.Close()
+		core, logged := observer.New(zap.InfoLevel)
+		r.log = zap.New(core, zap.Hooks(fillAndPurge))
+		require.NoError(t, r.step())
+		require.Equal(t, 1, logged.Len(), "comparisons")
+		assert.NoError(t, r.step())
+	})
 }
 
 func TestCutoverChecksMembersWhileEtcdServes(t *testing.T) {
