@@ -105,8 +105,9 @@ func (c *cutover) checkVoters(ctx context.Context) error {
 
 func (c *cutover) checkNoneMissing() error {
 	if missing := c.missingVoters(); missing != nil {
-		return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q",
-			missing[0].Name, missing[0].ClientURLs)
+		return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q. If that "+
+			"member no longer exists, run: etcdctl member remove %x",
+			missing[0].Name, missing[0].ClientURLs, missing[0].ID)
 	}
 	return nil
 }
