@@ -45,7 +45,8 @@ func TestStateOfAnAddedLearner(t *testing.T) {
 
 func TestLogOverridesTheMembersOfTheDatabase(t *testing.T) {
 	change := etcddirtest.ConfChange
-	from := etcddirtest.Dir{PeerURLs: three, Self: 1, Unsaved: []raftpb.Entry{
+	from := etcddirtest.Dir{PeerURLs: three, Self: 1}
+	from.Unsaved = []raftpb.Entry{
 		change(raftpb.ConfChangeRemoveNode, 3, ""),
 		change(raftpb.ConfChangeUpdateNode, 2, `{"id":2,"peerURLs":["http://moved:1"]}`),
 		change(raftpb.ConfChangeAddNode, 4, `{"id":4,"peerURLs":["http://c:1"]}`),
@@ -53,7 +54,7 @@ func TestLogOverridesTheMembersOfTheDatabase(t *testing.T) {
 		// etcd rejects these two, because the URL is taken.
 		change(raftpb.ConfChangeAddNode, 5, `{"id":5,"peerURLs":["http://a:1"]}`),
 		change(raftpb.ConfChangeUpdateNode, 2, `{"id":2,"peerURLs":["http://a:1"]}`),
-	}}
+	}
 	want := map[uint64]Member{
 		1: {ID: 1, Name: "m1", PeerURLs: three[:1]},
 		2: {ID: 2, Name: "m2", PeerURLs: []string{"http://moved:1"}},

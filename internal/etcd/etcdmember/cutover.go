@@ -35,9 +35,11 @@ type Cutover struct {
 	EtcdRuns func() bool
 
 	data       *datadir.Import
-	replay     *replay        // nil without etcd's files
-	isCaughtUp bool           // the import has been brought to the fence
-	agreed     *etcddir.Flags // those of the current checkpoint, or nil
+	replay     *replay // nil without etcd's files
+	isCaughtUp bool    // the import has been brought to the fence
+
+	agreed          *etcddir.Flags // those of the current checkpoint, or nil
+	knowsAllMembers bool           // the replay has etcd's list, including members that never started
 }
 
 // FindCutover returns nil if the next start is no cutover.
@@ -61,11 +63,7 @@ func (c *Cutover) Open(
 	m.cutover = c
 	live := etcddir.At(f.DataDir, f.WALDir)
 	if c.EtcdRuns != nil {
-		if err := live.ReadStartedMembers(); err != nil {
-			log.Warn("cannot check etcd's members before 'zebu fence-etcd' runs", zap.Error(err))
-			clear(live.Members)
-		}
-		if err := m.checkTakeover(ctx, live); err != nil {
+		if err := m.checkStartedMembers(ctx, live); err != nil {
 			return nil, err
 		}
 	}
@@ -108,6 +106,23 @@ func (m *Member) checkTakeover(ctx context.Context, live *etcddir.Dir) error {
 	return err
 }
 
+// checkStartedMembers is checkTakeover with the members in etcd's files. Other names and peer URLs
+// are allowed, because a cutover can change them.
+func (m *Member) checkStartedMembers(ctx context.Context, live *etcddir.Dir) error {
+	if err := live.ReadStartedMembers(); err != nil {
+		m.log.Warn("cannot check etcd's members before 'zebu fence-etcd' runs", zap.Error(err))
+		clear(live.Members)
+	}
+	roles := m.rolesAfter(live, true)
+	theirs, ours := roles.initialCluster(), roles.withoutLearners(m.flags.InitialCluster).String()
+	err := m.checkTakeover(ctx, live)
+	if err == nil && theirs != "" && theirs != ours {
+		m.log.Warn("--initial-cluster differs from etcd's voters, and will replace them: check "+
+			"that it is not out of date", zap.String("etcd", theirs))
+	}
+	return err
+}
+
 // checkCheckpoint is checkTakeover with the members and flags of the replay's last checkpoint.
 func (c *Cutover) checkCheckpoint(ctx context.Context, m *Member) error {
 	last, named := c.replay.checkpoint, len(m.flags.InitialCluster)
@@ -115,7 +130,7 @@ func (c *Cutover) checkCheckpoint(ctx context.Context, m *Member) error {
 		return fmt.Errorf("--initial-cluster must list all voters: etcd has %d, and it names %d",
 			last.Voters, named)
 	}
-	c.agreed = last.Flags
+	c.agreed, c.knowsAllMembers = last.Flags, last.Members != nil
 	return m.checkTakeover(ctx, &etcddir.Dir{Members: last.Members, Self: c.replay.tail.Self})
 }
 
@@ -171,8 +186,6 @@ func (m *Member) readLog(ctx context.Context, old *etcddir.Dir) ([]mvcc.Record, 
 		return old.ReadLog()
 	}
 	rest, err := c.replay.tail.Finish(old)
-	final, _ := c.replay.tail.FencedCheckpoint()
-	c.agreed = final.Flags
 	wasFenced := old.IsFenced || c.replay.tail.MayBeFenced()
 	if err != nil && c.EtcdRuns == nil && c.data.IsUnchanged() && !wasFenced {
 		// If the clients were stopped before the snapshot, no fence is needed.
@@ -199,7 +212,8 @@ func (m *Member) readLog(ctx context.Context, old *etcddir.Dir) ([]mvcc.Record, 
 	}
 	m.log.Info("applied etcd's log up to the fence", zap.Uint64("index", c.data.Index()),
 		zap.Int64("revision", store.Revision()))
-	c.isCaughtUp = true
+	final, _ := c.replay.tail.FencedCheckpoint()
+	c.isCaughtUp, c.agreed, c.knowsAllMembers = true, final.Flags, true
 	return nil, c.data.Complete()
 }
 

@@ -296,7 +296,8 @@ func (s *site) followInto(log string) error {
 	defer interrupt()
 	polls := 0
 	_, err := s.cutOver(ctx, func() bool {
-		if polls++; polls == 2 {
+		polls++
+		if polls == 2 {
 			files := must.Get(wal.Open(s.log, s.dir+"/member/wal", walpb.Snapshot{}))(s)
 			_, state, entries, err := files.ReadAll()
 			state.Commit = uint64(len(entries))
@@ -319,6 +320,35 @@ func TestCutoverChecksTheMembersOfACheckpoint(t *testing.T) {
 	s.members[9] = etcddir.Member{ID: 9, Name: "l", PeerURLs: []string{"http://l:1"}, IsLearner: true}
 	s.writeEtcd("old fence", "early fence final")
 	assert.Equal(t, "vvvl", rolesOf(must.Get(s.cutOver(t.Context(), nil))(t)))
+}
+
+func TestCutoverRefusesAListOfMostlyRemovedMembers(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	s.listMembers(2)
+	require.ErrorIs(t, s.followInto("early"), context.Canceled, "two of three are a quorum")
+
+	s.remove("zebu")
+	s.importUnfenced()
+	s.listMembers(1)
+	alone := "--initial-cluster=m1=" + s.urls[0]
+	require.ErrorContains(t, s.followInto("early"), alone, "while etcd serves")
+	s.writeEtcd("old fence", "early fence final")
+	_, err := s.cutOver(t.Context(), nil)
+	require.ErrorContains(t, err, "no quorum", "at a start after etcd has stopped")
+	assert.Equal(t, "v", rolesOf(must.Get(s.cutOver(t.Context(), nil, alone))(t)))
+}
+
+func TestCutoverWarnsOfOtherPeerURLsThanEtcds(t *testing.T) {
+	s := newSite(t)
+	core, logged := observer.New(zap.WarnLevel)
+	s.log = zap.New(core)
+	s.importUnfenced()
+	for warnings := range 2 {
+		require.ErrorIs(t, s.follow(), context.Canceled)
+		assert.Equal(t, warnings, logged.FilterMessageSnippet("differs from etcd's voters").Len())
+		s.urls[2] = "http://127.0.0.2:1"
+	}
 }
 
 func TestCutoverSeesAReconfigurationBehindTheFence(t *testing.T) {

@@ -64,8 +64,18 @@ func (m *Member) clusterOfVoters(
 		return nil, err
 	}
 	c, err := m.newCluster(voters)
-	if err == nil && m.cutover != nil && m.cutover.agreed != nil && !m.flags.ForceNewCluster {
-		c.id, err = m.agreedID(*m.cutover.agreed, roles, voters)
+	cutover := m.cutover
+	if err != nil || cutover == nil || m.flags.ForceNewCluster {
+		return c, err
+	}
+	// Only etcd's own members can replay its log.
+	if cutover.knowsAllMembers && 2*len(roles.voters) <= len(voters) {
+		return nil, fmt.Errorf("--initial-cluster names %d voters, but etcd has only %d, which "+
+			"would have no quorum. Start each member with --initial-cluster=%s",
+			len(voters), len(roles.voters), terminal.ShellWord(roles.initialCluster()))
+	}
+	if cutover.agreed != nil {
+		c.id, err = m.agreedID(*cutover.agreed, roles, voters)
 	}
 	return c, err
 }
@@ -74,11 +84,13 @@ func (m *Member) clusterOfVoters(
 // after its first start, so they can differ. The token has no other meaning, and is adopted.
 func (m *Member) agreedID(other etcddir.Flags, roles roles, voters types.URLsMap) (uint64, error) {
 	list, err := types.NewURLsMap(other.InitialCluster)
-	if list = roles.withoutLearners(list); err != nil || list.String() != voters.String() {
+	list = roles.withoutLearners(list)
+	if err != nil || list.String() != voters.String() {
 		return 0, fmt.Errorf("--initial-cluster names the voters differently than on the member "+
 			"where 'zebu fence-etcd' ran, so the two would reject each other. Start this member "+
-			"with --initial-cluster=%s. If that list is wrong, run 'etcdctl alarm disarm' on "+
-			"etcd, correct the list, and repeat 'zebu fence-etcd'", terminal.ShellWord(list.String()))
+			"with --initial-cluster=%s. If that list is wrong, and no member serves with zebu yet, "+
+			"run 'etcdctl alarm disarm' on etcd, correct the list, and repeat 'zebu fence-etcd'",
+			terminal.ShellWord(list.String()))
 	}
 	if other.Token != m.flags.Token {
 		m.log.Warn("using the --initial-cluster-token of the member where 'zebu fence-etcd' ran. "+
