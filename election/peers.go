@@ -184,11 +184,11 @@ func (ps *Peers) Recv(from proto.ServerID, h *proto.Heartbeat) (repeated bool) {
 	return repeated
 }
 
-// recordDelay raises the limit of a peer. A delay far above the limit was a fault, and says nothing
-// about the network as it is now.
+// recordDelay raises the adaptive limit of a peer. A delay far above that limit was a fault, and
+// says nothing about the network as it is now, even if a long explicit timeout has tolerated it.
 func (ps *Peers) recordDelay(p *peer, d proto.Millis) {
 	switch {
-	case d >= 2*ps.limit(p):
+	case d >= 2*ps.adaptiveLimit(p):
 		p.faultAt = ps.clock
 	case d > ps.recentDelay(p):
 		p.delay, p.delayAt = d, ps.clock
@@ -204,7 +204,7 @@ func (ps *Peers) recentDelay(p *peer) proto.Millis {
 // waiting for a shorter pause costs less than the election.
 func (ps *Peers) SetDiskTime(d proto.Millis) { ps.diskTime = d }
 
-// Slowness returns how much slow disks and links add to the limit of a peer.
+// Slowness returns how much slow disks and links add to the adaptive limit of a peer.
 func (ps *Peers) Slowness(id proto.ServerID) proto.Millis {
 	if p := ps.get(id); p != nil {
 		return ps.diskTime + 2*ps.recentDelay(p)
@@ -212,20 +212,25 @@ func (ps *Peers) Slowness(id proto.ServerID) proto.Millis {
 	return ps.diskTime
 }
 
-// baseLimit returns the limit on a fast network with fast disks.
+// baseLimit returns the adaptive limit on a fast network with fast disks. An explicit timeout can
+// only lower it.
 func (ps *Peers) baseLimit() proto.Millis {
-	return max(cmp.Or(ps.minLimit, minSilence), lowestSilence)
+	return min(max(cmp.Or(ps.minLimit, minSilence), lowestSilence), minSilence)
 }
 
 // isActive reports whether a peer would not be silent even if all disks were fast.
 func (ps *Peers) isActive(p *peer) bool {
-	return p.plain || ps.clock-p.heardAt < ps.baseLimit()+2*ps.recentDelay(p)
+	return p.plain || ps.clock-p.heardAt < max(ps.minLimit, ps.baseLimit()+2*ps.recentDelay(p))
 }
 
+// adaptiveLimit returns the limit that the measurements call for.
+func (ps *Peers) adaptiveLimit(p *peer) proto.Millis {
+	return min(ps.baseLimit()+ps.diskTime+2*ps.recentDelay(p), max(ps.maxLimit, minSilence))
+}
+
+// limit returns the adaptive limit, or the explicit timeout if that is longer.
 func (ps *Peers) limit(p *peer) proto.Millis {
-	base := ps.baseLimit()
-	least := max(base, min(base, minSilence)+ps.diskTime)
-	return min(least+2*ps.recentDelay(p), max(ps.maxLimit, minSilence))
+	return max(ps.adaptiveLimit(p), min(ps.minLimit, ps.maxLimit))
 }
 
 // Limit returns how long a peer may be quiet before it is silent.

@@ -183,6 +183,38 @@ func TestSlowDisksExtendAShortLimit(t *testing.T) {
 	assert.EqualValues(t, 900, ps.Limit(2))
 }
 
+func TestLongExplicitTimeoutIsNotAddedToTheAdaptiveLimit(t *testing.T) {
+	for _, c := range []struct {
+		name                           string
+		timeout, disk, late, roundTrip proto.Millis
+		want                           proto.Millis
+	}{
+		{name: "tolerated pause", timeout: 4000, late: 2900, want: 4000},
+		{name: "tolerated round trip", timeout: 4000, roundTrip: 2900, want: 4000},
+		{name: "short delay", timeout: 4000, late: 900, want: 4000},
+		{name: "short delay and slow disks", timeout: 4000, disk: 1000, late: 900, want: 4000},
+		{name: "longer adaptive limit", timeout: 1000, late: 900, want: 2300},
+		{name: "very slow disks", timeout: 4000, disk: 3000, late: 900, want: 5300},
+		{name: "the default, written out", timeout: 500, late: 900, want: 2300},
+		{name: "short timeout", timeout: 300, late: 500, want: 1300},
+		{name: "fault under a short timeout", timeout: 300, late: 600, want: 300},
+	} {
+		ps := newPeers()
+		ps.minLimit = c.timeout
+		ps.SetDiskTime(c.disk)
+		listen(ps, 3000)
+		beat(ps, 2, proto.Report{})
+		listen(ps, HeartbeatInterval+c.late)
+		ps.Recv(2, &proto.Heartbeat{SentAt: 1, Echo: ps.Clock() - c.roundTrip})
+		assert.Equal(t, c.want, ps.Limit(2), c.name)
+
+		listen(ps, c.timeout-1)
+		assert.True(t, ps.isActive(ps.get(2)), c.name+": active within the timeout")
+		listen(ps, c.want-c.timeout+1)
+		assert.False(t, ps.isActive(ps.get(2)), c.name+": active at the limit")
+	}
+}
+
 func TestRestartOfAPeerIsNoDelay(t *testing.T) {
 	ps := newPeers()
 	beat(ps, 2, proto.Report{})
