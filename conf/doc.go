@@ -9,5 +9,6 @@
 // One table, which begins in keys.go, maps each key to a field of [Config], or to the reason why
 // the key has no effect. Parsing, "zebu config check", warnings and docs/reference/configuration.md
 // use this table. To add a key, add a line to the table and its meaning to meanings.txt, and read
-// the field outside this package. Tests check that.
+// the field outside this package. Tests check that. Then "go test ./conf -run TestDocs -update"
+// adds it to the manual.
 package conf

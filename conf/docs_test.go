@@ -2,7 +2,6 @@ package conf
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"os"
 	"regexp"
@@ -12,23 +11,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-)
 
-var update = flag.Bool("update", false, "rewrite docs/reference/configuration.md")
+	"zebu/internal/dev/tooltest"
+)
 
 // TestDocs checks that docs/reference/configuration.md contains all keys of the table, with their
 // meanings.
 func TestDocs(t *testing.T) {
-	const path = "../docs/reference/configuration.md"
 	got := docsHead + supportedDocs(t) + ignoredDocs()
-	if *update {
-		require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
-		return
-	}
-	want, err := os.ReadFile(path)
-	require.NoError(t, err)
-	assert.Equal(t, string(want), got,
-		"docs/reference/configuration.md is out of date: go test ./conf -run TestDocs -update")
+	tooltest.GoldenFile(t, "../docs/reference/configuration.md", got)
 }
 
 func TestNotesPointToKeysWithAnEffect(t *testing.T) {
