@@ -2,6 +2,7 @@ package conf
 
 import (
 	_ "embed"
+	"errors"
 	"slices"
 	"strings"
 
@@ -231,7 +232,10 @@ func (l *loader) apply() {
 		}
 		l.c.settings[d.name] = set
 		v := d.value(l.c)
-		if err := v.set(l.cleanValue(d.name, v, set)); err != nil {
+		err := v.set(l.cleanValue(d.name, v, set))
+		if errors.As(err, new(surprise)) {
+			l.warn(set.Source, d.name, withCause(err.Error(), set.Value))
+		} else if err != nil {
 			l.fail(set.Source, d.name, set.Value, withCause(err.Error(), set.Value))
 		}
 	}

@@ -131,7 +131,7 @@ func TestCausesOfFaults(t *testing.T) {
 		{`clientPort="2181"`, "quotes are part of the value"},
 		{"clientPort=" + strings.Repeat("1", 59) + `\u00fc`, "1…: expected"},
 		{"clientPort=${PORT}", "${PORT} is not expanded"},
-		{"clientPort=2181\nforceSync=yes # always", "a comment must be on its own line"},
+		{"clientPort=2181\naudit.enable=true # always", "a comment must be on its own line"},
 		{"clientPort=2181\nserver.1=zk1:2888:3888 # first", "a comment must be on its own line"},
 	} {
 		_, err := loadText(t, "dataDir=/data\n"+tt.line+"\n", Options{})

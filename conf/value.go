@@ -170,21 +170,24 @@ func meansYes(text string) bool {
 }
 
 // yesNoValue is one of the three booleans for which ZooKeeper uses "yes" and "no". ZooKeeper
-// compares the text with only one of the two words, and any other text means the opposite. Words
-// that it would misunderstand are errors here.
+// compares the text with only one of the two words. Any other text means the opposite, which is the
+// safe choice for all three.
 type yesNoValue struct {
-	p           *bool
-	comparesYes bool // ZooKeeper compares with "yes" if true, otherwise with "no"
+	p      *bool
+	safe   bool   // the meaning of any other text
+	effect string // of that meaning
 }
 
+// surprise is an error of set for a text that is used, but probably not as its author expects.
+type surprise string
+
+func (e surprise) Error() string { return string(e) }
+
 func (v yesNoValue) set(text string) error {
-	switch {
-	case text == "yes", !v.comparesYes && meansYes(text):
-		*v.p = true
-	case text == "no", v.comparesYes && meansNo(text):
-		*v.p = false
-	default:
-		return expected("yes or no")
+	*v.p = text == "yes" || (v.safe && text != "no")
+	isAsWritten := (*v.p && meansYes(text)) || (!*v.p && meansNo(text))
+	if !isAsWritten {
+		return surprise(fmt.Sprintf("%q means %v, as in ZooKeeper, so %s", text, v, v.effect))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -64,6 +65,42 @@ func TestZooKeeperTakes(t *testing.T) {
 			require.NoError(t, err)
 			assert.True(t, means(c), "the line does not have its meaning in %+v", c)
 		})
+	}
+}
+
+// Only the exact words skipACL=yes, forceSync=no and leaderServes=no select the unsafe meaning.
+func TestYesAndNoMeanWhatTheyDoInZooKeeper(t *testing.T) {
+	for _, tt := range []struct{ line, want, warning string }{
+		{"skipACL=yes", "yes", ""},
+		{"skipACL=no", "no", ""},
+		{"skipACL=false", "no", ""},
+		{"skipACL=true", "no", `"true" means no, as in ZooKeeper, so ACLs are checked`},
+		{"skipACL=YES", "no", "means no"},
+		{"skipACL=1", "no", "means no"},
+		{"skipACL=", "no", "means no"},
+		{"forceSync=no", "no", ""},
+		{"forceSync=yes", "yes", ""},
+		{"forceSync=on", "yes", ""},
+		{"forceSync=false", "yes", `"false" means yes, as in ZooKeeper, so writes are fsynced`},
+		{"forceSync=No", "yes", "means yes"},
+		{"forceSync=no # fast", "yes", "fsynced; a comment must be on its own line"},
+		{"leaderServes=no", "no", ""},
+		{"leaderServes=false", "yes", "means yes, as in ZooKeeper, so the leader serves clients"},
+		{"leaderServes=never", "yes", "means yes"},
+	} {
+		key, _, _ := strings.Cut(tt.line, "=")
+		for _, c := range []*Config{
+			mustLoad(t, base+tt.line+"\n", Options{}),
+			mustLoad(t, base, Options{Define: []string{"zookeeper." + tt.line}}),
+		} {
+			assert.Equal(t, tt.want, find(key).value(c).String(), tt.line)
+			if tt.warning == "" {
+				assert.Empty(t, c.Warnings(), tt.line)
+			} else if assert.Len(t, c.Warnings(), 1, tt.line) {
+				assert.Equal(t, key, c.Warnings()[0].Key, tt.line)
+				assert.Contains(t, c.Warnings()[0].Message, tt.warning, tt.line)
+			}
+		}
 	}
 }
 
