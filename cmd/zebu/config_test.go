@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -34,9 +36,24 @@ func TestConfigCheck(t *testing.T) {
 			if code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
+			if c.golden == "check.golden" {
+				out = withoutPlainDefaults(t, out)
+			}
 			tooltest.Golden(t, c.golden, out)
 		})
 	}
+}
+
+// withoutPlainDefaults checks that a table lists all settings, and removes the rows that only repeat
+// a default, and the padding. So a new setting does not change the result. The manual has the
+// defaults, and package conf tests it.
+func withoutPlainDefaults(t *testing.T, out string) string {
+	out = regexp.MustCompile(`(\S)  +`).ReplaceAllString(out, "$1  ")
+	for _, v := range conf.Default().Values() {
+		assert.True(t, strings.Contains(out, "\n"+v.Key+"  "), "%s is not listed", v.Key)
+		out = strings.Replace(out, "\n"+v.Key+"  "+cmp.Or(v.Value, "-")+"  default\n", "\n", 1)
+	}
+	return out
 }
 
 func TestConfigCheckBrokenJSON(t *testing.T) {
