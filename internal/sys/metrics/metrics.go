@@ -134,9 +134,19 @@ func (r *Registry) All() []Metric {
 	return r.list[:len(r.list):len(r.list)]
 }
 
-// Values calls yield for each line that mntr prints for the registry, in order.
+// Values calls yield for each line that mntr prints for the registry, in order. The many lines of
+// the summaries come last, as in ZooKeeper, because some tools read only the first 8 KiB.
 func (r *Registry) Values(yield func(name string, value any)) {
+	var summaries []Metric
 	for _, m := range r.All() {
+		switch m.(type) {
+		case *Summary, *SummarySet:
+			summaries = append(summaries, m)
+		default:
+			m.Values(yield)
+		}
+	}
+	for _, m := range summaries {
 		m.Values(yield)
 	}
 }

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
 	"strings"
@@ -137,9 +138,10 @@ func TestServerRegistersEveryField(t *testing.T) {
 		}
 		names[v.Field(i).Interface().(Metric).Name()] = true
 	}
-	if n := len(s.Registry.All()); n != 122+2+8 || len(names) != n {
-		t.Errorf("%d metrics under %d names, ZooKeeper 3.9 has 122, 3.10 adds 2, zebu 8 more", n, len(names))
-	}
+	assert.Equal(t, len(names), len(s.Registry.All()), "metrics, compared with their distinct names")
+	maps.DeleteFunc(names, func(name string, _ bool) bool { return strings.HasPrefix(name, "zebu_") })
+	assert.Equal(t, 122+2, len(names),
+		"ZooKeeper 3.9 has 122 metrics, and 3.10 adds 2; the names of zebu's own begin with zebu_")
 	s.Registry.Gauge("g", func() int64 { return 7 })
 	found := any(nil)
 	s.Registry.Values(func(name string, v any) {
@@ -157,6 +159,22 @@ func TestServerRegistersEveryField(t *testing.T) {
 			t.Errorf("%s is %v after Reset, want 0", name, v)
 		}
 	})
+}
+
+func TestSummariesComeLast(t *testing.T) {
+	var r Registry
+	set := &SummarySet{name: "set"}
+	set.Observe("key", 1)
+	r.Add(set)
+	r.Gauge("gauge", func() int64 { return 0 })
+	r.Add(newSummary("summary", false))
+	r.Counter("counter")
+	r.GaugeSet("gauges", func(yield func(string, int64)) { yield("key", 0) })
+	var names []string
+	r.Values(func(name string, _ any) { names = append(names, name) })
+	assert.Equal(t, "gauge counter key_gauges "+
+		"avg_key_set min_key_set max_key_set cnt_key_set sum_key_set "+
+		"avg_summary min_summary max_summary cnt_summary sum_summary", strings.Join(names, " "))
 }
 
 func TestConcurrentObservationsAddUp(t *testing.T) {
