@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -26,6 +27,17 @@ func (s Since) Lacks(version string) bool {
 func parseRelease(version string) (minor, patch int, ok bool) {
 	_, err := fmt.Sscanf(version, "3.%d.%d", &minor, &patch)
 	return minor, patch, err == nil
+}
+
+// apacheVersion matches a release, followed by its revision or the placeholder of Debian's build.
+var apacheVersion = regexp.MustCompile(
+	`^\d+\.\d+\.\d+(-alpha|-beta)?(-+[0-9a-f]+|-\$\{.*\})?(,|$)`)
+
+// IsVendorBuild reports whether the version in srvr is not one of Apache's, as "3.4.5-cdh5.16.2--1"
+// is. Such a build can have features of later releases.
+func IsVendorBuild(version string) bool {
+	_, _, isRelease := parseRelease(version)
+	return isRelease && !apacheVersion.MatchString(version) && !strings.Contains(version, "-zebu")
 }
 
 // Change is a behaviour in which zebu differs from older ZooKeeper releases.
@@ -201,6 +213,12 @@ type NewerSetting struct {
 func (s NewerSetting) String() string {
 	return fmt.Sprintf("%v: ZooKeeper %s ignores %s=%s, but zebu applies it", s.Source, s.Version,
 		s.Key, s.Value.Value)
+}
+
+// ForVendor describes the setting for a vendor's build of the release.
+func (s NewerSetting) ForVendor() string {
+	return fmt.Sprintf("%v: zebu applies %s=%s, which only some vendors' builds of ZooKeeper %s do",
+		s.Source, s.Key, s.Value.Value, s.Version)
 }
 
 // NewerSettings returns the settings of c that differ from their defaults, and that are newer than

@@ -29,6 +29,27 @@ func TestSince(t *testing.T) {
 	}
 }
 
+func TestIsVendorBuild(t *testing.T) {
+	for version, want := range map[string]bool{
+		"3.4.6-1569965": false,
+		"3.4.5--1":      false,
+		"3.5.3-beta-8ce24f9e675cbefffb8f21a47e06b42864475a60": false,
+		"3.6.3--6401e4ad2087061bc6b9f80dec2d69f2e3c8660a":     false,
+		"3.8.0-${mvngit.commit.id}":                           false,
+		"3.9.5":                                               false,
+		"3.9.5-zebu.0.6.0":                                    false,
+		"":                                                    false,
+		"3.4.5-cdh5.16.2--1":                                  true,
+		"3.4.6-292--1":                                        true,
+		"3.4.11-mapr-1808-8d3d5a7":                            true,
+		"3.5.5.7.1.7.0-551-1b2c3d4":                           true,
+		"3.5.10-amzn-0":                                       true,
+	} {
+		assert.Equal(t, want, IsVendorBuild(version), version)
+		assert.Equal(t, want, IsVendorBuild(version+", built on 02/20/2014 09:09 GMT"), version)
+	}
+}
+
 func TestNewerSettings(t *testing.T) {
 	for _, tt := range []struct{ version, line, want string }{
 		{"3.5.8", "sessionRequireClientSASLAuth=true", "sessionRequireClientSASLAuth"},

@@ -67,6 +67,7 @@ type Server struct {
 	Outstanding int64
 
 	id                *int64 // nil if it is unknown
+	isVendorBuild     bool
 	metrics, settings fourletter.Values
 	members           *quorum.Config
 	connections       map[string]int // the key is the client's IP address

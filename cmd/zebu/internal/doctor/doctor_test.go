@@ -232,6 +232,28 @@ func TestOldReleases(t *testing.T) {
 	assert.False(t, judgeMigration(state, Check(state)).Ready)
 }
 
+func TestNoAdviceToRemoveAnAccessSettingFromAVendorsBuild(t *testing.T) {
+	for version, want := range map[string]rule{
+		"3.4.5-cdh5.16.2--1, built on 06/03/2019 10:45 GMT": vendorSetting,
+		"3.4.5-1392090, built on 09/30/2012 17:52 GMT":      newerSetting,
+	} {
+		s := statusreport.Server{Role: status.Follower, Version: version, Outstanding: new(int64)}
+		state := newState(&statusreport.Report{Servers: []statusreport.Server{s}})
+		state.config, _ = conf.Inspect(conf.Options{Define: []string{
+			"zookeeper.sessionRequireClientSASLAuth=true",
+		}})
+		var all findings
+		all.checkReleases(state)
+		var obstacles []string
+		for _, f := range all {
+			if f.isObstacle() {
+				obstacles = append(obstacles, f.Hint)
+			}
+		}
+		assert.Equal(t, []string{want.hint}, obstacles, version)
+	}
+}
+
 func TestMigrationIsDoneOnlyIfAllVotersRespond(t *testing.T) {
 	state := healthy(t)
 	for _, s := range state.Servers {

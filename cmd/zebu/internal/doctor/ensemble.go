@@ -48,6 +48,8 @@ var (
 		"manual migration, add " + preflight.ExistsKey + "=true to zoo.cfg."}
 	newerSetting = rule{Warning, "migration", "These settings affect access or membership. " +
 		"Remove them before the migration, and add them afterwards if you want them."}
+	vendorSetting = rule{Warning, "migration", "These settings affect access or membership, so " +
+		"keep them. Check that the vendor's build applies them, and then migrate by hand."}
 	clockSkew = rule{Warning, "clocks",
 		"Synchronise the clocks with NTP. TTL nodes, node timestamps, certificates and Kerberos " +
 			"depend on them."}
@@ -240,8 +242,10 @@ func (all *findings) checkMigration(state *State) {
 // checkReleases reports what changes when zebu replaces the servers.
 func (all *findings) checkReleases(state *State) {
 	var versions, texts []string
+	hasVendorBuild := false
 	for _, s := range state.Servers {
 		versions = append(versions, s.Version)
+		hasVendorBuild = hasVendorBuild || s.isVendorBuild
 	}
 	slices.Sort(versions)
 	for _, version := range slices.Compact(versions) {
@@ -259,9 +263,12 @@ func (all *findings) checkReleases(state *State) {
 			continue
 		}
 		for _, s := range preflight.NewerSettings(state.config, version) {
-			if s.Effect == preflight.OnTuning {
+			switch {
+			case s.Effect == preflight.OnTuning:
 				all.add(configWarning, "%v", s)
-			} else {
+			case hasVendorBuild: // the members share their settings
+				all.add(vendorSetting, "%s", s.ForVendor())
+			default:
 				all.add(newerSetting, "%v", s)
 			}
 		}

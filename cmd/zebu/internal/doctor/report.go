@@ -72,12 +72,13 @@ func newState(e *statusreport.Report) *State {
 			continue
 		}
 		server := &Server{
-			Addr:        s.Address,
-			Version:     statusreport.ShortVersion(s.Version),
-			Mode:        s.Role,
-			Zxid:        s.LastZxid,
-			Outstanding: *s.Outstanding,
-			id:          s.ID,
+			Addr:          s.Address,
+			Version:       statusreport.ShortVersion(s.Version),
+			Mode:          s.Role,
+			Zxid:          s.LastZxid,
+			Outstanding:   *s.Outstanding,
+			id:            s.ID,
+			isVendorBuild: preflight.IsVendorBuild(s.Version),
 		}
 		if s.Lag != nil {
 			server.Lag = *s.Lag

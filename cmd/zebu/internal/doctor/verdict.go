@@ -15,7 +15,9 @@ type Verdict struct {
 }
 
 // obstacleRules are the warnings that stand in the way of a migration.
-var obstacleRules = []rule{oldVersion, unknownScheme, lostSetting, smallBuffer, newerSetting}
+var obstacleRules = []rule{
+	oldVersion, unknownScheme, lostSetting, smallBuffer, newerSetting, vendorSetting,
+}
 
 func (f *Finding) isObstacle() bool {
 	r := rule{f.Severity, f.Check, f.Hint}
@@ -25,7 +27,7 @@ func (f *Finding) isObstacle() bool {
 // EnsembleObstacles returns the findings that stand in the way of a migration, except those that
 // 'zebu migrate' finds in the configuration itself.
 func (r *Report) EnsembleObstacles() (obstacles []Finding) {
-	ofConfig := []string{configError.hint, lostSetting.hint, newerSetting.hint}
+	ofConfig := []string{configError.hint, lostSetting.hint, newerSetting.hint, vendorSetting.hint}
 	for _, f := range r.Findings {
 		if f.isObstacle() && !slices.Contains(ofConfig, f.Hint) {
 			obstacles = append(obstacles, f)

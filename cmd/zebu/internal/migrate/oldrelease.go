@@ -36,6 +36,7 @@ func is34(version string) bool { return fourletter.IsBefore(version, 5, 0) }
 // difference.
 func (e *examination) adaptToRelease(m members) (err error) {
 	e.Version = statusreport.ShortVersion(m.own().Version)
+	e.IsVendorBuild = preflight.IsVendorBuild(m.own().Version)
 	switch {
 	case strings.HasPrefix(e.Version, "3."):
 	case serves(m.own()):
@@ -46,9 +47,12 @@ func (e *examination) adaptToRelease(m members) (err error) {
 			m.own().Role)
 	}
 	for _, s := range preflight.NewerSettings(e.cfg, e.Version) {
-		if s.Effect == preflight.OnTuning {
+		switch {
+		case s.Effect == preflight.OnTuning:
 			e.note("%v", s)
-		} else {
+		case e.IsVendorBuild:
+			e.refuse("%s: keep it, check that this build does, and migrate by hand", s.ForVendor())
+		default:
 			e.refuse("%v: remove it, and restart ZooKeeper", s)
 		}
 	}
@@ -124,6 +128,9 @@ func (p *plan) checkRelease(c *conf.Config) error {
 	hasClientAddr := func(m quorum.Member) bool { return m.Client != proto.HostPort{} }
 	hasSecureAddr := func(m quorum.Member) bool { return m.SecureClient != proto.HostPort{} }
 	switch {
+	case lines != nil && p.IsVendorBuild:
+		return fmt.Errorf("only some vendors' builds of ZooKeeper %s apply %s: check that this "+
+			"one does, and roll back by hand", p.Version, strings.Join(lines, " and "))
 	case is34(p.Version) && c.Quorum.DynamicFile != "":
 		return fmt.Errorf("ZooKeeper %s does not read %s, and would run standalone: copy its "+
 			"server lines into %s without the part after ';', set clientPort, and remove %s",

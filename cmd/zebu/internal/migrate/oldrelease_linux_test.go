@@ -94,6 +94,8 @@ func TestNewerSettingBlocksTheMigration(t *testing.T) {
 	m.expect(Options{DryRun: true}, "ignores clientTcpKeepAlive=true", "Verdict:   ready")
 	m.append("/zoo.cfg", "enforceQuota=true\n")
 	m.expect(Options{}, "zoo.cfg:8: ZooKeeper 3.6.4 ignores enforceQuota=true", "Nothing was changed")
+	m.version = "3.6.4-amzn-1"
+	m.expect(Options{}, "enforceQuota=true, which only some vendors'", "keep it", "Nothing was changed")
 }
 
 func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
@@ -101,6 +103,7 @@ func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
 		{"3.4.14", "/zoo.cfg", "", "cannot read the server lines"},
 		{"3.4.14", "/zoo.cfg", "dynamicConfigFile=/dynamic\n", "would run standalone"},
 		{"3.5.9", "/zoo.cfg", "multiAddress.enabled=true\n", "ignores multiAddress.enabled"},
+		{"3.5.9-amzn-1", "/zoo.cfg", "multiAddress.enabled=true\n", "check that this one does"},
 		{"3.9.5", "/zoo.cfg", "server.4=127.0.0.4:1:2:observer;3;4\n", "secure client address"},
 		{"3.5.9", "/data/version-2/snapshot.5.gz", "", "cannot read the compressed"},
 	} {

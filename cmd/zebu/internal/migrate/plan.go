@@ -45,6 +45,7 @@ type plan struct {
 	WasCopied bool
 
 	Version       string // ZooKeeper's; plans of 0.4.0 and earlier have none
+	IsVendorBuild bool   // plans of 0.6.0 and earlier do not say
 	LacksSnapshot bool   // zebu has not started yet, and will find only logs
 
 	OldUnit     string // "" if ZooKeeper has no unit of its own
