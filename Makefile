@@ -25,10 +25,10 @@ MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/di
 .PHONY: sim-failover race-all
 .PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean help
 
-build: ## build bin/zebu
+build: ## build: build bin/zebu
 	GOGC=400 $(GO) build -ldflags='-s -w' -o bin/zebu ./cmd/zebu
 
-run: build ## build and start a server on 127.0.0.1, with its data in ./zebu-data
+run: build ## build: build and start a server on 127.0.0.1, with its data in ./zebu-data
 	bin/zebu server
 
 .PHONY: packages test-packages smoke-packages test-bitnami test-platforms
@@ -36,24 +36,24 @@ run: build ## build and start a server on 127.0.0.1, with its data in ./zebu-dat
 # Archives, .deb, .rpm, images and the Helm chart; see docs/install.md. The images need apt-get.
 # The default is everything. For less: make packages PLATFORMS=linux/amd64 FORMATS='deb image'
 OUT ?= bin/packages
-packages: ## build archives, .deb, .rpm, images and the Helm chart
+packages: ## build: build archives, .deb, .rpm, images and the Helm chart
 	$(GO) run -C dist/release . -out '$(abspath $(OUT))' -platforms '$(PLATFORMS)' -formats '$(FORMATS)'
 
 # Installs the packages on this machine and removes them, and runs the image and the chart. It needs
 # root on Debian, and the programs that .ci/run installs.
 PACKAGE_TESTS = TEST_PACKAGES=1 ZEBU_BINARY='$(CURDIR)/bin/zebu' \
 	$(GO) test ./interop/packages -vet=off -count=1 -v -timeout 60m
-test-packages: build ## install and test the packages on this host; needs root
+test-packages: build ## area: install and test the packages on this host; needs root
 	internal/dev/runtests/private-etc.sh env ZEBU_TESTS=long $(PACKAGE_TESTS)
 
-smoke-packages: build ## build the packages with the installed Go, and smoke-test them; needs root
+smoke-packages: build ## merge: build the packages with the installed Go, and smoke-test them; needs root
 	RELEASE_TOOLCHAIN=local $(PACKAGE_TESTS) -run '^Test(Checksums|Archive|ImageDefaults|ChartIsValid)$$'
 
-test-bitnami: ## run all tests of the image under Bitnami's charts; needs root
+test-bitnami: ## area: run all tests of the image under Bitnami's charts; needs root
 	TEST_PACKAGES=1 ZEBU_TESTS=long $(GO) test ./interop/packages -run Bitnami -count=1 -v -timeout 30m
 
 # Installs qemu and other packages; see interop/platforms/README.md. It needs root on Debian.
-test-platforms: ## test kubeadm, systemd, containers, the chart, power loss, arm64, Wine; needs root
+test-platforms: ## area: test kubeadm, systemd, containers, the chart, power loss, arm64, Wine; needs root
 	TEST_PLATFORMS=1 $(GO) test ./interop/platforms -count=1 -v -timeout 0
 
 # internal/dev/level describes the levels of the tests, and run.sh selects the tests.
@@ -63,25 +63,25 @@ RUN_TESTS = GO='$(GO)' ZEBU_BINARY='$(CURDIR)/bin/zebu' \
 	--post-run-command='$(GO) run ./internal/dev/testsummary bin/$@.json' \
 	--raw-command -- internal/dev/runtests/run.sh
 
-test: build ## run the short tests; needs only Go
+test: build ## merge: run the short tests; needs only Go
 	@$(RUN_TESTS) short
 
-test-all: test test-rest ## run the CI tests, including those with third-party servers and clients
+test-all: test test-rest ## merge: run the CI tests, including those with third-party servers and clients
 
-test-rest: build ## run only what test-all adds to test
+test-rest: build ## merge: run only what test-all adds to test
 	@$(RUN_TESTS) rest $(MODULES)
 
-test-long: build ## run the long real-process tests that have no separate target
+test-long: build ## release: run the long real-process tests that have no separate target
 	@$(RUN_TESTS) long $(MODULES)
 
-race: build ## run the short tests of concurrent code with the race detector
+race: build ## merge: run the short tests of concurrent code with the race detector
 	@$(RUN_TESTS) race
 
-race-all: build ## run race, plus the tests that are very slow with the race detector
+race-all: build ## area: run race, plus the tests that are very slow with the race detector
 	@$(RUN_TESTS) race-all
 
 # go vet is one of the linters of golangci-lint.
-lint: ## run gofmt, a type check for macOS and Windows, golangci-lint, shellcheck, ruff, mypy, eslint and tsc
+lint: ## merge: run gofmt, a type check for macOS and Windows, golangci-lint, shellcheck, ruff, mypy, eslint and tsc
 	@test -z "$$(gofmt -l .)" || { echo "gofmt needed:"; gofmt -l .; exit 1; }
 	$(GO) run ./internal/dev/typecheck darwin windows
 	$(GOLANGCI) run
@@ -103,7 +103,7 @@ lint: ## run gofmt, a type check for macOS and Windows, golangci-lint, shellchec
 	else echo "*** LEFT OUT: eslint or tsc is not installed"; fi
 
 # Every fuzz target for FUZZTIME, one after the other.
-fuzz: ## run every fuzz target for FUZZTIME
+fuzz: ## area: run every fuzz target for FUZZTIME
 	@set -e; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$file); do \
 			echo "$$(dirname $$file) $$target"; \
@@ -118,7 +118,7 @@ comma := ,
 SEED_RANGES = $(foreach s,$(subst $(comma), ,$(SEEDS)),$(if $(findstring ..,$s),$s,$s..$s))
 
 # Simulated ensembles on all cores; see sim/README.md.
-sim: build ## simulate ensembles with random faults, for MINUTES or SEEDS
+sim: build ## area: simulate ensembles with random faults, for MINUTES or SEEDS
 ifeq ($(SEEDS),)
 	bin/zebu sim --minutes $(MINUTES) --shrink
 else
@@ -126,36 +126,36 @@ else
 endif
 
 # Each seed runs with and without zebu.fastFailover; see sim/README.md.
-sim-failover: build ## compare fast failover with ZooKeeper's timing, on 2,000 seeds
+sim-failover: build ## area: compare fast failover with ZooKeeper's timing, on 2,000 seeds
 	bin/zebu sim --compare-failover --seeds 1..2000 --shrink
 
 # Tries every order of events on three members, within bounds. Then it checks that this finds the
 # known bugs of zab and election. It takes a few minutes; see sim/README.md.
-search: ## exhaustively search event orderings on three members
+search: ## area: exhaustively search event orderings on three members
 	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^Test(Searches|Disasters)$$' -count=1 -v -timeout 90m
 	$(GO) run ./internal/dev/mutant/find -search
 
 # Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.
-mutants: ## inject known bugs, and check that the tests detect them
+mutants: ## gaps: inject known bugs, and check that the tests detect them
 	$(GO) run ./internal/dev/mutant/find $(BUGS)
 
 # Draws mechanical mutations, and reports which of them the tests notice; see sim/README.md.
-mutations: ## run mutation testing with random mutations
+mutations: ## gaps: run mutation testing with random mutations
 	ZEBU_TESTS=$${ZEBU_TESTS:-all} $(GO) run ./internal/dev/mutant/measure $(FLAGS)
 
 # All of etcd's own tests that zebu can run, interop/README.md: a quarter of an hour.
-etcd-suites: ## run etcd's own tests
+etcd-suites: ## area: run etcd's own tests
 	ZEBU_TESTS=long $(GO) test ./interop/suites -run '^TestEtcdSuite$$' -count=1 -v -timeout 30m
 
 # Kubernetes' storage tests, and an API server whose leader is killed. The first run compiles for
 # minutes. KUBERNETES_SUITES=etcd runs them with etcd.
 KUBERNETES_SUITES ?= zebu
-kubernetes: ## run Kubernetes' storage tests, and an API server
+kubernetes: ## area: run Kubernetes' storage tests, and an API server
 	ZEBU_TESTS=long KUBERNETES_SUITES=$(KUBERNETES_SUITES) $(GO) test ./interop/suites -run '^TestKubernetes' -count=1 -v -timeout 30m
 
 # etcd's traffic and model on ensembles whose servers are killed, stopped and disconnected, and lose
 # their disks. It runs for MINUTES.
-etcd-robustness: ## run etcd's robustness tests for MINUTES
+etcd-robustness: ## area: run etcd's robustness tests for MINUTES
 	cd interop/etcdrobustness && ZEBU_TESTS=long ROBUSTNESS_MINUTES=$(MINUTES) $(GO) test -run TestRobustness -count=1 -v -timeout 0 .
 
 .PHONY: chaos damage habits upgrade cover vuln compare-release release-check
@@ -165,31 +165,31 @@ etcd-robustness: ## run etcd's robustness tests for MINUTES
 # same again with servers that have the race detector.
 CHAOS = ZEBU_TESTS=long CHAOS_SEEDS='$(SEEDS)' CHAOS_MINUTES=$(MINUTES) \
 	CHAOS_LOGS='$(CURDIR)/bin/chaos' $(GO) test ./interop/fault -count=1 -v -timeout 0
-chaos: build ## run chaos tests on real processes, for MINUTES or SEEDS
+chaos: build ## area: run chaos tests on real processes, for MINUTES or SEEDS
 	mkdir -p bin/chaos
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestStorms$$'
 	CGO_ENABLED=1 $(GO) build -race -o bin/zebu-race ./cmd/zebu
 	ZEBU_BINARY='$(CURDIR)/bin/zebu-race' $(CHAOS) -run '^TestStorms$$'
 
 # One damaged file on one of three members, for every kind of file and damage; see interop/README.md.
-damage: build ## run corruption tests on each file type of one member
+damage: build ## area: run corruption tests on each file type of one member
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' ZEBU_TESTS=long \
 		$(GO) test ./interop/fault -run '^TestDamage' -count=1 -v -parallel 4 -timeout 60m
 
 # What operators do to files and members, on zebu and on the real servers; see interop/README.md.
-habits: build ## run runbook tests on zebu, ZooKeeper and etcd
+habits: build ## area: run runbook tests on zebu, ZooKeeper and etcd
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' ZEBU_TESTS=long \
 		$(GO) test ./interop/habits -count=1 -v -parallel 4 -timeout 60m
 
 # Ensembles of each release, upgraded under load and taken back.
-upgrade: build ## test rolling upgrades and downgrades under load
+upgrade: build ## area: test rolling upgrades and downgrades under load
 	mkdir -p bin/chaos
 	ZEBU_BINARY='$(CURDIR)/bin/zebu' $(CHAOS) -run '^TestUpgrade$$'
 
 # The statements that the short tests of PACKAGES, such as ./zab, run, in any package. Servers in
 # processes of their own are not counted.
 PACKAGES ?= $$($(GO) list ./... | grep -vE '^zebu/(interop|bench|internal/dev)(/|$$)')
-cover: ## write the coverage of the short tests to bin/cover.html
+cover: ## gaps: write the coverage of the short tests to bin/cover.html
 	rm -rf bin/cover && mkdir -p bin/cover
 	packages=$$(echo $(PACKAGES)) && $(GO) test -vet=off -timeout 60m \
 		-coverpkg="$$(echo $$packages | tr ' ' ,)" $$packages \
@@ -201,11 +201,11 @@ cover: ## write the coverage of the short tests to bin/cover.html
 
 # Known vulnerabilities in the code that zebu calls. VULNDB can be a copy: file:///path.
 VULNDB ?= https://vuln.go.dev
-vuln: ## scan for known vulnerabilities with govulncheck
+vuln: ## release: scan for known vulnerabilities with govulncheck
 	$(GO) run ./internal/dev/vuln '$(VULNDB)' \
 		$(GO) tool -modfile=internal/dev/vuln/tool.mod govulncheck
 
-compare-release: build ## benchmark gets and sets against the last release
+compare-release: build ## release: benchmark gets and sets against the last release
 	$(GO) run ./bench release
 
 include internal/dev/runtests/seeds.mk
@@ -219,39 +219,47 @@ COMPUTING = vuln search sim-fixed
 JOBS ?= 2
 TARGETS ?= test-long test-packages test etcd-suites race-all habits upgrade damage chaos-fixed \
 	kubernetes $(COMPUTING)
-release-check: build ## run the release gate: the tests that CI skips; needs root
+release-check: build ## release: run the release gate: the tests that CI skips; needs root
 	@$(GO) build -o bin/releasecheck ./internal/dev/releasecheck
 	@bin/releasecheck -jobs $(JOBS) -computing '$(COMPUTING)' $(TARGETS)
 
-explore: ## try new seeds, fuzzing and chaos for MINUTES, and add failures to the release gate
+explore: ## release: try new seeds, fuzzing and chaos for MINUTES, and add failures to the release gate
 	@internal/dev/runtests/explore.sh '$(MINUTES)'
 
 # The sections of bench/README.md and bench/details.md: about two and a half hours. BENCH=store
 # measures only one.
 BENCH ?= compare ensemble tls large etcd ranges store hugestore steady kubernetes abuse \
 	hugerequest recovery backup fleet readers latency
-bench: build ## benchmark zebu against ZooKeeper and etcd; takes hours
+bench: build ## measure: benchmark zebu against ZooKeeper and etcd; takes hours
 	for b in $(BENCH); do $(GO) run ./bench $$b --out bench/README.md || exit; done
 
 # Ensembles with one fault each, in network namespaces, beside ZooKeeper and etcd. This takes
 # hours. It needs Linux 5.19, user namespaces, /dev/net/tun, iproute2 and strace.
 # FLAGS='--scenarios star,grid-600ms-* --systems zebu' repeats a part, and FLAGS=--continue does
 # what is missing. For more, see "go run ./bench failover --help".
-failover: build ## measure failover times and client errors
+failover: build ## measure: measure failover times and client errors
 	$(GO) run ./bench failover --zebu bin/zebu --out bench/README.md $(FLAGS)
 
 .PHONY: reports
-reports: build ## write the lab's reports on ZAB, Raft, Paxos and PBFT to bin
+reports: build ## measure: write the lab's reports on ZAB, Raft, Paxos and PBFT to bin
 	bin/zebu lab run --seeds 100 --report bin/zab-vs-raft.html
 	bin/zebu lab run steady leader-power byzantine-equivocates byzantine-forges byzantine-mute \
 		byzantine-too-many byzantine-two-of-seven --protocols zab,raft,paxos,pbft --seed 6 \
 		--report bin/paxos-and-pbft.html
 
-generate: ## regenerate the generated Go code
+generate: ## build: regenerate the generated Go code
 	$(GO) generate ./...
 
-clean: ## remove bin
+clean: ## build: remove bin
 	rm -rf bin
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# The comment of a target begins with the name of its group.
+help: ## build: list the targets
+	@list() { echo "$$2"; \
+		awk -F ":.*## $$1: " '/^[a-z-]+:/ && NF > 1 { printf "  %-16s %s\n", $$1, $$2 }' Makefile; }; \
+	list build 'Build'; echo; \
+	list merge 'Test before a merge'; echo; \
+	list area 'Test after changing one area; CONTRIBUTING.md says which'; echo; \
+	list gaps 'Find gaps in the tests'; echo; \
+	list release 'Test before a release'; echo; \
+	list measure 'Measure'
