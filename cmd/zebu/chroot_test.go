@@ -25,7 +25,6 @@ const (
 // chrootCases has arguments for each command that takes a server or a path, and what it must say.
 var chrootCases = map[string]map[string]string{
 	"backup":      {"DIR/backup": ignoresChroot},
-	"copy":        {"/app/a /b": appliesChroot, "/b /app/a": appliesChroot},
 	"doctor":      {"": ignoresChroot},
 	"end-session": {"/app/a": appliesChroot, "-n //app/a/": appliesChroot, "0x1": ignoresChroot},
 	"events":      {"--search /a": ignoresChroot},
@@ -41,6 +40,12 @@ var chrootCases = map[string]map[string]string{
 	"txnlog dump": {"DIR --path /a": ignoresChroot},
 
 	"snapshot summary": {"DIR/snapshot.0 /a": ignoresChroot},
+	"copy": {
+		"/app/a /b":                 appliesChroot,
+		"/b /app/a":                 appliesChroot,
+		"/app/a zk://127.0.0.1:1/b": appliesChroot,
+		"zk://127.0.0.1:1/b /app/a": appliesChroot,
+	},
 	"restore": {
 		"DIR --path /app/a":                      appliesChroot,
 		"DIR --path /b --as /app/a":              appliesChroot,
