@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/transport"
 )
 
@@ -13,16 +14,40 @@ import (
 // shorter link it saves little, and only makes reads at the leader stale more often.
 const earlyCommitRoundTrip = 300 * time.Microsecond
 
-// chooseCommitMode decides once for a learner's link whether a leader uses early commit. By the
-// time of ACKEPOCH, the kernel has timed the TCP handshake and LEADERINFO.
+// chooseCommitMode decides once for a learner's link whether a leader may use early commit, and
+// logs the outcome for a follower. By the time of ACKEPOCH, the kernel has timed the TCP handshake
+// and LEADERINFO.
 func (s *Set) chooseCommitMode(id proto.ServerID, link *transport.Link) {
-	if s.role != proto.Leading || s.env.Config.Quorum.EarlyCommit == "true" {
+	if s.role != proto.Leading {
 		return
 	}
-	roundTrip := link.MinRoundTrip()
-	s.env.Log.Debug("round trip to a learner", zap.Int64("server", int64(id)),
-		zap.Duration("minimum", roundTrip))
-	if roundTrip <= earlyCommitRoundTrip {
+	setting, roundTrip := s.env.Config.Quorum.EarlyCommit, link.MinRoundTrip()
+	isTooNear := setting != "true" && roundTrip <= earlyCommitRoundTrip
+	if isTooNear {
 		s.member.DisableEarlyCommit(id)
 	}
+	learner, pair := s.stats.links[id], quorum.NewSet(s.self.ID, id)
+	mode, reason := "off", ""
+	switch {
+	case learner.observer:
+		return
+	case setting == "false":
+		reason = "zebu.earlyCommit is false"
+	case !s.member.Config().Verifier().HasQuorum(pair):
+		reason = "the follower and the leader alone are not a quorum"
+	case learner.extensions&proto.ExtEarlyCommit == 0:
+		reason = "the follower has observerMasterPort or zebu.earlyCommit=false, or runs " +
+			"ZooKeeper or an older zebu"
+	case isTooNear && roundTrip == 0:
+		reason = "the round trip is unknown; if the members are far apart, set zebu.earlyCommit=true"
+	case isTooNear:
+		reason = "the round trip is at most 0.3 ms; if a proxy hides a longer one, set " +
+			"zebu.earlyCommit=true"
+	case setting == "true":
+		mode, reason = "on", "zebu.earlyCommit is true"
+	default:
+		mode, reason = "on", "the round trip exceeds 0.3 ms"
+	}
+	s.env.Log.Info("early commit is "+mode, zap.Int64("server", int64(id)),
+		zap.String("reason", reason), zap.Stringer("roundTrip", roundTrip))
 }

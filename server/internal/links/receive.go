@@ -90,6 +90,7 @@ func (s *Set) identify(link *transport.Link, first *proto.QuorumPacket) (proto.S
 	}
 	s.links[id], s.peers[link] = link, id
 	s.stats.recordLink(id, first.Type == proto.PacketObserverInfo)
+	s.stats.links[id].extensions = proto.PacketExtensions(first)
 	s.measure(id, link)
 	s.member.LinkUp(id)
 	return id, true

@@ -53,7 +53,8 @@ type linkStats struct {
 	key                      string // the id of the other server
 	established              time.Time
 	observer, synced         bool
-	received, sent, requests int64 // packets since the learner has been synchronised
+	extensions               proto.Extensions // that a learner has announced
+	received, sent, requests int64            // packets since the learner has been synchronised
 	lastZxid                 proto.Zxid
 	acked                    uint64 // cursor in timings
 	// whether it gets a snapshot, and whether synchronisation is in progress
