@@ -1,55 +1,176 @@
 package server
 
 import (
+	"context"
+	"fmt"
 	"io"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/internal/data/backup"
 	"zebu/internal/dev/memnet"
+	"zebu/internal/dev/must"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 )
 
-// The in-memory network has no measurable round trip, so auto means off.
-func TestEarlyCommitFollowsItsSetting(t *testing.T) {
-	for setting, want := range map[string]int64{"true": 1, "auto": 0, "false": 0} {
-		memnet.Run(t, setting, func(t *testing.T) {
-			_, a, b := startHangingEnsemble(t, "zebu.earlyCommit="+setting)
-			c := newClient(t, a.Server)
-			before := a.env.Metrics.EarlyCommits.Count()
-			resume := a.disk.Close(t)
-			b.disk.Close(t)
-			c.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
-			time.Sleep(time.Millisecond) // the leader logs the write
-			resume()
-			c.Reply()
-			time.Sleep(time.Millisecond) // the metric is updated after the reply
-			assert.Equal(t, want, a.env.Metrics.EarlyCommits.Count()-before, "early commits")
+// observeLogs returns an option that copies the lines of a logger at the default level.
+func observeLogs() (zap.Option, *observer.ObservedLogs) {
+	core, logs := observer.New(zap.InfoLevel)
+	tee := func(c zapcore.Core) zapcore.Core { return zapcore.NewTee(c, core) }
+	return zap.WrapCore(tee), logs
+}
+
+// countEarlyCommits sends n writes to a follower, one at a time, and returns how many of them it
+// commits early. A COMMIT takes one round trip longer than a PRECOMMIT.
+func countEarlyCommits(t *testing.T, a *hangingServer, n int) int64 {
+	c := newClient(t, a.Server)
+	memnet.Sleep(10 * memnet.Latency)
+	before := a.env.Metrics.EarlyCommits.Count()
+	for i := range n {
+		c.Must(int32(1+i), proto.OpCreate, zktest.Create("/n", proto.PersistentSequential))
+	}
+	memnet.Sleep(10 * memnet.Latency)
+	return a.env.Metrics.EarlyCommits.Count() - before
+}
+
+func TestEarlyCommitIsUsedAsTheLeaderLogs(t *testing.T) {
+	const threshold, far = 300 * time.Microsecond, 2 * memnet.Latency
+	for _, tt := range []struct {
+		setting   string // empty for the default
+		roundTrip time.Duration
+		voters    int
+		hasMaster bool
+		want      string
+		reason    string
+	}{
+		{"", far, 3, false, "on", "exceeds 0.3 ms"},
+		{"auto", threshold + time.Microsecond, 3, false, "on", "exceeds 0.3 ms"},
+		{"auto", threshold, 3, false, "off", "proxy"},
+		{"", 0, 3, false, "off", "unknown"},
+		{"TRUE", nearRoundTrip, 3, false, "on", "zebu.earlyCommit is true"},
+		{"true", 0, 3, false, "on", "zebu.earlyCommit is true"},
+		{"false", far, 3, false, "off", "zebu.earlyCommit is false"},
+		{"true", far, 3, true, "off", "observerMasterPort"},
+		{"true", far, 4, false, "off", "not a quorum"},
+	} {
+		memnet.Run(t, fmt.Sprint(tt), func(t *testing.T) {
+			line := ""
+			if tt.setting != "" {
+				line = "zebu.earlyCommit=" + tt.setting
+			}
+			configs := hangingConfigs(t, tt.voters, line)
+			if tt.roundTrip != far {
+				reportRoundTrip(t, configs, tt.roundTrip)
+			}
+			for _, cfg := range configs {
+				if tt.hasMaster {
+					cfg.Quorum.ObserverMasterPort = memnet.Ports(t, 1)
+				}
+			}
+			option, logs := observeLogs()
+			leader, followers := startHangingMembers(t, configs, option)
+
+			want := map[string]int64{"on": 2, "off": 0}[tt.want]
+			assert.Equal(t, want, countEarlyCommits(t, followers[0], 2), "early commits")
+			assert.Zero(t, leader.env.Metrics.EarlyCommits.Count(), "early commits of the leader")
+
+			lines := logs.FilterMessageSnippet("early commit")
+			assert.Equal(t, len(followers), lines.Len(), "log lines")
+			for _, f := range followers {
+				own := lines.FilterField(zap.Int64("server", int64(f.id()))).All()
+				require.Len(t, own, 1, "log lines about server %d", f.id())
+				assert.Equal(t, "early commit is "+tt.want, own[0].Message)
+				assert.Contains(t, own[0].ContextMap()["reason"], tt.reason)
+				assert.Equal(t, tt.roundTrip.String(), own[0].ContextMap()["roundTrip"])
+			}
 		})
 	}
 }
 
-// The leader cannot tell a follower with a slow disk from one whose ACK is on its way.
-func TestBackupOfTheLeaderHasAllEarlyCommits(t *testing.T) {
+// Whichever member has false, there is no early commit on its links.
+func TestEarlyCommitNeedsBothEndsOfALink(t *testing.T) {
+	for _, off := range []int{0, 2} {
+		memnet.Run(t, fmt.Sprint("server ", off+1), func(t *testing.T) {
+			configs := hangingConfigs(t, 3, "zebu.earlyCommit=true")
+			configs[off].Quorum.EarlyCommit = "false"
+			leader, followers := startHangingMembers(t, configs)
+			require.EqualValues(t, 3, leader.id(), "the leader")
+			assert.Zero(t, countEarlyCommits(t, followers[0], 1), "early commits of server 1")
+		})
+	}
+}
+
+func TestEachNewLinkIsMeasured(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
-		leader, a, b := startHangingEnsemble(t, "zebu.earlyCommit=true")
-		c := newClient(t, a.Server)
-		resume := a.disk.Close(t)
-		b.disk.Close(t)
-		c.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.Persistent)))
-		time.Sleep(10 * time.Millisecond) // the leader logs the write
-		done := make(chan error, 1)
-		go func() {
-			r := &backup.Request{Authorize: func() error { return nil }}
-			done <- leader.SendSnapshot(t.Context(), r, backup.NewWriter(io.Discard))
-		}()
-		time.Sleep(50 * time.Millisecond)
-		if assert.Empty(t, done, "the backup is complete before the commit") {
-			resume()
-			assert.NoError(t, <-done)
+		configs := hangingConfigs(t, 3)
+		leader, followers := startHangingMembers(t, configs)
+		all := append(followers, leader)
+		for _, tt := range []struct {
+			roundTrip time.Duration
+			want      int64
+		}{{nearRoundTrip, 0}, {time.Millisecond, 1}} {
+			reportRoundTrip(t, configs, tt.roundTrip)
+			for _, cfg := range configs {
+				memnet.Reset(cfg.Quorum.Self().Addrs[0].Quorum)
+			}
+			memnet.Sleep(5 * time.Second)
+			_, followers = awaitRoles(t, all)
+			assert.Equal(t, tt.want, countEarlyCommits(t, followers[0], 1), "at %v", tt.roundTrip)
 		}
 	})
+}
+
+// The leader cannot tell a follower with a slow disk from one whose ACK is on its way.
+func TestBackupOfTheLeaderHasAllEarlyCommits(t *testing.T) {
+	type send func(*Server, context.Context, *backup.Request, *backup.Writer) error
+	for name, send := range map[string]send{
+		"snapshot": (*Server).SendSnapshot,
+		"log":      (*Server).SendLog,
+	} {
+		memnet.Run(t, name, func(t *testing.T) {
+			leader, a, b := startHangingEnsemble(t)
+			c := newClient(t, a.Server)
+			memnet.Sleep(10 * memnet.Latency)
+			r := &backup.Request{Authorize: func() error { return nil }}
+			r.After = must.Get(leader.backupPosition(nil))(t).HistoryPoint
+			begin := func(ctx context.Context) <-chan error {
+				done := make(chan error, 1)
+				go func() { done <- send(leader.Server, ctx, r, backup.NewWriter(io.Discard)) }()
+				memnet.Sleep(300 * time.Millisecond)
+				return done
+			}
+			create := func(xid int32) []byte {
+				return zktest.Request(xid, proto.OpCreate, zktest.Create("/n", proto.PersistentSequential))
+			}
+			resume := a.disk.Close(t)
+			b.disk.Close(t)
+			c.Send(create(1))
+			memnet.Sleep(10 * memnet.Latency) // the leader logs it
+
+			ctx, cancel := context.WithCancel(t.Context())
+			done := begin(ctx)
+			cancel()
+			assert.ErrorIs(t, <-done, context.Canceled, "a backup that is cancelled while it waits")
+
+			done = begin(t.Context())
+			require.Empty(t, done, "the backup is complete before the commit")
+			// It does not wait for later writes, or a busy leader would never begin. The next one
+			// is precommitted before the leader gets the ACK of the first.
+			c.Send(create(2))
+			memnet.Sleep(memnet.Latency + memnet.Latency/2)
+			resume()
+			memnet.Sleep(0)
+			a.disk.Close(t)
+			memnet.Sleep(200 * time.Millisecond)
+			require.Len(t, done, 1, "the backup is complete after the commit")
+			assert.NoError(t, <-done)
+		})
+	}
 }

@@ -35,7 +35,7 @@ type hangingServer struct {
 	logSyncs zktest.Gate
 }
 
-func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
+func startHanging(t *testing.T, cfg *conf.Config, options ...zap.Option) *hangingServer {
 	h := &hangingServer{}
 	fsys := vfs.NewFaulty(unsynced, func(op vfs.Op, name string) *vfs.Fault {
 		if strings.Contains(name, "historyEnd") {
@@ -51,7 +51,7 @@ func startHanging(t *testing.T, cfg *conf.Config) *hangingServer {
 		return nil
 	})
 	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Named(fmt.Sprint(cfg.Quorum.ServerID))
-	h.Server, _ = startWith(t, Options{Config: cfg, Log: log, FS: fsys})
+	h.Server, _ = startWith(t, Options{Config: cfg, Log: log.WithOptions(options...), FS: fsys})
 	return h
 }
 
@@ -74,13 +74,36 @@ func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
 	return all
 }
 
-// startHangingEnsemble starts three members.
-func startHangingEnsemble(t *testing.T, lines ...string) (leader, a, b *hangingServer) {
-	var all, followers []*hangingServer
-	for _, cfg := range hangingConfigs(t, 3, lines...) {
-		all = append(all, startHanging(t, cfg))
+// nearRoundTrip is that of members on one host, which do not commit early by default.
+const nearRoundTrip = 50 * time.Microsecond
+
+// reportRoundTrip sets what the members measure on their quorum links, in virtual time.
+func reportRoundTrip(t *testing.T, all []*conf.Config, d time.Duration) {
+	for _, cfg := range all {
+		memnet.ReportRoundTrip(t, cfg.Quorum.Self().Addrs[0].Quorum, d)
 	}
-	wait.Until(t, "a leader with two followers", func() bool {
+}
+
+// startHangingEnsemble starts three members. In virtual time their links are distant, so they
+// commit early.
+func startHangingEnsemble(t *testing.T, lines ...string) (leader, a, b *hangingServer) {
+	leader, followers := startHangingMembers(t, hangingConfigs(t, 3, lines...))
+	return leader, followers[0], followers[1]
+}
+
+// startHangingMembers waits until all members serve.
+func startHangingMembers(
+	t *testing.T, configs []*conf.Config, options ...zap.Option,
+) (leader *hangingServer, followers []*hangingServer) {
+	var all []*hangingServer
+	for _, cfg := range configs {
+		all = append(all, startHanging(t, cfg, options...))
+	}
+	return awaitRoles(t, all)
+}
+
+func awaitRoles(t *testing.T, all []*hangingServer) (leader *hangingServer, followers []*hangingServer) {
+	wait.Until(t, "a leader with all followers", func() bool {
 		leader, followers = nil, nil
 		for _, s := range all {
 			switch st := s.Server.Server(); {
@@ -91,9 +114,9 @@ func startHangingEnsemble(t *testing.T, lines ...string) (leader, a, b *hangingS
 				followers = append(followers, s)
 			}
 		}
-		return leader != nil && len(followers) == 2
+		return leader != nil && len(followers) == len(all)-1
 	})
-	return leader, followers[0], followers[1]
+	return leader, followers
 }
 
 // hangLoop stops the loop until resume is called or the test ends.

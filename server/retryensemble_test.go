@@ -92,15 +92,17 @@ type countedWrite struct {
 type ensembleMode struct {
 	name, lines  string
 	losesResults bool // any fault may close connections, and leave the result of a write unknown
+	isNear       bool // so the members do not commit early
 }
 
 var (
 	defaultMode = ensembleMode{name: "default"}
 	localMode   = ensembleMode{
-		name:  "local sessions",
-		lines: "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true",
+		name:   "local sessions",
+		lines:  "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true",
+		isNear: true,
 	}
-	snapshotMode = ensembleMode{"snapshots", "forceSnapshotSync=true", true}
+	snapshotMode = ensembleMode{name: "snapshots", lines: "forceSnapshotSync=true", losesResults: true}
 )
 
 // writeRun is an ensemble whose clients of both APIs write during faults, in virtual time.
@@ -123,7 +125,11 @@ type writeRun struct {
 
 func startWriteRun(t *testing.T, mode ensembleMode) *writeRun {
 	r := &writeRun{t: t, mode: mode, clients: map[*Server]*clientv3.Client{}}
-	for _, cfg := range hangingConfigs(t, 3, "forceSync=yes", "preAllocSize=64", mode.lines) {
+	configs := hangingConfigs(t, 3, "forceSync=yes", "preAllocSize=64", mode.lines)
+	if mode.isNear {
+		reportRoundTrip(t, configs, nearRoundTrip)
+	}
+	for _, cfg := range configs {
 		r.all = append(r.all, startHanging(t, cfg))
 	}
 	r.findRoles()

@@ -62,6 +62,7 @@ func TestFollowerCatchesUpAcrossLogFiles(t *testing.T) {
 				follower, stop := startServer(t, configs[0])
 				awaitServing(t, follower)
 				zktest.Flood(t, newClient(t, follower), newName()[1:], g.Near(maxInlineTxns))
+				memnet.Sleep(2 * memnet.Latency) // the follower has committed early
 				require.Equal(t, leader.nodeCount(), follower.nodeCount())
 				if round > 0 {
 					require.Equal(t, snapshots, leader.env.Metrics.SnapCount.Count(), "snapshots")

@@ -22,8 +22,9 @@ type segment struct {
 
 // conn is one end of a connection.
 type conn struct {
-	port int
-	peer *conn
+	port      int
+	peer      *conn
+	roundTrip time.Duration // that it reports
 
 	mu               *sync.Mutex // shared by both ends
 	readers, writers waiters
@@ -60,9 +61,10 @@ func (w *waiters) setDeadline(at time.Time) error {
 	return nil
 }
 
-func newPair(from, to int) (a, b *conn) {
+func newPair(from, to int, roundTrip time.Duration) (a, b *conn) {
 	mu := new(sync.Mutex)
 	a, b = &conn{port: from, mu: mu}, &conn{port: to, mu: mu}
+	a.roundTrip, b.roundTrip = roundTrip, roundTrip
 	a.peer, a.readers.L, a.writers.L = b, mu, mu
 	b.peer, b.readers.L, b.writers.L = a, mu, mu
 	return a, b
@@ -151,6 +153,9 @@ func (c *conn) shutDown(err error) error {
 func (c *conn) reset() {
 	_, _ = c.shutDown(syscall.ECONNRESET), c.peer.shutDown(syscall.ECONNRESET)
 }
+
+// MinRoundTrip replaces the kernel's measurement in sock.MinRoundTrip.
+func (c *conn) MinRoundTrip() time.Duration { return c.roundTrip }
 
 func (c *conn) Close() error                        { return c.shutDown(net.ErrClosed) }
 func (c *conn) CloseWrite() error                   { return c.shutDown(nil) }

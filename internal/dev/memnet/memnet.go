@@ -20,10 +20,15 @@ import (
 	"zebu/internal/sys/sock"
 )
 
-// Latency is the one-way delay of every connection.
+// Latency is the one-way delay of every connection. [sock.MinRoundTrip] reports twice that, so
+// members commit early by default, as they do on a real network.
 const Latency = time.Millisecond
 
-var tcp = &network{listeners: map[int]*listener{}, nextPort: firstPort}
+var tcp = &network{
+	listeners:  map[int]*listener{},
+	roundTrips: map[int]time.Duration{},
+	nextPort:   firstPort,
+}
 
 func init() { sock.TestNetwork = tcp }
 
@@ -79,4 +84,17 @@ func Reset(port int) {
 			c.reset()
 		}
 	}
+}
+
+// ReportRoundTrip sets the round trip that new connections to a port report, until the test ends.
+// Their delay stays the same, as behind a local proxy.
+func ReportRoundTrip(tb testing.TB, port int, d time.Duration) {
+	tcp.mu.Lock()
+	defer tcp.mu.Unlock()
+	tcp.roundTrips[port] = d
+	tb.Cleanup(func() {
+		tcp.mu.Lock()
+		defer tcp.mu.Unlock()
+		delete(tcp.roundTrips, port)
+	})
 }

@@ -17,10 +17,11 @@ const (
 
 // network implements sock.Network for all bubbles of the process.
 type network struct {
-	mu        sync.Mutex
-	listeners map[int]*listener
-	nextPort  int
-	dialed    int
+	mu         sync.Mutex
+	listeners  map[int]*listener
+	roundTrips map[int]time.Duration // by port; see [ReportRoundTrip]
+	nextPort   int
+	dialed     int
 }
 
 // ServesCaller recognizes a bubble by its clock, which starts on 1 January 2000.
@@ -84,7 +85,11 @@ func (n *network) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return nil, opError("dial", port, syscall.ECONNREFUSED)
 	}
 	n.dialed++
-	client, server := newPair(1+n.dialed%(firstPort-1), port)
+	roundTrip, isSet := n.roundTrips[port]
+	if !isSet {
+		roundTrip = 2 * Latency
+	}
+	client, server := newPair(1+n.dialed%(firstPort-1), port, roundTrip)
 	l.conns = append(l.conns, server)
 	l.queue <- server
 	return client, nil

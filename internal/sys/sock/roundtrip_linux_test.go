@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 )
 
 func TestMinRoundTrip(t *testing.T) {
@@ -23,6 +24,27 @@ func TestMinRoundTrip(t *testing.T) {
 	assert.Positive(t, got, "after the TCP handshake")
 	assert.LessOrEqual(t, got, handshake+time.Millisecond, "after the TCP handshake")
 	assert.Equal(t, got, MinRoundTrip(tls.Client(c, nil)), "through TLS")
+
+	// After more samples, the kernel's smoothed round trip is above the minimum.
+	peer, err := l.Accept()
+	require.NoError(t, err)
+	defer peer.Close()
+	for range 20 {
+		for _, ends := range [][2]net.Conn{{c, peer}, {peer, c}} {
+			_, err := ends[0].Write([]byte{0})
+			require.NoError(t, err)
+			_, err = ends[1].Read(make([]byte, 1))
+			require.NoError(t, err)
+		}
+	}
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	require.NoError(t, err)
+	var info *unix.TCPInfo
+	require.NoError(t, raw.Control(func(fd uintptr) {
+		info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	}))
+	require.NoError(t, err)
+	assert.EqualValues(t, info.Min_rtt, MinRoundTrip(c).Microseconds(), "tcpi_min_rtt, in µs")
 
 	require.NoError(t, c.Close())
 	assert.Zero(t, MinRoundTrip(c), "after Close")

@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// MinRoundTrip returns 0, because only on Linux does it read the kernel's measurement.
-func MinRoundTrip(net.Conn) time.Duration { return 0 }
+// kernelRoundTrip returns 0, because only on Linux does it read the kernel's measurement.
+func kernelRoundTrip(net.Conn) time.Duration { return 0 }
