@@ -17,8 +17,14 @@ import (
 // earlyTrio returns three voters with early commit. Server 3 leads, and has committed a write.
 func earlyTrio(t *testing.T, adjust ...func(*nodeOptions)) *cluster {
 	t.Helper()
+	return earlyCluster(t, "vvv", adjust...)
+}
+
+// earlyCluster is like earlyTrio, and can have observers.
+func earlyCluster(t *testing.T, kinds string, adjust ...func(*nodeOptions)) *cluster {
+	t.Helper()
 	early := func(o *nodeOptions) { o.EarlyCommit = true }
-	e := servingCluster(t, "vvv", append(adjust, early)...)
+	e := servingCluster(t, kinds, append(adjust, early)...)
 	e.nodes[3].put()
 	return e
 }
@@ -69,6 +75,8 @@ func TestFollowerRespondsBeforeTheLeaderCommits(t *testing.T) {
 			release := e.delayCommits()
 			assert.True(t, write(follower, c), "responded")
 			assert.Equal(t, leader.r.Applied()+1, follower.r.Applied(), "zxid of the follower")
+			assert.Equal(t, follower.r.Applied(), leader.Precommitted(), "Precommitted")
+			assert.Zero(t, follower.Precommitted(), "Precommitted of the follower")
 			release()
 			assert.Equal(t, leader.r.Applied(), follower.r.Applied(), "after the commit")
 			assert.Equal(t, before+1, follower.r.Counts().EarlyCommits, "early commits")
@@ -98,8 +106,8 @@ func TestObserverMasterDoesNotCommitEarly(t *testing.T) {
 // LeaseTimeToLive lists a lease's keys after a read index, like every linearizable read.
 func TestReadIndexIncludesEarlyCommits(t *testing.T) {
 	const lease = 7
-	for _, id := range []proto.ServerID{2, 3} {
-		e := earlyTrio(t)
+	for _, id := range []proto.ServerID{2, 3, 4} {
+		e := earlyCluster(t, "vvvo")
 		writer, reader := e.nodes[1], e.nodes[id]
 		writer.propose(&pb.LeaseGrantRequest{ID: lease, TTL: 60})
 		release := e.delayCommits()
@@ -124,8 +132,9 @@ func TestReadAtTheLeaderWaitsForNoLaterWrite(t *testing.T) {
 }
 
 func TestSyncIncludesEarlyCommits(t *testing.T) {
-	for _, id := range []proto.ServerID{2, 3} {
-		e := earlyTrio(t, func(o *nodeOptions) { o.replica.QuorumSync = true })
+	for i := range 6 {
+		id := proto.ServerID(2 + i/2)
+		e := earlyCluster(t, "vvvo", func(o *nodeOptions) { o.replica.QuorumSync = i%2 == 0 })
 		reader := e.nodes[id]
 		c := reader.connect()
 		release := e.delayCommits()
@@ -154,12 +163,47 @@ func TestLeaseTransactionsAreNotCommittedEarly(t *testing.T) {
 	}
 }
 
+func TestLeaseTransactionsOfTheLeaderAreNotCommittedEarly(t *testing.T) {
+	for name, begin := range map[string]func(*cluster){
+		"a revocation": func(e *cluster) { e.nodes[3].propose(&pb.LeaseRevokeRequest{ID: 7}) },
+		"an expiry": func(e *cluster) {
+			before := e.nodes[3].count(proto.PacketProposal, 1)
+			e.await(tickTime, func() bool { return e.nodes[3].count(proto.PacketProposal, 1) > before })
+		},
+	} {
+		e := earlyTrio(t)
+		follower, leader := e.nodes[1], e.nodes[3]
+		leader.propose(&pb.LeaseGrantRequest{ID: 7, TTL: 2})
+		leader.put()
+		e.pass(1500)
+		proposals := leader.count(proto.PacketProposal, 1)
+		e.delayCommits()
+		begin(e)
+		require.Greater(t, leader.count(proto.PacketProposal, 1), proposals, "%s: proposals", name)
+		assert.Equal(t, leader.r.Applied(), follower.r.Applied(), "%s: zxid of the follower", name)
+	}
+}
+
+func TestLeaderResumesASessionWithoutAWriteIfNoFollowerIsAhead(t *testing.T) {
+	e := earlyTrio(t, withoutHeartbeats(1, 2, 3))
+	leader := e.nodes[3]
+	release := e.delayCommits()
+	first := e.nodes[1].connect()
+	release()
+	before := leader.r.Applied()
+	require.Equal(t, before, leader.Precommitted())
+	c := leader.resume(first.Session)
+	require.NoError(t, leader.io.Deliver())
+	leader.wantSent("immediately", c, "createSession")
+	assert.Equal(t, before, leader.r.Applied())
+}
+
 // A client has no zxid yet after its handshake, and a watch event carries none for older clients.
 func TestResumedSessionSeesEarlyCommits(t *testing.T) {
-	for _, id := range []proto.ServerID{2, 3} {
-		for _, slow := range [][]proto.ServerID{nil, {1, 2, 3}} {
+	for _, id := range []proto.ServerID{2, 3, 4} {
+		for _, slow := range [][]proto.ServerID{nil, {1, 2, 3, 4}} {
 			t.Run(fmt.Sprintf("server %d, no fast failover on %v", id, slow), func(t *testing.T) {
-				e := earlyTrio(t, withoutHeartbeats(slow...))
+				e := earlyCluster(t, "vvvo", withoutHeartbeats(slow...))
 				release := e.delayCommits()
 				first, next := e.nodes[1].connect(), e.nodes[id]
 				require.True(t, e.nodes[1].hasAnswered(first, 0), "the session is established")
@@ -250,6 +294,20 @@ func TestDigestsAreComparedWhileAFollowerIsAhead(t *testing.T) {
 	e.pass(tickTime)
 	e.delayCommits()
 	follower.wantAnswer(follower.put(), nil)
+}
+
+func TestPrecommitsPauseForTheDigestOfTheTree(t *testing.T) {
+	e := servingCluster(t, "vvv", func(o *nodeOptions) { o.EarlyCommit, o.replica.Etcd = true, false })
+	follower, leader := e.nodes[1], e.nodes[3]
+	leader.connect()
+	release := e.delayCommits()
+	require.True(t, follower.hasAnswered(follower.connect(), 0), "before a digest is due")
+	e.now += tickTime / 2
+	leader.do(leader.Tick)
+	assert.False(t, follower.hasAnswered(follower.connect(), 0), "while it is due")
+	release()
+	e.delayCommits()
+	assert.True(t, follower.hasAnswered(follower.connect(), 0), "after it has been sent")
 }
 
 // Server 1 learns that its keys are wrong while its ACK is lost, and server 2 fails then.

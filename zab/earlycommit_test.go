@@ -119,6 +119,99 @@ func TestPrecommitsStopAtAReconfiguration(t *testing.T) {
 		">3 COMMITANDACTIVATE 2:3 leader=1, >2 PRECOMMIT 2:4, >3 PRECOMMIT 2:4")
 }
 
+func TestPrecommitsStopAtEachBarrier(t *testing.T) {
+	p := earlyTrio(t)
+	for _, isBarrier := range []bool{false, true, false, true, true, false} {
+		p.last++
+		require.NoError(t, p.leader.Propose(Proposal{Txn: txn(p.last), NoPrecommit: isBarrier}))
+	}
+	p.Ready()
+	p.leader.Synced(p.last)
+	p.expect("before the first", ">2 PRECOMMIT 2:2, >3 PRECOMMIT 2:2")
+	p.ack(newEpoch+2, 2)
+	p.expect("while it is next", ">2 COMMIT 2:2, >3 COMMIT 2:2")
+	p.ack(newEpoch+3, 2)
+	p.expect("after it", ">2 COMMIT 2:3, >3 COMMIT 2:3, >2 PRECOMMIT 2:4, >3 PRECOMMIT 2:4")
+	for z := newEpoch + 4; z <= newEpoch+6; z++ {
+		p.ack(z, 2)
+	}
+	p.Ready()
+	assert.Equal(t, newEpoch+7, p.leader.Precommitted(), "after two at once")
+}
+
+func TestBarrierDoesNotRaiseTheLimit(t *testing.T) {
+	p := earlyTrio(t)
+	p.proposeAndLog()
+	p.propose()
+	p.propose(1, 2, 3)
+	p.Ready()
+	assert.Equal(t, newEpoch+2, p.leader.Precommitted(), "with 2:3 not logged")
+}
+
+func TestPrecommitsFollowTheNewConfiguration(t *testing.T) {
+	p := earlyTrio(t)
+	p.rejoin(4, proto.ExtEarlyCommit)
+	p.proposeAndLog()
+	p.expect("while server 4 is no voter", ">2 PRECOMMIT 2:2, >3 PRECOMMIT 2:2")
+	p.proposeAndLog(1, 2, 3, 4)
+	p.ack(p.last, 2, 3)
+	p.Ready()
+	p.proposeAndLog()
+	p.expect("with four voters", "")
+}
+
+// Its acknowledgements would not count either.
+func TestVoterThatJoinsAsObserverGetsNoPrecommit(t *testing.T) {
+	config := testConfig(serverIDs{1, 2, 6}, nil, 1)
+	p := earlyLeader(t, LeaderOptions{Committed: config}, 2)
+	p.commit(1, 2)
+	p.rejoin(6, proto.ExtEarlyCommit)
+	p.proposeAndLog()
+	p.expect("after its fsync", ">2 PRECOMMIT 2:2")
+}
+
+func TestFollowerGetsNoPrecommitBeforeItServes(t *testing.T) {
+	p := earlyTrio(t)
+	p.connect(2, proto.ExtEarlyCommit)
+	p.proposeAndLog()
+	p.expect("before UPTODATE", ">3 PRECOMMIT 2:2")
+	p.ack(newEpoch, 2)
+	p.expect("after it", ">2 UPTODATE, >2 PRECOMMIT 2:2")
+}
+
+func TestPrecommitsPause(t *testing.T) {
+	p := earlyTrio(t)
+	p.leader.PausePrecommits(true)
+	p.proposeAndLog()
+	p.expect("during the pause", "")
+	p.leader.PausePrecommits(false)
+	p.expect("after it", ">2 PRECOMMIT 2:2, >3 PRECOMMIT 2:2")
+}
+
+func TestLeaderPrecommitsNothingAfterItsRole(t *testing.T) {
+	p := earlyTrio(t)
+	p.proposeAndLog()
+	p.leader.end(ErrResigned)
+	p.Ready()
+	assert.Zero(t, p.leader.Precommitted())
+}
+
+// Server 3 waits for a sync, so it gets a lower PRECOMMIT, and gets it later.
+func TestPrecommittedIsTheGreatestOfAllFollowers(t *testing.T) {
+	p := earlyTrio(t)
+	p.propose()
+	p.leader.Sync(3)
+	p.proposeAndLog()
+	p.expect("while the sync waits", ">2 PRECOMMIT 2:3, >3 PRECOMMIT 2:2")
+	assert.Equal(t, newEpoch+3, p.leader.Precommitted())
+
+	p.leader.SendAfterPrecommitted(3, packet(proto.PacketRevalidate, -1))
+	p.ack(newEpoch+2, 2)
+	p.expect("after the first commit", ">2 COMMIT 2:2, >3 COMMIT 2:2, >3 SYNC, >3 PRECOMMIT 2:3")
+	p.ack(newEpoch+3, 2)
+	p.expect("after the second", ">2 COMMIT 2:3, >3 COMMIT 2:3, >3 REVALIDATE")
+}
+
 func TestReplacedLeaderPrecommitsNothing(t *testing.T) {
 	p := earlyTrio(t)
 	p.propose(2)
@@ -144,6 +237,29 @@ func TestReconnectingFollowerKeepsWhatItMayHaveApplied(t *testing.T) {
 		p.Ready()
 		p.ackEpoch(2, last)
 		p.expect("with the last zxid "+zx(last), want)
+	}
+}
+
+func TestReconnectingFollowerCommitsAllThatWasPrecommittedToIt(t *testing.T) {
+	for id, want := range map[proto.ServerID]proto.Zxid{2: newEpoch + 3, 3: newEpoch + 1} {
+		for _, asksForSnapshot := range []bool{false, true} {
+			p := earlyTrio(t)
+			p.leader.DisableEarlyCommit(3)
+			p.propose()
+			p.proposeAndLog()
+			p.Ready()
+			p.hello(id, 0) // this link breaks too
+			p.LinkDown(id)
+			p.hello(id, proto.ExtHasData)
+			if asksForSnapshot {
+				data := proto.AppendInt64(proto.AppendInt32(nil, -1), int64(p.last))
+				p.Recv(id, packet(proto.PacketAckEpoch, -1, data...))
+			} else {
+				p.ackEpoch(id, p.last)
+			}
+			assert.Empty(t, p.dropped(), "server %d, snapshot: %t", id, asksForSnapshot)
+			assert.Equal(t, want, p.leader.applied, "server %d, snapshot: %t", id, asksForSnapshot)
+		}
 	}
 }
 
@@ -184,6 +300,19 @@ func TestNoPrecommitOvertakesASync(t *testing.T) {
 	p.expect("while the sync waits", ">2 PRECOMMIT 2:2, >3 PRECOMMIT 2:3")
 	p.ack(newEpoch+2, 3)
 	p.expect("after it", ">2 COMMIT 2:2, >3 COMMIT 2:2, >2 SYNC, >2 PRECOMMIT 2:3")
+}
+
+func TestNoPrecommitOvertakesAnyResponseToItsFollower(t *testing.T) {
+	p := earlyTrio(t)
+	p.proposeAndLog()
+	p.Ready()
+	p.leader.Sync(1)
+	p.leader.SendAfterPrecommitted(3, packet(proto.PacketRevalidate, -1))
+	p.propose()
+	p.leader.Sync(2)
+	p.leader.Sync(3)
+	p.proposeAndLog()
+	p.expect("while they wait", ">2 PRECOMMIT 2:3")
 }
 
 func TestResponseFollowsThePrecommittedTransactions(t *testing.T) {
@@ -244,6 +373,27 @@ func TestFollowerAppliesWhatIsPrecommittedAndDurable(t *testing.T) {
 	assert.Equal(t, []string{"2:3"}, applied(t, l), "after all COMMITs")
 }
 
+func TestFollowerAppliesSeveralAtOnceAndStillAcknowledges(t *testing.T) {
+	l := earlyFollower()
+	l.Recv(packet(proto.PacketPrecommit, newEpoch+3))
+	l.Synced(newEpoch + 2)
+	assert.Equal(t, []string{"2:1 early", "2:2 early"}, applied(t, l), "after its first fsync")
+	l.Synced(newEpoch + 3)
+	r := l.Ready()
+	assert.Len(t, r.Deliver, 1, "after its second")
+	assert.Contains(t, summary(r), "ACK 2:3", "after its second")
+}
+
+func TestFollowerIgnoresOnlyTheCommitsOfWhatItAppliedEarly(t *testing.T) {
+	for _, z := range []proto.Zxid{newEpoch + 2, oldLast - 1} {
+		l := earlyFollower()
+		l.Synced(newEpoch + 3)
+		l.Recv(packet(proto.PacketPrecommit, newEpoch+1))
+		l.Recv(packet(proto.PacketCommit, newEpoch+2))
+		assert.False(t, l.hasCommittedEarly(z), zx(z))
+	}
+}
+
 func TestSlowFollowerDiskDelaysNoCommit(t *testing.T) {
 	l := earlyFollower()
 	l.Recv(packet(proto.PacketPrecommit, newEpoch+1))
@@ -274,4 +424,8 @@ func TestUnexpectedPrecommitEndsTheRole(t *testing.T) {
 	l := earlyFollower()
 	l.Recv(packet(proto.PacketPrecommit, newEpoch+4))
 	assert.ErrorIs(t, l.Ready().Ended, errUnexpected, "for an unknown proposal")
+	l = earlyFollower()
+	l.Recv(packet(proto.PacketCommit, newEpoch+1))
+	l.Recv(packet(proto.PacketPrecommit, newEpoch+1))
+	assert.ErrorIs(t, l.Ready().Ended, errUnexpected, "for a committed proposal")
 }

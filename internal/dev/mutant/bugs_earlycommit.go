@@ -30,9 +30,15 @@ func init() {
 	addBug("replica", "TestWrongFollowerResyncsAlthoughNoOtherAcknowledges", "ResyncAwaitsCommit",
 		"a follower cannot resync while the commit needs its acknowledgement",
 		never("zab/learner.go", `l.o.Extensions&both == both`))
-	addBug("server", "TestBackupOfTheLeaderHasAllEarlyCommits", "BackupMissesEarlyCommit",
-		"a backup of the leader lacks a write that a follower has acknowledged",
-		always("server/api_backup.go", `s.replica.Applied() >= goal`))
+	addBug("zab", "TestPrecommitsStopAtEachBarrier", "OnlyLastBarrierCounts",
+		"a precommit passes a barrier if another one is pending",
+		instead(earlyCommit, `limit = min(limit, «s.barriers[0]»-1)`, `s.barriers[len(s.barriers)-1]`))
+	addBug("zab", "TestPrecommittedIsTheGreatestOfAllFollowers", "PrecommittedFalls",
+		"a read index lacks what one follower has applied, because another got less",
+		instead(earlyCommit, `max(s.last, z)`, `z`))
+	addBug("zab", "TestFollowerGetsNoPrecommitBeforeItServes", "PrecommitDuringSync",
+		"a follower gets a precommit before UPTODATE",
+		never(earlyCommit, `!p.upToDate`))
 	addBug("zab", "TestNoPrecommitOvertakesASync", "PrecommitOvertakesSync",
 		"a follower applies a write before the response to an earlier sync",
 		instead(earlyCommit, `l.beforeResponses(p.id, limit)`, `limit`))
@@ -76,4 +82,29 @@ func init() {
 	addBug("replica", "TestQuorumSyncNeedsATransactionUnlessTheLearnerCompletesAQuorum",
 		"AnyLearnerConfirmsSync", "a quorum sync trusts a learner that completes no quorum",
 		never("replica/leader.go", `«!m.leader.ConfirmedBy(from.ID)» {`))
+}
+
+// The known bugs in the wiring of early commit.
+func init() {
+	const used = "TestEarlyCommitIsUsedAsTheLeaderLogs"
+	const backup = "TestBackupOfTheLeaderHasAllEarlyCommits"
+	const choice = "server/internal/links/earlycommit.go"
+	addBug("server", used, "AutoMeansOff", "early commit is off by default",
+		instead("server/ensemblestart.go", `q.EarlyCommit != "false"`, `q.EarlyCommit == "true"`))
+	addBug("server", used, "NearLinkCommitsEarly", "auto ignores the round trip",
+		skip(choice, `s.member.DisableEarlyCommit(id)`))
+	addBug("server", used, "TrueNeedsDistance", "true means the same as auto",
+		always(choice, `setting != "true"`))
+	addBug("server", backup, "BackupMissesEarlyCommit",
+		"a backup of the leader lacks a write that a follower has acknowledged",
+		always("server/api_backup.go", `s.replica.Applied() >= goal`))
+	addBug("server", backup, "LogBackupMissesEarlyCommit",
+		"an incremental backup of the leader lacks a write that a follower has acknowledged",
+		skip("server/api_backup.go", `«if err := a.awaitEarlyCommits(ctx); err != nil { return err }»
+			first, err :=`))
+	addBug("server", backup, "BackupChasesPrecommits", "a backup of a busy leader never begins",
+		instead("server/api_backup.go", `min(goal, m.Precommitted())`, `m.Precommitted()`))
+	addBug("replica", "TestReadIndexIncludesEarlyCommits", "MinReadIndexIgnored",
+		"a confirmed read index lacks what was precommitted when the read began",
+		instead("replica/internal/etcdcalls/ask.go", `max(committed, c.zxid)`, `committed`))
 }
