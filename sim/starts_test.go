@@ -188,23 +188,45 @@ func TestScenarios(t *testing.T) {
 		for _, name := range d.bugs {
 			assert.True(t, mutant.Known(name), "scenario %q lists the unknown bug %s", d.id, name)
 		}
-		for n, start := range starts {
+		run := func(t *testing.T, n int) {
+			defer func() { // so that the other scenarios still run
+				if p := recover(); p != nil {
+					t.Errorf("panic: %v\n%s", p, debug.Stack())
+				}
+			}()
 			step := fromOthers
 			if n == 0 {
 				step = fromNew
 			}
-			if isShort && n != i%len(starts) {
-				continue
+			d.run(trial{t, n, step})
+		}
+		t.Run(d.id, func(t *testing.T) {
+			t.Parallel()
+			if isShort {
+				runFromOneStart(t, i%len(starts), run)
+				return
 			}
-			t.Run(d.id+"/"+start.name, func(t *testing.T) {
-				t.Parallel()
-				defer func() { // so that the other scenarios still run
-					if p := recover(); p != nil {
-						t.Errorf("panic: %v\n%s", p, debug.Stack())
-					}
-				}()
-				d.run(trial{t, n, step})
-			})
+			for n, start := range starts {
+				t.Run(start.name, func(t *testing.T) {
+					t.Parallel()
+					run(t, n)
+				})
+			}
+		})
+	}
+}
+
+// runFromOneStart runs a scenario from starts[n], or from a new ensemble if it skips that state.
+func runFromOneStart(t *testing.T, n int, run func(*testing.T, int)) {
+	for _, n := range []int{n, 0} {
+		isSkipped := false
+		t.Run(starts[n].name, func(t *testing.T) {
+			defer func() { isSkipped = t.Skipped() }()
+			run(t, n)
+		})
+		if !isSkipped {
+			return
 		}
 	}
+	t.Error("the scenario has skipped its starting states")
 }
