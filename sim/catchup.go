@@ -11,7 +11,10 @@ import (
 // packetOverhead is the size of a packet without its data.
 const packetOverhead = 20
 
-func (l *link) send(p *proto.QuorumPacket) { l.transmit(p, packetOverhead+len(p.Data)) }
+func (l *link) send(p *proto.QuorumPacket) {
+	l.checkEarlyRules(p)
+	l.transmit(p, packetOverhead+len(p.Data))
+}
 
 // transmit sends a message of n bytes behind the earlier ones.
 func (l *link) transmit(m any, n int) {

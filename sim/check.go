@@ -40,6 +40,7 @@ import (
 //     token happens before anything that is done with the next token.
 //   - A session does not expire while its client may count on it, and no write takes effect after a
 //     later request of its session has been answered (checksession.go).
+//   - Each step follows the rules of early commit (checkearly.go).
 //   - Reads without a leader show a state that has existed, and nothing is written.
 type checker struct {
 	w           *World
@@ -76,6 +77,8 @@ type txn struct {
 	path    string         // the container or TTL node that it removes
 	err     proto.ErrCode  // of a transaction that records a failure
 	refusal proto.ErrCode  // says that its session has expired or moved
+
+	isBarrier bool // an etcd request that needs an ordinary commit
 
 	// These are known when a server has applied it.
 	write   *sentWrite // nil unless a client has sent it
@@ -168,7 +171,9 @@ func (c *checker) checkLogged(h *Host, t zab.Txn) {
 		x.config = config
 	}
 	if x.hdr.Type == proto.OpEtcd {
-		c.w.etcd.log(t.Zxid, d.Buf())
+		record := d.Buf()
+		c.w.etcd.log(t.Zxid, record)
+		x.isBarrier = isBarrier(record)
 	}
 	if x.hdr.Type == proto.OpCloseSession {
 		c.checkProposedEnd(&x.hdr)

@@ -21,6 +21,8 @@ type clientConn struct {
 	lastSeen, touchedAt proto.Millis
 
 	promise connPromise
+
+	resumption resumption
 }
 
 // accept accepts a client connection.
@@ -87,6 +89,9 @@ func (c *clientConn) receive(m any) {
 	c.lastReceived, c.lastSeen = h.w.now, now
 	if req, ok := m.(*proto.ConnectRequest); ok {
 		c.recordHandshake(req)
+		if req.SessionID != 0 && !c.promise.resumesLocal && h.role == proto.Leading {
+			c.resumption = resumption{h.early.precommitted, h.roleChanges}
+		}
 		h.withOutputs(func() { h.rep.Connect(&c.rc, req, now) })
 		overwrite(req.Passwd)
 		return
@@ -151,6 +156,7 @@ func (c *clientConn) send(frame []byte, staysOpen bool) {
 		isEvent := d.Int32() == proto.XidWatcherEvent
 		c.h.w.check.checkSent(c, isEvent)
 		c.recordSent(isEvent)
+		c.checkResumed()
 	}
 	c.e.send(frame)
 }

@@ -90,6 +90,7 @@ type Host struct {
 
 	role         proto.PeerState
 	roleChanges  int // number of role changes
+	early        earlyRole
 	service      serviceRecord
 	openCalls    []*etcdOp      // that the process has not answered
 	electedIn    *quorum.Config // its committed configuration when its role began

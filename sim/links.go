@@ -22,6 +22,7 @@ type link struct {
 	held    []any          // messages that arrived after the snapshot
 	freeAt  Time           // when everything so far has been sent
 	txns    int            // sent as PROPOSAL or INFORM
+	early   earlyLink
 }
 
 // snapshot is a SNAP packet and the data after it.
@@ -44,7 +45,7 @@ func (h *Host) setRole(r *replica.Role) {
 	if errors.Is(r.Err, zab.ErrRollover) {
 		w.check.checkRollover(h)
 	}
-	h.role = r.State
+	h.role, h.early = r.State, earlyRole{}
 	h.roleChanges++
 	h.electedIn = h.m.Config()
 	h.hasFollowed = h.hasFollowed || r.State == proto.Leading
@@ -195,6 +196,7 @@ func (l *link) receive(m any) {
 	if h.w.hooks.packet != nil {
 		h.w.hooks.packet(h, p)
 	}
+	l.noteFromLearner(p)
 	if p.Type == proto.PacketLeaderInfo {
 		h.epochs.leaderEpoch = p.Zxid.Epoch()
 	}
@@ -301,6 +303,7 @@ func (h *Host) sendMessage(m *zab.Message) {
 		l.reportCongestion(&p)
 		return
 	}
+	l.checkEarlyRules(&p)
 	// Take the newest snapshot. Older ones may belong to a link that no longer exists.
 	at := len(h.snapshots) - 1
 	for at >= 0 && h.snapshots[at].To != m.To {

@@ -105,7 +105,7 @@ func (h *Host) deliver() {
 			h.w.etcd.checkState(h)
 		}
 		if h.rep.Counts().EarlyCommits > early {
-			h.w.check.count("early commits")
+			h.w.check.checkAppliedEarly(h)
 		}
 		h.storeEtcd()
 		h.flush()

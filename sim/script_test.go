@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"hash/crc32"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -39,6 +41,9 @@ func newStoppedScript(t testing.TB, seed uint64, change func(o *Options)) *scrip
 	t.Helper()
 	o := DefaultOptions()
 	o.Clients, o.SnapshotEvery = 1, 1_000_000
+	if commitsEarly(t) {
+		o.earlyCommit = math.MaxUint64
+	}
 	if change != nil {
 		change(&o)
 	}
@@ -49,6 +54,10 @@ func newStoppedScript(t testing.TB, seed uint64, change func(o *Options)) *scrip
 	}
 	return s
 }
+
+// commitsEarly chooses early commit for three of four scripts, by the name of the test. The search
+// for known bugs has no name, and leaves it to the scenario.
+func commitsEarly(t testing.TB) bool { return crc32.ChecksumIEEE([]byte(t.Name()))%4 != 0 }
 
 // traceOnFailure shows the last events if the test fails. That costs time, so it needs -sim.trace.
 func (w *World) traceOnFailure(t testing.TB) {
