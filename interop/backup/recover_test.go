@@ -416,8 +416,7 @@ func TestRecoverEtcdDirectory(t *testing.T) {
 	dir := t.TempDir()
 	program, err := peertest.Zebu(t).LinkAsEtcd(dir)
 	require.NoError(t, err)
-	members, err := peers.NewEtcdCluster(dir, "http", 3)
-	require.NoError(t, err)
+	members := peertest.NewEtcdCluster(t, dir, "http", 3)
 	run := func(m *peers.EtcdMember, flags ...string) {
 		require.NoError(t, m.Start(program, flags...))
 		p := m.Process

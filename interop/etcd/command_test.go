@@ -35,8 +35,7 @@ func programs(t *testing.T) (etcd, zebu string) {
 
 func newMembers(t *testing.T, scheme string, n int) []*peers.EtcdMember {
 	t.Helper()
-	members, err := peers.NewEtcdCluster(t.TempDir(), scheme, n)
-	require.NoError(t, err)
+	members := peertest.NewEtcdCluster(t, t.TempDir(), scheme, n)
 	t.Cleanup(func() {
 		for _, m := range members {
 			m.End(os.Kill)

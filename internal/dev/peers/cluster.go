@@ -97,6 +97,9 @@ type Cluster struct {
 	Standalone bool
 	// KeepConfig keeps zoo.cfg as the server has rewritten it, also when it starts again.
 	KeepConfig bool
+	// EarlyCommit adds zebu.earlyCommit=true for zebu members, unless their lines have that setting.
+	// On loopback, its default means off.
+	EarlyCommit bool
 }
 
 // AddMember adds a voter that f starts, with free ports of 127.0.0.1. The caller may change the
@@ -164,6 +167,11 @@ func (c *Cluster) LaunchMember(m *Member) error {
 	}
 	if m.EtcdPort != 0 && m.Factory.Name() == "zebu" {
 		config.Extra = append(config.Extra, fmt.Sprintf("etcd.clientPort=%d", m.EtcdPort))
+	}
+	isChosen := slices.ContainsFunc(slices.Concat(config.Extra, config.Properties),
+		func(line string) bool { return strings.Contains(line, "zebu.earlyCommit") })
+	if c.EarlyCommit && !isChosen && !c.Standalone && m.Factory.Name() == "zebu" {
+		config.Extra = append(config.Extra, EarlyCommitLine(true))
 	}
 	if before, err := os.Stat(filepath.Join(m.Dir, "server.log")); err == nil {
 		m.logged = int(before.Size())

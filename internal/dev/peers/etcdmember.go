@@ -21,12 +21,16 @@ type Process struct {
 
 // StartProcess starts a program. It replaces the file log.
 func StartProcess(log, program string, args ...string) (*Process, error) {
+	return startCommand(log, exec.Command(program, args...))
+}
+
+func startCommand(log string, cmd *exec.Cmd) (*Process, error) {
 	out, err := os.Create(log)
 	if err != nil {
 		return nil, err
 	}
 	defer out.Close()
-	p := &Process{cmd: exec.Command(program, args...), log: log, ended: make(chan struct{})}
+	p := &Process{cmd: cmd, log: log, ended: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = out, out
 	KillWithParent(p.cmd)
 	if err := p.cmd.Start(); err != nil {
@@ -110,6 +114,8 @@ type EtcdMember struct {
 	Name, DataDir      string
 	ClientURL, PeerURL string
 	InitialCluster     string
+	// ZooCfg is a file with further settings for zebu, or "". etcd only warns about its variable.
+	ZooCfg string
 }
 
 // NewEtcdCluster chooses directories and ports for n members. scheme is http or https.
@@ -154,6 +160,10 @@ func (m *EtcdMember) Flags() []string {
 
 // Start starts the member. The flags are added to its own, and replace those with the same name.
 func (m *EtcdMember) Start(program string, flags ...string) (err error) {
-	m.Process, err = StartProcess(m.DataDir+".log", program, append(m.Flags(), flags...)...)
+	cmd := exec.Command(program, append(m.Flags(), flags...)...)
+	if m.ZooCfg != "" {
+		cmd.Env = append(os.Environ(), "ETCD_ZOOKEEPER_CONFIG="+m.ZooCfg)
+	}
+	m.Process, err = startCommand(m.DataDir+".log", cmd)
 	return err
 }

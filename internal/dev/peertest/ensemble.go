@@ -55,9 +55,11 @@ type Ensemble struct {
 }
 
 // NewEmptyEnsemble creates an ensemble without members. The lines are added to every zoo.cfg.
+// In three of four tests, zebu members commit early.
 func NewEmptyEnsemble(t *testing.T, lines ...string) *Ensemble {
 	t.Helper()
 	e := &Ensemble{T: t, Cluster: peers.Cluster{Dir: t.TempDir(), Lines: lines}}
+	e.EarlyCommit = commitsEarly(t)
 	t.Cleanup(e.end) // runs before the directory is removed
 	return e
 }
