@@ -115,8 +115,9 @@ func (l *link) checkEarlyRules(p *proto.QuorumPacket) {
 
 func (l *link) checkPrecommit(z proto.Zxid) {
 	h, e := l.h, &l.early
-	isQuorum := h.m.Config().Verifier().HasQuorum(quorum.NewSet(h.id, l.id)) ||
-		h.m.LastSeen().Verifier().HasQuorum(quorum.NewSet(h.id, l.id))
+	// The member's committed configuration changes only when it applies a reconfiguration.
+	pair, next := quorum.NewSet(h.id, l.id), h.m.LastSeen()
+	isQuorum := hasQuorum(h.m.Config(), pair) || (next != nil && hasQuorum(next, pair))
 	switch {
 	case z > h.logged, e.isObserver, !isQuorum, e.announced&proto.ExtEarlyCommit == 0:
 		h.w.recordFailure("early commit: server %d precommits %s without having logged it, or "+
