@@ -301,13 +301,18 @@ func TestPrecommitsPauseForTheDigestOfTheTree(t *testing.T) {
 	follower, leader := e.nodes[1], e.nodes[3]
 	leader.connect()
 	release := e.delayCommits()
-	require.True(t, follower.hasAnswered(follower.connect(), 0), "before a digest is due")
+	isAppliedEarly := func() bool {
+		before := follower.r.Applied()
+		leader.connect()
+		return follower.r.Applied() > before
+	}
+	require.True(t, isAppliedEarly(), "before a digest is due")
 	e.now += tickTime / 2
 	leader.do(leader.Tick)
-	assert.False(t, follower.hasAnswered(follower.connect(), 0), "while it is due")
+	assert.False(t, isAppliedEarly(), "while it is due")
 	release()
 	e.delayCommits()
-	assert.True(t, follower.hasAnswered(follower.connect(), 0), "after it has been sent")
+	assert.True(t, isAppliedEarly(), "after it has been sent")
 }
 
 // Server 1 learns that its keys are wrong while its ACK is lost, and server 2 fails then.
