@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/status"
 	"zebu/status/statustest"
@@ -96,6 +97,19 @@ func TestWordsAsApache(t *testing.T) {
 	}
 	got := run(t, statustest.New().Report(), "stmk\x00\x00\x00\x00\x00\x00\x01\x32")
 	assert.Equal(t, golden(t, "stmk"), got, "stmk")
+}
+
+// kazoo and other tools read only the first 8 KiB.
+func TestMntrHasAllCountersInItsFirst8KiB(t *testing.T) {
+	for _, f := range []*statustest.Fake{statustest.New(), statustest.NewMember(status.Leader)} {
+		r := f.Report()
+		first := run(t, r, "mntr")[:8<<10]
+		for _, m := range r.Metrics.Registry.All() {
+			if _, isCounter := m.(*metrics.Counter); isCounter {
+				assert.True(t, strings.Contains(first, "\nzk_"+m.Name()+"\t"), m.Name())
+			}
+		}
+	}
 }
 
 // TestMntrOfEtcd checks that only a server with the etcd API reports its metrics, under etcd's
