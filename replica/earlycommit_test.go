@@ -167,8 +167,9 @@ func TestLeaseTransactionsOfTheLeaderAreNotCommittedEarly(t *testing.T) {
 	for name, begin := range map[string]func(*cluster){
 		"a revocation": func(e *cluster) { e.nodes[3].propose(&pb.LeaseRevokeRequest{ID: 7}) },
 		"an expiry": func(e *cluster) {
-			before := e.nodes[3].count(proto.PacketProposal, 1)
-			e.await(tickTime, func() bool { return e.nodes[3].count(proto.PacketProposal, 1) > before })
+			proposals := func() int { return e.nodes[3].count(proto.PacketProposal, 1) }
+			before := proposals()
+			e.await(tickTime, func() bool { return proposals() > before })
 		},
 	} {
 		e := earlyTrio(t)
@@ -297,7 +298,9 @@ func TestDigestsAreComparedWhileAFollowerIsAhead(t *testing.T) {
 }
 
 func TestPrecommitsPauseForTheDigestOfTheTree(t *testing.T) {
-	e := servingCluster(t, "vvv", func(o *nodeOptions) { o.EarlyCommit, o.replica.Etcd = true, false })
+	e := servingCluster(t, "vvv", func(o *nodeOptions) {
+		o.EarlyCommit, o.replica.Etcd = true, false
+	})
 	follower, leader := e.nodes[1], e.nodes[3]
 	leader.connect()
 	release := e.delayCommits()

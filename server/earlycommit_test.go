@@ -147,7 +147,8 @@ func TestBackupOfTheLeaderHasAllEarlyCommits(t *testing.T) {
 				return done
 			}
 			create := func(xid int32) []byte {
-				return zktest.Request(xid, proto.OpCreate, zktest.Create("/n", proto.PersistentSequential))
+				body := zktest.Create("/n", proto.PersistentSequential)
+				return zktest.Request(xid, proto.OpCreate, body)
 			}
 			resume := a.disk.Close(t)
 			b.disk.Close(t)

@@ -102,7 +102,9 @@ func startHangingMembers(
 	return awaitRoles(t, all)
 }
 
-func awaitRoles(t *testing.T, all []*hangingServer) (leader *hangingServer, followers []*hangingServer) {
+func awaitRoles(
+	t *testing.T, all []*hangingServer,
+) (leader *hangingServer, followers []*hangingServer) {
 	wait.Until(t, "a leader with all followers", func() bool {
 		leader, followers = nil, nil
 		for _, s := range all {

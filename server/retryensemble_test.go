@@ -102,7 +102,11 @@ var (
 		lines:  "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true",
 		isNear: true,
 	}
-	snapshotMode = ensembleMode{name: "snapshots", lines: "forceSnapshotSync=true", losesResults: true}
+	snapshotMode = ensembleMode{
+		name:         "snapshots",
+		lines:        "forceSnapshotSync=true",
+		losesResults: true,
+	}
 )
 
 // writeRun is an ensemble whose clients of both APIs write during faults, in virtual time.

@@ -20,7 +20,8 @@ func TestLinkBreaksAfterAnEarlyCommit(t *testing.T) {
 		s.Cut(follower.node, leader.node)
 		other.hangsUntil = s.now + Second
 		c.set(0, -1)
-		s.await("an early commit", func() bool { return follower.rep.Applied() > leader.rep.Applied() })
+		isAhead := func() bool { return follower.rep.Applied() > leader.rep.Applied() }
+		s.await("an early commit", isAhead)
 		s.RunUntil(s.now + 5*Millisecond)
 		old := follower.leaderLink
 		old.e.lose(0)

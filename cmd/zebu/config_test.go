@@ -44,8 +44,8 @@ func TestConfigCheck(t *testing.T) {
 	}
 }
 
-// withoutPlainDefaults checks that a table lists all settings, and removes the rows that only repeat
-// a default, and the padding. So a new setting does not change the result. The manual has the
+// withoutPlainDefaults checks that a table lists all settings, and removes the padding and the rows
+// that only repeat a default. So a new setting does not change the result. The manual has the
 // defaults, and package conf tests it.
 func withoutPlainDefaults(t *testing.T, out string) string {
 	out = regexp.MustCompile(`(\S)  +`).ReplaceAllString(out, "$1  ")

@@ -32,7 +32,7 @@ func init() {
 		never("zab/learner.go", `l.o.Extensions&both == both`))
 	addBug("zab", "TestPrecommitsStopAtEachBarrier", "OnlyLastBarrierCounts",
 		"a precommit passes a barrier if another one is pending",
-		instead(earlyCommit, `limit = min(limit, «s.barriers[0]»-1)`, `s.barriers[len(s.barriers)-1]`))
+		instead(earlyCommit, `«s.barriers[0]»-1`, `s.barriers[len(s.barriers)-1]`))
 	addBug("zab", "TestPrecommittedIsTheGreatestOfAllFollowers", "PrecommittedFalls",
 		"a read index lacks what one follower has applied, because another got less",
 		instead(earlyCommit, `max(s.last, z)`, `z`))
@@ -100,8 +100,8 @@ func init() {
 		always("server/api_backup.go", `s.replica.Applied() >= goal`))
 	addBug("server", backup, "LogBackupMissesEarlyCommit",
 		"an incremental backup of the leader lacks a write that a follower has acknowledged",
-		skip("server/api_backup.go", `«if err := a.awaitEarlyCommits(ctx); err != nil { return err }»
-			first, err :=`))
+		skip("server/api_backup.go",
+			`«if err := a.awaitEarlyCommits(ctx); err != nil { return err }» first, err :=`))
 	addBug("server", backup, "BackupChasesPrecommits", "a backup of a busy leader never begins",
 		instead("server/api_backup.go", `min(goal, m.Precommitted())`, `m.Precommitted()`))
 	addBug("replica", "TestReadIndexIncludesEarlyCommits", "MinReadIndexIgnored",

@@ -139,7 +139,8 @@ func TestServerRegistersEveryField(t *testing.T) {
 		names[v.Field(i).Interface().(Metric).Name()] = true
 	}
 	assert.Equal(t, len(names), len(s.Registry.All()), "metrics, compared with their distinct names")
-	maps.DeleteFunc(names, func(name string, _ bool) bool { return strings.HasPrefix(name, "zebu_") })
+	isOwn := func(name string, _ bool) bool { return strings.HasPrefix(name, "zebu_") }
+	maps.DeleteFunc(names, isOwn)
 	assert.Equal(t, 122+2, len(names),
 		"ZooKeeper 3.9 has 122 metrics, and 3.10 adds 2; the names of zebu's own begin with zebu_")
 	s.Registry.Gauge("g", func() int64 { return 7 })

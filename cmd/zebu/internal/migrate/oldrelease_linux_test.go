@@ -95,7 +95,8 @@ func TestNewerSettingBlocksTheMigration(t *testing.T) {
 	m.append("/zoo.cfg", "enforceQuota=true\n")
 	m.expect(Options{}, "zoo.cfg:8: ZooKeeper 3.6.4 ignores enforceQuota=true", "Nothing was changed")
 	m.version = "3.6.4-amzn-1"
-	m.expect(Options{}, "enforceQuota=true, which only some vendors'", "keep it", "Nothing was changed")
+	m.expect(Options{}, "enforceQuota=true, which only some vendors'", "keep it",
+		"Nothing was changed")
 }
 
 func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
