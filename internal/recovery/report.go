@@ -42,6 +42,7 @@ type Report struct {
 	Address   string       // a machine and its replacement have the same ID
 	LastWrite proto.Millis // 0 if it is unknown
 	MayBeNew  bool         // it is Empty, and a peer has last served without it
+	Census    Census       // what it knows about its peers
 }
 
 // Margin is by how much a recovery raises the epoch. The old ensemble may have gone on after the
