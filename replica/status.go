@@ -57,6 +57,7 @@ func (m *Member) Report() recovery.Report {
 	s := m.Recovery()
 	r.Standing, r.Has = recovery.Standing(s.Standing), s.Own
 	r.Joins, r.HasAuth, r.MayBeNew = s.Joins != 0, s.HasAuth, m.voter.AwaitsGrowth()
+	r.Census = m.voter.Census(m.voterFacts(), m.Silent)
 	if m.RefusesKeys() && !m.Lost() {
 		r.Standing = recovery.BadKeys
 	}

@@ -18,7 +18,8 @@ import (
 type fingerprint [sha256.Size]byte
 
 // fingerprinter encodes values by reflection, so it needs no change when a core gets a new field.
-// It leaves out addresses, the spare capacity of slices and the order of maps.
+// It leaves out addresses, the spare capacity of slices and the order of maps. It also leaves out
+// the census of package eligibility, on which no step depends.
 type fingerprinter struct {
 	buf  []byte
 	seen []pointer
@@ -67,7 +68,7 @@ func (f *fingerprinter) value(v reflect.Value) {
 	// A nil slice or map equals an empty one, so a queue that was used equals a new one.
 	kind := v.Kind()
 	isEmpty := (kind == reflect.Slice || kind == reflect.Map) && v.Len() == 0
-	if isEmpty || (kind != reflect.Struct && v.IsZero()) {
+	if isEmpty || v.Type().Name() == "census" || (kind != reflect.Struct && v.IsZero()) {
 		f.number(0)
 		return
 	}

@@ -3,6 +3,7 @@ package eligibility
 import (
 	"slices"
 
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -37,6 +38,7 @@ type ballot struct {
 	config             *quorum.Config
 	current            proto.Epoch
 	corrupt, etcdFlags bool
+	reconfig           bool // the configuration is dynamic
 	sawCommit          bool // according to its own record
 }
 
@@ -46,6 +48,8 @@ func decide(b ballot) (votes bool, why reason) {
 	hasLegacy := b.anyReport(func(r peerReport) bool { return r.legacy && r.witness })
 	former, witnesses := b.formerMembers(), b.witnesses()
 	allFormerReport := former.Len() > 0 && without(former, witnesses).Len() == 0
+	last := lastVoters(b.reports, b.config)
+	wasLastVoter := b.reconfig || last.Len() == 0 || last.Has(b.id)
 	switch {
 	case b.corrupt:
 		return false, corrupt
@@ -63,8 +67,10 @@ func decide(b ballot) (votes bool, why reason) {
 
 	case isNamed && b.isPair() && isHalf(witnesses, b.config):
 		return true, pairMember
-	case isNamed && !b.isPair() && former.Has(b.id):
+	case isNamed && !b.isPair() && former.Has(b.id) && wasLastVoter:
 		return false, mayHaveAcknowledged
+	case isNamed && !wasLastVoter && b.onlyLastVotersHaveData(last) && !hasLegacy:
+		return true, newToLeader
 	case isNamed && allFormerReport && isHalf(witnesses, b.config) && !hasLegacy:
 		return true, newToLeader
 	case isNamed:
@@ -76,6 +82,8 @@ func decide(b ballot) (votes bool, why reason) {
 		return false, awaitsReports
 	case former.Len() == 0 && b.anyReport(func(r peerReport) bool { return r.standalone }):
 		return true, standaloneHistory
+	case b.lacksLastQuorum(last):
+		return false, awaitsReports
 	case b.allVotersReport() && b.anyReport(func(r peerReport) bool { return r.history }):
 		return true, allVotersReport
 	}
@@ -89,6 +97,52 @@ func (b *ballot) anyReport(match func(peerReport) bool) bool {
 func (b *ballot) allVotersReport() bool {
 	hides := func(r peerReport) bool { return r.hides }
 	return len(b.reports) == b.config.Voters().Len()-1 && !b.anyReport(hides)
+}
+
+// onlyLastVotersHaveData reports whether the last voters are an intact half, and all other voters
+// report that they are empty. Then no holder in the lines has continued the history without them.
+func (b *ballot) onlyLastVotersHaveData(last quorum.Set) bool {
+	hasOtherData := b.anyReport(func(r peerReport) bool { return !last.Has(r.from) && !r.isEmpty() })
+	isIntactHalf := last.Equal(b.witnesses()) && isHalf(last, b.config)
+	return b.allVotersReport() && !hasOtherData && isIntactHalf
+}
+
+// lacksLastQuorum reports whether a last voter has lost its history, and the intact ones may lack
+// a write. They may if another last voter has left the lines, because its weight is unknown.
+func (b *ballot) lacksLastQuorum(last quorum.Set) bool {
+	c := recovery.Census{Last: last}
+	for _, r := range b.reports {
+		if r.history && !r.isEmpty() {
+			c.Intact.Add(r.from)
+		}
+	}
+	missing, removed := without(last, c.Intact), without(last, b.config.Voters())
+	return without(missing, removed).Len() > 0 && (removed.Len() > 0 || !c.HasLastQuorum(b.config))
+}
+
+// lastVoters returns the voters of the last leader. A follower records its own lines, which differ
+// from its leader's during a rolling restart. So a record of earlier lines counts most.
+func lastVoters(reports []peerReport, c *quorum.Config) quorum.Set {
+	var earlier, holders, current quorum.Set
+	for _, r := range reports {
+		hasLaterWrites := func(o peerReport) bool {
+			return o.writers.Len() > 0 && o.own.Counter() > 0 && o.own.Epoch() > r.own.Epoch()
+		}
+		switch {
+		case slices.ContainsFunc(reports, hasLaterWrites):
+		case !r.writers.Has(r.from) && !r.holders.Has(r.from): // it has a copy of another's files
+		case without(r.writers, r.holders).Len() > 0: // its leader had other lines
+			holders = holders.Union(without(r.holders, c.Observers()))
+		case r.writers.Equal(c.Voters()):
+			current = r.writers
+		default:
+			earlier = earlier.Union(r.writers)
+		}
+	}
+	if earlier.Len() > 0 {
+		return earlier
+	}
+	return holders.Union(current)
 }
 
 // formerMembers returns the servers that may have continued the reported histories: the voters
@@ -150,6 +204,4 @@ func isHalf(some quorum.Set, c *quorum.Config) bool {
 	return !c.Verifier().HasQuorum(some) && !c.Verifier().HasQuorum(without(c.Voters(), some))
 }
 
-func without(all, some quorum.Set) quorum.Set {
-	return quorum.NewSet(slices.DeleteFunc(slices.Clone(all.IDs()), some.Has)...)
-}
+func without(all, some quorum.Set) quorum.Set { return recovery.Without(all, some) }

@@ -17,6 +17,7 @@ import (
 type Options struct {
 	ID         proto.ServerID
 	EtcdFlags  bool           // the servers were started with etcd's flags
+	Reconfig   bool           // the configuration is dynamic
 	Heartbeats bool           // this server sends heartbeats
 	Damaged    bool           // see [Voter.Damaged]
 	Remains    proto.Position // what the start has found of a damaged history, or of unusable keys
@@ -56,6 +57,7 @@ type Voter struct {
 	holders      string     // likewise
 	unsaved      quorum.Set // holders of which it has learnt before it had a record
 	empty        evidence
+	census       census
 	reason       reason // of the last decision in this election
 	foreign      foreignServers
 	offers       offers
@@ -76,6 +78,7 @@ func New(o Options) *Voter {
 		opt:        o,
 		lastVoters: o.Saved.LastVoters,
 		holders:    o.Saved.Holders,
+		census:     census{},
 		foreign:    foreignServers{byID: map[proto.ServerID]foreignServer{}},
 		offers:     offers{byID: map[proto.ServerID]offer{}},
 	}
@@ -138,6 +141,7 @@ func (v *Voter) PeerUp(id proto.ServerID) {
 // PeerDown reports that a peer refuses connections.
 func (v *Voter) PeerDown(id proto.ServerID) {
 	delete(v.offers.byID, id)
+	delete(v.census, id)
 	v.SetAbsent(id, true)
 }
 

@@ -2,6 +2,7 @@ package eligibility
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"zebu/internal/recovery"
@@ -39,7 +40,12 @@ type peerReport struct {
 	holders    quorum.Set  // see [Voting]; the writers if they are unknown
 	epoch      proto.Epoch // the currentEpoch of its candidate
 	zxid       proto.Zxid  // the last zxid of its candidate
+	own        proto.Zxid  // the last zxid of the sender; 0 if it does not say
 }
+
+// isEmpty reports whether the sender has no data. One that does not say so may still vote for a
+// candidate that has some.
+func (r peerReport) isEmpty() bool { return r.own <= 0 && !r.hasTxns && !(r.legacy && r.history) }
 
 // BeforeElection drops the peers' reports. A peer whose report let this empty member vote may have
 // failed since.
@@ -47,6 +53,7 @@ func (v *Voter) BeforeElection() {
 	v.on(reportsLacking)
 	v.empty.reports, v.reason = nil, awaitsReports
 	v.othersWait = false
+	clear(v.census)
 }
 
 // EnterEpoch is called when the member begins to write its current epoch. That write is durable
@@ -126,6 +133,7 @@ func (v *Voter) BeforeCount(
 		v.SetAbsent(from, n.Zxid == -1)
 		v.othersWait = v.othersWait || (f.Looking && n.Zxid == -1)
 	}
+	v.recordPeer(from, n, f)
 	e := &v.empty
 	wouldWin := v.keptOnlyEpochs(from, n, f)
 	lostRecord := v.hasLostRecord(n, f)
@@ -164,6 +172,7 @@ func newPeerReport(from proto.ServerID, n *proto.Notification) peerReport {
 		hides:   n.History.Exists && n.Leader == proto.NoServer,
 		writers: ParseIDs(n.History.Voters),
 		holders: ParseIDs(cmp.Or(n.Recovery.Holders, n.History.Voters)),
+		own:     n.Recovery.Own.Zxid,
 	}
 	if !r.hides {
 		r.history, r.epoch, r.zxid = showsHistory(n), n.PeerEpoch, n.Zxid
@@ -183,6 +192,7 @@ func (v *Voter) reconsider(f Facts) (votes bool) {
 		current:   f.Current,
 		corrupt:   v.Damaged(),
 		etcdFlags: v.opt.EtcdFlags,
+		reconfig:  v.opt.Reconfig,
 		sawCommit: v.sawCommit(),
 	})
 	return votes
@@ -193,6 +203,39 @@ func (v *Voter) AwaitsGrowth() bool {
 	return v.data == wiped && slices.ContainsFunc(v.empty.reports, func(r peerReport) bool {
 		return r.writers.Len() > 0 && !r.writers.Has(v.opt.ID)
 	})
+}
+
+// census has the last notification of each peer in this election. It only informs the operator.
+type census map[proto.ServerID]proto.Notification
+
+func (v *Voter) recordPeer(from proto.ServerID, n *proto.Notification, f Facts) {
+	if _, known := v.census[from]; f.Looking && (known || len(v.census) < maxForeign) {
+		v.census[from] = *n
+	}
+}
+
+// Census returns what this member knows about a static ensemble in which it finds no leader.
+func (v *Voter) Census(f Facts, silent func(proto.ServerID) bool) (c recovery.Census) {
+	if v.opt.Reconfig || !f.Looking {
+		return c
+	}
+	all := census{v.opt.ID: {History: v.senderHistory(f), Recovery: v.Recovery(f)}}
+	maps.Insert(all, maps.All(v.census))
+	var reports []peerReport
+	for id, n := range all {
+		if silent(id) {
+			continue
+		} else if n.History.Serving {
+			return recovery.Census{}
+		}
+		reports = append(reports, newPeerReport(id, &n))
+		c.Running.Add(id)
+		if n.Recovery.Intact {
+			c.Intact.Add(id)
+		}
+	}
+	c.Last = lastVoters(reports, f.Committed)
+	return c
 }
 
 // YieldsToHistory reports whether this member has no transactions, and has heard of a server that
