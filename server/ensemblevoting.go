@@ -28,8 +28,8 @@ const (
 	emptyReason = "it is empty, and does not vote until it has resynced, because it may have " +
 		"lost acknowledged writes. Start the servers that have data; all voters if the ensemble " +
 		"is growing, or if that is not enough. If they have a leader, give this server their " +
-		"configuration. If growth still elects no leader, restart the old servers with their " +
-		"old server lines; see docs/reference/recovery.md#growing-a-static-ensemble"
+		"configuration. If edited server lines elect no leader, follow 'zebu status'; see " +
+		"docs/reference/recovery.md#growing-a-static-ensemble"
 	supersededReason = "it does not vote: it has data from before the recovery or import of " +
 		"server %d. To discard that data and join, stop this server and run: %s"
 	outsideReason = "it has diverged and refuses to join: it has data from " +
@@ -43,9 +43,12 @@ type votingState struct {
 	saved    replica.Voting
 	reported replica.Exclusions
 	joins    proto.Zxid // the origin of the recovered history that this server joins, or 0
-	heldUp   bool       // see noticeAbstainers
 	noData   bool       // the server has started empty, with db.autocreate=false
 	damaged  bool       // the start has reported damage, which already says that it does not vote
+
+	hint       string // see noticeAbstainers
+	hintSince  proto.Millis
+	hintLogged bool
 }
 
 // newVotingState takes over the state of the start. Damaged files have been reported by then.
@@ -120,21 +123,46 @@ func (v *votingState) noticeOffer(e *ensemble) {
 	v.joins = joins
 }
 
-// noticeAbstainers logs the way out on an intact member, which is often the one that needs it.
+// noticeAbstainers logs the way out, also on an intact member, which is often the one that needs
+// it. The hint changes while the peers' reports arrive, so it must first stay the same for a while.
 func (v *votingState) noticeAbstainers(e *ensemble) {
-	heldUp := e.member.WaitsForAbstainers() && !e.member.Recovery().Pending
-	if heldUp && !v.heldUp {
-		e.env.Log.Warn("there is no quorum, because other members are empty or corrupt, and do "+
-			"not vote", zap.String("hint", datadir.WaitAdvice(e.env.Config)))
+	const settleTime = 1000
+	if hint := v.waitHint(e); hint != v.hint {
+		v.hint, v.hintSince, v.hintLogged = hint, e.now, false
 	}
-	v.heldUp = heldUp
+	if v.hint != "" && !v.hintLogged && e.now-v.hintSince >= settleTime {
+		v.hintLogged = true
+		e.env.Log.Warn("there is no quorum, because members are empty or corrupt, and do not vote",
+			zap.String("hint", v.hint))
+	}
+}
+
+// waitHint returns the way out of an election that waits for such members, or "".
+func (v *votingState) waitHint(e *ensemble) string {
+	m := e.member
+	if m.State() != proto.Looking || m.Recovery().Pending {
+		return ""
+	}
+	c, lastResort := m.Report().Census, datadir.WaitAdvice(e.env.Config)
+	advice, voters := c.Advice(m.Config()), m.Config().Voters()
+	isEdited := !c.Last.Equal(voters) || recovery.Without(c.Running, voters).Len() > 0
+	mayLackLeader := e.env.Config.Quorum.Reconfig || c.Running.Len() > 0
+	switch isAdvised := advice != "" && c.Running.Len() > c.Intact.Len(); {
+	case isAdvised && isEdited: // a rolling restart may still be under way
+		return advice + ". 'zebu status' shows the next step"
+	case isAdvised:
+		return advice + ". " + lastResort
+	case m.WaitsForAbstainers() || (v.reported.Empty && mayLackLeader):
+		return lastResort
+	}
+	return ""
 }
 
 func (v *votingState) report(e *env.Env) {
-	set := func(subject, text string, more ...zap.Field) {
+	set := func(subject, text string) {
 		changed := e.Problems.Set(subject, text)
 		if changed && text != "" {
-			e.Log.Warn(subject, append([]zap.Field{zap.String("problem", text)}, more...)...)
+			e.Log.Warn(subject, zap.String("problem", text))
 		}
 	}
 	rejoin := datadir.RejoinCommand(e.Config)
@@ -144,7 +172,7 @@ func (v *votingState) report(e *env.Env) {
 	case x.OutsideIn != 0:
 		set(notVoting, fmt.Sprintf(outsideReason, x.OutsideIn, rejoin))
 	case x.Empty:
-		set(notVoting, emptyReason, zap.String("hint", datadir.WaitAdvice(e.Config)))
+		set(notVoting, emptyReason)
 	default:
 		set(notVoting, "")
 	}
@@ -190,6 +218,8 @@ func (p *publishedRemains) update(e *ensemble) {
 		Joins:     r.Joins,
 		LastWrite: r.LastWrite,
 		MayBeNew:  r.MayBeNew,
+
+		LastVoters: r.Census.Last.IDs(),
 	}
 	if now.Empty { // to the member, db.autocreate=false looks like damage
 		now.Standing = recovery.Empty

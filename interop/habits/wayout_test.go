@@ -1,7 +1,10 @@
 package habits
 
 import (
+	"encoding/json"
+	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -148,6 +151,42 @@ func (s *site) follow(a advice) {
 	for _, m := range started(s) {
 		if m != a.at && hasEnded(m) {
 			s.launch(m)
+		}
+	}
+}
+
+// followEdit waits until "zebu status" prints an advice about the server lines before the recovery
+// command, and does what it says. The pattern captures the ids. A peer gives no advice.
+func followEdit(pattern string) step {
+	advice := regexp.MustCompile(pattern)
+	return func(s *site) {
+		if !s.isZebu {
+			return
+		}
+		var match []string
+		wait.Until(s.T, "the advice "+pattern, func() bool {
+			first, _, _ := strings.Cut(s.status(), "zebu recover")
+			match = advice.FindStringSubmatch(first)
+			return match != nil
+		})
+		var named []int
+		require.NoError(s.T, json.Unmarshal([]byte("["+match[1]+"]"), &named))
+		awaitLog := func(s *site, m *member) {
+			wait.Until(s.T, fmt.Sprint("that advice in the log of member ", m), func() bool {
+				return advice.MatchString(m.LogSinceStart())
+			})
+		}
+		switch {
+		case strings.Contains(pattern, "only copy"):
+			sequence(each(started, awaitLog), launch(ids(named...)))(s)
+		case strings.Contains(pattern, "remove"):
+			rest := slices.DeleteFunc(slices.Clone(s.configs[s.leader].servers), func(id int) bool {
+				return slices.Contains(named, id)
+			})
+			each(started, awaitLog)(s)
+			sequence(servers(started, rest...), inTurn(started, relaunch))(s)
+		default:
+			sequence(stop(started), servers(ids(named...), named...), launch(ids(named...)))(s)
 		}
 	}
 }

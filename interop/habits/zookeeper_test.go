@@ -409,6 +409,20 @@ var resizingRunbooks = []runbook{{
 	},
 	waits: permitted,
 }, {
+	name: "replace-dead-member-by-adding-first",
+	steps: []step{
+		kill(ids(3)), write("b"), servers(ids(1, 2, 4), 1, 2, 3, 4), launch(ids(4)),
+		inTurn(ids(1, 2), relaunch), followEdit(`remove server\.(\d) from the server lines`),
+	},
+}, {
+	name: "replace-beside-a-wiped-and-a-lagging-member",
+	steps: []step{
+		stop(ids(2)), write("b"), kill(ids(1, 3)), sh(ids(1), empty),
+		servers(ids(1, 2, 4), 1, 2, 4), inTurn(ids(2, 1, 4), launch),
+		followEdit(`only copy of the latest writes may be on server (\d)`),
+		followEdit(`old server lines, in which the voters are ([\d,]+)`),
+	},
+}, {
 	name: "shrink-5-to-3-by-restarts",
 	size: 5,
 	steps: []step{

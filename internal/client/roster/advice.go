@@ -22,7 +22,10 @@ func Advise(servers []Seen) (lines []string) {
 	}
 	steps := recovery.Next(reports)
 	if len(steps) == 1 && steps[0].Action == recovery.AcceptLoss {
-		lines = beforeAcceptingLoss(byAddress[steps[0].On.Address], reports)
+		lines = startVoters(byAddress[steps[0].On.Address], reports)
+	}
+	if len(steps) == 1 && steps[0].Action >= recovery.AcceptLoss {
+		lines = append(lines, editLines(steps[0].On, reports, byAddress, len(lines) == 0)...)
 	}
 	for _, r := range reports {
 		switch {
@@ -75,26 +78,54 @@ func laterRecovery(reports []recovery.Report, byAddress map[string]Seen) string 
 	return ""
 }
 
-// beforeAcceptingLoss returns the steps that may elect a leader without a loss on the server s.
-func beforeAcceptingLoss(s Seen, reports []recovery.Report) (lines []string) {
-	unheard, mayGrow := quorum.NewSet(cmp.Or(s.Remains, &RecoveryReport{}).VoterIDs...), false
+// startVoters returns a line for each voter of the server s that has not reported.
+func startVoters(s Seen, reports []recovery.Report) (lines []string) {
+	unheard := quorum.NewSet(cmp.Or(s.Remains, &RecoveryReport{}).VoterIDs...)
 	for _, r := range reports {
 		if r.ID < 0 { // it may be any of them
 			unheard.Clear()
 		}
 		unheard.Remove(r.ID)
-		mayGrow = mayGrow || r.MayBeNew
 	}
 	for _, id := range unheard.IDs() {
 		lines = append(lines, fmt.Sprintf("there is no report from server %d, and the election may "+
 			"be waiting only for it. Start server %[1]d first if it is stopped", id))
 	}
-	if mayGrow && len(lines) == 0 {
-		lines = append(lines, "if you have just added servers, stop them, and restart the old ones "+
-			"with their old server lines. That loses no data; see "+
-			"docs/reference/recovery.md#growing-a-static-ensemble")
-	}
 	return lines
+}
+
+// editLines returns the advice about static server lines, if there is any. The member with the most
+// data knows the last voters best.
+func editLines(
+	newest recovery.Report, reports []recovery.Report, byAddress map[string]Seen, allReport bool,
+) []string {
+	var c recovery.Census
+	var configs []*quorum.Config
+	mayGrow := false
+	for _, r := range append([]recovery.Report{newest}, reports...) {
+		if m := byAddress[r.Address].Remains; m != nil && m.Standing != recovery.Unknown {
+			configs = append(configs, m.lines())
+			if c.Last.Len() == 0 {
+				c.Last = quorum.NewSet(m.LastVoters...)
+			}
+		}
+		c.Running.Add(r.ID)
+		if r.Standing == recovery.Intact && r.Has.Origin == newest.Has.Origin {
+			c.Intact.Add(r.ID)
+		}
+		mayGrow = mayGrow || r.MayBeNew
+	}
+	for _, config := range configs {
+		if advice := c.Advice(config); advice != "" {
+			return []string{advice}
+		}
+	}
+	if mayGrow && allReport && c.Last.Len() == 0 { // the members run 0.6.0
+		return []string{"if you have just added servers, stop them, and restart the old ones " +
+			"with their old server lines. That loses no data; see " +
+			"docs/reference/recovery.md#growing-a-static-ensemble"}
+	}
+	return nil
 }
 
 // decodeAll returns the reports. Servers whose id is unknown get a negative one.

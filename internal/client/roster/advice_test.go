@@ -74,3 +74,17 @@ func TestAdviceNamesTheStoppedServerOfALaterRecovery(t *testing.T) {
 	assert.Contains(t, Advise([]Seen{old, member(1, recovery.Empty, 0, 3)})[1], "zebu recover",
 		"that server was wiped")
 }
+
+func TestAdviceEditsTheLinesBeforeAcceptingALoss(t *testing.T) {
+	const z = 2<<32 + 9
+	added := member(4, recovery.Empty, 0, 4)
+	added.Remains.LastVoters = []proto.ServerID{1, 2, 3} // the others run 0.6.0
+	running := []Seen{member(1, recovery.Intact, z, 4), member(2, recovery.Intact, z, 4), added}
+	lines := Advise(running)
+	require.Len(t, lines, 3)
+	assert.Contains(t, lines[1], "remove server.3 from the server lines")
+	assert.Contains(t, lines[2], "--accept-loss")
+
+	running[0].Remains.LastVoters = []proto.ServerID{1, 2, 3, 4}
+	assert.Contains(t, Advise(running)[1], "only copy", "the member with the most data knows better")
+}

@@ -44,6 +44,9 @@ type RecoveryReport struct {
 	// Releases up to 0.5.0 lack these.
 	MayBeNew     bool            `json:"mayBeNew,omitempty"`
 	SupersededBy *proto.ServerID `json:"supersededBy,omitempty"` // a server of the later history
+
+	// Releases up to 0.6.0 lack this, as do members with a leader or a dynamic configuration.
+	LastVoters []proto.ServerID `json:"lastVoters,omitempty"`
 }
 
 // Seen is what a running server of any release has said about itself.
@@ -65,11 +68,7 @@ func (s Seen) Report() recovery.Report {
 	r.MayBeNew = m.MayBeNew
 	switch says := func(text string) bool { return strings.Contains(s.Problems, text) }; {
 	case m.Standing != recovery.Unknown:
-		c := quorum.Config{Groups: m.Groups, Weights: m.Weights}
-		for _, id := range m.VoterIDs {
-			c.Members = append(c.Members, quorum.Member{ID: id})
-		}
-		r.ID, r.Standing, r.Quorum = m.ID, m.Standing, c.Verifier()
+		r.ID, r.Standing, r.Quorum = m.ID, m.Standing, m.lines().Verifier()
 	case r.Legacy && s.Zxid == nil:
 	case m.Empty || says("it is empty, and does not vote"):
 		r.Standing, r.Has = recovery.Empty, proto.Position{}
@@ -89,6 +88,15 @@ func (s Seen) Report() recovery.Report {
 		r.Standing = recovery.New
 	}
 	return r
+}
+
+// lines returns the member's voters, groups and weights.
+func (r *RecoveryReport) lines() *quorum.Config {
+	c := &quorum.Config{Groups: r.Groups, Weights: r.Weights}
+	for _, id := range r.VoterIDs {
+		c.Members = append(c.Members, quorum.Member{ID: id})
+	}
+	return c
 }
 
 // ReportWord returns the four-letter word that asks a member for its report. Releases up to 0.4.0
