@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"zebu/internal/files"
+	"zebu/internal/recovery"
+	"zebu/proto"
 	"zebu/quorum"
 )
 
@@ -35,11 +37,86 @@ func (w *World) editServerLines(r random) {
 	}
 	e := &editor{w: w, r: r, original: w.config}
 	for range editRounds {
-		if w.failure == "" {
+		if w.failure == "" && !e.swapAndWipe() {
 			e.runRound()
 		}
 	}
 	e.finish()
+}
+
+// swapAndWipe replaces a voter with a new server while others lag, and one more loses its disk. The
+// replaced voter may have the only copy of a commit, so the operator restores the lines afterwards.
+// It reports whether it has taken the place of a round.
+func (e *editor) swapAndWipe() bool {
+	w, old, voters := e.w, e.w.config, e.w.config.Voters()
+	order := slices.Clone(w.hosts)
+	e.r.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	spare := slices.IndexFunc(order, func(h *Host) bool { return !voters.Has(h.id) })
+	isIdle := func(h *Host) bool { return !h.up || !h.m.Serving() }
+	if spare < 0 || voters.Len() < 3 || slices.ContainsFunc(w.members(), isIdle) ||
+		!e.r.chance(voters.Len()-1) {
+		return false
+	}
+	added := order[spare]
+	order = slices.DeleteFunc(order, func(h *Host) bool { return !voters.Has(h.id) })
+	removed, wiped := order[0], order[1]
+	ids := voters.Union(quorum.NewSet(added.id))
+	ids.Remove(removed.id)
+	next, running := e.linesOf(ids), voters.Clone()
+	for _, h := range order[2:] {
+		if !hasQuorum(old, recovery.Without(running, quorum.NewSet(h.id))) {
+			continue
+		}
+		running.Remove(h.id)
+		if e.r.chance(2) && h != w.newestLeader() { // it follows with the next lines first
+			e.stop(h)
+			e.start(h, next)
+			w.RunUntil(w.now + e.electionTime())
+		}
+		e.stop(h)
+	}
+	w.awaitCommit(e.electionTime())
+	e.stop(w.hosts...)
+	empty, stale := quorum.NewSet(wiped.id, added.id), recovery.Without(voters, running)
+	isQuorum := func(id proto.ServerID) bool { return hasQuorum(next, quorum.NewSet(id)) }
+	if !e.keepsCommits(old, wiped) || !e.isSafe(old, empty) ||
+		slices.ContainsFunc(empty.IDs(), isQuorum) || hasQuorum(next, stale) {
+		return false
+	}
+	for _, h := range []*Host{wiped, added} {
+		h.LoseDisk()
+		h.diskReplaced = false
+	}
+	w.check.count("voters swapped beside a wipe")
+	e.tryLines(next, wiped, added)
+	return true
+}
+
+// tryLines starts the stopped servers with other lines, and then again with the current ones. The
+// added server starts when the wiped one abstains, because together they may be a quorum.
+func (e *editor) tryLines(next *quorum.Config, wiped, added *Host) {
+	w, old := e.w, e.w.config
+	w.config = next
+	for _, h := range w.members() {
+		if h != added {
+			e.start(h, next)
+		}
+	}
+	if w.Await(e.electionTime(), func() bool { return wiped.up && wiped.m.Lost() }) {
+		e.start(added, next)
+	}
+	w.RunUntil(w.now + e.electionTime())
+	e.stop(w.hosts...)
+	w.config = old
+	e.startAll()
+	w.RunUntil(w.now + e.electionTime())
+}
+
+func (e *editor) stop(hosts ...*Host) {
+	for _, h := range hosts {
+		h.switchOff()
+		h.keptOff = true
+	}
 }
 
 // runRound restarts the ensemble with other server lines, and perhaps with fewer disks.
@@ -48,10 +125,7 @@ func (e *editor) runRound() {
 	if e.r.chance(2) {
 		e.restartFollowersWith(next)
 	}
-	for _, h := range w.hosts {
-		h.switchOff()
-		h.keptOff = true
-	}
+	e.stop(w.hosts...)
 	e.loseDisks(next)
 	if e.isSafe(next, quorum.Set{}) {
 		if next.Voters().Len() != w.config.Voters().Len() {
@@ -108,7 +182,12 @@ func (e *editor) drawLines() *quorum.Config {
 			}
 		}
 	}
-	next := &quorum.Config{}
+	return e.linesOf(ids)
+}
+
+// linesOf returns lines with these voters, and perhaps with groups.
+func (e *editor) linesOf(ids quorum.Set) *quorum.Config {
+	w, r, next := e.w, e.r, &quorum.Config{}
 	for _, id := range ids.IDs() {
 		member := w.newMember(w.host(id).index)
 		member.Observer = false
@@ -142,8 +221,7 @@ func (e *editor) restartFollowersWith(next *quorum.Config) {
 			!hasQuorum(w.config, following) {
 			continue
 		}
-		h.switchOff()
-		h.keptOff = true
+		e.stop(h)
 		e.start(h, next)
 		w.RunUntil(w.now + e.electionTime()/2)
 		if w.newestLeader() != leader {

@@ -238,6 +238,55 @@ func ensembleDoubles(t testing.TB) {
 	}
 }
 
+// Server 3 is swapped for a new server 4. Only 1 and 3 have the last write, and 1 is wiped.
+func swapBesideAWipe(t testing.TB) {
+	for _, servesWithNewLines := range []bool{false, true} {
+		old, swapped := list(1, 2, 3), list(1, 2, 4)
+		s := newSite(t, 1, 4, old...)
+		s.off(2, 3)
+		s.run(old, 3)
+		s.commit()
+		s.off(3)
+		s.run(old, 2)
+		s.run(old, 3)
+		require.Equal(t, s.host(1), s.currentLeader())
+		if servesWithNewLines {
+			s.run(swapped, 2)
+			require.True(t, s.host(2).m.Serving())
+		}
+		s.off(2)
+		s.commit()
+		s.off(1, 3)
+		s.wipe(1, true)
+		s.run(swapped, swapped...)
+		require.Nil(t, s.newestLeader())
+		p := procedure{site: s, old: s.host(3).config}
+		require.Contains(t, p.status()[0], "only copy of the latest writes may be on server 3")
+		p.followStatus()
+		require.NoError(t, s.Err())
+	}
+}
+
+// Site A continues alone by hand while the ensemble doubles, and only server 5 keeps its disk. The
+// old voters name the others as new, but that is no proof while server 5 is down.
+func addedServersContinueAlone(t testing.TB) {
+	six := list(1, 2, 3, 4, 5, 6)
+	s := newSite(t, 1, 6, 1, 2, 3)
+	s.run(list(1, 2, 3, 4, 5), 4, 5)
+	s.off(4, 5)
+	s.run(six, 1)
+	s.run(six, 2)
+	s.off(1, 2, 3)
+	s.run(list(4, 5), 4, 5)
+	s.commit()
+	s.off(4, 5)
+	s.wipe(4, true)
+	s.run(six, 1, 2, 3, 4, 6)
+	require.Nil(t, s.newestLeader())
+	s.run(six, 5)
+	s.commit()
+}
+
 func init() {
 	scenarios = append(scenarios,
 		scenario{"a wiped server beside a stale half", wipedServerBesideAStaleHalf,
@@ -249,5 +298,8 @@ func init() {
 		scenario{"growth is interrupted", growthIsInterrupted,
 			[]string{"LearnerForgotten", "EarlyLearnerForgotten"}},
 		scenario{"a new server is wiped during growth", newServerIsWipedDuringGrowth, nil},
+		scenario{"a swap beside a wipe", swapBesideAWipe, []string{"NewServerElectsLaggard"}},
+		scenario{"added servers continue alone", addedServersContinueAlone,
+			[]string{"AbsentHolderIgnored"}},
 		scenario{"an ensemble doubles", ensembleDoubles, []string{"LeadersVotersForgotten"}})
 }
