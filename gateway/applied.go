@@ -17,6 +17,9 @@ func (s *Server) completeResponse(
 	ctx context.Context, result *mvcc.Result, values *mvcc.Values,
 ) error {
 	_, err := makeAnswer(ctx, s, func(grow func(int) error) (struct{}, error) {
+		if r, _ := ctx.Value(reservationKey{}).(*reservation); r.isJSON() {
+			grow = s.allowLargeJSON(grow)
+		}
 		if err := grow(result.Response.Size()); err != nil {
 			return struct{}{}, err
 		}
@@ -29,6 +32,21 @@ func (s *Server) completeResponse(
 		err = s.failed(err)
 	}
 	return &appliedError{*result, err}
+}
+
+// allowLargeJSON lets a JSON response count for the whole limit until it has twice the usual size.
+// That still fits into memory if it is the only response, and a write cannot be repeated in parts.
+func (s *Server) allowLargeJSON(grow func(int) error) func(int) error {
+	usual, total := int((s.MaxUnread-answerOverhead)/jsonCost), 0
+	return func(size int) error {
+		counted := min(size, max(0, usual-total))
+		total += size
+		if total > 2*usual {
+			return status.Errorf(codes.ResourceExhausted,
+				"the response is larger than %d MiB, the limit for JSON", 2*usual>>20)
+		}
+		return grow(counted)
+	}
 }
 
 // appliedError replaces the response of a write that has been applied.

@@ -3,6 +3,8 @@ package gateway_test
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -72,4 +74,57 @@ func TestResponseOfAWriteHasTheLimitOfOthers(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestJSONResponseOfAWriteMayHaveHalfTheLimit(t *testing.T) {
+	for size, want := range map[int]string{500_000: `"prev_kv":`, 550_000: "the write was applied"} {
+		synctest.Test(t, func(t *testing.T) {
+			store := must.Get(mvcc.Open(&mvcc.Memory{}, mvcc.Options{}))(t)
+			node := &deferringNode{newNode(t, gatewaytest.Options{}), store}
+			s := startInside(t, node, gateway.Options{MaxUnread: 1 << 20})
+			put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, size)}
+			must.Get(pb.NewKVClient(s.dial(t)).Put(t.Context(), put))(t)
+			request := strings.NewReader(`{"key": "aw==", "prev_kv": true}`)
+			resp, err := s.web(t).Post("http://"+s.addr+"/v3/kv/put", "application/json", request)
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			body := must.Get(readAll(resp.Body))(t)
+			assert.Contains(t, body[:min(len(body), 300)], want)
+		})
+	}
+}
+
+// pausingNode holds back transactions until it gets a token.
+type pausingNode struct {
+	*gatewaytest.Node
+	resume chan struct{}
+}
+
+func (n *pausingNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+	if _, ok := r.Request.(*pb.TxnRequest); ok {
+		<-n.resume
+	}
+	return n.Node.Propose(ctx, r)
+}
+
+func TestRequestsWaitForMemoryBeforeTheySelectKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &pausingNode{newNode(t, gatewaytest.Options{}), make(chan struct{})}
+		kv := pb.NewKVClient(startInside(t, node, gateway.Options{MaxUnread: 256 << 10}).dial(t))
+		for i := range 50 {
+			must.Get(kv.Put(t.Context(), &pb.PutRequest{Key: fmt.Append(nil, "k", i)}))(t)
+		}
+		get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{
+			RequestRange: &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), MinModRevision: 99},
+		}}
+		put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("a")}}}
+		txn := &pb.TxnRequest{Success: append(slices.Repeat([]*pb.RequestOp{get}, 100), put)}
+		for range 2 {
+			first := isAnswered(t, func() error { return errorOf(kv.Txn(t.Context(), txn)) })
+			require.ErrorContains(t, errorOf(kv.Txn(t.Context(), txn)), "too many requests")
+			require.NoError(t, errorOf(kv.Range(t.Context(), get.GetRequestRange())), "a small range")
+			node.resume <- struct{}{}
+			<-first
+		}
+	})
 }

@@ -95,6 +95,11 @@ func (s *kvServer) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, 
 	if err := mvcc.Check(r, s.MaxTxnOps); err != nil {
 		return nil, err
 	}
+	release, err := s.reserveSelections(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	if mvcc.ReadOnly(r) {
 		return s.readTxn(ctx, r)
 	}

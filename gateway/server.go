@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/encoding/gzip" // lets clients compress requests
@@ -130,18 +131,19 @@ func (o *Options) complete() {
 // Server serves the etcd v3 API, gRPC and JSON over HTTP/1, on the same listeners.
 type Server struct {
 	Options
-	member  uint64
-	tls     *tlsServer // nil: plain text
-	grpc    *grpc.Server
-	secure  *grpc.Server // without a limit on pings; it is grpc if there is no TLS
-	web     *http.Server
-	reports *http.Server // see ServeMetrics
-	streams streams
-	calls   calls
-	shared  encodings
-	unread  *responseLimit
-	turns   *admission.Scheduler // nil if clients take no turns
-	joined  atomic.Bool          // whether there has been a leader since the start
+	member     uint64
+	tls        *tlsServer // nil: plain text
+	grpc       *grpc.Server
+	secure     *grpc.Server // without a limit on pings; it is grpc if there is no TLS
+	web        *http.Server
+	reports    *http.Server // see ServeMetrics
+	streams    streams
+	calls      calls
+	shared     encodings
+	unread     *responseLimit
+	selections *semaphore.Weighted  // see [Server.reserveSelections]
+	turns      *admission.Scheduler // nil if clients take no turns
+	joined     atomic.Bool          // whether there has been a leader since the start
 	// leaderless counts the election timeouts that have ended since there was a leader.
 	leaderless atomic.Int64
 
@@ -166,10 +168,11 @@ type Server struct {
 func New(o Options) (*Server, error) {
 	o.complete()
 	s := &Server{
-		Options: o,
-		member:  MemberID(o.Node.Status().ServerID),
-		link:    newPipeListener(),
-		unread:  newResponseLimit(o.MaxUnread, o.Log),
+		Options:    o,
+		member:     MemberID(o.Node.Status().ServerID),
+		link:       newPipeListener(),
+		unread:     newResponseLimit(o.MaxUnread, o.Log),
+		selections: semaphore.NewWeighted(o.MaxUnread / selectionShare),
 	}
 	if node, ok := o.Node.(optional.TurnsNode); ok {
 		s.turns = node.Turns()

@@ -29,13 +29,6 @@ type CatchUp struct {
 	prevBytes int64 // the size of the previous values that have been read
 }
 
-// unsentResponse is a large response whose stream has not been unblocked since. The responses of a
-// round share their values, and follow one another in [Hub.unsent].
-type unsentResponse struct {
-	stream StreamID
-	round  *int64 // the size of the round's previous values
-}
-
 // StartCatchUp starts a round. It handles the lagging watches in three ways:
 //
 //   - If a watch needs revisions that are compacted, it ends.
@@ -181,13 +174,13 @@ func (c *CatchUp) Read(view View) (err error) {
 //
 // One revision can have millions of events, and no write is applied while their previous values are
 // read. So a call reads only some of them, and the next [Hub.StartCatchUp] continues the round. If
-// they exceed what unsent responses leave of [Options.MaxResponse], the watch is cancelled.
+// they exceed [Options.MaxResponse], the watch is cancelled.
 func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	if c.to > s.meta.Revision {
 		// A snapshot has replaced the Store with an older one, which lacks the previous values.
 		return nil, nil
 	}
-	if err := c.readPrevious(s, h.limits.finishBytes, h.roomForPrevious(s)); err != nil {
+	if err := c.readPrevious(s, h.limits.finishBytes); err != nil {
 		return nil, err
 	}
 	if c.completed < len(c.backlogs) {
@@ -206,29 +199,12 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 			out = h.cancelAtEnd(out, b)
 		}
 	}
-	round := new(c.prevBytes)
-	for _, r := range out {
-		if r.Bytes > h.limits.previousBytes {
-			h.unsent = append(h.unsent, unsentResponse{r.Stream, round})
-		}
-	}
 	h.rotate(c)
 	return out, nil
 }
 
-// roomForPrevious returns how many bytes of previous values one revision may have.
-func (h *Hub) roomForPrevious(s *Store) int64 {
-	room := s.maxResponse
-	for i, u := range h.unsent {
-		if i == 0 || u.round != h.unsent[i-1].round {
-			room -= *u.round
-		}
-	}
-	return max(room, int64(h.limits.previousBytes))
-}
-
 // readPrevious adds previous values to the backlogs, until a budget of bytes is used up.
-func (c *CatchUp) readPrevious(s *Store, budget int, room int64) error {
+func (c *CatchUp) readPrevious(s *Store, budget int) error {
 	c.prev.previous = s
 	for ; c.completed < len(c.backlogs); c.completed++ {
 		b := c.backlogs[c.completed]
@@ -239,7 +215,7 @@ func (c *CatchUp) readPrevious(s *Store, budget int, room int64) error {
 		c.prev.isLastUse = c.completed == len(c.backlogs)-1
 		n := 0
 		for ; n < len(b.incomplete) && budget > 0; n++ {
-			size, ok := c.admit(b, b.incomplete[n], s, room)
+			size, ok := c.admit(b, b.incomplete[n], s)
 			if !ok {
 				b.endBefore(b.incomplete[n].Kv.ModRevision)
 				n = len(b.incomplete)
@@ -258,7 +234,7 @@ func (c *CatchUp) readPrevious(s *Store, budget int, room int64) error {
 // round begins no further revision. If no later round can include it either, admit sets the reason.
 //
 // A watch that starts at the compacted revision gets its events without previous values, as in etcd.
-func (c *CatchUp) admit(b *backlog, e *mvccpb.Event, s *Store, room int64) (size int, ok bool) {
+func (c *CatchUp) admit(b *backlog, e *mvccpb.Event, s *Store) (size int, ok bool) {
 	size, rev := c.prev.bytesToRead(e), e.Kv.ModRevision
 	excess, hasBegun := c.prevBytes-maxRoundBytes, rev == b.reading
 	switch {
@@ -266,7 +242,7 @@ func (c *CatchUp) admit(b *backlog, e *mvccpb.Event, s *Store, room int64) (size
 		b.reason = reasonCompacted
 	case size == 0:
 		return 0, true
-	case hasBegun && excess > room:
+	case hasBegun && excess > s.maxResponse:
 		b.reason = reasonTooLarge
 	case hasBegun || excess <= 0:
 		b.reading, c.prevBytes = rev, c.prevBytes+int64(eventBytes+size)

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"maps"
+	"math"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -67,7 +68,7 @@ type Hub struct {
 	watches     int
 	synced      int
 	unfinished  *CatchUp // the round that the next StartCatchUp continues
-	unsent      []unsentResponse
+	room        int64    // see [Hub.LimitPrevious]
 	limits      hubLimits
 }
 
@@ -137,6 +138,7 @@ func (o watchOptions) filter(events []*mvccpb.Event) (wanted []*mvccpb.Event) {
 func NewHub(revision int64) *Hub {
 	return &Hub{
 		revision: revision,
+		room:     math.MaxInt64,
 		streams:  map[StreamID]*stream{},
 		groups:   newWatcherGroups(),
 		limits: hubLimits{
@@ -280,7 +282,6 @@ func (h *Hub) CloseStream(id StreamID) {
 	for _, w := range s.inOrder() {
 		h.drop(w)
 	}
-	h.Unblock(id)
 	delete(h.streams, id)
 }
 
@@ -304,8 +305,6 @@ func (h *Hub) Block(id StreamID) {
 func (h *Hub) Unblock(id StreamID) {
 	if s := h.streams[id]; s != nil {
 		s.blocked = false
-		isSent := func(u unsentResponse) bool { return u.stream == id }
-		h.unsent = slices.DeleteFunc(h.unsent, isSent)
 	}
 }
 

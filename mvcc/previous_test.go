@@ -117,23 +117,16 @@ func TestWatchIsCancelledAtARevisionThatIsTooLarge(t *testing.T) {
 	assert.Equal(t, 2, r.hub.Watches())
 }
 
-func TestUnsentPreviousValuesCountOnce(t *testing.T) {
-	r := newPreviousRig(t, 24<<20)
-	revision := r.delete(0, 24)
-	gets := func(id StreamID, keys int) bool {
-		r.watch(id, rigKey(0), rigKey(keys), revision)
-		r.catchUp()
-		return len(r.events[id]) == keys && r.cancelled[id] == 0
+func TestPreviousValuesAreLimitedAcrossRevisions(t *testing.T) {
+	r := newPreviousRig(t, 0)
+	r.watch(1, rigKey(0), rigKey(24), 0)
+	r.hub.LimitPrevious(3 << 20)
+	for i := range 24 {
+		r.delete(i, i+1)
 	}
-	r.watch(1, rigKey(0), rigKey(10), revision)
-	require.True(t, gets(2, 10))
-	require.True(t, gets(3, 12), "beside two responses that share their values")
-	require.False(t, gets(4, 12), "beside 22 MiB")
-	r.hub.Unblock(3)
-	require.False(t, gets(5, 24), "beside 10 MiB")
-	r.hub.Unblock(1)
-	r.hub.CloseStream(2)
-	require.True(t, gets(6, 24), "when all are sent")
+	assert.Equal(t, rigKeys(0, 3), r.events[1], "before catching up")
+	r.catchUp()
+	assert.Equal(t, rigKeys(0, 24), r.events[1])
 }
 
 func TestWatchIsCancelledIfItsPreviousValuesAreCompacted(t *testing.T) {

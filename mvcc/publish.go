@@ -32,7 +32,8 @@ func (h *Hub) Publish(
 	h.keepRecent(Changes{Revision: revision, Events: events})
 	touched := h.groups.match(events)
 	prev := prevCache{previous: previous}
-	forRanges, forKeys := h.limits.previousBytes, h.limits.previousBytes
+	most := int(min(int64(h.limits.previousBytes), h.room))
+	forRanges, forKeys := most, most
 	var out []WatchResponse
 	for _, group := range touched {
 		list := group.events
@@ -61,8 +62,13 @@ func (h *Hub) Publish(
 			}
 		}
 	}
+	h.room -= int64(most-forRanges) + int64(most-forKeys)
 	return out, nil
 }
+
+// LimitPrevious sets how many bytes of previous values all calls of [Hub.Publish] may read from now
+// on. Watches that need more start to lag. A caller uses it to limit its unsent responses.
+func (h *Hub) LimitPrevious(bytes int64) { h.room = bytes }
 
 // markAllUnsynced makes a list of synced watches lag from the current revision on.
 func (h *Hub) markAllUnsynced(synced []*watcher) {

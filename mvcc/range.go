@@ -217,7 +217,7 @@ func (r *Read) valueBytes() (n int) {
 // cannot be among the first. So a small response needs little memory, whatever its range. Below
 // this size, keys that compare equal get the same order as in etcd.
 func (r *Read) maxSorted() int {
-	return int(min(r.maxResponse/8/int64(1+r.others), math.MaxInt))
+	return int(min(r.maxResponse/32/int64(1+r.others), math.MaxInt))
 }
 
 // Close releases the resources of the read. Finish does that too, and so does Part with the last

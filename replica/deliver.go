@@ -43,6 +43,9 @@ func (m *Member) Deliver(n int) (more bool, err error) {
 		}
 	}
 	if x.mode == idle && m.wantedMode() != idle {
+		if more, err := m.confirmHistory(x); more || err != nil {
+			return more, err
+		}
 		if err := m.startService(x); err != nil {
 			return false, err
 		}
@@ -88,6 +91,16 @@ func (m *Member) wantedMode() mode {
 		return leading
 	}
 	return forwarding
+}
+
+// confirmHistory applies some of the etcd transactions that wait for the start of service, which
+// shows that they are committed. The caller stores their changes before it applies more.
+func (m *Member) confirmHistory(x exclusive) (more bool, err error) {
+	if m.wantedMode() == readOnly || x.Etcd() == nil || x.kv.Waiting() == 0 {
+		return false, nil
+	}
+	err = x.kv.Confirm(x.kv.Waiting())
+	return err == nil && x.kv.Waiting() > 0, err
 }
 
 func (m *Member) startService(x exclusive) error {

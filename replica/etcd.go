@@ -52,7 +52,7 @@ func (r *Replica) EtcdTail() []EtcdTxn {
 func (r *Replica) EtcdBehind() bool { return r.kv.Behind() }
 
 // ConfirmEtcd applies up to n of the waiting etcd transactions to a replica that has not started
-// yet. The history must be known to be committed.
+// yet, and fewer if their changes are large. The history must be known to be committed.
 func (r *Replica) ConfirmEtcd(n int) error { return r.loading().kv.Confirm(n) }
 
 // LeaseCounts returns the counts of etcd's leases.

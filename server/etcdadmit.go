@@ -21,9 +21,10 @@ func (a *etcdAPI) Turns() *admission.Scheduler { return a.loop.turns }
 // admit waits until a mutation may be proposed. Unless it returns an error, the caller must end the
 // write.
 func (a *etcdAPI) admit(ctx context.Context, request mvcc.Message) (admission.Write, error) {
-	copied, err := a.copiedBytes(request)
-	if err != nil {
-		return admission.Write{}, err
+	copied, limit := a.copiedBytes(request), a.env.Memory.ForResponses()
+	if _, isTxn := request.(*pb.TxnRequest); isTxn && copied > limit {
+		return admission.Write{}, grpcstatus.Errorf(codes.InvalidArgument, "etcdserver: request "+
+			"is too large: its puts with ignore_value copy more than %d MiB", limit>>20)
 	}
 	w, err := a.awaitAdmission(ctx, admission.RequestCost+int64(request.Size())+copied)
 	if err != nil {
@@ -38,38 +39,22 @@ func (a *etcdAPI) admit(ctx context.Context, request mvcc.Message) (admission.Wr
 
 // copiedBytes returns the size of the values that the puts of a request keep. Every member holds a
 // copy of them until it has stored the revision, so they count as part of the request.
-func (a *etcdAPI) copiedBytes(request mvcc.Message) (copied int64, err error) {
-	keys := appendKeptKeys(nil, request)
-	if len(keys) == 0 {
-		return 0, nil
-	}
-	a.keys.Read(func(store *mvcc.Store) {
-		for _, key := range keys {
-			copied += int64(store.ValueSize(key))
-		}
-	})
-	if limit := a.env.Memory.ForResponses(); copied > limit && len(keys) > 1 {
-		return 0, grpcstatus.Errorf(codes.InvalidArgument, "etcdserver: request is too large: "+
-			"its puts with ignore_value copy more than %d MiB; split the transaction", limit>>20)
-	}
-	return copied, nil
-}
-
-// appendKeptKeys appends the keys that a request may put with ignore_value.
-func appendKeptKeys(keys [][]byte, request mvcc.Message) [][]byte {
+func (a *etcdAPI) copiedBytes(request mvcc.Message) (n int64) {
 	switch r := request.(type) {
 	case *pb.PutRequest:
 		if r.GetIgnoreValue() {
-			return append(keys, r.Key)
+			a.keys.Read(func(store *mvcc.Store) { n = int64(store.ValueSize(r.Key)) })
 		}
 	case *pb.TxnRequest:
 		for _, branch := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+			sum := int64(0)
 			for _, op := range branch {
-				keys = appendKeptKeys(appendKeptKeys(keys, op.GetRequestPut()), op.GetRequestTxn())
+				sum += a.copiedBytes(op.GetRequestPut()) + a.copiedBytes(op.GetRequestTxn())
 			}
+			n = max(n, sum)
 		}
 	}
-	return keys
+	return n
 }
 
 func (a *etcdAPI) awaitAdmission(ctx context.Context, cost int64) (admission.Write, error) {

@@ -155,6 +155,12 @@ func TestMembersStayWithinPlannedMemory(t *testing.T) {
 			return nil
 		})
 	}
+	rejoinAfterElection := func() {
+		e.Kill(leader) // the other member loses its quorum
+		limit.start(e, leader)
+		limit.start(e, follower)
+		awaitSame()
+	}
 	paused := func(f func()) func() {
 		return func() {
 			require.NoError(t, e.Member(follower).Server.Signal(syscall.SIGSTOP))
@@ -198,10 +204,10 @@ func TestMembersStayWithinPlannedMemory(t *testing.T) {
 	limit.step("catching up after an election", func() {
 		e.Kill(follower)
 		putLarge(t, c, valueCount/2, value)
-		e.Kill(leader)
-		limit.start(e, leader)
-		limit.start(e, follower)
-		awaitSame()
+		rejoinAfterElection()
+		e.Kill(follower)
+		putLarge(t, c, valueCount, "", clientv3.WithIgnoreValue())
+		rejoinAfterElection()
 	})
 	limit.step("resync", func() {
 		e.Kill(follower)

@@ -154,7 +154,7 @@ func (im *Import) Apply(entries []mvcc.Record) error {
 		}
 	}
 	store := im.Keys.Store
-	if err := (etcdSource{writes: entries}).replay(store, store.Applied()); err != nil {
+	if err := (etcdSource{writes: entries}).replay(im.Keys, store.Applied()); err != nil {
 		return err
 	}
 	const deletions = 1000

@@ -141,7 +141,8 @@ type etcdSource struct {
 }
 
 // replay applies the writes to the state at z.
-func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
+func (s etcdSource) replay(keys *persist.OpenKeys, z proto.Zxid) error {
+	store := keys.Store
 	for i, write := range s.writes {
 		if write.Request == nil {
 			store.Advance(z + proto.Zxid(i+1))
@@ -155,6 +156,9 @@ func (s etcdSource) replay(store *mvcc.Store, z proto.Zxid) error {
 		var result mvcc.Result
 		if err == nil {
 			result, err = store.Replay(z+proto.Zxid(i+1), record)
+		}
+		if err == nil {
+			err = keys.CommitIfFull()
 		}
 		if err != nil {
 			return fmt.Errorf("apply etcd's log: %w", err)
@@ -277,7 +281,7 @@ func writeImported(
 	if err != nil {
 		return made, err
 	}
-	if err = from.replay(p.Store, first); err == nil {
+	if err = from.replay(p, first); err == nil {
 		p.Store.Advance(z)
 		err = keys.Use(p)
 	}

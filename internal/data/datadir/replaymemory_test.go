@@ -9,9 +9,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
 
 	"zebu/internal/client"
 	"zebu/internal/data/backup"
+	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -99,12 +101,13 @@ func newHistory(t *testing.T) replayer {
 }
 
 func newCutover(t *testing.T) replayer {
-	store, commit := openMemoryStore(t)
+	keys, err := persist.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop()).Create(0, func(persist.Storage) error { return nil })
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, keys.Close()) })
 	return replayer{func(_ *proto.TxnHeader, txn loggedTxn) error {
-		defer commit()
 		source := etcdSource{writes: []mvcc.Record{mvcc.NewRecord(txn.request)}}
-		return source.replay(store, store.Applied())
-	}, store.Revision}
+		return source.replay(keys, keys.Store.Applied())
+	}, keys.Store.Revision}
 }
 
 // A small request can concern all data. Only the server of its client may read that data.

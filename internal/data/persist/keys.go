@@ -223,10 +223,11 @@ func (s *OpenKeys) evaluate(t replica.EtcdTxn) (mvcc.Result, error) {
 	if err != nil {
 		return result, err
 	}
-	return result, s.commitIfFull()
+	return result, s.CommitIfFull()
 }
 
-func (s *OpenKeys) commitIfFull() error {
+// CommitIfFull is [OpenKeys.Commit] if there are many changes.
+func (s *OpenKeys) CommitIfFull() error {
 	const batchChanges, batchBytes = 4096, 4 << 20
 	if n, bytes := s.Store.BatchSize(); n < batchChanges && bytes < batchBytes {
 		return nil

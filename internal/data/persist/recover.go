@@ -410,15 +410,16 @@ func (r *recoverer) align(space *OpenKeys) error {
 
 // confirmAll applies the etcd transactions that wait in the replica.
 func (r *recoverer) confirmAll(space *OpenKeys) error {
-	for {
-		if err := r.Replica.ConfirmEtcd(1); err != nil {
+	const chunk = 1000
+	for rep := r.Replica; ; {
+		if err := rep.ConfirmEtcd(chunk); err != nil {
 			return err
 		}
-		if r.Replica.EtcdWaiting() == 0 {
-			return space.Commit()
-		}
-		if err := space.commitIfFull(); err != nil {
+		if err := space.Commit(); err != nil {
 			return err
+		}
+		if rep.EtcdWaiting() == 0 {
+			return nil
 		}
 	}
 }

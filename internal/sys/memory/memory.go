@@ -33,7 +33,7 @@ func Current() Limit {
 }
 
 // ForResponses returns the bytes that unsent responses of the etcd API may use, alone or together.
-func (l Limit) ForResponses() int64 { return max(minResponses, int64(l)/4) }
+func (l Limit) ForResponses() int64 { return max(minResponses, int64(l)/4&^1023) }
 
 // ForQueue returns the bytes of a queue whose full size helps with slow disks and links. If memory
 // is scarce, it shrinks in proportion, to at least a quarter.

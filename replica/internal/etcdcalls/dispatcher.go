@@ -162,8 +162,8 @@ func (d *Dispatcher) Tail() (tail []EtcdTxn) {
 // keys must not be read meanwhile: a read may have got its read index before.
 func (d *Dispatcher) Behind() bool { return d.behind }
 
-// Confirm applies up to n of the waiting etcd transactions. The history must be known to be
-// committed.
+// Confirm applies up to n of the waiting etcd transactions. It stops early, after at least one, if
+// there is a large batch. The history must be known to be committed.
 func (x Exclusive) Confirm(n int) error {
 	if x.store == nil {
 		return nil
@@ -180,6 +180,10 @@ func (x Exclusive) Confirm(n int) error {
 			x.Finish(c, nil)
 		}
 		w.Record = nil
+		if x.HasLargeBatch() {
+			n = i + 1
+			break
+		}
 	}
 	x.waiting = x.waiting[n:]
 	if len(x.waiting) == 0 {

@@ -68,8 +68,10 @@ func (x Exclusive) Serve(role Role, epoch proto.Epoch, ids *session.IDs) error {
 	if x.store == nil {
 		return nil
 	}
-	if err := x.Confirm(len(x.waiting)); err != nil {
-		return err
+	for more := true; more; more = len(x.waiting) > 0 {
+		if err := x.Confirm(len(x.waiting)); err != nil {
+			return err
+		}
 	}
 	if x.writes.session == 0 {
 		x.writes.session = ids.Next()

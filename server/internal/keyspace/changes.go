@@ -26,6 +26,7 @@ func (s *Service) QueueChanges(r *replica.Replica) {
 			env.Signal(s.catchUp)
 		}
 		s.lagging = hub.Lagging()
+		hub.LimitPrevious(s.roomForPrevious())
 	}
 	s.queueBatches()
 }

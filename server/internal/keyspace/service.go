@@ -30,6 +30,11 @@ type Service struct {
 	// lagging is the last known number of lagging watches. It has the same locks as the watches.
 	lagging int
 
+	// unsentPrevious is the size of the responses with previous values that streams have not passed
+	// on yet. sentPrevious gets a token when it falls.
+	unsentPrevious atomic.Int64
+	sentPrevious   chan struct{}
+
 	queue     *commitQueue
 	committer *committer
 	compared  comparison
@@ -61,15 +66,16 @@ var ErrTryElsewhere = grpcstatus.Error(codes.Unavailable, "there is no connectio
 // New returns the service for the key space that a start has recovered from keys.
 func New(e *env.Env, st *state.State, keys *persist.Keys, r *persist.Recovered) *Service {
 	s := &Service{
-		env:      e,
-		state:    st,
-		keys:     keys,
-		current:  r.Keys,
-		streams:  map[mvcc.StreamID]*WatchStream{},
-		queue:    newCommitQueue(e.Memory.ForQueue(maxBacklog)),
-		catchUp:  make(chan struct{}, 1),
-		compact:  make(chan struct{}, 1),
-		findKept: make(chan struct{}, 1),
+		env:          e,
+		state:        st,
+		keys:         keys,
+		current:      r.Keys,
+		streams:      map[mvcc.StreamID]*WatchStream{},
+		queue:        newCommitQueue(e.Memory.ForQueue(maxBacklog)),
+		catchUp:      make(chan struct{}, 1),
+		compact:      make(chan struct{}, 1),
+		findKept:     make(chan struct{}, 1),
+		sentPrevious: make(chan struct{}, 1),
 	}
 	s.differs.Store(r.Disk.KeysDiffer && e.Config.Distributed())
 	s.committer = &committer{

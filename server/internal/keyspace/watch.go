@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
@@ -19,10 +20,6 @@ const (
 	maxResponses     = 1024
 	maxResponseBytes = 4 << 20
 )
-
-// maxOverlapBytes is the size up to which a stream accepts responses while the previous ones are
-// being sent.
-const maxOverlapBytes = 16 << 20
 
 // maxKept is the capacity up to which a stream reuses its slice of responses.
 const maxKept = 64
@@ -43,6 +40,8 @@ type WatchStream struct {
 	progressRequested bool
 	// the numbers of events in waiting and in given
 	waitingEvents, givenEvents int
+	// what they count for in [Service.unsentPrevious]
+	waitingPrevious, givenPrevious int64
 }
 
 // OpenWatches opens a stream of watches.
@@ -76,7 +75,14 @@ func (s *Service) queueResponses(h *mvcc.Hub, out []mvcc.WatchResponse) {
 		if w == nil {
 			continue
 		}
+		if r := &out[i]; r.CompactRevision != 0 && r.Reason != "" {
+			s.env.Log.Warn("cancelled an etcd watch with prev_kv", zap.String("reason", r.Reason),
+				zap.Int64("compactRevision", r.CompactRevision))
+		}
+		previous := bytesWithPrevious(out, i)
+		s.unsentPrevious.Add(previous)
 		w.mu.Lock()
+		w.waitingPrevious += previous
 		w.waiting = append(w.waiting, out[i])
 		w.bytes += out[i].Bytes
 		w.waitingEvents += len(out[i].Events)
@@ -157,18 +163,19 @@ func (w *WatchStream) Next(ctx context.Context) ([]mvcc.WatchResponse, error) {
 		if cap(w.given) > maxKept {
 			w.given = nil
 		}
-		unblocks := w.blocked && w.bytes <= maxOverlapBytes
+		w.service.releasePrevious(w.givenPrevious)
+		w.givenPrevious, w.waitingPrevious = w.waitingPrevious, 0
 		w.given, w.waiting, w.bytes = w.waiting, w.given[:0], 0
 		if w.givenEvents > 0 { // the caller has sent them
 			w.service.env.Etcd.Keys.Events.Add(float64(w.givenEvents))
 		}
 		w.givenEvents, w.waitingEvents = w.waitingEvents, 0
-		failed := w.failed
+		blocked, failed := w.blocked, w.failed
 		w.mu.Unlock()
 		if failed != nil {
 			return nil, failed
 		}
-		if unblocks {
+		if blocked {
 			w.service.withHub(w.unblock)
 			env.Signal(w.service.catchUp)
 		}
@@ -201,6 +208,7 @@ func (w *WatchStream) Close() {
 		h.CloseStream(w.id)
 		return nil
 	})
+	w.forgetPrevious()
 	w.service.mu.Lock()
 	defer w.service.mu.Unlock()
 	delete(w.service.streams, w.id)

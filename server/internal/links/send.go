@@ -230,15 +230,7 @@ func (s *Set) lacksKeys() bool { return s.keys != nil && s.replica.Etcd() == nil
 func (s *Set) diffLimit(last proto.Zxid) int64 {
 	q := &s.env.Config.Quorum
 	limit := int64(float64(s.snapshotBytes()) * q.SnapshotSizeFactor)
-	if epoch, _ := s.member.Epochs(); last.Epoch() >= epoch {
-		return limit
-	}
-	if s.keys.Size() > 0 {
-		// The learner cannot tell whether etcd transactions of earlier epochs are committed. So it
-		// holds them in memory, and then their changes too. It probably has this server's memory.
-		limit = min(limit, s.env.Memory.ForResponses()/2)
-	}
-	if q.FastFailover {
+	if epoch, _ := s.member.Epochs(); q.FastFailover && last.Epoch() < epoch {
 		return max(limit, minDiffAfterElection)
 	}
 	return limit
@@ -248,9 +240,15 @@ func (s *Set) diffLimit(last proto.Zxid) int64 {
 func (s *Set) QueryLog(q zab.LogQuery) {
 	limit := s.diffLimit(q.Last) - s.member.BytesInMemory()
 	lacksKeys := s.lacksKeys()
+	epoch, _ := s.member.Epochs()
+	budget := s.env.Memory.ForResponses() // the learner probably has as much memory
+	mayExceed := limit > budget && s.keys != nil && !lacksKeys && q.Last.Epoch() < epoch
 	s.keepLog()
 	s.closing.Go(func() {
 		span, err := s.history.SpanFor(q, limit, lacksKeys)
+		if mayExceed && span.Next != 0 && s.heldEtcdBytes(span, epoch) > budget {
+			span = storage.Span{}
+		}
 		if err != nil {
 			s.env.Log.Warn("cannot read old logs for a learner", zap.Int64("server", int64(q.ID)),
 				zap.Error(err))
@@ -258,4 +256,20 @@ func (s *Set) QueryLog(q zab.LogQuery) {
 		}
 		s.results <- Result{Handle: func() { s.member.LogAnswer(q, zab.LogAnswer(span)) }}
 	})
+}
+
+// heldEtcdBytes returns the size of a span's etcd transactions from before an epoch. A learner holds
+// them in memory, because it cannot tell yet whether they are committed.
+func (s *Set) heldEtcdBytes(span storage.Span, epoch proto.Epoch) (n int64) {
+	// If the log cannot be read, sending it fails too.
+	_ = s.history.Store.Logged(span.Prev, span.Through, func(z proto.Zxid, txn []byte) error {
+		var hdr proto.TxnHeader
+		d := proto.NewDecoder(txn)
+		hdr.Decode(&d)
+		if hdr.Type == proto.OpEtcd && z.Epoch() < epoch {
+			n += int64(len(txn))
+		}
+		return nil
+	})
+	return n
 }
