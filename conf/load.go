@@ -244,7 +244,8 @@ func (l *loader) apply() {
 // cleanValue returns the text of a setting. If the value is not free text, it removes
 // characters that are invisible in an editor, with a warning.
 func (l *loader) cleanValue(key string, v value, set Setting) string {
-	if set.Source.Kind != FromFile || isFreeText(v) {
+	_, acceptsAll := v.(yesNoValue) // cleaning could turn its safe meaning into the other one
+	if set.Source.Kind != FromFile || isFreeText(v) || acceptsAll {
 		return set.Value
 	}
 	text, name := visibleText(set.Value)

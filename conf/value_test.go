@@ -77,6 +77,7 @@ func TestYesAndNoMeanWhatTheyDoInZooKeeper(t *testing.T) {
 		{"skipACL=true", "no", `"true" means no, as in ZooKeeper, so ACLs are checked`},
 		{"skipACL=YES", "no", "means no"},
 		{"skipACL=1", "no", "means no"},
+		{"skipACL=yes\u00a0", "no", "means no"},
 		{"skipACL=", "no", "means no"},
 		{"forceSync=no", "no", ""},
 		{"forceSync=yes", "yes", ""},
