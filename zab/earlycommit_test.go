@@ -281,6 +281,24 @@ func TestSnapshotContainsWhatTheFollowerMayHaveApplied(t *testing.T) {
 	}
 }
 
+// The leader cannot otherwise know what such a follower may have applied.
+func TestRequestForASnapshotNamesTheLastLoggedZxid(t *testing.T) {
+	last := proto.MakeZxid(1, 3)
+	l := NewLearner(LearnerOptions{
+		ID:            1,
+		Leader:        2,
+		AcceptedEpoch: 1,
+		Last:          last,
+		Log:           NewCommitLog(0),
+		Refetch:       true,
+		Extensions:    proto.ExtEarlyCommit | proto.ExtHasData,
+	}, 0)
+	l.Ready()
+	l.Recv(packet(proto.PacketLeaderInfo, proto.MakeZxid(1, 0)))
+	want := packet(proto.PacketAckEpoch, -1, proto.AppendInt64(proto.AppendInt32(nil, -1), int64(last))...)
+	assert.Equal(t, []Message{{To: 2, Packet: want}}, l.Ready().Messages)
+}
+
 // The leader may have no other follower.
 func TestFollowerWithoutDataLogsThePrecommittedProposalsAgain(t *testing.T) {
 	p := earlyTrio(t)
