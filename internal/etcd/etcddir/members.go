@@ -121,11 +121,15 @@ func (d *Dir) changeMembers(e raftpb.Entry, committed bool) error {
 		return err
 	}
 	switch change.Type {
-	case raftpb.ConfChangeAddNode:
-		d.promote(change.NodeID)
-		return d.addMember(change.Context)
-	case raftpb.ConfChangeAddLearnerNode:
-		return d.addMember(change.Context)
+	case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
+		if change.Type == raftpb.ConfChangeAddNode {
+			d.promote(change.NodeID)
+		}
+		var added Member
+		_ = json.Unmarshal(change.Context, &added) // addMember reports the error
+		if !d.isTaken(added.PeerURLs, added.ID) {  // otherwise etcd has rejected the change
+			return d.addMember(change.Context)
+		}
 	case raftpb.ConfChangeUpdateNode:
 		if m, known := d.Members[change.NodeID]; known && committed {
 			var updated Member

@@ -70,6 +70,15 @@ func TestLogOverridesTheMembersOfTheDatabase(t *testing.T) {
 	assert.EqualValues(t, 1, live.Self)
 }
 
+// etcd 3.4 saves its applied index only with a write.
+func TestRejectedAdditionAtTheEndOfTheLog(t *testing.T) {
+	for _, kind := range []raftpb.ConfChangeType{raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode} {
+		rejected := etcddirtest.ConfChange(kind, 4, `{"id":4,"peerURLs":["http://a:1"]}`)
+		d, _ := read(t, etcddirtest.Dir{PeerURLs: three, Logged: []raftpb.Entry{rejected}})
+		assert.Len(t, d.Members, 3, kind)
+	}
+}
+
 // The log of etcd 3.4 does not have Raft's list in the record of a snapshot.
 func TestSnapshotOverridesTheMembersOfTheDatabase(t *testing.T) {
 	d, log := At(t.TempDir(), ""), raftLog{}
