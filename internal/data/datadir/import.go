@@ -292,7 +292,8 @@ func writeImported(
 	if from.file != "" && !from.member && !isFenced {
 		err = recordRaftIndex(cfg, from.file, z)
 	}
-	return made, errors.Join(err, made.read(keys))
+	_, readErr := made.read(keys)
+	return made, errors.Join(err, readErr)
 }
 
 // firstState returns the state of a new server, with z as its zxid and origin.

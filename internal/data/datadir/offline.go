@@ -36,6 +36,8 @@ type Offline struct {
 
 	// Etcd describes the data of the etcd API.
 	Etcd OfflineEtcd
+	// IsFenced means that the key space has the alarm CORRUPT.
+	IsFenced bool
 }
 
 // OfflineEtcd describes the data of the etcd API in a data directory.
@@ -145,20 +147,21 @@ func (o *Offline) countEtcd() error {
 // still be used.
 func (o *Offline) openEtcd(log *zap.Logger) {
 	keys := persist.BadgerKeys(o.cfg.DataDir, mvcc.Options{}, log)
-	if err := o.Etcd.read(keys); !errors.Is(err, persist.ErrNoKeys) {
-		o.Etcd.Dir, o.Etcd.Err = keys.Root(), err
+	isFenced, err := o.Etcd.read(keys)
+	if !errors.Is(err, persist.ErrNoKeys) {
+		o.Etcd.Dir, o.Etcd.Err, o.IsFenced = keys.Root(), err, isFenced
 	}
 }
 
-func (oe *OfflineEtcd) read(keys *persist.Keys) error {
+func (oe *OfflineEtcd) read(keys *persist.Keys) (isFenced bool, _ error) {
 	p, err := keys.OpenCurrent()
 	if err != nil {
-		return err
+		return false, err
 	}
 	store := p.Store
 	all, err := store.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, CountOnly: true})
 	if err != nil {
-		return errors.Join(err, p.Close())
+		return false, errors.Join(err, p.Close())
 	}
 	oe.Keys, oe.Leases, oe.Size = all.Count, int64(store.NumLeases()), store.Size()
 	oe.Zxid, oe.Revision = store.Applied(), store.Revision()
@@ -173,7 +176,8 @@ func (oe *OfflineEtcd) read(keys *persist.Keys) error {
 		}
 		return isUser
 	})
-	return p.Close()
+	isFenced = len(store.Alarms(pb.AlarmType_CORRUPT)) > 0
+	return isFenced, p.Close()
 }
 
 // Zxid returns the zxid of the last transaction.

@@ -1,6 +1,7 @@
 package etcdmember
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.uber.org/zap"
 
 	"zebu/auth"
@@ -62,11 +64,6 @@ func (c *Cutover) Open(
 	m = newMember(f, t, log)
 	m.cutover = c
 	live := etcddir.At(f.DataDir, f.WALDir)
-	if c.EtcdRuns != nil {
-		if err := m.checkStartedMembers(ctx, live); err != nil {
-			return nil, err
-		}
-	}
 	switch {
 	case exists(live.Database):
 		if c.replay, err = openReplay(c.data, live, c.Users, log); err != nil {
@@ -74,7 +71,7 @@ func (c *Cutover) Open(
 		}
 		if c.EtcdRuns != nil {
 			m.reportV2Keys(live)
-			err = c.follow(ctx, m)
+			err = c.follow(ctx, m, live)
 		}
 	case !c.data.IsComplete():
 		err = fmt.Errorf("%[1]s has only some of the writes in etcd's WAL: put %[2]s back, or "+
@@ -98,7 +95,7 @@ func (c *Cutover) Open(
 // checkTakeover runs the checks of [Member.create] while etcd still serves. Later they would fail
 // when the clients are already waiting.
 func (m *Member) checkTakeover(ctx context.Context, live *etcddir.Dir) error {
-	err := m.checkUnused()
+	err := cmp.Or(m.checkUnused(), m.checkNotForced(live))
 	roles := m.rolesAfter(live, true)
 	if _, isLearner := roles.learners[live.Self]; err == nil && !isLearner {
 		_, err = m.clusterOfVoters(ctx, live, roles, true)
@@ -113,14 +110,28 @@ func (m *Member) checkStartedMembers(ctx context.Context, live *etcddir.Dir) err
 		m.log.Warn("cannot check etcd's members before 'zebu fence-etcd' runs", zap.Error(err))
 		clear(live.Members)
 	}
-	roles := m.rolesAfter(live, true)
-	theirs, ours := roles.initialCluster(), roles.withoutLearners(m.flags.InitialCluster).String()
 	err := m.checkTakeover(ctx, live)
-	if err == nil && theirs != "" && theirs != ours {
+	theirs := m.rolesAfter(live, true).votersUnlike(m.flags.InitialCluster)
+	if err == nil && theirs != "" {
 		m.log.Warn("--initial-cluster differs from etcd's voters, and will replace them: check "+
 			"that it is not out of date", zap.String("etcd", theirs))
 	}
 	return err
+}
+
+// ListWarning is empty unless the --initial-cluster in a checkpoint differs from etcd's voters.
+func ListWarning(c etcddir.Checkpoint) string {
+	if c.Flags == nil {
+		return ""
+	}
+	list, _ := types.NewURLsMap(c.Flags.InitialCluster) // the member has parsed it
+	theirs := splitRoles(c.Members, list).votersUnlike(list)
+	if theirs == "" {
+		return ""
+	}
+	return fmt.Sprintf("--initial-cluster of 'zebu etcd' on this member (%s) differs from etcd's "+
+		"voters (%s). Members with another list exit. Stop etcd only if the difference is "+
+		"intended, and zebu has exited on no member", list, theirs)
 }
 
 // checkCheckpoint is checkTakeover with the members and flags of the replay's last checkpoint.
@@ -135,7 +146,7 @@ func (c *Cutover) checkCheckpoint(ctx context.Context, m *Member) error {
 }
 
 // follow applies etcd's log until etcd has stopped, and reports the results to 'zebu fence-etcd'.
-func (c *Cutover) follow(ctx context.Context, m *Member) error {
+func (c *Cutover) follow(ctx context.Context, m *Member, live *etcddir.Dir) error {
 	r, f := c.replay, m.flags
 	r.isWaiting = true
 	if !f.ForceNewCluster {
@@ -143,6 +154,9 @@ func (c *Cutover) follow(ctx context.Context, m *Member) error {
 	}
 	if err := r.last.write(f.DataDir); err != nil {
 		return err
+	}
+	if err := m.checkStartedMembers(ctx, live); err != nil {
+		return reportExit(f.DataDir, err)
 	}
 	var synced, reported uint64
 	var syncedAt time.Time
@@ -163,8 +177,7 @@ func (c *Cutover) follow(ctx context.Context, m *Member) error {
 			reported, err = r.last.Checkpoint, r.last.write(f.DataDir)
 		}
 		if err != nil {
-			_ = report{Error: err.Error()}.write(f.DataDir) // the directory may be gone
-			return err
+			return reportExit(f.DataDir, err)
 		}
 		if isFirst {
 			m.log.Warn("ready for the cutover: etcd is still running. When all members are "+
@@ -178,6 +191,15 @@ func (c *Cutover) follow(ctx context.Context, m *Member) error {
 	m.log.Info("etcd has stopped")
 	return nil
 }
+
+// reportExit leaves err for 'zebu fence-etcd', and returns it.
+func reportExit(dataDir string, err error) error {
+	_ = report{Error: err.Error()}.write(dataDir) // the directory may be gone
+	return err
+}
+
+// isWaiting reports whether etcd can have writes that the import still lacks. c may be nil.
+func (c *Cutover) isWaiting() bool { return c != nil && c.EtcdRuns != nil && !c.isCaughtUp }
 
 // readLog is [etcddir.Dir.ReadLog]. In a cutover, it applies the writes instead of returning them.
 func (m *Member) readLog(ctx context.Context, old *etcddir.Dir) ([]mvcc.Record, error) {

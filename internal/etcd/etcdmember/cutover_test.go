@@ -121,9 +121,10 @@ func (s *site) cutOver(ctx context.Context, etcdRuns func() bool, flags ...strin
 }
 
 // follow runs a member beside etcd until it has read the log once.
-func (s *site) follow() error {
+func (s *site) follow(flags ...string) error {
 	ctx, interrupt := context.WithCancel(s.Context())
-	_, err := s.cutOver(ctx, func() bool { interrupt(); return true })
+	defer interrupt()
+	_, err := s.cutOver(ctx, func() bool { interrupt(); return true }, flags...)
 	return err
 }
 
@@ -271,6 +272,28 @@ func TestCutoverChecksMembersWhileEtcdServes(t *testing.T) {
 		_, err := s.cutOver(ctx, func() bool { interrupt(); return true }, flag)
 		assert.ErrorContains(t, err, want)
 	}
+}
+
+// Without etcd's files, zebu would serve an import that lacks writes.
+func TestOnlyACurrentImportMayLoseEtcdsFiles(t *testing.T) {
+	s := newSite(t)
+	s.importUnfenced()
+	alone, advice := "--initial-cluster=m1="+s.urls[0], "move "+s.dir+"/member away"
+	s.writeEtcd("old", "a")
+	err := s.follow(alone)
+	require.ErrorContains(t, err, "etcd had 3 voting members")
+	assert.NotContains(t, err.Error(), advice, "while etcd serves")
+	v := Verifier{DataDir: s.dir, Import: must.Get(datadir.FindImport(&conf.Config{DataDir: Dir(s.dir)}))(t)}
+	assert.ErrorContains(t, v.Step(), "has exited on this member", "a later fence-etcd")
+	require.NoError(t, v.Close())
+
+	_, err = s.open(alone)
+	require.Error(t, err)
+	assert.NotContains(t, err.Error(), advice, "without a replay")
+
+	s.writeEtcd("old a fence", "a fence")
+	_, err = s.cutOver(t.Context(), nil, alone)
+	assert.ErrorContains(t, err, advice, "at the fence")
 }
 
 func TestCutoverChecksItsDirectoryWhileEtcdServes(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 func (m *Member) applyForce(ctx context.Context) (err error) {
 	force := m.flags.ForceNewCluster
 	isNew := force && !m.state.Forced
-	listensElsewhere, hasOtherURLs := m.listensElsewhere(), m.hasOtherPeerURLs()
+	listensElsewhere, hasOtherURLs := !m.mayListenAt(m.self().Addrs), m.hasOtherPeerURLs()
 	moved := listensElsewhere && hasOtherURLs
 	lastName := m.state.Members[m.self().ID].Name
 	renamed := lastName != "" && lastName != m.flags.Name
@@ -67,16 +67,16 @@ func (m *Member) hasOtherPeerURLs() bool {
 	return m.flags.HasPeerURLs && !slices.ContainsFunc(given, isStored)
 }
 
-// listensElsewhere reports whether no listener can be at a stored peer URL.
-func (m *Member) listensElsewhere() bool {
+// mayListenAt reports whether a listener can be at one of the addresses.
+func (m *Member) mayListenAt(addrs []quorum.PeerAddr) bool {
 	for _, u := range m.flags.ListenPeer {
-		for _, a := range m.self().Addrs {
+		for _, a := range addrs {
 			if u.Port() == strconv.Itoa(a.Quorum) && mayBeSameHost(u.Hostname(), a.Host) {
-				return false
+				return true
 			}
 		}
 	}
-	return true
+	return false
 }
 
 // mayBeSameHost is false only for two different IP addresses. A name or a wildcard may be any.

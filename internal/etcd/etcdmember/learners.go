@@ -13,7 +13,6 @@ import (
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/peerport"
 	"zebu/internal/sys/sleep"
-	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -26,14 +25,21 @@ import (
 type roles struct{ voters, learners map[uint64]etcddir.Member }
 
 func (m *Member) rolesAfter(old *etcddir.Dir, fromSnapshot bool) roles {
-	r := roles{map[uint64]etcddir.Member{}, map[uint64]etcddir.Member{}}
-	if m.flags.ForceNewCluster {
-		return r
+	switch {
+	case m.flags.ForceNewCluster:
+		return roles{}
+	case fromSnapshot:
+		return splitRoles(old.Members, m.flags.InitialCluster)
 	}
-	for id, member := range old.Members {
-		if member.Name == "" && fromSnapshot {
-			// The operator has chosen this list for the move, so the member will start.
-			member.Name = nameIn(m.flags.InitialCluster, member)
+	return splitRoles(old.Members, nil)
+}
+
+// splitRoles expects the members of a list to start, because it was chosen for the move.
+func splitRoles(members map[uint64]etcddir.Member, list types.URLsMap) roles {
+	r := roles{map[uint64]etcddir.Member{}, map[uint64]etcddir.Member{}}
+	for id, member := range members {
+		if member.Name == "" {
+			member.Name = nameIn(list, member)
 		}
 		if member.IsLearner || member.Name == "" {
 			r.learners[id] = member
@@ -94,6 +100,14 @@ func (r roles) initialCluster() string {
 	return strings.Join(list, ",")
 }
 
+// votersUnlike returns initialCluster if the voters of a list differ from it, and otherwise "".
+func (r roles) votersUnlike(list types.URLsMap) string {
+	if voters := r.initialCluster(); voters != r.withoutLearners(list).String() {
+		return voters
+	}
+	return ""
+}
+
 // addLearners adds the learners to a cluster of voters.
 func (m *Member) addLearners(c *cluster, learners map[uint64]etcddir.Member) {
 	for _, id := range slices.Sorted(maps.Keys(learners)) {
@@ -120,13 +134,8 @@ func (m *Member) addLearners(c *cluster, learners map[uint64]etcddir.Member) {
 // migrateLearner returns the cluster that the voters form. It waits until that has had a leader,
 // because all members are started together. The learner imports nothing.
 func (m *Member) migrateLearner(
-	ctx context.Context, old *etcddir.Dir, roles roles, writes []mvcc.Record, fromSnapshot bool,
+	ctx context.Context, old *etcddir.Dir, roles roles, fromSnapshot bool,
 ) (*cluster, error) {
-	if fromSnapshot {
-		if err := m.checkImportIsCurrent(ctx, old, writes); err != nil {
-			return nil, err
-		}
-	}
 	voters := m.usableAddrs(roles.withoutLearners(m.flags.InitialCluster).URLs())
 	for _, voter := range roles.voters {
 		voters = append(voters, m.usableAddrs(voter.PeerURLs)...)

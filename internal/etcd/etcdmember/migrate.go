@@ -26,12 +26,15 @@ func (m *Member) migrate(
 	ctx context.Context, old *etcddir.Dir, fromSnapshot bool,
 ) (*cluster, error) {
 	writes, err := m.readLog(ctx, old)
+	if err == nil && fromSnapshot {
+		err = m.checkImportIsCurrent(ctx, old, writes)
+	}
 	if err != nil {
 		return nil, err
 	}
 	roles := m.rolesAfter(old, fromSnapshot)
 	if _, isLearner := roles.learners[old.Self]; isLearner {
-		return m.migrateLearner(ctx, old, roles, writes, fromSnapshot)
+		return m.migrateLearner(ctx, old, roles, fromSnapshot)
 	}
 	c, err := m.clusterOfVoters(ctx, old, roles, fromSnapshot)
 	if err != nil {
@@ -41,7 +44,7 @@ func (m *Member) migrate(
 	m.addLearners(c, roles.learners)
 	switch {
 	case fromSnapshot:
-		return c, m.checkImportIsCurrent(ctx, old, writes)
+		return c, nil
 	case !old.Restored && !m.flags.ForceNewCluster:
 		if caller, called := m.awaitCaller(ctx, c); called {
 			return nil, fmt.Errorf("the cluster has grown since etcd wrote %[1]s: %[2]s is "+
@@ -64,6 +67,9 @@ func (m *Member) clusterOfVoters(
 		return nil, err
 	}
 	c, err := m.newCluster(voters)
+	if err == nil && fromSnapshot && len(voters) > 1 {
+		err = m.checkOwnEntry(roles, old.Self)
+	}
 	cutover := m.cutover
 	if err != nil || cutover == nil || m.flags.ForceNewCluster {
 		return c, err
@@ -78,6 +84,51 @@ func (m *Member) clusterOfVoters(
 		c.id, err = m.agreedID(*cutover.agreed, roles, voters)
 	}
 	return c, err
+}
+
+// checkOwnEntry returns an error if the others would look for this member elsewhere. A migration
+// can change names and addresses, so a difference from etcd's record is not enough.
+func (m *Member) checkOwnEntry(roles roles, id uint64) error {
+	f := m.flags
+	own := f.InitialCluster[f.Name]
+	self, isKnown := roles.voters[id]
+	if !isKnown || hasURLOf(own, self) {
+		return nil
+	}
+	isAdvertised := hasURLOf(own, etcddir.Member{PeerURLs: f.AdvertisePeer.StringSlice()})
+	mayHaveMoved := isAdvertised && !m.cutover.isWaiting() // to the other member's machine
+	for _, other := range roles.voters {
+		if other.Name == f.Name && hasURLOf(own, other) && !mayHaveMoved {
+			return fmt.Errorf("--name is %q, which is another member: %s is that of %q",
+				f.Name, m.etcdPath(), self.Name)
+		}
+	}
+	if isAdvertised || m.mayListenAt(m.usableAddrs(own.StringSlice())) {
+		return nil
+	}
+	return fmt.Errorf("--initial-cluster has %q at %s, which is none of its peer URLs. Start each "+
+		"member with --initial-cluster=%s. If the member moves to that address, also set it in "+
+		"--initial-advertise-peer-urls", f.Name, own, terminal.ShellWord(roles.initialCluster()))
+}
+
+// checkNotForced returns an error if --force-new-cluster would split off this member. The caller
+// knows that etcd serves or has been fenced, so it has not lost its quorum.
+func (m *Member) checkNotForced(old *etcddir.Dir) error {
+	others := splitRoles(old.Members, nil).voters
+	delete(others, old.Self)
+	if !m.flags.ForceNewCluster || len(others) == 0 {
+		return nil
+	}
+	return fmt.Errorf("etcd has other voters, so --force-new-cluster would create a second "+
+		"cluster beside them. Remove the flag. %s", m.fewerMembersAdvice())
+}
+
+// fewerMembersAdvice suggests dropping etcd's files only if the import has all their writes.
+func (m *Member) fewerMembersAdvice() string {
+	if m.cutover.isWaiting() {
+		return "If you want fewer members, first remove the others from etcd"
+	}
+	return "If you want fewer members, keep the others stopped, and move " + m.etcdPath() + " away"
 }
 
 // agreedID returns the id that another member computes from its flags. etcd ignores both flags
@@ -140,9 +191,8 @@ func (m *Member) votersAfter(
 		return m.onlySelf(), nil
 	case fromSnapshot && len(named) < len(roles.voters):
 		return nil, fmt.Errorf("etcd had %d voting members, but --initial-cluster names %d. "+
-			"Start each member with --initial-cluster=%s. If you want fewer members, remove the "+
-			"others from etcd, or stop etcd and move %s away",
-			len(roles.voters), len(named), terminal.ShellWord(roles.initialCluster()), m.etcdPath())
+			"Start each member with --initial-cluster=%s. %s", len(roles.voters), len(named),
+			terminal.ShellWord(roles.initialCluster()), m.fewerMembersAdvice())
 	case fromSnapshot:
 	case !roles.hasOneHistory():
 		return nil, m.multiMemberError(ctx, old, roles.initialCluster())
@@ -171,12 +221,12 @@ func (m *Member) multiMemberError(
 }
 
 // checkImportIsCurrent returns an error if etcd has accepted writes after the snapshot from which
-// zebu's directory was created.
+// zebu's directory was created. For an import that ends at a fence, it also calls checkNotForced.
 func (m *Member) checkImportIsCurrent(
 	ctx context.Context, old *etcddir.Dir, writes []mvcc.Record,
 ) error {
 	if m.cutover != nil && m.cutover.isCaughtUp {
-		return nil
+		return m.checkNotForced(old)
 	}
 	cfg, err := conf.LoadEtcdMember(m.flags.Server)
 	if err != nil {
@@ -196,6 +246,9 @@ func (m *Member) checkImportIsCurrent(
 		AuthEnabled:  keys.AuthEnabled,
 	}
 	later, err := old.HasWritesAfter(position, writes)
+	if err == nil && !later && imported.IsFenced {
+		return m.checkNotForced(old)
+	}
 	if err != nil || !later {
 		return err
 	}
