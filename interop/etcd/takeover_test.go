@@ -104,6 +104,44 @@ func TestCutoverWithLeftoverFlags(t *testing.T) {
 	c.finish()
 }
 
+func TestFenceWarnsOfAnotherListThanEtcds(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c := newCutover(t, 3)
+	c.run("put a 1")
+	c.importSnapshot()
+	for _, m := range c.new {
+		m.InitialCluster = strings.Replace(m.InitialCluster, "127.0.0.1", "localhost", 1)
+	}
+	c.startZebu(readyForCutover, c.new...)
+	out := string(c.runFence())
+	assert.Contains(t, out, "refuses writes now")
+	assert.Equal(t, 2, strings.Count(out, "differs from etcd's voters"), "before the fence and after it")
+	c.finish()
+}
+
+// The last voter has not seen the fence, which is only in its import.
+func TestFencedSnapshotRefusesALeftoverForceNewCluster(t *testing.T) {
+	level.NeedLong(t)
+	t.Parallel()
+	c := newCutover(t, 3)
+	c.run("put a 1")
+	killAll(c.old[2])
+	awaitSuccess(t, "a leader", func(ctx context.Context) error {
+		_, err := connectTo(t, c.old[0].ClientURL, nil).Put(ctx, "b", "1")
+		return err
+	})
+	file := fence(t, c.old[0])
+	killAll(c.old[:2]...)
+	for _, m := range c.new[1:] {
+		fromEtcd(t, file, filepath.Join(m.DataDir, "zebu"))
+		m.Process = must.Get(peers.StartProcess(m.DataDir+".zebu.log", c.zebu,
+			append(m.Flags(), "--force-new-cluster")...))(t)
+		c.await("would create a second cluster", m)
+		assert.Positive(t, m.Wait())
+	}
+}
+
 func TestFenceSkipsLearners(t *testing.T) {
 	level.NeedLong(t)
 	t.Parallel()

@@ -17,6 +17,7 @@ import (
 	"zebu/internal/data/datadir"
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcdmember"
+	"zebu/internal/sys/terminal"
 )
 
 // minReplayTimeout is the least timeout for a replay, which hashes all its data.
@@ -94,8 +95,8 @@ func (c *cutover) checkVoters(ctx context.Context) error {
 	if first := c.voters[0]; first.cluster != c.tail.ClusterID {
 		return fmt.Errorf("%s is not in the etcd cluster of --data-dir", first.Address)
 	}
-	if err := c.checkNoneMissing(); err != nil {
-		return cmp.Or(failures, err)
+	if err := c.checkNoneMissing(failures); err != nil {
+		return err
 	}
 	if !c.hasVoter(c.tail.Self) {
 		return errors.New("--data-dir is not the directory of a voter")
@@ -103,13 +104,19 @@ func (c *cutover) checkVoters(ctx context.Context) error {
 	return nil
 }
 
-func (c *cutover) checkNoneMissing() error {
-	if missing := c.missingVoters(); missing != nil {
-		return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q. If that "+
-			"member no longer exists, run: etcdctl member remove %x",
-			missing[0].Name, missing[0].ClientURLs, missing[0].ID)
+// checkNoneMissing takes the errors of the endpoints that do not respond.
+func (c *cutover) checkNoneMissing(failures error) error {
+	missing := c.missingVoters()
+	if missing == nil {
+		return nil
 	}
-	return nil
+	m := missing[0]
+	if failures == nil {
+		return fmt.Errorf("--endpoints must list every voter, but is missing %q at %q",
+			m.Name, m.ClientURLs)
+	}
+	return fmt.Errorf("%w\nThe voter %q at %q must respond, and be in --endpoints. If it no "+
+		"longer exists, run: etcdctl member remove %x", failures, m.Name, m.ClientURLs, m.ID)
 }
 
 // newCheckpoint returns a checkpoint with the current members, which a fence does not freeze.
@@ -132,7 +139,7 @@ func (c *cutover) newCheckpoint(s etcddir.State) (etcddir.Checkpoint, error) {
 		Members: members,
 		Flags:   c.replay.Flags(),
 		State:   s,
-	}, cmp.Or(err, c.checkNoneMissing())
+	}, cmp.Or(err, c.checkNoneMissing(nil))
 }
 
 // verifyReplay logs a checkpoint, and waits until this member's replay has been compared with it.
@@ -150,6 +157,12 @@ func (c *cutover) verifyReplay(s etcddir.State) error {
 	if checkpoint.Flags == nil && len(c.voters) > 1 {
 		c.Unverified = []string{"no 'zebu etcd' reports its flags on this member, so check that " +
 			"all members have the same --initial-cluster and --initial-cluster-token"}
+	}
+	if warning := etcdmember.ListWarning(checkpoint); warning != "" {
+		c.Unverified = append(c.Unverified, warning)
+		if !s.Fenced {
+			c.warn(terminal.Line(warning))
+		}
 	}
 	v := c.voters[0]
 	_, err = pb.NewAuthClient(v.conn).RoleGet(v.ctx, checkpoint.Request())

@@ -81,6 +81,18 @@ func TestFenceWithoutAResponseIsNotReportedAsLifted(t *testing.T) {
 	assert.NotContains(t, err.Error(), "is lifted")
 }
 
+func TestOnlyAVoterThatDoesNotRespondMayBeRemoved(t *testing.T) {
+	members := []*pb.Member{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}}
+	c := &cutover{job: &job{voters: []*voter{{id: 1, members: members}}}}
+	err := c.checkNoneMissing(nil)
+	require.ErrorContains(t, err, `is missing "m2"`)
+	assert.NotContains(t, err.Error(), "member remove")
+
+	err = c.checkNoneMissing(assert.AnError)
+	require.ErrorIs(t, err, assert.AnError)
+	assert.ErrorContains(t, err, "etcdctl member remove 2")
+}
+
 func TestLearnersAreSkipped(t *testing.T) {
 	j := &job{servers: startFake(t, func(*pb.AlarmRequest) error { return nil })}
 	for _, code := range []codes.Code{codes.Unavailable, codes.FailedPrecondition} { // 3.4, 3.5
