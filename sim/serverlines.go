@@ -63,6 +63,9 @@ func (e *editor) swapAndWipe() bool {
 	ids := voters.Union(quorum.NewSet(added.id))
 	ids.Remove(removed.id)
 	next, running := e.linesOf(ids), voters.Clone()
+	if old.Hierarchical() && !next.Hierarchical() { // no server records the old weights
+		return false
+	}
 	for _, h := range order[2:] {
 		if !hasQuorum(old, recovery.Without(running, quorum.NewSet(h.id))) {
 			continue

@@ -267,8 +267,8 @@ func swapBesideAWipe(t testing.TB) {
 	}
 }
 
-// Site A continues alone by hand while the ensemble doubles, and only server 5 keeps its disk. The
-// old voters name the others as new, but that is no proof while server 5 is down.
+// Two added servers continue alone by hand while the ensemble doubles, and only server 5 keeps its
+// disk. The old voters have served without them, but that is no proof that they are new.
 func addedServersContinueAlone(t testing.TB) {
 	six := list(1, 2, 3, 4, 5, 6)
 	s := newSite(t, 1, 6, 1, 2, 3)
@@ -299,7 +299,6 @@ func init() {
 			[]string{"LearnerForgotten", "EarlyLearnerForgotten"}},
 		scenario{"a new server is wiped during growth", newServerIsWipedDuringGrowth, nil},
 		scenario{"a swap beside a wipe", swapBesideAWipe, []string{"NewServerElectsLaggard"}},
-		scenario{"added servers continue alone", addedServersContinueAlone,
-			[]string{"AbsentHolderIgnored"}},
+		scenario{"added servers continue alone", addedServersContinueAlone, nil},
 		scenario{"an ensemble doubles", ensembleDoubles, []string{"LeadersVotersForgotten"}})
 }

@@ -16,9 +16,25 @@ type Census struct {
 	Intact  quorum.Set // the running servers that vote with their history
 }
 
-// HasLastQuorum reports whether the intact servers are a quorum of the last voters, and so have all
-// that these have committed. No server records old groups and weights, so those of the lines apply.
+// MayLackCommit reports whether the last voters may have committed without any intact server.
+func (c Census) MayLackCommit(lines *quorum.Config) bool {
+	return c.hasUnknownWeight(lines) || c.isLastQuorum(Without(c.Last, c.Intact), lines)
+}
+
+// HasLastQuorum reports whether the intact servers are a quorum of the last voters.
 func (c Census) HasLastQuorum(lines *quorum.Config) bool {
+	return !c.hasUnknownWeight(lines) && c.isLastQuorum(c.Intact, lines)
+}
+
+// hasUnknownWeight reports whether lines with groups or weights have lost a last voter, and not all
+// last voters are intact.
+func (c Census) hasUnknownWeight(lines *quorum.Config) bool {
+	isComplete := Without(c.Last, c.Intact).Len() == 0
+	return lines.Hierarchical() && Without(c.Last, lines.Voters()).Len() > 0 && !isComplete
+}
+
+// isLastQuorum applies the groups and weights of the lines, because no server records old ones.
+func (c Census) isLastQuorum(ids quorum.Set, lines *quorum.Config) bool {
 	old := quorum.Config{Weights: lines.Weights}
 	for _, id := range c.Last.IDs() {
 		old.Members = append(old.Members, quorum.Member{ID: id})
@@ -29,10 +45,7 @@ func (c Census) HasLastQuorum(lines *quorum.Config) bool {
 		})
 		old.Groups = append(old.Groups, g)
 	}
-	if lines.Hierarchical() && Without(c.Last, lines.Voters()).Len() > 0 { // of unknown weight
-		return Without(c.Last, c.Intact).Len() == 0
-	}
-	return old.Verifier().HasQuorum(c.Intact)
+	return old.Verifier().HasQuorum(ids)
 }
 
 // Advice returns the edit of the lines that brings a leader without a loss, or names the servers

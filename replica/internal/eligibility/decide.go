@@ -38,7 +38,6 @@ type ballot struct {
 	config             *quorum.Config
 	current            proto.Epoch
 	corrupt, etcdFlags bool
-	reconfig           bool // the configuration is dynamic
 	sawCommit          bool // according to its own record
 }
 
@@ -48,8 +47,6 @@ func decide(b ballot) (votes bool, why reason) {
 	hasLegacy := b.anyReport(func(r peerReport) bool { return r.legacy && r.witness })
 	former, witnesses := b.formerMembers(), b.witnesses()
 	allFormerReport := former.Len() > 0 && without(former, witnesses).Len() == 0
-	last := lastVoters(b.reports, b.config)
-	wasLastVoter := b.reconfig || last.Len() == 0 || last.Has(b.id)
 	switch {
 	case b.corrupt:
 		return false, corrupt
@@ -67,10 +64,8 @@ func decide(b ballot) (votes bool, why reason) {
 
 	case isNamed && b.isPair() && isHalf(witnesses, b.config):
 		return true, pairMember
-	case isNamed && !b.isPair() && former.Has(b.id) && wasLastVoter:
+	case isNamed && !b.isPair() && former.Has(b.id):
 		return false, mayHaveAcknowledged
-	case isNamed && !wasLastVoter && b.onlyLastVotersHaveData(last) && !hasLegacy:
-		return true, newToLeader
 	case isNamed && allFormerReport && isHalf(witnesses, b.config) && !hasLegacy:
 		return true, newToLeader
 	case isNamed:
@@ -82,7 +77,7 @@ func decide(b ballot) (votes bool, why reason) {
 		return false, awaitsReports
 	case former.Len() == 0 && b.anyReport(func(r peerReport) bool { return r.standalone }):
 		return true, standaloneHistory
-	case b.lacksLastQuorum(last):
+	case b.mayLackCommit():
 		return false, awaitsReports
 	case b.allVotersReport() && b.anyReport(func(r peerReport) bool { return r.history }):
 		return true, allVotersReport
@@ -99,50 +94,45 @@ func (b *ballot) allVotersReport() bool {
 	return len(b.reports) == b.config.Voters().Len()-1 && !b.anyReport(hides)
 }
 
-// onlyLastVotersHaveData reports whether the last voters are an intact half, and all other voters
-// report that they are empty. Then no holder in the lines has continued the history without them.
-func (b *ballot) onlyLastVotersHaveData(last quorum.Set) bool {
-	hasOtherData := b.anyReport(func(r peerReport) bool { return !last.Has(r.from) && !r.isEmpty() })
-	isIntactHalf := last.Equal(b.witnesses()) && isHalf(last, b.config)
-	return b.allVotersReport() && !hasOtherData && isIntactHalf
-}
-
-// lacksLastQuorum reports whether a last voter has lost its history, and the intact ones may lack
-// a write. They may if another last voter has left the lines, because its weight is unknown.
-func (b *ballot) lacksLastQuorum(last quorum.Set) bool {
-	c := recovery.Census{Last: last}
+// mayLackCommit reports whether a last voter that is still in the lines has no history, and the
+// intact ones may all have missed a commit.
+func (b *ballot) mayLackCommit() bool {
+	var c recovery.Census
+	c.Last, _ = lastVoters(b.reports, b.config)
 	for _, r := range b.reports {
 		if r.history && !r.isEmpty() {
 			c.Intact.Add(r.from)
 		}
 	}
-	missing, removed := without(last, c.Intact), without(last, b.config.Voters())
-	return without(missing, removed).Len() > 0 && (removed.Len() > 0 || !c.HasLastQuorum(b.config))
+	hasWipedVoter := slices.ContainsFunc(without(c.Last, c.Intact).IDs(), b.config.Voters().Has)
+	return hasWipedVoter && c.MayLackCommit(b.config)
 }
 
 // lastVoters returns the voters of the last leader. A follower records its own lines, which differ
-// from its leader's during a rolling restart. So a record of earlier lines counts most.
-func lastVoters(reports []peerReport, c *quorum.Config) quorum.Set {
-	var earlier, holders, current quorum.Set
+// from its leader's during a rolling restart. So a record of earlier lines counts most. Without
+// one, the result is a guess: the holders, of which some may not have voted.
+func lastVoters(reports []peerReport, c *quorum.Config) (ids quorum.Set, isGuess bool) {
+	var earlier, holders, observers quorum.Set
 	for _, r := range reports {
+		if c.Observers().Has(r.from) {
+			observers.Add(r.from)
+		}
 		hasLaterWrites := func(o peerReport) bool {
 			return o.writers.Len() > 0 && o.own.Counter() > 0 && o.own.Epoch() > r.own.Epoch()
 		}
 		switch {
 		case slices.ContainsFunc(reports, hasLaterWrites):
 		case !r.writers.Has(r.from) && !r.holders.Has(r.from): // it has a copy of another's files
-		case without(r.writers, r.holders).Len() > 0: // its leader had other lines
-			holders = holders.Union(without(r.holders, c.Observers()))
-		case r.writers.Equal(c.Voters()):
-			current = r.writers
+		case without(r.writers, r.holders).Len() > 0 || r.writers.Equal(c.Voters()):
+			holders = holders.Union(r.holders)
 		default:
 			earlier = earlier.Union(r.writers)
 		}
 	}
 	if earlier.Len() > 0 {
-		return earlier
+		return earlier, false
 	}
-	return holders.Union(current)
+	return without(holders, observers), true
 }
 
 // formerMembers returns the servers that may have continued the reported histories: the voters

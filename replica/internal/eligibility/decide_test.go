@@ -19,7 +19,6 @@ func TestReasons(t *testing.T) {
 	}
 	const three, four, five, six = "1 2 3", "1 2 3 4", "1 2 3 4 5", "1 2 3 4 5 6"
 	empty := func(id proto.ServerID) peerReport { return peerReport{from: id} }
-	at := func(z proto.Zxid, r peerReport) peerReport { r.own = z; return r }
 	// Servers 2 and 3 have restarted under leader 1, and the added ids have had the history before.
 	reused := func(others ...peerReport) []peerReport {
 		return append(others, from(1, three, six), from(2, six, six), from(3, six, six))
@@ -57,18 +56,9 @@ func TestReasons(t *testing.T) {
 		"the other former observer runs": {
 			four, []peerReport{from(1, "1 2", four), from(2, "1 2", four), from(3, "1 2", four)}, allVotersReport,
 		},
-		"doubled with former holders": {six, reused(empty(4), empty(5)), newToLeader},
-		"one of them is down":         {six, reused(empty(4)), awaitsReports},
-		"one of them has damaged data": {
-			six, reused(empty(4), at(5<<32+1, empty(5))), awaitsReports,
+		"doubled with holders whose volumes may be missing": {
+			six, reused(empty(4), empty(5)), mayHaveAcknowledged,
 		},
-		"the old lines are on a server that lags": {six, []peerReport{
-			at(1<<32+1, from(1, three, three)), at(2<<32+1, from(2, six, six)),
-			at(2<<32+1, from(3, six, six)), empty(4), empty(5),
-		}, mayHaveAcknowledged},
-		"more than doubled with former holders": {"1 2 3 4 5", []peerReport{
-			from(1, "1 2", five), from(2, five, five), empty(3), empty(4),
-		}, awaitsReports},
 		"swapped beside a wipe": {
 			"1 2 4", []peerReport{empty(1), from(2, three, three)}, awaitsReports,
 		},
@@ -87,9 +77,12 @@ func TestReasons(t *testing.T) {
 		"grown beside two wipes": {
 			five, []peerReport{from(1, three, three), empty(2), empty(3), empty(4)}, awaitsReports,
 		},
-		"a wipe beside a removed voter of unknown weight": {"1 2 3 4 6 7", []peerReport{
-			from(1, five, five), from(2, five, five), from(3, five, five), empty(4), empty(6),
-		}, awaitsReports},
+		"a voter never ran, and a quorum is intact": {"1 2 3 5 6 7", []peerReport{
+			from(1, five, five), from(2, five, five), from(3, five, five), empty(5), empty(6),
+		}, allVotersReport},
+		"a voter never ran, and half is intact": {
+			"1 2 4 5", []peerReport{from(1, four, four), from(2, four, four), empty(4)}, allVotersReport,
+		},
 		"an observer stays one": {"1 2 3", []peerReport{from(1, "1", "1 9")}, newToAll},
 		"the records differ": {
 			five, []peerReport{from(1, "1 2", "1 2"), from(2, "2 3", "2 3"), from(3, "1 3", "1 3")}, awaitsReports,
@@ -119,4 +112,17 @@ func TestNewServerWeighsAWipedVoter(t *testing.T) {
 		votes, _ := decide(b)
 		assert.Equal(t, want, votes, "server 3 is wiped, and server %d is heavy", heavy)
 	}
+}
+
+func TestRemovedVoterMayHaveHadAnyWeight(t *testing.T) {
+	b := ballot{id: 5, config: parttest.Config(t, 1, 1, 2, 4, 5)}
+	b.config.Groups = []quorum.Group{{ID: 1, Servers: b.config.Voters().IDs()}}
+	b.reports = []peerReport{{from: 4}}
+	for id := proto.ServerID(1); id <= 2; id++ {
+		r := peerReport{from: id, history: true, witness: true, hasTxns: true}
+		r.writers, r.holders = ParseIDs("1 2 3 4"), ParseIDs("1 2 3 4")
+		b.reports = append(b.reports, r)
+	}
+	votes, _ := decide(b)
+	assert.False(t, votes)
 }

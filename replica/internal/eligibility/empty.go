@@ -192,7 +192,6 @@ func (v *Voter) reconsider(f Facts) (votes bool) {
 		current:   f.Current,
 		corrupt:   v.Damaged(),
 		etcdFlags: v.opt.EtcdFlags,
-		reconfig:  v.opt.Reconfig,
 		sawCommit: v.sawCommit(),
 	})
 	return votes
@@ -234,7 +233,7 @@ func (v *Voter) Census(f Facts, silent func(proto.ServerID) bool) (c recovery.Ce
 			c.Intact.Add(id)
 		}
 	}
-	c.Last = lastVoters(reports, f.Committed)
+	c.Last, _ = lastVoters(reports, f.Committed)
 	return c
 }
 
