@@ -43,12 +43,9 @@ type votingState struct {
 	saved    replica.Voting
 	reported replica.Exclusions
 	joins    proto.Zxid // the origin of the recovered history that this server joins, or 0
+	hint     string     // the last one that noticeAbstainers has logged
 	noData   bool       // the server has started empty, with db.autocreate=false
 	damaged  bool       // the start has reported damage, which already says that it does not vote
-
-	hint       string // see noticeAbstainers
-	hintSince  proto.Millis
-	hintLogged bool
 }
 
 // newVotingState takes over the state of the start. Damaged files have been reported by then.
@@ -102,12 +99,12 @@ func (v *votingState) update(e *ensemble) {
 	now := e.member.Exclusions()
 	v.noData, v.damaged = v.noData && e.member.Lost(), v.damaged && e.member.Lost()
 	v.noticeOffer(e)
-	v.noticeAbstainers(e)
 	now.Empty = (now.Empty && !v.damaged) || (v.noData && v.joins == 0)
 	if now != v.reported {
 		v.reported = now
 		v.report(e.env)
 	}
+	v.noticeAbstainers(e)
 }
 
 // noticeOffer logs that the member gives up its history for a recovered one.
@@ -124,30 +121,29 @@ func (v *votingState) noticeOffer(e *ensemble) {
 }
 
 // noticeAbstainers logs the way out, also on an intact member, which is often the one that needs
-// it. The hint changes while the peers' reports arrive, so it must first stay the same for a while.
+// it. The way out can change as the peers' reports arrive.
 func (v *votingState) noticeAbstainers(e *ensemble) {
-	const settleTime = 1000
-	if hint := v.waitHint(e); hint != v.hint {
-		v.hint, v.hintSince, v.hintLogged = hint, e.now, false
+	m := e.member
+	if m.State() != proto.Looking || m.Recovery().Pending {
+		v.hint = ""
+		return
 	}
-	if v.hint != "" && !v.hintLogged && e.now-v.hintSince >= settleTime {
-		v.hintLogged = true
+	hint := v.waitHint(e)
+	if hint != "" && hint != v.hint {
+		v.hint = hint
 		e.env.Log.Warn("there is no quorum, because members are empty or corrupt, and do not vote",
-			zap.String("hint", v.hint))
+			zap.String("hint", hint))
 	}
 }
 
 // waitHint returns the way out of an election that waits for such members, or "".
 func (v *votingState) waitHint(e *ensemble) string {
 	m := e.member
-	if m.State() != proto.Looking || m.Recovery().Pending {
-		return ""
-	}
 	c, lastResort := m.Report().Census, datadir.WaitAdvice(e.env.Config)
 	advice, voters := c.Advice(m.Config()), m.Config().Voters()
 	isEdited := !c.Last.Equal(voters) || recovery.Without(c.Running, voters).Len() > 0
 	mayLackLeader := e.env.Config.Quorum.Reconfig || c.Running.Len() > 0
-	switch isAdvised := advice != "" && c.Running.Len() > c.Intact.Len(); {
+	switch isAdvised := advice != "" && c.Waits; {
 	case isAdvised && isEdited: // a rolling restart may still be under way
 		return advice + ". 'zebu status' shows the next step"
 	case isAdvised:
@@ -219,7 +215,8 @@ func (p *publishedRemains) update(e *ensemble) {
 		LastWrite: r.LastWrite,
 		MayBeNew:  r.MayBeNew,
 
-		LastVoters: r.Census.Last.IDs(),
+		LastVoters:   r.Census.Last.IDs(),
+		LastAreGuess: r.Census.IsGuess,
 	}
 	if now.Empty { // to the member, db.autocreate=false looks like damage
 		now.Standing = recovery.Empty

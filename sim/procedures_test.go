@@ -71,6 +71,10 @@ var waitingProcedures = []string{
 	// Followers have served with lines that more than double the voters that stay, or that double
 	// them and remove another.
 	`^(grow-3-7|swap-and-grow)/leader-.*/heartbeats`,
+	// Followers have served with lines that double the voters, and the added ids are holders.
+	`^(grow-(2-4|3-6|3-6-down|observed))/leader-.*/(voter|observer)-ids/.*/heartbeats`,
+	`^(grow-(2-4|3-6|3-6-down|observed))/leader-.*/receiver-crash/heartbeats`,
+	`^move-and-back/leader-.*/heartbeats`,
 }
 
 // unsafeProcedures match the combinations that may lose writes, as on ZooKeeper.
@@ -353,13 +357,14 @@ func (p *procedure) status() []string {
 			Address: p.name(h.node),
 			Serves:  r.Serves,
 			Remains: &roster.RecoveryReport{
-				ID:         r.ID,
-				Standing:   r.Standing,
-				Zxid:       r.Has.Zxid,
-				Epoch:      r.Accepted,
-				MayBeNew:   r.MayBeNew,
-				VoterIDs:   h.m.Config().Voters().IDs(),
-				LastVoters: r.Census.Last.IDs(),
+				ID:           r.ID,
+				Standing:     r.Standing,
+				Zxid:         r.Has.Zxid,
+				Epoch:        r.Accepted,
+				MayBeNew:     r.MayBeNew,
+				VoterIDs:     h.m.Config().Voters().IDs(),
+				LastVoters:   r.Census.Last.IDs(),
+				LastAreGuess: r.Census.IsGuess,
 			},
 		})
 	}
@@ -413,7 +418,7 @@ func (p *procedure) follow(line string) bool {
 		})
 		p.config = &quorum.Config{Members: lines}
 	case strings.Contains(line, "old server lines"):
-		require.Contains(p.t, line, fmt.Sprint("the voters are ", p.old.Voters(), "."))
+		require.Contains(p.t, line, fmt.Sprint("voters were ", p.old.Voters(), ", "))
 		p.config = p.old
 	default:
 		return false

@@ -12,17 +12,34 @@ import (
 // Census describes an ensemble with static server lines that has no leader.
 type Census struct {
 	Last    quorum.Set // the voters of the last leader; empty if they are unknown
+	IsGuess bool       // Last may also have observers, and voters of earlier lines
 	Running quorum.Set
 	Intact  quorum.Set // the running servers that vote with their history
+	Waits   bool       // a voter has abstained in this election
+
+	intactEnd, otherEnd proto.Zxid // the latest positions of the running servers
 }
+
+// Add records a running server, and the end of its history.
+func (c *Census) Add(id proto.ServerID, isIntact bool, end proto.Zxid) {
+	c.Running.Add(id)
+	if isIntact {
+		c.Intact.Add(id)
+		c.intactEnd = max(c.intactEnd, end)
+	} else {
+		c.otherEnd = max(c.otherEnd, end)
+	}
+}
+
+// IntactLag reports whether a running server that is not intact is ahead of all intact ones.
+func (c Census) IntactLag() bool { return c.otherEnd > c.intactEnd }
 
 // MayLackCommit reports whether the last voters may have committed without any intact server.
 func (c Census) MayLackCommit(lines *quorum.Config) bool {
 	return c.hasUnknownWeight(lines) || c.isLastQuorum(Without(c.Last, c.Intact), lines)
 }
 
-// HasLastQuorum reports whether the intact servers are a quorum of the last voters.
-func (c Census) HasLastQuorum(lines *quorum.Config) bool {
+func (c Census) hasLastQuorum(lines *quorum.Config) bool {
 	return !c.hasUnknownWeight(lines) && c.isLastQuorum(c.Intact, lines)
 }
 
@@ -48,32 +65,52 @@ func (c Census) isLastQuorum(ids quorum.Set, lines *quorum.Config) bool {
 	return old.Verifier().HasQuorum(ids)
 }
 
-// Advice returns the edit of the lines that brings a leader without a loss, or names the servers
-// that rule out such an edit. It returns "" if no edit is needed, or none can help.
+// Advice names the missing servers that may have the only copy of a write, and returns the edit of
+// the lines that brings a leader, if there is one that keeps all writes. It may return "".
 func (c Census) Advice(lines *quorum.Config) string {
 	voters, rule := lines.Voters(), lines.Verifier()
-	missing := Without(c.Last.Union(voters), c.Running)
-	mayMissWrites := !c.HasLastQuorum(lines) || rule.HasQuorum(missing)
-	switch {
-	case c.Last.Len() == 0 || rule.HasQuorum(c.Intact) || (mayMissWrites && missing.Len() == 0):
+	if c.Last.Len() == 0 || rule.HasQuorum(c.Intact) {
 		return ""
-	case mayMissWrites:
-		return "the only copy of the latest writes may be on " + list("server ", " or ", missing) +
-			". Start every server that you can"
 	}
-	advice := fmt.Sprintf("stop any added servers, and restart the others with their old server "+
-		"lines, in which the voters are %v. That loses no data", c.Last)
+	missing := Without(c.Last.Union(voters), c.Running)
+	hasLostVoter := Without(Without(c.Last, c.Intact), missing).Len() > 0
+	mayHideCommit := hasLostVoter && missing.Len() > 0 && rule.HasQuorum(Without(voters, c.Intact))
+	mayHaveGoneOn := c.IntactLag() || rule.HasQuorum(missing) || mayHideCommit
+	var parts []string
+	if missing.Len() > 0 && (mayHaveGoneOn || c.MayLackCommit(lines)) {
+		parts = append(parts, "the only copy of the latest writes may be on "+
+			list("server ", " or ", missing)+". Start every server that you can")
+	}
+	if c.IsGuess && missing.Len() > 0 && !c.hasLastQuorum(lines) {
+		// Holders that are empty, or are no voters now, may not have been voters then.
+		doubtful := Without(c.Last, voters).Union(c.Running)
+		c.Last = Without(c.Last, Without(doubtful, c.Intact))
+	}
+	if !mayHaveGoneOn && c.hasLastQuorum(lines) {
+		parts = append(parts, c.edit(lines))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// edit returns an edit of the lines, and the condition under which it loses nothing. No record
+// proves that condition, because the last leader may be among the missing servers.
+func (c Census) edit(lines *quorum.Config) string {
+	advice := "stop any added servers, and restart the others with their old server lines"
 	if gone := c.linesToRemove(lines); gone.Len() > 0 {
 		advice = "remove " + list("server.", " and ", gone) + " from the server lines of all " +
-			"servers, and restart them one at a time. That loses no data"
+			"servers, and restart them one at a time"
 	}
-	if missing.Len() > 0 {
+	if missing := Without(c.Last.Union(lines.Voters()), c.Running); missing.Len() > 0 {
 		advice = "if you cannot start " + list("server ", " and ", missing) + ", " + advice
-		if rule.HasQuorum(Without(voters, c.Intact)) {
-			advice += ", unless an added server was wiped after it had joined"
-		}
 	}
-	return advice + "; see docs/reference/recovery.md#growing-a-static-ensemble"
+	advice += fmt.Sprint(". If the last leader's voters were ", c.Last)
+	if lines.Hierarchical() {
+		advice += ", with the same groups and weights as now"
+	}
+	if lines.Verifier().HasQuorum(Without(lines.Voters(), c.Intact)) {
+		advice += ", and no empty or corrupt server has served with the new lines"
+	}
+	return advice + ", that loses no data; see docs/reference/recovery.md#growing-a-static-ensemble"
 }
 
 // linesToRemove returns the missing voters without which the intact ones are a quorum, or none. It
@@ -82,7 +119,7 @@ func (c Census) linesToRemove(lines *quorum.Config) quorum.Set {
 	voters := lines.Voters()
 	c.Intact = Without(c.Intact, Without(c.Intact, voters))
 	missing, excess := Without(voters, c.Running).IDs(), voters.Len()-2*c.Intact.Len()+1
-	if lines.Hierarchical() || excess > len(missing) || !c.HasLastQuorum(lines) {
+	if lines.Hierarchical() || excess > len(missing) || !c.hasLastQuorum(lines) {
 		return quorum.Set{}
 	}
 	return quorum.NewSet(missing[:excess]...)

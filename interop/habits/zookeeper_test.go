@@ -420,7 +420,7 @@ var resizingRunbooks = []runbook{{
 		stop(ids(2)), write("b"), kill(ids(1, 3)), sh(ids(1), empty),
 		servers(ids(1, 2, 4), 1, 2, 4), inTurn(ids(2, 1, 4), launch),
 		followEdit(`only copy of the latest writes may be on server (\d)`),
-		followEdit(`old server lines, in which the voters are ([\d,]+)`),
+		followEdit(`old server lines\. If the last leader's voters were ([\d,]*\d)`),
 	},
 }, {
 	name: "shrink-5-to-3-by-restarts",

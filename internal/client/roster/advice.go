@@ -106,13 +106,10 @@ func editLines(
 		if m := byAddress[r.Address].Remains; m != nil && m.Standing != recovery.Unknown {
 			configs = append(configs, m.lines())
 			if c.Last.Len() == 0 {
-				c.Last = quorum.NewSet(m.LastVoters...)
+				c.Last, c.IsGuess = quorum.NewSet(m.LastVoters...), m.LastAreGuess
 			}
 		}
-		c.Running.Add(r.ID)
-		if r.Standing == recovery.Intact && r.Has.Origin == newest.Has.Origin {
-			c.Intact.Add(r.ID)
-		}
+		c.Add(r.ID, r.Standing == recovery.Intact && r.Has.Origin == newest.Has.Origin, r.Has.Zxid)
 		mayGrow = mayGrow || r.MayBeNew
 	}
 	for _, config := range configs {
@@ -120,10 +117,10 @@ func editLines(
 			return []string{advice}
 		}
 	}
-	if mayGrow && allReport && c.Last.Len() == 0 { // the members run 0.6.0
+	if mayGrow && allReport && c.Last.Len() == 0 && !c.IntactLag() { // the members run 0.6.0
 		return []string{"if you have just added servers, stop them, and restart the old ones " +
-			"with their old server lines. That loses no data; see " +
-			"docs/reference/recovery.md#growing-a-static-ensemble"}
+			"with their old server lines. If the added servers have never served, that loses no " +
+			"data; see docs/reference/recovery.md#growing-a-static-ensemble"}
 	}
 	return nil
 }

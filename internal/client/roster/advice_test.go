@@ -85,6 +85,18 @@ func TestAdviceEditsTheLinesBeforeAcceptingALoss(t *testing.T) {
 	assert.Contains(t, lines[1], "remove server.3 from the server lines")
 	assert.Contains(t, lines[2], "--accept-loss")
 
-	running[0].Remains.LastVoters = []proto.ServerID{1, 2, 3, 4}
+	running[0].Remains.LastVoters = []proto.ServerID{1, 2, 3, 4, 5}
 	assert.Contains(t, Advise(running)[1], "only copy", "the member with the most data knows better")
+}
+
+func TestAdviceHasNoEditIfACorruptServerIsAhead(t *testing.T) {
+	const z = 2<<32 + 9
+	for _, last := range [][]proto.ServerID{{1, 2, 3}, nil} {
+		running := []Seen{member(1, recovery.Intact, z, 4), member(2, recovery.Intact, z, 4),
+			member(3, recovery.Empty, 0, 4), member(4, recovery.Damaged, z, 4)}
+		running[0].Remains.LastVoters, running[2].Remains.MayBeNew = last, true
+		assert.Contains(t, Advise(running)[0], "old server lines")
+		running[3] = member(4, recovery.Damaged, z+1, 4)
+		assert.NotContains(t, Advise(running)[0], "server lines")
+	}
 }

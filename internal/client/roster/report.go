@@ -45,8 +45,9 @@ type RecoveryReport struct {
 	MayBeNew     bool            `json:"mayBeNew,omitempty"`
 	SupersededBy *proto.ServerID `json:"supersededBy,omitempty"` // a server of the later history
 
-	// Releases up to 0.6.0 lack this, as do members with a leader or a dynamic configuration.
-	LastVoters []proto.ServerID `json:"lastVoters,omitempty"`
+	// Releases up to 0.6.0 lack these, as do members with a leader or a dynamic configuration.
+	LastVoters   []proto.ServerID `json:"lastVoters,omitempty"`
+	LastAreGuess bool             `json:"lastAreGuess,omitempty"` // see [recovery.Census]
 }
 
 // Seen is what a running server of any release has said about itself.

@@ -126,3 +126,19 @@ func TestRemovedVoterMayHaveHadAnyWeight(t *testing.T) {
 	votes, _ := decide(b)
 	assert.False(t, votes)
 }
+
+func TestLastVotersWithoutARecordOfEarlierLines(t *testing.T) {
+	lines := parttest.Config(t, 1, 1, 2, 3, 6)
+	for _, id := range []proto.ServerID{4, 5} {
+		lines.Members = append(lines.Members, quorum.Member{ID: id, Observer: true})
+	}
+	check := func(want string, reports ...peerReport) {
+		last, isGuess := lastVoters(reports, lines)
+		assert.Equal(t, want, last.String())
+		assert.True(t, isGuess)
+	}
+	demoting := peerReport{from: 1, writers: lines.Voters(), holders: ParseIDs("1 2 3 4 5")}
+	check("1,2,3,4,5", demoting)
+	check("1,2,3,5", demoting, peerReport{from: 4})
+	check("1,2,3,6,7", peerReport{from: 1, writers: lines.Voters(), holders: ParseIDs("1 2 3 6 7")})
+}

@@ -228,12 +228,10 @@ func (v *Voter) Census(f Facts, silent func(proto.ServerID) bool) (c recovery.Ce
 			return recovery.Census{}
 		}
 		reports = append(reports, newPeerReport(id, &n))
-		c.Running.Add(id)
-		if n.Recovery.Intact {
-			c.Intact.Add(id)
-		}
+		c.Add(id, n.Recovery.Intact, n.Recovery.Own.Zxid)
 	}
-	c.Last, _ = lastVoters(reports, f.Committed)
+	c.Last, c.IsGuess = lastVoters(reports, f.Committed)
+	c.Waits = v.othersWait || v.Abstains()
 	return c
 }
 
