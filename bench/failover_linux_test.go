@@ -38,13 +38,16 @@ func TestLabReport(t *testing.T) {
 	var runs []*failoverRun
 	for _, gap := range []float64{failover.Never, 10.5, 2} {
 		runs = append(runs, &failoverRun{
-			Setup:   failover.Setup{Scenario: "lab-star"},
-			System:  "apache",
-			Alone:   true,
-			Figures: map[failover.Figure]float64{failover.Gap: gap},
+			Setup:  failover.Setup{Scenario: "lab-star"},
+			System: "apache",
+			Alone:  true,
+			Figures: map[failover.Figure]float64{
+				failover.Gap: gap, failover.FailedShare: 4 * gap, failover.Slowest: gap / 10,
+			},
 		})
 	}
 	assert.Contains(t, labReport(runs), "| star partition |  |  | 2.00, 10.50, never |  |\n")
+	assert.Contains(t, labReport(runs), "| star partition |  |  | 42 %, 1.05 s |  |\n")
 	assert.Contains(t, labReport(runs), "One ensemble runs at a time.")
 	runs[1].Alone = false
 	assert.Contains(t, labReport(runs), "in parallel")

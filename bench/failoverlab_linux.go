@@ -21,6 +21,17 @@ func labRuns(s failover.Scenario, system string, usual int) int {
 	return usual
 }
 
+const labWritesMethod = `
+### Failed and slow writes
+
+The share of the probes' writes that were not acknowledged within %[2]g s, and the slowest of the
+others, as medians of the same runs. Writes count if they began between the fault and %[1]g s after its
+last step. The probe of a failed member counts too. A cut link is between the leader and a follower.
+
+| Fault | zebu | ` + "`zebu etcd`" + ` | Apache | etcd |
+|---|---|---|---|---|
+`
+
 // labReport returns the section with the measurements that the tests of package lab read.
 func labReport(runs []*failoverRun) string {
 	b := newSection("Failover time", "failover --scenarios 'lab-*'", "/dev/shm")
@@ -31,8 +42,11 @@ Servers and clients are those of [One fault](#one-fault-as-clients-see-it).
 	b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +
 		"|---|---|---|---|---|---|\n")
 	for _, s := range failover.Lab {
-		cells := labCells(runs, s, failover.Gap, listGaps)
-		fmt.Fprintf(b, "| `%s` | %s |%s\n", s.Name, s.Text, cells)
+		fmt.Fprintf(b, "| `%s` | %s |%s\n", s.Name, s.Text, labCells(runs, s, listGaps))
+	}
+	fmt.Fprintf(b, labWritesMethod, failover.Window.Seconds(), failover.WriteTimeout.Seconds())
+	for _, s := range failover.Lab {
+		fmt.Fprintf(b, "| %s |%s\n", s.Text, labCells(runs, s, describeWrites))
 	}
 	b.WriteString("\n### Tuned servers\n\n| System | Settings for a failure timeout of 300 ms |\n" +
 		"|---|---|\n")
@@ -43,28 +57,30 @@ Servers and clients are those of [One fault](#one-fault-as-clients-see-it).
 		"|---|---|---|---|---|\n")
 	for _, s := range failover.Lab {
 		if s.Measures(failover.Elections) {
-			fmt.Fprintf(b, "| %s |%s\n", s.Text, labCells(runs, s, failover.Elections, countNonZero))
+			fmt.Fprintf(b, "| %s |%s\n", s.Text, labCells(runs, s, countElections))
 		}
 	}
 	return b.String()
 }
 
-// labCells returns a table cell for each system. format gets the sorted figures of its runs.
+// labCells returns a table cell for each system. format gets its runs, if it has any.
 func labCells(
-	runs []*failoverRun, s failover.Scenario, figure failover.Figure, format func([]float64) string,
+	runs []*failoverRun, s failover.Scenario, format func([]*failoverRun) string,
 ) (cells string) {
 	for _, system := range failoverSystems {
 		match := func(r *failoverRun) bool { return r.Scenario == s.Name && r.System == system }
-		values := figuresOf(runsOf(runs, match), figure)
-		slices.Sort(values)
-		cells += " " + format(values) + " |"
+		text := ""
+		if own := runsOf(runs, match); len(own) > 0 {
+			text = format(own)
+		}
+		cells += " " + text + " |"
 	}
 	return cells
 }
 
-func listGaps(gaps []float64) string {
+func listGaps(runs []*failoverRun) string {
 	var texts []string
-	for _, gap := range gaps {
+	for _, gap := range slices.Sorted(slices.Values(figuresOf(runs, failover.Gap))) {
 		text := fmt.Sprintf("%.2f", gap)
 		if gap == failover.Never {
 			text = "never"
@@ -74,10 +90,12 @@ func listGaps(gaps []float64) string {
 	return strings.Join(texts, ", ")
 }
 
-func countNonZero(values []float64) string {
-	if len(values) == 0 {
-		return ""
-	}
-	nonZero := slices.DeleteFunc(slices.Clone(values), func(v float64) bool { return v == 0 })
-	return fmt.Sprintf("%d of %d", len(nonZero), len(values))
+func describeWrites(runs []*failoverRun) string {
+	return fmt.Sprintf("%.0f %%, %.2f s", median(figuresOf(runs, failover.FailedShare)),
+		median(figuresOf(runs, failover.Slowest)))
+}
+
+func countElections(runs []*failoverRun) string {
+	elected := runsOf(runs, func(r *failoverRun) bool { return r.Figures[failover.Elections] > 0 })
+	return fmt.Sprintf("%d of %d", len(elected), len(runs))
 }

@@ -8,8 +8,15 @@ import (
 	"time"
 )
 
-// Lab has the scenarios that lab/scenarios/measured simulates. They measure [Gap], the pauses also
-// [Elections], and end as soon as writes succeed again.
+// Window is how long after a fault's last step the writes that begin count for [FailedShare] and
+// [Slowest]. A write fails if it is not acknowledged within WriteTimeout.
+const (
+	Window       = 3 * time.Second
+	WriteTimeout = etcdTimeout
+)
+
+// Lab has the scenarios that lab/scenarios/measured simulates. They measure [Gap], [FailedShare]
+// and [Slowest], and the pauses also [Elections].
 var Lab = []Scenario{
 	labScenario("kill", "leader killed", 3, Row{}, (*run).killLeader),
 	labPower,
@@ -23,6 +30,8 @@ var Lab = []Scenario{
 	labPause,
 	tuned(labPause),
 	tuned(labPower),
+	labScenario("short-cut", "one link cut for 3 s", 3, Row{}, (*run).cutBriefly),
+	labScenario("flapping", "one link cut three times for 2 s", 3, Row{}, (*run).flapLink),
 }
 
 var (
@@ -89,6 +98,45 @@ func (r *run) pauseBriefly() {
 	r.awaitStable()
 }
 
+// cutLink separates the leader and one follower for some time.
+func (r *run) cutLink(length time.Duration) {
+	r.network.Separate(r.leader.id, r.others[0].id)
+	time.Sleep(length)
+	r.network.Restore()
+	r.stepAt = time.Now()
+}
+
+func (r *run) cutBriefly() { r.cutLink(3 * time.Second) }
+
+func (r *run) flapLink() {
+	r.cutLink(2 * time.Second)
+	for range 2 {
+		time.Sleep(2 * time.Second)
+		r.cutLink(2 * time.Second)
+	}
+}
+
+// write is a write of a probe. acked is zero unless it was acknowledged.
+type write struct{ began, acked time.Time }
+
+// judgeWrites sets [FailedShare] and [Slowest] for the writes that began before end.
+func judgeWrites(writes []*write, end time.Time, figures map[Figure]float64) {
+	var all, failed float64
+	var slowest time.Duration
+	for _, w := range writes {
+		if !w.began.Before(end) {
+			break
+		}
+		all++
+		if took := w.acked.Sub(w.began); w.acked.IsZero() || took > WriteTimeout {
+			failed++
+		} else {
+			slowest = max(slowest, took)
+		}
+	}
+	figures[FailedShare], figures[Slowest] = 100*failed/all, slowest.Seconds()
+}
+
 func runLab(setup Setup, s Scenario) map[Figure]float64 {
 	disks := interceptSyncs()
 	r := &run{cluster: startCluster(setup, s), speed: s.Speed, figures: map[Figure]float64{}}
@@ -102,8 +150,14 @@ func runLab(setup Setup, s Scenario) map[Figure]float64 {
 	stall := r.load.watchStalls()
 	r.load.begin()
 	log.Printf("the fault begins; member %d leads in epoch %d", r.leader.id, epoch)
+	r.stepAt = time.Now()
 	s.fault(r)
+	end := r.stepAt.Add(Window)
+	time.Sleep(time.Until(end) + time.Second + 4*s.Speed.Syncs.Most) // for the last responses
 	r.load.stop(r.figures)
+	r.load.mu.Lock()
+	judgeWrites(r.load.writes, end, r.figures)
+	r.load.mu.Unlock()
 	r.figures[Stall] = time.Duration(stall.Load()).Seconds()
 	if s.Measures(Elections) {
 		_, lastEpoch := r.awaitLeader()

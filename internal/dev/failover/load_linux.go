@@ -43,6 +43,7 @@ type load struct {
 	connected    time.Time // when the owners were started
 
 	mu      sync.Mutex
+	writes  []*write  // of the probes, in the order in which they began
 	acked   []string  // names that the probes have created
 	last    time.Time // of the last of them
 	gap     time.Duration
@@ -96,19 +97,28 @@ func (l *load) probe(c client, id int, interval time.Duration) {
 	l.repeat(interval, func() {
 		inFlight <- struct{}{}
 		name := fmt.Sprint(id, "-", l.c.probeWrites.Add(1))
+		w := l.recordWrite()
 		go func() {
 			if c.create(probeKeys+"/"+name, nil) == nil {
-				l.recordAck(name)
+				l.recordAck(name, w)
 			}
 			<-inFlight
 		}()
 	})
 }
 
-func (l *load) recordAck(name string) {
+func (l *load) recordWrite() *write {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.acked = append(l.acked, name)
+	w := &write{began: time.Now()}
+	l.writes = append(l.writes, w)
+	return w
+}
+
+func (l *load) recordAck(name string, w *write) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.acked, w.acked = append(l.acked, name), time.Now()
 	l.gap, l.last = max(l.gap, time.Since(l.last)), time.Now()
 }
 
@@ -180,7 +190,7 @@ func (l *load) watchHolders(c zkClient, holders []*holder) {
 func (l *load) begin() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.last, l.gap, l.failed = time.Now(), 0, 0
+	l.last, l.gap, l.failed, l.writes = time.Now(), 0, 0, nil
 	for _, o := range l.owners {
 		o.lostConnections.Store(0)
 		o.failed.Store(0)

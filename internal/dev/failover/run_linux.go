@@ -21,6 +21,9 @@ const (
 	Lost      Figure = "lost"      // acknowledged writes that a member lacks
 	Stall     Figure = "stall"     // the longest time for which the clients got no processor
 
+	FailedShare Figure = "failedShare" // percentage of the probes' writes; see [Window]
+	Slowest     Figure = "slowest"     // the longest that one of the others took
+
 	Connections Figure = "connections" // those that clients have lost, in the grid
 	Sessions    Figure = "sessions"    // clients that have lost a session or a lease, in the grid
 )
@@ -59,7 +62,8 @@ type run struct {
 	load    *load
 	leader  *member // before the fault
 	others  []*member
-	speed   *Row // nil outside [Lab]
+	speed   *Row      // nil outside [Lab]
+	stepAt  time.Time // of the fault's last step, in [Lab]
 	figures map[Figure]float64
 }
 
