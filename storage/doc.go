@@ -129,5 +129,11 @@
 // a wrong epoch that is a possible later one, and damage to the only file that another program has
 // changed since zebu last ran.
 //
+// # Snapshots without logs
+//
+// A snapshot without logs or a mark, as after a restore, is accepted. A standalone server warns,
+// because ZooKeeper leaves no such directory. A snapshot whose name has the wrong zxid is renamed
+// if there are no logs. The server never starts from a snapshot that is older than its name says.
+//
 // All disk access goes through internal/sys/vfs.
 package storage

@@ -2,6 +2,14 @@
 //
 // zebu locks its directories, but Apache ZooKeeper does not. Linux shows its open log and its
 // command line, as far as permissions and namespaces allow. Other systems show neither.
+//
+// A server is detected in these ways:
+//
+//   - zebu, and etcd for 'zebu etcd', by its lock.
+//   - ZooKeeper or etcd by a log that is open for writing. Root and the log's owner also see that
+//     across containers, on a local file system.
+//   - ZooKeeper before its first write by the zoo.cfg on its command line. Only root and its own
+//     user see that, and not from another container.
 package inuse
 
 import (

@@ -69,4 +69,6 @@
 //
 // Every file that is replaced atomically goes through vfs.Replace. Before any file changes, the
 // daemon holds the ports, and package inuse looks for another server on the directory.
+// Those are the client, election and discovery ports, or the client and peer URLs of 'zebu etcd'.
+// They refuse connections until the state is restored.
 package persist

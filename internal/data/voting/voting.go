@@ -1,4 +1,8 @@
 // Package voting stores a member's [replica.Voting] in its data directory.
+//
+// The file has the voters with which the member last served, or a note that it has seen no commit
+// yet. A second line has the holders of its history, if they differ. The file is blank on a new
+// member, so its absence shows that files were lost, or that another program wrote the directory.
 package voting
 
 import (

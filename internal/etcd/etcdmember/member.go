@@ -9,6 +9,8 @@
 //	copy.*        second copies of the three above, from which a start restores a damaged one
 //	duplicate     if it exists, the reason why this cluster must not run beside another one
 //
+// Only the active members.cfg.dynamic.* is kept, and those that a before-recovery.* refers to.
+//
 // The first start writes cluster.json last. From then on the flags --initial-* have no effect.
 //
 // That start forms a cluster, joins one, or imports what package etcddir reads from etcd's files.

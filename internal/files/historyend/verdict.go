@@ -22,9 +22,12 @@
 // stored: nothing changes the evidence until a leader's state replaces it, so the next start either
 // reaches the same verdict, or finds that the files are back.
 //
-// Both files are synced in the background. So a power cut can take the last second from them;
+// The files are synced in the background. So a power cut can take the last second from them;
 // docs/reference/files.md states that limit. With forceSync=no nothing is durable, and the copy
 // records only that there are logs.
+//
+// historyEnd is synced every second and at a stop. The copy is synced for each new log, so after a
+// power cut it may lag by half a minute.
 package historyend
 
 import (
