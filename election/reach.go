@@ -18,6 +18,27 @@ import (
 // All of that only decides which server tries to lead. ZAB checks the histories of a quorum again,
 // so a wrong or old heartbeat can cost time, but no write. Servers that have lost their data need
 // further rules; see joinsWithoutQuorum, hasOnlyEpochs and [Election.SetOldest].
+//
+// In detail:
+//
+//   - To find out whether a quorum can follow it, a voter counts the voters that it hears and that
+//     can reach it. It excludes any with a newer history that also stands back or has weight 0.
+//   - A server whose candidate becomes silent, stands back or is between elections starts a new
+//     round.
+//   - A server that cannot connect to the winner within three timeouts, or fails twice to join it
+//     while it leads, does not vote for it for four timeouts. Time spent joining other winners with
+//     heartbeats does not count, so every candidate gets its turn. Each such pause doubles its
+//     connection timeout, up to 16-fold. Serving, or a new election connection, resets it.
+//   - No such pause runs while a skipped winner leads without serving; see awaitsFollowers. If the
+//     network is repaired meanwhile and the winner needs the pausing server, service begins only
+//     after the winner has given up.
+//   - The winner announces itself to all voters. A server joins it without hearing a quorum of
+//     followers, if the winner serves or has a history that is not older than its own. No voter may
+//     report a later epoch. A server without a history must have voted for it.
+//
+// A voter without heartbeats votes for the best candidate that it hears of. If the next leader
+// needs that vote, or the best candidate has no heartbeats itself, an unreachable server may be
+// elected repeatedly.
 
 // Peers returns what this server knows about the others.
 func (e *Election) Peers() *Peers { return &e.peers }

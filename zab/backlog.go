@@ -15,6 +15,10 @@ import (
 // round has what is committed when it starts, and starts when the previous one has arrived. The
 // last round is a short one. The proposals that are not committed yet follow it, and then UPTODATE.
 //
+// A round has arrived when a zebu learner has logged it, or when it has been sent to another
+// learner. It is short if it has at most 256 KiB, or will take at most half a tick. If it is no
+// smaller than the previous one, it may take half of syncLimit.
+//
 // This is safe for these reasons:
 //
 //   - Nothing up to NEWLEADER is held back. So when a learner writes currentEpoch, it has the whole

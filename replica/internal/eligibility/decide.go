@@ -8,8 +8,62 @@ import (
 	"zebu/quorum"
 )
 
+// An empty member votes according to its peers' last voters and holders
+// (docs/protocol/election.md#when-an-empty-server-votes). Static lines can change without a commit,
+// so these rules keep the record of holders complete:
+//
+//   - A holder stays recorded until it is removed from the voters.
+//   - A leader records its learners even during an election. Under a leader without bit 28, a
+//     follower counts its own members too.
+//   - A member that has a leader records a server that asks for it, if the holders are a quorum of
+//     that server's lines. An empty server adopts the holders that its peers report.
+//
+// The former members are the holders that are voters now, and the last voters if those have
+// changed. A witness is a voter that votes with its whole history, does not serve, and has no
+// pending reconfiguration.
+//
+// A follower's last voters can differ from its leader's, so the leader's voters are inferred from
+// the servers that have writes of the latest epoch, and appear in their own record. They are the
+// last voters that differ from the current lines and are all holders. Without such a report, they
+// are the holders, except observers that report.
+//
+// The first rule that matches the member applies:
+//
+//   - It is corrupt, or is empty with db.autocreate=false. It never votes. Without this rule, it
+//     elects a server that lacks writes which it has acknowledged.
+//   - It is a last voter of a peer, and has an epoch, but neither transactions nor a voters file.
+//     It votes if all voters report, and the next rule allows it. It may have lost its logs
+//     together with the end-of-history markers.
+//   - It has an epoch but no transactions, and would win against a peer that has some. It votes if
+//     a peer with transactions of that epoch wins, or all voters report and none, including itself,
+//     has seen a commit. Without this rule, it wins, and erases the data. The exceptions let an
+//     ensemble survive a leader failure during its first write.
+//   - It is one of two last voters, and the voters are the same. It votes if the other is a
+//     witness, and neither is a quorum alone. Without this rule, a pair needs --accept-loss,
+//     although the other server has all that is left.
+//   - It is a last voter and a former member. It never votes. Without this rule, it elects an
+//     intact half that missed a failover by hand, which only the wiped server knew of.
+//   - It is a last voter, but no former member. It votes if all former members are witnesses, and
+//     neither the witnesses nor the other voters are a quorum. Without this rule, doubling an
+//     ensemble by rolling restart ends without a leader.
+//   - It is no last voter, and all former members are witnesses that name the same last voters. It
+//     votes. Without this rule, an ensemble cannot grow. All must report, because an absent one may
+//     have committed with this server since.
+//   - It runs with etcd's flags. It never votes. It has joined a running cluster, and could elect a
+//     lagging member.
+//   - It hears of a standalone server's history, and of no last voters. It votes. Without this
+//     rule, a standalone ZooKeeper cannot grow.
+//   - It hears that one of the leader's voters has no history, and those that are not intact can be
+//     a quorum of them. With groups or weights, a removed voter can have had any weight. It never
+//     votes. Without this rule, it elects a lagging server, although a replaced or wiped voter had
+//     later writes.
+//   - In any other case, it votes if all voters report. Without this rule, it elects a lagging
+//     ZooKeeper, which reports no last voters.
+//
+// Reports can be stale, so when an ensemble doubles, the leader checks the witnesses again
+// (docs/protocol/zab.md#discovery).
+
 // reason is why a member that may have lost its history votes or abstains.
-// docs/protocol/election.md#when-an-empty-server-votes has the failure that each rule prevents.
 type reason string
 
 // Reasons to abstain.

@@ -17,6 +17,7 @@ import (
 //
 // A quorum of empty servers may elect a leader before it hears of the history. Until that leader
 // has logged a transaction, no member with data follows it, and it resigns when it hears of one.
+// A history of only sessions has no such protection, and is replaced.
 
 // evidence is what an empty member has learnt since it last entered an epoch.
 type evidence struct {

@@ -25,6 +25,10 @@ import (
 //   - A learner leaves when a quorum cannot reach its leader, or the leader says that it leads no
 //     more. What one follower alone finds is not enough, because the fault may be its own.
 //   - A voter that knows that a leadership is over says so, and all others then leave it too.
+//
+// The leader's rule applies after one failure timeout without a quorum of followers. A learner
+// leaves when the leader has reported for one timeout that it does not lead, or is silent before it
+// has named an epoch.
 
 // Reasons why heartbeats end a role.
 var (

@@ -18,6 +18,18 @@ import (
 //
 // If the network fails in one direction, the followers still hear the leader. They then read in its
 // heartbeats that it hears no quorum, and count it as unreachable.
+//
+// When a quorum answers its pings again, the leader continues without an election. While it waits:
+//
+//   - It reports that it does not serve, accepts no connection, and lets no session or lease
+//     expire.
+//   - It holds all output for its clients, but answers pings while their session leases last.
+//   - If its peers could elect a leader, it closes its clients' connections as during an election.
+//     If too many voters were already down, they stay.
+//
+// It does not wait if the followers that still have a link form no quorum. Only those with
+// extension bit 23 count, which leave a leader that does not hear them. Nor does it wait if it is
+// about to stop, or has readonlymode.enabled=true.
 
 // reachesQuorum reports whether the sender of a heartbeat reaches a quorum without a server.
 func (m *Monitor) reachesQuorum(h *proto.Heartbeat, without proto.ServerID) bool {
