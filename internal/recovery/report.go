@@ -3,6 +3,22 @@
 // Each member that responds gives one [Report]. [Next] turns the reports into advice for 'zebu
 // status' and the console. [Check] applies the same rules for 'zebu recover' and 'zebu rejoin'.
 // Members that do not respond are unknown to both, so the operator must keep those stopped.
+//
+// The reports are grouped by history, and zxids are compared only within a group. A corrupt member
+// is ranked by its log up to the corruption, and under 'zebu etcd' also by its intact keys. Usable
+// etcd keys outrank later writes. For each group's most up-to-date member, the first matching rule
+// applies:
+//
+//  1. A quorum is intact: there is nothing to do.
+//  2. Only this member's abandoned recovery prevents an intact quorum: restart it.
+//  3. It can lead, and a quorum would resync from it: 'zebu recover --accept-loss'.
+//  4. Otherwise 'zebu recover'; on a corrupt member, after --accept-loss.
+//
+// If edited server lines leave no leader, the advice is to remove a line if the running servers
+// with intact histories are a quorum of the last voters and of the remaining lines. It is to go
+// back to the old lines if they are a quorum only of the last voters. If a write may have been
+// committed without any of them, it names the servers that may have the only copy. No edit is
+// offered while a corrupt server has later writes than the intact ones.
 package recovery
 
 import (

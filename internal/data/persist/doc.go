@@ -47,6 +47,13 @@
 //  4. CURRENT names the new directory. Until then, a crash leaves the old one in use, and the next
 //     start begins again. The old one is kept.
 //
+// A salvage fails in these cases:
+//
+//   - Badger's intact files match no complete state's checksum, or the logs do not continue from
+//     that state.
+//   - A damaged value's key is unknown: it is longer than the value, or longer than 1 KiB in a
+//     *.segment, or a *.value has lost its *.outline.
+//
 // # Files
 //
 // These are in version-2 of dataDir. Zxids are hexadecimal.
