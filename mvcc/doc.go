@@ -88,4 +88,11 @@
 // almost nothing to scan (tree.go). Each node counts the keys below it. An entry has only the last
 // version of its key. Older ones are in a queue in the order in which they were replaced, and a
 // compaction takes them from its front (replaced.go). Open builds the index from the storage alone.
+//
+// # Previous values
+//
+// Range watches with prev_kv share a budget of about 16 MiB of previous values per revision, and so
+// do watches of single keys. Each event also costs 200 bytes per distinct matching range and
+// filter. Beyond that, some or all of these watches fall behind, and the server reads their values
+// between other writes.
 package mvcc

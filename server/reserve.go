@@ -16,6 +16,10 @@ import (
 )
 
 // This file has the reserves, and the way out of a full disk. snapshotspace.go explains the rules.
+//
+// The reserve is allocated at a start, after each snapshot and when the tree grows. While the
+// retained snapshots are fewer than snapRetainCount or smaller than the tree, it includes the
+// difference, unless they are compressed.
 
 const (
 	// startSpace is for the copy of the last batch at a start, and for the first writes after it.

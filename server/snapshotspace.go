@@ -32,6 +32,16 @@ import (
 //
 // A quota has no rules of its own. A write that fails for space shows it (see [env.Disk]), and from
 // then on only what it leaves counts as free. A start finds it again when it takes the reserve.
+//
+// In detail:
+//
+//   - The share of the first rule is an eighth, or less with a higher snapRetainCount, and the
+//     snapshot must fit. If purging is off, it must also be smaller than the logs that it
+//     supersedes.
+//   - The third rule needs logs that are also larger than the snapshot. While etcd puts are
+//     refused, the server generates writes without effect for it.
+//   - With the etcd API, 96 MiB do not count as free, so that logs do not cause refused puts.
+//   - A log preallocates at most a sixteenth of the free space.
 
 const (
 	// spaceInterval is the time between two looks at the free space.

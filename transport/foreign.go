@@ -33,6 +33,13 @@ import (
 //
 // Rules 2 and 3 hold even if all lookups have succeeded. A server with a larger id answers a
 // request for a connection by dialing back, and the request may be from before a restart.
+//
+// A peer is confirmed if the two configurations have a host in common, or if most members, and at
+// least two, resolve to the same address in both.
+//
+// If DNS reports that a member's name does not exist, its last known address is dialed only during
+// an election, or if that member is connected or asks for a connection. But if at most one member's
+// name still exists, DNS is assumed to have failed.
 
 const (
 	// compareTimeout limits the lookups with which two configurations are compared.

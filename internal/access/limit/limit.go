@@ -12,6 +12,11 @@
 // unknown code ends the connection thread of kazoo 2.8, and go-zookeeper has no error for these
 // two. OPERATIONTIMEOUT can make Curator suspend its connection, which gives up its leaderships. So
 // refusals use two codes that all clients know, and that none takes for a fault of the connection.
+//
+// A session does not expire while its requests wait for a rate limit. If nothing new arrives for
+// two thirds of the session timeout, the server pauses its responses for up to 45 % of the timeout,
+// to provoke a ping. Without one, all waiting requests are refused, so a frozen client loses its
+// session one timeout later. A live client keeps its connection.
 package limit
 
 import (

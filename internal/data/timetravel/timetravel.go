@@ -11,6 +11,11 @@
 //
 // "zebu history" finds the changes in these transactions. The restore of a subtree is a copy by
 // package mirror whose source is an earlier state.
+//
+// A session id contains only the lowest byte of its server's id. "zebu history" matches it against
+// the members listed in snapshots, reconfigurations, myid and version-2/voters. No server is shown
+// if several match, or if none matches and some id exceeds 255. Without a member list, as with logs
+// alone, it shows the id modulo 256: server 257 appears as server 1.
 package timetravel
 
 import (

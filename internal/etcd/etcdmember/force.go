@@ -24,6 +24,9 @@ import (
 // Only a running original proves that the directory is a copy. The flags do not, because a member
 // may be behind a proxy, and --initial-* need not follow a 'member update'. So they count only at
 // the start at which the flag is new, and against a leader only together with a new name.
+//
+// By the flags, a directory has moved if --initial-* give it only new peer URLs, and no listener
+// matches a stored one. On the stored port, a wildcard or a host name counts as a match.
 func (m *Member) applyForce(ctx context.Context) (err error) {
 	force := m.flags.ForceNewCluster
 	isNew := force && !m.state.Forced

@@ -17,6 +17,10 @@
 // The server is always a member of an ensemble, so that it can grow. Package etcdflags has the
 // table of etcd's flags, and package peerport carries elections and ZAB on the one port of the peer
 // URL.
+//
+// A cutover takes the members from etcd's own list, or from its snapshot file and WAL. It ignores
+// removed members that remain in the database of etcd 3.4 and 3.5 after a restore or
+// --force-new-cluster.
 package etcdmember
 
 import (

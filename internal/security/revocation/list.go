@@ -3,6 +3,11 @@
 // [ReadFile] returns the lists in a file. A [Checker] applies Java's rules to a chain of
 // certificates: each needs a current list of its issuer, from a file or from an address in the
 // certificate.
+//
+// A new connection waits until a download has run for 3 seconds (0.5 between servers, or after a
+// failed download), then falls back to the previous CRL. Without one, the server tries the
+// certificate's next URL, preferring those that have delivered a current CRL before. If none
+// remains, the connection waits up to 15 seconds.
 package revocation
 
 import (

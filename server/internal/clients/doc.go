@@ -11,4 +11,6 @@
 //
 // The locks are taken in this order: the turn and the state lock of package state, Set.mu,
 // outbox.mu, the watch lock of package state, admission.mu.
+//
+// Replies share large values and lists, but the ACL is checked for each request.
 package clients
