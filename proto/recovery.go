@@ -37,9 +37,11 @@ type SenderRecovery struct {
 
 	// Offers says that the command has made the sender's history from Basis, and that other members
 	// may give up theirs for it.
-	Offers  bool
-	Basis   Position
-	Pending bool // no leader has begun an epoch of that history yet
+	Offers bool
+	Basis  Position
+	// Pending says that no leader has begun an epoch of that history yet, so empty members may vote
+	// for it. They count for its quorum only if LEADERINFO confirms that with extension bit 22.
+	Pending bool
 
 	Joins Zxid // the origin of the history for which the sender gives up its own, or 0
 

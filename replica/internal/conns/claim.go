@@ -22,6 +22,13 @@ import (
 //     be taken for requests of the new connection, which may use the same cxids.
 //   - A quorum has followed the leader after it has renewed the session. That is the first lease of
 //     the connection (lease.go).
+//
+// If the session has moved on before its claim arrives, zebu's leader refuses the claim with
+// SESSIONMOVED. The server that sent it then closes that connection at the next election.
+//
+// With zebu.fastFailover=false there are no claims. A learner then forwards a sync without a
+// session when a client resumes one. No transaction that arrives before the response belongs to a
+// later request, whatever its cxid. The client does not wait for this sync.
 
 // emptyMulti is the body of a claim.
 var emptyMulti = (&proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}).Append(nil)

@@ -22,6 +22,10 @@ import (
 // A connection gets its first lease with its session. No leader knows a new session before this
 // server has asked for it, and a resumed one has a claim (claim.go). A local session needs none.
 //
+// A lagging learner's link is congested with transactions. So the leader also puts its last answer
+// into its heartbeats, unless it lists more than 1,000 sessions. A number ties an answer to one
+// request, so a repeated heartbeat extends nothing.
+//
 // Output without a lease is held until the next one (hold.go). If that does not come, the server
 // closes the connection while the client can still resume its session elsewhere.
 

@@ -46,4 +46,17 @@
 // The history alone is not enough, because an operator can replace the members in the files. The
 // next leader gives these members a version above all that the history has, and the files have that
 // version before they get another proposal. So rule 3 does not bring the old members back.
+//
+// # A read-only configuration directory
+//
+// While a proposal is kept in lastSeenConfig, the committed configuration is kept in
+// committedConfig, whatever its quorums. If the newest configuration is committed, a start also
+// uses that of zoo.cfg, and its ports. If it is only proposed, a start also uses committedConfig,
+// and its ports.
+//
+// # Learners that join during a proposal
+//
+// NEWLEADER has the newest configuration. The leader cannot send the committed configuration
+// instead. A follower would save it in place of the proposal, which may still be in its log after a
+// crash.
 package membership

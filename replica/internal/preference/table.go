@@ -3,6 +3,23 @@
 //
 // Elections know no priorities, so neither safety nor the time of a failover depends on this.
 // Without a priority, no member sends a message.
+//
+// The leader transfers the leadership to the voter with the highest priority above its own that
+// meets these conditions:
+//
+//   - It has answered the polls for 30 s. In that time it was not stopping, its disk was neither
+//     full nor hanging, and its data did not differ.
+//   - Its fsyncs take at most 100 ms, or twice as long as the leader's. It hears all connected
+//     voters.
+//   - All learners have answered the last poll, and would keep their clients. That rules out
+//     ZooKeeper and zebu.fastFailover=false. With observerMasterPort, it also rules out observers
+//     that are not connected to the leader.
+//   - No learner's fsyncs take over 200 ms and also over twice as long as the leader's.
+//   - The last manual leadership transfer attempt is an hour old, or was for the highest priority.
+//
+// Each attempt gives that voter a penalty, which doubles the 30 s, up to 64 minutes. One penalty
+// expires per hour. The polls pass penalties and the manual transfer time to all members. They are
+// lost if all members restart together.
 package preference
 
 import (
