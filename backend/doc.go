@@ -193,4 +193,7 @@
 // are mapped into memory, and the pages in use count as memory of the process. A goroutine releases
 // them when many have been used ([Backend.Release]). [Shared] caches up to 128 MiB of values that
 // were read.
+//
+// Values of up to 64 KiB stay in the cache for two minutes after a range has read them. If the
+// store is larger than the cache, values beyond the first 16 MiB are cached at their second read.
 package backend

@@ -17,6 +17,9 @@ import (
 // security settings there. zebu never runs them. It uses the properties of a file that only assigns
 // variables. A setting that it can only see, but not use, gets a warning. A security setting stops
 // the start.
+//
+// If resolving an included name requires a shell, zebu checks the candidates that set Java options:
+// *.env, *.sh and *.conf next to zoo.cfg, and *.env and *.sh one level below.
 
 // sourcedVariable names the directory whose files zkEnv.sh has run.
 const sourcedVariable = javaopt.SourcedVariable

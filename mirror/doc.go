@@ -10,6 +10,9 @@
 // the source once the source has not changed for the time of one pass, or once [Mirror.Follow] has
 // copied all pending changes.
 //
+// Creating a child increments its parent's sequence counter, on zebu and on Apache ZooKeeper. So a
+// counter is advanced by creating and deleting a child, up to 250 times per transaction.
+//
 // A restore ([OpenRestore]) is a copy whose source is a saved state. It never changes a node that a
 // client has changed since the node was compared.
 //

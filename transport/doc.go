@@ -16,6 +16,10 @@
 //     connection;
 //   - for each link, a reader and a writer.
 //
+// Each peer port allows 12 to 256 pending handshakes, depending on the open file limit. Beyond
+// that, the server closes the oldest one from the host with the most pending handshakes. Idle
+// connections therefore cannot exhaust file descriptors or lock members out.
+//
 // Queues, and what happens when they are full:
 //
 //   - To each peer of a mesh, only the newest notification and the newest heartbeat wait.

@@ -11,6 +11,18 @@ import (
 // This file has the time limits between a learner and its leader or observer master. They measure
 // the time without progress (docs/protocol/zab.md#timeouts). No guarantee of ZAB depends on
 // them.
+//
+// The leader waits for:
+//
+//   - a learner before UPTODATE: initLimit. It is progress if the learner accepts or sends data.
+//   - a learner after UPTODATE: syncLimit. It is progress if the learner sends data.
+//   - outstanding proposals: initLimit. Any ACK or PROGRESS, or a part of a large packet, is
+//     progress.
+//   - the quorum of NEWLEADER: initLimit, or for as long as the synchronising voters that have not
+//     timed out form a quorum. Learners get PING meanwhile.
+//
+// A learner waits for data from the leader: initLimit before its ACK of NEWLEADER, when its own
+// disk has no limit, and syncLimit afterwards. Before UPTODATE, a write of its own is progress too.
 
 // ErrFarBehind means that a learner that serves clients is more than syncLimit behind. Its link is
 // closed, because nothing else makes it stop serving. It then catches up on a new one.

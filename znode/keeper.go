@@ -87,6 +87,13 @@ type removalWork struct {
 	searched int        // the outstanding changes that have been searched for children
 }
 
+// A recursive delete fails with NOTEMPTY in two further cases, which last until the earlier
+// requests are committed:
+//
+//   - Failed recursive deletes have just visited maxFailed nodes, and this one has more than
+//     smallRemoval to delete.
+//   - The subtree has nodes that are not committed yet, and earlier recursive deletes have just
+//     searched maxSearched uncommitted changes for such nodes.
 const (
 	maxFailed    = 20_000
 	maxSearched  = 200_000

@@ -5,6 +5,9 @@
 //
 // Each server has one [Journal]. It writes a line to the log for each event, and keeps the
 // latest ones in memory and in a file.
+//
+// After a burst of three, a connection can cause one slow-request event every five seconds, and one
+// limit event every ten. These two kinds and session are also capped per address.
 package incident
 
 import (

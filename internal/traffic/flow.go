@@ -5,6 +5,9 @@
 // is a [Flow], and the sum over any set of flows estimates the real traffic of that set. So the
 // server decides nothing about what is hot: it does not matter whether a flood has one path or a
 // million, one connection or a million. [Summarize] groups the flows of all servers afterwards.
+//
+// A prefix ends after a character such as '/', ':' or '-', or before a trailing number. It is
+// omitted from a report if a longer prefix or one path has 90% of its traffic.
 package traffic
 
 import (

@@ -8,6 +8,9 @@
 // Tests fail for a route or a command whose access is not decided, and for a gRPC method that the
 // gateway's audit log does not list. [Guard.View] decides who sees clients and paths, in events
 // and in traffic.
+//
+// zebu's commands pass the check of Host with any name, because they send Sec-Zebu-Command: 1, a
+// header that web pages cannot set. It grants nothing else.
 package guard
 
 import (

@@ -16,6 +16,9 @@
 //
 // The rules in window.go and queue.go have no clock and no lock. The locks of this package are the
 // last ones that a goroutine takes.
+//
+// The window keeps the latency under load at about twice the idle latency. Slower syncs raise it,
+// up to its budget, because one sync covers any number of writes.
 package admission
 
 import (

@@ -1,5 +1,8 @@
 // Package timeline merges the events of all members of an ensemble, for 'zebu events', 'zebu
 // doctor' and 'zebu history'.
+//
+// Server events at most five seconds apart form one incident, which includes concurrent client and
+// disk events. The remaining events are grouped if they are at most 30 seconds apart.
 package timeline
 
 import (
