@@ -22,8 +22,8 @@ cannot be undone.
 A hung process may resume and act as if it still held its locks. Resources are
 protected only if they check a fencing token.
 
-The command refuses to run while a connected member runs ZooKeeper or zebu 0.3.0 or
-earlier. It warns about members that are down and may not enforce the action.
+The command refuses to run while a connected member, such as ZooKeeper, cannot
+enforce the action. It warns about members that are down and may not enforce it.
 
 ` + ordersHelp
 

@@ -14,7 +14,8 @@ import (
 )
 
 const labFormatHelp = `To write a scenario, start from one that 'zebu lab list --print NAME' prints.
-lab/scenarios/README.md in zebu's source describes the format and the table's rows.`
+lab/scenarios/README.md describes the format and the table's rows. The Linux
+packages install it below /usr/share/doc/zebu.`
 
 func newLabCommand() *cobra.Command {
 	cmd := &cobra.Command{
