@@ -84,7 +84,7 @@ func (b *abuseBench) measure(ctx context.Context) error {
 		prose(abuseMethod,
 			server, quietSession, dataSize, quietInterval, b.duration, b.duration/4, quietSession),
 		written(&table),
-		prose("\nConnections of each flood: %d. On each of them:\n\n", b.connections),
+		prose("\nA flood sends the following on each of its connections, of which it has %d:\n\n", b.connections),
 	}
 	for _, f := range selected {
 		systems, err := b.besidePeer(ctx, f.call != nil, b.withoutPeer)

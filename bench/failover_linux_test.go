@@ -42,7 +42,9 @@ func TestLabReport(t *testing.T) {
 			System: "apache",
 			Alone:  true,
 			Figures: map[failover.Figure]float64{
-				failover.Gap: gap, failover.FailedShare: 4 * gap, failover.Slowest: gap / 10,
+				failover.Gap:         gap,
+				failover.FailedShare: 4 * gap,
+				failover.Slowest:     gap / 10,
 			},
 		})
 	}

@@ -15,6 +15,8 @@ func labRuns(s failover.Scenario, system string, usual int) int {
 		return 0
 	case system == "apache" && s.Name == "lab-star": // it lasts until the limit
 		return min(usual, 1)
+	case system != "zebu" && s.Name == "lab-one-way": // its results vary most
+		return 3 * usual
 	case system == "etcd": // its timeouts are random
 		return 2*usual - 1
 	}

@@ -86,8 +86,11 @@ func describeSharing(runs []*failoverRun) string {
 
 // describeChecks says whether runs have lost writes, and whether those with faults were disturbed.
 func describeChecks(b *strings.Builder, runs, faults []*failoverRun) {
-	fmt.Fprintf(b, "Acknowledged writes missing after a run: at most %.0f.\n",
-		slices.Max(append(figuresOf(runs, failover.Lost), 0)))
+	if lost := slices.Max(append(figuresOf(runs, failover.Lost), 0)); lost > 0 {
+		fmt.Fprintf(b, "**A run has lost %.0f acknowledged writes.**\n", lost)
+	} else {
+		b.WriteString("No run has lost an acknowledged write.\n")
+	}
 	fmt.Fprintf(b, "The clients' longest wait for a CPU: %s in the median run.\n",
 		formatMedian(figuresOf(faults, failover.Stall), true))
 }

@@ -1,6 +1,9 @@
 package lab
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // Timeouts and waits of clients.
 const (
@@ -19,6 +22,7 @@ type client struct {
 	leader     int // the last known leader, 0 if none
 	lastServer int // the server that it has sent the last command to
 	nextSend   Micros
+	unsent     []*Command // see handleUnsent
 }
 
 // makeClients creates the scenario's clients. An extra first client sends the writes of bursts and
@@ -128,7 +132,7 @@ func (c *client) send(s *Server, cmd *Command) {
 		case s.up:
 			c.arrive(s, cmd)
 		case !s.hostDown:
-			w.after(w.clientLatency(), func() { c.handleReject(cmd, 0) })
+			w.after(w.clientLatency(), func() { c.handleUnsent(cmd, 0) })
 		}
 	})
 }
@@ -164,6 +168,44 @@ func (c *client) handleReject(cmd *Command, hint int) {
 		}
 	})
 }
+
+// handleUnsent handles a command that found no connection. The client libraries of the systems keep
+// it until they have one, so even a client that does not retry waits for its timeout.
+func (c *client) handleUnsent(cmd *Command, hint int) {
+	w, g := c.w, c.group
+	retries := cmd.alwaysRetry || g.Read == ReadLeader || (g.Writers && !g.Once)
+	if retries || !w.runsSystem() {
+		c.handleReject(cmd, hint)
+		return
+	}
+	if c.unsent = append(c.unsent, cmd); len(c.unsent) == 1 {
+		w.after(retryWait, c.reconnect)
+	}
+}
+
+// reconnect sends the unsent commands if the client's server, or the next one, accepts connections.
+func (c *client) reconnect() {
+	c.unsent = slices.DeleteFunc(c.unsent, func(cmd *Command) bool { return cmd.Done != 0 })
+	if len(c.unsent) == 0 {
+		return
+	}
+	if c.group.Writers && !c.group.Spread {
+		c.lastServer = c.nextServer(c.lastServer)
+	}
+	s := c.w.servers[c.lastServer-1]
+	if n, ok := s.node.(sessionServer); !s.up || (ok && !n.acceptsClients()) {
+		c.w.after(retryWait, c.reconnect)
+		return
+	}
+	for _, cmd := range c.unsent {
+		cmd.Server = s.id
+		c.send(s, cmd)
+	}
+	c.unsent = nil
+}
+
+// sessionServer is a node that refuses connections while it has no leader.
+type sessionServer interface{ acceptsClients() bool }
 
 // retry sends the command to another server, or gives up.
 func (c *client) retry(cmd *Command, hint int) {

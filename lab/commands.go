@@ -133,13 +133,17 @@ func (t *commandTracker) recordSecondCommit(s *Server, cmd int) {
 	}
 }
 
-// commands returns all commands with their results.
+// commands returns the commands with their results. A cut recording keeps only unusual later ones.
 func (t *commandTracker) commands(w *world) []Command {
-	out := make([]Command, len(t.all))
-	for i, c := range t.all {
-		out[i] = *c
+	out := []Command{}
+	for _, c := range t.all {
+		isUsual := c.OK && c.Stale == 0 && c.Tries <= 1
+		if cut := w.rec.cutFrom; cut > 0 && c.Sent > cut && isUsual {
+			continue
+		}
+		out = append(out, *c)
 		if len(c.payload) > 0 {
-			t.describeOutcome(w, &out[i])
+			t.describeOutcome(w, &out[len(out)-1])
 		}
 	}
 	return out

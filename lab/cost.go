@@ -18,9 +18,6 @@ const (
 	diskBytesPerMicro = 200
 	// reconnectInterval is the time between two attempts to connect.
 	reconnectInterval = 20 * Millisecond
-	// connTimeout is how long a connection survives without data. Then it breaks, and held messages
-	// are lost.
-	connTimeout = Second
 	// retransmitTimeout is Linux's shortest retransmission timeout for TCP.
 	retransmitTimeout = 200 * Millisecond
 	// stateKeys is the largest number of values in a snapshot.
@@ -44,11 +41,11 @@ func CostModel() string {
 			"Message delay is 80%% of the scenario's latency, plus an exponentially distributed "+
 			"time with a mean of 20%%. A message never overtakes an earlier one. A server's "+
 			"network card sends %d bytes per microsecond, and each message has %d bytes of "+
-			"headers. A cut link holds its messages until it is repaired. A connection that is "+
-			"blocked for %d ms breaks and loses them, except in ZAB, which has its own timeouts. "+
+			"headers. A cut link holds its messages until it is repaired. In every protocol, a "+
+			"connection that is blocked for the scenario's timeout breaks and loses them. "+
 			"The two directions can be cut separately, as if TCP needed no acknowledgements. A "+
 			"server that cannot connect retries every %d ms.",
-			wireBytesPerMicro, frameBytes, connTimeout/Millisecond, reconnectInterval/Millisecond),
+			wireBytesPerMicro, frameBytes, reconnectInterval/Millisecond),
 		fmt.Sprintf("Disk. A durable write takes the scenario's fsync time, plus or minus up to "+
 			"20%%, and 1 microsecond per %d bytes. Log entries that arrive during an fsync share "+
 			"the next one. ZAB's epoch files and snapshots need separate fsyncs. Raft's vote and "+
@@ -84,11 +81,13 @@ func CostModel() string {
 			"timeout to twice the timeout, in ticks. raft-prevote uses PreVote and CheckQuorum, " +
 			"as etcd does; raft uses neither. Leases use the library's ReadOnlyLeaseBased.",
 		fmt.Sprintf("Systems. zookeeper, zebu and etcd use their default settings, or those of "+
-			"the scenario's tune lines. A one-way cut stops the other direction after %d ms, as "+
-			"in TCP. zebu is the server's production state machine, with early commit, one client "+
+			"the scenario's tune lines. As in TCP, a one-way cut stops the other direction %d ms "+
+			"after its next message. zebu is the server's production state machine, with early commit, one client "+
 			"session per server and two fsyncs per epoch file. zookeeper is ZAB with ZooKeeper's "+
 			"waits, without a JVM or sessions. etcd is raft-prevote in a loop that waits for each "+
-			"fsync, without bbolt.",
+			"fsync, without bbolt. It holds requests while it has no leader, and the clients of "+
+			"all systems hold requests while they have no connection. Each system's connections "+
+			"break after its own timeouts.",
 			retransmitTimeout/Millisecond),
 		fmt.Sprintf("Paxos. The leader sends heartbeats, and the timeouts are those of Raft. "+
 			"Promises and accepted values need an fsync; decisions do not. A message has %d "+

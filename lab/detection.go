@@ -26,10 +26,13 @@ func (w *world) hasFaultToDetect(s *Server) bool {
 }
 
 // faultBegan adds the servers that have something new to detect to those that are watched.
-func (w *world) faultBegan() {
+func (w *world) faultBegan(step string) {
 	for _, s := range w.servers {
 		affected := w.hasFaultToDetect(s)
 		if affected && !s.affected {
+			if len(w.unaware) == 0 {
+				w.unnoticedStep = step
+			}
 			w.unaware = append(w.unaware, s)
 		}
 		s.affected = affected
@@ -42,7 +45,7 @@ func (s *Server) reacted() {
 		s.w.unaware = nil
 	}
 	if s.up && slices.Contains(s.w.spared, s) { // a restarted leader responds, but no longer leads
-		s.w.stats.undetected--
+		s.w.stats.undetected = s.w.stats.undetected[:len(s.w.stats.undetected)-1]
 		s.w.spared = nil
 	}
 	s.affected = s.w.hasFaultToDetect(s)
@@ -55,7 +58,7 @@ func (w *world) faultEnded() {
 		s.affected = s.affected && w.hasFaultToDetect(s)
 	}
 	if len(w.unaware) > 0 && !slices.ContainsFunc(w.unaware, w.hasFaultToDetect) {
-		w.stats.undetected++
+		w.stats.undetected = append(w.stats.undetected, w.unnoticedStep)
 		w.unaware, w.spared = nil, w.unaware
 	}
 }

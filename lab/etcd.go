@@ -7,6 +7,62 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
+// readIndexRetry is readIndexRetryTime in etcd's server.
+const readIndexRetry = 500 * Millisecond
+
+// requestTimeout is ServerConfig.ReqTimeout.
+func (n *raftNode) requestTimeout() Micros { return 5*Second + 2*n.s.Settings().Timeout }
+
+// limitWait fails a request after etcd's own timeout, if its client waits that long. The result
+// reports whether the request is still open.
+func (n *raftNode) limitWait(c *Command) (isOpen func() bool) {
+	attempt, expired := c.Tries, false
+	isOpen = func() bool { return c.Done == 0 && c.Tries == attempt && !expired }
+	n.s.At(n.s.Clock()+n.requestTimeout(), func() {
+		if isOpen() {
+			expired = true
+			n.s.Refuse(c, 0)
+		}
+	})
+	return isOpen
+}
+
+// queueProposal delays a client's or follower's proposal until there is a leader, as the library's
+// Node does. The queue is separate, so other messages that are already waiting come first.
+func (n *raftNode) queueProposal(step func()) {
+	n.proposals = append(n.proposals, step)
+	n.s.after(0, n.stepProposals)
+}
+
+func (n *raftNode) stepProposals() {
+	for n.lead != 0 && len(n.proposals) > 0 {
+		step := n.proposals[0]
+		n.proposals = n.proposals[1:]
+		step()
+	}
+}
+
+// resumeRequests passes the queued proposals and the unconfirmed reads to a new leader. As in etcd,
+// a write that went to an earlier leader is not sent again.
+func (n *raftNode) resumeRequests() {
+	n.stepProposals()
+	for _, r := range slices.Clone(n.reads) {
+		if r.index == 0 {
+			n.readIndex(r.c)
+		}
+	}
+}
+
+// repeatReadIndex asks again for a read's index while its client waits.
+func (n *raftNode) repeatReadIndex(c *Command) {
+	n.s.At(n.s.Clock()+readIndexRetry, func() {
+		if slices.ContainsFunc(n.reads, func(r raftRead) bool { return r.c == c && r.index == 0 }) {
+			n.repeatReadIndex(c)
+			n.readIndex(c)
+		}
+	})
+}
+
 // saveFirst orders the messages of a Ready as etcd's server does. It takes no further Ready while
 // it writes its log, so a slow disk also delays heartbeats. Only a leader sends before the write.
 func (n *raftNode) saveFirst(messages []raftpb.Message) (now []raftpb.Message) {
@@ -50,6 +106,5 @@ func (n *raftNode) handOver(exit func()) {
 	successor := uint64(peers[n.s.Rand().IntN(len(peers))])
 	n.rn.TransferLeader(successor)
 	n.handleReady()
-	timeout := 5*Second + 2*n.s.Settings().Timeout
-	n.s.poll(n.tick, timeout, func() bool { return n.lead == successor }, exit)
+	n.s.poll(n.tick, n.requestTimeout(), func() bool { return n.lead == successor }, exit)
 }

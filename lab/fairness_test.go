@@ -232,6 +232,25 @@ func TestUndetectedFaults(t *testing.T) {
 	}
 }
 
+func TestUndetectedFaultIsNamed(t *testing.T) {
+	const detected, brief = "at 0s crash leader", "at 1s flap follower 1 off 100ms on 300ms times 2"
+	sc, err := ParseScenario("test", strings.Join([]string{"duration 2s", detected, brief,
+		"at 1200ms disk leader x2", "at 1900ms power leader"}, "\n"))
+	require.NoError(t, err)
+	_, series, err := Sweep(sc, ZAB, 1, 2)
+	require.NoError(t, err)
+	assert.Equal(t, []string{brief, "at 1900ms power leader"}, series.UndetectedSteps)
+}
+
+// A bare protocol's connection survives a cut below the scenario's timeout, as ZAB's does.
+func TestConnectionsBreakAfterTheSameTime(t *testing.T) {
+	const text = "servers 3\nleader 1\ntimeout 4s\nduration 4s\nat 0s isolate server 2\nat 2s heal\n" +
+		"writers 1 every 200ms spread home 2 once timeout 3s until 2s"
+	for _, p := range DefaultProtocols() {
+		assert.EqualValues(t, 10, executeText(t, p, 1, text).Measures.Acked, p)
+	}
+}
+
 // The servers detect these faults after the repair, because a restarted server has lost its role.
 func TestFaultDetectedAfterItsEnd(t *testing.T) {
 	for _, fault := range []string{"crash leader", "power leader", "restart all for 100ms"} {
@@ -283,6 +302,7 @@ func TestPermuteTriesEachOrder(t *testing.T) {
 func TestWarningsAboutLines(t *testing.T) {
 	for text, want := range map[string]string{
 		"duration 4s\nat 5s power leader":    "the run ends before",
+		"# nothing\ntitle yet":               "no commands",
 		"tune zebu zebu.electionTimeout=100": "its minimum of 300",
 		Lookup("one-by-one").Text:            "renumbering them can change the result",
 	} {

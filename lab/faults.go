@@ -60,6 +60,7 @@ func (w *world) runStep(st *Step) {
 		w.stats.missedLeader++
 	}
 	a := newArgs(w, st.Args)
+	w.currentStep = st.Text
 	detail := v.do(w, a)
 	text := st.Text
 	if detail != "" {
@@ -412,9 +413,11 @@ func parseFlap(words []string) (off, on Micros, times int, err error) {
 // flapLinks isolates servers several times for a while.
 func flapLinks(w *world, a *args) string {
 	off, on, times, _ := parseFlap(a.words)
+	step := w.currentStep
 	for i := range times {
 		at := Micros(i) * (off + on)
 		w.after(at, func() {
+			w.currentStep = step
 			w.stats.countFault(w, len(a.left) > 0)
 			w.isolate(a.left)
 		})

@@ -110,6 +110,25 @@ func checkRun(t *testing.T, r *Run) {
 	}
 }
 
+func TestMaxEvents(t *testing.T) {
+	sc := Lookup("leader-crash")
+	sweep := func(limit int) *Run {
+		sc.MaxEvents = limit
+		r, _, err := Sweep(sc, ZAB, 1, 1)
+		require.NoError(t, err)
+		return r
+	}
+	whole, cut, none := sweep(0), sweep(50), sweep(-1)
+	assert.Empty(t, none.Events)
+	assert.Empty(t, none.Commands)
+	assert.Zero(t, whole.CutFrom)
+	assert.Equal(t, whole.Events[:50], cut.Events[:50])
+	assert.Positive(t, cut.CutFrom)
+	assert.Equal(t, slices.DeleteFunc(whole.Events[50:], func(e Event) bool { return e.Kind.frequent() }),
+		cut.Events[50:], "the rare events stay")
+	assert.Equal(t, []Measures{whole.Measures, whole.Measures}, []Measures{cut.Measures, none.Measures})
+}
+
 // TestSweepIsDeterministic checks that the result of a series does not depend on the order in which
 // runs end.
 func TestSweepIsDeterministic(t *testing.T) {

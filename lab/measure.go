@@ -1,6 +1,9 @@
 package lab
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // collector collects the values of [Measures].
 type collector struct {
@@ -9,7 +12,8 @@ type collector struct {
 	commits                     int64
 	elections, leaders          int
 	lastRound                   int64
-	faults, undetected          int
+	faults                      int
+	undetected                  []string // the steps of those faults
 	lastFaultAt                 Micros
 	removed, stale, reads       int64
 	readsFailed                 int64
@@ -89,7 +93,8 @@ func (c *collector) countFault(w *world, harms bool) {
 		c.faults++
 		c.lastFaultAt, w.spared = w.now, nil
 	}
-	w.after(0, w.faultBegan)
+	step := w.currentStep
+	w.after(0, func() { w.faultBegan(step) })
 	l := w.leaderID()
 	if c.noLeaderSince >= 0 || l == 0 {
 		return
@@ -259,7 +264,6 @@ func (c *collector) measures(w *world) Measures {
 		Failed:              c.failCount,
 		CommitLatency:       quantiles(sample[Micros]{exact: c.commitLat}),
 		Abandoned:           c.abandoned,
-		Undetected:          c.undetected,
 		MissedLeader:        c.missedLeader,
 		Diffs:               c.diffs,
 		Truncs:              c.truncs,
@@ -294,9 +298,11 @@ func (c *collector) measures(w *world) Measures {
 	if hops := slices.Sorted(slices.Values(c.commitHops)); len(hops) > 0 {
 		m.RoundTrips = float64(hops[rank(len(hops), 50)]) / 2
 	}
+	steps := slices.Clip(c.undetected)
 	if slices.ContainsFunc(w.unaware, w.hasFaultToDetect) {
-		m.Undetected++
+		steps = append(steps, w.unnoticedStep)
 	}
+	m.Undetected, m.undetectedSteps = len(steps), strings.Join(steps, "\n")
 	m.Throughput = float64(c.ackCount) * float64(Second) / float64(max(1, w.now-w.startTime))
 	return m
 }

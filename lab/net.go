@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"slices"
 
 	"zebu/proto"
@@ -12,7 +13,9 @@ type pipe struct {
 	from, to    int
 	link        *Link // nil for messages of [Server.Send]
 	lastArrival Micros
+	unackedAt   Micros   // of the first transmission during a cut of the other direction
 	held        []packet // messages that wait at the sender because the link is cut
+	connects    [2]int   // the generations that its last connection joined, if link is nil
 }
 
 // packet is a message in transit. If m is nil, it is the end of a connection.
@@ -62,7 +65,7 @@ func (p *pipe) send(s *Server, m *Message) {
 	switch since, blocked := p.blockedSince(); {
 	case !blocked:
 		p.transmit(s, pk)
-	case p.link == nil && w.now-since > connTimeout:
+	case p.link == nil && w.now-since > w.connTimeout():
 		p.recordLoss(pk)
 	default:
 		p.held = append(p.held, pk)
@@ -70,14 +73,15 @@ func (p *pipe) send(s *Server, m *Message) {
 }
 
 // blockedSince returns the time of the cut that blocks the pipe. Systems use TCP, which also stops
-// sending new data when its acknowledgements are lost.
+// sending new data when the first acknowledgement is overdue. So an idle connection delivers once.
 func (p *pipe) blockedSince() (since Micros, blocked bool) {
 	w := p.w
 	if w.isCut(p.from, p.to) {
 		return w.cutAt[p.from-1][p.to-1], true
 	}
 	since = w.cutAt[p.to-1][p.from-1]
-	return since, w.runsSystem() && w.isCut(p.to, p.from) && w.now-since > retransmitTimeout
+	isOverdue := p.unackedAt >= since && w.now-p.unackedAt > retransmitTimeout
+	return since, w.runsSystem() && w.isCut(p.to, p.from) && isOverdue
 }
 
 // transmit schedules the arrival of a packet, which never overtakes an earlier one.
@@ -86,6 +90,9 @@ func (p *pipe) transmit(s *Server, pk packet) {
 	bytes := 40
 	if pk.m != nil {
 		bytes = pk.m.Bytes + frameBytes
+	}
+	if w.isCut(p.to, p.from) && p.unackedAt < w.cutAt[p.to-1][p.from-1] {
+		p.unackedAt = w.now
 	}
 	s.wireFreeAt = max(w.now, s.wireFreeAt) + Micros(bytes/wireBytesPerMicro)
 	at := max(p.lastArrival, s.wireFreeAt+w.latency(p.from, p.to))
@@ -324,6 +331,8 @@ func (w *world) notifyPeers(a, b *Server) {
 		case a.generation != genA || b.generation != genB || w.isCut(a.id, b.id) ||
 			w.isCut(b.id, a.id):
 		case a.up && b.up:
+			w.pipes[a.id-1][b.id-1].connects = [2]int{genA, genB}
+			w.pipes[b.id-1][a.id-1].connects = [2]int{genB, genA}
 			a.run(func() { a.node.PeerUp(b.id) })
 			b.run(func() { b.node.PeerUp(a.id) })
 		case a.up && !b.hostDown:
@@ -355,16 +364,22 @@ func (w *world) cut(from, to int) {
 	if w.cuts[from-1][to-1] == 1 {
 		w.cutAt[from-1][to-1] = w.now
 		w.record(Event{Kind: Partition, Server: from, Peer: to, Index: -1})
-		w.after(connTimeout, func() { w.expireConn(from, to) })
+		w.after(w.connTimeout(), func() { w.expireConn(from, to) })
 	}
 }
 
-// expireConn ends the connection between two servers if the cut has lasted for connTimeout.
+// connTimeout returns how long a cut may block the messages of [Server.Send] before their
+// connection breaks. A bare protocol has the timeout after which ZAB closes a [Link].
+func (w *world) connTimeout() Micros { return cmp.Or(w.system.connTimeout, w.sc.Timeout) }
+
+// expireConn ends the connection between two servers if the cut has lasted too long.
 func (w *world) expireConn(from, to int) {
-	if !w.isCut(from, to) || w.now-w.cutAt[from-1][to-1] < connTimeout {
+	if !w.isCut(from, to) || w.now-w.cutAt[from-1][to-1] < w.connTimeout() {
 		return
 	}
-	w.pipes[from-1][to-1].drop()
+	p := w.pipes[from-1][to-1]
+	p.connects = [2]int{}
+	p.drop()
 	s := w.servers[from-1]
 	s.run(func() { s.node.PeerLost(to) })
 }
@@ -381,15 +396,21 @@ func (w *world) restoreLink(from, to int) {
 	w.record(Event{Kind: Heal, Server: from, Peer: to, Index: -1})
 	w.faultEnded()
 	a, b := w.servers[from-1], w.servers[to-1]
-	w.pipes[from-1][to-1].release()
-	w.pipes[to-1][from-1].release()
+	there, back := w.pipes[from-1][to-1], w.pipes[to-1][from-1]
+	broken := there.connects != [2]int{a.generation, b.generation}
+	if broken {
+		there.drop()
+		back.drop()
+	}
+	there.release()
+	back.release()
 	for _, l := range slices.Concat(a.links, b.links) {
 		if (l.ends[0] == a && l.ends[1] == b) || (l.ends[0] == b && l.ends[1] == a) {
 			l.out(a).release()
 			l.out(b).release()
 		}
 	}
-	if w.now-w.cutAt[from-1][to-1] > connTimeout {
+	if broken {
 		w.notifyPeers(a, b)
 	}
 }

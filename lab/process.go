@@ -88,8 +88,9 @@ func restartServers(w *world, a *args) string {
 	downtime, _ := parseLength(a.words)
 	w.stats.countFault(w, w.anyRuns(a.left))
 	for _, id := range a.left {
-		s := w.servers[id-1]
+		s, step := w.servers[id-1], w.currentStep
 		exit := func() {
+			w.currentStep = step
 			w.stats.countFault(w, false)
 			s.exit(false, "graceful shutdown")
 			w.after(cmp.Or(downtime, defaultDowntime), s.start)

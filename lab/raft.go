@@ -100,9 +100,10 @@ type raftNode struct {
 	storage *raft.MemoryStorage
 	rn      *raft.RawNode
 
-	etcd    bool // see etcd.go
-	saving  bool // etcd's loop waits for the disk
-	peersUp int  // connections since the start
+	etcd      bool     // see etcd.go
+	saving    bool     // etcd's loop waits for the disk
+	peersUp   int      // connections since the start
+	proposals []func() // etcd's queue; see queueProposal
 
 	tick         Micros
 	electionTick int
@@ -171,6 +172,14 @@ func (n *raftNode) handleTick() {
 // Recv handles a message from another server.
 func (n *raftNode) Recv(_ int, m *Message) {
 	msg := *m.Body.(*raftpb.Message)
+	if n.etcd && msg.Type == raftpb.MsgProp {
+		n.queueProposal(func() { n.step(msg) })
+		return
+	}
+	n.step(msg)
+}
+
+func (n *raftNode) step(msg raftpb.Message) {
 	switch msg.Type {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
 		if msg.Term >= n.term {
@@ -236,6 +245,9 @@ func (n *raftNode) updateState() {
 	}
 	if st.Vote != 0 && (st.Vote != n.vote || st.Term != n.term) {
 		n.s.Voted(int(st.Vote), int64(st.Term), "")
+	}
+	if n.etcd && st.Lead != n.lead && st.Lead != 0 {
+		n.s.after(0, n.resumeRequests)
 	}
 	n.state, n.term, n.vote, n.lead = st.RaftState, st.Term, st.Vote, st.Lead
 	if n.s.role != raftRoles[n.state] || n.s.leader != int(n.lead) || n.s.epoch != int64(n.term) {

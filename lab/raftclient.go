@@ -110,10 +110,22 @@ func sortedIDs(ids map[uint64]struct{}) []uint64 {
 
 // Write proposes a client's command. On a follower, the library forwards it to the leader.
 func (n *raftNode) Write(c *Command) {
-	if n.lead == 0 {
+	switch {
+	case n.etcd:
+		isWanted := n.limitWait(c)
+		n.queueProposal(func() {
+			if isWanted() {
+				n.propose(c)
+			}
+		})
+	case n.lead != 0:
+		n.propose(c)
+	default:
 		n.s.Refuse(c, 0)
-		return
 	}
+}
+
+func (n *raftNode) propose(c *Command) {
 	if !slices.Contains(n.writes, c) {
 		n.writes = append(n.writes, c)
 	}
@@ -150,16 +162,24 @@ func (n *raftNode) Read(c *Command, how Strategy) {
 		n.reads = append(n.reads, raftRead{c: c, index: n.committed})
 		n.handleReady()
 	default:
-		if n.lead == 0 {
+		if n.lead == 0 && !n.etcd {
 			n.s.Refuse(c, 0)
 			return
 		}
 		// The leader drops a request with the context of a pending one, even of another server.
 		ticket := uint64(c.ID)
 		n.reads = append(n.reads, raftRead{c: c, ticket: ticket})
-		n.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, ticket))
-		n.handleReady()
+		if n.etcd {
+			n.limitWait(c)
+			n.repeatReadIndex(c)
+		}
+		n.readIndex(c)
 	}
+}
+
+func (n *raftNode) readIndex(c *Command) {
+	n.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, uint64(c.ID)))
+	n.handleReady()
 }
 
 func (n *raftNode) handleReadState(rs raft.ReadState) {

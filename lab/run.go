@@ -70,7 +70,8 @@ func SweepWithProgress(
 	for range min(runtime.GOMAXPROCS(0), len(runs)) {
 		all.Go(func() {
 			for i := next.Add(1) - 1; int(i) < len(runs); i = next.Add(1) - 1 {
-				if r, err := Execute(sc, protocolName, first+uint64(i), i == 0); err == nil {
+				record := i == 0 && sc.MaxEvents >= 0
+				if r, err := Execute(sc, protocolName, first+uint64(i), record); err == nil {
 					runs[i] = *r
 				}
 				done()

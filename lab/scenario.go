@@ -29,8 +29,12 @@ type Scenario struct {
 	Groups             []Group
 	Steps              []Step
 	Focus              string // what a diagram shows first; "" lets the report choose
+	// MaxEvents is set by the caller. Once a run has recorded that many events, it leaves out the
+	// frequent ones. 0 means no limit. If it is negative, a sweep records nothing.
+	MaxEvents int
 
 	leader      int                 // the server that leads first; 0 to rotate
+	isBlank     bool                // the file has at most a description
 	ownElection bool                // each protocol elects its own first leader
 	tuned       map[string]settings // by system
 	sites       []int               // by id-1; see numbering.go
@@ -121,6 +125,7 @@ func Lookup(name string) *Scenario {
 // ParseScenario parses a scenario. Errors contain the line number.
 func ParseScenario(name, text string) (*Scenario, error) {
 	sc := newScenario(name, text)
+	sc.isBlank = true
 	for i, line := range strings.Split(text, "\n") {
 		if err := sc.parseLine(strings.TrimSpace(line)); err != nil {
 			return nil, fmt.Errorf("%s, line %d: %w", name, i+1, err)
@@ -191,6 +196,7 @@ func (sc *Scenario) parseLine(line string) (err error) {
 		return nil
 	}
 	rest := strings.TrimSpace(strings.TrimPrefix(line, words[0]))
+	sc.isBlank = sc.isBlank && (words[0] == "title" || words[0] == "about")
 	switch words[0] {
 	case "title":
 		sc.Title = rest

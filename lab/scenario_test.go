@@ -77,6 +77,7 @@ func TestScenarioErrors(t *testing.T) {
 		"tune etcd election-timeout=400":   "at least 5 times",
 		"tune zookeeper tickTime=100ms":    "without a unit",
 		"tune zookeeper tickTime=1":        "at least 4",
+		"tune zebu zebu.earlyCommit=1":     "auto, true or false",
 		"tune zebu syncLimit=0":            "from 1 to 50000",
 		"at 1s call leader a\nat 2s cut b": "\"b\": expected a server",
 	} {

@@ -1,6 +1,10 @@
 package lab
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // measure is a value that a series aggregates. A negative value means that nothing was measured.
 type measure struct {
@@ -100,6 +104,11 @@ func Aggregate(runs []Run) Series {
 	}
 	for i := range runs {
 		s.Undetected += min(1, runs[i].Measures.Undetected)
+		for line := range strings.Lines(runs[i].Measures.undetectedSteps) {
+			if step := strings.TrimSpace(line); !slices.Contains(s.UndetectedSteps, step) {
+				s.UndetectedSteps = append(s.UndetectedSteps, step)
+			}
+		}
 		if vs := runs[i].Violations; len(vs) > 0 {
 			if s.Violations == 0 {
 				s.Violated = fmt.Sprintf("seed %d, %s", runs[i].Seed, vs[0])

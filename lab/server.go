@@ -231,6 +231,11 @@ func (s *Server) Refuse(c *Command, hint int) {
 	s.w.reply(s, c, func(cl *client) { cl.handleReject(c, hint) })
 }
 
+// refuseConnection is Refuse for a server that accepts no connections of clients at present.
+func (s *Server) refuseConnection(c *Command, hint int) {
+	s.w.reply(s, c, func(cl *client) { cl.handleUnsent(c, hint) })
+}
+
 // AnswerRead answers a read with the state after the given number of entries of the common history.
 func (s *Server) AnswerRead(c *Command, entries int) {
 	s.w.reply(s, c, func(cl *client) { cl.handleReadReply(c, s.id, entries) })

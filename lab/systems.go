@@ -30,7 +30,9 @@ type system struct {
 	settings settings
 	reads    Strategy       // the default read mode
 	redials  []proto.Millis // waits of a follower whose leader refuses connections
-	about    string
+	// connTimeout is for Raft's messages and ZAB's elections; see [world.connTimeout].
+	connTimeout Micros
+	about       string
 }
 
 // settings has the values of a product's configuration keys.
@@ -44,31 +46,39 @@ const (
 	zebuTimeout  = "zebu.electionTimeout"
 	etcdInterval = "heartbeat-interval"
 	etcdTimeout  = "election-timeout"
+	earlyCommit  = "zebu.earlyCommit" // an index of earlyCommitModes
 )
+
+var earlyCommitModes = []string{"auto", "true", "false"}
+
+func (s settings) earlyCommit() string { return earlyCommitModes[s[earlyCommit]] }
 
 // minZebuTimeout is the shortest failure timeout of package election, in milliseconds.
 const minZebuTimeout = 300
 
 var systems = map[string]system{
 	ZooKeeper: {
-		Protocol: zabProtocol{apache: true},
-		settings: settings{tickTime: 2000, initLimit: 10, syncLimit: 5},
-		reads:    ReadLocal,
-		redials:  []proto.Millis{100, 100, 100, 100}, // Learner.connectToLeader
-		about:    "a model of ZooKeeper 3.9",
+		Protocol:    zabProtocol{apache: true},
+		settings:    settings{tickTime: 2000, initLimit: 10, syncLimit: 5},
+		reads:       ReadLocal,
+		redials:     []proto.Millis{100, 100, 100, 100}, // Learner.connectToLeader
+		connTimeout: 900 * Second,                       // it has none; this is Linux's tcp_retries2
+		about:       "a model of ZooKeeper 3.9",
 	},
 	Zebu: {
-		Protocol: zebuProtocol{},
-		settings: settings{tickTime: 2000, initLimit: 10, syncLimit: 5, zebuTimeout: 0},
-		reads:    ReadLocal,
-		redials:  []proto.Millis{1, 2, 4, 8, 16, 32, 64, 100, 100, 100, 100}, // package transport
-		about:    "zebu's production code with fast failover",
+		Protocol:    zebuProtocol{},
+		settings:    settings{tickTime: 2000, initLimit: 10, syncLimit: 5, zebuTimeout: 0, earlyCommit: 0},
+		reads:       ReadLocal,
+		redials:     []proto.Millis{1, 2, 4, 8, 16, 32, 64, 100, 100, 100, 100}, // package transport
+		connTimeout: 3 * Second,                                                 // deadAfter in package transport
+		about:       "zebu's production code with fast failover",
 	},
 	Etcd: {
-		Protocol: raftProtocol{preVote: true, etcd: true},
-		settings: settings{etcdInterval: 100, etcdTimeout: 1000},
-		reads:    ReadQuorum,
-		about:    "etcd's Raft library in a model of etcd 3.7",
+		Protocol:    raftProtocol{preVote: true, etcd: true},
+		settings:    settings{etcdInterval: 100, etcdTimeout: 1000},
+		reads:       ReadQuorum,
+		connTimeout: 5 * Second, // --raft-read-timeout
+		about:       "etcd's Raft library in a model of etcd 3.7",
 	},
 }
 
@@ -85,7 +95,11 @@ func (sc *Scenario) parseTune(words []string) error {
 				strings.Join(slices.Sorted(maps.Keys(s)), ", "))
 		}
 		value, err := strconv.Atoi(text)
-		if err != nil || value < 1 || value > 50_000 {
+		if key == earlyCommit {
+			if value = slices.Index(earlyCommitModes, strings.ToLower(text)); value < 0 {
+				return fmt.Errorf("%q: expected auto, true or false", word)
+			}
+		} else if err != nil || value < 1 || value > 50_000 {
 			return fmt.Errorf("%q: expected a value from 1 to 50000, without a unit", word)
 		}
 		s[key] = value
@@ -147,6 +161,9 @@ func (w *world) setup() string {
 	}
 	if s[zebuTimeout] > 0 {
 		text += fmt.Sprintf(", %s=%d", zebuTimeout, s[zebuTimeout])
+	}
+	if s[earlyCommit] > 0 {
+		text += fmt.Sprintf(", %s=%s", earlyCommit, s.earlyCommit())
 	}
 	return w.system.about + "; " + text
 }

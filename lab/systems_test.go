@@ -105,3 +105,62 @@ func TestEarlyCommit(t *testing.T) {
 		assert.Equal(t, want, sent, latency)
 	}
 }
+
+func TestTuneEarlyCommit(t *testing.T) {
+	for text, want := range map[string]bool{
+		"latency 100us\ntune zebu zebu.earlyCommit=true": true,
+		"latency 100us\ntune zebu zebu.earlyCommit=auto": false,
+		"latency 30ms\ntune zebu zebu.earlyCommit=false": false,
+	} {
+		r := executeText(t, Zebu, 1, "servers 3\nduration 200ms\nwriters 1 every 10ms\n"+text)
+		sent := slices.ContainsFunc(r.Events, func(e Event) bool { return e.Name == "PRECOMMIT" })
+		assert.Equal(t, want, sent, text)
+	}
+}
+
+// No system loses a request of a patient client in a cut that its connections survive.
+func TestShortCutsLoseNoRequest(t *testing.T) {
+	const start = "servers 3\nleader 1\nduration 10s\n" +
+		"writers 1 every 200ms spread home 2 once timeout 5s until 6s\n"
+	for _, fault := range []string{
+		"at 1s cut server 1 - server 2\nat 4s heal",
+		"at 1s isolate server 2\nat 4s heal",
+		"at 1s flap server 2 off 1500ms on 500ms times 2",
+	} {
+		for _, p := range Systems() {
+			m := executeText(t, p, 1, start+fault).Measures
+			assert.Equal(t, []int64{30, 0}, []int64{m.Acked, m.Failed}, "%s: %s", p, fault)
+		}
+		m := executeText(t, Etcd, 1, start+"readers 1 quorum every 200ms home 2 timeout 5s\n"+fault).Measures
+		assert.Zero(t, m.ReadsFailed, fault)
+	}
+}
+
+// Requests wait for a leader or a connection, and only those on their way to the old leader fail.
+func TestRequestsWaitForService(t *testing.T) {
+	const start = "servers 3\nduration 4s\nwriters 3 every 100ms spread once timeout 3s until 1s\n" +
+		"readers 3 quorum every 100ms timeout 3s until 1s\n"
+	for _, p := range Systems() {
+		m := executeText(t, p, 1, start+"cold\nat 0s start server 1\nat 500ms start all").Measures
+		assert.Equal(t, []int64{30, 30}, []int64{m.Acked, m.Reads}, p)
+	}
+}
+
+// etcd fails a request after 5 s and two election timeouts. It then no longer proposes it.
+func TestEtcdHasRequestTimeout(t *testing.T) {
+	r := executeText(t, Etcd, 1, "servers 3\ncold\nduration 12s\nat 0s start server 1\n"+
+		"at 8s start all\nwriters 1 every 1s spread home 1 once timeout 60s until 1s")
+	require.Len(t, r.Commands, 1)
+	c := r.Commands[0]
+	assert.InDelta(t, 7e6, float64(c.Done-c.Sent), 50e3)
+	assert.Equal(t, Never, c.Fate)
+}
+
+// A server that has started during a cut connects afterwards, however short the cut was.
+func TestStartDuringCut(t *testing.T) {
+	const text = "servers 3\nleader 1\nduration 3s\nat 0s crash server 2\nat 500ms isolate server 2\n" +
+		"at 600ms start server 2\nat 900ms heal\nwriters 1 every 1s spread home 2 once from 1500ms until 2500ms"
+	for _, p := range append(Systems(), DefaultProtocols()...) {
+		assert.EqualValues(t, 1, executeText(t, p, 1, text).Measures.Acked, p)
+	}
+}

@@ -78,6 +78,10 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 
 // warnings returns those that apply to every protocol.
 func (sc *Scenario) warnings() (all []string) {
+	if sc.isBlank {
+		all = append(all, "the file has no commands, so the run has the default settings, and no "+
+			"clients or faults")
+	}
 	for i := range sc.Steps {
 		if st := &sc.Steps[i]; st.At >= sc.Duration {
 			all = append(all, fmt.Sprintf("the run ends before %q: raise duration", st.Text))

@@ -39,6 +39,8 @@ type Run struct {
 	// recorded. If the two are equal, all events are recorded.
 	SkipFrom  Micros `json:"skipFrom,omitempty"`
 	SkipUntil Micros `json:"skipUntil,omitempty"`
+	// CutFrom is when the run reached [Scenario].MaxEvents, or 0.
+	CutFrom Micros `json:"cutFrom,omitempty"`
 	// Marks are the faults and other steps of the scenario, in order of time.
 	Marks []Mark `json:"marks"`
 	// Events is empty if the run was not recorded.
@@ -268,6 +270,8 @@ type Measures struct {
 	// Writes and reads that are overdue at the end, and not yet given up.
 	Unanswered      int64 `json:"unanswered"`
 	ReadsUnanswered int64 `json:"readsUnanswered"`
+
+	undetectedSteps string // the steps of the undetected faults, one per line
 }
 
 // Quantiles are quantiles of a set of times. All are -1 if the set is empty.
@@ -294,7 +298,9 @@ type Series struct {
 	Violations int    `json:"violations"`
 	Violated   string `json:"violated,omitempty"` // the first violation, with its seed
 	// Undetected is the number of runs with a fault that no server detected; see [Measures].
-	Undetected int `json:"undetected"`
+	// UndetectedSteps has the scenario's lines for those faults.
+	Undetected      int      `json:"undetected"`
+	UndetectedSteps []string `json:"undetectedSteps,omitempty"`
 }
 
 // Stat is a measure, aggregated over all seeds that have it.

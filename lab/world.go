@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -36,6 +37,8 @@ type world struct {
 	ended               bool
 	plannedLeader       int       // what a step's "leader" means while the sites are set up
 	unaware, spared     []*Server // see detection.go
+	currentStep         string    // the text of the step that runs
+	unnoticedStep       string    // the one that the unaware servers have yet to detect
 	rec                 recorder
 	stats               collector
 	writes              commandTracker
@@ -56,8 +59,9 @@ type entry struct {
 }
 
 type recorder struct {
-	on     bool
-	events []Event
+	on      bool
+	events  []Event
+	cutFrom Micros // see [Run]
 }
 
 // newWorld creates the simulation. Nothing runs yet.
@@ -131,7 +135,11 @@ func (w *world) record(e Event) {
 	}
 	e.At = w.now - w.startTime
 	inSkippedTime := e.At >= w.sc.SkipFrom && e.At < w.sc.SkipUntil
-	if w.rec.on && (!inSkippedTime || !e.Kind.frequent()) {
+	switch {
+	case !w.rec.on || (inSkippedTime && e.Kind.frequent()):
+	case w.sc.MaxEvents > 0 && len(w.rec.events) >= w.sc.MaxEvents && e.Kind.frequent():
+		w.rec.cutFrom = cmp.Or(w.rec.cutFrom, max(1, e.At))
+	default:
 		w.rec.events = append(w.rec.events, e)
 	}
 }
@@ -278,7 +286,7 @@ func (w *world) startScenario() {
 func (w *world) finish() *Run {
 	w.ended = true
 	r := w.result(w.sc.Duration)
-	r.SkipFrom, r.SkipUntil = w.sc.SkipFrom, w.sc.SkipUntil
+	r.SkipFrom, r.SkipUntil, r.CutFrom = w.sc.SkipFrom, w.sc.SkipUntil, w.rec.cutFrom
 	if w.rec.on {
 		r.Commands = w.writes.commands(w)
 	}

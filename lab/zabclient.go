@@ -26,11 +26,13 @@ func configOf(data []byte) string {
 	return string(data[8:])
 }
 
+func (n *zabNode) acceptsClients() bool { return n.serving && !n.ended }
+
 // Write handles a client's command. The leader proposes it, and a learner forwards it to the
 // leader.
 func (n *zabNode) Write(c *Command) {
-	if !n.serving || n.ended {
-		n.s.Refuse(c, n.leaderHint())
+	if !n.acceptsClients() {
+		n.s.refuseConnection(c, n.leaderHint())
 		return
 	}
 	if !slices.Contains(n.writes, c) {
@@ -60,8 +62,8 @@ func (n *zabNode) propose(p zab.Proposal) {
 // Read answers a local read at once. For the other strategies, the leader must answer a sync first.
 func (n *zabNode) Read(c *Command, how Strategy) {
 	switch {
-	case !n.serving || n.ended:
-		n.s.Refuse(c, n.leaderHint())
+	case !n.acceptsClients():
+		n.s.refuseConnection(c, n.leaderHint())
 		return
 	case how == ReadLocal:
 		n.s.AnswerRead(c, len(n.applied))

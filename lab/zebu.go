@@ -32,7 +32,7 @@ func (zebuProtocol) Boot(s *Server) Node {
 		Reconfig:     n.reconfig(),
 		LogSync:      true,
 		FastFailover: true,
-		EarlyCommit:  true,
+		EarlyCommit:  s.w.system.settings.earlyCommit() != "false",
 		MinSilence:   proto.Millis(s.w.system.settings[zebuTimeout]),
 		Timing:       n.timing(),
 	}, n.r, replica.Disk{
@@ -199,7 +199,8 @@ func (n *zebuNode) LinkRecv(l *Link, m *Message) {
 		}
 		n.m.Recv(peer, p.QuorumPacket)
 		n.receiveSnapshot(p)
-		if p.Type == proto.PacketAckEpoch && n.s.w.roundTrip(n.s.id, int(peer)) <= nearRoundTrip {
+		if w := n.s.w; p.Type == proto.PacketAckEpoch && w.system.settings.earlyCommit() == "auto" &&
+			w.roundTrip(n.s.id, int(peer)) <= nearRoundTrip {
 			n.m.DisableEarlyCommit(peer)
 		}
 	})

@@ -29,6 +29,8 @@ func setData(data []byte) []byte {
 	return (&proto.SetDataRequest{Path: "/", Data: data, Version: -1}).Append(nil)
 }
 
+func (n *zebuNode) acceptsClients() bool { return n.connected }
+
 func (n *zebuNode) Write(c *Command) { n.submit(c, proto.OpSetData, setData(c.payload)) }
 
 // Read confirms a quorum read with an empty write, as zebu.sync.quorum does.
@@ -54,13 +56,15 @@ func (n *zebuNode) Change(voters []int) {
 
 // submit sends a request on the session. c is nil if no client waits for the response.
 func (n *zebuNode) submit(c *Command, op proto.OpCode, body []byte) {
+	if !n.connected {
+		if c != nil {
+			n.s.refuseConnection(c, n.leaderHint())
+		}
+		return
+	}
 	n.xid++
 	if c != nil {
 		n.requests[n.xid] = c
-	}
-	if !n.connected {
-		n.refuseAll()
-		return
 	}
 	n.step(func() { n.m.Submit(n.conn, &replica.Request{Xid: n.xid, Op: op, Body: body}) })
 }

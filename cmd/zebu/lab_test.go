@@ -69,6 +69,18 @@ func TestLabFiles(t *testing.T) {
 	assert.Contains(t, texts[0][0], "Mine", "the page does not have the scenario's title")
 }
 
+func TestLabCutsLargeReport(t *testing.T) {
+	dir := t.TempDir()
+	mine, page := filepath.Join(dir, "mine.txt"), filepath.Join(dir, "page.html")
+	require.NoError(t, os.WriteFile(mine, []byte("duration 500ms\nwriters 48 closed\n"), 0o600))
+	out, err := runLab(t, "run", mine, "--seeds", "1", "--protocols", "zab", "--report", page)
+	require.NoError(t, err, out)
+	assert.Regexp(t, "^zebu: mine, zab: the diagram is cut.*skip FROM UNTIL", out)
+	text, err := os.ReadFile(page)
+	require.NoError(t, err)
+	assert.True(t, bytes.Contains(text, []byte("the diagram is cut")))
+}
+
 // TestLabByzantine checks that the warning comes first and the report's name last, and that
 // violations by too many Byzantine servers are no error.
 func TestLabByzantine(t *testing.T) {
@@ -114,6 +126,7 @@ func TestLabSummary(t *testing.T) {
 	assert.Regexp(t, `\nWrite outage: zebu \d+ ms, zookeeper ≥ `, out)
 	assert.Contains(t, out, "\nReads that missed a write: zookeeper 0, zebu ")
 	assert.Contains(t, out, "\nUndetected fault: zookeeper in 1 of 1 runs.\n")
+	assert.Regexp(t, `\nThe fault "at \S+ power leader", or the run, ended`, out)
 	summary := regexp.MustCompile(`(?s)1 seed\n(.*?)\n `).FindStringSubmatch(out)[1]
 	for _, row := range regexp.MustCompile(`(?m)^  (\w.*?)  `).FindAllStringSubmatch(out, -1) {
 		assert.NotContains(t, summary, row[1])

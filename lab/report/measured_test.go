@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,46 +18,76 @@ import (
 	"zebu/lab"
 )
 
-// extraTolerance is for the cells that are at or beyond the limit. The article says why.
-var extraTolerance = map[string]float64{"kill zookeeper": 0.1, "wan zookeeper": 0.1, "kill etcd": 0.2}
+// figure is a result that is compared with real servers.
+type figure struct {
+	name, format, unit string
+	tolerance          float64 // or a quarter of the measured value
+}
+
+// The figures: seconds without writes, the percentage of failed writes, and the slowest other one.
+var (
+	gap     = figure{"gap", "%.2f s", "s", 0.2}
+	failed  = figure{"failed", "%.0f %%", "points", 5}
+	slowest = figure{"slowest", "%.2f s", "s", 0.2}
+)
+
+// disagreements lists the cells that are bold in the article, which says why.
+var disagreements = []string{
+	"wan zookeeper gap", "wan zookeeper slowest", "restart zookeeper gap",
+	"restart zookeeper slowest", "tuned-pause zookeeper failed",
+	"flapping zookeeper slowest", "flapping zebu slowest", "flapping etcd slowest",
+}
 
 var never = math.Inf(1)
 
-// comparison is the median time without writes, in seconds, in the lab and on real servers.
+// comparison has the medians of a scenario in the lab and on real servers.
 type comparison struct {
 	scenario            *lab.Scenario
 	system              string
-	predicted, measured float64
-	runs                int
+	predicted, measured map[figure]float64
 }
 
-func (c comparison) agrees(extra float64) bool {
-	if c.predicted == never || c.measured == never {
-		return c.predicted == c.measured
+func (c comparison) agrees(f figure) bool {
+	predicted, measured := c.predicted[f], c.measured[f]
+	if predicted == never || measured == never {
+		return predicted == measured
 	}
-	return math.Abs(c.predicted-c.measured) <= max(0.2, c.measured/4)+extra
+	return math.Abs(predicted-measured) <= max(f.tolerance, measured/4)
+}
+
+func median(values []float64) float64 {
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+}
+
+// numbersIn returns the numbers of a table cell.
+func numbersIn(t *testing.T, cell string) (values []float64) {
+	for text := range strings.SplitSeq(cell, ",") {
+		v, err := strconv.ParseFloat(strings.Replace(strings.Trim(text, " %s"), "never", "inf", 1), 64)
+		require.NoError(t, err)
+		values = append(values, v)
+	}
+	return values
 }
 
 // compareWithServers simulates the cells that "bench failover" has recorded.
 func compareWithServers(t *testing.T, seeds map[string]int) (all []comparison) {
 	page, err := os.ReadFile("../../bench/details.md")
 	require.NoError(t, err)
+	_, writes, _ := strings.Cut(string(page), "### Failed and slow writes")
 	columns := map[string]int{lab.Zebu: 3, lab.ZooKeeper: 5, lab.Etcd: 6}
 	for _, row := range regexp.MustCompile("(?m)^\\| `lab-(.*?)`.*").FindAllStringSubmatch(string(page), -1) {
 		text, err := os.ReadFile("../scenarios/measured/" + row[1] + ".txt")
 		require.NoError(t, err)
 		sc, err := lab.ParseScenario(row[1], string(text))
 		require.NoError(t, err)
+		_, writesRow, found := strings.Cut(writes, "\n| "+sc.Title+" ")
+		require.True(t, found, sc.Title)
 		for _, system := range lab.Systems() {
-			var runs []float64
-			for run := range strings.SplitSeq(strings.Split(row[0], "|")[columns[system]], ",") {
-				v, err := strconv.ParseFloat(strings.Replace(strings.TrimSpace(run), "never", "inf", 1), 64)
-				require.NoError(t, err)
-				runs = append(runs, v)
-			}
-			n := len(runs)
-			median := (runs[(n-1)/2] + runs[n/2]) / 2
-			all = append(all, comparison{sc, system, predict(t, sc, system, seeds[system]), median, n})
+			gaps := numbersIn(t, strings.Split(row[0], "|")[columns[system]])
+			others := numbersIn(t, strings.Split(writesRow, "|")[columns[system]-2])
+			measured := map[figure]float64{gap: median(gaps), failed: others[0], slowest: others[1]}
+			all = append(all, comparison{sc, system, predict(t, sc, system, seeds[system]), measured})
 		}
 	}
 	files, err := filepath.Glob("../scenarios/measured/*.txt")
@@ -65,56 +96,97 @@ func compareWithServers(t *testing.T, seeds map[string]int) (all []comparison) {
 	return all
 }
 
-func predict(t *testing.T, sc *lab.Scenario, system string, seeds int) float64 {
+// writeWindow is how long after the last step the benchmark counts the writes that begin.
+const writeWindow = 3 * lab.Second
+
+func predict(t *testing.T, sc *lab.Scenario, system string, seeds int) map[figure]float64 {
 	own := *sc
 	if system != lab.ZooKeeper {
-		own.Duration = min(own.Duration, 7*lab.Second)
+		own.Duration = min(own.Duration, sc.Steps[len(sc.Steps)-1].At+2*writeWindow)
 	}
-	_, series, err := lab.Sweep(&own, system, 1, seeds)
-	require.NoError(t, err)
-	require.Empty(t, series.Violated)
-	st := first(valuesOf([]lab.Series{series}, "unavailable"))[0].stat
-	if st.Median >= 40e6 { // the benchmark's limit
-		return never
+	own.SkipUntil = own.Duration
+	var gaps, shares, times []float64
+	for seed := range seeds {
+		r, err := lab.Execute(&own, system, uint64(1+seed), true)
+		require.NoError(t, err)
+		require.Empty(t, r.Violations)
+		outage := float64(r.Measures.Unavailable) / 1e6
+		if outage >= 40 { // the benchmark's limit
+			outage = never
+		} else {
+			require.False(t, r.Measures.Stalled, "%s is too short for %s", sc.Name, system)
+		}
+		share, longest := judgeWrites(r)
+		gaps, shares, times = append(gaps, outage), append(shares, share), append(times, longest)
 	}
-	require.False(t, st.MedianAtLeast, "%s is too short for %s", sc.Name, system)
-	return st.Median / 1e6
+	return map[figure]float64{gap: median(gaps), failed: median(shares), slowest: median(times)}
+}
+
+// judgeWrites returns the figures failed and slowest of a run.
+func judgeWrites(r *lab.Run) (share, longest float64) {
+	from := r.Marks[slices.IndexFunc(r.Marks, func(m lab.Mark) bool { return m.At > 0 })].At
+	until := r.Marks[len(r.Marks)-1].At + writeWindow
+	var all, lost float64
+	for _, c := range r.Commands {
+		if c.Sent < from || c.Sent >= until {
+			continue
+		}
+		all++
+		if c.OK {
+			longest = max(longest, float64(c.Done-c.Sent)/1e6)
+		} else {
+			lost++
+		}
+	}
+	return 100 * lost / all, longest
+}
+
+func checkAgreement(t *testing.T, cells []comparison) {
+	for _, c := range cells {
+		for _, f := range []figure{gap, failed, slowest} {
+			name := c.scenario.Name + " " + c.system + " " + f.name
+			assert.True(t, c.agrees(f) || slices.Contains(disagreements, name),
+				"%s: predicted %.2f, measured %.2f", name, c.predicted[f], c.measured[f])
+		}
+	}
 }
 
 // etcd's timeouts are random, so its median needs as many seeds as in the article.
 func TestAgreesWithRealServers(t *testing.T) {
-	for _, c := range compareWithServers(t, map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 50}) {
-		name := c.scenario.Name + " " + c.system
-		assert.True(t, c.agrees(extraTolerance[name]), "%s: predicted %.2f s, measured %.2f s",
-			name, c.predicted, c.measured)
-	}
+	checkAgreement(t, compareWithServers(t, map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 50}))
 }
 
 func TestDocumentComparison(t *testing.T) {
 	if !*update {
 		level.NeedLong(t)
 	}
-	seconds := func(v float64) string {
-		return strings.Replace(fmt.Sprintf("%.2f s", v), "+Inf s", "never", 1)
+	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50})
+	checkAgreement(t, cells)
+	for _, f := range []figure{gap, failed, slowest} {
+		checkBlock(t, "compared "+f.name, comparisonTable(cells, f))
+	}
+}
+
+func comparisonTable(cells []comparison, f figure) string {
+	format := func(v float64) string {
+		return strings.Replace(fmt.Sprintf(f.format, v), "+Inf s", "never", 1)
 	}
 	table := "| Fault | ZooKeeper: lab | real | zebu: lab | real | etcd: lab | real |\n|---|" +
 		strings.Repeat("---:|", 6)
-	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50})
 	agreeing := len(cells)
 	for i, c := range cells {
 		if i%3 == 0 {
 			table += "\n| " + c.scenario.Title + " |"
 		}
-		measured := seconds(c.measured)
-		if !c.agrees(0) {
+		measured := format(c.measured[f])
+		if !c.agrees(f) {
 			measured = "**" + measured + "**"
 			agreeing--
 		}
-		table += fmt.Sprintf(" %s | %s (%d) |", seconds(c.predicted), measured, c.runs)
+		table += fmt.Sprintf(" %s | %s |", format(c.predicted[f]), measured)
 	}
-	table += fmt.Sprintf("\n\n%d of the %d cells agree within a quarter or 0.2 s, whichever is more. "+
-		"The others are bold.", agreeing, len(cells))
-	checkBlock(t, "compared", table)
+	return table + fmt.Sprintf("\n\n%d of the %d cells agree within a quarter or %g %s.",
+		agreeing, len(cells), f.tolerance, f.unit)
 }
 
 // checkBlock compares a table with the one after a marker in the article on ZAB and Raft.

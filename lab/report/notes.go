@@ -11,18 +11,24 @@ import (
 // UndetectedNote says in which series of a scenario a fault had no time to show its effects. It
 // returns "" if there is none.
 func UndetectedNote(series []lab.Series) string {
-	var counts []string
+	var counts, steps []string
 	for _, s := range series {
 		if s.Undetected > 0 {
 			counts = append(counts,
 				fmt.Sprintf("%s in %d of %d runs", s.Protocol, s.Undetected, s.Seeds))
 		}
+		for _, step := range s.UndetectedSteps {
+			if step = `"` + step + `"`; !slices.Contains(steps, step) {
+				steps = append(steps, step)
+			}
+		}
 	}
 	if counts == nil {
 		return ""
 	}
-	return "Undetected fault: " + strings.Join(counts, ", ") + ".\nThe fault or the run ended " +
-		"before any server detected it. A longer one may give another result"
+	return "Undetected fault: " + strings.Join(counts, ", ") + ".\nThe fault " +
+		strings.Join(steps, " or ") + ", or the run, ended before any server detected it. " +
+		"A longer one may give another result"
 }
 
 // diagramMeasures are the measures that a reader takes from a diagram.

@@ -47,8 +47,13 @@ func isRoutine(events []lab.Event, i int) bool {
 func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
 	var gaps []Window
 	if r.SkipFrom < r.SkipUntil {
-		r.Events = dropIncompleteMessages(r)
 		gaps = append(gaps, Window{r.SkipFrom, r.SkipUntil})
+	}
+	if r.CutFrom > 0 {
+		gaps = append(gaps, Window{r.CutFrom, r.Duration})
+	}
+	if gaps != nil {
+		r.Events = dropIncompleteMessages(r)
 	}
 	if len(r.Events) <= limit {
 		return r, gaps
@@ -82,7 +87,7 @@ func mergeWindows(ws []Window) []Window {
 }
 
 // dropIncompleteMessages removes the messages whose sending or arrival was not recorded, because it
-// happened between SkipFrom and SkipUntil.
+// happened between SkipFrom and SkipUntil, or after CutFrom.
 func dropIncompleteMessages(r lab.Run) []lab.Event {
 	ends := map[int64]int{}
 	for _, e := range r.Events {
@@ -91,7 +96,7 @@ func dropIncompleteMessages(r lab.Run) []lab.Event {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(r.Events), func(e lab.Event) bool {
-		sentBeforeSkip := e.Kind == lab.Send && e.At < r.SkipFrom
+		sentBeforeSkip := e.Kind == lab.Send && e.At < max(r.SkipFrom, r.CutFrom)
 		return ends[e.Msg] == 1 && (sentBeforeSkip || e.Kind == lab.Recv || e.Kind == lab.Lost)
 	})
 }

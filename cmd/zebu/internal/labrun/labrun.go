@@ -103,6 +103,7 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 	defer progress.Clear()
 	for _, sc := range scenarios {
 		var series []lab.Series
+		sc.MaxEvents = o.maxEvents()
 		for _, p := range o.Protocols {
 			run, s, err := lab.SweepWithProgress(sc, p, o.Seed, o.Seeds, func() {
 				n := finished.Add(1)
@@ -114,6 +115,10 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 				return err
 			}
 			run.Warnings = warnings[len(result.Runs)]
+			if run.CutFrom > 0 {
+				progress.Clear()
+				run.Warnings = append(run.Warnings, warnOfCut(errs, run))
+			}
 			byzantineViolations = byzantineViolations || statOf(s, "byzantineViolations").Max > 0
 			result.Runs, series = append(result.Runs, *run), append(series, s)
 			violations += s.Violations
@@ -152,6 +157,30 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 			violations, all)
 	}
 	return nil
+}
+
+// reportEvents limits the events of one run that are recorded for a report.
+const reportEvents = 200_000
+
+// maxEvents returns the [lab.Scenario].MaxEvents that the output needs. JSON has all events.
+func (o *Options) maxEvents() int {
+	switch {
+	case o.JSON != "":
+		return 0
+	case o.Report != "":
+		return reportEvents
+	}
+	return -1
+}
+
+// warnOfCut prints and returns the warning about a run that has reached reportEvents.
+func warnOfCut(errs io.Writer, run *lab.Run) string {
+	text := fmt.Sprintf("the diagram is cut: it has no messages or writes after %s, because the "+
+		"run has more than %d events. The table is complete. To see a later part, leave out "+
+		"the earlier one with a line \"skip FROM UNTIL\"",
+		formatMeasure("us", float64(run.CutFrom)), reportEvents)
+	fmt.Fprintf(errs, "zebu: %s, %s: %s\n", run.Scenario, run.Protocol, text)
+	return text
 }
 
 // warn prints the warnings for each scenario and protocol, and returns them in this order.
