@@ -8,7 +8,7 @@ FUZZTIME ?= 10s
 # The linker drops the debug information anyway, and the compiler is a sixth faster without it.
 export CGO_ENABLED := 0
 OUR_FLAGS = -trimpath -gcflags=zebu/...=-dwarf=false
-export GOFLAGS := $(filter-out $(OUR_FLAGS),$(shell $(GO) env GOFLAGS)) $(OUR_FLAGS)
+export GOFLAGS := $(filter-out $(OUR_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(OUR_FLAGS)
 
 # The tests also find the programs that .ci/run has installed.
 CACHE = $(or $(ZEBU_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/zebu)
@@ -21,7 +21,7 @@ packages test-packages vuln release-check: export GOTOOLCHAIN := $(RELEASE_TOOLC
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
 
-.PHONY: build run test test-rest test-all test-long race lint fuzz sim search mutants mutations
+.PHONY: build run install test test-rest test-all test-long race lint fuzz sim search mutants mutations
 .PHONY: sim-failover race-all
 .PHONY: etcd-suites kubernetes etcd-robustness bench failover generate clean help
 
@@ -30,6 +30,13 @@ build: ## build: build bin/zebu
 
 run: build ## build: build and start a server on 127.0.0.1, with its data in ./zebu-data
 	bin/zebu server
+
+# Under sudo, Go may not be in the PATH, and a build would leave root's files in the checkout.
+PREFIX ?= /usr/local
+install: $(if $(SUDO_USER),,build) ## build: install bin/zebu as DESTDIR/PREFIX/bin/zebu
+	@test -x bin/zebu || { echo "bin/zebu is missing: run 'make build' without sudo first"; exit 1; }
+	mkdir -p '$(DESTDIR)$(PREFIX)/bin'
+	install -m 755 bin/zebu '$(DESTDIR)$(PREFIX)/bin/zebu'
 
 .PHONY: packages test-packages smoke-packages test-bitnami test-platforms
 

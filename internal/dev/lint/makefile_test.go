@@ -2,6 +2,8 @@ package lint
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -20,4 +22,30 @@ func TestMakeHelpListsEachTarget(t *testing.T) {
 		isListed := strings.Contains(text, "\tlist "+m[2]+" '") && strings.Contains(text, m[0]+": ")
 		assert.True(t, isListed, "the comment of %s must begin with a group of make help", m[1])
 	}
+}
+
+func TestMakeInstall(t *testing.T) {
+	if _, err := exec.LookPath("make"); err != nil {
+		t.Skip("make is not installed")
+	}
+	checkout, target := t.TempDir(), filepath.Join(t.TempDir(), "a b")
+	source, err := filepath.Abs(root)
+	require.NoError(t, err)
+	install := func() (string, error) {
+		cmd := exec.CommandContext(t.Context(), "make", "-C", checkout, "-I", source, "-f",
+			source+"/Makefile", "install", "SUDO_USER=someone", "DESTDIR="+target, "PREFIX=/opt")
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	out, err := install()
+	require.Error(t, err)
+	assert.Contains(t, out, "make build")
+
+	require.NoError(t, os.Mkdir(checkout+"/bin", 0o755))
+	require.NoError(t, os.WriteFile(checkout+"/bin/zebu", []byte("program"), 0o700))
+	out, err = install()
+	require.NoError(t, err, out)
+	info, err := os.Stat(target + "/opt/bin/zebu")
+	require.NoError(t, err)
+	assert.Equal(t, os.FileMode(0o755), info.Mode())
 }
