@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -57,25 +56,24 @@ func TestPageShowsTheExamples(t *testing.T) {
 		"go.mod has a replace line, which other modules must repeat: say so in the manual")
 }
 
-// TestFromAnotherModule makes a module of the page's example, and imports zebu from a directory.
+// TestFromAnotherModule runs the page's commands in a directory that has only its example.
 func TestFromAnotherModule(t *testing.T) {
-	level.NeedLong(t) // it compiles zebu again
+	level.NeedLong(t) // it downloads modules, and compiles zebu again
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
 	dir := t.TempDir()
-	lines := "require zebu v0.0.0\n\nreplace zebu => " + strconv.Quote(root) + "\n"
-	for name, text := range map[string]string{
-		"go.mod":      "module example.com/app\n\ngo 1.26.0\n\n" + lines,
-		"go.sum":      read(t, "../go.sum"),
-		"app_test.go": codeBlocks(t, "package")[0],
-	} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	example := []byte(codeBlocks(t, "package")[0])
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "app_test.go"), example, 0o600))
+	var out []byte
+	for line := range strings.Lines(codeBlocks(t, "go mod init")[0]) {
+		args := strings.Fields(line)
+		for i := range args {
+			args[i] = strings.Replace(args[i], "/path/to/zebu", root, 1)
+		}
+		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off")
+		out, err = cmd.CombinedOutput()
+		require.NoError(t, err, "%s%s", line, out)
 	}
-	// -mod=mod completes go.mod like 'go mod tidy', but needs only the modules that zebu needs.
-	test := exec.CommandContext(t.Context(), "go", "test", "-mod=mod", "-v", ".")
-	test.Dir = dir
-	test.Env = append(os.Environ(), "GOWORK=off")
-	out, err := test.CombinedOutput()
-	require.NoError(t, err)
 	assert.Contains(t, string(out), "--- PASS")
 }
