@@ -158,7 +158,7 @@ var firstReleases = []struct {
 }{
 	{WordsSince, OnAccess, WordsKey},
 	{Since{"3.4.10", "3.5.4"}, OnMembership, "quorum.auth.*"},
-	{Since{"3.4.13", "3.5.4"}, OnTuning, "tcpKeepAlive"},
+	{Since{"3.4.11", "3.5.4"}, OnTuning, "tcpKeepAlive"},
 	{Since{"3.5.0"}, OnMembership, "dynamicConfigFile standaloneEnabled"},
 	{Since{"3.5.0"}, OnAccess, `localSessions* letAnySaslUserDoX X509AuthenticationProvider.*
 		secureClientPort*`},
