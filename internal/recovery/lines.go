@@ -97,8 +97,10 @@ func (c Census) Advice(lines *quorum.Config) string {
 func (c Census) edit(lines *quorum.Config) string {
 	advice := "stop any added servers, and restart the others with their old server lines"
 	if gone := c.linesToRemove(lines); gone.Len() > 0 {
-		advice = "remove " + list("server.", " and ", gone) + " from the server lines of all " +
-			"servers, and restart them one at a time"
+		// A server with other lines must not merely lose these, or it may form a quorum of its own.
+		advice = fmt.Sprint("remove ", list("server.", " and ", gone), " from the server lines, give "+
+			"all servers the same lines, with the voters ", Without(lines.Voters(), gone),
+			", and restart them one at a time")
 	}
 	if missing := Without(c.Last.Union(lines.Voters()), c.Running); missing.Len() > 0 {
 		advice = "if you cannot start " + list("server ", " and ", missing) + ", " + advice
@@ -106,6 +108,8 @@ func (c Census) edit(lines *quorum.Config) string {
 	advice += fmt.Sprint(". If the last leader's voters were ", c.Last)
 	if lines.Hierarchical() {
 		advice += ", with the same groups and weights as now"
+	} else {
+		advice += ", without groups or weights"
 	}
 	if lines.Verifier().HasQuorum(Without(lines.Voters(), c.Intact)) {
 		advice += ", and no empty or corrupt server has served with the new lines"

@@ -40,7 +40,7 @@ func TestAdviceAboutServerLines(t *testing.T) {
 		mayBeOn  = "^the only copy of the latest writes may be on "
 		onlyCopy = mayBeOn + "[^;]*$"
 		oldLines = "old server lines"
-		remove3  = `if you cannot start server 3, remove server\.3 from.*were 1,2,3, that loses no`
+		remove3  = `if you cannot start server 3, remove server\.3 from.*were 1,2,3, without groups or weights, that`
 	)
 	for _, c := range []struct {
 		name, lines, last, intact, empty string
@@ -54,10 +54,10 @@ func TestAdviceAboutServerLines(t *testing.T) {
 		{"half is down", "1234", "1234?", "12", "", 0, "^$"},
 		{"half has seen every commit", "1235", "1234", "12", "5", 0, "^$"},
 		{"a replacement", "1234", "123", "12", "4", 0, "^" + remove3},
-		{"an added server is lost", "123456", "123", "123", "45", 0, `remove server\.6 from`},
+		{"an added server is lost", "123456", "123", "123", "45", 0, `remove server\.6 from.*same lines, with the voters 1,2,3,4,5,`},
 		{"no more lines than needed", "123456", "12345", "123", "6", 0, `remove server\.4 from`},
 		{"a removal is not enough", "12345", "123", "12", "45", 0, oldLines + ".*, and no empty"},
-		{"doubled with holders", "123456", "456", "456", "123", 0, "^stop .*were 4,5,6, that"},
+		{"doubled with holders", "123456", "456", "456", "123", 0, "^stop .*were 4,5,6, without"},
 		{"more than doubled", "1234567", "123", "123", "4567", 0, "^stop .*" + oldLines},
 		{"a removed server is needed", "124", "123", "23", "14", 0, "^stop .*" + oldLines},
 		{"the removal would drop a copy", "1456", "123", "12", "4", 0, oldLines},
