@@ -85,7 +85,7 @@ func (c *client) sendNext() {
 	cmd := c.w.writes.newCommand(c)
 	cmd.minEntries = c.w.ackedEntries
 	if c.group.Writers {
-		c.w.stats.writeSent(c.w)
+		c.w.stats.writeSent(c.w, cmd)
 	} else {
 		cmd.Op = c.w.protocol.Reads(c.group.Read)
 	}
@@ -178,7 +178,8 @@ func (c *client) handleUnsent(cmd *Command, hint int) {
 		c.handleReject(cmd, hint)
 		return
 	}
-	if c.unsent = append(c.unsent, cmd); len(c.unsent) == 1 {
+	c.unsent = append(c.unsent, cmd)
+	if len(c.unsent) == 1 {
 		w.after(retryWait, c.reconnect)
 	}
 }
@@ -232,7 +233,7 @@ func (c *client) retry(cmd *Command, hint int) {
 func (c *client) fail(cmd *Command) {
 	cmd.Done = c.w.now - c.w.startTime
 	if c.group.Writers {
-		c.w.stats.writeFailed(c.w, c)
+		c.w.stats.writeFailed(c.w, c, cmd)
 		c.w.record(Event{
 			Kind:    ClientFail,
 			Server:  cmd.Server,
@@ -266,7 +267,7 @@ func (c *client) handleWriteReply(cmd *Command, position int) {
 		return
 	}
 	cmd.Done, cmd.OK, c.leader = w.now-w.startTime, true, cmd.Server
-	w.stats.writeAcked(w, w.now-cmd.sent)
+	w.stats.writeAcked(w, cmd)
 	w.record(Event{
 		Kind:    ClientAck,
 		Dur:     w.now - cmd.sent,

@@ -25,13 +25,15 @@ func (w *world) hasFaultToDetect(s *Server) bool {
 	return !w.responds(s.id, s.leader) || w.roundTrip(s.id, s.leader)+fsync > Second
 }
 
+func (w *world) isNewlyAffected(s *Server) bool { return !s.affected && w.hasFaultToDetect(s) }
+
 // faultBegan adds the servers that have something new to detect to those that are watched.
-func (w *world) faultBegan(step string) {
+func (w *world) faultBegan() {
 	for _, s := range w.servers {
 		affected := w.hasFaultToDetect(s)
 		if affected && !s.affected {
 			if len(w.unaware) == 0 {
-				w.unnoticedStep = step
+				w.unnoticedStep = w.harmfulStep
 			}
 			w.unaware = append(w.unaware, s)
 		}

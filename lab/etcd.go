@@ -46,21 +46,29 @@ func (n *raftNode) stepProposals() {
 // a write that went to an earlier leader is not sent again.
 func (n *raftNode) resumeRequests() {
 	n.stepProposals()
-	for _, r := range slices.Clone(n.reads) {
-		if r.index == 0 {
-			n.readIndex(r.c)
-		}
+	if len(n.reads) > 0 && n.reads[0].index == 0 {
+		n.readIndex(n.reads[0].ticket)
 	}
 }
 
-// repeatReadIndex asks again for a read's index while its client waits.
-func (n *raftNode) repeatReadIndex(c *Command) {
-	n.s.At(n.s.Clock()+readIndexRetry, func() {
-		if slices.ContainsFunc(n.reads, func(r raftRead) bool { return r.c == c && r.index == 0 }) {
-			n.repeatReadIndex(c)
-			n.readIndex(c)
+// startReadRound gives all waiting reads one ReadIndex once the earlier reads have ended, as
+// LinearizableReadLoop does.
+func (n *raftNode) startReadRound() {
+	if len(n.reads) == 0 || n.reads[0].ticket != 0 {
+		return
+	}
+	ticket := uint64(n.reads[0].c.ID)
+	for i := range n.reads {
+		n.reads[i].ticket = ticket
+	}
+	var ask func()
+	ask = func() {
+		if len(n.reads) > 0 && n.reads[0].ticket == ticket && n.reads[0].index == 0 {
+			n.s.At(n.s.Clock()+readIndexRetry, ask)
+			n.readIndex(ticket)
 		}
-	})
+	}
+	ask()
 }
 
 // saveFirst orders the messages of a Ready as etcd's server does. It takes no further Ready while

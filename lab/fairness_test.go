@@ -235,7 +235,8 @@ func TestUndetectedFaults(t *testing.T) {
 func TestUndetectedFaultIsNamed(t *testing.T) {
 	const detected, brief = "at 0s crash leader", "at 1s flap follower 1 off 100ms on 300ms times 2"
 	sc, err := ParseScenario("test", strings.Join([]string{"duration 2s", detected, brief,
-		"at 1200ms disk leader x2", "at 1900ms power leader"}, "\n"))
+		"at 1200ms disk leader x2", "at 1900ms cut follower 1 - follower 2", "at 1900ms power leader",
+		"at 1900ms disk all x3"}, "\n"))
 	require.NoError(t, err)
 	_, series, err := Sweep(sc, ZAB, 1, 2)
 	require.NoError(t, err)

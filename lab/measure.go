@@ -25,7 +25,8 @@ type collector struct {
 	leaderTimeAtStart      Micros
 	leaderTimesAfterFaults []Micros
 
-	waiting      int // number of writes that wait for an answer
+	waiting      []*Command // writes that may still wait for an answer; see isWaiting
+	newestAcked  Micros     // when the newest acknowledged write was sent
 	waitingSince Micros
 	longestWait  Micros  // of those that have ended
 	failedAt     Micros  // when a write was last given up in the current wait, or 0
@@ -93,8 +94,10 @@ func (c *collector) countFault(w *world, harms bool) {
 		c.faults++
 		c.lastFaultAt, w.spared = w.now, nil
 	}
-	step := w.currentStep
-	w.after(0, func() { w.faultBegan(step) })
+	if !slices.ContainsFunc(w.servers, w.isNewlyAffected) { // by an earlier step at this time
+		w.harmfulStep = w.currentStep
+	}
+	w.after(0, w.faultBegan)
 	l := w.leaderID()
 	if c.noLeaderSince >= 0 || l == 0 {
 		return
@@ -211,31 +214,52 @@ func (c *collector) committed(w *world, epoch, index int64) {
 	}
 }
 
+// isOvertaken reports whether a newer write has been acknowledged, so that this one shows no
+// outage. If its client has stopped, a write from the same interval counts as newer.
+func (c *collector) isOvertaken(w *world, cmd *Command) bool {
+	g := w.clients[cmd.Client-1].group
+	if g.Until > 0 && w.now-w.startTime >= g.Until {
+		return c.newestAcked > cmd.sent-g.Every
+	}
+	return c.newestAcked > cmd.sent
+}
+
+// isWaiting reports whether a write waits for an answer, and is not overtaken.
+func (c *collector) isWaiting(w *world) bool {
+	for n := len(c.waiting); n > 0; n-- {
+		if cmd := c.waiting[n-1]; cmd.Done == 0 && !c.isOvertaken(w, cmd) {
+			return true
+		}
+		c.waiting = c.waiting[:n-1]
+	}
+	return false
+}
+
 // writeSent records that a client waits for the answer to a write.
-func (c *collector) writeSent(w *world) {
+func (c *collector) writeSent(w *world, cmd *Command) {
 	continues := c.failedAt > 0 && c.failedClient.group.Count > 0 && !c.failedClient.finished()
-	if c.waiting == 0 && !continues {
+	if !c.isWaiting(w) && !continues {
 		c.abandoned = c.abandoned || c.failedAt-c.waitingSince > c.usualGap()
 		c.longestWait = max(c.longestWait, c.failedAt-c.waitingSince)
 		c.waitingSince, c.failedAt = w.now, 0
 	}
-	c.waiting++
+	c.waiting = append(c.waiting, cmd)
 }
 
-func (c *collector) writeAcked(w *world, took Micros) {
+func (c *collector) writeAcked(w *world, cmd *Command) {
 	c.ackCount++
-	c.ackLat = append(c.ackLat, took)
+	c.ackLat = append(c.ackLat, w.now-cmd.sent)
 	c.longestWait = max(c.longestWait, w.now-c.waitingSince)
-	c.waitingSince, c.failedAt = w.now, 0
-	c.waiting--
+	c.waitingSince, c.failedAt, c.newestAcked = w.now, 0, max(c.newestAcked, cmd.sent)
 }
 
 // writeFailed records a write whose client has given up. This does not end the time without an
 // answer if the client continues with its next write.
-func (c *collector) writeFailed(w *world, by *client) {
+func (c *collector) writeFailed(w *world, by *client, cmd *Command) {
 	c.failCount++
-	c.waiting--
-	c.failedAt, c.failedClient = w.now, by
+	if !c.isOvertaken(w, cmd) {
+		c.failedAt, c.failedClient = w.now, by
+	}
 }
 
 func (c *collector) recordRead(_ *world, took Micros, stale bool) {
@@ -282,7 +306,7 @@ func (c *collector) measures(w *world) Measures {
 	for _, took := range c.leaderTimesAfterFaults {
 		m.TimeToLeader = max(m.TimeToLeader, took)
 	}
-	if c.ackCount > 0 || c.failCount > 0 || c.waiting > 0 {
+	if c.ackCount > 0 || c.failCount > 0 || c.isWaiting(w) {
 		m.Unavailable = c.longestWait
 	}
 	c.addUnfinished(w, &m)

@@ -223,6 +223,9 @@ func (n *raftNode) handleReady() {
 		n.updateState()
 	}
 	n.answerReads()
+	if n.etcd {
+		n.startReadRound()
+	}
 }
 
 // updateState records changes of the server's state. It chooses a new election timeout when the

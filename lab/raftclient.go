@@ -162,23 +162,25 @@ func (n *raftNode) Read(c *Command, how Strategy) {
 		n.reads = append(n.reads, raftRead{c: c, index: n.committed})
 		n.handleReady()
 	default:
-		if n.lead == 0 && !n.etcd {
+		if n.etcd { // see startReadRound
+			n.limitWait(c)
+			n.reads = append(n.reads, raftRead{c: c})
+			n.handleReady()
+			return
+		}
+		if n.lead == 0 {
 			n.s.Refuse(c, 0)
 			return
 		}
 		// The leader drops a request with the context of a pending one, even of another server.
 		ticket := uint64(c.ID)
 		n.reads = append(n.reads, raftRead{c: c, ticket: ticket})
-		if n.etcd {
-			n.limitWait(c)
-			n.repeatReadIndex(c)
-		}
-		n.readIndex(c)
+		n.readIndex(ticket)
 	}
 }
 
-func (n *raftNode) readIndex(c *Command) {
-	n.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, uint64(c.ID)))
+func (n *raftNode) readIndex(ticket uint64) {
+	n.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, ticket))
 	n.handleReady()
 }
 

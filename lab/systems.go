@@ -96,7 +96,8 @@ func (sc *Scenario) parseTune(words []string) error {
 		}
 		value, err := strconv.Atoi(text)
 		if key == earlyCommit {
-			if value = slices.Index(earlyCommitModes, strings.ToLower(text)); value < 0 {
+			value = slices.Index(earlyCommitModes, strings.ToLower(text))
+			if value < 0 {
 				return fmt.Errorf("%q: expected auto, true or false", word)
 			}
 		} else if err != nil || value < 1 || value > 50_000 {

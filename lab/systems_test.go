@@ -164,3 +164,8 @@ func TestStartDuringCut(t *testing.T) {
 		assert.EqualValues(t, 1, executeText(t, p, 1, text).Measures.Acked, p)
 	}
 }
+
+func TestEtcdBatchesReads(t *testing.T) {
+	m := executeText(t, Etcd, 1, "servers 3\nduration 50ms\nreaders 300 quorum closed").Measures
+	assert.Greater(t, m.Reads, 4*m.Messages)
+}

@@ -35,9 +35,9 @@ func (c *collector) addUnfinished(w *world, m *Measures) {
 		m.Leaderless = max(1, w.now-c.noLeaderSince)
 		m.TimeToLeader = max(m.TimeToLeader, m.Leaderless)
 	}
-	if c.waiting > 0 || c.failedAt > 0 {
+	if isWaiting := c.isWaiting(w); isWaiting || c.failedAt > 0 {
 		wait := w.now - c.waitingSince
-		if c.waiting == 0 {
+		if !isWaiting {
 			wait = c.failedAt - c.waitingSince
 		}
 		m.Stalled = m.Leaderless > 0 || wait > c.usualGap()

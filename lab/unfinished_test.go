@@ -95,3 +95,15 @@ func TestWriterWithoutRetriesFindsNewLeader(t *testing.T) {
 	st := sweepText(t, ZAB, 3, "duration 2s\nwriters 1 every 100ms once\nat 0s crash leader")
 	assert.Zero(t, st["unavailable"].Unfinished)
 }
+
+// Writes that are lost, or wait for a dead server, do not extend an outage that has ended.
+func TestOvertakenWritesAreNoOutage(t *testing.T) {
+	const start = "servers 3\nleader 1\nduration 9s\nat 1s crash leader\n"
+	for _, writers := range []string{"1 every 100ms home 2", "3 every 100ms"} {
+		for _, p := range Systems() {
+			st := sweepText(t, p, 3, start+"writers "+writers+" spread once timeout 5s until 4s")["unavailable"]
+			assert.Zero(t, st.Unfinished, "%s: %s", p, writers)
+			assert.Less(t, st.Max, 2.5e6, "%s: %s", p, writers)
+		}
+	}
+}

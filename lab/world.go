@@ -38,6 +38,7 @@ type world struct {
 	plannedLeader       int       // what a step's "leader" means while the sites are set up
 	unaware, spared     []*Server // see detection.go
 	currentStep         string    // the text of the step that runs
+	harmfulStep         string    // the one that faultBegan blames
 	unnoticedStep       string    // the one that the unaware servers have yet to detect
 	rec                 recorder
 	stats               collector

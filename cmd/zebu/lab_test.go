@@ -126,7 +126,7 @@ func TestLabSummary(t *testing.T) {
 	assert.Regexp(t, `\nWrite outage: zebu \d+ ms, zookeeper ≥ `, out)
 	assert.Contains(t, out, "\nReads that missed a write: zookeeper 0, zebu ")
 	assert.Contains(t, out, "\nUndetected fault: zookeeper in 1 of 1 runs.\n")
-	assert.Regexp(t, `\nThe fault "at \S+ power leader", or the run, ended`, out)
+	assert.Regexp(t, `\nThe fault "at \S+ power old", or the run, ended`, out)
 	summary := regexp.MustCompile(`(?s)1 seed\n(.*?)\n `).FindStringSubmatch(out)[1]
 	for _, row := range regexp.MustCompile(`(?m)^  (\w.*?)  `).FindAllStringSubmatch(out, -1) {
 		assert.NotContains(t, summary, row[1])

@@ -18,7 +18,8 @@ func UndetectedNote(series []lab.Series) string {
 				fmt.Sprintf("%s in %d of %d runs", s.Protocol, s.Undetected, s.Seeds))
 		}
 		for _, step := range s.UndetectedSteps {
-			if step = `"` + step + `"`; !slices.Contains(steps, step) {
+			step = `"` + step + `"`
+			if !slices.Contains(steps, step) {
 				steps = append(steps, step)
 			}
 		}
