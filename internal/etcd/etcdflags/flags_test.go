@@ -135,8 +135,10 @@ Where etcd also accepts a flag with the prefix "experimental-", zebu does too.
 
 ## Supported flags
 
-| flag and default | meaning | setting in zoo.cfg |
-|---|---|---|
+` + "`zebu etcd --help`" + ` lists them, with their defaults. These have an equivalent in zoo.cfg:
+
+| flag | setting |
+|---|---|
 `
 
 const docsMiddle = `
@@ -152,8 +154,9 @@ func TestDocs(t *testing.T) {
 	const path = "../../../docs/reference/etcd-flags.md"
 	want := docsHead
 	for _, d := range supported {
-		row := fmt.Sprintf("| `--%s` | %s | `%s` |\n", strings.TrimSuffix(d.name+"="+d.defaultValue, "="), d.help, d.key)
-		want += strings.Replace(row, "`` ", "", 1)
+		if d.key != "" {
+			want += fmt.Sprintf("| `--%s` | `%s` |\n", d.name, d.key)
+		}
 	}
 	want += docsMiddle
 	for _, group := range ignored {
