@@ -192,6 +192,13 @@ func (m *watchModel) receive(out []WatchResponse) {
 		switch {
 		case w == nil || w.ended:
 			m.t.Fatalf("for no watch: %+v", d)
+		case d.Canceled && d.Reason == reasonCompacted:
+			m.seen["canceled without previous values"]++
+			require.True(m.t, w.request.PrevKv)
+			missed := m.expected(w, m.store.Compacted())
+			require.Greater(m.t, len(missed), len(w.got), "no compacted event is outstanding")
+			require.GreaterOrEqual(m.t, d.CompactRevision, missed[len(w.got)].Kv.ModRevision)
+			w.ended = true
 		case d.Canceled:
 			m.seen["canceled by compaction"]++
 			if d.CompactRevision != m.store.Compacted() || d.Revision != 0 || d.Reason != "" {
@@ -368,7 +375,7 @@ func TestWatchModel(t *testing.T) {
 	for _, what := range []string{
 		"progress", "progress of a stream", "canceled by compaction", "previous value compacted", "round from history",
 		"refused: " + reasonDuplicate, "refused: " + reasonEmpty,
-		"lag after a huge revision", "unfinished round",
+		"lag after a huge revision", "unfinished round", "canceled without previous values",
 	} {
 		assert.NotZero(t, seen[what], "never occurred: %s", what)
 	}
