@@ -84,7 +84,7 @@ func (b *abuseBench) measure(ctx context.Context) error {
 		prose(abuseMethod,
 			server, quietSession, dataSize, quietInterval, b.duration, b.duration/4, quietSession),
 		written(&table),
-		prose("\nA flood sends the following on each of its connections, of which it has %d:\n\n", b.connections),
+		prose("\nA flood uses %s with this load:\n\n", floodConnections(b.connections)),
 	}
 	for _, f := range selected {
 		systems, err := b.besidePeer(ctx, f.call != nil, b.withoutPeer)
@@ -227,4 +227,11 @@ func (r *abuseRow) String() string {
 		number(millis(r.quiet.latency.Quantile(.5))), number(millis(r.quiet.latency.Quantile(.99))),
 		r.quiet.failed, kept[r.quiet.keptConnection], kept[r.quiet.keptSession], left,
 		number(r.rate), number(millis(r.fsync)))
+}
+
+func floodConnections(n int) string {
+	if n == 1 {
+		return "one connection"
+	}
+	return fmt.Sprint(n, " connections, each")
 }
