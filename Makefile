@@ -16,7 +16,7 @@ export PATH := $(PATH):$(CACHE)/helm/bin:$(CACHE)/kubernetes-validate/bin:$(CACH
 
 # Releases are checked and built with this version of Go, which the go command downloads.
 RELEASE_TOOLCHAIN ?= go1.27.3
-packages test-packages vuln release-check: export GOTOOLCHAIN := $(RELEASE_TOOLCHAIN)
+packages test-packages vuln fuzz explore release-check: export GOTOOLCHAIN := $(RELEASE_TOOLCHAIN)
 
 # Modules of their own, because their tests need more libraries than zebu.
 MODULES = dist/release mvcc/etcdtest mirror/etcdtest gateway/etcdtest interop/discovery interop/etcdrobustness
@@ -109,14 +109,15 @@ lint: ## merge: run gofmt, a type check for macOS and Windows, golangci-lint, sh
 	elif [ -n "$$CI" ]; then echo "eslint or tsc is missing"; exit 1; \
 	else echo "*** LEFT OUT: eslint or tsc is not installed"; fi
 
-# Every fuzz target for FUZZTIME, one after the other.
+# Every fuzz target for FUZZTIME, one after the other, even if one fails. Before Go 1.27, a target
+# could fail with "context deadline exceeded" when its time was up: go.dev/issue/75804.
 fuzz: ## area: run every fuzz target for FUZZTIME
-	@set -e; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \
+	@status=0; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$file); do \
 			echo "$$(dirname $$file) $$target"; \
-			$(GO) test -run='^$$' -fuzz="^$$target$$" -fuzztime=$(FUZZTIME) $$(dirname $$file); \
+			$(GO) test -run='^$$' -fuzz="^$$target$$" -fuzztime=$(FUZZTIME) $$(dirname $$file) || status=1; \
 		done; \
-	done
+	done; exit $$status
 
 # sim and chaos run new seeds for MINUTES, or the given SEEDS: numbers and ranges, as in 1..9,42.
 MINUTES ?= 5

@@ -24,18 +24,32 @@ func TestMakeHelpListsEachTarget(t *testing.T) {
 	}
 }
 
-func TestMakeInstall(t *testing.T) {
+// runMake runs the Makefile in another directory.
+func runMake(t *testing.T, dir string, args ...string) (string, error) {
+	t.Helper()
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("make is not installed")
 	}
-	checkout, target := t.TempDir(), filepath.Join(t.TempDir(), "a b")
 	source, err := filepath.Abs(root)
 	require.NoError(t, err)
+	args = append([]string{"-C", dir, "-I", source, "-f", source + "/Makefile"}, args...)
+	out, err := exec.CommandContext(t.Context(), "make", args...).CombinedOutput()
+	return string(out), err
+}
+
+func TestMakeFuzzContinuesAfterAFailure(t *testing.T) {
+	checkout := t.TempDir()
+	targets := []byte("func FuzzFirst(\nfunc FuzzSecond(\n")
+	require.NoError(t, os.WriteFile(checkout+"/a_test.go", targets, 0o600))
+	out, err := runMake(t, checkout, "fuzz", "GO=false")
+	require.Error(t, err)
+	assert.Contains(t, out, "FuzzSecond")
+}
+
+func TestMakeInstall(t *testing.T) {
+	checkout, target := t.TempDir(), filepath.Join(t.TempDir(), "a b")
 	install := func() (string, error) {
-		cmd := exec.CommandContext(t.Context(), "make", "-C", checkout, "-I", source, "-f",
-			source+"/Makefile", "install", "SUDO_USER=someone", "DESTDIR="+target, "PREFIX=/opt")
-		out, err := cmd.CombinedOutput()
-		return string(out), err
+		return runMake(t, checkout, "install", "SUDO_USER=someone", "DESTDIR="+target, "PREFIX=/opt")
 	}
 	out, err := install()
 	require.Error(t, err)
