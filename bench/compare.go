@@ -155,7 +155,7 @@ func (c *comparison) compareLoads(ctx context.Context) error {
 		systems = append(systems, systemsOf(1, netty)...)
 	}
 	loads := c.phasesTrial(systems, oneServerPhases, nil)
-	loads.limit, loads.keepGoing = 6*time.Minute, true
+	loads.limit, loads.keepGoing = 12*time.Minute, true
 	return c.run(ctx, benchmark{
 		title:        "ZooKeeper API, one server",
 		trials:       []runnable{loads},

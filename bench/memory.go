@@ -99,6 +99,9 @@ func (c *comparison) restartTree(ctx context.Context, in *instance) error {
 // limit, so that only snapshots can delay writes.
 const snapshotRate = 1000
 
+// noSnapshots is a snapCount that no turn reaches.
+const noSnapshots = 100_000_000
+
 // snapshotTree measures the latency of writes with and without snapshots, in turns. Each turn has
 // the same length and begins with a restart. A large snapCount prevents snapshots, a small one
 // causes one every few seconds. The result is the median of the turns, because the longest fsync of
@@ -107,7 +110,7 @@ func (c *comparison) snapshotTree(ctx context.Context, in *instance) error {
 	var all snapshots
 	var quietMax, busyMax []float64
 	for range c.size.snapshotRounds {
-		quiet, none, err := c.writeAtRate(ctx, in, 100_000_000)
+		quiet, none, err := c.writeAtRate(ctx, in, noSnapshots)
 		if err != nil {
 			return err
 		}
@@ -173,6 +176,20 @@ func (c *comparison) writeAtRate(
 	if _, err := t.mixed(ctx, only(opSet), warmUp); err != nil {
 		return nil, snapshots{}, err
 	}
+	res, taken, err := c.writeOneTurn(ctx, s, t)
+	if err == nil && snapCount == noSnapshots && taken.count > 0 {
+		// zebu writes its startup snapshot in the background, and that can outlast the warm-up.
+		res, taken, err = c.writeOneTurn(ctx, s, t)
+	}
+	if err != nil {
+		return nil, snapshots{}, err
+	}
+	return res, taken, s.Stop()
+}
+
+func (c *comparison) writeOneTurn(
+	ctx context.Context, s *server, t *tree,
+) (*Result, snapshots, error) {
 	before, err := s.snapshots()
 	if err != nil {
 		return nil, snapshots{}, err
@@ -185,10 +202,7 @@ func (c *comparison) writeAtRate(
 		return nil, snapshots{}, err
 	}
 	after, err := s.snapshots()
-	if err != nil {
-		return nil, snapshots{}, err
-	}
-	return res, snapshots{after.count - before.count, after.millis - before.millis}, s.Stop()
+	return res, snapshots{after.count - before.count, after.millis - before.millis}, err
 }
 
 // measureSessions measures the memory of idle sessions.
