@@ -32,11 +32,13 @@ run: build ## build: build and start a server on 127.0.0.1, with its data in ./z
 	bin/zebu server
 
 # Under sudo, Go may not be in the PATH, and a build would leave root's files in the checkout.
+# Some shells do not expand the tilde in PREFIX=~/.local.
 PREFIX ?= /usr/local
+INSTALL_DIR = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))/bin
 install: $(if $(SUDO_USER),,build) ## build: install bin/zebu as DESTDIR/PREFIX/bin/zebu
 	@test -x bin/zebu || { echo "bin/zebu is missing: run 'make build' without sudo first"; exit 1; }
-	mkdir -p '$(DESTDIR)$(PREFIX)/bin'
-	install -m 755 bin/zebu '$(DESTDIR)$(PREFIX)/bin/zebu'
+	mkdir -p '$(INSTALL_DIR)'
+	install -m 755 bin/zebu '$(INSTALL_DIR)/zebu'
 
 .PHONY: packages test-packages smoke-packages test-bitnami test-platforms
 
