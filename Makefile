@@ -112,12 +112,14 @@ lint: ## merge: run gofmt, a type check for macOS and Windows, golangci-lint, sh
 	else echo "*** LEFT OUT: eslint or tsc is not installed"; fi
 
 # Every fuzz target for FUZZTIME, one after the other, even if one fails. Before Go 1.27, a target
-# could fail with "context deadline exceeded" when its time was up: go.dev/issue/75804.
+# could fail with "context deadline exceeded" when its time was up: go.dev/issue/75804. By default,
+# Go minimizes each input with new coverage for up to a minute, which can take all of FUZZTIME.
 fuzz: ## area: run every fuzz target for FUZZTIME
 	@status=0; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$file); do \
 			echo "$$(dirname $$file) $$target"; \
-			$(GO) test -run='^$$' -fuzz="^$$target$$" -fuzztime=$(FUZZTIME) $$(dirname $$file) || status=1; \
+			$(GO) test -run='^$$' -fuzz="^$$target$$" -fuzztime=$(FUZZTIME) -fuzzminimizetime=20x \
+				$$(dirname $$file) || status=1; \
 		done; \
 	done; exit $$status
 
