@@ -142,9 +142,10 @@ sim-failover: build ## area: compare fast failover with ZooKeeper's timing, on 2
 	bin/zebu sim --compare-failover --seeds 1..2000 --shrink
 
 # Tries every order of events on three members, within bounds. Then it checks that this finds the
-# known bugs of zab and election. It takes a few minutes; see sim/README.md.
+# known bugs of zab and election; see sim/README.md. It needs about 20 minutes of CPU time. In the
+# release gate, it may get little of that until the other targets have finished.
 search: ## area: exhaustively search event orderings on three members
-	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^Test(Searches|Disasters)$$' -count=1 -v -timeout 90m
+	ZEBU_TESTS=long $(GO) test ./internal/dev/search -run '^Test(Searches|Disasters)$$' -count=1 -v -timeout 4h
 	$(GO) run ./internal/dev/mutant/find -search
 
 # Puts back each known bug and checks that the tests find it: a few minutes. BUGS selects some.
