@@ -95,7 +95,7 @@ lint: ## merge: run gofmt, a type check for macOS and Windows, golangci-lint, sh
 	$(GO) run ./internal/dev/typecheck darwin windows
 	$(GOLANGCI) run
 	@set -e; for module in $(MODULES); do \
-		echo "$(GOLANGCI) run, in $$module"; (cd $$module && GOFLAGS="$$GOFLAGS -mod=mod" $(GOLANGCI) run); \
+		echo "$(GOLANGCI) run, in $$module"; (cd $$module && $(GOLANGCI) run); \
 	done
 	@if command -v shellcheck >/dev/null; then shellcheck -x -P dist dist/*.sh dist/*/*.sh dist/helm/zebu/scripts/*.sh dist/java \
 		internal/dev/runtests/*.sh interop/platforms/testdata/*.sh; \

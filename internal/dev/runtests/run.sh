@@ -151,7 +151,6 @@ rest)
   for module in "$@"; do
     (
       cd "$module"
-      export GOFLAGS="${GOFLAGS:-} -mod=mod"
       case $module in
       interop/*) test_listed . ;;
       *) go_test ./... ;;
@@ -172,7 +171,7 @@ long)
   skip='^Test(Searches|Disasters)$'
   test_further 'Long|Cases|Rounds|NeedLong' $(short_packages | grep -vE "$computing")
   for module in "$@"; do
-    (cd "$module" && go_test -mod=mod ./... && exit "$status") || status=1
+    (cd "$module" && go_test ./... && exit "$status") || status=1
   done
   await_computing
   ;;
