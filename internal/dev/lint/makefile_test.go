@@ -63,3 +63,9 @@ func TestMakeInstall(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, os.FileMode(0o755), info.Mode())
 }
+
+func TestMakeInstallExpandsATilde(t *testing.T) {
+	out, err := runMake(t, t.TempDir(), "--dry-run", "install", "DESTDIR=", "PREFIX=~/.local")
+	require.NoError(t, err, out)
+	assert.Contains(t, out, "'"+os.Getenv("HOME")+"/.local/bin/zebu'")
+}
