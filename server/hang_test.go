@@ -56,7 +56,12 @@ func startHanging(t *testing.T, cfg *conf.Config, options ...zap.Option) *hangin
 }
 
 // hangingConfigs returns the configurations of an ensemble.
-func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
+func hangingConfigs(t *testing.T, n int, lines ...string) []*conf.Config {
+	return editedConfigs(t, n, func(text string) string { return text + strings.Join(lines, "\n") })
+}
+
+// editedConfigs is hangingConfigs with any change to the text of zoo.cfg.
+func editedConfigs(t *testing.T, n int, edit func(string) string) (all []*conf.Config) {
 	port := memnet.Ports(t, 3*n)
 	text := productionTimeouts + "maxSessionTimeout=120000\nforceSync=no\n" +
 		"preAllocSize=1024\nstandaloneEnabled=false\n4lw.commands.whitelist=*\n"
@@ -64,7 +69,7 @@ func hangingConfigs(t *testing.T, n int, lines ...string) (all []*conf.Config) {
 		p := port + 3*i
 		text += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", i+1, p, p+1, p+2)
 	}
-	text += strings.Join(lines, "\n")
+	text = edit(text)
 	for i := range n {
 		dir := t.TempDir()
 		cfg := zoocfg.LoadMember(t, dir, i+1, text+"\ndataDir="+dir)

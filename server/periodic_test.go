@@ -127,7 +127,7 @@ func startBusy(t *testing.T, cfg *conf.Config) *busyServer {
 	s, err := New(Options{Config: cfg, Log: zap.New(core)})
 	require.NoError(t, err)
 	s.verifier.interval = 5 * often
-	zktest.Run(t, s.Run)
+	runServer(t, s)
 	return &busyServer{s, logs}
 }
 
@@ -503,7 +503,7 @@ func TestIdleServerMeasuresItsSpace(t *testing.T) {
 		require.NoError(t, err)
 		var free atomic.Int64
 		s.snapshots.freeBytes = func(string) int64 { return free.Load() }
-		zktest.Run(t, s.Run)
+		runServer(t, s)
 		for _, want := range []int64{900 << 20, 800 << 20, 700 << 20} {
 			synctest.Wait()
 			free.Store(want)

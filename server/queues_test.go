@@ -216,7 +216,7 @@ func TestFullBacklogStopsAStandaloneServer(t *testing.T) {
 	cfg := etcdConfig(t)
 	cfg.TickTime, cfg.Audit = 60_000, true
 	g := newGated(t, cfg)
-	zktest.Run(t, g.Run)
+	runServer(t, g.Server)
 	for _, b := range backlogs {
 		if b.name == "audit events" && level.Short() {
 			continue
@@ -235,7 +235,7 @@ func TestFullBacklogStopsAFollower(t *testing.T) {
 	others := []*hangingServer{startHanging(t, configs[1]), startHanging(t, configs[2])}
 	leader := awaitLeaderAmong(t, others...)
 	g := newGated(t, configs[0])
-	zktest.Run(t, g.Run)
+	runServer(t, g.Server)
 	awaitServing(t, g.Server)
 	g.mustPut(t, "k", "v")
 	for _, b := range backlogs {
@@ -278,14 +278,14 @@ func TestQueuesOfALearnerThatWritesItsHistory(t *testing.T) {
 	t.Parallel()
 	configs := patientConfigs(t)
 	leader, other := newGated(t, configs[2]), newGated(t, configs[1])
-	zktest.Run(t, leader.Run)
-	zktest.Run(t, other.Run)
+	runServer(t, leader.Server)
+	runServer(t, other.Server)
 	writer, g := newClient(t, leader.Server), newGated(t, configs[0])
 	if _, id := leader.Term(); id != leader.id() {
 		leader = other
 	}
 	release := g.epoch.Close(t)
-	zktest.Run(t, g.Run)
+	runServer(t, g.Server)
 	g.awaitHang(&g.epoch)
 	rounds := leader.roundsFromLog.Load()
 	for _, size := range []int{200 << 10, 100 << 10, 0} {

@@ -43,7 +43,14 @@ func startWith(t *testing.T, opt Options) (s *Server, stop func() error) {
 	t.Helper()
 	s, err := New(opt)
 	require.NoError(t, err)
-	return s, zktest.Run(t, s.Run)
+	return s, runServer(t, s)
+}
+
+// runServer runs a server until stop is called or the test ends. The test fails if the server has
+// leaked a budget or slot.
+func runServer(t *testing.T, s *Server) (stop func() error) {
+	t.Cleanup(func() { zktest.AssertReleased(t, s.clients.InUseAfterStop()) })
+	return zktest.Run(t, s.Run)
 }
 
 // unsyncedFS skips fsync, which takes most of the real time of a test in virtual time.

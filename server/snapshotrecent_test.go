@@ -133,7 +133,7 @@ func TestNoExtraSnapshotOnAFullDisk(t *testing.T) {
 		require.NoError(m.t, err)
 		s.snapshots.freeBytes = func(string) int64 { return snapshotSlack / 2 }
 		s.snapshots.measureSpace()
-		zktest.Run(t, s.Run)
+		runServer(t, s)
 		awaitExtraSnapshot(t, s)
 		warned := warnings.FilterMessageSnippet("not enough disk space for a snapshot").Len()
 		if files := historyFiles(s, "snapshot"); len(files) != 1 || warned != 1 {

@@ -78,7 +78,7 @@ func TestLogsDoNotFillTheDisk(t *testing.T) {
 		}
 		s.snapshots.freeBytes = free
 		s.snapshots.measureSpace()
-		stop := zktest.Run(t, s.Run)
+		stop := runServer(t, s)
 		c := dial(t, s)
 		for range writes {
 			if _, err := c.Set("/", make([]byte, value), -1); err != nil || free("") == 0 {
@@ -128,7 +128,7 @@ func TestEtcdMemberPurgesLargeLogsEarly(t *testing.T) {
 			s, err := New(Options{Config: cfg})
 			require.NoError(t, err)
 			s.snapshots.freeBytes = func(string) int64 { return 1 << 40 }
-			stop := zktest.Run(t, s.Run)
+			stop := runServer(t, s)
 			client := dial(t, s)
 			wait.Until(t, "more snapshots than a purge keeps", func() bool {
 				_, err := client.Set("/", make([]byte, 1000), -1)
@@ -150,7 +150,7 @@ func TestEtcdMemberPurgesLargeLogsEarly(t *testing.T) {
 			s.snapshots.inBackground(func() error { return nil }, func() { close(done) })
 			<-done
 			assert.Equal(t, want, snapshots(), name)
-			require.NoError(t, zktest.Run(t, s.Run)())
+			require.NoError(t, runServer(t, s)())
 		}
 	})
 }
@@ -160,7 +160,7 @@ func TestBackupPreventsEarlyPurges(t *testing.T) {
 	cfg.Etcd, cfg.Snapshot.PurgeInterval = conf.Etcd{}, etcdPurgeInterval
 	s, err := New(Options{Config: cfg})
 	require.NoError(t, err)
-	stop := zktest.Run(t, s.Run)
+	stop := runServer(t, s)
 	dial(t, s)
 	before := s.env.Now()
 	_, err = s.backupPosition(nil)
@@ -185,7 +185,7 @@ func TestMakesSpaceWhenASnapshotFitsAgain(t *testing.T) {
 		s.snapshots.freeBytes = func(string) int64 { return free.Load() }
 		s.snapshots.resizeReserve(s.env.DataDisk, 0)
 		s.snapshots.measureSpace()
-		zktest.Run(t, s.Run)
+		runServer(t, s)
 		c := dial(t, s)
 		for range 20 {
 			_, err := c.Set("/", make([]byte, 500_000), -1)

@@ -26,7 +26,7 @@ func TestRestoreWaitsForTheLog(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		cfg := zktest.Config(t)
 		g := newGated(t, cfg)
-		stop := zktest.Run(t, g.Run)
+		stop := runServer(t, g.Server)
 		c, want := newClient(t, g.Server), g.nodeCount()
 		snap, _ := snapshotOf(t, g.Server)
 		time.AfterFunc(time.Second, g.logs.Close(t))

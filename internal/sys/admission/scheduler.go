@@ -111,6 +111,21 @@ func (s *Scheduler) hasLightClient(now time.Duration) bool {
 
 func isRecent(at int64, now time.Duration) bool { return now-time.Duration(at) < memory }
 
+// InUse returns the cost of the writes, and the number of reads, that run or wait, by name.
+func (s *Scheduler) InUse() map[string]int64 {
+	s.reads.mu.Lock()
+	reads := s.reads.running + len(s.reads.queue.waiters)
+	s.reads.mu.Unlock()
+	g := &s.writes
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return map[string]int64{
+		"costly reads":     int64(reads),
+		"writes in flight": g.inFlight + g.express,
+		"waiting writes":   g.waiting,
+	}
+}
+
 type clientKey struct{}
 
 // NewContext returns a context for a request of c.

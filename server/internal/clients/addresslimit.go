@@ -51,3 +51,9 @@ func (l *addressLimit) release(from origin) {
 		delete(l.count, from)
 	}
 }
+
+func (l *addressLimit) inUse() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return int64(l.all)
+}

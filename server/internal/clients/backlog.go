@@ -1,107 +1,149 @@
 package clients
 
 import (
+	"bytes"
+	"errors"
+	"net"
+	"os"
+	"time"
+
 	"zebu/internal/sys/sock"
 	"zebu/proto"
-	"zebu/replica"
-	"zebu/server/internal/env"
 )
 
-// A rate limit can delay a client's requests for much longer than its session timeout. The session
-// must live while they are answered, because a client relies on it after each reply. But old
-// requests do not show that their sender is alive, and its pings wait behind them.
-//
-// So a throttled reader moves all input from the socket to a backlog, and sees when it arrives. If
-// none arrives any more, even in a pause of the replies, it refuses the backlog without delays. A
-// frozen client's session then expires as usual. A live client, such as one behind a full backlog,
-// keeps its connection.
+// A reader handles no requests while its outbox is congested, or while a rate limit delays it
+// (probe.go). It still receives input, into a backlog. Otherwise it would miss the pings of a
+// client on a slow link, and deadlock with one that reads nothing while it sends, such as kazoo.
 
 const (
-	// maxBacklog exceeds the usual send buffer, from which a frozen client's kernel keeps sending.
-	maxBacklog = 8 << 20
-	// A backlog grows beyond minBacklog only while all of them hold less than maxBacklogs.
-	minBacklog, maxBacklogs = 1 << 20, 64 << 20
+	// maxBacklogs is the budget of all backlogs if memory is ample. One of them may take half of
+	// what the others leave.
+	maxBacklogs = 64 << 20
+	// minBacklog is what each may hold even if the budget is spent, so that pings still arrive.
+	minBacklog = 16 << 10
+	// minThrottledBacklog replaces it under a rate limit, which refuses requests sooner if the
+	// backlog is full.
+	minThrottledBacklog = 1 << 20
+	// smallChunk is the size up to which a backlog joins the pieces of its input.
+	smallChunk = 1 << 10
 )
 
-// backlog is the input of a throttled connection that is not in its read buffer yet. Only the
+// backlog is input that is not in the read buffer yet. With TLS, it is still encrypted. Only the
 // reader uses it.
 type backlog struct {
-	plain     []byte       // with TLS, the input is in [belowTLS]
-	counted   int          // its share of Set.backlogBytes
-	isFull    bool         // it takes no input until it is empty, since that may be old too
+	chunks  net.Buffers
+	size    int // of the chunks
+	counted int // its share of Set.backlogBytes
+	// isFull stops it from taking input until it is empty. What has waited in the sockets meanwhile
+	// does not show that the client is alive.
+	isFull    bool
 	arrivedAt proto.Millis // when the socket last had input
 	probedAt  proto.Millis // the end of the last probe
 }
 
-// backlogInput returns the bytes of the backlog.
-func (c *conn) backlogInput() *[]byte {
-	if c.below != nil {
-		return &c.below.first
+// add appends a copy of input.
+func (b *backlog) add(input []byte) {
+	b.size += len(input)
+	if last := len(b.chunks) - 1; last >= 0 && len(b.chunks[last])+len(input) <= smallChunk {
+		b.chunks[last] = append(b.chunks[last], input...)
+		return
 	}
-	return &c.backlog.plain
+	b.chunks = append(b.chunks, bytes.Clone(input))
 }
 
-// readAhead moves the input that has arrived to the backlog.
-func (c *conn) readAhead() {
-	b, input, buf := &c.backlog, c.backlogInput(), getBuffer()
+// take moves the oldest input to p, and returns its size.
+func (b *backlog) take(p []byte) int {
+	n, _ := b.chunks.Read(p) // the error only says that nothing is left
+	b.size -= n
+	return n
+}
+
+// BacklogBytes returns the size of all backlogs.
+func (s *Set) BacklogBytes() int64 { return s.backlogBytes.Load() }
+
+// backlogRoom returns how much more input the backlog may take. It may hold least bytes even if the
+// budget is spent.
+func (c *conn) backlogRoom(least int) int {
+	b := &c.backlog
+	others := c.set.BacklogBytes() - int64(b.counted)
+	room := max(least, int(c.env.Memory.ForQueue(maxBacklogs)-others)/2) - b.size
+	b.isFull = b.isFull || room <= 0
+	if b.isFull {
+		return 0
+	}
+	return room
+}
+
+// addToBacklog stores input that has just arrived.
+func (c *conn) addToBacklog(input []byte) {
+	c.backlog.add(input)
+	c.backlog.arrivedAt = c.env.Now()
+	c.countBacklog()
+}
+
+// countBacklog follows each change of the backlog.
+func (c *conn) countBacklog() {
+	b := &c.backlog
+	c.set.backlogBytes.Add(int64(b.size - b.counted))
+	b.counted = b.size
+	if b.counted == 0 {
+		b.chunks, b.isFull = nil, false
+	}
+}
+
+// readAhead moves the input that has arrived to the backlog, without waiting for more.
+func (c *conn) readAhead(least int) {
+	buf := getBuffer()
 	defer putBuffer(buf)
-	for !b.isFull {
-		n := sock.TryRead(c.raw, buf[:cap(buf)])
+	for room := c.backlogRoom(least); room > 0; room = c.backlogRoom(least) {
+		n := sock.TryRead(c.raw, buf[:min(room, cap(buf))])
 		if n == 0 {
 			return
 		}
-		*input, b.arrivedAt = append(*input, buf[:n]...), c.env.Now()
-		total := c.countBacklog()
-		b.isFull = b.counted >= maxBacklog || (b.counted >= minBacklog && total >= maxBacklogs)
+		c.addToBacklog(buf[:n])
 	}
 }
 
-// countBacklog follows each change of the backlog. It returns the size of all backlogs.
-func (c *conn) countBacklog() (total int64) {
-	b, input := &c.backlog, c.backlogInput()
-	total = c.set.backlogBytes.Add(int64(len(*input) - b.counted))
-	b.counted = len(*input)
-	if b.counted == 0 {
-		*input, b.isFull = nil, false
+// receiveWhileCongested waits until the outbox is no longer congested. Input that arrives meanwhile
+// goes to the backlog and renews the session. The waiting itself renews nothing.
+//
+// It must not be called within [socket.readEach], which excludes other reads of the socket.
+func (c *conn) receiveWhileCongested() {
+	var buf []byte // small, because thousands of readers can wait here
+	canReceive := true
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.isCongested() {
+		room := c.backlogRoom(minBacklog)
+		if room == 0 || !canReceive {
+			c.drained.Wait()
+			continue
+		}
+		if buf == nil {
+			buf = make([]byte, smallChunk)
+		}
+		c.readerAwaitsRoom = true
+		c.mu.Unlock()
+		n, err := c.raw.Read(buf[:min(room, len(buf))])
+		if n > 0 {
+			c.addToBacklog(buf[:n])
+			c.readAhead(minBacklog)
+			c.recordActivity(c.backlog.arrivedAt)
+		}
+		// After the end of the input, the backlog is still served. A later read finds the end again.
+		canReceive = err == nil || errors.Is(err, os.ErrDeadlineExceeded)
+		c.mu.Lock()
+		if !c.readerAwaitsRoom && !c.dead {
+			_ = c.raw.SetReadDeadline(time.Time{}) // undoes [outbox.signalSent]
+		}
+		c.readerAwaitsRoom = false
 	}
-	return total
 }
 
 // readInput reads from the backlog, or else from the connection.
 func (c *conn) readInput(p []byte) (int, error) {
-	if len(c.backlog.plain) == 0 {
+	if c.below != nil || c.backlog.size == 0 {
 		return c.nc.Read(p)
 	}
-	n := copy(p, c.backlog.plain)
-	c.backlog.plain = c.backlog.plain[n:]
-	return n, nil
-}
-
-// isUnresponsive reports whether nothing has arrived for two of the client's ping intervals.
-func (c *conn) isUnresponsive() bool {
-	isLate := func() bool { return c.readAt-c.backlog.arrivedAt > c.timeout*2/3 }
-	if isLate() {
-		c.readAhead()
-	}
-	return isLate()
-}
-
-// probe pauses the replies once, for longer than a ping interval and shorter than a client's read
-// timeout. Some clients, such as kazoo, send pings only while nothing arrives.
-func (c *conn) probe(reads *directReads) error {
-	b := &c.backlog
-	if b.isFull || b.probedAt > b.arrivedAt {
-		return nil
-	}
-	for end := c.env.Now() + c.timeout*9/20; c.readAt < end && c.isUnresponsive(); {
-		if err := c.throttle(env.Duration(max(1, c.timeout/20)), reads); err != nil {
-			return err
-		}
-	}
-	if c.isUnresponsive() {
-		b.probedAt = c.readAt
-		return nil
-	}
-	// The ping waits in the backlog. Without a reply, the client would give up in the next probe.
-	return c.handle(&replica.Request{Xid: proto.XidPing, Op: proto.OpPing, At: c.readAt}, reads)
+	return c.backlog.take(p), nil
 }

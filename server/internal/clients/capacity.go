@@ -176,3 +176,22 @@ func (s *Set) IsStale(req *replica.Request) bool {
 
 // RequestLimit returns this server's part of globalOutstandingLimit.
 func (s *Set) RequestLimit() int64 { return s.capacity.outstanding.Load() }
+
+// InUseAfterStop returns how much of each budget the clients of both APIs hold, by name. The loop
+// and all connections must have ended, so any number but 0 is a leak.
+func (s *Set) InUseAfterStop() map[string]int64 {
+	for _, it := range s.inbox.Take() {
+		if it.Kind == inbox.Closed {
+			connOf(it.Conn).releaseInFlight()
+		}
+	}
+	used := s.turns.InUse()
+	used["backlogs"] = s.BacklogBytes()
+	used["requests in flight"] = s.capacity.inflight.Load()
+	used["large requests"] = s.capacity.largeBytes.Load()
+	used["connections"] = s.capacity.addresses.inUse()
+	if t := s.security.tls; t != nil {
+		used["TLS handshakes"] = int64(len(t.handshakes)) + t.inProgress.Load()
+	}
+	return used
+}

@@ -38,7 +38,7 @@ const (
 	errLength       closeCause = "the length of a request was negative or above jute.maxbuffer"
 	errLargeBytes   closeCause = "largeRequestMaxBytes was reached"
 	errWatchLimit   closeCause = "the session exceeded its watch limit"
-	errUnreadEvents closeCause = "the client did not read its watch events"
+	errUnreadEvents closeCause = "the client did not read its watch events fast enough"
 	errBadRequest   closeCause = "a request was not valid or not supported"
 	errAuthFailed   closeCause = "the authentication failed"
 	errTLSFailed    closeCause = "the TLS handshake failed"

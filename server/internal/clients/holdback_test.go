@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"zebu/conf"
@@ -170,12 +171,16 @@ func TestWhichKindsWaitForAdmission(t *testing.T) {
 			w, ok = a.r.turns.TryWrite(new(admission.Client), 16<<10)
 			inFlight = append(inFlight, w)
 		}
-		if a.is(zktest.Writes, zktest.Syncs) {
-			a.sendWithoutEffect()
-			a.want("while the window is full")
+		release := sync.OnceFunc(func() {
 			for _, w := range inFlight {
 				a.r.turns.EndWrite(w, false)
 			}
+		})
+		defer release()
+		if a.is(zktest.Writes, zktest.Syncs) {
+			a.sendWithoutEffect()
+			a.want("while the window is full")
+			release()
 			a.r.settle()
 		} else {
 			a.send(a.Frame())

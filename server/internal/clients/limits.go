@@ -74,7 +74,7 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 		req.At = c.readAt
 	}
 	if c.isUnresponsive() {
-		longest = 0 // see backlog.go
+		longest = 0 // see probe.go
 	}
 	patience := longest
 	if restoresWatches(req.Op) {
@@ -98,8 +98,8 @@ func (c *conn) throttle(d time.Duration, reads *directReads) error {
 	if err := c.submitBatch(); err != nil {
 		return err
 	}
-	c.flush()
-	c.readAhead()
+	c.flushOrDefer()
+	c.readAhead(minThrottledBacklog)
 	c.delay(d)
 	if c.gone.Load() || c.leaving.Load() || c.env.Stopping() {
 		return errClose

@@ -117,14 +117,15 @@ func TestThrottledClientThatPingsOnlyInSilenceIsOnlySlowed(t *testing.T) {
 
 func TestBacklogIsLimitedAndReturned(t *testing.T) {
 	withRig(t, tenASecond, func(r *rig) {
-		r.backlogBytes.Store(maxBacklogs)
+		r.backlogBytes.Add(maxBacklogs)
+		defer r.backlogBytes.Add(-maxBacklogs)
 		c, send := r.throttledOwner()
 		rest := bytes.Repeat(zktest.Encode([][]byte{setFrame(3, "/", 10_000)}), 300)
 		for range 40 {
 			rest = rest[send(rest):]
 			r.pass(100)
 		}
-		require.Less(r.t, r.backlogBytes.Load(), int64(maxBacklogs+minBacklog+busyReadBuffer))
+		require.Less(r.t, r.backlogBytes.Load(), int64(maxBacklogs+minThrottledBacklog+1))
 		r.equal("closed", c.isClosed(), false)
 		c.hangUp()
 		r.pass(1000)
@@ -139,17 +140,21 @@ func TestBacklogFillsAndDrainsEachTime(t *testing.T) {
 		c := &conn{set: new(Set)}
 		c.env, c.raw, c.nc = o.env, o.raw, o.raw
 		if g.Seed == 1 {
-			c.below = &belowTLS{Conn: c.raw}
+			c.below = &belowTLS{Conn: c.raw, backlog: &c.backlog}
 			c.nc = c.below
 		}
 		require.NoError(t, c.raw.SetReadDeadline(time.Now().Add(wait.Limit)))
-		limits := []struct{ others, own int }{{0, maxBacklog}, {maxBacklogs, minBacklog}}
+		c.env.Memory = 256 << 20
+		limits := []struct{ others, own int }{{0, 8 << 20}, {12 << 20, 2 << 20}, {16 << 20, minBacklog}}
 		for _, limit := range limits {
 			c.set.backlogBytes.Store(int64(limit.others))
 			want := g.Bytes(limit.own + 2*busyReadBuffer)
 			go o.client.Write(want)
-			wait.Until(t, "a full backlog", func() bool { c.readAhead(); return c.backlog.isFull })
-			require.InDelta(t, limit.own+busyReadBuffer/2, c.backlog.counted, busyReadBuffer/2)
+			wait.Until(t, "a full backlog", func() bool {
+				c.readAhead(minBacklog)
+				return c.backlog.isFull
+			})
+			require.Equal(t, limit.own, c.backlog.counted)
 			for len(want) > 0 {
 				got := make([]byte, 1+g.Near(0, busyReadBuffer))
 				n := must.Get(c.readInput(got))(t)

@@ -106,6 +106,7 @@ func (r *rig) stop() {
 	r.Stop()
 	r.env.Wait()
 	r.env.Incidents.Close()
+	zktest.AssertReleased(r.t, r.InUseAfterStop())
 	for _, c := range r.clients {
 		c.close()
 	}

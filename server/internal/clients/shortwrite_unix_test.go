@@ -95,7 +95,7 @@ func TestOutboxSurvivesShortWrites(t *testing.T) {
 				o.add(g.Bytes(1<<20), 0)
 				o.flushAround(t, addSome)
 			}
-			for !o.hasMorePending(0) {
+			for !o.hasPending() {
 				require.False(t, o.gone.Load(), "a full socket has closed the connection")
 				o.add(g.Bytes(g.Near(1000, busyReadBuffer-4)), 0)
 				o.flushOrDefer()
@@ -120,4 +120,10 @@ func TestOutboxSurvivesShortWrites(t *testing.T) {
 		}
 		require.Empty(t, must.Get(io.ReadAll(o.client))(t))
 	})
+}
+
+func (o *outbox) hasPending() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.pendingBytes > 0
 }

@@ -116,7 +116,8 @@ func (c *conn) detectTLS() (bool, error) {
 
 // startTLS makes the handshake. After that, the client has the identity of its certificate.
 func (c *conn) startTLS() error {
-	below := &belowTLS{Conn: c.raw, first: c.in}
+	below := &belowTLS{Conn: c.raw, backlog: &c.backlog}
+	c.backlog.add(c.in)
 	c.in = nil
 	config := c.set.security.tls.source.ServerConfig()
 	current := config.GetConfigForClient

@@ -63,8 +63,8 @@ func firstFrameSize(p []byte) int {
 // belowTLS is the connection that TLS reads from and writes to.
 type belowTLS struct {
 	net.Conn
-	first  []byte // has been read, but not by TLS
-	noWait bool   // there is only what has been read already
+	backlog *backlog // has been read, but not by TLS
+	noWait  bool     // there is only what has been read already
 
 	// The reader of the connection writes too, when TLS answers a message of its own.
 	mu    sync.Mutex
@@ -73,10 +73,8 @@ type belowTLS struct {
 
 // Read implements net.Conn.
 func (b *belowTLS) Read(p []byte) (int, error) {
-	if len(b.first) > 0 {
-		n := copy(p, b.first)
-		b.first = b.first[n:]
-		return n, nil
+	if b.backlog.size > 0 {
+		return b.backlog.take(p), nil
 	}
 	if b.noWait {
 		return 0, os.ErrDeadlineExceeded
@@ -91,7 +89,7 @@ func (b *belowTLS) checkOpen() error {
 	}
 	// A client may send alerts before it closes.
 	input, err := io.ReadAll(io.LimitReader(b.Conn, firstReadBuffer))
-	b.first = append(b.first, input...)
+	b.backlog.add(input)
 	if len(input) == firstReadBuffer || errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil
 	}

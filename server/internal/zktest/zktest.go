@@ -89,3 +89,14 @@ func Run(t testing.TB, run func(context.Context) error) (stop func() error) {
 	})
 	return stop
 }
+
+// AssertReleased fails the test unless all budgets of a server that has stopped are back at zero. A
+// leak would otherwise show only after weeks.
+func AssertReleased(t testing.TB, inUse map[string]int64) {
+	t.Helper()
+	for name, n := range inUse {
+		if n != 0 {
+			t.Errorf("leak: the budget %q is at %d after the server has stopped", name, n)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package clients
+
+import (
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/server/internal/env"
+)
+
+// A rate limit can delay a client's requests for much longer than its session timeout. The session
+// must live while they are answered, because a client relies on it after each reply. But old
+// requests do not show that their sender is alive, and its pings wait behind them.
+//
+// So a throttled reader moves all input from the socket to its backlog, and sees when it arrives.
+// If none arrives any more, even in a pause of the replies, it refuses the backlog without delays.
+// A frozen client's session then expires as usual. A live client, such as one behind a full
+// backlog, keeps its connection.
+
+// isUnresponsive reports whether nothing has arrived for two of the client's ping intervals.
+func (c *conn) isUnresponsive() bool {
+	isLate := func() bool { return c.readAt-c.backlog.arrivedAt > c.timeout*2/3 }
+	if isLate() {
+		c.readAhead(minThrottledBacklog)
+	}
+	return isLate()
+}
+
+// probe pauses the replies once, for longer than a ping interval and shorter than a client's read
+// timeout. Some clients, such as kazoo, send pings only while nothing arrives.
+func (c *conn) probe(reads *directReads) error {
+	b := &c.backlog
+	if b.isFull || b.probedAt > b.arrivedAt {
+		return nil
+	}
+	for end := c.env.Now() + c.timeout*9/20; c.readAt < end && c.isUnresponsive(); {
+		if err := c.throttle(env.Duration(max(1, c.timeout/20)), reads); err != nil {
+			return err
+		}
+	}
+	if c.isUnresponsive() {
+		b.probedAt = c.readAt
+		return nil
+	}
+	// The ping waits in the backlog. Without a reply, the client would give up in the next probe.
+	return c.handle(&replica.Request{Xid: proto.XidPing, Op: proto.OpPing, At: c.readAt}, reads)
+}
