@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -48,8 +49,8 @@ func fleetCommand() *cobra.Command {
 	return cmd
 }
 
-const fleetMethod = `Synthetic workloads on three servers, with an MTU of 1,500 and socket buffers of 128 KiB. Runs per
-workload: %d; figures are medians. Apache's heap is 512 MB, and 5 GB for the registry. Memory is
+const fleetMethod = `Synthetic workloads on three servers, with an MTU of 1,500 and Linux's default socket buffers. Runs
+per workload: %d; figures are medians. Apache's heap is 512 MB, and 5 GB for the registry. Memory is
 that of the largest server. The quiet client writes every 10 ms.
 
 - **Popular service:** %s providers with 700-byte names. %s consumers list them after each
@@ -63,7 +64,7 @@ var fleetRows = []row{
 	{"popular service: ten changes reach all consumers", "s", medianOf("changes")},
 	{"the same, CPU time", "s", medianOf("changes.cpu")},
 	{"the same, the quiet client's longest write", "ms", medianOf("changes.quiet")},
-	{"peak memory with slow consumers", "MB", medianOf("slow.memory")},
+	{"peak memory with slow consumers, including socket buffers", "MB", medianOf("slow.memory")},
 	{"registry: two providers restart", "s", medianOf("restart")},
 	{"the quiet client's longest write meanwhile", "ms", medianOf("restart.quiet")},
 	{"leader killed, until all clients are served", "s", medianOf("failover")},
@@ -184,6 +185,29 @@ func (in *instance) recordPeakMemory(key string, pids []int) error {
 	}
 	in.record(key, float64(peak>>20))
 	return nil
+}
+
+// recordMemoryWithSockets runs work. Then it records the largest sum of a process's peak resident
+// memory and the peak of its socket queues. Sampling those costs too much CPU for timed work.
+func (in *instance) recordMemoryWithSockets(key string, pids []int, work func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- work() }()
+	queued := make([]int64, len(pids))
+	var sampleErr error
+	for len(done) == 0 {
+		time.Sleep(100 * time.Millisecond)
+		for i, pid := range pids {
+			n, err := peers.SocketBytes(pid)
+			queued[i], sampleErr = max(queued[i], n), cmp.Or(sampleErr, err)
+		}
+	}
+	var peak int64
+	for i, pid := range pids {
+		m, err := memoryOf(pid)
+		peak, sampleErr = max(peak, m.maxRSS+queued[i]), cmp.Or(sampleErr, err)
+	}
+	in.record(key, float64(peak>>20))
+	return errors.Join(<-done, sampleErr)
 }
 
 // timedWithQuiet is like timed, and also records the longest write of the quiet client.

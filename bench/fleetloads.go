@@ -72,7 +72,9 @@ func (f *fleet) popular(ctx context.Context) error {
 	return inSequence(
 		replace(10, 0),
 		func() error { return f.timedWithQuiet(ctx, "changes", replace(10, 0)) },
-		func() error { return f.timed("slow", replace(2, 2*time.Second)) },
+		func() error {
+			return f.recordMemoryWithSockets("slow.memory", f.pids, replace(2, 2*time.Second))
+		},
 	)
 }
 

@@ -11,12 +11,12 @@ const namespaceVariable = "ZEBU_BENCH_NAMESPACE"
 
 func inNamespace() bool { return os.Getenv(namespaceVariable) != "" }
 
-// runInNamespace runs this command again with the socket buffers of a real network. Those of the
-// loopback interface would take a whole large reply, and so hide the server's memory use.
+// runInNamespace runs this command again with the MTU of a real network, and Linux's default limits
+// for socket buffers. The loopback interface's MTU would make the buffers much larger.
 func (r *runner) runInNamespace(ctx context.Context, zebu string) error {
 	const script = `ip link set lo up mtu 1500
-		echo 4096 16384 131072 >/proc/sys/net/ipv4/tcp_wmem
-		echo 4096 131072 131072 >/proc/sys/net/ipv4/tcp_rmem
+		echo 4096 16384 4194304 >/proc/sys/net/ipv4/tcp_wmem
+		echo 4096 131072 6291456 >/proc/sys/net/ipv4/tcp_rmem
 		exec "$@"`
 	args := slices.Concat([]string{"-rn", "sh", "-ec", script, "sh"}, os.Args,
 		[]string{"--zebu", zebu, "--dir", r.tempDir})

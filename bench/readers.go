@@ -24,8 +24,8 @@ const (
 	slowPause   = 2 * time.Second
 )
 
-const readersMethod = `Peak memory of one server, on the network of the Dubbo workloads. 500 clients read the same 1 MB,
-and pause for 2 s midway.
+const readersMethod = `Peak memory of one server including its socket buffers, on the network of the Dubbo workloads.
+500 clients read the same 1 MB, and pause for 2 s midway.
 `
 
 func readersCommand() *cobra.Command {
@@ -58,7 +58,7 @@ func (r *runner) measureReaders(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return errors.Join(load(c, ctx), in.recordPeakMemory(name, c.PIDs()))
+			return in.recordMemoryWithSockets(name, c.PIDs(), func() error { return load(c, ctx) })
 		}))
 		return row{name, "MB", lastOf(name)}
 	}

@@ -26,6 +26,7 @@ import (
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
 	"zebu/internal/dev/wait"
+	"zebu/proto"
 )
 
 const (
@@ -33,11 +34,14 @@ const (
 	valueBytes, valueCount = 1_000_000, 300
 	// plannedMemory follows docs/sizing.md for that data.
 	plannedMemory = 2*valueBytes + 200_000_000
+	// plannedSocket is what the manual adds for each slow reader.
+	plannedSocket = 250_000
 	largeWriters  = 8
 )
 
 // memoryLimit kills servers that exceed plannedMemory, as the kernel does in a container. It counts
-// only the memory that the kernel cannot reclaim. A cgroup would need privileges on the host.
+// the memory that the kernel cannot reclaim: anonymous pages and socket queues. A cgroup would need
+// privileges on the host.
 type memoryLimit struct {
 	peers.Factory
 	t *testing.T
@@ -45,6 +49,8 @@ type memoryLimit struct {
 	mu   sync.Mutex
 	pids []int
 	peak int
+
+	queued sync.Map // the bytes in the sockets of each pid
 }
 
 // Command implements [peers.Factory]. It sets the limit that zebu derives from a container's.
@@ -70,16 +76,31 @@ func (l *memoryLimit) enforce(ctx context.Context) {
 			text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 			_, line, runs := strings.Cut(string(text), "RssAnon:")
 			kB, _, _ := strings.Cut(line, "kB")
-			used, _ := strconv.Atoi(strings.TrimSpace(kB))
-			l.peak = max(l.peak, used<<10)
-			if used<<10 > plannedMemory {
-				l.t.Errorf("a member has used %d MB, and is killed", used<<10/1e6)
+			anonymous, _ := strconv.Atoi(strings.TrimSpace(kB))
+			queued, _ := l.queued.LoadOrStore(pid, 0)
+			used := anonymous<<10 + queued.(int)
+			l.peak = max(l.peak, used)
+			if used > plannedMemory {
+				l.t.Errorf("a member has used %d MB, and is killed", used/1e6)
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 				return true
 			}
 			return !runs
 		})
 		l.mu.Unlock()
+	}
+}
+
+// measureSockets runs beside enforce, because each measurement takes much longer.
+func (l *memoryLimit) measureSockets(ctx context.Context) {
+	for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
+		l.mu.Lock()
+		pids := slices.Clone(l.pids)
+		l.mu.Unlock()
+		for _, pid := range pids {
+			n, _ := peers.SocketBytes(pid) // the member may have been killed
+			l.queued.Store(pid, int(n))
+		}
 	}
 }
 
@@ -124,14 +145,46 @@ func requireApplied(t *testing.T, c *clientv3.Client, ops ...clientv3.Op) {
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))
 }
 
+// listProvidersSlowly lets 600 consumers list 1,000 providers. None reads its response until the
+// server has begun to send them all.
+func listProvidersSlowly(t *testing.T, limit *memoryLimit, m *peers.Member) {
+	const providers, consumers, nameBytes = 1000, 600, 700
+	registry := peertest.Connect(t, time.Minute, m.Addr())
+	defer registry.Close()
+	registry.MustCreate("/providers", "", 0)
+	for i := range providers {
+		registry.MustCreate(fmt.Sprintf("/providers/%0*d", nameBytes, i), "", 0)
+	}
+	var all []*peertest.RawClient
+	for range consumers {
+		c, err := peertest.ConnectRaw(m.Addr(), 40*time.Second)
+		require.NoError(t, err)
+		defer c.Close()
+		_, err = c.Send(proto.OpGetChildren, &proto.PathWatchRequest{Path: "/providers", Watch: true})
+		require.NoError(t, err)
+		all = append(all, c)
+	}
+	queued := func() int { n, _ := limit.queued.LoadOrStore(m.Server.PID(), 0); return n.(int) }
+	wait.Until(t, "full sockets", func() bool { return queued() > consumers*(16<<10) })
+	n, err := peers.SocketBytes(m.Server.PID())
+	require.NoError(t, err)
+	assert.Less(t, n, int64(consumers*plannedSocket))
+	for _, c := range all {
+		frame, err := c.ReadFrame()
+		require.NoError(t, err)
+		require.Greater(t, len(frame), providers*nameBytes)
+	}
+}
+
 func TestMembersStayWithinPlannedMemory(t *testing.T) {
 	level.NeedLong(t)
 	limit := &memoryLimit{Factory: peertest.Zebu(t), t: t}
 	var enforcing sync.WaitGroup
 	t.Cleanup(enforcing.Wait)
 	enforcing.Go(func() { limit.enforce(t.Context()) })
+	enforcing.Go(func() { limit.measureSockets(t.Context()) })
 	e := peertest.NewEmptyEnsemble(t, "tickTime=2000", "initLimit=30", "syncLimit=30",
-		"etcd.quotaBytes=8000000000")
+		"etcd.quotaBytes=8000000000", "maxClientCnxns=0")
 	e.Properties = slices.Clone(peertest.Properties)
 	for range 3 {
 		e.AddServer(limit)
@@ -170,6 +223,7 @@ func TestMembersStayWithinPlannedMemory(t *testing.T) {
 		}
 	}
 
+	limit.step("Dubbo consumers", func() { listProvidersSlowly(t, limit, e.Member(follower)) })
 	limit.step("large puts", func() { putLarge(t, c, valueCount, value) })
 	limit.step("large puts, paused follower", paused(func() { putLarge(t, c, valueCount, value) }))
 	limit.step("puts that copy values, paused follower", paused(func() {

@@ -25,7 +25,7 @@ const logInterval = time.Minute
 var lastLogged atomic.Int64
 
 // ReserveDescriptors returns a listener for clients. While the process has few file descriptors
-// left, it closes new connections at once.
+// left, it closes new connections at once. It also limits the unsent data of their sockets.
 func ReserveDescriptors(l net.Listener, log *zap.Logger) net.Listener {
 	return ReserveDescriptorsFunc(l, log, func(net.Addr) {})
 }
@@ -53,8 +53,12 @@ type limitedListener struct {
 func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
-		if err != nil || descriptor(c) < l.most {
-			return c, err
+		if err != nil {
+			return nil, err
+		}
+		if descriptor(c) < l.most {
+			limitUnsent(c)
+			return c, nil
 		}
 		_ = c.Close()
 		l.logRejected(c.RemoteAddr())

@@ -1,0 +1,27 @@
+package sock
+
+import (
+	"net"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxUnsent is how much unsent data the kernel takes for a client, plus at most one segment of
+// 64 KiB. It is enough to keep a fast link busy while the writer wakes up.
+const maxUnsent = 32 << 10
+
+// limitUnsent keeps the kernel from taking megabytes for a client that reads slowly. That memory
+// counts against a container's limit, and responses that wait in the process can be shared. Data in
+// flight is not limited, so a distant client keeps its throughput.
+func limitUnsent(c net.Conn) {
+	s, ok := c.(syscall.Conn)
+	if !ok {
+		return
+	}
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // a socket without the option works as it is
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent)
+		})
+	}
+}

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package sock
+
+import "net"
+
+// limitUnsent does nothing, because only Linux can limit a socket's unsent data.
+func limitUnsent(net.Conn) {}
