@@ -19,6 +19,7 @@ var Releases = []Release{
 	{"0.4.0", "39fc8deb09fce458e3db8751b92048f83d0348ea"},
 	{"0.5.0", "fcb7ccfe475221b5736b707eac4a3197324e9f30"},
 	{"0.6.0", "becf8bc961ee78c4796e7eb16cb497c75afd0da4"},
+	{"0.7.0", "01a1438b337779cb8bd037fc4fc7c4a5eb9441b2"},
 }
 
 // PreviousZebu returns zebu 0.1.0.
