@@ -12,6 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/security/certs"
+	"zebu/internal/sys/sock"
 )
 
 // slowHandshake is the time after which a handshake no longer counts for the limit on handshakes.
@@ -116,7 +117,7 @@ func (c *conn) detectTLS() (bool, error) {
 
 // startTLS makes the handshake. After that, the client has the identity of its certificate.
 func (c *conn) startTLS() error {
-	below := &belowTLS{Conn: c.raw, backlog: &c.backlog}
+	below := &belowTLS{Conn: c.raw, writer: sock.NewWriter(c.raw), backlog: &c.backlog}
 	c.backlog.add(c.in)
 	c.in = nil
 	config := c.set.security.tls.source.ServerConfig()

@@ -10,6 +10,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"zebu/internal/sys/sock"
 )
 
 // framedTLS is a TLS connection that ends a record after each frame, as ZooKeeper does. The C
@@ -26,13 +28,23 @@ func (f framedTLS) Write(p []byte) (n int, err error) {
 	if firstFrameSize(p) == len(p) {
 		return f.Conn.Write(p)
 	}
+	n, err = f.collect(p)
+	return n, cmp.Or(err, f.below.endBatch())
+}
+
+// maxCollected is the size up to which [framedTLS.collect] does not write to the socket. The
+// smallest frames become five times as large as records.
+const maxCollected = busyReadBuffer / 6
+
+// collect begins a batch, and adds a record for each frame of p.
+func (f framedTLS) collect(p []byte) (n int, err error) {
 	f.below.beginBatch()
 	for n < len(p) && err == nil {
 		var written int
 		written, err = f.Conn.Write(p[n : n+firstFrameSize(p[n:])])
 		n += written
 	}
-	return n, cmp.Or(err, f.below.endBatch())
+	return n, err
 }
 
 // writePieces is Write for frames that span several pieces. No length field may be split.
@@ -63,8 +75,9 @@ func firstFrameSize(p []byte) int {
 // belowTLS is the connection that TLS reads from and writes to.
 type belowTLS struct {
 	net.Conn
-	backlog *backlog // has been read, but not by TLS
-	noWait  bool     // there is only what has been read already
+	writer  *sock.Writer // nil if the connection is not TCP
+	backlog *backlog     // has been read, but not by TLS
+	noWait  bool         // there is only what has been read already
 
 	// The reader of the connection writes too, when TLS answers a message of its own.
 	mu    sync.Mutex
@@ -119,6 +132,21 @@ func (b *belowTLS) beginBatch() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.batch = getBuffer()
+}
+
+// tryBatch sends as much of the collected records as the socket accepts at once. If that is not
+// all, the caller must call endBatch, which also reports any error.
+func (b *belowTLS) tryBatch() (isSent bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n, _ := b.writer.Try(b.batch)
+	if n < len(b.batch) {
+		b.batch = b.batch[:copy(b.batch, b.batch[n:])]
+		return false
+	}
+	putBuffer(b.batch)
+	b.batch = nil
+	return true
 }
 
 // endBatch sends the collected records.
