@@ -59,41 +59,45 @@ func (x exclusive) obeyOrders() {
 	}
 }
 
+// adminActions passes an admin action to the leader, and finds the members that would not enforce
+// it. The Replica plans and enforces the action, because a standalone server does that too.
+type adminActions struct{ *memberState }
+
 // order handles a call of the kind Order on a member.
-func (m *Member) order(c *etcdcalls.Call) {
+func (a adminActions) order(c *etcdcalls.Call) {
 	switch {
-	case m.r.mode == leading:
-		m.r.order(c, m.whoIgnoresOrders())
-	case m.r.mode == forwarding && !m.peers.Has(m.leaderID, extension.Orders):
+	case a.r.mode == leading:
+		a.r.order(c, a.whoIgnoresOrders())
+	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.Orders):
 		c.Text = orders.Encode(orders.Answer{
 			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
 				"actions: it runs ZooKeeper or zebu up to 0.3.0, or it is an observer master. "+
-				"Use a voter, and restart an old leader so that another server leads", m.leaderID),
+				"Use a voter, and restart an old leader so that another server leads", a.leaderID),
 		})
-		m.r.kv.Finish(c, nil)
+		a.r.kv.Finish(c, nil)
 	default:
-		m.r.call(c)
+		a.r.call(c)
 	}
 }
 
 // whoIgnoresOrders returns an answer with the members that are not known to obey.
-func (m *Member) whoIgnoresOrders() (a orders.Answer) {
-	ids := m.leader.links.IDs()
-	committed, newest := m.leader.Configs()
+func (a adminActions) whoIgnoresOrders() (answer orders.Answer) {
+	ids := a.leader.links.IDs()
+	committed, newest := a.leader.Configs()
 	for _, s := range slices.Concat(committed.Members, newest.Members) {
 		ids = append(ids, s.ID)
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		switch {
-		case id == m.o.ID, m.peers.Has(id, extension.Orders):
-		case m.peers.Knows(id) && m.leader.links.Has(id):
-			a.NotObeying = append(a.NotObeying, id)
+		case id == a.o.ID, a.peers.Has(id, extension.Orders):
+		case a.peers.Knows(id) && a.leader.links.Has(id):
+			answer.NotObeying = append(answer.NotObeying, id)
 		default:
-			a.Unknown = append(a.Unknown, id)
+			answer.Unknown = append(answer.Unknown, id)
 		}
 	}
-	return a
+	return answer
 }
 
 // order plans the request of a call, which is answered when that is applied on the caller's server.

@@ -47,7 +47,7 @@ var sessionBugs = []Bug{
 	bug("ConnectionOutlivesLease", "a connection stays open when its lease ends",
 		never("replica/internal/conns/lease.go", `case «endsSoon» && (`)),
 	bug("LeaseWithoutQuorum", "a leader grants leases without asking a quorum",
-		never("replica/sessions.go", `v.from == nil || !l.ConfirmedBy(v.from.ID)`)),
+		never("replica/leases.go", `v.from == nil || !l.ConfirmedBy(v.from.ID)`)),
 	bug("LeaseFromAnswer", "a lease counts from the leader's answer instead of the request",
 		instead("replica/internal/conns/lease.go", `max(c.lease.start, «l.askedAt»)`, `x.now`)),
 	bug("LeaseNotKept", "a leader expires a session after its timeout, before its lease ends",
