@@ -22,6 +22,30 @@
 // A learner that is behind gets the transactions after NEWLEADER from the log on disk, and UPTODATE
 // only when it has caught up. backlog.go says why that is safe. deadline.go has the time limits.
 //
+// # Files
+//
+// These files implement ZooKeeper's protocol. They also call the additions below.
+//
+//	leader.go, peer.go     the leader's state, and its state for each learner
+//	discovery.go           the leader's side of discovery
+//	sync.go, commitlog.go  the leader's side of synchronisation; the recent transactions in memory
+//	broadcast.go           the leader's side of broadcast
+//	learner.go, follow.go  a follower or observer, in all three phases
+//	observermaster.go      a follower that serves observers
+//	oracle.go              the oracle of a two-server ensemble
+//	ready.go, progress.go  the output of a role; its current phase
+//
+// These files are zebu's additions. None sends a ZooKeeper server a packet that it does not know.
+//
+//	backlog.go, congestion.go  a learner that is behind catches up from the log on disk
+//	deadline.go                timeouts that measure the time without progress
+//	confirm.go                 a quorum confirms that the leader still leads (Raft's ReadIndex)
+//	earlycommit.go             a follower commits before it gets the leader's COMMIT
+//	transfer.go, handover.go   leadership transfer, to a given successor or to a chosen one
+//	holdback.go                the leader delays proposals while another server may take over
+//	owndisk.go                 a server ends its role because its disk hangs
+//	withoutkeys.go             members whose etcd keys are corrupt
+//
 // # Durability
 //
 // The caller may execute the contents of a [Ready] at once and in parallel. A packet that
