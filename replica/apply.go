@@ -2,13 +2,14 @@ package replica
 
 import "zebu/proto"
 
-// Apply applies a committed transaction. It changes the tree, fires watches, and answers the
-// request if it came through this server. An error means that the state is corrupt and the server
-// must stop.
+// Apply applies a committed transaction. It changes the tree, triggers watches, and responds to the
+// request if that came from a client of this server. An error means that the state is corrupt and
+// the server must stop.
 func (r *Replica) Apply(txn []byte) error { return r.locked().apply(txn, true) }
 
-// apply applies a transaction. committed is false for one of the tail. No client learns of such a
-// transaction before the server serves again, and neither does the caller's audit log.
+// apply applies a transaction. committed is false if the transaction belongs to the tail, and may
+// still be truncated. Clients and the audit log learn of such a transaction only when the server
+// serves again.
 func (x exclusive) apply(txn []byte, committed bool) error {
 	var hdr proto.TxnHeader
 	body, err := x.state.Decode(txn, &hdr)
@@ -39,15 +40,16 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 	if hdr.Type == proto.OpCloseSession {
 		x.endSession(hdr.ClientID)
 	}
-	// Only the leader gives orders. But one that does not know them lets clients delete them.
+	// Admin actions are stored in a znode, which the leader writes without a session. A client can
+	// delete that znode too, under a leader that does not support admin actions.
 	if hdr.ClientID == 0 || (hdr.Type == proto.OpDelete && x.orders.Len() > 0) {
-		x.obeyOrders()
+		x.enforceAdminActions()
 	}
 	return nil
 }
 
-// changeState is the part of apply that changes the replicated state. It is all that a replica
-// needs that has not started yet.
+// changeState applies a transaction to the tree, the sessions and the etcd keys, without any output
+// for clients. Replaying the log at startup needs only this part of apply.
 func (x exclusive) changeState(hdr *proto.TxnHeader, body []byte, committed bool) error {
 	previous := x.state.Applied
 	if err := x.state.Apply(hdr, body); err != nil {
@@ -55,12 +57,14 @@ func (x exclusive) changeState(hdr *proto.TxnHeader, body []byte, committed bool
 	}
 	err := x.kv.Apply(hdr, previous, committed)
 	if err != nil {
-		x.state.Applied = previous // the server stops, and must not report what the keys lack
+		// The server stops now. It must not report a zxid that its etcd keys lack.
+		x.state.Applied = previous
 	}
 	return err
 }
 
-// sendEvents sends and reports the effects of the last change of the tree.
+// sendEvents triggers the watches for the last change of the tree, and records the change for
+// metrics and service discovery.
 func (x exclusive) sendEvents() {
 	res := &x.state.Result
 	x.reports.ExpectChanges(len(res.Changes))
@@ -78,7 +82,8 @@ func (r *Replica) isRemoteWrite(hdr *proto.TxnHeader) bool {
 	return !isOwn && !isSession && r.conns.OfSession(hdr.ClientID) == nil
 }
 
-// endSession removes what the server keeps for the session that the last transaction has ended.
+// endSession releases this server's state for a session that the last transaction has closed. It
+// also records the deleted ephemeral nodes for the audit log.
 func (x exclusive) endSession(s proto.SessionID) {
 	if x.opt.Audit {
 		x.reports.AddEphemerals(s, &x.state.Result)
@@ -89,9 +94,9 @@ func (x exclusive) endSession(s proto.SessionID) {
 	x.conns.EndSession(s)
 }
 
-// HasReadyRequests reports whether there are requests that need only the current state: a sync with
-// nothing outstanding, or a read whose writes were applied before it arrived. AnswerReadyRequests
-// answers them.
+// HasReadyRequests reports whether queued requests can be answered without another transaction: a
+// sync with no outstanding write, or a read whose preceding writes are applied. The caller then
+// calls [Replica.AnswerReadyRequests].
 func (r *Replica) HasReadyRequests() bool { return r.conns.HasReadyRequests() }
 
 // AnswerReadyRequests answers the requests that HasReadyRequests reports.

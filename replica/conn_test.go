@@ -112,7 +112,7 @@ func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
 	created.Body = proto.AppendInt32(nil, 4000)
 	require.NoError(f.t, f.r.planForwarded(-1, &created, nil))
 	for i, want := range [][]string{nil, {"a" + refused, "a: close"}, {"a" + accepted}} {
-		f.want(f.sentDuring(func() { f.r.locked().resumeOrRefuse(waiting[i]) }), want...)
+		f.want(f.sentDuring(func() { f.r.locked().finishResume(waiting[i]) }), want...)
 	}
 }
 

@@ -7,11 +7,11 @@ import (
 	"zebu/znode"
 )
 
-// With early commit, a follower can be ahead of its leader. zab/earlycommit.go has the safety
-// argument, and lists the duties of this package.
+// With early commit, a follower can apply a transaction before its leader does. zab/earlycommit.go
+// explains why that is safe, and lists what this package must do for it.
 
-// DisableEarlyCommit makes a leader use only ordinary commits on the current link of a learner. The
-// learner's first packet must have been passed in.
+// DisableEarlyCommit makes a leader use only ordinary commits on a learner's current link. Call it
+// after [Member.Recv] has handled the first packet of that link.
 func (m *Member) DisableEarlyCommit(id proto.ServerID) {
 	if m.leader != nil {
 		m.leader.DisableEarlyCommit(id)
@@ -27,8 +27,8 @@ func (m *Member) Precommitted() proto.Zxid {
 	return m.leader.Precommitted()
 }
 
-// learnerExtensions returns what this server supports as a learner. One that can serve observers
-// does not commit early.
+// learnerExtensions returns the extensions that this server announces as a learner. A server that
+// can serve observers does not announce early commit.
 func (m *Member) learnerExtensions() proto.Extensions {
 	if m.o.ObserverCache > 0 {
 		return m.peers.Own() &^ proto.ExtEarlyCommit
@@ -36,9 +36,9 @@ func (m *Member) learnerExtensions() proto.Extensions {
 	return m.peers.Own()
 }
 
-// needsOrdinaryCommit reports whether the leader must apply a request before any other server. It
-// answers keepalives from the leases that it has applied, without a read index. So of etcd's
-// requests, only those that write keys are committed early.
+// needsOrdinaryCommit reports whether a request is excluded from early commit, because the leader
+// must apply it first. The leader responds to keepalives from its applied leases, without a read
+// index. So the only etcd requests that are committed early are those that write keys.
 func needsOrdinaryCommit(req *znode.Request) bool {
 	if req.Op != proto.OpEtcd || len(req.Body) == 0 {
 		return false
@@ -50,7 +50,8 @@ func needsOrdinaryCommit(req *znode.Request) bool {
 	return true
 }
 
-// ready returns the output of the leader, and tells the replica what that precommits.
+// ready returns the output of the ZAB leader, and records in the replica how far followers may have
+// committed early.
 func (l *leaderRole) ready(r *Replica) zab.Ready {
 	z := l.Ready()
 	if r.planning != nil {
@@ -59,5 +60,6 @@ func (l *leaderRole) ready(r *Replica) zab.Ready {
 	return z
 }
 
-// followerMayBeAhead reports on a leader whether a follower may have applied more than it has.
+// followerMayBeAhead reports whether a follower may have applied transactions that this leader has
+// not, because of early commit.
 func (r *Replica) followerMayBeAhead() bool { return r.planning.precommitted > r.Applied() }

@@ -176,7 +176,7 @@ func TestSnapshotWithoutTheKeys(t *testing.T) {
 		m := NewMember(MemberOptions{ID: 1, Committed: &quorum.Config{}}, f.r, Disk{})
 		m.learner = &learnerRole{Learner: zab.NewLearner(zab.LearnerOptions{}, 0)}
 		err := m.SnapshotLoaded(m.NewLoader(), 100)
-		assert.Equal(t, used, errors.Is(err, errWithoutEtcd), "with keys, err: %v", err)
+		assert.Equal(t, used, errors.Is(err, errSnapshotLacksEtcd), "with keys, err: %v", err)
 	}
 }
 

@@ -26,11 +26,12 @@ func TestAnswerIsOnlyForTheLinkThatAsked(t *testing.T) {
 		m.leader.Wrote(zab.EnterEpoch)
 		connectObserver(m, 2)
 		ask := proto.Ask{Kind: int32(ClientURLs), ID: 1}
-		m.serveLearner(&zab.Delivery{From: 2, Packet: proto.QuorumPacket{Type: proto.PacketAsk, Data: ask.Append(nil)}})
+		packet := proto.QuorumPacket{Type: proto.PacketAsk, Data: ask.Append(nil)}
+		m.handleFromLearner(&zab.Delivery{From: 2, Packet: packet})
 		if restart {
 			connectObserver(m, 2)
 		}
-		m.sendAsLeader()
+		m.flushLeaderOutput()
 		answered := false
 		for _, message := range m.leader.Ready().Messages {
 			answered = answered || message.Packet.Type == proto.PacketAsk

@@ -83,7 +83,7 @@ func (f *fixture) grantLeases(request proto.Renewal, except ...*Conn) []string {
 		answer.Sessions = append(answer.Sessions, proto.Touch{Session: c.Session})
 	}
 	f.r.conns.SetLeaseAnswer(answer)
-	return f.sentDuring(f.r.locked().conns.TakeLeases)
+	return f.sentDuring(f.r.locked().conns.ApplyLeaseAnswer)
 }
 
 // renewalDue returns how long the next request for leases waits, or -1 if there is none.

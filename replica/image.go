@@ -7,7 +7,7 @@ import (
 	"zebu/znode"
 )
 
-// Image returns the current state.
+// Image returns an immutable copy of the current tree and sessions.
 func (r *Replica) Image() *Image { return (*Image)(r.state.Image()) }
 
 // Loader loads a snapshot into a replica that has not started yet. Its methods must be called in
@@ -17,15 +17,15 @@ type Loader struct {
 	*znode.Loader
 	snapshot state.Snapshot
 
-	// Whole says that no transactions will be replayed on top of the snapshot. Then its digest must
-	// be right. See [Replica.DigestError].
+	// Whole says that no transactions will be replayed on top of the snapshot, so a wrong digest is
+	// an error immediately. See [Replica.DigestError].
 	Whole bool
 	// Etcd is the key space that belongs to the snapshot, or nil. It must contain everything up to
 	// the snapshot.
 	Etcd *mvcc.Store
 }
 
-// Loader returns a loader of r.
+// Loader returns a [Loader] that loads a snapshot into r.
 func (r *Replica) Loader() *Loader {
 	return &Loader{r: r, Loader: znode.NewLoader(r.opt.Znode)}
 }

@@ -8,12 +8,12 @@ import (
 	"zebu/replica/internal/phase"
 )
 
-// The invariants in this file hold whenever [Member.Run] returns. Between two steps of Run, some of
-// them are false: a role ends in Ready, for example, and its clients learn of that in Deliver.
+// The invariants in this file hold whenever [Member.Run] returns. Some are false between two steps
+// of Run. For example, a role ends in Ready, but service for its clients ends only in Deliver.
 
-// checkCheapInvariants checks the invariants that take constant time. Run calls it in every server,
-// because a member that has broken one could vote or answer wrongly. A restart reads its state from
-// the disk again.
+// checkCheapInvariants checks the invariants that take constant time. Run calls it in production
+// too, because a member that violates one could vote or respond wrongly. The server then stops, and
+// reloads its state from disk when it restarts.
 func (m *Member) checkCheapInvariants() error {
 	if err := errors.Join(m.checkPhase(), m.checkWrites()); err != nil {
 		return fmt.Errorf("replica: an invariant is broken, which is a bug in zebu: %w", err)
@@ -21,8 +21,9 @@ func (m *Member) checkCheapInvariants() error {
 	return nil
 }
 
-// CheckInvariants checks the invariants that are too costly for a server, or too strict to stop one
-// for. The simulator and the search call it after each [Member.Run].
+// CheckInvariants checks the invariants that are too expensive for production, or whose violation
+// does not justify stopping a server. The simulator and the exhaustive search call it after each
+// [Member.Run].
 func (m *Member) CheckInvariants() error {
 	return errors.Join(m.checkEpochs(), m.checkConfigs(), m.checkNoWorkLeft(),
 		m.r.checkInvariants())
@@ -60,7 +61,7 @@ func (m *Member) checkWrites() error {
 	return nil
 }
 
-// checkEpochs checks the epochs and the end of the history against each other.
+// checkEpochs checks that the accepted epoch, the current epoch and the last zxids are consistent.
 func (m *Member) checkEpochs() error {
 	switch {
 	case m.current > m.accepted:
@@ -84,8 +85,8 @@ func (m *Member) checkEpochs() error {
 	return nil
 }
 
-// checkConfigs checks that the election and the leader have the membership's configurations. The
-// simulator compares them with the files.
+// checkConfigs checks that the election and the ZAB leader use the same configurations as package
+// membership. The simulator also compares those with the files.
 func (m *Member) checkConfigs() error {
 	committed, newest := m.Config().Version, m.members.Newest().Version
 	if ofElection := m.el.Committed().Version; ofElection != committed {
@@ -95,7 +96,7 @@ func (m *Member) checkConfigs() error {
 		if got, want := m.el.Voters(), m.members.Voters(); !got.Equal(want) {
 			return fmt.Errorf("the election has the voters %v instead of %v", got, want)
 		}
-		if !m.members.Fits(m.r.history(), m.voter.Damaged()) {
+		if !m.members.ProposalMatches(m.r.history(), m.voter.Damaged()) {
 			return fmt.Errorf("the member votes with proposal %v, which its history lacks", newest)
 		}
 	}
@@ -112,8 +113,8 @@ func (m *Member) checkConfigs() error {
 	return m.members.CheckInvariants()
 }
 
-// checkNoWorkLeft checks that no step of Run has left work for another. It would wait until the
-// next input.
+// checkNoWorkLeft checks that Run has finished all work that its steps pass to each other. Leftover
+// work would be delayed until the next input.
 func (m *Member) checkNoWorkLeft() error {
 	stoppedLeading := m.leader != nil && m.r.mode != leading
 	switch {
@@ -144,7 +145,8 @@ func (r *Replica) checkInvariants() error {
 	)
 }
 
-// checkMode checks that the replica has the state of its mode, and of no other.
+// checkMode checks that the replica has planning state only while it leads, and requests for a
+// leader only while it forwards. A leader must also track every session.
 func (r *Replica) checkMode() error {
 	awaitsLeader := len(r.uplink.packets) > 0 || len(r.uplink.revalidations) > 0
 	switch {

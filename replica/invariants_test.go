@@ -22,7 +22,8 @@ func TestInvariantsNoticeBrokenStates(t *testing.T) {
 	newer := *config
 	newer.Version = proto.MakeZxid(1, 5)
 	propose := func(m *Member) {
-		m.members.Order(nil, []zab.Write{{Kind: zab.SaveConfig, Config: []byte(newer.String())}}, 1)
+		save := zab.Write{Kind: zab.SaveConfig, Config: []byte(newer.String())}
+		m.members.OrderWrites(nil, []zab.Write{save}, 1)
 	}
 	for want, breakState := range map[string]func(m *Member){
 		"having a role is false":         func(m *Member) { m.phase = phase.Syncing },

@@ -58,7 +58,7 @@ func (f *fixture) wantCalls(err error, want ...*Call) {
 // questions returns what a learner has asked its leader since the last call.
 func (f *fixture) questions() (asks []proto.Ask) {
 	f.r.kv.AskReadIndex()
-	f.r.flushEtcd()
+	f.r.submitEtcdOutput()
 	for _, p := range f.r.uplink.packets {
 		a, err := proto.DecodeAsk(p.Data)
 		require.NoError(f.t, err)

@@ -15,22 +15,22 @@ import (
 // leader grants them. Package conns explains why a server needs a lease to respond to a client.
 type sessionLeases struct{ *memberState }
 
-// renewalRequest is a request for session leases; package conns explains them. These requests are
-// not part of ZAB, and need no order among its packets.
+// renewalRequest is a request for session leases that the leader has received. Such requests are
+// not part of ZAB, so they need no order among its packets.
 type renewalRequest struct {
 	proto.Renewal
 	from *learners.Link // nil for the leader's own request
 }
 
-var errRenewal = errors.New("replica: unexpected RENEW")
+var errUnexpectedRenew = errors.New("replica: unexpected RENEW")
 
-// UsesSessionLeases reports whether clients are answered only while a leader's lease shows that
-// their sessions live.
+// UsesSessionLeases reports whether this server responds to a client only while it holds a lease on
+// the client's session.
 func (m *Member) UsesSessionLeases() bool { return m.r.conns.UsesLeases() }
 
-// requestLeases asks the leader for leases if that is due. Otherwise it returns when it will be, or
-// 0.
-func (s sessionLeases) requestLeases() (wake proto.Millis) {
+// requestIfDue asks the leader for session leases if a request is due. If the next one is due
+// later, it returns that time, and otherwise 0.
+func (s sessionLeases) requestIfDue() (wake proto.Millis) {
 	at, ok := s.r.conns.NextRenewal()
 	if !ok || !s.Serving() {
 		return 0
@@ -47,9 +47,9 @@ func (s sessionLeases) requestLeases() (wake proto.Millis) {
 	return 0
 }
 
-// recvRenewal handles a request for session leases, or the answer to one. An observer master passes
-// both on.
-func (s sessionLeases) recvRenewal(from proto.ServerID, p proto.QuorumPacket) error {
+// handlePacket handles a RENEW packet, which is a request for session leases or the response to
+// one. An observer master relays both. After an error, the caller closes the link.
+func (s sessionLeases) handlePacket(from proto.ServerID, p proto.QuorumPacket) error {
 	if !s.Serving() {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (s sessionLeases) recvRenewal(from proto.ServerID, p proto.QuorumPacket) er
 	isAnswer := s.learner != nil && from == s.leaderID
 	switch {
 	case err != nil || !s.r.conns.UsesLeases():
-		return errRenewal
+		return errUnexpectedRenew
 	case s.leader != nil:
 		request := renewalRequest{v, s.leader.links.Of(from)}
 		s.leader.renewalRequests = append(s.leader.renewalRequests, request)
@@ -73,18 +73,21 @@ func (s sessionLeases) recvRenewal(from proto.ServerID, p proto.QuorumPacket) er
 	return nil
 }
 
-// renewSessions renews the sessions of a request. The answer lists those that it could not renew.
+// renewSessions renews the sessions of a request on the leader, and queues the response until a
+// quorum has confirmed it. The response lists the sessions that could not be renewed.
 func (s sessionLeases) renewSessions(v renewalRequest) {
 	l, r := s.leader, s.r
 	v.Sessions = slices.DeleteFunc(v.Sessions, func(t proto.Touch) bool {
-		return !r.isCutOff(t.Session) && r.planning.sessions.Renew(t.Session, t.Timeout, r.now.Mono)
+		return !r.isBeingTerminated(t.Session) &&
+			r.planning.sessions.Renew(t.Session, t.Timeout, r.now.Mono)
 	})
 	mustConfirm := v.from == nil || !l.ConfirmedBy(v.from.ID)
-	l.renewals.Push(l.ticketForPromise(r, mustConfirm), v.from, v.Renewal)
+	l.renewals.Push(l.ticketForRenewal(r, mustConfirm), v.from, v.Renewal)
 }
 
-// serveRenewals handles the requests that have arrived, and sends the answers that are confirmed.
-func (s sessionLeases) serveRenewals() {
+// serveRequests renews the sessions of newly arrived requests, and sends the responses that a
+// quorum has confirmed.
+func (s sessionLeases) serveRequests() {
 	l := s.leader
 	for _, v := range l.renewalRequests {
 		s.renewSessions(v)
@@ -96,11 +99,11 @@ func (s sessionLeases) serveRenewals() {
 			return
 		}
 		l.Send(to.ID, extension.RenewPacket(answer))
-		// The learner names the server, so only a known one may take memory here.
+		// The server id comes from the packet. Unknown ids are not stored, which bounds the map.
 		isKnown := answer.Server == to.ID || l.isMember(answer.Server)
 		if isKnown && len(answer.Sessions) <= maxRefusedInHeartbeat {
 			answer.Sessions = slices.Clone(answer.Sessions) // they share the memory of the request
-			l.renewed[answer.Server] = &answer
+			l.lastRenewals[answer.Server] = &answer
 		}
 	})
 }
@@ -110,18 +113,21 @@ func (l *leaderRole) isMember(id proto.ServerID) bool {
 	return committed.Member(id) != nil
 }
 
-// maxRefusedInHeartbeat keeps heartbeats small. A longer answer goes only over the link.
+// maxRefusedInHeartbeat limits the refused sessions in a lease response that heartbeats repeat. A
+// longer response is sent only on the link.
 const maxRefusedInHeartbeat = 1000
 
-// addRenewals puts the answers about session leases into heartbeats. The link of a learner that
-// lags is full of transactions, and its clients would not be served while an answer waits there.
+// addToHeartbeats adds each learner's last lease response to the leader's heartbeats. The link of a
+// lagging learner is congested with transactions, and its clients would get no replies while the
+// response is queued there.
 //
-// An answer names its request, and was confirmed by a quorum after that. So a repetition, by this
-// leader or by the mesh of one that hangs, prolongs no lease.
-func (s sessionLeases) addRenewals(messages []election.Message) {
+// Repeating a response extends no lease, even if the transport keeps resending the heartbeat of a
+// hung leader. The response identifies its request, and a quorum confirmed the leader after that
+// request.
+func (s sessionLeases) addToHeartbeats(messages []election.Message) {
 	for i := range messages {
 		if m := &messages[i]; m.Heartbeat != nil {
-			m.Heartbeat.Renewed = s.leader.renewed[m.To]
+			m.Heartbeat.Renewed = s.leader.lastRenewals[m.To]
 		}
 	}
 }

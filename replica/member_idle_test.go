@@ -87,7 +87,7 @@ func TestFollowerForgetsItsOldListWhenItServes(t *testing.T) {
 	// The next leader gets no lists, and so sends none. It renews the session.
 	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
 		a, err := proto.DecodeAsk(p.Data)
-		return p.Type != proto.PacketAsk || err != nil || a.Kind != extension.AskKnownIdle
+		return p.Type != proto.PacketAsk || err != nil || a.Kind != extension.AskOldIdleList
 	}
 	e.electAgain()
 	n.do(func() { n.r.Touch(c, e.now) })
@@ -101,7 +101,7 @@ func TestSessionsKeepFullTimeoutsWithoutTheListsOfAQuorum(t *testing.T) {
 	e.nodes[1].connect()
 	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
 		if a, err := proto.DecodeAsk(p.Data); p.Type == proto.PacketAsk && err == nil {
-			if a.Kind == extension.AskKnownIdle { // as from a server that has restarted
+			if a.Kind == extension.AskOldIdleList { // as from a server that has restarted
 				*p = extension.AskPacket(proto.Ask{Kind: a.Kind})
 			}
 		}

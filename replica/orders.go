@@ -12,34 +12,37 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// This file carries out the administrators' orders; see package orders.
+// This file plans and enforces admin actions (rate limits and session termination), which package
+// orders defines.
 //
-// The order to end a session cuts its client off, as a fault of the network would: each server that
-// has applied it closes the session's connections without an answer. The session then expires in
-// the ordinary way. So no lease is cut short, and a client that learns of the expiry finds its
-// ephemeral nodes gone.
+// To terminate a session, each server closes the session's connections without a response, as if
+// the network had failed. The session then expires normally. So no session lease is cut short, and
+// a client that learns of the expiry finds its ephemeral nodes already deleted.
 
-// appliedOrders are the orders in the tree.
-type appliedOrders struct {
+// appliedActions caches the admin actions that are stored in the tree.
+type appliedActions struct {
 	orders.List
-	data string // of the znode
+	data string // the znode's data, from which List was decoded
 }
 
-// Orders returns the administrators' orders. The caller must hold the state lock.
+// Orders returns the admin actions in force. The caller must hold the state lock.
 func (r *Replica) Orders() orders.List { return r.orders.List }
 
-// isCutOff reports whether a session is to end, and has not ended yet.
-func (r *Replica) isCutOff(s proto.SessionID) bool { return r.orders.Ends(s) && r.sessionExists(s) }
+// isBeingTerminated reports whether an admin action terminates a session, and the session has not
+// expired yet.
+func (r *Replica) isBeingTerminated(s proto.SessionID) bool {
+	return r.orders.Ends(s) && r.sessionExists(s)
+}
 
-// cutOff closes a connection of such a session.
-func (x exclusive) cutOff(c *conns.Conn) {
+// closeTerminated closes a connection whose session an admin action terminates.
+func (x exclusive) closeTerminated(c *conns.Conn) {
 	c.Refusal = "an administrator was terminating the session"
 	x.conns.Close(c)
 }
 
-// obeyOrders reads the orders from the tree, and closes the connections of sessions that are to
-// end.
-func (x exclusive) obeyOrders() {
+// enforceAdminActions reloads the admin actions from the tree if they have changed, and closes the
+// connections of the sessions that they terminate.
+func (x exclusive) enforceAdminActions() {
 	var data []byte
 	tree := x.state.Tree
 	if n := tree.Lookup(orders.Path); n != nil && slices.Equal(tree.ACL(n), orders.ACL()) {
@@ -48,13 +51,13 @@ func (x exclusive) obeyOrders() {
 	if string(data) == x.orders.data {
 		return
 	}
-	x.orders = appliedOrders{data: string(data)}
+	x.orders = appliedActions{data: string(data)}
 	if list, err := orders.Decode[orders.List](x.orders.data); err == nil {
 		x.orders.List = list
 	}
 	for _, s := range x.orders.Sessions {
 		if c := x.conns.OfSession(s); c != nil {
-			x.cutOff(c)
+			x.closeTerminated(c)
 		}
 	}
 }
@@ -63,12 +66,13 @@ func (x exclusive) obeyOrders() {
 // it. The Replica plans and enforces the action, because a standalone server does that too.
 type adminActions struct{ *memberState }
 
-// order handles a call of the kind Order on a member.
-func (a adminActions) order(c *etcdcalls.Call) {
+// route plans an admin action on the leader, or forwards it there. A learner rejects the action if
+// its leader does not support admin actions.
+func (a adminActions) route(c *etcdcalls.Call) {
 	switch {
 	case a.r.mode == leading:
-		a.r.order(c, a.whoIgnoresOrders())
-	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.Orders):
+		a.r.planAdminCall(c, a.findNonEnforcing())
+	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.AdminActions):
 		c.Text = orders.Encode(orders.Answer{
 			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
 				"actions: it runs ZooKeeper or zebu up to 0.3.0, or it is an observer master. "+
@@ -80,8 +84,9 @@ func (a adminActions) order(c *etcdcalls.Call) {
 	}
 }
 
-// whoIgnoresOrders returns an answer with the members that are not known to obey.
-func (a adminActions) whoIgnoresOrders() (answer orders.Answer) {
+// findNonEnforcing returns a response that lists the members which do not enforce admin actions,
+// and those for which that is unknown.
+func (a adminActions) findNonEnforcing() (answer orders.Answer) {
 	ids := a.leader.links.IDs()
 	committed, newest := a.leader.Configs()
 	for _, s := range slices.Concat(committed.Members, newest.Members) {
@@ -90,7 +95,7 @@ func (a adminActions) whoIgnoresOrders() (answer orders.Answer) {
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		switch {
-		case id == a.o.ID, a.peers.Has(id, extension.Orders):
+		case id == a.o.ID, a.peers.Has(id, extension.AdminActions):
 		case a.peers.Knows(id) && a.leader.links.Has(id):
 			answer.NotObeying = append(answer.NotObeying, id)
 		default:
@@ -100,11 +105,12 @@ func (a adminActions) whoIgnoresOrders() (answer orders.Answer) {
 	return answer
 }
 
-// order plans the request of a call, which is answered when that is applied on the caller's server.
-func (r *Replica) order(c *etcdcalls.Call, a orders.Answer) {
+// planAdminCall plans the admin action in c, and completes the response a. The call finishes when
+// the caller's server has applied the transaction.
+func (r *Replica) planAdminCall(c *etcdcalls.Call, a orders.Answer) {
 	var awaited proto.Zxid
 	before := r.proposed
-	if err := r.planRequest(c.Text, &a); err != nil {
+	if err := r.planAdminRequest(c.Text, &a); err != nil {
 		a.Refusal = err.Error()
 	} else if r.proposed > before {
 		awaited = r.proposed
@@ -113,10 +119,12 @@ func (r *Replica) order(c *etcdcalls.Call, a orders.Answer) {
 	r.kv.FinishAfter(c, awaited)
 }
 
-// These keep an answer far below the size of a packet.
+// These limits on the ephemeral paths in a response keep it far below the maximum packet size.
 const maxPathsInAnswer, maxPathBytes = 3, 4096
 
-func (r *Replica) planRequest(text string, a *orders.Answer) error {
+// planAdminRequest validates an encoded admin request, and plans it unless it is a dry run. It adds
+// the details of the result to a.
+func (r *Replica) planAdminRequest(text string, a *orders.Answer) error {
 	req, err := orders.Decode[orders.Request](text)
 	if err != nil {
 		return err
@@ -133,7 +141,8 @@ func (r *Replica) planRequest(text string, a *orders.Answer) error {
 		if req.Path != "" && (node == nil || node.Owner() != req.Session) {
 			return fmt.Errorf("session %v no longer owns that znode", req.Session)
 		}
-		// A member that is down is no obstacle. At worst it returns, and prolongs the session.
+		// A member that is down does not block the action. At worst it returns without enforcing
+		// it, and keeps the session alive.
 		if len(a.NotObeying) > 0 {
 			return fmt.Errorf("session %v can be terminated only if all members enforce "+
 				"admin actions", req.Session)
@@ -142,27 +151,31 @@ func (r *Replica) planRequest(text string, a *orders.Answer) error {
 		a.Paths, a.Ephemerals = r.state.Tree.SomeEphemerals(req.Session, maxPathsInAnswer)
 		a.Paths = slices.DeleteFunc(a.Paths, func(p string) bool { return len(p) > maxPathBytes })
 	}
-	list, err := r.currentOrders().With(req, r.now.Wall)
+	list, err := r.activeAdminActions().With(req, r.now.Wall)
 	if err != nil || req.DryRun {
 		return err
 	}
-	return r.planOrders(list)
+	return r.planAdminActions(list)
 }
 
-func (r *Replica) currentOrders() orders.List {
+// activeAdminActions returns the planned admin actions, without expired rate limits and closed
+// sessions.
+func (r *Replica) activeAdminActions() orders.List {
 	return r.planning.orders.Current(r.now.Wall, r.sessionExists)
 }
 
-// dropOldOrders removes the limits that are over and the sessions that have ended.
-func (r *Replica) dropOldOrders() {
-	if list := r.currentOrders(); list.Len() < r.planning.orders.Len() {
-		_ = r.planOrders(list) // if that fails, the old orders stay, and have no effect
+// dropExpiredAdminActions removes expired rate limits and closed sessions from the stored admin
+// actions.
+func (r *Replica) dropExpiredAdminActions() {
+	if list := r.activeAdminActions(); list.Len() < r.planning.orders.Len() {
+		_ = r.planAdminActions(list) // after a failure, the expired entries stay but have no effect
 		r.planning.orders = list
 	}
 }
 
-// planOrders plans the transaction that makes list the data of the znode.
-func (r *Replica) planOrders(list orders.List) error {
+// planAdminActions plans the transaction that stores list in the znode for admin actions. An empty
+// list deletes the znode.
+func (r *Replica) planAdminActions(list orders.List) error {
 	plan := func(op proto.OpCode, body interface{ Append([]byte) []byte }) proto.ErrCode {
 		req := requests.Request{Op: op, Body: body.Append(nil), IDs: []proto.ID{{Scheme: "super"}}}
 		return errorOfTxn(r.plan(nil, 0, 0, &req))
@@ -180,7 +193,7 @@ func (r *Replica) planOrders(list orders.List) error {
 	default:
 		code = plan(proto.OpCreate, create)
 	}
-	if code == proto.ErrNodeExists { // a client has created it under another leader
+	if code == proto.ErrNodeExists { // a client created the znode under an older leader
 		code = plan(proto.OpDelete, remove)
 		if code == proto.OK {
 			code = plan(proto.OpCreate, create)
@@ -193,7 +206,7 @@ func (r *Replica) planOrders(list orders.List) error {
 	return nil
 }
 
-// errorOfTxn returns the code in an error transaction, and otherwise OK.
+// errorOfTxn returns the error code of an error transaction, and OK for any other transaction.
 func errorOfTxn(txn []byte) proto.ErrCode {
 	var hdr proto.TxnHeader
 	d := proto.NewDecoder(txn)

@@ -394,7 +394,7 @@ func TestClosedSessionIsNotLocal(t *testing.T) {
 	f := standaloneFixture(t, withLocalSessions)
 	const elsewhere proto.SessionID = 7 << 56
 	checkLate := func() proto.ErrCode {
-		from := expiry.Origin{Session: elsewhere, Owner: 5}
+		from := expiry.RequestSource{Session: elsewhere, Owner: 5}
 		return f.r.planning.sessions.CheckRequest(from, &requests.Request{Op: proto.OpDelete})
 	}
 	f.r.planning.sessions.Create(proto.Touch{Session: elsewhere, Timeout: 4000}, 6, 0)

@@ -12,8 +12,8 @@ import (
 // MemberIO does the disk and network I/O of a [Member]. The server implements it, and so does the
 // simulator. An error ends [Member.Run], which returns it.
 type MemberIO interface {
-	// Deliver calls [Member.Deliver] until it has nothing left to do, and sends the replies and
-	// events that this makes.
+	// Deliver calls [Member.Deliver] until no work remains, and sends the resulting replies and
+	// events.
 	Deliver() error
 	// Write starts writes. They must become durable in this order. Their completion is reported
 	// with [Member.Synced] or [Member.Wrote].
@@ -24,7 +24,7 @@ type MemberIO interface {
 	SendMessages([]zab.Message) error
 	// CloseLink closes a quorum link after the earlier messages have been passed to it.
 	CloseLink(zab.Drop) error
-	// QueryLog looks something up in the log on disk and passes the answer to [Member.LogAnswer].
+	// QueryLog looks something up in the log on disk and passes the response to [Member.LogAnswer].
 	QueryLog(zab.LogQuery) error
 	// SetConfig puts a committed configuration into force. It must be durable before later writes.
 	SetConfig(*quorum.Config) error
@@ -70,7 +70,7 @@ func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 		}
 	}
 	for {
-		if err := m.withoutOutput(takeReady); err != nil {
+		if err := m.runWithoutOutput(takeReady); err != nil {
 			return 0, err
 		}
 		if ready.Empty() {
@@ -79,15 +79,16 @@ func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 		if err := ready.perform(io); err != nil {
 			return 0, err
 		}
-		if err := m.withoutOutput(m.Continue); err != nil {
+		if err := m.runWithoutOutput(m.Continue); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// withoutOutput runs a step that must neither answer a client nor close a connection. The caller
-// holds the state lock, and sends outputs, only for Deliver.
-func (m *Member) withoutOutput(step func()) error {
+// runWithoutOutput runs a step, and returns an error if the step has responded to a client or
+// closed a connection. Only Deliver may do that, because only it runs under the state lock and has
+// its outputs sent.
+func (m *Member) runWithoutOutput(step func()) error {
 	before, _ := m.r.conns.Outputs()
 	step()
 	if after, _ := m.r.conns.Outputs(); len(after) > len(before) {
@@ -96,6 +97,7 @@ func (m *Member) withoutOutput(step func()) error {
 	return nil
 }
 
+// perform carries out r through io, in the order that [Member.Run] describes.
 func (r *Ready) perform(io MemberIO) error {
 	if r.Deliver && r.DeliverFirst {
 		if err := io.Deliver(); err != nil {
@@ -126,7 +128,8 @@ func (r *Ready) perform(io MemberIO) error {
 	return nil
 }
 
-// send passes on writes, messages and queries.
+// send starts the disk writes, sends the notifications and messages, closes links and queries the
+// log.
 func (r *Ready) send(io MemberIO) error {
 	if err := io.Write(r.Writes); err != nil {
 		return err

@@ -36,8 +36,8 @@ func (r *Replica) LastLogged() proto.Zxid {
 	return r.state.Applied
 }
 
-// SurvivesTruncation reports whether a truncation to z leaves the state as it is. Otherwise the
-// caller must read the state from the disk again.
+// SurvivesTruncation reports whether the state in memory stays valid if the log is truncated to z,
+// because only the tail is affected. Otherwise the caller must read the state from disk again.
 func (r *Replica) SurvivesTruncation(z proto.Zxid) bool {
 	isZ := func(t zab.Txn) bool { return t.Zxid == z }
 	return z == r.state.Applied || slices.ContainsFunc(r.tail, isZ)
@@ -92,7 +92,7 @@ func (m *Member) needsTail() bool {
 	return m.wantedMode() != idle || slices.ContainsFunc(m.deliveries, needsState)
 }
 
-// history returns the state together with the tail.
+// history returns the applied state together with the tail, which is what a restart would read.
 func (r *Replica) history() membership.History {
 	return membership.History{State: &r.state, Tail: r.tail}
 }

@@ -6,7 +6,7 @@ func init() { Bugs = append(Bugs, sessionBugs...) }
 var sessionBugs = []Bug{
 	// Requests and events during an election.
 	bug("KeptRequestNotFound", "a request is not looked for in the history after an election",
-		after("replica/internal/conns/suspend.go", `findUnsettled(hdr *proto.TxnHeader) {`,
+		after("replica/internal/conns/suspend.go", `matchInterruptedWrite(hdr *proto.TxnHeader) {`,
 			`return`),
 		never("replica/internal/conns/suspend.go", `case «c.moved»:`)),
 	bug("KeptRequestsNotSent", "requests that the old leader has lost are not sent again",
@@ -32,9 +32,10 @@ var sessionBugs = []Bug{
 	bug("UncommittedIsSent", "clients are answered between two roles",
 		always("replica/internal/conns/read.go", `return «!t.suspension.active» &&`)),
 	bug("ClientsKeptAfterTruncation", "clients stay connected when the state is replaced",
-		skip("replica/service.go", `x.conns.VoidSuspension()`)),
+		skip("replica/service.go", `x.conns.AbandonSuspension()`)),
 	bug("ClientsKeptWithoutLeader", "a server keeps its clients however long it has no leader",
-		skip("replica/internal/conns/lease.go", `x.limitSuspension(x.now - x.suspension.since - joinTime)`)),
+		skip("replica/internal/conns/lease.go",
+			`x.closeLongWaiting(x.now - x.suspension.since - joinTime)`)),
 
 	// Idle sessions.
 	bug("IdleAfterRenewal", "followers keep a session in their lists that the leader has renewed",
@@ -49,7 +50,7 @@ var sessionBugs = []Bug{
 	bug("LeaseWithoutQuorum", "a leader grants leases without asking a quorum",
 		never("replica/leases.go", `v.from == nil || !l.ConfirmedBy(v.from.ID)`)),
 	bug("LeaseFromAnswer", "a lease counts from the leader's answer instead of the request",
-		instead("replica/internal/conns/lease.go", `max(c.lease.start, «l.askedAt»)`, `x.now`)),
+		instead("replica/internal/conns/lease.go", `max(c.lease.start, «l.requestedAt»)`, `x.now`)),
 	bug("LeaseNotKept", "a leader expires a session after its timeout, before its lease ends",
 		skip("replica/service.go", `p.sessions.GrantLeases()`)),
 	bug("OrderCutsLeaseShort", "the order to end a session deletes its ephemeral nodes at once",

@@ -19,7 +19,7 @@ type fingerprint [sha256.Size]byte
 
 // fingerprinter encodes values by reflection, so it needs no change when a core gets a new field.
 // It leaves out addresses, the spare capacity of slices and the order of maps. It also leaves out
-// the census of package eligibility, on which no step depends.
+// adviceType, on which no step depends.
 type fingerprinter struct {
 	buf  []byte
 	seen []pointer
@@ -38,13 +38,20 @@ var (
 	seedType    = reflect.TypeFor[maphash.Seed]()
 )
 
+// The fingerprint recognises these unexported types by name. A test checks that they exist.
+const (
+	adviceType       = "lastNotifications" // of package eligibility; only for the operator's advice
+	plannerTableType = "recordTable"       // of package znode
+	plannerEntryType = "record"            // of package znode
+)
+
 // dependsOnSeed reports whether a field belongs to the planner's hash table. The planner also has
 // the same records in the order of their zxids.
 func dependsOnSeed(t reflect.Type, field int) bool {
 	switch t.Name() {
-	case "recordTable":
+	case plannerTableType:
 		return true
-	case "record":
+	case plannerEntryType:
 		name := t.Field(field).Name
 		return name == "hash" || name == "chain"
 	}
@@ -68,7 +75,7 @@ func (f *fingerprinter) value(v reflect.Value) {
 	// A nil slice or map equals an empty one, so a queue that was used equals a new one.
 	kind := v.Kind()
 	isEmpty := (kind == reflect.Slice || kind == reflect.Map) && v.Len() == 0
-	if isEmpty || v.Type().Name() == "census" || (kind != reflect.Struct && v.IsZero()) {
+	if isEmpty || v.Type().Name() == adviceType || (kind != reflect.Struct && v.IsZero()) {
 		f.number(0)
 		return
 	}

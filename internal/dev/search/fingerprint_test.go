@@ -2,7 +2,12 @@ package search
 
 import (
 	"hash/maphash"
+	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"zebu/replica"
 )
 
 type sample struct {
@@ -72,4 +77,32 @@ func TestFingerprintRefuses(t *testing.T) {
 			new(fingerprinter).of(sample{any: v})
 		}()
 	}
+}
+
+// TestSkippedTypesExist fails if a type is renamed that the fingerprint skips by its name. That
+// would silently change which states count as equal.
+func TestSkippedTypesExist(t *testing.T) {
+	seen := map[reflect.Type]bool{}
+	packages := map[string][]string{} // by the name of the type
+	var visit func(reflect.Type)
+	visit = func(typ reflect.Type) {
+		if seen[typ] {
+			return
+		}
+		seen[typ] = true
+		packages[typ.Name()] = append(packages[typ.Name()], typ.PkgPath())
+		switch typ.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			visit(typ.Elem())
+		case reflect.Struct:
+			for i := range typ.NumField() {
+				visit(typ.Field(i).Type)
+			}
+		}
+	}
+	visit(reflect.TypeFor[replica.Member]())
+
+	assert.Equal(t, []string{"zebu/replica/internal/eligibility"}, packages[adviceType])
+	assert.Equal(t, []string{"zebu/znode"}, packages[plannerTableType])
+	assert.Equal(t, []string{"zebu/znode"}, packages[plannerEntryType])
 }

@@ -1,5 +1,6 @@
-// Package compare finds members whose state differs from that of the others. Equal zxids do not
-// prove equal states: zxids are used again after a restore by hand, and a bug can change a state.
+// Package compare detects diverged members: those whose tree or etcd keys differ from the others'.
+// Equal zxids do not prove equal states, because zxids are reused after a manual restore, and a bug
+// can change a state.
 //
 // Members compare the digests of each [Subject] when a learner begins to serve, and then once a
 // tick:
@@ -9,9 +10,9 @@
 //  2. The learner reports its own digest.
 //  3. The leader decides from the reports, and tells each learner whose [State] has changed.
 //
-// The leader may be the one that is wrong. So only a digest that a quorum of voters shares is taken
-// as right, and only such a state replaces that of a member that differs. Servers without
-// [Subject.Extensions] take no part, and do not count for that quorum.
+// The leader itself may be the diverged member. So a digest counts as correct only if a quorum of
+// voters shares it, and only a state with that digest may replace a diverged one. Servers that do
+// not announce [Subject.Extensions] take no part, and do not count for that quorum.
 //
 // Each member computes its digests from its own state. The digests in transactions play no part,
 // because ZooKeeper can write wrong ones.
@@ -28,10 +29,11 @@ import (
 	"zebu/replica/internal/extension"
 )
 
-// State is what a member knows about one subject from comparing it with the others.
+// State is the result of comparing a member's tree, or its etcd keys, with those of the other
+// members.
 type State uint8
 
-// States of a subject. The numbers are sent between servers.
+// These are the results of a comparison. Their numbers are sent between servers.
 const (
 	// Unchecked means that a comparison is in progress. Calls that depend on the keys wait.
 	Unchecked State = iota
@@ -44,10 +46,11 @@ const (
 	Wrong
 )
 
-// Differs reports whether a member in this state must keep its files when they are replaced.
+// Differs reports whether the state has diverged, or may have. The member must then keep a copy of
+// its files when a snapshot replaces them.
 func (s State) Differs() bool { return s == Disputed || s == Wrong }
 
-// Version is a digest at a zxid.
+// Version identifies the content of a tree or key space by its digest at a zxid.
 type Version struct {
 	Zxid   proto.Zxid
 	Digest uint64
@@ -56,29 +59,31 @@ type Version struct {
 // contradicts reports whether two versions have different digests at the same zxid.
 func (v Version) contradicts(o Version) bool { return v.Zxid == o.Zxid && v != o }
 
-// Check is what a member knows about one subject of its own state. It outlives roles.
+// Check holds a member's comparison results for its own tree or its own etcd keys. It outlives
+// roles.
 type Check struct {
 	Subject Subject
 	State   State
-	// Refused says that [Check.AdmitSnapshot] has refused a snapshot, and that the member has not
-	// joined a leader since.
-	Refused bool
+	// RefusedSnapshot says that [Check.AdmitSnapshot] has refused a snapshot, and that the member
+	// has not joined a leader since.
+	RefusedSnapshot bool
 
-	compared bool // in this role, the learner has compared a digest of the leader
-	mismatch bool // the last of these was not its own
-	// replaced says that a snapshot has replaced a wrong state, and no comparison has confirmed it.
+	compared bool // the learner has compared at least one leader digest in this role
+	mismatch bool // the last leader digest differed from the learner's
+	// replaced says that a snapshot has replaced a Wrong state, and that no comparison has found
+	// the new state Equal yet.
 	replaced bool
 
-	held []*etcdcalls.Call // wait for the end of Unchecked
+	held []*etcdcalls.Call // the calls that wait while State is Unchecked
 }
 
-// Begin starts the comparison in a role that begins to serve. compares is false under a leader that
-// takes no part in it.
+// Begin starts the comparison when the member begins to serve in a role. compares is false if the
+// member or its leader does not take part, and the state then counts as Equal.
 func (k *Check) Begin(compares bool) {
-	k.Refused, k.compared, k.mismatch = false, false, false
+	k.RefusedSnapshot, k.compared, k.mismatch = false, false, false
 	switch {
 	case k.State.Differs():
-		return // only a quorum ends that
+		return // only a quorum's agreement clears a divergence
 	case compares:
 		k.State = Unchecked
 	default:
@@ -86,9 +91,9 @@ func (k *Check) Begin(compares bool) {
 	}
 }
 
-// Admit decides about a call whose answer may depend on the keys. It refuses the call with an error
-// if they differ. It holds the call if a comparison is in progress, which needs a member that
-// serves its keys.
+// Admit decides whether a call that depends on the etcd keys may run now. It returns an error if
+// the keys have diverged. If they are still being compared and the member is serving, it holds the
+// call for [Check.TakeHeld].
 func (k *Check) Admit(c *etcdcalls.Call, serving bool) (held bool, err error) {
 	switch {
 	case !usesKeys(c) || k.State == Equal:
@@ -101,12 +106,13 @@ func (k *Check) Admit(c *etcdcalls.Call, serving bool) (held bool, err error) {
 	return serving, nil
 }
 
+// usesKeys reports whether the result of a call depends on this member's etcd keys.
 func usesKeys(c *etcdcalls.Call) bool {
 	switch c.Kind {
 	case etcdcalls.Propose, etcdcalls.Renew, etcdcalls.Remaining:
 		return true
 	case etcdcalls.ReadIndex:
-		return etcdcalls.Asker(c) == nil // a learner reads its own keys
+		return etcdcalls.RemoteLink(c) == nil // a learner that asks reads its own keys afterwards
 	}
 	return false
 }
@@ -118,8 +124,8 @@ func (k *Check) TakeHeld() []*etcdcalls.Call {
 	return held
 }
 
-// Report returns a learner's report on the leader's digest. ok is false if the learner is at
-// another zxid.
+// Report returns the message that tells the leader whether a learner's digest equals the leader's.
+// ok is false if the learner is at another zxid, so that they cannot be compared.
 func Report(leader proto.Ask, own Version) (report proto.Ask, ok bool) {
 	report = proto.Ask{Kind: extension.AskSameDigest, ID: leader.ID, Value: int64(own.Digest)}
 	if report.Value != leader.Value {
@@ -128,26 +134,26 @@ func Report(leader proto.Ask, own Version) (report proto.Ask, ok bool) {
 	return report, proto.Zxid(leader.ID) == own.Zxid
 }
 
-// Reported records a learner's own report. leader is what its leader has announced. It returns true
-// if the learner must connect again, to ask for a snapshot.
+// RecordOwnReport records the report that this learner has sent. leader contains the leader's
+// extensions. It returns true if the learner must reconnect to get a snapshot.
 //
-// Reads of the tree do not wait for a verdict, as calls of the etcd API do. So a learner that has
-// just joined does not wait for one either, if it knows that a quorum shares the leader's tree.
-func (k *Check) Reported(report proto.Ask, leader proto.Extensions) (mustLeave bool) {
+// Reads of the tree do not wait for the leader's result, unlike etcd calls. So a learner that has
+// just joined disconnects immediately if its tree differs from one that a quorum is known to share.
+func (k *Check) RecordOwnReport(report proto.Ask, leader proto.Extensions) (mustLeave bool) {
 	isFirst := !k.compared
 	k.compared, k.mismatch = true, report.Kind == extension.AskOtherDigest
 	if k.Subject == Tree && isFirst && k.mismatch && leader&subjects[Tree].shared != 0 {
-		return k.HandleVerdict(proto.Ask{Value: int64(Wrong)})
+		return k.HandleResult(proto.Ask{Value: int64(Wrong)})
 	}
 	return false
 }
 
-// HandleVerdict handles the state that the leader has sent. It returns true if the learner must
-// connect again, to ask for a snapshot.
-func (k *Check) HandleVerdict(a proto.Ask) (mustLeave bool) {
+// HandleResult records the comparison result that the leader has sent. It returns true if the
+// learner must reconnect to get a snapshot.
+func (k *Check) HandleResult(a proto.Ask) (mustLeave bool) {
 	verdict := State(a.Value)
 	if verdict == Wrong && k.replaced {
-		verdict = Disputed // another snapshot would not help either, and they would fill the disk
+		verdict = Disputed // more snapshots would not help, and would fill the disk
 	}
 	k.replaced = k.replaced && verdict != Equal
 	if verdict != Unchecked || !k.State.Differs() {
@@ -156,25 +162,28 @@ func (k *Check) HandleVerdict(a proto.Ask) (mustLeave bool) {
 	return verdict == Wrong
 }
 
-// BeforeSnapshot is called when a learner leaves to ask for a snapshot, which replaces all
-// subjects. If the verdict on a difference is still on its way, the old files are kept as well.
+// BeforeSnapshot is called when a learner disconnects to get a snapshot, which replaces both the
+// tree and the keys. If this subject differed too and the leader's result has not arrived, it
+// becomes Disputed, so that its old files are kept as well.
 func (k *Check) BeforeSnapshot() {
 	if k.mismatch && !k.State.Differs() {
 		k.State = Disputed
 	}
 }
 
-// WantsSnapshot reports whether the member is wrong, and a leader with these extensions is right.
+// WantsSnapshot reports whether this member has diverged, and the leader's extensions show that a
+// quorum shares the leader's state.
 func (k *Check) WantsSnapshot(leader proto.Extensions) bool {
 	return k.State == Wrong && leader&subjects[k.Subject].shared != 0
 }
 
-// AdmitSnapshot returns an error if a leader's snapshot may have the wrong keys. It could replace
-// the right ones, and the copy would then count for a quorum. A doubtful tree is taken, because
-// clients use it already, and the old files are kept. same says that the digests are equal.
+// AdmitSnapshot returns an error if a leader's snapshot may contain diverged etcd keys. They could
+// overwrite the correct ones, and the copy would then count for a quorum. A tree in doubt is
+// accepted, because clients already use it, and the old files are kept. same says that the snapshot
+// has this member's digest.
 func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 	s := &subjects[k.Subject]
-	k.Refused = false
+	k.RefusedSnapshot = false
 	inDoubt := k.State.Differs() || leader&s.differs != 0
 	if !inDoubt || leader&s.shared != 0 {
 		return nil
@@ -187,18 +196,18 @@ func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 		k.State = Disputed
 		return nil
 	}
-	k.Refused = true
+	k.RefusedSnapshot = true
 	return ErrUncheckedKeys
 }
 
-// Installed reports that a leader's snapshot has replaced the state.
-func (k *Check) Installed() {
+// SnapshotInstalled reports that a leader's snapshot has replaced the state.
+func (k *Check) SnapshotInstalled() {
 	k.replaced = k.replaced || k.State == Wrong
 	k.State = Unchecked
 }
 
-// Extensions returns what a leader tells new learners about its state. shared says that a quorum
-// has it.
+// Extensions returns the extension bits that tell new learners whether the leader's state has
+// diverged. shared says that a quorum has the same state.
 func (k *Check) Extensions(shared bool) proto.Extensions {
 	switch {
 	case k.State.Differs():

@@ -44,7 +44,7 @@ func TestOnlyAQuorumDecidesWhoseKeysAreRight(t *testing.T) {
 		}
 		tally := rounds.Tally(Facts{1, own, config, config, quorum.NewSet(2, 3)})
 		got := states{tally.LeaderState(Unchecked)}
-		for _, m := range rounds.SendVerdicts(&tally, got[0]) {
+		for _, m := range rounds.SendResults(&tally, got[0]) {
 			got[m.To-1] = State(askIn(t, m).Value)
 		}
 		assert.Equal(t, tt.want, got, name)
@@ -68,7 +68,7 @@ func TestCallsWaitForTheComparison(t *testing.T) {
 	assert.Equal(t, []any{true, nil}, admit(write), "write")
 	assert.Equal(t, []any{false, nil}, admit(remoteRead), "read of a learner")
 	assert.Equal(t, []*etcdcalls.Call{write}, k.TakeHeld(), "held")
-	assert.True(t, k.HandleVerdict(proto.Ask{Value: int64(Wrong)}), "must leave")
+	assert.True(t, k.HandleResult(proto.Ask{Value: int64(Wrong)}), "must leave")
 	k.Begin(false)
 	assert.Equal(t, []any{false, mvcc.ErrKeysDiffer}, admit(write), "write under the next leader")
 }
@@ -76,19 +76,20 @@ func TestCallsWaitForTheComparison(t *testing.T) {
 func TestKeysInDoubtAreReplacedOnlyByThoseOfAQuorum(t *testing.T) {
 	k := Check{State: Disputed}
 	assert.Equal(t, ErrUncheckedKeys, k.AdmitSnapshot(0, false), "unknown keys")
-	assert.True(t, k.Refused, "refused")
+	assert.True(t, k.RefusedSnapshot, "refused")
 	assert.NoError(t, k.AdmitSnapshot(proto.ExtKeysShared, false), "shared keys")
-	assert.False(t, k.Refused, "refused afterwards")
+	assert.False(t, k.RefusedSnapshot, "refused afterwards")
 }
 
 func TestJoiningLearnerLeavesAtOnceOnlyIfAQuorumSharesTheTree(t *testing.T) {
 	other := proto.Ask{Kind: extension.AskOtherDigest}
 	k := Check{Subject: Tree}
 	k.Begin(true)
-	assert.False(t, k.Reported(other, 0), "no quorum is known")
-	assert.False(t, k.Reported(other, extension.TreeShared), "the leader may have gone wrong")
+	assert.False(t, k.RecordOwnReport(other, 0), "no quorum is known")
+	assert.False(t, k.RecordOwnReport(other, extension.TreeShared),
+		"the leader may have gone wrong")
 	k.Begin(true)
-	assert.True(t, k.Reported(other, extension.TreeShared), "first comparison")
+	assert.True(t, k.RecordOwnReport(other, extension.TreeShared), "first comparison")
 	assert.True(t, k.WantsSnapshot(extension.TreeShared), "wants a snapshot")
 	assert.False(t, k.WantsSnapshot(proto.ExtKeysShared), "wants that of any leader")
 }
@@ -96,10 +97,10 @@ func TestJoiningLearnerLeavesAtOnceOnlyIfAQuorumSharesTheTree(t *testing.T) {
 func TestSnapshotThatHasNotHelpedIsNotRepeated(t *testing.T) {
 	k := Check{Subject: Tree}
 	verdict := func(s State) []any {
-		return []any{k.HandleVerdict(proto.Ask{Value: int64(s)}), k.State}
+		return []any{k.HandleResult(proto.Ask{Value: int64(s)}), k.State}
 	}
 	assert.Equal(t, []any{true, Wrong}, verdict(Wrong), "first")
-	k.Installed()
+	k.SnapshotInstalled()
 	assert.Equal(t, []any{false, Disputed}, verdict(Wrong), "after the snapshot")
 	assert.Equal(t, []any{false, Equal}, verdict(Equal), "confirmed")
 	assert.Equal(t, []any{true, Wrong}, verdict(Wrong), "a later fault")
@@ -107,7 +108,7 @@ func TestSnapshotThatHasNotHelpedIsNotRepeated(t *testing.T) {
 
 func TestSubjectsHaveTheirOwnPackets(t *testing.T) {
 	for s := range Subjects {
-		for kind := extension.AskForDigest; kind <= extension.AskVerdict; kind++ {
+		for kind := extension.AskForDigest; kind <= extension.AskCompareResult; kind++ {
 			sent := proto.Ask{Kind: kind, ID: 5, Value: 7}
 			subject, got, ok := Decode(askIn(t, zab.Message{Packet: s.Packet(sent)}))
 			assert.Equal(t, []any{s, sent, true}, []any{subject, got, ok}, "decoded")

@@ -10,42 +10,42 @@ import (
 	"zebu/zab"
 )
 
-// Rounds is the part of one leader in the comparison of one subject.
+// Rounds runs a leader's periodic comparisons of the tree, or of the etcd keys.
 type Rounds struct {
 	subject   Subject
-	reports   map[proto.ServerID]*report // has the learners that have asked for the digest
+	reports   map[proto.ServerID]*report // one for each learner that takes part
 	digestDue bool
-	decideDue bool
+	tallyDue  bool
 	nextRound proto.Millis
-	// doubt is the last zxid at which a learner began to differ. Reports from before it say nothing
-	// about the leader's state, because the leader may have gone wrong since.
-	doubt proto.Zxid
-	// sent is the last digest that the leader has sent. changed is the last one that has replaced
-	// another for the same zxid.
+	// lastMismatch is the latest zxid at which a learner began to differ from the leader. Earlier
+	// reports do not confirm the leader's state, because the leader may have diverged since.
+	lastMismatch proto.Zxid
+	// sent is the last digest that the leader has sent. changed is the last one that differed from
+	// its predecessor at the same zxid, so that the state had changed without a transaction.
 	sent, changed Version
-	shared        bool // the result of the last tally
+	quorumAgrees  bool // a quorum had the leader's digest at the last tally
 }
 
 // report is a learner's last report.
 type report struct {
-	Version // has the zxid 0 before the first report
-	link    *learners.Link
-	differs bool  // the learner's digest is not the leader's at that zxid
-	told    State // the state that the learner has from this leader
+	Version   // its zxid is 0 until the first report arrives
+	link      *learners.Link
+	differs   bool  // the learner's digest is not the leader's at that zxid
+	sentState State // the last result that this leader has sent to the learner
 }
 
 // NewRounds returns the rounds of a leader that begins to serve.
 func NewRounds(s Subject) *Rounds {
-	return &Rounds{subject: s, reports: map[proto.ServerID]*report{}, decideDue: true}
+	return &Rounds{subject: s, reports: map[proto.ServerID]*report{}, tallyDue: true}
 }
 
-// Tick schedules the next round. Half a tick must have passed: if it were a whole one, a timer that
-// is a little early would skip a round.
+// Tick schedules the next round if half a tick has passed since the last one. With a whole tick, a
+// timer that fires slightly early would skip a round.
 func (rs *Rounds) Tick(now, tick proto.Millis) {
 	if now >= rs.nextRound {
 		rs.nextRound = now + tick/2
 		rs.digestDue = true
-		rs.decideDue = true
+		rs.tallyDue = true
 	}
 }
 
@@ -62,27 +62,28 @@ func (rs *Rounds) HandleReport(from *learners.Link, a proto.Ask) {
 	}
 	differs := a.Kind == extension.AskOtherDigest
 	if differs && !r.differs {
-		rs.doubt = max(rs.doubt, proto.Zxid(a.ID))
+		rs.lastMismatch = max(rs.lastMismatch, proto.Zxid(a.ID))
 	}
 	r.Version = Version{proto.Zxid(a.ID), uint64(a.Value)}
 	r.differs = differs
-	rs.decideDue = true
+	rs.tallyDue = true
 }
 
 // DigestDue reports whether SendDigest must be called.
 func (rs *Rounds) DigestDue() bool { return rs.digestDue }
 
 // TallyDue reports whether Tally must be called.
-func (rs *Rounds) TallyDue() bool { return rs.decideDue }
+func (rs *Rounds) TallyDue() bool { return rs.tallyDue }
 
-// reporters returns the learners that take part, in order. It forgets those that have left.
+// reporters returns the sorted ids of the learners that take part. It removes those whose link has
+// closed.
 func (rs *Rounds) reporters() []proto.ServerID {
 	maps.DeleteFunc(rs.reports, func(_ proto.ServerID, r *report) bool { return !r.link.Open() })
 	return slices.Sorted(maps.Keys(rs.reports))
 }
 
-// SendDigest returns the messages with the leader's digest. They must follow the commit of its
-// zxid.
+// SendDigest returns the messages that carry the leader's digest to the learners. On each link, the
+// message must follow the commit of the digest's zxid.
 func (rs *Rounds) SendDigest(own Version) (messages []zab.Message) {
 	if own.contradicts(rs.sent) {
 		rs.changed = own
@@ -100,19 +101,19 @@ func (rs *Rounds) SendDigest(own Version) (messages []zab.Message) {
 	return messages
 }
 
-// SendVerdicts returns the messages for the learners whose state has changed. leader is the
-// leader's own state.
-func (rs *Rounds) SendVerdicts(t *Tally, leader State) (messages []zab.Message) {
+// SendResults returns a message for each learner whose comparison result has changed. leader is
+// the leader's own result.
+func (rs *Rounds) SendResults(t *Tally, leader State) (messages []zab.Message) {
 	for _, id := range rs.reporters() {
 		r := rs.reports[id]
-		if verdict := t.learnerState(id, r, leader); verdict != r.told {
-			r.told = verdict
-			a := proto.Ask{Kind: extension.AskVerdict, Value: int64(verdict)}
+		if verdict := t.learnerState(id, r, leader); verdict != r.sentState {
+			r.sentState = verdict
+			a := proto.Ask{Kind: extension.AskCompareResult, Value: int64(verdict)}
 			messages = append(messages, zab.Message{To: id, Packet: rs.subject.Packet(a)})
 		}
 	}
 	return messages
 }
 
-// Shared reports whether a quorum had the leader's digest at the last tally. rs may be nil.
-func (rs *Rounds) Shared() bool { return rs != nil && rs.shared }
+// QuorumAgrees reports whether a quorum had the leader's digest at the last tally. rs may be nil.
+func (rs *Rounds) QuorumAgrees() bool { return rs != nil && rs.quorumAgrees }

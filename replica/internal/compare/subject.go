@@ -7,7 +7,7 @@ import (
 	"zebu/replica/internal/extension"
 )
 
-// Subject is a part of the state that has its own digest, and its own comparison.
+// Subject selects what is compared: the etcd keys or the tree. Each has its own digest.
 type Subject uint8
 
 // The subjects, in the order in which their packets are sent.
@@ -15,15 +15,17 @@ const (
 	Keys Subject = iota // the etcd keys, leases, users and roles
 	Tree                // the znodes, their ACLs and the sessions
 
-	Subjects Subject = iota // their number
+	Subjects Subject = iota // the number of subjects
 )
 
-// ErrUncheckedKeys is a reason why a learner refuses a snapshot.
+// ErrUncheckedKeys means that a learner has rejected a snapshot whose etcd keys may have diverged.
 var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum is known to " +
 	"share the leader's: this server does not resync from it")
 
-// subjects has what is particular to each subject.
+// subjects lists the extension bits, packet kinds and error of each subject.
 var subjects = [Subjects]struct {
+	// These extension bits say that a server takes part, that a quorum shares a leader's state, and
+	// that a leader's state has diverged.
 	compares, shared, differs proto.Extensions
 	askOffset                 int32 // is added to the kinds of ASK packets
 	errWrong                  error
@@ -43,7 +45,7 @@ var subjects = [Subjects]struct {
 	},
 }
 
-// Extensions returns what a server announces if it takes part in the comparison.
+// Extensions returns the extension bits that a server announces if it compares s.
 func (s Subject) Extensions() proto.Extensions { return subjects[s].compares }
 
 // ErrWrong returns the error that ends the role of a learner which needs a snapshot.
@@ -55,12 +57,13 @@ func (s Subject) Packet(a proto.Ask) proto.QuorumPacket {
 	return extension.AskPacket(a)
 }
 
-// Decode reverses [Subject.Packet]. ok is false if the message belongs to no comparison.
+// Decode returns the subject and the message of an ASK that [Subject.Packet] has made. ok is false
+// for any other ASK.
 func Decode(a proto.Ask) (s Subject, message proto.Ask, ok bool) {
 	for s := range Subjects {
 		message = a
 		message.Kind -= subjects[s].askOffset
-		if extension.AskForDigest <= message.Kind && message.Kind <= extension.AskVerdict {
+		if extension.AskForDigest <= message.Kind && message.Kind <= extension.AskCompareResult {
 			return s, message, true
 		}
 	}

@@ -5,27 +5,27 @@ import (
 	"zebu/quorum"
 )
 
-// Facts describe the leader at one moment.
+// Facts are the leader's inputs to [Rounds.Tally].
 type Facts struct {
 	Self              proto.ServerID
-	Own               Version
+	Own               Version // the leader's digest
 	Committed, Newest *quorum.Config
 	Expected          quorum.Set // the learners that are in sync, and take part in the comparison
 }
 
-// Tally is what follows from the learners' reports.
+// Tally summarises the learners' reports on the leader's digest.
 type Tally struct {
-	Shared       bool       // a quorum has the leader's digest
-	Others       quorum.Set // the learners with another digest that a quorum shares, or empty
+	QuorumAgrees bool       // a quorum has the leader's digest
+	OtherQuorum  quorum.Set // learners that form a quorum with another digest, or empty
 	voterDiffers bool       // a voter's digest is not the leader's
-	// incomplete means that reports are on their way: a voter in sync has not reported since the
-	// last doubt, or those that differ have not reported on the same zxid.
+	// incomplete means that reports are outstanding: a voter in sync has not reported since the
+	// last mismatch, or the voters that differ have reported on different zxids.
 	incomplete bool
 }
 
-// Tally counts the reports.
+// Tally counts which digests the learners have reported, and whether a quorum shares one.
 func (rs *Rounds) Tally(f Facts) (t Tally) {
-	rs.decideDue = false
+	rs.tallyDue = false
 	rule := quorum.NewJoint(f.Committed.Verifier(), f.Newest.Verifier())
 	voters := f.Committed.Voters().Union(f.Newest.Voters())
 
@@ -39,15 +39,16 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 		if r.differs {
 			groups[v] = groups[v].Union(quorum.NewSet(id))
 			if rule.HasQuorum(groups[v]) {
-				t.Others = groups[v]
+				t.OtherQuorum = groups[v]
 			}
 		}
-		// An agreement is also out of date if the leader's digest has changed without a transaction.
+		// A report of agreement is also outdated if the leader's digest has since changed without a
+		// transaction.
 		outdated := !r.differs && (v.contradicts(f.Own) || v.contradicts(rs.changed))
 		if r.Zxid == 0 || outdated || !voters.Has(id) {
 			continue
 		}
-		if r.Zxid >= rs.doubt {
+		if r.Zxid >= rs.lastMismatch {
 			reported.Add(id)
 		}
 		switch {
@@ -59,8 +60,8 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 			same.Add(id)
 		}
 	}
-	t.Shared = rule.HasQuorum(same)
-	rs.shared = t.Shared
+	t.QuorumAgrees = rule.HasQuorum(same)
+	rs.quorumAgrees = t.QuorumAgrees
 	for _, id := range f.Expected.IDs() {
 		if voters.Has(id) && !reported.Has(id) {
 			t.incomplete = true
@@ -69,33 +70,33 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 	return t
 }
 
-// LeaderState returns the leader's state. before is the state so far.
+// LeaderState returns the leader's new comparison result, given its previous one.
 func (t *Tally) LeaderState(before State) State {
 	switch {
-	case t.Shared:
+	case t.QuorumAgrees:
 		return Equal
-	case t.Others.Len() > 0:
+	case t.OtherQuorum.Len() > 0:
 		return Wrong
 	case t.voterDiffers && !t.incomplete:
 		return Disputed
-	case before.Differs(): // only a quorum ends that, not the departure of a witness
+	case before.Differs(): // only a quorum clears it, not a voter that leaves
 		return before
 	case t.voterDiffers:
 		return Unchecked
 	case t.incomplete:
 		return before
 	}
-	return Equal // the other voters cannot compare
+	return Equal // the other voters do not support the comparison
 }
 
-// learnerState returns a learner's state. leader is the leader's.
+// learnerState returns a learner's comparison result, given the leader's.
 func (t *Tally) learnerState(id proto.ServerID, r *report, leader State) State {
 	switch {
 	case r.Zxid == 0:
 		return Unchecked
-	case t.Others.Has(id):
+	case t.OtherQuorum.Has(id):
 		return Equal
-	case r.differs && t.Shared:
+	case r.differs && t.QuorumAgrees:
 		return Wrong
 	case r.differs && t.incomplete:
 		return Unchecked

@@ -7,9 +7,9 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// Only a leader knows which server owns a session, and the next leader does not. In ZooKeeper that
-// is enough, because all clients connect again after an election. Here they do not, so a server
-// could send the old requests of a client that has left it.
+// Only a leader knows which server owns a session, and its successor does not inherit that. In
+// ZooKeeper that is sufficient, because all clients reconnect after an election. With zebu they
+// stay connected, so a server could resend the old requests of a client that has moved elsewhere.
 //
 // So a server that keeps its clients records each move in the history. Before it lets a client
 // resume a session, it commits a claim: an empty multi of that session, which every kind of leader
@@ -33,7 +33,8 @@ import (
 // emptyMulti is the body of a claim.
 var emptyMulti = (&proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}).Append(nil)
 
-// Accept gives a connection a session that the leader has found to be alive.
+// Accept completes the handshake for a session that the leader has found alive. If this server
+// keeps its clients through elections, it commits a claim first.
 func (x Exclusive) Accept(h Handshake) {
 	if !x.keepsClients {
 		x.answerConnect(h.Conn, true, h.At)
@@ -42,45 +43,47 @@ func (x Exclusive) Accept(h Handshake) {
 	x.Claim(h)
 }
 
-// Claim is like Accept, but always commits a claim first. So the connection begins after all that
-// the leader has proposed.
+// Claim commits a claim for the session, and then completes the handshake. So the connection starts
+// after everything that the leader has proposed so far.
 func (x Exclusive) Claim(h Handshake) {
 	c := h.Conn
-	// No client uses such a cxid, and no other server.
+	// The cxid is negative and contains the server id, so no client or other server uses it.
 	x.claims++
 	xid := math.MinInt32 + int32(x.opt.ServerID&0x3fff)<<16 + int32(x.claims)
-	x.Keep(c,
+	x.KeepForLeader(c,
 		&requests.Request{Xid: xid, Op: proto.OpMulti, Body: emptyMulti, IDs: c.IDs, At: h.At})
 	if !x.suspension.active {
 		x.toResend = append(x.toResend, c)
 	}
 }
 
-// isClaiming reports whether c has a claim that is not settled.
+// isClaiming reports whether the handshake of c waits for a claim that is not known to be
+// committed.
 func (c *Conn) isClaiming() bool {
-	return !c.established && len(c.unsettled) > 0 && c.unsettled[0].op == proto.OpMulti
+	return !c.established && len(c.awaitingLeader) > 0 && c.awaitingLeader[0].op == proto.OpMulti
 }
 
-// CloseOld closes the connection that a session has on this server, before the leader is asked
-// about the next one. The leader cannot tell the two apart, so it would accept late requests of the
-// old one, even if the client has used another server in between.
+// CloseOld closes the existing connection of a session on this server, before the leader is asked
+// to validate a new one. The leader cannot tell the two apart. It would accept late requests from
+// the old connection, even if the client has used another server in between.
 func (x Exclusive) CloseOld(s proto.SessionID) {
 	if old := x.bySession[s]; old != nil && x.keepsClients {
 		x.closeReplaced(old)
 	}
 }
 
-// noticeMove checks whether the transaction just applied shows that a session has left this server.
-// It must come before the transaction is answered.
-func (t *Table) noticeMove(hdr *proto.TxnHeader) {
+// detectMove marks a connection as moved if the transaction just applied belongs to its session,
+// but came through another server. It must run before the transaction is answered.
+func (t *Table) detectMove(hdr *proto.TxnHeader) {
 	isOwn := t.pending.waitsFor(hdr.Zxid) && t.pending.at(0).conn != nil
 	if t.keepsClients && !isOwn && !requests.IsRefusedAsMoved(&t.state.Result) {
 		t.markMoved(hdr.ClientID)
 	}
 }
 
-// markMoved records that the connection of a session must not outlast this epoch. Until then the
-// leader refuses its writes, as in ZooKeeper.
+// markMoved records that a session has moved to another connection, so that its connection here is
+// closed at the next election. Until then the leader rejects that connection's writes, as in
+// ZooKeeper.
 func (t *Table) markMoved(s proto.SessionID) {
 	if c := t.bySession[s]; c != nil && c.established {
 		c.moved = true

@@ -78,11 +78,11 @@ func TestWriteIsFoundOrSentAgainAfterAnElection(t *testing.T) {
 	for xid := range int32(2) {
 		f.Await(c, &requests.Request{Xid: xid + 1, Op: proto.OpCreate}, proto.Zxid(xid+1))
 	}
-	f.Interrupt(1)
+	f.SuspendOrClose(1)
 	f.commit(parttest.Create(1, "/first", proto.Persistent))
 	f.Stop(nil)
 	assert.Nil(t, f.sent(), "sent without a leader")
-	f.CloseUnlessAfter(2)
+	f.CloseUnlessNewEpoch(2)
 	f.EndSuspension()
 	assert.Equal(t, []int32{1}, f.sent(), "sent under the next leader")
 	var resent []int32
@@ -104,7 +104,7 @@ func TestWritesOfAnySizeAreResentUnchanged(t *testing.T) {
 			f.Await(c, &requests.Request{Xid: xid, Op: proto.OpSetData, Body: body}, proto.Zxid(xid))
 			clear(body) // the caller reuses its buffer
 		}
-		f.Interrupt(1)
+		f.SuspendOrClose(1)
 		f.Stop(nil)
 		f.EndSuspension()
 		f.Resend(func(_ *Conn, req *requests.Request) { resent = append(resent, req.Body...) })
@@ -212,10 +212,10 @@ func TestEphemeralPauseCountsOnlyNewNodesWhileThePaceLasts(t *testing.T) {
 		}
 		return f.EphemeralPause(c, f.now)
 	}
-	f.notePace(manyEphemerals)
+	f.startThrottling(manyEphemerals)
 	assert.Zero(t, pauseAfter(manyEphemerals+1)+pauseAfter(10), "pause after a small session")
-	f.notePace(2 * manyEphemerals)
-	f.notePace(manyEphemerals + 1) // does not shorten the pace
+	f.startThrottling(2 * manyEphemerals)
+	f.startThrottling(manyEphemerals + 1) // does not shorten the pace
 	assert.Zero(t, pauseAfter(10), "pause for earlier nodes")
 	assert.EqualValues(t, 1, pauseAfter(3), "pause for 3 nodes")
 	assert.EqualValues(t, 1, pauseAfter(1), "pause for the rest and 1 node")
@@ -229,7 +229,7 @@ func TestEphemeralPauseCountsOnlyNewNodesWhileThePaceLasts(t *testing.T) {
 	assert.EqualValues(t, 3, pauseAfter(20), "pause near the end")
 	f.Advance(f.now + 3)
 	assert.Zero(t, pauseAfter(20), "pause at the end")
-	f.notePace(2 * manyEphemerals)
+	f.startThrottling(2 * manyEphemerals)
 	assert.Zero(t, pauseAfter(20), "pause for nodes from between two paces")
 }
 
@@ -273,10 +273,10 @@ func TestUnsettledWriteKeepsItsBodyAndWaitsForService(t *testing.T) {
 		f.Await(c, &requests.Request{Op: proto.OpSetData, Body: []byte(body)}, 1)
 	}
 	write(f.connect(1), "first")
-	f.Interrupt(1)
+	f.SuspendOrClose(1)
 	f.EndSuspension()
 	write(f.connect(2), "other") // the queue is empty, but the first body is still needed
-	f.Interrupt(2)
+	f.SuspendOrClose(2)
 	assert.Nil(t, f.resent(), "sent during a suspension")
 	f.EndSuspension()
 	assert.Equal(t, []string{"first", "other"}, f.resent(), "sent after it")

@@ -2,44 +2,48 @@ package conns
 
 import "zebu/proto"
 
-// One transaction deletes all ephemeral nodes of a session, and all clients of all servers wait for
-// it. That cannot be done in steps, or a session could outlive some of its nodes. But it can be
-// made rare. After the end of a session with many nodes, sessions that have many create further
-// ones slowly. So these ends take less than a hundredth of the time, even if a client does nothing
-// else.
+// A single transaction deletes all ephemeral nodes of a closed session, and blocks all clients of
+// all servers meanwhile. It cannot be split, or a session could outlive some of its nodes. So this
+// file makes large deletions rare: after one, sessions with many ephemeral nodes are throttled when
+// they create more. Large deletions then take less than 1 % of the time, even if a client does
+// nothing but cause them.
 
 const (
-	// manyEphemerals is the number of nodes whose deletion takes a few milliseconds.
+	// manyEphemerals is the number of ephemeral nodes above which a session is throttled. Deleting
+	// that many takes a few milliseconds.
 	manyEphemerals = 2000
-	// ephemeralsPerMilli is the slow rate.
+	// ephemeralsPerMilli is how many ephemeral nodes a throttled session may create per
+	// millisecond.
 	ephemeralsPerMilli = 2
 )
 
-// notePace is called when a session has ended that had so many ephemeral nodes.
-func (x Exclusive) notePace(nodes int) {
+// startThrottling starts a period of throttling if a closing session has many ephemeral nodes. The
+// period is proportional to their number.
+func (x Exclusive) startThrottling(nodes int) {
 	if nodes > manyEphemerals {
-		x.paceUntil = max(x.paceUntil, x.now+proto.Millis(nodes/ephemeralsPerMilli))
+		x.throttleUntil = max(x.throttleUntil, x.now+proto.Millis(nodes/ephemeralsPerMilli))
 	}
 }
 
-// EphemeralPause returns how long the next write of c should wait, for the ephemeral nodes that its
-// session has got since the last call. The caller holds the state lock for reading, and only one
-// goroutine may call it for c.
+// EphemeralPause returns how long to delay the next write of c, in proportion to the ephemeral
+// nodes that its session has created since the last call. The caller holds the state lock for
+// reading, and only one goroutine may call it for c.
 func (t *Table) EphemeralPause(c *Conn, now proto.Millis) proto.Millis {
-	if now >= t.paceUntil {
-		c.paced = 0
+	if now >= t.throttleUntil {
+		c.throttledCount = 0
 		return 0
 	}
 	owned := t.ephemeralsOf(c.Session)
-	if owned <= manyEphemerals || c.paced == 0 || owned < c.paced {
-		c.paced = owned
+	if owned <= manyEphemerals || c.throttledCount == 0 || owned < c.throttledCount {
+		c.throttledCount = owned
 		return 0
 	}
-	pause := (owned - c.paced) / ephemeralsPerMilli
-	c.paced += pause * ephemeralsPerMilli
-	return min(proto.Millis(pause), t.paceUntil-now)
+	pause := (owned - c.throttledCount) / ephemeralsPerMilli
+	c.throttledCount += pause * ephemeralsPerMilli
+	return min(proto.Millis(pause), t.throttleUntil-now)
 }
 
+// ephemeralsOf returns the number of ephemeral nodes that a session owns.
 func (t *Table) ephemeralsOf(s proto.SessionID) int {
 	_, n := t.state.Tree.SomeEphemerals(s, 0)
 	return n

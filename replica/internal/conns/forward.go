@@ -27,21 +27,22 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 	return packet
 }
 
-// Barrier returns a sync of the server itself, which a learner that makes no claims must forward
-// before the first request of a resumed session. The leader answers it after it has committed the
-// writes of the session's earlier connections, so [Exclusive.MatchForwarded] can tell them apart.
+// ResumeBarrier returns a sync that a learner without claims must forward before the first request
+// of a resumed session. The leader responds to it after committing the writes of the session's
+// earlier connections. So [Exclusive.MatchForwarded] cannot mistake those for new requests.
 //
-// It names no session, because an observer master ends the link of an observer that forwards a
-// request of a session that has moved on.
-func (t *Table) Barrier() proto.QuorumPacket {
+// The sync has no session, because an observer master disconnects an observer that forwards a
+// request of a session that has moved.
+func (t *Table) ResumeBarrier() proto.QuorumPacket {
 	t.pending.push(pendingWrite{zxid: unknownZxid, op: proto.OpSync})
 	// A leader's own transactions have no session either, but they have the cxid 0.
 	f := proto.ForwardedRequest{Cxid: 1, Op: proto.OpSync, Body: proto.AppendStr(nil, "/")}
 	return proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: f.Append(nil)}
 }
 
-// Withdraw drops a forwarded request that will not reach the leader. It must not stay pending, or
-// it would take the leader's answer to a later one. [Exclusive.CloseMarked] closes its connection.
+// Withdraw removes a forwarded request that will not reach the leader. If it stayed pending, it
+// would be matched with the response to a later request. [Exclusive.CloseMarked] then closes its
+// connection.
 func (t *Table) Withdraw(s proto.SessionID, xid int32) {
 	if p, found := t.pending.remove(s, xid); found {
 		t.withdrawn = append(t.withdrawn, p.conn)
@@ -55,8 +56,8 @@ func (t *Table) Withdraw(s proto.SessionID, xid int32) {
 // Requests are answered in order. So the leader has skipped all requests that were forwarded before
 // this one. It may do so with a write that it cannot decode, but never with a sync.
 //
-// Some clients, such as kazoo, count from 1 on each connection. So a transaction of a session's
-// other connection can have the cxid of a request that waits here.
+// Some clients, such as kazoo, restart their cxids at 1 on each connection. So a transaction from
+// another connection of the session can have the cxid of a pending request.
 func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 	for i := range x.pending.len() {
 		p := x.pending.at(i)
@@ -69,16 +70,16 @@ func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 			x.dropOldest(i)
 			return
 		}
-		if i == 0 && !x.mayOvertake(hdr) {
+		if i == 0 && !x.mayMatchLaterRequest(hdr) {
 			return
 		}
 	}
 }
 
-// mayOvertake reports whether the transaction just applied can match a request behind the oldest
-// one. A transaction that may come from another connection of its session must not. That is the
-// case if the session has moved, or if the leader has refused the request because of the session.
-func (t *Table) mayOvertake(hdr *proto.TxnHeader) bool {
+// mayMatchLaterRequest reports whether the transaction just applied may be matched with a pending
+// request other than the oldest. It may not if it could come from another connection of its
+// session: if the session has moved, or if the leader rejected the request with a session error.
+func (t *Table) mayMatchLaterRequest(hdr *proto.TxnHeader) bool {
 	c := t.bySession[hdr.ClientID]
 	return c != nil && !c.moved && !requests.HasSessionError(&t.state.Result)
 }
@@ -110,7 +111,8 @@ func (x Exclusive) AnswerSync() {
 	}
 }
 
-// MarkActive records that a learner's client was active.
+// MarkActive records that the client of c was active, so that this learner reports its session in
+// the next ping response.
 func (t *Table) MarkActive(c *Conn) {
 	if !c.active {
 		c.active = true
@@ -118,8 +120,8 @@ func (t *Table) MarkActive(c *Conn) {
 	}
 }
 
-// TakeActive returns the answer to a PING from the leader: the sessions that were active since the
-// last one. It is never null, because ZooKeeper's leader cannot handle that.
+// TakeActive returns the data for a response to the leader's PING: the sessions that were active
+// since the last one. The result is never nil, because ZooKeeper's leader cannot handle null data.
 func (t *Table) TakeActive() []byte {
 	data := []byte{}
 	for _, c := range t.active {

@@ -7,36 +7,36 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// maxHeldBytes is the size of a connection's held events above which another one closes it.
-// Replies are limited by the requests in flight.
+// maxHeldBytes limits the watch events that are held back for one connection. The next event beyond
+// it closes the connection. Held replies are already limited by the requests in flight.
 const maxHeldBytes = 16 << 20
 
-// heldOutput is what a connection must not be sent yet, because service is suspended (suspend.go),
-// the lease of its session is too old (lease.go), or the server has called [Table.HoldAll].
+// heldOutput holds the replies and events that a connection must not receive yet. The reason is a
+// suspension (suspend.go), an outdated session lease (lease.go), or [Table.HoldAll].
 type heldOutput struct {
 	outs []Output
-	buf  []byte // has their bytes
+	buf  []byte // the bytes that outs refer to
 
-	eventBytes int // the part of buf that is not replies
+	eventBytes int // how many bytes of buf belong to watch events
 
-	retried bool // a lease has come too late, and another has been requested
+	retried bool // a lease arrived too late for a held reply, and was requested again
 }
 
 func (h *heldOutput) hasReply() bool {
 	return slices.ContainsFunc(h.outs, func(o Output) bool { return o.Reply })
 }
 
-// emit sends an output, or holds it.
+// emit passes an output to the caller, or holds it back if the client must not receive it yet.
 func (x Exclusive) emit(o Output) {
 	c := o.Conn
 	switch {
 	case !x.keepsClients || x.MayAnswer(c, x.now),
 		o.Op == proto.OpPing && x.mayAnswerPing(c, x.now):
 		x.out = append(x.out, o)
-	case o.Close && o.Start == o.End: // it tells the client nothing
+	case o.Close && o.Start == o.End: // a close without data reveals no state
 		x.dropHeld(c)
 		x.out = append(x.out, o)
-	case o.Close && !x.suspension.active: // the client will not count on this connection
+	case o.Close && !x.suspension.active: // the close ends the client's trust in its lease
 		x.release(c)
 		x.out = append(x.out, o)
 	case !o.Reply && c.heldOutput != nil && c.heldOutput.eventBytes > maxHeldBytes:
@@ -56,13 +56,14 @@ func (x Exclusive) hold(o Output) {
 	h.buf = append(h.buf, x.buf[o.Start:o.End]...)
 	o.Start, o.End = start, len(h.buf)
 	h.outs = append(h.outs, o)
-	// An event is no sign of life. If it renewed the lease, a dead client's session might not end.
+	// Only a reply requests a lease. If watch events did, a dead client's session might never
+	// expire.
 	if o.Reply {
 		x.wantLease(c)
 	} else {
 		h.eventBytes += o.End - o.Start
 	}
-	x.sessionLeases.urgent = x.sessionLeases.urgent || c.lease.listed
+	x.sessionLeases.urgent = x.sessionLeases.urgent || c.lease.isWanted
 }
 
 // release sends the held output of c.
@@ -91,8 +92,8 @@ func (x Exclusive) releaseHeld() {
 	})
 }
 
-// dropHeld drops the held output of a connection that ends. The audit log still gets the results of
-// its writes, if they are known to be committed.
+// dropHeld discards the held output of a closing connection. The audit log still gets the results
+// of its writes, if they are known to be committed.
 func (x Exclusive) dropHeld(c *Conn) {
 	if c.heldOutput == nil || !x.opt.Audit || x.suspension.active {
 		c.heldOutput = nil
@@ -107,16 +108,17 @@ func (x Exclusive) dropHeld(c *Conn) {
 	x.release(c)
 }
 
-// holding is the effect of [Table.HoldAll].
-type holding struct {
+// holdState records whether [Table.HoldAll] is in effect.
+type holdState struct {
 	active bool
-	since  proto.Millis // when it began, if the connections are limited; otherwise 0
+	since  proto.Millis // when the hold began, or 0 if connections may wait indefinitely
 }
 
-// HoldAll holds all output but the replies to pings, because this server is a leader that hears no
-// quorum. If other servers may serve, the connections are limited as in a suspension.
+// HoldAll holds back all output except ping replies, because this server is a leader that cannot
+// reach a quorum. With othersMayServe, connections are closed after the same time as in a
+// suspension, so that their clients can move.
 func (t *Table) HoldAll(othersMayServe bool) {
-	t.holding = holding{active: true}
+	t.holding = holdState{active: true}
 	if othersMayServe {
 		t.holding.since = max(t.now, 1)
 	}
@@ -125,8 +127,9 @@ func (t *Table) HoldAll(othersMayServe bool) {
 // IsHolding reports whether HoldAll is in effect.
 func (t *Table) IsHolding() bool { return t.holding.active }
 
-// ReleaseAll ends HoldAll.
+// ReleaseAll ends the effect of [Table.HoldAll], and sends the held output of connections with a
+// valid lease.
 func (x Exclusive) ReleaseAll() {
-	x.holding = holding{}
+	x.holding = holdState{}
 	x.releaseHeld()
 }

@@ -14,8 +14,8 @@ func (t *Table) CheckInvariants(serving bool) error {
 	return errors.Join(t.checkSlots(), t.checkUnfinishedWrites(), t.checkSuspension(serving))
 }
 
-// checkSlots checks that the slots and the index by session have the same connections, and that a
-// slot is free only when its watches are gone. The next client would get their events.
+// checkSlots checks that the slots and bySession contain the same connections. It also checks that
+// a free slot has no watches, whose events would go to its next client.
 func (t *Table) checkSlots() error {
 	open := 0
 	for i, c := range t.slots {
@@ -61,7 +61,7 @@ func (t *Table) checkUnfinishedWrites() error {
 		}
 	}
 	for c := range t.All {
-		queued := inQueue[c.ID] + len(c.unsettled)
+		queued := inQueue[c.ID] + len(c.awaitingLeader)
 		if c.submitted-c.completed != uint64(queued) {
 			return fmt.Errorf("session %v submitted %d writes and completed %d, but %d are queued",
 				c.Session, c.submitted, c.completed, queued)
@@ -74,8 +74,8 @@ func (t *Table) checkUnfinishedWrites() error {
 	return nil
 }
 
-// checkSuspension checks that connections stay without a role only during a suspension, and that
-// nothing is kept or held that no later step would send.
+// checkSuspension checks that a server without a role has connections only during a suspension, and
+// that a later step will send every kept request and all held output.
 func (t *Table) checkSuspension(serving bool) error {
 	suspended := t.suspension.active
 	switch {
@@ -92,9 +92,9 @@ func (t *Table) checkSuspension(serving bool) error {
 		switch {
 		case c.heldOutput != nil && !slices.Contains(t.withHeldOutput, c):
 			return fmt.Errorf("the held output of session %v would never be sent", c.Session)
-		case len(c.unsettled) > 0 && !suspended:
+		case len(c.awaitingLeader) > 0 && !suspended:
 			return fmt.Errorf("the unsettled writes of session %v would never be sent", c.Session)
-		case c.lease.listed != slices.Contains(t.sessionLeases.wanted, c):
+		case c.lease.isWanted != slices.Contains(t.sessionLeases.wanted, c):
 			return fmt.Errorf("session %v is wrong about its request for a lease", c.Session)
 		}
 	}

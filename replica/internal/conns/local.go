@@ -9,7 +9,7 @@ import (
 // Only one server knows a local session (docs/protocol/sessions.md#local-sessions). There is no
 // transaction for it, and it ends when the server closes all connections for lack of a leader.
 
-// AllowLocal makes the table ready for local sessions, unless it is already.
+// AllowLocal enables local sessions. A second call does nothing.
 func (t *Table) AllowLocal() {
 	if t.locals == nil {
 		t.locals = session.NewTracker(t.opt.Tick)
@@ -50,7 +50,8 @@ func (x Exclusive) ExpireLocal() []proto.SessionID {
 	return expired
 }
 
-// admitLocal is the part of Admit for a request of a local session that has not been refused.
+// admitLocal handles the requests that are special in a local session: closing it, and creating an
+// ephemeral node. It returns true if the session must first be upgraded to a global one.
 func (t *Table) admitLocal(c *Conn, req *requests.Request) (upgraded bool) {
 	switch {
 	case req.Op == proto.OpCloseSession:

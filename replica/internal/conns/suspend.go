@@ -8,9 +8,9 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// With fast failover, a member keeps its clients from the end of one role until it serves in the
-// next one. Its service is suspended meanwhile. This is why each request is answered once and in
-// order, and each event is sent once:
+// With fast failover, a member keeps its clients connected from the end of one role until it serves
+// in the next. Service is suspended meanwhile. These rules ensure that each request is answered
+// once and in order, and that each watch event is sent once:
 //
 //  1. Nothing is sent during a suspension. The replica applies the next leader's history, fires
 //     watches and makes replies as usual, but holds all output (hold.go). When it serves again, its
@@ -29,19 +29,19 @@ import (
 //  5. A new leader gives a session to the first server that uses it. So the connection of a session
 //     that has moved is closed before anything is sent again (claim.go).
 
-// maxSuspension is the longest time for which a server with a fast disk keeps clients without a
-// leader. Other servers may have one.
+// maxSuspension is how long a server with a fast disk keeps its clients without a leader. After
+// that they should try other servers, which may have one.
 const maxSuspension proto.Millis = 3000
 
 // suspension is the time between two roles, during which a member keeps its clients.
 type suspension struct {
-	active bool
-	since  proto.Millis
-	epoch  proto.Epoch // of the role that has ended; no request has been sent in a later one
-	void   bool        // the clients cannot be kept, and CloseMarked closes their connections
+	active    bool
+	since     proto.Millis
+	epoch     proto.Epoch // the epoch of the ended role, in which the last requests were sent
+	abandoned bool        // the clients cannot be kept, and CloseMarked closes their connections
 }
 
-// KeepClients turns on what this file describes.
+// KeepClients makes clients stay connected between two roles, as described at the top of this file.
 func (t *Table) KeepClients() { t.keepsClients = true }
 
 // KeepsClients reports whether clients stay connected between two roles.
@@ -50,9 +50,10 @@ func (t *Table) KeepsClients() bool { return t.keepsClients }
 // Suspended reports whether service is suspended.
 func (t *Table) Suspended() bool { return t.suspension.active }
 
-// Interrupt is called when the service under the leader of an epoch ends. It begins a suspension,
-// or closes all connections. Either way, no client sees a transaction that is not committed.
-func (x Exclusive) Interrupt(epoch proto.Epoch) {
+// SuspendOrClose is called when service under the leader of an epoch ends. It starts a suspension
+// if clients are kept, and otherwise closes all connections. Either way, no client sees an
+// uncommitted transaction.
+func (x Exclusive) SuspendOrClose(epoch proto.Epoch) {
 	inUse := len(x.bySession) > 0 || x.pending.len() > 0
 	if inUse && !x.keepsClients {
 		x.CloseAll()
@@ -61,16 +62,16 @@ func (x Exclusive) Interrupt(epoch proto.Epoch) {
 		return
 	}
 	x.suspension = suspension{active: true, since: cmp.Or(x.holding.since, x.now), epoch: epoch}
-	x.holding = holding{}
+	x.holding = holdState{}
 	for i := range x.pending.len() {
 		switch p := x.pending.at(i); {
 		case p.conn == nil:
 			continue
 		case p.conn.open:
-			p.conn.unsettled = append(p.conn.unsettled, *p)
+			p.conn.awaitingLeader = append(p.conn.awaitingLeader, *p)
 		default:
-			// A local session resumes without a claim. The request of its earlier connection could
-			// be taken for one of the next connection.
+			// The request's connection has closed. A local session resumes without a claim, so this
+			// request could be mistaken for one of the session's next connection.
 			x.markMoved(p.conn.Session)
 		}
 	}
@@ -79,26 +80,27 @@ func (x Exclusive) Interrupt(epoch proto.Epoch) {
 	x.toResend = nil
 }
 
-// Stop ends the service of a role, after Interrupt if the role had a leader. The handshakes have no
-// answer yet. They wait for the next leader, if service is suspended.
+// Stop ends service in a role. If the role had a leader, [Exclusive.SuspendOrClose] must be called
+// first. During a suspension, the unanswered handshakes wait for the next leader. Otherwise all
+// connections are closed.
 func (x Exclusive) Stop(unanswered []Handshake) {
 	x.deferred = append(x.deferred, unanswered...)
-	x.TakeActive() // the next leader begins with full timeouts
+	x.TakeActive() // discard them: the next leader restarts all timeouts
 	if !x.suspension.active {
 		x.CloseAll()
 	}
 }
 
-// Keep keeps a write or sync of c that cannot be sent yet.
-func (t *Table) Keep(c *Conn, req *requests.Request) {
+// KeepForLeader stores a write or sync of c until it can be sent to a leader.
+func (t *Table) KeepForLeader(c *Conn, req *requests.Request) {
 	p := pendingWrite{body: slices.Clone(req.Body), unsent: true}
 	p.submit(c, req)
-	c.unsettled = append(c.unsettled, p)
+	c.awaitingLeader = append(c.awaitingLeader, p)
 }
 
-// keepBody returns a copy of the body of a write that a leader plans for its own client. A learner
-// needs no copy, because it has the packet. The copies share chunks, which are freed with their
-// last request.
+// keepBody copies the body of a write that a leader plans for its own client, in case it must be
+// resent to the next leader. A learner needs no copy, because it keeps the packet. The copies share
+// chunks, each of which is freed with its last request.
 func (t *Table) keepBody(body []byte) []byte {
 	const chunk = 64 << 10
 	if t.pending.len() == 0 && cap(t.bodies) == chunk {
@@ -112,40 +114,42 @@ func (t *Table) keepBody(body []byte) []byte {
 	return t.bodies[at:len(t.bodies):len(t.bodies)]
 }
 
-// findUnsettled checks whether the next transaction comes from an unsettled request. If so, that
-// request waits for it again, and the syncs before it wait for nothing.
-func (t *Table) findUnsettled(hdr *proto.TxnHeader) {
+// matchInterruptedWrite checks whether the next transaction comes from a write that was in flight
+// when the last role ended (rule 2). If so, the write becomes pending again, and the syncs before
+// it are complete (rule 4).
+func (t *Table) matchInterruptedWrite(hdr *proto.TxnHeader) {
 	c := t.bySession[hdr.ClientID]
 	if c == nil {
 		return
 	}
-	n := slices.IndexFunc(c.unsettled, func(p pendingWrite) bool { return p.op != proto.OpSync })
+	isWrite := func(p pendingWrite) bool { return p.op != proto.OpSync }
+	n := slices.IndexFunc(c.awaitingLeader, isWrite)
 	if n < 0 {
 		return
 	}
-	write := c.unsettled[n]
+	write := c.awaitingLeader[n]
 	if write.unsent || write.xid != hdr.Cxid || !requests.CanProduce(write.op, hdr.Type) {
 		return
 	}
-	for _, sync := range c.unsettled[:n] {
+	for _, sync := range c.awaitingLeader[:n] {
 		sync.zxid = t.state.Applied
 		t.pending.push(sync)
 	}
 	write.zxid = hdr.Zxid
 	t.pending.push(write)
-	c.unsettled = c.unsettled[n+1:]
+	c.awaitingLeader = c.awaitingLeader[n+1:]
 }
 
-// CloseUnlessAfter closes all connections if service is suspended, unless it begins again in an
-// epoch after that of the suspension (rule 3).
-func (x Exclusive) CloseUnlessAfter(epoch proto.Epoch) {
+// CloseUnlessNewEpoch closes all suspended connections if service resumes in the same epoch as
+// before, because the leader may still have their requests (rule 3).
+func (x Exclusive) CloseUnlessNewEpoch(epoch proto.Epoch) {
 	if x.suspension.active && epoch <= x.suspension.epoch {
 		x.CloseAll()
 	}
 }
 
-// EndSuspension sends the held output when the replica serves in a later epoch. It returns the
-// handshakes about which the new leader must be asked. The caller calls [Table.Resend] afterwards.
+// EndSuspension sends the held output when the replica serves again, in a later epoch. It returns
+// the handshakes that the new leader must validate. The caller calls [Table.Resend] afterwards.
 func (x Exclusive) EndSuspension() (deferred []Handshake) {
 	deferred, x.deferred = x.deferred, nil
 	for _, c := range x.slots {
@@ -156,10 +160,10 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 			x.Close(c)
 		case c.isClaiming():
 			// This leader has not checked the session, and does not know its owner.
-			deferred = append(deferred, Handshake{c, c.unsettled[0].at})
+			deferred = append(deferred, Handshake{c, c.awaitingLeader[0].at})
 			c.submitted = c.completed
 			x.detach(c)
-		case len(c.unsettled) > 0:
+		case len(c.awaitingLeader) > 0:
 			x.toResend = append(x.toResend, c)
 		}
 	}
@@ -169,28 +173,30 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 	return deferred
 }
 
-// MustRenew reports whether a new leader must hear of a connection's session at once. It gives each
-// session the timeout of its creation, so that is not needed for a client that has been silent. Its
-// machine may be gone, and each election would then keep its session alive.
+// MustRenew reports whether the session of c must be reported to a new leader immediately. The
+// leader starts each session with its original timeout, so an inactive client needs no report
+// unless it has negotiated a longer one since. Its host may be down, and each election would then
+// keep its session alive.
 func (t *Table) MustRenew(c *Conn) bool {
 	created, isGlobal := t.state.Sessions.Timeout(c.Session)
 	return !isGlobal || c.Timeout > created || c.lease.wantedSince != 0
 }
 
-// Resend calls send for each unsettled request that can go to the leader now. That cannot be done
-// while transactions are applied.
+// Resend calls send for each kept request that can now go to the leader. It must not run while
+// transactions are being applied.
 func (t *Table) Resend(send func(*Conn, *requests.Request)) {
 	for _, c := range t.toResend {
-		t.resendOf(c, send)
+		t.resendRequestsOf(c, send)
 	}
 	t.toResend = nil
 }
 
-func (t *Table) resendOf(c *Conn, send func(*Conn, *requests.Request)) {
-	unsettled := c.unsettled
-	c.unsettled = nil
+func (t *Table) resendRequestsOf(c *Conn, send func(*Conn, *requests.Request)) {
+	unsettled := c.awaitingLeader
+	c.awaitingLeader = nil
 	c.submitted -= uint64(len(unsettled))
-	// The writes before the upgrade of a session need its local form, if this server now leads.
+	// Writes that precede the upgrade of a local session are valid only while it is local. So it is
+	// tracked as local again, in case this server now leads.
 	creates := func(p pendingWrite) bool { return p.op == proto.OpCreateSession }
 	if c.established && slices.ContainsFunc(unsettled, creates) {
 		t.locals.Track(c.Session, c.Timeout, t.now)
@@ -202,10 +208,11 @@ func (t *Table) resendOf(c *Conn, send func(*Conn, *requests.Request)) {
 	}
 }
 
-// limitSuspension closes the connections that have waited too long for a leader. A client with a
-// short timeout needs the rest of it to find another server. waited leaves out the time that slow
-// disks and links need for an election, because the client would wait for that at any server.
-func (x Exclusive) limitSuspension(waited proto.Millis) {
+// closeLongWaiting closes the connections that have waited too long for a leader. A client waits
+// for at most a third of its session timeout, because it needs the rest to find another server.
+// waited excludes the time that slow disks and links add to an election, because the client would
+// wait for that at any server.
+func (x Exclusive) closeLongWaiting(waited proto.Millis) {
 	if waited >= maxSuspension && x.suspension.active {
 		x.CloseAll()
 		return
@@ -229,5 +236,6 @@ func (x Exclusive) limitSuspension(waited proto.Millis) {
 	}
 }
 
-// VoidSuspension gives up the clients that are kept. [Exclusive.CloseMarked] closes them.
-func (t *Table) VoidSuspension() { t.suspension.void = t.suspension.active }
+// AbandonSuspension marks all suspended connections for closing. [Exclusive.CloseMarked] closes
+// them.
+func (t *Table) AbandonSuspension() { t.suspension.abandoned = t.suspension.active }

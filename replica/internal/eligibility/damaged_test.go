@@ -20,7 +20,7 @@ func TestEmptyMemberWaitsBesideDamagedData(t *testing.T) {
 	for left, waits := range map[proto.Zxid]bool{basisZxid: true, proto.MakeZxid(1, 0): false} {
 		damaged := New(Options{ID: 1, Damaged: true, Remains: proto.Position{Zxid: left}})
 		messages := []election.Message{{To: 2}}
-		damaged.Describe(messages, f)
+		damaged.AddHistory(messages, f)
 
 		v := New(Options{ID: 2})
 		v.BeforeCount(1, &messages[0].Notification, f, nobodyIsSilent)

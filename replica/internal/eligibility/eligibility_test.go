@@ -19,7 +19,7 @@ func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 		n := proto.Notification{Leader: 1, Zxid: proto.MakeZxid(2, 5), PeerEpoch: 2}
 		n.History = proto.SenderHistory{Exists: true, Voters: writers}
 		limit, _ := v.BeforeCount(1, &n, f, neverSilent)
-		assert.Equal(t, Limit{Epoch: 2, Zxid: n.Zxid, Abstain: abstains}, limit, writers)
+		assert.Equal(t, VoteLimit{Epoch: 2, Zxid: n.Zxid, Abstain: abstains}, limit, writers)
 		assert.Equal(t, Voting{AwaitsHistory: true}, v.Saved(), writers+": saved")
 		v.BeforeElection()
 		assert.True(t, v.Abstains(), writers+": abstains without reports")
@@ -35,8 +35,8 @@ func TestForeignServerIsIgnoredUntilItIsForgotten(t *testing.T) {
 	foreign := proto.Notification{History: proto.SenderHistory{Exists: true}}
 	assert.False(t, v.AdmitVote(1, &foreign, f), "vote with another origin")
 	assert.False(t, v.AdmitVote(1, &proto.Notification{}, f), "its next vote")
-	answers, _ := v.AddAnswers(nil)
-	v.Describe(answers, f)
+	answers, _ := v.AddForeignResponses(nil)
+	v.AddHistory(answers, f)
 	assert.Len(t, answers, 1, "answers")
 	assert.Equal(t, parttest.Config(t, 0, 1, 2, 3).String(), answers[0].Notification.Config,
 		"answer")
@@ -73,7 +73,7 @@ func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
 }
 
 func TestMemberThatHasSeenACommitDoesNotTakeOverEmpty(t *testing.T) {
-	for record, want := range map[string]string{noCommitIn(2): takesOver, "1 2 3": "1 2 3"} {
+	for record, want := range map[string]string{noCommitIn(2): takeOverMarker, "1 2 3": "1 2 3"} {
 		v := New(Options{ID: 3, Saved: Voting{LastVoters: record}})
 		v.RecordTakeOver()
 		assert.Equal(t, want, v.Saved().LastVoters, record)

@@ -26,7 +26,7 @@ func hear(t *testing.T, v *Voter, f Facts, o offer) Facts {
 	var err error
 	f.Committed, err = quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2")
 	require.NoError(t, err)
-	v.NoticeOffer(1, &proto.Notification{
+	v.RecordOffer(1, &proto.Notification{
 		History:  proto.SenderHistory{Exists: true, Origin: o.origin},
 		Recovery: proto.SenderRecovery{Exists: true, Offers: true, Basis: o.basis, Pending: o.pending},
 	}, f)
@@ -100,7 +100,7 @@ func TestWhoTakesAnOffer(t *testing.T) {
 			v.StayOutside(tt.facts.Current)
 		}
 		hear(t, v, tt.facts, tt.offer)
-		assert.Equal(t, tt.takes, v.GivesUp(), "%s: gives up its history", tt.name)
+		assert.Equal(t, tt.takes, v.HasTakenOffer(), "%s: gives up its history", tt.name)
 		assert.Equal(t, (tt.damaged || tt.outside) && !tt.takes, v.Abstains(), "%s: abstains", tt.name)
 	}
 }
@@ -124,7 +124,7 @@ func TestOfferEndsWithItsServer(t *testing.T) {
 		"it is down":   func(v *Voter, f Facts) bool { v.PeerDown(1); return v.ChooseOffer(f, nobodyIsSilent) },
 		"it is silent": func(v *Voter, f Facts) bool { return v.ChooseOffer(f, func(proto.ServerID) bool { return true }) },
 		"it withdraws": func(v *Voter, f Facts) bool {
-			v.NoticeOffer(1, &proto.Notification{}, f)
+			v.RecordOffer(1, &proto.Notification{}, f)
 			return v.ChooseOffer(f, nobodyIsSilent)
 		},
 	} {
@@ -138,8 +138,8 @@ func TestOfferEndsWithItsServer(t *testing.T) {
 func TestOfferEndsWhenARivalHasWrites(t *testing.T) {
 	v := New(Options{ID: 2})
 	f := hear(t, v, rival(recovered, proto.Position{Zxid: basisZxid + 1}), offer{recovered + 1, whole, false})
-	require.True(t, v.IsPending(f), "beside a rival without writes")
-	v.NoticeOffer(1, &proto.Notification{
+	require.True(t, v.AwaitsFirstEpoch(f), "beside a rival without writes")
+	v.RecordOffer(1, &proto.Notification{
 		History: proto.SenderHistory{Exists: true, Origin: recovered + 1},
 		Recovery: proto.SenderRecovery{
 			Exists: true,

@@ -8,8 +8,8 @@ import (
 	"zebu/zab"
 )
 
-// CallKind is the kind of a [Call]. The kinds about which a learner asks its leader have the
-// numbers of these questions.
+// CallKind is the kind of a [Call]. The kinds that a learner forwards to its leader have the same
+// numbers as their ASK packets.
 type CallKind = int32
 
 // Kinds of calls. Package replica describes them.
@@ -21,35 +21,36 @@ const (
 	Reconfigure        CallKind = 5
 	TransferLeadership CallKind = 6
 	ClientURLs                  = extension.AskClientURLs
-	Order                       = extension.AskOrder
+	Order                       = extension.AskAdminAction
 )
 
-// Call is a request of the etcd API to the ensemble. When it is answered, TakeCalls returns it.
+// Call is a request of the etcd API to the ensemble. Once it has completed, [Dispatcher.TakeCalls]
+// returns it.
 type Call struct {
 	Kind   CallKind
-	Record []byte       // Propose proposes this record of package mvcc
-	Lease  mvcc.LeaseID // Renew and Remaining use it
+	Record []byte       // for Propose: the write, encoded by package mvcc
+	Lease  mvcc.LeaseID // for Renew and Remaining: the lease
 	// Joining and Leaving are for Reconfigure, as in a reconfig request.
 	Joining, Leaving string
-	To               proto.ServerID // TransferLeadership makes this server the leader
-	Handle           any            // belongs to the caller
+	To               proto.ServerID // for TransferLeadership: the successor
+	Handle           any            // the caller's own data; the replica does not change it
 
-	Result mvcc.Result // Propose sets it
+	Result mvcc.Result // the result of a Propose
 	// Value is the lease's TTL in seconds for Renew, or 0 if there is no such lease. For Remaining,
 	// it is the remaining time in seconds, or -1 if there is no such lease.
 	Value  int64
-	Config string // Reconfigure sets it to the new configuration
-	// URLs is for ClientURLs. It has a line for each known URL: the server's id, a space and the
-	// URL.
+	Config string // the new configuration after a Reconfigure
+	// URLs is the result of ClientURLs. It has one line per known URL: the server's id, a space and
+	// the URL.
 	URLs string
-	// Text is for Order. It is the encoded request, and is replaced by the answer.
+	// Text is the encoded admin action of an Order. The encoded response replaces it.
 	Text string
-	// Err says why there is no answer. After [mvcc.ErrNoLeader] the call has had no effect and will
-	// have none, so it may be repeated.
+	// Err says why the call has failed. After [mvcc.ErrNoLeader], the call has had no effect and
+	// will have none, so it may be retried.
 	Err  error
-	Code proto.ErrCode // Reconfigure sets it
+	Code proto.ErrCode // the error code of a Reconfigure
 
-	cxid int32
+	cxid int32      // identifies the transaction of a write
 	zxid proto.Zxid // a ReadIndex is answered when this zxid is applied
 }
 
@@ -59,19 +60,20 @@ type remoteCaller struct {
 	ask  proto.Ask
 }
 
-// RemoteCall returns the call for a learner's question.
+// RemoteCall returns the call with which the leader handles a learner's ASK request.
 func RemoteCall(from *learners.Link, a proto.Ask) *Call {
 	caller := remoteCaller{from, a}
 	return &Call{Kind: a.Kind, Lease: mvcc.LeaseID(a.Value), Text: a.Text, Handle: caller}
 }
 
-// Asker returns the link on which a learner has asked for c, or nil if c is this server's own.
-func Asker(c *Call) *learners.Link {
+// RemoteLink returns the link on which a learner has asked for c, or nil if c is this server's own.
+func RemoteLink(c *Call) *learners.Link {
 	caller, _ := c.Handle.(remoteCaller)
 	return caller.link
 }
 
-// Call handles a call. On a member, a leader answers calls for a read index itself.
+// Call starts a call. On the leader of an ensemble, ReadIndex calls do not come here, because the
+// member has a quorum confirm them.
 func (d *Dispatcher) Call(c *Call) {
 	s := d.service
 	switch {
@@ -99,10 +101,10 @@ func (d *Dispatcher) Call(c *Call) {
 	}
 }
 
-// Finish answers a call, or ends it with an error.
+// Finish completes a call. err is nil if it has succeeded.
 func (d *Dispatcher) Finish(c *Call, err error) {
 	c.Err = err
-	if Asker(c) != nil {
+	if RemoteLink(c) != nil {
 		d.remoteResults = append(d.remoteResults, c)
 		return
 	}
@@ -116,7 +118,7 @@ func (d *Dispatcher) FinishAll(calls []*Call, err error) {
 	}
 }
 
-// TakeCalls returns the calls that have been answered since the last time.
+// TakeCalls returns this server's calls that have completed since the previous TakeCalls.
 func (d *Dispatcher) TakeCalls() []*Call {
 	done := d.done
 	d.done = nil
@@ -126,8 +128,8 @@ func (d *Dispatcher) TakeCalls() []*Call {
 // HasRemoteAnswers reports whether a call of another server has finished.
 func (d *Dispatcher) HasRemoteAnswers() bool { return len(d.remoteResults) > 0 }
 
-// TakeRemoteAnswers returns the answers to the questions of other servers. It drops those whose
-// link has been closed or replaced, because a restarted server uses the same ids again.
+// TakeRemoteAnswers returns the responses to learners' completed calls. It drops those whose link
+// was closed or replaced, because a restarted server reuses request ids.
 func (d *Dispatcher) TakeRemoteAnswers() (answers []zab.Message) {
 	for _, c := range d.remoteResults {
 		q, _ := c.Handle.(remoteCaller)

@@ -1,6 +1,6 @@
-// Package etcdcalls has the etcd key space beside the tree, and the calls of the etcd API that have
-// no answer yet. Package mvcc evaluates transactions. This package decides when it gets them, what
-// is proposed, and when a call is answered.
+// Package etcdcalls connects the etcd key space to the replicated log, and tracks the pending calls
+// of the etcd API. Package mvcc evaluates transactions. This package decides when mvcc gets them,
+// what is proposed, and when a call completes.
 //
 // It proposes and sends nothing itself. The caller takes an [Output] after each input.
 package etcdcalls
@@ -38,7 +38,7 @@ type Compaction struct {
 
 // Options configure a dispatcher.
 type Options struct {
-	Enabled    bool // there is a store, or there will be one
+	Enabled    bool // the server has an etcd key space, even if none is attached yet
 	Compaction Compaction
 	Tick       proto.Millis
 	SyncLimit  int // in ticks
@@ -47,39 +47,39 @@ type Options struct {
 // Dispatcher passes committed etcd transactions to the store, and their results to the open calls.
 //
 // The store gets only committed transactions, because it is on disk and cannot be rolled back.
-// Transactions that are replayed from the log, or received at a synchronisation, wait until service
-// begins. By then everything in the history is committed.
+// Transactions that are replayed from the log, or received during synchronisation, wait in memory
+// until service begins. By then the whole history is committed.
 type Dispatcher struct {
 	opt     Options
 	state   *state.Machine
 	reports *reports.Collector
 	now     proto.Millis
 
-	// nil on a server without etcd keys, and in a state that is being loaded
-	store       *mvcc.Store
-	hub         *mvcc.Hub
-	compact     *mvcc.AutoCompact // nil if automatic compaction is off
-	waiting     []waitingTxn
-	seen        proto.Zxid // the store has all transactions up to here, so they need not wait
-	skipped     bool       // the history has passed seen without a transaction of that zxid
-	used        bool       // there has been an etcd transaction, or the store is not empty
-	behind      bool       // see [Dispatcher.Behind]
-	leaseCounts LeaseCounts
-	margin      leaseMargin
+	// store is nil on a server without etcd keys, and while a state is being loaded.
+	store            *mvcc.Store
+	hub              *mvcc.Hub         // the etcd watches
+	compact          *mvcc.AutoCompact // nil if automatic compaction is off
+	waiting          []waitingTxn      // not applied, because they may not be committed
+	storeZxid        proto.Zxid        // the store already has all transactions up to this zxid
+	storeZxidMissing bool              // the history has passed storeZxid without containing it
+	used             bool              // see [Dispatcher.Used]
+	behind           bool              // see [Dispatcher.Behind]
+	leaseCounts      LeaseCounts
+	margin           leaseMargin
 
-	writes  openWrites
+	writes  pendingWrites
 	service *service // nil unless the server has a leader, or is one
 	url     string   // where clients reach this server's etcd API, "" if unknown
-	lastAsk int64    // numbers the questions to leaders
+	lastAsk int64    // the id of the last ASK request to a leader
 
 	out            Output
-	done           []*Call
+	done           []*Call // completed calls of this server, for TakeCalls
 	remoteResults  []*Call // finished calls of other servers
 	watchResponses []mvcc.WatchResponse
 }
 
-// Exclusive is a dispatcher whose user holds the state lock for writing, or whose store has no
-// readers yet. It has all methods that change the keys.
+// Exclusive is a [Dispatcher] whose user holds the state lock for writing, or whose store has no
+// readers yet. Only it can change the keys.
 type Exclusive struct{ *Dispatcher }
 
 // New returns a dispatcher without a store.
@@ -97,7 +97,7 @@ func (x Exclusive) Attach(store *mvcc.Store) {
 	x.startAutoCompact()
 }
 
-// Load gives the key space of a state that is being loaded the store that came with its snapshot.
+// Load sets the store that came with a snapshot, in a state that is being loaded.
 func (x Exclusive) Load(store *mvcc.Store) {
 	store.Advance(x.state.Applied)
 	x.store = store
@@ -120,21 +120,24 @@ func (d *Dispatcher) startAutoCompact() {
 // Store returns the store, or nil.
 func (d *Dispatcher) Store() *mvcc.Store { return d.store }
 
-// Hub returns the watches, or nil if there is no store.
+// Hub returns the etcd watches, or nil if there is no store.
 func (d *Dispatcher) Hub() *mvcc.Hub { return d.hub }
 
 // Used reports whether the history has an etcd transaction, or the store is not empty.
 func (d *Dispatcher) Used() bool { return d.used }
 
-// MarkUsed records that an etcd transaction has been planned.
+// MarkUsed records that the history has an etcd transaction, even if it is not applied yet.
 func (d *Dispatcher) MarkUsed() { d.used = true }
 
-// SetSeen sets the zxid up to which the store has applied the log, before anything is replayed.
-func (d *Dispatcher) SetSeen(z proto.Zxid) { d.seen, d.skipped = z, false }
+// SetStoreZxid sets the zxid up to which the store has applied the log, before anything is
+// replayed.
+func (d *Dispatcher) SetStoreZxid(z proto.Zxid) { d.storeZxid, d.storeZxidMissing = z, false }
 
-// Fits reports whether the history contains the zxid that was passed to [Dispatcher.SetSeen].
-// Otherwise the key space has transactions that this history lacks.
-func (d *Dispatcher) Fits() bool { return d.seen <= d.state.Applied && !d.skipped }
+// HistoryCoversStore reports whether the history contains the zxid that was passed to
+// [Dispatcher.SetStoreZxid]. Otherwise the key space has transactions that this history lacks.
+func (d *Dispatcher) HistoryCoversStore() bool {
+	return d.storeZxid <= d.state.Applied && !d.storeZxidMissing
+}
 
 // Applied returns the last zxid that the key space contains, or 0 if there is none.
 func (d *Dispatcher) Applied() proto.Zxid {
@@ -148,8 +151,8 @@ func (d *Dispatcher) Applied() proto.Zxid {
 // committed.
 func (d *Dispatcher) Waiting() int { return len(d.waiting) }
 
-// Tail returns the transactions that [Dispatcher.Waiting] counts. A snapshot needs them,
-// because they are not in the store.
+// Tail returns the etcd transactions that are not known to be committed. A snapshot must include
+// them, because the store does not contain them yet.
 func (d *Dispatcher) Tail() (tail []EtcdTxn) {
 	for i := range d.waiting {
 		tail = append(tail, d.waiting[i].EtcdTxn)
@@ -157,14 +160,14 @@ func (d *Dispatcher) Tail() (tail []EtcdTxn) {
 	return tail
 }
 
-// Behind reports whether the key space lacks transactions that it has had before. That happens
-// if a snapshot from a new leader has them only in its tail, and lasts until service begins. The
-// keys must not be read meanwhile: a read may have got its read index before.
+// Behind reports whether the key space has temporarily moved back to an earlier zxid. That happens
+// if a new leader's snapshot has the latest transactions only in its tail, and lasts until service
+// begins. The keys must not be read meanwhile, because a read may already have a later read index.
 func (d *Dispatcher) Behind() bool { return d.behind }
 
-// Confirm applies up to n of the waiting etcd transactions. It stops early, after at least one, if
-// there is a large batch. The history must be known to be committed.
-func (x Exclusive) Confirm(n int) error {
+// ApplyWaiting applies up to n of the waiting etcd transactions, which must now be known to be
+// committed. It stops early, but not before the first one, once [Dispatcher.HasLargeBatch] is true.
+func (x Exclusive) ApplyWaiting(n int) error {
 	if x.store == nil {
 		return nil
 	}
@@ -214,16 +217,17 @@ func (x Exclusive) evaluate(zxid proto.Zxid, record []byte, c *Call) (mvcc.Resul
 	return res, nil
 }
 
-// laterReader is the Handle of a call whose caller completes the response outside the loop; see
-// [mvcc.Store.StartApply].
-type laterReader interface{ ReadLater(*mvcc.Values) }
+// deferredReader is implemented by a call's Handle if the caller reads the values for the response
+// outside the loop; see [mvcc.Store.StartApply].
+type deferredReader interface{ ReadLater(*mvcc.Values) }
 
-// applyFor applies a record, and reads no more for the response than the call needs.
+// applyFor applies a record to the store. It reads only as much for a response as the waiting call
+// c needs, and nothing if c is nil.
 func (x Exclusive) applyFor(c *Call, zxid proto.Zxid, record []byte) (mvcc.Result, error) {
 	if c == nil {
 		return x.store.Replay(zxid, record)
 	}
-	caller, ok := c.Handle.(laterReader)
+	caller, ok := c.Handle.(deferredReader)
 	if !ok {
 		return x.store.Apply(zxid, record)
 	}
@@ -234,11 +238,13 @@ func (x Exclusive) applyFor(c *Call, zxid proto.Zxid, record []byte) (mvcc.Resul
 	return result, err
 }
 
-// largeBatch is the size of the changes from which the caller should pass them to the storage.
+// largeBatch is the size, in bytes, above which the store's pending changes should be written to
+// the storage.
 const largeBatch = 4 << 20
 
-// HasLargeBatch reports whether the caller should take the store's changes before it applies more.
-// Their size does not follow from that of the transactions: a put can copy a value.
+// HasLargeBatch reports whether the caller should take the store's pending changes before it
+// applies more. They can be much larger than their transactions, because a put can copy an existing
+// value.
 func (d *Dispatcher) HasLargeBatch() bool {
 	if d.store == nil {
 		return false
@@ -247,13 +253,13 @@ func (d *Dispatcher) HasLargeBatch() bool {
 	return bytes > largeBatch
 }
 
-// Apply handles the transaction that the tree has just got, and answers the calls that have waited
-// for it. previous is the zxid before it. An etcd transaction waits in memory unless the server
-// serves, and the transaction is known to be committed.
+// Apply passes on the transaction that was just applied to the tree, and completes the calls that
+// waited for it. previous is the zxid before it. An etcd transaction reaches the store only if it
+// is committed and the server is serving. Otherwise it waits in memory.
 func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bool) error {
 	// No transaction has the zxid at which an epoch begins.
-	if previous < x.seen && x.seen < hdr.Zxid && x.seen.Counter() != 0 {
-		x.skipped = true
+	if previous < x.storeZxid && x.storeZxid < hdr.Zxid && x.storeZxid.Counter() != 0 {
+		x.storeZxidMissing = true
 	}
 	isEtcd := hdr.Type == proto.OpEtcd
 	if isEtcd && !x.opt.Enabled {
@@ -274,7 +280,8 @@ func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bo
 		x.store.Advance(hdr.Zxid)
 	default:
 		var err error
-		if res, err = x.evaluate(hdr.Zxid, record, x.findWrite(hdr.ClientID, hdr.Cxid)); err != nil {
+		c := x.findWrite(hdr.ClientID, hdr.Cxid)
+		if res, err = x.evaluate(hdr.Zxid, record, c); err != nil {
 			return err
 		}
 		if err := x.updateLessor(record, res.Err); err != nil {
@@ -286,20 +293,20 @@ func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bo
 	return nil
 }
 
-// postpone keeps an etcd transaction for [Exclusive.Confirm], unless the store has it already.
+// postpone keeps an etcd transaction for [Exclusive.ApplyWaiting], unless the store has it already.
 func (x Exclusive) postpone(hdr *proto.TxnHeader) {
-	if hdr.Type == proto.OpEtcd && hdr.Zxid > x.seen {
+	if hdr.Type == proto.OpEtcd && hdr.Zxid > x.storeZxid {
 		txn := EtcdTxn{hdr.Zxid, slices.Clone(x.state.Result.Record)}
 		x.waiting = append(x.waiting, waitingTxn{txn, hdr.ClientID, hdr.Cxid})
 	}
 }
 
-// Replace takes over the key space of another state, after the tree has been replaced by that
-// state's. A state from a leader's snapshot has its own store. A state that was read again from
-// disk has none: it is an earlier state of this server, so only the later transactions are dropped.
+// Replace takes over the key space of o, after the tree was replaced with that of the same state. A
+// state from a leader's snapshot brings its own store. A state reread from disk has none. It is an
+// earlier state of this server, so Replace only drops the waiting transactions after it.
 func (x Exclusive) Replace(o *Dispatcher) {
 	x.used = x.used || o.used
-	x.SetSeen(0)
+	x.SetStoreZxid(0)
 	if o.store == nil {
 		truncated := func(t waitingTxn) bool { return t.Zxid > x.state.Applied }
 		x.waiting = slices.DeleteFunc(x.waiting, truncated)

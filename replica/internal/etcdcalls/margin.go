@@ -2,52 +2,55 @@ package etcdcalls
 
 import "zebu/proto"
 
-// A new leader extends all leases by a margin. That gives clients time to reach it, and covers the
-// time that an answer takes to its client.
+// A new leader extends all etcd leases by a margin. That gives clients time to reach it, and covers
+// the time that a response takes to reach its client.
 //
-// Leaders of release 0.1.0 answer keepalives without asking a quorum. They end their role within
-// syncLimit and a tick after they have lost it. So after such a leader, or after one that this
-// server does not know, the margin lasts until that has certainly happened.
+// Leaders of release 0.1.0 respond to keepalives without asking a quorum, and may continue for
+// syncLimit plus a tick after they have lost it. So if the previous leader was of that release, or
+// is unknown, the margin lasts until that leader has certainly stopped.
 
 const (
 	// minMargin lets a client find the new leader: gRPC connects again after about a second.
 	minMargin proto.Millis = 2000
-	// minUnconfirmedTicks is how long a leader without a quorum is assumed to answer, at least.
-	minUnconfirmedTicks = 5
+	// minStaleLeaderTicks is the minimum number of ticks for which a replaced leader is assumed to
+	// keep responding.
+	minStaleLeaderTicks = 5
 )
 
-// leaseMargin is what a server knows about the recent leaders.
+// leaseMargin computes the time by which a new leader extends etcd leases, from what this server
+// knows about recent leaders.
 type leaseMargin struct {
-	// unconfirmedTime is how long a leader that asks no quorum may answer after it was replaced.
-	unconfirmedTime proto.Millis
+	// staleLeaderTime is how long a leader that does not ask a quorum may keep responding after it
+	// was replaced.
+	staleLeaderTime proto.Millis
 
-	epoch            proto.Epoch  // the last one in which this process has served, or 0
-	asksNoQuorum     bool         // its leader may answer keepalives on its own
-	unconfirmedUntil proto.Millis // no earlier leader answers after this time
+	epoch             proto.Epoch  // the last epoch in which this process served, or 0
+	leaderSkipsQuorum bool         // that epoch's leader may renew leases without a quorum
+	staleLeaderUntil  proto.Millis // no earlier leader responds after this time
 }
 
 func newLeaseMargin(o Options) leaseMargin {
-	ticks := max(minUnconfirmedTicks, o.SyncLimit+2)
-	return leaseMargin{unconfirmedTime: proto.Millis(ticks) * o.Tick}
+	ticks := max(minStaleLeaderTicks, o.SyncLimit+2)
+	return leaseMargin{staleLeaderTime: proto.Millis(ticks) * o.Tick}
 }
 
-// enter records that this server begins to serve in an epoch. If that follows the last one
-// directly, there was no leader in between.
+// enter records that this server starts to serve in an epoch. If it has skipped an epoch, there may
+// have been an unknown leader in between.
 func (m *leaseMargin) enter(now proto.Millis, epoch proto.Epoch, leaderAsksQuorum bool) {
 	knowsPrevious := epoch == m.epoch+1
-	if isNew := epoch != m.epoch; isNew && (!knowsPrevious || m.asksNoQuorum) {
-		m.unconfirmedUntil = now + m.unconfirmedTime
+	if isNew := epoch != m.epoch; isNew && (!knowsPrevious || m.leaderSkipsQuorum) {
+		m.staleLeaderUntil = now + m.staleLeaderTime
 	}
-	m.epoch, m.asksNoQuorum = epoch, !leaderAsksQuorum
+	m.epoch, m.leaderSkipsQuorum = epoch, !leaderAsksQuorum
 }
 
-// at returns the margin for leases that begin again now. A standalone server enters no epoch. Its
-// clients need the long margin, because they may have backed off while it was down.
+// at returns the margin for leases that restart now. A standalone server, which has no epoch, uses
+// the long margin, because its clients may have backed off while it was down.
 func (m *leaseMargin) at(now proto.Millis) proto.Millis {
 	if m.epoch == 0 {
-		return m.unconfirmedTime
+		return m.staleLeaderTime
 	}
-	return max(minMargin, m.unconfirmedUntil-now)
+	return max(minMargin, m.staleLeaderUntil-now)
 }
 
 // EnterEpoch is called before a member begins to serve under a leader, which may be itself.

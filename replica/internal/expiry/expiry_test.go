@@ -16,16 +16,17 @@ func TestRequestsOfUnknownSessions(t *testing.T) {
 	const own, other, ended proto.SessionID = 1 << 56, 7 << 56, 7<<56 + 1
 	s := NewSessions(1, 1000, true)
 	s.End(ended)
+	const expired = proto.ErrSessionExpired
 	for name, tt := range map[string]struct {
-		from  Origin
+		from  RequestSource
 		flags proto.CreateMode
 		want  proto.ErrCode
 	}{
-		"local elsewhere": {Origin{Session: other}, proto.Persistent, proto.OK},
-		"ephemeral":       {Origin{Session: other}, proto.Ephemeral, proto.ErrSessionExpired},
-		"has ended":       {Origin{Session: ended}, proto.Persistent, proto.ErrSessionExpired},
-		"was local here":  {Origin{Session: own}, proto.Persistent, proto.ErrSessionExpired},
-		"is local here":   {Origin{Session: own, IsLocal: true}, proto.Persistent, proto.OK},
+		"local elsewhere": {RequestSource{Session: other}, proto.Persistent, proto.OK},
+		"ephemeral":       {RequestSource{Session: other}, proto.Ephemeral, expired},
+		"has ended":       {RequestSource{Session: ended}, proto.Persistent, expired},
+		"was local here":  {RequestSource{Session: own}, proto.Persistent, expired},
+		"is local here":   {RequestSource{Session: own, IsLocal: true}, proto.Persistent, proto.OK},
 	} {
 		req := requests.Request{Op: proto.OpCreate, Body: parttest.Create(0, "/n", tt.flags).Body}
 		assert.Equal(t, tt.want, s.CheckRequest(tt.from, &req), name)

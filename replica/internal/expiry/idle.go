@@ -9,45 +9,49 @@ import (
 	"zebu/session"
 )
 
-// A new leader gives each session its full timeout, because it does not know the leases of the last
-// one. Frequent elections would then keep a dead client's session alive for ever. So a leader lists
-// the sessions that it has not renewed since its start, and the voters pass that list on. A session
-// expires when it has been idle for the time of a lease, under all leaders together.
+// A new leader restarts each session's timeout, because it does not know which session leases its
+// predecessor granted. Frequent elections could then keep a dead client's session alive forever. So
+// a leader lists the sessions that it has not renewed since it started, and the voters pass that
+// list to the next leader. A session expires once its idle time, summed over all leaders, reaches
+// the duration of a lease.
 //
 // No session expires during a lease, for these reasons:
 //
-//  1. A list never says more than is true when it is made. Idle time counts only while the leader
-//     runs, and a session leaves the list when it is renewed.
-//  2. A member gives up its old list when it begins to serve. It then has none until it gets that
-//     of its leader, and it gets each change of that list before any later ping.
-//  3. A leader grants a lease only after a quorum has answered a ping that followed its start, and
-//     the removal of that session. So each member of that quorum has no list, or one that allows
-//     for the lease. All later lists allow for it too.
-//  4. A new leader waits for the lists of a quorum, and takes the latest. That quorum has a member
-//     of the other one, so the latest list allows for the lease.
+//  1. A list never overstates an idle time. Idle time counts only while the leader runs, and a
+//     session leaves the list when it is renewed.
+//  2. A member discards its old list when it starts to serve. It then has none until it gets its
+//     leader's, and it receives each change of that list before any later ping.
+//  3. A leader grants a lease only after a quorum has responded to a ping that was sent after the
+//     leader started, and after the session left the list. So each member of that quorum has no
+//     list, or one that reflects the lease. All later lists reflect it too.
+//  4. A new leader waits for the lists of a quorum, and takes the newest. That quorum overlaps the
+//     one that confirmed the lease, so the newest list reflects the lease.
 //
 // Lists are only in memory. A member without one does not count for that quorum: it has restarted,
 // or its last leader has made none. The sessions then keep their full timeouts.
 
-// minIdle is how long a session is idle before the followers learn of it. Active clients are
-// renewed within that time after an election, and so do not wait for a removal.
+// minIdle is how long a session must be idle before the leader tells its followers. Active clients
+// are renewed sooner than that after an election, so they need not wait for a quorum to confirm
+// their removal from the list.
 const minIdle proto.Millis = 300
 
-// idleSessions is a leader's list. It is empty without session leases.
+// idleSessions is a leader's list of idle sessions, with the changes that its followers lack. It is
+// empty without session leases.
 type idleSessions struct {
 	IdleList
-	mayInherit bool         // the list has only sessions that this leader has never renewed
-	nextDue    proto.Millis // no session is due before this time
+	mayInherit bool         // the leader may still take over idle times from the previous list
+	nextDue    proto.Millis // no listed session expires before this time
 
-	added, removed []proto.SessionID // changes that have not been sent
-	mustShare      bool              // a removal of a renewed session has not been sent
-	unconfirmed    bool              // a quorum may lack such a removal
+	added, removed     []proto.SessionID // changes not yet sent to the followers
+	unsentRemoval      bool              // a renewed session's removal is not sent yet
+	unconfirmedRemoval bool              // a quorum may not know of a renewed session's removal
 }
 
-// ListIdle begins the list of a leader that grants leases. It tracks all sessions already.
-func (s *Sessions) ListIdle(epoch proto.Epoch, all iter.Seq2[proto.SessionID, int32]) {
-	// That the followers give up their old lists counts as a removal.
-	s.idle = idleSessions{mayInherit: true, mustShare: true, unconfirmed: true}
+// StartIdleList starts the idle list of a new leader that grants session leases, with all sessions
+// in it. They must already be tracked.
+func (s *Sessions) StartIdleList(epoch proto.Epoch, all iter.Seq2[proto.SessionID, int32]) {
+	// A quorum must confirm that it has discarded its old lists, just as it confirms a removal.
+	s.idle = idleSessions{mayInherit: true, unsentRemoval: true, unconfirmedRemoval: true}
 	s.idle.version = proto.MakeZxid(epoch, 0)
 	for id := range all {
 		s.idle.add(id)
@@ -65,8 +69,8 @@ func (l *idleSessions) add(id proto.SessionID) {
 	l.added = append(l.added, id)
 }
 
-// isShared reports whether the followers may have a session in their lists.
-func (l *idleSessions) isShared(id proto.SessionID) bool {
+// followersMayList reports whether the followers may have a session in their lists.
+func (l *idleSessions) followersMayList(id proto.SessionID) bool {
 	since, isListed := l.since[id]
 	return isListed && l.clock-since >= minIdle
 }
@@ -76,7 +80,7 @@ func (l *idleSessions) remove(id proto.SessionID) (wasShared bool) {
 	if len(l.since) == 0 {
 		return false
 	}
-	wasShared = l.isShared(id)
+	wasShared = l.followersMayList(id)
 	if wasShared {
 		l.removed = append(l.removed, id)
 	}
@@ -87,32 +91,35 @@ func (l *idleSessions) remove(id proto.SessionID) (wasShared bool) {
 	return wasShared
 }
 
+// renew removes a renewed session from the list. If the followers may list it, a quorum must
+// confirm the removal.
 func (l *idleSessions) renew(id proto.SessionID) {
 	if wasShared := l.remove(id); wasShared {
-		l.mustShare, l.unconfirmed = true, true
+		l.unsentRemoval, l.unconfirmedRemoval = true, true
 	}
 }
 
-// Track is [session.Tracker.Track].
+// Track calls [session.Tracker.Track], and removes the session from the idle list.
 func (s *Sessions) Track(id proto.SessionID, timeout int32, now proto.Millis) bool {
 	s.idle.renew(id)
 	return s.Tracker.Track(id, timeout, now)
 }
 
-// Touch is [session.Tracker.Touch].
+// Touch calls [session.Tracker.Touch], and removes the session from the idle list.
 func (s *Sessions) Touch(id proto.SessionID, now proto.Millis) bool {
 	s.idle.renew(id)
 	return s.Tracker.Touch(id, now)
 }
 
-// Renew is [session.Tracker.Renew].
+// Renew calls [session.Tracker.Renew], and removes the session from the idle list.
 func (s *Sessions) Renew(id proto.SessionID, timeout int32, now proto.Millis) bool {
 	s.idle.renew(id)
 	return s.Tracker.Renew(id, timeout, now)
 }
 
-// Served reports that the leader has run with a quorum for a time.
-func (s *Sessions) Served(d proto.Millis) { s.idle.clock += d }
+// AddIdleTime adds d to the idle time of all listed sessions. d is time in which the leader ran and
+// had a quorum.
+func (s *Sessions) AddIdleTime(d proto.Millis) { s.idle.clock += d }
 
 // Restart gives all sessions their full timeouts, but keeps their idle times, like an election.
 func (s *Sessions) Restart(all iter.Seq2[proto.SessionID, int32], now proto.Millis) {
@@ -125,8 +132,9 @@ func (s *Sessions) Restart(all iter.Seq2[proto.SessionID, int32], now proto.Mill
 	}
 }
 
-// Inherit adds the idle times of the latest list of a quorum. The last leader may have gone on for
-// a while after this one began, so their times are not added to the time since then.
+// Inherit takes over the idle times from the newest list of a quorum. The previous leader may have
+// kept running after this one started. So each session gets the longer of its two idle times, not
+// their sum.
 func (s *Sessions) Inherit(known *IdleList) {
 	l := &s.idle
 	if !l.mayInherit {
@@ -142,9 +150,9 @@ func (s *Sessions) Inherit(known *IdleList) {
 	}
 }
 
-// Due is [session.Tracker.Due]. It adds the sessions that have been idle for too long, so a session
-// can be there twice. These do not wait for the next tick, because the leader that last renewed
-// them may have done that already.
+// Due appends the sessions that must expire to dst: those of [session.Tracker.Due], and those that
+// have been idle too long. A session can appear twice. Idle sessions are not rounded up to the next
+// tick, because the leader that last renewed them may already have done that.
 func (s *Sessions) Due(now proto.Millis, dst []proto.SessionID) []proto.SessionID {
 	dst = s.Tracker.Due(now, dst)
 	l, first := &s.idle, len(dst)
@@ -167,18 +175,21 @@ func (s *Sessions) Due(now proto.Millis, dst []proto.SessionID) []proto.SessionI
 	return dst
 }
 
-// MayResume reports whether a session is alive, and a client may have it without asking a quorum.
+// MayResume reports whether a session is alive, and a client may resume it without a quorum's
+// confirmation.
 func (s *Sessions) MayResume(id proto.SessionID) bool {
-	return s.Alive(id) && !s.idle.unconfirmed && !s.idle.isShared(id)
+	return s.Alive(id) && !s.idle.unconfirmedRemoval && !s.idle.followersMayList(id)
 }
 
-// MustShareRemovals reports whether a renewed session is still in the lists of the followers.
-func (s *Sessions) MustShareRemovals() bool { return s.idle.mustShare }
+// HasUnsentRemovals reports whether a renewed session is still in the lists of the followers.
+func (s *Sessions) HasUnsentRemovals() bool { return s.idle.unsentRemoval }
 
-// RemovalsConfirmed reports that a quorum has all changes that were taken.
-func (s *Sessions) RemovalsConfirmed() { s.idle.unconfirmed = s.idle.mustShare }
+// RemovalsConfirmed reports that a quorum has received all changes that [Sessions.TakeIdleChanges]
+// has returned.
+func (s *Sessions) RemovalsConfirmed() { s.idle.unconfirmedRemoval = s.idle.unsentRemoval }
 
-// TakeIdleChanges returns what the followers lack. ok is false if that is nothing.
+// TakeIdleChanges returns the changes of the idle list since the last call, as an ASK of the given
+// kind. ok is false if there are none and the list is empty.
 func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 	l := &s.idle
 	var entries []byte
@@ -194,7 +205,7 @@ func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 		}
 		return !isListed || isShared
 	})
-	l.removed, l.mustShare = nil, false
+	l.removed, l.unsentRemoval = nil, false
 	if len(entries) == 0 && len(l.since) == 0 {
 		return proto.Ask{}, false
 	}
@@ -205,7 +216,8 @@ func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 // SharedIdleList encodes the list that the followers have after [Sessions.TakeIdleChanges].
 func (s *Sessions) SharedIdleList(kind int32) proto.Ask { return s.idle.encode(kind, minIdle) }
 
-// IdleList returns the list of a leader whose role ends. It is later than those of the followers.
+// IdleList returns the leader's list when its role ends. Its version is newer than that of the
+// followers' copies.
 func (s *Sessions) IdleList() IdleList {
 	list := s.idle.IdleList
 	if list.version != 0 {

@@ -6,13 +6,15 @@ import (
 	"zebu/proto"
 )
 
-// IdleList names sessions that no leader has renewed for some time; see idle.go. The zero value is
-// that of a member which has no list.
+// IdleList contains the sessions that no leader has renewed for some time; see idle.go. The zero
+// value means that a member has no list.
 type IdleList struct {
-	// version is the epoch of the leader that has made it, and the number of its changes.
+	// version combines the epoch of the leader that made the list with a count of its changes.
 	version proto.Zxid
-	clock   proto.Millis                     // for how long that leader had served
-	since   map[proto.SessionID]proto.Millis // on that clock; negative if it was before that epoch
+	clock   proto.Millis // how long that leader had served
+	// since holds when each session became idle, on clock. It is negative if that was before this
+	// epoch.
+	since map[proto.SessionID]proto.Millis
 }
 
 // Epoch returns the epoch of the leader that has made the list, or 0.
@@ -21,8 +23,9 @@ func (l *IdleList) Epoch() proto.Epoch { return l.version.Epoch() }
 // IsAfter reports whether l was made after another list.
 func (l *IdleList) IsAfter(other *IdleList) bool { return l.version > other.version }
 
-// A list, and a change of it, is an ASK packet. ID is its version, and Value its clock. Text has a
-// session (i64) and its idle time (i64) for each entry. An idle time of removed takes it out.
+// A whole list and a set of changes are both encoded as an ASK packet. ID is the list's version,
+// and Value its clock. Text has one entry per session: its id and its idle time, each an int64. The
+// idle time -1 removes the session.
 const (
 	entrySize              = 16
 	removed   proto.Millis = -1
@@ -32,14 +35,15 @@ func appendEntry(b []byte, id proto.SessionID, idle proto.Millis) []byte {
 	return proto.AppendInt64(proto.AppendInt64(b, int64(id)), int64(idle))
 }
 
+// ask wraps encoded entries in an ASK with the list's version and clock.
 func (l *IdleList) ask(kind int32, entries []byte) proto.Ask {
 	return proto.Ask{Kind: kind, ID: int64(l.version), Value: int64(l.clock), Text: string(entries)}
 }
 
-// Encode returns the whole list, as a change of an empty one.
+// Encode returns the whole list as an ASK, which [IdleList.Apply] can apply to an empty list.
 func (l *IdleList) Encode(kind int32) proto.Ask { return l.encode(kind, 0) }
 
-// encode leaves out the sessions that have been idle for less than least.
+// encode returns an ASK with the sessions that have been idle for at least the given time.
 func (l *IdleList) encode(kind int32, least proto.Millis) proto.Ask {
 	ids := make([]proto.SessionID, 0, len(l.since))
 	for id, since := range l.since {
@@ -55,7 +59,7 @@ func (l *IdleList) encode(kind int32, least proto.Millis) proto.Ask {
 	return l.ask(kind, entries)
 }
 
-// Apply applies a change.
+// Apply updates the list with the entries of an ASK packet.
 func (l *IdleList) Apply(a proto.Ask) {
 	l.version, l.clock = proto.Zxid(a.ID), proto.Millis(a.Value)
 	if l.since == nil {
@@ -70,6 +74,6 @@ func (l *IdleList) Apply(a proto.Ask) {
 		}
 	}
 	if len(l.since) == 0 {
-		l.since = nil // a map keeps the memory of its greatest size
+		l.since = nil // release the memory, because a map never shrinks
 	}
 }

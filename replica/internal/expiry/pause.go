@@ -2,16 +2,18 @@ package expiry
 
 import "zebu/proto"
 
-// PauseDetector notices that the process or its machine was stopped for more than a tick. What
-// clients and learners have sent meanwhile must be read before anything may expire, so nothing
-// expires for another tick.
+// PauseDetector detects that the process or its machine was paused for more than a tick. It then
+// blocks expiry for another tick, so that the server first reads what clients and learners sent
+// during the pause.
 type PauseDetector struct{ lastTick, graceUntil proto.Millis }
 
-// Tick records a call that the server makes at least once a tick.
+// Tick checks whether there was a pause since the last call. The server must call it at least once
+// per tick.
 func (p *PauseDetector) Tick(now, tick proto.Millis) {
 	switch {
 	case now <= p.lastTick+tick || p.lastTick == 0:
-	case p.lastTick < p.graceUntil: // otherwise nothing would expire while pauses repeat
+	case p.lastTick < p.graceUntil:
+		// Continue the last grace period. Restarting it would block expiry while pauses repeat.
 		p.graceUntil = now + max(p.graceUntil-p.lastTick, tick/4)
 	default:
 		p.graceUntil = now + tick
@@ -19,5 +21,5 @@ func (p *PauseDetector) Tick(now, tick proto.Millis) {
 	p.lastTick = now
 }
 
-// MayExpire reports whether the last pause is long enough ago.
+// MayExpire reports whether the grace period after the last pause is over.
 func (p *PauseDetector) MayExpire(now proto.Millis) bool { return now >= p.graceUntil }

@@ -7,19 +7,19 @@ import (
 
 // ReapOptions say how often containers and TTL nodes are removed.
 type ReapOptions struct {
-	Interval     proto.Millis // between two searches of the tree
-	MaxNeverUsed proto.Millis // the age at which a container without children so far is removed
-	PerCheck     int          // the most nodes that one search finds
+	Interval     proto.Millis // the time between two scans of the tree
+	MaxNeverUsed proto.Millis // the age at which a container that never had children is removed
+	PerCheck     int          // the maximum number of nodes that one scan finds
 	PerMinute    int          // the most removals in a minute; 0 means all at once
 }
 
 // Reaper looks for empty containers and expired TTL nodes, and spreads their removals over time.
 type Reaper struct {
 	opt      ReapOptions
-	checkAt  proto.Millis
-	due      []string   // paths that the last search has found and that are not removed yet
-	removeAt int64      // time of the next removal, in microseconds
-	last     proto.Zxid // the zxid of the last removal
+	checkAt  proto.Millis // when the next scan is due
+	due      []string     // paths that the last search has found and that are not removed yet
+	removeAt int64        // time of the next removal, in microseconds
+	last     proto.Zxid   // the zxid of the last removal
 }
 
 // NewReaper returns the reaper of a new leader.
@@ -27,8 +27,8 @@ func NewReaper(opt ReapOptions, now proto.Millis) Reaper {
 	return Reaper{opt: opt, checkAt: now + opt.Interval}
 }
 
-// Due returns the paths to remove now. The caller plans one transaction for each, directly after
-// the transaction with the zxid planned.
+// Due returns the paths to remove now. planned is the last planned zxid, and the caller must plan
+// one transaction per path directly after it.
 func (r *Reaper) Due(s *state.Machine, planned proto.Zxid, now, wall proto.Millis) []string {
 	micros := int64(now) * 1000
 	if len(r.due) == 0 {

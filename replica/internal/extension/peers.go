@@ -9,9 +9,10 @@ import (
 	"zebu/proto"
 )
 
-// Peers is what the other servers have reported about themselves. It is kept across elections.
+// Peers records the extensions and settings that other servers have announced. It is kept across
+// elections.
 type Peers struct {
-	own    proto.Extensions
+	own    proto.Extensions // the extensions of this server
 	byID   map[proto.ServerID]Peer
 	urls   map[proto.ServerID]string // where each server offers the etcd API
 	Keeper KeeperServers
@@ -19,13 +20,13 @@ type Peers struct {
 
 // Peer is what a server has reported in the first packet of its last link.
 type Peer struct {
-	Extensions proto.Extensions
-	MaxBuffer  int32       // jute.maxbuffer
-	Observer   bool        // the link was that of an observer
-	Entered    proto.Epoch // its current epoch with [HasData], and otherwise 0
+	Extensions   proto.Extensions
+	MaxBuffer    int32       // jute.maxbuffer
+	Observer     bool        // the link was that of an observer
+	CurrentEpoch proto.Epoch // its current epoch if it announced [HasData], and otherwise 0
 }
 
-// NewPeers returns the knowledge of a server that has not heard from any other.
+// NewPeers returns the Peers of a server with the given features, before any link is open.
 func NewPeers(f Features) Peers {
 	return Peers{
 		own:  f.Extensions(),
@@ -46,7 +47,7 @@ func (ps *Peers) Record(from proto.ServerID, p *proto.QuorumPacket) {
 	}
 	if peer.Extensions&HasData != 0 {
 		entered, _ := proto.DecodeInt32(p.Data[len(p.Data)-4:])
-		peer.Entered = proto.Epoch(entered)
+		peer.CurrentEpoch = proto.Epoch(entered)
 	}
 	ps.byID[from] = peer
 	ps.Keeper.Record(from, ps.Has(from, proto.ExtKeeper))
@@ -64,13 +65,13 @@ func (ps *Peers) Knows(id proto.ServerID) bool {
 	return ok
 }
 
-// Has reports whether a server has announced all of some extensions.
+// Has reports whether a server has announced all the extension bits in ext.
 func (ps *Peers) Has(id proto.ServerID, ext proto.Extensions) bool {
 	return ps.byID[id].Extensions&ext == ext
 }
 
-// Shares reports whether this server and another one both have all of some extensions.
-func (ps *Peers) Shares(id proto.ServerID, ext proto.Extensions) bool {
+// BothHave reports whether both this server and server id have all the extension bits in ext.
+func (ps *Peers) BothHave(id proto.ServerID, ext proto.Extensions) bool {
 	return ps.own&ext == ext && ps.Has(id, ext)
 }
 

@@ -2,20 +2,20 @@ package failover
 
 import "zebu/proto"
 
-// A member avoids leading while it has a reason to. As the leader, it then hands over; see
-// [zab.Leader.TransferToAny]. As a follower, it tells its leader, which then chooses another
-// successor. So the leadership does not go back and forth if all members have a reason.
+// A member avoids leading while it has a [Reason] to. A leader then transfers its leadership; see
+// [zab.Leader.TransferToAny]. A follower tells its leader, which then chooses another successor. So
+// leadership does not bounce between members if all of them have a reason.
 //
 // None of this affects safety. An election may still choose such a member, because it has the
 // newest history. The member then hands over as soon as the others have that history too.
 
-// Pauses between two attempts to hand over, in milliseconds.
+// These are the minimum intervals between attempts to transfer leadership, in milliseconds.
 const (
-	// searchPause follows an attempt that could not start.
-	searchPause proto.Millis = 100
-	// abortPause follows the start of an attempt, because that may delay writes. It also applies if
-	// this member is elected again.
-	abortPause proto.Millis = 5000
+	// retryPause follows an attempt that could not start a transfer.
+	retryPause proto.Millis = 100
+	// transferPause follows a transfer that has started, because each transfer may delay writes. It
+	// also applies if this member is elected again.
+	transferPause proto.Millis = 5000
 )
 
 // Reason is a reason for a member not to lead.
@@ -44,13 +44,14 @@ func (r Reason) String() string {
 	return ""
 }
 
-// Avoidance has a member's reasons not to lead.
+// Avoidance tracks a member's reasons not to lead, and when it may next try to transfer its
+// leadership.
 type Avoidance struct {
 	reasons Reason
 	retryAt proto.Millis // a leader does not try to hand over before this time
 }
 
-// Set says whether a reason applies. A new reason ends the pause between two attempts.
+// Set adds or removes a reason. A new reason allows the next attempt immediately.
 func (a *Avoidance) Set(r Reason, applies bool) {
 	switch {
 	case !applies:
@@ -69,11 +70,11 @@ func (a *Avoidance) NextAttempt() proto.Millis { return a.retryAt }
 
 // Attempted records an attempt to hand over, and whether a transfer has started.
 func (a *Avoidance) Attempted(now proto.Millis, started bool) {
-	a.retryAt = now + searchPause
+	a.retryAt = now + retryPause
 	if started {
-		a.retryAt = now + abortPause
+		a.retryAt = now + transferPause
 	}
 }
 
-// EndPause allows the next attempt at once.
+// EndPause allows the next attempt immediately.
 func (a *Avoidance) EndPause() { a.retryAt = 0 }

@@ -5,54 +5,57 @@ import (
 	"zebu/replica/internal/phase"
 )
 
-// A member concludes that its disk hangs only by comparison with the others. A transaction that is
-// committed but not in this member's log has been logged by a quorum of other servers. If the log
-// then completes no write for some time, the fault is here. A pause that all disks share commits
-// nothing, so it counts only for a member that was behind when it began.
+// A member detects that its disk hangs only by comparison with the other servers. If a transaction
+// is committed but not in this member's log, a quorum of others has logged it. If this log then
+// completes no write for some time, the fault is local. A stall of all disks commits nothing, so it
+// counts only against a member that was already behind.
 //
 // A slow disk still completes writes. Each limit below grows with the time that the recent ones
-// have taken; see [DiskWatch.Allowance].
+// have taken; see [DiskWatch.ExpectedWriteTime].
 //
-// A quorum does not need this disk, and the member's clients are still served. So it acts only just
-// before a leader would drop it, or after diskPatience if its clients wait because too much is
-// queued for the log. It then gives its caller leaveDelay to answer the clients and send them away.
-// After that a leader hands over, and a learner leaves its leader. The member takes part in no
-// election before the writes of that role are complete.
+// The quorum does not need this disk, and the member's clients are still served. So the member acts
+// only just before a leader would drop it, or after stallTimeout if its clients are blocked by a
+// full log queue. It then allows leaveDelay for responding to the clients and disconnecting them.
+// After that a leader transfers its leadership, and a learner leaves its leader. The member joins
+// no election until the writes of that role are complete.
 //
-// An idle member cannot know that its disk hangs, and may be elected. It resigns if it has not
-// stored its epoch diskPatience after a quorum of the others has.
+// An idle member cannot know that its disk hangs, and may be elected. It resigns if its new epoch
+// is still not on disk stallTimeout after a quorum of the others has stored it.
 
-// Times for a disk that completes no write, in milliseconds.
+// These durations, in milliseconds, apply to a disk that completes no write.
 const (
-	diskPatience proto.Millis = 600
-	leaveDelay   proto.Millis = 200
-	// diskCheck is the interval between two checks. At most twice as much counts for one of them,
-	// because a process that was suspended has not seen its disk complete writes.
-	diskCheck proto.Millis = 100
+	// stallTimeout is how long a fast disk may make no progress before it counts as stalled.
+	stallTimeout proto.Millis = 600
+	// leaveDelay is the time between detecting a hung disk and ending the role.
+	leaveDelay proto.Millis = 200
+	// checkInterval is the time between two checks. One check adds at most twice this to the stall
+	// time, because a paused process cannot have seen its writes complete.
+	checkInterval proto.Millis = 100
 )
 
-// EtcdFollowerTimeout is MinFollowerTimeout with etcd's flags. Their short syncLimit is meant for
-// failure detection: etcd never drops a follower that is only slow.
+// EtcdFollowerTimeout is the value of [DiskWatch].MinFollowerTimeout for servers with etcd's flags.
+// Their short syncLimit is meant for failure detection, and etcd never drops a follower that is
+// merely slow.
 const EtcdFollowerTimeout proto.Millis = 10_000
 
-// syncsOfNewLog is how many times longer than usual a write takes that begins a log. It syncs the
-// header, the transactions and the directory.
+// syncsOfNewLog is the number of fsyncs in a write that starts a new log file: for the header, the
+// transactions and the directory. An ordinary write has one.
 const syncsOfNewLog = 3
 
 // writesToJoin is the most writes that a learner needs for a new epoch: the accepted epoch, a
 // truncation, the leader's history and the current epoch.
 const writesToJoin = 4
 
-// DiskFacts describe a member's disk at one moment.
+// DiskFacts are the member's inputs to [DiskWatch.Check].
 type DiskFacts struct {
 	Now     proto.Millis
 	Phase   phase.Phase
 	Leads   bool
 	Durable proto.Zxid // the end of the log on disk
 	Behind  bool       // a quorum of other servers is ahead of this member's disk
-	// ElectionIsCheap says that the role can end without harm to the clients of other servers.
-	// ZooKeeper and older releases close all connections in an election.
-	ElectionIsCheap bool
+	// ElectionKeepsClients says that ending the role does not disconnect the clients of other
+	// servers. ZooKeeper and older zebu releases close all connections in an election.
+	ElectionKeepsClients bool
 }
 
 // DiskAction is what a member must do about its disk.
@@ -60,29 +63,29 @@ type DiskAction uint8
 
 // The actions.
 const (
-	Stay     DiskAction = iota
-	HandOver            // a leader that serves avoids leading
-	Leave               // a learner ends its role
-	Resign              // a leader that cannot write its epoch ends its role
+	Stay     DiskAction = iota // the member keeps its role
+	HandOver                   // a serving leader transfers its leadership
+	Leave                      // a learner ends its role
+	Resign                     // a leader that cannot write its epoch ends its role
 )
 
-// DiskWatch measures how long the disk has kept a member behind the others.
+// DiskWatch measures how long a member's disk writes take, and detects that the disk hangs.
 type DiskWatch struct {
 	// SyncTimeout is the time after which a leader drops a follower that acknowledges nothing.
 	SyncTimeout proto.Millis
-	// MinFollowerTimeout replaces a shorter SyncTimeout for the disk of a follower.
+	// MinFollowerTimeout is a lower bound on SyncTimeout when the disk is a follower's.
 	MinFollowerTimeout proto.Millis
 	// LogFull says that requests must wait, because too much is queued for the log.
 	LogFull bool
 
-	durable   proto.Zxid   // the end of the log at the last check
-	checkedAt proto.Millis // the time of the last check; 0 if the member was not behind
-	stalled   proto.Millis
-	leaveAt   proto.Millis // 0 unless the disk hangs
+	durable    proto.Zxid   // the end of the log at the last check
+	checkedAt  proto.Millis // the time of the last check; 0 if the member was not behind
+	stalledFor proto.Millis // how long the disk has been behind without progress
+	leaveAt    proto.Millis // when the role ends because the disk hangs, or 0
 
 	writingSince proto.Millis
-	lastWrite    proto.Millis // how long it has taken
-	writeTime    proto.Millis // how long recent writes have taken; at most SyncTimeout
+	lastWrite    proto.Millis // the duration of the last write
+	writeTime    proto.Millis // the smoothed duration of recent writes; at most SyncTimeout
 }
 
 // BeginWrite reports that the disk begins a write.
@@ -90,56 +93,57 @@ func (w *DiskWatch) BeginWrite(now proto.Millis) { w.writingSince = now }
 
 // EndWrite reports that the disk has completed a write, and begins the next one if there is any.
 //
-// Only two slow writes in a row show a slow disk. A single one is a pause of the disk or of this
-// process. They fade out with later writes, not with time, so that an idle member still knows its
-// disk.
+// The estimate of the write time rises only after two slow writes in a row, because a single one
+// may be a pause of the disk or of this process. It decays with later writes, not with time, so
+// that an idle member keeps its estimate.
 func (w *DiskWatch) EndWrite(now proto.Millis) {
 	took := now - w.writingSince
 	w.writeTime = max(min(took, w.lastWrite, w.SyncTimeout), w.writeTime*3/4)
 	w.lastWrite, w.writingSince = took, now
 }
 
-// Advanced reports that the disk has finished a step that is no write of the member: one of several
-// syncs, or another file for which the log has had to wait.
-func (w *DiskWatch) Advanced() { w.stalled = 0 }
+// Advanced reports disk progress that completes none of the member's writes, such as one of several
+// fsyncs, or a write of another file that the log had to wait for.
+func (w *DiskWatch) Advanced() { w.stalledFor = 0 }
 
-// Allowance returns how long the next write may take if the disk is as fast as it has been.
-func (w *DiskWatch) Allowance() proto.Millis { return syncsOfNewLog * w.writeTime }
+// ExpectedWriteTime returns how long the next write may take if the disk is as fast as it has been.
+func (w *DiskWatch) ExpectedWriteTime() proto.Millis { return syncsOfNewLog * w.writeTime }
 
 // WritingFor returns how long the write in progress has taken.
 func (w *DiskWatch) WritingFor(now proto.Millis) proto.Millis { return now - w.writingSince }
 
-// JoinTime returns how long slow disks and links may delay the member's service under a new leader.
-// ofOthers is what they add to one step for the leader and its quorum.
+// JoinTime returns how long slow disks and links may delay this member in joining a new leader.
+// ofOthers is the delay per step that the leader and its quorum add.
 func (w *DiskWatch) JoinTime(ofOthers proto.Millis) proto.Millis {
-	return writesToJoin * max(w.Allowance(), ofOthers)
+	return writesToJoin * max(w.ExpectedWriteTime(), ofOthers)
 }
 
-// Hangs reports whether the member gives up its role, or has done so, because its disk hangs.
+// Hangs reports whether the member is ending its role, or has ended it, because its disk hangs.
 func (w *DiskWatch) Hangs() bool { return w.leaveAt != 0 }
 
-// Stalls reports whether the disk has been behind for so long that the member should not lead.
-func (w *DiskWatch) Stalls() bool { return w.stalled >= diskPatience+w.Allowance() }
+// IsStalled reports whether the disk has been behind for so long that the member should not lead.
+func (w *DiskWatch) IsStalled() bool { return w.stalledFor >= stallTimeout+w.ExpectedWriteTime() }
 
-// Check measures the delay of the disk.
+// Check updates how long the disk has been behind the quorum without progress, and returns what the
+// member must do about it.
 func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 	if !f.Behind || w.durable != f.Durable {
 		w.durable = f.Durable
 		w.checkedAt = 0
-		w.stalled = 0
+		w.stalledFor = 0
 		w.leaveAt = 0
 	}
 	if !f.Behind {
 		return Stay
 	}
 	if w.checkedAt != 0 {
-		w.stalled += min(f.Now-w.checkedAt, 2*diskCheck)
+		w.stalledFor += min(f.Now-w.checkedAt, 2*checkInterval)
 	}
 	w.checkedAt = f.Now
 	switch {
 	case f.Phase == phase.Serving:
 		return w.checkServing(f)
-	case f.Phase == phase.Syncing && w.Stalls():
+	case f.Phase == phase.Syncing && w.IsStalled():
 		return Resign
 	}
 	return Stay
@@ -147,9 +151,9 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 
 func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 	switch {
-	case w.LogFull && w.Stalls():
+	case w.LogFull && w.IsStalled():
 		w.leaveAt = f.Now // requests in flight cannot be answered anyway
-	case w.leaveAt == 0 && w.stalled >= w.limit(f.Leads) && f.ElectionIsCheap:
+	case w.leaveAt == 0 && w.stalledFor >= w.limit(f.Leads) && f.ElectionKeepsClients:
 		w.leaveAt = f.Now + leaveDelay
 	}
 	switch {
@@ -161,26 +165,26 @@ func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 	return Leave
 }
 
-// limit returns how long the log may complete no write. A follower must leave before its leader
-// drops it, or its clients' requests in flight would get no answer.
+// limit returns how long the log may make no progress before the member ends its role. A follower
+// must leave before its leader drops it, or its clients' requests in flight would get no response.
 func (w *DiskWatch) limit(leads bool) proto.Millis {
 	if leads {
-		return w.SyncTimeout + w.Allowance()
+		return w.SyncTimeout + w.ExpectedWriteTime()
 	}
-	return max(diskPatience, max(w.SyncTimeout, w.MinFollowerTimeout)-3*leaveDelay)
+	return max(stallTimeout, max(w.SyncTimeout, w.MinFollowerTimeout)-3*leaveDelay)
 }
 
-// LagAllowance returns how much longer than SyncTimeout a leader lets a follower lag. A transaction
-// waits there for the write in progress, and then for its own.
-func (w *DiskWatch) LagAllowance() proto.Millis {
-	return w.Allowance() + max(0, 2*w.MinFollowerTimeout-w.SyncTimeout)
+// ExtraLagAllowed returns how much longer than SyncTimeout a leader lets a follower lag. On the
+// follower, a transaction waits for the write in progress, and then for its own write.
+func (w *DiskWatch) ExtraLagAllowed() proto.Millis {
+	return w.ExpectedWriteTime() + max(0, 2*w.MinFollowerTimeout-w.SyncTimeout)
 }
 
-// Wake returns the time of the next check, or 0. It is a multiple of diskCheck, so that a busy
-// member does not move its timer all the time.
+// Wake returns the time of the next check, or 0 if none is needed. The time is a multiple of
+// checkInterval, so that a busy member need not keep resetting its timer.
 func (w *DiskWatch) Wake(now proto.Millis, p phase.Phase) proto.Millis {
 	if w.checkedAt == 0 || !p.InRole() {
 		return 0
 	}
-	return (now/diskCheck + 1) * diskCheck
+	return (now/checkInterval + 1) * checkInterval
 }

@@ -14,7 +14,7 @@ import (
 
 // checkUntil checks the disk every 100 ms, and returns the first action and its time.
 func checkUntil(w *DiskWatch, f DiskFacts, end proto.Millis) (DiskAction, proto.Millis) {
-	for ; f.Now <= end; f.Now += diskCheck {
+	for ; f.Now <= end; f.Now += checkInterval {
 		if action := w.Check(f); action != Stay {
 			return action, f.Now
 		}
@@ -23,7 +23,7 @@ func checkUntil(w *DiskWatch, f DiskFacts, end proto.Millis) (DiskAction, proto.
 }
 
 func TestActionsForADiskThatHangs(t *testing.T) {
-	follower := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true}
+	follower := DiskFacts{Phase: phase.Serving, ElectionKeepsClients: true}
 	for name, tt := range map[string]struct {
 		facts   DiskFacts
 		logFull bool
@@ -47,8 +47,8 @@ func TestActionsForADiskThatHangs(t *testing.T) {
 
 func TestLimitsFollowTheSpeedOfTheDisk(t *testing.T) {
 	type times []proto.Millis
-	follower := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true}
-	leader := DiskFacts{Phase: phase.Serving, ElectionIsCheap: true, Leads: true}
+	follower := DiskFacts{Phase: phase.Serving, ElectionKeepsClients: true}
+	leader := DiskFacts{Phase: phase.Serving, ElectionKeepsClients: true, Leads: true}
 	for name, tt := range map[string]struct {
 		facts   DiskFacts
 		logFull bool
@@ -81,7 +81,7 @@ func TestOnlyANewReasonEndsThePause(t *testing.T) {
 	a.Set(DiskFull, true)
 	a.Attempted(10, true)
 	a.Set(DiskFull, true)
-	assert.Equal(t, 10+abortPause, a.NextAttempt(), "same reason")
+	assert.Equal(t, 10+transferPause, a.NextAttempt(), "same reason")
 	a.Set(Stopping, true)
 	assert.Zero(t, a.NextAttempt(), "new reason")
 }
@@ -91,7 +91,7 @@ func TestFollowerLeavesALeadershipThatAVoterHasEnded(t *testing.T) {
 	el := election.New(election.Options{ID: 1, Committed: config, Heartbeats: true})
 	m := NewMonitor(1, el)
 	s := Status{Phase: phase.Serving, Leader: 3, Epoch: 5}
-	m.NotePhase(s.Phase, s.Leader, s.Epoch)
+	m.RecordPhase(s.Phase, s.Leader, s.Epoch)
 	hear := func(from proto.ServerID, epoch proto.Epoch) error {
 		var h proto.Heartbeat
 		h.Ended = proto.Leadership{Leader: 3, Epoch: epoch}
@@ -119,9 +119,9 @@ func TestNewLeaderDoesNotWaitForADissentingZooKeeper(t *testing.T) {
 		el.Peers().Announced(2, true)
 		el.Peers().Announced(3, false)
 		m, s := NewMonitor(1, el), Status{Phase: phase.Syncing, Leader: 1}
-		m.NotePhase(s.Phase, s.Leader, s.Epoch)
+		m.RecordPhase(s.Phase, s.Leader, s.Epoch)
 		for _, dissents := range c.dissents {
-			m.NoteVote(3, dissents)
+			m.RecordVote(3, dissents)
 		}
 		var links learners.Links
 		if c.linked {

@@ -1,7 +1,7 @@
-// Package failover decides when a member gives up its role before ZAB's timeouts would end it:
-// because heartbeats show that it is useless, because its disk hangs, or because it has another
-// reason not to lead. A role may end at any moment without harm to ZAB's guarantees, as it does
-// when a link breaks. So nothing here depends on clocks or on the truth of a heartbeat for safety.
+// Package failover decides when a member ends its role before ZAB's timeouts would: because
+// heartbeats show that the leader or its quorum is gone, because its disk hangs, or because it has
+// another reason not to lead. ZAB stays safe whenever a role ends, as it does when a link breaks.
+// So safety does not depend on clocks, or on the accuracy of a heartbeat.
 package failover
 
 import (
@@ -17,18 +17,18 @@ import (
 	"zebu/zab"
 )
 
-// With heartbeats, a role ends as soon as it is known to be useless, and not only after syncLimit
-// (docs/protocol/election.md#heartbeats):
+// With heartbeats, a role ends as soon as it is known that it cannot commit, without waiting for
+// syncLimit (docs/protocol/election.md#heartbeats):
 //
-//   - A leader ends its role when the voters that it hears do not follow it. If it hears no quorum
-//     at all, its followers may only have paused; see wait.go.
-//   - A learner leaves when a quorum cannot reach its leader, or the leader says that it leads no
-//     more. What one follower alone finds is not enough, because the fault may be its own.
+//   - A leader ends its role when the voters that it can reach do not follow it. If it can reach no
+//     quorum at all, its followers may only be paused; see wait.go.
+//   - A learner leaves when a quorum cannot reach its leader, or when the leader says that it no
+//     longer leads. One follower's observation is not enough, because the fault may be its own.
 //   - A voter that knows that a leadership is over says so, and all others then leave it too.
 //
-// The leader's rule applies after one failure timeout without a quorum of followers. A learner
-// leaves when the leader has reported for one timeout that it does not lead, or is silent before it
-// has named an epoch.
+// The leader's rule applies after one failure timeout without a quorum of followers. A learner also
+// leaves when its leader has reported for one timeout that it does not lead, or becomes
+// unresponsive before it has proposed an epoch.
 
 // Reasons why heartbeats end a role.
 var (
@@ -36,54 +36,56 @@ var (
 	errLeaderGone   = errors.New("the leader stepped down or lost its followers")
 )
 
-// slowEnd is how long the last writes of a role may take before the member tells the others not to
-// wait for its vote.
-const slowEnd proto.Millis = 100
+// slowRoleEnd is how long a member may wait for the last writes of a role before it tells the
+// others not to wait for its vote.
+const slowRoleEnd proto.Millis = 100
 
-// aloneInterval lets the only member of an ensemble sleep. A heartbeat from another wakes it.
+// aloneInterval is the check interval of a member without peers, which lets it sleep. A heartbeat
+// from another server wakes it earlier.
 const aloneInterval proto.Millis = 60_000
 
-// Status describes the member at one moment.
+// Status is the member's current state, which it passes to the methods of [Monitor].
 type Status struct {
-	Now     proto.Millis
-	Phase   phase.Phase
-	Leader  proto.ServerID // [proto.NoServer] during elections
-	Epoch   proto.Epoch    // the current one
-	Applied proto.Zxid
+	Now        proto.Millis
+	Phase      phase.Phase
+	Leader     proto.ServerID // [proto.NoServer] during elections
+	Epoch      proto.Epoch    // the current epoch
+	LastLogged proto.Zxid
 	// Abstains says that the member will not vote in the current election.
 	Abstains bool
 	// Discovering says that a learner has not agreed on an epoch with its leader yet.
 	Discovering bool
-	// GetsPings says that this is a follower that serves, and whose leader pings it with
-	// heartbeats.
+	// GetsPings says that the member is a serving follower, and that its leader pings it several
+	// times per second.
 	GetsPings bool
 }
 
-// Monitor applies the rules for heartbeats. It shares what is known about the peers with the
-// election.
+// Monitor decides from heartbeats when a role must end, and when to send this member's own
+// heartbeat. It shares its information about peers with the election.
 type Monitor struct {
 	self proto.ServerID
 	el   *election.Election
 
-	sent        proto.Report     // was in the last heartbeat
-	unreachable []proto.ServerID // was in the last heartbeat
-	nextAt      proto.Millis     // when the next one is due
+	sent        proto.Report     // the status in the last heartbeat
+	unreachable []proto.ServerID // the unreachable voters in the last heartbeat
+	nextAt      proto.Millis     // when the next heartbeat is due
 	checkAt     proto.Millis     // when the rules must be applied again
-	pingsNext   bool             // a leader pings its followers with every second heartbeat
+	pingsNext   bool             // alternates, so that a leader pings with every second heartbeat
 
-	phase  phase.Phase // the fields below hold for this phase and leader
-	leader proto.ServerID
-	served proto.Leadership // the last one under which this server has served
+	phase  phase.Phase      // the member's phase at the last RecordPhase
+	leader proto.ServerID   // its leader at that time
+	served proto.Leadership // the last leader and epoch under which this server served
 	// since is when the phase began. confirmedAt is when a leader last had a quorum, or a learner
 	// last got something from its leader. Both are times of [election.Peers.Clock].
 	since, confirmedAt proto.Millis
-	// leaderHeardAt is when a learner last had no sign that its leader hears no quorum.
-	leaderHeardAt proto.Millis
+	// leaderHadQuorumAt is when a learner last had no sign that its leader has lost contact with
+	// its quorum.
+	leaderHadQuorumAt proto.Millis
 	// dissenters are the voters that are still in the election, and do not vote for this leader.
 	dissenters quorum.Set
 }
 
-// NewMonitor returns the monitor of a server that starts.
+// NewMonitor returns the Monitor of a member at startup.
 func NewMonitor(self proto.ServerID, el *election.Election) *Monitor {
 	return &Monitor{self: self, el: el}
 }
@@ -91,15 +93,16 @@ func NewMonitor(self proto.ServerID, el *election.Election) *Monitor {
 // Wake returns when the rules must be applied again. 0 means at the next opportunity.
 func (m *Monitor) Wake() proto.Millis { return m.checkAt }
 
-// CheckSoon reports news about a peer.
+// CheckSoon makes the next check due immediately, because something has changed.
 func (m *Monitor) CheckSoon() { m.checkAt = 0 }
 
-// HeardLeader reports a sign of life of the leader.
+// HeardLeader records that this learner has received something from its leader.
 func (m *Monitor) HeardLeader() { m.confirmedAt = m.el.Peers().Clock() }
 
-// NoteVote records whether a voter's last notification to a new leader was a different vote.
-// ZooKeeper then joins that leader only after a quorum has, so it cannot complete that quorum.
-func (m *Monitor) NoteVote(from proto.ServerID, dissents bool) {
+// RecordVote records whether a voter's last notification to a new leader was a vote for another
+// server or round. A ZooKeeper server that dissents joins the leader only after a quorum has, so it
+// cannot help to form that quorum.
+func (m *Monitor) RecordVote(from proto.ServerID, dissents bool) {
 	if dissents && m.phase != phase.Serving && m.el.Voters().Has(from) {
 		m.dissenters.Add(from)
 	} else {
@@ -107,11 +110,11 @@ func (m *Monitor) NoteVote(from proto.ServerID, dissents bool) {
 	}
 }
 
-// HandleHeartbeat handles a heartbeat.
+// HandleHeartbeat records a peer's heartbeat, including its report that a leadership has ended.
 func (m *Monitor) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat, s Status) {
 	busy := m.el.Peers().Recv(from, h)
 	if busy && from == s.Leader {
-		m.HeardLeader() // it cannot ping either
+		m.HeardLeader() // a leader whose loop is busy cannot send pings
 	}
 	isNews := h.Ended.Epoch > m.el.Ended().Epoch
 	if s.Phase == phase.Serving {
@@ -123,10 +126,11 @@ func (m *Monitor) HandleHeartbeat(from proto.ServerID, h *proto.Heartbeat, s Sta
 	m.CheckSoon()
 }
 
-// NotePhase records the end of a phase, and the beginning of the next. epoch is the current one.
-func (m *Monitor) NotePhase(p phase.Phase, leader proto.ServerID, epoch proto.Epoch) {
+// RecordPhase records the member's phase and leader, and restarts the timers if either has changed.
+// epoch is the current epoch.
+func (m *Monitor) RecordPhase(p phase.Phase, leader proto.ServerID, epoch proto.Epoch) {
 	if p == phase.ReadOnly {
-		p = phase.Looking // the others see no difference
+		p = phase.Looking // peers need not distinguish the two
 	}
 	if p == m.phase && leader == m.leader {
 		return
@@ -145,30 +149,31 @@ func (m *Monitor) NotePhase(p phase.Phase, leader proto.ServerID, epoch proto.Ep
 	m.phase, m.leader = p, leader
 	m.dissenters.Clear()
 	m.since = peers.Clock()
-	m.confirmedAt, m.leaderHeardAt = peers.Clock(), peers.Clock()
+	m.confirmedAt, m.leaderHadQuorumAt = peers.Clock(), peers.Clock()
 	m.CheckSoon()
 }
 
-// isOver reports whether a voter has said that the leadership under which this server serves is
-// over.
-func (m *Monitor) isOver(s Status) bool {
+// leadershipEnded reports whether a voter has said that the leadership under which this server
+// serves is over.
+func (m *Monitor) leadershipEnded(s Status) bool {
 	return s.Phase == phase.Serving && m.el.Ended() == m.served
 }
 
-// Followers is what a leader knows about its learners.
+// Followers is the leader's input to [Monitor.CheckFollowers].
 type Followers struct {
 	Links *learners.Links
 	// MayBeAlone says that the leader needs no followers now.
 	MayBeAlone bool
-	// Patient are the leader and the followers for which it may wait if they are silent.
-	Patient []proto.ServerID
+	// MayWaitFor lists the leader and those followers that it may wait for if they become
+	// unresponsive. The leader waits only if they form a quorum.
+	MayWaitFor []proto.ServerID
 }
 
 // CheckFollowers returns an error if a leader must end its role for lack of a quorum. isSilent says
-// that it hears no quorum, but may wait for it. Voters without heartbeats count here unless
-// they dissent, because syncLimit applies to them.
+// that the leader cannot reach a quorum, but may wait for it. A voter without heartbeats counts as
+// a follower unless it dissents, because syncLimit applies to it instead.
 func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err error) {
-	if m.isOver(s) {
+	if m.leadershipEnded(s) {
 		return false, fmt.Errorf("%w: a quorum cannot reach this server", zab.ErrNoQuorum)
 	}
 	if f.MayBeAlone {
@@ -191,9 +196,10 @@ func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err erro
 	switch {
 	case m.el.IsQuorum(following):
 		m.confirmedAt = peers.Clock()
-	case isSilent && !m.el.IsQuorum(f.Patient):
-		return false, fmt.Errorf("%w: it has contact only with %s", zab.ErrNoQuorum, nameServers(heard))
-	case isSilent && !m.holdsLearners(f.Links):
+	case isSilent && !m.el.IsQuorum(f.MayWaitFor):
+		return false, fmt.Errorf("%w: it has contact only with %s",
+			zab.ErrNoQuorum, nameServers(heard))
+	case isSilent && !m.blocksOtherLeader(f.Links):
 		m.confirmedAt = peers.Clock()
 	case peers.Clock()-m.confirmedAt >= patience:
 		return false, fmt.Errorf("%w: it is followed only by %s",
@@ -202,7 +208,7 @@ func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err erro
 	return isSilent, nil
 }
 
-// nameServers returns a text such as "server 2" or "the servers 1,2".
+// nameServers returns a text such as "server 2" or "servers 1,2".
 func nameServers(ids []proto.ServerID) string {
 	if len(ids) == 1 {
 		return fmt.Sprintf("server %d", ids[0])
@@ -210,27 +216,28 @@ func nameServers(ids []proto.ServerID) string {
 	return "servers " + quorum.NewSet(ids...).String()
 }
 
-// follows reports whether a server follows this leader, or may do so for all that is known.
+// follows reports whether a server follows this leader, or might as far as the leader knows.
 func (m *Monitor) follows(s Status, id proto.ServerID, linked bool) bool {
 	h := m.el.Peers().Last(id)
 	if h != nil && s.Phase == phase.Serving && h.Epoch > s.Epoch {
-		return false // the end of its link has not arrived
+		return false // it is in a later epoch, although its link still looks open
 	}
 	if h != nil && h.Serving && slices.Contains(h.Unreachable, m.self) {
-		return false // its link is dead, and it does not leave on its own finding
+		return false // its link is dead, but it waits for a quorum to agree before leaving
 	}
 	mayJoin := m.el.Peers().Plain(id) && !m.dissenters.Has(id)
 	return id == m.self || linked || mayJoin || (h != nil && h.Leader == m.self)
 }
 
-// CheckLeader returns an error if a learner must leave its leader, because it is of no more use.
+// CheckLeader returns an error if a learner must leave its leader, because the leader is
+// unreachable or no longer leads.
 func (m *Monitor) CheckLeader(s Status) error {
-	m.noteWhatLeaderHears(s)
+	m.recordLeaderQuorum(s)
 	reason := m.reasonToLeave(s)
-	// The limit may have grown by a moment since this server has told the others.
+	// The timeout may have grown slightly since this server reported the leader as unreachable.
 	isCutOff := m.isLinkSilent(s) || (s.GetsPings && slices.Contains(m.unreachable, s.Leader))
 	if reason != nil && isCutOff && !m.el.Peers().Silent(s.Leader) {
-		m.el.Unreachable(s.Now, s.Leader) // its votes still arrive
+		m.el.Unreachable(s.Now, s.Leader) // avoid it in the election, where its votes still arrive
 	}
 	return reason
 }
@@ -241,10 +248,10 @@ func (m *Monitor) reasonToLeave(s Status) error {
 	// A server that has just been elected may not know it yet.
 	denies := h != nil && h.State != proto.Leading && m.LinkIdleFor() >= peers.Limit(leader)
 	switch {
-	case denies, m.isOver(s):
+	case denies, m.leadershipEnded(s):
 		return errLeaderGone
-	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.isUseless(s)):
-		// the leader listens only to voters
+	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.leaderCannotServe(s)):
+		// Only a voter's report that the leadership has ended counts for the others.
 		if s.Phase == phase.Serving && m.el.Voters().Has(m.self) {
 			m.el.SetEnded(m.served)
 		}
@@ -255,17 +262,17 @@ func (m *Monitor) reasonToLeave(s Status) error {
 	return nil
 }
 
-// LinkIdleFor returns for how long a learner has got nothing from its leader.
+// LinkIdleFor returns how long ago this learner last received anything from its leader.
 func (m *Monitor) LinkIdleFor() proto.Millis { return m.el.Peers().Clock() - m.confirmedAt }
 
-// isLinkSilent reports whether this follower's link should have carried pings, and has not.
+// isLinkSilent reports whether the pings that this follower expects from its leader are overdue.
 func (m *Monitor) isLinkSilent(s Status) bool {
 	return s.GetsPings && m.LinkIdleFor() >= m.el.Peers().LinkLimit(s.Leader)
 }
 
-// Beat makes the election send a heartbeat if one is due, or if it differs from the last one. It
-// returns true if a leader must ping its followers too.
-func (m *Monitor) Beat(s Status) (ping bool) {
+// SendHeartbeatIfDue makes the election send a heartbeat if one is due, or if this member's status
+// has changed. It returns true if a leader must also ping its followers.
+func (m *Monitor) SendHeartbeatIfDue(s Status) (ping bool) {
 	report, unreachable := m.report(s), m.unreachableVoters(s)
 	due := s.Now >= m.nextAt
 	if due || report != m.sent || !slices.Equal(unreachable, m.unreachable) {
@@ -286,7 +293,7 @@ func (m *Monitor) Beat(s Status) (ping bool) {
 	return due && m.pingsNext
 }
 
-// report returns what this server says about itself.
+// report returns this member's status for its heartbeat.
 func (m *Monitor) report(s Status) proto.Report {
 	r := proto.Report{
 		State:  proto.Looking,
@@ -296,11 +303,11 @@ func (m *Monitor) report(s Status) proto.Report {
 	}
 	switch {
 	case s.Phase.InElection():
-		r.Zxid = s.Applied
+		r.Zxid = s.LastLogged
 		r.Abstains = s.Abstains
 		r.StandsBack = m.el.Obstacle().Exists()
 	case s.Phase == phase.Ending:
-		r.Abstains = m.el.Peers().Clock()-m.since >= slowEnd
+		r.Abstains = m.el.Peers().Clock()-m.since >= slowRoleEnd
 	default:
 		r.State = m.el.State()
 		r.Leader = s.Leader
@@ -313,8 +320,10 @@ func (m *Monitor) report(s Status) proto.Report {
 func (m *Monitor) unreachableVoters(s Status) (ids []proto.ServerID) {
 	for _, id := range m.el.Voters().IDs() {
 		h := m.el.Peers().Last(id)
-		follows := s.Leader == m.self && h != nil && h.Leader == m.self // even if it is avoided
-		if (m.el.Peers().Unreachable(id) && !follows) || (id == s.Leader && m.isUseless(s)) {
+		// This leader's follower is reachable, even if the election avoids it as a candidate.
+		follows := s.Leader == m.self && h != nil && h.Leader == m.self
+		isUnreachable := m.el.Peers().Unreachable(id) && !follows
+		if isUnreachable || (id == s.Leader && m.leaderCannotServe(s)) {
 			ids = append(ids, id)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package learners has a leader's links to its learners, and the queues of answers that wait until
-// a quorum has confirmed that it still leads.
+// Package learners tracks a leader's links to its learners. It also provides the queue for
+// responses that wait until a quorum has confirmed that the leader still leads.
 package learners
 
 import (
@@ -10,12 +10,12 @@ import (
 	"zebu/session"
 )
 
-// Link is one connection of a learner. A learner that connects again gets a new Link. What it has
-// asked or reported on the old one is void, because it may have restarted.
+// Link is one connection from a learner. A learner that reconnects gets a new Link. Its requests
+// and reports on the old one no longer count, because it may have restarted.
 type Link struct {
 	ID    proto.ServerID
-	Owner session.Owner // stands for the link in the session tracker; it is negative
-	// Revalidations counts the questions about sessions whose answers wait for a quorum.
+	Owner session.Owner // identifies the link as a session's owner; it is negative
+	// Revalidations counts this learner's session revalidations whose responses wait for a quorum.
 	Revalidations int
 
 	open bool
@@ -24,10 +24,10 @@ type Link struct {
 // Open reports whether this is still the learner's link.
 func (l *Link) Open() bool { return l.open }
 
-// Links are the open links of one leader. The zero value has none.
+// Links holds a leader's open links. The zero value is empty.
 type Links struct {
 	byID      map[proto.ServerID]*Link
-	lastOwner session.Owner
+	lastOwner session.Owner // the Owner of the newest link; it counts down
 }
 
 // Up records a new link, which replaces an older one of the same server.
@@ -48,7 +48,7 @@ func (ls *Links) Down(id proto.ServerID) {
 	}
 }
 
-// Of returns the link of a server. If it has none, that is a closed one.
+// Of returns the link of a server, or a closed Link if the server has none.
 func (ls *Links) Of(id proto.ServerID) *Link {
 	if l := ls.byID[id]; l != nil {
 		return l

@@ -2,9 +2,9 @@ package learners
 
 import "slices"
 
-// Queue has answers that wait until a quorum has confirmed that this server leads, as in Raft's
-// ReadIndex. Each has a ticket from zab.Leader.Confirm, or 0 if it needs no confirmation. Each
-// leader numbers its tickets from 1, so a queue must not outlive its leader.
+// Queue holds responses until a quorum has confirmed that this server leads, as in Raft's
+// ReadIndex. Each response has a ticket from zab.Leader.Confirm, or 0 if it needs no confirmation.
+// Each leader numbers its tickets from 1, so a queue must not outlive its leader.
 type Queue[T any] struct{ entries []entry[T] }
 
 type entry[T any] struct {
@@ -13,7 +13,7 @@ type entry[T any] struct {
 	value  T
 }
 
-// Push adds an answer for a learner's link. link is nil if the answer is for the leader itself.
+// Push adds a response for a learner's link. link is nil if the response is for the leader itself.
 func (q *Queue[T]) Push(ticket uint64, link *Link, value T) {
 	q.entries = append(q.entries, entry[T]{ticket, link, value})
 }
@@ -26,7 +26,7 @@ func (q *Queue[T]) HasConfirmed(confirmed uint64) bool {
 	return slices.ContainsFunc(q.entries, func(e entry[T]) bool { return e.ticket <= confirmed })
 }
 
-// Pop removes the answers with tickets up to confirmed, and calls answer for them in the order in
+// Pop removes the responses with tickets up to confirmed, and calls answer for them in the order in
 // which they were added. It drops those whose link has been closed. answer must not use the queue.
 func (q *Queue[T]) Pop(confirmed uint64, answer func(*Link, T)) {
 	q.entries = slices.DeleteFunc(q.entries, func(e entry[T]) bool {
@@ -40,7 +40,8 @@ func (q *Queue[T]) Pop(confirmed uint64, answer func(*Link, T)) {
 	})
 }
 
-// Drain removes and returns all answers, when they can no longer be confirmed.
+// Drain removes and returns all entries. It is for the end of a role, when they can no longer be
+// confirmed.
 func (q *Queue[T]) Drain() (values []T) {
 	for _, e := range q.entries {
 		values = append(values, e.value)

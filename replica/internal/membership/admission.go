@@ -10,22 +10,22 @@ import (
 	"zebu/zab"
 )
 
-// As in ZooKeeper, a server with a zoo.cfg may follow the leader without being a member. As in
-// etcd, a server with etcd's flags gets data only while it is one.
+// A server with a zoo.cfg may follow the leader without being a member, as in ZooKeeper. A server
+// with etcd's flags gets data only while it is a member, as in etcd.
 //
-// A quorum of the new voters must acknowledge a reconfiguration. So with etcd's flags the second
-// voter must already get proposals when it is added, and observers get none. Therefore the
-// observers of a single voter connect to it as followers. They count for no quorum until a
-// configuration makes them voters.
+// A quorum of the new voters must acknowledge a reconfiguration. So when a single voter adds a
+// second one, that server must already receive proposals, which observers do not. With etcd's
+// flags, the observers of a single voter therefore connect as followers. They count for no quorum
+// until a configuration makes them voters.
 
 // ErrNoMember is the reason to close the link of a learner that may not get data.
 var ErrNoMember = errors.New("the learner is not a member of the cluster")
 
-// readmissionTime is how long an observer of an earlier version may follow after its removal. These
-// versions promote the second voter by removing it and adding it again.
+// readmissionTime is how long an observer of an older release may keep replicating after its
+// removal. Those releases promote the second voter by removing it and adding it again.
 const readmissionTime proto.Millis = 14_000
 
-// Admission decides which servers may learn from a leader.
+// Admission decides which servers may replicate from a leader.
 type Admission struct {
 	Members   *Membership
 	EtcdFlags bool // the servers were started with etcd's flags
@@ -34,24 +34,24 @@ type Admission struct {
 	readmittedUntil proto.Millis
 }
 
-// MayLearn reports whether a server may get data from a leader.
-func (a *Admission) MayLearn(id proto.ServerID, now proto.Millis) bool {
-	if !a.EtcdFlags || a.Members.Lists(id) {
+// MayReplicate reports whether a server may get data from a leader.
+func (a *Admission) MayReplicate(id proto.ServerID, now proto.Millis) bool {
+	if !a.EtcdFlags || a.Members.HasMember(id) {
 		return true
 	}
 	return id == a.readmitted && now < a.readmittedUntil
 }
 
-// MustDismiss is called on the leader for each connected learner of the configuration before, when
-// the next one has been committed. It reports whether the learner must get nothing more.
+// MustDismiss reports whether the leader must stop replicating to a connected learner, after a
+// reconfiguration has been committed. before is the previous configuration.
 func (a *Admission) MustDismiss(
 	id proto.ServerID, learner extension.Peer, before *quorum.Config, now proto.Millis,
 ) bool {
-	if a.MayLearn(id, now) {
+	if a.MayReplicate(id, now) {
 		return false
 	}
-	// A learner of a later version can also have an observer's link, from when there were two
-	// voters. ExtAwaitsCommit came with the same version as ObserversFollow.
+	// A newer release can have an observer's link too, left from when there were two voters.
+	// ExtAwaitsCommit identifies the releases whose observers connect as followers.
 	isOldObserver := learner.Observer && learner.Extensions&proto.ExtAwaitsCommit == 0
 	if before.Voters().Len() == 1 && isOldObserver {
 		a.readmitted, a.readmittedUntil = id, now+readmissionTime
@@ -60,14 +60,15 @@ func (a *Admission) MustDismiss(
 	return true
 }
 
-// ObserversFollow reports whether observers connect as followers.
+// ObserversFollow reports whether observers connect as followers, which they do with etcd's flags
+// and a single voter.
 func (a *Admission) ObserversFollow() bool {
 	return a.EtcdFlags && a.Members.committed.Voters().Len() == 1
 }
 
-// Promotion returns the line that makes a learner a voter, if it was added as one and the leader
-// can propose that now. Otherwise it returns "".
-func (a *Admission) Promotion(id proto.ServerID, leader *zab.Leader) string {
+// PromotionLine returns the server line that promotes a learner to a voter, if the learner was
+// added as a future voter and the leader can propose the change now. Otherwise it returns "".
+func (a *Admission) PromotionLine(id proto.ServerID, leader *zab.Leader) string {
 	if !a.EtcdFlags {
 		return ""
 	}
@@ -76,7 +77,7 @@ func (a *Admission) Promotion(id proto.ServerID, leader *zab.Leader) string {
 	if learner == nil || !learner.AwaitsPromotion() || lastSeen.Version > committed.Version {
 		return ""
 	}
-	// An observer of an earlier version does not follow a single voter.
+	// The learner must already receive proposals, which an observer of an older release does not.
 	if a.ObserversFollow() && !leader.InSync().Has(id) {
 		return ""
 	}

@@ -38,7 +38,7 @@
 //     is at least as new has been committed. Never after a timeout: it may have been committed.
 //  3. Before each election, a server whose file has a proposal takes the last configuration of its
 //     history instead, or none if that is not newer than the committed one. The exceptions are in
-//     [Membership.historyDecides].
+//     [Membership.historyIsAuthoritative].
 //
 // By rules 1 and 2, the file has a proposal whenever the history has one, at any point of a crash.
 // Rule 3 then makes the two equal. A restart is an election like any other, so it needs no rule.

@@ -12,10 +12,11 @@ import (
 // configPath is the node that each reconfiguration sets.
 const configPath = "/zookeeper/config"
 
-// History is what a restart would read.
+// History is a member's applied state and its tail. Together they equal what a restart would read
+// from disk.
 type History struct {
 	State *state.Machine
-	Tail  []zab.Txn // follows State in the log, and is not applied
+	Tail  []zab.Txn // logged after State, but not applied
 }
 
 // last returns the zxid at which the history ends.
@@ -26,43 +27,46 @@ func (h History) last() proto.Zxid {
 	return h.State.Applied
 }
 
-// BeforeElection applies rule 3. damaged says that the history is known to be incomplete. The next
-// call of [Membership.Order] saves a change, so that ZooKeeper and earlier releases would start
-// with the same proposal.
+// BeforeElection replaces the proposed configuration with the last one in the history, if they
+// differ (rule 3 in the package comment). damaged says that the history is known to be incomplete.
+// The next [Membership.OrderWrites] saves the change, so that ZooKeeper and older releases would
+// start with the same proposal.
 func (m *Membership) BeforeElection(history History, damaged bool) {
-	if !m.Fits(history, damaged) {
+	if !m.ProposalMatches(history, damaged) {
 		m.setProposal(history.lastReconfig())
 		m.unsavedProposal = true
 	}
 }
 
-// Fits reports whether a member may enter an election with its proposal.
-func (m *Membership) Fits(history History, damaged bool) bool {
-	if m.proposed == nil || !m.historyDecides(history, damaged) {
+// ProposalMatches reports whether the proposed configuration agrees with the history, which it must
+// before an election.
+func (m *Membership) ProposalMatches(history History, damaged bool) bool {
+	if m.proposed == nil || !m.historyIsAuthoritative(history, damaged) {
 		return true
 	}
 	version := m.proposed.Version
 	if logged := history.lastReconfig(); logged != nil && logged.Version >= version {
 		return logged.Version == version
 	}
-	// [Membership.Publish] has overwritten the node
+	// PublishConfig has overwritten the znode, so only the zxids show whether the history has the
+	// proposal.
 	return precedesInEpoch(version, history.last())
 }
 
-// historyDecides reports whether the proposal is void if the history lacks it. That is not so if it
-// never had a transaction, if it is known to be committed, or if the history is damaged or may have
-// been wiped. The files of the configuration outlive the data directory.
-func (m *Membership) historyDecides(history History, damaged bool) bool {
+// historyIsAuthoritative reports whether the proposal must be dropped if the history lacks it. It
+// need not be if it never had a transaction, or is known to be committed. Nor if the history is
+// corrupt or may have been wiped, because the configuration files outlive the data directory.
+func (m *Membership) historyIsAuthoritative(history History, damaged bool) bool {
 	isCommitted := m.committedAtStart != nil && m.proposed.Version == m.committedAtStart.Version
 	isIncomplete := damaged || history.last() == 0
 	return !isFirstConfig(m.proposed) && !isCommitted && !isIncomplete
 }
 
-// RepairNode writes the proposal into the node if the snapshot that was just loaded contains its
-// transaction. ZooKeeper overwrites the node with the committed configuration when it synchronises,
-// so its snapshots can be behind. Once the history has grown into a later epoch, only the node
-// shows that it contains the proposal.
-func (m *Membership) RepairNode(history state.Exclusive, wall proto.Millis) {
+// RepairConfigNode writes the proposed configuration into /zookeeper/config if the snapshot just
+// loaded includes its transaction. ZooKeeper overwrites that znode with the committed configuration
+// when it synchronises, so its snapshots can be outdated. Once the history has reached a later
+// epoch, only the znode shows that it contains the proposal.
+func (m *Membership) RepairConfigNode(history state.Exclusive, wall proto.Millis) {
 	c := m.proposed
 	if c == nil || isFirstConfig(c) || !precedesInEpoch(c.Version, history.LoadedAt) {
 		return
@@ -73,10 +77,12 @@ func (m *Membership) RepairNode(history state.Exclusive, wall proto.Millis) {
 	}
 }
 
-// Publish writes the committed configuration into its node when service begins, and reports whether
-// that has changed the node's data. A read-only server leaves a proposal there, because the node
-// shows whether the history contains it.
-func (m *Membership) Publish(s state.Exclusive, wall proto.Millis, readOnly bool) (changed bool) {
+// PublishConfig writes the committed configuration into /zookeeper/config when service begins, and
+// reports whether that changed the data. A read-only server leaves a proposal there, because the
+// znode shows whether the history contains it.
+func (m *Membership) PublishConfig(
+	s state.Exclusive, wall proto.Millis, readOnly bool,
+) (changed bool) {
 	if readOnly && m.proposed != nil {
 		return false
 	}
@@ -87,7 +93,7 @@ func (m *Membership) Publish(s state.Exclusive, wall proto.Millis, readOnly bool
 }
 
 // lastReconfig returns the configuration of the last reconfiguration in the history. It returns nil
-// if there is none, or if Publish has replaced it by a first one.
+// if there is none, or if PublishConfig has overwritten it with an initial configuration.
 func (h History) lastReconfig() *quorum.Config {
 	c, err := quorum.ParseConfig(string(h.configText()))
 	if err != nil || isFirstConfig(c) {
@@ -96,7 +102,7 @@ func (h History) lastReconfig() *quorum.Config {
 	return c
 }
 
-// configText returns the data that the node of the configuration has at the end of the history.
+// configText returns the data of /zookeeper/config at the end of the history.
 func (h History) configText() []byte {
 	for _, t := range slices.Backward(h.Tail) {
 		if text := proposedIn(t.Data); text != nil {
@@ -113,6 +119,6 @@ func (h History) configText() []byte {
 // within an epoch, so one that contains last contains z too.
 func precedesInEpoch(z, last proto.Zxid) bool { return z.Epoch() == last.Epoch() && z <= last }
 
-// isFirstConfig reports whether c has the members of a zoo.cfg without a version. A leader commits
-// these without a transaction, and gives them the start of its epoch as their version.
+// isFirstConfig reports whether c is an initial configuration, from a zoo.cfg without a version. A
+// leader commits it without a transaction, and gives it the start of its epoch as its version.
 func isFirstConfig(c *quorum.Config) bool { return c.Version.Counter() == 0 }

@@ -29,7 +29,7 @@ func newLeader(c *quorum.Config) zab.Write {
 func TestProposalIsSavedBeforeItsTransaction(t *testing.T) {
 	m := New(Options{Committed: parttest.Config(t, z(1, 0), 1, 2), Reconfig: true})
 	next := parttest.Config(t, z(1, 5), 1, 2, 3)
-	got := m.Order(nil, []zab.Write{reconfig(next)}, 1)
+	got := m.OrderWrites(nil, []zab.Write{reconfig(next)}, 1)
 	assert.Equal(t, []zab.Write{newLeader(next), reconfig(next)}, got, "writes")
 	assert.Equal(t, []proto.ServerID{1, 2, 3}, m.Voters().IDs(), "voters")
 	assert.Equal(t, []bool{true, false}, []bool{m.TakeChanged(), m.TakeChanged()},
@@ -43,7 +43,7 @@ func TestSecondProposalCommitsTheFirst(t *testing.T) {
 	for epoch, want := range map[proto.Epoch]proto.Zxid{1: z(1, 5), 2: 0} {
 		m := New(Options{Committed: parttest.Config(t, 0, 1), Reconfig: true})
 		first, second := parttest.Config(t, z(1, 5), 2), parttest.Config(t, z(1, 6), 3)
-		m.Order(nil, []zab.Write{reconfig(first), reconfig(second)}, epoch)
+		m.OrderWrites(nil, []zab.Write{reconfig(first), reconfig(second)}, epoch)
 		assert.Equal(t, want, m.Committed().Version, "committed")
 		assert.Equal(t, want != 0, m.TakeCommitted() != nil, "must be saved")
 		assert.Equal(t, second.Version, m.Proposed().Version, "proposed")
@@ -55,7 +55,7 @@ func TestSecondProposalCommitsTheFirst(t *testing.T) {
 func TestProposalCommitsTheOneOfNewLeader(t *testing.T) {
 	m := New(Options{Committed: parttest.Config(t, z(1, 0), 1), Reconfig: true})
 	inherited, next := parttest.Config(t, z(1, 5), 2), parttest.Config(t, z(2, 1), 3)
-	m.Order(nil, []zab.Write{newLeader(inherited), {Kind: zab.EnterEpoch}, reconfig(next)}, 2)
+	m.OrderWrites(nil, []zab.Write{newLeader(inherited), {Kind: zab.EnterEpoch}, reconfig(next)}, 2)
 	assert.Equal(t, inherited.Version, m.Committed().Version, "committed")
 	assert.Equal(t, next.Version, m.Proposed().Version, "proposed")
 }
@@ -65,7 +65,7 @@ func TestFailedProposalIsErasedAfterTheTruncation(t *testing.T) {
 	proposed := parttest.Config(t, z(1, 5), 1)
 	m := New(Options{Committed: committed, Proposed: proposed, Reconfig: true})
 	truncate, enter := zab.Write{Kind: zab.Truncate}, zab.Write{Kind: zab.EnterEpoch}
-	got := m.Order(nil, []zab.Write{newLeader(committed), truncate, enter}, 2)
+	got := m.OrderWrites(nil, []zab.Write{newLeader(committed), truncate, enter}, 2)
 	assert.Equal(t, []zab.Write{truncate, newLeader(committed), enter}, got, "writes")
 	assert.Nil(t, m.Proposed(), "proposed")
 }
@@ -89,7 +89,8 @@ func TestHistoryDecidesBeforeAnElection(t *testing.T) {
 		m := New(Options{Committed: committed, Proposed: proposed, Reconfig: true})
 		m.BeforeElection(History{State: h.Machine}, tt.damaged)
 		assert.Equal(t, tt.want, m.Newest(), name)
-		assert.Equal(t, tt.want != proposed, len(m.Order(nil, nil, 2)) == 1, name+": is saved")
+		assert.Equal(t, tt.want != proposed, len(m.OrderWrites(nil, nil, 2)) == 1,
+			name+": is saved")
 	}
 }
 

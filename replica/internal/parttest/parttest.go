@@ -1,4 +1,4 @@
-// Package parttest has what the tests of the replica's parts share.
+// Package parttest provides test helpers for the packages below replica/internal.
 package parttest
 
 import (
@@ -27,7 +27,7 @@ func Config(t *testing.T, version proto.Zxid, voters ...proto.ServerID) *quorum.
 	return c
 }
 
-// History is a state whose transactions are planned and applied at once.
+// History is a state whose transactions are planned and applied immediately.
 type History struct {
 	state.Exclusive
 	t *testing.T

@@ -1,14 +1,14 @@
-// Package phase has the state of service of a member.
+// Package phase defines the service states of a member.
 package phase
 
-// Phase is where a member is between two elections. It passes through them in this order, and may
-// leave out any but Looking.
+// Phase is a member's service state. From one election to the next, a member passes through the
+// phases in the order below, and may skip any but Looking.
 type Phase uint8
 
 // The phases.
 const (
 	Looking  Phase = iota // takes part in an election, or waits to begin one
-	ReadOnly              // the same, and serves reads meanwhile
+	ReadOnly              // like Looking, but serves reads meanwhile
 	Dialing               // has elected another server, and has no link to it yet
 	Syncing               // has a role whose epoch is not established on this server yet
 	Serving               // has a role, and serves clients

@@ -12,45 +12,49 @@ import (
 	"zebu/replica/internal/learners"
 )
 
-// Times in milliseconds.
+// These durations are in milliseconds.
 const (
 	// PollInterval is the time between two polls, and between two decisions.
 	PollInterval proto.Millis = 1000
-	// maxGap is how long a voter may answer no poll and still count as having been in sync.
-	maxGap proto.Millis = 5000
-	// fastDisk is a time for a write that is never too slow for a leader.
-	fastDisk proto.Millis = 300
-	// joinableDisk is a disk time with which a learner joins a new leader in about a second. That
-	// is within the leases of sessions with the default minimum timeout.
-	joinableDisk proto.Millis = 600
+	// maxPollGap is how long a voter may leave polls unanswered and still count as continuously in
+	// sync.
+	maxPollGap proto.Millis = 5000
+	// fastWriteTime is the write time up to which a successor's disk is acceptable, however fast
+	// the leader's is.
+	fastWriteTime proto.Millis = 300
+	// maxLearnerWriteTime is the write time up to which a learner joins a new leader in about a
+	// second. That is within the session leases at the default minimum timeout, so its clients stay
+	// connected.
+	maxLearnerWriteTime proto.Millis = 600
 )
 
-// Decider is the state of one leader.
+// Decider decides for one leader whether to transfer the leadership to a voter with a higher
+// priority.
 type Decider struct {
 	Table      *Table
 	Self       proto.ServerID
-	SettleTime proto.Millis
+	SettleTime proto.Millis // how long a voter must be in sync before it may take over
 
-	// Summary has the priorities, and why a preferred server does not lead. It is a line of srvr,
-	// in which scripts search for the word "leader", so it must not have that word.
+	// Summary lists the priorities, and why a preferred server does not lead. It appears in the
+	// output of srvr, which scripts search for the word "leader", so it must not contain that word.
 	Summary  string
-	PolledAt proto.Millis
+	PolledAt proto.Millis // when the last poll was sent
 	learners map[proto.ServerID]learner
 }
 
-// learner is the last report of a learner.
+// learner is the leader's record of one learner, with its last report.
 type learner struct {
 	Report
 	link        *learners.Link
 	inSyncSince proto.Millis // since when it has been in sync, without a reason not to lead
 }
 
-// Facts describe the ensemble at the time of a decision.
+// Facts are the leader's inputs to [Decider.Decide].
 type Facts struct {
 	Now      proto.Millis
 	Config   *quorum.Config
 	Links    *learners.Links
-	DiskTime proto.Millis // the leader's
+	DiskTime proto.Millis // how long the leader's next write may take
 	Obstacle string       // why an election would cost clients their connections, or ""
 }
 
@@ -60,7 +64,7 @@ func (d *Decider) HandleReport(from *learners.Link, r Report, now proto.Millis) 
 	d.Table.MergeTimes(r.Table, now)
 	r.PollAt = cmp.Or(r.PollAt, now)
 	last := d.learners[from.ID]
-	if last.link != from || last.Avoids || now-last.PollAt > maxGap {
+	if last.link != from || last.AvoidsLeading || now-last.PollAt > maxPollGap {
 		last.inSyncSince = now
 	}
 	if d.learners == nil {
@@ -69,7 +73,7 @@ func (d *Decider) HandleReport(from *learners.Link, r Report, now proto.Millis) 
 	d.learners[from.ID] = learner{r, from, last.inSyncSince}
 }
 
-// Poll returns the next poll.
+// Poll returns the next poll for the learners, and records its time.
 func (d *Decider) Poll(now proto.Millis) Poll {
 	d.PolledAt = now
 	return Poll{d.Table.Relative(now), now, d.Summary}
@@ -90,20 +94,22 @@ func (d *Decider) Decide(f Facts) (successor proto.ServerID) {
 		if priorities[id] <= priorities[d.Self] || isDecided {
 			continue
 		}
-		why, wait := d.whyNot(id, f)
+		why, wait := d.reasonToWait(id, f)
 		if why == "" {
 			successor, why = id, "it is about to take over"
 		}
 		reasons = append(reasons, fmt.Sprintf("; server %d does not lead: %s", id, why))
-		// Voters that have joined together settle a moment apart. That must not cost two moves.
+		// Wait for a preferred voter that is almost ready. Voters that joined together become ready
+		// moments apart, which must not cause two transfers.
 		isDecided = wait <= d.SettleTime/6
 	}
 	d.Summary = strings.Join(all, ", ") + strings.Join(reasons, "")
 	return successor
 }
 
-// whyNot returns why a server does not get the role now, and how long that will last at least.
-func (d *Decider) whyNot(id proto.ServerID, f Facts) (why string, wait proto.Millis) {
+// reasonToWait returns why a server cannot take over now, and for at least how long. why is "" if
+// it can.
+func (d *Decider) reasonToWait(id proto.ServerID, f Facts) (why string, wait proto.Millis) {
 	if obstacle := d.findObstacle(id, f); obstacle != "" {
 		return obstacle, d.SettleTime
 	}
@@ -119,7 +125,7 @@ func (d *Decider) whyNot(id proto.ServerID, f Facts) (why string, wait proto.Mil
 	for _, other := range f.Links.IDs() {
 		switch l := d.learners[other]; {
 		case l.link != f.Links.Of(other):
-		case l.DiskTime > max(joinableDisk, 2*f.DiskTime):
+		case l.DiskTime > max(maxLearnerWriteTime, 2*f.DiskTime):
 			return fmt.Sprintf("server %d has a slow disk, and might close its clients' "+
 				"connections", other), 0
 		case l.PollAt < d.PolledAt:
@@ -129,6 +135,7 @@ func (d *Decider) whyNot(id proto.ServerID, f Facts) (why string, wait proto.Mil
 	return "", 0
 }
 
+// findObstacle returns why a server cannot take over however long it has been in sync, or "".
 func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 	l := d.learners[id]
 	unheard := slices.IndexFunc(l.Silent, f.Links.Has)
@@ -137,11 +144,11 @@ func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 		return "it is not a voter"
 	case max(f.Now, d.Table.ReturnEnd) < d.Table.PauseEnd:
 		return "an operator transferred the role within the last hour"
-	case l.link != f.Links.Of(id) || f.Now-l.PollAt > maxGap:
+	case l.link != f.Links.Of(id) || f.Now-l.PollAt > maxPollGap:
 		return "it is down, or not in sync"
-	case l.Avoids:
+	case l.AvoidsLeading:
 		return "it is shutting down, or has a disk or data problem"
-	case l.DiskTime > max(fastDisk, 2*f.DiskTime):
+	case l.DiskTime > max(fastWriteTime, 2*f.DiskTime):
 		return "its disk is much slower"
 	case unheard >= 0:
 		return fmt.Sprintf("it receives no heartbeats from server %d", l.Silent[unheard])
@@ -149,15 +156,18 @@ func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 	return f.Obstacle
 }
 
+// penaltyTime returns how long one penalty lasts.
 func (d *Decider) penaltyTime() proto.Millis { return settleTimesPerPenalty * d.SettleTime }
 
+// penalties returns how many penalties a voter has. Each doubles the time for which it must be in
+// sync.
 func (d *Decider) penalties(id proto.ServerID, now proto.Millis) proto.Millis {
 	left := max(0, d.Table.PenaltyEnds[id]-now)
 	return min(maxPenalties, (left+d.penaltyTime()-1)/d.penaltyTime())
 }
 
-// Attempted records that a transfer to a voter has begun. The next one must wait twice as long,
-// whether this one fails or the voter loses the role later.
+// Attempted records that a transfer to a voter has started, and gives that voter a penalty. The
+// next attempt must wait twice as long, whether this one fails or the voter loses the role later.
 func (d *Decider) Attempted(id proto.ServerID, now proto.Millis) {
 	end := max(now, d.Table.PenaltyEnds[id]) + d.penaltyTime()
 	d.Table.extendPenalty(id, min(end, now+maxPenalties*d.penaltyTime()))
@@ -166,7 +176,8 @@ func (d *Decider) Attempted(id proto.ServerID, now proto.Millis) {
 	d.learners[id] = l
 }
 
-// MovedByOperator pauses the priorities, or ends the pause if the successor has the highest one.
+// MovedByOperator suspends the priorities after a manual transfer, so that it is not undone. A
+// manual transfer to a server with the highest priority ends that suspension instead.
 func (d *Decider) MovedByOperator(successor proto.ServerID, now proto.Millis) {
 	for _, priority := range d.Table.Priorities {
 		if priority > d.Table.Priorities[successor] {

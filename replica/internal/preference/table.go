@@ -32,22 +32,25 @@ import (
 const (
 	// DefaultSettleTime is how long a voter must have been in sync before it gets the role.
 	DefaultSettleTime proto.Millis = 30_000
-	// settleTimesPerPenalty makes a penalty, and the pause after an operator's move, last an hour.
+	// settleTimesPerPenalty is the duration of a penalty, and of the pause after a manual transfer,
+	// as a multiple of the settle time. By default that is an hour.
 	settleTimesPerPenalty = 120
 	// maxPenalties limits the doubling of the settle time, to about an hour.
 	maxPenalties = 7
 )
 
-// Table is what all members know about priorities. It outlives roles, so that the next leader knows
-// it, but it is only in memory. Its times are those of the member's clock.
+// Table holds the priorities and penalties, of which every member has a copy. It outlives roles, so
+// that the next leader has it, but it is not stored on disk. Its times are on the member's own
+// clock.
 type Table struct {
-	Priorities map[proto.ServerID]int `json:"priorities,omitempty"` // those above 0
-	// PenaltyEnds has the end of each voter's penalties. Each attempt to give it the role adds one,
-	// and they run out one after the other. This is like the damping of routes that flap.
+	Priorities map[proto.ServerID]int `json:"priorities,omitempty"` // only priorities above 0
+	// PenaltyEnds holds when each voter's last penalty expires. Each transfer attempt to the voter
+	// adds one, and they expire one after another, as in route flap damping.
 	PenaltyEnds map[proto.ServerID]proto.Millis `json:"penalties,omitempty"`
-	// PauseEnd is the time until which an operator's choice outranks the priorities.
+	// PauseEnd is the time until which priorities are ignored, after a manual transfer.
 	PauseEnd proto.Millis `json:"pause,omitempty"`
-	// ReturnEnd is the same for a move to the highest priority. It cancels an earlier PauseEnd.
+	// ReturnEnd is set like PauseEnd, but by a manual transfer to the highest priority. If it is
+	// the later of the two, it cancels the pause.
 	ReturnEnd proto.Millis `json:"return,omitempty"`
 }
 
@@ -63,14 +66,15 @@ func (t *Table) SetPriority(id proto.ServerID, priority int) {
 	}
 }
 
-// Relative returns the table for a message, in which times count from now.
+// Relative returns a copy of the table for sending, in which the times are relative to now.
 func (t *Table) Relative(now proto.Millis) Table {
 	sent := Table{Priorities: maps.Clone(t.Priorities)}
 	sent.MergeTimes(*t, -now)
 	return sent
 }
 
-// MergeTimes takes the times of a message that are later than the known ones.
+// MergeTimes merges the relative times of a received table into t, and keeps the later of each
+// pair.
 func (t *Table) MergeTimes(sent Table, now proto.Millis) {
 	if sent.PauseEnd > 0 {
 		t.PauseEnd = max(t.PauseEnd, now+sent.PauseEnd)
@@ -92,8 +96,8 @@ func (t *Table) extendPenalty(id proto.ServerID, end proto.Millis) {
 	}
 }
 
-// Poll is the leader's message to its learners. It follows the commits on their links, so the time
-// of the answer shows how far a learner lags.
+// Poll is the leader's periodic message to its learners. It follows the commits on their links, so
+// the delay of the response shows how far a learner lags.
 type Poll struct {
 	Table
 	At      proto.Millis `json:"at"`
@@ -102,21 +106,21 @@ type Poll struct {
 
 // Report is a learner's answer to a [Poll]. It also sends one when it begins to serve.
 type Report struct {
-	Table                     // only in that first report
-	PollAt   proto.Millis     `json:"at"` // 0 in the first report
-	Priority int              `json:"priority"`
-	Avoids   bool             `json:"avoids,omitempty"`
-	DiskTime proto.Millis     `json:"diskTime,omitempty"` // how long its next write may take
-	Silent   []proto.ServerID `json:"silent,omitempty"`   // the voters that it does not hear
+	Table                          // set only in the report at the start of service
+	PollAt        proto.Millis     `json:"at"` // the At of the poll, or 0 at the start of service
+	Priority      int              `json:"priority"`
+	AvoidsLeading bool             `json:"avoids,omitempty"`
+	DiskTime      proto.Millis     `json:"diskTime,omitempty"` // how long its next write may take
+	Silent        []proto.ServerID `json:"silent,omitempty"`   // the voters that it does not hear
 }
 
-// Encode returns the text of an ASK packet.
+// Encode returns a poll or a report as the text of an ASK packet.
 func Encode[T Poll | Report](message T) string {
 	data, _ := json.Marshal(message) // these types can always be encoded
 	return string(data)
 }
 
-// Decode is the opposite of [Encode].
+// Decode parses the text that [Encode] returns.
 func Decode[T Poll | Report](text string) (message T, err error) {
 	err = json.Unmarshal([]byte(text), &message)
 	return message, err

@@ -12,7 +12,7 @@ type ChildrenReply struct {
 	Zxid     proto.Zxid
 	xid      int32
 	children znode.ChildList
-	stat     *proto.Stat // not for getChildren
+	stat     *proto.Stat // nil for getChildren, whose reply has none
 }
 
 // ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.

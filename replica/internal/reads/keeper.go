@@ -7,8 +7,8 @@ import (
 	"zebu/proto"
 )
 
-// A connection speaks ClickHouse Keeper's dialect after it has read /keeper/feature_flags
-// (docs/protocol/keeper.md). This file has the nodes below /keeper.
+// A connection uses ClickHouse Keeper's dialect once it has read /keeper/feature_flags
+// (docs/protocol/keeper.md). This file serves the virtual nodes below /keeper.
 
 // keeperFlags returns the flags that this server announces now.
 func (r *Reader) keeperFlags() proto.KeeperFlags {
@@ -28,10 +28,12 @@ func (r *Reader) KeeperPathTaken() bool {
 	return r.Options.Keeper && r.State.Tree.Lookup(proto.KeeperPath) != nil
 }
 
-// readKeeperNode handles a read of a path that is not in the tree. It returns false unless that is
-// one of the nodes below /keeper and c may see it. Reading the flags turns the dialect on. The
-// flags of a connection never change, so these nodes need no watches.
-func (r *Reader) readKeeperNode(c *Client, op proto.OpCode, path string, dst []byte) ([]byte, bool) {
+// readKeeperNode serves a read of a virtual node below /keeper. It returns false for any other
+// path, or if c may not see the node. Reading the flags enables the dialect for c. A connection's
+// flags never change, so these nodes need no watches.
+func (r *Reader) readKeeperNode(
+	c *Client, op proto.OpCode, path string, dst []byte,
+) ([]byte, bool) {
 	if op == proto.OpGetData && path == proto.KeeperFlagsPath && *c.Keeper == 0 {
 		if r.Options.Keeper && !r.KeeperPathTaken() {
 			*c.Keeper = r.keeperFlags()
@@ -45,7 +47,7 @@ func (r *Reader) readKeeperNode(c *Client, op proto.OpCode, path string, dst []b
 	case proto.KeeperFlagsPath:
 		data = binary.BigEndian.AppendUint16(nil, uint16(*c.Keeper))
 	case proto.KeeperPath + "/api_version":
-		data = []byte("2") // filteredList and multiRead
+		data = []byte("2") // version 2 has filteredList and multiRead
 	case proto.KeeperPath + "/max_request_size":
 		data = strconv.AppendInt(nil, int64(r.Options.MaxBuffer), 10)
 	default:
@@ -59,8 +61,8 @@ func (r *Reader) readKeeperNode(c *Client, op proto.OpCode, path string, dst []b
 }
 
 // RefusesHandshake reports whether a ClickHouse client requests compression, 64-bit xids or
-// tracing. The other fields of such a request cannot be decoded. The client reports its setting
-// when it gets an answer with the version 0.
+// tracing, which zebu does not support. The other fields of such a request cannot be decoded. When
+// the client gets a response with version 0, it reports the offending setting.
 func (r *Reader) RefusesHandshake(req *proto.ConnectRequest) bool {
 	const compression, tracing = 10, 12
 	version := req.ProtocolVersion

@@ -32,7 +32,8 @@ type keeperRead struct {
 
 // readKeeper handles the reads that only Keeper has, or that differ from ZooKeeper's.
 func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byte, Effect) {
-	d := proto.NewDecoder(body) // it escapes; with the caller's, every read would allocate
+	// This decoder escapes to the heap. Using the caller's would make every read allocate.
+	d := proto.NewDecoder(body)
 	k := keeperRead{
 		r:    r,
 		tree: r.State.Tree,
@@ -48,15 +49,15 @@ func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byt
 	case proto.OpMultiRead:
 		effect = k.multi()
 	case proto.OpFilteredList, proto.OpListWithData, proto.OpListRecursive:
-		effect = k.single(op)
+		effect = k.readOne(op)
 	default:
 		effect = Effect{Err: proto.ErrUnimplemented, Close: true}
 	}
 	return k.buf, effect
 }
 
-// single handles one of the reads that can be part of a multiRead.
-func (k *keeperRead) single(op proto.OpCode) (effect Effect) {
+// readOne handles one of the reads that can be part of a multiRead.
+func (k *keeperRead) readOne(op proto.OpCode) (effect Effect) {
 	switch op {
 	case proto.OpGetData, proto.OpExists, proto.OpGetChildren, proto.OpGetChildren2:
 		k.buf, effect = k.r.readNode(&k.c, op, k.d, k.buf)
@@ -94,7 +95,7 @@ func (k *keeperRead) multi() (all Effect) {
 		}
 		at := len(k.buf)
 		k.buf = result.Append(k.buf)
-		effect := k.single(h.Op)
+		effect := k.readOne(h.Op)
 		k.end -= effect.Shared.Size()
 		if effect.Err == proto.ErrMarshalling || k.tooLarge() {
 			return fail(proto.ErrMarshalling)
@@ -110,7 +111,7 @@ func (k *keeperRead) multi() (all Effect) {
 	}
 }
 
-// with returns the watches of w and one more.
+// with returns a list of watches with other added to w.
 func (w Watch) with(other Watch) Watch {
 	if w.Path != "" {
 		other.next = &w
@@ -175,8 +176,8 @@ func (k *keeperRead) list(op proto.OpCode) Effect {
 	return effect
 }
 
-// filter returns the children of a kind. All children must be readable, because the kind of a node
-// is part of its Stat.
+// filter returns the children of the given kind. It fails unless all children are readable, because
+// a node's kind reveals part of its Stat.
 func (k *keeperRead) filter(parent *znode.Node, kind byte) (found []*znode.Node, _ proto.ErrCode) {
 	k.end -= parent.NumChildren() * visitCost
 	if k.tooLarge() {
@@ -195,8 +196,8 @@ func (k *keeperRead) filter(parent *znode.Node, kind byte) (found []*znode.Node,
 	return found, proto.OK
 }
 
-// appendEach appends a vector. It has an element for each node if it is wanted, and is otherwise
-// empty.
+// appendEach appends a Jute vector with one element per node, or an empty vector if wanted is
+// false.
 func (k *keeperRead) appendEach(wanted bool, nodes []*znode.Node, add func(*znode.Node)) {
 	if !wanted {
 		nodes = nil

@@ -1,5 +1,5 @@
-// Package reads makes the replies to requests that are not writes, in ZooKeeper's protocol and in
-// ClickHouse Keeper's dialect. It changes only the watches, and the dialect of a client.
+// Package reads builds the replies to requests that are not writes, in ZooKeeper's protocol and in
+// ClickHouse Keeper's dialect. Its only side effects are on watches, and on a client's dialect.
 package reads
 
 import (
@@ -12,15 +12,16 @@ import (
 	"zebu/znode"
 )
 
-// Reader reads one state. The caller holds the state lock: for reading, unless a method or
-// [Exclusive] says otherwise.
+// Reader serves read requests from a replica's state. The caller holds the state lock for reading,
+// unless a method or [Exclusive] requires it for writing.
 type Reader struct {
 	State   *state.Machine
 	Watches *watch.Registry
 	Options znode.Options
 	// KeeperWrites says that every server that may lead can plan the writes of Keeper's dialect.
 	KeeperWrites bool
-	// Lists is nil if replies have no [SharedParts].
+	// Lists encodes large child lists for sharing between replies. If it is nil, replies have no
+	// [SharedParts].
 	Lists Lists
 }
 
@@ -30,7 +31,8 @@ type Client struct {
 	ID      watch.ConnID
 	Session proto.SessionID
 	IDs     []proto.ID
-	// Keeper points to the flags that the client has read; 0 means ZooKeeper's protocol.
+	// Keeper points to the Keeper feature flags that the client has read. They are 0 for a
+	// ZooKeeper client.
 	Keeper *proto.KeeperFlags
 }
 
@@ -39,16 +41,16 @@ type Watch struct {
 	Path  string // points into the request; "" if there is no watch
 	Child bool   // the watch is in the child table, not in the data table
 
-	next *Watch // Keeper's multiRead can set several
+	next *Watch // the next watch, because Keeper's multiRead can set several
 }
 
-// Effect is what a read causes besides its reply.
+// Effect describes the side effects of a read, which the caller must carry out.
 type Effect struct {
 	Err   proto.ErrCode
 	Watch Watch // must be registered before the state lock is released
 	Close bool  // the connection ends after the reply
 
-	Shared *SharedParts // missing from the reply; nil if that is complete
+	Shared *SharedParts // the parts to insert into the reply, or nil
 }
 
 // Exclusive reports whether an operation changes the watch registry in such a way that
@@ -62,8 +64,8 @@ func Exclusive(op proto.OpCode) bool {
 	return false
 }
 
-// AnswerSize estimates the size of the answer to a read, in bytes. The caller can use it to limit
-// the answers in progress. Like [Reader.Read], it changes nothing.
+// AnswerSize estimates the size of the response to a read, in bytes. The caller can use it to limit
+// the responses in progress. Like [Reader.Read], it changes nothing.
 func (r *Reader) AnswerSize(req *requests.Request) int {
 	const minPerChild = 40 // visiting a child takes time, however short its name is
 	d := proto.NewDecoder(req.Body)
@@ -94,8 +96,8 @@ func (r *Reader) Register(id watch.ConnID, first Watch) {
 	}
 }
 
-// CountWatches returns the number of watches that c has, and of those that req would add. The
-// caller must have access to the watches.
+// CountWatches returns how many watches c has, and how many req would add. The caller must hold the
+// watch lock.
 func (r *Reader) CountWatches(c *Client, req *requests.Request) (has, adds int) {
 	if c == nil {
 		return 0, 0
@@ -125,7 +127,7 @@ func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Eff
 	if req.Op == proto.OpSetWatches || req.Op == proto.OpSetWatches2 {
 		return r.setWatches(c, req, dst)
 	}
-	if req.Op == proto.OpCloseSession { // the session is local
+	if req.Op == proto.OpCloseSession { // only a local session is closed here
 		dst = requests.AppendReplyHeader(dst, req.Xid, r.State.Applied, proto.OK)
 		requests.EndFrame(dst, start)
 		return dst, Effect{Close: true}
@@ -151,7 +153,7 @@ func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Eff
 	return dst, effect
 }
 
-// fail is an Effect with an error.
+// fail returns the Effect of a read that has failed with code.
 func fail(code proto.ErrCode) Effect { return Effect{Err: code} }
 
 func (r *Reader) readBody(

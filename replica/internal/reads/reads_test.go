@@ -60,7 +60,7 @@ func TestWorkOfKeeperReadsIsLimited(t *testing.T) {
 		} {
 			d := proto.NewDecoder(tt.body)
 			k := keeperRead{r: r, tree: r.State.Tree, d: &d, end: room}
-			assert.Equal(t, want, k.single(tt.op).Err, fmt.Sprint(tt.op, " in ", room))
+			assert.Equal(t, want, k.readOne(tt.op).Err, fmt.Sprint(tt.op, " in ", room))
 		}
 	}
 }

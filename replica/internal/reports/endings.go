@@ -8,30 +8,32 @@ import (
 	"zebu/replica/internal/state"
 )
 
-// Ending is the end of a session, or the expiry of a lease of the etcd API.
+// Ending describes a closed or expired session, or an expired etcd lease, for the event journal.
 type Ending struct {
 	Session proto.SessionID // 0 for a lease
 	Lease   mvcc.LeaseID
-	// Expired is false if a client has closed the session. The fields below are then not set. A
-	// learner concludes it from the cxid 0, which a client could use too.
+	// Expired is false if the client closed the session, and the fields below are then unset. A
+	// learner infers expiry from the cxid 0, which a client could use too.
 	Expired bool
-	Decided bool         // this server has found that it has expired
+	Decided bool         // this server made the decision to expire it
 	Timeout proto.Millis // 0 for a local session
-	Names   []string     // the first of its ephemeral nodes or keys
-	Total   int          // the number of all of them
+	Names   []string     // the first few of its ephemeral nodes or keys
+	Total   int          // how many ephemeral nodes or keys it had
 }
 
-// endings has what is needed to describe an [Ending].
+// endings tracks the expiries that this leader has proposed, until they are applied and become an
+// [Ending].
 type endings struct {
-	maxNames int // 0 if endings are not kept
+	maxNames int // the limit on Ending.Names; 0 disables endings
 	// expiring has the sessions for which this leader has planned closeSession.
 	expiring map[proto.SessionID]bool
-	// revoking has the leases whose revocation this leader has proposed. That may never commit.
+	// revoking holds the leases whose revocation this leader has proposed. The proposal may never
+	// commit.
 	revoking map[mvcc.LeaseID]Ending
 }
 
-// KeepEndings makes the collector keep endings, each with up to maxNames names. The caller must
-// then call TakeEndings regularly.
+// KeepEndings makes the collector record each closed session and expired etcd lease, with up to
+// maxNames of its ephemeral nodes or keys. The caller must then call TakeEndings regularly.
 func (c *Collector) KeepEndings(maxNames int) {
 	c.endings = endings{
 		maxNames: maxNames,
@@ -40,7 +42,7 @@ func (c *Collector) KeepEndings(maxNames int) {
 	}
 }
 
-// TakeEndings returns the endings since the last call.
+// TakeEndings returns the closed sessions and expired etcd leases since the last call.
 func (c *Collector) TakeEndings() []Ending {
 	list := c.ready.endings
 	c.ready.endings = nil
@@ -54,7 +56,8 @@ func (c *Collector) SessionExpiring(s proto.SessionID) {
 	}
 }
 
-// SessionEnds records a transaction closeSession, before it is applied.
+// SessionEnds records the end of a session. It must be called before the closeSession transaction
+// is applied.
 func (c *Collector) SessionEnds(hdr *proto.TxnHeader, before *state.Machine, leads bool) {
 	all, s := &c.endings, hdr.ClientID
 	timeout, exists := before.Sessions.Timeout(s)

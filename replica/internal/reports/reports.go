@@ -1,5 +1,5 @@
-// Package reports collects what transactions have done, until the server takes it for its metrics,
-// its audit log, its journal and service discovery.
+// Package reports collects the effects of applied transactions, until the server takes them for its
+// metrics, audit log, event journal and service discovery.
 package reports
 
 import (
@@ -10,7 +10,7 @@ import (
 	"zebu/znode"
 )
 
-// TriggeredWatch is a change, with the number of watches that it has triggered.
+// TriggeredWatch describes a change of a znode, and how many watches it has triggered.
 type TriggeredWatch struct {
 	Type    proto.EventType // 0 if only the access control list has changed
 	Path    string          // may point into the transaction
@@ -24,14 +24,16 @@ type Ended struct {
 	Path    string
 }
 
-// Collector keeps the reports. The zero value keeps no endings.
+// Collector accumulates the effects of transactions. The zero value is usable, but records no
+// [Ending].
 type Collector struct {
-	ready     batch
+	ready     batch // reports that the server may take
 	postponed []postponed
 	ttl       znode.TTLCounts
 	endings   endings
 }
 
+// batch holds the reports of one or more transactions.
 type batch struct {
 	changes    []TriggeredWatch
 	ephemerals []Ended
@@ -44,7 +46,7 @@ type postponed struct {
 	zxid proto.Zxid
 }
 
-// ExpectChanges allocates for n calls of [Collector.AddChange] at once.
+// ExpectChanges reserves memory for n calls of [Collector.AddChange].
 func (c *Collector) ExpectChanges(n int) { c.ready.changes = slices.Grow(c.ready.changes, n) }
 
 // AddChange reports a change that has triggered a number of watches.
@@ -70,7 +72,8 @@ func (c *Collector) AddEphemerals(s proto.SessionID, res *znode.Result) {
 	}
 }
 
-// MaxKeptChanges is the largest capacity of a list of changes that is used again.
+// MaxKeptChanges is the largest capacity at which a buffer of changes is reused. A larger one is
+// freed.
 const MaxKeptChanges = 1 << 16
 
 // TakeChanges returns the changes since the last call. The result is valid until the next report.
@@ -97,7 +100,8 @@ func (c *Collector) TakeTTLCounts() znode.TTLCounts {
 	return counts
 }
 
-// Position is a position in the reports. It is valid until some are taken.
+// Position marks a point in the collected reports, for [Collector.Postpone]. Taking reports
+// invalidates it.
 type Position struct{ changes, ephemerals, endings int }
 
 // Position returns the position before the next report.
@@ -105,30 +109,30 @@ func (c *Collector) Position() Position {
 	return Position{len(c.ready.changes), len(c.ready.ephemerals), len(c.ready.endings)}
 }
 
-// Postpone holds back the reports since a position, because their transaction z may not be
+// Postpone holds back the reports collected after since, because their transaction z may not be
 // committed.
 func (c *Collector) Postpone(since Position, z proto.Zxid) {
 	p := postponed{zxid: z}
-	p.changes = cut(&c.ready.changes, since.changes)
-	p.ephemerals = cut(&c.ready.ephemerals, since.ephemerals)
-	p.endings = cut(&c.ready.endings, since.endings)
+	p.changes = cutAfter(&c.ready.changes, since.changes)
+	p.ephemerals = cutAfter(&c.ready.ephemerals, since.ephemerals)
+	p.endings = cutAfter(&c.ready.endings, since.endings)
 	for i := range p.changes {
 		p.changes[i].Path = strings.Clone(p.changes[i].Path)
 	}
 	c.postponed = append(c.postponed, p)
 }
 
-// cut removes the elements after the first n, and returns a copy of them.
-func cut[T any](list *[]T, n int) []T {
+// cutAfter removes the elements after the first n, and returns a copy of them.
+func cutAfter[T any](list *[]T, n int) []T {
 	rest := slices.Clone((*list)[n:])
 	*list = (*list)[:n]
 	return rest
 }
 
-// Revoke says that the postponed transactions after z may have left the history, so their sessions
-// may not have ended. Their changes are still reported: those who follow changes read the node
-// again, and must notice that it has changed back.
-func (c *Collector) Revoke(after proto.Zxid) {
+// DropEndingsAfter drops the session endings of the postponed transactions after the given zxid,
+// because those may have left the history. Their znode changes are still reported: consumers reread
+// the node, and must notice that it has changed back.
+func (c *Collector) DropEndingsAfter(after proto.Zxid) {
 	for i := range c.postponed {
 		if p := &c.postponed[i]; p.zxid > after {
 			p.ephemerals, p.endings = nil, nil
@@ -136,7 +140,8 @@ func (c *Collector) Revoke(after proto.Zxid) {
 	}
 }
 
-// ReleaseChanges makes the postponed changes available, when clients can read them.
+// ReleaseChanges makes the postponed znode changes available. It is called when clients can read
+// those changes.
 func (c *Collector) ReleaseChanges() {
 	for i := range c.postponed {
 		p := &c.postponed[i]

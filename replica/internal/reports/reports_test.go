@@ -38,7 +38,7 @@ func TestPostponedReportsFollowTheHistory(t *testing.T) {
 	assert.Equal(t, []int{0, 0, 1}, taken(), "at the end of the role")
 	c.ReleaseChanges()
 	assert.Equal(t, []int{2, 0, 0}, taken(), "on a read-only server")
-	c.Revoke(kept)
+	c.DropEndingsAfter(kept)
 	c.Release()
 	assert.Equal(t, []Ended{{1, "/e"}}, c.TakeEphemerals(), "ephemeral nodes")
 	want := Ending{Session: 1, Expired: true, Timeout: 4000, Names: []string{"/e"}, Total: 1}

@@ -5,14 +5,15 @@ import (
 	"zebu/znode"
 )
 
-// Demand is what a request counts towards the limits for clients.
+// Demand is the number of operations and watches with which a request counts towards the client
+// limits.
 type Demand struct {
 	Operations int // more than 1 for a multi
-	Watches    int // at least the number of watches that it sets
+	Watches    int // an upper bound on the watches that the request sets
 }
 
-// DemandOf decodes a request as far as the limits need. It ignores what cannot be decoded, because
-// such a request fails.
+// DemandOf counts the operations and watches in a request. It ignores what cannot be decoded,
+// because such a request fails anyway.
 func DemandOf(req *Request) (d Demand) {
 	d.Operations = Scan(req, func(string, bool) { d.Watches++ })
 	return d

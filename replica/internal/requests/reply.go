@@ -92,8 +92,8 @@ func appendOpResult(b []byte, op *znode.OpResult) []byte {
 	return b
 }
 
-// appendKeeperReply appends the body of the reply to a request op, which has become a multi
-// transaction with these results.
+// appendKeeperReply appends the reply body for a Keeper client's request op, which was planned as a
+// multi transaction with these results.
 func appendKeeperReply(b []byte, op proto.OpCode, results []znode.OpResult) []byte {
 	for len(results) > 0 {
 		keeperOp, group, rest := znode.KeeperGroup(results)
@@ -118,8 +118,9 @@ func appendKeeperReply(b []byte, op proto.OpCode, results []znode.OpResult) []by
 
 // AppendRefusal appends the reply to a request whose field Refuse is set.
 //
-// A multi that exceeds a rate is answered as if its first operation had failed. The C client aborts
-// its process if the reply to a multi has no results. Other refusals are answered as in ZooKeeper.
+// A multi that exceeds a rate limit is answered as if its first operation had failed, because the C
+// client aborts if the reply to a multi has no results. Other rejections are answered as in
+// ZooKeeper.
 func AppendRefusal(dst []byte, req *Request, z proto.Zxid) []byte {
 	n := -1
 	if req.Op == proto.OpMulti && req.Refuse == proto.ErrAPIError {

@@ -1,7 +1,7 @@
 // Package space decides whether an ensemble has disk space for more etcd keys.
 //
-// Every member must store what the ensemble commits. So it does not help a member with a nearly
-// full disk to refuse the writes of its own clients. Instead the leader decides for all:
+// Every member must store what the ensemble commits. So a member with a nearly full disk gains
+// nothing by rejecting only its own clients' writes. Instead, the leader decides for all:
 //
 //   - A follower tells the leader when it is low on space, and when that has ended.
 //   - While the voters with enough space are a quorum, all members accept writes. The ensemble goes
@@ -35,7 +35,8 @@ const (
 const (
 	// spaceInterval is the time between two decisions while a member is low on space.
 	spaceInterval proto.Millis = 200
-	// spaceJoinTime is how long after an election voters may take to join and report.
+	// spaceJoinTime is how long after an election the voters may take to join and report their
+	// space.
 	spaceJoinTime proto.Millis = 1000
 )
 
@@ -47,15 +48,15 @@ func Report(kind int32, exhausted bool) proto.Ask {
 	return proto.Ask{Kind: kind, Value: int64(Enough)}
 }
 
-// SaysExhausted is the opposite of [Report].
+// SaysExhausted reports whether an ASK from [Report] says that the space is exhausted.
 func SaysExhausted(a proto.Ask) bool { return a.Value == int64(Exhausted) }
 
-// Decider makes the decisions of one leader.
+// Decider decides for one leader whether the ensemble has disk space for more etcd keys.
 type Decider struct {
 	self         proto.ServerID
 	exhausted    bool // the last decision
 	lowFollowers map[proto.ServerID]*learners.Link
-	joinedAt     proto.Millis // from when absent voters count as absent
+	joinedAt     proto.Millis // until then, voters that have not joined count as having space
 	nextDecision proto.Millis
 }
 
@@ -71,7 +72,7 @@ func NewDecider(self proto.ServerID, now proto.Millis) Decider {
 // Exhausted returns the last decision.
 func (d *Decider) Exhausted() bool { return d.exhausted }
 
-// HandleReport handles a follower's report.
+// HandleReport records whether a follower's disk is nearly full.
 func (d *Decider) HandleReport(from *learners.Link, a proto.Ask) {
 	d.nextDecision = 0
 	if SaysExhausted(a) {
@@ -87,8 +88,8 @@ func (d *Decider) Due(now proto.Millis, low bool) bool {
 	return concerned && now >= d.nextDecision
 }
 
-// Decide decides whether the ensemble can go on, and reports whether the learners must be told.
-// While it cannot, they are told each time, because some may be new.
+// Decide determines whether a quorum has enough disk space, and reports whether the learners must
+// be told. While space is exhausted they are told every time, because some may have just joined.
 func (d *Decider) Decide(now proto.Millis, low bool, c *quorum.Config, inSync quorum.Set) bool {
 	d.nextDecision = now + spaceInterval
 	maps.DeleteFunc(d.lowFollowers,

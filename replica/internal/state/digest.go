@@ -35,9 +35,9 @@ func (m *Machine) Digests() []Digest {
 	return append(append([]Digest(nil), d.at[d.next:]...), d.at[:d.next]...)
 }
 
-// WholeDigest returns a digest of the tree, its ACLs and the sessions, which members compare. ok is
-// false if digests are off.
-func (m *Machine) WholeDigest() (digest uint64, ok bool) {
+// CombinedDigest returns the digest that members compare, which covers the tree, its ACLs and the
+// sessions. ok is false if digests are disabled.
+func (m *Machine) CombinedDigest() (digest uint64, ok bool) {
 	const odd = 0x9e3779b97f4a7c15 // spreads ids that differ in few bits over the whole word
 	digest, ok = m.Tree.Digest()
 	digest += m.Tree.ACLDigest() * odd
