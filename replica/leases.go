@@ -11,8 +11,8 @@ import (
 	"zebu/zab"
 )
 
-// sessionLeases exchanges the RENEW packets with which servers request session leases, and the
-// leader grants them. Package conns explains why a server needs a lease to respond to a client.
+// sessionLeases requests session leases from the leader, and grants them on the leader, with RENEW
+// packets. Package conns explains why a server needs a lease to respond to a client.
 type sessionLeases struct{ *memberState }
 
 // renewalRequest is a request for session leases that the leader has received. Such requests are
@@ -64,7 +64,7 @@ func (s sessionLeases) handlePacket(from proto.ServerID, p proto.QuorumPacket) e
 	case isAnswer && v.Server == s.o.ID:
 		s.r.conns.SetLeaseAnswer(v)
 	case s.master() == nil || !slices.Contains(s.master().Observers(), v.Server):
-		return nil // the observer has left
+		return nil // the observer has disconnected
 	case isAnswer:
 		s.learner.toObservers = append(s.learner.toObservers, zab.Message{To: v.Server, Packet: p})
 	default:
@@ -102,7 +102,7 @@ func (s sessionLeases) serveRequests() {
 		// The server id comes from the packet. Unknown ids are not stored, which bounds the map.
 		isKnown := answer.Server == to.ID || l.isMember(answer.Server)
 		if isKnown && len(answer.Sessions) <= maxRefusedInHeartbeat {
-			answer.Sessions = slices.Clone(answer.Sessions) // they share the memory of the request
+			answer.Sessions = slices.Clone(answer.Sessions) // do not retain the request's memory
 			l.lastRenewals[answer.Server] = &answer
 		}
 	})

@@ -14,8 +14,8 @@ import (
 type Rounds struct {
 	subject   Subject
 	reports   map[proto.ServerID]*report // one for each learner that takes part
-	digestDue bool
-	tallyDue  bool
+	digestDue bool                       // the leader must send its digest
+	tallyDue  bool                       // the leader must count the reports
 	nextRound proto.Millis
 	// lastMismatch is the latest zxid at which a learner began to differ from the leader. Earlier
 	// reports do not confirm the leader's state, because the leader may have diverged since.

@@ -10,7 +10,7 @@ import (
 // Subject selects what is compared: the etcd keys or the tree. Each has its own digest.
 type Subject uint8
 
-// The subjects, in the order in which their packets are sent.
+// These are the subjects, in the order in which their packets are sent.
 const (
 	Keys Subject = iota // the etcd keys, leases, users and roles
 	Tree                // the znodes, their ACLs and the sessions
@@ -27,7 +27,7 @@ var subjects = [Subjects]struct {
 	// These extension bits say that a server takes part, that a quorum shares a leader's state, and
 	// that a leader's state has diverged.
 	compares, shared, differs proto.Extensions
-	askOffset                 int32 // is added to the kinds of ASK packets
+	askOffset                 int32 // added to the kind of each ASK packet
 	errWrong                  error
 }{
 	Keys: {

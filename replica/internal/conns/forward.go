@@ -35,7 +35,8 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 // request of a session that has moved.
 func (t *Table) ResumeBarrier() proto.QuorumPacket {
 	t.pending.push(pendingWrite{zxid: unknownZxid, op: proto.OpSync})
-	// A leader's own transactions have no session either, but they have the cxid 0.
+	// The cxid 1 distinguishes this sync from the leader's own transactions, which have no session
+	// and the cxid 0.
 	f := proto.ForwardedRequest{Cxid: 1, Op: proto.OpSync, Body: proto.AppendStr(nil, "/")}
 	return proto.QuorumPacket{Type: proto.PacketRequest, Zxid: -1, Data: f.Append(nil)}
 }

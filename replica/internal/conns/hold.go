@@ -46,6 +46,7 @@ func (x Exclusive) emit(o Output) {
 	}
 }
 
+// hold copies an output to the held output of its connection.
 func (x Exclusive) hold(o Output) {
 	c := o.Conn
 	if c.heldOutput == nil {

@@ -8,8 +8,8 @@ import (
 	"zebu/watch"
 )
 
-// CheckInvariants checks the table between two inputs. serving says that the replica has a leader,
-// or is read-only.
+// CheckInvariants checks the consistency of the table. The caller must have finished handling its
+// last input. serving says that the replica has a leader, or is read-only.
 func (t *Table) CheckInvariants(serving bool) error {
 	return errors.Join(t.checkSlots(), t.checkUnfinishedWrites(), t.checkSuspension(serving))
 }

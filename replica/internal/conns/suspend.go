@@ -159,7 +159,8 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 		case c.moved:
 			x.Close(c)
 		case c.isClaiming():
-			// This leader has not checked the session, and does not know its owner.
+			// The claim is not committed. The new leader must validate the session, because it has
+			// not checked it and does not know its owner.
 			deferred = append(deferred, Handshake{c, c.awaitingLeader[0].at})
 			c.submitted = c.completed
 			x.detach(c)
@@ -173,10 +174,11 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 	return deferred
 }
 
-// MustRenew reports whether the session of c must be reported to a new leader immediately. The
-// leader starts each session with its original timeout, so an inactive client needs no report
-// unless it has negotiated a longer one since. Its host may be down, and each election would then
-// keep its session alive.
+// MustRenew reports whether the session of c must be renewed with a new leader immediately. That is
+// so if the client is waiting for a lease, if its session is not in the committed table, or if it
+// has negotiated a longer timeout than the one with which the leader restarts the session. Other
+// clients are left out: their host may be down, and each election would then keep their session
+// alive.
 func (t *Table) MustRenew(c *Conn) bool {
 	created, isGlobal := t.state.Sessions.Timeout(c.Session)
 	return !isGlobal || c.Timeout > created || c.lease.wantedSince != 0

@@ -12,7 +12,7 @@ import (
 // numbers as their ASK packets.
 type CallKind = int32
 
-// Kinds of calls. Package replica describes them.
+// These are the kinds of calls. Package replica describes them.
 const (
 	Propose            CallKind = 1
 	ReadIndex                   = extension.AskReadIndex

@@ -19,7 +19,7 @@ import (
 // EtcdTxn is a transaction of the etcd API.
 type EtcdTxn struct {
 	Zxid   proto.Zxid
-	Record []byte // see package mvcc
+	Record []byte // the write, encoded by package mvcc
 }
 
 // waitingTxn is an etcd transaction that is not known to be committed.
@@ -62,10 +62,10 @@ type Dispatcher struct {
 	waiting          []waitingTxn      // not applied, because they may not be committed
 	storeZxid        proto.Zxid        // the store already has all transactions up to this zxid
 	storeZxidMissing bool              // the history has passed storeZxid without containing it
-	used             bool              // see [Dispatcher.Used]
-	behind           bool              // see [Dispatcher.Behind]
+	used             bool              // the history or the store has etcd data
+	behind           bool              // the store has moved back; see [Dispatcher.Behind]
 	leaseCounts      LeaseCounts
-	margin           leaseMargin
+	margin           leaseMargin // by how much a new leader extends leases
 
 	writes  pendingWrites
 	service *service // nil unless the server has a leader, or is one
@@ -87,7 +87,7 @@ func New(opt Options, s *state.Machine, r *reports.Collector) *Dispatcher {
 	return &Dispatcher{opt: opt, state: s, reports: r, margin: newLeaseMargin(opt)}
 }
 
-// Advance passes in the monotonic time.
+// Advance sets the current monotonic time.
 func (d *Dispatcher) Advance(now proto.Millis) { d.now = now }
 
 // Attach gives the key space its store, which must contain at least what is in the snapshot.
@@ -257,7 +257,7 @@ func (d *Dispatcher) HasLargeBatch() bool {
 // waited for it. previous is the zxid before it. An etcd transaction reaches the store only if it
 // is committed and the server is serving. Otherwise it waits in memory.
 func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bool) error {
-	// No transaction has the zxid at which an epoch begins.
+	// The start of an epoch is not the zxid of any transaction, so it cannot be missing.
 	if previous < x.storeZxid && x.storeZxid < hdr.Zxid && x.storeZxid.Counter() != 0 {
 		x.storeZxidMissing = true
 	}
@@ -331,8 +331,8 @@ func (d *Dispatcher) TakeWatchResponses() []mvcc.WatchResponse {
 	return taken
 }
 
-// CheckInvariants checks the key space between two inputs. reached is the last zxid of the tree, or
-// the beginning of the epoch.
+// CheckInvariants checks that the key space and the pending calls are consistent with the replica.
+// reached is the last zxid of the tree, or the start of the epoch.
 func (d *Dispatcher) CheckInvariants(hasLeader bool, reached proto.Zxid) error {
 	switch {
 	case d.service == nil:

@@ -121,7 +121,7 @@ func (s *Sessions) Renew(id proto.SessionID, timeout int32, now proto.Millis) bo
 // had a quorum.
 func (s *Sessions) AddIdleTime(d proto.Millis) { s.idle.clock += d }
 
-// Restart gives all sessions their full timeouts, but keeps their idle times, like an election.
+// Restart restarts the timeouts of all sessions but keeps their idle times, as an election does.
 func (s *Sessions) Restart(all iter.Seq2[proto.SessionID, int32], now proto.Millis) {
 	l := &s.idle
 	l.nextDue, l.mayInherit = 0, false
@@ -193,7 +193,7 @@ func (s *Sessions) RemovalsConfirmed() { s.idle.unconfirmedRemoval = s.idle.unse
 func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 	l := &s.idle
 	var entries []byte
-	slices.Sort(l.added) // Inherit adds them in the order of a map
+	slices.Sort(l.added) // Inherit adds sessions in random order
 	for _, id := range l.removed {
 		entries = appendEntry(entries, id, removed)
 	}

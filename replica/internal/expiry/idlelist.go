@@ -27,8 +27,8 @@ func (l *IdleList) IsAfter(other *IdleList) bool { return l.version > other.vers
 // and Value its clock. Text has one entry per session: its id and its idle time, each an int64. The
 // idle time -1 removes the session.
 const (
-	entrySize              = 16
-	removed   proto.Millis = -1
+	entrySize              = 16 // in bytes
+	removed   proto.Millis = -1 // the idle time that removes a session from the list
 )
 
 func appendEntry(b []byte, id proto.SessionID, idle proto.Millis) []byte {

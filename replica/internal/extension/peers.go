@@ -22,7 +22,7 @@ type Peers struct {
 type Peer struct {
 	Extensions   proto.Extensions
 	MaxBuffer    int32       // jute.maxbuffer
-	Observer     bool        // the link was that of an observer
+	Observer     bool        // the server connected as an observer
 	CurrentEpoch proto.Epoch // its current epoch if it announced [HasData], and otherwise 0
 }
 

@@ -21,12 +21,12 @@ const (
 // Reason is a reason for a member not to lead.
 type Reason uint8
 
-// The reasons. Several can apply at the same time.
+// These are the reasons not to lead. Several can apply at the same time.
 const (
 	Stopping    Reason = 1 << iota // the server is about to stop
 	DiskFull                       // a disk has little free space
 	KeysHang                       // a write of the etcd keys does not finish
-	DiskHanging                    // see [DiskWatch.Hangs]
+	DiskHanging                    // a write of the transaction log does not finish
 )
 
 // String describes the most important of the reasons, or returns "".

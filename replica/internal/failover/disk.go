@@ -61,7 +61,7 @@ type DiskFacts struct {
 // DiskAction is what a member must do about its disk.
 type DiskAction uint8
 
-// The actions.
+// These are the actions that [DiskWatch.Check] returns.
 const (
 	Stay     DiskAction = iota // the member keeps its role
 	HandOver                   // a serving leader transfers its leadership
@@ -149,6 +149,7 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 	return Stay
 }
 
+// checkServing decides whether a serving member whose disk is behind must end its role now.
 func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 	switch {
 	case w.LogFull && w.IsStalled():
@@ -174,8 +175,9 @@ func (w *DiskWatch) limit(leads bool) proto.Millis {
 	return max(stallTimeout, max(w.SyncTimeout, w.MinFollowerTimeout)-3*leaveDelay)
 }
 
-// ExtraLagAllowed returns how much longer than SyncTimeout a leader lets a follower lag. On the
-// follower, a transaction waits for the write in progress, and then for its own write.
+// ExtraLagAllowed returns how much longer than SyncTimeout a leader waits for a follower's
+// acknowledgement. It allows for slow disks: on the follower, a transaction waits for the write in
+// progress, and then for its own write.
 func (w *DiskWatch) ExtraLagAllowed() proto.Millis {
 	return w.ExpectedWriteTime() + max(0, 2*w.MinFollowerTimeout-w.SyncTimeout)
 }

@@ -30,7 +30,7 @@ import (
 // leaves when its leader has reported for one timeout that it does not lead, or becomes
 // unresponsive before it has proposed an epoch.
 
-// Reasons why heartbeats end a role.
+// These errors explain why heartbeats have ended a learner's role.
 var (
 	errLeaderSilent = fmt.Errorf("%w: a quorum cannot reach the leader", zab.ErrSilence)
 	errLeaderGone   = errors.New("the leader stepped down or lost its followers")
@@ -69,14 +69,14 @@ type Monitor struct {
 	sent        proto.Report     // the status in the last heartbeat
 	unreachable []proto.ServerID // the unreachable voters in the last heartbeat
 	nextAt      proto.Millis     // when the next heartbeat is due
-	checkAt     proto.Millis     // when the rules must be applied again
+	checkAt     proto.Millis     // when the role must be checked again
 	pingsNext   bool             // alternates, so that a leader pings with every second heartbeat
 
 	phase  phase.Phase      // the member's phase at the last RecordPhase
 	leader proto.ServerID   // its leader at that time
 	served proto.Leadership // the last leader and epoch under which this server served
-	// since is when the phase began. confirmedAt is when a leader last had a quorum, or a learner
-	// last got something from its leader. Both are times of [election.Peers.Clock].
+	// since is when the phase began. confirmedAt is when a leader last had a quorum, or when a
+	// learner last received anything from its leader. Both use [election.Peers.Clock].
 	since, confirmedAt proto.Millis
 	// leaderHadQuorumAt is when a learner last had no sign that its leader has lost contact with
 	// its quorum.
@@ -90,7 +90,7 @@ func NewMonitor(self proto.ServerID, el *election.Election) *Monitor {
 	return &Monitor{self: self, el: el}
 }
 
-// Wake returns when the rules must be applied again. 0 means at the next opportunity.
+// Wake returns when the role must be checked again. 0 means as soon as possible.
 func (m *Monitor) Wake() proto.Millis { return m.checkAt }
 
 // CheckSoon makes the next check due immediately, because something has changed.
@@ -162,7 +162,7 @@ func (m *Monitor) leadershipEnded(s Status) bool {
 // Followers is the leader's input to [Monitor.CheckFollowers].
 type Followers struct {
 	Links *learners.Links
-	// MayBeAlone says that the leader needs no followers now.
+	// MayBeAlone says that the leader may continue without followers, for example with an oracle.
 	MayBeAlone bool
 	// MayWaitFor lists the leader and those followers that it may wait for if they become
 	// unresponsive. The leader waits only if they form a quorum.

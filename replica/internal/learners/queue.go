@@ -18,10 +18,10 @@ func (q *Queue[T]) Push(ticket uint64, link *Link, value T) {
 	q.entries = append(q.entries, entry[T]{ticket, link, value})
 }
 
-// Len returns the number of answers that wait.
+// Len returns the number of waiting responses.
 func (q *Queue[T]) Len() int { return len(q.entries) }
 
-// HasConfirmed reports whether Pop would remove anything.
+// HasConfirmed reports whether any waiting response has a ticket up to confirmed.
 func (q *Queue[T]) HasConfirmed(confirmed uint64) bool {
 	return slices.ContainsFunc(q.entries, func(e entry[T]) bool { return e.ticket <= confirmed })
 }

@@ -30,7 +30,7 @@ type Admission struct {
 	Members   *Membership
 	EtcdFlags bool // the servers were started with etcd's flags
 
-	readmitted      proto.ServerID // an observer of an earlier version that is being promoted
+	readmitted      proto.ServerID // an observer of an older release that is being promoted
 	readmittedUntil proto.Millis
 }
 

@@ -46,7 +46,7 @@ type Decider struct {
 type learner struct {
 	Report
 	link        *learners.Link
-	inSyncSince proto.Millis // since when it has been in sync, without a reason not to lead
+	inSyncSince proto.Millis // since when it has been in sync and willing to lead
 }
 
 // Facts are the leader's inputs to [Decider.Decide].

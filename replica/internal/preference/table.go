@@ -111,7 +111,7 @@ type Report struct {
 	Priority      int              `json:"priority"`
 	AvoidsLeading bool             `json:"avoids,omitempty"`
 	DiskTime      proto.Millis     `json:"diskTime,omitempty"` // how long its next write may take
-	Silent        []proto.ServerID `json:"silent,omitempty"`   // the voters that it does not hear
+	Silent        []proto.ServerID `json:"silent,omitempty"`   // voters that seem down to it
 }
 
 // Encode returns a poll or a report as the text of an ASK packet.

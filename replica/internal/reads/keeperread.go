@@ -8,7 +8,7 @@ import (
 	"zebu/znode"
 )
 
-// The kinds of children that a filtered list contains.
+// These constants select the children that a filtered list contains.
 const (
 	allChildren = iota
 	persistentChildren

@@ -133,7 +133,7 @@ func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Eff
 		return dst, Effect{Close: true}
 	}
 	if req.Op == proto.OpPing {
-		// A ping's answer always has this xid.
+		// A ping reply always has this xid.
 		dst = requests.AppendReplyHeader(dst, proto.XidPing, r.State.Applied, proto.OK)
 		requests.EndFrame(dst, start)
 		return dst, Effect{}

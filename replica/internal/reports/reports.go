@@ -40,7 +40,7 @@ type batch struct {
 	endings    []Ending
 }
 
-// postponed has the reports of a transaction that is not known to be committed.
+// postponed holds the reports of a transaction that is not known to be committed.
 type postponed struct {
 	batch
 	zxid proto.Zxid
@@ -49,16 +49,17 @@ type postponed struct {
 // ExpectChanges reserves memory for n calls of [Collector.AddChange].
 func (c *Collector) ExpectChanges(n int) { c.ready.changes = slices.Grow(c.ready.changes, n) }
 
-// AddChange reports a change that has triggered a number of watches.
+// AddChange records a znode change, and the number of watches that it has triggered.
 func (c *Collector) AddChange(ch *znode.Change, watches int) {
 	c.ready.changes = append(c.ready.changes, TriggeredWatch{ch.Type, ch.Path, ch.Size, watches})
 }
 
-// AddResult reports the effects of a transaction that trigger no watches.
+// AddResult records the effects of a transaction that trigger no watches: TTL counts and ACL
+// changes.
 func (c *Collector) AddResult(res *znode.Result) {
 	c.ttl.Created += res.TTL.Created
 	c.ttl.Deleted += res.TTL.Deleted
-	if res.Type == proto.OpSetACL { // a multi cannot contain one
+	if res.Type == proto.OpSetACL { // a multi cannot contain a setACL
 		c.ready.changes = append(c.ready.changes, TriggeredWatch{Path: res.Path})
 	}
 }

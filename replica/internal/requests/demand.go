@@ -76,7 +76,7 @@ func scanRead(op proto.OpCode, d *proto.Decoder, watch func(path string, child b
 
 // scanSetWatches decodes the lists of paths of a setWatches2. A setWatches has the first three.
 func scanSetWatches(d *proto.Decoder, watch func(path string, child bool)) {
-	d.Int64() // the zxid
+	d.Int64() // skip the zxid
 	for _, list := range []struct{ data, child bool }{
 		{data: true}, {data: true}, {child: true}, {data: true, child: true}, {data: true},
 	} {

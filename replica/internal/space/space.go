@@ -24,14 +24,14 @@ import (
 // State says whether an ensemble has disk space for more etcd keys.
 type State int32
 
-// States of the disk space.
+// These are the states of the ensemble's disk space.
 const (
 	Unknown   State = iota // each server decides by its own disk
-	Enough                 // a quorum is not known to be low on space
+	Enough                 // the voters that are not low on space form a quorum
 	Exhausted              // the ensemble depends on a voter that is low on space
 )
 
-// Times for the leader's decisions about space, in milliseconds.
+// These durations are in milliseconds.
 const (
 	// spaceInterval is the time between two decisions while a member is low on space.
 	spaceInterval proto.Millis = 200
@@ -69,7 +69,7 @@ func NewDecider(self proto.ServerID, now proto.Millis) Decider {
 	}
 }
 
-// Exhausted returns the last decision.
+// Exhausted reports whether the last decision was that the ensemble has no space.
 func (d *Decider) Exhausted() bool { return d.exhausted }
 
 // HandleReport records whether a follower's disk is nearly full.

@@ -38,7 +38,7 @@ func (m *Machine) Digests() []Digest {
 // CombinedDigest returns the digest that members compare, which covers the tree, its ACLs and the
 // sessions. ok is false if digests are disabled.
 func (m *Machine) CombinedDigest() (digest uint64, ok bool) {
-	const odd = 0x9e3779b97f4a7c15 // spreads ids that differ in few bits over the whole word
+	const odd = 0x9e3779b97f4a7c15 // a multiplier that spreads similar ids over all 64 bits
 	digest, ok = m.Tree.Digest()
 	digest += m.Tree.ACLDigest() * odd
 	for id := range m.Sessions.All {
