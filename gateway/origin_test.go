@@ -129,3 +129,37 @@ func TestOriginsGRPC(t *testing.T) {
 		assert.Equal(t, want, status.Code(err), "watch from %q: %v", origin, err)
 	}
 }
+
+type namedNode struct{ *gatewaytest.Node }
+
+func (namedNode) HostNames() []string { return []string{"etcd.example"} }
+
+// Python's websocket-client sends the address that it connects to as its origin. So does a page
+// whose own name has been pointed at the server.
+func TestOwnOrigin(t *testing.T) {
+	s := startInside(t, namedNode{newNode(t, gatewaytest.Options{})}, gateway.Options{})
+	dialer := websocket.Dialer{NetDialContext: s.web(t).Transport.(*http.Transport).DialContext}
+	for _, tt := range []struct {
+		host, origin string
+		accepted     bool
+	}{
+		{"127.0.0.1:2379", "http://127.0.0.1:2379", true},
+		{"[::1]:2379", "http://[::1]:2379", true},
+		{"localhost:2379", "http://localhost:2379", true},
+		{"etcd.example:2379", "http://etcd.example:2379", true},
+		{"127.0.0.1:2379", "http://127.0.0.1:8080", false},
+		{"127.0.0.1:2379", "http://192.0.2.1:2379", false},
+		{"etcd.example:2379", "http://etcd.example", false},
+		{"rebound.example:2379", "http://rebound.example:2379", false},
+	} {
+		header := http.Header{"Origin": {tt.origin}}
+		conn, resp, err := dialer.DialContext(testContext(t), "ws://"+tt.host+"/v3/watch", header)
+		require.NotNil(t, resp, "%+v: %v", tt, err)
+		resp.Body.Close()
+		if err == nil {
+			conn.Close()
+		}
+		want := map[bool]int{true: http.StatusSwitchingProtocols, false: http.StatusForbidden}
+		assert.Equal(t, want[tt.accepted], resp.StatusCode, "%+v", tt)
+	}
+}

@@ -52,17 +52,23 @@ func (d *Daemon) rosterRoute() http.Handler {
 	})
 }
 
+// etcdHostNames returns the names of a server on its etcd ports. It leaves out "*", which is the
+// default of --host-whitelist.
+func etcdHostNames(ownNames []string, f *etcdflags.Flags) []string {
+	names := slices.Concat(ownNames, f.HostWhitelist)
+	for _, u := range slices.Concat(f.AdvertiseClient, f.ListenClient, f.ListenHTTP) {
+		names = append(names, u.Hostname())
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "*" })
+}
+
 // checkHost refuses foreign host names if there is no JSON gateway. A web page can then read no
 // keys by DNS rebinding, so it must not read their names either. TLS prevents rebinding itself.
 func checkHost(next http.Handler, f *etcdflags.Flags, ownNames []string) http.Handler {
 	if f.JSON {
 		return next
 	}
-	names := slices.Concat(ownNames, f.HostWhitelist)
-	names = slices.DeleteFunc(names, func(name string) bool { return name == "*" }) // the default
-	for _, u := range slices.Concat(f.AdvertiseClient, f.ListenClient, f.ListenHTTP) {
-		names = append(names, u.Hostname())
-	}
+	names := etcdHostNames(ownNames, f)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil && !origin.IsOwnHost(guard.HostToCheck(r), names) {
 			refusal := fmt.Sprintf("the host %q is not a name of this member: use an IP address, "+

@@ -47,6 +47,12 @@ type UsersNode interface {
 	ReadUsers(func(*mvcc.Store)) bool
 }
 
+// NamedNode is a gateway.Node that knows its host names. A web page can point any other name at it
+// (DNS rebinding).
+type NamedNode interface {
+	HostNames() []string
+}
+
 // SpaceNode is a gateway.Node that refuses puts while disks are nearly full.
 type SpaceNode interface {
 	RefusesPuts() bool
