@@ -48,6 +48,15 @@ var conditions = map[string]condition{
 		},
 		errors: []error{rpctypes.ErrGRPCTimeout, errTryElsewhere},
 	},
+	"stalled with the state locked": {
+		holds: isLocal | isFresh,
+		set: func(g *rig, on bool) {
+			g.node.stalled.Store(on)
+			g.node.cutOff.Store(on)
+			g.node.SetLost(on) // Read does not call its function
+		},
+		errors: []error{rpctypes.ErrGRPCTimeout, errTryElsewhere},
+	},
 	"no state": {
 		holds:  isLocal | isFresh,
 		set:    func(g *rig, on bool) { g.node.SetLost(on) },

@@ -37,7 +37,8 @@ type Node interface {
 	// outside.
 	//
 	// Read does not call f if the server has no state. This happens while it stops, or if it has
-	// lost its state and has not received a new one from the leader yet.
+	// lost its state and has not received a new one from the leader yet. A [ProgressReporter]
+	// also returns without calling f if it is stalled and would have to wait.
 	Read(f func(*mvcc.Store))
 	// OpenWatches opens a stream of watches.
 	OpenWatches() Watches

@@ -15,12 +15,14 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/dev/memnet"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/internal/env"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
 	"zebu/server/internal/zktest"
@@ -312,4 +314,39 @@ func TestHungEpochWriteIsUnhealthy(t *testing.T) {
 		release()
 		awaitHealthy(t, s.Server)
 	})
+}
+
+// Calls that begin before the server counts as hung must not wait for its state lock either. The
+// test runs in real time, because they wait for a mutex.
+func TestHungServerHoldsNoEtcdCall(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, etcdConfig(t))
+	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}
+	lagging := s.OpenWatches()
+	defer lagging.Close()
+	lagging.Create(&pb.WatchCreateRequest{Key: put.Key})
+	for range 5 { // more than a stream accepts
+		must.Get(s.Propose(t.Context(), mvcc.NewRecord(put)))(t)
+	}
+	resume := s.hangLoop(t, true)
+	defer resume()
+	var calls sync.WaitGroup
+	calls.Go(func() { assert.False(t, s.Read(func(*mvcc.Store) {}), "a read") })
+	calls.Go(func() {
+		keep := &pb.PutRequest{Key: put.Key, IgnoreValue: true}
+		_, err := s.Propose(t.Context(), mvcc.NewRecord(keep))
+		assert.ErrorIs(t, err, errStalled, "a put with ignore_value")
+	})
+	calls.Go(func() { assert.NoError(t, errorOnly(lagging.Next(t.Context())), "a lagging watch") })
+	s.progress.Record(s.env.Now() - env.Millis(s.env.WorkLimit()) - s.progress.Limit)
+	calls.Wait()
+
+	resume()
+	awaitHealthy(t, s)
+	revision := must.Get(s.Propose(t.Context(), mvcc.NewRecord(put)))(t).Revision
+	for seen := int64(0); seen < revision; {
+		for _, r := range must.Get(lagging.Next(t.Context()))(t) {
+			seen = r.Events[len(r.Events)-1].Kv.ModRevision
+		}
+	}
 }

@@ -162,6 +162,7 @@ func (s *Server) makeParts(files *persist.History, r *persist.Recovered, writer 
 	r.Replica.KeepEndings(incident.MaxNames)
 	s.state = state.New(r.Replica)
 	s.progress = health.NewProgress(s.env, tickInterval(s.env.Config.TickTime))
+	s.state.Stalled = s.progress.ConfirmStall
 	s.service = health.NewService(!s.env.Config.Distributed())
 	if files.Keys != nil {
 		s.keys = keyspace.New(s.env, s.state, files.Keys, r)

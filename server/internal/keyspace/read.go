@@ -8,13 +8,16 @@ import (
 )
 
 // Read calls f with the keys, even if they differ from those of other members. It returns false and
-// does not call f if there is no key space, if it is behind, or if it has been closed. s may be
-// nil.
+// does not call f if there is no key space, if it is behind or has been closed, or if a stalled
+// server holds it. s may be nil.
 func (s *Service) Read(f func(*mvcc.Store)) bool {
 	if s == nil {
 		return false
 	}
-	r := s.state.RLock()
+	r := s.state.RLockUnlessStalled()
+	if r == nil {
+		return false
+	}
 	defer s.state.RUnlock()
 	if !s.IsOpen(r) || r.EtcdBehind() {
 		return false

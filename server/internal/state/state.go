@@ -30,6 +30,9 @@ import (
 
 // State is the replica and its locks.
 type State struct {
+	// Stalled reports whether the loop hangs. It is set before the state is shared, or is nil.
+	Stalled func() bool
+
 	turn           sync.Mutex    // see InTurn
 	setWatchesTime time.Duration // the time spent since the last pause
 
@@ -63,6 +66,39 @@ func (s *State) TryRLock() *replica.Replica {
 		return nil
 	}
 	return s.replica
+}
+
+// stallPoll is the interval at which RLockUnlessStalled checks for a stall.
+const stallPoll = 100 * time.Millisecond
+
+// RLockUnlessStalled is like RLock, but returns nil if the lock is not free and the server is or
+// becomes stalled. A goroutine waits in the caller's place, because a reader that only polls could
+// starve behind a busy loop.
+func (s *State) RLockUnlessStalled() *replica.Replica {
+	if r := s.TryRLock(); r != nil {
+		return r
+	}
+	if s.Stalled == nil {
+		return s.RLock()
+	}
+	if s.Stalled() {
+		return nil
+	}
+	locked := make(chan *replica.Replica, 1)
+	go func() { locked <- s.RLock() }()
+	poll := time.NewTicker(stallPoll)
+	defer poll.Stop()
+	for {
+		select {
+		case r := <-locked:
+			return r
+		case <-poll.C:
+		}
+		if s.Stalled() {
+			go func() { <-locked; s.RUnlock() }()
+			return nil
+		}
+	}
 }
 
 // RUnlock ends RLock.
