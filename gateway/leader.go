@@ -85,15 +85,22 @@ func (s *Server) noLeaderError() error {
 }
 
 // watchLeader ends the streams of clients that require a leader when there has been none for
-// maxWithoutLeader election timeouts.
+// maxWithoutLeader election timeouts. It also ends streams while the node is stalled.
 func (s *Server) watchLeader(ctx context.Context) {
 	ticker := time.NewTicker(s.ElectionTimeout)
 	defer ticker.Stop()
+	var stalledFor time.Duration
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+		}
+		if s.stalled() {
+			s.endStalledStreams(stalledFor)
+			stalledFor += s.ElectionTimeout
+		} else {
+			stalledFor = 0
 		}
 		if s.hasLeader() {
 			continue

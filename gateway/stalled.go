@@ -2,8 +2,11 @@ package gateway
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -26,6 +29,48 @@ var errStalled = status.Error(codes.Unavailable, "etcdserver: server makes no pr
 func (s *Server) stalled() bool {
 	node, ok := s.Node.(ProgressReporter)
 	return ok && node.Stalled()
+}
+
+// hasPeers reports whether clients may have another server to go to.
+func (s *Server) hasPeers() bool {
+	config := s.Node.Status().Config
+	return config != nil && len(config.Members) > 1
+}
+
+// maxHang is how long a stalled member keeps the streams of clients that may never restore them.
+const maxHang = time.Minute
+
+// endlessMethods are the streams that wait for the node. Downloads and health checks do not.
+var endlessMethods = []string{
+	"/etcdserverpb.Watch/Watch",
+	"/etcdserverpb.Lease/LeaseKeepAlive",
+	"/v3electionpb.Election/Observe",
+}
+
+// endStalledStreams is called while the node is stalled, with the time that has passed. It ends the
+// streams of etcd's Go client, which restores them, and those that require a leader. The others
+// continue after the stall, unless it lasts for maxHang and there are other servers.
+func (s *Server) endStalledStreams(stalledFor time.Duration) {
+	all := stalledFor >= maxHang && s.hasPeers()
+	s.streams.mu.Lock()
+	defer s.streams.mu.Unlock()
+	for o := range s.streams.open {
+		method, _ := grpc.Method(o.ctx)
+		if slices.Contains(endlessMethods, method) && (all || o.needsLeader || isGoClient(o.ctx)) {
+			o.cancel(errStalled)
+		}
+	}
+}
+
+// outlastStall calls attempt, a request on a stream, again while a stall makes it time out. An error
+// would end the stream. That helps only if the client has another server and no watches to lose.
+func (s *Server) outlastStall(hasWatches bool, attempt func() error) error {
+	for {
+		err := attempt()
+		if err != rpctypes.ErrGRPCTimeout || !s.stalled() || (!hasWatches && s.hasPeers()) {
+			return err
+		}
+	}
 }
 
 // checkProgress must precede every health check.

@@ -195,7 +195,6 @@ func testHungFollower(t *testing.T, withStateLock bool, lines ...string) {
 	holder, idle := zktest.Dial(t, follower.Server), newClient(t, follower.Server)
 	holder.Connect(4000)
 	holder.Must(1, proto.OpCreate, zktest.Create("/lock", proto.Ephemeral))
-	watches := follower.OpenWatches()
 	var tree *TreeWatch
 	follower.loop.do(func(loopState) { tree = follower.WatchTree(nil) })
 	resume := follower.hangLoop(t, withStateLock)
@@ -204,9 +203,7 @@ func testHungFollower(t *testing.T, withStateLock bool, lines ...string) {
 		"the client has noticed only after it had lost its lock")
 	idle.Closed()
 	checkUnhealthy(t, follower.Server, "no progress")
-	_, err := watches.Next(t.Context())
-	assert.ErrorIs(t, err, errStalled, "etcd watch")
-	_, err = follower.Renew(t.Context(), 1)
+	_, err := follower.Renew(t.Context(), 1)
 	assert.ErrorIs(t, err, keyspace.ErrTryElsewhere, "etcd keepalive")
 	if address, _ := tree.Leader(); address != "" {
 		t.Errorf("discovery knows the leader %s", address)

@@ -424,19 +424,14 @@ func TestWatchdogNoticesEachStall(t *testing.T) {
 		member.Etcd.Addr = conf.Address("127.0.0.1", 0)
 		for _, cfg := range []*conf.Config{etcdConfig(t), member} {
 			s, _ := startServer(t, cfg)
-			for stall := range 2 {
+			for range 2 {
 				(&busyServer{Server: s}).write(t)
-				w := s.OpenWatches()
 				resume := s.hangLoop(t, false)
-				ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
-				_, err := w.Next(ctx)
-				cancel()
+				wait.Until(t, "the watchdog to notice the stall", func() bool {
+					last := s.env.Incidents.Latest(stalls)
+					return len(last) > 0 && !last[len(last)-1].Routine
+				})
 				resume()
-				w.Close()
-				if !errors.Is(err, errStalled) {
-					t.Fatalf("member: %t, stall %d: got %v, want a stall", cfg == member, stall,
-						err)
-				}
 				wait.Until(t, "the watchdog to sleep again", func() bool {
 					last := s.env.Incidents.Latest(stalls)
 					return len(last) > 0 && last[len(last)-1].Routine

@@ -65,7 +65,6 @@ func (w *watchdog) watchLateLoop() {
 		}
 		if w.Stalled() {
 			w.clients.CloseStalled()
-			w.keys.EndStreams(errStalled)
 			if !stalled {
 				w.env.Incidents.Record(incident.Event{
 					Kind:   incident.Stall,
