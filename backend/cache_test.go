@@ -56,7 +56,7 @@ func TestGetManyCachesWhatIsReadAgain(t *testing.T) {
 		v, before := shared.View(), len(shared.cache.places)
 		defer v.Close()
 		if isLarge {
-			v.(*viewUser).fitsCache = func() bool { return false }
+			v.(*viewUser).source.fitsCache = func() bool { return false }
 		}
 		require.NoError(t, mvcc.GetMany(v, keys, func(int, []byte) error { return nil }))
 		return len(shared.cache.places) - before

@@ -196,4 +196,7 @@
 //
 // Values of up to 64 KiB stay in the cache for two minutes after a range has read them. If the
 // store is larger than the cache, values beyond the first 16 MiB are cached at their second read.
+//
+// Clients share 32 slots for reads of value files, because each read occupies a thread; see
+// [mvcc.Read.LimitReads]. A value in a segment needs no slot if the page cache has it.
 package backend

@@ -77,6 +77,10 @@ func (v *view) readLarge(record []byte) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case l.inFile():
+		if err := v.slots.take(); err != nil {
+			return nil, err
+		}
+		defer v.slots.release()
 		return v.backend.files.read(l)
 	}
 	return l.readParts(v.txn)

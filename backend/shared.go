@@ -13,6 +13,8 @@ type Shared struct {
 	*Backend
 	users sync.WaitGroup // open views, and callers of Retain
 	cache valueCache
+	// clientReads has an element for each slot that is taken; see [readSlots]. View creates it.
+	clientReads chan struct{}
 
 	mu sync.Mutex // guards latest and its users
 	// latest is the view with all batches. It is nil if there has been no reader since the last
@@ -59,6 +61,9 @@ func (s *Shared) View() mvcc.View {
 	s.users.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.clientReads == nil {
+		s.clientReads = make(chan struct{}, maxClientReads)
+	}
 	if s.latest == nil {
 		s.latest = &sharedView{View: s.Backend.View(), users: 1}
 		s.latest.fitsCache = sync.OnceValue(func() bool {
@@ -68,7 +73,7 @@ func (s *Shared) View() mvcc.View {
 		s.expiry = time.AfterFunc(viewLifetime, s.Refresh)
 	}
 	s.latest.users++
-	return &viewUser{sharedView: s.latest, shared: s}
+	return &viewUser{View: s.latest.View, source: s.latest, shared: s}
 }
 
 // release removes a user of a view. The last one closes it.
@@ -99,9 +104,19 @@ func (s *Shared) Refresh() {
 
 // viewUser is one user of a shared view. Its Close may be called twice.
 type viewUser struct {
-	*sharedView
-	shared *Shared
-	reads  int
+	mvcc.View // that of source, or a copy with a limit
+	source    *sharedView
+	shared    *Shared
+	reads     int
+}
+
+// LimitReads implements [mvcc.Read.LimitReads].
+func (v *viewUser) LimitReads(cancel <-chan struct{}) {
+	if cancel != nil {
+		limited := *v.source.View.(*view)
+		limited.slots = readSlots{v.shared.clientReads, cancel}
+		v.View = &limited
+	}
 }
 
 // Package mvcc finds these abilities by type assertion.
@@ -115,13 +130,13 @@ var (
 func (v *viewUser) Get(key []byte, visit func([]byte) error) (bool, error) {
 	id, ok := parseChangeID(key)
 	if !ok {
-		return v.sharedView.Get(key, visit)
+		return v.View.Get(key, visit)
 	}
 	v.reads++
 	if value, found := v.shared.cache.get(id); found {
 		return true, visit(value)
 	}
-	return v.sharedView.Get(key, func(value []byte) error {
+	return v.View.Get(key, func(value []byte) error {
 		v.shared.cache.offer(id, value, v.reads == 1)
 		return visit(value)
 	})
@@ -150,7 +165,7 @@ func (v *viewUser) GetMany(keys [][]byte, use func(int, []byte) error) error {
 		return nil
 	}
 	first, _ := parseChangeID(missing[0])
-	isAdmitted := v.shared.cache.admit(first, v.reads == 1) || (v.reads > 1 && v.fitsCache())
+	isAdmitted := v.shared.cache.admit(first, v.reads == 1) || (v.reads > 1 && v.source.fitsCache())
 	return mvcc.GetMany(v.View, missing, func(i int, value []byte) error {
 		if id, ok := parseChangeID(missing[i]); ok && isAdmitted {
 			v.shared.cache.offer(id, value, false)
@@ -162,7 +177,7 @@ func (v *viewUser) GetMany(keys [][]byte, use func(int, []byte) error) error {
 // Close implements [mvcc.View].
 func (v *viewUser) Close() {
 	if v.shared != nil {
-		v.shared.release(v.sharedView)
+		v.shared.release(v.source)
 		v.shared.users.Done()
 		v.shared = nil
 	}

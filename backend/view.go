@@ -2,6 +2,7 @@ package backend
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -21,6 +22,7 @@ type view struct {
 	retained uint64        // see obsoleteFiles.retain
 	seq      uint64        // the last batch that the view contains for certain
 	users    *atomic.Int32 // open views that share txn
+	slots    readSlots
 	closed   bool
 }
 
@@ -61,6 +63,13 @@ func (v *view) Close() {
 	}
 }
 
+// reader returns a reader of values, which the caller must close.
+func (v *view) reader() *segmentReader {
+	r := v.backend.segments.reader()
+	r.slots = v.slots
+	return r
+}
+
 func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 	if bytes.Equal(key, mvcc.MetaKey()) {
 		meta, err := v.meta()
@@ -73,7 +82,7 @@ func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 	if item == nil {
 		return false, err
 	}
-	r := v.backend.segments.reader()
+	r := v.reader()
 	defer r.close()
 	return true, v.useValue(item, r, visit)
 }
@@ -95,7 +104,7 @@ func (v *view) GetMany(keys [][]byte, use func(int, []byte) error) error {
 			return err
 		}
 	}
-	r := v.backend.segments.reader()
+	r := v.reader()
 	defer r.close()
 	announced := false
 	for i = range items {
@@ -103,7 +112,7 @@ func (v *view) GetMany(keys [][]byte, use func(int, []byte) error) error {
 			continue
 		}
 		if !announced && r.mustWait(items[i]) {
-			v.backend.segments.announce(items[i+1:])
+			r.announce(items[i+1:])
 			announced = true
 			r.yieldUntilCached(items[i])
 		}
@@ -157,7 +166,7 @@ func (v *view) valueOf(item *badger.Item, record []byte, r *segmentReader) ([]by
 			return nil, err
 		}
 		value, err := r.read(item.Key(), e)
-		if err != nil {
+		if err != nil && !errors.Is(err, context.Canceled) {
 			v.backend.reportDamage(err)
 		}
 		return value, err
@@ -199,7 +208,7 @@ func (v *view) scan(from, to []byte, visit func(*badger.Item, *segmentReader) er
 		return err
 	}
 	defer it.Close()
-	r := v.backend.segments.reader()
+	r := v.reader()
 	defer r.close()
 	read := 0
 	defer func() { v.backend.touch(read) }()

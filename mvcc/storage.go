@@ -123,3 +123,13 @@ func MetaKey() []byte { return metaKey }
 // IsChange reports whether a key is that of a change. New changes of a batch may be written before
 // the rest of it.
 func IsChange(key []byte) bool { return len(key) > 0 && key[0] == prefixChange }
+
+// limitedView is a [View] that can share a limit on concurrent disk reads with others.
+type limitedView interface{ LimitReads(cancel <-chan struct{}) }
+
+// limitReads is [Read.LimitReads] for any view, which may be nil.
+func limitReads(v View, cancel <-chan struct{}) {
+	if limited, ok := v.(limitedView); ok {
+		limited.LimitReads(cancel)
+	}
+}

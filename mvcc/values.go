@@ -25,6 +25,9 @@ func (v *Values) Fill(grow func(size int) error) error {
 	return err
 }
 
+// LimitReads is like [Read.LimitReads].
+func (v *Values) LimitReads(cancel <-chan struct{}) { limitReads(v.view, cancel) }
+
 // Close releases the storage, which cannot be closed before that. v may be nil.
 func (v *Values) Close() {
 	if v != nil && v.view != nil {
