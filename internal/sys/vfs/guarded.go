@@ -62,16 +62,17 @@ func MkdirAll(name string, perm fs.FileMode) error {
 	return mkdirAllChecked(name, perm)
 }
 
-// Chmod is [os.Chmod] with the checks of [Guarded].
+// Chmod is [os.Chmod] with the checks of [Guarded]. It is only for adding permissions to a new file
+// or directory, because it ignores a refusal of the file system.
 func Chmod(name string, perm fs.FileMode) error {
 	if !checksLinks() {
-		return os.Chmod(name, perm)
+		return unlessModeIsFixed(os.Chmod(name, perm))
 	}
 	f, err := openChecked(name, os.O_RDONLY, 0, linkChecks{dirs: true, hardLinks: true})
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Chmod(perm), f.Close())
+	return errors.Join(unlessModeIsFixed(f.Chmod(perm)), f.Close())
 }
 
 // RemoveAll is [os.RemoveAll] with the checks of [Guarded].

@@ -155,8 +155,18 @@ func (s osFS) createWithPerm(name string, perm fs.FileMode) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.Chmod(perm); err != nil { // independent of the umask
+	if err := unlessModeIsFixed(f.Chmod(perm)); err != nil { // adds what the umask has removed
 		return nil, errors.Join(err, f.Close())
 	}
 	return &osFile{File: f}, nil
+}
+
+// unlessModeIsFixed returns the error of a chmod that only adds permissions, unless the file system
+// refuses to change modes, as SMB shares do. The refusal leaves nothing more readable than the file
+// system makes it anyway.
+func unlessModeIsFixed(err error) error {
+	if errors.Is(err, fs.ErrPermission) || isUnsupported(err) {
+		return nil
+	}
+	return err
 }
