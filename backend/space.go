@@ -140,8 +140,10 @@ func freeBytes(dir string) int64 {
 	if err != nil {
 		return -1
 	}
-	for vfs.FreeBytes(dir) < 0 && filepath.Dir(dir) != dir {
-		dir = filepath.Dir(dir)
+	for ; filepath.Dir(dir) != dir; dir = filepath.Dir(dir) {
+		if _, err := os.Stat(dir); err == nil {
+			break // its parent may be on another file system
+		}
 	}
 	return vfs.FreeBytes(dir)
 }

@@ -68,6 +68,9 @@ func (s *snapshotter) takeReserves() {
 	}
 	s.fillReserve(0)
 	for d, err := range errs {
+		if s.freeOn(d) < 0 {
+			err = errors.New("the file system reports no capacity")
+		}
 		if d.Reserve.Size() < startSpace/2 && runtime.GOOS == "linux" {
 			s.env.Log.Warn("no disk space is reserved: if the disk fills, you must free space "+
 				"before the server can restart", zap.String("dir", d.Dir),

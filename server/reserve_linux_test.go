@@ -257,6 +257,9 @@ func TestMissingReserveIsReported(t *testing.T) {
 		vfs.ErrCannotReserve.Error(): func(s *Server) {
 			s.env.DataDisk.Reserve.Allocate = func(*os.File, int64) error { return nil }
 		},
+		"the file system reports no capacity": func(s *Server) {
+			s.snapshots.freeBytes = func(string) int64 { return -1 }
+		},
 		"not enough free space": func(s *Server) {
 			s.snapshots.freeBytes = func(string) int64 { return 0 }
 		},

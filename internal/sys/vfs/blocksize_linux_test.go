@@ -13,3 +13,8 @@ func TestAvailableBytesAreCountedLikeDf(t *testing.T) {
 	withoutFrsize := unix.Statfs_t{Bavail: 10240, Bsize: 4096}
 	assert.EqualValues(t, 40<<20, availableBytes(&withoutFrsize))
 }
+
+func TestNoCapacityIsNotFull(t *testing.T) {
+	assert.EqualValues(t, -1, availableBytes(&unix.Statfs_t{Bsize: 4096}), "ramfs")
+	assert.Zero(t, availableBytes(&unix.Statfs_t{Blocks: 100, Bsize: 4096}), "a full disk")
+}

@@ -20,8 +20,12 @@ func FreeBytes(dir string) int64 {
 }
 
 // availableBytes returns what df shows as available. On FreeBSD, the number of blocks is negative
-// while root uses the blocks that are kept for it.
+// while root uses the blocks that are kept for it. A file system without any blocks, such as ramfs
+// or some of FUSE, reports no capacity; the result is then -1.
 func availableBytes(st *unix.Statfs_t) int64 {
+	if st.Blocks == 0 && st.Bavail == 0 {
+		return -1
+	}
 	return int64(min(max(st.Bavail, 0), 1<<40)) * blockSize(st) //nolint:unconvert // types vary
 }
 
