@@ -15,6 +15,7 @@ import (
 )
 
 func main() {
+	process.LimitMemory()
 	root := newRootCommand()
 	root.SetArgs(commandLine(os.Args))
 	err := root.Execute()

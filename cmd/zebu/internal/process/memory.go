@@ -32,6 +32,9 @@ const (
 // Go does not count, such as the mapped files of the etcd key space.
 const containerShare = 0.9
 
+// LimitMemory makes a command respect the memory limit of its container, if that can be read.
+func LimitMemory() { _, _ = limitMemory(cgroupLimit) }
+
 // limitMemory sets Go's soft memory limit to a share of the container's memory, so that Go collects
 // garbage earlier when memory becomes scarce. It returns the limit in effect. GOMEMLIMIT in the
 // environment takes precedence.
