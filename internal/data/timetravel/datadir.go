@@ -30,7 +30,7 @@ type dataDir struct {
 	epoch  proto.Epoch
 	member bool
 
-	// These are set by [OpenLive].
+	// These are set by [OpenLive] and [OpenSubtree].
 	live         Live
 	acls         *aclChecker // nil if everything may be read
 	lacksTempDir bool
