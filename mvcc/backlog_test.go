@@ -35,7 +35,10 @@ func TestCatchUpCutsBetweenRevisions(t *testing.T) {
 			}
 			for id := range StreamID(2) {
 				h.Create(id, &pb.WatchCreateRequest{
-					Key: []byte("a"), RangeEnd: []byte("c"), StartRevision: 2, PrevKv: c.prevKV,
+					Key:           []byte("a"),
+					RangeEnd:      []byte("c"),
+					StartRevision: 2,
+					PrevKv:        c.prevKV,
 				})
 			}
 			all := catchUpAll(t, h, s)
