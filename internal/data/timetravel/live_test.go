@@ -79,7 +79,10 @@ func TestSubtreeAgreesWithWholeState(t *testing.T) {
 				counters[parent]++
 				exists[name], counters[name] = true, 0
 				txn := proto.CreateTxn{
-					Path: name, Data: data, ACL: client.OpenACL(), ParentCVersion: counters[parent],
+					Path:           name,
+					Data:           data,
+					ACL:            client.OpenACL(),
+					ParentCVersion: counters[parent],
 				}
 				ops = append(ops, proto.SubTxn{Type: proto.OpCreate, Data: txn.Append(nil)})
 			case hasChild(name):

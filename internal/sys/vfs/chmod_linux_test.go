@@ -35,7 +35,11 @@ func failChmod(t *testing.T, errno unix.Errno) {
 
 func TestFileSystemWithFixedModes(t *testing.T) {
 	for errno, want := range map[unix.Errno]error{
-		unix.EPERM: nil, unix.EACCES: nil, unix.EOPNOTSUPP: nil, unix.ENOSYS: nil, unix.EIO: unix.EIO,
+		unix.EPERM:      nil,
+		unix.EACCES:     nil,
+		unix.EOPNOTSUPP: nil,
+		unix.ENOSYS:     nil,
+		unix.EIO:        unix.EIO,
 	} {
 		t.Run(errno.Error(), func(t *testing.T) {
 			dir := t.TempDir()

@@ -32,7 +32,8 @@ const (
 // Go does not count, such as the mapped files of the etcd key space.
 const containerShare = 0.9
 
-// LimitMemory makes a command respect the memory limit of its container, if that can be read.
+// LimitMemory makes this process respect the memory limit of its container. After an error, Go's
+// limit stays as it is.
 func LimitMemory() { _, _ = limitMemory(cgroupLimit) }
 
 // limitMemory sets Go's soft memory limit to a share of the container's memory, so that Go collects
@@ -68,7 +69,7 @@ func adjustGC(ctx context.Context, minBytes uint64) {
 		task.Go(func() { limitGarbage(ctx, minBytes) })
 	}
 	for sleep.For(ctx, 30*time.Second) {
-		_, _ = limitMemory(cgroupLimit) // after an error the limit stays as it is
+		LimitMemory()
 	}
 }
 
