@@ -100,11 +100,13 @@ type pausingNode struct {
 	resume chan struct{}
 }
 
-func (n *pausingNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+func (n *pausingNode) StartPropose(
+	ctx context.Context, r mvcc.Record,
+) (mvcc.Result, *mvcc.Values, error) {
 	if _, ok := r.Request.(*pb.TxnRequest); ok {
 		<-n.resume
 	}
-	return n.Node.Propose(ctx, r)
+	return n.Node.StartPropose(ctx, r)
 }
 
 func TestRequestsWaitForMemoryBeforeTheySelectKeys(t *testing.T) {

@@ -34,7 +34,7 @@ func TestCallsWithoutMemoryFailAndLeakNone(t *testing.T) {
 			release := s.OccupyMemory(limit - limit/16)
 			_, err = kv.Range(ctx, &pb.RangeRequest{Key: put.Key})
 			require.ErrorIs(t, err, rpctypes.ErrGRPCRequestTooManyRequests)
-			require.ErrorIs(t, errorOf(kv.Put(ctx, put)), rpctypes.ErrGRPCTimeout)
+			require.Equal(t, codes.FailedPrecondition, status.Code(errorOf(kv.Put(ctx, put))))
 			time.AfterFunc(time.Second, release)
 			require.Equal(t, limit/8, len(must.Get(kv.Put(ctx, put))(t).PrevKv.Value))
 			s.awaitNothingUnread(t)

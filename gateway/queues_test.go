@@ -25,9 +25,11 @@ type turnsNode struct {
 
 func (n *turnsNode) Turns() *admission.Scheduler { return n.turns }
 
-func (n *turnsNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+func (n *turnsNode) StartPropose(
+	ctx context.Context, r mvcc.Record,
+) (mvcc.Result, *mvcc.Values, error) {
 	n.writers <- admission.FromContext(ctx)
-	return n.Node.Propose(ctx, r)
+	return n.Node.StartPropose(ctx, r)
 }
 
 func startWithTurns(t *testing.T) (*server, *turnsNode) {

@@ -50,14 +50,16 @@ func (n *cutOffNode) Renew(ctx context.Context, _ mvcc.LeaseID) (int64, error) {
 	return 30, n.ReadPoint(ctx)
 }
 
-func (n *cutOffNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
+func (n *cutOffNode) StartPropose(
+	ctx context.Context, r mvcc.Record,
+) (mvcc.Result, *mvcc.Values, error) {
 	if !etcdmetrics.IsRepeat(ctx) {
 		n.proposals.Add(1)
 	}
 	if err := n.ReadPoint(ctx); err != nil {
-		return mvcc.Result{}, err
+		return mvcc.Result{}, nil, err
 	}
-	return n.Node.Propose(ctx, r)
+	return n.Node.StartPropose(ctx, r)
 }
 
 func startCutOff(t *testing.T, requestTimeout time.Duration) (*server, *cutOffNode) {

@@ -86,6 +86,17 @@ func change[T any](n *faultyNode, execute func() (T, error)) (result T, err erro
 	return result, err
 }
 
+func (n *faultyNode) StartPropose(
+	ctx context.Context, r mvcc.Record,
+) (_ mvcc.Result, values *mvcc.Values, _ error) {
+	result, err := change(n, func() (result mvcc.Result, err error) {
+		result, values, err = n.Node.StartPropose(ctx, r)
+		return result, err
+	})
+	return result, values, err
+}
+
+// Propose is for logins, which the Authenticator proposes itself.
 func (n *faultyNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
 	return change(n, func() (mvcc.Result, error) { return n.Node.Propose(ctx, r) })
 }
