@@ -62,8 +62,8 @@ func (s *Server) endStalledStreams(stalledFor time.Duration) {
 	}
 }
 
-// outlastStall calls attempt, a request on a stream, again while a stall makes it time out. An error
-// would end the stream. That helps only if the client has another server and no watches to lose.
+// outlastStall calls attempt, a request on a stream, again while a stall makes it time out. An
+// error would end the stream, which helps only a client with another server and no watches to lose.
 func (s *Server) outlastStall(hasWatches bool, attempt func() error) error {
 	for {
 		err := attempt()

@@ -121,8 +121,8 @@ func (s *State) Close() error {
 // dataLogDir, or "" if there is none.
 func Open(dir, logDir string) (Source, error) { return OpenSubtree(dir, logDir, "/") }
 
-// OpenSubtree is [Open] for a caller that needs only the znodes at, above and below path. The states
-// of a data directory then lack the others, so they fit beside a running server.
+// OpenSubtree is [Open] for a caller that needs only the znodes at, above and below path. The
+// states of a data directory then lack the others, so they fit beside a running server.
 func OpenSubtree(dir, logDir, path string) (Source, error) {
 	if !backup.IsDir(dir) {
 		d, err := openDataDir(dir, logDir)
