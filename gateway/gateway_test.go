@@ -16,6 +16,7 @@ import (
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
 	"zebu/internal/dev/must"
+	"zebu/internal/dev/wait"
 )
 
 // testTimeout is the timeout of the tests. It is much longer than they normally take.
@@ -32,8 +33,19 @@ type server struct {
 // start runs a gateway until the test ends.
 func start(t testing.TB, nodes gatewaytest.Options, o gateway.Options) *server {
 	t.Helper()
-	g, node, addr := gatewaytest.Serve(t, nodes, o)
-	return &server{Server: g, node: node, addr: addr}
+	s := &server{}
+	s.checkBudgetsAtEnd(t)
+	s.Server, s.node, s.addr = gatewaytest.Serve(t, nodes, o)
+	return s
+}
+
+// checkBudgetsAtEnd fails the test if a budget or slot is still in use after the server's stop.
+func (s *server) checkBudgetsAtEnd(t testing.TB) {
+	t.Cleanup(func() {
+		if s.Server != nil {
+			wait.NoError(t, "the release of all budgets", s.CheckBudgets)
+		}
+	})
 }
 
 // startInside is start without a socket, for the clock of package synctest.
@@ -42,6 +54,7 @@ func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
 	o.Node, o.Log = node, zap.NewNop()
 	s := &server{Server: must.Get(gateway.New(o))(t), addr: "inside:1"}
 	s.node, _ = node.(*gatewaytest.Node)
+	s.checkBudgetsAtEnd(t)
 	var l net.Listener
 	l, s.inside = gateway.ListenInside()
 	go func() { _ = s.Serve(l) }()
