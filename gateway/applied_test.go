@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -44,7 +46,7 @@ func TestResponseOfAWriteHasTheLimitOfOthers(t *testing.T) {
 		"nearly the limit":  {deleted: 10},
 		"beside other ones": {deleted: 7, occupied: limit / 4},
 		"too large":         {deleted: keys, cause: "the response is larger than 1 MiB"},
-		"no memory is free": {deleted: 7, occupied: limit / 2, cause: "too many requests"},
+		"it is refused":     {deleted: 7, occupied: limit / 2, cause: "too many requests"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -57,6 +59,7 @@ func TestResponseOfAWriteHasTheLimitOfOthers(t *testing.T) {
 					must.Get(kv.Put(t.Context(), &pb.PutRequest{Key: key(i), Value: make([]byte, 100_000)}))(t)
 				}
 				release := s.OccupyMemory(c.occupied)
+				defer time.AfterFunc(time.Minute, s.RefuseWaiting).Stop()
 				got, err := kv.DeleteRange(t.Context(),
 					&pb.DeleteRangeRequest{Key: key(0), RangeEnd: key(c.deleted), PrevKv: true})
 				release()
@@ -98,20 +101,23 @@ func TestJSONResponseOfAWriteMayHaveHalfTheLimit(t *testing.T) {
 type pausingNode struct {
 	*gatewaytest.Node
 	resume chan struct{}
+	paused atomic.Int32
 }
 
 func (n *pausingNode) StartPropose(
 	ctx context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	if _, ok := r.Request.(*pb.TxnRequest); ok {
+		n.paused.Add(1)
 		<-n.resume
+		n.paused.Add(-1)
 	}
 	return n.Node.StartPropose(ctx, r)
 }
 
 func TestRequestsWaitForMemoryBeforeTheySelectKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node := &pausingNode{newNode(t, gatewaytest.Options{}), make(chan struct{})}
+		node := &pausingNode{Node: newNode(t, gatewaytest.Options{}), resume: make(chan struct{})}
 		kv := pb.NewKVClient(startInside(t, node, gateway.Options{MaxUnread: 256 << 10}).dial(t))
 		for i := range 50 {
 			must.Get(kv.Put(t.Context(), &pb.PutRequest{Key: fmt.Append(nil, "k", i)}))(t)
@@ -123,10 +129,14 @@ func TestRequestsWaitForMemoryBeforeTheySelectKeys(t *testing.T) {
 		txn := &pb.TxnRequest{Success: append(slices.Repeat([]*pb.RequestOp{get}, 100), put)}
 		for range 2 {
 			first := isAnswered(t, func() error { return errorOf(kv.Txn(t.Context(), txn)) })
-			require.ErrorContains(t, errorOf(kv.Txn(t.Context(), txn)), "too many requests")
+			second := isAnswered(t, func() error { return errorOf(kv.Txn(t.Context(), txn)) })
+			time.Sleep(time.Minute)
+			require.EqualValues(t, 1, node.paused.Load(), "proposed transactions")
 			require.NoError(t, errorOf(kv.Range(t.Context(), get.GetRequestRange())), "a small range")
 			node.resume <- struct{}{}
+			node.resume <- struct{}{}
 			<-first
+			<-second
 		}
 	})
 }

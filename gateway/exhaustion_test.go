@@ -19,7 +19,7 @@ import (
 	"zebu/internal/sys/admission"
 )
 
-// A write whose response finds no memory has been executed, so its error must not invite a retry.
+// A write whose response is refused has been executed, so its error must not invite a retry.
 func TestCallsWithoutMemoryFailAndLeakNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 1 << 20
@@ -32,10 +32,12 @@ func TestCallsWithoutMemoryFailAndLeakNone(t *testing.T) {
 			_, err := kv.Range(ctx, &pb.RangeRequest{Key: put.Key, RangeEnd: []byte{0}})
 			require.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
 			release := s.OccupyMemory(limit - limit/16)
+			time.AfterFunc(time.Minute, s.RefuseWaiting)
 			_, err = kv.Range(ctx, &pb.RangeRequest{Key: put.Key})
 			require.ErrorIs(t, err, rpctypes.ErrGRPCRequestTooManyRequests)
+			time.AfterFunc(time.Minute, s.RefuseWaiting)
 			require.Equal(t, codes.FailedPrecondition, status.Code(errorOf(kv.Put(ctx, put))))
-			time.AfterFunc(time.Second, release)
+			time.AfterFunc(time.Minute, release)
 			require.Equal(t, limit/8, len(must.Get(kv.Put(ctx, put))(t).PrevKv.Value))
 			s.awaitNothingUnread(t)
 		}

@@ -173,10 +173,11 @@ func TestManySnapshots(t *testing.T) {
 		return send(bytes.NewReader(make([]byte, 512)), 512)
 	}
 	s := start(t, gatewaytest.Options{}, gateway.Options{SnapshotFile: write})
-	c, ctx := s.client(t), testContext(t)
+	ctx := testContext(t)
 	const n, most = 10, 4
 	done := make(chan error, n)
 	for range n {
+		c := s.client(t)
 		go func() {
 			r, err := c.Snapshot(ctx)
 			if err == nil {

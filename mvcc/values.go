@@ -106,7 +106,7 @@ func (l *readList) answer(grow func(int) error) ([]*pb.RangeResponse, error) {
 	for _, read := range l.reads {
 		read.others = len(l.reads) - 1
 		if read.keepsAll() {
-			known += read.valueBytes()
+			known += valueBytes(read.versions)
 		}
 	}
 	if known > 0 {

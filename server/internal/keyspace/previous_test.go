@@ -1,56 +1,98 @@
 package keyspace
 
 import (
+	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.etcd.io/etcd/api/v3/mvccpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/data/persist"
+	"zebu/internal/dev/must"
+	"zebu/internal/optional"
 	"zebu/mvcc"
-	"zebu/server/internal/env"
 )
 
-func TestCatchingUpWaitsForUnsentPreviousValues(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e := env.New(nil, nil, nil)
-		e.Memory = 64 << 20 // an eighth is for previous values
-		s := New(e, nil, &persist.Keys{}, &persist.Recovered{})
-		const size = 3 << 20 // does not block a stream
-		queue := func(event *mvccpb.Event, streams int) (first *WatchStream) {
-			var out []mvcc.WatchResponse
-			events := []*mvccpb.Event{event}
-			for range streams {
-				out = append(out, mvcc.WatchResponse{Stream: s.OpenWatches().id, Events: events, Bytes: size})
-			}
-			s.queueResponses(nil, out)
-			return s.streams[out[0].Stream]
+const previousSize = 1 << 20
+
+// withLittleMemory runs a test with room for three previous values, which frozen streams have
+// taken. The stream that it gets watches testKey.
+func withLittleMemory(t *testing.T, test func(*testing.T, *Service, *WatchStream)) {
+	withService(t, func(t *testing.T, s *Service) {
+		synctest.Wait()
+		s.env.Memory = 64 << 20
+		watch := func(key []byte) *WatchStream {
+			s.apply(t, &pb.PutRequest{Key: key, Value: make([]byte, previousSize)})
+			w := s.OpenWatches()
+			w.Create(&pb.WatchCreateRequest{Key: key, PrevKv: true, WatchId: 7})
+			must.Get(w.Next(t.Context()))(t)
+			return w
 		}
-		waits := func() time.Duration {
-			start := time.Now()
-			s.awaitRoomForPrevious()
-			return time.Since(start)
+		streams := []*WatchStream{watch(testKey)}
+		for i := range 6 {
+			key := fmt.Append(nil, "frozen", i)
+			streams = append(streams, watch(key))
+			s.apply(t, &pb.DeleteRangeRequest{Key: key})
 		}
-		deletion := &mvccpb.Event{PrevKv: &mvccpb.KeyValue{}}
-		for range 2 {
-			queue(&mvccpb.Event{}, 1)
-			queue(deletion, 5)
-			reader := queue(deletion, 1)
-			require.Zero(t, waits(), "with two distinct responses")
-			queue(deletion, 1)
-			go func() {
-				time.Sleep(time.Second)
-				_, _ = reader.Next(t.Context())
-				time.Sleep(time.Second)
-				_, _ = reader.Next(t.Context())
-			}()
-			assert.Equal(t, 2*time.Second, waits(), "until one is sent")
-			queue(deletion, 1)
-			assert.Equal(t, RequestTimeout, waits(), "if none is sent")
-			assert.Zero(t, s.unsentPrevious.Load())
+		require.Less(t, s.roomForPrevious(), int64(previousSize))
+		require.GreaterOrEqual(t, s.roomForPrevious(), int64(0))
+		test(t, s, streams[0])
+		for _, w := range streams {
+			w.Close()
 		}
+		assert.Zero(t, s.unsentPrevious.Load(), "after the streams have closed")
 	})
+}
+
+func TestFrozenStreamsDoNotDelayPreviousValues(t *testing.T) {
+	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
+		began, reserved := time.Now(), 0
+		ctx := optional.WithWatchBudget(t.Context(), optional.WatchBudget{
+			Reserve: func(_ context.Context, bytes int) error { reserved += bytes; return nil },
+		})
+		sizes := []int{previousSize, 1, 2, previousSize, 3}
+		for _, size := range sizes[1:] {
+			s.apply(t, &pb.PutRequest{Key: testKey, Value: make([]byte, size)})
+		}
+		var got []int
+		for len(got) < len(sizes)-1 {
+			for _, r := range must.Get(w.Next(ctx))(t) {
+				got = append(got, len(r.Events[0].PrevKv.Value))
+			}
+		}
+		assert.Equal(t, sizes[:len(sizes)-1], got)
+		assert.GreaterOrEqual(t, reserved, 2*previousSize)
+		assert.Zero(t, time.Since(began))
+	})
+}
+
+func TestWatchIsCancelledIfDroppedValuesAreCompacted(t *testing.T) {
+	for _, reusesID := range []bool{false, true} {
+		withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
+			s.apply(t, &pb.PutRequest{Key: testKey})
+			revision := s.apply(t, &pb.PutRequest{Key: testKey})
+			s.apply(t, &pb.CompactionRequest{Revision: revision})
+			create := &pb.WatchCreateRequest{Key: testKey, WatchId: 7}
+			if reusesID {
+				w.Cancel(7)
+				w.Create(create)
+			}
+			require.Equal(t, []mvcc.WatchResponse{{
+				Stream: w.id, Watch: 7, Canceled: true, CompactRevision: revision, Reason: reasonCompacted,
+			}}, must.Get(w.Next(t.Context()))(t))
+			if !reusesID {
+				w.Create(create)
+			}
+			s.apply(t, &pb.PutRequest{Key: testKey})
+			var got []mvcc.WatchResponse
+			for len(got) < 2 {
+				got = append(got, must.Get(w.Next(t.Context()))(t)...)
+			}
+			require.True(t, got[0].Created && !got[0].Canceled, "%+v", got[0])
+			require.Equal(t, revision+1, got[1].Events[0].Kv.ModRevision)
+		})
+	}
 }

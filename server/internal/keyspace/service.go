@@ -31,9 +31,8 @@ type Service struct {
 	lagging int
 
 	// unsentPrevious is the size of the responses with previous values that streams have not passed
-	// on yet. sentPrevious gets a token when it falls.
+	// on yet.
 	unsentPrevious atomic.Int64
-	sentPrevious   chan struct{}
 
 	queue     *commitQueue
 	committer *committer
@@ -66,16 +65,15 @@ var ErrTryElsewhere = grpcstatus.Error(codes.Unavailable, "there is no connectio
 // New returns the service for the key space that a start has recovered from keys.
 func New(e *env.Env, st *state.State, keys *persist.Keys, r *persist.Recovered) *Service {
 	s := &Service{
-		env:          e,
-		state:        st,
-		keys:         keys,
-		current:      r.Keys,
-		streams:      map[mvcc.StreamID]*WatchStream{},
-		queue:        newCommitQueue(e.Memory.ForQueue(maxBacklog)),
-		catchUp:      make(chan struct{}, 1),
-		compact:      make(chan struct{}, 1),
-		findKept:     make(chan struct{}, 1),
-		sentPrevious: make(chan struct{}, 1),
+		env:      e,
+		state:    st,
+		keys:     keys,
+		current:  r.Keys,
+		streams:  map[mvcc.StreamID]*WatchStream{},
+		queue:    newCommitQueue(e.Memory.ForQueue(maxBacklog)),
+		catchUp:  make(chan struct{}, 1),
+		compact:  make(chan struct{}, 1),
+		findKept: make(chan struct{}, 1),
 	}
 	s.differs.Store(r.Disk.KeysDiffer && e.Config.Distributed())
 	s.committer = &committer{
