@@ -7,6 +7,9 @@ type WatchBudget struct {
 	// Reserve waits for memory for the next response. The stream calls it before it reads previous
 	// values that it could not keep.
 	Reserve func(ctx context.Context, bytes int) error
+	// MaxJSON is the size of the largest response that can be converted to JSON; 0 for gRPC. A
+	// watch is cancelled at a larger one, unless that is sent in fragments.
+	MaxJSON int
 }
 
 type watchBudgetKey struct{}

@@ -96,3 +96,24 @@ func TestWatchIsCancelledIfDroppedValuesAreCompacted(t *testing.T) {
 		})
 	}
 }
+
+func TestWatchIsCancelledAtARevisionThatIsTooLargeForJSON(t *testing.T) {
+	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
+		ctx := optional.WithWatchBudget(t.Context(), optional.WatchBudget{MaxJSON: previousSize})
+		w.Create(&pb.WatchCreateRequest{Key: testKey, WatchId: 8, PrevKv: true, Fragment: true})
+		w.Create(&pb.WatchCreateRequest{Key: testKey, WatchId: 9})
+		revision := s.apply(t, &pb.PutRequest{Key: testKey})
+		s.apply(t, &pb.PutRequest{Key: testKey})
+		events, resumesAt := map[int64]int{}, map[int64]int64{}
+		for events[8]+events[9] < 4 || len(resumesAt) == 0 {
+			for _, r := range must.Get(w.Next(ctx))(t) {
+				events[r.Watch] += len(r.Events)
+				if r.Canceled {
+					resumesAt[r.Watch] = r.CompactRevision
+				}
+			}
+		}
+		assert.Equal(t, map[int64]int{7: 0, 8: 2, 9: 2}, events)
+		assert.Equal(t, map[int64]int64{7: revision + 1}, resumesAt)
+	})
+}
