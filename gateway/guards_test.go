@@ -324,3 +324,21 @@ func testGuard(t *testing.T, trigger func(*guardRig)) {
 	}
 	require.EqualValues(t, 1, g.slow.dials.Load(), "connections of the slow client")
 }
+
+// lockedNode is a stalled node, whose state must not be read.
+type lockedNode struct {
+	*gatewaytest.Node
+	t *testing.T
+}
+
+func (n lockedNode) Stalled() bool          { return true }
+func (n lockedNode) Responsive() bool       { return false }
+func (n lockedNode) Read(func(*mvcc.Store)) { n.t.Error("the state is read") }
+
+func TestSelectionIsNotCountedOnAStalledNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startInside(t, lockedNode{newNode(t, gatewaytest.Options{}), t}, gateway.Options{})
+		_, err := pb.NewKVClient(s.dial(t)).Range(t.Context(), prefixOf("k"))
+		require.ErrorContains(t, err, "Unavailable")
+	})
+}

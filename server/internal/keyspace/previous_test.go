@@ -117,3 +117,19 @@ func TestWatchIsCancelledAtARevisionThatIsTooLargeForJSON(t *testing.T) {
 		assert.Equal(t, map[int64]int64{7: revision + 1}, resumesAt)
 	})
 }
+
+func TestStreamsShareEventsWithoutPreviousValues(t *testing.T) {
+	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
+		other := s.OpenWatches()
+		defer other.Close()
+		other.Create(&pb.WatchCreateRequest{Key: testKey, PrevKv: true})
+		must.Get(other.Next(t.Context()))(t)
+		s.apply(t, &pb.DeleteRangeRequest{Key: testKey})
+		require.Same(t, w.waiting[0].Events[0], other.waiting[0].Events[0])
+		for _, stream := range []*WatchStream{w, other} {
+			require.True(t, lacksPrevious(stream.waiting[0]))
+			events := must.Get(stream.Next(t.Context()))(t)[0].Events
+			require.Equal(t, previousSize, len(events[0].PrevKv.Value))
+		}
+	})
+}
