@@ -215,7 +215,7 @@ var guards = map[string]func(*guardRig){
 		c.isPaused.Store(true)
 		time.AfterFunc(time.Minute, func() { c.isPaused.Store(false) })
 	},
-	"a stream is not read beside a range": func(g *guardRig) {
+	"one stream is not read while memory is full": func(g *guardRig) {
 		create := &pb.WatchCreateRequest{Key: []byte("w")}
 		must.Get(open(g.t.Context(), g.slow, "Watch/Watch", watchRequest(create)))(g.t)
 		time.Sleep(time.Second)
@@ -223,6 +223,8 @@ var guards = map[string]func(*guardRig){
 			put := &pb.PutRequest{Key: create.Key, Value: make([]byte, 1000)}
 			must.Get(g.node.Propose(g.t.Context(), mvcc.NewRecord(put)))(g.t)
 		}
+		time.Sleep(5 * time.Second)
+		time.AfterFunc(time.Minute, g.OccupyMemory(guardLimit))
 		g.expect(g.slow, "KV/Range", prefixOf("m"), 600_000)
 	},
 	"JSON readers wait for each other": func(g *guardRig) {
@@ -297,12 +299,13 @@ func TestGuardsSpareHealthyClients(t *testing.T) {
 
 func testGuard(t *testing.T, trigger func(*guardRig)) {
 	node := &turnsNode{newNode(t, gatewaytest.Options{}), admission.New(1), make(chan *admission.Client, 1000)}
-	g := &guardRig{t: t, turns: node.turns, server: startInside(t, node, gateway.Options{
+	g := &guardRig{t: t, turns: node.turns}
+	g.server = startInside(t, node, gateway.Options{
 		MaxUnread: guardLimit,
 		SnapshotFile: func(_ mvcc.View, send func(io.Reader, int64) error) error {
 			return send(strings.NewReader(strings.Repeat("s", 400_000)), 400_000)
 		},
-	})}
+	})
 	g.node = node.Node
 	g.fill(t, "b", 19, 100_000)
 	g.fill(t, "m", 6, 100_000)

@@ -54,7 +54,10 @@ func TestWatchStreamEndsWithUnsentEvents(t *testing.T) {
 			conn, _ := s.dialStoppable(t)
 			stream := must.Get(pb.NewWatchClient(conn).Watch(ctx))(t)
 			require.NoError(t, stream.Send(watchRequest(&pb.WatchCreateRequest{
-				Key: []byte("k"), RangeEnd: []byte("l"), StartRevision: 1, Fragment: fragment,
+				Key:           []byte("k"),
+				RangeEnd:      []byte("l"),
+				StartRevision: 1,
+				Fragment:      fragment,
 			})))
 			synctest.Wait()
 			s.fill(t, "k", 20, 100_000)

@@ -81,7 +81,11 @@ func TestWatchIsCancelledIfDroppedValuesAreCompacted(t *testing.T) {
 				w.Create(create)
 			}
 			require.Equal(t, []mvcc.WatchResponse{{
-				Stream: w.id, Watch: 7, Canceled: true, CompactRevision: revision, Reason: reasonCompacted,
+				Stream:          w.id,
+				Watch:           7,
+				Canceled:        true,
+				CompactRevision: revision,
+				Reason:          reasonCompacted,
 			}}, must.Get(w.Next(t.Context()))(t))
 			if !reusesID {
 				w.Create(create)
