@@ -157,6 +157,9 @@ func (g *rig) tryUnder(c *condition, k *callKind) {
 	// After an error of its read, etcd's Observe ends without one.
 	hasEnded := k.method == electionAPI+"Observe" && err == io.EOF
 	matches := func(want error) bool {
+		if want == errDelayed { // the text depends on which side notices the deadline first
+			return status.Code(err) == status.Code(want)
+		}
 		return fmt.Sprint(err) == want.Error() || errors.Is(err, k.asSeen(want))
 	}
 	if !slices.ContainsFunc(c.errors, matches) && !hasEnded {
