@@ -49,7 +49,11 @@ func startWith(t *testing.T, opt Options) (s *Server, stop func() error) {
 // runServer runs a server until stop is called or the test ends. The test fails if the server has
 // leaked a budget or slot.
 func runServer(t *testing.T, s *Server) (stop func() error) {
-	t.Cleanup(func() { zktest.AssertReleased(t, s.clients.InUseAfterStop()) })
+	t.Cleanup(func() {
+		inUse := s.clients.InUseAfterStop()
+		inUse["previous values"] = s.keys.UnsentPrevious()
+		zktest.AssertReleased(t, inUse)
+	})
 	return zktest.Run(t, s.Run)
 }
 
