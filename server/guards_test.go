@@ -44,7 +44,8 @@ var guards = []struct {
 	}, false},
 	{"a client that reads nothing while it sends", sendBeforeReading, true},
 	{"a client that freezes in the middle of a reply", freezeInReply, true},
-	{"backlogs of stalled writers", stallWriters(50), false},
+	{"a client that freezes behind a full backlog", freezeWithFullBacklog, false},
+	{"backlogs of stalled writers", stallWriters(30), true},
 	{"16 MiB of unsent events", overflowEvents, false},
 	{"writes that wait for admission", func(g *guarded, slow *slowClient) int {
 		slow.send(largeWrites(2)...)
@@ -164,6 +165,19 @@ func sendBeforeReading(g *guarded, slow *slowClient) int {
 func freezeInReply(g *guarded, _ *slowClient) int {
 	c := g.startSlowClient("frozen")
 	c.send(largeReads(5)...)
+	return c.freeze()
+}
+
+func freezeWithFullBacklog(g *guarded, _ *slowClient) int {
+	c := g.startSlowClient("frozen")
+	c.receive(slowBurst)
+	c.send(largeWrites(10)...)
+	return c.freeze()
+}
+
+// freeze stops the client a second later, and checks that it loses its lock on time.
+func (c *slowClient) freeze() (replies int) {
+	g := c.g
 	time.Sleep(time.Second)
 	c.frozen.Close(g.t)
 	frozenAt := time.Now()
@@ -190,7 +204,8 @@ func stallWriters(writers int64) trigger {
 		held := g.clients.BacklogBytes()
 		assert.Greater(g.t, held, int64(budget*9/10), "the budget is not spent")
 		assert.LessOrEqual(g.t, held, budget+writers*allowance)
-		slow.send(repeated(10, proto.OpSetData, zktest.Set("/written", make([]byte, 1000)))...)
+		const hidesPings = 10_000 // ten of these exceed the allowance
+		slow.send(repeated(10, proto.OpSetData, zktest.Set("/written", make([]byte, hidesPings)))...)
 		wait.Until(g.t, "their end", func() bool { return g.Server.Server().Connections == 3 })
 		return 10
 	}

@@ -14,14 +14,19 @@ const maxUnsent = 32 << 10
 // limitUnsent keeps the kernel from taking megabytes for a client that reads slowly. That memory
 // counts against a container's limit, and responses that wait in the process can be shared. Data in
 // flight is not limited, so a distant client keeps its throughput.
-func limitUnsent(c net.Conn) {
+func limitUnsent(c net.Conn) { setMaxUnsent(c, maxUnsent) }
+
+// AllowUnsent restores the system's default for the unsent data of a client's socket.
+func AllowUnsent(c net.Conn) { setMaxUnsent(c, 0) }
+
+func setMaxUnsent(c net.Conn, size int) {
 	s, ok := c.(syscall.Conn)
 	if !ok {
 		return
 	}
 	if raw, err := s.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // a socket without the option works as it is
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent)
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, size)
 		})
 	}
 }

@@ -28,4 +28,6 @@ func TestKernelTakesLittleForAClientThatDoesNotRead(t *testing.T) {
 		assert.NoError(t, err)
 		assert.LessOrEqual(t, unsent, maxUnsent+64<<10)
 	}))
+	AllowUnsent(accepted)
+	assert.Positive(t, must.Get(w.Try(data))(t), "without the limit")
 }

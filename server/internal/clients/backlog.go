@@ -116,7 +116,7 @@ func (c *conn) receiveWhileCongested() {
 	for c.isCongested() {
 		room := c.backlogRoom(minBacklog)
 		if room == 0 || !canReceive {
-			c.drained.Wait()
+			c.awaitProgress()
 			continue
 		}
 		if buf == nil {
@@ -137,6 +137,16 @@ func (c *conn) receiveWhileCongested() {
 			_ = c.raw.SetReadDeadline(time.Time{}) // undoes [outbox.signalSent]
 		}
 		c.readerAwaitsRoom = false
+	}
+}
+
+// awaitProgress waits for a change of the outbox while the reader cannot receive. It would miss any
+// pings, so the session is renewed when the client has read some output. The caller holds c.mu.
+func (c *conn) awaitProgress() {
+	before := c.steps
+	c.drained.Wait()
+	if c.steps != before {
+		c.recordActivity(c.env.Now())
 	}
 }
 

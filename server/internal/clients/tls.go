@@ -117,7 +117,12 @@ func (c *conn) detectTLS() (bool, error) {
 
 // startTLS makes the handshake. After that, the client has the identity of its certificate.
 func (c *conn) startTLS() error {
-	below := &belowTLS{Conn: c.raw, writer: sock.NewWriter(c.raw), backlog: &c.backlog}
+	below := &belowTLS{
+		Conn:       c.raw,
+		writer:     sock.NewWriter(c.raw),
+		recordStep: c.recordStep,
+		backlog:    &c.backlog,
+	}
 	c.backlog.add(c.in)
 	c.in = nil
 	config := c.set.security.tls.source.ServerConfig()

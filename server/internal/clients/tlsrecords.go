@@ -25,7 +25,7 @@ type framedTLS struct {
 // Write implements net.Conn. p has whole frames, or the answer to a four-letter word. Only one
 // goroutine may call it at a time.
 func (f framedTLS) Write(p []byte) (n int, err error) {
-	if firstFrameSize(p) == len(p) {
+	if firstFrameSize(p) == len(p) && len(p) <= stepBytes {
 		return f.Conn.Write(p)
 	}
 	n, err = f.collect(p)
@@ -48,7 +48,7 @@ func (f framedTLS) collect(p []byte) (n int, err error) {
 }
 
 // writePieces is Write for frames that span several pieces. No length field may be split.
-func (f framedTLS) writePieces(pieces [][]byte) (sent int64, err error) {
+func (f framedTLS) writePieces(pieces [][]byte) (sent int, err error) {
 	f.below.beginBatch()
 	left := 0 // of the current frame
 	for _, p := range pieces {
@@ -58,7 +58,7 @@ func (f framedTLS) writePieces(pieces [][]byte) (sent int64, err error) {
 			}
 			var n int
 			n, err = f.Conn.Write(p[:min(left, len(p))])
-			p, left, sent = p[n:], left-n, sent+int64(n)
+			p, left, sent = p[n:], left-n, sent+n
 		}
 	}
 	return sent, cmp.Or(err, f.below.endBatch())
@@ -75,9 +75,10 @@ func firstFrameSize(p []byte) int {
 // belowTLS is the connection that TLS reads from and writes to.
 type belowTLS struct {
 	net.Conn
-	writer  *sock.Writer // nil if the connection is not TCP
-	backlog *backlog     // has been read, but not by TLS
-	noWait  bool         // there is only what has been read already
+	writer     *sock.Writer // nil if the connection is not TCP
+	recordStep func()       // see [outbox.recordStep]
+	backlog    *backlog     // has been read, but not by TLS
+	noWait     bool         // there is only what has been read already
 
 	// The reader of the connection writes too, when TLS answers a message of its own.
 	mu    sync.Mutex
@@ -122,6 +123,7 @@ func (b *belowTLS) Write(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+		b.recordStep()
 	}
 	b.batch = append(b.batch, p...)
 	return len(p), nil
