@@ -81,7 +81,6 @@ func TestEachKindOfCallLimitsItsDiskReads(t *testing.T) {
 		"get":              do(clientv3.OpGet("k")),
 		"prefix":           do(get),
 		"read-only txn":    do(clientv3.OpTxn(nil, []clientv3.Op{get}, nil)),
-		"compare":          do(clientv3.OpTxn(isV, nil, nil)),
 		"range of a write": do(clientv3.OpTxn(nil, []clientv3.Op{put, get}, nil)),
 		"put":              do(clientv3.OpPut("k", "v", clientv3.WithPrevKV())),
 		"delete":           do(clientv3.OpDelete("k", clientv3.WithPrevKV())),
@@ -97,4 +96,7 @@ func TestEachKindOfCallLimitsItsDiskReads(t *testing.T) {
 		assert.NotZero(t, node.limited.Load(), "%s: reads within the limit", name)
 		assert.Zero(t, node.unlimited.Load(), "%s: other reads", name)
 	}
+	node.limited.Store(0)
+	require.NoError(t, do(clientv3.OpTxn(isV, nil, nil))())
+	assert.Zero(t, node.limited.Load(), "a compare waits for a slot under the state lock")
 }

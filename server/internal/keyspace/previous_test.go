@@ -137,3 +137,21 @@ func TestStreamsShareEventsWithoutPreviousValues(t *testing.T) {
 		}
 	})
 }
+
+func TestStreamReadsDroppedValuesAfterAStall(t *testing.T) {
+	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
+		s.apply(t, &pb.PutRequest{Key: testKey})
+		synctest.Wait()
+		checks := 0
+		s.state.Stalled = func() bool {
+			checks++
+			if checks == 2 { // the clock stops while the service's tasks wait for the lock
+				s.state.Unlock()
+			}
+			return true
+		}
+		s.state.Lock()
+		got := must.Get(w.Next(t.Context()))(t)
+		assert.Len(t, got[0].Events[0].PrevKv.Value, previousSize)
+	})
+}
