@@ -7,9 +7,9 @@ import "zebu/proto"
 // the server must stop.
 func (r *Replica) Apply(txn []byte) error { return r.locked().apply(txn, true) }
 
-// apply applies a transaction. committed is false if the transaction belongs to the tail, and may
-// still be truncated. Clients and the audit log learn of such a transaction only when the server
-// serves again.
+// apply applies a transaction. committed is false for a transaction of the tail, which may still be
+// truncated. Clients and the audit log learn of such a transaction only when the server serves
+// again.
 func (x exclusive) apply(txn []byte, committed bool) error {
 	var hdr proto.TxnHeader
 	body, err := x.state.Decode(txn, &hdr)
@@ -19,9 +19,9 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 	if !committed {
 		defer x.reports.Postpone(x.reports.Position(), hdr.Zxid)
 	}
-	x.conns.BeforeTxn(&hdr)
+	x.conns.PrepareForTxn(&hdr)
 	if hdr.Type == proto.OpCloseSession {
-		x.reports.SessionEnds(&hdr, x.state.Machine, x.mode == leading)
+		x.reports.RecordSessionEnd(&hdr, x.state.Machine, x.mode == leading)
 	}
 	if err := x.changeState(&hdr, body, committed); err != nil {
 		return err
@@ -36,12 +36,12 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 	if committed && x.isRemoteWrite(&hdr) {
 		x.counts.RemoteWrites++
 	}
-	x.conns.AfterTxn(&hdr)
+	x.conns.AnswerRequestsFor(&hdr)
 	if hdr.Type == proto.OpCloseSession {
 		x.endSession(hdr.ClientID)
 	}
-	// Admin actions are stored in a znode, which the leader writes without a session. A client can
-	// delete that znode too, under a leader that does not support admin actions.
+	// The znode with the admin actions may have changed. The leader writes it without a session,
+	// and a client can delete it if the leader does not support admin actions.
 	if hdr.ClientID == 0 || (hdr.Type == proto.OpDelete && x.orders.Len() > 0) {
 		x.enforceAdminActions()
 	}
@@ -86,7 +86,7 @@ func (r *Replica) isRemoteWrite(hdr *proto.TxnHeader) bool {
 // also records the deleted ephemeral nodes for the audit log.
 func (x exclusive) endSession(s proto.SessionID) {
 	if x.opt.Audit {
-		x.reports.AddEphemerals(s, &x.state.Result)
+		x.reports.AddDeletedEphemerals(s, &x.state.Result)
 	}
 	if x.mode == leading {
 		x.planning.sessions.End(s)

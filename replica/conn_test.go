@@ -106,7 +106,7 @@ func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
 		f.resume("a", s)
 		f.want(f.sent())
 	}
-	waiting := f.r.planning.unknownSessions
+	waiting := f.r.planning.unconfirmedResumes
 	f.r.Disconnect((*Conn)(waiting[0].Conn))
 	created := proto.ForwardedRequest{Session: 9, Op: proto.OpCreateSession}
 	created.Body = proto.AppendInt32(nil, 4000)

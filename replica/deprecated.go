@@ -87,3 +87,18 @@ const ReadPoint = ReadIndex
 //
 // Deprecated: use [Member.Sent].
 func (m *Member) SnapshotSent(id proto.ServerID) { m.Sent(id) }
+
+// Ended is the former name of [DeletedEphemeral].
+//
+// Deprecated: use [DeletedEphemeral].
+type Ended = DeletedEphemeral
+
+// TakeEnded is the former name of [Replica.TakeDeletedEphemerals].
+//
+// Deprecated: use [Replica.TakeDeletedEphemerals].
+func (r *Replica) TakeEnded() []DeletedEphemeral { return r.TakeDeletedEphemerals() }
+
+// Exclusive is the former name of [NeedsExclusiveAccess].
+//
+// Deprecated: use [NeedsExclusiveAccess].
+func Exclusive(op proto.OpCode) bool { return NeedsExclusiveAccess(op) }

@@ -27,8 +27,8 @@ func (m *Member) Precommitted() proto.Zxid {
 	return m.leader.Precommitted()
 }
 
-// learnerExtensions returns the extensions that this server announces as a learner. A server that
-// can serve observers does not announce early commit.
+// learnerExtensions returns the extensions that this server announces as a learner. It omits early
+// commit if this server can act as an observer master.
 func (m *Member) learnerExtensions() proto.Extensions {
 	if m.o.ObserverCache > 0 {
 		return m.peers.Own() &^ proto.ExtEarlyCommit
@@ -36,9 +36,9 @@ func (m *Member) learnerExtensions() proto.Extensions {
 	return m.peers.Own()
 }
 
-// needsOrdinaryCommit reports whether a request is excluded from early commit, because the leader
-// must apply it first. The leader responds to keepalives from its applied leases, without a read
-// index. So the only etcd requests that are committed early are those that write keys.
+// needsOrdinaryCommit reports whether a request is excluded from early commit. That applies to all
+// etcd writes except puts, deletes and txns. The leader responds to keepalives from its own applied
+// state, so a follower must not apply a change of a lease before the leader does.
 func needsOrdinaryCommit(req *znode.Request) bool {
 	if req.Op != proto.OpEtcd || len(req.Body) == 0 {
 		return false

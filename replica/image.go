@@ -17,8 +17,8 @@ type Loader struct {
 	*znode.Loader
 	snapshot state.Snapshot
 
-	// Whole says that no transactions will be replayed on top of the snapshot, so a wrong digest is
-	// an error immediately. See [Replica.DigestError].
+	// Whole says that the snapshot is the complete state: no transactions will be replayed on top
+	// of it. A wrong digest then fails [Loader.Finish], instead of setting [Replica.DigestError].
 	Whole bool
 	// Etcd is the key space that belongs to the snapshot, or nil. It must contain everything up to
 	// the snapshot.

@@ -48,7 +48,8 @@ func (m *Member) checkPhase() error {
 	return nil
 }
 
-// checkWrites checks that a member votes with the history that a restart would read.
+// checkWrites checks that a member votes only with a history that is durable, and serves only after
+// it has applied its tail.
 func (m *Member) checkWrites() error {
 	w, last := &m.writes, m.r.LastLogged()
 	if m.phase.InElection() && (w.lastLogged != last || w.durable != last) {
@@ -96,7 +97,7 @@ func (m *Member) checkConfigs() error {
 		if got, want := m.el.Voters(), m.members.Voters(); !got.Equal(want) {
 			return fmt.Errorf("the election has the voters %v instead of %v", got, want)
 		}
-		if !m.members.ProposalMatches(m.r.history(), m.voter.Damaged()) {
+		if !m.members.MayKeepProposal(m.r.history(), m.voter.Damaged()) {
 			return fmt.Errorf("the member votes with proposal %v, which its history lacks", newest)
 		}
 	}

@@ -158,7 +158,7 @@ func TestOpenWritesAtTheEndOfARole(t *testing.T) {
 			f.r.kv.KeepWrites()
 		}
 		if tt.transfers {
-			f.r.kv.TransferComplete()
+			f.r.kv.RecordTransferComplete()
 		}
 		found, lost, reconfig := f.put(), f.put(), f.ask(&Call{Kind: Reconfigure})
 		f.endRole(1)

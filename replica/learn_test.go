@@ -183,16 +183,17 @@ func fill(t *testing.T, l *Loader, img *Image) {
 func TestLearnerReportsEachActiveSessionOnce(t *testing.T) {
 	f, _, c := newLearner(t, "a", "b")
 	touch := func(c *Conn) proto.Touch { return proto.Touch{Session: c.Session, Timeout: 4000} }
-	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[0]), touch(c[1])), f.r.conns.TakeActive(),
-		"new sessions")
-	assert.Equal(f.t, []byte{}, f.r.conns.TakeActive(), "no activity")
+	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[0]), touch(c[1])),
+		f.r.conns.TakeActiveSessions(), "new sessions")
+	assert.Equal(f.t, []byte{}, f.r.conns.TakeActiveSessions(), "no activity")
 	f.r.Touch(c[1], f.now)
 	f.r.Touch(c[1], f.now)
-	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[1])), f.r.conns.TakeActive(), "activity")
+	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[1])),
+		f.r.conns.TakeActiveSessions(), "activity")
 	f.resume("again", c[0].Session)
 	f.r.locked().handleRevalidation(proto.Revalidation{Session: c[0].Session, Valid: true})
-	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[0])), f.r.conns.TakeActive(),
-		"resumed session")
+	assert.Equal(f.t, proto.AppendTouches(nil, touch(c[0])),
+		f.r.conns.TakeActiveSessions(), "resumed session")
 }
 
 func TestKeptClientIsReportedToTheNextLeaderIfItNeedsThat(t *testing.T) {
@@ -205,7 +206,7 @@ func TestKeptClientIsReportedToTheNextLeaderIfItNeedsThat(t *testing.T) {
 	require.NoError(f.t, f.r.locked().start(forwarding, proto.MakeZxid(1, 0)))
 	f.r.locked().endSuspension()
 	want := proto.AppendTouches(nil, proto.Touch{Session: c.Session, Timeout: 4001})
-	assert.Equal(f.t, want, f.r.conns.TakeActive(), "active sessions")
+	assert.Equal(f.t, want, f.r.conns.TakeActiveSessions(), "active sessions")
 }
 
 func TestRevalidationAnswersTheOldestHandshakeOfItsSession(t *testing.T) {

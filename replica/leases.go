@@ -15,8 +15,8 @@ import (
 // packets. Package conns explains why a server needs a lease to respond to a client.
 type sessionLeases struct{ *memberState }
 
-// renewalRequest is a request for session leases that the leader has received. Such requests are
-// not part of ZAB, so they need no order among its packets.
+// renewalRequest is a request for session leases that the leader has received. It is not part of
+// ZAB, and may overtake ZAB's packets.
 type renewalRequest struct {
 	proto.Renewal
 	from *learners.Link // nil for the leader's own request
@@ -121,9 +121,8 @@ const maxRefusedInHeartbeat = 1000
 // lagging learner is congested with transactions, and its clients would get no replies while the
 // response is queued there.
 //
-// Repeating a response extends no lease, even if the transport keeps resending the heartbeat of a
-// hung leader. The response identifies its request, and a quorum confirmed the leader after that
-// request.
+// A repeated response cannot extend a lease, even if the transport keeps resending the heartbeat of
+// a hung leader. A lease counts from the time of its request, and each response names that request.
 func (s sessionLeases) addToHeartbeats(messages []election.Message) {
 	for i := range messages {
 		if m := &messages[i]; m.Heartbeat != nil {

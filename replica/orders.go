@@ -105,8 +105,8 @@ func (a adminActions) findNonEnforcing() (answer orders.Answer) {
 	return answer
 }
 
-// planAdminCall plans the admin action in c, and completes the response a. The call finishes when
-// the caller's server has applied the transaction.
+// planAdminCall plans the admin action in c. a is the response so far, to which it adds the result.
+// The call finishes when the server that received it from the client has applied the transaction.
 func (r *Replica) planAdminCall(c *etcdcalls.Call, a orders.Answer) {
 	var awaited proto.Zxid
 	before := r.proposed
@@ -119,7 +119,9 @@ func (r *Replica) planAdminCall(c *etcdcalls.Call, a orders.Answer) {
 	r.kv.FinishAfter(c, awaited)
 }
 
-// These limits on the ephemeral paths in a response keep it far below the maximum packet size.
+// The response to an EndSession action lists at most maxPathsInAnswer of the session's ephemeral
+// nodes, and omits any path longer than maxPathBytes. That keeps it far below the maximum packet
+// size.
 const maxPathsInAnswer, maxPathBytes = 3, 4096
 
 // planAdminRequest validates an encoded admin request, and plans it unless it is a dry run. It adds
@@ -141,8 +143,8 @@ func (r *Replica) planAdminRequest(text string, a *orders.Answer) error {
 		if req.Path != "" && (node == nil || node.Owner() != req.Session) {
 			return fmt.Errorf("session %v no longer owns that znode", req.Session)
 		}
-		// A member that is down does not block the action. At worst it returns without enforcing
-		// it, and keeps the session alive.
+		// A member that is down does not block the action. At worst, it restarts without support
+		// for admin actions, and keeps the session alive.
 		if len(a.NotObeying) > 0 {
 			return fmt.Errorf("session %v can be terminated only if all members enforce "+
 				"admin actions", req.Session)

@@ -43,8 +43,9 @@ var errOutputOutsideDeliver = errors.New("replica: replies were made outside of 
 //
 //  1. [Member.Ready] says what is due.
 //  2. io starts the writes, sends the notifications and messages, closes links and queries the log.
-//     This comes first, because the disk and the other servers are the slow part. Only a newly
-//     committed configuration is saved before, because a write may replace its proposal.
+//     This comes early, because the disk and the other servers are the slow part. Only a newly
+//     committed configuration is saved earlier still, because these writes may overwrite the file
+//     that has it as a proposal.
 //  3. io puts a new role into force.
 //  4. io calls [Member.Deliver], which applies committed transactions, and sends the replies.
 //  5. [Member.Continue] handles what the deliveries have led to, for example by planning a request
@@ -128,8 +129,6 @@ func (r *Ready) perform(io MemberIO) error {
 	return nil
 }
 
-// send starts the disk writes, sends the notifications and messages, closes links and queries the
-// log.
 func (r *Ready) send(io MemberIO) error {
 	if err := io.Write(r.Writes); err != nil {
 		return err

@@ -26,7 +26,8 @@ func closingSession(t *testing.T, keepsClients bool) *fixture {
 
 // reported returns the numbers of changes, of deleted ephemeral nodes and of endings.
 func (f *fixture) reported() []int {
-	return []int{len(f.r.TakeTriggeredWatches()), len(f.r.TakeEnded()), len(f.r.TakeEndings())}
+	return []int{len(f.r.TakeTriggeredWatches()), len(f.r.TakeDeletedEphemerals()),
+		len(f.r.TakeEndings())}
 }
 
 // Discovery, the audit log and the journal must get a transaction that is in flight at the end of

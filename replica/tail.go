@@ -45,7 +45,7 @@ func (r *Replica) SurvivesTruncation(z proto.Zxid) bool {
 
 // ApplyTail applies one transaction of the tail of a member that has no leader, and reports whether
 // there are more. After the last one, the state contains all of the history. It needs the state
-// lock for writing. The output for clients is held, because there is no service. An error means
+// lock for writing. Replies and events are held back until the member serves again. An error means
 // that the state is corrupt and the server must stop.
 func (m *Member) ApplyTail() (more bool, err error) {
 	if !m.phase.InElection() || len(m.r.tail) == 0 {
@@ -60,7 +60,7 @@ func (m *Member) ApplyTail() (more bool, err error) {
 func (x exclusive) appendToTail(t zab.Txn) {
 	x.tail = append(x.tail, t)
 	if isEtcdTxn(t) {
-		x.kv.MarkUsed() // as a leader, this server must refuse learners that cannot apply it
+		x.kv.MarkUsed() // if elected, this server must refuse learners without the etcd API
 	}
 }
 

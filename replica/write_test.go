@@ -127,11 +127,12 @@ func TestAuditGetsWritesOfClosedConnections(t *testing.T) {
 		if audit {
 			f.want(sent, "a: reply 1 OK 0x2", "a: reply 3 OK 0x3")
 			assert.Equal(f.t, []int32{1, 3}, f.auditOnlyXids(), "audited")
-			assert.Equal(f.t, []Ended{{Session: c.Session, Path: "/e"}}, f.r.TakeEnded(), "ended")
+			assert.Equal(f.t, []DeletedEphemeral{{Session: c.Session, Path: "/e"}},
+				f.r.TakeDeletedEphemerals(), "ended")
 		} else {
 			f.want(sent)
 		}
-		assert.Empty(f.t, f.r.TakeEnded(), "further ended nodes")
+		assert.Empty(f.t, f.r.TakeDeletedEphemerals(), "further ended nodes")
 	}
 }
 

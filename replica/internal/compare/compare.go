@@ -14,7 +14,7 @@
 // voters shares it, and only a state with that digest may replace a diverged one. Servers that do
 // not announce [Subject.Extensions] take no part, and do not count for that quorum.
 //
-// Each member computes its digests from its own state. The digests in transactions play no part,
+// Each member computes its digests from its own state. The digests in transactions are not used,
 // because ZooKeeper can write wrong ones.
 //
 // A member does not serve etcd keys that differ. It does serve a tree that differs, until it knows
@@ -33,7 +33,7 @@ import (
 // members.
 type State uint8
 
-// These are the results of a comparison. Their numbers are sent between servers.
+// The results of a comparison. Their numbers are sent between servers.
 const (
 	// Unchecked means that a comparison is in progress. Calls that depend on the keys wait.
 	Unchecked State = iota
@@ -70,15 +70,16 @@ type Check struct {
 
 	compared bool // the learner has compared at least one leader digest in this role
 	mismatch bool // the last leader digest differed from the learner's
-	// replaced says that a snapshot has replaced a Wrong state, and that no comparison has found
-	// the new state Equal yet.
-	replaced bool
+	// replacedBySnapshot says that a snapshot has replaced a Wrong state, and that no comparison
+	// has found the new state Equal yet.
+	replacedBySnapshot bool
 
 	held []*etcdcalls.Call // the calls that wait while State is Unchecked
 }
 
 // Begin starts the comparison when the member begins to serve in a role. compares is false if the
-// member or its leader does not take part, and the state then counts as Equal.
+// member or its leader does not support the comparison. The state then counts as Equal, unless it
+// is already known to differ.
 func (k *Check) Begin(compares bool) {
 	k.RefusedSnapshot, k.compared, k.mismatch = false, false, false
 	switch {
@@ -93,7 +94,7 @@ func (k *Check) Begin(compares bool) {
 
 // Admit decides whether a call that depends on the etcd keys may run now. It returns an error if
 // the keys have diverged. If they are still being compared and the member is serving, it holds the
-// call for [Check.TakeHeld].
+// call for [Check.TakeHeldCalls].
 func (k *Check) Admit(c *etcdcalls.Call, serving bool) (held bool, err error) {
 	switch {
 	case !usesKeys(c) || k.State == Equal:
@@ -117,8 +118,8 @@ func usesKeys(c *etcdcalls.Call) bool {
 	return false
 }
 
-// TakeHeld returns the calls that Admit has held. They have had no effect.
-func (k *Check) TakeHeld() []*etcdcalls.Call {
+// TakeHeldCalls returns the calls that Admit has held. They have had no effect.
+func (k *Check) TakeHeldCalls() []*etcdcalls.Call {
 	held := k.held
 	k.held = nil
 	return held
@@ -137,8 +138,8 @@ func Report(leader proto.Ask, own Version) (report proto.Ask, ok bool) {
 // RecordOwnReport records the report that this learner has sent. leader contains the leader's
 // extensions. It returns true if the learner must reconnect to get a snapshot.
 //
-// Reads of the tree do not wait for the leader's result, unlike etcd calls. So a learner that has
-// just joined disconnects immediately if its tree differs from one that a quorum is known to share.
+// Unlike etcd calls, reads of the tree do not wait for the leader's result. So a learner that has
+// just joined disconnects immediately if its tree differs from a leader's that a quorum shares.
 func (k *Check) RecordOwnReport(report proto.Ask, leader proto.Extensions) (mustLeave bool) {
 	isFirst := !k.compared
 	k.compared, k.mismatch = true, report.Kind == extension.AskOtherDigest
@@ -152,20 +153,20 @@ func (k *Check) RecordOwnReport(report proto.Ask, leader proto.Extensions) (must
 // learner must reconnect to get a snapshot.
 func (k *Check) HandleResult(a proto.Ask) (mustLeave bool) {
 	verdict := State(a.Value)
-	if verdict == Wrong && k.replaced {
+	if verdict == Wrong && k.replacedBySnapshot {
 		verdict = Disputed // more snapshots would not help, and would fill the disk
 	}
-	k.replaced = k.replaced && verdict != Equal
+	k.replacedBySnapshot = k.replacedBySnapshot && verdict != Equal
 	if verdict != Unchecked || !k.State.Differs() {
 		k.State = verdict
 	}
 	return verdict == Wrong
 }
 
-// BeforeSnapshot is called when a learner disconnects to get a snapshot, which replaces both the
-// tree and the keys. If this subject differed too and the leader's result has not arrived, it
-// becomes Disputed, so that its old files are kept as well.
-func (k *Check) BeforeSnapshot() {
+// DisputeIfMismatched sets the state to Disputed if the last digests differed and the leader's
+// result has not arrived. A learner calls it for both subjects before it disconnects to get a
+// snapshot. The snapshot replaces both, and old files are kept only for a subject that differs.
+func (k *Check) DisputeIfMismatched() {
 	if k.mismatch && !k.State.Differs() {
 		k.State = Disputed
 	}
@@ -177,10 +178,10 @@ func (k *Check) WantsSnapshot(leader proto.Extensions) bool {
 	return k.State == Wrong && leader&subjects[k.Subject].shared != 0
 }
 
-// AdmitSnapshot returns an error if a leader's snapshot may contain diverged etcd keys. They could
-// overwrite the correct ones, and the copy would then count for a quorum. A tree in doubt is
-// accepted, because clients already use it, and the old files are kept. same says that the snapshot
-// has this member's digest.
+// AdmitSnapshot returns an error if a leader's snapshot may contain diverged etcd keys. Those could
+// overwrite correct keys, and this member would then add to a quorum for the wrong ones. A tree
+// that may have diverged is accepted, because clients already use it and the old files are kept.
+// leader contains the leader's extensions. same says that the snapshot has this member's digest.
 func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 	s := &subjects[k.Subject]
 	k.RefusedSnapshot = false
@@ -189,7 +190,7 @@ func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 		return nil
 	}
 	if same {
-		k.State = Unchecked // the files need not be kept
+		k.State = Unchecked // the snapshot changes nothing, so the old files need not be kept
 		return nil
 	}
 	if k.Subject == Tree {
@@ -200,9 +201,10 @@ func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 	return ErrUncheckedKeys
 }
 
-// SnapshotInstalled reports that a leader's snapshot has replaced the state.
+// SnapshotInstalled resets the result to Unchecked, because a leader's snapshot has replaced the
+// member's data.
 func (k *Check) SnapshotInstalled() {
-	k.replaced = k.replaced || k.State == Wrong
+	k.replacedBySnapshot = k.replacedBySnapshot || k.State == Wrong
 	k.State = Unchecked
 }
 

@@ -36,7 +36,7 @@ func TestOnlyAQuorumDecidesWhoseKeysAreRight(t *testing.T) {
 			links.Up(id)
 			rounds.HandleReport(links.Of(id), proto.Ask{Kind: extension.AskForDigest})
 		}
-		for _, m := range rounds.SendDigest(own) {
+		for _, m := range rounds.DigestMessages(own) {
 			if digest := tt.digests[m.To-2]; digest != 0 {
 				report, _ := Report(askIn(t, m), Version{Zxid: 5, Digest: digest})
 				rounds.HandleReport(links.Of(m.To), report)
@@ -44,7 +44,7 @@ func TestOnlyAQuorumDecidesWhoseKeysAreRight(t *testing.T) {
 		}
 		tally := rounds.Tally(Facts{1, own, config, config, quorum.NewSet(2, 3)})
 		got := states{tally.LeaderState(Unchecked)}
-		for _, m := range rounds.SendResults(&tally, got[0]) {
+		for _, m := range rounds.ResultMessages(&tally, got[0]) {
 			got[m.To-1] = State(askIn(t, m).Value)
 		}
 		assert.Equal(t, tt.want, got, name)
@@ -67,7 +67,7 @@ func TestCallsWaitForTheComparison(t *testing.T) {
 	remoteRead := etcdcalls.RemoteCall(&learners.Link{}, proto.Ask{Kind: extension.AskReadIndex})
 	assert.Equal(t, []any{true, nil}, admit(write), "write")
 	assert.Equal(t, []any{false, nil}, admit(remoteRead), "read of a learner")
-	assert.Equal(t, []*etcdcalls.Call{write}, k.TakeHeld(), "held")
+	assert.Equal(t, []*etcdcalls.Call{write}, k.TakeHeldCalls(), "held")
 	assert.True(t, k.HandleResult(proto.Ask{Value: int64(Wrong)}), "must leave")
 	k.Begin(false)
 	assert.Equal(t, []any{false, mvcc.ErrKeysDiffer}, admit(write), "write under the next leader")
@@ -109,9 +109,9 @@ func TestSnapshotThatHasNotHelpedIsNotRepeated(t *testing.T) {
 func TestSubjectsHaveTheirOwnPackets(t *testing.T) {
 	for s := range Subjects {
 		for kind := extension.AskForDigest; kind <= extension.AskCompareResult; kind++ {
-			sent := proto.Ask{Kind: kind, ID: 5, Value: 7}
-			subject, got, ok := Decode(askIn(t, zab.Message{Packet: s.Packet(sent)}))
-			assert.Equal(t, []any{s, sent, true}, []any{subject, got, ok}, "decoded")
+			lastSent := proto.Ask{Kind: kind, ID: 5, Value: 7}
+			subject, got, ok := Decode(askIn(t, zab.Message{Packet: s.Packet(lastSent)}))
+			assert.Equal(t, []any{s, lastSent, true}, []any{subject, got, ok}, "decoded")
 		}
 	}
 	_, _, ok := Decode(proto.Ask{Kind: extension.AskOwnSpace})

@@ -14,16 +14,16 @@ import (
 type Rounds struct {
 	subject   Subject
 	reports   map[proto.ServerID]*report // one for each learner that takes part
-	digestDue bool                       // the leader must send its digest
-	tallyDue  bool                       // the leader must count the reports
-	nextRound proto.Millis
+	digestDue bool
+	tallyDue  bool
+	nextRound proto.Millis // the earliest time of the next round
 	// lastMismatch is the latest zxid at which a learner began to differ from the leader. Earlier
 	// reports do not confirm the leader's state, because the leader may have diverged since.
 	lastMismatch proto.Zxid
-	// sent is the last digest that the leader has sent. changed is the last one that differed from
-	// its predecessor at the same zxid, so that the state had changed without a transaction.
-	sent, changed Version
-	quorumAgrees  bool // a quorum had the leader's digest at the last tally
+	// lastSent is the last digest that the leader has sent. changedWithoutTxn is the last one that
+	// differed from the digest sent before it, although the zxid was the same.
+	lastSent, changedWithoutTxn Version
+	quorumAgrees                bool // a quorum had the leader's digest at the last tally
 }
 
 // report is a learner's last report.
@@ -39,8 +39,8 @@ func NewRounds(s Subject) *Rounds {
 	return &Rounds{subject: s, reports: map[proto.ServerID]*report{}, tallyDue: true}
 }
 
-// Tick schedules the next round if half a tick has passed since the last one. With a whole tick, a
-// timer that fires slightly early would skip a round.
+// Tick schedules the next round if half a tick has passed since the last one. If it required a
+// whole tick, a timer that fires slightly early would skip a round.
 func (rs *Rounds) Tick(now, tick proto.Millis) {
 	if now >= rs.nextRound {
 		rs.nextRound = now + tick/2
@@ -49,7 +49,7 @@ func (rs *Rounds) Tick(now, tick proto.Millis) {
 	}
 }
 
-// HandleReport handles a learner's request for the digest, or its report.
+// HandleReport handles a learner's request for the leader's digest, or its report of its own.
 func (rs *Rounds) HandleReport(from *learners.Link, a proto.Ask) {
 	if a.Kind == extension.AskForDigest {
 		rs.reports[from.ID] = &report{link: from}
@@ -69,10 +69,10 @@ func (rs *Rounds) HandleReport(from *learners.Link, a proto.Ask) {
 	rs.tallyDue = true
 }
 
-// DigestDue reports whether SendDigest must be called.
+// DigestDue reports whether the leader must send its digest; see [Rounds.DigestMessages].
 func (rs *Rounds) DigestDue() bool { return rs.digestDue }
 
-// TallyDue reports whether Tally must be called.
+// TallyDue reports whether the leader must count the reports again; see [Rounds.Tally].
 func (rs *Rounds) TallyDue() bool { return rs.tallyDue }
 
 // reporters returns the sorted ids of the learners that take part. It removes those whose link has
@@ -82,13 +82,13 @@ func (rs *Rounds) reporters() []proto.ServerID {
 	return slices.Sorted(maps.Keys(rs.reports))
 }
 
-// SendDigest returns the messages that carry the leader's digest to the learners. On each link, the
-// message must follow the commit of the digest's zxid.
-func (rs *Rounds) SendDigest(own Version) (messages []zab.Message) {
-	if own.contradicts(rs.sent) {
-		rs.changed = own
+// DigestMessages returns the messages that carry the leader's digest to the learners. On each link,
+// the message must follow the commit of the digest's zxid.
+func (rs *Rounds) DigestMessages(own Version) (messages []zab.Message) {
+	if own.contradicts(rs.lastSent) {
+		rs.changedWithoutTxn = own
 	}
-	rs.sent = own
+	rs.lastSent = own
 	rs.digestDue = false
 	p := rs.subject.Packet(proto.Ask{
 		Kind:  extension.AskLeaderDigest,
@@ -101,9 +101,9 @@ func (rs *Rounds) SendDigest(own Version) (messages []zab.Message) {
 	return messages
 }
 
-// SendResults returns a message for each learner whose comparison result has changed. leader is
+// ResultMessages returns a message for each learner whose comparison result has changed. leader is
 // the leader's own result.
-func (rs *Rounds) SendResults(t *Tally, leader State) (messages []zab.Message) {
+func (rs *Rounds) ResultMessages(t *Tally, leader State) (messages []zab.Message) {
 	for _, id := range rs.reporters() {
 		r := rs.reports[id]
 		if verdict := t.learnerState(id, r, leader); verdict != r.sentState {

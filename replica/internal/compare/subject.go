@@ -10,7 +10,7 @@ import (
 // Subject selects what is compared: the etcd keys or the tree. Each has its own digest.
 type Subject uint8
 
-// These are the subjects, in the order in which their packets are sent.
+// The subjects, in the order in which their packets are sent.
 const (
 	Keys Subject = iota // the etcd keys, leases, users and roles
 	Tree                // the znodes, their ACLs and the sessions
@@ -24,8 +24,8 @@ var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum 
 
 // subjects lists the extension bits, packet kinds and error of each subject.
 var subjects = [Subjects]struct {
-	// These extension bits say that a server takes part, that a quorum shares a leader's state, and
-	// that a leader's state has diverged.
+	// Extension bits. compares: the server takes part in the comparison. shared: a quorum has the
+	// leader's state. differs: the leader's state has diverged.
 	compares, shared, differs proto.Extensions
 	askOffset                 int32 // added to the kind of each ASK packet
 	errWrong                  error
@@ -51,14 +51,15 @@ func (s Subject) Extensions() proto.Extensions { return subjects[s].compares }
 // ErrWrong returns the error that ends the role of a learner which needs a snapshot.
 func (s Subject) ErrWrong() error { return subjects[s].errWrong }
 
-// Packet returns the packet for a message of this comparison.
+// Packet wraps a comparison message in an ASK packet. It adds the subject's offset to a.Kind, which
+// tells the receiver whether the message is about the tree or the keys.
 func (s Subject) Packet(a proto.Ask) proto.QuorumPacket {
 	a.Kind += subjects[s].askOffset
 	return extension.AskPacket(a)
 }
 
-// Decode returns the subject and the message of an ASK that [Subject.Packet] has made. ok is false
-// for any other ASK.
+// Decode reverses [Subject.Packet]: it returns the subject that a.Kind encodes, and a copy of a
+// with that subject's offset subtracted from Kind. ok is false if a is not a comparison message.
 func Decode(a proto.Ask) (s Subject, message proto.Ask, ok bool) {
 	for s := range Subjects {
 		message = a

@@ -8,7 +8,7 @@ import (
 // Facts are the leader's inputs to [Rounds.Tally].
 type Facts struct {
 	Self              proto.ServerID
-	Own               Version // the leader's digest
+	Own               Version // the leader's digest, and the zxid at which it was computed
 	Committed, Newest *quorum.Config
 	Expected          quorum.Set // the learners that are in sync, and take part in the comparison
 }
@@ -44,7 +44,7 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 		}
 		// A report of agreement is also outdated if the leader's digest has since changed without a
 		// transaction.
-		outdated := !r.differs && (v.contradicts(f.Own) || v.contradicts(rs.changed))
+		outdated := !r.differs && (v.contradicts(f.Own) || v.contradicts(rs.changedWithoutTxn))
 		if r.Zxid == 0 || outdated || !voters.Has(id) {
 			continue
 		}
@@ -79,7 +79,7 @@ func (t *Tally) LeaderState(before State) State {
 		return Wrong
 	case t.voterDiffers && !t.incomplete:
 		return Disputed
-	case before.Differs(): // only a quorum clears it, not a voter that leaves
+	case before.Differs(): // only a quorum clears a divergence, not a voter's disconnect
 		return before
 	case t.voterDiffers:
 		return Unchecked

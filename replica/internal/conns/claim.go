@@ -11,24 +11,23 @@ import (
 // ZooKeeper that is sufficient, because all clients reconnect after an election. With zebu they
 // stay connected, so a server could resend the old requests of a client that has moved elsewhere.
 //
-// So a server that keeps its clients records each move in the history. Before it lets a client
-// resume a session, it commits a claim: an empty multi of that session, which every kind of leader
-// accepts. This has three effects:
+// So a server that keeps its clients through elections records each session move in the history.
+// Before it lets a client resume a session, it commits a claim: an empty multi of that session,
+// which every kind of leader accepts. This has three effects:
 //
-//   - The server that had the session applies the claim before it serves in a later epoch. It then
-//     closes the old connection. Any other transaction of the session that it has not sent counts
-//     like a claim, because servers of Apache ZooKeeper and of older releases make none.
+//   - The server that had the session applies the claim before it serves in a later epoch, and then
+//     closes the old connection. ZooKeeper and older releases make no claims, so any transaction of
+//     the session that came through another server has the same effect.
 //   - All transactions of the session's earlier connections come before the claim. So they cannot
 //     be taken for requests of the new connection, which may use the same cxids.
-//   - A quorum has followed the leader after it has renewed the session. That is the first lease of
-//     the connection (lease.go).
+//   - The commit shows that a quorum still followed the leader after it renewed the session. That
+//     gives the connection its first session lease (lease.go).
 //
-// If the session has moved on before its claim arrives, zebu's leader refuses the claim with
-// SESSIONMOVED. The server that sent it then closes that connection at the next election.
+// If the session has moved again before the claim arrives, a zebu leader refuses the claim with
+// SESSIONMOVED. The server that sent the claim then closes that connection at the next election.
 //
-// With zebu.fastFailover=false there are no claims. A learner then forwards a sync without a
-// session when a client resumes one. No transaction that arrives before the response belongs to a
-// later request, whatever its cxid. The client does not wait for this sync.
+// With zebu.fastFailover=false there are no claims. When a client resumes a session, a learner
+// forwards a sync instead; see [Table.ResumeBarrier]. The client does not wait for that sync.
 
 // emptyMulti is the body of a claim.
 var emptyMulti = (&proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}).Append(nil)
@@ -43,8 +42,8 @@ func (x Exclusive) Accept(h Handshake) {
 	x.Claim(h)
 }
 
-// Claim commits a claim for the session, and then completes the handshake. So the connection starts
-// after everything that the leader has proposed so far.
+// Claim proposes a claim for the session. The handshake completes when the claim is applied, so the
+// client sees everything that the leader has proposed before it.
 func (x Exclusive) Claim(h Handshake) {
 	c := h.Conn
 	// The cxid is negative and contains the server id, so no client or other server uses it.
@@ -63,10 +62,10 @@ func (c *Conn) isClaiming() bool {
 	return !c.established && len(c.awaitingLeader) > 0 && c.awaitingLeader[0].op == proto.OpMulti
 }
 
-// CloseOld closes the existing connection of a session on this server, before the leader is asked
-// to validate a new one. The leader cannot tell the two apart. It would accept late requests from
-// the old connection, even if the client has used another server in between.
-func (x Exclusive) CloseOld(s proto.SessionID) {
+// ClosePreviousConn closes a session's existing connection to this server, before the leader is
+// asked to validate a new one. To the leader, both connections have the same owner. So it would
+// accept late requests from the old one, even if the client has used another server in between.
+func (x Exclusive) ClosePreviousConn(s proto.SessionID) {
 	if old := x.bySession[s]; old != nil && x.keepsClients {
 		x.closeReplaced(old)
 	}

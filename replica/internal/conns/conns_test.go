@@ -57,9 +57,9 @@ func (f *fixture) emitBytes(o Output, n int) {
 // commit plans and applies a request.
 func (f *fixture) commit(req znode.Request) {
 	hdr, body := f.h.Plan(req)
-	f.BeforeTxn(hdr)
+	f.PrepareForTxn(hdr)
 	require.NoError(f.t, f.h.Apply(hdr, body))
-	f.AfterTxn(hdr)
+	f.AnswerRequestsFor(hdr)
 }
 
 // sent returns the xids of the outputs since the last call.

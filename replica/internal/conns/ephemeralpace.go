@@ -5,8 +5,8 @@ import "zebu/proto"
 // A single transaction deletes all ephemeral nodes of a closed session, and blocks all clients of
 // all servers meanwhile. It cannot be split, or a session could outlive some of its nodes. So this
 // file makes large deletions rare: after one, sessions with many ephemeral nodes are throttled when
-// they create more. Large deletions then take less than 1 % of the time, even if a client does
-// nothing but cause them.
+// they create more. The servers then spend less than 1 % of their time on large deletions, even if
+// a client causes them in a loop.
 
 const (
 	// manyEphemerals is the number of ephemeral nodes above which a session is throttled. Deleting
@@ -30,16 +30,16 @@ func (x Exclusive) startThrottling(nodes int) {
 // reading, and only one goroutine may call it for c.
 func (t *Table) EphemeralPause(c *Conn, now proto.Millis) proto.Millis {
 	if now >= t.throttleUntil {
-		c.throttledCount = 0
+		c.countedEphemerals = 0
 		return 0
 	}
 	owned := t.ephemeralsOf(c.Session)
-	if owned <= manyEphemerals || c.throttledCount == 0 || owned < c.throttledCount {
-		c.throttledCount = owned
+	if owned <= manyEphemerals || c.countedEphemerals == 0 || owned < c.countedEphemerals {
+		c.countedEphemerals = owned
 		return 0
 	}
-	pause := (owned - c.throttledCount) / ephemeralsPerMilli
-	c.throttledCount += pause * ephemeralsPerMilli
+	pause := (owned - c.countedEphemerals) / ephemeralsPerMilli
+	c.countedEphemerals += pause * ephemeralsPerMilli
 	return min(proto.Millis(pause), t.throttleUntil-now)
 }
 

@@ -27,9 +27,10 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 	return packet
 }
 
-// ResumeBarrier returns a sync that a learner without claims must forward before the first request
-// of a resumed session. The leader responds to it after committing the writes of the session's
-// earlier connections. So [Exclusive.MatchForwarded] cannot mistake those for new requests.
+// ResumeBarrier returns a sync that a learner which makes no claims (no fast failover) must forward
+// before the first request of a resumed session. The leader responds to it after committing the
+// writes of the session's earlier connections. So [Exclusive.MatchForwarded] cannot mistake those
+// for new requests.
 //
 // The sync has no session, because an observer master disconnects an observer that forwards a
 // request of a session that has moved.
@@ -55,7 +56,7 @@ func (t *Table) Withdraw(s proto.SessionID, xid int32) {
 // it records the zxid.
 //
 // Requests are answered in order. So the leader has skipped all requests that were forwarded before
-// this one. It may do so with a write that it cannot decode, but never with a sync.
+// this one. A leader may skip a write that it cannot decode, but never a sync.
 //
 // Some clients, such as kazoo, restart their cxids at 1 on each connection. So a transaction from
 // another connection of the session can have the cxid of a pending request.
@@ -78,8 +79,8 @@ func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 }
 
 // mayMatchLaterRequest reports whether the transaction just applied may be matched with a pending
-// request other than the oldest. It may not if it could come from another connection of its
-// session: if the session has moved, or if the leader rejected the request with a session error.
+// request other than the oldest. That requires that it cannot come from another connection of its
+// session: the session has not moved, and the transaction has no session error.
 func (t *Table) mayMatchLaterRequest(hdr *proto.TxnHeader) bool {
 	c := t.bySession[hdr.ClientID]
 	return c != nil && !c.moved && !requests.HasSessionError(&t.state.Result)
@@ -97,8 +98,8 @@ func (x Exclusive) dropOldest(n int) {
 	}
 }
 
-// AnswerSync answers the oldest sync after a SYNC from the leader. It drops the requests before it,
-// as MatchForwarded does.
+// AnswerSync answers the oldest forwarded sync, when a SYNC arrives from the leader. The leader has
+// skipped any pending requests before that sync, so they are dropped.
 func (x Exclusive) AnswerSync() {
 	for i := range x.pending.len() {
 		p := x.pending.at(i)
@@ -121,9 +122,10 @@ func (t *Table) MarkActive(c *Conn) {
 	}
 }
 
-// TakeActive returns the data for a response to the leader's PING: the sessions that were active
-// since the last one. The result is never nil, because ZooKeeper's leader cannot handle null data.
-func (t *Table) TakeActive() []byte {
+// TakeActiveSessions returns the data for a response to the leader's PING: the sessions that were
+// active since the last one. The result is never nil, because ZooKeeper's leader cannot handle null
+// data.
+func (t *Table) TakeActiveSessions() []byte {
 	data := []byte{}
 	for _, c := range t.active {
 		data = proto.AppendTouches(data, proto.Touch{Session: c.Session, Timeout: c.Timeout})

@@ -19,7 +19,7 @@ type heldOutput struct {
 
 	eventBytes int // how many bytes of buf belong to watch events
 
-	retried bool // a lease arrived too late for a held reply, and was requested again
+	retried bool // the session lease was too old for a held reply, and was requested again
 }
 
 func (h *heldOutput) hasReply() bool {
@@ -36,7 +36,7 @@ func (x Exclusive) emit(o Output) {
 	case o.Close && o.Start == o.End: // a close without data reveals no state
 		x.dropHeld(c)
 		x.out = append(x.out, o)
-	case o.Close && !x.suspension.active: // the close ends the client's trust in its lease
+	case o.Close && !x.suspension.active: // after a close, the client assumes nothing
 		x.release(c)
 		x.out = append(x.out, o)
 	case !o.Reply && c.heldOutput != nil && c.heldOutput.eventBytes > maxHeldBytes:
@@ -46,7 +46,6 @@ func (x Exclusive) emit(o Output) {
 	}
 }
 
-// hold copies an output to the held output of its connection.
 func (x Exclusive) hold(o Output) {
 	c := o.Conn
 	if c.heldOutput == nil {
@@ -64,7 +63,7 @@ func (x Exclusive) hold(o Output) {
 	} else {
 		h.eventBytes += o.End - o.Start
 	}
-	x.sessionLeases.urgent = x.sessionLeases.urgent || c.lease.isWanted
+	x.leaseRequests.urgent = x.leaseRequests.urgent || c.lease.isWanted
 }
 
 // release sends the held output of c.
@@ -112,12 +111,12 @@ func (x Exclusive) dropHeld(c *Conn) {
 // holdState records whether [Table.HoldAll] is in effect.
 type holdState struct {
 	active bool
-	since  proto.Millis // when the hold began, or 0 if connections may wait indefinitely
+	since  proto.Millis // when the hold began; 0 if it has no timeout
 }
 
 // HoldAll holds back all output except ping replies, because this server is a leader that cannot
-// reach a quorum. With othersMayServe, connections are closed after the same time as in a
-// suspension, so that their clients can move.
+// reach a quorum. othersMayServe says that the other servers could elect a leader. Connections are
+// then closed after the same timeout as in a suspension, so that their clients can move.
 func (t *Table) HoldAll(othersMayServe bool) {
 	t.holding = holdState{active: true}
 	if othersMayServe {

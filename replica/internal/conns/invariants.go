@@ -94,7 +94,7 @@ func (t *Table) checkSuspension(serving bool) error {
 			return fmt.Errorf("the held output of session %v would never be sent", c.Session)
 		case len(c.awaitingLeader) > 0 && !suspended:
 			return fmt.Errorf("the unsettled writes of session %v would never be sent", c.Session)
-		case c.lease.isWanted != slices.Contains(t.sessionLeases.wanted, c):
+		case c.lease.isWanted != slices.Contains(t.leaseRequests.wanted, c):
 			return fmt.Errorf("session %v is wrong about its request for a lease", c.Session)
 		}
 	}

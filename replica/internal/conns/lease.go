@@ -6,10 +6,11 @@ import (
 )
 
 // After each message from its server, a client assumes that its session stays alive for two thirds
-// of the timeout. So a server sends a message only while it knows that to be true. A session lease,
-// which is unrelated to etcd's leases, gives that guarantee:
+// of the timeout. So a server sends a message only while it knows that the session will last that
+// long. A session lease, which is unrelated to etcd's leases, gives that guarantee:
 //
-//  1. At its time s, the server asks the leader to renew the sessions of its active clients.
+//  1. At time s on its own clock, the server asks the leader to renew the sessions of its active
+//     clients.
 //  2. The leader renews those that have not ended. It will not end them before s plus their
 //     timeout, because it got the request after s.
 //  3. The leader responds once it knows that a quorum still followed it after s. Any later leader
@@ -19,8 +20,9 @@ import (
 // The server measures the time since s with its own clock. So clocks are never compared, and a
 // process that was paused finds its leases expired. Package session defines the durations.
 //
-// A connection gets its first lease with its session. No leader knows a new session before this
-// server has asked for it, and a resumed one has a claim (claim.go). A local session needs none.
+// A connection gets its first lease with the handshake. For a new session, the leader's timeout
+// cannot start before this server has requested the session. For a resumed one, the claim confirms
+// the leader (claim.go). A local session needs no lease.
 //
 // A lagging learner's link is congested with transactions. So the leader also repeats its last
 // response in heartbeats, unless that lists more than 1,000 sessions. An id ties each response to
@@ -34,20 +36,20 @@ import (
 type lease struct {
 	start       proto.Millis // when this server requested the current lease
 	wantedSince proto.Millis // when the active client began to wait for a new lease, or 0
-	isWanted    bool         // the connection is in sessionLeases.wanted
+	isWanted    bool         // the connection is in leaseRequests.wanted
 	// sentLateEvent says that a watch event was sent although the lease was too old for replies.
 	// The connection must then close before the lease ends; see [Exclusive.checkLeases].
 	sentLateEvent bool
 }
 
-// sessionLeases tracks a server's requests for session leases. At most one request is in flight.
-type sessionLeases struct {
-	enabled bool    // the current leader grants leases, or in a suspension the last one did
+// leaseRequests tracks a server's requests for session leases. At most one request is in flight.
+type leaseRequests struct {
+	enabled bool    // the leader grants leases; in a suspension: the last leader did
 	wanted  []*Conn // the connections to include in the next request
 	urgent  bool    // held output is waiting, so the next request must not be delayed
 
-	requested   []*Conn // the connections in the request that is in flight
-	requestedAt proto.Millis
+	requested   []*Conn        // the connections in the request that is in flight
+	requestedAt proto.Millis   // when the last request was sent
 	id          int64          // identifies the last request
 	answer      *proto.Renewal // the leader's response until ApplyLeaseAnswer handles it, or nil
 
@@ -62,27 +64,27 @@ func (t *Table) leaseInterval() proto.Millis { return min(t.opt.Tick/4, 100) }
 // StartLeases resets the lease requests for a new leader. on says whether that leader grants
 // leases. Leases from earlier leaders stay valid.
 func (t *Table) StartLeases(on bool) {
-	for _, c := range t.sessionLeases.wanted {
+	for _, c := range t.leaseRequests.wanted {
 		c.lease.isWanted = false
 	}
-	if on && !t.sessionLeases.enabled { // clients start to wait for a lease only now
+	if on && !t.leaseRequests.enabled { // clients start to wait for a lease only now
 		for c := range t.All {
 			c.lease = lease{start: c.lease.start, wantedSince: max(t.now, 1)}
 		}
 	}
-	old := &t.sessionLeases
-	t.sessionLeases = sessionLeases{enabled: on, id: old.id, resumedAt: old.resumedAt}
+	old := &t.leaseRequests
+	t.leaseRequests = leaseRequests{enabled: on, id: old.id, resumedAt: old.resumedAt}
 }
 
 // UsesLeases reports whether the leader grants leases.
-func (t *Table) UsesLeases() bool { return t.sessionLeases.enabled }
+func (t *Table) UsesLeases() bool { return t.leaseRequests.enabled }
 
 // BeginLease starts the first lease of c. It is called when this server asks the leader to create
 // or validate the session.
 func (t *Table) BeginLease(c *Conn) { c.lease.start = t.now }
 
 // needsLease reports whether output for c requires a valid session lease.
-func (t *Table) needsLease(c *Conn) bool { return t.sessionLeases.enabled && c.open && !c.local }
+func (t *Table) needsLease(c *Conn) bool { return t.leaseRequests.enabled && c.open && !c.local }
 
 // hasLease reports whether the lease of c, if it needs one, allows a response at the given time.
 func (t *Table) hasLease(c *Conn, now proto.Millis) bool {
@@ -95,7 +97,7 @@ func (t *Table) wantLease(c *Conn) {
 		return
 	}
 	c.lease.isWanted = true
-	t.sessionLeases.wanted = append(t.sessionLeases.wanted, c)
+	t.leaseRequests.wanted = append(t.leaseRequests.wanted, c)
 	if c.lease.wantedSince == 0 {
 		c.lease.wantedSince = max(t.now, 1)
 	}
@@ -104,7 +106,7 @@ func (t *Table) wantLease(c *Conn) {
 // NextRenewal returns when the next lease request is due. ok is false if there is nothing to
 // request, or a request cannot be sent now.
 func (t *Table) NextRenewal() (at proto.Millis, ok bool) {
-	l := &t.sessionLeases
+	l := &t.leaseRequests
 	ok = len(l.wanted) > 0 && len(l.requested) == 0 && !t.suspension.active
 	if l.urgent {
 		return t.now, ok
@@ -115,7 +117,7 @@ func (t *Table) NextRenewal() (at proto.Millis, ok bool) {
 // RequestLeases builds the next lease request, and records it as in flight. wall is the time since
 // the Unix epoch.
 func (t *Table) RequestLeases(wall proto.Millis) proto.Renewal {
-	l := &t.sessionLeases
+	l := &t.leaseRequests
 	l.requested, l.wanted = l.wanted, l.requested
 	l.requestedAt, l.urgent = t.now, false
 	// Ids must not repeat after a restart, because an observer master can relay a response meant
@@ -136,18 +138,18 @@ func (t *Table) RequestLeases(wall proto.Millis) proto.Renewal {
 // SetLeaseAnswer stores the leader's response for [Exclusive.ApplyLeaseAnswer]. It ignores a
 // duplicate, and a response to an earlier request.
 func (t *Table) SetLeaseAnswer(answer proto.Renewal) {
-	if l := &t.sessionLeases; answer.ID == l.id && len(l.requested) > 0 {
+	if l := &t.leaseRequests; answer.ID == l.id && len(l.requested) > 0 {
 		l.answer = &answer
 	}
 }
 
 // HasLeaseAnswer reports whether [Exclusive.ApplyLeaseAnswer] has work to do.
-func (t *Table) HasLeaseAnswer() bool { return t.sessionLeases.answer != nil }
+func (t *Table) HasLeaseAnswer() bool { return t.leaseRequests.answer != nil }
 
 // ApplyLeaseAnswer extends the leases that the leader's response grants, if one has arrived. It
 // then sends the output that was held back for them.
 func (x Exclusive) ApplyLeaseAnswer() {
-	l := &x.sessionLeases
+	l := &x.leaseRequests
 	answer := l.answer
 	l.answer = nil
 	if answer == nil || x.suspension.active {
@@ -173,16 +175,17 @@ func (x Exclusive) ApplyLeaseAnswer() {
 	x.releaseHeld()
 }
 
-// ProcessResumed reports that this process was paused until now. It could not request leases
+// RecordProcessPause records that this process was paused until now. It could not request leases
 // meanwhile, so the pause does not count towards the time that clients have waited for one.
-func (t *Table) ProcessResumed() { t.sessionLeases.resumedAt = t.now }
+func (t *Table) RecordProcessPause() { t.leaseRequests.resumedAt = t.now }
 
 // checkLeases closes the connections of active clients whose lease is about to end without having
 // been renewed.
 //
 // A client that does not ping gets no new leases. Its connection stays open until its session
-// expires, as in ZooKeeper. It still gets watch events, but after a late one, the connection must
-// close before the lease ends.
+// expires, as in ZooKeeper. It still gets watch events. But an event makes the client assume that
+// its session is alive, so if one is sent on an old lease, the connection must close before that
+// lease ends.
 func (x Exclusive) checkLeases() {
 	now := x.now
 	for _, c := range x.slots {
@@ -192,7 +195,7 @@ func (x Exclusive) checkLeases() {
 		l := &c.lease
 		endsSoon := now >= l.start+session.CloseTime(c.Timeout)
 		silent := l.wantedSince == 0
-		waited := now - max(l.wantedSince, x.sessionLeases.resumedAt)
+		waited := now - max(l.wantedSince, x.leaseRequests.resumedAt)
 		unanswered := !silent && waited >= session.MoveTime(c.Timeout)
 		switch {
 		case endsSoon && (unanswered || l.sentLateEvent):
@@ -200,8 +203,8 @@ func (x Exclusive) checkLeases() {
 		case !silent || c.heldOutput == nil || x.suspension.active || x.IsHolding():
 		case c.heldOutput.retried: // more requests would keep a dead client's session alive
 			x.Close(c)
-		case c.heldOutput.hasReply(): // the lease for that reply arrived too late
-			c.heldOutput.retried, x.sessionLeases.urgent = true, true
+		case c.heldOutput.hasReply(): // the last lease was already too old for it
+			c.heldOutput.retried, x.leaseRequests.urgent = true, true
 			x.wantLease(c)
 		case !endsSoon:
 			l.sentLateEvent = true
@@ -213,10 +216,10 @@ func (x Exclusive) checkLeases() {
 // CloseOverdue closes the connections that have waited too long for a leader or a lease. joinTime
 // is extra time for joining a new leader over slow disks and links.
 func (x Exclusive) CloseOverdue(joinTime proto.Millis) {
-	if !x.keepsClients || x.now < x.sessionLeases.checkedAt+x.leaseInterval() {
+	if !x.keepsClients || x.now < x.leaseRequests.checkedAt+x.leaseInterval() {
 		return
 	}
-	x.sessionLeases.checkedAt = x.now
+	x.leaseRequests.checkedAt = x.now
 	x.checkLeases()
 	switch {
 	case x.suspension.active:

@@ -14,18 +14,19 @@ import (
 //
 //  1. Nothing is sent during a suspension. The replica applies the next leader's history, fires
 //     watches and makes replies as usual, but holds all output (hold.go). When it serves again, its
-//     whole history is committed, so the output is true. If the state has been replaced instead, by
-//     a snapshot or a truncation of applied transactions, it closes all connections.
+//     whole history is committed, so the held output is valid. If the state has been replaced
+//     instead, by a snapshot or a truncation of applied transactions, it closes all connections.
 //  2. Each transaction since a request was sent passes through this replica, which looks for the
 //     request in it. A leader handles the requests of a connection in order, so only the oldest
 //     write can match. Transactions of the session's earlier connections cannot match, because they
 //     were applied before the client could send anything (claim.go).
-//  3. A request that has not been found when the replica serves in a later epoch is in no leader's
-//     history. That epoch began without it, and so does each later one. So it is sent again. In the
-//     same epoch the leader may still have it, so the connections are closed.
-//  4. A sync before a write that has been found is complete just before that write. The write was
-//     proposed after the sync began, and has survived. So it follows everything that was committed
-//     then. Other syncs are sent again.
+//  3. If a request has not been found by the time the replica serves in a later epoch, it can never
+//     commit: that epoch began without it, and so does each later one. So it is sent again. If
+//     service resumes in the same epoch, the leader may still have the request, so the connections
+//     are closed instead.
+//  4. If a write is found, the syncs that its connection sent before it are answered just before
+//     it. The write was proposed after those syncs began, so it follows everything that was
+//     committed then. Other syncs are sent again.
 //  5. A new leader gives a session to the first server that uses it. So the connection of a session
 //     that has moved is closed before anything is sent again (claim.go).
 
@@ -41,7 +42,7 @@ type suspension struct {
 	abandoned bool        // the clients cannot be kept, and CloseMarked closes their connections
 }
 
-// KeepClients makes clients stay connected between two roles, as described at the top of this file.
+// KeepClients makes clients stay connected between two roles, that is, through an election.
 func (t *Table) KeepClients() { t.keepsClients = true }
 
 // KeepsClients reports whether clients stay connected between two roles.
@@ -85,7 +86,7 @@ func (x Exclusive) SuspendOrClose(epoch proto.Epoch) {
 // connections are closed.
 func (x Exclusive) Stop(unanswered []Handshake) {
 	x.deferred = append(x.deferred, unanswered...)
-	x.TakeActive() // discard them: the next leader restarts all timeouts
+	x.TakeActiveSessions() // discard the activity: the next leader restarts all timeouts
 	if !x.suspension.active {
 		x.CloseAll()
 	}
@@ -169,16 +170,16 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 		}
 	}
 	x.suspension = suspension{}
-	x.sessionLeases.urgent = true
+	x.leaseRequests.urgent = true
 	x.releaseHeld()
 	return deferred
 }
 
 // MustRenew reports whether the session of c must be renewed with a new leader immediately. That is
-// so if the client is waiting for a lease, if its session is not in the committed table, or if it
-// has negotiated a longer timeout than the one with which the leader restarts the session. Other
-// clients are left out: their host may be down, and each election would then keep their session
-// alive.
+// so if the client is waiting for a lease, if its session is not in the committed table, or if the
+// connection's timeout is longer than the committed one, which the new leader uses. Other sessions
+// wait for their client's next request: the client may be dead, and each election would otherwise
+// extend its session.
 func (t *Table) MustRenew(c *Conn) bool {
 	created, isGlobal := t.state.Sessions.Timeout(c.Session)
 	return !isGlobal || c.Timeout > created || c.lease.wantedSince != 0
@@ -197,8 +198,8 @@ func (t *Table) resendRequestsOf(c *Conn, send func(*Conn, *requests.Request)) {
 	unsettled := c.awaitingLeader
 	c.awaitingLeader = nil
 	c.submitted -= uint64(len(unsettled))
-	// Writes that precede the upgrade of a local session are valid only while it is local. So it is
-	// tracked as local again, in case this server now leads.
+	// If the upgrade of a local session is among the requests, the writes before it are valid only
+	// for a local session. So track the session as local again, in case this server now plans them.
 	creates := func(p pendingWrite) bool { return p.op == proto.OpCreateSession }
 	if c.established && slices.ContainsFunc(unsettled, creates) {
 		t.locals.Track(c.Session, c.Timeout, t.now)

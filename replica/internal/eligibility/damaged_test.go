@@ -23,9 +23,9 @@ func TestEmptyMemberWaitsBesideDamagedData(t *testing.T) {
 		damaged.AddHistory(messages, f)
 
 		v := New(Options{ID: 2})
-		v.BeforeCount(1, &messages[0].Notification, f, nobodyIsSilent)
-		v.BeforeCount(3, &proto.Notification{Leader: 3}, f, nobodyIsSilent)
-		v.AfterCount(f)
+		v.HandleNotification(1, &messages[0].Notification, f, nobodyIsSilent)
+		v.HandleNotification(3, &proto.Notification{Leader: 3}, f, nobodyIsSilent)
+		v.ResumeVotingIfAllowed(f)
 		assert.Equal(t, waits, v.Abstains(), "abstains beside a history that ends at %v", left)
 	}
 }
@@ -45,8 +45,8 @@ func TestDamagedMemberNeverVotes(t *testing.T) {
 			for _, id := range half {
 				n := intactReport(id, f.Committed)
 				n.Recovery.Holders = holders
-				v.BeforeCount(id, &n, f, neverSilent)
-				assert.False(t, v.AfterCount(f), "starts a round beside %v", half)
+				v.HandleNotification(id, &n, f, neverSilent)
+				assert.False(t, v.ResumeVotingIfAllowed(f), "starts a round beside %v", half)
 			}
 			assert.True(t, v.Abstains(), "abstains beside %v", half)
 			assert.True(t, v.AbstainsUntilSynced(), "announces that")

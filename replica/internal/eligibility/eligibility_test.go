@@ -18,10 +18,10 @@ func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 		f := Facts{Looking: true, Committed: parttest.Config(t, 1, 1, 2, 3)}
 		n := proto.Notification{Leader: 1, Zxid: proto.MakeZxid(2, 5), PeerEpoch: 2}
 		n.History = proto.SenderHistory{Exists: true, Voters: writers}
-		limit, _ := v.BeforeCount(1, &n, f, neverSilent)
+		limit, _ := v.HandleNotification(1, &n, f, neverSilent)
 		assert.Equal(t, VoteLimit{Epoch: 2, Zxid: n.Zxid, Abstain: abstains}, limit, writers)
 		assert.Equal(t, Voting{AwaitsHistory: true}, v.Saved(), writers+": saved")
-		v.BeforeElection()
+		v.DiscardReports()
 		assert.True(t, v.Abstains(), writers+": abstains without reports")
 		v.EnterEpoch()
 		assert.False(t, v.Abstains(), writers+": abstains with a leader's state")
@@ -47,7 +47,7 @@ func TestForeignServerIsIgnoredUntilItIsForgotten(t *testing.T) {
 func TestMajorityIsAbsent(t *testing.T) {
 	v, config := New(Options{ID: 3}), parttest.Config(t, 1, 1, 2, 3)
 	v.SetAbsent(1, true)
-	v.BeforeCount(2, &proto.Notification{Zxid: -1}, Facts{Committed: config}, neverSilent)
+	v.HandleNotification(2, &proto.Notification{Zxid: -1}, Facts{Committed: config}, neverSilent)
 	assert.True(t, v.MajorityIsAbsent(config), "one is down and one abstains")
 	v.PeerUp(1)
 	assert.False(t, v.MajorityIsAbsent(config), "one is back")

@@ -31,8 +31,8 @@ func votesAfter(
 		if i == 0 && change != nil {
 			change(&n)
 		}
-		v.BeforeCount(id, &n, f, neverSilent)
-		v.AfterCount(f)
+		v.HandleNotification(id, &n, f, neverSilent)
+		v.ResumeVotingIfAllowed(f)
 	}
 	return !v.Abstains()
 }
@@ -122,8 +122,8 @@ func TestExcludedMemberStartsNoRoundForReports(t *testing.T) {
 	v := New(Options{ID: 2, Damaged: true, Saved: Voting{OutsideIn: 1}})
 	f := Facts{Looking: true, Committed: parttest.Config(t, 1, 1, 2)}
 	n := intactReport(1, f.Committed)
-	v.BeforeCount(1, &n, f, neverSilent)
-	assert.False(t, v.AfterCount(f))
+	v.HandleNotification(1, &n, f, neverSilent)
+	assert.False(t, v.ResumeVotingIfAllowed(f))
 }
 
 func TestWipedMemberOfAPairVotesForAnEarlierRelease(t *testing.T) {

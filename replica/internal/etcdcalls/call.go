@@ -12,7 +12,7 @@ import (
 // numbers as their ASK packets.
 type CallKind = int32
 
-// These are the kinds of calls. Package replica describes them.
+// The kinds of calls. Package replica describes them.
 const (
 	Propose            CallKind = 1
 	ReadIndex                   = extension.AskReadIndex
@@ -24,13 +24,14 @@ const (
 	Order                       = extension.AskAdminAction
 )
 
-// Call is a request of the etcd API to the ensemble. Once it has completed, [Dispatcher.TakeCalls]
-// returns it.
+// Call is a request of the etcd API, or an admin action. Once it has completed,
+// [Dispatcher.TakeCalls] returns it.
 type Call struct {
 	Kind   CallKind
 	Record []byte       // for Propose: the write, encoded by package mvcc
 	Lease  mvcc.LeaseID // for Renew and Remaining: the lease
-	// Joining and Leaving are for Reconfigure, as in a reconfig request.
+	// Joining and Leaving are the servers that a Reconfigure adds and removes, in the format of
+	// ZooKeeper's reconfig request.
 	Joining, Leaving string
 	To               proto.ServerID // for TransferLeadership: the successor
 	Handle           any            // the caller's own data; the replica does not change it
@@ -72,8 +73,8 @@ func RemoteLink(c *Call) *learners.Link {
 	return caller.link
 }
 
-// Call starts a call. On the leader of an ensemble, ReadIndex calls do not come here, because the
-// member has a quorum confirm them.
+// Call starts to handle c. The leader of an ensemble does not pass ReadIndex calls to this method:
+// replica.Member handles them, because they need a quorum's confirmation.
 func (d *Dispatcher) Call(c *Call) {
 	s := d.service
 	switch {

@@ -58,10 +58,10 @@ type Dispatcher struct {
 	// store is nil on a server without etcd keys, and while a state is being loaded.
 	store            *mvcc.Store
 	hub              *mvcc.Hub         // the etcd watches
-	compact          *mvcc.AutoCompact // nil if automatic compaction is off
+	autoCompact      *mvcc.AutoCompact // nil if automatic compaction is off
 	waiting          []waitingTxn      // not applied, because they may not be committed
 	storeZxid        proto.Zxid        // the store already has all transactions up to this zxid
-	storeZxidMissing bool              // the history has passed storeZxid without containing it
+	storeZxidMissing bool              // the store is from a history other than this one
 	used             bool              // the history or the store has etcd data
 	behind           bool              // the store has moved back; see [Dispatcher.Behind]
 	leaseCounts      LeaseCounts
@@ -72,7 +72,7 @@ type Dispatcher struct {
 	url     string   // where clients reach this server's etcd API, "" if unknown
 	lastAsk int64    // the id of the last ASK request to a leader
 
-	out            Output
+	out            Output  // for TakeOutput
 	done           []*Call // completed calls of this server, for TakeCalls
 	remoteResults  []*Call // finished calls of other servers
 	watchResponses []mvcc.WatchResponse
@@ -90,7 +90,7 @@ func New(opt Options, s *state.Machine, r *reports.Collector) *Dispatcher {
 // Advance sets the current monotonic time.
 func (d *Dispatcher) Advance(now proto.Millis) { d.now = now }
 
-// Attach gives the key space its store, which must contain at least what is in the snapshot.
+// Attach sets the store at startup. It must be at least as new as the tree's snapshot.
 func (x Exclusive) Attach(store *mvcc.Store) {
 	x.store, x.hub = store, mvcc.NewHub(store.Revision())
 	x.used = x.used || !store.Empty()
@@ -108,12 +108,12 @@ func (x Exclusive) Load(store *mvcc.Store) {
 func (d *Dispatcher) startAutoCompact() {
 	o := d.opt.Compaction
 	switch {
-	case d.compact != nil || d.store == nil:
+	case d.autoCompact != nil || d.store == nil:
 		return
 	case o.Period > 0:
-		d.compact = mvcc.CompactByTime(d.now, o.Period)
+		d.autoCompact = mvcc.CompactByTime(d.now, o.Period)
 	case o.Keep > 0:
-		d.compact = mvcc.CompactByRevision(d.now, o.Keep)
+		d.autoCompact = mvcc.CompactByRevision(d.now, o.Keep)
 	}
 }
 
@@ -161,12 +161,13 @@ func (d *Dispatcher) Tail() (tail []EtcdTxn) {
 }
 
 // Behind reports whether the key space has temporarily moved back to an earlier zxid. That happens
-// if a new leader's snapshot has the latest transactions only in its tail, and lasts until service
-// begins. The keys must not be read meanwhile, because a read may already have a later read index.
+// if a new leader's snapshot brings an older store, with the later transactions in its tail. It
+// lasts until they are applied. The keys must not be read meanwhile, because a read may already
+// have a later read index.
 func (d *Dispatcher) Behind() bool { return d.behind }
 
 // ApplyWaiting applies up to n of the waiting etcd transactions, which must now be known to be
-// committed. It stops early, but not before the first one, once [Dispatcher.HasLargeBatch] is true.
+// committed. It stops early after a transaction that leaves [Dispatcher.HasLargeBatch] true.
 func (x Exclusive) ApplyWaiting(n int) error {
 	if x.store == nil {
 		return nil
@@ -253,9 +254,10 @@ func (d *Dispatcher) HasLargeBatch() bool {
 	return bytes > largeBatch
 }
 
-// Apply passes on the transaction that was just applied to the tree, and completes the calls that
-// waited for it. previous is the zxid before it. An etcd transaction reaches the store only if it
-// is committed and the server is serving. Otherwise it waits in memory.
+// Apply passes the transaction that was just applied to the tree on to the etcd store, and
+// completes the calls that waited for it. previous is the zxid before it. An etcd transaction
+// reaches the store only if it is committed and the server is serving. Otherwise it waits in
+// memory.
 func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bool) error {
 	// The start of an epoch is not the zxid of any transaction, so it cannot be missing.
 	if previous < x.storeZxid && x.storeZxid < hdr.Zxid && x.storeZxid.Counter() != 0 {
@@ -269,7 +271,7 @@ func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bo
 	x.used = x.used || isEtcd
 	if !committed || x.service == nil {
 		x.postpone(hdr)
-		x.endRefusedWrite(hdr)
+		x.failRefusedWrite(hdr)
 		return nil
 	}
 	var res mvcc.Result
@@ -301,9 +303,9 @@ func (x Exclusive) postpone(hdr *proto.TxnHeader) {
 	}
 }
 
-// Replace takes over the key space of o, after the tree was replaced with that of the same state. A
-// state from a leader's snapshot brings its own store. A state reread from disk has none. It is an
-// earlier state of this server, so Replace only drops the waiting transactions after it.
+// Replace takes over the key space of o, after the tree was replaced with the one that belongs to
+// o. If o comes from a leader's snapshot, it brings its own store. If o was reread from disk after
+// a truncation, it has none, and Replace only drops the waiting transactions that were truncated.
 func (x Exclusive) Replace(o *Dispatcher) {
 	x.used = x.used || o.used
 	x.SetStoreZxid(0)

@@ -127,7 +127,7 @@ func TestRefusedWriteInTheTailMayBeRepeated(t *testing.T) {
 func TestReceivedKeySpaceIsCompacted(t *testing.T) {
 	f := newFixture(t, Options{Compaction: Compaction{Keep: 10}})
 	f.Replace(newLeader(t).Dispatcher)
-	assert.True(t, f.compact != nil, "compacts")
+	assert.True(t, f.autoCompact != nil, "compacts")
 }
 
 // A new leader's snapshot has a committed put only in its tail. The keys must not be read until the
@@ -150,7 +150,7 @@ func TestReadIndexIsAnsweredWhenItIsApplied(t *testing.T) {
 	f := newLeader(t)
 	f.put()
 	read := &Call{Kind: ReadIndex}
-	f.Confirmed(read, f.h.Applied+1)
+	f.FinishConfirmed(read, f.h.Applied+1)
 	assert.Nil(t, f.results(), "results before")
 	f.apply(true)
 	assert.Equal(t, []error{nil, nil}, f.results(), "results")

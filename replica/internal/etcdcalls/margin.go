@@ -53,8 +53,9 @@ func (m *leaseMargin) at(now proto.Millis) proto.Millis {
 	return max(minMargin, m.staleLeaderUntil-now)
 }
 
-// EnterEpoch is called before a member begins to serve under a leader, which may be itself.
-// leaderAsksQuorum says that this leader is known to confirm keepalives with a quorum.
+// EnterEpoch records a new epoch, so that this server can compute the lease margin if it leads in
+// this epoch or a later one. Call it before the member begins to serve. leaderAsksQuorum says that
+// the epoch's leader is known to confirm keepalives with a quorum.
 func (d *Dispatcher) EnterEpoch(epoch proto.Epoch, leaderAsksQuorum bool) {
 	d.margin.enter(d.now, epoch, leaderAsksQuorum)
 }

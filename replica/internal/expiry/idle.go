@@ -23,7 +23,8 @@ import (
 //     leader's, and it receives each change of that list before any later ping.
 //  3. A leader grants a lease only after a quorum has responded to a ping that was sent after the
 //     leader started, and after the session left the list. So each member of that quorum has no
-//     list, or one that reflects the lease. All later lists reflect it too.
+//     list, or one that reflects the lease: it counts no idle time from before the renewal. All
+//     later lists reflect it too.
 //  4. A new leader waits for the lists of a quorum, and takes the newest. That quorum overlaps the
 //     one that confirmed the lease, so the newest list reflects the lease.
 //
@@ -35,11 +36,13 @@ import (
 // their removal from the list.
 const minIdle proto.Millis = 300
 
-// idleSessions is a leader's list of idle sessions, with the changes that its followers lack. It is
-// empty without session leases.
-type idleSessions struct {
+// leaderIdleList is a leader's list of idle sessions, with the changes that its followers lack. It
+// is empty without session leases.
+type leaderIdleList struct {
 	IdleList
-	mayInherit bool         // the leader may still take over idle times from the previous list
+	// mayInherit says that the list has only sessions that this leader has never renewed, so it may
+	// inherit idle times from the previous leader's list.
+	mayInherit bool
 	nextDue    proto.Millis // no listed session expires before this time
 
 	added, removed     []proto.SessionID // changes not yet sent to the followers
@@ -50,15 +53,16 @@ type idleSessions struct {
 // StartIdleList starts the idle list of a new leader that grants session leases, with all sessions
 // in it. They must already be tracked.
 func (s *Sessions) StartIdleList(epoch proto.Epoch, all iter.Seq2[proto.SessionID, int32]) {
-	// A quorum must confirm that it has discarded its old lists, just as it confirms a removal.
-	s.idle = idleSessions{mayInherit: true, unsentRemoval: true, unconfirmedRemoval: true}
+	// The first lease must wait until a quorum has discarded its old lists, so treat that like an
+	// unconfirmed removal.
+	s.idle = leaderIdleList{mayInherit: true, unsentRemoval: true, unconfirmedRemoval: true}
 	s.idle.version = proto.MakeZxid(epoch, 0)
 	for id := range all {
 		s.idle.add(id)
 	}
 }
 
-func (l *idleSessions) add(id proto.SessionID) {
+func (l *leaderIdleList) add(id proto.SessionID) {
 	if _, isListed := l.since[id]; isListed {
 		return
 	}
@@ -70,13 +74,13 @@ func (l *idleSessions) add(id proto.SessionID) {
 }
 
 // followersMayList reports whether the followers may have a session in their lists.
-func (l *idleSessions) followersMayList(id proto.SessionID) bool {
+func (l *leaderIdleList) followersMayList(id proto.SessionID) bool {
 	since, isListed := l.since[id]
 	return isListed && l.clock-since >= minIdle
 }
 
 // remove takes a session out of the list, and reports whether the followers may have it.
-func (l *idleSessions) remove(id proto.SessionID) (wasShared bool) {
+func (l *leaderIdleList) remove(id proto.SessionID) (wasShared bool) {
 	if len(l.since) == 0 {
 		return false
 	}
@@ -93,7 +97,7 @@ func (l *idleSessions) remove(id proto.SessionID) (wasShared bool) {
 
 // renew removes a renewed session from the list. If the followers may list it, a quorum must
 // confirm the removal.
-func (l *idleSessions) renew(id proto.SessionID) {
+func (l *leaderIdleList) renew(id proto.SessionID) {
 	if wasShared := l.remove(id); wasShared {
 		l.unsentRemoval, l.unconfirmedRemoval = true, true
 	}
@@ -151,8 +155,8 @@ func (s *Sessions) Inherit(known *IdleList) {
 }
 
 // Due appends the sessions that must expire to dst: those of [session.Tracker.Due], and those that
-// have been idle too long. A session can appear twice. Idle sessions are not rounded up to the next
-// tick, because the leader that last renewed them may already have done that.
+// have been idle too long. A session can appear twice. The expiry time of an idle session is not
+// rounded up to the next tick, because the leader that last renewed it may already have rounded it.
 func (s *Sessions) Due(now proto.Millis, dst []proto.SessionID) []proto.SessionID {
 	dst = s.Tracker.Due(now, dst)
 	l, first := &s.idle, len(dst)
@@ -184,9 +188,9 @@ func (s *Sessions) MayResume(id proto.SessionID) bool {
 // HasUnsentRemovals reports whether a renewed session is still in the lists of the followers.
 func (s *Sessions) HasUnsentRemovals() bool { return s.idle.unsentRemoval }
 
-// RemovalsConfirmed reports that a quorum has received all changes that [Sessions.TakeIdleChanges]
+// ConfirmRemovals reports that a quorum has received all changes that [Sessions.TakeIdleChanges]
 // has returned.
-func (s *Sessions) RemovalsConfirmed() { s.idle.unconfirmedRemoval = s.idle.unsentRemoval }
+func (s *Sessions) ConfirmRemovals() { s.idle.unconfirmedRemoval = s.idle.unsentRemoval }
 
 // TakeIdleChanges returns the changes of the idle list since the last call, as an ASK of the given
 // kind. ok is false if there are none and the list is empty.
@@ -216,8 +220,8 @@ func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 // SharedIdleList encodes the list that the followers have after [Sessions.TakeIdleChanges].
 func (s *Sessions) SharedIdleList(kind int32) proto.Ask { return s.idle.encode(kind, minIdle) }
 
-// IdleList returns the leader's list when its role ends. Its version is newer than that of the
-// followers' copies.
+// IdleList returns the leader's list, for the member to keep when the role ends. Its version is
+// newer than that of the followers' copies, so the next leader prefers it.
 func (s *Sessions) IdleList() IdleList {
 	list := s.idle.IdleList
 	if list.version != 0 {

@@ -12,8 +12,8 @@ type IdleList struct {
 	// version combines the epoch of the leader that made the list with a count of its changes.
 	version proto.Zxid
 	clock   proto.Millis // how long that leader had served
-	// since holds when each session became idle, on clock. It is negative if that was before this
-	// epoch.
+	// since holds the value of clock at which each session became idle. The value is negative if
+	// the session became idle before this epoch.
 	since map[proto.SessionID]proto.Millis
 }
 
@@ -35,7 +35,6 @@ func appendEntry(b []byte, id proto.SessionID, idle proto.Millis) []byte {
 	return proto.AppendInt64(proto.AppendInt64(b, int64(id)), int64(idle))
 }
 
-// ask wraps encoded entries in an ASK with the list's version and clock.
 func (l *IdleList) ask(kind int32, entries []byte) proto.Ask {
 	return proto.Ask{Kind: kind, ID: int64(l.version), Value: int64(l.clock), Text: string(entries)}
 }

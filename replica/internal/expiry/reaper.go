@@ -19,7 +19,7 @@ type Reaper struct {
 	checkAt  proto.Millis // when the next scan is due
 	due      []string     // paths that the last search has found and that are not removed yet
 	removeAt int64        // time of the next removal, in microseconds
-	last     proto.Zxid   // the zxid of the last removal
+	last     proto.Zxid   // the zxid of the last planned removal
 }
 
 // NewReaper returns the reaper of a new leader.

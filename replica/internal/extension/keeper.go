@@ -15,9 +15,10 @@ import (
 // has links to all others, so it reports their support to its learners. Members keep that
 // information across elections, so the offered flags do not change when a voter fails.
 //
-// A voter that is down can return without the dialect. It then has a link to the leader, or is the
-// leader, and the members close the connections that have seen the flags. A learner gets LEADERINFO
-// before it serves, so it never forwards one of Keeper's writes to a leader that cannot plan it.
+// A voter can restart without the dialect. The others learn that from its link to the leader, or
+// from its LEADERINFO if it leads, and close the connections that were offered Keeper's writes. A
+// learner gets LEADERINFO before it serves, so it never forwards such a write to a leader that
+// cannot plan it.
 
 // KeeperServers tracks which other servers support Keeper's dialect.
 type KeeperServers struct {
@@ -70,8 +71,9 @@ func (k *KeeperServers) MustDecide(committed, newest *quorum.Config) bool {
 	return k.changed || k.committed != committed || k.newest != newest
 }
 
-// Decide checks the other servers that could become leader. all says that each of them is known to
-// support the dialect, and lacking that one is known not to. leader may be [proto.NoServer].
+// Decide checks the other servers that could become leader. all is true if each of them is known to
+// support the dialect. lacking is true if at least one is known not to support it. leader may be
+// [proto.NoServer].
 func (k *KeeperServers) Decide(
 	committed, newest *quorum.Config, self, leader proto.ServerID,
 ) (all, lacking bool) {

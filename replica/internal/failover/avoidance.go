@@ -9,19 +9,19 @@ import "zebu/proto"
 // None of this affects safety. An election may still choose such a member, because it has the
 // newest history. The member then hands over as soon as the others have that history too.
 
-// These are the minimum intervals between attempts to transfer leadership, in milliseconds.
+// The minimum intervals between attempts to transfer leadership, in milliseconds.
 const (
-	// retryPause follows an attempt that could not start a transfer.
-	retryPause proto.Millis = 100
-	// transferPause follows a transfer that has started, because each transfer may delay writes. It
-	// also applies if this member is elected again.
-	transferPause proto.Millis = 5000
+	// retryBackoff is the wait after an attempt that could not start a transfer.
+	retryBackoff proto.Millis = 100
+	// transferBackoff is the wait after a transfer has started. It is long because each transfer
+	// may delay writes, and still applies if this member is elected again.
+	transferBackoff proto.Millis = 5000
 )
 
 // Reason is a reason for a member not to lead.
 type Reason uint8
 
-// These are the reasons not to lead. Several can apply at the same time.
+// The reasons not to lead. Several can apply at the same time.
 const (
 	Stopping    Reason = 1 << iota // the server is about to stop
 	DiskFull                       // a disk has little free space
@@ -58,7 +58,7 @@ func (a *Avoidance) Set(r Reason, applies bool) {
 		a.reasons &^= r
 	case a.reasons&r == 0:
 		a.reasons |= r
-		a.EndPause()
+		a.ResetBackoff()
 	}
 }
 
@@ -68,13 +68,13 @@ func (a *Avoidance) Reasons() Reason { return a.reasons }
 // NextAttempt returns when a leader may try to hand over.
 func (a *Avoidance) NextAttempt() proto.Millis { return a.retryAt }
 
-// Attempted records an attempt to hand over, and whether a transfer has started.
-func (a *Avoidance) Attempted(now proto.Millis, started bool) {
-	a.retryAt = now + retryPause
+// RecordAttempt records an attempt to hand over, and whether a transfer has started.
+func (a *Avoidance) RecordAttempt(now proto.Millis, started bool) {
+	a.retryAt = now + retryBackoff
 	if started {
-		a.retryAt = now + transferPause
+		a.retryAt = now + transferBackoff
 	}
 }
 
-// EndPause allows the next attempt immediately.
-func (a *Avoidance) EndPause() { a.retryAt = 0 }
+// ResetBackoff allows the next attempt immediately.
+func (a *Avoidance) ResetBackoff() { a.retryAt = 0 }

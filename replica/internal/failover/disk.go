@@ -7,8 +7,8 @@ import (
 
 // A member detects that its disk hangs only by comparison with the other servers. If a transaction
 // is committed but not in this member's log, a quorum of others has logged it. If this log then
-// completes no write for some time, the fault is local. A stall of all disks commits nothing, so it
-// counts only against a member that was already behind.
+// completes no write for some time, the fault is local. If all disks stall, nothing is committed,
+// so only a member that was already behind blames its own disk.
 //
 // A slow disk still completes writes. Each limit below grows with the time that the recent ones
 // have taken; see [DiskWatch.ExpectedWriteTime].
@@ -22,14 +22,14 @@ import (
 // An idle member cannot know that its disk hangs, and may be elected. It resigns if its new epoch
 // is still not on disk stallTimeout after a quorum of the others has stored it.
 
-// These durations, in milliseconds, apply to a disk that completes no write.
+// Durations, in milliseconds, for a disk that completes no write.
 const (
 	// stallTimeout is how long a fast disk may make no progress before it counts as stalled.
 	stallTimeout proto.Millis = 600
 	// leaveDelay is the time between detecting a hung disk and ending the role.
 	leaveDelay proto.Millis = 200
-	// checkInterval is the time between two checks. One check adds at most twice this to the stall
-	// time, because a paused process cannot have seen its writes complete.
+	// checkInterval is the time between two checks. One check adds at most two intervals to
+	// stalledFor, so that a pause of this process is not mistaken for a stall of the disk.
 	checkInterval proto.Millis = 100
 )
 
@@ -38,9 +38,9 @@ const (
 // merely slow.
 const EtcdFollowerTimeout proto.Millis = 10_000
 
-// syncsOfNewLog is the number of fsyncs in a write that starts a new log file: for the header, the
-// transactions and the directory. An ordinary write has one.
-const syncsOfNewLog = 3
+// fsyncsPerNewLog is the number of fsyncs in a write that starts a new log file: for the header,
+// the transactions and the directory. An ordinary write has one.
+const fsyncsPerNewLog = 3
 
 // writesToJoin is the most writes that a learner needs for a new epoch: the accepted epoch, a
 // truncation, the leader's history and the current epoch.
@@ -61,7 +61,7 @@ type DiskFacts struct {
 // DiskAction is what a member must do about its disk.
 type DiskAction uint8
 
-// These are the actions that [DiskWatch.Check] returns.
+// The actions that [DiskWatch.Check] returns.
 const (
 	Stay     DiskAction = iota // the member keeps its role
 	HandOver                   // a serving leader transfers its leadership
@@ -73,7 +73,8 @@ const (
 type DiskWatch struct {
 	// SyncTimeout is the time after which a leader drops a follower that acknowledges nothing.
 	SyncTimeout proto.Millis
-	// MinFollowerTimeout is a lower bound on SyncTimeout when the disk is a follower's.
+	// MinFollowerTimeout replaces SyncTimeout, if it is longer, as the time for which a follower's
+	// disk may stall.
 	MinFollowerTimeout proto.Millis
 	// LogFull says that requests must wait, because too much is queued for the log.
 	LogFull bool
@@ -83,7 +84,7 @@ type DiskWatch struct {
 	stalledFor proto.Millis // how long the disk has been behind without progress
 	leaveAt    proto.Millis // when the role ends because the disk hangs, or 0
 
-	writingSince proto.Millis
+	writingSince proto.Millis // when the write in progress began
 	lastWrite    proto.Millis // the duration of the last write
 	writeTime    proto.Millis // the smoothed duration of recent writes; at most SyncTimeout
 }
@@ -102,18 +103,18 @@ func (w *DiskWatch) EndWrite(now proto.Millis) {
 	w.lastWrite, w.writingSince = took, now
 }
 
-// Advanced reports disk progress that completes none of the member's writes, such as one of several
-// fsyncs, or a write of another file that the log had to wait for.
-func (w *DiskWatch) Advanced() { w.stalledFor = 0 }
+// RecordProgress reports disk progress that completes none of the member's writes, such as one of
+// several fsyncs, or a write of another file that the log had to wait for.
+func (w *DiskWatch) RecordProgress() { w.stalledFor = 0 }
 
 // ExpectedWriteTime returns how long the next write may take if the disk is as fast as it has been.
-func (w *DiskWatch) ExpectedWriteTime() proto.Millis { return syncsOfNewLog * w.writeTime }
+func (w *DiskWatch) ExpectedWriteTime() proto.Millis { return fsyncsPerNewLog * w.writeTime }
 
 // WritingFor returns how long the write in progress has taken.
 func (w *DiskWatch) WritingFor(now proto.Millis) proto.Millis { return now - w.writingSince }
 
 // JoinTime returns how long slow disks and links may delay this member in joining a new leader.
-// ofOthers is the delay per step that the leader and its quorum add.
+// ofOthers is the delay that the leader and its quorum add to each of the writesToJoin steps.
 func (w *DiskWatch) JoinTime(ofOthers proto.Millis) proto.Millis {
 	return writesToJoin * max(w.ExpectedWriteTime(), ofOthers)
 }
@@ -149,12 +150,11 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 	return Stay
 }
 
-// checkServing decides whether a serving member whose disk is behind must end its role now.
 func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 	switch {
 	case w.LogFull && w.IsStalled():
 		w.leaveAt = f.Now // requests in flight cannot be answered anyway
-	case w.leaveAt == 0 && w.stalledFor >= w.limit(f.Leads) && f.ElectionKeepsClients:
+	case w.leaveAt == 0 && w.stalledFor >= w.stallLimit(f.Leads) && f.ElectionKeepsClients:
 		w.leaveAt = f.Now + leaveDelay
 	}
 	switch {
@@ -166,9 +166,10 @@ func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 	return Leave
 }
 
-// limit returns how long the log may make no progress before the member ends its role. A follower
-// must leave before its leader drops it, or its clients' requests in flight would get no response.
-func (w *DiskWatch) limit(leads bool) proto.Millis {
+// stallLimit returns how long the log may make no progress before the member ends its role. A
+// follower must leave before its leader drops it, or its clients' requests in flight would get no
+// response.
+func (w *DiskWatch) stallLimit(leads bool) proto.Millis {
 	if leads {
 		return w.SyncTimeout + w.ExpectedWriteTime()
 	}

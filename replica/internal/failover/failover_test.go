@@ -79,9 +79,9 @@ func TestLimitsFollowTheSpeedOfTheDisk(t *testing.T) {
 func TestOnlyANewReasonEndsThePause(t *testing.T) {
 	var a Avoidance
 	a.Set(DiskFull, true)
-	a.Attempted(10, true)
+	a.RecordAttempt(10, true)
 	a.Set(DiskFull, true)
-	assert.Equal(t, 10+transferPause, a.NextAttempt(), "same reason")
+	assert.Equal(t, 10+transferBackoff, a.NextAttempt(), "same reason")
 	a.Set(Stopping, true)
 	assert.Zero(t, a.NextAttempt(), "new reason")
 }

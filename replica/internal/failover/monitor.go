@@ -24,21 +24,22 @@ import (
 //     quorum at all, its followers may only be paused; see wait.go.
 //   - A learner leaves when a quorum cannot reach its leader, or when the leader says that it no
 //     longer leads. One follower's observation is not enough, because the fault may be its own.
-//   - A voter that knows that a leadership is over says so, and all others then leave it too.
+//   - A voter that knows that a leader's epoch has ended reports that in its heartbeats, and all
+//     other members then leave that leader too.
 //
 // The leader's rule applies after one failure timeout without a quorum of followers. A learner also
 // leaves when its leader has reported for one timeout that it does not lead, or becomes
 // unresponsive before it has proposed an epoch.
 
-// These errors explain why heartbeats have ended a learner's role.
+// Reasons why heartbeats have ended a learner's role.
 var (
 	errLeaderSilent = fmt.Errorf("%w: a quorum cannot reach the leader", zab.ErrSilence)
 	errLeaderGone   = errors.New("the leader stepped down or lost its followers")
 )
 
-// slowRoleEnd is how long a member may wait for the last writes of a role before it tells the
-// others not to wait for its vote.
-const slowRoleEnd proto.Millis = 100
+// maxRoleEndWait is how long a member may wait for the last disk writes of an ended role. After
+// that, its heartbeats say that it abstains, so that the election does not wait for its vote.
+const maxRoleEndWait proto.Millis = 100
 
 // aloneInterval is the check interval of a member without peers, which lets it sleep. A heartbeat
 // from another server wakes it earlier.
@@ -66,20 +67,20 @@ type Monitor struct {
 	self proto.ServerID
 	el   *election.Election
 
-	sent        proto.Report     // the status in the last heartbeat
-	unreachable []proto.ServerID // the unreachable voters in the last heartbeat
-	nextAt      proto.Millis     // when the next heartbeat is due
-	checkAt     proto.Millis     // when the role must be checked again
-	pingsNext   bool             // alternates, so that a leader pings with every second heartbeat
+	sent            proto.Report     // the status in the last heartbeat
+	unreachable     []proto.ServerID // the unreachable voters in the last heartbeat
+	nextHeartbeatAt proto.Millis     // when the next heartbeat is due
+	checkAt         proto.Millis     // when the role must be checked again
+	pingsNext       bool             // a leader pings with every second heartbeat; this alternates
 
 	phase  phase.Phase      // the member's phase at the last RecordPhase
 	leader proto.ServerID   // its leader at that time
 	served proto.Leadership // the last leader and epoch under which this server served
-	// since is when the phase began. confirmedAt is when a leader last had a quorum, or when a
+	// phaseSince is when the phase began. confirmedAt is when a leader last had a quorum, or when a
 	// learner last received anything from its leader. Both use [election.Peers.Clock].
-	since, confirmedAt proto.Millis
-	// leaderHadQuorumAt is when a learner last had no sign that its leader has lost contact with
-	// its quorum.
+	phaseSince, confirmedAt proto.Millis
+	// leaderHadQuorumAt is when this learner last assumed that its leader can reach a quorum, on
+	// the same clock; see recordLeaderQuorum.
 	leaderHadQuorumAt proto.Millis
 	// dissenters are the voters that are still in the election, and do not vote for this leader.
 	dissenters quorum.Set
@@ -148,7 +149,7 @@ func (m *Monitor) RecordPhase(p phase.Phase, leader proto.ServerID, epoch proto.
 	}
 	m.phase, m.leader = p, leader
 	m.dissenters.Clear()
-	m.since = peers.Clock()
+	m.phaseSince = peers.Clock()
 	m.confirmedAt, m.leaderHadQuorumAt = peers.Clock(), peers.Clock()
 	m.CheckSoon()
 }
@@ -170,8 +171,8 @@ type Followers struct {
 }
 
 // CheckFollowers returns an error if a leader must end its role for lack of a quorum. isSilent says
-// that the leader cannot reach a quorum, but may wait for it. A voter without heartbeats counts as
-// a follower unless it dissents, because syncLimit applies to it instead.
+// that the leader cannot reach a quorum, but may wait for it. A voter that sends no heartbeats is
+// assumed to follow unless it votes for another server; syncLimit detects its failure instead.
 func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err error) {
 	if m.leadershipEnded(s) {
 		return false, fmt.Errorf("%w: a quorum cannot reach this server", zab.ErrNoQuorum)
@@ -181,13 +182,13 @@ func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err erro
 	}
 	peers := m.el.Peers()
 	var heard, following []proto.ServerID
-	var patience proto.Millis
+	var failureTimeout proto.Millis
 	for _, id := range m.el.Voters().IDs() {
 		if id != m.self && peers.Silent(id) {
 			continue
 		}
 		heard = append(heard, id)
-		patience = max(patience, peers.Limit(id))
+		failureTimeout = max(failureTimeout, peers.Limit(id))
 		if m.follows(s, id, f.Links.Has(id)) {
 			following = append(following, id)
 		}
@@ -201,7 +202,7 @@ func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err erro
 			zab.ErrNoQuorum, nameServers(heard))
 	case isSilent && !m.blocksOtherLeader(f.Links):
 		m.confirmedAt = peers.Clock()
-	case peers.Clock()-m.confirmedAt >= patience:
+	case peers.Clock()-m.confirmedAt >= failureTimeout:
 		return false, fmt.Errorf("%w: it is followed only by %s",
 			zab.ErrNoQuorum, nameServers(following))
 	}
@@ -234,10 +235,11 @@ func (m *Monitor) follows(s Status, id proto.ServerID, linked bool) bool {
 func (m *Monitor) CheckLeader(s Status) error {
 	m.recordLeaderQuorum(s)
 	reason := m.reasonToLeave(s)
-	// The timeout may have grown slightly since this server reported the leader as unreachable.
+	// The link also counts as cut if the last heartbeat reported the leader as unreachable, because
+	// the adaptive timeout may have grown slightly since.
 	isCutOff := m.isLinkSilent(s) || (s.GetsPings && slices.Contains(m.unreachable, s.Leader))
 	if reason != nil && isCutOff && !m.el.Peers().Silent(s.Leader) {
-		m.el.Unreachable(s.Now, s.Leader) // avoid it in the election, where its votes still arrive
+		m.el.Unreachable(s.Now, s.Leader) // its votes still arrive, but do not elect it again
 	}
 	return reason
 }
@@ -245,13 +247,14 @@ func (m *Monitor) CheckLeader(s Status) error {
 func (m *Monitor) reasonToLeave(s Status) error {
 	peers, leader := m.el.Peers(), s.Leader
 	h := peers.Last(leader)
-	// A server that has just been elected may not know it yet.
+	// The leader's heartbeat says that it does not lead. Wait for one timeout before believing
+	// that, because a server that has just been elected may not know it yet.
 	denies := h != nil && h.State != proto.Leading && m.LinkIdleFor() >= peers.Limit(leader)
 	switch {
 	case denies, m.leadershipEnded(s):
 		return errLeaderGone
 	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.leaderCannotServe(s)):
-		// Only a voter's report that the leadership has ended counts for the others.
+		// Tell the others that the leadership has ended. They accept that only from a voter.
 		if s.Phase == phase.Serving && m.el.Voters().Has(m.self) {
 			m.el.SetEnded(m.served)
 		}
@@ -274,16 +277,16 @@ func (m *Monitor) isLinkSilent(s Status) bool {
 // has changed. It returns true if a leader must also ping its followers.
 func (m *Monitor) SendHeartbeatIfDue(s Status) (ping bool) {
 	report, unreachable := m.report(s), m.unreachableVoters(s)
-	due := s.Now >= m.nextAt
+	due := s.Now >= m.nextHeartbeatAt
 	if due || report != m.sent || !slices.Equal(unreachable, m.unreachable) {
 		m.sent, m.unreachable = report, unreachable
 		m.el.SendHeartbeats(report, unreachable)
 	}
 	if due {
-		m.nextAt = s.Now + election.HeartbeatInterval
+		m.nextHeartbeatAt = s.Now + election.HeartbeatInterval
 		m.pingsNext = !m.pingsNext
 	}
-	m.checkAt = m.nextAt
+	m.checkAt = m.nextHeartbeatAt
 	if silence := m.el.Peers().NextSilence(); silence != 0 {
 		m.checkAt = min(m.checkAt, silence)
 	}
@@ -307,7 +310,7 @@ func (m *Monitor) report(s Status) proto.Report {
 		r.Abstains = s.Abstains
 		r.StandsBack = m.el.Obstacle().Exists()
 	case s.Phase == phase.Ending:
-		r.Abstains = m.el.Peers().Clock()-m.since >= slowRoleEnd
+		r.Abstains = m.el.Peers().Clock()-m.phaseSince >= maxRoleEndWait
 	default:
 		r.State = m.el.State()
 		r.Leader = s.Leader

@@ -26,18 +26,17 @@ import (
 //     expire.
 //   - It holds all output for its clients, but answers pings while their session leases last.
 //   - If its peers could elect a leader, it closes its clients' connections as during an election.
-//     If too many voters were already down, they stay.
+//     If too many voters were already down for an election, the connections stay open.
 //
-// The leader does not wait unless the followers that still have a link form a quorum with it. Only
+// The leader waits only if it forms a quorum with the followers that still have a link. Only
 // followers with extension.LeavesIsolatedLeader count, because the others would not leave a leader
-// that cannot hear them. It does not wait either if it is shutting down, or has
-// readonlymode.enabled=true.
+// that cannot hear them. It never waits if it is shutting down, or has readonlymode.enabled=true.
 
-// reachesQuorum reports whether the sender of h can reach a quorum that does not include the server
-// without.
-func (m *Monitor) reachesQuorum(h *proto.Heartbeat, without proto.ServerID) bool {
+// reachesQuorum reports whether the sender of h can reach a quorum of voters, not counting the
+// server excluded.
+func (m *Monitor) reachesQuorum(h *proto.Heartbeat, excluded proto.ServerID) bool {
 	isOut := func(id proto.ServerID) bool {
-		return id == without || slices.Contains(h.Unreachable, id)
+		return id == excluded || slices.Contains(h.Unreachable, id)
 	}
 	return m.el.IsQuorum(slices.DeleteFunc(slices.Clone(m.el.Voters().IDs()), isOut))
 }
@@ -49,15 +48,15 @@ func (m *Monitor) blocksOtherLeader(links *learners.Links) bool {
 	return slices.ContainsFunc(links.IDs(), isHeard) && m.MayBeReplaced()
 }
 
-// MayBeReplaced reports whether the other voters could elect a leader without this server. It
-// judges by the last heartbeat of the voter that became unresponsive last: they cannot if that
-// voter already reached too few servers.
+// MayBeReplaced reports whether the other voters could elect a leader without this server. It uses
+// the final heartbeat of the voter that became unresponsive last, and returns false if that voter
+// could already reach too few of the others.
 func (m *Monitor) MayBeReplaced() bool {
 	return m.reachesQuorum(m.el.Peers().LastBeforeSilence(m.el.Voters().IDs()), m.self)
 }
 
-// recordLeaderQuorum records the time if the leader's last heartbeat does not show that it has
-// lost its quorum.
+// recordLeaderQuorum sets leaderHadQuorumAt to now, unless the leader's last heartbeat shows that
+// it cannot reach a quorum.
 func (m *Monitor) recordLeaderQuorum(s Status) {
 	peers := m.el.Peers()
 	h := peers.Last(s.Leader)

@@ -21,7 +21,7 @@ type Link struct {
 	open bool
 }
 
-// Open reports whether this is still the learner's link.
+// Open reports whether the link is still in use: it has been neither closed nor replaced.
 func (l *Link) Open() bool { return l.open }
 
 // Links holds a leader's open links. The zero value is empty.

@@ -31,7 +31,7 @@ type Admission struct {
 	EtcdFlags bool // the servers were started with etcd's flags
 
 	readmitted      proto.ServerID // an observer of an older release that is being promoted
-	readmittedUntil proto.Millis
+	readmittedUntil proto.Millis   // when that observer must stop replicating
 }
 
 // MayReplicate reports whether a server may get data from a leader.
@@ -50,8 +50,9 @@ func (a *Admission) MustDismiss(
 	if a.MayReplicate(id, now) {
 		return false
 	}
-	// A newer release can have an observer's link too, left from when there were two voters.
-	// ExtAwaitsCommit identifies the releases whose observers connect as followers.
+	// Only an observer of an older release is readmitted. learner.Observer does not prove that: a
+	// newer one may have connected while there were two voters. Newer releases have
+	// ExtAwaitsCommit.
 	isOldObserver := learner.Observer && learner.Extensions&proto.ExtAwaitsCommit == 0
 	if before.Voters().Len() == 1 && isOldObserver {
 		a.readmitted, a.readmittedUntil = id, now+readmissionTime

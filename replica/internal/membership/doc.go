@@ -14,10 +14,10 @@
 // A server whose history is older than a committed change cannot win: a quorum of the old voters
 // has logged that change, and votes for no older history.
 //
-// Without A, a server could be elected by voters of whom none is a member any more. If it lacked a
-// proposal that its history contains, it could be elected by the old voters alone while the new
-// voters commit writes. With a proposal that its history lacks, it would commit a change that has
-// failed, or one that its learners cannot learn from the history.
+// Without A, a server could be elected by voters that have all been removed. Without B, a server
+// that ignores a proposal in its history could be elected by the old voters alone, while the new
+// voters commit writes. And a server with a proposal that its history lacks would commit a change
+// that has failed, or one that its learners cannot learn from the history.
 //
 // # Why it holds
 //
@@ -34,8 +34,9 @@
 // decides, and the file only says whether to look at it:
 //
 //  1. A proposal is saved before the transaction or snapshot that contains it.
-//  2. The file loses its proposal only after the history has lost it, or when a configuration that
-//     is at least as new has been committed. Never after a timeout: it may have been committed.
+//  2. A proposal is removed from the file only after it has left the history, or when a
+//     configuration that is at least as new has been committed. A timeout never removes it, because
+//     it may have been committed.
 //  3. Before each election, a server whose file has a proposal takes the last configuration of its
 //     history instead, or none if that is not newer than the committed one. The exceptions are in
 //     [Membership.historyIsAuthoritative].
@@ -49,14 +50,14 @@
 //
 // # A read-only configuration directory
 //
-// While a proposal is kept in lastSeenConfig, the committed configuration is kept in
-// committedConfig, whatever its quorums. If the newest configuration is committed, a start also
-// uses that of zoo.cfg, and its ports. If it is only proposed, a start also uses committedConfig,
-// and its ports.
+// While the file lastSeenConfig holds a proposal, the file committedConfig holds the committed
+// configuration, whatever its quorums. If the newest configuration is committed, startup also uses
+// the configuration in zoo.cfg, and its ports. If it is only proposed, startup also uses
+// committedConfig, and its ports.
 //
 // # Learners that join during a proposal
 //
-// NEWLEADER has the newest configuration. The leader cannot send the committed configuration
-// instead. A follower would save it in place of the proposal, which may still be in its log after a
-// crash.
+// NEWLEADER carries the newest configuration, even if that is only proposed. If it carried the
+// committed one, a follower would save that in place of the proposal, although its log may still
+// contain the proposal after a crash.
 package membership

@@ -27,20 +27,21 @@ func (h History) last() proto.Zxid {
 	return h.State.Applied
 }
 
-// BeforeElection replaces the proposed configuration with the last one in the history, if they
-// differ (rule 3 in the package comment). damaged says that the history is known to be incomplete.
-// The next [Membership.OrderWrites] saves the change, so that ZooKeeper and older releases would
-// start with the same proposal.
-func (m *Membership) BeforeElection(history History, damaged bool) {
-	if !m.ProposalMatches(history, damaged) {
+// ReconcileProposal replaces the proposed configuration with the last one in the history, unless
+// [Membership.MayKeepProposal] is true. Call it before each election (rule 3 in the package
+// comment). damaged says that the history is known to be incomplete. The next
+// [Membership.OrderWrites] saves the change, so that ZooKeeper and older releases would start with
+// the same proposal.
+func (m *Membership) ReconcileProposal(history History, damaged bool) {
+	if !m.MayKeepProposal(history, damaged) {
 		m.setProposal(history.lastReconfig())
 		m.unsavedProposal = true
 	}
 }
 
-// ProposalMatches reports whether the proposed configuration agrees with the history, which it must
-// before an election.
-func (m *Membership) ProposalMatches(history History, damaged bool) bool {
+// MayKeepProposal reports whether a member may enter an election with its proposed configuration:
+// the history has that proposal, or the history is not authoritative.
+func (m *Membership) MayKeepProposal(history History, damaged bool) bool {
 	if m.proposed == nil || !m.historyIsAuthoritative(history, damaged) {
 		return true
 	}
@@ -54,8 +55,9 @@ func (m *Membership) ProposalMatches(history History, damaged bool) bool {
 }
 
 // historyIsAuthoritative reports whether the proposal must be dropped if the history lacks it. It
-// need not be if it never had a transaction, or is known to be committed. Nor if the history is
-// corrupt or may have been wiped, because the configuration files outlive the data directory.
+// returns false if the proposal never had a transaction, or is known to be committed. It also does
+// if the history is corrupt or may have been wiped: the configuration files outlive the data
+// directory.
 func (m *Membership) historyIsAuthoritative(history History, damaged bool) bool {
 	isCommitted := m.committedAtStart != nil && m.proposed.Version == m.committedAtStart.Version
 	isIncomplete := damaged || history.last() == 0
@@ -63,9 +65,9 @@ func (m *Membership) historyIsAuthoritative(history History, damaged bool) bool 
 }
 
 // RepairConfigNode writes the proposed configuration into /zookeeper/config if the snapshot just
-// loaded includes its transaction. ZooKeeper overwrites that znode with the committed configuration
-// when it synchronises, so its snapshots can be outdated. Once the history has reached a later
-// epoch, only the znode shows that it contains the proposal.
+// loaded includes the proposal's transaction. ZooKeeper overwrites that znode with the committed
+// configuration when it synchronises, so its snapshots can be outdated. The repair matters once the
+// history has reached a later epoch: then only the znode shows that it contains the proposal.
 func (m *Membership) RepairConfigNode(history state.Exclusive, wall proto.Millis) {
 	c := m.proposed
 	if c == nil || isFirstConfig(c) || !precedesInEpoch(c.Version, history.LoadedAt) {

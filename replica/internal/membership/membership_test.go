@@ -32,7 +32,7 @@ func TestProposalIsSavedBeforeItsTransaction(t *testing.T) {
 	got := m.OrderWrites(nil, []zab.Write{reconfig(next)}, 1)
 	assert.Equal(t, []zab.Write{newLeader(next), reconfig(next)}, got, "writes")
 	assert.Equal(t, []proto.ServerID{1, 2, 3}, m.Voters().IDs(), "voters")
-	assert.Equal(t, []bool{true, false}, []bool{m.TakeChanged(), m.TakeChanged()},
+	assert.Equal(t, []bool{true, false}, []bool{m.TakeElectionOutdated(), m.TakeElectionOutdated()},
 		"told to the election")
 	require.NoError(t, m.CheckInvariants())
 }
@@ -45,7 +45,7 @@ func TestSecondProposalCommitsTheFirst(t *testing.T) {
 		first, second := parttest.Config(t, z(1, 5), 2), parttest.Config(t, z(1, 6), 3)
 		m.OrderWrites(nil, []zab.Write{reconfig(first), reconfig(second)}, epoch)
 		assert.Equal(t, want, m.Committed().Version, "committed")
-		assert.Equal(t, want != 0, m.TakeCommitted() != nil, "must be saved")
+		assert.Equal(t, want != 0, m.TakeUnsavedCommitted() != nil, "must be saved")
 		assert.Equal(t, second.Version, m.Proposed().Version, "proposed")
 	}
 }
@@ -87,7 +87,7 @@ func TestHistoryDecidesBeforeAnElection(t *testing.T) {
 		h.Tree.SetConfig(tt.node, 0, &h.Result)
 		h.Applied = tt.last
 		m := New(Options{Committed: committed, Proposed: proposed, Reconfig: true})
-		m.BeforeElection(History{State: h.Machine}, tt.damaged)
+		m.ReconcileProposal(History{State: h.Machine}, tt.damaged)
 		assert.Equal(t, tt.want, m.Newest(), name)
 		assert.Equal(t, tt.want != proposed, len(m.OrderWrites(nil, nil, 2)) == 1,
 			name+": is saved")

@@ -5,7 +5,7 @@ package phase
 // phases in the order below, and may skip any but Looking.
 type Phase uint8
 
-// These are the phases of a member, in their usual order.
+// The phases of a member, in their usual order.
 const (
 	Looking  Phase = iota // takes part in an election, or waits to begin one
 	ReadOnly              // like Looking, but serves reads meanwhile

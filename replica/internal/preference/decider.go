@@ -12,19 +12,19 @@ import (
 	"zebu/replica/internal/learners"
 )
 
-// These durations are in milliseconds.
+// Durations in milliseconds.
 const (
 	// PollInterval is the time between two polls, and between two decisions.
 	PollInterval proto.Millis = 1000
 	// maxPollGap is how long a voter may leave polls unanswered and still count as continuously in
 	// sync.
 	maxPollGap proto.Millis = 5000
-	// fastWriteTime is the write time up to which a successor's disk is acceptable, however fast
-	// the leader's is.
+	// fastWriteTime is the write time up to which a successor's disk is always acceptable. A slower
+	// disk may take at most twice as long as the leader's.
 	fastWriteTime proto.Millis = 300
 	// maxLearnerWriteTime is the write time up to which a learner joins a new leader in about a
-	// second. That is within the session leases at the default minimum timeout, so its clients stay
-	// connected.
+	// second. Session leases last that long even at the default minimum timeout, so the learner's
+	// clients stay connected.
 	maxLearnerWriteTime proto.Millis = 600
 )
 
@@ -38,7 +38,7 @@ type Decider struct {
 	// Summary lists the priorities, and why a preferred server does not lead. It appears in the
 	// output of srvr, which scripts search for the word "leader", so it must not contain that word.
 	Summary  string
-	PolledAt proto.Millis // when the last poll was sent
+	PolledAt proto.Millis
 	learners map[proto.ServerID]learner
 }
 
@@ -135,14 +135,14 @@ func (d *Decider) reasonToWait(id proto.ServerID, f Facts) (why string, wait pro
 	return "", 0
 }
 
-// findObstacle returns why a server cannot take over however long it has been in sync, or "".
+// findObstacle returns a reason why a server cannot take over, other than its time in sync, or "".
 func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 	l := d.learners[id]
 	unheard := slices.IndexFunc(l.Silent, f.Links.Has)
 	switch {
 	case !f.Config.Voters().Has(id) || f.Config.Verifier().Weight(id) == 0:
 		return "it is not a voter"
-	case max(f.Now, d.Table.ReturnEnd) < d.Table.PauseEnd:
+	case max(f.Now, d.Table.PauseCancelEnd) < d.Table.PauseEnd:
 		return "an operator transferred the role within the last hour"
 	case l.link != f.Links.Of(id) || f.Now-l.PollAt > maxPollGap:
 		return "it is down, or not in sync"
@@ -156,7 +156,6 @@ func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 	return f.Obstacle
 }
 
-// penaltyTime returns how long one penalty lasts.
 func (d *Decider) penaltyTime() proto.Millis { return settleTimesPerPenalty * d.SettleTime }
 
 // penalties returns how many penalties a voter has. Each doubles the time for which it must be in
@@ -166,9 +165,9 @@ func (d *Decider) penalties(id proto.ServerID, now proto.Millis) proto.Millis {
 	return min(maxPenalties, (left+d.penaltyTime()-1)/d.penaltyTime())
 }
 
-// Attempted records that a transfer to a voter has started, and gives that voter a penalty. The
+// RecordAttempt records that a transfer to a voter has started, and gives that voter a penalty. The
 // next attempt must wait twice as long, whether this one fails or the voter loses the role later.
-func (d *Decider) Attempted(id proto.ServerID, now proto.Millis) {
+func (d *Decider) RecordAttempt(id proto.ServerID, now proto.Millis) {
 	end := max(now, d.Table.PenaltyEnds[id]) + d.penaltyTime()
 	d.Table.extendPenalty(id, min(end, now+maxPenalties*d.penaltyTime()))
 	l := d.learners[id]
@@ -176,14 +175,14 @@ func (d *Decider) Attempted(id proto.ServerID, now proto.Millis) {
 	d.learners[id] = l
 }
 
-// MovedByOperator suspends the priorities after a manual transfer, so that it is not undone. A
-// manual transfer to a server with the highest priority ends that suspension instead.
-func (d *Decider) MovedByOperator(successor proto.ServerID, now proto.Millis) {
+// PauseAfterTransfer suspends the priorities after a transfer that they did not cause, so that it
+// is not undone. If the successor has the highest priority, it cancels the suspension instead.
+func (d *Decider) PauseAfterTransfer(successor proto.ServerID, now proto.Millis) {
 	for _, priority := range d.Table.Priorities {
 		if priority > d.Table.Priorities[successor] {
 			d.Table.PauseEnd = now + d.penaltyTime()
 			return
 		}
 	}
-	d.Table.ReturnEnd = now + d.penaltyTime()
+	d.Table.PauseCancelEnd = now + d.penaltyTime()
 }

@@ -1,8 +1,8 @@
 // Package preference decides when a leader hands over to a voter with a higher priority
 // (docs/protocol/election.md#priorities).
 //
-// Elections know no priorities, so neither safety nor the time of a failover depends on this.
-// Without a priority, no member sends a message.
+// Elections ignore priorities, so neither safety nor the failover time depends on this package. If
+// no member has a priority, no polls or reports are sent.
 //
 // The leader transfers the leadership to the voter with the highest priority above its own that
 // meets these conditions:
@@ -49,9 +49,10 @@ type Table struct {
 	PenaltyEnds map[proto.ServerID]proto.Millis `json:"penalties,omitempty"`
 	// PauseEnd is the time until which priorities are ignored, after a manual transfer.
 	PauseEnd proto.Millis `json:"pause,omitempty"`
-	// ReturnEnd is set like PauseEnd, but by a manual transfer to the highest priority. If it is
-	// the later of the two, it cancels the pause.
-	ReturnEnd proto.Millis `json:"return,omitempty"`
+	// PauseCancelEnd cancels the pause if it is not before PauseEnd. A manual transfer to the
+	// server with the highest priority sets it. Clearing PauseEnd would not work, because merging
+	// tables keeps the later of two times.
+	PauseCancelEnd proto.Millis `json:"return,omitempty"`
 }
 
 // SetPriority records the priority of a server.
@@ -73,14 +74,14 @@ func (t *Table) Relative(now proto.Millis) Table {
 	return sent
 }
 
-// MergeTimes merges the relative times of a received table into t, and keeps the later of each
-// pair.
+// MergeTimes merges the pause and penalty times of a received table, which are relative to now,
+// into t. Where both tables have a time, the later one wins.
 func (t *Table) MergeTimes(sent Table, now proto.Millis) {
 	if sent.PauseEnd > 0 {
 		t.PauseEnd = max(t.PauseEnd, now+sent.PauseEnd)
 	}
-	if sent.ReturnEnd > 0 {
-		t.ReturnEnd = max(t.ReturnEnd, now+sent.ReturnEnd)
+	if sent.PauseCancelEnd > 0 {
+		t.PauseCancelEnd = max(t.PauseCancelEnd, now+sent.PauseCancelEnd)
 	}
 	for id, left := range sent.PenaltyEnds {
 		t.extendPenalty(id, now+left)

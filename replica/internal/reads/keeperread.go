@@ -8,15 +8,15 @@ import (
 	"zebu/znode"
 )
 
-// These constants select the children that a filtered list contains.
+// The filters that select the children that a filtered list contains.
 const (
 	allChildren = iota
 	persistentChildren
 	ephemeralChildren
 )
 
-// visitCost is what a visited child counts towards the size of a reply, in bytes. Filters and ACLs
-// can omit children from the reply, so its size alone would not limit the work.
+// visitCost is the number of bytes that each visited child is charged against maxMultiRead. Filters
+// and ACLs can omit children from the reply, so the reply's size alone would not limit the work.
 const visitCost = 16
 
 // keeperRead makes the reply to one read in Keeper's dialect (docs/protocol/keeper.md#reads). If

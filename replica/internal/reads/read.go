@@ -13,7 +13,7 @@ import (
 )
 
 // Reader serves read requests from a replica's state. The caller holds the state lock for reading,
-// unless a method or [Exclusive] requires it for writing.
+// unless a method's comment or [NeedsExclusiveAccess] requires it for writing.
 type Reader struct {
 	State   *state.Machine
 	Watches *watch.Registry
@@ -53,9 +53,9 @@ type Effect struct {
 	Shared *SharedParts // the parts to insert into the reply, or nil
 }
 
-// Exclusive reports whether an operation changes the watch registry in such a way that
-// [Reader.Read] needs exclusive access to the state.
-func Exclusive(op proto.OpCode) bool {
+// NeedsExclusiveAccess reports whether [Reader.Read] needs the state lock for writing to handle op.
+// Such operations change or inspect the watch registry directly.
+func NeedsExclusiveAccess(op proto.OpCode) bool {
 	switch op {
 	case proto.OpSetWatches, proto.OpSetWatches2, proto.OpAddWatch, proto.OpRemoveWatches,
 		proto.OpCheckWatches:
@@ -85,7 +85,7 @@ func (r *Reader) AnswerSize(req *requests.Request) int {
 	return len(req.Body)
 }
 
-// Register registers the watches of a read that has just run.
+// Register registers the watches that a read has returned in [Effect].Watch.
 func (r *Reader) Register(id watch.ConnID, first Watch) {
 	for w := &first; w != nil; w = w.next {
 		if w.Child {

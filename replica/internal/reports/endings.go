@@ -12,18 +12,18 @@ import (
 type Ending struct {
 	Session proto.SessionID // 0 for a lease
 	Lease   mvcc.LeaseID
-	// Expired is false if the client closed the session, and the fields below are then unset. A
-	// learner infers expiry from the cxid 0, which a client could use too.
+	// Expired is false if the client closed the session, and the fields below are then unset. On a
+	// learner it can be wrongly true: a learner takes any closeSession with cxid 0 for an expiry.
 	Expired bool
-	Decided bool         // this server made the decision to expire it
+	Decided bool         // this server, not another leader, has expired it
 	Timeout proto.Millis // 0 for a local session
 	Names   []string     // the first few of its ephemeral nodes or keys
 	Total   int          // how many ephemeral nodes or keys it had
 }
 
-// endings tracks the expiries that this leader has proposed, until they are applied and become an
-// [Ending].
-type endings struct {
+// pendingExpiries tracks the expiries that this leader has proposed, until they are applied and
+// become an [Ending].
+type pendingExpiries struct {
 	maxNames int // the limit on Ending.Names; 0 disables endings
 	// expiring has the sessions for which this leader has planned closeSession.
 	expiring map[proto.SessionID]bool
@@ -35,7 +35,7 @@ type endings struct {
 // KeepEndings makes the collector record each closed session and expired etcd lease, with up to
 // maxNames of its ephemeral nodes or keys. The caller must then call TakeEndings regularly.
 func (c *Collector) KeepEndings(maxNames int) {
-	c.endings = endings{
+	c.expiries = pendingExpiries{
 		maxNames: maxNames,
 		expiring: map[proto.SessionID]bool{},
 		revoking: map[mvcc.LeaseID]Ending{},
@@ -51,15 +51,15 @@ func (c *Collector) TakeEndings() []Ending {
 
 // SessionExpiring records that this leader closes a session because it has expired.
 func (c *Collector) SessionExpiring(s proto.SessionID) {
-	if c.endings.maxNames > 0 {
-		c.endings.expiring[s] = true
+	if c.expiries.maxNames > 0 {
+		c.expiries.expiring[s] = true
 	}
 }
 
-// SessionEnds records the end of a session. It must be called before the closeSession transaction
-// is applied.
-func (c *Collector) SessionEnds(hdr *proto.TxnHeader, before *state.Machine, leads bool) {
-	all, s := &c.endings, hdr.ClientID
+// RecordSessionEnd records the end of a session. It must be called before the closeSession
+// transaction is applied.
+func (c *Collector) RecordSessionEnd(hdr *proto.TxnHeader, before *state.Machine, leads bool) {
+	all, s := &c.expiries, hdr.ClientID
 	timeout, exists := before.Sessions.Timeout(s)
 	if all.maxNames == 0 || !exists {
 		return
@@ -76,14 +76,14 @@ func (c *Collector) SessionEnds(hdr *proto.TxnHeader, before *state.Machine, lea
 
 // LocalSessionExpired records the expiry of a local session.
 func (c *Collector) LocalSessionExpired(s proto.SessionID) {
-	if all := &c.endings; all.maxNames > 0 {
+	if all := &c.expiries; all.maxNames > 0 {
 		c.ready.endings = append(c.ready.endings, Ending{Session: s, Expired: true, Decided: true})
 	}
 }
 
 // LeaseExpiring records that this leader proposes to revoke a lease because it has expired.
 func (c *Collector) LeaseExpiring(id mvcc.LeaseID, store *mvcc.Store) {
-	all := &c.endings
+	all := &c.expiries
 	lease, exists := store.Lease(id)
 	if all.maxNames == 0 || !exists {
 		return
@@ -101,12 +101,12 @@ func (c *Collector) LeaseExpiring(id mvcc.LeaseID, store *mvcc.Store) {
 
 // LeaseRevoked records that this leader has applied the revocation of a lease.
 func (c *Collector) LeaseRevoked(id mvcc.LeaseID) {
-	all := &c.endings
+	all := &c.expiries
 	if e, hasExpired := all.revoking[id]; hasExpired {
 		c.ready.endings = append(c.ready.endings, e)
 		delete(all.revoking, id)
 	}
 }
 
-// StopLeading forgets the revocations that this leader has proposed.
-func (c *Collector) StopLeading() { clear(c.endings.revoking) }
+// ForgetRevocations forgets the revocations that this leader has proposed.
+func (c *Collector) ForgetRevocations() { clear(c.expiries.revoking) }

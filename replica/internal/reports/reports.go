@@ -18,8 +18,8 @@ type TriggeredWatch struct {
 	Watches int
 }
 
-// Ended is an ephemeral node that was deleted because its session ended.
-type Ended struct {
+// DeletedEphemeral is an ephemeral node that was deleted because its session ended.
+type DeletedEphemeral struct {
 	Session proto.SessionID
 	Path    string
 }
@@ -30,13 +30,12 @@ type Collector struct {
 	ready     batch // reports that the server may take
 	postponed []postponed
 	ttl       znode.TTLCounts
-	endings   endings
+	expiries  pendingExpiries
 }
 
-// batch holds the reports of one or more transactions.
 type batch struct {
 	changes    []TriggeredWatch
-	ephemerals []Ended
+	ephemerals []DeletedEphemeral
 	endings    []Ending
 }
 
@@ -64,11 +63,12 @@ func (c *Collector) AddResult(res *znode.Result) {
 	}
 }
 
-// AddEphemerals reports the nodes that the end of a session has deleted.
-func (c *Collector) AddEphemerals(s proto.SessionID, res *znode.Result) {
+// AddDeletedEphemerals records the ephemeral nodes that a closeSession has deleted.
+func (c *Collector) AddDeletedEphemerals(s proto.SessionID, res *znode.Result) {
 	for _, ch := range res.Changes {
 		if ch.Type == proto.EventNodeDeleted {
-			c.ready.ephemerals = append(c.ready.ephemerals, Ended{s, strings.Clone(ch.Path)})
+			c.ready.ephemerals = append(c.ready.ephemerals,
+				DeletedEphemeral{s, strings.Clone(ch.Path)})
 		}
 	}
 }
@@ -87,8 +87,8 @@ func (c *Collector) TakeChanges() []TriggeredWatch {
 	return changes
 }
 
-// TakeEphemerals returns the deleted ephemeral nodes since the last call.
-func (c *Collector) TakeEphemerals() []Ended {
+// TakeDeletedEphemerals returns the deleted ephemeral nodes since the last call.
+func (c *Collector) TakeDeletedEphemerals() []DeletedEphemeral {
 	ephemerals := c.ready.ephemerals
 	c.ready.ephemerals = nil
 	return ephemerals
@@ -141,8 +141,8 @@ func (c *Collector) DropEndingsAfter(after proto.Zxid) {
 	}
 }
 
-// ReleaseChanges makes the postponed znode changes available. It is called when clients can read
-// those changes.
+// ReleaseChanges makes the postponed znode changes available, but not the session endings.
+// Read-only mode needs that, because its clients can read changes that may not be committed.
 func (c *Collector) ReleaseChanges() {
 	for i := range c.postponed {
 		p := &c.postponed[i]

@@ -17,10 +17,10 @@ func endSession(t *testing.T, c *Collector, h *parttest.History, s proto.Session
 	h.Write(parttest.Create(s, "/e", proto.Ephemeral))
 	hdr, body := h.Plan(znode.Request{Session: s, Op: proto.OpCloseSession})
 	mark := c.Position()
-	c.SessionEnds(hdr, h.Machine, false)
+	c.RecordSessionEnd(hdr, h.Machine, false)
 	require.NoError(t, h.Apply(hdr, body))
 	c.AddChange(&h.Result.Changes[0], 0)
-	c.AddEphemerals(s, &h.Result)
+	c.AddDeletedEphemerals(s, &h.Result)
 	c.Postpone(mark, hdr.Zxid)
 }
 
@@ -29,7 +29,7 @@ func TestPostponedReportsFollowTheHistory(t *testing.T) {
 	c.KeepEndings(1)
 	h := parttest.NewHistory(t)
 	taken := func() []int {
-		return []int{len(c.TakeChanges()), len(c.TakeEphemerals()), len(c.TakeEndings())}
+		return []int{len(c.TakeChanges()), len(c.TakeDeletedEphemerals()), len(c.TakeEndings())}
 	}
 	c.LocalSessionExpired(9)
 	endSession(t, &c, h, 1)
@@ -40,7 +40,7 @@ func TestPostponedReportsFollowTheHistory(t *testing.T) {
 	assert.Equal(t, []int{2, 0, 0}, taken(), "on a read-only server")
 	c.DropEndingsAfter(kept)
 	c.Release()
-	assert.Equal(t, []Ended{{1, "/e"}}, c.TakeEphemerals(), "ephemeral nodes")
+	assert.Equal(t, []DeletedEphemeral{{1, "/e"}}, c.TakeDeletedEphemerals(), "ephemeral nodes")
 	want := Ending{Session: 1, Expired: true, Timeout: 4000, Names: []string{"/e"}, Total: 1}
 	assert.Equal(t, []Ending{want}, c.TakeEndings(), "endings")
 	c.Release()

@@ -24,23 +24,24 @@ import (
 // State says whether an ensemble has disk space for more etcd keys.
 type State int32
 
-// These are the states of the ensemble's disk space.
+// The states of the ensemble's disk space.
 const (
 	Unknown   State = iota // each server decides by its own disk
-	Enough                 // the voters that are not low on space form a quorum
+	Enough                 // no quorum is known to be short of space
 	Exhausted              // the ensemble depends on a voter that is low on space
 )
 
-// These durations are in milliseconds.
+// Durations in milliseconds.
 const (
-	// spaceInterval is the time between two decisions while a member is low on space.
-	spaceInterval proto.Millis = 200
+	// decisionInterval is the time between two decisions while a member is low on space.
+	decisionInterval proto.Millis = 200
 	// spaceJoinTime is how long after an election the voters may take to join and report their
 	// space.
 	spaceJoinTime proto.Millis = 1000
 )
 
-// Report returns the ASK of the given kind that says whether the space is exhausted.
+// Report returns an ASK of the given kind, which says whether the sender's disk (AskOwnSpace) or
+// the ensemble (AskEnsembleSpace) is out of space.
 func Report(kind int32, exhausted bool) proto.Ask {
 	if exhausted {
 		return proto.Ask{Kind: kind, Value: int64(Exhausted)}
@@ -56,7 +57,7 @@ type Decider struct {
 	self         proto.ServerID
 	exhausted    bool // the last decision
 	lowFollowers map[proto.ServerID]*learners.Link
-	joinedAt     proto.Millis // until then, voters that have not joined count as having space
+	joinDeadline proto.Millis // until then, voters that have not joined count as having space
 	nextDecision proto.Millis
 }
 
@@ -65,7 +66,7 @@ func NewDecider(self proto.ServerID, now proto.Millis) Decider {
 	return Decider{
 		self:         self,
 		lowFollowers: map[proto.ServerID]*learners.Link{},
-		joinedAt:     now + spaceJoinTime,
+		joinDeadline: now + spaceJoinTime,
 	}
 }
 
@@ -91,11 +92,11 @@ func (d *Decider) Due(now proto.Millis, low bool) bool {
 // Decide determines whether a quorum has enough disk space, and reports whether the learners must
 // be told. While space is exhausted they are told every time, because some may have just joined.
 func (d *Decider) Decide(now proto.Millis, low bool, c *quorum.Config, inSync quorum.Set) bool {
-	d.nextDecision = now + spaceInterval
+	d.nextDecision = now + decisionInterval
 	maps.DeleteFunc(d.lowFollowers,
 		func(_ proto.ServerID, link *learners.Link) bool { return !link.Open() })
 	withSpace := c.Voters().Clone()
-	if now >= d.joinedAt {
+	if now >= d.joinDeadline {
 		withSpace = inSync.Clone()
 	}
 	for id := range d.lowFollowers {

@@ -74,7 +74,7 @@ func (a *AuditLog) AddEndedEphemerals(r *replica.Replica) {
 	if !a.logger.Enabled() {
 		return
 	}
-	for _, e := range r.TakeEnded() {
+	for _, e := range r.TakeDeletedEphemerals() {
 		a.add(audit.Event{
 			Session:   e.Session,
 			User:      a.user,
