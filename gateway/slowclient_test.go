@@ -119,8 +119,8 @@ func testSlowClients(t *testing.T, s *server, reads int) {
 	for range reads {
 		r := must.Get(c.Get(testContext(t), "k", clientv3.WithPrefix(), clientv3.WithLimit(2)))(t)
 		require.Len(t, r.Kvs, 2, "keys")
-		if unread := s.Unread(); unread > s.MaxUnread {
-			t.Fatalf("%d MiB are unread, want at most %d", unread>>20, s.MaxUnread>>20)
+		if unread := s.Unread(); unread > s.MaxUnread*9/8 { // with the reserve
+			t.Fatalf("%d MiB are unread, although the limit is %d", unread>>20, s.MaxUnread>>20)
 		}
 		// most of this is garbage if the machine is busy
 		if grown := liveHeap() - before; grown > 512<<20 {

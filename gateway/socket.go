@@ -135,7 +135,7 @@ func (w *socketWriter) Write(b []byte) (int, error) {
 			return len(b), nil
 		}
 		w.send(line)
-		w.rest = append(w.rest[:0], rest...)
+		w.rest = bytes.Clone(rest) // an idle watch must not keep its largest message
 	}
 }
 

@@ -9,20 +9,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func kernelRoundTrip(c net.Conn) (roundTrip time.Duration) {
+func kernelRoundTrip(c net.Conn) time.Duration {
+	if rtt := tcpInfo(c).Min_rtt; rtt != math.MaxUint32 { // that value means no sample
+		return time.Duration(rtt) * time.Microsecond
+	}
+	return 0
+}
+
+// BytesAcked returns how many bytes the peer of a TCP connection has acknowledged, or 0 if that is
+// unknown.
+func BytesAcked(c net.Conn) int64 { return int64(min(tcpInfo(c).Bytes_acked, math.MaxInt64)) }
+
+// tcpInfo returns the kernel's statistics of a connection, or zeros.
+func tcpInfo(c net.Conn) (info unix.TCPInfo) {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
-		return 0
+		return info
 	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return 0
+	if raw, err := socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				info = *got
+			}
+		})
 	}
-	_ = raw.Control(func(fd uintptr) {
-		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err == nil && info.Min_rtt != math.MaxUint32 { // that value means no sample
-			roundTrip = time.Duration(info.Min_rtt) * time.Microsecond
-		}
-	})
-	return roundTrip
+	return info
 }

@@ -9,3 +9,6 @@ import (
 
 // kernelRoundTrip returns 0, because only on Linux does it read the kernel's measurement.
 func kernelRoundTrip(net.Conn) time.Duration { return 0 }
+
+// BytesAcked returns 0, for the same reason.
+func BytesAcked(net.Conn) int64 { return 0 }
