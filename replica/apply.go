@@ -40,8 +40,8 @@ func (x exclusive) apply(txn []byte, committed bool) error {
 	if hdr.Type == proto.OpCloseSession {
 		x.endSession(hdr.ClientID)
 	}
-	// The znode with the admin actions may have changed. The leader writes it without a session,
-	// and a client can delete it if the leader does not support admin actions.
+	// Reload the admin actions if their znode may have changed: the leader writes it without a
+	// session, and a client can delete it under a leader that does not support them.
 	if hdr.ClientID == 0 || (hdr.Type == proto.OpDelete && x.orders.Len() > 0) {
 		x.enforceAdminActions()
 	}
@@ -57,7 +57,7 @@ func (x exclusive) changeState(hdr *proto.TxnHeader, body []byte, committed bool
 	}
 	err := x.kv.Apply(hdr, previous, committed)
 	if err != nil {
-		// The server stops now. It must not report a zxid that its etcd keys lack.
+		// The server is about to stop, and must not report a zxid that its etcd keys lack.
 		x.state.Applied = previous
 	}
 	return err
@@ -99,5 +99,5 @@ func (x exclusive) endSession(s proto.SessionID) {
 // calls [Replica.AnswerReadyRequests].
 func (r *Replica) HasReadyRequests() bool { return r.conns.HasReadyRequests() }
 
-// AnswerReadyRequests answers the requests that HasReadyRequests reports.
+// AnswerReadyRequests responds to the queued syncs and reads that no longer wait for a write.
 func (r *Replica) AnswerReadyRequests() { r.locked().conns.AnswerReadyRequests() }

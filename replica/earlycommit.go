@@ -8,7 +8,7 @@ import (
 )
 
 // With early commit, a follower can apply a transaction before its leader does. zab/earlycommit.go
-// explains why that is safe, and lists what this package must do for it.
+// explains why that is safe. Its rules 6 to 10 are for this package.
 
 // DisableEarlyCommit makes a leader use only ordinary commits on a learner's current link. Call it
 // after [Member.Recv] has handled the first packet of that link.
@@ -28,7 +28,7 @@ func (m *Member) Precommitted() proto.Zxid {
 }
 
 // learnerExtensions returns the extensions that this server announces as a learner. It omits early
-// commit if this server can act as an observer master.
+// commit if this server can serve observers, because they would get ahead of the leader too.
 func (m *Member) learnerExtensions() proto.Extensions {
 	if m.o.ObserverCache > 0 {
 		return m.peers.Own() &^ proto.ExtEarlyCommit
@@ -36,9 +36,9 @@ func (m *Member) learnerExtensions() proto.Extensions {
 	return m.peers.Own()
 }
 
-// needsOrdinaryCommit reports whether a request is excluded from early commit. That applies to all
-// etcd writes except puts, deletes and txns. The leader responds to keepalives from its own applied
-// state, so a follower must not apply a change of a lease before the leader does.
+// needsOrdinaryCommit reports whether a request is excluded from early commit. Only etcd writes
+// other than puts, deletes and txns are, such as the revocation of a lease. The leader responds to
+// keepalives from its own applied state, so a follower must not apply a lease change first.
 func needsOrdinaryCommit(req *znode.Request) bool {
 	if req.Op != proto.OpEtcd || len(req.Body) == 0 {
 		return false

@@ -30,21 +30,22 @@ func (r *Replica) Loader() *Loader {
 	return &Loader{r: r, Loader: znode.NewLoader(r.opt.Znode)}
 }
 
-// AddSession adds a committed session.
+// AddSession adds a session from the snapshot, with its timeout in milliseconds. It never fails.
 func (l *Loader) AddSession(id proto.SessionID, timeout int32) error {
 	l.snapshot.Sessions.Add(id, timeout)
 	return nil
 }
 
-// SetDigest sets the digest that the tree had at z. A snapshot may be fuzzy: z may be newer than
-// the snapshot's own zxid.
+// SetDigest records the snapshot's claim that the tree had this digest at z. z may be newer than
+// the snapshot's own zxid if the snapshot is fuzzy, that is, written while transactions were
+// applied. version identifies the digest algorithm.
 func (l *Loader) SetDigest(z proto.Zxid, version int32, digest uint64) {
 	l.snapshot.Digest = state.Digest{Zxid: z, Digest: digest}
 	l.snapshot.DigestVersion = version
 }
 
 // Finish installs the loaded state in the replica. z is its last transaction. If the replica has
-// started, as at a restore on a standalone server, it needs the state lock for writing.
+// started, as at a restore on a standalone server, the caller must hold the state lock for writing.
 func (l *Loader) Finish(z proto.Zxid) (err error) {
 	s := &l.snapshot
 	s.Zxid, s.Whole = z, l.Whole
@@ -61,13 +62,13 @@ func (l *Loader) Finish(z proto.Zxid) (err error) {
 	return nil
 }
 
-// PrefetchTxns prepares the replica for transactions that will be replayed soon; see
+// PrefetchTxns warms the CPU cache with the znodes of transactions that will be replayed soon; see
 // [znode.Tree.PrefetchTxns].
 func (l *Loader) PrefetchTxns(n int, txn func(i int) []byte) { l.r.Tree().PrefetchTxns(n, txn) }
 
 // Replay applies a transaction from the log to a replica that has not started yet. A fuzzy snapshot
 // may already contain effects of the transactions that are replayed on it. So digests are compared
-// only after the fuzzy range.
+// only for later transactions.
 func (r *Replica) Replay(hdr *proto.TxnHeader, body []byte) error {
 	return r.loading().changeState(hdr, body, false)
 }

@@ -12,8 +12,8 @@ import (
 // of Run. For example, a role ends in Ready, but service for its clients ends only in Deliver.
 
 // checkCheapInvariants checks the invariants that take constant time. Run calls it in production
-// too, because a member that violates one could vote or respond wrongly. The server then stops, and
-// reloads its state from disk when it restarts.
+// too, because a member that violates one could vote or respond wrongly. After a violation the
+// server stops, and reloads its state from disk when it restarts.
 func (m *Member) checkCheapInvariants() error {
 	if err := errors.Join(m.checkPhase(), m.checkWrites()); err != nil {
 		return fmt.Errorf("replica: an invariant is broken, which is a bug in zebu: %w", err)
@@ -87,13 +87,13 @@ func (m *Member) checkEpochs() error {
 }
 
 // checkConfigs checks that the election and the ZAB leader use the same configurations as package
-// membership. The simulator also compares those with the files.
+// membership. The simulator separately checks them against the configuration files.
 func (m *Member) checkConfigs() error {
 	committed, newest := m.Config().Version, m.members.Newest().Version
 	if ofElection := m.el.Committed().Version; ofElection != committed {
 		return fmt.Errorf("the election has configuration %v instead of %v", ofElection, committed)
 	}
-	if m.phase.InElection() { // the sets are costly to build after every step
+	if m.phase.InElection() { // only here, because building the sets is expensive
 		if got, want := m.el.Voters(), m.members.Voters(); !got.Equal(want) {
 			return fmt.Errorf("the election has the voters %v instead of %v", got, want)
 		}
@@ -137,7 +137,7 @@ func (m *Member) checkNoWorkLeft() error {
 	return nil
 }
 
-// checkInvariants checks the replica of a member.
+// checkInvariants checks the replica's mode, its client connections and its pending etcd calls.
 func (r *Replica) checkInvariants() error {
 	return errors.Join(
 		r.checkMode(),

@@ -11,12 +11,13 @@ import (
 	"zebu/zab"
 )
 
-// sessionLeases requests session leases from the leader, and grants them on the leader, with RENEW
-// packets. Package conns explains why a server needs a lease to respond to a client.
+// sessionLeases implements both sides of session leases: every server requests them, and the leader
+// grants them. Learners use RENEW packets for that. Package conns explains why a server needs a
+// lease to respond to a client.
 type sessionLeases struct{ *memberState }
 
-// renewalRequest is a request for session leases that the leader has received. It is not part of
-// ZAB, and may overtake ZAB's packets.
+// renewalRequest is a request for session leases that the leader has received. It bypasses ZAB, so
+// it may be handled before packets that arrived earlier.
 type renewalRequest struct {
 	proto.Renewal
 	from *learners.Link // nil for the leader's own request
@@ -28,8 +29,8 @@ var errUnexpectedRenew = errors.New("replica: unexpected RENEW")
 // the client's session.
 func (m *Member) UsesSessionLeases() bool { return m.r.conns.UsesLeases() }
 
-// requestIfDue asks the leader for session leases if a request is due. If the next one is due
-// later, it returns that time, and otherwise 0.
+// requestIfDue asks the leader for session leases if a request is due. It returns the time of the
+// next request if one is scheduled for later, and otherwise 0.
 func (s sessionLeases) requestIfDue() (wake proto.Millis) {
 	at, ok := s.r.conns.NextRenewal()
 	if !ok || !s.Serving() {
@@ -48,7 +49,8 @@ func (s sessionLeases) requestIfDue() (wake proto.Millis) {
 }
 
 // handlePacket handles a RENEW packet, which is a request for session leases or the response to
-// one. An observer master relays both. After an error, the caller closes the link.
+// one. A follower relays both for the observers that it serves. After an error, the caller closes
+// the link.
 func (s sessionLeases) handlePacket(from proto.ServerID, p proto.QuorumPacket) error {
 	if !s.Serving() {
 		return nil
@@ -73,8 +75,8 @@ func (s sessionLeases) handlePacket(from proto.ServerID, p proto.QuorumPacket) e
 	return nil
 }
 
-// renewSessions renews the sessions of a request on the leader, and queues the response until a
-// quorum has confirmed it. The response lists the sessions that could not be renewed.
+// renewSessions renews the sessions of a request on the leader, and queues the response until its
+// ticket, if it needs one, is confirmed. The response lists the sessions that could not be renewed.
 func (s sessionLeases) renewSessions(v renewalRequest) {
 	l, r := s.leader, s.r
 	v.Sessions = slices.DeleteFunc(v.Sessions, func(t proto.Touch) bool {
@@ -85,8 +87,8 @@ func (s sessionLeases) renewSessions(v renewalRequest) {
 	l.renewals.Push(l.ticketForRenewal(r, mustConfirm), v.from, v.Renewal)
 }
 
-// serveRequests renews the sessions of newly arrived requests, and sends the responses that a
-// quorum has confirmed.
+// serveRequests renews the sessions of newly arrived requests, and sends the responses whose
+// tickets are confirmed. It runs on the leader.
 func (s sessionLeases) serveRequests() {
 	l := s.leader
 	for _, v := range l.renewalRequests {
@@ -100,29 +102,30 @@ func (s sessionLeases) serveRequests() {
 		}
 		l.Send(to.ID, extension.RenewPacket(answer))
 		// The server id comes from the packet. Unknown ids are not stored, which bounds the map.
-		isKnown := answer.Server == to.ID || l.isMember(answer.Server)
-		if isKnown && len(answer.Sessions) <= maxRefusedInHeartbeat {
+		isKnown := answer.Server == to.ID || l.isInCommittedConfig(answer.Server)
+		if isKnown && len(answer.Sessions) <= maxRefusedSessionsInHeartbeat {
 			answer.Sessions = slices.Clone(answer.Sessions) // do not retain the request's memory
 			l.lastRenewals[answer.Server] = &answer
 		}
 	})
 }
 
-func (l *leaderRole) isMember(id proto.ServerID) bool {
+func (l *leaderRole) isInCommittedConfig(id proto.ServerID) bool {
 	committed, _ := l.Configs()
 	return committed.Member(id) != nil
 }
 
-// maxRefusedInHeartbeat limits the refused sessions in a lease response that heartbeats repeat. A
-// longer response is sent only on the link.
-const maxRefusedInHeartbeat = 1000
+// maxRefusedSessionsInHeartbeat keeps heartbeats small. A session lease response that lists more
+// refused sessions is sent only on the link, and is not repeated in heartbeats.
+const maxRefusedSessionsInHeartbeat = 1000
 
-// addToHeartbeats adds each learner's last lease response to the leader's heartbeats. The link of a
-// lagging learner is congested with transactions, and its clients would get no replies while the
-// response is queued there.
+// addToHeartbeats adds each learner's last session lease response to the leader's heartbeats. That
+// bypasses the link of a lagging learner, where the response waits behind transactions while the
+// learner's clients get no replies.
 //
-// A repeated response cannot extend a lease, even if the transport keeps resending the heartbeat of
-// a hung leader. A lease counts from the time of its request, and each response names that request.
+// A repeated response cannot extend a session lease, even if the transport keeps resending the
+// heartbeat of a hung leader. A lease counts from the time of its request, and each response names
+// that request.
 func (s sessionLeases) addToHeartbeats(messages []election.Message) {
 	for i := range messages {
 		if m := &messages[i]; m.Heartbeat != nil {
