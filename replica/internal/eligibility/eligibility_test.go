@@ -68,7 +68,7 @@ func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
 	} {
 		v := New(Options{ID: 1, Saved: Voting{LastVoters: tt.saved}})
 		f := Facts{LastLogged: proto.MakeZxid(2, 1), Committed: committed, Proposed: tt.proposed}
-		assert.Equal(t, tt.want, v.senderHistory(f).Voters, name)
+		assert.Equal(t, tt.want, v.describeHistory(f).Voters, name)
 	}
 }
 

@@ -3,7 +3,7 @@ package failover
 import "zebu/proto"
 
 // A member avoids leading while it has a [Reason] to. A leader then transfers its leadership; see
-// [zab.Leader.TransferToAny]. A follower tells its leader, which then chooses another successor. So
+// [zab.Leader.TransferToAny]. A follower tells its leader, which then prefers another successor. So
 // leadership does not bounce between members if all of them have a reason.
 //
 // None of this affects safety. An election may still choose such a member, because it has the
@@ -14,7 +14,7 @@ const (
 	// retryBackoff is the wait after an attempt that could not start a transfer.
 	retryBackoff proto.Millis = 100
 	// transferBackoff is the wait after a transfer has started. It is long because each transfer
-	// may delay writes, and still applies if this member is elected again.
+	// may delay writes. The wait continues if this member is elected again.
 	transferBackoff proto.Millis = 5000
 )
 
@@ -51,7 +51,7 @@ type Avoidance struct {
 	retryAt proto.Millis // a leader does not try to hand over before this time
 }
 
-// Set adds or removes a reason. A new reason allows the next attempt immediately.
+// Set adds or removes a reason. After a new reason, a leader may try to hand over immediately.
 func (a *Avoidance) Set(r Reason, applies bool) {
 	switch {
 	case !applies:
@@ -68,7 +68,7 @@ func (a *Avoidance) Reasons() Reason { return a.reasons }
 // NextAttempt returns when a leader may try to hand over.
 func (a *Avoidance) NextAttempt() proto.Millis { return a.retryAt }
 
-// RecordAttempt records an attempt to hand over, and whether a transfer has started.
+// RecordAttempt delays the next attempt to hand over. started says that this one began a transfer.
 func (a *Avoidance) RecordAttempt(now proto.Millis, started bool) {
 	a.retryAt = now + retryBackoff
 	if started {
@@ -76,5 +76,5 @@ func (a *Avoidance) RecordAttempt(now proto.Millis, started bool) {
 	}
 }
 
-// ResetBackoff allows the next attempt immediately.
+// ResetBackoff allows the next attempt to hand over immediately.
 func (a *Avoidance) ResetBackoff() { a.retryAt = 0 }

@@ -13,18 +13,18 @@ import (
 // A slow disk still completes writes. Each limit below grows with the time that the recent ones
 // have taken; see [DiskWatch.ExpectedWriteTime].
 //
-// The quorum does not need this disk, and the member's clients are still served. So the member acts
-// only just before a leader would drop it, or after stallTimeout if its clients are blocked by a
-// full log queue. It then allows leaveDelay for responding to the clients and disconnecting them.
-// After that a leader transfers its leadership, and a learner leaves its leader. The member joins
-// no election until the writes of that role are complete.
+// While the disk hangs, the quorum commits without it, and the member's clients are still served.
+// So the member acts only just before a leader would drop it, or after stallTimeout if its clients
+// are blocked by a full log queue. It then allows leaveDelay for responding to the clients and
+// disconnecting them. After that a leader transfers its leadership, and a learner leaves its
+// leader. The member joins no election until the writes of that role are complete.
 //
 // An idle member cannot know that its disk hangs, and may be elected. It resigns if its new epoch
 // is still not on disk stallTimeout after a quorum of the others has stored it.
 
 // Durations, in milliseconds, for a disk that completes no write.
 const (
-	// stallTimeout is how long a fast disk may make no progress before it counts as stalled.
+	// stallTimeout is how long a disk may exceed its expected write time before it is stalled.
 	stallTimeout proto.Millis = 600
 	// leaveDelay is the time between detecting a hung disk and ending the role.
 	leaveDelay proto.Millis = 200
@@ -34,8 +34,8 @@ const (
 )
 
 // EtcdFollowerTimeout is the value of [DiskWatch].MinFollowerTimeout for servers with etcd's flags.
-// Their short syncLimit is meant for failure detection, and etcd never drops a follower that is
-// merely slow.
+// Their syncLimit is short, for failure detection, and would drop a follower that is merely slow,
+// which etcd never does.
 const EtcdFollowerTimeout proto.Millis = 10_000
 
 // fsyncsPerNewLog is the number of fsyncs in a write that starts a new log file: for the header,
@@ -50,11 +50,11 @@ const writesToJoin = 4
 type DiskFacts struct {
 	Now     proto.Millis
 	Phase   phase.Phase
-	Leads   bool
+	Leads   bool       // the member is the leader
 	Durable proto.Zxid // the end of the log on disk
 	Behind  bool       // a quorum of other servers is ahead of this member's disk
-	// ElectionKeepsClients says that ending the role does not disconnect the clients of other
-	// servers. ZooKeeper and older zebu releases close all connections in an election.
+	// ElectionKeepsClients says that other servers keep their clients if this member ends its role.
+	// ZooKeeper and older zebu releases close all connections in an election.
 	ElectionKeepsClients bool
 }
 
@@ -66,15 +66,15 @@ const (
 	Stay     DiskAction = iota // the member keeps its role
 	HandOver                   // a serving leader transfers its leadership
 	Leave                      // a learner ends its role
-	Resign                     // a leader that cannot write its epoch ends its role
+	Resign                     // a member stalled while syncing (always a leader) ends its role
 )
 
 // DiskWatch measures how long a member's disk writes take, and detects that the disk hangs.
 type DiskWatch struct {
 	// SyncTimeout is the time after which a leader drops a follower that acknowledges nothing.
 	SyncTimeout proto.Millis
-	// MinFollowerTimeout replaces SyncTimeout, if it is longer, as the time for which a follower's
-	// disk may stall.
+	// MinFollowerTimeout is a lower bound on SyncTimeout, where that limits how long a follower's
+	// disk may stall. 0 means no bound.
 	MinFollowerTimeout proto.Millis
 	// LogFull says that requests must wait, because too much is queued for the log.
 	LogFull bool
@@ -89,10 +89,10 @@ type DiskWatch struct {
 	writeTime    proto.Millis // the smoothed duration of recent writes; at most SyncTimeout
 }
 
-// BeginWrite reports that the disk begins a write.
+// BeginWrite starts timing a disk write.
 func (w *DiskWatch) BeginWrite(now proto.Millis) { w.writingSince = now }
 
-// EndWrite reports that the disk has completed a write, and begins the next one if there is any.
+// EndWrite records the duration of a completed write, and starts timing the next queued one.
 //
 // The estimate of the write time rises only after two slow writes in a row, because a single one
 // may be a pause of the disk or of this process. It decays with later writes, not with time, so
@@ -103,8 +103,9 @@ func (w *DiskWatch) EndWrite(now proto.Millis) {
 	w.lastWrite, w.writingSince = took, now
 }
 
-// RecordProgress reports disk progress that completes none of the member's writes, such as one of
-// several fsyncs, or a write of another file that the log had to wait for.
+// RecordProgress restarts the stall timer. Call it for disk progress that completes none of the
+// member's writes, such as one of several fsyncs, or a write of another file that the log had to
+// wait for.
 func (w *DiskWatch) RecordProgress() { w.stalledFor = 0 }
 
 // ExpectedWriteTime returns how long the next write may take if the disk is as fast as it has been.
@@ -114,15 +115,16 @@ func (w *DiskWatch) ExpectedWriteTime() proto.Millis { return fsyncsPerNewLog * 
 func (w *DiskWatch) WritingFor(now proto.Millis) proto.Millis { return now - w.writingSince }
 
 // JoinTime returns how long slow disks and links may delay this member in joining a new leader.
-// ofOthers is the delay that the leader and its quorum add to each of the writesToJoin steps.
-func (w *DiskWatch) JoinTime(ofOthers proto.Millis) proto.Millis {
-	return writesToJoin * max(w.ExpectedWriteTime(), ofOthers)
+// othersDelay is what the leader and its quorum add to each of the writesToJoin steps.
+func (w *DiskWatch) JoinTime(othersDelay proto.Millis) proto.Millis {
+	return writesToJoin * max(w.ExpectedWriteTime(), othersDelay)
 }
 
 // Hangs reports whether the member is ending its role, or has ended it, because its disk hangs.
 func (w *DiskWatch) Hangs() bool { return w.leaveAt != 0 }
 
-// IsStalled reports whether the disk has been behind for so long that the member should not lead.
+// IsStalled reports whether the disk has been behind the quorum, without progress, for so long that
+// the member should not lead.
 func (w *DiskWatch) IsStalled() bool { return w.stalledFor >= stallTimeout+w.ExpectedWriteTime() }
 
 // Check updates how long the disk has been behind the quorum without progress, and returns what the
@@ -150,6 +152,7 @@ func (w *DiskWatch) Check(f DiskFacts) DiskAction {
 	return Stay
 }
 
+// checkServing is Check for a serving member. It sets leaveAt, and acts when that time has come.
 func (w *DiskWatch) checkServing(f DiskFacts) DiskAction {
 	switch {
 	case w.LogFull && w.IsStalled():

@@ -27,9 +27,10 @@ import (
 //   - A voter that knows that a leader's epoch has ended reports that in its heartbeats, and all
 //     other members then leave that leader too.
 //
-// The leader's rule applies after one failure timeout without a quorum of followers. A learner also
-// leaves when its leader has reported for one timeout that it does not lead, or becomes
-// unresponsive before it has proposed an epoch.
+// The failure timeout is how long a peer may send no heartbeat; see [election.Peers.Limit]. A
+// leader ends its role after that long without a quorum of followers. A learner believes that its
+// leader does not lead once the link has been idle for that long. It also leaves a leader that
+// becomes unresponsive before proposing an epoch.
 
 // Reasons why heartbeats have ended a learner's role.
 var (
@@ -37,13 +38,13 @@ var (
 	errLeaderGone   = errors.New("the leader stepped down or lost its followers")
 )
 
-// maxRoleEndWait is how long a member may wait for the last disk writes of an ended role. After
-// that, its heartbeats say that it abstains, so that the election does not wait for its vote.
+// maxRoleEndWait is how long the last disk writes of an ended role may take before the member's
+// heartbeats say that it abstains, so that the election does not wait for its vote.
 const maxRoleEndWait proto.Millis = 100
 
-// aloneInterval is the check interval of a member without peers, which lets it sleep. A heartbeat
-// from another server wakes it earlier.
-const aloneInterval proto.Millis = 60_000
+// noPeersCheckInterval is the time between two checks of the role while no peer is known. It is
+// long, so that the process can sleep. A heartbeat from another server causes an earlier check.
+const noPeersCheckInterval proto.Millis = 60_000
 
 // Status is the member's current state, which it passes to the methods of [Monitor].
 type Status struct {
@@ -62,7 +63,7 @@ type Status struct {
 }
 
 // Monitor decides from heartbeats when a role must end, and when to send this member's own
-// heartbeat. It shares its information about peers with the election.
+// heartbeat. It keeps its information about peers in [election.Peers], which the election uses too.
 type Monitor struct {
 	self proto.ServerID
 	el   *election.Election
@@ -71,7 +72,7 @@ type Monitor struct {
 	unreachable     []proto.ServerID // the unreachable voters in the last heartbeat
 	nextHeartbeatAt proto.Millis     // when the next heartbeat is due
 	checkAt         proto.Millis     // when the role must be checked again
-	pingsNext       bool             // a leader pings with every second heartbeat; this alternates
+	isPingHeartbeat bool             // true for every second heartbeat, when a leader also pings
 
 	phase  phase.Phase      // the member's phase at the last RecordPhase
 	leader proto.ServerID   // its leader at that time
@@ -79,8 +80,8 @@ type Monitor struct {
 	// phaseSince is when the phase began. confirmedAt is when a leader last had a quorum, or when a
 	// learner last received anything from its leader. Both use [election.Peers.Clock].
 	phaseSince, confirmedAt proto.Millis
-	// leaderHadQuorumAt is when this learner last assumed that its leader can reach a quorum, on
-	// the same clock; see recordLeaderQuorum.
+	// leaderHadQuorumAt is the last time, on [election.Peers.Clock], at which this learner had no
+	// heartbeat saying that its leader cannot reach a quorum.
 	leaderHadQuorumAt proto.Millis
 	// dissenters are the voters that are still in the election, and do not vote for this leader.
 	dissenters quorum.Set
@@ -100,9 +101,9 @@ func (m *Monitor) CheckSoon() { m.checkAt = 0 }
 // HeardLeader records that this learner has received something from its leader.
 func (m *Monitor) HeardLeader() { m.confirmedAt = m.el.Peers().Clock() }
 
-// RecordVote records whether a voter's last notification to a new leader was a vote for another
-// server or round. A ZooKeeper server that dissents joins the leader only after a quorum has, so it
-// cannot help to form that quorum.
+// RecordVote records, on a leader that does not serve yet, whether a voter dissents: its last
+// notification was a vote for another server or round. A ZooKeeper server that dissents joins the
+// leader only after a quorum has, so it cannot help to form that quorum.
 func (m *Monitor) RecordVote(from proto.ServerID, dissents bool) {
 	if dissents && m.phase != phase.Serving && m.el.Voters().Has(from) {
 		m.dissenters.Add(from)
@@ -162,17 +163,20 @@ func (m *Monitor) leadershipEnded(s Status) bool {
 
 // Followers is the leader's input to [Monitor.CheckFollowers].
 type Followers struct {
-	Links *learners.Links
-	// MayBeAlone says that the leader may continue without followers, for example with an oracle.
+	Links *learners.Links // the leader's links to its learners
+	// MayBeAlone says that the leader may continue without followers, for example because an oracle
+	// (oraclePath) can replace the quorum.
 	MayBeAlone bool
-	// MayWaitFor lists the leader and those followers that it may wait for if they become
-	// unresponsive. The leader waits only if they form a quorum.
+	// MayWaitFor lists the leader, and the followers that qualify for the wait described in
+	// wait.go. Unless they form a quorum, a leader that cannot reach a quorum ends its role at
+	// once.
 	MayWaitFor []proto.ServerID
 }
 
 // CheckFollowers returns an error if a leader must end its role for lack of a quorum. isSilent says
-// that the leader cannot reach a quorum, but may wait for it. A voter that sends no heartbeats is
-// assumed to follow unless it votes for another server; syncLimit detects its failure instead.
+// that too many voters are unresponsive for a quorum, but the leader keeps its role and waits. A
+// voter that sends no heartbeats is assumed to follow unless it votes for another server; syncLimit
+// detects its failure instead.
 func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err error) {
 	if m.leadershipEnded(s) {
 		return false, fmt.Errorf("%w: a quorum cannot reach this server", zab.ErrNoQuorum)
@@ -199,25 +203,26 @@ func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err erro
 		m.confirmedAt = peers.Clock()
 	case isSilent && !m.el.IsQuorum(f.MayWaitFor):
 		return false, fmt.Errorf("%w: it has contact only with %s",
-			zab.ErrNoQuorum, nameServers(heard))
+			zab.ErrNoQuorum, formatServers(heard))
 	case isSilent && !m.blocksOtherLeader(f.Links):
 		m.confirmedAt = peers.Clock()
 	case peers.Clock()-m.confirmedAt >= failureTimeout:
 		return false, fmt.Errorf("%w: it is followed only by %s",
-			zab.ErrNoQuorum, nameServers(following))
+			zab.ErrNoQuorum, formatServers(following))
 	}
 	return isSilent, nil
 }
 
-// nameServers returns a text such as "server 2" or "servers 1,2".
-func nameServers(ids []proto.ServerID) string {
+// formatServers returns a text such as "server 2" or "servers 1,2".
+func formatServers(ids []proto.ServerID) string {
 	if len(ids) == 1 {
 		return fmt.Sprintf("server %d", ids[0])
 	}
 	return "servers " + quorum.NewSet(ids...).String()
 }
 
-// follows reports whether a server follows this leader, or might as far as the leader knows.
+// follows reports whether a server follows this leader, or might as far as the leader knows. linked
+// says that the server has a link to it.
 func (m *Monitor) follows(s Status, id proto.ServerID, linked bool) bool {
 	h := m.el.Peers().Last(id)
 	if h != nil && s.Phase == phase.Serving && h.Epoch > s.Epoch {
@@ -235,8 +240,8 @@ func (m *Monitor) follows(s Status, id proto.ServerID, linked bool) bool {
 func (m *Monitor) CheckLeader(s Status) error {
 	m.recordLeaderQuorum(s)
 	reason := m.reasonToLeave(s)
-	// The link also counts as cut if the last heartbeat reported the leader as unreachable, because
-	// the adaptive timeout may have grown slightly since.
+	// The link also counts as dead if this member's last heartbeat listed the leader as
+	// unreachable, because the adaptive timeout may have grown slightly since.
 	isCutOff := m.isLinkSilent(s) || (s.GetsPings && slices.Contains(m.unreachable, s.Leader))
 	if reason != nil && isCutOff && !m.el.Peers().Silent(s.Leader) {
 		m.el.Unreachable(s.Now, s.Leader) // its votes still arrive, but do not elect it again
@@ -244,6 +249,8 @@ func (m *Monitor) CheckLeader(s Status) error {
 	return reason
 }
 
+// reasonToLeave returns why this learner must leave its leader, or nil. If a quorum cannot reach
+// the leader, a serving voter also announces that the leadership has ended.
 func (m *Monitor) reasonToLeave(s Status) error {
 	peers, leader := m.el.Peers(), s.Leader
 	h := peers.Last(leader)
@@ -274,7 +281,8 @@ func (m *Monitor) isLinkSilent(s Status) bool {
 }
 
 // SendHeartbeatIfDue makes the election send a heartbeat if one is due, or if this member's status
-// has changed. It returns true if a leader must also ping its followers.
+// has changed. It schedules the next check, and returns true if a leader must also ping its
+// followers.
 func (m *Monitor) SendHeartbeatIfDue(s Status) (ping bool) {
 	report, unreachable := m.report(s), m.unreachableVoters(s)
 	due := s.Now >= m.nextHeartbeatAt
@@ -284,16 +292,16 @@ func (m *Monitor) SendHeartbeatIfDue(s Status) (ping bool) {
 	}
 	if due {
 		m.nextHeartbeatAt = s.Now + election.HeartbeatInterval
-		m.pingsNext = !m.pingsNext
+		m.isPingHeartbeat = !m.isPingHeartbeat
 	}
 	m.checkAt = m.nextHeartbeatAt
 	if silence := m.el.Peers().NextSilence(); silence != 0 {
 		m.checkAt = min(m.checkAt, silence)
 	}
 	if m.el.Peers().Len() == 0 {
-		m.checkAt = s.Now + aloneInterval
+		m.checkAt = s.Now + noPeersCheckInterval
 	}
-	return due && m.pingsNext
+	return due && m.isPingHeartbeat
 }
 
 // report returns this member's status for its heartbeat.

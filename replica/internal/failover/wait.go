@@ -9,13 +9,13 @@ import (
 
 // A leader that cannot reach a quorum does not know whether its followers are paused or
 // partitioned. If they are paused, an election would only cost time. If they are partitioned, they
-// start one themselves. So the leader stops serving, but keeps its epoch. Its role ends in these
-// cases:
+// start an election themselves. So the leader stops serving, but keeps its epoch. Its role ends in
+// these cases:
 //
 //   - ZAB drops the silent followers after syncLimit, or their links close.
 //   - A voter says that the leadership is over.
-//   - The others could elect a leader, and this one can still reach a learner one failure timeout
-//     later. That learner would serve stale data, and the others may need its vote.
+//   - The others could elect a new leader, and after one failure timeout the old one can still
+//     reach a learner. That learner would serve stale data, and the others may need its vote.
 //
 // If the network fails in one direction, the followers still hear the leader. They then read in its
 // heartbeats that it hears no quorum, and count it as unreachable.
@@ -32,8 +32,8 @@ import (
 // followers with extension.LeavesIsolatedLeader count, because the others would not leave a leader
 // that cannot hear them. It never waits if it is shutting down, or has readonlymode.enabled=true.
 
-// reachesQuorum reports whether the sender of h can reach a quorum of voters, not counting the
-// server excluded.
+// reachesQuorum reports whether the sender of h can reach a quorum of voters without the excluded
+// server, which may be [proto.NoServer].
 func (m *Monitor) reachesQuorum(h *proto.Heartbeat, excluded proto.ServerID) bool {
 	isOut := func(id proto.ServerID) bool {
 		return id == excluded || slices.Contains(h.Unreachable, id)
@@ -41,8 +41,8 @@ func (m *Monitor) reachesQuorum(h *proto.Heartbeat, excluded proto.ServerID) boo
 	return m.el.IsQuorum(slices.DeleteFunc(slices.Clone(m.el.Voters().IDs()), isOut))
 }
 
-// blocksOtherLeader reports whether this leader, which has no quorum, still has a reachable learner
-// that another leader could need.
+// blocksOtherLeader reports whether this leader, which has no quorum, may be hindering an election:
+// the other voters could elect a leader, but a reachable learner still has a link to this one.
 func (m *Monitor) blocksOtherLeader(links *learners.Links) bool {
 	isHeard := func(id proto.ServerID) bool { return !m.el.Peers().Silent(id) }
 	return slices.ContainsFunc(links.IDs(), isHeard) && m.MayBeReplaced()

@@ -30,7 +30,7 @@ type Admission struct {
 	Members   *Membership
 	EtcdFlags bool // the servers were started with etcd's flags
 
-	readmitted      proto.ServerID // an observer of an older release that is being promoted
+	readmitted      proto.ServerID // a removed observer that may replicate for readmissionTime
 	readmittedUntil proto.Millis   // when that observer must stop replicating
 }
 
@@ -43,16 +43,16 @@ func (a *Admission) MayReplicate(id proto.ServerID, now proto.Millis) bool {
 }
 
 // MustDismiss reports whether the leader must stop replicating to a connected learner, after a
-// reconfiguration has been committed. before is the previous configuration.
+// reconfiguration has been committed. before is the previous configuration. An older release's
+// observer of a single voter may stay for readmissionTime.
 func (a *Admission) MustDismiss(
 	id proto.ServerID, learner extension.Peer, before *quorum.Config, now proto.Millis,
 ) bool {
 	if a.MayReplicate(id, now) {
 		return false
 	}
-	// Only an observer of an older release is readmitted. learner.Observer does not prove that: a
-	// newer one may have connected while there were two voters. Newer releases have
-	// ExtAwaitsCommit.
+	// Only an observer of an older release, which lacks ExtAwaitsCommit, is readmitted. A newer
+	// server can be connected as an observer too, if it connected while there were two voters.
 	isOldObserver := learner.Observer && learner.Extensions&proto.ExtAwaitsCommit == 0
 	if before.Voters().Len() == 1 && isOldObserver {
 		a.readmitted, a.readmittedUntil = id, now+readmissionTime

@@ -1,5 +1,6 @@
 // Package membership owns a member's configurations: the committed one, and the one that has been
-// proposed after it, if there is any. The election, a new leader and the files get theirs from it.
+// proposed after it, if there is any. It supplies them to the election and to a new leader, and
+// decides when they are saved.
 //
 // # What must hold
 //
@@ -31,7 +32,7 @@
 // B is harder, because a proposal is on disk twice: as a transaction in the history, and in a file
 // of its own. The two cannot be written atomically. A crash can come between them, and a link can
 // break between TRUNC and NEWLEADER, after which the learner may be elected. The history therefore
-// decides, and the file only says whether to look at it:
+// decides, and the file only says whether to check the history:
 //
 //  1. A proposal is saved before the transaction or snapshot that contains it.
 //  2. A proposal is removed from the file only after it has left the history, or when a
@@ -42,7 +43,8 @@
 //     [Membership.historyIsAuthoritative].
 //
 // By rules 1 and 2, the file has a proposal whenever the history has one, at any point of a crash.
-// Rule 3 then makes the two equal. A restart is an election like any other, so it needs no rule.
+// Rule 3 then makes the two equal. A restart begins with an election, so it needs no rule of its
+// own.
 //
 // The history alone is not enough, because an operator can replace the members in the files. The
 // next leader gives these members a version above all that the history has, and the files have that

@@ -9,7 +9,7 @@ import (
 	"zebu/zab"
 )
 
-// configPath is the node that each reconfiguration sets.
+// configPath is the znode to which each reconfiguration writes the new configuration.
 const configPath = "/zookeeper/config"
 
 // History is a member's applied state and its tail. Together they equal what a restart would read
@@ -40,7 +40,7 @@ func (m *Membership) ReconcileProposal(history History, damaged bool) {
 }
 
 // MayKeepProposal reports whether a member may enter an election with its proposed configuration:
-// the history has that proposal, or the history is not authoritative.
+// it has none, the history contains it, or [Membership.historyIsAuthoritative] is false.
 func (m *Membership) MayKeepProposal(history History, damaged bool) bool {
 	if m.proposed == nil || !m.historyIsAuthoritative(history, damaged) {
 		return true
@@ -51,15 +51,15 @@ func (m *Membership) MayKeepProposal(history History, damaged bool) bool {
 	}
 	// PublishConfig has overwritten the znode, so only the zxids show whether the history has the
 	// proposal.
-	return precedesInEpoch(version, history.last())
+	return isAtOrBeforeInEpoch(version, history.last())
 }
 
 // historyIsAuthoritative reports whether the proposal must be dropped if the history lacks it. It
-// returns false if the proposal never had a transaction, or is known to be committed. It also does
-// if the history is corrupt or may have been wiped: the configuration files outlive the data
-// directory.
+// returns false if the proposal never had a transaction, or is known to be committed. It also
+// returns false if the history is corrupt or may have been wiped, because the configuration files
+// can outlive the lost transaction.
 func (m *Membership) historyIsAuthoritative(history History, damaged bool) bool {
-	isCommitted := m.committedAtStart != nil && m.proposed.Version == m.committedAtStart.Version
+	isCommitted := m.committedProposal != nil && m.proposed.Version == m.committedProposal.Version
 	isIncomplete := damaged || history.last() == 0
 	return !isFirstConfig(m.proposed) && !isCommitted && !isIncomplete
 }
@@ -67,10 +67,11 @@ func (m *Membership) historyIsAuthoritative(history History, damaged bool) bool 
 // RepairConfigNode writes the proposed configuration into /zookeeper/config if the snapshot just
 // loaded includes the proposal's transaction. ZooKeeper overwrites that znode with the committed
 // configuration when it synchronises, so its snapshots can be outdated. The repair matters once the
-// history has reached a later epoch: then only the znode shows that it contains the proposal.
+// history has reached a later epoch: then only the znode shows that the history contains the
+// proposal. wall is the wall-clock time.
 func (m *Membership) RepairConfigNode(history state.Exclusive, wall proto.Millis) {
 	c := m.proposed
-	if c == nil || isFirstConfig(c) || !precedesInEpoch(c.Version, history.LoadedAt) {
+	if c == nil || isFirstConfig(c) || !isAtOrBeforeInEpoch(c.Version, history.LoadedAt) {
 		return
 	}
 	logged := History{State: history.Machine}.lastReconfig()
@@ -80,8 +81,8 @@ func (m *Membership) RepairConfigNode(history state.Exclusive, wall proto.Millis
 }
 
 // PublishConfig writes the committed configuration into /zookeeper/config when service begins, and
-// reports whether that changed the data. A read-only server leaves a proposal there, because the
-// znode shows whether the history contains it.
+// reports whether the znode's data changed. A read-only server with a proposal writes nothing,
+// because the znode must still show whether the history contains that proposal.
 func (m *Membership) PublishConfig(
 	s state.Exclusive, wall proto.Millis, readOnly bool,
 ) (changed bool) {
@@ -107,7 +108,7 @@ func (h History) lastReconfig() *quorum.Config {
 // configText returns the data of /zookeeper/config at the end of the history.
 func (h History) configText() []byte {
 	for _, t := range slices.Backward(h.Tail) {
-		if text := proposedIn(t.Data); text != nil {
+		if text := proposedConfigText(t.Data); text != nil {
 			return text
 		}
 	}
@@ -117,9 +118,9 @@ func (h History) configText() []byte {
 	return nil
 }
 
-// precedesInEpoch reports whether z is in the epoch of last, and not after it. A history has no gap
-// within an epoch, so one that contains last contains z too.
-func precedesInEpoch(z, last proto.Zxid) bool { return z.Epoch() == last.Epoch() && z <= last }
+// isAtOrBeforeInEpoch reports whether z is in the epoch of last, and not after it. A history has no
+// gap within an epoch, so one that contains last contains z too.
+func isAtOrBeforeInEpoch(z, last proto.Zxid) bool { return z.Epoch() == last.Epoch() && z <= last }
 
 // isFirstConfig reports whether c is an initial configuration, from a zoo.cfg without a version. A
 // leader commits it without a transaction, and gives it the start of its epoch as its version.

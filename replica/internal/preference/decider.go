@@ -14,17 +14,17 @@ import (
 
 // Durations in milliseconds.
 const (
-	// PollInterval is the time between two polls, and between two decisions.
+	// PollInterval is how often a leader sends a [Poll], and calls [Decider.Decide].
 	PollInterval proto.Millis = 1000
 	// maxPollGap is how long a voter may leave polls unanswered and still count as continuously in
 	// sync.
 	maxPollGap proto.Millis = 5000
-	// fastWriteTime is the write time up to which a successor's disk is always acceptable. A slower
-	// disk may take at most twice as long as the leader's.
+	// fastWriteTime limits a successor's write time: its disk is too slow if a write takes longer
+	// than both this limit and twice the leader's write time.
 	fastWriteTime proto.Millis = 300
-	// maxLearnerWriteTime is the write time up to which a learner joins a new leader in about a
-	// second. Session leases last that long even at the default minimum timeout, so the learner's
-	// clients stay connected.
+	// maxLearnerWriteTime blocks a transfer if any learner's write time exceeds both it and twice
+	// the leader's. Within this limit, a learner joins a new leader in about a second. Session
+	// leases last that long even at the default minimum timeout, so its clients stay connected.
 	maxLearnerWriteTime proto.Millis = 600
 )
 
@@ -38,15 +38,15 @@ type Decider struct {
 	// Summary lists the priorities, and why a preferred server does not lead. It appears in the
 	// output of srvr, which scripts search for the word "leader", so it must not contain that word.
 	Summary  string
-	PolledAt proto.Millis
+	PolledAt proto.Millis // when the last poll was sent
 	learners map[proto.ServerID]learner
 }
 
 // learner is the leader's record of one learner, with its last report.
 type learner struct {
 	Report
-	link        *learners.Link
-	inSyncSince proto.Millis // since when it has been in sync and willing to lead
+	link        *learners.Link // the link on which the report arrived
+	inSyncSince proto.Millis   // since when it has been in sync and willing to lead
 }
 
 // Facts are the leader's inputs to [Decider.Decide].
@@ -55,10 +55,11 @@ type Facts struct {
 	Config   *quorum.Config
 	Links    *learners.Links
 	DiskTime proto.Millis // how long the leader's next write may take
-	Obstacle string       // why an election would cost clients their connections, or ""
+	Obstacle string       // why an election would disconnect some server's clients, or ""
 }
 
-// HandleReport records a learner's report.
+// HandleReport records a learner's report. The learner's time in sync restarts if it has
+// reconnected, was avoiding the leadership, or has not answered for maxPollGap.
 func (d *Decider) HandleReport(from *learners.Link, r Report, now proto.Millis) {
 	d.Table.SetPriority(from.ID, r.Priority)
 	d.Table.MergeTimes(r.Table, now)
@@ -113,7 +114,7 @@ func (d *Decider) reasonToWait(id proto.ServerID, f Facts) (why string, wait pro
 	if obstacle := d.findObstacle(id, f); obstacle != "" {
 		return obstacle, d.SettleTime
 	}
-	needed := d.SettleTime << d.penalties(id, f.Now)
+	needed := d.SettleTime << d.penaltyCount(id, f.Now)
 	wait = d.learners[id].inSyncSince + needed - f.Now
 	if wait > 0 {
 		why = fmt.Sprintf("it must first be in sync for %d s", needed/1000)
@@ -156,33 +157,36 @@ func (d *Decider) findObstacle(id proto.ServerID, f Facts) string {
 	return f.Obstacle
 }
 
-func (d *Decider) penaltyTime() proto.Millis { return settleTimesPerPenalty * d.SettleTime }
+// penaltyDuration returns how long one penalty, or the pause after a manual transfer, lasts.
+func (d *Decider) penaltyDuration() proto.Millis { return settleTimesPerPenalty * d.SettleTime }
 
-// penalties returns how many penalties a voter has. Each doubles the time for which it must be in
-// sync.
-func (d *Decider) penalties(id proto.ServerID, now proto.Millis) proto.Millis {
+// penaltyCount returns how many unexpired penalties a voter has. Each doubles the time for which it
+// must be in sync.
+func (d *Decider) penaltyCount(id proto.ServerID, now proto.Millis) proto.Millis {
 	left := max(0, d.Table.PenaltyEnds[id]-now)
-	return min(maxPenalties, (left+d.penaltyTime()-1)/d.penaltyTime())
+	return min(maxPenalties, (left+d.penaltyDuration()-1)/d.penaltyDuration())
 }
 
 // RecordAttempt records that a transfer to a voter has started, and gives that voter a penalty. The
-// next attempt must wait twice as long, whether this one fails or the voter loses the role later.
+// next attempt must wait twice as long, whether this one fails or the voter loses the leadership
+// later.
 func (d *Decider) RecordAttempt(id proto.ServerID, now proto.Millis) {
-	end := max(now, d.Table.PenaltyEnds[id]) + d.penaltyTime()
-	d.Table.extendPenalty(id, min(end, now+maxPenalties*d.penaltyTime()))
+	end := max(now, d.Table.PenaltyEnds[id]) + d.penaltyDuration()
+	d.Table.extendPenalty(id, min(end, now+maxPenalties*d.penaltyDuration()))
 	l := d.learners[id]
 	l.inSyncSince = now
 	d.learners[id] = l
 }
 
-// PauseAfterTransfer suspends the priorities after a transfer that they did not cause, so that it
-// is not undone. If the successor has the highest priority, it cancels the suspension instead.
+// PauseAfterTransfer suspends the priorities for penaltyDuration after a transfer that had another
+// cause, such as an operator's request, so that they do not undo it. If the successor has the
+// highest priority, it cancels any such pause instead.
 func (d *Decider) PauseAfterTransfer(successor proto.ServerID, now proto.Millis) {
 	for _, priority := range d.Table.Priorities {
 		if priority > d.Table.Priorities[successor] {
-			d.Table.PauseEnd = now + d.penaltyTime()
+			d.Table.PauseEnd = now + d.penaltyDuration()
 			return
 		}
 	}
-	d.Table.PauseCancelEnd = now + d.penaltyTime()
+	d.Table.PauseCancelEnd = now + d.penaltyDuration()
 }

@@ -7,8 +7,8 @@
 // The leader transfers the leadership to the voter with the highest priority above its own that
 // meets these conditions:
 //
-//   - It has answered the polls for 30 s. In that time it was not stopping, its disk was neither
-//     full nor hanging, and its data did not differ.
+//   - It has answered the leader's polls for 30 s, the settle time. In that time it was not
+//     stopping, its disk was neither full nor hanging, and its data had not diverged.
 //   - Its fsyncs take at most 100 ms, or twice as long as the leader's. It hears all connected
 //     voters.
 //   - All learners have answered the last poll, and would keep their clients. That rules out
@@ -17,9 +17,9 @@
 //   - No learner's fsyncs take over 200 ms and also over twice as long as the leader's.
 //   - The last manual leadership transfer attempt is an hour old, or was for the highest priority.
 //
-// Each attempt gives that voter a penalty, which doubles the 30 s, up to 64 minutes. One penalty
-// expires per hour. The polls pass penalties and the manual transfer time to all members. They are
-// lost if all members restart together.
+// Each transfer attempt gives its target a penalty, which doubles its settle time, up to 64
+// minutes. One penalty expires per hour. The polls pass penalties and the manual transfer time to
+// all members. They are lost if all members restart together.
 package preference
 
 import (
@@ -30,12 +30,13 @@ import (
 )
 
 const (
-	// DefaultSettleTime is how long a voter must have been in sync before it gets the role.
+	// DefaultSettleTime is how long a voter must have been in sync before the leader transfers the
+	// leadership to it.
 	DefaultSettleTime proto.Millis = 30_000
 	// settleTimesPerPenalty is the duration of a penalty, and of the pause after a manual transfer,
 	// as a multiple of the settle time. By default that is an hour.
 	settleTimesPerPenalty = 120
-	// maxPenalties limits the doubling of the settle time, to about an hour.
+	// maxPenalties limits how often a voter's settle time doubles: by default to 64 minutes.
 	maxPenalties = 7
 )
 
@@ -45,17 +46,17 @@ const (
 type Table struct {
 	Priorities map[proto.ServerID]int `json:"priorities,omitempty"` // only priorities above 0
 	// PenaltyEnds holds when each voter's last penalty expires. Each transfer attempt to the voter
-	// adds one, and they expire one after another, as in route flap damping.
+	// adds one, and they expire one after another. A penalty doubles the voter's settle time.
 	PenaltyEnds map[proto.ServerID]proto.Millis `json:"penalties,omitempty"`
 	// PauseEnd is the time until which priorities are ignored, after a manual transfer.
 	PauseEnd proto.Millis `json:"pause,omitempty"`
-	// PauseCancelEnd cancels the pause if it is not before PauseEnd. A manual transfer to the
-	// server with the highest priority sets it. Clearing PauseEnd would not work, because merging
-	// tables keeps the later of two times.
+	// PauseCancelEnd cancels the pause if PauseCancelEnd >= PauseEnd. A manual transfer to the
+	// server with the highest priority sets it instead of PauseEnd. Clearing PauseEnd would not
+	// work, because merging tables keeps the later of two times.
 	PauseCancelEnd proto.Millis `json:"return,omitempty"`
 }
 
-// SetPriority records the priority of a server.
+// SetPriority records the priority of a server. A priority of 0 or less removes its entry.
 func (t *Table) SetPriority(id proto.ServerID, priority int) {
 	switch {
 	case priority <= 0:
@@ -88,6 +89,7 @@ func (t *Table) MergeTimes(sent Table, now proto.Millis) {
 	}
 }
 
+// extendPenalty makes a voter's penalties last at least until end.
 func (t *Table) extendPenalty(id proto.ServerID, end proto.Millis) {
 	if t.PenaltyEnds == nil {
 		t.PenaltyEnds = map[proto.ServerID]proto.Millis{}
@@ -97,20 +99,20 @@ func (t *Table) extendPenalty(id proto.ServerID, end proto.Millis) {
 	}
 }
 
-// Poll is the leader's periodic message to its learners. It follows the commits on their links, so
-// the delay of the response shows how far a learner lags.
+// Poll is the leader's periodic message to its learners. It is queued behind the commits on each
+// link, so the delay of the response shows how far a learner lags.
 type Poll struct {
 	Table
-	At      proto.Millis `json:"at"`
+	At      proto.Millis `json:"at"`      // when it was sent, on the leader's clock
 	Summary string       `json:"summary"` // see [Decider.Summary]
 }
 
-// Report is a learner's answer to a [Poll]. It also sends one when it begins to serve.
+// Report is a learner's response to a [Poll]. A learner also sends one when it begins to serve.
 type Report struct {
 	Table                          // set only in the report at the start of service
 	PollAt        proto.Millis     `json:"at"` // the At of the poll, or 0 at the start of service
 	Priority      int              `json:"priority"`
-	AvoidsLeading bool             `json:"avoids,omitempty"`
+	AvoidsLeading bool             `json:"avoids,omitempty"`   // e.g. stopping, or its disk is full
 	DiskTime      proto.Millis     `json:"diskTime,omitempty"` // how long its next write may take
 	Silent        []proto.ServerID `json:"silent,omitempty"`   // voters that seem down to it
 }
