@@ -37,17 +37,17 @@ type State uint8
 const (
 	// Unchecked means that a comparison is in progress. Calls that depend on the keys wait.
 	Unchecked State = iota
-	// Equal means that a quorum shares the digest, or that no voter is known to have another.
+	// Equal means that a quorum shares the member's digest, or no voter is known to have another.
 	Equal
 	// Disputed means that members differ, and no digest is known to be that of a quorum.
 	Disputed
-	// Wrong means that a quorum shares another digest. A leader transfers its leadership, and a
-	// learner asks for a snapshot.
+	// Wrong means that a quorum shares a digest other than the member's. A leader then transfers
+	// its leadership, and a learner asks for a snapshot.
 	Wrong
 )
 
-// Differs reports whether the state has diverged, or may have. The member must then keep a copy of
-// its files when a snapshot replaces them.
+// Differs reports whether the member's tree or keys have diverged, or may have. The member must
+// then keep a copy of its files when a snapshot replaces them.
 func (s State) Differs() bool { return s == Disputed || s == Wrong }
 
 // Version identifies the content of a tree or key space by its digest at a zxid.
@@ -59,8 +59,8 @@ type Version struct {
 // contradicts reports whether two versions have different digests at the same zxid.
 func (v Version) contradicts(o Version) bool { return v.Zxid == o.Zxid && v != o }
 
-// Check holds a member's comparison results for its own tree or its own etcd keys. It outlives
-// roles.
+// Check tracks whether this member's tree, or its etcd keys, match those of the other members. A
+// member has one per [Subject], and keeps it from one role to the next.
 type Check struct {
 	Subject Subject
 	State   State
@@ -68,18 +68,18 @@ type Check struct {
 	// has not joined a leader since.
 	RefusedSnapshot bool
 
-	compared bool // the learner has compared at least one leader digest in this role
-	mismatch bool // the last leader digest differed from the learner's
-	// replacedBySnapshot says that a snapshot has replaced a Wrong state, and that no comparison
-	// has found the new state Equal yet.
+	compared bool // this learner has compared its digest with the leader's in this role
+	mismatch bool // the digests differed in the last such comparison
+	// replacedBySnapshot says that a snapshot has replaced Wrong data, and that no comparison has
+	// found the new data Equal yet. Until one does, the learner asks for no further snapshot.
 	replacedBySnapshot bool
 
 	held []*etcdcalls.Call // the calls that wait while State is Unchecked
 }
 
 // Begin starts the comparison when the member begins to serve in a role. compares is false if the
-// member or its leader does not support the comparison. The state then counts as Equal, unless it
-// is already known to differ.
+// member or its leader does not support the comparison. State then becomes Equal instead of
+// Unchecked. In both cases, a Disputed or Wrong result stays.
 func (k *Check) Begin(compares bool) {
 	k.RefusedSnapshot, k.compared, k.mismatch = false, false, false
 	switch {
@@ -113,20 +113,21 @@ func usesKeys(c *etcdcalls.Call) bool {
 	case etcdcalls.Propose, etcdcalls.Renew, etcdcalls.Remaining:
 		return true
 	case etcdcalls.ReadIndex:
-		return etcdcalls.RemoteLink(c) == nil // a learner that asks reads its own keys afterwards
+		return etcdcalls.RemoteLink(c) == nil // a learner's read uses the learner's keys
 	}
 	return false
 }
 
-// TakeHeldCalls returns the calls that Admit has held. They have had no effect.
+// TakeHeldCalls removes and returns the calls that Admit has held. They have not run yet, so the
+// caller can route them again.
 func (k *Check) TakeHeldCalls() []*etcdcalls.Call {
 	held := k.held
 	k.held = nil
 	return held
 }
 
-// Report returns the message that tells the leader whether a learner's digest equals the leader's.
-// ok is false if the learner is at another zxid, so that they cannot be compared.
+// Report returns a learner's response to the leader's digest message: its own digest, and whether
+// the two are equal. ok is false if the learner is at another zxid, and so cannot compare them.
 func Report(leader proto.Ask, own Version) (report proto.Ask, ok bool) {
 	report = proto.Ask{Kind: extension.AskSameDigest, ID: leader.ID, Value: int64(own.Digest)}
 	if report.Value != leader.Value {
@@ -135,11 +136,11 @@ func Report(leader proto.Ask, own Version) (report proto.Ask, ok bool) {
 	return report, proto.Zxid(leader.ID) == own.Zxid
 }
 
-// RecordOwnReport records the report that this learner has sent. leader contains the leader's
-// extensions. It returns true if the learner must reconnect to get a snapshot.
+// RecordOwnReport records the [Report] that this learner has sent to the leader, whose extension
+// bits are in leader. It returns true if the learner must reconnect to get a snapshot.
 //
-// Unlike etcd calls, reads of the tree do not wait for the leader's result. So a learner that has
-// just joined disconnects immediately if its tree differs from a leader's that a quorum shares.
+// It can do so only if the first report of a role shows a different tree, and a quorum shares the
+// leader's. The learner cannot wait for the leader's result, because it already serves tree reads.
 func (k *Check) RecordOwnReport(report proto.Ask, leader proto.Extensions) (mustLeave bool) {
 	isFirst := !k.compared
 	k.compared, k.mismatch = true, report.Kind == extension.AskOtherDigest
@@ -172,16 +173,18 @@ func (k *Check) DisputeIfMismatched() {
 	}
 }
 
-// WantsSnapshot reports whether this member has diverged, and the leader's extensions show that a
-// quorum shares the leader's state.
+// WantsSnapshot reports whether this member should replace its data with the leader's: its own is
+// Wrong, and the leader's extension bits say that a quorum shares the leader's.
 func (k *Check) WantsSnapshot(leader proto.Extensions) bool {
 	return k.State == Wrong && leader&subjects[k.Subject].shared != 0
 }
 
-// AdmitSnapshot returns an error if a leader's snapshot may contain diverged etcd keys. Those could
-// overwrite correct keys, and this member would then add to a quorum for the wrong ones. A tree
-// that may have diverged is accepted, because clients already use it and the old files are kept.
-// leader contains the leader's extensions. same says that the snapshot has this member's digest.
+// AdmitSnapshot decides whether a leader's snapshot may replace this member's data. leader holds
+// the leader's extension bits, and same says that the snapshot has this member's digest.
+//
+// It refuses etcd keys that may have diverged: they could overwrite correct keys, and help the
+// wrong ones to reach a quorum. It accepts a tree that may have diverged, because clients already
+// use that tree, and the member keeps its old files.
 func (k *Check) AdmitSnapshot(leader proto.Extensions, same bool) error {
 	s := &subjects[k.Subject]
 	k.RefusedSnapshot = false
@@ -208,8 +211,8 @@ func (k *Check) SnapshotInstalled() {
 	k.State = Unchecked
 }
 
-// Extensions returns the extension bits that tell new learners whether the leader's state has
-// diverged. shared says that a quorum has the same state.
+// Extensions returns the bits with which a leader tells new learners that its tree or keys have
+// diverged, or that a quorum shares them. shared is the result of [Rounds.QuorumAgrees].
 func (k *Check) Extensions(shared bool) proto.Extensions {
 	switch {
 	case k.State.Differs():

@@ -10,23 +10,26 @@ import (
 	"zebu/zab"
 )
 
-// Rounds runs a leader's periodic comparisons of the tree, or of the etcd keys.
+// Rounds runs a leader's periodic comparisons of the tree, or of the etcd keys. In each round, the
+// leader sends its digest, and tallies the digests that the learners report.
 type Rounds struct {
 	subject   Subject
 	reports   map[proto.ServerID]*report // one for each learner that takes part
-	digestDue bool
-	tallyDue  bool
-	nextRound proto.Millis // the earliest time of the next round
-	// lastMismatch is the latest zxid at which a learner began to differ from the leader. Earlier
-	// reports do not confirm the leader's state, because the leader may have diverged since.
-	lastMismatch proto.Zxid
-	// lastSent is the last digest that the leader has sent. changedWithoutTxn is the last one that
-	// differed from the digest sent before it, although the zxid was the same.
-	lastSent, changedWithoutTxn Version
-	quorumAgrees                bool // a quorum had the leader's digest at the last tally
+	digestDue bool                       // the leader must send its digest to the learners
+	tallyDue  bool                       // the leader must count the reports again
+	nextRound proto.Millis               // the earliest time of the next round
+	// lastMismatchZxid is the latest zxid at which a learner began to differ from the leader.
+	// Earlier reports do not confirm the leader's state, because the leader may have diverged
+	// since.
+	lastMismatchZxid proto.Zxid
+	lastSent         Version // the digest that the leader has sent last
+	// changedWithoutTxn is the leader's digest after it last changed at an unchanged zxid. A report
+	// that agreed with the earlier digest at that zxid no longer counts.
+	changedWithoutTxn Version
+	quorumAgrees      bool // a quorum had the leader's digest at the last tally
 }
 
-// report is a learner's last report.
+// report is the digest that a learner has reported last, with the leader's notes on that learner.
 type report struct {
 	Version   // its zxid is 0 until the first report arrives
 	link      *learners.Link
@@ -34,13 +37,13 @@ type report struct {
 	sentState State // the last result that this leader has sent to the learner
 }
 
-// NewRounds returns the rounds of a leader that begins to serve.
+// NewRounds returns the Rounds with which a leader that begins to serve compares s.
 func NewRounds(s Subject) *Rounds {
 	return &Rounds{subject: s, reports: map[proto.ServerID]*report{}, tallyDue: true}
 }
 
-// Tick schedules the next round if half a tick has passed since the last one. If it required a
-// whole tick, a timer that fires slightly early would skip a round.
+// Tick makes a new round due if half a tick has passed since the last one. Requiring a whole tick
+// would skip a round whenever the caller's timer fires slightly early.
 func (rs *Rounds) Tick(now, tick proto.Millis) {
 	if now >= rs.nextRound {
 		rs.nextRound = now + tick/2
@@ -49,7 +52,8 @@ func (rs *Rounds) Tick(now, tick proto.Millis) {
 	}
 }
 
-// HandleReport handles a learner's request for the leader's digest, or its report of its own.
+// HandleReport records the digest that a learner reports. If a is AskForDigest instead, it adds the
+// learner to the comparison, and makes the leader's digest due.
 func (rs *Rounds) HandleReport(from *learners.Link, a proto.Ask) {
 	if a.Kind == extension.AskForDigest {
 		rs.reports[from.ID] = &report{link: from}
@@ -62,7 +66,7 @@ func (rs *Rounds) HandleReport(from *learners.Link, a proto.Ask) {
 	}
 	differs := a.Kind == extension.AskOtherDigest
 	if differs && !r.differs {
-		rs.lastMismatch = max(rs.lastMismatch, proto.Zxid(a.ID))
+		rs.lastMismatchZxid = max(rs.lastMismatchZxid, proto.Zxid(a.ID))
 	}
 	r.Version = Version{proto.Zxid(a.ID), uint64(a.Value)}
 	r.differs = differs
@@ -75,8 +79,8 @@ func (rs *Rounds) DigestDue() bool { return rs.digestDue }
 // TallyDue reports whether the leader must count the reports again; see [Rounds.Tally].
 func (rs *Rounds) TallyDue() bool { return rs.tallyDue }
 
-// reporters returns the sorted ids of the learners that take part. It removes those whose link has
-// closed.
+// reporters returns the sorted ids of the learners that take part in the comparison. It first
+// forgets those whose link has closed.
 func (rs *Rounds) reporters() []proto.ServerID {
 	maps.DeleteFunc(rs.reports, func(_ proto.ServerID, r *report) bool { return !r.link.Open() })
 	return slices.Sorted(maps.Keys(rs.reports))

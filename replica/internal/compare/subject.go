@@ -22,13 +22,13 @@ const (
 var ErrUncheckedKeys = errors.New("the members' etcd keys differ, and no quorum is known to " +
 	"share the leader's: this server does not resync from it")
 
-// subjects lists the extension bits, packet kinds and error of each subject.
+// subjects holds the protocol details that differ between the two subjects.
 var subjects = [Subjects]struct {
-	// Extension bits. compares: the server takes part in the comparison. shared: a quorum has the
-	// leader's state. differs: the leader's state has diverged.
-	compares, shared, differs proto.Extensions
-	askOffset                 int32 // added to the kind of each ASK packet
-	errWrong                  error
+	compares  proto.Extensions // announced by a server that takes part in the comparison
+	shared    proto.Extensions // announced by a leader whose digest a quorum shares
+	differs   proto.Extensions // announced by a leader that has diverged, or may have
+	askOffset int32            // added to the kind of each ASK packet
+	errWrong  error            // why a learner leaves when its result is Wrong
 }{
 	Keys: {
 		compares: proto.ExtEtcd | proto.ExtCompare,
@@ -48,7 +48,8 @@ var subjects = [Subjects]struct {
 // Extensions returns the extension bits that a server announces if it compares s.
 func (s Subject) Extensions() proto.Extensions { return subjects[s].compares }
 
-// ErrWrong returns the error that ends the role of a learner which needs a snapshot.
+// ErrWrong returns the error with which a learner leaves its leader when its result for s is
+// [Wrong].
 func (s Subject) ErrWrong() error { return subjects[s].errWrong }
 
 // Packet wraps a comparison message in an ASK packet. It adds the subject's offset to a.Kind, which

@@ -7,10 +7,13 @@ import (
 
 // Facts are the leader's inputs to [Rounds.Tally].
 type Facts struct {
-	Self              proto.ServerID
-	Own               Version // the leader's digest, and the zxid at which it was computed
+	Self proto.ServerID // the leader's id
+	Own  Version        // the leader's digest, and the zxid at which it was computed
+	// Committed and Newest are the committed and the last proposed configuration. A digest needs a
+	// quorum in both.
 	Committed, Newest *quorum.Config
-	Expected          quorum.Set // the learners that are in sync, and take part in the comparison
+	// Expected contains the servers that should report: those in sync that support the comparison.
+	Expected quorum.Set
 }
 
 // Tally summarises the learners' reports on the leader's digest.
@@ -42,13 +45,13 @@ func (rs *Rounds) Tally(f Facts) (t Tally) {
 				t.OtherQuorum = groups[v]
 			}
 		}
-		// A report of agreement is also outdated if the leader's digest has since changed without a
-		// transaction.
+		// A learner's agreement no longer counts if the leader's digest has since changed at the
+		// same zxid.
 		outdated := !r.differs && (v.contradicts(f.Own) || v.contradicts(rs.changedWithoutTxn))
 		if r.Zxid == 0 || outdated || !voters.Has(id) {
 			continue
 		}
-		if r.Zxid >= rs.lastMismatch {
+		if r.Zxid >= rs.lastMismatchZxid {
 			reported.Add(id)
 		}
 		switch {
@@ -79,7 +82,7 @@ func (t *Tally) LeaderState(before State) State {
 		return Wrong
 	case t.voterDiffers && !t.incomplete:
 		return Disputed
-	case before.Differs(): // only a quorum clears a divergence, not a voter's disconnect
+	case before.Differs(): // it stays diverged even if the differing voter has disconnected
 		return before
 	case t.voterDiffers:
 		return Unchecked

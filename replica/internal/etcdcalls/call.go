@@ -8,20 +8,20 @@ import (
 	"zebu/zab"
 )
 
-// CallKind is the kind of a [Call]. The kinds that a learner forwards to its leader have the same
-// numbers as their ASK packets.
+// CallKind says what a [Call] requests. For a call that a learner sends to its leader in an ASK
+// packet, it is also the packet's kind.
 type CallKind = int32
 
-// The kinds of calls. Package replica describes them.
+// The kinds of calls.
 const (
-	Propose            CallKind = 1
-	ReadIndex                   = extension.AskReadIndex
-	Renew                       = extension.AskKeepAlive
-	Remaining                   = extension.AskRemaining
-	Reconfigure        CallKind = 5
-	TransferLeadership CallKind = 6
-	ClientURLs                  = extension.AskClientURLs
-	Order                       = extension.AskAdminAction
+	Propose            CallKind = 1                        // execute an etcd write
+	ReadIndex                   = extension.AskReadIndex   // wait until a read is linearizable
+	Renew                       = extension.AskKeepAlive   // keep a lease alive
+	Remaining                   = extension.AskRemaining   // get the remaining time of a lease
+	Reconfigure        CallKind = 5                        // add or remove members
+	TransferLeadership CallKind = 6                        // make another voter the leader
+	ClientURLs                  = extension.AskClientURLs  // get the members' etcd client URLs
+	Order                       = extension.AskAdminAction // execute an admin action
 )
 
 // Call is a request of the etcd API, or an admin action. Once it has completed,
@@ -37,14 +37,15 @@ type Call struct {
 	Handle           any            // the caller's own data; the replica does not change it
 
 	Result mvcc.Result // the result of a Propose
-	// Value is the lease's TTL in seconds for Renew, or 0 if there is no such lease. For Remaining,
-	// it is the remaining time in seconds, or -1 if there is no such lease.
+	// Value is the result of a lease call, in seconds. For Renew, it is the TTL, or 0 if there is
+	// no such lease. For Remaining, it is the time left, or -1 if there is no such lease.
 	Value  int64
 	Config string // the new configuration after a Reconfigure
 	// URLs is the result of ClientURLs. It has one line per known URL: the server's id, a space and
 	// the URL.
 	URLs string
-	// Text is the encoded admin action of an Order. The encoded response replaces it.
+	// Text is the encoded admin action of an Order call, and its encoded response once it
+	// completes.
 	Text string
 	// Err says why the call has failed. After [mvcc.ErrNoLeader], the call has had no effect and
 	// will have none, so it may be retried.
@@ -52,10 +53,11 @@ type Call struct {
 	Code proto.ErrCode // the error code of a Reconfigure
 
 	cxid int32      // identifies the transaction of a write
-	zxid proto.Zxid // a ReadIndex is answered when this zxid is applied
+	zxid proto.Zxid // a ReadIndex or Order call completes only once this zxid is applied
 }
 
-// remoteCaller is the Handle of a call from another server.
+// remoteCaller is the Call.Handle of a learner's call on the leader. It holds the link to respond
+// on, and the learner's request.
 type remoteCaller struct {
 	link *learners.Link
 	ask  proto.Ask
@@ -106,13 +108,13 @@ func (d *Dispatcher) Call(c *Call) {
 func (d *Dispatcher) Finish(c *Call, err error) {
 	c.Err = err
 	if RemoteLink(c) != nil {
-		d.remoteResults = append(d.remoteResults, c)
+		d.remoteDone = append(d.remoteDone, c)
 		return
 	}
 	d.done = append(d.done, c)
 }
 
-// FinishAll ends calls with an error.
+// FinishAll fails each of the calls with err.
 func (d *Dispatcher) FinishAll(calls []*Call, err error) {
 	for _, c := range calls {
 		d.Finish(c, err)
@@ -126,13 +128,15 @@ func (d *Dispatcher) TakeCalls() []*Call {
 	return done
 }
 
-// HasRemoteAnswers reports whether a call of another server has finished.
-func (d *Dispatcher) HasRemoteAnswers() bool { return len(d.remoteResults) > 0 }
+// HasRemoteAnswers reports whether a learner's call has completed, so that the leader should call
+// [Dispatcher.TakeRemoteAnswers].
+func (d *Dispatcher) HasRemoteAnswers() bool { return len(d.remoteDone) > 0 }
 
-// TakeRemoteAnswers returns the responses to learners' completed calls. It drops those whose link
-// was closed or replaced, because a restarted server reuses request ids.
+// TakeRemoteAnswers returns the responses to learners' successful calls. It drops a response if the
+// request's link has closed: a restarted learner reuses request ids, and could mistake it for the
+// response to a new request.
 func (d *Dispatcher) TakeRemoteAnswers() (answers []zab.Message) {
-	for _, c := range d.remoteResults {
+	for _, c := range d.remoteDone {
 		q, _ := c.Handle.(remoteCaller)
 		if q.link.Open() && c.Err == nil {
 			q.ask.Value, q.ask.Text = c.Value, c.URLs
@@ -143,6 +147,6 @@ func (d *Dispatcher) TakeRemoteAnswers() (answers []zab.Message) {
 				zab.Message{To: q.link.ID, Packet: extension.AskPacket(q.ask)})
 		}
 	}
-	d.remoteResults = nil
+	d.remoteDone = nil
 	return answers
 }

@@ -29,57 +29,58 @@ type waitingTxn struct {
 	cxid    int32
 }
 
-// Compaction says how much history of the etcd key space is kept: that of a period, or a number of
-// revisions, or everything if both are 0.
+// Compaction says how many old revisions of the etcd keys automatic compaction keeps. If both
+// fields are 0, it is off.
 type Compaction struct {
-	Period proto.Millis
-	Keep   int64
+	Period proto.Millis // keep the revisions of this recent period
+	Keep   int64        // keep this many revisions; used only if Period is 0
 }
 
 // Options configure a dispatcher.
 type Options struct {
-	Enabled    bool // the server has an etcd key space, even if none is attached yet
+	Enabled    bool // the etcd API is configured, even if no store is attached yet
 	Compaction Compaction
-	Tick       proto.Millis
-	SyncLimit  int // in ticks
+	Tick       proto.Millis // tickTime
+	SyncLimit  int          // syncLimit, in ticks; the lease margin depends on it
 }
 
-// Dispatcher passes committed etcd transactions to the store, and their results to the open calls.
+// Dispatcher passes committed etcd transactions to the store (the key space), and their results to
+// the pending calls.
 //
 // The store gets only committed transactions, because it is on disk and cannot be rolled back.
 // Transactions that are replayed from the log, or received during synchronisation, wait in memory
-// until service begins. By then the whole history is committed.
+// until the server serves. By then the whole history is committed.
 type Dispatcher struct {
 	opt     Options
 	state   *state.Machine
 	reports *reports.Collector
 	now     proto.Millis
 
-	// store is nil on a server without etcd keys, and while a state is being loaded.
+	// store holds the etcd key space. It is nil on a server without one, and until Attach or Load.
 	store            *mvcc.Store
 	hub              *mvcc.Hub         // the etcd watches
 	autoCompact      *mvcc.AutoCompact // nil if automatic compaction is off
 	waiting          []waitingTxn      // not applied, because they may not be committed
 	storeZxid        proto.Zxid        // the store already has all transactions up to this zxid
-	storeZxidMissing bool              // the store is from a history other than this one
+	storeZxidMissing bool              // the history skips storeZxid: the store does not match it
 	used             bool              // the history or the store has etcd data
-	behind           bool              // the store has moved back; see [Dispatcher.Behind]
+	behind           bool              // a snapshot has made the store older; see Behind
 	leaseCounts      LeaseCounts
 	margin           leaseMargin // by how much a new leader extends leases
 
-	writes  pendingWrites
-	service *service // nil unless the server has a leader, or is one
-	url     string   // where clients reach this server's etcd API, "" if unknown
-	lastAsk int64    // the id of the last ASK request to a leader
+	writes    pendingWrites
+	service   *service // the current role's state; nil while the server does not serve
+	url       string   // where clients reach this server's etcd API, "" if unknown
+	lastAskID int64    // the id of the last ASK request to a leader
 
 	out            Output  // for TakeOutput
 	done           []*Call // completed calls of this server, for TakeCalls
-	remoteResults  []*Call // finished calls of other servers
+	remoteDone     []*Call // completed calls of learners, for TakeRemoteAnswers
 	watchResponses []mvcc.WatchResponse
 }
 
-// Exclusive is a [Dispatcher] whose user holds the state lock for writing, or whose store has no
-// readers yet. Only it can change the keys.
+// Exclusive is a [Dispatcher] with the methods that change the etcd keys. Its caller must hold the
+// state lock for writing, unless the store has no readers yet.
 type Exclusive struct{ *Dispatcher }
 
 // New returns a dispatcher without a store.
@@ -97,7 +98,7 @@ func (x Exclusive) Attach(store *mvcc.Store) {
 	x.startAutoCompact()
 }
 
-// Load sets the store that came with a snapshot, in a state that is being loaded.
+// Load sets the store that came with a snapshot, once the snapshot's tree has been loaded.
 func (x Exclusive) Load(store *mvcc.Store) {
 	store.Advance(x.state.Applied)
 	x.store = store
@@ -117,20 +118,21 @@ func (d *Dispatcher) startAutoCompact() {
 	}
 }
 
-// Store returns the store, or nil.
+// Store returns the etcd key space, or nil if the server has none.
 func (d *Dispatcher) Store() *mvcc.Store { return d.store }
 
 // Hub returns the etcd watches, or nil if there is no store.
 func (d *Dispatcher) Hub() *mvcc.Hub { return d.hub }
 
-// Used reports whether the history has an etcd transaction, or the store is not empty.
+// Used reports whether the etcd API has been used for a write: the history has an etcd transaction,
+// or the store is not empty.
 func (d *Dispatcher) Used() bool { return d.used }
 
 // MarkUsed records that the history has an etcd transaction, even if it is not applied yet.
 func (d *Dispatcher) MarkUsed() { d.used = true }
 
-// SetStoreZxid sets the zxid up to which the store has applied the log, before anything is
-// replayed.
+// SetStoreZxid records that the store already contains the transactions up to z, so that replaying
+// the log does not apply them to it again. Call it before the replay.
 func (d *Dispatcher) SetStoreZxid(z proto.Zxid) { d.storeZxid, d.storeZxidMissing = z, false }
 
 // HistoryCoversStore reports whether the history contains the zxid that was passed to
@@ -139,7 +141,7 @@ func (d *Dispatcher) HistoryCoversStore() bool {
 	return d.storeZxid <= d.state.Applied && !d.storeZxidMissing
 }
 
-// Applied returns the last zxid that the key space contains, or 0 if there is none.
+// Applied returns the last zxid that the store contains, or 0 if there is no store.
 func (d *Dispatcher) Applied() proto.Zxid {
 	if d.store == nil {
 		return 0
@@ -160,10 +162,9 @@ func (d *Dispatcher) Tail() (tail []EtcdTxn) {
 	return tail
 }
 
-// Behind reports whether the key space has temporarily moved back to an earlier zxid. That happens
-// if a new leader's snapshot brings an older store, with the later transactions in its tail. It
-// lasts until they are applied. The keys must not be read meanwhile, because a read may already
-// have a later read index.
+// Behind reports whether the key space is temporarily older than it was before. That happens if a
+// leader's snapshot brings an older store, and the later transactions separately. Until those are
+// applied, the keys must not be read, because a read may already have a later read index.
 func (d *Dispatcher) Behind() bool { return d.behind }
 
 // ApplyWaiting applies up to n of the waiting etcd transactions, which must now be known to be
@@ -201,7 +202,7 @@ func (x Exclusive) ApplyWaiting(n int) error {
 // c is the call that waits for it, or nil.
 func (x Exclusive) evaluate(zxid proto.Zxid, record []byte, c *Call) (mvcc.Result, error) {
 	before := x.store.NumLeases()
-	res, err := x.applyFor(c, zxid, record)
+	res, err := x.applyToStore(c, zxid, record)
 	if err != nil {
 		return res, err
 	}
@@ -222,9 +223,9 @@ func (x Exclusive) evaluate(zxid proto.Zxid, record []byte, c *Call) (mvcc.Resul
 // outside the loop; see [mvcc.Store.StartApply].
 type deferredReader interface{ ReadLater(*mvcc.Values) }
 
-// applyFor applies a record to the store. It reads only as much for a response as the waiting call
-// c needs, and nothing if c is nil.
-func (x Exclusive) applyFor(c *Call, zxid proto.Zxid, record []byte) (mvcc.Result, error) {
+// applyToStore applies a record to the store. It reads the values for a response only if there is a
+// waiting call c, and leaves that to c's Handle if it is a deferredReader.
+func (x Exclusive) applyToStore(c *Call, zxid proto.Zxid, record []byte) (mvcc.Result, error) {
 	if c == nil {
 		return x.store.Replay(zxid, record)
 	}
@@ -239,27 +240,28 @@ func (x Exclusive) applyFor(c *Call, zxid proto.Zxid, record []byte) (mvcc.Resul
 	return result, err
 }
 
-// largeBatch is the size, in bytes, above which the store's pending changes should be written to
-// the storage.
-const largeBatch = 4 << 20
+// largeBatchBytes is the size, in bytes, above which the store's pending changes should be written
+// to the storage.
+const largeBatchBytes = 4 << 20
 
-// HasLargeBatch reports whether the caller should take the store's pending changes before it
-// applies more. They can be much larger than their transactions, because a put can copy an existing
-// value.
+// HasLargeBatch reports whether the store's unwritten changes are so large that the caller should
+// pass them to the storage before it applies more transactions. Small transactions can cause large
+// changes, because a put can copy an existing value.
 func (d *Dispatcher) HasLargeBatch() bool {
 	if d.store == nil {
 		return false
 	}
 	_, bytes := d.store.BatchSize()
-	return bytes > largeBatch
+	return bytes > largeBatchBytes
 }
 
 // Apply passes the transaction that was just applied to the tree on to the etcd store, and
-// completes the calls that waited for it. previous is the zxid before it. An etcd transaction
-// reaches the store only if it is committed and the server is serving. Otherwise it waits in
-// memory.
+// completes the calls that waited for it. previous is the zxid of the preceding transaction. If an
+// etcd transaction is not known to be committed, or the server is not serving, it waits in memory
+// for [Exclusive.ApplyWaiting].
 func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bool) error {
-	// The start of an epoch is not the zxid of any transaction, so it cannot be missing.
+	// Detect a history that skips storeZxid. A zxid with counter 0 only marks the start of an
+	// epoch, so no transaction has it.
 	if previous < x.storeZxid && x.storeZxid < hdr.Zxid && x.storeZxid.Counter() != 0 {
 		x.storeZxidMissing = true
 	}
@@ -291,7 +293,7 @@ func (x Exclusive) Apply(hdr *proto.TxnHeader, previous proto.Zxid, committed bo
 		}
 	}
 	x.answerWrite(hdr, &res)
-	x.finishAppliedReads()
+	x.finishCallsUpToApplied()
 	return nil
 }
 
@@ -303,9 +305,9 @@ func (x Exclusive) postpone(hdr *proto.TxnHeader) {
 	}
 }
 
-// Replace takes over the key space of o, after the tree was replaced with the one that belongs to
-// o. If o comes from a leader's snapshot, it brings its own store. If o was reread from disk after
-// a truncation, it has none, and Replace only drops the waiting transactions that were truncated.
+// Replace takes over the key space of o. Call it after replacing the tree with o's. If o comes from
+// a leader's snapshot, it has its own store. If o was reread from disk after a truncation, it has
+// no store, and Replace only drops the waiting transactions that were truncated.
 func (x Exclusive) Replace(o *Dispatcher) {
 	x.used = x.used || o.used
 	x.SetStoreZxid(0)
@@ -334,7 +336,7 @@ func (d *Dispatcher) TakeWatchResponses() []mvcc.WatchResponse {
 }
 
 // CheckInvariants checks that the key space and the pending calls are consistent with the replica.
-// reached is the last zxid of the tree, or the start of the epoch.
+// reached is the tree's last zxid, or the start of the current epoch if that is later.
 func (d *Dispatcher) CheckInvariants(hasLeader bool, reached proto.Zxid) error {
 	switch {
 	case d.service == nil:

@@ -6,11 +6,12 @@ import "zebu/proto"
 // the time that a response takes to reach its client.
 //
 // Leaders of release 0.1.0 respond to keepalives without asking a quorum, and may continue for
-// syncLimit plus a tick after they have lost it. So if the previous leader was of that release, or
-// is unknown, the margin lasts until that leader has certainly stopped.
+// syncLimit plus a tick after losing their quorum. So if the previous leader was of that release,
+// or is unknown, the margin lasts until that leader has certainly stopped.
 
 const (
-	// minMargin lets a client find the new leader: gRPC connects again after about a second.
+	// minMargin is the shortest extension of leases by a new leader. It lets clients find that
+	// leader: gRPC reconnects after about a second.
 	minMargin proto.Millis = 2000
 	// minStaleLeaderTicks is the minimum number of ticks for which a replaced leader is assumed to
 	// keep responding.
@@ -34,8 +35,9 @@ func newLeaseMargin(o Options) leaseMargin {
 	return leaseMargin{staleLeaderTime: proto.Millis(ticks) * o.Tick}
 }
 
-// enter records that this server starts to serve in an epoch. If it has skipped an epoch, there may
-// have been an unknown leader in between.
+// enter records that this server starts to serve in an epoch. If the epoch is new, and the previous
+// leader is unknown (an epoch was skipped) or renewed leases without a quorum, that leader may
+// still be responding. The margin then lasts until staleLeaderTime from now.
 func (m *leaseMargin) enter(now proto.Millis, epoch proto.Epoch, leaderAsksQuorum bool) {
 	knowsPrevious := epoch == m.epoch+1
 	if isNew := epoch != m.epoch; isNew && (!knowsPrevious || m.leaderSkipsQuorum) {
@@ -45,7 +47,7 @@ func (m *leaseMargin) enter(now proto.Millis, epoch proto.Epoch, leaderAsksQuoru
 }
 
 // at returns the margin for leases that restart now. A standalone server, which has no epoch, uses
-// the long margin, because its clients may have backed off while it was down.
+// the whole staleLeaderTime, because its clients may have backed off while it was down.
 func (m *leaseMargin) at(now proto.Millis) proto.Millis {
 	if m.epoch == 0 {
 		return m.staleLeaderTime

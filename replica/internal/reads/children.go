@@ -16,8 +16,9 @@ type ChildrenReply struct {
 }
 
 // ReadChildren handles a getChildren, getChildren2 or filteredList request and registers its watch.
-// It needs exclusive access to the state, but does not visit the children. It returns nil if the
-// request would fail or has a filter; [Reader.Read] then makes the reply.
+// It needs the state lock for writing, but leaves the slow work of listing the children to
+// [ChildrenReply.Append]. It returns nil if the request would fail or has a filter; the caller then
+// uses [Reader.Read].
 func (r *Reader) ReadChildren(c *Client, req *requests.Request) *ChildrenReply {
 	if c == nil {
 		return nil

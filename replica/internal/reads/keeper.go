@@ -10,7 +10,8 @@ import (
 // A connection uses ClickHouse Keeper's dialect once it has read /keeper/feature_flags
 // (docs/protocol/keeper.md). This file serves the virtual nodes below /keeper.
 
-// keeperFlags returns the flags that this server announces now.
+// keeperFlags returns the features of Keeper's dialect that this server currently offers to
+// clients.
 func (r *Reader) keeperFlags() proto.KeeperFlags {
 	flags := proto.AllKeeperFlags
 	if !r.KeeperWrites {
@@ -60,9 +61,10 @@ func (r *Reader) readKeeperNode(
 	return st.Append(dst), true
 }
 
-// RefusesHandshake reports whether a ClickHouse client requests compression, 64-bit xids or
-// tracing, which zebu does not support. The other fields of such a request cannot be decoded. When
-// the client gets a response with version 0, it reports the offending setting.
+// RefusesHandshake reports whether the server must refuse req, because it is from a ClickHouse
+// client that asks for compression, 64-bit xids or tracing (protocol versions 10 to 12). zebu
+// supports none of them, and cannot decode the rest of such a request. A response with version 0
+// makes the client report which of its settings is the cause.
 func (r *Reader) RefusesHandshake(req *proto.ConnectRequest) bool {
 	const compression, tracing = 10, 12
 	version := req.ProtocolVersion

@@ -8,26 +8,27 @@ import (
 	"zebu/znode"
 )
 
-// The filters that select the children that a filtered list contains.
+// The filters of filteredList and listWithData requests, which select the children to list.
 const (
 	allChildren = iota
 	persistentChildren
 	ephemeralChildren
 )
 
-// visitCost is the number of bytes that each visited child is charged against maxMultiRead. Filters
-// and ACLs can omit children from the reply, so the reply's size alone would not limit the work.
+// visitCost is the number of bytes that each visited child is charged against maxMultiReadBytes.
+// Filters and ACLs can omit children from the reply, so the reply's size alone would not limit the
+// work.
 const visitCost = 16
 
-// keeperRead makes the reply to one read in Keeper's dialect (docs/protocol/keeper.md#reads). If
-// that would be larger than maxMultiRead, it fails with a marshalling error.
+// keeperRead builds the reply to one read in Keeper's dialect (docs/protocol/keeper.md#reads). The
+// read fails with a marshalling error if the reply would exceed maxMultiReadBytes.
 type keeperRead struct {
 	r    *Reader
 	tree *znode.Tree
 	c    Client
-	d    *proto.Decoder
-	buf  []byte
-	end  int // the greatest allowed length of buf
+	d    *proto.Decoder // the rest of the request
+	buf  []byte         // the reply is appended to it
+	end  int            // the limit on len(buf); shared parts and visited children lower it
 }
 
 // readKeeper handles the reads that only Keeper has, or that differ from ZooKeeper's.
@@ -40,7 +41,7 @@ func (r *Reader) readKeeper(c *Client, op proto.OpCode, body, dst []byte) ([]byt
 		c:    *c, // a copy, so that the Client of other reads stays on the stack
 		d:    &d,
 		buf:  dst,
-		end:  len(dst) + maxMultiRead,
+		end:  len(dst) + maxMultiReadBytes,
 	}
 	var effect Effect
 	switch op {
@@ -76,8 +77,9 @@ func (k *keeperRead) readOne(op proto.OpCode) (effect Effect) {
 
 func (k *keeperRead) tooLarge() bool { return len(k.buf) > k.end }
 
-// multi handles a multiRead. Unlike in ZooKeeper, its operations set watches, and a failed one has
-// its own type and no body. If the request fails as a whole, it sets no watch.
+// multi handles Keeper's multiRead. Unlike in ZooKeeper, the operations can set watches, and the
+// result of a failed one has the operation's type instead of OpError, and no body. If the request
+// fails as a whole, no watch is set.
 func (k *keeperRead) multi() (all Effect) {
 	for {
 		var h proto.MultiHeader
@@ -111,7 +113,7 @@ func (k *keeperRead) multi() (all Effect) {
 	}
 }
 
-// with returns a list of watches with other added to w.
+// with returns the linked list w with other prepended. A w without a path is the empty list.
 func (w Watch) with(other Watch) Watch {
 	if w.Path != "" {
 		other.next = &w
@@ -123,7 +125,8 @@ func (k *keeperRead) readable(n *znode.Node) bool {
 	return k.tree.Permits(k.tree.ACL(n), proto.PermRead, k.c.IDs)
 }
 
-// lookup returns the node that a decoded request names.
+// lookup returns the node at path. It fails if the request was malformed, or if the node is missing
+// or the client may not read it.
 func (k *keeperRead) lookup(path string) (*znode.Node, proto.ErrCode) {
 	n := k.tree.Lookup(path)
 	switch {
@@ -176,8 +179,8 @@ func (k *keeperRead) list(op proto.OpCode) Effect {
 	return effect
 }
 
-// filter returns the children of the given kind. It fails unless all children are readable, because
-// a node's kind reveals part of its Stat.
+// filter returns the children that kind selects: all, persistent or ephemeral ones. It fails unless
+// the client may read every child, because whether a node is ephemeral is part of its Stat.
 func (k *keeperRead) filter(parent *znode.Node, kind byte) (found []*znode.Node, _ proto.ErrCode) {
 	k.end -= parent.NumChildren() * visitCost
 	if k.tooLarge() {

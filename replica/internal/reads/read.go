@@ -25,30 +25,30 @@ type Reader struct {
 	Lists Lists
 }
 
-// Client is what a read needs to know about an open connection. A nil Client stands for a closed
-// one, which gets no reply and no watch.
+// Client is what a read needs to know about an open connection. A nil *Client stands for a closed
+// connection, which gets no reply and no watch.
 type Client struct {
 	ID      watch.ConnID
 	Session proto.SessionID
-	IDs     []proto.ID
-	// Keeper points to the Keeper feature flags that the client has read. They are 0 for a
-	// ZooKeeper client.
+	IDs     []proto.ID // the authenticated identities, for ACL checks
+	// Keeper points to the connection's Keeper feature flags, which are set when the client reads
+	// /keeper/feature_flags. While they are 0, it uses ZooKeeper's protocol.
 	Keeper *proto.KeeperFlags
 }
 
 // Watch is a one-shot watch that a read sets.
 type Watch struct {
-	Path  string // points into the request; "" if there is no watch
-	Child bool   // the watch is in the child table, not in the data table
+	Path  string // shares memory with the request; "" if there is no watch
+	Child bool   // it watches the node's children, rather than its data or existence
 
 	next *Watch // the next watch, because Keeper's multiRead can set several
 }
 
 // Effect describes the side effects of a read, which the caller must carry out.
 type Effect struct {
-	Err   proto.ErrCode
-	Watch Watch // must be registered before the state lock is released
-	Close bool  // the connection ends after the reply
+	Err   proto.ErrCode // the error code in the reply
+	Watch Watch         // must be registered before the state lock is released
+	Close bool          // the connection ends after the reply
 
 	Shared *SharedParts // the parts to insert into the reply, or nil
 }
@@ -64,10 +64,10 @@ func NeedsExclusiveAccess(op proto.OpCode) bool {
 	return false
 }
 
-// AnswerSize estimates the size of the response to a read, in bytes. The caller can use it to limit
-// the responses in progress. Like [Reader.Read], it changes nothing.
+// AnswerSize estimates the size of the response to a read, in bytes, without executing the read.
+// The caller can use it to limit the responses in progress.
 func (r *Reader) AnswerSize(req *requests.Request) int {
-	const minPerChild = 40 // visiting a child takes time, however short its name is
+	const minPerChild = 40 // bytes; even a child with a short name takes time to visit
 	d := proto.NewDecoder(req.Body)
 	switch req.Op {
 	case proto.OpGetData, proto.OpGetChildren, proto.OpGetChildren2, proto.OpFilteredList:
@@ -80,7 +80,7 @@ func (r *Reader) AnswerSize(req *requests.Request) int {
 		}
 		return max(r.listSize(n), n.NumChildren()*minPerChild)
 	case proto.OpMultiRead, proto.OpListWithData, proto.OpListRecursive:
-		return maxMultiRead
+		return maxMultiReadBytes
 	}
 	return len(req.Body)
 }
@@ -127,7 +127,7 @@ func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Eff
 	if req.Op == proto.OpSetWatches || req.Op == proto.OpSetWatches2 {
 		return r.setWatches(c, req, dst)
 	}
-	if req.Op == proto.OpCloseSession { // only a local session is closed here
+	if req.Op == proto.OpCloseSession { // of a local session; closing any other is a write
 		dst = requests.AppendReplyHeader(dst, req.Xid, r.State.Applied, proto.OK)
 		requests.EndFrame(dst, start)
 		return dst, Effect{Close: true}
@@ -156,6 +156,7 @@ func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Eff
 // fail returns the Effect of a read that has failed with code.
 func fail(code proto.ErrCode) Effect { return Effect{Err: code} }
 
+// readBody executes the read op, and appends the part of its reply that follows the header.
 func (r *Reader) readBody(
 	c *Client, op proto.OpCode, d *proto.Decoder, dst []byte,
 ) ([]byte, Effect) {
@@ -177,7 +178,7 @@ func (r *Reader) readBody(
 	case proto.OpAddWatch:
 		return r.addWatch(c, d, dst)
 	case proto.OpCheckWatches, proto.OpRemoveWatches:
-		return dst, r.matchWatches(c, op, d)
+		return dst, r.checkOrRemoveWatches(c, op, d)
 	}
 	if *c.Keeper != 0 {
 		return r.readKeeper(c, op, d.Rest(), dst)

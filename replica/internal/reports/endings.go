@@ -11,24 +11,24 @@ import (
 // Ending describes a closed or expired session, or an expired etcd lease, for the event journal.
 type Ending struct {
 	Session proto.SessionID // 0 for a lease
-	Lease   mvcc.LeaseID
+	Lease   mvcc.LeaseID    // 0 for a session
 	// Expired is false if the client closed the session, and the fields below are then unset. On a
 	// learner it can be wrongly true: a learner takes any closeSession with cxid 0 for an expiry.
 	Expired bool
-	Decided bool         // this server, not another leader, has expired it
-	Timeout proto.Millis // 0 for a local session
-	Names   []string     // the first few of its ephemeral nodes or keys
-	Total   int          // how many ephemeral nodes or keys it had
+	Decided bool         // this server decided the expiry, rather than applying another's
+	Timeout proto.Millis // the session's timeout or the lease's TTL; 0 for a local session
+	Names   []string     // some of the session's ephemeral nodes, or of the lease's keys
+	Total   int          // the number of all those nodes or keys
 }
 
 // pendingExpiries tracks the expiries that this leader has proposed, until they are applied and
 // become an [Ending].
 type pendingExpiries struct {
-	maxNames int // the limit on Ending.Names; 0 disables endings
+	maxNames int // the maximum length of Ending.Names; 0 means that no Ending is recorded
 	// expiring has the sessions for which this leader has planned closeSession.
 	expiring map[proto.SessionID]bool
-	// revoking holds the leases whose revocation this leader has proposed. The proposal may never
-	// commit.
+	// revoking holds the Ending of each expired lease whose revocation this leader has proposed. It
+	// is reported only if the revocation is applied.
 	revoking map[mvcc.LeaseID]Ending
 }
 
@@ -56,8 +56,8 @@ func (c *Collector) SessionExpiring(s proto.SessionID) {
 	}
 }
 
-// RecordSessionEnd records the end of a session. It must be called before the closeSession
-// transaction is applied.
+// RecordSessionEnd records the [Ending] for the closeSession transaction hdr. before is the state
+// to which hdr has not been applied yet, and leads says that this server is the leader.
 func (c *Collector) RecordSessionEnd(hdr *proto.TxnHeader, before *state.Machine, leads bool) {
 	all, s := &c.expiries, hdr.ClientID
 	timeout, exists := before.Sessions.Timeout(s)
@@ -74,7 +74,8 @@ func (c *Collector) RecordSessionEnd(hdr *proto.TxnHeader, before *state.Machine
 	c.ready.endings = append(c.ready.endings, e)
 }
 
-// LocalSessionExpired records the expiry of a local session.
+// LocalSessionExpired records the expiry of a local session, which only this server knows, and
+// which ends without a transaction.
 func (c *Collector) LocalSessionExpired(s proto.SessionID) {
 	if all := &c.expiries; all.maxNames > 0 {
 		c.ready.endings = append(c.ready.endings, Ending{Session: s, Expired: true, Decided: true})
@@ -99,7 +100,8 @@ func (c *Collector) LeaseExpiring(id mvcc.LeaseID, store *mvcc.Store) {
 	}
 }
 
-// LeaseRevoked records that this leader has applied the revocation of a lease.
+// LeaseRevoked reports the [Ending] of a lease whose revocation this leader has applied, if it was
+// revoked because it had expired.
 func (c *Collector) LeaseRevoked(id mvcc.LeaseID) {
 	all := &c.expiries
 	if e, hasExpired := all.revoking[id]; hasExpired {
@@ -108,5 +110,6 @@ func (c *Collector) LeaseRevoked(id mvcc.LeaseID) {
 	}
 }
 
-// ForgetRevocations forgets the revocations that this leader has proposed.
+// ForgetRevocations drops the Endings prepared by LeaseExpiring that are not reported yet. Call it
+// when the role ends, because their revocations may never commit.
 func (c *Collector) ForgetRevocations() { clear(c.expiries.revoking) }

@@ -10,12 +10,12 @@ import (
 	"zebu/znode"
 )
 
-// TriggeredWatch describes a change of a znode, and how many watches it has triggered.
+// TriggeredWatch describes one change of a znode, even one that has triggered no watch.
 type TriggeredWatch struct {
 	Type    proto.EventType // 0 if only the access control list has changed
-	Path    string          // may point into the transaction
+	Path    string          // may share memory with the transaction's bytes
 	Size    int             // the bytes of data that were written
-	Watches int
+	Watches int             // how many watches the change has triggered
 }
 
 // DeletedEphemeral is an ephemeral node that was deleted because its session ended.
@@ -27,12 +27,13 @@ type DeletedEphemeral struct {
 // Collector accumulates the effects of transactions. The zero value is usable, but records no
 // [Ending].
 type Collector struct {
-	ready     batch // reports that the server may take
-	postponed []postponed
-	ttl       znode.TTLCounts
+	ready     batch           // reports that the server may take
+	postponed []postponed     // reports of transactions that are not known to be committed
+	ttl       znode.TTLCounts // nodes with a TTL created and deleted since TakeTTLCounts
 	expiries  pendingExpiries
 }
 
+// batch holds reports of all three kinds, each in the order in which they were recorded.
 type batch struct {
 	changes    []TriggeredWatch
 	ephemerals []DeletedEphemeral
@@ -77,7 +78,8 @@ func (c *Collector) AddDeletedEphemerals(s proto.SessionID, res *znode.Result) {
 // freed.
 const MaxKeptChanges = 1 << 16
 
-// TakeChanges returns the changes since the last call. The result is valid until the next report.
+// TakeChanges returns the znode changes since the last call. The slice is reused, so it is valid
+// only until the next change is recorded.
 func (c *Collector) TakeChanges() []TriggeredWatch {
 	changes := c.ready.changes
 	c.ready.changes = changes[:0]
@@ -101,17 +103,17 @@ func (c *Collector) TakeTTLCounts() znode.TTLCounts {
 	return counts
 }
 
-// Position marks a point in the collected reports, for [Collector.Postpone]. Taking reports
-// invalidates it.
+// Position marks how many reports of each kind have been collected, so that [Collector.Postpone]
+// can hold back the later ones. It becomes invalid when reports are taken.
 type Position struct{ changes, ephemerals, endings int }
 
-// Position returns the position before the next report.
+// Position returns the current end of the collected reports.
 func (c *Collector) Position() Position {
 	return Position{len(c.ready.changes), len(c.ready.ephemerals), len(c.ready.endings)}
 }
 
-// Postpone holds back the reports collected after since, because their transaction z may not be
-// committed.
+// Postpone holds back the reports collected after the position since, until [Collector.Release].
+// They belong to transaction z, which may not be committed.
 func (c *Collector) Postpone(since Position, z proto.Zxid) {
 	p := postponed{zxid: z}
 	p.changes = cutAfter(&c.ready.changes, since.changes)
@@ -130,9 +132,9 @@ func cutAfter[T any](list *[]T, n int) []T {
 	return rest
 }
 
-// DropEndingsAfter drops the session endings of the postponed transactions after the given zxid,
-// because those may have left the history. Their znode changes are still reported: consumers reread
-// the node, and must notice that it has changed back.
+// DropEndingsAfter drops the session endings and deleted ephemerals of the postponed transactions
+// after the given zxid, because those transactions may have been truncated. Their znode changes are
+// still reported, so that consumers reread each node and notice that it has changed back.
 func (c *Collector) DropEndingsAfter(after proto.Zxid) {
 	for i := range c.postponed {
 		if p := &c.postponed[i]; p.zxid > after {

@@ -3,9 +3,9 @@
 // Every member must store what the ensemble commits. So a member with a nearly full disk gains
 // nothing by rejecting only its own clients' writes. Instead, the leader decides for all:
 //
-//   - A follower tells the leader when it is low on space, and when that has ended.
-//   - While the voters with enough space are a quorum, all members accept writes. The ensemble goes
-//     on even if the others stop. A leader that is low on space hands over.
+//   - A follower tells the leader when it is low on space, and when it has space again.
+//   - While the voters with enough space are a quorum, all members accept writes. That quorum can
+//     go on even if the other voters stop. A leader that is low on space transfers its leadership.
 //   - Otherwise the leader tells its learners that the space is exhausted, and all members refuse
 //     requests that add etcd keys.
 //
@@ -27,21 +27,21 @@ type State int32
 // The states of the ensemble's disk space.
 const (
 	Unknown   State = iota // each server decides by its own disk
-	Enough                 // no quorum is known to be short of space
-	Exhausted              // the ensemble depends on a voter that is low on space
+	Enough                 // no voter is low on space, or those with space form a quorum
+	Exhausted              // no quorum can be formed without a voter that is low on space
 )
 
 // Durations in milliseconds.
 const (
 	// decisionInterval is the time between two decisions while a member is low on space.
 	decisionInterval proto.Millis = 200
-	// spaceJoinTime is how long after an election the voters may take to join and report their
-	// space.
-	spaceJoinTime proto.Millis = 1000
+	// joinGracePeriod is how long a new leader assumes that the voters that have not joined it yet
+	// have space.
+	joinGracePeriod proto.Millis = 1000
 )
 
-// Report returns an ASK of the given kind, which says whether the sender's disk (AskOwnSpace) or
-// the ensemble (AskEnsembleSpace) is out of space.
+// Report returns an ASK message that says whether space is exhausted. kind is AskOwnSpace for a
+// follower's report on its disk, or AskEnsembleSpace for the leader's decision.
 func Report(kind int32, exhausted bool) proto.Ask {
 	if exhausted {
 		return proto.Ask{Kind: kind, Value: int64(Exhausted)}
@@ -55,10 +55,11 @@ func SaysExhausted(a proto.Ask) bool { return a.Value == int64(Exhausted) }
 // Decider decides for one leader whether the ensemble has disk space for more etcd keys.
 type Decider struct {
 	self         proto.ServerID
-	exhausted    bool // the last decision
-	lowFollowers map[proto.ServerID]*learners.Link
-	joinDeadline proto.Millis // until then, voters that have not joined count as having space
-	nextDecision proto.Millis
+	exhausted    bool                              // the last decision was that space is exhausted
+	lowFollowers map[proto.ServerID]*learners.Link // the followers that are low on space
+	// Until joinDeadline, voters that have not joined count as having space.
+	joinDeadline proto.Millis
+	nextDecision proto.Millis // the earliest time of the next decision
 }
 
 // NewDecider returns the decider of a leader that begins to serve.
@@ -66,7 +67,7 @@ func NewDecider(self proto.ServerID, now proto.Millis) Decider {
 	return Decider{
 		self:         self,
 		lowFollowers: map[proto.ServerID]*learners.Link{},
-		joinDeadline: now + spaceJoinTime,
+		joinDeadline: now + joinGracePeriod,
 	}
 }
 
@@ -89,8 +90,9 @@ func (d *Decider) Due(now proto.Millis, low bool) bool {
 	return concerned && now >= d.nextDecision
 }
 
-// Decide determines whether a quorum has enough disk space, and reports whether the learners must
-// be told. While space is exhausted they are told every time, because some may have just joined.
+// Decide determines whether the voters in sync that have space form a quorum of c, and reports
+// whether to send the decision to the learners. That is so when it changes, and every time while
+// space is exhausted, because a learner may have just joined. low is as in [Decider.Due].
 func (d *Decider) Decide(now proto.Millis, low bool, c *quorum.Config, inSync quorum.Set) bool {
 	d.nextDecision = now + decisionInterval
 	maps.DeleteFunc(d.lowFollowers,

@@ -12,12 +12,12 @@ type Digest struct {
 	Digest uint64
 }
 
-// digestRing keeps the digests of the last 1024 zxids divisible by 128, as ZooKeeper does for its
-// hash command.
+// digestRing keeps the tree's digest at every 128th zxid, for ZooKeeper's hash command. It holds
+// the last 1024 of them.
 type digestRing struct {
 	at   [1024]Digest
-	next int
-	full bool
+	next int  // the index to write next
+	full bool // the ring has wrapped around, so next is also the oldest entry
 }
 
 func (d *digestRing) add(z proto.Zxid, digest uint64) {
@@ -26,7 +26,7 @@ func (d *digestRing) add(z proto.Zxid, digest uint64) {
 	d.full = d.full || d.next == 0
 }
 
-// Digests returns the recorded digests, oldest first.
+// Digests returns the tree's recent digests, one per 128 zxids, oldest first.
 func (m *Machine) Digests() []Digest {
 	d := &m.digests
 	if !d.full {
@@ -48,7 +48,9 @@ func (m *Machine) CombinedDigest() (digest uint64, ok bool) {
 	return digest, ok
 }
 
-// checkDigest compares the digest of the tree with the one in the last transaction.
+// checkDigest compares the tree's digest with the one in the last transaction. It counts a
+// mismatch, and returns it as an error only with StrictDigest. It also keeps every 128th digest for
+// [Machine.Digests].
 func (x Exclusive) checkDigest() error {
 	z := x.Applied
 	digest, on := x.Tree.Digest()
