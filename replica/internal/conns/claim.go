@@ -19,7 +19,7 @@ import (
 //     closes the old connection. ZooKeeper and older releases make no claims, so any transaction of
 //     the session that came through another server has the same effect.
 //   - All transactions of the session's earlier connections come before the claim. So they cannot
-//     be taken for requests of the new connection, which may use the same cxids.
+//     be mistaken for requests of the new connection, which may use the same cxids.
 //   - The commit shows that a quorum still followed the leader after it renewed the session. That
 //     gives the connection its first session lease (lease.go).
 //
@@ -29,7 +29,7 @@ import (
 // With zebu.fastFailover=false there are no claims. When a client resumes a session, a learner
 // forwards a sync instead; see [Table.ResumeBarrier]. The client does not wait for that sync.
 
-// emptyMulti is the body of a claim.
+// emptyMulti is the request body of a claim: a multi without operations.
 var emptyMulti = (&proto.MultiHeader{Op: proto.OpError, Done: true, Err: -1}).Append(nil)
 
 // Accept completes the handshake for a session that the leader has found alive. If this server
@@ -42,8 +42,8 @@ func (x Exclusive) Accept(h Handshake) {
 	x.Claim(h)
 }
 
-// Claim proposes a claim for the session. The handshake completes when the claim is applied, so the
-// client sees everything that the leader has proposed before it.
+// Claim queues a claim for the session, to be sent to the leader. The handshake completes when the
+// claim is applied, so the client sees everything that the leader proposed before the claim.
 func (x Exclusive) Claim(h Handshake) {
 	c := h.Conn
 	// The cxid is negative and contains the server id, so no client or other server uses it.
@@ -62,9 +62,10 @@ func (c *Conn) isClaiming() bool {
 	return !c.established && len(c.awaitingLeader) > 0 && c.awaitingLeader[0].op == proto.OpMulti
 }
 
-// ClosePreviousConn closes a session's existing connection to this server, before the leader is
-// asked to validate a new one. To the leader, both connections have the same owner. So it would
-// accept late requests from the old one, even if the client has used another server in between.
+// ClosePreviousConn closes a session's existing connection to this learner, if clients are kept
+// through elections. Call it before asking the leader to validate a new connection. The leader
+// cannot tell two connections to one learner apart, so it would accept late requests from the old
+// one, even if the client has used another server in between.
 func (x Exclusive) ClosePreviousConn(s proto.SessionID) {
 	if old := x.bySession[s]; old != nil && x.keepsClients {
 		x.closeReplaced(old)
@@ -72,9 +73,9 @@ func (x Exclusive) ClosePreviousConn(s proto.SessionID) {
 }
 
 // detectMove marks a connection as moved if the transaction just applied belongs to its session,
-// but came through another server. It must run before the transaction is answered.
+// but came through another server. It must run before the transaction's request leaves t.pending.
 func (t *Table) detectMove(hdr *proto.TxnHeader) {
-	isOwn := t.pending.waitsFor(hdr.Zxid) && t.pending.at(0).conn != nil
+	isOwn := t.pending.oldestIsDueBy(hdr.Zxid) && t.pending.at(0).conn != nil
 	if t.keepsClients && !isOwn && !requests.IsRefusedAsMoved(&t.state.Result) {
 		t.markMoved(hdr.ClientID)
 	}

@@ -182,7 +182,7 @@ func TestQueuedReadsAreReleased(t *testing.T) {
 		f.answerUpTo(z-1, nil)
 		assert.Len(t, c.queue, 1, "reads in the queue")
 	}
-	assert.Equal(t, queueChunk, cap(c.queueBuf), "bytes that the queue holds")
+	assert.Equal(t, queueChunkBytes, cap(c.queueBuf), "bytes that the queue holds")
 }
 
 func TestPendingWriteIsRemovedBySessionAndXid(t *testing.T) {
@@ -296,7 +296,7 @@ func TestTransactionMatchesOnlyTheRequestWithItsXid(t *testing.T) {
 func TestQueuedReadsLeaveNoMemoryBehind(t *testing.T) {
 	f := newFixture(t, Options{})
 	c := f.connect(1)
-	read := proto.PathWatchRequest{Path: "/" + strings.Repeat("n", 2*queueChunk)}
+	read := proto.PathWatchRequest{Path: "/" + strings.Repeat("n", 2*queueChunkBytes)}
 	f.Admit(c, &requests.Request{Op: proto.OpExists, Body: read.Append(nil)}, false)
 	f.AnswerReadyRequests()
 	assert.Equal(t, 0, cap(c.queueBuf), "bytes kept")

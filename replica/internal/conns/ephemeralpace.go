@@ -17,8 +17,8 @@ const (
 	ephemeralsPerMilli = 2
 )
 
-// startThrottling starts a period of throttling if a closing session has many ephemeral nodes. The
-// period is proportional to their number.
+// startThrottling starts a period of throttling if nodes, the number of ephemeral nodes of a
+// closing session, exceeds manyEphemerals. The period is proportional to that number.
 func (x Exclusive) startThrottling(nodes int) {
 	if nodes > manyEphemerals {
 		x.throttleUntil = max(x.throttleUntil, x.now+proto.Millis(nodes/ephemeralsPerMilli))
@@ -26,8 +26,8 @@ func (x Exclusive) startThrottling(nodes int) {
 }
 
 // EphemeralPause returns how long to delay the next write of c, in proportion to the ephemeral
-// nodes that its session has created since the last call. The caller holds the state lock for
-// reading, and only one goroutine may call it for c.
+// nodes that its session has created since the last call. It returns 0 unless the session is
+// throttled. The caller holds the state lock for reading, and only one goroutine may call it for c.
 func (t *Table) EphemeralPause(c *Conn, now proto.Millis) proto.Millis {
 	if now >= t.throttleUntil {
 		c.countedEphemerals = 0

@@ -9,8 +9,8 @@ import (
 // leader assigns zxids.
 const unknownZxid proto.Zxid = 1<<63 - 1
 
-// Forward returns the packet that takes a write or sync of c to the leader. The leader handles a
-// learner's requests in order, so they are answered in order.
+// Forward records a write or sync of c as pending, and returns the packet to send to the leader.
+// The leader handles a learner's requests in order, so they are answered in order.
 func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 	f := proto.ForwardedRequest{Session: c.Session, Cxid: req.Xid, Op: req.Op, Body: req.Body}
 	packet := proto.QuorumPacket{
@@ -27,13 +27,13 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 	return packet
 }
 
-// ResumeBarrier returns a sync that a learner which makes no claims (no fast failover) must forward
-// before the first request of a resumed session. The leader responds to it after committing the
-// writes of the session's earlier connections. So [Exclusive.MatchForwarded] cannot mistake those
-// for new requests.
+// ResumeBarrier returns a sync to forward before the first request of a resumed session. A learner
+// without fast failover uses it instead of a claim. The leader responds to the sync after it has
+// committed the writes of the session's earlier connections, so [Exclusive.MatchForwarded] cannot
+// mistake those writes for new requests.
 //
-// The sync has no session, because an observer master disconnects an observer that forwards a
-// request of a session that has moved.
+// The sync has no session, because an observer master (a follower that relays for observers)
+// disconnects an observer that forwards a request of a session that has moved.
 func (t *Table) ResumeBarrier() proto.QuorumPacket {
 	t.pending.push(pendingWrite{zxid: unknownZxid, op: proto.OpSync})
 	// The cxid 1 distinguishes this sync from the leader's own transactions, which have no session
@@ -53,13 +53,14 @@ func (t *Table) Withdraw(s proto.SessionID, xid int32) {
 
 // MatchForwarded checks whether a committed transaction comes from a request that this learner has
 // forwarded. It compares the session and the cxid (docs/protocol/zab.md#broadcast). If they match,
-// it records the zxid.
+// the request gets the transaction's zxid, so that [Exclusive.AnswerRequestsFor] answers it.
 //
-// Requests are answered in order. So the leader has skipped all requests that were forwarded before
-// this one. A leader may skip a write that it cannot decode, but never a sync.
+// The leader handles requests in order, so it has skipped any older pending ones, and they are
+// dropped. A leader may skip a write that it cannot decode, but never a sync.
 //
 // Some clients, such as kazoo, restart their cxids at 1 on each connection. So a transaction from
-// another connection of the session can have the cxid of a pending request.
+// another connection of the session can have the cxid of a pending request; see
+// mayMatchLaterRequest.
 func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 	for i := range x.pending.len() {
 		p := x.pending.at(i)
@@ -79,8 +80,8 @@ func (x Exclusive) MatchForwarded(hdr *proto.TxnHeader) {
 }
 
 // mayMatchLaterRequest reports whether the transaction just applied may be matched with a pending
-// request other than the oldest. That requires that it cannot come from another connection of its
-// session: the session has not moved, and the transaction has no session error.
+// request other than the oldest. That is safe only if no other connection of the session can have
+// sent it: the session has not moved, and the result is not "session moved" or "session expired".
 func (t *Table) mayMatchLaterRequest(hdr *proto.TxnHeader) bool {
 	c := t.bySession[hdr.ClientID]
 	return c != nil && !c.moved && !requests.HasSessionError(&t.state.Result)
@@ -123,8 +124,8 @@ func (t *Table) MarkActive(c *Conn) {
 }
 
 // TakeActiveSessions returns the data for a response to the leader's PING: the sessions that were
-// active since the last one. The result is never nil, because ZooKeeper's leader cannot handle null
-// data.
+// active since the last call. The result is never nil, because ZooKeeper's leader cannot handle
+// null data.
 func (t *Table) TakeActiveSessions() []byte {
 	data := []byte{}
 	for _, c := range t.active {

@@ -19,7 +19,9 @@ type heldOutput struct {
 
 	eventBytes int // how many bytes of buf belong to watch events
 
-	retried bool // the session lease was too old for a held reply, and was requested again
+	// retried says that checkLeases has requested one more session lease for a held reply. If that
+	// lease is too old on arrival as well, the connection is closed.
+	retried bool
 }
 
 func (h *heldOutput) hasReply() bool {
@@ -33,10 +35,10 @@ func (x Exclusive) emit(o Output) {
 	case !x.keepsClients || x.MayAnswer(c, x.now),
 		o.Op == proto.OpPing && x.mayAnswerPing(c, x.now):
 		x.out = append(x.out, o)
-	case o.Close && o.Start == o.End: // a close without data reveals no state
+	case o.Close && o.Start == o.End: // a close without data tells the client nothing
 		x.dropHeld(c)
 		x.out = append(x.out, o)
-	case o.Close && !x.suspension.active: // after a close, the client assumes nothing
+	case o.Close && !x.suspension.active: // a reply followed by a close needs no lease
 		x.release(c)
 		x.out = append(x.out, o)
 	case !o.Reply && c.heldOutput != nil && c.heldOutput.eventBytes > maxHeldBytes:
@@ -46,6 +48,7 @@ func (x Exclusive) emit(o Output) {
 	}
 }
 
+// hold copies an output to the held output of its connection.
 func (x Exclusive) hold(o Output) {
 	c := o.Conn
 	if c.heldOutput == nil {
@@ -56,8 +59,8 @@ func (x Exclusive) hold(o Output) {
 	h.buf = append(h.buf, x.buf[o.Start:o.End]...)
 	o.Start, o.End = start, len(h.buf)
 	h.outs = append(h.outs, o)
-	// Only a reply requests a lease. If watch events did, a dead client's session might never
-	// expire.
+	// Request a session lease only for a reply. Renewing for watch events too could keep a dead
+	// client's session alive forever.
 	if o.Reply {
 		x.wantLease(c)
 	} else {
@@ -81,8 +84,8 @@ func (x Exclusive) release(c *Conn) {
 	}
 }
 
-// releaseHeld sends the held output of all connections that have a lease. Service must not be
-// suspended.
+// releaseHeld sends the held output of all connections that have a valid session lease or need
+// none, unless HoldAll is in effect. It must not be called during a suspension.
 func (x Exclusive) releaseHeld() {
 	x.withHeldOutput = slices.DeleteFunc(x.withHeldOutput, func(c *Conn) bool {
 		if x.hasLease(c, x.now) && !x.IsHolding() {
@@ -111,7 +114,7 @@ func (x Exclusive) dropHeld(c *Conn) {
 // holdState records whether [Table.HoldAll] is in effect.
 type holdState struct {
 	active bool
-	since  proto.Millis // when the hold began; 0 if it has no timeout
+	since  proto.Millis // when the hold began; 0 if the connections may wait indefinitely
 }
 
 // HoldAll holds back all output except ping replies, because this server is a leader that cannot

@@ -74,8 +74,9 @@ func (t *Table) checkUnfinishedWrites() error {
 	return nil
 }
 
-// checkSuspension checks that a server without a role has connections only during a suspension, and
-// that a later step will send every kept request and all held output.
+// checkSuspension checks that a server that does not serve has connections only during a
+// suspension. It also checks that no request in awaitingLeader and no held output can be left
+// unsent forever.
 func (t *Table) checkSuspension(serving bool) error {
 	suspended := t.suspension.active
 	switch {

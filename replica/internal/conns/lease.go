@@ -24,9 +24,9 @@ import (
 // cannot start before this server has requested the session. For a resumed one, the claim confirms
 // the leader (claim.go). A local session needs no lease.
 //
-// A lagging learner's link is congested with transactions. So the leader also repeats its last
-// response in heartbeats, unless that lists more than 1,000 sessions. An id ties each response to
-// one request, so a repeated heartbeat extends no lease.
+// On a lagging learner's link, the response waits behind transactions. So the leader also repeats
+// its last response in heartbeats, unless the response lists more than 1,000 sessions. An id ties
+// each response to one request, so a repeated heartbeat extends no lease.
 //
 // Without a valid lease, output is held back until the next lease arrives (hold.go). If none
 // arrives, the server closes the connection while the client can still resume its session
@@ -35,11 +35,11 @@ import (
 // lease is the session lease of one connection.
 type lease struct {
 	start       proto.Millis // when this server requested the current lease
-	wantedSince proto.Millis // when the active client began to wait for a new lease, or 0
+	wantedSince proto.Millis // when the wait for a new lease began; 0 if none is awaited
 	isWanted    bool         // the connection is in leaseRequests.wanted
-	// sentLateEvent says that a watch event was sent although the lease was too old for replies.
-	// The connection must then close before the lease ends; see [Exclusive.checkLeases].
-	sentLateEvent bool
+	// sentEventOnOldLease says that a watch event was sent although the lease was too old for
+	// replies. The connection must then close before the lease ends; see [Exclusive.checkLeases].
+	sentEventOnOldLease bool
 }
 
 // leaseRequests tracks a server's requests for session leases. At most one request is in flight.
@@ -53,8 +53,8 @@ type leaseRequests struct {
 	id          int64          // identifies the last request
 	answer      *proto.Renewal // the leader's response until ApplyLeaseAnswer handles it, or nil
 
-	checkedAt proto.Millis // when checkLeases last ran
-	resumedAt proto.Millis // when the last process pause ended
+	checkedAt    proto.Millis // when checkLeases last ran
+	pauseEndedAt proto.Millis // when this process last woke from a pause; see RecordProcessPause
 }
 
 // leaseInterval returns the minimum interval between lease requests that are not urgent, and
@@ -73,20 +73,20 @@ func (t *Table) StartLeases(on bool) {
 		}
 	}
 	old := &t.leaseRequests
-	t.leaseRequests = leaseRequests{enabled: on, id: old.id, resumedAt: old.resumedAt}
+	t.leaseRequests = leaseRequests{enabled: on, id: old.id, pauseEndedAt: old.pauseEndedAt}
 }
 
-// UsesLeases reports whether the leader grants leases.
+// UsesLeases reports whether the leader grants session leases.
 func (t *Table) UsesLeases() bool { return t.leaseRequests.enabled }
 
-// BeginLease starts the first lease of c. It is called when this server asks the leader to create
-// or validate the session.
+// BeginLease starts the first session lease of c. Call it when this server asks the leader to
+// create or validate the session.
 func (t *Table) BeginLease(c *Conn) { c.lease.start = t.now }
 
 // needsLease reports whether output for c requires a valid session lease.
 func (t *Table) needsLease(c *Conn) bool { return t.leaseRequests.enabled && c.open && !c.local }
 
-// hasLease reports whether the lease of c, if it needs one, allows a response at the given time.
+// hasLease reports whether c needs no session lease, or has one recent enough to allow a response.
 func (t *Table) hasLease(c *Conn, now proto.Millis) bool {
 	return !t.needsLease(c) || now <= c.lease.start+session.AnswerTime(c.Timeout)
 }
@@ -114,14 +114,14 @@ func (t *Table) NextRenewal() (at proto.Millis, ok bool) {
 	return l.requestedAt + t.leaseInterval(), ok
 }
 
-// RequestLeases builds the next lease request, and records it as in flight. wall is the time since
-// the Unix epoch.
+// RequestLeases builds the next session lease request for the leader, and records it as in flight.
+// wall, the time since the Unix epoch, is used for the request's id.
 func (t *Table) RequestLeases(wall proto.Millis) proto.Renewal {
 	l := &t.leaseRequests
 	l.requested, l.wanted = l.wanted, l.requested
 	l.requestedAt, l.urgent = t.now, false
-	// Ids must not repeat after a restart, because an observer master can relay a response meant
-	// for the previous process.
+	// Ids must not repeat after a restart, because a follower that relays for this observer can
+	// pass on a response meant for the previous process.
 	l.id = max(l.id+1, int64(wall))
 	request := proto.Renewal{Server: t.opt.ServerID, ID: l.id}
 	request.Sessions = make([]proto.Touch, 0, len(l.requested))
@@ -135,8 +135,8 @@ func (t *Table) RequestLeases(wall proto.Millis) proto.Renewal {
 	return request
 }
 
-// SetLeaseAnswer stores the leader's response for [Exclusive.ApplyLeaseAnswer]. It ignores a
-// duplicate, and a response to an earlier request.
+// SetLeaseAnswer stores the leader's response to a session lease request, for
+// [Exclusive.ApplyLeaseAnswer]. It ignores a duplicate, and a response to an earlier request.
 func (t *Table) SetLeaseAnswer(answer proto.Renewal) {
 	if l := &t.leaseRequests; answer.ID == l.id && len(l.requested) > 0 {
 		l.answer = &answer
@@ -177,7 +177,7 @@ func (x Exclusive) ApplyLeaseAnswer() {
 
 // RecordProcessPause records that this process was paused until now. It could not request leases
 // meanwhile, so the pause does not count towards the time that clients have waited for one.
-func (t *Table) RecordProcessPause() { t.leaseRequests.resumedAt = t.now }
+func (t *Table) RecordProcessPause() { t.leaseRequests.pauseEndedAt = t.now }
 
 // checkLeases closes the connections of active clients whose lease is about to end without having
 // been renewed.
@@ -195,26 +195,26 @@ func (x Exclusive) checkLeases() {
 		l := &c.lease
 		endsSoon := now >= l.start+session.CloseTime(c.Timeout)
 		silent := l.wantedSince == 0
-		waited := now - max(l.wantedSince, x.leaseRequests.resumedAt)
+		waited := now - max(l.wantedSince, x.leaseRequests.pauseEndedAt)
 		unanswered := !silent && waited >= session.MoveTime(c.Timeout)
 		switch {
-		case endsSoon && (unanswered || l.sentLateEvent):
+		case endsSoon && (unanswered || l.sentEventOnOldLease):
 			x.Close(c)
 		case !silent || c.heldOutput == nil || x.suspension.active || x.IsHolding():
 		case c.heldOutput.retried: // more requests would keep a dead client's session alive
 			x.Close(c)
-		case c.heldOutput.hasReply(): // the last lease was already too old for it
+		case c.heldOutput.hasReply(): // the last lease arrived too old to send the reply
 			c.heldOutput.retried, x.leaseRequests.urgent = true, true
 			x.wantLease(c)
 		case !endsSoon:
-			l.sentLateEvent = true
+			l.sentEventOnOldLease = true
 			x.release(c)
 		}
 	}
 }
 
-// CloseOverdue closes the connections that have waited too long for a leader or a lease. joinTime
-// is extra time for joining a new leader over slow disks and links.
+// CloseOverdue closes the connections that have waited too long for a leader or a session lease.
+// joinTime extends the wait for a leader, to allow for slow disks and links.
 func (x Exclusive) CloseOverdue(joinTime proto.Millis) {
 	if !x.keepsClients || x.now < x.leaseRequests.checkedAt+x.leaseInterval() {
 		return

@@ -16,7 +16,7 @@ func (t *Table) AllowLocal() {
 	}
 }
 
-// Locals returns the tracker of the local sessions, or nil.
+// Locals returns the expiry tracker of the local sessions, or nil if they are not enabled.
 func (t *Table) Locals() *session.Tracker { return t.locals }
 
 // IsLocal reports whether s is a local session of this server.
@@ -28,7 +28,7 @@ func (t *Table) IsLocal(s proto.SessionID) bool {
 	return ok
 }
 
-// ServeLocal creates or resumes the local session that the connection names.
+// ServeLocal creates or resumes the local session h.Conn.Session, and completes the handshake.
 func (x Exclusive) ServeLocal(h Handshake) {
 	c := h.Conn
 	c.local = true

@@ -8,8 +8,8 @@ import (
 // The methods in this file change nothing in the table, so several goroutines may call them while
 // they hold the state lock for reading.
 
-// Client returns the data about c that a read needs. It returns nil if the session has ended or
-// moved, because another connection may have taken over the slot of c.
+// Client returns the data about c that a read needs. It returns nil if c has no slot, as after a
+// close, because c.ID may then belong to another connection.
 func (c *Conn) Client() *reads.Client {
 	if !c.open {
 		return nil
@@ -17,9 +17,9 @@ func (c *Conn) Client() *reads.Client {
 	return &reads.Client{ID: c.ID, Session: c.Session, IDs: c.IDs, Keeper: &c.keeper}
 }
 
-// MayAnswer reports whether the server may respond to c at the given monotonic time. If not, a read
-// must be queued instead of running immediately. The caller must hold the state lock, and must read
-// the clock after it has received the request.
+// MayAnswer reports whether the server may respond to c at the monotonic time now. If not, a read
+// must be queued instead of running immediately. The caller must hold the state lock, and now must
+// not be earlier than the arrival of the request.
 func (t *Table) MayAnswer(c *Conn, now proto.Millis) bool {
 	return !t.IsHolding() && t.mayAnswerPing(c, now)
 }

@@ -16,10 +16,10 @@ import (
 //     watches and makes replies as usual, but holds all output (hold.go). When it serves again, its
 //     whole history is committed, so the held output is valid. If the state has been replaced
 //     instead, by a snapshot or a truncation of applied transactions, it closes all connections.
-//  2. Each transaction since a request was sent passes through this replica, which looks for the
-//     request in it. A leader handles the requests of a connection in order, so only the oldest
-//     write can match. Transactions of the session's earlier connections cannot match, because they
-//     were applied before the client could send anything (claim.go).
+//  2. This replica applies every transaction that follows the sending of a request, and checks
+//     whether it came from that request. A leader handles the requests of a connection in order, so
+//     only the oldest write can match. Transactions of the session's earlier connections cannot
+//     match, because they were applied before the client could send anything (claim.go).
 //  3. If a request has not been found by the time the replica serves in a later epoch, it can never
 //     commit: that epoch began without it, and so does each later one. So it is sent again. If
 //     service resumes in the same epoch, the leader may still have the request, so the connections
@@ -30,16 +30,16 @@ import (
 //  5. A new leader gives a session to the first server that uses it. So the connection of a session
 //     that has moved is closed before anything is sent again (claim.go).
 
-// maxSuspension is how long a server with a fast disk keeps its clients without a leader. After
-// that they should try other servers, which may have one.
+// maxSuspension is how long a server keeps its clients without a leader, not counting the extra
+// time for slow disks and links. After that they should try other servers, which may have a leader.
 const maxSuspension proto.Millis = 3000
 
 // suspension is the time between two roles, during which a member keeps its clients.
 type suspension struct {
 	active    bool
-	since     proto.Millis
-	epoch     proto.Epoch // the epoch of the ended role, in which the last requests were sent
-	abandoned bool        // the clients cannot be kept, and CloseMarked closes their connections
+	since     proto.Millis // when the clients began to wait, including a preceding HoldAll
+	epoch     proto.Epoch  // the epoch of the ended role, in which the last requests were sent
+	abandoned bool         // the clients cannot be kept, and CloseMarked closes their connections
 }
 
 // KeepClients makes clients stay connected between two roles, that is, through an election.
@@ -51,9 +51,9 @@ func (t *Table) KeepsClients() bool { return t.keepsClients }
 // Suspended reports whether service is suspended.
 func (t *Table) Suspended() bool { return t.suspension.active }
 
-// SuspendOrClose is called when service under the leader of an epoch ends. It starts a suspension
-// if clients are kept, and otherwise closes all connections. Either way, no client sees an
-// uncommitted transaction.
+// SuspendOrClose must be called when this member stops serving in the given epoch. It starts a
+// suspension if clients are kept between roles, and otherwise closes all connections. Either way,
+// no client sees an uncommitted transaction.
 func (x Exclusive) SuspendOrClose(epoch proto.Epoch) {
 	inUse := len(x.bySession) > 0 || x.pending.len() > 0
 	if inUse && !x.keepsClients {
@@ -81,9 +81,9 @@ func (x Exclusive) SuspendOrClose(epoch proto.Epoch) {
 	x.toResend = nil
 }
 
-// Stop ends service in a role. If the role had a leader, [Exclusive.SuspendOrClose] must be called
-// first. During a suspension, the unanswered handshakes wait for the next leader. Otherwise all
-// connections are closed.
+// Stop ends service. If the server had a leader, [Exclusive.SuspendOrClose] must be called first.
+// If that has started a suspension, the unanswered handshakes wait for the next leader. Otherwise
+// all connections are closed.
 func (x Exclusive) Stop(unanswered []Handshake) {
 	x.deferred = append(x.deferred, unanswered...)
 	x.TakeActiveSessions() // discard the activity: the next leader restarts all timeouts
@@ -176,8 +176,8 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 }
 
 // MustRenew reports whether the session of c must be renewed with a new leader immediately. That is
-// so if the client is waiting for a lease, if its session is not in the committed table, or if the
-// connection's timeout is longer than the committed one, which the new leader uses. Other sessions
+// so if the client is waiting for a session lease, if no transaction has created its session, or if
+// c has a longer timeout than that transaction recorded, which the new leader uses. Other sessions
 // wait for their client's next request: the client may be dead, and each election would otherwise
 // extend its session.
 func (t *Table) MustRenew(c *Conn) bool {
@@ -185,8 +185,8 @@ func (t *Table) MustRenew(c *Conn) bool {
 	return !isGlobal || c.Timeout > created || c.lease.wantedSince != 0
 }
 
-// Resend calls send for each kept request that can now go to the leader. It must not run while
-// transactions are being applied.
+// Resend calls send for each request in Conn.awaitingLeader that can now go to the leader,
+// including new claims. It must not run while transactions are being applied.
 func (t *Table) Resend(send func(*Conn, *requests.Request)) {
 	for _, c := range t.toResend {
 		t.resendRequestsOf(c, send)

@@ -13,14 +13,14 @@ import (
 // predecessor granted. Frequent elections could then keep a dead client's session alive forever. So
 // a leader lists the sessions that it has not renewed since it started, and the voters pass that
 // list to the next leader. A session expires once its idle time, summed over all leaders, reaches
-// the duration of a lease.
+// the duration of a session lease.
 //
 // No session expires during a lease, for these reasons:
 //
 //  1. A list never overstates an idle time. Idle time counts only while the leader runs, and a
 //     session leaves the list when it is renewed.
-//  2. A member discards its old list when it starts to serve. It then has none until it gets its
-//     leader's, and it receives each change of that list before any later ping.
+//  2. A member discards its old list when it starts to serve, and has none until the leader's
+//     arrives. The leader sends each change of that list ahead of its next ping.
 //  3. A leader grants a lease only after a quorum has responded to a ping that was sent after the
 //     leader started, and after the session left the list. So each member of that quorum has no
 //     list, or one that reflects the lease: it counts no idle time from before the renewal. All
@@ -28,30 +28,30 @@ import (
 //  4. A new leader waits for the lists of a quorum, and takes the newest. That quorum overlaps the
 //     one that confirmed the lease, so the newest list reflects the lease.
 //
-// Lists are only in memory. A member without one does not count for that quorum: it has restarted,
-// or its last leader has made none. The sessions then keep their full timeouts.
+// Lists are only in memory. A member has none if it has restarted, or its last leader made none. It
+// then does not count in step 4. Without the lists of a quorum, sessions keep their full timeouts.
 
-// minIdle is how long a session must be idle before the leader tells its followers. Active clients
-// are renewed sooner than that after an election, so they need not wait for a quorum to confirm
-// their removal from the list.
-const minIdle proto.Millis = 300
+// minIdleToSend is how long a session must be idle before the leader sends it to its followers'
+// lists. Active clients are renewed sooner than that after an election, so they need not wait for a
+// quorum to confirm their removal from the list.
+const minIdleToSend proto.Millis = 300
 
 // leaderIdleList is a leader's list of idle sessions, with the changes that its followers lack. It
 // is empty without session leases.
 type leaderIdleList struct {
 	IdleList
-	// mayInherit says that the list has only sessions that this leader has never renewed, so it may
-	// inherit idle times from the previous leader's list.
+	// mayInherit says that [Sessions.Inherit] may still take over the previous leader's idle times:
+	// it has not done so yet, and Restart has not listed sessions that this leader renewed.
 	mayInherit bool
-	nextDue    proto.Millis // no listed session expires before this time
+	nextDue    proto.Millis // no listed session expires before clock reaches this value
 
 	added, removed     []proto.SessionID // changes not yet sent to the followers
 	unsentRemoval      bool              // a renewed session's removal is not sent yet
 	unconfirmedRemoval bool              // a quorum may not know of a renewed session's removal
 }
 
-// StartIdleList starts the idle list of a new leader that grants session leases, with all sessions
-// in it. They must already be tracked.
+// StartIdleList starts the idle list of a new leader that grants session leases. all yields every
+// session and its timeout. All of them are listed, and must already be in the Tracker.
 func (s *Sessions) StartIdleList(epoch proto.Epoch, all iter.Seq2[proto.SessionID, int32]) {
 	// The first lease must wait until a quorum has discarded its old lists, so treat that like an
 	// unconfirmed removal.
@@ -62,6 +62,7 @@ func (s *Sessions) StartIdleList(epoch proto.Epoch, all iter.Seq2[proto.SessionI
 	}
 }
 
+// add lists a session as idle from now on, unless it is already listed.
 func (l *leaderIdleList) add(id proto.SessionID) {
 	if _, isListed := l.since[id]; isListed {
 		return
@@ -73,18 +74,19 @@ func (l *leaderIdleList) add(id proto.SessionID) {
 	l.added = append(l.added, id)
 }
 
-// followersMayList reports whether the followers may have a session in their lists.
-func (l *leaderIdleList) followersMayList(id proto.SessionID) bool {
+// maybeSentToFollowers reports whether a session has been idle for at least minIdleToSend, so that
+// the followers' lists might contain it.
+func (l *leaderIdleList) maybeSentToFollowers(id proto.SessionID) bool {
 	since, isListed := l.since[id]
-	return isListed && l.clock-since >= minIdle
+	return isListed && l.clock-since >= minIdleToSend
 }
 
-// remove takes a session out of the list, and reports whether the followers may have it.
+// remove takes a session out of the list, and reports whether it may have been sent to followers.
 func (l *leaderIdleList) remove(id proto.SessionID) (wasShared bool) {
 	if len(l.since) == 0 {
 		return false
 	}
-	wasShared = l.followersMayList(id)
+	wasShared = l.maybeSentToFollowers(id)
 	if wasShared {
 		l.removed = append(l.removed, id)
 	}
@@ -95,8 +97,8 @@ func (l *leaderIdleList) remove(id proto.SessionID) (wasShared bool) {
 	return wasShared
 }
 
-// renew removes a renewed session from the list. If the followers may list it, a quorum must
-// confirm the removal.
+// renew removes a renewed session from the list. If the followers' lists might contain it, a quorum
+// must confirm the removal.
 func (l *leaderIdleList) renew(id proto.SessionID) {
 	if wasShared := l.remove(id); wasShared {
 		l.unsentRemoval, l.unconfirmedRemoval = true, true
@@ -125,7 +127,8 @@ func (s *Sessions) Renew(id proto.SessionID, timeout int32, now proto.Millis) bo
 // had a quorum.
 func (s *Sessions) AddIdleTime(d proto.Millis) { s.idle.clock += d }
 
-// Restart restarts the timeouts of all sessions but keeps their idle times, as an election does.
+// Restart restarts the timeouts of all live sessions and lists them as idle, as an election does.
+// Those already listed keep their idle times.
 func (s *Sessions) Restart(all iter.Seq2[proto.SessionID, int32], now proto.Millis) {
 	l := &s.idle
 	l.nextDue, l.mayInherit = 0, false
@@ -136,9 +139,9 @@ func (s *Sessions) Restart(all iter.Seq2[proto.SessionID, int32], now proto.Mill
 	}
 }
 
-// Inherit takes over the idle times from the newest list of a quorum. The previous leader may have
-// kept running after this one started. So each session gets the longer of its two idle times, not
-// their sum.
+// Inherit takes over the idle times from known, the newest list that a quorum has reported. The
+// previous leader may have kept running after this one started. So each session gets the longer of
+// its two idle times, not their sum.
 func (s *Sessions) Inherit(known *IdleList) {
 	l := &s.idle
 	if !l.mayInherit {
@@ -179,21 +182,23 @@ func (s *Sessions) Due(now proto.Millis, dst []proto.SessionID) []proto.SessionI
 	return dst
 }
 
-// MayResume reports whether a session is alive, and a client may resume it without a quorum's
-// confirmation.
+// MayResume reports whether a client may resume a session immediately: the session is alive, and no
+// removal from the followers' idle lists has to be confirmed by a quorum first.
 func (s *Sessions) MayResume(id proto.SessionID) bool {
-	return s.Alive(id) && !s.idle.unconfirmedRemoval && !s.idle.followersMayList(id)
+	return s.Alive(id) && !s.idle.unconfirmedRemoval && !s.idle.maybeSentToFollowers(id)
 }
 
-// HasUnsentRemovals reports whether a renewed session is still in the lists of the followers.
+// HasUnsentRemovals reports whether the followers have yet to be told that a renewed session has
+// left the idle list. It is also true for a new list, which replaces their old ones.
 func (s *Sessions) HasUnsentRemovals() bool { return s.idle.unsentRemoval }
 
-// ConfirmRemovals reports that a quorum has received all changes that [Sessions.TakeIdleChanges]
+// ConfirmRemovals records that a quorum has received all changes that [Sessions.TakeIdleChanges]
 // has returned.
 func (s *Sessions) ConfirmRemovals() { s.idle.unconfirmedRemoval = s.idle.unsentRemoval }
 
 // TakeIdleChanges returns the changes of the idle list since the last call, as an ASK of the given
-// kind. ok is false if there are none and the list is empty.
+// kind for the followers. The ASK also advances their idle times, so ok is false only if there are
+// no changes and the list is empty.
 func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 	l := &s.idle
 	var entries []byte
@@ -203,7 +208,7 @@ func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 	}
 	l.added = slices.DeleteFunc(slices.Compact(l.added), func(id proto.SessionID) bool {
 		since, isListed := l.since[id]
-		isShared := isListed && l.clock-since >= minIdle
+		isShared := isListed && l.clock-since >= minIdleToSend
 		if isShared {
 			entries = appendEntry(entries, id, l.clock-since)
 		}
@@ -217,8 +222,11 @@ func (s *Sessions) TakeIdleChanges(kind int32) (changes proto.Ask, ok bool) {
 	return l.ask(kind, entries), true
 }
 
-// SharedIdleList encodes the list that the followers have after [Sessions.TakeIdleChanges].
-func (s *Sessions) SharedIdleList(kind int32) proto.Ask { return s.idle.encode(kind, minIdle) }
+// SharedIdleList returns, as an ASK of the given kind, the whole list that the followers have after
+// [Sessions.TakeIdleChanges]. The leader sends it to a follower that has just joined.
+func (s *Sessions) SharedIdleList(kind int32) proto.Ask {
+	return s.idle.encode(kind, minIdleToSend)
+}
 
 // IdleList returns the leader's list, for the member to keep when the role ends. Its version is
 // newer than that of the followers' copies, so the next leader prefers it.

@@ -11,21 +11,21 @@ import (
 type IdleList struct {
 	// version combines the epoch of the leader that made the list with a count of its changes.
 	version proto.Zxid
-	clock   proto.Millis // how long that leader had served
+	clock   proto.Millis // how long that leader has run with a quorum; measures idle times
 	// since holds the value of clock at which each session became idle. The value is negative if
 	// the session became idle before this epoch.
 	since map[proto.SessionID]proto.Millis
 }
 
-// Epoch returns the epoch of the leader that has made the list, or 0.
+// Epoch returns the epoch of the leader that made the list, or 0 if there is no list.
 func (l *IdleList) Epoch() proto.Epoch { return l.version.Epoch() }
 
 // IsAfter reports whether l was made after another list.
 func (l *IdleList) IsAfter(other *IdleList) bool { return l.version > other.version }
 
-// A whole list and a set of changes are both encoded as an ASK packet. ID is the list's version,
-// and Value its clock. Text has one entry per session: its id and its idle time, each an int64. The
-// idle time -1 removes the session.
+// A whole list and a set of changes are both encoded as a [proto.Ask]. ID is the list's version,
+// and Value its clock. Text has one entry per session: its id and its idle time in milliseconds,
+// each an int64.
 const (
 	entrySize              = 16 // in bytes
 	removed   proto.Millis = -1 // the idle time that removes a session from the list
@@ -35,6 +35,7 @@ func appendEntry(b []byte, id proto.SessionID, idle proto.Millis) []byte {
 	return proto.AppendInt64(proto.AppendInt64(b, int64(id)), int64(idle))
 }
 
+// ask wraps encoded entries in an ASK, with the list's version and clock.
 func (l *IdleList) ask(kind int32, entries []byte) proto.Ask {
 	return proto.Ask{Kind: kind, ID: int64(l.version), Value: int64(l.clock), Text: string(entries)}
 }

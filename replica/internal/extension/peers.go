@@ -15,13 +15,13 @@ type Peers struct {
 	own    proto.Extensions // the extensions of this server
 	byID   map[proto.ServerID]Peer
 	urls   map[proto.ServerID]string // where each server offers the etcd API
-	Keeper KeeperServers
+	Keeper KeeperServers             // which servers support Keeper's dialect
 }
 
 // Peer is what a server has reported in the first packet of its last link.
 type Peer struct {
 	Extensions   proto.Extensions
-	MaxBuffer    int32       // jute.maxbuffer
+	MaxBuffer    int32       // its jute.maxbuffer in bytes, or 0 if it has not reported one
 	Observer     bool        // the server connected as an observer
 	CurrentEpoch proto.Epoch // its current epoch if it announced [HasData], and otherwise 0
 }
@@ -35,7 +35,8 @@ func NewPeers(f Features) Peers {
 	}
 }
 
-// Record stores what a server reports, if the packet is the first of a link.
+// Record stores the extensions and settings that server from announces in p. It ignores p unless
+// that is the first packet of a link.
 func (ps *Peers) Record(from proto.ServerID, p *proto.QuorumPacket) {
 	if !p.Type.HasServerInfo() {
 		return
@@ -56,7 +57,7 @@ func (ps *Peers) Record(from proto.ServerID, p *proto.QuorumPacket) {
 // Own returns the extensions of this server.
 func (ps *Peers) Own() proto.Extensions { return ps.own }
 
-// Of returns what a server has reported, or zeros.
+// Of returns what a server has announced, or the zero Peer if it has had no link with this one.
 func (ps *Peers) Of(id proto.ServerID) Peer { return ps.byID[id] }
 
 // Knows reports whether a server has had a link with this one.

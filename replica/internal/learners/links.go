@@ -10,12 +10,13 @@ import (
 	"zebu/session"
 )
 
-// Link is one connection from a learner. A learner that reconnects gets a new Link. Its requests
-// and reports on the old one no longer count, because it may have restarted.
+// Link is one connection from a learner. A learner that reconnects gets a new Link. Requests and
+// reports from the old Link are then ignored, because the learner may have restarted.
 type Link struct {
-	ID    proto.ServerID
-	Owner session.Owner // identifies the link as a session's owner; it is negative
-	// Revalidations counts this learner's session revalidations whose responses wait for a quorum.
+	ID    proto.ServerID // the learner
+	Owner session.Owner  // identifies the link as a session's owner; it is negative
+	// Revalidations counts this learner's requests to resume a session (REVALIDATE) whose responses
+	// wait for a confirmed ticket.
 	Revalidations int
 
 	open bool
@@ -27,10 +28,10 @@ func (l *Link) Open() bool { return l.open }
 // Links holds a leader's open links. The zero value is empty.
 type Links struct {
 	byID      map[proto.ServerID]*Link
-	lastOwner session.Owner // the Owner of the newest link; it counts down
+	lastOwner session.Owner // the Owner of the newest link: -1, then -2, and so on
 }
 
-// Up records a new link, which replaces an older one of the same server.
+// Up records that learner id has connected. Its new link replaces any older one.
 func (ls *Links) Up(id proto.ServerID) {
 	ls.Down(id)
 	if ls.byID == nil {
@@ -40,7 +41,7 @@ func (ls *Links) Up(id proto.ServerID) {
 	ls.byID[id] = &Link{ID: id, Owner: ls.lastOwner, open: true}
 }
 
-// Down closes the link of a server, if it has one.
+// Down marks the link of learner id as closed and removes it, if there is one.
 func (ls *Links) Down(id proto.ServerID) {
 	if l := ls.byID[id]; l != nil {
 		l.open = false
@@ -62,7 +63,7 @@ func (ls *Links) Has(id proto.ServerID) bool { return ls.byID[id] != nil }
 // Len returns the number of links.
 func (ls *Links) Len() int { return len(ls.byID) }
 
-// IDs returns the servers that have a link, in order.
+// IDs returns the servers that have a link, in ascending order.
 func (ls *Links) IDs() []proto.ServerID { return slices.Sorted(maps.Keys(ls.byID)) }
 
 // All reports whether a condition holds for every server that has a link.

@@ -21,7 +21,8 @@ func (q *Queue[T]) Push(ticket uint64, link *Link, value T) {
 // Len returns the number of waiting responses.
 func (q *Queue[T]) Len() int { return len(q.entries) }
 
-// HasConfirmed reports whether any waiting response has a ticket up to confirmed.
+// HasConfirmed reports whether Pop would remove any response. confirmed is the newest ticket that a
+// quorum has confirmed.
 func (q *Queue[T]) HasConfirmed(confirmed uint64) bool {
 	return slices.ContainsFunc(q.entries, func(e entry[T]) bool { return e.ticket <= confirmed })
 }
@@ -40,8 +41,8 @@ func (q *Queue[T]) Pop(confirmed uint64, answer func(*Link, T)) {
 	})
 }
 
-// Drain removes and returns all entries. It is for the end of a role, when they can no longer be
-// confirmed.
+// Drain removes and returns all responses. Call it when the leader's role ends, because their
+// tickets can then no longer be confirmed.
 func (q *Queue[T]) Drain() (values []T) {
 	for _, e := range q.entries {
 		values = append(values, e.value)

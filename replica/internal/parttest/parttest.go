@@ -12,7 +12,7 @@ import (
 	"zebu/znode"
 )
 
-// Config returns a configuration with these voters.
+// Config returns an ensemble configuration with the given version and voters, and dummy addresses.
 func Config(t *testing.T, version proto.Zxid, voters ...proto.ServerID) *quorum.Config {
 	t.Helper()
 	var text strings.Builder
@@ -27,19 +27,19 @@ func Config(t *testing.T, version proto.Zxid, voters ...proto.ServerID) *quorum.
 	return c
 }
 
-// History is a state whose transactions are planned and applied immediately.
+// History is a state machine for tests, which plans and applies writes without a log or a quorum.
 type History struct {
 	state.Exclusive
 	t *testing.T
 }
 
-// NewHistory returns an empty state.
+// NewHistory returns a History with a new tree and no transactions.
 func NewHistory(t *testing.T) *History {
 	machine := &state.Machine{Tree: znode.New(znode.Options{})}
 	return &History{Exclusive: state.Exclusive{Machine: machine}, t: t}
 }
 
-// Plan returns the next transaction, and its header.
+// Plan plans req as the next transaction without applying it, and returns its header and body.
 func (h *History) Plan(req znode.Request) (*proto.TxnHeader, []byte) {
 	h.t.Helper()
 	txn := znode.NewPlanner(h.Tree).Plan(nil, &req, h.Applied+1, 1)
@@ -51,7 +51,7 @@ func (h *History) Plan(req znode.Request) (*proto.TxnHeader, []byte) {
 	return &hdr, body
 }
 
-// Write plans and applies a request.
+// Write plans and applies a request, and returns the header of its transaction.
 func (h *History) Write(req znode.Request) *proto.TxnHeader {
 	h.t.Helper()
 	hdr, body := h.Plan(req)
@@ -61,7 +61,7 @@ func (h *History) Write(req znode.Request) *proto.TxnHeader {
 	return hdr
 }
 
-// Create returns the request of session s for a node that everyone may access.
+// Create returns a request of session s to create a node that everyone may access.
 func Create(s proto.SessionID, path string, flags proto.CreateMode) znode.Request {
 	anyone := proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}
 	body := proto.CreateRequest{Path: path, ACL: []proto.ACL{anyone}, Flags: flags}

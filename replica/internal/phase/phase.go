@@ -10,12 +10,12 @@ const (
 	Looking  Phase = iota // takes part in an election, or waits to begin one
 	ReadOnly              // like Looking, but serves reads meanwhile
 	Dialing               // has elected another server, and has no link to it yet
-	Syncing               // has a role whose epoch is not established on this server yet
+	Syncing               // has a role, but has not finished ZAB's discovery and synchronisation
 	Serving               // has a role, and serves clients
-	Ending                // the role has ended, but its writes are not complete
+	Ending                // its role has ended; it waits for the role's disk writes and deliveries
 )
 
-// InElection reports whether the member has no leader.
+// InElection reports whether the member is looking for a leader, with or without serving reads.
 func (p Phase) InElection() bool { return p == Looking || p == ReadOnly }
 
 // InRole reports whether the member has a role that has not ended.

@@ -8,7 +8,7 @@ import (
 // Demand is the number of operations and watches with which a request counts towards the client
 // limits.
 type Demand struct {
-	Operations int // more than 1 for a multi
+	Operations int // 1, or the number of operations in a multi or multiRead
 	Watches    int // an upper bound on the watches that the request sets
 }
 
@@ -19,8 +19,8 @@ func DemandOf(req *Request) (d Demand) {
 	return d
 }
 
-// Scan calls watch for each watch that a request asks for, and returns the number of its
-// operations.
+// Scan calls watch for each watch that a request asks for, and returns the number of the request's
+// operations, at least 1. child is true for a watch on the node's children.
 func Scan(req *Request, watch func(path string, child bool)) (operations int) {
 	d := proto.NewDecoder(req.Body)
 	switch req.Op {
@@ -50,7 +50,8 @@ func Scan(req *Request, watch func(path string, child bool)) (operations int) {
 	return 1
 }
 
-// scanRead decodes a read that can be part of a multiRead. It returns false for other operations.
+// scanRead decodes a read that can be part of a multiRead, and calls watch if the read sets a
+// watch. It returns false for other operations.
 func scanRead(op proto.OpCode, d *proto.Decoder, watch func(path string, child bool)) bool {
 	switch op {
 	case proto.OpListRecursive:
@@ -74,7 +75,8 @@ func scanRead(op proto.OpCode, d *proto.Decoder, watch func(path string, child b
 	return true
 }
 
-// scanSetWatches decodes the lists of paths of a setWatches2. A setWatches has the first three.
+// scanSetWatches calls watch for each watch in a setWatches2. Its five lists hold the data, exists,
+// child, persistent and recursive watches. A setWatches has only the first three.
 func scanSetWatches(d *proto.Decoder, watch func(path string, child bool)) {
 	d.Int64() // skip the zxid
 	for _, list := range []struct{ data, child bool }{

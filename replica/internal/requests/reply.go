@@ -5,13 +5,14 @@ import (
 	"zebu/znode"
 )
 
-// BeginFrame reserves space for the length in front of a message.
+// BeginFrame appends four bytes for the length that precedes a message. [EndFrame] fills them in.
 func BeginFrame(b []byte) []byte { return append(b, 0, 0, 0, 0) }
 
 // EndFrame fills in the length of the message whose frame begins at start.
 func EndFrame(b []byte, start int) { proto.PutInt32(b[start:], int32(len(b)-start-4)) }
 
-// AppendReplyHeader begins the frame of a reply.
+// AppendReplyHeader begins a frame and appends a reply header. The caller appends the body, if any,
+// and calls [EndFrame].
 func AppendReplyHeader(b []byte, xid int32, z proto.Zxid, code proto.ErrCode) []byte {
 	hdr := proto.ReplyHeader{Xid: xid, Zxid: z, Err: code}
 	return hdr.Append(BeginFrame(b))
@@ -33,8 +34,9 @@ func AppendMultiEnd(b []byte) []byte {
 	return end.Append(b)
 }
 
-// WriteError returns the error in the header of the reply to a write or a sync. res is the result
-// of the write's transaction. A failed multi has its errors in the results instead.
+// WriteError returns the error code for the header of the reply to a write or a sync. res is the
+// result of the write's transaction. A multi whose operation has failed gets OK, because the
+// reply's body reports that error.
 func WriteError(op proto.OpCode, res *znode.Result) proto.ErrCode {
 	switch {
 	case op == proto.OpSync:
@@ -116,7 +118,8 @@ func appendKeeperReply(b []byte, op proto.OpCode, results []znode.OpResult) []by
 	return b
 }
 
-// AppendRefusal appends the reply to a request whose field Refuse is set.
+// AppendRefusal appends the reply that rejects req with the error req.Refuse. The caller then calls
+// [EndFrame].
 //
 // A multi that exceeds a rate limit is answered as if its first operation had failed, because the C
 // client aborts if the reply to a multi has no results. Other rejections are answered as in
