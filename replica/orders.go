@@ -12,15 +12,15 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// This file plans and enforces admin actions (rate limits and session termination), which package
-// orders defines.
+// This file plans and enforces admin actions (rate limits and session termination). Package orders
+// defines them; "order" is their older name.
 //
 // To terminate a session, each server closes the session's connections without a response, as if
 // the network had failed. The session then expires normally. So no session lease is cut short, and
 // a client that learns of the expiry finds its ephemeral nodes already deleted.
 
-// appliedActions caches the admin actions that are stored in the tree.
-type appliedActions struct {
+// appliedAdminActions is the decoded content of the znode that stores the admin actions.
+type appliedAdminActions struct {
 	orders.List
 	data string // the znode's data, from which List was decoded
 }
@@ -28,13 +28,13 @@ type appliedActions struct {
 // Orders returns the admin actions in force. The caller must hold the state lock.
 func (r *Replica) Orders() orders.List { return r.orders.List }
 
-// isBeingTerminated reports whether an admin action terminates a session, and the session has not
-// expired yet.
+// isBeingTerminated reports whether an admin action to terminate session s is in force, and s has
+// not expired yet.
 func (r *Replica) isBeingTerminated(s proto.SessionID) bool {
 	return r.orders.Ends(s) && r.sessionExists(s)
 }
 
-// closeTerminated closes a connection whose session an admin action terminates.
+// closeTerminated closes c, because an administrator is terminating its session.
 func (x exclusive) closeTerminated(c *conns.Conn) {
 	c.Refusal = "an administrator was terminating the session"
 	x.conns.Close(c)
@@ -51,7 +51,7 @@ func (x exclusive) enforceAdminActions() {
 	if string(data) == x.orders.data {
 		return
 	}
-	x.orders = appliedActions{data: string(data)}
+	x.orders = appliedAdminActions{data: string(data)}
 	if list, err := orders.Decode[orders.List](x.orders.data); err == nil {
 		x.orders.List = list
 	}
@@ -62,8 +62,9 @@ func (x exclusive) enforceAdminActions() {
 	}
 }
 
-// adminActions passes an admin action to the leader, and finds the members that would not enforce
-// it. The Replica plans and enforces the action, because a standalone server does that too.
+// adminActions is the protocol that passes an admin action to the leader, and finds the members
+// that would not enforce it. Planning and enforcing are methods of Replica, because a standalone
+// server needs them too.
 type adminActions struct{ *memberState }
 
 // route plans an admin action on the leader, or forwards it there. A learner rejects the action if
@@ -71,7 +72,7 @@ type adminActions struct{ *memberState }
 func (a adminActions) route(c *etcdcalls.Call) {
 	switch {
 	case a.r.mode == leading:
-		a.r.planAdminCall(c, a.findNonEnforcing())
+		a.r.planAdminCall(c, a.findNonEnforcingMembers())
 	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.AdminActions):
 		c.Text = orders.Encode(orders.Answer{
 			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
@@ -84,9 +85,9 @@ func (a adminActions) route(c *etcdcalls.Call) {
 	}
 }
 
-// findNonEnforcing returns a response that lists the members which do not enforce admin actions,
-// and those for which that is unknown.
-func (a adminActions) findNonEnforcing() (answer orders.Answer) {
+// findNonEnforcingMembers returns the initial response to an admin action. It lists the members
+// that do not enforce admin actions (NotObeying), and those for which that is unknown (Unknown).
+func (a adminActions) findNonEnforcingMembers() (answer orders.Answer) {
 	ids := a.leader.links.IDs()
 	committed, newest := a.leader.Configs()
 	for _, s := range slices.Concat(committed.Members, newest.Members) {
@@ -105,8 +106,9 @@ func (a adminActions) findNonEnforcing() (answer orders.Answer) {
 	return answer
 }
 
-// planAdminCall plans the admin action in c. a is the response so far, to which it adds the result.
-// The call finishes when the server that received it from the client has applied the transaction.
+// planAdminCall plans the admin action in c, adds the result to the initial response a, and stores
+// that response in c.Text. If a transaction was planned, the call finishes only when the client's
+// own server has applied it.
 func (r *Replica) planAdminCall(c *etcdcalls.Call, a orders.Answer) {
 	var awaited proto.Zxid
 	before := r.proposed
@@ -157,27 +159,27 @@ func (r *Replica) planAdminRequest(text string, a *orders.Answer) error {
 	if err != nil || req.DryRun {
 		return err
 	}
-	return r.planAdminActions(list)
+	return r.planAdminActionsWrite(list)
 }
 
-// activeAdminActions returns the planned admin actions, without expired rate limits and closed
-// sessions.
+// activeAdminActions returns the admin actions, including those that are only planned. It omits
+// expired rate limits, and terminations of sessions that have ended.
 func (r *Replica) activeAdminActions() orders.List {
 	return r.planning.orders.Current(r.now.Wall, r.sessionExists)
 }
 
-// dropExpiredAdminActions removes expired rate limits and closed sessions from the stored admin
-// actions.
+// dropExpiredAdminActions plans a transaction that removes the stored admin actions that are no
+// longer active, if there are any.
 func (r *Replica) dropExpiredAdminActions() {
 	if list := r.activeAdminActions(); list.Len() < r.planning.orders.Len() {
-		_ = r.planAdminActions(list) // after a failure, the expired entries stay but have no effect
+		_ = r.planAdminActionsWrite(list) // if this fails, the entries stay but have no effect
 		r.planning.orders = list
 	}
 }
 
-// planAdminActions plans the transaction that stores list in the znode for admin actions. An empty
-// list deletes the znode.
-func (r *Replica) planAdminActions(list orders.List) error {
+// planAdminActionsWrite plans the transaction that stores list in the znode for admin actions. An
+// empty list deletes the znode.
+func (r *Replica) planAdminActionsWrite(list orders.List) error {
 	plan := func(op proto.OpCode, body interface{ Append([]byte) []byte }) proto.ErrCode {
 		req := requests.Request{Op: op, Body: body.Append(nil), IDs: []proto.ID{{Scheme: "super"}}}
 		return errorOfTxn(r.plan(nil, 0, 0, &req))

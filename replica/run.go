@@ -10,23 +10,25 @@ import (
 )
 
 // MemberIO does the disk and network I/O of a [Member]. The server implements it, and so does the
-// simulator. An error ends [Member.Run], which returns it.
+// simulator. If a method fails, [Member.Run] stops and returns the error.
 type MemberIO interface {
 	// Deliver calls [Member.Deliver] until no work remains, and sends the resulting replies and
 	// events.
 	Deliver() error
-	// Write starts writes. They must become durable in this order. Their completion is reported
-	// with [Member.Synced] or [Member.Wrote].
+	// Write starts disk writes, which must become durable in the given order. The implementation
+	// reports their completion with [Member.Synced] or [Member.Wrote].
 	Write([]zab.Write) error
 	// SendNotifications sends votes to other servers.
 	SendNotifications([]election.Message) error
 	// SendMessages sends messages on quorum links, in this order for each link.
 	SendMessages([]zab.Message) error
-	// CloseLink closes a quorum link after the earlier messages have been passed to it.
+	// CloseLink closes a quorum link, after the messages that SendMessages was given for it.
 	CloseLink(zab.Drop) error
-	// QueryLog looks something up in the log on disk and passes the response to [Member.LogAnswer].
+	// QueryLog searches the log on disk for the transactions that a learner needs, and passes the
+	// result to [Member.LogAnswer].
 	QueryLog(zab.LogQuery) error
-	// SetConfig puts a committed configuration into force. It must be durable before later writes.
+	// SetConfig saves a committed configuration and puts it into force. The configuration must be
+	// durable before any later write.
 	SetConfig(*quorum.Config) error
 	// SetRole opens and closes quorum links as a new role requires.
 	SetRole(*Role) error
@@ -34,6 +36,7 @@ type MemberIO interface {
 	ServeObservers() error
 }
 
+// errOutputOutsideDeliver reports a bug; see runWithoutOutput.
 var errOutputOutsideDeliver = errors.New("replica: replies were made outside of Deliver")
 
 // Run carries out each [Ready] until the member has nothing more to do. wake is the latest time for
@@ -43,9 +46,9 @@ var errOutputOutsideDeliver = errors.New("replica: replies were made outside of 
 //
 //  1. [Member.Ready] says what is due.
 //  2. io starts the writes, sends the notifications and messages, closes links and queries the log.
-//     This comes early, because the disk and the other servers are the slow part. Only a newly
-//     committed configuration is saved earlier still, because these writes may overwrite the file
-//     that has it as a proposal.
+//     This precedes step 4, because the disk and the other servers are the slow part. A newly
+//     committed configuration is saved first, because these writes may overwrite the file that
+//     still holds it as a proposal.
 //  3. io puts a new role into force.
 //  4. io calls [Member.Deliver], which applies committed transactions, and sends the replies.
 //  5. [Member.Continue] handles what the deliveries have led to, for example by planning a request
@@ -86,9 +89,9 @@ func (m *Member) Run(io MemberIO) (wake proto.Millis, err error) {
 	}
 }
 
-// runWithoutOutput runs a step, and returns an error if the step has responded to a client or
-// closed a connection. Only Deliver may do that, because only it runs under the state lock and has
-// its outputs sent.
+// runWithoutOutput runs step, and returns an error if step has responded to a client or closed a
+// connection. Only Deliver may do those, because only Deliver runs under the state lock, and the
+// caller sends outputs only after Deliver.
 func (m *Member) runWithoutOutput(step func()) error {
 	before, _ := m.r.conns.Outputs()
 	step()
@@ -129,6 +132,7 @@ func (r *Ready) perform(io MemberIO) error {
 	return nil
 }
 
+// send passes r's writes, notifications, messages, link closures and log queries to io.
 func (r *Ready) send(io MemberIO) error {
 	if err := io.Write(r.Writes); err != nil {
 		return err

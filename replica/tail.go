@@ -10,25 +10,26 @@ import (
 )
 
 // When a role ends, its log may end with transactions that are not known to be committed: the tail.
-// The next leader keeps or drops each of them. They wait in memory until that is known, because the
-// tree cannot be rolled back. So a truncation of the tail touches only the log, and the member
-// keeps its state and its clients. No client has seen a truncated transaction, and a request that
-// led to one is sent again like any other that the old leader has lost.
+// The next leader keeps or drops each of them. Until then they wait in memory, unapplied, because
+// the tree cannot be rolled back. So truncating the tail changes only the log, and the member keeps
+// its state and its clients. No client has seen a truncated transaction. Its request is sent to the
+// new leader, like any other that the old leader has lost.
 //
-// The tail belongs to the history. Votes, ACKEPOCH, the synchronisation and the proposed
-// configuration all use [Replica.LastLogged], which is what a restart would read. The tail is
-// applied before anything needs the state at that zxid:
+// The tail belongs to the history, because a restart would read it from the log. So votes,
+// ACKEPOCH, the synchronisation and the proposed configuration all use [Replica.LastLogged]. The
+// tail is applied before each of the following, which need the state at that zxid:
 //
 //   - a later transaction, which shows that the leader's history contains the tail;
 //   - a snapshot for a learner;
 //   - the beginning of service;
 //   - a backup of a member without a leader.
 //
-// Only service under a leader proves that the tail is committed. If a later leader truncates
-// applied transactions after all, the state is read from the disk again, as it is after a restart.
+// The tail is proven to be committed only when the member serves again. If it was applied earlier
+// and a leader then truncates it, the state is read from the disk again, as after a restart.
 
-// LastLogged returns the zxid of the last transaction in the history of a member that does not
-// serve. On other servers it equals [Replica.Applied]. It needs the state lock for reading.
+// LastLogged returns the zxid at which the tail ends, or [Replica.Applied] if there is no tail. On
+// a member that does not serve, that is the end of its history. It needs the state lock for
+// reading.
 func (r *Replica) LastLogged() proto.Zxid {
 	if n := len(r.tail); n > 0 {
 		return r.tail[n-1].Zxid
@@ -43,10 +44,10 @@ func (r *Replica) SurvivesTruncation(z proto.Zxid) bool {
 	return z == r.state.Applied || slices.ContainsFunc(r.tail, isZ)
 }
 
-// ApplyTail applies one transaction of the tail of a member that has no leader, and reports whether
-// there are more. After the last one, the state contains all of the history. It needs the state
-// lock for writing. Replies and events are held back until the member serves again. An error means
-// that the state is corrupt and the server must stop.
+// ApplyTail applies the tail's first transaction if the member has no leader, and reports whether
+// more remain. After the last one, the state contains the whole history. It needs the state lock
+// for writing. Replies and events are held back until the member serves again. An error means that
+// the state is corrupt and the server must stop.
 func (m *Member) ApplyTail() (more bool, err error) {
 	if !m.phase.InElection() || len(m.r.tail) == 0 {
 		return false, nil
@@ -73,6 +74,8 @@ func (x exclusive) applyFirstOfTail() error {
 	return x.apply(first.Data, false)
 }
 
+// truncateTail drops the tail's transactions after last. It panics if that is not enough to
+// truncate the history to last; see [Replica.SurvivesTruncation].
 func (x exclusive) truncateTail(last proto.Zxid) {
 	if !x.SurvivesTruncation(last) {
 		panic(fmt.Sprintf("the log is truncated to %v, but the state is at %v", last, x.Applied()))
@@ -80,7 +83,7 @@ func (x exclusive) truncateTail(last proto.Zxid) {
 	x.tail = slices.DeleteFunc(x.tail, func(t zab.Txn) bool { return t.Zxid > last })
 }
 
-// needsTail reports whether [Member.Deliver] must begin by applying the tail.
+// needsTail reports whether [Member.Deliver] must apply the tail before it serves or delivers.
 func (m *Member) needsTail() bool {
 	if len(m.r.tail) == 0 || m.delivered > 0 {
 		return false
