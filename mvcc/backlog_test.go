@@ -18,8 +18,8 @@ func TestCatchUpCutsBetweenRevisions(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := newTestStore(t, Options{})
 			h := NewHub(s.Revision())
-			h.limits.recentBytes *= 4
-			sizes := []int{10, 10, 200_000, 200_000, 200_000, 10, 900_000, 900_000, 10, 10}
+			h.limits.recentBytes *= 16
+			sizes := []int{10, 10, 800_000, 800_000, 800_000, 10, 2_500_000, 900_000, 10, 10}
 			for _, size := range sizes {
 				txn := &pb.TxnRequest{Success: []*pb.RequestOp{putOp("a"), putOp("b")}}
 				for _, op := range txn.Success {
