@@ -25,8 +25,9 @@ func SocketBytes(pid int) (n int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	v4, err := network.NetTCP()
-	v6, _ := network.NetTCP6() // the kernel may lack IPv6
+	// The suggested netlink cannot look into the network namespace of another process.
+	v4, err := network.NetTCP() //nolint:staticcheck // see above
+	v6, _ := network.NetTCP6()  //nolint:staticcheck // the same; the kernel may lack IPv6
 	for _, s := range append(v4, v6...) {
 		if name := fmt.Sprintf("socket:[%d]", s.Inode); isOwn[name] {
 			n += int64(s.TxQueue + s.RxQueue)
