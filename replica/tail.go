@@ -24,8 +24,9 @@ import (
 //   - the beginning of service;
 //   - a backup of a member without a leader.
 //
-// The tail is proven to be committed only when the member serves again. If it was applied earlier
-// and a leader then truncates it, the state is read from the disk again, as after a restart.
+// Only service under a leader proves that the tail is committed; read-only service does not. If the
+// tail was applied earlier and a leader then truncates it, the state is read from the disk again,
+// as after a restart.
 
 // LastLogged returns the zxid at which the tail ends, or [Replica.Applied] if there is no tail. On
 // a member that does not serve, that is the end of its history. It needs the state lock for

@@ -38,7 +38,8 @@ func (x Exclusive) emit(o Output) {
 	case o.Close && o.Start == o.End: // a close without data tells the client nothing
 		x.dropHeld(c)
 		x.out = append(x.out, o)
-	case o.Close && !x.suspension.active: // a reply followed by a close needs no lease
+	case o.Close && !x.suspension.active:
+		// This reply needs no lease: after the close, the client assumes nothing about its session.
 		x.release(c)
 		x.out = append(x.out, o)
 	case !o.Reply && c.heldOutput != nil && c.heldOutput.eventBytes > maxHeldBytes:

@@ -17,9 +17,10 @@ func (c *Conn) Client() *reads.Client {
 	return &reads.Client{ID: c.ID, Session: c.Session, IDs: c.IDs, Keeper: &c.keeper}
 }
 
-// MayAnswer reports whether the server may respond to c at the monotonic time now. If not, a read
-// must be queued instead of running immediately. The caller must hold the state lock, and now must
-// not be earlier than the arrival of the request.
+// MayAnswer reports whether nothing forbids a response to c: a suspension, [Table.HoldAll], earlier
+// output of c that is still held, or a session lease that is too old at the monotonic time now. If
+// it returns false, a read must be queued instead of running immediately. The caller must hold the
+// state lock, and now must not be earlier than the arrival of the request.
 func (t *Table) MayAnswer(c *Conn, now proto.Millis) bool {
 	return !t.IsHolding() && t.mayAnswerPing(c, now)
 }

@@ -16,15 +16,15 @@ import (
 //     watches and makes replies as usual, but holds all output (hold.go). When it serves again, its
 //     whole history is committed, so the held output is valid. If the state has been replaced
 //     instead, by a snapshot or a truncation of applied transactions, it closes all connections.
-//  2. This replica applies every transaction that follows the sending of a request, and checks
-//     whether it came from that request. A leader handles the requests of a connection in order, so
-//     only the oldest write can match. Transactions of the session's earlier connections cannot
-//     match, because they were applied before the client could send anything (claim.go).
-//  3. If a request has not been found by the time the replica serves in a later epoch, it can never
+//  2. The replica matches each transaction that it applies against the unanswered requests, and
+//     skips no transaction. A leader handles the requests of a connection in order, so only the
+//     oldest write can match. Transactions of the session's earlier connections cannot match,
+//     because they were applied before the client could send anything (claim.go).
+//  3. If a request has no match by the time the replica serves in a later epoch, it can never
 //     commit: that epoch began without it, and so does each later one. So it is sent again. If
 //     service resumes in the same epoch, the leader may still have the request, so the connections
 //     are closed instead.
-//  4. If a write is found, the syncs that its connection sent before it are answered just before
+//  4. If a write matches, the syncs that its connection sent before it are answered just before
 //     it. The write was proposed after those syncs began, so it follows everything that was
 //     committed then. Other syncs are sent again.
 //  5. A new leader gives a session to the first server that uses it. So the connection of a session
@@ -72,7 +72,8 @@ func (x Exclusive) SuspendOrClose(epoch proto.Epoch) {
 			p.conn.awaitingLeader = append(p.conn.awaitingLeader, *p)
 		default:
 			// The request's connection has closed. A local session resumes without a claim, so this
-			// request could be mistaken for one of the session's next connection.
+			// request could be mistaken for one of the session's next connection. So close that
+			// connection too.
 			x.markMoved(p.conn.Session)
 		}
 	}
@@ -150,7 +151,7 @@ func (x Exclusive) CloseUnlessNewEpoch(epoch proto.Epoch) {
 }
 
 // EndSuspension sends the held output when the replica serves again, in a later epoch. It returns
-// the handshakes that the new leader must validate. The caller calls [Table.Resend] afterwards.
+// the handshakes that the new leader must validate. Call [Table.Resend] afterwards.
 func (x Exclusive) EndSuspension() (deferred []Handshake) {
 	deferred, x.deferred = x.deferred, nil
 	for _, c := range x.slots {
@@ -160,8 +161,8 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 		case c.moved:
 			x.Close(c)
 		case c.isClaiming():
-			// The claim is not committed. The new leader must validate the session, because it has
-			// not checked it and does not know its owner.
+			// The claim has not committed, so repeat the handshake: the new leader has not
+			// validated the session, and does not know which server owns it.
 			deferred = append(deferred, Handshake{c, c.awaitingLeader[0].at})
 			c.submitted = c.completed
 			x.detach(c)
@@ -175,11 +176,14 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 	return deferred
 }
 
-// MustRenew reports whether the session of c must be renewed with a new leader immediately. That is
-// so if the client is waiting for a session lease, if no transaction has created its session, or if
-// c has a longer timeout than that transaction recorded, which the new leader uses. Other sessions
-// wait for their client's next request: the client may be dead, and each election would otherwise
-// extend its session.
+// MustRenew reports whether the session of c must be renewed with a new leader at once, because:
+//
+//   - the session is not in the replicated session table, as with a local session;
+//   - c has a longer timeout than that table records, and the new leader uses the recorded one; or
+//   - c is waiting for a session lease.
+//
+// Any other session is renewed at its client's next request. That client may be dead, and renewing
+// at each election would keep its session alive.
 func (t *Table) MustRenew(c *Conn) bool {
 	created, isGlobal := t.state.Sessions.Timeout(c.Session)
 	return !isGlobal || c.Timeout > created || c.lease.wantedSince != 0
@@ -198,8 +202,9 @@ func (t *Table) resendRequestsOf(c *Conn, send func(*Conn, *requests.Request)) {
 	unsettled := c.awaitingLeader
 	c.awaitingLeader = nil
 	c.submitted -= uint64(len(unsettled))
-	// If the upgrade of a local session is among the requests, the writes before it are valid only
-	// for a local session. So track the session as local again, in case this server now plans them.
+	// A createSession on an established connection upgrades a local session to a global one. The
+	// writes before it are valid only for a local session. So track the session as local again
+	// while resending, in case this server now leads and plans them.
 	creates := func(p pendingWrite) bool { return p.op == proto.OpCreateSession }
 	if c.established && slices.ContainsFunc(unsettled, creates) {
 		t.locals.Track(c.Session, c.Timeout, t.now)

@@ -10,7 +10,7 @@ import (
 	"zebu/znode"
 )
 
-// TriggeredWatch describes one change of a znode, even one that has triggered no watch.
+// TriggeredWatch describes one change of a znode, whether or not it has triggered a watch.
 type TriggeredWatch struct {
 	Type    proto.EventType // 0 if only the access control list has changed
 	Path    string          // may share memory with the transaction's bytes
@@ -24,8 +24,9 @@ type DeletedEphemeral struct {
 	Path    string
 }
 
-// Collector accumulates the effects of transactions. The zero value is usable, but records no
-// [Ending].
+// Collector holds znode changes, deleted ephemeral nodes, TTL counts, and endings of sessions and
+// etcd leases, until the server takes them. The zero value is usable, but an [Ending] is recorded
+// only after [Collector.KeepEndings].
 type Collector struct {
 	ready     batch           // reports that the server may take
 	postponed []postponed     // reports of transactions that are not known to be committed
@@ -33,7 +34,7 @@ type Collector struct {
 	expiries  pendingExpiries
 }
 
-// batch holds reports of all three kinds, each in the order in which they were recorded.
+// batch holds reports, which are the recorded effects of transactions. Each list is oldest first.
 type batch struct {
 	changes    []TriggeredWatch
 	ephemerals []DeletedEphemeral
@@ -143,8 +144,8 @@ func (c *Collector) DropEndingsAfter(after proto.Zxid) {
 	}
 }
 
-// ReleaseChanges makes the postponed znode changes available, but not the session endings.
-// Read-only mode needs that, because its clients can read changes that may not be committed.
+// ReleaseChanges makes the postponed znode changes available, but not the endings or deleted
+// ephemerals. Read-only mode needs that, because its clients can read uncommitted changes.
 func (c *Collector) ReleaseChanges() {
 	for i := range c.postponed {
 		p := &c.postponed[i]
@@ -153,7 +154,7 @@ func (c *Collector) ReleaseChanges() {
 	}
 }
 
-// Release makes all postponed reports available, when the whole history is committed.
+// Release makes all postponed reports available. Call it once the whole history is committed.
 func (c *Collector) Release() {
 	c.ReleaseChanges()
 	for _, p := range c.postponed {

@@ -90,9 +90,10 @@ func (d *Decider) Due(now proto.Millis, low bool) bool {
 	return concerned && now >= d.nextDecision
 }
 
-// Decide determines whether the voters in sync that have space form a quorum of c, and reports
-// whether to send the decision to the learners. That is so when it changes, and every time while
-// space is exhausted, because a learner may have just joined. low is as in [Decider.Due].
+// Decide determines whether the voters that have space form a quorum of c. Until joinDeadline all
+// voters count, and after it only those in inSync. It reports whether to send the decision to the
+// learners. That is so when it changes, and every time while space is exhausted, because a learner
+// may have just joined. low is as in [Decider.Due].
 func (d *Decider) Decide(now proto.Millis, low bool, c *quorum.Config, inSync quorum.Set) bool {
 	d.nextDecision = now + decisionInterval
 	maps.DeleteFunc(d.lowFollowers,
