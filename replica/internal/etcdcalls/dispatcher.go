@@ -62,7 +62,7 @@ type Dispatcher struct {
 	autoCompact      *mvcc.AutoCompact // nil if automatic compaction is off
 	waiting          []waitingTxn      // not applied, because they may not be committed
 	storeZxid        proto.Zxid        // the store already has all transactions up to this zxid
-	storeZxidMissing bool              // the history skips storeZxid: the store does not match it
+	storeZxidMissing bool              // the history lacks storeZxid, so the store is not from it
 	used             bool              // the history or the store has etcd data
 	behind           bool              // a snapshot has made the store older; see Behind
 	leaseCounts      LeaseCounts

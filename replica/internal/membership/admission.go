@@ -51,8 +51,9 @@ func (a *Admission) MustDismiss(
 	if a.MayReplicate(id, now) {
 		return false
 	}
-	// Only an observer of an older release, which lacks ExtAwaitsCommit, is readmitted. A newer
-	// server can be connected as an observer too, if it connected while there were two voters.
+	// Readmit only observers of older releases, which lack ExtAwaitsCommit. learner.Observer does
+	// not identify them: a newer server also has an observer's link if it connected while there
+	// were two voters.
 	isOldObserver := learner.Observer && learner.Extensions&proto.ExtAwaitsCommit == 0
 	if before.Voters().Len() == 1 && isOldObserver {
 		a.readmitted, a.readmittedUntil = id, now+readmissionTime
