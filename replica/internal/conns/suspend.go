@@ -82,9 +82,9 @@ func (x Exclusive) SuspendOrClose(epoch proto.Epoch) {
 	x.toResend = nil
 }
 
-// Stop ends service. If the server had a leader, [Exclusive.SuspendOrClose] must be called first.
-// If that has started a suspension, the unanswered handshakes wait for the next leader. Otherwise
-// all connections are closed.
+// Stop ends service. During a suspension, the handshakes in unanswered wait for the next leader.
+// Without one, Stop closes all connections. A server that had a leader must first call
+// [Exclusive.SuspendOrClose], which may start the suspension.
 func (x Exclusive) Stop(unanswered []Handshake) {
 	x.deferred = append(x.deferred, unanswered...)
 	x.TakeActiveSessions() // discard the activity: the next leader restarts all timeouts

@@ -305,9 +305,9 @@ func (x Exclusive) postpone(hdr *proto.TxnHeader) {
 	}
 }
 
-// Replace takes over the key space of o. Call it after replacing the tree with o's. If o comes from
-// a leader's snapshot, it has its own store. If o was reread from disk after a truncation, it has
-// no store, and Replace only drops the waiting transactions that were truncated.
+// Replace updates the key space after this replica has adopted the tree of another, whose
+// dispatcher is o. After a leader's snapshot, o has a store, which Replace adopts. After a log
+// truncation, o has none, and Replace only drops the waiting transactions that were truncated.
 func (x Exclusive) Replace(o *Dispatcher) {
 	x.used = x.used || o.used
 	x.SetStoreZxid(0)

@@ -33,9 +33,9 @@ const (
 	checkInterval proto.Millis = 100
 )
 
-// EtcdFollowerTimeout is the value of [DiskWatch].MinFollowerTimeout for servers with etcd's flags.
+// EtcdFollowerTimeout is the shortest timeout for a follower's stalled disk, with etcd's flags.
 // Their syncLimit is short, for failure detection, and would drop a follower that is merely slow,
-// which etcd never does.
+// which etcd never does. See [DiskWatch].MinFollowerTimeout.
 const EtcdFollowerTimeout proto.Millis = 10_000
 
 // fsyncsPerNewLog is the number of fsyncs in a write that starts a new log file: for the header,

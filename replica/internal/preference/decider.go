@@ -22,9 +22,9 @@ const (
 	// fastWriteTime limits a successor's write time: its disk is too slow if a write takes longer
 	// than both this limit and twice the leader's write time.
 	fastWriteTime proto.Millis = 300
-	// maxLearnerWriteTime blocks a transfer if any learner's write time exceeds both it and twice
-	// the leader's. Within this limit, a learner joins a new leader in about a second. Session
-	// leases last that long even at the default minimum timeout, so its clients stay connected.
+	// maxLearnerWriteTime blocks a transfer while a learner's write time exceeds both this limit
+	// and twice the leader's. A faster learner joins a new leader in about a second. Its clients
+	// stay connected, because session leases last a second even at the default minSessionTimeout.
 	maxLearnerWriteTime proto.Millis = 600
 )
 
