@@ -130,7 +130,7 @@ func (c *conn) receiveWhileCongested() {
 			c.readAhead(minBacklog)
 			c.recordActivity(c.backlog.arrivedAt)
 		}
-		// After the end of the input, the backlog is still served. A later read finds the end again.
+		// After the end of the input, the backlog is still served. A later read finds that end.
 		canReceive = err == nil || errors.Is(err, os.ErrDeadlineExceeded)
 		c.mu.Lock()
 		if !c.readerAwaitsRoom && !c.dead {
