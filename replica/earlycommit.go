@@ -18,6 +18,15 @@ func (m *Member) DisableEarlyCommit(id proto.ServerID) {
 	}
 }
 
+// EarlyCommitBlocker is [zab.Leader.EarlyCommitBlocker]. It is [proto.NoServer] unless this server
+// leads.
+func (m *Member) EarlyCommitBlocker() proto.ServerID {
+	if m.leader == nil {
+		return proto.NoServer
+	}
+	return m.leader.EarlyCommitBlocker()
+}
+
 // Precommitted returns the last transaction that a follower of this server may have applied early.
 // It is 0 unless this server leads.
 func (m *Member) Precommitted() proto.Zxid {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -105,6 +106,71 @@ func TestEarlyCommitNeedsBothEndsOfALink(t *testing.T) {
 			assert.Zero(t, countEarlyCommits(t, followers[0], 1), "early commits of server 1")
 		})
 	}
+}
+
+// isLeftBehind reports whether other lacks a write at the moment when writer acknowledges it.
+func isLeftBehind(t *testing.T, writer, other *hangingServer) bool {
+	c := newClient(t, writer.Server)
+	memnet.Sleep(10 * memnet.Latency)
+	zxid := func(s *hangingServer) proto.Zxid { return s.Server.Server().Zxid }
+	before := zxid(writer)
+	c.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.PersistentSequential)))
+	for range 10 {
+		if memnet.Sleep(memnet.Latency); zxid(writer) != before {
+			break
+		}
+	}
+	require.NotEqual(t, before, zxid(writer), "the write is applied")
+	return zxid(other) < zxid(writer)
+}
+
+func TestDefaultLeavesNoObserverBehind(t *testing.T) {
+	for setting, isEarly := range map[string]bool{"auto": false, "true": true} {
+		memnet.Run(t, setting, func(t *testing.T) {
+			configs := editedConfigs(t, 4, func(text string) string {
+				at := strings.LastIndex(text, ";")
+				return text[:at] + ":observer" + text[at:] + "zebu.earlyCommit=" + setting
+			})
+			_, learners := startHangingMembers(t, configs)
+			follower, observer := learners[0], learners[2]
+			assert.Equal(t, isEarly, isLeftBehind(t, follower, observer), "the observer is behind")
+			require.NoError(t, observer.stop())
+			assert.Equal(t, isEarly, countEarlyCommits(t, follower, 1) == 1,
+				"early commit while the observer is down")
+		})
+	}
+}
+
+// A follower with "false" announces what ZooKeeper does: no early commit.
+func TestEarlyCommitBeginsAfterAMigration(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3)
+		option, logs := observeLogs()
+		_, followers := startHangingMembers(t, configs, option)
+		follower, other := followers[0], followers[1]
+		lastLine := func() string {
+			lines := logs.FilterMessageSnippet("early commit").
+				FilterField(zap.Int64("server", int64(follower.id()))).All()
+			last := lines[len(lines)-1]
+			return fmt.Sprint(len(lines), " ", last.Message, ": ", last.ContextMap()["reason"])
+		}
+		restartOther := func(setting string) {
+			cfg := *configs[other.id()-1]
+			cfg.Quorum.EarlyCommit = setting
+			require.NoError(t, other.stop())
+			other = startHanging(t, &cfg)
+			awaitHealthy(t, other.Server)
+		}
+
+		restartOther("false")
+		assert.False(t, isLeftBehind(t, follower, other), "the old follower is behind")
+		assert.Zero(t, countEarlyCommits(t, follower, 2), "early commits beside an old follower")
+		assert.Contains(t, lastLine(), fmt.Sprint("2 early commit is off: server ", other.id()))
+
+		restartOther("auto")
+		assert.EqualValues(t, 2, countEarlyCommits(t, follower, 2), "early commits afterwards")
+		assert.Contains(t, lastLine(), "3 early commit is on")
+	})
 }
 
 func TestEachNewLinkIsMeasured(t *testing.T) {

@@ -71,6 +71,7 @@ func (e *ensemble) publish() {
 	p := e.describe()
 	e.links.UpdateSecurity()
 	e.links.CountUnreachable()
+	e.links.LogEarlyCommitChanges()
 	if save := e.keys.SetKeyState(e.member.KeyState(), e.member.RefusesKeys()); save != nil {
 		e.save(save)
 	}

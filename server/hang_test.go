@@ -32,6 +32,7 @@ import (
 // hangingServer is a server whose disk can hang.
 type hangingServer struct {
 	*Server
+	stop     func() error
 	disk     zktest.Gate // for all operations
 	syncs    zktest.Gate
 	logSyncs zktest.Gate
@@ -53,7 +54,7 @@ func startHanging(t *testing.T, cfg *conf.Config, options ...zap.Option) *hangin
 		return nil
 	})
 	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Named(fmt.Sprint(cfg.Quorum.ServerID))
-	h.Server, _ = startWith(t, Options{Config: cfg, Log: log.WithOptions(options...), FS: fsys})
+	h.Server, h.stop = startWith(t, Options{Config: cfg, Log: log.WithOptions(options...), FS: fsys})
 	return h
 }
 

@@ -84,6 +84,37 @@ func TestPrecommitsAreNegotiated(t *testing.T) {
 	p.expect("from a leader without the extension", "")
 }
 
+func TestPrecommitsCanWaitForAllLearners(t *testing.T) {
+	start := func(observers ...proto.ServerID) *played {
+		config := testConfig(serverIDs{1, 2, 3}, observers, 1)
+		p := earlyLeader(t, LeaderOptions{Committed: config, EarlyCommitNeedsAll: true}, 2, 3)
+		p.commit(1, 2, 3)
+		return p
+	}
+	check := func(p *played, what string, blocker proto.ServerID, want string) {
+		t.Helper()
+		p.proposeAndLog()
+		p.expect(what, want)
+		assert.Equal(t, blocker, p.leader.EarlyCommitBlocker(), what)
+	}
+	check(start(6), "with a configured observer", 6, "")
+
+	p := start()
+	p.leader.DisableEarlyCommit(3)
+	check(p, "with a short link", proto.NoServer, ">2 PRECOMMIT 2:2")
+	p.LinkUp(3)
+	check(p, "before a learner's first packet", proto.NoServer, ">2 PRECOMMIT 2:3")
+	p.hello(3, 0)
+	check(p, "with an older follower", 3, "")
+	p.hello(6, proto.ExtEarlyCommit)
+	p.LinkDown(3)
+	check(p, "with an observer that is not configured", 6, "")
+	p.leader.PausePrecommits(false)
+	check(p, "after a comparison of digests", 6, "")
+	p.LinkDown(6)
+	check(p, "when both have left", proto.NoServer, ">2 PRECOMMIT 2:7")
+}
+
 func TestPrecommitNeedsAQuorumOfTwo(t *testing.T) {
 	followers := serverIDs{2, 3, 4, 5}
 	servers := testConfig(serverIDs{1, 2, 3, 4, 5}, nil, 1).String()

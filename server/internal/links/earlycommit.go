@@ -1,6 +1,7 @@
 package links
 
 import (
+	"fmt"
 	"time"
 
 	"go.uber.org/zap"
@@ -21,12 +22,36 @@ func (s *Set) chooseCommitMode(id proto.ServerID, link *transport.Link) {
 	if s.role != proto.Leading {
 		return
 	}
-	setting, roundTrip := s.env.Config.Quorum.EarlyCommit, link.MinRoundTrip()
-	isTooNear := setting != "true" && roundTrip <= earlyCommitRoundTrip
-	if isTooNear {
+	learner := s.stats.links[id]
+	learner.roundTrip = link.MinRoundTrip()
+	if s.isTooNear(learner.roundTrip) {
 		s.member.DisableEarlyCommit(id)
 	}
+	s.logCommitMode(id)
+}
+
+func (s *Set) isTooNear(roundTrip time.Duration) bool {
+	return s.env.Config.Quorum.EarlyCommit != "true" && roundTrip <= earlyCommitRoundTrip
+}
+
+// LogEarlyCommitChanges logs the followers for which another server has turned early commit off or
+// on, by joining or leaving.
+func (s *Set) LogEarlyCommitChanges() {
+	if blocker := s.member.EarlyCommitBlocker(); blocker != s.earlyCommitBlocker {
+		s.earlyCommitBlocker = blocker
+		for id, learner := range s.stats.links {
+			if learner.commitMode != "" {
+				s.logCommitMode(id)
+			}
+		}
+	}
+}
+
+// logCommitMode logs whether a follower commits early, unless that is unchanged.
+func (s *Set) logCommitMode(id proto.ServerID) {
 	learner, pair := s.stats.links[id], quorum.NewSet(s.self.ID, id)
+	setting, roundTrip := s.env.Config.Quorum.EarlyCommit, learner.roundTrip
+	isTooNear, blocker := s.isTooNear(roundTrip), s.member.EarlyCommitBlocker()
 	mode, reason := "off", ""
 	switch {
 	case learner.observer:
@@ -43,11 +68,18 @@ func (s *Set) chooseCommitMode(id proto.ServerID, link *transport.Link) {
 	case isTooNear:
 		reason = "the round trip is at most 0.3 ms; if a proxy hides a longer one, set " +
 			"zebu.earlyCommit=true"
+	case blocker != proto.NoServer:
+		reason = fmt.Sprintf("server %d is an observer or cannot commit early, so its clients "+
+			"would read stale data more often", blocker)
 	case setting == "true":
 		mode, reason = "on", "zebu.earlyCommit is true"
 	default:
 		mode, reason = "on", "the round trip exceeds 0.3 ms"
 	}
+	if mode == learner.commitMode {
+		return
+	}
+	learner.commitMode = mode
 	s.env.Log.Info("early commit is "+mode, zap.Int64("server", int64(id)),
 		zap.String("reason", reason), zap.Stringer("roundTrip", roundTrip))
 }

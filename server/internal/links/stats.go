@@ -61,6 +61,8 @@ type linkStats struct {
 	snapshot, syncing bool
 	pings             pingTimer
 	etcd              *etcdmetrics.Link // nil unless the other server is a member
+	roundTrip         time.Duration     // by which early commit was chosen
+	commitMode        string            // whether early commit was last logged as on or off
 }
 
 // Stats updates the metrics of a member of an ensemble. They have ZooKeeper's names. They are
