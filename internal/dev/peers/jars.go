@@ -84,6 +84,15 @@ func JetcdJars(ctx context.Context) (string, error) {
 	return fetchJars(ctx, "jetcd", "jetcd", jetcdPom)
 }
 
+// JarsOf is [Jars] for the POM in a folder.
+func JarsOf(ctx context.Context, dir string) (string, error) {
+	pom, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
+	if err != nil {
+		return "", err
+	}
+	return fetchJars(ctx, filepath.Base(dir), filepath.Base(dir), pom)
+}
+
 // fetchJars returns the folder with the jars that a POM lists. Errors contain what, and the
 // folder's name begins with prefix.
 func fetchJars(ctx context.Context, what, prefix string, pom []byte) (string, error) {

@@ -39,17 +39,29 @@ func inNamespace(t *testing.T) (here, done bool) {
 	return false, true
 }
 
-// NewNamespaceNetwork creates a network for n members. It returns nil if the test has already run
-// in another process. It skips the test if the machine does not permit network namespaces.
-func NewNamespaceNetwork(t *testing.T, n int) *NamespaceNetwork {
+// Isolate gives a test a network that has only loopback. It returns false if the test has already
+// run in another process. It skips the test if the machine does not permit network namespaces.
+func Isolate(t *testing.T) bool {
 	t.Helper()
 	here, done := inNamespace(t)
 	if done {
-		return nil
+		return false
 	}
 	if !here {
 		why := "unshare -rn cannot create one, or ip is not in PATH"
 		RequirePeer(t, &peers.Missing{What: "a network namespace", Why: why})
+	}
+	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
+		t.Fatalf("ip: %v: %s", err, out)
+	}
+	return true
+}
+
+// NewNamespaceNetwork creates a network for n members. It returns nil if [Isolate] returns false.
+func NewNamespaceNetwork(t *testing.T, n int) *NamespaceNetwork {
+	t.Helper()
+	if !Isolate(t) {
+		return nil
 	}
 	network := peers.NewNetwork(n, t.Fatal)
 	t.Cleanup(network.Close)

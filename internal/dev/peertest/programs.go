@@ -57,7 +57,8 @@ func Kazoo(t *testing.T, args ...string) *exec.Cmd {
 var compilers sync.Map
 
 // CompileJava returns the class path for a Java program: its classes and the libraries. It
-// compiles each source file once for all tests of the package.
+// compiles each source file once for all tests of the package. Sources that it refers to may be in
+// a folder among the libraries.
 func CompileJava(t *testing.T, source, libraries string) string {
 	t.Helper()
 	Program(t, "java", "default-jdk-headless")

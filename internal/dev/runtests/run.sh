@@ -164,7 +164,7 @@ long)
   export ZEBU_TESTS=long
   # The low-priority tests may get little CPU time until all others have finished.
   timeout=150m
-  skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Storms'
+  skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Storms|Applications'
   skip="$skip|EtcdSuite|KubernetesStorage|KubernetesAPIServer)\$"
   compute_beside 'Long|Cases|Rounds|NeedLong'
   go_test -p=2 -skip="$skip" $(packages | grep -E "$later" | grep -vE '/(packages|platforms)$')
