@@ -116,7 +116,8 @@ func isLeftBehind(t *testing.T, writer, other *hangingServer) bool {
 	before := zxid(writer)
 	c.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/n", proto.PersistentSequential)))
 	for range 10 {
-		if memnet.Sleep(memnet.Latency); zxid(writer) != before {
+		memnet.Sleep(memnet.Latency)
+		if zxid(writer) != before {
 			break
 		}
 	}
