@@ -38,8 +38,8 @@ type peer struct {
 	dialing        context.CancelFunc // cancels a dial in progress, else nil
 	dialAt         time.Time          // time of the next attempt
 	backoff        time.Duration      // delay after the next failed attempt
-	denied         bool               // the last attempt failed in the authentication
 	confirmedHosts []string           // in the configuration with which the peer was last confirmed
+	failures       dialFailures
 	sameID         sameID
 	beats          beats
 }
@@ -124,6 +124,7 @@ func (p *peer) setConn(c *conn) (old *conn) {
 	c.since, c.heardAt = time.Now(), time.Now()
 	c.suspect = p.m.isSuspect(c)
 	p.down, p.dialRequested, p.helloAddrs = false, false, nil
+	p.failures = dialFailures{}
 	if p.dialing != nil {
 		p.dialing()
 	}
@@ -243,13 +244,13 @@ func (p *peer) dial() {
 	c, err := p.connect(ctx, addrs)
 	m.mu.Lock()
 	keep := err == nil && p.id < m.opts.ID && !m.closed
-	denied := errors.Is(err, ErrDenied)
 	if p.backoff == quickBackoff && errors.Is(err, ErrRefused) {
 		p.backoff = minBackoff
 	}
-	newlyDenied := denied && !p.denied
-	first := p.backoff <= minBackoff || newlyDenied
-	p.denied = denied
+	var newFailure error
+	if !keep && p.conn == nil && ctx.Err() == nil {
+		newFailure = p.failures.record(err, &m.opts)
+	}
 	p.dialing, p.dialingBack = nil, false
 	var old *conn
 	switch {
@@ -272,9 +273,9 @@ func (p *peer) dial() {
 	if old != nil {
 		_ = old.Close()
 	}
-	if err != nil && ctx.Err() == nil && first {
+	if newFailure != nil {
 		m.log.Warn("election: cannot connect; retrying", zap.Int64("id", int64(p.id)),
-			zap.Error(err))
+			zap.Error(newFailure))
 	}
 }
 
