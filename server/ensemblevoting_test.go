@@ -1,0 +1,68 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap/zaptest"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/internal/dev/memnet"
+	"zebu/internal/dev/wait"
+)
+
+// startObserved starts a member, and returns a function that finds its claims of quorum loss.
+func (m *restorable) startObserved() (claims func() []observer.LoggedEntry) {
+	observe, logs := observeLogs()
+	log := zaptest.NewLogger(m.t).WithOptions(observe)
+	m.Server, m.stopRun = startWith(m.t, Options{Config: m.cfg, Log: log, FS: unsynced})
+	return func() []observer.LoggedEntry {
+		return logs.FilterMessageSnippet("there is no quorum").All()
+	}
+}
+
+// A member that needs a leader's state fails to get it, first beside a serving quorum, and then
+// because that quorum is lost.
+func TestQuorumLossIsLoggedOnlyIfPeersReportIt(t *testing.T) {
+	for name, tt := range map[string]struct {
+		settings string
+		lose     func(*restorable)
+	}{
+		"empty":    {"", (*restorable).empty},
+		"corrupt":  {"", (*restorable).damage},
+		"reconfig": {"reconfigEnabled=true", (*restorable).empty},
+		"no autocreate": {"", func(m *restorable) {
+			m.empty()
+			m.cfg.Log.AutoCreateDB = false
+		}},
+	} {
+		memnet.Run(t, name, func(t *testing.T) {
+			all := newRestorables(t, tt.settings)
+			joiner, others := all[0], all[1:]
+			restartAll(others...)
+			restartAll(joiner)
+			createOn(all, "a", 1)
+			joiner.stop()
+			tt.lose(joiner)
+			closedPort := memnet.Ports(t, 1)
+			for _, m := range joiner.cfg.Quorum.Config.Members[1:] {
+				m.Addrs[0].Quorum = closedPort
+			}
+
+			claims := joiner.startObserved()
+			memnet.Sleep(10 * time.Second)
+			require.Empty(t, claims(), "beside a serving quorum")
+
+			stopAll(all...)
+			tt.lose(joiner)
+			claims = joiner.startObserved()
+			intactClaims := others[0].startObserved()
+			wait.Until(t, "the advice of both members", func() bool {
+				return len(claims()) > 0 && len(intactClaims()) > 0
+			})
+			assert.Contains(t, claims()[0].ContextMap()["hint"], "zebu recover --accept-loss")
+		})
+	}
+}
