@@ -146,6 +146,7 @@ func TestCommands(t *testing.T) {
 		{"set: old version", "set /app/b new 0\nset /app/b newer 0", "", "version No is not valid", ExitConflict},
 		{"set: no quotes", "set /app/b two words", "", "Put quotes around data", ExitUsage},
 		{"unknown", "lss /", "", "Command not found: lss\n  Did you mean ls?", ExitUnknown},
+		{"exit", "exit", "", "Did you mean quit?", ExitUnknown},
 		{"unknown far", "frobnicate", "", "Use help to list the commands.", ExitUnknown},
 		{"unknown flag", "ls -q /", "", "Unrecognized option: -q\nls [-s] [-w] [-R] path", ExitUsage},
 		{"flag without value", "set /app x -v", "", "Missing argument for option: v", ExitUsage},

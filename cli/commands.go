@@ -100,6 +100,9 @@ func (c *command) usageError() error { return &usageError{"Usage: " + c.synopsis
 // suggestCommand returns the command that is most similar to a misspelt name. It returns "" if
 // every command differs in more than two letters.
 func suggestCommand(name string) string {
+	if strings.EqualFold(name, "exit") {
+		return "quit"
+	}
 	for _, n := range commandNames() {
 		if strings.EqualFold(n, name) {
 			return n
