@@ -135,7 +135,13 @@ Where etcd also accepts a flag with the prefix "experimental-", zebu does too.
 
 ## Supported flags
 
-` + "`zebu etcd --help`" + ` lists them, with their defaults. These have an equivalent in zoo.cfg:
+` + "`zebu etcd --help`" + ` gives their defaults.
+
+`
+
+const docsSettings = `.
+
+Others have an equivalent in zoo.cfg:
 
 | flag | setting |
 |---|---|
@@ -152,13 +158,16 @@ zebu logs a warning with the reason, unless the flag has the value that is shown
 
 func TestDocs(t *testing.T) {
 	const path = "../../../docs/reference/etcd-flags.md"
-	want := docsHead
+	var names []string
+	var rows string
 	for _, d := range supported {
-		if d.key != "" {
-			want += fmt.Sprintf("| `--%s` | `%s` |\n", d.name, d.key)
+		if d.key == "" {
+			names = append(names, "`--"+d.name+"`")
+		} else {
+			rows += fmt.Sprintf("| `--%s` | `%s` |\n", d.name, d.key)
 		}
 	}
-	want += docsMiddle
+	want := docsHead + strings.Join(names, ",\n") + docsSettings + rows + docsMiddle
 	for _, group := range ignored {
 		want += fmt.Sprintf("| `--%s` | %s |\n", strings.ReplaceAll(group.flags, " ", "`, `--"), group.reason)
 	}
