@@ -142,6 +142,39 @@ func TestDefaultLeavesNoObserverBehind(t *testing.T) {
 	}
 }
 
+// lastModeLine returns the number of log lines about a follower's early commit, and the last one.
+func lastModeLine(logs *observer.ObservedLogs, follower *hangingServer) string {
+	lines := logs.FilterMessageSnippet("early commit").
+		FilterField(zap.Int64("server", int64(follower.id()))).All()
+	last := lines[len(lines)-1]
+	return fmt.Sprint(len(lines), " ", last.Message, ": ", last.ContextMap()["reason"])
+}
+
+func TestEarlyCommitFollowsReconfigurations(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		option, logs := observeLogs()
+		configs := hangingConfigs(t, 3, "reconfigEnabled=true", "skipACL=yes")
+		leader, followers := startHangingMembers(t, configs, option)
+		port := memnet.Ports(t, 3)
+		line := func(role string) string {
+			return fmt.Sprintf("server.4=127.0.0.1:%d:%d:%s;127.0.0.1:%d", port, port+1, role, port+2)
+		}
+		for _, step := range []struct {
+			joining, leaving, logged string
+			earlyCommits             int64
+		}{
+			{line("observer"), "", "early commit is off: server 4 is an observer", 0},
+			{"", "4", "early commit is on", 1},
+			{line("participant"), "", "early commit is off: the follower and the leader alone", 0},
+			{"", "4", "early commit is on", 1},
+		} {
+			must.Get(leader.Reconfigure(t.Context(), step.joining, step.leaving))(t)
+			assert.Equal(t, step.earlyCommits, countEarlyCommits(t, followers[0], 1), "%+v", step)
+			assert.Contains(t, lastModeLine(logs, followers[0]), step.logged)
+		}
+	})
+}
+
 // A follower with "false" announces what ZooKeeper does: no early commit.
 func TestEarlyCommitBeginsAfterAMigration(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
@@ -149,12 +182,6 @@ func TestEarlyCommitBeginsAfterAMigration(t *testing.T) {
 		option, logs := observeLogs()
 		_, followers := startHangingMembers(t, configs, option)
 		follower, other := followers[0], followers[1]
-		lastLine := func() string {
-			lines := logs.FilterMessageSnippet("early commit").
-				FilterField(zap.Int64("server", int64(follower.id()))).All()
-			last := lines[len(lines)-1]
-			return fmt.Sprint(len(lines), " ", last.Message, ": ", last.ContextMap()["reason"])
-		}
 		restartOther := func(setting string) {
 			cfg := *configs[other.id()-1]
 			cfg.Quorum.EarlyCommit = setting
@@ -166,11 +193,12 @@ func TestEarlyCommitBeginsAfterAMigration(t *testing.T) {
 		restartOther("false")
 		assert.False(t, isLeftBehind(t, follower, other), "the old follower is behind")
 		assert.Zero(t, countEarlyCommits(t, follower, 2), "early commits beside an old follower")
-		assert.Contains(t, lastLine(), fmt.Sprint("2 early commit is off: server ", other.id()))
+		assert.Contains(t, lastModeLine(logs, follower),
+			fmt.Sprint("2 early commit is off: server ", other.id()))
 
 		restartOther("auto")
 		assert.EqualValues(t, 2, countEarlyCommits(t, follower, 2), "early commits afterwards")
-		assert.Contains(t, lastLine(), "3 early commit is on")
+		assert.Contains(t, lastModeLine(logs, follower), "3 early commit is on")
 	})
 }
 

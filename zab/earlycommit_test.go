@@ -113,6 +113,8 @@ func TestPrecommitsCanWaitForAllLearners(t *testing.T) {
 	check(p, "after a comparison of digests", 6, "")
 	p.LinkDown(6)
 	check(p, "when both have left", proto.NoServer, ">2 PRECOMMIT 2:7")
+	p.hello(4, proto.ExtEarlyCommit)
+	check(p, "with a follower that does not vote", 4, "")
 }
 
 func TestPrecommitNeedsAQuorumOfTwo(t *testing.T) {

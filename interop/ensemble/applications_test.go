@@ -26,6 +26,8 @@ import (
 // With INTEROP_ONLY=apache, the same steps run on ZooKeeper alone.
 func TestApplications(t *testing.T) {
 	level.NeedLong(t)
+	peertest.Apache39(t) // nothing can be downloaded after Isolate
+	peertest.Program(t, "javac", "default-jdk-headless")
 	for _, pom := range must.Get(filepath.Glob("applications/*/pom.xml"))(t) {
 		dir := filepath.Dir(pom)
 		t.Run(filepath.Base(dir), func(t *testing.T) {

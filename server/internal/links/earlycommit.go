@@ -34,20 +34,27 @@ func (s *Set) isTooNear(roundTrip time.Duration) bool {
 	return s.env.Config.Quorum.EarlyCommit != "true" && roundTrip <= earlyCommitRoundTrip
 }
 
-// LogEarlyCommitChanges logs the followers for which another server has turned early commit off or
-// on, by joining or leaving.
+// commitConditions are what can turn early commit off or on while a link lasts.
+type commitConditions struct {
+	config  *quorum.Config
+	blocker proto.ServerID
+}
+
+// LogEarlyCommitChanges logs the followers whose early commit has changed, because of another server
+// or a reconfiguration.
 func (s *Set) LogEarlyCommitChanges() {
-	if blocker := s.member.EarlyCommitBlocker(); blocker != s.earlyCommitBlocker {
-		s.earlyCommitBlocker = blocker
+	now := commitConditions{s.member.Config(), s.member.EarlyCommitBlocker()}
+	if now != s.commitConditions {
+		s.commitConditions = now
 		for id, learner := range s.stats.links {
-			if learner.commitMode != "" {
+			if learner.commitReason != "" {
 				s.logCommitMode(id)
 			}
 		}
 	}
 }
 
-// logCommitMode logs whether a follower commits early, unless that is unchanged.
+// logCommitMode logs whether a follower commits early and why, unless that is unchanged.
 func (s *Set) logCommitMode(id proto.ServerID) {
 	learner, pair := s.stats.links[id], quorum.NewSet(s.self.ID, id)
 	setting, roundTrip := s.env.Config.Quorum.EarlyCommit, learner.roundTrip
@@ -69,17 +76,17 @@ func (s *Set) logCommitMode(id proto.ServerID) {
 		reason = "the round trip is at most 0.3 ms; if a proxy hides a longer one, set " +
 			"zebu.earlyCommit=true"
 	case blocker != proto.NoServer:
-		reason = fmt.Sprintf("server %d is an observer or cannot commit early, so its clients "+
-			"would read stale data more often", blocker)
+		reason = fmt.Sprintf("server %d is an observer or cannot commit early, and would be left "+
+			"behind", blocker)
 	case setting == "true":
 		mode, reason = "on", "zebu.earlyCommit is true"
 	default:
 		mode, reason = "on", "the round trip exceeds 0.3 ms"
 	}
-	if mode == learner.commitMode {
+	if reason == learner.commitReason {
 		return
 	}
-	learner.commitMode = mode
+	learner.commitReason = reason
 	s.env.Log.Info("early commit is "+mode, zap.Int64("server", int64(id)),
 		zap.String("reason", reason), zap.Stringer("roundTrip", roundTrip))
 }

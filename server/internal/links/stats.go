@@ -62,7 +62,7 @@ type linkStats struct {
 	pings             pingTimer
 	etcd              *etcdmetrics.Link // nil unless the other server is a member
 	roundTrip         time.Duration     // by which early commit was chosen
-	commitMode        string            // whether early commit was last logged as on or off
+	commitReason      string            // why early commit is on or off, as last logged
 }
 
 // Stats updates the metrics of a member of an ensemble. They have ZooKeeper's names. They are
