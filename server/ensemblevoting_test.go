@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -63,6 +64,25 @@ func TestQuorumLossIsLoggedOnlyIfPeersReportIt(t *testing.T) {
 				return len(claims()) > 0 && len(intactClaims()) > 0
 			})
 			assert.Contains(t, claims()[0].ContextMap()["hint"], "zebu recover --accept-loss")
+		})
+	}
+}
+
+// No other server runs, so the empty members have only each other's reports.
+func TestEmptyMembersReportQuorumLossOnlyIfItIsCertain(t *testing.T) {
+	for _, tt := range []struct {
+		voters, empty int
+		isCertain     bool
+	}{{1, 1, true}, {3, 1, false}, {3, 2, true}, {5, 2, false}, {5, 3, true}} {
+		memnet.Run(t, fmt.Sprint(tt.empty, " of ", tt.voters), func(t *testing.T) {
+			option, logs := observeLogs()
+			for _, cfg := range hangingConfigs(t, tt.voters)[:tt.empty] {
+				cfg.Log.AutoCreateDB = false
+				startHanging(t, cfg, option)
+			}
+			memnet.Sleep(10 * time.Second)
+			claims := logs.FilterMessageSnippet("there is no quorum").Len()
+			assert.Equal(t, tt.isCertain, claims > 0, "%d claims of quorum loss", claims)
 		})
 	}
 }

@@ -60,8 +60,8 @@ func (f *dialFailures) record(err error, o *MeshOptions) error {
 	case time.Since(f.askedAt) < o.ConnectTimeout:
 		return nil
 	default:
-		err = fmt.Errorf("%w; check that it can reach this server's election port %v",
-			errNoDialBack, o.Addrs[0])
+		err = fmt.Errorf("%w; check that it is responsive, and can reach this server's election "+
+			"port %v", errNoDialBack, o.Addrs[0])
 	}
 	kind := classifyDialFailure(err)
 	if f.seen&kind != 0 {

@@ -21,6 +21,7 @@ func TestStaticEnsembleGuide(t *testing.T) {
 		"replace-live-leader": func(all []*machine) []*machine { return replaceByZk4(all, 3, false) },
 		"add":                 addZk4,
 		"remove-live":         func(all []*machine) []*machine { return remove(addZk4(all)) },
+		"add-second-voter":    addSecondVoter,
 		"remove-dead": func(all []*machine) []*machine {
 			all[2].die()
 			return remove(all[:3])
@@ -130,14 +131,30 @@ func replaceByZk4(all []*machine, id int, isDead bool) []*machine {
 }
 
 func addZk4(all []*machine) []*machine {
-	steps := staticSteps(all[0].t, "Adding")
-	edit, start := steps[0], steps[1]
 	all[3].run(copyConfig)
-	all[3].run(edit)
-	all[3].run(start)
-	inTurn(all[:3], edit+restart, func() { awaitServing(all[:3]) })
+	add(all[:3], all[3])
 	all[0].awaitRoles("follower")
 	return all
+}
+
+func addSecondVoter(all []*machine) []*machine {
+	all[2].die()
+	all[1].die()
+	const keepOne = "sed -i '/^server.[23]=/d' /etc/zebu/zoo.cfg"
+	all[0].run(keepOne + restart)
+	awaitServing(all[:1])
+	all[3].run(copyConfig + "; " + keepOne + "; sed -i /^db.autocreate/d /etc/zebu/zoo.cfg")
+	add(all[:1], all[3])
+	return []*machine{all[0], all[3]}
+}
+
+// add adds zk4, which has a copy of zoo.cfg.
+func add(old []*machine, zk4 *machine) {
+	steps := staticSteps(zk4.t, "Adding")
+	edit, start := steps[0], steps[1]
+	zk4.run(edit)
+	zk4.run(start)
+	inTurn(old, edit+restart, func() { awaitServing(old) })
 }
 
 // remove removes the last server.
