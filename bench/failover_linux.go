@@ -50,8 +50,8 @@ type failoverRun struct {
 
 func failoverHelp() string {
 	var scenarios, rows, columns []string
-	for _, s := range slices.Concat(failover.Scenarios, failover.Lab) {
-		scenarios = append(scenarios, fmt.Sprintf("  %-20s %s", s.Name, s.Text))
+	for _, s := range slices.Concat(failover.Scenarios, failover.Lab, failover.Scripts()) {
+		scenarios = append(scenarios, fmt.Sprintf("  %-24s %s", s.Name, s.Text))
 	}
 	for _, row := range failover.Rows {
 		rows = append(rows, row.Name)
@@ -66,7 +66,7 @@ results of their scenario and system. The page shows all kept results.
 
 Scenarios:
 %s
-  grid-ROW-COLUMN      a cell of the grid; 'grid-*' selects all, and 'grid-*-kill' a column
+  grid-ROW-COLUMN          a cell of the grid; 'grid-*' selects all, and 'grid-*-kill' a column
 
 Rows:    %s
 Columns: %s`, strings.Join(scenarios, "\n"), strings.Join(rows, " "), strings.Join(columns, " "))
@@ -92,7 +92,8 @@ func failoverCommands() []*cobra.Command {
 	fl.StringSliceVar(&b.systems, "systems", failoverSystems, "systems to run")
 	fl.IntVar(&b.runs, "runs", 3,
 		"runs of each scenario with zebu and zebu-etcd; in lab-*, with all")
-	fl.IntVar(&b.peerRuns, "peer-runs", 1, "runs of each scenario with apache and with etcd")
+	fl.IntVar(&b.peerRuns, "peer-runs", 1,
+		"runs of each scenario with apache and with etcd; in step-*, with all")
 	fl.IntVar(&b.gridRuns, "grid-runs", 1, "runs of each cell of the grid with each system")
 	fl.IntVar(&b.closeRuns, "close-runs", 3, "runs of a cell of the grid that is close or lost")
 	fl.BoolVar(&b.resume, "continue", false, "do only the runs of which no result is kept")
@@ -172,6 +173,7 @@ func (b *failoverBench) publish(out io.Writer) error {
 	}
 	publish(failover.Scenarios, failoverReport, failoverSummary)
 	publish(failover.Lab, labReport, labSummary)
+	publish(failover.Scripts(), stepsReport, func([]*failoverRun) string { return "" })
 	publish(failover.Grid(), gridReport, gridSummary)
 	return err
 }
@@ -210,6 +212,8 @@ func (b *failoverBench) firstRuns(s failover.Scenario, system string) int {
 	switch {
 	case s.Cell != nil:
 		return b.gridRuns
+	case s.Script != nil:
+		return stepRuns(s, system, b.peerRuns)
 	case s.Speed != nil:
 		return labRuns(s, system, b.runs)
 	case strings.HasPrefix(system, "zebu"):

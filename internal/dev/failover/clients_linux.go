@@ -16,6 +16,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+
+	"zebu/lab"
 )
 
 // client is a client of either API.
@@ -26,6 +28,9 @@ type client interface {
 	get(key string) error
 	// list returns the names below a key. It sees all acknowledged writes.
 	list(key string) ([]string, error)
+	// write and read use sharedKey, and return its version.
+	write(value []byte) (int64, error)
+	read(how lab.Strategy) (int64, error)
 }
 
 // connect returns a client that tries the members in the given order. A client of only one member
@@ -96,6 +101,23 @@ func (c zkClient) list(key string) (names []string, err error) {
 		names, _, err = c.Children(key)
 	}
 	return names, err
+}
+
+func (c zkClient) write(value []byte) (int64, error) {
+	stat, err := c.Set(sharedKey, value, -1)
+	if err != nil {
+		return 0, err
+	}
+	return stat.Mzxid, nil
+}
+
+// read is always local; see [scriptClient].syncer.
+func (c zkClient) read(lab.Strategy) (int64, error) {
+	_, stat, err := c.Get(sharedKey)
+	if err != nil {
+		return 0, err
+	}
+	return stat.Mzxid, nil
 }
 
 // hostList is a [zk.HostProvider] with a fixed order.
@@ -190,4 +212,24 @@ func (c etcdClient) list(key string) (names []string, err error) {
 		names = append(names, strings.TrimPrefix(string(kv.Key), key+"/"))
 	}
 	return names, nil
+}
+
+func (c etcdClient) write(value []byte) (int64, error) {
+	response, err := c.do(clientv3.OpPut(sharedKey, string(value)))
+	if err != nil {
+		return 0, err
+	}
+	return response.Put().Header.Revision, nil
+}
+
+func (c etcdClient) read(how lab.Strategy) (int64, error) {
+	var options []clientv3.OpOption
+	if how == lab.ReadLocal {
+		options = append(options, clientv3.WithSerializable())
+	}
+	response, err := c.do(clientv3.OpGet(sharedKey, options...))
+	if err != nil {
+		return 0, err
+	}
+	return response.Get().Header.Revision, nil
 }

@@ -37,6 +37,7 @@ type cluster struct {
 	network *peers.Network
 	names   *nameServer // nil if the members know each other by address
 	members []*member
+	spares  []*member // no members at first, and stopped
 
 	degraded    atomic.Pointer[degradation] // nil until [cluster.degrade] is called
 	probeWrites atomic.Int64                // gives each a name of its own
@@ -53,6 +54,7 @@ type member struct {
 	host           string // in all configurations: its name, or its address
 	dir            string
 	starts         int
+	wanted, added  atomic.Bool // of a spare: a script has started it; has made it a voter
 }
 
 // startCluster starts the members and waits until they serve. Their data is in memory, so that
@@ -64,14 +66,18 @@ func startCluster(setup Setup, scenario Scenario) *cluster {
 		log.Fatal("a run needs a new network namespace")
 	}
 	size := cmp.Or(scenario.members, 3)
-	c := &cluster{Setup: setup, network: peers.NewNetwork(size, log.Fatal)}
+	all := size
+	if scenario.Script != nil {
+		all += scenario.Script.Spares
+	}
+	c := &cluster{Setup: setup, network: peers.NewNetwork(all, log.Fatal)}
 	data := filepath.Join(setup.Dir, "data")
 	check(os.Mkdir(data, 0o700))
 	check(syscall.Mount("none", data, "tmpfs", 0, ""))
 	if scenario.byName {
 		c.names = startNameServer(data)
 	}
-	for id := 1; id <= size; id++ {
+	for id := 1; id <= all; id++ {
 		m := &member{c: c, id: id, addr: peers.MemberAddr(id), host: peers.MemberAddr(id)}
 		m.dir = filepath.Join(data, strconv.Itoa(id))
 		check(os.Mkdir(m.dir, 0o700))
@@ -81,6 +87,7 @@ func startCluster(setup Setup, scenario Scenario) *cluster {
 		}
 		c.members = append(c.members, m)
 	}
+	c.members, c.spares = c.members[:size:size], c.members[size:]
 	for _, m := range c.members {
 		m.start()
 	}
@@ -107,14 +114,28 @@ func (m *member) start() {
 	check(err)
 }
 
+// peers returns the servers in the member's first configuration.
+func (m *member) peers() []*member {
+	if slices.Contains(m.c.spares, m) {
+		return append(m.c.members, m)
+	}
+	return m.c.members
+}
+
+func (m *member) serverLine() string {
+	return fmt.Sprintf("server.%d=%s:%d:%d", m.id, m.host, quorumPort, electionPort)
+}
+
 // writeConfig writes myid and zoo.cfg, and returns the path of the latter as an argument.
 func (m *member) writeConfig() []string {
+	if m.starts > 0 { // a reconfiguration may have changed the file
+		return []string{m.dir + ".cfg"}
+	}
 	lines := append(slices.Clone(Settings), "dataDir="+m.dir, fmt.Sprint("clientPort=", clientPort),
 		"admin.enableServer=false", fmt.Sprint("quorumListenOnAllIPs=", m.c.names != nil))
 	lines = append(lines, m.c.Tuning...)
-	for _, o := range m.c.members {
-		lines = append(lines,
-			fmt.Sprintf("server.%d=%s:%d:%d", o.id, o.host, quorumPort, electionPort))
+	for _, o := range m.peers() {
+		lines = append(lines, o.serverLine())
 	}
 	check(os.WriteFile(filepath.Join(m.dir, "myid"), fmt.Appendln(nil, m.id), 0o644))
 	check(os.WriteFile(m.dir+".cfg", []byte(strings.Join(lines, "\n")+"\n"), 0o644))
@@ -124,13 +145,14 @@ func (m *member) writeConfig() []string {
 func (m *member) etcdFlags() []string {
 	url := func(host string, port int) string { return fmt.Sprintf("http://%s:%d", host, port) }
 	var all []string
-	for _, o := range m.c.members {
+	for _, o := range m.peers() {
 		all = append(all, fmt.Sprintf("m%d=%s", o.id, url(o.host, etcdPeerPort)))
 	}
 	return append([]string{
 		fmt.Sprint("--name=m", m.id),
 		"--data-dir=" + m.dir,
 		"--initial-cluster=" + strings.Join(all, ","),
+		"--initial-cluster-state=" + map[bool]string{false: "new", true: "existing"}[m.added.Load()],
 		"--listen-client-urls=" + url("0.0.0.0", etcdClientPort),
 		"--advertise-client-urls=" + url(m.host, etcdClientPort),
 		"--listen-peer-urls=" + url("0.0.0.0", etcdPeerPort),

@@ -86,6 +86,9 @@ func (r *Runner) Run(setup Setup) map[Figure]float64 {
 	if scenario.Speed != nil {
 		return runLab(setup, scenario)
 	}
+	if scenario.Script != nil {
+		return runScript(setup, scenario)
+	}
 	if scenario.Cell == nil {
 		return runScenario(setup, scenario)
 	}
@@ -194,19 +197,24 @@ func retry(request func() error) { check(retryFor(time.Minute, request)) }
 // retryFor repeats a request until it succeeds or the limit has passed. It also gives up on a
 // request that blocks, as that of a ZooKeeper client does while its only member does not serve.
 func retryFor(limit time.Duration, request func() error) error {
-	result := make(chan error, 1)
-	go func() {
+	return await(2*limit, func() error { // the last request may begin just before the limit
 		err := errNoAnswer
 		within(limit, func() bool {
 			err = request()
 			return err == nil
 		})
-		result <- err
-	}()
+		return err
+	})
+}
+
+// await returns the result of a request, or abandons it after a timeout.
+func await(timeout time.Duration, request func() error) error {
+	result := make(chan error, 1)
+	go func() { result <- request() }()
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(2 * limit): // the last request may begin just before the limit
+	case <-time.After(timeout):
 		return errNoAnswer
 	}
 }

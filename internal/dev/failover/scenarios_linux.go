@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"zebu/internal/dev/failover/steps"
 	"zebu/internal/dev/peers"
 )
 
@@ -19,9 +20,10 @@ type Scenario struct {
 	Shows         []Figure // what the page shows
 	Large         bool     // it needs gigabytes of memory and much processor time
 	OnlyZooKeeper bool
-	Tuned         bool  // the servers get their [Tuning]
-	Cell          *Cell // nil outside the grid
-	Speed         *Row  // nil outside [Lab]
+	Tuned         bool            // the servers get their [Tuning]
+	Cell          *Cell           // nil outside the grid
+	Speed         *Row            // nil outside [Lab]
+	Script        *steps.Scenario // nil outside [Scripts]
 
 	members int  // 0 for three
 	byName  bool // the members know each other by name
@@ -34,8 +36,8 @@ func (s Scenario) Measures(f Figure) bool { return slices.Contains(s.Shows, f) }
 // Busy is the name of the scenario for which the caller keeps all processors busy.
 const Busy = "busy"
 
-// All returns [Scenarios], [Lab] and those of the grid.
-func All() []Scenario { return slices.Concat(Scenarios, Lab, Grid()) }
+// All returns [Scenarios], [Lab], [Scripts] and those of the grid.
+func All() []Scenario { return slices.Concat(Scenarios, Lab, Scripts(), Grid()) }
 
 // Scenarios has the scenarios outside the grid, in the order of the page.
 var Scenarios = []Scenario{{
@@ -62,7 +64,7 @@ var Scenarios = []Scenario{{
 	Name:  "flap-leader",
 	Text:  "the first leader is partitioned five times for 4 s",
 	Shows: []Figure{Gap, Elections},
-	fault: func(r *run) { r.flap(r.leader) },
+	fault: func(r *run) { r.flap(r.leader, 4*time.Second, 3*time.Second, 5) },
 }, {
 	Name:          "quorum-port",
 	Text:          "the leader's quorum port cannot be reached, but its election port can",
@@ -136,7 +138,7 @@ var Scenarios = []Scenario{{
 	Name:  "flap-follower",
 	Text:  "a follower is partitioned five times for 4 s",
 	Shows: []Figure{Elections},
-	fault: func(r *run) { r.flap(r.others[0]) },
+	fault: func(r *run) { r.flap(r.others[0], 4*time.Second, 3*time.Second, 5) },
 }, {
 	Name:  Busy,
 	Text:  "no fault, but two endless loops run for each processor",
@@ -170,20 +172,20 @@ func (r *run) muteLeader() {
 }
 
 // isolate cuts a member off from the others. Its clients still reach it.
-func (r *run) isolate(m *member) {
-	for _, o := range r.members {
+func (c *cluster) isolate(m *member) {
+	for _, o := range c.members {
 		if o != m {
-			r.network.Separate(m.id, o.id)
+			c.network.Separate(m.id, o.id)
 		}
 	}
 }
 
-func (r *run) flap(m *member) {
-	for range 5 {
-		r.isolate(m)
-		time.Sleep(4 * time.Second)
-		r.network.Restore()
-		time.Sleep(3 * time.Second)
+func (c *cluster) flap(m *member, off, on time.Duration, times int) {
+	for range times {
+		c.isolate(m)
+		time.Sleep(off)
+		c.network.Restore()
+		time.Sleep(on)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -24,12 +25,16 @@ func (s Syncs) draw() time.Duration { return s.Least + rand.N(s.Most-s.Least+1) 
 //
 // A seccomp filter makes each sync wait for an answer from here; see seccomp_unotify(2). strace
 // would stop the servers at their other system calls too, which costs much processor time.
-type disks struct{ syncs atomic.Pointer[Syncs] }
+type disks struct {
+	syncs atomic.Pointer[Syncs]
+	own   sync.Map // Syncs by process id, for those that differ
+}
 
 // notification is the kernel's struct seccomp_notif.
 type notification struct {
-	id uint64
-	_  [72]byte
+	id     uint64
+	thread uint32
+	_      [68]byte
 }
 
 // response is the kernel's struct seccomp_notif_resp.
@@ -69,6 +74,18 @@ func interceptSyncs() *disks {
 // set changes the time of the syncs that begin from now on.
 func (d *disks) set(s Syncs) { d.syncs.Store(&s) }
 
+// setFor is like set for one process, and overrides it.
+func (d *disks) setFor(pid int, s Syncs) { d.own.Store(pid, s) }
+
+func (d *disks) syncsOf(thread uint32) Syncs {
+	for pid, s := range d.own.Range {
+		if _, err := os.Stat(fmt.Sprintf("/proc/%d/task/%d", pid, thread)); err == nil {
+			return s.(Syncs)
+		}
+	}
+	return *d.syncs.Load()
+}
+
 // serve waits in Go's poller. A blocking system call would keep the only processor from the timers.
 func (d *disks) serve(listener uintptr) {
 	check(unix.SetNonblock(int(listener), true))
@@ -80,7 +97,7 @@ func (d *disks) serve(listener uintptr) {
 			if !control(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&n)) {
 				continue
 			}
-			time.AfterFunc(d.syncs.Load().draw(), func() {
+			time.AfterFunc(d.syncsOf(n.thread).draw(), func() {
 				r := response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 				control(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&r))
 			})
