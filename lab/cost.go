@@ -82,10 +82,12 @@ func CostModel() string {
 			"as etcd does; raft uses neither. Leases use the library's ReadOnlyLeaseBased.",
 		fmt.Sprintf("Systems. zookeeper, zebu and etcd use their default settings, or those of "+
 			"the scenario's tune lines. As in TCP, a one-way cut stops the other direction %d ms "+
-			"after its next message. zebu is the server's production state machine, with early commit, one client "+
-			"session per server and two fsyncs per epoch file. zookeeper is ZAB with ZooKeeper's "+
+			"after its next message. zebu is the server's production state machine, with early "+
+			"commit and two fsyncs per epoch file. A server's clients share a session, and its "+
+			"local readers another. zookeeper is ZAB with ZooKeeper's "+
 			"waits, without a JVM or sessions. etcd is raft-prevote in a loop that waits for each "+
-			"fsync, without bbolt. It holds requests while it has no leader, and the clients of "+
+			"fsync. Its state machine needs two more fsyncs per 100 ms, which block reads and "+
+			"writes. It holds requests while it has no leader, and the clients of "+
 			"all systems hold requests while they have no connection. Each system's connections "+
 			"break after its own timeouts.",
 			retransmitTimeout/Millisecond),

@@ -7,8 +7,62 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// readIndexRetry is readIndexRetryTime in etcd's server.
-const readIndexRetry = 500 * Millisecond
+// Constants of etcd's server.
+const (
+	readIndexRetry  = 500 * Millisecond // readIndexRetryTime
+	backendInterval = 100 * Millisecond // --backend-batch-interval
+)
+
+// etcdServer is the state that etcd's server adds to the library.
+type etcdServer struct {
+	saving      bool   // the loop waits for the disk
+	savingSince Micros // in the simulation's time
+	tickDue     bool
+	peersUp     int      // connections since the start
+	proposals   []func() // see queueProposal
+
+	backendDirty, backendLocked bool // see commitBackend
+	backendUsers                []func()
+
+	connections map[int]connection  // see watchPeers
+	changing    []int               // the voters that a step asks for, until they are reached
+	refuse      func(reason string) // reports on that step
+}
+
+// commitBackend commits the applied entries to bbolt, one backendInterval after the last commit.
+// That takes two fsyncs, beside those of the log, and holds the locks for applying and for reading.
+func (n *raftNode) commitBackend() {
+	fsync := func(next func()) {
+		n.s.w.stats.countFsync()
+		n.s.after(n.s.fsyncTime(0), next)
+	}
+	unlock := func() {
+		users := n.backendUsers
+		n.backendLocked, n.backendUsers = false, nil
+		for _, use := range users {
+			use()
+		}
+		n.handleReady()
+		n.commitBackend()
+	}
+	n.s.At(n.s.Clock()+backendInterval, func() {
+		if !n.backendDirty {
+			n.commitBackend()
+			return
+		}
+		n.backendDirty, n.backendLocked = false, true
+		fsync(func() { fsync(unlock) })
+	})
+}
+
+// useBackend calls use as soon as bbolt is not locked.
+func (n *raftNode) useBackend(use func()) {
+	if n.backendLocked {
+		n.backendUsers = append(n.backendUsers, use)
+		return
+	}
+	use()
+}
 
 // requestTimeout is ServerConfig.ReqTimeout.
 func (n *raftNode) requestTimeout() Micros { return 5*Second + 2*n.s.Settings().Timeout }
@@ -76,7 +130,7 @@ func (n *raftNode) startReadRound() {
 func (n *raftNode) saveFirst(messages []raftpb.Message) (now []raftpb.Message) {
 	isWrite := func(m raftpb.Message) bool { return m.To == raft.LocalAppendThread }
 	at := slices.IndexFunc(messages, isWrite)
-	n.saving = at >= 0
+	n.saving, n.savingSince = at >= 0, n.s.w.now
 	if !n.saving || n.state == raft.StateLeader {
 		return messages
 	}

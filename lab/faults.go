@@ -426,6 +426,16 @@ func flapLinks(w *world, a *args) string {
 	return formatServers(a.left)
 }
 
+const noLeader = "there is no leader"
+
+// refusal returns a function that reports that a system has refused the current step.
+func (w *world) refusal() func(reason string) {
+	step := w.currentStep
+	return func(reason string) {
+		w.refusals = append(w.refusals, fmt.Sprintf("%q (%s)", step, reason))
+	}
+}
+
 // changeVoters adds voters to the ensemble or removes them.
 func (w *world) changeVoters(ids []int, add bool) string {
 	if usesSlots(w.protocol.Name()) {
@@ -433,7 +443,10 @@ func (w *world) changeVoters(ids []int, add bool) string {
 	}
 	l := w.leaderID()
 	if l == 0 {
-		return "there is no leader"
+		if w.runsSystem() {
+			w.refusal()(noLeader)
+		}
+		return noLeader
 	}
 	voters := slices.Clone(w.servers[l-1].node.State().Voters)
 	for _, id := range ids {
@@ -442,7 +455,14 @@ func (w *world) changeVoters(ids []int, add bool) string {
 			voters = append(voters, id)
 		}
 	}
+	if len(voters) == 0 && !w.runsSystem() {
+		return "ignored, because no voter would remain"
+	}
 	slices.Sort(voters)
-	w.servers[l-1].run(func() { w.servers[l-1].node.Change(voters) })
+	step := w.currentStep
+	w.servers[l-1].run(func() {
+		w.currentStep = step
+		w.servers[l-1].node.Change(voters)
+	})
 	return formatServers(ids)
 }

@@ -134,6 +134,9 @@ func (c *collector) lostLeader(w *world) {
 	}
 }
 
+// leaderStalled records since when the leader that was just lost had been unable to commit.
+func (c *collector) leaderStalled(since Micros) { c.noLeaderSince = min(c.noLeaderSince, since) }
+
 // serverStarted restarts the measurement of the time to a leader if this server completes a
 // quorum. Without a quorum, no leader could be elected.
 func (c *collector) serverStarted(w *world) {

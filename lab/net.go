@@ -221,7 +221,8 @@ type Link struct {
 	endOpen    [2]bool // whether each end is open
 	forward    *pipe
 	back       *pipe
-	Greeted    bool // set by the accepting node when it has received the first message
+	Greeted    bool           // set by the accepting node when it has received the first message
+	unacked    []sentProposal // of ZooKeeper's leader
 }
 
 // Peer returns the server at the other end.

@@ -81,6 +81,8 @@ const (
 	ReadQuorum Strategy = "quorum"
 )
 
+var strategies = []Strategy{ReadLocal, ReadLeader, ReadQuorum}
+
 // State describes a server.
 type State struct {
 	ID       int    `json:"id"`

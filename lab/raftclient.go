@@ -16,7 +16,7 @@ func (n *raftNode) apply(entries []raftpb.Entry) {
 		if e.Index <= n.applied {
 			continue
 		}
-		n.applied = e.Index
+		n.applied, n.backendDirty = e.Index, true
 		position := int(e.Index - firstIndex - 1)
 		cmd := raftCommand(e)
 		n.s.RecordCommit(position, cmd, int64(e.Term), int64(e.Index)-firstIndex)
@@ -45,6 +45,9 @@ func (n *raftNode) applyConfChange(e *raftpb.Entry) {
 	n.setVoters(cs)
 	// The snapshot that a new server receives must contain a configuration with this server.
 	_, _ = n.storage.CreateSnapshot(e.Index, cs, nil)
+	if voters := n.changing; voters != nil {
+		n.s.after(0, func() { n.changeNextMember(voters) })
+	}
 }
 
 func (n *raftNode) setVoters(cs *raftpb.ConfState) {
@@ -150,7 +153,7 @@ func (n *raftNode) Read(c *Command, how Strategy) {
 	}
 	switch how {
 	case ReadLocal:
-		n.s.AnswerRead(c, int(n.applied)-firstIndex)
+		n.answerRead(c)
 	case ReadLeader:
 		// This does the same as ReadOnlyLeaseBased: a leader answers if it has committed an entry
 		// of its term. With CheckQuorum, a leader without a quorum steps down after the election
@@ -203,17 +206,29 @@ func (n *raftNode) answerReads() {
 		case r.index == 0 || r.index > n.applied:
 			return false
 		}
-		n.s.AnswerRead(r.c, int(n.applied)-firstIndex)
+		n.answerRead(r.c)
 		return true
 	})
 }
 
+func (n *raftNode) answerRead(c *Command) {
+	n.useBackend(func() { n.s.AnswerRead(c, int(n.applied)-firstIndex) })
+}
+
 // Change proposes a new set of voters.
 func (n *raftNode) Change(voters []int) {
-	var cc raftpb.ConfChangeV2
+	if n.etcd {
+		n.changeMembers(voters)
+		return
+	}
+	n.proposeChanges(n.changesTo(voters))
+}
+
+// changesTo returns the additions, and then the removals, that lead to a set of voters.
+func (n *raftNode) changesTo(voters []int) (changes []raftpb.ConfChangeSingle) {
 	for _, id := range voters {
 		if !slices.Contains(n.voters, uint64(id)) {
-			cc.Changes = append(cc.Changes, raftpb.ConfChangeSingle{
+			changes = append(changes, raftpb.ConfChangeSingle{
 				Type:   raftpb.ConfChangeAddNode,
 				NodeID: uint64(id),
 			})
@@ -221,13 +236,17 @@ func (n *raftNode) Change(voters []int) {
 	}
 	for _, id := range n.voters {
 		if !slices.Contains(voters, int(id)) {
-			cc.Changes = append(cc.Changes, raftpb.ConfChangeSingle{
+			changes = append(changes, raftpb.ConfChangeSingle{
 				Type:   raftpb.ConfChangeRemoveNode,
 				NodeID: id,
 			})
 		}
 	}
-	_ = n.rn.ProposeConfChange(cc) // dropped if another change is pending
+	return changes
+}
+
+func (n *raftNode) proposeChanges(changes []raftpb.ConfChangeSingle) {
+	_ = n.rn.ProposeConfChange(raftpb.ConfChangeV2{Changes: changes}) // dropped if one is pending
 	n.handleReady()
 }
 

@@ -190,6 +190,10 @@ func (sc *Scenario) changesVoters() bool {
 	})
 }
 
+func (sc *Scenario) hasReaders(how Strategy) bool {
+	return slices.ContainsFunc(sc.Groups, func(g Group) bool { return g.Read == how })
+}
+
 func (sc *Scenario) parseLine(line string) (err error) {
 	words := strings.Fields(line)
 	if len(words) == 0 || strings.HasPrefix(line, "#") {
@@ -281,7 +285,7 @@ func (sc *Scenario) parseGroup(words []string) (err error) {
 	words = words[2:]
 	if !g.Writers {
 		g.Read = Strategy(words[0])
-		if g.Read != ReadLocal && g.Read != ReadLeader && g.Read != ReadQuorum {
+		if !slices.Contains(strategies, g.Read) {
 			return fmt.Errorf("%q: expected local, leader or quorum", words[0])
 		}
 		words = words[1:]

@@ -101,8 +101,16 @@ func Aggregate(runs []Run) Series {
 		Servers:  first.Servers,
 		Seed:     first.Seed,
 		Seeds:    len(runs),
+
+		Uncompared: first.uncompared,
 	}
 	for i := range runs {
+		for _, refusal := range runs[i].refusals {
+			if s.Refused == nil {
+				s.Refused = map[string]int{}
+			}
+			s.Refused[refusal]++
+		}
 		s.Undetected += min(1, runs[i].Measures.Undetected)
 		for line := range strings.Lines(runs[i].Measures.undetectedSteps) {
 			if step := strings.TrimSpace(line); !slices.Contains(s.UndetectedSteps, step) {

@@ -258,7 +258,7 @@ func (s *Session) ClientRead(server int, how Strategy) (int, error) {
 	if _, err := s.server(server); err != nil {
 		return 0, err
 	}
-	if how != ReadLocal && how != ReadLeader && how != ReadQuorum {
+	if !slices.Contains(strategies, how) {
 		return 0, fmt.Errorf("%q: expected local, leader or quorum", how)
 	}
 	w := s.w

@@ -169,3 +169,50 @@ func TestEtcdBatchesReads(t *testing.T) {
 	m := executeText(t, Etcd, 1, "servers 3\nduration 50ms\nreaders 300 quorum closed").Measures
 	assert.Greater(t, m.Reads, 4*m.Messages)
 }
+
+// etcd's timers stand still during an fsync. ZooKeeper's leader drops followers that acknowledge
+// nothing for syncLimit ticks, and zebu's keeps them if it needs them.
+func TestAllDisksStall(t *testing.T) {
+	const stall = "writers 1 every 500ms once timeout 60s until 500ms\n" +
+		"at 0s disk all x1000\nat 600ms disk all x1\n"
+	for _, p := range Systems() {
+		m := executeText(t, p, 1, stall+"fsync 2ms\nduration 4s").Measures
+		assert.Equal(t, []int{0, 1}, []int{m.Leaders, int(m.Acked)}, p)
+	}
+	const long = stall + "fsync 16ms\nduration 22s"
+	assert.NotZero(t, executeText(t, ZooKeeper, 1, long).Measures.Leaders)
+	assert.Zero(t, executeText(t, Zebu, 1, long).Measures.Leaders)
+}
+
+// A leader that waits for its disk cannot commit, although it does not know that it is replaced.
+func TestTimeToLeaderIncludesStall(t *testing.T) {
+	m := executeText(t, Etcd, 1, "fsync 5ms\nduration 3s\nwriters 3 every 50ms spread once\n"+
+		"at 0s disk leader x1000").Measures
+	assert.InDelta(t, float64(m.Unavailable), float64(m.TimeToLeader), 100e3)
+}
+
+func TestWhichReadsWaitForTheDisk(t *testing.T) {
+	const writes = "\nwriters 3 every 50ms spread once timeout 5s"
+	for readers, waiting := range map[string][]string{
+		"quorum home 2":            nil,
+		"quorum home 1":            {Zebu},
+		"quorum home 2\nservers 5": {Zebu},
+		"local home 2" + writes:    {Etcd},
+		"leader" + writes:          {Zebu, Etcd},
+		"quorum home 2" + writes:   Systems(),
+	} {
+		for _, p := range Systems() {
+			m := executeText(t, p, 1, "leader 1\nfsync 100ms\nduration 2s\nreaders 1 "+
+				strings.Replace(readers+"\n", "\n", " every 70ms timeout 5s\n", 1)).Measures
+			assert.Equal(t, slices.Contains(waiting, p), m.ReadLatency.P90 > 50*Millisecond,
+				"%s: %s", p, readers)
+		}
+	}
+}
+
+// zebu sends the clients of a server away while its disk hangs.
+func TestZebuRefusesClientsOnHungDisk(t *testing.T) {
+	r := executeText(t, Zebu, 1, "leader 1\nfsync 30ms\nduration 14s\nwriters 1 every 500ms\n"+
+		"readers 1 local every 500ms home 2 from 12s\nat 0s disk server 2 x1000")
+	assert.Zero(t, r.Measures.Reads)
+}

@@ -34,8 +34,7 @@ func Warnings(sc *Scenario, protocolName string, seed uint64) []string {
 	if usesSlots(protocolName) && sc.changesVoters() {
 		warnings = append(warnings, "membership is fixed, so add and remove steps have no effect")
 	}
-	readsQuorum := func(g Group) bool { return g.Read == ReadQuorum }
-	if protocolName == ZooKeeper && slices.ContainsFunc(sc.Groups, readsQuorum) {
+	if protocolName == ZooKeeper && sc.hasReaders(ReadQuorum) {
 		warnings = append(warnings, "ZooKeeper has no quorum reads, so these run as in zab")
 	}
 	usual := newScenario("", "")

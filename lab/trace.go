@@ -58,6 +58,8 @@ type Run struct {
 	Focus string `json:"focus,omitempty"`
 	// Warnings holds the result of [Warnings]. The caller sets it, and reports show it.
 	Warnings []string `json:"warnings,omitempty"`
+
+	refusals, uncompared []string // for [Series]
 }
 
 // Mark is a step of a scenario that has run.
@@ -301,6 +303,10 @@ type Series struct {
 	// UndetectedSteps has the scenario's lines for those faults.
 	Undetected      int      `json:"undetected"`
 	UndetectedSteps []string `json:"undetectedSteps,omitempty"`
+	// Refused counts the runs in which a system has refused a reconfiguration, by step and reason.
+	Refused map[string]int `json:"refused,omitempty"`
+	// Uncompared has the scenario's steps and modes that cannot be compared with the real system.
+	Uncompared []string `json:"uncompared,omitempty"`
 }
 
 // Stat is a measure, aggregated over all seeds that have it.

@@ -332,6 +332,9 @@ func (n *zabNode) LinkRecv(l *Link, m *Message) {
 			if n.learnerLinks[peer] != l {
 				return
 			}
+			if p.Type == proto.PacketAck {
+				l.recordAck(p.Zxid)
+			}
 			n.leader.Recv(proto.ServerID(peer), p.QuorumPacket)
 		default:
 			l.Close(n.s)

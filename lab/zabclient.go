@@ -65,7 +65,8 @@ func (n *zabNode) Read(c *Command, how Strategy) {
 	case !n.acceptsClients():
 		n.s.refuseConnection(c, n.leaderHint())
 		return
-	case how == ReadLocal:
+	case how == ReadLocal, how == ReadLeader && n.apache && n.leader != nil:
+		// ZooKeeper's leader lets the sync of its own client pass its outstanding proposals.
 		n.s.AnswerRead(c, len(n.applied))
 		return
 	}
@@ -163,7 +164,12 @@ func (n *zabNode) Change(voters []int) {
 	if n.leader == nil || !n.serving {
 		return
 	}
-	n.step(func() { n.propose(zab.Proposal{Config: zabConfig(voters, 0)}) })
+	next := zabConfig(voters, 0)
+	if code := n.checkReconfig(next); n.apache && code != proto.OK {
+		n.s.w.refusal()(reconfigError(code))
+		return
+	}
+	n.step(func() { n.propose(zab.Proposal{Config: next}) })
 }
 
 // setLastSeenConfig records a proposed configuration.

@@ -50,6 +50,9 @@ func (n *zabHost) id() proto.ServerID { return proto.ServerID(n.s.ID()) }
 // unless the scenario changes the membership.
 func (n *zabHost) reconfig() bool { return n.s.Settings().changesVoters() }
 
+// standaloneEnabled has ZooKeeper's default, unless a single server is to be an ensemble.
+func (n *zabHost) standaloneEnabled() bool { return n.s.Settings().Servers > 1 }
+
 func (n *zabHost) timing() zab.Timing { return n.s.w.zabTiming() }
 
 func (n *zabHost) sendNotification(m *election.Message) {

@@ -34,8 +34,8 @@ func (n *zabNode) handleRole() bool {
 		n.deliver(&r.Deliver[i])
 	}
 	for i := range r.Messages {
-		if m := &r.Messages[i]; n.apache && m.Packet.Type == proto.PacketLeaderInfo {
-			n.sendAfterWrites(*m)
+		if m := &r.Messages[i]; n.apache {
+			n.sendAsZooKeeper(*m)
 		} else {
 			n.send(m)
 		}

@@ -29,84 +29,112 @@ func setData(data []byte) []byte {
 	return (&proto.SetDataRequest{Path: "/", Data: data, Version: -1}).Append(nil)
 }
 
-func (n *zebuNode) acceptsClients() bool { return n.connected }
+// zebuSession is a client session and its connection.
+type zebuSession struct {
+	conn      *replica.Conn // nil if there is none
+	connected bool
+	// pending has the function that takes each request's result, by xid.
+	pending map[int32]func(proto.ErrCode)
+}
 
-func (n *zebuNode) Write(c *Command) { n.submit(c, proto.OpSetData, setData(c.payload)) }
+// acceptsClients is false while the disk hangs, because the server then sends its clients away.
+func (n *zebuNode) acceptsClients() bool {
+	isOpening := func(s *zebuSession) bool { return !s.connected }
+	return !slices.ContainsFunc(n.sessions, isOpening) && !n.m.DiskHangs()
+}
 
-// Read confirms a quorum read with an empty write, as zebu.sync.quorum does.
+// quorumSync returns zebu.sync.quorum. It is off only if the scenario's syncs need no quorum.
+func (n *zebuNode) quorumSync() bool {
+	sc := n.s.Settings()
+	return sc.hasReaders(ReadQuorum) || !sc.hasReaders(ReadLeader)
+}
+
+func (n *zebuNode) Write(c *Command) {
+	n.request(n.sessions[0], c, proto.OpSetData, setData(c.payload))
+}
+
 func (n *zebuNode) Read(c *Command, how Strategy) {
+	shared, local := n.sessions[0], n.sessions[len(n.sessions)-1]
 	switch root := proto.AppendStr(nil, "/"); {
-	case how == ReadQuorum:
-		n.submit(c, proto.OpSetData, setData(noCommand[:]))
-	case how == ReadLeader:
-		n.submit(c, proto.OpSync, root)
-	case n.connected && n.r.MayAnswer(n.conn, n.now()):
+	case how == ReadQuorum && !n.quorumSync(): // of [Session.ClientRead]; a write is linearizable
+		n.request(shared, c, proto.OpSetData, setData(noCommand[:]))
+	case how != ReadLocal:
+		n.request(shared, c, proto.OpSync, root)
+	case n.acceptsClients() && n.r.MayAnswer(local.conn, n.now()):
 		n.s.AnswerRead(c, len(n.applied))
 	default:
-		n.submit(c, proto.OpExists, append(root, 0))
+		n.request(local, c, proto.OpExists, append(root, 0))
 	}
 }
 
 func (n *zebuNode) Change(voters []int) {
+	refuse := n.s.w.refusal()
+	if !n.acceptsClients() {
+		refuse("the leader accepts no clients")
+		return
+	}
 	servers, _, _ := strings.Cut(zabConfig(voters, 0).String(), "\nversion")
 	r := proto.ReconfigRequest{CurConfigID: -1}
 	r.NewMembers = []byte(strings.ReplaceAll(servers, "\n", ","))
-	n.submit(nil, proto.OpReconfig, r.Append(nil))
+	n.submit(n.sessions[0], proto.OpReconfig, r.Append(nil), func(code proto.ErrCode) {
+		if code != proto.OK && code != proto.ErrConnectionLoss {
+			refuse(reconfigError(code))
+		}
+	})
 }
 
-// submit sends a request on the session. c is nil if no client waits for the response.
-func (n *zebuNode) submit(c *Command, op proto.OpCode, body []byte) {
-	if !n.connected {
-		if c != nil {
-			n.s.refuseConnection(c, n.leaderHint())
-		}
+// request submits a client's command.
+func (n *zebuNode) request(s *zebuSession, c *Command, op proto.OpCode, body []byte) {
+	if !n.acceptsClients() {
+		n.s.refuseConnection(c, n.leaderHint())
 		return
 	}
+	n.submit(s, op, body, func(code proto.ErrCode) { n.respond(c, code) })
+}
+
+func (n *zebuNode) submit(s *zebuSession, op proto.OpCode, body []byte, done func(proto.ErrCode)) {
 	n.xid++
-	if c != nil {
-		n.requests[n.xid] = c
-	}
-	n.step(func() { n.m.Submit(n.conn, &replica.Request{Xid: n.xid, Op: op, Body: body}) })
+	s.pending[n.xid] = done
+	n.step(func() { n.m.Submit(s.conn, &replica.Request{Xid: n.xid, Op: op, Body: body}) })
 }
 
-func (n *zebuNode) refuseAll() {
-	for _, xid := range slices.Sorted(maps.Keys(n.requests)) {
-		n.s.Refuse(n.requests[xid], n.leaderHint())
-	}
-	clear(n.requests)
-}
-
-// serveClients passes on the replica's responses, and opens a session if there is none.
+// serveClients passes on the replica's responses, and opens the sessions that are missing.
 func (n *zebuNode) serveClients() {
 	if n.r.HasReadyRequests() {
 		n.r.AnswerReadyRequests()
 	}
 	outputs, buf := n.r.Outputs()
 	for _, o := range outputs {
-		switch c := n.requests[o.Xid]; {
-		case o.Conn != n.conn:
-		case o.Close:
-			n.r.Disconnect(n.conn)
-			n.conn, n.connected = nil, false
-			n.refuseAll()
-		case o.Op == proto.OpCreateSession:
-			n.connected = true
-		case c != nil:
-			delete(n.requests, o.Xid)
-			n.respond(c, o.Err)
+		for _, s := range n.sessions {
+			switch done := s.pending[o.Xid]; {
+			case o.Conn != s.conn:
+			case o.Close:
+				n.r.Disconnect(s.conn)
+				for _, xid := range slices.Sorted(maps.Keys(s.pending)) {
+					s.pending[xid](proto.ErrConnectionLoss)
+				}
+				*s = zebuSession{}
+			case o.Op == proto.OpCreateSession:
+				s.connected = true
+			case done != nil:
+				delete(s.pending, o.Xid)
+				done(o.Err)
+			}
 		}
 	}
 	n.r.LendBuffer(buf[:0])
-	if n.conn == nil && n.serving && !n.m.WaitsForQuorum() {
-		n.conn = &replica.Conn{}
-		request := proto.ConnectRequest{Timeout: sessionTimeout}
-		n.step(func() { n.r.Connect(n.conn, &request, n.now()) })
+	for _, s := range n.sessions {
+		if s.conn == nil && n.serving && !n.m.WaitsForQuorum() {
+			s.conn, s.pending = &replica.Conn{}, map[int32]func(proto.ErrCode){}
+			request := proto.ConnectRequest{Timeout: sessionTimeout}
+			n.step(func() { n.r.Connect(s.conn, &request, n.now()) })
+		}
 	}
 }
 
 func (n *zebuNode) respond(c *Command, code proto.ErrCode) {
 	if code != proto.OK {
-		n.s.Refuse(c, 0)
+		n.s.Refuse(c, n.leaderHint())
 		return
 	}
 	n.recordCommits() // the role may have ended since the last one

@@ -43,6 +43,25 @@ func TestLabSystems(t *testing.T) {
 	assert.Contains(t, out, "\nzookeeper: a model of ZooKeeper 3.9; tickTime=2000")
 }
 
+func TestLabNotes(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "notes.txt")
+	text := "servers 3\nduration 100ms\nat 0s clock leader x2\nat 0s remove followers\n"
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	out, err := runLab(t, "run", file, "--seeds", "2", "--protocols", "zookeeper,zebu")
+	require.NoError(t, err, out)
+	assert.Regexp(t, `\nzebu refused "at 0s remove followers" \(BadArguments.*\) in 2 of 2 runs.\n`+
+		`Not compared with real servers: "clock" \([^()]*\).\n\n`, out)
+	out, err = runLab(t, "run", file, "--seeds", "2", "--protocols", "zab,raft")
+	require.NoError(t, err, out)
+	assert.NotRegexp(t, "refused|Not compared", out)
+}
+
+func TestLabPrintsHeadingOfSnapshotRow(t *testing.T) {
+	out, err := runLab(t, "run", "lag-long", "--seeds", "1", "--protocols", "raft")
+	require.NoError(t, err, out)
+	assert.Regexp(t, `learners brought up by DIFF +0\n +by a snapshot +1`, out)
+}
+
 func TestLabFiles(t *testing.T) {
 	dir := t.TempDir()
 	mine := filepath.Join(dir, "mine.txt")

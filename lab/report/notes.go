@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -30,6 +31,24 @@ func UndetectedNote(series []lab.Series) string {
 	return "Undetected fault: " + strings.Join(counts, ", ") + ".\nThe fault " +
 		strings.Join(steps, " or ") + ", or the run, ended before any server detected it. " +
 		"A longer one may give another result"
+}
+
+// SystemNotes returns a line for each reconfiguration that a system has refused, and one for what
+// the scenario uses that cannot be compared with real servers.
+func SystemNotes(series []lab.Series) (notes []string) {
+	var uncompared []string
+	for _, s := range series {
+		for _, refusal := range slices.Sorted(maps.Keys(s.Refused)) {
+			notes = append(notes, fmt.Sprintf("%s refused %s in %d of %d runs", s.Protocol, refusal,
+				s.Refused[refusal], s.Seeds))
+		}
+		uncompared = append(uncompared, s.Uncompared...)
+	}
+	if slices.Sort(uncompared); len(uncompared) > 0 {
+		notes = append(notes,
+			"Not compared with real servers: "+strings.Join(slices.Compact(uncompared), ", "))
+	}
+	return notes
 }
 
 // diagramMeasures are the measures that a reader takes from a diagram.

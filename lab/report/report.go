@@ -296,6 +296,7 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 	if note := UndetectedNote(series); note != "" {
 		s.Warnings = append(s.Warnings, note)
 	}
+	s.Warnings = append(s.Warnings, SystemNotes(series)...)
 	var packed []packedRun
 	for _, r := range runs {
 		s.Title, s.About, s.Servers = r.Title, r.About, r.Servers
@@ -337,6 +338,8 @@ func table(series []lab.Series) (rows []row, zero []string) {
 			greatest[st.Name] = max(greatest[st.Name], st.Max)
 		}
 	}
+	// The rows "by TRUNC" and "by a snapshot" continue the title of this one.
+	greatest["diffs"] += greatest["truncs"] + greatest["snaps"]
 	seen := map[string]bool{}
 	for _, s := range series {
 		for _, st := range s.Stats {

@@ -8,6 +8,7 @@ import (
 
 	"zebu/internal/sys/ui"
 	"zebu/lab"
+	"zebu/lab/report"
 )
 
 // printTable prints the measures of a scenario, with a column for each protocol.
@@ -29,6 +30,9 @@ func printTable(out io.Writer, sc *lab.Scenario, series []lab.Series) error {
 	fmt.Fprint(out, table)
 	for i := range series {
 		fmt.Fprintf(out, "%s: %s\n", series[i].Protocol, series[i].Setup)
+	}
+	for _, note := range report.SystemNotes(series) {
+		fmt.Fprintf(out, "%s.\n", note)
 	}
 	_, err := fmt.Fprintln(out)
 	return err
@@ -55,6 +59,8 @@ func measureRows(series []lab.Series) (rows [][]any) {
 			cells[st.Name][i+1] = text
 		}
 	}
+	// The rows "by TRUNC" and "by a snapshot" continue the title of this one.
+	nonZero["diffs"] = nonZero["diffs"] || nonZero["truncs"] || nonZero["snaps"]
 	order := lab.MeasureNames()
 	slices.SortStableFunc(names, func(a, b string) int {
 		return slices.Index(order, a) - slices.Index(order, b)

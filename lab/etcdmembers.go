@@ -1,0 +1,72 @@
+package lab
+
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// healthInterval is how long a peer must have been connected until etcd counts it as healthy.
+const healthInterval = 5 * Second
+
+// connection has the times of a peer's stream, in the simulation's time.
+type connection struct{ healthyAt, heardAt Micros }
+
+// watchPeers keeps track of the streams to the other members, as rafthttp's peerStatus does. Those
+// from before the scenario count as old.
+func (n *raftNode) watchPeers() {
+	w := n.s.w
+	for _, id := range ints(n.voters) {
+		c, connected := n.connections[id]
+		if connected && w.now-c.heardAt > w.connTimeout() {
+			delete(n.connections, id)
+		} else if w.responds(n.s.id, id) {
+			if !connected && w.started {
+				c.healthyAt = w.now + healthInterval
+			}
+			n.connections[id] = connection{c.healthyAt, w.now}
+		}
+	}
+}
+
+// changeMembers changes the voters as successive calls of MemberAdd or MemberRemove do.
+func (n *raftNode) changeMembers(voters []int) {
+	switch refuse := n.s.w.refusal(); {
+	case n.changing != nil, n.applied+1 < n.termStartIndex, n.rn.BasicStatus().LeadTransferee != 0:
+		refuse("another reconfiguration or a leader change is in progress") // the library drops it
+	case len(n.changesTo(voters)) == 0:
+		refuse("the member exists already, or is not found")
+	default:
+		n.refuse = refuse
+		n.changeNextMember(voters)
+	}
+}
+
+func (n *raftNode) changeNextMember(voters []int) {
+	n.changing = nil
+	switch changes := n.changesTo(voters); {
+	case len(changes) == 0:
+	case n.state != raft.StateLeader:
+		n.refuse(noLeader)
+	case !n.keepsQuorum(changes[0]):
+		n.refuse("unhealthy cluster: too few members have been connected for 5 s")
+	default:
+		n.changing = append([]int{}, voters...)
+		n.proposeChanges(changes[:1])
+	}
+}
+
+// keepsQuorum is --strict-reconfig-check: mayAddMember and mayRemoveMember. A new member counts as
+// down. Their check of the started members adds nothing while the cluster has a quorum.
+func (n *raftNode) keepsQuorum(c raftpb.ConfChangeSingle) bool {
+	healthy, size := 0, len(n.voters)
+	for _, id := range ints(n.voters) {
+		if c, ok := n.connections[id]; id == n.s.id || (ok && c.healthyAt <= n.s.w.now) {
+			healthy++
+		}
+	}
+	if c.Type == raftpb.ConfChangeAddNode {
+		return size == 1 || healthy >= Quorum(Etcd, size+1)
+	}
+	_, connected := n.connections[int(c.NodeID)]
+	return (!connected && int(c.NodeID) != n.s.id) || healthy-1 >= Quorum(Etcd, size-1)
+}

@@ -1,0 +1,60 @@
+package lab
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRefusedReconfigurations(t *testing.T) {
+	const noQuorum, unhealthy, pending = "NewConfigNoQuorum", "unhealthy cluster", "in progress"
+	const dead = "at 0s crash server 3\n"
+	for _, c := range []struct {
+		steps     string
+		zab, etcd string // a part of the reason, or "" if the system accepts
+	}{
+		{"at 100ms add server 4", "", ""},
+		{dead + "at 100ms add server 4", noQuorum, unhealthy},
+		{dead + "at 0s start server 4\nat 600ms add server 4", "", unhealthy},
+		{dead + "at 100ms remove server 2", noQuorum, unhealthy},
+		{dead + "at 100ms remove server 1", noQuorum, unhealthy},
+		{dead + "at 100ms remove server 3\nat 300ms add server 4", "", ""},
+		{dead + "at 100ms start server 3\nat 600ms remove server 2", "", unhealthy},
+		{dead + "at 100ms start server 3\nat 5500ms remove server 2", "", ""},
+		{"at 0s power server 3\nat 10500ms add server 4", noQuorum, unhealthy},
+		{"at 0s isolate server 3\nat 10500ms remove server 2", noQuorum, unhealthy},
+		{"at 100ms add spares\nat 300ms remove server 3", noQuorum, unhealthy},
+		{"at 100ms remove followers", "BadArguments", ""},
+		{"at 100ms remove all", "BadArguments", unhealthy},
+		{"at 100ms add server 2", "", "exists already"},
+		{"at 100ms add server 4\nat 100ms remove server 3", pending, pending},
+		{"at 0s crash leader\nat 0s add server 4", noLeader, noLeader},
+	} {
+		sc, err := ParseScenario("test", "spares 2\nleader 1\n"+c.steps)
+		require.NoError(t, err)
+		text := fmt.Sprintf("%s\nduration %dus", sc.Text, sc.Steps[len(sc.Steps)-1].At+100*Millisecond)
+		for system, want := range map[string]string{ZooKeeper: c.zab, Zebu: c.zab, Etcd: c.etcd, Raft: ""} {
+			got := strings.Join(executeText(t, system, 1, text).refusals, "\n")
+			if want == "" {
+				assert.Empty(t, got, "%s: %s", system, c.steps)
+			} else {
+				assert.Contains(t, got, want, "%s: %s", system, c.steps)
+			}
+		}
+	}
+}
+
+// etcd has no joint consensus, so one step with two servers is two changes.
+func TestEtcdChangesOneMemberAtATime(t *testing.T) {
+	r := executeText(t, Etcd, 1, "servers 5\nduration 200ms\nat 0s remove follower 1 follower 2")
+	var sizes []int
+	for _, e := range r.Events {
+		if e.Kind == Member && e.Server == 5 {
+			sizes = append(sizes, strings.Count(e.Note, " "))
+		}
+	}
+	assert.Equal(t, []int{4, 3}, sizes)
+}
