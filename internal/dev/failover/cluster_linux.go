@@ -55,6 +55,7 @@ type member struct {
 	dir            string
 	starts         int
 	wanted, added  atomic.Bool // of a spare: a script has started it; has made it a voter
+	replug         func()      // ends a script's power loss; nil if there is none
 }
 
 // startCluster starts the members and waits until they serve. Their data is in memory, so that

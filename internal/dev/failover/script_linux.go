@@ -127,11 +127,15 @@ func (s *script) do(st lab.Step) {
 func (s *script) doAt(m *member, verb string, args []string) {
 	switch verb {
 	case "power":
-		s.network.Unplug(m.id)
+		m.replug = s.network.Temporarily(func() { s.network.Unplug(m.id) })
 		m.End(syscall.SIGKILL)
 	case "crash":
 		m.End(syscall.SIGKILL)
 	case "start":
+		if m.replug != nil {
+			m.replug()
+			m.replug = nil
+		}
 		m.wanted.Store(true)
 		if s.ZooKeeper || m.id <= s.Servers || m.added.Load() { // etcd exits unless it is a member
 			m.start()
@@ -170,7 +174,10 @@ func (s *script) reconfigure(m *member, add bool) {
 	if err != nil {
 		log.Print("refused: ", err)
 		s.refused.Add(1)
-	} else if m.added.Store(add); add && m.wanted.Load() {
+		return
+	}
+	m.added.Store(add)
+	if add && m.wanted.Load() {
 		m.start()
 	}
 }

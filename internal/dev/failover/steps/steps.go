@@ -1,9 +1,9 @@
 // Package steps has the scenarios that run unchanged in the lab and on real servers, and computes
 // the same figures from both. Package failover runs them on real servers.
 //
-// Server 1 must be the first leader, and steps name servers by number or as "all". Each comment is
-// a [Row]: a figure, the number of a group of clients if the figure needs one, and words for its
-// label.
+// A scenario has the lines "leader 1" and "latency 100us", is neither cold nor tuned, and names
+// servers by number or as "all". Each comment is a [Row]: a figure, the number of a group of
+// clients if the figure needs one, and words for its label.
 package steps
 
 import (
@@ -73,6 +73,10 @@ func All() (all []Scenario) {
 		sc, err := lab.ParseScenario(strings.TrimSuffix(e.Name(), ".txt"), string(text))
 		if err != nil {
 			panic(err)
+		}
+		has := func(line string) bool { return strings.Contains(sc.Text, "\n"+line) }
+		if !has("leader 1\n") || !has("latency 100us\n") || has("tune") {
+			panic(sc.Name + ": real servers cannot run with these settings")
 		}
 		s := Scenario{Scenario: sc}
 		for line := range strings.Lines(sc.Text) {
