@@ -205,7 +205,7 @@ func (c *client) reconnect() {
 	c.unsent = nil
 }
 
-// sessionServer is a node that refuses connections while it has no leader.
+// sessionServer is a node that refuses connections at times, as while it has no leader.
 type sessionServer interface{ acceptsClients() bool }
 
 // retry sends the command to another server, or gives up.

@@ -20,6 +20,7 @@ type etcdServer struct {
 	tickDue     bool
 	peersUp     int      // connections since the start
 	proposals   []func() // see queueProposal
+	attributes  []byte   // the entry that this process waits for; see publish
 
 	backendDirty, backendLocked bool // see commitBackend
 	backendUsers                []func()
@@ -28,6 +29,20 @@ type etcdServer struct {
 	changing    []int               // the voters that a step asks for, until they are reached
 	refuse      func(reason string) // reports on that step
 }
+
+// publish proposes the attributes of a member that has started during the scenario, until it has
+// applied them (publishV3). It serves no client before, so it has caught up by then.
+func (n *raftNode) publish() {
+	if n.attributes != nil {
+		n.s.At(n.s.Clock()+n.requestTimeout(), n.publish)
+		n.queueProposal(func() {
+			_ = n.rn.Propose(n.attributes) // repeated if it is dropped
+			n.handleReady()
+		})
+	}
+}
+
+func (n *raftNode) acceptsClients() bool { return n.attributes == nil }
 
 // commitBackend commits the applied entries to bbolt, one backendInterval after the last commit.
 // That takes two fsyncs, beside those of the log, and holds the locks for applying and for reading.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -22,6 +23,9 @@ func (n *raftNode) apply(entries []raftpb.Entry) {
 		n.s.RecordCommit(position, cmd, int64(e.Term), int64(e.Index)-firstIndex)
 		if cmd != 0 {
 			n.answer(cmd, position)
+		}
+		if bytes.Equal(e.Data, n.attributes) {
+			n.attributes = nil
 		}
 		n.applyConfChange(e)
 	}
@@ -114,6 +118,8 @@ func sortedIDs(ids map[uint64]struct{}) []uint64 {
 // Write proposes a client's command. On a follower, the library forwards it to the leader.
 func (n *raftNode) Write(c *Command) {
 	switch {
+	case !n.acceptsClients():
+		n.s.refuseConnection(c, 0)
 	case n.etcd:
 		isWanted := n.limitWait(c)
 		n.queueProposal(func() {
@@ -148,6 +154,10 @@ func (n *raftNode) leaderHint() int {
 
 // Read answers a local read at once. For the other strategies, the leader must confirm first.
 func (n *raftNode) Read(c *Command, how Strategy) {
+	if !n.acceptsClients() {
+		n.s.refuseConnection(c, 0)
+		return
+	}
 	if n.etcd && how == ReadLeader {
 		how = ReadQuorum // etcd has no lease reads
 	}

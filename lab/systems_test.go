@@ -148,8 +148,8 @@ func TestRequestsWaitForService(t *testing.T) {
 
 // etcd fails a request after 5 s and two election timeouts. It then no longer proposes it.
 func TestEtcdHasRequestTimeout(t *testing.T) {
-	r := executeText(t, Etcd, 1, "servers 3\ncold\nduration 12s\nat 0s start server 1\n"+
-		"at 8s start all\nwriters 1 every 1s spread home 1 once timeout 60s until 1s")
+	r := executeText(t, Etcd, 1, "duration 14s\nat 0s isolate server 1\nat 12s heal\n"+
+		"writers 1 every 1s spread home 1 once timeout 60s from 3s until 4s")
 	require.Len(t, r.Commands, 1)
 	c := r.Commands[0]
 	assert.InDelta(t, 7e6, float64(c.Done-c.Sent), 50e3)
@@ -215,4 +215,14 @@ func TestZebuRefusesClientsOnHungDisk(t *testing.T) {
 	r := executeText(t, Zebu, 1, "leader 1\nfsync 30ms\nduration 14s\nwriters 1 every 500ms\n"+
 		"readers 1 local every 500ms home 2 from 12s\nat 0s disk server 2 x1000")
 	assert.Zero(t, r.Measures.Reads)
+}
+
+func TestRestartedServerCatchesUpBeforeItServes(t *testing.T) {
+	for _, p := range Systems() {
+		m := executeText(t, p, 1, "leader 1\nduration 3s\nwriters 1 every 100ms until 500ms\n"+
+			"readers 1 local every 100ms home 2 from 600ms\nat 0s crash server 2\n"+
+			"at 0s isolate server 2\nat 500ms start server 2\nat 1s heal").Measures
+		assert.Zero(t, m.StaleReads, p)
+		assert.NotZero(t, m.Reads, p)
+	}
 }

@@ -44,7 +44,8 @@ func SystemNotes(series []lab.Series) (notes []string) {
 		}
 		uncompared = append(uncompared, s.Uncompared...)
 	}
-	if slices.Sort(uncompared); len(uncompared) > 0 {
+	slices.Sort(uncompared)
+	if len(uncompared) > 0 {
 		notes = append(notes,
 			"Not compared with real servers: "+strings.Join(slices.Compact(uncompared), ", "))
 	}
