@@ -31,11 +31,17 @@ var (
 	slowest = figure{"slowest", "%.2f s", "s", 0.2}
 )
 
-// disagreements lists the cells that are bold in the article, which says why.
-var disagreements = []string{
-	"wan zookeeper gap", "wan zookeeper slowest", "restart zookeeper gap",
-	"restart zookeeper slowest", "tuned-pause zookeeper failed",
-	"flapping zookeeper slowest", "flapping zebu slowest", "flapping etcd slowest",
+// disagreements has the cells that are bold in the article, which says why, and by how much each
+// may exceed its tolerance.
+var disagreements = map[string]float64{
+	"wan zookeeper gap":            0.1,
+	"wan zookeeper slowest":        0.1,
+	"restart zookeeper gap":        0.1,
+	"restart zookeeper slowest":    1.5,
+	"tuned-pause zookeeper failed": 5,
+	"flapping zookeeper slowest":   0.7,
+	"flapping zebu slowest":        0.7,
+	"flapping etcd slowest":        0.7,
 }
 
 var never = math.Inf(1)
@@ -47,12 +53,12 @@ type comparison struct {
 	predicted, measured map[figure]float64
 }
 
-func (c comparison) agrees(f figure) bool {
+func (c comparison) agrees(f figure, extra float64) bool {
 	predicted, measured := c.predicted[f], c.measured[f]
 	if predicted == never || measured == never {
 		return predicted == measured
 	}
-	return math.Abs(predicted-measured) <= max(f.tolerance, measured/4)
+	return math.Abs(predicted-measured) <= max(f.tolerance, measured/4)+extra
 }
 
 func median(values []float64) float64 {
@@ -63,7 +69,8 @@ func median(values []float64) float64 {
 // numbersIn returns the numbers of a table cell.
 func numbersIn(t *testing.T, cell string) (values []float64) {
 	for text := range strings.SplitSeq(cell, ",") {
-		v, err := strconv.ParseFloat(strings.Replace(strings.Trim(text, " %s"), "never", "inf", 1), 64)
+		text = strings.NewReplacer("never", "inf", "yes", "1", "no", "0").Replace(text)
+		v, err := strconv.ParseFloat(strings.Trim(text, " %ms"), 64)
 		require.NoError(t, err)
 		values = append(values, v)
 	}
@@ -141,11 +148,11 @@ func judgeWrites(r *lab.Run) (share, longest float64) {
 	return 100 * lost / all, longest
 }
 
-func checkAgreement(t *testing.T, cells []comparison, unsettled ...string) {
+func checkAgreement(t *testing.T, cells []comparison, unsettled map[string]float64) {
 	for _, c := range cells {
 		for _, f := range []figure{gap, failed, slowest} {
 			name := c.scenario.Name + " " + c.system + " " + f.name
-			assert.True(t, c.agrees(f) || slices.Contains(append(unsettled, disagreements...), name),
+			assert.True(t, c.agrees(f, disagreements[name]+unsettled[name]),
 				"%s: predicted %.2f, measured %.2f", name, c.predicted[f], c.measured[f])
 		}
 	}
@@ -154,7 +161,7 @@ func checkAgreement(t *testing.T, cells []comparison, unsettled ...string) {
 // etcd's timeouts are random. One of its medians settles only with the seeds of the next test.
 func TestAgreesWithRealServers(t *testing.T) {
 	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 11})
-	checkAgreement(t, cells, "wan etcd gap")
+	checkAgreement(t, cells, map[string]float64{"wan etcd gap": 0.2})
 }
 
 func TestDocumentComparison(t *testing.T) {
@@ -162,7 +169,7 @@ func TestDocumentComparison(t *testing.T) {
 		level.NeedLong(t)
 	}
 	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50})
-	checkAgreement(t, cells)
+	checkAgreement(t, cells, nil)
 	for _, f := range []figure{gap, failed, slowest} {
 		checkBlock(t, "compared "+f.name, comparisonTable(cells, f))
 	}
@@ -180,7 +187,7 @@ func comparisonTable(cells []comparison, f figure) string {
 			table += "\n| " + c.scenario.Title + " |"
 		}
 		measured := format(c.measured[f])
-		if !c.agrees(f) {
+		if !c.agrees(f, 0) {
 			measured = "**" + measured + "**"
 			agreeing--
 		}
