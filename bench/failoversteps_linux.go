@@ -21,18 +21,21 @@ func stepRuns(s failover.Scenario, system string, usual int) int {
 	return usual
 }
 
+const stepsMethod = `The servers run the lab's scenario files in internal/dev/failover/steps.
+%s
+Each value is one run, and a latency is its median. A seccomp filter delays the fsyncs.
+Reconfigurations go to the leader. For quorum reads, which ZooKeeper lacks, zebu has
+zebu.sync.quorum=true.
+
+| Scenario | Figure | ZooKeeper | zebu | etcd |
+|---|---|---|---|---|
+`
+
 // stepsReport returns the section with the measurements of [failover.Scripts], which the tests of
 // package lab/report read.
 func stepsReport(runs []*failoverRun) string {
 	b := newSection("The lab's steps on real servers", "failover --scenarios 'step-*'", "/dev/shm")
-	fmt.Fprintf(b, `The servers run the lab's scenario files in `+"`internal/dev/failover/steps`"+`.
-Each value is one run. %s Latencies are medians. A seccomp filter
-delays the fsyncs. ZooKeeper and zebu have `+"`reconfigEnabled=true`"+` if the members change, and zebu
-has `+"`zebu.sync.quorum=true`"+` for quorum reads, which ZooKeeper lacks. Reconfigurations go to the leader.
-
-| Scenario | Figure | ZooKeeper | zebu | etcd |
-|---|---|---|---|---|
-`, describeSharing(runs))
+	fmt.Fprintf(b, stepsMethod, describeSharing(runs))
 	for _, s := range failover.Scripts() {
 		for _, row := range s.Script.Rows {
 			fmt.Fprintf(b, "| `%s` | %s |", s.Name, row.Label)

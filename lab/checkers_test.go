@@ -108,7 +108,8 @@ func TestCutOfCommitted(t *testing.T) {
 // proposes it again. That loses nothing, because the leader and server 3 are a quorum.
 func TestEarlyCommitMayBeTruncatedElsewhere(t *testing.T) {
 	r := executeText(t, Zebu, 1, "leader 1\nduration 1s\nat 0s disk server 1 server 2 x30\n"+
-		"at 0s cut server 3 > server 1\nat 0s burst 1\nat 10ms crash server 2\nat 60ms start server 2")
+		"at 0s cut server 3 > server 1\nat 0s burst 1\nat 10ms crash server 2\n"+
+		"at 60ms start server 2")
 	require.Len(t, r.Commands, 1)
 	assert.EqualValues(t, 1, r.Measures.Cut)
 	assert.Equal(t, Committed, r.Commands[0].Fate)

@@ -160,6 +160,21 @@ func (n *raftNode) saveFirst(messages []raftpb.Message) (now []raftpb.Message) {
 	return append(now, write)
 }
 
+// applyUnsaved applies new entries that are committed already. etcd does that while it writes them,
+// but the library's asynchronous mode would wait.
+func (n *raftNode) applyUnsaved(entries []raftpb.Entry) {
+	end := 0
+	for end < len(entries) && entries[end].Index <= n.committed &&
+		entries[end].Type == raftpb.EntryNormal {
+		end++
+	}
+	n.useBackend(func() {
+		if end > 0 && entries[0].Index == n.applied+1 {
+			n.apply(entries[:end])
+		}
+	})
+}
+
 // PeerUp shortens etcd's first election timeout once it has two peers, as its flag
 // --initial-election-tick-advance does. Raft itself needs nothing: it sends lost messages again.
 func (n *raftNode) PeerUp(int) {

@@ -8,8 +8,11 @@ import (
 // healthInterval is how long a peer must have been connected until etcd counts it as healthy.
 const healthInterval = 5 * Second
 
-// connection has the times of a peer's stream, in the simulation's time.
-type connection struct{ healthyAt, heardAt Micros }
+// connection is the stream to a peer.
+type connection struct {
+	healthyAt, heardAt Micros // in the simulation's time
+	generation         int    // of the peer's process
+}
 
 // watchPeers keeps track of the streams to the other members, as rafthttp's peerStatus does. Those
 // from before the scenario count as old.
@@ -17,13 +20,14 @@ func (n *raftNode) watchPeers() {
 	w := n.s.w
 	for _, id := range ints(n.voters) {
 		c, connected := n.connections[id]
-		if connected && w.now-c.heardAt > w.connTimeout() {
-			delete(n.connections, id)
-		} else if w.responds(n.s.id, id) {
-			if !connected && w.started {
+		switch peer := w.servers[id-1]; {
+		case peer.up && w.reaches(n.s.id, id):
+			if w.started && (!connected || c.generation != peer.generation) {
 				c.healthyAt = w.now + healthInterval
 			}
-			n.connections[id] = connection{c.healthyAt, w.now}
+			n.connections[id] = connection{c.healthyAt, w.now, peer.generation}
+		case w.now-c.heardAt > w.connTimeout():
+			delete(n.connections, id)
 		}
 	}
 }

@@ -86,7 +86,8 @@ func (n *raftNode) applySnapshot(snap *raftpb.Snapshot) {
 func (n *raftNode) maybeSnapshot() {
 	sc := n.s.Settings()
 	snap, _ := n.storage.Snapshot()
-	if n.applied < snap.Metadata.Index+uint64(sc.Snapshot) {
+	saved, _ := n.storage.LastIndex()
+	if n.applied < snap.Metadata.Index+uint64(sc.Snapshot) || n.applied > saved {
 		return
 	}
 	cs := n.rn.Status().Config

@@ -24,8 +24,9 @@ func TestRefusedReconfigurations(t *testing.T) {
 		{dead + "at 100ms remove server 3\nat 300ms add server 4", "", ""},
 		{dead + "at 100ms start server 3\nat 600ms remove server 2", "", unhealthy},
 		{dead + "at 100ms start server 3\nat 5500ms remove server 2", "", ""},
-		{"at 0s power server 3\nat 10500ms add server 4", noQuorum, unhealthy},
-		{"at 0s isolate server 3\nat 10500ms remove server 2", noQuorum, unhealthy},
+		{"at 0s power server 3\nat 10500ms add server 4", noQuorum, ""},
+		{"at 0s power server 3\nat 1s start server 3\nat 2s remove server 2", "", unhealthy},
+		{"at 0s isolate server 3\nat 10500ms remove server 2", noQuorum, ""},
 		{"at 100ms add spares\nat 300ms remove server 3", noQuorum, unhealthy},
 		{"at 100ms remove followers", "BadArguments", ""},
 		{"at 100ms remove all", "BadArguments", unhealthy},
@@ -35,8 +36,10 @@ func TestRefusedReconfigurations(t *testing.T) {
 	} {
 		sc, err := ParseScenario("test", "spares 2\nleader 1\n"+c.steps)
 		require.NoError(t, err)
-		text := fmt.Sprintf("%s\nduration %dus", sc.Text, sc.Steps[len(sc.Steps)-1].At+100*Millisecond)
-		for system, want := range map[string]string{ZooKeeper: c.zab, Zebu: c.zab, Etcd: c.etcd, Raft: ""} {
+		end := sc.Steps[len(sc.Steps)-1].At + 100*Millisecond
+		text := fmt.Sprintf("%s\nduration %dus", sc.Text, end)
+		reasons := map[string]string{ZooKeeper: c.zab, Zebu: c.zab, Etcd: c.etcd, Raft: ""}
+		for system, want := range reasons {
 			got := strings.Join(executeText(t, system, 1, text).refusals, "\n")
 			if want == "" {
 				assert.Empty(t, got, "%s: %s", system, c.steps)
@@ -57,4 +60,11 @@ func TestEtcdChangesOneMemberAtATime(t *testing.T) {
 		}
 	}
 	assert.Equal(t, []int{4, 3}, sizes)
+}
+
+func TestEtcdDetectsSilentPeerByKeepalive(t *testing.T) {
+	r := executeText(t, Etcd, 1, "spares 1\nduration 171s\nskip 0s 171s\n"+
+		"tune etcd heartbeat-interval=1000 election-timeout=5000\n"+
+		"at 0s power follower 1\nat 170s add server 4")
+	assert.Len(t, r.refusals, 1)
 }

@@ -74,10 +74,12 @@ var systems = map[string]system{
 		about:       "zebu's production code with fast failover",
 	},
 	Etcd: {
-		Protocol:    raftProtocol{preVote: true, etcd: true},
-		settings:    settings{etcdInterval: 100, etcdTimeout: 1000},
-		reads:       ReadQuorum,
-		connTimeout: 5 * Second, // --raft-read-timeout
+		Protocol: raftProtocol{preVote: true, etcd: true},
+		settings: settings{etcdInterval: 100, etcdTimeout: 1000},
+		reads:    ReadQuorum,
+		// TCP's keepalive: 30 s and nine probes. --raft-read-timeout has no effect on the streams,
+		// because NewTimeoutTransport sets Dial, which the transport's DialContext overrides.
+		connTimeout: 165 * Second,
 		about:       "etcd's Raft library in a model of etcd 3.7",
 	},
 }

@@ -106,6 +106,6 @@ func reconfigError(code proto.ErrCode) string {
 	return cmp.Or(map[proto.ErrCode]string{
 		proto.ErrReconfigInProgress: "ReconfigInProgress: another reconfiguration is in progress",
 		proto.ErrBadArguments:       "BadArguments: too few voters would remain",
-		proto.ErrNewConfigNoQuorum:  "NewConfigNoQuorum: too few of the new voters follow the leader",
+		proto.ErrNewConfigNoQuorum:  "NewConfigNoQuorum: too few of the new voters are in sync",
 	}[code], code.String())
 }
