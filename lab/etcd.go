@@ -42,7 +42,10 @@ func (n *raftNode) publish() {
 	}
 }
 
-func (n *raftNode) acceptsClients() bool { return n.attributes == nil }
+// acceptsClients is false until etcd has published its attributes, and after its removal.
+func (n *raftNode) acceptsClients() bool {
+	return !n.etcd || (n.attributes == nil && slices.Contains(n.voters, uint64(n.s.id)))
+}
 
 // commitBackend commits the applied entries to bbolt, one backendInterval after the last commit.
 // That takes two fsyncs, beside those of the log, and holds the locks for applying and for reading.

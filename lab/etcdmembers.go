@@ -5,13 +5,29 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// healthInterval is how long a peer must have been connected until etcd counts it as healthy.
-const healthInterval = 5 * Second
+const (
+	// healthInterval is how long a peer must have been connected until etcd counts it as healthy.
+	healthInterval = 5 * Second
+	// A stream breaks when a write has waited for streamTimeout (--raft-write-timeout). Writes wait
+	// once the socket's buffer is full. sendBuffer is Linux's on a quiet Ethernet connection.
+	streamTimeout = 5 * Second
+	sendBuffer    = 46080
+)
 
 // connection is the stream to a peer.
 type connection struct {
 	healthyAt, heardAt Micros // in the simulation's time
 	generation         int    // of the peer's process
+	unsent             int    // bytes since heardAt
+	fullAt             Micros // when these exceeded sendBuffer
+}
+
+// countUnsent adds a message to a stream's buffer, which is emptied while the peer is reachable.
+func (n *raftNode) countUnsent(to, bytes int) {
+	if c, connected := n.connections[to]; connected && c.unsent <= sendBuffer {
+		c.unsent, c.fullAt = c.unsent+bytes, n.s.w.now
+		n.connections[to] = c
+	}
 }
 
 // watchPeers keeps track of the streams to the other members, as rafthttp's peerStatus does. Those
@@ -25,8 +41,10 @@ func (n *raftNode) watchPeers() {
 			if w.started && (!connected || c.generation != peer.generation) {
 				c.healthyAt = w.now + healthInterval
 			}
-			n.connections[id] = connection{c.healthyAt, w.now, peer.generation}
-		case w.now-c.heardAt > w.connTimeout():
+			n.connections[id] = connection{healthyAt: c.healthyAt, heardAt: w.now,
+				generation: peer.generation}
+		case w.now-c.heardAt > w.connTimeout(),
+			c.unsent > sendBuffer && w.now-c.fullAt > streamTimeout:
 			delete(n.connections, id)
 		}
 	}

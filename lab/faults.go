@@ -441,6 +441,9 @@ func (w *world) changeVoters(ids []int, add bool) string {
 	if usesSlots(w.protocol.Name()) {
 		return "ignored"
 	}
+	if len(ids) == 0 && w.runsSystem() {
+		return formatServers(ids)
+	}
 	l := w.leaderID()
 	if l == 0 {
 		if w.runsSystem() {

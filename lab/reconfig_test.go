@@ -62,9 +62,31 @@ func TestEtcdChangesOneMemberAtATime(t *testing.T) {
 	assert.Equal(t, []int{4, 3}, sizes)
 }
 
-func TestEtcdDetectsSilentPeerByKeepalive(t *testing.T) {
-	r := executeText(t, Etcd, 1, "spares 1\nduration 171s\nskip 0s 171s\n"+
-		"tune etcd heartbeat-interval=1000 election-timeout=5000\n"+
-		"at 0s power follower 1\nat 170s add server 4")
-	assert.Len(t, r.refusals, 1)
+// Writes fill the buffer of the stream to a silent peer. Without them, only TCP's keepalive ends it.
+func TestEtcdDetectsSilentPeer(t *testing.T) {
+	const slowTicks = "tune etcd heartbeat-interval=1000 election-timeout=5000\n"
+	const writes = "size 4096\nwriters 1 every 50ms once\n"
+	for _, c := range []struct {
+		settings        string
+		addAt, refusals int
+	}{{slowTicks, 160, 0}, {slowTicks, 170, 1}, {writes, 5, 0}, {writes, 7, 1}} {
+		r := executeText(t, Etcd, 1, fmt.Sprintf("%sspares 1\nservers 3\nduration %ds\n"+
+			"skip 0s %[2]ds\nat 0s power follower 1\nat %ds add server 4", c.settings, c.addAt+1, c.addAt))
+		assert.Len(t, r.refusals, c.refusals, "%+v", c)
+	}
+}
+
+func TestOnlyEtcdStopsServingWhenRemoved(t *testing.T) {
+	for _, system := range Systems() {
+		m := executeText(t, system, 1, "servers 3\nleader 1\nduration 3s\nat 0s remove server 3\n"+
+			"readers 1 local every 100ms home 3 from 2s").Measures
+		assert.Equal(t, system != Etcd, m.Reads > 0, system)
+	}
+}
+
+func TestRefusalsAreCountedByRun(t *testing.T) {
+	r := executeText(t, Etcd, 1, "duration 1s\nat 0s add server 2\nat 0s add server 2\n"+
+		"at 200ms remove down")
+	require.Len(t, r.refusals, 2)
+	assert.Equal(t, map[string]int{r.refusals[0]: 1}, Aggregate([]Run{*r}).Refused)
 }

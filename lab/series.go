@@ -105,7 +105,7 @@ func Aggregate(runs []Run) Series {
 		Uncompared: first.uncompared,
 	}
 	for i := range runs {
-		for _, refusal := range runs[i].refusals {
+		for _, refusal := range slices.Compact(slices.Sorted(slices.Values(runs[i].refusals))) {
 			if s.Refused == nil {
 				s.Refused = map[string]int{}
 			}

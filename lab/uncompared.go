@@ -9,12 +9,17 @@ var uncomparable = map[string]string{
 	string(Equivocate): "real servers do not lie",
 	string(Forge):      "real servers do not lie",
 	string(Mute):       "a real server that sends nothing also stops receiving",
+	"cold":             "a real process takes longer to start than an election",
 	"on":               "a real fault cannot hit one event",
 	"zookeeper quorum": "ZooKeeper has no such reads",
 }
 
-// features returns the scenario's verbs and read modes, and "on" if a step waits for an event.
+// features returns the scenario's verbs and read modes, "cold" if it has that setting, and "on" if
+// a step waits for an event.
 func (sc *Scenario) features() (all []string) {
+	if sc.Cold {
+		all = append(all, "cold")
+	}
 	for _, st := range sc.Steps {
 		all = append(all, st.Verb)
 		if st.On != "" {

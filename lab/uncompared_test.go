@@ -29,7 +29,7 @@ func comparedScenarios(t *testing.T) (all []*Scenario) {
 }
 
 func TestEachStepIsComparedOrListed(t *testing.T) {
-	language := []string{"on"}
+	language := []string{"cold", "on"}
 	for _, v := range verbs() {
 		language = append(language, v.name)
 	}

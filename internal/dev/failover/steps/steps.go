@@ -1,14 +1,16 @@
 // Package steps has the scenarios that run unchanged in the lab and on real servers, and computes
 // the same figures from both. Package failover runs them on real servers.
 //
-// A scenario has the lines "leader 1" and "latency 100us", is neither cold nor tuned, and names
-// servers by number or as "all". Each comment is a [Row]: a figure, the number of a group of
-// clients if the figure needs one, and words for its label.
+// A scenario has the lines "leader 1" and "latency 100us", and is neither cold nor tuned. Its
+// timeouts are at most 5 s. Its steps have fixed times, and match realStep. A comment that begins
+// with a figure is a [Row]: the figure, the number of a group of clients if it needs one, and words
+// for its label.
 package steps
 
 import (
 	"embed"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,23 +67,44 @@ var figures = map[string]Figure{
 	"elected": {0, "", "election", elected},
 }
 
+// realStep matches the steps that real servers can run.
+var realStep = regexp.MustCompile(`^(heal|burst \d+|isolate server \d+|flap server \d+ off .*|` +
+	`(power|crash|start|add|remove|disk)( all|( server \d+)+)( x\d+)?)$`)
+
+// check returns an error if real servers would not run a scenario as the lab does.
+func check(sc *lab.Scenario) error {
+	has := func(line string) bool { return strings.Contains(sc.Text, "\n"+line) }
+	waitsLong := func(g lab.Group) bool { return g.Timeout > 5*lab.Second }
+	if !has("leader 1\n") || !has("latency 100us\n") || has("tune") ||
+		slices.ContainsFunc(sc.Groups, waitsLong) {
+		return fmt.Errorf("%s: real servers cannot run with these settings", sc.Name)
+	}
+	for _, st := range sc.Steps {
+		words := strings.Join(append([]string{st.Verb}, st.Args...), " ")
+		if st.On != "" || st.Spread != 0 || !realStep.MatchString(words) {
+			return fmt.Errorf("%s: real servers cannot run %q", sc.Name, st.Text)
+		}
+	}
+	return nil
+}
+
 // All returns the scenarios. It panics if a file is invalid.
 func All() (all []Scenario) {
 	entries, _ := files.ReadDir(".") // embedded
 	for _, e := range entries {
 		text, _ := files.ReadFile(e.Name())
 		sc, err := lab.ParseScenario(strings.TrimSuffix(e.Name(), ".txt"), string(text))
+		if err == nil {
+			err = check(sc)
+		}
 		if err != nil {
 			panic(err)
 		}
-		has := func(line string) bool { return strings.Contains(sc.Text, "\n"+line) }
-		if !has("leader 1\n") || !has("latency 100us\n") || has("tune") {
-			panic(sc.Name + ": real servers cannot run with these settings")
-		}
 		s := Scenario{Scenario: sc}
 		for line := range strings.Lines(sc.Text) {
-			if comment, ok := strings.CutPrefix(line, "# "); ok {
-				s.Rows = append(s.Rows, parseRow(strings.Fields(comment)))
+			words := strings.Fields(line)
+			if len(words) > 1 && words[0] == "#" && figures[words[1]].value != nil {
+				s.Rows = append(s.Rows, parseRow(words[1:]))
 			}
 		}
 		all = append(all, s)
@@ -90,10 +113,7 @@ func All() (all []Scenario) {
 }
 
 func parseRow(words []string) Row {
-	f, ok := figures[words[0]]
-	if !ok {
-		panic(fmt.Sprintf("unknown figure %q", words[0]))
-	}
+	f := figures[words[0]]
 	row := Row{Figure: f, Label: f.label}
 	if len(words) > 1 {
 		number, _ := strconv.Atoi(words[1]) // 0 matches no client
