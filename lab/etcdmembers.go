@@ -9,25 +9,34 @@ const (
 	// healthInterval is how long a peer must have been connected until etcd counts it as healthy.
 	healthInterval = 5 * Second
 	// A stream breaks when a write has waited for streamTimeout (--raft-write-timeout). Writes wait
-	// once the socket's buffer is full. sendBuffer is Linux's on a quiet Ethernet connection.
+	// once the socket's buffer is full. sendBuffer is Linux's on a quiet Ethernet connection. The
+	// kernel of a paused peer still acknowledges, so the buffer grows to its limit, pausedBuffer.
 	streamTimeout = 5 * Second
 	sendBuffer    = 46080
+	pausedBuffer  = 4 << 20
 )
 
 // connection is the stream to a peer.
 type connection struct {
 	healthyAt, heardAt Micros // in the simulation's time
 	generation         int    // of the peer's process
-	unsent             int    // bytes since heardAt
-	fullAt             Micros // when these exceeded sendBuffer
+	unsent             int    // bytes that the peer has not read
+	fullAt             Micros // when these exceeded the buffer
 }
 
-// countUnsent adds a message to a stream's buffer, which is emptied while the peer is reachable.
+// countUnsent adds a message to a stream's buffer, which is emptied while the peer reads.
 func (n *raftNode) countUnsent(to, bytes int) {
-	if c, connected := n.connections[to]; connected && c.unsent <= sendBuffer {
+	if c, connected := n.connections[to]; connected && c.unsent <= n.bufferTo(to) {
 		c.unsent, c.fullAt = c.unsent+bytes, n.s.w.now
 		n.connections[to] = c
 	}
+}
+
+func (n *raftNode) bufferTo(id int) int {
+	if w := n.s.w; w.servers[id-1].paused() && w.reaches(n.s.id, id) {
+		return pausedBuffer
+	}
+	return sendBuffer
 }
 
 // watchPeers keeps track of the streams to the other members, as rafthttp's peerStatus does. Those
@@ -36,15 +45,17 @@ func (n *raftNode) watchPeers() {
 	w := n.s.w
 	for _, id := range ints(n.voters) {
 		c, connected := n.connections[id]
-		switch peer := w.servers[id-1]; {
-		case peer.up && w.reaches(n.s.id, id):
+		peer := w.servers[id-1]
+		isHeard := peer.up && w.reaches(n.s.id, id)
+		switch {
+		case isHeard && !peer.paused():
 			if w.started && (!connected || c.generation != peer.generation) {
 				c.healthyAt = w.now + healthInterval
 			}
-			n.connections[id] = connection{healthyAt: c.healthyAt, heardAt: w.now,
-				generation: peer.generation}
-		case w.now-c.heardAt > w.connTimeout(),
-			c.unsent > sendBuffer && w.now-c.fullAt > streamTimeout:
+			c.heardAt, c.generation, c.unsent = w.now, peer.generation, 0
+			n.connections[id] = c
+		case !isHeard && w.now-c.heardAt > w.connTimeout(),
+			c.unsent > n.bufferTo(id) && w.now-c.fullAt > streamTimeout:
 			delete(n.connections, id)
 		}
 	}

@@ -76,6 +76,15 @@ func TestEtcdDetectsSilentPeer(t *testing.T) {
 	}
 }
 
+// A paused peer's kernel still receives, so only large writes fill the buffers.
+func TestEtcdDetectsPausedPeer(t *testing.T) {
+	for size, refusals := range map[int]int{4096: 0, 65536: 1} {
+		r := executeText(t, Etcd, 1, fmt.Sprintf("spares 1\nservers 3\nleader 1\nduration 9s\nsize %d\n"+
+			"writers 1 every 10ms once\nat 0s pause server 3 for 60s\nat 8s add server 4", size))
+		assert.Len(t, r.refusals, refusals, size)
+	}
+}
+
 func TestOnlyEtcdStopsServingWhenRemoved(t *testing.T) {
 	for _, system := range Systems() {
 		m := executeText(t, system, 1, "servers 3\nleader 1\nduration 3s\nat 0s remove server 3\n"+
