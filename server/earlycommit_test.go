@@ -159,18 +159,18 @@ func TestEarlyCommitFollowsReconfigurations(t *testing.T) {
 		line := func(role string) string {
 			return fmt.Sprintf("server.4=127.0.0.1:%d:%d:%s;127.0.0.1:%d", port, port+1, role, port+2)
 		}
-		for _, step := range []struct {
+		for i, step := range []struct {
 			joining, leaving, logged string
 			earlyCommits             int64
 		}{
-			{line("observer"), "", "early commit is off: server 4 is an observer", 0},
+			{line("observer"), "", "early commit is off: server 4 does not vote", 0},
 			{"", "4", "early commit is on", 1},
 			{line("participant"), "", "early commit is off: the follower and the leader alone", 0},
 			{"", "4", "early commit is on", 1},
 		} {
 			must.Get(leader.Reconfigure(t.Context(), step.joining, step.leaving))(t)
 			assert.Equal(t, step.earlyCommits, countEarlyCommits(t, followers[0], 1), "%+v", step)
-			assert.Contains(t, lastModeLine(logs, followers[0]), step.logged)
+			assert.Contains(t, lastModeLine(logs, followers[0]), fmt.Sprint(i+2, " ", step.logged))
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (s *Set) logCommitMode(id proto.ServerID) {
 		reason = "the round trip is at most 0.3 ms; if a proxy hides a longer one, set " +
 			"zebu.earlyCommit=true"
 	case blocker != proto.NoServer:
-		reason = fmt.Sprintf("server %d is an observer or cannot commit early, and would be left "+
+		reason = fmt.Sprintf("server %d does not vote or cannot commit early, and would be left "+
 			"behind", blocker)
 	case setting == "true":
 		mode, reason = "on", "zebu.earlyCommit is true"
