@@ -49,7 +49,8 @@ func TestReplyIsCompleteWithUnreadInput(t *testing.T) {
 	maker := newClient(t, s)
 	set := connOf(t, s, maker).Set()
 	maker.Must(1, proto.OpCreate, zktest.Create("/n", 0))
-	maker.Must(1, proto.OpSetData, zktest.Set("/n", bytes.Repeat([]byte("x"), 200_000)))
+	const size = 20_000 // the server's kernel takes this much while the client does not read
+	maker.Must(1, proto.OpSetData, zktest.Set("/n", bytes.Repeat([]byte("x"), size)))
 	maker.Must(2, proto.OpCloseSession, nil)
 	maker.Closed()
 	maker.Conn.Close()
@@ -68,13 +69,16 @@ func TestReplyIsCompleteWithUnreadInput(t *testing.T) {
 		"mntr and a newline": {"mntr\n", 10_000, "\n"},
 		"mntr and much more": {"mntr" + strings.Repeat("x", 100_000), 10_000, "\n"},
 		// The last reply is that to closeSession, without an error.
-		"a request after closeSession": {string(session), 200_000, string(make([]byte, 4))},
+		"a request after closeSession": {string(session), size, string(make([]byte, 4))},
 	} {
 		c := dialSlow(t, s)
 		_, err := c.Write([]byte(tt.send))
 		require.NoError(t, err)
+		first := make([]byte, 1) // after it, the server knows the connection
+		_, err = io.ReadFull(c, first)
+		require.NoError(t, err)
 		wait.Until(t, "the server ends the connection", func() bool { return set.All((*clients.Conn).Gone) })
-		got, err := io.ReadAll(c)
+		got, err := io.ReadAll(io.MultiReader(bytes.NewReader(first), c))
 		if err != nil || len(got) < tt.want || !strings.HasSuffix(string(got), tt.end) {
 			t.Errorf("%s: %d bytes, %v; want at least %d that end with %q",
 				name, len(got), err, tt.want, tt.end)
