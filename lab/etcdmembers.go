@@ -57,6 +57,9 @@ func (n *raftNode) watchPeers() {
 		case !isHeard && w.now-c.heardAt > w.connTimeout(),
 			c.unsent > n.bufferTo(id) && w.now-c.fullAt > streamTimeout:
 			delete(n.connections, id)
+		case isHeard && connected: // its kernel answers keepalives
+			c.heardAt = w.now
+			n.connections[id] = c
 		}
 	}
 }

@@ -208,6 +208,8 @@ func (st *Step) check(sc *Scenario) error {
 			i++
 		case st.Verb == "call" && i == len(st.Args)-1:
 		case sc.definesName(w):
+		case strings.HasPrefix(w, "x"):
+			return fmt.Errorf("%q: expected a server, or a factor above x0 and up to x1000", w)
 		default:
 			return fmt.Errorf("%q: expected a server", w)
 		}

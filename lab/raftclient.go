@@ -102,9 +102,11 @@ func (n *raftNode) maybeSnapshot() {
 		hs.Commit = n.applied
 		_ = n.storage.SetHardState(hs)
 	}
-	if n.applied > uint64(sc.Retain) {
-		_ = n.storage.Compact(n.applied - uint64(sc.Retain))
+	first := n.applied - min(n.applied, uint64(sc.Retain))
+	if n.etcd { // the library still needs what applyUnsaved has applied before it
+		first = min(first, n.rn.BasicStatus().Applied)
 	}
+	_ = n.storage.Compact(first)
 }
 
 func sortedIDs(ids map[uint64]struct{}) []uint64 {

@@ -85,6 +85,21 @@ func TestEtcdDetectsPausedPeer(t *testing.T) {
 	}
 }
 
+func TestPausedEtcdAnswersKeepalives(t *testing.T) {
+	r := executeText(t, Etcd, 1, "tune etcd heartbeat-interval=1000 election-timeout=5000\n"+
+		"spares 1\nservers 3\nleader 1\nduration 173s\nskip 0s 173s\nat 0s pause server 3 for 170s\n"+
+		"at 167s isolate server 3\nat 169s heal\nat 172s add server 4")
+	assert.Empty(t, r.refusals)
+}
+
+func TestEtcdKeepsEntriesThatTheLibraryHasNotApplied(t *testing.T) {
+	text := "servers 3\nleader 1\nduration 11s\nsize 65536\nwriters 1 every 10ms once\n"
+	for i := range 10 {
+		text += fmt.Sprintf("at %dms pause server 3 for 970ms\n", 20+1000*i)
+	}
+	assert.Empty(t, executeText(t, Etcd, 2, text).Violations)
+}
+
 func TestOnlyEtcdStopsServingWhenRemoved(t *testing.T) {
 	for _, system := range Systems() {
 		m := executeText(t, system, 1, "servers 3\nleader 1\nduration 3s\nat 0s remove server 3\n"+

@@ -63,7 +63,7 @@ func TestScenarioErrors(t *testing.T) {
 		"at 1s cut - leader":               "both sides",
 		"at 1s link leader > x2":           "both sides",
 		"at 1s disk x2":                    "expected servers",
-		"at 1s disk leader x0":             "expected a server",
+		"at 1s disk leader x0":             "up to x1000",
 		"leader 6":                         "only 5 servers",
 		"leader first":                     "the number of a server",
 		"cold\nleader 1":                   "remove cold or leader",
