@@ -213,6 +213,11 @@ func followSlowRequest(all []*machine) {
 	for _, m := range followers {
 		m.run("kill -STOP $service")
 	}
+	// A thread that still runs could acknowledge the write. /proc has other pids than the shell.
+	for _, m := range followers {
+		m.await(`read -r shell _ </proc/self/stat
+			test "$(grep -sho "(zebu) . $shell " /proc/*/task/*/stat | sort -u)" = "(zebu) T $shell "`)
+	}
 	write("set /config on")
 	leader.run("sleep 1") // the length of the pause
 	for _, m := range followers {
