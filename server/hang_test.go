@@ -2,8 +2,10 @@ package server
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -312,6 +314,19 @@ func TestHungEpochWriteIsUnhealthy(t *testing.T) {
 		release()
 		awaitHealthy(t, s.Server)
 	})
+}
+
+func TestHungServerReportsMetrics(t *testing.T) {
+	t.Parallel()
+	s, _ := startServer(t, etcdConfig(t))
+	defer s.hangLoop(t, true)()
+	s.progress.Record(s.env.Now() - env.Millis(s.env.WorkLimit()) - s.progress.Limit)
+	var reported atomic.Bool
+	go func() {
+		s.Report().Monitor(func(string, any) {})
+		reported.Store(s.WriteEtcdMetrics(io.Discard) == nil)
+	}()
+	wait.Until(t, "the metrics are complete", reported.Load)
 }
 
 // Calls that begin before the server counts as hung must not wait for its state lock either. The

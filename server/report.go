@@ -73,7 +73,11 @@ func registerQuotas(met *metrics.Server, st *state.State) {
 }
 
 func sumQuotas(st *state.State, of func(*znode.Quota) int64, yield func(string, int64)) {
-	quotas := st.RLock().Tree().Quotas()
+	r := st.RLockUnlessStalled()
+	if r == nil {
+		return // the other metrics show the stall
+	}
+	quotas := r.Tree().Quotas()
 	st.RUnlock()
 	sums := map[string]int64{}
 	var names []string
