@@ -62,7 +62,8 @@ func TestEtcdChangesOneMemberAtATime(t *testing.T) {
 	assert.Equal(t, []int{4, 3}, sizes)
 }
 
-// Writes fill the buffer of the stream to a silent peer. Without them, only TCP's keepalive ends it.
+// Writes fill the buffer of the stream to a silent peer. Without them, only TCP's keepalive ends
+// it.
 func TestEtcdDetectsSilentPeer(t *testing.T) {
 	const slowTicks = "tune etcd heartbeat-interval=1000 election-timeout=5000\n"
 	const writes = "size 4096\nwriters 1 every 50ms once\n"

@@ -40,8 +40,8 @@ type commitConditions struct {
 	blocker proto.ServerID
 }
 
-// LogEarlyCommitChanges logs the followers whose early commit has changed, because of another server
-// or a reconfiguration.
+// LogEarlyCommitChanges logs the followers whose early commit has changed, because of another
+// server or a reconfiguration.
 func (s *Set) LogEarlyCommitChanges() {
 	now := commitConditions{s.member.Config(), s.member.EarlyCommitBlocker()}
 	if now != s.commitConditions {
