@@ -152,3 +152,15 @@ func TestRangeStreamLargeMessages(t *testing.T) {
 		t.Errorf("%s, or other keys than in a range", summary)
 	}
 }
+
+// Memory cuts every message short, so the next one must not ask for twice as many keys each time.
+func TestRangeStreamWithLittleMemory(t *testing.T) {
+	s := start(t, gatewaytest.Options{}, gateway.Options{MaxUnread: 128 << 10})
+	c, conn, ctx := s.client(t), s.dial(t), testContext(t)
+	const keys = 300
+	for i := range keys {
+		must.Get(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("v", 50_000)))(t)
+	}
+	summary, all := partsOf(ctx, t, conn, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")})
+	assert.Equal(t, keys, len(all.Kvs), summary)
+}
