@@ -114,3 +114,15 @@ func TestEarlyCommitMayBeTruncatedElsewhere(t *testing.T) {
 	assert.EqualValues(t, 1, r.Measures.Cut)
 	assert.Equal(t, Committed, r.Commands[0].Fate)
 }
+
+// The leader commits with server 3 while server 1 still writes its truncation.
+func TestProposalMayBeCommittedDuringATruncation(t *testing.T) {
+	for _, protocol := range []string{"zab", ZooKeeper, Zebu} {
+		for seed := range uint64(10) {
+			r := executeText(t, protocol, 1+seed, "leader 2\nduration 2s\nfsync 50ms\n"+
+				"writers 1 every 20ms\nat 1s pause server 3 for 500ms\nat 1010ms crash server 1\n"+
+				"at 1300ms~200ms start server 1")
+			assert.Empty(t, r.Violations, "%s, seed %d", protocol, 1+seed)
+		}
+	}
+}

@@ -109,11 +109,10 @@ func (t *commandTracker) removed(w *world, server, cmd int, epoch, index int64, 
 	}
 	h := t.historyOf(cmd)
 	p := entryRef{server, epoch, index}
-	// An early commit relies only on the leader and one follower. Until the leader commits too, it
-	// may truncate the entry elsewhere and send it again.
-	_, isOutstanding := w.stats.proposals[entryRef{0, epoch, index}]
-	isSpare := isOutstanding && w.protocol.Name() == Zebu && server != h.firstCommit.server &&
-		server != w.leaderID()
+	// ZAB's leader removes its outstanding proposals from a follower that it synchronises, and sends
+	// them again. Other servers can commit them meanwhile, or may have done so early.
+	_, isResent := w.servers[server-1].outstandingAtSync[entryRef{0, epoch, index}]
+	isSpare := isResent && server != h.firstCommit.server && server != w.leaderID()
 	if h.committed && h.committedAs == (entryRef{0, epoch, index}) && !isSpare {
 		w.reportViolation("server %d removed command %d, which was committed as %d:%d",
 			server, cmd, epoch, index)

@@ -36,6 +36,8 @@ type Server struct {
 	leader  int
 	voters  []int // nil for the initial ones
 	serving bool  // leads and may propose
+	// outstandingAtSync has the leader's proposals when it last sent this server TRUNC or SNAP.
+	outstandingAtSync map[entryRef]Micros
 
 	byzantine ByzantineFault // "" for a correct server
 	corrupted bool           // it has sent a false message

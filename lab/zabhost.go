@@ -2,6 +2,7 @@ package lab
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"zebu/election"
@@ -190,6 +191,9 @@ func (n *zabHost) sendPacket(l *Link, p proto.QuorumPacket) {
 		m.Body = &zabPacket{QuorumPacket: p, state: state}
 		m.Bytes += snapshotBytes(len(state), n.s.Settings().Size)
 		m.Sent = func(bool) { n.snapshotSent(proto.ServerID(to)) }
+	}
+	if w := n.s.w; p.Type == proto.PacketTrunc || p.Type == proto.PacketSnap {
+		w.servers[l.Peer(n.s)-1].outstandingAtSync = maps.Clone(w.stats.proposals)
 	}
 	l.Send(n.s, m)
 }
