@@ -104,6 +104,24 @@ func TestCutOfCommitted(t *testing.T) {
 	assert.Contains(t, r.Violations[0], "was committed")
 }
 
+// A leader that counted an ACK from before a synchronisation would commit too few copies.
+func TestResentEntryMustRemainOnAQuorum(t *testing.T) {
+	sc, err := ParseScenario("s", "servers 3\nduration 200ms\nwriters 1 every 20ms")
+	require.NoError(t, err)
+	w := newWorld(sc, zabProtocol{}, 1, true)
+	w.start()
+	w.runUntil(w.startTime + 100*Millisecond)
+	h, followers := w.history[0], 0
+	for _, s := range w.servers {
+		if s.id != w.leaderID() {
+			s.outstandingAtSync = map[entryRef]Micros{{0, h.epoch, h.index}: 0}
+			s.Removed(h.cmd, h.epoch, h.index, "TRUNC")
+			assert.Len(t, w.violations, followers, "only the second removal leaves no quorum")
+			followers++
+		}
+	}
+}
+
 // Server 3 commits a write early. The leader has no ACK for it, so it truncates server 2's copy and
 // proposes it again. That loses nothing, because the leader and server 3 are a quorum.
 func TestEarlyCommitMayBeTruncatedElsewhere(t *testing.T) {

@@ -13,12 +13,13 @@ type commandTracker struct {
 	histories map[int]*writeHistory
 }
 
-// historyOf is the history of one write.
+// writeHistory is the history of one write.
 type writeHistory struct {
 	proposed      []entryRef // proposals, with the proposing server
-	logged        []entryRef // copies on disk
+	logged        []entryRef // copies that have ever been on disk
 	removed       []entryRef
-	removalReason string // reason of the last removal
+	copies        []entryRef // those that are still on disk
+	removalReason string     // reason of the last removal
 	committed     bool
 	firstCommit   entryRef // the first server that knew that it was committed, and its epoch
 	secondCommit  entryRef // the second one
@@ -98,8 +99,12 @@ func (t *commandTracker) logged(server, cmd int, epoch, index int64) {
 		return
 	}
 	h := t.historyOf(cmd)
-	if p := (entryRef{server, epoch, index}); !slices.Contains(h.logged, p) {
+	p := entryRef{server, epoch, index}
+	if !slices.Contains(h.logged, p) {
 		h.logged = append(h.logged, p)
+	}
+	if !slices.Contains(h.copies, p) {
+		h.copies = append(h.copies, p)
 	}
 }
 
@@ -109,16 +114,31 @@ func (t *commandTracker) removed(w *world, server, cmd int, epoch, index int64, 
 	}
 	h := t.historyOf(cmd)
 	p := entryRef{server, epoch, index}
-	// ZAB's leader removes its outstanding proposals from a follower that it synchronises, and sends
-	// them again. Other servers can commit them meanwhile, or may have done so early.
-	_, isResent := w.servers[server-1].outstandingAtSync[entryRef{0, epoch, index}]
-	isSpare := isResent && server != h.firstCommit.server && server != w.leaderID()
-	if h.committed && h.committedAs == (entryRef{0, epoch, index}) && !isSpare {
+	h.copies = slices.DeleteFunc(h.copies, func(c entryRef) bool { return c == p })
+	if h.committed && h.committedAs == (entryRef{0, epoch, index}) && !h.isSpare(w, server) {
 		w.reportViolation("server %d removed command %d, which was committed as %d:%d",
 			server, cmd, epoch, index)
 	}
 	h.removed = append(h.removed, p)
 	h.removalReason = note
+}
+
+// isSpare reports whether a server may lose its copy of a committed entry. ZAB's leader removes its
+// outstanding proposals from a follower that it synchronises, and sends them again. Other servers
+// can commit them meanwhile, or may have done so early. A quorum must keep them.
+func (h *writeHistory) isSpare(w *world, server int) bool {
+	_, isResent := w.servers[server-1].outstandingAtSync[h.committedAs]
+	copies, voters := 0, w.sc.Servers
+	for _, c := range h.copies {
+		if c.epoch == h.committedAs.epoch && c.index == h.committedAs.index {
+			copies++
+		}
+	}
+	if changed := w.servers[h.firstCommit.server-1].voters; changed != nil {
+		voters = min(voters, len(changed))
+	}
+	return isResent && server != h.firstCommit.server && server != w.leaderID() &&
+		copies >= Quorum(w.protocol.Name(), voters)
 }
 
 func (t *commandTracker) committed(s *Server, cmd int, epoch, index int64) {
