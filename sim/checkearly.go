@@ -102,8 +102,10 @@ func (l *link) checkEarlyRules(p *proto.QuorumPacket) {
 		e.committed = max(e.committed, p.Zxid)
 	case proto.PacketSnap, proto.PacketTrunc:
 		e.committed = p.Zxid
-		kept := min(h.early.appliedBy[l.id], h.w.hosts[l.id-1].logged)
-		if e.announced&proto.ExtHasData != 0 && p.Zxid < kept {
+		// A restored disk has lost early commits, and all of them if it is from an earlier epoch.
+		applied := h.early.appliedBy[l.id]
+		kept := min(applied, h.w.hosts[l.id-1].logged)
+		if e.announced&proto.ExtHasData != 0 && kept.Epoch() == applied.Epoch() && p.Zxid < kept {
 			l.breaksRule(3, p.Type.String()+" for a state without its early commit", kept)
 		}
 	case proto.PacketPrecommit:
