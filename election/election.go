@@ -109,6 +109,7 @@ type Ready struct {
 	// (docs/protocol/reconfiguration.md#commit).
 	Config *quorum.Config
 	// Wake is the latest time for the next call of [Election.Tick]; 0 means that no call is needed.
+	// It can be in the past: notifications are postponed only while the candidate has a quorum.
 	Wake proto.Millis
 }
 

@@ -106,6 +106,10 @@ func FuzzRecv(f *testing.F) {
 					_ = e.Recv(now, proto.ServerID(p.from), &n)
 				}
 				r := e.Ready()
+				if r.Wake != 0 && r.Wake <= now {
+					e.Tick(now) // it must do all that is due, or the caller would spin
+					r = e.Ready()
+				}
 				if r.Decision != nil && !e.voters.Has(r.Decision.Vote.Leader) {
 					t.Fatalf("decided on %v", r.Decision.Vote)
 				}
