@@ -219,7 +219,7 @@ func randomText(r *rand.Rand) string {
 		"CN", "cn ", " O", "OU", "DC", "uid", "S", "st", "EMAILADDRESS",
 		"T", "2.5.4.3", "OID.1.2.3", "X", "", "3.4",
 	}
-	pieces := []string{"a", "b1", " ", `\,`, `\ `, `\41b`, `\x`, "=", "#", "<", "/", "ü"}
+	pieces := []string{"a", "b1", " ", `\,`, `\ `, `\41b`, `\x`, "=", "#", "<", "/", "ü", "\r", "\\\r"}
 	quotable := []string{"a", " ", `\"`, "<", "ü"}
 	var b strings.Builder
 	for i := range 1 + r.IntN(3) {
@@ -245,6 +245,8 @@ func randomText(r *rand.Rand) string {
 	return b.String()
 }
 
+// FuzzNames checks that a written name can be read again. As in Java, the exception is a carriage
+// return at either end of a value: it is written with a backslash, but cannot be read with one.
 func FuzzNames(f *testing.F) {
 	f.Add([]byte("CN=a, O=\"b\"+OU=#0c0161"))
 	f.Add(encodeName(f, []attr{{cn, utf8String, "a,b "}}))
@@ -256,7 +258,7 @@ func FuzzNames(f *testing.F) {
 				t.Errorf("%q is read as %q", name, again)
 			}
 		}
-		if name, err := ParseName(string(text)); err == nil {
+		if name, err := ParseName(string(text)); err == nil && !strings.Contains(name, "\\\r") {
 			if again, err := ParseName(name); err != nil || again != name {
 				t.Errorf("%q: %q is read as %q (%v), want the same", text, name, again, err)
 			}
