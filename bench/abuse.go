@@ -54,7 +54,7 @@ func abuseCommand() *cobra.Command {
 }
 
 const abuseMethod = `One process floods the %s of a new three-member ensemble, and reconnects if necessary.
-Apache's heap is 2 GB. A quiet client on the same server has a session or lease of %v, and starts
+ZooKeeper's heap is 2 GB. A quiet client on the same server has a session or lease of %v, and starts
 a read or a write of %d bytes every %v. It is measured for %v, after %v of warm-up.
 Requests still open %v later count as failed. A member has left if it began an election, or exited.
 
@@ -79,7 +79,7 @@ func (b *abuseBench) measure(ctx context.Context) error {
 		server = "leader"
 	}
 	var table strings.Builder
-	bench := benchmark{title: "How does it behave under overload?", limit: abuseLimit}
+	bench := benchmark{title: "A quiet client beside floods", limit: abuseLimit}
 	bench.body = []block{
 		prose(abuseMethod,
 			server, quietSession, dataSize, quietInterval, b.duration, b.duration/4, quietSession),
@@ -118,7 +118,7 @@ func (r *runner) besidePeer(ctx context.Context, etcdAPI, withoutPeer bool) ([]s
 		return systemsOf(ensembleSize, zebu, etcd), err
 	}
 	apache, err := apacheFactory(ctx)
-	return systemsOf(ensembleSize, zebu, &serverKind{name: "Apache", Factory: apache}), err
+	return systemsOf(ensembleSize, zebu, &serverKind{name: "ZooKeeper", Factory: apache}), err
 }
 
 // flood writes the row of a flood. It starts a new ensemble, so that no flood affects the next one.

@@ -3,39 +3,111 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 )
 
-// The results are on two pages. README.md answers six questions, and details.md has the rest.
-//
-//   - A section replaces the one with its heading on README.md, or else on details.md.
-//   - A row of README.md that links to a section takes the row with the same title out of that
-//     section. So the page itself selects its figures, and they stand only there.
-//   - The last table of README.md repeats every row in which zebu is worse than its peer.
+// Two pages store results. README.md has the rows of [answers], and details.md the sections that
+// validate the lab. So that all results are from one run, only publish.sh changes them: its
+// commands fill a copy, which replaces the pages if all have succeeded.
 const (
-	answersFile   = "README.md"
-	detailsFile   = "details.md"
-	lossesHeading = "\n## Where does zebu lose?\n"
+	answersFile = "README.md"
+	detailsFile = "details.md"
+	noHost      = "\nHost: –\n" // publish.sh has cleared README.md
 )
 
-// pages has the text of both pages.
-type pages struct {
-	answers string // README.md before lossesHeading
-	losses  string // the rest of README.md
-	details string
+// answer is a row of a section that README.md shows, under a title that needs no context.
+type answer struct{ row, title string }
+
+// answers has the rows of README.md, by the title of their section.
+var answers = map[string][]answer{
+	"Members that are far apart": {
+		{"2 ms: set at the leader (ms)", "set at the leader, members 2 ms apart (ms)"},
+		{"2 ms: set at a follower (ms)", "set at a follower, members 2 ms apart (ms)"},
+		{"2 ms: put at a follower (ms)", "etcd put at a follower, members 2 ms apart (ms)"},
+	},
+	"ZooKeeper API, three servers": {
+		{"get (/s)", "gets per second, three servers"},
+		{"set (/s)", "sets per second, three servers"},
+	},
+	"ZooKeeper API, one server": {{"set (/s)", "sets per second, one server"}},
+	"ZooKeeper API with TLS":    {{"set (/s)", "sets per second, one server with TLS"}},
+	"etcd API, small stores": {
+		{"3 servers, range, 100 clients (/s)", "etcd ranges per second, three servers"},
+		{"3 servers, put, 100 clients (/s)", "etcd puts per second, three servers"},
+	},
+	"ZooKeeper API, memory and snapshots": {
+		{"1,000,000 nodes, resident after they were created (MB)", "a million znodes (MB)"},
+		{
+			"10,000 idle sessions with 1,000,000 watches on a node each, resident (MB)",
+			"a million watches in 10,000 sessions (MB)",
+		},
+	},
+	"etcd API, a large store": {
+		{"most anonymous memory after a load (MB)", "two million etcd objects (MB)"},
+	},
+	"Failover time": {
+		{"leader killed (s)", "leader killed (s)"},
+		{"power loss (s)", "leader loses power (s)"},
+		{"power loss, tuned (s)", "leader loses power, tuned servers (s)"},
+		{"etcd API, power loss (s)", "etcd API, leader loses power (s)"},
+		{"etcd API, power loss, tuned (s)", "etcd API, leader loses power, tuned servers (s)"},
+	},
+	"A quiet client beside floods": {
+		{"Long lists, quiet p99 (ms)", "p99 beside a flood of long lists (ms)"},
+		{"Large ranges, quiet p99 (ms)", "p99 beside a flood of etcd ranges (ms)"},
+	},
+	"Dubbo and Kafka workloads": {
+		{
+			"popular service: ten changes reach all consumers (s)",
+			"Dubbo: ten changes of a popular service reach all consumers (s)",
+		},
+		{
+			"leader killed, until all clients are served (s)",
+			"Dubbo: a large registry serves all clients after the leader is killed (s)",
+		},
+		{"controller: read all partitions (s)", "Kafka: the controller reads 200,000 partitions (s)"},
+		{
+			"controller: serial writes to a fortieth of the partitions (s)",
+			"Kafka: the controller updates 5,000 partitions one by one (s)",
+		},
+	},
+	"One fault, as clients see it": {
+		{
+			"etcd API, `new-ip`: time until the member serves again (s)",
+			"etcd API: a member serves again after its new address resolves (s)",
+		},
+		{"`flap-leader`: elections", "elections if the leader is partitioned five times for 4 s"},
+	},
+	"Slow disks and pauses": {{
+		"fsync 200 to 1,500 ms, leader 5 s: lost connections",
+		"connections lost if the leader pauses for 5 s, and fsyncs take 0.2 to 1.5 s",
+	}},
+	"Many slow readers": {
+		{"a range of 100 keys (MB)", "memory while 500 slow clients read an etcd range of 1 MB (MB)"},
+	},
 }
 
-// isOneOfPages reports whether a file is one of the two pages.
-func isOneOfPages(file string) bool {
-	_, err := os.Stat(filepath.Join(filepath.Dir(file), detailsFile))
-	name := filepath.Base(file)
-	return err == nil && (name == answersFile || name == detailsFile)
+// checkOut refuses one of the two pages as the value of --out.
+func checkOut(out string) error {
+	_, err := os.Stat(filepath.Join(filepath.Dir(out), detailsFile))
+	if name := filepath.Base(out); err == nil && (name == answersFile || name == detailsFile) {
+		return fmt.Errorf(`--out: "make bench" measures all of %s at once; name another file`, out)
+	}
+	return nil
 }
+
+// isCopyOfPages reports whether the value of --out is the directory that publish.sh has prepared.
+func isCopyOfPages(out string) bool {
+	_, err := os.Stat(filepath.Join(out, detailsFile))
+	return out != "" && err == nil
+}
+
+// pages has the text of both pages.
+type pages struct{ answers, details string }
 
 // updatePages puts a section into the two pages in dir.
 func updatePages(dir string, s section) error {
@@ -45,126 +117,67 @@ func updatePages(dir string, s section) error {
 	if err := errors.Join(firstErr, secondErr); err != nil {
 		return err
 	}
-	before, after, found := strings.Cut(string(answers), lossesHeading)
-	if !found {
-		return fmt.Errorf("%s lacks the heading %q", first, strings.TrimSpace(lossesHeading))
-	}
-	p := pages{answers: before, losses: lossesHeading + after, details: string(details)}
+	p := pages{string(answers), string(details)}
 	if err := p.put(s); err != nil {
 		return fmt.Errorf("%s is unchanged: %w", first, err)
 	}
 	return errors.Join(
-		os.WriteFile(first, []byte(p.answers+p.losses), 0o644),
+		os.WriteFile(first, []byte(p.answers), 0o644),
 		os.WriteFile(second, []byte(p.details), 0o644))
 }
 
-var (
-	// peerTable matches a [ratioTable] of zebu and a peer. Its group has the rows.
-	peerTable  = regexp.MustCompile(`\n\| \| zebu \| \w+ \| ratio \|\n.*\n((?:\|.*\n)*)`)
-	emptyTable = regexp.MustCompile(`\n\|.*\n\|---.*\n(\n|$)`)
-	lastCell   = regexp.MustCompile(`[^|\n]*\|\n`)
-	// rowName matches the first cell of a row, and the second one if that is no figure.
-	rowName = regexp.MustCompile(`^\| [^|]+ \|( [A-Za-z][^|]* \|)?`)
-	// sectionStart matches the text of [newSection]. Its groups are the title, the name of the
-	// command, the words about the machine, and the host and the disk among them.
-	sectionStart = regexp.MustCompile("^## (.*)\n\n`go run ./bench (\\w+).*`( on (.*), (.*)\\.)\n")
-	notInAnchor  = regexp.MustCompile(`[^a-z0-9 -]`)
-)
+// sectionStart matches the text of [newSection]. Its groups are the title and the host.
+var sectionStart = regexp.MustCompile("^## (.*)\n\n`go run ./bench .*` on (.*)\n")
 
-func (p *pages) put(s section) (err error) {
+// put replaces the rows or the section that the pages have of s. The first section names the host.
+func (p *pages) put(s section) error {
 	m := sectionStart.FindStringSubmatch(s.text)
-	title, command, machine, host, disk := m[1], m[2], m[3], m[4], m[5]
-	heading := "## " + title
-	page, link := &p.details, detailsFile+anchorOf(title)
-	if strings.Contains(p.answers, "\n"+heading+"\n") {
-		page, link = &p.answers, anchorOf(title)
+	title, host := m[1], m[2]
+	p.answers = strings.Replace(p.answers, noHost, "\nHost: "+host+"\n", 1)
+	if strings.Contains(p.details, "\n## "+title+"\n") {
+		p.details = replaceSection(p.details, strings.Replace(s.text, " on "+host, "", 1))
 	}
-	text := s.text
-	if strings.Contains(p.answers, host) && strings.Contains(p.answers, disk) {
-		text = strings.Replace(text, machine, "", 1)
-	} else if s.partial {
-		return errors.New("the other rows are from another machine or disk")
-	}
-	if !s.partial { // no figure of an earlier run may remain
-		old := linkedRows(link, `[^|]*`)
-		p.answers = old.ReplaceAllString(p.answers, "$1| $2 | – | – | – |\n")
-		p.losses = old.ReplaceAllString(p.losses, "")
-	}
-	for _, table := range peerTable.FindAllStringSubmatch(s.text+s.summary, -1) {
-		for row := range strings.Lines(table[1]) {
-			if p.putRow(command, link, row) {
-				text = strings.Replace(text, "\n"+row, "\n", 1)
-			}
+	for _, a := range answers[title] {
+		figures := cellsOf(s.text+s.summary, a.row)
+		if len(figures) != 3 || slices.Contains(figures[:2], "–") {
+			continue // another command may measure it; publish.sh checks that at its end
+		}
+		if err := p.putRow(a.title, figures); err != nil {
+			return err
 		}
 	}
-	// details.md has no ratios.
-	text = peerTable.ReplaceAllStringFunc(text, func(table string) string {
-		return lastCell.ReplaceAllString(table, "\n")
-	})
-	text = emptyTable.ReplaceAllString(text, "$1")
-	if s.partial {
-		text, err = replaceRows(findSection(*page, heading), text)
+	return nil
+}
+
+// cellsOf returns the cells after a title in a table, or nil if no row has that title.
+func cellsOf(text, title string) []string {
+	_, rest, found := strings.Cut(text, "\n| "+title+" |")
+	if !found {
+		return nil
 	}
-	*page = replaceSection(*page, text)
-	return err
-}
-
-// putRow updates README.md with a row of a [peerTable]. It reports whether an answer has taken it.
-func (p *pages) putRow(command, link, row string) (taken bool) {
-	cells := strings.Split(strings.Trim(row, "| \n"), " | ")
-	same := linkedRows(link, regexp.QuoteMeta(cells[0]))
-	p.losses = same.ReplaceAllString(p.losses, "")
-	if isWorse(cells[0], cells[1], cells[2]) {
-		p.losses += fmt.Sprintf("| [`%s`](%s) %s", command, link, row)
+	line, _, _ := strings.Cut(rest, "|\n")
+	cells := strings.Split(line, "|")
+	for i, cell := range cells {
+		cells[i] = strings.TrimSpace(cell)
 	}
-	p.answers = same.ReplaceAllString(p.answers, "$1"+row)
-	return same.MatchString(p.answers)
+	return cells
 }
 
-func anchorOf(title string) string {
-	words := notInAnchor.ReplaceAllString(strings.ToLower(title), "")
-	return "#" + strings.ReplaceAll(words, " ", "-")
-}
-
-// linkedRows matches the rows that begin with a link, and whose title matches a pattern. Its groups
-// are the cell with the link, and the title.
-func linkedRows(link, title string) *regexp.Regexp {
-	return regexp.MustCompile(
-		`(?m)^(\| \[[^]]*\]\(` + regexp.QuoteMeta(link) + `\) )\| (` + title + `) \|.*\n`)
-}
-
-// isWorse compares two cells of a row. It returns false if one of them was not measured.
-func isWorse(title, zebu, peer string) bool {
-	if strings.HasSuffix(title, "("+perSecond+")") {
-		return parseCell(zebu) < parseCell(peer)
+// putRow replaces the figures of a row of README.md. The cell of the other peer stays empty.
+func (p *pages) putRow(title string, figures []string) error {
+	cells := cellsOf(p.answers, title)
+	if len(cells) != 4 {
+		return fmt.Errorf("it has no row %q", title)
 	}
-	return parseCell(zebu) > parseCell(peer)
-}
-
-func parseCell(cell string) float64 {
-	if cell == "never" {
-		return math.Inf(1)
-	}
-	v, err := strconv.ParseFloat(strings.ReplaceAll(cell, ",", ""), 64)
-	if err != nil {
-		return math.NaN()
-	}
-	return v
-}
-
-// replaceRows returns the old section with the rows of the new one.
-func replaceRows(old, text string) (string, error) {
-	for row := range strings.Lines(text) {
-		name := rowName.FindString(row)
-		if name == "" {
-			continue
+	row := "| " + title + " |"
+	for _, cell := range cells {
+		if cell != "" && len(figures) > 0 {
+			row, figures = row+" "+figures[0], figures[1:]
 		}
-		before, rest, found := strings.Cut(old, "\n"+name)
-		if !found {
-			return "", fmt.Errorf("the section has no row %s", name)
-		}
-		_, after, _ := strings.Cut(rest, "\n")
-		old = before + "\n" + row + after
+		row += " |"
 	}
-	return old, nil
+	before, rest, _ := strings.Cut(p.answers, "\n| "+title+" |")
+	_, after, _ := strings.Cut(rest, "\n")
+	p.answers = before + "\n" + row + "\n" + after
+	return nil
 }

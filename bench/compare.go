@@ -139,7 +139,7 @@ var oneServerRows = append(loadRows("get", "set", "create"),
 
 const compareMethod = `%s, whose heap is -Xms512m -Xmx2g, with globalOutstandingLimit=100000.
 The loads use %s nodes of %d bytes, and %d connections with %d requests in flight each.
-Apache runs with NIO and with Netty; the better figure counts.
+ZooKeeper runs with NIO and with Netty; the better figure counts.
 `
 
 func (c *comparison) compareLoads(ctx context.Context) error {
@@ -170,7 +170,7 @@ func (c *comparison) writeMethod(out *strings.Builder, _ *results) {
 	for _, k := range c.kinds {
 		name := k.name
 		if name == "apache" {
-			name = "Apache ZooKeeper " + k.version
+			name = "ZooKeeper " + k.version
 		}
 		names = append(names, name)
 	}
@@ -200,7 +200,7 @@ func (c *comparison) compareMemory(ctx context.Context) error {
 		title:  "ZooKeeper API, memory and snapshots",
 		trials: trials,
 		body: []block{
-			prose("The same standalone servers; Apache uses NIO.\n"),
+			prose("Standalone servers; ZooKeeper uses NIO, and a heap of up to 2 GB.\n"),
 			apacheTable(c.memoryRows()),
 		},
 		mustComplete: c.quick,
@@ -210,12 +210,13 @@ func (c *comparison) compareMemory(ctx context.Context) error {
 func (c *comparison) memoryRows() []row {
 	tree := fmt.Sprintf("%s nodes", formatCount(c.size.tree))
 	sessions := fmt.Sprintf("%s idle sessions", formatCount(c.size.sessions))
-	watches := fmt.Sprintf("these with %s watches", formatCount(c.size.watches*c.size.sessions))
+	watches := fmt.Sprintf("%s with %s watches", sessions,
+		formatCount(c.size.watches*c.size.sessions))
 	return []row{
 		{tree + ", resident after they were created", "MB", lastOf("tree.memory")},
 		{tree + ", resident after a restart", "MB", lastOf("tree.restarted")},
 		{tree + ", start on files that zebu wrote", "s", medianOf("tree.start.zebu")},
-		{tree + ", start on files that Apache wrote", "s", medianOf("tree.start.apache")},
+		{tree + ", start on files that ZooKeeper wrote", "s", medianOf("tree.start.apache")},
 		{tree + ", time to write a snapshot", "s", lastOf("snapshot.time")},
 		{tree + ", p99.9 of writes during snapshots", "ms", medianOf("snapshot.p999")},
 		{tree + ", p99.9 of writes without snapshots", "ms", medianOf("quiet.p999")},

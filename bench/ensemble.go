@@ -32,7 +32,8 @@ func ensembleCommand() *cobra.Command {
 	return cmd
 }
 
-const ensembleMethod = `As for one server, but Apache's heap is -Xms256m -Xmx1g. Connections are spread over the members.
+const ensembleMethod = `As for "compare", but ZooKeeper's heap is -Xms256m -Xmx1g. Connections are
+spread over the members.
 `
 
 func (c *comparison) compareEnsembles(ctx context.Context) error {
@@ -60,7 +61,7 @@ var ensembleRows = append(loadRows("get", "set"),
 	rateRow("90 % get, 10 % set"),
 	timeRow("one set at a time"),
 	cpuRow("one set at a time"),
-	row{"set, if one follower of zebu's ensemble is Apache", perSecond, mixedSetRate},
+	row{"set, if one follower of zebu's ensemble is ZooKeeper", perSecond, mixedSetRate},
 )
 
 // mixedSetRate returns the rate of the mixed ensemble in the place of zebu's.

@@ -159,11 +159,14 @@ func (b *failoverBench) repeatCloseCells(ctx context.Context) error {
 	return b.runAll(ctx, planned)
 }
 
-// publish writes the sections of which results are kept.
+// publish writes the sections of which results are kept. It fails if a run has lost a write.
 func (b *failoverBench) publish(out io.Writer) error {
 	kept, err := readFailoverRuns(b.results)
 	if err != nil {
 		return err
+	}
+	if lost := mostLost(kept); lost > 0 {
+		err = fmt.Errorf("a run in %s has lost %.0f acknowledged writes", b.results, lost)
 	}
 	publish := func(scenarios []failover.Scenario, report, summary func([]*failoverRun) string) {
 		if runs := runsIn(kept, scenarios); len(runs) > 0 {

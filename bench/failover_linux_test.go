@@ -1,6 +1,9 @@
 package main
 
 import (
+	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -34,6 +37,15 @@ func TestFailoverReport(t *testing.T) {
 	assert.NotContains(t, page, "vanish-leader", "a scenario without runs has a row")
 }
 
+func TestLostWriteFailsTheCommand(t *testing.T) {
+	b := &failoverBench{results: t.TempDir()}
+	dir := filepath.Join(b.results, "star", "zebu", "1")
+	require.NoError(t, os.MkdirAll(dir, 0o755))
+	result := `{"Scenario": "star", "System": "zebu", "Figures": {"gap": 1, "lost": 3}}`
+	require.NoError(t, os.WriteFile(filepath.Join(dir, resultFile), []byte(result), 0o644))
+	require.ErrorContains(t, b.publish(io.Discard), "has lost 3 acknowledged writes")
+}
+
 func TestLabReport(t *testing.T) {
 	var runs []*failoverRun
 	for _, gap := range []float64{failover.Never, 10.5, 2} {
@@ -52,7 +64,7 @@ func TestLabReport(t *testing.T) {
 	assert.Contains(t, labReport(runs), "| star partition |  |  | 42 %, 1.05 s |  |\n")
 	assert.Contains(t, labReport(runs), "One ensemble runs at a time.")
 	runs[1].Alone = false
-	assert.Contains(t, labReport(runs), "in parallel")
+	assert.Contains(t, labReport(runs), "Several ensembles share the host.")
 }
 
 func TestTunedScenarios(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 type gridPair struct{ system, peer, title string }
 
 var gridPairs = []gridPair{
-	{"zebu", "apache", "zebu / Apache"},
+	{"zebu", "apache", "zebu / ZooKeeper"},
 	{"zebu-etcd", "etcd", "`zebu etcd` / etcd"},
 }
 
@@ -122,10 +122,10 @@ func rowTitle(row failover.Row) string {
 	return title
 }
 
-const gridMethod = `Three members in network namespaces. They are new for each run, except that Apache's, whose timeouts
-are fixed, are reused until an election. Under load, all fsyncs become slow. Seconds later, members
-pause for 1 s or 5 s, or the leader fails. Figures count from that fault, or else from the first
-slow fsync. Each member has these clients:
+const gridMethod = `Three members in network namespaces. They are new for each run, except that ZooKeeper's,
+whose timeouts are fixed, are reused until an election. Under load, all fsyncs become slow. Seconds
+later, members pause for 1 s or 5 s, or the leader fails. Figures count from that fault, or else
+from the first slow fsync. Each member has these clients:
 
 - A probe pinned to it starts a write every %d ms.
 - Three clients know all members, and have sessions or leases of 4, 10 and 30 s. The last one writes

@@ -113,7 +113,7 @@ func TestGridReport(t *testing.T) {
 		"\n| 200 to 1,500 ms | **1.0/1.0, lost: sessions 2/1** | 2.0/– | –/– |",
 		"\n| 1 ms, round trip 60 ms | –/– |",
 		"| 1.0/2.0 |\n\n",
-		"zebu / Apache: zebu loses 1 of 1 cells.",
+		"zebu / ZooKeeper: zebu loses 1 of 1 cells.",
 		" 2/1 sessions,",
 		"etcd: zebu loses 0 of 1 cells.",
 	} {

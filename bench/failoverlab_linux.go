@@ -15,7 +15,8 @@ func labRuns(s failover.Scenario, system string, usual int) int {
 		return 0
 	case system == "apache" && s.Name == "lab-star": // it lasts until the limit
 		return min(usual, 1)
-	case system != "zebu" && s.Name == "lab-one-way": // its results vary most
+	case system != "zebu" && s.Name == "lab-one-way", system == "etcd" && s.Name == "lab-power":
+		// These results vary most.
 		return 3 * usual
 	case system == "etcd": // its timeouts are random
 		return 2*usual - 1
@@ -23,25 +24,29 @@ func labRuns(s failover.Scenario, system string, usual int) int {
 	return usual
 }
 
+const labMethod = `Each member has a network namespace, and a probe that writes to it every 50 ms. A zoo.cfg has
+%s. %s
+The cells show the seconds without an acknowledged write in each run; "never" means %.0f s or more.
+`
+
 const labWritesMethod = `
 ### Failed and slow writes
 
 The share of the probes' writes that were not acknowledged within %[2]g s, and the slowest of the
-others, as medians of the same runs. Writes count if they began between the fault and %[1]g s after its
-last step. The probe of a failed member counts too. A cut link is between the leader and a follower.
+others, as medians of the same runs. Writes count if they began between the fault and %[1]g s after
+its last step. A failed member's probe counts too. A cut link is between the leader and a follower.
 
-| Fault | zebu | ` + "`zebu etcd`" + ` | Apache | etcd |
+| Fault | zebu | ` + "`zebu etcd`" + ` | ZooKeeper | etcd |
 |---|---|---|---|---|
 `
 
 // labReport returns the section with the measurements that the tests of package lab read.
 func labReport(runs []*failoverRun) string {
 	b := newSection("Failover time", "failover --scenarios 'lab-*'", "/dev/shm")
-	fmt.Fprintf(b, `Seconds without an acknowledged write, for each run. %s
-Servers and clients are those of [One fault](#one-fault-as-clients-see-it).
-
-`, describeSharing(runs))
-	b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +
+	fmt.Fprintf(b, labMethod, strings.Join(failover.Settings, ", "), describeSharing(runs),
+		failover.GapLimit.Seconds())
+	b.WriteString("\n")
+	b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | ZooKeeper | etcd |\n" +
 		"|---|---|---|---|---|---|\n")
 	for _, s := range failover.Lab {
 		fmt.Fprintf(b, "| `%s` | %s |%s\n", s.Name, s.Text, labCells(runs, s, listGaps))
@@ -53,9 +58,10 @@ Servers and clients are those of [One fault](#one-fault-as-clients-see-it).
 	b.WriteString("\n### Tuned servers\n\n| System | Settings for a failure timeout of 300 ms |\n" +
 		"|---|---|\n")
 	for _, system := range failoverSystems {
-		fmt.Fprintf(b, "| %s | `%s` |\n", system, strings.Join(failover.Tuning[system], "`, `"))
+		name := strings.NewReplacer("apache", "ZooKeeper", "zebu-etcd", "`zebu etcd`").Replace(system)
+		fmt.Fprintf(b, "| %s | `%s` |\n", name, strings.Join(failover.Tuning[system], "`, `"))
 	}
-	b.WriteString("\n| Runs with a new epoch or term | zebu | `zebu etcd` | Apache | etcd |\n" +
+	b.WriteString("\n| Runs with a new epoch or term | zebu | `zebu etcd` | ZooKeeper | etcd |\n" +
 		"|---|---|---|---|---|\n")
 	for _, s := range failover.Lab {
 		if s.Measures(failover.Elections) {

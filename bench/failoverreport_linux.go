@@ -52,7 +52,7 @@ func failoverReport(runs []*failoverRun) string {
 	described := map[string]bool{}
 	for _, table := range failoverTables {
 		fmt.Fprintf(b, "\n### %s\n\n%s\n\n", table.title, table.text)
-		b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | Apache | etcd |\n" +
+		b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | ZooKeeper | etcd |\n" +
 			"|---|---|---:|---:|---:|---:|\n")
 		for _, s := range failover.Scenarios {
 			own := runsOf(runs, func(r *failoverRun) bool { return r.Scenario == s.Name })
@@ -79,20 +79,25 @@ func failoverReport(runs []*failoverRun) string {
 
 func describeSharing(runs []*failoverRun) string {
 	if slices.ContainsFunc(runs, func(r *failoverRun) bool { return !r.Alone }) {
-		return "Several ensembles run in parallel, which inflates the times."
+		return "Several ensembles share the host."
 	}
 	return "One ensemble runs at a time."
 }
 
 // describeChecks says whether runs have lost writes, and whether those with faults were disturbed.
 func describeChecks(b *strings.Builder, runs, faults []*failoverRun) {
-	if lost := slices.Max(append(figuresOf(runs, failover.Lost), 0)); lost > 0 {
+	if lost := mostLost(runs); lost > 0 {
 		fmt.Fprintf(b, "**A run has lost %.0f acknowledged writes.**\n", lost)
 	} else {
 		b.WriteString("No run has lost an acknowledged write.\n")
 	}
 	fmt.Fprintf(b, "The clients' longest wait for a CPU: %s in the median run.\n",
 		formatMedian(figuresOf(faults, failover.Stall), true))
+}
+
+// mostLost returns the largest number of acknowledged writes that one of the runs has lost.
+func mostLost(runs []*failoverRun) float64 {
+	return slices.Max(append(figuresOf(runs, failover.Lost), 0))
 }
 
 func runsOf(runs []*failoverRun, match func(*failoverRun) bool) []*failoverRun {

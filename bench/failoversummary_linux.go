@@ -33,23 +33,16 @@ func (p gridPair) writeComparison(
 	}
 	if p.system == "zebu-etcd" {
 		title = "etcd API, " + title
-	} else if p.peer == "etcd" {
-		title = "against etcd, " + title
 	}
 	fmt.Fprintf(b, "| %s | %s | %s | %s |\n", title, cell(zebu), cell(peer), ratio)
 }
 
-// labSummary compares the failover times, and the elections where they were counted.
+// labSummary compares the failover times.
 func labSummary(runs []*failoverRun) string {
 	var b strings.Builder
 	for _, s := range failover.Lab {
-		own := runsIn(runs, []failover.Scenario{s})
 		for _, p := range gridPairs {
-			if labRuns(s, p.system, 1) == 0 { // both APIs have the same elections
-				p.system = "zebu"
-			}
-			p.writeComparison(&b, s.Text+" (s)", failover.Gap, own)
-			p.writeComparison(&b, s.Text+": elections", failover.Elections, own)
+			p.writeComparison(&b, s.Text+" (s)", failover.Gap, runsIn(runs, []failover.Scenario{s}))
 		}
 	}
 	return summaryHeader + b.String()
@@ -75,20 +68,14 @@ func failoverSummary(runs []*failoverRun) string {
 	return summaryHeader + b.String()
 }
 
-// gridSummary compares the figures by which zebu loses a cell.
+// gridSummary compares the lost connections.
 func gridSummary(runs []*failoverRun) string {
-	names := map[failover.Figure]string{failover.Gap: "time without writes (s)"}
-	for _, count := range gridCounts {
-		names[count.figure] = "lost " + count.noun
-	}
 	var b strings.Builder
 	for _, s := range failover.Grid() {
+		title := fmt.Sprintf("fsync %s, %s: lost connections",
+			rowTitle(s.Cell.Row), s.Cell.Column.Text)
 		for _, p := range gridPairs {
-			for _, figure := range p.cell(*s.Cell, runs).losses() {
-				title := fmt.Sprintf("fsync %s, %s: %s",
-					rowTitle(s.Cell.Row), s.Cell.Column.Text, names[figure])
-				p.writeComparison(&b, title, figure, runsIn(runs, []failover.Scenario{s}))
-			}
+			p.writeComparison(&b, title, failover.Connections, runsIn(runs, []failover.Scenario{s}))
 		}
 	}
 	return summaryHeader + b.String()

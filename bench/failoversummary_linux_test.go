@@ -15,11 +15,11 @@ func TestLabSummary(t *testing.T) {
 		gridRuns("lab-power", "apache", gaps(10)),
 		gridRuns("lab-power", "etcd", gaps(1)), // without zebu-etcd, it has no row
 		gridRuns("lab-star", "zebu", gaps(2)),
-		gridRuns("lab-star", "etcd", gaps(failover.Never)),
+		gridRuns("lab-star", "apache", gaps(failover.Never)),
 	)
 	assert.Equal(t, summaryHeader+
 		"| power loss (s) | 0.50 | 10.0 | 0.05 |\n"+
-		"| against etcd, star partition (s) | 2.0 | never | – |\n", labSummary(runs))
+		"| star partition (s) | 2.0 | never | – |\n", labSummary(runs))
 }
 
 func TestFailoverSummary(t *testing.T) {
@@ -31,13 +31,11 @@ func TestFailoverSummary(t *testing.T) {
 		failoverSummary(runs))
 }
 
-func TestGridSummaryHasOnlyLostCells(t *testing.T) {
+func TestGridSummary(t *testing.T) {
 	runs := slices.Concat(
-		gridRuns("grid-1ms-none", "zebu", counts(failover.Sessions, 2)),
-		gridRuns("grid-1ms-none", "apache", counts(failover.Sessions, 1)),
-		gridRuns("grid-1ms-kill", "zebu", gaps(1.1)),
-		gridRuns("grid-1ms-kill", "apache", gaps(1)),
+		gridRuns("grid-1ms-none", "zebu", counts(failover.Connections, 2)),
+		gridRuns("grid-1ms-none", "apache", counts(failover.Connections, 1)),
 	)
-	assert.Equal(t, summaryHeader+"| fsync 1 ms, no fault: lost sessions | 2 | 1 | 2 |\n",
+	assert.Equal(t, summaryHeader+"| fsync 1 ms, no fault: lost connections | 2 | 1 | 2 |\n",
 		gridSummary(runs))
 }

@@ -28,8 +28,8 @@ func (f *sharedFlags) addDir(cmd *cobra.Command) {
 
 func (f *sharedFlags) addOut(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.out, "out", "",
-		"also put the results into this page, in place of the section with their heading; "+
-			"bench/README.md includes bench/details.md")
+		"also put the results into this page, in place of the section with their heading")
+	cmd.PreRunE = func(*cobra.Command, []string) error { return checkOut(f.out) }
 }
 
 // quickUsage describes the flag that selects small sizes.

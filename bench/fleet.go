@@ -50,8 +50,8 @@ func fleetCommand() *cobra.Command {
 }
 
 const fleetMethod = `Synthetic workloads on three servers, with an MTU of 1,500 and Linux's default socket buffers. Runs
-per workload: %d; figures are medians. Apache's heap is 512 MB, and 5 GB for the registry. Memory is
-that of the largest server. The quiet client writes every 10 ms.
+per workload: %d; figures are medians. ZooKeeper's heap is 512 MB, and 5 GB for the registry. Memory
+is that of the largest server. The quiet client writes every 10 ms.
 
 - **Popular service:** %s providers with 700-byte names. %s consumers list them after each
   change; slow ones wait 2 s before reading the response.

@@ -84,5 +84,6 @@ func (b *largeBench) measure(ctx context.Context) (err error) {
 	})
 }
 
-const largeMethod = `Standalone servers; Apache's heap is 6 GB. Times are medians. The other client writes every 2 ms.
+const largeMethod = `Standalone servers; ZooKeeper's heap is 6 GB. Times are medians. The other
+client writes every 2 ms.
 `

@@ -2,7 +2,7 @@
 // own client with pipelining, so that it needs little CPU time itself.
 //
 //	go run ./bench load --servers HOST:PORT        one load on running servers
-//	go run ./bench compare                         zebu and Apache ZooKeeper; make bench
+//	go run ./bench compare                         zebu and ZooKeeper, one server each
 //	go run ./bench compare --quick                 the same with small sizes, as a smoke test
 //	go run ./bench ensemble                        ensembles of three servers
 //	go run ./bench latency                         single operations on members that are far apart
@@ -23,8 +23,8 @@
 //	go run ./bench abuse                           a quiet client beside floods
 //	go run ./bench hugerequest                     quiet clients while a million keys are deleted
 //
-// With --out bench/README.md, a command replaces its results on that page and on bench/details.md;
-// see answers.go. With --only or --members as well, it replaces only the rows that it has measured.
+// Each command prints its method and its results, and --out puts them into a page. bench/README.md
+// and bench/details.md store only a selection, which "make bench" measures; see answers.go.
 //
 // A command describes a [benchmark]: its trials, and the text and tables of its section. A [trial]
 // has systems, their start, steps, and a schedule of turns. Steps record figures, and the rows of

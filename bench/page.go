@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 )
@@ -14,9 +13,8 @@ import (
 // section is what a benchmark publishes.
 type section struct {
 	text string
-	// summary has tables of [ratioTable]'s form whose rows are only for README.md; see [pages].
+	// summary has rows of [ratioTable]'s form that are not printed, for [answers].
 	summary string
-	partial bool // flags have selected some of the rows, so the pages keep the others
 }
 
 // newSection begins the text of a section. It names the command, and the machine with the disk of
@@ -27,27 +25,20 @@ func newSection(title, command, dir string) *strings.Builder {
 	return b
 }
 
-// publish prints the section. If file is set, it also puts the section into that page, or into both
-// [pages] if it is one of them.
+// publish prints the section. If file is set, it also puts the section into that page, or into
+// both [pages] if it is their directory.
 func (s section) publish(out io.Writer, file string) error {
 	if _, err := io.WriteString(out, s.text); err != nil || file == "" {
 		return err
 	}
-	if isOneOfPages(file) {
-		return updatePages(filepath.Dir(file), s)
+	if isCopyOfPages(file) {
+		return updatePages(file, s)
 	}
 	page, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return os.WriteFile(file, []byte(replaceSection(string(page), s.text)), 0o644)
-}
-
-// findSection returns the section with a heading. It has only the heading if the page lacks it.
-func findSection(page, heading string) string {
-	_, rest, _ := strings.Cut("\n"+page, "\n"+heading+"\n")
-	body, _, _ := strings.Cut(rest, "\n## ")
-	return heading + "\n" + body
 }
 
 // replaceSection replaces the section that has the same heading, or adds the new one at the end.

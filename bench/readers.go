@@ -24,7 +24,7 @@ const (
 	slowPause   = 2 * time.Second
 )
 
-const readersMethod = `Peak memory of one server including its socket buffers, on the network of the Dubbo workloads.
+const readersMethod = `Peak memory of one server including its socket buffers, with an MTU of 1,500.
 500 clients read the same 1 MB, and pause for 2 s midway.
 `
 

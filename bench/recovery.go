@@ -39,7 +39,6 @@ func recoveryCommand() *cobra.Command {
 const recoveryMethod = `Three servers with %s. The leader is killed %d times while
 %d connections have %d sets in flight each. A disconnected client opens a new session on another
 member. The time is until the first acknowledged write on a new connection.
-[The results](README.md#how-long-is-a-failover) are on the first page.
 `
 
 func (b *recoveryBench) measure(ctx context.Context) error {

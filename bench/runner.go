@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// benchmark describes one section of the pages: what is measured, and how it is shown.
+// benchmark describes one section of results: what is measured, and how it is shown.
 type benchmark struct {
 	title  string
 	limit  time.Duration // for all trials together; 0 for none
@@ -36,7 +36,6 @@ type runner struct {
 	profiles string   // the directory for CPU profiles of zebu; "" for none
 
 	command          string
-	partial          bool   // flags have selected a part of the trials
 	tempDir          string // has the data of all servers
 	stdout, progress io.Writer
 	results          *results // of the current benchmark
@@ -48,7 +47,6 @@ func (r *runner) newCommand(
 ) *cobra.Command {
 	run := func(cmd *cobra.Command, _ []string) (err error) {
 		r.command, r.stdout, r.progress = name, cmd.OutOrStdout(), cmd.ErrOrStderr()
-		r.partial = cmd.Flags().Changed("only") || cmd.Flags().Changed("members")
 		if r.profiles != "" {
 			if err := os.MkdirAll(r.profiles, 0o755); err != nil {
 				return err
@@ -79,9 +77,9 @@ func (r *runner) run(ctx context.Context, b benchmark) error {
 	if len(failures) > 0 && r.results.isEmpty() {
 		return fmt.Errorf("nothing was measured: %s", strings.Join(failures, "; "))
 	}
-	s, page := section{text: r.section(b), summary: r.summary(b), partial: r.partial}, r.out
-	// A partial run replaces only rows, so the pages would not name its failures.
-	withheld := len(failures) > 0 && r.partial && isOneOfPages(page)
+	s, page := section{text: r.section(b), summary: r.summary(b)}, r.out
+	// The pages take only rows, so they would not name a failure.
+	withheld := len(failures) > 0 && isCopyOfPages(page)
 	if withheld {
 		page = ""
 	}

@@ -67,6 +67,6 @@ func ratioTable(first, second column, rows []row) block {
 
 // apacheTable compares zebu with the better of Apache ZooKeeper's two network layers.
 func apacheTable(rows []row) block {
-	apache := column{title: "Apache", system: "apache", variant: "netty"}
+	apache := column{title: "ZooKeeper", system: "apache", variant: "netty"}
 	return ratioTable(columnOf("zebu"), apache, rows)
 }

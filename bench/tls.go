@@ -64,8 +64,8 @@ var tlsRows = append(loadRows("get", "set"),
 		lastOf("seconds until all are served")},
 )
 
-const tlsMethod = `The loads of one server, over TLS 1.3 with X25519, mutual ECDSA P-256 certificates and no
-resumption. Apache uses Netty and the JDK's TLS.
+const tlsMethod = `The loads of "compare", over TLS 1.3 with X25519, mutual ECDSA P-256 certificates and no
+resumption. ZooKeeper uses Netty and the JDK's TLS.
 
 Then %s clients open sessions on three servers (500 concurrent handshakes, plaintext quorum
 links), and the leader is killed. A client is served once it has synced, or resumed its session and

@@ -81,7 +81,7 @@ func underDistantLeader(t *testing.T, priority int) (*peertest.Ensemble, *peerte
 	return e, c
 }
 
-// TestPreferredLeader logs the figures of bench/details.md#a-preferred-leader.
+// TestPreferredLeader logs the latency of writes with a distant leader, and with a near one.
 func TestPreferredLeader(t *testing.T) {
 	level.NeedLong(t)
 	zebu := func(e *peertest.Ensemble, args ...string) string {

@@ -187,6 +187,7 @@ func (c *cutover) fill(mib int) {
 }
 
 // TestCutoverUnderLoad replaces three members under one writer and one watch, and logs the pause.
+// To measure a large store, add -cutover.mib=1024 -timeout 20m.
 func TestCutoverUnderLoad(t *testing.T) {
 	c := newCutover(t, 3)
 	c.run("lease grant 5000\nuser add early:pw")

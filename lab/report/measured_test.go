@@ -34,14 +34,12 @@ var (
 // disagreements has the cells that are bold in the article, which says why, and by how much each
 // may exceed its tolerance.
 var disagreements = map[string]float64{
-	"wan zookeeper gap":            0.1,
-	"wan zookeeper slowest":        0.1,
-	"restart zookeeper gap":        0.1,
-	"restart zookeeper slowest":    1.5,
-	"tuned-pause zookeeper failed": 5,
-	"flapping zookeeper slowest":   0.7,
-	"flapping zebu slowest":        0.7,
-	"flapping etcd slowest":        0.7,
+	"restart zookeeper slowest":     0.4,
+	"restart etcd slowest":          0.7,
+	"tuned-pause zookeeper slowest": 0.1,
+	"flapping zookeeper slowest":    0.7,
+	"flapping zebu slowest":         0.7,
+	"flapping etcd slowest":         0.7,
 }
 
 var never = math.Inf(1)
@@ -158,10 +156,10 @@ func checkAgreement(t *testing.T, cells []comparison, unsettled map[string]float
 	}
 }
 
-// etcd's timeouts are random. One of its medians settles only with the seeds of the next test.
+// Two medians settle only with the seeds of the next test.
 func TestAgreesWithRealServers(t *testing.T) {
 	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 11})
-	checkAgreement(t, cells, map[string]float64{"wan etcd gap": 0.2})
+	checkAgreement(t, cells, map[string]float64{"wan etcd gap": 0.2, "wan zookeeper gap": 0.1})
 }
 
 func TestDocumentComparison(t *testing.T) {

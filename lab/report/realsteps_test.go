@@ -18,16 +18,10 @@ import (
 
 // stepDisagreements is like disagreements, for the table of steps.
 var stepDisagreements = map[string]float64{
-	"add zookeeper time without writes":                   0.5,
-	"remove-leader zookeeper time without writes":         0.5,
-	"retry zookeeper time without writes":                 0.5,
-	"catch-up-partition zookeeper time to a current read": 1,
-	"catch-up-partition zebu time to a current read":      0.5,
-	"catch-up-partition etcd time to a current read":      0.5,
-	"catch-up-restart zookeeper time to a current read":   6,
-	"catch-up-restart zebu time to a current read":        1,
-	"catch-up-restart etcd time to a current read":        1,
-	"disk-followers etcd failed writes":                   5,
+	"retry zebu time without writes":                      0.2,
+	"catch-up-partition zookeeper time to a current read": 0.3,
+	"catch-up-partition zebu time to a current read":      0.1,
+	"catch-up-restart zookeeper time to a current read":   0.7,
 }
 
 // realSteps returns the values that "bench failover" has recorded for a row, by system.
@@ -35,7 +29,7 @@ func realSteps(t *testing.T, s steps.Scenario, row steps.Row) map[string][]float
 	page, err := os.ReadFile("../../bench/details.md")
 	require.NoError(t, err)
 	_, rest, found := strings.Cut(string(page), fmt.Sprintf("| `step-%s` | %s |", s.Name, row.Label))
-	require.True(t, found, "%s, %s: make failover FLAGS=\"--scenarios 'step-*'\"", s.Name, row.Label)
+	require.True(t, found, "%s, %s: measure step-* as bench/publish.sh does", s.Name, row.Label)
 	values := map[string][]float64{}
 	for i, system := range lab.Systems() {
 		if system != lab.ZooKeeper || !s.Reads(lab.ReadQuorum) {
