@@ -16,6 +16,7 @@ import (
 const (
 	answersFile = "README.md"
 	detailsFile = "details.md"
+	copyDir     = "published"   // in bin
 	noHost      = "\nHost: –\n" // publish.sh has cleared README.md
 )
 
@@ -91,10 +92,14 @@ var answers = map[string][]answer{
 	},
 }
 
-// checkOut refuses one of the two pages as the value of --out.
+// checkOut refuses one of the two pages, or their directory, as the value of --out.
 func checkOut(out string) error {
-	_, err := os.Stat(filepath.Join(filepath.Dir(out), detailsFile))
-	if name := filepath.Base(out); err == nil && (name == answersFile || name == detailsFile) {
+	dir := out
+	if name := filepath.Base(out); name == answersFile || name == detailsFile {
+		dir = filepath.Dir(out)
+	}
+	_, err := os.Stat(filepath.Join(dir, detailsFile))
+	if out != "" && err == nil && !isCopyOfPages(out) {
 		return fmt.Errorf(`--out: "make bench" measures all of %s at once; name another file`, out)
 	}
 	return nil
@@ -103,7 +108,7 @@ func checkOut(out string) error {
 // isCopyOfPages reports whether the value of --out is the directory that publish.sh has prepared.
 func isCopyOfPages(out string) bool {
 	_, err := os.Stat(filepath.Join(out, detailsFile))
-	return out != "" && err == nil
+	return filepath.Base(out) == copyDir && err == nil
 }
 
 // pages has the text of both pages.

@@ -25,7 +25,8 @@ const (
 
 // publishTo publishes a section in a directory with both pages, and returns them.
 func publishTo(t *testing.T, answers string, s section) (pages, error) {
-	dir := t.TempDir()
+	dir := filepath.Join(t.TempDir(), copyDir)
+	require.NoError(t, os.Mkdir(dir, 0o755))
 	first, second := filepath.Join(dir, answersFile), filepath.Join(dir, detailsFile)
 	require.NoError(t, os.WriteFile(first, []byte(answers), 0o644))
 	require.NoError(t, os.WriteFile(second, []byte(testDetails), 0o644))
@@ -70,7 +71,7 @@ func TestStoredSectionIsReplaced(t *testing.T) {
 }
 
 func TestSingleCommandDoesNotChangeThePages(t *testing.T) {
-	for _, page := range []string{answersFile, detailsFile} {
+	for _, page := range []string{answersFile, detailsFile, "."} {
 		cmd := abuseCommand()
 		cmd.SetArgs([]string{"--out", page})
 		cmd.SetOut(io.Discard)

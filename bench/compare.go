@@ -38,7 +38,7 @@ var (
 		keys:           10_000,
 		rounds:         8,
 		phase:          time.Second,
-		warmUp:         4 * time.Second,
+		warmUp:         20 * time.Second, // three JVMs on two cores need this long
 		creates:        100_000,
 		tree:           1_000_000,
 		snapshots:      8 * time.Second,

@@ -19,7 +19,7 @@ var ensemblePhases = []phase{
 }
 
 // ensembleLimit is the time limit for a comparison of ensembles.
-const ensembleLimit = 6 * time.Minute
+const ensembleLimit = 10 * time.Minute
 
 func ensembleCommand() *cobra.Command {
 	c := &comparison{servers: []string{"zebu", "apache", "netty"}}

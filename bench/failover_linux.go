@@ -159,7 +159,8 @@ func (b *failoverBench) repeatCloseCells(ctx context.Context) error {
 	return b.runAll(ctx, planned)
 }
 
-// publish writes the sections of which results are kept. It fails if a run has lost a write.
+// publish writes the sections of which results are kept. It fails if a run has lost a write;
+// those of lab-* and step-* do not check that.
 func (b *failoverBench) publish(out io.Writer) error {
 	kept, err := readFailoverRuns(b.results)
 	if err != nil {

@@ -22,7 +22,7 @@ func stepRuns(s failover.Scenario, system string, usual int) int {
 }
 
 const stepsMethod = `The servers run the lab's scenario files in internal/dev/failover/steps.
-%s
+The first line of each file describes it. %s
 Each value is one run, and a latency is its median. A seccomp filter delays the fsyncs.
 Reconfigurations go to the leader. For quorum reads, which ZooKeeper lacks, zebu has
 zebu.sync.quorum=true.

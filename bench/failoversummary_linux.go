@@ -25,6 +25,9 @@ func (p gridPair) writeComparison(
 		return
 	}
 	cell := func(values []float64) string {
+		if m := median(values); m < 0.01 {
+			return withDigits(m, 1)
+		}
 		return strings.TrimSuffix(formatMedian(values, strings.HasSuffix(title, "(s)")), " s")
 	}
 	ratio := "–"

@@ -41,7 +41,8 @@ measure fleet
 
 if grep '^| [^|]* | – |' $copy/README.md || [ -n "$failed" ]; then
   echo "The results are incomplete, so bench is unchanged. Failed:${failed:- no command}" >&2
-  echo "Repeat what is missing, and then run: cp $copy/*.md bench" >&2
+  echo "Find the cause first: a repeated command replaces its logs in $copy." >&2
+  echo "When all have succeeded and no figure is missing, run: cp $copy/*.md bench" >&2
   exit 1
 fi
 cp $copy/*.md bench
