@@ -78,7 +78,7 @@ func (s *setServer) fill(ctx context.Context) (err error) {
 	if _, err = s.tree.fill(ctx, s.load.nodes); err != nil {
 		return err
 	}
-	_, err = s.tree.mixed(ctx, only(opSet), Run{Depth: depth, Duration: 2 * fullSize.warmUp})
+	_, err = s.tree.mixed(ctx, only(opSet), Run{Depth: depth, Duration: 8 * time.Second})
 	return err
 }
 

@@ -172,7 +172,7 @@ func (c *comparison) writeAtRate(
 	}
 	defer t.close()
 	t.keys = c.size.tree
-	warmUp := Run{Rate: snapshotRate, Duration: c.size.warmUp}
+	warmUp := Run{Rate: snapshotRate, Duration: min(c.size.warmUp, 4*time.Second)}
 	if _, err := t.mixed(ctx, only(opSet), warmUp); err != nil {
 		return nil, snapshots{}, err
 	}

@@ -64,7 +64,7 @@ func (b *releaseBench) measure(ctx context.Context) error {
 	if !b.quick {
 		b.size.rounds = b.rounds
 		b.size.phase /= 2
-		b.size.warmUp /= 4 // no compiler has to warm up
+		b.size.warmUp = 2 * b.size.phase // no compiler has to warm up
 	}
 	var trials []runnable
 	var rows []row
