@@ -20,6 +20,7 @@ var Releases = []Release{
 	{"0.5.0", "fcb7ccfe475221b5736b707eac4a3197324e9f30"},
 	{"0.6.0", "becf8bc961ee78c4796e7eb16cb497c75afd0da4"},
 	{"0.7.0", "01a1438b337779cb8bd037fc4fc7c4a5eb9441b2"},
+	{"0.8.0", "70f51f556a8013de311e7db1f48bd32833061e28"},
 }
 
 // PreviousZebu returns zebu 0.1.0.
