@@ -3,9 +3,8 @@ package mutant
 import (
 	"fmt"
 	"go/ast"
-	"go/parser"
 	"go/token"
-	"math/rand/v2"
+	"go/types"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,56 +12,27 @@ import (
 )
 
 // Mutation is a mechanical change that nobody has chosen. Like a [Bug], it is compiled in behind a
-// switch; see [On].
+// switch; see package switches.
 type Mutation struct {
-	File   string // the path from the root of the module
-	Line   int
-	Change string // for the report
+	File           string // the path from the root of the module
+	Line, LastLine int
+	Kind           Kind
+	// Change names the function and the change. It is unique in the file, and has no line number.
+	Change string
 
 	start, end  int    // the offsets of the replaced text
 	replacement string // as in [Edit]
 }
 
-// Draw returns n of all possible mutations of some directories and files, or all if there are
-// fewer. Each has the same chance. The same source and seed give the same result.
-func Draw(root string, paths []string, seed uint64, n int) ([]Mutation, error) {
-	var all []Mutation
-	for _, path := range paths {
-		files, err := sourceFiles(root, path)
-		if err != nil {
-			return nil, err
-		}
-		for _, file := range files {
-			found, err := mutationsOf(root, file)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, found...)
-		}
-	}
-	random := rand.New(rand.NewPCG(seed, 0))
-	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	return all[:min(n, len(all))], nil
-}
+// Kind is a class of mutations that can be selected. Most mutations have none.
+type Kind string
 
-// sourceFiles returns the files to mutate in a directory, or the path itself if it is a Go file.
-func sourceFiles(root, path string) (files []string, err error) {
-	if strings.HasSuffix(path, ".go") {
-		return []string{path}, nil
-	}
-	entries, err := os.ReadDir(filepath.Join(root, path))
-	for _, e := range entries {
-		name := e.Name()
-		isCode := strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go")
-		// A changed check would only measure whether the tests notice a false alarm.
-		if isCode && name != "deprecated.go" && !strings.HasPrefix(name, "invariants") {
-			files = append(files, path+"/"+name)
-		}
-	}
-	return files, err
-}
+const (
+	Fsync      Kind = "fsync"      // an fsync is dropped
+	Permission Kind = "permission" // a check always passes, or accepts another permission
+)
 
-// WriteMutations is [WriteOverlay] for drawn mutations. Each has its index as its number.
+// WriteMutations is [WriteOverlay] for mutations. Each has its index as its number.
 func WriteMutations(root, dir string, mutations []Mutation) (string, error) {
 	patchers := map[string]*patcher{}
 	for i, m := range mutations {
@@ -82,7 +52,7 @@ func WriteMutations(root, dir string, mutations []Mutation) (string, error) {
 	}
 	patched := map[string]string{}
 	for file, p := range patchers {
-		source, err := p.patch()
+		source, err := p.patch(mutationImport)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", file, err)
 		}
@@ -96,25 +66,23 @@ type mutationFinder struct {
 	file   string
 	source []byte
 	fset   *token.FileSet
-	found  []Mutation
+	info   *types.Info
+
+	function string            // the one being visited
+	dropped  map[ast.Expr]bool // expressions that are dropped with their statement
+	repeats  map[string]int    // how often each change has occurred
+	found    []Mutation
 }
 
-func mutationsOf(root, file string) ([]Mutation, error) {
-	source, err := os.ReadFile(filepath.Join(root, file))
-	if err != nil {
-		return nil, err
-	}
-	f := &mutationFinder{file: file, source: source, fset: token.NewFileSet()}
-	syntax, err := parser.ParseFile(f.fset, file, source, parser.SkipObjectResolution)
-	if err != nil {
-		return nil, err
-	}
+func (f *mutationFinder) find(syntax *ast.File) []Mutation {
+	f.dropped, f.repeats = map[ast.Expr]bool{}, map[string]int{}
 	for _, declaration := range syntax.Decls {
 		if function, ok := declaration.(*ast.FuncDecl); ok {
+			f.function = function.Name.Name
 			ast.Inspect(function, f.visit)
 		}
 	}
-	return f.found, nil
+	return f.found
 }
 
 func (f *mutationFinder) visit(node ast.Node) bool {
@@ -129,16 +97,66 @@ func (f *mutationFinder) visit(node ast.Node) bool {
 		f.dropStatements(n.Body)
 	case *ast.IfStmt:
 		f.add(n.Cond, "is false", "(($0) && !$bug)")
+	case *ast.AssignStmt:
+		if f.text(n.Lhs[0]) == "perms" {
+			f.changePermissions(n, n.Rhs[0], needsAll)
+		}
 	case *ast.BinaryExpr:
 		f.changeCondition(n)
 	case *ast.CallExpr:
-		if function, ok := n.Fun.(*ast.SelectorExpr); ok && isClone(function) {
-			// Only the function and its parenthesis are replaced, so the argument is evaluated once.
-			f.add(n, "does not copy", "mutant.Copy($bug, "+f.text(function)+", ")
-			f.found[len(f.found)-1].end = f.fset.Position(n.Lparen).Offset + 1
-		}
+		f.changeCall(n)
 	}
 	return true
+}
+
+func (f *mutationFinder) changeCall(call *ast.CallExpr) {
+	const drop = "mutant.Drop($bug, $0)"
+	callee, signature := f.callee(call)
+	switch function, _ := call.Fun.(*ast.SelectorExpr); {
+	case function != nil && isClone(function):
+		// Only the function and its parenthesis are replaced, so the argument is evaluated once.
+		f.add(call, "does not copy", "mutant.Copy($bug, "+f.text(function)+", ")
+		f.found[len(f.found)-1].end = f.fset.Position(call.Lparen).Offset + 1
+	case callee == nil:
+	case f.isFsync(call):
+		f.addPart(Fsync, call, call.Fun, "is dropped", drop)
+	case isPermissionCheck(callee):
+		f.weakenCheck(call, callee.Name())
+	case signature.Results().Len() == 1 && returnsError(signature) && !f.dropped[call]:
+		if from := packageOf(callee); from != "errors" && from != "fmt" {
+			f.addPart("", call, call.Fun, "is dropped", drop)
+		}
+	}
+}
+
+// callee returns the function, method or variable that e calls. It returns nil if e is no such
+// call, or if the callee is generic and so cannot be passed as a value.
+func (f *mutationFinder) callee(e ast.Expr) (types.Object, *types.Signature) {
+	call, isCall := e.(*ast.CallExpr)
+	if !isCall || !f.info.Types[call.Fun].IsValue() {
+		return nil, nil
+	}
+	name, _ := call.Fun.(*ast.Ident)
+	if selector, ok := call.Fun.(*ast.SelectorExpr); ok {
+		name = selector.Sel
+	}
+	signature, ok := f.info.TypeOf(call.Fun).Underlying().(*types.Signature)
+	if _, isGeneric := f.info.Instances[name]; name == nil || isGeneric || !ok {
+		return nil, nil
+	}
+	return f.info.Uses[name], signature
+}
+
+func packageOf(o types.Object) string {
+	if o.Pkg() == nil {
+		return ""
+	}
+	return o.Pkg().Path()
+}
+
+func returnsError(s *types.Signature) bool {
+	n := s.Results().Len()
+	return n > 0 && s.Results().At(n-1).Type().String() == "error"
 }
 
 func isClone(function *ast.SelectorExpr) bool {
@@ -151,15 +169,19 @@ func isClone(function *ast.SelectorExpr) bool {
 func (f *mutationFinder) dropStatements(statements []ast.Stmt) {
 	for _, statement := range statements {
 		canDrop := false
+		var whole ast.Expr // what the statement evaluates
 		switch s := statement.(type) {
 		case *ast.IncDecStmt:
 			canDrop = true
+		case *ast.DeferStmt:
+			canDrop, whole = true, s.Call
 		case *ast.AssignStmt:
-			canDrop = s.Tok != token.DEFINE
+			canDrop, whole = s.Tok != token.DEFINE, s.Rhs[0]
 		case *ast.ExprStmt:
-			canDrop = !strings.HasPrefix(f.text(s), "panic(")
+			canDrop, whole = !strings.HasPrefix(f.text(s), "panic("), s.X
 		}
-		if canDrop {
+		if canDrop && !f.isFsync(whole) { // see changeCall
+			f.dropped[whole] = true
 			f.add(statement, "is dropped", "if !$bug { $0 }")
 		}
 	}
@@ -188,13 +210,25 @@ func (f *mutationFinder) changeCondition(e *ast.BinaryExpr) {
 }
 
 func (f *mutationFinder) add(n ast.Node, change, replacement string) {
-	start := f.fset.Position(n.Pos())
+	f.addPart("", n, n, change, replacement)
+}
+
+// addPart adds a mutation of n that replaces only a part of it.
+func (f *mutationFinder) addPart(kind Kind, n, part ast.Node, change, replacement string) {
+	text := whiteSpace.ReplaceAllString(f.text(n), " ")
+	change = fmt.Sprintf("%s: `%.70s` %s", f.function, text, change)
+	f.repeats[change]++
+	if f.repeats[change] > 1 {
+		change += fmt.Sprintf(" (%d)", f.repeats[change])
+	}
 	f.found = append(f.found, Mutation{
 		File:        f.file,
-		Line:        start.Line,
-		Change:      fmt.Sprintf("`%.70s` %s", whiteSpace.ReplaceAllString(f.text(n), " "), change),
-		start:       start.Offset,
-		end:         f.fset.Position(n.End()).Offset,
+		Line:        f.fset.Position(n.Pos()).Line,
+		LastLine:    f.fset.Position(n.End()).Line,
+		Kind:        kind,
+		Change:      change,
+		start:       f.fset.Position(part.Pos()).Offset,
+		end:         f.fset.Position(part.End()).Offset,
 		replacement: replacement,
 	})
 }

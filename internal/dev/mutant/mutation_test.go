@@ -2,54 +2,105 @@ package mutant
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/mutant/switches"
 )
 
-// A small function has exactly the expected mutations, and each gets a switch of its own.
-func TestDraw(t *testing.T) {
-	const source = `package p
+const program = `package main
 
-func f(a, b []byte, n int) []byte {
+import (
+	"errors"
+	"slices"
+
+	"zebu/proto"
+)
+
+type file struct{}
+
+func (file) Sync() error  { print("sync "); return nil }
+func (file) Close() error { print("close "); return nil }
+
+func Permits(perm int32) bool { return perm&proto.PermAdmin != 0 }
+
+func save(f file) error {
+	defer print("done")
+	if Permits(proto.PermRead) {
+		print("admitted ")
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+func clip(b []byte, n int) (c []byte) {
 	const isBig = 2 > 1
-	c := a
 	if n < 3 && isBig {
 		c = slices.Clone(b)
 	}
 	panic(c)
 }
-`
-	root := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(root, "p.go"), []byte(source), 0o600))
-	mutations, err := Draw(root, []string{"."}, 1, 100)
-	require.NoError(t, err)
-	var got []string
-	for _, m := range mutations {
-		got = append(got, m.Change)
-	}
-	slices.Sort(got)
-	want := []string{
-		"`c = slices.Clone(b)` is dropped",
-		"`isBig` is true",
-		"`n < 3 && isBig` is false",
-		"`n < 3` has <=",
-		"`n < 3` is true",
-		"`slices.Clone(b)` does not copy",
-	}
-	require.Equal(t, want, got, "mutations")
 
-	dir := t.TempDir()
-	_, err = WriteMutations(root, dir, mutations)
+func main() { _ = save(file{}) }
+`
+
+// A small program has exactly the expected mutations. They compile, and each has a switch of its
+// own.
+func TestMutations(t *testing.T) {
+	root := t.TempDir()
+	runtime, err := os.ReadFile("switches/switches.go")
 	require.NoError(t, err)
-	patched, err := os.ReadFile(filepath.Join(dir, ".-p.go"))
-	require.NoError(t, err)
-	assert.Contains(t, string(patched), "slices.Clone, b)",
-		"got a file that does not pass the argument of Clone on once")
-	for _, number := range "012345" {
-		assert.Contains(t, string(patched), "mutant.On("+string(number)+")")
+	for name, text := range map[string]string{
+		"go.mod":                            "module zebu\ngo 1.26\n",
+		"p/p.go":                            program,
+		"proto/p.go":                        "package proto\nconst PermRead, PermAdmin int32 = 1, 16",
+		"internal/dev/mutant/switches/s.go": string(runtime),
+	} {
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(root, name)), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o600))
 	}
+	mutations, err := Mutations(root, "./p", func(file string) bool { return file == "p/p.go" })
+	require.NoError(t, err)
+	overlay, err := WriteMutations(root, t.TempDir(), mutations)
+	require.NoError(t, err)
+	binary := filepath.Join(root, "mutated.exe")
+	build := exec.Command("go", "build", "-C", root, "-overlay", overlay, "-o", binary, "./p")
+	out, err := build.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	got := map[string]string{}
+	for i, m := range mutations {
+		run := exec.Command(binary)
+		run.Env = append(os.Environ(), switches.ActiveVariable+"="+strings.Repeat("0", i)+"1")
+		out, err := run.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		got[strings.TrimSpace(string(m.Kind)+" "+m.Change)] = string(out)
+	}
+	const same, admitted = "sync close done", "admitted sync close done"
+	const check = "permission save: `Permits(proto.PermRead)` "
+	assert.Equal(t, map[string]string{
+		"Sync: `print(\"sync \")` is dropped":      "close done",
+		"Close: `print(\"close \")` is dropped":    "sync done",
+		"save: `defer print(\"done\")` is dropped": "sync close ",
+		"save: `Permits(proto.PermRead)` is false": same,
+		"save: `print(\"admitted \")` is dropped":  same,
+		"save: `f.Close()` is dropped":             "sync done",
+		"fsync save: `f.Sync()` is dropped":        "close done",
+		check + "always passes":                    admitted,
+		check + "also accepts WRITE":               same,
+		check + "also accepts CREATE":              same,
+		check + "also accepts DELETE":              same,
+		check + "also accepts ADMIN":               admitted,
+		"clip: `c = slices.Clone(b)` is dropped":   same,
+		"clip: `isBig` is true":                    same,
+		"clip: `n < 3 && isBig` is false":          same,
+		"clip: `n < 3` has <=":                     same,
+		"clip: `n < 3` is true":                    same,
+		"clip: `slices.Clone(b)` does not copy":    same,
+		"main: `_ = save(file{})` is dropped":      "",
+	}, got)
 }

@@ -9,11 +9,16 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
 const importPath = "zebu/internal/dev/mutant"
+
+// The imports of code with bugs, and of code with mutations.
+const (
+	bugImport      = `"` + importPath + `"`
+	mutationImport = `mutant "` + importPath + `/switches"`
+)
 
 // WriteOverlay writes patched copies of the files of the module at root into dir. It returns the
 // file for the flag -overlay of the go command.
@@ -69,7 +74,7 @@ func patchFiles(root string, bugs []Bug) (map[string]string, error) {
 	}
 	patched := map[string]string{}
 	for file, p := range patchers {
-		source, err := p.patch()
+		source, err := p.patch(bugImport)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", file, err))
 		}
@@ -120,13 +125,13 @@ func (p *patcher) add(bug string, e Edit) error {
 	return nil
 }
 
-// patch returns the source with all edits, and with the import of this package.
-func (p *patcher) patch() (string, error) {
+// patch returns the source with all edits, and with one more import.
+func (p *patcher) patch(importSpec string) (string, error) {
 	slices.SortStableFunc(p.sites, func(a, b site) int {
 		return cmp.Or(a.start-b.start, b.end-a.end) // outer sites first
 	})
 	source, err := p.apply(0, len(p.source))
-	return packageClause.ReplaceAllString(source, "$0; import "+strconv.Quote(importPath)), err
+	return packageClause.ReplaceAllString(source, "$0; import "+importSpec), err
 }
 
 // apply returns source[from:to] with the edits that begin in it.

@@ -1,126 +1,118 @@
 package main
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"zebu/internal/dev/mutant"
+	"zebu/internal/dev/mutant/switches"
 )
+
+// builder compiles the mutated source. The directory t in dir has the current package's files.
+type builder struct {
+	dir, overlay string
+	mutations    int
+	zebu         string // the mutated binary, once it is built
+}
 
 // test is one test function. Each runs in a process of its own, which shows which mutations it
 // reaches. So a mutation costs only the time of the tests that can notice it.
 type test struct {
 	dir, name string
-	binary    string
-	reached   string        // see [mutant.ReachedVariable]
-	took      time.Duration // without a mutation; 0 if it fails
+	build     *builder
+	took      time.Duration // without a mutation
+	reaches   map[int]bool  // nothing, if it fails without a mutation
 }
 
 var errHangs = errors.New("it hangs")
 
-// prepare compiles the tests of the packages into dir, and runs them without a mutation. That shows
-// how long they take, and what they reach. It returns those that pass, the quickest first.
-func prepare(packages []string, overlay, dir string, jobs int) ([]*test, error) {
-	var tests []*test
-	for i, pkg := range packages {
-		more, err := compile(pkg, overlay, filepath.Join(dir, strconv.Itoa(i)))
+func (b *builder) binary() string { return filepath.Join(b.dir, "t", "test") }
+
+func (b *builder) compile(s suite) (tests []*test, err error) {
+	const strip = "-ldflags=-s -w"
+	if s.startsZebu() && b.zebu == "" {
+		b.zebu = filepath.Join(b.dir, "zebu")
+		_, err := output("go", "build", strip, "-overlay", b.overlay, "-o", b.zebu, "./cmd/zebu")
 		if err != nil {
 			return nil, err
 		}
-		tests = append(tests, more...)
 	}
-	var running errgroup.Group
-	running.SetLimit(jobs)
-	for _, t := range tests {
-		running.Go(t.measure)
-	}
-	if err := running.Wait(); err != nil {
+	_, err = output("go", "test", "-c", "-vet=off", strip, "-overlay", b.overlay,
+		"-o", b.binary(), "./"+s.dir)
+	if err != nil {
 		return nil, err
 	}
-	tests = slices.DeleteFunc(tests, func(t *test) bool { return t.took == 0 })
-	slices.SortFunc(tests, func(a, b *test) int { return cmp.Compare(a.took, b.took) })
-	return tests, nil
-}
-
-func compile(pkg, overlay, dir string) ([]*test, error) {
-	binary := filepath.Join(dir, "test")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay,
-		"-o", binary)
-	build.Dir = pkg
-	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("compile %s: %w\n%s", pkg, err, out)
-	}
-	list := exec.Command(binary, "-test.list=^(Test|Example|Fuzz)")
-	list.Dir = pkg
+	list := exec.Command(b.binary(), "-test.list=^(Test|Example|Fuzz)")
+	list.Dir = s.dir
 	names, err := list.Output()
 	if err != nil {
-		return nil, fmt.Errorf("list the tests of %s: %w", pkg, err)
+		return nil, fmt.Errorf("list the tests of %s: %w", s.dir, err)
 	}
-	var tests []*test
 	for name := range strings.FieldsSeq(string(names)) {
-		tests = append(tests, &test{
-			dir:     pkg,
-			name:    name,
-			binary:  binary,
-			reached: filepath.Join(dir, name),
-		})
+		tests = append(tests, &test{dir: s.dir, name: name, build: b})
 	}
 	return tests, nil
 }
 
+func (t *test) reachedFile() string { return filepath.Join(t.build.dir, "t", t.name+".reached") }
+
 func (t *test) measure() error {
-	if err := os.MkdirAll(t.reached, 0o700); err != nil {
+	// A process of another user appends to it too.
+	err := errors.Join(os.WriteFile(t.reachedFile(), nil, 0o600), os.Chmod(t.reachedFile(), 0o666))
+	if err != nil {
 		return err
 	}
 	began := time.Now()
-	if out, err := t.run(10*time.Minute, mutant.ReachedVariable+"="+t.reached); err != nil {
-		fmt.Printf("%s %s fails without a mutation, and is left out: %v\n%s",
-			t.dir, t.name, err, out)
+	reached, out, err := t.run(10*time.Minute, nil)
+	if err != nil {
+		fmt.Printf("%s %s fails without a mutation, and is left out: %v\n%s", t.dir, t.name, err, out)
 		return nil
 	}
-	t.took = time.Since(began)
+	t.took, t.reaches = time.Since(began), reached
 	return nil
 }
 
-func (t *test) reaches(number string) bool {
-	_, err := os.Stat(filepath.Join(t.reached, number))
-	return err == nil
+// runMutated is a [runner].
+func (t *test) runMutated(active []int) (map[int]bool, error) {
+	reached, _, err := t.run(4*t.took+10*time.Second, active)
+	return reached, err
 }
 
-// run runs the test with a further environment variable.
-func (t *test) run(limit time.Duration, variable string) ([]byte, error) {
+func (t *test) run(limit time.Duration, active []int) (map[int]bool, []byte, error) {
+	digits := bytes.Repeat([]byte("0"), t.build.mutations)
+	for _, i := range active {
+		digits[i] = '1'
+	}
+	if err := os.Truncate(t.reachedFile(), 0); err != nil {
+		return nil, nil, err
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, t.binary, "-test.failfast", "-test.run=^"+t.name+"$")
+	cmd := exec.CommandContext(ctx, t.build.binary(), "-test.failfast", "-test.run=^"+t.name+"$")
 	cmd.Dir = t.dir
-	cmd.Env = append(os.Environ(), variable, "TMPDIR="+filepath.Dir(t.binary))
+	cmd.Env = append(os.Environ(),
+		switches.ActiveVariable+"="+string(digits),
+		switches.ReachedVariable+"="+t.reachedFile(),
+		"ZEBU_BINARY="+t.build.zebu,
+		"TMPDIR="+filepath.Dir(t.build.binary()))
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
-		return out, errHangs
+		err = errHangs
 	}
-	return out, err
-}
-
-// runMutated runs the test with a mutation. A failure counts only if it happens twice, because a
-// busy machine can make a test fail or seem to hang.
-func (t *test) runMutated(number string) (err error) {
-	for range 2 {
-		_, err = t.run(4*t.took+10*time.Second, mutant.ActiveVariable+"="+number)
-		if err == nil {
-			return nil
+	numbers, _ := os.ReadFile(t.reachedFile()) // if this fails, nothing counts as found
+	reached := map[int]bool{}
+	for text := range strings.FieldsSeq(string(numbers)) {
+		if number, err := strconv.Atoi(text); err == nil {
+			reached[number] = true
 		}
 	}
-	return err
+	return reached, out, err
 }

@@ -1,48 +1,47 @@
-package mutant
+// Package switches is what mutated code calls to learn which mutations are active. It imports
+// nothing of zebu, so that every package can be mutated.
+package switches
 
 import (
+	"fmt"
 	"os"
-	"path/filepath"
-	"strconv"
+	"reflect"
 	"sync/atomic"
 )
 
-// A drawn mutation may hang or exhaust the memory, so each runs in a process of its own.
+// A mutation may hang or exhaust the memory, so each run of a test is a process of its own.
 const (
-	// ActiveVariable is the environment variable with the number of the active mutation.
-	ActiveVariable = "ZEBU_MUTATION"
-	// ReachedVariable names a directory. The process creates a file there for each mutation whose
-	// code it runs, with the number as its name.
+	// ActiveVariable is the environment variable with one digit per mutation: 1 if it is active.
+	ActiveVariable = "ZEBU_MUTATIONS"
+	// ReachedVariable names an existing file. The process appends the number of each mutation whose
+	// code it runs.
 	ReachedVariable = "ZEBU_MUTATIONS_REACHED"
-	// MaxMutations limits the mutations of one overlay.
-	MaxMutations = 1000
 )
 
 var (
-	activeMutation = readActiveMutation()
-	reachedDir     = os.Getenv(ReachedVariable)
-	reached        [MaxMutations]atomic.Bool
+	active  = os.Getenv(ActiveVariable)
+	reached = make([]atomic.Bool, len(active))
+	// Without the file, mutations count as not reached, and therefore as not found.
+	reachedFile, _ = os.OpenFile(os.Getenv(ReachedVariable), os.O_WRONLY|os.O_APPEND, 0)
 )
 
-// readActiveMutation returns the number in the environment, or -1.
-func readActiveMutation() int {
-	number, err := strconv.Atoi(os.Getenv(ActiveVariable))
-	if err != nil {
-		return -1
+// On reports whether the mutation with this number is active.
+func On(number int) bool {
+	if number >= len(active) {
+		return false
 	}
-	return number
+	if !reached[number].Load() && !reached[number].Swap(true) {
+		_, _ = fmt.Fprintln(reachedFile, number)
+	}
+	return active[number] == '1'
 }
 
-// On reports whether the drawn mutation with this number is active.
-func On(number int) bool {
-	if reachedDir != "" && !reached[number].Load() {
-		reached[number].Store(true)
-		file := filepath.Join(reachedDir, strconv.Itoa(number))
-		if err := os.WriteFile(file, nil, 0o600); err != nil {
-			panic(err)
-		}
+// Choose returns wrong if the mutation is active, and otherwise right.
+func Choose[T any](active bool, wrong, right T) T {
+	if active {
+		return wrong
 	}
-	return number == activeMutation
+	return right
 }
 
 // Copy returns a clone of value, or value itself if the mutation is active.
@@ -51,4 +50,42 @@ func Copy[T any](active bool, clone func(T) T, value T) T {
 		return value
 	}
 	return clone(value)
+}
+
+// Drop returns the function f. If the mutation is active, it returns one that does nothing, and has
+// zero values as its results.
+func Drop[F any](active bool, f F) F {
+	if !active {
+		return f
+	}
+	signature := reflect.TypeFor[F]()
+	return makeFunc[F](func([]reflect.Value) (results []reflect.Value) {
+		for result := range signature.Outs() {
+			results = append(results, reflect.Zero(result))
+		}
+		return results
+	})
+}
+
+// Pass returns the permission check f. If the mutation is active, the check keeps its side effects,
+// but its last result is true, or a nil error.
+func Pass[F any](active bool, f F) F {
+	if !active {
+		return f
+	}
+	return makeFunc[F](func(arguments []reflect.Value) []reflect.Value {
+		results := reflect.ValueOf(f).Call(arguments)
+		verdict := &results[len(results)-1]
+		if verdict.Kind() == reflect.Bool {
+			*verdict = reflect.ValueOf(true)
+		} else {
+			*verdict = reflect.Zero(verdict.Type())
+		}
+		return results
+	})
+}
+
+func makeFunc[F any](body func([]reflect.Value) []reflect.Value) F {
+	f, _ := reflect.TypeAssert[F](reflect.MakeFunc(reflect.TypeFor[F](), body))
+	return f
 }
