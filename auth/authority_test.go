@@ -306,6 +306,7 @@ func TestPermissionsAtApply(t *testing.T) {
 		{"both", txn(&pb.PutRequest{Key: key("d")}, &pb.RangeRequest{Key: key("a"), RangeEnd: key("g")}), denied},
 		{"w", txn(&pb.DeleteRangeRequest{Key: key("d")}, &pb.DeleteRangeRequest{Key: key("e"), PrevKv: true}), denied},
 		{"w", txn(&pb.DeleteRangeRequest{Key: key("d")}, &pb.DeleteRangeRequest{Key: key("a")}), denied},
+		{"r", txn(&pb.RangeRequest{Key: key("a")}, &pb.DeleteRangeRequest{Key: key("a")}), denied},
 		{"w", txn(&pb.PutRequest{Key: key("d")}, txn(&pb.PutRequest{Key: key("e")}, &pb.PutRequest{Key: key("a")})), denied},
 		{"w", txn(&pb.PutRequest{Key: key("d")}, txn(&pb.PutRequest{Key: key("e")}, &pb.PutRequest{Key: key("f")})), ""},
 		{"w", &pb.TxnRequest{Compare: []*pb.Compare{{Key: key("d")}}, Success: []*pb.RequestOp{op(&pb.PutRequest{Key: key("d")})}}, denied},
@@ -314,6 +315,7 @@ func TestPermissionsAtApply(t *testing.T) {
 		{"root", &pb.PutRequest{Key: key("b"), Lease: 8}, ""},
 		{"root", &pb.PutRequest{Key: key("b1"), Lease: 10}, ""},
 		{"w", &pb.LeaseRevokeRequest{ID: 8}, denied},
+		{"r", &pb.LeaseRevokeRequest{ID: 8}, denied}, // r may only read its keys
 		{"", &pb.LeaseRevokeRequest{ID: 8}, "etcdserver: user name is empty"},
 		{"none", &pb.LeaseRevokeRequest{ID: 9}, ""}, // lease 9 has no keys
 		{"w", &pb.LeaseRevokeRequest{ID: 7}, ""},

@@ -301,3 +301,20 @@ func TestQueuedReadsLeaveNoMemoryBehind(t *testing.T) {
 	f.AnswerReadyRequests()
 	assert.Equal(t, 0, cap(c.queueBuf), "bytes kept")
 }
+
+// An event reveals that a node exists and when it changes, so a watcher needs READ.
+func TestEventsNeedReadPermission(t *testing.T) {
+	alice := proto.ID{Scheme: "digest", ID: "alice:hash"}
+	for _, who := range []proto.ID{alice, {Scheme: "world", ID: "anyone"}} {
+		for granted := range proto.PermAll + 1 {
+			f := newFixture(t, Options{})
+			c := f.connect(1)
+			c.IDs = []proto.ID{alice}
+			f.reader.Register(c.ID, reads.Watch{Path: "/n"})
+			acl := []proto.ACL{{Perms: granted, ID: who}}
+			require.Equal(t, 1, f.Notify(&znode.Change{Type: proto.EventNodeDataChanged, Path: "/n", ACL: acl}))
+			assert.Equal(t, granted&proto.PermRead != 0, len(f.sent()) == 1,
+				"an event, with permissions %05b for %s", granted, who.Scheme)
+		}
+	}
+}

@@ -1,0 +1,147 @@
+package znode
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/orders"
+	"zebu/proto"
+	"zebu/quorum"
+)
+
+var (
+	alice    = id("digest", "alice:hash")
+	aliceIDs = []proto.ID{alice, KeeperID}
+)
+
+// guardedTree has /p/n/c and /p/leaf. Everyone has all permissions on every node but one.
+type guardedTree struct {
+	*Tree
+	t       *testing.T
+	planner *Planner
+	lastTxn []byte
+}
+
+// newGuardedTree returns a tree in which only who has permissions at path.
+func newGuardedTree(t *testing.T, path string, who proto.ID, granted int32) *guardedTree {
+	g := &guardedTree{Tree: New(Options{Keeper: true, Reconfig: true, MaxBuffer: 1 << 20}), t: t}
+	g.planner = NewPlanner(g.Tree)
+	g.planner.SetEnsemble(Ensemble{
+		Config: parseConfig(t, threeServers),
+		Synced: quorum.NewSet(1, 2, 3),
+	})
+	for _, node := range []string{"/p", "/p/n", "/p/n/c", "/p/leaf"} {
+		require.Equal(t, proto.OK, g.write(super, proto.OpCreate, createBody(node, openACL)))
+	}
+	restrict := proto.SetACLRequest{Path: path, ACL: []proto.ACL{{Perms: granted, ID: who}}, Version: -1}
+	require.Equal(t, proto.OK, g.write(super, proto.OpSetACL, restrict.Append(nil)))
+	return g
+}
+
+func (g *guardedTree) write(ids []proto.ID, op proto.OpCode, body []byte) proto.ErrCode {
+	return g.run(&Request{Session: 1, Op: op, Body: body, IDs: ids})
+}
+
+// run plans and applies a request, and returns its first error.
+func (g *guardedTree) run(r *Request) proto.ErrCode {
+	z := g.LastZxid() + 1
+	var res Result
+	g.lastTxn = g.planner.Plan(nil, r, z, 0)
+	apply(g.t, g.Tree, g.lastTxn, &res)
+	g.planner.Applied(z)
+	for _, op := range res.Ops {
+		res.Err = firstError(res.Err, op.Err)
+	}
+	return res.Err
+}
+
+func createBody(path string, acl []proto.ACL) []byte {
+	return (&proto.CreateRequest{Path: path, ACL: acl}).Append(nil)
+}
+
+func pathAnd(path string, n int32) []byte { return proto.AppendInt32(proto.AppendStr(nil, path), n) }
+
+func multiOf(op proto.OpCode, body []byte) []byte {
+	multi := append((&proto.MultiHeader{Op: op, Err: -1}).Append(nil), body...)
+	return (&proto.MultiHeader{Op: -1, Done: true, Err: -1}).Append(multi)
+}
+
+// A write needs exactly one permission. No combination of the others replaces it.
+func TestWritesNeedTheirPermission(t *testing.T) {
+	joining := newMember
+	set := (&proto.SetDataRequest{Path: "/p/n", Version: -1}).Append(nil)
+	setACL := (&proto.SetACLRequest{Path: "/p/n", ACL: openACL, Version: -1}).Append(nil)
+	for _, tt := range []struct {
+		op     proto.OpCode
+		body   []byte
+		on     string
+		needed int32
+	}{
+		{proto.OpCreate, createBody("/p/new", openACL), "/p", proto.PermCreate},
+		{proto.OpCreateIfNotExists, createBody("/p/leaf", openACL), "/p", proto.PermCreate},
+		{proto.OpDelete, pathAnd("/p/leaf", -1), "/p", proto.PermDelete},
+		{proto.OpTryRemove, pathAnd("/p/leaf", -1), "/p", proto.PermDelete},
+		{proto.OpRemoveRecursive, pathAnd("/p/missing", 9), "/p", proto.PermDelete},
+		{proto.OpRemoveRecursive, pathAnd("/p/n", 9), "/p", proto.PermDelete},
+		{proto.OpRemoveRecursive, pathAnd("/p/n", 9), "/p/n", proto.PermDelete},
+		{proto.OpRemoveRecursive, pathAnd("/p/n", 9), "/p/n/c", proto.PermDelete},
+		{proto.OpSetData, set, "/p/n", proto.PermWrite},
+		{proto.OpSetACL, setACL, "/p/n", proto.PermAdmin},
+		{proto.OpMulti, multiOf(proto.OpSetData, set), "/p/n", proto.PermWrite},
+		{proto.OpMulti, multiOf(proto.OpCheck, pathAnd("/p/n", -1)), "/p/n", proto.PermRead},
+		{proto.OpMulti, multiOf(proto.OpCheckNotExists, pathAnd("/p/n", 7)), "/p/n", proto.PermRead},
+		{proto.OpReconfig, reconfigBody(&joining, nil, nil, -1), configPath, proto.PermWrite},
+	} {
+		for granted := range proto.PermAll + 1 {
+			want := proto.ErrNoAuth
+			if granted&tt.needed != 0 {
+				want = proto.OK
+			}
+			got := newGuardedTree(t, tt.on, alice, granted).write(aliceIDs, tt.op, tt.body)
+			assert.Equal(t, want, got, "%v %q with permissions %05b on %s", tt.op, tt.body, granted, tt.on)
+		}
+	}
+}
+
+// A client that could change the admin actions could lift its own rate limit.
+func TestNoClientWritesTheAdminActions(t *testing.T) {
+	g := newGuardedTree(t, "/p", alice, proto.PermAll)
+	create := createBody(orders.Path, openACL)
+	assert.Equal(t, proto.ErrNoAuth, g.write(super, proto.OpCreate, create))
+	require.Equal(t, proto.OK, g.run(&Request{Op: proto.OpCreate, Body: create, IDs: super}))
+	for op, body := range map[proto.OpCode][]byte{
+		proto.OpSetData: (&proto.SetDataRequest{Path: orders.Path, Version: -1}).Append(nil),
+		proto.OpSetACL:  (&proto.SetACLRequest{Path: orders.Path, ACL: openACL, Version: -1}).Append(nil),
+		proto.OpDelete:  pathAnd(orders.Path, -1),
+		proto.OpCreate:  createBody(orders.Path+"/child", openACL),
+	} {
+		assert.Equal(t, proto.ErrNoAuth, g.write(super, op, body), op.String())
+	}
+}
+
+// Snapshots, backups and exports must not give a client more than it could get node by node.
+func TestAccessToWholeTrees(t *testing.T) {
+	host := id("ip", "10.0.0.1")
+	// Without ADMIN, a client cannot read the password hash in a digest ACL.
+	for who, toRead := range map[proto.ID]int32{
+		host:  proto.PermRead,
+		alice: proto.PermRead | proto.PermAdmin,
+	} {
+		for granted := range proto.PermAll + 1 {
+			g, ids := newGuardedTree(t, "/p/n", who, granted), []proto.ID{who}
+			what := []any{"%s with permissions %05b", who.Scheme, granted}
+			mayRead := granted&toRead == toRead
+			assert.Equal(t, mayRead, g.MayReadAll(ids), what...)
+			assert.Equal(t, granted == proto.PermAll, g.MayChangeAll(ids), what...)
+			sub := g.Subtree("/p/n", ids)
+			assert.Equal(t, granted&proto.PermRead != 0, sub.Readable(sub.Top()), what...)
+
+			assert.Equal(t, mayRead, g.MayReadTxn(g.lastTxn, ids), what...)
+			create := createBody("/p/new", []proto.ACL{{Perms: granted, ID: who}})
+			require.Equal(t, proto.OK, g.write(super, proto.OpMulti, multiOf(proto.OpCreate, create)))
+			assert.Equal(t, mayRead, g.MayReadTxn(g.lastTxn, ids), what...)
+		}
+	}
+}
