@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,7 +22,8 @@ import (
 
 // TestApplications replaces ZooKeeper and kills the leader, under each application in the folder
 // applications. The work must advance, with the same sessions and the same active server. Then the
-// test kills that server. The standby must take over, and have all acknowledged work.
+// sessions must outlive their timeout, and no work may fail meanwhile. Last, the test kills the
+// active server. The standby must take over, and have all acknowledged work.
 //
 // With INTEROP_ONLY=apache, the same steps run on ZooKeeper alone.
 func TestApplications(t *testing.T) {
@@ -34,11 +36,20 @@ func TestApplications(t *testing.T) {
 			jars, err := peers.JarsOf(t.Context(), dir)
 			peertest.RequirePeer(t, err)
 			if peertest.Isolate(t) {
-				testApplication(startApplication(t, dir, jars))
+				a := startApplication(t, dir, jars)
+				a.EarlyCommit = slices.Contains(withEarlyCommit, filepath.Base(dir))
+				testApplication(a)
 			}
 		})
 	}
 }
+
+// withEarlyCommit has the applications that run with zebu.earlyCommit=true. The others have the
+// default.
+var withEarlyCommit = []string{"hbase", "pulsar"}
+
+// applicationSession is SESSION_MILLIS in Application.java.
+const applicationSession = 20 * time.Second
 
 func testApplication(a *application) {
 	t := a.T
@@ -54,11 +65,20 @@ func testApplication(a *application) {
 	if os.Getenv("INTEROP_ONLY") == "apache" {
 		a.replaceAll("3.9", check)
 	} else {
-		a.EarlyCommit = true
 		a.replaceAll("zebu", check)
-		require.Positive(t, a.earlyCommits(), "early commits")
+		if a.EarlyCommit {
+			require.Positive(t, a.earlyCommits(), "early commits")
+		}
 	}
 	a.killLeader(check)
+
+	// A new leader gives each session a whole timeout, so only now does it show that it renews them.
+	failures := a.ask("failures")
+	t.Logf("%s attempts at work have failed while servers restarted", failures)
+	for began := time.Now(); time.Since(began) < applicationSession*3/2; {
+		check()
+	}
+	require.Equal(t, failures, a.ask("failures"), "failed attempts, after a time without faults")
 
 	a.ask("kill " + active)
 	wait.Within(t, javaPatience, "the takeover", func() error {

@@ -25,6 +25,7 @@ import java.util.stream.IntStream;
  * <pre>
  * start         starts the application and the work; responds with "ok"
  * acknowledged  the units of work that the application has acknowledged
+ * failures      the attempts at work that have failed
  * active        the name of the active server
  * kill NAME     kills the processes of a server; responds with "ok"
  * lost          stops the work; responds with the acknowledged units that are missing, as a list
@@ -33,12 +34,12 @@ import java.util.stream.IntStream;
 public abstract class Application {
     /** The names of the two servers, which are also their ports. */
     static final String FIRST = "14101", SECOND = "14102";
-    static final int SESSION_MILLIS = 20_000;
+    static final int SESSION_MILLIS = 20_000; // applicationSession in the test
     static String ensemble;
 
     private final Map<String, List<Process>> processes = new HashMap<>();
     private final Thread worker = new Thread(this::workUntilStopped);
-    private volatile int acknowledged;
+    private volatile int acknowledged, failures;
     private volatile boolean stopping;
     private volatile Error failure;
 
@@ -90,6 +91,8 @@ public abstract class Application {
                 return "ok";
             case "acknowledged":
                 return acknowledged;
+            case "failures":
+                return failures;
             case "active":
                 return active();
             case "kill":
@@ -114,6 +117,7 @@ public abstract class Application {
                 work(acknowledged);
                 acknowledged++;
             } catch (Exception e) {
+                failures++;
                 System.err.println("unit " + acknowledged + " failed: " + e);
             } catch (Error e) {
                 failure = e;
