@@ -1,6 +1,7 @@
 package clients_test
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,12 +29,15 @@ func startServer(t *testing.T, c *conf.Config) (s *testServer, stop func() error
 	return startWith(t, server.Options{Config: c, Log: zaptest.NewLogger(t)})
 }
 
-// startWith is startServer with other options.
+// startWith is startServer with other options. The test fails if the server leaks a budget or slot.
 func startWith(t testing.TB, opt server.Options) (s *testServer, stop func() error) {
 	t.Helper()
 	opt.Metrics = metrics.New()
 	whole, err := server.New(opt)
 	require.NoError(t, err)
+	// The server is public API, so it has no method that returns its clients.
+	set := (*clients.Set)(reflect.ValueOf(whole).Elem().FieldByName("clients").UnsafePointer())
+	t.Cleanup(func() { zktest.AssertReleased(t, set.InUseAfterStop()) })
 	return &testServer{whole, opt.Metrics}, zktest.Run(t, whole.Run)
 }
 

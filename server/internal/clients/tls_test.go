@@ -341,4 +341,5 @@ func TestWaitingHandshakes(t *testing.T) {
 	_, result = s.queueHandshake(places)
 	assert.NoError(t, s.stop())
 	assert.Error(t, <-result, "a handshake with a server that has stopped")
+	<-places // the test's own
 }
